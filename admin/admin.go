@@ -39,13 +39,13 @@ func (c *Client) call(ctx context.Context, addr string, req protocol.Request, se
 	defer cancel()
 	answer, err := remoting.InvokeTyped(ctx, c.remoting, addr, req, send, header)
 	if err != nil {
-		return fmt.Errorf("%s at %s: %w", req.Code(), addr, err)
+		return requestError(err, req, addr)
 	}
 	if body == nil || len(answer) == 0 {
 		return nil
 	}
 	if err := fastjson.Unmarshal(answer, body); err != nil {
-		return fmt.Errorf("%s at %s: answer: %w", req.Code(), addr, err)
+		return requestError(fmt.Errorf("malformed response: %w", err), req, addr)
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func (c *Client) raw(ctx context.Context, addr string, req protocol.Request) ([]
 	defer cancel()
 	answer, err := remoting.InvokeTyped(ctx, c.remoting, addr, req, nil, nil)
 	if err != nil {
-		return nil, fmt.Errorf("%s at %s: %w", req.Code(), addr, err)
+		return nil, requestError(err, req, addr)
 	}
 	return answer, nil
 }

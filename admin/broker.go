@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -55,7 +57,7 @@ func (c *Client) Clean(ctx context.Context, addr string, what Cleaning) error {
 	case ExpiredCommitLog:
 		return c.call(ctx, addr, &protocol.DeleteExpiredCommitLogRequest{}, nil, nil, nil)
 	}
-	return fmt.Errorf("cleaning %d is unknown", what)
+	return fmt.Errorf("unknown cleanup type %d", what)
 }
 
 // Stats reads one counter of a broker: name as TOPIC_PUT_NUMS or GROUP_GET_NUMS, key as the topic or `topic@group`.
@@ -74,7 +76,7 @@ func (c *Client) ProducerTable(ctx context.Context, addr string) (map[string][]p
 
 // ErrForeignAddress says that a message id names an address at which no NameServer knows a broker. Nobody dials it: an id
 // comes from anywhere (CASES 173).
-var ErrForeignAddress = errors.New("no NameServer knows a broker at the address in the message id")
+var ErrForeignAddress = errors.New("the address in the message id is not that of a registered broker")
 
 // announced returns the address at which a NameServer knows the broker that a message id names. A broker that is announced
 // by name is found by the addresses of that name.
@@ -146,10 +148,10 @@ func (c *Client) QueryMessages(ctx context.Context, topic, key string, unique bo
 	found := map[string][]byte{}
 	var errs []error
 	for _, b := range r.BrokerDatas {
-		if Master(b) == "" {
+		if readAddr(b) == "" {
 			continue
 		}
-		body, err := c.queryMessages(ctx, Master(b), topic, key, unique, limits)
+		body, err := c.queryMessages(ctx, readAddr(b), topic, key, unique, limits)
 		switch {
 		case Is(err, protocol.QueryNotFound):
 		case err != nil:
@@ -161,21 +163,46 @@ func (c *Client) QueryMessages(ctx context.Context, topic, key string, unique bo
 	return found, errors.Join(errs...)
 }
 
+// FindMessages returns the messages that have a key, or a unique key, oldest first. Unlike QueryMessages it drops hash collisions.
+func (c *Client) FindMessages(ctx context.Context, topic, key string, unique bool, limits QueryLimits) ([]*client.Received, error) {
+	byBroker, err := c.QueryMessages(ctx, topic, key, unique, limits)
+	if err != nil {
+		return nil, err
+	}
+	var all []*client.Received
+	for broker, records := range byBroker {
+		messages, err := client.DecodeRecords(broker, records)
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range messages {
+			if m.Topic == topic && (unique && m.UniqueKey == key || !unique && slices.Contains(m.Keys, key)) {
+				all = append(all, m)
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b *client.Received) int {
+		return cmp.Or(a.Stored.Compare(b.Stored), cmp.Compare(a.PhysicalOffset, b.PhysicalOffset))
+	})
+	return all, nil
+}
+
 func (c *Client) queryMessages(ctx context.Context, addr, topic, key string, unique bool, limits QueryLimits) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	cmd := protocol.NewRequest(&protocol.QueryMessageRequest{
+	req := &protocol.QueryMessageRequest{
 		Topic: topic, Key: key, MaxNum: limits.Max, BeginTimestamp: limits.Begin, EndTimestamp: limits.End,
-	}, nil)
+	}
+	cmd := protocol.NewRequest(req, nil)
 	if unique {
 		cmd.Ext = cmd.Ext.Add(uniqueKeyField, "true")
 	}
 	answer, err := c.remoting.Invoke(ctx, addr, cmd)
 	if err != nil {
-		return nil, fmt.Errorf("query %s at %s: %w", topic, addr, err)
+		return nil, requestError(err, req, addr)
 	}
 	if code := protocol.ResponseCode(answer.Code); code != protocol.Success {
-		return nil, fmt.Errorf("query %s at %s: %w", topic, addr, &protocol.Error{Code: code, Remark: string(answer.Remark)})
+		return nil, requestError(&protocol.Error{Code: code, Remark: string(answer.Remark)}, req, addr)
 	}
 	return answer.Body, nil
 }

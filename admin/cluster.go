@@ -48,27 +48,48 @@ func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 	return info, err
 }
 
-// Masters are the master addresses of a cluster ("" is every cluster).
-func (c *Client) Masters(ctx context.Context, cluster string) ([]string, error) {
+// Named returns the replica group with a broker name, or ErrNotFound.
+func (c Cluster) Named(name string) (protocol.BrokerData, error) {
+	b, ok := c.BrokerAddrTable[name]
+	if !ok {
+		return b, fmt.Errorf("broker %q %w; registered brokers: %v", name, ErrNotFound, slices.Sorted(maps.Keys(c.BrokerAddrTable)))
+	}
+	return b, nil
+}
+
+// groupsOf lists the replica groups of a cluster ("" is every cluster). It fails if there are none.
+func (c *Client) groupsOf(ctx context.Context, cluster string) ([]protocol.BrokerData, error) {
 	info, err := c.Cluster(ctx)
 	if err != nil {
 		return nil, err
 	}
-	brokers := info.All()
+	groups := info.All()
 	if cluster != "" {
-		if _, known := info.ClusterAddrTable[cluster]; !known {
-			return nil, fmt.Errorf("cluster %q is unknown; there are %v", cluster, info.Names())
+		if groups = info.Of(cluster); len(groups) == 0 {
+			return nil, fmt.Errorf("cluster %q %w; registered clusters: %v", cluster, ErrNotFound, info.Names())
 		}
-		brokers = info.Of(cluster)
+	}
+	if len(groups) == 0 {
+		return nil, fmt.Errorf("no broker is registered with NameServer %v; check that one is running and has this namesrvAddr", c.nameServers)
+	}
+	return groups, nil
+}
+
+// Masters are the master addresses of a cluster ("" is every cluster). Groups without a master are omitted, so make changes
+// with EachMaster.
+func (c *Client) Masters(ctx context.Context, cluster string) ([]string, error) {
+	groups, err := c.groupsOf(ctx, cluster)
+	if err != nil {
+		return nil, err
 	}
 	var addrs []string
-	for _, b := range brokers {
+	for _, b := range groups {
 		if addr := Master(b); addr != "" {
 			addrs = append(addrs, addr)
 		}
 	}
 	if len(addrs) == 0 {
-		return nil, fmt.Errorf("NameServer %v knows no broker. Is one running, and is its namesrvAddr this one?", c.nameServers)
+		return nil, fmt.Errorf("%w; see quorate cluster health", errNoMaster)
 	}
 	return addrs, nil
 }

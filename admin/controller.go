@@ -31,7 +31,7 @@ func (c *Client) ControllerMetadata(ctx context.Context, addr string) (protocol.
 }
 
 // ErrNoController says that a Controller knows nobody who leads. Match with errors.Is.
-var ErrNoController = errors.New("the Controller knows no leader")
+var ErrNoController = errors.New("the Controllers have no leader")
 
 // leading is where the leader of a Controller's group serves.
 func (c *Client) leading(ctx context.Context, addr string) (string, error) {

@@ -45,15 +45,8 @@ func (c *Client) DeleteGroup(ctx context.Context, addr, group string, progressTo
 // GroupConfig reads a group's configuration at one broker.
 func (c *Client) GroupConfig(ctx context.Context, addr, group string) (protocol.SubscriptionGroupConfig, error) {
 	var g protocol.SubscriptionGroupConfig
-	err := c.call(ctx, addr, &protocol.GetSubscriptionGroupConfigRequest{Group: group}, nil, nil, &g)
+	err := c.call(ctx, addr, &protocol.GetSubscriptionGroupConfigRequest{Group: group, NoCreate: new(true)}, nil, nil, &g)
 	return g, err
-}
-
-// GroupTable reads the group table of one broker with its version.
-func (c *Client) GroupTable(ctx context.Context, addr string) (protocol.SubscriptionGroupWrapper, error) {
-	var body protocol.SubscriptionGroupWrapper
-	err := c.call(ctx, addr, &protocol.GetAllSubscriptionGroupRequest{}, nil, nil, &body)
-	return body, err
 }
 
 // UserGroupTable is GroupTable without the groups of brokers and tools.
@@ -118,7 +111,7 @@ func (c *Client) groupBrokers(ctx context.Context, addr, group string) ([]string
 // noMember explains a retry topic without route, as it is for a group that was created and that no member has joined yet. What
 // the NameServer said of that topic would only hide it; it stays to be asked for (Is).
 func noMember(group string, err error) error {
-	return &explainedError{fmt.Sprintf("no member of group %s ever connected (its retry topic has no route), so it has no progress", group), err}
+	return &explainedError{fmt.Sprintf("consumer group %s has no offsets: no consumer has ever connected (its retry topic has no route)", group), err}
 }
 
 // explainedError is an error in other words.
@@ -130,7 +123,7 @@ type explainedError struct {
 func (e *explainedError) Error() string { return e.text }
 func (e *explainedError) Unwrap() error { return e.cause }
 
-// brokersOf are the masters that have a topic.
+// brokersOf returns one address to read from for each replica group that has a topic.
 func (c *Client) brokersOf(ctx context.Context, topic string) ([]string, error) {
 	r, err := c.Route(ctx, topic)
 	if err != nil {
@@ -138,8 +131,8 @@ func (c *Client) brokersOf(ctx context.Context, topic string) ([]string, error) 
 	}
 	var addrs []string
 	for _, b := range r.BrokerDatas {
-		if Master(b) != "" {
-			addrs = append(addrs, Master(b))
+		if readAddr(b) != "" {
+			addrs = append(addrs, readAddr(b))
 		}
 	}
 	return addrs, nil
@@ -192,17 +185,15 @@ func (c *Client) ResetOffsets(ctx context.Context, group, topic string, timestam
 		return nil, err
 	}
 	all := map[protocol.MessageQueue]int64{}
-	for _, b := range r.BrokerDatas {
-		if Master(b) == "" {
-			continue
-		}
-		one, err := c.reset(ctx, Master(b), &protocol.ResetOffsetRequest{Group: group, Topic: topic, Timestamp: timestamp, IsForce: force})
-		if err != nil {
-			return all, err
-		}
-		maps.Copy(all, one)
+	req := &protocol.ResetOffsetRequest{Group: group, Topic: topic, Timestamp: timestamp, IsForce: force}
+	if !force {
+		req.RewindOnly = new(true)
 	}
-	return all, nil
+	return all, eachMaster(r.BrokerDatas, func(addr string) error {
+		one, err := c.reset(ctx, addr, req)
+		maps.Copy(all, one)
+		return err
+	})
 }
 
 // ResetQueue moves a group's progress on one queue of one broker to an offset; offset -1 means the time.
@@ -220,17 +211,34 @@ func (c *Client) reset(ctx context.Context, addr string, req *protocol.ResetOffs
 
 // CloneOffsets copies progress from one group to another at every broker of the topic.
 func (c *Client) CloneOffsets(ctx context.Context, from, to, topic string, offline bool) error {
-	addrs, err := c.groupBrokers(ctx, "", from)
+	r, err := c.Route(ctx, RetryPrefix+from)
+	if Is(err, protocol.TopicNotExist) {
+		err = noMember(from, err)
+	}
 	if err != nil {
 		return err
 	}
-	var errs []error
-	for _, addr := range addrs {
-		errs = append(errs, c.call(ctx, addr, &protocol.CloneGroupOffsetRequest{
-			SrcGroup: from, DestGroup: to, Topic: topic, Offline: offline,
-		}, nil, nil, nil))
+	return eachMaster(r.BrokerDatas, func(addr string) error {
+		return c.call(ctx, addr, &protocol.CloneGroupOffsetRequest{SrcGroup: from, DestGroup: to, Topic: topic, Offline: offline}, nil, nil, nil)
+	})
+}
+
+// GroupNames lists the consumer groups of all brokers, including system groups, sorted.
+func (c *Client) GroupNames(ctx context.Context) ([]string, error) {
+	brokers, err := c.groupsOf(ctx, "")
+	if err != nil {
+		return nil, err
 	}
-	return errors.Join(errs...)
+	var names []string
+	for _, b := range brokers {
+		table, err := c.GroupTable(ctx, readAddr(b))
+		if err != nil {
+			return nil, err
+		}
+		names = slices.AppendSeq(names, maps.Keys(table.SubscriptionGroupTable))
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
 }
 
 // TopicsOfGroup lists the topics a group consumes or consumed at one broker.

@@ -1,49 +1,59 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/quorate/quorate/protocol"
 )
 
-// Problem is one thing that is wrong in a cluster.
+// Problem is one fault in a cluster.
 type Problem struct {
-	Where  string // address, or name of a group
+	Where  string // the server or replica group
 	What   string
 	Remedy string
-	Stops  bool // sends or reads fail for it; else it is a warning
+	Stops  bool // sends or reads fail because of it; otherwise it is a warning
 }
 
-// diskWarn is where retention begins to delete before its time (diskMaxUsedSpaceRatio).
-const diskWarn = 0.75
+// diskWarnPercent is the default of diskMaxUsedSpaceRatio.
+const diskWarnPercent = 75
 
-// Health asks every NameServer and every broker and returns what is wrong, what stops clients first. It fails when no NameServer
-// tells which brokers there are.
+// Health checks every NameServer, broker and Controller, and returns the problems, errors first. It fails if no NameServer
+// responds.
 func (c *Client) Health(ctx context.Context) ([]Problem, error) {
-	info, err := c.Cluster(ctx)
+	t, err := c.Topology(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var all []Problem
+	all := append(t.Problems(), t.Warnings()...)
 	for _, addr := range c.nameServers {
-		if _, err := c.NameServerConfig(ctx, addr); err != nil {
-			all = append(all, Problem{addr, "NameServer does not answer: " + err.Error(), "start it, or take it out of clients' lists", false})
+		if _, err := c.NameServerConfig(ctx, addr); err != nil && !Is(err, protocol.NoPermission) {
+			all = append(all, Problem{addr, "NameServer is unreachable: " + err.Error(), "start it, or remove it from the clients' address lists", false})
 		}
 	}
-	groups := info.All()
-	if len(groups) == 0 {
-		all = append(all, Problem{"cluster", "no broker is registered", "start one with this NameServer in namesrvAddr (-n)", true})
+	return all, nil
+}
+
+// Problems lists outages and lost redundancy among brokers and Controllers, outages first.
+func (t *Topology) Problems() []Problem {
+	var all []Problem
+	if len(t.Groups) == 0 {
+		all = append(all, Problem{
+			"cluster", "no broker is registered",
+			"check that a broker runs with this NameServer in namesrvAddr. In Controller mode it registers only once the Controllers have a leader: " +
+				"see quorate controllers status; new Controllers need controllerAutoInit=true", true,
+		})
 	}
-	for _, b := range groups {
-		if Master(b) == "" {
-			all = append(all, Problem{b.BrokerName, "no master is registered: nothing is taken", "quorate ha why-not-writable ADDRESS, or start the master", true})
-		}
-		for id, addr := range b.BrokerAddrs {
-			all = append(all, c.brokerHealth(ctx, b.BrokerName, addr, id == MasterID)...)
-		}
+	for _, g := range t.Groups {
+		all = append(all, g.problems()...)
+	}
+	for _, s := range t.Controllers {
+		all = append(all, s.problems()...)
 	}
 	slices.SortStableFunc(all, func(a, b Problem) int {
 		if a.Stops != b.Stops {
@@ -54,36 +64,134 @@ func (c *Client) Health(ctx context.Context) ([]Problem, error) {
 		}
 		return compareNames(a.Where, b.Where)
 	})
-	return all, nil
+	return slices.Compact(all)
 }
 
-func (c *Client) brokerHealth(ctx context.Context, name, addr string, master bool) (all []Problem) {
-	add := func(stops bool, what, remedy string) {
-		all = append(all, Problem{name + " " + addr, what, remedy, stops})
+func (g *ReplicaGroup) problems() (all []Problem) {
+	if len(g.Members) == 0 || g.Members[0].RouteID != MasterID {
+		all = append(all, Problem{g.Name, "no master is registered, so sends fail", "start the master, or run quorate ha why-not-writable ADDRESS", true})
 	}
-	figures, err := c.Runtime(ctx, addr)
-	if err != nil {
-		add(master, "broker does not answer: "+err.Error(), "start it, or look at its log; if it answers elsewhere, set brokerIP1 (standalone: --host)")
+	if n := g.Unaccounted(); n > 0 {
+		all = append(all, Problem{g.Name, fmt.Sprintf("%d of %d brokers are missing", n, n+len(g.Members)), "start the replicas, or lower totalReplicas", false})
+	}
+	for _, m := range g.Members {
+		add := func(stops bool, what, remedy string) {
+			all = append(all, Problem{g.Name + " " + cmp.Or(m.Addr, m.String()), what, remedy, stops})
+		}
+		switch {
+		case m.Err == nil:
+			m.checkReplication(add)
+			if reason := m.Runtime["readFailedReason"]; reason != "" {
+				add(true, "a read failed within the last minute: "+reason, "check the disk and the broker's log")
+			}
+		case Is(m.Err, protocol.NoPermission):
+			add(false, fmt.Sprintf("the broker is running but denied the check: %v", m.Err),
+				"use the credentials of a user with Get on Cluster:"+g.Cluster+" (--credentials FILE)")
+		case m.RouteID >= 0:
+			add(m.RouteID == MasterID, fmt.Sprintf("broker %d is unreachable: %v", m.ID, m.Err),
+				"start it, or check its log; if it advertises the wrong address, set brokerIP1 (standalone: --host)")
+		case m.Addr != "":
+			add(false, fmt.Sprintf("broker %d is down: %v", m.ID, m.Err), "start it; if it was retired, run quorate admin cleanBrokerMetadata")
+		default:
+			add(false, fmt.Sprintf("broker %d is missing: %v", m.ID, m.Err), "start it; a retired replica is forgotten when the master restarts")
+		}
+	}
+	return all
+}
+
+// Warnings lists brokers that work but need attention: they are drained, their disk is filling up, or a failover would
+// not work as expected.
+func (t *Topology) Warnings() (all []Problem) {
+	for _, s := range t.Controllers {
+		if Is(s.Err, protocol.NoPermission) {
+			all = append(all, Problem{"Controllers", "access denied, so brokers that are down may go unnoticed", "use --cluster-key-file, or the credentials in clusterAdminFile", false})
+		}
+	}
+	for _, g := range t.Groups {
+		all = append(all, t.failoverWarnings(g)...)
+		for _, m := range g.Members {
+			where := g.Name + " " + m.Addr
+			all = append(all, m.diskWarnings(where)...)
+			if m.HA != nil && m.HA.Drained {
+				all = append(all, Problem{where, "the broker is drained and cannot be elected master", "quorate drain --resume " + m.Addr, false})
+			}
+		}
+	}
+	return all
+}
+
+// diskWarnings reports disks that are filling up. commitLogDiskRatio is that of the emptiest CommitLog disk, so the other
+// disks can be full while it is low.
+func (m *Member) diskWarnings(where string) (all []Problem) {
+	check := func(key, disk, effect string) {
+		if ratio, err := strconv.ParseFloat(m.Runtime[key], 64); err == nil && 100*ratio >= diskWarnPercent {
+			all = append(all, Problem{where, fmt.Sprintf("%s is %.0f %% full: %s", disk, 100*ratio, effect), "add space, or lower fileReservedTime", false})
+		}
+	}
+	check("commitLogDiskRatio", "disk", "messages may be deleted early")
+	if len(all) > 0 {
 		return all
 	}
-	if ratio, err := strconv.ParseFloat(figures["commitLogDiskRatio"], 64); err == nil && ratio >= diskWarn {
-		add(false, fmt.Sprintf("disk %.0f %% used: messages are deleted before their time", 100*ratio), "give it space, or lower fileReservedTime")
+	check("consumeQueueDiskRatio", "the ConsumeQueue disk", "messages may be deleted early")
+	for _, key := range slices.Sorted(maps.Keys(m.Runtime)) {
+		if dir, ok := strings.CutPrefix(key, "commitLogDiskRatio_"); ok {
+			check(key, "the disk of "+dir, "sends fail if it runs out of space while it holds the current CommitLog file")
+		}
 	}
-	state, err := c.HAState(ctx, addr)
+	return all
+}
+
+func (m *Member) checkReplication(add func(stops bool, what, remedy string)) {
+	state, master, status := cmp.Or(m.HA, &protocol.HAState{}), m.RouteID == MasterID, "quorate ha status "+m.Addr
 	switch {
-	case Is(err, protocol.RequestCodeNotSupported): // RocketMQ's
-	case err != nil:
-		add(false, "the state of replication cannot be read: "+err.Error(), "quorate ha watch "+addr)
 	case master && state.Refused != "":
-		add(true, "sends are refused: "+state.Refused, "quorate ha why-not-writable "+addr)
+		add(true, "sends are rejected: "+state.Refused, "quorate ha why-not-writable "+m.Addr)
 	case master && state.Required.Unmet():
-		add(true, fmt.Sprintf("sends are stored and not acknowledged: they need %d copies, and %d in sync can have one", state.Required.Copies, state.Required.InSync),
-			"start the replicas; quorate ha watch "+addr+" says who is missing")
+		add(true, fmt.Sprintf("sends are stored but not acknowledged: %d copies required, %d in sync", state.Required.Copies, state.Required.InSync),
+			"start the replicas; see "+status)
 	case master && state.Required.Degraded:
-		add(false, "fewer copies than asked for: "+state.Required.Why, "quorate ha watch "+addr+" says which replica is missing, and why")
+		add(false, "the write quorum is degraded: "+state.Required.Why, status)
+	case state.Follows != nil && !state.Follows.Connected:
+		add(false, fmt.Sprintf("broker %d is not replicating: %s", m.ID, state.Follows.Why), status)
+	case m.outOfSync && m.Config["asyncLearner"] != "true":
+		add(false, fmt.Sprintf("broker %d is not in the SyncStateSet, so it cannot become master", m.ID), "wait for it to catch up; see "+status)
+	case m.RouteID < 0 && !state.Drained:
+		add(false, fmt.Sprintf("broker %d is running but %v", m.ID, errNotRegistered), "check its namesrvAddr and its log")
 	}
-	if err == nil && state.Drained {
-		add(false, "it is drained: no election makes it master, whoever is lost", "quorate drain --resume "+addr)
+}
+
+func (s *ControllerSet) problems() (all []Problem) {
+	switch responded := slices.ContainsFunc(s.Nodes, func(n *ControllerNode) bool { return n.Err == nil }); {
+	case s.Leader == "":
+		all = append(all, Problem{"Controllers", "no leader is reachable; without one there is no failover and write leases expire", "start a majority of the Controllers", responded})
+	case s.Err != nil && !Is(s.Err, protocol.NoPermission):
+		all = append(all, Problem{"Controllers", "cannot read their state: " + s.Err.Error(), "quorate controllers status -a " + s.Leader, false})
+	}
+	if s.State != nil {
+		return append(all, s.missingMembers()...)
+	}
+	for _, n := range s.Nodes {
+		if n.Err != nil {
+			all = append(all, Problem{"Controller " + strings.TrimSpace(n.ID+" "+n.Addr), "Controller is unreachable: " + n.Err.Error(), "start it, or check the network", false})
+		}
+	}
+	return all
+}
+
+// missingMembers goes by the committed membership: configuration files may still list a Controller that was removed.
+func (s *ControllerSet) missingMembers() (all []Problem) {
+	for _, m := range s.State.Committed {
+		if slices.Contains(s.State.Reachable, m.ID) {
+			continue
+		}
+		addr := m.Address
+		if i := slices.IndexFunc(s.Nodes, func(n *ControllerNode) bool { return n.ID == m.ID }); i >= 0 {
+			addr = s.Nodes[i].Addr
+		}
+		all = append(all, Problem{
+			"Controller " + m.ID + " " + addr, fmt.Sprintf("Controller is down or partitioned: %s cannot reach its Raft address %s", s.State.ID, m.Address),
+			"start it; if it was retired, run quorate controllers remove " + m.ID, false,
+		})
 	}
 	return all
 }

@@ -70,13 +70,6 @@ func (c *Client) TopicConfig(ctx context.Context, addr, topic string) (protocol.
 	return t, err
 }
 
-// TopicTable reads the whole topic table of one broker with its version.
-func (c *Client) TopicTable(ctx context.Context, addr string) (protocol.TopicConfigSerializeWrapper, error) {
-	var body protocol.TopicConfigSerializeWrapper
-	err := c.call(ctx, addr, &protocol.GetAllTopicConfigRequest{}, nil, nil, &body)
-	return body, err
-}
-
 // UserTopicTable is TopicTable without the topics that the broker made for itself and, unless special, without those of
 // retries and dead letters (DefaultMQAdminExtImpl.getUserTopicConfig).
 func (c *Client) UserTopicTable(ctx context.Context, addr string, special bool) (protocol.TopicConfigSerializeWrapper, error) {
@@ -109,18 +102,19 @@ func (c *Client) TopicConfigs(ctx context.Context, addr string) ([]protocol.Topi
 	return topics, nil
 }
 
-// DeleteTopic removes a topic from the brokers of a cluster and from every NameServer.
+// DeleteTopic removes a topic from the brokers of a cluster and then from every NameServer. If a broker is missed, the route is
+// kept so that the deletion can be repeated.
 func (c *Client) DeleteTopic(ctx context.Context, cluster, topic string) error {
-	addrs, err := c.Masters(ctx, cluster)
+	err := c.EachMaster(ctx, cluster, func(addr string) error {
+		return c.call(ctx, addr, &protocol.DeleteTopicRequest{Topic: topic}, nil, nil, nil)
+	})
 	if err != nil {
 		return err
 	}
-	var errs []error
-	for _, addr := range addrs {
-		errs = append(errs, c.call(ctx, addr, &protocol.DeleteTopicRequest{Topic: topic}, nil, nil, nil))
+	if err := c.tell(ctx, &protocol.DeleteTopicFromNamesrvRequest{Topic: topic, ClusterName: cluster}, nil); err != nil {
+		return fmt.Errorf("topic %s is deleted on the brokers; repeat the deletion to remove its route: %w", topic, err)
 	}
-	errs = append(errs, c.tell(ctx, &protocol.DeleteTopicFromNamesrvRequest{Topic: topic, ClusterName: cluster}, nil))
-	return errors.Join(errs...)
+	return nil
 }
 
 // BrokerTopicStats reads the bounds of a topic's queues at one broker.
@@ -138,7 +132,7 @@ func (c *Client) TopicStats(ctx context.Context, topic string) (protocol.TopicSt
 		return all, err
 	}
 	for _, b := range r.BrokerDatas {
-		addr := Master(b)
+		addr := readAddr(b)
 		if addr == "" {
 			continue
 		}
@@ -160,11 +154,11 @@ func (c *Client) Consumers(ctx context.Context, topic string) ([]string, error) 
 	}
 	var groups []string
 	for _, b := range r.BrokerDatas {
-		if Master(b) == "" {
+		if readAddr(b) == "" {
 			continue
 		}
 		var body protocol.GroupList
-		if err := c.call(ctx, Master(b), &protocol.QueryTopicConsumeByWhoRequest{Topic: topic}, nil, nil, &body); err != nil {
+		if err := c.call(ctx, readAddr(b), &protocol.QueryTopicConsumeByWhoRequest{Topic: topic}, nil, nil, &body); err != nil {
 			return nil, err
 		}
 		groups = append(groups, body.GroupList...)
@@ -182,11 +176,11 @@ func (c *Client) Producers(ctx context.Context, group, topic string) ([]protocol
 	var all []protocol.Connection
 	var errs []error
 	for _, b := range r.BrokerDatas {
-		if Master(b) == "" {
+		if readAddr(b) == "" {
 			continue
 		}
 		var body protocol.ProducerConnection
-		if err := c.call(ctx, Master(b), &protocol.GetProducerConnectionListRequest{ProducerGroup: group}, nil, nil, &body); err != nil {
+		if err := c.call(ctx, readAddr(b), &protocol.GetProducerConnectionListRequest{ProducerGroup: group}, nil, nil, &body); err != nil {
 			errs = append(errs, err)
 			continue
 		}
@@ -196,7 +190,7 @@ func (c *Client) Producers(ctx context.Context, group, topic string) ([]protocol
 		return nil, fmt.Errorf("producers of %s: %w", group, errors.Join(errs...))
 	}
 	slices.SortFunc(all, func(a, b protocol.Connection) int { return compareNames(a.ClientID, b.ClientID) })
-	return all, nil
+	return slices.Compact(all), nil // every broker lists a proxy's client with the same address
 }
 
 // IsSystemTopic tells topics of the broker from those of users (RocketMQ TopicValidator).

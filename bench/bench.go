@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
 )
 
 // Bounds of what a run may ask for.
@@ -41,6 +42,8 @@ type Config struct {
 	Serialization protocol.Serialization
 	TargetPID     int // process whose CPU and memory are reported; 0: the local process that listens at the first broker's port
 	Interval      time.Duration
+	Credentials   *remoting.Credentials // nil: anonymous
+	TLS           *remoting.ClientTLS   // nil: plaintext
 }
 
 // DefaultConfig mirrors RocketMQ's benchmark scripts: one topic, one connection with 64 requests in flight.
@@ -90,7 +93,7 @@ type Progress struct {
 
 // Result is the outcome of a run.
 type Result struct {
-	Kind        string        `json:"kind"` // "produce" or "consume"
+	Kind        string        `json:"kind"` // "produce", "consume" or "pop"
 	Settings    Config        `json:"-"`
 	Machine     string        `json:"machine"`
 	Connections int           `json:"connections"`
@@ -112,6 +115,8 @@ type Result struct {
 	Target      *TargetUse    `json:"target,omitempty"`
 	LoadCPU     float64       `json:"load_cpu_us_per_message"` // this process
 	Durability  string        `json:"durability,omitempty"`    // what the last answer said that it proved
+	Protocol    string        `json:"protocol,omitempty"`      // "grpc"; empty for remoting
+	Lateness    *Percentiles  `json:"lateness_us,omitempty"`   // consume: of timers; pop: of redeliveries
 }
 
 // Failure counts one kind of failed request.

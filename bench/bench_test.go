@@ -157,7 +157,7 @@ func TestProduceNeverExceedsItsWindow(t *testing.T) {
 	cfg := produceConfig(b.addr)
 	cfg.InFlight = 6
 	result, _, err := Produce(t.Context(), cfg, nil)
-	require.ErrorContains(t, err, "unanswered")
+	require.ErrorContains(t, err, "in flight")
 	require.Positive(t, result.Messages, "one of six is left to send with")
 	require.Equal(t, int64(6), most.Load())
 }

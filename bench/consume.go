@@ -11,6 +11,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/quorate/quorate/internal/sql92"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -31,6 +32,7 @@ type ConsumeConfig struct {
 	FromEnd     bool          // start behind the last message of each queue instead of at the first
 	Hold        time.Duration // how long the broker may hold a pull that finds nothing; 0: it answers at once
 	Repeat      bool          // start again at the first message after the last: a steady read load on what is there
+	SQL         string        // an SQL92 expression, instead of Expression
 }
 
 // DefaultConsumeConfig reads everything there is, 32 messages at a time, and waits for more.
@@ -43,6 +45,13 @@ func (c *ConsumeConfig) Validate() error {
 	errs := []error{c.Config.Validate()}
 	if c.MaxMessages < 1 || c.MaxMessages > BatchMax {
 		errs = append(errs, fmt.Errorf("max messages %d outside 1..%d", c.MaxMessages, BatchMax))
+	}
+	if c.SQL != "" {
+		if c.Expression != "" && c.Expression != "*" {
+			errs = append(errs, errors.New("give either a tag expression or an SQL92 expression"))
+		}
+		_, err := sql92.Compile(c.SQL)
+		errs = append(errs, err)
 	}
 	if c.Hold < 0 || c.Hold > time.Minute {
 		errs = append(errs, fmt.Errorf("hold %v outside 0..1m", c.Hold))
@@ -70,7 +79,7 @@ func Consume(ctx context.Context, cfg ConsumeConfig, progress func(Progress)) (R
 	}
 	result.FlushMode = flushMode
 	r := &run{cfg: cfg.Config, progress: progress}
-	pullers, err := connect(ctx, cfg.Connections, brokers, func(w *wire, i int) *puller { return newPuller(w, &cfg, r, i, len(brokers)) })
+	pullers, err := connect(ctx, cfg.Connections, brokers, cfg.TLS, func(w *wire, i int) *puller { return newPuller(w, &cfg, r, i, len(brokers)) })
 	if err != nil {
 		return result, nil, err
 	}
@@ -83,10 +92,11 @@ func Consume(ctx context.Context, cfg ConsumeConfig, progress func(Progress)) (R
 	err = r.drive(ctx, workers, brokers[0], &result)
 	h := merge(pulls)
 	result.Latency = percentiles(h)
-	if e := merge(ends); e.TotalCount() > 0 {
-		p := percentiles(e)
-		result.EndToEnd = &p
+	var late []*recorder
+	for _, p := range pullers {
+		late = append(late, p.late)
 	}
+	result.EndToEnd, result.Lateness = percentilesIfAny(ends), percentilesIfAny(late)
 	return result, h, err
 }
 
@@ -96,6 +106,7 @@ type puller struct {
 	load     *run
 	recorder *recorder
 	ends     *recorder // end-to-end
+	late     *recorder // of timers; nil until one is seen, and from then on every message is sampled
 	cursors  []queueCursor
 	template protocol.Command
 	topicAt  int
@@ -131,9 +142,13 @@ func newPuller(w *wire, cfg *ConsumeConfig, r *run, i, brokers int) *puller {
 	if cfg.Hold > 0 && len(p.cursors) == 1 { // a held pull on one queue would keep the others waiting
 		flag |= sysFlagSuspend
 	}
+	kind, expression := protocol.ExpressionTag, cfg.Expression
+	if cfg.SQL != "" {
+		kind, expression = protocol.ExpressionSQL92, cfg.SQL
+	}
 	p.template = *protocol.NewRequest(&protocol.PullMessageRequest{
 		ConsumerGroup: cfg.Group, Topic: cfg.topic(0), MaxMsgNums: int32(cfg.MaxMessages), SysFlag: flag,
-		SuspendTimeoutMillis: cfg.Hold.Milliseconds(), Subscription: cfg.Expression, ExpressionType: "TAG",
+		SuspendTimeoutMillis: cfg.Hold.Milliseconds(), Subscription: expression, ExpressionType: kind,
 	}, nil)
 	p.template.Serialization = cfg.Serialization
 	p.topicAt, p.queueAt = fieldIndex(&p.template, "topic"), fieldIndex(&p.template, "queueId")
@@ -184,6 +199,7 @@ func (p *puller) pull(at *queueCursor, out *[]byte) (found bool, err error) {
 	setField(cmd, p.topicAt, []byte(at.topic))
 	setField(cmd, p.queueAt, strconv.AppendInt(nil, int64(at.queue), 10))
 	setField(cmd, p.offsetAt, strconv.AppendInt(nil, offset, 10))
+	p.cfg.Credentials.Sign(cmd)
 	*out = protocol.AppendFrame((*out)[:0], cmd)
 	began := time.Now()
 	if _, err := p.conn.Write(*out); err != nil {
@@ -207,7 +223,7 @@ func (p *puller) pull(at *queueCursor, out *[]byte) (found bool, err error) {
 		return true, nil
 	case protocol.PullNotFound, protocol.PullRetryImmediately, protocol.PullOffsetMoved:
 		at.offset = next
-		if p.cfg.Repeat {
+		if p.cfg.Repeat && answer.Code != int32(protocol.PullRetryImmediately) { // a filter skipped messages, and more may follow
 			at.offset = 0
 		}
 	default:
@@ -225,15 +241,11 @@ func (p *puller) countRecords(body []byte) {
 	for len(body) >= 8 {
 		size, _ := message.RecordHead(body)
 		if size <= 0 || int(size) > len(body) {
-			c.fail("a pull's body is not a row of records")
+			c.fail("pull response body is not a sequence of records")
 			return
 		}
-		if n%sampleEvery == 0 && measuring {
-			if record, err := message.DecodeRecord(body[:size], false); err == nil {
-				if due, ok := stamped(record.Body); ok {
-					p.ends.add(now.Sub(due))
-				}
-			}
+		if measuring && (n%sampleEvery == 0 || p.late != nil) {
+			p.sample(body[:size], now)
 		}
 		n++
 		bytes += int64(size)
@@ -244,6 +256,24 @@ func (p *puller) countRecords(body []byte) {
 		c.messages.Add(n)
 		c.requests.Add(1)
 		c.bytes.Add(bytes)
+	}
+}
+
+// sample records a message's end-to-end latency and, for a timer, its lateness.
+func (p *puller) sample(encoded []byte, now time.Time) {
+	record, err := message.DecodeRecord(encoded, false)
+	if err != nil {
+		p.load.counters.fail("pull response contains an invalid record")
+		return
+	}
+	if sent, ok := stamped(record.Body); ok {
+		p.ends.add(now.Sub(sent))
+	}
+	if due, ok := parseMillis(record.Properties.Get(deliverAt)); ok {
+		if p.late == nil {
+			p.late = newRecorder()
+		}
+		p.late.add(now.Sub(due))
 	}
 }
 

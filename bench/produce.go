@@ -32,7 +32,12 @@ type ProduceConfig struct {
 	DelayLevel    int
 	Oneway        bool // no answers: the rate is what was written, latencies are empty
 	NoWait        bool // answers do not wait for disk and replicas, whatever flushDiskType says
+
+	Timer time.Duration // each message is a timer that is due this long after its send
 }
+
+// deliverAt is the property with a timer's due time.
+const deliverAt = "TIMER_DELIVER_MS"
 
 // DefaultProduceConfig is the shape of RocketMQ's benchmark producer, with 1 KiB bodies.
 func DefaultProduceConfig() ProduceConfig {
@@ -57,7 +62,10 @@ func (c *ProduceConfig) Validate() error {
 	if c.PropertyBytes < 0 || c.PropertyBytes > message.PropertiesBytesMax/2 {
 		errs = append(errs, fmt.Errorf("property of %d bytes outside 0..%d", c.PropertyBytes, message.PropertiesBytesMax/2))
 	}
-	if c.Batch > 1 && c.DelayLevel > 0 {
+	if c.Timer < 0 || c.Timer > 0 && c.DelayLevel > 0 {
+		errs = append(errs, errors.New("a timer must be positive and cannot be combined with a delay level"))
+	}
+	if c.Batch > 1 && (c.DelayLevel > 0 || c.Timer > 0) {
 		errs = append(errs, errors.New("a batch cannot be delayed"))
 	}
 	return errors.Join(errs...)
@@ -76,7 +84,7 @@ func Produce(ctx context.Context, cfg ProduceConfig, progress func(Progress)) (R
 	}
 	result.FlushMode = flushMode
 	r := &run{cfg: cfg.Config, progress: progress}
-	senders, err := connect(ctx, cfg.Connections, brokers, func(w *wire, i int) *sender { return newSender(w, &cfg, r, i) })
+	senders, err := connect(ctx, cfg.Connections, brokers, cfg.TLS, func(w *wire, i int) *sender { return newSender(w, &cfg, r, i) })
 	if err != nil {
 		return result, nil, err
 	}
@@ -241,6 +249,7 @@ func (s *sender) frame(dst []byte, slot int32, due time.Time) []byte {
 			cmd.ExtJSON = appendJSONField(cmd.ExtJSON, &cmd.Ext[i])
 		}
 	}
+	s.cfg.Credentials.Sign(cmd)
 	return protocol.AppendFrame(dst, cmd)
 }
 
@@ -268,6 +277,9 @@ func (s *sender) appendProperties(p message.Properties) message.Properties {
 	if s.cfg.DelayLevel > 0 {
 		p = p.Append("DELAY", strconv.Itoa(s.cfg.DelayLevel))
 	}
+	if s.cfg.Timer > 0 {
+		p = p.Append(deliverAt, strconv.FormatInt(time.Now().Add(s.cfg.Timer).UnixMilli(), 10))
+	}
 	if s.cfg.PropertyBytes > 0 {
 		p = p.Append("hello", strings.Repeat("x", s.cfg.PropertyBytes))
 	}
@@ -284,7 +296,7 @@ func (s *sender) receive() error {
 			if errors.Is(err, io.EOF) {
 				err = errors.New("the broker closed the connection")
 			}
-			return fmt.Errorf("receive with %d unanswered: %w", s.pending.Load(), err)
+			return fmt.Errorf("receive with %d requests in flight: %w", s.pending.Load(), err)
 		}
 		if cmd != nil && !cmd.Response() || opaque < 0 || int(opaque) >= len(s.due) {
 			continue // a notice from the broker

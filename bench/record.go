@@ -100,3 +100,12 @@ func percentiles(h *hdrhistogram.Histogram) Percentiles {
 		Max: float64(h.Max()) / 1e3,
 	}
 }
+
+// percentilesIfAny returns nil if nothing was recorded. It skips nil recorders.
+func percentilesIfAny(rs []*recorder) *Percentiles {
+	h := merge(slices.DeleteFunc(rs, func(r *recorder) bool { return r == nil }))
+	if h.TotalCount() == 0 {
+		return nil
+	}
+	return new(percentiles(h))
+}

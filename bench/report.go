@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"encoding/csv"
 	"encoding/json"
 	"fmt"
@@ -25,6 +26,9 @@ func (p Progress) String() string {
 func (r *Result) WriteText(w io.Writer) error {
 	p := &printer{w: w}
 	p.f("%s, %s\n", r.Kind, r.Machine)
+	if r.Protocol != "" {
+		p.f("  protocol: %s; acknowledged durability: %s\n", r.Protocol, cmp.Or(r.Durability, "-"))
+	}
 	p.f("  %d connections × %d in flight, %d topics × %d queues", r.Connections, r.InFlight, r.Topics, r.Queues)
 	if r.BodyBytes > 0 {
 		p.f(", %d-byte bodies, %d per request", r.BodyBytes, r.Batch)
@@ -33,7 +37,7 @@ func (r *Result) WriteText(w io.Writer) error {
 	if r.FlushMode != "" {
 		p.f("  broker flushes: %s", r.FlushMode)
 		if r.Durability != "" {
-			p.f("; its answers prove: %s", r.Durability)
+			p.f("; acknowledged durability: %s", r.Durability)
 		}
 		p.f("\n")
 	}
@@ -45,6 +49,9 @@ func (r *Result) WriteText(w io.Writer) error {
 	p.latency("latency", r.Latency)
 	if r.EndToEnd != nil {
 		p.latency("end to end", *r.EndToEnd)
+	}
+	if r.Lateness != nil {
+		p.latency("lateness", *r.Lateness)
 	}
 	if t := r.Target; t != nil {
 		p.f("  broker (pid %d): %.1f µs CPU per message, %.2f cores, %.0f MB anonymous, %.0f MB file pages\n",

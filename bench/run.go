@@ -122,7 +122,7 @@ func prepare(ctx context.Context, cfg *Config, create bool) (brokers []string, f
 	if len(cfg.Brokers) > 0 {
 		return cfg.Brokers, "", nil
 	}
-	c, err := client.New(client.Config{NameServers: cfg.NameServers}, slog.New(slog.DiscardHandler))
+	c, err := client.New(client.Config{NameServers: cfg.NameServers, TLS: cfg.TLS, Credentials: cfg.Credentials}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, "", fmt.Errorf("bench: %w", err)
 	}
@@ -149,7 +149,7 @@ func prepare(ctx context.Context, cfg *Config, create bool) (brokers []string, f
 		brokers = append(brokers, addr)
 	}
 	if len(brokers) == 0 {
-		return nil, "", fmt.Errorf("bench: topic %s: no broker of it can be written to", cfg.topic(0))
+		return nil, "", fmt.Errorf("bench: topic %s: no writable broker", cfg.topic(0))
 	}
 	slices.Sort(brokers)
 	return brokers, flushDiskType(ctx, c, brokers[0]), nil
@@ -159,7 +159,7 @@ func prepare(ctx context.Context, cfg *Config, create bool) (brokers []string, f
 func createTopic(ctx context.Context, c *client.Client, cfg *Config, topic string) (*client.Route, error) {
 	template, err := c.Route(ctx, "TBW102")
 	if err != nil {
-		return nil, fmt.Errorf("it does not exist, and none can be created: %w", err)
+		return nil, fmt.Errorf("topic does not exist and cannot be created: %w", err)
 	}
 	for _, b := range template.BrokerDatas {
 		req := &protocol.CreateTopicRequest{
@@ -167,7 +167,7 @@ func createTopic(ctx context.Context, c *client.Client, cfg *Config, topic strin
 			TopicFilterType: "SINGLE_TAG",
 		}
 		if _, err := c.Invoke(ctx, b.BrokerAddrs[0], req, nil, nil); err != nil {
-			return nil, fmt.Errorf("create it at %s: %w", b.BrokerName, err)
+			return nil, fmt.Errorf("create topic on %s: %w", b.BrokerName, err)
 		}
 	}
 	return c.WaitForRoute(ctx, topic)

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
 )
 
 const (
@@ -35,13 +36,13 @@ type wire struct {
 }
 
 // connect opens n connections, to the brokers in turn, and makes a worker of each.
-func connect[W any](ctx context.Context, n int, brokers []string, of func(w *wire, i int) *W) ([]*W, error) {
+func connect[W any](ctx context.Context, n int, brokers []string, secure *remoting.ClientTLS, of func(w *wire, i int) *W) ([]*W, error) {
 	workers := make([]*W, n)
 	dialers, dialCtx := errgroup.WithContext(ctx)
 	dialers.SetLimit(connectionsAtOnce)
 	for i := range workers {
 		dialers.Go(func() error {
-			w, err := dial(dialCtx, brokers[i%len(brokers)])
+			w, err := dial(dialCtx, brokers[i%len(brokers)], secure)
 			if err == nil {
 				workers[i] = of(w, i)
 			}
@@ -51,9 +52,13 @@ func connect[W any](ctx context.Context, n int, brokers []string, of func(w *wir
 	return workers, dialers.Wait()
 }
 
-func dial(ctx context.Context, addr string) (*wire, error) {
-	d := net.Dialer{Timeout: dialTimeout}
-	conn, err := d.DialContext(ctx, "tcp", addr)
+func dial(ctx context.Context, addr string, secure *remoting.ClientTLS) (*wire, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err == nil {
+		conn, err = secure.Handshake(ctx, conn, addr)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
 	}

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/broker/topic"
@@ -66,7 +65,7 @@ func (b *Broker) takeBack(ctx context.Context) {
 			}
 			if err := b.takeBackFrom(ctx, id, others[id]); err != nil {
 				failed = errors.Join(failed, err)
-				b.logger.Warn("a replica does not hand over what it did meanwhile", "replica", id, "error", err)
+				b.logger.Warn("cannot sync consumer and delay offsets from a replica", "replica", id, "error", err)
 				continue
 			}
 			done[id] = true
@@ -80,7 +79,7 @@ func (b *Broker) takeBack(ctx context.Context) {
 		select {
 		case <-time.After(onlinePause):
 		case <-ctx.Done():
-			b.logger.Warn("broker comes online without what a replica did meanwhile: some of it may be done twice", "error", failed)
+			b.logger.Warn("broker is coming online without a replica's offsets; some messages may be delivered twice", "error", failed)
 			return
 		}
 	}
@@ -91,9 +90,9 @@ func (b *Broker) takeBackFrom(ctx context.Context, id int64, addr string) error 
 		return err
 	}
 	if !b.role.AwaitPeer(ctx, id, onlineFollow) {
-		b.logger.Warn("a replica does not follow yet", "replica", id, "remote_addr", addr)
+		b.logger.Warn("a replica is not connected yet", "replica", id, "remote_addr", addr)
 	}
-	return b.metadata.Return(ctx, addr)
+	return errors.Join(b.metadata.Return(ctx, addr), b.timers.TakeBack(ctx, addr))
 }
 
 // awaitQueues waits until the queues show all that the log has: a master that waits for replicas starts with those that its
@@ -102,7 +101,7 @@ func (b *Broker) awaitQueues(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, onlineFollow)
 	defer cancel()
 	if err := b.store.Dispatched().Wait(ctx, b.store.Appended().Load()); err != nil {
-		b.logger.Warn("the end of the log is not confirmed by replicas yet", "error", err)
+		b.logger.Warn("replicas have not confirmed the end of the CommitLog yet", "error", err)
 	}
 }
 
@@ -110,7 +109,7 @@ func (b *Broker) awaitQueues(ctx context.Context) {
 func (b *Broker) awaitMaster(ctx context.Context) {
 	b.role.Others(ctx) // known from here on
 	if b.role.MasterAlive() && !b.role.AwaitPeer(ctx, 0, onlineFollow) {
-		b.logger.Warn("this replica does not follow its master yet")
+		b.logger.Warn("this replica is not connected to its master yet")
 	}
 }
 
@@ -118,18 +117,13 @@ func (b *Broker) awaitMaster(ctx context.Context) {
 // it would without them.
 func (b *Broker) actingDuties(ctx context.Context) error {
 	if err := b.makeMissing(nil); err != nil {
-		b.logger.Warn("topics of messages that are here are not known, and not made", "error", err)
+		b.logger.Warn("cannot create missing topics for stored messages", "error", err)
 	}
 	if !b.bridge.Enabled() {
 		<-ctx.Done()
 		return nil
 	}
-	var wg sync.WaitGroup
-	var delays, checks error
-	wg.Go(func() { delays = b.delays.Run(ctx) })
-	wg.Go(func() { checks = b.transactions.Act(ctx, b.bridge) })
-	wg.Wait()
-	return errors.Join(delays, checks)
+	return b.runActingTasks(ctx)
 }
 
 // missing gets a topic whose records are here from the master, or makes it where there is none.
@@ -139,7 +133,7 @@ func (b *Broker) missing(ctx context.Context, name string) {
 		return // the master's word counts
 	}
 	if made := b.makeMissing(func(topic string) bool { return topic == name }); made != nil {
-		b.logger.Warn("a topic of messages that are here is not known, and not made", "topic", name, "error", errors.Join(err, made))
+		b.logger.Warn("cannot create a missing topic for stored messages", "topic", name, "error", errors.Join(err, made))
 	}
 }
 
@@ -164,11 +158,13 @@ func (b *Broker) makeMissing(only func(name string) bool) error {
 // for it is due and not delivered, or prepared and possibly undecided.
 func (b *Broker) duties() map[string]string {
 	d := b.standing()
-	return map[string]string{
+	table := map[string]string{
 		"actingMaster":           strconv.FormatBool(d.Acting),
 		"escapedMessages":        strconv.FormatInt(d.Escaped, 10),
 		"escapeFailures":         strconv.FormatInt(d.EscapeFailures, 10),
 		"pendingDelayedMessages": strconv.FormatInt(d.OverdueDelays, 10),
 		"pendingHalfMessages":    strconv.FormatInt(d.PendingHalf, 10),
 	}
+	b.timers.Runtime(table)
+	return table
 }

@@ -19,6 +19,14 @@ import (
 	"github.com/quorate/quorate/broker/escape"
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/access"
+	"github.com/quorate/quorate/broker/internal/dedup"
+	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/loglevel"
+	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/internal/resolve"
+	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/lost"
 	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/broker/meter"
@@ -32,8 +40,10 @@ import (
 	"github.com/quorate/quorate/broker/transaction"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/exporter"
+	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -50,6 +60,10 @@ type Deps struct {
 	SaveConfig func(changed map[string]string) error
 	// Unused are keys that have no effect, with the reason: an operator who changes one is told.
 	Unused map[string]string
+	// OpenPorts are the unprotected ports of the process, for doctor; it may be nil.
+	OpenPorts *openports.List
+	// Origins says where each key was set, such as a file and line.
+	Origins map[string]string
 	// Slots bounds the connections of all listeners of the process together; nil: unbounded.
 	Slots *descriptors.Slots
 	// OpenFiles bounds the queue and log files that the store keeps open; 0: its default.
@@ -66,7 +80,10 @@ type Broker struct {
 	haAddr string // that replicas are told
 	closed sync.Once
 
+	grpcPort int // 0: no gRPC endpoint
+
 	store        *store.Store
+	journals     journals
 	topics       *topic.Table
 	groups       *group.Table
 	offsets      *offset.Table
@@ -82,16 +99,26 @@ type Broker struct {
 	metadata     *metasync.Syncer
 	pipeline     *write.Pipeline
 	delays       *delay.Schedule
+	timers       *timer.Timers
 	transactions *transaction.Transactions
+	parked       *parked.Lot
+	access       *access.Control
+	dedup        *dedup.Window   // nil: off
+	locks        *client.LockLog // nil: queue locks are held in memory only
 	bridge       *escape.Bridge
 	online       chan struct{} // closed once the broker may be announced
 	producing    *produce.Handlers
+	popping      *pop.Engine
+	modes        *pop.Modes
 	pulling      *pull.Handlers
 	outgoing     *remoting.Client
 	registrar    *register.Registrar
 	settings     *settings
+	logLevel     loglevel.Handler
 	router       *remoting.Router
 	started      time.Time
+
+	replicaFeatures feature.Replicas
 }
 
 // New opens the store, recovers and builds everything; it starts nothing. cfg.Network.ListenPort is the port that clients
@@ -103,8 +130,10 @@ func New(cfg Config, deps Deps) (_ *Broker, err error) {
 	if err := cfg.leavesControllers(); err != nil {
 		return nil, err
 	}
+	logLevel := loglevel.New(deps.Logger.Handler())
+	deps.Logger = slog.New(logLevel)
 	logs := ratelog.New(deps.Logger)
-	b := &Broker{cfg: cfg, deps: deps, logs: logs, logger: logs.With("component", "broker"), meter: &meter.Table{}, started: time.Now(), online: make(chan struct{})}
+	b := &Broker{cfg: cfg, deps: deps, logs: logs, logLevel: logLevel, logger: logs.With("component", "broker"), meter: &meter.Table{}, started: time.Now(), online: make(chan struct{})}
 	addr, ip, err := advertised(cfg.Identity.IP1, cfg.Network.ListenPort)
 	if err != nil {
 		return nil, err
@@ -114,8 +143,9 @@ func New(cfg Config, deps Deps) (_ *Broker, err error) {
 	host := netip.AddrPortFrom(numeric.Unmap(), uint16(cfg.Network.ListenPort))
 
 	stored := cfg.stored(deps.OpenFiles)
-	stored.Expiring = b.expiring
-	if b.store, err = store.Open(stored, deps.Logger); err != nil {
+	stored.Expiring, stored.Releasing = b.expiring, b.releasing
+	stored.ResultBytesMax, stored.ResultsBytesMax = readLimits()
+	if b.store, err = b.openStore(stored); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -147,15 +177,24 @@ func (b *Broker) component(name string) *slog.Logger { return b.logs.With("compo
 
 func (b *Broker) openTables() (err error) {
 	now := b.cfg.Store.Now
-	if b.topics, err = topic.Open(b.cfg.Topic, b.cfg.Live.Topic, b.store, now); err != nil {
+	if err = b.openJournals(); err != nil {
 		return b.search().Remedy(err)
 	}
-	if b.groups, err = group.Open(b.cfg.Live.Group, b.store, now, b.component("group")); err != nil {
+	if b.topics, err = topic.Open(b.cfg.Topic, b.cfg.Live.Topic, b.journals.topics, now); err != nil {
 		return b.search().Remedy(err)
 	}
-	b.offsets = offset.NewTable(b.store, b.cfg.Offset.VersionStep, now)
+	if b.groups, err = group.Open(b.cfg.Live.Group, b.journals.groups, now, b.component("group")); err != nil {
+		return b.search().Remedy(err)
+	}
+	b.offsets = offset.NewTable(offsetFiles{b}, b.cfg.Offset.VersionStep, now)
 	if err = b.offsets.Load(); err != nil {
 		return b.search().Remedy(err)
+	}
+	if b.modes, err = pop.OpenModes(b.store); err != nil {
+		return err
+	}
+	if err = b.dropDeletedOffsets(); err != nil {
+		return err
 	}
 	if err = b.restore(); err != nil {
 		return err
@@ -204,10 +243,15 @@ func (b *Broker) openRole() (err error) {
 		Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, ID: ha.BrokerID(b.cfg.Identity.ID), Addr: b.addr, HAAddr: b.haAddr,
 		Replica: b.cfg.Replication.Role == Slave, Sync: b.cfg.Replication.Role == SyncMaster && !b.cfg.Replication.Duplication, SyncFlush: b.cfg.SyncFlush,
 		Serve: b.cfg.ListensForReplicas(), Given: b.cfg.Replication.Controller.Enabled,
+		Failover: protocol.HAFailover{
+			DedupWindowMillis: b.cfg.Produce.DedupWindow.Milliseconds(),
+			EarlyElection:     b.cfg.Replication.Controller.Keeper.EarlyElection,
+			ReplicateLocks:    b.cfg.Client.ReplicateLocks,
+		},
 	}, role.Deps{
-		Log: followedLog{b.store, b.lowerProgress}, Dial: b.haDial(), Invoker: b.outgoing, Announced: b.registrar, NameServers: b.cfg.Register.NameServers,
-		Events: b.events, Logger: b.component("replication"), Lacks: b.lacks,
-		MasterBack: func() { b.metadata.Soon(); b.pulling.Release() },
+		Log: followedLog{b.store, b}, Dial: b.haDial(), Invoker: b.outgoing, Announced: b.registrar, NameServers: b.cfg.Register.NameServers,
+		Events: b.events, Logger: b.component("replication"), Lacks: b.lacks, ReplicaFeatures: b.replicaAnnounced,
+		Cluster: b.deps.TLS.Cluster(), MasterBack: func() { b.metadata.Soon(); b.pulling.Release() },
 	})
 	if err != nil || !b.cfg.Replication.Controller.Enabled {
 		return err
@@ -216,11 +260,20 @@ func (b *Broker) openRole() (err error) {
 }
 
 func (b *Broker) haDial() func(ctx context.Context, addr string) (net.Conn, error) {
-	if b.deps.Dial != nil {
-		return b.deps.Dial
+	dial, cluster := b.deps.Dial, b.deps.TLS.Cluster()
+	if dial == nil {
+		dial = func(ctx context.Context, addr string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", addr)
+		}
 	}
 	return func(ctx context.Context, addr string) (net.Conn, error) {
-		return (&net.Dialer{Timeout: haDialTimeout}).DialContext(ctx, "tcp", addr)
+		ctx, cancel := context.WithTimeout(ctx, haDialTimeout)
+		defer cancel()
+		conn, err := dial(ctx, addr)
+		if err != nil || !cluster.Connects() {
+			return conn, err
+		}
+		return cluster.Handshake(ctx, conn, clusterauth.HA)
 	}
 }
 
@@ -239,8 +292,12 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 	b.bridge = escape.New(b.cfg.Escape, escape.Deps{
 		Broker: b.cfg.Identity.Name, ID: b.cfg.Identity.ID, NameServers: b.cfg.Register.NameServers, Invoker: b.outgoing, Logger: b.component("escape"),
 	})
+	b.parked = b.newParkingLot(host)
+	if err = b.openTimers(host); err != nil {
+		return err
+	}
 	b.delays, err = delay.New(b.cfg.Delay, delay.Deps{
-		Log: b.store, Durability: b.store, Files: b.store, Logger: b.component("delay"),
+		Log: b.store, Durability: b.store, Files: b.store, Parked: b.parked, Confirmed: b.confirmed(), Logger: b.component("delay"),
 		Writer: escape.Outlet{Local: b.pipeline, Bridge: b.bridge, Replica: b.role.Replica},
 	})
 	if err != nil {
@@ -255,9 +312,9 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 		}
 	}
 	b.metadata = metasync.New(metasync.Deps{
-		Invoker: b.outgoing, Master: b.role.MasterAddr, Offsets: b.offsets, Delays: b.delays,
-		Topics: &topic.Copy{Table: b.topics, Queues: b.store, Progress: b.offsets, Meter: b.meter},
-		Groups: &group.Copy{Table: b.groups, Progress: b.offsets, Meter: b.meter},
+		Invoker: b.outgoing, Master: b.role.MasterAddr, Offsets: b.offsets, Delays: b.delays, Modes: b.modes,
+		Topics: &topic.Copy{Table: b.topics, Queues: b.store, Progress: b.offsets, Meter: popCleanup{b}},
+		Groups: &group.Copy{Table: b.groups, Progress: b.offsets, Meter: popCleanup{b}},
 		Logger: b.component("metasync"), Online: b.role.MasterOnline,
 		Reached: func(ctx context.Context, end int64) (int64, error) {
 			err := b.store.Appended().Wait(ctx, end)
@@ -266,13 +323,30 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 	})
 	b.transactions = transaction.New(b.cfg.transactions(), transaction.Deps{
 		Log: b.store, Durability: b.store, Files: b.store, Writer: b.pipeline, Progress: b.offsets, Producers: b.clients, Topics: b.topics, Meter: b.meter,
-		Levels: b.delays.Levels(), Host: host, Replica: b.role.Replica, Logger: b.component("transaction"),
+		Levels: b.delays.Levels(), Host: host, Replica: b.role.Replica, Parked: b.parked, Confirmed: b.confirmed(), Logger: b.component("transaction"),
+		CommitGuard: b.commitGuard, Timers: b.timers,
 	})
+	if b.authority != nil && b.cfg.Client.ReplicateLocks {
+		b.locks = &client.LockLog{Registry: b.clients, Store: b.store, Writer: b.pipeline, Role: b.role, Host: host}
+	}
+	return b.openHandlers(host)
+}
+
+// openHandlers creates the handlers of sends and pulls.
+func (b *Broker) openHandlers(host netip.AddrPort) error {
+	if err := b.openAccess(host); err != nil {
+		return err
+	}
+	if err := b.openDedup(); err != nil {
+		return err
+	}
+	b.openPop(host)
 	p := b.cfg.Produce
 	p.Cluster, p.StoreHost, p.Levels = b.cfg.Identity.Cluster, host, b.delays.Levels()
+	p.BatchBytesMax = b.cfg.Store.MaxMessageSize
 	b.producing = produce.New(p, b.cfg.Live.Produce, produce.Deps{
 		Topics: b.topics, Groups: b.groups, Clients: b.clients, Writer: b.pipeline, Records: b.store, Meter: b.meter, Replica: b.role.Replica, NoReplica: b.role.NoReplica,
-		Logger: b.component("produce"),
+		Parked: b.parked, Dedup: b.dedup, Timers: b.timers, Logger: b.component("produce"),
 	})
 	var missing func(context.Context, string)
 	if b.authority != nil || b.role.Replica() {
@@ -290,10 +364,18 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 		}
 	}
 	b.pulling = pull.New(b.cfg.Live.Pull, pull.Deps{
-		Topics: b.topics, Groups: b.groups, Clients: b.clients, Progress: b.offsets, Queues: b.store, Log: b.store, Meter: b.meter,
-		Replica: b.role.Replica, MasterAlive: b.role.MasterAlive, Missing: missing, Whole: whole, Leads: leads, Logger: b.component("pull"),
+		Topics: b.topics, Groups: b.groups, Clients: client.ForPulls{Registry: b.clients},
+		Progress: b.offsets, Queues: b.store, Log: b.store, Meter: b.meter,
+		Replica: b.role.Replica, MasterAlive: b.role.MasterAlive, Missing: missing, Whole: whole, Leads: leads, StillLeads: b.stillLeads(),
+		Logger: b.component("pull"),
 	})
 	return nil
+}
+
+func (b *Broker) newParkingLot(host netip.AddrPort) *parked.Lot {
+	return &parked.Lot{Log: b.store, Writer: b.pipeline, Host: host, Logger: b.component("parked"), Event: func(reason string) {
+		b.events.Add(event.Event{Kind: event.Undeliverable, Replica: event.NoReplica, Reason: reason})
+	}}
 }
 
 func (b *Broker) openAnnouncing() error {
@@ -310,7 +392,7 @@ func (b *Broker) openAnnouncing() error {
 		return err
 	}
 	b.haAddr = haAddr
-	b.outgoing = remoting.NewClient(remoting.ClientConfig{Dial: b.deps.Dial, TLS: b.deps.ClientTLS}, b.logs)
+	b.outgoing = remoting.NewClient(remoting.ClientConfig{Dial: b.deps.Dial, TLS: b.deps.ClientTLS, Credentials: b.cfg.Auth.Credentials()}, b.logs)
 	b.registrar = register.New(b.cfg.Register, register.Identity{
 		Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, ID: b.cfg.Identity.ID, Addr: b.addr, HAAddr: haAddr,
 		Permission: b.cfg.Live.Produce.BrokerPermission, Acting: b.cfg.Replication.HA.SlaveActing, AliveTimeout: b.cfg.Replication.HA.AliveTimeout,
@@ -324,27 +406,38 @@ func (b *Broker) Routes() [][]remoting.Route {
 	return b.passOn([][]remoting.Route{
 		b.producing.Routes(),
 		b.pulling.Routes(),
+		b.popRoutes(),
 		b.role.Routes(),
+		b.access.Routes(),
 		b.authorityRoutes(),
 		(&event.Handlers{Log: b.events, Broker: name}).Routes(),
 		b.transactions.Routes(),
 		b.delays.Routes(),
+		b.timers.Routes(),
+		b.parked.Routes(b.store),
 		(&offset.Handlers{
 			Table: b.offsets, Queues: b.store, Names: names{b.topics, b.groups}, Online: b.consumers,
 			ServerSideReset: b.pulling.ServerSideReset, BrokerName: name, Logger: b.component("offset"),
+			Replicate: tables{b}.tellOffsets, Replica: b.role.Replica, Cursors: b.popping,
 		}).Routes(),
 		(&topic.Handlers{
 			Table: b.topics, Queues: b.store, Progress: b.offsets, Announcer: b.registrar, Replicas: tables{b}, Meter: b.meter, BrokerName: name,
+			Deletions: deletions{b}, Dependents: popCleanup{b},
 		}).Routes(),
-		(&group.Handlers{Table: b.groups, Progress: b.offsets, Replicas: tables{b}, Meter: b.meter}).Routes(),
-		(&client.Handlers{Registry: b.clients, Progress: b.offsets, Records: b.store, BrokerName: name, Group: b.role}).Routes(),
+		(&group.Handlers{Table: b.groups, Progress: b.offsets, Replicas: tables{b}, Meter: b.meter, Dependents: popCleanup{b}}).Routes(),
+		(&client.Handlers{Registry: b.clients, Progress: b.offsets, Records: b.store, BrokerName: name, Group: b.role, Locks: b.locks, Pulls: b.pulling}).Routes(),
+		b.inspectRoutes(),
+		(&resolve.Handlers{
+			Topics: b.topics, Groups: b.groups, Announcer: b.registrar, Replica: b.role.Replica, BrokerName: name,
+			BodyBytesMax: b.cfg.Store.MaxMessageSize,
+		}).Routes(),
 		(&ops.Handlers{
 			Self: ops.Identity{
 				Cluster: b.cfg.Identity.Cluster, Broker: name, Addr: b.addr, Version: protocol.VersionName(protocol.ServerVersion),
-				Levels: len(b.delays.Levels()), Started: b.started, AcceptFrom: b.cfg.Live.Produce.AcceptFrom,
+				Levels: b.delays.LastLevel(), Started: b.started, AcceptFrom: b.cfg.Live.Produce.AcceptFrom,
 			},
-			Store: b.store, Topics: b.topics, Groups: b.groups, Progress: b.offsets, Clients: b.clients, Schedule: b.delays, Meter: b.meter,
-			Settings: b.settings, Duties: b.duties,
+			Store: b.store, Topics: b.topics, Groups: b.groups, Progress: b.lag(), Clients: b.clients, Schedule: b.delays, Meter: b.meter,
+			Settings: b.settings, Duties: b.withGRPCPort(b.duties), GroupsOf: b.offsets.Groups,
 		}).Routes(),
 	})
 }
@@ -387,10 +480,13 @@ func (b *Broker) Close() (err error) {
 		if b.outgoing != nil {
 			err = b.outgoing.Close()
 		}
+		if b.timers != nil {
+			err = errors.Join(err, b.timers.Close())
+		}
 		if b.role != nil {
 			b.role.Close()
 		}
-		err = errors.Join(err, b.store.Close())
+		err = errors.Join(err, b.journals.compact(), b.store.Close())
 	})
 	return err
 }
@@ -412,14 +508,19 @@ func (n names) Queues(name string) (int32, bool) {
 // Group reports whether a group exists, creating it when the broker may.
 func (n names) Group(name string) bool { return n.groups.Find(name) != nil }
 
+// AutoCreates reports whether Group creates a missing group of this name.
+func (n names) AutoCreates(name string) bool { return n.groups.AutoCreates(name) }
+
 // HasGroup reports whether a group exists.
 func (n names) HasGroup(name string) bool { return n.groups.Lookup([]byte(name)) != nil }
 
 func (b *Broker) consumers(group string) []offset.Consumer {
-	_, members, _ := b.clients.Consumers(group)
+	g, members, _ := b.clients.Consumers(group)
 	out := make([]offset.Consumer, 0, len(members))
 	for _, m := range members {
-		out = append(out, offset.Consumer{ClientID: m.ClientID, Language: m.Language, Oneway: m.Conn.InvokeOneway})
+		out = append(out, offset.Consumer{
+			ClientID: m.ClientID, Language: m.Language, Oneway: m.Conn.InvokeOneway, Broadcasting: g.MessageModel == protocol.Broadcasting,
+		})
 	}
 	return out
 }

@@ -43,9 +43,9 @@ func TestAChangedKeyIsJudgedWithAllOthers(t *testing.T) {
 	require.Len(t, changed, 1)
 	require.Contains(t, changed[0], "inSyncReplicas=2")
 	require.Contains(t, changed[0], "slaveTimeout=900")
-	require.Empty(t, log.with("replication keys"))
+	require.Empty(t, log.with("check the replication settings"))
 	require.Contains(t, advice("minInSyncReplicas=3"), "error: minInSyncReplicas: minInSyncReplicas=3 is more than inSyncReplicas=2")
-	require.Len(t, log.with("replication keys", "key=minInSyncReplicas", "minInSyncReplicas=3 is more than inSyncReplicas=2"), 1)
+	require.Len(t, log.with("check the replication settings", "key=minInSyncReplicas", "minInSyncReplicas=3 is more than inSyncReplicas=2"), 1)
 	got := strings.Split(advice("inSyncReplicas=3"), "\n")
 	require.Len(t, got, 2)
 	require.Contains(t, got[0], "error: inSyncReplicas: inSyncReplicas=3 is more than totalReplicas=2")
@@ -54,7 +54,7 @@ func TestAChangedKeyIsJudgedWithAllOthers(t *testing.T) {
 	require.Empty(t, advice("shortPollingTimeMills=900"), "it has nothing to do with copies")
 	require.Len(t, log.with("kind=policy-changed"), before)
 	require.Contains(t, advice("minInSyncReplicas=1"), "more than totalReplicas=2", "still so")
-	n.refused(&protocol.UpdateBrokerConfigRequest{}, []byte("inSyncReplicas=2\ndiskMaxUsedSpaceRatio=90"), protocol.InvalidParameter)
+	n.refused(&protocol.UpdateBrokerConfigRequest{}, []byte("inSyncReplicas=2\ndeleteWhen=noon"), protocol.InvalidParameter)
 	require.Contains(t, string(n.must(&protocol.GetBrokerConfigRequest{}, nil, nil).Body), "inSyncReplicas=3\n", "nothing of it has changed")
 	require.Empty(t, advice("inSyncReplicas=2"))
 }
@@ -296,18 +296,18 @@ func TestRequestsThatBreakARuleAreRefusedByName(t *testing.T) {
 		return r
 	}
 	for want, r := range map[string]*protocol.CreateTopicRequest{
-		"illegal characters":     topic(func(r *protocol.CreateTopicRequest) { r.Topic = "a b" }),
-		"system topic":           topic(func(r *protocol.CreateTopicRequest) { r.Topic = "TBW102" }),
-		"at most 127":            topic(func(r *protocol.CreateTopicRequest) { r.Topic = strings.Repeat("x", 128) }),
-		"queue numbers":          topic(func(r *protocol.CreateTopicRequest) { r.ReadQueueNums = 1 << 20 }),
-		"perm must be":           topic(func(r *protocol.CreateTopicRequest) { r.Perm = 8 }),
-		"topicFilterType":        topic(func(r *protocol.CreateTopicRequest) { r.TopicFilterType = "x" }),
-		"MIXED":                  topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "+message.type=MIXED" }),
-		"is not known":           topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "+colour=red" }),
-		"must start with":        topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "colour=red" }),
-		"not served":             topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "+queue.type=BatchCQ" }),
-		"removed from a new":     topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "-message.type" }),
-		"must be a whole number": topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "+reserve.time=x" }),
+		"illegal characters": topic(func(r *protocol.CreateTopicRequest) { r.Topic = "a b" }),
+		"system topic":       topic(func(r *protocol.CreateTopicRequest) { r.Topic = "TBW102" }),
+		"at most 127":        topic(func(r *protocol.CreateTopicRequest) { r.Topic = strings.Repeat("x", 128) }),
+		"queue numbers":      topic(func(r *protocol.CreateTopicRequest) { r.ReadQueueNums = 1 << 20 }),
+		"perm must be":       topic(func(r *protocol.CreateTopicRequest) { r.Perm = 8 }),
+		"topicFilterType":    topic(func(r *protocol.CreateTopicRequest) { r.TopicFilterType = "x" }),
+		"MIXED":              topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "+message.type=MIXED" }),
+		"unknown attribute":  topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "+colour=red" }),
+		"must start with":    topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "colour=red" }),
+		"not supported":      topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "+queue.type=BatchCQ" }),
+		"removed from a new": topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "-message.type" }),
+		"must be an integer": topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "+reserve.time=x" }),
 	} {
 		require.Contains(t, n.refused(r, nil, protocol.InvalidParameter), want)
 	}
@@ -380,7 +380,7 @@ func TestGroupIsMadeForbiddenAndDeleted(t *testing.T) {
 	n.must(&protocol.UpdateGroupForbiddenRequest{Group: "g", Topic: "T"}, nil, &f)
 	require.False(t, *f.Readable, "asking changes nothing")
 	n.must(&protocol.DeleteSubscriptionGroupRequest{GroupName: "g", CleanOffset: true}, nil, nil)
-	n.refused(&protocol.GetSubscriptionGroupConfigRequest{Group: "g"}, nil, protocol.SubscriptionGroupNotExist)
+	n.refused(&protocol.GetSubscriptionGroupConfigRequest{Group: "g", NoCreate: new(true)}, nil, protocol.SubscriptionGroupNotExist)
 	n.must(&protocol.UpdateAndCreateSubscriptionGroupListRequest{}, []byte(`{"groupConfigList":[{"groupName":"a"},{"groupName":"b","consumeEnable":false}]}`), nil)
 	n.must(&protocol.GetSubscriptionGroupConfigRequest{Group: "b"}, nil, &c)
 	require.False(t, c.ConsumeEnable)
@@ -589,8 +589,8 @@ func TestConfigurationIsShownAndChangedByAllowList(t *testing.T) {
 	for _, line := range []string{"fileReservedTime=9\n", "deleteWhen=02;14\n", "diskMaxUsedSpaceRatio=60\n", "cleanFileForciblyEnable=false\n"} {
 		require.Contains(t, text, line)
 	}
-	require.Contains(t, n.refused(&protocol.UpdateBrokerConfigRequest{}, []byte("diskMaxUsedSpaceRatio=90"), protocol.InvalidParameter), "diskSpaceCleanForciblyRatio")
-	require.Contains(t, n.refused(&protocol.UpdateBrokerConfigRequest{}, []byte("flushDiskType=SYNC_FLUSH"), protocol.NoPermission), "what an OK means")
+	require.Contains(t, n.refused(&protocol.UpdateBrokerConfigRequest{}, []byte("diskMaxUsedSpaceRatio=-1"), protocol.InvalidParameter), "diskMaxUsedSpaceRatio")
+	require.Contains(t, n.refused(&protocol.UpdateBrokerConfigRequest{}, []byte("flushDiskType=SYNC_FLUSH"), protocol.NoPermission), "flushDiskType")
 	require.Contains(t, n.refused(&protocol.UpdateBrokerConfigRequest{}, []byte("brokerPermission=99"), protocol.InvalidParameter), "brokerPermission")
 	require.Contains(t, n.refused(&protocol.UpdateBrokerConfigRequest{}, []byte("autoCreateTopicEnable=yes\nbrokerPermission=4"), protocol.InvalidParameter), "autoCreateTopicEnable")
 	require.Contains(t, n.refused(&protocol.UpdateBrokerConfigRequest{}, []byte("listenPort=1"), protocol.NoPermission), "restart")
@@ -697,7 +697,7 @@ func TestConfigurationIsValidatedByName(t *testing.T) {
 	cfg.SyncFlush = true
 	require.Contains(t, cfg.Promise(), "survives kill -9 and power loss")
 	cfg.Store.FS = vfs.NewMemory(1 << 20)
-	require.Contains(t, cfg.Promise(), "gone when the process is")
+	require.Contains(t, cfg.Promise(), "lost when it exits")
 }
 
 // A member of a group under Controllers that starts with a file without enableControllerMode would begin an epoch that the
@@ -708,7 +708,7 @@ func TestAMemberOfAGroupUnderControllersIsNoStaticBroker(t *testing.T) {
 	promise := filepath.Join(cfg.Store.RootDir, "promisedEpoch")
 	require.NoError(t, os.WriteFile(promise, []byte("1 3 0 0a6c35c8"), 0o644))
 	_, err := broker.New(cfg, broker.Deps{Logger: slog.New(slog.DiscardHandler)})
-	require.ErrorContains(t, err, promise+": this store is a member's of a group under Controllers, and enableControllerMode is not true")
+	require.ErrorContains(t, err, promise+": this store belongs to a replica group managed by Controllers, but enableControllerMode is not true")
 	entries, err := os.ReadDir(cfg.Store.RootDir)
 	require.NoError(t, err)
 	require.Len(t, entries, 1, "nothing was written")

@@ -62,7 +62,7 @@ func TestCase81GroupsThatLoseMessagesAreNamed(t *testing.T) {
 			said = append(said, e.Reason)
 		}
 	}
-	require.Equal(t, []string{"slow has not consumed 3 of T"}, said)
+	require.Equal(t, []string{"slow has not consumed 3 messages of T"}, said)
 }
 
 // Case 94: a commit that takes a group far back, by itself or along with a pull, is counted where operators look; a reset, and
@@ -105,7 +105,7 @@ func TestCase97APullOfAnExpiredQueueIsToldWhereToGoOn(t *testing.T) {
 }
 
 // Case 98: where a new group begins. "0" is said for a young queue, so that its first messages are not skipped; otherwise
-// the client's own consumeFromWhere decides. docs/cases.md has the table.
+// the client's own consumeFromWhere decides. docs/testing/cases.md has the table.
 func TestCase98WhereANewGroupBegins(t *testing.T) {
 	n := start(t, config(t))
 	for name, messages := range map[string]int{"Empty": 0, "One": 1, "Young": 100} {
@@ -176,7 +176,7 @@ func TestCase100ResetByTime(t *testing.T) {
 	require.Contains(t, n.refused(&protocol.ResetOffsetRequest{Group: "g", Topic: "none", Timestamp: -1}, nil, protocol.TopicNotExist), "none")
 	const typo = "gg" // also where groups are made by whoever consumes
 	require.Contains(t, n.refused(&protocol.ResetOffsetRequest{Group: typo, Topic: "T", Timestamp: -1}, nil, protocol.SubscriptionGroupNotExist), typo)
-	n.refused(&protocol.GetSubscriptionGroupConfigRequest{Group: typo}, nil, protocol.SubscriptionGroupNotExist)
+	n.refused(&protocol.GetSubscriptionGroupConfigRequest{Group: typo, NoCreate: new(true)}, nil, protocol.SubscriptionGroupNotExist)
 }
 
 // Case 101: a topic and a group are deleted after use, asked about, pulled once more, and made again. Nothing of the old ones

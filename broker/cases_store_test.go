@@ -84,7 +84,7 @@ func TestCase65TableOfWhatAnOKOutlives(t *testing.T) {
 		}
 		return "may be lost"
 	}
-	table := "| flushDiskType | a send with | label of the OK | after kill -9 | after a power cut at once | after a power cut once flushed |\n|---|---|---|---|---|---|\n"
+	table := "| flushDiskType | Message property | durability | After kill -9 | After immediate power loss | After power loss once flushed |\n|---|---|---|---|---|---|\n"
 	for _, mode := range []struct {
 		flush string
 		wait  string

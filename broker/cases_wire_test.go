@@ -129,6 +129,9 @@ func TestCase162OnlyTheAllowListChangesAndOnlyWithinBounds(t *testing.T) {
 			if f.Key == "regionId" && !strings.ContainsAny(value, "$/\x00`") {
 				continue // a name like any other
 			}
+			if f.Key == "defaultPopShareQueueNum" && value == "-1" {
+				continue // its default
+			}
 			answer := n.ask(&protocol.UpdateBrokerConfigRequest{}, []byte(f.Key+"="+value))
 			code := protocol.ResponseCode(answer.Code)
 			if live[f.Key] {
@@ -191,6 +194,9 @@ func TestCase163HostileNamesMakeNoFiles(t *testing.T) {
 			answer := n.ask(r.request, r.body)
 			if len(name) == 128 && (what == "pull group" || what == "commit group" || what == "group" || what == "heartbeat" || what == "send back") {
 				continue // 255 bytes are allowed for a group
+			}
+			if what == "heartbeat" { // it succeeds without registering the group
+				answer = n.ask(&protocol.GetConsumerListByGroupRequest{ConsumerGroup: name}, nil)
 			}
 			require.NotEqual(t, protocol.Success, protocol.ResponseCode(answer.Code), "%s of %q", what, name)
 		}

@@ -14,6 +14,8 @@ import (
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/escape"
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/produce"
 	"github.com/quorate/quorate/broker/pull"
 	"github.com/quorate/quorate/broker/register"
@@ -22,7 +24,6 @@ import (
 	"github.com/quorate/quorate/broker/transaction"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/exporter"
-	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"
 )
 
@@ -45,12 +46,21 @@ type Config struct {
 	Client      client.Config
 	Offset      OffsetConfig
 	Delay       delay.Config
+	Timer       timer.Config
 	Transaction transaction.Config
 	Escape      escape.Config
 	Register    register.Config
 	Produce     produce.Config
+	Auth        AuthConfig
 	Metrics     exporter.Config
 	Live        Reloadable
+
+	// ConfigBlackList names keys that requests may not change.
+	ConfigBlackList []string `conf:"configBlackList"`
+	// IgnoreUnsupportedState starts the broker on a store that uses RocketMQ features which it lacks.
+	IgnoreUnsupportedState bool `conf:"ignoreUnsupportedState"`
+	// Unbound holds the settings that are bound to no field, without inline comments, for the start-up check.
+	Unbound map[string]string `conf:"-"`
 }
 
 // Identity is who a broker is.
@@ -66,9 +76,9 @@ type Identity struct {
 // Network is where a broker listens.
 type Network struct {
 	BindAddress  string        `conf:"bindAddress"`
-	ListenPort   int           `conf:"listenPort,important" bounds:"0..65535"`   // the port that clients are told
-	HAListenPort int           `conf:"haListenPort,important" bounds:"0..65535"` // 0: listenPort + 1
-	IdleTimeout  time.Duration `conf:"serverChannelMaxIdleTimeSeconds,s" bounds:"1..86400"`
+	ListenPort   int           `conf:"listenPort,important" bounds:"0..65535"`                   // the port that clients are told
+	HAListenPort int           `conf:"haListenPort,important" bounds:"0..65535"`                 // 0: listenPort + 1
+	IdleTimeout  time.Duration `conf:"serverChannelMaxIdleTimeSeconds,s" bounds:"0..2147483647"` // 0: never
 }
 
 // Replication says which part this broker has in its group. How many copies a send needs may change while it runs: see
@@ -93,14 +103,16 @@ type ControllerMode struct {
 
 // OffsetConfig is about consumer offsets.
 type OffsetConfig struct {
-	PersistInterval time.Duration `conf:"flushConsumerOffsetInterval,ms" bounds:"10..86400000"`
-	VersionStep     int64         `conf:"consumerOffsetUpdateVersionStep" bounds:"1..1000000"`
+	PersistInterval time.Duration `conf:"flushConsumerOffsetInterval,ms" bounds:"10..2147483647"`
+	VersionStep     int64         `conf:"consumerOffsetUpdateVersionStep" bounds:"1..2147483647"`
 }
 
 // Reloadable are the keys that UPDATE_BROKER_CONFIG may change.
 type Reloadable struct {
 	Produce produce.Reloadable
 	Pull    pull.Reloadable
+	Pop     pop.Config
+	Timer   timer.Reloadable
 	Topic   topic.Reloadable
 	Group   group.Reloadable
 	Quorum  role.Policy
@@ -128,20 +140,24 @@ func DefaultConfig() Config {
 		Client:      client.DefaultConfig(),
 		Offset:      OffsetConfig{PersistInterval: 5 * time.Second, VersionStep: 500},
 		Delay:       delay.DefaultConfig(),
+		Timer:       timer.DefaultConfig(),
 		Transaction: transaction.DefaultConfig(),
 		Register:    register.DefaultConfig(),
 		Metrics:     exporter.DefaultConfig(),
-		Produce:     produce.Config{Cluster: "DefaultCluster", StoreReplies: true, SlaveNotAvailable: "5x"},
+		Produce:     produce.Config{Cluster: "DefaultCluster", StoreReplies: true, SlaveNotAvailable: "5x", DedupBytesMax: dedupBytesDefault},
 		Live: Reloadable{
 			Produce: produce.DefaultReloadable(), Pull: pull.DefaultReloadable(), Topic: topic.DefaultReloadable(), Group: group.DefaultReloadable(),
 			Quorum: role.DefaultPolicy(), Write: write.DefaultReloadable(), Read: d.Read, Retention: d.Retention,
-			Transaction: transaction.DefaultReloadable(),
+			Transaction: transaction.DefaultReloadable(), Pop: pop.DefaultConfig(), Timer: timer.DefaultReloadable(),
 		},
+		ConfigBlackList: []string{"configBlackList", "brokerConfigPath"},
 	}
 }
 
 // Validate checks fields and their relations; the error names the key.
-func (c Config) Validate() error { return errors.Join(c.Network.validate(), c.validateRest()) }
+func (c Config) Validate() error {
+	return errors.Join(c.Network.validate(), c.validateRest(), c.Auth.CheckFile())
+}
 
 // validate refuses a port that this broker needs for something else. Ports of the kernel's choice are none's business.
 func (n Network) validate() error {
@@ -155,7 +171,7 @@ func (n Network) validate() error {
 	case n.HAListenPort == n.ListenPort:
 		use = "listenPort, where clients connect"
 	case n.HAListenPort == n.ListenPort-2:
-		use = "listenPort - 2, the fast port of clients"
+		use = "listenPort - 2, the VIP channel port"
 	default:
 		return nil
 	}
@@ -182,7 +198,7 @@ func (c Config) validateRest() error {
 	case r.Role != Slave && c.Identity.ID != 0:
 		errs = append(errs, fmt.Errorf("brokerId=%d: a master has brokerId=0", c.Identity.ID))
 	}
-	errs = append(errs, c.Replication.HA.Validate(), c.stored(0).Validate())
+	errs = append(errs, c.Replication.HA.Validate(), c.stored(0).Validate(), c.Auth.Validate())
 	errs = append(errs, c.Topic.Validate(), c.Delay.Validate(), c.Register.Validate(), c.Metrics.Validate(), c.Live.Validate())
 	return errors.Join(errs...)
 }
@@ -193,17 +209,13 @@ func (r Reloadable) Validate() error {
 		return fmt.Errorf("brokerPermission=%d: must be from 0 to 7", p)
 	}
 	// It becomes a property of every message, whose separators are control characters.
-	if id := r.Produce.RegionID; len(id) > regionBytesMax || strings.Trim(id, regionChars) != "" {
-		return fmt.Errorf("regionId=%q: only letters, digits and -_. are allowed, at most %d of them", id, regionBytesMax)
+	if id := r.Produce.RegionID; len(id) > regionBytesMax || strings.ContainsFunc(id, func(r rune) bool { return r < ' ' }) {
+		return fmt.Errorf("regionId=%q: must be at most %d bytes, without control characters", id, regionBytesMax)
 	}
 	return nil
 }
 
-// What a regionId may be made of.
-const (
-	regionBytesMax = 127
-	regionChars    = "-_.0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
-)
+const regionBytesMax = 127
 
 // asked is what of r is about acknowledgements.
 func (r Reloadable) asked() role.Asked {
@@ -229,6 +241,9 @@ func (c Config) stored(openFiles int) store.Config {
 		s.OpenFilesMax = min(s.OpenFilesMax, openFiles)
 	}
 	s.SyncFlush, s.Retention, s.Read = c.SyncFlush, c.Live.Retention, c.Live.Read
+	if !c.SyncFlush {
+		s.CheckpointBytes *= asyncCheckpointFactor
+	}
 	// What consumers may see of the end that a start finds is for the replicas, or the master, to say.
 	s.HoldConfirmed = c.Replication.Controller.Enabled || c.Replication.Role == Slave || c.Replication.Role == SyncMaster && c.Live.Quorum.InSyncReplicas > 1
 	if levels, err := delay.ParseLevels(c.Delay.Levels); err == nil { // else Validate names it
@@ -236,6 +251,10 @@ func (c Config) stored(openFiles int) store.Config {
 	}
 	return s
 }
+
+// asyncCheckpointFactor spaces out checkpoints under ASYNC_FLUSH. Each rewrites up to 20 MB of index slots and flushes every
+// changed queue. A start after a crash replays at most about 384 MiB instead of 48.
+const asyncCheckpointFactor = 8
 
 // ListensForReplicas says whether the HA port is opened.
 func (c Config) ListensForReplicas() bool {
@@ -263,48 +282,25 @@ func (c Config) ReplicationKeys() advice.Keys {
 		SlaveTimeoutMillis: int(c.Live.Write.ReplicaTimeout.Milliseconds()), ReplicaAck: ack,
 		HeartbeatMillis: int(c.Replication.HA.Heartbeat.Milliseconds()), HousekeepingMillis: int(c.Replication.HA.Housekeeping.Milliseconds()),
 		Duplication: c.Replication.Duplication, ControllerMode: c.Replication.Controller.Enabled, AllAckInSyncStateSet: c.Replication.Controller.AllAck,
+		Unfenced: !c.Replication.Controller.Keeper.Leased(),
 	}
-}
-
-// Promise says in one line what an OK to a send means under this configuration.
-func (c Config) Promise() string {
-	copies := ""
-	if c.Replication.Controller.Enabled {
-		return c.controlledPromise()
-	}
-	if c.Replication.Role == Slave {
-		return "this broker is a replica and takes no messages"
-	}
-	switch need, least := c.ReplicationKeys().Copies(); {
-	case least < need:
-		copies = fmt.Sprintf(" and held by %d brokers, or by fewer while replicas are missing, at least %d", need, least)
-	case need > 1:
-		copies = fmt.Sprintf(" and held by %d brokers (without replicas sends are not acknowledged)", need)
-	}
-	if _, memory := c.Store.FS.(*vfs.Memory); memory {
-		return "an OK means: held in the memory of this process" + copies + "; it is gone when the process is"
-	}
-	if c.SyncFlush {
-		return "an OK means: flushed to this broker's disk" + copies + "; it survives kill -9 and power loss"
-	}
-	return fmt.Sprintf("an OK means: written to this broker's operating system%s; it survives kill -9 and is on disk within about %s, "+
-		"a power loss before that loses it (flushDiskType=SYNC_FLUSH waits for the disk)", copies, c.Store.FlushInterval)
 }
 
 // advertised returns the address that a configured host and port are announced as, and its numeric form.
 func advertised(host string, port int) (string, net.IP, error) {
-	if host == "" {
+	if host = strings.Trim(host, "[]"); host == "" {
 		ip, err := firstAddress()
 		if err != nil {
 			return "", nil, err
 		}
 		host = ip.String()
 	}
-	ip := net.ParseIP(host)
+	literal, _, _ := strings.Cut(host, "%") // without the zone of an IPv6 address
+	ip := net.ParseIP(literal)
 	if ip == nil {
 		found, err := net.LookupIP(host) //nolint:noctx // once at the start, and nothing can go on without it
 		if err != nil {
-			return "", nil, fmt.Errorf("brokerIP1=%s: %w", host, err)
+			return "", nil, fmt.Errorf("cannot resolve the advertised host %q (brokerIP1, brokerIP2): %w", host, err)
 		}
 		ip = found[0]
 	}

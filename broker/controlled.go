@@ -48,21 +48,10 @@ func (c Config) leavesControllers() error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
-		return fmt.Errorf("look for %s: %w", promise, err)
+		return fmt.Errorf("check %s: %w", promise, err)
 	}
-	return fmt.Errorf("%s: this store is a member's of a group under Controllers, and enableControllerMode is not true: "+
-		"set it, with controllerAddr. To leave the Controllers for good, remove %s and %s: this store must never go back to that group then", promise, promiseName, identityName)
-}
-
-func (c Config) controlledPromise() string {
-	copies := fmt.Sprintf("flushed by %d brokers of the sync-state set", max(c.Live.Quorum.InSyncReplicas, 1))
-	if c.Replication.Controller.AllAck {
-		copies = "flushed by every broker of the sync-state set"
-	}
-	if !c.Replication.Controller.Keeper.Leased() {
-		return "an OK means: " + copies + "; UNFENCED (controllerLease=compat): a master that is cut off goes on writing, and what it acknowledges then can be lost"
-	}
-	return "an OK means: " + copies + ", under a lease that a Controller granted; a broker without one takes no messages"
+	return fmt.Errorf("%s: this store belongs to a replica group managed by Controllers, but enableControllerMode is not true; "+
+		"set it and controllerAddr. To leave Controller mode permanently, remove %s and %s; this store must then never rejoin that group", promise, promiseName, identityName)
 }
 
 func (c Config) controlledPolicy() authority.Policy {
@@ -81,7 +70,7 @@ func (b *Broker) openAuthority() (err error) {
 	}
 	cfg.Heartbeat = b.cfg.Replication.HA.AliveInterval
 	b.authority, err = authority.New(cfg, b.cfg.controlledPolicy(), b.cfg.Replication.HA.Timing(), self.Cluster, self.Name, b.addr, authority.Deps{
-		Log:         followedLog{b.store, b.lowerProgress},
+		Log:         followedLog{b.store, b},
 		Controllers: authority.NewRemote(b.outgoing, authority.SplitAddrs(cfg.Controllers), self.Cluster, self.Name, b.addr, cfg),
 		Files:       fsys,
 		Identity:    path.Join(b.cfg.Store.RootDir, identityName),
@@ -133,19 +122,9 @@ func (b *Broker) masterDuties(ctx context.Context, a ha.Authority) error {
 	b.whole.Store(true)
 	defer b.whole.Store(false)
 	if err := b.makeMissing(nil); err != nil { // the last master may have gone before it told of them
-		b.logger.Warn("topics of messages that are here are not known, and not made", "error", err)
+		b.logger.Warn("cannot create missing topics for stored messages", "error", err)
 	}
-	errs := make(chan error, 2)
-	go func() { errs <- b.delays.Lead(ctx) }()
-	go func() {
-		defer b.transactions.Reset()
-		if err := b.transactions.Load(ctx); err != nil {
-			errs <- err
-			return
-		}
-		errs <- b.transactions.Run(ctx)
-	}()
-	return errors.Join(<-errs, <-errs)
+	return b.runMasterTasks(ctx)
 }
 
 // replicaDuties are what a broker does while it follows: its tables become the master's.

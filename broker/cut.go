@@ -13,20 +13,30 @@ import (
 // would be passed over.
 type followedLog struct {
 	*store.Store
-	lower func(ends map[consumequeue.Key]int64) error
+	broker *Broker
 }
 
-func (l followedLog) TruncateTo(at int64) error {
-	if err := l.lower(l.CutAt(at)); err != nil {
+func (l followedLog) TruncateTo(at int64) error { return l.broker.timers.Truncate(at, l.truncate) }
+
+func (l followedLog) truncate(at int64) error {
+	ends, err := l.QueueEndsAt(at)
+	if err != nil {
 		return err
 	}
-	return l.Store.TruncateTo(at)
+	if err := l.broker.lowerProgress(ends); err != nil {
+		return err
+	}
+	if window := l.broker.dedup; window != nil {
+		return window.Truncate(at, l.truncateStore)
+	}
+	return l.truncateStore(at)
 }
 
 // lowerProgress takes whatever is beyond the ends of queues back to them.
 func (b *Broker) lowerProgress(ends map[consumequeue.Key]int64) (err error) {
 	for queue, end := range ends {
 		b.offsets.Cut(queue.Topic, queue.ID, end)
+		err = errors.Join(err, b.popping.Cut(queue.Topic, queue.ID, end))
 		if queue.Topic == delay.Topic {
 			err = errors.Join(err, b.delays.Cut(queue.ID, end))
 		}

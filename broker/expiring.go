@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/event"
+	"github.com/quorate/quorate/broker/internal/pop"
 )
 
 // unread is what a group has not consumed of a topic.
@@ -27,12 +28,12 @@ func (b *Broker) expiring(from, to int64) {
 				first, err := b.store.QueueFrom(topic, id, from)
 				end, failed := b.store.QueueFrom(topic, id, to)
 				if err = errors.Join(err, failed); err != nil {
-					b.logger.Warn("what consumers lose to retention is not known", slog.String("topic", topic), slog.Int("queue", int(id)), slog.Any("error", err))
+					b.logger.Warn("cannot count the unconsumed messages that retention will delete", slog.String("topic", topic), slog.Int("queue", int(id)), slog.Any("error", err))
 					continue
 				}
 				u.messages += max(0, end-max(next, first))
 			}
-			if u.messages > 0 {
+			if u.messages > 0 && group != pop.ReviveGroup {
 				all = append(all, u)
 			}
 		}
@@ -46,7 +47,7 @@ func (b *Broker) expiring(from, to int64) {
 	const named = 4
 	var who []string
 	for _, u := range all[:min(named, len(all))] {
-		who = append(who, fmt.Sprintf("%s has not consumed %d of %s", u.group, u.messages, u.topic))
+		who = append(who, fmt.Sprintf("%s has not consumed %d messages of %s", u.group, u.messages, u.topic))
 	}
 	if len(all) > named {
 		who = append(who, fmt.Sprintf("and %d more", len(all)-named))

@@ -81,7 +81,8 @@ func TestAGroupOfAnOlderStoreIsServed(t *testing.T) {
 	n.heartbeat("c", consumer("my.group", "T"))
 	require.Len(t, n.pull("my.group", "T", 0), 1)
 	beat := protocol.HeartbeatData{ClientID: "c", ConsumerDataSet: []protocol.ConsumerData{consumer("your.group", "T")}}
-	n.refused(&protocol.HeartbeatRequest{}, beat, protocol.InvalidParameter)
+	n.must(&protocol.HeartbeatRequest{}, beat, nil)
+	n.refused(&protocol.PullMessageRequest{ConsumerGroup: "your.group", Topic: "T"}, nil, protocol.SubscriptionGroupNotExist)
 }
 
 func TestTopicsOfALostTableComeBackToBeRead(t *testing.T) {

@@ -14,8 +14,13 @@ func (b *Broker) openMetrics() (err error) {
 		return nil
 	}
 	b.figures, err = metrics.New(b.cfg.Metrics, metrics.Sources{
-		Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, Store: b.store, Progress: b.offsets, Topics: b.topics, Groups: b.groups,
+		Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, Store: b.store, Progress: b.lag(), Topics: b.topics, Groups: b.groups,
 		Clients: b.clients, Meter: b.meter, Role: b.role, Half: b.transactions.Waiting, Duties: b.standing, AtWork: b.atWork, Ready: b.ready, Writable: b.Writable, Refused: b.pipeline.Refused,
+		InSync:     b.inSync,
+		Access:     b.access,
+		Dedup:      b.dedup,
+		Pop:        b.popping,
+		Timers:     b.timers,
 		Permission: func() int32 { return b.settings.current().Live.Produce.BrokerPermission },
 	}, b.component("metrics"))
 	return err
@@ -26,6 +31,7 @@ func (b *Broker) standing() metrics.Duties {
 	escaped, failures := b.bridge.Counts()
 	return metrics.Duties{
 		Acting: b.role.Acting(), Escaped: escaped, EscapeFailures: failures, OverdueDelays: b.delays.Overdue(), PendingHalf: b.transactions.Pending(),
+		Undeliverable: b.parked.Reported(),
 	}
 }
 
@@ -43,7 +49,7 @@ func (b *Broker) atWork() map[string]int64 {
 // ready says why a client that asks a NameServer does not find this broker.
 func (b *Broker) ready() error {
 	if now, of := b.registrar.Registered(); of > 0 && now == 0 {
-		return fmt.Errorf("not registered at any of %d NameServers", of)
+		return fmt.Errorf("not registered with any of %d NameServers", of)
 	}
 	return nil
 }
@@ -63,7 +69,7 @@ func (b *Broker) lacks() (word, why string) {
 		return err.Lacks(), err.Err.Error()
 	}
 	if s := b.store.Stats(); !s.Writable {
-		return protocol.LacksStore, fmt.Sprintf("the disk of the log is full: %.0f %% are used", 100*s.CommitLogDiskRatio)
+		return protocol.LacksStore, s.NotWritableReason
 	}
 	return "", ""
 }

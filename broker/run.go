@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/broker/produce"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -49,7 +50,7 @@ func Listen(ctx context.Context, cfg *Config) (l Listeners, err error) {
 		return l, fmt.Errorf("listenPort=%d: %w", cfg.Network.ListenPort, err)
 	}
 	if l.Fast, err = open(fast); err != nil {
-		return Listeners{}, errors.Join(fmt.Errorf("fast port %d (listenPort - 2): %w", fast, err), l.Main.Close())
+		return Listeners{}, errors.Join(fmt.Errorf("VIP channel port %d (listenPort - 2): %w", fast, err), l.Main.Close())
 	}
 	if addr, ok := l.Main.Addr().(*net.TCPAddr); ok {
 		cfg.Network.ListenPort = addr.Port
@@ -58,7 +59,7 @@ func Listen(ctx context.Context, cfg *Config) (l Listeners, err error) {
 		return l, nil
 	}
 	if l.HA, err = open(replicas); err != nil {
-		return Listeners{}, errors.Join(fmt.Errorf("HA port %d (haListenPort, else listenPort + 1): %w", replicas, err), l.Close())
+		return Listeners{}, errors.Join(fmt.Errorf("HA port %d (haListenPort, default listenPort + 1): %w", replicas, err), l.Close())
 	}
 	if addr, ok := l.HA.Addr().(*net.TCPAddr); ok {
 		cfg.Network.HAListenPort = addr.Port
@@ -71,7 +72,7 @@ func (b *Broker) warn(found []advice.Finding) []string {
 	var lines []string
 	for _, f := range found {
 		if f.Severity > advice.Note {
-			b.logger.Warn("replication keys", "key", f.Key, "meaning", f.Text, "remedy", f.Remedy)
+			b.logger.Warn("check the replication settings", "key", f.Key, "meaning", f.Text, "remedy", f.Remedy)
 			lines = append(lines, f.String())
 		}
 	}
@@ -81,11 +82,11 @@ func (b *Broker) warn(found []advice.Finding) []string {
 // Run serves until ctx ends. Parts start bottom-up and stop in reverse: the NameServers forget the broker first, then
 // requests drain, loops end, tables are written, and the log is flushed and checkpointed. Close follows.
 func (b *Broker) Run(ctx context.Context, l Listeners) error {
-	b.logger.Info("broker starts", "cluster", b.cfg.Identity.Cluster, "broker", b.cfg.Identity.Name, "address", b.addr,
+	b.logger.Info("broker starting", "cluster", b.cfg.Identity.Cluster, "broker", b.cfg.Identity.Name, "address", b.addr,
 		"acknowledgement", b.cfg.Promise())
 	started := event.Event{Kind: event.Started, Replica: b.cfg.Identity.ID, Addr: b.addr, Reason: b.cfg.Replication.Role}
 	if b.authority != nil {
-		started.Replica, started.Reason = event.NoReplica, "its id and its role come from the Controllers"
+		started.Replica, started.Reason = event.NoReplica, "broker id and role are assigned by the Controllers"
 	}
 	b.events.Add(started)
 	b.warn(b.cfg.Advice())
@@ -94,6 +95,11 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 	g.Add("offsets", func(ctx context.Context) error {
 		return b.offsets.Run(ctx, b.cfg.Offset.PersistInterval, b.component("offset"))
 	})
+	if b.dedup != nil {
+		g.Add("deduplication", b.dedup.Run)
+	}
+	b.addAccess(&g)
+	g.Add("journals", b.journals.run)
 	g.Add("events", b.events.Run)
 	g.Add("term", b.role.Hold)
 	if l.HA != nil {
@@ -107,23 +113,24 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 		g.Add("coming online", b.comeOnline)
 	}
 	g.Add("meter", b.meter.Run)
+	g.Add("timers", b.timers.Run)
 	b.addDuties(&g)
 	g.Add("clients", b.clients.Run)
 	g.Add("pulls", b.pulling.Run)
 	g.Add("sends", b.producing.Run)
 	g.Add("main port", b.serve("main", l.Main, false))
 	if l.Fast != nil {
-		g.Add("fast port", b.serve("fast", l.Fast, true))
+		g.Add("VIP channel port", b.serve("fast", l.Fast, true))
 	}
 	if l.Metrics != nil && b.figures != nil {
 		g.Add("metrics", func(ctx context.Context) error { return b.figures.Serve(ctx, l.Metrics) })
 	}
 	if b.authority != nil {
-		g.Add("succession", b.authority.Succession)
+		g.Add("lease release", b.authority.Succession)
 	}
 	g.Add("registrar", b.whenOnline(b.registrar.Run))
 	if b.authority != nil {
-		g.Add("farewell", b.authority.Farewell)
+		g.Add("graceful switchover", b.authority.Farewell)
 	}
 	return g.Run(ctx)
 }
@@ -140,20 +147,14 @@ func (b *Broker) addDuties(g *lifecycle.Group) {
 		g.Add("acting master", func(ctx context.Context) error { return b.role.Act(ctx, b.actingDuties) })
 	} else { // these write messages
 		g.Add("watch", func(ctx context.Context) error { return b.events.Watch(ctx, b.writesStopped, b.role.Look) })
-		g.Add("delays", b.whenOnline(b.delays.Lead))
-		g.Add("transactions", b.whenOnline(func(ctx context.Context) error {
-			if err := b.transactions.Load(ctx); err != nil {
-				return err
-			}
-			return b.transactions.Run(ctx)
-		}))
+		g.Add("master tasks", b.whenOnline(b.runMasterTasks))
 	}
 }
 
 func (b *Broker) serve(name string, l net.Listener, fast bool) func(context.Context) error {
 	s := remoting.NewServer(remoting.ServerConfig{
-		Name: name, Fast: fast, IdleTimeout: b.cfg.Network.IdleTimeout, TLS: b.deps.TLS, Slots: b.deps.Slots,
-		GiveUp: b.role.GiveUp, Answered: b.meter.Answered,
+		Name: name, Fast: fast, IdleTimeout: conf.ZeroIsNever(b.cfg.Network.IdleTimeout), TLS: b.deps.TLS, Slots: b.deps.Slots,
+		GiveUp: b.role.GiveUp, Answered: b.meter.Answered, Gate: b.access.Gate,
 	}, b.router, b.responseFor, func(c *remoting.Conn) { b.clients.Closed(c) }, b.logs)
 	b.servers = append(b.servers, s)
 	return func(ctx context.Context) error { return s.Serve(ctx, l) }
@@ -183,16 +184,16 @@ func (b *Broker) responseFor(err error) *remoting.Reply {
 	case errors.As(err, &refused):
 		return &remoting.Reply{Code: produce.CodeOf(refused), Remark: refused.Error()}
 	case errors.Is(err, store.ErrNotWritable), errors.Is(err, store.ErrDiskFull):
-		return &remoting.Reply{Code: protocol.ServiceNotAvailable, Remark: "the store takes no writes now"}
+		return &remoting.Reply{Code: protocol.ServiceNotAvailable, Remark: "the store is not writable"}
 	case errors.Is(err, store.ErrQueueNotFound), errors.Is(err, store.ErrRecordNotFound):
 		return &remoting.Reply{Code: protocol.SystemError, Remark: "no such message"}
 	case errors.Is(err, store.ErrCorrupt): // the operator may skip it by moving the group's offset
 		return &remoting.Reply{Code: protocol.SystemError, Remark: err.Error()}
 	case errors.Is(err, context.DeadlineExceeded):
-		return &remoting.Reply{Code: protocol.SystemBusy, Remark: "the request took too long"}
+		return &remoting.Reply{Code: protocol.SystemBusy, Remark: "request timed out"}
 	case errors.Is(err, context.Canceled):
-		return &remoting.Reply{Code: protocol.SystemBusy, Remark: "the broker stops, or the connection closed"}
+		return &remoting.Reply{Code: protocol.SystemBusy, Remark: "request canceled: the broker is shutting down or the connection closed"}
 	}
 	b.logger.Error("request failed", "error", err)
-	return &remoting.Reply{Code: protocol.SystemError, Remark: "internal error, the broker's log has the details"}
+	return &remoting.Reply{Code: protocol.SystemError, Remark: "internal error; see the broker log for details"}
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -11,6 +12,8 @@ import (
 	"github.com/quorate/quorate/broker/role"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/javaconf"
+	"github.com/quorate/quorate/internal/javakeys"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -37,6 +40,7 @@ func newSettings(b *Broker) *settings {
 		apply: func(before, r Reloadable) error {
 			b.producing.Reload(r.Produce)
 			b.pulling.Reload(r.Pull)
+			b.popping.Reload(r.Pop)
 			b.topics.Reload(r.Topic)
 			b.groups.Reload(r.Group)
 			b.registrar.Permit(r.Produce.BrokerPermission)
@@ -86,6 +90,9 @@ func (s *settings) Update(text []byte) (warnings []string, err error) {
 	if err := s.allowed(values, &next); err != nil {
 		return nil, err
 	}
+	for _, w := range (javaconf.Reader{Fields: conf.Fields(&next.Live), Java: javakeys.BrokerDefaults()}).Clamp(values) {
+		warnings = append(warnings, w.String())
+	}
 	if _, err := conf.Bind(values, nil, &next.Live); err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
@@ -93,12 +100,8 @@ func (s *settings) Update(text []byte) (warnings []string, err error) {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
 	if s.b.save != nil {
-		changed := map[string]string{}
-		for key, v := range values {
-			changed[key] = v.Text
-		}
-		if err := s.b.save(changed); err != nil {
-			return nil, fmt.Errorf("keep changed configuration: %w", err)
+		if err := s.b.save(values.Texts()); err != nil {
+			return nil, protocol.Errorf(protocol.SystemError, "the update was not applied because it cannot be saved: %v; make the file writable, or edit it and restart", err)
 		}
 	}
 	if err := s.b.apply(s.cfg.Live, next.Live); err != nil { // Validate has passed
@@ -107,7 +110,7 @@ func (s *settings) Update(text []byte) (warnings []string, err error) {
 	s.cfg = next
 	s.version = s.version.Next(s.cfg.Store.Now())
 	if aboutReplication(values) {
-		warnings = s.b.warn(next.Advice())
+		warnings = append(warnings, s.b.warn(next.Advice())...)
 	}
 	return warnings, nil
 }
@@ -123,20 +126,29 @@ func aboutReplication(changed conf.Values) bool {
 
 // fixedBecause says why keys that operators of RocketMQ change while a broker runs stay as they are here.
 var fixedBecause = map[string]string{
-	"flushDiskType":          "what an OK means would change while producers rely on it",
-	"brokerRole":             "who acknowledges what is decided once per mastership",
-	"maxMessageSize":         "buffers and limits of the log are sized by it",
-	"storePathRootDir":       "the store lies there",
-	"storePathCommitLog":     "the store lies there",
-	"messageIndexEnable":     "an index with a gap would find a part of the messages only",
-	"messageDelayLevel":      "messages that wait were given their times by it",
-	"listenPort":             "clients were told of it",
-	"namesrvAddr":            "a broker that changes NameServers is taken back from the former ones by its stop",
-	"flushIntervalCommitLog": "what a power loss may take is promised at the start",
+	"flushDiskType":          "producers rely on the durability of acknowledgements",
+	"brokerRole":             "the acknowledgement mode is fixed while the broker is master",
+	"maxMessageSize":         "it sizes the CommitLog's buffers",
+	"storePathRootDir":       "the store is open",
+	"storePathCommitLog":     "the store is open",
+	"messageIndexEnable":     "queries would miss messages",
+	"messageDelayLevel":      "pending delayed messages depend on it",
+	"listenPort":             "it is advertised to clients",
+	"namesrvAddr":            "the broker unregisters from its current NameServers at shutdown",
+	"flushIntervalCommitLog": "it bounds the data that a power loss can destroy",
 }
+
+// plainName is the free text that a request may write to the configuration file.
+var plainName = regexp.MustCompile(`^[\pL\pN_.-]*$`)
 
 // allowed refuses the first key that cannot change now.
 func (s *settings) allowed(values conf.Values, cfg *Config) error {
+	if err := conf.CheckBlackList(values, cfg.ConfigBlackList); err != nil {
+		return protocol.Errorf(protocol.NoPermission, "%v", err)
+	}
+	if id := values["regionId"].Text; !plainName.MatchString(id) {
+		return protocol.Errorf(protocol.InvalidParameter, "regionId=%.128q: only letters, digits and -_. are allowed in an update", id)
+	}
 	live, known := map[string]bool{}, map[string]bool{}
 	for _, f := range conf.Fields(&cfg.Live) {
 		live[f.Key] = true
@@ -151,7 +163,7 @@ func (s *settings) allowed(values conf.Values, cfg *Config) error {
 		case known[key]:
 			why := fixedBecause[key]
 			if why == "" {
-				why = "it is read once, at the start"
+				why = "it is read only at startup"
 			}
 			return protocol.Errorf(protocol.NoPermission, "%s can only be changed in the configuration file, with a restart: %s", key, why)
 		case unused:

@@ -24,8 +24,23 @@ const (
 // whoever is about to enter. It does nothing at a broker that is no master under leases; elsewhere replicas copy the tables
 // every few seconds. One that has just entered the set may not be known by its address yet, nor know its master: it is told
 // again.
-func (b tables) Tell(ctx context.Context) error {
-	if b.authority == nil || !b.authority.Leads() {
+func (b tables) Tell(ctx context.Context) error { return b.tell(ctx, protocol.SyncTablesRequest{}) }
+
+// tellOffsets is Tell including consumer offsets.
+func (b tables) tellOffsets(ctx context.Context) error {
+	return b.tell(ctx, protocol.SyncTablesRequest{Progress: new(true)})
+}
+
+// deletions replicates topic deletions.
+type deletions tables
+
+// Tell also waits until the replicas' logs have reached each deletion, which they cannot apply earlier.
+func (b deletions) Tell(ctx context.Context) error {
+	return tables(b).tell(ctx, protocol.SyncTablesRequest{Deletions: new(true)})
+}
+
+func (b tables) tell(ctx context.Context, req protocol.SyncTablesRequest) error {
+	if b.authority == nil || !b.authority.Leads() && !b.authority.JustDeposed() {
 		return nil
 	}
 	if s := b.authority.State(); !s.Leases || s.Unfenced {
@@ -34,25 +49,29 @@ func (b tables) Tell(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, tellMax)
 	defer cancel()
 	for {
-		failed := b.tellAll(ctx)
+		failed := b.tellAll(ctx, req)
 		if failed == nil {
 			return nil
+		}
+		if !b.authority.Leads() {
+			return protocol.Errorf(protocol.SystemError, "change not replicated: this broker is no longer the master; retry at the new master")
 		}
 		select {
 		case <-time.After(tellPause):
 		case <-ctx.Done():
 			return protocol.Errorf(protocol.SystemError,
-				"the change is made at this master, and may be lost with it: %v; say it again once the member is back or has left the set", failed)
+				"change applied on the master but not replicated, so a failover may lose it: %v; retry once the replica is back or has left the SyncStateSet", failed)
 		}
 	}
 }
 
 // tellAll tells the members that the set has now.
-func (b tables) tellAll(ctx context.Context) error {
+func (b tables) tellAll(ctx context.Context, req protocol.SyncTablesRequest) error {
 	v, self, set := b.authority.View(), b.authority.ID(), b.authority.Awaited()
 	if !set.Has(self) { // the set ends with the term
-		return errors.New("this broker is no master any more")
+		return errors.New("this broker is no longer the master")
 	}
+	req.MasterEpoch = int32(v.Epoch)
 	others := b.role.Others(ctx)
 	answers := make(chan error, set.Size())
 	for _, id := range set.IDs() {
@@ -61,7 +80,7 @@ func (b tables) tellAll(ctx context.Context) error {
 				answers <- nil
 				return
 			}
-			answers <- b.tellOne(ctx, id, others[int64(id)], &protocol.SyncTablesRequest{MasterEpoch: int32(v.Epoch)})
+			answers <- b.tellOne(ctx, id, others[int64(id)], &req)
 		}()
 	}
 	var failed error
@@ -78,7 +97,7 @@ func (b tables) introduce(ctx context.Context, id ha.BrokerID, addr string, epoc
 
 func (b tables) tellOne(ctx context.Context, id ha.BrokerID, addr string, req *protocol.SyncTablesRequest) error {
 	if addr == "" {
-		return fmt.Errorf("no NameServer knows broker %d of the sync-state set", id)
+		return fmt.Errorf("broker %d of the SyncStateSet is not registered with any NameServer", id)
 	}
 	if _, err := remoting.InvokeTyped(ctx, b.outgoing, addr, req, nil, nil); err != nil {
 		return fmt.Errorf("broker %d at %s: %w", id, addr, err)
@@ -88,16 +107,42 @@ func (b tables) tellOne(ctx context.Context, id ha.BrokerID, addr string, req *p
 
 // syncTables is QUORATE_SYNC_TABLES.
 func (b *Broker) syncTables(ctx context.Context, c remoting.Call[protocol.SyncTablesRequest]) (*remoting.Reply, error) {
-	v := b.authority.View()
-	if v.Epoch != ha.MasterEpoch(c.Header.MasterEpoch) || b.authority.Leads() {
-		return nil, protocol.Errorf(protocol.SystemError, "this broker is at epoch %d, whose master is broker %d", v.Epoch, v.Master)
+	if err := b.followsEpoch(c.Header.MasterEpoch); err != nil {
+		return nil, err
 	}
 	take := b.metadata.Topics
 	if c.Header.Progress != nil && *c.Header.Progress {
-		take = b.metadata.All
+		take = func(ctx context.Context) error { return errors.Join(b.metadata.All(ctx), b.access.Sync(ctx)) }
 	}
 	if err := take(ctx); err != nil {
-		return nil, protocol.Errorf(protocol.SystemError, "tables are not taken from the master: %v", err)
+		return nil, protocol.Errorf(protocol.SystemError, "cannot sync metadata from the master: %v", err)
+	}
+	if c.Header.Deletions != nil && *c.Header.Deletions && b.topics.Behind() {
+		return nil, protocol.Errorf(protocol.SystemError, "the replica's log has not reached the topic deletion yet")
+	}
+	// Checked again: after a fence, the successor may be running without this change.
+	if err := b.followsEpoch(c.Header.MasterEpoch); err != nil {
+		return nil, err
 	}
 	return &remoting.Reply{}, nil
+}
+
+// followsEpoch fails unless this broker is a replica of that epoch's master and has not fenced it.
+func (b *Broker) followsEpoch(epoch int32) error {
+	if v := b.authority.View(); v.Epoch != ha.MasterEpoch(epoch) || v.Master == 0 || v.Master == b.authority.ID() {
+		return protocol.Errorf(protocol.SystemError, "this broker is at epoch %d, whose master is broker %d", v.Epoch, v.Master)
+	}
+	return nil
+}
+
+// dropDeletedOffsets completes topic deletions that a crash interrupted: left-over offsets would skip the messages of a new
+// topic with the same name.
+func (b *Broker) dropDeletedOffsets() error {
+	s, queues := b.topics.Snapshot(), b.store.Topics()
+	for name := range s.Deleted {
+		if s.Topics[name] == nil && len(queues[name]) == 0 {
+			b.offsets.RemoveTopic(name)
+		}
+	}
+	return b.offsets.Persist()
 }

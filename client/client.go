@@ -1,6 +1,6 @@
 // Package client is a small producer and consumer over the remoting protocol, for the product's own commands and tests:
 // try, msg, bench. Users have RocketMQ's clients; nothing here is promised to them. It leaves to them what those commands
-// do not need: broadcasting, namespaces, trace, pop.
+// do not need: broadcasting, namespaces, trace.
 package client
 
 import (
@@ -22,13 +22,14 @@ type Config struct {
 	NameServers       []string // "host:port"
 	Dial              remoting.Dialer
 	TLS               *remoting.ClientTLS
-	ID                string        // default: host@pid#number, unique in the process
-	RequestTimeout    time.Duration // of one attempt, 3 s
-	HeartbeatInterval time.Duration // 30 s
-	RouteInterval     time.Duration // 30 s
-	RebalanceInterval time.Duration // 20 s
-	OffsetInterval    time.Duration // between two commits of consumer progress, 5 s
-	SuspendTimeout    time.Duration // how long a broker may hold a pull that finds nothing, 15 s
+	Credentials       *remoting.Credentials // nil: anonymous
+	ID                string                // default: host@pid#number, unique in the process
+	RequestTimeout    time.Duration         // of one attempt, 3 s
+	HeartbeatInterval time.Duration         // 30 s
+	RouteInterval     time.Duration         // 30 s
+	RebalanceInterval time.Duration         // 20 s
+	OffsetInterval    time.Duration         // between two commits of consumer progress, 5 s
+	SuspendTimeout    time.Duration         // how long a broker may hold a pull that finds nothing, 15 s
 }
 
 // Defaults, as RocketMQ's clients have them.
@@ -92,7 +93,7 @@ func New(cfg Config, logger *slog.Logger) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
-	c.remoting = remoting.NewClient(remoting.ClientConfig{Dial: cfg.Dial, TLS: cfg.TLS, Router: router}, logger)
+	c.remoting = remoting.NewClient(remoting.ClientConfig{Dial: cfg.Dial, TLS: cfg.TLS, Credentials: cfg.Credentials, Router: router}, logger)
 	return c, nil
 }
 

@@ -11,14 +11,15 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 
+	"github.com/quorate/quorate/internal/inflate"
 	"github.com/quorate/quorate/message"
 )
 
 var packers = map[message.SysFlag]func(io.Writer) io.WriteCloser{
-	0:               func(w io.Writer) io.WriteCloser { return zlib.NewWriter(w) },
-	compressionZlib: func(w io.Writer) io.WriteCloser { return zlib.NewWriter(w) },
-	compressionLZ4:  func(w io.Writer) io.WriteCloser { return lz4.NewWriter(w) },
-	compressionZstd: func(w io.Writer) io.WriteCloser {
+	0:            func(w io.Writer) io.WriteCloser { return zlib.NewWriter(w) },
+	inflate.Zlib: func(w io.Writer) io.WriteCloser { return zlib.NewWriter(w) },
+	inflate.LZ4:  func(w io.Writer) io.WriteCloser { return lz4.NewWriter(w) },
+	inflate.Zstd: func(w io.Writer) io.WriteCloser {
 		z, err := zstd.NewWriter(w, zstd.WithEncoderConcurrency(1))
 		if err != nil {
 			panic(err)
@@ -44,7 +45,7 @@ func TestBodiesOfEveryCompressionAreRead(t *testing.T) {
 	body := bytes.Repeat([]byte("hello "), 3000)
 	for kind := range packers {
 		packed := pack(t, kind, bytes.NewReader(body))
-		if kind == compressionLZ4 && !bytes.HasPrefix(packed, []byte{4, 0x22, 0x4d, 0x18}) {
+		if kind == inflate.LZ4 && !bytes.HasPrefix(packed, []byte{4, 0x22, 0x4d, 0x18}) {
 			t.Fatalf("RocketMQ writes LZ4 frames, this is %x", packed[:4])
 		}
 		m := &message.Message{

@@ -158,7 +158,7 @@ func (co *Consumer) rebalance(ctx context.Context, readers map[Queue]*reader) bo
 				continue // made by the first heartbeat; nothing is lost before
 			}
 			if ctx.Err() == nil {
-				co.client.logger.Warn("share of a topic unknown", "topic", topic, "error", err)
+				co.client.logger.Warn("cannot rebalance topic", "topic", topic, "error", err)
 			}
 			settled = false
 			// What this member has of the topic it keeps.
@@ -203,7 +203,7 @@ func (co *Consumer) share(ctx context.Context, topic string) ([]Queue, error) {
 	}
 	queues := r.readable(topic)
 	if len(queues) == 0 {
-		return nil, fmt.Errorf("topic %s has no queue to read", topic)
+		return nil, fmt.Errorf("topic %s has no readable queue", topic)
 	}
 	members, err := co.client.members(ctx, co.cfg.Group, r.addr(queues[0].BrokerName, true))
 	if err != nil {
@@ -232,7 +232,7 @@ func Allocate(queues []Queue, members []string, self string) []Queue {
 func (co *Consumer) read(ctx context.Context, q Queue) {
 	offset, err := co.start(ctx, q)
 	for err != nil {
-		if !co.pause(ctx, "queue not started", q, err, pullPause) {
+		if !co.pause(ctx, "cannot start consuming queue", q, err, pullPause) {
 			return
 		}
 		offset, err = co.start(ctx, q)
@@ -262,7 +262,7 @@ func (co *Consumer) fetch(ctx context.Context, q Queue, offset int64, out chan<-
 			Hold: co.client.cfg.SuspendTimeout,
 		})
 		if err != nil {
-			if !co.pause(ctx, "queue not read", q, err, pullPause) {
+			if !co.pause(ctx, "pull failed", q, err, pullPause) {
 				return
 			}
 			continue
@@ -281,7 +281,7 @@ func (co *Consumer) pause(ctx context.Context, what string, q Queue, err error, 
 	if ctx.Err() != nil {
 		return false
 	}
-	co.client.logger.Warn("tried again after a pause", "what", what, "queue", q.String(), "error", err)
+	co.client.logger.Warn("retrying after a pause", "what", what, "queue", q.String(), "error", err)
 	select {
 	case <-ctx.Done():
 		return false
@@ -343,10 +343,10 @@ func (co *Consumer) giveBack(ctx context.Context, q Queue, messages []*Received)
 	}
 	for _, m := range messages {
 		_, err := co.client.Invoke(ctx, addr, &protocol.ConsumerSendMsgBackRequest{
-			Offset: m.PhysicalOffset, Group: co.cfg.Group, OriginMsgID: m.OffsetID, OriginTopic: m.Topic,
+			Offset: m.PhysicalOffset, Group: co.cfg.Group, OriginMsgID: m.OffsetID, OriginTopic: m.Topic, RPC: addressedTo(q).RPC,
 		}, nil, nil)
 		if err != nil {
-			return fmt.Errorf("give back offset %d of %s: %w", m.Offset, q, err)
+			return fmt.Errorf("send back offset %d of %s: %w", m.Offset, q, err)
 		}
 	}
 	return nil
@@ -378,7 +378,7 @@ func (co *Consumer) commitQueue(ctx context.Context, q Queue) {
 		return
 	}
 	if err := co.client.Commit(ctx, co.cfg.Group, q, offset); err != nil {
-		co.client.logger.Warn("progress not committed", "queue", q.String(), "error", err)
+		co.client.logger.Warn("cannot commit consumer offset", "queue", q.String(), "error", err)
 		co.mu.Lock()
 		co.dirty[q] = true
 		co.mu.Unlock()
@@ -390,7 +390,7 @@ func (co *Consumer) release(ctx context.Context, q Queue) {
 	co.commitQueue(ctx, q)
 	if co.cfg.Orderly {
 		if err := co.unlock(ctx, q); err != nil {
-			co.client.logger.Warn("queue not unlocked", "queue", q.String(), "error", err)
+			co.client.logger.Warn("cannot unlock queue", "queue", q.String(), "error", err)
 		}
 	}
 	co.mu.Lock()
@@ -409,7 +409,7 @@ func (co *Consumer) lock(ctx context.Context, q Queue) error {
 		return fmt.Errorf("lock %s: %w", q, err)
 	}
 	if !slices.Contains(answer.LockOKMQSet, q) {
-		return fmt.Errorf("queue %s is locked by another member", q)
+		return fmt.Errorf("queue %s is locked by another consumer", q)
 	}
 	return nil
 }
@@ -421,7 +421,7 @@ func (co *Consumer) relock(ctx context.Context, readers map[Queue]*reader) {
 	}
 	for q, r := range readers {
 		if err := co.lock(ctx, q); err != nil && ctx.Err() == nil {
-			co.client.logger.Warn("lock lost", "queue", q.String(), "error", err)
+			co.client.logger.Warn("queue lock lost", "queue", q.String(), "error", err)
 			r.cancel()
 			<-r.done
 			co.release(ctx, q)
@@ -457,7 +457,7 @@ func (c *Client) forgetConsumer(ctx context.Context, co *Consumer) {
 	for _, addr := range c.brokerAddrs(true) {
 		_, err := c.Invoke(ctx, addr, &protocol.UnregisterClientRequest{ClientID: c.cfg.ID, ConsumerGroup: co.cfg.Group}, nil, nil)
 		if err != nil {
-			c.logger.Debug("leave not answered", "broker", addr, "error", err)
+			c.logger.Debug("cannot unregister consumer", "broker", addr, "error", err)
 		}
 	}
 }

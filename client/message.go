@@ -20,6 +20,10 @@ type Message struct {
 	DelayLevel int // 1..18, 0 is now
 	Flag       int32
 	Properties map[string]string
+
+	// Either makes this a timer message. Both are rounded up to milliseconds.
+	Delay     time.Duration
+	DeliverAt time.Time
 }
 
 // Received is one message as a consumer gets it.
@@ -61,6 +65,12 @@ func (m *Message) encode(id string, more ...string) message.Properties {
 	if m.DelayLevel > 0 {
 		pairs[message.DelayTimeLevel] = strconv.Itoa(m.DelayLevel)
 	}
+	if m.Delay > 0 {
+		pairs["TIMER_DELAY_MS"] = strconv.FormatInt((m.Delay-1).Milliseconds()+1, 10)
+	}
+	if !m.DeliverAt.IsZero() {
+		pairs["TIMER_DELIVER_MS"] = strconv.FormatInt(m.DeliverAt.Add(time.Millisecond-1).UnixMilli(), 10)
+	}
 	for i := 0; i+1 < len(more); i += 2 {
 		pairs[more[i]] = more[i+1]
 	}
@@ -73,7 +83,7 @@ func DecodeRecords(broker string, b []byte) ([]*Received, error) {
 	for len(b) > 0 {
 		r, err := message.DecodeRecord(b, true)
 		if err != nil {
-			return nil, fmt.Errorf("record %d of an answer: %w", len(all), err)
+			return nil, fmt.Errorf("record %d of the response: %w", len(all), err)
 		}
 		b = b[r.Size:]
 		all = append(all, newReceived(broker, &r))

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -56,6 +57,8 @@ type SendResult struct {
 	Durability      string
 	DurableReplicas string
 	MasterEpoch     string
+
+	RecallHandle string // of a timer message
 }
 
 // statusOf maps the response codes that a client takes as stored.
@@ -118,12 +121,12 @@ func (p *Producer) SendOneway(ctx context.Context, m *Message) error {
 // SendBatch sends messages of one topic as one request: all are stored one behind the other, or none.
 func (p *Producer) SendBatch(ctx context.Context, ms []*Message) (SendResult, error) {
 	if len(ms) == 0 {
-		return SendResult{}, errors.New("an empty batch")
+		return SendResult{}, errors.New("the batch is empty")
 	}
 	out := outgoing{topic: ms[0].Topic, batch: true}
 	for _, m := range ms {
-		if m.Topic != out.topic || m.DelayLevel > 0 {
-			return SendResult{}, errors.New("messages of a batch have one topic and no delay")
+		if m.Topic != out.topic || m.DelayLevel > 0 || m.Delay > 0 || !m.DeliverAt.IsZero() {
+			return SendResult{}, errors.New("all messages of a batch must have the same topic and no delay")
 		}
 		id := message.NewUniqueKey()
 		if out.id != "" {
@@ -165,7 +168,7 @@ func (p *Producer) sendOutgoing(ctx context.Context, out outgoing) (SendResult, 
 	for n := range 1 + p.cfg.Retries {
 		q, addr, err := p.choose(ctx, out.topic, avoid)
 		if n > 0 && (err != nil || addr == failed) {
-			if !pause(ctx, retryPause<<min(n-1, retryDoublings)) {
+			if !lifecycle.Sleep(ctx, retryPause<<min(n-1, retryDoublings)) {
 				break
 			}
 			q, addr, err = p.choose(ctx, out.topic, avoid)
@@ -200,15 +203,6 @@ const (
 	retryDoublings = 4
 )
 
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // choose picks a queue of the route of the moment, and the address it is sent to.
 func (p *Producer) choose(ctx context.Context, topic, avoid string) (Queue, string, error) {
 	r, err := p.client.routeForSend(ctx, topic, p.cfg.TopicQueues)
@@ -239,22 +233,22 @@ func (p *Producer) attemptAt(ctx context.Context, addr string, q Queue, out outg
 	defer cancel()
 	answer, err := p.client.remoting.Invoke(ctx, addr, out.command(p, q))
 	if err != nil {
-		return SendResult{}, fmt.Errorf("send to %s at %s: %w", q, addr, err)
+		return SendResult{}, fmt.Errorf("%w (send to %s at %s)", err, q, addr)
 	}
 	status, stored := statusOf[protocol.ResponseCode(answer.Code)]
 	if !stored {
-		return SendResult{}, fmt.Errorf("send to %s at %s: %w", q, addr, &protocol.Error{
+		return SendResult{}, fmt.Errorf("%w (send to %s at %s)", &protocol.Error{
 			Code: protocol.ResponseCode(answer.Code), Remark: string(answer.Remark),
-		})
+		}, q, addr)
 	}
 	result := SendResult{
 		Status: status, ID: out.id, Queue: q, OffsetID: answer.Ext.Get("msgId"), TransactionID: answer.Ext.Get("transactionId"),
 		Durability: answer.Ext.Get("durability"), DurableReplicas: answer.Ext.Get("durableReplicas"),
-		MasterEpoch: answer.Ext.Get("masterEpoch"),
+		MasterEpoch: answer.Ext.Get("masterEpoch"), RecallHandle: answer.Ext.Get("recallHandle"),
 	}
 	var header protocol.SendMessageResponse
 	if err := protocol.DecodeHeader(answer.Ext, &header); err != nil {
-		return SendResult{}, fmt.Errorf("answer to a send to %s: %w", q, err)
+		return SendResult{}, fmt.Errorf("send response for %s: %w", q, err)
 	}
 	result.Queue.QueueID, result.Offset = header.QueueID, header.QueueOffset
 	return result, nil
@@ -307,7 +301,7 @@ var (
 func (p *Producer) pick(r *Route, avoid string) (Queue, error) {
 	n := len(r.writable)
 	if n == 0 {
-		return Queue{}, errors.New("no queue can be written: no master is registered, or the topic is read-only")
+		return Queue{}, errors.New("no writable queue: no master is registered, or the topic is read-only")
 	}
 	at := int(p.next.Add(1))
 	for i := range n {

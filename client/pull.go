@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,7 @@ type PullRequest struct {
 	Max        int32         // messages, default 32
 	Expression string        // tags `a || b`, "" is all
 	Hold       time.Duration // how long the broker may wait when there is nothing; 0 answers at once
+	SQL        string        // an SQL92 expression, which replaces Expression
 }
 
 // PullResult is the answer. Next is where to go on; nothing found is an empty Messages.
@@ -43,13 +45,10 @@ func (c *Client) Pull(ctx context.Context, r PullRequest) (PullResult, error) {
 	if err != nil {
 		return PullResult{}, err
 	}
-	expression := r.Expression
-	if expression == "" {
-		expression = "*"
-	}
+	kind, expression := subscriptionOf(r.Expression, r.SQL)
 	header := &protocol.PullMessageRequest{
 		ConsumerGroup: r.Group, Topic: r.Queue.Topic, QueueID: r.Queue.QueueID, QueueOffset: r.Offset, MaxMsgNums: r.Max,
-		SysFlag: pullSubscription, Subscription: expression, ExpressionType: "TAG",
+		SysFlag: pullSubscription, Subscription: expression, ExpressionType: kind, TopicRPC: addressedTo(r.Queue),
 	}
 	if header.MaxMsgNums == 0 {
 		header.MaxMsgNums = 32
@@ -62,11 +61,11 @@ func (c *Client) Pull(ctx context.Context, r PullRequest) (PullResult, error) {
 	defer cancel()
 	answer, err := c.remoting.Invoke(ctx, addr, protocol.NewRequest(header, nil))
 	if err != nil {
-		return PullResult{}, fmt.Errorf("pull %s at %s: %w", r.Queue, addr, err)
+		return PullResult{}, fmt.Errorf("%w (pull %s at %s)", err, r.Queue, addr)
 	}
 	code := protocol.ResponseCode(answer.Code)
 	if !slices.Contains([]protocol.ResponseCode{0, protocol.PullNotFound, protocol.PullRetryImmediately, protocol.PullOffsetMoved}, code) {
-		return PullResult{}, fmt.Errorf("pull %s at %s: %w", r.Queue, addr, &protocol.Error{Code: code, Remark: string(answer.Remark)})
+		return PullResult{}, fmt.Errorf("%w (pull %s at %s)", &protocol.Error{Code: code, Remark: string(answer.Remark)}, r.Queue, addr)
 	}
 	var response protocol.PullMessageResponse
 	if err := protocol.DecodeHeader(answer.Ext, &response); err != nil {
@@ -84,11 +83,19 @@ func (c *Client) Pull(ctx context.Context, r PullRequest) (PullResult, error) {
 		return PullResult{}, fmt.Errorf("pull %s: %w", r.Queue, err)
 	}
 	// Brokers filter by hash; two tags may share one.
-	if tags := tagsOf(r.Expression); tags != nil {
+	if tags := tagsOf(r.Expression); tags != nil && r.SQL == "" {
 		messages = slices.DeleteFunc(messages, func(m *Received) bool { return !slices.Contains(tags, m.Tags) })
 	}
 	result.Messages = messages
 	return result, nil
+}
+
+// subscriptionOf returns the expression type and the expression that a request carries.
+func subscriptionOf(tags, sql string) (kind, expression string) {
+	if sql != "" {
+		return protocol.ExpressionSQL92, sql
+	}
+	return protocol.ExpressionTag, cmp.Or(tags, "*")
 }
 
 func (c *Client) queueAddr(ctx context.Context, q Queue) (string, error) {
@@ -120,12 +127,12 @@ func (c *Client) Bounds(ctx context.Context, q Queue) (first, end int64, err err
 		return 0, 0, err
 	}
 	var low protocol.GetMinOffsetResponse
-	if _, err := c.Invoke(ctx, addr, &protocol.GetMinOffsetRequest{Topic: q.Topic, QueueID: q.QueueID}, nil, &low); err != nil {
-		return 0, 0, fmt.Errorf("first offset of %s: %w", q, err)
+	if _, err := c.Invoke(ctx, addr, &protocol.GetMinOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q)}, nil, &low); err != nil {
+		return 0, 0, fmt.Errorf("min offset of %s: %w", q, err)
 	}
 	var high protocol.GetMaxOffsetResponse
-	if _, err := c.Invoke(ctx, addr, &protocol.GetMaxOffsetRequest{Topic: q.Topic, QueueID: q.QueueID}, nil, &high); err != nil {
-		return 0, 0, fmt.Errorf("end of %s: %w", q, err)
+	if _, err := c.Invoke(ctx, addr, &protocol.GetMaxOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q)}, nil, &high); err != nil {
+		return 0, 0, fmt.Errorf("max offset of %s: %w", q, err)
 	}
 	return low.Offset, high.Offset, nil
 }
@@ -137,7 +144,7 @@ func (c *Client) OffsetAt(ctx context.Context, q Queue, at time.Time) (int64, er
 		return 0, err
 	}
 	var found protocol.SearchOffsetResponse
-	_, err = c.Invoke(ctx, addr, &protocol.SearchOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, Timestamp: at.UnixMilli()}, nil, &found)
+	_, err = c.Invoke(ctx, addr, &protocol.SearchOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q), Timestamp: at.UnixMilli()}, nil, &found)
 	if err != nil {
 		return 0, fmt.Errorf("offset of %s at %s: %w", q, at.Format(time.RFC3339), err)
 	}
@@ -151,13 +158,13 @@ func (c *Client) Committed(ctx context.Context, group string, q Queue) (offset i
 		return 0, false, err
 	}
 	var found protocol.QueryConsumerOffsetResponse
-	_, err = c.Invoke(ctx, addr, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID}, nil, &found)
+	_, err = c.Invoke(ctx, addr, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q)}, nil, &found)
 	var answered *protocol.Error
 	if errors.As(err, &answered) && answered.Code == protocol.QueryNotFound {
 		return 0, false, nil
 	}
 	if err != nil {
-		return 0, false, fmt.Errorf("progress of %s on %s: %w", group, q, err)
+		return 0, false, fmt.Errorf("consumer offset of %s on %s: %w", group, q, err)
 	}
 	return found.Offset, true, nil
 }
@@ -169,10 +176,15 @@ func (c *Client) Commit(ctx context.Context, group string, q Queue, offset int64
 		return err
 	}
 	_, err = c.Invoke(ctx, addr, &protocol.UpdateConsumerOffsetRequest{
-		ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, CommitOffset: offset,
+		ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q), CommitOffset: offset,
 	}, nil, nil)
 	if err != nil {
 		return fmt.Errorf("commit %s on %s: %w", group, q, err)
 	}
 	return nil
+}
+
+// addressedTo names a queue's replica group, which a proxy needs to route the request.
+func addressedTo(q Queue) protocol.TopicRPC {
+	return protocol.TopicRPC{RPC: protocol.RPC{TargetBroker: q.BrokerName}}
 }

@@ -107,7 +107,7 @@ func (c *Client) fetchRoute(ctx context.Context, topic string) (*Route, error) {
 	body, err := c.invokeNameServer(ctx, &protocol.GetRouteInfoRequest{Topic: topic, AcceptStandardJSONOnly: &standard}, nil)
 	var answered *protocol.Error
 	if errors.As(err, &answered) && answered.Code == protocol.TopicNotExist {
-		return nil, fmt.Errorf("topic %q: %w: the NameServer knows no broker that has it", topic, ErrNoRoute)
+		return nil, fmt.Errorf("topic %q: %w: no broker has registered the topic with the NameServer", topic, ErrNoRoute)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("route of %s: %w", topic, err)
@@ -157,7 +157,7 @@ func (c *Client) refreshRoutes(ctx context.Context) {
 	c.mu.Unlock()
 	for _, topic := range topics {
 		if _, err := c.fetchRoute(ctx, topic); err != nil && !errors.Is(err, ErrNoRoute) && ctx.Err() == nil {
-			c.logger.Warn("route not refreshed", "topic", topic, "error", err)
+			c.logger.Warn("cannot refresh route", "topic", topic, "error", err)
 		}
 	}
 }

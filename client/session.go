@@ -50,12 +50,12 @@ func (c *Client) heartbeat(ctx context.Context) {
 	}
 	body, err := fastjson.Marshal(registration)
 	if err != nil {
-		c.logger.Error("heartbeat not encoded", "error", err)
+		c.logger.Error("cannot encode heartbeat", "error", err)
 		return
 	}
 	for _, addr := range c.brokerAddrs(len(registration.ConsumerDataSet) > 0) {
 		if _, err := c.Invoke(ctx, addr, &protocol.HeartbeatRequest{}, body, nil); err != nil && ctx.Err() == nil {
-			c.logger.Warn("heartbeat not answered", "broker", addr, "error", err)
+			c.logger.Warn("heartbeat failed", "broker", addr, "error", err)
 		}
 	}
 }
@@ -76,7 +76,7 @@ func (c *Client) unregister(ctx context.Context) {
 	for _, addr := range c.brokerAddrs(true) {
 		for _, r := range requests {
 			if _, err := c.Invoke(ctx, addr, r, nil, nil); err != nil {
-				c.logger.Debug("leave not answered", "broker", addr, "error", err)
+				c.logger.Debug("cannot unregister consumer", "broker", addr, "error", err)
 				break // the broker is gone, and with it the registration
 			}
 		}

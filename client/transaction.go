@@ -24,7 +24,7 @@ const (
 // broker asks ProducerConfig.Check later; Client.Run has to be running for that.
 func (p *Producer) SendTransaction(ctx context.Context, m *Message, local func(SendResult) TransactionState) (SendResult, TransactionState, error) {
 	if m.DelayLevel > 0 {
-		return SendResult{}, Unknown, errors.New("a message is either delayed or transactional")
+		return SendResult{}, Unknown, errors.New("a message cannot be both delayed and transactional")
 	}
 	half, err := p.send(ctx, m, []string{message.TransactionPrepared, "true", message.ProducerGroup, p.group})
 	if err != nil {
@@ -81,7 +81,7 @@ func (c *Client) checkTransaction(ctx context.Context, call remoting.Call[protoc
 		MsgID: call.Header.MsgID, TransactionID: call.Header.TransactionID,
 	}, nil, nil)
 	if err != nil {
-		c.logger.Warn("checked transaction not ended", "id", call.Header.TransactionID, "error", err)
+		c.logger.Warn("cannot respond to transaction check", "id", call.Header.TransactionID, "error", err)
 	}
 	return remoting.NoReply, nil
 }

@@ -172,7 +172,7 @@ func (p *path) area() string {
 const roomForText = 130
 
 func stripOf(p *past, now time.Time) strip {
-	st := strip{Label: "Who was master over the last two minutes"}
+	st := strip{Label: "Master history, last two minutes"}
 	for i := 0; i < len(p.samples); {
 		s, j := p.samples[i], i+1
 		for j < len(p.samples) && sameRule(p.samples[j], s) {
@@ -188,7 +188,7 @@ func stripOf(p *past, now time.Time) strip {
 		case s.master == 0:
 			sp.Class, sp.Title = "nobody", "no master"
 		case !s.writable:
-			sp.Class, sp.Title = "refusing", fmt.Sprintf("broker %d, epoch %d: takes no messages", s.master, s.epoch)
+			sp.Class, sp.Title = "refusing", fmt.Sprintf("broker %d, epoch %d: not writable", s.master, s.epoch)
 		default:
 			sp.Class, sp.Title = fmt.Sprintf("master-%d", (s.master-1)%5+1), fmt.Sprintf("broker %d, epoch %d", s.master, s.epoch)
 		}
@@ -248,7 +248,7 @@ func topologyOf(v *view) topology {
 		n := node{X: column(i, len(v.Controllers)), Y: controlY, Class: "controller", Health: c.Health, Name: "Controller " + cmp.Or(c.ID, c.Addr), First: c.Addr, Second: c.State}
 		if c.Leads {
 			n.Class, leaderX = "controller leads", n.X
-			n.Second = fmt.Sprintf("leads in term %d", c.Term)
+			n.Second = fmt.Sprintf("leader, term %d", c.Term)
 		}
 		t.Nodes = append(t.Nodes, n)
 	}
@@ -292,7 +292,7 @@ func (t *topology) lease(from, to float64, b brokerRow) {
 	l := link{X1: from, Y1: controlY + nodeHeight, X2: to, Y2: brokerY, Class: "lease"}
 	l.Text = fmt.Sprintf("lease, %.1f s left", float64(b.LeaseMs)/1000)
 	if b.LeaseMs == 0 {
-		l.Class, l.Text = "lease over", "lease has run out"
+		l.Class, l.Text = "lease over", "lease expired"
 	}
 	l.TextX, l.TextY = (from+to)/2, (l.Y1+l.Y2)/2+4
 	t.Links = append(t.Links, l)
@@ -302,9 +302,9 @@ func (t *topology) lease(from, to float64, b brokerRow) {
 const followY = brokerY + nodeHeight + 26
 
 func (t *topology) follow(from, to float64, b brokerRow) {
-	l := link{X1: from, Y1: brokerY + nodeHeight, X2: to, Y2: followY, Class: "follow", TextX: to, TextY: followY + 18, Text: "copies, lag unknown"}
+	l := link{X1: from, Y1: brokerY + nodeHeight, X2: to, Y2: followY, Class: "follow", TextX: to, TextY: followY + 18, Text: "replicating, lag unknown"}
 	if b.Known {
-		l.Text = "flushed all"
+		l.Text = "fully flushed"
 		if b.Flushed > 0 {
 			l.Text = size(b.Flushed) + " to flush"
 		}

@@ -1,8 +1,5 @@
-// Package console shows a broker group in a browser: who is master under which epoch, who is in the sync-state set, what is
-// left of the lease, how far each replica is behind, and what happened. The page is rendered here, needs nothing from
-// elsewhere, changes nothing, and is meant for the machine it runs on.
-//
-// It asks brokers and Controllers as any tool does, and remembers the last minutes of what they said.
+// Package console shows a cluster in a browser. Server is the web console with its JSON API, for any cluster. Console is a
+// read-only, server-rendered status page for one replica group, which works without JavaScript.
 package console
 
 import (

@@ -111,8 +111,8 @@ func (c *Console) lookOnce(t *testing.T) view {
 func TestAHealthyGroup(t *testing.T) {
 	v := open(t, trio()).lookOnce(t)
 	require.Equal(t, good, v.Health)
-	require.Equal(t, "Broker 1 is master under epoch 4 and takes messages", v.Headline)
-	require.Contains(t, v.Detail, "2 of 3 brokers")
+	require.Equal(t, "Broker 1 is master in epoch 4 and is accepting messages", v.Headline)
+	require.Contains(t, v.Detail, "2 of 3 in-sync brokers")
 	require.Equal(t, "g", v.Group)
 	require.Equal(t, roleMaster, v.Brokers[0].Role)
 	require.EqualValues(t, 1400, v.Brokers[0].LeaseMs)
@@ -139,16 +139,16 @@ func TestWhatIsWrongIsSaid(t *testing.T) {
 	}{
 		"lease over": {func(g *group) {
 			master(g, func(s *protocol.HAState) { s.Refused = "lease expired"; s.LeaseMillis = 0 })
-		}, bad, "Broker 1 is master and takes no messages"},
-		"too few":     {func(g *group) { master(g, func(s *protocol.HAState) { s.Required.Refused = true }) }, bad, "Broker 1 is master and refuses messages"},
-		"one missing": {func(g *group) { master(g, func(s *protocol.HAState) { s.Required.InSync = 2 }) }, fair, "takes messages"},
-		"no master":   {func(g *group) { delete(g.states, "b1:1") }, bad, "No master: an election is due"},
+		}, bad, "Broker 1 is master but is not writable"},
+		"too few":     {func(g *group) { master(g, func(s *protocol.HAState) { s.Required.Refused = true }) }, bad, "Broker 1 is master but is rejecting messages"},
+		"one missing": {func(g *group) { master(g, func(s *protocol.HAState) { s.Required.InSync = 2 }) }, fair, "accepting messages"},
+		"no master":   {func(g *group) { delete(g.states, "b1:1") }, bad, "No master: election pending"},
 		"who is missing": {func(g *group) {
 			delete(g.states, "b1:1")
 			s := g.ctl["c1:1"]
 			s.Groups[0].WaitsFor = "broker 2 or 3"
-		}, bad, "No master: an election waits"},
-		"nobody": {func(g *group) { clear(g.states) }, bad, "No broker answers"},
+		}, bad, "No master: election blocked"},
+		"nobody": {func(g *group) { clear(g.states) }, bad, "No broker is reachable"},
 	} {
 		g := trio()
 		c.change(g)
@@ -179,8 +179,8 @@ func TestChangesBecomeEvents(t *testing.T) {
 		kinds[h.Kind] = h.Text
 	}
 	require.Equal(t, map[string]string{
-		"copies-fell": "2 to 1 copies: replica 2", "silent": "does not answer", "leader": "n1 leads in term 3, before it n0",
-		"elected": "broker 3 is master under epoch 5", "set-shrank": "sync-state set is {2, 3}, was {1, 2, 3}",
+		"copies-fell": "2 to 1 copies: replica 2", "silent": "unreachable", "leader": "n1 is leader in term 3 (previously n0)",
+		"elected": "broker 3 is master in epoch 5", "set-shrank": "SyncStateSet is {2, 3}, was {1, 2, 3}",
 	}, kinds)
 	require.Equal(t, int64(1), v.Brokers[0].ID, "who is silent keeps its name")
 	require.Equal(t, []string{"broker 1, epoch 4", "broker 3, epoch 5"}, []string{v.Strip.Spans[0].Title, v.Strip.Spans[1].Title})
@@ -352,7 +352,7 @@ func TestALivePageHearsOfChanges(t *testing.T) {
 		require.Fail(t, "the stream ended", "%v", lines.Err())
 		return nil
 	}
-	next("headline", "Broker 1 is master under epoch 4")
+	next("headline", "Broker 1 is master in epoch 4")
 	g.change(func() { delete(g.states, "b1:1") })
 	news := next("headline", "No master")
 	require.NotContains(t, news, "controllers", "it did not change")

@@ -21,14 +21,14 @@
     };
     source.onerror = () => { // the browser tries again by itself
       document.body.classList.add("stale");
-      if (!state.textContent.startsWith("no answer")) state.textContent = "no answer since " + clock();
+      if (!state.textContent.startsWith("disconnected")) state.textContent = "disconnected since " + clock();
     };
   };
 
   pause.hidden = false;
   pause.addEventListener("click", () => {
     paused = !paused;
-    pause.textContent = paused ? "Go on" : "Pause";
+    pause.textContent = paused ? "Resume" : "Pause";
     if (paused) {
       source.close();
       state.textContent = "paused at " + clock();

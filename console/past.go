@@ -99,9 +99,9 @@ func (p *past) happened(h happening) {
 }
 
 func (p *past) answers(at time.Time, who string, err error) {
-	h := happening{at: at, kind: "answers", who: who, text: "answers again"}
+	h := happening{at: at, kind: "answers", who: who, text: "reachable again"}
 	if err != nil {
-		h.kind, h.text = "silent", "does not answer"
+		h.kind, h.text = "silent", "unreachable"
 	}
 	p.happened(h)
 }
@@ -120,7 +120,7 @@ func newest(l look) (s protocol.ControllerState, ok bool) {
 func (p *past) controllers(at time.Time, s protocol.ControllerState) {
 	if s.Leader != "" && s.Leader != p.leader {
 		if p.leader != "" {
-			p.happened(happening{at: at, kind: "leader", who: "Controllers", text: fmt.Sprintf("%s leads in term %d, before it %s", s.Leader, s.Term, p.leader)})
+			p.happened(happening{at: at, kind: "leader", who: "Controllers", text: fmt.Sprintf("%s is leader in term %d (previously %s)", s.Leader, s.Term, p.leader)})
 		}
 		p.leader = s.Leader
 	}
@@ -137,23 +137,23 @@ func (p *past) controllers(at time.Time, s protocol.ControllerState) {
 	}
 	switch {
 	case g.Election != 0 && was.Election != g.Election:
-		note("election", "election for epoch %d: %s", g.Election, cmp.Or(g.WaitsFor, "brokers are asked where they stand"))
+		note("election", "election for epoch %d: %s", g.Election, cmp.Or(g.WaitsFor, "collecting log offsets from brokers"))
 	case g.Epoch != was.Epoch && g.Master != 0:
-		note("elected", "broker %d is master under epoch %d", g.Master, g.Epoch)
+		note("elected", "broker %d is master in epoch %d", g.Master, g.Epoch)
 	case g.WaitsFor != "" && g.WaitsFor != was.WaitsFor:
-		note("election", "election waits: %s", g.WaitsFor)
+		note("election", "election blocked: %s", g.WaitsFor)
 	}
 	if !slices.Equal(g.Set, was.Set) {
 		kind := "set-grew"
 		if len(g.Set) < len(was.Set) {
 			kind = "set-shrank"
 		}
-		note(kind, "sync-state set is %s, was %s", ids(g.Set), ids(was.Set))
+		note(kind, "SyncStateSet is %s, was %s", ids(g.Set), ids(was.Set))
 	}
 	if len(g.Unclean) > len(was.Unclean) {
 		words := ""
 		if last := g.Unclean[len(g.Unclean)-1]; last.Lost >= 0 {
-			words = fmt.Sprintf(", %d confirmed bytes at least", last.Lost)
+			words = fmt.Sprintf(", at least %d confirmed bytes", last.Lost)
 		}
 		note("unclean", "UNCLEAN election of broker %d: acknowledged messages may be lost%s", g.Master, words)
 	}

@@ -13,6 +13,8 @@ import (
 	"net/netip"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/internal/httplimit"
 )
 
 //go:embed page.html style.css page.js icon.svg
@@ -20,11 +22,12 @@ var files embed.FS
 
 // Bounds of the server.
 const (
-	viewersMax    = 32
-	writeTimeout  = 5 * time.Second
-	headerTimeout = 5 * time.Second
-	headerMax     = 16 << 10
-	goodbye       = time.Second
+	viewersMax     = 32
+	connectionsMax = 2 * viewersMax
+	writeTimeout   = 5 * time.Second
+	headerTimeout  = 5 * time.Second
+	headerMax      = 16 << 10
+	goodbye        = time.Second
 )
 
 // page renders. Its sections are templates of their own, so that a live page replaces those that changed.
@@ -70,22 +73,25 @@ func (c *Console) routes() http.Handler {
 		})
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		h := w.Header()
-		h.Set("Content-Security-Policy", policy)
-		h.Set("X-Content-Type-Options", "nosniff")
-		h.Set("Referrer-Policy", "no-referrer")
-		h.Set("Cross-Origin-Resource-Policy", "same-origin")
-		h.Set("Cross-Origin-Opener-Policy", "same-origin")
-		h.Set("Cache-Control", "no-store")
+		setSecurityHeaders(w.Header(), policy, "no-referrer")
 		if !local(r.Host) {
-			http.Error(w, "ask for this page by an address or as localhost", http.StatusMisdirectedRequest)
+			http.Error(w, "host name not allowed; open this page by IP address or as localhost", http.StatusMisdirectedRequest)
 			return
 		}
 		if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
-			c.logger.Debug("no deadline for an answer", "error", err)
+			c.logger.Debug("cannot set the response deadline", "error", err)
 		}
 		mux.ServeHTTP(w, r)
 	})
+}
+
+func setSecurityHeaders(h http.Header, contentPolicy, referrerPolicy string) {
+	h.Set("Content-Security-Policy", contentPolicy)
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Referrer-Policy", referrerPolicy)
+	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+	h.Set("Cross-Origin-Opener-Policy", "same-origin")
+	h.Set("Cache-Control", "no-store")
 }
 
 // local tells whether a request names a host that no name server could have made up.
@@ -121,7 +127,7 @@ func (c *Console) state(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (c *Console) failed(w http.ResponseWriter, err error) {
-	c.logger.Error("page not rendered", "error", err)
+	c.logger.Error("cannot render the status page", "error", err)
 	http.Error(w, "internal error", http.StatusInternalServerError)
 }
 
@@ -146,7 +152,7 @@ func (c *Console) live(w http.ResponseWriter, r *http.Request) {
 		for _, name := range c.page.sections {
 			html, err := c.page.render(name, v)
 			if err != nil {
-				c.logger.Error("page not rendered", "error", err)
+				c.logger.Error("cannot render the status page", "error", err)
 				return
 			}
 			if text := string(html); text != sent[name] {
@@ -181,6 +187,7 @@ func (c *Console) Serve(ctx context.Context, l net.Listener) error {
 		Handler: c.routes(), ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, MaxHeaderBytes: headerMax, IdleTimeout: time.Minute,
 		BaseContext: func(net.Listener) context.Context { return ctx }, // what is live ends with it
 	}
+	httplimit.Apply(s, connectionsMax)
 	looked := make(chan error, 1)
 	go func() { looked <- c.Run(ctx) }()
 	served := make(chan error, 1)

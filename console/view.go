@@ -124,7 +124,7 @@ func viewOf(l look, p *past) view {
 }
 
 func brokerRowOf(b *brokerLook, master *protocol.HAState, group protocol.ControllerGroup, last sample, leaseMax int64) brokerRow {
-	row := brokerRow{Addr: b.Addr, ID: b.State.BrokerID, Role: roleUnknown, Health: bad, State: "does not answer"}
+	row := brokerRow{Addr: b.Addr, ID: b.State.BrokerID, Role: roleUnknown, Health: bad, State: "unreachable"}
 	if b.Err != nil {
 		return row
 	}
@@ -135,22 +135,22 @@ func brokerRowOf(b *brokerLook, master *protocol.HAState, group protocol.Control
 	}
 	if s.Epoch > 0 {
 		row.Role, row.Epoch, row.Leased, row.LeaseMs, row.LeaseMax = roleMaster, s.Epoch, s.Leases, s.LeaseMillis, leaseMax
-		row.Health, row.State = good, "takes messages"
+		row.Health, row.State = good, "accepting messages"
 		switch {
 		case s.Refused != "":
-			row.Health, row.State = bad, "takes no messages: "+s.Refused
+			row.Health, row.State = bad, "not writable: "+s.Refused
 		case s.Required.Refused:
-			row.Health, row.State = bad, "takes no messages: "+s.Required.Why
+			row.Health, row.State = bad, "not writable: "+s.Required.Why
 		case s.Required.InSync < s.Required.Copies:
-			row.Health, row.State = bad, fmt.Sprintf("waits: %d in sync, %d needed", s.Required.InSync, s.Required.Copies)
+			row.Health, row.State = bad, fmt.Sprintf("waiting for replicas: %d in sync, %d required", s.Required.InSync, s.Required.Copies)
 		}
 		return row
 	}
-	row.Role, row.Health, row.State = roleReplica, fair, "follows nobody"
+	row.Role, row.Health, row.State = roleReplica, fair, "not replicating"
 	if f := s.Follows; f != nil {
-		row.State = "does not follow: " + cmp.Or(f.Why, "not connected")
+		row.State = "not replicating: " + cmp.Or(f.Why, "not connected")
 		if f.Connected {
-			row.Health, row.State = good, "follows "+f.Master
+			row.Health, row.State = good, "following "+f.Master
 		}
 	}
 	if master == nil {
@@ -176,19 +176,19 @@ func leaderOf(l look) string {
 }
 
 func controlRowOf(c *controllerLook, leader string) controlRow {
-	row := controlRow{Addr: c.Addr, Health: bad, State: "does not answer"}
+	row := controlRow{Addr: c.Addr, Health: bad, State: "unreachable"}
 	if c.Err != nil {
 		return row
 	}
 	s := &c.State
 	row.ID, row.Term, row.Applied, row.StateHash = s.ID, s.Term, s.Applied, s.StateHash
 	row.Leads = s.ID == leader
-	row.Health, row.State = good, "follows "+leader
+	row.Health, row.State = good, "following "+leader
 	switch {
 	case row.Leads:
-		row.State = "leads"
+		row.State = "leader"
 	case s.Leader == "":
-		row.Health, row.State = fair, "knows no leader"
+		row.Health, row.State = fair, "no known leader"
 	}
 	return row
 }
@@ -198,20 +198,20 @@ func headline(l look, master *protocol.HAState, group protocol.ControllerGroup) 
 	heard := slices.ContainsFunc(l.Brokers, func(b brokerLook) bool { return b.Err == nil })
 	switch {
 	case !heard:
-		return bad, "No broker answers", "Messages are not taken."
+		return bad, "No broker is reachable", "Messages cannot be sent."
 	case master == nil && group.WaitsFor != "":
-		return bad, "No master: an election waits", group.WaitsFor
+		return bad, "No master: election blocked", group.WaitsFor
 	case master == nil:
-		return bad, "No master: an election is due", "Messages are refused until a broker is elected; what was acknowledged is kept."
+		return bad, "No master: election pending", "Sends are rejected until a master is elected; acknowledged messages are retained."
 	case master.Refused != "":
-		return bad, fmt.Sprintf("Broker %d is master and takes no messages", master.BrokerID), sentence(master.Refused)
+		return bad, fmt.Sprintf("Broker %d is master but is not writable", master.BrokerID), sentence(master.Refused)
 	case master.Required.Refused:
-		return bad, fmt.Sprintf("Broker %d is master and refuses messages", master.BrokerID), sentence(master.Required.Why)
+		return bad, fmt.Sprintf("Broker %d is master but is rejecting messages", master.BrokerID), sentence(master.Required.Why)
 	}
-	line = fmt.Sprintf("Broker %d is master under epoch %d and takes messages", master.BrokerID, master.Epoch)
-	need := "An OK waits for every member of the sync-state set."
+	line = fmt.Sprintf("Broker %d is master in epoch %d and is accepting messages", master.BrokerID, master.Epoch)
+	need := "An acknowledgement requires every member of the SyncStateSet."
 	if !master.Required.All {
-		need = fmt.Sprintf("An OK waits for the disks of %d of %d brokers in sync.", master.Required.Copies, max(master.Required.InSync, 1))
+		need = fmt.Sprintf("An acknowledgement requires %d of %d in-sync brokers.", master.Required.Copies, max(master.Required.InSync, 1))
 	}
 	if missing := len(l.Brokers) - max(master.Required.InSync, 1); missing > 0 {
 		return fair, line, need + fmt.Sprintf(" %d of %d brokers are not in sync.", missing, len(l.Brokers))
@@ -232,23 +232,23 @@ func sentence(text string) string {
 }
 
 func factsOf(master *protocol.HAState, group protocol.ControllerGroup, grouped bool) []fact {
-	facts := []fact{{Name: "Sync-state set", Value: ids(group.Set), Note: fmt.Sprintf("change %d", group.SetEpoch)}}
+	facts := []fact{{Name: "SyncStateSet", Value: ids(group.Set), Note: fmt.Sprintf("epoch %d", group.SetEpoch)}}
 	if !grouped {
-		facts = []fact{{Name: "Sync-state set", Value: "unknown", Note: "no Controller answers"}}
+		facts = []fact{{Name: "SyncStateSet", Value: "unknown", Note: "no Controller is reachable"}}
 	}
 	if master == nil {
-		return append(facts, fact{Name: "An OK needs", Value: "–", Note: "no master"})
+		return append(facts, fact{Name: "Write quorum", Value: "–", Note: "no master"})
 	}
-	need := fact{Name: "An OK needs", Value: fmt.Sprintf("%d disks", master.Required.Copies), Note: master.Required.Why}
+	need := fact{Name: "Write quorum", Value: fmt.Sprintf("%d copies", master.Required.Copies), Note: master.Required.Why}
 	switch {
 	case master.Required.All:
-		need.Value = "all in the set"
+		need.Value = "all members"
 	case master.Required.Copies == 1:
-		need.Value = "1 disk"
+		need.Value = "1 copy"
 	}
 	return append(facts, need,
 		fact{Name: "Log end", Value: number(master.Appended), Note: "bytes; confirmed to " + number(master.Confirmed)},
-		fact{Name: "An election hears", Value: fmt.Sprintf("%d of %d", group.Quorum, len(group.Set)), Note: "so that it knows everything acknowledged"})
+		fact{Name: "Election quorum", Value: fmt.Sprintf("%d of %d", group.Quorum, len(group.Set)), Note: "brokers that must report their log offsets"})
 }
 
 // tones of what happened; what is not here is plain.

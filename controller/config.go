@@ -8,8 +8,10 @@ import (
 
 	"github.com/quorate/quorate/controller/consensus"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/internal/javakeys"
+	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/remoting"
 )
@@ -40,8 +42,14 @@ type Config struct {
 	LeaseEffectBudget time.Duration `conf:"controllerLeaseEffectBudgetMillis,ms" bounds:"1..60000"`
 
 	BindAddress     string        `conf:"bindAddress"`
-	IdleTimeout     time.Duration `conf:"serverChannelMaxIdleTimeSeconds,s" bounds:"1..86400"`
-	ConfigStorePath string        `conf:"configStorePath"` // where changes made at run time are kept; "": nowhere
+	IdleTimeout     time.Duration `conf:"serverChannelMaxIdleTimeSeconds,s" bounds:"0..2147483647"` // 0: never
+	ConfigStorePath string        `conf:"configStorePath"`                                          // where changes made at run time are kept; "": nowhere
+
+	// ConfigBlackList names keys that requests may not change.
+	ConfigBlackList []string `conf:"configBlackList"`
+
+	// AdminFile holds the account that may administer this server without cluster credentials; ours.
+	AdminFile string `conf:"clusterAdminFile"`
 
 	Reloadable
 
@@ -56,8 +64,12 @@ type Config struct {
 	Limits    remoting.Limits     // zero fields are remoting's defaults
 	TLS       *remoting.TLSMode   // nil: plaintext
 	ClientTLS *remoting.ClientTLS // towards brokers, for notices
+	OpenPorts *openports.List     // of the process, for doctor; may be nil
 	Dial      remoting.Dialer     // towards brokers and, in a test, peers; nil is TCP
 	FS        vfs.FS              // of ConfigStorePath and the file backend; nil is the operating system's
+
+	// ExpectCluster makes Validate assume that TLS will carry cluster credentials, so a file can be checked without its secrets.
+	ExpectCluster bool
 }
 
 // Reloadable is what UPDATE_CONTROLLER_CONFIG may change: every key outside of it is refused.
@@ -78,8 +90,9 @@ func DefaultConfig() Config {
 		StorePath: filepath.Join(home, "QuorateController"), StorageBackend: string(consensus.BackendBolt), RaftElection: time.Second,
 		LeaseDuration: 10 * time.Second, LeaseMargin: 2 * time.Second, LeaseEffectBudget: 200 * time.Millisecond,
 		BindAddress: "0.0.0.0", IdleTimeout: 120 * time.Second, ConfigStorePath: filepath.Join(home, "controller", "controller.properties"),
-		Reloadable: Reloadable{NotifyBrokerRoleChanged: true, AllowUnfencedBrokers: true},
-		Metrics:    exporter.DefaultConfig(), ConnectionsMax: 16_384, ProposalsMax: 4096, NoticesMax: 4096,
+		ConfigBlackList: []string{"configBlackList", "configStorePath"},
+		Reloadable:      Reloadable{NotifyBrokerRoleChanged: true, AllowUnfencedBrokers: true},
+		Metrics:         exporter.DefaultConfig(), ConnectionsMax: 16_384, ProposalsMax: 4096, NoticesMax: 4096,
 	}
 }
 
@@ -102,6 +115,9 @@ func (c Config) Validate() error {
 	raft, err := c.consensusConfig()
 	if err != nil {
 		return err
+	}
+	if c.ExpectCluster {
+		raft.Security.Cluster = new(clusterauth.Credentials)
 	}
 	return raft.Validate()
 }

@@ -38,6 +38,8 @@ import (
 	"github.com/quorate/quorate/controller/consensus"
 	"github.com/quorate/quorate/controller/lead"
 	"github.com/quorate/quorate/controller/replicas"
+	"github.com/quorate/quorate/internal/clustergate"
+	"github.com/quorate/quorate/internal/preflight"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -50,6 +52,7 @@ type Server struct {
 	node     *consensus.Node
 	machine  *machine
 	router   *remoting.Router
+	gate     remoting.Gate
 	client   *remoting.Client
 	notices  *notices
 	logger   *slog.Logger
@@ -78,10 +81,17 @@ func New(cfg Config, logger *slog.Logger) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	gate, err := clustergate.New(accessRules(), cfg.TLS.Cluster(), cfg.AdminFile, logger)
+	if err != nil {
+		return nil, fmt.Errorf("controller configuration: %w", err)
+	}
 	logger = logger.With("component", "controller")
+	if err := preflight.Controller(cfg.FS, cfg.StorePath, raftDir, logger); err != nil {
+		return nil, err
+	}
 	s := &Server{
 		settings: newSettings(cfg), serving: serving, machine: newMachine(), heard: lead.NewHeard(), logger: logger, wake: make(chan struct{}, 1),
-		figures: newFigures(), started: time.Now(),
+		figures: newFigures(), gate: gate, started: time.Now(),
 	}
 	c, err := cfg.consensusConfig()
 	if err != nil {
@@ -108,7 +118,7 @@ func (s *Server) Run(ctx context.Context, l, raft net.Listener) error {
 	cfg := s.settings.fixed
 	group, ctx := errgroup.WithContext(ctx)
 	server := remoting.NewServer(remoting.ServerConfig{
-		Name: "controller", ConnectionsMax: cfg.ConnectionsMax, Limits: cfg.Limits, TLS: cfg.TLS, Answered: s.figures.answered,
+		Name: "controller", ConnectionsMax: cfg.ConnectionsMax, Limits: cfg.Limits, TLS: cfg.TLS, Answered: s.figures.answered, Gate: s.gate,
 	}, s.router, s.replyFor, s.closed, s.logger)
 	group.Go(func() error { return server.Serve(ctx, l) })
 	group.Go(func() error { return s.node.Run(ctx, raft) })
@@ -151,7 +161,7 @@ func (s *Server) applied(r replicas.Result) {
 		if e.Kind == replicas.ElectedUnclean {
 			level = slog.LevelError // acknowledged messages may be lost
 		}
-		s.logger.Log(context.Background(), level, "group changed", "event", e.Kind.String(), "group", e.Group, "broker_id", e.Broker, "epoch", e.Epoch, "detail", e.Detail)
+		s.logger.Log(context.Background(), level, "replica group changed", "event", e.Kind.String(), "group", e.Group, "broker_id", e.Broker, "epoch", e.Epoch, "detail", e.Detail)
 	}
 	s.poke()
 }
@@ -170,7 +180,7 @@ func (s *Server) replyFor(err error) *remoting.Reply {
 	case errors.Is(err, consensus.ErrNotLeader):
 		return &remoting.Reply{Code: protocol.ControllerNotLeader, Remark: "The controller is not in leader state"}
 	case errors.Is(err, consensus.ErrStopped), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return &remoting.Reply{Code: protocol.SystemError, Remark: "not committed in time: " + err.Error()}
+		return &remoting.Reply{Code: protocol.SystemError, Remark: "Raft commit timeout: " + err.Error()}
 	}
 	s.logger.Error("request failed", "error", err)
 	return &remoting.Reply{Code: protocol.SystemError, Remark: "internal error"}

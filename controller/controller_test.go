@@ -517,7 +517,7 @@ func TestASecondBrokerOfALivingIDIsRefused(t *testing.T) {
 		second := &fakeBroker{world: w, cluster: cluster, group: groupName, id: 2, addr: "10.0.0.9:10911", quorate: all[1].quorate, policy: 2}
 		err := second.tryRegister(new(protocol.RegisterBrokerToControllerExtResponse))
 		require.Equal(t, protocol.ControllerInvalidRequest, w.code(err))
-		require.ErrorContains(t, err, "broker id 2 of broker-a is that of the broker at 10.0.0.2:10911, which lives")
+		require.ErrorContains(t, err, "broker id 2 of broker-a is in use by the running broker at 10.0.0.2:10911")
 		for _, s := range w.servers {
 			out, _, err := second.beat(s.addr, false)
 			if s == w.leader() {
@@ -644,7 +644,7 @@ func TestAnOperatorIsToldWhyAnotherMayHaveBeenElected(t *testing.T) {
 		err := <-elected
 		require.Equal(t, protocol.ControllerElectMasterFailed, w.code(err))
 		require.ErrorContains(t, err, "broker 1 was elected")
-		require.ErrorContains(t, err, "or was not heard in time")
+		require.ErrorContains(t, err, "or did not report in time")
 	})
 }
 
@@ -667,7 +667,7 @@ func TestAnOperatorsElectionWaitsForTheLeadersOwn(t *testing.T) {
 		leads.elect(t.Context(), l, own)
 		err := <-elected
 		require.Equal(t, protocol.ControllerElectMasterFailed, w.code(err))
-		require.ErrorContains(t, err, "not in the sync-state set", "what was decided before is what it is told")
+		require.ErrorContains(t, err, "not in the SyncStateSet", "what was decided before is what it is told")
 		require.NotEqualValues(t, 2, w.group().Master)
 	})
 }

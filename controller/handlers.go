@@ -31,6 +31,7 @@ func (s *Server) Routes() []remoting.Route {
 		remoting.Handle(remoting.Admin, s.cleanBrokerData),
 		remoting.Handle(remoting.Admin, s.updateConfig),
 		remoting.Handle(remoting.Admin, s.getConfig),
+		remoting.Handle(remoting.Admin, s.openPorts),
 		remoting.Handle(remoting.Admin, s.state),
 		remoting.Handle(remoting.Admin, s.changeControllers),
 	}
@@ -126,6 +127,10 @@ func beatOf(c remoting.Call[protocol.ControllerHeartbeatRequest], now time.Durat
 		b.Priority = priorityDefault
 	}
 	if b.Fenced {
+		if ms := value(h.EarlyElectionMillis); ms > 0 && ms <= heartbeatTimeoutMax.Milliseconds() {
+			b.Silence = time.Duration(ms) * time.Millisecond
+		}
+		b.Gone = c.Conn.Context().Err() != nil // the close may have been handled first
 		b.Report = ha.ElectionReport{
 			BrokerID: ha.BrokerID(*h.BrokerID), Fence: ha.MasterEpoch(value(h.Fence)), Epoch: ha.MasterEpoch(value(h.FlushedEpoch)),
 			FlushedEnd: value(h.FlushedOffset), Priority: b.Priority, Promotable: b.Ready && !b.Drained,
@@ -169,8 +174,8 @@ func (s *Server) register(ctx context.Context, c remoting.Call[protocol.Register
 	}
 	h := c.Header
 	if at := s.heldBy(h); at != "" {
-		return &remoting.Reply{Code: protocol.ControllerInvalidRequest, Remark: fmt.Sprintf("broker id %d of %s is that of the broker at %s, which lives: "+
-			"a store that was copied takes its brokerIdentity along; give this broker a store of its own", value(h.BrokerID), h.BrokerName, at)}, nil
+		return &remoting.Reply{Code: protocol.ControllerInvalidRequest, Remark: fmt.Sprintf("broker id %d of %s is in use by the running broker at %s: "+
+			"a copied store includes the brokerIdentity file; give this broker its own store", value(h.BrokerID), h.BrokerName, at)}, nil
 	}
 	r, err := s.propose(ctx, &replicas.Register{
 		Cluster: h.ClusterName, Name: h.BrokerName, ID: ha.BrokerID(value(h.BrokerID)), Address: h.BrokerAddress, Fenced: fenced(h.Quorate),
@@ -241,7 +246,7 @@ func (s *Server) alterSet(ctx context.Context, c remoting.Call[protocol.AlterSyn
 	}
 	h := c.Header
 	var set protocol.SyncStateSet
-	if err := c.JSON("sync-state set", protocol.ControllerInvalidRequest, &set); err != nil {
+	if err := c.JSON("SyncStateSet", protocol.ControllerInvalidRequest, &set); err != nil {
 		return nil, err
 	}
 	holders, err := idList(h.Holders)

@@ -65,11 +65,11 @@ func (s *Server) electMaster(ctx context.Context, c remoting.Call[protocol.Elect
 // proposes none of its own.
 func (s *Server) ask(ctx context.Context, h *protocol.ElectMasterRequest) (replicas.Result, error) {
 	command := &replicas.Elect{
-		At: time.Now().UnixMilli(), Name: h.BrokerName, Requester: ha.BrokerID(h.BrokerID), Designate: h.DesignateElect, Reason: "a broker asked",
+		At: time.Now().UnixMilli(), Name: h.BrokerName, Requester: ha.BrokerID(h.BrokerID), Designate: h.DesignateElect, Reason: "requested by a broker",
 	}
 	_, known := s.machine.group(h.BrokerName)
 	if h.DesignateElect {
-		command.Reason = "an operator asked"
+		command.Reason = "requested by an operator"
 	}
 	if h.DesignateElect && known { // of others nothing is kept
 		release, err := s.hold(ctx, h.BrokerName)
@@ -105,7 +105,7 @@ func (s *Server) decided(ctx context.Context, r replicas.Result, wanted ha.Broke
 		case g.Ballot.Epoch == 0 && g.Master != 0:
 			return replicas.Result{
 				Code: protocol.ControllerElectMasterFailed, Group: g,
-				Remark: fmt.Sprintf("broker %d was elected: broker %d holds less of what was acknowledged, cannot serve, or was not heard in time", g.Master, wanted),
+				Remark: fmt.Sprintf("broker %d was elected: broker %d has a shorter log, is not ready, or did not report in time", g.Master, wanted),
 			}
 		}
 		select {
@@ -164,11 +164,11 @@ func (s *Server) syncStateData(ctx context.Context, c remoting.Call[protocol.Con
 		return nil, err
 	}
 	var names []string
-	if err := c.JSON("names of brokers", protocol.ControllerInvalidRequest, &names); err != nil {
+	if err := c.JSON("broker names", protocol.ControllerInvalidRequest, &names); err != nil {
 		return nil, err
 	}
 	if len(names) > namesMax {
-		return nil, protocol.Errorf(protocol.ControllerInvalidRequest, "names of brokers: %d are more than %d", len(names), namesMax)
+		return nil, protocol.Errorf(protocol.ControllerInvalidRequest, "%d broker names exceed the limit of %d", len(names), namesMax)
 	}
 	info := protocol.BrokerReplicasInfo{ReplicasInfoTable: map[string]protocol.ReplicasInfo{}}
 	for _, name := range names {
@@ -229,7 +229,7 @@ func (s *Server) cleanBrokerData(ctx context.Context, c remoting.Call[protocol.C
 func (s *Server) updateConfig(ctx context.Context, c remoting.Call[protocol.UpdateControllerConfigRequest]) (*remoting.Reply, error) {
 	if _, err := s.settings.live.Update(ctx, s.settings.fixed.FS, c.Body); err != nil {
 		if change, refused := errors.AsType[*conf.ChangeError](err); refused {
-			s.logger.Warn("change of the configuration refused", "remote", c.Conn.RemoteAddr(), "error", err)
+			s.logger.Warn("configuration update rejected", "remote", c.Conn.RemoteAddr(), "error", err)
 			return nil, protocol.ConfigRefused(change.Fixed, change.Text)
 		}
 		return nil, err

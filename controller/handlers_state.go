@@ -29,7 +29,9 @@ func (s *Server) state(ctx context.Context, _ remoting.Call[protocol.GetControll
 		Pending: members.Pending, Groups: []protocol.ControllerGroup{},
 	}
 	for _, g := range s.machine.groups() {
-		view.Groups = append(view.Groups, groupView(&g, s.reports(&g)))
+		group := groupView(&g, s.reports(&g))
+		group.Elections = s.machine.electionsOf(g.Name)
+		view.Groups = append(view.Groups, group)
 	}
 	text, err := fastjson.Marshal(view)
 	return &remoting.Reply{Body: text}, err
@@ -78,7 +80,7 @@ func (s *Server) changeControllers(ctx context.Context, c remoting.Call[protocol
 	case "remove":
 		err = s.node.Remove(ctx, h.ID)
 	default:
-		err = fmt.Errorf("%w: action %.40q is none of add, promote, remove", consensus.ErrConfig, h.Action)
+		err = fmt.Errorf("%w: unknown action %.40q; use add, promote or remove", consensus.ErrConfig, h.Action)
 	}
 	if errors.Is(err, consensus.ErrConfig) || errors.Is(err, consensus.ErrNotCaughtUp) {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)

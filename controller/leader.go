@@ -55,7 +55,7 @@ func (s *Server) begin(ctx context.Context) {
 	defer cancel()
 	term, err := s.node.Barrier(ctx)
 	if err != nil {
-		s.logger.Debug("leadership not taken up yet", "error", err)
+		s.logger.Debug("elected leader is not ready yet", "error", err)
 		return
 	}
 	s.mu.Lock()
@@ -105,7 +105,7 @@ func (s *Server) look(ctx context.Context) {
 		for _, b := range g.Brokers {
 			registered[lead.Key{Group: g.Name, ID: b.ID}] = true
 		}
-		if l, c := s.election(&g); c != nil {
+		if l, c := s.election(&g); c != nil && ctx.Err() == nil { // connections that a shutdown closes are no hint
 			s.elect(ctx, l, c)
 		}
 	}

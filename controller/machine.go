@@ -13,6 +13,8 @@ type machine struct {
 
 	mu    sync.RWMutex
 	state *replicas.State
+
+	elections []pastElection // oldest first
 }
 
 func newMachine() *machine { return &machine{state: replicas.New(), observe: func(replicas.Result) {}} }
@@ -27,6 +29,7 @@ func (m *machine) Apply(index uint64, command []byte) any {
 	}
 	m.mu.Lock()
 	r := m.state.Apply(index, c)
+	m.rememberElection(c, r)
 	m.mu.Unlock()
 	m.observe(r)
 	return r

@@ -52,15 +52,15 @@ type election struct{ cluster, group, result string }
 
 func newFigures() *figures {
 	return &figures{
-		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "request_total", Help: "Requests answered"},
+		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "request_total", Help: "Requests handled"},
 			[]string{"request_type", "request_handle_status"}),
 		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "request_latency_microseconds", Help: "From a request's arrival to its answer", Buckets: latencyBounds,
+			Name: "request_latency_microseconds", Help: "Time from request arrival to response", Buckets: latencyBounds,
 		}, []string{"request_type"}),
-		ops: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "dledger_op_total", Help: "Commands proposed to the consensus"},
+		ops: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "dledger_op_total", Help: "Commands proposed to Raft"},
 			[]string{"dledger_operation", "dLedger_operation_status"}),
 		opLatency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "dledger_op_latency_microseconds", Help: "From a command's proposal to its commit", Buckets: latencyBounds,
+			Name: "dledger_op_latency_microseconds", Help: "Time from Raft proposal to commit", Buckets: latencyBounds,
 		}, []string{"dledger_operation", "dLedger_operation_status"}),
 		elections: map[election]int64{},
 	}
@@ -136,7 +136,7 @@ func (s *Server) Exporter(cfg exporter.Config) (*exporter.Server, error) {
 	}, s.logger)
 }
 
-var errNoLeader = errors.New("no leader is known: a majority of the Controllers is missing, or the cluster has not begun")
+var errNoLeader = errors.New("no leader is known: a majority of the Controllers is unreachable, or the cluster is not bootstrapped")
 
 // ready says why brokers are not served by way of this Controller.
 func (s *Server) ready() error {
@@ -162,39 +162,39 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	_, _, term := s.node.Leader()
 	index, _ := s.machine.position()
 	received, sent := s.node.Traffic()
-	p.Gauge("role", "Part in the consensus: 0 none, 1 candidate, 2 follower, 3 leader", float64(s.node.Role()), nil)
-	p.Gauge("dledger_disk_usage_bytes", "Bytes of the consensus's files", float64(bytesBelow(filepath.Join(s.settings.fixed.StorePath, raftDir))), nil)
-	p.Gauge("rmq_controller_term", "Term of the consensus as this node knows it", float64(term), nil)
+	p.Gauge("role", "Raft role: 0 none, 1 candidate, 2 follower, 3 leader", float64(s.node.Role()), nil)
+	p.Gauge("dledger_disk_usage_bytes", "Size of the Raft files in bytes", float64(bytesBelow(filepath.Join(s.settings.fixed.StorePath, raftDir))), nil)
+	p.Gauge("rmq_controller_term", "Current Raft term on this node", float64(term), nil)
 	p.Gauge("rmq_controller_leader_known", "1 while this node knows a leader", exporter.OneIf(s.ready() == nil), nil)
-	p.Counter("rmq_controller_applied_index", "Index of the last command applied here", float64(index), nil)
-	p.Counter("rmq_controller_raft_received_bytes_total", "Bytes that came from peers over the Raft port", float64(received), nil)
-	p.Counter("rmq_controller_raft_sent_bytes_total", "Bytes that went to peers over the Raft port", float64(sent), nil)
-	p.Counter("rmq_leases_granted_total", "Write leases granted by this node, renewals among them", float64(s.figures.granted.Load()), nil)
+	p.Counter("rmq_controller_applied_index", "Index of the last command applied on this node", float64(index), nil)
+	p.Counter("rmq_controller_raft_received_bytes_total", "Bytes received on the Raft port", float64(received), nil)
+	p.Counter("rmq_controller_raft_sent_bytes_total", "Bytes sent on the Raft port", float64(sent), nil)
+	p.Counter("rmq_leases_granted_total", "Write leases granted by this node, including renewals", float64(s.figures.granted.Load()), nil)
 	groups := s.machine.groups()
 	for i := range groups {
 		s.groupFigures(p, &groups[i])
 	}
 	s.electionFigures(p, groups)
-	p.Gauge("rmq_metrics_dropped_series", "Series left out because a name had more than metricsOtelCardinalityLimit", float64(p.Dropped()), nil)
+	p.Gauge("rmq_metrics_dropped_series", "Series dropped because a metric exceeded metricsOtelCardinalityLimit", float64(p.Dropped()), nil)
 }
 
 func (s *Server) groupFigures(p *exporter.Page, g *replicas.Group) {
 	l := exporter.Labels{"cluster", g.Cluster, "broker_set", g.Name}
-	p.Gauge("active_broker_num", "Brokers heard in time", float64(len(s.alive(g))), l)
+	p.Gauge("active_broker_num", "Brokers with a current heartbeat", float64(len(s.alive(g))), l)
 	p.Gauge("rmq_group_master_id", "Broker id of the master, 0 for none", float64(g.Master), l)
-	p.Gauge("rmq_group_master_epoch", "Epoch of the newest mastership", float64(g.Epoch), l)
-	p.Gauge("rmq_group_sync_state_set_size", "Members of the sync-state set", float64(len(g.Set)), l)
+	p.Gauge("rmq_group_master_epoch", "Latest master epoch", float64(g.Epoch), l)
+	p.Gauge("rmq_group_sync_state_set_size", "Number of brokers in the SyncStateSet", float64(len(g.Set)), l)
 	p.Gauge("rmq_group_election_under_way", "1 while an election waits for reports", exporter.OneIf(g.Ballot.Epoch != 0), l)
-	p.Gauge("rmq_group_unfenced", "1 while the group has brokers without leases and fences", exporter.OneIf(!g.Fenced()), l)
-	p.Gauge("rmq_group_unclean_elections", "Unclean elections among those kept for audit (at most 16)", float64(len(g.Unclean)), l)
+	p.Gauge("rmq_group_unfenced", "1 while the replica group has brokers without lease fencing", exporter.OneIf(!g.Fenced()), l)
+	p.Gauge("rmq_group_unclean_elections", "Unclean elections in the audit history (at most 16)", float64(len(g.Unclean)), l)
 	lost, unknown := int64(0), 0
 	for _, u := range g.Unclean {
 		if lost += max(u.Lost, 0); u.Lost < 0 {
 			unknown++
 		}
 	}
-	p.Gauge("rmq_group_unclean_lost_bytes", "Confirmed bytes of the log that those elections lost at least, by what was heard last", float64(lost), l)
-	p.Gauge("rmq_group_unclean_unknown_losses", "Those elections of which no loss can be estimated", float64(unknown), l)
+	p.Gauge("rmq_group_unclean_lost_bytes", "Lower bound of confirmed CommitLog bytes lost in unclean elections, from the last heartbeats", float64(lost), l)
+	p.Gauge("rmq_group_unclean_unknown_losses", "Unclean elections whose data loss cannot be estimated", float64(unknown), l)
 }
 
 // electionFigures shows elections of the groups that there are; those of others are forgotten.
@@ -211,7 +211,7 @@ func (s *Server) electionFigures(p *exporter.Page, groups []replicas.Group) {
 			delete(f.elections, e)
 			continue
 		}
-		p.Counter("election_total", "Elections proposed by this node, by what became of them", float64(n),
+		p.Counter("election_total", "Elections proposed by this node, by result", float64(n),
 			exporter.Labels{"cluster", e.cluster, "broker_set", e.group, "election_result", e.result})
 	}
 }

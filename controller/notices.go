@@ -41,7 +41,7 @@ func (n *notices) put(addr string, c *protocol.Command) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if _, replaces := n.waiting[addr]; !replaces && len(n.waiting) >= n.most {
-		n.logger.Warn("notice of a role change dropped, too many wait", "addr", addr)
+		n.logger.Warn("role change notification dropped: queue is full", "addr", addr)
 		return
 	}
 	n.waiting[addr] = c
@@ -73,7 +73,7 @@ func (n *notices) run(ctx context.Context) error {
 				ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 				defer cancel()
 				if err := n.client.InvokeOneway(ctx, addr, c); err != nil {
-					n.logger.Warn("broker not told of a role change", "addr", addr, "error", err)
+					n.logger.Warn("cannot notify broker of a role change", "addr", addr, "error", err)
 				}
 				return nil
 			})
@@ -103,7 +103,7 @@ func (s *Server) announce(r replicas.Result) {
 func (s *Server) tell(g *replicas.Group, whom func(replicas.Broker) bool) {
 	body, err := fastjson.Marshal(setBody(g))
 	if err != nil {
-		s.logger.Error("role notice not written", "error", err)
+		s.logger.Error("cannot encode role change notification", "error", err)
 		return
 	}
 	h := &protocol.NotifyRoleChangedExtRequest{GroupExtension: extensionOf(g)}

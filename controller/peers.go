@@ -23,7 +23,7 @@ func (c Config) peers() (serving, raft []consensus.Peer, err error) {
 		return nil, nil, fmt.Errorf("controllerDLegerPeers: %w", err)
 	}
 	if len(serving) == 0 || !slices.ContainsFunc(serving, func(p consensus.Peer) bool { return p.ID == c.SelfID }) {
-		return nil, nil, fmt.Errorf("controllerDLegerPeers: %w: %q does not have this node, controllerDLegerSelfId=%q", consensus.ErrConfig, c.Peers, c.SelfID)
+		return nil, nil, fmt.Errorf("controllerDLegerPeers: %w: %q does not list this node, controllerDLegerSelfId=%q", consensus.ErrConfig, c.Peers, c.SelfID)
 	}
 	if c.RaftPeers == "" {
 		for _, p := range serving {
@@ -43,7 +43,7 @@ func (c Config) peers() (serving, raft []consensus.Peer, err error) {
 		same = same && slices.ContainsFunc(raft, func(r consensus.Peer) bool { return r.ID == p.ID })
 	}
 	if !same {
-		return nil, nil, fmt.Errorf("controllerRaftPeers: %w: other ids than controllerDLegerPeers", consensus.ErrConfig)
+		return nil, nil, fmt.Errorf("controllerRaftPeers: %w: node ids differ from controllerDLegerPeers", consensus.ErrConfig)
 	}
 	return serving, raft, apart(serving, raft)
 }
@@ -52,7 +52,7 @@ func (c Config) peers() (serving, raft []consensus.Peer, err error) {
 func apart(serving, raft []consensus.Peer) error {
 	for _, p := range serving {
 		if i := slices.IndexFunc(raft, func(r consensus.Peer) bool { return r.Address == p.Address }); i >= 0 {
-			return fmt.Errorf("controllerRaftPeers: %w: %s is where %s serves brokers, and the Raft address of %s", consensus.ErrConfig, p.Address, p.ID, raft[i].ID)
+			return fmt.Errorf("controllerRaftPeers: %w: %s is both the client address of %s and the Raft address of %s", consensus.ErrConfig, p.Address, p.ID, raft[i].ID)
 		}
 	}
 	return nil
@@ -99,7 +99,7 @@ func (c Config) consensusConfig() (consensus.Config, error) {
 	return consensus.Config{
 		ID: c.SelfID, Peers: raft, Dir: filepath.Join(c.StorePath, raftDir), Backend: backend, AutoInit: c.AutoInit,
 		Election: c.RaftElection, Heartbeat: c.RaftHeartbeat, QueueMax: c.ProposalsMax, Dial: c.Dial, FS: c.FS,
-		Security: consensus.Security{CertFile: c.RaftCert, KeyFile: c.RaftKey, CAFile: c.RaftCA, SharedKeyFile: c.RaftSharedKey},
+		Security: consensus.Security{CertFile: c.RaftCert, KeyFile: c.RaftKey, CAFile: c.RaftCA, SharedKeyFile: c.RaftSharedKey, Cluster: c.TLS.Cluster()},
 	}, nil
 }
 

@@ -55,5 +55,5 @@ func reasonOf(r consensus.Recovery, self string) string {
 		}
 	}
 	slices.Sort(lost)
-	return fmt.Sprintf("an operator had Controller %s go on without %.150s", self, strings.Join(lost, ", "))
+	return fmt.Sprintf("an operator recovered Controller %s without %.150s", self, strings.Join(lost, ", "))
 }

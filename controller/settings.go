@@ -9,5 +9,5 @@ type settings struct {
 }
 
 func newSettings(cfg Config) *settings {
-	return &settings{fixed: cfg, live: conf.NewLive(cfg.Reloadable, &cfg, UnusedKeys, cfg.ConfigStorePath)}
+	return &settings{fixed: cfg, live: conf.NewLive(cfg.Reloadable, &cfg, UnusedKeys, cfg.ConfigStorePath, cfg.ConfigBlackList)}
 }

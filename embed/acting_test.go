@@ -137,7 +137,7 @@ func TestTheLowestReplicaServesReadsWhileTheMasterIsAway(t *testing.T) {
 	require.Equal(t, "4", progress(0), "taken over before the master is announced")
 	g.acts(1, false)
 	g.both()
-	time.Sleep(300 * time.Millisecond) // a round of the replica's copying
+	g.awaitOffsetSync(1)
 	require.Equal(t, "4", progress(1))
 	commit(0, 2) // a reset
 	require.Eventually(t, func() bool { return progress(1) == "2" }, time.Minute, 20*time.Millisecond, "the master's word counts again")
@@ -235,11 +235,11 @@ func TestAReplicaThatIsGoneIsNotWaitedFor(t *testing.T) {
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Stop()) })
-	require.Eventually(t, func() bool { return log.has("a replica does not hand over what it did meanwhile") }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool { return log.has("cannot sync consumer and delay offsets from a replica") }, time.Minute, time.Millisecond)
 	require.False(t, log.has("broker registered"), "announced before it has asked its replica")
 	ns.alive(t, 1)
 	require.NoError(t, n.Registered(t.Context()))
-	require.False(t, log.has("broker comes online without what a replica did meanwhile"), "it waited for as long as it may")
+	require.False(t, log.has("broker is coming online without a replica's offsets"), "it waited for as long as it may")
 }
 
 // I23: nothing goes because the master does not mention it, so a deletion is told. A replica that was away hears of it when it
@@ -304,7 +304,7 @@ func TestAGroupDeletedAtTheMasterIsDeletedAtItsReplica(t *testing.T) {
 		require.Eventually(t, is, time.Minute, 20*time.Millisecond, what)
 	}
 	here := func(name string) bool {
-		return protocol.ResponseCode(g.ask(1, &protocol.GetSubscriptionGroupConfigRequest{Group: name}, nil).Code) == protocol.Success
+		return protocol.ResponseCode(g.ask(1, &protocol.GetSubscriptionGroupConfigRequest{Group: name, NoCreate: new(true)}, nil).Code) == protocol.Success
 	}
 	progress := func(name string) string {
 		return g.ask(1, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: name, Topic: "T"}, nil).Ext.Get("offset")
@@ -323,7 +323,7 @@ func TestAGroupDeletedAtTheMasterIsDeletedAtItsReplica(t *testing.T) {
 	eventually("deleted", func() bool { return !here("gone") && !here("kept") })
 	require.NotEqual(t, "1", progress("gone"), "its progress was to go")
 	eventually("made again", func() bool {
-		return strings.Contains(string(g.ask(1, &protocol.GetSubscriptionGroupConfigRequest{Group: "again"}, nil).Body), `"retryMaxTimes":4`)
+		return strings.Contains(string(g.ask(1, &protocol.GetSubscriptionGroupConfigRequest{Group: "again", NoCreate: new(true)}, nil).Body), `"retryMaxTimes":4`)
 	})
 	eventually("progress of the new group", func() bool { return progress("again") == "1" })
 	require.Equal(t, "1", progress("kept"), "its progress was to stay; this question makes the group again here")
@@ -428,7 +428,7 @@ func TestDueMessagesEscapeToAnotherGroup(t *testing.T) {
 	g.start(0)
 	g.acts(1, false)
 	g.both()
-	time.Sleep(2 * time.Second) // what the master would repeat is due at once
+	g.awaitDelayLevels(3)
 	for i := range 20 {
 		body := fmt.Sprint("delayed", i)
 		require.Equal(t, 1, arrived("T", "delayed")[body]+at(g, "T", "delayed")[body], body)

@@ -66,7 +66,7 @@ func TestALaggingReplicaIsNoCopyAndIsShown(t *testing.T) {
 	require.Equal(t, g.logEnd()-before, s.HAConnectionInfo[0].Diff)
 	require.False(t, s.HAConnectionInfo[0].InSync)
 	require.Zero(t, s.InSyncSlaveNums)
-	require.Regexp(t, `^it is \d+ bytes behind, haMaxGapNotInSync is 200$`, g.state(0).Replicas[0].Why)
+	require.Regexp(t, `^\d+ bytes behind, haMaxGapNotInSync is 200$`, g.state(0).Replicas[0].Why)
 }
 
 // The master says of each connected replica what keeps it from counting.
@@ -80,7 +80,7 @@ func TestAStalledReplicaIsNamedAsSuch(t *testing.T) {
 		require.Len(t, r, 2)
 		require.True(t, r[0].Connected)
 		require.Empty(t, r[1].Why, "the other one")
-		return strings.HasPrefix(r[0].Why, "it owes an acknowledgement for ")
+		return strings.HasPrefix(r[0].Why, "stalled: no acknowledgement for ")
 	}, time.Minute, 5*time.Millisecond, "never named")
 }
 
@@ -269,7 +269,8 @@ func TestInternalWritersKeepTheirPromiseWithoutAQuorum(t *testing.T) {
 	for topic, body := range map[string]string{"Tx": "committed", "Later": "delayed"} {
 		require.Eventually(t, func() bool { return g.count(topic, body) > 0 }, time.Minute, 50*time.Millisecond, "%s is lost", body)
 	}
-	time.Sleep(time.Second) // for whatever might come twice
+	g.awaitDelayLevels(1)
+	require.Eventually(t, func() bool { return g.runtime(0)["pendingHalfMessages"] == "0" }, time.Minute, 20*time.Millisecond)
 	require.Equal(t, 1, g.count("Tx", "committed"))
 	require.Equal(t, 1, g.count("Later", "delayed"))
 	g.equal()

@@ -20,7 +20,7 @@ func TestCase3NobodyReadsWhatAReplicaLacks(t *testing.T) {
 	peers[0].will("frozen")
 	g.set(0, "slaveTimeout=200\n")
 	require.Equal(t, protocol.FlushSlaveTimeout, protocol.ResponseCode(g.sendTo(0, "T", "one", "").Code))
-	time.Sleep(200 * time.Millisecond)
+	require.Less(t, g.state(0).Confirmed, g.state(0).Appended)
 	require.Zero(t, g.count("T", "one"), "the replica lacks it")
 	g.set(0, "slaveTimeout=60000\n")
 	peers[0].will("follows")

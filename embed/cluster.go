@@ -53,11 +53,12 @@ func Cluster(dir string, brokers int) Config {
 	for i := range brokers {
 		cfg.Brokers = append(cfg.Brokers, Broker{
 			Name: "broker-a", Port: firstBrokerPort + i*brokerPortDistance, Dir: at("broker-", i), Memory: dir == "", MetricsPort: firstMetricsPort + i,
+			GRPC: GRPC{Enabled: i == 0},
 			Settings: map[string]string{
 				keyControllerMode: "true", "flushDiskType": "SYNC_FLUSH", "inSyncReplicas": strconv.Itoa(brokers/2 + 1),
 				"totalReplicas": strconv.Itoa(brokers), "slaveReadEnable": "true",
 				"haMaxTimeSlaveNotCatchup": "3000", "haSendHeartbeatInterval": "1000", "slaveTimeout": "1500", "haHousekeepingInterval": "3000",
-				"checkSyncStateSetPeriod": "1000",
+				"checkSyncStateSetPeriod": "1000", "enablePropertyFilter": "true", "recallMessageEnable": "true",
 			},
 		})
 	}
@@ -107,9 +108,9 @@ func (n *Node) led(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("no master takes messages (%s): %w", reason, context.Cause(ctx)), rc.Close())
+			return errors.Join(fmt.Errorf("no writable master (%s): %w", reason, context.Cause(ctx)), rc.Close())
 		case <-n.done:
-			return errors.Join(errors.New("stopped before a master took messages"), rc.Close())
+			return errors.Join(errors.New("stopped before a master became writable"), rc.Close())
 		case <-time.After(masterLook):
 		}
 	}

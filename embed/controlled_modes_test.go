@@ -102,10 +102,11 @@ func TestASetBelowItsFloorRefusesAndActingModeHasNoSay(t *testing.T) {
 		s := g.state(master)
 		require.Equal(t, end, s.Appended, "refused, and yet stored")
 		require.Equal(t, "controller", s.Policy.Mode)
-		require.Equal(t, 1, s.Required.SyncStateSet)
+		require.Equal(t, []int{2, 1}, []int{s.Required.SyncStateSet, s.Required.InSync})
+		g.happened(master, since, event.SendsRefused)
 		g.start(1 - master)
 		g.answersUntil(master, protocol.Success, protocol.SystemError, protocol.FlushSlaveTimeout)
-		g.happened(master, since, event.SetShrank, event.SendsRefused, event.SetGrew, event.SendsAccepted)
+		g.happened(master, since, event.SendsRefused, event.SendsAccepted)
 	})
 	t.Run("no degradation", func(t *testing.T) {
 		t.Parallel()
@@ -115,17 +116,13 @@ func TestASetBelowItsFloorRefusesAndActingModeHasNoSay(t *testing.T) {
 		g.halt(1 - master)
 		require.Eventually(t, func() bool {
 			require.Equal(t, protocol.FlushSlaveTimeout, protocol.ResponseCode(g.sendTo(master, "T", "x", "").Code))
-			return g.state(master).Required.SyncStateSet == 1
+			return g.state(master).Required.InSync == 1
 		}, time.Minute, 20*time.Millisecond)
 		require.Equal(t, protocol.FlushSlaveTimeout, protocol.ResponseCode(g.sendTo(master, "T", "x", "").Code), "acting mode would have asked for one copy")
 		g.start(1 - master)
 		g.answersUntil(master, protocol.Success, protocol.FlushSlaveTimeout)
-		told := g.happened(master, since, event.Unacknowledged, event.SetShrank, event.SetGrew, event.SendsAccepted)
-		require.Contains(t, told[0].Reason, "1 of 2 brokers are there to acknowledge")
-		for i, why := range map[int]string{1: "it is not connected", 2: "it has everything"} {
-			require.EqualValues(t, 2-master, told[i].Replica)
-			require.Contains(t, told[i].Reason, why)
-		}
+		told := g.happened(master, since, event.Unacknowledged, event.SendsAccepted)
+		require.Contains(t, told[0].Reason, "1 of 2 required brokers are available")
 	})
 }
 

@@ -62,6 +62,10 @@ func (c Controller) config(host string, logger *slog.Logger) (controller.Config,
 	if err := bind(values(c.Settings, c.Origins), controller.UnusedKeys, logger, &cfg, &tls); err != nil {
 		return cfg, tls, err
 	}
+	cfg.ExpectCluster = tls.HasClusterCredentials()
+	cfg.AutoInit = cfg.AutoInit || c.initializesItself()
+	cfg.Limits.IdleTimeout = conf.ZeroIsNever(cfg.IdleTimeout)
+	unbracket(&cfg.BindAddress, &cfg.Metrics.Host)
 	if err := cfg.Validate(); err != nil {
 		return cfg, tls, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
@@ -152,7 +156,7 @@ func (n *Node) openController(ctx context.Context, cfg Config, c Controller, ser
 	if err != nil {
 		return err
 	}
-	settings.Dial = n.dialer()
+	settings.Dial, settings.OpenPorts = n.dialer(), &n.openPorts
 	if settings.TLS, err = tls.Server(cfg.Logger); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
@@ -180,6 +184,7 @@ func (n *Node) openController(ctx context.Context, cfg Config, c Controller, ser
 		return err
 	}
 	n.controllers = append(n.controllers, address)
+	n.reportClusterPorts(ctx, "Controller", controllerAllows, settings.TLS, serving)
 	n.group.Add("Controller "+address, func(ctx context.Context) error { return s.Run(ctx, serving, raft) })
 	return nil
 }
@@ -195,7 +200,8 @@ func (n *Node) listenController(ctx context.Context, settings controller.Config,
 	if err != nil {
 		return nil, nil, err
 	}
-	if settings.RaftCert != "" || settings.RaftSharedKey != "" {
+	local := raftHost == "localhost" || net.ParseIP(raftHost).IsLoopback()
+	if settings.RaftCert != "" || settings.RaftSharedKey != "" || settings.TLS.Cluster() != nil && !local {
 		raftHost = settings.BindAddress
 	}
 	if serving, err = n.open(ctx, settings.BindAddress, port); err != nil {

@@ -56,14 +56,14 @@ func TestACopyOfAStoreThatRunsIsRefused(t *testing.T) {
 	master := g.settled()
 	for _, original := range []int{master, (master + 1) % 3} {
 		id, dir := g.identity(g.dirs[original]), g.copied(original)
-		const why = "it was copied while broker "
-		require.ErrorContains(t, g.refused(dir), why+id+" ran")
+		const why = "copied or backed up while broker "
+		require.ErrorContains(t, g.refused(dir), why+id+" was running")
 		g.sendSomewhere("the copy lacks this")
 		g.halt(original)
-		require.ErrorContains(t, g.refused(dir), why+id+" ran")
+		require.ErrorContains(t, g.refused(dir), why+id+" was running")
 		g.sendSomewhere("and this")
 		g.start(original)
-		require.ErrorContains(t, g.refused(dir), why+id+" ran")
+		require.ErrorContains(t, g.refused(dir), why+id+" was running")
 		require.Equal(t, id, g.identity(g.dirs[original]))
 		g.settled()
 		if original != master {

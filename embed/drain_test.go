@@ -162,7 +162,7 @@ func TestABrokerNamesWhatItLacks(t *testing.T) {
 	require.True(t, s.Leases && s.Controlled && !s.Unfenced)
 	require.Positive(t, s.LeaseMillis)
 
-	for id, want := range map[int]string{master: "sends are taken\n", replica: "role: broker"} {
+	for id, want := range map[int]string{master: "accepting messages\n", replica: "role: broker"} {
 		code, text := httpGet(t, metrics[id], "/ready")
 		require.Equal(t, http.StatusOK, code, text)
 		_, text = httpGet(t, metrics[id], "/writable")
@@ -195,7 +195,7 @@ func TestABrokerNamesWhatItLacks(t *testing.T) {
 
 	require.NoError(t, g.controllers.Stop())
 	require.Eventually(t, func() bool { return g.state(master).Lacks == protocol.LacksLease }, time.Minute, 20*time.Millisecond)
-	require.Contains(t, g.state(master).Refused, "no Controller that leads has answered for")
+	require.Contains(t, g.state(master).Refused, "no response from a Controller leader for")
 	require.Zero(t, g.state(master).LeaseMillis)
 }
 

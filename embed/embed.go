@@ -1,4 +1,4 @@
-// Package embed starts NameServers, Controllers and brokers inside a Go program. It is the one package of this module whose API is
+// Package embed starts NameServers, Controllers, brokers and proxies inside a Go program. It is the one package of this module whose API is
 // promised to others. Nodes listen on TCP or, with Config.Loopback, only inside the process; `quorate standalone` and the
 // product's own servers are this package with other settings.
 //
@@ -21,13 +21,14 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/namesrv"
 	"github.com/quorate/quorate/remoting"
 )
 
 // ErrConfig is a configuration that is refused. Match with errors.Is.
-var ErrConfig = errors.New("configuration refused")
+var ErrConfig = errors.New("invalid configuration")
 
 // HostFromSettings leaves the addresses to listen on and to announce to the settings of each node, with RocketMQ's
 // defaults: all addresses, and the first of this machine.
@@ -44,6 +45,11 @@ type Config struct {
 	Loopback bool
 	// Logger gets what nodes have to say; nil discards it.
 	Logger *slog.Logger
+	// Recovering, if set, is called often while Start replays a broker's CommitLog, with the bytes read and an upper bound of
+	// the total. It must be fast and safe for concurrent use.
+	Recovering func(done, total int64)
+	// Proxies start last and stop first.
+	Proxies []Proxy
 }
 
 // NameServer is one NameServer.
@@ -80,6 +86,8 @@ type Broker struct {
 	MetricsPort int
 	// ConfigFile keeps settings that operators change while the broker runs; "" forgets them at the next start.
 	ConfigFile string
+	// GRPC serves gRPC clients. Standalone and Cluster enable it on a free port.
+	GRPC GRPC
 
 	fs vfs.FS // where tests put faults; nil: the machine's
 }
@@ -87,7 +95,10 @@ type Broker struct {
 // Standalone is what `quorate standalone` runs: a NameServer and a broker that flushes every message before it says OK, on
 // RocketMQ's ports of this machine. dir "" keeps everything in memory.
 func Standalone(dir string) Config {
-	b := Broker{Name: "broker-a", Port: 10911, Dir: dir, Memory: dir == "", MetricsPort: 5557, Settings: map[string]string{"flushDiskType": "SYNC_FLUSH"}}
+	b := Broker{Name: "broker-a", Port: 10911, Dir: dir, Memory: dir == "", MetricsPort: 5557, Settings: map[string]string{
+		"flushDiskType": "SYNC_FLUSH", "enablePropertyFilter": "true", "recallMessageEnable": "true",
+	}}
+	b.GRPC.Enabled = true
 	return Config{NameServers: []NameServer{{Port: 9876, Dir: dir}}, Brokers: []Broker{b}}
 }
 
@@ -95,11 +106,17 @@ func Standalone(dir string) Config {
 type Node struct {
 	nameServers []string
 	controllers []string
+	proxies     []string
 	brokers     []*broker.Broker
 	metrics     metricsPorts
+	openPorts   openports.List
 	loopback    *remoting.Loopback
 	tls         *remoting.ClientTLS // as the brokers connect
 	logger      *slog.Logger
+	recovering  func(done, total int64)
+
+	grpcPlans     []grpcPlan
+	grpcEndpoints []string
 
 	shares descriptors.Shares
 	slots  *descriptors.Slots // nil on the loopback, whose connections take no descriptor
@@ -126,12 +143,10 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	for _, b := range cfg.Brokers { // a mistake in a file is said before any port is opened; what does nothing is said below
-		if _, _, err := controlled(b, cfg.controllersToBe()).config(cfg.Host, nil, slog.New(slog.DiscardHandler)); err != nil {
-			return nil, fmt.Errorf("start broker: %w", err)
-		}
+	if err := cfg.checkSettings(); err != nil {
+		return nil, err
 	}
-	n := &Node{logger: cfg.Logger, group: lifecycle.Group{Logger: cfg.Logger}, done: make(chan struct{})}
+	n := &Node{logger: cfg.Logger, recovering: cfg.Recovering, group: lifecycle.Group{Logger: cfg.Logger}, done: make(chan struct{})}
 	if cfg.Loopback {
 		n.loopback = remoting.NewLoopback()
 	}
@@ -155,6 +170,14 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		if err := n.openBroker(ctx, cfg, b); err != nil {
 			return nil, fmt.Errorf("start broker: %w", err)
 		}
+	}
+	for _, p := range cfg.Proxies {
+		if err := n.openProxy(ctx, cfg, p); err != nil {
+			return nil, fmt.Errorf("start proxy: %w", err)
+		}
+	}
+	if err := n.openGRPC(ctx); err != nil {
+		return nil, fmt.Errorf("start gRPC endpoint: %w", err)
 	}
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	n.stop = stop
@@ -185,7 +208,7 @@ func (n *Node) shareDescriptors(stores int) error {
 	}
 	if n.loopback == nil {
 		n.slots = descriptors.NewSlots(n.shares)
-		n.logger.Debug("file descriptors shared out", "open_files_limit", limit, "each_store", n.shares.Store, "connections_max", n.shares.Connections)
+		n.logger.Debug("file descriptor budgets", "open_files_limit", limit, "each_store", n.shares.Store, "connections_max", n.shares.Connections)
 	}
 	return nil
 }
@@ -311,7 +334,7 @@ func (n *Node) openNameServer(ctx context.Context, cfg Config, ns NameServer) er
 	if err != nil {
 		return err
 	}
-	c.Dial, c.Slots = n.dialer(), n.slots
+	c.Dial, c.Slots, c.OpenPorts = n.dialer(), n.slots, &n.openPorts
 	if c.TLS, err = tls.Server(cfg.Logger); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
@@ -331,6 +354,7 @@ func (n *Node) openNameServer(ctx context.Context, cfg Config, ns NameServer) er
 		return err
 	}
 	n.nameServers = append(n.nameServers, net.JoinHostPort(reachable(c.BindAddress), strconv.Itoa(port)))
+	n.reportClusterPorts(ctx, "NameServer", nameServerAllows, c.TLS, l)
 	n.group.Add("NameServer "+strconv.Itoa(port), func(ctx context.Context) error { return s.Run(ctx, l) })
 	return nil
 }
@@ -352,14 +376,12 @@ func ignoreClosed(err error) error {
 }
 
 func (n *Node) openBroker(ctx context.Context, cfg Config, b Broker) error {
-	if err := b.notHere(); err != nil {
-		return err
-	}
 	c, tls, err := controlled(b, n.controllers).config(cfg.Host, n.nameServers, cfg.Logger)
 	if err != nil {
 		return err
 	}
-	deps := broker.Deps{Logger: cfg.Logger, Dial: n.dialer(), SaveConfig: b.save(), Unused: brokerUnused(), Slots: n.slots, OpenFiles: n.shares.OpenFiles()}
+	deps := broker.Deps{Logger: cfg.Logger, Dial: n.dialer(), SaveConfig: b.save(), Unused: brokerUnused(), Origins: b.Origins, Slots: n.slots, OpenFiles: n.shares.OpenFiles()}
+	deps.OpenPorts = &n.openPorts
 	if deps.TLS, err = tls.Server(cfg.Logger); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
@@ -384,7 +406,12 @@ func (n *Node) openBroker(ctx context.Context, cfg Config, b Broker) error {
 	}
 	n.opened = append(n.opened, node.Close)
 	n.brokers = append(n.brokers, node)
+	if !c.Auth.Enabled() {
+		n.reportOpenPorts(ctx, "broker", brokerAllows, deps.TLS, listeners.Main, listeners.Fast)
+	}
+	n.reportHAPort(ctx, deps.TLS, listeners.HA)
 	n.group.Add("broker "+node.Addr(), func(ctx context.Context) error { return node.Run(ctx, listeners) })
+	n.planBrokerGRPC(b, node, deps)
 	return nil
 }
 

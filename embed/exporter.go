@@ -8,10 +8,11 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/exporter"
+	"github.com/quorate/quorate/internal/openports"
 )
 
 // metricsPorts are where servers show figures and health.
-type metricsPorts struct{ brokers, controllers, nameServers []string }
+type metricsPorts struct{ brokers, controllers, nameServers, proxies []string }
 
 const keyMetricsPort = "metricsPromExporterPort"
 
@@ -23,6 +24,7 @@ func exporterOf(cfg *exporter.Config, host string, port int, settings map[string
 	}
 	_, asked := settings[keyMetricsPort]
 	cfg.Optional = !asked
+	cfg.Movable = !asked && host == HostFromSettings
 }
 
 // listenMetrics opens the port for figures and health, nil where none is to be served. There is none without TCP.
@@ -30,17 +32,33 @@ func (n *Node) listenMetrics(ctx context.Context, cfg *exporter.Config) (net.Lis
 	if n.loopback != nil {
 		return nil, nil
 	}
-	return cfg.Listen(ctx, func(text string) { n.logger.Warn("metrics port", "reason", text) })
+	l, err := cfg.Listen(ctx, func(text string) { n.logger.Warn("metrics port", "reason", text) })
+	n.reportMetricsPort(ctx, l)
+	return l, err
+}
+
+// reportMetricsPort records a metrics port that other hosts can reach. No setting authenticates it. l may be nil.
+func (n *Node) reportMetricsPort(ctx context.Context, l net.Listener) {
+	if l != nil && !openports.Loopback(l.Addr()) {
+		n.reportOpenPorts(ctx, "metrics", metricsAllows, nil, l)
+	}
 }
 
 // recoverBroker opens a broker's store, which after a crash takes as long as the log is to be read again, and says on its port
 // for health how far it is.
 func (n *Node) recoverBroker(ctx context.Context, c broker.Config, deps broker.Deps, health net.Listener) (*broker.Broker, error) {
+	c.Store.Recovering = n.recovering
 	if l, ok := health.(*net.TCPListener); ok {
 		var done, most atomic.Int64
-		c.Store.Recovering = func(d, m int64) { done.Store(d); most.Store(m) }
+		c.Store.Recovering = func(d, m int64) {
+			done.Store(d)
+			most.Store(m)
+			if n.recovering != nil {
+				n.recovering(d, m)
+			}
+		}
 		defer exporter.Early(ctx, l, func() error {
-			return fmt.Errorf("recovering: %d of at most %d bytes of the log are read again", done.Load(), most.Load())
+			return fmt.Errorf("recovering: scanned %d of at most %d CommitLog bytes", done.Load(), most.Load())
 		}, n.logger)()
 	}
 	return broker.New(c, deps)

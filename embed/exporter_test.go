@@ -88,7 +88,7 @@ func TestWhatIsNotReadySaysWhy(t *testing.T) {
 	defer func() { require.NoError(t, n.Stop()) }()
 	require.Equal(t, []string{fmt.Sprintf("127.0.0.1:%d", port)}, n.ControllerMetrics())
 	require.Equal(t, []string{fmt.Sprintf("127.0.0.1:%d", port+1)}, n.NameServerMetrics(), "one above the Controller beside it")
-	for _, c := range []struct{ addr, why string }{{n.ControllerMetrics()[0], "no leader is known"}, {n.NameServerMetrics()[0], "no routes are given until"}} {
+	for _, c := range []struct{ addr, why string }{{n.ControllerMetrics()[0], "no leader is known"}, {n.NameServerMetrics()[0], "routes are not served until"}} {
 		code, text := httpGet(t, c.addr, "/live")
 		require.Equal(t, 200, code, text)
 		code, text = httpGet(t, c.addr, "/ready")
@@ -151,7 +151,7 @@ func TestCase78HealthTellsHowFarARecoveryIs(t *testing.T) {
 	require.Equal(t, http.StatusOK, code, text)
 	code, text = httpGet(t, addr, "/ready")
 	require.Equal(t, http.StatusServiceUnavailable, code)
-	require.Regexp(t, `^recovering: [1-9]\d* of at most \d{4,} bytes of the log are read again\n$`, text)
+	require.Regexp(t, `^recovering: scanned [1-9]\d* of at most \d{4,} CommitLog bytes\n$`, text)
 	close(goOn)
 	require.NoError(t, <-started)
 	code, text = httpGet(t, addr, "/ready")

@@ -54,7 +54,7 @@ func newControlledOn(t *testing.T, disks []*stallable, controllers, n int, keys,
 			"enableControllerMode": "true", "controllerAddr": strings.Join(g.controllers.Controllers(), ";"), "brokerId": "-1", "brokerRole": "SLAVE",
 			"mappedFileSizeCommitLog": "1048576", "flushDiskType": "SYNC_FLUSH", "inSyncReplicas": "2", "minInSyncReplicas": "1",
 			"haSendHeartbeatInterval": "5000", "slaveTimeout": "10000", "syncFlushTimeout": "60000", "brokerHeartbeatInterval": "200",
-			"checkSyncStateSetPeriod": "200", "haMaxTimeSlaveNotCatchup": "5000", "syncBrokerMetadataPeriod": "300",
+			"checkSyncStateSetPeriod": "200", "haMaxTimeSlaveNotCatchup": "5000", "syncBrokerMetadataPeriod": "300", "earlyElectionSilenceMillis": "10000",
 		}
 		maps.Copy(k, keys)
 		g.keys, g.dirs = append(g.keys, k), append(g.dirs, t.TempDir())

@@ -152,9 +152,9 @@ func TestLintNamesWhatReplicationKeysDoNotDo(t *testing.T) {
 func TestWhatReplicationCannotDoIsRefused(t *testing.T) {
 	ownPort := "replicas need a port of their own: set haListenPort=30912"
 	for want, settings := range map[string]map[string]string{
-		"haListenPort=30911: that is listenPort, where clients connect; " + ownPort:        {"listenPort": "30911", "haListenPort": "30911"},
-		"haListenPort=30909: that is listenPort - 2, the fast port of clients; " + ownPort: {"listenPort": "30911", "haListenPort": "30909"},
-		"haSendHeartbeatInterval=20000: must be less than haHousekeepingInterval=20000":    {"haSendHeartbeatInterval": "20000"},
+		"haListenPort=30911: that is listenPort, where clients connect; " + ownPort:     {"listenPort": "30911", "haListenPort": "30911"},
+		"haListenPort=30909: that is listenPort - 2, the VIP channel port; " + ownPort:  {"listenPort": "30911", "haListenPort": "30909"},
+		"haSendHeartbeatInterval=20000: must be less than haHousekeepingInterval=20000": {"haSendHeartbeatInterval": "20000"},
 	} {
 		b := Broker{Dir: t.TempDir(), Port: -1, Settings: settings}
 		if _, err := b.Lint(); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
@@ -242,7 +242,7 @@ func TestAStartWarnsOfASyncMasterThatWaitsForNobody(t *testing.T) {
 		if err := n.Stop(); err != nil {
 			t.Error(err)
 		}
-		if got := strings.Contains(log.String(), `msg="replication keys" component=broker key=inSyncReplicas`) && strings.Contains(log.String(), "waits for no replica"); got != want {
+		if got := strings.Contains(log.String(), `msg="check the replication settings" component=broker key=inSyncReplicas`) && strings.Contains(log.String(), "waits for no replica"); got != want {
 			t.Errorf("inSyncReplicas=%s: warned %v\n%s", text, got, log.String())
 		}
 	}

@@ -3,13 +3,16 @@ package embed
 import (
 	"errors"
 	"fmt"
-	"strconv"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/broker/advice"
 	"github.com/quorate/quorate/controller"
-	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/javaconf"
+	"github.com/quorate/quorate/internal/javakeys"
+	"github.com/quorate/quorate/internal/preflight"
 	"github.com/quorate/quorate/namesrv"
 	"github.com/quorate/quorate/remoting"
 )
@@ -35,6 +38,10 @@ func (b Broker) Lint() (Lint, error) {
 	for _, f := range findings {
 		spoken[f.Key] = true
 	}
+	unsupported := b.stateAdvice()
+	for _, a := range unsupported {
+		spoken[a.Key] = true
+	}
 	kept := report.Unused[:0:0]
 	for _, f := range report.Unused {
 		if !spoken[f.Key] {
@@ -42,9 +49,12 @@ func (b Broker) Lint() (Lint, error) {
 		}
 	}
 	report.Unused = kept
-	l.Problems = report.Messages()
+	l.Problems = report.problems()
+	for _, a := range unsupported {
+		l.Problems = append(l.Problems, "error: "+a.Text)
+	}
 	if t := b.Settings["metricsExporterType"]; t == "OTLP_GRPC" || t == "LOG" {
-		l.Problems = append(l.Problems, "warning: metricsExporterType: "+t+" is not built: nothing is exported; consider metricsExporterType=PROM")
+		l.Problems = append(l.Problems, "warning: metricsExporterType: "+t+" is not implemented: nothing is exported; consider metricsExporterType=PROM")
 	}
 	for _, f := range findings {
 		if f.Severity > advice.Note {
@@ -52,9 +62,6 @@ func (b Broker) Lint() (Lint, error) {
 		} else {
 			l.Notes = append(l.Notes, f.Text)
 		}
-	}
-	if err == nil {
-		err = b.notHere()
 	}
 	return l, err
 }
@@ -64,7 +71,7 @@ func (ns NameServer) Lint() (Lint, error) {
 	rest, beside := controllerOf(ns)
 	c, tls := namesrv.DefaultConfig(), remoting.DefaultTLSSettings()
 	report, err := bindKnown(values(rest.Settings, rest.Origins), ns.unused(), &c, &tls)
-	l := Lint{Problems: report.Messages()}
+	l := Lint{Problems: report.problems()}
 	if err == nil {
 		err = c.Validate()
 	}
@@ -73,36 +80,36 @@ func (ns NameServer) Lint() (Lint, error) {
 	}
 	if beside != nil {
 		also, besideErr := beside.Lint()
-		l.Problems, err = append(l.Problems, also.Problems...), errors.Join(err, besideErr)
+		l.Problems, l.Notes, err = append(l.Problems, also.Problems...), also.Notes, errors.Join(err, besideErr)
 	}
 	return l, err
 }
 
 // Lint is that of a Controller.
 func (c Controller) Lint() (Lint, error) {
+	cfg, report, err := c.inspect()
+	l := Lint{Problems: report.problems()}
+	for _, a := range c.initAdvice(cfg) {
+		if len(a.Lines) > 0 {
+			l.Problems = append(l.Problems, "warning: "+a.Key+": "+a.Text)
+		} else {
+			l.Notes = append(l.Notes, a.Text)
+		}
+	}
+	return l, err
+}
+
+func (c Controller) inspect() (controller.Config, bindReport, error) {
 	cfg, tls := controller.DefaultConfig(), remoting.DefaultTLSSettings()
 	report, err := bindKnown(values(c.Settings, c.Origins), controller.UnusedKeys, &cfg, &tls)
 	if err == nil {
+		cfg.ExpectCluster = tls.HasClusterCredentials()
 		err = cfg.Validate()
 	}
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	return Lint{Problems: report.Messages()}, err
-}
-
-// notHere refuses what this broker is not: a member of a DLedger group that started all the same would take messages alone.
-func (b Broker) notHere() error {
-	if !b.dledger() {
-		return nil
-	}
-	return fmt.Errorf("%w: enableDLegerCommitLog=true: there is no DLedger here, whose log and protocol are others; run the group in Controller mode "+
-		"(enableControllerMode=true). Its files are not read: let consumers read the old group to its end, and start with an empty store and without this key", ErrConfig)
-}
-
-func (b Broker) dledger() bool {
-	on, err := strconv.ParseBool(strings.TrimSpace(b.Settings["enableDLegerCommitLog"]))
-	return err == nil && on
+	return cfg, report, err
 }
 
 // Advice is one thing that an upgrade changes.
@@ -113,13 +120,25 @@ type Advice struct {
 }
 
 // UpgradeFrom4 says what RocketMQ 5's rules, which this broker follows, make of a file that was written for RocketMQ 4.
-func (b Broker) UpgradeFrom4() ([]Advice, error) {
+func (b Broker) UpgradeFrom4() ([]Advice, error) { return b.upgrade(true) }
+
+// Upgrade says what a file of RocketMQ 5 needs in order to run here.
+func (b Broker) Upgrade() ([]Advice, error) { return b.upgrade(false) }
+
+func (b Broker) upgrade(from4 bool) ([]Advice, error) {
+	all := b.stateAdvice()
+	b.Settings = maps.Clone(b.Settings)
+	for _, r := range javaconf.Refusals() {
+		if r.Check(values(b.Settings, b.Origins)) != nil {
+			all = append(all, Advice{Key: r.Key, Text: r.Reason, Lines: []string{r.Key + "=false"}})
+			delete(b.Settings, r.Key)
+		}
+	}
 	keys, _, err := b.keys()
 	if err != nil {
 		return nil, err
 	}
-	var all []Advice
-	for _, f := range advice.Upgrade(keys, true) {
+	for _, f := range advice.Upgrade(keys, from4) {
 		a := Advice{Key: f.Key, Text: f.Text}
 		if f.Remedy != "" {
 			a.Lines = strings.Split(f.Remedy, "\n")
@@ -129,10 +148,25 @@ func (b Broker) UpgradeFrom4() ([]Advice, error) {
 	return all, nil
 }
 
+// stateAdvice names the settings under which RocketMQ keeps unsupported state. Whether they stop a start depends on the store.
+func (b Broker) stateAdvice() []Advice {
+	var all []Advice
+	unbound := b.unbound()
+	for _, key := range slices.Sorted(maps.Keys(unbound)) {
+		for _, f := range preflight.Keys(map[string]string{key: unbound[key]}) {
+			all = append(all, Advice{
+				Key: key, Lines: []string{key + "=" + javakeys.BrokerDefaults()[key]},
+				Text: f.Found + ", which is not supported and stops the start (see ignoreUnsupportedState): " + f.Remedy,
+			})
+		}
+	}
+	return all
+}
+
 // keys are the replication keys of the settings, those included that this broker does not use.
-func (b Broker) keys() (advice.Keys, conf.Report, error) {
+func (b Broker) keys() (advice.Keys, bindReport, error) {
 	c, tls := broker.DefaultConfig(), remoting.DefaultTLSSettings()
-	report, err := bindKnown(values(b.Settings, b.Origins), brokerUnused(), &c, &tls)
+	report, err := bindKnown(values(b.Settings, b.Origins), brokerUnused(), &c, &tls, b.GRPC.defaults())
 	if err != nil {
 		return advice.Keys{}, report, fmt.Errorf("%w:\n%w", ErrConfig, err)
 	}
@@ -141,7 +175,9 @@ func (b Broker) keys() (advice.Keys, conf.Report, error) {
 	}
 	keys := c.ReplicationKeys()
 	keys.HaSlaveFallbehindMax = b.Settings["haSlaveFallbehindMax"]
-	keys.DLedger = b.dledger()
+	if need, _ := keys.Copies(); need == 1 && !keys.AllAckInSyncStateSet && javakeys.Generated(b.Settings) {
+		keys.SlaveTimeoutMillis = 0 // RocketMQ wrote its default, and no send waits for a replica
+	}
 	_, keys.GapSet = b.Settings["haMaxGapNotInSync"]
 	return keys, report, nil
 }

@@ -99,6 +99,9 @@ func TestEveryNameOfRocketMQIsShownOrExplained(t *testing.T) {
 			regexp.MustCompile(`rocketmq_send_to_dlq_messages_total\{[^}]*\} 1\n`).MatchString(text)
 	}, time.Minute, 50*time.Millisecond)
 	shown := map[string]bool{"rocketmq_half_messages": true, "rocketmq_send_to_dlq_messages_total": true}
+	for _, name := range []string{"in_message", "out_message", "retry_messages"} { // TestEmptyReplicaReceivesMessagesInFlight scrapes these
+		shown["rocketmq_pop_revive_"+name+"_total"] = true
+	}
 	golden, err := os.ReadFile("testdata/metrics.golden") // as TestMetricsHaveTheNamesThatScrapersKnow sees them
 	require.NoError(t, err)
 	for line := range strings.Lines(string(golden)) {
@@ -160,6 +163,7 @@ func TestMetricsHaveTheNamesThatScrapersKnow(t *testing.T) {
 	}, time.Minute, 50*time.Millisecond)
 	g.send("one")
 	g.consume("cg", "T")
+	g.ok(g.sendTo(0, "Later", "timer", timerIn(time.Hour)))
 	for decision := int32(8); decision <= 12; decision += 4 { // commit and roll back
 		half := g.ok(g.sendTo(0, "T", "half", "PGROUP\x01pg\x02TRAN_MSG\x01true\x02"))
 		offset, err := strconv.ParseInt(half.Ext.Get("queueOffset"), 10, 64)
@@ -173,12 +177,14 @@ func TestMetricsHaveTheNamesThatScrapersKnow(t *testing.T) {
 	g.ask(0, &protocol.CreateTopicRequest{Topic: "no/name", DefaultTopic: "TBW102", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6}, nil)
 	g.ok(g.ask(0, &protocol.HeartbeatRequest{}, []byte(`{"clientID":"c","producerDataSet":[{"groupName":"pg"}],"consumerDataSet":[{"groupName":"cg",`+
 		`"consumeType":"CONSUME_PASSIVELY","messageModel":"CLUSTERING","consumeFromWhere":"CONSUME_FROM_LAST_OFFSET","subscriptionDataSet":[]}]}`)))
-	text := scrapeLike(t, addr, "testdata/metrics.golden", func(text string) bool { return strings.Contains(text, "rocketmq_consumer_lag_messages{") })
+	text := scrapeLike(t, addr, "testdata/metrics.golden", func(text string) bool {
+		return strings.Contains(text, "rocketmq_consumer_lag_messages{") && strings.Contains(text, "rocketmq_timing_messages{")
+	})
 	require.Contains(t, text, `rocketmq_messages_in_total{cluster="DefaultCluster",is_system="false",message_type="normal",node_id="g",node_type="broker",topic="T",zone="a"} 3`)
 	require.Regexp(t, `rmq_ack_total\{[^}]*durability="(local|replicated)"[^}]*\} [1-9]\n`, text)
-	require.Regexp(t, `rmq_ack_wait_seconds_count\{[^}]*stage="replica"[^}]*\} 3\n`, text)
+	require.Regexp(t, `rmq_ack_wait_seconds_count\{[^}]*stage="replica"[^}]*\} 4\n`, text)
 	require.Regexp(t, `rmq_replica_in_sync\{[^}]*replica="1"[^}]*\} 1\n`, text)
-	require.Regexp(t, `rocketmq_rpc_latency_milliseconds_count\{[^}]*is_long_polling="false"[^}]*request_code="send_message"[^}]*response_code="success"[^}]*result="success"[^}]*\} 3\n`, text)
+	require.Regexp(t, `rocketmq_rpc_latency_milliseconds_count\{[^}]*is_long_polling="false"[^}]*request_code="send_message"[^}]*response_code="success"[^}]*result="success"[^}]*\} 4\n`, text)
 	require.Regexp(t, `rocketmq_rpc_latency_milliseconds_bucket\{[^}]*le="3000"\} `, text, "RocketMQ's buckets")
 	require.Regexp(t, `rocketmq_commit_messages_total\{[^}]*topic="T"[^}]*\} 1\n`, text)
 	require.Regexp(t, `rocketmq_rollback_messages_total\{[^}]*topic="T"[^}]*\} 1\n`, text)
@@ -211,9 +217,9 @@ func TestHealthTellsLiveReadyAndWritableApart(t *testing.T) {
 			return got == code && strings.Contains(body, text) && strings.Count(body, "\n") == 1
 		}, time.Minute, 50*time.Millisecond, "%s%s", addr, path)
 	}
-	is(master, "/live", 200, "the process runs")
-	is(master, "/ready", 200, "clients find this broker")
-	is(master, "/writable", 200, "sends are taken")
+	is(master, "/live", 200, "process is running")
+	is(master, "/ready", 200, "broker is ready")
+	is(master, "/writable", 200, "accepting messages")
 	is(replica, "/ready", 200, "")
 	is(replica, "/writable", 503, "replica")
 	g.stop(1)

@@ -40,14 +40,6 @@ func TestADrainedBrokerAsksTheMaster(t *testing.T) {
 	require.Contains(t, string(pulled.Body), "through")
 	g.ok(g.ask(drained, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T", CommitOffset: 1}, nil))
 	require.Equal(t, "1", g.ok(g.ask(master, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T"}, nil)).Ext.Get("offset"))
-	locked := func(id int, client string) int {
-		body := fmt.Appendf(nil, `{"consumerGroup":"cg","clientId":%q,"mqSet":[{"brokerName":"g","queueId":0,"topic":"T"}]}`, client)
-		var b protocol.LockBatchResponseBody
-		require.NoError(t, fastjson.Unmarshal(g.ok(g.ask(id, &protocol.LockBatchMqRequest{}, body)).Body, &b))
-		return len(b.LockOKMQSet)
-	}
-	require.Equal(t, 1, locked(drained, "one"))
-	require.Zero(t, locked(master, "two"), "a queue has one owner in the group")
 
 	send := func(body string) *protocol.Command {
 		return protocol.NewRequest(&protocol.SendMessageRequest{ProducerGroup: "pg", Topic: "T", DefaultTopic: "TBW102", DefaultTopicQueueNums: 1}, []byte(body))
@@ -56,7 +48,7 @@ func TestADrainedBrokerAsksTheMaster(t *testing.T) {
 	oneway := send("oneway")
 	require.NoError(t, g.client.InvokeOneway(t.Context(), g.addrs[drained], oneway))
 	require.Eventually(t, func() bool { return g.state(master).Appended > end }, time.Minute, 10*time.Millisecond)
-	require.EqualValues(t, 5, g.state(drained).PassedOn)
+	require.EqualValues(t, 4, g.state(drained).PassedOn)
 
 	// What was passed on once stays where it is: two drained brokers do not play ball.
 	again := send("again")
@@ -65,7 +57,16 @@ func TestADrainedBrokerAsksTheMaster(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, protocol.ServiceNotAvailable, answer.Code)
 	require.Equal(t, protocol.PassedOnUnstored, answer.Ext.Get(protocol.FieldPassedOn))
-	require.EqualValues(t, 5, g.state(drained).PassedOn)
+	require.EqualValues(t, 4, g.state(drained).PassedOn)
+
+	locked := func(id int, client string) int {
+		body := fmt.Appendf(nil, `{"consumerGroup":"cg","clientId":%q,"mqSet":[{"brokerName":"g","queueId":0,"topic":"T"}]}`, client)
+		var b protocol.LockBatchResponseBody
+		require.NoError(t, fastjson.Unmarshal(g.ok(g.ask(id, &protocol.LockBatchMqRequest{}, body)).Body, &b))
+		return len(b.LockOKMQSet)
+	}
+	require.Equal(t, 1, locked(drained, "one"))
+	require.Zero(t, locked(master, "two"), "a queue has one owner in the group")
 
 	// A pull that reaches the next master before it is one is asked again, too: a consumer that is refused pauses for seconds.
 	early := protocol.NewRequest(&protocol.PullMessageRequest{ConsumerGroup: "cg", Topic: "T", MaxMsgNums: 32, SysFlag: 4, Subscription: "*"}, nil)

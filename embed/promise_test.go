@@ -74,7 +74,7 @@ func TestInternalWritersKeepTheirPromiseUnderQuorumLoss(t *testing.T) {
 				require.Eventually(t, func() bool { return g.copiesOf(want.topic, want.body) > 0 }, time.Minute, 50*time.Millisecond, want.body)
 			}
 			require.LessOrEqual(t, g.copiesOf("%RETRY%cg", "not given back"), 1)
-			time.Sleep(500 * time.Millisecond)
+			g.awaitDelayLevels(1)
 			require.Equal(t, 1, g.copiesOf("T", "half"))
 			require.Equal(t, 1, g.copiesOf("T", "delayed"))
 			require.Equal(t, 1, g.copiesOf("%RETRY%cg", "given back"))
@@ -106,9 +106,15 @@ func TestTheQuorumKeysAreValidated(t *testing.T) {
 		g.ok(update(kv + "\n"))
 		require.Contains(t, config(), kv+"\n")
 	}
+	for accepted, effective := range map[string]string{ // RocketMQ accepts these
+		"totalReplicas=0": "totalReplicas=1", "haMaxGapNotInSync=0": "haMaxGapNotInSync=1",
+	} {
+		g.ok(update(accepted + "\n"))
+		require.Contains(t, config(), effective+"\n")
+	}
 	before := config()
 	for _, kv := range []string{
-		"totalReplicas=0", "inSyncReplicas=-1", "inSyncReplicas=two", "minInSyncReplicas=1001", "enableAutoInSyncReplicas=maybe", "haMaxGapNotInSync=0",
+		"inSyncReplicas=-1", "inSyncReplicas=two", "minInSyncReplicas=1001", "enableAutoInSyncReplicas=maybe",
 	} {
 		answer := update("slaveTimeout=1234\n" + kv + "\n")
 		require.Equal(t, protocol.InvalidParameter, protocol.ResponseCode(answer.Code), kv)

@@ -17,9 +17,14 @@ func (c Controller) Recover(ctx context.Context, agree func(consensus.Recovery) 
 		_, beside := controllerOf(NameServer{Settings: c.Settings, Origins: c.Origins})
 		c = *beside
 	}
-	cfg, _, err := c.config(HostFromSettings, logger)
+	cfg, tls, err := c.config(HostFromSettings, logger)
 	if err != nil {
 		return err
+	}
+	if tls.HasClusterCredentials() {
+		if cfg.TLS, err = tls.Server(slog.New(slog.DiscardHandler)); err != nil {
+			return fmt.Errorf("%w: %w", ErrConfig, err)
+		}
 	}
 	err = controller.Recover(ctx, cfg, agree, logger)
 	if errors.Is(err, consensus.ErrConfig) {

@@ -388,7 +388,7 @@ func TestSendsInFlightDoNotWaitForAReplicaThatDied(t *testing.T) {
 // A second broker of an id takes nobody's place at the NameServers while the first is there, and comes in when that one is gone.
 func TestATwinIsNotAnnounced(t *testing.T) {
 	t.Parallel()
-	for id, says := range map[int]string{0: "this master is not announced", 1: "this replica is not announced"} {
+	for id, says := range map[int]string{0: "master is not registered", 1: "replica is not registered"} {
 		t.Run(strconv.Itoa(id), func(t *testing.T) { twinOf(t, id, says) })
 	}
 }

@@ -1,13 +1,10 @@
 package embed
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -40,58 +37,6 @@ func values(settings, origins map[string]string) conf.Values {
 	return v
 }
 
-// bind binds settings and reports what of them does nothing.
-func bind(v conf.Values, unused map[string]string, logger *slog.Logger, into ...any) error {
-	report, err := bindKnown(v, unused, into...)
-	if err != nil {
-		return fmt.Errorf("%w:\n%w", ErrConfig, err)
-	}
-	for _, f := range report.Unknown {
-		about := []any{"key", f.Key, "origin", f.Origin}
-		if f.Hint != "" {
-			about = append(about, "did_you_mean", f.Hint)
-		}
-		logger.Warn("unknown configuration key", about...)
-	}
-	for _, f := range report.Unused {
-		logger.Warn("configuration key has no effect", "key", f.Key, "origin", f.Origin, "reason", f.Hint)
-	}
-	return nil
-}
-
-// bindKnown binds settings. A key that another server knows is reported as that one's and without effect here, for
-// "unknown" would have its reader look for a typing error.
-func bindKnown(v conf.Values, unused map[string]string, into ...any) (conf.Report, error) {
-	report, err := conf.Bind(v, unused, into...)
-	unknown := report.Unknown[:0:0]
-	for _, f := range report.Unknown {
-		if whose := whoseKey(f.Key); whose != "" {
-			report.Unused = append(report.Unused, conf.Finding{Key: f.Key, Origin: f.Origin, Hint: "it is a key of " + whose + ", and belongs into that one's file"})
-			continue
-		}
-		unknown = append(unknown, f)
-	}
-	report.Unknown = unknown
-	slices.SortFunc(report.Unused, func(a, b conf.Finding) int { return strings.Compare(a.Key, b.Key) })
-	return report, err
-}
-
-// whoseKey is the server that knows a key, "" when none does.
-func whoseKey(key string) string {
-	b, n, c := broker.DefaultConfig(), namesrv.DefaultConfig(), controller.DefaultConfig()
-	for _, s := range []struct {
-		title  string
-		config any
-		unused map[string]string
-	}{{"the broker", &b, brokerUnused()}, {"the NameServer", &n, namesrv.UnusedKeys}, {"the Controller", &c, controller.UnusedKeys}} {
-		_, known := s.unused[key]
-		if known || slices.ContainsFunc(conf.Fields(s.config), func(f conf.Field) bool { return f.Key == key }) {
-			return s.title
-		}
-	}
-	return ""
-}
-
 // config is the typed configuration of a NameServer. host "" is set by Start.
 func (ns NameServer) config(host string, logger *slog.Logger) (namesrv.Config, remoting.TLSSettings, error) {
 	unused := ns.unused()
@@ -109,10 +54,19 @@ func (ns NameServer) config(host string, logger *slog.Logger) (namesrv.Config, r
 	if err := bind(values(ns.Settings, ns.Origins), unused, logger, &c, &tls); err != nil {
 		return c, tls, err
 	}
+	c.Limits.IdleTimeout = conf.ZeroIsNever(c.IdleTimeout)
+	unbracket(&c.BindAddress, &c.Metrics.Host)
 	if err := c.Validate(); err != nil {
 		return c, tls, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	return c, tls, nil
+}
+
+// unbracket accepts IPv6 hosts in RocketMQ's form, [::1].
+func unbracket(hosts ...*string) {
+	for _, host := range hosts {
+		*host = strings.Trim(*host, "[]")
+	}
 }
 
 // unused are keys without effect: with a Controller beside it, that one's too, where the NameServer does not bind them.
@@ -162,11 +116,13 @@ func (b Broker) config(host string, nameServers []string, logger *slog.Logger) (
 			c.Store.RootDir = "/memory"
 		}
 	}
-	if err := bind(values(b.Settings, b.Origins), brokerUnused(), logger, &c, &tls); err != nil {
+	if err := bind(values(b.Settings, b.Origins), brokerUnused(), logger, &c, &tls, b.GRPC.defaults()); err != nil {
 		return c, tls, err
 	}
+	c.Unbound = b.unbound()
+	unbracket(&c.Network.BindAddress, &c.Metrics.Host)
 	if b.Memory {
-		c.SyncFlush = false // there is no disk that an answer could speak of
+		c.SyncFlush, c.Produce.NoDisk = false, true // there is no disk that an answer could speak of
 	}
 	c.Register.NameServers = slices.Concat(nameServers, b.NameServers, c.Register.NameServers)
 	if err := c.Validate(); err != nil {
@@ -182,7 +138,11 @@ func (b Broker) PrintConfig(w io.Writer, important bool, logger *slog.Logger) er
 	if err != nil {
 		return err
 	}
-	return conf.Print(w, important, &c, &tls)
+	_, grpc, err := b.GRPC.config(values(b.Settings, b.Origins))
+	if err != nil {
+		return err
+	}
+	return conf.Print(w, important, &c, &tls, grpc)
 }
 
 // Promise says in one line what an OK to a send will mean.
@@ -202,36 +162,7 @@ func (b Broker) save() func(map[string]string) error {
 	if b.ConfigFile == "" {
 		return nil
 	}
-	return func(changed map[string]string) error {
-		text, err := os.ReadFile(b.ConfigFile)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		return replaceFile(b.ConfigFile, conf.Edit(text, changed))
-	}
-}
-
-// replaceFile puts content in place of the file, whole or not at all.
-func replaceFile(path string, content []byte) (err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
-	_, err = f.Write(content)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if info, statErr := os.Stat(path); statErr == nil {
-		if err = os.Chmod(f.Name(), info.Mode().Perm()); err != nil {
-			return err
-		}
-	}
-	return os.Rename(f.Name(), path)
+	return func(changed map[string]string) error { return conf.Save(b.ConfigFile, changed) }
 }
 
 // Split takes the settings of a command line apart: words `namesrv.KEY=VALUE` are the NameServer's, others the broker's.

@@ -28,14 +28,14 @@ func TestWhatAMasterAcknowledgedInMemoryOutlivesAnElection(t *testing.T) {
 	require.Equal(t, "memory", g.ok(g.sendTo(master, "T", "kept", "")).Ext.Get("durability"))
 
 	a, wanted := admin.New(g.client, g.namesrv.NameServers()), g.state(1-master).BrokerID
-	missing := fmt.Sprintf("1 of 2 reports needed from the sync-state set [1 2], missing [%d]", before.BrokerID)
+	missing := fmt.Sprintf("1 of 2 reports needed from the SyncStateSet [1 2], missing [%d]", before.BrokerID)
 	require.Eventually(t, func() bool { // the replica's report may come after the first answer
 		_, _, err := a.ElectMaster(t.Context(), g.controllers.Controllers()[0], "DefaultCluster", "g", wanted)
 		return err != nil && strings.Contains(err.Error(), missing)
 	}, time.Minute, 20*time.Millisecond, missing)
 	s := g.state(master)
 	require.Equal(t, protocol.LacksMaster, s.Lacks)
-	require.Contains(t, s.Refused, "once its disk has what this broker acknowledged in memory")
+	require.Contains(t, s.Refused, "once it has flushed the messages")
 	require.Equal(t, protocol.LacksMaster, g.state(1-master).Lacks)
 
 	began := time.Now()

@@ -39,7 +39,7 @@ func TestABrokerThatTakesNoLeasesSaysSo(t *testing.T) {
 	g.addrs[0] = n.Brokers()[0]
 	require.Eventually(t, func() bool { return g.state(0).Refused != "" }, time.Minute, 20*time.Millisecond)
 	require.Eventually(t, func() bool {
-		return g.state(0).Refused == "not registered at a Controller yet: register broker 1: code 2005: brokers without write leases are refused here (controllerAllowUnfencedBrokers=false)"
+		return g.state(0).Refused == "not registered with a Controller yet: register broker 1: code 2005: brokers without write leases are refused here (controllerAllowUnfencedBrokers=false)"
 	}, time.Minute, 20*time.Millisecond, "%s", g.state(0).Refused)
 	require.Equal(t, protocol.LacksRegistration, g.state(0).Lacks)
 }

@@ -62,7 +62,7 @@ func Foresee(s Situation, lost []BrokerID) Forecast {
 		gone[id] = true
 	}
 	if gone[s.Master.BrokerID] {
-		return Forecast{Fate: NoMaster, Why: "the master is lost: no send is taken until there is one again"}
+		return Forecast{Fate: NoMaster, Why: "no master: sends are rejected until a master is available"}
 	}
 	const end = 1 // of the send in question; every replica that is left acknowledges it
 	view := QuorumView{PutEnd: s.PutEnd, Alive: 1 + s.Others, SyncStateSet: 1}
@@ -72,6 +72,9 @@ func Foresee(s Situation, lost []BrokerID) Forecast {
 		if m.InSet {
 			view.SyncStateSet++ // whoever is lost stays in the set until the Controller has committed another
 			ids = append(ids, m.ID)
+		}
+		if m.InSet && (gone[m.ID] || !m.Acks) {
+			view.Unavailable++
 		}
 		if gone[m.ID] {
 			continue
@@ -89,7 +92,7 @@ func Foresee(s Situation, lost []BrokerID) Forecast {
 	}
 	f := Forecast{Available: 1 + len(o.Acks), Need: Need{Copies: 1}}
 	if !s.Sync {
-		f.Why = "sends wait for no replica"
+		f.Why = "sends do not wait for replicas"
 		return f
 	}
 	var err error
@@ -106,14 +109,14 @@ func Foresee(s Situation, lost []BrokerID) Forecast {
 	switch {
 	case setErr != nil || policyErr != nil || DecideReplication(o).Verdict != Acknowledge:
 		f.Fate = TimesOut
-		f.Why = fmt.Sprintf("%d copies are needed and %d can be had", f.Need.Copies, f.Available)
+		f.Why = fmt.Sprintf("%d copies are required and %d are available", f.Need.Copies, f.Available)
 		if f.Need.All {
-			f.Why = fmt.Sprintf("all %d members of the sync-state set are needed; sends go on when the lost have left it", f.Need.Copies)
+			f.Why = fmt.Sprintf("all %d members of the SyncStateSet are required; sends resume once the failed members are removed from it", f.Need.Copies)
 		}
 	case f.Need.Degraded:
 		f.Why = fmt.Sprintf("degraded to %d of %d copies", f.Need.Copies, s.Policy.InSyncReplicas)
 	default:
-		f.Why = fmt.Sprintf("%d copies are needed and %d can be had", f.Need.Copies, f.Available)
+		f.Why = fmt.Sprintf("%d copies are required and %d are available", f.Need.Copies, f.Available)
 	}
 	return f
 }

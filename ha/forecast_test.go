@@ -39,7 +39,7 @@ func TestForeseeSaysWhatTheRulesWillDecide(t *testing.T) {
 		{"the master lost", situation(auto, 1), []BrokerID{0}, NoMaster, 0},
 		{"all of the set, one lost", situation(all, 1, 2), []BrokerID{2}, TimesOut, 3},
 		{"a count of the set, one lost", situation(count, 1, 2), []BrokerID{2}, Acknowledged, 2},
-		{"a count of the set, both lost", situation(count, 1, 2), []BrokerID{1, 2}, TimesOut, 2},
+		{"a count of the set, both lost", situation(count, 1, 2), []BrokerID{1, 2}, Refused, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := Foresee(c.s, c.lost)

@@ -96,10 +96,10 @@ func (d Durability) String() string {
 var (
 	ErrInvalidBrokerID          = errors.New("ha: invalid broker id")
 	ErrInvalidMasterEpoch       = errors.New("ha: invalid master epoch")
-	ErrInvalidSyncStateSetEpoch = errors.New("ha: invalid sync-state-set epoch")
+	ErrInvalidSyncStateSetEpoch = errors.New("ha: invalid SyncStateSet epoch")
 	ErrInvalidOffset            = errors.New("ha: invalid offset")
-	ErrEmptySyncStateSet        = errors.New("ha: empty sync-state set")
+	ErrEmptySyncStateSet        = errors.New("ha: empty SyncStateSet")
 	ErrInvalidReplicaCount      = errors.New("ha: invalid replica count")
 	ErrInvalidAckPolicy         = errors.New("ha: invalid ack policy")
-	ErrLeaderMissing            = errors.New("ha: master missing from the sync-state set")
+	ErrLeaderMissing            = errors.New("ha: master missing from the SyncStateSet")
 )

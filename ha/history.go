@@ -18,7 +18,7 @@ type EpochEntry struct {
 type History struct{ entries []EpochEntry }
 
 // ErrBadHistory refuses entries that do not grow.
-var ErrBadHistory = errors.New("ha: epoch history does not grow")
+var ErrBadHistory = errors.New("ha: epoch history is not increasing")
 
 // NewHistory checks and copies entries.
 func NewHistory(entries []EpochEntry) (History, error) {

@@ -8,9 +8,9 @@ import (
 
 // Errors of leases. Match with errors.Is.
 var (
-	ErrLeaseTerms             = errors.New("ha: lease terms cannot work")
-	ErrLeaseSpent             = errors.New("ha: lease spent on its way")
-	ErrLeaseAuthority         = errors.New("ha: lease of another authority")
+	ErrLeaseTerms             = errors.New("ha: invalid lease settings")
+	ErrLeaseSpent             = errors.New("ha: lease expired before it arrived")
+	ErrLeaseAuthority         = errors.New("ha: lease belongs to another master or epoch")
 	ErrInvalidLeaseGeneration = errors.New("ha: invalid lease generation")
 )
 
@@ -30,7 +30,7 @@ func (t LeaseTerms) Validate() error {
 	case t.EffectBudget <= 0 || t.Margin <= 0 || t.Duration <= 0:
 		return fmt.Errorf("%w: duration %v, margin %v and effect budget %v must be positive", ErrLeaseTerms, t.Duration, t.Margin, t.EffectBudget)
 	case t.Duration <= t.Margin:
-		return fmt.Errorf("%w: margin %v leaves nothing of duration %v", ErrLeaseTerms, t.Margin, t.Duration)
+		return fmt.Errorf("%w: margin %v must be less than duration %v", ErrLeaseTerms, t.Margin, t.Duration)
 	case t.Margin < t.EffectBudget+t.Duration/10:
 		return fmt.Errorf("%w: margin %v is below effect budget %v + a tenth of duration %v", ErrLeaseTerms, t.Margin, t.EffectBudget, t.Duration)
 	}
@@ -74,7 +74,7 @@ func AcceptGrant(g LeaseGrant, expected Authority, held uint64, elapsed time.Dur
 	case g.Token.Generation == 0 || g.Token.Generation <= held:
 		return 0, fmt.Errorf("%w: %d after %d", ErrInvalidLeaseGeneration, g.Token.Generation, held)
 	case elapsed < 0 || remaining <= 0:
-		return 0, fmt.Errorf("%w: %v since it was asked for", ErrLeaseSpent, elapsed)
+		return 0, fmt.Errorf("%w: requested %v ago", ErrLeaseSpent, elapsed)
 	}
 	return remaining, nil
 }

@@ -44,6 +44,16 @@ type QuorumView struct {
 	Alive        int     // brokers of the group that are alive, self included (acting mode)
 	ReplicaEnds  []int64 // per distinct connected replica: the end it acknowledged, −1 when it has not yet
 	SyncStateSet int     // size of the larger of committed and pending set (Controller mode)
+	Unavailable  int     // members of that set that are disconnected or have not caught up in time
+}
+
+// SetFloor is the size below which a master does not shrink its SyncStateSet: a smaller set could acknowledge nothing, and would
+// leave fewer brokers to elect.
+func (p QuorumPolicy) SetFloor() int {
+	if p.AllInSyncSet {
+		return max(p.MinInSync, 1)
+	}
+	return max(p.InSyncReplicas, p.MinInSync, 1)
 }
 
 // Need is how many copies, the master included, must hold a record before it may be acknowledged.
@@ -75,14 +85,15 @@ func RequiredCopies(p QuorumPolicy, v QuorumView) (Need, error) {
 	configured, floor := max(p.InSyncReplicas, 1), max(p.MinInSync, 1)
 	switch p.Mode {
 	case ControllerQuorum:
-		if v.SyncStateSet < floor {
-			return Need{InSync: v.SyncStateSet}, fmt.Errorf("%w: sync-state set has %d members, minInSyncReplicas is %d",
-				ErrInSyncNotEnough, v.SyncStateSet, floor)
+		inSync := v.SyncStateSet - v.Unavailable
+		if inSync < floor {
+			return Need{InSync: inSync}, fmt.Errorf("%w: SyncStateSet has %d members connected and caught up, minInSyncReplicas is %d",
+				ErrInSyncNotEnough, inSync, floor)
 		}
 		if p.AllInSyncSet {
-			return Need{Copies: v.SyncStateSet, All: true, InSync: v.SyncStateSet}, nil
+			return Need{Copies: v.SyncStateSet, All: true, InSync: inSync}, nil
 		}
-		return Need{Copies: configured, InSync: v.SyncStateSet}, nil
+		return Need{Copies: configured, InSync: inSync}, nil
 	case ActingQuorum:
 		inSync := min(v.Alive, InSyncByGap(v.PutEnd, p.MaxGapNotInSync, v.ReplicaEnds))
 		need := Need{Copies: configured, InSync: inSync}

@@ -19,9 +19,9 @@ const (
 var (
 	ErrEmptyRange       = errors.New("ha: receipt of an empty or reversed range")
 	ErrBehindRange      = errors.New("ha: the log ends before the range of a receipt")
-	ErrDurableAhead     = errors.New("ha: more is durable than appended")
-	ErrDurableAlready   = errors.New("ha: a memory receipt of what is durable")
-	ErrNotDurable       = errors.New("ha: a local receipt of what is not durable")
+	ErrDurableAhead     = errors.New("ha: durable offset exceeds appended offset")
+	ErrDurableAlready   = errors.New("ha: memory receipt for a durable range")
+	ErrNotDurable       = errors.New("ha: local receipt for a range that is not durable")
 	ErrDecisionRequired = errors.New("ha: a replicated receipt needs a decision that replicas cover the range")
 	ErrUndecided        = errors.New("ha: success without an acknowledgement that covers the range")
 )

@@ -42,8 +42,13 @@ func AppendOffsetID(dst []byte, storeHost netip.AddrPort, physicalOffset int64) 
 			dst = append(dst, upperHex[b>>4], upperHex[b&0xF])
 		}
 	}
-	dst = appendHex(dst, uint64(storeHost.Port()), 8)
-	return appendHex(dst, uint64(physicalOffset), 16)
+	dst = appendHexWord(dst, uint32(storeHost.Port()))
+	return appendHexWord(appendHexWord(dst, uint32(physicalOffset>>32)), uint32(physicalOffset))
+}
+
+func appendHexWord(dst []byte, v uint32) []byte {
+	return append(dst, upperHex[v>>28], upperHex[v>>24&0xF], upperHex[v>>20&0xF], upperHex[v>>16&0xF],
+		upperHex[v>>12&0xF], upperHex[v>>8&0xF], upperHex[v>>4&0xF], upperHex[v&0xF])
 }
 
 // ParseOffsetID is the inverse of OffsetID. It takes lower-case digits as well.

@@ -25,6 +25,12 @@ type Message struct {
 	// TagsCode overrides the consume-queue tags code when HasTagsCode is set (delay topic: delivery time in ms).
 	TagsCode    int64
 	HasTagsCode bool
+
+	// Rewrite marks the broker's own copy of a record that is already stored, such as a due delayed message or a retry.
+	// maxMessageSize does not apply to it. The flag is not encoded.
+	Rewrite bool
+	// Relocation marks a write that lets retention delete a file, so diskSpaceWarningLevelRatio does not refuse it. Not encoded.
+	Relocation bool
 }
 
 // Record is one decoded CommitLog record. Its byte slices and Topic alias the decoded buffer.

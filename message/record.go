@@ -56,11 +56,11 @@ var (
 	ErrPropertiesTooLong = errors.New("message: properties too long")
 	ErrBodyTooLong       = errors.New("message: body too long")
 
-	ErrNoRecord   = errors.New("message: no record starts here")        // the magic is neither v1 nor v2
-	ErrBlank      = errors.New("message: end-of-file filler")           // the magic is MagicBlank
-	ErrIncomplete = errors.New("message: record incomplete")            // fewer bytes than the size says
-	ErrMalformed  = errors.New("message: record malformed")             // lengths do not add up
-	ErrChecksum   = errors.New("message: record body checksum differs") //
+	ErrNoRecord   = errors.New("message: no record starts here")         // the magic is neither v1 nor v2
+	ErrBlank      = errors.New("message: end-of-file filler")            // the magic is MagicBlank
+	ErrIncomplete = errors.New("message: record incomplete")             // fewer bytes than the size says
+	ErrMalformed  = errors.New("message: record malformed")              // lengths do not add up
+	ErrChecksum   = errors.New("message: record body checksum mismatch") //
 )
 
 func isV6(a netip.Addr) bool { return a.Is6() && !a.Is4In6() }

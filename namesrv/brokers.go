@@ -2,6 +2,7 @@ package namesrv
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/quorate/quorate/internal/fastjson"
@@ -28,6 +29,12 @@ func (s *Server) registerBroker(_ context.Context, c remoting.Call[protocol.Regi
 		Version: b.TopicConfigSerializeWrapper.DataVersion, Topics: b.TopicConfigSerializeWrapper.TopicConfigTable,
 		Mappings: b.TopicConfigSerializeWrapper.TopicQueueMappingInfoMap,
 	}
+	if part := c.Command.Ext.Get(protocol.ExtRegisterPart); part != "" {
+		r.Partial = true
+		if _, err := fmt.Sscanf(part, "%d/%d", &r.Part, &r.Parts); err != nil {
+			return nil, protocol.Errorf(protocol.InvalidParameter, "%s must have the form i/n", protocol.ExtRegisterPart)
+		}
+	}
 	if h.HeartbeatTimeoutMillis != nil && *h.HeartbeatTimeoutMillis > 0 {
 		r.Timeout = time.Duration(min(*h.HeartbeatTimeoutMillis, time.Hour.Milliseconds())) * time.Millisecond
 	}
@@ -38,7 +45,7 @@ func (s *Server) registerBroker(_ context.Context, c remoting.Call[protocol.Regi
 		s.arrived = make(chan struct{})
 	}
 	s.mu.Unlock()
-	who := s.logger.With("cluster", r.Cluster, "broker", r.Name, "broker_id", r.ID, "addr", r.Addr)
+	who := s.logger.With("cluster", clip(r.Cluster), "broker", clip(r.Name), "broker_id", r.ID, "addr", clip(r.Addr))
 	switch {
 	case err != nil:
 		who.Warn("registration refused", "remote", c.Conn.RemoteAddr(), "error", err)
@@ -50,23 +57,39 @@ func (s *Server) registerBroker(_ context.Context, c remoting.Call[protocol.Regi
 		who.Info("broker registered", "topics", len(r.Topics))
 	}
 	if out.LeftOut > 0 {
-		who.Warn("topics left out of a registration: name not usable, or table full", "topics", out.LeftOut)
+		who.Warn("topics omitted from a registration: invalid name, oversized mapping, or namesrvTopicsMax reached", "topics", out.LeftOut)
 	}
 	s.notify(out.Notices)
 	reply := &remoting.Reply{Header: &protocol.RegisterBrokerResponse{HAServerAddr: out.MasterHA, MasterAddr: out.MasterAddr}}
-	if table, found := s.kv.namespace(OrderTopicNamespace); found && s.settings.live.Load().ReturnOrderTopics {
-		if reply.Body, err = fastjson.Marshal(protocol.KVTable{Table: table}); err != nil {
-			return nil, err
-		}
+	if reply.Body, err = s.orderTopics(&r); err != nil {
+		who.Warn("ordered topics omitted from the registration response; delete unused ORDER_TOPIC_CONFIG entries", "error", err)
 	}
 	return reply, nil
+}
+
+// orderTopics is the body of a registration's response. A partial registration gets the entries of its own topics only.
+func (s *Server) orderTopics(r *route.Registration) ([]byte, error) {
+	table, found := s.kv.namespace(OrderTopicNamespace)
+	if !found || !s.settings.live.Load().ReturnOrderTopics {
+		return nil, nil
+	}
+	if r.Partial {
+		own := map[string]string{}
+		for topic := range r.Topics {
+			if value, ok := table[topic]; ok {
+				own[topic] = value
+			}
+		}
+		table = own
+	}
+	return fastjson.MarshalWithin(protocol.KVTable{Table: table}, bodyBytesMax)
 }
 
 func (s *Server) unregisterBroker(_ context.Context, c remoting.Call[protocol.UnRegisterBrokerRequest]) (*remoting.Reply, error) {
 	s.mu.Lock()
 	removed := s.table.Unregister(c.Header.ClusterName, c.Header.BrokerName, c.Header.BrokerAddr, c.Conn.ID())
 	s.mu.Unlock()
-	s.report(removed, "said goodbye")
+	s.report(removed, "unregistered")
 	return &remoting.Reply{}, nil
 }
 
@@ -106,7 +129,7 @@ func (s *Server) getBrokerMemberGroup(_ context.Context, c remoting.Call[protoco
 
 func (s *Server) registerTopic(_ context.Context, c remoting.Call[protocol.RegisterTopicRequest]) (*remoting.Reply, error) {
 	var data protocol.TopicRouteData
-	if err := c.JSON("route of the topic", protocol.InvalidParameter, &data); err != nil {
+	if err := c.JSON("topic route", protocol.InvalidParameter, &data); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()

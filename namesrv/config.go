@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/internal/javakeys"
+	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/remoting"
 )
@@ -18,12 +19,18 @@ import (
 type Config struct {
 	ListenPort      int           `conf:"listenPort,important" bounds:"0..65535"`
 	BindAddress     string        `conf:"bindAddress"`
-	IdleTimeout     time.Duration `conf:"serverChannelMaxIdleTimeSeconds,s" bounds:"1..86400"`
-	KVConfigPath    string        `conf:"kvConfigPath,important"`    // "": key-value settings live in memory only
-	ConfigStorePath string        `conf:"configStorePath,important"` // where changes made at run time are kept; "": nowhere
-	ProductEnvName  string        `conf:"productEnvName"`            // shown, and nothing else
+	IdleTimeout     time.Duration `conf:"serverChannelMaxIdleTimeSeconds,s" bounds:"0..2147483647"` // 0: never
+	KVConfigPath    string        `conf:"kvConfigPath,important"`                                   // "": key-value settings live in memory only
+	ConfigStorePath string        `conf:"configStorePath,important"`                                // where changes made at run time are kept; "": nowhere
+	ProductEnvName  string        `conf:"productEnvName"`                                           // shown, and nothing else
 	// WithController says that a Controller runs beside it, from the same file; whoever composes the process starts it.
 	WithController bool `conf:"enableControllerInNamesrv"`
+
+	// ConfigBlackList names keys that requests may not change.
+	ConfigBlackList []string `conf:"configBlackList"`
+
+	// AdminFile holds the account that may administer this server without cluster credentials; ours.
+	AdminFile string `conf:"clusterAdminFile"`
 
 	Reloadable
 
@@ -39,6 +46,7 @@ type Config struct {
 	Limits    remoting.Limits     // zero fields are remoting's defaults
 	TLS       *remoting.TLSMode   // nil: plaintext
 	ClientTLS *remoting.ClientTLS // towards brokers, for notices
+	OpenPorts *openports.List     // of the process, for doctor; may be nil
 	Dial      remoting.Dialer     // towards brokers; nil is TCP
 	FS        vfs.FS              // nil is the operating system's
 	Slots     *descriptors.Slots  // of the process's connections; nil: bounded by ConnectionsMax only
@@ -46,7 +54,7 @@ type Config struct {
 
 // Reloadable is what UPDATE_NAMESRV_CONFIG may change: every key outside of it is refused, whatever it is.
 type Reloadable struct {
-	ScanInterval                 time.Duration `conf:"scanNotActiveBrokerInterval,ms" bounds:"100..600000"`
+	ScanInterval                 time.Duration `conf:"scanNotActiveBrokerInterval,ms" bounds:"1..2147483647"`
 	SupportActingMaster          bool          `conf:"supportActingMaster"`
 	NotifyMinBrokerIDChanged     bool          `conf:"notifyMinBrokerIdChanged"`
 	OrderMessageEnable           bool          `conf:"orderMessageEnable"`
@@ -55,7 +63,7 @@ type Reloadable struct {
 	EnableTopicList              bool          `conf:"enableTopicList"`
 	DeleteTopicsWithRegistration bool          `conf:"deleteTopicWithBrokerRegistration"`
 	NeedWaitForService           bool          `conf:"needWaitForService"`
-	WaitForService               time.Duration `conf:"waitSecondsForService,s" bounds:"0..3600"`
+	WaitForService               time.Duration `conf:"waitSecondsForService,s" bounds:"0..2147483647"`
 }
 
 // DefaultConfig returns RocketMQ's defaults.
@@ -72,6 +80,7 @@ func DefaultConfig() Config {
 		KVConfigPath:    filepath.Join(home, "namesrv", "kvConfig.json"),
 		ConfigStorePath: filepath.Join(home, "namesrv", "namesrv.properties"),
 		ProductEnvName:  "center",
+		ConfigBlackList: []string{"configBlackList", "configStorePath", "kvConfigPath"},
 		Reloadable: Reloadable{
 			ScanInterval: 5 * time.Second, ReturnOrderTopics: true, EnableAllTopicList: true, EnableTopicList: true,
 			WaitForService: 45 * time.Second,

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -43,6 +44,7 @@ func (s *Server) Routes() []remoting.Route {
 		remoting.Handle(remoting.Admin, s.getKVList),
 		remoting.Handle(remoting.Admin, s.updateConfig),
 		remoting.Handle(remoting.Admin, s.getConfig),
+		remoting.Handle(remoting.Admin, s.openPorts),
 	}
 }
 
@@ -69,9 +71,18 @@ func ordered[H any, P interface {
 	})
 }
 
+// bodyBytesMax leaves room for the header in a frame.
+const bodyBytesMax = protocol.FrameBytesMax - 16<<10
+
+// clip shortens an unvalidated name for a log line or a remark.
+func clip(name string) string { return fmt.Sprintf("%.255s", name) }
+
 // body answers with a value as standard JSON, which Java and Go clients of every version read.
 func body(v any) (*remoting.Reply, error) {
-	text, err := fastjson.Marshal(v)
+	text, err := fastjson.MarshalWithin(v, bodyBytesMax)
+	if errors.Is(err, fastjson.ErrTooLong) {
+		return nil, protocol.Errorf(protocol.SystemError, "the response exceeds the 16 MiB frame limit; request one cluster, topic or key at a time")
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +99,7 @@ func (s *Server) getRouteInfo(_ context.Context, c remoting.Call[protocol.GetRou
 		return nil, protocol.Errorf(protocol.SystemError, "name server not ready")
 	}
 	if !found {
-		return nil, protocol.Errorf(protocol.TopicNotExist, "No topic route info in name server for the topic: %s", c.Header.Topic)
+		return nil, protocol.Errorf(protocol.TopicNotExist, "No topic route info in name server for the topic: %s", clip(c.Header.Topic))
 	}
 	if live.OrderMessageEnable {
 		data.OrderTopicConf, _ = s.kv.get(OrderTopicNamespace, c.Header.Topic)
@@ -120,7 +131,10 @@ func keepZone(data *protocol.TopicRouteData, zone string) {
 	data.QueueDatas = slices.DeleteFunc(data.QueueDatas, func(q protocol.QueueData) bool { return !kept[q.BrokerName] })
 }
 
-func (s *Server) getClusterInfo(context.Context, remoting.Call[protocol.GetBrokerClusterInfoRequest]) (*remoting.Reply, error) {
+func (s *Server) getClusterInfo(_ context.Context, c remoting.Call[protocol.GetBrokerClusterInfoRequest]) (*remoting.Reply, error) {
+	if _, wanted := c.Command.Ext.Lookup(protocol.FieldMasterEpochs); wanted {
+		return s.clusterInfoWithEpochs()
+	}
 	s.mu.RLock()
 	info := s.table.ClusterInfo()
 	s.mu.RUnlock()
@@ -178,7 +192,7 @@ func (s *Server) deleteTopic(_ context.Context, c remoting.Call[protocol.DeleteT
 	s.mu.Lock()
 	s.table.DeleteTopic(c.Header.Topic, c.Header.ClusterName)
 	s.mu.Unlock()
-	s.logger.Info("topic removed by request", "topic", c.Header.Topic, "cluster", c.Header.ClusterName, "remote", c.Conn.RemoteAddr())
+	s.logger.Info("topic removed by request", "topic", clip(c.Header.Topic), "cluster", clip(c.Header.ClusterName), "remote", c.Conn.RemoteAddr())
 	return &remoting.Reply{}, nil
 }
 
@@ -186,7 +200,7 @@ func (s *Server) wipeWritePerm(_ context.Context, c remoting.Call[protocol.WipeW
 	s.mu.Lock()
 	n := s.table.WipeWrite(c.Header.BrokerName)
 	s.mu.Unlock()
-	s.logger.Info("write permission taken by request", "broker", c.Header.BrokerName, "topics", n, "remote", c.Conn.RemoteAddr())
+	s.logger.Info("write permission revoked by request", "broker", clip(c.Header.BrokerName), "topics", n, "remote", c.Conn.RemoteAddr())
 	return &remoting.Reply{Header: &protocol.WipeWritePermOfBrokerResponse{WipeTopicCount: int32(n)}}, nil
 }
 
@@ -194,7 +208,7 @@ func (s *Server) addWritePerm(_ context.Context, c remoting.Call[protocol.AddWri
 	s.mu.Lock()
 	n := s.table.AddWrite(c.Header.BrokerName)
 	s.mu.Unlock()
-	s.logger.Info("write permission given by request", "broker", c.Header.BrokerName, "topics", n, "remote", c.Conn.RemoteAddr())
+	s.logger.Info("write permission granted by request", "broker", clip(c.Header.BrokerName), "topics", n, "remote", c.Conn.RemoteAddr())
 	return &remoting.Reply{Header: &protocol.AddWritePermOfBrokerResponse{AddTopicCount: int32(n)}}, nil
 }
 
@@ -208,7 +222,7 @@ func (s *Server) putKV(ctx context.Context, c remoting.Call[protocol.PutKVConfig
 func (s *Server) getKV(_ context.Context, c remoting.Call[protocol.GetKVConfigRequest]) (*remoting.Reply, error) {
 	value, found := s.kv.get(c.Header.Namespace, c.Header.Key)
 	if !found {
-		return nil, protocol.Errorf(protocol.QueryNotFound, "No config item, Namespace: %s Key: %s", c.Header.Namespace, c.Header.Key)
+		return nil, protocol.Errorf(protocol.QueryNotFound, "No config item, Namespace: %s Key: %s", clip(c.Header.Namespace), clip(c.Header.Key))
 	}
 	return &remoting.Reply{Header: &protocol.GetKVConfigResponse{Value: value}}, nil
 }
@@ -223,7 +237,7 @@ func (s *Server) deleteKV(ctx context.Context, c remoting.Call[protocol.DeleteKV
 func (s *Server) getKVList(_ context.Context, c remoting.Call[protocol.GetKVListByNamespaceRequest]) (*remoting.Reply, error) {
 	table, found := s.kv.namespace(c.Header.Namespace)
 	if !found {
-		return nil, protocol.Errorf(protocol.QueryNotFound, "No config item, Namespace: %s", c.Header.Namespace)
+		return nil, protocol.Errorf(protocol.QueryNotFound, "No config item, Namespace: %s", clip(c.Header.Namespace))
 	}
 	return body(protocol.KVTable{Table: table})
 }
@@ -231,7 +245,7 @@ func (s *Server) getKVList(_ context.Context, c remoting.Call[protocol.GetKVList
 func (s *Server) updateConfig(ctx context.Context, c remoting.Call[protocol.UpdateNameServerConfigRequest]) (*remoting.Reply, error) {
 	live, err := s.settings.live.Update(ctx, s.fs, c.Body)
 	if err != nil {
-		s.logger.Warn("change of the configuration refused", "remote", c.Conn.RemoteAddr(), "error", err)
+		s.logger.Warn("configuration update refused", "remote", c.Conn.RemoteAddr(), "error", err)
 		if change, refused := errors.AsType[*conf.ChangeError](err); refused {
 			return nil, protocol.ConfigRefused(change.Fixed, change.Text)
 		}

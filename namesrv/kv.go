@@ -24,7 +24,7 @@ const (
 
 var (
 	errKVName = errors.New("namespace and key must be 1 to 255 printable bytes, the value at most 64 KiB")
-	errKVFull = errors.New("there are too many entries")
+	errKVFull = errors.New("the key-value config is full (namesrvKVEntriesMax entries or 16 MiB); delete unused entries")
 )
 
 // kvTables are entries by namespace and key; a published value is never changed.
@@ -56,7 +56,7 @@ func openKV(fsys vfs.FS, path string, entriesMax int) (*kvStore, error) {
 		}
 		if len(content) > 0 {
 			if err := fastjson.Unmarshal(content, &file); err != nil {
-				return nil, fmt.Errorf("read %s: %w", path, err)
+				return nil, fmt.Errorf("read %s: %w; fix the JSON, restore the file, or move it away to start without key-value config", path, err)
 			}
 		}
 	}
@@ -96,6 +96,10 @@ func (k *kvStore) put(ctx context.Context, namespace, key, value string) error {
 		}
 		of[key] = value
 		t[namespace] = of
+		// Every namespace must fit into a response, and the file must remain readable.
+		if _, err := fastjson.MarshalWithin(kvFile{t}, bodyBytesMax); err != nil {
+			return errKVFull
+		}
 		return nil
 	})
 }

@@ -30,7 +30,7 @@ type call struct {
 
 func newFigures() *figures {
 	return &figures{calls: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "rocketmq_rpc_latency_milliseconds", Help: "From a request's arrival to its answer", Buckets: []float64{1, 3, 5, 7, 10, 100, 1000, 2000, 3000},
+		Name: "rocketmq_rpc_latency_milliseconds", Help: "Time from receiving a request to sending its response", Buckets: []float64{1, 3, 5, 7, 10, 100, 1000, 2000, 3000},
 	}, []string{"protocol_type", "request_code", "response_code", "is_long_polling", "result"})}
 }
 
@@ -65,11 +65,11 @@ func (s *Server) Exporter(cfg exporter.Config) (*exporter.Server, error) {
 			}
 		},
 		Labels: prometheus.Labels{"node_type": "namesrv"},
-		Checks: []exporter.Check{{Path: "/ready", Well: "routes are given", Ask: s.ready}},
+		Checks: []exporter.Check{{Path: "/ready", Well: "serving routes", Ask: s.ready}},
 	}, s.logger)
 }
 
-var errTooEarly = errors.New("just started: no routes are given until waitSecondsForService is over (needWaitForService)")
+var errTooEarly = errors.New("starting: routes are not served until waitSecondsForService has elapsed (needWaitForService)")
 
 // ready says why routes are not given.
 func (s *Server) ready() error {
@@ -113,6 +113,6 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 		p.Gauge("rmq_namesrv_brokers", "Brokers registered", float64(n), exporter.Labels{"cluster", g.cluster, "broker_set", g.name})
 	}
 	p.Gauge("rmq_namesrv_topics", "Topics with a route", float64(topics), nil)
-	p.Counter("rmq_namesrv_brokers_removed_total", "Brokers removed: silent, disconnected, or told to stop", float64(s.figures.removed.Load()), nil)
-	p.Gauge("rmq_metrics_dropped_series", "Series left out because a name had more than metricsOtelCardinalityLimit", float64(p.Dropped()), nil)
+	p.Counter("rmq_namesrv_brokers_removed_total", "Brokers removed after a heartbeat timeout, a disconnect or unregistration", float64(s.figures.removed.Load()), nil)
+	p.Gauge("rmq_metrics_dropped_series", "Series dropped because a metric exceeded metricsOtelCardinalityLimit", float64(p.Dropped()), nil)
 }

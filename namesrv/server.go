@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/quorate/quorate/internal/clustergate"
 	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/namesrv/route"
@@ -30,6 +31,7 @@ type Server struct {
 	kv       *kvStore
 	fs       vfs.FS
 	router   *remoting.Router
+	gate     *remoting.Gate // a pointer keeps Server comparable, as released
 	client   *remoting.Client
 	logger   *slog.Logger
 	notices  chan route.Notice
@@ -58,10 +60,14 @@ func New(cfg Config, logger *slog.Logger) (*Server, error) {
 	if cfg.Limits.IdleTimeout == 0 {
 		cfg.Limits.IdleTimeout = cfg.IdleTimeout
 	}
+	gate, err := clustergate.New(accessRules(), cfg.TLS.Cluster(), cfg.AdminFile, logger)
+	if err != nil {
+		return nil, fmt.Errorf("namesrv configuration: %w", err)
+	}
 	logger = ratelog.New(logger).With("component", "namesrv") // a stranger can make it complain
 	s := &Server{
 		settings: newSettings(cfg), kv: kv, fs: cfg.FS, logger: logger,
-		notices: make(chan route.Notice, cfg.NoticesQueueMax), rescan: make(chan struct{}, 1), figures: newFigures(),
+		notices: make(chan route.Notice, cfg.NoticesQueueMax), rescan: make(chan struct{}, 1), figures: newFigures(), gate: &gate,
 		table: route.New(tableConfig(cfg, cfg.Reloadable)), arrived: make(chan struct{}),
 	}
 	if s.router, err = remoting.NewRouter(s.Routes()); err != nil {
@@ -87,7 +93,7 @@ func (s *Server) Run(ctx context.Context, listeners ...net.Listener) error {
 	group, ctx := errgroup.WithContext(ctx)
 	for _, l := range listeners {
 		server := remoting.NewServer(remoting.ServerConfig{
-			Name: "namesrv", ConnectionsMax: cfg.ConnectionsMax, Limits: cfg.Limits, TLS: cfg.TLS, Slots: cfg.Slots, Answered: s.figures.answered,
+			Name: "namesrv", ConnectionsMax: cfg.ConnectionsMax, Limits: cfg.Limits, TLS: cfg.TLS, Slots: cfg.Slots, Answered: s.figures.answered, Gate: *s.gate,
 		}, s.router, s.replyFor, s.closed, s.logger)
 		group.Go(func() error { return server.Serve(ctx, l) })
 	}
@@ -130,7 +136,7 @@ func (s *Server) expire(ctx context.Context) error {
 		s.mu.Lock()
 		removed := s.table.Expire(time.Now())
 		s.mu.Unlock()
-		s.report(removed, "silent")
+		s.report(removed, "heartbeat timeout")
 	}
 }
 
@@ -160,7 +166,7 @@ func (s *Server) notify(notices []route.Notice) {
 		select {
 		case s.notices <- n:
 		default:
-			s.logger.Warn("notice of a new lowest broker id dropped, too many wait", "lowest_id", n.MinID, "lowest_addr", n.MinAddr)
+			s.logger.Warn("minimum broker id notification dropped: the queue is full (namesrvNoticesQueueMax)", "lowest_id", n.MinID, "lowest_addr", n.MinAddr)
 		}
 	}
 }
@@ -185,7 +191,7 @@ func (s *Server) sendNotice(ctx context.Context, n route.Notice, to route.Member
 		MinBrokerID: &n.MinID, BrokerName: to.Name, MinBrokerAddr: n.MinAddr, OfflineBrokerAddr: n.Offline, HABrokerAddr: n.HAAddr,
 	}, nil))
 	if err != nil {
-		s.logger.Warn("broker not told of a new lowest broker id", "addr", to.Addr, "error", err)
+		s.logger.Warn("cannot notify the broker of a new minimum broker id", "addr", to.Addr, "error", err)
 	}
 }
 

@@ -80,10 +80,10 @@ func TestCase162OnlyTheAllowListChangesAndOnlyWithinBounds(t *testing.T) {
 		}
 		for text, code := range map[string]protocol.ResponseCode{
 			"unknownKey=1":                                           protocol.InvalidParameter,
-			"scanNotActiveBrokerInterval=1":                          protocol.InvalidParameter,
+			"scanNotActiveBrokerInterval=-5":                         protocol.InvalidParameter,
 			"scanNotActiveBrokerInterval=-1":                         protocol.InvalidParameter,
 			"scanNotActiveBrokerInterval=fast":                       protocol.InvalidParameter,
-			"waitSecondsForService=99999999":                         protocol.InvalidParameter,
+			"waitSecondsForService=9999999999":                       protocol.InvalidParameter,
 			"enableTopicList=`reboot`":                               protocol.InvalidParameter,
 			"enableTopicList=false\nkvConfigPath=/tmp/x":             protocol.NoPermission,
 			"enableTopicList=false\nscanNotActiveBrokerInterval=abc": protocol.InvalidParameter,

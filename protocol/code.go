@@ -188,6 +188,25 @@ const (
 
 	CodeQuorateControllerState   RequestCode = 29010
 	CodeQuorateChangeControllers RequestCode = 29011
+
+	CodeQuorateListParked   RequestCode = 29020
+	CodeQuorateResendParked RequestCode = 29021
+
+	CodeResolveClient     RequestCode = 29040
+	CodeQuorateListTimers RequestCode = 29022
+
+	CodeQuorateWhoAmI      RequestCode = 29050
+	CodeQuorateCheckAccess RequestCode = 29051
+	CodeQuorateExportUsers RequestCode = 29052
+	CodeQuorateSyncUsers   RequestCode = 29053
+
+	CodeQuorateListClients      RequestCode = 29060
+	CodeQuorateListTransactions RequestCode = 29061
+	CodeQuorateConfigSources    RequestCode = 29062
+	CodeQuorateSetLogLevel      RequestCode = 29063
+	CodeQuorateListBacklogs     RequestCode = 29064
+
+	CodeQuorateListOpenPorts RequestCode = 29070
 )
 
 // Response codes (RocketMQ ResponseCode and RemotingSysResponseCode of 5.5.0). Never renumber.

@@ -195,6 +195,25 @@ var requestNames = map[RequestCode]string{
 
 	CodeQuorateControllerState:   "QUORATE_CONTROLLER_STATE",
 	CodeQuorateChangeControllers: "QUORATE_CHANGE_CONTROLLERS",
+
+	CodeQuorateListParked:   "QUORATE_LIST_PARKED",
+	CodeQuorateResendParked: "QUORATE_RESEND_PARKED",
+
+	CodeResolveClient:     "QUORATE_RESOLVE_CLIENT",
+	CodeQuorateListTimers: "QUORATE_LIST_TIMERS",
+
+	CodeQuorateWhoAmI:      "QUORATE_WHO_AM_I",
+	CodeQuorateCheckAccess: "QUORATE_CHECK_ACCESS",
+	CodeQuorateExportUsers: "QUORATE_EXPORT_USERS",
+	CodeQuorateSyncUsers:   "QUORATE_SYNC_USERS",
+
+	CodeQuorateListClients:      "QUORATE_LIST_CLIENTS",
+	CodeQuorateListTransactions: "QUORATE_LIST_TRANSACTIONS",
+	CodeQuorateConfigSources:    "QUORATE_CONFIG_SOURCES",
+	CodeQuorateSetLogLevel:      "QUORATE_SET_LOG_LEVEL",
+	CodeQuorateListBacklogs:     "QUORATE_LIST_BACKLOGS",
+
+	CodeQuorateListOpenPorts: "QUORATE_LIST_OPEN_PORTS",
 }
 
 var responseNames = map[ResponseCode]string{

@@ -21,7 +21,7 @@ const jsonDepthMax = 32
 func decodeJSONHeader(h []byte, c *Command) error {
 	s := jsonScanner{b: h}
 	c.shape = noSerializeType
-	if err := s.object(func(key []byte) error { return s.commandField(key, c) }); err != nil {
+	if err := s.object(c); err != nil {
 		return err
 	}
 	s.space()
@@ -61,7 +61,7 @@ func (s *jsonScanner) peek() byte {
 	return 0
 }
 
-func (s *jsonScanner) object(field func(key []byte) error) error {
+func (s *jsonScanner) object(c *Command) error {
 	if !s.next('{') {
 		return s.fail("no object")
 	}
@@ -69,14 +69,14 @@ func (s *jsonScanner) object(field func(key []byte) error) error {
 		return nil
 	}
 	for {
-		key, ok := s.plainKey()
-		if !ok {
-			var err error
-			if key, err = s.key(); err != nil {
-				return err
+		read, err := s.compactMember(c)
+		if !read {
+			var key []byte
+			if key, err = s.key(); err == nil {
+				err = s.commandField(key, c)
 			}
 		}
-		if err := field(key); err != nil {
+		if err != nil {
 			return err
 		}
 		if s.next(',') {
@@ -95,10 +95,7 @@ func (s *jsonScanner) plainKey() (key []byte, ok bool) {
 	if len(b) == 0 || b[0] != '"' {
 		return nil, false
 	}
-	i := 1
-	for i < len(b) && b[i] != '"' && b[i] != '\\' {
-		i++
-	}
+	i := 1 + plainBytes(b[1:])
 	if i+1 >= len(b) || b[i] != '"' || b[i+1] != ':' {
 		return nil, false
 	}
@@ -166,12 +163,10 @@ func (s *jsonScanner) extFields(c *Command) error {
 		return nil
 	}
 	for {
-		key, value, present := s.plainField()
-		if !present {
-			var err error
-			if key, value, present, err = s.extField(); err != nil {
-				return err
-			}
+		s.shortFields(c)
+		key, value, present, err := s.extField()
+		if err != nil {
+			return err
 		}
 		if present {
 			if len(c.Ext) == ExtFieldsMax {
@@ -192,31 +187,12 @@ func (s *jsonScanner) extFields(c *Command) error {
 	}
 }
 
-// plainField reads what nearly every field is: two strings without an escape and without white space around them. Otherwise
-// it reads nothing.
-func (s *jsonScanner) plainField() (key, value []byte, ok bool) {
-	start := s.at
-	if key, ok = s.plainKey(); !ok {
-		return nil, nil, false
-	}
-	b := s.b[s.at:]
-	if len(b) == 0 || b[0] != '"' {
-		s.at = start
-		return nil, nil, false
-	}
-	to := 1 + plainBytes(b[1:])
-	if to >= len(b) || b[to] != '"' {
-		s.at = start
-		return nil, nil, false
-	}
-	s.at += to + 1
-	return key, b[1:to:to], true
-}
-
 // extField reads any field.
 func (s *jsonScanner) extField() (key, value []byte, present bool, err error) {
-	if key, err = s.key(); err != nil {
-		return nil, nil, false, err
+	if key, present = s.plainKey(); !present {
+		if key, err = s.key(); err != nil {
+			return nil, nil, false, err
+		}
 	}
 	value, present, err = s.scalar()
 	return key, value, present, err
@@ -269,12 +245,12 @@ func (s *jsonScanner) int32(into *int32) error {
 // plainInt32 reads up to nine digits with punctuation right behind them. Otherwise it reads nothing.
 func (s *jsonScanner) plainInt32(into *int32) bool {
 	n := int32(0)
-	for i := s.at; i < len(s.b) && i-s.at < 10; i++ {
-		switch c := s.b[i]; {
-		case c >= '0' && c <= '9' && i-s.at < 9:
+	for i, c := range s.b[s.at:] {
+		switch {
+		case c >= '0' && c <= '9' && i < 9:
 			n = n*10 + int32(c-'0')
-		case (c == ',' || c == '}') && i > s.at:
-			*into, s.at = n, i
+		case (c == ',' || c == '}') && i > 0:
+			*into, s.at = n, s.at+i
 			return true
 		default:
 			return false
@@ -433,7 +409,10 @@ func plainBytes(b []byte) int {
 func (s *jsonScanner) escapedText(start, at int) ([]byte, error) {
 	b, to, from := s.b, at, at
 	for from+1 < len(b) && b[from] == '\\' {
-		if b[from+1] == 'u' {
+		if from+5 < len(b) && string(b[from+1:from+5]) == "u000" && b[from+5]-'0' <= 9 { // the separators of properties
+			b[to] = b[from+5] - '0'
+			to, from = to+1, from+6
+		} else if b[from+1] == 'u' {
 			r, n := unescapeRune(b[from:])
 			if n == 0 {
 				s.at = from

@@ -6,7 +6,14 @@ import (
 	"strconv"
 )
 
+// responseEnd is what follows the opaque in a response without a remark.
+var responseEnd = `,"serializeTypeCurrentRPC":"JSON","version":` + strconv.Itoa(ServerVersion) + "}"
+
 func appendJSONHeader(dst []byte, c *Command) []byte {
+	if len(c.ExtJSON) > 0 && c.Code == 0 && c.Flag == FlagResponse && c.Language == Go && c.Version == ServerVersion && c.Remark == nil && c.shape == 0 {
+		dst = append(append(append(dst, `{"code":0,"extFields":{`...), c.ExtJSON...), `},"flag":1,"language":"GO","opaque":`...)
+		return append(strconv.AppendInt(dst, int64(c.Opaque), 10), responseEnd...)
+	}
 	dst = append(dst, `{"code":`...)
 	dst = strconv.AppendInt(dst, int64(c.Code), 10)
 	switch {

@@ -47,6 +47,8 @@ func (*GetConsumeStatsRequest) Code() RequestCode { return CodeGetConsumeStats }
 // GetSubscriptionGroupConfigRequest is GetSubscriptionGroupConfigRequestHeader, the header of GET_SUBSCRIPTIONGROUP_CONFIG.
 type GetSubscriptionGroupConfigRequest struct {
 	Group string `ext:"group,required"`
+	// NoCreate, a Quorate extension, keeps autoCreateSubscriptionGroup from creating the group.
+	NoCreate *bool `ext:"quorateNoCreate"`
 	RPC
 }
 

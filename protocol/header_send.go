@@ -83,8 +83,13 @@ func DecodeSendV1(ext ExtFields, into *SendView) error {
 	return nil
 }
 
-func (v *SendView) set(f sendField, key, value []byte, seen *uint32) error {
-	text := true
+func (v *SendView) set(f sendField, key, value []byte, seen *uint32) (err error) {
+	const texts = 1<<0 | 1<<1 | 1<<2 | 1<<8 | 1<<13
+	if len(value) == 0 && uint32(texts)>>f&1 == 0 {
+		return nil
+	}
+	*seen |= 1 << f
+	var number *int32
 	switch f {
 	case 0:
 		v.ProducerGroup = value
@@ -92,46 +97,35 @@ func (v *SendView) set(f sendField, key, value []byte, seen *uint32) error {
 		v.Topic = value
 	case 2:
 		v.DefaultTopic = value
-	case 8:
-		v.Properties = value
-	case 13:
-		v.BrokerName = value
-	default:
-		text = false
-	}
-	if !text {
-		if len(value) == 0 {
-			return nil
-		}
-		if err := v.setValue(f, key, value); err != nil {
-			return err
-		}
-	}
-	*seen |= 1 << f
-	return nil
-}
-
-func (v *SendView) setValue(f sendField, key, value []byte) (err error) {
-	switch f {
 	case 3:
-		v.DefaultTopicQueueNums, err = int32Field(key, value)
+		number = &v.DefaultTopicQueueNums
 	case 4:
-		v.QueueID, err = int32Field(key, value)
+		number = &v.QueueID
 	case 5:
-		v.SysFlag, err = int32Field(key, value)
+		number = &v.SysFlag
 	case 6:
 		v.BornTimestamp, err = int64Field(key, value)
 	case 7:
-		v.Flag, err = int32Field(key, value)
+		number = &v.Flag
+	case 8:
+		v.Properties = value
 	case 9:
-		v.ReconsumeTimes, err = int32Field(key, value)
+		number = &v.ReconsumeTimes
 	case 10:
 		v.UnitMode, err = boolField(key, value)
 	case 11:
-		v.MaxReconsumeTimes, err = int32Field(key, value)
-		v.HasMaxReconsumeTimes = err == nil
+		number, v.HasMaxReconsumeTimes = &v.MaxReconsumeTimes, true
 	case 12:
 		v.Batch, err = boolField(key, value)
+	case 13:
+		v.BrokerName = value
+	}
+	switch {
+	case number == nil:
+	case len(value) == 1 && value[0]-'0' <= 9:
+		*number = int32(value[0] - '0')
+	default:
+		*number, err = int32Field(key, value)
 	}
 	return err
 }

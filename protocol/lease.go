@@ -73,6 +73,10 @@ type ControllerHeartbeatRequest struct {
 	FlushedEpoch  *int32 `ext:"flushedEpoch"`  // of the last record of its log, 0 for none; read after the fence was persisted
 	FlushedOffset *int64 `ext:"flushedOffset"` // exclusive end of what its fsync covers; the same
 	ReleaseLease  *bool  `ext:"releaseLease"`  // it has stopped writing under (brokerId, epoch), for good
+
+	// EarlyElectionMillis is the silence after which this broker, as master, may be replaced before its lease expires. By sending
+	// it, the process promises that it never acknowledges on its lease alone while the write quorum exceeds one.
+	EarlyElectionMillis *int64 `ext:"earlyElectionMillis"`
 }
 
 // ControllerHeartbeatResponse is the answer; its body is a LeaseGrant, or nothing.

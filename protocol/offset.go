@@ -94,6 +94,8 @@ type ResetOffsetRequest struct {
 	Offset    *int64 `ext:"offset"`
 	Timestamp int64  `ext:"timestamp,required"`
 	IsForce   bool   `ext:"isForce,required"`
+	// RewindOnly, a Quorate extension, leaves queues alone whose offset would move forward. A server-side reset ignores IsForce.
+	RewindOnly *bool `ext:"quorateRewindOnly"`
 	TopicRPC
 }
 

@@ -48,6 +48,7 @@ type DrainResponse struct {
 type SyncTablesRequest struct {
 	MasterEpoch int32 `ext:"masterEpoch,required"` // a replica that knows a later one refuses
 	Progress    *bool `ext:"progress"`             // consumer offsets and delay progress, too
+	Deletions   *bool `ext:"deletions"`            // fail while a topic deletion still waits for the replica's log
 }
 
 // Code returns 29005.
@@ -106,6 +107,15 @@ type HAState struct {
 	Follows  *HAFollows      `json:"follows,omitempty"`
 	Counts   []HADegradation `json:"degradations"`
 	Epochs   []HAEpoch       `json:"epochs"` // of the log; empty: none were kept
+
+	Failover *HAFailover `json:"failover,omitempty"` // nil outside Controller mode and from Quorate 0.1
+}
+
+// HAFailover holds the settings, besides the write quorum, that all brokers of a replica group should share.
+type HAFailover struct {
+	DedupWindowMillis int64 `json:"dedupWindowMillis"`
+	EarlyElection     bool  `json:"enableEarlyElection"`
+	ReplicateLocks    bool  `json:"replicateQueueLocks"`
 }
 
 // HAEpoch is where an epoch of the log begins.
@@ -242,3 +252,7 @@ type EventListItem struct {
 	To      int    `json:"to"`
 	Reason  string `json:"reason,omitempty"`
 }
+
+// ExtRegisterPart is an ext field of REGISTER_BROKER whose body is not the broker's whole topic table: "i/n" for part i of n,
+// counted from 1, or "0/0" for changed topics only. RocketMQ ignores it.
+const ExtRegisterPart = "quoratePart"

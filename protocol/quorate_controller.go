@@ -55,6 +55,7 @@ type ControllerGroup struct {
 	LeaseOf    int64             `json:"leaseOf"` // 0: nobody ever had one
 	LeaseEpoch int32             `json:"leaseEpoch"`
 	Unclean    []UncleanElection `json:"uncleanElections"`
+	Elections  []Election        `json:"elections,omitempty"` // the recent ones that this Controller remembers
 }
 
 // UncleanElection may have lost acknowledged messages.

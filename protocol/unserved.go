@@ -30,33 +30,9 @@ var Unserved = map[RequestCode]string{
 	CodeUpdateGlobalWhiteAddrsConfig: aclOfRocketMQ4,
 	CodeGetBrokerClusterACLConfig:    aclOfRocketMQ4,
 
-	CodeAuthCreateUser: awaitsAuth,
-	CodeAuthUpdateUser: awaitsAuth,
-	CodeAuthDeleteUser: awaitsAuth,
-	CodeAuthGetUser:    awaitsAuth,
-	CodeAuthListUser:   awaitsAuth,
-	CodeAuthCreateACL:  awaitsAuth,
-	CodeAuthUpdateACL:  awaitsAuth,
-	CodeAuthDeleteACL:  awaitsAuth,
-	CodeAuthGetACL:     awaitsAuth,
-	CodeAuthListACL:    awaitsAuth,
+	CodePopRollback: "there is no RocksDB store",
 
-	CodePopMessage:                 awaitsPop,
-	CodeAckMessage:                 awaitsPop,
-	CodeBatchAckMessage:            awaitsPop,
-	CodePeekMessage:                awaitsPop,
-	CodeChangeMessageInvisibleTime: awaitsPop,
-	CodeNotification:               awaitsPop,
-	CodePollingInfo:                awaitsPop,
-	CodePopRollback:                awaitsPop,
-	CodeQueryAssignment:            awaitsPop,
-	CodeSetMessageRequestMode:      awaitsPop,
-	CodeGetAllMessageRequestMode:   awaitsPop,
-
-	CodeGetTimerCheckPoint: awaitsTimer,
-	CodeGetTimerMetrics:    awaitsTimer,
-	CodeRecallMessage:      awaitsTimer,
-	CodeSwitchTimerEngine:  awaitsTimer,
+	CodeSwitchTimerEngine: oneTimerEngine,
 
 	CodeResetMasterFlushOffset: noMasterFlush,
 
@@ -66,8 +42,8 @@ var Unserved = map[RequestCode]string{
 	CodeGetSyncStateDataRequest:         insideJRaft,
 	CodeRaftBrokerHeartBeatEventRequest: insideJRaft,
 
-	CodeAddBroker:    "only a BrokerContainer answers it; one process here is one broker",
-	CodeRemoveBroker: "only a BrokerContainer answers it; one process here is one broker",
+	CodeAddBroker:    "BrokerContainer is not supported",
+	CodeRemoveBroker: "BrokerContainer is not supported",
 
 	CodeUpdateAndCreateStaticTopic: "static topics are not supported",
 
@@ -91,13 +67,11 @@ var Unserved = map[RequestCode]string{
 }
 
 const (
-	unusedInProduct = "RocketMQ defines the code and neither sends nor answers it"
+	unusedInProduct = "defined but unused in RocketMQ"
 	sentToClients   = "sent by brokers to clients"
-	aclOfRocketMQ4  = "access control of RocketMQ 4, gone in RocketMQ 5"
-	awaitsAuth      = "access control is not built yet"
-	awaitsPop       = "POP consumption is not built yet"
-	awaitsTimer     = "exact timed messages are not built yet"
-	noMasterFlush   = "nothing here goes by a flushed offset of the master that could be set"
+	aclOfRocketMQ4  = "RocketMQ 4's ACL administration; edit plain_acl.yml instead"
+	oneTimerEngine  = "there is one timer engine"
+	noMasterFlush   = "Quorate does not use masterFlushedOffset"
 	insideJRaft     = "internal to RocketMQ's JRaft Controller"
 	noLiteTopics    = "lite topics are not supported"
 )

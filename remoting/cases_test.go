@@ -106,5 +106,5 @@ func TestCase176RenewedCertificatesAreUsed(t *testing.T) {
 	require.NoError(t, os.WriteFile(serverKey, []byte("half a ke"), 0o600))
 	require.EqualValues(t, 4, serial())
 	exchange(newClient(t, remoting.ClientConfig{TLS: client}))
-	require.Contains(t, out.String(), "renewed TLS files cannot be used")
+	require.Contains(t, out.String(), "cannot reload TLS files")
 }

@@ -16,6 +16,8 @@ type Claim struct {
 	Holder  ClaimHolder   // nil: the answer is true for ever
 	Checked time.Duration // when the claim was last checked, on the holder's clock
 	Pass    uint64        // what the holder needs to check it again
+
+	noErrors bool // if the claim is lost, the connection is closed instead of sending an error
 }
 
 // ClaimHolder knows whether claims hold. Safe for concurrent use; it must not block.
@@ -26,10 +28,10 @@ type ClaimHolder interface {
 
 // errClaimLost closes a connection on which a part of an answer left that is not true any more: without its end nobody
 // takes it for one.
-var errClaimLost = errors.New("an answer that was sent in part may not be given any more")
+var errClaimLost = errors.New("write lease expired while a response was partly sent")
 
 // claimLost is the remark of what leaves in place of an answer whose claim does not hold.
-const claimLost = "authority: the answer could not leave before this broker's right to give it had run out; the outcome is unknown"
+const claimLost = "authority: the write lease expired before the response could be sent; the outcome is unknown"
 
 // claimed is a frame of a batch with a claim. from and to are its place in the bytes of the batch.
 type claimed struct {
@@ -66,7 +68,7 @@ func (b *outBatch) replaceUnlessHolds(i int) error {
 	if c.claim.Holder.Fresh(c.claim.Checked) || c.claim.Holder.Holds(c.claim.Pass) {
 		return nil
 	}
-	if c.from < b.sent {
+	if c.from < b.sent || c.claim.noErrors {
 		return fmt.Errorf("%w: %d of %d bytes", errClaimLost, b.sent-c.from, c.to-c.from)
 	}
 	frame := protocol.AppendFrame(nil, &protocol.Command{

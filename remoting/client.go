@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -25,10 +27,17 @@ type ClientConfig struct {
 	TLS            *ClientTLS    // nil: plaintext
 	Serialization  protocol.Serialization
 	Limits         Limits
+	// Credentials sign each request that is neither signed already nor forwarded. Streams are not signed.
+	Credentials *Credentials
 }
 
 // ClientTLS is built from tls.client.* keys, see TLSSettings.
-type ClientTLS struct{ Config *tls.Config }
+type ClientTLS struct {
+	Config *tls.Config // may be nil with cluster credentials, which take precedence
+
+	cluster  *clusterauth.Credentials
+	relaying bool
+}
 
 // Client keeps one connection per address and multiplexes requests over it. Safe for concurrent use.
 type Client struct {
@@ -133,6 +142,7 @@ func (c *Client) prepared(cmd *protocol.Command) protocol.Command {
 	if own.Serialization == protocol.JSON {
 		own.Serialization = c.cfg.Serialization
 	}
+	c.cfg.Credentials.signOwn(&own)
 	return own
 }
 
@@ -152,7 +162,7 @@ func typedAnswer(answer *protocol.Command, out any) ([]byte, error) {
 	}
 	if out != nil {
 		if err := protocol.DecodeHeader(answer.Ext, out); err != nil {
-			return nil, fmt.Errorf("answer: %w", err)
+			return nil, fmt.Errorf("response: %w", err)
 		}
 	}
 	return answer.Body, nil
@@ -214,19 +224,32 @@ func (c *Client) dial(addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(c.base, c.cfg.ConnectTimeout)
 	defer cancel()
 	nc, err := c.cfg.Dial(ctx, addr)
-	if err != nil || c.cfg.TLS == nil {
-		return nc, err
+	if err != nil {
+		return nil, err
 	}
-	config := c.cfg.TLS.Config.Clone()
+	return c.cfg.TLS.Handshake(ctx, nc, addr)
+}
+
+// Handshake starts TLS on nc, a new connection to addr, and closes nc on failure. If t is nil, it returns nc.
+func (t *ClientTLS) Handshake(ctx context.Context, nc net.Conn, addr string) (net.Conn, error) {
+	switch {
+	case t == nil:
+		return nc, nil
+	case t.cluster != nil && t.relaying:
+		return t.relay(ctx, nc, netip.AddrPort{})
+	case t.cluster != nil:
+		return t.cluster.Handshake(ctx, nc, clusterauth.Member)
+	}
+	config := t.Config.Clone()
 	if config.ServerName == "" {
 		config.ServerName, _, _ = net.SplitHostPort(addr) // a bad address has not been dialled
 	}
-	t := tls.Client(nc, config)
-	if err := t.HandshakeContext(ctx); err != nil {
+	secured := tls.Client(nc, config)
+	if err := secured.HandshakeContext(ctx); err != nil {
 		_ = nc.Close() // it is of no use
 		return nil, fmt.Errorf("TLS handshake: %w", err)
 	}
-	return t, nil
+	return secured, nil
 }
 
 func (c *Client) forget(addr string, l *link) {

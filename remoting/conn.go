@@ -27,9 +27,15 @@ type Conn struct {
 	cancel context.CancelCauseFunc
 	born   time.Time
 
+	socket   netip.AddrPort
+	protocol string // of a cluster member's connection, else empty; set before the first request
+
 	in    inbound
 	out   outbound
 	calls calls
+
+	receiver Receiver     // gets all frames of a Stream
+	resets   *net.TCPConn // set by ServerConfig.ResetOnCrash
 
 	handlers  atomic.Int32 // goroutines that handle its requests
 	readAt    atomic.Int64 // nanoseconds after born: last bytes read
@@ -48,6 +54,7 @@ func newConn(base context.Context, end *endpoint, nc net.Conn) *Conn {
 		end: end, id: connIDs.Add(1), net: nc, born: time.Now(),
 		remote: addrPort(nc.RemoteAddr()), local: addrPort(nc.LocalAddr()),
 	}
+	c.socket, c.protocol = c.remote, dialedProtocol(nc)
 	c.ctx, c.cancel = context.WithCancelCause(base)
 	c.in.open(c, nc)
 	c.out.open(c, nc)
@@ -81,6 +88,9 @@ func (c *Conn) Close(cause error) {
 	// Below TLS, so that a peer that does not read cannot hold the closer up.
 	if t, ok := nc.(interface{ NetConn() net.Conn }); ok {
 		nc = t.NetConn()
+	}
+	if c.resets != nil {
+		_ = c.resets.SetLinger(-1) // fails only if the socket is closed already
 	}
 	_ = nc.Close() // the connection is given up either way
 	c.out.abandon()
@@ -161,12 +171,25 @@ func (x *Exchange) AtBatchEnd(e BatchEnd) {
 	x.Conn.ends = append(x.Conn.ends, e)
 }
 
+// BatchEndOf returns the value of type T that a request of the same read gave to AtBatchEnd. It is for inline handlers.
+func BatchEndOf[T BatchEnd](x *Exchange) (end T, found bool) {
+	for _, e := range x.Conn.ends {
+		if end, found = e.(T); found {
+			break
+		}
+	}
+	return end, found
+}
+
 func (c *Conn) endBatch() {
 	for i, e := range c.ends {
 		c.ends[i] = nil
 		e.BatchEnd()
 	}
 	c.ends = c.ends[:0]
+	if c.receiver != nil {
+		c.receiver.BatchEnd()
+	}
 }
 
 func (c *Conn) frame(frame []byte, received time.Time) error {
@@ -177,6 +200,9 @@ func (c *Conn) frame(frame []byte, received time.Time) error {
 	case err != nil:
 		x.release(2)
 		return err
+	case c.receiver != nil:
+		c.receiver.Receive(&x.Command)
+		x.release(2)
 	case x.Command.Response():
 		c.calls.complete(&x.Command)
 		x.release(2)
@@ -232,7 +258,7 @@ func (c *Conn) overdue(now int64) error {
 	partial, stalled := c.partialAt.Load(), c.out.stalledAt.Load()
 	switch {
 	case stalled != 0 && now-stalled >= int64(l.WriteTimeout):
-		return fmt.Errorf("%w: nothing taken for %v", ErrSlowReader, l.WriteTimeout)
+		return fmt.Errorf("%w: no progress for %v", ErrSlowReader, l.WriteTimeout)
 	case partial != 0 && now-partial >= int64(l.FrameTimeout):
 		return fmt.Errorf("%w within %v", ErrSlowWriter, l.FrameTimeout)
 	case now-max(c.readAt.Load(), c.wroteAt.Load()) >= int64(l.IdleTimeout):

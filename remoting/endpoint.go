@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/memlimit"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -20,17 +20,17 @@ var (
 	// ErrIdle: nothing was read or written for IdleTimeout.
 	ErrIdle = errors.New("connection idle")
 	// ErrSlowReader: the peer asks for more than it reads.
-	ErrSlowReader = errors.New("peer does not read its answers")
+	ErrSlowReader = errors.New("peer is not reading its responses")
 	// ErrSlowWriter: a frame, or the TLS handshake, did not complete within FrameTimeout.
-	ErrSlowWriter = errors.New("peer does not complete its frame")
+	ErrSlowWriter = errors.New("peer did not complete its frame")
 	// ErrHandshake: the TLS handshake of an accepted connection failed.
 	ErrHandshake = errors.New("TLS handshake failed")
 	// ErrStopped: this side stops.
 	ErrStopped = errors.New("stopped")
 	// ErrTooManyInvokes: more requests await an answer on one connection than InvokesMax.
-	ErrTooManyInvokes = errors.New("too many requests await an answer")
+	ErrTooManyInvokes = errors.New("too many requests are awaiting a response")
 	// ErrReadMemory: frames that are being received take more than LargeReadBytesMax.
-	ErrReadMemory = errors.New("large frames being received take too much memory")
+	ErrReadMemory = errors.New("partly received frames exceed the memory budget")
 )
 
 // Limits bound what one connection, or all connections of one server or client together, may use. Zero means the default.
@@ -41,7 +41,7 @@ type Limits struct {
 
 	WriteQueueBytesPause int64 // a server reads no further requests from a connection with more unsent bytes; 4 MiB
 	WriteQueueBytesMax   int64 // more unsent bytes on one connection close it; 64 MiB
-	LargeReadBytesMax    int64 // buffers of partly received frames above 64 KiB, all connections together; 512 MiB
+	LargeReadBytesMax    int64 // buffers of partly received frames, all connections together; 512 MiB
 	KeptBytesMax         int64 // copies of requests that are answered later than their reader reads on, all connections together; 256 MiB
 	InvokesMax           int   // requests of ours awaiting an answer on one connection; 65,536
 
@@ -49,12 +49,14 @@ type Limits struct {
 	HoldsMax                    int // requests that only wait; 100,000
 }
 
-// DefaultLimits returns the defaults named at each field.
+// DefaultLimits returns the defaults named at each field, lowered to fit the memory limit of the machine or cgroup.
+// Servers that use the default byte limits share them.
 func DefaultLimits() Limits {
 	return Limits{
 		IdleTimeout: 120 * time.Second, FrameTimeout: time.Minute, WriteTimeout: time.Minute,
-		WriteQueueBytesPause: 4 << 20, WriteQueueBytesMax: 64 << 20, LargeReadBytesMax: 512 << 20, KeptBytesMax: 256 << 20, InvokesMax: 65536,
-		DataMax: 65536, QueryMax: 16384, AdminMax: 1024, HoldsMax: 100000,
+		WriteQueueBytesPause: 4 << 20, WriteQueueBytesMax: 64 << 20, InvokesMax: 65536,
+		LargeReadBytesMax: memlimit.Budget(512<<20, 8), KeptBytesMax: memlimit.Budget(256<<20, 8),
+		DataMax: 65536, QueryMax: 16384, AdminMax: 1024, HoldsMax: int(memlimit.Budget(100000*holdBytes, 2) / holdBytes),
 	}
 }
 
@@ -101,14 +103,14 @@ type endpoint struct {
 	errorReply func(error) *Reply
 	onClose    func(*Conn)
 	answered   func(Answer)
+	gate       Gate
 	admission  *admission
 	limits     Limits
 	logger     *slog.Logger
 	complaints complaints
 	goroutines sync.WaitGroup // readers, writers, handlers
-	largeReads atomic.Int64   // bytes in read buffers above the pooled size
-	keptBytes  atomic.Int64   // copies of requests that are not answered yet
-	poison     bool           // overwrite read buffers after use (tests)
+	budgets    *budgets
+	poison     bool // overwrite read buffers after use (tests)
 }
 
 func newEndpoint(limits Limits, router *Router, logger *slog.Logger) *endpoint {
@@ -119,6 +121,7 @@ func newEndpoint(limits Limits, router *Router, logger *slog.Logger) *endpoint {
 	return &endpoint{
 		router:    router,
 		limits:    limits,
+		budgets:   newBudgets(limits),
 		logger:    logger,
 		admission: newAdmission([classes]int{Data: limits.DataMax, Query: limits.QueryMax, Admin: limits.AdminMax}, limits.HoldsMax),
 	}

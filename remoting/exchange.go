@@ -23,10 +23,13 @@ type Exchange struct {
 
 	ext      protocol.ExtFields // the array that Command.Ext of an inline request uses
 	class    Class
-	kept     int64 // bytes counted by Keep
+	gated    gated
+	kept     int64         // bytes counted by Keep
+	took     time.Duration // set by a Batch, which reads the clock once
 	admitted bool
 	held     bool
 	waited   bool // was held
+	noErrors bool // see mistakesErrorForSuccess
 	answered atomic.Bool
 	refs     atomic.Int32 // the reader, and whoever answers; 0 returns it to the pool
 }
@@ -39,7 +42,7 @@ var exchangePool = sync.Pool{New: func() any { return new(Exchange) }}
 // newExchange has two references.
 func newExchange(c *Conn, received time.Time) *Exchange {
 	x := exchangePool.Get().(*Exchange)
-	x.Conn, x.Received = c, received
+	x.Conn, x.Received, x.took = c, received, 0
 	x.Command.Ext = x.ext[:0]
 	x.refs.Store(2)
 	return x
@@ -54,6 +57,7 @@ func (x *Exchange) release(n int32) {
 		x.ext = nil
 	}
 	x.Conn, x.Command, x.admitted, x.held, x.waited = nil, protocol.Command{}, false, false, false
+	x.gated = gated{}
 	x.answered.Store(false)
 	exchangePool.Put(x)
 }
@@ -63,8 +67,8 @@ func (x *Exchange) release(n int32) {
 // by one goroutine at a time.
 func (x *Exchange) Keep(bytes int) bool {
 	end := x.Conn.end
-	if end.keptBytes.Add(int64(bytes)) > end.limits.KeptBytesMax {
-		end.keptBytes.Add(-int64(bytes))
+	if end.budgets.kept.Add(int64(bytes)) > end.limits.KeptBytesMax {
+		end.budgets.kept.Add(-int64(bytes))
 		return false
 	}
 	x.kept += int64(bytes)
@@ -109,18 +113,26 @@ func (x *Exchange) respond(r *Reply, later, owned bool) (owes *Conn) {
 		}
 		return nil
 	}
+	r = x.conclude(r)
 	if tell := x.Conn.end.answered; tell != nil && r != NoReply {
+		if x.took <= 0 {
+			x.took = time.Since(x.Received)
+		}
 		tell(Answer{
-			Request: x.Command.Code, Response: int32(r.Code), Took: time.Since(x.Received), Waited: x.waited, Oneway: x.Command.Oneway(),
+			Request: x.Command.Code, Response: int32(r.Code), Took: x.took, Waited: x.waited, Oneway: x.Command.Oneway(),
 		})
 	}
 	switch {
 	case r == NoReply:
-	case x.Command.Oneway():
+	case x.Command.Oneway(), x.noErrors && r.Code != protocol.Success:
 		if r.Done != nil {
 			r.Done()
 		}
 	default:
+		if x.noErrors {
+			r = new(*r)
+			r.Claim.noErrors = true
+		}
 		if x.Conn.answer(x, r, later, owned) {
 			owes = x.Conn
 		}
@@ -132,7 +144,7 @@ func (x *Exchange) respond(r *Reply, later, owned bool) (owes *Conn) {
 func (x *Exchange) finish() {
 	x.Resume()
 	if x.kept > 0 {
-		x.Conn.end.keptBytes.Add(-x.kept)
+		x.Conn.end.budgets.kept.Add(-x.kept)
 		x.kept = 0
 	}
 	if x.admitted {
@@ -144,10 +156,17 @@ func (x *Exchange) finish() {
 
 // Batch collects answers of one completion stage to many requests, so that each connection is written once. Not safe for
 // concurrent use; the zero value is ready, and ready again after Flush.
-type Batch struct{ conns []*Conn }
+type Batch struct {
+	conns []*Conn
+	now   time.Time // of the first response since Flush
+}
 
 // Respond queues the answer of x. It leaves with Flush at the latest.
 func (b *Batch) Respond(x *Exchange, r *Reply) {
+	if b.now.IsZero() {
+		b.now = time.Now()
+	}
+	x.took = b.now.Sub(x.Received)
 	if c := x.respond(r, true, false); c != nil {
 		b.conns = append(b.conns, c)
 	}
@@ -159,22 +178,25 @@ func (b *Batch) Flush() {
 		c.flushOwed()
 		b.conns[i] = nil
 	}
-	b.conns = b.conns[:0]
+	b.conns, b.now = b.conns[:0], time.Time{}
 }
 
 // request hands a decoded request to its route. It runs on the reader goroutine.
 func (c *Conn) request(x *Exchange) {
 	end := c.end
 	code := x.Command.Code
+	x.noErrors = mistakesErrorForSuccess(&x.Command)
 	route := end.router.find(code)
 	if route != nil && route.due != nil && route.due() {
-		route = route.other
+		route, x.gated.diverted = route.other, true
 	}
 	switch {
 	case route == nil || route.MainOnly && end.fast:
-		x.refuse(protocol.RequestCodeNotSupported, fmt.Sprintf(" request type %d not supported", code))
+		x.refuse(protocol.RequestCodeNotSupported, unsupported(protocol.RequestCode(code)))
 	case end.admission.draining.Load() && x.Command.Version > protocol.Version5_3_1: // NettyRemotingAbstract: later clients know GO_AWAY
 		x.refuse(protocol.GoAway, "the server is shutting down, use another connection")
+	case end.gate != nil && !x.passes(end.gate):
+		x.release(1)
 	case !end.admission.enter(route.Class):
 		x.refuse(protocol.SystemBusy, overload)
 	default:
@@ -202,7 +224,9 @@ func (x *Exchange) refuse(code protocol.ResponseCode, remark string) {
 func (x *Exchange) serveInline(handler func(*Exchange)) {
 	defer x.release(1)
 	defer x.recoverPanic()
-	handler(x)
+	if x.prechecked() {
+		handler(x)
+	}
 }
 
 func (x *Exchange) serveBlocking(route *Route) {
@@ -211,6 +235,9 @@ func (x *Exchange) serveBlocking(route *Route) {
 	defer c.handlers.Add(-1)
 	defer x.release(1)
 	defer x.recoverPanic()
+	if !x.prechecked() {
+		return
+	}
 	r, err := route.serve(c.ctx, x)
 	switch {
 	case err != nil:
@@ -289,4 +316,13 @@ func cloneCommand(c *protocol.Command) protocol.Command {
 	}
 	out.Remark, out.Body = keep(c.Remark), keep(c.Body)
 	return out
+}
+
+// unsupported is RocketMQ's remark for an unknown request, followed by the missing feature if it is known.
+func unsupported(code protocol.RequestCode) string {
+	remark := fmt.Sprintf(" request type %d not supported", code)
+	if reason := protocol.Unserved[code]; reason != "" {
+		remark += ": " + reason
+	}
+	return remark
 }

@@ -12,10 +12,10 @@ import (
 	"net"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/testseed"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -44,8 +44,7 @@ func checkNumbered(b []byte, owner, sequence uint32) error {
 // Bodies never mix between connections or requests: read buffers are overwritten after use, so a slice that is used after
 // its time is seen as damage. The wire is cut in random pieces; some connections break off in the middle of a frame.
 func TestBodiesNeverMixBetweenConnections(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := testseed.Get(t)
 	const codeInline, codeBlocking, codeKept = 50001, 50002, 50003
 	kept := make(chan func(), 1000)
 	router, err := NewRouter([]Route{
@@ -230,5 +229,5 @@ func TestPartlyReceivedLargeFramesAreBoundedTogether(t *testing.T) {
 	}
 	cancel()
 	require.NoError(t, <-served)
-	require.Zero(t, s.end.largeReads.Load())
+	require.Zero(t, s.end.budgets.partial.inUse())
 }

@@ -7,10 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
-	"net/netip"
-	"strconv"
 
+	"github.com/quorate/quorate/internal/clusterauth"
+	"github.com/quorate/quorate/internal/proxyheader"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -21,42 +20,39 @@ import (
 const (
 	tlsRecordHandshake = 0x16
 	proxyV1Prefix      = "PROXY "
-	proxyV1BytesMax    = 107 // by its specification, with CRLF
-	proxyV2Signature   = "\r\n\r\n\x00\r\nQUIT\n"
-	proxyV2HeadBytes   = 16
-	proxyV2BytesMax    = 2048 // addresses and the extensions that are read over
 )
 
 // preface consumes what comes before frames.
 func (c *Conn) preface() error {
+	if !c.end.proxyOff {
+		if err := c.proxyHeader(); err != nil {
+			return err
+		}
+	}
 	b, err := c.in.peek(1)
 	if err != nil {
 		return err
 	}
-	if !c.end.proxyOff && (b[0] == proxyV1Prefix[0] || b[0] == proxyV2Signature[0]) {
-		if err := c.proxyHeader(b[0]); err != nil {
-			return err
-		}
-		if b, err = c.in.peek(1); err != nil {
-			return err
-		}
-	}
 	mode := c.end.tls
 	switch {
+	case b[0] == tlsRecordHandshake && mode.Cluster() != nil:
+		return c.startSharedTLS(mode.shared)
 	case b[0] == tlsRecordHandshake && mode != nil && mode.Config != nil:
-		return c.startTLS(mode.Config)
+		_, err := c.startTLS(mode.Config)
+		return err
 	case b[0] != tlsRecordHandshake && mode != nil && mode.Enforcing:
 		return fmt.Errorf("%w: plaintext on a port that enforces TLS", protocol.ErrFrame)
 	}
 	return nil
 }
 
-func (c *Conn) startTLS(config *tls.Config) error {
-	return c.in.replaceSource(func(buffered []byte) (io.Reader, error) {
+// startTLS returns the protocol that ALPN selected.
+func (c *Conn) startTLS(config *tls.Config) (negotiated string, err error) {
+	err = c.in.replaceSource(func(buffered []byte) (io.Reader, error) {
 		c.mu.Lock()
 		nc := c.net
 		c.mu.Unlock()
-		t := tls.Server(&prefixedConn{Conn: nc, prefix: buffered}, config)
+		t := tls.Server(clusterauth.Unread(nc, buffered), config)
 		ctx, cancel := context.WithTimeout(c.ctx, c.end.limits.FrameTimeout)
 		defer cancel()
 		if err := t.HandshakeContext(ctx); err != nil {
@@ -68,36 +64,14 @@ func (c *Conn) startTLS(config *tls.Config) error {
 		c.mu.Lock()
 		c.net = t
 		c.mu.Unlock()
+		negotiated = t.ConnectionState().NegotiatedProtocol
 		return t, nil
 	})
+	return negotiated, err
 }
 
-// prefixedConn reads the bytes first that were read ahead.
-type prefixedConn struct {
-	net.Conn
-	prefix []byte
-}
-
-func (p *prefixedConn) Read(b []byte) (int, error) {
-	if len(p.prefix) > 0 {
-		n := copy(b, p.prefix)
-		p.prefix = p.prefix[n:]
-		return n, nil
-	}
-	return p.Conn.Read(b)
-}
-
-var errProxyHeader = fmt.Errorf("%w: PROXY header", protocol.ErrFrame)
-
-func (c *Conn) proxyHeader(first byte) error {
-	var source netip.AddrPort
-	var size int
-	var err error
-	if first == proxyV1Prefix[0] {
-		source, size, err = c.proxyV1()
-	} else {
-		source, size, err = c.proxyV2()
-	}
+func (c *Conn) proxyHeader() error {
+	source, size, err := proxyheader.Read(c.in.peek)
 	if err != nil {
 		return err
 	}
@@ -108,69 +82,6 @@ func (c *Conn) proxyHeader(first byte) error {
 	return nil
 }
 
-// proxyV1 reads a text header. Something else that begins with P is left for the frame decoder to judge.
-func (c *Conn) proxyV1() (source netip.AddrPort, size int, err error) {
-	b, err := c.in.peek(len(proxyV1Prefix))
-	if err != nil || !bytes.HasPrefix(b, []byte(proxyV1Prefix)) {
-		return source, 0, err
-	}
-	for {
-		end := bytes.Index(b[:min(len(b), proxyV1BytesMax)], []byte("\r\n"))
-		if end >= 0 {
-			source, err = parseProxyV1(b[:end])
-			return source, end + 2, err
-		}
-		if len(b) >= proxyV1BytesMax {
-			return source, 0, fmt.Errorf("%w of version 1 is not ended", errProxyHeader)
-		}
-		if b, err = c.in.peek(len(b) + 1); err != nil {
-			return source, 0, err
-		}
-	}
-}
-
-func parseProxyV1(line []byte) (netip.AddrPort, error) {
-	fields := bytes.Split(line, []byte(" "))
-	if len(fields) >= 2 && string(fields[1]) == "UNKNOWN" {
-		return netip.AddrPort{}, nil
-	}
-	if len(fields) != 6 || string(fields[1]) != "TCP4" && string(fields[1]) != "TCP6" {
-		return netip.AddrPort{}, fmt.Errorf("%w %q", errProxyHeader, line)
-	}
-	addr, err := netip.ParseAddr(string(fields[2]))
-	port, err2 := strconv.ParseUint(string(fields[4]), 10, 16)
-	if err != nil || err2 != nil {
-		return netip.AddrPort{}, fmt.Errorf("%w %q", errProxyHeader, line)
-	}
-	return netip.AddrPortFrom(addr.Unmap().WithZone(""), uint16(port)), nil
-}
-
-func (c *Conn) proxyV2() (source netip.AddrPort, size int, err error) {
-	b, err := c.in.peek(proxyV2HeadBytes)
-	if err != nil || string(b[:len(proxyV2Signature)]) != proxyV2Signature {
-		return source, 0, err
-	}
-	size = proxyV2HeadBytes + (int(b[14])<<8 | int(b[15]))
-	if b[12]>>4 != 2 || size > proxyV2BytesMax {
-		return source, 0, fmt.Errorf("%w of version %d with %d bytes", errProxyHeader, b[12]>>4, size)
-	}
-	if b, err = c.in.peek(size); err != nil {
-		return source, 0, err
-	}
-	const local, tcp4, tcp6 = 0, 0x11, 0x21
-	addresses := b[proxyV2HeadBytes:size]
-	switch {
-	case b[12]&15 == local:
-	case b[13] == tcp4 && len(addresses) >= 12:
-		addr, _ := netip.AddrFromSlice(addresses[:4])
-		source = netip.AddrPortFrom(addr, uint16(addresses[8])<<8|uint16(addresses[9]))
-	case b[13] == tcp6 && len(addresses) >= 36:
-		addr, _ := netip.AddrFromSlice(addresses[:16])
-		source = netip.AddrPortFrom(addr.Unmap(), uint16(addresses[32])<<8|uint16(addresses[33]))
-	}
-	return source, size, nil
-}
-
 // foreign adds to a framing error what the bytes look like, for the person who pointed the wrong program at this port.
 func (c *Conn) foreign(err error) error {
 	if !errors.Is(err, protocol.ErrFrame) {
@@ -178,7 +89,7 @@ func (c *Conn) foreign(err error) error {
 	}
 	b := c.in.buf[c.in.r:c.in.w]
 	for _, known := range []struct{ prefix, name string }{
-		{"PRI * HTTP/2", "HTTP/2 (a gRPC client belongs to the proxy port)"},
+		{"PRI * HTTP/2", "HTTP/2 (gRPC clients must connect to grpcServerPort, usually 8081)"},
 		{"GET ", "HTTP"},
 		{"POST ", "HTTP"},
 		{"PUT ", "HTTP"},

@@ -37,9 +37,11 @@ type inbound struct {
 	buf    []byte
 	r, w   int // buf[r:w] was read and not served
 	pooled *readBuffer
+	own    []byte // the small buffer of a member connection, while it has borrowed a pooled one
 	kept   []byte // buf[:w] while a connection waits without buf
 	frame  int    // size of the incomplete frame at r, 0 when unknown
-	large  int64  // counted in endpoint.largeReads
+	large  bool   // buf was grown for one frame
+	held   share  // a grown buffer, or what holds an incomplete frame while the connection waits
 
 	tryRead func(fd uintptr) bool
 	n       int
@@ -48,6 +50,7 @@ type inbound struct {
 
 func (in *inbound) open(c *Conn, nc net.Conn) {
 	in.c, in.src, in.raw = c, nc, socket.Raw(nc)
+	in.held = share{conn: c, budget: &c.end.budgets.partial}
 	in.tryRead = in.readReady
 }
 
@@ -73,7 +76,7 @@ func (in *inbound) next() ([]byte, error) {
 	}
 	frame := in.buf[in.r : in.r+n : in.r+n]
 	in.r += n
-	in.frame = 0
+	in.frame, in.held.progress = 0, true
 	return frame, nil
 }
 
@@ -123,6 +126,7 @@ func (in *inbound) readReady(fd uintptr) bool {
 	in.n, again, in.err = socket.Read(fd, in.buf[in.w:])
 	if again {
 		in.park()
+		in.held.set(int64(max(len(in.buf), in.w))) // an evicted connection is closed, which ends the wait
 	}
 	return !again
 }
@@ -151,12 +155,19 @@ func (in *inbound) room() error {
 	if in.w < len(in.buf) {
 		return nil
 	}
-	grown := make([]byte, min(2*len(in.buf), max(in.frame, len(in.buf)+1)))
-	if in.c.end.largeReads.Add(int64(len(grown))-in.large) > in.c.end.limits.LargeReadBytesMax {
-		in.large = int64(len(grown))
-		return ErrReadMemory
+	// A member is authenticated, so it may borrow a whole buffer at once. Growing by doubling would allocate for each pull response.
+	if in.c.protocol != "" && in.pooled == nil && !in.large {
+		in.own, in.pooled = in.buf, readBuffers.Get().(*readBuffer)
+		in.buf = in.pooled[:]
+		copy(in.buf, in.own)
+		return nil
 	}
-	in.large = int64(len(grown))
+	size := min(2*len(in.buf), max(in.frame, len(in.buf)+1))
+	if !in.held.set(int64(size)) {
+		return in.held.budget.exceeded()
+	}
+	grown := in.held.budget.allocate(size)
+	in.large = true
 	copy(grown, in.buf[:in.w])
 	in.putPooled()
 	in.buf = grown
@@ -167,10 +178,14 @@ func (in *inbound) room() error {
 func (in *inbound) compact() {
 	rest := in.buf[in.r:in.w]
 	switch {
-	case in.large > 0 && len(rest) <= readKeptBytesMax && in.frame <= readBufferBytes:
+	case in.large && len(rest) <= readKeptBytesMax && in.frame <= readBufferBytes:
 		in.kept = append(in.kept[:0], rest...)
 		in.dropLarge()
+	case in.own != nil && in.pooled != nil && len(rest) == 0:
+		in.putPooled()
+		in.buf, in.own = in.own, nil
 	case in.r > 0:
+		in.held.set(in.held.bytes) // records the progress
 		copy(in.buf, rest)
 	}
 	in.r, in.w = 0, len(rest)
@@ -178,8 +193,8 @@ func (in *inbound) compact() {
 
 func (in *inbound) dropLarge() {
 	in.buf = nil
-	in.c.end.largeReads.Add(-in.large)
-	in.large = 0
+	in.held.set(0)
+	in.large = false
 }
 
 func (in *inbound) putPooled() {

@@ -366,7 +366,7 @@ func TestPartsAreWrittenInOrderAndReleasedOnce(t *testing.T) {
 		answer, err := c.Invoke(t.Context(), addr, request(codeParts, ""))
 		require.NoError(t, err)
 		require.Equal(t, int32(protocol.SystemError), answer.Code)
-		require.Contains(t, string(answer.Remark), "larger than a frame")
+		require.Contains(t, string(answer.Remark), "frame limit")
 		require.Eventually(t, func() bool { return released.Load() == requests+1 }, time.Minute, time.Millisecond)
 	})
 }

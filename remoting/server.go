@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/memlimit"
 )
 
 // ServerConfig has the limits of a server. Zero means the default.
@@ -17,7 +18,7 @@ type ServerConfig struct {
 	Name           string        // for the log
 	Fast           bool          // serves no MainOnly routes
 	IdleTimeout    time.Duration // serverChannelMaxIdleTimeSeconds, default 120 s; same as Limits.IdleTimeout, which wins
-	ConnectionsMax int           // further ones are closed at once; default 16,384
+	ConnectionsMax int           // further ones are closed at once; default 16,384, fewer with less than 512 MiB of memory
 	DrainTimeout   time.Duration // how long requests at work may take once the server stops; default 5 s
 	Limits         Limits
 	TLS            *TLSMode // nil: TLS is disabled
@@ -30,6 +31,10 @@ type ServerConfig struct {
 	GiveUp func()
 	// Answered is told of each answer, from the goroutine that gives it; nil: nobody is. It must not block.
 	Answered func(Answer)
+	// ResetOnCrash makes the kernel reset connections if the process dies, which fails the long polls of older clients at once.
+	ResetOnCrash bool
+	// Gate checks every request that has a route; nil admits all.
+	Gate Gate
 }
 
 // Answer is how a request ended, for whoever counts.
@@ -66,7 +71,7 @@ func NewServer(cfg ServerConfig, router *Router, errorReply func(error) *Reply, 
 		cfg.Limits.IdleTimeout = cfg.IdleTimeout
 	}
 	if cfg.ConnectionsMax <= 0 {
-		cfg.ConnectionsMax = 16384
+		cfg.ConnectionsMax = int(memlimit.Budget(16384*connectionBytes, 2) / connectionBytes)
 	}
 	if cfg.DrainTimeout <= 0 {
 		cfg.DrainTimeout = 5 * time.Second
@@ -76,6 +81,8 @@ func NewServer(cfg ServerConfig, router *Router, errorReply func(error) *Reply, 
 		s.end.logger = s.end.logger.With("server", cfg.Name)
 	}
 	s.end.server, s.end.fast, s.end.tls, s.end.proxyOff = true, cfg.Fast, cfg.TLS, cfg.NoProxyHeader
+	s.end.gate = cfg.Gate
+	s.end.budgets = budgetsForServer(s.end.limits)
 	s.end.errorReply, s.end.onClose, s.end.answered = errorReply, onClose, cfg.Answered
 	return s
 }
@@ -127,7 +134,7 @@ func (s *Server) accept(ctx, base context.Context, l net.Listener) error {
 			backoff = min(max(2*backoff, acceptBackoffMin), acceptBackoffMax)
 			if now := time.Now(); now.Sub(complained) >= acceptComplainEvery {
 				complained = now
-				s.end.logger.Warn("accept failed; it is tried again", "listen", l.Addr().String(), "error", err, "pause_max", acceptBackoffMax)
+				s.end.logger.Warn("accept failed; retrying", "listen", l.Addr().String(), "error", err, "pause_max", acceptBackoffMax)
 			}
 			select {
 			case <-ctx.Done():
@@ -140,12 +147,15 @@ func (s *Server) accept(ctx, base context.Context, l net.Listener) error {
 func (s *Server) start(base context.Context, nc net.Conn) {
 	if !s.cfg.Slots.Take() {
 		if s.cfg.Slots.Refuse(time.Now()) {
-			s.end.logger.Warn("connection refused, the limit of open files leaves no room for more", s.cfg.Slots.LogArgs()...)
+			s.end.logger.Warn("connection rejected: open file limit reached", s.cfg.Slots.LogArgs()...)
 		}
 		_ = nc.Close() // nothing was said on it
 		return
 	}
 	c := newConn(base, s.end, nc)
+	if tcp, ok := nc.(*net.TCPConn); ok && s.cfg.ResetOnCrash && tcp.SetLinger(0) == nil {
+		c.resets = tcp
+	}
 	s.mu.Lock()
 	full := len(s.conns) >= s.cfg.ConnectionsMax
 	if !full {
@@ -154,7 +164,7 @@ func (s *Server) start(base context.Context, nc net.Conn) {
 	s.mu.Unlock()
 	if full {
 		if s.end.complaints.may(c.remote.Addr()) {
-			s.end.logger.Warn("connection refused, too many are open", "remote", c.remote, "connections_max", s.cfg.ConnectionsMax)
+			s.end.logger.Warn("connection rejected: too many connections", "remote", c.remote, "connections_max", s.cfg.ConnectionsMax)
 		}
 		c.Close(ErrStopped)
 		s.cfg.Slots.Give()
@@ -191,7 +201,7 @@ func (s *Server) drain() {
 	s.end.admission.draining.Store(true)
 	inTime := s.idle(bound)
 	if !inTime {
-		s.end.logger.Warn("requests at work are given up", "requests", s.end.admission.atWork())
+		s.end.logger.Warn("shutdown timeout reached; aborting requests in flight", "requests", s.end.admission.atWork())
 		if s.cfg.GiveUp != nil {
 			s.cfg.GiveUp()
 			bound.Reset(lastAnswersTimeout)

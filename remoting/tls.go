@@ -15,12 +15,17 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/internal/clusterauth"
 )
 
 // TLSMode says how a port treats TLS (RocketMQ TlsSystemConfig). A nil mode is disabled: a handshake is refused.
 type TLSMode struct {
 	Config    *tls.Config
 	Enforcing bool // plaintext is refused
+
+	cluster *clusterauth.Credentials
+	shared  *tls.Config // serves members, and other clients with Config, which may then be nil
 }
 
 // TLSSettings have the names and defaults of RocketMQ's TlsSystemConfig; its tag names each key for internal/conf. The
@@ -44,6 +49,18 @@ type TLSSettings struct {
 	ClientTrustCertPath  string `conf:"tls.client.trustCertPath"`
 	Ciphers              string `conf:"tls.ciphers"`   // names of cipher suites of TLS 1.2, separated by commas; empty: Go's choice
 	Protocols            string `conf:"tls.protocols"` // of TLSv1.2, TLSv1.3, separated by commas; empty: both
+
+	// UseTLS is NettyClientConfig's switch for outgoing connections. Either it or ClientEnable turns TLS on.
+	UseTLS bool `conf:"useTLS"`
+	// TestMode allows enforcing mode with a self-signed certificate. Unlike in RocketMQ, it weakens nothing else.
+	TestMode bool `conf:"tls.test.mode.enable"`
+
+	// Cluster members authenticate each other with a key file or with certificates, independently of the keys above.
+	ClusterKeyFile  string `conf:"clusterKeyFile"`
+	ClusterCert     string `conf:"clusterTlsCert"`
+	ClusterKey      string `conf:"clusterTlsKey"`
+	ClusterCA       string `conf:"clusterTlsCa"`
+	ClusterAuthMode string `conf:"clusterAuthMode"` // accept, connect or require; empty: require if there are credentials
 }
 
 // DefaultTLSSettings returns RocketMQ's defaults: plaintext and TLS are both accepted.
@@ -51,18 +68,17 @@ func DefaultTLSSettings() TLSSettings {
 	return TLSSettings{ServerMode: "permissive", ServerNeedClientAuth: "none"}
 }
 
-// Server returns the mode of a listening port, nil when TLS is disabled. Files that are renewed are used from the next
-// handshake on; connections that there are go on. Without a certificate, permissive makes a
-// self-signed one and says so; enforcing is an error.
-func (s TLSSettings) Server(logger *slog.Logger) (*TLSMode, error) {
+// ordinaryServer applies tls.server.*, and returns nil when TLS is disabled.
+func (s TLSSettings) ordinaryServer(logger *slog.Logger) (*TLSMode, error) {
+	s.warn(logger)
 	if s.ServerMode == "disabled" {
 		return nil, nil
 	}
 	if s.ServerMode != "permissive" && s.ServerMode != "enforcing" {
-		return nil, fmt.Errorf("tls.server.mode: %q is none of disabled, permissive, enforcing", s.ServerMode)
+		return nil, fmt.Errorf("tls.server.mode: invalid value %q; use disabled, permissive or enforcing", s.ServerMode)
 	}
 	files, err := watch(func() (*tls.Config, error) { return s.server(logger) }, func(err error) {
-		logger.Error("renewed TLS files cannot be used", "error", err)
+		logger.Error("cannot reload TLS files", "error", err)
 	}, s.ServerCertPath, s.ServerKeyPath, s.ServerTrustCertPath)
 	if err != nil {
 		return nil, err
@@ -88,15 +104,15 @@ func (s TLSSettings) server(logger *slog.Logger) (*tls.Config, error) {
 			return nil, fmt.Errorf("tls.server.certPath, tls.server.keyPath: %w", err)
 		}
 		config.Certificates = []tls.Certificate{cert}
-	case enforcing:
+	case enforcing && !s.TestMode:
 		return nil, errors.New("tls.server.mode=enforcing needs tls.server.certPath and tls.server.keyPath")
 	default:
 		cert, err := selfSigned(time.Now())
 		if err != nil {
-			return nil, fmt.Errorf("make a self-signed certificate: %w", err)
+			return nil, fmt.Errorf("generate a self-signed certificate: %w", err)
 		}
 		config.Certificates = []tls.Certificate{cert}
-		logger.Info("TLS uses a self-signed certificate made now, since tls.server.certPath is not set")
+		logger.Info("using a generated self-signed certificate because tls.server.certPath is not set")
 	}
 	if config.ClientAuth, err = s.clientAuth(); err != nil {
 		return nil, err
@@ -122,13 +138,12 @@ func (s TLSSettings) clientAuth() (tls.ClientAuthType, error) {
 	case s.ServerNeedClientAuth == "require":
 		return tls.RequireAnyClientCert, nil
 	}
-	return 0, fmt.Errorf("tls.server.need.client.auth: %q is none of none, optional, require", s.ServerNeedClientAuth)
+	return 0, fmt.Errorf("tls.server.need.client.auth: invalid value %q; use none, optional or require", s.ServerNeedClientAuth)
 }
 
-// Client returns what connections of ours use, nil for plaintext. The server's certificate is verified when
-// tls.client.authServer is set, its host name never is, as in RocketMQ: routes carry addresses, not names.
-func (s TLSSettings) Client() (*ClientTLS, error) {
-	if !s.ClientEnable {
+// ordinaryClient applies tls.client.*, and returns nil for plaintext.
+func (s TLSSettings) ordinaryClient() (*ClientTLS, error) {
+	if !s.ClientEnable && !s.UseTLS {
 		return nil, nil
 	}
 	config, err := s.base()
@@ -187,7 +202,7 @@ func (s TLSSettings) base() (*tls.Config, error) {
 		case old && !recent:
 			config.MaxVersion = tls.VersionTLS12
 		case !old && !recent:
-			return nil, fmt.Errorf("tls.protocols: %q names neither TLSv1.2 nor TLSv1.3", s.Protocols)
+			return nil, fmt.Errorf("tls.protocols: %q must include TLSv1.2 or TLSv1.3", s.Protocols)
 		}
 	}
 	if s.Ciphers != "" {
@@ -213,7 +228,7 @@ func loadPool(path string) (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("%s holds no certificate in PEM form", path)
+		return nil, fmt.Errorf("%s contains no PEM certificate", path)
 	}
 	return pool, nil
 }

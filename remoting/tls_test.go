@@ -95,7 +95,7 @@ func TestACertificateThatWasMadeIsTold(t *testing.T) {
 		_, err := settings(t, "tls.server.certPath="+certificate, "tls.server.keyPath="+map[bool]string{false: keyPath}[made]).
 			Server(slog.New(slog.NewTextHandler(&log, nil)))
 		require.NoError(t, err)
-		require.Equal(t, made, strings.Contains(log.String(), "self-signed certificate made now, since tls.server.certPath is not set"), log.String())
+		require.Equal(t, made, strings.Contains(log.String(), "self-signed certificate because tls.server.certPath is not set"), log.String())
 	}
 }
 

@@ -40,7 +40,7 @@ func loadKeyPair(certPath, keyPath, password string) (tls.Certificate, error) {
 	}
 	block, _ := pem.Decode(keyText)
 	if block == nil {
-		return tls.Certificate{}, fmt.Errorf("%s holds no key in PEM form", keyPath)
+		return tls.Certificate{}, fmt.Errorf("%s contains no PEM private key", keyPath)
 	}
 	if block.Type == "ENCRYPTED PRIVATE KEY" {
 		der, err := decryptKey(block.Bytes, password)

@@ -57,7 +57,7 @@ func (w *watched[T]) get() T {
 	value, err := w.load()
 	if err != nil {
 		if w.complain != nil {
-			w.complain(fmt.Errorf("the ones read before stay in use: %w", err))
+			w.complain(fmt.Errorf("the previous files remain in use: %w", err))
 		}
 		return w.value
 	}

@@ -21,6 +21,8 @@ const (
 	outBufferBytesKept = 128 << 10
 	// outCopyBytesMax: a body given away above this is written from where it is.
 	outCopyBytesMax = 8 << 10
+	// outUncountedBytes may be queued without taking the lock of the shared budget.
+	outUncountedBytes = 8 << 10
 	// outRounds is how many batches a goroutine writes for others before it leaves the rest to one of the connection.
 	outRounds = 4
 	// outChunkBytes is written at once where a write may block, so that progress can be seen.
@@ -111,6 +113,7 @@ type outbound struct {
 	closing error // close with it when the queue is empty
 	pending *outBatch
 	queued  int64 // bytes in pending and in the batch being written
+	held    share // queued, once it exceeds outUncountedBytes
 	writing bool
 	reading bool
 	owed    bool
@@ -124,6 +127,7 @@ type outbound struct {
 
 func (o *outbound) open(c *Conn, nc net.Conn) {
 	o.c, o.dst, o.raw = c, nc, socket.Raw(nc)
+	o.held = share{conn: c, budget: &c.end.budgets.unsent}
 	o.changed.L = &o.mu
 	o.ready = o.writeReady
 }
@@ -162,6 +166,7 @@ func (o *outbound) answer(cmd *protocol.Command, r *Reply, later, owned bool) (o
 	before := b.bytes
 	b.add(cmd, r, owned)
 	o.queued += b.bytes - before
+	o.count()
 	tooMuch := o.queued > o.c.end.limits.WriteQueueBytesMax
 	mine := o.mayWrite(later)
 	owes = later && !o.owed && !o.writing && !o.reading
@@ -172,11 +177,20 @@ func (o *outbound) answer(cmd *protocol.Command, r *Reply, later, owned bool) (o
 		if mine {
 			o.yieldWriting()
 		}
-		o.c.Close(fmt.Errorf("%w: more than %d bytes wait", ErrSlowReader, o.c.end.limits.WriteQueueBytesMax))
+		o.c.Close(fmt.Errorf("%w: more than %d bytes queued", ErrSlowReader, o.c.end.limits.WriteQueueBytesMax))
 	case mine:
 		o.write()
 	}
 	return owes
+}
+
+// count charges a server's queue to the budget of unsent responses, which closes the connections that it evicts. Under mu.
+func (o *outbound) count() {
+	if o.queued > outUncountedBytes && o.closed == nil && o.c.end.server {
+		o.held.set(o.queued)
+	} else {
+		o.held.set(0)
+	}
 }
 
 // batch returns the batch to add to. Under mu.
@@ -208,7 +222,7 @@ func (b *outBatch) add(cmd *protocol.Command, r *Reply, owned bool) {
 	if len(b.buf)-start+size > protocol.FrameBytesMax {
 		*cmd = protocol.Command{
 			Code: int32(protocol.SystemError), Language: cmd.Language, Version: cmd.Version, Opaque: cmd.Opaque, Flag: cmd.Flag,
-			Serialization: cmd.Serialization, Remark: []byte("the answer is larger than a frame may be"),
+			Serialization: cmd.Serialization, Remark: []byte("response exceeds the 16 MiB frame limit; request less data"),
 		}
 		b.buf = protocol.AppendFrameHead(b.buf[:start], cmd, 0)
 		r, size = &Reply{Done: r.Done}, 0
@@ -239,6 +253,11 @@ var errNotSent = errors.New("not sent")
 
 // send queues a request of ours. It copies cmd.
 func (c *Conn) send(cmd *protocol.Command, opaque, flag int32) error {
+	return c.queue(cmd, opaque, flag, false)
+}
+
+// queue is send; with later, the caller will call flushOwed.
+func (c *Conn) queue(cmd *protocol.Command, opaque, flag int32, later bool) error {
 	own := *cmd
 	own.Opaque = opaque
 	own.Flag |= flag
@@ -250,7 +269,7 @@ func (c *Conn) send(cmd *protocol.Command, opaque, flag int32) error {
 	}
 	if o.queued > o.c.end.limits.WriteQueueBytesMax {
 		defer o.mu.Unlock()
-		return fmt.Errorf("%w: %d bytes wait", ErrSlowReader, o.queued)
+		return fmt.Errorf("%w: %d bytes queued", ErrSlowReader, o.queued)
 	}
 	b := o.batch()
 	start := len(b.buf)
@@ -259,11 +278,12 @@ func (c *Conn) send(cmd *protocol.Command, opaque, flag int32) error {
 	if size > protocol.FrameBytesMax {
 		b.buf = b.buf[:start]
 		o.mu.Unlock()
-		return fmt.Errorf("request %d: %w: %d bytes are more than %d", cmd.Code, protocol.ErrFrame, size, protocol.FrameBytesMax)
+		return fmt.Errorf("request %d: %w: %d bytes exceed the limit of %d", cmd.Code, protocol.ErrFrame, size, protocol.FrameBytesMax)
 	}
 	b.bytes += int64(size)
 	o.queued += int64(size)
-	mine := o.mayWrite(false)
+	o.count()
+	mine := o.mayWrite(later)
 	o.mu.Unlock()
 	if mine {
 		o.write()
@@ -436,6 +456,8 @@ func (o *outbound) written(err error) {
 	b.recycle()
 	o.mu.Lock()
 	o.queued -= size
+	o.held.progress = true
+	o.count()
 	o.changed.Broadcast()
 	o.mu.Unlock()
 	if err != nil {
@@ -462,6 +484,7 @@ func (o *outbound) close(cause error) bool {
 		return false
 	}
 	o.closed = cause
+	o.count()
 	o.changed.Broadcast()
 	return true
 }

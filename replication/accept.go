@@ -1,21 +1,9 @@
 package replication
 
-import (
-	"context"
-	"time"
-)
+import "time"
 
 // After accept failed, as it does while no file descriptor is free, there is a pause, and a line in the log once in a while.
 const (
 	acceptPause         = 100 * time.Millisecond
 	acceptComplainEvery = time.Minute
 )
-
-func pause(ctx context.Context) {
-	timer := time.NewTimer(acceptPause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-}

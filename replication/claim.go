@@ -95,7 +95,7 @@ func (s *Server) gone(id ha.BrokerID, l *liveSender) bool {
 
 // refuse says so once to the operator, however often the replica asks.
 func (s *Server) refuse(c Claim, holder *liveSender) error {
-	err := fmt.Errorf("%w: broker id %d is that of the replica at %s, which is connected; give one of the two an id of its own",
+	err := fmt.Errorf("%w: broker id %d is in use by the connected replica at %s; give each replica a unique brokerId",
 		ErrTwin, c.ID, holder.sender.conn.RemoteAddr())
 	s.mu.Lock()
 	news := s.refused[c.ID] != c.Instance || c.Instance == ""

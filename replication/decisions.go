@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -81,20 +82,22 @@ func (t *Term) note(list *group.Waiter) {
 	}
 	at := time.Now().UnixNano()
 	for v := list; v != nil; {
-		first, last, n := v, v, int64(1)
+		first, last, n, lowest := v, v, 1+v.Wait.Earlier, firstEnd(&v.Wait)
 		for v = v.Next(); v != nil && alike(first, v); v = v.Next() {
-			last, n = v, n+1
+			last, n, lowest = v, n+1+v.Wait.Earlier, min(lowest, firstEnd(&v.Wait))
 		}
-		t.record(at, &first.Wait, &last.Wait, n, &last.Outcome)
+		t.record(at, lowest, &last.Wait, n, &last.Outcome)
 	}
 }
+
+func firstEnd(w *Wait) int64 { return cmp.Or(w.FirstEnd, w.End) }
 
 func alike(a, b *group.Waiter) bool {
 	return a.Wait.Flush == b.Wait.Flush && a.Wait.Need == b.Wait.Need && errors.Is(a.Outcome.Err, b.Outcome.Err)
 }
 
-// record keeps that n waits from first to last ended with o. The caller holds mu.
-func (t *Term) record(at int64, first, last *Wait, n int64, o *Outcome) {
+// record stores the outcome of n appends, from the one that ends at first up to last. The caller holds mu.
+func (t *Term) record(at, first int64, last *Wait, n int64, o *Outcome) {
 	d := &t.kept
 	if o.Err == nil {
 		d.acked[min(int(o.Proved.Durability), len(d.acked)-1)] += n
@@ -107,7 +110,7 @@ func (t *Term) record(at int64, first, last *Wait, n int64, o *Outcome) {
 	e := &d.ring[d.next%decisionsMax]
 	d.next++
 	_, written, durable := t.core.Ends()
-	e.at, e.first, e.last, e.appends = at, first.End, last.End, n
+	e.at, e.first, e.last, e.appends = at, first, last.End, n
 	e.written, e.durable, e.need, e.flush, e.proved, e.err = written, durable, last.Need, last.Flush, o.Proved, o.Err
 	d.scratch = t.core.Positions(d.scratch[:0])
 	e.set = t.core.Judged(last.Need.All)
@@ -198,6 +201,7 @@ type Acks struct{ Memory, Local, Replicated, Failed int64 }
 
 // View is what a Term sees of its group at one moment.
 type View struct {
+	Retained                   []ha.BrokerID // see group.Master.Retained
 	Appended, Written, Durable int64
 	Need                       ha.Need
 	Refused                    error // why Need refuses
@@ -214,6 +218,7 @@ func (t *Term) View() View {
 	defer t.mu.Unlock()
 	t.sync()
 	v := View{
+		Retained:  t.core.Retained(),
 		Positions: t.core.Positions(nil), Set: t.core.Judged(t.core.Quorum().AllInSyncSet), Quorum: t.core.Quorum(), Sync: t.cfg.Sync, CountsFlushed: t.cfg.Durable,
 		Acks: Acks{t.kept.acked[0], t.kept.acked[1], t.kept.acked[2], t.kept.failed},
 	}

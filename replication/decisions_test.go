@@ -112,9 +112,9 @@ func TestRecordingADecisionAllocatesNothing(t *testing.T) {
 	require.NoError(t, term.Report(1, 100, 100))
 	w, o := Wait{End: 1, Need: ha.Need{Copies: 2}}, Outcome{}
 	for range decisionsMax + 1 {
-		term.record(0, &w, &w, 1, &o)
+		term.record(0, w.End, &w, 1, &o)
 	}
-	require.Zero(t, testing.AllocsPerRun(1000, func() { term.record(0, &w, &w, 1, &o) }))
+	require.Zero(t, testing.AllocsPerRun(1000, func() { term.record(0, w.End, &w, 1, &o) }))
 }
 
 // Another number of copies is told once, by who noticed, and not more often than ten times a second.

@@ -140,7 +140,7 @@ func (f *Follower) Soon() { signal(f.soon) }
 func (f *Follower) Drop() { signal(f.drop) }
 
 // ErrDropped ends a connection to a master that is said to be gone.
-var ErrDropped = errors.New("replication: the master is said to be gone")
+var ErrDropped = errors.New("replication: the master was reported offline")
 
 func signal(c chan struct{}) {
 	select {
@@ -158,12 +158,12 @@ const (
 func (f *Follower) Run(ctx context.Context) error {
 	for failures := 0; ; failures++ {
 		began, end := time.Now(), f.sink.Appended().Load()
-		err := f.once(ctx)
+		stage, err := f.once(ctx)
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // asked to stop: the connection's error is how it stopped
 		}
 		f.status.Store(&FollowerStatus{Addr: f.Status().Addr, Reason: err.Error()})
-		f.event(Event{Kind: "closed", Addr: f.Status().Addr, Reason: err.Error()})
+		f.event(Event{Kind: "closed", Addr: f.Status().Addr, Reason: err.Error(), Stage: stage})
 		if time.Since(began) > stableAfter || f.sink.Appended().Load() > end {
 			failures = 0
 		}
@@ -172,7 +172,7 @@ func (f *Follower) Run(ctx context.Context) error {
 		if failures >= quietly {
 			level = slog.LevelWarn
 		}
-		f.logger.Log(ctx, level, "not following the master", "error", err, "retry_in", wait)
+		f.logger.Log(ctx, level, "replication from the master failed", "error", err, "retry_in", wait)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -182,14 +182,35 @@ func (f *Follower) Run(ctx context.Context) error {
 	}
 }
 
-func (f *Follower) once(ctx context.Context) error {
-	up, err := f.find(ctx)
+// Replicas learn of an election together with its winner, which needs a few fsyncs before it serves them. Sends wait meanwhile.
+const (
+	newMasterFor   = 200 * time.Millisecond
+	newMasterRetry = 10 * time.Millisecond
+)
+
+// lookup is find, retried without back-off right after a Controller has named the master.
+func (f *Follower) lookup(ctx context.Context) (Upstream, error) {
+	for {
+		up, err := f.find(ctx)
+		if err == nil || f.cfg.Epoch == 0 || time.Since(f.origin) >= newMasterFor {
+			return up, err
+		}
+		select {
+		case <-ctx.Done():
+			return up, err
+		case <-time.After(newMasterRetry):
+		}
+	}
+}
+
+func (f *Follower) once(ctx context.Context) (stage string, err error) {
+	up, err := f.lookup(ctx)
 	if err != nil {
-		return fmt.Errorf("find the master: %w", err)
+		return "lookup", fmt.Errorf("find the master: %w", err)
 	}
 	conn, err := f.cfg.Dial(ctx, up.Addr)
 	if err != nil {
-		return fmt.Errorf("connect to the master's HA port %s: %w", up.Addr, err)
+		return "connect", fmt.Errorf("connect to the master's HA port %s: %w", up.Addr, err)
 	}
 	s := &following{
 		conn: conn, sink: f.sink, origin: time.Now(), owner: f,
@@ -197,7 +218,7 @@ func (f *Follower) once(ctx context.Context) error {
 	}
 	s.reader = bufio.NewReaderSize(ear{s}, 64<<10)
 	if err := s.agree(Hello{Session: up.Session, BrokerID: int64(f.cfg.ID)}); err != nil {
-		return errors.Join(err, conn.Close())
+		return "handshake", errors.Join(err, conn.Close())
 	}
 	s.state = group.NewFollower(s.dialect, f.cfg.Timing, f.sink.Appended().Load(), f.sink.Durable().Load(), s.now())
 	if up.Durable {
@@ -208,9 +229,9 @@ func (f *Follower) once(ctx context.Context) error {
 	f.read.Store(0)
 	f.wrote.Store(0)
 	f.status.Store(&FollowerStatus{Addr: up.Addr, Connected: true, Dialect: s.dialect, Since: s.origin})
-	f.logger.Info("following the master", "master_ha_addr", up.Addr, "dialect", int(s.dialect), "from", f.sink.Appended().Load())
+	f.logger.Info("replicating from the master", "master_ha_addr", up.Addr, "dialect", int(s.dialect), "from", f.sink.Appended().Load())
 	f.event(Event{Kind: "connected", Addr: up.Addr})
-	return s.run(ctx)
+	return "transfer", s.run(ctx)
 }
 
 // count notes that n bytes of the log were read, 0 with a heartbeat.

@@ -72,14 +72,14 @@ func (s *following) heard() {
 // greet opens a dialect that has epochs, and takes the master's epoch history.
 func (s *following) greet(first []byte) error {
 	if _, err := s.conn.Write(first); err != nil {
-		return fmt.Errorf("greet the master: %w", err)
+		return fmt.Errorf("send handshake to the master: %w", err)
 	}
 	header := make([]byte, handshakeAckSize)
 	if err := s.conn.SetReadDeadline(time.Now().Add(helloWait)); err != nil {
 		return err
 	}
 	if _, err := io.ReadFull(s.reader, header); err != nil {
-		return fmt.Errorf("read the master's history: %w", err)
+		return fmt.Errorf("read the master's epoch history: %w", err)
 	}
 	n, err := HandshakeAckBodySize(header)
 	if err != nil {
@@ -87,7 +87,7 @@ func (s *following) greet(first []byte) error {
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(s.reader, body); err != nil {
-		return fmt.Errorf("read the master's history: %w", err)
+		return fmt.Errorf("read the master's epoch history: %w", err)
 	}
 	ack, err := DecodeHandshakeAck(slices.Concat(header, body))
 	if err != nil {
@@ -232,7 +232,7 @@ func (s *following) writeOut(ctx context.Context) error {
 		return nil
 	}
 	if err := s.sink.Flush(ctx); err != nil {
-		return fmt.Errorf("flush what the master sent: %w", err)
+		return fmt.Errorf("flush replicated data: %w", err)
 	}
 	return nil
 }

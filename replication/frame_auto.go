@@ -179,7 +179,7 @@ func begins(b []byte, size int, want State) error {
 		return errShort
 	}
 	if got := FrameState(b); got != want {
-		return fmt.Errorf("%w: state %d where %d is due", ErrBadFrame, got, want)
+		return fmt.Errorf("%w: state %d, expected %d", ErrBadFrame, got, want)
 	}
 	return nil
 }

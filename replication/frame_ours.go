@@ -48,10 +48,10 @@ func DecodeHello(b []byte) (Hello, error) {
 		return Hello{}, errShort
 	}
 	if !IsHello(b) {
-		return Hello{}, fmt.Errorf("%w: no hello", ErrBadFrame)
+		return Hello{}, fmt.Errorf("%w: missing handshake", ErrBadFrame)
 	}
 	if v := binary.BigEndian.Uint32(b[4:]); v != helloVersion {
-		return Hello{}, fmt.Errorf("%w: hello of version %d, this broker speaks %d", ErrBadFrame, v, helloVersion)
+		return Hello{}, fmt.Errorf("%w: handshake version %d, this broker supports %d", ErrBadFrame, v, helloVersion)
 	}
 	h := Hello{Session: binary.BigEndian.Uint64(b[8:]), BrokerID: int64(binary.BigEndian.Uint64(b[16:]))}
 	if h.BrokerID < 0 {

@@ -26,6 +26,9 @@ func (t *Term) Forget(id ha.BrokerID) {
 	t.core.Forget(id)
 	t.mu.Unlock()
 	t.advance()
+	if t.cfg.ReplicaLost != nil {
+		t.cfg.ReplicaLost()
+	}
 }
 
 // Recheck judges the waiting writes anew: how many brokers of the group are alive has changed, or by which sets they are

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrOldMaster refuses a master that has not begun the epoch in which this replica follows.
-var ErrOldMaster = errors.New("replication: the master's epoch is over")
+var ErrOldMaster = errors.New("replication: the master's epoch is stale")
 
 // agree makes the replica's log a beginning of the master's, as far as the dialect can tell, before anything is reported.
 func (s *following) agree(h Hello) error {
@@ -40,7 +40,7 @@ func (s *following) reconcile(ack HandshakeAck) error {
 		return fmt.Errorf("%w: %w", ErrBadFrame, err)
 	}
 	if least := s.owner.cfg.Epoch; ha.MasterEpoch(ack.LastEpoch) < least {
-		return fmt.Errorf("%w: it has begun epoch %d, the Controller named epoch %d", ErrOldMaster, ack.LastEpoch, least)
+		return fmt.Errorf("%w: the master has epoch %d, the Controller assigned epoch %d", ErrOldMaster, ack.LastEpoch, least)
 	}
 	mine, end := s.sink.History(), s.sink.Appended().Load()
 	if mine.Last() == 0 && end > 0 {
@@ -53,8 +53,8 @@ func (s *following) reconcile(ack HandshakeAck) error {
 	if keep == end {
 		return s.sink.SetHistory(mine.TruncateTo(end)) // an epoch without a byte may have another number there
 	}
-	s.owner.event(Event{Kind: "truncated", Addr: s.conn.RemoteAddr().String(), Reason: fmt.Sprintf("the log is the master's up to %d and ended at %d", keep, end)})
-	s.owner.logger.Warn("the end of the log is not the master's and is cut", "keep", keep, "end", end)
+	s.owner.event(Event{Kind: "truncated", Addr: s.conn.RemoteAddr().String(), Reason: fmt.Sprintf("the log matches the master's up to offset %d and ended at %d", keep, end)})
+	s.owner.logger.Warn("truncating CommitLog data that diverges from the master", "keep", keep, "end", end)
 	return s.sink.TruncateTo(keep)
 }
 
@@ -63,12 +63,12 @@ func (s *following) reconcile(ack HandshakeAck) error {
 // and never a reason to cut.
 func (s *following) adopt(master ha.History, end int64) error {
 	if end < s.masterBegin {
-		return fmt.Errorf("%w: it ends at %d, the master begins at %d", group.ErrBelow, end, s.masterBegin)
+		return fmt.Errorf("%w: the replica's log ends at %d, the master's starts at %d", group.ErrBelow, end, s.masterBegin)
 	}
 	first, until, ok := master.At(0)
 	if !ok || first.Start != 0 || end > until {
 		return fmt.Errorf("%w: this replica has no epoch history and its log ends at %d, the master's first epoch at %d; "+
-			"remove the replica's store to copy it anew", group.ErrDiverged, end, until)
+			"remove the replica's store to replicate it from the start", group.ErrDiverged, end, until)
 	}
 	return s.sink.SetHistory(master.TruncateTo(end))
 }

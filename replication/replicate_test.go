@@ -19,6 +19,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"
@@ -153,6 +154,8 @@ type master struct {
 	mu     sync.Mutex
 	events []replication.Event
 
+	cluster *clusterauth.Credentials
+
 	durable  bool          // counts by fsync
 	patience time.Duration // with strangers, 0: the default
 	rate     int64         // bytes a second, 0: unlimited
@@ -198,7 +201,7 @@ func (m *master) serve(t *testing.T, syncFlush, durable bool, copies int, member
 	}, m.node)
 	require.NoError(t, err)
 	t.Cleanup(func() { m.term.End(errors.New("test over")) })
-	m.server = replication.NewServer(replication.ServerConfig{Timing: timing, BatchBytes: 32 << 10, BytesPerSecond: m.rate, StrangerWait: m.patience}, m.node, m.node,
+	m.server = replication.NewServer(replication.ServerConfig{Timing: timing, BatchBytes: 32 << 10, BytesPerSecond: m.rate, StrangerWait: m.patience, Cluster: m.cluster}, m.node, m.node,
 		func(netip.Addr) []ha.BrokerID {
 			if m.unlisted.Load() {
 				return nil

@@ -117,6 +117,9 @@ func (s *Sender) Run(ctx context.Context) error {
 	defer cancel()
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.read() })
+	if s.encrypted() {
+		g.Go(func() error { return s.watchLimits(gctx) })
+	}
 	written := make(chan struct{})
 	g.Go(func() error {
 		defer close(written)
@@ -179,7 +182,7 @@ func (s *Sender) decode(b []byte) (received, flushed int64, err error) {
 	case group.Ours:
 		r, err := DecodeOurReport(b)
 		if last := s.epochs.History().Last(); err == nil && ha.MasterEpoch(r.Epoch) > last {
-			err = fmt.Errorf("%w: %d, the last one here is %d", ErrEpoch, r.Epoch, last)
+			err = fmt.Errorf("%w: %d, the master's last epoch is %d", ErrEpoch, r.Epoch, last)
 		}
 		return r.Received, r.Flushed, err
 	case group.Auto:
@@ -197,6 +200,12 @@ func (s *Sender) acknowledge(received, flushed int64, last bool) error {
 	if !s.session.Started() {
 		fileSize, end := s.source.FileSize(), s.source.Appended().Load()
 		log := group.LogBounds{Min: s.source.Begin(), End: end, LastFile: end - end%fileSize}
+		if source, ok := s.source.(interface{ Needed() int64 }); ok { // an empty replica must not skip pending timers or pops
+			s.mu.Unlock() // Needed reads the store, and waits for writers that send to this replica
+			log.LastFile = min(log.LastFile, source.Needed()/fileSize*fileSize)
+			s.mu.Lock()
+			now = s.now()
+		}
 		if err := s.session.Start(now, received, s.fromLastFile, log); err != nil {
 			s.mu.Unlock()
 			return err
@@ -452,6 +461,12 @@ func (s *Sender) next(n int) []byte {
 
 // writeAll writes b, however slowly the replica takes it. A write that hangs does not keep the limits from being looked at.
 func (s *Sender) writeAll(b []byte) error {
+	if len(b) > 0 && s.encrypted() { // see watchLimits
+		if _, err := s.conn.Write(b); err != nil {
+			return fmt.Errorf("write to replica: %w", err)
+		}
+		return nil
+	}
 	for len(b) > 0 {
 		in, err := s.limits()
 		if err != nil {

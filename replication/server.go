@@ -16,17 +16,19 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/socket"
 )
 
 // Errors of the HA port. Match with errors.Is.
 var (
-	ErrNoSession   = errors.New("replication: hello of a session that was not granted")
-	ErrReplaced    = errors.New("replication: the replica connected anew")
+	ErrNoSession   = errors.New("replication: handshake for an unknown session")
+	ErrReplaced    = errors.New("replication: the replica reconnected")
 	ErrConnections = errors.New("replication: too many replica connections")
 	ErrEpoch       = errors.New("replication: the replica reports an epoch that this master does not know")
-	ErrStranger    = errors.New("replication: the peer is no member of the group")
+	ErrStranger    = errors.New("replication: the peer is not a member of the replica group")
 )
 
 // ServerConfig has the settings of the HA port.
@@ -43,6 +45,8 @@ type ServerConfig struct {
 	Durable      bool // replicas count by their fsync: a replica whose disk stalls has stalled
 	// Slots bounds the connections of all listeners of the process; replicas have some to spare. nil: unbounded.
 	Slots *descriptors.Slots
+	// Cluster authenticates replicas and encrypts their streams; nil: plaintext only.
+	Cluster *clusterauth.Credentials
 }
 
 // Members names replicas that cannot name themselves: DefaultHA carries no id. It returns the ids of the group's brokers
@@ -85,6 +89,7 @@ type Event struct {
 	Replica ha.BrokerID
 	Addr    string
 	Reason  string
+	Stage   string // where the connection of a Follower failed: lookup, connect, handshake or transfer
 }
 
 const (
@@ -96,7 +101,7 @@ const (
 )
 
 // ErrNotMaster turns replicas away from a broker that is no master.
-var ErrNotMaster = errors.New("replication: this broker is no master")
+var ErrNotMaster = errors.New("replication: this broker is not the master")
 
 // NewServer starts nothing.
 func NewServer(cfg ServerConfig, source Source, epochs Epochs, members Members, progress func() Progress, event func(Event), logger *slog.Logger) *Server {
@@ -159,16 +164,16 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 			if errors.As(err, &timeout) && timeout.Timeout() || descriptors.Exhausted(err) {
 				if now := time.Now(); now.Sub(complained) >= acceptComplainEvery {
 					complained = now
-					s.logger.Warn("accept failed; it is tried again", "listen", l.Addr().String(), "error", err, "pause", acceptPause)
+					s.logger.Warn("accept failed; retrying", "listen", l.Addr().String(), "error", err, "pause", acceptPause)
 				}
-				pause(ctx)
+				lifecycle.Sleep(ctx, acceptPause)
 				continue
 			}
 			return fmt.Errorf("accept replicas: %w", err)
 		}
 		if !s.cfg.Slots.TakeSpare() {
 			if s.cfg.Slots.Refuse(time.Now()) {
-				s.logger.Warn("replica refused, the limit of open files leaves no room for more", s.cfg.Slots.LogArgs()...)
+				s.logger.Warn("replica connection rejected: open file limit reached", s.cfg.Slots.LogArgs()...)
 			}
 			_ = conn.Close() // nothing was said on it
 			continue
@@ -205,6 +210,13 @@ func (s *Server) serve(ctx context.Context, conn net.Conn) {
 // replicate finds out who speaks which dialect and runs the sender. It returns who that was, and whether it was let in: whoever
 // was not has never joined, and does not leave.
 func (s *Server) replicate(ctx context.Context, conn net.Conn) (id ha.BrokerID, joined bool, err error) {
+	if err := conn.SetDeadline(time.Now().Add(max(helloWait, 2*s.cfg.Timing.Heartbeat))); err != nil {
+		return strangerID, false, err
+	}
+	conn, reader, err := s.authenticate(ctx, conn)
+	if err != nil {
+		return strangerID, false, err
+	}
 	if err := s.admit(); err != nil {
 		return strangerID, false, err
 	}
@@ -212,20 +224,16 @@ func (s *Server) replicate(ctx context.Context, conn net.Conn) (id ha.BrokerID, 
 	if s.progress() == nil {
 		return strangerID, false, ErrNotMaster
 	}
-	reader := bufio.NewReaderSize(conn, 4096)
-	if err := conn.SetDeadline(time.Now().Add(max(helloWait, 2*s.cfg.Timing.Heartbeat))); err != nil {
-		return strangerID, false, err
-	}
 	first, err := reader.Peek(firstWordsBytes)
 	if err != nil {
-		return strangerID, false, fmt.Errorf("replica said nothing: %w", err)
+		return strangerID, false, fmt.Errorf("no handshake from replica: %w", err)
 	}
 	p, err := s.identify(ctx, conn, reader, first)
 	p.Addr = conn.RemoteAddr().String()
 	if err != nil {
 		return p.ID, false, err
 	}
-	if err := conn.SetReadDeadline(time.Time{}); err != nil {
+	if err := conn.SetDeadline(time.Time{}); err != nil {
 		return p.ID, false, err
 	}
 	return s.run(ctx, conn, reader, p)
@@ -316,7 +324,7 @@ func (s *Server) answerHandshake(conn net.Conn) error {
 		a.Epochs = append(a.Epochs, EpochStart{int32(e.Epoch), e.Start})
 	}
 	if _, err := conn.Write(AppendHandshakeAck(nil, a)); err != nil {
-		return fmt.Errorf("answer handshake: %w", err)
+		return fmt.Errorf("send handshake response: %w", err)
 	}
 	return nil
 }
@@ -370,7 +378,7 @@ func (s *Server) run(ctx context.Context, conn net.Conn, reader *bufio.Reader, p
 		if id == strangerID { // it never counted
 			return
 		}
-		s.event(Event{Kind: "stalled", Replica: id, Addr: p.Addr, Reason: "it owes an acknowledgement for " + s.cfg.Timing.Stall.String()})
+		s.event(Event{Kind: "stalled", Replica: id, Addr: p.Addr, Reason: "no acknowledgement from the replica for " + s.cfg.Timing.Stall.String()})
 		s.forget(id)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -414,7 +422,7 @@ func (s *Server) nameLate(sender *Sender) error {
 		return err
 	}
 	if id == strangerID && sender.now() > s.cfg.StrangerWait {
-		return fmt.Errorf("%w: none lives at %s that is not connected already", ErrStranger, sender.conn.RemoteAddr())
+		return fmt.Errorf("%w: no registered replica at %s is waiting to connect", ErrStranger, sender.conn.RemoteAddr())
 	}
 	sender.mu.Lock()
 	defer sender.mu.Unlock()

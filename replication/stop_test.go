@@ -21,7 +21,7 @@ func TestTheEndOfTheContextIsNoError(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		for range 3000 { // contexts made from it end one after the other: many make that take its time
 			_, forget := context.WithCancel(ctx)
-			t.Cleanup(forget)
+			defer forget() // t.Cleanup would record 300,000 stack traces
 		}
 		done := make(chan error, 1)
 		go func() { done <- s.Serve(ctx, l) }()

@@ -58,6 +58,9 @@ type Config struct {
 	Clock    func() time.Duration // clock of the lease, counting in suspend; needed with Lease only
 	WaitsMax int                  // writes that may wait at once; 0: 65536
 
+	EarlyElection bool   // see group.MasterConfig
+	ReplicaLost   func() // called when a replica disconnects or stalls; it must not block, and may be nil
+
 	Changed func(QuorumChange) // told when another number of copies is needed or can no longer be had, by who noticed; nil: nobody is
 }
 
@@ -67,6 +70,8 @@ type Term struct {
 	cfg    Config
 	log    Log
 	cancel []func()
+
+	expected atomic.Int32 // see Expect
 
 	mu     sync.Mutex
 	core   *group.Master
@@ -87,7 +92,7 @@ func NewTerm(cfg Config, log Log) (*Term, error) {
 	}
 	core, err := group.NewMaster(group.MasterConfig{
 		Authority: cfg.Authority, Set: cfg.Set, SyncFlush: cfg.SyncFlush, Durable: cfg.Durable, Sync: cfg.Sync,
-		Quorum: cfg.Quorum, Lease: cfg.Lease, WaitsMax: cfg.WaitsMax,
+		Quorum: cfg.Quorum, Lease: cfg.Lease, WaitsMax: cfg.WaitsMax, EarlyElection: cfg.EarlyElection,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("new term: %w", err)
@@ -190,8 +195,12 @@ func (t *Term) Open() {
 func (t *Term) Waits() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.core.Waits()
+	return t.core.Waits() + int(t.expected.Load())
 }
+
+// Expect adjusts the number of waits that are appended but not yet submitted. Waits includes them, so that a graceful
+// switchover does not end the term under them.
+func (t *Term) Expect(delta int32) { t.expected.Add(delta) }
 
 // Writable fails, with the reason, unless this term may append now.
 func (t *Term) Writable() error {
@@ -217,6 +226,19 @@ func (t *Term) Need() (ha.Need, error) {
 		t.cfg.Changed(change)
 	}
 	return need, err
+}
+
+// EarlyElection reports whether a successor may write before this term's lease expires.
+func (t *Term) EarlyElection() bool { return t.cfg.EarlyElection }
+
+// NeedNoWait is Need for a client's send with WAIT=false. The zero Need waits for no replica.
+func (t *Term) NeedNoWait() (ha.Need, error) {
+	if !t.cfg.EarlyElection {
+		return ha.Need{}, nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.core.NeedNoWait()
 }
 
 // Owes is the end of what was acknowledged in memory where an election could miss it, as things stand (group.Master); 0: nothing was.

@@ -27,7 +27,7 @@ func (t *Term) Submit(w Wait, done Done) {
 	t.sync()
 	o, decided := t.core.Submit(t.cfg.Clock(), w, done)
 	if decided {
-		t.record(time.Now().UnixNano(), &w, &w, 1, &o)
+		t.record(time.Now().UnixNano(), firstEnd(&w), &w, 1+w.Earlier, &o)
 	} else {
 		t.arm(w.Earliest())
 	}

@@ -69,10 +69,8 @@ func TestAnIdleQueueIsSmall(t *testing.T) {
 		require.True(t, time.Now().Before(deadline), "no checkpoint")
 		time.Sleep(20 * time.Millisecond)
 	}
-	time.Sleep(4 * cfg.FlushQueueInterval) // tails are let go of
-	per := int64(heap()-before) / (topics * queues)
-	t.Logf("%d bytes per queue", per)
-	require.Less(t, per, int64(3<<10))
+	require.Eventually(t, func() bool { return int64(heap()-before)/(topics*queues) < 3<<10 }, time.Minute, cfg.FlushQueueInterval,
+		"idle queues release their tail buffers")
 	s.close(t)
 
 	begun := time.Now()

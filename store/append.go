@@ -32,7 +32,7 @@ func (s *Store) Append(m *message.Message, allowed func() error) (Appended, erro
 
 // Stage is Append without having the bytes written out: the caller calls Kick once it has no more to append at hand.
 func (s *Store) Stage(m *message.Message, allowed func() error) (Appended, error) {
-	if err := s.admit(m.Topic); err != nil {
+	if err := s.admit(m.Topic); err != nil && (!m.Relocation || !errors.Is(err, ErrDiskFull)) {
 		return Appended{}, err
 	}
 	at, err := s.log.Append(m, allowed, s.counter(m.Topic, m.QueueID))
@@ -83,7 +83,7 @@ func (s *Store) Kick(inline bool) { s.log.Kick(inline) }
 // admit checks what can be checked without the append lock.
 func (s *Store) admit(topic string) error {
 	if !validName(topic) {
-		return fmt.Errorf("%w: topic %q cannot name a directory", ErrMessageIllegal, topic)
+		return fmt.Errorf("%w: topic %q is not a valid directory name", ErrMessageIllegal, topic)
 	}
 	return s.refusal()
 }

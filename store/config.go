@@ -1,18 +1,17 @@
 package store
 
 import (
+	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path"
 	"strconv"
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/quorate/quorate/internal/memlimit"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/commitlog"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -22,14 +21,22 @@ import (
 // Config of a store; leaf fields carry RocketMQ's key.
 type Config struct {
 	RootDir              string `conf:"storePathRootDir,important"`
-	CommitLogDir         string `conf:"storePathCommitLog,important"` // "": commitlog under RootDir
+	CommitLogDir         string `conf:"storePathCommitLog,important"` // comma-separated; "": commitlog under RootDir
 	CommitLogFileSize    int64  `conf:"mappedFileSizeCommitLog" bounds:"4096..2147483647"`
 	ConsumeQueueFileSize int64  `conf:"mappedFileSizeConsumeQueue" bounds:"20..2147483647"`
 	MaxMessageSize       int    `conf:"maxMessageSize" bounds:"1..1073741824"`
 
+	// ReadOnlyCommitLogDirs are comma-separated directories that hold CommitLog files and receive no new ones.
+	ReadOnlyCommitLogDirs string `conf:"readOnlyCommitLogStorePaths"`
+
+	// ResultBytesMax bounds the records in the result of one Get or query. ResultsBytesMax bounds all results that are not
+	// released yet; above it, large reads fail with ErrBusy. 0 means no limit.
+	ResultBytesMax  int
+	ResultsBytesMax int64
+
 	SyncFlush          bool          // flushDiskType=SYNC_FLUSH
-	FlushInterval      time.Duration `conf:"flushIntervalCommitLog,ms,important" bounds:"1..3600000"`
-	FlushQueueInterval time.Duration `conf:"flushIntervalConsumeQueue,ms" bounds:"1..3600000"`
+	FlushInterval      time.Duration `conf:"flushIntervalCommitLog,ms,important" bounds:"1..2147483647"`
+	FlushQueueInterval time.Duration `conf:"flushIntervalConsumeQueue,ms" bounds:"1..2147483647"`
 	CheckCRC           bool          `conf:"checkCRCOnRecover"`
 
 	IndexEnable  bool  `conf:"messageIndexEnable,important"`
@@ -57,6 +64,9 @@ type Config struct {
 
 	// Expiring is told which part of the log retention is about to remove; nil: nobody wants to know.
 	Expiring func(from, to int64)
+	// Releasing is asked before retention deletes the log below end, and may block briefly. If it returns false, the file stays
+	// until the next run. Optional.
+	Releasing func(ctx context.Context, end int64) bool
 	// Recovering is told while the store opens how many bytes of the log were read again, and of how many at most; nil: nobody
 	// wants to know.
 	Recovering func(done, most int64)
@@ -76,16 +86,16 @@ type ReadConfig struct {
 	DiskCountMax   int   `conf:"maxTransferCountOnMessageInDisk,important" bounds:"1..2147483647"`
 	MemoryRatio    int   `conf:"accessMessageInMemoryMaxRatio,important" bounds:"0..100"` // percent of the machine's memory
 	ScanBytesMax   int   `conf:"maxFilterMessageSize" bounds:"20..2147483647"`            // of consume queue, per Get
-	PhysicalMemory int64 // of the machine, in bytes
+	PhysicalMemory int64 // of the machine or its cgroup, in bytes
 }
 
 // RetentionConfig says when old data goes and when writes stop. Ratios are percent of the disk.
 type RetentionConfig struct {
 	DeleteWhen       string        `conf:"deleteWhen,important"`
-	ReservedHours    int           `conf:"fileReservedTime,important" bounds:"0..876000"`
-	Interval         time.Duration `conf:"cleanResourceInterval,ms" bounds:"100..86400000"`
-	DeleteInterval   time.Duration `conf:"deleteCommitLogFilesInterval,ms" bounds:"0..86400000"`
-	DeleteBatchMax   int           `conf:"deleteFileBatchMax,important" bounds:"1..1000000"`
+	ReservedHours    int           `conf:"fileReservedTime,important" bounds:"0..2000000"`
+	Interval         time.Duration `conf:"cleanResourceInterval,ms" bounds:"100..2147483647"`
+	DeleteInterval   time.Duration `conf:"deleteCommitLogFilesInterval,ms" bounds:"0..2147483647"`
+	DeleteBatchMax   int           `conf:"deleteFileBatchMax,important" bounds:"1..2147483647"`
 	DiskMaxUsedRatio int           `conf:"diskMaxUsedSpaceRatio" bounds:"10..95"`
 	CleanForcibly    bool          `conf:"cleanFileForciblyEnable,important"`
 	ForceRatio       int           `conf:"diskSpaceCleanForciblyRatio" bounds:"10..99"`
@@ -111,7 +121,7 @@ func DefaultConfig() Config {
 		},
 		Read: ReadConfig{
 			MemoryBytesMax: 256 << 10, MemoryCountMax: 32, DiskBytesMax: 64 << 10, DiskCountMax: 8,
-			MemoryRatio: 40, ScanBytesMax: 16000, PhysicalMemory: physicalMemory(),
+			MemoryRatio: 40, ScanBytesMax: 16000, PhysicalMemory: memlimit.Bytes(),
 		},
 		Retention: RetentionConfig{
 			DeleteWhen: "04", ReservedHours: 72, Interval: 10 * time.Second, DeleteInterval: 100 * time.Millisecond,
@@ -138,7 +148,7 @@ func (c Config) Validate() error {
 	}
 	r := c.Read
 	if min(r.MemoryBytesMax, r.MemoryCountMax, r.DiskBytesMax, r.DiskCountMax, r.ScanBytesMax) < 1 || r.MemoryRatio < 0 || r.MemoryRatio > 100 {
-		return errors.New("store: limits of reads must be above 0, accessMessageInMemoryMaxRatio within 0..100")
+		return errors.New("store: read limits must be above 0, accessMessageInMemoryMaxRatio within 0..100")
 	}
 	if err := c.logConfig().Validate(); err != nil {
 		return err
@@ -160,15 +170,18 @@ func (r RetentionConfig) Validate() error {
 	switch {
 	case r.ReservedHours < 0 || r.Interval <= 0 || r.DeleteInterval < 0 || r.DeleteBatchMax < 1:
 		return errors.New("fileReservedTime, cleanResourceInterval, deleteCommitLogFilesInterval, deleteFileBatchMax: out of range")
-	case r.DiskMaxUsedRatio < 1 || r.DiskMaxUsedRatio > r.ForceRatio || r.ForceRatio > r.WarnRatio || r.WarnRatio > 100:
-		return fmt.Errorf("diskMaxUsedSpaceRatio=%d, diskSpaceCleanForciblyRatio=%d, diskSpaceWarningLevelRatio=%d: must rise, within 1..100",
+	case min(r.DiskMaxUsedRatio, r.ForceRatio, r.WarnRatio) < 1 || max(r.DiskMaxUsedRatio, r.ForceRatio, r.WarnRatio) > 100:
+		return fmt.Errorf("diskMaxUsedSpaceRatio=%d, diskSpaceCleanForciblyRatio=%d, diskSpaceWarningLevelRatio=%d: each must be within 1..100",
 			r.DiskMaxUsedRatio, r.ForceRatio, r.WarnRatio)
 	}
 	return nil
 }
 
-// parseHours reads deleteWhen: hours of the day, separated by ";".
+// parseHours reads deleteWhen: hours of the day, separated by ";", or "never".
 func parseHours(s string) ([]int, error) {
+	if s == "never" {
+		return nil, nil
+	}
 	var hours []int
 	for part := range strings.SplitSeq(s, ";") {
 		h, err := strconv.Atoi(strings.TrimSpace(part))
@@ -207,14 +220,6 @@ func (c Config) indexConfig(fsys vfs.FS) index.Config {
 	keys := index.DefaultConfig()
 	keys.FS, keys.Dir, keys.Slots, keys.Entries, keys.Now = fsys, c.path("index"), c.IndexSlots, c.IndexEntries, c.Now
 	return keys
-}
-
-func physicalMemory() int64 {
-	var info unix.Sysinfo_t
-	if err := unix.Sysinfo(&info); err != nil {
-		return math.MaxInt64 / 100 // everything counts as in memory
-	}
-	return int64(info.Totalram) * int64(info.Unit)
 }
 
 // machineBoot reads the boot id of the kernel.

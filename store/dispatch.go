@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -48,7 +49,7 @@ func (s *Store) dispatch(r *message.Record, toQueue bool) error {
 
 func (s *Store) dispatchUnit(r *message.Record, names index.Names) error {
 	if !validTopic(r.Topic) {
-		s.complain(r, "topic cannot name a directory")
+		s.complain(r, "topic is not a valid directory name")
 		return nil
 	}
 	outcome, err := s.queues.Append(r.Topic, r.QueueID, r.QueueOffset, consumequeue.Unit{
@@ -62,7 +63,7 @@ func (s *Store) dispatchUnit(r *message.Record, names index.Names) error {
 	case consumequeue.AfterGap:
 		s.complain(r, "queue offsets before it are missing")
 	case consumequeue.Restarted:
-		s.complain(r, "queue begins anew")
+		s.complain(r, "queue offsets restarted")
 	case consumequeue.OutOfOrder:
 		s.complain(r, "queue offset belongs to another record, or is far ahead")
 	}
@@ -86,7 +87,7 @@ func (s *Store) complain(r *message.Record, what string) {
 		return
 	}
 	_, end := s.QueueBounds(string(r.Topic), r.QueueID)
-	s.logger.Warn("record does not continue its queue", slog.String("what", what), slog.String("topic", string(r.Topic)),
+	s.logger.Warn("record has an unexpected queue offset", slog.String("what", what), slog.String("topic", string(r.Topic)),
 		slog.Int("queue", int(r.QueueID)), slog.Int64("queue_offset", r.QueueOffset), slog.Int64("queue_end", end),
 		slog.Int64("offset", r.PhysicalOffset))
 }
@@ -105,11 +106,15 @@ func (s *Store) tagsCode(r *message.Record, names index.Names) int64 {
 	return 0
 }
 
-func (s *Store) dispatchRecord(r *message.Record) error { return s.dispatch(r, true) }
+func (s *Store) dispatchRecord(r *message.Record) error {
+	s.dispatchedRecords.Add(1)
+	return s.dispatch(r, true)
+}
 
 // runDispatch follows Confirmed until ctx ends.
 func (s *Store) runDispatch(ctx context.Context) error {
 	standing := false
+	var pace pacer
 	uncut, done := s.untilCut(ctx)
 	defer func() { done() }()
 	for seen := int64(0); ; {
@@ -129,16 +134,19 @@ func (s *Store) runDispatch(ctx context.Context) error {
 		switch {
 		case err == nil:
 			standing, seen = false, limit
+			if pace.busy(time.Now(), s.dispatchedRecords.Load()) {
+				time.Sleep(pacePause)
+			}
 		case ctx.Err() != nil:
 			return nil
 		case errors.Is(err, errUnreadable):
 			return err
 		default:
 			if !standing {
-				s.logger.Warn("dispatch stands still; it is tried again", slog.Any("error", err))
+				s.logger.Warn("ConsumeQueue dispatch is stalled; retrying", slog.Any("error", err))
 				standing = true
 			}
-			sleep(ctx, dispatchRetry)
+			lifecycle.Sleep(ctx, dispatchRetry)
 		}
 	}
 }
@@ -162,17 +170,8 @@ func (s *Store) rewind(offset int64) {
 	}
 }
 
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-}
-
 // errUnreadable: confirmed bytes are no records. Nothing behind them can be dispatched.
-var errUnreadable = errors.New("confirmed bytes of the log are no record")
+var errUnreadable = errors.New("confirmed CommitLog data is corrupt; run `quorate store verify`")
 
 // dispatchAll dispatches what is confirmed, piece by piece, up to a record that is confirmed in part only.
 func (s *Store) dispatchAll(ctx context.Context) error {

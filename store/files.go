@@ -54,13 +54,25 @@ type QueueFiles struct {
 	Files    int
 }
 
-// OpenFiles looks at the store under root (logDir "": its commitlog). fsys may be read-only.
+// OpenFiles looks at the store under root. logDir is a comma-separated list, "" for its commitlog. fsys may be read-only.
 func OpenFiles(fsys vfs.FS, root, logDir string) (*Files, error) {
-	if logDir == "" {
-		logDir = path.Join(root, "commitlog")
+	f, err := OpenFilesOf(fsys, Config{RootDir: root, CommitLogDir: logDir})
+	if err != nil || f.log.begin == 0 {
+		return f, err
 	}
-	f := &Files{fsys: fsys, root: root, log: logFiles{fsys: fsys, dir: logDir}}
-	if err := f.log.list(); err != nil && !errors.As(err, &f.gap) {
+	for _, dir := range f.log.dirs.all { // the records in a mistyped directory would count as expired
+		if _, err := fsys.Stat(dir); err != nil {
+			return nil, errors.Join(fmt.Errorf("list CommitLog: %w", err), f.Close())
+		}
+	}
+	return f, nil
+}
+
+// OpenFilesOf is OpenFiles for the directories that cfg names, including the read-only ones.
+func OpenFilesOf(fsys vfs.FS, cfg Config) (*Files, error) {
+	root := cfg.RootDir
+	f := &Files{fsys: fsys, root: root, log: logFiles{fsys: fsys}}
+	if err := f.log.list(cfg); err != nil && !errors.As(err, &f.gap) {
 		return nil, err
 	}
 	var err error
@@ -193,7 +205,7 @@ func (f *Files) walk(ctx context.Context, from int64, each func(*message.Record)
 		case bad != "":
 			ended, err := f.log.zeros(at)
 			if ended && at < f.durable() {
-				bad = fmt.Sprintf("nothing from here on, and the checkpoint says that the log was durable up to %d", f.durable())
+				bad = fmt.Sprintf("no data from this offset on, but according to the checkpoint the log was durable up to %d", f.durable())
 			} else if ended {
 				bad = ""
 			}
@@ -263,7 +275,7 @@ func openQueueFiles(fsys vfs.FS, queues string, k consumequeue.Key) (*queueFiles
 	q := &queueFiles{Key: k, fsys: fsys, dir: path.Join(queues, k.Topic, strconv.Itoa(int(k.ID)))}
 	entries, err := fsys.ReadDir(q.dir)
 	if err != nil {
-		return nil, fmt.Errorf("list consume queue: %w", err)
+		return nil, fmt.Errorf("list ConsumeQueue: %w", err)
 	}
 	for _, e := range entries {
 		if begin, ok := segment.ParseName(e.Name); ok && !e.Dir {
@@ -295,7 +307,7 @@ func (q *queueFiles) units(file int, offset int64, n int) (consumequeue.Units, e
 	e := q.entries[file]
 	b := make([]byte, min(int64(n), e.end-offset)*consumequeue.UnitSize)
 	if _, err := q.open.ReadAt(b, (offset-e.begin)*consumequeue.UnitSize); err != nil {
-		return consumequeue.Units{}, fmt.Errorf("read consume queue %s: %w", q.dir, err)
+		return consumequeue.Units{}, fmt.Errorf("read ConsumeQueue %s: %w", q.dir, err)
 	}
 	return consumequeue.UnitsOf(b), nil
 }

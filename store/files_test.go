@@ -222,5 +222,5 @@ func TestRecordsBeginWhereTheyAreAsked(t *testing.T) {
 	}
 	require.NoError(t, files.Close())
 	_, err = store.OpenFiles(m.fsys, root+"/none", "")
-	require.ErrorContains(t, err, "list commit log")
+	require.ErrorContains(t, err, "list CommitLog")
 }

@@ -75,11 +75,17 @@ func (g *GetResult) Release() {
 const (
 	getBytesMax = 128 << 20
 	getBytesMin = 100
+	// scanEntriesMax bounds the queue entries that one Get loads, whatever maxFilterMessageSize is.
+	scanEntriesMax = 1 << 16
+	// filterBytesMax is how much a Get reads before it stops replacing records that its filter rejected.
+	filterBytesMax = 1 << 20
 	// viewBytesMax bounds one buffer of a result.
 	viewBytesMax = 4 << 20
 	// spanMax and spanDensity: records in files that lie closer than that are read at once, the bytes between them as well.
 	spanMax     = 256 << 10
 	spanDensity = 6
+	// spanGapMax ends a span at a gap that costs more to copy than another read does.
+	spanGapMax = 16 << 10
 )
 
 // pick is a record that a Get takes.
@@ -126,18 +132,18 @@ func (s *Store) Get(topic string, queueID int32, offset int64, maxCount, maxByte
 	default:
 		g := getters.Get().(*getter)
 		g.topic, g.queue = topic, queueID
-		err := s.get(q, offset, maxCount, min(max(maxBytes, getBytesMin), getBytesMax), f, into, g)
+		err := s.get(q, offset, maxCount, min(max(maxBytes, getBytesMin), getBytesMax, s.resultBytesMax()), f, into, g)
 		getters.Put(g)
 		if err != nil {
 			into.Release()
-			return err
+			return s.noteRead(err)
 		}
 	}
 	return nil
 }
 
 func (s *Store) get(q *consumequeue.Queue, offset int64, maxCount, maxBytes int, f Filter, into *GetResult, g *getter) error {
-	scan := max(s.reading.Load().ScanBytesMax, 20*maxCount) / consumequeue.UnitSize
+	scan := min(max(s.reading.Load().ScanBytesMax/consumequeue.UnitSize, maxCount), scanEntriesMax)
 	n := scan
 	if f == nil {
 		n = min(scan, max(maxCount, 1))
@@ -151,12 +157,26 @@ func (s *Store) get(q *consumequeue.Queue, offset int64, maxCount, maxBytes int,
 		into.NextBegin = s.rollQueue(offset)
 		return nil
 	}
+	if !g.units.At(0).Valid() {
+		return s.damaged(pick{offset: offset}, fmt.Errorf("%w: entry %d of ConsumeQueue %s/%d is invalid; %s", ErrCorrupt, offset, g.topic, g.queue, rebuildAdvice))
+	}
 	end := s.confirmed.Load()
-	lastPhysical, next := s.choose(offset, maxCount, maxBytes, f, end, g)
-	into.NextBegin = next
-	removing, err := s.collect(f, into, g)
-	if err != nil {
-		return err
+	var lastPhysical int64
+	removing := false
+	// Records that the filter rejects leave room in the result, which further rounds fill.
+	for read, more := 0, true; more; {
+		last, next := s.choose(offset, maxCount, maxBytes, f, end, into, g)
+		lastPhysical, into.NextBegin = max(lastPhysical, last), next
+		unfiltered := into.Count + len(g.picks)
+		gone, err := s.collect(f, into, g)
+		if err != nil {
+			return err
+		}
+		removing = removing || gone
+		if more = into.Count < unfiltered && into.NextBegin == next && !gone; more {
+			read += viewSize(g.picks)
+			more = read < filterBytesMax
+		}
 	}
 	switch {
 	case into.Count > 0:
@@ -167,6 +187,9 @@ func (s *Store) get(q *consumequeue.Queue, offset int64, maxCount, maxBytes int,
 	into.SuggestFromReplica = end-lastPhysical > s.memory()
 	return nil
 }
+
+// rebuildAdvice is the remedy for a corrupt ConsumeQueue.
+const rebuildAdvice = "stop the broker and delete the queue's directory; the next startup rebuilds it"
 
 // rollQueue is the first offset of the next file of a queue.
 func (s *Store) rollQueue(offset int64) int64 {
@@ -183,20 +206,20 @@ func (s *Store) memory() int64 {
 	return r.PhysicalMemory / 100 * int64(r.MemoryRatio)
 }
 
-// choose goes over the units and picks records until a limit is reached. next is the offset behind the last one looked at.
-func (s *Store) choose(offset int64, maxCount, maxBytes int, f Filter, end int64, g *getter) (lastPhysical, next int64) {
+// choose goes over the units from into.NextBegin on and picks records until a limit is reached. next is the offset behind the last one looked at.
+func (s *Store) choose(offset int64, maxCount, maxBytes int, f Filter, end int64, into *GetResult, g *getter) (lastPhysical, next int64) {
 	g.picks = g.picks[:0]
-	next, bytes := offset, 0
-	for i := range g.units.Len() {
+	next, bytes := into.NextBegin, into.Bytes
+	for i := int(next - offset); i < g.units.Len(); i++ {
 		u := g.units.At(i)
-		if len(g.picks) > 0 && s.full(len(g.picks), bytes, int(u.Size), maxCount, maxBytes, end-u.PhysicalOffset <= s.memory()) {
+		if count := into.Count + len(g.picks); count > 0 && s.full(count, bytes, int(u.Size), maxCount, maxBytes, end-u.PhysicalOffset <= s.memory()) {
 			break
 		}
-		if bytes >= maxBytes {
+		if bytes >= maxBytes || !u.Valid() { // the next Get reports an invalid entry
 			break
 		}
 		next = offset + int64(i) + 1
-		if !u.Valid() || u.Filler() {
+		if u.Filler() {
 			continue
 		}
 		lastPhysical = u.PhysicalOffset
@@ -221,10 +244,6 @@ func (s *Store) full(count, bytes, size, maxCount, maxBytes int, inMemory bool) 
 
 // collect copies the picked records into views. removing tells that some are gone.
 func (s *Store) collect(f Filter, into *GetResult, g *getter) (removing bool, err error) { //nolint:gocognit // one loop, whose exits are its cases
-	rest := 0
-	for _, p := range g.picks {
-		rest += int(p.size)
-	}
 	var view View
 	used := 0
 	for i := 0; i < len(g.picks); {
@@ -236,7 +255,6 @@ func (s *Store) collect(f Filter, into *GetResult, g *getter) (removing bool, er
 					return removing, into.stop(view, used, p, err)
 				}
 				removing = true
-				rest -= int(p.size)
 				i++
 				continue
 			case err != nil:
@@ -245,7 +263,10 @@ func (s *Store) collect(f Filter, into *GetResult, g *getter) (removing bool, er
 		}
 		if used+int(p.size) > len(view.Bytes) {
 			into.add(view, used)
-			view, used = commitlog.NewView(max(min(rest, viewBytesMax), int(p.size))), 0
+			used = 0
+			if view, err = s.newView(into.Bytes, viewSize(g.picks[i:]), s.cfg.ResultsBytesMax); err != nil {
+				return removing, into.stop(view, used, p, err)
+			}
 		}
 		n, err := s.readRun(g, i, view.Bytes[used:])
 		if errors.Is(err, commitlog.ErrNotFound) {
@@ -253,20 +274,17 @@ func (s *Store) collect(f Filter, into *GetResult, g *getter) (removing bool, er
 				return removing, into.stop(view, used, p, err)
 			}
 			removing = true
-			rest -= int(p.size)
 			i++
 			continue
 		}
 		if err != nil {
-			view.Release()
-			return removing, err
+			return removing, into.stop(view, used, p, err)
 		}
 		// With a filter, what does not match is taken out again.
 		from := used
 		for _, p := range g.picks[i : i+n] {
 			record := view.Bytes[from : from+int(p.size)]
 			from += int(p.size)
-			rest -= int(p.size)
 			if err := s.intact(record, p, g); err != nil {
 				return removing, into.stop(view, used, p, err)
 			}
@@ -282,6 +300,17 @@ func (s *Store) collect(f Filter, into *GetResult, g *getter) (removing bool, er
 	return removing, nil
 }
 
+// viewSize is the size of the leading picks that share one buffer.
+func viewSize(picks []pick) (size int) {
+	for _, p := range picks {
+		if size > 0 && size+int(p.size) > viewBytesMax {
+			break
+		}
+		size += int(p.size)
+	}
+	return size
+}
+
 // intact checks that a record is what its queue entry says. What comes from a file is checked to the last byte of its body:
 // clients do not look, and a wrong size would make them misread all that follows. No checksum covers its place in the queue,
 // which clients commit as their progress; light queues (%LMQ%) alone point at records of others.
@@ -292,10 +321,10 @@ func (s *Store) intact(record []byte, p pick, g *getter) error {
 	}
 	r, err := message.DecodeRecord(record, true)
 	if err == nil && (r.Size != p.size || r.PhysicalOffset != p.offset) {
-		err = fmt.Errorf("it says size %d at offset %d, its queue says size %d", r.Size, r.PhysicalOffset, p.size)
+		err = fmt.Errorf("record header has size %d and offset %d, but its ConsumeQueue entry has size %d", r.Size, r.PhysicalOffset, p.size)
 	}
 	if err == nil && (r.QueueOffset != p.next-1 || r.QueueID != g.queue || string(r.Topic) != g.topic) && !strings.HasPrefix(g.topic, lightPrefix) {
-		err = fmt.Errorf("it says topic %q queue %d queue offset %d", r.Topic, r.QueueID, r.QueueOffset)
+		err = fmt.Errorf("record header has topic %q queue %d queue offset %d", r.Topic, r.QueueID, r.QueueOffset)
 	}
 	if err == nil {
 		return nil
@@ -311,14 +340,14 @@ func (s *Store) gone(p pick) error {
 	if p.offset < s.log.Begin() {
 		return nil
 	}
-	return s.damaged(p, fmt.Errorf("%w: queue offset %d is said to lie at offset %d of the log, where no record is; a queue whose files are removed is built anew at the next start",
-		ErrCorrupt, p.next-1, p.offset))
+	return s.damaged(p, fmt.Errorf("%w: queue offset %d points to CommitLog offset %d, which holds no record; %s",
+		ErrCorrupt, p.next-1, p.offset, rebuildAdvice))
 }
 
 // damaged logs once what readers are told.
 func (s *Store) damaged(p pick, err error) error {
 	if s.corruptAt.Swap(p.offset+1) != p.offset+1 { // a consumer asks again and again
-		s.logger.Error("a message is damaged on disk; who reads it is told so, others are served", slog.Any("error", err))
+		s.logger.Error("corrupt message on disk; reads of it fail, other messages are served; run `quorate store verify`", slog.Any("error", err))
 	}
 	return err
 }
@@ -371,7 +400,7 @@ func (s *Store) readRun(g *getter, i int, b []byte) (n int, err error) {
 			break
 		}
 		apart := !whole || p.offset != end // once there is a gap, all goes through the span
-		if apart && (inMemory || reach-first.offset > spanMax || reach-first.offset > int64(size+int(p.size))*spanDensity) {
+		if apart && (inMemory || p.offset-end > spanGapMax || reach-first.offset > spanMax || reach-first.offset > int64(size+int(p.size))*spanDensity) {
 			break
 		}
 		whole = !apart

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -16,32 +17,38 @@ import (
 // logFiles reads a log that does not run, file by file. Not safe for concurrent use.
 type logFiles struct {
 	fsys       vfs.FS
-	dir        string
+	dirs       logDirs
+	paths      map[int64]string
 	opened     map[int64]vfs.File
 	begin, end int64 // of the files; equal without one
 	fileSize   int64
 }
 
 // list finds the files. A *commitlog.CorruptError names the first one that is missing; begin and end are then of those before.
-func (l *logFiles) list() error {
-	entries, err := l.fsys.ReadDir(l.dir)
-	if err != nil {
-		return fmt.Errorf("list commit log: %w", err)
+func (l *logFiles) list(cfg Config) error {
+	dirs, files, err := listLog(l.fsys, cfg)
+	if err == nil && len(files) == 0 {
+		_, err = l.fsys.Stat(dirs.all[0])
 	}
-	for _, e := range entries {
-		begin, ok := segment.ParseName(e.Name)
-		if !ok || e.Dir {
-			continue
-		}
+	if err != nil {
+		return fmt.Errorf("list CommitLog: %w", err)
+	}
+	l.dirs, l.paths = dirs, map[int64]string{}
+	for _, f := range files {
 		switch {
 		case l.fileSize == 0:
-			l.begin, l.fileSize = begin, e.Size
-		case begin != l.end:
-			return &commitlog.CorruptError{Offset: l.end, Reason: fmt.Sprintf("file %s is missing, the next one is %s", segment.Name(l.end), e.Name)}
+			l.begin, l.fileSize = f.Begin, f.Size
+		case f.Begin != l.end:
+			return &commitlog.CorruptError{Offset: l.end, Reason: fmt.Sprintf("file %s is missing, the next one is %s", segment.Name(l.end), segment.Name(f.Begin))}
 		}
-		l.end = begin + l.fileSize
+		l.end, l.paths[f.Begin] = f.Begin+l.fileSize, f.Path
 	}
 	return nil
+}
+
+// path names the file that begins at an offset. For a missing file it names all directories.
+func (l *logFiles) path(begin int64) string {
+	return cmp.Or(l.paths[begin], path.Join(l.dirs.String(), segment.Name(begin)))
 }
 
 func (l *logFiles) close() error {
@@ -61,7 +68,7 @@ func (l *logFiles) file(offset int64) (vfs.File, int64, error) {
 	if f := l.opened[begin]; f != nil {
 		return f, offset - begin, nil
 	}
-	f, err := l.fsys.Open(path.Join(l.dir, segment.Name(begin)))
+	f, err := l.fsys.Open(l.path(begin))
 	if err != nil {
 		return nil, 0, err
 	}
@@ -96,7 +103,7 @@ type logRecord struct {
 func (l *logFiles) read(at int64) (record *logRecord, bad string, err error) {
 	left := l.fileOf(at) + l.fileSize - at
 	if left < message.BlankSize {
-		return nil, "no room for a filler at the end of the file", nil
+		return nil, "no room for the end-of-file marker", nil
 	}
 	head, err := l.bytes(at, message.BlankSize)
 	if err != nil {
@@ -126,7 +133,7 @@ func recordOf(b []byte, at, left int64) (record *logRecord, bad string) {
 	case err != nil:
 		return nil, err.Error()
 	case r.PhysicalOffset != at:
-		return nil, fmt.Sprintf("record says it is at offset %d", r.PhysicalOffset)
+		return nil, fmt.Sprintf("record header has the wrong offset %d", r.PhysicalOffset)
 	case int64(r.Size) != int64(len(b)) || int64(len(b)) > left:
 		return nil, fmt.Sprintf("record size %d in %d bytes, %d left in the file", r.Size, len(b), left)
 	}

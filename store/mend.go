@@ -27,7 +27,7 @@ type Mended struct {
 }
 
 // ErrNotMended is damage that a peer could not repair, or should not: nothing of it was changed.
-var ErrNotMended = errors.New("store: the damage stays")
+var ErrNotMended = errors.New("store: corruption not repaired")
 
 // mendBytesMax bounds what one damaged stretch may have; who lost more copies the file.
 const mendBytesMax = 256 << 20
@@ -43,10 +43,10 @@ func Mend(ctx context.Context, fsys vfs.FS, root, logDir string, all bool, peer 
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	if f.gap != nil {
-		return fmt.Errorf("%w: put what is missing back first: %w", ErrNotMended, f.gap)
+		return fmt.Errorf("%w: restore the missing files first: %w", ErrNotMended, f.gap)
 	}
 	if f.log.end == f.log.begin {
-		return fmt.Errorf("%w: no file in %s", ErrNotMended, f.log.dir)
+		return fmt.Errorf("%w: no file in %s", ErrNotMended, f.log.dirs)
 	}
 	mine, err := f.epochs()
 	if err != nil {
@@ -118,7 +118,7 @@ func (m *mender) differs(ctx context.Context, at int64, record *logRecord) (stri
 	if err != nil || theirs == nil || bytes.Equal(theirs, record.bytes) {
 		return "", err // what a peer does not have says nothing
 	}
-	return "it is not what the peer has", nil
+	return "record differs from the peer's copy", nil
 }
 
 // take fetches what belongs at a damaged place and returns where that ends.
@@ -136,12 +136,12 @@ func (m *mender) take(ctx context.Context, at int64, bad string) (next int64, er
 			return 0, err
 		}
 		if following == nil || left < message.BlankSize {
-			return 0, fmt.Errorf("%w: at offset %d (file %s): %s, and the peer has no record there; if the log ends here, the next start cuts what is torn",
+			return 0, fmt.Errorf("%w: at offset %d (file %s): %s, and the peer has no record there; if the log ends here, the next startup truncates the torn tail",
 				ErrNotMended, at, segment.Name(file), bad)
 		}
 		theirs, next = message.AppendBlank(nil, int32(left)), file+m.fileSize
 	} else if _, worse := recordOf(theirs, at, left); worse != "" {
-		return 0, fmt.Errorf("%w: at offset %d the peer has no good record either: %s", ErrNotMended, at, worse)
+		return 0, fmt.Errorf("%w: at offset %d the peer has no valid record either: %s", ErrNotMended, at, worse)
 	}
 	m.damage = append(m.damage, Mended{Offset: at, Bytes: int64(len(theirs)), File: segment.Name(file), Reason: bad})
 	m.replacement = append(m.replacement, theirs...)
@@ -195,7 +195,7 @@ func (m *mender) prove(ctx context.Context, at int64, record *logRecord) error {
 		last, _, _ := m.mine.At(at - 1)
 		otherLast, _, _ := theirs.At(at - 1)
 		if mine != other || last != otherLast {
-			return fmt.Errorf("%w: offset %d lies in epoch %d from %d here and in epoch %d from %d at the peer", ErrNotMended, first, mine.Epoch, mine.Start, other.Epoch, other.Start)
+			return fmt.Errorf("%w: offset %d is in epoch %d from %d here and in epoch %d from %d at the peer", ErrNotMended, first, mine.Epoch, mine.Start, other.Epoch, other.Start)
 		}
 	}
 	neighbours := 0
@@ -217,12 +217,12 @@ func (m *mender) prove(ctx context.Context, at int64, record *logRecord) error {
 			return err
 		}
 		if n.record != nil && !bytes.Equal(same, n.record.bytes) {
-			return fmt.Errorf("%w: the good record at offset %d is not the peer's: this is another log, or its properties are damaged, which comparing all records repairs", ErrNotMended, n.at)
+			return fmt.Errorf("%w: the valid record at offset %d differs from the peer's copy: the peer has another log, or the record's properties are corrupt (repair them with --all)", ErrNotMended, n.at)
 		}
 		neighbours++
 	}
 	if !told && neighbours == 0 {
-		return fmt.Errorf("%w: nothing shows that the peer has the same log: no epochs, and no good record beside offset %d", ErrNotMended, first)
+		return fmt.Errorf("%w: cannot verify that the peer has the same log: no epochs, and no valid record next to offset %d", ErrNotMended, first)
 	}
 	return nil
 }

@@ -8,8 +8,9 @@ import (
 	"io/fs"
 	"log/slog"
 	"math"
-	"path"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
@@ -36,7 +37,7 @@ func Open(cfg Config, logger *slog.Logger) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{
-		cfg: cfg, logger: logger.With(slog.String("component", "store")), fsys: cfg.FS,
+		cfg: cfg, logger: logger.With(slog.String("component", "store")), fsys: cfg.FS, held: semaphore.NewWeighted(cfg.heldBytesMax()),
 		kick: make(chan struct{}, 1), soon: make(chan struct{}, 1), manual: make(chan struct{}, 1), retained: make(chan struct{}, 1),
 		buf: make([]byte, dispatchChunk),
 	}
@@ -56,7 +57,7 @@ func Open(cfg Config, logger *slog.Logger) (*Store, error) {
 func (s *Store) open(lock bool) error {
 	begun := time.Now()
 	if err := s.makeRoot(); err != nil {
-		return fmt.Errorf("make store directory: %w", err)
+		return fmt.Errorf("create store directory: %w", err)
 	}
 	if lock {
 		l, err := checkpoint.Acquire(s.cfg.path(lockName))
@@ -70,7 +71,14 @@ func (s *Store) open(lock bool) error {
 	}
 	aborted, err := checkpoint.Aborted(s.fsys, s.cfg.path(abortName))
 	if err != nil {
-		return fmt.Errorf("look for abort marker: %w", err)
+		return fmt.Errorf("check abort marker: %w", err)
+	}
+	r := recovery{s: s, aborted: aborted}
+	if err := r.findLog(); err != nil {
+		return fmt.Errorf("open store %s: %w", s.cfg.RootDir, err)
+	}
+	if r.deleted, err = s.deletions(); err != nil {
+		return err
 	}
 	if err := checkpoint.SetAborted(s.fsys, s.cfg.path(abortName)); err != nil {
 		return err
@@ -79,7 +87,7 @@ func (s *Store) open(lock bool) error {
 	if err != nil {
 		return err
 	}
-	r := recovery{s: s, aborted: aborted, refusal: refusal}
+	r.refusal = refusal
 	if err := r.run(); err != nil {
 		if errors.Is(err, commitlog.ErrCorrupt) {
 			err = errors.Join(ErrCorrupt, err, s.refuse(err))
@@ -99,7 +107,7 @@ func (s *Store) open(lock bool) error {
 	}
 	if behind := max(r.saved.PhysicTime, r.found.LastStoreTimestamp) - s.cfg.Now().UnixMilli(); behind > 0 {
 		s.clockBehind = true
-		s.logger.Warn("the clock is behind the last message in the log: new messages get the time of the last one of their queue",
+		s.logger.Warn("the clock is behind the last message in the log; new messages reuse their queue's last store timestamp until it catches up",
 			slog.Duration("behind", time.Duration(behind)*time.Millisecond))
 	}
 	s.checkDisk()
@@ -114,14 +122,16 @@ func (s *Store) makeRoot() error {
 	if err := s.fsys.MkdirAll(s.cfg.RootDir); err != nil {
 		return err
 	}
-	return s.fsys.SyncDir(path.Dir(s.cfg.RootDir))
+	return s.fsys.SyncDir(vfs.Parent(s.cfg.RootDir))
 }
 
 // recovery is one start: what the checkpoint says, what the files hold, what has to be dispatched again.
 type recovery struct {
 	s       *Store
 	aborted bool
-	refusal *Refusal // of an earlier start, nil without one
+	refusal *Refusal       // of an earlier start, nil without one
+	list    []segment.File // of the log
+	deleted map[string]deletion
 
 	saved  checkpoint.Checkpoint
 	source checkpoint.Source
@@ -144,10 +154,7 @@ func (r *recovery) run() error {
 		s.written = saved
 		s.checkpointOffset.Store(saved.Dispatched)
 	}
-	if s.log, err = commitlog.Open(s.cfg.logConfig(), s.fsys, s.logger); err != nil {
-		return err
-	}
-	if err := r.logBounds(); err != nil {
+	if err := s.openLog(); err != nil {
 		return err
 	}
 	trusted, err := r.plan()
@@ -169,25 +176,16 @@ func (r *recovery) run() error {
 	return r.finish()
 }
 
-// logBounds finds the ends of the log's files; the Log itself tells only after its recovery.
-func (r *recovery) logBounds() error {
-	dir := r.s.cfg.logConfig().Dir
-	entries, err := r.s.fsys.ReadDir(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("list commit log: %w", err)
-	}
-	first := true
-	for _, e := range entries {
-		at, ok := segment.ParseName(e.Name)
-		if !ok || e.Dir {
-			continue
+func (s *Store) openLog() (err error) {
+	for _, dir := range s.dirs.writable {
+		if err := vfs.MakeDir(s.fsys, dir); err != nil {
+			return fmt.Errorf("create CommitLog directory %s: %w", dir, err)
 		}
-		if first {
-			r.begin, first = at, false
-		}
-		r.files = at + r.s.cfg.CommitLogFileSize
 	}
-	return nil
+	cfg := s.cfg.logConfig()
+	cfg.Dirs = placement{fsys: s.fsys, dirs: s.dirs, fileSize: cfg.FileSize, retention: &s.retention}
+	s.log, err = commitlog.Open(cfg, s.fsys, s.logger)
+	return err
 }
 
 // plan decides from where on the log is scanned, and up to which offset units of the queues are believed.
@@ -204,7 +202,7 @@ func (r *recovery) plan() (trusted int64, err error) {
 	default:
 		// RocketMQ was killed: its checkpoint knows times.
 		if r.source == checkpoint.Damaged {
-			r.s.logger.Warn("checkpoint is damaged; queues and index are built anew from the whole log")
+			r.s.logger.Warn("checkpoint is corrupt; rebuilding ConsumeQueues and index from the whole CommitLog")
 		}
 		if r.from, err = r.fileByTime(min(r.saved.PhysicTime, r.saved.LogicsTime) - javaSlackMillis); err != nil {
 			return 0, err
@@ -213,7 +211,7 @@ func (r *recovery) plan() (trusted int64, err error) {
 	}
 	if r.from != math.MaxInt64 && r.from > r.files {
 		return 0, &commitlog.CorruptError{Offset: r.from, Reason: fmt.Sprintf(
-			"the checkpoint covers the log up to there, its files end at %d", r.files)}
+			"the checkpoint covers the log up to this offset, but its files end at %d", r.files)}
 	}
 	return trusted, nil
 }
@@ -237,14 +235,14 @@ func (r *recovery) fileByTime(ms int64) (int64, error) {
 }
 
 func (r *recovery) firstStoreTime(begin int64) (ms int64, ok bool, err error) {
-	f, err := r.s.fsys.Open(path.Join(r.s.cfg.logConfig().Dir, segment.Name(begin)))
+	f, err := r.s.fsys.Open(r.list[(begin-r.begin)/r.s.cfg.CommitLogFileSize].Path)
 	if err != nil {
-		return 0, false, fmt.Errorf("look at commit log file: %w", err)
+		return 0, false, fmt.Errorf("read CommitLog file: %w", err)
 	}
 	var head [headBytesTime]byte
 	n, err := f.ReadAt(head[:], 0)
 	if err != nil && !errors.Is(err, io.EOF) {
-		return 0, false, errors.Join(fmt.Errorf("look at commit log file: %w", err), f.Close())
+		return 0, false, errors.Join(fmt.Errorf("read CommitLog file: %w", err), f.Close())
 	}
 	ms, ok = storeTimeOf(head[:n])
 	return ms, ok, f.Close()
@@ -281,7 +279,7 @@ func (r *recovery) openQueues(trusted int64) error {
 		r.back(r.begin)
 	} else if r.source != checkpoint.Ours {
 		if newest > r.files {
-			s.logger.Warn("queues know more than the log has; they are cut to its end", slog.Int64("queues_end", newest), slog.Int64("files_end", r.files))
+			s.logger.Warn("ConsumeQueues are ahead of the CommitLog; truncating them", slog.Int64("queues_end", newest), slog.Int64("files_end", r.files))
 		}
 		r.back(max(min(newest, r.files-1), r.begin))
 	}
@@ -289,7 +287,7 @@ func (r *recovery) openQueues(trusted int64) error {
 		r.from = r.begin
 	}
 	for _, d := range damages {
-		s.logger.Warn("consume queue is built anew from the log", slog.String("topic", d.Topic), slog.Int("queue", int(d.ID)),
+		s.logger.Warn("rebuilding ConsumeQueue from the CommitLog", slog.String("topic", d.Topic), slog.Int("queue", int(d.ID)),
 			slog.String("reason", d.Reason), slog.Int64("from", d.From))
 		r.back(d.From)
 	}
@@ -309,7 +307,7 @@ func (r *recovery) queueEnds() (known map[consumequeue.Key]consumequeue.Known, t
 		dispatched, trimmed, ends, err = checkpoint.DecodeEnds(content)
 	}
 	if err != nil {
-		r.s.logger.Warn("queue ends cannot be read; missing queue files may go unnoticed", slog.Any("error", err))
+		r.s.logger.Warn("cannot read quorate-queue-ends; missing ConsumeQueue files may go unnoticed", slog.Any("error", err))
 		return nil, -1, false
 	}
 	if dispatched > r.saved.Dispatched {
@@ -338,7 +336,7 @@ func (r *recovery) openIndex() error {
 	case r.source != checkpoint.Ours:
 		r.back(x.Resume())
 	case x.Newest() < r.saved.IndexTime:
-		s.logger.Warn("index lost files; it is built anew from the log", slog.Int64("from", x.Resume()))
+		s.logger.Warn("index files are missing; rebuilding them from the CommitLog", slog.Int64("from", x.Resume()))
 		r.back(x.Resume())
 	default:
 		r.from = min(r.from, max(r.saved.Indexed, r.begin))
@@ -389,6 +387,10 @@ const progressEvery = 3 * time.Second
 
 func (r *recovery) take(record *message.Record) error {
 	s := r.s
+	if r.isDeleted(record.Topic, record.PhysicalOffset) {
+		s.last = lastRecord{record.PhysicalOffset, record.StoreTimestamp}
+		return nil
+	}
 	if indexed(record) && record.PhysicalOffset >= r.queues { // of those before, the queues know, or they are deleted
 		s.counters.raise(record.Topic, record.QueueID, record.QueueOffset+1)
 	}
@@ -437,7 +439,7 @@ func (r *recovery) finish() error {
 	s.queues.Announce()
 	s.dispatched.Advance(confirmed)
 	s.confirmed.Advance(confirmed)
-	return nil
+	return errors.Join(s.lowerDeletions(r.deleted, end), s.saveLogBegin())
 }
 
 // closeFiles gives back whatever is open.
@@ -472,7 +474,7 @@ func (s *Store) Close() error {
 		err = checkpoint.ClearAborted(s.fsys, s.cfg.path(abortName))
 	}
 	if err != nil {
-		s.logger.Warn("store closes without a checkpoint; the next start recovers", slog.Any("error", err))
+		s.logger.Warn("closing the store without a checkpoint; the next startup runs crash recovery", slog.Any("error", err))
 	}
 	s.confirmed.Close(commitlog.ErrClosed)
 	s.dispatched.Close(commitlog.ErrClosed)

@@ -2,67 +2,130 @@ package store
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store/commitlog"
 	"github.com/quorate/quorate/store/consumequeue"
 )
 
-// OffsetByTime finds the queue offset for a store time; upper picks the last record at or before it, else the first at or
-// after (RocketMQ BoundaryType). 0 for an unknown queue.
+// OffsetByTime is ReadOffsetByTime for callers that cannot handle an error: it logs the error and returns 0.
 func (s *Store) OffsetByTime(topic string, queueID int32, timestamp int64, upper bool) int64 {
-	q := s.queues.Lookup(topic, queueID)
-	if q == nil {
-		return 0
-	}
-	offset, err := q.OffsetByTime(timestamp, upper, func(u consumequeue.Unit) int64 { return s.recordTime(u.PhysicalOffset) })
+	offset, err := s.ReadOffsetByTime(topic, queueID, timestamp, upper)
 	if err != nil {
-		s.logger.Error("search by time", slog.String("topic", topic), slog.Int("queue", int(queueID)), slog.Any("error", err))
-		return 0
+		s.logger.Error("search by time failed", slog.String("topic", topic), slog.Int("queue", int(queueID)), slog.Any("error", err))
 	}
 	return offset
 }
 
-// recordTime is the store time of the record at a physical offset, −1 when there is none.
-func (s *Store) recordTime(offset int64) int64 {
+// ReadOffsetByTime finds the queue offset for a store time; upper picks the last record at or before it, else the first at
+// or after (RocketMQ BoundaryType). It returns 0 for an unknown queue.
+func (s *Store) ReadOffsetByTime(topic string, queueID int32, timestamp int64, upper bool) (int64, error) {
+	q := s.queues.Lookup(topic, queueID)
+	if q == nil {
+		return 0, nil
+	}
+	var readErr error
+	offset, err := q.OffsetByTime(timestamp, upper, func(u consumequeue.Unit) int64 {
+		ms, err := s.recordTime(u.PhysicalOffset)
+		readErr = cmp.Or(readErr, err)
+		return ms
+	})
+	if err = cmp.Or(err, readErr); err != nil {
+		return 0, fmt.Errorf("search %s/%d by time: %w", topic, queueID, err)
+	}
+	return offset, nil
+}
+
+// recordTime returns the store time of the record that starts at a physical offset, or −1 if the log no longer has it.
+func (s *Store) recordTime(offset int64) (int64, error) {
 	var head [headBytesTime]byte
 	n, err := s.log.Read(head[:], offset)
-	if err != nil {
-		return -1
+	if errors.Is(err, commitlog.ErrNotFound) {
+		return -1, nil
+	}
+	if err != nil || n < len(head) {
+		return -1, err
 	}
 	if ms, ok := storeTimeOf(head[:n]); ok {
-		return ms
+		return ms, nil
 	}
-	return -1
+	return -1, fmt.Errorf("%w: no record starts at CommitLog offset %d; %s", ErrCorrupt, offset, verifyAdvice)
 }
 
-// RecordAt returns the record that starts at a physical offset below Confirmed.
+// verifyAdvice is the remedy for damage that a read finds.
+const verifyAdvice = "stop the broker and run `quorate store verify`"
+
+// RecordAt returns the record that starts at a physical offset below Confirmed. ErrRecordNotFound means that there is no
+// such record. Any other error is a failed read, which says nothing about the record and may succeed later.
 func (s *Store) RecordAt(offset int64) (View, error) {
-	if begin, confirmed := s.log.Begin(), s.confirmed.Load(); offset < begin || offset >= confirmed {
-		return View{}, fmt.Errorf("%w: offset %d, the log is %d to %d", ErrRecordNotFound, offset, begin, confirmed)
-	}
-	v, err := s.log.Record(offset)
+	size, err := s.recordSize(offset)
 	if err != nil {
-		return View{}, fmt.Errorf("%w: %w", ErrRecordNotFound, err)
+		return View{}, err
 	}
-	return v, nil
+	v, err := s.log.View(offset, size)
+	return v, s.recordError(offset, err)
 }
 
-// StoreTime returns the store timestamp of a queue offset, or −1.
+// QueryRecord is RecordAt for a record that is sent to a client. It counts against ResultsBytesMax like the result of a
+// query, and fails with ErrBusy when that budget is used up.
+func (s *Store) QueryRecord(offset int64) (View, error) {
+	size, err := s.recordSize(offset)
+	if err != nil {
+		return View{}, err
+	}
+	return s.readCounted(offset, size, 0)
+}
+
+// recordSize returns the size of the record that RecordAt would read.
+func (s *Store) recordSize(offset int64) (int, error) {
+	if begin, confirmed := s.log.Begin(), s.confirmed.Load(); offset < begin || offset >= confirmed {
+		return 0, s.recordError(offset, fmt.Errorf("%w: %d is outside %d..%d", commitlog.ErrNotFound, offset, begin, confirmed))
+	}
+	size, err := s.log.RecordSize(offset)
+	if size/2 > s.resultBytesMax() { // no request can have carried it: these bytes only look like a record
+		err = fmt.Errorf("%w: implausible record size %d at %d", commitlog.ErrNotFound, size, offset)
+	}
+	return size, s.recordError(offset, err)
+}
+
+// recordError classifies the outcome of reading the record at offset.
+func (s *Store) recordError(offset int64, err error) error {
+	switch {
+	case !errors.Is(err, commitlog.ErrNotFound):
+		return s.noteRead(err)
+	case offset >= 0 && offset < s.log.Begin():
+		return fmt.Errorf("%w: %w%w", ErrRecordNotFound, err, hidden{ErrRecordExpired})
+	}
+	return fmt.Errorf("%w: %w", ErrRecordNotFound, err)
+}
+
+// StoreTime is ReadStoreTime for callers that can do without the time: it returns −1 after a failed read, too.
 func (s *Store) StoreTime(topic string, queueID int32, offset int64) int64 {
-	u, ok := s.unit(topic, queueID, offset)
+	ms, _ := s.ReadStoreTime(topic, queueID, offset) // −1 with an error
+	return ms
+}
+
+// ReadStoreTime returns the store timestamp of a queue offset, or −1 if there is no such message.
+func (s *Store) ReadStoreTime(topic string, queueID int32, offset int64) (int64, error) {
+	u, ok, err := s.unit(topic, queueID, offset)
 	if !ok {
-		return -1
+		return -1, err
 	}
 	return s.recordTime(u.PhysicalOffset)
 }
 
 // unit returns the entry of a queue offset within the bounds of its queue.
-func (s *Store) unit(topic string, queueID int32, offset int64) (QueueEntry, bool) {
+func (s *Store) unit(topic string, queueID int32, offset int64) (QueueEntry, bool, error) {
 	var one [1]QueueEntry
 	n, err := s.QueueEntries(topic, queueID, offset, one[:])
-	return one[0], err == nil && n == 1 && one[0].Valid() && !one[0].Filler()
+	if errors.Is(err, ErrQueueNotFound) {
+		err = nil
+	}
+	return one[0], n == 1 && one[0].Valid() && !one[0].Filler(), err
 }
 
 // QueueEntries reads up to len(into) entries from offset and returns how many. Fillers, which stand for no record, are
@@ -78,7 +141,7 @@ func (s *Store) QueueEntries(topic string, queueID int32, offset int64, into []Q
 	g := getters.Get().(*getter)
 	defer getters.Put(g)
 	if err := q.Read(offset, len(into), &g.units); err != nil {
-		return 0, err
+		return 0, s.noteRead(err)
 	}
 	n := g.units.Len()
 	for i := range n {
@@ -87,11 +150,17 @@ func (s *Store) QueueEntries(topic string, queueID int32, offset int64, into []Q
 	return n, nil
 }
 
-// InMemory reports whether a queue offset's record counts as in memory (QUERY_CONSUMER_OFFSET's rule). One that is not there
-// does not, as with RocketMQ 5.5.0, which answers QUERY_NOT_FOUND for an empty queue.
+// InMemory is ReadInMemory for callers that cannot handle an error: it returns false after a failed read.
 func (s *Store) InMemory(topic string, queueID int32, offset int64) bool {
-	u, ok := s.unit(topic, queueID, offset)
-	return ok && s.confirmed.Load()-u.PhysicalOffset <= s.memory()
+	in, err := s.ReadInMemory(topic, queueID, offset)
+	return in && err == nil
+}
+
+// ReadInMemory reports whether a queue offset's record counts as in memory (QUERY_CONSUMER_OFFSET's rule). One that is not there
+// does not, as with RocketMQ 5.5.0, which answers QUERY_NOT_FOUND for an empty queue.
+func (s *Store) ReadInMemory(topic string, queueID int32, offset int64) (bool, error) {
+	u, ok, err := s.unit(topic, queueID, offset)
+	return ok && s.confirmed.Load()-u.PhysicalOffset <= s.memory(), err
 }
 
 // QueryResult is the answer of a key query. The caller releases the views, each one record.
@@ -131,31 +200,83 @@ func (s *Store) query(topic, key string, byTag bool, maxNum int, begin, end int6
 	maxNum = min(max(maxNum, 0), s.cfg.QueryMax)
 	found, err := s.index.Query(topic, key, byTag, maxNum+collisionsMax, begin, end)
 	if err != nil {
-		return result, fmt.Errorf("query index: %w", err)
+		return result, s.noteRead(fmt.Errorf("query index: %w", err))
 	}
 	result.LastUpdateTime, result.LastUpdateOffset = found.LastTime, found.LastOffset
-	for _, offset := range found.Offsets {
-		if len(result.Views) >= maxNum {
+	result.Views, err = s.readMatches(found.Offsets, maxNum, func(r *message.Record) bool {
+		return string(r.Topic) == topic && r.StoreTimestamp >= begin && hasKey(r, key, byTag)
+	})
+	if err != nil {
+		result.Release()
+	}
+	return result, err
+}
+
+// readMatches reads the matching records among offsets, up to maxNum and ResultBytesMax. A corrupt or oversized record does
+// not hide the others, but is an error if nothing else matches. The caller releases the views, also after an error.
+func (s *Store) readMatches(offsets []int64, maxNum int, match func(*message.Record) bool) (views []View, err error) {
+	var skipped error
+	have := 0
+	for _, offset := range offsets {
+		if len(views) >= maxNum {
 			break
 		}
-		v, err := s.RecordAt(offset)
-		if err != nil {
-			continue // retention took it
+		v, err := s.readCandidate(offset, have)
+		switch {
+		case errors.Is(err, ErrRecordNotFound):
+			continue // expired or truncated
+		case errors.Is(err, errResultFull) && have > 0:
+			return views, nil
+		case errors.Is(err, errResultFull):
+			skipped = err
+			continue
+		case err != nil:
+			return views, err
 		}
-		if !hasKey(v.Bytes, topic, key, byTag) {
+		r, err := message.DecodeRecord(v.Bytes, false)
+		if err != nil {
+			skipped = s.damaged(pick{offset: offset}, fmt.Errorf("%w: record at CommitLog offset %d: %w; %s", ErrCorrupt, offset, err, verifyAdvice))
+		}
+		if err != nil || !match(&r) {
 			v.Release()
 			continue
 		}
-		result.Views = append(result.Views, v)
+		views, have = append(views, v), have+len(v.Bytes)
 	}
-	return result, nil
+	if len(views) == 0 {
+		return nil, skipped
+	}
+	return views, nil
 }
 
-func hasKey(record []byte, topic, key string, byTag bool) bool {
-	r, err := message.DecodeRecord(record, false)
-	if err != nil || string(r.Topic) != topic {
-		return false
+var errResultFull = errors.New("record does not fit in a response")
+
+// readCandidate reads a record for a query result that holds have bytes.
+func (s *Store) readCandidate(offset int64, have int) (View, error) {
+	size, err := s.recordSize(offset)
+	if err != nil {
+		return View{}, err
 	}
+	if size > s.resultBytesMax()-have {
+		return View{}, fmt.Errorf("%w: %d bytes at CommitLog offset %d", errResultFull, size, offset)
+	}
+	return s.readCounted(offset, size, have)
+}
+
+// readCounted reads a record within the budget of queries, which leave half of ResultsBytesMax to pulls.
+func (s *Store) readCounted(offset int64, size, have int) (View, error) {
+	v, err := s.newView(have, size, s.cfg.ResultsBytesMax/2)
+	if err != nil {
+		return View{}, err
+	}
+	if err := s.readWhole(v.Bytes, offset); err != nil {
+		v.Release()
+		return View{}, s.recordError(offset, err)
+	}
+	return v, nil
+}
+
+func hasKey(r *message.Record, key string, byTag bool) bool {
 	if byTag {
 		return r.Properties.Get(message.Tags) == key
 	}
@@ -182,8 +303,8 @@ func (s *Store) earliestStoreTime() int64 {
 	if e := s.earliest.Load(); e != nil && e.begin == begin {
 		return e.time
 	}
-	ms := s.recordTime(begin)
-	if ms >= 0 {
+	ms, err := s.recordTime(begin)
+	if err == nil && ms >= 0 {
 		s.earliest.Store(&earliest{begin, ms})
 	}
 	return ms

@@ -3,7 +3,6 @@ package store
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"path"
 
@@ -20,7 +19,7 @@ const refusalName = "quorate-refused"
 type Refusal = checkpoint.Refusal
 
 // ErrNoRefusal says that no start has refused a store.
-var ErrNoRefusal = errors.New("store: no start has refused it")
+var ErrNoRefusal = errors.New("store: no corruption was recorded at startup")
 
 // refuse keeps what a start found. It stays until a start finds nothing wrong, or cuts what an operator has given up.
 func (s *Store) refuse(found error) error {
@@ -40,7 +39,7 @@ func (s *Store) settleRefusal(r *Refusal) error {
 	if err := s.takeCheckpoint(true); err != nil {
 		return err
 	}
-	s.logger.Warn("an earlier start had refused this store; it is whole now", slog.Int64("offset", r.Offset), slog.String("reason", r.Reason),
+	s.logger.Warn("corruption found by an earlier startup is resolved", slog.Int64("offset", r.Offset), slog.String("reason", r.Reason),
 		slog.Bool("cut", r.Accepted), slog.Int64("end", s.log.Appended().Load()))
 	return checkpoint.ClearRefusal(s.fsys, s.cfg.path(refusalName))
 }
@@ -55,14 +54,11 @@ func Refused(fsys vfs.FS, root, logDir string) (Refusal, int64, error) {
 	if r == nil {
 		return Refusal{}, 0, fmt.Errorf("%w: %s", ErrNoRefusal, root)
 	}
-	if logDir == "" {
-		logDir = path.Join(root, "commitlog")
+	_, files, err := listLog(fsys, Config{RootDir: root, CommitLogDir: logDir})
+	if err != nil {
+		return Refusal{}, 0, err
 	}
-	entries, err := fsys.ReadDir(logDir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return Refusal{}, 0, fmt.Errorf("list commit log: %w", err)
-	}
-	return *r, bytesBehind(entries, r.Offset), nil
+	return *r, bytesBehind(files, r.Offset), nil
 }
 
 // Accept notes that an operator gives up everything from offset on, the offset that a start named: the next start cuts the
@@ -73,20 +69,18 @@ func Accept(fsys vfs.FS, root string, offset int64) error {
 	case err != nil:
 		return err
 	case r.File == "":
-		return fmt.Errorf("store: nothing can be cut: %s", r.Reason)
+		return fmt.Errorf("store: truncation cannot repair this: %s", r.Reason)
 	case r.Offset != offset:
-		return fmt.Errorf("store: the refused record is at offset %d, not %d", r.Offset, offset)
+		return fmt.Errorf("store: the corrupt record is at offset %d, not %d", r.Offset, offset)
 	}
 	r.Accepted = true
 	return checkpoint.WriteRefusal(fsys, path.Join(root, refusalName), r)
 }
 
 // bytesBehind counts what the files of a log have from offset on, what was zero-filled ahead included.
-func bytesBehind(entries []vfs.Entry, offset int64) (n int64) {
-	for _, e := range entries {
-		if begin, ok := segment.ParseName(e.Name); ok && !e.Dir {
-			n += max(begin+e.Size-max(begin, offset), 0)
-		}
+func bytesBehind(files []segment.File, offset int64) (n int64) {
+	for _, f := range files {
+		n += max(f.Begin+f.Size-max(f.Begin, offset), 0)
 	}
 	return n
 }

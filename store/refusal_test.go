@@ -99,7 +99,7 @@ func TestARefusalForMissingFilesKeepsItsReason(t *testing.T) {
 	r, _, err := store.Refused(cfg.FS, root, "")
 	require.NoError(t, err)
 	require.Contains(t, r.Reason, "00000000000000032768 follows 00000000000000000000")
-	require.ErrorContains(t, store.Accept(cfg.FS, root, r.Offset), "nothing can be cut")
+	require.ErrorContains(t, store.Accept(cfg.FS, root, r.Offset), "truncation cannot repair this")
 }
 
 func TestOnlyAnOperatorGivesUpWhatWasRefused(t *testing.T) {
@@ -167,7 +167,7 @@ func TestMissingFilesCannotBeGivenUp(t *testing.T) {
 	require.ErrorIs(t, err, store.ErrCorrupt)
 	r, _, err := store.Refused(fsys, root, "")
 	require.NoError(t, err)
-	require.ErrorContains(t, store.Accept(fsys, root, r.Offset), "nothing can be cut")
+	require.ErrorContains(t, store.Accept(fsys, root, r.Offset), "truncation cannot repair this")
 }
 
 func FuzzRefusal(f *testing.F) {

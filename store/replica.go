@@ -17,7 +17,8 @@ func (s *Store) Read(p []byte, offset int64) (int, error) { return s.log.Read(p,
 // AppendRaw appends bytes of another broker's log at offset, which must be the end of this one. They may cut records.
 // Nothing is written out before Kick. It is how a replica follows. Before this store takes messages of its own, ReadyToAppend must be called.
 func (s *Store) AppendRaw(p []byte, offset int64, allowed func() error) error {
-	if err := s.refusal(); err != nil {
+	// While retention is held, only the master's next records can release the file that frees the disk.
+	if err := s.refusal(); err != nil && (!s.retentionHeld.Load() || !errors.Is(err, ErrDiskFull)) {
 		return err
 	}
 	s.raw.Store(true)
@@ -32,6 +33,7 @@ func (s *Store) AppendRaw(p []byte, offset int64, allowed func() error) error {
 func (s *Store) StartAt(offset int64) error {
 	s.dispatchMu.Lock()
 	defer s.dispatchMu.Unlock()
+	s.advanceLogBegin(max(offset, s.log.Begin()))
 	if err := s.log.StartAt(offset); err != nil {
 		return err
 	}
@@ -125,6 +127,10 @@ func (s *Store) TruncateTo(offset int64) error {
 		s.fail("truncate", err)
 		return err
 	}
+	if err := s.limitDeletions(offset); err != nil {
+		s.fail("truncate", err)
+		return err
+	}
 	s.earliest.Store(nil)
 	s.cutBytes.Add(end - offset)
 	s.cutShown.Add(shown)
@@ -132,9 +138,17 @@ func (s *Store) TruncateTo(offset int64) error {
 	return err
 }
 
-// CutAt is where queues will end once the log is cut at offset: at their first message from there on. Queues that have none are
-// not in it.
+// CutAt is QueueEndsAt for callers that cannot handle an error: it logs the error and returns the ends found before it.
 func (s *Store) CutAt(offset int64) map[consumequeue.Key]int64 {
+	ends, err := s.QueueEndsAt(offset)
+	if err != nil {
+		s.logger.Warn("cannot read the records to be truncated", slog.Int64("offset", offset), slog.Any("error", err))
+	}
+	return ends
+}
+
+// QueueEndsAt returns where queues will end once the log is truncated at offset. Queues that lose no message are omitted.
+func (s *Store) QueueEndsAt(offset int64) (map[consumequeue.Key]int64, error) {
 	ends := map[consumequeue.Key]int64{}
 	_, err := s.eachRecord(offset, s.log.Appended().Load(), func(r *message.Record) error {
 		queue := consumequeue.Key{Topic: string(r.Topic), ID: r.QueueID}
@@ -143,10 +157,11 @@ func (s *Store) CutAt(offset int64) map[consumequeue.Key]int64 {
 		}
 		return nil
 	})
-	if err != nil { // what cannot be read was not shown either
-		s.logger.Warn("records that are cut cannot be read", slog.Int64("offset", offset), slog.Any("error", err))
+	if errors.Is(err, errUnreadable) { // consumers never received bytes that are not records
+		s.logger.Warn("records to be truncated are corrupt", slog.Int64("offset", offset), slog.Any("error", err))
+		return ends, nil
 	}
-	return ends
+	return ends, err
 }
 
 // shownFrom counts the messages from offset on that this broker counts as confirmed: what a cut takes from consumers.
@@ -158,7 +173,7 @@ func (s *Store) shownFrom(offset int64) (n int64) {
 		return nil
 	})
 	if err != nil { // what cannot be read was not shown either
-		s.logger.Warn("records that are cut cannot be counted", slog.Int64("offset", offset), slog.Any("error", err))
+		s.logger.Warn("cannot count the records to be truncated", slog.Int64("offset", offset), slog.Any("error", err))
 	}
 	return n
 }
@@ -171,7 +186,7 @@ func (s *Store) lowerCheckpoint(offset int64) error {
 		err = s.fsys.SyncDir(path.Clean(s.cfg.RootDir))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("forget queue ends: %w", err)
+		return fmt.Errorf("delete quorate-queue-ends: %w", err)
 	}
 	s.endsWritten = -1
 	c := s.written

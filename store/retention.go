@@ -8,17 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/store/segment"
 )
 
 // diskCheckInterval is how often free space is looked at. It is apart from deleting, which may be slow.
 const diskCheckInterval = time.Second
-
-// diskUse is how full the disks are, 0..1.
-type diskUse struct{ log, queues float64 }
-
-func (u diskUse) most() float64 { return max(u.log, u.queues) }
 
 // runDiskCheck refuses appends above the warning level and allows them again below it.
 func (s *Store) runDiskCheck(ctx context.Context) {
@@ -37,22 +32,22 @@ func (s *Store) runDiskCheck(ctx context.Context) {
 func (s *Store) checkDisk() {
 	use, err := s.diskUse()
 	if err != nil {
-		s.logger.Warn("free space is unknown", slog.Any("error", err))
+		s.logger.Warn("cannot read disk usage", slog.Any("error", err))
 		return
 	}
 	s.disk.Store(&use)
 	limit := s.retention.Load().WarnRatio
 	if use.most()*100 <= float64(limit) {
 		if s.diskFull.Swap(nil) != nil {
-			s.logger.Info("space again; appends go on", slog.Float64("used_percent", use.most()*100))
+			s.logger.Info("disk space is available again; appends resume", slog.Float64("used_percent", use.most()*100))
 		}
 		return
 	}
 	refusal := fmt.Errorf("%w: disk full: %.1f %% of %s used, writes stop at %d %% (diskSpaceWarningLevelRatio). "+
 		"Free space or raise it: quorate node config set BROKER diskSpaceWarningLevelRatio=…%w",
-		ErrNotWritable, use.most()*100, s.cfg.RootDir, limit, hidden{ErrDiskFull})
+		ErrNotWritable, use.most()*100, use.limiting, limit, hidden{ErrDiskFull})
 	if s.diskFull.Swap(&refusal) == nil {
-		s.logger.Error("disk is full; appends are refused until space returns", slog.Float64("used_percent", use.most()*100),
+		s.logger.Error("disk is full; appends are refused until space is freed", slog.Float64("used_percent", use.most()*100),
 			slog.Int("limit_percent", limit))
 	}
 }
@@ -62,20 +57,6 @@ type hidden struct{ error }
 
 func (hidden) Error() string   { return "" }
 func (h hidden) Unwrap() error { return h.error }
-
-func (s *Store) diskUse() (diskUse, error) {
-	root, err := s.fsys.Usage(s.cfg.RootDir)
-	if err != nil {
-		return diskUse{}, err
-	}
-	log := root
-	if s.cfg.CommitLogDir != "" {
-		if log, err = s.fsys.Usage(s.cfg.CommitLogDir); err != nil {
-			return diskUse{}, err
-		}
-	}
-	return diskUse{log: vfs.Usage.UsedRatio(log), queues: vfs.Usage.UsedRatio(root)}, nil
-}
 
 // runCleaner runs the retention.
 func (s *Store) runCleaner(ctx context.Context) {
@@ -94,7 +75,7 @@ func (s *Store) runCleaner(ctx context.Context) {
 			return
 		}
 		if err := s.clean(ctx, manual); err != nil && ctx.Err() == nil {
-			s.logger.Error("retention", slog.Any("error", err))
+			s.logger.Error("retention failed", slog.Any("error", err))
 		}
 	}
 }
@@ -122,17 +103,22 @@ type why struct {
 	anyAge bool
 }
 
+// warnRatioMin is RocketMQ's lower bound of diskSpaceWarningLevelRatio. A lower value stops writes but deletes nothing.
+const warnRatioMin = 35
+
 // decide is DefaultMessageStore.CleanCommitLogService: at the hour, on demand or above the lines.
 func (r RetentionConfig) decide(now time.Time, used float64, manual bool) why {
 	percent := used * 100
 	hours, err := parseHours(r.DeleteWhen)
 	switch {
-	case r.CleanForcibly && percent > float64(r.ForceRatio):
-		return why{fmt.Sprintf("%.1f %% of the disk used, above diskSpaceCleanForciblyRatio=%d", percent, r.ForceRatio), true}
+	case percent > float64(r.ForceRatio):
+		return why{fmt.Sprintf("%.1f %% of the disk used, above diskSpaceCleanForciblyRatio=%d", percent, r.ForceRatio), r.CleanForcibly}
+	case percent > float64(max(r.WarnRatio, warnRatioMin)):
+		return why{fmt.Sprintf("%.1f %% of the disk used, above diskSpaceWarningLevelRatio=%d", percent, r.WarnRatio), r.CleanForcibly}
 	case percent > float64(r.DiskMaxUsedRatio):
 		return why{fmt.Sprintf("%.1f %% of the disk used, above diskMaxUsedSpaceRatio=%d", percent, r.DiskMaxUsedRatio), false}
 	case manual:
-		return why{"asked for", false}
+		return why{"manual request", false}
 	case err == nil && slices.Contains(hours, now.Hour()):
 		return why{"deleteWhen=" + r.DeleteWhen, false}
 	}
@@ -145,11 +131,12 @@ func (s *Store) clean(ctx context.Context, manual bool) error {
 	defer s.expired.Unlock()
 	use, err := s.diskUse()
 	if err != nil {
-		return fmt.Errorf("look at free space: %w", err)
+		return fmt.Errorf("read disk usage: %w", err)
 	}
 	now := s.cfg.Now()
 	w := s.retention.Load().decide(now, use.most(), manual)
 	if w.reason == "" {
+		s.retentionHeld.Store(false)
 		return nil
 	}
 	removed, err := s.removeFiles(ctx, now, w)
@@ -168,7 +155,7 @@ func (s *Store) clean(ctx context.Context, manual bool) error {
 		indexFiles, err = n, errors.Join(err, indexErr)
 	}
 	if removed+queueFiles+indexFiles > 0 {
-		s.logger.Info("retention is done", slog.Int("log_files", removed), slog.Int("queue_files", queueFiles),
+		s.logger.Info("retention finished", slog.Int("log_files", removed), slog.Int("queue_files", queueFiles),
 			slog.Int("index_files", indexFiles), slog.Int64("log_begin", begin))
 	}
 	return err
@@ -182,26 +169,29 @@ func (s *Store) removeFiles(ctx context.Context, now time.Time, w why) (removed 
 	if err != nil {
 		return 0, err
 	}
+	held := false
+	defer func() { s.retentionHeld.Store(held) }()
 	for i, f := range files {
 		age := now.Sub(f.Modified)
 		if removed >= r.DeleteBatchMax || i == len(files)-1 || ctx.Err() != nil || (!w.anyAge && age < keep) {
 			break
 		}
 		if removed > 0 && r.DeleteInterval > 0 {
-			sleep(ctx, r.DeleteInterval)
+			lifecycle.Sleep(ctx, r.DeleteInterval)
 		}
-		if f.Begin+s.cfg.CommitLogFileSize > s.dispatched.Load() {
+		if held = !s.released(ctx, f.Begin+s.cfg.CommitLogFileSize); held {
 			break
 		}
-		s.logger.Info("commit log file is removed", slog.String("file", segment.Name(f.Begin)), slog.String("reason", w.reason),
+		s.logger.Info("deleting CommitLog file", slog.String("file", segment.Name(f.Begin)), slog.String("reason", w.reason),
 			slog.Float64("age_hours", age.Hours()), slog.Int("reserved_hours", r.ReservedHours))
 		if next := f.Begin + s.cfg.CommitLogFileSize; s.cfg.Expiring != nil && next > s.expiring { // once, however often it is tried
 			s.expiring = next
 			s.cfg.Expiring(f.Begin, next)
 		}
+		s.advanceLogBegin(f.Begin + s.cfg.CommitLogFileSize)
 		ok, err := s.log.RemoveFirst(s.dispatched.Load())
 		if err != nil {
-			s.logger.Error("commit log file cannot be removed; it is tried again", slog.String("file", segment.Name(f.Begin)), slog.Any("error", err))
+			s.logger.Error("cannot delete CommitLog file; will retry", slog.String("file", segment.Name(f.Begin)), slog.Any("error", err))
 			return removed, err
 		}
 		if !ok {
@@ -210,4 +200,9 @@ func (s *Store) removeFiles(ctx context.Context, now time.Time, w why) (removed 
 		removed++
 	}
 	return removed, nil //nolint:nilerr // a stop is no failure
+}
+
+// released reports whether the log below end is no longer needed.
+func (s *Store) released(ctx context.Context, end int64) bool {
+	return end <= s.dispatched.Load() && (s.cfg.Releasing == nil || s.cfg.Releasing(ctx, end))
 }

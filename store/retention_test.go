@@ -164,7 +164,7 @@ func TestWhenFilesMayGo(t *testing.T) {
 				synctest.Wait()
 				require.Equal(t, c.removed, s.Begin() > 0, out.String())
 				if c.removed {
-					require.Contains(t, out.String(), `"msg":"commit log file is removed"`)
+					require.Contains(t, out.String(), `"msg":"deleting CommitLog file"`)
 					require.Contains(t, out.String(), `"reason":`)
 				}
 				r.close(t)
@@ -212,7 +212,7 @@ func TestFullDiskRefusesAndResumes(t *testing.T) {
 		_, err := s.Append(testMessage("T", 0, 10), nil)
 		require.ErrorIs(t, err, store.ErrDiskFull)
 		require.ErrorIs(t, err, store.ErrNotWritable)
-		require.ErrorContains(t, err, "disk full: 90.5 % of "+root+" used, writes stop at 90 % (diskSpaceWarningLevelRatio)")
+		require.ErrorContains(t, err, "disk full: 90.5 % of "+root+"/commitlog used, writes stop at 90 % (diskSpaceWarningLevelRatio)")
 		st := s.Stats()
 		require.False(t, st.Writable)
 		require.Contains(t, st.NotWritableReason, "disk full")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/oserr"
 	"github.com/quorate/quorate/store/checkpoint"
 	"github.com/quorate/quorate/store/commitlog"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -19,7 +20,7 @@ import (
 // appended, dispatches what is confirmed, and checkpoints. It returns early only when confirmed bytes cannot be read.
 func (s *Store) Run(ctx context.Context) error {
 	if s.ran.Swap(true) {
-		return errors.New("store: Run is called once")
+		return errors.New("store: Run may be called only once")
 	}
 	base := context.WithoutCancel(ctx)
 	log := s.stage(base, s.log.Run)
@@ -42,7 +43,7 @@ func (s *Store) Run(ctx context.Context) error {
 	err = errors.Join(err, dispatch.stop())
 	if err == nil {
 		if last := s.dispatchAll(base); last != nil {
-			s.logger.Warn("not everything confirmed is dispatched; the next start makes up for it", slog.Any("error", last))
+			s.logger.Warn("dispatch is incomplete at shutdown; the next startup completes it", slog.Any("error", last))
 		}
 	}
 	if keys != nil {
@@ -108,11 +109,11 @@ func (s *Store) runKeeper(ctx context.Context) {
 		last := time.Now()
 		for idle := 0; idle < idleRounds; {
 			timer := time.NewTimer(s.cfg.FlushQueueInterval)
-			due := false
+			due, before := false, s.dispatched.Load()
 			select {
 			case <-timer.C:
 			case <-s.soon:
-				due = true
+				due = s.dispatched.Load()-s.checkpointed() >= s.cfg.CheckpointBytes // the signal may predate the last checkpoint
 			case <-ctx.Done():
 				timer.Stop()
 				return
@@ -122,7 +123,7 @@ func (s *Store) runKeeper(ctx context.Context) {
 			if s.dispatched.Load() != s.checkpointed() || s.queues.Pending() > 0 {
 				idle = 0
 			}
-			s.writeBack()
+			s.writeBack(s.dispatched.Load() != before)
 			if due || idle > 0 || time.Since(last) >= s.cfg.CheckpointInterval {
 				last = time.Now()
 				s.keep()
@@ -131,9 +132,13 @@ func (s *Store) runKeeper(ctx context.Context) {
 	}
 }
 
-func (s *Store) writeBack() {
+// writeBack leaves ongoing traffic over many queues to the next checkpoint, which reopens each file once for more entries.
+func (s *Store) writeBack(dispatching bool) {
+	if dispatching && s.queues.Scattered() {
+		return
+	}
 	if err := s.queues.WriteBack(); err != nil {
-		s.storageError("write consume queue", err)
+		s.storageError("write ConsumeQueue", err)
 	}
 }
 
@@ -151,10 +156,10 @@ func (s *Store) keep() {
 // never tried again.
 func (s *Store) storageError(op string, err error) {
 	switch {
-	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		s.logger.Warn("no space; tried again", slog.String("operation", op), slog.Any("error", err))
+	case oserr.Is(err, syscall.ENOSPC), oserr.Is(err, syscall.EDQUOT):
+		s.logger.Warn("disk full; retrying", slog.String("operation", op), slog.Any("error", err))
 	case descriptors.Exhausted(err):
-		s.logger.Warn("no file can be opened; tried again", slog.String("operation", op), slog.Any("error", err))
+		s.logger.Warn("out of file descriptors; retrying", slog.String("operation", op), slog.Any("error", err))
 	case errors.Is(err, commitlog.ErrWriteFailed), errors.Is(err, commitlog.ErrClosed):
 		// Latched and logged there.
 	default:
@@ -213,9 +218,7 @@ func (s *Store) checkpointLocked(all bool) error {
 			return err
 		}
 		c.Indexed = min(covered, dispatched)
-		if newest > 0 {
-			c.IndexTime = newest
-		}
+		c.IndexTime = newest
 	}
 	if c != s.written || all {
 		if err := s.checkpoint.Write(c); err != nil {

@@ -4,6 +4,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/internal/watermark"
@@ -23,13 +26,15 @@ import (
 
 // Errors of appends and reads. Match with errors.Is.
 var (
-	ErrMessageIllegal    = errors.New("store: message illegal")     // topic, body or properties exceed the format or a limit
-	ErrPropertiesTooLong = errors.New("store: properties too long") //
-	ErrNotWritable       = errors.New("store: not writable")        // write-failed latch, disk full, busy, shutting down: the wrapped text says which
-	ErrDiskFull          = errors.New("store: disk full")           // beside ErrNotWritable
-	ErrBusy              = errors.New("store: busy")                // beside ErrNotWritable: no room within a second
-	ErrQueueNotFound     = errors.New("store: queue not found")     //
-	ErrRecordNotFound    = errors.New("store: record not found")    // no confirmed record starts at that offset
+	ErrMessageIllegal    = errors.New("store: message illegal")             // topic, body or properties exceed the format or a limit
+	ErrPropertiesTooLong = errors.New("store: properties too long")         //
+	ErrNotWritable       = errors.New("store: not writable")                // write-failed latch, disk full, busy, shutting down: the wrapped text says which
+	ErrDiskFull          = errors.New("store: disk full")                   // beside ErrNotWritable
+	ErrBusy              = errors.New("store: busy")                        // beside ErrNotWritable: no room within a second; alone: no memory for a read
+	ErrQueueNotFound     = errors.New("store: queue not found")             //
+	ErrRecordNotFound    = errors.New("store: record not found")            // no confirmed record starts at that offset
+	ErrRecordExpired     = errors.New("store: record expired")              // beside ErrRecordNotFound: retention deleted it
+	ErrLogMissing        = errors.New("store: CommitLog files are missing") // beside ErrCorrupt: Open changed nothing
 	ErrStoreLocked       = errors.New("store: locked by another process")
 	ErrCorrupt           = errors.New("store: corrupt") // corruption in the middle, never cut
 )
@@ -44,6 +49,7 @@ type Store struct {
 
 	lock       *checkpoint.Lock // nil on a file system of the caller's
 	checkpoint *checkpoint.File
+	dirs       logDirs
 	log        *commitlog.Log
 	queues     *consumequeue.Table
 	index      *index.Index // nil with messageIndexEnable=false
@@ -70,9 +76,10 @@ type Store struct {
 	last       lastRecord
 	recut      func() // tells runDispatch of a cut; nil before it runs
 	// dispatchOne is dispatchRecord, bound once: a method value made per piece would be an allocation.
-	dispatchOne func(r *message.Record) error
-	complaints  atomic.Int64
-	corruptAt   atomic.Int64 // the offset behind the damaged record that was last complained about
+	dispatchOne       func(r *message.Record) error
+	complaints        atomic.Int64
+	dispatchedRecords atomic.Uint64
+	corruptAt         atomic.Int64 // the offset behind the damaged record that was last complained about
 
 	kick     chan struct{} // something was dispatched
 	soon     chan struct{} // much was: a checkpoint is due
@@ -80,21 +87,27 @@ type Store struct {
 
 	failed   atomic.Pointer[error]
 	diskFull atomic.Pointer[error]
-	disk     atomic.Pointer[diskUse]
-	expired  sync.Mutex // one retention run at a time
-	expiring int64      // up to where the log was announced to be removed; guarded by expired
-	filesMu  sync.Mutex // one small file is replaced at a time
-	manual   chan struct{}
-	retained chan struct{} // the interval of the retention may have changed
+
+	retentionHeld atomic.Bool // the last retention run stopped at a file that is still needed
+	disk          atomic.Pointer[diskUse]
+	expired       sync.Mutex // one retention run at a time
+	expiring      int64      // up to where the log was announced to be removed; guarded by expired
+	filesMu       sync.Mutex // one small file is replaced at a time
+	manual        chan struct{}
+	retained      chan struct{} // the interval of the retention may have changed
 
 	retention atomic.Pointer[RetentionConfig]
 	reading   atomic.Pointer[ReadConfig]
+
+	readFailure atomic.Pointer[readFailure]
 
 	earliest atomic.Pointer[earliest]
 	// clockBehind says that the store opened with a clock before the times in its log.
 	clockBehind bool
 
 	appendedBytes atomic.Uint64
+	lent          atomic.Int64        // bytes that count against ResultsBytesMax
+	held          *semaphore.Weighted // bytes lent by HoldRecord
 
 	cutBytes, cutShown atomic.Int64 // see Stats
 	ran                atomic.Bool
@@ -145,7 +158,7 @@ func (s *Store) DiskFull() error {
 func (s *Store) fail(op string, cause error) {
 	err := fmt.Errorf("%w: %s failed: %w", ErrNotWritable, op, cause)
 	if s.failed.CompareAndSwap(nil, &err) {
-		s.logger.Error("store takes no more writes", slog.String("operation", op), slog.Any("error", cause))
+		s.logger.Error("store write failed; writes are disabled until the disk is fixed and the broker is restarted", slog.String("operation", op), slog.Any("error", cause))
 	}
 }
 
@@ -194,7 +207,7 @@ func (s *Store) Stats() Stats {
 	if use := s.disk.Load(); use != nil {
 		st.CommitLogDiskRatio, st.ConsumeQueueDiskRatio = use.log, use.queues
 	}
-	if err := errors.Join(s.log.WriteFailed(), s.refusal()); err != nil {
+	if err := errors.Join(s.log.WriteFailed(), cmp.Or(s.refusal(), s.log.DiskFull())); err != nil {
 		st.Writable, st.NotWritableReason = false, err.Error()
 	}
 	return st

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -38,8 +39,9 @@ func (s *Store) DeleteTopicBefore(topic string, end int64) error {
 
 func (s *Store) deleteTopic(topic string, remove func() error) error {
 	if !validName(topic) {
-		return fmt.Errorf("%w: topic %q cannot name a directory", ErrMessageIllegal, topic)
+		return fmt.Errorf("%w: topic %q is not a valid directory name", ErrMessageIllegal, topic)
 	}
+	s.catchUp()
 	s.checkpointMu.Lock()
 	defer s.checkpointMu.Unlock()
 	if err := s.forgetEnds(topic); err != nil {
@@ -63,6 +65,16 @@ func (s *Store) deleteTopic(topic string, remove func() error) error {
 		return fmt.Errorf("delete topic %s: %w", topic, err)
 	}
 	return nil
+}
+
+// catchUp dispatches what is confirmed now. Dispatched after a deletion, those records would recreate the topic's queues.
+func (s *Store) catchUp() {
+	for end := s.confirmed.Load(); s.ran.Load() && s.dispatched.Load() < end; {
+		// The dispatcher reports errors. They must not prevent a deletion, which may be what frees the disk.
+		if moved, err := s.dispatchPiece(context.Background()); err != nil || !moved {
+			return
+		}
+	}
 }
 
 // forgetEnds takes a topic out of the queue ends before its queues go, for a start would miss them otherwise.
@@ -101,7 +113,7 @@ func (s *Store) CleanUnusedTopics(keep map[string]bool) (int, error) {
 		if keep[topic] || systemTopics[topic] || strings.HasPrefix(topic, "rmq_sys_") || strings.HasPrefix(topic, "%LMQ%") {
 			continue
 		}
-		s.logger.Info("queues of a topic that no table knows are removed", slog.String("topic", topic))
+		s.logger.Info("deleting ConsumeQueues of an unused topic", slog.String("topic", topic))
 		if err := s.DeleteTopic(topic); err != nil {
 			errs = append(errs, err)
 			continue
@@ -115,11 +127,11 @@ func (s *Store) CleanUnusedTopics(keep map[string]bool) (int, error) {
 // fs.ErrNotExist when there is neither.
 func (s *Store) ReadConfigFile(name string) ([]byte, error) {
 	if !validName(name) {
-		return nil, fmt.Errorf("config file: %q is no file name", name)
+		return nil, fmt.Errorf("config file: %q is not a valid file name", name)
 	}
 	content, fromBackup, err := checkpoint.Read(s.fsys, s.cfg.path(configDir)+"/"+name)
 	if fromBackup {
-		s.logger.Error("config file is unusable, its backup is used", slog.String("file", name))
+		s.logger.Error("config file is unusable; using its backup", slog.String("file", name))
 	}
 	return content, err
 }
@@ -128,7 +140,7 @@ func (s *Store) ReadConfigFile(name string) ([]byte, error) {
 // leaves the old or the new content.
 func (s *Store) WriteConfigFile(name string, content []byte) error {
 	if !validName(name) {
-		return fmt.Errorf("config file: %q is no file name", name)
+		return fmt.Errorf("config file: %q is not a valid file name", name)
 	}
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()

@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/consumequeue"
 	"github.com/quorate/quorate/store/index"
-	"github.com/quorate/quorate/store/segment"
 )
 
 // DamageKind says which files a damage is in, and so how it is repaired.
@@ -55,12 +54,19 @@ type verifier struct {
 	v    Verified
 	next map[consumequeue.Key]int64 // offset behind the last record of a queue in the log
 	bad  [][2]int64                 // stretches of the log that hold nothing good, in order
+
+	logProgress, queueProgress func(done, total int64)
 }
 
 // Verify reads every record of the log, checks its form, checksum and position, and every queue entry against its record. No
 // checksum covers properties, and the key index is not looked at. No broker may run meanwhile.
 func (f *Files) Verify(ctx context.Context) (Verified, error) {
-	w := &verifier{Files: f, next: map[consumequeue.Key]int64{}}
+	return f.VerifyWithProgress(ctx, func(int64, int64) {}, func(int64, int64) {})
+}
+
+// VerifyWithProgress is Verify that reports the log bytes, and then the queue entries, checked so far. Totals are upper bounds.
+func (f *Files) VerifyWithProgress(ctx context.Context, logBytes, entries func(done, total int64)) (Verified, error) {
+	w := &verifier{Files: f, logProgress: logBytes, queueProgress: entries, next: map[consumequeue.Key]int64{}}
 	w.v.Begin, w.v.End = f.log.begin, f.log.begin
 	if err := w.verifyLog(ctx); err != nil {
 		return w.v, err
@@ -74,6 +80,7 @@ func (w *verifier) verifyLog(ctx context.Context) error {
 	found := 0
 	for from := w.log.begin; from < w.log.end; {
 		end, bad, err := w.walk(ctx, from, func(r *message.Record) (bool, error) {
+			w.logProgress(r.PhysicalOffset-w.log.begin, w.log.end-w.log.begin)
 			w.v.Records++
 			w.v.Bytes += int64(r.Size)
 			if indexed(r) {
@@ -94,7 +101,7 @@ func (w *verifier) verifyLog(ctx context.Context) error {
 		w.bad = append(w.bad, [2]int64{end, from})
 		w.v.Unreadable += from - end
 		if found++; found <= damageMax {
-			w.v.Damage = append(w.v.Damage, FileDamage{DamagedLog, end, from - end, path.Join(w.log.dir, segment.Name(w.log.fileOf(end))), bad})
+			w.v.Damage = append(w.v.Damage, FileDamage{DamagedLog, end, from - end, w.log.path(w.log.fileOf(end)), bad})
 		} else {
 			w.v.Untold++
 		}
@@ -107,7 +114,7 @@ func (w *verifier) verifyLog(ctx context.Context) error {
 		}
 	}
 	if w.gap != nil {
-		w.v.Damage = append(w.v.Damage, FileDamage{MissingFile, w.gap.Offset, 0, path.Join(w.log.dir, segment.Name(w.gap.Offset)), w.gap.Reason})
+		w.v.Damage = append(w.v.Damage, FileDamage{MissingFile, w.gap.Offset, 0, w.log.path(w.gap.Offset), w.gap.Reason})
 	}
 	w.tail()
 	return nil
@@ -174,6 +181,7 @@ func (w *verifier) verifyUnits(ctx context.Context, q *queueFiles, file int, end
 			}
 		}
 		offset += int64(units.Len())
+		w.queueProgress(w.v.Entries, w.v.Records)
 	}
 	return nil
 }
@@ -184,14 +192,14 @@ func (w *verifier) checkUnit(q *queueFiles, offset int64, u consumequeue.Unit) (
 	case u.Filler():
 		return "", nil
 	case !u.Valid():
-		return "no entry, and there are entries behind it", nil
+		return "entry is empty, but later entries exist", nil
 	case u.PhysicalOffset < w.log.begin:
 		w.v.Expired++
 		return "", nil
 	case u.PhysicalOffset >= w.v.End && (w.aborted || len(w.v.Damage) > 0 && w.v.Damage[0].Kind != DamagedQueue):
 		return "", nil // the next start cuts it with the log, or the log's damage is what there is to say
 	case u.PhysicalOffset >= w.v.End:
-		return fmt.Sprintf("it points at offset %d, and the log ends at %d", u.PhysicalOffset, w.v.End), nil
+		return fmt.Sprintf("entry points to offset %d, but the log ends at %d", u.PhysicalOffset, w.v.End), nil
 	}
 	r, bad, err := w.log.read(u.PhysicalOffset)
 	switch {
@@ -200,17 +208,17 @@ func (w *verifier) checkUnit(q *queueFiles, offset int64, u consumequeue.Unit) (
 	case bad != "" && w.tells(u.PhysicalOffset):
 		return "", nil
 	case bad != "" || r == nil:
-		return fmt.Sprintf("no record begins at offset %d, where it points", u.PhysicalOffset), nil
+		return fmt.Sprintf("no record begins at offset %d, where the entry points", u.PhysicalOffset), nil
 	}
 	if r.Size != u.Size {
 		return fmt.Sprintf("the record at offset %d has %d bytes, not %d", u.PhysicalOffset, r.Size, u.Size), nil
 	}
 	if !strings.HasPrefix(q.Topic, lightPrefix) { // a light queue points at records of others
 		if string(r.Topic) != q.Topic || r.QueueID != q.ID || r.QueueOffset != offset {
-			return fmt.Sprintf("the record at offset %d is number %d of %s queue %d", u.PhysicalOffset, r.QueueOffset, r.Topic, r.QueueID), nil
+			return fmt.Sprintf("the record at offset %d has queue offset %d in %s queue %d", u.PhysicalOffset, r.QueueOffset, r.Topic, r.QueueID), nil
 		}
 		if code := int64(message.JavaHash(index.NamesOf(r.Properties).Tags)); u.TagsCode != code && q.Topic != scheduleTopic && u.TagsCode == int64(int32(u.TagsCode)) {
-			return fmt.Sprintf("its tags code is %d, that of the record's tag %d", u.TagsCode, code), nil
+			return fmt.Sprintf("entry's tags code is %d, but the record's tag hashes to %d", u.TagsCode, code), nil
 		}
 	}
 	w.v.Entries++

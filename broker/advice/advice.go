@@ -57,6 +57,7 @@ type Keys struct {
 	HousekeepingMillis   int // haHousekeepingInterval
 	ReplicaAck           string
 	Duplication          bool // duplicationEnable
+	Unfenced             bool // controllerLease=compat
 	DLedger              bool
 	HaSlaveFallbehindMax string // what the file gives the retired key; "": it does not name it
 	GapSet               bool   // the file names haMaxGapNotInSync
@@ -88,8 +89,8 @@ func Lint(k Keys) []Finding {
 	lintCounts(k, add)
 	lintSwitches(k, add)
 	if k.GapSet && k.MaxGapNotInSync == docGap {
-		add(Note, "haMaxGapNotInSync", "", "262144 is the default of RocketMQ's documentation; its source has 268435456. "+
-			"With the small value a replica counts as out of sync at 256 KiB: fast to degrade, and sends fail at peaks where nothing may degrade")
+		add(Note, "haMaxGapNotInSync", "", "262144 is the default in RocketMQ's documentation; its source has 268435456. "+
+			"A replica that lags by 256 KiB counts as out of sync, so load peaks lower the write quorum or make sends fail")
 	}
 	if acknowledges := k.ControllerMode || k.BrokerRole != "SLAVE"; acknowledges && k.SlaveTimeoutMillis >= clientTimeoutMillis {
 		add(Warning, "slaveTimeout", "slaveTimeout=2700",
@@ -97,8 +98,7 @@ func Lint(k Keys) []Finding {
 	}
 	if k.HousekeepingMillis < 2*k.HeartbeatMillis {
 		add(Warning, "haHousekeepingInterval", fmt.Sprintf("haHousekeepingInterval=%d", 4*k.HeartbeatMillis),
-			"haHousekeepingInterval=%d is less than two haSendHeartbeatInterval=%d: one heartbeat that is late ends a quiet connection, "+
-				"and the replica counts no more", k.HousekeepingMillis, k.HeartbeatMillis)
+			"haHousekeepingInterval=%d is less than twice haSendHeartbeatInterval=%d: one heartbeat that is late disconnects an idle replica", k.HousekeepingMillis, k.HeartbeatMillis)
 	}
 	all = append(all, Finding{Severity: Note, Key: "inSyncReplicas", Text: Effective(k)})
 	return all
@@ -125,11 +125,17 @@ func lintCounts(k Keys, add adder) {
 		add(Error, "inSyncReplicas", fmt.Sprintf("totalReplicas=%d", k.InSyncReplicas),
 			"inSyncReplicas=%d is more than totalReplicas=%d: %s", k.InSyncReplicas, k.TotalReplicas, cannotBeMet(k))
 	}
-	if k.MinInSyncReplicas > k.InSyncReplicas {
+	allAck := k.ControllerMode && k.AllAckInSyncStateSet // inSyncReplicas is not used then
+	if k.ControllerMode && !allAck && !k.Unfenced && k.InSyncReplicas <= 1 {
+		add(Warning, "inSyncReplicas", "inSyncReplicas=2",
+			"with inSyncReplicas=1 the replica group cannot fail over: only the master is sure to have every acknowledged message, "+
+				"so an election waits for it to return")
+	}
+	if k.MinInSyncReplicas > k.InSyncReplicas && !allAck {
 		effect := "minInSyncReplicas has no effect here"
 		switch {
 		case k.ControllerMode:
-			effect = fmt.Sprintf("sends are refused while the sync-state set has fewer than %d members", k.MinInSyncReplicas)
+			effect = fmt.Sprintf("sends are refused while the SyncStateSet has fewer than %d members", k.MinInSyncReplicas)
 		case k.SlaveActingMaster && k.AutoInSyncReplicas:
 			effect = fmt.Sprintf("every send needs %d copies, not %d", k.MinInSyncReplicas, k.InSyncReplicas)
 		}
@@ -140,9 +146,9 @@ func lintCounts(k Keys, add adder) {
 
 func cannotBeMet(k Keys) string {
 	if k.SlaveActingMaster {
-		return "sends are refused unless more replicas are alive than the group is said to have"
+		return "sends are refused unless more than totalReplicas brokers are running"
 	}
-	return "sends time out with FLUSH_SLAVE_TIMEOUT unless more replicas follow than the group is said to have"
+	return "sends time out with FLUSH_SLAVE_TIMEOUT unless more than totalReplicas brokers are running"
 }
 
 func lintSwitches(k Keys, add adder) {
@@ -153,22 +159,23 @@ func lintSwitches(k Keys, add adder) {
 	}
 	if static && k.BrokerRole == "SYNC_MASTER" && k.InSyncReplicas == 1 {
 		add(Warning, "inSyncReplicas", "totalReplicas=2\ninSyncReplicas=2",
-			"SYNC_MASTER with inSyncReplicas=1 waits for no replica: one copy is enough for an OK since RocketMQ 5")
+			"SYNC_MASTER with inSyncReplicas=1 waits for no replica: one copy is enough for SEND_OK since RocketMQ 5")
 	}
 	if static && k.Duplication && k.BrokerRole == "SYNC_MASTER" && k.InSyncReplicas > 1 {
 		add(Warning, "duplicationEnable", "duplicationEnable=false",
-			"duplicationEnable says that the log is copied by other means: no send waits for a replica, and inSyncReplicas=%d has no effect", k.InSyncReplicas)
+			"duplicationEnable declares external replication: no send waits for a replica, and inSyncReplicas=%d has no effect", k.InSyncReplicas)
 	}
 	switch {
 	case k.AutoInSyncReplicas && k.ControllerMode:
 		add(Error, "enableAutoInSyncReplicas", "enableAutoInSyncReplicas=false",
-			"enableAutoInSyncReplicas has no effect in Controller mode: who is missing leaves the sync-state set, and minInSyncReplicas is its floor")
+			"enableAutoInSyncReplicas has no effect in Controller mode: "+
+				"sends are refused while fewer than minInSyncReplicas members of the SyncStateSet are connected and caught up")
 	case k.AutoInSyncReplicas && !k.SlaveActingMaster:
 		add(Error, "enableAutoInSyncReplicas", "enableSlaveActingMaster=true", "enableAutoInSyncReplicas has no effect without enableSlaveActingMaster")
 	}
 	if static && k.MinInSyncReplicas > 1 && k.MinInSyncReplicas <= k.InSyncReplicas && (!k.SlaveActingMaster || !k.AutoInSyncReplicas) {
 		add(Warning, "minInSyncReplicas", "enableSlaveActingMaster=true\nenableAutoInSyncReplicas=true",
-			"minInSyncReplicas=%d has no effect: it is the floor of a degradation that only enableAutoInSyncReplicas with enableSlaveActingMaster allows", k.MinInSyncReplicas)
+			"minInSyncReplicas=%d has no effect without both enableAutoInSyncReplicas and enableSlaveActingMaster", k.MinInSyncReplicas)
 	}
 	if static && k.BrokerRole == "ASYNC_MASTER" && strings.EqualFold(k.ReplicaAck, "durable") {
 		add(Warning, "replicaAck", "brokerRole=SYNC_MASTER", "replicaAck=durable has no effect on ASYNC_MASTER, which waits for no replica's acknowledgement")
@@ -180,7 +187,7 @@ func lintSwitches(k Keys, add adder) {
 		add(Warning, "allAckInSyncStateSet", "", "allAckInSyncStateSet has no effect outside Controller mode")
 	}
 	if k.ControllerMode && k.SlaveActingMaster {
-		add(Note, "enableSlaveActingMaster", "", "in Controller mode the Controller's rules decide; enableSlaveActingMaster decides nothing about acknowledgements")
+		add(Note, "enableSlaveActingMaster", "", "enableSlaveActingMaster does not affect acknowledgements in Controller mode")
 	}
 	if k.ControllerMode && strings.EqualFold(k.ReplicaAck, "received") {
 		add(Error, "replicaAck", "replicaAck=durable", "Controller mode acknowledges only what replicas have fsynced: the broker refuses to start with replicaAck=received")
@@ -189,32 +196,32 @@ func lintSwitches(k Keys, add adder) {
 
 // Effective says in one line what an OK means under k.
 func Effective(k Keys) string {
-	own := "the master's operating system has it"
+	own := "in the page cache"
 	if strings.EqualFold(k.FlushDiskType, "SYNC_FLUSH") {
-		own = "the master's disk has it"
+		own = "on disk"
 	}
 	policy := k.policy()
 	need, least := k.Copies()
 	switch {
 	case !k.ControllerMode && k.BrokerRole == "SLAVE":
-		return "effective: a replica takes no messages; what an OK means is decided by the keys of its master"
+		return "effective: a replica accepts no messages; its master's settings determine durability"
 	case need == 1 && !policy.AllInSyncSet:
-		return "effective: an OK means " + own
+		return "effective: master only, acknowledged once the message is " + own
 	case policy.AllInSyncSet:
-		return fmt.Sprintf("effective: every member of the sync-state set; refused below %d members", max(k.MinInSyncReplicas, 1))
+		return fmt.Sprintf("effective: every member of the SyncStateSet; refused below %d members", max(k.MinInSyncReplicas, 1))
 	case least < need:
 		return fmt.Sprintf("effective: master + any %d; may fall to %s", need-1, fall(least))
 	case policy.Mode == ha.ActingQuorum:
 		return fmt.Sprintf("effective: master + any %d; sends are refused when fewer are in sync", need-1)
 	case policy.Mode == ha.ControllerQuorum:
-		return fmt.Sprintf("effective: master + any %d of the sync-state set; refused below %d members", need-1, max(k.MinInSyncReplicas, 1))
+		return fmt.Sprintf("effective: master + any %d of the SyncStateSet; refused below %d members", need-1, max(k.MinInSyncReplicas, 1))
 	default:
-		return fmt.Sprintf("effective: master + any %d; sends time out when fewer follow", need-1)
+		return fmt.Sprintf("effective: master + any %d; sends time out when fewer replicas are connected", need-1)
 	}
 }
 
 // Copies is how many copies an OK means, and the least that it may fall to while replicas are missing; both are 1 where
-// no send waits for a replica. All members of a sync-state set are no number: Copies does not say so.
+// no send waits for a replica. All members of a SyncStateSet are no number: Copies does not say so.
 func (k Keys) Copies() (need, least int) {
 	need = max(k.InSyncReplicas, 1)
 	switch {

@@ -90,9 +90,9 @@ func TestATimeoutOfAReplicaIsWorthNoWarning(t *testing.T) {
 
 func TestEffectiveSaysWhatAnOKMeans(t *testing.T) {
 	for want, k := range map[string]Keys{
-		"effective: an OK means the master's operating system has it": Defaults(),
-		"effective: an OK means the master's disk has it":             keys(func(k *Keys) { k.FlushDiskType = "SYNC_FLUSH" }),
-		"effective: master + any 1; may fall to master only":          keys(func(k *Keys) { specification(k); k.BrokerRole = "SYNC_MASTER" }),
+		"effective: master only, acknowledged once the message is in the page cache": Defaults(),
+		"effective: master only, acknowledged once the message is on disk":           keys(func(k *Keys) { k.FlushDiskType = "SYNC_FLUSH" }),
+		"effective: master + any 1; may fall to master only":                         keys(func(k *Keys) { specification(k); k.BrokerRole = "SYNC_MASTER" }),
 		"effective: master + any 2; may fall to master + any 1": keys(func(k *Keys) {
 			specification(k)
 			k.BrokerRole = "SYNC_MASTER"
@@ -104,11 +104,11 @@ func TestEffectiveSaysWhatAnOKMeans(t *testing.T) {
 			k.BrokerRole = "SYNC_MASTER"
 			k.MinInSyncReplicas = 3 // the floor lifts what is asked for
 		}),
-		"effective: an OK means the master's disk has it ": keys(func(k *Keys) {
+		"effective: master only, acknowledged once the message is on disk ": keys(func(k *Keys) {
 			k.BrokerRole, k.FlushDiskType, k.InSyncReplicas, k.Duplication = "SYNC_MASTER", "SYNC_FLUSH", 2, true
 		}),
-		"effective: master + any 1; sends time out when fewer follow":            keys(func(k *Keys) { k.BrokerRole = "SYNC_MASTER"; k.InSyncReplicas = 2 }),
-		"effective: every member of the sync-state set; refused below 2 members": keys(func(k *Keys) { k.ControllerMode, k.AllAckInSyncStateSet, k.MinInSyncReplicas = true, true, 2 }),
+		"effective: master + any 1; sends time out when fewer replicas are connected": keys(func(k *Keys) { k.BrokerRole = "SYNC_MASTER"; k.InSyncReplicas = 2 }),
+		"effective: every member of the SyncStateSet; refused below 2 members":        keys(func(k *Keys) { k.ControllerMode, k.AllAckInSyncStateSet, k.MinInSyncReplicas = true, true, 2 }),
 	} {
 		require.Equal(t, strings.TrimSpace(want), Effective(k))
 	}

@@ -10,8 +10,8 @@ func Upgrade(k Keys, fourX bool) []Finding {
 	if !k.ControllerMode && k.BrokerRole == "SYNC_MASTER" && k.InSyncReplicas <= 1 {
 		all = append(all, Finding{
 			Severity: Warning, Key: "inSyncReplicas",
-			Text: "under RocketMQ 4 this SYNC_MASTER answered OK when a replica had the message as well; under 5 inSyncReplicas=1 " +
-				"decides and one copy is enough. The role still says SYNC_MASTER, and nothing else tells",
+			Text: "in RocketMQ 4 a SYNC_MASTER returned SEND_OK once a replica also had the message; in 5, inSyncReplicas=1 " +
+				"applies and one copy is enough, although the role is unchanged",
 			Remedy: "totalReplicas=2\ninSyncReplicas=2\n" +
 				"# a group of three, any one replica as RocketMQ 4 waited for:  totalReplicas=3  inSyncReplicas=2\n" +
 				"# a group of three, every replica:                             totalReplicas=3  inSyncReplicas=3",
@@ -20,7 +20,7 @@ func Upgrade(k Keys, fourX bool) []Finding {
 	if k.DLedger {
 		all = append(all, Finding{
 			Severity: Warning, Key: "enableDLegerCommitLog", Remedy: "enableDLegerCommitLog=false",
-			Text: "DLedger's CommitLog is another format that this broker does not write; move the group to Controller mode",
+			Text: "DLedger's CommitLog format is not supported; move the group to Controller mode",
 		})
 	}
 	if k.HaSlaveFallbehindMax != "" && !k.GapSet {
@@ -29,8 +29,8 @@ func Upgrade(k Keys, fourX bool) []Finding {
 	if k.BrokerRole == "SYNC_MASTER" {
 		all = append(all, Finding{
 			Severity: Note, Key: "compatSlaveNotAvailable",
-			Text: "RocketMQ 4 answered SLAVE_NOT_AVAILABLE when no replica was near; 5 never does, it waits and answers " +
-				"FLUSH_SLAVE_TIMEOUT. compatSlaveNotAvailable=4x brings the old answer back",
+			Text: "RocketMQ 4 returned SLAVE_NOT_AVAILABLE when no replica was in sync; 5 waits and returns " +
+				"FLUSH_SLAVE_TIMEOUT. compatSlaveNotAvailable=4x restores the old result",
 		})
 	}
 	return all

@@ -32,7 +32,7 @@ func (k *Keeper) act(ctx context.Context) error {
 		k.notTaken = err
 		k.mu.Unlock()
 		if err != nil {
-			k.deps.Logger.Error("role not taken", "error", err)
+			k.deps.Logger.Error("cannot switch to the assigned role", "error", err)
 			time.AfterFunc(time.Second, func() { kick(k.turn) })
 		}
 		if stop = next; stop == nil {
@@ -62,7 +62,7 @@ func (k *Keeper) Succession(ctx context.Context) error {
 		return !waits
 	})
 	if missing != "" {
-		k.deps.Logger.Warn("this broker stops as master and nobody can take over", "missing", missing)
+		k.deps.Logger.Warn("master is stopping and no replica can take over", "missing", missing)
 	}
 	return nil
 }
@@ -87,9 +87,9 @@ func (k *Keeper) successorMissing() (waits bool, missing string) {
 	}
 	switch {
 	case set.Size() > 1:
-		return false, fmt.Sprintf("no other member of the sync-state set %v is connected", set.IDs())
+		return false, fmt.Sprintf("no other member of the SyncStateSet %v is connected", set.IDs())
 	case connected > 0:
-		return true, fmt.Sprintf("%d replica(s) are connected and not in the sync-state set yet", connected)
+		return true, fmt.Sprintf("%d replica(s) are connected but not in the SyncStateSet yet", connected)
 	case copies != 1: // then this broker alone acknowledges nothing, or has replicas that are to come
 		return true, "no replica is connected"
 	}
@@ -134,10 +134,10 @@ func (k *Keeper) release(ctx context.Context, a ha.Authority) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), handOverMax)
 	defer cancel()
 	if err := k.deps.Controllers.Release(ctx, a); err != nil {
-		k.deps.Logger.Warn("lease not given back: a successor waits for its end", "error", err)
+		k.deps.Logger.Warn("cannot release the lease; the next master must wait for it to expire", "error", err)
 		return
 	}
-	k.deps.Logger.Info("lease given back", "master_epoch", int32(a.Epoch))
+	k.deps.Logger.Info("lease released", "master_epoch", int32(a.Epoch))
 }
 
 // succeeded reports whether so many replicas of the set at least have everything on their disks. All that are connected are
@@ -169,7 +169,7 @@ func (k *Keeper) begin(ctx context.Context) (stop func(), err error) {
 	k.deps.Server.Reset(why)
 	switch v.Master {
 	case group.NoMaster:
-		k.deps.Logger.Info("the group has no master", "master_epoch", int32(v.Epoch), "reason", why)
+		k.deps.Logger.Info("the replica group has no master", "master_epoch", int32(v.Epoch), "reason", why)
 		kick(k.soon)
 		return nil, nil
 	case id:
@@ -182,11 +182,11 @@ func (k *Keeper) begin(ctx context.Context) (stop func(), err error) {
 func turned(v group.View, promised ha.MasterEpoch) error {
 	switch {
 	case promised > v.Epoch:
-		return fmt.Errorf("this broker obeys no epoch below %d: its election is under way or due", promised)
+		return fmt.Errorf("this broker rejects epochs below %d; the election for that epoch is pending", promised)
 	case v.Master == group.NoMaster:
-		return fmt.Errorf("the group has no master since epoch %d", v.Epoch)
+		return fmt.Errorf("the replica group has had no master since epoch %d", v.Epoch)
 	}
-	return fmt.Errorf("broker %d is master under epoch %d", v.Master, v.Epoch)
+	return fmt.Errorf("broker %d is master in epoch %d", v.Master, v.Epoch)
 }
 
 // lead makes this broker the master of an epoch, in the order of HA.md §5.2: it never writes under an epoch twice, its log
@@ -197,13 +197,13 @@ func (k *Keeper) lead(ctx context.Context, v group.View) (stop func(), err error
 		return nil, err
 	}
 	if err := log.WriteFailed(); err != nil {
-		return nil, fmt.Errorf("the store takes no writes: %w", err)
+		return nil, fmt.Errorf("the store is not writable: %w", err)
 	}
 	if err := k.promise.lead(v.Epoch); err != nil {
 		return nil, err
 	}
 	if err := log.ReadyToAppend(); err != nil {
-		return nil, fmt.Errorf("prepare the log for writes: %w", err)
+		return nil, fmt.Errorf("prepare the CommitLog for writes: %w", err)
 	}
 	start := log.Appended().Load()
 	if log.History().Last() < v.Epoch {
@@ -214,7 +214,12 @@ func (k *Keeper) lead(ctx context.Context, v group.View) (stop func(), err error
 	policy := k.wanted()
 	term, err := replication.NewTerm(replication.Config{
 		Authority: ha.Authority{BrokerID: k.id, Epoch: v.Epoch}, Set: v.Set, SyncFlush: policy.SyncFlush, Durable: true, Sync: true,
-		Quorum: policy.Quorum, Lease: k.cfg.Leased(), Clock: k.deps.Clock, Changed: k.deps.Changed,
+		Quorum: policy.Quorum, Lease: k.cfg.Leased(), Clock: k.deps.Clock, Changed: k.deps.Changed, EarlyElection: k.cfg.early(),
+		ReplicaLost: func() {
+			if policy.Quorum.AllInSyncSet { // every send waits until it has left the set
+				kick(k.check)
+			}
+		},
 	}, log)
 	if err != nil {
 		return nil, err
@@ -225,13 +230,11 @@ func (k *Keeper) lead(ctx context.Context, v group.View) (stop func(), err error
 	}
 	a := term.Authority()
 	if !k.enter(term, set, policy, v) {
-		term.End(errors.New("the role changed meanwhile"))
+		term.End(errors.New("the role changed during the switch"))
 		return nil, nil
 	}
 	k.deps.Logger.Info("master", "master_epoch", int32(v.Epoch), "from", start, "sync_state_set", v.Set.IDs())
-	return k.run(ctx, func(ctx context.Context) error {
-		return errors.Join(k.duties.Master(ctx, a), term.Run(ctx))
-	}), nil
+	return k.run(ctx, term.Run, func(ctx context.Context) error { return k.duties.Master(ctx, a) }), nil
 }
 
 // enter makes term the one in force, unless the role has changed since v.
@@ -242,6 +245,7 @@ func (k *Keeper) enter(term *replication.Term, set *group.SyncState, policy Poli
 		return false
 	}
 	k.masterships++
+	k.began = k.deps.Clock()
 	k.mistaken.Store(0)
 	k.term, k.count = term, group.NewAckCount(policy.copies())
 	k.obey()
@@ -281,8 +285,8 @@ func (k *Keeper) run(ctx context.Context, parts ...func(context.Context) error) 
 	var wg sync.WaitGroup
 	for _, part := range parts {
 		wg.Go(func() {
-			if err := part(ctx); err != nil && ctx.Err() == nil {
-				k.deps.Logger.Error("what this role does ended early", "error", err)
+			if err := part(ctx); err != nil && !errors.Is(err, ctx.Err()) && !errors.Is(err, context.Cause(ctx)) {
+				k.deps.Logger.Error("background task of the broker's role failed", "error", err)
 			}
 		})
 	}

@@ -1,6 +1,7 @@
 package authority
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,17 +35,19 @@ func (k *Keeper) beat(ctx context.Context) error {
 func (k *Keeper) beatOnce(ctx context.Context) (again time.Duration, err error) {
 	h := k.heartbeat()
 	sent := k.deps.Clock()
-	beat, cancel := context.WithTimeout(ctx, k.interval())
+	period, timeout := k.beatTiming()
+	beat, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	a, err := k.deps.Controllers.Heartbeat(beat, h)
 	k.heard(a, err)
 	if err != nil {
 		err = k.unanswered(ctx, err)
-		return max(0, k.interval()-(k.deps.Clock()-sent)), err
+		return max(0, period-(k.deps.Clock()-sent)), err
 	}
 	k.answered(ctx, a, sent)
 	k.drainTold(h, a)
-	return max(0, k.interval()-(k.deps.Clock()-sent)), nil
+	period, _ = k.beatTiming() // a first lease may have shortened it
+	return max(0, period-(k.deps.Clock()-sent)), nil
 }
 
 // unanswered does what a refusal asks for. An id that is known at another address was taken while this broker was silent:
@@ -54,7 +57,7 @@ func (k *Keeper) unanswered(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	k.deps.Logger.Debug("heartbeat not answered", "error", err)
+	k.deps.Logger.Debug("Controller heartbeat failed", "error", err)
 	if !errors.Is(err, ErrNotKnown) {
 		return nil
 	}
@@ -65,7 +68,7 @@ func (k *Keeper) unanswered(ctx context.Context, err error) error {
 		return err
 	}
 	if err != nil && ctx.Err() == nil {
-		k.deps.Logger.Warn("this broker's heartbeats do not count", "error", err)
+		k.deps.Logger.Warn("the Controller rejects this broker's heartbeats", "error", err)
 		k.askedFor(err)
 	}
 	return nil
@@ -81,7 +84,7 @@ func (k *Keeper) answered(ctx context.Context, a Answer, sent time.Duration) {
 	}
 	if a.Ballot > 0 {
 		if err := k.fence(ctx, a.Ballot); err != nil {
-			k.deps.Logger.Error("the epoch of an election is not promised", "master_epoch", int32(a.Ballot), "error", err)
+			k.deps.Logger.Error("cannot persist the promised election epoch", "master_epoch", int32(a.Ballot), "error", err)
 		}
 	}
 }
@@ -114,7 +117,7 @@ func (k *Keeper) heartbeat() Heartbeat {
 	case log.DiskFull() != nil:
 		h.Ails = "its disk is full"
 	case limit > 0 && stands > limit && !k.irreplaceable():
-		h.Ails = "its disk takes nothing"
+		h.Ails = "its disk is stalled"
 	}
 	h.FlushedEpoch, h.FlushedEnd = group.Stands(log.History(), flushed)
 	return h
@@ -137,13 +140,13 @@ func (k *Keeper) install(g ha.LeaseGrant, sent time.Duration) {
 	now := k.deps.Clock()
 	until, err := k.member.Grant(g, sent, now)
 	if err != nil {
-		k.deps.Logger.Warn("lease not taken", "error", err)
+		k.deps.Logger.Warn("cannot accept the lease", "error", err)
 		return
 	}
 	if k.until == 0 {
-		k.deps.Logger.Info("writes are open", "master_epoch", int32(k.term.Authority().Epoch), "lease", until-now)
+		k.deps.Logger.Info("master is accepting writes", "master_epoch", int32(k.term.Authority().Epoch), "lease", until-now)
 	}
-	k.until = until
+	k.until, k.renewed = until, renewals{previous: cmp.Or(k.renewed.last, sent), last: sent}
 	k.term.Extend(until, g.Terms.EffectBudget)
 }
 
@@ -167,7 +170,7 @@ func (k *Keeper) fenceRole(e ha.MasterEpoch) (ended ha.Authority, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	term := k.term
-	err = k.take(k.member.Fence(e), fmt.Errorf("an election for epoch %d is under way", e))
+	err = k.take(k.member.Fence(e), fmt.Errorf("an election for epoch %d is in progress", e))
 	if term != nil && k.term == nil {
 		ended = term.Authority()
 	}

@@ -11,11 +11,11 @@ import (
 
 // Errors that a Controller answers with and that mean something here. Match with errors.Is.
 var (
-	ErrIDTaken      = errors.New("the broker id is another broker's")                // CONTROLLER_BROKER_ID_INVALID
-	ErrNotKnown     = errors.New("the Controller does not know this broker")         // 2008, 2010: register anew
-	ErrElected      = errors.New("the Controller has no master for this group yet")  // an election is under way or failed
-	ErrNotCommitted = errors.New("the Controller refused the change")                // surely not in force
-	ErrNoLeader     = errors.New("no Controller that can be reached says who leads") // outcome unknown where a change was asked
+	ErrIDTaken      = errors.New("the broker id belongs to another broker")                 // CONTROLLER_BROKER_ID_INVALID
+	ErrNotKnown     = errors.New("this broker is unknown to the Controller")                // 2008, 2010: register anew
+	ErrElected      = errors.New("the Controller has no master for this replica group yet") // an election is under way or failed
+	ErrNotCommitted = errors.New("the Controller rejected the change")                      // surely not in force
+	ErrNoLeader     = errors.New("no reachable Controller reports a leader")                // outcome unknown where a change was asked
 )
 
 // Controllers is the Controller as one broker asks it: whoever leads among the addresses that are configured. Answers are
@@ -84,7 +84,7 @@ type Config struct {
 	HeartbeatTimeout time.Duration `conf:"controllerHeartBeatTimeoutMills,ms" bounds:"1000..3600000"`
 	MetadataPeriod   time.Duration `conf:"syncBrokerMetadataPeriod,ms" bounds:"100..600000"`
 	CheckSetPeriod   time.Duration `conf:"checkSyncStateSetPeriod,ms" bounds:"50..600000"`
-	Lag              time.Duration `conf:"haMaxTimeSlaveNotCatchup,ms" bounds:"100..3600000"`
+	Lag              time.Duration `conf:"haMaxTimeSlaveNotCatchup,ms" bounds:"100..2147483647"`
 	ElectionPriority int32         `conf:"brokerElectionPriority" bounds:"0..2147483647"`
 	AsyncLearner     bool          `conf:"asyncLearner"`
 	FromLastFile     bool          `conf:"syncFromLastFile"`
@@ -92,6 +92,11 @@ type Config struct {
 	// PassOn is ours: for so long clients may take a broker for the master that was it, or that starts anew, and it asks the new
 	// master for them. One that is told to stop hands over first, and stays as long while it has clients. 0: it refuses them.
 	PassOn time.Duration `conf:"passOnMillis,ms" bounds:"0..600000"`
+
+	// EarlyElection lets the Controllers replace this broker as master before its lease expires: when its heartbeat connection
+	// closes, or after EarlySilence without a heartbeat. Neither may change while the process runs (ADR 0019).
+	EarlyElection bool          `conf:"enableEarlyElection"`
+	EarlySilence  time.Duration `conf:"earlyElectionSilenceMillis,ms" bounds:"200..3600000"`
 }
 
 // Leased reports whether this broker writes under leases only.
@@ -104,6 +109,7 @@ func DefaultConfig() Config {
 	return Config{
 		Heartbeat: time.Second, HeartbeatTimeout: 10 * time.Second, MetadataPeriod: 5 * time.Second,
 		CheckSetPeriod: 5 * time.Second, Lag: 15 * time.Second, ElectionPriority: 1<<31 - 1, Lease: leaseRequired,
+		EarlyElection: true, EarlySilence: 2 * time.Second,
 		PassOn: 35 * time.Second, // RocketMQ's clients look for a new master every 30 s
 	}
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrDraining refuses writes while another broker of the group takes over.
-var ErrDraining = errors.New("this broker is drained: another of its group takes over")
+var ErrDraining = errors.New("broker drained; another broker of the replica group takes over")
 
 // Bounds of a drain.
 const (
@@ -48,7 +48,7 @@ func (k *Keeper) Resume() {
 	k.drained = false
 	k.away.Store(false)
 	k.mu.Unlock()
-	k.deps.Logger.Info("this broker may be elected again")
+	k.deps.Logger.Info("broker is eligible for election again")
 	kick(k.hurry)
 }
 
@@ -58,7 +58,7 @@ func (k *Keeper) Resume() {
 // know so; where an election had counted it before, it hands over what it was elected to.
 func (k *Keeper) Drain(ctx context.Context) (closed time.Duration, err error) {
 	if !k.draining.TryLock() {
-		return 0, errors.New("this broker is being drained already")
+		return 0, errors.New("a drain of this broker is already in progress")
 	}
 	defer k.draining.Unlock()
 	return k.handOn(ctx)
@@ -86,7 +86,7 @@ func (k *Keeper) handBack(ctx context.Context) {
 		return
 	}
 	if _, err := k.handOn(ctx); err != nil && ctx.Err() == nil {
-		k.deps.Logger.Warn("this broker was drained, was elected all the same, and is not drained any more", "error", err)
+		k.deps.Logger.Warn("drained broker was elected master; the drain is canceled", "error", err)
 		k.Resume()
 	}
 }
@@ -110,7 +110,7 @@ func (k *Keeper) handOn(ctx context.Context) (closed time.Duration, err error) {
 		if elected {
 			if closed, err = k.handOn(ctx); err != nil {
 				k.Resume()
-				err = fmt.Errorf("an election had counted this broker already and made it master: %w", err)
+				err = fmt.Errorf("an election already in progress made this broker master: %w", err)
 			}
 		}
 		return closed, err
@@ -120,7 +120,7 @@ func (k *Keeper) handOn(ctx context.Context) (closed time.Duration, err error) {
 	if !k.awaitSuccessor(within, term, began) {
 		k.away.Store(false)
 		term.Open()
-		return 0, fmt.Errorf("no replica had everything within %s: this broker goes on as master", drainMax)
+		return 0, fmt.Errorf("no replica caught up within %s; this broker remains master", drainMax)
 	}
 	k.mu.Lock()
 	k.drained = true
@@ -131,7 +131,7 @@ func (k *Keeper) handOn(ctx context.Context) (closed time.Duration, err error) {
 	k.release(ctx, a)
 	if !k.awaitElection(ctx, a.Epoch) {
 		k.Resume() // better this one than none
-		return 0, fmt.Errorf("no other broker was elected within %s, and this one may be again; quorate controllers status names whom the election waits for", successorMax)
+		return 0, fmt.Errorf("no other broker was elected within %s, so this broker is eligible again; run quorate controllers status to see what blocks the election", successorMax)
 	}
 	k.mu.Lock()
 	k.handedOver = k.deps.Clock()
@@ -155,7 +155,7 @@ func (k *Keeper) Farewell(ctx context.Context) error {
 	k.mu.Unlock()
 	if master {
 		if _, err := k.Drain(ctx); err != nil {
-			k.deps.Logger.Warn("clients notice that this broker stops", "reason", err)
+			k.deps.Logger.Warn("graceful switchover failed; clients may see errors during shutdown", "reason", err)
 			return nil
 		}
 	}
@@ -165,7 +165,7 @@ func (k *Keeper) Farewell(ctx context.Context) error {
 	if !k.away.Load() || left <= 0 {
 		return nil
 	}
-	k.deps.Logger.Info("stops once clients know the new master", "clients", k.deps.Clients(), "within", left)
+	k.deps.Logger.Info("delaying shutdown until clients discover the new master", "clients", k.deps.Clients(), "within", left)
 	await(ctx, left, func() bool { return !relied() })
 	return nil
 }
@@ -193,7 +193,7 @@ func (k *Keeper) beginDrain() (*replication.Term, error) {
 			return k.term, nil
 		}
 	}
-	return nil, fmt.Errorf("no replica of the sync-state set %v is connected: nobody could take over", set.IDs())
+	return nil, fmt.Errorf("no replica in the SyncStateSet %v is connected, so none can take over", set.IDs())
 }
 
 // drainTold notes that the Controllers know of a drain, and under which epoch they had a master then. While an election is under
@@ -221,8 +221,8 @@ func (k *Keeper) passedOver(ctx context.Context) (elected bool, err error) {
 		return elected, nil
 	}
 	k.Resume()
-	return false, fmt.Errorf("within %s it was not known that this broker is not elected, and it may be: no Controller that leads answered, or an election "+
-		"is under way that may have counted it; quorate controllers status names whom the election waits for", successorMax)
+	return false, fmt.Errorf("drain not confirmed within %s, so this broker may still be elected: the Controller leader did not respond, or an election "+
+		"that may include this broker is in progress; run quorate controllers status to see what blocks the election", successorMax)
 }
 
 // turning reports whether this broker was elected and is not master yet.

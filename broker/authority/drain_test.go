@@ -96,7 +96,7 @@ func TestADrainOfABrokerThatIsBecomingMasterWaitsForIt(t *testing.T) {
 			k.mu.Unlock()
 		})
 		_, err = k.Drain(t.Context())
-		require.ErrorContains(t, err, "nobody could take over")
+		require.ErrorContains(t, err, "none can take over")
 		require.False(t, k.drained)
 	})
 }
@@ -188,7 +188,7 @@ func TestADrainOfAReplicaIsOverOnceTheControllersKnow(t *testing.T) {
 			if c.known {
 				require.NoError(t, err, name)
 			} else {
-				require.ErrorContains(t, err, "it may be", name)
+				require.ErrorContains(t, err, "may still be elected", name)
 			}
 			require.Equal(t, c.known, k.isDrained(), name)
 			stop()
@@ -205,8 +205,8 @@ func TestADrainThatAnElectionOvertakesDoesNotEndWithADrainedMaster(t *testing.T)
 		k := replica(t, &told{})
 		time.AfterFunc(successorMax/2, func() { becomeMaster(t, k, 2) })
 		_, err := k.Drain(t.Context())
-		require.ErrorContains(t, err, "made it master")
-		require.ErrorContains(t, err, "nobody could take over")
+		require.ErrorContains(t, err, "made this broker master")
+		require.ErrorContains(t, err, "none can take over")
 		require.False(t, k.isDrained())
 
 		k = replica(t, &told{}) // elected after the drain has ended

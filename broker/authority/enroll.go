@@ -32,7 +32,7 @@ func (k *Keeper) enroll(ctx context.Context) error {
 		if failures >= quietly && wait > 0 {
 			level = slog.LevelWarn
 		}
-		k.deps.Logger.Log(ctx, level, "not registered at the Controller yet: this broker takes no messages", "error", err, "retry_in", wait)
+		k.deps.Logger.Log(ctx, level, "not registered with the Controller yet; sends are rejected", "error", err, "retry_in", wait)
 		failures++
 		select {
 		case <-ctx.Done():
@@ -56,7 +56,8 @@ func (k *Keeper) enrollOnce(ctx context.Context) error {
 		k.id, k.member = id, group.NewMember(id, k.promise.current())
 	}
 	k.mu.Unlock()
-	k.deps.Logger.Info("registered at the Controller", "broker_id", int64(id), "master", int64(v.Master), "master_epoch", int32(v.Epoch))
+	k.deps.Logger.Info("registered with the Controller", "broker_id", int64(id), "master", int64(v.Master), "master_epoch", int32(v.Epoch))
+	k.checkPolicy(v)
 	if v.Master == group.NoMaster {
 		return nil
 	}
@@ -74,7 +75,7 @@ func (k *Keeper) register(ctx context.Context, id ha.BrokerID, copies int) (grou
 	v, remembered, err := k.deps.Controllers.Register(ctx, Registration{ID: id, Copies: copies, Before: before, Incarnation: now})
 	switch {
 	case errors.Is(err, ErrIDTaken):
-		return v, fmt.Errorf("%w: %w. Remove %s: this broker joins with a new id, and gets from the master what it lacks", ErrCopied, err, k.identity.name)
+		return v, fmt.Errorf("%w: %w. Remove %s to rejoin with a new id and replicate missing data from the master", ErrCopied, err, k.identity.name)
 	case err != nil:
 		return v, fmt.Errorf("register broker %d: %w", id, err)
 	case remembered:
@@ -103,7 +104,7 @@ func (k *Keeper) renew(ctx context.Context) error {
 		case errors.Is(err, ErrCopied):
 			return err
 		case err != nil && ctx.Err() == nil:
-			k.deps.Logger.Info("a snapshot of this disk passes for this store a while longer", "error", err)
+			k.deps.Logger.Info("cannot renew store incarnation; detection of cloned stores is delayed", "error", err)
 		}
 	}
 }
@@ -119,7 +120,7 @@ func (k *Keeper) obtainID(ctx context.Context) (ha.BrokerID, error) {
 	}
 	if who.state == unregistered {
 		if who.id, err = k.deps.Controllers.NextBrokerID(ctx); err != nil {
-			return 0, fmt.Errorf("ask for a broker id: %w", err)
+			return 0, fmt.Errorf("request a broker id: %w", err)
 		}
 		who.code = fmt.Sprintf("%s;%d", k.addr, time.Now().UnixMilli())
 		if err := k.identity.apply(who.id, who.code); err != nil {
@@ -154,7 +155,7 @@ func (k *Keeper) watch(ctx context.Context) error {
 			return err
 		}
 		if err != nil && ctx.Err() == nil {
-			k.deps.Logger.Debug("the group is not known anew", "error", err)
+			k.deps.Logger.Debug("cannot refresh the replica group's state", "error", err)
 		}
 		if err != nil || k.View().Master == group.NoMaster {
 			wait = min(wait, time.Second)
@@ -186,6 +187,7 @@ func (k *Keeper) ask(ctx context.Context) error {
 	case err != nil:
 		return err
 	}
+	k.checkPolicy(v)
 	return k.learn(v)
 }
 

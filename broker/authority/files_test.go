@@ -66,14 +66,14 @@ func TestAnIdentityThatIsNotThisBrokersIsRefusedAndKept(t *testing.T) {
 	for name, c := range map[string]struct{ content, temp, what, remedy string }{
 		"another cluster":       {content: "d#b#3", what: `belongs to broker "b" of cluster "d"`, remedy: "correct brokerName or brokerClusterName"},
 		"another name":          {content: "c#x#3", what: `belongs to broker "x" of cluster "c"`, remedy: "correct brokerName or brokerClusterName"},
-		"no id":                 {content: "c#b", what: `is damaged: "c#b" has not the form cluster#broker#id`, remedy: restore},
-		"an id that is none":    {content: "c#b#x", what: `is damaged: "x" is no id`, remedy: restore},
-		"id 0":                  {content: "c#b#0", what: `is damaged: "0" is no id`, remedy: restore},
+		"no id":                 {content: "c#b", what: `is damaged: "c#b" does not match the format cluster#broker#id`, remedy: restore},
+		"an id that is none":    {content: "c#b#x", what: `is damaged: invalid broker id "x"`, remedy: restore},
+		"id 0":                  {content: "c#b#0", what: `is damaged: invalid broker id "0"`, remedy: restore},
 		"empty":                 {content: "", what: "is damaged: it is empty", remedy: restore},
 		"blank":                 {content: " \n", what: "is damaged: it is empty", remedy: restore},
-		"too long":              {content: strings.Repeat("x", identityMax+1), what: "is damaged: it has 4097 bytes", remedy: restore},
+		"too long":              {content: strings.Repeat("x", identityMax+1), what: "is damaged: unexpected size of 4097 bytes", remedy: restore},
 		"empty, being applied":  {temp: "\n", what: "is damaged: it is empty", remedy: "remove it"},
-		"cut, while it applied": {temp: "c#b#3", what: `"c#b#3" has not the form cluster#broker#id#checkCode`, remedy: "remove it"},
+		"cut, while it applied": {temp: "c#b#3", what: `"c#b#3" does not match the format cluster#broker#id#checkCode`, remedy: "remove it"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fsys, file, content := newDisk(t), "/s/brokerIdentity", c.content

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrIdentity refuses an identity file that is another broker's or says nothing. The file is left as it is.
-var ErrIdentity = errors.New("the store's identity file is refused")
+var ErrIdentity = errors.New("invalid broker identity file")
 
 const (
 	identityMax = 4 << 10 // bytes of an identity file
@@ -72,7 +72,7 @@ func (f *identityFile) read(name string, fields int) (identity, error) {
 		return identity{}, err
 	}
 	if at.Size > identityMax {
-		return identity{}, f.damaged(name, fields, fmt.Sprintf("it has %d bytes", at.Size))
+		return identity{}, f.damaged(name, fields, fmt.Sprintf("unexpected size of %d bytes", at.Size))
 	}
 	content, err := vfs.ReadFile(f.fsys, name)
 	if err != nil {
@@ -88,14 +88,14 @@ func (f *identityFile) parse(name, content string, fields int) (identity, error)
 	case text == "":
 		return identity{}, f.damaged(name, fields, "it is empty")
 	case len(parts) != fields:
-		return identity{}, f.damaged(name, fields, fmt.Sprintf("%q has not the form %s", text, identityForm(fields)))
+		return identity{}, f.damaged(name, fields, fmt.Sprintf("%q does not match the format %s", text, identityForm(fields)))
 	case parts[0] != f.cluster || parts[1] != f.broker:
-		return identity{}, fmt.Errorf("%w: %s belongs to broker %q of cluster %q, the configuration says %q of %q; "+
+		return identity{}, fmt.Errorf("%w: %s belongs to broker %q of cluster %q, but the configuration has %q of %q; "+
 			"correct brokerName or brokerClusterName, or give this broker a store of its own", ErrIdentity, name, parts[1], parts[0], f.broker, f.cluster)
 	}
 	id, err := strconv.ParseInt(parts[2], 10, 64)
 	if err != nil || id < 1 {
-		return identity{}, f.damaged(name, fields, fmt.Sprintf("%q is no id, which is 1 or more", parts[2]))
+		return identity{}, f.damaged(name, fields, fmt.Sprintf("invalid broker id %q: must be at least 1", parts[2]))
 	}
 	who := identity{id: ha.BrokerID(id)}
 	if fields == 4 {
@@ -113,10 +113,10 @@ func identityForm(fields int) string {
 
 // damaged says what to do about a file that does not tell whose the store is.
 func (f *identityFile) damaged(name string, fields int, what string) error {
-	remedy := fmt.Sprintf("write the line %s#%s#ID into it, with the id that this store had: this broker's log has it (registered at the Controller), "+
-		"and quorate controllers status those of the group. Remove the file only where the store is empty: it gets a new id then", f.cluster, f.broker)
+	remedy := fmt.Sprintf("write the line %s#%s#ID into it with this store's previous id: search the broker log for \"registered\", "+
+		"or list the ids with quorate controllers status. Remove the file only if the store is empty; the broker then gets a new id", f.cluster, f.broker)
 	if fields == 4 {
-		remedy = "remove it: this broker asks for an id anew, and has stored nothing under the one that the file named"
+		remedy = "remove it to request a new id; no data was stored under the id in that file"
 	}
 	return fmt.Errorf("%w: %s is damaged: %s; %s", ErrIdentity, name, what, remedy)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // ErrCopied refuses a store that has another's id: it was copied from it, or is a backup, and lacks what that one acknowledged.
-var ErrCopied = errors.New("this store is not the one that its broker id belongs to")
+var ErrCopied = errors.New("the broker id belongs to a different store")
 
 // movedSuffix ends the name that an operator gives to the file of a store that was moved after a crash.
 const movedSuffix = "-moved"
@@ -61,7 +61,7 @@ func parseLife(text string) (l life, err error) {
 	var sum uint32
 	_, err = fmt.Sscanf(text, "%d %d %d %d %d %d %d %08x", &version, &l.id, &l.known, &l.asked, &l.born, &l.end, &l.promised, &sum)
 	if err != nil || version != lifeVersion || l.String() != strings.TrimSpace(text) {
-		return life{}, fmt.Errorf("%.200q says nothing", text)
+		return life{}, fmt.Errorf("invalid content %.200q", text)
 	}
 	return l, nil
 }
@@ -73,7 +73,7 @@ func (f *incarnation) open(who identity, identityName string, end int64, promise
 	}
 	l, moved, err := f.load()
 	if err != nil {
-		return fmt.Errorf("%s: %w; remove it and %s: this broker joins with a new id, and gets from the master what it lacks", f.name, err, identityName)
+		return fmt.Errorf("%s: %w; remove it and %s to rejoin with a new id and replicate missing data from the master", f.name, err, identityName)
 	}
 	if l.id != who.id {
 		return nil
@@ -85,9 +85,9 @@ func (f *incarnation) open(who identity, identityName string, end int64, promise
 		}
 	}
 	if !whole {
-		return fmt.Errorf("%w: it was copied while broker %d ran, or restored from a backup of then, and may lack what that one acknowledged since. "+
-			"Remove %s: this broker joins with a new id, and gets from the master what it lacks. Only where the store that it was copied from "+
-			"has not run since, and never will, rename %s to %s%s instead: then it is broker %d", ErrCopied, l.id, identityName, f.name, path.Base(f.name), movedSuffix, l.id)
+		return fmt.Errorf("%w: this store was copied or backed up while broker %d was running, and may lack messages acknowledged since. "+
+			"Remove %s to rejoin with a new id and replicate missing data from the master. Only if the original store "+
+			"has not run since and never will, rename %s to %s%s instead to continue as broker %d", ErrCopied, l.id, identityName, f.name, path.Base(f.name), movedSuffix, l.id)
 	}
 	f.last = l
 	return nil

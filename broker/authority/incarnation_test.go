@@ -76,7 +76,7 @@ func TestACopyIsNotTakenForItsOriginal(t *testing.T) {
 		copied := copied(t, fsys)
 		_, err := m.start(copied, end)
 		require.ErrorIs(t, err, ErrCopied)
-		require.ErrorContains(t, err, "Remove /s/brokerIdentity: this broker joins with a new id")
+		require.ErrorContains(t, err, "Remove /s/brokerIdentity to rejoin with a new id")
 		_, err = m.start(fsys.Kill(), 2*end)
 		require.NoError(t, err, "a crash is none")
 		_, err = m.start(copied, end)

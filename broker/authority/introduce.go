@@ -107,7 +107,7 @@ func (k *Keeper) introduceOne(ctx context.Context, id ha.BrokerID, epoch ha.Mast
 		return err
 	}
 	if addrs[id] == "" {
-		return fmt.Errorf("the Controllers know no broker %d", id)
+		return fmt.Errorf("broker %d is unknown to the Controllers", id)
 	}
 	return k.deps.Introduce(ctx, id, addrs[id], epoch)
 }
@@ -118,7 +118,7 @@ func (k *Keeper) introduced(guests *introductions, i *introduction) {
 		return
 	}
 	if i.err != nil {
-		k.deps.Logger.Warn("a replica stays outside the sync-state set without the tables of this master", "replica", int64(i.id), "error", i.err)
+		k.deps.Logger.Warn("replica cannot join the SyncStateSet until it has synced the master's metadata", "replica", int64(i.id), "error", i.err)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()

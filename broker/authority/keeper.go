@@ -21,17 +21,17 @@ import (
 
 // Why this broker may not write. Match with errors.Is.
 var (
-	ErrNotRegistered = errors.New("this broker is not registered at a Controller yet")
-	ErrNoMaster      = errors.New("the group has no master: an election is due")
-	ErrNotMaster     = errors.New("another broker is master of the group")
+	ErrNotRegistered = errors.New("this broker is not registered with a Controller yet")
+	ErrNoMaster      = errors.New("the replica group has no master: election pending")
+	ErrNotMaster     = errors.New("another broker is master of the replica group")
 	ErrTurning       = errors.New("this broker is becoming master")
-	errStopped       = errors.New("the broker stops")
+	errStopped       = errors.New("the broker is shutting down")
 )
 
 // ErrHistoryLost refuses a log that was written under epochs which nobody knows any more: an election would take it for older than
 // any other, whatever was acknowledged on the word of this disk.
-var ErrHistoryLost = errors.New("epochFileCheckpoint, which says under which epochs the log was written, is gone: put a copy back, or remove this " +
-	"broker's store to have the log copied anew; where no other broker has it, begin an empty file (printf '0\\n0\\n')")
+var ErrHistoryLost = errors.New("epochFileCheckpoint, the epoch history of the CommitLog, is missing: restore it from a backup, or remove this " +
+	"broker's store to replicate the log again; if no other broker has the log, create an empty history (printf '0\\n0\\n')")
 
 // Log is the store as a broker that may become master needs it (store.Store).
 type Log interface {
@@ -118,22 +118,26 @@ type Keeper struct {
 	// nobody else waits for that disk. It is taken before mu.
 	steps sync.Mutex
 
-	mu          sync.Mutex
-	policy      Policy            // as asked for; InSyncReplicas of a master is count's
-	count       group.AckCount    // while master
-	id          ha.BrokerID       // 0 before registration
-	member      *group.Member     // nil before registration
-	term        *replication.Term // while master
-	disk        group.Progress
-	until       time.Duration // the lease ends then, on Deps.Clock; 0: this mastership has had none
-	follower    *replication.Follower
-	contact     contact
-	notTaken    error // why the last attempt to become master failed
-	masterships int64
-	drained     bool           // it is not to be elected
-	told        bool           // the Controllers know that it is drained
-	toldEpoch   ha.MasterEpoch // of their master then
-	handedOver  time.Duration  // when it last did, on Deps.Clock
+	mu           sync.Mutex
+	policy       Policy            // as asked for; InSyncReplicas of a master is count's
+	count        group.AckCount    // while master
+	id           ha.BrokerID       // 0 before registration
+	member       *group.Member     // nil before registration
+	term         *replication.Term // while master
+	disk         group.Progress
+	until        time.Duration // the lease ends then, on Deps.Clock; 0: this mastership has had none
+	renewed      renewals
+	began        time.Duration // of the term, on Deps.Clock
+	deposedUntil time.Duration // see JustDeposed
+	mismatch     [2]int        // own and committed write quorum at the last comparison
+	follower     *replication.Follower
+	contact      contact
+	notTaken     error // why the last attempt to become master failed
+	masterships  int64
+	drained      bool           // it is not to be elected
+	told         bool           // the Controllers know that it is drained
+	toldEpoch    ha.MasterEpoch // of their master then
+	handedOver   time.Duration  // when it last did, on Deps.Clock
 
 	// setMu guards set alone. It is taken after mu, and never held while waiting writes are answered.
 	setMu sync.Mutex
@@ -209,7 +213,7 @@ func (k *Keeper) notMaster() error {
 	case k.member.View().Master == group.NoMaster:
 		return ErrNoMaster
 	case k.member.View().Master != k.id:
-		return fmt.Errorf("%w: broker %d under epoch %d", ErrNotMaster, k.member.View().Master, k.member.View().Epoch)
+		return fmt.Errorf("%w: broker %d in epoch %d", ErrNotMaster, k.member.View().Master, k.member.View().Epoch)
 	}
 	return ErrTurning
 }
@@ -241,7 +245,7 @@ func (k *Keeper) Awaited() (set ha.SyncStateSet) {
 // Run registers, then keeps role, lease and sync-state set until ctx ends. The broker reads and refuses writes meanwhile.
 func (k *Keeper) Run(ctx context.Context) error {
 	if !k.cfg.Leased() {
-		k.deps.Logger.Warn("UNFENCED: controllerLease=compat follows RocketMQ's rules, without leases and fences: a master that is cut off goes on writing, and what it acknowledged meanwhile can be lost")
+		k.deps.Logger.Warn("UNFENCED: controllerLease=compat follows RocketMQ's rules, without leases or fencing: a partitioned master keeps writing, and messages it acknowledges can be lost")
 	}
 	if err := k.enroll(ctx); err != nil {
 		if ctx.Err() != nil {
@@ -253,7 +257,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	g.Add("roles", k.act)
 	g.Add("heartbeats", k.beat)
 	g.Add("group", k.watch)
-	g.Add("sync-state set", k.keepSet)
+	g.Add("SyncStateSet", k.keepSet)
 	g.Add("drain", k.keepDrained)
 	g.Add("settled", k.settle)
 	g.Add("incarnation", k.renew)
@@ -261,7 +265,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		return err
 	}
 	if err := k.leaveOff(); err != nil {
-		k.deps.Logger.Warn("this store must stay where it is: a copy of it would not be taken for it", "error", err)
+		k.deps.Logger.Warn("cannot record the clean shutdown; do not move this store, because a copy would be rejected", "error", err)
 	}
 	return nil
 }
@@ -287,7 +291,7 @@ func (k *Keeper) Noticed(v group.View) {
 		if errors.Is(err, ErrNotRegistered) { // registration asks for all of it
 			level = slog.LevelDebug
 		}
-		k.deps.Logger.Log(context.Background(), level, "a Controller's notice is not obeyed", "error", err)
+		k.deps.Logger.Log(context.Background(), level, "cannot apply the Controller's role change notification", "error", err)
 		kick(k.soon)
 	}
 }
@@ -344,12 +348,16 @@ func (k *Keeper) endTerm(cause error) {
 		k.deps.Log.RequestFlush()
 		kick(k.owing)
 	}
-	k.term, k.until = nil, 0
-	k.mayBeMistaken()
+	if errors.Is(cause, errStopped) || k.mayForward() {
+		k.mayBeMistaken()
+	} else {
+		k.deposedUntil = k.deps.Clock() + deposedFor
+	}
+	k.term, k.until, k.renewed = nil, 0, renewals{}
 	k.setMu.Lock()
 	k.set = nil
 	k.setMu.Unlock()
-	k.deps.Logger.Warn("mastership over", "reason", cause)
+	k.deps.Logger.Warn("broker is no longer master", "reason", cause)
 }
 
 func kick(c chan struct{}) {

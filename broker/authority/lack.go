@@ -56,20 +56,20 @@ func (k *Keeper) Describe(s *protocol.HAState) {
 // lacks goes from what comes first in the life of a broker to what comes last. mu is held.
 func (k *Keeper) lacks(now time.Duration) (word, why string) {
 	if k.member == nil {
-		return protocol.LacksRegistration, because("not registered at a Controller yet", k.contact.asked)
+		return protocol.LacksRegistration, because("not registered with a Controller yet", k.contact.asked)
 	}
 	v := k.member.View()
 	switch {
 	case v.Master == group.NoMaster && k.member.Unsettled() > 0:
-		return protocol.LacksMaster, "the group has no master: its election hears of this broker once its disk has what this broker acknowledged in memory"
+		return protocol.LacksMaster, "the replica group has no master: this broker joins the election once it has flushed the messages it acknowledged from memory"
 	case v.Master == group.NoMaster && k.drained:
-		return protocol.LacksMaster, because("the group has no master, and this broker is drained: quorate drain --resume lets it be elected", k.contact.asked)
+		return protocol.LacksMaster, because("the replica group has no master, and this broker is drained: run quorate drain --resume to make it eligible", k.contact.asked)
 	case v.Master == group.NoMaster:
-		return protocol.LacksMaster, because("the group has no master", k.contact.asked)
+		return protocol.LacksMaster, because("the replica group has no master", k.contact.asked)
 	case v.Master != k.id:
-		return protocol.LacksRole, fmt.Sprintf("broker %d at %s is master under epoch %d", v.Master, v.MasterAddr, v.Epoch)
+		return protocol.LacksRole, fmt.Sprintf("broker %d at %s is master in epoch %d", v.Master, v.MasterAddr, v.Epoch)
 	case k.term == nil:
-		return protocol.LacksPromotion, because(fmt.Sprintf("this broker is becoming master under epoch %d", v.Epoch), k.notTaken)
+		return protocol.LacksPromotion, because(fmt.Sprintf("this broker is becoming master in epoch %d", v.Epoch), k.notTaken)
 	case k.cfg.Leased() && now >= k.until:
 		return protocol.LacksLease, k.noLease(now)
 	case k.term.Closed() != nil:
@@ -83,13 +83,13 @@ func (k *Keeper) noLease(now time.Duration) string {
 	c := &k.contact
 	switch {
 	case c.unleased != "":
-		return fmt.Sprintf("the Controller at %s grants no write leases, it is RocketMQ's: controllerLease=compat follows its rules, without fencing", c.unleased)
+		return fmt.Sprintf("the Controller at %s is a RocketMQ Controller and grants no write leases; set controllerLease=compat to run without fencing", c.unleased)
 	case c.failed != nil && c.heard:
-		return because(fmt.Sprintf("no Controller that leads has answered for %s", (now-c.at).Round(100*time.Millisecond)), c.failed)
+		return because(fmt.Sprintf("no response from a Controller leader for %s", (now-c.at).Round(100*time.Millisecond)), c.failed)
 	case c.failed != nil:
-		return because("no Controller that leads has answered yet", c.failed)
+		return because("no response from a Controller leader yet", c.failed)
 	}
-	return "the Controllers answer and grant no lease yet: one of the last master may still live, or they have elected anew"
+	return "the Controllers have not granted a lease yet: the previous master's lease may still be valid, or another master was elected"
 }
 
 func because(what string, err error) string {

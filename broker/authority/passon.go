@@ -19,7 +19,9 @@ const passOnMax = time.Minute
 var passedOn = []protocol.RequestCode{
 	protocol.CodeSendMessage, protocol.CodeSendMessageV2, protocol.CodeSendBatchMessage, protocol.CodeConsumerSendMsgBack,
 	protocol.CodeEndTransaction, protocol.CodePullMessage, protocol.CodeLitePullMessage, protocol.CodeLockBatchMQ, protocol.CodeUnlockBatchMQ,
-	protocol.CodeQueryConsumerOffset, protocol.CodeUpdateConsumerOffset,
+	protocol.CodeQueryConsumerOffset, protocol.CodeUpdateConsumerOffset, protocol.CodeRecallMessage,
+	protocol.CodePopMessage, protocol.CodeAckMessage, protocol.CodeBatchAckMessage, protocol.CodeChangeMessageInvisibleTime,
+	protocol.CodeNotification, protocol.CodePeekMessage, protocol.CodePollingInfo,
 }
 
 // PassOn makes routes whose requests go to the group's master while this broker is drained, and for Config.PassOn after it was
@@ -53,13 +55,13 @@ func (k *Keeper) mayBeMistaken() {
 // send from before the append, or of a pull, after which RocketMQ's consumers would pause for seconds.
 func (k *Keeper) passOn(ctx context.Context, x *remoting.Exchange) (*remoting.Reply, error) {
 	if _, again := x.Command.Ext.Lookup(protocol.FieldPassedOn); again {
-		return notPassedOn("this broker is not master any more"), nil
+		return notPassedOn("this broker is no longer master"), nil
 	}
 	if !x.Yield() {
-		return nil, protocol.Errorf(protocol.SystemBusy, "too many requests wait for the master of the group")
+		return nil, protocol.Errorf(protocol.SystemBusy, "too many requests are waiting to be forwarded to the master")
 	}
 	cmd := x.Command
-	cmd.Ext = slices.Clip(cmd.Ext).Add(protocol.FieldPassedOn, "true")
+	cmd.Ext = slices.Clip(cmd.Ext).Add(protocol.FieldPassedOn, "true").Add(protocol.FieldBornHost, x.Conn.RemoteAddr().String())
 	within, cancel := context.WithTimeout(ctx, successorMax)
 	defer cancel()
 	for {
@@ -88,7 +90,7 @@ func notPassedOn(why string) *remoting.Reply {
 func (k *Keeper) successor(ctx context.Context) (addr, why string) {
 	found := await(ctx, successorMax, func() bool {
 		if !k.passesOn() {
-			why = "this broker is master, or is not taken for it any more: send again"
+			why = "this broker has stopped forwarding requests to the master; retry"
 			return true
 		}
 		v := k.View()
@@ -98,7 +100,7 @@ func (k *Keeper) successor(ctx context.Context) (addr, why string) {
 		return addr != ""
 	})
 	if !found {
-		why = "this broker is not master any more, and nobody else is yet"
+		why = "this broker is no longer master, and no new master is elected yet"
 	}
 	return addr, why
 }
@@ -108,13 +110,13 @@ func (k *Keeper) askMaster(ctx context.Context, master string, cmd *protocol.Com
 	defer cancel()
 	if cmd.Oneway() {
 		if err := k.deps.Invoker.InvokeOneway(ctx, master, cmd); err != nil {
-			k.deps.Logger.Info("a request without an answer was not passed on", "master", master, "error", err)
+			k.deps.Logger.Info("cannot forward a one-way request to the master", "master", master, "error", err)
 		}
 		return remoting.NoReply, nil
 	}
 	answer, err := k.deps.Invoker.Invoke(ctx, master, cmd)
 	if err != nil { // it may have arrived
-		return nil, protocol.Errorf(protocol.SystemError, "passed on to the master at %s, whose answer did not come: %v", master, err)
+		return nil, protocol.Errorf(protocol.SystemError, "forwarded to the master at %s, but no response arrived: %v", master, err)
 	}
 	return &remoting.Reply{Code: protocol.ResponseCode(answer.Code), Remark: string(answer.Remark), Ext: answer.Ext, Body: answer.Body}, nil
 }

@@ -51,7 +51,7 @@ func (k *Keeper) committed(term *replication.Term, copies int) {
 	before := k.count.InForce()
 	k.count.Committed(copies)
 	if now := k.count.InForce(); now != before {
-		k.deps.Logger.Info("acknowledgements need another number of copies, as committed", "before", before, "now", now)
+		k.deps.Logger.Info("write quorum change committed", "before", before, "now", now)
 	}
 	k.obey()
 }

@@ -16,8 +16,8 @@ import (
 )
 
 // ErrPromise refuses a promise file that was damaged: without it this broker could obey an epoch that it has renounced.
-var ErrPromise = errors.New("the file of the promised master epoch is damaged; it must not be removed while another broker " +
-	"of the group may be elected: register this broker anew with an empty store instead")
+var ErrPromise = errors.New("the promised epoch file is damaged; do not remove it while another broker " +
+	"of the replica group may be elected: register this broker again with an empty store instead")
 
 // promise is a group.Promise on disk. It is durable before anything is answered or done under it, and never falls, across
 // restarts too (I3).

@@ -30,6 +30,7 @@ type Remote struct {
 	priority              int32
 	timeout               time.Duration // controllerHeartBeatTimeoutMills
 	quorate               *int32        // nil of a broker that takes no leases: it is one of RocketMQ's to any Controller, and its group unfenced
+	earlyMillis           *int64        // nil without early election
 
 	mu     sync.Mutex
 	leader string // "" until one is found
@@ -43,6 +44,9 @@ func NewRemote(invoker Invoker, addrs []string, cluster, broker, addr string, cf
 	}
 	if cfg.Leased() {
 		r.quorate = new(protocol.ExtensionVersion)
+	}
+	if cfg.early() {
+		r.earlyMillis = new(cfg.EarlySilence.Milliseconds())
 	}
 	return r
 }
@@ -91,6 +95,15 @@ func (r *Remote) lead(addr string) {
 	r.leader = addr
 }
 
+// forget drops a leader that failed, unless a heartbeat has found its successor meanwhile.
+func (r *Remote) forget(addr string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.leader == addr {
+		r.leader = ""
+	}
+}
+
 // ask asks the leader; whoever turns out not to lead, or does not answer, is forgotten. A refusal is an error.
 func (r *Remote) ask(ctx context.Context, cmd *protocol.Command) (*protocol.Command, error) {
 	addr, err := r.find(ctx)
@@ -99,11 +112,11 @@ func (r *Remote) ask(ctx context.Context, cmd *protocol.Command) (*protocol.Comm
 	}
 	answer, err := r.invoker.Invoke(ctx, addr, cmd)
 	if err != nil {
-		r.lead("")
+		r.forget(addr)
 		return nil, fmt.Errorf("controller %s: %w", addr, err)
 	}
 	if protocol.ResponseCode(answer.Code) == protocol.ControllerNotLeader {
-		r.lead("")
+		r.forget(addr)
 	}
 	return answer, refusal(answer)
 }
@@ -138,7 +151,7 @@ func (r *Remote) NextBrokerID(ctx context.Context) (ha.BrokerID, error) {
 		return 0, err
 	}
 	if h.NextBrokerID == nil || *h.NextBrokerID < 1 {
-		return 0, errors.New("the Controller offers no broker id")
+		return 0, errors.New("the Controller returned no broker id")
 	}
 	return ha.BrokerID(*h.NextBrokerID), nil
 }
@@ -171,6 +184,9 @@ func (r *Remote) Register(ctx context.Context, reg Registration) (v group.View, 
 		return group.View{}, false, err
 	}
 	v, err = viewOf(h.MasterBrokerID, h.MasterAddress, h.MasterEpoch, answer.Body)
+	if h.AckPolicy != nil {
+		v.Copies = int(*h.AckPolicy)
+	}
 	return v, h.Incarnation != nil && *h.Incarnation == reg.Incarnation, err
 }
 
@@ -203,7 +219,7 @@ func (r *Remote) Addresses(ctx context.Context) (map[ha.BrokerID]string, error) 
 	}
 	var said protocol.BrokerReplicasInfo
 	if err := fastjson.Unmarshal(answer.Body, &said); err != nil {
-		return nil, fmt.Errorf("brokers of the group: %w", err)
+		return nil, fmt.Errorf("replica group members: %w", err)
 	}
 	g, addrs := said.ReplicasInfoTable[r.broker], map[ha.BrokerID]string{}
 	for _, b := range slices.Concat(g.InSyncReplicas, g.NotInSyncReplicas) {
@@ -263,7 +279,7 @@ func (r *Remote) heartbeat(hb Heartbeat) *protocol.ControllerHeartbeatRequest {
 			ElectionPriority: new(r.priority),
 		},
 		Quorate: r.quorate, StoreReady: new(hb.Ready), StoreAils: hb.Ails, Drained: new(hb.Drained), Fence: new(int32(hb.Fence)),
-		FlushedEpoch: new(int32(hb.FlushedEpoch)), FlushedOffset: new(hb.FlushedEnd),
+		FlushedEpoch: new(int32(hb.FlushedEpoch)), FlushedOffset: new(hb.FlushedEnd), EarlyElectionMillis: r.earlyMillis,
 	}
 }
 
@@ -276,14 +292,25 @@ func (r *Remote) beat(ctx context.Context, h *protocol.ControllerHeartbeatReques
 	answers := make(chan said, len(r.addrs))
 	for _, addr := range r.addrs {
 		go func() {
-			a, err := r.beatOne(ctx, addr, h)
+			// The leader's response must not cancel the others: the next leader judges silence by what it heard as a follower.
+			one, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout)
+			defer cancel()
+			a, err := r.beatOne(one, addr, h)
 			answers <- said{addr, a, err}
 		}()
 	}
 	errs := []error{ErrNoLeader}
-	unleased := Answer{}
+	unleased, silent := Answer{}, slices.Clone(r.addrs)
 	for range r.addrs {
-		s := <-answers
+		var s said
+		select {
+		case s = <-answers:
+		case <-ctx.Done():
+			s = said{addr: silent[0], err: context.Cause(ctx)}
+		}
+		if i := slices.Index(silent, s.addr); i >= 0 {
+			silent = slices.Delete(silent, i, i+1)
+		}
 		switch {
 		case s.err != nil:
 			errs = append(errs, fmt.Errorf("controller %s: %w", s.addr, s.err))
@@ -355,7 +382,7 @@ func viewOf(master *int64, addr string, epoch *int32, body []byte) (group.View, 
 	}
 	var set protocol.SyncStateSet
 	if err := fastjson.Unmarshal(body, &set); err != nil {
-		return v, fmt.Errorf("sync-state set: %w", err)
+		return v, fmt.Errorf("SyncStateSet: %w", err)
 	}
 	v.SetEpoch = ha.SyncStateSetEpoch(set.SyncStateSetEpoch)
 	if len(set.SyncStateSet) == 0 {

@@ -23,7 +23,7 @@ func (k *Keeper) settle(ctx context.Context) error {
 		err := durable.Wait(within, owes)
 		cancel()
 		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-			k.deps.Logger.Warn("elections do not hear of this broker before its disk has what it acknowledged in memory", "acknowledged", owes, "on_disk", durable.Load())
+			k.deps.Logger.Warn("broker cannot join elections until it has flushed the messages it acknowledged from memory", "acknowledged", owes, "on_disk", durable.Load())
 			_ = durable.Wait(ctx, owes) // however it ends, the next heartbeat looks where the disk stands
 		}
 		kick(k.hurry)

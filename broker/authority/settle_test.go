@@ -264,8 +264,8 @@ func TestADiskThatStandsStillHoldsUpTheReportAlone(t *testing.T) {
 		for _, h := range l.controllers.heard() {
 			require.Less(t, h.Fence, ha.MasterEpoch(2), "reported up to %d of %d", h.FlushedEnd, end)
 		}
-		require.Equal(t, "its disk takes nothing", l.controllers.last().Ails)
-		require.Contains(t, l.State().Why, "once its disk has what this broker acknowledged in memory")
+		require.Equal(t, "its disk is stalled", l.controllers.last().Ails)
+		require.Contains(t, l.State().Why, "once it has flushed the messages")
 		released := time.Now()
 		release()
 		synctest.Wait()
@@ -328,7 +328,7 @@ func TestAMasterWhoseDiskStandsStillStaysWhileNobodyElseHasWhatItAcknowledged(t 
 		l.count.Want(2) // others are asked from here on
 		l.mu.Unlock()
 		time.Sleep(2 * time.Second)
-		require.Equal(t, "its disk takes nothing", l.controllers.last().Ails)
+		require.Equal(t, "its disk is stalled", l.controllers.last().Ails)
 	})
 }
 
@@ -387,8 +387,23 @@ func TestABrokerWhoseStoreFailedBeginsNoMastership(t *testing.T) {
 		time.Sleep(5 * time.Second) // it tries again
 		_, err = l.Current()
 		require.ErrorIs(t, err, ErrTurning)
-		require.Contains(t, l.State().Why, "the store takes no writes: ")
+		require.Contains(t, l.State().Why, "the store is not writable: ")
 		require.EqualValues(t, 1, l.promise.given.Led)
 		require.EqualValues(t, 1, l.log.History().Last())
+	})
+}
+
+func TestTermEndsOnFlushFailureWhileMasterTasksRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := lend(t)
+		l.send(t)
+		term, err := l.Current()
+		require.NoError(t, err)
+		failure := errors.New("input/output error")
+		l.disk.fail(failure)
+		l.log.RequestFlush()
+		synctest.Wait()
+		_, err = term.Admit()
+		require.ErrorIs(t, err, failure)
 	})
 }

@@ -15,6 +15,12 @@ import (
 // watchfully is how often the set is looked at while a replica is about to enter it.
 const watchfully = 100 * time.Millisecond
 
+// A new master is alone in its set and sends wait for its replicas to join, so at first it polls more often.
+const (
+	newTermFor  = time.Second
+	newTermLook = 20 * time.Millisecond
+)
+
 // keepSet proposes changes of the sync-state set while this broker is master, and introduces who is about to enter beside that.
 func (k *Keeper) keepSet(ctx context.Context) error {
 	timer := time.NewTimer(k.cfg.CheckSetPeriod)
@@ -39,7 +45,7 @@ func (k *Keeper) keepSet(ctx context.Context) error {
 			continue
 		}
 		if err := k.proposeOnce(ctx, term, guests); err != nil && ctx.Err() == nil {
-			k.deps.Logger.Warn("sync-state set not changed", "error", err)
+			k.deps.Logger.Warn("cannot change the SyncStateSet", "error", err)
 		}
 		timer.Reset(k.nextLook())
 	}
@@ -49,8 +55,13 @@ func (k *Keeper) keepSet(ctx context.Context) error {
 func (k *Keeper) nextLook() time.Duration {
 	set := k.View().Set
 	k.mu.Lock()
-	few := set.Size() < k.count.InForce()
+	age := k.deps.Clock() - k.began
 	k.mu.Unlock()
+	if age < newTermFor {
+		return newTermLook
+	}
+	few := false
+	k.withSet(func(s *group.SyncState) { few = s.Short() })
 	if few {
 		return min(watchfully, k.cfg.CheckSetPeriod)
 	}
@@ -87,7 +98,7 @@ func (k *Keeper) propose(ctx context.Context, term *replication.Term, p group.Pr
 		}
 		v.Set, v.SetEpoch = set, epoch
 		k.committed(term, p.Copies)
-		k.deps.Logger.Info("sync-state set", "set", set.IDs(), "epoch", int32(epoch))
+		k.deps.Logger.Info("SyncStateSet changed", "set", set.IDs(), "epoch", int32(epoch))
 		return k.learn(v)
 	case errors.Is(err, ErrNotCommitted):
 		k.withSet(func(s *group.SyncState) {
@@ -135,11 +146,11 @@ func (k *Keeper) adoptSet(v group.View) (err error) {
 func (k *Keeper) whyLeft(s *group.SyncState, id ha.BrokerID) string {
 	switch asked, gone := s.Left(id); {
 	case !asked:
-		return "the Controllers took it out"
+		return "removed by the Controllers"
 	case gone:
-		return "it is not connected"
+		return "not connected"
 	}
-	return fmt.Sprintf("it did not catch up for %s (haMaxTimeSlaveNotCatchup)", k.cfg.Lag)
+	return fmt.Sprintf("did not catch up within %s (haMaxTimeSlaveNotCatchup)", k.cfg.Lag)
 }
 
 // recordSet records who entered the committed set and who left it. A set that was known already is no news.
@@ -149,11 +160,11 @@ func (k *Keeper) recordSet(changes []event.Event, was ha.SyncStateSet, v group.V
 	}
 	for _, id := range v.Set.IDs() {
 		if !was.Has(id) {
-			changes = append(changes, event.Event{Kind: event.SetGrew, Replica: int64(id), Reason: "it has everything that was acknowledged"})
+			changes = append(changes, event.Event{Kind: event.SetGrew, Replica: int64(id), Reason: "caught up with all acknowledged messages"})
 		}
 	}
 	for _, e := range changes {
-		e.Reason = fmt.Sprintf("%s; the sync-state set is %v, epoch %d", e.Reason, v.Set.IDs(), v.SetEpoch)
+		e.Reason = fmt.Sprintf("%s; the SyncStateSet is %v, epoch %d", e.Reason, v.Set.IDs(), v.SetEpoch)
 		k.deps.Record(e)
 	}
 }

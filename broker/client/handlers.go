@@ -37,6 +37,9 @@ type Handlers struct {
 	Records    Records
 	BrokerName string
 	Group      BrokerGroup
+	Locks      *LockLog // nil: queue locks are held in memory only
+	// Pulls reports enablePropertyFilter; nil means false.
+	Pulls interface{ PropertyFilter() bool }
 }
 
 // BrokerGroup is the broker group as strict queue locks need it (role.Keeper).
@@ -54,7 +57,7 @@ func (h *Handlers) Routes() []remoting.Route {
 	return []remoting.Route{
 		remoting.Handle(remoting.Query, r.heartbeat),
 		remoting.Handle(remoting.Query, r.unregister),
-		remoting.Handle(remoting.Query, r.checkConfig),
+		remoting.Handle(remoting.Query, h.checkConfig),
 		remoting.Handle(remoting.Query, h.lockQueues),
 		remoting.Handle(remoting.Query, h.unlockQueues),
 		remoting.Handle(remoting.Query, h.consumerList),
@@ -140,8 +143,11 @@ func (h *Handlers) consumeDirectly(ctx context.Context, call remoting.Call[proto
 		return nil, protocol.Errorf(protocol.InvalidParameter, "msgId: %v", err)
 	}
 	view, err := h.Records.RecordAt(offset)
-	if err != nil {
+	if errors.Is(err, store.ErrRecordNotFound) {
 		return nil, protocol.Errorf(protocol.SystemError, "no message with id %s", call.Header.MsgID)
+	}
+	if err != nil {
+		return nil, protocol.Errorf(protocol.SystemError, "cannot read message %s: %v", call.Header.MsgID, err)
 	}
 	body := slices.Clone(view.Bytes)
 	view.Release()
@@ -161,7 +167,7 @@ func (h *Handlers) forward(ctx context.Context, group, clientID string, cmd *pro
 	answer, err := m.Conn.Invoke(ctx, cmd)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return nil, protocol.Errorf(protocol.ConsumeMsgTimeout, "the consumer <%s> <%s> did not answer within %s", group, clientID, askTimeout)
+		return nil, protocol.Errorf(protocol.ConsumeMsgTimeout, "the consumer <%s> <%s> did not respond within %s", group, clientID, askTimeout)
 	case err != nil:
 		return nil, protocol.Errorf(protocol.ConsumerNotOnline, "the consumer <%s> <%s> not online", group, clientID)
 	}
@@ -183,9 +189,12 @@ func (h *Handlers) consumerStatus(ctx context.Context, call remoting.Call[protoc
 		if req.ClientAddr != "" && req.ClientAddr != m.ClientID {
 			continue
 		}
-		one, err := h.statusOf(ctx, m, req)
+		one, err := h.statusOf(ctx, m, req, call.Keep)
+		if errors.Is(err, fastjson.ErrMemory) {
+			return nil, remoting.BodyError("consumer status", protocol.SystemError, err)
+		}
 		if err != nil {
-			h.Registry.logger.Warn("consumer did not say its status", "group", req.Group, "client", m.ClientID, "error", err)
+			h.Registry.logger.Warn("cannot get consumer status", "group", req.Group, "client", m.ClientID, "error", err)
 			continue
 		}
 		all.ConsumerTable[m.ClientID] = one.MessageQueueTable
@@ -193,7 +202,7 @@ func (h *Handlers) consumerStatus(ctx context.Context, call remoting.Call[protoc
 	return jsonReply(all)
 }
 
-func (h *Handlers) statusOf(ctx context.Context, m Member, req *protocol.GetConsumerStatusRequest) (one protocol.GetConsumerStatusBody, err error) {
+func (h *Handlers) statusOf(ctx context.Context, m Member, req *protocol.GetConsumerStatusRequest, keep func(int) bool) (one protocol.GetConsumerStatusBody, err error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	ask := &protocol.GetConsumerStatusFromClientRequest{GetConsumerStatusRequest: protocol.GetConsumerStatusRequest{Topic: req.Topic, Group: req.Group}}
@@ -204,7 +213,7 @@ func (h *Handlers) statusOf(ctx context.Context, m Member, req *protocol.GetCons
 	if answer.Code != int32(protocol.Success) {
 		return one, protocol.Errorf(protocol.ResponseCode(answer.Code), "%s", answer.Remark)
 	}
-	return one, fastjson.Unmarshal(answer.Body, &one)
+	return one, fastjson.UnmarshalWithin(answer.Body, &one, keep)
 }
 
 func (h *Handlers) consumersOfTopic(_ context.Context, call remoting.Call[protocol.QueryTopicConsumeByWhoRequest]) (*remoting.Reply, error) {

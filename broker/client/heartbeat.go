@@ -1,8 +1,8 @@
 package client
 
 import (
+	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -37,30 +37,19 @@ func (r *Registry) heartbeat(ctx context.Context, call remoting.Call[protocol.He
 	if !plainText(b.ClientID, clientIDBytesMax) {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "heartbeat: clientID must be text of at most %d bytes, without control characters", clientIDBytesMax)
 	}
-	for i := range b.ProducerDataSet { // more names than those of groups that consume: RocketMQ's broker takes any
-		if !plainText(b.ProducerDataSet[i].GroupName, group.NameBytesMax) {
-			return nil, protocol.Errorf(protocol.InvalidParameter, "heartbeat: a producer group must be text of at most %d bytes, without control characters", group.NameBytesMax)
-		}
-	}
-	for i := range b.ConsumerDataSet { // all of it or nothing
-		name := b.ConsumerDataSet[i].GroupName
-		if r.groups.Lookup([]byte(name)) != nil { // older brokers let more names pass, and their stores may be used here
-			continue
-		}
-		if err := group.CheckName(name); err != nil {
-			return nil, protocol.Errorf(protocol.InvalidParameter, "heartbeat: %v", err)
-		}
-	}
 	m := Member{
 		Conn: call.Conn, ClientID: b.ClientID, Language: call.Command.Language, Version: call.Command.Version,
 		LastUpdate: time.Now().UnixMilli(),
 	}
+	_, m.proxied = call.Command.Ext.Lookup(protocol.FieldPassedOn)
+	_, m.grpc = call.Command.Ext.Lookup(protocol.FieldGRPCClient)
+	m.rights, _ = call.Caller().(Rights)
 	changed, err := r.beat(m, &b)
-	if err != nil {
-		return nil, err
-	}
 	if ctx.Err() != nil { // it closed before it was registered, and nobody will tell again
 		r.Closed(call.Conn)
+	}
+	if err != nil {
+		return nil, err
 	}
 	return &remoting.Reply{Ext: protocol.ExtFields{}.Add(supportsV2, "true").Add(subChange, strconv.FormatBool(changed))}, nil
 }
@@ -74,6 +63,7 @@ func plainText(s string, bytesMax int) bool {
 }
 
 // beat registers what a heartbeat says. subChanged asks the client for its full subscriptions with the next one.
+// A group that fails does not stop the others; the first error is returned.
 func (r *Registry) beat(m Member, b *protocol.HeartbeatData) (subChanged bool, err error) {
 	fingerprint := int32(0)
 	if b.HeartbeatFingerprint != nil {
@@ -81,31 +71,30 @@ func (r *Registry) beat(m Member, b *protocol.HeartbeatData) (subChanged bool, e
 	}
 	light := fingerprint != 0 && b.WithoutSub != nil && *b.WithoutSub
 	subChanged = fingerprint == 0
-	taken, err := r.groupsOf(b)
-	if err != nil {
-		return false, err
+	onlyProducers := len(b.ProducerDataSet) > 0 && len(b.ConsumerDataSet) == 0
+	r.dropInvalid(b)
+	if onlyProducers && len(b.ProducerDataSet) == 0 { // no later request would fail and tell the client
+		return false, protocol.Errorf(protocol.InvalidParameter,
+			"heartbeat: a producer group name is limited to %d bytes, without control characters", group.NameBytesMax)
 	}
+	taken, err := r.groupsOf(b, m.proxied)
 	for _, c := range taken {
-		again, n, err := r.addConsumer(m, c, fingerprint, light)
-		if err != nil {
-			return false, err
-		}
+		again, n, failed := r.addConsumer(m, c, fingerprint, light)
+		err = cmp.Or(err, failed)
 		subChanged = subChanged || again
 		r.send([]notice{n})
 	}
 	if r.cfg.RegisterProducers {
 		for _, p := range b.ProducerDataSet {
-			if err := r.addProducer(m, p.GroupName); err != nil {
-				return false, err
-			}
+			err = cmp.Or(err, r.addProducer(m, p.GroupName))
 		}
 	}
-	return subChanged, nil
+	return subChanged, err
 }
 
 // groupsOf returns the consumer groups of a heartbeat that take part. New groups and their retry topics are made in one
 // change each, however many there are.
-func (r *Registry) groupsOf(b *protocol.HeartbeatData) (taken []*protocol.ConsumerData, err error) {
+func (r *Registry) groupsOf(b *protocol.HeartbeatData, proxied bool) (taken []*protocol.ConsumerData, err error) {
 	names := make([]string, len(b.ConsumerDataSet))
 	for i := range b.ConsumerDataSet {
 		names[i] = b.ConsumerDataSet[i].GroupName
@@ -119,7 +108,7 @@ func (r *Registry) groupsOf(b *protocol.HeartbeatData) (taken []*protocol.Consum
 			continue
 		}
 		taken = append(taken, c)
-		if g.RetryQueueNums <= 0 {
+		if g.RetryQueueNums <= 0 || len(topic.RetryPrefix)+len(c.GroupName) > topic.RetryNameBytesMax || proxied && !r.holdsAny(c.SubscriptionDataSet) {
 			continue
 		}
 		t := topic.Config{
@@ -141,7 +130,7 @@ const (
 	subscriptionBytes = 300
 )
 
-var errHeld = protocol.Errorf(protocol.SystemBusy, "[OVERLOAD]system busy, too much is known of clients already")
+var errHeld = protocol.Errorf(protocol.SystemBusy, "[OVERLOAD]system busy, the client registry is full; reduce groups or subscriptions")
 
 // hold counts bytes of what is about to be remembered. It is called under mu.
 func (r *Registry) hold(bytes int64) error {
@@ -152,14 +141,20 @@ func (r *Registry) hold(bytes int64) error {
 	return nil
 }
 
+// producerSize is the approximate memory of a producer entry; 0 for nil.
+func producerSize(group string, m *Member) int64 {
+	if m == nil {
+		return 0
+	}
+	return int64(producerBytes + len(group) + len(m.ClientID))
+}
+
 func (r *Registry) addProducer(m Member, group string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	g := r.producers[group]
-	if g[m.Conn.ID()] == nil {
-		if err := r.hold(producerBytes + int64(len(group))); err != nil {
-			return err
-		}
+	if err := r.hold(producerSize(group, &m) - producerSize(group, g[m.Conn.ID()])); err != nil {
+		return err
 	}
 	if g == nil {
 		g = map[uint64]*Member{}
@@ -241,9 +236,10 @@ func (r *Registry) holdConsumer(g *consumers, m *Member, c *protocol.ConsumerDat
 	if g == nil || !light {
 		next.group = groupBytes + int64(len(c.GroupName)) + g.bytesWith(c.SubscriptionDataSet)
 	}
-	if member == nil || !light {
-		next.member = memberBytes + int64(len(m.ClientID)+len(subscribes))
+	if member != nil && light {
+		subscribes = member.subscribes
 	}
+	next.member = memberBytes + int64(len(m.ClientID)+len(subscribes))
 	return next, r.hold(next.group - old.group + next.member - old.member)
 }
 
@@ -269,12 +265,13 @@ func (g *consumers) bytesWith(list []protocol.SubscriptionData) (bytes int64) {
 
 // newGroup is called under mu.
 func (r *Registry) newGroup(name string) *consumers {
-	g := &consumers{ConsumerGroup: ConsumerGroup{Name: name}, members: map[uint64]*consumer{}, subs: &topicMap{}}
+	g := &consumers{ConsumerGroup: ConsumerGroup{Name: name}, members: map[uint64]*consumer{}, subs: &topicMap{}, digests: map[string]int{}}
 	g.subs.Store(&map[string]*Subscription{})
 	r.consumers[name] = g
-	next := maps.Clone(*r.subscribed.Load())
-	next[name] = g.subs
-	r.subscribed.Store(&next)
+	r.subscribedMu.Lock()
+	defer r.subscribedMu.Unlock()
+	r.subscribed[name] = g.subs
+	r.forgetDeparted(name)
 	return g
 }
 
@@ -307,17 +304,32 @@ func (g *consumers) subscribe(list []protocol.SubscriptionData) (changed bool) {
 // only another would take are lost to the group.
 func (r *Registry) compare(g *consumers, m *consumer, subscribes string, joined bool) {
 	news := joined || m.subscribes != subscribes
+	g.count(m.subscribes, -1)
+	g.count(subscribes, 1)
 	m.subscribes = subscribes
+	if subscribes != "" && len(g.digests) == 1 || len(g.digests) == 0 {
+		return
+	}
 	for _, other := range g.members {
 		if other == m || other.subscribes == "" || other.subscribes == subscribes || other.ClientID == m.ClientID {
 			continue
 		}
 		r.conflicts.Add(1)
 		if news {
-			r.logger.Warn("members of one group subscribe differently", "group", g.Name, "client", m.ClientID, "subscribes", subscribes,
-				"other_client", other.ClientID, "other_subscribes", other.subscribes)
+			r.logger.Warn("inconsistent subscriptions in consumer group; messages may be skipped", "group", g.Name, "client", m.ClientID, "subscribes", clip(subscribes),
+				"other_client", other.ClientID, "other_subscribes", clip(other.subscribes))
 		}
 		return
+	}
+}
+
+// count adjusts the number of members that have a subscription digest.
+func (g *consumers) count(digest string, by int) {
+	if digest == "" {
+		return
+	}
+	if g.digests[digest] += by; g.digests[digest] == 0 {
+		delete(g.digests, digest)
 	}
 }
 
@@ -357,22 +369,13 @@ func (r *Registry) unregister(_ context.Context, call remoting.Call[protocol.Unr
 	return &remoting.Reply{}, nil
 }
 
-// checkConfig is CHECK_CLIENT_CONFIG. Only SQL92 expressions need a check, and this broker does not filter by them.
-func (r *Registry) checkConfig(_ context.Context, call remoting.Call[protocol.CheckClientConfigRequest]) (*remoting.Reply, error) {
-	var b protocol.CheckClientRequestBody
-	if err := call.JSON("client config", protocol.InvalidParameter, &b); err != nil {
-		return nil, err
-	}
-	if s := b.SubscriptionData; s == nil || s.ExpressionType == "" || s.ExpressionType == protocol.ExpressionTag {
-		return &remoting.Reply{}, nil
-	}
-	return nil, protocol.Errorf(protocol.SystemError, "the broker does not support consumer to filter message by %s", b.SubscriptionData.ExpressionType)
-}
+func jsonReply(body any) (*remoting.Reply, error) { return paging.Reply(body, nil) }
 
-func jsonReply(body any) (*remoting.Reply, error) {
-	text, err := fastjson.Marshal(body)
-	if err != nil {
-		return nil, err
-	}
-	return &remoting.Reply{Body: text}, nil
+// holdsAny reports whether this broker has one of the subscribed topics. A proxy sends heartbeats to every replica group,
+// and a retry topic in all of them would be ambiguous for clients that omit bname.
+func (r *Registry) holdsAny(list []protocol.SubscriptionData) bool {
+	table, ok := r.topics.(interface {
+		Get(name string) *topic.Config
+	})
+	return !ok || slices.ContainsFunc(list, func(s protocol.SubscriptionData) bool { return table.Get(s.Topic) != nil })
 }

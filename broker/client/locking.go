@@ -5,33 +5,57 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
 
-// lockQueues is LOCK_BATCH_MQ. With lockInStrictMode the locks of a group survive its master: the member that is asked locks
-// first, then asks the others, and only what a majority of totalReplicas has locked counts.
+// lockBody is the body of LOCK_BATCH_MQ and UNLOCK_BATCH_MQ.
+type lockBody struct {
+	protocol.LockBatchRequestBody
+	// Logged marks a master's copy of a request that is also in the LockLog. It is meant for members that do not read that log.
+	Logged bool `json:"quorateLogged,omitempty"`
+}
+
+func (b *lockBody) fromPeer() bool { return b.OnlyThisBroker != nil && *b.OnlyThisBroker }
+
+// copyWait bounds the wait for members to take the copy of a logged request, so a frozen one cannot time the client out.
+const copyWait = 200 * time.Millisecond
+
+// lockQueues is LOCK_BATCH_MQ. With lockInStrictMode the member that is asked locks first, then asks the others, and only what
+// a majority of totalReplicas has locked counts.
 func (h *Handlers) lockQueues(ctx context.Context, call remoting.Call[protocol.LockBatchMqRequest]) (*remoting.Reply, error) {
 	b, queues, err := lockRequest(call)
 	if err != nil {
 		return nil, err
 	}
+	owned, err := h.take(ctx, &b, queues)
+	if err != nil {
+		return locksUnavailable(err), nil
+	}
 	answer := protocol.LockBatchResponseBody{LockOKMQSet: []protocol.MessageQueue{}}
-	for _, q := range h.Registry.locks.take(b.ConsumerGroup, b.ClientID, queues, time.Now()) {
+	for _, q := range owned {
 		answer.LockOKMQSet = append(answer.LockOKMQSet, protocol.MessageQueue{BrokerName: q.Broker, QueueID: q.ID, Topic: q.Topic})
 	}
-	if !h.strict(&b) || len(answer.LockOKMQSet) == 0 {
-		return jsonReply(answer)
-	}
-	majority := h.Group.TotalReplicas()/2 + 1
-	if majority <= 1 {
+	if !h.forPeers(&b) || len(owned) == 0 {
 		return jsonReply(answer)
 	}
 	b.MQSet = answer.LockOKMQSet
 	text, err := fastjson.Marshal(&b)
 	if err != nil {
 		return nil, err
+	}
+	majority := h.Group.TotalReplicas()/2 + 1
+	if !h.Registry.cfg.LockStrict || majority <= 1 {
+		if b.Logged {
+			ctx, cancel := context.WithTimeout(ctx, copyWait)
+			defer cancel()
+			h.Group.TakeLocks(ctx, text)
+		}
+		return jsonReply(answer)
 	}
 	votes := map[protocol.MessageQueue]int{}
 	for _, locked := range h.Group.TakeLocks(ctx, text) {
@@ -47,41 +71,95 @@ func (h *Handlers) lockQueues(ctx context.Context, call remoting.Call[protocol.L
 	return jsonReply(answer)
 }
 
+func (h *Handlers) take(ctx context.Context, b *lockBody, queues []Queue) (owned []Queue, err error) {
+	var full bool
+	switch {
+	case h.Locks != nil && b.Logged:
+		return queues, nil
+	case h.logs(b):
+		owned, full, err = h.Locks.take(ctx, b.ConsumerGroup, b.ClientID, queues)
+	default:
+		owned, full = h.Registry.locks.take(b.ConsumerGroup, b.ClientID, queues, time.Now())
+	}
+	if full {
+		h.Registry.logger.Warn("queue lock table is full; new locks are denied until others are released or expire", "group", b.ConsumerGroup, "client", b.ClientID)
+	}
+	return owned, err
+}
+
 func (h *Handlers) unlockQueues(ctx context.Context, call remoting.Call[protocol.UnlockBatchMqRequest]) (*remoting.Reply, error) {
 	b, queues, err := lockRequest(call)
 	if err != nil {
 		return nil, err
 	}
-	h.Registry.locks.give(b.ConsumerGroup, b.ClientID, queues)
-	if h.strict(&b) {
-		text, err := fastjson.Marshal(&b)
-		if err != nil {
-			return nil, err
+	if !h.logs(&b) {
+		h.Registry.locks.give(b.ConsumerGroup, b.ClientID, queues)
+	} else if !b.Logged { // a member may forward the master's copy back to it
+		if err := h.Locks.give(ctx, b.ConsumerGroup, b.ClientID, queues); err != nil {
+			return locksUnavailable(err), nil
 		}
-		h.Group.GiveLocks(ctx, text)
 	}
+	if !h.forPeers(&b) {
+		return &remoting.Reply{}, nil
+	}
+	text, err := fastjson.Marshal(&b)
+	if err != nil {
+		return nil, err
+	}
+	if !h.Registry.cfg.LockStrict {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, copyWait)
+		defer cancel()
+	}
+	h.Group.GiveLocks(ctx, text)
 	return &remoting.Reply{}, nil
 }
 
-// strict says whether the rest of the group is to be asked, and marks the request as one that asks nobody again.
-func (h *Handlers) strict(b *protocol.LockBatchRequestBody) bool {
-	if b.OnlyThisBroker != nil && *b.OnlyThisBroker || !h.Registry.cfg.LockStrict || h.Group == nil {
+// logs reports whether a request goes through the LockLog. A replica holds the locks that a master sends it in memory.
+func (h *Handlers) logs(b *lockBody) bool {
+	if h.Locks == nil {
 		return false
 	}
-	only := true
-	b.OnlyThisBroker = &only
+	_, err := h.Locks.Role.Current()
+	return err == nil || !b.fromPeer()
+}
+
+// locksUnavailable is a refusal that a proxy or a forwarding broker may retry.
+func locksUnavailable(err error) *remoting.Reply {
+	return &remoting.Reply{
+		Code: protocol.ServiceNotAvailable, Remark: string(write.Authority) + ": " + err.Error(),
+		Ext: protocol.ExtFields{}.Add(protocol.FieldPassedOn, protocol.PassedOnUnstored),
+	}
+}
+
+// forPeers reports whether the other members get a copy of the request, and turns it into that copy.
+func (h *Handlers) forPeers(b *lockBody) bool {
+	if b.fromPeer() || h.Group == nil || !h.Registry.cfg.LockStrict && h.Locks == nil {
+		return false
+	}
+	b.OnlyThisBroker, b.Logged = new(true), h.Locks != nil
 	return true
 }
 
-func lockRequest[H any](call remoting.Call[H]) (b protocol.LockBatchRequestBody, queues []Queue, err error) {
+func lockRequest[H any](call remoting.Call[H]) (b lockBody, queues []Queue, err error) {
 	if err := call.JSON("lock request", protocol.InvalidParameter, &b); err != nil {
 		return b, nil, err
 	}
 	if b.ConsumerGroup == "" || b.ClientID == "" {
-		return b, nil, protocol.Errorf(protocol.InvalidParameter, "lock request: consumerGroup and clientId must be given")
+		return b, nil, protocol.Errorf(protocol.InvalidParameter, "lock request: consumerGroup and clientId are required")
 	}
-	for _, q := range b.MQSet {
-		queues = append(queues, Queue{Topic: q.Topic, Broker: q.BrokerName, ID: q.QueueID})
+	if !plainText(b.ConsumerGroup, group.NameBytesMax) || !plainText(b.ClientID, clientIDBytesMax) {
+		return b, nil, protocol.Errorf(protocol.InvalidParameter,
+			"lock request: consumerGroup is limited to %d bytes and clientId to %d, without control characters", group.NameBytesMax, clientIDBytesMax)
+	}
+	for _, q := range b.MQSet { // an invalid queue must not keep the others from being renewed
+		if q.Topic != "" && plainText(q.Topic, topic.RetryNameBytesMax) && plainText(q.BrokerName, brokerNameBytesMax) {
+			queues = append(queues, Queue{Topic: q.Topic, Broker: q.BrokerName, ID: q.QueueID})
+		}
+	}
+	if len(queues) == 0 && len(b.MQSet) > 0 {
+		return b, nil, protocol.Errorf(protocol.InvalidParameter,
+			"lock request: topic must have 1 to %d bytes and brokerName at most %d, without control characters", topic.RetryNameBytesMax, brokerNameBytesMax)
 	}
 	return b, queues, nil
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -11,64 +12,81 @@ const lockLife = 60 * time.Second
 
 // Queue names a message queue.
 type Queue struct {
-	Topic  string
-	Broker string
-	ID     int32
+	Topic  string `json:"topic"`
+	Broker string `json:"brokerName"`
+	ID     int32  `json:"queueId"`
 }
 
-// locks says which client of an orderly group owns a queue.
+// lockBytes is the approximate memory of a lock without its names, if it is the only one of its group.
+const lockBytes = 400
+
+// locks records which client of an orderly group owns a queue. A lock ends only by an unlock request or after lockLife: a
+// client that loses its connection still trusts its lock and keeps consuming what it has buffered.
 type locks struct {
-	mu     sync.Mutex
-	queues map[string]map[Queue]lock // by group
+	mu              sync.Mutex
+	queues          map[string]map[Queue]lock // by group
+	bytes, bytesMax int64
+	serial          uint64      // of the newest lock
+	unlogged        atomic.Bool // a lock has ended without a record in the LockLog
 }
 
 type lock struct {
 	clientID string
 	at       time.Time
+	serial   uint64 // unchanged by renewals
+	logged   bool   // its record in the LockLog is acknowledged
 }
 
-// take locks the queues that are free, or the client's already, and returns those it now owns.
-func (l *locks) take(group, clientID string, queues []Queue, now time.Time) []Queue {
+func lockSize(group, clientID string, q Queue) int64 {
+	return int64(lockBytes + len(group) + len(clientID) + len(q.Topic) + len(q.Broker))
+}
+
+// take locks the queues that are free, or the client's already, and returns those it now owns. full reports that a new lock was
+// denied for lack of memory; a renewal never is.
+func (l *locks) take(group, clientID string, queues []Queue, now time.Time) (owned []Queue, full bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	held := l.queues[group]
-	if held == nil {
-		held = map[Queue]lock{}
-		l.queues[group] = held
-	}
-	var owned []Queue
 	for _, q := range queues {
-		if have, ok := held[q]; ok && have.clientID != clientID && now.Sub(have.at) <= lockLife {
+		growth := lockSize(group, clientID, q)
+		have, ok := l.queues[group][q]
+		if ok {
+			if have.clientID != clientID && now.Sub(have.at) <= lockLife {
+				continue
+			}
+			growth -= lockSize(group, have.clientID, q)
+		}
+		if l.bytes+growth > l.bytesMax {
+			full = true
 			continue
 		}
-		held[q] = lock{clientID, now}
+		if l.queues[group] == nil {
+			l.queues[group] = map[Queue]lock{}
+		}
+		l.bytes += growth
+		if have.clientID != clientID {
+			l.serial++
+			have = lock{clientID: clientID, serial: l.serial}
+		}
+		have.at = now
+		l.queues[group][q] = have
 		owned = append(owned, q)
 	}
-	return owned
+	return owned, full
 }
 
-// give unlocks the queues that the client owns.
-func (l *locks) give(group, clientID string, queues []Queue) {
+// give unlocks the queues that the client owns, and returns them.
+func (l *locks) give(group, clientID string, queues []Queue) (released []Queue) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, q := range queues {
 		if l.queues[group][q].clientID == clientID {
 			delete(l.queues[group], q)
+			released = append(released, q)
+			l.bytes -= lockSize(group, clientID, q)
 		}
 	}
 	l.trim(group)
-}
-
-// release unlocks all queues of a client in a group.
-func (l *locks) release(group, clientID string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for q, have := range l.queues[group] {
-		if have.clientID == clientID {
-			delete(l.queues[group], q)
-		}
-	}
-	l.trim(group)
+	return released
 }
 
 func (l *locks) expire(now time.Time) {
@@ -78,6 +96,8 @@ func (l *locks) expire(now time.Time) {
 		for q, have := range held {
 			if now.Sub(have.at) > lockLife {
 				delete(held, q)
+				l.unlogged.Store(true)
+				l.bytes -= lockSize(g, have.clientID, q)
 			}
 		}
 		l.trim(g)

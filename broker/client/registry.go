@@ -3,6 +3,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -16,6 +17,8 @@ import (
 
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/filter"
+	"github.com/quorate/quorate/internal/memlimit"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -54,24 +57,33 @@ type Member struct {
 	Language   protocol.Language
 	Version    int32
 	LastUpdate int64 // ms
+
+	proxied bool
+	grpc    bool
+	rights  Rights // nil while authorization is off
 }
+
+// GRPC reports whether a proxy registered the member for a gRPC client.
+func (m Member) GRPC() bool { return m.grpc }
 
 // Config of a registry.
 type Config struct {
-	Expiry            time.Duration `conf:"channelExpiredTimeout,ms" bounds:"1000..86400000"`
+	Expiry            time.Duration `conf:"channelExpiredTimeout,ms" bounds:"1000..2147483647"`
 	NotifyChanges     bool          `conf:"notifyConsumerIdsChangedEnable"`
 	RejectPull        bool          `conf:"rejectPullConsumerEnable"`
 	RegisterProducers bool          `conf:"enableRegisterProducer"`
 	// HeldBytesMax bounds what groups, members and subscriptions that were heard of take together; heartbeats that need more
-	// are refused as busy, those that say nothing new never.
+	// are refused as busy, those that say nothing new never. Queue locks may use half as much again.
 	HeldBytesMax int64
 	// LockStrict asks the group's other members too: a queue is locked once more than half of totalReplicas have locked it.
 	LockStrict bool `conf:"lockInStrictMode"`
+	// ReplicateLocks stores queue locks in the CommitLog in Controller mode.
+	ReplicateLocks bool `conf:"replicateQueueLocks"`
 }
 
 // DefaultConfig has RocketMQ's defaults.
 func DefaultConfig() Config {
-	return Config{Expiry: 2 * time.Minute, NotifyChanges: true, RegisterProducers: true, HeldBytesMax: 256 << 20}
+	return Config{Expiry: 2 * time.Minute, NotifyChanges: true, RegisterProducers: true, ReplicateLocks: true, HeldBytesMax: memlimit.Budget(256<<20, 16)}
 }
 
 // scanInterval is how often connections without a heartbeat and dead locks are looked for (ClientHousekeepingService).
@@ -88,7 +100,7 @@ type Topics interface {
 	EnsureAll(cs []topic.Config) error
 }
 
-// Registry is safe for concurrent use. Subscription is read without a lock.
+// Registry is safe for concurrent use. Subscription does not wait for heartbeats in progress.
 type Registry struct {
 	cfg    Config
 	groups Groups
@@ -102,9 +114,17 @@ type Registry struct {
 	prints    map[string]int32 // last heartbeat fingerprint by consumer group
 	held      int64            // bytes, about, of all that (HeldBytesMax)
 
-	subscribed atomic.Pointer[map[string]*topicMap] // by group; replaced when a group comes or goes
-	locks      locks
-	conflicts  atomic.Int64
+	unnotified map[string]bool // large groups with a pending change notification; guarded by mu
+	notify     chan struct{}   // wakes Run when unnotified gains a group
+
+	subscribedMu  sync.RWMutex         // taken after mu
+	subscribed    map[string]*topicMap // by group
+	departed      map[string]departed
+	departedBytes int64
+
+	filters   filter.Cache
+	locks     locks
+	conflicts atomic.Int64
 }
 
 // topicMap holds the subscriptions of one group by topic; the map is replaced to change.
@@ -116,7 +136,8 @@ type consumers struct {
 	ConsumerGroup
 	members map[uint64]*consumer
 	subs    *topicMap
-	bytes   int64 // part of Registry.held, its members apart
+	digests map[string]int // number of members for each distinct set of subscriptions
+	bytes   int64          // part of Registry.held, its members apart
 }
 
 type consumer struct {
@@ -136,8 +157,10 @@ func New(cfg Config, groups Groups, topics Topics, logger *slog.Logger) *Registr
 	r := &Registry{
 		cfg: cfg, groups: groups, topics: topics, logger: logger, consumers: map[string]*consumers{},
 		producers: map[string]map[uint64]*Member{}, conns: map[uint64]*presence{}, prints: map[string]int32{},
+		subscribed: map[string]*topicMap{}, unnotified: map[string]bool{}, notify: make(chan struct{}, 1),
 	}
-	r.subscribed.Store(&map[string]*topicMap{})
+	r.departed = map[string]departed{}
+	r.locks.bytesMax = cmp.Or(cfg.HeldBytesMax, DefaultConfig().HeldBytesMax) / 2
 	r.locks.queues = map[string]map[Queue]lock{}
 	return r
 }
@@ -146,18 +169,27 @@ func New(cfg Config, groups Groups, topics Topics, logger *slog.Logger) *Registr
 func (r *Registry) Run(ctx context.Context) error {
 	tick := time.NewTicker(scanInterval)
 	defer tick.Stop()
+	var due <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
+		case <-r.notify:
+			if due == nil {
+				due = time.After(notifyDelay)
+			}
+		case <-due:
+			due = nil
+			r.send(r.pendingNotices())
 		case now := <-tick.C:
 			r.expire(now)
+			r.expireDeparted(now)
 			r.locks.expire(now)
 		}
 	}
 }
 
-var errNoHeartbeat = errors.New("client: no heartbeat in time")
+var errNoHeartbeat = errors.New("client: heartbeat timed out")
 
 func (r *Registry) expire(now time.Time) {
 	oldest := now.Add(-r.cfg.Expiry).UnixMilli()
@@ -185,14 +217,20 @@ func (r *Registry) expire(now time.Time) {
 
 // Subscription returns what group subscribed of topic, or nil; it does not allocate.
 func (r *Registry) Subscription(group, topic []byte) *Subscription {
-	if subs := (*r.subscribed.Load())[string(group)]; subs != nil {
+	if subs := r.topicsOf(group); subs != nil {
 		return (*subs.Load())[string(topic)]
 	}
 	return nil
 }
 
+func (r *Registry) topicsOf(group []byte) *topicMap {
+	r.subscribedMu.RLock()
+	defer r.subscribedMu.RUnlock()
+	return r.subscribed[string(group)]
+}
+
 // Online reports whether a consumer group has members; it does not allocate.
-func (r *Registry) Online(group []byte) bool { return (*r.subscribed.Load())[string(group)] != nil }
+func (r *Registry) Online(group []byte) bool { return r.topicsOf(group) != nil }
 
 // Consumers lists the members of a consumer group, ordered by client id.
 func (r *Registry) Consumers(group string) (ConsumerGroup, []Member, bool) {
@@ -246,7 +284,9 @@ func (r *Registry) ProducerGroups() []string {
 // GroupsOfTopic lists online consumer groups that subscribe a topic.
 func (r *Registry) GroupsOfTopic(topic string) []string {
 	var out []string
-	for name, subs := range *r.subscribed.Load() {
+	r.subscribedMu.RLock()
+	defer r.subscribedMu.RUnlock()
+	for name, subs := range r.subscribed {
 		if (*subs.Load())[topic] != nil {
 			out = append(out, name)
 		}
@@ -257,7 +297,7 @@ func (r *Registry) GroupsOfTopic(topic string) []string {
 
 // Subscriptions lists the subscriptions of a group, ordered by topic.
 func (r *Registry) Subscriptions(group string) []*Subscription {
-	subs := (*r.subscribed.Load())[group]
+	subs := r.topicsOf([]byte(group))
 	if subs == nil {
 		return nil
 	}
@@ -277,9 +317,12 @@ func (r *Registry) FindProducer(group, clientID string) (Member, bool) {
 	if group != "" {
 		return newest(r.Producers(group), clientID)
 	}
+	return newest(r.producersWithID(clientID), clientID)
+}
+
+func (r *Registry) producersWithID(clientID string) (members []Member) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var members []Member
 	for _, g := range r.producers {
 		for _, m := range g {
 			if m.ClientID == clientID {
@@ -287,7 +330,7 @@ func (r *Registry) FindProducer(group, clientID string) (Member, bool) {
 			}
 		}
 	}
-	return newest(members, clientID)
+	return members
 }
 
 func newest(members []Member, clientID string) (found Member, ok bool) {
@@ -309,7 +352,7 @@ func (r *Registry) Connected() int {
 // Conflicts counts heartbeats whose subscriptions differed from those of another live member of their group.
 func (r *Registry) Conflicts() int64 { return r.conflicts.Load() }
 
-// Closed forgets a connection and notifies its groups. Queue locks of a client that is gone with it are free at once.
+// Closed forgets a connection and notifies its groups. The client's queue locks remain until they expire.
 func (r *Registry) Closed(c Conn) {
 	r.mu.Lock()
 	p := r.conns[c.ID()]
@@ -323,6 +366,7 @@ func (r *Registry) Closed(c Conn) {
 		r.dropProducer(g, c.ID())
 	}
 	for g := range p.consumers {
+		r.keepDeparted(r.consumers[g])
 		notices = append(notices, r.dropConsumer(g, c.ID()))
 	}
 	r.mu.Unlock()
@@ -331,8 +375,8 @@ func (r *Registry) Closed(c Conn) {
 
 // dropProducer and dropConsumer are called under mu.
 func (r *Registry) dropProducer(group string, id uint64) {
+	r.held -= producerSize(group, r.producers[group][id])
 	delete(r.producers[group], id)
-	r.held -= producerBytes + int64(len(group))
 	if len(r.producers[group]) == 0 {
 		delete(r.producers, group)
 	}
@@ -343,16 +387,15 @@ func (r *Registry) dropConsumer(group string, id uint64) notice {
 	gone := g.members[id]
 	delete(g.members, id)
 	r.held -= gone.bytes
-	if !slices.ContainsFunc(slices.Collect(maps.Values(g.members)), func(m *consumer) bool { return m.ClientID == gone.ClientID }) {
-		r.locks.release(group, gone.ClientID)
-	}
+	g.count(gone.subscribes, -1)
 	if len(g.members) == 0 {
 		r.held -= g.bytes
 		delete(r.consumers, group)
 		delete(r.prints, group)
-		next := maps.Clone(*r.subscribed.Load())
-		delete(next, group)
-		r.subscribed.Store(&next)
+		delete(r.unnotified, group)
+		r.subscribedMu.Lock()
+		delete(r.subscribed, group)
+		r.subscribedMu.Unlock()
 		return notice{}
 	}
 	return r.noticeTo(g)
@@ -364,6 +407,13 @@ type notice struct {
 	to    []Conn
 }
 
+// A group of more than notifyAtOnceMax members gets one notification for all changes within notifyDelay. Otherwise starting n
+// consumers would send n² notifications, each followed by a request for the member list.
+const (
+	notifyAtOnceMax = 64
+	notifyDelay     = 500 * time.Millisecond
+)
+
 // noticeTo is called under mu.
 func (r *Registry) noticeTo(g *consumers) notice {
 	if !r.cfg.NotifyChanges || g.MessageModel == protocol.Broadcasting {
@@ -372,6 +422,28 @@ func (r *Registry) noticeTo(g *consumers) notice {
 	if c := r.groups.Lookup([]byte(g.Name)); c != nil && !c.NotifyIDsChangedEnable {
 		return notice{}
 	}
+	if len(g.members) <= notifyAtOnceMax {
+		return g.notice()
+	}
+	r.unnotified[g.Name] = true
+	select {
+	case r.notify <- struct{}{}:
+	default:
+	}
+	return notice{}
+}
+
+func (r *Registry) pendingNotices() (notices []notice) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for name := range r.unnotified {
+		notices = append(notices, r.consumers[name].notice())
+	}
+	clear(r.unnotified)
+	return notices
+}
+
+func (g *consumers) notice() notice {
 	n := notice{group: g.Name}
 	for _, m := range g.members {
 		n.to = append(n.to, m.Conn)
@@ -384,7 +456,7 @@ func (r *Registry) send(notices []notice) {
 		for _, c := range n.to {
 			cmd := protocol.NewRequest(&protocol.NotifyConsumerIDsChangedRequest{ConsumerGroup: n.group}, nil)
 			if err := c.InvokeOneway(cmd); err != nil {
-				r.logger.Debug("consumer not told of a change", "group", n.group, "remote", c.RemoteAddr().String(), "error", err)
+				r.logger.Debug("cannot notify consumer of a membership change", "group", n.group, "remote", c.RemoteAddr().String(), "error", err)
 			}
 		}
 	}

@@ -248,7 +248,7 @@ func TestConnectionsWithoutHeartbeatAreClosed(t *testing.T) {
 	})
 }
 
-// CASES 116: queues of an orderly consumer that is gone can be taken at once; of one that is silent after a minute.
+// A disconnected consumer still trusts its locks, so they end only by an unlock or after a minute.
 func TestQueueLocksEndWithTheirOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -256,15 +256,20 @@ func TestQueueLocksEndWithTheirOwner(t *testing.T) {
 		r.beatOf(a, "a", "g", sub("T", "*", 1))
 		r.beatOf(b, "b", "g", sub("T", "*", 1))
 		q := []Queue{{"T", "b", 0}, {"T", "b", 1}}
-		take := func(client string) int { return len(r.locks.take("g", client, q, time.Now())) }
+		take := func(client string) int {
+			owned, _ := r.locks.take("g", client, q, time.Now())
+			return len(owned)
+		}
 		require.Equal(t, 2, take("a"))
 		require.Zero(t, take("b"))
 		require.True(t, r.OrderLocked("g"))
 		require.False(t, r.OrderLocked("h"))
 
 		r.Closed(a)
-		require.False(t, r.OrderLocked("g"))
-		require.Equal(t, 2, take("b"), "closed: at once")
+		time.Sleep(lockLife)
+		require.Zero(t, take("b"), "closing the connection releases nothing")
+		time.Sleep(time.Millisecond)
+		require.Equal(t, 2, take("b"))
 
 		r.locks.give("g", "a", q)
 		require.Zero(t, take("a"), "only the owner gives back")
@@ -291,7 +296,8 @@ func TestLocksStayWithAClientThatHasReconnected(t *testing.T) {
 	r := newRig(t, nil)
 	old, fresh := &conn{id: 1}, &conn{id: 2}
 	r.beatOf(old, "a", "g", sub("T", "*", 1))
-	require.Len(t, r.locks.take("g", "a", []Queue{{"T", "b", 0}}, time.Now()), 1)
+	owned, _ := r.locks.take("g", "a", []Queue{{"T", "b", 0}}, time.Now())
+	require.Len(t, owned, 1)
 	r.beatOf(fresh, "a", "g", sub("T", "*", 1))
 	h := &Handlers{Registry: r.Registry}
 	reply, err := h.consumerList(t.Context(), remoting.Call[protocol.GetConsumerListByGroupRequest]{Header: &protocol.GetConsumerListByGroupRequest{ConsumerGroup: "g"}})
@@ -300,7 +306,7 @@ func TestLocksStayWithAClientThatHasReconnected(t *testing.T) {
 	r.Closed(old)
 	require.True(t, r.OrderLocked("g"))
 	r.Closed(fresh)
-	require.False(t, r.OrderLocked("g"))
+	require.True(t, r.OrderLocked("g"))
 }
 
 func TestGoHeartbeatsAreUnderstood(t *testing.T) {

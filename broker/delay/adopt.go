@@ -12,7 +12,7 @@ import (
 func (s *Schedule) Adopt(content []byte, onlyAhead bool) (bool, error) {
 	var d document
 	if err := fastjson.Unmarshal(content, &d); err != nil {
-		return false, fmt.Errorf("progress of delayed messages of another broker: %w", err)
+		return false, fmt.Errorf("decode delay offsets from another broker: %w", err)
 	}
 	changed := false
 	for level, offset := range d.Offsets {

@@ -28,11 +28,11 @@ func ParseLevels(text string) (Levels, error) {
 	for field := range strings.FieldsSeq(text) {
 		unit, ok := units[field[len(field)-1]]
 		if !ok {
-			return nil, fmt.Errorf("delay: level %q has no unit s, m, h or d", field)
+			return nil, fmt.Errorf("delay: level %q needs a unit: s, m, h or d", field)
 		}
 		n, err := strconv.ParseInt(field[:len(field)-1], 10, 64)
 		if err != nil || n < 0 || n > int64(365*24*time.Hour/unit) {
-			return nil, fmt.Errorf("delay: level %q is not a number from 0 to one year", field)
+			return nil, fmt.Errorf("delay: level %q must be a whole number and at most one year", field)
 		}
 		out = append(out, time.Duration(n)*unit)
 	}

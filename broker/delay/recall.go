@@ -2,11 +2,14 @@ package delay
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
-	"sync/atomic"
 
+	"github.com/quorate/quorate/broker/internal/lookup"
+	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -18,64 +21,88 @@ const searchBytesMax = 1 << 30
 // Lead is Run for a broker into whose log the messages go. The written progress is some seconds old after a crash, and so is
 // a replica's that became master: what was delivered since is found in the log first, once the queues show all of it.
 func (s *Schedule) Lead(ctx context.Context) error {
+	var unrecalled map[int]bool
 	if err := s.deps.Durability.Dispatched().Wait(ctx, s.deps.Durability.Appended().Load()); err == nil {
-		s.recallAll(ctx)
+		unrecalled = s.recallAll(ctx)
 	}
-	return s.Run(ctx)
+	return s.run(ctx, unrecalled)
 }
 
 // recallAll writes down what it finds before anything is delivered: what comes twice, since a search was given up, must not be
 // taken for another message like it by the search after a further crash.
-func (s *Schedule) recallAll(ctx context.Context) {
+// It returns the levels whose search met a read error.
+func (s *Schedule) recallAll(ctx context.Context) (unrecalled map[int]bool) {
 	var wg sync.WaitGroup
-	var moved atomic.Bool
-	for level := 1; level <= len(s.levels); level++ {
-		wg.Go(func() {
-			if s.recallLevel(ctx, level) {
-				moved.Store(true)
-			}
-		})
+	last := s.LastLevel()
+	moved, errs := make([]bool, last), make([]error, last)
+	for i := range last {
+		wg.Go(func() { moved[i], errs[i] = s.recallLevel(ctx, i+1) })
 	}
 	wg.Wait()
-	if !moved.Load() {
-		return
+	if slices.Contains(moved, true) {
+		s.persistRecalled(ctx)
 	}
+	unrecalled = map[int]bool{}
+	for i, err := range errs {
+		unrecalled[i+1] = err != nil
+	}
+	return unrecalled
+}
+
+// retryRecall repeats the search of one level until it succeeds. Treating a read error as "not delivered" would duplicate messages.
+func (s *Schedule) retryRecall(ctx context.Context, level int) {
+	for failures := 0; ctx.Err() == nil; failures++ {
+		_, err := s.recallLevel(ctx, level)
+		if err == nil {
+			s.persistRecalled(ctx)
+			return
+		}
+		if failures%600 == 0 && ctx.Err() == nil {
+			s.deps.Logger.Error("cannot determine which delayed messages were already delivered; retrying", "level", level, "error", err)
+		}
+		pause(ctx, retryPauseMax)
+	}
+}
+
+func (s *Schedule) persistRecalled(ctx context.Context) {
 	if err := s.persist(ctx); err != nil && ctx.Err() == nil {
-		s.deps.Logger.Error("progress of delayed messages not written", "error", err)
+		s.deps.Logger.Error("cannot persist delay offsets", "error", err)
 	}
 }
 
 // recallLevel moves the progress of a level behind its last delivery in the log. Only what is due can have been delivered.
-func (s *Schedule) recallLevel(ctx context.Context, level int) (moved bool) {
+func (s *Schedule) recallLevel(ctx context.Context, level int) (moved bool, err error) {
 	next, from, ok := s.progress.marked(level)
 	low, high := s.deps.Log.QueueBounds(Topic, int32(level-1))
 	if !ok || from.Offset < low || next >= high {
-		return false
+		return false, nil
 	}
 	due := s.dueBefore(level, next, high)
 	if due == next {
-		return false
+		return false, nil
 	}
 	end := s.deps.Durability.Appended().Load() // nothing is delivered meanwhile
-	r := recall{log: s.deps.Log, after: from.LogEnd, left: s.searchBytes, places: map[place]int64{}}
+	r := recall{log: s.deps.Log, lot: s.deps.Parked, after: from.LogEnd, left: s.searchBytes, places: map[place]int64{}}
 	last := r.last(ctx, int32(level-1), from.Offset, due)
-	if ctx.Err() != nil {
-		return false
+	if err := cmp.Or(r.err, ctx.Err()); err != nil {
+		return false, err
 	}
 	if r.left <= 0 {
-		s.deps.Logger.Warn("too much to look through for the last deliveries: delayed messages may come twice", "level", level, "offset", last)
+		s.deps.Logger.Warn("search for recent deliveries reached its limit; delayed messages may be duplicated", "level", level, "offset", last)
 	}
 	if last > next {
-		s.deps.Logger.Info("delayed messages were delivered after the progress was written", "level", level, "count", last-next)
+		s.deps.Logger.Info("recovered delay offset from the CommitLog", "level", level, "count", last-next)
 	}
 	s.progress.delivered(level, max(next, last), end)
-	return true
+	return true, nil
 }
 
 // recall looks for the deliveries of one level. They are in the log in the order of the level's queue, so that each is looked for
 // behind the one before: of two messages that are alike, each needs a delivery of its own.
 type recall struct {
 	log     Log
+	lot     *parked.Lot
+	err     error           // a read failed: the result is void
 	after   int64           // the next delivery is not before it in the log
 	places  map[place]int64 // where to go on in the queues that were looked at
 	left    int64           // bytes that may still be read
@@ -95,11 +122,12 @@ func (r *recall) last(ctx context.Context, queue int32, offset, end int64) int64
 	for offset < end && r.left > 0 && ctx.Err() == nil {
 		n, err := r.log.QueueEntries(Topic, queue, offset, entries[:min(entriesPerRead, end-offset)])
 		if err != nil || n == 0 {
+			r.err = err
 			return last
 		}
 		for _, e := range entries[:n] {
 			offset++
-			switch r.look(ctx, e) {
+			switch r.look(ctx, parked.Source{Topic: Topic, QueueID: queue, Offset: offset - 1}, e) {
 			case found:
 				last = offset
 			case missing:
@@ -120,21 +148,18 @@ const (
 )
 
 // look looks for the delivery of one message.
-func (r *recall) look(ctx context.Context, e store.QueueEntry) finding {
+func (r *recall) look(ctx context.Context, from parked.Source, e store.QueueEntry) finding {
 	r.left -= int64(e.Size)
-	view, err := r.log.RecordAt(e.PhysicalOffset)
-	if errors.Is(err, store.ErrRecordNotFound) {
+	record, release, err := parked.Read(r.log, from, e)
+	if errors.Is(err, store.ErrRecordExpired) || parked.Permanent(err) {
 		return untold
 	}
 	if err != nil {
+		r.err = err
 		return missing
 	}
-	defer view.Release()
-	parked, err := message.DecodeRecord(view.Bytes, false)
-	if err != nil {
-		return untold
-	}
-	m, ok := revive(&parked)
+	defer release()
+	m, ok := revive(&record)
 	if !ok {
 		return untold
 	}
@@ -143,6 +168,12 @@ func (r *recall) look(ctx context.Context, e store.QueueEntry) finding {
 	}
 	if r.find(ctx, &m, e.TagsCode) {
 		return found
+	}
+	if r.err == nil {
+		var isParked bool
+		if isParked, r.err = r.lot.Has(from); isParked && r.err == nil {
+			return found
+		}
 	}
 	return missing
 }
@@ -156,11 +187,18 @@ func (r *recall) find(ctx context.Context, m *message.Message, due int64) bool {
 	at := place{m.Topic, m.QueueID}
 	offset, known := r.places[at]
 	if !known {
-		offset = r.log.OffsetByTime(m.Topic, m.QueueID, due, false)
+		offset, err = lookup.OffsetByTime(r.log, m.Topic, m.QueueID, due, false)
+		if errors.Is(err, store.ErrCorrupt) || errors.Is(err, store.ErrRecordNotFound) { // damage is permanent: scan instead
+			offset, _ = r.log.QueueBounds(m.Topic, m.QueueID)
+		} else if err != nil {
+			r.err = err
+			return false
+		}
 	}
 	for r.left > 0 && ctx.Err() == nil {
 		n, err := r.log.QueueEntries(m.Topic, m.QueueID, offset, r.entries[:])
 		if err != nil || n == 0 {
+			r.err = err
 			return false
 		}
 		for _, e := range r.entries[:n] {
@@ -169,6 +207,9 @@ func (r *recall) find(ctx context.Context, m *message.Message, due int64) bool {
 			if e.PhysicalOffset >= r.after && int(e.Size) == size && r.is(e, m) {
 				r.places[at], r.after = offset, e.PhysicalOffset+int64(e.Size)
 				return true
+			}
+			if r.err != nil {
+				return false
 			}
 		}
 	}
@@ -183,6 +224,9 @@ func (r *recall) is(e store.QueueEntry, m *message.Message) bool {
 	r.left -= int64(e.Size)
 	view, err := r.log.RecordAt(e.PhysicalOffset)
 	if err != nil {
+		if !errors.Is(err, store.ErrRecordNotFound) {
+			r.err = err
+		}
 		return false
 	}
 	defer view.Release()

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"
@@ -51,7 +52,7 @@ type Files interface {
 // Config of a schedule.
 type Config struct {
 	Levels        string        `conf:"messageDelayLevel"`
-	FlushInterval time.Duration `conf:"flushDelayOffsetInterval,ms" bounds:"10..86400000"`
+	FlushInterval time.Duration `conf:"flushDelayOffsetInterval,ms" bounds:"10..2147483647"`
 }
 
 // DefaultConfig has RocketMQ's defaults.
@@ -74,7 +75,12 @@ type Deps struct {
 	Durability Durability
 	Files      Files
 	Writer     Writer
+	Parked     *parked.Lot // for records that can never be written; nil: one that uses Log and Writer
 	Logger     *slog.Logger
+
+	// Confirmed is the end of the CommitLog that no failover truncates. Progress never depends on a write beyond it. It is nil
+	// outside Controller mode.
+	Confirmed *watermark.Watermark
 }
 
 // Pauses before a refused delivery is tried again.
@@ -93,6 +99,7 @@ type Schedule struct {
 	deps        Deps
 	progress    progress
 	skipped     atomic.Int64
+	lastStored  int   // highest level with a queue at the start
 	searchBytes int64 // searchBytesMax, less in tests
 }
 
@@ -102,7 +109,11 @@ func New(cfg Config, deps Deps) (*Schedule, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Schedule{cfg: cfg, levels: levels, deps: deps, searchBytes: searchBytesMax}
+	if deps.Parked == nil {
+		deps.Parked = &parked.Lot{Log: deps.Log, Writer: deps.Writer, Logger: deps.Logger}
+	}
+	deps.Parked.Register(Topic, revive)
+	s := &Schedule{cfg: cfg, levels: levels, deps: deps, searchBytes: searchBytesMax, lastStored: lastStoredLevel(deps.Log)}
 	if err := s.progress.load(deps.Files, len(levels)); err != nil {
 		return nil, err
 	}
@@ -112,7 +123,7 @@ func New(cfg Config, deps Deps) (*Schedule, error) {
 // Levels returns the delays of this broker.
 func (s *Schedule) Levels() Levels { return s.levels }
 
-// Skipped counts messages that could not be delivered since they were no longer readable.
+// Skipped counts messages that were parked, or deleted by retention before delivery.
 func (s *Schedule) Skipped() int64 { return s.skipped.Load() }
 
 // Progress returns, for a level, the offset of its next delivery and the end of its queue.
@@ -134,7 +145,7 @@ func (s *Schedule) Next(level int) (due time.Time, waits bool) {
 // Overdue counts the messages that are due and not delivered yet: while nobody delivers they wait.
 func (s *Schedule) Overdue() int64 {
 	var total int64
-	for level := 1; level <= len(s.levels); level++ {
+	for level := s.LastLevel(); level > 0; level-- {
 		low, high := s.deps.Log.QueueBounds(Topic, int32(level-1))
 		from := min(max(s.progress.next(level), low), high)
 		total += s.dueBefore(level, from, high) - from
@@ -159,18 +170,19 @@ func (s *Schedule) dueBefore(level int, from, end int64) int64 {
 }
 
 // Run delivers until ctx ends; it then writes its progress. It may run again after it has returned.
-func (s *Schedule) Run(ctx context.Context) error {
+func (s *Schedule) Run(ctx context.Context) error { return s.run(ctx, nil) }
+
+func (s *Schedule) run(ctx context.Context, unrecalled map[int]bool) error {
 	var wg sync.WaitGroup
-	for level := 1; level <= len(s.levels); level++ {
-		wg.Go(func() { s.deliver(ctx, level) })
-	}
+	started := s.startLevels(ctx, &wg, 0, unrecalled)
 	tick := time.NewTicker(s.cfg.FlushInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
+			started = s.startLevels(ctx, &wg, started, nil) // dispatch may have added a queue since
 			if err := s.persist(ctx); err != nil && ctx.Err() == nil {
-				s.deps.Logger.Error("progress of delayed messages not written", "error", err)
+				s.deps.Logger.Error("cannot persist delay offsets", "error", err)
 			}
 		case <-ctx.Done():
 			wg.Wait()
@@ -191,14 +203,13 @@ func (s *Schedule) deliver(ctx context.Context, level int) { //nolint:gocognit /
 		s.progress.set(level, offset)
 		n, err := s.deps.Log.QueueEntries(Topic, queue, offset, entries)
 		if low, _ := s.deps.Log.QueueBounds(Topic, queue); low > offset {
-			s.deps.Logger.Warn("delayed messages were deleted before they were due", "level", level, "count", low-offset)
-			s.skipped.Add(low - offset)
+			s.expired(level, low-offset)
 			offset = low
 			continue
 		}
 		if err != nil && !errors.Is(err, store.ErrQueueNotFound) {
 			if failures++; failures == 1 || failures%600 == 0 {
-				s.deps.Logger.Error("delayed messages cannot be read, trying again", "level", level, "offset", offset, "error", err)
+				s.deps.Logger.Error("cannot read the schedule queue; retrying", "level", level, "offset", offset, "error", err)
 			}
 			pause(ctx, min(retryPauseMin*time.Duration(failures), retryPauseMax))
 			continue
@@ -214,23 +225,47 @@ func (s *Schedule) deliver(ctx context.Context, level int) { //nolint:gocognit /
 			}
 			continue
 		}
-		for _, e := range entries[:n] {
-			if !sleepUntil(ctx, s.due(level, e.TagsCode)) {
-				return
+		if !sleepUntil(ctx, s.due(level, entries[0].TagsCode)) {
+			return
+		}
+		next, err := s.deliverDue(ctx, level, offset, entries[:n])
+		if next > offset {
+			offset, failures = next, 0
+		}
+		if err != nil && ctx.Err() == nil {
+			if failures++; failures == 1 || failures%600 == 0 {
+				s.deps.Logger.Warn("cannot deliver delayed message; retrying", "level", level, "offset", offset, "error", err)
 			}
-			logEnd, err := s.put(ctx, e)
-			if err != nil {
-				if failures++; failures == 1 || failures%600 == 0 {
-					s.deps.Logger.Warn("delayed message refused, trying again", "level", level, "offset", offset, "error", err)
-				}
-				pause(ctx, min(retryPauseMin*time.Duration(failures), retryPauseMax))
-				break // the same offset again: nothing is skipped
-			}
-			failures = 0
-			offset++
-			s.progress.delivered(level, offset, logEnd)
+			pause(ctx, min(retryPauseMin*time.Duration(failures), retryPauseMax))
 		}
 	}
+}
+
+// deliverDue delivers the leading entries that are due, the first of which is at offset, and returns the offset to continue at.
+// In Controller mode the progress moves only once the deliveries are confirmed; until then a failover may truncate them.
+func (s *Schedule) deliverDue(ctx context.Context, level int, offset int64, entries []store.QueueEntry) (next int64, err error) {
+	var lastEnd int64
+	next = offset
+	for _, e := range entries {
+		if ctx.Err() != nil || s.due(level, e.TagsCode).After(time.Now()) {
+			break
+		}
+		var logEnd int64
+		if logEnd, err = s.process(ctx, parked.Source{Topic: Topic, QueueID: int32(level - 1), Offset: next}, e); err != nil {
+			break
+		}
+		next, lastEnd = next+1, max(lastEnd, logEnd)
+		if s.deps.Confirmed == nil {
+			s.progress.delivered(level, next, logEnd)
+		}
+	}
+	if s.deps.Confirmed != nil && next > offset {
+		if err := s.deps.Confirmed.Wait(ctx, lastEnd); err != nil {
+			return offset, err
+		}
+		s.progress.delivered(level, next, lastEnd)
+	}
+	return next, err
 }
 
 // start is where a level goes on: its stored offset, within what its queue has. While the end of the log is not in the
@@ -255,38 +290,39 @@ func (s *Schedule) due(level int, tagsCode int64) time.Time {
 	return at
 }
 
-// put delivers one entry, and returns where the log ends behind it. No error means done with it: delivered, here or, with 0,
-// elsewhere, or beyond delivery and counted as skipped.
-func (s *Schedule) put(ctx context.Context, e store.QueueEntry) (logEnd int64, err error) {
-	view, err := s.deps.Log.RecordAt(e.PhysicalOffset)
-	if errors.Is(err, store.ErrRecordNotFound) {
-		s.skip("its record is gone", e)
+// process delivers or parks one entry, and returns the CommitLog offset after what it wrote: 0 if the message went to another
+// broker or retention has deleted it. After an error the same entry must be processed again.
+func (s *Schedule) process(ctx context.Context, from parked.Source, e store.QueueEntry) (logEnd int64, err error) {
+	logEnd, err = s.put(ctx, from, e)
+	switch {
+	case errors.Is(err, store.ErrRecordExpired):
+		s.expired(int(from.QueueID)+1, 1)
 		return 0, nil
+	case parked.Permanent(err):
+		if logEnd, err = s.deps.Parked.Park(ctx, from, e, err); err == nil {
+			s.skipped.Add(1)
+		}
 	}
+	return logEnd, err
+}
+
+func (s *Schedule) put(ctx context.Context, from parked.Source, e store.QueueEntry) (logEnd int64, err error) {
+	record, release, err := parked.Read(s.deps.Log, from, e)
 	if err != nil {
 		return 0, err
 	}
-	defer view.Release()
-	record, err := message.DecodeRecord(view.Bytes, false)
-	if err != nil {
-		s.skip("its record cannot be read", e)
-		return 0, nil
-	}
+	defer release()
 	m, ok := revive(&record)
 	if !ok {
-		s.skip("it does not name its topic, or a closed one", e)
-		return 0, nil
+		return 0, parked.ErrNoDestination
 	}
-	r := s.deps.Writer.Write(ctx, write.Request{Message: &m, Received: time.Now(), NoWait: true})
-	if r.Err != nil && r.Appended.End == 0 {
-		return 0, r.Err
-	}
-	return r.Appended.End, nil
+	at, err := parked.Append(ctx, s.deps.Writer, &m)
+	return at.End, err
 }
 
-func (s *Schedule) skip(why string, e store.QueueEntry) {
-	s.skipped.Add(1)
-	s.deps.Logger.Error("delayed message cannot be delivered", "reason", why, "physical_offset", e.PhysicalOffset)
+func (s *Schedule) expired(level int, count int64) {
+	s.skipped.Add(count)
+	s.deps.Parked.Report(count, fmt.Sprintf("lost at delay level %d (keep fileReservedTime above the longest delay)", level), store.ErrRecordExpired)
 }
 
 // revive makes the message to deliver. Its property bytes stay as they were stored, DELAY, REAL_TOPIC and REAL_QID included,

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,8 +22,8 @@ import (
 
 // Errors of an escape. Match with errors.Is.
 var (
-	ErrOff     = errors.New("escape: enableRemoteEscape is off: what this acting master has to write waits for its master")
-	ErrNowhere = errors.New("escape: no other broker group has queues of the topic that may be written")
+	ErrOff     = errors.New("escape: enableRemoteEscape=false, so messages wait until the master returns")
+	ErrNowhere = errors.New("escape: no other replica group has a writable queue for the topic")
 )
 
 // Config has the keys of escapes.
@@ -111,6 +112,9 @@ var delivered = []string{
 	message.DelayTimeLevel, "TIMER_DELAY_SEC", "TIMER_DELAY_MS", "TIMER_DELIVER_MS", message.TransactionPrepared, message.PreparedQueueOffset,
 }
 
+// ignored are properties that a stored message may have, that local delivery ignores, and that the other broker would refuse.
+var ignored = []string{"INNER_MULTI_DISPATCH", "__LITE_TOPIC", "_SYS_MSG_PRIORITY_"}
+
 // Send gives m to a queue of its topic at another group, and returns nil once that group has acknowledged it: a message that
 // only might be there counts as not sent, and may arrive twice.
 func (b *Bridge) Send(ctx context.Context, m *message.Message) error {
@@ -155,7 +159,7 @@ func (b *Bridge) sendTo(ctx context.Context, q queue, m *message.Message) error 
 	}
 	h := &protocol.SendMessageRequestV2{
 		ProducerGroup: group, Topic: m.Topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: defaultQueues, QueueID: q.id,
-		SysFlag: int32(m.SysFlag), BornTimestamp: m.BornTimestamp, Flag: m.Flag, Properties: string(m.Properties),
+		SysFlag: int32(m.SysFlag), BornTimestamp: m.BornTimestamp, Flag: m.Flag, Properties: string(slices.Clone(m.Properties).Without(ignored...)),
 		ReconsumeTimes: &m.ReconsumeTimes, TargetBroker: q.broker,
 	}
 	if strings.HasPrefix(m.Topic, "%RETRY%") { // it was judged when it was given back: the dead-letter queue is not for it

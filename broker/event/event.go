@@ -42,6 +42,7 @@ const (
 	WritesStopped   = "writes-stopped" // disk full, write error
 	WritesContinued = "writes-continued"
 	UnreadRemoved   = "unread-removed" // retention takes what groups have not consumed
+	Undeliverable   = "undeliverable"  // a stored message was parked, dead-lettered without retries, or lost to retention
 )
 
 // NoReplica is the Replica of an event that is about none.
@@ -93,7 +94,7 @@ func Open(files Files, now func() time.Time, logger *slog.Logger) *Log {
 	if err != nil {
 		l.kept = nil
 		if !errors.Is(err, fs.ErrNotExist) {
-			logger.Warn("kept events are not readable", "error", err)
+			logger.Warn("cannot read the event history", "error", err)
 		}
 	}
 	if over := len(l.kept) - eventsMax; over > 0 {
@@ -210,7 +211,7 @@ func (l *Log) Run(ctx context.Context) error {
 			return l.persist()
 		case <-tick.C:
 			if err := l.persist(); err != nil { // tried again with the next one; a full disk must not end the broker
-				l.logger.Warn("events are not kept", "error", err)
+				l.logger.Warn("cannot persist the event history", "error", err)
 			}
 		}
 	}
@@ -232,7 +233,7 @@ func (l *Log) persist() error {
 		l.mu.Lock()
 		l.changed = true
 		l.mu.Unlock()
-		return fmt.Errorf("keep events: %w", err)
+		return fmt.Errorf("persist events: %w", err)
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ func (l *Log) Watch(ctx context.Context, writable func() error, look func()) err
 		case reason != "" && stopped == "":
 			l.Add(Event{Kind: WritesStopped, Replica: NoReplica, Reason: reason})
 		case reason == "" && stopped != "":
-			l.Add(Event{Kind: WritesContinued, Replica: NoReplica, Reason: "before: " + stopped})
+			l.Add(Event{Kind: WritesContinued, Replica: NoReplica, Reason: "previously: " + stopped})
 		}
 		stopped = reason
 		select {

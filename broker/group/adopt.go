@@ -2,9 +2,9 @@ package group
 
 import (
 	"fmt"
-	"maps"
 	"reflect"
 
+	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
@@ -16,6 +16,7 @@ type told struct {
 	Forbidden   map[string]map[string]int32 `json:"forbiddenTable"`
 	Groups      map[string]fastjson.Raw     `json:"subscriptionGroupTable"`
 	Deleted     map[string]Deletion         `json:"deletedGroups"`
+	Span        *changelog.Span             `json:"quorateSpan"` // nil: the whole table
 }
 
 // Adopt takes the groups of a master's answer to GET_ALL_SUBSCRIPTIONGROUP_CONFIG, and its version. A group that the answer
@@ -24,16 +25,20 @@ type told struct {
 func (t *Table) Adopt(content []byte) (leftOut map[string]error, err error) {
 	var d told
 	if err := fastjson.Unmarshal(content, &d); err != nil {
-		return nil, fmt.Errorf("groups of the master: %w", err)
+		return nil, fmt.Errorf("parse the master's consumer groups: %w", err)
 	}
+	t.turn <- struct{}{}
+	defer func() { <-t.turn }()
 	return t.adopt(&d)
 }
 
+// adopt requires the turn.
 func (t *Table) adopt(d *told) (leftOut map[string]error, err error) {
-	if len(d.Groups) == 0 || d.DataVersion == t.Snapshot().Version {
+	if d.Span == nil && (len(d.Groups) == 0 || d.DataVersion == t.state.Version) {
 		return nil, nil
 	}
-	groups := make(map[string]*Config, len(d.Groups))
+	e := t.begin()
+	e.adopted = true
 	leftOut = map[string]error{}
 	for name, text := range d.Groups {
 		c, err := read(text)
@@ -45,22 +50,18 @@ func (t *Table) adopt(d *told) (leftOut map[string]error, err error) {
 			continue
 		}
 		c.Name = name
-		groups[name] = normal(c)
-	}
-	err = t.changeTo(func(s *Snapshot) (bool, error) {
-		changed := len(leftOut) == 0 // the version is
-		for name, c := range groups {
-			if reflect.DeepEqual(s.Groups[name], c) && maps.Equal(s.Forbidden[name], d.Forbidden[name]) {
-				continue
-			}
-			changed = true
-			s.Groups[name] = c
-			delete(s.Forbidden, name)
-			if topics := d.Forbidden[name]; len(topics) > 0 {
-				s.Forbidden[name] = maps.Clone(topics)
-			}
+		if next := normal(c); !reflect.DeepEqual(e.groups.Get(name), next) {
+			e.groups.Set(name, next)
 		}
-		return changed, nil
-	}, topic.VersionTaken(d.DataVersion, leftOut, t.now))
-	return leftOut, err
+		e.forbid(name, d.Forbidden[name])
+	}
+	for name, topics := range d.Forbidden { // a topic can be forbidden before the group exists
+		if topic.CheckExisting(name) == nil {
+			e.forbid(name, topics)
+		}
+	}
+	if len(leftOut) == 0 && (d.Span == nil || !d.Span.More) {
+		e.version, e.force = d.DataVersion, d.DataVersion != t.state.Version
+	}
+	return leftOut, t.commit(e)
 }

@@ -1,11 +1,8 @@
 package group
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
@@ -23,29 +20,27 @@ type Deletion struct {
 // Delete removes a group and what was forbidden to it, and remembers that, since what a master does not mention is not
 // deleted at a replica (I23). offsets: the caller removes its consumer offsets. It persists before it returns.
 func (t *Table) Delete(name string, offsets bool) error {
-	return t.change(func(s *Snapshot) (bool, error) {
-		_, there := s.Groups[name]
-		_, forbidden := s.Forbidden[name]
-		if !there && !forbidden {
-			return false, nil
+	return t.change(func(e *edit) error {
+		// Offsets can outlive their group, so replicas must hear of their removal even if the group is gone.
+		if e.groups.Get(name) != nil || e.forbidden.Get(name) != nil || offsets && topic.CheckExisting(name) == nil {
+			e.bury(name, Deletion{Change: e.version.Counter, Offsets: offsets})
 		}
-		s.bury(name, Deletion{Change: t.Snapshot().Version.Counter + 1, Offsets: offsets})
-		return true, nil
+		return nil
 	})
 }
 
-func (s *Snapshot) bury(name string, d Deletion) {
-	if s.Deleted == nil {
-		s.Deleted = map[string]Deletion{}
+func (e *edit) bury(name string, d Deletion) {
+	e.deleted.Set(name, d)
+	e.groups.Delete(name)
+	e.forbidden.Delete(name)
+}
+
+// persist makes the removal of consumer offsets durable.
+func persist(p Progress) error {
+	if p, ok := p.(interface{ Persist() error }); ok {
+		return p.Persist()
 	}
-	s.Deleted[name] = d
-	if len(s.Deleted) > deletedMax {
-		delete(s.Deleted, slices.MinFunc(slices.Collect(maps.Keys(s.Deleted)), func(a, b string) int {
-			return cmp.Compare(s.Deleted[a].Change, s.Deleted[b].Change)
-		}))
-	}
-	delete(s.Groups, name)
-	delete(s.Forbidden, name)
+	return nil
 }
 
 // Copy keeps a replica's groups like its master's (metasync.Table): what was deleted there goes here, too, once; then what the
@@ -60,13 +55,36 @@ type Copy struct {
 func (c *Copy) Adopt(content []byte) (leftOut map[string]error, err error) {
 	var d told
 	if err := fastjson.Unmarshal(content, &d); err != nil {
-		return nil, fmt.Errorf("groups of the master: %w", err)
+		return nil, fmt.Errorf("parse the master's consumer groups: %w", err)
 	}
-	gone := map[string]Deletion{}
-	s := c.Table.Snapshot()
+	t := c.Table
+	t.turn <- struct{}{}
+	defer func() { <-t.turn }()
+	failed := c.deleteAll(&d)
+	if failed != nil {
+		failed = fmt.Errorf("replicate the deletion of consumer groups: %w", failed)
+	}
+	leftOut, err = t.adopt(&d)
+	if err = errors.Join(failed, err); err == nil {
+		t.cursor = d.Span.Advance(t.cursor)
+	}
+	return leftOut, err
+}
+
+// Cursor is the position in the master's changes up to which this replica has applied them.
+func (c *Copy) Cursor() string {
+	c.Table.turn <- struct{}{}
+	defer func() { <-c.Table.turn }()
+	return c.Table.cursor
+}
+
+// deleteAll applies the master's deletions. It updates the table last, so that an interrupted deletion is repeated.
+func (c *Copy) deleteAll(d *told) error {
+	e := c.Table.begin()
+	e.adopted = true
 	for name, told := range d.Deleted {
-		known, buried := s.Deleted[name]
-		_, here := s.Groups[name]
+		known, buried := e.deleted.Lookup(name)
+		_, here := e.groups.Lookup(name)
 		_, there := d.Groups[name]
 		if topic.CheckExisting(name) != nil || buried && known == told && (!here || there) {
 			continue
@@ -75,17 +93,13 @@ func (c *Copy) Adopt(content []byte) (leftOut map[string]error, err error) {
 			c.Progress.RemoveGroup(name)
 		}
 		c.Meter.ForgetGroup(name)
-		gone[name] = told
+		e.bury(name, told)
 	}
-	failed := c.Table.change(func(s *Snapshot) (bool, error) {
-		for name, told := range gone {
-			s.bury(name, told)
-		}
-		return len(gone) > 0, nil
-	})
-	if failed != nil {
-		failed = fmt.Errorf("%d groups, deleted at the master: %w", len(gone), failed)
+	if len(e.deleted.Keys()) == 0 {
+		return nil
 	}
-	leftOut, err = c.Table.adopt(&d)
-	return leftOut, errors.Join(failed, err)
+	if err := persist(c.Progress); err != nil {
+		return err
+	}
+	return c.Table.commit(e)
 }

@@ -1,10 +1,15 @@
 package group
 
 import (
+	"cmp"
 	"context"
+	"maps"
+	"strings"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -32,6 +37,14 @@ type Handlers struct {
 	Progress Progress
 	Replicas Replicas
 	Meter    Meter
+	// Dependents is optional.
+	Dependents Dependents
+}
+
+// Dependents is state that is deleted with its group.
+type Dependents interface {
+	// DeleteGroup is called while the group's consumer offsets still exist. offsets says whether they are deleted too.
+	DeleteGroup(ctx context.Context, name string, offsets bool) error
 }
 
 // Routes of the requests about subscription groups.
@@ -67,6 +80,9 @@ func (h *Handlers) updateList(
 	if err := call.JSON("subscription groups", protocol.InvalidParameter, &b); err != nil {
 		return nil, err
 	}
+	if len(b.Groups) > listGroupsMax {
+		return nil, protocol.Errorf(protocol.InvalidParameter, "the request lists %d consumer groups, at most %d are allowed", len(b.Groups), listGroupsMax)
+	}
 	cs := make([]Config, len(b.Groups))
 	for i, text := range b.Groups {
 		var err error
@@ -79,6 +95,9 @@ func (h *Handlers) updateList(
 
 func (h *Handlers) put(ctx context.Context, cs []Config) (*remoting.Reply, error) {
 	for i := range cs {
+		if strings.HasPrefix(cs[i].Name, "%LMQ%") && h.Table.get(cs[i].Name) == nil {
+			return nil, protocol.Errorf(protocol.InvalidParameter, "light message queues (LMQ) are not supported; use a group name without the prefix %%LMQ%%")
+		}
 		if err := check(&cs[i]); err != nil {
 			return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 		}
@@ -94,8 +113,16 @@ func (h *Handlers) remove(ctx context.Context, call remoting.Call[protocol.Delet
 	if err := h.Table.Delete(name, call.Header.CleanOffset); err != nil {
 		return nil, err
 	}
+	if h.Dependents != nil {
+		if err := h.Dependents.DeleteGroup(ctx, name, call.Header.CleanOffset); err != nil {
+			return nil, err
+		}
+	}
 	if call.Header.CleanOffset {
 		h.Progress.RemoveGroup(name)
+		if err := persist(h.Progress); err != nil {
+			return nil, err
+		}
 	}
 	h.Meter.ForgetGroup(name)
 	return &remoting.Reply{}, h.Replicas.Tell(ctx)
@@ -103,43 +130,52 @@ func (h *Handlers) remove(ctx context.Context, call remoting.Call[protocol.Delet
 
 // all is GET_ALL_SUBSCRIPTIONGROUP_CONFIG, in pages by name when the caller asks for them.
 func (h *Handlers) all(_ context.Context, call remoting.Call[protocol.GetAllSubscriptionGroupRequest]) (*remoting.Reply, error) {
+	if cursor := call.Command.Ext.Get(changelog.ExtCursor); cursor != "" {
+		d := h.Table.page(cursor)
+		return d.Span.Reply(d)
+	}
 	s := h.Table.Snapshot()
-	groups := s.Groups
+	groups, forbidden := s.Groups, s.Forbidden
 	if r, live := call.Header, h.Table.live.Load(); r.GroupSeq != nil && live.SplitMetadata {
 		var err error
-		groups, err = paging.Page(groups, s.Version, live.SplitSize, paging.Ask{From: *r.GroupSeq, Max: r.MaxGroupNum, Version: r.DataVersion})
+		groups, err = paging.Page(groups, s.Version, live.SplitSize, paging.Ask{From: *r.GroupSeq, Max: r.MaxGroupNum, Version: r.DataVersion, Size: s.size})
 		if err != nil {
 			return nil, err
 		}
+		forbidden = maps.Clone(forbidden)
+		maps.DeleteFunc(forbidden, func(name string, _ map[string]int32) bool { return s.Groups[name] != nil && groups[name] == nil })
 	}
-	return reply(document{DataVersion: s.Version, Forbidden: s.Forbidden, Groups: groups, Deleted: s.Deleted},
+	return paging.Reply(document{DataVersion: s.Version, Forbidden: forbidden, Groups: groups, Deleted: s.Deleted},
 		&protocol.GetAllSubscriptionGroupResponse{TotalGroupNum: int32(len(s.Groups))})
 }
 
 func (h *Handlers) one(_ context.Context, call remoting.Call[protocol.GetSubscriptionGroupConfigRequest]) (*remoting.Reply, error) {
+	if r := call.Header; r.NoCreate == nil || !*r.NoCreate {
+		if err := h.Table.ensure([]string{r.Group}); err != nil {
+			return nil, err
+		}
+	}
 	c := h.Table.Lookup([]byte(call.Header.Group))
 	if c == nil {
 		return nil, protocol.Errorf(protocol.SubscriptionGroupNotExist, "subscription group not exist, %s", call.Header.Group)
 	}
-	return reply(c, nil)
+	return paging.Reply(c, nil)
 }
 
 // forbidden is UPDATE_AND_GET_GROUP_FORBIDDEN: without readable it only answers.
-func (h *Handlers) forbidden(_ context.Context, call remoting.Call[protocol.UpdateGroupForbiddenRequest]) (*remoting.Reply, error) {
+func (h *Handlers) forbidden(ctx context.Context, call remoting.Call[protocol.UpdateGroupForbiddenRequest]) (*remoting.Reply, error) {
 	r := call.Header
 	if r.Readable != nil {
+		if err := cmp.Or(topic.CheckExisting(r.Group), topic.CheckExisting(r.Topic)); err != nil && !*r.Readable {
+			return nil, protocol.Errorf(protocol.InvalidParameter, "consumer group or topic: %v", err)
+		}
 		if err := h.Table.SetReadForbidden(r.Group, r.Topic, !*r.Readable); err != nil {
+			return nil, err
+		}
+		if err := h.Replicas.Tell(ctx); err != nil {
 			return nil, err
 		}
 	}
 	readable := !h.Table.ReadForbidden([]byte(r.Group), []byte(r.Topic))
-	return reply(protocol.GroupForbidden{Group: r.Group, Topic: r.Topic, Readable: &readable}, nil)
-}
-
-func reply(body, header any) (*remoting.Reply, error) {
-	text, err := fastjson.Marshal(body)
-	if err != nil {
-		return nil, err
-	}
-	return &remoting.Reply{Header: header, Body: text}, nil
+	return paging.Reply(protocol.GroupForbidden{Group: r.Group, Topic: r.Topic, Readable: &readable}, nil)
 }

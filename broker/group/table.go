@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 )
@@ -95,16 +96,21 @@ type Snapshot struct {
 	Deleted   map[string]Deletion
 }
 
-// Table is safe for concurrent use. A *Config handed out is immutable. Lookups take no lock; changes are made one at a
+// Table is safe for concurrent use. A *Config handed out is immutable. Lookups never wait for I/O; changes are made one at a
 // time, and each is on disk before it can be seen.
 type Table struct {
 	live    atomic.Pointer[Reloadable]
 	files   Files
 	now     func() time.Time
 	logger  *slog.Logger
-	current atomic.Pointer[Snapshot]
 	turn    chan struct{} // held by the one change being made
 	missing bool
+	cursor  string // position in the master's change log; guarded by turn
+
+	mu       sync.RWMutex // modifying state or log takes turn and mu; reading takes either
+	state    *Snapshot
+	log      *changelog.Log
+	snapshot atomic.Pointer[Snapshot] // copy of state; nil after a change
 
 	wantedMu sync.Mutex
 	wanted   []string // of those that wait for their turn; the first to get it makes them all
@@ -127,7 +133,9 @@ func Open(live Reloadable, files Files, now func() time.Time, logger *slog.Logge
 			s.Groups[name] = normal(c)
 		}
 	}
-	t.current.Store(s)
+	t.state, t.log, t.cursor = s, changelog.New(s.mentions), changelog.Start
+	t.log.Add(0, slices.AppendSeq(slices.Collect(maps.Keys(s.Deleted)), maps.Keys(s.Groups)))
+	t.log.Add(0, slices.Collect(maps.Keys(s.Forbidden)))
 	return t, nil
 }
 
@@ -137,51 +145,67 @@ func (t *Table) Missing() bool { return t.missing }
 // Reload replaces the keys that may change at run time.
 func (t *Table) Reload(r Reloadable) { t.live.Store(&r) }
 
-// Snapshot returns the table as it is now.
-func (t *Table) Snapshot() *Snapshot { return t.current.Load() }
-
 // Lookup finds a group without allocating; nil when unknown.
-func (t *Table) Lookup(name []byte) *Config { return t.current.Load().Groups[string(name)] }
+func (t *Table) Lookup(name []byte) *Config {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.state.Groups[string(name)]
+}
+
+func (t *Table) get(name string) *Config {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.state.Groups[name]
+}
 
 // Find returns a group, and creates it when autoCreateSubscriptionGroup allows or it is one of the broker's own; nil when
 // not. A new group is on disk before it is returned.
 func (t *Table) Find(name string) *Config {
+	if c := t.get(name); c != nil {
+		return c
+	}
 	t.FindAll([]string{name})
-	return t.current.Load().Groups[name]
+	return t.get(name)
 }
 
 // FindAll is Find for several: what it may create, it creates in one change, together with what others want who wait for
 // their turn.
 func (t *Table) FindAll(names []string) {
-	have, auto := t.current.Load().Groups, t.live.Load().AutoCreate
+	if err := t.ensure(names); err != nil {
+		t.logger.Error("cannot create consumer groups", "first", names[0], "groups", len(names), "error", err)
+	}
+}
+
+// AutoCreates reports whether Find creates the group if it is missing. For such a group, nil from Find means a failed write.
+func (t *Table) AutoCreates(name string) bool {
+	return (t.live.Load().AutoCreate || System(name)) && CheckName(name) == nil
+}
+
+func (t *Table) ensure(names []string) error {
 	var missing []string
 	for _, name := range names {
-		if have[name] == nil && (auto || System(name)) && CheckName(name) == nil {
+		if t.get(name) == nil && t.AutoCreates(name) {
 			missing = append(missing, name)
 		}
 	}
 	if len(missing) == 0 {
-		return
+		return nil
 	}
 	t.wantedMu.Lock()
 	t.wanted = append(t.wanted, missing...)
 	t.wantedMu.Unlock()
-	err := t.change(func(s *Snapshot) (changed bool, err error) {
+	return t.change(func(e *edit) error {
 		t.wantedMu.Lock()
 		all := append(t.wanted, missing...) // its own again, in case the change that took them failed
 		t.wanted = nil
 		t.wantedMu.Unlock()
 		for _, name := range all {
-			if s.Groups[name] == nil {
-				s.Groups[name] = normal(Default(name))
-				changed = true
+			if e.groups.Get(name) == nil {
+				e.groups.Set(name, normal(Default(name)))
 			}
 		}
-		return changed, nil
+		return nil
 	})
-	if err != nil {
-		t.logger.Error("subscription groups not created", "first", missing[0], "groups", len(missing), "error", err)
-	}
 }
 
 // Put creates or replaces; it persists before it returns.
@@ -189,24 +213,23 @@ func (t *Table) Put(c Config) error { return t.PutAll([]Config{c}) }
 
 // PutAll is Put for several groups in one change.
 func (t *Table) PutAll(cs []Config) error {
-	return t.change(func(s *Snapshot) (bool, error) {
+	return t.change(func(e *edit) error {
 		for i := range cs {
 			next := cs[i]
-			have := s.Groups[next.Name]
-			attributes, err := alterAttributes(have, next.Attributes)
+			attributes, err := alterAttributes(e.groups.Get(next.Name), next.Attributes)
 			if err != nil {
-				return false, err
+				return err
 			}
 			next.Attributes = attributes
-			s.Groups[next.Name] = normal(next)
+			e.groups.Set(next.Name, normal(next))
 		}
-		return len(cs) > 0, nil
+		return nil
 	})
 }
 
 // All returns a snapshot sorted by name.
 func (t *Table) All() []*Config {
-	groups := t.current.Load().Groups
+	groups := t.Snapshot().Groups
 	out := make([]*Config, 0, len(groups))
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		out = append(out, groups[name])
@@ -216,57 +239,29 @@ func (t *Table) All() []*Config {
 
 // ReadForbidden reports whether a group may not read a topic (UPDATE_AND_GET_GROUP_FORBIDDEN). It does not allocate.
 func (t *Table) ReadForbidden(group, topic []byte) bool {
-	return t.current.Load().Forbidden[string(group)][string(topic)]&readForbidden != 0
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.state.Forbidden[string(group)][string(topic)]&readForbidden != 0
 }
 
 // SetReadForbidden closes or opens a topic for a group; it persists before it returns.
 func (t *Table) SetReadForbidden(group, topic string, forbidden bool) error {
-	return t.change(func(s *Snapshot) (bool, error) {
-		old := s.Forbidden[group][topic]
-		bits := old &^ readForbidden
+	return t.change(func(e *edit) error {
+		topics := map[string]int32{}
+		maps.Copy(topics, e.forbidden.Get(group))
+		topics[topic] &^= readForbidden
 		if forbidden {
-			bits |= readForbidden
+			topics[topic] |= readForbidden
 		}
-		if bits == old {
-			return false, nil
-		}
-		topics := maps.Clone(s.Forbidden[group])
-		if topics == nil {
-			topics = map[string]int32{}
-		}
-		topics[topic] = bits
-		if bits == 0 {
+		if topics[topic] == 0 {
 			delete(topics, topic)
 		}
-		s.Forbidden[group] = topics
-		if len(topics) == 0 {
-			delete(s.Forbidden, group)
+		if forbidden && len(topics) > forbiddenTopicsMax {
+			return protocol.Errorf(protocol.InvalidParameter, "at most %d topics can be forbidden for one consumer group", forbiddenTopicsMax)
 		}
-		return true, nil
+		e.forbid(group, topics)
+		return nil
 	})
-}
-
-// change makes one change: it is applied to a copy, written to disk, and only then seen.
-func (t *Table) change(fn func(s *Snapshot) (changed bool, err error)) error {
-	return t.changeTo(fn, func(old protocol.DataVersion) protocol.DataVersion { return old.Next(t.now()) })
-}
-
-// changeTo is change with a version of the caller's.
-func (t *Table) changeTo(fn func(s *Snapshot) (changed bool, err error), version func(old protocol.DataVersion) protocol.DataVersion) error {
-	t.turn <- struct{}{}
-	defer func() { <-t.turn }()
-	old := t.current.Load()
-	next := &Snapshot{Groups: maps.Clone(old.Groups), Forbidden: maps.Clone(old.Forbidden), Deleted: maps.Clone(old.Deleted)}
-	changed, err := fn(next)
-	if err != nil || !changed {
-		return err
-	}
-	next.Version = version(old.Version)
-	if err := save(t.files, next); err != nil {
-		return err
-	}
-	t.current.Store(next)
-	return nil
 }
 
 func normal(c Config) *Config {
@@ -305,10 +300,20 @@ func CheckName(name string) error {
 // queuesMax and retriesMax bound the numbers of a group; RocketMQ has no bound, and a mistyped number of queues would fill the disk.
 const queuesMax, retriesMax = 65536, 1 << 20
 
+// Limits that keep one group well within a frame, and one request within memory.
+const (
+	rawBytesMax        = 1 << 20
+	forbiddenTopicsMax = 10_000
+	listGroupsMax      = 100_000
+)
+
 // check holds a group that an operator asks for against the rules of names and numbers.
 func check(c *Config) error {
 	if err := CheckName(c.Name); err != nil {
 		return err
+	}
+	if n := len(c.RetryPolicy) + len(c.Subscriptions); n > rawBytesMax {
+		return fmt.Errorf("group: groupRetryPolicy and subscriptionDataSet have %d bytes, at most %d are allowed", n, rawBytesMax)
 	}
 	if c.RetryQueueNums < 0 || c.RetryQueueNums > queuesMax {
 		return fmt.Errorf("group: retryQueueNums must be from 0 to %d, not %d", queuesMax, c.RetryQueueNums)
@@ -327,6 +332,7 @@ type document struct {
 	Forbidden   map[string]map[string]int32 `json:"forbiddenTable"`
 	Groups      map[string]*Config          `json:"subscriptionGroupTable"`
 	Deleted     map[string]Deletion         `json:"deletedGroups,omitempty"` // ours: see Table.Delete
+	Span        *changelog.Span             `json:"quorateSpan"`             // in responses only
 }
 
 func load(files Files) (*Snapshot, error) {
@@ -381,8 +387,15 @@ func alterAttributes(have *Config, changes map[string]string) (map[string]string
 			delete(next, key[1:])
 		case next[strings.TrimPrefix(key, "+")] == value:
 		default:
-			return nil, fmt.Errorf("group: attribute %q is not served by this broker", key)
+			return nil, unsupportedAttribute(strings.TrimPrefix(key, "+"))
 		}
 	}
 	return next, nil
+}
+
+func unsupportedAttribute(key string) error {
+	if feature, _, _ := strings.Cut(key, "."); feature == "lite" || feature == "priority" {
+		return protocol.Errorf(protocol.InvalidParameter, "group: attribute %.64q is refused: %s topics are not supported", key, feature)
+	}
+	return protocol.Errorf(protocol.InvalidParameter, "group: unknown attribute %.64q", key)
 }

@@ -5,6 +5,7 @@ package lost
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/journal"
 )
 
 // Queues are the consume queues of the store.
@@ -36,12 +38,12 @@ type Search struct {
 
 // Remedy says what an operator can do about a file under config/ that cannot be read; a nil err stays nil.
 func (s Search) Remedy(err error) error {
-	if err == nil {
-		return nil
+	if err == nil || errors.Is(err, journal.ErrCorrupt) { // it names its own remedy
+		return err
 	}
-	return fmt.Errorf("%w. Put a good copy of the file in place (under %s). Without one, move the file and its .bak away: the broker then "+
-		"starts with what its data shows: topics that hold messages can be read, not written, until `quorate topic perm TOPIC rw`, groups "+
-		"have their defaults, and its log names what could not be restored", err, s.config(""))
+	return fmt.Errorf("%w. Restore the file in %s from a backup. If it is damaged and there is none, move the file and its .bak away: the broker then "+
+		"rebuilds metadata from stored data: topics with messages are read-only until `quorate topic perm TOPIC rw`, groups "+
+		"get default settings, and the log lists what could not be restored", err, s.config(""))
 }
 
 func (s Search) config(name string) string { return path.Join(s.Root, "config", name) }
@@ -87,7 +89,7 @@ func (s Search) Topics(known func(name string) bool, missing bool) (restored []t
 		}
 		restored = append(restored, config)
 		if i == namedMax {
-			s.Logger.Warn("more topics hold messages without being configured; `ls` of the queues' directory shows them",
+			s.Logger.Warn("more unconfigured topics have messages; list the ConsumeQueue directory to see them",
 				"directory", path.Join(s.Root, "consumequeue"))
 		}
 		if i >= namedMax {
@@ -95,15 +97,15 @@ func (s Search) Topics(known func(name string) bool, missing bool) (restored []t
 		}
 		where := []any{"topic", h.name, "queues", h.queues, "messages", h.messages, "path", path.Join(s.Root, "consumequeue", h.name), "file", s.config("topics.json")}
 		if missing {
-			s.Logger.Warn("topics.json is missing; a topic was restored from its queues: it can be read, others than retry and dead-letter topics not written",
+			s.Logger.Warn("topics.json is missing; topic restored from its queues, read-only unless it is a retry or dead-letter topic",
 				append(where, "remedy", "quorate topic perm "+h.name+" rw")...)
 			continue
 		}
 		read := fmt.Sprintf("quorate topic create %s --queues %d", h.name, h.queues)
 		if topic.CheckName(h.name) != nil {
-			read = "put a topics.json in place that names it" // brokers alone make such topics
+			read = "add the topic to topics.json" // brokers alone make such topics
 		}
-		s.Logger.Warn("queues hold messages of a topic that is not configured; nobody can read them", append(where, "remedy",
+		s.Logger.Warn("topic has stored messages but is not configured; they cannot be consumed", append(where, "remedy",
 			fmt.Sprintf("to read them: %s; to remove them: quorate admin cleanUnusedTopic", read))...)
 	}
 	if !missing {
@@ -124,8 +126,8 @@ func (s Search) Groups(known func(name string) bool, progress []string, topics [
 		restored = append(restored, group.Default(name))
 	}
 	if len(names) > 0 {
-		s.Logger.Warn("subscriptionGroup.json is missing; groups were restored with the defaults: who may consume, retries and orders are as for a new group",
-			"groups", some(names), "count", len(names), "file", s.config("subscriptionGroup.json"), "remedy", "quorate group update GROUP, or put the file back and restart")
+		s.Logger.Warn("subscriptionGroup.json is missing; groups were restored with default permission, retry and ordering settings",
+			"groups", some(names), "count", len(names), "file", s.config("subscriptionGroup.json"), "remedy", "quorate group update GROUP, or restore the file and restart")
 	}
 	return restored
 }
@@ -140,9 +142,9 @@ func (s Search) Progress(system func(name string) bool, groups []*group.Config, 
 		configured = append(configured, g.Name)
 	}
 	if names := s.groups(configured, topics); len(names) > 0 {
-		s.Logger.Warn("consumerOffset.json is missing; groups begin where their clients say, which may skip messages or bring them again",
+		s.Logger.Warn("consumerOffset.json is missing; consumer groups start at their consumeFromWhere, which may skip or redeliver messages",
 			"groups", some(names), "count", len(names), "file", s.config("consumerOffset.json"),
-			"remedy", "stop the broker and put the file back, or move groups with quorate group reset")
+			"remedy", "stop the broker and restore the file, or set offsets with quorate group reset")
 	}
 }
 
@@ -157,9 +159,9 @@ func (s Search) Delays() {
 		messages += high - low
 	}
 	if messages > 0 {
-		s.Logger.Warn("delayOffset.json is missing; delayed messages that are still kept are delivered from the oldest on, those that were delivered before, too",
+		s.Logger.Warn("delayOffset.json is missing; all retained delayed messages will be delivered, including those delivered before",
 			"messages", messages, "path", path.Join(s.Root, "consumequeue", topic.Schedule), "file", s.config("delayOffset.json"),
-			"remedy", "stop the broker and put the file back")
+			"remedy", "stop the broker and restore the file")
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/delay"
+	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -53,6 +54,7 @@ type Deps struct {
 	Groups  Table
 	Offsets Offsets
 	Delays  Delays
+	Modes   Table // message request modes; optional
 	// Online reports whether the master is announced. Before, it may not have taken over what this replica did in its place,
 	// and its progress counts only where it is ahead; nil: always.
 	Online func() bool
@@ -85,6 +87,15 @@ func New(deps Deps) *Syncer {
 // topicsPause is the least time between two questions for topics.
 const topicsPause = 50 * time.Millisecond
 
+// changesPause replaces topicsPause when the master sends only changes.
+const changesPause = 2 * time.Millisecond
+
+// Limits of the pages of one table in one round.
+const (
+	pagesMax      = 1000
+	tableBytesMax = 128 << 20
+)
+
 // Topics asks the master for topics and groups now, and returns when they are here: somebody waits for one that is missing.
 // Who comes meanwhile shares the next question. Safe for concurrent use.
 func (s *Syncer) Topics(ctx context.Context) error {
@@ -98,7 +109,11 @@ func (s *Syncer) Topics(ctx context.Context) error {
 	if s.asked.After(came) {
 		return s.answer
 	}
-	timer := time.NewTimer(time.Until(s.asked.Add(topicsPause)))
+	pause := topicsPause
+	if cursorOf(s.deps.Topics) != changelog.Start {
+		pause = changesPause
+	}
+	timer := time.NewTimer(time.Until(s.asked.Add(pause)))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -112,8 +127,8 @@ func (s *Syncer) Topics(ctx context.Context) error {
 		return s.answer
 	}
 	s.answer = errors.Join(
-		s.take(ctx, master, &protocol.GetAllTopicConfigRequest{}, s.table("topics", s.deps.Topics)),
-		s.take(ctx, master, &protocol.GetAllSubscriptionGroupRequest{}, s.table("groups", s.deps.Groups)),
+		s.take(ctx, master, &protocol.GetAllTopicConfigRequest{}, cursorOf(s.deps.Topics), s.table("topics", s.deps.Topics)),
+		s.take(ctx, master, &protocol.GetAllSubscriptionGroupRequest{}, cursorOf(s.deps.Groups), s.table("groups", s.deps.Groups)),
 	)
 	return s.answer
 }
@@ -133,7 +148,7 @@ func (s *Syncer) Soon() {
 }
 
 // errNoMaster is why a replica waits.
-var errNoMaster = errors.New("no master is known")
+var errNoMaster = errors.New("the master's address is unknown")
 
 // Run keeps a replica like its master until ctx ends.
 func (s *Syncer) Run(ctx context.Context) error {
@@ -144,10 +159,10 @@ func (s *Syncer) Run(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // asked to stop
 		case err == nil && (!ok || failing):
-			s.deps.Logger.Info("topics, groups and offsets are the master's", "master", s.deps.Master())
+			s.deps.Logger.Info("metadata synced from the master", "master", s.deps.Master())
 			ok, failing = true, false
 		case err != nil && !failing && !errors.Is(err, errNoMaster):
-			s.deps.Logger.Warn("topics, groups or offsets not taken from the master; what is here stays", "error", err)
+			s.deps.Logger.Warn("cannot sync metadata from the master; keeping the local copy", "error", err)
 			failing = true
 		}
 		wait := period
@@ -173,25 +188,71 @@ func (s *Syncer) progress(ctx context.Context, patient bool) error {
 		return context.Cause(ctx)
 	}
 	defer func() { <-s.progressing }()
+	for attempt := 1; ; attempt++ {
+		if err := s.fetchProgress(ctx, patient); !errors.Is(err, errObsolete) || attempt == fetchesMax {
+			return err
+		}
+	}
+}
+
+const fetchesMax = 3
+
+var errObsolete = errors.New("a topic or consumer group was deleted while consumer offsets were being fetched")
+
+func (s *Syncer) removals() int64 {
+	if t, ok := s.deps.Offsets.(interface{ Removals() int64 }); ok {
+		return t.Removals()
+	}
+	return 0
+}
+
+func (s *Syncer) fetchProgress(ctx context.Context, patient bool) error {
+	removals := s.removals()
 	master := s.deps.Master()
 	if master == "" {
 		return errNoMaster
 	}
-	offsets, failed := s.ask(ctx, master, &protocol.GetAllConsumerOffsetRequest{})
-	delays, err := s.ask(ctx, master, &protocol.GetAllDelayOffsetRequest{})
+	var offsets [][]byte
+	failed := s.take(ctx, master, &protocol.GetAllConsumerOffsetRequest{}, changelog.Start, func(page []byte) error {
+		offsets = append(offsets, page)
+		return nil
+	})
+	failed = errors.Join(failed, s.modes(ctx, master))
+	delays, err := s.ask(ctx, master, &protocol.GetAllDelayOffsetRequest{}, "")
 	if err != nil {
 		return errors.Join(failed, err)
 	}
 	if end, ok := logEnd(delays); ok && s.deps.Reached != nil {
 		if err := s.reached(ctx, end, patient); err != nil {
-			return errors.Join(failed, fmt.Errorf("progress of the master is for a log up to %d, which is not here yet: %w", end, err))
+			return errors.Join(failed, fmt.Errorf("the master's consumer offsets require the CommitLog up to offset %d, which is not replicated yet: %w", end, err))
 		}
 	}
+	select {
+	case s.asking <- struct{}{}: // holds off deletions, whose offsets these pages would bring back
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	defer func() { <-s.asking }()
+	if s.removals() != removals {
+		return errObsolete
+	}
 	ahead := s.deps.Online != nil && !s.deps.Online()
-	if offsets != nil {
-		failed = errors.Join(failed, s.offsets(ahead).take(offsets))
+	for _, page := range offsets {
+		failed = errors.Join(failed, s.offsets(ahead)(page))
 	}
 	return errors.Join(failed, s.delays(ahead).take(delays))
+}
+
+// modes fetches the request modes. RocketMQ 4 and older Quorate releases have none.
+func (s *Syncer) modes(ctx context.Context, master string) error {
+	if s.deps.Modes == nil {
+		return nil
+	}
+	err := s.take(ctx, master, &protocol.GetAllMessageRequestModeRequest{}, "", s.table("request modes", s.deps.Modes))
+	if refused, ok := errors.AsType[*protocol.Error](err); ok && refused.Code == protocol.RequestCodeNotSupported {
+		return nil
+	}
+	return err
 }
 
 func (s *Syncer) reached(ctx context.Context, end int64, patient bool) error {
@@ -215,17 +276,32 @@ func logEnd(answer *protocol.Command) (int64, bool) {
 // Return gives a master what the replica at addr knows better: progress, by maximum and never by age.
 func (s *Syncer) Return(ctx context.Context, addr string) error {
 	return errors.Join(
-		s.take(ctx, addr, &protocol.GetAllConsumerOffsetRequest{}, s.offsets(true)),
-		s.take(ctx, addr, &protocol.GetAllDelayOffsetRequest{}, s.delays(true)),
+		s.take(ctx, addr, &protocol.GetAllConsumerOffsetRequest{}, changelog.Start, s.offsets(true)),
+		s.take(ctx, addr, &protocol.GetAllDelayOffsetRequest{}, "", s.delays(true)),
 	)
 }
 
-func (s *Syncer) take(ctx context.Context, addr string, req protocol.Request, by adopter) error {
-	answer, err := s.ask(ctx, addr, req)
-	if err != nil {
-		return err
+// take fetches a table from cursor on, page by page. A page that cannot be applied does not hold up the others.
+func (s *Syncer) take(ctx context.Context, addr string, req protocol.Request, cursor string, by adopter) (failed error) {
+	for pages, size := 0, 0; pages < pagesMax && size < tableBytesMax; pages++ {
+		answer, err := s.ask(ctx, addr, req, cursor)
+		if err != nil {
+			return errors.Join(failed, err)
+		}
+		size += len(answer.Body)
+		failed = errors.Join(failed, by.take(answer))
+		if cursor = answer.Ext.Get(changelog.ExtNext); cursor == "" {
+			return failed
+		}
 	}
-	return by.take(answer)
+	return errors.Join(failed, fmt.Errorf("request %d to %s: the table exceeds %d pages or %d MiB", req.Code(), addr, pagesMax, tableBytesMax>>20))
+}
+
+func cursorOf(t Table) string {
+	if t, ok := t.(interface{ Cursor() string }); ok {
+		return t.Cursor()
+	}
+	return changelog.Start
 }
 
 // adopter takes over the content of an answer.
@@ -276,15 +352,19 @@ func (s *Syncer) name(table string, leftOut map[string]error) {
 	s.left[table] = entries
 	s.leftMu.Unlock()
 	if len(entries) > 0 && !slices.Equal(entries, known) {
-		s.deps.Logger.Warn("entries of another broker's table cannot be taken; all others are", "table", table,
+		s.deps.Logger.Warn("skipped invalid entries in the peer's metadata", "table", table,
 			"count", len(entries), "entries", entries[:min(len(entries), namedMax)])
 	}
 }
 
-func (s *Syncer) ask(ctx context.Context, addr string, req protocol.Request) (*protocol.Command, error) {
+func (s *Syncer) ask(ctx context.Context, addr string, req protocol.Request, cursor string) (*protocol.Command, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	answer, err := s.deps.Invoker.Invoke(ctx, addr, protocol.NewRequest(req, nil))
+	cmd := protocol.NewRequest(req, nil)
+	if cursor != "" {
+		cmd.Ext = cmd.Ext.Add(changelog.ExtCursor, cursor)
+	}
+	answer, err := s.deps.Invoker.Invoke(ctx, addr, cmd)
 	if err != nil {
 		return nil, fmt.Errorf("request %d to %s: %w", req.Code(), addr, err)
 	}

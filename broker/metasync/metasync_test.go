@@ -355,7 +355,7 @@ func TestWhoeverEntersTheSetIsWaitedForWhileItsLogGrows(t *testing.T) {
 		require.Equal(t, goal, time.Since(began))
 		require.EqualValues(t, 5, r.offsets.Query("g", "T", 0))
 		goal = time.Hour
-		require.ErrorContains(t, r.All(t.Context()), "not here yet")
+		require.ErrorContains(t, r.All(t.Context()), "not replicated yet")
 		require.Less(t, time.Since(began), time.Minute, "it does not get on")
 	})
 }

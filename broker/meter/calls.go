@@ -26,7 +26,7 @@ type call struct {
 // Answered counts an answered request.
 func (t *Table) Answered(a remoting.Answer) {
 	k := call{a.Request, a.Response, a.Waited, a.Oneway}
-	h := t.calls.all()[k]
+	h, _ := t.calls.find(k)
 	if h == nil {
 		if !protocol.RequestCode(k.request).Known() {
 			k.request = -1

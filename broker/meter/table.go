@@ -67,22 +67,45 @@ func (t *Table) Stored(topic []byte, count, size int64, took time.Duration) {
 	c.Sizes.Add(&SizeBounds, size/max(count, 1), count)
 	t.Put.Add(count, 1)
 	t.PutBytes.Add(size)
+	t.timePuts(took, 1)
+}
+
+func (t *Table) timePuts(took time.Duration, sends int64) {
 	ms := took.Milliseconds()
 	raise(&t.putSlowest, ms)
 	class := 0
 	for class < len(putBounds) && ms > putBounds[class] {
 		class++
 	}
-	t.putClasses[class].Add(1)
+	t.putClasses[class].Add(sends)
+}
+
+// AcknowledgedRun is Stored and Acknowledged for one single message of each size.
+func (t *Table) AcknowledgedRun(topic []byte, sizes []int64, took time.Duration, byReplicas bool) {
+	c, n, total := t.Topic(topic), int64(len(sizes)), int64(0)
+	for _, size := range sizes {
+		c.Sizes.Add(&SizeBounds, size, 1)
+		total += size
+	}
+	c.PutNums.Add(n, n)
+	c.PutSize.Add(total, n)
+	t.Put.Add(n, n)
+	t.PutBytes.Add(total)
+	t.timePuts(took, n)
+	t.timeAcknowledgements(took, byReplicas, n)
 }
 
 // Acknowledged counts an acknowledgement that took so long from its request on.
 func (t *Table) Acknowledged(took time.Duration, byReplicas bool) {
+	t.timeAcknowledgements(took, byReplicas, 1)
+}
+
+func (t *Table) timeAcknowledgements(took time.Duration, byReplicas bool, sends int64) {
 	h := &t.waits[0]
 	if byReplicas {
 		h = &t.waits[1]
 	}
-	h.Add(&WaitBounds, took.Microseconds(), 1)
+	h.Add(&WaitBounds, took.Microseconds(), sends)
 }
 
 // Waits are the times to acknowledgement in µs: those decided by the master alone, and those replicas were asked for.
@@ -171,7 +194,7 @@ func (t *Table) Days() Days {
 
 // PutRate is the rate of messages put to a topic over the last minute; GetRate of those a group took of it.
 func (t *Table) PutRate(topic string) float64 {
-	c, ok := t.topics.all()[topic]
+	c, ok := t.topics.find(topic)
 	if !ok {
 		return 0
 	}
@@ -180,11 +203,11 @@ func (t *Table) PutRate(topic string) float64 {
 
 // GetRate is the rate of messages that a group took of a topic over the last minute.
 func (t *Table) GetRate(group, topic string) float64 {
-	c, ok := t.topics.all()[topic]
+	c, ok := t.topics.find(topic)
 	if !ok {
 		return 0
 	}
-	g, ok := c.groups.all()[group]
+	g, ok := c.groups.find(group)
 	if !ok {
 		return 0
 	}
@@ -259,51 +282,53 @@ func raise(a *atomic.Int64, v int64) {
 	}
 }
 
-// grown is a map that is read without a lock and copied to change, for few keys and many reads.
+// grown is a concurrent map whose values are created on first use.
 type grown[K comparable, T any] struct {
-	current  atomic.Pointer[map[K]*T]
-	changing sync.Mutex
+	mu sync.RWMutex
+	m  map[K]*T
 }
 
+// all returns a copy.
 func (g *grown[K, T]) all() map[K]*T {
-	if m := g.current.Load(); m != nil {
-		return *m
-	}
-	return nil
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	return maps.Clone(g.m)
+}
+
+func (g *grown[K, T]) find(k K) (*T, bool) {
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	v, ok := g.m[k]
+	return v, ok
 }
 
 // add returns what is there, or now is.
 func (g *grown[K, T]) add(k K) *T {
-	g.changing.Lock()
-	defer g.changing.Unlock()
-	if v := g.all()[k]; v != nil {
-		return v
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.m == nil {
+		g.m = map[K]*T{}
 	}
-	m := maps.Clone(g.all())
-	if m == nil {
-		m = map[K]*T{}
+	if g.m[k] == nil {
+		g.m[k] = new(T)
 	}
-	v := new(T)
-	m[k] = v
-	g.current.Store(&m)
-	return v
+	return g.m[k]
 }
 
 func (g *grown[K, T]) drop(k K) {
-	g.changing.Lock()
-	defer g.changing.Unlock()
-	if m := g.all(); m[k] != nil {
-		m = maps.Clone(m)
-		delete(m, k)
-		g.current.Store(&m)
-	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.m, k)
 }
 
 // named is looked up by the bytes of a request, without a copy of those that are known.
 type named[T any] struct{ grown[string, T] }
 
 func (n *named[T]) get(name []byte) *T {
-	if v := n.all()[string(name)]; v != nil {
+	n.mu.RLock()
+	v := n.m[string(name)]
+	n.mu.RUnlock()
+	if v != nil {
 		return v
 	}
 	return n.add(string(name))
@@ -318,7 +343,7 @@ func (t *Table) Find(statistic, topic, group string) (*Item, bool) {
 	case "BROKER_GET_NUMS":
 		return &t.Get, true
 	}
-	c, ok := t.topics.all()[topic]
+	c, ok := t.topics.find(topic)
 	if !ok {
 		return nil, false
 	}
@@ -328,7 +353,7 @@ func (t *Table) Find(statistic, topic, group string) (*Item, bool) {
 	case "TOPIC_PUT_SIZE":
 		return &c.PutSize, true
 	}
-	g, ok := c.groups.all()[group]
+	g, ok := c.groups.find(group)
 	if !ok {
 		return nil, false
 	}

@@ -13,15 +13,15 @@ func (c *Collector) calls(p *page) {
 		if call.Oneway {
 			result = "oneway"
 		}
-		p.histogram("rocketmq_rpc_latency_milliseconds", "From a request's arrival to its answer", h, &meter.CallBounds, 1000, labels{
+		p.histogram("rocketmq_rpc_latency_milliseconds", "Request latency, from arrival to response", h, &meter.CallBounds, 1000, labels{
 			"protocol_type", "remoting", "request_code", call.Request, "response_code", call.Response,
 			"is_long_polling", strconv.FormatBool(call.Waited), "result", result,
 		})
 	})
 	for what, l := range map[meter.Change]labels{meter.TopicChange: {"is_system", "false"}, meter.SystemTopicChange: {"is_system", "true"}, meter.GroupChange: nil} {
-		name, help := "rocketmq_topic_create_execution_time_milliseconds", "Creations and changes of topics by operators"
+		name, help := "rocketmq_topic_create_execution_time_milliseconds", "Duration of requests that create or update a topic"
 		if what == meter.GroupChange {
-			name, help = "rocketmq_consumer_group_create_execution_time_milliseconds", "Creations and changes of groups by operators"
+			name, help = "rocketmq_consumer_group_create_execution_time_milliseconds", "Duration of requests that create or update a consumer group"
 		}
 		made, refused := c.from.Meter.Changes(what)
 		for status, h := range map[string]*meter.Histogram{"success": made, "failure": refused} {

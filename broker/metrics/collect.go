@@ -15,6 +15,10 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/access"
+	"github.com/quorate/quorate/broker/internal/dedup"
+	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/exporter"
@@ -61,13 +65,19 @@ type Sources struct {
 	AtWork          func() map[string]int64 // requests at work by processor
 	Ready           func() error            // why clients do not find this broker, or nil
 	Writable        func() error            // why a send would be refused now, or nil
+	InSync          func() error            // why this broker is not an in-sync copy, or nil; optional
 	Refused         func() map[string]int64 // sends by why they were refused
+	Pop             *pop.Engine             // optional
+	Access          *access.Control         // optional
+	Dedup           *dedup.Window           // optional
+	Timers          *timer.Timers           // optional
 }
 
 // Duties are those of a replica that stands in for its master; a master has the pending ones, too.
 type Duties struct {
 	Acting                     bool
 	Escaped, EscapeFailures    int64
+	Undeliverable              int64 // parked, dead-lettered without retries, or lost to retention
 	OverdueDelays, PendingHalf int64 // due and not delivered; prepared and possibly undecided
 }
 
@@ -81,14 +91,18 @@ type Collector struct {
 
 // New makes the server of a broker's figures and health; it starts nothing.
 func New(cfg exporter.Config, from Sources, logger *slog.Logger) (*exporter.Server, error) {
+	checks := []exporter.Check{
+		{Path: "/ready", Well: "broker is ready", Ask: from.Ready}, {Path: "/writable", Well: "accepting messages", Ask: from.Writable},
+	}
+	if from.InSync != nil {
+		checks = append(checks, exporter.Check{Path: "/in-sync", Well: "in sync", Ask: from.InSync})
+	}
 	return exporter.New(cfg, exporter.Exports{
 		Of: func(constant prometheus.Labels) []prometheus.Collector {
 			return []prometheus.Collector{&Collector{from: from, constant: constant, seriesMax: cfg.SeriesMax}}
 		},
 		Labels: prometheus.Labels{"cluster": from.Cluster, "node_type": "broker", "node_id": from.Broker},
-		Checks: []exporter.Check{
-			{Path: "/ready", Well: "clients find this broker", Ask: from.Ready}, {Path: "/writable", Well: "sends are taken", Ask: from.Writable},
-		},
+		Checks: checks,
 	}, logger)
 }
 
@@ -102,9 +116,13 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	c.calls(p)
 	c.connections(p)
 	c.lag(p)
+	c.pop(p)
 	c.storage(p)
+	c.deduplication(p)
+	c.access(p)
+	c.timers(p)
 	c.replication(p)
-	p.Counter("rmq_metrics_dropped_series_total", "Series left out because a name had more than metricsOtelCardinalityLimit",
+	p.Counter("rmq_metrics_dropped_series_total", "Series dropped because a metric exceeded metricsOtelCardinalityLimit",
 		float64(c.dropped.Add(p.Dropped())), nil)
 }
 
@@ -150,11 +168,11 @@ func (c *Collector) traffic(p *page) {
 		l := labels{"topic", name, "message_type", kind, "is_system", system(name)}
 		p.Counter("rocketmq_messages_in_total", "Messages stored", float64(t.PutNums.Sum()), l)
 		p.Counter("rocketmq_throughput_in_total", "Bytes stored", float64(t.PutSize.Sum()), l)
-		p.histogram("rocketmq_message_size", "Bytes of a message", &t.Sizes, &meter.SizeBounds, 1, labels{"topic", name, "message_type", kind, "is_system", system(name)})
+		p.histogram("rocketmq_message_size", "Message size in bytes", &t.Sizes, &meter.SizeBounds, 1, labels{"topic", name, "message_type", kind, "is_system", system(name)})
 		ends := labels{"topic", name}
 		if n := t.Commits.Load(); n > 0 {
 			p.Counter("rocketmq_commit_messages_total", "Transactions committed", float64(n), ends)
-			p.histogram("rocketmq_finish_message_latency_milliseconds", "Seconds, as in RocketMQ, from a transactional message's birth to its commit",
+			p.histogram("rocketmq_finish_message_latency_milliseconds", "Time from a transactional message's born timestamp to its commit, in seconds as in RocketMQ",
 				&t.Finish, &meter.FinishBounds, 1, ends)
 		}
 		if n := t.Rollbacks.Load(); n > 0 {
@@ -162,53 +180,57 @@ func (c *Collector) traffic(p *page) {
 		}
 		t.Groups(func(group string, g *meter.Group) {
 			l := labels{"topic", name, "consumer_group", group, "is_system", system(group), "is_retry", strconv.FormatBool(strings.HasPrefix(name, retryPrefix))}
-			p.Counter("rocketmq_messages_out_total", "Messages given to consumers", float64(g.GetNums.Sum()), l)
-			p.Counter("rocketmq_throughput_out_total", "Bytes given to consumers", float64(g.GetSize.Sum()), l)
+			p.Counter("rocketmq_messages_out_total", "Messages delivered to consumers", float64(g.GetNums.Sum()), l)
+			p.Counter("rocketmq_throughput_out_total", "Bytes delivered to consumers", float64(g.GetSize.Sum()), l)
 		})
 	})
 	for processor, n := range c.from.AtWork() {
-		p.Gauge("rocketmq_processor_watermark", "Requests at work: send is what moves messages, query_message what looks something up, admin maintenance",
+		p.Gauge("rocketmq_processor_watermark", "Requests in flight by processor: send (message traffic), query_message (lookups), admin (maintenance)",
 			float64(n), labels{"processor", processor})
 	}
 	p.Gauge("rocketmq_broker_permission", "brokerPermission: 4 read, 2 write", float64(c.from.Permission()), nil)
 	p.Gauge("rocketmq_topic_number", "Topics", float64(len(c.from.Topics.All())), nil)
 	p.Gauge("rocketmq_consumer_group_number", "Consumer groups", float64(len(c.from.Groups.All())), nil)
 	for name, n := range c.from.Half() {
-		p.Gauge("rocketmq_half_messages", "Messages of undecided transactions", float64(n), labels{"topic", name})
+		p.Gauge("rocketmq_half_messages", "Half messages of open transactions", float64(n), labels{"topic", name})
 	}
 }
 
 func (c *Collector) connections(p *page) {
-	p.Counter("rmq_subscription_conflicts_total", "Heartbeats that subscribe otherwise than another member of their group", float64(c.from.Clients.Conflicts()), nil)
-	producers := map[[2]string]int{}
+	p.Counter("rmq_subscription_conflicts_total", "Heartbeats whose subscriptions differ from those of another member of the consumer group", float64(c.from.Clients.Conflicts()), nil)
+	producers := map[[3]string]int{}
 	for _, g := range c.from.Clients.ProducerGroups() {
 		for _, m := range c.from.Clients.Producers(g) {
 			producers[kindOf(m)]++
 		}
 	}
 	for k, n := range producers {
-		p.Gauge("rocketmq_producer_connections", "Producers connected", float64(n), labels{"language", k[0], "version", k[1], "protocol_type", "remoting"})
+		p.Gauge("rocketmq_producer_connections", "Producers connected", float64(n), labels{"language", k[0], "version", k[1], "protocol_type", k[2]})
 	}
 	for _, name := range c.from.Clients.ConsumerGroups() {
 		g, members, ok := c.from.Clients.Consumers(name)
 		if !ok {
 			continue
 		}
-		consumers := map[[2]string]int{}
+		consumers := map[[3]string]int{}
 		for _, m := range members {
 			consumers[kindOf(m)]++
 		}
 		for k, n := range consumers {
 			p.Gauge("rocketmq_consumer_connections", "Consumers connected", float64(n), labels{
 				"consumer_group", name, "consume_mode", consumeMode(g.ConsumeType), "language", k[0], "version", k[1],
-				"protocol_type", "remoting", "is_system", system(name),
+				"protocol_type", k[2], "is_system", system(name),
 			})
 		}
 	}
 }
 
-func kindOf(m client.Member) [2]string {
-	return [2]string{strings.ToLower(m.Language.String()), strings.ToLower(protocol.VersionName(m.Version))}
+func kindOf(m client.Member) [3]string {
+	transport := "remoting"
+	if m.GRPC() {
+		transport = "grpc"
+	}
+	return [3]string{strings.ToLower(m.Language.String()), strings.ToLower(protocol.VersionName(m.Version)), transport}
 }
 
 // consumeMode is ConsumeType's message model text, as RocketMQ writes it.
@@ -225,16 +247,16 @@ func consumeMode(consumeType string) string {
 func (c *Collector) storage(p *page) {
 	s := c.from.Store.Stats()
 	l := labels{"storage_type", "local", "storage_medium", "disk"}
-	p.Gauge("rocketmq_storage_size_bytes", "Bytes of the log", float64(s.AppendedOffset-s.MinOffset), l)
-	p.Gauge("rocketmq_storage_flush_behind_bytes", "Bytes appended and not on disk", float64(s.AppendedOffset-s.DurableOffset), l)
-	p.Gauge("rocketmq_storage_dispatch_behind_bytes", "Bytes appended and not in queues", float64(s.AppendedOffset-s.DispatchedOffset), l)
+	p.Gauge("rocketmq_storage_size_bytes", "CommitLog size in bytes", float64(s.AppendedOffset-s.MinOffset), l)
+	p.Gauge("rocketmq_storage_flush_behind_bytes", "Bytes appended but not yet flushed", float64(s.AppendedOffset-s.DurableOffset), l)
+	p.Gauge("rocketmq_storage_dispatch_behind_bytes", "Bytes appended but not yet dispatched to ConsumeQueues", float64(s.AppendedOffset-s.DispatchedOffset), l)
 	kept := 0.0
 	if s.EarliestStoreTime > 0 {
 		kept = float64(p.now.UnixMilli() - s.EarliestStoreTime)
 	}
 	p.Gauge("rocketmq_storage_message_reserve_time_milliseconds", "Age of the oldest message", kept, l)
-	p.Gauge("rmq_writable", "1 while sends are taken", exporter.OneIf(s.Writable && c.from.Writable() == nil), nil)
-	p.Gauge("rmq_checkpoint_behind_bytes", "Bytes of the log that a start after a kill would read", float64(max(s.AppendedOffset-s.CheckpointOffset, 0)), nil)
-	p.Counter("rmq_flushes_total", "fsyncs of the log", float64(s.Flushes), nil)
-	p.Gauge("rmq_commitlog_disk_ratio", "Used part of the disk that the log is on", s.CommitLogDiskRatio, nil)
+	p.Gauge("rmq_writable", "1 while the broker accepts messages", exporter.OneIf(s.Writable && c.from.Writable() == nil), nil)
+	p.Gauge("rmq_checkpoint_behind_bytes", "CommitLog bytes that crash recovery would scan", float64(max(s.AppendedOffset-s.CheckpointOffset, 0)), nil)
+	p.Counter("rmq_flushes_total", "CommitLog fsync calls", float64(s.Flushes), nil)
+	p.Gauge("rmq_commitlog_disk_ratio", "Used fraction of the CommitLog disk", s.CommitLogDiskRatio, nil)
 }

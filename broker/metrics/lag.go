@@ -7,7 +7,7 @@ import (
 
 // lag shows how far groups are behind, by topic. The work of one scrape is bounded by the bound of series.
 func (c *Collector) lag(p *page) {
-	p.Counter("rmq_offset_moved_back_total", "Commits that took a group back by more than a rebalance does", float64(c.from.Progress.FarBack()), nil)
+	p.Counter("rmq_offset_moved_back_total", "Offset commits that moved a consumer group further back than a rebalance would", float64(c.from.Progress.FarBack()), nil)
 	for _, g := range c.from.Groups.All() {
 		for _, name := range c.from.Progress.Topics(g.Name) {
 			c.lagOf(p, g.Name, name)
@@ -18,7 +18,7 @@ func (c *Collector) lag(p *page) {
 				_, end := c.from.Store.QueueBounds(cfg.Name, id)
 				total += end
 			}
-			p.Counter("rocketmq_send_to_dlq_messages_total", "Messages given up, in the dead-letter topic of the group", float64(total),
+			p.Counter("rocketmq_send_to_dlq_messages_total", "Messages sent to the consumer group's dead-letter topic", float64(total),
 				labels{"topic", cfg.Name, "consumer_group", g.Name, "is_system", system(g.Name)})
 		}
 	}
@@ -42,18 +42,18 @@ func (c *Collector) lagOf(p *page, group, name string) {
 		behind += max(end-committed, 0)
 		inflight += pulled - committed
 		waiting += max(end-pulled, 0)
-		oldest = earlier(oldest, c.storedAt(name, id, committed, end))
+		oldest = earlier(oldest, c.storedAt(name, id, max(c.oldest(group, name, id), begin), end))
 		oldestWaiting = earlier(oldestWaiting, c.storedAt(name, id, pulled, end))
 	}
 	l := labels{
 		"topic", name, "consumer_group", group, "is_retry", strconv.FormatBool(strings.HasPrefix(name, retryPrefix)), "is_system", system(group),
 	}
 	now := p.now.UnixMilli()
-	p.Gauge("rocketmq_consumer_lag_messages", "Messages not consumed", float64(behind), l)
-	p.Gauge("rocketmq_consumer_lag_latency_milliseconds", "Age of the oldest message not consumed", float64(age(now, oldest)), l)
-	p.Gauge("rocketmq_consumer_inflight_messages", "Messages given to a consumer and not consumed", float64(inflight), l)
-	p.Gauge("rocketmq_consumer_queueing_latency_milliseconds", "Age of the oldest message not given to a consumer", float64(age(now, oldestWaiting)), l)
-	p.Gauge("rocketmq_consumer_ready_messages", "Messages not given to a consumer", float64(waiting), l)
+	p.Gauge("rocketmq_consumer_lag_messages", "Messages not yet consumed", float64(behind), l)
+	p.Gauge("rocketmq_consumer_lag_latency_milliseconds", "Age of the oldest unconsumed message", float64(age(now, oldest)), l)
+	p.Gauge("rocketmq_consumer_inflight_messages", "Messages delivered to a consumer but not yet committed", float64(inflight), l)
+	p.Gauge("rocketmq_consumer_queueing_latency_milliseconds", "Age of the oldest message not yet delivered to a consumer", float64(age(now, oldestWaiting)), l)
+	p.Gauge("rocketmq_consumer_ready_messages", "Messages not yet delivered to a consumer", float64(waiting), l)
 }
 
 // storedAt is when the message at offset was stored, 0 when there is none.

@@ -3,6 +3,7 @@ package offset
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 
 	"github.com/quorate/quorate/internal/fastjson"
@@ -17,7 +18,7 @@ var errKey = errors.New("key is not topic@group")
 func (t *Table) Adopt(content []byte, onlyAhead bool) (leftOut map[string]error, err error) {
 	var c Content
 	if err := fastjson.Unmarshal(content, &c); err != nil {
-		return nil, fmt.Errorf("offsets of another broker: %w", err)
+		return nil, fmt.Errorf("parse the peer's consumer offsets: %w", err)
 	}
 	leftOut, changed := map[string]error{}, false
 	for key, offsets := range c.OffsetTable {
@@ -27,22 +28,51 @@ func (t *Table) Adopt(content []byte, onlyAhead bool) (leftOut map[string]error,
 			continue
 		}
 		for id, offset := range offsets {
-			have := t.Query(group, topic, id)
-			switch {
-			case id < 0 || id >= queueIDMax:
-				leftOut[key] = fmt.Errorf("queue id %d is not in 0…%d", id, queueIDMax-1)
-			case offset < 0 || have == offset:
-			case onlyAhead:
-				t.MergeMax(group, topic, id, offset)
-				changed = changed || offset > have
-			default:
-				t.set(group, topic, id, offset)
-				changed = true
+			if id < 0 || id >= queueIDMax {
+				leftOut[key] = fmt.Errorf("queue id %d is outside the range 0 to %d", id, queueIDMax-1)
+				continue
 			}
+			changed = t.adoptOffset(group, topic, id, offset, onlyAhead) || changed
 		}
+	}
+	if !onlyAhead && t.adoptResets(&c) {
+		t.changes.Add(1)
+		changed = true
 	}
 	if !changed {
 		return leftOut, nil
 	}
 	return leftOut, t.Persist()
+}
+
+func (t *Table) adoptOffset(group, topic string, id int32, offset int64, onlyAhead bool) (changed bool) {
+	switch have := t.Query(group, topic, id); {
+	case offset < 0 || have == offset:
+		return false
+	case !onlyAhead:
+		t.set(group, topic, id, offset)
+	case offset < have || t.PendingReset(group, topic, id): // the replica may have missed the reset
+		return false
+	default:
+		t.MergeMax(group, topic, id, offset)
+	}
+	return true
+}
+
+// adoptResets replaces the pending resets of the groups and topics that c lists. A reset that disagrees with the committed
+// offset is obsolete: a consumer or an operator has moved the offset since.
+func (t *Table) adoptResets(c *Content) (changed bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	before := maps.Clone(t.resets)
+	maps.DeleteFunc(t.resets, func(k resetKey, _ int64) bool { return c.OffsetTable[k.topic+"@"+k.group] != nil })
+	for key, targets := range c.PendingResets {
+		topic, group, _ := strings.Cut(key, "@")
+		for id, target := range targets {
+			if offset, ok := c.OffsetTable[key][id]; ok && offset == target && target >= 0 {
+				t.resets[resetKey{group, topic, id}] = target
+			}
+		}
+	}
+	return !maps.Equal(before, t.resets)
 }

@@ -3,8 +3,13 @@ package offset
 import (
 	"context"
 	"log/slog"
+	"maps"
+	"slices"
 
-	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/broker/internal/changelog"
+	"github.com/quorate/quorate/broker/internal/lookup"
+	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -38,6 +43,12 @@ type Handlers struct {
 	ServerSideReset func() bool
 	BrokerName      string
 	Logger          *slog.Logger
+	// Replicate waits until every broker that could become master has the current offsets; optional.
+	Replicate func(ctx context.Context) error
+	// Replica reports whether this broker is a replica; nil means never.
+	Replica func() bool
+	// Cursors takes part in resets and clones; optional.
+	Cursors Cursors
 }
 
 // Consumer is one online member of a consumer group.
@@ -45,6 +56,8 @@ type Consumer struct {
 	ClientID string
 	Language protocol.Language
 	Oneway   func(*protocol.Command) error
+	// Broadcasting members keep their own offsets.
+	Broadcasting bool
 }
 
 // Routes lists every request code this package answers.
@@ -69,29 +82,41 @@ func (h *Handlers) query(_ context.Context, c remoting.Call[protocol.QueryConsum
 	}
 	minOffset, _ := h.Queues.QueueBounds(r.Topic, r.QueueID)
 	zeroAllowed := r.SetZeroIfNotFound == nil || *r.SetZeroIfNotFound
-	if zeroAllowed && minOffset <= 0 && h.Queues.InMemory(r.Topic, r.QueueID, 0) {
-		return &remoting.Reply{Header: &protocol.QueryConsumerOffsetResponse{}}, nil
+	if zeroAllowed && minOffset <= 0 {
+		young, err := lookup.InMemory(h.Queues, r.Topic, r.QueueID, 0)
+		if err != nil {
+			return nil, err
+		}
+		if young {
+			return &remoting.Reply{Header: &protocol.QueryConsumerOffsetResponse{}}, nil
+		}
 	}
 	return nil, protocol.Errorf(protocol.QueryNotFound,
-		"group %q has no offset of topic %q queue %d: the client's consumeFromWhere decides", r.ConsumerGroup, r.Topic, r.QueueID)
+		"group %q has no committed offset for topic %q queue %d; the client's consumeFromWhere applies", r.ConsumerGroup, r.Topic, r.QueueID)
 }
 
 // update is UPDATE_CONSUMER_OFFSET.
 func (h *Handlers) update(_ context.Context, c remoting.Call[protocol.UpdateConsumerOffsetRequest]) (*remoting.Reply, error) {
 	r := c.Header
 	if !h.Names.Group(r.ConsumerGroup) {
-		return nil, protocol.Errorf(protocol.SubscriptionGroupNotExist, "subscription group %q does not exist", r.ConsumerGroup)
+		return nil, lookup.MissingGroup(h.Names, r.ConsumerGroup)
 	}
-	if _, ok := h.Names.Queues(r.Topic); !ok {
+	queues, ok := h.Names.Queues(r.Topic)
+	if !ok {
 		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %q does not exist", r.Topic)
 	}
 	if r.QueueID < 0 || r.QueueID >= queueIDMax {
-		return nil, protocol.Errorf(protocol.InvalidParameter, "queueId %d is not in 0…%d", r.QueueID, queueIDMax-1)
+		return nil, protocol.Errorf(protocol.InvalidParameter, "queueId %d is outside the range 0 to %d", r.QueueID, queueIDMax-1)
+	}
+	if r.QueueID >= max(queues, sparseQueuesMax) {
+		if _, end := h.Queues.QueueBounds(r.Topic, r.QueueID); end <= 0 {
+			return nil, protocol.Errorf(protocol.InvalidParameter, "topic %q has no queue %d", r.Topic, r.QueueID)
+		}
 	}
 	if r.CommitOffset < 0 {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "commitOffset %d is negative", r.CommitOffset)
 	}
-	if h.Table.PendingReset(r.ConsumerGroup, r.Topic, r.QueueID) {
+	if h.Table.PendingReset(r.ConsumerGroup, r.Topic, r.QueueID) && !h.replica() {
 		return &remoting.Reply{Remark: "Offset has been previously reset"}, nil
 	}
 	if back := h.Table.Commit(r.ConsumerGroup, r.Topic, r.QueueID, r.CommitOffset); back > 0 {
@@ -102,35 +127,57 @@ func (h *Handlers) update(_ context.Context, c remoting.Call[protocol.UpdateCons
 }
 
 // all is GET_ALL_CONSUMER_OFFSET.
-func (h *Handlers) all(context.Context, remoting.Call[protocol.GetAllConsumerOffsetRequest]) (*remoting.Reply, error) {
-	return jsonReply(h.Table.Content())
+func (h *Handlers) all(_ context.Context, call remoting.Call[protocol.GetAllConsumerOffsetRequest]) (*remoting.Reply, error) {
+	c := h.Table.Content()
+	cursor := call.Command.Ext.Get(changelog.ExtCursor)
+	if cursor == "" {
+		return paging.Reply(c, nil)
+	}
+	keys := slices.Sorted(maps.Keys(c.OffsetTable))
+	if cursor != changelog.Start { // otherwise it is the first key of the page
+		first, _ := slices.BinarySearch(keys, cursor)
+		keys = keys[first:]
+	}
+	n := paging.Fit(keys, paging.PageBytesMax, func(key string) int { return paging.Size(key, c.OffsetTable[key]) })
+	c.OffsetTable, c.PendingResets = paging.Pick(c.OffsetTable, keys[:n]), paging.Pick(c.PendingResets, keys[:n])
+	var span changelog.Span
+	if n < len(keys) {
+		span.More, span.To = true, keys[n]
+	}
+	return span.Reply(c)
 }
 
 // clone is CLONE_GROUP_OFFSET: the destination takes the source's offsets of one topic, or of all its topics.
-func (h *Handlers) clone(_ context.Context, c remoting.Call[protocol.CloneGroupOffsetRequest]) (*remoting.Reply, error) {
+func (h *Handlers) clone(ctx context.Context, c remoting.Call[protocol.CloneGroupOffsetRequest]) (*remoting.Reply, error) {
+	if err := topic.CheckExisting(c.Header.DestGroup); err != nil {
+		return nil, protocol.Errorf(protocol.InvalidParameter, "destGroup: %v", err)
+	}
 	topics := []string{c.Header.Topic}
 	if c.Header.Topic == "" {
 		topics = h.Table.Topics(c.Header.SrcGroup)
 	}
 	for _, topic := range topics {
 		if _, ok := h.Names.Queues(topic); !ok {
-			h.Logger.Warn("offsets of a topic that does not exist are not cloned", "topic", topic)
+			h.Logger.Warn("offsets not cloned: the topic does not exist", "topic", topic)
 			continue
 		}
 		if !c.Header.Offline && len(h.Online(c.Header.DestGroup)) > 0 {
-			return nil, protocol.Errorf(protocol.SystemError, "group %q is online: its members would overwrite the offsets", c.Header.DestGroup)
+			return nil, protocol.Errorf(protocol.SystemError, "group %q is online: its consumers would overwrite the offsets; stop them first", c.Header.DestGroup)
 		}
-		for id, offset := range h.Table.Offsets(c.Header.SrcGroup, topic) {
-			h.Table.set(c.Header.DestGroup, topic, id, offset)
+		targets := h.Table.Offsets(c.Header.SrcGroup, topic)
+		if err := h.move(ctx, Move{Group: c.Header.DestGroup, Topic: topic, Targets: targets, set: h.Table.overwrite}); err != nil {
+			return nil, err
 		}
 	}
-	return &remoting.Reply{}, nil
+	return &remoting.Reply{}, h.settle(ctx)
 }
 
-func jsonReply(v any) (*remoting.Reply, error) {
-	body, err := fastjson.Marshal(v)
-	if err != nil {
-		return nil, err
+// settle makes an operator's change of offsets durable, here and on the replicas.
+func (h *Handlers) settle(ctx context.Context) error {
+	if err := h.Table.Persist(); err != nil || h.Replicate == nil {
+		return err
 	}
-	return &remoting.Reply{Body: body}, nil
+	return h.Replicate(ctx)
 }
+
+func (h *Handlers) replica() bool { return h.Replica != nil && h.Replica() }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/broker/internal/lookup"
+	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -30,10 +32,50 @@ type queueOffset struct {
 	Offset     int64  `json:"offset"`
 }
 
-// reset is INVOKE_BROKER_TO_RESET_OFFSET: to an explicit offset, or to a time (−1: the end). Server-side the target waits
-// for the group's next pull; else the group's online members are told.
-func (h *Handlers) reset(_ context.Context, c remoting.Call[protocol.ResetOffsetRequest]) (*remoting.Reply, error) {
-	r := c.Header
+// reset is INVOKE_BROKER_TO_RESET_OFFSET: to an explicit offset, or to a time (−1: the end). A server-side reset waits for
+// the group's next pull. That would move only one member of a broadcasting group, so those are notified instead.
+func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffsetRequest]) (*remoting.Reply, error) {
+	r, serverSide := c.Header, h.ServerSideReset()
+	if serverSide && h.replica() {
+		return nil, protocol.Errorf(protocol.SystemError, "Can not reset offset in slave broker")
+	}
+	rewindOnly := r.RewindOnly != nil && *r.RewindOnly || !serverSide && !r.IsForce && !explicit(r)
+	targets, err := h.targets(r, rewindOnly)
+	if err != nil {
+		return nil, err
+	}
+	body := ResetBody{OffsetTable: fastjson.Map[protocol.MessageQueue, int64]{}}
+	for id, target := range targets {
+		body.OffsetTable[protocol.MessageQueue{BrokerName: h.BrokerName, QueueID: id, Topic: r.Topic}] = target
+	}
+	reply, err := paging.Reply(body, nil)
+	if err != nil {
+		return nil, err
+	}
+	set := h.Table.SetReset
+	if !serverSide || slices.ContainsFunc(h.Online(r.Group), func(m Consumer) bool { return m.Broadcasting }) {
+		if err := h.push(r, body); err != nil {
+			return nil, err
+		}
+		set = h.Table.overwrite
+	}
+	move := Move{Group: r.Group, Topic: r.Topic, Targets: targets, RewindOnly: rewindOnly, set: set}
+	if r.QueueID == nil || *r.QueueID < 0 {
+		move.Timestamp = &r.Timestamp
+	}
+	if err := h.move(ctx, move); err != nil {
+		return nil, err
+	}
+	return reply, h.settle(ctx)
+}
+
+// explicit reports whether a reset names an offset rather than a time.
+func explicit(r *protocol.ResetOffsetRequest) bool {
+	return r.Offset != nil && *r.Offset >= 0 && r.QueueID != nil && *r.QueueID >= 0
+}
+
+// targets returns the new offsets by queue id.
+func (h *Handlers) targets(r *protocol.ResetOffsetRequest, rewindOnly bool) (map[int32]int64, error) {
 	queues, ok := h.Names.Queues(r.Topic)
 	if !ok {
 		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %q does not exist", r.Topic)
@@ -45,7 +87,7 @@ func (h *Handlers) reset(_ context.Context, c remoting.Call[protocol.ResetOffset
 	first, end := int32(0), queues
 	if r.QueueID != nil && *r.QueueID >= 0 {
 		if *r.QueueID >= queues {
-			return nil, protocol.Errorf(protocol.SystemError, "queueId %d is not in 0…%d of topic %q", *r.QueueID, queues-1, r.Topic)
+			return nil, protocol.Errorf(protocol.SystemError, "queueId %d is outside the range 0 to %d of topic %q", *r.QueueID, queues-1, r.Topic)
 		}
 		first, end = *r.QueueID, *r.QueueID+1
 	}
@@ -54,41 +96,28 @@ func (h *Handlers) reset(_ context.Context, c remoting.Call[protocol.ResetOffset
 		if err != nil {
 			return nil, err
 		}
-		// Without force a group only moves back: a reset to a time ahead of what it consumed would skip messages.
-		if have := h.Table.Query(r.Group, r.Topic, id); !r.IsForce && have >= 0 && have < target {
-			target = have
+		if have := h.Table.Query(r.Group, r.Topic, id); rewindOnly && have >= 0 {
+			target = min(target, have)
 		}
 		targets[id] = target
 	}
-	body := ResetBody{OffsetTable: fastjson.Map[protocol.MessageQueue, int64]{}}
-	for id, target := range targets {
-		body.OffsetTable[protocol.MessageQueue{BrokerName: h.BrokerName, QueueID: id, Topic: r.Topic}] = target
-	}
-	if h.ServerSideReset() {
-		for id, target := range targets {
-			h.Table.SetReset(r.Group, r.Topic, id, target)
-		}
-		return jsonReply(body)
-	}
-	if err := h.push(r, body); err != nil {
-		return nil, err
-	}
-	return jsonReply(body)
+	return targets, nil
 }
 
 func (h *Handlers) target(r *protocol.ResetOffsetRequest, id int32) (int64, error) {
 	minOffset, maxOffset := h.Queues.QueueBounds(r.Topic, id)
 	switch {
-	case r.Offset != nil && *r.Offset >= 0 && r.QueueID != nil && *r.QueueID >= 0:
+	case explicit(r):
 		if *r.Offset < minOffset || *r.Offset > maxOffset {
-			return 0, protocol.Errorf(protocol.SystemError, "offset %d is not in %d…%d of topic %q queue %d",
+			return 0, protocol.Errorf(protocol.SystemError, "offset %d is outside the range %d to %d of topic %q queue %d",
 				*r.Offset, minOffset, maxOffset, r.Topic, id)
 		}
 		return *r.Offset, nil
 	case r.Timestamp < 0:
 		return maxOffset, nil
 	default:
-		return max(minOffset, h.Queues.OffsetByTime(r.Topic, id, r.Timestamp, false)), nil
+		offset, err := lookup.OffsetByTime(h.Queues, r.Topic, id, r.Timestamp, false)
+		return max(minOffset, offset), err
 	}
 }
 
@@ -96,7 +125,7 @@ func (h *Handlers) target(r *protocol.ResetOffsetRequest, id int32) (int64, erro
 func (h *Handlers) push(r *protocol.ResetOffsetRequest, body ResetBody) error {
 	members := h.Online(r.Group)
 	if len(members) == 0 {
-		return protocol.Errorf(protocol.ConsumerNotOnline, "group %q has no online consumer to tell", r.Group)
+		return protocol.Errorf(protocol.ConsumerNotOnline, "group %q has no online consumer to notify; start one, or set useServerSideResetOffset=true", r.Group)
 	}
 	object, err := fastjson.Marshal(body)
 	if err != nil {
@@ -111,6 +140,7 @@ func (h *Handlers) push(r *protocol.ResetOffsetRequest, body ResetBody) error {
 	if err != nil {
 		return err
 	}
+	var failed error
 	for _, m := range members {
 		payload := object
 		if m.Language == protocol.CPP {
@@ -118,10 +148,10 @@ func (h *Handlers) push(r *protocol.ResetOffsetRequest, body ResetBody) error {
 		}
 		notice := protocol.NewRequest(&protocol.ResetConsumerClientOffsetRequest{ResetOffsetRequest: *r}, payload)
 		if err := m.Oneway(notice); err != nil {
-			h.Logger.Warn("consumer not told of an offset reset", "client_id", m.ClientID, "consumer_group", r.Group, "error", err)
+			failed = protocol.Errorf(protocol.SystemError, "cannot notify consumer %q of the offset reset: %v; repeat the reset", m.ClientID, err)
 		}
 	}
-	return nil
+	return failed
 }
 
 // correctionBody is the answer of QUERY_CORRECTION_OFFSET (RocketMQ QueryCorrectionOffsetBody).
@@ -151,7 +181,7 @@ func (h *Handlers) correct(_ context.Context, c remoting.Call[protocol.QueryCorr
 			least[id] = math.MaxInt64
 		}
 	}
-	return jsonReply(correctionBody{least})
+	return paging.Reply(correctionBody{least}, nil)
 }
 
 // timeSpanBody is the answer of QUERY_CONSUME_TIME_SPAN (RocketMQ QueryConsumeTimeSpanBody). Times are ms.
@@ -174,6 +204,12 @@ func (h *Handlers) timeSpan(_ context.Context, c remoting.Call[protocol.QueryCon
 	if !ok {
 		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %q does not exist", r.Topic)
 	}
+	var failed error
+	storeTime := func(id int32, offset int64) int64 {
+		stored, err := lookup.StoreTime(h.Queues, r.Topic, id, offset)
+		failed = cmp.Or(failed, err)
+		return stored
+	}
 	body := timeSpanBody{ConsumeTimeSpanSet: []timeSpan{}}
 	for id := range queues {
 		minOffset, maxOffset := h.Queues.QueueBounds(r.Topic, id)
@@ -182,19 +218,22 @@ func (h *Handlers) timeSpan(_ context.Context, c remoting.Call[protocol.QueryCon
 		}
 		span := timeSpan{
 			MessageQueue: protocol.MessageQueue{BrokerName: h.BrokerName, QueueID: id, Topic: r.Topic},
-			MinTimeStamp: h.Queues.StoreTime(r.Topic, id, minOffset),
-			MaxTimeStamp: h.Queues.StoreTime(r.Topic, id, maxOffset-1),
+			MinTimeStamp: storeTime(id, minOffset),
+			MaxTimeStamp: storeTime(id, maxOffset-1),
 		}
 		span.ConsumeTimeStamp = span.MinTimeStamp
 		if have := h.Table.Query(r.Group, r.Topic, id); have > minOffset {
-			span.ConsumeTimeStamp = h.Queues.StoreTime(r.Topic, id, min(have, maxOffset)-1)
+			span.ConsumeTimeStamp = storeTime(id, min(have, maxOffset)-1)
 			if have < maxOffset {
-				span.DelayTime = h.Table.now().UnixMilli() - h.Queues.StoreTime(r.Topic, id, have)
+				span.DelayTime = h.Table.now().UnixMilli() - storeTime(id, have)
 			}
 		} else {
 			span.DelayTime = h.Table.now().UnixMilli() - span.MinTimeStamp
 		}
 		body.ConsumeTimeSpanSet = append(body.ConsumeTimeSpanSet, span)
 	}
-	return jsonReply(body)
+	if failed != nil {
+		return nil, failed
+	}
+	return paging.Reply(body, nil)
 }

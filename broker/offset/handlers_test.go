@@ -114,9 +114,9 @@ func TestResetByTimeIsExact(t *testing.T) {
 	got, _ = reset(t, r, protocol.ResetOffsetRequest{Timestamp: time.Now().UnixMilli() + 60_000, QueueID: &zero, IsForce: true})
 	require.Equal(t, at(0, 5), got, "a time after all messages is the end")
 
-	// Without force a group is only moved back.
+	// RewindOnly never moves a group forward.
 	r.Offsets.Commit("g", "T", 0, 2)
-	got, _ = reset(t, r, protocol.ResetOffsetRequest{Timestamp: -1, QueueID: &zero})
+	got, _ = reset(t, r, protocol.ResetOffsetRequest{Timestamp: -1, QueueID: &zero, RewindOnly: new(true)})
 	require.Equal(t, at(0, 2), got)
 
 	two, nine := int64(4), int64(9)

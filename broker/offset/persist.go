@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"strings"
 
 	"github.com/quorate/quorate/internal/fastjson"
@@ -17,6 +18,9 @@ const fileName = "consumerOffset.json"
 type Content struct {
 	DataVersion protocol.DataVersion       `json:"dataVersion"`
 	OffsetTable map[string]map[int32]int64 `json:"offsetTable"`
+	// PendingResets, a Quorate extension, are server-side resets that no consumer has pulled yet. Without them a consumer
+	// that outlives a restart or failover would commit over the reset.
+	PendingResets map[string]map[int32]int64 `json:"pendingResets,omitempty"`
 }
 
 // Content returns a snapshot of all committed offsets.
@@ -30,6 +34,16 @@ func (t *Table) Content() Content {
 				c.OffsetTable[topic+"@"+group] = offsets
 			}
 		}
+	}
+	for k, offset := range t.resets {
+		key := k.topic + "@" + k.group
+		if c.PendingResets == nil {
+			c.PendingResets = map[string]map[int32]int64{}
+		}
+		if c.PendingResets[key] == nil {
+			c.PendingResets[key] = map[int32]int64{}
+		}
+		c.PendingResets[key][k.queueID] = offset
 	}
 	return c
 }
@@ -54,7 +68,8 @@ func (t *Table) Load() error {
 	for key, offsets := range c.OffsetTable {
 		topic, group, ok := strings.Cut(key, "@")
 		if !ok {
-			return fmt.Errorf("load consumer offsets: %s: key %q is not topic@group", fileName, key)
+			t.foreign[key] = offsets
+			continue
 		}
 		for id, offset := range offsets {
 			if q := t.make(group, topic, id); q != nil {
@@ -62,6 +77,7 @@ func (t *Table) Load() error {
 			}
 		}
 	}
+	t.adoptResets(&c)
 	return nil
 }
 
@@ -79,7 +95,9 @@ func (t *Table) Persist() error {
 	if changes == t.persisted.Load() {
 		return nil
 	}
-	b, err := fastjson.MarshalIndent(t.Content())
+	c := t.Content()
+	maps.Copy(c.OffsetTable, t.foreign)
+	b, err := fastjson.MarshalIndent(c)
 	if err != nil {
 		return fmt.Errorf("persist consumer offsets: %w", err)
 	}

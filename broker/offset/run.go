@@ -17,7 +17,7 @@ func (t *Table) Run(ctx context.Context, every time.Duration, logger *slog.Logge
 			return t.Persist()
 		case <-tick.C:
 			if err := t.Persist(); err != nil {
-				logger.Error("consumer offsets not written", "error", err)
+				logger.Error("cannot persist consumer offsets; will retry", "error", err)
 			}
 		}
 	}

@@ -14,7 +14,9 @@ import (
 // Limits of the table.
 const (
 	queueIDMax = 1 << 16 // queue ids beyond are refused: the table is indexed by them
-	unset      = int64(-1)
+	// sparseQueuesMax bounds the ids of queues that do not exist, for which clients may still commit an offset.
+	sparseQueuesMax = 1024
+	unset           = int64(-1)
 	// movedBackMax is how many messages a commit may take a group back before it is reported and counted (CASES 94).
 	movedBackMax = 1000
 )
@@ -31,10 +33,12 @@ type Table struct {
 
 	changes   atomic.Int64 // commits since start; every step-th one bumps the data version
 	persisted atomic.Int64 // changes at the last Persist
+	removals  atomic.Int64
 	farBack   atomic.Int64 // commits that moved a group back by more than movedBackMax
 	version   atomic.Pointer[protocol.DataVersion]
-	saving    sync.Mutex // one Persist at a time
-	missing   bool       // written by Load alone
+	saving    sync.Mutex                 // one Persist at a time
+	missing   bool                       // written by Load alone
+	foreign   map[string]map[int32]int64 // entries of the file whose key is not topic@group; kept as RocketMQ does
 }
 
 // Files is where the table persists (store.Store).
@@ -60,7 +64,7 @@ type queue struct{ committed, pulled atomic.Int64 }
 func NewTable(files Files, versionStep int64, now func() time.Time) *Table {
 	t := &Table{
 		files: files, now: now, step: max(versionStep, 1),
-		progress: map[string]map[string]*progress{}, resets: map[resetKey]int64{},
+		progress: map[string]map[string]*progress{}, resets: map[resetKey]int64{}, foreign: map[string]map[int32]int64{},
 	}
 	t.version.Store(&protocol.DataVersion{Timestamp: now().UnixMilli()})
 	return t
@@ -195,9 +199,12 @@ func (t *Table) MergeMax(group, topic string, queueID int32, offset int64) {
 
 // Cut takes everybody who is beyond end back to it: the queue is going to end there, and other messages may follow.
 func (t *Table) Cut(topic string, queueID int32, end int64) {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	for _, p := range t.progress[topic] {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for group, p := range t.progress[topic] {
+		if key := (resetKey{group, topic, queueID}); t.resets[key] > end {
+			t.resets[key] = end
+		}
 		q := p.at(queueID)
 		if q == nil {
 			continue
@@ -214,10 +221,10 @@ func (t *Table) Cut(topic string, queueID int32, end int64) {
 
 // SetReset makes offset the target of the group's next pull of that queue and its committed offset (PROTOCOL §3.6).
 func (t *Table) SetReset(group, topic string, queueID int32, offset int64) {
-	t.set(group, topic, queueID, offset)
 	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.resets[resetKey{group, topic, queueID}] = offset
+	t.resets[resetKey{group, topic, queueID}] = offset // first: it holds off commits
+	t.mu.Unlock()
+	t.set(group, topic, queueID, offset)
 }
 
 // PendingReset reports whether a server-side reset waits for the group's next pull.
@@ -244,6 +251,7 @@ func (t *Table) TakeReset(group, topic string, queueID int32) (int64, bool) {
 		return unset, false
 	}
 	delete(t.resets, key)
+	t.changes.Add(1)
 	return offset, true
 }
 
@@ -314,8 +322,12 @@ func (p *progress) offsets() map[int32]int64 {
 
 // RemoveTopic forgets all progress on a topic, pending resets included.
 func (t *Table) RemoveTopic(topic string) {
+	t.removals.Add(1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.progress[topic] == nil {
+		return
+	}
 	delete(t.progress, topic)
 	maps.DeleteFunc(t.resets, func(k resetKey, _ int64) bool { return k.topic == topic })
 	t.changes.Add(1)
@@ -323,6 +335,7 @@ func (t *Table) RemoveTopic(topic string) {
 
 // RemoveGroup forgets all progress of a group, pending resets included.
 func (t *Table) RemoveGroup(group string) {
+	t.removals.Add(1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, groups := range t.progress {
@@ -332,7 +345,16 @@ func (t *Table) RemoveGroup(group string) {
 	t.changes.Add(1)
 }
 
+// Removals counts the calls of RemoveTopic and RemoveGroup. Offsets fetched from the master before one of them are obsolete.
+func (t *Table) Removals() int64 { return t.removals.Load() }
+
 func (t *Table) bumpVersion() {
 	old := t.version.Load()
 	t.version.Store(&protocol.DataVersion{Counter: old.Counter + 1, StateVersion: old.StateVersion, Timestamp: t.now().UnixMilli()})
+}
+
+// overwrite stores an offset that supersedes a pending reset.
+func (t *Table) overwrite(group, topic string, queueID int32, offset int64) {
+	t.TakeReset(group, topic, queueID)
+	t.set(group, topic, queueID, offset)
 }

@@ -168,7 +168,7 @@ func TestLoadsWhatRocketMQWrote(t *testing.T) {
 }
 
 func TestDamagedFileIsNeverTakenForAnEmptyTable(t *testing.T) {
-	for _, text := range []string{"{", `{"offsetTable":{"no-separator":{0:1}}}`, `[]`} {
+	for _, text := range []string{"{", `{"offsetTable":7}`, `[]`} {
 		table, files := newTable(t)
 		files.content[fileName] = []byte(text)
 		require.Error(t, table.Load(), text)
@@ -203,4 +203,14 @@ func BenchmarkCommitAndQuery(b *testing.B) {
 			b.Fatal("lost")
 		}
 	}
+}
+
+func TestMalformedKeyIsKeptAndDoesNotBlockOthers(t *testing.T) {
+	table, files := newTable(t)
+	files.content[fileName] = []byte(`{"offsetTable":{"no-separator":{0:1},"T@g":{0:2}}}`)
+	require.NoError(t, table.Load())
+	require.EqualValues(t, 2, table.Query("g", "T", 0))
+	table.Commit("g", "T", 0, 3)
+	require.NoError(t, table.Persist())
+	require.Contains(t, string(files.content[fileName]), "no-separator")
 }

@@ -2,13 +2,17 @@ package ops
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/broker/internal/lookup"
+	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
+	"github.com/quorate/quorate/store"
 )
 
 func splitKey(key string) (topicName, group string, ok bool) { return strings.Cut(key, "@") }
@@ -27,31 +31,43 @@ func (h *Handlers) consumeStats(_ context.Context, call remoting.Call[protocol.G
 	}
 	b := protocol.ConsumeStats{OffsetTable: fastjson.Map[protocol.MessageQueue, protocol.OffsetWrapper]{}}
 	for _, name := range topics {
-		h.add(&b, r.ConsumerGroup, name)
+		if err := h.add(&b, r.ConsumerGroup, name); err != nil {
+			return nil, err
+		}
 	}
 	return jsonReply(b)
 }
 
 // add puts the figures of a group on one topic into b. A topic that is gone, or that an online group does not subscribe any
 // more, is left out.
-func (h *Handlers) add(b *protocol.ConsumeStats, group, name string) {
+func (h *Handlers) add(b *protocol.ConsumeStats, group, name string) error {
 	c := h.Topics.Get(name)
 	if c == nil || !h.consumes(group, name) {
-		return
+		return nil
 	}
 	for id := range c.ReadQueues {
 		_, end := h.Store.QueueBounds(name, id)
 		w := protocol.OffsetWrapper{BrokerOffset: max(end, 0), ConsumerOffset: max(h.Progress.Query(group, name, id), 0)}
 		w.PullOffset = max(w.ConsumerOffset, h.Progress.Pulled(group, name, id))
 		if w.ConsumerOffset > 0 {
-			w.LastTimestamp = max(h.Store.StoreTime(name, id, w.ConsumerOffset-1), 0)
+			stored, err := lookup.StoreTime(h.Store, name, id, w.ConsumerOffset-1)
+			if err != nil && !errors.Is(err, store.ErrCorrupt) { // a corrupt record has no time, and must not hide the offsets
+				return err
+			}
+			w.LastTimestamp = max(stored, 0)
 		}
 		b.OffsetTable[protocol.MessageQueue{Topic: name, BrokerName: h.Self.Broker, QueueID: id}] = w
 	}
 	b.ConsumeTps += h.Meter.GetRate(group, name)
+	return nil
 }
 
 func (h *Handlers) consumes(group, name string) bool {
+	for _, prefix := range pop.RetryTopics(group, "") { // a subscription includes its POP retry topic
+		if base, ok := strings.CutPrefix(name, prefix); ok && h.Clients.Subscription([]byte(group), []byte(base)) != nil {
+			return true
+		}
+	}
 	return h.Clients.Subscription([]byte(group), []byte(name)) != nil || len(h.Clients.Subscriptions(group)) == 0
 }
 
@@ -67,7 +83,9 @@ func (h *Handlers) brokerConsumeStats(_ context.Context, call remoting.Call[prot
 				continue
 			}
 			b := protocol.ConsumeStats{OffsetTable: fastjson.Map[protocol.MessageQueue, protocol.OffsetWrapper]{}}
-			h.add(&b, g.Name, name)
+			if err := h.add(&b, g.Name, name); err != nil {
+				return nil, err
+			}
 			if len(b.OffsetTable) == 0 {
 				continue
 			}

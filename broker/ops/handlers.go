@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
@@ -78,6 +79,8 @@ type Handlers struct {
 	Settings Settings
 	// Duties are figures of a group whose replicas stand in for its master.
 	Duties func() map[string]string
+	// GroupsOf lists the groups that have offsets on a topic. If it is nil, QUORATE_LIST_BACKLOGS is not supported.
+	GroupsOf func(topic string) []string
 }
 
 // Routes of the requests of operators.
@@ -88,6 +91,7 @@ func (h *Handlers) Routes() []remoting.Route {
 		remoting.Handle(remoting.Admin, h.runtimeInfo),
 		remoting.Handle(remoting.Admin, h.consumeStats),
 		remoting.Handle(remoting.Admin, h.brokerConsumeStats),
+		remoting.Handle(remoting.Admin, h.backlogs),
 		remoting.Handle(remoting.Admin, h.statistics),
 		remoting.Handle(remoting.Admin, h.cleanQueues),
 		remoting.Handle(remoting.Admin, h.cleanLog),
@@ -147,9 +151,5 @@ func (h *Handlers) statistics(_ context.Context, call remoting.Call[protocol.Vie
 }
 
 func jsonReply(body any) (*remoting.Reply, error) {
-	text, err := fastjson.Marshal(body)
-	if err != nil {
-		return nil, err
-	}
-	return &remoting.Reply{Body: text}, nil
+	return paging.Reply(body, nil)
 }

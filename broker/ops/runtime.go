@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/meter"
+	"github.com/quorate/quorate/internal/buildinfo"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -73,8 +74,17 @@ func (h *Handlers) rates(t map[string]string) {
 func (h *Handlers) storage(t map[string]string) {
 	s := h.Store.Stats()
 	t["commitLogDiskRatio"], t["consumeQueueDiskRatio"] = decimal(s.CommitLogDiskRatio), decimal(s.ConsumeQueueDiskRatio)
-	if s.CommitLogDir != "" {
+	if disks, ok := h.Store.(interface{ CommitLogDiskRatios() map[string]float64 }); ok {
+		for dir, ratio := range disks.CommitLogDiskRatios() {
+			t["commitLogDiskRatio_"+dir] = decimal(ratio)
+		}
+	} else if s.CommitLogDir != "" {
 		t["commitLogDiskRatio_"+s.CommitLogDir] = decimal(s.CommitLogDiskRatio)
+	}
+	if reads, ok := h.Store.(interface{ ReadFailed() error }); ok {
+		if err := reads.ReadFailed(); err != nil {
+			t["readFailedReason"] = err.Error()
+		}
 	}
 	t["commitLogMinOffset"], t["commitLogMaxOffset"] = whole(s.MinOffset), whole(s.AppendedOffset)
 	t["dispatchBehindBytes"] = whole(s.AppendedOffset - s.DispatchedOffset)
@@ -87,13 +97,14 @@ func (h *Handlers) storage(t map[string]string) {
 }
 
 // constants are the figures that do not come from counters, and those that tools insist on: this broker has no thread pools
-// whose queues could fill, no timer wheel and no page cache lock, so that theirs are zero.
+// whose queues could fill and no page cache lock, so that theirs are zero. Timer statistics replace their zeros afterwards.
 func (h *Handlers) constants(t map[string]string) {
 	up := time.Since(h.Self.Started)
 	t["bootTimestamp"] = whole(h.Self.Started.UnixMilli())
 	days, rest := up/(24*time.Hour), up%(24*time.Hour)
 	t["runtime"] = fmt.Sprintf("[ %d days, %d hours, %d minutes, %d seconds ]", days, rest/time.Hour, rest%time.Hour/time.Minute, rest%time.Minute/time.Second)
 	t["brokerVersionDesc"], t["brokerVersion"] = h.Self.Version, strconv.Itoa(protocol.ServerVersion)
+	t["quorateVersion"] = buildinfo.Version()
 	t["startAcceptSendRequestTimeStamp"] = whole(h.Self.AcceptFrom)
 	for _, pool := range []string{"send", "pull", "litePull", "query", "ack"} {
 		t[pool+"ThreadPoolQueueSize"], t[pool+"ThreadPoolQueueHeadWaitTimeMills"] = "0", "0"

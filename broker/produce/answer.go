@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -45,6 +46,9 @@ func (o *op) header(r *write.Result) protocol.ExtFields {
 	if o.unique != nil {
 		o.ext = append(o.ext, protocol.ExtField{Key: keyTransactionID, Value: o.unique})
 	}
+	if o.due > 0 {
+		o.ext = o.ext.Add("recallHandle", o.recallHandle())
+	}
 	live := o.h.live.Load()
 	start := len(o.scratch)
 	o.scratch = append(o.scratch, live.RegionID...)
@@ -54,13 +58,13 @@ func (o *op) header(r *write.Result) protocol.ExtFields {
 		trace = valueTrue
 	}
 	o.ext = append(o.ext, protocol.ExtField{Key: keyTrace, Value: trace})
-	o.proved(&r.Outcome.Proved)
+	o.proved(o.h.label(r.Outcome.Proved))
 	return o.ext
 }
 
 // headerJSON is header for an answer in JSON, already encoded: this is most of what an answer costs.
 func (o *op) headerJSON(r *write.Result) []byte {
-	at, p := &r.Appended, &r.Outcome.Proved
+	at, p := &r.Appended, o.h.label(r.Outcome.Proved)
 	b := append(o.scratch[:0], `"msgId":"`...)
 	b = o.ids(b, at)
 	b = append(b, `","queueId":"`...)
@@ -72,7 +76,25 @@ func (o *op) headerJSON(r *write.Result) []byte {
 		b = append(b, `,"transactionId":`...)
 		b = protocol.AppendJSONText(b, o.unique)
 	}
-	b = append(b, o.h.live.Load().told...)
+	if o.due > 0 {
+		b = append(append(append(b, `,"recallHandle":"`...), o.recallHandle()...), '"')
+	}
+	o.scratch = append(b, o.ending.of(o.h.live.Load(), p)...)
+	return o.scratch
+}
+
+// jsonEnding caches the last fields of a response, which rarely change from one send to the next.
+type jsonEnding struct {
+	live   *current
+	proved replication.Proved
+	text   []byte
+}
+
+func (e *jsonEnding) of(live *current, p replication.Proved) []byte {
+	if e.live == live && e.proved == p {
+		return e.text
+	}
+	b := append(e.text[:0], live.told...)
 	b = append(b, `,"durability":"`...)
 	b = append(b, p.Durability.String()...)
 	b = append(b, `","durableReplicas":"`...)
@@ -81,9 +103,11 @@ func (o *op) headerJSON(r *write.Result) []byte {
 	b = strconv.AppendInt(b, int64(p.ReceivedReplicas), 10)
 	b = append(b, `","masterEpoch":"`...)
 	b = strconv.AppendInt(b, int64(p.Epoch), 10)
-	o.scratch = append(b, '"')
-	return o.scratch
+	*e = jsonEnding{live, p, append(b, '"')}
+	return e.text
 }
+
+func (o *op) recallHandle() string { return o.h.deps.Timers.Handle(o.topic.Name, o.due, o.unique) }
 
 // told are the fields that every answer has, in JSON.
 func told(live *Reloadable) []byte {
@@ -94,18 +118,26 @@ func told(live *Reloadable) []byte {
 // ids appends the message ids of all records of an append.
 func (o *op) ids(b []byte, at *store.Appended) []byte {
 	if at.Count <= 1 && at.RecordOffsets == nil {
-		return message.AppendOffsetID(b, o.h.cfg.StoreHost, at.Begin)
+		return message.AppendOffsetID(b, o.storeHost(), at.Begin)
 	}
 	for i, offset := range at.RecordOffsets {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = message.AppendOffsetID(b, o.h.cfg.StoreHost, offset)
+		b = message.AppendOffsetID(b, o.storeHost(), offset)
 	}
 	return b
 }
 
-func (o *op) proved(p *replication.Proved) {
+// label returns what a response may claim. A store in memory runs its background flush too, which proves nothing.
+func (h *Handlers) label(p replication.Proved) replication.Proved {
+	if h.cfg.NoDisk {
+		p.Durability, p.DurableReplicas = ha.Memory, 0
+	}
+	return p
+}
+
+func (o *op) proved(p replication.Proved) {
 	start := len(o.scratch)
 	o.scratch = append(o.scratch, p.Durability.String()...)
 	o.add(keyDurability, start)

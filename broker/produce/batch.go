@@ -1,8 +1,10 @@
 package produce
 
 import (
+	"cmp"
 	"strings"
 
+	"github.com/quorate/quorate/broker/internal/dedup"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/message"
@@ -33,28 +35,41 @@ func (o *op) submitBatch() {
 	if o.topic.FilterType == topic.MultiTag {
 		sysFlag |= message.FlagMultiTags
 	}
+	guarded := o.markBatch()
 	o.batch = o.batch[:0]
 	for i := range o.entries {
 		e := &o.entries[i]
 		o.batch = append(o.batch, message.Message{
 			Topic: o.topic.Name, QueueID: o.queue, Flag: e.Flag, SysFlag: sysFlag, Properties: e.Properties, Body: e.Body,
-			BornTimestamp: o.view.BornTimestamp, BornHost: o.x.Conn.RemoteAddr(), StoreHost: h.cfg.StoreHost,
+			BornTimestamp: o.view.BornTimestamp, BornHost: o.born, StoreHost: h.cfg.StoreHost,
 			ReconsumeTimes: o.view.ReconsumeTimes,
 		})
+		if err := checkEntry(&o.batch[i]); err != nil {
+			code, text := wire(err)
+			o.refuse(protocol.Errorf(code, "batch entry %d: %s", i, text))
+			return
+		}
 	}
 	o.props = append(o.props[:0], o.view.Properties...)
 	has := askedBy(o.props)
 	o.unique = has.unique
 	o.size = int64(len(o.body))
-	h.deps.Writer.Submit(write.Request{Batch: o.batch, Received: o.x.Received, NoWait: message.NoWait(has.wait)}, o)
+	r := write.Request{Batch: o.batch, Received: o.x.Received, NoWait: message.NoWait(has.wait)}
+	if guarded {
+		o.dedup = dedup.Send{Window: h.deps.Dedup, Message: &o.batch[0], Batch: o.batch}
+		r.Guard = &o.dedup
+	}
+	h.deps.Writer.Submit(r, o)
 }
 
 func (o *op) checkBatch() error {
 	p := message.Properties(o.view.Properties)
 	value, _ := p.Lookup(message.TransactionPrepared)
 	switch {
+	case o.h.cfg.BatchBytesMax > 0 && len(o.body) > o.h.cfg.BatchBytesMax:
+		return protocol.Errorf(protocol.MessageIllegal, "batch of %d bytes exceeds maxMessageSize=%d; split it", len(o.body), o.h.cfg.BatchBytesMax)
 	case len(o.topic.Name) > topic.NameBytesMax:
-		return protocol.Errorf(protocol.MessageIllegal, "a batch needs a topic name of at most %d bytes, this has %d",
+		return protocol.Errorf(protocol.MessageIllegal, "batch topic name is limited to %d bytes, got %d",
 			topic.NameBytesMax, len(o.topic.Name))
 	case strings.HasPrefix(o.topic.Name, topic.RetryPrefix):
 		return protocol.Errorf(protocol.MessageIllegal, "a batch to the retry topic %q is not supported", o.topic.Name)
@@ -63,7 +78,18 @@ func (o *op) checkBatch() error {
 	case message.SysFlag(o.view.SysFlag).Transaction() != message.TransactionNone || strings.EqualFold(string(value), "true"):
 		return protocol.Errorf(protocol.MessageIllegal, "a batch of transaction messages is not supported")
 	case o.topic.Attributes["queue.type"] == "BatchCQ":
-		return protocol.Errorf(protocol.MessageIllegal, "topic %q has queue.type=BatchCQ, which is not served", o.topic.Name)
+		return protocol.Errorf(protocol.MessageIllegal, "topic %q has queue.type=BatchCQ, which is not supported", o.topic.Name)
 	}
-	return nil
+	has := askedBy(p)
+	return checkFeatures(&message.Message{Topic: o.topic.Name, Properties: p}, &has)
+}
+
+// checkEntry refuses a batch entry that would be delivered differently if it were sent alone.
+func checkEntry(m *message.Message) error {
+	has := askedBy(m.Properties)
+	// A consumed message keeps DELAY and TRAN_MSG. REAL_TOPIC shows that they were already applied.
+	if (levelOf(has.delay) > 0 || has.transactional()) && !m.Properties.Has(message.RealTopic) {
+		return protocol.Errorf(protocol.MessageIllegal, "delayed and transactional messages cannot be batched; send them individually")
+	}
+	return cmp.Or(checkFeatures(m, &has), checkSize(m, m.Topic))
 }

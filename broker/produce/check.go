@@ -8,6 +8,10 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/lookup"
+	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/timer"
+	"github.com/quorate/quorate/broker/internal/users"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -22,21 +26,28 @@ func (o *op) prepare() error {
 	h, v := o.h, &o.view
 	live := h.live.Load()
 	if len(o.body) == 0 {
-		return protocol.Errorf(protocol.SystemError, "the message has no body")
+		return protocol.Errorf(protocol.SystemError, "message body is empty")
 	}
 	if live.AcceptFrom > 0 && live.AcceptFrom > time.Now().UnixMilli() {
-		return protocol.Errorf(protocol.SystemError, "broker accepts sends only from %d on (startAcceptSendRequestTimeStamp)", live.AcceptFrom)
+		return protocol.Errorf(protocol.SystemError, "broker rejects sends until startAcceptSendRequestTimeStamp=%d", live.AcceptFrom)
 	}
-	c := h.deps.Topics.Lookup(v.Topic)
+	c := o.runTopic()
+	checked := c != nil
+	if !checked {
+		c = h.deps.Topics.Lookup(v.Topic)
+	}
 	if live.BrokerPermission&topic.PermWrite == 0 && c != nil && c.Order {
-		return protocol.Errorf(protocol.NoPermission, "the broker's permission is %d: sending to an ordered topic is forbidden", live.BrokerPermission)
+		return protocol.Errorf(protocol.NoPermission, "brokerPermission=%d: sending to an ordered topic is forbidden", live.BrokerPermission)
 	}
 	if c == nil { // a topic that is there may have a name that only brokers make
 		if err := topic.CheckName(v.Topic); err != nil {
 			return protocol.Errorf(protocol.InvalidParameter, "%s", err.Error())
 		}
 	}
-	if !topic.SendAllowed(v.Topic) {
+	if len(v.Properties) > sentPropertiesBytesMax {
+		return errProperties(len(v.Properties), 0)
+	}
+	if !checked && brokerOnly(v.Topic) {
 		return protocol.Errorf(protocol.NoPermission, "sending to topic %q is forbidden", v.Topic)
 	}
 	if c == nil {
@@ -49,7 +60,6 @@ func (o *op) prepare() error {
 		}
 	}
 	o.topic = c
-	o.name = append(o.name[:0], c.Name...)
 	if v.QueueID >= max(c.ReadQueues, c.WriteQueues) {
 		return protocol.Errorf(protocol.InvalidParameter, "queueId %d of topic %q is illegal: it has %d read and %d write queues",
 			v.QueueID, c.Name, c.ReadQueues, c.WriteQueues)
@@ -64,12 +74,24 @@ func (o *op) prepare() error {
 	return nil
 }
 
+// brokerOnly reports whether only the broker itself may write to a topic.
+func brokerOnly(name []byte) bool {
+	switch string(name) {
+	case topic.WheelTimer, timer.ProgressTopic, parked.Topic, topic.QueueLocks, users.Topic:
+		return true
+	}
+	return !topic.SendAllowed(name)
+}
+
 func (o *op) create() (*topic.Config, error) {
 	if o.h.replica() {
 		o.h.deps.Writer.RefusedByReplica()
 		return nil, errReplica()
 	}
 	v := &o.view
+	if strings.HasPrefix(string(v.Topic), "%LMQ%") {
+		return nil, protocol.Errorf(protocol.MessageIllegal, "cannot create topic %q: LMQ is not supported; use an ordinary topic name", v.Topic)
+	}
 	sysFlag := int32(0)
 	if v.UnitMode {
 		sysFlag = unitFlag
@@ -82,11 +104,11 @@ func (o *op) create() (*topic.Config, error) {
 	case errors.Is(err, topic.ErrAutoCreateOff), errors.Is(err, topic.ErrNoTemplate):
 		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %q does not exist, apply first please: %s", v.Topic, err.Error())
 	case errors.Is(err, topic.ErrNoQueues):
-		return nil, protocol.Errorf(protocol.InvalidParameter, "topic %q cannot be made with defaultTopicQueueNums=%d: %s",
+		return nil, protocol.Errorf(protocol.InvalidParameter, "topic %q cannot be created with defaultTopicQueueNums=%d: %s",
 			v.Topic, v.DefaultTopicQueueNums, err.Error())
 	case err != nil:
-		o.h.deps.Logger.Error("topic not created on send", "topic", string(v.Topic), "error", err)
-		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %q does not exist and could not be created", v.Topic)
+		o.h.deps.Logger.Error("cannot auto-create topic", "topic", string(v.Topic), "error", err)
+		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %q does not exist and could not be created; check the broker's disk and log", v.Topic)
 	}
 	return c, nil
 }
@@ -104,8 +126,8 @@ const maxReconsumeVersion = 79
 // concerns single messages (SendMessageProcessor.handleRetryAndDLQ).
 func (o *op) redirect() error {
 	m := &o.msg
-	name, retry := topic.GroupOfRetry(m.Topic)
-	if retry {
+	if strings.HasPrefix(m.Topic, topic.RetryPrefix) && !o.resentPopRetry(m) {
+		name, _ := topic.GroupOfRetry(m.Topic)
 		g, err := o.group(name)
 		if err != nil {
 			return err
@@ -138,7 +160,7 @@ func (o *op) group(name string) (*group.Config, error) {
 		g = o.h.deps.Groups.Find(name)
 	}
 	if g == nil {
-		return nil, protocol.Errorf(protocol.SubscriptionGroupNotExist, "subscription group %q does not exist", name)
+		return nil, lookup.MissingGroup(o.h.deps.Groups, name)
 	}
 	return g, nil
 }
@@ -162,14 +184,14 @@ func ensureDeadLetter(t Topics, name string) (*topic.Config, error) {
 // for a delay level is none: the consumer's copy still carries the producer's property.
 func (o *op) prepared(live *current, a *asked) (bool, error) {
 	m := &o.msg
-	if len(a.prepared) == 0 || !strings.EqualFold(string(a.prepared), "true") {
+	if !a.transactional() {
 		return false, nil
 	}
 	if m.ReconsumeTimes > 0 && levelOf(a.delay) > 0 {
 		return false, nil
 	}
 	if live.RejectTransactions {
-		return false, protocol.Errorf(protocol.NoPermission, "the broker refuses transaction messages (rejectTransactionMessage)")
+		return false, protocol.Errorf(protocol.NoPermission, "transactional messages are disabled (rejectTransactionMessage=true)")
 	}
 	Half(m)
 	return true, nil
@@ -178,7 +200,8 @@ func (o *op) prepared(live *current, a *asked) (bool, error) {
 // Half makes a half message of a prepared transaction message: it waits in the half topic, where no consumer looks, and
 // remembers where it belongs (RocketMQ TransactionalMessageBridge.parseHalfMessageInner, PROTOCOL §9.4).
 func Half(m *message.Message) {
-	p := m.Properties
+	// A forwarded message may carry the check state of an earlier transaction, which would identify it as that one.
+	p := m.Properties.Without(message.PreparedQueueOffset, message.TransactionCheckTime)
 	if id := p.Get(message.UniqueKey); id != "" {
 		p = p.Set(message.TransactionID, id)
 	}
@@ -204,15 +227,6 @@ func levelOf(value []byte) int {
 	return n
 }
 
-// timed refuses a message that asks for delivery at an exact time: RocketMQ's WHEEL_TIMER_NOT_ENABLE. Delivering it at once
-// would be worse than refusing it. A delay level goes before.
-func timed(a *asked) error {
-	if a.timer != "" && levelOf(a.delay) <= 0 {
-		return protocol.Errorf(protocol.SystemError, "timed messages (%s) are not served: the timer wheel is not enabled", a.timer)
-	}
-	return nil
-}
-
 // wire is the response code and text of a refusal.
 func wire(err error) (protocol.ResponseCode, string) {
 	if e, ok := errors.AsType[*protocol.Error](err); ok {
@@ -225,5 +239,5 @@ func wire(err error) (protocol.ResponseCode, string) {
 func (h *Handlers) replica() bool { return h.deps.Replica != nil && h.deps.Replica() }
 
 func errReplica() error {
-	return protocol.Errorf(protocol.ServiceNotAvailable, "this broker is a replica: it takes no messages")
+	return protocol.Errorf(protocol.ServiceNotAvailable, "this broker is a replica and does not accept messages; send to the master")
 }

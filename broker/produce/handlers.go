@@ -14,6 +14,9 @@ import (
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/dedup"
+	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/ha"
@@ -33,6 +36,13 @@ type Config struct {
 	SlaveNotAvailable string `conf:"compatSlaveNotAvailable" enum:"4x|5x"`
 	StoreHost         netip.AddrPort
 	Levels            delay.Levels
+	BatchBytesMax     int `conf:"-"` // maxMessageSize, applied to the request body of a batch; 0: no limit
+
+	// DedupWindow is how long a stored send suppresses its duplicates; 0 turns deduplication off. DedupBytesMax caps its memory.
+	DedupWindow   time.Duration `conf:"dedupWindowMillis,ms" bounds:"0..86400000"`
+	DedupBytesMax int64         `conf:"dedupMaxBytes" bounds:"4096..17179869184"`
+
+	NoDisk bool // the store is in memory, so responses never claim durability
 }
 
 // Reloadable has the keys of sends that may change while the broker runs.
@@ -99,7 +109,10 @@ type Deps struct {
 	Meter   Meter
 	// NoReplica reports whether the master has no replica; nil where there is none to have.
 	NoReplica func() bool
-	Replica   func() bool // this broker follows a master: nothing is made for a send that cannot be taken; nil: it never does
+	Replica   func() bool   // this broker follows a master: nothing is made for a send that cannot be taken; nil: it never does
+	Parked    *parked.Lot   // reports messages that cannot be retried; nil: they are only logged
+	Dedup     *dedup.Window // nil: no deduplication
+	Timers    *timer.Timers // nil: timer messages are refused
 	Logger    *slog.Logger
 }
 
@@ -111,22 +124,32 @@ type Handlers struct {
 	ops  sync.Pool
 	slow sync.WaitGroup // sends that create a topic or a group, which writes files
 
-	answers sync.Pool
-	running sync.RWMutex
-	waiting chan *answers // nil: Run does not run
+	writes   coalescer
+	readings sync.Pool
+	answers  sync.Pool
+	running  sync.RWMutex
+	waiting  chan *answers // nil: Run does not run
 }
 
 // New starts nothing.
 func New(cfg Config, live Reloadable, deps Deps) *Handlers {
+	if deps.Parked == nil {
+		deps.Parked = &parked.Lot{Logger: deps.Logger}
+	}
 	h := &Handlers{cfg: cfg, deps: deps}
 	h.Reload(live)
 	h.ops.New = func() any { return &op{h: h} }
+	h.readings.New = func() any { return &reading{h: h} }
 	h.answers.New = func() any { return &answers{h: h} }
 	return h
 }
 
 // BatchEnd has the sends of one read of a connection written out together.
-func (h *Handlers) BatchEnd() { h.deps.Writer.Kick() }
+func (h *Handlers) BatchEnd() {
+	if h.writes.mustWrite() {
+		h.deps.Writer.Kick()
+	}
+}
 
 // current are the keys in force, and what follows from them for every message and every answer.
 type current struct {

@@ -1,12 +1,22 @@
 package produce
 
-import "github.com/quorate/quorate/message"
+import (
+	"bytes"
+
+	"github.com/quorate/quorate/broker/internal/dedup"
+	"github.com/quorate/quorate/message"
+)
 
 // asked is what one walk over a message's properties finds of all that a send looks for. Its slices alias them.
 type asked struct {
 	unique, wait, prepared, delay []byte
 	timer                         string // the property that asks for delivery at an exact time
-	marked                        bool   // something is there already that the broker sets or takes away
+	timerFired                    bool   // a timer has already delivered the message
+	timerAllowed                  bool   // the request is of a kind that can start a timer
+	lightQueue                    string // the property that asks for dispatch to an LMQ
+	priority                      []byte
+	innerBatch                    bool
+	marked                        bool // something is there already that the broker sets or takes away
 }
 
 // timerProperties ask for delivery at an exact time (PROTOCOL §9.3).
@@ -14,6 +24,15 @@ const (
 	timerDelaySec  = "TIMER_DELAY_SEC"
 	timerDelayMS   = "TIMER_DELAY_MS"
 	timerDeliverMS = "TIMER_DELIVER_MS"
+)
+
+// Other properties that change delivery in RocketMQ.
+const (
+	timerOutMS    = "TIMER_OUT_MS"
+	multiDispatch = "INNER_MULTI_DISPATCH"
+	liteTopic     = "__LITE_TOPIC"
+	priority      = "_SYS_MSG_PRIORITY_"
+	shardingKey   = "__SHARDINGKEY"
 )
 
 func askedBy(p message.Properties) (a asked) {
@@ -27,7 +46,7 @@ func askedBy(p message.Properties) (a asked) {
 			a.prepared = value
 		case message.DelayTimeLevel:
 			a.delay = value
-		case message.PopCheckpoint, message.MsgRegion, message.TraceSwitch, message.Cluster:
+		case message.PopCheckpoint, message.MsgRegion, message.TraceSwitch, message.Cluster, dedup.BatchProperty:
 			a.marked = true
 		case timerDelaySec:
 			a.timer = timerDelaySec
@@ -35,6 +54,16 @@ func askedBy(p message.Properties) (a asked) {
 			a.timer = timerDelayMS
 		case timerDeliverMS:
 			a.timer = timerDeliverMS
+		case timerOutMS:
+			a.timerFired = true
+		case multiDispatch, liteTopic:
+			if len(bytes.TrimSpace(value)) > 0 {
+				a.lightQueue = string(name)
+			}
+		case priority:
+			a.priority = value
+		case message.InnerNum:
+			a.innerBatch = true
 		}
 	}
 	return a
@@ -42,6 +71,8 @@ func askedBy(p message.Properties) (a asked) {
 
 // special says whether a message may be more than one that is stored where it was sent.
 func (a *asked) special() bool { return a.prepared != nil || a.delay != nil || a.timer != "" }
+
+func (a *asked) transactional() bool { return bytes.EqualFold(a.prepared, []byte("true")) }
 
 // marks are the properties that the broker gives every message, encoded.
 func marks(live *Reloadable, cluster string) message.Properties {
@@ -55,7 +86,7 @@ func (o *op) mark(live *current) asked {
 	p := o.msg.Properties
 	has := askedBy(p)
 	if has.marked {
-		p = p.Without(message.PopCheckpoint).Set(message.MsgRegion, live.RegionID).
+		p = p.Without(message.PopCheckpoint, dedup.BatchProperty).Set(message.MsgRegion, live.RegionID).
 			Set(message.TraceSwitch, flagText(live.TraceOn)).Set(message.Cluster, o.h.cfg.Cluster)
 	} else {
 		p = p.Join(live.marks)

@@ -1,11 +1,13 @@
 package produce
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -33,7 +35,7 @@ func (h *Handlers) replyV2(ctx context.Context, c remoting.Call[protocol.SendRep
 func (h *Handlers) pushReply(ctx context.Context, r *protocol.SendMessageRequest, body []byte, conn *remoting.Conn, received time.Time) (*remoting.Reply, error) {
 	live := h.live.Load()
 	if live.AcceptFrom > time.Now().UnixMilli() {
-		return nil, protocol.Errorf(protocol.SystemError, "admission: broker accepts sends only from %d on", live.AcceptFrom)
+		return nil, protocol.Errorf(protocol.SystemError, "admission: broker rejects sends until startAcceptSendRequestTimeStamp=%d", live.AcceptFrom)
 	}
 	o := h.ops.Get().(*op)
 	defer o.free()
@@ -57,6 +59,11 @@ func (h *Handlers) pushReply(ctx context.Context, r *protocol.SendMessageRequest
 	}
 	m.Properties = m.Properties.Set(message.Cluster, h.cfg.Cluster).Set(message.MsgRegion, live.RegionID).
 		Set(message.TraceSwitch, flagText(live.TraceOn))
+	has := askedBy(m.Properties)
+	if err := cmp.Or(checkFeatures(&m, &has), checkSize(&m, m.Topic)); err != nil {
+		code, text := wire(err)
+		return nil, protocol.Errorf(code, "%s: %s", write.Admission, text)
+	}
 
 	reply := &remoting.Reply{Remark: ""}
 	if err := h.push(ctx, r, &m, conn); err != nil {
@@ -69,12 +76,12 @@ func (h *Handlers) pushReply(ctx context.Context, r *protocol.SendMessageRequest
 		m.Properties = o.props
 		result := h.deps.Writer.Write(ctx, write.Request{Message: &m, Received: received})
 		if code := CodeOf(result.Err); !stored(code) {
-			h.deps.Logger.Warn("reply message not stored", "topic", m.Topic, "error", result.Err)
+			h.deps.Logger.Warn("cannot store reply message", "topic", m.Topic, "error", result.Err)
 		}
 		if result.Stored() {
 			header.MsgID = message.OffsetID(h.cfg.StoreHost, result.Appended.Begin)
 			header.QueueOffset = result.Appended.QueueOffset
-			p := result.Outcome.Proved
+			p := h.label(result.Outcome.Proved)
 			reply.Ext = reply.Ext.Add(string(keyDurability), p.Durability.String()).
 				Add(string(keyDurable), strconv.Itoa(p.DurableReplicas)).
 				Add(string(keyReceived), strconv.Itoa(p.ReceivedReplicas)).Add(string(keyEpoch), strconv.Itoa(int(p.Epoch)))
@@ -88,11 +95,11 @@ func (h *Handlers) pushReply(ctx context.Context, r *protocol.SendMessageRequest
 func (h *Handlers) push(ctx context.Context, r *protocol.SendMessageRequest, m *message.Message, conn *remoting.Conn) error {
 	id := m.Properties.Get(message.ReplyToClient)
 	if id == "" {
-		return fmt.Errorf("property %s is missing: nobody to answer", message.ReplyToClient)
+		return fmt.Errorf("property %s is missing, so the reply has no recipient", message.ReplyToClient)
 	}
-	member, ok := h.deps.Clients.FindProducer("", id)
-	if !ok {
-		return fmt.Errorf("no producer with client id %q is connected", id)
+	member, err := h.requester(id, m.Topic)
+	if err != nil {
+		return err
 	}
 	now := strconv.FormatInt(time.Now().UnixMilli(), 10)
 	properties := append(message.Properties(nil), m.Properties...).Set(message.PushReplyTime, now)
@@ -113,4 +120,27 @@ func (h *Handlers) push(ctx context.Context, r *protocol.SendMessageRequest, m *
 		return fmt.Errorf("push reply message to %q fail: code %d %s", id, answer.Code, answer.Remark)
 	}
 	return nil
+}
+
+// requesters extends Clients with access control.
+type requesters interface {
+	FindRequester(clientID, topic string) (client.Member, bool)
+}
+
+// requester finds the connection that receives a reply.
+func (h *Handlers) requester(id, topic string) (client.Member, error) {
+	clients, guarded := h.deps.Clients.(requesters)
+	if guarded {
+		if member, ok := clients.FindRequester(id, topic); ok {
+			return member, nil
+		}
+	}
+	member, ok := h.deps.Clients.FindProducer("", id)
+	switch {
+	case !ok:
+		return client.Member{}, fmt.Errorf("no producer with client id %q is connected", id)
+	case guarded:
+		return client.Member{}, fmt.Errorf("client %q may not receive replies; give its user Pub on Topic:%s", id, topic)
+	}
+	return member, nil
 }

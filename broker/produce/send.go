@@ -2,9 +2,11 @@ package produce
 
 import (
 	"errors"
+	"net/netip"
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/dedup"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/message"
@@ -19,6 +21,7 @@ type op struct {
 	x     *remoting.Exchange
 	view  protocol.SendView // aliases the request, or own after detach
 	body  []byte
+	born  netip.AddrPort
 	topic *topic.Config // as asked for
 	queue int32         // as answered, also when the message goes elsewhere
 	slow  bool          // runs in a goroutine of its own, so that it may write files
@@ -31,10 +34,17 @@ type op struct {
 	name    []byte             // of the topic, for the meter
 	own     []byte             // copy of the request, once detached
 	size    int64
+	due     int64        // of a timer message, in ms
 	result  write.Result // while it waits to be answered
+	dedup   dedup.Send
+
+	followers []follower // the later sends of the run that this one began
+	sizes     []int64    // of the followers
+	uniques   []byte     // their unique keys
 
 	reply   remoting.Reply
 	ext     protocol.ExtFields
+	ending  jsonEnding
 	scratch []byte // values of ext
 }
 
@@ -52,7 +62,7 @@ func (h *Handlers) send(x *remoting.Exchange, decode func(protocol.ExtFields, *p
 		o.refuse(err)
 		return
 	}
-	o.body = x.Command.Body
+	o.body, o.born = x.Command.Body, bornHost(x, o.view.PassedOn)
 	o.run()
 }
 
@@ -72,7 +82,7 @@ func (o *op) run() {
 }
 
 // errBusy refuses a send that would have to wait while too many bytes wait already.
-var errBusy = protocol.Errorf(protocol.SystemBusy, "too many sends wait for the creation of a topic or group")
+var errBusy = protocol.Errorf(protocol.SystemBusy, "too many sends are waiting for topic or group creation; retry later")
 
 // detach copies the request, which is only borrowed from the connection, and goes on in a goroutine: creating a topic
 // waits for the disk, which the connection's reader must not.
@@ -104,7 +114,7 @@ func (o *op) submit() {
 	m.Topic, m.QueueID = o.topic.Name, o.queue
 	m.Flag, m.SysFlag = o.view.Flag, message.SysFlag(o.view.SysFlag)
 	m.Body = o.body
-	m.BornTimestamp, m.BornHost, m.StoreHost = o.view.BornTimestamp, o.x.Conn.RemoteAddr(), h.cfg.StoreHost
+	m.BornTimestamp, m.BornHost, m.StoreHost = o.view.BornTimestamp, o.born, h.cfg.StoreHost
 	m.ReconsumeTimes = o.view.ReconsumeTimes
 	if o.topic.FilterType == topic.MultiTag {
 		m.SysFlag |= message.FlagMultiTags
@@ -119,35 +129,53 @@ func (o *op) submit() {
 		return
 	}
 	has := o.mark(live)
-	if has.special() {
-		if err := o.divert(live, &has); err != nil {
-			o.refuse(err)
-			return
-		}
-		has = askedBy(m.Properties)
+	if !o.awaitTransactions(&has) {
+		o.detach()
+		return
+	}
+	if err := o.admit(live, &has); err != nil {
+		o.refuse(err)
+		return
 	}
 	o.props, o.unique = m.Properties, has.unique
 	o.size = int64(len(o.body) + len(m.Properties))
-	staged := !o.slow
-	if staged { // on the reader goroutine, which has more requests at hand perhaps
-		o.x.AtBatchEnd(h)
+	noWait, guard := message.NoWait(has.wait), o.guardSingle(&has)
+	if o.slow {
+		h.deps.Writer.Submit(write.Request{Message: m, Received: o.x.Received, NoWait: noWait, Guard: guard}, o)
+	} else {
+		h.readingOf(o.x).stage(o, noWait, guard)
 	}
-	h.deps.Writer.Submit(write.Request{Message: m, Received: o.x.Received, NoWait: message.NoWait(has.wait), Staged: staged}, o)
+}
+
+// admit checks the features and the size of a single message, and diverts it if it has to wait.
+func (o *op) admit(live *current, has *asked) error {
+	m := &o.msg
+	has.timerAllowed = o.h.deps.Timers != nil
+	if err := checkFeatures(m, has); err != nil {
+		return err
+	}
+	if has.special() {
+		if err := o.divert(live, has); err != nil {
+			return err
+		}
+		*has = askedBy(m.Properties)
+	}
+	return checkSize(m, o.topic.Name)
 }
 
 // divert checks what only some messages ask for, and sends half messages and delayed ones to where they wait.
 func (o *op) divert(live *current, has *asked) error {
+	timed := has.timed(&o.msg)
 	half, err := o.prepared(live, has)
 	if err != nil {
 		return err
 	}
-	if err := timed(has); err != nil {
-		return err
-	}
-	if !half {
+	if timed {
+		o.due, err = o.h.deps.Timers.Admit(&o.msg)
+	} else if !half {
 		o.h.cfg.Levels.Park(&o.msg, o.x.Received)
 	}
-	return nil
+	return err
 }
 
 // Written answers from the completion of the write, together with the others that it completes.
@@ -160,35 +188,37 @@ func (o *op) Written(r *write.Result, g *replication.Group) {
 // tell answers a send that was submitted, in b where there is one.
 func (o *op) tell(r *write.Result, now time.Time, b *remoting.Batch) {
 	h := o.h
-	code := h.codeOf(r.Err)
-	if stored(code) {
-		waited := now.Sub(o.x.Received)
-		h.deps.Meter.Stored(o.name, max(1, int64(len(o.batch))), o.size, waited)
-		if r.Err == nil {
-			h.deps.Meter.Acknowledged(waited, r.Copies > 1)
-		}
-	} else {
-		h.deps.Meter.Refused()
-	}
-	if !r.Stored() {
-		o.nothingStored()
-		o.answer(code, r.Err.Error(), b)
-		return
-	}
-	remark := ""
+	o.reply.Code = h.codeOf(r.Err)
 	if r.Err != nil {
-		remark = r.Err.Error()
-		if code == protocol.SystemError {
-			h.deps.Logger.Error("send stored and not acknowledged", "topic", o.topic.Name, "stage", string(r.Err.Stage), "error", r.Err.Err)
-		}
+		o.reply.Remark = r.Err.Error()
 	}
-	if o.x.Command.Serialization == protocol.JSON {
-		o.reply.ExtJSON = o.headerJSON(r)
+	if original := o.dedup.Original; original != nil {
+		o.queue, o.due = original.QueueID, original.Due
 	} else {
-		o.reply.Ext = o.header(r)
+		o.count(r, now.Sub(o.x.Received))
 	}
-	o.reply.Claim = r.Claim()
-	o.answer(code, remark, b)
+	if r.Stored() {
+		if o.reply.Code == protocol.SystemError {
+			h.deps.Logger.Error("message stored but not acknowledged", "topic", o.topic.Name, "stage", string(r.Err.Stage), "error", r.Err.Err)
+		}
+		o.reply.Claim = r.Claim()
+		o.respondStored(r, b)
+		o.respondToFollowers(r, b)
+	} else {
+		o.nothingStored()
+		o.respond(b)
+	}
+	o.free()
+}
+
+// respondStored sends the reply with the position of r.
+func (o *op) respondStored(r *write.Result, b *remoting.Batch) {
+	if o.x.Command.Serialization == protocol.JSON {
+		o.reply.ExtJSON, o.reply.Ext = o.headerJSON(r), nil
+	} else {
+		o.reply.ExtJSON, o.reply.Ext = nil, o.header(r)
+	}
+	o.respond(b)
 }
 
 // refuse answers before anything was appended; the remark names the stage.
@@ -196,7 +226,9 @@ func (o *op) refuse(err error) {
 	o.h.deps.Meter.Refused()
 	code, text := wire(err)
 	o.nothingStored()
-	o.answer(code, string(write.Admission)+": "+text, nil)
+	o.reply.Code, o.reply.Remark = code, string(write.Admission)+": "+text
+	o.respond(nil)
+	o.free()
 }
 
 func (o *op) nothingStored() {
@@ -205,19 +237,20 @@ func (o *op) nothingStored() {
 	}
 }
 
-func (o *op) answer(code protocol.ResponseCode, remark string, b *remoting.Batch) {
-	o.reply.Code, o.reply.Remark = code, remark
+func (o *op) respond(b *remoting.Batch) {
 	if b != nil {
 		b.Respond(o.x, &o.reply)
 	} else {
 		o.x.Respond(&o.reply)
 	}
-	o.free()
 }
 
 func (o *op) free() {
+	clear(o.followers)
+	o.followers, o.sizes, o.uniques = o.followers[:0], o.sizes[:0], o.uniques[:0]
 	clear(o.batch)
 	clear(o.entries)
+	o.dedup, o.due = dedup.Send{}, 0
 	o.x, o.topic, o.body, o.unique, o.slow = nil, nil, nil, nil, false
 	o.view, o.msg, o.result, o.reply = protocol.SendView{}, message.Message{}, write.Result{}, remoting.Reply{}
 	o.batch, o.entries, o.ext = o.batch[:0], o.entries[:0], o.ext[:0]

@@ -131,8 +131,11 @@ func TestAnAnswerHasTheSameFieldsInEitherSerialization(t *testing.T) {
 }
 
 func TestAsyncFlushSaysMemory(t *testing.T) {
-	r := rig.New(t, rig.Options{Async: true})
+	fsys, fault := disk(t)
+	r := rig.New(t, rig.Options{Async: true, Store: func(c *store.Config) { c.FS = fsys }})
 	put(t, r, plain("T"))
+	require.Equal(t, int32(protocol.Success), r.Invoke(t, sendTo("T"), []byte("x")).Code)
+	fault(func() error { <-t.Context().Done(); return nil }) // a background flush could otherwise precede the response
 	a := r.Invoke(t, sendTo("T"), []byte("x"))
 	require.Equal(t, int32(protocol.Success), a.Code)
 	require.Equal(t, []string{"memory", "0", "1", "1"}, []string{
@@ -165,7 +168,7 @@ func TestSendChecksInOrder(t *testing.T) {
 		code    protocol.ResponseCode
 		remark  string
 	}{
-		{"no body", r, nil, sendTo("bad topic!"), "", protocol.SystemError, "no body"},
+		{"no body", r, nil, sendTo("bad topic!"), "", protocol.SystemError, "body is empty"},
 		{"not yet", r, func(l *produce.Reloadable) { l.AcceptFrom = time.Now().Add(time.Hour).UnixMilli() }, sendTo("bad topic!"), "x", protocol.SystemError, "startAcceptSendRequestTimeStamp"},
 		{"read-only broker, ordered topic", r, func(l *produce.Reloadable) { l.BrokerPermission = 4 }, sendTo("Ordered"), "x", protocol.NoPermission, "ordered topic"},
 		{"read-only broker, other topic", r, func(l *produce.Reloadable) { l.BrokerPermission = 4 }, sendTo("T"), "x", protocol.Success, ""},
@@ -263,7 +266,7 @@ func TestSendsThatWaitForTheirTopicAreBoundedTogether(t *testing.T) {
 	for range 4 {
 		a := <-answers
 		require.Equal(t, protocol.SystemBusy, protocol.ResponseCode(a.Code), "%s", a.Remark)
-		require.Equal(t, "admission: too many sends wait for the creation of a topic or group", string(a.Remark))
+		require.Equal(t, "admission: too many sends are waiting for topic or group creation; retry later", string(a.Remark))
 	}
 	slow.Store(false)
 	close(stuck)

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/lookup"
+	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/message"
@@ -25,10 +28,10 @@ func (h *Handlers) sendBack(ctx context.Context, c remoting.Call[protocol.Consum
 	}
 	g := h.deps.Groups.Find(r.Group)
 	if g == nil {
-		return nil, protocol.Errorf(protocol.SubscriptionGroupNotExist, "subscription group %q does not exist", r.Group)
+		return nil, lookup.MissingGroup(h.deps.Groups, r.Group)
 	}
 	if live := h.live.Load(); live.BrokerPermission&topic.PermWrite == 0 {
-		return nil, protocol.Errorf(protocol.NoPermission, "the broker's permission is %d: sending is forbidden", live.BrokerPermission)
+		return nil, protocol.Errorf(protocol.NoPermission, "brokerPermission=%d: sending is forbidden", live.BrokerPermission)
 	}
 	if g.RetryQueueNums <= 0 {
 		return &remoting.Reply{}, nil
@@ -38,23 +41,20 @@ func (h *Handlers) sendBack(ctx context.Context, c remoting.Call[protocol.Consum
 		Perm: topic.PermRead | topic.PermWrite, SysFlag: unitSub(r.UnitMode),
 	})
 	if err != nil {
-		h.deps.Logger.Error("retry topic not created", "consumer_group", r.Group, "error", err)
+		h.deps.Logger.Error("cannot create retry topic", "consumer_group", r.Group, "error", err)
 		return nil, protocol.Errorf(protocol.SystemError, "topic %q could not be created", topic.Retry(r.Group))
 	}
 	if retry.Perm&topic.PermWrite == 0 {
-		return nil, protocol.Errorf(protocol.NoPermission, "topic %q may not be written", retry.Name)
+		return nil, protocol.Errorf(protocol.NoPermission, "topic %q has no write permission", retry.Name)
 	}
-	view, err := h.deps.Records.RecordAt(r.Offset)
+	stored, release, err := lookup.HoldRecord(ctx, h.deps.Records, r.Offset)
 	if err != nil {
-		if !errors.Is(err, store.ErrRecordNotFound) {
-			h.deps.Logger.Error("record of a send-back not read", "offset", r.Offset, "error", err)
-		}
-		return nil, protocol.Errorf(protocol.SystemError, "no message at offset %d", r.Offset)
+		return nil, h.unreadable(r.Offset, err)
 	}
-	defer view.Release()
-	record, err := message.DecodeRecord(view.Bytes, false)
+	defer release()
+	record, err := message.DecodeRecord(stored, true)
 	if err != nil {
-		return nil, protocol.Errorf(protocol.SystemError, "no message at offset %d", r.Offset)
+		return nil, h.unreadable(r.Offset, err)
 	}
 	m := h.again(&record)
 	level := r.DelayLevel
@@ -77,15 +77,48 @@ func (h *Handlers) sendBack(ctx context.Context, c remoting.Call[protocol.Consum
 		m.Properties = m.Properties.Set(message.DelayTimeLevel, strconv.Itoa(int(level)))
 		h.cfg.Levels.Park(&m, time.Now())
 	}
-	result := h.deps.Writer.Write(ctx, write.Request{Message: &m, Received: c.Received})
+	result := parked.Rewrite(ctx, h.deps.Writer, write.Request{Message: &m, Received: c.Received})
+	if result.Err != nil && parked.Permanent(result.Err) {
+		result = h.deadLetterUnchanged(ctx, &record, r.Group, result.Err)
+	}
 	// A flush or a replica that did not answer in time is no success: the consumer keeps the message then, and gives it back
 	// once more.
 	if code := CodeOf(result.Err); code != protocol.Success {
-		h.deps.Logger.Warn("send-back not stored", "consumer_group", r.Group, "offset", r.Offset, "error", result.Err)
+		h.deps.Logger.Warn("cannot store message for consumer retry", "consumer_group", r.Group, "offset", r.Offset, "error", result.Err)
 		return nil, protocol.Errorf(code, "%s", result.Err.Error())
 	}
 	h.deps.Meter.SentBack([]byte(r.Group), record.Topic)
 	return &remoting.Reply{Claim: result.Claim()}, nil
+}
+
+// unreadable is the response to a send-back whose record could not be read.
+func (h *Handlers) unreadable(offset int64, err error) error {
+	if errors.Is(err, store.ErrRecordNotFound) {
+		return protocol.Errorf(protocol.SystemError, "no message at offset %d", offset)
+	}
+	h.deps.Logger.Error("cannot read the message that a consumer sent back", "offset", offset, "error", err)
+	return protocol.Errorf(protocol.SystemError, "cannot read the message at offset %d: %v", offset, err)
+}
+
+// deadLetterUnchanged moves a record with no room for the retry properties to the dead-letter queue. Refusing it would pin the
+// group's offset forever.
+func (h *Handlers) deadLetterUnchanged(ctx context.Context, r *message.Record, group string, cause error) write.Result {
+	dead, err := ensureDeadLetter(h.deps.Topics, group)
+	if err != nil {
+		return write.Result{Err: &write.Error{Stage: write.Admission, Err: err}}
+	}
+	m := r.Message()
+	m.Topic, m.QueueID, m.StoreHost = dead.Name, 0, h.cfg.StoreHost
+	if !r.Properties.Has(message.RetryTopic) {
+		if p := slices.Clone(r.Properties).Append(message.RetryTopic, string(r.Topic)); len(p) <= message.PropertiesBytesMax {
+			m.Properties = p
+		}
+	}
+	result := parked.Rewrite(ctx, h.deps.Writer, write.Request{Message: &m})
+	if result.Stored() {
+		h.deps.Parked.Report(1, "moved to "+dead.Name+" without retries (see quorate msg dlq ls)", cause)
+	}
+	return result
 }
 
 // again is the message that goes back: everything born with it is kept, and it remembers where it came from first.

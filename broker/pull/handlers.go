@@ -11,7 +11,9 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/limit"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/filter"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -23,6 +25,8 @@ type Reloadable struct {
 	LongPolling      bool          `conf:"longPollingEnable"`
 	ShortPolling     time.Duration `conf:"shortPollingTimeMills,ms" bounds:"1..600000"`
 	LitePull         bool          `conf:"litePullMessageEnable"`
+	PropertyFilter   bool          `conf:"enablePropertyFilter"`
+	FilterRetries    bool          `conf:"filterSupportRetry"`
 	SlaveRead        bool          `conf:"slaveReadEnable"`
 	OffsetCheck      bool          `conf:"offsetCheckInSlave"` // a replica corrects offsets by what it has itself
 	ServerSideReset  bool          `conf:"useServerSideResetOffset"`
@@ -39,10 +43,10 @@ func DefaultReloadable() Reloadable {
 	}
 }
 
-// Bounds of a pull. A client that wants less says so; one that wants more gets RocketMQ's hard limit.
+// Bounds of a pull. A client that wants less says so; one that wants more gets what fits into a frame.
 const (
 	bytesMin     = 100
-	bytesMax     = 128 << 20
+	bytesMax     = limit.PayloadBytes
 	suspendMax   = 5 * time.Minute // a hold ends then whatever the client asks for
 	countMax     = 1 << 15
 	countMinimum = 1
@@ -118,8 +122,11 @@ type Deps struct {
 	Whole func() bool
 	// Leads reports whether this master may still speak for its group; nil: it may. One whose lease has run out may not know of a
 	// successor, and that has what a consumer is about to read.
-	Leads  func() bool
-	Logger *slog.Logger
+	Leads func() bool
+	// StillLeads blocks until it is proved that no successor existed when it was called, and reports whether it was. Under early
+	// election a lease is no such proof. nil: Leads is enough.
+	StillLeads func(ctx context.Context) bool
+	Logger     *slog.Logger
 }
 
 // Handlers serves the requests that read. Safe for concurrent use.
@@ -129,6 +136,8 @@ type Handlers struct {
 	ops   sync.Pool
 	holds sync.WaitGroup
 	held  atomic.Int64
+
+	filters filter.Cache
 
 	releases atomic.Pointer[chan struct{}] // closed by Release
 }
@@ -149,6 +158,9 @@ func New(live Reloadable, deps Deps) *Handlers {
 
 // ServerSideReset tells whether a reset of progress is kept here until the group's next pull (useServerSideResetOffset).
 func (h *Handlers) ServerSideReset() bool { return h.live.Load().ServerSideReset }
+
+// PropertyFilter reports whether pulls may filter by SQL92 (enablePropertyFilter).
+func (h *Handlers) PropertyFilter() bool { return h.live.Load().PropertyFilter }
 
 // Reload replaces the keys that may change at run time.
 func (h *Handlers) Reload(r Reloadable) { h.live.Store(&r) }

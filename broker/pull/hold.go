@@ -144,7 +144,7 @@ func (o *op) detach() {
 		o.own = append(o.own, *f...)
 		*f = o.own[start:len(o.own):len(o.own)]
 	}
-	if subscription && !o.all { // the names of the filter alias the request too
-		o.filter.parse(v.Subscription)
+	if subscription && !o.all && o.sql == "" { // the names of the filter alias the request too
+		o.filter.Parse(v.Subscription)
 	}
 }

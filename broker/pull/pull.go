@@ -7,8 +7,12 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/limit"
+	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/filter"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
@@ -44,10 +48,12 @@ type op struct {
 
 	passedOn bool // by a drained broker, to this one, which is no master yet
 
-	filter tags
-	all    bool // filter takes everything
+	filter filter.Tags
+	sql    string // replaces filter; kept as text, so that long polls do not retain syntax trees
+	all    bool   // filter takes everything
 	offset int64
 	early  bool // the queue may be about to show what is at offset: see Deps.Whole
+	proof  proof
 	result store.GetResult
 
 	reply   remoting.Reply
@@ -68,6 +74,10 @@ func (h *Handlers) start(x *remoting.Exchange, lite bool) {
 		o.fail(err)
 		return
 	}
+	if err := o.checkRequest(); err != nil {
+		o.fail(err)
+		return
+	}
 	err := o.check()
 	if errors.Is(err, errReplica) {
 		_, o.passedOn = x.Command.Ext.Lookup(protocol.FieldPassedOn)
@@ -82,6 +92,21 @@ func (h *Handlers) start(x *remoting.Exchange, lite bool) {
 	o.judged(err)
 }
 
+// checkRequest refuses unsupported features, and oversized names before they are copied or quoted.
+func (o *op) checkRequest() error {
+	v := &o.view
+	lite, _ := o.x.Command.Ext.Lookup("liteTopic")
+	switch {
+	case len(lite) > 0:
+		return refuse(protocol.InvalidParameter, 0, "lite topics are not supported; pull the parent topic without liteTopic")
+	case len(v.ConsumerGroup) > group.NameBytesMax:
+		return refuse(protocol.SubscriptionGroupNotExist, 0, "consumer group name exceeds %d bytes", group.NameBytesMax)
+	case len(v.Topic) > topic.RetryNameBytesMax:
+		return refuse(protocol.TopicNotExist, 0, "topic name exceeds %d bytes", topic.RetryNameBytesMax)
+	}
+	return nil
+}
+
 // judged goes on with what check said of the pull. A topic that is missing here is looked for, once.
 func (o *op) judged(err error) {
 	if err == nil {
@@ -93,7 +118,7 @@ func (o *op) judged(err error) {
 	}
 }
 
-var errReplica = refuse(protocol.SystemBusy, 0, "this broker is a replica that serves no reads (slaveReadEnable)")
+var errReplica = refuse(protocol.SystemBusy, 0, "this broker is a replica with slaveReadEnable=false; pull from the master")
 
 // errNewGroup is what check says of a group that nobody has made, unless the pull makes groups.
 var errNewGroup = errors.New("pull: the group is new")
@@ -163,7 +188,7 @@ func (o *op) check() error {
 		return errReplica
 	}
 	if live.BrokerPermission&topic.PermRead == 0 {
-		return refuse(protocol.NoPermission, forbiddenBroker, "the broker's permission is %d: pulling is forbidden", live.BrokerPermission)
+		return refuse(protocol.NoPermission, forbiddenBroker, "brokerPermission=%d: pulling is forbidden", live.BrokerPermission)
 	}
 	if o.lite && !live.LitePull {
 		return refuse(protocol.NoPermission, forbiddenBroker, "lite pull is forbidden (litePullMessageEnable)")
@@ -175,20 +200,22 @@ func (o *op) check() error {
 		o.group = h.deps.Groups.Find(string(v.ConsumerGroup)) // may create it, which happens once in the life of a group
 	}
 	if o.group == nil {
-		return refuse(protocol.SubscriptionGroupNotExist, 0, "subscription group %q does not exist", v.ConsumerGroup)
+		missing := lookup.MissingGroup(h.deps.Groups, string(v.ConsumerGroup))
+		return refuse(missing.Code, 0, "%s", missing.Remark)
 	}
 	if !o.group.ConsumeEnable {
-		return refuse(protocol.NoPermission, forbiddenGroup, "subscription group %q may not consume", v.ConsumerGroup)
+		return refuse(protocol.NoPermission, forbiddenGroup, "consumption is disabled for subscription group %q (consumeEnable=false)", v.ConsumerGroup)
 	}
 	if o.topic = h.deps.Topics.Lookup(v.Topic); o.topic == nil {
 		return refuse(protocol.TopicNotExist, 0, "topic %q does not exist, apply first please", v.Topic)
 	}
 	if o.topic.Perm&topic.PermRead == 0 {
-		return refuse(protocol.NoPermission, forbiddenTopic, "topic %q may not be read", v.Topic)
+		return refuse(protocol.NoPermission, forbiddenTopic, "topic %q has no read permission", v.Topic)
 	}
 	if v.QueueID < 0 || v.QueueID >= o.topic.ReadQueues {
 		return refuse(protocol.InvalidParameter, 0, "queueId %d of topic %q is illegal: it has %d read queues", v.QueueID, v.Topic, o.topic.ReadQueues)
 	}
+	o.sql = ""
 	if v.SysFlag&flagSubscription != 0 {
 		return o.expression(v.ExpressionType, v.Subscription)
 	}
@@ -200,19 +227,33 @@ func (o *op) expression(kind, text []byte) error {
 	switch {
 	case len(kind) == 0 || string(kind) == "TAG":
 		var ok bool
-		if o.all, ok = o.filter.parse(text); !ok {
-			return refuse(protocol.SubscriptionParseFailed, 0, "subscription %q of group %q cannot be parsed", text, o.view.ConsumerGroup)
+		if o.all, ok = o.filter.Parse(text); !ok {
+			return refuse(protocol.SubscriptionParseFailed, 0, "subscription %.255q of group %q cannot be parsed", text, o.view.ConsumerGroup)
 		}
 		return nil
 	case string(kind) == "SQL92":
-		return errSQL()
+		return o.useSQL(string(text))
 	default:
-		return refuse(protocol.SubscriptionParseFailed, 0, "expression type %q of group %q is unknown", kind, o.view.ConsumerGroup)
+		return refuse(protocol.SubscriptionParseFailed, 0, "expression type %.64q of group %q is unknown", kind, o.view.ConsumerGroup)
 	}
 }
 
-func errSQL() error {
-	return refuse(protocol.SystemError, 0, "the broker does not support consumers that filter by SQL92 (enablePropertyFilter=false)")
+// useSQL validates an SQL92 expression and makes it the pull's filter.
+func (o *op) useSQL(expression string) error {
+	if !o.h.PropertyFilter() {
+		return client.ErrPropertyFilterDisabled
+	}
+	o.sql = expression
+	_, err := o.compileSQL()
+	return err
+}
+
+func (o *op) compileSQL() (*filter.Filter, error) {
+	f, err := o.h.filters.Compile(protocol.ExpressionSQL92, o.sql)
+	if err != nil {
+		return nil, refuse(protocol.SubscriptionParseFailed, 0, "%v", err)
+	}
+	return f, nil
 }
 
 // subscription takes the filter that the group's heartbeats said.
@@ -223,23 +264,28 @@ func (o *op) subscription() error {
 	}
 	if !o.group.ConsumeBroadcastEnable {
 		if g, _, ok := h.deps.Clients.Consumers(o.group.Name); ok && g.MessageModel == protocol.Broadcasting {
-			return refuse(protocol.NoPermission, forbiddenBroadcast, "consumer group %q may not consume by broadcast", v.ConsumerGroup)
+			return refuse(protocol.NoPermission, forbiddenBroadcast, "broadcasting is disabled for consumer group %q (consumeBroadcastEnable=false)", v.ConsumerGroup)
 		}
 	}
 	if h.deps.Groups.ReadForbidden(v.ConsumerGroup, v.Topic) {
-		return refuse(protocol.NoPermission, forbiddenRead, "consumer group %q may not read topic %q", v.ConsumerGroup, v.Topic)
+		return refuse(protocol.NoPermission, forbiddenRead, "consumer group %q has no permission to read topic %q", v.ConsumerGroup, v.Topic)
 	}
 	s := h.deps.Clients.Subscription(v.ConsumerGroup, v.Topic)
 	if s == nil {
-		return refuse(protocol.SubscriptionNotExist, 0, "consumer group %q does not subscribe topic %q", v.ConsumerGroup, v.Topic)
+		return refuse(protocol.SubscriptionNotExist, 0, "consumer group %q is not subscribed to topic %q", v.ConsumerGroup, v.Topic)
 	}
 	if s.Version < v.SubVersion {
 		return refuse(protocol.SubscriptionNotLatest, 0, "the subscription of group %q for topic %q is not the latest", v.ConsumerGroup, v.Topic)
 	}
-	if s.ExpressionType == "SQL92" {
-		return errSQL()
+	if s.ExpressionType == protocol.ExpressionSQL92 {
+		return o.useSQL(s.SubString)
 	}
-	o.all = o.filter.subscribe(s)
+	if s.ExpressionType != "" && s.ExpressionType != protocol.ExpressionTag {
+		return o.expression([]byte(s.ExpressionType), nil)
+	}
+	if o.all = s.AllTags(); !o.all {
+		o.filter.Set(s.Tags, s.Codes)
+	}
 	return nil
 }
 
@@ -265,6 +311,9 @@ func (o *op) run() {
 		o.fail(err)
 		return
 	}
+	if o.proof == proofNeeded && o.prove() {
+		return
+	}
 	h.deps.Progress.CommitPull(o.group.Name, o.topic.Name, v.QueueID, o.result.NextBegin)
 	if v.SysFlag&flagCommit != 0 && !h.follows() {
 		if back := h.deps.Progress.Commit(o.group.Name, o.topic.Name, v.QueueID, v.CommitOffset); back > 0 {
@@ -287,20 +336,35 @@ func (o *op) get() error {
 		size = min(max(int(v.MaxMsgBytes), bytesMin), bytesMax)
 	}
 	var f store.Filter
-	if !o.all {
+	if o.sql != "" {
+		var err error
+		if f, err = o.compileSQL(); err != nil {
+			return err
+		}
+	} else if !o.all {
 		f = &o.filter
+	} else {
+		f = o.forRetries()
 	}
 	early := o.h.deps.Whole != nil && !o.h.deps.Whole() // asked before the queue is read
 	if err := o.h.deps.Queues.Get(o.topic.Name, v.QueueID, o.offset, count, size, f, &o.result); err != nil {
-		o.h.deps.Logger.Error("messages not read", "topic", o.topic.Name, "queue_id", v.QueueID, "offset", o.offset, "error", err)
-		return protocol.Errorf(protocol.SystemError, "store getMessage returned an error")
+		o.result.NextBegin = v.QueueOffset // the error response carries it
+		if errors.Is(err, store.ErrBusy) {
+			return protocol.Errorf(protocol.SystemBusy, "[OVERLOAD]system busy, not enough memory for reads; retry later")
+		}
+		o.h.deps.Logger.Error("cannot read messages", "topic", o.topic.Name, "queue_id", v.QueueID, "offset", o.offset, "error", err)
+		return protocol.Errorf(protocol.SystemError, "cannot read messages from the store; see the broker log")
+	}
+	if o.result.Bytes > limit.RecordBytes {
+		o.h.deps.Logger.Error("stored message may exceed the 16 MiB frame limit; if consumers are stuck, reset their offset past it",
+			"topic", o.topic.Name, "queue_id", v.QueueID, "offset", o.result.NextBegin-1)
 	}
 	if o.h.replica() && !o.h.live.Load().OffsetCheck {
 		o.uncorrected()
 	}
 	switch o.result.Status {
 	case store.OffsetOverflowBadly, store.NoMatchedLogicQueue, store.NoMessageInQueue:
-		o.early = !o.h.replica() && (early || o.h.deps.Leads != nil && !o.h.deps.Leads())
+		o.early = !o.h.replica() && (early || o.h.deps.Leads != nil && !o.h.deps.Leads() || o.unproved())
 	default:
 		o.early = false
 	}
@@ -448,6 +512,9 @@ func (o *op) number(key []byte, v int64) {
 	o.ext = append(o.ext, protocol.ExtField{Key: key, Value: b})
 }
 
+// opBufferBytesMax bounds the buffers that a pooled op keeps.
+const opBufferBytesMax = 64 << 10
+
 // written gives the messages back once the answer is on the wire, or dropped with its connection.
 func (o *op) written() {
 	for i := range o.result.Views {
@@ -455,7 +522,10 @@ func (o *op) written() {
 	}
 	clear(o.result.Views)
 	clear(o.parts)
-	o.filter.reset()
+	o.filter.Reset()
+	if cap(o.own)+o.filter.RetainedBytes() > opBufferBytesMax {
+		o.own, o.filter = nil, filter.Tags{}
+	}
 	done := o.reply.Done
 	*o = op{
 		h: o.h, own: o.own[:0], filter: o.filter, result: store.GetResult{Views: o.result.Views[:0]}, parts: o.parts[:0], ext: o.ext[:0],

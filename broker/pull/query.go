@@ -4,34 +4,99 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"time"
 
+	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/filter"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
 )
 
 // view is VIEW_MESSAGE_BY_ID: the record at a physical offset.
-func (h *Handlers) view(_ context.Context, c remoting.Call[protocol.ViewMessageRequest]) (*remoting.Reply, error) {
-	v, err := h.deps.Log.RecordAt(c.Header.Offset)
-	if err != nil {
-		if !errors.Is(err, store.ErrRecordNotFound) {
-			h.deps.Logger.Error("record not read", "offset", c.Header.Offset, "error", err)
-		}
+func (h *Handlers) view(ctx context.Context, c remoting.Call[protocol.ViewMessageRequest]) (*remoting.Reply, error) {
+	read := h.deps.Log.RecordAt
+	if log, ok := h.deps.Log.(countedLog); ok {
+		read = log.QueryRecord
+	}
+	v, err := awaitMemory(ctx, func() (store.View, error) { return read(c.Header.Offset) })
+	if errors.Is(err, store.ErrRecordNotFound) {
 		return nil, protocol.Errorf(protocol.SystemError, "can not find message by the offset, %d", c.Header.Offset)
+	}
+	if err != nil {
+		return nil, h.readFailed(err)
 	}
 	return &remoting.Reply{Parts: [][]byte{v.Bytes}, Done: v.Release}, nil
 }
 
-// query is QUERY_MESSAGE: records by key, or by unique key. Hash collisions are returned too; clients compare.
-func (h *Handlers) query(_ context.Context, c remoting.Call[protocol.QueryMessageRequest]) (*remoting.Reply, error) {
-	r := c.Header
-	live := h.live.Load()
-	num := r.MaxNum
+// readFailed logs a failed read of the store and returns the error for the client, which names no file.
+func (h *Handlers) readFailed(err error) error {
+	if errors.Is(err, store.ErrBusy) {
+		return protocol.Errorf(protocol.SystemBusy, "%v", err)
+	}
+	h.deps.Logger.Error("cannot read from the store", "error", err)
+	return protocol.Errorf(protocol.SystemError, "cannot read from the store; retry, and see the broker's log for the cause")
+}
+
+// countedLog is a Log that charges single records to its memory budget (store.Store).
+type countedLog interface {
+	QueryRecord(offset int64) (store.View, error)
+}
+
+// tagIndex is a Log that can be queried by tag (store.Store).
+type tagIndex interface {
+	QueryTag(topic, tag string, maxNum int, begin, end int64) (store.QueryResult, error)
+}
+
+const (
+	// indexTypeTag is the indexType of a query whose key is a tag.
+	indexTypeTag = "T"
+	// A query that finds no memory for its result tries again while other responses are being sent.
+	queryAttempts = 20
+	queryRetry    = 100 * time.Millisecond
+)
+
+// search runs a query by key, unique key or tag.
+func (h *Handlers) search(ctx context.Context, c remoting.Call[protocol.QueryMessageRequest]) (store.QueryResult, error) {
+	r, live := c.Header, h.live.Load()
+	num, find := r.MaxNum, h.deps.Log.Query
 	if unique, ok := c.Command.Ext.Lookup("_UNIQUE_KEY_QUERY"); ok && string(unique) == "true" {
 		num = live.QueryNumDefault
+	} else if r.IndexType == indexTypeTag {
+		index, ok := h.deps.Log.(tagIndex)
+		if !ok {
+			return store.QueryResult{}, protocol.Errorf(protocol.SystemError, "this store does not support queries by tag")
+		}
+		find = index.QueryTag
 	}
-	found, err := h.deps.Log.Query(r.Topic, r.Key, int(min(num, live.QueryNumMax)), r.BeginTimestamp, r.EndTimestamp)
+	found, err := awaitMemory(ctx, func() (store.QueryResult, error) {
+		return find(r.Topic, r.Key, int(min(num, live.QueryNumMax)), r.BeginTimestamp, r.EndTimestamp)
+	})
+	if err != nil {
+		return found, h.readFailed(err)
+	}
+	return found, nil
+}
+
+// awaitMemory repeats read while it fails with store.ErrBusy, up to queryAttempts times, and returns its last result.
+func awaitMemory[T any](ctx context.Context, read func() (T, error)) (T, error) {
+	for attempt := 1; ; attempt++ {
+		result, err := read()
+		if !errors.Is(err, store.ErrBusy) || attempt == queryAttempts {
+			return result, err
+		}
+		select {
+		case <-time.After(queryRetry):
+		case <-ctx.Done():
+			return result, err
+		}
+	}
+}
+
+// query is QUERY_MESSAGE: the newest matching records that fit in a frame.
+func (h *Handlers) query(ctx context.Context, c remoting.Call[protocol.QueryMessageRequest]) (*remoting.Reply, error) {
+	found, err := h.search(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +135,7 @@ func (h *Handlers) consumeQueue(_ context.Context, c remoting.Call[protocol.Quer
 		return nil, protocol.Errorf(protocol.SystemError, "%d@%s is not exist!", queueID, r.Topic)
 	}
 	body := protocol.QueryConsumeQueueResponseBody{MinQueueIndex: minOffset, MaxQueueIndex: maxOffset}
-	var filter *tags
+	var selected *filter.Filter
 	if s := h.deps.Clients.Subscription([]byte(r.ConsumerGroup), []byte(r.Topic)); r.ConsumerGroup != "" && s != nil {
 		body.SubscriptionData = &protocol.SubscriptionData{
 			ClassFilterMode: s.ClassFilterMode, Topic: s.Topic, SubString: s.SubString, TagsSet: s.Tags, SubVersion: s.Version,
@@ -79,18 +144,21 @@ func (h *Handlers) consumeQueue(_ context.Context, c remoting.Call[protocol.Quer
 		for _, code := range s.Codes {
 			body.SubscriptionData.CodeSet = append(body.SubscriptionData.CodeSet, int32(code))
 		}
-		f := &tags{}
-		if !f.subscribe(s) {
-			filter = f
+		var err error
+		if selected, err = s.Filter(&h.filters); err != nil {
+			return nil, err
 		}
 	}
 	entries := make([]store.QueueEntry, min(max(r.Count, 0), queueEntriesMax))
 	n, err := h.deps.Log.QueueEntries(r.Topic, queueID, r.Index, entries)
-	if err != nil {
+	if errors.Is(err, store.ErrQueueNotFound) {
 		return nil, protocol.Errorf(protocol.SystemError, "index %d of %d@%s is not exist!", r.Index, queueID, r.Topic)
 	}
+	if err != nil {
+		return nil, h.readFailed(err)
+	}
 	for _, e := range entries[:n] {
-		body.QueueData = append(body.QueueData, h.entry(e, filter))
+		body.QueueData = append(body.QueueData, h.entry(e, selected))
 	}
 	text, err := fastjson.Marshal(body)
 	if err != nil {
@@ -99,26 +167,32 @@ func (h *Handlers) consumeQueue(_ context.Context, c remoting.Call[protocol.Quer
 	return &remoting.Reply{Body: text}, nil
 }
 
-func (h *Handlers) entry(e store.QueueEntry, filter *tags) protocol.ConsumeQueueData {
+func (h *Handlers) entry(e store.QueueEntry, f *filter.Filter) protocol.ConsumeQueueData {
 	d := protocol.ConsumeQueueData{PhysicOffset: e.PhysicalOffset, PhysicSize: e.Size, TagsCode: e.TagsCode, Eval: true}
-	if filter == nil {
+	if f == nil {
 		return d
 	}
-	d.Eval = filter.MatchTagsCode(e.TagsCode)
+	d.Eval = f.MatchTagsCode(e.TagsCode)
 	v, err := h.deps.Log.RecordAt(e.PhysicalOffset)
 	if err != nil {
 		d.Eval, d.Msg = false, "message at "+strconv.FormatInt(e.PhysicalOffset, 10)+" is not readable"
 		return d
 	}
 	defer v.Release()
-	d.Eval = d.Eval && filter.MatchRecord(v.Bytes)
+	d.Eval = d.Eval && f.MatchRecord(v.Bytes)
 	return d
 }
 
 // searchOffset is SEARCH_OFFSET_BY_TIMESTAMP.
 func (h *Handlers) searchOffset(_ context.Context, c remoting.Call[protocol.SearchOffsetRequest]) (*remoting.Reply, error) {
 	r := c.Header
-	offset := h.deps.Log.OffsetByTime(r.Topic, r.QueueID, r.Timestamp, r.BoundaryType == "UPPER" || r.BoundaryType == "upper")
+	if r.LiteTopic != "" {
+		return nil, protocol.Errorf(protocol.InvalidParameter, "lite topics are not supported")
+	}
+	offset, err := lookup.OffsetByTime(h.deps.Log, r.Topic, r.QueueID, r.Timestamp, r.BoundaryType == "UPPER" || r.BoundaryType == "upper")
+	if err != nil {
+		return nil, h.readFailed(err)
+	}
 	return &remoting.Reply{Header: &protocol.SearchOffsetResponse{Offset: offset}}, nil
 }
 
@@ -138,6 +212,9 @@ func (h *Handlers) minOffset(_ context.Context, c remoting.Call[protocol.GetMinO
 // earliest is GET_EARLIEST_MSG_STORETIME.
 func (h *Handlers) earliest(_ context.Context, c remoting.Call[protocol.GetEarliestMsgStoretimeRequest]) (*remoting.Reply, error) {
 	minOffset, _ := h.deps.Queues.QueueBounds(c.Header.Topic, c.Header.QueueID)
-	at := h.deps.Log.StoreTime(c.Header.Topic, c.Header.QueueID, minOffset)
+	at, err := lookup.StoreTime(h.deps.Log, c.Header.Topic, c.Header.QueueID, minOffset)
+	if err != nil {
+		return nil, h.readFailed(err)
+	}
 	return &remoting.Reply{Header: &protocol.GetEarliestMsgStoretimeResponse{Timestamp: at}}, nil
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 )
@@ -25,14 +26,17 @@ import (
 // Config of a registrar.
 type Config struct {
 	NameServers []string      `conf:"namesrvAddr,important"`
-	Period      time.Duration `conf:"registerNameServerPeriod,ms" bounds:"1000..3600000"`
-	Timeout     time.Duration `conf:"registerBrokerTimeoutMills,ms" bounds:"100..600000"`
+	Period      time.Duration `conf:"registerNameServerPeriod,ms" bounds:"1000..2147483647"`
+	Timeout     time.Duration `conf:"registerBrokerTimeoutMills,ms" bounds:"100..2147483647"`
 	Force       bool          `conf:"forceRegister"`
+	SingleTopic bool          `conf:"enableSingleTopicRegister"`
+	Split       bool          `conf:"enableSplitRegistration"`
+	SplitSize   int           `conf:"splitRegistrationSize" bounds:"1..2147483647"`
 }
 
 // DefaultConfig has RocketMQ's defaults.
 func DefaultConfig() Config {
-	return Config{Period: 30 * time.Second, Timeout: 24 * time.Second, Force: true}
+	return Config{Period: 30 * time.Second, Timeout: 24 * time.Second, Force: true, SplitSize: 800}
 }
 
 // Validate refuses addresses that no connection could ever be made to; RocketMQ's broker does not start with one either.
@@ -111,7 +115,9 @@ type target struct {
 	stale      atomic.Bool // it was told what holds no more
 	wake       atomic.Pointer[context.CancelFunc]
 	ever       bool
-	sent       *topic.Snapshot
+	sent       bool
+	version    protocol.DataVersion // of the last REGISTER_BROKER, if one was sent
+	outdated   bool                 // stale was set, and no full registration has succeeded since
 	fullAt     time.Time
 	failing    bool
 }
@@ -162,7 +168,7 @@ func (r *Registrar) Await(ctx context.Context, change int64) {
 	for _, t := range r.targets {
 		if t.registered.Load() {
 			if err := t.known.Wait(ctx, change); err != nil {
-				r.logger.Warn("NameServer does not have the latest topics yet", "namesrv", t.addr, "error", err)
+				r.logger.Warn("topic change is not registered with the NameServer yet", "namesrv", t.addr, "error", err)
 			}
 		}
 	}
@@ -176,21 +182,22 @@ func (r *Registrar) Upstream() (masterAddr, haAddr string) {
 	return "", ""
 }
 
-// Permit replaces brokerPermission. The NameServers hear of it with the next question, within seconds.
+// Permit replaces brokerPermission. The broker registers again at once.
 func (r *Registrar) Permit(permission int32) {
 	if r.allowed.Swap(permission) != permission {
-		for _, t := range r.targets {
-			t.stale.Store(true)
-		}
+		r.registerAgain()
 	}
 }
 
 // Become announces the broker under another id of its group, at once: 0 is the master. epoch is that of a mastership which a
 // Controller gave.
 func (r *Registrar) Become(id, epoch int64) {
-	if next := (rank{id, epoch}); *r.rank.Swap(&next) == next {
-		return
+	if next := (rank{id, epoch}); *r.rank.Swap(&next) != next {
+		r.registerAgain()
 	}
+}
+
+func (r *Registrar) registerAgain() {
 	for _, t := range r.targets {
 		t.stale.Store(true)
 		if wake := t.wake.Load(); wake != nil {
@@ -202,7 +209,7 @@ func (r *Registrar) Become(id, epoch int64) {
 // Run announces until ctx ends, and takes the broker back from every NameServer then.
 func (r *Registrar) Run(ctx context.Context) error {
 	if len(r.targets) == 0 {
-		r.logger.Warn("no NameServer is configured: clients find this broker only by its address")
+		r.logger.Warn("no NameServer is configured: clients cannot discover this broker; set namesrvAddr")
 	}
 	var wg sync.WaitGroup
 	for _, t := range r.targets {
@@ -216,35 +223,34 @@ func (r *Registrar) Run(ctx context.Context) error {
 func (r *Registrar) serve(ctx context.Context, t *target) {
 	pause := retryPauseMin
 	for ctx.Err() == nil {
-		s := r.topics.Snapshot()
-		if err := r.refresh(ctx, t, s); err != nil {
+		change, err := r.refresh(ctx, t)
+		if err != nil {
 			if ctx.Err() != nil {
 				break
 			}
 			t.registered.Store(false) // the next attempt sends everything
 			if !t.failing {
 				t.failing = true
-				r.logger.Warn("broker not registered, trying again", "namesrv", t.addr, "error", err)
+				r.logger.Warn("cannot register with the NameServer; retrying", "namesrv", t.addr, "error", err)
 			}
-			sleep(ctx, pause)
+			lifecycle.Sleep(ctx, pause)
 			pause = min(2*pause, retryPauseMax)
 			continue
 		}
 		pause = retryPauseMin
-		r.succeeded(t, s)
+		r.succeeded(t, change)
 		next, cancel := context.WithTimeout(ctx, probeInterval)
 		if t.wake.Store(&cancel); t.stale.Load() {
 			cancel()
 		}
-		_ = r.topics.Wait(next, s.Change) // ends with a change, or with the time of the next question
+		_ = r.topics.Wait(next, change) // ends with a change, or with the time of the next question
 		cancel()
 	}
 	r.unregister(context.WithoutCancel(ctx), t)
 }
 
-func (r *Registrar) succeeded(t *target, s *topic.Snapshot) {
-	t.sent = s
-	t.known.Advance(s.Change)
+func (r *Registrar) succeeded(t *target, change int64) {
+	t.known.Advance(change)
 	t.failing = false
 	if !t.registered.Swap(true) {
 		r.logger.Info("broker registered", "namesrv", t.addr, "broker", r.self.Broker, "address", r.self.Addr)
@@ -256,51 +262,6 @@ func (r *Registrar) succeeded(t *target, s *topic.Snapshot) {
 			close(r.all)
 		}
 	}
-}
-
-// refresh brings one NameServer up to date: with the whole table, with what changed, or by asking whether it needs anything.
-func (r *Registrar) refresh(ctx context.Context, t *target, s *topic.Snapshot) error {
-	if t.stale.Swap(false) || t.sent == nil || !t.registered.Load() || r.cfg.Force && time.Since(t.fullAt) >= min(max(r.cfg.Period, periodMin), periodMax) {
-		return r.full(ctx, t, s)
-	}
-	// A NameServer that restarted meanwhile must not take a part for the whole: it is asked first.
-	changed, err := r.query(ctx, t, t.sent.Version)
-	if err != nil {
-		return err
-	}
-	part := difference(s.Topics, t.sent.Topics)
-	switch {
-	case changed:
-		return r.full(ctx, t, s)
-	case s.Change == t.sent.Change:
-		return nil
-	case len(part) == 0:
-		return r.full(ctx, t, s)
-	}
-	return r.register(ctx, t, s.Version, part)
-}
-
-// difference lists the topics of a that are not the same in b; a *topic.Config is immutable, so that its address tells.
-func difference(a, b map[string]*topic.Config) map[string]*topic.Config {
-	out := map[string]*topic.Config{}
-	for name, c := range a {
-		if b[name] != c {
-			out[name] = c
-		}
-	}
-	return out
-}
-
-func (r *Registrar) full(ctx context.Context, t *target, s *topic.Snapshot) error {
-	if err := r.register(ctx, t, s.Version, s.Topics); err != nil {
-		return err
-	}
-	t.fullAt = time.Now()
-	select {
-	case r.whole <- struct{}{}:
-	default:
-	}
-	return nil
 }
 
 type registerBody struct {
@@ -316,7 +277,9 @@ type tableBody struct {
 	MappingInfos   map[string]string        `json:"topicQueueMappingInfoMap"`
 }
 
-func (r *Registrar) register(ctx context.Context, t *target, version protocol.DataVersion, topics map[string]*topic.Config) error {
+// register sends one REGISTER_BROKER. part is protocol.ExtRegisterPart, or empty for the whole table.
+func (r *Registrar) register(ctx context.Context, t *target, version protocol.DataVersion, topics map[string]*topic.Config, part string) error {
+	t.sent, t.version = true, version
 	version.StateVersion = r.rank.Load().epoch
 	body, err := fastjson.Marshal(registerBody{FilterServers: []string{}, Wrapper: tableBody{
 		DataVersion: version, Topics: r.permitted(topics), MappingDetails: map[string]string{}, MappingInfos: map[string]string{},
@@ -333,7 +296,11 @@ func (r *Registrar) register(ctx context.Context, t *target, version protocol.Da
 		timeout := r.self.AliveTimeout.Milliseconds()
 		request.EnableActingMaster, request.HeartbeatTimeoutMillis = &r.self.Acting, &timeout
 	}
-	answer, err := r.ask(ctx, t, request, body)
+	cmd := protocol.NewRequest(request, body)
+	if part != "" {
+		cmd.Ext = cmd.Ext.Add(protocol.ExtRegisterPart, part)
+	}
+	answer, err := r.invoke(ctx, t, cmd)
 	if err != nil {
 		return fmt.Errorf("register: %w", err)
 	}
@@ -405,15 +372,19 @@ func (r *Registrar) unregister(ctx context.Context, t *target) {
 		BrokerName: r.self.Broker, BrokerAddr: r.self.Addr, ClusterName: r.self.Cluster, BrokerID: r.rank.Load().id,
 	}, nil)
 	if err != nil {
-		r.logger.Warn("broker not taken back: the NameServer finds out by itself", "namesrv", t.addr, "error", err)
+		r.logger.Warn("cannot unregister from the NameServer; the registration will expire", "namesrv", t.addr, "error", err)
 	}
 }
 
 // ask invokes one request; an answer other than success is an error.
 func (r *Registrar) ask(ctx context.Context, t *target, h protocol.Request, body []byte) (*protocol.Command, error) {
+	return r.invoke(ctx, t, protocol.NewRequest(h, body))
+}
+
+func (r *Registrar) invoke(ctx context.Context, t *target, cmd *protocol.Command) (*protocol.Command, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
 	defer cancel()
-	answer, err := r.invoker.Invoke(ctx, t.addr, protocol.NewRequest(h, body))
+	answer, err := r.invoker.Invoke(ctx, t.addr, cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -421,13 +392,4 @@ func (r *Registrar) ask(ctx context.Context, t *target, h protocol.Request, body
 		return nil, &protocol.Error{Code: protocol.ResponseCode(answer.Code), Remark: string(answer.Remark)}
 	}
 	return answer, nil
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }

@@ -293,3 +293,16 @@ func TestUnforcedRegistrationSendsOnlyWhatIsNeeded(t *testing.T) {
 		require.Greater(t, n.count(protocol.CodeQueryDataVersion), 100)
 	})
 }
+
+func TestSingleTopicRegisterUsesItsOwnRequestOnMastersOnly(t *testing.T) {
+	for id, want := range map[int64][]int{0: {1, 1}, 1: {0, 2}} {
+		synctest.Test(t, func(t *testing.T) {
+			n := &nameServer{}
+			table, _, stop := run(t, n, func(c *Config, self *Identity) { c.SingleTopic, self.ID = true, id })
+			defer stop()
+			put(t, table, "new")
+			time.Sleep(2 * probeInterval)
+			require.Equal(t, want, []int{n.count(protocol.CodeRegisterTopicInNameServer), n.count(protocol.CodeRegisterBroker)})
+		})
+	}
+}

@@ -98,12 +98,12 @@ func (k *Keeper) act(ctx context.Context, tick *time.Ticker, duties func(context
 	k.stand.mu.Lock()
 	k.stand.acting, k.stand.stop, k.stand.over = true, stop, over
 	k.stand.mu.Unlock()
-	k.deps.Logger.Warn("the group has no master: this replica stands in for it", "broker_id", int64(k.id()))
-	k.record(event.Event{Kind: event.ActingBegan, Replica: int64(k.id()), Reason: "the NameServers name no master"})
+	k.deps.Logger.Warn("the replica group has no master; this replica is now acting master", "broker_id", int64(k.id()))
+	k.record(event.Event{Kind: event.ActingBegan, Replica: int64(k.id()), Reason: "the NameServers report no master"})
 	go func() {
 		defer close(over)
-		if err := duties(running); err != nil && running.Err() == nil {
-			k.deps.Logger.Error("duties of the acting master ended early", "error", err)
+		if err := duties(running); err != nil {
+			k.deps.Logger.Error("background task of the acting master failed", "error", err)
 		}
 	}()
 	for ended := false; !ended && running.Err() == nil && k.due(time.Now()); {
@@ -120,7 +120,7 @@ func (k *Keeper) act(ctx context.Context, tick *time.Ticker, duties func(context
 	k.stand.mu.Lock()
 	k.stand.acting, k.stand.stop, k.stand.over = false, nil, nil
 	k.stand.mu.Unlock()
-	k.deps.Logger.Warn("this replica stands in for the master no more")
+	k.deps.Logger.Warn("this replica is no longer acting master")
 	k.record(event.Event{Kind: event.ActingEnded, Replica: int64(k.id())})
 }
 
@@ -229,7 +229,7 @@ func (k *Keeper) askOthers(ctx context.Context, req protocol.Request, body []byt
 		wg.Go(func() {
 			answer, err := k.ask(ctx, addr, protocol.NewRequest(req, body))
 			if err != nil || answer.Code != int32(protocol.Success) {
-				k.deps.Logger.Debug("a member of the group does not answer", "remote_addr", addr, "request", int(req.Code()), "error", err)
+				k.deps.Logger.Debug("replica group member did not respond", "remote_addr", addr, "request", int(req.Code()), "error", err)
 				return
 			}
 			answers <- answer.Body

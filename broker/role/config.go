@@ -15,7 +15,7 @@ type Config struct {
 	// MasterAddress is the HA address of the master; "" learns it from the NameServer and the master.
 	MasterAddress string        `conf:"haMasterAddress,important"`
 	Heartbeat     time.Duration `conf:"haSendHeartbeatInterval,ms" bounds:"10..600000"`
-	Housekeeping  time.Duration `conf:"haHousekeepingInterval,ms" bounds:"100..3600000"`
+	Housekeeping  time.Duration `conf:"haHousekeepingInterval,ms" bounds:"100..2147483647"`
 	// Stall is ours: a replica that owes an acknowledgement for so long without progress (its process stopped, its fsync
 	// hanging) counts no more until it goes on; 0 leaves it to RocketMQ's rules, which take 10 to 20 s.
 	Stall          time.Duration `conf:"haReplicaStallTimeoutMillis,ms" bounds:"0..3600000"`
@@ -63,7 +63,7 @@ func (c Config) Validate() error {
 	if c.Heartbeat < c.Housekeeping {
 		return nil
 	}
-	return fmt.Errorf("haSendHeartbeatInterval=%d: must be less than haHousekeepingInterval=%d, after which a silent replica or master of RocketMQ is given up; "+
+	return fmt.Errorf("haSendHeartbeatInterval=%d: must be less than haHousekeepingInterval=%d, after which a silent RocketMQ replica or master is disconnected; "+
 		"set haHousekeepingInterval=%d", c.Heartbeat.Milliseconds(), c.Housekeeping.Milliseconds(), 4*c.Heartbeat.Milliseconds())
 }
 

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
@@ -27,6 +28,7 @@ const (
 	keyAck      = "quorateAck"       // the master's replicaAck; not told: received
 	keyBeat     = "quorateHeartbeat" // haSendHeartbeatInterval of who says it, ms; not told: haHousekeepingInterval decides
 	keyBegin    = "quorateBegin"     // the first byte of the master's log; not told: 0
+	keyFeatures = "quorateFeatures"  // the replica's feature.Supported; absent in the first release
 
 	dialectVersion = "1"
 )
@@ -73,7 +75,7 @@ func (k *Keeper) exchange(ctx context.Context, c remoting.Call[protocol.Exchange
 	}
 	id, err := strconv.ParseInt(c.Command.Ext.Get(keyBrokerID), 10, 64)
 	if err != nil || id < 0 || ha.BrokerID(id) == k.id() {
-		return nil, protocol.Errorf(protocol.InvalidParameter, "%s=%q names no replica of this group", keyBrokerID, c.Command.Ext.Get(keyBrokerID))
+		return nil, protocol.Errorf(protocol.InvalidParameter, "%s=%q is not a replica of this group", keyBrokerID, c.Command.Ext.Get(keyBrokerID))
 	}
 	session, err := newSession()
 	if err != nil {
@@ -89,6 +91,9 @@ func (k *Keeper) exchange(ctx context.Context, c remoting.Call[protocol.Exchange
 	}
 	if err := k.server.Grant(ctx, session, claim); err != nil {
 		return nil, protocol.Errorf(protocol.NoPermission, "%v", err)
+	}
+	if k.deps.ReplicaFeatures != nil {
+		k.deps.ReplicaFeatures(claim.ID, c.Command.Ext.Get(keyFeatures))
 	}
 	reply.Ext = reply.Ext.Add(keyDialect, dialectVersion).Add(keySession, fmt.Sprintf("%016x", session)).Add(keyAck, k.cfg.ReplicaAck).
 		Add(keyBeat, k.heartbeat()).Add(keyBegin, strconv.FormatInt(k.deps.Log.Begin(), 10))
@@ -109,7 +114,7 @@ func heartbeatOf(ext protocol.ExtFields) (time.Duration, error) {
 	}
 	ms, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || ms < 1 || ms > heartbeatMax {
-		return 0, fmt.Errorf("%s=%q: it is 1 to %d ms", keyBeat, text, heartbeatMax)
+		return 0, fmt.Errorf("%s=%q: must be 1 to %d ms", keyBeat, text, heartbeatMax)
 	}
 	return time.Duration(ms) * time.Millisecond, nil
 }
@@ -123,10 +128,10 @@ func newSession() (uint64, error) {
 }
 
 // errNoMaster is why a replica waits.
-var errNoMaster = errors.New("the group has no master that any NameServer knows, and haMasterAddress is not set")
+var errNoMaster = errors.New("no NameServer reports a master for the replica group, and haMasterAddress is not set")
 
 // errNotMaster is why a replica waits for a broker that speaks our dialect and grants no session.
-var errNotMaster = errors.New("it is not master, or not yet")
+var errNotMaster = errors.New("not currently master")
 
 // findMaster finds the master to follow, and agrees with it on the dialect.
 func (k *Keeper) findMaster(ctx context.Context) (replication.Upstream, error) {
@@ -155,7 +160,7 @@ func (k *Keeper) findMaster(ctx context.Context) (replication.Upstream, error) {
 		up.Addr = haAddr
 	}
 	if up.Addr == "" {
-		return up, fmt.Errorf("the broker at %s says of no master where it replicates", master)
+		return up, fmt.Errorf("the broker at %s reported no master HA address", master)
 	}
 	return up, nil
 }
@@ -165,20 +170,20 @@ func (k *Keeper) findMaster(ctx context.Context) (replication.Upstream, error) {
 func (k *Keeper) agree(ctx context.Context, master string, self ha.BrokerID, learner bool) (replication.Upstream, error) {
 	req := protocol.NewRequest(&protocol.ExchangeHAInfoRequest{}, nil)
 	req.Ext = req.Ext.Add(keyDialect, dialectVersion).Add(keyBrokerID, strconv.FormatInt(int64(self), 10)).Add(keyInstance, k.instance).
-		Add(keyBeat, k.heartbeat())
+		Add(keyBeat, k.heartbeat()).Add(keyFeatures, feature.Supported)
 	if learner {
 		req.Ext = req.Ext.Add(keyLearner, "true")
 	}
 	answer, err := k.ask(ctx, master, req)
 	if err != nil {
-		return replication.Upstream{}, fmt.Errorf("ask the master %s: %w", master, err)
+		return replication.Upstream{}, fmt.Errorf("query master %s: %w", master, err)
 	}
 	if protocol.ResponseCode(answer.Code) != protocol.Success {
 		return replication.Upstream{}, &protocol.Error{Code: protocol.ResponseCode(answer.Code), Remark: string(answer.Remark)}
 	}
 	var h protocol.ExchangeHAInfoResponse
 	if err := protocol.DecodeHeader(answer.Ext, &h); err != nil {
-		return replication.Upstream{}, fmt.Errorf("the master's answer: %w", err)
+		return replication.Upstream{}, fmt.Errorf("master response: %w", err)
 	}
 	up := replication.Upstream{Addr: h.MasterHAAddress}
 	if answer.Ext.Get(keyDialect) != dialectVersion {
@@ -189,14 +194,14 @@ func (k *Keeper) agree(ctx context.Context, master string, self ha.BrokerID, lea
 	}
 	up.Ours, up.Durable = true, answer.Ext.Get(keyAck) == Durable
 	if up.Session, err = strconv.ParseUint(answer.Ext.Get(keySession), 16, 64); err != nil {
-		return up, fmt.Errorf("the master's session: %w", err)
+		return up, fmt.Errorf("master session: %w", err)
 	}
 	if up.Heartbeat, err = heartbeatOf(answer.Ext); err != nil {
-		return up, fmt.Errorf("the master's heartbeat: %w", err)
+		return up, fmt.Errorf("master heartbeat: %w", err)
 	}
 	if begin := answer.Ext.Get(keyBegin); begin != "" {
 		if up.Begin, err = strconv.ParseInt(begin, 10, 64); err != nil {
-			return up, fmt.Errorf("where the master's log begins: %w", err)
+			return up, fmt.Errorf("master's minimum CommitLog offset: %w", err)
 		}
 	}
 	return up, nil
@@ -209,7 +214,7 @@ func (k *Keeper) unasked(haAddr string) (replication.Upstream, error) {
 	case haAddr == "":
 		return replication.Upstream{}, errNoMaster
 	case k.deps.Log.History().Last() > 0:
-		return replication.Upstream{}, fmt.Errorf("%w: the master's main address is needed beside %s", errNoMaster, haAddr)
+		return replication.Upstream{}, fmt.Errorf("%w: the master's client address is required in addition to %s", errNoMaster, haAddr)
 	}
 	return replication.Upstream{Addr: haAddr}, nil
 }

@@ -26,7 +26,7 @@ const (
 func (k *Keeper) explain(_ context.Context, c remoting.Call[protocol.ExplainAckRequest]) (*remoting.Reply, error) {
 	term := k.mastership()
 	if term == nil {
-		return nil, protocol.Errorf(protocol.InvalidParameter, "this broker is a replica and acknowledges nothing; ask its master %s", k.MasterAddr())
+		return nil, protocol.Errorf(protocol.InvalidParameter, "this broker is a replica and does not acknowledge sends; query its master %s", k.MasterAddr())
 	}
 	e, err := k.recordAt(c.Header.Offset)
 	if err != nil {
@@ -49,19 +49,19 @@ func (k *Keeper) recordAt(offset int64) (protocol.AckExplanation, error) {
 		return protocol.Errorf(protocol.QueryNotFound, "no record starts at offset %d: %s", offset, why)
 	}
 	if offset < begin || offset > end-message.RecordSizeMin {
-		return e, none(fmt.Sprintf("the log is %d to %d", begin, end))
+		return e, none(fmt.Sprintf("the CommitLog covers offsets %d to %d", begin, end))
 	}
 	var head [recordHeadBytes]byte
 	if n, err := k.deps.Log.Read(head[:], offset); err != nil || n < len(head) {
-		return e, none("it cannot be read there")
+		return e, none("the CommitLog cannot be read at that offset")
 	}
 	size, magic := message.RecordHead(head[:])
 	if !message.IsRecordMagic(magic) || size < message.RecordSizeMin || int64(size) > end-offset || int64(size) > k.deps.Log.FileSize() {
-		return e, none("give the physical offset of a message")
+		return e, none("specify the physical offset of a message")
 	}
 	b := make([]byte, size)
 	if n, err := k.deps.Log.Read(b, offset); err != nil || n < len(b) {
-		return e, none("it cannot be read there")
+		return e, none("the CommitLog cannot be read at that offset")
 	}
 	r, err := message.DecodeRecord(b, true)
 	if err != nil {
@@ -85,18 +85,18 @@ func (k *Keeper) fill(e *protocol.AckExplanation, term *replication.Term) {
 	}
 	if e.Epoch != e.Current {
 		e.Decision = "none"
-		e.Why = fmt.Sprintf("it was written in epoch %d; the mastership of epoch %d began later and knows only its own decisions", e.Epoch, e.Current)
+		e.Why = fmt.Sprintf("the message was written in epoch %d; acknowledgement history is only available for the current epoch %d", e.Epoch, e.Current)
 		return
 	}
-	d, exact, rule, known := term.Explain(e.End, e.NoWait)
+	d, exact, rule, known := term.Explain(e.End, e.NoWait && !term.EarlyElection())
 	switch {
 	case !known:
-		e.Decision, e.Why = "none", "it is not decided yet, or its decision is older than what is kept"
+		e.Decision, e.Why = "none", "the acknowledgement is still pending, or is older than the retained history"
 	case exact:
 		e.Decision = "exact"
 		k.fillExact(e, &d)
 	default:
-		e.Decision, e.Why = "rule", "the decision itself is older than what is kept; this is the rule by which it was decided"
+		e.Decision, e.Why = "rule", "the acknowledgement is older than the retained history; showing the rule that applied"
 		e.Decided, e.Until, e.First, e.Last, e.Appends = rule.From.UnixMilli(), rule.To.UnixMilli(), rule.First, rule.Last, rule.Appends
 		e.Flush = rule.Flush
 		k.fillRule(e, rule.Need, rule.Proved, rule.Err)
@@ -130,7 +130,7 @@ func (k *Keeper) fillRule(e *protocol.AckExplanation, need ha.Need, proved repli
 // policyText names the policy as package ha does.
 func policyText(need ha.Need, noWait bool) string {
 	switch {
-	case noWait:
+	case noWait && need.Copies <= 1 && !need.All:
 		return "none (waitStoreMsgOK=false)"
 	case need.All:
 		return ha.AllInSyncSet().String()

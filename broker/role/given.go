@@ -74,7 +74,7 @@ func (k *Keeper) Agree(ctx context.Context, master string, self ha.BrokerID, lea
 	if up.Addr == "" { // RocketMQ's master tells it to the NameServers only, while it is not known as id 0
 		named, at := k.deps.Announced.Upstream()
 		if named != master || at == "" { // a NameServer may still know the master before it
-			return up, errors.New("the master does not say where it replicates yet")
+			return up, errors.New("the master has not reported its HA address yet")
 		}
 		up.Addr = at
 	}

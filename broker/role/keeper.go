@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
@@ -20,7 +21,7 @@ import (
 )
 
 // ErrReplica refuses writes at a replica.
-var ErrReplica = errors.New("this broker is a replica: it takes no messages")
+var ErrReplica = errors.New("this broker is a replica and does not accept messages")
 
 // errClosed ends the mastership of a broker that stops.
 var errClosed = errors.New("broker closed")
@@ -43,6 +44,8 @@ type Identity struct {
 	SyncFlush       bool
 	Serve           bool // the HA port is open
 	Given           bool // the role comes from a Controller: Give follows before anything runs
+
+	Failover protocol.HAFailover // only reported, so that tools can compare brokers
 }
 
 // Announced is what the NameServers answered to registrations of this broker: for a replica, the addresses of its master.
@@ -71,6 +74,10 @@ type Deps struct {
 	Lacks  func() (word, why string)
 	Logger *slog.Logger
 	Slots  *descriptors.Slots // of the process's connections; nil: unbounded
+	// Cluster authenticates replicas on the HA port; it may be nil.
+	Cluster *clusterauth.Credentials
+	// ReplicaFeatures, if set, receives the features of each Quorate replica before it connects.
+	ReplicaFeatures func(id ha.BrokerID, features string)
 }
 
 // Keeper holds the role of a broker. Safe for concurrent use.
@@ -109,7 +116,7 @@ func New(cfg Config, policy Policy, self Identity, deps Deps) (*Keeper, error) {
 	k.stand.soon, k.refused.asked = make(chan struct{}, 1), make(chan struct{})
 	k.server = replication.NewServer(replication.ServerConfig{
 		Timing: cfg.Timing(), BatchBytes: cfg.BatchBytes, BytesPerSecond: cfg.rate(), SelfID: self.ID, Durable: cfg.ReplicaAck == Durable,
-		Slots: deps.Slots, Auto: self.Given,
+		Slots: deps.Slots, Auto: self.Given, Cluster: deps.Cluster,
 	}, deps.Log, deps.Log, k.members.at, k.progress, k.event, deps.Logger)
 	if self.Given {
 		return k, nil
@@ -207,7 +214,7 @@ func (k *Keeper) Hold(ctx context.Context) error {
 		k.record(event.Event{Kind: event.MasterBegan, Replica: int64(k.id()), Reason: fmt.Sprintf("epoch %d", k.term.Authority().Epoch)})
 		if err := k.term.Run(ctx); err != nil && ctx.Err() == nil {
 			k.record(event.Event{Kind: event.MasterEnded, Replica: int64(k.id()), Reason: err.Error()})
-			k.deps.Logger.Error("writes have stopped until this broker is restarted; reads go on", "error", err)
+			k.deps.Logger.Error("writes are disabled until this broker is restarted; reads continue", "error", err)
 		}
 	}
 	<-ctx.Done()

@@ -148,7 +148,7 @@ func (k *Keeper) Watch(ctx context.Context) error {
 	for {
 		if err := k.askMembers(ctx); err != nil && ctx.Err() == nil {
 			if !failing && k.hasPeers() { // of a NameServer that is down, the registrar tells
-				k.deps.Logger.Warn("members of the group are not known anew", "error", err)
+				k.deps.Logger.Warn("cannot refresh the replica group's members", "error", err)
 			}
 			failing = true
 		} else {
@@ -243,7 +243,7 @@ func (k *Keeper) membersByRoute(ctx context.Context, addr string) (map[int64]str
 	}
 	var route protocol.TopicRouteData
 	if err := fastjson.Unmarshal(answer.Body, &route); err != nil {
-		return nil, fmt.Errorf("route of members: %w", err)
+		return nil, fmt.Errorf("member route: %w", err)
 	}
 	for _, b := range route.BrokerDatas {
 		if b.BrokerName == k.self.Broker && b.Cluster == k.self.Cluster {
@@ -263,7 +263,7 @@ func (k *Keeper) beat(ctx context.Context) {
 		}, nil))
 		cancel()
 		if err != nil {
-			k.deps.Logger.Debug("heartbeat not sent", "namesrv", addr, "error", err)
+			k.deps.Logger.Debug("cannot send heartbeat", "namesrv", addr, "error", err)
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -65,11 +64,7 @@ func (k *Keeper) event(e replication.Event) { k.connection(e, int64(e.Replica)) 
 // are no news.
 func (k *Keeper) followed(e replication.Event) {
 	k.judge()
-	why := ""
-	if e.Kind == "closed" {
-		why, _, _ = strings.Cut(e.Reason, ":")
-	}
-	if last := k.parted.Swap(&why); e.Kind == "closed" && last != nil && *last == why {
+	if last := k.parted.Swap(&e.Stage); e.Kind == "closed" && last != nil && *last == e.Stage {
 		return
 	}
 	k.connection(e, int64(k.id()))
@@ -95,12 +90,12 @@ func (k *Keeper) Changed(c replication.QuorumChange) {
 			e.Reason = c.Refused.Error() + ": " + e.Reason
 		}
 	case c.Unmet && (!c.Before || c.From == 0):
-		e.Kind, e.Reason = event.Unacknowledged, fmt.Sprintf("%d of %d brokers are there to acknowledge", c.Reach, c.To)
+		e.Kind, e.Reason = event.Unacknowledged, fmt.Sprintf("%d of %d required brokers are available", c.Reach, c.To)
 		if why != "" {
 			e.Reason += ": " + why
 		}
 	case c.Before && !c.Unmet:
-		e.Kind, word, e.Reason = event.SendsAccepted, "returned", fmt.Sprintf("%d brokers are there to acknowledge", c.Reach)
+		e.Kind, word, e.Reason = event.SendsAccepted, "returned", fmt.Sprintf("%d brokers are available", c.Reach)
 	case c.From == 0:
 		e.Kind, word, e.Reason = event.SendsAccepted, "returned", fmt.Sprintf("%d in sync", c.Need.InSync)
 	case c.To < c.From && c.To == asked && !c.Need.Degraded:

@@ -25,17 +25,17 @@ func TestAttemptsThatFailAlikeAreOneEvent(t *testing.T) {
 	events := event.Open(noFiles{}, time.Now, slog.New(slog.DiscardHandler))
 	k := &Keeper{self: Identity{ID: 1, Replica: true}, deps: Deps{Events: events}}
 	k.stand.soon = make(chan struct{}, 1)
-	closed := func(why string) { k.followed(replication.Event{Kind: "closed", Reason: why}) }
+	closed := func(stage, why string) { k.followed(replication.Event{Kind: "closed", Stage: stage, Reason: why}) }
 	for range 20 {
-		closed("connect to the master's HA port a:1: dial tcp: connection refused")
+		closed("connect", "connect to the master's HA port a:1: dial tcp: connection refused")
 	}
 	for range 20 {
-		closed("find the master: no NameServer knows one")
+		closed("lookup", "find the master: no NameServer knows one")
 	}
 	k.followed(replication.Event{Kind: "connected"})
-	closed("find the master: no NameServer knows one")
+	closed("lookup", "find the master: no NameServer knows one")
 	k.followed(replication.Event{Kind: "connected"})
-	closed("find the master: no NameServer knows one")
+	closed("lookup", "find the master: no NameServer knows one")
 	k.event(replication.Event{Kind: "refused", Replica: -1, Reason: "replica said nothing: EOF"})
 	all, _ := events.List(0, 100)
 	var kinds []string
@@ -60,7 +60,7 @@ func TestMoreCopiesThanBrokersAreTheReason(t *testing.T) {
 	k.Look()
 	required := k.State().Required
 	require.True(t, required.Degraded)
-	require.Equal(t, "inSyncReplicas=2, and 1 in sync: inSyncReplicas=2 is more than the 1 brokers of the group", required.Why)
+	require.Equal(t, "inSyncReplicas=2, and 1 in sync: inSyncReplicas=2 exceeds the 1 brokers of the replica group", required.Why)
 	last := func() (e protocol.HADegradation, why string) {
 		list, _ := k.deps.Events.List(0, 100)
 		counts := k.counted.list()
@@ -68,13 +68,13 @@ func TestMoreCopiesThanBrokersAreTheReason(t *testing.T) {
 	}
 	k.Changed(replication.QuorumChange{From: 2, To: 1, Need: ha.Need{Copies: 1, InSync: 1, Degraded: true}})
 	count, why := last()
-	require.Equal(t, "inSyncReplicas=2 is more than the 1 brokers of the group", why)
+	require.Equal(t, "inSyncReplicas=2 exceeds the 1 brokers of the replica group", why)
 	require.Equal(t, "configured", count.Reason)
 	p.MinInSync = 3
 	k.Reload(p)
 	k.Changed(replication.QuorumChange{From: 2, To: 0, Refused: ha.ErrInSyncNotEnough})
 	_, why = last()
-	require.Equal(t, "in-sync replicas not enough: minInSyncReplicas=3 is more than the 1 brokers of the group", why)
+	require.Equal(t, "in-sync replicas not enough: minInSyncReplicas=3 exceeds the 1 brokers of the replica group", why)
 	p.InSyncReplicas, p.MinInSync = 1, 1
 	k.Reload(p)
 	k.Changed(replication.QuorumChange{From: 2, To: 1, Need: ha.Need{Copies: 1}})

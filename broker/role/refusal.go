@@ -50,7 +50,7 @@ func (k *Keeper) AwaitPlace(ctx context.Context) {
 	if says == nil {
 		return
 	}
-	k.deps.Logger.Error("this replica is not announced while its master refuses it", "broker_id", int64(k.id()), "error", says)
+	k.deps.Logger.Error("replica is not registered with NameServers while its master rejects it", "broker_id", int64(k.id()), "error", says)
 	tick := time.NewTicker(refusalPoll)
 	defer tick.Stop()
 	for k.refused.says.Load() != nil {
@@ -72,7 +72,7 @@ func (k *Keeper) awaitMastership(ctx context.Context) {
 			return
 		}
 		if !told {
-			k.deps.Logger.Error("this master is not announced while the group has another one: two brokers of a name have brokerId=0", "master", other)
+			k.deps.Logger.Error("master is not registered with NameServers while another broker with the same brokerName has brokerId=0", "master", other)
 		}
 		select {
 		case <-time.After(masterPoll):

@@ -117,7 +117,7 @@ func TestTheUpstreamIsAgreedOverRemoting(t *testing.T) {
 			cfg: func(c *Config) { c.MasterAddress = "other:1" }, want: replication.Upstream{Addr: "other:1"},
 		},
 		"haMasterAddress alone with a history": {
-			cfg: func(c *Config) { c.MasterAddress = "other:1" }, history: true, fails: "main address is needed",
+			cfg: func(c *Config) { c.MasterAddress = "other:1" }, history: true, fails: "client address is required",
 		},
 		"a master that does not answer": {
 			peers: peers{"ns": {901: members}}, told: announced{master: "m:10911", ha: "m:10912"}, fails: "connection refused",

@@ -36,6 +36,7 @@ func (k *Keeper) State() protocol.HAState {
 		s.Epochs = append(s.Epochs, protocol.HAEpoch{Epoch: int32(e.Epoch), Start: e.Start})
 	}
 	if k.given != nil {
+		s.Failover = new(k.self.Failover)
 		k.given.Describe(&s)
 	}
 	if k.deps.Lacks != nil {
@@ -116,22 +117,27 @@ func (s *seenReplicas) complete(found map[int64]protocol.HAReplica) {
 	}
 	for id, addr := range s.addrs {
 		if _, here := found[id]; !here {
-			found[id] = protocol.HAReplica{ID: id, Addr: addr, Received: -1, Flushed: -1, Why: "it is not connected, and no NameServer calls it alive"}
+			found[id] = protocol.HAReplica{ID: id, Addr: addr, Received: -1, Flushed: -1, Why: "not connected, and not reported alive by any NameServer"}
 		}
 	}
 }
 
 // replicas lists every replica that is connected, that a NameServer calls alive, or that was here before.
 func (k *Keeper) replicas(v replication.View) []protocol.HAReplica {
+	return k.replicasOf(v, k.server.Status())
+}
+
+// replicasOf is replicas for one snapshot of the HA connections.
+func (k *Keeper) replicasOf(v replication.View, connected []replication.Status) []protocol.HAReplica {
 	alive, known := k.members.all()
 	found := map[int64]protocol.HAReplica{}
 	for id, addr := range alive {
 		// Under a Controller the master is named by its own id, under which a NameServer may have known it as a replica.
 		if self := id == int64(k.listed()) || id == int64(k.id()); !self && (k.given == nil || id != 0) {
-			found[id] = protocol.HAReplica{ID: id, Addr: addr, Alive: true, Received: -1, Flushed: -1, InSet: v.Set.Has(ha.BrokerID(id)), Why: "it is not connected"}
+			found[id] = protocol.HAReplica{ID: id, Addr: addr, Alive: true, Received: -1, Flushed: -1, InSet: v.Set.Has(ha.BrokerID(id)), Why: "not connected"}
 		}
 	}
-	for _, s := range k.server.Status() {
+	for _, s := range connected {
 		_, listed := alive[int64(s.ID)]
 		r := protocol.HAReplica{
 			ID: int64(s.ID), Addr: s.Addr, Dialect: dialects[s.Dialect], Connected: true, Alive: listed || !known, Received: s.Received,
@@ -155,17 +161,19 @@ func (k *Keeper) replicas(v replication.View) []protocol.HAReplica {
 func (k *Keeper) whyNotInSync(v replication.View, s replication.Status, r protocol.HAReplica) string {
 	switch {
 	case s.Learner:
-		return "it is a learner, whose acknowledgements count for nothing"
+		return "learner; its acknowledgements do not count toward the quorum"
 	case s.Stalled:
-		return fmt.Sprintf("it owes an acknowledgement for %s without progress", s.Owes.Round(100*time.Millisecond))
+		return fmt.Sprintf("stalled: no acknowledgement for %s", s.Owes.Round(100*time.Millisecond))
 	case !r.Acks:
-		return "it has not said yet where it stands"
+		return "has not reported its offset yet"
 	case v.Quorum.Mode == ha.ControllerQuorum && !v.Set.Has(s.ID):
-		return "it is not in the sync-state set"
+		return "not in the SyncStateSet"
+	case slices.Contains(v.Retained, s.ID):
+		return "has not caught up; it stays in the SyncStateSet because too few members would remain"
 	case v.Quorum.Mode != ha.ControllerQuorum && r.Gap >= v.Quorum.MaxGapNotInSync:
-		return fmt.Sprintf("it is %d bytes behind, haMaxGapNotInSync is %d", r.Gap, v.Quorum.MaxGapNotInSync)
+		return fmt.Sprintf("%d bytes behind, haMaxGapNotInSync is %d", r.Gap, v.Quorum.MaxGapNotInSync)
 	case !r.Alive && v.Quorum.Mode == ha.ActingQuorum:
-		return "no NameServer calls it alive"
+		return "not reported alive by any NameServer"
 	}
 	return ""
 }
@@ -186,11 +194,11 @@ func (k *Keeper) required(v replication.View, replicas []protocol.HAReplica) pro
 	}
 	switch {
 	case !v.Sync:
-		r.Why = "ASYNC_MASTER waits for no replica"
+		r.Why = "ASYNC_MASTER does not wait for replicas"
 	case v.Refused != nil:
 		r.Why = v.Refused.Error()
 	case v.Need.All:
-		r.Why = fmt.Sprintf("every member of the sync-state set, which has %d", v.Set.Size())
+		r.Why = fmt.Sprintf("all %d members of the SyncStateSet", v.Set.Size())
 	case v.Need.Degraded:
 		_, missing := k.whyMissing()
 		r.Why = fmt.Sprintf("inSyncReplicas=%d, and %d in sync: %s", v.Quorum.InSyncReplicas, v.Need.InSync, cmp.Or(missing, noneMissing))
@@ -200,7 +208,7 @@ func (k *Keeper) required(v replication.View, replicas []protocol.HAReplica) pro
 	return r
 }
 
-const noneMissing = "all are in sync again"
+const noneMissing = "all replicas are in sync again"
 
 // whyMissing says why fewer brokers are in sync than there should be: a word to count by, and a sentence, "" where none is
 // missing.
@@ -208,8 +216,13 @@ func (k *Keeper) whyMissing() (word, why string) {
 	word = "alive"
 	var reasons []string
 	var replicas []protocol.HAReplica
+	stalled := map[int64]bool{}
 	if term := k.mastership(); term != nil {
-		replicas = k.replicas(term.View())
+		connected := k.server.Status()
+		replicas = k.replicasOf(term.View(), connected)
+		for _, s := range connected {
+			stalled[int64(s.ID)] = s.Stalled && !s.Learner
+		}
 	}
 	for _, r := range replicas {
 		switch {
@@ -217,7 +230,7 @@ func (k *Keeper) whyMissing() (word, why string) {
 			continue
 		case !r.Connected:
 			word = "disconnected"
-		case r.SilentMillis > 0 && strings.HasPrefix(r.Why, "it owes"):
+		case stalled[r.ID]:
 			word = "stalled"
 		case r.Alive:
 			word = "gap"
@@ -235,7 +248,7 @@ func (k *Keeper) whyMissing() (word, why string) {
 		if len(reasons) == 0 {
 			word = "configured"
 		}
-		reasons = append(reasons, fmt.Sprintf("%s=%d is more than the %d brokers of the group", key, asked, max(here, p.TotalReplicas)))
+		reasons = append(reasons, fmt.Sprintf("%s=%d exceeds the %d brokers of the replica group", key, asked, max(here, p.TotalReplicas)))
 	}
 	return word, strings.Join(reasons, "; ")
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 )
@@ -13,6 +14,7 @@ type told struct {
 	DataVersion protocol.DataVersion    `json:"dataVersion"`
 	Topics      map[string]fastjson.Raw `json:"topicConfigTable"`
 	Deleted     map[string]int64        `json:"deletedTopics"`
+	Span        *changelog.Span         `json:"quorateSpan"` // nil: the whole table
 }
 
 // Adopt takes the topics of a master's answer to GET_ALL_TOPIC_CONFIG, and its version. A topic that the answer does not
@@ -21,36 +23,33 @@ type told struct {
 func (t *Table) Adopt(content []byte) (leftOut map[string]error, err error) {
 	var d told
 	if err := fastjson.Unmarshal(content, &d); err != nil {
-		return nil, fmt.Errorf("topics of the master: %w", err)
+		return nil, fmt.Errorf("parse the master's topics: %w", err)
 	}
+	t.turn <- struct{}{}
+	defer func() { <-t.turn }()
 	return t.adopt(&d)
 }
 
+// adopt requires the turn.
 func (t *Table) adopt(d *told) (leftOut map[string]error, err error) {
-	if len(d.Topics) == 0 || d.DataVersion == t.Snapshot().Version {
+	if d.Span == nil && (len(d.Topics) == 0 || d.DataVersion == t.state.Version) {
 		return nil, nil
 	}
-	taken := make(map[string]*Config, len(d.Topics))
-	leftOut = map[string]error{}
+	e := t.begin()
+	e.adopted, leftOut = true, map[string]error{}
 	for name, text := range d.Topics {
 		c, err := existing(name, text)
 		switch {
 		case err != nil:
 			leftOut[name] = err
 		case c != nil:
-			taken[name] = c
+			e.put(c)
 		}
 	}
-	err = t.changeTo(func(topics map[string]*Config) (bool, error) {
-		changed := false
-		for name, next := range taken {
-			if have := topics[name]; have == nil || !equal(have, next) {
-				topics[name], changed = next, true
-			}
-		}
-		return changed, nil
-	}, VersionTaken(d.DataVersion, leftOut, t.now))
-	return leftOut, err
+	if d.Span == nil || !d.Span.More {
+		e.version = VersionTaken(d.DataVersion, leftOut, t.now)(t.state.Version)
+	}
+	return leftOut, t.commit(e)
 }
 
 // VersionTaken gives a table the version of the master whose entries it took, unless some were left out: by a version of its own the

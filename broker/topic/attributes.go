@@ -16,17 +16,25 @@ const (
 	attrReserveTime   = "reserve.time"
 )
 
+const (
+	attributeBytesMax = 64
+	lmqPrefix         = "%LMQ%"
+)
+
 type attribute struct {
 	immutable bool
-	values    []string // allowed values; empty: a whole number
-	unserved  []string // values RocketMQ knows and this broker does not serve
+	values    []string          // allowed values; empty: a whole number
+	unserved  map[string]string // by value, the unsupported feature that it needs
 }
 
 var attributes = map[string]attribute{
-	attrQueueType:     {immutable: true, values: []string{"SimpleCQ"}, unserved: []string{"BatchCQ"}},
-	attrCleanupPolicy: {immutable: true, values: []string{"DELETE"}, unserved: []string{"COMPACTION"}},
-	attrMessageType:   {values: []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED"}},
-	attrReserveTime:   {},
+	attrQueueType:     {immutable: true, values: []string{"SimpleCQ"}, unserved: map[string]string{"BatchCQ": "batch consume queues"}},
+	attrCleanupPolicy: {immutable: true, values: []string{"DELETE"}, unserved: map[string]string{"COMPACTION": "compacted topics"}},
+	attrMessageType: {
+		values:   []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED"},
+		unserved: map[string]string{"LITE": "lite topics", "PRIORITY": "priority topics"},
+	},
+	attrReserveTime: {},
 }
 
 // parseAttributes reads the list of a request: `+key=value,-key`. The sign stays part of the key.
@@ -45,7 +53,7 @@ func parseAttributes(text string) (map[string]string, error) {
 			return nil, fmt.Errorf("topic: attribute %q must be +key=value or -key", part)
 		}
 		if _, twice := out[key]; twice {
-			return nil, fmt.Errorf("topic: attribute %q given twice", key)
+			return nil, fmt.Errorf("topic: attribute %q is specified twice", key)
 		}
 		out[key] = value
 	}
@@ -61,8 +69,8 @@ func alterAttributes(create bool, current, changes map[string]string) (map[strin
 	for _, signed := range slices.Sorted(maps.Keys(changes)) {
 		key, value := signed[1:], changes[signed]
 		rule, known := attributes[key]
-		if !known {
-			return nil, fmt.Errorf("topic: attribute %q is not known", key)
+		if _, stored := current[key]; !known && (!stored || signed[0] != '-') {
+			return nil, unknownAttribute(key)
 		}
 		if signed[0] == '-' {
 			if create {
@@ -74,11 +82,11 @@ func alterAttributes(create bool, current, changes map[string]string) (map[strin
 			delete(next, key)
 			continue
 		}
-		if !create && rule.immutable && current[key] != value {
-			return nil, fmt.Errorf("topic: attribute %q cannot be changed", key)
-		}
 		if err := rule.check(key, value); err != nil {
 			return nil, err
+		}
+		if !create && rule.immutable && current[key] != value {
+			return nil, fmt.Errorf("topic: attribute %q cannot be changed", key)
 		}
 		next[key] = value
 	}
@@ -87,14 +95,23 @@ func alterAttributes(create bool, current, changes map[string]string) (map[strin
 
 func (a attribute) check(key, value string) error {
 	switch {
-	case slices.Contains(a.unserved, value):
-		return fmt.Errorf("topic: attribute %s=%s is not served by this broker", key, value)
+	case len(value) > attributeBytesMax:
+		return fmt.Errorf("topic: attribute %s is longer than %d bytes", key, attributeBytesMax)
+	case a.unserved[value] != "":
+		return fmt.Errorf("topic: attribute %s=%s is refused: %s are not supported", key, value, a.unserved[value])
 	case len(a.values) > 0 && !slices.Contains(a.values, value):
 		return fmt.Errorf("topic: attribute %s must be one of %s, not %q", key, strings.Join(a.values, ", "), value)
 	case len(a.values) == 0:
 		if _, err := strconv.ParseInt(value, 10, 64); err != nil {
-			return fmt.Errorf("topic: attribute %s must be a whole number, not %q", key, value)
+			return fmt.Errorf("topic: attribute %s must be an integer, not %q", key, value)
 		}
 	}
 	return nil
+}
+
+func unknownAttribute(key string) error {
+	if strings.HasPrefix(key, "lite.") {
+		return fmt.Errorf("topic: attribute %.64q is refused: lite topics are not supported", key)
+	}
+	return fmt.Errorf("topic: unknown attribute %.64q", key)
 }

@@ -1,11 +1,8 @@
 package topic
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/watermark"
@@ -18,27 +15,51 @@ const deletedMax = 4096
 // mention is not deleted anywhere (I23). The end tells a replica which of its queues were meant when the topic was made again
 // since. It persists before it returns.
 func (t *Table) Delete(name string, end int64) error {
-	return t.replace(func(next *Snapshot) (bool, error) {
-		_, there := next.Topics[name]
-		if _, known := next.Deleted[name]; known && !there {
-			return false, nil
-		}
-		next.Version = next.Version.Next(t.now())
-		next.bury(name, end)
-		delete(next.Topics, name)
-		return true, nil
+	return t.change(func(e *edit) error {
+		e.remove(name, end)
+		return nil
 	})
 }
 
-func (s *Snapshot) bury(name string, end int64) {
-	if s.Deleted == nil {
-		s.Deleted = map[string]int64{}
+// DeletedAt returns where the CommitLog ended when a topic was last deleted, or 0.
+func (t *Table) DeletedAt(name string) int64 {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.state.Deleted[name]
+}
+
+func (e *edit) remove(name string, end int64) {
+	if _, known := e.deleted.Lookup(name); !known || e.topics.Get(name) != nil {
+		e.deleted.Set(name, end)
+		e.topics.Delete(name)
 	}
-	s.Deleted[name] = end
-	if len(s.Deleted) > deletedMax {
-		oldest := slices.MinFunc(slices.Collect(maps.Keys(s.Deleted)), func(a, b string) int { return cmp.Compare(s.Deleted[a], s.Deleted[b]) })
-		delete(s.Deleted, oldest)
+}
+
+// delete removes a topic with its consumer offsets and queues, durably. It keeps the turn throughout, so that a send cannot
+// create the topic again and then lose its queue. Offsets go before queues: a crash in between must not skip new messages.
+func (h *Handlers) delete(name string) error {
+	t := h.Table
+	t.turn <- struct{}{}
+	defer func() { <-t.turn }()
+	e := t.begin()
+	e.remove(name, h.Queues.Appended().Load())
+	if err := t.commit(e); err != nil {
+		return err
 	}
+	h.Progress.RemoveTopic(name)
+	h.Meter.ForgetTopic(name)
+	if err := persist(h.Progress); err != nil {
+		return err
+	}
+	return h.Queues.DeleteTopic(name)
+}
+
+// persist makes the removal of consumer offsets durable.
+func persist(p Progress) error {
+	if p, ok := p.(interface{ Persist() error }); ok {
+		return p.Persist()
+	}
+	return nil
 }
 
 // CopiedQueues is what a replica's store does about a deletion (store.Store).
@@ -60,38 +81,59 @@ type Copy struct {
 func (c *Copy) Adopt(content []byte) (leftOut map[string]error, err error) {
 	var d told
 	if err := fastjson.Unmarshal(content, &d); err != nil {
-		return nil, fmt.Errorf("topics of the master: %w", err)
+		return nil, fmt.Errorf("parse the master's topics: %w", err)
 	}
-	var errs []error
+	t := c.Table
+	t.turn <- struct{}{}
+	defer func() { <-t.turn }()
+	waiting, failed := c.deleteAll(&d)
+	leftOut, err = t.adopt(&d)
+	if err = errors.Join(failed, err); err == nil && !waiting {
+		t.cursor = d.Span.Advance(t.cursor)
+	}
+	t.behind.Store(waiting || d.Span != nil && t.cursor != d.Span.To)
+	return leftOut, err
+}
+
+// Cursor is the position in the master's changes up to which this replica has applied them.
+func (c *Copy) Cursor() string {
+	c.Table.turn <- struct{}{}
+	defer func() { <-c.Table.turn }()
+	return c.Table.cursor
+}
+
+// Behind reports whether the last Copy.Adopt left something for the next, such as a deletion that the log has not reached.
+func (t *Table) Behind() bool { return t.behind.Load() }
+
+// deleteAll applies the master's deletions. It updates the table last, so that an interrupted deletion is repeated.
+func (c *Copy) deleteAll(d *told) (waiting bool, failed error) {
+	e := c.Table.begin()
+	e.adopted = true
 	for name, end := range d.Deleted {
-		s := c.Table.Snapshot()
-		done, known := s.Deleted[name]
-		again := s.Topics[name] != nil && d.Topics[name] == nil // made and deleted once more, with nothing written between
+		done, known := e.deleted.Lookup(name)
+		again := e.topics.Get(name) != nil && d.Topics[name] == nil // made and deleted once more, with nothing written between
 		if known && done >= end && !again || CheckExisting(name) != nil || end < 0 {
 			continue
 		}
 		if c.Queues.Dispatched().Load() < end {
-			continue // the next time
+			waiting = true
+			continue
 		}
-		if err := c.delete(name, end); err != nil {
-			errs = append(errs, fmt.Errorf("topic %s, deleted at the master: %w", name, err))
+		if err := c.Queues.DeleteTopicBefore(name, end); err != nil {
+			failed = errors.Join(failed, fmt.Errorf("replicate the deletion of topic %s: %w", name, err))
+			continue
 		}
+		c.Progress.RemoveTopic(name)
+		c.Meter.ForgetTopic(name)
+		e.deleted.Set(name, end)
+		e.topics.Delete(name)
 	}
-	leftOut, err = c.Table.adopt(&d)
-	return leftOut, errors.Join(append(errs, err)...)
-}
-
-// delete forgets the topic last: a deletion that failed half way is done again.
-func (c *Copy) delete(name string, end int64) error {
-	if err := c.Queues.DeleteTopicBefore(name, end); err != nil {
-		return err
+	if len(e.deleted.Keys()) == 0 {
+		return waiting, failed
 	}
-	c.Progress.RemoveTopic(name)
-	c.Meter.ForgetTopic(name)
-	return c.Table.replace(func(next *Snapshot) (bool, error) {
-		next.Version = next.Version.Next(c.Table.now())
-		next.bury(name, end)
-		delete(next.Topics, name)
-		return true, nil
-	})
+	err := persist(c.Progress)
+	if err == nil {
+		err = c.Table.commit(e)
+	}
+	return waiting, errors.Join(failed, err)
 }

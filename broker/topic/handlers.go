@@ -1,12 +1,16 @@
 package topic
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/changelog"
+	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/watermark"
@@ -56,6 +60,24 @@ type Handlers struct {
 	Replicas   Replicas
 	Meter      Meter
 	BrokerName string
+	// Deletions replaces Replicas after a deletion, which replicas can apply only once their log has caught up; optional.
+	Deletions Replicas
+	// Dependents is optional.
+	Dependents Dependents
+}
+
+// Dependents is state that is deleted with its topic.
+type Dependents interface {
+	// DeleteTopic calls remove for the topic and for each topic that belongs to it.
+	DeleteTopic(name string, remove func(name string) error) error
+}
+
+// Delete removes a topic with its messages, consumer offsets and dependents.
+func (h *Handlers) Delete(name string) error {
+	if h.Dependents == nil {
+		return h.delete(name)
+	}
+	return h.Dependents.DeleteTopic(name, h.delete)
 }
 
 // Routes of the requests about topics.
@@ -85,32 +107,34 @@ func (h *Handlers) update(ctx context.Context, call remoting.Call[protocol.Creat
 	if err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
-	if err := h.Table.wish(c, changes); err != nil {
+	c.Attributes = changes
+	if err := h.Table.wish([]Config{c}); err != nil {
 		return nil, err
 	}
-	h.Announcer.Await(ctx, h.Table.Snapshot().Change)
+	h.Announcer.Await(ctx, h.Table.changes.Load())
 	return &remoting.Reply{}, h.Replicas.Tell(ctx)
 }
 
-// wish makes a topic what an operator asks for, within the rules. The error is the answer.
-func (t *Table) wish(c Config, changes map[string]string) error {
-	if err := t.check(&c); err != nil {
-		return protocol.Errorf(protocol.InvalidParameter, "%v", err)
-	}
-	if !t.live.Load().MixedType && changes["+"+attrMessageType] == "MIXED" {
-		return protocol.Errorf(protocol.InvalidParameter, "MIXED message type is not supported")
-	}
-	return t.alter(c.Name, func(have *Config) (*Config, error) {
-		var current map[string]string
-		if have != nil {
-			current = have.Attributes
+// wish creates or updates topics for an operator, all or none. Their attributes are signed changes.
+func (t *Table) wish(cs []Config) error {
+	return t.change(func(e *edit) error {
+		for _, c := range cs {
+			if err := t.check(&c); err != nil {
+				return protocol.Errorf(protocol.InvalidParameter, "%v", err)
+			}
+			have := e.topics.Get(c.Name)
+			var current map[string]string
+			if have != nil {
+				current = have.Attributes
+			}
+			attributes, err := alterAttributes(have == nil, current, c.Attributes)
+			if err != nil {
+				return protocol.Errorf(protocol.InvalidParameter, "%v", err)
+			}
+			c.Attributes = attributes
+			e.put(normal(c))
 		}
-		attributes, err := alterAttributes(have == nil, current, changes)
-		if err != nil {
-			return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
-		}
-		c.Attributes = attributes
-		return &c, nil
+		return nil
 	})
 }
 
@@ -122,11 +146,17 @@ func (t *Table) check(c *Config) error {
 	if t.live.Load().GuardSystem && t.System(c.Name) {
 		return fmt.Errorf("the topic[%s] is conflict with system topic", c.Name)
 	}
+	if strings.HasPrefix(c.Name, lmqPrefix) && t.Get(c.Name) == nil {
+		return fmt.Errorf("light message queues (LMQ) are not supported; use a topic name without the prefix %s", lmqPrefix)
+	}
 	if c.FilterType != "" && c.FilterType != SingleTag && c.FilterType != MultiTag {
 		return fmt.Errorf("topicFilterType must be %s or %s, not %q", SingleTag, MultiTag, c.FilterType)
 	}
 	if c.ReadQueues < 0 || c.WriteQueues < 0 || c.ReadQueues > QueuesMax || c.WriteQueues > QueuesMax {
 		return fmt.Errorf("queue numbers must be from 0 to %d", QueuesMax)
+	}
+	if !t.live.Load().MixedType && c.Attributes["+"+attrMessageType] == "MIXED" {
+		return errors.New("MIXED message type is not supported")
 	}
 	if c.Perm < 0 || c.Perm > 7 {
 		return fmt.Errorf("perm must be from 0 to 7, not %d", c.Perm)
@@ -149,25 +179,12 @@ func (h *Handlers) updateList(ctx context.Context, call remoting.Call[protocol.C
 		return nil, err
 	}
 	for i := range b.Topics {
-		c := &b.Topics[i]
-		if err := h.Table.check(c); err != nil {
-			return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
-		}
-		have := h.Table.Get(c.Name)
-		var current map[string]string
-		if have != nil {
-			current = have.Attributes
-		}
-		attributes, err := alterAttributes(have == nil, current, signed(c.Attributes))
-		if err != nil {
-			return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
-		}
-		c.Attributes = attributes
+		b.Topics[i].Attributes = signed(b.Topics[i].Attributes)
 	}
-	if err := h.Table.PutAll(b.Topics); err != nil {
+	if err := h.Table.wish(b.Topics); err != nil {
 		return nil, err
 	}
-	h.Announcer.Await(ctx, h.Table.Snapshot().Change)
+	h.Announcer.Await(ctx, h.Table.changes.Load())
 	return &remoting.Reply{}, h.Replicas.Tell(ctx)
 }
 
@@ -197,16 +214,11 @@ func (h *Handlers) remove(ctx context.Context, call remoting.Call[protocol.Delet
 	if err := CheckName(name); err != nil && h.Table.Get(name) == nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
-	if err := h.Table.Delete(name, h.Queues.Appended().Load()); err != nil {
+	if err := h.Delete(name); err != nil {
 		return nil, err
 	}
-	if err := h.Queues.DeleteTopic(name); err != nil {
-		return nil, err
-	}
-	h.Progress.RemoveTopic(name)
-	h.Meter.ForgetTopic(name)
-	h.Announcer.Await(ctx, h.Table.Snapshot().Change)
-	return &remoting.Reply{}, h.Replicas.Tell(ctx)
+	h.Announcer.Await(ctx, h.Table.changes.Load())
+	return &remoting.Reply{}, cmp.Or(h.Deletions, h.Replicas).Tell(ctx)
 }
 
 type tableBody struct {
@@ -216,10 +228,15 @@ type tableBody struct {
 	MappingDetails map[string]string    `json:"topicQueueMappingDetailMap"` // static topics, which are not served
 	MappingInfos   map[string]string    `json:"topicQueueMappingInfoMap"`
 	Deleted        map[string]int64     `json:"deletedTopics,omitempty"` // ours: see Table.Delete
+	Span           *changelog.Span      `json:"quorateSpan"`
 }
 
 // all is GET_ALL_TOPIC_CONFIG, in pages by name when the caller asks for them.
 func (h *Handlers) all(_ context.Context, call remoting.Call[protocol.GetAllTopicConfigRequest]) (*remoting.Reply, error) {
+	if cursor := call.Command.Ext.Get(changelog.ExtCursor); cursor != "" {
+		s, span := h.Table.page(cursor)
+		return span.Reply(tableBody{DataVersion: s.Version, Topics: s.Topics, Deleted: s.Deleted, Span: span})
+	}
 	s := h.Table.Snapshot()
 	topics := s.Topics
 	if r, live := call.Header, h.Table.live.Load(); r.TopicSeq != nil && live.SplitMetadata {
@@ -230,7 +247,7 @@ func (h *Handlers) all(_ context.Context, call remoting.Call[protocol.GetAllTopi
 		}
 	}
 	total := int32(len(s.Topics))
-	return reply(tableBody{
+	return paging.Reply(tableBody{
 		DataVersion: s.Version, Topics: topics, MappingDetails: map[string]string{}, MappingInfos: map[string]string{}, Deleted: s.Deleted,
 	}, &protocol.GetAllTopicConfigResponse{TotalTopicNum: &total})
 }
@@ -240,7 +257,7 @@ func (h *Handlers) one(_ context.Context, call remoting.Call[protocol.GetTopicCo
 	if c == nil {
 		return nil, protocol.Errorf(protocol.TopicNotExist, "no topic in this broker. topic: %s", call.Header.Topic)
 	}
-	return reply(c, nil)
+	return paging.Reply(c, nil)
 }
 
 func (h *Handlers) stats(_ context.Context, call remoting.Call[protocol.GetTopicStatsInfoRequest]) (*remoting.Reply, error) {
@@ -254,21 +271,27 @@ func (h *Handlers) stats(_ context.Context, call remoting.Call[protocol.GetTopic
 		low, high := h.Queues.QueueBounds(name, q)
 		bounds := protocol.TopicOffset{MaxOffset: max(high, 0), MinOffset: max(low, 0)}
 		if high > 0 {
-			bounds.LastUpdateTimestamp = max(h.Queues.StoreTime(name, q, high-1), 0)
+			stored, err := lookup.StoreTime(h.Queues, name, q, high-1)
+			if err != nil {
+				return nil, err
+			}
+			bounds.LastUpdateTimestamp = max(stored, 0)
 		}
 		b.OffsetTable[protocol.MessageQueue{Topic: name, BrokerName: h.BrokerName, QueueID: q}] = bounds
 	}
-	return reply(b, nil)
+	return paging.Reply(b, nil)
 }
 
 func (h *Handlers) system(context.Context, remoting.Call[protocol.GetSystemTopicListFromBrokerRequest]) (*remoting.Reply, error) {
 	names := h.Table.SystemNames()
 	slices.Sort(names)
-	return reply(protocol.TopicList{TopicList: names}, nil)
+	return paging.Reply(protocol.TopicList{TopicList: names}, nil)
 }
 
 // cleanUnused is CLEAN_UNUSED_TOPIC: queues of topics that the table does not have go.
 func (h *Handlers) cleanUnused(context.Context, remoting.Call[protocol.CleanUnusedTopicRequest]) (*remoting.Reply, error) {
+	h.Table.turn <- struct{}{} // a topic created meanwhile would lose its queues
+	defer func() { <-h.Table.turn }()
 	keep := map[string]bool{}
 	for name := range h.Table.Snapshot().Topics {
 		keep[name] = true
@@ -280,12 +303,4 @@ func (h *Handlers) cleanUnused(context.Context, remoting.Call[protocol.CleanUnus
 		return nil, err
 	}
 	return &remoting.Reply{}, nil
-}
-
-func reply(body, header any) (*remoting.Reply, error) {
-	text, err := fastjson.Marshal(body)
-	if err != nil {
-		return nil, err
-	}
-	return &remoting.Reply{Header: header, Body: text}, nil
 }

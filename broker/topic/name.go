@@ -21,6 +21,8 @@ const (
 	Checkpoint       = "CHECKPOINT_TOPIC"
 	TraceDefault     = "RMQ_SYS_TRACE_TOPIC"
 	WheelTimer       = "rmq_sys_wheel_timer"
+	QueueLocks       = "rmq_sys_queue_locks"
+	RevivePrefix     = "rmq_sys_REVIVE_LOG_"
 	SystemPrefix     = "rmq_sys_"
 	RetryPrefix      = "%RETRY%"
 	DeadLetterPrefix = "%DLQ%"
@@ -73,7 +75,7 @@ func CheckExisting(name string) error {
 		return strings.ContainsRune(`/\"@`, r) || r == utf8.RuneError || unicode.IsSpace(r) || !unicode.IsPrint(r)
 	}
 	if name == "." || name == ".." || strings.ContainsFunc(name, illegal) {
-		return fmt.Errorf("name %q cannot be a directory, or stand in a route", name)
+		return fmt.Errorf("name %q is not valid as a directory name or in a route", name)
 	}
 	return nil
 }
@@ -92,7 +94,7 @@ func nameByte(c byte) bool {
 
 // SendAllowed reports whether clients may send to a topic; those of the broker's own machinery are closed to them.
 func SendAllowed[T ~string | ~[]byte](name T) bool {
-	return !slices.Contains(unsendable, string(name))
+	return !slices.Contains(unsendable, string(name)) && !hasPrefix(name, RevivePrefix)
 }
 
 // Retry and DeadLetter name the topics of a group.

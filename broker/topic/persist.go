@@ -2,7 +2,6 @@ package topic
 
 import (
 	"fmt"
-	"maps"
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
@@ -23,17 +22,21 @@ func load(files Files) (*Snapshot, error) {
 	if err != nil {
 		return s, fmt.Errorf("read %s: %w", fileName, err)
 	}
-	var d document
+	var d told
 	if err := fastjson.Unmarshal(content, &d); err != nil {
 		return nil, fmt.Errorf("read %s: %w", fileName, err)
 	}
 	s.Version, s.Deleted = d.DataVersion, d.Deleted
-	for name, c := range d.Topics {
-		if c == nil {
+	for name, text := range d.Topics {
+		if len(text) == 0 || string(text) == "null" {
 			continue
 		}
+		c := queues(name, 16, PermRead|PermWrite) // RocketMQ's defaults for omitted fields
+		if err := fastjson.Unmarshal(text, &c); err != nil {
+			return nil, fmt.Errorf("read %s: topic %q: %w", fileName, name, err)
+		}
 		c.Name = name
-		s.Topics[name] = normal(*c)
+		s.Topics[name] = normal(c)
 	}
 	return s, nil
 }
@@ -65,18 +68,12 @@ func (t *Table) EnsureSystem(cluster, broker string, restored func() []Config) e
 	if restored != nil {
 		systems = append(systems, restored()...)
 	}
-	return t.change(func(topics map[string]*Config) (bool, error) {
-		before := len(topics)
-		have := maps.Clone(topics)
-		for _, c := range systems {
-			if topics[c.Name] == nil {
-				topics[c.Name] = normal(c)
-			}
-		}
+	return t.change(func(e *edit) error {
+		e.ensure(systems)
 		if !t.live.Load().AutoCreate {
-			delete(topics, Template)
+			e.topics.Delete(Template)
 		}
-		return len(topics) != before || !maps.Equal(have, topics), nil
+		return nil
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 )
@@ -93,7 +94,7 @@ func (s Settings) Validate() error {
 
 // Errors of creations on send.
 var (
-	ErrAutoCreateOff = errors.New("topic: automatic creation is off")
+	ErrAutoCreateOff = errors.New("topic: automatic creation is disabled (autoCreateTopicEnable=false)")
 	ErrNoQueues      = errors.New("topic: a topic needs at least one queue")
 	ErrNoTemplate    = errors.New("topic: the template topic does not exist or may not be inherited")
 )
@@ -106,7 +107,7 @@ type Snapshot struct {
 	Change  int64
 }
 
-// Table is safe for concurrent use. A *Config handed out is immutable: changes replace it. Lookups take no lock; changes
+// Table is safe for concurrent use. A *Config handed out is immutable: changes replace it. Lookups never wait for I/O; changes
 // are made one at a time, and each is on disk before it can be seen.
 type Table struct {
 	settings Settings
@@ -114,10 +115,16 @@ type Table struct {
 	files    Files
 	now      func() time.Time
 	system   atomic.Pointer[map[string]bool]
-	current  atomic.Pointer[Snapshot]
 	changes  watermark.Watermark
 	turn     chan struct{} // held by the one change being made; a channel, since file writes happen under it
 	missing  bool
+	cursor   string // position in the master's change log; guarded by turn
+	behind   atomic.Bool
+
+	mu       sync.RWMutex // modifying state or log takes turn and mu; reading takes either
+	state    *Snapshot
+	log      *changelog.Log
+	snapshot atomic.Pointer[Snapshot] // copy of state; nil after a change
 
 	wantedMu sync.Mutex
 	wanted   []Config // of those that wait for their turn; the first to get it makes them all
@@ -135,7 +142,8 @@ func Open(settings Settings, live Reloadable, files Files, now func() time.Time)
 	if err != nil {
 		return nil, err
 	}
-	t.current.Store(s)
+	t.state, t.log, t.cursor = s, changelog.New(s.mentions), changelog.Start
+	t.log.Add(0, slices.AppendSeq(slices.Collect(maps.Keys(s.Deleted)), maps.Keys(s.Topics)))
 	return t, nil
 }
 
@@ -148,18 +156,23 @@ func (t *Table) Reload(r Reloadable) { t.live.Store(&r) }
 // Changes counts the changes made: the registrar waits on it. Snapshot.Change is the same count.
 func (t *Table) Changes() *watermark.Watermark { return &t.changes }
 
-// Snapshot returns the table as it is now.
-func (t *Table) Snapshot() *Snapshot { return t.current.Load() }
-
 // Lookup finds a topic by name bytes without allocating; nil when unknown.
-func (t *Table) Lookup(name []byte) *Config { return t.current.Load().Topics[string(name)] }
+func (t *Table) Lookup(name []byte) *Config {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.state.Topics[string(name)]
+}
 
 // Get finds a topic; nil when unknown.
-func (t *Table) Get(name string) *Config { return t.current.Load().Topics[name] }
+func (t *Table) Get(name string) *Config {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.state.Topics[name]
+}
 
 // All returns a snapshot sorted by name.
 func (t *Table) All() []*Config {
-	topics := t.current.Load().Topics
+	topics := t.Snapshot().Topics
 	out := make([]*Config, 0, len(topics))
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		out = append(out, topics[name])
@@ -220,18 +233,13 @@ func (t *Table) EnsureAll(cs []Config) error {
 	t.wantedMu.Lock()
 	t.wanted = append(t.wanted, missing...)
 	t.wantedMu.Unlock()
-	return t.change(func(topics map[string]*Config) (changed bool, err error) {
+	return t.change(func(e *edit) error {
 		t.wantedMu.Lock()
 		all := append(t.wanted, missing...) // its own again, in case the change that took them failed
 		t.wanted = nil
 		t.wantedMu.Unlock()
-		for i := range all {
-			if topics[all[i].Name] == nil {
-				topics[all[i].Name] = normal(all[i])
-				changed = true
-			}
-		}
-		return changed, nil
+		e.ensure(all)
+		return nil
 	})
 }
 
@@ -240,16 +248,11 @@ func (t *Table) Put(c Config) error { return t.PutAll([]Config{c}) }
 
 // PutAll is Put for several topics in one change.
 func (t *Table) PutAll(cs []Config) error {
-	return t.change(func(topics map[string]*Config) (bool, error) {
-		changed := false
+	return t.change(func(e *edit) error {
 		for i := range cs {
-			next := normal(cs[i])
-			if have := topics[next.Name]; have == nil || !equal(have, next) {
-				changed = true
-				topics[next.Name] = next
-			}
+			e.put(normal(cs[i]))
 		}
-		return changed, nil
+		return nil
 	})
 }
 
@@ -260,65 +263,16 @@ func (t *Table) MarkOrdered(names []string) error {
 	if !slices.ContainsFunc(names, unmarked) {
 		return nil
 	}
-	return t.change(func(topics map[string]*Config) (bool, error) {
-		changed := false
+	return t.change(func(e *edit) error {
 		for _, name := range names {
-			if c := topics[name]; c != nil && !c.Order {
+			if c := e.topics.Get(name); c != nil {
 				next := *c
 				next.Order = true
-				topics[name], changed = &next, true
+				e.put(&next)
 			}
 		}
-		return changed, nil
+		return nil
 	})
-}
-
-// alter replaces one topic by what fn makes of it (nil when it is new).
-func (t *Table) alter(name string, fn func(have *Config) (*Config, error)) error {
-	return t.change(func(topics map[string]*Config) (bool, error) {
-		have := topics[name]
-		next, err := fn(have)
-		if err != nil {
-			return false, err
-		}
-		next = normal(*next)
-		if have != nil && equal(have, next) {
-			return false, nil
-		}
-		topics[name] = next
-		return true, nil
-	})
-}
-
-// change makes one change: it is applied to a copy, written to disk, and only then seen.
-func (t *Table) change(fn func(topics map[string]*Config) (changed bool, err error)) error {
-	return t.changeTo(fn, func(old protocol.DataVersion) protocol.DataVersion { return old.Next(t.now()) })
-}
-
-// changeTo is change with a version of the caller's.
-func (t *Table) changeTo(fn func(topics map[string]*Config) (changed bool, err error), version func(old protocol.DataVersion) protocol.DataVersion) error {
-	return t.replace(func(next *Snapshot) (bool, error) {
-		next.Version = version(next.Version)
-		return fn(next.Topics)
-	})
-}
-
-// replace makes one change of anything in the table; fn gets a copy.
-func (t *Table) replace(fn func(next *Snapshot) (changed bool, err error)) error {
-	t.turn <- struct{}{}
-	defer func() { <-t.turn }()
-	old := t.current.Load()
-	next := &Snapshot{Version: old.Version, Topics: maps.Clone(old.Topics), Deleted: maps.Clone(old.Deleted), Change: old.Change + 1}
-	changed, err := fn(next)
-	if err != nil || !changed {
-		return err
-	}
-	if err := save(t.files, next); err != nil {
-		return err
-	}
-	t.current.Store(next)
-	t.changes.Advance(next.Change)
-	return nil
 }
 
 // Wait blocks until the table has changed more than count times since the start.

@@ -308,3 +308,11 @@ func TestTopicsThatWaitTogetherAreMadeTogether(t *testing.T) {
 		})
 	}
 }
+
+func TestOmittedFieldsGetRocketMQDefaults(t *testing.T) {
+	files := memlog.New()
+	require.NoError(t, files.WriteConfigFile(fileName, []byte(`{"topicConfigTable":{"T":{"writeQueueNums":0},"N":null}}`)))
+	table := open(t, files, DefaultReloadable())
+	require.Equal(t, normal(Config{Name: "T", ReadQueues: 16, Perm: 6}), table.Get("T"))
+	require.Nil(t, table.Get("N"))
+}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -80,7 +81,7 @@ func (t *Transactions) Act(ctx context.Context, out Escape) error {
 		}
 		err := now.escapeAll(ctx, out)
 		if err != nil && !failing && ctx.Err() == nil {
-			t.deps.Logger.Warn("half messages wait for their master: no other group takes them", "error", err)
+			t.deps.Logger.Warn("cannot forward half messages to another replica group; they wait for the master", "error", err)
 		}
 		failing = err != nil
 	}
@@ -111,13 +112,9 @@ func (t *Transactions) escapeAll(ctx context.Context, out Escape) error {
 }
 
 func (t *Transactions) escapeOne(ctx context.Context, out Escape, e store.QueueEntry, offset int64) error {
-	record, release, ok, err := t.read(e)
+	record, release, err := parked.Read(t.deps.Log, halfAt(offset), e)
 	if err != nil {
-		return err
-	}
-	if !ok {
-		t.resolve(offset)
-		return nil
+		return err // a replica cannot park, and the master may have an intact copy
 	}
 	defer release()
 	first, at := firstOffset(&record), place{offset, record.PhysicalOffset}
@@ -126,9 +123,7 @@ func (t *Transactions) escapeOne(ctx context.Context, out Escape, e store.QueueE
 	}
 	m, ok := prepare(&record)
 	if !ok {
-		t.quarantine("it does not name its topic", e)
-		t.resolve(offset)
-		return nil
+		return parked.ErrNoDestination
 	}
 	// Its producer may end it here meanwhile: it must not be committed here and asked about there.
 	if prior, _, err := t.claim(first, at, elsewhere); err != nil || prior != undecided {
@@ -138,7 +133,7 @@ func (t *Transactions) escapeOne(ctx context.Context, out Escape, e store.QueueE
 		t.settle(first, at, undecided)
 		return err
 	}
-	t.deps.Logger.Info("half message given to another group", "half_offset", offset, "topic", m.Topic)
+	t.deps.Logger.Info("half message forwarded to another replica group", "half_offset", offset, "topic", m.Topic)
 	t.settle(first, at, givenUp)
 	return nil
 }
@@ -147,12 +142,12 @@ func (t *Transactions) escapeOne(ctx context.Context, out Escape, e store.QueueE
 func give(ctx context.Context, half *message.Record, out Escape) error {
 	m, ok := prepare(half)
 	if !ok {
-		return protocol.Errorf(protocol.SystemError, "the prepared message does not name its topic")
+		return protocol.Errorf(protocol.SystemError, "the half message has no valid REAL_TOPIC and REAL_QID")
 	}
 	m.SysFlag &^= message.TransactionRollback // both bits: it is an ordinary message there
 	m.Properties = m.Properties.Without(message.TransactionPrepared)
 	if err := out.Send(ctx, &m); err != nil {
-		return protocol.Errorf(protocol.SlaveNotAvailable, "no other group takes the message, which waits for its master undecided: %v", err)
+		return protocol.Errorf(protocol.SlaveNotAvailable, "cannot forward the message to another replica group, so the transaction stays open until the master returns: %v", err)
 	}
 	return nil
 }

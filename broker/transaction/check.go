@@ -1,17 +1,15 @@
 package transaction
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"math/rand/v2"
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/broker/client"
+	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/message"
-	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 )
 
@@ -26,14 +24,17 @@ func (t *Transactions) Load(ctx context.Context) error {
 	t.mu.Unlock()
 	if err := t.metrics.load(t.deps.Files); err != nil {
 		// They are counts for tools, which the next round makes anew.
-		t.deps.Logger.Warn("counts of undecided messages cannot be read; they begin anew", "error", err)
+		t.deps.Logger.Warn("cannot read transaction metrics; they will be recounted", "error", err)
 	}
 	if err := t.readOps(); err != nil {
 		return err
 	}
 	err := t.scan(ctx, from, high, func(e store.QueueEntry, offset int64) error {
-		record, release, ok, err := t.read(e)
-		if err != nil || !ok {
+		record, release, err := parked.Read(t.deps.Log, halfAt(offset), e)
+		if unreadable(err) {
+			return nil // the first round reports it
+		}
+		if err != nil {
 			return err
 		}
 		defer release()
@@ -41,6 +42,9 @@ func (t *Transactions) Load(ctx context.Context) error {
 		return nil
 	})
 	if err == nil {
+		t.mu.Lock()
+		t.loadedAt = time.Now()
+		t.mu.Unlock()
 		close(*t.loaded.Load())
 	}
 	return err
@@ -78,6 +82,7 @@ func (t *Transactions) round(ctx context.Context) {
 	err := t.readOps()
 	waiting := map[string]int64{}
 	if err == nil {
+		var failed error
 		t.mu.Lock()
 		from := t.halfNext
 		t.mu.Unlock()
@@ -88,17 +93,21 @@ func (t *Transactions) round(ctx context.Context) {
 			if done {
 				return nil
 			}
-			return t.consider(ctx, e, offset, waiting)
+			// A message that fails stays undecided for the next round, and does not delay the others.
+			failed = cmp.Or(failed, t.consider(ctx, e, offset, waiting))
+			return ctx.Err()
 		})
-		err = errors.Join(err, t.askAll(ctx))
+		err = errors.Join(err, failed, t.askAll(ctx))
 	}
 	if err != nil && ctx.Err() == nil {
-		t.deps.Logger.Warn("check of transactions ended early", "error", err)
+		t.deps.Logger.Warn("some transactions could not be checked; retrying in the next round", "error", err)
 	}
-	t.waiting.Store(&waiting)
-	t.metrics.set(waiting, time.Now())
+	if err == nil { // otherwise the counts are incomplete
+		t.waiting.Store(&waiting)
+		t.metrics.set(waiting, time.Now())
+	}
 	if err := t.save(ctx); err != nil && ctx.Err() == nil {
-		t.deps.Logger.Error("progress of transactions not stored", "error", err)
+		t.deps.Logger.Error("cannot persist transaction check offsets", "error", err)
 	}
 }
 
@@ -130,58 +139,117 @@ func (t *Transactions) scan(ctx context.Context, from, end int64, fn func(e stor
 
 // forget marks messages that the retention of the log has deleted.
 func (t *Transactions) forget(from, end int64) {
+	var lost int64
 	t.mu.Lock()
-	defer t.mu.Unlock()
 	for o := max(from, t.halfNext); o < end; o++ {
 		if _, done := t.resolved[o]; !done {
 			t.resolved[o] = givenUp
+			lost++
 		}
+	}
+	t.mu.Unlock()
+	if lost > 0 {
+		t.deps.Parked.Report(lost, "undecided transaction lost (check fileReservedTime and disk space)", store.ErrRecordExpired)
 	}
 }
 
+// A half message whose producers are offline is not copied in every round. It is moved to the end of the queue every idleMove, or
+// sooner if it keeps more than resolvedMax later decisions in memory. It is given up at the retention age, but not before
+// idleMin, nor within reconnectGrace of becoming master.
+const (
+	idleMove       = 10 * time.Minute
+	resolvedMax    = 1 << 18
+	idleMin        = time.Hour
+	reconnectGrace = 2 * time.Minute
+)
+
 // consider decides what to do about one undecided half message.
 func (t *Transactions) consider(ctx context.Context, e store.QueueEntry, offset int64, waiting map[string]int64) error {
-	record, release, ok, err := t.read(e)
+	record, release, err := parked.Read(t.deps.Log, halfAt(offset), e)
 	if err != nil {
-		return err
-	}
-	if !ok {
-		t.resolve(offset)
-		return nil
+		return t.setAside(ctx, e, offset, err)
 	}
 	defer release()
 	first := firstOffset(&record)
 	if !t.open(first, place{offset, record.PhysicalOffset}) {
 		return nil
 	}
-	now, live := time.Now().UnixMilli(), t.live.Load()
-	age := time.Duration(now-min(record.BornTimestamp, record.StoreTimestamp)) * time.Millisecond
-	checks, _ := strconv.Atoi(record.Properties.Get(message.TransactionCheckTime)) // absent or broken: not checked yet
-	silent, hasSilent := immunity(record.Properties)
-	if age > time.Duration(t.reserved.Load()) {
-		t.deps.Logger.Warn("half message is older than the log keeps messages: given up", "half_offset", offset)
-		t.resolve(offset)
-		return nil
+	name, _, ok := realPlace(record.Properties)
+	if !ok {
+		return t.setAside(ctx, e, offset, parked.ErrNoDestination)
 	}
-	waiting[record.Properties.Get(message.RealTopic)]++
-	switch {
-	case hasSilent && age < silent:
-		_, _, err = t.appendAgain(ctx, &record, first, checks)
+	age, err := t.age(&record, time.Now())
+	if err != nil {
 		return err
-	case age < live.Timeout:
+	}
+	waiting[name]++
+	live := t.live.Load()
+	checks, _ := strconv.Atoi(record.Properties.Get(message.TransactionCheckTime)) // absent or broken: not checked yet
+	checks += t.checkDelta[offset]
+	silent, _ := immunity(record.Properties)
+	switch { // Abs: a clock that was set back far must not suspend checks
+	case age.Abs() < silent && age <= max(time.Duration(t.reserved.Load()), idleMin):
+		_, _, err = t.move(ctx, &record, first, checks)
+		return err
+	case age.Abs() < live.Timeout:
 		return nil
 	case checks >= int(live.CheckMax):
-		return t.giveUp(ctx, &record, first)
+		return t.giveUp(ctx, &record, first, checks)
+	case len(t.checkers(record.Properties.Get(message.ProducerGroup), name)) == 0:
+		return t.awaitProducer(ctx, &record, checks, age)
 	}
-	at, open, err := t.appendAgain(ctx, &record, first, checks+1)
+	at, open, err := t.move(ctx, &record, first, checks+1)
 	if err != nil || !open {
 		return err
 	}
-	t.question(&record, at)
-	if len(t.questions) >= questionsMax {
-		return t.askAll(ctx)
+	if at.QueueOffset == offset {
+		t.checkDelta[offset]++
 	}
-	return nil
+	return t.ask(ctx, &record, at)
+}
+
+// awaitProducer keeps a half message whose check is due while no producer of its group is connected.
+func (t *Transactions) awaitProducer(ctx context.Context, r *message.Record, checks int, age time.Duration) (err error) {
+	t.mu.Lock()
+	crowded, leading := len(t.resolved) > resolvedMax, time.Since(t.loadedAt)
+	t.mu.Unlock()
+	if age > max(time.Duration(t.reserved.Load()), idleMin) && leading >= reconnectGrace {
+		return t.giveUp(ctx, r, firstOffset(r), checks)
+	}
+	if crowded || time.Since(time.UnixMilli(r.StoreTimestamp)).Abs() >= idleMove {
+		_, _, err = t.move(ctx, r, firstOffset(r), checks)
+	}
+	return err
+}
+
+// move is appendAgain, except that a record with no room for the check's properties stays where it is and is checked there.
+func (t *Transactions) move(ctx context.Context, r *message.Record, first int64, checks int) (at store.Appended, open bool, err error) {
+	at, open, err = t.appendAgain(ctx, r, first, checks)
+	if !parked.Permanent(err) {
+		return at, open, err
+	}
+	t.deps.Logger.Warn("half message is too large to record its check count; counting in memory", "half_offset", r.QueueOffset, "error", err)
+	return store.Appended{
+		Begin: r.PhysicalOffset, End: r.PhysicalOffset + int64(r.Size), QueueOffset: r.QueueOffset, StoreTimestamp: r.StoreTimestamp,
+	}, true, nil
+}
+
+// setAside resolves a half message that cause makes impossible to check. An I/O error is returned instead.
+func (t *Transactions) setAside(ctx context.Context, e store.QueueEntry, offset int64, cause error) error {
+	if errors.Is(cause, store.ErrRecordExpired) {
+		t.quarantined.Add(1)
+		t.forget(offset, offset+1)
+		return nil
+	}
+	if !parked.Permanent(cause) {
+		return cause
+	}
+	if _, err := t.deps.Parked.Park(ctx, halfAt(offset), e, cause); err != nil {
+		return err
+	}
+	t.quarantined.Add(1)
+	t.resolve(offset)
+	return t.announce(ctx, offset)
 }
 
 // open reports whether a message may be checked: it is undecided at this place, and no decision is being carried out.
@@ -198,14 +266,12 @@ func (t *Transactions) open(first int64, at place) bool {
 // says that it is still undecided there.
 func (t *Transactions) appendAgain(ctx context.Context, r *message.Record, first int64, checks int) (at store.Appended, open bool, err error) {
 	m := again(r, checks)
-	w := t.deps.Writer.Write(ctx, write.Request{Message: &m, Received: time.Now(), NoWait: true})
-	if w.Appended.End == 0 {
-		if w.Err == nil {
-			return at, false, errors.New("transaction: half message neither appended nor refused")
-		}
-		return at, false, w.Err
+	if at, err = parked.Append(ctx, t.deps.Writer, &m); err != nil {
+		return at, false, err
 	}
-	at = w.Appended
+	if at.End == 0 {
+		return at, false, errors.New("transaction: half message neither appended nor refused")
+	}
 	t.mu.Lock()
 	d, decided := t.resolved[r.QueueOffset]
 	delete(t.firstOf, r.QueueOffset)
@@ -225,34 +291,36 @@ func (t *Transactions) appendAgain(ctx context.Context, r *message.Record, first
 
 // giveUp parks a message that nobody decided where an operator finds it. That too is a decision: an end that comes
 // meanwhile is refused.
-func (t *Transactions) giveUp(ctx context.Context, r *message.Record, first int64) error {
+func (t *Transactions) giveUp(ctx context.Context, r *message.Record, first int64, checks int) error {
 	at := place{r.QueueOffset, r.PhysicalOffset}
 	if prior, _, err := t.claim(first, at, givenUp); err != nil || prior != undecided {
 		return nil //nolint:nilerr // decided meanwhile: nothing is left to do
 	}
-	err := t.park(ctx, r)
+	err := t.park(ctx, r, checks)
 	if err != nil {
 		t.settle(first, at, undecided)
 		return err
 	}
 	t.settle(first, at, givenUp)
-	t.deps.Logger.Warn("transaction given up after its last check", "half_offset", r.QueueOffset,
-		"topic", r.Properties.Get(message.RealTopic), "moved_to", topic.CheckMaxTime)
-	return nil
+	return t.announce(ctx, r.QueueOffset)
 }
 
-func (t *Transactions) park(ctx context.Context, r *message.Record) error {
-	parked := topic.Config{Name: topic.CheckMaxTime, ReadQueues: 1, WriteQueues: 1, Perm: topic.PermRead | topic.PermWrite}
-	if _, err := t.deps.Topics.Ensure(parked); err != nil {
+// park moves a half message to RocketMQ's topic for abandoned transactions, or to the parked messages if it does not fit.
+func (t *Transactions) park(ctx context.Context, r *message.Record, checks int) error {
+	abandoned := topic.Config{Name: topic.CheckMaxTime, ReadQueues: 1, WriteQueues: 1, Perm: topic.PermRead | topic.PermWrite}
+	if _, err := t.deps.Topics.Ensure(abandoned); err != nil {
 		return err
 	}
-	checks, _ := strconv.Atoi(r.Properties.Get(message.TransactionCheckTime)) // it was readable before
 	m := again(r, checks)
 	m.Topic = topic.CheckMaxTime
-	if w := t.deps.Writer.Write(ctx, write.Request{Message: &m, Received: time.Now(), NoWait: true}); w.Err != nil && w.Appended.End == 0 {
-		return w.Err
+	_, err := parked.Append(ctx, t.deps.Writer, &m)
+	if parked.Permanent(err) {
+		_, err = t.deps.Parked.Park(ctx, halfAt(r.QueueOffset), store.QueueEntry{PhysicalOffset: r.PhysicalOffset, Size: r.Size}, err)
+	} else if err == nil {
+		t.deps.Logger.Warn("transaction abandoned: no producer committed it or rolled it back", "half_offset", r.QueueOffset,
+			"topic", r.Properties.Get(message.RealTopic), "checks", checks, "moved_to", topic.CheckMaxTime)
 	}
-	return nil
+	return err
 }
 
 // resolve gives a half message up, unless it was decided meanwhile.
@@ -264,60 +332,6 @@ func (t *Transactions) resolve(offset int64) {
 	}
 }
 
-// question is a check that waits until its half message can be read: the producer's answer names the place, and may come
-// back before the append is confirmed.
-type question struct {
-	to  client.Member
-	cmd *protocol.Command
-	end int64 // of the half message in the log
-}
-
-// questionsMax bounds the checks that wait for one flush.
-const questionsMax = 256
-
-// askAll sends the checks of the messages that were appended again.
-func (t *Transactions) askAll(ctx context.Context) error {
-	questions := t.questions
-	t.questions = questions[:0]
-	if len(questions) == 0 {
-		return nil
-	}
-	t.deps.Durability.RequestFlush()
-	if err := t.deps.Durability.Confirmed().Wait(ctx, questions[len(questions)-1].end); err != nil {
-		return err
-	}
-	for _, q := range questions {
-		if err := q.to.Conn.InvokeOneway(q.cmd); err != nil {
-			t.deps.Logger.Debug("check of a transaction not sent", "client", q.to.ClientID, "error", err)
-		}
-	}
-	return nil
-}
-
-// question prepares the check for one producer of the message's group, chosen at random. Nobody there means no answer now:
-// the next round asks again.
-func (t *Transactions) question(r *message.Record, at store.Appended) {
-	members := t.deps.Producers.Producers(r.Properties.Get(message.ProducerGroup))
-	name, queue, ok := realPlace(r.Properties)
-	if len(members) == 0 || !ok {
-		t.deps.Logger.Debug("no producer to ask about a transaction", "half_offset", at.QueueOffset)
-		return
-	}
-	m := again(r, 0)
-	m.Topic, m.QueueID = name, queue
-	if text, has := r.Properties.Lookup(message.TransactionCheckTime); has {
-		m.Properties = m.Properties.Set(message.TransactionCheckTime, string(text))
-	}
-	unique := r.Properties.Get(message.UniqueKey)
-	body := message.AppendRecord(nil, &m, at.Begin, at.QueueOffset, at.StoreTimestamp)
-	cmd := protocol.NewRequest(&protocol.CheckTransactionStateRequest{
-		Topic: topic.Half, TranStateTableOffset: at.QueueOffset, CommitLogOffset: at.Begin, MsgID: unique, TransactionID: unique,
-		OffsetMsgID: message.OffsetID(r.StoreHost, at.Begin),
-	}, body)
-	to := members[rand.IntN(len(members))] //nolint:gosec // which producer is asked is no secret
-	t.questions = append(t.questions, question{to: to, cmd: cmd, end: at.End})
-}
-
 // save advances over all that is decided and stores how far. The log is made durable first: nothing that a crash could
 // still undo counts as done.
 func (t *Transactions) save(ctx context.Context) error {
@@ -327,6 +341,7 @@ func (t *Transactions) save(ctx context.Context) error {
 			break
 		}
 		delete(t.resolved, t.halfNext)
+		delete(t.checkDelta, t.halfNext)
 		if first, ok := t.firstOf[t.halfNext]; ok {
 			delete(t.firstOf, t.halfNext)
 			delete(t.moved, first)
@@ -347,32 +362,22 @@ func (t *Transactions) save(ctx context.Context) error {
 	if err := t.deps.Durability.Durable().Wait(ctx, end); err != nil {
 		return err
 	}
+	if t.deps.Confirmed != nil {
+		if err := t.deps.Confirmed.Wait(ctx, end); err != nil {
+			return err
+		}
+	}
 	t.deps.Progress.Commit(group, topic.Half, 0, half)
 	t.deps.Progress.Commit(group, topic.OpHalf, 0, op)
 	return t.metrics.save(t.deps.Files)
 }
 
-// read decodes the record of a queue entry. ok is false for one that is gone or cannot be decoded: it is counted, logged
-// and left alone, so that it keeps no other message from being decided.
-func (t *Transactions) read(e store.QueueEntry) (r message.Record, release func(), ok bool, err error) {
-	view, err := t.deps.Log.RecordAt(e.PhysicalOffset)
-	if errors.Is(err, store.ErrRecordNotFound) {
-		t.quarantine("its record is gone", e)
-		return r, nil, false, nil
-	}
-	if err != nil {
-		return r, nil, false, err
-	}
-	r, err = message.DecodeRecord(view.Bytes, false)
-	if err != nil {
-		view.Release()
-		t.quarantine("its record cannot be decoded", e)
-		return r, nil, false, nil //nolint:nilerr // reported, and passed over
-	}
-	return r, view.Release, true, nil
+// unreadable reports whether a record is deleted or damaged, as opposed to an I/O error.
+func unreadable(err error) bool {
+	return errors.Is(err, store.ErrRecordExpired) || errors.Is(err, parked.ErrDamaged)
 }
 
 func (t *Transactions) quarantine(why string, e store.QueueEntry) {
 	t.quarantined.Add(1)
-	t.deps.Logger.Error("transaction record left alone", "reason", why, "physical_offset", e.PhysicalOffset)
+	t.deps.Logger.Error("skipping an unreadable transaction op record; its transactions may be checked again", "reason", why, "physical_offset", e.PhysicalOffset)
 }

@@ -3,15 +3,19 @@ package transaction
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/lookup"
+	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/replication"
+	"github.com/quorate/quorate/store"
 )
 
 // Routes are the requests about transactions.
@@ -27,13 +31,20 @@ func (t *Transactions) Routes() []remoting.Route {
 // as RocketMQ's do.
 func (t *Transactions) end(ctx context.Context, call remoting.Call[protocol.EndTransactionRequest]) (*remoting.Reply, error) {
 	if t.deps.Replica == nil || !t.deps.Replica() {
-		return t.decide(ctx, call, nil)
+		reply, err := t.decide(ctx, call, nil)
+		if err == nil {
+			err = t.confirmCommit(ctx, call)
+		}
+		if err != nil {
+			return nil, err
+		}
+		return reply, nil
 	}
 	if s := t.standing.Load(); s != nil && s.enter() {
 		defer s.deciding.Done()
 		return s.tx.decide(ctx, call, s.out)
 	}
-	return nil, protocol.Errorf(protocol.SlaveNotAvailable, "this broker is a replica: transactions are ended at its master")
+	return nil, protocol.Errorf(protocol.SlaveNotAvailable, "this broker is a replica; commit or roll back on the master")
 }
 
 // decide carries a decision out. With out nothing is written here: the message goes to another group, and the progress of
@@ -49,29 +60,35 @@ func (t *Transactions) decide(ctx context.Context, call remoting.Call[protocol.E
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	view, err := t.deps.Log.RecordAt(h.CommitLogOffset)
-	if err != nil {
-		return nil, protocol.Errorf(protocol.SystemError, "find prepared transaction message failed")
+	if err := t.verifyHalf(ctx, call); err != nil {
+		return nil, err
 	}
-	defer view.Release()
-	record, err := message.DecodeRecord(view.Bytes, false)
+	record, release, err := t.readNamed(ctx, h.CommitLogOffset)
 	if err != nil {
-		return nil, protocol.Errorf(protocol.SystemError, "find prepared transaction message failed")
+		return nil, err
 	}
-	if err := checkHalf(&record, h, call.Received); err != nil {
+	defer release()
+	if err := checkHalf(&record, h); err != nil {
+		return nil, err
+	}
+	age, err := t.checkDeadline(&record, h, call.Received)
+	if err != nil {
 		return nil, err
 	}
 	first := firstOffset(&record)
 	prior, at, err := t.claim(first, place{record.QueueOffset, record.PhysicalOffset}, want)
 	switch {
 	case err != nil:
-		t.deps.Logger.Warn("late end of a transaction refused", "half_offset", first, "wanted", want.String())
-		return nil, protocol.Errorf(protocol.IllegalOperation, "the transaction was decided or given up before")
+		t.deps.Logger.Warn("commit or rollback rejected: transaction already ended", "half_offset", first, "wanted", want.String())
+		return nil, protocol.Errorf(protocol.IllegalOperation, "the transaction was already committed, rolled back or abandoned")
 	case prior == want:
 		return &remoting.Reply{}, nil
 	case prior != undecided:
-		t.deps.Logger.Warn("contrary end of a transaction refused", "half_offset", first, "wanted", want.String(), "was", prior.String())
-		return nil, protocol.Errorf(protocol.IllegalOperation, "the transaction is %s already", prior)
+		t.deps.Logger.Warn("commit or rollback rejected: conflicts with an earlier outcome", "half_offset", first, "wanted", want.String(), "was", prior.String())
+		return nil, protocol.Errorf(protocol.IllegalOperation, "the transaction is already %s", prior)
+	case want == rollback && !t.admitRollback(first, call.Received):
+		t.settle(first, at, undecided)
+		return &remoting.Reply{}, nil
 	}
 	var claim remoting.Claim
 	if want == commit {
@@ -87,7 +104,7 @@ func (t *Transactions) decide(ctx context.Context, call remoting.Call[protocol.E
 		}
 	}
 	if name, _, ok := realPlace(record.Properties); ok && want == commit {
-		t.deps.Meter.Committed(name, time.Since(time.UnixMilli(record.BornTimestamp)))
+		t.deps.Meter.Committed(name, min(max(age, 0), time.Duration(t.reserved.Load())))
 	} else if ok {
 		t.deps.Meter.RolledBack(name)
 	}
@@ -112,14 +129,41 @@ func (t *Transactions) announce(ctx context.Context, queueOffset int64) error {
 	}
 }
 
-// checkHalf tells why a request does not fit the record it names.
-func checkHalf(r *message.Record, h *protocol.EndTransactionRequest, now time.Time) error {
+// readNamed reads the record at a CommitLog offset that a request names. Its error is a response.
+func (t *Transactions) readNamed(ctx context.Context, offset int64) (r message.Record, release func(), err error) {
+	stored, release, err := lookup.HoldRecord(ctx, t.deps.Log, offset)
+	if errors.Is(err, store.ErrRecordNotFound) {
+		return r, nil, protocol.Errorf(protocol.SystemError, "find prepared transaction message failed")
+	}
+	if err == nil {
+		if r, err = message.DecodeRecord(stored, true); err == nil {
+			return r, release, nil
+		}
+		release()
+	}
+	// END_TRANSACTION is one-way, so the response alone would go unseen.
+	t.deps.Logger.Error("cannot read half message; the transaction is unchanged", "physical_offset", offset, "error", err)
+	return r, nil, protocol.Errorf(protocol.SystemError, "cannot read the half message at offset %d: %v", offset, err)
+}
+
+// checkDeadline returns the age of a half message, and refuses the producer's own decision after the message's immunity time.
+// As in RocketMQ, that deadline is never shorter than transactionTimeOut.
+func (t *Transactions) checkDeadline(r *message.Record, h *protocol.EndTransactionRequest, now time.Time) (time.Duration, error) {
+	age, err := t.age(r, now)
+	if err != nil {
+		return 0, protocol.Errorf(protocol.SystemError, "cannot read the first record of the transaction: %v", err)
+	}
 	fromCheck := h.FromTransactionCheck != nil && *h.FromTransactionCheck
+	if limit, ok := immunity(r.Properties); ok && !fromCheck && age > max(limit, t.live.Load().Timeout) {
+		return 0, protocol.Errorf(protocol.IllegalOperation, "message has expired; its transaction state can only be checked")
+	}
+	return age, nil
+}
+
+// checkHalf tells why a request does not fit the record it names.
+func checkHalf(r *message.Record, h *protocol.EndTransactionRequest) error {
 	if string(r.Topic) != topic.Half {
 		return protocol.Errorf(protocol.SystemError, "the message at that offset is not a prepared transaction message")
-	}
-	if limit, ok := immunity(r.Properties); ok && !fromCheck && now.UnixMilli()-r.BornTimestamp > limit.Milliseconds() {
-		return protocol.Errorf(protocol.IllegalOperation, "message has expired; its transaction state can only be checked")
 	}
 	if r.Properties.Get(message.ProducerGroup) != h.ProducerGroup {
 		return protocol.Errorf(protocol.SystemError, "the producer group wrong")
@@ -134,20 +178,26 @@ func checkHalf(r *message.Record, h *protocol.EndTransactionRequest, now time.Ti
 }
 
 // release stores the message itself. Its property bytes stay as those of the half message. A flush or replica that did not
-// answer in time leaves it appended, which is committed: RocketMQ answers success then, and so do we. A mastership that ended
+// answer in time leaves it appended, which is committed: RocketMQ answers success then (but see confirmCommit). A mastership that ended
 // meanwhile proves nothing.
 func (t *Transactions) release(ctx context.Context, half *message.Record, at place, received time.Time) (remoting.Claim, error) {
 	name, queue, ok := realPlace(half.Properties)
 	if !ok {
-		return remoting.Claim{}, protocol.Errorf(protocol.SystemError, "the prepared message does not name its topic")
+		return remoting.Claim{}, protocol.Errorf(protocol.SystemError, "the half message has no valid REAL_TOPIC and REAL_QID")
 	}
 	m := message.Message{
 		Topic: name, QueueID: queue, Flag: half.Flag, SysFlag: half.SysFlag&^message.TransactionRollback | message.TransactionCommit,
-		Properties: half.Properties, Body: half.Body, BornTimestamp: half.BornTimestamp, BornHost: half.BornHost,
+		Properties: slices.Clone(half.Properties), Body: half.Body, BornTimestamp: half.BornTimestamp, BornHost: half.BornHost,
 		StoreHost: half.StoreHost, ReconsumeTimes: half.ReconsumeTimes, PreparedTransactionOffset: at.physical,
 	}
-	t.deps.Levels.Park(&m, time.Now())
-	r := t.deps.Writer.Write(ctx, write.Request{Message: &m, Received: received})
+	if !t.deps.Levels.Park(&m, time.Now()) && t.deps.Timers != nil {
+		t.deps.Timers.Divert(&m)
+	}
+	request := write.Request{Message: &m, Received: received}
+	if t.deps.CommitGuard != nil {
+		request.Guard = t.deps.CommitGuard(&m, firstOffset(half))
+	}
+	r := parked.Rewrite(ctx, t.deps.Writer, request)
 	if r.Err != nil && (r.Appended.End == 0 || errors.Is(r.Err, replication.ErrFenced)) {
 		return remoting.Claim{}, r.Err
 	}
@@ -190,24 +240,36 @@ func (t *Transactions) resume(ctx context.Context, call remoting.Call[protocol.R
 	if err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "msgId: %v", err)
 	}
-	view, err := t.deps.Log.RecordAt(offset)
+	record, release, err := t.readNamed(ctx, offset)
 	if err != nil {
-		return nil, protocol.Errorf(protocol.SystemError, "no message at offset %d", offset)
+		return nil, err
 	}
-	defer view.Release()
-	record, err := message.DecodeRecord(view.Bytes, false)
-	if err != nil {
-		return nil, protocol.Errorf(protocol.SystemError, "the message at offset %d cannot be read", offset)
-	}
+	defer release()
 	if name := string(record.Topic); name != topic.CheckMaxTime && name != topic.Half {
-		return nil, protocol.Errorf(protocol.SystemError, "the message at offset %d is no half message but of topic %s", offset, name)
+		return nil, protocol.Errorf(protocol.SystemError, "the message at offset %d is not a half message: its topic is %s", offset, name)
 	}
 	m := again(&record, 0)
-	r := t.deps.Writer.Write(ctx, write.Request{Message: &m, Received: call.Received})
+	if string(record.Topic) == topic.CheckMaxTime {
+		m, _ = restart(&record) // the next round parks one without a destination
+	}
+	r := parked.Rewrite(ctx, t.deps.Writer, write.Request{Message: &m, Received: call.Received})
 	if r.Err != nil {
-		return nil, r.Err
+		return nil, protocol.Errorf(protocol.SystemError, "cannot resume the transaction check: %v", r.Err)
+	}
+	t.deps.Durability.RequestFlush()
+	if err := t.deps.Durability.Durable().Wait(ctx, r.Appended.End); err != nil {
+		return nil, protocol.Errorf(protocol.SystemError, "transaction check resumed but not flushed to disk: %v", err)
 	}
 	return &remoting.Reply{Claim: r.Claim()}, nil
+}
+
+// restart turns an abandoned half message into a new one, with its own age and check count.
+func restart(r *message.Record) (message.Message, bool) {
+	m := r.Message()
+	m.Topic, m.QueueID = topic.Half, 0
+	m.Properties = slices.Clone(r.Properties).Without(message.PreparedQueueOffset, message.TransactionCheckTime)
+	_, _, ok := realPlace(m.Properties)
+	return m, ok
 }
 
 // again is a half record as the message that appends it once more, counted as checked the given number of times.

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/message"
@@ -36,20 +37,20 @@ func (t *Transactions) collect(first int64) []byte {
 func (t *Transactions) writeOp(ctx context.Context, body []byte) {
 	m := message.Message{
 		Topic: topic.OpHalf, Body: body, Properties: message.MakeProperties(map[string]string{message.Tags: opTag}),
-		BornTimestamp: time.Now().UnixMilli(), BornHost: t.deps.Host, StoreHost: t.deps.Host,
+		BornTimestamp: time.Now().UnixMilli(), BornHost: t.deps.Host, StoreHost: t.deps.Host, Rewrite: true,
 	}
 	for failures := 0; ; failures++ {
-		r := t.deps.Writer.Write(ctx, write.Request{Message: &m, Received: time.Now(), NoWait: true})
+		r := t.deps.Writer.Write(ctx, write.Request{Message: &m, Received: time.Now(), NoWait: true, Background: true})
 		if r.Err == nil || r.Appended.End > 0 {
 			return
 		}
 		if failures%100 == 0 {
-			t.deps.Logger.Warn("op record of transactions refused, trying again", "error", r.Err)
+			t.deps.Logger.Warn("cannot write transaction op record; retrying", "error", r.Err)
 		}
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
-			t.deps.Logger.Warn("op record of transactions not written: its messages will be checked again", "error", r.Err)
+			t.deps.Logger.Warn("transaction op record not written; its transactions will be checked again", "error", r.Err)
 			return
 		}
 	}
@@ -73,8 +74,8 @@ func (t *Transactions) readOps() error {
 			}
 			return err
 		}
-		for _, e := range entries[:n] {
-			if err := t.readOp(e); err != nil {
+		for i, e := range entries[:n] {
+			if err := t.readOp(e, next+int64(i)); err != nil {
 				return err
 			}
 		}
@@ -90,8 +91,8 @@ func (t *Transactions) entries(name string, from int64, into []store.QueueEntry)
 	return n, err
 }
 
-func (t *Transactions) readOp(e store.QueueEntry) error {
-	offsets, err := t.opOffsets(e)
+func (t *Transactions) readOp(e store.QueueEntry, offset int64) error {
+	offsets, err := t.opOffsets(e, offset)
 	if err != nil {
 		return err
 	}
@@ -111,9 +112,13 @@ func (t *Transactions) readOp(e store.QueueEntry) error {
 
 // opOffsets reads one op record. A record that is gone or broken has none: passing it leaves at most its messages to be
 // checked again, stopping would leave all later ones unresolved.
-func (t *Transactions) opOffsets(e store.QueueEntry) ([]int64, error) {
-	record, release, ok, err := t.read(e)
-	if err != nil || !ok {
+func (t *Transactions) opOffsets(e store.QueueEntry, offset int64) ([]int64, error) {
+	record, release, err := parked.Read(t.deps.Log, parked.Source{Topic: topic.OpHalf, Offset: offset}, e)
+	if unreadable(err) {
+		t.quarantine(err.Error(), e)
+		return nil, nil
+	}
+	if err != nil {
 		return nil, err
 	}
 	defer release()

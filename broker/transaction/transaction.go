@@ -19,6 +19,8 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/delay"
+	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/watermark"
@@ -74,9 +76,9 @@ type Topics interface {
 // Reloadable are the settings that operators change while a broker runs. A message is judged by those in force when a
 // round comes to it.
 type Reloadable struct {
-	CheckInterval time.Duration `conf:"transactionCheckInterval,ms,important" bounds:"1..86400000"`
-	Timeout       time.Duration `conf:"transactionTimeOut,ms,important" bounds:"0..86400000"`
-	CheckMax      int32         `conf:"transactionCheckMax,important" bounds:"1..10000"`
+	CheckInterval time.Duration `conf:"transactionCheckInterval,ms,important" bounds:"1..2147483647"`
+	Timeout       time.Duration `conf:"transactionTimeOut,ms,important" bounds:"0..2147483647"`
+	CheckMax      int32         `conf:"transactionCheckMax,important" bounds:"1..2147483647"`
 }
 
 // DefaultReloadable has RocketMQ's defaults.
@@ -89,7 +91,7 @@ type Config struct {
 	// Reloadable is what they begin with; Reload changes it. Whoever configures a broker binds the keys elsewhere.
 	Reloadable `conf:"-"`
 	OpBytesMax int `conf:"transactionOpMsgMaxSize" bounds:"32..1048576"`
-	// Reserved is the age at which an undecided message is left to the retention of the log, until Retain changes it; the
+	// Reserved is the age at which an undecided message without a producer is given up, until Retain changes it; the
 	// key is the store's.
 	Reserved time.Duration `conf:"-"`
 }
@@ -118,7 +120,18 @@ type Deps struct {
 	Levels     delay.Levels
 	Host       netip.AddrPort // of records the broker itself makes
 	Replica    func() bool    // this broker follows a master, whose log it cannot write; nil: never
+	Parked     *parked.Lot    // for records that can never be written; nil: one that uses Log and Writer
 	Logger     *slog.Logger
+
+	// Confirmed is the end of the CommitLog that no failover truncates. Progress never depends on a write beyond it. It is nil
+	// outside Controller mode.
+	Confirmed *watermark.Watermark
+
+	// CommitGuard returns a guard that finds m if the transaction with this first half offset has already stored it. Both the
+	// function and its result may be nil.
+	CommitGuard func(m *message.Message, first int64) write.Guard
+
+	Timers *timer.Timers // optional
 }
 
 // decision about a half message.
@@ -139,7 +152,7 @@ func (d decision) String() string {
 	case rollback:
 		return "rolled back"
 	case givenUp, elsewhere:
-		return "decided or given up"
+		return "ended or abandoned"
 	default:
 		return "undecided"
 	}
@@ -168,9 +181,16 @@ type Transactions struct {
 	// opsRead are the op records at or above the stored op offset, with the highest half offset each names.
 	opsRead []opRead
 	// questions are the checks of the round under way; Run's goroutine alone uses them.
-	questions []question
+	questions     []question
+	questionBytes int
+	// checkDelta corrects the check count stored at a half offset: minus checks that could not be sent, plus checks of a record that
+	// cannot be appended again. Run's goroutine alone uses it.
+	checkDelta map[int64]int
+	loadedAt   time.Time
 	// busy has the first offsets about which a decision is being carried out.
 	busy map[int64]decision
+	// rejoined is keyed by first offset.
+	rejoined map[int64]rejoined
 
 	ops         chan int64
 	loaded      atomic.Pointer[chan struct{}] // closed once Load has read the log
@@ -188,6 +208,10 @@ const opsWaitingMax = 8192
 
 // New starts nothing. Decisions wait until Load has read what the log knows.
 func New(cfg Config, deps Deps) *Transactions {
+	if deps.Parked == nil {
+		deps.Parked = &parked.Lot{Log: deps.Log, Writer: deps.Writer, Logger: deps.Logger}
+	}
+	deps.Parked.Register(topic.Half, restart)
 	t := &Transactions{cfg: cfg, deps: deps, ops: make(chan int64, opsWaitingMax), changed: make(chan struct{}, 1)}
 	t.Reset()
 	t.Reload(cfg.Reloadable)
@@ -198,12 +222,16 @@ func New(cfg Config, deps Deps) *Transactions {
 // Reset forgets what Load has read and what was decided since: this broker is master no more, and whoever is goes on from
 // the log. Decisions wait for the next Load. Run must not be running.
 func (t *Transactions) Reset() {
-	again := make(chan struct{})
-	t.loaded.Store(&again)
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.loaded.Load() == nil || !t.loadedAt.IsZero() { // after a failed Load, decisions still wait on the old channel
+		again := make(chan struct{})
+		t.loaded.Store(&again)
+	}
+	t.loadedAt, t.checkDelta, t.questionBytes = time.Time{}, map[int64]int{}, 0
 	t.halfNext, t.opNext, t.opsRead, t.questions = 0, 0, nil, nil
 	t.resolved, t.moved, t.firstOf, t.busy = map[int64]decision{}, map[int64]place{}, map[int64]int64{}, map[int64]decision{}
+	t.rejoined = map[int64]rejoined{}
 	for len(t.ops) > 0 {
 		<-t.ops // of decisions that the log does not show: the next master asks about them
 	}
@@ -234,12 +262,17 @@ func (t *Transactions) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
+			wg.Wait()
+			if c := t.deps.Confirmed; c != nil && c.Load() < t.deps.Durability.Appended().Load() {
+				return nil // the term is over and confirms no more; the next master reads the op records that survive
+			}
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastFlushTimeout)
 			defer cancel()
 			return t.save(last)
 		case <-t.changed:
 			tick.Reset(t.live.Load().CheckInterval)
 		case <-tick.C:
+			t.expireRejoined()
 			t.round(ctx)
 		}
 	}
@@ -256,6 +289,9 @@ func (t *Transactions) Quarantined() int64 { return t.quarantined.Load() }
 func (t *Transactions) claim(first int64, at place, want decision) (prior decision, now place, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.overrideRollback(first, want) {
+		return undecided, at, nil
+	}
 	if d, ok := t.busy[first]; ok {
 		return d, at, nil
 	}
@@ -273,7 +309,7 @@ func (t *Transactions) claim(first int64, at place, want decision) (prior decisi
 	return undecided, at, nil
 }
 
-var errLongDecided = errors.New("transaction: decided or given up before")
+var errLongDecided = errors.New("transaction: already ended")
 
 // settle ends a claim: with d the message is decided, with undecided it is as before. It returns the places that an op
 // record must name: the claimed one, and the one to which a check moved the message meanwhile.

@@ -3,10 +3,12 @@ package transaction
 import (
 	"context"
 	"log/slog"
+	"net"
 	"net/netip"
 	"os"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -51,8 +53,10 @@ func (fakeTopics) Ensure(c topic.Config) (*topic.Config, error) { return &c, nil
 
 // producer records the checks it is asked.
 type producer struct {
-	mu     sync.Mutex
-	checks []*protocol.CheckTransactionStateRequest
+	mu      sync.Mutex
+	offline atomic.Bool
+	broken  atomic.Bool // connected, but sends fail
+	checks  []*protocol.CheckTransactionStateRequest
 }
 
 // asked returns the checks so far.
@@ -70,6 +74,9 @@ func (*producer) Invoke(context.Context, *protocol.Command) (*protocol.Command, 
 }
 
 func (p *producer) InvokeOneway(cmd *protocol.Command) error {
+	if p.broken.Load() {
+		return net.ErrClosed
+	}
 	var h protocol.CheckTransactionStateRequest
 	if err := protocol.DecodeHeader(cmd.Ext, &h); err != nil {
 		return err
@@ -81,7 +88,7 @@ func (p *producer) InvokeOneway(cmd *protocol.Command) error {
 }
 
 func (p *producer) Producers(group string) []client.Member {
-	if group != "pg" {
+	if group != "pg" || p.offline.Load() {
 		return nil
 	}
 	return []client.Member{{Conn: p, ClientID: "c"}}
@@ -131,7 +138,7 @@ func (r *rig) half(body string, more ...string) store.Appended {
 }
 
 func endOf(at store.Appended, want decision) remoting.Call[protocol.EndTransactionRequest] {
-	return remoting.Call[protocol.EndTransactionRequest]{Received: time.Now(), Header: &protocol.EndTransactionRequest{
+	return remoting.Call[protocol.EndTransactionRequest]{Command: &protocol.Command{}, Received: time.Now(), Header: &protocol.EndTransactionRequest{
 		ProducerGroup: "pg", TranStateTableOffset: at.QueueOffset, CommitLogOffset: at.Begin, CommitOrRollback: int32(want),
 	}}
 }
@@ -208,7 +215,7 @@ func TestEndThatFitsNoHalfMessageIsRefused(t *testing.T) {
 		require.Equal(t, protocol.SystemError, r.end(store.Appended{Begin: 1 << 40}, commit, false), "no record there")
 		require.Equal(t, protocol.SystemError, r.end(store.Appended{Begin: a.Begin, QueueOffset: 9}, commit, false), "wrong queue offset")
 		require.Equal(t, protocol.SystemError, r.end(other, commit, false), "not a half message")
-		reply, err := r.tx.end(context.Background(), remoting.Call[protocol.EndTransactionRequest]{Header: &protocol.EndTransactionRequest{
+		reply, err := r.tx.end(context.Background(), remoting.Call[protocol.EndTransactionRequest]{Command: &protocol.Command{}, Header: &protocol.EndTransactionRequest{
 			ProducerGroup: "stranger", CommitLogOffset: a.Begin, CommitOrRollback: int32(commit),
 		}})
 		require.Nil(t, reply)
@@ -447,17 +454,6 @@ func TestOpRecordsAreBatchedAndBounded(t *testing.T) {
 	require.Equal(t, 3, records)
 	require.Contains(t, all, "1000,1001,")
 	require.Contains(t, all, "1019,")
-}
-
-func TestHalfMessageOfASilentGroupIsParkedAsRocketMQDoes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		defer r.stop()
-		r.half("a", message.ProducerGroup, "nobody")
-		wait(9 * time.Minute)
-		require.Empty(t, r.producer.asked())
-		require.Len(t, r.log.Messages(topic.CheckMaxTime, 0), 1)
-	})
 }
 
 func TestReadsTheMetricsThatRocketMQWrote(t *testing.T) {

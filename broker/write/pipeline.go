@@ -42,10 +42,10 @@ func (e *Error) Unwrap() error { return e.Err }
 
 // ErrUnproved is the cause when the write ended without an error and without an acknowledgement that covers it: a success
 // nobody decided is never answered (D5).
-var ErrUnproved = errors.New("write: no acknowledgement covers the record")
+var ErrUnproved = errors.New("write: record was not acknowledged")
 
 // ErrNoReplica ends a write that should have waited for replicas when there was none to wait for (Config.NoReplica).
-var ErrNoReplica = errors.New("write: no replica is there to wait for")
+var ErrNoReplica = errors.New("write: no replica is available")
 
 // Result is how a write ended. Appended is set from the append on, also with an error; Outcome.Proved then says what holds.
 type Result struct {
@@ -76,6 +76,12 @@ type Request struct {
 	Received time.Time // deadlines count from here; zero: now
 	NoWait   bool      // waitStoreMsgOK=false
 	Staged   bool      // the caller calls Kick once it has no more to submit at hand; not for batches
+	Guard    Guard     // optional
+	Run      *Run      // optional: a closed Run to open; only with Staged, and without NoWait and Guard
+
+	// Background marks a NoWait write whose result no client sees. It waits for no replica, even under early election, so its
+	// writer must not publish progress that depends on it before the CommitLog is confirmed.
+	Background bool
 }
 
 // Done is told how a write ended, exactly once. It must not block, and r is its own only until it returns. g is nil when
@@ -101,7 +107,7 @@ type Masterships interface {
 
 // Config has the deadlines of a write.
 type Config struct {
-	SyncFlushTimeout time.Duration `conf:"syncFlushTimeout,ms" bounds:"1..3600000"` // default 5 s
+	SyncFlushTimeout time.Duration `conf:"syncFlushTimeout,ms" bounds:"1..2147483647"` // default 5 s
 	// NoReplica reports that no replica is within reach. Where it is given a write that needs one ends with ErrNoReplica once
 	// the master has it, as in RocketMQ 4, instead of waiting in vain; nil waits.
 	NoReplica func() bool
@@ -111,7 +117,7 @@ type Config struct {
 type Reloadable struct {
 	// ReplicaTimeout is 2.7 s by default, not RocketMQ's 3 s: its clients give up after 3 s, and would never see the status
 	// of a send that waited so long.
-	ReplicaTimeout time.Duration `conf:"slaveTimeout,ms" bounds:"1..3600000"`
+	ReplicaTimeout time.Duration `conf:"slaveTimeout,ms" bounds:"1..2147483647"`
 }
 
 // DefaultReloadable has RocketMQ's defaults, but for the one that is explained above.
@@ -156,8 +162,9 @@ type op struct {
 	pipeline *Pipeline
 	term     *replication.Term
 	pass     replication.Pass
-	refused  bool // the append was refused by valid, not by the store
-	alone    bool // it needs replicas, and there is none
+	refused  bool  // the append was refused by valid, not by the store
+	alone    bool  // it needs replicas, and there is none
+	end      int64 // of the last record that the acknowledgement must cover
 	allowed  func() error
 	done     Done
 	result   Result
@@ -170,6 +177,14 @@ func (o *op) valid() error {
 	return err
 }
 
+// appendStage is the stage of a failed append.
+func (o *op) appendStage() Stage {
+	if o.refused {
+		return Authority
+	}
+	return Append
+}
+
 // Submit appends in the caller's goroutine and calls done exactly once when the write is decided, here or later. Messages
 // of r are copied by the append. It does not allocate in the steady state.
 func (p *Pipeline) Submit(r Request, done Done) { p.submit(r, done) }
@@ -178,26 +193,15 @@ func (p *Pipeline) Submit(r Request, done Done) { p.submit(r, done) }
 func (p *Pipeline) submit(r Request, done Done) store.Appended {
 	o := p.ops.Get().(*op)
 	o.done = done
-	term, need, stage, err := p.admit(o, r.NoWait)
+	term, need, stage, err := p.admit(o, &r)
 	if err != nil {
 		o.finish(stage, err, nil)
 		return store.Appended{}
 	}
-	switch {
-	case r.Batch != nil:
-		o.result.Appended, err = p.log.AppendBatch(r.Batch, o.allowed)
-	case r.Staged:
-		o.result.Appended, err = p.log.Stage(r.Message, o.allowed)
-	default:
-		o.result.Appended, err = p.log.Append(r.Message, o.allowed)
-	}
+	o.result.Appended, err = p.place(&r, o.allowed)
 	if err != nil {
 		o.result.Appended = store.Appended{}
-		stage = Append
-		if o.refused {
-			stage = Authority
-		}
-		o.finish(stage, err, nil)
+		o.finish(o.appendStage(), err, nil)
 		return store.Appended{}
 	}
 	appended := o.result.Appended // o may be done and reused when the term has it
@@ -206,16 +210,20 @@ func (p *Pipeline) submit(r Request, done Done) store.Appended {
 		received = time.Now()
 	}
 	w := replication.Wait{
-		Pass: o.pass, End: o.result.Appended.End,
+		Pass: o.pass, End: o.result.Appended.End, Need: need,
 		Deadline: received.Add(p.cfg.SyncFlushTimeout), Replicas: received.Add(time.Duration(p.replicas.Load())),
 	}
 	if !r.NoWait {
-		w.Flush, w.Need = term.SyncFlush(), need
+		w.Flush = term.SyncFlush()
 		if o.alone = need.Copies > 1 && p.cfg.NoReplica != nil && p.cfg.NoReplica(); o.alone {
 			w.Need = ha.Need{}
 		}
 	}
-	o.result.Copies = w.Need.Copies
+	o.result.Copies, o.end = w.Need.Copies, w.End
+	if r.Run != nil {
+		r.Run.open(o, w)
+		return appended
+	}
 	term.Submit(w, o)
 	if r.NoWait && term.SyncFlush() {
 		p.log.WriteOut() // the writer may be inside a sync that hangs; this one does not wait for it, as in RocketMQ
@@ -224,8 +232,8 @@ func (p *Pipeline) submit(r Request, done Done) store.Appended {
 }
 
 // admit asks everything that can refuse a write before the append. One that waits for nothing (waitStoreMsgOK=false) does
-// not ask for replicas either, as in RocketMQ.
-func (p *Pipeline) admit(o *op, noWait bool) (*replication.Term, ha.Need, Stage, error) {
+// not ask for replicas either, as in RocketMQ, except under early election.
+func (p *Pipeline) admit(o *op, r *Request) (*replication.Term, ha.Need, Stage, error) {
 	if err := p.log.WriteFailed(); err != nil {
 		return nil, ha.Need{}, Admission, err
 	}
@@ -240,10 +248,13 @@ func (p *Pipeline) admit(o *op, noWait bool) (*replication.Term, ha.Need, Stage,
 		}
 		return nil, ha.Need{}, Authority, err
 	}
-	if noWait {
-		return term, ha.Need{}, "", nil
+	var need ha.Need
+	switch {
+	case !r.NoWait:
+		need, err = term.Need()
+	case !r.Background:
+		need, err = term.NeedNoWait()
 	}
-	need, err := term.Need()
 	if err != nil {
 		return nil, need, Admission, err
 	}
@@ -256,7 +267,7 @@ func (o *op) Decided(outcome replication.Outcome, g *replication.Group) {
 	if o.term.Leased() {
 		o.result.term, o.result.pass = o.term, o.pass
 	}
-	receipt, err := outcome.Receipt(o.result.Appended.Begin, o.result.Appended.End)
+	receipt, err := outcome.Receipt(o.result.Appended.Begin, o.end)
 	switch {
 	case err == nil && receipt.Status() == ha.PutOK && o.alone:
 		o.finish(Replicate, ErrNoReplica, g)
@@ -312,7 +323,7 @@ func (w written) Written(r *Result, _ *replication.Group) { w <- *r }
 // Writable says whether a write would be admitted now, with the reason if not.
 func (p *Pipeline) Writable() *Error {
 	o := p.ops.Get().(*op)
-	_, _, stage, err := p.admit(o, false)
+	_, _, stage, err := p.admit(o, &Request{})
 	*o = op{pipeline: p, allowed: o.allowed}
 	p.ops.Put(o)
 	if err != nil {

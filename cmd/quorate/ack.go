@@ -15,7 +15,7 @@ import (
 )
 
 func newAckCommand() *cobra.Command {
-	cmd := noun("ack", "Acknowledgements", newAckExplain())
+	cmd := noun("ack", "Explain how messages were acknowledged", newAckExplain())
 	addTargetFlag(cmd)
 	return cmd
 }
@@ -33,7 +33,8 @@ func newAckExplain() *cobra.Command {
 	}
 	cmd := &cobra.Command{
 		Use: "explain MSGID|OFFSET", Args: args(1, "MSGID|OFFSET"),
-		Short: "Say how a message was acknowledged: by which policy, who had it then, what that proves",
+		Short:   "Show how a message was acknowledged and which replicas had it",
+		Example: "  quorate ack explain 7F00000100002A9F0000000000000000",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				places, err := locate(ctx, a, args[0], f.topic, f.broker, f.queue)
@@ -41,14 +42,12 @@ func newAckExplain() *cobra.Command {
 					return err
 				}
 				if len(places) > 1 {
-					if err := say(cmd, "%d copies of it are stored: its sender tried again", len(places)); err != nil {
-						return err
-					}
+					note(cmd, "the message is stored %d times because the producer retried", len(places))
 				}
 				for _, p := range places {
 					e, err := a.ExplainAck(ctx, p.addr, p.offset)
 					if admin.Is(err, protocol.RequestCodeNotSupported) {
-						return fmt.Errorf("the broker at %s is not a Quorate broker and keeps no decisions", p.addr)
+						return fmt.Errorf("%s is not a Quorate broker and does not record acknowledgements", p.addr)
 					}
 					if err != nil {
 						return err
@@ -61,9 +60,9 @@ func newAckExplain() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVarP(&f.topic, "topic", "t", "", "topic: an id is then a unique key, an offset with --queue one of that queue")
-	cmd.Flags().Int32VarP(&f.queue, "queue", "q", -1, "queue of the topic that OFFSET is of; else OFFSET is physical")
-	cmd.Flags().StringVarP(&f.broker, "broker", "b", "", "name or address of the broker, where there are several")
+	cmd.Flags().StringVarP(&f.topic, "topic", "t", "", "topic; required for a unique key or with --queue")
+	cmd.Flags().Int32VarP(&f.queue, "queue", "q", -1, "treat OFFSET as an offset in this queue, not in the CommitLog")
+	cmd.Flags().StringVarP(&f.broker, "broker", "b", "", "broker name or address, if there are several")
 	return cmd
 }
 
@@ -93,7 +92,7 @@ func locate(ctx context.Context, a *admin.Client, id, topic, broker string, queu
 	if topic == "" {
 		host, offset, err := message.ParseOffsetID(id)
 		if err != nil {
-			return nil, usagef("%q is neither a physical offset nor an offset id; a unique key needs --topic", id)
+			return nil, usagef("%q is neither a CommitLog offset nor an offset id; a unique key needs --topic", id)
 		}
 		return []place{{host.String(), offset}}, nil
 	}
@@ -111,17 +110,17 @@ func locate(ctx context.Context, a *admin.Client, id, topic, broker string, queu
 			places = append(places, place{host.String(), offset})
 			continue
 		}
-		addrs, err := chosen(ctx, a, "", m.Queue.BrokerName)
+		addr, err := masterOf(ctx, a, m.Queue.BrokerName)
 		if err != nil {
 			return nil, err
 		}
-		places = append(places, place{addrs[0], m.PhysicalOffset})
+		places = append(places, place{addr, m.PhysicalOffset})
 	}
 	return places, nil
 }
 
 func showAck(cmd *cobra.Command, e protocol.AckExplanation) error {
-	if format, err := cmd.Flags().GetString("output"); err == nil && format == "json" {
+	if wantsJSON(cmd) {
 		return printJSON(cmd.OutOrStdout(), e)
 	}
 	var b strings.Builder
@@ -144,7 +143,7 @@ func showAck(cmd *cobra.Command, e protocol.AckExplanation) error {
 	for i, v := range e.Events {
 		head := "           "
 		if i == 0 {
-			head = "about then "
+			head = "events     "
 		}
 		fmt.Fprintf(&b, "%s%s\n", head, eventText(v))
 	}
@@ -166,16 +165,16 @@ func showDecision(b *strings.Builder, e protocol.AckExplanation) {
 		fmt.Fprintf(b, ", counting what replicas %s", map[string]string{"durable": "fsynced", "received": "received"}[e.AckBy])
 	}
 	if e.Flush {
-		b.WriteString("; the master's fsync was waited for")
+		b.WriteString("; waited for the master's fsync")
 	}
 	if e.Degraded {
 		fmt.Fprintf(b, "; DEGRADED, %d were in sync", e.InSync)
 	}
-	fmt.Fprintf(b, "\nlabel      durability %s: %d fsynced it, %d held it\n", e.Label, e.Proved, e.Held)
+	fmt.Fprintf(b, "\nlabel      durability %s: flushed by %d, received by %d\n", e.Label, e.Proved, e.Held)
 	if e.Decision != "exact" {
 		return
 	}
-	fmt.Fprintf(b, "set        %s\n", joinIDs(e.Set))
+	fmt.Fprintf(b, "in sync    %s\n", joinIDs(e.Set))
 	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "then       REPLICA\tRECEIVED\tFLUSHED\tHAD IT")
 	fmt.Fprintf(t, "           master\t%d\t%d\t%s\n", e.Written, e.Durable, yesNo(e.Written >= e.End))

@@ -11,9 +11,11 @@ import (
 
 func newAdminCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "admin COMMAND …", Short: "mqadmin's commands with mqadmin's options and columns",
+		Use: "admin COMMAND …", Short: "Run RocketMQ mqadmin commands, with the same options and output",
 		// Java's options are not cobra's: -topic is one option there and three here.
 		DisableFlagParsing: true,
+		ValidArgsFunction:  completeAdmin,
+		Example:            "  quorate admin clusterList -n 127.0.0.1:9876\n  quorate admin help updateTopic",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var used target
 			logger := clientLoggerOf(cmd, slices.Contains(args, "--verbose"))
@@ -24,8 +26,8 @@ func newAdminCommand() *cobra.Command {
 					return mqadmin.Target{}, err
 				}
 				used = t
-				secure, err := clientTLS("")
-				return mqadmin.Target{NameServers: t.addrs, TLS: secure}, err
+				c, err := connectionOf(cmd)
+				return mqadmin.Target{NameServers: t.addrs, TLS: c.TLS, Credentials: c.Credentials, Progress: newProgress(cmd, "exporting", "brokers")}, err
 			})
 			switch {
 			case errors.Is(err, mqadmin.ErrUsage), errors.Is(err, mqadmin.ErrUnserved):

@@ -29,7 +29,7 @@ func (o *benchOutput) choose(cmd *cobra.Command) error {
 	}
 	o.json, o.csv = o.json || format == "json", o.csv || format == "csv"
 	if format != "table" && format != "json" && format != "csv" {
-		return usagef("output format %q: it is table, json or csv", format)
+		return usagef("unknown output format %q: use table, json or csv", format)
 	}
 	return nil
 }
@@ -43,25 +43,25 @@ var scriptOptions = []struct{ short, long, instead string }{
 	{"s", "messageSize", ""},
 	{"b", "batchSize", ""},
 	{"k", "keyEnable", ""},
-	{"p", "propertySize", "--group takes the whole name of the group"}, // as a consumer's option it numbers the group
+	{"p", "propertySize", "give the full group name with --group"}, // as a consumer's option it numbers the group
 	{"l", "tagCount", ""},
 	{"q", "messageQuantity", ""},
 	{"d", "delayEnable", ""},
-	{"e", "delayLevel", "--expression takes the tags themselves, not a file of them"},
+	{"e", "delayLevel", "give the tags with --expression; files are not supported"},
 	{"g", "group", ""},
-	{"f", "filterType", "--expression takes tags; there is no other filter"},
-	{"r", "failRate", "messages are pulled, and none is given back; leave it out"},
-	{"y", "asyncEnable", "no request waits for the one before; --in-flight says how many are at work at once"},
+	{"f", "filterType", "use --expression for tags or --sql for SQL92"},
+	{"r", "failRate", "consumption failures are not simulated; omit this option"},
+	{"y", "asyncEnable", "requests are always asynchronous; set the concurrency with --in-flight"},
 	{"ri", "reportInterval", "--interval is the time between progress lines, such as 10s"},
-	{"m", "msgTraceEnable", "there are no traces of this load; leave it out"},
-	{"a", "aclEnable", "requests are not signed; leave it out"},
-	{"ak", "accessKey", "requests are not signed; leave it out"},
-	{"sk", "secretKey", "requests are not signed; leave it out"},
-	{"c", "compressEnable", "bodies are not compressed; leave it out"},
-	{"ct", "compressType", "bodies are not compressed; leave it out"},
-	{"cl", "compressLevel", "bodies are not compressed; leave it out"},
-	{"ch", "compressOverHowMuch", "bodies are not compressed; leave it out"},
+	{"m", "msgTraceEnable", "tracing is not supported; omit this option"},
+	{"c", "compressEnable", "bodies are not compressed; omit this option"},
+	{"ct", "compressType", "bodies are not compressed; omit this option"},
+	{"cl", "compressLevel", "bodies are not compressed; omit this option"},
+	{"ch", "compressOverHowMuch", "bodies are not compressed; omit this option"},
 }
+
+// benchOptions are the scripts' two-letter options, which pflag would read as an option and its value.
+var benchOptions = map[string]string{"-ak": "--accessKey", "-sk": "--secretKey"}
 
 // scriptName is the flag here that a long name of the scripts means.
 func scriptName(f *pflag.FlagSet, name string) pflag.NormalizedName {
@@ -79,11 +79,11 @@ func scriptName(f *pflag.FlagSet, name string) pflag.NormalizedName {
 func takesValue(f *pflag.FlagSet, name string) { f.Lookup(name).NoOptDefVal = "" }
 
 func newBenchCommand() *cobra.Command {
-	cmd := noun("bench", "Load a broker and measure rate, latency, CPU and memory", newBenchProduce(), newBenchConsume())
-	cmd.Long = `Load a broker and measure rate, latency, CPU and memory.
+	cmd := noun("bench", "Measure a broker's throughput, latency, CPU and memory", newBenchProduce(), newBenchConsume(), newBenchPop())
+	cmd.Long = `Measure a broker's throughput, latency, CPU and memory.
 
-Command lines of RocketMQ's producer.sh, batchproducer.sh and consumer.sh work here, by letter and by name, and of options that
-have no meaning here an error says what to give instead.`
+The options of RocketMQ's producer.sh, batchproducer.sh and consumer.sh are accepted.
+For an unsupported option, the error names the alternative.`
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 			name := cmp.Or(unknown.GetSpecifiedShortnames(), unknown.GetSpecifiedName())
@@ -96,24 +96,28 @@ have no meaning here an error says what to give instead.`
 		return cmd.Root().FlagErrorFunc()(cmd, err)
 	})
 	addTargetFlag(cmd)
-	cmd.PersistentFlags().Lookup("output").Usage = "table, json or csv"
+	cmd.PersistentFlags().StringP("output", "o", "table", "output format: table, json or csv")
 	return cmd
 }
 
 func addBenchFlags(f *pflag.FlagSet, c *bench.Config, o *benchOutput) {
-	f.StringVarP(&c.Topic, "topic", "t", c.Topic, "topic, or prefix of --topics")
+	f.StringVarP(&c.Topic, "topic", "t", c.Topic, "topic, or prefix of --topics; BenchmarkGRPC with --grpc")
 	f.IntVar(&c.Topics, "topics", c.Topics, "topics")
 	f.IntVar(&c.Queues, "queues", c.Queues, "queues per topic and broker")
-	f.DurationVar(&c.Duration, "duration", c.Duration, "how long; with --count no limit unless it is given")
-	f.DurationVar(&c.WarmUp, "warm-up", c.WarmUp, "load before the clock runs")
-	f.Int64VarP(&c.Messages, "count", "q", c.Messages, "stop after so many messages, failed ones too; 0 goes by time alone")
+	f.DurationVar(&c.Duration, "duration", c.Duration, "run time; unlimited by default if --count is given")
+	f.DurationVar(&c.WarmUp, "warm-up", c.WarmUp, "time under load before measuring starts")
+	f.Int64VarP(&c.Messages, "count", "q", c.Messages, "stop after this many messages, including failed ones; 0 is unlimited")
 	f.StringSliceVar(&c.Brokers, "broker", nil, "broker addresses, instead of asking a NameServer")
 	f.DurationVar(&c.Interval, "interval", c.Interval, "time between progress lines")
-	f.IntVar(&c.TargetPID, "pid", 0, "process whose CPU and memory are reported; default: who listens at the broker's port here")
+	f.IntVar(&c.TargetPID, "pid", 0, "process whose CPU and memory are reported (default: the local process on the broker's port)")
 	f.StringVar(&o.serialization, "serialization", "rocketmq", "header encoding: rocketmq or json")
 	f.BoolVar(&o.json, "json", false, "print the result as JSON")
 	f.BoolVar(&o.csv, "csv", false, "print the result as CSV")
 	f.BoolVar(&o.quiet, "quiet", false, "no progress lines")
+	f.BoolP("aclEnable", "a", false, "`true|false`: require credentials, or send none (default: use them if given)")
+	takesValue(f, "aclEnable")
+	f.String("accessKey", "", "also -ak: the user")
+	f.String("secretKey", "", "also -sk: its password, visible to other local users; prefer --credentials")
 }
 
 func newBenchProduce() *cobra.Command {
@@ -122,14 +126,18 @@ func newBenchProduce() *cobra.Command {
 	var delay bool
 	var level int
 	cmd := &cobra.Command{
-		Use: "produce", Aliases: []string{"send"}, Short: "Send messages", Args: args(0, ""),
+		Use: "produce", Aliases: []string{"send"}, Short: "Measure sending", Args: args(0, ""),
+		Example: "  quorate bench produce --topic load --size 1024 --duration 30s\n  quorate bench produce --grpc 127.0.0.1:8081",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if delay {
 				c.DelayLevel = level
 			} else if cmd.Flags().Changed("delay-level") && !cmd.Flags().Changed("delay") {
-				return usagef("--delay-level %d delays nothing without --delay true", level)
+				return usagef("--delay-level %d requires --delay true", level)
 			}
 			return runBench(cmd, &c.Config, &o, c.Validate, func(ctx context.Context, progress func(bench.Progress)) (bench.Result, error) {
+				if grpcFlag(cmd) != "" {
+					return benchGRPC(ctx, cmd, c, progress, bench.GRPC.Produce)
+				}
 				r, _, err := bench.Produce(ctx, c, progress)
 				return r, err
 			})
@@ -137,20 +145,22 @@ func newBenchProduce() *cobra.Command {
 	}
 	f := cmd.Flags()
 	addBenchFlags(f, &c.Config, &o)
+	addGRPCFlag(cmd, "send to this gRPC endpoint instead of using the remoting protocol")
 	f.IntVar(&c.Connections, "connections", c.Connections, "connections")
-	f.IntVarP(&c.InFlight, "in-flight", "w", c.InFlight, "requests at work at once per connection")
+	f.IntVarP(&c.InFlight, "in-flight", "w", c.InFlight, "requests in flight per connection")
 	f.IntVarP(&c.BodyBytes, "size", "s", c.BodyBytes, "body bytes")
 	f.IntVarP(&c.Batch, "batch", "b", c.Batch, "messages per request")
-	f.Float64Var(&c.Rate, "rate", c.Rate, "messages a second over all connections; 0 is as fast as answers come")
+	f.Float64Var(&c.Rate, "rate", c.Rate, "total messages per second; 0 is unlimited")
 	f.BoolVarP(&c.Keys, "keys", "k", c.Keys, "`true|false`: give each message a key")
 	takesValue(f, "keys")
-	f.IntVarP(&c.Tags, "tags", "l", c.Tags, "so many tags in turn")
+	f.IntVarP(&c.Tags, "tags", "l", c.Tags, "number of tags to rotate through")
 	f.IntVarP(&c.PropertyBytes, "property-size", "p", c.PropertyBytes, "bytes of one user property")
 	f.BoolVarP(&delay, "delay", "d", false, "`true|false`: delay each message by --delay-level")
 	takesValue(f, "delay")
 	f.IntVarP(&level, "delay-level", "e", 1, "delay level of --delay")
-	f.BoolVar(&c.Oneway, "oneway", c.Oneway, "ask for no answers")
-	f.BoolVar(&c.NoWait, "no-wait", c.NoWait, "do not wait for disk and replicas, also where the broker's flushDiskType is SYNC_FLUSH")
+	f.DurationVar(&c.Timer, "timer", 0, "send timer messages with this delay; a concurrent bench consume reports their lateness")
+	f.BoolVar(&c.Oneway, "oneway", c.Oneway, "send one-way requests, without responses")
+	f.BoolVar(&c.NoWait, "no-wait", c.NoWait, "do not wait for disk or replicas, even with flushDiskType=SYNC_FLUSH")
 	f.StringVarP(&c.Group, "group", "g", c.Group, "producer group")
 	f.SetNormalizeFunc(scriptName)
 	return cmd
@@ -160,9 +170,13 @@ func newBenchConsume() *cobra.Command {
 	c := bench.DefaultConsumeConfig()
 	var o benchOutput
 	cmd := &cobra.Command{
-		Use: "consume", Aliases: []string{"pull"}, Short: "Pull messages", Args: args(0, ""),
+		Use: "consume", Aliases: []string{"pull"}, Short: "Measure pulling", Args: args(0, ""),
+		Example: "  quorate bench consume --topic load --duration 30s",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runBench(cmd, &c.Config, &o, c.Validate, func(ctx context.Context, progress func(bench.Progress)) (bench.Result, error) {
+				if grpcFlag(cmd) != "" {
+					return benchGRPC(ctx, cmd, c, progress, bench.GRPC.Consume)
+				}
 				r, _, err := bench.Consume(ctx, c, progress)
 				return r, err
 			})
@@ -171,13 +185,45 @@ func newBenchConsume() *cobra.Command {
 	f := cmd.Flags()
 	addBenchFlags(f, &c.Config, &o)
 	f.IntVarP(&c.Connections, "connections", "w", c.Connections, "connections, each with its share of the queues and one pull at a time")
-	f.IntVarP(&c.MaxMessages, "batch", "b", c.MaxMessages, "messages per pull")
-	f.StringVar(&c.Expression, "expression", c.Expression, "tags: a || b")
-	f.BoolVar(&c.FromEnd, "from-end", c.FromEnd, "start behind what is there")
-	f.DurationVar(&c.Hold, "hold", c.Hold, "how long the broker may hold a pull that finds nothing")
+	addGRPCFlag(cmd, "receive and acknowledge at this gRPC endpoint instead of pulling")
 	f.BoolVar(&c.Repeat, "repeat", c.Repeat, "start again at the first message after the last")
+	addConsumerFlags(f, &c)
+	return cmd
+}
+
+func addConsumerFlags(f *pflag.FlagSet, c *bench.ConsumeConfig) {
+	f.IntVarP(&c.MaxMessages, "batch", "b", c.MaxMessages, "messages per request")
+	f.StringVar(&c.Expression, "expression", c.Expression, "tags: a || b")
+	f.StringVar(&c.SQL, "sql", "", "SQL92 filter, such as \"TAGS = 'tag0'\"")
+	f.BoolVar(&c.FromEnd, "from-end", c.FromEnd, "start after the existing messages")
+	f.DurationVar(&c.Hold, "hold", c.Hold, "long-poll timeout")
 	f.StringVarP(&c.Group, "group", "g", c.Group, "consumer group")
 	f.SetNormalizeFunc(scriptName)
+}
+
+func newBenchPop() *cobra.Command {
+	c := bench.DefaultPopConfig()
+	var o benchOutput
+	cmd := &cobra.Command{
+		Use: "pop", Short: "Measure POP consumption, with one acknowledgement per message", Args: args(0, ""),
+		Example: "  quorate bench pop --topic load -w 4\n  quorate bench pop --topic load --group late --redeliver --invisible 2s",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("serialization") && o.serialization != "json" {
+				return usagef("bench pop always sends JSON headers; omit --serialization")
+			}
+			return runBench(cmd, &c.Config, &o, c.Validate, func(ctx context.Context, progress func(bench.Progress)) (bench.Result, error) {
+				r, _, err := bench.Pop(ctx, c, progress)
+				return r, err
+			})
+		},
+	}
+	f := cmd.Flags()
+	addBenchFlags(f, &c.Config, &o)
+	f.Lookup("serialization").Hidden, f.Lookup("broker").Hidden = true, true
+	f.IntVarP(&c.Connections, "connections", "w", c.Connections, "connections, each with one pop at a time; at least one per topic and broker")
+	f.DurationVar(&c.Invisible, "invisible", c.Invisible, "invisible time")
+	f.BoolVar(&c.Redeliver, "redeliver", false, "acknowledge only redeliveries, and report their lateness")
+	addConsumerFlags(f, &c.ConsumeConfig)
 	return cmd
 }
 
@@ -186,11 +232,18 @@ func runBench(cmd *cobra.Command, c *bench.Config, o *benchOutput, validate func
 	if err != nil {
 		return err
 	}
-	if secure, err := clientTLSOf(cmd); err != nil || secure != nil {
-		return cmp.Or(err, usagef("bench connects in plaintext only: no --tls-config, no %s", tlsEnvironment))
+	connection, err := connectionOf(cmd)
+	if err != nil {
+		return err
+	}
+	if c.TLS, c.Credentials = connection.TLS, connection.Credentials; c.Credentials == nil && optionalFlag(cmd, "aclEnable") == "true" {
+		return usagef("-a true needs credentials; give -ak and -sk, or --credentials FILE")
 	}
 	if err := o.choose(cmd); err != nil {
 		return err
+	}
+	if grpcFlag(cmd) != "" && !cmd.Flags().Changed("topic") {
+		c.Topic = "BenchmarkGRPC" // the usual default is a system topic, which gRPC clients may not use
 	}
 	if len(c.Brokers) == 0 {
 		c.NameServers = t.addrs
@@ -201,7 +254,7 @@ func runBench(cmd *cobra.Command, c *bench.Config, o *benchOutput, validate func
 	case "json":
 		c.Serialization = protocol.JSON
 	default:
-		return usagef("serialization %q: it is rocketmq or json", o.serialization)
+		return usagef("unknown serialization %q: use rocketmq or json", o.serialization)
 	}
 	if c.Messages > 0 && !cmd.Flags().Changed("duration") {
 		c.Duration = math.MaxInt64
@@ -210,7 +263,7 @@ func runBench(cmd *cobra.Command, c *bench.Config, o *benchOutput, validate func
 		return &usageError{err}
 	}
 	progress := func(p bench.Progress) {
-		fmt.Fprintln(cmd.ErrOrStderr(), p)
+		note(cmd, "%s", p)
 	}
 	if o.quiet {
 		progress = nil

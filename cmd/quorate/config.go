@@ -1,12 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"log/slog"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -14,105 +14,118 @@ import (
 	"github.com/quorate/quorate/controller"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/javaconf"
 	"github.com/quorate/quorate/internal/javakeys"
 	"github.com/quorate/quorate/namesrv"
+	"github.com/quorate/quorate/proxy"
 	"github.com/quorate/quorate/remoting"
 )
 
 func newConfigCommand() *cobra.Command {
-	return noun("config", "Configuration files: check, show, explain", newConfigLint(), newConfigShow(), newConfigExplain())
+	return noun("config", "Check, show and explain configuration", newConfigLint(), newConfigShow(), newConfigExplain(), newConfigReference())
 }
 
-// readBroker reads a broker's file.
-func readBroker(file string) (embed.Broker, error) {
-	v, err := (&roleFlags{file: file}).read(nil)
-	if err != nil {
-		return embed.Broker{}, err
-	}
-	return brokerOf(newSettings(v)), nil
-}
-
-func brokerOf(s settings) embed.Broker {
-	return embed.Broker{Port: -1, Settings: s.values, Origins: s.origins}
-}
-
-// server is what reads a configuration file: embed.Broker, embed.NameServer or embed.Controller.
+// server is what reads a configuration file: embed.Broker, embed.NameServer, embed.Controller or embed.Proxy.
 type server interface {
 	Lint() (embed.Lint, error)
+	Upgrade() ([]embed.Advice, error)
 	PrintConfig(w io.Writer, important bool, logger *slog.Logger) error
 }
 
-// readServer reads a file for a role, "" being the one that the file's keys are of, and says which one that is.
-func readServer(role, file string) (server, string, error) {
-	v, err := (&roleFlags{file: file}).read(nil)
-	if err != nil {
-		return nil, role, err
+// readServer loads a file for a role; an empty role is inferred from the keys.
+func readServer(role, file string) (server, loaded, error) {
+	if role != "" && keysOfRole(role).role == "" {
+		return nil, loaded{}, usagef("--role %q: must be broker, namesrv, controller or proxy", role)
 	}
-	if role == "" {
-		role = roleOf(v)
-	}
-	s := newSettings(v)
-	switch role {
-	case "broker":
-		return brokerOf(s), role, nil
+	l, err := loadFile(role, file)
+	s := newSettings(l.values)
+	switch l.role {
 	case "namesrv":
-		return embed.NameServer{Settings: s.values, Origins: s.origins}, role, nil
+		return embed.NameServer{Settings: s.values, Origins: s.origins}, l, err
+	case "proxy":
+		return embed.Proxy{Settings: s.values, Origins: s.origins, GRPC: defaultGRPC()}, l, err
 	case "controller":
-		return embed.Controller{Settings: s.values, Origins: s.origins}, role, nil
+		return embed.Controller{Settings: s.values, Origins: s.origins}, l, err
 	}
-	return nil, role, usagef("--role %q: it is broker, namesrv or controller", role)
+	return embed.Broker{Port: -1, Settings: s.values, Origins: s.origins}, l, err
 }
 
 func addRoleFlag(cmd *cobra.Command, role *string) {
-	cmd.Flags().StringVar(role, "role", "", "broker, namesrv or controller: whose file it is; without it the keys tell")
+	cmd.Flags().StringVar(role, "role", "", "server that reads the file: broker, namesrv, controller or proxy (default: inferred from the keys)")
+	roles := cobra.FixedCompletions([]string{"broker", "namesrv", "controller", "proxy"}, cobra.ShellCompDirectiveNoFileComp)
+	_ = cmd.RegisterFlagCompletionFunc("role", roles) // fails only for an undefined flag
+}
+
+// lintReport is the result of config lint.
+type lintReport struct {
+	File string `json:"file"`
+	// Kind is a role, or "metadata".
+	Kind     string   `json:"kind"`
+	OK       bool     `json:"ok"`
+	Problems []string `json:"problems"`
+	Notes    []string `json:"notes"`
+	// Readings are the details of the problems that concern the reading of a value.
+	Readings []javaconf.Warning `json:"readings"`
 }
 
 func newConfigLint() *cobra.Command {
 	var role string
 	cmd := &cobra.Command{
-		Use: "lint FILE", Short: "Check a server's configuration file: what is refused, unknown, given twice or without effect", Args: args(1, "FILE"),
+		Use: "lint FILE", Short: "Check a configuration file or a JSON metadata file", Args: args(1, "FILE"),
+		Long: "Reports unknown, repeated and ignored keys, values that RocketMQ reads differently, and replication settings that\n" +
+			"contradict each other. Exits with 0 for a clean file, 1 if there are warnings, and 2 if the server would reject the file.",
+		Example: "  quorate config lint conf/broker.conf\n  quorate config lint store/config/topics.json -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s, as, err := readServer(role, args[0])
-			if err != nil {
-				return err
+			r := lintReport{File: args[0], Problems: []string{}, Notes: []string{}, Readings: []javaconf.Warning{}}
+			err := r.lint(role)
+			r.OK = err == nil && len(r.Problems) == 0
+			if err == nil && !r.OK {
+				err = errReported
 			}
-			repeated, err := repeatedKeys(args[0])
-			if err != nil {
-				return err
+			if wantsJSON(cmd) {
+				return cmp.Or(printJSON(cmd.OutOrStdout(), r), err)
 			}
-			lint, err := s.Lint()
-			problems, notes := append(repeated, lint.Problems...), lint.Notes
-			if as != "broker" {
-				notes = append(notes, fmt.Sprintf("read as the file of a %s (--role broker, namesrv or controller says whose it is)", titleOf(as)))
-			}
-			if sayErr := sayLines(cmd, problems); sayErr != nil {
-				return sayErr
-			}
-			if err != nil {
-				return configError(err)
-			}
-			if b, ok := s.(embed.Broker); ok {
-				promise, err := b.Promise()
-				if err != nil {
-					return configError(err)
-				}
-				notes = append(notes, promise)
-			}
-			if err := sayLines(cmd, notes); err != nil {
-				return err
-			}
-			if len(problems) > 0 {
-				return errReported
-			}
-			return nil
+			return cmp.Or(sayLines(cmd, slices.Concat(r.Problems, r.Notes)), err)
 		},
 	}
 	addRoleFlag(cmd, &role)
 	return cmd
 }
 
+func (r *lintReport) lint(role string) error {
+	if isMetadataFile(r.File) && !isProxyJSON(role, r.File) {
+		return r.lintMetadata()
+	}
+	s, l, err := readServer(role, r.File)
+	r.Kind, r.Readings = l.role, append(r.Readings, l.warnings...)
+	for _, w := range l.warnings {
+		r.Problems = append(r.Problems, w.String())
+	}
+	if err != nil {
+		return err
+	}
+	repeated, err := repeatedKeys(r.File)
+	if err != nil {
+		return err
+	}
+	lint, err := s.Lint()
+	r.Problems = append(append(r.Problems, repeated...), lint.Problems...)
+	if err != nil {
+		return configError(err)
+	}
+	last := fmt.Sprintf("read as the file of a %s (use --role to override)", keysOfRole(l.role).title)
+	if b, ok := s.(embed.Broker); ok {
+		last, err = b.Promise()
+	}
+	r.Notes = append(append(r.Notes, lint.Notes...), last)
+	return configError(err)
+}
+
 // repeatedKeys says which keys a file gives more than once: only the last counts, and who reads the first is misled.
 func repeatedKeys(file string) ([]string, error) {
+	if isProxyJSON("proxy", file) {
+		return nil, nil
+	}
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
@@ -136,39 +149,24 @@ func sayLines(cmd *cobra.Command, lines []string) error {
 func newConfigShow() *cobra.Command {
 	var role string
 	cmd := &cobra.Command{
-		Use: "show [FILE]", Short: "Show the configuration that a server would run with", Args: cobra.MaximumNArgs(1),
+		Use: "show [FILE]", Short: "Print the effective configuration of a server", Args: cobra.MaximumNArgs(1),
+		Example: "  quorate config show conf/broker.conf\n  quorate config show --role namesrv -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file := ""
 			if len(args) == 1 {
 				file = args[0]
 			}
-			s, _, err := readServer(role, file)
+			s, l, err := readServer(role, file)
 			if err != nil {
 				return err
 			}
-			return configError(s.PrintConfig(cmd.OutOrStdout(), false, slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))))
+			logger := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
+			javaconf.Log(logger, l.warnings)
+			return configError(printProperties(cmd, func(w io.Writer) error { return s.PrintConfig(w, false, logger) }))
 		},
 	}
 	addRoleFlag(cmd, &role)
 	return cmd
-}
-
-func newConfigExplain() *cobra.Command {
-	return &cobra.Command{
-		Use: "explain KEY", Short: "Say what a key takes, its default, or why it does nothing", Args: args(1, "KEY"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			lines := explainKey(args[0])
-			if len(lines) > 0 {
-				return say(cmd, "%s", strings.Join(lines, "\n"))
-			}
-			b, n, c, tls := broker.DefaultConfig(), namesrv.DefaultConfig(), controller.DefaultConfig(), remoting.DefaultTLSSettings()
-			report, err := conf.Bind(conf.Values{args[0]: {Origin: "argument"}}, javakeys.Broker(), &b, &n, &c, &tls)
-			if err == nil {
-				err = usagef("%s", strings.Join(report.Messages(), "; "))
-			}
-			return err
-		},
-	}
 }
 
 // keysOf are the keys that a role's server knows: those it binds, and those without effect with the reason.
@@ -176,14 +174,19 @@ type keysOf struct {
 	role, title string
 	fields      []conf.Field
 	unused      map[string]string
+	java        map[string]string // RocketMQ's defaults
+	reloadable  map[string]bool
 }
 
 func keysByRole() []keysOf {
 	b, n, c, tls := broker.DefaultConfig(), namesrv.DefaultConfig(), controller.DefaultConfig(), remoting.DefaultTLSSettings()
+	grpcOn, grpcOff := proxy.DefaultGRPCConfig(), proxy.DefaultGRPCConfig()
+	grpcOff.Port = 0
 	return []keysOf{
-		{"broker", "broker", conf.Fields(&b, &tls), javakeys.Broker()},
-		{"namesrv", "NameServer", conf.Fields(&n, &tls), namesrv.UnusedKeys},
-		{"controller", "Controller", conf.Fields(&c, &tls), controller.UnusedKeys},
+		{"broker", "broker", conf.Fields(&b, &tls, &grpcOff), javakeys.Broker(), javakeys.BrokerDefaults(), keySet(&b.Live)},
+		{"namesrv", "NameServer", conf.Fields(&n, &tls), namesrv.UnusedKeys, javakeys.NamesrvDefaults(), keySet(&n.Reloadable)},
+		{"controller", "Controller", conf.Fields(&c, &tls), controller.UnusedKeys, javakeys.ControllerDefaults(), keySet(&c.Reloadable)},
+		{"proxy", "proxy", conf.Fields(new(proxy.DefaultConfig()), &tls, &grpcOn), javakeys.Proxy(), javakeys.ProxyDefaults(), nil},
 	}
 }
 
@@ -195,20 +198,29 @@ func (k keysOf) field(key string) (conf.Field, bool) {
 	return k.fields[i], true
 }
 
-func titleOf(role string) string {
+// keysOfRole returns the zero value for an unknown role.
+func keysOfRole(role string) keysOf {
 	for _, k := range keysByRole() {
 		if k.role == role {
-			return k.title
+			return k
 		}
 	}
-	return role
+	return keysOf{}
+}
+
+func keySet(config any) map[string]bool {
+	keys := map[string]bool{}
+	for _, f := range conf.Fields(config) {
+		keys[f.Key] = true
+	}
+	return keys
 }
 
 // roleOf is the role that knows most of the keys, the broker's where several know as many. A key that has an effect counts
 // double: RocketMQ's servers share keys that some of them do nothing with. A NameServer's file that asks for a Controller
 // beside it has that one's keys too.
 func roleOf(v conf.Values) string {
-	if strings.EqualFold(v["enableControllerInNamesrv"].Text, "true") {
+	if on, _ := javaconf.Boolean(v["enableControllerInNamesrv"].Text); on {
 		return "namesrv"
 	}
 	best, most := "", -1
@@ -226,18 +238,4 @@ func roleOf(v conf.Values) string {
 		}
 	}
 	return best
-}
-
-// explainKey says what each server makes of a key.
-func explainKey(key string) []string {
-	var lines []string
-	for _, k := range keysByRole() {
-		if f, ok := k.field(key); ok {
-			lines = append(lines, fmt.Sprintf("%s (%s): takes %s; default %q", key, k.title, f.Takes(), f.Text()))
-		}
-		if reason, ok := k.unused[key]; ok {
-			lines = append(lines, fmt.Sprintf("%s (%s): has no effect: %s", key, k.title, reason))
-		}
-	}
-	return lines
 }

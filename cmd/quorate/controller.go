@@ -1,8 +1,8 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,18 +14,19 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/oserr"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
 
 // newControllersCommand has what operators do to Controllers; newControllerCommand runs one.
 func newControllersCommand() *cobra.Command {
-	cmd := noun("controllers", "Controllers: who takes part, who leads, which elections wait for whom",
-		newControllersStatus(), newControllersChange("add", "ID RAFT-ADDRESS", "Take a Controller in, without a vote", 2),
-		newControllersChange("promote", "ID", "Give a Controller that has caught up a vote", 1),
+	cmd := noun("controllers", "Show and change Controller membership",
+		newControllersStatus(), newControllersChange("add", "ID RAFT-ADDRESS", "Add a Controller as a non-voter", 2),
+		newControllersChange("promote", "ID", "Make a Controller a voter once it has caught up", 1),
 		newControllersChange("remove", "ID", "Remove a Controller", 1), newControllersRecover())
 	addTargetFlag(cmd)
-	cmd.PersistentFlags().StringP("controller", "a", controllerDefault, "address of a Controller; of the leader to change something")
+	cmd.PersistentFlags().StringP("controller", "a", controllerDefault, "Controller addresses, separated by ';'; if omitted, they are also looked up through the brokers")
 	return cmd
 }
 
@@ -33,35 +34,100 @@ const controllerDefault = "127.0.0.1:9877"
 
 func newControllersStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show configured, committed and reachable Controllers, and the broker groups", Args: args(0, ""),
+		Use: "status", Short: "Show the Controllers, their leader and the replica groups", Args: args(0, ""),
+		Example: "  quorate controllers status -n 127.0.0.1:9876\n  quorate controllers status -a '127.0.0.1:9877;127.0.0.1:9878'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			addr, err := cmd.Flags().GetString("controller")
-			if err != nil {
-				return err
-			}
-			output, err := cmd.Flags().GetString("output")
-			if err != nil {
-				return err
-			}
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				s, err := a.ControllerState(ctx, addr)
+				set, asked, err := findControllers(ctx, cmd, a)
+				if err != nil {
+					return err
+				}
+				s, err := a.ControllerState(ctx, asked)
 				if err != nil {
 					return noController(err)
 				}
-				if output == "json" {
-					return json.NewEncoder(cmd.OutOrStdout()).Encode(s)
+				if set.Err != nil {
+					note(cmd, "warning: cannot list the brokers: %v", set.Err)
 				}
-				return showControllers(cmd.OutOrStdout(), s)
+				members := controlledBrokers(set)
+				addVersions(ctx, a, members)
+				return printControllers(cmd, controllersReport{s, set.Leader, members})
 			})
 		},
 	}
 }
 
+// findControllers queries the Controllers of -a and returns the first that responded. Without -a it tries the default address
+// and then asks the brokers; an explicit -n asks the brokers first.
+func findControllers(ctx context.Context, cmd *cobra.Command, a *admin.Client) (set admin.ControllerSet, first string, err error) {
+	given, namesrv := cmd.Flags().Changed("controller"), cmd.Flags().Changed("namesrv")
+	if given || !namesrv {
+		set = a.Controllers(ctx, admin.SplitAddresses(cmd.Flag("controller").Value.String()))
+	}
+	if !given && firstReachable(set) == "" {
+		switch t, err := a.Topology(ctx); {
+		case err == nil && len(t.Controllers) > 1:
+			return set, "", usagef("the brokers use %d Controller groups; choose one with -a", len(t.Controllers))
+		case err == nil && len(t.Controllers) == 1:
+			set = t.Controllers[0]
+		case namesrv:
+			note(cmd, "warning: found no Controllers through the NameServer; trying %s", controllerDefault)
+			set = a.Controllers(ctx, []string{controllerDefault})
+		}
+	}
+	if first = firstReachable(set); first == "" {
+		return set, "", noController(set.Err)
+	}
+	return set, first, nil
+}
+
+func firstReachable(set admin.ControllerSet) string {
+	for _, n := range set.Nodes {
+		if n.Err == nil {
+			return n.Addr
+		}
+	}
+	return ""
+}
+
+func controlledBrokers(set admin.ControllerSet) []brokerIdentity {
+	all := []brokerIdentity{}
+	for name, info := range set.Replicas {
+		for _, r := range slices.Concat(info.InSyncReplicas, info.NotInSyncReplicas) {
+			master := info.MasterBrokerID != nil && *info.MasterBrokerID == r.BrokerID
+			all = append(all, brokerIdentity{Broker: name, ID: r.BrokerID, Role: roleWord(master), Address: r.BrokerAddress})
+		}
+	}
+	slices.SortFunc(all, func(a, b brokerIdentity) int { return cmp.Or(cmp.Compare(a.Broker, b.Broker), cmp.Compare(a.ID, b.ID)) })
+	return all
+}
+
+// controllersReport is one Controller's view, with the brokers as the leader knows them.
+type controllersReport struct {
+	protocol.ControllerState
+	LeaderAddress string           `json:"leaderAddress"`
+	Brokers       []brokerIdentity `json:"brokers"`
+}
+
+func printControllers(cmd *cobra.Command, r controllersReport) error {
+	if wantsJSON(cmd) {
+		return printJSONLine(cmd.OutOrStdout(), r)
+	}
+	if err := showControllers(cmd.OutOrStdout(), r.ControllerState); err != nil || len(r.Brokers) == 0 {
+		return err
+	}
+	t := newTable("broker", "id", "role", "address", "version")
+	for _, b := range r.Brokers {
+		t.add(b.Broker, b.ID, b.Role, b.Address, cmp.Or(b.Version, "unreachable"))
+	}
+	return errors.Join(say(cmd, ""), t.print(cmd))
+}
+
 // noController says of an address where nothing listens that it was to be a Controller's. No NameServer was asked.
 func noController(err error) error {
 	switch {
-	case errors.Is(err, syscall.ECONNREFUSED):
-		return explained{fmt.Errorf("%w\n  No Controller listens there: --controller names another, `quorate controller -c FILE` starts one", err)}
+	case oserr.Is(err, syscall.ECONNREFUSED):
+		return explained{fmt.Errorf("%w\n  No Controller is listening there. Give other addresses with --controller, or start one with `quorate controller -c FILE`", err)}
 	case errors.Is(err, remoting.ErrPeerClosed):
 		return explained{fmt.Errorf("%w\n  %s", err, tlsHint)}
 	}
@@ -70,24 +136,27 @@ func noController(err error) error {
 
 func newControllersChange(action, use, short string, n int) *cobra.Command {
 	return &cobra.Command{
-		Use: action + " " + use, Short: short, Args: args(n, use),
+		Use: action + " " + use, Short: short,
+		Example: "  quorate controllers " + action + " n3" + only(n == 2, " 127.0.0.1:10880") + " -a 127.0.0.1:9877",
+		Args:    args(n, use),
 		RunE: func(cmd *cobra.Command, words []string) error {
-			addr, err := cmd.Flags().GetString("controller")
-			if err != nil {
-				return err
-			}
 			address := ""
 			if n == 2 {
 				address = words[1]
 			}
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				set, first, err := findControllers(ctx, cmd, a)
+				if err != nil {
+					return err
+				}
+				addr := cmp.Or(set.Leader, first)
 				if err := a.ChangeControllers(ctx, addr, action, words[0], address); err != nil {
 					return noController(err)
 				}
 				if action == "add" {
 					return sayAdded(ctx, cmd, a, addr, words[0], address)
 				}
-				return say(cmd, "%s %s: done", action, words[0])
+				return emit(cmd, fields{"action": action, "id": words[0]}, "%s %s: done", action, words[0])
 			})
 		},
 	}
@@ -97,29 +166,31 @@ func newControllersChange(action, use, short string, n int) *cobra.Command {
 func sayAdded(ctx context.Context, cmd *cobra.Command, a *admin.Client, addr, id, address string) error {
 	s, err := a.ControllerState(ctx, addr)
 	if err != nil {
-		return fmt.Errorf("add %s: done, and whether it answers is not known: %w", id, err)
+		return fmt.Errorf("added %s, but cannot check whether it is reachable: %w", id, err)
 	}
-	if !slices.Contains(s.Reachable, id) {
-		return say(cmd, "add %s: done, but NOBODY ANSWERS at %s yet: start it, and see quorate controllers status; if the address is wrong, quorate controllers remove %s",
+	reachable := slices.Contains(s.Reachable, id)
+	result := fields{"action": "add", "id": id, "raft_address": address, "reachable": reachable}
+	if !reachable {
+		return emit(cmd, result, "add %s: done, but %s is not reachable yet. Start the Controller or, if the address is wrong, run quorate controllers remove %s",
 			id, address, id)
 	}
-	return say(cmd, "add %s: done, it answers", id)
+	return emit(cmd, result, "add %s: done, the Controller is reachable", id)
 }
 
 func showControllers(w io.Writer, s protocol.ControllerState) error {
 	leader := s.Leader
 	if leader == "" {
-		leader = "none known"
+		leader = "unknown"
 	}
 	pending := ""
 	if s.Pending {
 		pending = " (a newer membership is not committed yet)"
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(t, "asked\t%s\nleader\t%s, term %d\napplied\t%d, state %s\n", s.ID, leader, s.Term, s.Applied, s.StateHash)
+	fmt.Fprintf(t, "queried\t%s\nleader\t%s, term %d\napplied\t%d, state %s\n", s.ID, leader, s.Term, s.Applied, s.StateHash)
 	fmt.Fprintf(t, "configured\t%s\ncommitted\t%s%s\nreachable\t%s\n", memberWords(s.Configured), memberWords(s.Committed), pending, reachableWords(s))
 	if len(s.Groups) > 0 {
-		fmt.Fprintf(t, "\nBROKER\tMASTER\tEPOCH\tIN SYNC\tPOLICY\tELECTION HEARS\tLEASES\tSTATE\n")
+		fmt.Fprintf(t, "\nBROKER\tMASTER\tEPOCH\tIN SYNC\tPOLICY\tELECTION QUORUM\tLEASES\tSTATE\n")
 	}
 	for _, g := range s.Groups {
 		fmt.Fprintf(t, "%s\t%s\t%d\t%v\t%s\t%d\t%s\t%s\n", g.Broker, idOrDash(g.Master), g.Epoch, g.Set, policyWords(g.AckPolicy), g.Quorum, leaseWords(g), stateWords(g))
@@ -139,7 +210,7 @@ func memberWords(list []protocol.ControllerMember) string {
 	for _, m := range list {
 		word := m.ID + "=" + m.Address
 		if !m.Voter {
-			word += " (no vote)"
+			word += " (non-voter)"
 		}
 		words = append(words, word)
 	}
@@ -156,9 +227,9 @@ func reachableWords(s protocol.ControllerState) string {
 		i := slices.IndexFunc(s.Committed, func(m protocol.ControllerMember) bool { return m.ID == id })
 		switch {
 		case i < 0:
-			id += " (no member)"
+			id += " (not a member)"
 		case !s.Committed[i].Voter:
-			id += " (no vote)"
+			id += " (non-voter)"
 		}
 		words = append(words, id)
 	}
@@ -182,7 +253,7 @@ func leaseWords(g protocol.ControllerGroup) string {
 	if g.LeaseOf == 0 {
 		return "none yet"
 	}
-	return fmt.Sprintf("of %d, epoch %d", g.LeaseOf, g.LeaseEpoch)
+	return fmt.Sprintf("broker %d, epoch %d", g.LeaseOf, g.LeaseEpoch)
 }
 
 func stateWords(g protocol.ControllerGroup) string {
@@ -192,9 +263,9 @@ func stateWords(g protocol.ControllerGroup) string {
 	case len(g.Unclean) > 0:
 		last := g.Unclean[len(g.Unclean)-1]
 		if last.Lost < 0 {
-			return fmt.Sprintf("%d unclean elections; what the last lost is not known", len(g.Unclean))
+			return fmt.Sprintf("%d unclean elections; the last lost an unknown amount of data", len(g.Unclean))
 		}
-		return fmt.Sprintf("%d unclean elections; the last lost %d confirmed bytes at least", len(g.Unclean), last.Lost)
+		return fmt.Sprintf("%d unclean elections; the last lost at least %d confirmed bytes", len(g.Unclean), last.Lost)
 	}
 	return "-"
 }

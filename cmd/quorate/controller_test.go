@@ -17,7 +17,7 @@ func TestControllersThatAnswerAndHaveNoVoteAreToldApart(t *testing.T) {
 		Configured: []protocol.ControllerMember{{ID: "n0", Address: "a:1", Voter: true}, {ID: "n4", Address: "a:5", Voter: true}},
 		Committed:  []protocol.ControllerMember{{ID: "n0", Address: "a:1", Voter: true}, {ID: "n1", Address: "a:2", Voter: true}, {ID: "n3", Address: "a:4"}},
 	}))
-	require.Contains(t, out.String(), "configured  n0=a:1 n4=a:5\ncommitted   n0=a:1 n1=a:2 n3=a:4 (no vote)\nreachable   n0 n3 (no vote) n4 (no member)\n")
+	require.Contains(t, out.String(), "configured  n0=a:1 n4=a:5\ncommitted   n0=a:1 n1=a:2 n3=a:4 (non-voter)\nreachable   n0 n3 (non-voter) n4 (not a member)\n")
 }
 
 // A Controller that refuses is named by its own address: no NameServer was asked.

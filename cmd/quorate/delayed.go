@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,49 +12,68 @@ import (
 )
 
 func newMessageDelayed() *cobra.Command {
-	return &cobra.Command{
-		Use: "delayed [NAME|ADDRESS]", Short: "List what waits to be delivered, by delay level: how many, and when the next is due", Args: cobra.MaximumNArgs(1),
+	var timers bool
+	var topic string
+	var count int
+	command := &cobra.Command{
+		Use: "delayed [NAME|ADDRESS]", Short: "Show pending delayed messages by delay level, and timer messages", Args: cobra.MaximumNArgs(1),
+		Example: "  quorate msg delayed broker-a\n  quorate msg delayed broker-a --timers --topic orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return onBroker(cmd, args, func(ctx context.Context, a *admin.Client, addr string) error {
-				runtime, err := a.Runtime(ctx, addr)
-				if err != nil {
-					return err
-				}
-				t := newTable("level", "waiting", "next due", "state")
-				for level := 1; ; level++ {
-					told, ok := runtime["scheduleMessageOffset_"+strconv.Itoa(level)]
-					if !ok {
-						break
-					}
-					var next, end int64
-					if _, err := fmt.Sscanf(told, "%d,%d", &next, &end); err != nil {
-						return fmt.Errorf("level %d is told as %q: %w", level, told, err)
-					}
-					if next >= end {
-						continue
-					}
-					at, state := dueText(runtime["scheduleMessageDue_"+strconv.Itoa(level)], time.Now())
-					t.add(level, end-next, at, state)
-				}
-				if format := cmd.Flag("output").Value.String(); len(t.rows) == 0 && !strings.EqualFold(format, "json") {
-					return say(cmd, "no delayed message waits at "+addr)
-				}
-				return t.print(cmd)
-			})
+			if timers || topic != "" || cmd.Flags().Changed("count") {
+				return listTimers(cmd, args, topic, count)
+			}
+			return summarizeDelayed(cmd, args)
 		},
 	}
+	f := command.Flags()
+	f.BoolVar(&timers, "timers", false, "list timer messages in delivery order instead of the summary")
+	f.StringVar(&topic, "topic", "", "list only the timers of this topic; implies --timers")
+	f.IntVarP(&count, "count", "c", 100, "list at most this many timers; implies --timers")
+	return command
+}
+
+func summarizeDelayed(cmd *cobra.Command, args []string) error {
+	return onBroker(cmd, args, func(ctx context.Context, a *admin.Client, addr string) error {
+		runtime, err := a.Runtime(ctx, addr)
+		if err != nil {
+			return err
+		}
+		t := newTable("level", "waiting", "next due", "state")
+		for level := 1; ; level++ {
+			told, ok := runtime["scheduleMessageOffset_"+strconv.Itoa(level)]
+			if !ok {
+				break
+			}
+			var next, end int64
+			if _, err := fmt.Sscanf(told, "%d,%d", &next, &end); err != nil {
+				return fmt.Errorf("invalid offsets for delay level %d: %q: %w", level, told, err)
+			}
+			if next >= end {
+				continue
+			}
+			due, at, state := dueText(runtime["scheduleMessageDue_"+strconv.Itoa(level)], time.Now())
+			t.add(level, end-next, at, state).with(fields{"next_due_rfc3339": rfc3339(due)})
+		}
+		if err := addTimerSummary(ctx, a, addr, t); err != nil {
+			return err
+		}
+		if len(t.rows) == 0 && !wantsJSON(cmd) {
+			return say(cmd, "no delayed messages at %s", addr)
+		}
+		return t.print(cmd)
+	})
 }
 
 // dueText says when something is due that a broker tells in ms; RocketMQ's does not.
-func dueText(ms string, now time.Time) (at, state string) {
+func dueText(ms string, now time.Time) (dueMillis int64, at, state string) {
 	n, err := strconv.ParseInt(ms, 10, 64)
 	if err != nil {
-		return "-", "-"
+		return 0, "-", "-"
 	}
 	due := time.UnixMilli(n)
 	state = "in " + due.Sub(now).Round(time.Second).String()
 	if due.Before(now) {
 		state = "overdue for " + now.Sub(due).Round(time.Second).String()
 	}
-	return due.Format(time.DateTime), state
+	return n, due.Format(time.DateTime), state
 }

@@ -9,77 +9,124 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/clusterauth"
+	"github.com/quorate/quorate/internal/terminal"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
 )
 
-// newDoctorCommand walks from the address in use to the brokers behind it.
 func newDoctorCommand() *cobra.Command {
 	var topic string
+	var proxies []string
 	cmd := &cobra.Command{
-		Use: "doctor", Short: "Find out why a client does not reach its broker", Args: args(0, ""),
+		Use: "doctor", Short: "Check NameServers, brokers and Controllers from this host", Args: args(0, ""),
+		Long:    "Check that every NameServer, broker and Controller is running and reachable from this host.\nWarns about ports that other hosts can use without credentials. Exits 1 if a check fails.",
+		Example: "  quorate doctor -n 127.0.0.1:9876 --topic orders",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			t, err := targetOf(cmd)
 			if err != nil {
 				return err
 			}
-			if err := say(cmd, "using NameServer %s", t); err != nil {
-				return err
-			}
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error { return diagnose(ctx, cmd, a, topic) })
+			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				d := diagnosis{OK: true}
+				if d.checkNameServers(ctx, a) {
+					d.checkTopology(ctx, a)
+					d.checkTopic(ctx, a, topic)
+					d.checkProxies(ctx, a, proxies)
+					d.checkPorts(ctx, a)
+					d.checkACL(ctx, a)
+				}
+				d.checkGRPC(ctx, cmd)
+				if err := emit(cmd, d, "using NameServer %s\n%s", t, strings.Join(d.lines, "\n")); err != nil || d.OK {
+					return err
+				}
+				return errReported
+			})
 		},
 	}
 	addTargetFlag(cmd)
-	cmd.Flags().StringVarP(&topic, "topic", "t", "", "check a topic, too")
+	addGRPCFlag(cmd, "check this gRPC endpoint (default: those that brokers report)")
+	cmd.Flags().StringVarP(&topic, "topic", "t", "", "also check this topic")
+	cmd.Flags().StringSliceVar(&proxies, "proxy", nil, "also check the proxies at these remoting addresses")
 	return cmd
 }
 
-// diagnose stops at the first check that fails: what follows would fail for the same reason.
-func diagnose(ctx context.Context, cmd *cobra.Command, a *admin.Client, topic string) error {
-	for _, check := range []func(context.Context, *admin.Client, string) (string, error){checkNameServers, checkBrokers, checkTopic} {
-		text, err := check(ctx, a, topic)
-		if err != nil {
-			return errors.Join(say(cmd, "FAIL  %s", err), errReported)
-		}
-		if text == "" {
-			continue
-		}
-		if err := say(cmd, "ok    %s", text); err != nil {
-			return err
-		}
-	}
-	return nil
+// diagnosis collects the results of doctor's checks.
+type diagnosis struct {
+	OK     bool     `json:"ok"`
+	Checks []fields `json:"checks"`
+	lines  []string
+
+	servers, brokers []string // addresses that responded
+	topology         admin.Topology
 }
 
-func checkNameServers(ctx context.Context, a *admin.Client, _ string) (string, error) {
+func (d *diagnosis) add(status, where, what, remedy string) {
+	d.OK = d.OK && status != "FAIL"
+	d.Checks = append(d.Checks, fields{"status": strings.ToLower(status), "where": where, "what": what, "remedy": orNull(remedy)})
+	d.lines = append(d.lines, terminal.Line(fmt.Sprintf("%-5s %s: %s", status, where, what)))
+	if remedy != "" {
+		d.lines = append(d.lines, "      fix: "+remedy)
+	}
+}
+
+// checkNameServers reports whether any NameServer responded.
+func (d *diagnosis) checkNameServers(ctx context.Context, a *admin.Client) (responded bool) {
 	for _, addr := range a.NameServers() {
-		if _, err := a.NameServerConfig(ctx, addr); err != nil {
-			return "", fmt.Errorf("NameServer %s does not answer: %w", addr, err)
+		switch _, err := a.NameServerConfig(ctx, addr); {
+		case errors.Is(err, remoting.ErrPeerClosed):
+			d.add("FAIL", "NameServer "+addr, err.Error(), tlsHint)
+		case errors.Is(err, clusterauth.ErrNotMember):
+			d.add("FAIL", "NameServer "+addr, err.Error(), "check --cluster-key-file, --tls-config and their environment variables")
+		case err != nil && !admin.Is(err, protocol.NoPermission):
+			d.add("FAIL", "NameServer "+addr, err.Error(), "start it, or give the right address with -n")
+		default:
+			responded, d.servers = true, append(d.servers, addr)
+			d.add("ok", "NameServer "+addr, "reachable", "")
 		}
 	}
-	return fmt.Sprintf("%d NameServer(s) answer", len(a.NameServers())), nil
+	return responded
 }
 
-func checkBrokers(ctx context.Context, a *admin.Client, _ string) (string, error) {
-	addrs, err := a.Masters(ctx, "")
+func (d *diagnosis) checkTopology(ctx context.Context, a *admin.Client) {
+	t, err := a.Topology(ctx)
 	if err != nil {
-		return "", err
+		d.add("FAIL", "cluster", err.Error(), "check the NameServer's log")
+		return
 	}
-	for _, addr := range addrs {
-		if _, err := a.Runtime(ctx, addr); err != nil {
-			return "", fmt.Errorf("a broker is announced at %s, which does not answer from here. "+
-				"If that is an address of another network, start the broker with brokerIP1 (standalone: --host): %w", addr, err)
+	d.topology = t
+	for _, g := range t.Groups {
+		for _, m := range g.Members {
+			if m.Err == nil {
+				d.servers, d.brokers = append(d.servers, m.Addr), append(d.brokers, m.Addr)
+				d.add("ok", g.Name+" "+m.Addr, fmt.Sprintf("reachable, %s, id %d, version %s", m.Role(), m.ID, m.Version()), "")
+			}
 		}
 	}
-	return fmt.Sprintf("%d broker(s) are registered and answer at the address they announce: %s", len(addrs), strings.Join(addrs, ", ")), nil
+	for _, s := range t.Controllers {
+		for _, n := range s.Nodes {
+			if n.Err == nil && n.ID != "" {
+				d.servers = append(d.servers, n.Addr)
+				d.add("ok", "Controller "+n.ID+" "+n.Addr, "reachable"+only(n.Addr == s.Leader, ", leader"), "")
+			}
+		}
+	}
+	for _, p := range t.Problems() {
+		d.add("FAIL", p.Where, p.What, p.Remedy)
+	}
+	for _, p := range t.Warnings() {
+		d.add("warn", p.Where, p.What, p.Remedy)
+	}
 }
 
-func checkTopic(ctx context.Context, a *admin.Client, topic string) (string, error) {
+func (d *diagnosis) checkTopic(ctx context.Context, a *admin.Client, topic string) {
 	if topic == "" {
-		return "", nil
+		return
 	}
 	r, err := a.Route(ctx, topic)
 	if err != nil {
-		return "", fmt.Errorf("%w. Create it: quorate topic create %s", err, topic)
+		d.add("FAIL", "topic "+topic, err.Error(), "quorate topic create "+topic)
+		return
 	}
 	var read, write int32
 	for _, q := range r.QueueDatas {
@@ -90,8 +137,10 @@ func checkTopic(ctx context.Context, a *admin.Client, topic string) (string, err
 			write += q.WriteQueueNums
 		}
 	}
+	queues := fmt.Sprintf("%d queues to read and %d to write", read, write)
 	if read == 0 || write == 0 {
-		return "", fmt.Errorf("topic %s has %d queues to read and %d to write: quorate topic perm %s rw", topic, read, write, topic)
+		d.add("FAIL", "topic "+topic, queues, "quorate topic perm "+topic+" rw")
+		return
 	}
-	return fmt.Sprintf("topic %s has %d queues to read and %d to write", topic, read, write), nil
+	d.add("ok", "topic "+topic, queues, "")
 }

@@ -14,12 +14,13 @@ import (
 func newHAWhyNotWritable() *cobra.Command {
 	return &cobra.Command{
 		Use: "why-not-writable [NAME|ADDRESS]", Args: cobra.MaximumNArgs(1),
-		Short: "Name the one thing for want of which a broker takes no messages, or acknowledges none; exit status 1 while there is one",
+		Short:   "Explain why a broker cannot accept or acknowledge sends (exit 1 if so)",
+		Example: "  quorate ha why-not-writable broker-a",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return onBroker(cmd, args, func(ctx context.Context, a *admin.Client, addr string) error {
 				r, err := a.HAState(ctx, addr)
 				if admin.Is(err, protocol.RequestCodeNotSupported) {
-					return fmt.Errorf("the broker at %s is not a Quorate broker: it does not say", addr)
+					return fmt.Errorf("%s is not a Quorate broker and does not report its write state", addr)
 				}
 				if err != nil {
 					return err
@@ -28,10 +29,10 @@ func newHAWhyNotWritable() *cobra.Command {
 					return fmt.Errorf("%s %s lacks %s: %s", r.Broker, r.Addr, r.Lacks, r.Refused)
 				}
 				if q := r.Required; q.Unmet() {
-					return fmt.Errorf("%s %s lacks %s: it stores sends and acknowledges none, for they need %s, and %d in sync can have one: %s",
+					return fmt.Errorf("%s %s lacks %s: sends are stored but not acknowledged (%s required, %d in sync): %s",
 						r.Broker, r.Addr, protocol.LacksReplicas, copies(q.Copies), q.InSync, missing(r.Replicas))
 				}
-				return say(cmd, "%s %s takes messages", r.Broker, r.Addr)
+				return emit(cmd, fields{"broker": r.Broker, "address": r.Addr, "writable": true}, "%s %s accepts messages", r.Broker, r.Addr)
 			})
 		},
 	}
@@ -49,7 +50,7 @@ func missing(replicas []protocol.HAReplica) string {
 		}
 	}
 	if len(why) == 0 {
-		return "every replica that is known is in sync"
+		return "all known replicas are in sync"
 	}
 	return strings.Join(why, "; ")
 }
@@ -57,32 +58,65 @@ func missing(replicas []protocol.HAReplica) string {
 func newDrainCommand() *cobra.Command {
 	var resume bool
 	cmd := &cobra.Command{
-		Use: "drain NAME|ADDRESS", Args: args(1, "NAME|ADDRESS"),
-		Short: "Have a master under Controllers hand over to another broker of its group, and not be elected until it is resumed or starts anew",
+		Use: "drain NAME|ADDRESS", Aliases: []string{"switchover"}, Args: args(1, "NAME|ADDRESS"),
+		Short: "Move the master role to another broker for maintenance (Controller mode)",
+		Long: `Move the master role to another broker of the replica group, which keeps accepting sends.
+The drained broker is not elected again until it is resumed or restarted.
+
+A broker name drains the current master; with --resume it resumes every drained member.
+To move producers away from a whole replica group, use "quorate node drain".`,
+		Example: "  quorate drain broker-a\n  quorate drain --resume broker-a",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return onBroker(cmd, args, func(ctx context.Context, a *admin.Client, addr string) error {
-				change := a.Drain
-				if resume {
-					change = a.Resume
-				}
-				r, err := change(ctx, addr)
-				switch {
-				case admin.Is(err, protocol.RequestCodeNotSupported):
-					return fmt.Errorf("the broker at %s has a configured role and no successor; quorate node drain NAME takes its write permission away at the NameServers", addr)
-				case err != nil:
-					return err
-				case resume:
-					return say(cmd, "%s may be elected again", addr)
-				case r.ClosedMillis == 0 && r.MasterAddress == "":
-					return say(cmd, "%s was no master, and is not elected now; the group has no master: quorate controllers status names whom its election waits for", addr)
-				case r.ClosedMillis == 0:
-					return say(cmd, "%s was no master, and is not elected now; broker %d at %s is, epoch %d", addr, r.MasterBrokerID, r.MasterAddress, r.MasterEpoch)
-				}
-				return say(cmd, "%s is drained: broker %d at %s is master, epoch %d; nobody was for %d ms", addr, r.MasterBrokerID, r.MasterAddress, r.MasterEpoch, r.ClosedMillis)
-			})
+			if resume {
+				return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *results) error {
+					return eachMember(ctx, cmd, a, args[0], func(addr string) error { return resumeBroker(ctx, r, a, addr) })
+				})
+			}
+			return onBroker(cmd, args, func(ctx context.Context, a *admin.Client, addr string) error { return drainBroker(ctx, cmd, a, addr) })
 		},
 	}
-	cmd.Flags().BoolVar(&resume, "resume", false, "undo it: the broker may be elected again")
+	cmd.Flags().BoolVar(&resume, "resume", false, "make drained brokers eligible for election again")
 	addTargetFlag(cmd)
 	return cmd
+}
+
+func drainBroker(ctx context.Context, cmd *cobra.Command, a *admin.Client, addr string) error {
+	r, err := a.Drain(ctx, addr)
+	if err != nil {
+		return drainError(err, addr)
+	}
+	result := fields{
+		"address": addr, "drained": true, "was_master": r.ClosedMillis != 0, "no_master_ms": r.ClosedMillis,
+		"master_id": orNull(r.MasterBrokerID), "master_address": orNull(r.MasterAddress), "epoch": orNull(r.MasterEpoch),
+	}
+	master := fmt.Sprintf("broker %d at %s is master, epoch %d", r.MasterBrokerID, r.MasterAddress, r.MasterEpoch)
+	switch {
+	case r.ClosedMillis != 0:
+		return emit(cmd, result, "%s is drained: %s; no master for %d ms", addr, master, r.ClosedMillis)
+	case r.MasterAddress == "":
+		master = "the replica group has no master (see quorate controllers status)"
+	}
+	return emit(cmd, result, "%s is drained and was not the master; %s", addr, master)
+}
+
+func resumeBroker(ctx context.Context, r *results, a *admin.Client, addr string) error {
+	before, err := a.HAState(ctx, addr)
+	if err == nil {
+		_, err = a.Resume(ctx, addr)
+	}
+	if err != nil {
+		return drainError(err, addr)
+	}
+	result := fields{"address": addr, "drained": false, "was_drained": before.Drained}
+	if !before.Drained {
+		return r.add(result, "%s was not drained", addr)
+	}
+	return r.add(result, "%s may be elected again", addr)
+}
+
+func drainError(err error, addr string) error {
+	if admin.Is(err, protocol.RequestCodeNotSupported) {
+		return fmt.Errorf("%s is not a Quorate broker in Controller mode; use quorate node drain NAME to move producers to other replica groups", addr)
+	}
+	return err
 }

@@ -37,14 +37,14 @@ func TestDrills(t *testing.T) {
 		for _, line := range []string{
 			`starting a NameServer, a master and 1 replica\(s\)`,
 			` +\d+ acknowledged, \d+ failed; broker 0, epoch \d+: a send needs \d copies, \d of 1 replicas in sync`,
-			`cut-replica: no byte passes between a replica and its master \(.+, pid \d+\)`,
-			`it shows after \d+ ms: broker 0 is master .+`, `the fault ends`, `reading back what every broker has`,
+			`cut-replica: a replica is partitioned from its master \(.+, pid \d+\)`,
+			`detected after \d+ ms: broker 0 is master .+`, `fault removed`, `verifying the messages on every broker`,
 		} {
 			require.Regexp(t, `(?m)^ *\d+\.\d s  `+line+`$`, stdout)
 		}
 		_, verdict, _ := strings.Cut(stdout, "\n\n")
-		require.Regexp(t, `^cut-replica  seen after \d+ ms\n  acknowledged  [1-9]\d* .*\n  lost          0\n  duplicated    0\n  reordered     0\n  unavailable   \d+ ms, `+
-			`.* 1 broker had to have a message\n(  broker [01]      has [1-9]\d* messages, 0 of the acknowledged are missing\n){2}PASSED\n$`, verdict)
+		require.Regexp(t, `^cut-replica  detected after \d+ ms\n  acknowledged  [1-9]\d* .*\n  lost          0\n  duplicated    0\n  reordered     0\n  unavailable   \d+ ms, `+
+			`.* 1 broker\n(  broker [01]      has [1-9]\d* messages, 0 acknowledged messages missing\n){2}PASSED\n$`, verdict)
 	})
 	t.Run("kill-master", func(t *testing.T) {
 		t.Parallel()
@@ -91,9 +91,9 @@ func drilled(t *testing.T, words ...string) (v drill.Verdict) {
 // A script that rehearses a fault sees by the exit status that it showed nothing, or what it cost.
 func TestADrillThatDidNotPassFails(t *testing.T) {
 	for text, change := range map[string]func(*drill.Verdict){
-		"PASSED":                   func(*drill.Verdict) {},
-		"DID NOT BITE: nobody saw": func(v *drill.Verdict) { v.Bitten = false },
-		"lost          1\n":        func(v *drill.Verdict) { v.Lost = 1 },
+		"PASSED":            func(*drill.Verdict) {},
+		"HAD NO EFFECT":     func(v *drill.Verdict) { v.Bitten = false },
+		"lost          1\n": func(v *drill.Verdict) { v.Lost = 1 },
 	} {
 		v := drill.Verdict{Fault: "kill-master", Bitten: true, Acknowledged: 5}
 		change(&v)
@@ -116,12 +116,12 @@ func TestADrillThatDidNotPassFails(t *testing.T) {
 func TestDrillRefusesWhatItCannotRehearse(t *testing.T) {
 	for words, want := range map[string]string{
 		"drill":                           "usage: quorate drill kill-master|stop-master|suspend|partition|slow-disk|full-disk|controllers-down|kill-controller|kill-replica|",
-		"drill nothing":                   `unknown fault "nothing"; there are`,
-		"drill kill-replica --replicas 9": "--replicas 9: it is 1 to 4",
-		"drill kill-replica --in-sync 3":  "--in-sync 3: it is 1 to 2",
-		"drill kill-master --in-sync 4":   "--in-sync 4: it is 1 to 3",
-		"drill kill-replica --seconds 1":  "--seconds 1: it is 3 to 3600",
-		"drill kill-master --times 0":     "--times 0: it is 1 to 1000",
+		"drill nothing":                   `unknown fault "nothing"; choose one of`,
+		"drill kill-replica --replicas 9": "--replicas 9: must be 1 to 4",
+		"drill kill-replica --in-sync 3":  "--in-sync 3: must be 1 to 2",
+		"drill kill-master --in-sync 4":   "--in-sync 4: must be 1 to 3",
+		"drill kill-replica --seconds 1":  "--seconds 1: must be 3 to 3600",
+		"drill kill-master --times 0":     "--times 0: must be 1 to 1000",
 	} {
 		code, _, stderr := command(t, strings.Fields(words)...)
 		require.Equal(t, exitUsage, code, words)

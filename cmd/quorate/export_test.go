@@ -99,7 +99,7 @@ func TestExportsCoverACluster(t *testing.T) {
 	for words, want := range map[string]string{
 		"exportMetadata -b " + first:      "either the topics (-t) or the groups (-g)",
 		"exportMetadata":                  "one of -b (--brokerAddr), -c (--clusterName)",
-		"exportMetrics -c other":          `cluster "other" is unknown; there are [C]`,
+		"exportMetrics -c other":          `cluster "other" not found; registered clusters: [C]`,
 		"exportConfigs -c C -f " + victim: "not a directory",
 	} {
 		code, out := mqadmin(words)

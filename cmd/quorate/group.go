@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,9 +14,9 @@ import (
 )
 
 func newGroupCommand() *cobra.Command {
-	cmd := noun("group", "Consumer groups: list, lag, members, settings, progress",
+	cmd := noun("group", "Manage consumer groups and their offsets",
 		newGroupList(), newGroupPut("create"), newGroupPut("update"), newGroupDelete(), newGroupLag(), newGroupMembers(),
-		newGroupConfig(), newGroupReset(), newGroupSkip(), newGroupClone())
+		newGroupConfig(), newGroupReset(), newGroupSkip(), newGroupClone(), newGroupSetMode(), newGroupModes())
 	addTargetFlag(cmd)
 	return cmd
 }
@@ -22,7 +24,8 @@ func newGroupCommand() *cobra.Command {
 func newGroupList() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List groups with their members and lag", Args: args(0, ""),
+		Use: "ls", Aliases: []string{"list"}, Short: "List consumer groups with their members and lag", Args: args(0, ""),
+		Example: "  quorate group ls",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				names, err := groupNames(ctx, a, all)
@@ -31,49 +34,48 @@ func newGroupList() *cobra.Command {
 				}
 				t := newTable("group", "members", "topics", "lag")
 				for _, name := range names {
-					members := 0
-					if connected, err := a.ConsumerConnections(ctx, "", name); err == nil {
-						members = len(connected.ConnectionSet)
+					if err := addGroupRow(ctx, a, t, name); err != nil {
+						note(cmd, "warning: the row of group %s is incomplete: %v", name, err)
 					}
-					stats, err := a.ConsumeStats(ctx, name, "")
-					if err != nil { // a group whose consumers have never come has no progress
-						t.add(name, members, 0, "-")
-						continue
-					}
-					topics, lag := map[string]bool{}, int64(0)
-					for q, p := range stats.OffsetTable {
-						topics[q.Topic] = true
-						lag += (p.BrokerOffset - p.ConsumerOffset)
-					}
-					t.add(name, members, len(topics), lag)
 				}
 				return t.print(cmd)
 			})
 		},
 	}
-	cmd.Flags().BoolVarP(&all, "all", "a", false, "groups that brokers made for themselves too")
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "include system groups")
 	return cmd
 }
 
-// groupNames lists the groups of all brokers.
-func groupNames(ctx context.Context, a *admin.Client, all bool) ([]string, error) {
-	addrs, err := a.Masters(ctx, "")
+// addGroupRow always adds a row. A group without members or offsets is not an error.
+func addGroupRow(ctx context.Context, a *admin.Client, t *table, name string) error {
+	connected, membersErr := a.ConsumerConnections(ctx, "", name)
+	if admin.Is(membersErr, protocol.TopicNotExist, protocol.ConsumerNotOnline) {
+		membersErr = nil
+	}
+	stats, err := a.ConsumeStats(ctx, name, "")
 	if err != nil {
-		return nil, err
-	}
-	set := map[string]bool{}
-	for _, addr := range addrs {
-		groups, err := a.GroupConfigs(ctx, addr)
-		if err != nil {
-			return nil, err
+		t.add(name, len(connected.ConnectionSet), 0, "-").with(fields{"lag_messages": nil})
+		if admin.Is(err, protocol.TopicNotExist) {
+			return membersErr
 		}
-		for _, g := range groups {
-			if all || !admin.IsSystemGroup(g.GroupName) {
-				set[g.GroupName] = true
-			}
-		}
+		return err
 	}
-	return sortedKeys(set), nil
+	topics, lag := map[string]bool{}, int64(0)
+	for q, p := range stats.OffsetTable {
+		topics[q.Topic] = true
+		lag += p.BrokerOffset - p.ConsumerOffset
+	}
+	t.add(name, len(connected.ConnectionSet), len(topics), lag).with(fields{"lag_messages": lag})
+	return membersErr
+}
+
+// groupNames lists the consumer groups of all brokers; system groups only if all is set.
+func groupNames(ctx context.Context, a *admin.Client, all bool) ([]string, error) {
+	names, err := a.GroupNames(ctx)
+	if !all {
+		names = slices.DeleteFunc(names, admin.IsSystemGroup)
+	}
+	return names, err
 }
 
 // groupChange are the flags of create and update.
@@ -86,43 +88,39 @@ type groupChange struct {
 func newGroupPut(verb string) *cobra.Command {
 	var change groupChange
 	cmd := &cobra.Command{
-		Use: verb + " GROUP", Short: map[string]string{"create": "Create a group", "update": "Change a group"}[verb], Args: args(1, "GROUP"),
+		Use: verb + " GROUP", Short: map[string]string{"create": "Create a consumer group", "update": "Update a consumer group"}[verb], Args: args(1, "GROUP"),
+		Example: "  quorate group " + verb + " billing --retry-max 5",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error { return change.put(ctx, cmd, a, verb, args[0]) })
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *results) error {
+				return change.put(ctx, r, a, verb, args[0])
+			})
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&change.enable, "enable", true, "the group may consume")
+	f.BoolVar(&change.enable, "enable", true, "allow the group to consume")
 	f.BoolVar(&change.fromMin, "from-min", true, "start at the first message")
-	f.BoolVar(&change.broadcast, "broadcast", true, "every member may get every message")
+	f.BoolVar(&change.broadcast, "broadcast", true, "allow broadcast consumption")
 	f.BoolVar(&change.orderly, "orderly", false, "the group consumes in order")
-	f.Int32Var(&change.retryMax, "retry-max", 16, "deliveries before a message goes to the dead-letter queue")
+	f.Int32Var(&change.retryMax, "retry-max", 16, "retries before a message goes to the dead-letter queue")
 	f.Int32Var(&change.retryQueues, "retry-queues", 1, "queues of the group's retry topic")
 	addPlaceFlags(cmd, &change.cluster, &change.broker)
 	return cmd
 }
 
-func (c *groupChange) put(ctx context.Context, cmd *cobra.Command, a *admin.Client, verb, group string) error {
-	addrs, err := chosen(ctx, a, c.cluster, c.broker)
-	if err != nil {
-		return err
-	}
-	for _, addr := range addrs {
+func (c *groupChange) put(ctx context.Context, r *results, a *admin.Client, verb, group string) error {
+	return eachMaster(ctx, a, c.cluster, c.broker, func(addr string) (err error) {
 		g := admin.NewGroup(group)
 		if verb == "update" {
 			if g, err = a.GroupConfig(ctx, addr, group); err != nil {
 				return err
 			}
 		}
-		c.apply(cmd, &g)
+		c.apply(r.cmd, &g)
 		if err := a.PutGroup(ctx, addr, g); err != nil {
 			return err
 		}
-		if err := say(cmd, "%sd group %s at %s", verb, group, addr); err != nil {
-			return err
-		}
-	}
-	return nil
+		return r.add(fields{"group": group, "address": addr}, "%sd group %s at %s", verb, group, addr)
+	})
 }
 
 // apply sets what was given on the command line.
@@ -145,7 +143,8 @@ func newGroupDelete() *cobra.Command {
 	var cluster, broker string
 	var yes, keep bool
 	cmd := &cobra.Command{
-		Use: "delete GROUP", Aliases: []string{"rm"}, Short: "Delete a group and its progress", Args: args(1, "GROUP"),
+		Use: "delete GROUP", Aliases: []string{"rm"}, Short: "Delete a consumer group and its offsets", Args: args(1, "GROUP"),
+		Example: "  quorate group delete billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				addrs, err := chosen(ctx, a, cluster, broker)
@@ -155,16 +154,15 @@ func newGroupDelete() *cobra.Command {
 				if err := confirm(cmd, yes, fmt.Sprintf("delete group %s at %v", args[0], addrs)); err != nil {
 					return err
 				}
-				for _, addr := range addrs {
-					if err := a.DeleteGroup(ctx, addr, args[0], !keep); err != nil {
-						return err
-					}
+				err = eachMaster(ctx, a, cluster, broker, func(addr string) error { return a.DeleteGroup(ctx, addr, args[0], !keep) })
+				if err != nil {
+					return err
 				}
-				return say(cmd, "deleted group %s", args[0])
+				return emit(cmd, fields{"group": args[0], "deleted": true, "addresses": addrs}, "deleted group %s", args[0])
 			})
 		},
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation")
 	cmd.Flags().BoolVar(&keep, "keep-progress", false, "keep the group's offsets")
 	addPlaceFlags(cmd, &cluster, &broker)
 	return cmd
@@ -173,7 +171,8 @@ func newGroupDelete() *cobra.Command {
 func newGroupLag() *cobra.Command {
 	var topic string
 	cmd := &cobra.Command{
-		Use: "lag GROUP", Short: "Show how far a group is on each queue", Args: args(1, "GROUP"),
+		Use: "lag GROUP", Short: "Show a consumer group's offset and lag per queue", Args: args(1, "GROUP"),
+		Example: "  quorate group lag billing --topic orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				stats, err := a.ConsumeStats(ctx, args[0], topic)
@@ -185,13 +184,13 @@ func newGroupLag() *cobra.Command {
 				for _, q := range admin.SortedQueues(stats.OffsetTable) {
 					p := stats.OffsetTable[q]
 					total += (p.BrokerOffset - p.ConsumerOffset)
-					t.add(q.Topic, q.BrokerName, q.QueueID, p.BrokerOffset, p.ConsumerOffset, (p.BrokerOffset - p.ConsumerOffset), millis(p.LastTimestamp))
+					t.add(q.Topic, q.BrokerName, q.QueueID, p.BrokerOffset, p.ConsumerOffset, (p.BrokerOffset - p.ConsumerOffset), timeCell(p.LastTimestamp))
 				}
 				if err := t.print(cmd); err != nil {
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.ErrOrStderr(), "total lag %d, consuming %.1f messages a second\n", total, stats.ConsumeTps)
-				return err
+				note(cmd, "total lag %d, consuming %.1f messages per second", total, stats.ConsumeTps)
+				return nil
 			})
 		},
 	}
@@ -201,7 +200,8 @@ func newGroupLag() *cobra.Command {
 
 func newGroupMembers() *cobra.Command {
 	return &cobra.Command{
-		Use: "members GROUP", Short: "Show a group's connected members and what they read", Args: args(1, "GROUP"),
+		Use: "members GROUP", Short: "Show a consumer group's connected clients and subscriptions", Args: args(1, "GROUP"),
+		Example: "  quorate group members billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				connected, err := a.ConsumerConnections(ctx, "", args[0])
@@ -216,10 +216,7 @@ func newGroupMembers() *cobra.Command {
 					return err
 				}
 				for _, topic := range sortedKeys(connected.SubscriptionTable) {
-					_, err := fmt.Fprintf(cmd.ErrOrStderr(), "reads %s (%s)\n", topic, connected.SubscriptionTable[topic].SubString)
-					if err != nil {
-						return err
-					}
+					note(cmd, "subscribes to %s (%s)", topic, connected.SubscriptionTable[topic].SubString)
 				}
 				return nil
 			})
@@ -229,7 +226,8 @@ func newGroupMembers() *cobra.Command {
 
 func newGroupConfig() *cobra.Command {
 	return &cobra.Command{
-		Use: "config GROUP", Short: "Show a group's settings at each broker", Args: args(1, "GROUP"),
+		Use: "config GROUP", Short: "Show a consumer group's settings on each broker", Args: args(1, "GROUP"),
+		Example: "  quorate group config billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				addrs, err := a.Masters(ctx, "")
@@ -254,7 +252,8 @@ func newGroupReset() *cobra.Command {
 	var topic, to string
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "reset GROUP", Short: "Move a group's progress on a topic to a time", Args: args(1, "GROUP"),
+		Use: "reset GROUP", Short: "Reset a consumer group's offsets to a point in time", Args: args(1, "GROUP"),
+		Example: "  quorate group reset billing --topic orders --to -1h",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if topic == "" || to == "" {
 				return usagef("usage: quorate group reset GROUP --topic TOPIC --to TIME")
@@ -270,9 +269,9 @@ func newGroupReset() *cobra.Command {
 			return resetGroup(cmd, args[0], topic, at, yes)
 		},
 	}
-	cmd.Flags().StringVarP(&topic, "topic", "t", "", "the topic")
+	cmd.Flags().StringVarP(&topic, "topic", "t", "", "topic (required)")
 	cmd.Flags().StringVar(&to, "to", "", "end, now, -1h, a date and time, or milliseconds")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation")
 	return cmd
 }
 
@@ -280,7 +279,8 @@ func newGroupSkip() *cobra.Command {
 	var topic string
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "skip GROUP", Short: "Skip what a group has not consumed of a topic", Args: args(1, "GROUP"),
+		Use: "skip GROUP", Short: "Skip a consumer group's backlog on a topic", Args: args(1, "GROUP"),
+		Example: "  quorate group skip billing --topic orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if topic == "" {
 				return usagef("usage: quorate group skip GROUP --topic TOPIC")
@@ -288,8 +288,8 @@ func newGroupSkip() *cobra.Command {
 			return resetGroup(cmd, args[0], topic, admin.End, yes)
 		},
 	}
-	cmd.Flags().StringVarP(&topic, "topic", "t", "", "the topic")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().StringVarP(&topic, "topic", "t", "", "topic (required)")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation")
 	return cmd
 }
 
@@ -303,38 +303,39 @@ func resetGroup(cmd *cobra.Command, group, topic string, at int64, yes bool) err
 		if err != nil {
 			return err
 		}
-		if err := confirm(cmd, yes, fmt.Sprintf("move group %s on topic %s to %s", group, topic, where)); err != nil {
+		if err := confirm(cmd, yes, fmt.Sprintf("reset the offsets of group %s on topic %s to %s", group, topic, where)); err != nil {
 			return err
 		}
 		set, err := a.ResetOffsets(ctx, group, topic, at, true)
-		if err != nil {
+		if err != nil && len(set) == 0 {
 			return err
 		}
 		t := newTable("broker", "queue", "was", "is", "change")
 		for _, q := range admin.SortedQueues(set) {
 			was := before.OffsetTable[q].ConsumerOffset
-			t.add(q.BrokerName, q.QueueID, was, set[q], fmt.Sprintf("%+d", set[q]-was))
+			t.add(q.BrokerName, q.QueueID, was, set[q], fmt.Sprintf("%+d", set[q]-was)).with(fields{"change_messages": set[q] - was})
 		}
-		return t.print(cmd)
+		return errors.Join(t.print(cmd), err)
 	})
 }
 
 func newGroupClone() *cobra.Command {
 	var topic string
 	cmd := &cobra.Command{
-		Use: "clone FROM TO", Short: "Copy a group's progress on a topic to another group", Args: args(2, "FROM TO --topic TOPIC"),
+		Use: "clone FROM-GROUP TO-GROUP", Short: "Copy a consumer group's offsets to another group", Args: args(2, "FROM-GROUP TO-GROUP --topic TOPIC"),
+		Example: "  quorate group clone billing billing-v2 --topic orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if topic == "" {
-				return usagef("usage: quorate group clone FROM TO --topic TOPIC")
+				return usagef("usage: quorate group clone FROM-GROUP TO-GROUP --topic TOPIC")
 			}
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				if err := a.CloneOffsets(ctx, args[0], args[1], topic, true); err != nil {
 					return err
 				}
-				return say(cmd, "group %s now stands on %s where %s does", args[1], topic, args[0])
+				return emit(cmd, fields{"from": args[0], "to": args[1], "topic": topic}, "copied the offsets on topic %s from group %s to %s", topic, args[0], args[1])
 			})
 		},
 	}
-	cmd.Flags().StringVarP(&topic, "topic", "t", "", "the topic")
+	cmd.Flags().StringVarP(&topic, "topic", "t", "", "topic (required)")
 	return cmd
 }

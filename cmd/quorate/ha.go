@@ -1,11 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -15,49 +16,21 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/terminal"
 	"github.com/quorate/quorate/protocol"
 )
 
 func newHACommand() *cobra.Command {
-	cmd := noun("ha", "Replication: who has what, how many copies a send needs and why", newHAWatch(), newHAWhatIf(), newHAWhyNotWritable())
+	cmd := noun("ha", "Show replica offsets and the write quorum", newHAWatch(), newHAWhatIf(), newHAWhyNotWritable())
 	addTargetFlag(cmd)
 	return cmd
-}
-
-// oneBroker is the address of the broker that a command is about: named, or the only master there is.
-func oneBroker(ctx context.Context, a *admin.Client, named []string) (string, error) {
-	if len(named) > 0 {
-		addrs, err := chosen(ctx, a, "", named[0])
-		if err != nil {
-			return "", err
-		}
-		return addrs[0], nil
-	}
-	info, err := a.Cluster(ctx)
-	if err != nil {
-		return "", err
-	}
-	var names []string
-	addr := ""
-	for _, b := range info.All() {
-		if admin.Master(b) != "" {
-			names = append(names, b.BrokerName)
-			addr = admin.Master(b)
-		}
-	}
-	switch len(names) {
-	case 0:
-		return "", fmt.Errorf("no master is registered; name a broker's address to ask it alone")
-	case 1:
-		return addr, nil
-	}
-	return "", usagef("there are masters %s: name one", strings.Join(names, ", "))
 }
 
 // haReport is one look at a broker.
 type haReport struct {
 	protocol.HAState
-	Events []protocol.EventListItem `json:"events"`
+	Events  []protocol.EventListItem `json:"events"`
+	Members []brokerIdentity         `json:"members"`
 }
 
 // eventsShown is how many events stand below the replicas.
@@ -69,7 +42,7 @@ func lookAt(ctx context.Context, a *admin.Client, addr string) (haReport, error)
 	var err error
 	if r.HAState, err = a.HAState(ctx, addr); err != nil {
 		if admin.Is(err, protocol.RequestCodeNotSupported) {
-			return r, fmt.Errorf("the broker at %s is not a Quorate broker; quorate admin haStatus -b %s shows what RocketMQ tells", addr, addr)
+			return r, fmt.Errorf("%s is not a Quorate broker; use quorate admin haStatus -b %s", addr, addr)
 		}
 		return r, err
 	}
@@ -79,18 +52,16 @@ func lookAt(ctx context.Context, a *admin.Client, addr string) (haReport, error)
 }
 
 func newHAWatch() *cobra.Command { //nolint:gocognit // flags and one loop, whose exits are its cases
-	var once, asJSON bool
+	var once bool
 	var interval time.Duration
 	cmd := &cobra.Command{
 		Use: "watch [NAME|ADDRESS]", Aliases: []string{"status"}, Args: cobra.MaximumNArgs(1),
-		Short: "Show live what replicas have, how many copies a send needs now, and why (status shows it once)",
+		Short:   "Watch replica offsets and the write quorum (ha status prints them once)",
+		Example: "  quorate ha watch broker-a\n  quorate ha status broker-a -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			once = once || cmd.CalledAs() == "status"
 			if interval < 100*time.Millisecond {
-				return usagef("--interval %s: it is at least 100ms", interval)
-			}
-			if format, err := cmd.Flags().GetString("output"); err != nil || format == "json" {
-				asJSON = true
+				return usagef("--interval %s: must be at least 100ms", interval)
 			}
 			ctx, stop := untilSignal(cmd.Context(), func(string) {})
 			defer stop()
@@ -99,6 +70,7 @@ func newHAWatch() *cobra.Command { //nolint:gocognit // flags and one loop, whos
 				if err != nil {
 					return err
 				}
+				var identities identityCache
 				for n := 0; ; n++ {
 					r, err := lookAt(ctx, a, addr)
 					if ctx.Err() != nil {
@@ -107,7 +79,8 @@ func newHAWatch() *cobra.Command { //nolint:gocognit // flags and one loop, whos
 					if err != nil && (once || n == 0) {
 						return err
 					}
-					if err := showHA(cmd.OutOrStdout(), r, err, asJSON); err != nil || once {
+					r.Members = identities.of(ctx, a, r.HAState)
+					if err := showHA(cmd.OutOrStdout(), r, err, wantsJSON(cmd)); err != nil || once {
 						return err
 					}
 					select {
@@ -119,32 +92,34 @@ func newHAWatch() *cobra.Command { //nolint:gocognit // flags and one loop, whos
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&once, "once", false, "show it once")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "one JSON object a line")
-	cmd.Flags().DurationVar(&interval, "interval", time.Second, "time between two looks")
+	cmd.Flags().BoolVar(&once, "once", false, "print once and exit")
+	cmd.Flags().Bool("json", false, "same as -o json: one object per line")
+	cmd.Flags().DurationVar(&interval, "interval", time.Second, "refresh interval")
 	return cmd
 }
 
 // showHA writes one look. On a terminal it takes the place of the one before.
 func showHA(w io.Writer, r haReport, failed error, asJSON bool) error {
+	if failed != nil && asJSON {
+		return printJSONLine(w, errorFields(failed, exitFailed))
+	}
 	if failed != nil {
-		_, err := fmt.Fprintf(w, "%s  does not answer: %v\n", time.Now().Format(time.TimeOnly), failed)
+		_, err := fmt.Fprintf(w, "%s  unreachable: %v\n", time.Now().Format(time.TimeOnly), failed)
 		return err
 	}
 	if asJSON {
 		return json.NewEncoder(w).Encode(r)
 	}
-	var b strings.Builder
-	if f, ok := w.(*os.File); ok {
-		if info, err := f.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
-			b.WriteString("\x1b[H\x1b[2J")
-		}
+	if err := terminal.Clear(w); err != nil {
+		return err
 	}
+	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s  %s", r.Broker, r.Addr, r.Role)
 	if r.Epoch > 0 {
 		fmt.Fprintf(&b, "  epoch %d", r.Epoch)
 	}
 	fmt.Fprintf(&b, "  log end %d, durable %d, confirmed %d  %s\n", r.Appended, r.Durable, r.Confirmed, time.UnixMilli(r.Now).Format(time.TimeOnly))
+	fmt.Fprintf(&b, "broker    id %d, version %s\n", r.BrokerID, orDash(r.member(r.BrokerID).Version))
 	showControlled(&b, r)
 	switch {
 	case r.Follows != nil:
@@ -172,17 +147,17 @@ func showControlled(b *strings.Builder, r haReport) {
 	b.WriteString("lease     ")
 	switch {
 	case !r.Leases:
-		b.WriteString("UNFENCED: controllerLease=compat, a master that is cut off goes on writing")
+		b.WriteString("UNFENCED: with controllerLease=compat a partitioned master keeps writing")
 	case r.Role == "SLAVE":
-		b.WriteString("none, it is no master")
+		b.WriteString("none (not the master)")
 	default:
 		fmt.Fprintf(b, "%d ms left", r.LeaseMillis)
 	}
 	if r.Unfenced && r.Leases {
-		b.WriteString("; the group is UNFENCED: it has brokers or Controllers without leases")
+		b.WriteString("; the replica group is UNFENCED: some brokers or Controllers do not use leases")
 	}
 	if r.Drained {
-		fmt.Fprintf(b, "; DRAINED: it is not elected until quorate drain --resume; %d requests passed on to the master", r.PassedOn)
+		fmt.Fprintf(b, "; DRAINED: not electable until quorate drain --resume; %d requests forwarded to the master", r.PassedOn)
 	}
 	b.WriteString("\n")
 }
@@ -203,13 +178,13 @@ func showPolicy(b *strings.Builder, r haReport) {
 	p := r.Policy
 	switch {
 	case p.Mode == ha.ControllerQuorum.String() && p.AllInSyncSet:
-		fmt.Fprintf(b, "policy    %s: allAckInSyncStateSet=true, every member of the sync-state set; minInSyncReplicas=%d replicaAck=%s\n", p.Mode, p.MinInSync, r.ReplicaAck)
+		fmt.Fprintf(b, "policy    %s: allAckInSyncStateSet=true, every member of the SyncStateSet; minInSyncReplicas=%d replicaAck=%s\n", p.Mode, p.MinInSync, r.ReplicaAck)
 	case p.Mode == ha.ControllerQuorum.String():
-		fmt.Fprintf(b, "policy    %s: inSyncReplicas=%d of the sync-state set; minInSyncReplicas=%d replicaAck=%s\n", p.Mode, p.InSyncReplicas, p.MinInSync, r.ReplicaAck)
+		fmt.Fprintf(b, "policy    %s: inSyncReplicas=%d of the SyncStateSet; minInSyncReplicas=%d replicaAck=%s\n", p.Mode, p.InSyncReplicas, p.MinInSync, r.ReplicaAck)
 	default:
 		fmt.Fprintf(b, "policy    %s: inSyncReplicas=%d of %d", p.Mode, p.InSyncReplicas, p.TotalReplicas)
 		if p.AutoInSync && p.Mode == ha.ActingQuorum.String() {
-			fmt.Fprintf(b, ", may fall to %d", min(p.MinInSync, p.InSyncReplicas))
+			fmt.Fprintf(b, ", may degrade to %d", min(p.MinInSync, p.InSyncReplicas))
 		}
 		fmt.Fprintf(b, "; replicaAck=%s haMaxGapNotInSync=%d\n", r.ReplicaAck, p.MaxGapNotInSync)
 	}
@@ -219,9 +194,9 @@ func showPolicy(b *strings.Builder, r haReport) {
 func showNeither(b *strings.Builder, r haReport) {
 	showPolicy(b, r)
 	if r.Role == "SLAVE" {
-		b.WriteString("follows   nobody now\n")
+		b.WriteString("follows   no master\n")
 	}
-	fmt.Fprintf(b, "sends     none are taken here: %s\n", orDash(r.Refused))
+	fmt.Fprintf(b, "sends     rejected: %s\n", orDash(r.Refused))
 }
 
 func showMaster(b *strings.Builder, r haReport) {
@@ -238,17 +213,17 @@ func showMaster(b *strings.Builder, r haReport) {
 	}
 	inSync := fmt.Sprintf("%d in sync, %d alive", q.InSync, q.Alive)
 	if r.Controlled {
-		inSync = fmt.Sprintf("%d in the sync-state set", q.SyncStateSet)
+		inSync = fmt.Sprintf("%d in the SyncStateSet", q.SyncStateSet)
 	}
 	fmt.Fprintf(b, "required  %s, %s%s: %s\n", copies(q.Copies), inSync, word, q.Why)
 	if r.Refused != "" {
 		fmt.Fprintf(b, "writes    STOPPED: %s\n", r.Refused)
 	}
 	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "REPLICA\tADDRESS\tPEER\tRECEIVED\tFLUSHED\tGAP\tKB/S\tIN SYNC\tWHY NOT")
+	fmt.Fprintln(t, "REPLICA\tADDRESS\tPEER\tRECEIVED\tFLUSHED\tGAP\tKB/S\tIN SYNC\tVERSION\tWHY NOT")
 	for _, x := range r.Replicas {
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\n", x.ID, x.Addr, orDash(x.Dialect), position(x.Received), position(x.Flushed),
-			gapText(x), x.BytesPerSecond>>10, map[bool]string{true: "yes", false: "NO"}[x.InSync], orDash(x.Why))
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", x.ID, cmp.Or(r.member(x.ID).Address, x.Addr), orDash(x.Dialect), position(x.Received), position(x.Flushed),
+			gapText(x), x.BytesPerSecond>>10, map[bool]string{true: "yes", false: "NO"}[x.InSync], orDash(r.member(x.ID).Version), orDash(x.Why))
 	}
 	if len(r.Replicas) == 0 {
 		fmt.Fprintln(t, "-\tno replica is connected or known")
@@ -303,7 +278,7 @@ func eventText(e protocol.EventListItem) string {
 	if e.Reason != "" {
 		text += "  " + e.Reason
 	}
-	return text
+	return terminal.Line(text)
 }
 
 func newEventCommand() *cobra.Command {
@@ -311,10 +286,11 @@ func newEventCommand() *cobra.Command {
 	var kinds []string
 	list := &cobra.Command{
 		Use: "list [NAME|ADDRESS]", Aliases: []string{"ls"}, Args: cobra.MaximumNArgs(1),
-		Short: "List what happened to a broker: roles, replicas, fallen copies, storage errors",
+		Short:   "List a broker's role changes, replica events and storage errors",
+		Example: "  quorate event list broker-a --max 20",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 {
-				return usagef("--max %d: it is at least 1", limit)
+				return usagef("--max %d: must be at least 1", limit)
 			}
 			return onBroker(cmd, args, func(ctx context.Context, a *admin.Client, addr string) error {
 				all, err := a.Events(ctx, addr, 0, limit)
@@ -323,25 +299,29 @@ func newEventCommand() *cobra.Command {
 				}
 				t := newTable("number", "time", "kind", "replica", "address", "copies", "reason")
 				for _, e := range all.Events {
-					if len(kinds) > 0 && !slices.Contains(kinds, e.Kind) {
-						continue
+					if len(kinds) == 0 || slices.Contains(kinds, e.Kind) {
+						addEventRow(t, e)
 					}
-					replica, copies := "-", "-"
-					if e.Replica >= 0 {
-						replica = fmt.Sprint(e.Replica)
-					}
-					if e.From != e.To {
-						copies = fmt.Sprintf("%d to %d", e.From, e.To)
-					}
-					t.add(e.Number, millis(e.At), e.Kind, replica, orDash(e.Addr), copies, orDash(e.Reason))
 				}
-				return t.print(cmd)
+				return errors.Join(t.print(cmd), noteReplicas(ctx, cmd, a, args))
 			})
 		},
 	}
-	list.Flags().Int32Var(&limit, "max", 100, "at most so many, the newest; a broker keeps 1024")
+	list.Flags().Int32Var(&limit, "max", 100, "number of recent events to read; a broker retains 1024")
 	list.Flags().StringSliceVar(&kinds, "kind", nil, "only these kinds")
-	cmd := noun("event", "What happened to a broker", list)
+	cmd := noun("event", "Show a broker's event history", list)
 	addTargetFlag(cmd)
 	return cmd
+}
+
+func addEventRow(t *table, e protocol.EventListItem) {
+	replica, copies := "-", "-"
+	typed := fields{"replica_id": nil, "copies_from": nil, "copies_to": nil}
+	if e.Replica >= 0 {
+		replica, typed["replica_id"] = fmt.Sprint(e.Replica), e.Replica
+	}
+	if e.From != e.To {
+		copies, typed["copies_from"], typed["copies_to"] = fmt.Sprintf("%d to %d", e.From, e.To), e.From, e.To
+	}
+	t.add(e.Number, timeCell(e.At), e.Kind, replica, orDash(e.Addr), copies, orDash(e.Reason)).with(typed)
 }

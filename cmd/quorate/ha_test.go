@@ -117,13 +117,13 @@ func TestOperatorsSeeDegradationAndReturn(t *testing.T) {
 	p.showsHAStatus()
 
 	_, out, _ := p.command("ha", "whatif", "--lose", "1")
-	require.Contains(t, out, "now          PUT_OK: 2 copies are needed and 2 can be had")
+	require.Contains(t, out, "now          PUT_OK: 2 copies are required and 2 are available")
 	require.Contains(t, out, "without 1    PUT_OK: degraded to 1 of 2 copies")
 	_, out, _ = p.command("ha", "whatif", "--lose", "0")
 	require.Contains(t, out, "NO_MASTER")
 	code, _, stderr := p.command("ha", "whatif", "--lose", "7")
 	require.Equal(t, exitUsage, code)
-	require.Contains(t, stderr, "--lose 7: the group has the brokers 0,1")
+	require.Contains(t, stderr, "--lose 7: the replica group's broker ids are 0,1")
 
 	require.NoError(t, p.replicas[1].Stop())
 	p.eventually("ha watch --once", "DEGRADED", "required  1 copy, 1 in sync")
@@ -142,7 +142,7 @@ func TestOperatorsSeeDegradationAndReturn(t *testing.T) {
 	}
 	out = explained(both)
 	require.Contains(t, out, "policy     replica-count(2), counting what replicas fsynced")
-	require.Contains(t, out, "label      durability replicated: 2 fsynced it, 2 held it")
+	require.Contains(t, out, "label      durability replicated: flushed by 2, received by 2")
 	require.Regexp(t, `then +REPLICA +RECEIVED +FLUSHED +HAD IT\n +master +\d+ +\d+ +yes\n +1 +\d+ +\d+ +yes\n`, out)
 	out = explained(alone)
 	require.Contains(t, out, "policy     local-durable")
@@ -163,7 +163,7 @@ func TestOperatorsSeeDegradationAndReturn(t *testing.T) {
 	require.Contains(t, out, "replica-count(2)", "by physical offset")
 	code, _, stderr = p.command("ack", "explain", strconv.FormatInt(e.Offset+1, 10))
 	require.Equal(t, exitFailed, code)
-	require.Contains(t, stderr, "give the physical offset of a message")
+	require.Contains(t, stderr, "specify the physical offset of a message")
 }
 
 func TestHAWatchSaysItAsJSON(t *testing.T) {
@@ -197,10 +197,10 @@ func TestHAWatchSaysItAsJSON(t *testing.T) {
 	p.eventually("ha watch --once "+addr, "follows   "+p.master.Brokers()[0], "connected")
 	code, _, stderr := p.command("ack", "explain", "0", "-b", addr)
 	require.Equal(t, exitFailed, code)
-	require.Contains(t, stderr, "ask its master "+p.master.Brokers()[0])
+	require.Contains(t, stderr, "query its master "+p.master.Brokers()[0])
 	code, _, stderr = p.command("ha", "whatif", addr, "--lose", "0")
 	require.Equal(t, exitUsage, code)
-	require.Contains(t, stderr, "only a master decides")
+	require.Contains(t, stderr, "query its master")
 }
 
 // Without --once it looks again and again, and goes on when the broker is gone.
@@ -219,7 +219,7 @@ func TestHAWatchIsLive(t *testing.T) {
 			require.Equal(t, exitOK, code, stderr)
 		}},
 		{"log end [1-9]", func() { require.NoError(t, n.Stop()) }},
-		{"does not answer: .+\n(.+\n)*.+ does not answer: ", cancel},
+		{"unreachable: .+\n(.+\n)*.+ unreachable: ", cancel},
 	}
 	out := &watched{look: func(text string) {
 		if len(steps) > 0 && regexp.MustCompile(steps[0].seen).MatchString(text) {
@@ -244,8 +244,8 @@ func TestABrokerWithoutARoleSaysWhatItWaitsFor(t *testing.T) {
 	defer func() { require.NoError(t, lone.Stop()) }()
 	code, out, stderr := command(t, "ha", "watch", "--once", lone.Brokers()[0])
 	require.Equal(t, exitOK, code, stderr)
-	require.Contains(t, out, "policy    controller: inSyncReplicas=2 of the sync-state set; minInSyncReplicas=1")
-	require.Contains(t, out, "follows   nobody now\nsends     none are taken here: not registered at a Controller yet")
+	require.Contains(t, out, "policy    controller: inSyncReplicas=2 of the SyncStateSet; minInSyncReplicas=1")
+	require.Contains(t, out, "follows   no master\nsends     rejected: not registered with a Controller yet")
 	require.NotContains(t, out, "required")
 }
 
@@ -253,7 +253,7 @@ func TestABrokerWithoutARoleSaysWhatItWaitsFor(t *testing.T) {
 func TestSendsThatAreStoredAndNotConfirmedAreNoSuccess(t *testing.T) {
 	p := newPair(t, map[string]string{"enableSlaveActingMaster": "false", "enableAutoInSyncReplicas": "false"})
 	addr := p.master.Brokers()[0]
-	p.eventually("ha why-not-writable "+addr, "takes messages")
+	p.eventually("ha why-not-writable "+addr, "accepts messages")
 	p.send("SEND_OK")
 	timeout := func(ms string) {
 		t.Helper()
@@ -265,36 +265,36 @@ func TestSendsThatAreStoredAndNotConfirmedAreNoSuccess(t *testing.T) {
 	code, stdout, stderr := p.command("msg", "send", "T", "x", "--count", "2")
 	require.Equal(t, exitFailed, code, stdout)
 	require.Equal(t, 2, strings.Count(stdout, "FLUSH_SLAVE_TIMEOUT  id "), "each is shown, and where it lies: %s", stdout)
-	require.Contains(t, stderr, "2 of 2 sends are not confirmed: FLUSH_SLAVE_TIMEOUT: the message is stored, but not enough replicas confirmed in time; treat it as not confirmed")
+	require.Contains(t, stderr, "2 of 2 sends are not confirmed: FLUSH_SLAVE_TIMEOUT: the message is stored, but not enough replicas confirmed in time; treat it as unconfirmed")
 	code, stdout, stderr = p.command("ha", "why-not-writable", addr)
 	require.Equal(t, exitFailed, code, stdout)
-	require.Contains(t, stderr, "lacks replicas: it stores sends and acknowledges none, for they need 2 copies, and 1 in sync can have one: replica 1: it is not connected")
+	require.Contains(t, stderr, "lacks replicas: sends are stored but not acknowledged (2 copies required, 1 in sync): replica 1: not connected")
 	p.eventually("ha watch --once", "required  2 copies, 1 in sync", "SENDS ARE NOT ACKNOWLEDGED")
 	code, _, stderr = p.command("try")
 	require.Equal(t, exitFailed, code)
 	require.Contains(t, stderr, "FLUSH_SLAVE_TIMEOUT: the message is stored")
 	code, stdout, _ = p.command("cluster", "health")
 	require.Equal(t, exitFailed, code)
-	require.Contains(t, stdout, "sends are stored and not acknowledged")
+	require.Contains(t, stdout, "sends are stored but not acknowledged")
 
 	timeout("60000")
 	p.replicas[1] = p.broker(1, "SLAVE")
-	p.eventually("ha why-not-writable "+addr, "takes messages")
+	p.eventually("ha why-not-writable "+addr, "accepts messages")
 	p.send("SEND_OK")
 }
 
 func TestOperatorsAreToldWhatToGive(t *testing.T) {
 	for words, want := range map[string]string{
-		"ha whatif":                  "--lose ID names the brokers to lose",
-		"ha watch --interval 1ms":    "it is at least 100ms",
+		"ha whatif":                  "--lose ID is required",
+		"ha watch --interval 1ms":    "must be at least 100ms",
 		"ack explain zzz":            "a unique key needs --topic",
-		"event list --max 0":         "it is at least 1",
+		"event list --max 0":         "must be at least 1",
 		"ack explain 5 -q 1 -b a:1":  "--queue needs --topic",
 		"ha watch 127.0.0.1:1":       "127.0.0.1:1",
 		"ack explain":                "usage: quorate ack explain MSGID|OFFSET",
 		"ha whatif --lose everybody": "everybody",
-		"ha whatif --lose 2 3":       "to lose several, write --lose 2,3",
-		"ha whatif --lose 0,1 2 3":   "to lose several, write --lose 0,1,2,3",
+		"ha whatif --lose 2 3":       "with commas: --lose 2,3",
+		"ha whatif --lose 0,1 2 3":   "with commas: --lose 0,1,2,3",
 	} {
 		code, stdout, stderr := command(t, strings.Fields(words)...)
 		require.NotEqual(t, exitOK, code, words)

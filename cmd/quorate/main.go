@@ -9,12 +9,14 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/quorate/quorate/internal/buildinfo"
+	"github.com/quorate/quorate/internal/memlimit"
 )
 
-// version is set by the linker.
-var version = "0.1.0-dev"
+var version = buildinfo.Version()
 
-// Exit codes (DESIGN: names that hold).
+// Exit codes.
 const (
 	exitOK     = 0
 	exitFailed = 1
@@ -32,14 +34,13 @@ func usagef(format string, args ...any) error { return &usageError{fmt.Errorf(fo
 // errReported is a failure whose text the user has already seen.
 var errReported = errors.New("reported")
 
-func main() { os.Exit(run(context.Background(), os.Args, os.Stdout, os.Stderr)) }
+func main() {
+	memlimit.LimitRuntime()
+	os.Exit(run(context.Background(), os.Args, os.Stdout, os.Stderr))
+}
 
 // run executes one command line and returns the exit code.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	root := newRoot()
-	root.SetOut(stdout)
-	root.SetErr(stderr)
-	addCompletion(root)
 	words := args[1:]
 	// Called by the name of one of RocketMQ's scripts, the binary is that script.
 	switch strings.TrimSuffix(filepath.Base(args[0]), ".exe") {
@@ -47,22 +48,12 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		words = append([]string{"admin"}, words...)
 	case "mqbroker":
 		words = append([]string{"broker"}, words...)
+	case "mqcontroller":
+		words = append([]string{"controller"}, words...)
+	case "mqproxy":
+		words = append([]string{"proxy"}, words...)
 	case "mqnamesrv":
 		words = append([]string{"namesrv"}, words...)
 	}
-	root.SetArgs(words)
-	err := root.ExecuteContext(ctx)
-	var usage *usageError
-	switch {
-	case err == nil:
-		return exitOK
-	case errors.Is(err, errReported):
-		return exitFailed
-	case errors.As(err, &usage):
-		fmt.Fprintln(stderr, "quorate:", err)
-		return exitUsage
-	default:
-		fmt.Fprintln(stderr, "quorate:", err)
-		return exitFailed
-	}
+	return execute(ctx, words, stdout, stderr)
 }

@@ -54,7 +54,7 @@ func TestExitStatusAndMessages(t *testing.T) {
 		}
 		return path
 	}
-	bad := file("bad.conf", "listenPort=http\n")
+	bad := file("bad.conf", "listenPort=70000\n")
 	nokey := file("nokey.conf", "=x\n")
 	odd := file("odd.conf", "flushDiskTyp=SYNC_FLUSH\nsendMessageThreadPoolNums=4\n")
 	good := file("good.conf", "flushDiskType=SYNC_FLUSH\n")
@@ -86,25 +86,25 @@ func TestExitStatusAndMessages(t *testing.T) {
 		{"topic lst", exitUsage, "", `unknown command "lst" for quorate topic; did you mean ls?`},
 		{"topic ls --nope", exitUsage, "", "unknown flag: --nope"},
 		{"topic create", exitUsage, "", "usage: quorate topic create TOPIC"},
-		{"standalone --namesrv-port 70000", exitUsage, "", "--namesrv-port 70000: it is 0 to 65535"},
-		{"controllers status --controller 127.0.0.1:1", exitFailed, "", "No Controller listens there"},
-		{"standalone --nodes 6", exitUsage, "", "--nodes 6: it is 1 to 5"},
+		{"standalone --namesrv-port 70000", exitUsage, "", "--namesrv-port 70000: must be 0 to 65535"},
+		{"controllers status --controller 127.0.0.1:1", exitFailed, "", "No Controller is listening"},
+		{"standalone --nodes 6", exitUsage, "", "--nodes 6: must be 1 to 5"},
 		{"standalone --memory --set controller.controllerLeaseDurationMillis=1", exitUsage, "", "need --nodes 2 or more"},
 		{"standalone --nodes 3 -p", exitOK, "controllerAddr=127.0.0.1:9877;127.0.0.1:9878;127.0.0.1:9879", ""},
 		{"standalone --memory --set listenPort", exitUsage, "", `"listenPort" is not key=value`},
 		{"standalone --memory --namesrv-port " + taken + " --set maxMessageSize=big", exitUsage, "", `--set: maxMessageSize: "big" is not a whole number`},
-		{"standalone --memory --namesrv-port " + taken, exitFailed, "", "take other ports with --namesrv-port"},
-		{"broker -c " + bad, exitUsage, "", `listenPort: "http" is not a whole number between 0 and 65535`},
+		{"standalone --memory --namesrv-port " + taken, exitFailed, "", "choose other ports with --namesrv-port"},
+		{"broker -c " + bad, exitUsage, "", `listenPort: "70000" is out of range`},
 		{"broker -c " + filepath.Join(dir, "none"), exitUsage, "", "no such file"},
 		{"broker --configFile=", exitUsage, "", `invalid argument "" for "-c, --configFile" flag: it names no file`},
-		{"broker -c " + nokey, exitUsage, "", nokey + `: line 1: "=x" has no key before its value`},
+		{"config lint " + nokey, exitOK, "", ""},
 		{"topic create T --queues abc", exitUsage, "", `--queues: "abc" is not a number (quorate topic create --help lists the flags)`},
 		{"topic create T --queues 5000000000", exitUsage, "", "--queues 5000000000 is out of the range of int32"},
 		{"topic create T --order=perhaps", exitUsage, "", `--order: "perhaps" is neither true nor false`},
 		{"topic create T --queues 0 -n 127.0.0.1:1", exitUsage, "", "--queues 0: a topic has at least 1 queue"},
 		{"completion bash", exitOK, "bash completion V2 for quorate", ""},
 		{"completion tcsh", exitUsage, "", `unknown command "tcsh" for quorate completion`},
-		{"broker --enable-proxy", exitUsage, "", "not built yet"},
+		{"broker --enable-proxy -p", exitOK, "grpcServerPort=8081", ""},
 		{"broker -p -c " + good, exitOK, "flushDiskType=SYNC_FLUSH\n", ""},
 		{"broker -m -c " + good, exitOK, "brokerName=", ""},
 		{"broker -m listenPort=12345", exitOK, "listenPort=12345\n", ""},
@@ -122,38 +122,40 @@ func TestExitStatusAndMessages(t *testing.T) {
 		{"config lint " + twice, exitFailed, twice + ": listenPort is given more than once; the last one counts", ""},
 		{"config lint " + peers, exitFailed, `unknown key "controllerLeaseDurationMilis"; did you mean "controllerLeaseDurationMillis"?`, ""},
 		{"config lint --role broker " + peers, exitFailed, "controllerDLegerPeers has no effect: it is a key of the Controller", ""},
-		{"config lint --role proxy " + good, exitUsage, "", `--role "proxy": it is broker, namesrv or controller`},
+		{"config lint --role console " + good, exitUsage, "", `--role "console": must be broker, namesrv, controller or proxy`},
+		{"proxy -m --set remotingListenPort=8088", 0, "remotingListenPort=8088", ""},
+		{"proxy -m --set remotingAccessAddr=0.0.0.0", exitUsage, "", "remotingAccessAddr"},
 		{"config lint --role controller " + good, exitUsage, "flushDiskType has no effect: it is a key of the broker", "controllerDLegerPeers"},
-		{"config lint " + acting, exitFailed, "supportActingMaster has no effect: it is a key of the NameServer, and belongs into that one's file", ""},
+		{"config lint " + acting, exitFailed, "supportActingMaster has no effect: it is a key of the NameServer", ""},
 		{"broker -m -c " + acting, exitOK, "", "it is a key of the NameServer"},
-		{"config lint " + beside, exitFailed, "controllerType has no effect: the consensus of this Controller", ""},
+		{"config lint " + beside, exitFailed, "controllerType has no effect", ""},
 		{"config show " + peers, exitOK, "controllerDLegerSelfId=n0\n", "did_you_mean=controllerLeaseDurationMillis"},
-		{"controller --set controllerDLegerSelfId=n0 --set controllerDLegerPeers=n0-h:9877;n1-h:9877", exitUsage, "", `controllerDLegerPeers: consensus configuration refused: peers "n0" and "n1" have one address, h:9877`},
-		{"controller --set controllerDLegerSelfId=n0 --set controllerDLegerPeers=n0-h:9877;n0-h:9878", exitUsage, "", `controllerDLegerPeers: consensus configuration refused: peer "n0" is there twice`},
-		{"controller --set controllerDLegerSelfId=n0 --set controllerDLegerPeers=n0-h:9877;n1-h:10877", exitUsage, "", `h:10877 is where n1 serves brokers, and the Raft address of n0`},
-		{"config explain controllerLeaseDurationMillis", exitOK, "controllerLeaseDurationMillis (Controller): takes", ""},
-		{"config explain fileReservedTime", exitOK, "fileReservedTime (broker): takes", ""},
-		{"config explain transientStorePoolEnable", exitOK, "has no effect: segments are read", ""},
+		{"controller --set controllerDLegerSelfId=n0 --set controllerDLegerPeers=n0-h:9877;n1-h:9877", exitUsage, "", `controllerDLegerPeers: invalid Raft configuration: peers "n0" and "n1" have the same address, h:9877`},
+		{"controller --set controllerDLegerSelfId=n0 --set controllerDLegerPeers=n0-h:9877;n0-h:9878", exitUsage, "", `controllerDLegerPeers: invalid Raft configuration: peer "n0" is listed twice`},
+		{"controller --set controllerDLegerSelfId=n0 --set controllerDLegerPeers=n0-h:9877;n1-h:10877", exitUsage, "", `h:10877 is both the client address of n1 and the Raft address of n0`},
+		{"config explain controllerLeaseDurationMillis", exitOK, "controllerLeaseDurationMillis (Controller)", ""},
+		{"config explain fileReservedTime", exitOK, "fileReservedTime (broker)", ""},
+		{"config explain transientStorePoolEnable", exitOK, "has no effect", ""},
 		{"config explain nonsense", exitUsage, "", `unknown key "nonsense"`},
 		{"errors 17", exitOK, "TOPIC_NOT_EXIST", ""},
 		{"errors 4711", exitUsage, "", "4711"},
 		{"admin", exitOK, "clusterList", ""},
 		{"admin help updateTopic", exitOK, "--readQueueNums", ""},
 		{"admin updateTopic -t T", exitUsage, "", "missing: one of -b"},
-		{"admin createUser", exitUsage, "", "not built yet"},
+		{"admin addBroker", exitUsage, "", "not supported"},
 		{"admin nope", exitUsage, "", `no command "nope"`},
 		{"topic ls -n 127.0.0.1:1", exitFailed, "", "(NameServer 127.0.0.1:1 (from -n))"},
-		{"topic ls -n 127.0.0.1:1", exitFailed, "", "Nothing listens there: `quorate standalone`"},
-		{"group lag g -n 127.0.0.1:1", exitFailed, "", "quorate: GET_ROUTEINFO_BY_TOPIC at 127.0.0.1:1"},
+		{"topic ls -n 127.0.0.1:1", exitFailed, "", "Nothing is listening"},
+		{"group lag g -n 127.0.0.1:1", exitFailed, "", "quorate: connection refused (GET_ROUTEINFO_BY_TOPIC at 127.0.0.1:1"},
 		{"broker -n bad", exitUsage, "", `namesrvAddr: "bad" is not host:port`},
 		{"broker --set messageDelayLevel=1x", exitUsage, "", "messageDelayLevel: "},
 		{"broker --set bindAddress=192.0.2.1 --set storePathRootDir=" + dir, exitFailed, "", "bindAddress says where to listen"},
-		{"broker --set listenPort=0 --set metricsPromExporterPort=0 --set storePathRootDir=" + epochs, exitFailed, "", "a replica copies its log anew when its store is removed"},
+		{"broker --set listenPort=0 --set metricsPromExporterPort=0 --set storePathRootDir=" + epochs, exitFailed, "", "so that it resynchronizes"},
 		{"topic ls --tls-config " + filepath.Join(dir, "none"), exitUsage, "", "no such file"},
-		{"topic ls --tls-config " + odd, exitUsage, "", "flushDiskTyp is no TLS key"},
+		{"topic ls --tls-config " + odd, exitUsage, "", `unknown key "flushDiskTyp"`},
 		{"msg send T x -p broken", exitUsage, "", "not key=value"},
 		{"msg send T x -q 9 -n 127.0.0.1:1", exitUsage, "", "--queue 9 needs --broker"},
-		{"msg tail T --from yesterday -n 127.0.0.1:1", exitUsage, "", `time "yesterday": give now`},
+		{"msg tail T --from yesterday -n 127.0.0.1:1", exitUsage, "", `time "yesterday": use now`},
 	} {
 		code, stdout, stderr := command(t, strings.Fields(c.words)...)
 		if code != c.code || !strings.Contains(stdout, c.stdout) || !strings.Contains(stderr, c.stderr) {
@@ -172,19 +174,21 @@ func TestAFailureSaysOnceWhichAddressWasUsed(t *testing.T) {
 func TestLintTakesEverySample(t *testing.T) {
 	seen := 0
 	err := filepath.WalkDir("../../conf", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
+		if err != nil || d.IsDir() || filepath.Ext(path) == ".md" {
 			return err
 		}
 		seen++
-		want := "an OK means"
-		switch filepath.Base(path) {
-		case "controller.conf":
+		want := "SEND_OK means"
+		switch name := filepath.Base(path); {
+		case strings.HasPrefix(name, "controller"):
 			want = "the file of a Controller"
-		case "namesrv.conf":
+		case name == "rmq-proxy.json":
+			want = "the file of a proxy"
+		case name == "namesrv.conf":
 			want = "the file of a NameServer"
 		}
 		code, stdout, stderr := command(t, "config", "lint", path)
-		if code != exitOK || !strings.Contains(stdout, want) || (want != "an OK means") == strings.Contains(stdout, "an OK means") {
+		if code != exitOK || !strings.Contains(stdout, want) || (want != "SEND_OK means") == strings.Contains(stdout, "SEND_OK means") {
 			t.Errorf("%s: exit %d\n%s%s", path, code, stdout, stderr)
 		}
 		return nil
@@ -252,7 +256,7 @@ func standalone(t *testing.T, words ...string) (out, errs *lockedBuffer, stop fu
 	out, errs = &lockedBuffer{}, &lockedBuffer{}
 	done := make(chan int, 1)
 	go func() {
-		done <- run(ctx, append([]string{"quorate", "standalone", "--namesrv-port", "0", "--broker-port", "0"}, words...), out, errs)
+		done <- run(ctx, append([]string{"quorate", "standalone", "--grpc-port", "0", "--console-port", "0", "--namesrv-port", "0", "--broker-port", "0"}, words...), out, errs)
 	}()
 	for deadline := time.Now().Add(60 * time.Second); !readyLine.MatchString(out.String()); {
 		if time.Now().After(deadline) {
@@ -308,11 +312,11 @@ func TestStandaloneGreetsWithWhatIsSo(t *testing.T) {
 	greeting := regexp.MustCompile(fmt.Sprintf(`(?s)^quorate \S+  standalone: NameServer and broker in one process
 .*
   clients     namesrv (127\.0\.0\.2:\d+)
-  broker      127\.0\.0\.2:%d \(fast port %d\)
+  broker      127\.0\.0\.2:%d \(VIP channel port %d\)
 .*  data        %s  \d+ GiB free, \d+ %% used
-.*  an OK       means: flushed to this broker's disk; it survives kill -9 and power loss
+.*SEND_OK means: flushed to this broker's disk; it survives kill -9 and power loss
 
-Ready in [0-9.]+ s\. Listening on this machine only; --host opens it up\.
+Ready in [0-9.]+ s\. Listening on this machine only; use --host for remote clients\.
 Next, in another terminal:  quorate (try -n 127\.0\.0\.2:\d+)
 `, port, port-2, dir)).FindStringSubmatch(out.String())
 	if greeting == nil {
@@ -328,7 +332,7 @@ Next, in another terminal:  quorate (try -n 127\.0\.0\.2:\d+)
 	_ = fast.Close()
 	free, _, stopFree := standalone(t, "--memory")
 	defer stopFree()
-	if strings.Contains(free.String(), "fast port") {
+	if strings.Contains(free.String(), "VIP channel port") {
 		t.Errorf("two below a port that was any listens something else:\n%s", free)
 	}
 }
@@ -349,14 +353,14 @@ func TestStandaloneKeepsToTheKindOfItsDirectory(t *testing.T) {
 			t.Fatalf("exit %d, want %q\n%s%s", code, want, &out, &errs)
 		}
 	}
-	refused(dir+" has the store of one broker ("+dir+"/commitlog), and a group would begin with empty ones beside it: run it without --nodes", "--nodes", "3")
+	refused(dir+" contains a single broker's data ("+dir+"/commitlog), which a replica group would ignore: run without --nodes", "--nodes", "3")
 	if _, err := os.Stat(filepath.Join(dir, "cluster")); err == nil {
 		t.Fatal("the refused start left something")
 	}
 	dir = t.TempDir()
 	_, _, stop = standalone(t, "--data", dir, "--nodes", "2", "--controller-port", "0", "--console-port", "0")
 	stop()
-	refused(dir + " has the stores of a group (" + dir + "/cluster/broker-1), and one broker would begin with an empty one beside them: run it with --nodes 2")
+	refused(dir + " contains a replica group's data (" + dir + "/cluster/broker-1), which a single broker would ignore: run with --nodes 2")
 	if code, _, stderr := command(t, "store", "verify", dir); code != exitUsage || !strings.Contains(stderr, "did you mean "+dir+"/cluster/broker-1?") {
 		t.Errorf("exit %d: %s", code, stderr)
 	}
@@ -412,8 +416,8 @@ func TestBrokersThatAreNotAlikeOrNotWellAreTold(t *testing.T) {
 	}
 	for _, c := range []struct{ namesrv, want string }{
 		{empty.NameServers()[0], "no broker is registered"},
-		{lone.NameServers()[0], "they need 2 copies, and 1 in sync can have one"},
-		{lone.NameServers()[0] + ";127.0.0.1:1", "NameServer does not answer"},
+		{lone.NameServers()[0], "2 copies required, 1 in sync"},
+		{lone.NameServers()[0] + ";127.0.0.1:1", "NameServer is unreachable"},
 	} {
 		code, stdout, stderr := command(t, "cluster", "health", "-n", c.namesrv)
 		if code != exitFailed || !strings.Contains(stdout, c.want) {
@@ -444,7 +448,7 @@ func TestStandaloneRunsAGroup(t *testing.T) {
 		url := regexp.MustCompile(`status +(\S+)`).FindStringSubmatch(out.String())[1]
 		for deadline := time.Now().Add(time.Minute); ; { // it looks now and then
 			page, err := fetch(t, url)
-			if err == nil && strings.Contains(page, "takes messages") && strings.Contains(page, "{1, 2, 3}") {
+			if err == nil && strings.Contains(page, "accepting messages") && strings.Contains(page, "{1, 2, 3}") {
 				break
 			}
 			if time.Now().After(deadline) {
@@ -456,8 +460,8 @@ func TestStandaloneRunsAGroup(t *testing.T) {
 			t.Errorf("exit %d\n%s%s", code, stdout, stderr)
 		}
 		code, stdout, stderr = command(t, "ha", "watch", "--once", "-n", addr)
-		if code != exitOK || !strings.Contains(stdout, "policy    controller: inSyncReplicas=2 of the sync-state set;") ||
-			!strings.Contains(stdout, "required  2 copies, 3 in the sync-state set: inSyncReplicas=2\n") {
+		if code != exitOK || !strings.Contains(stdout, "policy    controller: inSyncReplicas=2 of the SyncStateSet;") ||
+			!strings.Contains(stdout, "required  2 copies, 3 in the SyncStateSet: inSyncReplicas=2\n") {
 			t.Errorf("exit %d\n%s%s", code, stdout, stderr)
 		}
 		controllerCommands(t, addr, "127.0.0.1:"+first)
@@ -525,9 +529,9 @@ func controllersAdd(t *testing.T, namesrv, controller string) {
 		code  int
 		want  string
 	}{
-		{"add n9 " + namesrv, exitFailed, "what answers at " + namesrv + " is not the Raft port of a Controller"},
-		{"add n9 " + leader[1], exitFailed, "what answers at " + leader[1] + " is not the Raft port of a Controller"},
-		{"add n9 " + nobody, exitOK, "add n9: done, but NOBODY ANSWERS at " + nobody + " yet"},
+		{"add n9 " + namesrv, exitFailed, "the server at " + namesrv + " is not a Controller's Raft port"},
+		{"add n9 " + leader[1], exitFailed, "the server at " + leader[1] + " is not a Controller's Raft port"},
+		{"add n9 " + nobody, exitOK, "add n9: done, but " + nobody + " is not reachable yet"},
 		{"remove n9", exitOK, "remove n9: done"},
 	} {
 		code, stdout, stderr := command(t, append(append([]string{"controllers"}, strings.Fields(c.words)...), "-a", leader[1])...)
@@ -601,7 +605,7 @@ func TestCommandsOfAdministration(t *testing.T) {
 		{"topic route orders -o json", `"address": "` + broker},
 		{"msg send orders one -k k1 -t A", "SEND_OK"},
 		{"until msg tail orders --from start --follow=false", "one"},
-		{"msg delayed", "no delayed message waits at " + broker},
+		{"msg delayed", "no delayed messages at " + broker},
 		{"msg delayed -o json", "[]"},
 		{"msg send orders late --delay-level 18", "SEND_OK"},
 		{"until msg delayed broker-a", "18     1        "},
@@ -616,7 +620,7 @@ func TestCommandsOfAdministration(t *testing.T) {
 		{"group config readers", "3"},
 		{"group ls", "readers"},
 		{"cluster ls", "DefaultCluster"},
-		{"cluster health", "all is well"},
+		{"cluster health", "the cluster is healthy"},
 		{"cluster health -o json", "[]"},
 		{"node ls", broker},
 		{"node status broker-a", "brokerVersionDesc"},
@@ -695,13 +699,13 @@ func TestFailuresSayWhatToDo(t *testing.T) {
 		output string
 	}{
 		{"topic create orders -q 3 --perm r", exitOK, "3 read and 3 write queues, R"},
-		{"topic create orders", exitFailed, "topic orders exists at " + n.Brokers()[0] + ", with 3 read and 3 write queues, R; `quorate topic update orders` changes it"},
+		{"topic create orders", exitFailed, "topic orders exists at " + n.Brokers()[0] + ", with 3 read and 3 write queues, R; use `quorate topic update orders`"},
 		{"topic show orders", exitOK, "broker-a  3            3             R "},
 		{"topic create a/b", exitFailed, "illegal characters"},
 		{"group create idle", exitOK, "created group idle"},
-		{"group lag idle", exitFailed, "no member of group idle ever connected"},
-		{"group members idle", exitFailed, "no member of group idle ever connected (its retry topic has no route), so it has no progress\n"},
-		{"node ls", exitOK, " %\n"},
+		{"group lag idle", exitFailed, "group idle has no offsets: no consumer has ever connected"},
+		{"group members idle", exitFailed, "group idle has no offsets: no consumer has ever connected (its retry topic has no route)\n"},
+		{"node ls", exitOK, " % "},
 		{"node config set broker-a inSyncReplica=2", exitFailed, `unknown key "inSyncReplica"; did you mean "inSyncReplicas"?`},
 	} {
 		if code, stdout, stderr := command(t, strings.Fields(c.words)...); code != c.code || !strings.Contains(stdout+stderr, c.output) {
@@ -709,8 +713,8 @@ func TestFailuresSayWhatToDo(t *testing.T) {
 		}
 	}
 	for err, want := range map[error]string{
-		&fs.PathError{Op: "mkdir", Path: "/x", Err: syscall.EACCES}: "Let this user write there",
-		&fs.PathError{Op: "open", Path: "/x", Err: syscall.EROFS}:   "Let this user write there",
+		&fs.PathError{Op: "mkdir", Path: "/x", Err: syscall.EACCES}: "Grant this user write access",
+		&fs.PathError{Op: "open", Path: "/x", Err: syscall.EROFS}:   "Grant this user write access",
 		&net.OpError{Op: "listen", Err: syscall.EADDRNOTAVAIL}:      "bindAddress says where to listen",
 	} {
 		if text := startError(fmt.Errorf("start broker: %w", err)).Error(); !strings.Contains(text, want) {
@@ -773,7 +777,7 @@ func TestASignalThatComesTwiceAtOnceIsOneWish(t *testing.T) {
 func TestTryProvesWhatItSays(t *testing.T) {
 	n := quoratetest.Start(t)
 	code, stdout, stderr := command(t, "try", "-n", n.NameServers()[0])
-	for _, want := range []string{"none missing, none twice, order per queue kept", "delayed message asked for 1 s", "committed seen, rolled back not seen", "Everything works"} {
+	for _, want := range []string{"none missing, no duplicates, in order per queue", "delayed by 1 s", "rolled-back message not delivered", "Everything works."} {
 		if code != exitOK || !strings.Contains(stdout, want) {
 			t.Fatalf("exit %d, want %q in\n%s%s", code, want, stdout, stderr)
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,6 +16,8 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/sql92"
+	"github.com/quorate/quorate/internal/terminal"
 	"github.com/quorate/quorate/message"
 )
 
@@ -27,7 +28,8 @@ const (
 )
 
 func newMessageCommand() *cobra.Command {
-	cmd := noun("msg", "Messages: send, tail, get, query, delayed", newMessageSend(), newMessageTail(), newMessageGet(), newMessageQuery(), newMessageDelayed())
+	cmd := noun("msg", "Send, read and trace messages; manage dead letters", newMessageSend(), newMessageTail(), newMessageGet(), newMessageQuery(), newMessageTrace(),
+		newMessageDLQ(), newMessageParked(), newMessageDelayed(), newMessageRecall())
 	addTargetFlag(cmd)
 	return cmd
 }
@@ -36,13 +38,20 @@ func newMessageSend() *cobra.Command {
 	var m client.Message
 	var properties []string
 	var queue int32
-	var broker string
+	var broker, at, messageGroup string
 	var count int
 	cmd := &cobra.Command{
-		Use: "send TOPIC BODY|-", Short: "Send a message; - reads the body from standard input; exit status 1 unless every answer is SEND_OK", Args: args(2, "TOPIC BODY|-"),
+		Use: "send TOPIC BODY|-", Short: "Send a message; - reads the body from standard input (exit 1 unless SEND_OK)", Args: args(2, "TOPIC BODY|-"),
+		Example: "  quorate msg send orders hello --tag paid --key order-1042\n  quorate msg send orders reminder --delay 90s",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if broker == "" && cmd.Flags().Changed("queue") {
-				return usagef("--queue %d needs --broker: every broker has queues of its own", queue)
+				return usagef("--queue %d needs --broker: queue ids are per broker", queue)
+			}
+			if broker != "" && messageGroup != "" {
+				return usagef("--message-group chooses the broker and queue; omit --broker")
+			}
+			if err := setDeliveryTime(cmd, &m, at); err != nil {
+				return err
 			}
 			m.Topic, m.Body = args[0], []byte(args[1])
 			if args[1] == "-" {
@@ -62,7 +71,7 @@ func newMessageSend() *cobra.Command {
 					if broker != "" {
 						return p.SendTo(ctx, client.Queue{Topic: m.Topic, BrokerName: broker, QueueID: queue}, &m)
 					}
-					return p.Send(ctx, &m)
+					return sendInOrder(ctx, c, p, &m, messageGroup)
 				})
 			})
 		},
@@ -70,11 +79,14 @@ func newMessageSend() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVarP(&m.Tags, "tag", "t", "", "tag")
 	f.StringSliceVarP(&m.Keys, "key", "k", nil, "keys")
-	f.IntVar(&m.DelayLevel, "delay-level", 0, "deliver later: level 1 (1 s) to 18 (2 h)")
+	f.IntVar(&m.DelayLevel, "delay-level", 0, "delay level, 1 (1 s) to 18 (2 h)")
+	f.Var((*delayFlag)(&m.Delay), "delay", "deliver after this time, such as 90s, 1h30m or 2d")
+	f.StringVar(&at, "at", "", "deliver at this local date and time, RFC 3339 time or epoch millisecond")
 	f.StringArrayVarP(&properties, "property", "p", nil, "key=value, may be repeated")
-	f.StringVarP(&broker, "broker", "b", "", "broker name of --queue")
-	f.Int32VarP(&queue, "queue", "q", 0, "queue at --broker")
-	f.IntVarP(&count, "count", "c", 1, "how often")
+	f.StringVar(&messageGroup, "message-group", "", "FIFO message group; chooses the same queue as for gRPC producers")
+	f.StringVarP(&broker, "broker", "b", "", "send to this broker name")
+	f.Int32VarP(&queue, "queue", "q", 0, "queue id on --broker")
+	f.IntVarP(&count, "count", "c", 1, "number of times to send")
 	return cmd
 }
 
@@ -112,7 +124,17 @@ func parsePairs(words []string) (map[string]string, error) {
 }
 
 func printSendResult(cmd *cobra.Command, r client.SendResult) error {
-	return say(cmd, "%s  id %s  %s queue %d offset %d  durability %s", r.Status, r.ID, r.Queue.BrokerName, r.Queue.QueueID, r.Offset, orDash(r.Durability))
+	result := fields{
+		"status": r.Status, "unique_key": r.ID, "offset_id": r.OffsetID, "topic": r.Queue.Topic, "broker": r.Queue.BrokerName,
+		"queue": r.Queue.QueueID, "offset": r.Offset, "durability": orNull(r.Durability),
+		"durable_replicas": numberOrNull(r.DurableReplicas), "epoch": numberOrNull(r.MasterEpoch),
+	}
+	var recall string
+	if r.RecallHandle != "" {
+		result["recall_handle"], recall = r.RecallHandle, "  recall handle "+r.RecallHandle
+	}
+	return emit(cmd, result, "%s  id %s  %s queue %d offset %d  durability %s%s",
+		r.Status, r.ID, r.Queue.BrokerName, r.Queue.QueueID, r.Offset, orDash(r.Durability), recall)
 }
 
 // confirmed is an error where the answer says that the message was stored and promises less than was asked for.
@@ -137,13 +159,23 @@ func proven(r client.SendResult, err error) (client.SendResult, error) {
 }
 
 func newMessageTail() *cobra.Command {
-	var from, tags string
+	var from, tags, sql string
 	var count int64
 	var follow bool
 	cmd := &cobra.Command{
-		Use: "tail TOPIC", Short: "Print messages of a topic as they come, in no group", Args: args(1, "TOPIC"),
+		Use: "tail TOPIC", Short: "Print a topic's messages without changing consumer offsets", Args: args(1, "TOPIC"),
+		Example: "  quorate msg tail orders\n  quorate msg tail orders --from start --follow=false -o json\n" +
+			`  quorate msg tail orders --sql "region = 'eu' AND amount > 100"`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o := tailOptions{topic: args[0], from: from, tags: tags, count: count, follow: follow}
+			o := tailOptions{topic: args[0], from: from, tags: tags, count: count, follow: follow, sql: sql}
+			if cmd.Flags().Changed("sql") {
+				if tags != "" {
+					return usagef("use either --tags or --sql; SQL92 can test tags, as in TAGS IN ('a', 'b')")
+				}
+				if _, err := sql92.Compile(sql); err != nil { // RocketMQ would return all messages
+					return &usageError{err}
+				}
+			}
 			if from != "start" && from != "end" {
 				var err error
 				if o.at, err = parseTime(from); err != nil {
@@ -156,13 +188,15 @@ func newMessageTail() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&from, "from", "end", "start, end, now, -1h, a date and time, or milliseconds")
 	f.StringVarP(&tags, "tags", "t", "", "only these tags: a || b")
-	f.Int64VarP(&count, "count", "c", math.MaxInt64, "stop after so many messages")
+	f.StringVar(&sql, "sql", "", "only messages that match this SQL92 expression; the broker needs enablePropertyFilter=true")
+	f.Int64VarP(&count, "count", "c", math.MaxInt64, "stop after this many messages")
 	f.BoolVarP(&follow, "follow", "f", true, "wait for more (--follow=false stops at the end)")
 	return cmd
 }
 
 type tailOptions struct {
 	topic, from, tags string
+	sql               string
 	at                time.Time // where from is neither start nor end
 	count             int64
 	follow            bool
@@ -223,7 +257,7 @@ func tailQueue(ctx context.Context, c *client.Client, q client.Queue, o tailOpti
 		hold = 0
 	}
 	for o.follow || offset < end {
-		r, err := c.Pull(ctx, client.PullRequest{Group: toolsConsumer, Queue: q, Offset: offset, Expression: o.tags, Hold: hold})
+		r, err := c.Pull(ctx, client.PullRequest{Group: toolsConsumer, Queue: q, Offset: offset, Expression: o.tags, SQL: o.sql, Hold: hold})
 		if err != nil {
 			return err
 		}
@@ -243,6 +277,9 @@ func tailQueue(ctx context.Context, c *client.Client, q client.Queue, o tailOpti
 }
 
 func printReceived(cmd *cobra.Command, m *client.Received) error {
+	if wantsJSON(cmd) {
+		return printJSONLine(cmd.OutOrStdout(), messageFields(m))
+	}
 	var more string
 	if m.Tags != "" {
 		more += " tag=" + m.Tags
@@ -250,7 +287,21 @@ func printReceived(cmd *cobra.Command, m *client.Received) error {
 	if len(m.Keys) > 0 {
 		more += " keys=" + strings.Join(m.Keys, ",")
 	}
-	return say(cmd, "%s  %s:%d@%d%s  %s", m.Stored.Format("15:04:05.000"), m.Queue.BrokerName, m.Queue.QueueID, m.Offset, more, bodyText(m.Body))
+	return say(cmd, "%s  %s:%d@%d%s  %s", m.Stored.Format("15:04:05.000"), m.Queue.BrokerName, m.Queue.QueueID, m.Offset, terminal.Line(more), bodyText(m.Body))
+}
+
+// messageFields is a message as JSON. The body is base64, and also text if it is valid UTF-8.
+func messageFields(m *client.Received) fields {
+	object := fields{
+		"topic": m.Topic, "broker": m.Queue.BrokerName, "queue": m.Queue.QueueID, "offset": m.Offset, "offset_id": m.OffsetID,
+		"unique_key": orNull(m.UniqueKey), "tag": orNull(m.Tags), "keys": m.Keys, "flag": m.Flag, "reconsume_times": m.ReconsumeTimes,
+		"born": rfc3339(m.Born.UnixMilli()), "born_host": m.BornHost, "stored": rfc3339(m.Stored.UnixMilli()), "store_host": m.StoreHost,
+		"properties": m.Properties, "body": m.Body, "body_text": nil,
+	}
+	if utf8.Valid(m.Body) {
+		object["body_text"] = string(m.Body)
+	}
+	return object
 }
 
 // bodyText shows a body as text when it is text.
@@ -265,7 +316,7 @@ func bodyText(b []byte) string {
 		}
 	}
 	if utf8.Valid(b) {
-		return string(b) + cut
+		return terminal.Line(string(b)) + cut
 	}
 	return strconv.QuoteToASCII(string(b)) + cut
 }
@@ -274,6 +325,7 @@ func newMessageGet() *cobra.Command {
 	var topic string
 	cmd := &cobra.Command{
 		Use: "get ID", Short: "Show one message by offset id, or by unique key with --topic", Args: args(1, "ID"),
+		Example: "  quorate msg get 7F00000100002A9F0000000000000000",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				found, err := findMessages(ctx, a, topic, args[0])
@@ -289,14 +341,14 @@ func newMessageGet() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVarP(&topic, "topic", "t", "", "topic; with it an id is looked up as a unique key first")
+	cmd.Flags().StringVarP(&topic, "topic", "t", "", "topic; if given, ID is tried as a unique key first")
 	return cmd
 }
 
 // findMessages takes either id of a message.
 func findMessages(ctx context.Context, a *admin.Client, topic, id string) ([]*client.Received, error) {
 	if topic != "" {
-		found, err := queryMessages(ctx, a, topic, id, true, admin.QueryLimits{Max: 32, End: math.MaxInt64})
+		found, err := a.FindMessages(ctx, topic, id, true, admin.QueryLimits{Max: 32, End: math.MaxInt64})
 		if err != nil || len(found) > 0 {
 			return found, err
 		}
@@ -305,7 +357,7 @@ func findMessages(ctx context.Context, a *admin.Client, topic, id string) ([]*cl
 		if topic == "" {
 			return nil, usagef("%q is not an offset id; a unique key needs --topic", id)
 		}
-		return nil, fmt.Errorf("no message of %s has the unique key %s", topic, id)
+		return nil, fmt.Errorf("message %s %w in topic %s", id, admin.ErrNotFound, topic)
 	}
 	records, err := a.ViewMessage(ctx, topic, id)
 	if err != nil {
@@ -314,34 +366,8 @@ func findMessages(ctx context.Context, a *admin.Client, topic, id string) ([]*cl
 	return client.DecodeRecords("", records)
 }
 
-// queryMessages drops what only shares the hash of the key.
-func queryMessages(ctx context.Context, a *admin.Client, topic, key string, unique bool, limits admin.QueryLimits) ([]*client.Received, error) {
-	byBroker, err := a.QueryMessages(ctx, topic, key, unique, limits)
-	if err != nil {
-		return nil, err
-	}
-	var all []*client.Received
-	for broker, records := range byBroker {
-		messages, err := client.DecodeRecords(broker, records)
-		if err != nil {
-			return nil, err
-		}
-		for _, m := range messages {
-			if m.Topic == topic && (unique && m.UniqueKey == key || !unique && slices.Contains(m.Keys, key)) {
-				all = append(all, m)
-			}
-		}
-	}
-	slices.SortFunc(all, func(a, b *client.Received) int { return a.Stored.Compare(b.Stored) })
-	return all, nil
-}
-
 func printMessage(cmd *cobra.Command, m *client.Received) error {
-	format, err := cmd.Flags().GetString("output")
-	if err != nil {
-		return err
-	}
-	if format == "json" {
+	if wantsJSON(cmd) {
 		return printJSON(cmd.OutOrStdout(), m)
 	}
 	t := newTable("field", "value")
@@ -349,58 +375,48 @@ func printMessage(cmd *cobra.Command, m *client.Received) error {
 	t.add("unique key", orDash(m.UniqueKey))
 	t.add("topic", m.Topic)
 	t.add("queue", fmt.Sprintf("%d offset %d", m.Queue.QueueID, m.Offset))
-	t.add("log offset", m.PhysicalOffset)
+	t.add("CommitLog offset", m.PhysicalOffset)
 	t.add("born", millis(m.Born.UnixMilli())+" at "+m.BornHost)
 	t.add("stored", millis(m.Stored.UnixMilli())+" at "+m.StoreHost)
 	t.add("tag", orDash(m.Tags))
 	t.add("keys", orDash(strings.Join(m.Keys, " ")))
-	t.add("deliveries failed", m.ReconsumeTimes)
+	t.add("reconsume times", m.ReconsumeTimes)
 	t.add("properties", orDash(joinPairs(m.Properties)))
 	t.add("body", bodyText(m.Body))
 	return t.print(cmd)
 }
 
 func newMessageQuery() *cobra.Command {
-	var key, begin, end string
+	var key string
+	var period periodFlags
 	var limit int32
 	cmd := &cobra.Command{
 		Use: "query TOPIC --key KEY", Short: "Find messages by key", Args: args(1, "TOPIC --key KEY"),
+		Example: "  quorate msg query orders --key order-1042 --begin -24h",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if key == "" {
 				return usagef("usage: quorate msg query TOPIC --key KEY")
 			}
-			limits := admin.QueryLimits{Max: limit, End: math.MaxInt64}
-			if begin != "" {
-				at, err := parseTime(begin)
-				if err != nil {
-					return err
-				}
-				limits.Begin = at.UnixMilli()
-			}
-			if end != "" {
-				at, err := parseTime(end)
-				if err != nil {
-					return err
-				}
-				limits.End = at.UnixMilli()
+			limits, err := period.limits(limit)
+			if err != nil {
+				return err
 			}
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				found, err := queryMessages(ctx, a, args[0], key, false, limits)
+				found, err := a.FindMessages(ctx, args[0], key, false, limits)
 				if err != nil {
 					return err
 				}
 				t := newTable("stored", "broker", "queue", "offset", "offset id", "unique key")
 				for _, m := range found {
-					t.add(millis(m.Stored.UnixMilli()), m.Queue.BrokerName, m.Queue.QueueID, m.Offset, m.OffsetID, orDash(m.UniqueKey))
+					t.add(timeCell(m.Stored.UnixMilli()), m.Queue.BrokerName, m.Queue.QueueID, m.Offset, m.OffsetID, orDash(m.UniqueKey))
 				}
 				return t.print(cmd)
 			})
 		},
 	}
 	f := cmd.Flags()
-	f.StringVarP(&key, "key", "k", "", "the key")
-	f.StringVar(&begin, "begin", "", "stored at or after")
-	f.StringVar(&end, "end", "", "stored at or before")
-	f.Int32VarP(&limit, "count", "c", 64, "at most so many")
+	f.StringVarP(&key, "key", "k", "", "message key (required)")
+	period.add(cmd)
+	f.Int32VarP(&limit, "count", "c", 64, "maximum number of messages")
 	return cmd
 }

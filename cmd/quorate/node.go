@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"fmt"
+	"errors"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,16 +17,18 @@ import (
 func newClusterCommand() *cobra.Command {
 	ls := &cobra.Command{
 		Use: "ls", Aliases: []string{"list", "show"}, Short: "List brokers by cluster", Args: args(0, ""),
-		RunE: listBrokers,
+		Example: "  quorate cluster ls",
+		RunE:    listBrokers,
 	}
-	cmd := noun("cluster", "Clusters: brokers, and whether all is well", ls, newClusterHealth())
+	cmd := noun("cluster", "List brokers and check cluster health", ls, newClusterHealth())
 	addTargetFlag(cmd)
 	return cmd
 }
 
 func newClusterHealth() *cobra.Command {
 	return &cobra.Command{
-		Use: "health", Short: "Say what is wrong and what to do; exit 0 when nothing is, else 1", Args: args(0, ""),
+		Use: "health", Short: "Report missing or unhealthy brokers and Controllers (exit 1 if any)", Args: args(0, ""),
+		Example: "  quorate cluster health -n 127.0.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				problems, err := a.Health(ctx)
@@ -39,12 +43,8 @@ func newClusterHealth() *cobra.Command {
 					}
 					t.add(severity, p.Where, p.What, p.Remedy)
 				}
-				format, err := cmd.Flags().GetString("output")
-				if err != nil {
-					return err
-				}
-				if len(problems) == 0 && format != "json" {
-					return say(cmd, "all is well")
+				if len(problems) == 0 && !wantsJSON(cmd) {
+					return say(cmd, "the cluster is healthy")
 				}
 				if err := t.print(cmd); err != nil {
 					return err
@@ -59,9 +59,9 @@ func newClusterHealth() *cobra.Command {
 }
 
 func newNodeCommand() *cobra.Command {
-	ls := &cobra.Command{Use: "ls", Aliases: []string{"list"}, Short: "List running brokers", Args: args(0, ""), RunE: listBrokers}
+	ls := &cobra.Command{Use: "ls", Aliases: []string{"list"}, Short: "List running brokers", Example: "  quorate node ls", Args: args(0, ""), RunE: listBrokers}
 	config := noun("config", "Read and change a running broker's configuration", newNodeConfigGet(), newNodeConfigSet(), newNodeConfigDiff())
-	cmd := noun("node", "Running brokers: status, configuration, draining, cleaning",
+	cmd := noun("node", "Inspect and configure running brokers",
 		ls, newNodeStatus(), config, newNodeDrain(), newNodeClean())
 	addTargetFlag(cmd)
 	return cmd
@@ -69,26 +69,44 @@ func newNodeCommand() *cobra.Command {
 
 func listBrokers(cmd *cobra.Command, _ []string) error {
 	return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-		info, err := a.Cluster(ctx)
+		topology, err := a.Topology(ctx)
 		if err != nil {
 			return err
 		}
-		t := newTable("cluster", "broker", "id", "address", "version", "in tps", "out tps", "disk")
-		for _, cluster := range info.Names() {
-			for _, b := range info.Of(cluster) {
-				for _, id := range sortedKeys(b.BrokerAddrs) {
-					table, err := a.Runtime(ctx, b.BrokerAddrs[id])
-					if err != nil {
-						t.add(cluster, b.BrokerName, id, b.BrokerAddrs[id], "does not answer", "-", "-", "-")
-						continue
-					}
-					t.add(cluster, b.BrokerName, id, b.BrokerAddrs[id], orDash(table["brokerVersionDesc"]), firstWord(table["putTps"]),
-						firstWord(table["getTransferredTps"]), percent(table["commitLogDiskRatio"]))
+		slices.SortStableFunc(topology.Groups, func(a, b *admin.ReplicaGroup) int { return cmp.Compare(a.Cluster, b.Cluster) })
+		t := newTable("cluster", "broker", "id", "address", "version", "in tps", "out tps", "disk", "role")
+		for _, g := range topology.Groups {
+			for _, m := range g.Members {
+				if m.RouteID < 0 {
+					note(cmd, "warning: %s %s is not registered; see quorate cluster health", g.Name, m)
+					continue
 				}
+				addBrokerRow(t, g, m)
 			}
 		}
 		return t.print(cmd)
 	})
+}
+
+// addBrokerRow shows a broker's own id and version. In JSON, "id" stays the NameServer's id and "version" the protocol version.
+func addBrokerRow(t *table, g *admin.ReplicaGroup, m *admin.Member) {
+	in, out, disk := firstWord(m.Runtime["putTps"]), firstWord(m.Runtime["getTransferredTps"]), m.Runtime["commitLogDiskRatio"]
+	drained := m.HA != nil && m.HA.Drained
+	version := cmp.Or(m.Version(), only(admin.Is(m.Err, protocol.NoPermission), "access denied"), "unreachable")
+	t.add(g.Cluster, g.Name, m.ID, m.Addr, version, oneDecimal(in), oneDecimal(out), percent(disk), m.Role()+only(drained, " (drained)")).with(fields{
+		"id": m.RouteID, "broker_id": m.ID, "role": m.Role(), "drained": drained, "reachable": m.Err == nil,
+		"version": cmp.Or(m.Runtime["brokerVersionDesc"], "does not answer"), "quorate_version": orNull(m.Runtime["quorateVersion"]),
+		"in_tps": in, "out_tps": out, "in_per_second": numberOrNull(in), "out_per_second": numberOrNull(out), "disk_ratio": numberOrNull(disk),
+	})
+}
+
+// oneDecimal rounds a rate, which RocketMQ reports with up to 17 digits.
+func oneDecimal(rate string) string {
+	r, err := strconv.ParseFloat(rate, 64)
+	if err != nil {
+		return rate
+	}
+	return strconv.FormatFloat(r, 'f', 1, 64)
 }
 
 // percent is a ratio as people read it.
@@ -110,7 +128,8 @@ func versionText(v int32) string { return protocol.VersionName(v) }
 
 func newNodeStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status NAME|ADDRESS", Short: "Show a broker's figures", Args: args(1, "NAME|ADDRESS"),
+		Use: "status NAME|ADDRESS", Short: "Show a broker's runtime statistics", Args: args(1, "NAME|ADDRESS"),
+		Example: "  quorate node status broker-a",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return onBroker(cmd, args[:1], func(ctx context.Context, a *admin.Client, addr string) error {
 				table, err := a.Runtime(ctx, addr)
@@ -119,111 +138,9 @@ func newNodeStatus() *cobra.Command {
 				}
 				t := newTable("key", "value")
 				for _, key := range sortedKeys(table) {
-					t.add(key, table[key])
+					t.add(key, table[key]).with(fields{"number": numberOrNull(table[key])})
 				}
-				return t.print(cmd)
-			})
-		},
-	}
-}
-
-// onBroker runs fn for oneBroker.
-func onBroker(cmd *cobra.Command, named []string, fn func(context.Context, *admin.Client, string) error) error {
-	return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-		addr, err := oneBroker(ctx, a, named)
-		if err != nil {
-			return err
-		}
-		return fn(ctx, a, addr)
-	})
-}
-
-func newNodeConfigGet() *cobra.Command {
-	return &cobra.Command{
-		Use: "get NAME|ADDRESS [KEY]", Short: "Show a broker's configuration, or one key of it", Args: cobra.RangeArgs(1, 2),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return onBroker(cmd, args[:1], func(ctx context.Context, a *admin.Client, addr string) error {
-				text, err := a.BrokerConfig(ctx, addr)
-				if err != nil {
-					return err
-				}
-				found := len(args) == 1
-				for line := range strings.Lines(text) {
-					key, value, _ := strings.Cut(strings.TrimRight(line, "\r\n"), "=")
-					if len(args) == 2 && args[1] != key {
-						continue
-					}
-					found = true
-					if err := say(cmd, "%s=%s", key, value); err != nil {
-						return err
-					}
-				}
-				if !found {
-					return fmt.Errorf("broker %s has no key %q", addr, args[1])
-				}
-				return nil
-			})
-		},
-	}
-}
-
-func newNodeConfigDiff() *cobra.Command {
-	return &cobra.Command{
-		Use: "diff NAME|ADDRESS NAME|ADDRESS", Short: "Show the keys that two brokers have different values of", Args: args(2, "NAME|ADDRESS NAME|ADDRESS"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				var sides [2]map[string]string
-				both := map[string]bool{}
-				for i, broker := range args {
-					addrs, err := chosen(ctx, a, "", broker)
-					if err != nil {
-						return err
-					}
-					text, err := a.BrokerConfig(ctx, addrs[0])
-					if err != nil {
-						return err
-					}
-					sides[i] = map[string]string{}
-					for line := range strings.Lines(text) {
-						key, value, _ := strings.Cut(strings.TrimRight(line, "\r\n"), "=")
-						sides[i][key], both[key] = value, true
-					}
-				}
-				t := newTable("key", "first", "second")
-				for _, key := range sortedKeys(both) {
-					first, second := valueOr(sides[0], key), valueOr(sides[1], key)
-					if first != second {
-						t.add(key, first, second)
-					}
-				}
-				return t.print(cmd)
-			})
-		},
-	}
-}
-
-// valueOr is the value of a key, or that there is none: brokers of two versions have different keys.
-func valueOr(side map[string]string, key string) string {
-	if value, ok := side[key]; ok {
-		return value
-	}
-	return "(no such key)"
-}
-
-func newNodeConfigSet() *cobra.Command {
-	return &cobra.Command{
-		Use: "set NAME|ADDRESS KEY=VALUE", Short: "Change one key of a running broker", Args: args(2, "NAME|ADDRESS KEY=VALUE"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			key, value, ok := strings.Cut(args[1], "=")
-			if !ok {
-				return usagef("%q is not KEY=VALUE", args[1])
-			}
-			return onBroker(cmd, args[:1], func(ctx context.Context, a *admin.Client, addr string) error {
-				advice, err := a.SetBrokerConfig(ctx, addr, key, value)
-				if err != nil {
-					return err
-				}
-				return sayLines(cmd, append([]string{fmt.Sprintf("%s=%s at %s", key, value, addr)}, advice...))
+				return errors.Join(t.print(cmd), noteReplicas(ctx, cmd, a, args))
 			})
 		},
 	}
@@ -232,87 +149,59 @@ func newNodeConfigSet() *cobra.Command {
 func newNodeDrain() *cobra.Command {
 	var undo bool
 	cmd := &cobra.Command{
-		Use: "drain NAME", Short: "Take a broker's write permission away, so that producers leave it", Args: args(1, "NAME"),
+		Use: "drain NAME", Short: "Move producers away from a replica group by revoking its write permission", Args: args(1, "NAME"),
+		Aliases: []string{"stop-writes"},
+		Long: "Revoke a replica group's write permission on the NameServers, so that producers use other groups.\nConsumers keep reading. " +
+			"To switch the master within a replica group, use \"quorate drain\".",
+		Example: "  quorate node drain broker-a\n  quorate node drain broker-a --undo",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				for _, ns := range a.NameServers() {
-					change := a.WipeWrite
-					if undo {
-						change = a.AddWrite
-					}
-					n, err := change(ctx, ns, args[0])
-					if err != nil {
-						return err
-					}
-					if err := say(cmd, "%d topics of %s changed at NameServer %s", n, args[0], ns); err != nil {
-						return err
-					}
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *results) error {
+				info, err := a.Cluster(ctx)
+				if err != nil {
+					return err
 				}
-				return nil
+				if _, err := info.Named(args[0]); err != nil {
+					note(cmd, "warning: %v", err)
+				}
+				change := a.WipeWrite
+				if undo {
+					change = a.AddWrite
+				}
+				var errs []error
+				for _, ns := range a.NameServers() {
+					n, err := change(ctx, ns, args[0])
+					if err == nil {
+						err = r.add(fields{"broker": args[0], "namesrv": ns, "topics": n, "writable": undo}, "%d topics of %s changed at NameServer %s", n, args[0], ns)
+					}
+					errs = append(errs, err)
+				}
+				return errors.Join(errs...)
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&undo, "undo", false, "give the permission back")
+	cmd.Flags().BoolVar(&undo, "undo", false, "restore the write permission")
 	return cmd
 }
 
 func newNodeClean() *cobra.Command {
 	return &cobra.Command{
-		Use: "clean NAME|ADDRESS queues|topics|log", Short: "Delete what has expired or is unused", Args: args(2, "NAME|ADDRESS queues|topics|log"),
+		Use: "clean NAME|ADDRESS queues|topics|log", Short: "Delete expired or unused files on a replica group or a single broker", Args: args(2, "NAME|ADDRESS queues|topics|log"),
+		Example: "  quorate node clean broker-a log",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			what, ok := map[string]admin.Cleaning{
 				"queues": admin.ExpiredConsumeQueues, "topics": admin.UnusedTopics, "log": admin.ExpiredCommitLog,
 			}[args[1]]
 			if !ok {
-				return usagef("%q: it is queues, topics or log", args[1])
+				return usagef("unknown cleanup type %q: use queues, topics or log", args[1])
 			}
-			return onBroker(cmd, args[:1], func(ctx context.Context, a *admin.Client, addr string) error {
-				if err := a.Clean(ctx, addr, what); err != nil {
-					return err
-				}
-				return say(cmd, "cleaned %s at %s", args[1], addr)
-			})
-		},
-	}
-}
-
-func newKVCommand() *cobra.Command {
-	get := &cobra.Command{
-		Use: "get NAMESPACE [KEY]", Short: "Show a pair, or all of a namespace", Args: cobra.RangeArgs(1, 2),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				if len(args) == 2 {
-					value, err := a.KV(ctx, args[0], args[1])
-					if err != nil {
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *results) error {
+				return eachMember(ctx, cmd, a, args[0], func(addr string) error {
+					if err := a.Clean(ctx, addr, what); err != nil {
 						return err
 					}
-					return say(cmd, "%s", value)
-				}
-				pairs, err := a.KVs(ctx, args[0])
-				if err != nil {
-					return err
-				}
-				t := newTable("key", "value")
-				for _, key := range sortedKeys(pairs) {
-					t.add(key, pairs[key])
-				}
-				return t.print(cmd)
+					return r.add(fields{"cleaned": args[1], "address": addr}, "cleaned %s at %s", args[1], addr)
+				})
 			})
 		},
 	}
-	set := &cobra.Command{
-		Use: "set NAMESPACE KEY VALUE", Short: "Store a pair at every NameServer", Args: args(3, "NAMESPACE KEY VALUE"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error { return a.PutKV(ctx, args[0], args[1], args[2]) })
-		},
-	}
-	del := &cobra.Command{
-		Use: "delete NAMESPACE KEY", Short: "Remove a pair from every NameServer", Args: args(2, "NAMESPACE KEY"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error { return a.DeleteKV(ctx, args[0], args[1]) })
-		},
-	}
-	cmd := noun("kv", "Pairs that the NameServer keeps", get, set, del)
-	addTargetFlag(cmd)
-	return cmd
 }

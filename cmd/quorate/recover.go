@@ -19,16 +19,17 @@ func newControllersRecover() *cobra.Command {
 	f := roleFlags{logLevel: slog.LevelWarn}
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "recover -c FILE", Short: "Set the members anew at a Controller that is stopped: a majority is lost for good, or all have moved", Args: args(0, ""),
-		Long: "FILE is the Controller's, and its controllerDLegerPeers (and controllerRaftPeers) say what the members will be:\n\n" +
-			"  - all of them, at new addresses. Nothing is lost. Do it at each, then start them.\n" +
-			"  - this one alone, because so many of the others are lost for good that no majority is left. It goes on with what it has; what the others\n" +
-			"    decided without it is lost. Then start it, and have it take in new ones (quorate controllers add). Where several are left, take the one whose\n" +
-			"    last entry has the greatest term and then the greatest number, and remove the raft directories of the others.\n\n" +
-			"It says what it will do, and asks. One that was cut off is to be done again.",
+		Use: "recover -c FILE", Short: "Rewrite a stopped Controller's membership after quorum loss or a move", Args: args(0, ""),
+		Long: "Rewrite a stopped Controller's membership. controllerDLegerPeers (and controllerRaftPeers) in FILE list either:\n\n" +
+			"  - All members, at new addresses. Nothing is lost. Run this on each Controller, then start them.\n" +
+			"  - Only this Controller, because the majority is permanently lost. Entries that the others committed\n" +
+			"    without it are lost. Start it, then add members with quorate controllers add. If several survive, choose\n" +
+			"    the one whose last entry has the highest term, then index, and remove the others' raft directories.\n\n" +
+			"The command shows its plan and asks for confirmation. If it is interrupted, run it again.",
+		Example: "  quorate controllers recover -c controller.conf",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.file == "" {
-				return usagef("-c FILE is missing: the configuration of the Controller that is to be recovered")
+				return usagef("-c FILE is required: the configuration of the Controller to recover")
 			}
 			v, err := f.read(nil)
 			if err != nil {
@@ -37,8 +38,12 @@ func newControllersRecover() *cobra.Command {
 			s := newSettings(v)
 			self := v["controllerDLegerSelfId"].Text
 			var done string
+			var result fields
 			err = embed.Controller{Settings: s.values, Origins: s.origins}.Recover(cmd.Context(), func(r consensus.Recovery) error {
-				if err := showRecovery(cmd.OutOrStdout(), r); err != nil {
+				result = fields{"id": self, "previous_members": r.Members, "alone": r.Alone, "last_index": r.Index, "last_term": r.Term}
+				if wantsJSON(cmd) {
+					note(cmd, "last entry %d, term %d", r.Index, r.Term)
+				} else if err := showRecovery(cmd.OutOrStdout(), r); err != nil {
 					return err
 				}
 				var what string
@@ -48,12 +53,13 @@ func newControllersRecover() *cobra.Command {
 			if err != nil {
 				return recoveryError(err)
 			}
-			return say(cmd, "%s", done)
+			result["message"] = done
+			return emit(cmd, result, "%s", done)
 		},
 	}
 	cmd.Flags().VarP(fileFlag{&f.file}, "configFile", "c", "configuration file of the Controller")
-	cmd.Flags().StringArrayVar(&f.set, "set", nil, "key=value, over the file; may be repeated")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().StringArrayVar(&f.set, "set", nil, "key=value that overrides the file; may be repeated")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation")
 	return cmd
 }
 
@@ -74,7 +80,7 @@ func showRecovery(w io.Writer, r consensus.Recovery) error {
 	if !r.At.IsZero() {
 		written = ", written " + millis(r.At.UnixMilli())
 	}
-	fmt.Fprintf(t, "members\t%s\nthen\t%s\nlast entry\t%d, term %d%s\n", list(r.Members), list(then), r.Index, r.Term, written)
+	fmt.Fprintf(t, "members\t%s\nnew members\t%s\nlast entry\t%d, term %d%s\n", list(r.Members), list(then), r.Index, r.Term, written)
 	return t.Flush()
 }
 
@@ -82,7 +88,7 @@ func showRecovery(w io.Writer, r consensus.Recovery) error {
 func recoveryWords(r consensus.Recovery, self string) (what, done string) {
 	if !r.Alone {
 		return "write the new addresses into the state of " + self + "; nothing is lost",
-			self + " looks for the others at the new addresses: do the same at each of them, then start them"
+			self + " now uses the new addresses. Repeat this on the other Controllers, then start them"
 	}
 	var lost []string
 	for _, m := range r.Members {
@@ -92,10 +98,10 @@ func recoveryWords(r consensus.Recovery, self string) (what, done string) {
 	}
 	slices.Sort(lost)
 	names := strings.Join(lost, ", ")
-	return fmt.Sprintf("have %s go on alone and give up %s for good.\n"+
-			"What they decided after the last entry of %s is LOST: brokers that registered then, and changed policies. Every broker group elects a master anew,\n"+
-			"once ALL its brokers that %s knows have answered, so that no acknowledged message is lost", self, names, self, self),
-		fmt.Sprintf("%s is the only member now. Start it, then new ones: quorate controllers add, promote.\n"+
+	return fmt.Sprintf("make %s the only member and permanently remove %s.\n"+
+			"Broker registrations and policy changes after the last entry of %s are LOST. Every replica group elects a new master\n"+
+			"once ALL its brokers known to %s have responded, so no acknowledged message is lost", self, names, self, self),
+		fmt.Sprintf("%s is the only member now. Start it, then add others with quorate controllers add and promote.\n"+
 			"Remove the raft directories of %s before they ever start again", self, names)
 }
 
@@ -103,7 +109,7 @@ func recoveryWords(r consensus.Recovery, self string) (what, done string) {
 func recoveryError(err error) error {
 	switch {
 	case errors.Is(err, consensus.ErrInPlace):
-		return explained{fmt.Errorf("nothing to recover: %w\n  If others are lost for good, name this Controller alone in controllerDLegerPeers (and controllerRaftPeers)", err)}
+		return explained{fmt.Errorf("nothing to recover: %w\n  If the others are permanently lost, list only this Controller in controllerDLegerPeers (and controllerRaftPeers)", err)}
 	case errors.Is(err, consensus.ErrInUse):
 		return explained{fmt.Errorf("%w\n  Stop this Controller first", err)}
 	}

@@ -43,7 +43,7 @@ func TestControllersRecoverSaysWhatItDoesAndAsks(t *testing.T) {
 		}
 	}
 	pair, moved := []string{peer("n0"), peer("n1")}, []string{peer("n0"), peer("n1")}
-	says(exitFailed, "there is no state in "+dir, pair)
+	says(exitFailed, "no Raft state in "+dir, pair)
 
 	cfg := embed.Config{Controllers: []embed.Controller{{Settings: settings("n0", pair...)}, {Settings: settings("n1", pair...)}}}
 	n, err := embed.Start(t.Context(), cfg)
@@ -59,14 +59,14 @@ func TestControllersRecoverSaysWhatItDoesAndAsks(t *testing.T) {
 	if err := n.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	says(exitFailed, "name this Controller alone in controllerDLegerPeers", pair)
+	says(exitFailed, "list only this Controller in controllerDLegerPeers", pair)
 	says(exitUsage, "nothing is lost. Type yes", moved)
-	says(exitOK, "n0 looks for the others at the new addresses", moved, "--yes")
+	says(exitOK, "n0 now uses the new addresses", moved, "--yes")
 	says(exitFailed, "nothing to recover", moved, "--yes")
-	says(exitUsage, "give up n1 for good", moved[:1])
+	says(exitUsage, "permanently remove n1", moved[:1])
 	says(exitUsage, "n1", moved[1:], "--yes") // without this node
 	says(exitOK, "n0 is the only member now", moved[:1], "--yes")
-	if code, _, stderr := command(t, "controllers", "recover"); code != exitUsage || !strings.Contains(stderr, "-c FILE is missing") {
+	if code, _, stderr := command(t, "controllers", "recover"); code != exitUsage || !strings.Contains(stderr, "-c FILE is required") {
 		t.Fatal(code, stderr)
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/oserr"
 	"github.com/quorate/quorate/internal/trim"
 	"github.com/quorate/quorate/store"
 )
@@ -30,24 +31,24 @@ type roleFlags struct {
 	set       []string
 	logLevel  slog.Level
 
+	role         string      // "": the name of the command
+	proxyKeys    conf.Values // from rmq-proxy.json
 	takesNamesrv bool
+	cmd          *cobra.Command // set by add
 }
 
 func (f *roleFlags) add(cmd *cobra.Command, level slog.Level) {
-	f.logLevel = level
+	f.logLevel, f.cmd = level, cmd
 	flags := cmd.Flags()
 	flags.Var(levelFlag{&f.logLevel}, "log-level", "debug, info, warn or error")
 	if f.takesNamesrv {
-		flags.StringVarP(&f.namesrv, "namesrvAddr", "n", "", "NameServer addresses, ';' between them")
+		flags.StringVarP(&f.namesrv, "namesrvAddr", "n", "", "NameServer addresses, separated by ';'")
 	}
 	flags.VarP(fileFlag{&f.file}, "configFile", "c", "configuration file, key=value")
-	flags.BoolVarP(&f.printAll, "printConfigItem", "p", false, "print the configuration and stop")
-	flags.BoolVarP(&f.important, "printImportantConfig", "m", false, "print the important part of the configuration and stop")
-	flags.StringArrayVar(&f.set, "set", nil, "key=value, over the file; may be repeated")
+	flags.BoolVarP(&f.printAll, "printConfigItem", "p", false, "print the configuration and exit")
+	flags.BoolVarP(&f.important, "printImportantConfig", "m", false, "print the most important settings and exit")
+	flags.StringArrayVar(&f.set, "set", nil, "override a setting with key=value; repeatable")
 }
-
-// tlsFileDefault is where RocketMQ's servers look for TLS keys when tls.config.file does not say (TlsSystemConfig).
-const tlsFileDefault = "/etc/rocketmq/tls.properties"
 
 // settings are values with the places they came from, as package embed takes them.
 type settings struct{ values, origins map[string]string }
@@ -58,53 +59,6 @@ func newSettings(v conf.Values) settings {
 		s.values[key], s.origins[key] = value.Text, value.Origin
 	}
 	return s
-}
-
-// read lays the file, the environment and the flags over each other, last wins. TLS keys may come from a file of their
-// own, below the others. words are further `key=value` settings, as some images pass them.
-func (f *roleFlags) read(words []string) (conf.Values, error) {
-	v := conf.Values{}
-	if f.file != "" {
-		file, err := conf.ReadFile(f.file)
-		if err != nil {
-			return nil, &usageError{err}
-		}
-		v.Merge(file)
-	}
-	if addr := os.Getenv(namesrvEnvironment); addr != "" && f.takesNamesrv {
-		v.Set("namesrvAddr", addr, "environment "+namesrvEnvironment)
-	}
-	if f.namesrv != "" {
-		v.Set("namesrvAddr", f.namesrv, "-n")
-	}
-	for _, word := range words {
-		if err := v.Assign(word, "argument"); err != nil {
-			return nil, &usageError{err}
-		}
-	}
-	for _, word := range f.set {
-		if err := v.Assign(word, "--set"); err != nil {
-			return nil, &usageError{err}
-		}
-	}
-	return withTLSFile(v)
-}
-
-func withTLSFile(v conf.Values) (conf.Values, error) {
-	path, given := v["tls.config.file"]
-	delete(v, "tls.config.file")
-	if path.Text == "" {
-		path.Text = tlsFileDefault
-	}
-	below, err := conf.ReadFile(path.Text)
-	if errors.Is(err, fs.ErrNotExist) && !given {
-		return v, nil
-	}
-	if err != nil {
-		return nil, &usageError{err}
-	}
-	below.Merge(v)
-	return below, nil
 }
 
 // untilSignal is a context that ends with SIGINT or SIGTERM. A second one leaves at once, without draining or flushing:
@@ -122,7 +76,7 @@ func untilSignal(ctx context.Context, stderr func(string)) (context.Context, con
 			return
 		}
 		if s := another(signals, stopped); s != nil {
-			stderr(fmt.Sprintf("%s again: leaving at once, the next start will recover", s))
+			stderr(fmt.Sprintf("%s again: exiting immediately; the next start will run recovery", s))
 			os.Exit(exitFailed)
 		}
 	}()
@@ -194,11 +148,18 @@ func (f *roleFlags) logger(cmd *cobra.Command) *slog.Logger {
 
 // serve starts nodes, calls started, and runs them until a signal or their own end.
 func serve(cmd *cobra.Command, cfg embed.Config, started func(*embed.Node) error) error {
-	ctx, stop := untilSignal(cmd.Context(), func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), text) })
+	ctx, release := untilHangup(cmd.Context())
+	defer release()
+	ctx, stop := untilSignal(ctx, func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), text) })
 	defer stop()
 	node, err := embed.Start(ctx, cfg)
 	if err != nil {
 		return startError(err)
+	}
+	if len(node.GRPCEndpoints()) > 0 && len(node.Brokers()) > 0 {
+		if err := trim.TuneForGRPC(); err != nil && cfg.Logger != nil {
+			cfg.Logger.Debug("cannot tune the process; gRPC calls use more CPU", "error", err)
+		}
 	}
 	if err := started(node); err != nil {
 		return errors.Join(err, node.Stop())
@@ -221,20 +182,21 @@ func startError(err error) error {
 	switch {
 	case errors.Is(err, embed.ErrConfig):
 		return &usageError{err}
-	case errors.Is(err, syscall.EADDRINUSE):
-		return fmt.Errorf("%w\n  Another server has that port: stop it, or take other ports with --namesrv-port and --broker-port (standalone), listenPort or haListenPort, metricsPromExporterPort, controllerDLegerPeers and controllerRaftPeers of a Controller", err)
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return fmt.Errorf("%w\n  This machine does not have that address: --host (standalone) or bindAddress says where to listen", err)
+	case oserr.Is(err, syscall.EADDRINUSE):
+		return fmt.Errorf("%w\n  The port is in use. Stop the other server, or choose other ports with --namesrv-port, --broker-port and --grpc-port (standalone), "+
+			"listenPort, haListenPort, remotingListenPort, grpcServerPort, metricsPromExporterPort, controllerDLegerPeers or controllerRaftPeers", err)
+	case oserr.Is(err, syscall.EADDRNOTAVAIL):
+		return fmt.Errorf("%w\n  This host does not have that address; --host (standalone) or bindAddress says where to listen", err)
 	case errors.As(err, &file) && (errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)):
-		return fmt.Errorf("%w\n  Let this user write there, or take another place with --data (standalone) or storePathRootDir", err)
-	case errors.Is(err, store.ErrCorrupt):
-		return fmt.Errorf("%w\n  Nothing was changed, and every start refuses until that is repaired, from another member of the group: quorate store repair DIR --from HOST:PORT "+
-			"(DIR is named above); or put a good copy of the file back, or see what giving it up costs: quorate store repair DIR", err)
+		return fmt.Errorf("%w\n  Grant this user write access, or choose another directory with --data (standalone) or storePathRootDir", err)
+	case errors.Is(err, store.ErrCorrupt) && !errors.Is(err, store.ErrLogMissing): // that one has its own remedy
+		return fmt.Errorf("%w\n  Nothing was changed. Repair the store from another broker of the replica group: quorate store repair DIR --from HOST:PORT "+
+			"(DIR is named above); or restore the file from a backup; or see what discarding the damage would lose: quorate store repair DIR", err)
 	case errors.Is(err, store.ErrBadEpochs):
-		return fmt.Errorf("%w\n  Put a good copy of the file back. Without one: a replica copies its log anew when its store is removed; "+
-			"a static master begins a new history when the file is moved away, and its replicas have to be copied anew", err)
+		return fmt.Errorf("%w\n  Restore the file from a backup. Without one, remove a replica's store so that it resynchronizes; "+
+			"on a static master, move the file away to start a new epoch history, then resynchronize its replicas", err)
 	case errors.Is(err, store.ErrStoreLocked):
-		return fmt.Errorf("%w\n  Another broker runs on that directory: stop it, or take another with --data (standalone) or storePathRootDir", err)
+		return fmt.Errorf("%w\n  Another broker is using that directory. Stop it, or choose another with --data (standalone) or storePathRootDir", err)
 	}
 	return err
 }

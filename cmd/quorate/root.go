@@ -9,17 +9,25 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/quorate/quorate/internal/buildinfo"
 )
 
 // newRoot builds the command tree.
 func newRoot() *cobra.Command {
+	var showVersion bool
 	root := &cobra.Command{
-		Use:           "quorate",
-		Short:         "A RocketMQ-compatible message broker whose acknowledgements are proofs",
-		SilenceErrors: true,
-		SilenceUsage:  true,
-		Args:          cobra.ArbitraryArgs,
+		Use:               "quorate",
+		Short:             "A RocketMQ-compatible message broker",
+		Example:           "  quorate standalone\n  quorate try\n  quorate topic ls -n 127.0.0.1:9876 -o json",
+		PersistentPreRunE: checkOutput,
+		SilenceErrors:     true,
+		SilenceUsage:      true,
+		Args:              cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if showVersion {
+				return printVersion(cmd, nil)
+			}
 			if len(args) == 0 {
 				return cmd.Help()
 			}
@@ -29,15 +37,25 @@ func newRoot() *cobra.Command {
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return usagef("%s (%s --help lists the flags)", flagText(err), cmd.CommandPath())
 	})
-	root.AddCommand(
-		newStandaloneCommand(), newNamesrvCommand(), newBrokerCommand(), newControllerCommand(),
-		newTryCommand(), newBenchCommand(), newDoctorCommand(), newErrorsCommand(),
-		newConfigCommand(), newUpgradeCommand(), newStoreCommand(),
-		newTopicCommand(), newGroupCommand(), newMessageCommand(), newNodeCommand(), newClusterCommand(), newKVCommand(),
-		newControllersCommand(), newHACommand(), newAckCommand(), newEventCommand(), newDrainCommand(), newDrillCommand(),
-		newAdminCommand(), newVersion(),
-	)
+	root.Flags().BoolVar(&showVersion, "version", false, "print the version")
+	root.PersistentFlags().StringP("output", "o", "table", "output format: table or json")
+	addHelpGroup(root, "Run servers", newStandaloneCommand(), newNamesrvCommand(), newBrokerCommand(), newControllerCommand(), newProxyCommand(), newConsoleCommand())
+	addHelpGroup(root, "Topics and messages", newTopicCommand(), newGroupCommand(), newMessageCommand())
+	addHelpGroup(root, "Cluster administration", newClusterCommand(), newNodeCommand(), newACLCommand(), newKVCommand(), newAdminCommand())
+	addHelpGroup(root, "Replication and failover", newHACommand(), newControllersCommand(), newDrainCommand(), newAckCommand(), newEventCommand())
+	addHelpGroup(root, "Configuration and storage", newConfigCommand(), newGenerateCommand(), newUpgradeCommand(), newStoreCommand())
+	addHelpGroup(root, "Testing and diagnosis", newTryCommand(), newDoctorCommand(), newBenchCommand(), newDrillCommand(), newErrorsCommand())
+	root.AddCommand(newReferenceCommand(), newVersion())
 	return root
+}
+
+// addHelpGroup adds commands that the help lists under one title.
+func addHelpGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, cmd := range commands {
+		cmd.GroupID = title
+		root.AddCommand(cmd)
+	}
 }
 
 // flagText says what is wrong with a flag in a user's words: where a number is no number, pflag passes on strconv's.
@@ -64,6 +82,10 @@ func addCompletion(root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		if cmd.Name() == "completion" {
 			cmd.Args, cmd.RunE = cobra.ArbitraryArgs, noun("", "").RunE
+			cmd.Short, cmd.Example = "Print a shell completion script", "  quorate completion bash"
+			for _, shell := range cmd.Commands() {
+				shell.Example = "  quorate completion " + shell.Name()
+			}
 		}
 	}
 }
@@ -79,13 +101,10 @@ func near(cmd *cobra.Command, word string) string {
 }
 
 func newVersion() *cobra.Command {
-	return &cobra.Command{
-		Use:   "version",
-		Short: "Print the version",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "quorate %s (%s, %s/%s)\n", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
-			return err
-		},
-	}
+	return &cobra.Command{Use: "version", Short: "Print the version", Example: "  quorate version -o json", Args: cobra.NoArgs, RunE: printVersion}
+}
+
+func printVersion(cmd *cobra.Command, _ []string) error {
+	return emit(cmd, fields{"version": version, "commit": orNull(buildinfo.Commit()), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH},
+		"quorate %s (%s, %s/%s)", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }

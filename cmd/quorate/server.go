@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"log/slog"
 	"strings"
 
@@ -14,6 +15,7 @@ func newNamesrvCommand() *cobra.Command {
 	var f roleFlags
 	cmd := &cobra.Command{
 		Use: "namesrv", Short: "Run a NameServer",
+		Example: "  quorate namesrv\n  quorate namesrv -c conf/namesrv.conf",
 		RunE: func(cmd *cobra.Command, words []string) error {
 			v, err := f.read(words)
 			if err != nil {
@@ -22,7 +24,7 @@ func newNamesrvCommand() *cobra.Command {
 			s := newSettings(v)
 			ns := embed.NameServer{Settings: s.values, Origins: s.origins}
 			if f.printAll || f.important {
-				return configError(ns.PrintConfig(cmd.OutOrStdout(), !f.printAll, f.logger(cmd)))
+				return configError(printProperties(cmd, func(w io.Writer) error { return ns.PrintConfig(w, !f.printAll, f.logger(cmd)) }))
 			}
 			cfg := embed.Config{NameServers: []embed.NameServer{ns}, Host: embed.HostFromSettings, Logger: f.logger(cmd)}
 			return serve(cmd, cfg, func(n *embed.Node) error {
@@ -31,7 +33,7 @@ func newNamesrvCommand() *cobra.Command {
 		},
 	}
 	f.add(cmd, slog.LevelInfo)
-	cmd.Flags().StringP("namesrvAddr", "n", "", "taken as RocketMQ's scripts give it; a NameServer asks no other")
+	cmd.Flags().StringP("namesrvAddr", "n", "", "ignored; accepted for compatibility with RocketMQ's scripts")
 	return cmd
 }
 
@@ -39,6 +41,7 @@ func newControllerCommand() *cobra.Command {
 	var f roleFlags
 	cmd := &cobra.Command{
 		Use: "controller", Short: "Run a Controller",
+		Example: "  quorate controller -c conf/controller.conf",
 		RunE: func(cmd *cobra.Command, words []string) error {
 			v, err := f.read(words)
 			if err != nil {
@@ -47,7 +50,7 @@ func newControllerCommand() *cobra.Command {
 			s := newSettings(v)
 			c := embed.Controller{Settings: s.values, Origins: s.origins}
 			if f.printAll || f.important {
-				return configError(c.PrintConfig(cmd.OutOrStdout(), !f.printAll, f.logger(cmd)))
+				return configError(printProperties(cmd, func(w io.Writer) error { return c.PrintConfig(w, !f.printAll, f.logger(cmd)) }))
 			}
 			cfg := embed.Config{Controllers: []embed.Controller{c}, Host: embed.HostFromSettings, Logger: f.logger(cmd)}
 			return serve(cmd, cfg, func(n *embed.Node) error {
@@ -62,39 +65,56 @@ func newControllerCommand() *cobra.Command {
 func newBrokerCommand() *cobra.Command {
 	f := roleFlags{takesNamesrv: true}
 	var proxy bool
+	var p proxyFlags
 	cmd := &cobra.Command{
 		Use: "broker", Short: "Run a broker",
-		RunE: func(cmd *cobra.Command, words []string) error {
+		Example: "  quorate broker -n 127.0.0.1:9876 -c conf/broker.conf\n  quorate broker -n 127.0.0.1:9876 --enable-proxy",
+		RunE: func(_ *cobra.Command, words []string) error {
 			if proxy {
-				return usagef("--enable-proxy: the proxy of 5.x gRPC clients is not built yet")
+				p.mode = "local"
+				return p.run(&f, words)
 			}
-			v, err := f.read(words)
-			if err != nil {
-				return err
+			if p != (proxyFlags{}) {
+				return usagef("--proxyConfigPath, --proxyMode and --brokerConfigPath need --enable-proxy")
 			}
-			s := newSettings(v)
-			b := embed.Broker{Port: -1, Settings: s.values, Origins: s.origins, ConfigFile: f.file}
-			if f.printAll || f.important {
-				return configError(b.PrintConfig(cmd.OutOrStdout(), !f.printAll, f.logger(cmd)))
-			}
-			if v["namesrvAddr"].Text == "" {
-				b.NameServers = []string{namesrvDefault}
-			}
-			promise, err := b.Promise()
-			if err != nil {
-				return configError(err)
-			}
-			cfg := embed.Config{Brokers: []embed.Broker{b}, Host: embed.HostFromSettings, Logger: f.logger(cmd)}
-			return serve(cmd, cfg, func(n *embed.Node) error {
-				text := fmt.Sprintf("The broker[%s, %s] boot success. serializeType=JSON and name server is %s\n%s", n.BrokerNames()[0],
-					n.Brokers()[0], strings.Join(n.BrokerNameServers(), ";"), promise)
-				return say(cmd, "%s", text)
-			})
+			return runBroker(&f, words, embed.GRPC{})
 		},
 	}
 	f.add(cmd, slog.LevelInfo)
-	cmd.Flags().BoolVar(&proxy, "enable-proxy", false, "not built yet")
+	cmd.Flags().BoolVar(&proxy, "enable-proxy", false, "serve gRPC clients on grpcServerPort (default 8081)")
+	p.add(cmd)
 	return cmd
+}
+
+// runBroker runs a broker; grpc is enabled in the proxy's local mode.
+func runBroker(f *roleFlags, words []string, grpc embed.GRPC) error {
+	cmd := f.cmd
+	v, err := f.read(words)
+	if err != nil {
+		return err
+	}
+	var proxies []embed.Proxy
+	if grpc.Enabled {
+		proxies = remotingProxy(v)
+	}
+	s := newSettings(v)
+	b := embed.Broker{Port: -1, Settings: s.values, Origins: s.origins, ConfigFile: f.file, GRPC: grpc}
+	if f.printAll || f.important {
+		return configError(printProperties(cmd, func(w io.Writer) error { return b.PrintConfig(w, !f.printAll, f.logger(cmd)) }))
+	}
+	if v["namesrvAddr"].Text == "" {
+		b.NameServers = []string{namesrvDefault}
+	}
+	promise, err := b.Promise()
+	if err != nil {
+		return configError(err)
+	}
+	cfg := embed.Config{Brokers: []embed.Broker{b}, Proxies: proxies, Host: embed.HostFromSettings, Logger: f.logger(cmd)}
+	return serve(cmd, cfg, func(n *embed.Node) error {
+		text := fmt.Sprintf("The broker[%s, %s] boot success. serializeType=JSON and name server is %s\n%s", n.BrokerNames()[0],
+			n.Brokers()[0], strings.Join(n.BrokerNameServers(), ";"), promise)
+		return say(cmd, "%s", text+grpcBootLine(n))
+	})
 }
 
 // configError makes a refused configuration wrong use.

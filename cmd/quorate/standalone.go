@@ -30,7 +30,7 @@ type standaloneFlags struct {
 	data                                 string
 	host                                 string
 	namesrvPort, brokerPort, consolePort int
-	controllerPort                       int
+	controllerPort, grpcPort             int
 	nodes                                int
 	memory                               bool
 	tls                                  conf.Values // of all servers
@@ -40,20 +40,22 @@ func newStandaloneCommand() *cobra.Command { return new(standaloneFlags).command
 
 func (f *standaloneFlags) command() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "standalone", Short: "Run a NameServer and a broker, or a group that fails over, in one process", Args: args(0, ""),
-		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+		Use: "standalone", Short: "Run a NameServer and a broker, or a failover cluster, in one process", Args: args(0, ""),
+		Example: "  quorate standalone\n  quorate standalone --nodes 3\n  quorate standalone --memory --set traceTopicEnable=true",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	f.add(cmd, slog.LevelWarn)
 	flags := cmd.Flags()
-	flags.StringVar(&f.data, "data", "", "directory of the store (default ./data, with --nodes ./data-group)")
-	flags.StringVar(&f.host, "host", "127.0.0.1", "address to listen on and to announce")
-	flags.IntVar(&f.namesrvPort, "namesrv-port", 9876, "port of the NameServer; 0 takes any")
-	flags.StringVarP(&f.namesrv, "namesrvAddr", "n", "", "further NameServers at which the brokers announce themselves, beside the one here; ';' between them")
-	flags.IntVar(&f.brokerPort, "broker-port", 10911, "port of the broker, further ones 10 apart; the fast port is two below; 0 takes any")
-	flags.IntVar(&f.controllerPort, "controller-port", 9877, "with --nodes: port of the first Controller, the others follow; 0 takes any, at a first start")
-	flags.IntVar(&f.consolePort, "console-port", 8082, "with --nodes: port of the status page, on this machine only; 0 is off")
-	flags.IntVar(&f.nodes, "nodes", 1, "brokers; from 2 to 5, three Controllers decide who of them is master")
-	flags.BoolVar(&f.memory, "memory", false, "keep nothing on disk")
+	flags.StringVar(&f.data, "data", "", "data directory (default ./data, with --nodes ./data-group)")
+	flags.StringVar(&f.host, "host", "127.0.0.1", "address to listen on and advertise")
+	flags.IntVar(&f.namesrvPort, "namesrv-port", 9876, "NameServer port; 0 picks a free port")
+	flags.StringVarP(&f.namesrv, "namesrvAddr", "n", "", "additional NameServers to register with, separated by ';'")
+	flags.IntVar(&f.brokerPort, "broker-port", 10911, "first broker's port; others are 10 apart, the VIP channel port is 2 lower; 0 picks free ports")
+	flags.IntVar(&f.controllerPort, "controller-port", 9877, "with --nodes: first of three Controller ports; 0 picks free ports for one run, after which the group cannot restart")
+	flags.IntVar(&f.consolePort, "console-port", consolePortDefault, "web console port, on loopback; 0 disables it")
+	flags.IntVar(&f.grpcPort, "grpc-port", grpcPortDefault, "port for RocketMQ 5's gRPC clients; 0 disables it")
+	flags.IntVar(&f.nodes, "nodes", 1, "number of brokers; 2 to 5 adds three Controllers for failover")
+	flags.BoolVar(&f.memory, "memory", false, "store everything in memory")
 	return cmd
 }
 
@@ -63,11 +65,11 @@ const nodesMax = 5
 func (f *standaloneFlags) run(cmd *cobra.Command) error {
 	began := time.Now()
 	if f.nodes < 1 || f.nodes > nodesMax {
-		return usagef("--nodes %d: it is 1 to %d", f.nodes, nodesMax)
+		return usagef("--nodes %d: must be 1 to %d", f.nodes, nodesMax)
 	}
-	for _, name := range []string{"namesrv-port", "broker-port", "controller-port", "console-port"} {
+	for _, name := range []string{"namesrv-port", "broker-port", "controller-port", "grpc-port", "console-port"} {
 		if port, err := cmd.Flags().GetInt(name); err != nil || port < 0 || port > math.MaxUint16 {
-			return errors.Join(err, usagef("--%s %d: it is 0 to %d", name, port, math.MaxUint16))
+			return errors.Join(err, usagef("--%s %d: must be 0 to %d", name, port, math.MaxUint16))
 		}
 	}
 	cfg, err := f.config(cmd)
@@ -76,7 +78,7 @@ func (f *standaloneFlags) run(cmd *cobra.Command) error {
 	}
 	b := firstBroker(cfg)
 	if f.printAll || f.important {
-		return configError(b.PrintConfig(cmd.OutOrStdout(), !f.printAll, f.logger(cmd)))
+		return printProperties(cmd, func(w io.Writer) error { return configError(b.PrintConfig(w, !f.printAll, f.logger(cmd))) })
 	}
 	promise, err := b.Promise()
 	if err != nil {
@@ -85,16 +87,18 @@ func (f *standaloneFlags) run(cmd *cobra.Command) error {
 	if err := f.sameKind(); err != nil {
 		return err
 	}
-	page := statusPage{port: f.consolePort, asked: cmd.Flags().Changed("console-port")}
+	page := localConsole{port: f.consolePort, explicit: cmd.Flags().Changed("console-port")}
 	err = serve(cmd, cfg, func(n *embed.Node) error {
-		url := ""
-		if f.nodes > 1 {
-			if page.tls, err = tlsClient(f.tls); err != nil {
-				return err
-			}
-			if url, err = page.start(cmd.Context(), n, cfg.Logger); err != nil {
-				return err
-			}
+		url, err := page.start(cmd.Context(), n, f.tls, cfg.Logger)
+		if err != nil {
+			return err
+		}
+		if wantsJSON(cmd) {
+			return printJSONLine(cmd.OutOrStdout(), fields{
+				"ready": true, "version": version, "namesrv": n.NameServers()[0], "brokers": n.Brokers(), "controllers": n.Controllers(),
+				"metrics": n.Metrics(), "status_url": orNull(only(f.nodes > 1, url)), "durability": promise, "startup_ms": time.Since(began).Milliseconds(),
+				"grpc": orNull(grpcEndpoint(n)), "console_url": orNull(url),
+			})
 		}
 		return f.greet(cmd.OutOrStdout(), n, promise, url, time.Since(began))
 	})
@@ -120,10 +124,10 @@ func (f *standaloneFlags) sameKind() error {
 	}
 	switch {
 	case f.nodes == 1 && !one && len(members) > 0:
-		return usagef("%s has the stores of a group (%s), and one broker would begin with an empty one beside them: run it with --nodes %d, or take another directory with --data",
+		return usagef("%s contains a replica group's data (%s), which a single broker would ignore: run with --nodes %d, or choose another --data",
 			f.data, members[0], len(members))
 	case f.nodes > 1 && one && len(members) == 0:
-		return usagef("%s has the store of one broker (%s), and a group would begin with empty ones beside it: run it without --nodes, or take another directory with --data",
+		return usagef("%s contains a single broker's data (%s), which a replica group would ignore: run without --nodes, or choose another --data",
 			f.data, filepath.Join(f.data, "commitlog"))
 	}
 	return nil
@@ -168,6 +172,7 @@ func (f *standaloneFlags) config(cmd *cobra.Command) (embed.Config, error) {
 		cfg = embed.Cluster(dir, f.nodes)
 	}
 	cfg.Host, cfg.Logger = f.host, f.logger(cmd)
+	cfg.Recovering = newProgress(cmd, "recovering CommitLog", "bytes")
 	cfg.NameServers[0].Port = f.namesrvPort
 	v, err := f.read(nil)
 	if err != nil {
@@ -175,7 +180,12 @@ func (f *standaloneFlags) config(cmd *cobra.Command) (embed.Config, error) {
 	}
 	ofNamesrv, ofController := take(v, "namesrv."), take(v, "controller.")
 	if f.nodes == 1 && len(ofController) > 0 {
-		return cfg, usagef("settings of Controllers (controller.KEY) need --nodes 2 or more")
+		return cfg, usagef("controller.KEY settings need --nodes 2 or more")
+	}
+	if account, ok := v["clusterAdminFile"]; ok { // brokers have no such key
+		delete(v, "clusterAdminFile")
+		shared := conf.Values{"clusterAdminFile": account}
+		ofNamesrv, ofController = over(shared, ofNamesrv), over(shared, ofController)
 	}
 	f.tls = tlsOfAll(v)
 	forNamesrv, forController := newSettings(over(f.tls, ofNamesrv)), newSettings(over(f.tls, ofController))
@@ -195,7 +205,10 @@ func (f *standaloneFlags) config(cmd *cobra.Command) (embed.Config, error) {
 	}
 	if f.nodes == 1 {
 		cfg.Brokers[0].ConfigFile = f.file // of several brokers it is nobody's own
+	} else {
+		spreadPorts(cfg)
 	}
+	f.setGRPC(cmd, cfg)
 	return cfg, nil
 }
 
@@ -230,7 +243,7 @@ func tlsOfAll(v conf.Values) conf.Values {
 	}
 	all := conf.Values{}
 	for key, value := range v {
-		if strings.HasPrefix(key, "tls.") {
+		if strings.HasPrefix(key, "tls.") || strings.HasPrefix(key, "clusterTls") || key == "clusterKeyFile" || key == "clusterAuthMode" {
 			all[key] = value
 		}
 	}
@@ -260,17 +273,22 @@ func (f *standaloneFlags) greet(w io.Writer, n *embed.Node, promise, url string,
 	if f.nodes == 1 {
 		fmt.Fprintf(&b, "quorate %s  standalone: NameServer and broker in one process\n\n", version)
 	} else {
-		fmt.Fprintf(&b, "quorate %s  standalone: a group of %d brokers that fails over, three Controllers and a NameServer in one process\n\n", version, f.nodes)
+		fmt.Fprintf(&b, "quorate %s  standalone: %d brokers with failover, three Controllers and a NameServer in one process\n\n", version, f.nodes)
 	}
 	line := func(name, format string, args ...any) {
 		fmt.Fprintf(&b, "  %-12s"+format+"\n", append([]any{name}, args...)...)
 	}
-	if url != "" {
-		line("status", "%s  live: who is master, lease, lag, events", url)
+	if url != "" && f.nodes == 1 {
+		line("console", "%s", url)
+	} else if url != "" {
+		line("status", "%s  web console; /ha shows master, lease, lag and events", url)
 	}
 	line("clients", "namesrv %s", namesrv)
+	if addr := grpcEndpoint(n); addr != "" {
+		line("", "gRPC %s", addr)
+	}
 	if f.namesrv != "" {
-		line("announced", "at %s, too", f.namesrv)
+		line("registered", "also with %s", f.namesrv)
 	}
 	for i, addr := range brokers {
 		line(only(i == 0, plural("broker", len(brokers))), "%s%s", addr, f.fastPort(addr))
@@ -282,17 +300,17 @@ func (f *standaloneFlags) greet(w io.Writer, n *embed.Node, promise, url string,
 		line(only(i == 0, "metrics"), "http://%s/metrics", addr)
 	}
 	if all := slices.Concat(n.ControllerMetrics(), n.NameServerMetrics()); len(all) > 0 {
-		line("", "and of Controllers and NameServer: %s", strings.Join(all, "  "))
+		line("", "Controllers and NameServer: %s", strings.Join(all, "  "))
 	}
 	line("data", "%s", f.space())
 	if rss := residentBytes(); rss > 0 {
 		line("memory", "%d MiB in use", rss>>20)
 	}
 	line("topics", "created on first send")
-	line("an OK", "%s", strings.TrimPrefix(promise, "an OK "))
+	line("durability", "%s", promise)
 	fmt.Fprintf(&b, "\nReady in %.2f s.", took.Seconds())
 	if ip := net.ParseIP(f.host); ip != nil && ip.IsLoopback() {
-		b.WriteString(" Listening on this machine only; --host opens it up.")
+		b.WriteString(" Listening on this machine only; use --host for remote clients.")
 	}
 	b.WriteString(f.next(n))
 	_, err := io.WriteString(w, b.String())
@@ -311,8 +329,8 @@ func (f *standaloneFlags) next(n *embed.Node) string {
 	return "\nNext, in another terminal:\n" +
 		"  quorate try" + at + "\n" +
 		"  quorate ha watch" + at + "\n" +
-		"  quorate drain " + n.Brokers()[0] + at + "    hands the group to another broker, if this one is master\n" +
-		"  quorate drill kill-master        rehearses a crash, in processes of their own\n"
+		"  quorate drain " + n.Brokers()[0] + at + "    switches the master role away from this broker\n" +
+		"  quorate drill kill-master        tests a failover in a temporary cluster\n"
 }
 
 func only(yes bool, text string) string {
@@ -342,13 +360,13 @@ func (f *standaloneFlags) fastPort(addr string) string {
 	if err != nil || port < 3 {
 		return ""
 	}
-	return fmt.Sprintf(" (fast port %d)", port-2)
+	return fmt.Sprintf(" (VIP channel port %d)", port-2)
 }
 
 // space names the data directory and what is left there.
 func (f *standaloneFlags) space() string {
 	if f.memory {
-		return "in memory only, gone when this process is"
+		return "in memory only, lost on exit"
 	}
 	usage, err := vfs.OS().Usage(f.data)
 	if err != nil {

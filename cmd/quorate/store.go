@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -19,8 +17,10 @@ import (
 	"github.com/quorate/quorate/store/checkpoint"
 )
 
+const storeDirHelp = "DIR is storePathRootDir. For standalone it is --data, or with --nodes its subdirectory cluster/broker-N."
+
 func newStoreCommand() *cobra.Command {
-	return noun("store", "Files of a broker: look at them, check them, repair them", newStoreInspect(), newStoreVerify(), newStoreDump(), newStoreRepair())
+	return noun("store", "Inspect, verify and repair a broker's files", newStoreInspect(), newStoreVerify(), newStoreDump(), newStoreRepair())
 }
 
 // newStoreRepair shows what a start refused, and takes an operator's word for giving it up.
@@ -29,30 +29,31 @@ func newStoreRepair() *cobra.Command {
 	var all bool
 	cut := int64(-1)
 	cmd := &cobra.Command{
-		Use: "repair DIR", Short: "Show the damage that a start refused to repair by itself; repair it from another broker, or give up what lies behind it", Args: args(1, "DIR"),
-		Long: "DIR is storePathRootDir (standalone: its --data; with --nodes cluster/broker-1 and so on below it). Without --from and --cut nothing is changed.\n\n" +
-			"With --from each damaged record of the log is replaced by the one that another member of the group has, be it of RocketMQ; only where that " +
-			"member's log is the same: the records beside the damage and the epoch must be equal. The next start then finds nothing wrong. --all also " +
-			"compares every record that looks good, whose properties no checksum covers.\n\n" +
-			"With --cut the next start cuts the log at that offset: every message from there on is lost, acknowledged ones too.",
+		Use: "repair DIR", Short: "Show damage that blocks startup; repair it from a replica or truncate the log", Args: args(1, "DIR"),
+		Long: "Show or repair damage that blocks startup. Without --from or --cut nothing is changed.\n" + storeDirHelp + "\n\n" +
+			"--from replaces damaged records with those of another broker in the replica group (Quorate or\nRocketMQ), " +
+			"provided that the neighbouring records and the epoch match. --all also compares\n" +
+			"intact-looking records, because no checksum covers their properties.\n\n" +
+			"--cut truncates the CommitLog at the next start. All later messages are lost, even acknowledged ones.",
+		Example: "  quorate store repair ./data\n  quorate store repair ./data --from 127.0.0.1:10921",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case from != "" && cut >= 0:
-				return usagef("--from repairs and --cut gives up: one of them")
+				return usagef("--from and --cut are mutually exclusive")
 			case from != "":
 				if err := hasLog(args[0], logDir); err != nil {
 					return err
 				}
 				return mendFrom(cmd, args[0], logDir, from, all)
 			case all:
-				return usagef("--all compares with the broker that --from names")
+				return usagef("--all requires --from")
 			}
 			r, behind, err := store.Refused(vfs.OS(), args[0], logDir)
 			if errors.Is(err, store.ErrNoRefusal) {
 				if err := hasLog(args[0], logDir); err != nil {
 					return err
 				}
-				return say(cmd, "no start has refused %s", args[0])
+				return emit(cmd, fields{"refused": false}, "no startup failure is recorded in %s", args[0])
 			}
 			if err != nil {
 				return err
@@ -60,36 +61,37 @@ func newStoreRepair() *cobra.Command {
 			if cut >= 0 {
 				return acceptCut(cmd, args[0], cut, behind)
 			}
+			result := fields{"refused": true, "offset": r.Offset, "file": orNull(r.File), "reason": r.Reason, "truncation_accepted": r.Accepted, "bytes_after": behind}
 			if r.Accepted {
-				return say(cmd, "refused at offset %d (file %s): %s\nthe next start cuts the log there", r.Offset, r.File, r.Reason)
+				return emit(cmd, result, "startup refused at offset %d (file %s): %s\nthe next start truncates the log there", r.Offset, r.File, r.Reason)
 			}
 			if r.File == "" {
-				return say(cmd, "refused: %s\nput the missing files back, from a replica or a backup; nothing can be cut", r.Reason)
+				return emit(cmd, result, "startup refused: %s\nrestore the missing files from a replica or a backup; truncation is not possible", r.Reason)
 			}
-			return say(cmd, "refused at offset %d (file %s): %s\nup to %d bytes lie from there on\nrepair it from another member of the group: "+
-				"quorate store repair %s --from HOST:PORT\nor put a good copy of the file back, or give them up: quorate store repair %s --cut %d",
+			return emit(cmd, result, "startup refused at offset %d (file %s): %s\nup to %d bytes follow\nrepair it from another broker of the replica group: "+
+				"quorate store repair %s --from HOST:PORT\nor restore the file from a backup, or discard those bytes: quorate store repair %s --cut %d",
 				r.Offset, r.File, r.Reason, behind, args[0], args[0], r.Offset)
 		},
 	}
 	addTLSFlag(cmd)
-	cmd.Flags().StringVar(&from, "from", "", "address of another broker of the group, which runs: take damaged records from it")
-	cmd.Flags().BoolVar(&all, "all", false, "with --from: compare records that look good, too")
-	cmd.Flags().Int64Var(&cut, "cut", -1, "give up everything from this offset on, the one that the start named")
-	cmd.Flags().StringVar(&logDir, "commitlog", "", "storePathCommitLog, if it is not DIR/commitlog")
+	addCredentialFlags(cmd)
+	cmd.Flags().StringVar(&from, "from", "", "address of a running broker of the same replica group to copy records from")
+	cmd.Flags().BoolVar(&all, "all", false, "with --from: also compare intact-looking records")
+	cmd.Flags().Int64Var(&cut, "cut", -1, "truncate the log at this offset, which the failed start reported")
+	cmd.Flags().StringVar(&logDir, "commitlog", "", "CommitLog directories, comma-separated, including read-only ones (default DIR/commitlog)")
 	return cmd
 }
 
 // hasLog refuses what is no store. One whose start was refused may have lost its log.
 func hasLog(root, logDir string) error {
-	if logDir == "" {
-		logDir = filepath.Join(root, "commitlog")
-	}
-	if _, err := os.Stat(logDir); errors.Is(err, fs.ErrNotExist) {
+	files, err := store.OpenFiles(vfs.ReadOnly(), root, logDir)
+	if errors.Is(err, fs.ErrNotExist) {
 		return noStore(root, err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
-	return nil
+	return files.Close()
 }
 
 // peer is a broker that is asked for records of its log (store.Peer).
@@ -125,14 +127,14 @@ func (p *peer) readHistory(ctx context.Context) error {
 func mendFrom(cmd *cobra.Command, root, logDir, from string, all bool) (err error) {
 	lock, err := checkpoint.Acquire(root + "/lock")
 	if err != nil {
-		return fmt.Errorf("is a broker running on %s? %w", root, err)
+		return fmt.Errorf("cannot lock %s; stop the broker first: %w", root, err)
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
-	secure, err := clientTLSOf(cmd)
+	connection, err := connectionOf(cmd)
 	if err != nil {
 		return err
 	}
-	rc := remoting.NewClient(remoting.ClientConfig{TLS: secure}, clientLogger(cmd))
+	rc := remoting.NewClient(connection, clientLogger(cmd))
 	defer func() { err = errors.Join(err, rc.Close()) }()
 	p := &peer{admin: admin.New(rc, nil), addr: from}
 	if err := p.readHistory(cmd.Context()); err != nil {
@@ -141,26 +143,29 @@ func mendFrom(cmd *cobra.Command, root, logDir, from string, all bool) (err erro
 	records, size := 0, int64(0)
 	err = store.Mend(cmd.Context(), vfs.OS(), root, logDir, all, p, func(m store.Mended) {
 		records, size = records+1, size+m.Bytes
-		_ = say(cmd, "offset %d (file %s), %d bytes taken from %s: %s", m.Offset, m.File, m.Bytes, from, m.Reason) // who reads it is gone
+		_ = emit(cmd, fields{"offset": m.Offset, "file": m.File, "bytes": m.Bytes, "reason": m.Reason},
+			"offset %d (file %s), %d bytes copied from %s: %s", m.Offset, m.File, m.Bytes, from, m.Reason) // who reads it is gone
 	})
+	result := fields{"repaired_records": records, "repaired_bytes": size, "from": from}
 	switch {
 	case err != nil:
-		return fmt.Errorf("%d records were repaired: %w", records, err)
+		return fmt.Errorf("repair stopped after %d records: %w", records, err)
 	case records == 0:
-		return say(cmd, "nothing is damaged")
+		return emit(cmd, result, "nothing is damaged")
 	}
-	return say(cmd, "%d records with %d bytes are %s's now; the next start finds nothing wrong with them", records, size, from)
+	return emit(cmd, result, "repaired %d records (%d bytes) from %s", records, size, from)
 }
 
 // acceptCut keeps a running broker out meanwhile.
 func acceptCut(cmd *cobra.Command, root string, offset, behind int64) (err error) {
 	lock, err := checkpoint.Acquire(root + "/lock")
 	if err != nil {
-		return fmt.Errorf("is a broker running on %s? %w", root, err)
+		return fmt.Errorf("cannot lock %s; stop the broker first: %w", root, err)
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
 	if err := store.Accept(vfs.OS(), root, offset); err != nil {
 		return err
 	}
-	return say(cmd, "the next start cuts the log at offset %d: up to %d bytes are given up", offset, behind)
+	return emit(cmd, fields{"truncation_accepted": true, "offset": offset, "bytes_after": behind},
+		"the next start truncates the log at offset %d and discards up to %d bytes", offset, behind)
 }

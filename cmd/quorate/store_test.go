@@ -22,23 +22,23 @@ func TestStoreRepairShowsAndAccepts(t *testing.T) {
 			t.Fatalf("exit %d, want %d and %q in\n%s%s", got, code, want, stdout, stderr)
 		}
 	}
-	says(exitUsage, dir+" holds no store: ")
-	says(exitUsage, dir+" holds no store: ", "--from", "127.0.0.1:1")
+	says(exitUsage, dir+" is not a store: ")
+	says(exitUsage, dir+" is not a store: ", "--from", "127.0.0.1:1")
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
 		t.Fatal(entries, err)
 	}
 	if err := os.Mkdir(filepath.Join(dir, "commitlog"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	says(exitOK, "no start has refused")
+	says(exitOK, "no startup failure")
 	if err := checkpoint.WriteRefusal(vfs.OS(), dir+"/quorate-refused", store.Refusal{Offset: 4711, File: "00000000000000000000", Reason: "body checksum"}); err != nil {
 		t.Fatal(err)
 	}
 	says(exitOK, "--cut 4711")
 	says(exitFailed, "is at offset 4711", "--cut", "5")
 	says(exitOK, "--cut 4711") // still
-	says(exitOK, "the next start cuts the log at offset 4711", "--cut", "4711")
-	says(exitOK, "the next start cuts the log there")
+	says(exitOK, "the next start truncates the log at offset 4711", "--cut", "4711")
+	says(exitOK, "the next start truncates the log there")
 	if text := startError(store.ErrCorrupt).Error(); !strings.Contains(text, "quorate store repair") {
 		t.Fatal(text)
 	}
@@ -85,7 +85,7 @@ func TestStoreIsInspectedDumpedAndVerified(t *testing.T) {
 		t.Fatal(first, err)
 	}
 	for _, verb := range []string{"inspect", "verify", "repair"} {
-		has(says(exitUsage, verb, filepath.Dir(dir)), filepath.Dir(dir)+" holds no store: ")
+		has(says(exitUsage, verb, filepath.Dir(dir)), filepath.Dir(dir)+" is not a store: ")
 		has(says(exitUsage, verb, filepath.Dir(dir)), "did you mean "+dir)
 	}
 
@@ -110,7 +110,7 @@ func TestStoreIsInspectedDumpedAndVerified(t *testing.T) {
 	}
 	text := says(exitFailed, "verify", dir)
 	has(text, fmt.Sprintf("DAMAGED log at offset %d, %d bytes (%s", first.Offset, first.Size, dir))
-	has(text, fmt.Sprintf("%d bytes hold nothing that can be read; what lies behind them is checked", first.Size))
+	has(text, fmt.Sprintf("%d bytes are unreadable", first.Size))
 	if strings.Contains(text, ": 0 records") {
 		t.Fatal(text)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/internal/terminal"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -25,8 +26,7 @@ type storeReader struct {
 }
 
 func (s *storeReader) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&s.logDir, "commitlog", "", "storePathCommitLog, if it is not DIR/commitlog")
-	cmd.Flags().StringP("output", "o", "table", "table or json")
+	cmd.Flags().StringVar(&s.logDir, "commitlog", "", "CommitLog directories, comma-separated, including read-only ones (default DIR/commitlog)")
 }
 
 // with runs fn on the files of root, opened for reading only. A broker cannot start meanwhile; one that runs is no obstacle
@@ -37,7 +37,7 @@ func (s *storeReader) with(root string, alive bool, fn func(*store.Files) error)
 	case errors.Is(err, checkpoint.ErrLocked) && alive:
 		s.live = true
 	case errors.Is(err, checkpoint.ErrLocked):
-		return fmt.Errorf("a broker has %s open and writes while this would read: stop it, or verify a copy (quorate store inspect and dump read beside it)", root)
+		return fmt.Errorf("a broker has %s open: stop it, or verify a copy (quorate store inspect and dump work while it runs)", root)
 	case err != nil:
 		return err
 	}
@@ -55,34 +55,31 @@ func (s *storeReader) with(root string, alive bool, fn func(*store.Files) error)
 
 // noStore says that a directory is none of a store, for err.
 func noStore(root string, err error) error {
-	hint := "DIR is storePathRootDir, --commitlog names a log elsewhere"
+	hint := "DIR is storePathRootDir; use --commitlog if the CommitLog is elsewhere"
 	for _, below := range []string{"store", "cluster/broker-1"} { // as RocketMQ's storePathRootDir has it, and standalone --nodes
 		if _, statErr := os.Stat(filepath.Join(root, below, "commitlog")); statErr == nil {
 			hint = "did you mean " + filepath.Join(root, below) + "?"
 		}
 	}
-	return usagef("%s holds no store: %w (%s)", root, err, hint)
+	return usagef("%s is not a store: %w (%s)", root, err, hint)
 }
 
 // beside tells, on standard error, that a broker changes the files while they are read.
-func (s *storeReader) beside(cmd *cobra.Command, root string) error {
-	if !s.live {
-		return nil
+func (s *storeReader) beside(cmd *cobra.Command, root string) {
+	if s.live {
+		note(cmd, "a broker has %s open, so its newest messages may be missing", root)
 	}
-	_, err := fmt.Fprintf(cmd.ErrOrStderr(), "a broker has %s open: this is what its files hold now; its newest messages may be missing\n", root)
-	return err
 }
 
 func newStoreInspect() *cobra.Command {
 	var s storeReader
 	cmd := &cobra.Command{
-		Use: "inspect DIR", Short: "Show what a store's files are: log, checkpoint, epochs, queues", Args: args(1, "DIR"),
-		Long: "DIR is storePathRootDir (standalone: its --data; with --nodes cluster/broker-1 and so on below it), of Quorate or of RocketMQ. Nothing is changed; a broker may run on it.",
+		Use: "inspect DIR", Short: "Summarize a store's CommitLog, checkpoint, epochs and queues", Args: args(1, "DIR"),
+		Long:    "Summarize a Quorate or RocketMQ store. Read-only; the broker may be running.\n" + storeDirHelp,
+		Example: "  quorate store inspect ./data",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.with(args[0], true, func(files *store.Files) error {
-				if err := s.beside(cmd, args[0]); err != nil {
-					return err
-				}
+				s.beside(cmd, args[0])
 				in, err := files.Inspect(cmd.Context())
 				if err != nil {
 					return err
@@ -132,11 +129,7 @@ type queueJSON struct {
 }
 
 func printInspection(cmd *cobra.Command, root string, live bool, in store.Inspection) error {
-	format, err := cmd.Flags().GetString("output")
-	if err != nil {
-		return err
-	}
-	if format == "json" {
+	if wantsJSON(cmd) {
 		return printJSON(cmd.OutOrStdout(), inspectionOf(live, in))
 	}
 	fields := newTable("field", "value")
@@ -207,7 +200,7 @@ func checkpointText(in store.Inspection) string {
 	case checkpoint.Foreign:
 		return fmt.Sprintf("RocketMQ's: log to %s, queues to %s, index to %s", millis(c.PhysicTime), millis(c.LogicsTime), millis(c.IndexTime))
 	case checkpoint.Damaged:
-		return "damaged: the next start builds queues and index from the whole log"
+		return "damaged: the next start rebuilds queues and index from the whole log"
 	case checkpoint.None:
 	}
 	return "none"
@@ -218,7 +211,7 @@ func stopText(live, aborted bool) string {
 	case live:
 		return "a broker is running"
 	case aborted:
-		return "not clean (abort is there): the next start reads the log from the checkpoint on"
+		return "not clean (abort file exists): the next start replays the log from the checkpoint"
 	}
 	return "clean"
 }
@@ -226,13 +219,14 @@ func stopText(live, aborted bool) string {
 func newStoreVerify() *cobra.Command {
 	var s storeReader
 	cmd := &cobra.Command{
-		Use: "verify DIR", Short: "Check every record of a store's log and every entry of its queues; exit 1 on damage", Args: args(1, "DIR"),
-		Long: "DIR is storePathRootDir (standalone: its --data; with --nodes cluster/broker-1 and so on below it), of Quorate or of RocketMQ. Nothing is changed. While a broker runs on it " +
-			"this refuses, and while this reads no broker starts.\n\nChecked are each record's form, position and body checksum, and that each queue entry " +
-			"points at its record; not the properties, which no checksum covers (quorate store repair --from --all compares them), and not the key index.",
+		Use: "verify DIR", Short: "Check every CommitLog record and ConsumeQueue entry (exit 1 on damage)", Args: args(1, "DIR"),
+		Long: "Verify a Quorate or RocketMQ store. Read-only; the broker must be stopped and cannot start meanwhile.\n" + storeDirHelp + "\n\n" +
+			"Checks each record's format, position and body checksum, and each ConsumeQueue entry. Does not check\n" +
+			"the key index, or properties, which have no checksum (quorate store repair --from --all compares them).",
+		Example: "  quorate store verify ./data",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.with(args[0], false, func(files *store.Files) error {
-				v, err := files.Verify(cmd.Context())
+				v, err := files.VerifyWithProgress(cmd.Context(), newProgress(cmd, "verifying CommitLog", "bytes"), newProgress(cmd, "verifying ConsumeQueues", "entries"))
 				if err != nil {
 					return err
 				}
@@ -253,16 +247,12 @@ type damageJSON struct {
 	Remedy string `json:"remedy"`
 }
 
-func printVerified(cmd *cobra.Command, root string, v store.Verified) error {
-	format, err := cmd.Flags().GetString("output")
-	if err != nil {
-		return err
-	}
+func printVerified(cmd *cobra.Command, root string, v store.Verified) (err error) {
 	damage := []damageJSON{}
 	for _, d := range v.Damage {
 		damage = append(damage, damageJSON{string(d.Kind), d.Offset, d.Bytes, d.File, d.Reason, remedyOf(root, d)})
 	}
-	if format == "json" {
+	if wantsJSON(cmd) {
 		err = printJSON(cmd.OutOrStdout(), struct {
 			Begin   int64        `json:"begin"`
 			End     int64        `json:"end"`
@@ -290,13 +280,13 @@ const damageShown = 10
 
 func sayVerified(cmd *cobra.Command, v store.Verified, damage []damageJSON) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "log     %d to %d: %d records with %d bytes are good\n", v.Begin, v.End, v.Records, v.Bytes)
+	fmt.Fprintf(&b, "log     %d to %d: %d valid records, %d bytes\n", v.Begin, v.End, v.Records, v.Bytes)
 	if v.Unreadable > 0 {
-		fmt.Fprintf(&b, "        %d bytes hold nothing that can be read; what lies behind them is checked\n", v.Unreadable)
+		fmt.Fprintf(&b, "        %d bytes are unreadable; later records were checked\n", v.Unreadable)
 	}
-	fmt.Fprintf(&b, "queues  %d with %d entries that point at their record\n", v.Queues, v.Entries)
+	fmt.Fprintf(&b, "queues  %d with %d valid entries\n", v.Queues, v.Entries)
 	if v.Expired > 0 {
-		fmt.Fprintf(&b, "        %d entries are of records that retention took\n", v.Expired)
+		fmt.Fprintf(&b, "        %d entries refer to expired records\n", v.Expired)
 	}
 	if v.Waiting > 0 {
 		fmt.Fprintf(&b, "        the next start adds %d entries: the last run did not stop cleanly\n", v.Waiting)
@@ -325,14 +315,14 @@ func untilText(d damageJSON) string {
 func remedyOf(root string, d store.FileDamage) string {
 	switch d.Kind {
 	case store.MissingFile:
-		return "put the file back, from a replica or a backup"
+		return "restore the file from a replica or a backup"
 	case store.TornTail:
-		return "the last run did not stop cleanly and nothing good lies behind: if the machine lost power, the next start cuts this; else quorate store repair " + root + " --from HOST:PORT"
+		return "torn tail after an unclean shutdown: after a power loss the next start truncates it; otherwise run quorate store repair " + root + " --from HOST:PORT"
 	case store.DamagedQueue:
-		return "queues are derived: remove " + filepath.Join(root, "consumequeue") + ", and the next start of quorate builds them from the log (those of deleted topics, too); if it is the record that is wrong, which no checksum tells: quorate store repair " + root + " --from HOST:PORT --all"
+		return "remove " + filepath.Join(root, "consumequeue") + " and the next start rebuilds all queues from the log, including those of deleted topics; if the record itself is wrong, run quorate store repair " + root + " --from HOST:PORT --all"
 	case store.DamagedLog:
 	}
-	return "take it from another broker of the group: quorate store repair " + root + " --from HOST:PORT; or put a good copy of the file back"
+	return "copy it from another broker of the replica group: quorate store repair " + root + " --from HOST:PORT; or restore the file from a backup"
 }
 
 // dumpFilter picks records.
@@ -345,32 +335,27 @@ func newStoreDump() *cobra.Command {
 	var s storeReader
 	var f dumpFilter
 	cmd := &cobra.Command{
-		Use: "dump DIR", Short: "Print the records of a store's log", Args: args(1, "DIR"),
-		Long: "DIR is storePathRootDir (standalone: its --data; with --nodes cluster/broker-1 and so on below it), of Quorate or of RocketMQ. Nothing is changed; a broker may run on it. " +
-			"Records that are half of a transaction, delayed or deleted with their topic are shown as they lie there. With -o json each is one object on a line.",
+		Use: "dump DIR", Short: "Print a store's CommitLog records", Args: args(1, "DIR"),
+		Long: "Print the records of a Quorate or RocketMQ store. Read-only; the broker may be running.\n" + storeDirHelp + "\n\n" +
+			"Half messages, delayed messages and those of deleted topics are shown as stored.\nWith -o json, prints one object per line.",
+		Example: "  quorate store dump ./data --topic orders --limit 10",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.with(args[0], true, func(files *store.Files) error {
-				if err := s.beside(cmd, args[0]); err != nil {
-					return err
-				}
+				s.beside(cmd, args[0])
 				return s.dump(cmd, args[0], files, f)
 			})
 		},
 	}
 	s.addFlags(cmd)
-	cmd.Flags().StringVarP(&f.topic, "topic", "t", "", "only of this topic")
-	cmd.Flags().Int64Var(&f.from, "from", 0, "only what begins at this offset of the log or behind it")
-	cmd.Flags().Int64Var(&f.limit, "limit", 0, "stop after so many; 0 is all")
+	cmd.Flags().StringVarP(&f.topic, "topic", "t", "", "only this topic")
+	cmd.Flags().Int64Var(&f.from, "from", 0, "start at this CommitLog offset")
+	cmd.Flags().Int64Var(&f.limit, "limit", 0, "maximum number of records; 0 is unlimited")
 	return cmd
 }
 
 func (s *storeReader) dump(cmd *cobra.Command, root string, files *store.Files, f dumpFilter) error {
-	format, err := cmd.Flags().GetString("output")
-	if err != nil {
-		return err
-	}
 	if f.from < 0 || f.limit < 0 {
-		return usagef("--from and --limit are not negative")
+		return usagef("--from and --limit must not be negative")
 	}
 	shown := int64(0)
 	end, bad, err := files.Records(cmd.Context(), f.from, func(r *message.Record) (bool, error) {
@@ -378,7 +363,7 @@ func (s *storeReader) dump(cmd *cobra.Command, root string, files *store.Files, 
 			return true, nil
 		}
 		shown++
-		if format == "json" {
+		if wantsJSON(cmd) {
 			if err := json.NewEncoder(cmd.OutOrStdout()).Encode(recordJSON(r)); err != nil {
 				return false, err
 			}
@@ -388,7 +373,7 @@ func (s *storeReader) dump(cmd *cobra.Command, root string, files *store.Files, 
 		return shown != f.limit, nil
 	})
 	if bad != "" && !s.live {
-		return fmt.Errorf("offset %d: %s: quorate store verify %s says more", end, bad, root)
+		return fmt.Errorf("damage at offset %d: %s; run quorate store verify %s", end, bad, root)
 	}
 	return err
 }
@@ -403,7 +388,7 @@ func recordLine(r *message.Record) string {
 		more += " keys=" + keys
 	}
 	return fmt.Sprintf("%d  %s  %s:%d@%d%s  %s", r.PhysicalOffset, time.UnixMilli(r.StoreTimestamp).Format("2006-01-02 15:04:05.000"),
-		r.Topic, r.QueueID, r.QueueOffset, more, bodyText(r.Body))
+		terminal.Line(string(r.Topic)), r.QueueID, r.QueueOffset, terminal.Line(more), bodyText(r.Body))
 }
 
 func recordJSON(r *message.Record) map[string]any {
@@ -411,5 +396,6 @@ func recordJSON(r *message.Record) map[string]any {
 		"offset": r.PhysicalOffset, "size": r.Size, "topic": string(r.Topic), "queue": r.QueueID, "queue_offset": r.QueueOffset,
 		"sys_flag": r.SysFlag, "flag": r.Flag, "born_ms": r.BornTimestamp, "born_host": r.BornHost.String(), "stored_ms": r.StoreTimestamp,
 		"store_host": r.StoreHost.String(), "reconsume_times": r.ReconsumeTimes, "properties": message.ParseProperties(r.Properties), "body": r.Body,
+		"born_rfc3339": rfc3339(r.BornTimestamp), "stored_rfc3339": rfc3339(r.StoreTimestamp),
 	}
 }

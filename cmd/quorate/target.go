@@ -3,21 +3,20 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"strings"
 	"syscall"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/oserr"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -61,14 +60,14 @@ func (t target) String() string { return strings.Join(t.addrs, ";") + " (" + t.o
 
 // addTargetFlag gives a command and those below it -n.
 func addTargetFlag(cmd *cobra.Command) {
-	cmd.PersistentFlags().StringP("namesrv", "n", "", "NameServer addresses, ';' between them (else "+namesrvEnvironment+", else "+namesrvDefault+")")
+	cmd.PersistentFlags().StringP("namesrv", "n", "", "NameServer addresses, separated by ';' (default $"+namesrvEnvironment+", else "+namesrvDefault+")")
 	addTLSFlag(cmd)
-	cmd.PersistentFlags().BoolP("verbose", "v", false, "log what happens on the way")
-	cmd.PersistentFlags().StringP("output", "o", "table", "table or json")
+	addCredentialFlags(cmd)
+	cmd.PersistentFlags().BoolP("verbose", "v", false, "log connections and requests")
 }
 
 func addTLSFlag(cmd *cobra.Command) {
-	cmd.PersistentFlags().String("tls-config", "", "file of tls.client.* keys; connect with TLS (else "+tlsEnvironment+", else plaintext)")
+	cmd.PersistentFlags().String("tls-config", "", "connect with TLS, using this file of tls.client.* keys (default $"+tlsEnvironment+", else plaintext)")
 }
 
 func targetOf(cmd *cobra.Command) (target, error) {
@@ -99,11 +98,11 @@ func withAdmin(cmd *cobra.Command, fn func(ctx context.Context, a *admin.Client)
 	if err != nil {
 		return err
 	}
-	secure, err := clientTLSOf(cmd)
+	connection, err := connectionOf(cmd)
 	if err != nil {
 		return err
 	}
-	rc := remoting.NewClient(remoting.ClientConfig{TLS: secure}, clientLogger(cmd))
+	rc := remoting.NewClient(connection, clientLogger(cmd))
 	err = fn(cmd.Context(), admin.New(rc, t.addrs))
 	if closeErr := rc.Close(); err == nil {
 		err = closeErr
@@ -117,10 +116,11 @@ func withClient(cmd *cobra.Command, cfg client.Config, fn func(ctx context.Conte
 	if err != nil {
 		return err
 	}
-	cfg.NameServers = t.addrs
-	if cfg.TLS, err = clientTLSOf(cmd); err != nil {
+	connection, err := connectionOf(cmd)
+	if err != nil {
 		return err
 	}
+	cfg.NameServers, cfg.TLS, cfg.Credentials = t.addrs, connection.TLS, connection.Credentials
 	c, err := client.New(cfg, clientLogger(cmd))
 	if err != nil {
 		return err
@@ -145,78 +145,23 @@ type explained struct{ error }
 func (e explained) Unwrap() error { return e.error }
 
 // tlsHint is for whoever met a server that hung up at once.
-const tlsHint = "A server with tls.server.mode=enforcing closes plain connections: --tls-config or " + tlsEnvironment + " names a file of tls.client.* keys"
+const tlsHint = "A server with tls.server.mode=enforcing closes plain connections. Set --tls-config or " + tlsEnvironment + " to a file of tls.client.* keys"
 
 // explain adds which address was used to a failure.
 func explain(err error, t target) error {
-	if _, done := errors.AsType[explained](err); err == nil || done {
+	if _, done := errors.AsType[explained](err); err == nil || done || errors.Is(err, admin.ErrIncomplete) {
 		return err
 	}
-	if errors.Is(err, syscall.ECONNREFUSED) {
-		return explained{fmt.Errorf("%w\n  (NameServer %s)\n  Nothing listens there: `quorate standalone` starts a NameServer and a broker, -n or %s names others", err, t, namesrvEnvironment)}
+	if oserr.Is(err, syscall.ECONNREFUSED) {
+		return explained{fmt.Errorf("%w\n  (NameServer %s)\n  Nothing is listening at the address that refused the connection. Start the server (for a trial: `quorate standalone`), or check -n and %s", err, t, namesrvEnvironment)}
+	}
+	if admin.Is(err, protocol.NoPermission) {
+		return explained{fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, credentialsHint)}
 	}
 	if errors.Is(err, remoting.ErrPeerClosed) {
 		return explained{fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, tlsHint)}
 	}
 	return explained{fmt.Errorf("%w\n  (NameServer %s)", err, t)}
-}
-
-// table is rows under a header, or JSON objects with the header's names.
-type table struct {
-	header []string
-	rows   [][]any
-}
-
-func newTable(header ...string) *table { return &table{header: header} }
-
-func (t *table) add(cells ...any) { t.rows = append(t.rows, cells) }
-
-func (t *table) print(cmd *cobra.Command) error {
-	format, err := cmd.Flags().GetString("output")
-	if err != nil {
-		return err
-	}
-	switch format {
-	case "json":
-		objects := make([]map[string]any, 0, len(t.rows))
-		for _, row := range t.rows {
-			object := map[string]any{}
-			for i, cell := range row {
-				object[strings.ToLower(strings.ReplaceAll(t.header[i], " ", "_"))] = cell
-			}
-			objects = append(objects, object)
-		}
-		return printJSON(cmd.OutOrStdout(), objects)
-	case "table":
-		w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
-		if _, err := fmt.Fprintln(w, strings.ToUpper(strings.Join(t.header, "\t"))); err != nil {
-			return err
-		}
-		for _, row := range t.rows {
-			cells := make([]string, len(row))
-			for i, cell := range row {
-				cells[i] = fmt.Sprint(cell)
-			}
-			if _, err := fmt.Fprintln(w, strings.Join(cells, "\t")); err != nil {
-				return err
-			}
-		}
-		return w.Flush()
-	}
-	return usagef("output %q: it is table or json", format)
-}
-
-func printJSON(w io.Writer, v any) error {
-	e := json.NewEncoder(w)
-	e.SetIndent("", "  ")
-	e.SetEscapeHTML(false)
-	return e.Encode(v)
-}
-
-// say prints one line to standard output.
-func say(cmd *cobra.Command, format string, args ...any) error {
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), format+"\n", args...)
-	return err
 }
 
 // parseTime reads `now`, milliseconds since the epoch, a duration back (`-1h`), or a local date and time.
@@ -236,7 +181,7 @@ func parseTime(text string) (time.Time, error) {
 			return at, nil
 		}
 	}
-	return time.Time{}, usagef("time %q: give now, -1h, 2026-01-02 15:04 or milliseconds", text)
+	return time.Time{}, usagef("invalid time %q: use now, -1h, 2026-01-02 15:04 or epoch milliseconds", text)
 }
 
 // javaTimeLayout is `yyyy-MM-dd#HH:mm:ss:SSS`, after its last colon is made a dot.

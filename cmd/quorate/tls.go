@@ -1,50 +1,65 @@
 package main
 
 import (
+	"cmp"
+	"maps"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/javaconf"
 	"github.com/quorate/quorate/remoting"
 )
 
 // tlsEnvironment names a file of tls.client.* keys, for commands that have no flag for it (admin) and for sessions.
 const tlsEnvironment = "QUORATE_TLS_CONFIG"
 
-// clientTLS is what connections to NameServers and brokers use: plaintext, unless a file of RocketMQ's tls.client.* keys is
-// named. Naming it switches TLS on; it needs no tls.enable.
-func clientTLS(file string) (*remoting.ClientTLS, error) {
-	if file == "" {
-		file = os.Getenv(tlsEnvironment)
+// clientTLS is what connections to servers use; nil is plaintext. Naming a file of RocketMQ's tls.* keys enables TLS, and so
+// does -Dtls.enable=true in the JVM options, as for mqadmin.
+func clientTLS(file string) (*remoting.ClientTLS, error) { return memberTLS(file, "") }
+
+// memberTLS is clientTLS that authenticates as a cluster member if clusterKeyFile is set.
+func memberTLS(file, clusterKeyFile string) (*remoting.ClientTLS, error) {
+	s := remoting.DefaultTLSSettings()
+	s.ClusterKeyFile = clusterKeyFile
+	file = cmp.Or(file, os.Getenv(tlsEnvironment))
+	jvm := javaconf.SystemProperties(os.Getenv)
+	l := loaded{values: conf.Values{}}
+	if file != "" {
+		if _, err := os.Stat(file); err != nil {
+			return nil, usagef("read TLS configuration: %w", err)
+		}
+		l.values.Set(tlsFileKey, file, "--tls-config")
+	} else if on, evident := javaconf.Boolean(cmp.Or(jvm["tls.enable"].Text, "false")); evident && !on {
+		return loadClientTLS(s, "cluster key")
 	}
-	if file == "" {
-		return nil, nil
+	if err := l.addTLS(jvm); err != nil {
+		return nil, &usageError{err}
 	}
-	v, err := conf.ReadFile(file)
+	report, err := conf.Bind(l.values, nil, &s)
 	if err != nil {
 		return nil, &usageError{err}
 	}
-	s := remoting.DefaultTLSSettings()
-	report, err := conf.Bind(v, nil, &s)
-	if err != nil {
-		return nil, usagef("%s: %w", file, err)
-	}
+	// Other keys may share the file. A misspelt TLS key could turn verification off, and a file without any is the wrong file.
 	for _, f := range report.Unknown {
-		return nil, usagef("%s: %s is no TLS key; did you mean %s?", file, f.Key, f.Hint)
+		if f.Hint != "" && strings.HasPrefix(f.Key, "tls.client") || len(report.Unknown) == len(l.values) {
+			return nil, usagef("%s: TLS configuration: %s", f.Origin, conf.Unknown(f.Key, maps.Keys(keySet(&s))))
+		}
 	}
-	s.ClientEnable = true
+	s.ClientEnable, s.ClusterKeyFile = true, cmp.Or(clusterKeyFile, s.ClusterKeyFile)
+	return loadClientTLS(s, cmp.Or(file, "JVM options"))
+}
+
+func loadClientTLS(s remoting.TLSSettings, origin string) (*remoting.ClientTLS, error) {
 	c, err := s.Client()
 	if err != nil {
-		return nil, usagef("%s: %w", file, err)
+		return nil, usagef("%s: %w", origin, err)
 	}
 	return c, nil
 }
 
 func clientTLSOf(cmd *cobra.Command) (*remoting.ClientTLS, error) {
-	file, err := cmd.Flags().GetString("tls-config")
-	if err != nil {
-		return nil, err
-	}
-	return clientTLS(file)
+	return memberTLS(optionalFlag(cmd, "tls-config"), clusterKeyFileOf(cmd))
 }

@@ -68,20 +68,18 @@ func TestCommandsReachServersThatEnforceTLS(t *testing.T) {
 	if err := os.WriteFile(file, []byte("tls.client.authServer=true\ntls.client.trustCertPath="+cert+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, stdout, stderr := command(t, "node", "ls"); code != exitFailed || !strings.Contains(stderr, "--tls-config or QUORATE_TLS_CONFIG names a file") {
+	if code, stdout, stderr := command(t, "node", "ls"); code != exitFailed || !strings.Contains(stderr, "--tls-config or QUORATE_TLS_CONFIG to a file") {
 		t.Errorf("plain: exit %d\n%s%s", code, stdout, stderr)
 	}
 	if code, stdout, stderr := command(t, "node", "ls", "--tls-config", file); code != exitOK || !strings.Contains(stdout, n.Brokers()[0]) {
 		t.Errorf("--tls-config: exit %d\n%s%s", code, stdout, stderr)
 	}
 	t.Setenv(tlsEnvironment, file)
-	if code, _, stderr := command(t, "bench", "produce", "-q", "1"); code != exitUsage || !strings.Contains(stderr, "plaintext only") {
-		t.Errorf("bench: exit %d %s", code, stderr)
-	}
 	for words, want := range map[string]string{
 		"admin clusterList":  "#Cluster Name",
+		"bench produce -q 1": " 0 failed",
 		"msg send hello one": "SEND_OK",
-		"doctor":             "are registered and answer",
+		"doctor":             "reachable, master",
 	} {
 		if code, stdout, stderr := command(t, strings.Fields(words)...); code != exitOK || !strings.Contains(stdout, want) {
 			t.Errorf("%s: exit %d\n%s%s", words, code, stdout, stderr)

@@ -11,6 +11,9 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
+// nounExamplesMax is how many subcommands lend an example to their parent's help.
+const nounExamplesMax = 3
+
 // noun is a command that only groups others.
 func noun(use, short string, children ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
@@ -23,6 +26,12 @@ func noun(use, short string, children ...*cobra.Command) *cobra.Command {
 		},
 	}
 	cmd.AddCommand(children...)
+	var examples []string
+	for _, child := range children[:min(len(children), nounExamplesMax)] {
+		first, _, _ := strings.Cut(child.Example, "\n")
+		examples = append(examples, first)
+	}
+	cmd.Example = strings.Join(examples, "\n")
 	return cmd
 }
 
@@ -37,7 +46,7 @@ func args(n int, names string) cobra.PositionalArgs {
 }
 
 func newTopicCommand() *cobra.Command {
-	cmd := noun("topic", "Topics: list, show, create, change, delete",
+	cmd := noun("topic", "Manage topics",
 		newTopicList(), newTopicShow(), newTopicPut("create"), newTopicPut("update"), newTopicDelete(), newTopicRoute(),
 		newTopicStatus(), newTopicPerm(), newTopicGroups())
 	addTargetFlag(cmd)
@@ -48,6 +57,7 @@ func newTopicList() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use: "ls", Aliases: []string{"list"}, Short: "List topics", Args: args(0, ""),
+		Example: "  quorate topic ls",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				topics, err := a.Topics(ctx)
@@ -68,7 +78,7 @@ func newTopicList() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVarP(&all, "all", "a", false, "system, retry and dead-letter topics too")
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "include system, retry and dead-letter topics")
 	return cmd
 }
 
@@ -91,7 +101,8 @@ func kindOf(topic string, info admin.Cluster) string {
 
 func newTopicShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show TOPIC", Short: "Show a topic's settings at each broker", Args: args(1, "TOPIC"),
+		Use: "show TOPIC", Short: "Show a topic's settings on each broker", Args: args(1, "TOPIC"),
+		Example: "  quorate topic show orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				r, err := a.Route(ctx, args[0])
@@ -101,13 +112,15 @@ func newTopicShow() *cobra.Command {
 				t := newTable("broker", "read queues", "write queues", "perm", "order", "attributes")
 				for _, b := range r.BrokerDatas {
 					if admin.Master(b) == "" {
+						note(cmd, "warning: %s has no master and is not shown", b.BrokerName)
 						continue
 					}
 					c, err := a.TopicConfig(ctx, admin.Master(b), args[0])
 					if err != nil {
 						return err
 					}
-					t.add(b.BrokerName, c.ReadQueueNums, c.WriteQueueNums, permText(c.Perm), c.Order, orDash(joinPairs(c.Attributes)))
+					t.add(b.BrokerName, c.ReadQueueNums, c.WriteQueueNums, permText(c.Perm), c.Order, orDash(joinPairs(c.Attributes))).
+						with(fields{"perm_bits": c.Perm, "attribute_map": c.Attributes})
 				}
 				return t.print(cmd)
 			})
@@ -135,7 +148,7 @@ func parsePerm(text string) (int32, error) {
 	case "W", "2":
 		return 2, nil
 	}
-	return 0, usagef("perm %q: it is rw, r or w", text)
+	return 0, usagef("invalid permission %q: use rw, r or w", text)
 }
 
 // topicChange are the flags of create and update.
@@ -148,58 +161,61 @@ type topicChange struct {
 func newTopicPut(verb string) *cobra.Command {
 	var change topicChange
 	cmd := &cobra.Command{
-		Use: verb + " TOPIC", Short: map[string]string{"create": "Create a topic", "update": "Change a topic"}[verb], Args: args(1, "TOPIC"),
+		Use: verb + " TOPIC", Short: map[string]string{"create": "Create a topic", "update": "Update a topic"}[verb], Args: args(1, "TOPIC"),
+		Example: "  quorate topic " + verb + " orders --queues 16",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if change.queues < 1 {
-				return usagef("--queues %d: a topic has at least 1 queue (--perm r takes no messages, --write-queues 0 drains it)", change.queues)
+			if _, err := parsePerm(change.perm); err != nil {
+				return err
 			}
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error { return change.put(ctx, cmd, a, verb, args[0]) })
+			if change.queues < 1 {
+				return usagef("--queues %d: a topic has at least 1 queue (to stop sends, use --perm r or --write-queues 0)", change.queues)
+			}
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *results) error {
+				return change.put(ctx, r, a, verb, args[0])
+			})
 		},
 	}
 	f := cmd.Flags()
-	f.Int32VarP(&change.queues, "queues", "q", 8, "queues to read and write")
-	f.Int32Var(&change.read, "read-queues", 8, "queues to read")
-	f.Int32Var(&change.write, "write-queues", 8, "queues to write")
+	f.Int32VarP(&change.queues, "queues", "q", 8, "number of read and write queues")
+	f.Int32Var(&change.read, "read-queues", 8, "number of read queues")
+	f.Int32Var(&change.write, "write-queues", 8, "number of write queues")
 	f.StringVar(&change.perm, "perm", "rw", "rw, r or w")
-	f.BoolVar(&change.order, "order", false, "the topic is consumed in order")
+	f.BoolVar(&change.order, "order", false, "mark the topic as ordered")
 	f.StringVar(&change.attributes, "attributes", "", "+key=value,-key")
 	addPlaceFlags(cmd, &change.cluster, &change.broker)
 	return cmd
 }
 
-func (c *topicChange) put(ctx context.Context, cmd *cobra.Command, a *admin.Client, verb, topic string) error {
-	addrs, err := chosen(ctx, a, c.cluster, c.broker)
-	if err != nil {
-		return err
-	}
+func (c *topicChange) put(ctx context.Context, r *results, a *admin.Client, verb, topic string) error {
 	if verb == "create" {
-		if err := absent(ctx, a, addrs, topic); err != nil {
+		if err := c.requireAbsent(ctx, a, topic); err != nil {
 			return err
 		}
 	}
-	for _, addr := range addrs {
+	return eachMaster(ctx, a, c.cluster, c.broker, func(addr string) (err error) {
 		t := admin.NewTopic(topic)
 		if verb == "update" {
 			if t, err = a.TopicConfig(ctx, addr, topic); err != nil {
 				return err
 			}
 		}
-		if err := c.apply(cmd, &t); err != nil {
+		if err := c.apply(r.cmd, &t); err != nil {
 			return err
 		}
 		if err := a.PutTopic(ctx, addr, t, c.attributes); err != nil {
 			return err
 		}
-		err := say(cmd, "%sd topic %s at %s: %d read and %d write queues, %s", verb, t.TopicName, addr, t.ReadQueueNums, t.WriteQueueNums, permText(t.Perm))
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+		return r.add(fields{"topic": topic, "address": addr, "read_queues": t.ReadQueueNums, "write_queues": t.WriteQueueNums, "perm": permText(t.Perm), "order": t.Order},
+			"%sd topic %s at %s: %d read and %d write queues, %s", verb, topic, addr, t.ReadQueueNums, t.WriteQueueNums, permText(t.Perm))
+	})
 }
 
-// absent refuses to create over a topic that a broker has: the defaults of create would replace its queues and permission.
-func absent(ctx context.Context, a *admin.Client, addrs []string, topic string) error {
+// requireAbsent refuses to create over a topic that a broker has: the defaults of create would replace its queues and permission.
+func (c *topicChange) requireAbsent(ctx context.Context, a *admin.Client, topic string) error {
+	addrs, err := chosen(ctx, a, c.cluster, c.broker)
+	if err != nil {
+		return err
+	}
 	for _, addr := range addrs {
 		t, err := a.TopicConfig(ctx, addr, topic)
 		switch {
@@ -207,7 +223,7 @@ func absent(ctx context.Context, a *admin.Client, addrs []string, topic string) 
 		case err != nil:
 			return err
 		default:
-			return fmt.Errorf("topic %s exists at %s, with %d read and %d write queues, %s; `quorate topic update %[1]s` changes it",
+			return fmt.Errorf("topic %s exists at %s, with %d read and %d write queues, %s; use `quorate topic update %[1]s`, or -b to create it on another broker",
 				topic, addr, t.ReadQueueNums, t.WriteQueueNums, permText(t.Perm))
 		}
 	}
@@ -235,34 +251,12 @@ func (c *topicChange) apply(cmd *cobra.Command, t *protocol.TopicConfig) (err er
 	return err
 }
 
-func addPlaceFlags(cmd *cobra.Command, cluster, broker *string) {
-	cmd.Flags().StringVarP(cluster, "cluster", "c", "", "only the brokers of this cluster")
-	cmd.Flags().StringVarP(broker, "broker", "b", "", "only the broker of this name or address")
-}
-
-// chosen are the masters that a command's -c and -b name.
-func chosen(ctx context.Context, a *admin.Client, cluster, broker string) ([]string, error) {
-	if broker == "" {
-		return a.Masters(ctx, cluster)
-	}
-	if strings.Contains(broker, ":") {
-		return []string{broker}, nil
-	}
-	info, err := a.Cluster(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if b, ok := info.BrokerAddrTable[broker]; ok && admin.Master(b) != "" {
-		return []string{admin.Master(b)}, nil
-	}
-	return nil, fmt.Errorf("no master named %q is registered", broker)
-}
-
 func newTopicDelete() *cobra.Command {
 	var cluster string
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "delete TOPIC", Aliases: []string{"rm"}, Short: "Delete a topic with its messages' queues", Args: args(1, "TOPIC"),
+		Use: "delete TOPIC", Aliases: []string{"rm"}, Short: "Delete a topic and its queues", Args: args(1, "TOPIC"),
+		Example: "  quorate topic delete orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				r, err := a.Route(ctx, args[0])
@@ -286,12 +280,12 @@ func newTopicDelete() *cobra.Command {
 						return err
 					}
 				}
-				return say(cmd, "deleted topic %s", args[0])
+				return emit(cmd, fields{"topic": args[0], "deleted": true, "clusters": sortedKeys(clusters)}, "deleted topic %s", args[0])
 			})
 		},
 	}
 	cmd.Flags().StringVarP(&cluster, "cluster", "c", "", "only in this cluster")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation")
 	return cmd
 }
 
@@ -300,7 +294,9 @@ func confirm(cmd *cobra.Command, yes bool, what string) error {
 	if yes {
 		return nil
 	}
-	if _, err := fmt.Fprintf(cmd.ErrOrStderr(), "About to %s. Type yes to go on: ", what); err != nil {
+	if wantsJSON(cmd) {
+		note(cmd, "About to %s. Type yes to continue.", what)
+	} else if _, err := fmt.Fprintf(cmd.ErrOrStderr(), "About to %s. Type yes to continue: ", what); err != nil {
 		return err
 	}
 	var answer string
@@ -312,7 +308,8 @@ func confirm(cmd *cobra.Command, yes bool, what string) error {
 
 func newTopicRoute() *cobra.Command {
 	return &cobra.Command{
-		Use: "route TOPIC", Short: "Show where a topic's queues are", Args: args(1, "TOPIC"),
+		Use: "route TOPIC", Short: "Show the brokers that serve a topic", Args: args(1, "TOPIC"),
+		Example: "  quorate topic route orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				r, err := a.Route(ctx, args[0])
@@ -326,7 +323,7 @@ func newTopicRoute() *cobra.Command {
 							continue
 						}
 						for _, id := range sortedKeys(b.BrokerAddrs) {
-							t.add(b.BrokerName, b.Cluster, id, b.BrokerAddrs[id], q.ReadQueueNums, q.WriteQueueNums, permText(q.Perm))
+							t.add(b.BrokerName, b.Cluster, id, b.BrokerAddrs[id], q.ReadQueueNums, q.WriteQueueNums, permText(q.Perm)).with(fields{"perm_bits": q.Perm})
 						}
 					}
 				}
@@ -339,6 +336,7 @@ func newTopicRoute() *cobra.Command {
 func newTopicStatus() *cobra.Command {
 	return &cobra.Command{
 		Use: "status TOPIC", Short: "Show the first and last offset of each queue", Args: args(1, "TOPIC"),
+		Example: "  quorate topic status orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				s, err := a.TopicStats(ctx, args[0])
@@ -348,7 +346,7 @@ func newTopicStatus() *cobra.Command {
 				t := newTable("broker", "queue", "min offset", "max offset", "last updated")
 				for _, q := range admin.SortedQueues(s.OffsetTable) {
 					st := s.OffsetTable[q]
-					t.add(q.BrokerName, q.QueueID, st.MinOffset, st.MaxOffset, millis(st.LastUpdateTimestamp))
+					t.add(q.BrokerName, q.QueueID, st.MinOffset, st.MaxOffset, timeCell(st.LastUpdateTimestamp))
 				}
 				return t.print(cmd)
 			})
@@ -359,32 +357,27 @@ func newTopicStatus() *cobra.Command {
 func newTopicPerm() *cobra.Command {
 	var cluster, broker string
 	cmd := &cobra.Command{
-		Use: "perm TOPIC rw|r|w", Short: "Change who may read and write a topic", Args: args(2, "TOPIC rw|r|w"),
+		Use: "perm TOPIC rw|r|w", Short: "Set a topic's read and write permission", Args: args(2, "TOPIC rw|r|w"),
+		Example: "  quorate topic perm orders r",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			perm, err := parsePerm(args[1])
 			if err != nil {
 				return err
 			}
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				addrs, err := chosen(ctx, a, cluster, broker)
-				if err != nil {
-					return err
-				}
-				for _, addr := range addrs {
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *results) error {
+				return eachMaster(ctx, a, cluster, broker, func(addr string) error {
 					t, err := a.TopicConfig(ctx, addr, args[0])
 					if err != nil {
 						return err
 					}
-					before := t.Perm
+					before := permText(t.Perm)
 					t.Perm = perm
 					if err := a.PutTopic(ctx, addr, t, ""); err != nil {
 						return err
 					}
-					if err := say(cmd, "topic %s at %s: %s, was %s", args[0], addr, permText(perm), permText(before)); err != nil {
-						return err
-					}
-				}
-				return nil
+					return r.add(fields{"topic": args[0], "address": addr, "perm": permText(perm), "previous_perm": before},
+						"topic %s at %s: %s, was %s", args[0], addr, permText(perm), before)
+				})
 			})
 		},
 	}
@@ -394,7 +387,8 @@ func newTopicPerm() *cobra.Command {
 
 func newTopicGroups() *cobra.Command {
 	return &cobra.Command{
-		Use: "groups TOPIC", Short: "List the groups that consume a topic", Args: args(1, "TOPIC"),
+		Use: "groups TOPIC", Short: "List the consumer groups of a topic", Args: args(1, "TOPIC"),
+		Example: "  quorate topic groups orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				groups, err := a.Consumers(ctx, args[0])

@@ -32,13 +32,15 @@ const (
 
 func newTryCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "try", Short: "Send and receive messages, and say what that proved", Args: args(0, ""),
+		Use: "try", Short: "Run a smoke test of ordering, delays, transactions, timers, SQL92, POP and gRPC", Args: args(0, ""),
+		Example: "  quorate try -n 127.0.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			t, err := targetOf(cmd)
 			if err != nil {
 				return err
 			}
-			if err := say(cmd, "using %s\n", t); err != nil {
+			run := &trial{cmd: cmd, run: strconv.FormatInt(time.Now().UnixNano(), 36), result: fields{}, skipped: map[string]string{}}
+			if err := run.report(fields{"namesrv": t.addrs}, "using %s\n", t); err != nil {
 				return err
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), 2*time.Minute)
@@ -46,11 +48,13 @@ func newTryCommand() *cobra.Command {
 			cmd.SetContext(ctx)
 			// Moving queues between members is not what is tried here: the first share is taken at once.
 			return withClient(cmd, client.Config{RebalanceInterval: time.Second}, func(ctx context.Context, c *client.Client) error {
-				return (&trial{cmd: cmd, client: c, run: strconv.FormatInt(time.Now().UnixNano(), 36)}).all(ctx, t)
+				run.client = c
+				return run.all(ctx, t)
 			})
 		},
 	}
 	addTargetFlag(cmd)
+	addGRPCFlag(cmd, "test this gRPC endpoint (default: one that a broker reports)")
 	return cmd
 }
 
@@ -59,11 +63,23 @@ type trial struct {
 	cmd    *cobra.Command
 	client *client.Client
 	run    string
+	result fields // printed at the end with -o json
+
+	skipped map[string]string // the broker's reason, by step
 
 	mu       sync.Mutex
 	received map[string][]*client.Received // by kind, in order of arrival
 	arrived  map[string]time.Time          // by unique key
 	news     chan struct{}
+}
+
+// report records the outcome of a step, and prints it unless the output is JSON.
+func (t *trial) report(outcome fields, format string, args ...any) error {
+	maps.Copy(t.result, outcome)
+	if wantsJSON(t.cmd) {
+		return nil
+	}
+	return say(t.cmd, format, args...)
 }
 
 func (t *trial) all(ctx context.Context, to target) error {
@@ -79,7 +95,7 @@ func (t *trial) all(ctx context.Context, to target) error {
 	done := make(chan error, 1)
 	go func() { done <- consumer.Run(consumerCtx) }()
 	producer := t.client.NewProducer(client.ProducerConfig{Group: tryGroup})
-	for _, step := range []func(context.Context, *client.Producer, []client.Queue) error{t.order, t.delay, t.transaction} {
+	for _, step := range []func(context.Context, *client.Producer, []client.Queue) error{t.order, t.delay, t.transaction, t.timer, t.sql, t.pop} {
 		if err = step(ctx, producer, queues); err != nil {
 			break
 		}
@@ -88,23 +104,33 @@ func (t *trial) all(ctx context.Context, to target) error {
 	if err := errors.Join(err, <-done); err != nil {
 		return err
 	}
-	return say(t.cmd, `
-Everything works. Your turn:
+	endpoint, err := t.grpc(ctx)
+	if err != nil {
+		return err
+	}
+	t.result["ok"], t.result["skipped"] = true, t.skipped
+	verdict := "Everything works"
+	if len(t.skipped) > 0 {
+		verdict += ", apart from the skipped steps"
+	}
+	return emit(t.cmd, t.result, `
+%[2]s. Your turn:
   quorate msg send hello "first message"
   quorate msg tail hello --from start
 Connect a program:
   Java, Go, C++, Python 4.x   setNamesrvAddr("%[1]s")
-  Spring                      rocketmq.name-server=%[1]s`, to.addrs[0])
+  Spring                      rocketmq.name-server=%[1]s%[3]s`, to.addrs[0], verdict,
+		only(endpoint != "", fmt.Sprintf("\n  gRPC clients (5.x)          setEndpoints(%q)", endpoint)))
 }
 
-// prepare makes the topic and lists its queues.
-func (t *trial) prepare(ctx context.Context) ([]client.Queue, error) {
+// createTopic creates a topic on every master and waits for its route.
+func (t *trial) createTopic(ctx context.Context, name string) error {
 	err := withAdmin(t.cmd, func(ctx context.Context, a *admin.Client) error {
 		addrs, err := a.Masters(ctx, "")
 		if err != nil {
 			return err
 		}
-		topic := admin.NewTopic(tryTopic)
+		topic := admin.NewTopic(name)
 		topic.ReadQueueNums, topic.WriteQueueNums = tryQueues, tryQueues
 		for _, addr := range addrs {
 			if err := a.PutTopic(ctx, addr, topic, ""); err != nil {
@@ -114,11 +140,17 @@ func (t *trial) prepare(ctx context.Context) ([]client.Queue, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	waiting, cancel := context.WithTimeout(ctx, tryTimeout)
 	defer cancel()
-	if _, err := t.client.WaitForRoute(waiting, tryTopic); err != nil {
+	_, err = t.client.WaitForRoute(waiting, name)
+	return err
+}
+
+// prepare makes the topic and lists its queues.
+func (t *trial) prepare(ctx context.Context) ([]client.Queue, error) {
+	if err := t.createTopic(ctx, tryTopic); err != nil {
 		return nil, err
 	}
 	queues, err := t.client.Queues(ctx, tryTopic)
@@ -129,7 +161,8 @@ func (t *trial) prepare(ctx context.Context) ([]client.Queue, error) {
 	for _, q := range queues {
 		brokers[q.BrokerName] = true
 	}
-	return queues, say(t.cmd, "  topic %s: %d queues on %v", tryTopic, len(queues), sortedKeys(brokers))
+	return queues, t.report(fields{"topic": tryTopic, "queues": len(queues), "brokers": sortedKeys(brokers)},
+		"  topic %s: %d queues on %v", tryTopic, len(queues), sortedKeys(brokers))
 }
 
 // collect keeps the messages of this run.
@@ -209,8 +242,10 @@ func (t *trial) order(ctx context.Context, p *client.Producer, queues []client.Q
 		return err
 	}
 	slices.Sort(latencies)
-	if err := say(t.cmd, "  sent %d messages                 p50 %s  p99 %s  durability %v", tryCount,
-		round(latencies[len(latencies)/2]), round(latencies[len(latencies)*99/100]), slices.Sorted(maps.Keys(durabilities))); err != nil {
+	p50, p99 := latencies[len(latencies)/2], latencies[len(latencies)*99/100]
+	sent := fields{"sent": tryCount, "p50_us": p50.Microseconds(), "p99_us": p99.Microseconds(), "durability": sortedKeys(durabilities)}
+	if err := t.report(sent, "  sent %d messages                 p50 %s  p99 %s  durability %v", tryCount,
+		round(p50), round(p99), sortedKeys(durabilities)); err != nil {
 		return err
 	}
 	got, err := t.wait(ctx, "ordered", tryCount)
@@ -220,7 +255,7 @@ func (t *trial) order(ctx context.Context, p *client.Producer, queues []client.Q
 	if err := checkOrder(got); err != nil {
 		return err
 	}
-	return say(t.cmd, "  received %d, none missing, none twice, order per queue kept", len(got))
+	return t.report(fields{"received": len(got), "ordered": true}, "  received %d, none missing, no duplicates, in order per queue", len(got))
 }
 
 func checkOrder(got []*client.Received) error {
@@ -229,14 +264,14 @@ func checkOrder(got []*client.Received) error {
 	for _, m := range got {
 		n, err := strconv.Atoi(m.Properties[tryNumber])
 		if err != nil {
-			return fmt.Errorf("a message came back changed: %w", err)
+			return fmt.Errorf("a message was altered: %w", err)
 		}
 		if seen[n] {
-			return fmt.Errorf("message %d came twice", n)
+			return fmt.Errorf("message %d arrived twice", n)
 		}
 		seen[n] = true
 		if before, known := last[m.Queue]; known && n <= before {
-			return fmt.Errorf("%s: message %d came after %d", m.Queue, n, before)
+			return fmt.Errorf("%s: message %d arrived after %d", m.Queue, n, before)
 		}
 		last[m.Queue] = n
 	}
@@ -261,9 +296,9 @@ func (t *trial) delay(ctx context.Context, p *client.Producer, _ []client.Queue)
 	took := t.arrived[got[0].UniqueKey].Sub(began)
 	t.mu.Unlock()
 	if took < time.Second-time.Millisecond { // brokers count whole milliseconds
-		return fmt.Errorf("the delayed message asked for 1 s came after %s", took)
+		return fmt.Errorf("a message delayed by 1 s arrived after only %s", took)
 	}
-	return say(t.cmd, "  delayed message asked for 1 s came after %.3f s", took.Seconds())
+	return t.report(fields{"delay_ms": took.Milliseconds()}, "  message delayed by 1 s arrived after %.3f s", took.Seconds())
 }
 
 func (t *trial) transaction(ctx context.Context, p *client.Producer, _ []client.Queue) error {
@@ -279,7 +314,7 @@ func (t *trial) transaction(ctx context.Context, p *client.Producer, _ []client.
 			return err
 		}
 		if state != end.state {
-			return fmt.Errorf("the transaction to be %s ended as %d", end.kind, state)
+			return fmt.Errorf("a transaction that should be %s ended in state %d", end.kind, state)
 		}
 	}
 	if _, err := t.wait(ctx, "committed", 1); err != nil {
@@ -298,10 +333,10 @@ func (t *trial) transaction(ctx context.Context, p *client.Producer, _ []client.
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.received["rolled back"]) > 0 || len(t.received["committed"]) != 1 {
-		return fmt.Errorf("transaction: committed came %d times, rolled back %d times",
+		return fmt.Errorf("transaction: the committed message arrived %d times, the rolled-back one %d times",
 			len(t.received["committed"]), len(t.received["rolled back"]))
 	}
-	return say(t.cmd, "  transaction: committed seen, rolled back not seen")
+	return t.report(fields{"transactions": true}, "  transaction: committed message delivered, rolled-back message not delivered")
 }
 
 // round shows a latency with two or three digits.

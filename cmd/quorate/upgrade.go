@@ -1,65 +1,84 @@
 package main
 
 import (
+	"cmp"
+	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/embed"
 )
 
 func newUpgradeCommand() *cobra.Command {
-	return noun("upgrade", "Moving from RocketMQ: what changes silently", newUpgradeAdvise())
+	return noun("upgrade", "Prepare a migration from RocketMQ", newUpgradeAdvise())
 }
 
-func newUpgradeAdvise() *cobra.Command { //nolint:gocognit // one straight list of refusals
-	var from, to string
+func newUpgradeAdvise() *cobra.Command {
+	var from, to, role string
 	cmd := &cobra.Command{
-		Use: "advise FILE", Short: "Say what the rules of RocketMQ 5 make of a broker's file that was written for 4", Args: args(1, "FILE"),
+		Use: "advise FILE", Short: "List the changes that a RocketMQ configuration file needs", Args: args(1, "FILE"),
+		Long: "Reports settings whose meaning changed between RocketMQ 4 and 5, whose rules Quorate follows, values that Quorate reads\n" +
+			"differently, and keys that it refuses or requires. Exits with 1 if the file needs a change.",
+		Example: "  quorate upgrade advise conf/broker.conf\n  quorate upgrade advise conf/namesrv.conf --from 5 -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			before, err := majorVersion("--from", from)
-			if err != nil {
+			before, errFrom := majorVersion("--from", from)
+			after, errTo := majorVersion("--to", to)
+			if err := cmp.Or(errFrom, errTo); err != nil {
 				return err
 			}
-			after, err := majorVersion("--to", to)
-			if err != nil {
-				return err
-			}
-			b, err := readBroker(args[0])
-			if err != nil {
-				return err
-			}
-			if before == after {
-				return say(cmd, "%s: from %s to %s no rule changes", args[0], from, to)
-			}
-			if before != 4 || after != 5 {
+			if before != after && (before != 4 || after != 5) {
 				return usagef("--from %s --to %s: advice is about moving from 4 to 5", from, to)
 			}
-			all, err := b.UpgradeFrom4()
-			if err != nil {
-				return configError(err)
-			}
-			changes := 0
-			for _, a := range all {
-				if err := say(cmd, "%s: %s: %s.", args[0], a.Key, a.Text); err != nil {
-					return err
-				}
-				if len(a.Lines) == 0 {
-					continue
-				}
-				changes++
-				if err := say(cmd, "To keep what was meant, write into the file:\n\n  %s\n", strings.Join(a.Lines, "\n  ")); err != nil {
-					return err
-				}
-			}
-			if changes > 0 {
-				return errReported
-			}
-			return say(cmd, "%s: nothing has to be changed", args[0])
+			all, err := upgradeAdvice(role, args[0], before != after)
+			return cmp.Or(err, printAdvice(cmd, args[0], all, err == nil))
 		},
 	}
-	cmd.Flags().StringVar(&from, "from", "4.9", "version of RocketMQ that the file was written for")
-	cmd.Flags().StringVar(&to, "to", "5", "version of RocketMQ whose rules hold afterwards")
+	cmd.Flags().StringVar(&from, "from", "4.9", "RocketMQ version that the file was written for")
+	cmd.Flags().StringVar(&to, "to", "5", "RocketMQ version whose rules apply afterwards")
+	addRoleFlag(cmd, &role)
 	return cmd
+}
+
+func upgradeAdvice(role, file string, from4 bool) ([]embed.Advice, error) {
+	s, l, err := readServer(role, file)
+	if err != nil {
+		return nil, err
+	}
+	advise := s.Upgrade
+	if b, ok := s.(embed.Broker); ok && from4 {
+		advise = b.UpgradeFrom4
+	}
+	all, err := advise()
+	for _, w := range l.warnings {
+		all = append(all, embed.Advice{Key: w.Key, Text: w.Detail()})
+	}
+	return all, configError(err)
+}
+
+// printAdvice returns errReported if the file needs a change.
+func printAdvice(cmd *cobra.Command, file string, all []embed.Advice, valid bool) error {
+	var lines []string
+	objects, ok := []fields{}, valid
+	for _, a := range all {
+		objects = append(objects, fields{"key": a.Key, "text": a.Text, "lines": append([]string{}, a.Lines...)})
+		lines = append(lines, fmt.Sprintf("%s: %s: %s.", file, a.Key, a.Text))
+		if len(a.Lines) > 0 {
+			lines, ok = append(lines, "Suggested lines:\n\n  "+strings.Join(a.Lines, "\n  ")+"\n"), false
+		}
+	}
+	if ok {
+		lines = append(lines, file+": no changes needed")
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	err := emit(cmd, fields{"file": file, "ok": ok, "advice": objects}, "%s", strings.Join(lines, "\n"))
+	if err == nil && !ok {
+		return errReported
+	}
+	return err
 }
 
 // majorVersion reads the first number of a version.
@@ -67,7 +86,7 @@ func majorVersion(flag, text string) (int, error) {
 	first, _, _ := strings.Cut(text, ".")
 	n, err := strconv.Atoi(first)
 	if err != nil || n < 1 {
-		return 0, usagef("%s %q is not a version of RocketMQ; it is like 4.9 or 5", flag, text)
+		return 0, usagef("%s %q is not a version of RocketMQ, such as 4.9 or 5", flag, text)
 	}
 	return n, nil
 }

@@ -25,7 +25,7 @@ func TestUpgradeAdviseOnRocketMQsOwnSample(t *testing.T) {
 		require.NoError(t, os.WriteFile(restored, append(text, "totalReplicas=2\ninSyncReplicas=2\n"...), 0o600))
 		code, stdout, _ = command(t, "upgrade", "advise", restored)
 		require.Equal(t, exitOK, code)
-		require.Contains(t, stdout, "nothing has to be changed")
+		require.Contains(t, stdout, "no changes needed")
 		_, stdout, _ = command(t, "config", "lint", restored)
 		require.Contains(t, stdout, "effective: master + any 1")
 
@@ -69,11 +69,11 @@ func TestConfigLintNamesContradictions(t *testing.T) {
 		"sync that waits for none":  {"brokerRole=SYNC_MASTER", "waits for no replica", exitFailed},
 		"the documented gap":        {"haMaxGapNotInSync=262144", "its source has 268435456", exitOK},
 		"the retired key":           {"haSlaveFallbehindMax=1", "haMaxGapNotInSync replaces it", exitFailed},
-		"DLedger":                   {"enableDLegerCommitLog=true", "there is no DLedger here", exitUsage},
+		"DLedger":                   {"enableDLegerCommitLog=true", "enableDLegerCommitLog=true: ", exitUsage},
 		"a timeout nobody sees":     {"slaveTimeout=3000", "gives up after 3000 ms", exitFailed},
 		"the specification's":       {specificationConf, "inSyncReplicas=2 has no effect; consider brokerRole=SYNC_MASTER", exitFailed},
 		"the specification's, sync": {specificationConf + "brokerRole=SYNC_MASTER", "effective: master + any 1; may fall to master only", exitOK},
-		"nothing to say":            {"brokerName=b", "effective: an OK means the master's operating system has it", exitOK},
+		"nothing to say":            {"brokerName=b", "effective: master only, acknowledged once the message is in the page cache", exitOK},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "broker.conf")

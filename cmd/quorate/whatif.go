@@ -16,13 +16,13 @@ import (
 
 func newHAWhatIf() *cobra.Command {
 	var lose []int64
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "whatif [NAME|ADDRESS] --lose ID[,ID…]", Args: oneBrokerNoIDs(&lose),
-		Short: "Say what becomes of sends when brokers are lost, by the rules the broker itself decides with",
+		Short:   "Predict the effect of losing brokers on sends",
+		Example: "  quorate ha whatif broker-a --lose 1,2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(lose) == 0 {
-				return usagef("--lose ID names the brokers to lose; quorate ha watch --once lists them")
+				return usagef("--lose ID is required; quorate ha status lists the broker ids")
 			}
 			return onBroker(cmd, args, func(ctx context.Context, a *admin.Client, addr string) error {
 				r, err := lookAt(ctx, a, addr)
@@ -33,8 +33,8 @@ func newHAWhatIf() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				now, then := ha.Foresee(situationOf(r.HAState), nil), ha.Foresee(situationOf(r.HAState), lost)
-				if format, err := cmd.Flags().GetString("output"); asJSON || err == nil && format == "json" {
+				now, then := ha.Foresee(admin.Situation(r.HAState), nil), ha.Foresee(admin.Situation(r.HAState), lost)
+				if wantsJSON(cmd) {
 					return printJSON(cmd.OutOrStdout(), map[string]any{
 						"broker": r.Broker, "lose": lose, "now": forecastJSON(now), "then": forecastJSON(then),
 					})
@@ -46,8 +46,8 @@ func newHAWhatIf() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().Int64SliceVar(&lose, "lose", nil, "broker id to lose; may be repeated, or a list with commas")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "as JSON")
+	cmd.Flags().Int64SliceVar(&lose, "lose", nil, "ids of the brokers to assume lost, separated by commas")
+	cmd.Flags().Bool("json", false, "same as -o json")
 	return cmd
 }
 
@@ -61,7 +61,7 @@ func oneBrokerNoIDs(lose *[]int64) cobra.PositionalArgs {
 			}
 		}
 		if len(ids) > len(*lose) && len(*lose) > 0 {
-			return usagef("an id that stands alone would be the name of a broker to ask: to lose several, write --lose %s", joinIDs(ids))
+			return usagef("separate broker ids with commas: --lose %s", joinIDs(ids))
 		}
 		return cobra.MaximumNArgs(1)(cmd, args)
 	}
@@ -70,7 +70,7 @@ func oneBrokerNoIDs(lose *[]int64) cobra.PositionalArgs {
 // lostOf checks that the brokers to lose are of the group.
 func lostOf(s protocol.HAState, lose []int64) ([]ha.BrokerID, error) {
 	if s.Follows != nil {
-		return nil, usagef("%s is a replica, and only a master decides; ask %s", s.Addr, orDash(s.Follows.Master))
+		return nil, usagef("%s is a replica; query its master %s", s.Addr, orDash(s.Follows.Master))
 	}
 	known := []int64{s.BrokerID}
 	for _, r := range s.Replicas {
@@ -79,7 +79,7 @@ func lostOf(s protocol.HAState, lose []int64) ([]ha.BrokerID, error) {
 	var lost []ha.BrokerID
 	for _, id := range lose {
 		if !slices.Contains(known, id) {
-			return nil, usagef("--lose %d: the group has the brokers %s", id, joinIDs(known))
+			return nil, usagef("--lose %d: the replica group's broker ids are %s", id, joinIDs(known))
 		}
 		lost = append(lost, ha.BrokerID(id))
 	}
@@ -92,29 +92,6 @@ func joinIDs[T ha.BrokerID | int64](ids []T) string {
 		words = append(words, fmt.Sprint(int64(id)))
 	}
 	return strings.Join(words, ",")
-}
-
-// situationOf is what the broker told, as the rules take it.
-func situationOf(s protocol.HAState) ha.Situation {
-	p := ha.QuorumPolicy{
-		InSyncReplicas: s.Policy.InSyncReplicas, MinInSync: s.Policy.MinInSync, AllInSyncSet: s.Policy.AllInSyncSet,
-		AutoInSync: s.Policy.AutoInSync, MaxGapNotInSync: s.Policy.MaxGapNotInSync,
-	}
-	for _, mode := range []ha.QuorumMode{ha.ActingQuorum, ha.ControllerQuorum} {
-		if mode.String() == s.Policy.Mode {
-			p.Mode = mode
-		}
-	}
-	out := ha.Situation{
-		Master: ha.Authority{BrokerID: ha.BrokerID(s.BrokerID), Epoch: ha.MasterEpoch(s.Epoch)}, Sync: s.Role != "ASYNC_MASTER",
-		Policy: p, PutEnd: s.Appended,
-	}
-	for _, r := range s.Replicas {
-		out.Members = append(out.Members, ha.Member{
-			ID: ha.BrokerID(r.ID), End: r.Received, Alive: r.Alive, Acks: r.Acks, InSet: r.InSet,
-		})
-	}
-	return out
 }
 
 func forecastText(f ha.Forecast) string {

@@ -3,13 +3,15 @@ package consensus
 import (
 	"errors"
 	"fmt"
-	"os"
+	"io/fs"
 	"path/filepath"
 	"time"
 
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/quorate/quorate/internal/vfs"
 )
 
 // boltName is the file of the bbolt backend.
@@ -40,7 +42,11 @@ func openBolt(dir, node string, _ int64) (*bolt, error) {
 		return nil, err
 	}
 	path := filepath.Join(dir, boltName)
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, NoFreelistSync: true})
+	var db *bbolt.DB
+	err := checkBoltFile(path)
+	if err == nil {
+		db, err = bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, NoFreelistSync: true})
+	}
 	if err != nil {
 		if errors.Is(err, bolterrors.ErrTimeout) {
 			err = ErrInUse
@@ -54,6 +60,39 @@ func openBolt(dir, node string, _ int64) (*bolt, error) {
 	return b, nil
 }
 
+// checkBoltFile refuses a file on which bbolt would crash. A read-only open touches only the meta pages.
+func checkBoltFile(path string) (err error) {
+	info, err := vfs.OS().Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil || info.Size == 0 {
+		return err
+	}
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, ReadOnly: true})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, db.Close()) }()
+	file, err := vfs.ReadOnly().Open(path)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	size, err := file.Size() // under bbolt's lock
+	if err != nil {
+		return err
+	}
+	return db.View(func(tx *bbolt.Tx) error {
+		if size < tx.Size() {
+			return fmt.Errorf("the file is truncated to %d of %d bytes", size, tx.Size())
+		}
+		pageSize := uint64(db.Info().PageSize)
+		c := pageChecker{file: file, pageSize: pageSize, pages: uint64(tx.Size()) / pageSize, seen: map[uint64]bool{}}
+		return c.tree(uint64(tx.Cursor().Bucket().Root()), nil, nil, 0)
+	})
+}
+
 // prepare makes the buckets of a new file, or checks whose an old one is.
 func (b *bolt) prepare(node string) error {
 	err := b.db.Update(func(tx *bbolt.Tx) error {
@@ -61,16 +100,16 @@ func (b *bolt) prepare(node string) error {
 			format, owner := string(identity.Get(keyFormat)), string(identity.Get(keyNode))
 			switch {
 			case format != boltFormat:
-				return fmt.Errorf("%w: format %.40q, this is %s", ErrConfig, format, boltFormat)
+				return fmt.Errorf("%w: unsupported format %.40q, expected %s", ErrConfig, format, boltFormat)
 			case owner != node:
-				return fmt.Errorf("%w: it is the state of node %.40q, this is %q", ErrConfig, owner, node)
+				return fmt.Errorf("%w: the file belongs to node %.40q, but this node is %q", ErrConfig, owner, node)
 			case tx.Bucket(bucketLog) == nil || tx.Bucket(bucketStable) == nil || tx.Bucket(bucketSnapshot) == nil:
-				return fmt.Errorf("%w: parts are missing", ErrStorage)
+				return fmt.Errorf("%w: buckets are missing", ErrStorage)
 			}
 			return nil
 		}
 		if name, _ := tx.Cursor().First(); name != nil {
-			return fmt.Errorf("%w: the bbolt file of another program", ErrConfig)
+			return fmt.Errorf("%w: the bbolt file belongs to another program", ErrConfig)
 		}
 		for _, name := range [][]byte{bucketIdentity, bucketLog, bucketStable, bucketSnapshot} {
 			if _, err := tx.CreateBucket(name); err != nil {
@@ -88,11 +127,7 @@ func (b *bolt) prepare(node string) error {
 
 // syncDir makes the name of a new file durable.
 func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrStorage, err)
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return vfs.OS().SyncDir(dir)
 }
 
 func (b *bolt) edge(last bool) (index uint64, err error) {
@@ -127,7 +162,7 @@ func (b *bolt) GetLog(index uint64, l *raft.Log) error {
 			return err
 		}
 		if l.Index != index {
-			return fmt.Errorf("%w: entry %d lies at %d", ErrStorage, l.Index, index)
+			return fmt.Errorf("%w: log entry %d is stored at index %d", ErrStorage, l.Index, index)
 		}
 		return nil
 	})

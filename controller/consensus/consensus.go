@@ -63,9 +63,9 @@ type Machine interface {
 var (
 	ErrNotLeader = errors.New("not the leader")
 	ErrStopped   = errors.New("consensus node is not running")
-	ErrConfig    = errors.New("consensus configuration refused")
-	ErrStorage   = errors.New("consensus storage")
-	ErrInUse     = errors.New("another process has it open")
+	ErrConfig    = errors.New("invalid Raft configuration")
+	ErrStorage   = errors.New("raft storage")
+	ErrInUse     = errors.New("in use by another process")
 )
 
 // Peer is one configured node.
@@ -88,10 +88,10 @@ func ParsePeers(text string) ([]Peer, error) {
 			return nil, fmt.Errorf("%w: peer %.100q is not id-host:port", ErrConfig, part)
 		}
 		if seen[id] {
-			return nil, fmt.Errorf("%w: peer %.100q is there twice", ErrConfig, id)
+			return nil, fmt.Errorf("%w: peer %.100q is listed twice", ErrConfig, id)
 		}
 		if other, taken := at[address]; taken {
-			return nil, fmt.Errorf("%w: peers %.100q and %.100q have one address, %s", ErrConfig, other, id, address)
+			return nil, fmt.Errorf("%w: peers %.100q and %.100q have the same address, %s", ErrConfig, other, id, address)
 		}
 		seen[id], at[address] = true, id
 		all = append(all, Peer{ID: id, Address: address})
@@ -109,7 +109,7 @@ func reachable(all []Peer) error {
 		}
 		switch ip := net.ParseIP(host); {
 		case ip != nil && ip.IsUnspecified():
-			return fmt.Errorf("%w: peer %s at %s: nobody reaches another host there; name the host's own address here, bindAddress says where to listen", ErrConfig, p.ID, p.Address)
+			return fmt.Errorf("%w: peer %s has the wildcard address %s; list the host's own address, and use bindAddress to choose the listening interface", ErrConfig, p.ID, p.Address)
 		case host == "localhost" || ip != nil && ip.IsLoopback():
 			local = p.ID
 		default:
@@ -117,7 +117,7 @@ func reachable(all []Peer) error {
 		}
 	}
 	if local != "" && far != "" {
-		return fmt.Errorf("%w: peer %s is on the loopback, where %s does not reach it", ErrConfig, local, far)
+		return fmt.Errorf("%w: peer %s has a loopback address, which %s cannot reach", ErrConfig, local, far)
 	}
 	return nil
 }
@@ -172,7 +172,7 @@ func (c *Config) defaults() error {
 		return fmt.Errorf("%w: election timeout %v is not between 20ms and 1m", ErrConfig, c.Election)
 	}
 	if c.Heartbeat < c.Election/8 || c.Heartbeat > c.Election/2 {
-		return fmt.Errorf("%w: a heartbeat every %v is not between an eighth and a half of the election timeout, %v", ErrConfig, c.Heartbeat, c.Election)
+		return fmt.Errorf("%w: heartbeat interval %v must be between an eighth and a half of the election timeout, %v", ErrConfig, c.Heartbeat, c.Election)
 	}
 	if _, ok := c.self(); !ok {
 		return fmt.Errorf("%w: this node %q is not among the peers", ErrConfig, c.ID)
@@ -238,7 +238,7 @@ func (n *Node) Run(ctx context.Context, l net.Listener) error {
 		return errors.Join(err, l.Close())
 	}
 	if era := n.store.era(eraKey); era > 0 {
-		n.logger.Info("this group was recovered by an operator", "at", time.UnixMilli(int64(era)).UTC().Format(time.RFC3339))
+		n.logger.Info("this Controller cluster was recovered by an operator", "at", time.UnixMilli(int64(era)).UTC().Format(time.RFC3339))
 	}
 	if state > 0 { // what it holds it took when it knew enough
 		n.recall.done.Store(true)
@@ -350,7 +350,7 @@ func (n *Node) paceHeartbeats(r *raft.Raft, leads bool) error {
 	}
 	timing.ElectionTimeout = max(n.cfg.Election, timing.HeartbeatTimeout) // raft wants it so
 	if err := r.ReloadConfig(timing); err != nil {
-		return fmt.Errorf("pace heartbeats: %w", err)
+		return fmt.Errorf("set heartbeat interval: %w", err)
 	}
 	return nil
 }
@@ -388,7 +388,7 @@ func (n *Node) admit() (*raft.Raft, error) {
 	case n.queue <- struct{}{}:
 		return n.raft, nil
 	default:
-		return nil, fmt.Errorf("%w: too many proposals wait", ErrStopped)
+		return nil, fmt.Errorf("%w: too many pending proposals", ErrStopped)
 	}
 }
 

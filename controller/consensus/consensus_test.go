@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -20,7 +20,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quorate/quorate/internal/memnet"
-	"github.com/quorate/quorate/internal/ports"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -82,19 +81,34 @@ type cluster struct {
 	t       *testing.T
 	members []*member
 	peers   []Peer
+	network *memnet.Network // nil: TCP
 	change  func(*Config)
 	disk    func(*member, backend) backend // of members that start from now on; nil: as it is
 	logs    func(*member) io.Writer        // of those, too; nil: nowhere
 }
 
-// newCluster starts n nodes on loopback ports.
+// newCluster starts n nodes on loopback ports in real time. A pause of the machine can change their leader.
 func newCluster(t *testing.T, n int, change func(*Config)) *cluster {
-	c := &cluster{t: t, change: change}
+	return newClusterOn(t, nil, n, change)
+}
+
+// newVirtualCluster starts n nodes on an in-memory network. Call it inside synctest.Test, where only the test causes elections.
+func newVirtualCluster(t *testing.T, n int, change func(*Config)) *cluster {
+	return newClusterOn(t, memnet.New(), n, change)
+}
+
+func (c *cluster) listen(address string) (net.Listener, error) {
+	if c.network != nil {
+		return c.network.Listen(address)
+	}
+	return new(net.ListenConfig).Listen(c.t.Context(), "tcp", address)
+}
+
+func newClusterOn(t *testing.T, network *memnet.Network, n int, change func(*Config)) *cluster {
+	c := &cluster{t: t, change: change, network: network}
 	var listeners []net.Listener
 	for i := range n {
-		port, err := ports.ForBroker() // a node that is started again has the same
-		require.NoError(t, err)
-		l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
+		l, err := c.listen(freeAddress(t))
 		require.NoError(t, err)
 		listeners = append(listeners, l)
 		c.peers = append(c.peers, Peer{ID: fmt.Sprintf("n%d", i), Address: l.Addr().String()})
@@ -124,9 +138,12 @@ func (c *cluster) start(m *member, l net.Listener) {
 		self, _ := m.cfg.self()
 		require.Eventually(c.t, func() bool {
 			var err error
-			l, err = new(net.ListenConfig).Listen(c.t.Context(), "tcp", self.Address)
+			l, err = c.listen(self.Address)
 			return err == nil
 		}, time.Minute, 10*time.Millisecond)
+	}
+	if c.network != nil && m.cfg.Dial == nil {
+		m.cfg.Dial = c.network.Dialer(m.cfg.ID)
 	}
 	m.ledger = &ledger{}
 	logger := slog.New(slog.DiscardHandler)
@@ -185,45 +202,39 @@ func (c *cluster) propose(text string) {
 
 func (c *cluster) converges(n int) {
 	c.t.Helper()
+	running := slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m.cancel == nil })
 	require.Eventually(c.t, func() bool {
-		for _, m := range c.members {
-			if m.cancel != nil && len(m.all()) < n {
-				return false
-			}
-		}
-		return true
-	}, time.Minute, 20*time.Millisecond)
-	for _, m := range c.members {
-		if m.cancel != nil {
-			require.Equal(c.t, c.leader().all(), m.all())
-		}
-	}
+		want := running[0].all()
+		return len(want) >= n && !slices.ContainsFunc(running, func(m *member) bool { return !slices.Equal(want, m.all()) })
+	}, time.Minute, 20*time.Millisecond, "all nodes apply the same %d or more commands", n)
 }
 
 func TestThreeNodesAgreeAndSurviveTheirLeader(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	c.propose("a")
-	c.converges(1)
-	first := c.leader()
-	first.stop(t)
-	c.propose("b")
-	c.start(first, nil)
-	c.converges(2)
-	m, err := c.leader().Membership(t.Context())
-	require.NoError(t, err)
-	require.Len(t, m.Configured, 3)
-	require.Len(t, m.Committed, 3)
-	require.Equal(t, []string{"n0", "n1", "n2"}, m.Reachable)
-	for _, m := range c.members {
-		if m != c.leader() {
-			_, err := m.Propose(t.Context(), []byte("x"))
-			require.ErrorIs(t, err, ErrNotLeader)
-			_, err = m.Verify(t.Context())
-			require.ErrorIs(t, err, ErrNotLeader)
+	synctest.Test(t, func(t *testing.T) {
+		c := newVirtualCluster(t, 3, nil)
+		c.propose("a")
+		c.converges(1)
+		first := c.leader()
+		first.stop(t)
+		c.propose("b")
+		c.start(first, nil)
+		c.converges(2)
+		m, err := c.leader().Membership(t.Context())
+		require.NoError(t, err)
+		require.Len(t, m.Configured, 3)
+		require.Len(t, m.Committed, 3)
+		require.Equal(t, []string{"n0", "n1", "n2"}, m.Reachable)
+		for _, m := range c.members {
+			if m != c.leader() {
+				_, err := m.Propose(t.Context(), []byte("x"))
+				require.ErrorIs(t, err, ErrNotLeader)
+				_, err = m.Verify(t.Context())
+				require.ErrorIs(t, err, ErrNotLeader)
+			}
 		}
-	}
-	_, err = c.leader().Verify(t.Context())
-	require.NoError(t, err)
+		_, err = c.leader().Verify(t.Context())
+		require.NoError(t, err)
+	})
 }
 
 // A leader is heard as often as configured: counted at a follower, by the clock of the bubble. What is committed is told besides,
@@ -291,46 +302,48 @@ func (h *hanging) StoreLogs(logs []*raft.Log) error {
 // Case 33, row 55: a leader whose disk hangs is replaced, although the rest of it lives, and is a follower with the same log
 // when its disk goes on.
 func TestCase33ALeaderWhoseDiskHangsIsReplaced(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	c.leader()
-	disks := map[*member]*hanging{}
-	c.disk = func(m *member, b backend) backend {
-		disks[m] = &hanging{backend: b}
-		return disks[m]
-	}
-	for _, m := range c.members {
-		m.stop(t)
-		c.start(m, nil)
+	synctest.Test(t, func(t *testing.T) {
+		c := newVirtualCluster(t, 3, nil)
 		c.leader()
-	}
-	c.propose("before")
-	old := c.leader()
-	held := make(chan struct{})
-	disks[old].held.Store(&held)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	hangs := make(chan error, 1)
-	go func() {
-		_, err := old.Propose(ctx, []byte("hangs"))
-		hangs <- err
-	}()
-	began := time.Now()
-	require.Eventually(t, func() bool {
-		for _, m := range c.members {
-			if _, self, _ := m.Leader(); self && m != old {
-				return true
-			}
+		disks := map[*member]*hanging{}
+		c.disk = func(m *member, b backend) backend {
+			disks[m] = &hanging{backend: b}
+			return disks[m]
 		}
-		return false
-	}, time.Minute, 10*time.Millisecond, "a leader that can write nothing leads on")
-	t.Logf("another leads after %v", time.Since(began).Round(time.Millisecond))
-	short, end := context.WithTimeout(t.Context(), 500*time.Millisecond)
-	defer end()
-	_, err := old.Verify(short)
-	require.Error(t, err, "it proves no leadership any more")
-	disks[old].held.Store(nil)
-	close(held)
-	require.Error(t, <-hangs, "what it could not write is not committed by it")
-	c.propose("after")
-	c.converges(2)
+		for _, m := range c.members {
+			m.stop(t)
+			c.start(m, nil)
+			c.leader()
+		}
+		c.propose("before")
+		old := c.leader()
+		held := make(chan struct{})
+		disks[old].held.Store(&held)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		hangs := make(chan error, 1)
+		go func() {
+			_, err := old.Propose(ctx, []byte("hangs"))
+			hangs <- err
+		}()
+		began := time.Now()
+		require.Eventually(t, func() bool {
+			for _, m := range c.members {
+				if _, self, _ := m.Leader(); self && m != old {
+					return true
+				}
+			}
+			return false
+		}, time.Minute, 10*time.Millisecond, "a leader that can write nothing leads on")
+		t.Logf("another leads after %v", time.Since(began).Round(time.Millisecond))
+		short, end := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer end()
+		_, err := old.Verify(short)
+		require.Error(t, err, "it proves no leadership any more")
+		disks[old].held.Store(nil)
+		close(held)
+		require.Error(t, <-hangs, "what it could not write is not committed by it")
+		c.propose("after")
+		c.converges(2)
+	})
 }

@@ -21,10 +21,10 @@ const (
 )
 
 // ErrGivenUp ends a node that a recovery has left behind. Match with errors.Is.
-var ErrGivenUp = errors.New("the group was recovered without this node")
+var ErrGivenUp = errors.New("the Controller cluster was recovered without this node")
 
 // errUnfinished refuses to run on what may be half of a recovery.
-var errUnfinished = errors.New("a recovery was begun here and did not end: do it again, quorate controllers recover")
+var errUnfinished = errors.New("a recovery was interrupted; run quorate controllers recover again")
 
 func withEra(ctx context.Context, era uint64) context.Context {
 	if era == 0 {
@@ -54,9 +54,9 @@ func (n *Node) contemporary(ctx context.Context) error {
 	case err != nil:
 		return err
 	case theirs < ours:
-		return status.Errorf(codes.NotFound, "node %s has gone on without it", n.cfg.ID)
+		return status.Errorf(codes.NotFound, "node %s has newer state", n.cfg.ID)
 	case theirs > ours:
-		return status.Errorf(codes.FailedPrecondition, "node %s has the state of before the group's recovery: stop it and remove its raft directory", n.cfg.ID)
+		return status.Errorf(codes.FailedPrecondition, "node %s has state from before the recovery: stop it and remove its raft directory", n.cfg.ID)
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (n *Node) disowned(err error) {
 		return
 	}
 	select {
-	case n.over <- fmt.Errorf("%w: %s. Remove %s, and have the leader take it in: quorate controllers add", ErrGivenUp, said.Message(), n.cfg.Dir):
+	case n.over <- fmt.Errorf("%w: %s. Remove %s, then rejoin with quorate controllers add", ErrGivenUp, said.Message(), n.cfg.Dir):
 	default: // said before
 	}
 }

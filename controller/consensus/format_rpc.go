@@ -34,7 +34,7 @@ func rpcReader(b []byte) (*compact.Reader, raft.RPCHeader) {
 		r.Fail(fmt.Sprintf("message of %d bytes", len(b)))
 	}
 	if v := r.Byte(); v != rpcVersion {
-		r.Fail(fmt.Sprintf("version %d of a message", v))
+		r.Fail(fmt.Sprintf("unsupported message version %d", v))
 	}
 	return r, raft.RPCHeader{ProtocolVersion: raft.ProtocolVersion(r.Uint()), ID: r.Bytes(rpcIDMax), Addr: r.Bytes(rpcIDMax)}
 }
@@ -207,7 +207,7 @@ func (s nodeStatus) encode() []byte {
 func decodeStatus(b []byte) (nodeStatus, error) {
 	r := &compact.Reader{B: b}
 	if v := r.Byte(); v != rpcVersion {
-		r.Fail(fmt.Sprintf("version %d of a message", v))
+		r.Fail(fmt.Sprintf("unsupported message version %d", v))
 	}
 	s := nodeStatus{ID: r.Text(rpcIDMax), LastIndex: r.Uint(), Voting: r.Bool()}
 	return s, r.End()
@@ -235,7 +235,7 @@ func (t nodeTerm) encode() []byte {
 func decodeTerm(b []byte) (nodeTerm, error) {
 	r := &compact.Reader{B: b}
 	if v := r.Byte(); v != rpcVersion {
-		r.Fail(fmt.Sprintf("version %d of a message", v))
+		r.Fail(fmt.Sprintf("unsupported message version %d", v))
 	}
 	t := nodeTerm{ID: r.Text(rpcIDMax), Term: r.Uint(), Voting: r.Bool(), Voters: peersOf(r), Pending: r.Bool()}
 	return t, r.End()
@@ -263,7 +263,7 @@ func peersOf(r *compact.Reader) []Peer {
 func decodePeers(b []byte) ([]Peer, error) {
 	r := &compact.Reader{B: b}
 	if v := r.Byte(); v != rpcVersion {
-		r.Fail(fmt.Sprintf("version %d of a message", v))
+		r.Fail(fmt.Sprintf("unsupported message version %d", v))
 	}
 	peers := peersOf(r)
 	return peers, r.End()

@@ -28,16 +28,16 @@ func piece(offset int64, data []byte) []byte {
 // pieceData checks a piece that must begin at offset, of a snapshot of size bytes.
 func pieceData(b []byte, offset, size int64) ([]byte, error) {
 	if len(b) <= pieceHead || len(b) > pieceHead+pieceBytesMax {
-		return nil, fmt.Errorf("%w: piece of %d bytes", compact.ErrFormat, len(b))
+		return nil, fmt.Errorf("%w: snapshot chunk of %d bytes", compact.ErrFormat, len(b))
 	}
 	data := b[pieceHead:]
 	switch at := binary.BigEndian.Uint64(b); {
 	case at != uint64(offset):
-		return nil, fmt.Errorf("%w: piece at %d, expected %d", compact.ErrFormat, at, offset)
+		return nil, fmt.Errorf("%w: snapshot chunk at offset %d, expected %d", compact.ErrFormat, at, offset)
 	case int64(len(data)) > size-offset:
-		return nil, fmt.Errorf("%w: more than the %d bytes announced", compact.ErrFormat, size)
+		return nil, fmt.Errorf("%w: more than the declared %d bytes", compact.ErrFormat, size)
 	case crc32.Checksum(data, castagnoli) != binary.BigEndian.Uint32(b[8:]):
-		return nil, fmt.Errorf("%w: checksum of the piece at %d", compact.ErrFormat, offset)
+		return nil, fmt.Errorf("%w: checksum mismatch in the snapshot chunk at offset %d", compact.ErrFormat, offset)
 	}
 	return data, nil
 }

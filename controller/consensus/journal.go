@@ -7,11 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/filelock"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -62,17 +62,15 @@ func openJournalDir(fsys vfs.FS, dir, node string, bytesMax int64) (backend, err
 
 // lockDirectory keeps other processes out, as bbolt does with its file; the journal's is replaced now and then.
 func lockDirectory(dir string) (*os.File, error) {
-	f, err := os.Open(dir)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrStorage, err)
-	}
 	for until := time.Now().Add(lockTimeout); ; time.Sleep(lockTimeout / 100) {
-		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-		if err == nil {
+		f, err := filelock.Dir(dir)
+		switch {
+		case err == nil:
 			return f, nil
-		}
-		if !errors.Is(err, syscall.EWOULDBLOCK) || time.Now().After(until) {
-			return nil, errors.Join(fmt.Errorf("%w: open %s: %w: %w", ErrStorage, dir, ErrInUse, err), f.Close())
+		case !errors.Is(err, filelock.ErrHeld):
+			return nil, fmt.Errorf("%w: %w", ErrStorage, err)
+		case time.Now().After(until):
+			return nil, fmt.Errorf("%w: open %s: %w: %w", ErrStorage, dir, ErrInUse, err)
 		}
 	}
 }
@@ -120,7 +118,7 @@ func (j *journal) load(bytesMax int64) error {
 		}
 	}
 	if len(records) == 0 {
-		return fmt.Errorf("%w: the journal does not say whose it is", ErrStorage)
+		return fmt.Errorf("%w: the journal has no node id", ErrStorage)
 	}
 	if j.file, err = j.fs.Open(j.path(journalName)); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
@@ -135,9 +133,9 @@ func (j *journal) load(bytesMax int64) error {
 func (j *journal) replay(r journalRecord, first bool) error {
 	switch {
 	case first != (r.kind == recordIdentity):
-		return fmt.Errorf("%w: the journal does not begin with whose it is", ErrStorage)
+		return fmt.Errorf("%w: the journal does not start with a node id", ErrStorage)
 	case r.kind == recordIdentity && string(r.value) != j.node:
-		return fmt.Errorf("%w: it is the state of node %.40q, this is %q", ErrConfig, r.value, j.node)
+		return fmt.Errorf("%w: the state belongs to node %.40q, but this node is %q", ErrConfig, r.value, j.node)
 	}
 	j.take(r)
 	return nil

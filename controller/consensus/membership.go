@@ -67,7 +67,7 @@ func (n *Node) probe(ctx context.Context, address map[string]string) map[string]
 		wait.Go(func() {
 			s, err := n.statusOf(ctx, id, addr)
 			if err != nil {
-				n.logger.Debug("node does not answer", "peer", id, "error", err)
+				n.logger.Debug("peer is unreachable", "peer", id, "error", err)
 				return
 			}
 			mu.Lock()
@@ -89,7 +89,7 @@ func (n *Node) statusOf(ctx context.Context, id, addr string) (nodeStatus, error
 	}
 	s, err := decodeStatus(b)
 	if err == nil && s.ID != id {
-		err = fmt.Errorf("%w: node %.40q answers at %s, which is configured to be %q", ErrConfig, s.ID, addr, id)
+		err = fmt.Errorf("%w: node %.40q responds at %s, which is configured as %q", ErrConfig, s.ID, addr, id)
 	}
 	return s, err
 }
@@ -130,7 +130,7 @@ func (n *Node) follows(m *raft.AppendEntriesRequest) {
 	if commit != m.PrevLogEntry {
 		var l raft.Log
 		if err := n.store.GetLog(commit, &l); err != nil {
-			n.logger.Warn("this node does not vote yet: it cannot read what is committed", "index", commit, "error", err)
+			n.logger.Warn("cannot read the committed Raft entry; this node cannot vote yet", "index", commit, "error", err)
 			return
 		}
 		term = l.Term
@@ -139,10 +139,10 @@ func (n *Node) follows(m *raft.AppendEntriesRequest) {
 		return
 	}
 	if err := n.store.setVoting(m.Term + 1); err != nil { // it may have voted in this one
-		n.logger.Error("cannot keep that this node votes", "error", err)
+		n.logger.Error("cannot persist voting status", "error", err)
 		return
 	}
-	n.logger.Info("caught up: this node votes from now on")
+	n.logger.Info("caught up with the leader; this node can vote")
 }
 
 // smallest is the id that begins the cluster: n2 before n10.
@@ -162,11 +162,11 @@ func (n *Node) initialise(ctx context.Context, r *raft.Raft, state uint64) error
 	first := smallest(n.cfg.Peers)
 	switch {
 	case !n.cfg.AutoInit:
-		n.logger.Warn("there is no state here, and beginning a cluster was not ordered: waiting to be taken in by a leader. " +
-			"To begin a new cluster, set controllerAutoInit=true on every node")
+		n.logger.Warn("no Raft state found and bootstrap is disabled; waiting for a leader to add this node. " +
+			"To bootstrap a new cluster, set controllerAutoInit=true on every node")
 		return nil
 	case first != n.cfg.ID:
-		n.logger.Info("waiting for the node with the smallest id to begin the cluster", "node", first)
+		n.logger.Info("waiting for the node with the smallest id to bootstrap the cluster", "node", first)
 		return nil
 	}
 	said := ""
@@ -176,7 +176,7 @@ func (n *Node) initialise(ctx context.Context, r *raft.Raft, state uint64) error
 			return nil
 		}
 		if text := fmt.Sprint(missing, err); text != said {
-			n.logger.Info("the cluster does not begin yet: every configured peer must answer that it has no state", "missing", missing, "error", err)
+			n.logger.Info("bootstrap is waiting for every configured peer to confirm that it has no Raft state", "missing", missing, "error", err)
 			said = text
 		}
 		select {
@@ -187,7 +187,7 @@ func (n *Node) initialise(ctx context.Context, r *raft.Raft, state uint64) error
 	}
 }
 
-var errHasState = errors.New("has state already")
+var errHasState = errors.New("already has Raft state")
 
 // beginEverywhere gives every peer the first membership, this node last. A peer that got it in an earlier attempt has
 // index 1 and nothing else.
@@ -206,7 +206,7 @@ func (n *Node) beginEverywhere(ctx context.Context, r *raft.Raft) (missing []str
 		case !ok:
 			missing = append(missing, p.ID)
 		case s.LastIndex > firstIndex:
-			return nil, fmt.Errorf("peer %s %w: this node waits to be taken in again", p.ID, errHasState)
+			return nil, fmt.Errorf("peer %s %w: waiting to rejoin the existing cluster", p.ID, errHasState)
 		}
 	}
 	if len(missing) > 0 {
@@ -237,9 +237,9 @@ func (n *Node) begin(peers []Peer) error {
 	case r.LastIndex() > 0:
 		return fmt.Errorf("node %s %w", n.cfg.ID, errHasState)
 	case !n.cfg.AutoInit:
-		return fmt.Errorf("%w: node %s was not told to begin a cluster (controllerAutoInit)", ErrConfig, n.cfg.ID)
+		return fmt.Errorf("%w: bootstrap is disabled on node %s; set controllerAutoInit=true", ErrConfig, n.cfg.ID)
 	case !samePeers(peers, n.cfg.Peers):
-		return fmt.Errorf("%w: node %s is configured with other peers", ErrConfig, n.cfg.ID)
+		return fmt.Errorf("%w: node %s has a different peer list", ErrConfig, n.cfg.ID)
 	}
 	return n.bootstrap(r, peers)
 }
@@ -261,9 +261,9 @@ func (n *Node) bootstrap(r *raft.Raft, peers []Peer) error {
 		return err
 	}
 	if err := r.BootstrapCluster(c).Error(); err != nil && !errors.Is(err, raft.ErrCantBootstrap) { // a leader was faster
-		return fmt.Errorf("begin the cluster: %w", err)
+		return fmt.Errorf("bootstrap the cluster: %w", err)
 	}
-	n.logger.Info("the cluster begins", "peers", len(peers))
+	n.logger.Info("cluster bootstrapped", "peers", len(peers))
 	return nil
 }
 
@@ -301,7 +301,7 @@ func (n *Node) AddNonVoter(ctx context.Context, p Peer) error {
 	for _, s := range members {
 		sameID, sameAddress := string(s.ID) == p.ID, string(s.Address) == p.Address
 		if sameID != sameAddress {
-			return fmt.Errorf("%w: node %s is a member already, at %s: remove it first, or give another id and address", ErrConfig, s.ID, s.Address)
+			return fmt.Errorf("%w: node %s is already a member, at %s: remove it first, or use another id and address", ErrConfig, s.ID, s.Address)
 		}
 	}
 	if err := n.trans.strangerAt(ctx, p); err != nil {
@@ -330,8 +330,7 @@ func (n *Node) Promote(ctx context.Context, id string) error {
 		return fmt.Errorf("%w: node %.40q is not a member", ErrConfig, id)
 	}
 	s, committed := members[i], r.CommitIndex()
-	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
-	defer cancel()
+	expired := time.After(catchUpTimeout) // not on ctx: a status request that it interrupted would hide the node's lag
 	for {
 		st, err := n.statusOf(ctx, id, string(s.Address))
 		if err != nil {
@@ -342,7 +341,9 @@ func (n *Node) Promote(ctx context.Context, id string) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: it is at %d of %d", ErrNotCaughtUp, st.LastIndex, committed)
+			return fmt.Errorf("%w: %w", ErrNotCaughtUp, context.Cause(ctx))
+		case <-expired:
+			return fmt.Errorf("%w: log index %d of %d", ErrNotCaughtUp, st.LastIndex, committed)
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
@@ -352,7 +353,7 @@ func (n *Node) Promote(ctx context.Context, id string) error {
 // without a majority that answers.
 func (n *Node) Remove(ctx context.Context, id string) error {
 	if id == n.cfg.ID {
-		return fmt.Errorf("%w: the leader cannot be removed: restart it, and ask the one that leads then", ErrConfig)
+		return fmt.Errorf("%w: the leader cannot be removed: restart it, then send the request to the new leader", ErrConfig)
 	}
 	m, err := n.Membership(ctx)
 	if err != nil {
@@ -375,7 +376,7 @@ func (n *Node) Remove(ctx context.Context, id string) error {
 	case !found:
 		return fmt.Errorf("%w: node %.40q is not a member", ErrConfig, id)
 	case reachable <= voters/2:
-		return fmt.Errorf("%w: of the %d voters that would remain only %d answer", ErrConfig, voters, reachable)
+		return fmt.Errorf("%w: %d voters would remain, of which only %d are reachable", ErrConfig, voters, reachable)
 	}
 	return n.change(func(r *raft.Raft) raft.IndexFuture { return r.RemoveServer(raft.ServerID(id), 0, changeTimeout) })
 }

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -22,13 +23,14 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/quorate/quorate/internal/memnet"
 	"github.com/quorate/quorate/internal/ports"
 )
 
 func TestParsePeersNamesWhatIsThereTwice(t *testing.T) {
 	for text, want := range map[string]string{
-		"n0-h:1;n0-h:2":        `peer "n0" is there twice`,
-		"n0-h:1;n1-h:2;n2-h:1": `peers "n0" and "n2" have one address, h:1`,
+		"n0-h:1;n0-h:2":        `peer "n0" is listed twice`,
+		"n0-h:1;n1-h:2;n2-h:1": `peers "n0" and "n2" have the same address, h:1`,
 	} {
 		_, err := ParsePeers(text)
 		require.ErrorIs(t, err, ErrConfig)
@@ -74,34 +76,38 @@ func TestAnAnswerToAnEarlierMessageProvesNothing(t *testing.T) {
 }
 
 func TestNobodyBeginsAClusterUnasked(t *testing.T) {
-	c := newCluster(t, 3, func(cfg *Config) { cfg.AutoInit = false })
-	time.Sleep(6 * c.members[0].cfg.Election)
-	for _, m := range c.members {
-		_, self, _ := m.Leader()
-		require.False(t, self)
-		s, err := m.status()
-		require.NoError(t, err)
-		require.Zero(t, s.LastIndex)
-		require.False(t, s.Voting)
-		_, err = m.Propose(t.Context(), []byte("x"))
-		require.ErrorIs(t, err, ErrNotLeader)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newVirtualCluster(t, 3, func(cfg *Config) { cfg.AutoInit = false })
+		time.Sleep(6 * c.members[0].cfg.Election)
+		for _, m := range c.members {
+			_, self, _ := m.Leader()
+			require.False(t, self)
+			s, err := m.status()
+			require.NoError(t, err)
+			require.Zero(t, s.LastIndex)
+			require.False(t, s.Voting)
+			_, err = m.Propose(t.Context(), []byte("x"))
+			require.ErrorIs(t, err, ErrNotLeader)
+		}
+	})
 }
 
 // Of three that are told to begin one does, the smallest: the others wait for it.
 func TestTheSmallestBeginsAndTheOthersWait(t *testing.T) {
-	c := newCluster(t, 3, func(cfg *Config) { cfg.AutoInit = false })
-	logs := map[string]*seen{}
-	c.logs = func(m *member) io.Writer { logs[m.cfg.ID] = &seen{}; return logs[m.cfg.ID] }
-	for _, m := range slices.Backward(c.members) {
-		m.stop(t)
-		m.cfg.AutoInit = true
-		c.start(m, nil)
-	}
-	c.propose("a")
-	for id, log := range logs {
-		require.Equal(t, id != "n0", log.has("waiting for the node with the smallest id to begin the cluster"), id)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newVirtualCluster(t, 3, func(cfg *Config) { cfg.AutoInit = false })
+		logs := map[string]*seen{}
+		c.logs = func(m *member) io.Writer { logs[m.cfg.ID] = &seen{}; return logs[m.cfg.ID] }
+		for _, m := range slices.Backward(c.members) {
+			m.stop(t)
+			m.cfg.AutoInit = true
+			c.start(m, nil)
+		}
+		c.propose("a")
+		for id, log := range logs {
+			require.Equal(t, id != "n0", log.has("waiting for the node with the smallest id to bootstrap the cluster"), id)
+		}
+	})
 }
 
 // The node that begins a cluster gives each other one its members. One takes them that was told to begin, is configured alike and has
@@ -112,13 +118,13 @@ func TestWhoTakesItsFirstMembership(t *testing.T) {
 	}
 	unasked := newCluster(t, 1, func(cfg *Config) { cfg.AutoInit = false })
 	runs(unasked)
-	require.ErrorContains(t, unasked.members[0].begin(unasked.peers), "was not told to begin a cluster (controllerAutoInit)")
+	require.ErrorContains(t, unasked.members[0].begin(unasked.peers), "set controllerAutoInit=true")
 
 	missing := Peer{ID: "n1", Address: "127.0.0.1:1"}
 	waiting := newCluster(t, 1, func(cfg *Config) { cfg.Peers = append(slices.Clone(cfg.Peers), missing) })
 	runs(waiting)
 	n := waiting.members[0]
-	require.ErrorContains(t, n.begin(waiting.peers), "configured with other peers")
+	require.ErrorContains(t, n.begin(waiting.peers), "different peer list")
 	s, err := n.status()
 	require.NoError(t, err)
 	require.Zero(t, s.LastIndex)
@@ -129,77 +135,81 @@ func TestWhoTakesItsFirstMembership(t *testing.T) {
 // A member that lost its disk is the one that may begin clusters, and is told to: it must not, and must not vote before it
 // has caught up.
 func TestAWipedNodeIsTakenInAndNeverBeginsAgain(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	for i := range 5 {
-		c.propose(fmt.Sprint(i))
-	}
-	c.converges(5)
-	wiped := c.members[0]
-	wiped.stop(t)
-	require.NoError(t, os.RemoveAll(wiped.cfg.Dir))
-	others := []*member{c.members[1], c.members[2]}
-	for _, m := range others {
-		m.stop(t)
-	}
-	c.start(wiped, nil)
-	time.Sleep(6 * wiped.cfg.Election)
-	s, err := wiped.status()
-	require.NoError(t, err)
-	require.Zero(t, s.LastIndex, "alone, it waits for its peers")
-	_, err = wiped.trans.serveVote(t.Context(), encodeVote(&raft.RequestVoteRequest{Term: 99}))
-	require.Equal(t, codes.FailedPrecondition, status.Code(err), "it may have forgotten a vote")
-	for _, m := range others {
-		c.start(m, nil)
-	}
-	c.propose("after")
-	c.converges(6)
-	require.Eventually(t, wiped.store.voting, time.Minute, 20*time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		c := newVirtualCluster(t, 3, nil)
+		for i := range 5 {
+			c.propose(fmt.Sprint(i))
+		}
+		c.converges(5)
+		wiped := c.members[0]
+		wiped.stop(t)
+		require.NoError(t, os.RemoveAll(wiped.cfg.Dir))
+		others := []*member{c.members[1], c.members[2]}
+		for _, m := range others {
+			m.stop(t)
+		}
+		c.start(wiped, nil)
+		time.Sleep(6 * wiped.cfg.Election)
+		s, err := wiped.status()
+		require.NoError(t, err)
+		require.Zero(t, s.LastIndex, "alone, it waits for its peers")
+		_, err = wiped.trans.serveVote(t.Context(), encodeVote(&raft.RequestVoteRequest{Term: 99}))
+		require.Equal(t, codes.FailedPrecondition, status.Code(err), "it may have forgotten a vote")
+		for _, m := range others {
+			c.start(m, nil)
+		}
+		c.propose("after")
+		c.converges(6)
+		require.Eventually(t, wiped.store.voting, time.Minute, 20*time.Millisecond)
+	})
 }
 
 // A leader that has committed nothing yet knows of less than was committed before it: who has caught up with that must not
 // help one that has no more into office.
 func TestAWipedNodeVotesOnlyWithWhatALeaderCommittedItself(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	c.propose("a")
-	c.converges(1)
-	for _, m := range c.members {
-		m.stop(t)
-	}
-	wiped := c.members[2]
-	require.NoError(t, os.RemoveAll(wiped.cfg.Dir))
-	c.start(wiped, nil)
-	wiped.recall.done.Store(true) // what it finds out first: TestAWipedVoterFollowsNobodyBelowATermThatAnotherKnows
-	said := func(prev, prevTerm, commit uint64, entries ...*raft.Log) {
-		t.Helper()
-		m := &raft.AppendEntriesRequest{
-			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("n1"), Addr: []byte("x")},
-			Term:      5, PrevLogEntry: prev, PrevLogTerm: prevTerm, Entries: entries, LeaderCommitIndex: commit,
+	synctest.Test(t, func(t *testing.T) {
+		c := newVirtualCluster(t, 3, nil)
+		c.propose("a")
+		c.converges(1)
+		for _, m := range c.members {
+			m.stop(t)
 		}
-		b, err := wiped.trans.serveAppend(t.Context(), encodeAppendEntries(m))
-		require.NoError(t, err)
-		var r raft.AppendEntriesResponse
-		require.NoError(t, decodeAppendEntriesReply(b, &r))
-		require.True(t, r.Success)
-	}
-	entry := func(index, term uint64) *raft.Log { return &raft.Log{Index: index, Term: term, Type: raft.LogNoop} }
-	said(0, 0, 1, entry(1, 3), entry(2, 3))
-	require.False(t, wiped.store.voting(), "what is behind entry 1 may be committed, too")
-	said(2, 3, 2)
-	require.False(t, wiped.store.voting(), "by a leader of term 4, say")
-	said(2, 3, 2, entry(3, 5), entry(4, 5))
-	require.False(t, wiped.store.voting())
-	require.ErrorIs(t, wiped.trans.RequestPreVote("n1", "x", &raft.RequestPreVoteRequest{Term: 6}, new(raft.RequestPreVoteResponse)), errNotVoting)
-	require.ErrorIs(t, wiped.trans.RequestVote("n1", "x", &raft.RequestVoteRequest{Term: 6}, new(raft.RequestVoteResponse)), errNotVoting, "nor does it stand")
-	said(4, 5, 3)
-	require.True(t, wiped.store.voting())
-	require.False(t, wiped.store.votesIn(5), "it may have voted in this term")
-	require.True(t, wiped.store.votesIn(6))
-	_, err := wiped.trans.serveVote(t.Context(), encodeVote(&raft.RequestVoteRequest{Term: 5}))
-	require.Equal(t, codes.FailedPrecondition, status.Code(err))
-	wiped.stop(t)
-	c.start(wiped, nil)
-	require.False(t, wiped.store.votesIn(5), "nor after a restart")
-	require.True(t, wiped.store.votesIn(6))
+		wiped := c.members[2]
+		require.NoError(t, os.RemoveAll(wiped.cfg.Dir))
+		c.start(wiped, nil)
+		wiped.recall.done.Store(true) // what it finds out first: TestAWipedVoterFollowsNobodyBelowATermThatAnotherKnows
+		said := func(prev, prevTerm, commit uint64, entries ...*raft.Log) {
+			t.Helper()
+			m := &raft.AppendEntriesRequest{
+				RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("n1"), Addr: []byte("x")},
+				Term:      5, PrevLogEntry: prev, PrevLogTerm: prevTerm, Entries: entries, LeaderCommitIndex: commit,
+			}
+			b, err := wiped.trans.serveAppend(t.Context(), encodeAppendEntries(m))
+			require.NoError(t, err)
+			var r raft.AppendEntriesResponse
+			require.NoError(t, decodeAppendEntriesReply(b, &r))
+			require.True(t, r.Success)
+		}
+		entry := func(index, term uint64) *raft.Log { return &raft.Log{Index: index, Term: term, Type: raft.LogNoop} }
+		said(0, 0, 1, entry(1, 3), entry(2, 3))
+		require.False(t, wiped.store.voting(), "what is behind entry 1 may be committed, too")
+		said(2, 3, 2)
+		require.False(t, wiped.store.voting(), "by a leader of term 4, say")
+		said(2, 3, 2, entry(3, 5), entry(4, 5))
+		require.False(t, wiped.store.voting())
+		require.ErrorIs(t, wiped.trans.RequestPreVote("n1", "x", &raft.RequestPreVoteRequest{Term: 6}, new(raft.RequestPreVoteResponse)), errNotVoting)
+		require.ErrorIs(t, wiped.trans.RequestVote("n1", "x", &raft.RequestVoteRequest{Term: 6}, new(raft.RequestVoteResponse)), errNotVoting, "nor does it stand")
+		said(4, 5, 3)
+		require.True(t, wiped.store.voting())
+		require.False(t, wiped.store.votesIn(5), "it may have voted in this term")
+		require.True(t, wiped.store.votesIn(6))
+		_, err := wiped.trans.serveVote(t.Context(), encodeVote(&raft.RequestVoteRequest{Term: 5}))
+		require.Equal(t, codes.FailedPrecondition, status.Code(err))
+		wiped.stop(t)
+		c.start(wiped, nil)
+		require.False(t, wiped.store.votesIn(5), "nor after a restart")
+		require.True(t, wiped.store.votesIn(6))
+	})
 }
 
 // vanishing is a connection whose other end may be gone without a word: what is written goes nowhere, and nothing comes.
@@ -216,23 +226,25 @@ func (v vanishing) Write(b []byte) (int, error) {
 }
 
 func TestAConnectionWhosePeerVanishedIsGivenUp(t *testing.T) {
-	t.Parallel()
-	var old atomic.Pointer[atomic.Bool] // of the connections that are made now
-	old.Store(new(atomic.Bool))
-	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-			return vanishing{nc, old.Load()}, err
+	synctest.Test(t, func(t *testing.T) {
+		var old atomic.Pointer[atomic.Bool] // of the connections that are made now
+		old.Store(new(atomic.Bool))
+		network := memnet.New()
+		c := newClusterOn(t, network, 1, func(cfg *Config) {
+			cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+				nc, err := network.Dialer(cfg.ID)(ctx, addr)
+				return vanishing{nc, old.Load()}, err
+			}
+		})
+		ask := func() error {
+			_, err := c.members[0].trans.call(t.Context(), c.members[0].trans.local, methodStatus, 500*time.Millisecond, nil)
+			return err
 		}
+		require.Eventually(t, func() bool { return ask() == nil }, time.Minute, 10*time.Millisecond)
+		old.Swap(new(atomic.Bool)).Store(true)
+		require.Error(t, ask())
+		require.Eventually(t, func() bool { return ask() == nil }, time.Minute, 10*time.Millisecond)
 	})
-	ask := func() error {
-		_, err := c.members[0].trans.call(t.Context(), c.members[0].trans.local, methodStatus, 500*time.Millisecond, nil)
-		return err
-	}
-	require.Eventually(t, func() bool { return ask() == nil }, time.Minute, 10*time.Millisecond)
-	old.Swap(new(atomic.Bool)).Store(true)
-	require.Error(t, ask())
-	require.Eventually(t, func() bool { return ask() == nil }, time.Minute, 10*time.Millisecond)
 }
 
 // peerThatSays is a node of which others learn its term, and no more.
@@ -320,14 +332,14 @@ func TestAWipedVoterFollowsNobodyBelowATermThatAnotherKnows(t *testing.T) {
 	change(func() { says[0].Voters, says[1].Voters = peers, peers })
 
 	change(func() { silent = status.Error(codes.Unavailable, "cut off") })
-	refused(m, 0, 5, "every other voter has to say its term")
+	refused(m, 0, 5, "every other voter must report its term")
 	change(func() { silent, says[1].Voting = nil, false })
-	refused(m, 0, 5, `node "n1" has lost its state, too`)
+	refused(m, 0, 5, `node "n1" has also lost its state`)
 	change(func() { says[1].Voting, says[1].ID = true, "n9" })
-	refused(m, 0, 5, `node "n9" answers`)
+	refused(m, 0, 5, `node "n9" responds`)
 	change(func() { says[1].ID = "n1" })
 	refused(m, 0, 4, "the leader of term 4 is in term 5")
-	refused(m, 0, 5, "others know term 7")
+	refused(m, 0, 5, "peers report term 7")
 	require.False(t, m.store.voting())
 	require.NoError(t, append1(m, 1, 7, 1))
 	require.True(t, m.store.voting(), "it has what the leader of term 7 committed")
@@ -346,133 +358,139 @@ func TestAWipedVoterFollowsNobodyBelowATermThatAnotherKnows(t *testing.T) {
 }
 
 func TestMembersAreAddedPromotedAndRemovedByCommand(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.Election = time.Second }) // one leads throughout, though the machine pauses
-	c.propose("a")
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	peer := Peer{ID: "n3", Address: l.Addr().String()}
-	added := &member{cfg: Config{
-		ID: "n3", Peers: append(append([]Peer{}, c.peers...), peer), Dir: filepath.Join(t.TempDir(), "n3"), Backend: BackendFile, Election: time.Second,
-	}}
-	held, disk := make(chan struct{}), new(hanging)
-	disk.held.Store(&held)
-	c.disk = func(_ *member, b backend) backend { disk.backend = b; return disk }
-	c.start(added, l)
-	c.disk = nil
-	c.members = append(c.members, added)
-	leader := c.leader()
-	require.ErrorIs(t, leader.Promote(t.Context(), "n3"), ErrConfig, "not a member")
-	require.NoError(t, leader.AddNonVoter(t.Context(), peer))
-	err = leader.Promote(t.Context(), "n3")
-	require.ErrorIs(t, err, ErrNotCaughtUp)
-	require.ErrorContains(t, err, "it is at 0 of")
-	disk.held.Store(nil)
-	close(held)
-	c.propose("b")
-	c.converges(2)
-	m, err := leader.Membership(t.Context())
-	require.NoError(t, err)
-	require.Len(t, m.Configured, 3)
-	require.Contains(t, m.Committed, Member{ID: "n3", Address: peer.Address})
-	require.Contains(t, m.Reachable, "n3")
-	require.NoError(t, leader.Promote(t.Context(), "n3"))
-	m, err = leader.Membership(t.Context())
-	require.NoError(t, err)
-	require.Contains(t, m.Committed, Member{ID: "n3", Address: peer.Address, Voter: true})
+	synctest.Test(t, func(t *testing.T) {
+		c := newVirtualCluster(t, 3, nil)
+		c.propose("a")
+		l, err := c.listen(freeAddress(t))
+		require.NoError(t, err)
+		peer := Peer{ID: "n3", Address: l.Addr().String()}
+		added := &member{cfg: Config{
+			ID: "n3", Peers: append(append([]Peer{}, c.peers...), peer), Dir: filepath.Join(t.TempDir(), "n3"), Backend: BackendFile, Election: time.Second,
+		}}
+		held, disk := make(chan struct{}), new(hanging)
+		disk.held.Store(&held)
+		c.disk = func(_ *member, b backend) backend { disk.backend = b; return disk }
+		c.start(added, l)
+		c.disk = nil
+		c.members = append(c.members, added)
+		leader := c.leader()
+		require.ErrorIs(t, leader.Promote(t.Context(), "n3"), ErrConfig, "not a member")
+		require.NoError(t, leader.AddNonVoter(t.Context(), peer))
+		err = leader.Promote(t.Context(), "n3")
+		require.ErrorIs(t, err, ErrNotCaughtUp)
+		require.ErrorContains(t, err, "log index 0 of")
+		disk.held.Store(nil)
+		close(held)
+		c.propose("b")
+		c.converges(2)
+		m, err := leader.Membership(t.Context())
+		require.NoError(t, err)
+		require.Len(t, m.Configured, 3)
+		require.Contains(t, m.Committed, Member{ID: "n3", Address: peer.Address})
+		require.Contains(t, m.Reachable, "n3")
+		require.NoError(t, leader.Promote(t.Context(), "n3"))
+		m, err = leader.Membership(t.Context())
+		require.NoError(t, err)
+		require.Contains(t, m.Committed, Member{ID: "n3", Address: peer.Address, Voter: true})
 
-	require.ErrorIs(t, leader.Remove(t.Context(), leader.cfg.ID), ErrConfig, "the leader stays")
-	require.ErrorIs(t, leader.Remove(t.Context(), "n9"), ErrConfig)
-	require.NoError(t, leader.Remove(t.Context(), "n3"))
-	var followers []*member
-	for _, x := range c.members[:3] {
-		if x != leader {
-			followers = append(followers, x)
+		require.ErrorIs(t, leader.Remove(t.Context(), leader.cfg.ID), ErrConfig, "the leader stays")
+		require.ErrorIs(t, leader.Remove(t.Context(), "n9"), ErrConfig)
+		require.NoError(t, leader.Remove(t.Context(), "n3"))
+		var followers []*member
+		for _, x := range c.members[:3] {
+			if x != leader {
+				followers = append(followers, x)
+			}
 		}
-	}
-	followers[0].stop(t)
-	require.ErrorContains(t, leader.Remove(t.Context(), followers[1].cfg.ID), "answer", "what remains would have no majority")
-	require.NoError(t, leader.Remove(t.Context(), followers[0].cfg.ID), "the dead one may go")
+		followers[0].stop(t)
+		require.ErrorContains(t, leader.Remove(t.Context(), followers[1].cfg.ID), "reachable", "what remains would have no majority")
+		require.NoError(t, leader.Remove(t.Context(), followers[0].cfg.ID), "the dead one may go")
+	})
 }
 
 // An address where something else answers is a slip; one where nobody does yet may be of a node that starts later.
 func TestANodeIsTakenInWhereNoStrangerAnswers(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	c.propose("a")
-	leader := c.leader()
-	stranger, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	var served sync.WaitGroup
-	served.Go(func() {
-		for {
-			conn, err := stranger.Accept()
-			if err != nil {
-				return
+	synctest.Test(t, func(t *testing.T) {
+		c := newVirtualCluster(t, 3, nil)
+		c.propose("a")
+		leader := c.leader()
+		stranger, err := c.listen(freeAddress(t))
+		require.NoError(t, err)
+		var served sync.WaitGroup
+		served.Go(func() {
+			for {
+				conn, err := stranger.Accept()
+				if err != nil {
+					return
+				}
+				_, _ = conn.Write([]byte("HTTP/1.1 400 Bad Request\r\n\r\n")) // who asked may be gone
+				_ = conn.Close()
 			}
-			_, _ = conn.Write([]byte("HTTP/1.1 400 Bad Request\r\n\r\n")) // who asked may be gone
-			_ = conn.Close()
-		}
+		})
+		defer served.Wait()
+		defer stranger.Close()
+		add := func(id, address string) error { return leader.AddNonVoter(t.Context(), Peer{ID: id, Address: address}) }
+		err = add("n3", stranger.Addr().String())
+		require.ErrorIs(t, err, ErrConfig)
+		require.ErrorContains(t, err, "the server at "+stranger.Addr().String()+" is not a Controller's Raft port")
+
+		port, err := ports.ForBroker()
+		require.NoError(t, err)
+		nobody := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
+		require.ErrorContains(t, add("n0", nobody), "node n0 is already a member, at "+c.peers[0].Address)
+		require.ErrorContains(t, add("n3", c.peers[1].Address), "node n1 is already a member")
+		require.NoError(t, add("n3", nobody))
+		require.NoError(t, add("n3", nobody), "a repeated order is none")
+		m, err := leader.Membership(t.Context())
+		require.NoError(t, err)
+		require.Contains(t, m.Committed, Member{ID: "n3", Address: nobody})
+		require.NotContains(t, m.Reachable, "n3")
+		require.NoError(t, leader.Remove(t.Context(), "n3"))
+
+		l, err := c.listen(freeAddress(t))
+		require.NoError(t, err)
+		peer := Peer{ID: "n4", Address: l.Addr().String()}
+		other := &member{cfg: Config{
+			ID: "n4", Peers: append(append([]Peer{}, c.peers...), peer), Dir: filepath.Join(t.TempDir(), "n4"), Backend: BackendFile, Election: 200 * time.Millisecond,
+		}}
+		c.start(other, l)
+		c.members = append(c.members, other)
+		require.ErrorContains(t, add("n3", peer.Address), `node "n4" responds at `+peer.Address)
 	})
-	defer served.Wait()
-	defer stranger.Close()
-	add := func(id, address string) error { return leader.AddNonVoter(t.Context(), Peer{ID: id, Address: address}) }
-	err = add("n3", stranger.Addr().String())
-	require.ErrorIs(t, err, ErrConfig)
-	require.ErrorContains(t, err, "what answers at "+stranger.Addr().String()+" is not the Raft port of a Controller")
-
-	port, err := ports.ForBroker()
-	require.NoError(t, err)
-	nobody := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-	require.ErrorContains(t, add("n0", nobody), "node n0 is a member already, at "+c.peers[0].Address)
-	require.ErrorContains(t, add("n3", c.peers[1].Address), "node n1 is a member already")
-	require.NoError(t, add("n3", nobody))
-	require.NoError(t, add("n3", nobody), "a repeated order is none")
-	m, err := leader.Membership(t.Context())
-	require.NoError(t, err)
-	require.Contains(t, m.Committed, Member{ID: "n3", Address: nobody})
-	require.NotContains(t, m.Reachable, "n3")
-	require.NoError(t, leader.Remove(t.Context(), "n3"))
-
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	peer := Peer{ID: "n4", Address: l.Addr().String()}
-	other := &member{cfg: Config{
-		ID: "n4", Peers: append(append([]Peer{}, c.peers...), peer), Dir: filepath.Join(t.TempDir(), "n4"), Backend: BackendFile, Election: 200 * time.Millisecond,
-	}}
-	c.start(other, l)
-	c.members = append(c.members, other)
-	require.ErrorContains(t, add("n3", peer.Address), `node "n4" answers at `+peer.Address)
 }
 
 // A follower that lags behind the log gets the snapshot, over the wire, and has the same state.
 func TestASnapshotTravels(t *testing.T) {
 	for _, backend := range []Backend{BackendBolt, BackendFile} {
 		t.Run(string(backend), func(t *testing.T) {
-			c := newCluster(t, 3, func(cfg *Config) { cfg.TrailingLogs, cfg.Backend = 1, backend })
-			c.propose("first")
-			c.converges(1)
-			lagging := c.members[0]
-			if lagging == c.leader() {
-				lagging = c.members[1]
-			}
-			lagging.stop(t)
-			big := string(make([]byte, 200<<10))
-			for range 4 {
-				c.propose(big) // more than one piece
-			}
-			leader := c.leader()
-			require.NoError(t, leader.Node.Snapshot())
-			first, err := leader.store.FirstIndex()
-			require.NoError(t, err)
-			require.Greater(t, first, uint64(3))
-			c.start(lagging, nil)
-			c.converges(5)
-			for _, m := range c.members { // and it comes back from disk
-				m.stop(t)
-			}
-			for _, m := range c.members {
-				c.start(m, nil)
-			}
-			c.converges(5)
+			synctest.Test(t, func(t *testing.T) {
+				c := newVirtualCluster(t, 3, func(cfg *Config) { cfg.TrailingLogs, cfg.Backend = 1, backend })
+				c.propose("first")
+				c.converges(1)
+				lagging := c.members[0]
+				if lagging == c.leader() {
+					lagging = c.members[1]
+				}
+				lagging.stop(t)
+				big := string(make([]byte, 200<<10))
+				for range 4 {
+					c.propose(big) // more than one piece
+				}
+				leader := c.leader()
+				require.NoError(t, leader.Node.Snapshot())
+				first, err := leader.store.FirstIndex()
+				require.NoError(t, err)
+				require.Greater(t, first, uint64(3))
+				c.start(lagging, nil)
+				c.converges(5)
+				for _, m := range c.members { // and it comes back from disk
+					m.stop(t)
+				}
+				for _, m := range c.members {
+					c.start(m, nil)
+				}
+				c.converges(5)
+			})
 		})
 	}
 }
@@ -549,9 +567,9 @@ func TestSecurity(t *testing.T) {
 	require.NoError(t, Security{SharedKeyFile: key}.check(far))
 	require.ErrorIs(t, Security{CertFile: "c"}.check(near), ErrConfig)
 	require.ErrorIs(t, Security{SharedKeyFile: key, CertFile: "c", KeyFile: "k", CAFile: "a"}.check(near), ErrConfig)
-	_, _, err := Security{SharedKeyFile: short}.credentials()
+	_, _, err := Security{SharedKeyFile: short}.credentials(nil)
 	require.ErrorIs(t, err, ErrConfig)
-	_, _, err = Security{SharedKeyFile: filepath.Join(dir, "missing")}.credentials()
+	_, _, err = Security{SharedKeyFile: filepath.Join(dir, "missing")}.credentials(nil)
 	require.ErrorIs(t, err, ErrConfig)
 
 	c := newCluster(t, 3, func(cfg *Config) { cfg.Security.SharedKeyFile = key })

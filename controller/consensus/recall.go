@@ -26,7 +26,7 @@ type recall struct {
 }
 
 // errForgotten refuses a leader.
-var errForgotten = errors.New("this node is empty, and does not know yet what it may have forgotten")
+var errForgotten = errors.New("this node has no Raft state and has not learned the current term yet")
 
 // admits refuses a leader while this node may have promised to another that it follows no such leader any more.
 func (n *Node) admits(ctx context.Context, from raft.RPCHeader, term uint64) error {
@@ -40,7 +40,7 @@ func (n *Node) admits(ctx context.Context, from raft.RPCHeader, term uint64) err
 		return err
 	}
 	if floor := n.recall.floor.Load(); term < floor {
-		return status.Errorf(codes.FailedPrecondition, "%v: the leader of term %d is not followed, others know term %d", errForgotten, term, floor)
+		return status.Errorf(codes.FailedPrecondition, "%v: rejecting the leader of term %d because peers report term %d", errForgotten, term, floor)
 	}
 	return nil
 }
@@ -58,7 +58,7 @@ func (n *Node) remember(ctx context.Context, from raft.RPCHeader, term uint64) e
 	floor, err := n.highestTerm(ctx, from, term)
 	if err != nil {
 		if text := err.Error(); text != r.said {
-			n.logger.Warn("this node has no state, and takes nothing from a leader yet", "leader", string(from.ID), "term", term, "reason", err)
+			n.logger.Warn("this node has no Raft state and cannot accept entries yet", "leader", string(from.ID), "term", term, "reason", err)
 			r.said = text
 		}
 		return err
@@ -72,7 +72,7 @@ func (n *Node) remember(ctx context.Context, from raft.RPCHeader, term uint64) e
 	}
 	r.floor.Store(floor)
 	r.done.Store(true)
-	n.logger.Info("this node had no state and takes part from now on", "leader", string(from.ID), "term", term, "lowest_term", floor)
+	n.logger.Info("node without Raft state joined the cluster", "leader", string(from.ID), "term", term, "lowest_term", floor)
 	return nil
 }
 
@@ -111,14 +111,14 @@ func (n *Node) highestTerm(ctx context.Context, from raft.RPCHeader, term uint64
 	for range asked {
 		t := <-answers
 		if t.err == nil && !t.Voting {
-			t.err = fmt.Errorf("node %.40q has lost its state, too", t.ID)
+			t.err = fmt.Errorf("node %.40q has also lost its state", t.ID)
 		}
 		if highest = max(highest, t.Term); t.err != nil {
 			err = errors.Join(err, t.err)
 		}
 	}
 	if err != nil {
-		return 0, fmt.Errorf("%w: every other voter has to say its term: %w", errForgotten, err)
+		return 0, fmt.Errorf("%w: every other voter must report its term: %w", errForgotten, err)
 	}
 	return highest, nil
 }
@@ -130,7 +130,7 @@ func (n *Node) termOf(ctx context.Context, p Peer) (nodeTerm, error) {
 	}
 	t, err := decodeTerm(b)
 	if err == nil && t.ID != p.ID {
-		err = fmt.Errorf("%w: node %.40q answers at %s, not %q", ErrConfig, t.ID, p.Address, p.ID)
+		err = fmt.Errorf("%w: node %.40q responds at %s, expected %q", ErrConfig, t.ID, p.Address, p.ID)
 	}
 	return t, err
 }

@@ -55,7 +55,7 @@ func (r journalRecord) encode() []byte {
 func decodeRecord(payload []byte) (journalRecord, error) {
 	r := &compact.Reader{B: payload}
 	if v := r.Byte(); v != storeVersion {
-		r.Fail(fmt.Sprintf("version %d of a record", v))
+		r.Fail(fmt.Sprintf("unsupported record version %d", v))
 	}
 	j := journalRecord{kind: r.Byte()}
 	j.entries = compact.List(r, len(r.B), func() *raft.Log {
@@ -65,7 +65,7 @@ func decodeRecord(payload []byte) (journalRecord, error) {
 	})
 	j.first, j.last, j.key, j.value = r.Uint(), r.Uint(), r.Text(rpcIDMax), r.Bytes(entryBytesMax)
 	if j.kind < recordIdentity || j.kind > recordSet {
-		r.Fail(fmt.Sprintf("kind %d of a record", j.kind))
+		r.Fail(fmt.Sprintf("unknown record kind %d", j.kind))
 	}
 	if err := r.End(); err != nil {
 		return j, fmt.Errorf("%w: journal: %w", ErrStorage, err)
@@ -107,7 +107,7 @@ func splitJournal(content []byte) (records []journalRecord, end int64, err error
 	}
 	for i := range rest {
 		if i > 0 && whole(rest[i:]) != nil {
-			return nil, 0, fmt.Errorf("%w: the journal is damaged at %d, and goes on behind", ErrStorage, len(content)-len(rest))
+			return nil, 0, fmt.Errorf("%w: the journal is corrupt at offset %d and has data after it", ErrStorage, len(content)-len(rest))
 		}
 	}
 	return records, int64(len(content) - len(rest)), nil
@@ -125,7 +125,7 @@ func splitSnapshot(b []byte, bytesMax int64) (meta, data []byte, err error) {
 	}
 	n := binary.BigEndian.Uint32(b)
 	if uint64(n) > uint64(len(b)-4) {
-		return nil, nil, fmt.Errorf("%w: snapshot file ends early", ErrStorage)
+		return nil, nil, fmt.Errorf("%w: snapshot file is truncated", ErrStorage)
 	}
 	return b[4 : 4+n], b[4+n:], nil
 }

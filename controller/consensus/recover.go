@@ -30,7 +30,7 @@ type Recovery struct {
 // Errors of a recovery. Match with errors.Is.
 var (
 	ErrNoRecovery = errors.New("recovery refused")
-	ErrInPlace    = errors.New("the members are at these addresses already")
+	ErrInPlace    = errors.New("the members already have these addresses")
 )
 
 // PlanRecovery says what Recover would do, or why it must not. The node is open and does not run.
@@ -40,9 +40,9 @@ func (n *Node) PlanRecovery(ctx context.Context) (r Recovery, err error) {
 	case err != nil:
 		return r, err
 	case last == 0:
-		return r, fmt.Errorf("%w: there is no state in %s", ErrNoRecovery, n.cfg.Dir)
+		return r, fmt.Errorf("%w: no Raft state in %s", ErrNoRecovery, n.cfg.Dir)
 	case !n.store.voting():
-		return r, fmt.Errorf("%w: this node lost its state once, and has not caught up since: it does not hold what was committed", ErrNoRecovery)
+		return r, fmt.Errorf("%w: this node lost its state and has not caught up, so it lacks committed entries; recover from another node", ErrNoRecovery)
 	}
 	if r, err = n.newest(); err != nil {
 		return r, err
@@ -56,14 +56,14 @@ func (n *Node) PlanRecovery(ctx context.Context) (r Recovery, err error) {
 	unfinished := n.store.era(recoveryKey) > n.store.era(eraKey)
 	switch {
 	case !member(n.cfg.ID):
-		return r, fmt.Errorf("%w: node %s was removed from the group, or never in it", ErrNoRecovery, n.cfg.ID)
+		return r, fmt.Errorf("%w: node %s is not a member of the cluster", ErrNoRecovery, n.cfg.ID)
 	case all && !unfinished:
 		return r, n.readdress(false)
 	case unfinished && len(r.Peers) != 1:
-		return r, fmt.Errorf("%w: %w, with this node alone as its peer", ErrNoRecovery, errUnfinished)
+		return r, fmt.Errorf("%w: %w, with this node as the only peer", ErrNoRecovery, errUnfinished)
 	case len(r.Peers) != 1:
-		return r, fmt.Errorf("%w: the peers that are configured have to be all members (%s), where they moved, or this node alone, where the others are lost; "+
-			"new ones are added afterwards", ErrNoRecovery, strings.Join(idsOf(r.Members), ", "))
+		return r, fmt.Errorf("%w: list all members (%s) as peers if their addresses changed, or only this node if the others are lost; "+
+			"add new members afterwards", ErrNoRecovery, strings.Join(idsOf(r.Members), ", "))
 	}
 	r.Alone = true
 	return r, n.lost(ctx, r.Members)
@@ -80,7 +80,7 @@ func (n *Node) lost(ctx context.Context, members []Member) error {
 			continue
 		}
 		if s, err := decodeStatus(b); err == nil && s.ID == m.ID {
-			return fmt.Errorf("%w: member %s is not lost, it answers at %s", ErrNoRecovery, m.ID, m.Address)
+			return fmt.Errorf("%w: member %s is still running at %s", ErrNoRecovery, m.ID, m.Address)
 		}
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -38,54 +39,58 @@ func recoverAs(t *testing.T, cfg Config, disk func(backend) backend) (Recovery, 
 	return r, n.Recover(r, func() error { return nil })
 }
 
-func freePeer(t *testing.T, id string) Peer {
+func freePeer(t *testing.T, id string) Peer { return Peer{ID: id, Address: freeAddress(t)} }
+
+func freeAddress(t *testing.T) string {
 	t.Helper()
 	port, err := ports.ForBroker()
 	require.NoError(t, err)
-	return Peer{ID: id, Address: net.JoinHostPort("127.0.0.1", strconv.Itoa(port))}
+	return net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 }
 
 // Case 54: all members are at other addresses. Nothing is lost, whether the old ones are in the log or in a snapshot.
 func TestCase54MembersThatMovedFindEachOther(t *testing.T) {
 	for _, kind := range []Backend{BackendBolt, BackendFile} {
 		t.Run(string(kind), func(t *testing.T) {
-			c := newCluster(t, 3, func(cfg *Config) { cfg.Backend, cfg.TrailingLogs = kind, 1 })
-			for i := range 5 {
-				c.propose(fmt.Sprint(i))
-			}
-			c.converges(5)
-			require.NoError(t, c.members[1].Node.Snapshot())
-			var moved []Peer
-			for _, m := range c.members {
-				m.stop(t)
-				moved = append(moved, freePeer(t, m.cfg.ID))
-			}
-			for _, m := range c.members {
-				old := m.cfg
-				m.cfg.Peers = moved
-				r, err := recoverAs(t, m.cfg, nil)
-				require.NoError(t, err)
-				require.False(t, r.Alone)
-				require.Equal(t, Member{ID: "n0", Address: c.peers[0].Address, Voter: true}, r.Members[0])
-				_, err = recoverAs(t, m.cfg, nil)
-				require.ErrorIs(t, err, ErrInPlace)
-				_, err = recoverAs(t, old, nil) // and back
-				require.NoError(t, err)
-				_, err = recoverAs(t, m.cfg, nil)
-				require.NoError(t, err)
-			}
-			for _, m := range c.members {
-				c.start(m, nil)
-			}
-			c.propose("after")
-			c.converges(6)
-			for i, m := range c.members { // each of them can lead the others
-				c.leader()
-				m.stop(t)
-				c.propose(fmt.Sprint("without ", i))
-				c.start(m, nil)
-				c.converges(7 + i)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				c := newVirtualCluster(t, 3, func(cfg *Config) { cfg.Backend, cfg.TrailingLogs = kind, 1 })
+				for i := range 5 {
+					c.propose(fmt.Sprint(i))
+				}
+				c.converges(5)
+				require.NoError(t, c.members[1].Node.Snapshot())
+				var moved []Peer
+				for _, m := range c.members {
+					m.stop(t)
+					moved = append(moved, freePeer(t, m.cfg.ID))
+				}
+				for _, m := range c.members {
+					old := m.cfg
+					m.cfg.Peers = moved
+					r, err := recoverAs(t, m.cfg, nil)
+					require.NoError(t, err)
+					require.False(t, r.Alone)
+					require.Equal(t, Member{ID: "n0", Address: c.peers[0].Address, Voter: true}, r.Members[0])
+					_, err = recoverAs(t, m.cfg, nil)
+					require.ErrorIs(t, err, ErrInPlace)
+					_, err = recoverAs(t, old, nil) // and back
+					require.NoError(t, err)
+					_, err = recoverAs(t, m.cfg, nil)
+					require.NoError(t, err)
+				}
+				for _, m := range c.members {
+					c.start(m, nil)
+				}
+				c.propose("after")
+				c.converges(6)
+				for i, m := range c.members { // each of them can lead the others
+					c.leader()
+					m.stop(t)
+					c.propose(fmt.Sprint("without ", i))
+					c.start(m, nil)
+					c.converges(7 + i)
+				}
+			})
 		})
 	}
 }
@@ -95,106 +100,111 @@ func TestCase54MembersThatMovedFindEachOther(t *testing.T) {
 func TestCase54ASurvivorGoesOnAlone(t *testing.T) {
 	for _, kind := range []Backend{BackendBolt, BackendFile} {
 		t.Run(string(kind), func(t *testing.T) {
-			c := newCluster(t, 3, func(cfg *Config) { cfg.Backend = kind })
-			for i := range 5 {
-				c.propose(fmt.Sprint(i))
-			}
-			c.converges(5)
-			survivor, lost := c.members[1], []*member{c.members[0], c.members[2]}
-			survivor.stop(t)
-			alone := survivor.cfg
-			alone.Peers, alone.AutoInit = []Peer{c.peers[1]}, false
-			_, err := recoverAs(t, alone, nil)
-			require.ErrorIs(t, err, ErrNoRecovery)
-			require.ErrorContains(t, err, "is not lost, it answers at")
-			for _, m := range lost {
-				m.stop(t)
-			}
-			r, err := recoverAs(t, alone, nil)
-			require.NoError(t, err)
-			require.True(t, r.Alone)
-			survivor.cfg = alone
-			c.start(survivor, nil)
-			c.propose("alone")
-			c.converges(6)
-
-			for _, m := range lost {
-				c.start(m, nil)
-			}
-			for _, m := range lost {
-				select {
-				case err := <-m.done:
-					require.ErrorIs(t, err, ErrGivenUp)
-				case <-time.After(time.Minute):
-					t.Fatal("a Controller that was given up goes on")
+			synctest.Test(t, func(t *testing.T) {
+				c := newVirtualCluster(t, 3, func(cfg *Config) { cfg.Backend = kind })
+				for i := range 5 {
+					c.propose(fmt.Sprint(i))
 				}
-				m.cancel()
-				m.cancel = nil
-				require.NoError(t, m.Close())
-			}
-			c.propose("still alone")
-			c.converges(7)
+				c.converges(5)
+				survivor, lost := c.members[1], []*member{c.members[0], c.members[2]}
+				survivor.stop(t)
+				alone := survivor.cfg
+				alone.Peers, alone.AutoInit = []Peer{c.peers[1]}, false
+				_, err := recoverAs(t, alone, nil)
+				require.ErrorIs(t, err, ErrNoRecovery)
+				require.ErrorContains(t, err, "is still running at")
+				for _, m := range lost {
+					m.stop(t)
+				}
+				r, err := recoverAs(t, alone, nil)
+				require.NoError(t, err)
+				require.True(t, r.Alone)
+				survivor.cfg = alone
+				c.start(survivor, nil)
+				c.propose("alone")
+				c.converges(6)
 
-			for _, m := range lost {
-				require.NoError(t, os.RemoveAll(m.cfg.Dir))
-				m.cfg.AutoInit = false
-				c.start(m, nil)
-				self, _ := m.cfg.self()
-				require.Eventually(t, func() bool { return c.leader().AddNonVoter(t.Context(), self) == nil }, time.Minute, 50*time.Millisecond)
-				leader := c.leader()
-				busy, stop := context.WithCancel(t.Context())
-				var wait sync.WaitGroup
-				wait.Go(func() {
-					for busy.Err() == nil {
-						_, _ = leader.Barrier(busy)
+				for _, m := range lost {
+					c.start(m, nil)
+				}
+				for _, m := range lost {
+					select {
+					case err := <-m.done:
+						require.ErrorIs(t, err, ErrGivenUp)
+					case <-time.After(time.Minute):
+						t.Fatal("a Controller that was given up goes on")
 					}
-				})
-				err := leader.Promote(t.Context(), m.cfg.ID)
-				stop()
-				wait.Wait()
-				require.NoError(t, err, "what is committed while it is asked, it need not hold")
-			}
-			c.propose("three again")
-			c.converges(8)
-			survivor.stop(t)
-			c.propose("without the survivor")
-			c.converges(9)
-			for _, m := range lost { // they remember of which era they are
-				m.stop(t)
-			}
-			c.start(survivor, nil)
-			c.start(lost[0], nil)
-			c.propose("and with it")
+					m.cancel()
+					m.cancel = nil
+					require.NoError(t, m.Close())
+				}
+				c.propose("still alone")
+				c.converges(7)
+
+				for _, m := range lost {
+					require.NoError(t, os.RemoveAll(m.cfg.Dir))
+					m.cfg.AutoInit = false
+					c.start(m, nil)
+					self, _ := m.cfg.self()
+					require.Eventually(t, func() bool { return c.leader().AddNonVoter(t.Context(), self) == nil }, time.Minute, 50*time.Millisecond)
+					leader := c.leader()
+					busy, stop := context.WithCancel(t.Context())
+					var wait sync.WaitGroup
+					wait.Go(func() {
+						for busy.Err() == nil {
+							_, _ = leader.Barrier(busy)
+							time.Sleep(time.Millisecond) // lets virtual time advance
+						}
+					})
+					err := leader.Promote(t.Context(), m.cfg.ID)
+					stop()
+					wait.Wait()
+					require.NoError(t, err, "what is committed while it is asked, it need not hold")
+				}
+				c.propose("three again")
+				c.converges(8)
+				survivor.stop(t)
+				c.propose("without the survivor")
+				c.converges(9)
+				for _, m := range lost { // they remember of which era they are
+					m.stop(t)
+				}
+				c.start(survivor, nil)
+				c.start(lost[0], nil)
+				c.propose("and with it")
+			})
 		})
 	}
 }
 
 func TestARecoveryIsRefusedWhereItWouldDoHarm(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	c.propose("a")
-	c.converges(1)
-	m := c.members[0]
-	_, err := Open(m.cfg, &ledger{}, slog.New(slog.DiscardHandler))
-	require.ErrorIs(t, err, ErrInUse, "it runs")
-	for _, m := range c.members {
-		m.stop(t)
-	}
-	with := func(change func(*Config)) error {
-		cfg := m.cfg
-		change(&cfg)
-		_, err := recoverAs(t, cfg, nil)
-		return err
-	}
-	require.ErrorIs(t, with(func(*Config) {}), ErrInPlace)
-	err = with(func(cfg *Config) { cfg.Dir = filepath.Join(t.TempDir(), "new") })
-	require.ErrorIs(t, err, ErrNoRecovery)
-	require.ErrorContains(t, err, "there is no state in")
-	err = with(func(cfg *Config) { cfg.Peers = c.peers[:2] })
-	require.ErrorIs(t, err, ErrNoRecovery, "nobody can say which of two survivors has more")
-	require.ErrorContains(t, err, "all members (n0, n1, n2)")
-	require.ErrorIs(t, with(func(cfg *Config) { cfg.Peers = append([]Peer{{"n9", "127.0.0.1:1"}}, c.peers[:2]...) }), ErrNoRecovery)
-	_, err = Open(Config{ID: "n0", Peers: c.peers[1:], Dir: m.cfg.Dir}, &ledger{}, slog.New(slog.DiscardHandler))
-	require.ErrorIs(t, err, ErrConfig, "without this node")
+	synctest.Test(t, func(t *testing.T) {
+		c := newVirtualCluster(t, 3, nil)
+		c.propose("a")
+		c.converges(1)
+		m := c.members[0]
+		_, err := Open(m.cfg, &ledger{}, slog.New(slog.DiscardHandler))
+		require.ErrorIs(t, err, ErrInUse, "it runs")
+		for _, m := range c.members {
+			m.stop(t)
+		}
+		with := func(change func(*Config)) error {
+			cfg := m.cfg
+			change(&cfg)
+			_, err := recoverAs(t, cfg, nil)
+			return err
+		}
+		require.ErrorIs(t, with(func(*Config) {}), ErrInPlace)
+		err = with(func(cfg *Config) { cfg.Dir = filepath.Join(t.TempDir(), "new") })
+		require.ErrorIs(t, err, ErrNoRecovery)
+		require.ErrorContains(t, err, "no Raft state in")
+		err = with(func(cfg *Config) { cfg.Peers = c.peers[:2] })
+		require.ErrorIs(t, err, ErrNoRecovery, "nobody can say which of two survivors has more")
+		require.ErrorContains(t, err, "all members (n0, n1, n2)")
+		require.ErrorIs(t, with(func(cfg *Config) { cfg.Peers = append([]Peer{{"n9", "127.0.0.1:1"}}, c.peers[:2]...) }), ErrNoRecovery)
+		_, err = Open(Config{ID: "n0", Peers: c.peers[1:], Dir: m.cfg.Dir}, &ledger{}, slog.New(slog.DiscardHandler))
+		require.ErrorIs(t, err, ErrConfig, "without this node")
+	})
 }
 
 // failing is a disk that takes so many writes.
@@ -230,50 +240,52 @@ func (f *failing) putSnapshot(meta, data []byte) error {
 
 // Wherever a recovery is cut off, doing it again completes it, and before that the node does not run on the half of it.
 func TestARecoveryThatWasCutOffIsDoneAgain(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	for i := range 3 {
-		c.propose(fmt.Sprint(i))
-	}
-	c.converges(3)
-	for _, m := range c.members {
-		m.stop(t)
-	}
-	m := c.members[0]
-	original := m.cfg.Dir
-	halves := 0
-	for _, alone := range []bool{true, false} {
-		for writes := 0; ; writes++ {
-			require.Less(t, writes, 10)
-			m.cfg.Dir, m.cfg.Peers = filepath.Join(t.TempDir(), "n0"), []Peer{freePeer(t, "n0")}
-			if !alone {
-				m.cfg.Peers = append(m.cfg.Peers, c.peers[1:]...)
-			}
-			require.NoError(t, os.CopyFS(m.cfg.Dir, os.DirFS(original)))
-			_, err := recoverAs(t, m.cfg, func(b backend) backend { return &failing{b, writes} })
-			if err == nil {
-				break
-			}
-			require.ErrorContains(t, err, errFails.Error())
-			if alone && writes > 0 {
-				halves++
-				n, err := Open(m.cfg, &ledger{}, slog.New(slog.DiscardHandler))
+	synctest.Test(t, func(t *testing.T) {
+		c := newVirtualCluster(t, 3, nil)
+		for i := range 3 {
+			c.propose(fmt.Sprint(i))
+		}
+		c.converges(3)
+		for _, m := range c.members {
+			m.stop(t)
+		}
+		m := c.members[0]
+		original := m.cfg.Dir
+		halves := 0
+		for _, alone := range []bool{true, false} {
+			for writes := 0; ; writes++ {
+				require.Less(t, writes, 10)
+				m.cfg.Dir, m.cfg.Peers = filepath.Join(t.TempDir(), "n0"), []Peer{freePeer(t, "n0")}
+				if !alone {
+					m.cfg.Peers = append(m.cfg.Peers, c.peers[1:]...)
+				}
+				require.NoError(t, os.CopyFS(m.cfg.Dir, os.DirFS(original)))
+				_, err := recoverAs(t, m.cfg, func(b backend) backend { return &failing{b, writes} })
+				if err == nil {
+					break
+				}
+				require.ErrorContains(t, err, errFails.Error())
+				if alone && writes > 0 {
+					halves++
+					n, err := Open(m.cfg, &ledger{}, slog.New(slog.DiscardHandler))
+					require.NoError(t, err)
+					l, err := c.listen(freeAddress(t))
+					require.NoError(t, err)
+					require.ErrorIs(t, n.Run(t.Context(), l), errUnfinished)
+					require.NoError(t, n.Close())
+				}
+				_, err = recoverAs(t, m.cfg, nil)
 				require.NoError(t, err)
-				l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-				require.NoError(t, err)
-				require.ErrorIs(t, n.Run(t.Context(), l), errUnfinished)
-				require.NoError(t, n.Close())
-			}
-			_, err = recoverAs(t, m.cfg, nil)
-			require.NoError(t, err)
-			if alone {
-				c.start(m, nil)
-				c.propose("after")
-				require.Equal(t, []string{"0", "1", "2", "after"}, m.all())
-				m.stop(t)
+				if alone {
+					c.start(m, nil)
+					c.propose("after")
+					require.Equal(t, []string{"0", "1", "2", "after"}, m.all())
+					m.stop(t)
+				}
 			}
 		}
-	}
-	require.Equal(t, 3, halves, "begun, with a snapshot, without the log")
+		require.Equal(t, 3, halves, "begun, with a snapshot, without the log")
+	})
 }
 
 // seen is a log that a test reads.
@@ -296,32 +308,34 @@ func (s *seen) has(text string) bool {
 
 // Case 54: "either works or stops with one sentence saying what to run".
 func TestAMinoritySaysWhatAnOperatorCanDo(t *testing.T) {
-	logs := map[string]*seen{}
-	c := newCluster(t, 3, nil)
-	c.logs = func(m *member) io.Writer {
-		logs[m.cfg.ID] = &seen{}
-		return logs[m.cfg.ID]
-	}
-	says := func() {
-		t.Helper()
-		require.Eventually(t, func() bool {
-			return logs["n1"].has("quorate controllers recover") && logs["n1"].has(fmt.Sprintf("[n0=%s n2=%s]", c.peers[0].Address, c.peers[2].Address))
-		}, time.Minute, 20*time.Millisecond)
-	}
-	c.propose("a")
-	c.converges(1)
-	for _, m := range c.members {
-		m.stop(t)
-		require.NoError(t, os.RemoveAll(m.cfg.Dir))
-	}
-	for _, m := range c.members {
-		c.start(m, nil)
-	}
-	c.propose("a")
-	c.members[0].stop(t)
-	c.members[2].stop(t)
-	says() // since its first start
-	c.members[1].stop(t)
-	c.start(c.members[1], nil)
-	says()
+	synctest.Test(t, func(t *testing.T) {
+		logs := map[string]*seen{}
+		c := newVirtualCluster(t, 3, nil)
+		c.logs = func(m *member) io.Writer {
+			logs[m.cfg.ID] = &seen{}
+			return logs[m.cfg.ID]
+		}
+		says := func() {
+			t.Helper()
+			require.Eventually(t, func() bool {
+				return logs["n1"].has("quorate controllers recover") && logs["n1"].has(fmt.Sprintf("[n0=%s n2=%s]", c.peers[0].Address, c.peers[2].Address))
+			}, time.Minute, 20*time.Millisecond)
+		}
+		c.propose("a")
+		c.converges(1)
+		for _, m := range c.members {
+			m.stop(t)
+			require.NoError(t, os.RemoveAll(m.cfg.Dir))
+		}
+		for _, m := range c.members {
+			c.start(m, nil)
+		}
+		c.propose("a")
+		c.members[0].stop(t)
+		c.members[2].stop(t)
+		says() // since its first start
+		c.members[1].stop(t)
+		c.start(c.members[1], nil)
+		says()
+	})
 }

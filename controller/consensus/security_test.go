@@ -94,7 +94,7 @@ func TestNodesKnowEachOtherByTheirCertificates(t *testing.T) {
 		"no CA":    {CertFile: stranger.CertFile, KeyFile: stranger.KeyFile, CAFile: stranger.KeyFile},
 		"no match": {CertFile: stranger.CertFile, KeyFile: ca.issue(t, "127.0.0.1").KeyFile, CAFile: ca.file},
 	} {
-		_, _, err := s.credentials()
+		_, _, err := s.credentials(nil)
 		require.ErrorIs(t, err, ErrConfig, name)
 	}
 }

@@ -29,7 +29,7 @@ func (n *Node) seek(ctx context.Context, r *raft.Raft) error {
 			continue
 		}
 		said = true
-		n.logger.Warn("no majority of the members answers, and nothing can be decided. If they have moved, or are lost for good, "+
+		n.logger.Warn("no Raft quorum: a majority of Controllers is unreachable. If their addresses changed or they are permanently lost, "+
 			"see quorate controllers recover --help", "missing", missing)
 	}
 }

@@ -38,7 +38,7 @@ func waitRPC[T any](ctx context.Context, answer <-chan raft.RPCResponse) (*T, er
 		}
 		response, ok := r.Response.(*T)
 		if !ok {
-			return nil, status.Errorf(codes.Internal, "unexpected answer %T", r.Response)
+			return nil, status.Errorf(codes.Internal, "unexpected response %T", r.Response)
 		}
 		return response, nil
 	case <-ctx.Done():
@@ -94,7 +94,7 @@ func (t *transport) serveVote(ctx context.Context, b []byte) ([]byte, error) {
 	return encodeVoteReply(r.RPCHeader, r.Term, r.Granted), nil
 }
 
-var errNotVoting = status.Error(codes.FailedPrecondition, "this node has lost its state and does not vote yet")
+var errNotVoting = status.Error(codes.FailedPrecondition, "this node lost its state and cannot vote yet")
 
 func (t *transport) servePreVote(ctx context.Context, b []byte) ([]byte, error) {
 	m, err := decodePreVote(b)
@@ -175,7 +175,7 @@ func (t *transport) serveSnapshot(s grpc.ServerStream) error {
 	}
 	if m.Size < 0 || m.Size > t.cfg.SnapshotBytesMax {
 		t.logger.Error("snapshot refused", "bytes", m.Size, "bytes_max", t.cfg.SnapshotBytesMax)
-		return status.Errorf(codes.OutOfRange, "snapshot of %d bytes, at most %d are taken", m.Size, t.cfg.SnapshotBytesMax)
+		return status.Errorf(codes.OutOfRange, "snapshot of %d bytes exceeds the limit of %d", m.Size, t.cfg.SnapshotBytesMax)
 	}
 	reader, writer := io.Pipe()
 	go func() { writer.CloseWithError(receivePieces(s, writer, m.Size)) }()
@@ -203,7 +203,7 @@ func receivePieces(s grpc.ServerStream, to io.Writer, size int64) error {
 			return err
 		}
 		if _, err := to.Write(data); err != nil {
-			return fmt.Errorf("hand over a piece: %w", err)
+			return fmt.Errorf("write snapshot chunk: %w", err)
 		}
 		offset += int64(len(data))
 	}

@@ -42,7 +42,7 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 		return nil, nil, err
 	}
 	if meta == nil || meta.ID != id {
-		return nil, nil, fmt.Errorf("%w: snapshot %.40q is not there", ErrStorage, id)
+		return nil, nil, fmt.Errorf("%w: snapshot %.40q not found", ErrStorage, id)
 	}
 	return meta, io.NopCloser(bytes.NewReader(data)), nil
 }
@@ -57,7 +57,7 @@ func (s *snapshotStore) read() (*raft.SnapshotMeta, []byte, error) {
 	case err != nil:
 		return nil, nil, err
 	case meta.Size != int64(len(data)) || sum != crc32.Checksum(data, castagnoli):
-		return nil, nil, fmt.Errorf("%w: snapshot %s does not match its description", ErrStorage, meta.ID)
+		return nil, nil, fmt.Errorf("%w: snapshot %s does not match its metadata", ErrStorage, meta.ID)
 	}
 	return meta, data, nil
 }
@@ -86,7 +86,7 @@ func (s *snapshotSink) Write(b []byte) (int, error) {
 // Close keeps the snapshot.
 func (s *snapshotSink) Close() error {
 	if s.done || s.over {
-		return fmt.Errorf("%w: it was cancelled or is too large", ErrSnapshot)
+		return fmt.Errorf("%w: the snapshot was cancelled or is too large", ErrSnapshot)
 	}
 	s.done = true
 	data := s.data.Bytes()

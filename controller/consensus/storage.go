@@ -9,7 +9,6 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -76,15 +75,15 @@ type guarded struct {
 	check    func([]byte) error
 	bytesMax int64
 
-	votes atomic.Uint64             // the lowest term in which this node votes; 0: it does not
-	eras  map[string]*atomic.Uint64 // of eraKey and recoveryKey
-	begun atomic.Pointer[time.Time] // of the write that is under way; nil: none is
-	mu    sync.Mutex
-	err   error
-	fail  chan error
+	votes   atomic.Uint64             // the lowest term in which this node votes; 0: it does not
+	eras    map[string]*atomic.Uint64 // of eraKey and recoveryKey
+	begun   atomic.Pointer[time.Time] // of the write that is under way; nil: none is
+	writing chan struct{}             // serializes writes and guards err; not a mutex, because it is held across disk I/O
+	err     error
+	fail    chan error
 }
 
-func openStorage(cfg Config, check func([]byte) error) (storage, error) {
+func openGuarded(cfg Config, check func([]byte) error) (*guarded, error) {
 	var b backend
 	var err error
 	switch cfg.Backend {
@@ -106,6 +105,7 @@ func openStorage(cfg Config, check func([]byte) error) (storage, error) {
 func guard(b backend, check func([]byte) error, bytesMax int64) (*guarded, error) {
 	g := &guarded{
 		backend: b, check: check, bytesMax: bytesMax, fail: make(chan error, 1), eras: map[string]*atomic.Uint64{eraKey: {}, recoveryKey: {}},
+		writing: make(chan struct{}, 1),
 	}
 	for key, to := range map[string]*atomic.Uint64{votingKey: &g.votes, eraKey: g.eras[eraKey], recoveryKey: g.eras[recoveryKey]} {
 		v, err := b.GetUint64([]byte(key))
@@ -167,8 +167,8 @@ func (g *guarded) setEra(key string, era uint64) error {
 
 // write makes the first failure the last attempt.
 func (g *guarded) write(do func() error) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	g.writing <- struct{}{}
+	defer func() { <-g.writing }()
 	if g.err != nil {
 		return g.err
 	}
@@ -213,7 +213,7 @@ func (g *guarded) SetUint64(key []byte, value uint64) error {
 // lastVoteKey is raft's, of the term in which it voted last.
 const lastVoteKey = "LastVoteTerm"
 
-var errMayNotVote = errors.New("a vote of a node that has not caught up")
+var errMayNotVote = errors.New("a node cannot vote before it has caught up")
 
 // orEnd ends raft's goroutine instead of telling it that a vote or a term was not kept: raft would panic, and with it the
 // process and whatever else it serves. The node is over; Run returns the failure.
@@ -227,7 +227,7 @@ func (g *guarded) orEnd(err error) error {
 // checkDirectory refuses a directory that holds something else than what this package left there.
 func checkDirectory(dir string, ours ...string) error {
 	if dir == "" {
-		return fmt.Errorf("%w: no directory to keep the state in", ErrConfig)
+		return fmt.Errorf("%w: no state directory is configured; set controllerStorePath", ErrConfig)
 	}
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -238,7 +238,7 @@ func checkDirectory(dir string, ours ...string) error {
 	}
 	for _, e := range entries {
 		if !slices.Contains(ours, e.Name()) && !strings.HasSuffix(e.Name(), vfs.TempSuffix) {
-			return fmt.Errorf("%w: %s holds %s, which is not of this storage backend: the state of another product, or of another backend, is not taken over",
+			return fmt.Errorf("%w: %s contains %s, which belongs to another product or storage backend and cannot be imported; use an empty controllerStorePath",
 				ErrConfig, filepath.Clean(dir), e.Name())
 		}
 	}

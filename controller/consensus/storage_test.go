@@ -220,7 +220,7 @@ func TestDamageInTheMiddleOfAJournalIsRefused(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, damaged, 0o600))
 	_, err = openJournalDir(vfs.OS(), dir, "n0", testSnapshotMax)
 	require.ErrorIs(t, err, ErrStorage)
-	require.ErrorContains(t, err, "damaged")
+	require.ErrorContains(t, err, "corrupt")
 	for cut := 1; cut < 20; cut++ { // a torn tail is cut
 		require.NoError(t, os.WriteFile(path, whole[:len(whole)-cut], 0o600))
 		b := openTestBackend(t, BackendFile, dir)

@@ -78,7 +78,7 @@ type transport struct {
 }
 
 func newTransport(cfg Config, n *Node, logger *slog.Logger) (*transport, error) {
-	server, client, err := cfg.Security.credentials()
+	server, client, err := cfg.Security.credentials(cfg.Peers)
 	if err != nil {
 		return nil, err
 	}
@@ -231,12 +231,12 @@ func (t *transport) strangerAt(ctx context.Context, p Peer) (err error) {
 	case err == nil:
 		s, err := decodeStatus(answer)
 		if err == nil && s.ID != p.ID {
-			return fmt.Errorf("%w: node %.40q answers at %s, not %q", ErrConfig, s.ID, p.Address, p.ID)
+			return fmt.Errorf("%w: node %.40q responds at %s, expected %q", ErrConfig, s.ID, p.Address, p.ID)
 		}
 		return err
 	case code == codes.Unimplemented, code == codes.Unavailable && connected.Load():
-		return fmt.Errorf("%w: what answers at %s is not the Raft port of a Controller (1,000 above its port, unless controllerRaftPeers says otherwise), "+
-			"or has another key than this group: %w", ErrConfig, p.Address, err)
+		return fmt.Errorf("%w: the server at %s is not a Controller's Raft port (the Controller port + 1000, unless controllerRaftPeers is set), "+
+			"or uses a different key: %w", ErrConfig, p.Address, err)
 	}
 	return nil
 }
@@ -271,7 +271,7 @@ func (t *transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (ra
 // diskStandsMax is how long a write of a leader may last before it leads no more, at least.
 const diskStandsMax = time.Second
 
-var errDiskStands = errors.New("the disk of this node takes nothing: it leads no more")
+var errDiskStands = errors.New("this node's disk is stalled; giving up leadership")
 
 // AppendEntries implements raft.Transport. A leader whose disk hangs can commit nothing, and raft's heartbeats would keep the
 // others from standing: they are not sent then, and no lease is proved by them.

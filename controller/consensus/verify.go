@@ -93,7 +93,7 @@ func (n *Node) verifyAll(v *verification) {
 // proofAttempts is how often a proof is tried whose answers belonged to earlier messages.
 const proofAttempts = 8
 
-var errUnproved = errors.New("no majority answered in time")
+var errUnproved = errors.New("timeout waiting for a Raft quorum")
 
 func (n *Node) prove() (uint64, error) {
 	r, err := n.running()

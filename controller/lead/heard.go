@@ -28,6 +28,8 @@ type Beat struct {
 
 	Fenced bool // it speaks our extension
 	Report ha.ElectionReport
+
+	Silence time.Duration // after which it may be replaced early as master; 0: it does not support early election
 }
 
 // Alive reports whether it was heard in time.
@@ -74,7 +76,8 @@ func (h *Heard) Forget(registered func(Key) bool) {
 }
 
 // Closed ends the liveness of RocketMQ's brokers that spoke over a connection: theirs do the same. A broker with a lease
-// is alive until that runs out, whatever its connections do; only its id is held no longer (Held).
+// is alive until that runs out, whatever its connections do; only its id is held no longer (Held), and
+// an early election may follow.
 func (h *Heard) Closed(conn uint64) (found bool) {
 	for key, b := range h.beats {
 		if b.Conn != conn {
@@ -82,8 +85,8 @@ func (h *Heard) Closed(conn uint64) (found bool) {
 		}
 		if b.Gone = true; !b.Fenced {
 			b.Timeout = -1
-			found = true
 		}
+		found = found || !b.Fenced || b.Silence > 0
 		h.beats[key] = b
 	}
 	return found

@@ -35,6 +35,7 @@ type tenure struct {
 	since     time.Duration
 	preferred ha.BrokerID // whom an operator wants in it, and since when this leader knows of that
 	wanted    time.Duration
+	early     early
 }
 
 // Begin takes up a leadership at now, once everything committed before it is applied.
@@ -79,6 +80,7 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 	c := &replicas.Elect{At: at, Name: g.Name, Requester: replicas.Controller, Live: h.Live(g, now, false), Reports: reports, Confirmed: h.Confirmed(g)}
 	switch {
 	case g.Ballot.Epoch != 0 && g.Fenced():
+		t.early.observe(g, h, reports)
 		c.Reason = g.Ballot.Reason
 		c.Unclean = unclean && len(reports) > 0 && now-t.since > uncleanAfter
 		if !decides(g, reports, now-max(t.since, t.wanted)) && !c.Unclean {
@@ -87,17 +89,20 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 	case g.Master == 0:
 		return nil // brokers ask for an election themselves
 	case g.Lease.Authority == g.Authority() && g.Lease.Released:
-		c.Reason = "the master gave its lease back"
+		c.Reason = "the master released its lease"
 	case gaveUp(g.Name, h, g.Authority()):
-		c.Reason = "the master gave its epoch up"
+		c.Reason = "the master renounced its epoch"
 	case l.MasterLives(g, h, now):
 		if c.Reason = l.relief(g, h, now); c.Reason == "" {
+			c.Reason = t.early.hint(g, h, now)
+		}
+		if c.Reason == "" {
 			return nil
 		}
 	case g.Fenced():
-		c.Reason = "the master's lease ran out"
+		c.Reason = "the master's lease expired"
 	default:
-		c.Reason = "the master is silent"
+		c.Reason = "master heartbeat timeout"
 		c.Unclean = unclean
 	}
 	t.electing = true
@@ -120,7 +125,7 @@ func (l *Leadership) relief(g *replicas.Group, h *Heard, now time.Duration) stri
 	case now-t.ails >= ailingMax:
 		t.ails = 0
 		last, _ := h.Get(g.Name, g.Master)
-		return fmt.Sprintf("of the master: %s; broker %d has everything", last.Ails, better)
+		return fmt.Sprintf("master is unhealthy: %s; broker %d is caught up", last.Ails, better)
 	}
 	return ""
 }

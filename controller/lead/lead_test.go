@@ -65,7 +65,7 @@ func TestAMasterThatGaveItsEpochUpHasNoLeaseAndNoMastership(t *testing.T) {
 	require.False(t, l.MasterLives(&g, h, time.Millisecond))
 	c := l.Election(&g, h, time.Millisecond, 0, false)
 	require.NotNil(t, c, "nobody has to wait for the end of its lease")
-	require.Equal(t, "the master gave its epoch up", c.Reason)
+	require.Equal(t, "the master renounced its epoch", c.Reason)
 }
 
 // ail has a broker say that its disk is full, with so much on it.

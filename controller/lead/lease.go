@@ -30,7 +30,8 @@ func (l *Leadership) Grant(g *replicas.Group, h *Heard, authority ha.Authority, 
 	switch {
 	case held == authority && g.Lease.Released:
 		return ha.LeaseGrant{}, false // given back for good: the next master may have begun to write
-	case held != authority && held != (ha.Authority{}) && !g.Lease.Released && !gaveUp(g.Name, h, held) && t.gate.OpensIn(now, l.terms) > 0:
+	case held != authority && held != (ha.Authority{}) && !g.Lease.Released && !gaveUp(g.Name, h, held) && held != t.early.fenced &&
+		t.gate.OpensIn(now, l.terms) > 0:
 		t.authority, t.seen = authority, now // it lives, and waits for another's lease to end
 		return ha.LeaseGrant{}, false
 	case held != authority || t.next >= t.ceiling:

@@ -92,7 +92,7 @@ func TestALeaseThatWasGivenBackIsNotRenewed(t *testing.T) {
 	require.False(t, open)
 	c := l.Election(&g, h, granted+1, 0, false)
 	require.NotNil(t, c)
-	require.Equal(t, "the master gave its lease back", c.Reason)
+	require.Equal(t, "the master released its lease", c.Reason)
 }
 
 // Whoever is elected must be there: what a broker said before it fell silent elects nobody.

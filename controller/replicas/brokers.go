@@ -27,7 +27,7 @@ const unfencedRemark = "brokers without write leases are refused here (controlle
 func (c *ApplyBrokerID) apply(s *State) Result {
 	switch {
 	case c.Cluster == "" || c.Name == "" || len(c.Cluster) > nameMax || len(c.Name) > nameMax || c.CheckCode == "" || len(c.CheckCode) > addressMax:
-		return refused(protocol.ControllerInvalidRequest, "cluster, broker name and check code must be given, and not be longer than the bounds")
+		return refused(protocol.ControllerInvalidRequest, "cluster name, broker name and check code are required and must be within their length limits")
 	case unfencedRefused(c.Fenced, c.AllowUnfenced):
 		return refused(protocol.ControllerInvalidRequest, unfencedRemark)
 	}
@@ -44,7 +44,7 @@ func (c *ApplyBrokerID) apply(s *State) Result {
 	case i >= 0 || c.ID < firstID || c.ID > g.NextID:
 		return refused(protocol.ControllerBrokerIDInvalid, fmt.Sprintf("Fail to apply brokerId: %d in broker-set: %s", c.ID, c.Name))
 	case len(g.Brokers) >= brokersMax:
-		return refused(protocol.ControllerBrokerIDInvalid, fmt.Sprintf("broker-set %s has %d brokers already", c.Name, brokersMax))
+		return refused(protocol.ControllerBrokerIDInvalid, fmt.Sprintf("broker-set %s has reached the limit of %d brokers", c.Name, brokersMax))
 	}
 	g.Brokers = append(g.Brokers, c.broker())
 	slices.SortFunc(g.Brokers, func(x, y Broker) int { return int(x.ID - y.ID) })
@@ -66,7 +66,7 @@ func (s *State) applyFirst(c *ApplyBrokerID) Result {
 		return refused(protocol.ControllerBrokerIDInvalid,
 			fmt.Sprintf("Broker-set: %s hasn't been registered in controller, but broker try to apply brokerId: %d", c.Name, c.ID))
 	case old == nil && len(s.groups) >= groupsMax:
-		return refused(protocol.ControllerBrokerIDInvalid, fmt.Sprintf("there are %d broker-sets already", groupsMax))
+		return refused(protocol.ControllerBrokerIDInvalid, fmt.Sprintf("the limit of %d broker-sets is reached", groupsMax))
 	}
 	g := &Group{Cluster: c.Cluster, Name: c.Name, NextID: firstID + 1, Brokers: []Broker{c.broker()}}
 	if old != nil {
@@ -93,12 +93,12 @@ func (c *Register) apply(s *State) Result {
 		return refused(protocol.ControllerBrokerNeedToBeRegistered,
 			fmt.Sprintf("BrokerId: %d hasn't been registered in broker-set: %s", c.ID, c.Name))
 	case c.Address == "" || len(c.Address) > addressMax:
-		return refused(protocol.ControllerInvalidRequest, "the address must be given, and not be longer than its bound")
+		return refused(protocol.ControllerInvalidRequest, "the broker address is required and must be within its length limit")
 	case unfencedRefused(c.Fenced, c.AllowUnfenced):
 		return refused(protocol.ControllerInvalidRequest, unfencedRemark)
 	case !g.Brokers[i].Continues(c.Before, c.Incarnation):
 		return refused(protocol.ControllerBrokerIDInvalid, fmt.Sprintf("brokerId %d of broker-set %s belongs to another store, last at %s, "+
-			"that went on since this one was copied or backed up", c.ID, c.Name, g.Brokers[i].Address))
+			"which has run since this store was copied or backed up", c.ID, c.Name, g.Brokers[i].Address))
 	}
 	b := &g.Brokers[i]
 	if c.Incarnation != 0 {

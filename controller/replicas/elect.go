@@ -20,7 +20,7 @@ func (c *Elect) apply(s *State) Result {
 	}
 	switch {
 	case g.Epoch == math.MaxInt32:
-		return refused(protocol.ControllerElectMasterFailed, "there is no master epoch left")
+		return refused(protocol.ControllerElectMasterFailed, "master epochs are exhausted")
 	case g.Ballot.Epoch != 0 && g.Fenced():
 		if c.Designate && slices.Contains(g.Set, c.Requester) {
 			g.Ballot.Preferred = c.Requester
@@ -37,7 +37,7 @@ func (c *Elect) apply(s *State) Result {
 	if c.Designate {
 		if l := c.live(c.Requester); l == nil || !l.Ready || !slices.Contains(g.Set, c.Requester) {
 			return refused(protocol.ControllerElectMasterFailed,
-				fmt.Sprintf("broker %d is not alive, not ready or not in the sync-state set %v: the master stays", c.Requester, g.Set))
+				fmt.Sprintf("broker %d is not alive, not ready or not in the SyncStateSet %v; the master is unchanged", c.Requester, g.Set))
 		}
 		g.Ballot.Preferred = c.Requester
 	}
@@ -64,10 +64,10 @@ func (c *Elect) live(id ha.BrokerID) *Live {
 // is above any that its brokers know from a group of the same name.
 func (c *Elect) first(g *Group) Result {
 	if c.Requester == Controller {
-		return refused(protocol.ControllerMasterNotAvailable, "the broker-set never had a master, and no broker asks to be it")
+		return refused(protocol.ControllerMasterNotAvailable, "the broker-set has never had a master, and no broker has requested election")
 	}
 	if l := c.live(c.Requester); l != nil && !l.Ready {
-		return refused(protocol.ControllerElectMasterFailed, fmt.Sprintf("broker %d says that it is not to be master", c.Requester))
+		return refused(protocol.ControllerElectMasterFailed, fmt.Sprintf("broker %d reports that it is not eligible to be master", c.Requester))
 	}
 	epoch := g.Epoch
 	for _, l := range c.Live {
@@ -77,7 +77,7 @@ func (c *Elect) first(g *Group) Result {
 		epoch = max(epoch, r.Fence, r.Epoch)
 	}
 	if epoch == math.MaxInt32 {
-		return refused(protocol.ControllerElectMasterFailed, "there is no master epoch left")
+		return refused(protocol.ControllerElectMasterFailed, "master epochs are exhausted")
 	}
 	return c.install(g, c.Requester, epoch+1, Elected)
 }
@@ -170,9 +170,9 @@ func (c *Elect) waiting(g *Group, e ha.Election) Result {
 // WaitingFor says what an election that is under way waits for.
 func WaitingFor(g *Group, e ha.Election) string {
 	if len(e.Unpromotable) > 0 {
-		return fmt.Sprintf("master epoch %d: brokers %v hold the most and are not ready to be master", g.Ballot.Epoch, e.Unpromotable)
+		return fmt.Sprintf("master epoch %d: brokers %v have the longest log but are not ready to be master", g.Ballot.Epoch, e.Unpromotable)
 	}
-	return fmt.Sprintf("master epoch %d: %d of %d reports needed from the sync-state set %v, missing %v",
+	return fmt.Sprintf("master epoch %d: %d of %d reports needed from the SyncStateSet %v, missing %v",
 		g.Ballot.Epoch, e.Heard, e.Need, g.Set, e.Missing)
 }
 
@@ -195,10 +195,10 @@ func (c *Elect) uncleanWinner(g *Group) (winner ha.ElectionReport, ok bool) {
 // master acknowledged after it was last heard is not known, nor which of the winner's bytes are another history's.
 func (c *Elect) unclean(g *Group, winner ha.BrokerID, epoch ha.MasterEpoch, missing []ha.BrokerID, end int64) Result {
 	u := Unclean{At: c.At, Epoch: epoch, Winner: winner, Missing: slices.Clone(missing), Reason: c.Reason, Lost: -1}
-	words := "how much is lost is not known"
+	words := "the amount of data lost is unknown"
 	if c.Confirmed >= 0 {
 		u.Lost = max(0, c.Confirmed-end)
-		words = fmt.Sprintf("%d bytes at least that were confirmed are lost", u.Lost)
+		words = fmt.Sprintf("at least %d confirmed bytes are lost", u.Lost)
 	}
 	g.Unclean = append(g.Unclean, u)
 	if len(g.Unclean) > auditMax {

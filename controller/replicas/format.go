@@ -50,7 +50,7 @@ func (r *reader) authority() ha.Authority { return ha.Authority{BrokerID: r.id()
 func (r *reader) version(of string, newest byte) byte {
 	v := r.Byte()
 	if v < firstVersion || v > newest {
-		r.Fail(fmt.Sprintf("version %d of a %s", v, of))
+		r.Fail(fmt.Sprintf("unsupported version %d of a %s", v, of))
 	}
 	return v
 }

@@ -103,7 +103,7 @@ func DecodeCommand(b []byte) (Command, error) {
 	case kindReleaseLease:
 		c = &ReleaseLease{Name: r.Text(nameMax), Authority: r.authority()}
 	default:
-		r.Fail(fmt.Sprintf("kind %d of a command", kind))
+		r.Fail(fmt.Sprintf("unknown command kind %d", kind))
 	}
 	r.needed("command", v, versionOf(c))
 	if err := r.End(); err != nil {

@@ -14,6 +14,9 @@ import (
 // every interleaving of one small group. Rules that look right and lose an acknowledged record are kept beside ours, and
 // must still be found to lose one. The Controller is one atomic register; a change of the set is proposed by the master,
 // committed at any later time or never, and learned by the master later still. A record is its epoch.
+//
+// The model has no leases: a ballot may begin in any state, and the old master runs on until it is fenced. Every election in
+// it is therefore an early one, after a hint that may be false (ADR 0019).
 
 const (
 	modelBrokers = 3
@@ -46,8 +49,12 @@ type modelRules struct {
 	anyShrink    bool   // a removal need not keep holders
 	during       string // what counts while a change is outstanding: both, union, committed, proposed
 	ackOnReceipt bool
-	powerLoss    bool // a crash drops what was not fsynced
-	evict        bool // an unclean restart leaves the set at once
+	powerLoss    bool  // a crash drops what was not fsynced
+	evict        bool  // an unclean restart leaves the set at once
+	floor        bool  // a member leaves only if two remain
+	ackOnLease   bool  // a WAIT=false send needs no replica
+	unclean      bool  // one report decides a ballot
+	unfenced     uint8 // mask of brokers that report without fencing
 	epochs       uint8
 	log          uint8
 }
@@ -175,7 +182,7 @@ func (s modelState) masterSteps(m int, r modelRules, emit emitter) {
 	}
 	for k := uint8(0); k < s.Len[m]; k++ {
 		durable := r.ackOnReceipt || s.Sync[m] > k
-		if durable && s.Log[m][k] == e && s.Acked[k]&(1<<e) == 0 && s.mayAck(m, k, r) {
+		if durable && s.Log[m][k] == e && s.Acked[k]&(1<<e) == 0 && (r.ackOnLease && e < s.CE || s.mayAck(m, k, r)) {
 			t := s
 			t.Acked[k] |= 1 << e
 			emit(fmt.Sprintf("ACK %d index %d", m, k), t)
@@ -244,12 +251,16 @@ func (s modelState) setSteps(m int, e uint8, r modelRules, emit emitter) {
 		if r.copies != 0 {
 			need = min(r.copies, need)
 		}
-		if holders >= need || r.anyShrink {
+		if r.mayPropose(proposed, holders >= need) {
 			t := s
 			t.Pend[m] = proposed
 			emit(fmt.Sprintf("%d proposes set %03b", m, proposed), t)
 		}
 	}
+}
+
+func (r modelRules) mayPropose(set uint8, held bool) bool {
+	return (held || r.anyShrink) && (!r.floor || size(set) >= 2)
 }
 
 func (s modelState) brokerSteps(j int, r modelRules, emit emitter) {
@@ -335,13 +346,16 @@ func (s modelState) ballot(heard uint8, r modelRules, install func(modelState, i
 	}
 	epoch := ha.MasterEpoch(s.CE + 1)
 	ballot := ha.Ballot{Epoch: epoch, Set: modelSets[s.CS], Quorum: ha.ElectionQuorum(size(s.CS), copies)}
+	if r.unclean {
+		ballot.Quorum = 1
+	}
 	t := s
 	var reports [modelBrokers]ha.ElectionReport
 	for x := range modelBrokers {
 		if heard&(1<<x) == 0 {
 			continue
 		}
-		if r.elect == "fence" {
+		if r.elect == "fence" && r.unfenced&(1<<x) == 0 {
 			t.Known[x], t.Mast[x], t.Pend[x] = s.CE+1, 0, 0
 		}
 		last := uint8(0)
@@ -406,6 +420,10 @@ func TestModelFindsEachUnsafeRule(t *testing.T) {
 		"count, ack on receipt, power loss":                   {copies: 2, elect: "fence", ackOnReceipt: true, powerLoss: true},
 		"all, ack on receipt, power loss":                     {elect: "fence", ackOnReceipt: true, powerLoss: true},
 		"count, ack on receipt, power loss, dirty one leaves": {copies: 2, elect: "fence", ackOnReceipt: true, powerLoss: true, evict: true},
+		"early, one broker does not fence":                    {copies: 2, elect: "fence", floor: true, unfenced: 0b100},
+		"early, one copy is enough":                           {copies: 2, locally: 1, elect: "fence", floor: true},
+		"early, unclean":                                      {copies: 2, elect: "fence", floor: true, unclean: true},
+		"early, WAIT=false on the lease alone":                {copies: 2, elect: "fence", floor: true, ackOnLease: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r.epochs, r.log = 3, modelLog
@@ -430,8 +448,10 @@ func TestModelExhaustsOurRules(t *testing.T) {
 		records = 1
 	}
 	for name, r := range map[string]modelRules{
-		"count": {copies: 2, elect: "fence", powerLoss: true, epochs: epochs, log: records},
-		"all":   {elect: "fence", powerLoss: true, epochs: epochs, log: records},
+		"count":              {copies: 2, elect: "fence", powerLoss: true, epochs: epochs, log: records},
+		"count with a floor": {copies: 2, elect: "fence", powerLoss: true, floor: true, epochs: epochs, log: records},
+		"all with a floor":   {elect: "fence", powerLoss: true, floor: true, epochs: epochs, log: records},
+		"all":                {elect: "fence", powerLoss: true, epochs: epochs, log: records},
 	} {
 		t.Run(name, func(t *testing.T) {
 			const statesMax = 60_000_000

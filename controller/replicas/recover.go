@@ -17,7 +17,7 @@ const (
 )
 
 // ErrExhausted refuses a recovery that has no epochs left to skip. Match with errors.Is.
-var ErrExhausted = errors.New("no master epochs are left")
+var ErrExhausted = errors.New("master epochs are exhausted")
 
 // Recover prepares the state of one Controller for going on without those that it agreed with. They may have elected masters,
 // changed sets and granted leases since, so nothing that the state says of a group's master or set is believed: each group

@@ -283,7 +283,7 @@ func TestUncleanElectionIsExplicitAndAudited(t *testing.T) {
 	res = r.ok(&Elect{Name: testName, Requester: Controller, Reports: reports, Unclean: true, At: 5, Reason: "asked", Confirmed: 120})
 	require.Equal(t, ElectedUnclean, res.Events[0].Kind)
 	require.Empty(t, cmp.Diff([]Unclean{{At: 5, Epoch: 2, Winner: 2, Missing: ids(1, 3), Reason: "asked", Lost: 70}}, res.Group.Unclean))
-	require.Equal(t, "asked; 70 bytes at least that were confirmed are lost", res.Events[0].Detail)
+	require.Equal(t, "asked; at least 70 confirmed bytes are lost", res.Events[0].Detail)
 	for range 2 * auditMax {
 		g := r.group()
 		r.apply(&Elect{Name: testName, Requester: Controller})
@@ -492,7 +492,7 @@ func TestAnIdBelongsToOneStore(t *testing.T) {
 	r.refuses(register(0, 6), protocol.ControllerBrokerIDInvalid)
 	r.ok(register(5, 7))
 	res := r.refuses(register(5, 8), protocol.ControllerBrokerIDInvalid)
-	require.Equal(t, "brokerId 2 of broker-set b belongs to another store, last at 10.0.0.9:10911, that went on since this one was copied or backed up", res.Remark)
+	require.Equal(t, "brokerId 2 of broker-set b belongs to another store, last at 10.0.0.9:10911, which has run since this store was copied or backed up", res.Remark)
 	r.ok(register(5, 7))
 	r.ok(register(7, 7)) // it asks for its id back within one life
 	r.ok(register(0, 0)) // an earlier release knows nothing of it, and leaves it as it is

@@ -2,7 +2,7 @@
 //
 //	func TestOrders(t *testing.T) {
 //		q := quoratetest.Start(t)
-//		producer := newProducer(q.NameServers()) // of any RocketMQ client
+//		producer := newProducer(q.NameServers()) // or q.GRPCEndpoints()[0] for a gRPC client
 //		…
 //	}
 package quoratetest

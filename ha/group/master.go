@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ha"
@@ -17,7 +18,7 @@ var (
 	ErrReplicaTimeout = errors.New("replication: replica timeout") // the flush did, the replicas did not
 	ErrWaitsFull      = errors.New("replication: too many writes wait for acknowledgement")
 
-	ErrSyncStateConflict = errors.New("replication: one sync-state set epoch with two sets") // a Controller that contradicts itself
+	ErrSyncStateConflict = errors.New("replication: two different SyncStateSets have the same epoch") // a Controller that contradicts itself
 )
 
 // MasterConfig says what one mastership promises.
@@ -32,6 +33,9 @@ type MasterConfig struct {
 
 	Lease    bool // the master may write only while Extend holds; else its lease never ends
 	WaitsMax int  // writes that may wait at once; 0: 65536
+
+	// EarlyElection says that a successor may write before this lease expires, so no acknowledgement may rest on the lease alone.
+	EarlyElection bool
 }
 
 const waitsMaxDefault = 64 << 10
@@ -60,6 +64,7 @@ type Master struct {
 
 	set      ha.SyncStateSet // awaited by the policy "all": the committed set, united with the pending one
 	counted  ha.SyncStateSet // whose acks a count may count, in Controller mode
+	retained []ha.BrokerID   // members that are out of sync and stay only because of the set's floor
 	quorum   ha.QuorumPolicy
 	flushed  []ha.ReplicaAck // one per replica, what its fsync covers
 	received []ha.ReplicaAck // one per replica, what it holds
@@ -278,7 +283,9 @@ func (m *Master) Step(now time.Duration, s *SyncState, copies int) (Proposal, bo
 	m.confirmed = max(m.confirmed, m.Frontier(now))
 	s.Observe(now, m.Taken(), m.appended)
 	s.Alone(m.alone)
+	s.floor = m.quorum.SetFloor()
 	p, ok := s.Next(now, m.confirmed, own, copies)
+	m.retained = append(m.retained[:0], s.retained...)
 	return p, ok, m.SetSyncStateSets(s.Counted(), s.Awaited())
 }
 
@@ -287,13 +294,27 @@ func (m *Master) Step(now time.Duration, s *SyncState, copies int) (Proposal, bo
 func (m *Master) SetQuorum(q ha.QuorumPolicy) { m.quorum = q }
 
 // Need decides how many copies the next write needs, or refuses it before anything is appended.
-func (m *Master) Need() (ha.Need, error) { return m.needAt(m.appended) }
+func (m *Master) Need() (ha.Need, error) { return m.needAt(m.appended, m.unavailable()) }
 
-func (m *Master) needAt(putEnd int64) (ha.Need, error) {
+// unavailable counts the members of a committed set that admission does not count.
+func (m *Master) unavailable() (n int) {
+	if m.quorum.Mode != ha.ControllerQuorum {
+		return 0
+	}
+	n = m.set.Size() - 1
+	for _, a := range m.received {
+		if a.BrokerID != m.cfg.Authority.BrokerID && m.set.Has(a.BrokerID) && !slices.Contains(m.retained, a.BrokerID) {
+			n--
+		}
+	}
+	return n
+}
+
+func (m *Master) needAt(putEnd int64, unavailable int) (ha.Need, error) {
 	if !m.cfg.Sync {
 		return ha.Need{Copies: 1, InSync: 1}, nil
 	}
-	view := ha.QuorumView{PutEnd: putEnd, Alive: 1 + len(m.received), SyncStateSet: m.set.Size()}
+	view := ha.QuorumView{PutEnd: putEnd, Alive: 1 + len(m.received), SyncStateSet: m.set.Size(), Unavailable: unavailable}
 	if m.alive > 0 {
 		view.Alive = m.alive
 	}
@@ -303,6 +324,17 @@ func (m *Master) needAt(putEnd int64) (ha.Need, error) {
 	}
 	view.ReplicaEnds = m.scratch
 	return ha.RequiredCopies(m.quorum, view)
+}
+
+// NeedNoWait is Need for a client's send with WAIT=false. Under early election it needs the same replicas as any other send.
+func (m *Master) NeedNoWait() (ha.Need, error) {
+	switch {
+	case !m.cfg.EarlyElection:
+		return ha.Need{}, nil
+	case m.quorum.AllInSyncSet || m.quorum.InSyncReplicas > 1:
+		return m.Need()
+	}
+	return ha.Need{Copies: 1}, nil
 }
 
 // Reach is how many brokers could acknowledge a write of that need now: this one and every connected one that is counted.
@@ -329,7 +361,7 @@ func (m *Master) Frontier(now time.Duration) int64 {
 	if !m.cfg.Sync {
 		return local
 	}
-	need, err := m.Need()
+	need, err := m.needAt(m.appended, 0) // writes admitted before a member failed are still acknowledged
 	if err != nil {
 		return 0
 	}

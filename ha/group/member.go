@@ -9,7 +9,7 @@ import (
 )
 
 // ErrLogAhead refuses a mastership under an epoch that the log has left behind.
-var ErrLogAhead = errors.New("role: the log has bytes of a newer epoch")
+var ErrLogAhead = errors.New("role: the log contains data from a newer epoch")
 
 // Promise is what a broker has bound itself to, durably, before it was answered or acted upon. The zero value is nothing.
 type Promise struct {
@@ -141,7 +141,7 @@ func (m *Member) Turned() View {
 // MayLead fails unless a log with history h can go on under the epoch of v.
 func MayLead(h ha.History, v View) error {
 	if last := h.Last(); last > v.Epoch {
-		return fmt.Errorf("%w: %d, the Controller named epoch %d", ErrLogAhead, last, v.Epoch)
+		return fmt.Errorf("%w: %d, the Controller assigned epoch %d", ErrLogAhead, last, v.Epoch)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ha"
@@ -32,6 +33,9 @@ func (m *Master) Ends() (appended, written, durable int64) { return m.appended, 
 
 // Judged is the set acknowledgements are judged against, by the policy "all" or by a count.
 func (m *Master) Judged(all bool) ha.SyncStateSet { return m.judged(all) }
+
+// Retained lists the members that are out of sync and stay only because of the set's floor.
+func (m *Master) Retained() []ha.BrokerID { return slices.Clone(m.retained) }
 
 // Quorum is the policy for the next write.
 func (m *Master) Quorum() ha.QuorumPolicy { return m.quorum }

@@ -22,11 +22,11 @@ func Reconcile(mine ha.History, end int64, master ha.History, masterEnd, begin i
 	}
 	switch {
 	case end < begin: // the epochs that both had may be gone with the bytes
-		return end, fmt.Errorf("%w: it ends at %d, the master begins at %d", ErrBelow, end, begin)
+		return end, fmt.Errorf("%w: the replica's log ends at %d, the master's starts at %d", ErrBelow, end, begin)
 	case !ok:
-		return end, fmt.Errorf("%w: mine ends with epoch %d, the master's with %d", ErrDiverged, mine.Last(), master.Last())
+		return end, fmt.Errorf("%w: the replica's last epoch is %d, the master's is %d", ErrDiverged, mine.Last(), master.Last())
 	case point < begin:
-		return end, fmt.Errorf("%w: they agree up to %d, the master begins at %d", ErrBelow, point, begin)
+		return end, fmt.Errorf("%w: the logs match up to %d, the master's starts at %d", ErrBelow, point, begin)
 	}
 	return point, nil
 }

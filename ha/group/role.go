@@ -9,9 +9,9 @@ import (
 
 // Errors of what a Controller tells. State is untouched by each. Match with errors.Is.
 var (
-	ErrBadView      = errors.New("role: what the Controller tells is not whole")
-	ErrTwoMasters   = errors.New("role: one master epoch with two masters")
-	ErrSetBackwards = errors.New("role: the sync-state set's epoch fell")
+	ErrBadView      = errors.New("role: incomplete assignment from the Controller")
+	ErrTwoMasters   = errors.New("role: two masters have the same epoch")
+	ErrSetBackwards = errors.New("role: the SyncStateSet epoch decreased")
 )
 
 // View is what a Controller says about the group: who is master under which epoch, and the committed sync-state set.
@@ -91,7 +91,7 @@ func (r *Role) Learn(v View) (Change, error) {
 // adopt takes a newer epoch.
 func (r *Role) adopt(v View) (Change, error) {
 	if v.Master != NoMaster && !v.Set.Has(v.Master) {
-		return Unchanged, fmt.Errorf("%w: the sync-state set %v is without its master %d", ErrBadView, v.Set.IDs(), v.Master)
+		return Unchanged, fmt.Errorf("%w: the SyncStateSet %v does not contain its master %d", ErrBadView, v.Set.IDs(), v.Master)
 	}
 	r.view, r.promised = v, max(r.promised, v.Epoch)
 	switch v.Master {
@@ -119,7 +119,7 @@ func (r *Role) again(v View) (Change, error) {
 		return Unchanged, fmt.Errorf("%w: %d after %d", ErrSetBackwards, v.SetEpoch, r.view.SetEpoch)
 	case v.SetEpoch > r.view.SetEpoch:
 		if v.Master != NoMaster && !v.Set.Has(v.Master) {
-			return Unchanged, fmt.Errorf("%w: the sync-state set %v is without its master %d", ErrBadView, v.Set.IDs(), v.Master)
+			return Unchanged, fmt.Errorf("%w: the SyncStateSet %v does not contain its master %d", ErrBadView, v.Set.IDs(), v.Master)
 		}
 		moved := r.moved(v)
 		r.view.Set, r.view.SetEpoch, r.view.MasterAddr = v.Set, v.SetEpoch, v.MasterAddr

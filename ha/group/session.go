@@ -47,12 +47,12 @@ func (t Timing) silence(promised time.Duration) time.Duration {
 // Reasons why a session ends. Match with errors.Is.
 var (
 	ErrAhead      = errors.New("replica is ahead of the master's log")
-	ErrBelow      = errors.New("replica asks for bytes the master no longer has")
+	ErrBelow      = errors.New("replica requests an offset that the master no longer retains")
 	ErrUnsent     = errors.New("replica acknowledges bytes it was never sent")
-	ErrBackwards  = errors.New("replica acknowledges less than before")
+	ErrBackwards  = errors.New("replica's acknowledged offset decreased")
 	ErrFlushAhead = errors.New("replica claims to have flushed more than it received")
-	ErrSilent     = errors.New("peer is silent")
-	ErrMismatch   = errors.New("pushed bytes do not begin at the end of the log")
+	ErrSilent     = errors.New("peer heartbeat timeout")
+	ErrMismatch   = errors.New("replicated data does not start at the end of the log")
 )
 
 // LogBounds are the master's log at the start of a session, in physical offsets, ends exclusive.
@@ -119,9 +119,9 @@ func (s *Session) Start(now time.Duration, end int64, fromLastFile bool, log Log
 	case end == 0:
 		s.next = log.Min
 	case end > log.End:
-		return fmt.Errorf("%w: it ends at %d, the master at %d", ErrAhead, end, log.End)
+		return fmt.Errorf("%w: the replica's log ends at %d, the master's at %d", ErrAhead, end, log.End)
 	case end < log.Min:
-		return fmt.Errorf("%w: it ends at %d, the master begins at %d", ErrBelow, end, log.Min)
+		return fmt.Errorf("%w: the replica's log ends at %d, the master's starts at %d", ErrBelow, end, log.Min)
 	default:
 		s.next = end
 	}
@@ -243,7 +243,7 @@ func (s *Session) Expired(now time.Duration) (in time.Duration, err error) {
 func expired(now, lastRead, silence time.Duration) (in time.Duration, err error) {
 	due, in := elapsed(now, lastRead, silence)
 	if due {
-		return 0, fmt.Errorf("%w: nothing heard for %v", ErrSilent, now-lastRead)
+		return 0, fmt.Errorf("%w: nothing received for %v", ErrSilent, now-lastRead)
 	}
 	return in, nil
 }

@@ -20,6 +20,8 @@ type SyncState struct {
 	epoch     ha.SyncStateSetEpoch
 	proposed  []ha.SyncStateSet // since committed, each may be in force without our knowing
 	leaving   []ha.BrokerID     // counted no more, before it is proposed that they go
+	retained  []ha.BrokerID     // would leave, but fewer than floor members would remain
+	floor     int               // ha.QuorumPolicy.SetFloor
 	entering  []ha.BrokerID     // waited for where all are, before it is proposed that they come
 	alone     int64             // the end of what "all" acknowledged in memory alone, when that was one
 	hosts     bool              // whoever enters has to be introduced first
@@ -248,10 +250,7 @@ func (s *SyncState) Next(now time.Duration, confirmed, own int64, copies int) (P
 			more = append(more, r.id)
 		}
 	}
-	if !s.refused || len(s.leaving) == 0 { // whoever has to go does not stay for want of another
-		ids = append(ids, more...)
-	}
-	set, err := ha.NewSyncStateSet(ids...)
+	set, err := ha.NewSyncStateSet(s.members(ids, more)...)
 	if err != nil || set.Equal(s.committed) && !s.unknown {
 		return Proposal{}, false
 	}
@@ -265,6 +264,24 @@ func (s *SyncState) Next(now time.Duration, confirmed, own int64, copies int) (P
 	s.proposed, s.waiting = append(s.proposed, set), true
 	return Proposal{Set: set, Epoch: s.epoch, Holders: holders}, true
 }
+
+// members chooses the next set from the members that are in sync and the brokers that are ready to join. If they are fewer than
+// the floor, nobody leaves: any of the absent members may be the only replica with an acknowledged record.
+func (s *SyncState) members(inSync, joining []ha.BrokerID) []ha.BrokerID {
+	s.retained = s.retained[:0]
+	switch {
+	case len(s.leaving) == 0:
+	case len(inSync)+len(joining) < s.floor:
+		s.retained, s.leaving = append(s.retained, s.leaving...), s.leaving[:0]
+		return s.committed.IDs()
+	case s.refused && len(inSync) >= s.floor: // the refusal may concern a joining broker, and must not delay a removal
+		return inSync
+	}
+	return append(inSync, joining...)
+}
+
+// Short reports whether fewer members than the floor were in sync at the last step.
+func (s *SyncState) Short() bool { return len(s.retained) > 0 || s.committed.Size() < s.floor }
 
 // nearly is how long ago a broker has had everything, at most, for sends to wait until it has again. Seen from one look to another a
 // replica seems up to twice as far behind as it is.

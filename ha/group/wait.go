@@ -16,6 +16,10 @@ type Wait struct {
 	Need     ha.Need   // copies asked for at admission; the zero value and 1 ask for no replica
 	Deadline time.Time // for the flush: answered with ErrFlushTimeout then
 	Replicas time.Time // for the replicas: answered with ErrReplicaTimeout then; zero: Deadline
+
+	// A wait can stand for several appends. Both fields are for statistics only.
+	Earlier  int64 // appends before the one at End
+	FirstEnd int64 // end of the first one; 0: End
 }
 
 // Earliest is when w may first be overdue.
@@ -127,6 +131,9 @@ func (m *Master) decide(now time.Duration, w *Wait) (Outcome, bool) {
 	if err := m.Valid(now, w.Pass); err != nil {
 		return Outcome{Err: err, Proved: m.Proved(w.End)}, true
 	}
+	if m.cfg.EarlyElection && w.Need.Copies > 0 && !w.Need.All { // a count raised since admission may be committed by now
+		w.Need.Copies = max(w.Need.Copies, m.quorum.InSyncReplicas)
+	}
 	if !w.Flush && (!m.cfg.Durable || m.copies(w) <= 1) { // "all" may be more by now than at admission
 		a, verdict := ha.AcceptInMemory(ha.AcceptMode{Received: m.copies(w)}, m.holding(w.End, w.Need.All))
 		if verdict == ha.Wait {
@@ -218,7 +225,7 @@ func (m *Master) relax() {
 	if m.waits == 0 || !m.quorum.AutoInSync || m.quorum.Mode != ha.ActingQuorum {
 		return
 	}
-	need, err := m.needAt(0)
+	need, err := m.needAt(0, 0)
 	if err != nil {
 		return
 	}

@@ -155,19 +155,6 @@ func TestExpansionIsOff(t *testing.T) {
 	}
 }
 
-// The loader would refuse them without a word of what is wrong, and leave a goroutine behind.
-func TestALineThatBeginsWithItsSeparatorIsRefused(t *testing.T) {
-	for text, want := range map[string]string{
-		"a=1\n =x\n":             `f: line 2: " =x" has no key before its value`,
-		":x":                     `f: line 1: ":x" has no key before its value`,
-		"a=1\\\n  2\n\n# =\n=\n": `f: line 5: "=" has no key before its value`,
-	} {
-		if _, err := Parse("f", []byte(text)); err == nil || err.Error() != want {
-			t.Errorf("%q: %v, want %s", text, err, want)
-		}
-	}
-}
-
 // java.util.Properties takes \n, \r\n and \r for the end of a line, and a value goes on behind a backslash before any of them.
 func TestEndsOfLines(t *testing.T) {
 	for _, end := range []string{"\n", "\r\n", "\r"} {

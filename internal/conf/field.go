@@ -176,12 +176,7 @@ func (f Field) setWord(text string, refuse func(string) error) error {
 }
 
 func (f Field) setNumber(text, kind string, size int64, refuse func(string) error) error {
-	low, high := f.min, f.max
-	// What the type can hold bounds the value as well.
-	if bits := f.value.Type().Bits(); bits < 64 {
-		low, high = max(low, -1<<(bits-1)), min(high, 1<<(bits-1)-1)
-	}
-	low, high = max(low, math.MinInt64/size), min(high, math.MaxInt64/size)
+	low, high := f.Range()
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
 		return refuse(fmt.Sprintf("is not %s between %d and %d", kind, low, high))
@@ -233,7 +228,7 @@ func (f Field) Takes() string {
 	case f.value.Kind() == reflect.String:
 		return "text"
 	case f.value.Kind() == reflect.Slice:
-		return "words, ';' between them"
+		return "a list separated by ';'"
 	}
 	kind := "a number"
 	if f.unit.size != 0 {

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"path"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/vfs"
@@ -34,12 +34,23 @@ type Live[R any] struct {
 	turn           chan struct{} // updates take turns
 	file           string        // "": a change lasts until the next start
 	allowed, fixed map[string]bool
+	blackList      []string
+}
+
+// CheckBlackList refuses an update that names a key of configBlackList. Its error is a *ChangeError.
+func CheckBlackList(values Values, blackList []string) error {
+	for key := range strings.FieldsFuncSeq(strings.Join(blackList, " "), func(r rune) bool { return r == ',' || r == ' ' }) {
+		if _, listed := values[key]; listed {
+			return &ChangeError{Text: key + " is listed in configBlackList; change it in the configuration file and restart", Fixed: true}
+		}
+	}
+	return nil
 }
 
 // NewLive begins with start. whole is a pointer to the configuration that R is part of and stays as it is, unused are keys
-// that are known and have no effect, file is where changes are kept.
-func NewLive[R any](start R, whole any, unused map[string]string, file string) *Live[R] {
-	l := &Live[R]{whole: whole, turn: make(chan struct{}, 1), file: file, allowed: keysOf(new(R)), fixed: keysOf(whole)}
+// that are known and have no effect, file is where changes are kept, blackList is the value of configBlackList.
+func NewLive[R any](start R, whole any, unused map[string]string, file string, blackList []string) *Live[R] {
+	l := &Live[R]{whole: whole, turn: make(chan struct{}, 1), file: file, allowed: keysOf(new(R)), fixed: keysOf(whole), blackList: blackList}
 	for key := range unused {
 		l.fixed[key] = true
 	}
@@ -108,21 +119,20 @@ func (l *Live[R]) judge(values Values) error {
 			return &ChangeError{Text: Unknown(key, maps.Keys(l.allowed), maps.Keys(l.fixed))}
 		}
 	}
-	return nil
+	return CheckBlackList(values, l.blackList)
 }
 
 // keep edits the file, durably.
 func keep(fsys vfs.FS, file string, values Values) error {
+	if fsys == vfs.OS() {
+		return Save(file, values.Texts())
+	}
 	old, err := vfs.ReadFile(fsys, file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read %s: %w", file, err)
 	}
-	changed := map[string]string{}
-	for key, v := range values {
-		changed[key] = v.Text
-	}
-	if err := vfs.MakeDir(fsys, path.Dir(file)); err != nil {
+	if err := vfs.MakeDir(fsys, vfs.Parent(file)); err != nil {
 		return fmt.Errorf("replace %s: %w", file, err)
 	}
-	return vfs.Replace(fsys, file, Edit(old, changed))
+	return vfs.Replace(fsys, file, Edit(old, values.Texts()))
 }

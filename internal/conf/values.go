@@ -14,56 +14,83 @@
 package conf
 
 import (
-	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"os"
-	"regexp"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
-	"github.com/magiconair/properties"
+	"github.com/quorate/quorate/internal/textfile"
 )
 
 // fileBytesMax bounds a configuration file.
 const fileBytesMax = 1 << 20
 
 // Value is the text of one setting and the place it came from, as messages name it.
-type Value struct{ Text, Origin string }
+type Value struct {
+	Text, Origin string
+	Source       *Source // nil unless the value was parsed from a file
+}
+
+// Source is what other readers make of the line that a value came from.
+type Source struct {
+	Line int
+	// Java is the value as java.util.Properties returns it: decoded as ISO-8859-1 and not trimmed.
+	Java string
+	// Legacy is the value as Quorate 0.1 read it, with U+FFFD for each invalid byte and each escaped surrogate.
+	Legacy string
+	// UTF8 reports that the bytes of the value are valid UTF-8.
+	UTF8 bool
+	// Hidden is the encoding that keeps Java from recognizing the key; textfile.Plain if Java sees it.
+	Hidden textfile.Encoding
+}
 
 // Values are settings by key.
 type Values map[string]Value
 
-// ends are the ends of lines that are not \n alone.
-var ends = regexp.MustCompile(`\r\n?`)
-
-// Parse reads `key=value` text in the form of java.util.Properties: `#` and `!` comments, `=`, `:` or blank as
-// separator, a backslash continues a line, `\uXXXX` escapes; UTF-8. A key given twice keeps its last value, as in Java.
-// Expansion of ${…} is off: Java has none. Blanks around values are cut, which Java does not do, and which made
-// `true ` mean false.
+// Parse reads text in the grammar of java.util.Properties: `#` and `!` comments, `=`, `:` or a blank as separator, continued
+// lines and `\uXXXX` escapes. The last value of a key counts, and ${…} is not expanded. Unlike Java, it trims values and
+// decodes UTF-8 and UTF-16; a value that is not valid UTF-8 is read as ISO-8859-1.
 func Parse(name string, text []byte) (Values, error) {
 	if len(text) > fileBytesMax {
 		return nil, fmt.Errorf("%s: longer than %d bytes", name, fileBytesMax)
 	}
-	text = ends.ReplaceAll(bytes.TrimPrefix(text, []byte("\ufeff")), []byte("\n")) // the loader ends a continued line at \r
-	if line, n := keyless(text); n > 0 {
-		return nil, fmt.Errorf("%s: line %d: %.40q has no key before its value", name, n, line)
-	}
-	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
-	p, err := loader.LoadBytes(text)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
-	}
-	v := make(Values, p.Len())
-	for _, key := range p.Keys() {
-		value, _ := p.Get(key)
-		v.Set(key, value, name)
+	text, encoding := textfile.Decode(text)
+	v := Values{}
+	for e := range entries(text) {
+		key, _, _, keyErr := readings(e.key)
+		value, java, legacy, err := readings(e.value)
+		if err = cmp.Or(keyErr, err); err != nil {
+			return nil, fmt.Errorf("%s: line %d: %w", name, e.line, err)
+		}
+		source := &Source{Line: e.line, Java: java, Legacy: strings.TrimSpace(legacy), UTF8: utf8.ValidString(e.value)}
+		if encoding == textfile.UTF16 || e.line == 1 {
+			source.Hidden = encoding
+		}
+		v[key] = Value{Text: strings.TrimSpace(value), Origin: name, Source: source}
 	}
 	return v, nil
 }
 
-// ReadFile is Parse of a file; messages name it as it was given.
+// decorative reports a key without letters or digits, such as that of a line of "=" or "-".
+func decorative(key string) bool {
+	return !strings.ContainsFunc(key, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) })
+}
+
+// Texts returns the values without their origins.
+func (v Values) Texts() map[string]string {
+	texts := make(map[string]string, len(v))
+	for key, value := range v {
+		texts[key] = value.Text
+	}
+	return texts
+}
+
+// ReadFile is Parse of a file, without its decorative lines; messages name it as it was given.
 func ReadFile(path string) (Values, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -73,7 +100,9 @@ func ReadFile(path string) (Values, error) {
 	if err := errors.Join(err, f.Close()); err != nil {
 		return nil, fmt.Errorf("read configuration %s: %w", path, err)
 	}
-	return Parse(path, text)
+	v, err := Parse(path, text)
+	maps.DeleteFunc(v, func(key string, _ Value) bool { return decorative(key) })
+	return v, err
 }
 
 // Set stores one setting over an earlier one.

@@ -6,8 +6,9 @@ package descriptors
 import (
 	"errors"
 	"fmt"
-	"math"
 	"syscall"
+
+	"github.com/quorate/quorate/internal/oserr"
 )
 
 // How the limit of open files (RLIMIT_NOFILE) is shared out.
@@ -28,20 +29,10 @@ const (
 )
 
 // ErrLimit is a limit of open files that is too low to work with. Match with errors.Is.
-var ErrLimit = errors.New("the limit of open files is too low")
+var ErrLimit = errors.New("the open file limit is too low")
 
 // Remedy says what to do about a limit that is too low.
-const Remedy = "raise the limit of open files: ulimit -n, or LimitNOFILE of the systemd unit"
-
-// Limit is how many descriptors the process may have. Go's runtime has raised the soft limit to the hard one by the time
-// anything can call this.
-func Limit() (int, error) {
-	var l syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
-		return 0, fmt.Errorf("read the limit of open files: %w", err)
-	}
-	return int(min(l.Cur, math.MaxInt32)), nil
-}
+const Remedy = "raise the open file limit: ulimit -n, or LimitNOFILE of the systemd unit"
 
 // Shares is who may have how many.
 type Shares struct {
@@ -71,5 +62,5 @@ func (s Shares) OpenFiles() int { return s.Store - s.Store/7 }
 // descriptor says so, never one that uses it: nothing was written, nothing was torn, no error of a disk was swallowed.
 // Trying again later is safe.
 func Exhausted(err error) bool {
-	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+	return oserr.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }

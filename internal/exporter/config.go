@@ -4,12 +4,13 @@ package exporter
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/quorate/quorate/internal/oserr"
 )
 
 // Values of metricsExporterType (RocketMQ MetricsExporterType).
@@ -29,7 +30,12 @@ type Config struct {
 	SeriesMax int `conf:"metricsOtelCardinalityLimit" bounds:"1..1000000"`
 	// Optional goes on without the port when another process has it: nobody asked for it by name.
 	Optional bool
+	// Movable tries the following ports when Port is in use, as when a broker and a Controller share a host.
+	Movable bool
 }
+
+// fallbackPorts is how many ports after Port a Movable exporter tries.
+const fallbackPorts = 9
 
 // DefaultConfig has RocketMQ's defaults, but that metrics are shown: on the loopback only, unless told otherwise.
 func DefaultConfig() Config {
@@ -52,18 +58,26 @@ func (c Config) Addr() string {
 // port any more. The listener is nil where nothing is to be served.
 func (c *Config) Listen(ctx context.Context, note func(string)) (net.Listener, error) {
 	if c.Type != Prom && c.Type != Disable {
-		note("metricsExporterType=" + c.Type + " is not built: nothing is exported (PROM is served over HTTP)")
+		note("metricsExporterType=" + c.Type + " is not supported, so metrics and health checks are disabled; use PROM")
 	}
 	if !c.On() {
 		return nil, nil
 	}
 	var lc net.ListenConfig
 	l, err := lc.Listen(ctx, "tcp", c.Addr())
+	first := c.Port
+	for c.Movable && c.Port < first+fallbackPorts && oserr.Is(err, syscall.EADDRINUSE) {
+		c.Port++
+		l, err = lc.Listen(ctx, "tcp", c.Addr())
+	}
 	switch {
 	case err == nil:
+		if c.Port != first {
+			note(fmt.Sprintf("port %d is in use, so metrics and health checks are on port %d; set metricsPromExporterPort for a fixed port", first, c.Port))
+		}
 		return l, nil
-	case c.Optional && errors.Is(err, syscall.EADDRINUSE):
-		note(fmt.Sprintf("no metrics are served: another process has port %d (metricsPromExporterPort takes another one, 0 is off)", c.Port))
+	case c.Optional && oserr.Is(err, syscall.EADDRINUSE):
+		note(fmt.Sprintf("port %d is in use, so metrics and health checks are disabled; set metricsPromExporterPort to a free port", first))
 		c.Port = 0
 		return nil, nil
 	}
@@ -79,7 +93,7 @@ func (c Config) labels() (map[string]string, error) {
 		}
 		key, value, ok := strings.Cut(pair, ":")
 		if key = strings.TrimSpace(key); !ok || !labelName(key) {
-			return nil, fmt.Errorf("metricsLabel: %q is not key:value, the key of letters, digits and _", pair)
+			return nil, fmt.Errorf("metricsLabel: %q is not key:value with a key made of letters, digits and _", pair)
 		}
 		labels[key] = strings.TrimSpace(value)
 	}

@@ -20,7 +20,7 @@ func Early(ctx context.Context, l *net.TCPListener, state func() error, logger *
 	go func() {
 		defer close(ended)
 		if err := s.Serve(serving, borrowed{l}); err != nil {
-			logger.Warn("nothing tells how far the start is", "error", err)
+			logger.Warn("startup health endpoint failed", "error", err)
 		}
 	}()
 	return func() {

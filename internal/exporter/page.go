@@ -79,9 +79,10 @@ func (p *Page) Histogram(name, help string, upTo map[float64]uint64, count uint6
 
 func (p *Page) send(name string) func(prometheus.Metric, error) {
 	return func(m prometheus.Metric, err error) {
-		if err == nil { // an error is a mistake of whoever calls, which a test scrapes
-			p.series[name]++
-			p.out <- m
+		if err != nil {
+			m = prometheus.NewInvalidMetric(prometheus.NewInvalidDesc(err), err) // the scrape logs it
 		}
+		p.series[name]++
+		p.out <- m
 	}
 }

@@ -5,16 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"net/http"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/quorate/quorate/internal/httplimit"
 )
 
 // Limits of the port, which anybody may speak to.
@@ -32,6 +32,9 @@ const (
 type Server struct {
 	handler http.Handler
 	logger  *slog.Logger
+
+	registry *prometheus.Registry
+	constant prometheus.Labels
 }
 
 // Check is what is asked at a path: 200 with Well, or 503 with why not.
@@ -54,15 +57,19 @@ func New(cfg Config, x Exports, logger *slog.Logger) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	maps.Copy(labels, x.Labels)
-	registry := prometheus.NewRegistry()
-	for _, c := range append(x.Of(labels), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})) {
+	constant := prometheus.Labels{}
+	for name, value := range x.Labels {
+		constant[name] = strings.ToValidUTF8(value, "_")
+	}
+	registry, process := prometheus.NewRegistry(), prometheus.NewRegistry()
+	process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	for _, c := range x.Of(constant) {
 		if err := registry.Register(c); err != nil {
 			return nil, fmt.Errorf("register metrics: %w", err)
 		}
 	}
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{
+	mux.Handle("GET /metrics", promhttp.HandlerFor(prometheus.Gatherers{withLabels(registry, labels), process}, promhttp.HandlerOpts{
 		MaxRequestsInFlight: scrapesAtOnce, Timeout: writeTimeout, ErrorHandling: promhttp.ContinueOnError,
 		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelWarn),
 	}))
@@ -70,10 +77,15 @@ func New(cfg Config, x Exports, logger *slog.Logger) (*Server, error) {
 	for _, c := range x.Checks {
 		mux.Handle("GET "+c.Path, health(c.Ask, c.Well))
 	}
-	return &Server{handler: mux, logger: logger}, nil
+	return &Server{handler: mux, logger: logger, registry: registry, constant: constant}, nil
 }
 
-func alive() http.Handler { return health(func() error { return nil }, "the process runs") }
+// Add registers a further collector.
+func (s *Server) Add(of func(labels prometheus.Labels) prometheus.Collector) error {
+	return s.registry.Register(of(s.constant))
+}
+
+func alive() http.Handler { return health(func() error { return nil }, "process is running") }
 
 // health answers 200, or 503 with the reason, in one line.
 func health(check func() error, well string) http.Handler {
@@ -95,6 +107,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		Handler: s.handler, ReadHeaderTimeout: readTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
 		MaxHeaderBytes: headerBytesMax, ErrorLog: slog.NewLogLogger(s.logger.Handler(), slog.LevelDebug),
 	}
+	httplimit.Apply(h, connectionsMax)
 	stopped := make(chan struct{})
 	unwatch := context.AfterFunc(ctx, func() {
 		defer close(stopped)
@@ -104,7 +117,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 			_ = h.Close() // a scrape that does not end is cut
 		}
 	})
-	err := h.Serve(&limited{Listener: l, slots: make(chan struct{}, connectionsMax)})
+	err := h.Serve(l)
 	if unwatch() {
 		close(stopped)
 	}
@@ -113,36 +126,4 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		return nil //nolint:nilerr // asked to stop
 	}
 	return fmt.Errorf("serve metrics: %w", err)
-}
-
-// limited accepts no more connections at once than it has slots; others are closed.
-type limited struct {
-	net.Listener
-	slots chan struct{}
-}
-
-func (l *limited) Accept() (net.Conn, error) {
-	for {
-		c, err := l.Listener.Accept()
-		if err != nil {
-			return nil, err
-		}
-		select {
-		case l.slots <- struct{}{}:
-			return &slotted{Conn: c, free: func() { <-l.slots }}, nil
-		default:
-			_ = c.Close() // nothing was said on it
-		}
-	}
-}
-
-type slotted struct {
-	net.Conn
-	free   func()
-	closed sync.Once
-}
-
-func (s *slotted) Close() error {
-	s.closed.Do(s.free)
-	return s.Conn.Close()
 }

@@ -12,7 +12,7 @@ var textUnmarshalerType = reflect.TypeFor[encoding.TextUnmarshaler]()
 // value reads one value into v.
 func (d *decoder) value(v reflect.Value, depth int) error {
 	if depth > DepthMax {
-		return d.errorf("deeper than %d", DepthMax)
+		return d.errorf("nested deeper than %d", DepthMax)
 	}
 	c := d.peek()
 	if v.Type() == rawType {
@@ -63,7 +63,7 @@ func (d *decoder) object(v reflect.Value, depth int) error {
 	case reflect.Map:
 		return d.mapValue(v, depth)
 	default:
-		return d.errorf("an object where a %s is wanted", v.Type())
+		return d.errorf("an object where a %s is expected", v.Type())
 	}
 }
 
@@ -165,7 +165,7 @@ func (d *decoder) array(v reflect.Value, depth int) error {
 		return d.pairs(v, depth)
 	}
 	if v.Kind() != reflect.Slice || v.Type().Elem().Kind() == reflect.Uint8 {
-		return d.errorf("an array where a %s is wanted", v.Type())
+		return d.errorf("an array where a %s is expected", v.Type())
 	}
 	d.at++
 	out := reflect.MakeSlice(v.Type(), 0, 0)
@@ -271,6 +271,15 @@ func (d *decoder) text(v reflect.Value, s string) error {
 		}
 		return nil
 	}
+	if d.loose && v.Kind() == reflect.Bool {
+		s = looseBoolean(s)
+	} else if d.loose && v.CanInt() {
+		s = looseInteger(s)
+	}
+	return d.convert(v, s)
+}
+
+func (d *decoder) convert(v reflect.Value, s string) error {
 	switch v.Kind() {
 	case reflect.String:
 		if err := d.use(len(s)); err != nil {
@@ -314,7 +323,7 @@ func (d *decoder) text(v reflect.Value, s string) error {
 	if len(s) > 64 {
 		s = s[:64] + "…"
 	}
-	return d.errorf("%q is not a %s", s, v.Type())
+	return d.errorf("%q is not a valid %s", s, v.Type())
 }
 
 // any reads a value of unknown shape: map[string]any (an object key becomes its text), []any, string, bool, int64 where it

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"math"
 	"reflect"
@@ -20,6 +21,19 @@ type encoder struct {
 	out       []byte
 	quoteInts bool // integer keys
 	indent    bool
+	bytesMax  int // 0: unlimited
+}
+
+// ErrTooLong reports that the text would exceed the limit given to MarshalWithin.
+var ErrTooLong = errors.New("json: text exceeds the size limit")
+
+// MarshalWithin is Marshal that stops with ErrTooLong as soon as the text exceeds bytesMax.
+func MarshalWithin(v any, bytesMax int) ([]byte, error) {
+	text, err := marshal(encoder{quoteInts: true, bytesMax: bytesMax}, v)
+	if len(text) > bytesMax {
+		return nil, ErrTooLong
+	}
+	return text, err
 }
 
 func isNull(v reflect.Value) bool {
@@ -34,6 +48,9 @@ func isNull(v reflect.Value) bool {
 }
 
 func (e *encoder) value(v reflect.Value, depth int) error {
+	if e.bytesMax > 0 && len(e.out) > e.bytesMax {
+		return ErrTooLong
+	}
 	if depth > DepthMax {
 		return fmt.Errorf("write json: deeper than %d", DepthMax)
 	}

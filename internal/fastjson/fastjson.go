@@ -8,6 +8,7 @@
 package fastjson
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -36,15 +37,37 @@ var rawType = reflect.TypeFor[Raw]()
 // SyntaxError is text that is not of the dialect, or beyond the bounds, or of another shape than the Go value.
 type SyntaxError struct {
 	Offset int // in bytes
+	Line   int // from 1; if set, it replaces Offset
 	Reason string
 }
 
 // Error returns offset and reason.
-func (e *SyntaxError) Error() string { return fmt.Sprintf("json at byte %d: %s", e.Offset, e.Reason) }
+func (e *SyntaxError) Error() string {
+	if e.Line > 0 {
+		return fmt.Sprintf("json at line %d: %s", e.Line, e.Reason)
+	}
+	return fmt.Sprintf("json at byte %d: %s", e.Offset, e.Reason)
+}
 
 // Unmarshal reads standard JSON and the dialect into a pointer. Its error is a *SyntaxError; into may then be filled in part.
 // What it stores does not alias data. Bytes that are not UTF-8 become U+FFFD, as in Java.
-func Unmarshal(data []byte, into any) error { return unmarshal(decoder{data: data}, into) }
+//
+// Text that fails is read once more as a hand-edited file, with everything that fastjson tolerates (see normalize).
+func Unmarshal(data []byte, into any) error {
+	err := UnmarshalStrict(data, into)
+	if err == nil || len(data) > BytesMax {
+		return err
+	}
+	text := normalize(data)
+	err = unmarshal(decoder{data: text, loose: true}, into)
+	if syntax, ok := errors.AsType[*SyntaxError](err); ok {
+		syntax.Line = 1 + bytes.Count(text[:min(syntax.Offset, len(text))], []byte("\n"))
+	}
+	return err
+}
+
+// UnmarshalStrict is Unmarshal for text that a program wrote.
+func UnmarshalStrict(data []byte, into any) error { return unmarshal(decoder{data: data}, into) }
 
 func unmarshal(d decoder, into any) error {
 	v := reflect.ValueOf(into)
@@ -52,24 +75,24 @@ func unmarshal(d decoder, into any) error {
 		return &SyntaxError{Reason: fmt.Sprintf("cannot read into %T", into)}
 	}
 	if len(d.data) > BytesMax {
-		return d.errorf("%d bytes are more than %d", len(d.data), BytesMax)
+		return d.errorf("%d bytes exceed the limit of %d", len(d.data), BytesMax)
 	}
 	if err := d.value(v.Elem(), 0); err != nil {
 		return err
 	}
 	if d.peek() != end {
-		return d.errorf("text behind the value")
+		return d.errorf("unexpected text after the value")
 	}
 	return d.ask(0, 0)
 }
 
 // ErrMemory: what the text says would take more memory than there is for it.
-var ErrMemory = errors.New("json: takes too much memory")
+var ErrMemory = errors.New("json: memory limit exceeded")
 
 // takeBytesMin is how much memory is taken before it is asked for.
 const takeBytesMin = 4 << 10
 
-// UnmarshalWithin is Unmarshal for text of strangers, which may take many times its own size: more is asked for further bytes
+// UnmarshalWithin is UnmarshalStrict for text of strangers, which may take many times its own size: more is asked for further bytes
 // before they are used, and its no ends the reading with ErrMemory. The count is what the values hold, and what growing
 // lists held; what the caller makes of them is its own.
 func UnmarshalWithin(data []byte, into any, more func(bytes int) bool) error {

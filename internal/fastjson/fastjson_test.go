@@ -60,7 +60,7 @@ func TestJavaConfigFilesAreWrittenBackByteEqual(t *testing.T) {
 			text, err := os.ReadFile(name)
 			require.NoError(t, err)
 			var raw fastjson.Raw
-			require.NoError(t, fastjson.Unmarshal(text, &raw))
+			require.NoError(t, fastjson.UnmarshalStrict(text, &raw))
 			out, err := fastjson.MarshalIndent(raw)
 			require.NoError(t, err)
 			if strings.HasPrefix(filepath.Base(name), "java-4.9.7") { // its older fastjson breaks lines differently in maps with integer keys
@@ -71,7 +71,7 @@ func TestJavaConfigFilesAreWrittenBackByteEqual(t *testing.T) {
 			require.Equal(t, string(text), string(out))
 
 			var tree any
-			require.NoError(t, fastjson.Unmarshal(text, &tree))
+			require.NoError(t, fastjson.UnmarshalStrict(text, &tree))
 			standard, err := fastjson.Marshal(tree)
 			require.NoError(t, err)
 			require.True(t, json.Valid(standard), "%s", standard)
@@ -86,7 +86,7 @@ func TestTypedConfigIsWrittenAsJavaWritesIt(t *testing.T) {
 		Version version         `json:"dataVersion"`
 		Offsets map[int32]int64 `json:"offsetTable"`
 	}
-	require.NoError(t, fastjson.Unmarshal(text, &delay))
+	require.NoError(t, fastjson.UnmarshalStrict(text, &delay))
 	require.Len(t, delay.Offsets, 3)
 	out, err := fastjson.MarshalIndent(&delay)
 	require.NoError(t, err)
@@ -103,7 +103,7 @@ func TestDialectIsRead(t *testing.T) {
 		"pointer":5,"any":{1:[1,1.5,"s",null,true],{"a":1}:2},"bytes":"AQI=","unknown":{{"x":[1]}:{3:[]}},{"k":1}:null,7:8,
 		"dataVersion":{"counter":1,"timestamp":2},"dataVersion":{"counter":3}} `
 	var got everything
-	require.NoError(t, fastjson.Unmarshal([]byte(text), &got))
+	require.NoError(t, fastjson.UnmarshalStrict([]byte(text), &got))
 	want := everything{
 		inner: inner{Extra: &yes}, Name: "last",
 		Version: version{Counter: 3},
@@ -118,7 +118,7 @@ func TestDialectIsRead(t *testing.T) {
 
 func TestPairsAreReadAsObjectKeys(t *testing.T) {
 	var got fastjson.Map[queue, int64]
-	require.NoError(t, fastjson.Unmarshal([]byte(`[[{"topic":"t","queueId":3},9],[{"topic":"u"},1]]`), &got))
+	require.NoError(t, fastjson.UnmarshalStrict([]byte(`[[{"topic":"t","queueId":3},9],[{"topic":"u"},1]]`), &got))
 	require.Equal(t, fastjson.Map[queue, int64]{{"t", "", 3}: 9, {"u", "", 0}: 1}, got)
 }
 
@@ -159,7 +159,7 @@ func TestNumbersAreWrittenAsJavaDoes(t *testing.T) {
 	for _, n := range []int64{math.MaxInt64, math.MinInt64} {
 		out, err := fastjson.Marshal(n)
 		require.NoError(t, err)
-		require.NoError(t, fastjson.Unmarshal(out, &back))
+		require.NoError(t, fastjson.UnmarshalStrict(out, &back))
 		require.Equal(t, n, back)
 	}
 }
@@ -175,11 +175,11 @@ func TestWhatIsNotTheDialectIsRefused(t *testing.T) {
 	} {
 		var v everything
 		var syntax *fastjson.SyntaxError
-		require.ErrorAs(t, fastjson.Unmarshal([]byte(text), &v), &syntax, "%q", text)
+		require.ErrorAs(t, fastjson.UnmarshalStrict([]byte(text), &v), &syntax, "%q", text)
 	}
 	var syntax *fastjson.SyntaxError
-	require.ErrorAs(t, fastjson.Unmarshal([]byte("1"), nil), &syntax)
-	require.ErrorAs(t, fastjson.Unmarshal(make([]byte, fastjson.BytesMax+1), new(any)), &syntax)
+	require.ErrorAs(t, fastjson.UnmarshalStrict([]byte("1"), nil), &syntax)
+	require.ErrorAs(t, fastjson.UnmarshalStrict(make([]byte, fastjson.BytesMax+1), new(any)), &syntax)
 	_, err := fastjson.Marshal(fastjson.Raw(`{"a":`))
 	require.Error(t, err)
 	_, err = fastjson.Marshal(make(chan int))
@@ -188,7 +188,7 @@ func TestWhatIsNotTheDialectIsRefused(t *testing.T) {
 
 func TestBytesThatAreNotUTF8BecomeReplacements(t *testing.T) {
 	var s string
-	require.NoError(t, fastjson.Unmarshal([]byte("\"a\xff\xc3b\""), &s))
+	require.NoError(t, fastjson.UnmarshalStrict([]byte("\"a\xff\xc3b\""), &s))
 	require.Equal(t, "a\ufffd\ufffdb", s)
 	out, err := fastjson.Marshal("x\xfe")
 	require.NoError(t, err)
@@ -206,28 +206,28 @@ func FuzzUnmarshal(f *testing.F) {
 	f.Add([]byte(`{{"a":1}:{2:["x\ud83d\ude00",1e3,null]},"b":[[{"topic":"t"},1]]}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		var typed everything
-		if fastjson.Unmarshal(text, &typed) == nil {
+		if fastjson.UnmarshalStrict(text, &typed) == nil {
 			first, err := fastjson.MarshalDialect(typed)
 			require.NoError(t, err)
 			var again everything
-			require.NoError(t, fastjson.Unmarshal(first, &again), "%s", first)
+			require.NoError(t, fastjson.UnmarshalStrict(first, &again), "%s", first)
 			second, err := fastjson.MarshalDialect(again)
 			require.NoError(t, err)
 			require.Equal(t, string(first), string(second))
 		}
 		var tree any
-		err := fastjson.Unmarshal(text, &tree)
+		err := fastjson.UnmarshalStrict(text, &tree)
 		var reference any
 		if json.Unmarshal(text, &reference) == nil && err != nil {
 			require.True(t, strings.Contains(err.Error(), "deeper than") || strings.Contains(err.Error(), "not a number"), "standard JSON refused: %v", err)
 		}
 		var raw fastjson.Raw
-		if rawErr := fastjson.Unmarshal(text, &raw); err == nil {
+		if rawErr := fastjson.UnmarshalStrict(text, &raw); err == nil {
 			require.NoError(t, rawErr)
 			out, err := fastjson.MarshalIndent(raw)
 			require.NoError(t, err)
 			var again any
-			require.NoError(t, fastjson.Unmarshal(out, &again), "%s", out)
+			require.NoError(t, fastjson.UnmarshalStrict(out, &again), "%s", out)
 			require.Empty(t, cmp.Diff(withoutObjectKeys(tree), withoutObjectKeys(again)))
 		}
 	})

@@ -9,10 +9,11 @@ import (
 
 // decoder is a cursor over the text; it holds the lexical rules.
 type decoder struct {
-	data []byte
-	at   int
-	more func(bytes int) bool // nil: memory is not counted
-	owed int                  // used and not asked for yet
+	data  []byte
+	at    int
+	loose bool                 // scalars convert as in a hand-edited file
+	more  func(bytes int) bool // nil: memory is not counted
+	owed  int                  // used and not asked for yet
 }
 
 // ask is called before bytes are used; those below least are asked for with later ones.
@@ -126,7 +127,7 @@ func (d *decoder) number() ([]byte, error) {
 	}
 	if !ok {
 		d.at = start
-		return nil, d.errorf("not a value")
+		return nil, d.errorf("value expected")
 	}
 	return d.data[start:d.at], nil
 }
@@ -148,7 +149,7 @@ func (d *decoder) str() (string, error) {
 		}
 		d.at++
 	}
-	return "", d.errorf("string without end")
+	return "", d.errorf("unterminated string")
 }
 
 func (d *decoder) strSlow(start int) (string, error) {
@@ -174,7 +175,7 @@ func (d *decoder) strSlow(start int) (string, error) {
 			d.at += n
 		}
 	}
-	return "", d.errorf("string without end")
+	return "", d.errorf("unterminated string")
 }
 
 var shortEscapes = [256]rune{
@@ -184,7 +185,7 @@ var shortEscapes = [256]rune{
 // escape takes what follows a backslash; half a surrogate pair is U+FFFD.
 func (d *decoder) escape() (rune, error) {
 	if d.at >= len(d.data) {
-		return 0, d.errorf("string without end")
+		return 0, d.errorf("unterminated string")
 	}
 	c := d.data[d.at]
 	d.at++
@@ -194,7 +195,7 @@ func (d *decoder) escape() (rune, error) {
 	case c == 'x':
 		return d.hex(2)
 	case c != 'u':
-		return 0, d.errorf("no escape is %q", c)
+		return 0, d.errorf("invalid escape %q", c)
 	}
 	r, err := d.hex(4)
 	if err != nil || !utf16.IsSurrogate(r) {
@@ -217,7 +218,7 @@ func (d *decoder) escape() (rune, error) {
 
 func (d *decoder) hex(n int) (rune, error) {
 	if d.at+n > len(d.data) {
-		return 0, d.errorf("string without end")
+		return 0, d.errorf("unterminated string")
 	}
 	r, err := strconv.ParseUint(string(d.data[d.at:d.at+n]), 16, 32)
 	if err != nil {
@@ -244,7 +245,7 @@ func (d *decoder) integerKey() (string, error) {
 // skip passes over one value of any shape, object keys included.
 func (d *decoder) skip(depth int) error {
 	if depth > DepthMax {
-		return d.errorf("deeper than %d", DepthMax)
+		return d.errorf("nested deeper than %d", DepthMax)
 	}
 	switch c := d.peek(); c {
 	case '{', '[':

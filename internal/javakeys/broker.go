@@ -1,5 +1,5 @@
 // Package javakeys knows which configuration keys of RocketMQ have no effect here, and why. A key is either bound to a
-// field of some Config or listed here: a test of cmd/quorate holds that for every key the original product prints.
+// field of some Config or listed here: a test of package embed checks that for every key the original product prints.
 package javakeys
 
 import "strings"
@@ -9,20 +9,17 @@ type group struct{ reason, keys string }
 
 // Reasons that are given more than once.
 const (
-	threads   = "requests run in goroutines; what is at work at once is bounded per request class, sized to this machine"
-	noMmap    = "segments are read and written by position, nothing is mapped"
+	threads   = "there are no thread pools; concurrency is limited per request class"
+	noMmap    = "files use positioned reads and writes, not memory mapping"
 	netty     = "a setting of the Netty library, which is not used"
-	popLater  = "pop consumption is not built yet"
-	liteLater = "lite topics are not built yet"
-	rocksdb   = "there is no RocksDB here: tables are RocketMQ's JSON files"
-	authLater = "authentication and authorization are not built yet"
-	timerKey  = "timed messages beyond the 18 delay levels are not built yet"
-	metrics   = "only the Prometheus exporter is built, which exports all metrics: metricsExporterType=PROM"
+	liteLater = "lite topics are not implemented"
+	rocksdb   = "RocksDB is not used; metadata is stored in RocketMQ's JSON files"
+	timerKey  = "tunes RocketMQ's timer wheel; timers use a different index here"
+	metrics   = "only the Prometheus exporter is implemented (metricsExporterType=PROM), and it exports all metrics"
 	cold      = "reads of old data never block other requests, so there is no cold-data control"
-	dledger   = "DLedger mode is not supported; replication is the way to more than one copy"
-	logOnly   = "it only switches log lines of the Java broker"
-	allowList = "what may be changed at run time is an allow-list"
-	statsOnly = "statistics are always kept; idle ones leave by themselves"
+	dledger   = "DLedger mode is not supported; use Controller mode"
+	logOnly   = "it only controls RocketMQ's logging"
+	statsOnly = "statistics are always collected, and idle entries expire"
 )
 
 // Broker returns reason by key for the keys that a broker's file may carry to no effect.
@@ -54,15 +51,12 @@ var sharedGroups = []group{
 		writeBufferHighWaterMark writeBufferLowWaterMark enableFastChannelEventProcess`},
 	{"the kernel sizes socket buffers and the accept queue by itself", `serverSocketSndBufSize serverSocketRcvBufSize
 		clientSocketSndBufSize clientSocketRcvBufSize serverSocketBacklog`},
-	{"a stop always drains the requests at work, for at most 3 seconds", `enableShutdownGracefully shutdownWaitTimeSeconds`},
-	{"a connection to a peer is opened on demand and kept while it is used", `connectTimeoutMillis channelNotActiveInterval
+	{"shutdown always waits for in-flight requests, for at most 3 seconds", `enableShutdownGracefully shutdownWaitTimeSeconds`},
+	{"outgoing connections are opened on demand and closed when idle", `connectTimeoutMillis channelNotActiveInterval
 		clientChannelMaxIdleTimeSeconds clientCloseSocketIfTimeout isScanAvailableNameSrv maxReconnectIntervalTimeSeconds
-		enableReconnectForGoAway`},
-	{"outgoing connections go straight to their peer", `socksProxyConfig`},
-	{"outgoing connections follow tls.enable and tls.client.*", `useTLS`},
-	{"a certificate that is given is used, and where none is one is made", `tls.test.mode.enable`},
-	{"RocketMQ's home directory is not needed", `rocketmqHome`},
-	{"nothing is read from this file but what -c names", `brokerConfigPath authConfigPath configName`},
+		enableReconnectForGoAway scanAvailableNameSrv`},
+	{"SOCKS proxies are not supported; connections are direct", `socksProxyConfig`},
+	{"RocketMQ sets it internally; use -c to name the configuration file", `brokerConfigPath authConfigPath configName`},
 }
 
 var brokerGroups = []group{
@@ -74,42 +68,41 @@ var brokerGroups = []group{
 		queryThreadPoolQueueCapacity clientManagerThreadPoolQueueCapacity consumerManagerThreadPoolQueueCapacity
 		heartbeatThreadPoolQueueCapacity endTransactionPoolQueueCapacity adminBrokerThreadPoolQueueCapacity
 		loadBalanceThreadPoolQueueCapacity asyncSendEnable highSpeedMode`},
-	{"nothing waits in a queue of its own: a request over the bound of its class is refused at once", `brokerFastFailureEnable
+	{"requests are not queued; one that exceeds the limit of its class is rejected at once", `brokerFastFailureEnable
 		waitTimeMillsInSendQueue waitTimeMillsInPullQueue waitTimeMillsInLitePullQueue waitTimeMillsInHeartbeatQueue
 		waitTimeMillsInTransactionQueue waitTimeMillsInAckQueue waitTimeMillsInAdminBrokerQueue
 		 `},
-	{popLater, `popPollingSize maxPopPollingSize popPollingMapSize popPollingMapExpireTimeSeconds popLongPollingForceNotifyInterval
-		  reviveInterval reviveMaxSlow reviveScanTime reviveAckWaitMs enableSkipLongAwaitingAck enablePopLog
-		enablePopBufferMerge enablePopBatchAck enableNotifyAfterPopOrderLockRelease enableNotifyBeforePopCalculateLag
-		enablePopMessageThreshold popInflightMessageThreshold popCkStayBufferTime popCkStayBufferTimeOut popCkMaxBufferSize
-		popCkOffsetMaxQueueSize popReviveConcurrency popReviveMaxAttemptTimes popReviveMaxReturnSizePerRead
-		popReviveSkipIfGroupAbsent popResponseReturnActualRetryTopic popFromRetryProbability popFromRetryProbabilityForPriority
-		popConsumerFSServiceInit popConsumerKVServiceEnable popConsumerKVServiceInit popConsumerKVServiceLog
-		initPopOffsetByCheckMsgInMem enableRetryTopicV2 retrieveMessageFromPopRetryTopicV1 skipWhenCKRePutReachMaxTimes
-		appendAckAsync appendCkAsync defaultMessageRequestMode defaultPopShareQueueNum serverLoadBalancerEnable
-		loadBalancePollNameServerInterval maxMessageFilterNumForNotification useMessageFilterForNotification
-		priorityOrderAsc useSeparateRetryQueue enablePopMetrics`},
+	{"POP checkpoints and acks are always stored before the response, and messages are redelivered when due", `reviveInterval reviveMaxSlow
+		reviveScanTime reviveAckWaitMs enableSkipLongAwaitingAck enablePopBufferMerge enablePopBatchAck popCkStayBufferTime
+		popCkStayBufferTimeOut popCkMaxBufferSize popCkOffsetMaxQueueSize skipWhenCKRePutReachMaxTimes appendAckAsync appendCkAsync`},
+	{"POP long polls always apply their filter and wake when a message is available", `popPollingMapSize popPollingMapExpireTimeSeconds
+		popLongPollingForceNotifyInterval enableNotifyAfterPopOrderLockRelease enableNotifyBeforePopCalculateLag
+		maxMessageFilterNumForNotification useMessageFilterForNotification`},
+	{"POP state is stored in the CommitLog, not in RocksDB", `popReviveConcurrency popReviveMaxAttemptTimes popReviveMaxReturnSizePerRead
+		popReviveSkipIfGroupAbsent popConsumerFSServiceInit popConsumerKVServiceEnable popConsumerKVServiceInit popConsumerKVServiceLog`},
+	{"POP retries go to queue 0, and all queues of both retry topics are read", `retrieveMessageFromPopRetryTopicV1 useSeparateRetryQueue`},
+	{"POP has no separate log, and its metrics are always exported", `enablePopLog enablePopMetrics`},
+	{"the route is fetched for each assignment", `loadBalancePollNameServerInterval`},
+	{"priority topics are not implemented", `popFromRetryProbabilityForPriority priorityOrderAsc`},
 	{liteLater, `enableLiteEventMode enableLitePopLog liteEventCheckInterval liteEventFullDispatchDelayTime
 		liteEventFullDispatchDelayTimeForWildcardGroup liteLagCountMetricsEnable liteLagLatencyCollectEnable
 		liteLagLatencyMetricsEnable liteLagLatencyTopK liteSubscriptionCheckInterval liteSubscriptionCheckTimeoutMills
 		liteTtlCheckInterval maxLiteSubscriptionCount minLiteTTl maxClientEventCount enableLmq enableMultiDispatch
 		maxLmqConsumeQueueNum enableLmqStats enableLmqQuota`},
-	{authLater, `aclEnable authenticationEnabled authenticationProvider authenticationMetadataProvider authenticationStrategy
-		authenticationWhitelist authorizationEnabled authorizationProvider authorizationMetadataProvider authorizationStrategy
-		authorizationWhitelist initAuthenticationUser innerClientAuthenticationCredentials migrateAuthFromV1Enabled
+	{"access control is built in, has no cache and loads no Java classes", `authenticationProvider authenticationMetadataProvider
+		authenticationStrategy authorizationProvider authorizationMetadataProvider authorizationStrategy
 		aclCacheExpiredSecond aclCacheMaxNum aclCacheRefreshSecond userCacheExpiredSecond userCacheMaxNum userCacheRefreshSecond
 		statefulAuthenticationCacheExpiredSecond statefulAuthenticationCacheMaxNum statefulAuthorizationCacheExpiredSecond
 		statefulAuthorizationCacheMaxNum`},
 	{"controllerAddr names every Controller", `fetchControllerAddrByDnsLookup`},
-	{"a Controller is asked who leads when the last leader does not answer", `syncControllerMetadataPeriod`},
-	{"the file lies under storePathRootDir", `storePathEpochFile storePathBrokerIdentity`},
+	{"the Controller leader is looked up whenever the previous one stops responding", `syncControllerMetadataPeriod`},
+	{"the file is always under storePathRootDir", `storePathEpochFile storePathBrokerIdentity`},
 	{"haMaxGapNotInSync replaces it", `haSlaveFallbehindMax`},
-	{"a NameServer is asked what it knows, whatever its age", `compatibleWithOldNameSrv sendHeartbeatTimeoutMillis`},
+	{"older NameServers need no special setting", `compatibleWithOldNameSrv sendHeartbeatTimeoutMillis`},
 	{"a replica's log is compared with the master's by epochs whenever it connects", `syncMasterFlushOffsetWhenStartup`},
-	{"no group is stopped because it reads slowly", `disableConsumeIfConsumerReadSlowly consumerFallbehindThreshold`},
+	{"slow consumer groups are never disabled", `disableConsumeIfConsumerReadSlowly consumerFallbehindThreshold`},
 	{"RocketMQ 5 itself does not read it", `maxSlaveResendLength`},
-	{"messages are sent from where they lie in memory, or read for the answer", `transferMsgByHeap`},
-	{timerKey, `allowRecallWhenBrokerNotWriteable`},
+	{"there is no separate zero-copy mode for pulls", `transferMsgByHeap`},
 	{metrics, `metricsGrpcExporterTarget
 		metricsGrpcExporterHeader metricGrpcExporterTimeOutInMills metricGrpcExporterIntervalInMills
 		metricLoggingExporterIntervalInMills metricsInDelta
@@ -119,7 +112,7 @@ var brokerGroups = []group{
 	{statsOnly, `accountStatsEnable accountStatsPrintZeroValues autoDeleteUnusedStats enableDetailStat maxStatsIdleTimeInMinutes
 		enableCalcFilterBitMap estimateAccumulation commercialBaseCount commercialSizePerMsg commercialBigCount
 		commercialEnable commercialTimerCount commercialTransCount enableScheduleMessageStats`},
-	{"SQL92 filters are not built yet", `enablePropertyFilter filterSupportRetry expectConsumerNumUseFilter maxErrorRateOfBloomFilter
+	{"SQL92 filters are evaluated on read, without Bloom filters or filter servers", `expectConsumerNumUseFilter maxErrorRateOfBloomFilter
 		filterDataCleanTimeSpan bitMapLengthConsumeQueueExt enableConsumeQueueExt mappedFileSizeConsumeQueueExt
 		filterServerNums  `},
 	{rocksdb, `configManagerVersion persistConsumerOffsetIncrementally useSingleRocksDBForAllConfigs useStaticSubscription
@@ -129,12 +122,16 @@ var brokerGroups = []group{
 		combineCQEnableCheckSelf combineCQMaxExtraSearchCommitLogFiles bottomMostCompressionTypeForConsumeQueueStore
 		rocksdbCompressionType rocksdbFlushWalFrequency rocksdbWalFileRollingThreshold transRocksDBEnable
 		transWriteOriginTransHalfEnable indexRocksDBEnable indexFileWriteEnable indexFileReadEnable timerRocksDBEnable
-		timerRocksDBStopScan timerRocksDBPrecisionMs timerRocksDBRollIntervalHours timerRocksDBRollRangeHours`},
-	{timerKey, `  timerPrecisionMs timerMaxDelaySec timerRollWindowSlot timerInterceptDelayLevel timerFlushIntervalMs
+		timerRocksDBStopScan timerRocksDBPrecisionMs timerRocksDBRollIntervalHours timerRocksDBRollRangeHours timerRocksDBRollMaxTps
+		timerRocksDBTimeExpiredMaxTps combineCQUseRocksdbForLmq iteratorWhenUseRocksdbConsumeQueue maxRocksDBIndexQueryDays
+		useSeparateStorePathForRocksdbCQ`},
+	{timerKey, `timerInterceptDelayLevel timerFlushIntervalMs
 		timerGetMessageThreadNum timerPutMessageThreadNum timerEnableDisruptor timerEnableCheckMetrics timerStopEnqueue
 		timerStopDequeue timerCheckMetricsWhen timerSkipUnknownError timerWarmEnable timerEnableRetryUntilSuccess
-		timerCongestNumEachSlot timerMetricSmallThreshold timerProgressLogIntervalMs mappedFileSizeTimerLog
-		timerColdDataCheckIntervalMs timerWheelSnapshotFlush timerReputServiceCorePoolSize recallMessageEnable`},
+		timerCongestNumEachSlot timerMetricSmallThreshold timerProgressLogIntervalMs
+		timerColdDataCheckIntervalMs timerWheelSnapshotFlush timerReputServiceCorePoolSize
+		timerRecallToTimeWheelEnable timerRecallToTimelineEnable timerReputServiceMaxPoolSize
+		timerReputServiceQueueCapacity timerWheelSnapshotIntervalMs`},
 	{cold, `coldCtrStrategyEnable usePIDColdCtrStrategy cgColdReadThreshold globalColdReadThreshold coldDataFlowControlEnable
 		coldDataScanEnable dataReadAheadEnable`},
 	{dledger, `enableDLegerCommitLog dLegerGroup dLegerPeers dLegerSelfId preferredLeaderId storePathDLedgerCommitLog isEnableBatchPush
@@ -147,69 +144,68 @@ var brokerGroups = []group{
 		commitIntervalCommitLog commitCommitLogLeastPages commitCommitLogThoroughInterval useReentrantLockWhenPutMessage
 		useABSLock spinLockCollisionRetreatOptimalDegree debugLockEnable topicQueueLockNum useSpinLock
 		dispatchFromSenderThread wakeCommitWhenPutMessage wakeFlushWhenPutMessage enableRunningFlagsInFlush
-		correctLogicMinOffsetSleepInterval correctLogicMinOffsetForceInterval diskFallRecorded`},
-	{"queues and index are written by one goroutine that follows the log", `enableBuildConsumeQueueConcurrently
+		correctLogicMinOffsetSleepInterval correctLogicMinOffsetForceInterval diskFallRecorded sharedByteBufferNum`},
+	{"ConsumeQueues and the index have their own dispatch and recovery, without these options", `enableBuildConsumeQueueConcurrently
 		batchDispatchRequestThreadPoolNums dispatchCqThreads dispatchCqCacheNum enableAsyncReput recheckReputOffsetFromCq
 		putMsgIndexHightWater maxAsyncPutMessageRequests maxBatchDeleteFilesNum enableLogConsumeQueueRepeatedlyBuildWhenRecover
-		enableAcceleratedRecovery recoverConcurrently maxRecoveryCommitlogFiles messageIndexSafe`},
-	{"compaction topics are not built yet", `enableCompaction compactionMappedFileSize compactionCqMappedFileSize compactionScheduleInternal
+		enableAcceleratedRecovery recoverConcurrently maxRecoveryCommitlogFiles messageIndexSafe
+		checkCommitLogOffsetOnRecover commitLogRecoverMaxNum`},
+	{"compaction topics are not implemented", `enableCompaction compactionMappedFileSize compactionCqMappedFileSize compactionScheduleInternal
 		compactionThreadNum maxOffsetMapSize`},
-	{"batch consume queues are not built yet", `mapperFileSizeBatchConsumeQueue searchBcqByCacheEnable maxChecksumRange sampleCountThreshold
+	{"batch consume queues are not implemented", `mapperFileSizeBatchConsumeQueue searchBcqByCacheEnable maxChecksumRange sampleCountThreshold
 		sampleSteps maxConsumeQueueScan pullBatchMaxMessageCount travelCqFileNumWhenGetMessage`},
-	{"there is one CommitLog directory", `readOnlyCommitLogStorePaths replicasPerDiskPartition logicalDiskSpaceCleanForciblyThreshold`},
+	{"logical disk quotas are not implemented; the disk ratios apply to each disk", `replicasPerDiskPartition logicalDiskSpaceCleanForciblyThreshold`},
 	{"a delayed message is written by the same path as any other", `enableScheduleAsyncDeliver scheduleAsyncDeliverMaxPendingLimit
 		scheduleAsyncDeliverMaxResendNum2Blocked`},
-	{"registration sends the whole table whenever it changed, and when the period has passed", `enableSplitRegistration
-		splitRegistrationSize enableSingleTopicRegister   compressedRegister`},
-	{"addresses come from namesrvAddr", `fetchNamesrvAddrByAddressServer fetchNameSrvAddrByDnsLookup fetchNamesrvAddrInterval
+	{"registrations are not compressed; one that exceeds the frame limit is sent in parts", `compressedRegister`},
+	{"NameServer discovery is not implemented; set namesrvAddr", `fetchNamesrvAddrByAddressServer fetchNameSrvAddrByDnsLookup fetchNamesrvAddrInterval
 		updateNameServerAddrPeriod`},
-	{"a broker runs alone in its process", `cleanOfflineBrokerInterval isInBrokerContainer isBrokerContainer`},
-	{"proxies and remote brokers are not built yet", `forwardTimeout enableNetWorkFlowControl`},
+	{"BrokerContainer is not implemented", `cleanOfflineBrokerInterval isInBrokerContainer isBrokerContainer inBrokerContainer`},
+	{"proxies and remote brokers are not implemented", `forwardTimeout enableNetWorkFlowControl`},
 	{logOnly, `isolateLogEnable printChannelGroups printChannelGroupsMinNum`},
-	{"plug-ins are Java classes", `messageStorePlugIn`},
-	{"a changed offset table is written as a whole", `  delayOffsetUpdateVersionStep
+	{"Java store plug-ins cannot be loaded", `messageStorePlugIn`},
+	{"offset files are written whole, without history", `  delayOffsetUpdateVersionStep
 		flushConsumerOffsetHistoryInterval`},
-	{"a record over 127 bytes of topic is always written in the second version of the format", `autoMessageVersionOnTopicLen`},
+	{"topics longer than 127 bytes always use record format version 2", `autoMessageVersionOnTopicLen`},
 	{"the property checksum of 5.x is not written; records that carry it are read", `enabledAppendPropCRC forceVerifyPropCRC`},
 	{"consumers see confirmed messages only", `readUnCommitted`},
-	{"a changed file is written once per interval, whole", `flushCommitLogLeastPages flushConsumeQueueLeastPages
+	{"each flush writes all pending data", `flushCommitLogLeastPages flushConsumeQueueLeastPages
 		flushCommitLogThoroughInterval flushConsumeQueueThoroughInterval flushCommitLogTimed`},
-	{"expired consume queues go with the log files they point into, at the same pace", `deleteConsumeQueueFilesInterval
+	{"expired ConsumeQueue files are deleted together with their CommitLog files", `deleteConsumeQueueFilesInterval
 		enableCleanExpiredOffset`},
-	{"an append waits for the lock of the log and for nothing else", `putMessageTimeout`},
-	{"consume queues are RocketMQ's files", `storeType`},
+	{"appends have no separate timeout; see syncFlushTimeout and slaveTimeout", `putMessageTimeout`},
+	{"ConsumeQueues always use RocketMQ's file format", `storeType`},
 	{"topics may be 127 bytes long, retry and dead-letter topics 255, as on the wire", `maxTopicLength`},
-	{"whether a record is still in memory is known, not guessed", `accessMessageInMemoryHotRatio`},
+	{"there is no separate hot-data threshold; see accessMessageInMemoryMaxRatio", `accessMessageInMemoryHotRatio`},
 	{"a broker serves as soon as it has started", `disappearTimeAfterStart`},
 	{"broadcasting consumers keep their offsets themselves", `enableBroadcastOffsetStore broadcastOffsetExpireSecond
 		broadcastOffsetExpireMaxSecond`},
-	{"members hear of a change at once", `realTimeNotifyConsumerChange`},
-	{"subscriptions go with the last member of their group", `subscriptionExpiredTimeout`},
-	{"a topic's retry topics belong to its groups and go with them", `clearRetryTopicWhenDeleteTopic`},
-	{"groups of the system are always there", `enableCreateSysGroup`},
-	{"the end of a transaction is noted when it is decided; what is noted together is written together", `transactionOpBatchInterval`},
-	{allowList, `configBlackList`},
-	{"a broker is a member of one cluster, named by brokerClusterName", `clusterName`},
+	{"consumers are always notified immediately", `realTimeNotifyConsumerChange`},
+	{"subscriptions are removed when the last member leaves the consumer group", `subscriptionExpiredTimeout`},
+	{"retry topics are deleted with their consumer group", `clearRetryTopicWhenDeleteTopic`},
+	{"system consumer groups are always created", `enableCreateSysGroup`},
+	{"transaction outcomes are written without a batching delay", `transactionOpBatchInterval`},
+	{"brokerClusterName sets the cluster", `clusterName`},
 }
 
 var namesrvGroups = []group{
+	{"RocketMQ's home directory is not needed", `rocketmqHome`},
 	{threads, `clientRequestThreadPoolNums clientRequestThreadPoolQueueCapacity defaultThreadPoolNums defaultThreadPoolQueueCapacity`},
 	{"a broker that leaves is removed at once, not queued", `unRegisterBrokerQueueCapacity`},
-	{"test deployments of the product's authors", `clusterTest`},
-	{allowList, `configBlackList`},
+	{"RocketMQ's cluster test mode is not implemented", `clusterTest`},
 }
 
 var controllerGroups = []group{
+	{"RocketMQ's home directory is not needed", `rocketmqHome`},
 	{threads, `controllerThreadPoolNums controllerRequestThreadPoolQueueCapacity`},
-	{"the consensus of this Controller is its own: neither DLedger nor JRaft", `controllerType`},
-	{"there is no JRaft: see controllerRaftPeers", `jraftConfig jRaftElectionTimeoutMs jRaftScanWaitTimeoutMs
+	{"the Controller has its own Raft implementation, neither DLedger nor JRaft", `controllerType`},
+	{"JRaft is not used; its addresses are read only with controllerType=jRaft and without controllerDLegerPeers", `jraftConfig jRaftElectionTimeoutMs jRaftScanWaitTimeoutMs
 		jRaftSnapshotIntervalSecs jRaftGroupId jRaftServerId jRaftInitConf jRaftControllerRPCAddr`},
-	{"the log of the consensus is not in mapped files", `mappedFileSize`},
-	{"an election goes on until it is decided", `electMasterMaxRetryCount`},
-	{"a master whose lease or heartbeat ran out is replaced at once", `scanInactiveMasterInterval scanNotActiveBrokerInterval`},
-	{"reads are no entries of the log", `isProcessReadEvent`},
+	{"the Raft log is not memory-mapped", `mappedFileSize`},
+	{"elections are retried until they succeed", `electMasterMaxRetryCount`},
+	{"an election starts as soon as the master's lease or heartbeat expires", `scanInactiveMasterInterval scanNotActiveBrokerInterval`},
+	{"reads are not written to the Raft log", `isProcessReadEvent processReadEvent`},
 	{metrics, `metricGrpcExporterIntervalInMills metricGrpcExporterTimeOutInMills metricLoggingExporterIntervalInMills
 		metricsGrpcExporterHeader metricsGrpcExporterTarget metricsInDelta`},
-	{"the port is that of this node in controllerDLegerPeers", `listenPort`},
-	{allowList, `configBlackList`},
+	{"the port comes from this node's entry in controllerDLegerPeers", `listenPort`},
 }

@@ -20,3 +20,11 @@ func TestEachKeyHasOneReason(t *testing.T) {
 		}
 	}
 }
+
+func TestTimerPrecisionIsRoundedDown(t *testing.T) {
+	for given, want := range map[int64]int64{-1: 100, 199: 100, 200: 200, 499: 200, 999: 500, 1000: 1000, 5000: 1000} {
+		if got := TimerPrecision(given); got != want {
+			t.Errorf("TimerPrecision(%d) = %d, want %d", given, got, want)
+		}
+	}
+}

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// testName is how docs/cases.md names a test: package path, a dot, the function.
+// testName is how docs/testing/cases.md names a test: package path, a dot, the function.
 var testName = regexp.MustCompile("`([a-z0-9_/]+)\\.((?:Test|Fuzz|Benchmark)[A-Za-z0-9_]+)`")
 
 // TestTablesNameTestsThatExist keeps the tables of docs true: each row names tests that there are, or says what it waits for.
@@ -27,9 +27,9 @@ func TestTablesNameTestsThatExist(t *testing.T) {
 	}
 }
 
-// TestArchitectureNamesTestsThatExist: it names them without their package.
-func TestArchitectureNamesTestsThatExist(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(root, "ARCHITECTURE.md"))
+// TestInvariantsNameTestsThatExist: the page names them without their package.
+func TestInvariantsNameTestsThatExist(t *testing.T) {
+	text, err := os.ReadFile(filepath.Join(root, "docs", "testing", "invariants.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,19 +54,19 @@ func TestArchitectureNamesTestsThatExist(t *testing.T) {
 
 func checkTable(t *testing.T, doc string, tests map[string]string) (rows, names int) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, "docs", doc))
+	text, err := os.ReadFile(filepath.Join(root, "docs", "testing", doc))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(string(text)) {
 		cells := strings.Split(strings.Trim(strings.TrimSpace(line), "|"), "|")
-		if len(cells) != 3 || strings.HasPrefix(cells[0], "-") || strings.TrimSpace(cells[1]) == "what" {
+		if len(cells) != 3 || strings.HasPrefix(cells[0], "-") || strings.TrimSpace(cells[2]) == "Tests" {
 			continue
 		}
 		rows++
 		where := strings.TrimSpace(cells[2])
 		found := testName.FindAllStringSubmatch(where, -1)
-		if len(found) == 0 && !strings.HasPrefix(where, "later: ") {
+		if len(found) == 0 && !strings.HasPrefix(where, "not implemented: ") {
 			t.Errorf("%s: %s: neither a test nor a reason", doc, strings.TrimSpace(cells[0]))
 		}
 		for _, m := range found {
@@ -98,16 +98,16 @@ var (
 	unmeasured = []int{48, 49, 50, 51, 52, 57, 58, 59, 60, 79, 85}
 )
 
-// rowsInBrackets is how the table of figures in docs/fault-matrix.md names rows.
+// rowsInBrackets is how the table of figures in docs/testing/fault-matrix.md names rows.
 var rowsInBrackets = regexp.MustCompile(`\((\d+(?:, \d+)*)[):]`)
 
 // TestEveryFaultOfAGroupHasAFigure: it was measured for how long it leaves producers without an acknowledgement.
 func TestEveryFaultOfAGroupHasAFigure(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(root, "docs", "fault-matrix.md"))
+	text, err := os.ReadFile(filepath.Join(root, "docs", "testing", "fault-matrix.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, table, _ := strings.Cut(string(text), "| fault | unavailable |\n")
+	_, table, _ := strings.Cut(string(text), "| Fault | Unavailable |\n")
 	table, _, _ = strings.Cut(table, "\n\n")
 	measured := map[string]bool{}
 	for _, m := range rowsInBrackets.FindAllStringSubmatch(table, -1) {
@@ -122,11 +122,11 @@ func TestEveryFaultOfAGroupHasAFigure(t *testing.T) {
 	}
 }
 
-// nemesisName is how docs/fault-matrix.md names a fault that the simulator injects.
+// nemesisName is how docs/testing/fault-matrix.md names a fault that the simulator injects.
 var nemesisName = regexp.MustCompile(`nemesis "([^"]+)"`)
 
 func TestNamedFaultsAreInjected(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(root, "docs", "fault-matrix.md"))
+	text, err := os.ReadFile(filepath.Join(root, "docs", "testing", "fault-matrix.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,13 +150,17 @@ func TestNamedFaultsAreInjected(t *testing.T) {
 }
 
 func TestNoFaultIsForgotten(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(root, "docs", "fault-matrix.md"))
+	text, err := os.ReadFile(filepath.Join(root, "docs", "testing", "fault-matrix.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	tests := map[string]string{}
-	for line := range strings.Lines(string(text)) {
-		first, rest, _ := strings.Cut(strings.TrimPrefix(line, "|"), "|")
+	faults, _, _ := strings.Cut(string(text), "| Fault | Unavailable |\n")
+	for line := range strings.Lines(faults) {
+		first, rest, isRow := strings.Cut(strings.TrimPrefix(line, "|"), "|")
+		if !isRow {
+			continue
+		}
 		for row := range strings.SplitSeq(first, ",") {
 			tests[strings.TrimSpace(row)] = rest
 		}
@@ -183,7 +187,7 @@ func TestEveryKindOfEventIsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile(filepath.Join(root, "docs", "operations", "observing.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "operations", "monitoring.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,7 +199,7 @@ func TestEveryKindOfEventIsDocumented(t *testing.T) {
 	}
 	for _, kind := range found {
 		if !strings.Contains(string(page), "`"+kind[1]+"`") {
-			t.Errorf("docs/operations/observing.md does not name the event %s", kind[1])
+			t.Errorf("docs/operations/monitoring.md does not name the event %s", kind[1])
 		}
 	}
 }

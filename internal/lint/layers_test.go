@@ -28,7 +28,6 @@ var mayImport = map[string][]string{
 	"internal": {},
 	// formats
 	"message":  {},
-	"filter":   {},
 	"protocol": {"message"},
 	// engine
 	"store": {"message", "ha"},
@@ -36,26 +35,31 @@ var mayImport = map[string][]string{
 	"remoting":    {"protocol"},
 	"replication": {"store", "message", "ha"},
 	"auth":        {"remoting", "protocol"},
-	"admin":       {"remoting", "protocol", "message"},
+	"admin":       {"client", "remoting", "protocol", "message", "ha"},
 	"client":      {"remoting", "protocol", "message"},
 	"bench":       {"client", "remoting", "protocol", "message"},
 	// servers: they meet on the wire, never in an import
 	"namesrv":    {"auth", "remoting", "protocol"},
 	"controller": {"auth", "remoting", "protocol", "ha"},
-	"broker":     {"replication", "auth", "remoting", "store", "protocol", "filter", "message", "ha"},
+	"broker":     {"replication", "auth", "remoting", "store", "protocol", "message", "ha"},
 	"proxy":      {"auth", "remoting", "protocol", "message"},
-	"console":    {"auth", "protocol"},
+	"console":    {"admin", "client", "auth", "remoting", "protocol", "message", "ha"},
 	// wiring
 	"embed": {"*"},
 	"cmd":   {"*"},
 	"test":  {"*"},
+	// programs for users, written against the official clients
+	"examples": {},
 }
 
 // wiringOfInternal are packages below internal that look at the whole tree.
 var wiringOfInternal = []string{"internal/lint/", "internal/gen/"}
 
+// aboveProtocol are packages below internal that work on requests.
+var aboveProtocol = []string{"internal/acl/", "internal/audit/", "internal/proxyheader/", "internal/signature/"}
+
 // pure packages decide; they never touch the outside world.
-var pure = []string{"ha", "controller/lead", "controller/replicas", "namesrv/route", "filter"}
+var pure = []string{"ha", "controller/lead", "controller/replicas", "namesrv/route", "internal/sql92"}
 
 var pureMayImport = []string{
 	"bytes", "cmp", "encoding/binary", "errors", "fmt", "hash/fnv", "iter", "maps", "math", "math/bits", "slices", "sort", "strconv", "strings", "time", "unicode", "unicode/utf8",
@@ -82,7 +86,7 @@ func sources(t *testing.T) []source {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (d.Name() == ".git" || d.Name() == "testdata" || d.Name() == "data" || d.Name() == "bin"):
+		case d.IsDir() && (d.Name() == ".git" || d.Name() == "testdata" || d.Name() == "data" || d.Name() == "bin" || d.Name() == "node_modules"):
 			return filepath.SkipDir
 		case d.IsDir() || !strings.HasSuffix(path, ".go"):
 			return nil
@@ -146,6 +150,18 @@ func checkLayer(t *testing.T, s source) {
 	allowed, known := mayImport[top]
 	if !known {
 		t.Errorf("%s: top-level directory %q is not in mayImport; place it in ARCHITECTURE.md first", s.rel, top)
+	}
+	if strings.HasPrefix(s.rel, "internal/filter/") { // reads records, for brokers and proxies
+		allowed = []string{"message"}
+	}
+	if slices.ContainsFunc(aboveProtocol, func(p string) bool { return strings.HasPrefix(s.rel, p) }) {
+		allowed = []string{"protocol"}
+	}
+	if strings.HasPrefix(s.rel, "internal/clustergate/") || strings.HasPrefix(s.rel, "internal/openports/") { // shared by servers
+		allowed = []string{"remoting", "protocol"}
+	}
+	if strings.HasPrefix(s.rel, "internal/poptest/") { // a consumer for the tests of several layers
+		allowed = []string{"protocol", "message"}
 	}
 	if slices.ContainsFunc(wiringOfInternal, func(p string) bool { return strings.HasPrefix(s.rel, p) }) {
 		return
@@ -227,14 +243,22 @@ func TestEveryByteLayoutHasItsPage(t *testing.T) {
 }
 
 // Clients that applications use are what compatibility is tested with, from modules of their own below test: the product speaks the
-// protocol by itself.
+// protocol by itself. Only the generated gRPC types are shared (ADR 0023).
 func TestTheProductNeedsNoClientLibrary(t *testing.T) {
+	const clients = "github.com/apache/rocketmq-clients/golang/v5"
+	for _, s := range sources(t) {
+		for _, p := range imports(s.file) {
+			if strings.HasPrefix(p, clients) && p != clients+"/protocol/v2" && !strings.HasPrefix(s.rel, "test/") && !strings.HasPrefix(s.rel, "examples/") {
+				t.Errorf("%s imports %s", s.rel, p)
+			}
+		}
+	}
 	text, err := os.ReadFile(filepath.Join(root, "go.mod"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(string(text)) {
-		if strings.Contains(strings.ToLower(line), "rocketmq") {
+		if strings.Contains(strings.ToLower(line), "rocketmq") && !strings.Contains(line, clients+" ") {
 			t.Errorf("go.mod has %s", strings.TrimSpace(line))
 		}
 	}

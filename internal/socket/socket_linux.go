@@ -25,7 +25,7 @@ func Raw(nc net.Conn) syscall.RawConn {
 // Read reads once; again: nothing is there now.
 func Read(fd uintptr, b []byte) (n int, again bool, err error) {
 	for {
-		n, err = syscall.Read(int(fd), b)
+		n, err = read(int(fd), b)
 		if !errors.Is(err, syscall.EINTR) {
 			return outcome(n, err)
 		}
@@ -53,7 +53,7 @@ type Vector [piecesMax]syscall.Iovec
 func Write(fd uintptr, pieces [][]byte, vec *Vector) (n int, again bool, err error) {
 	for {
 		if len(pieces) == 1 {
-			n, err = syscall.Write(int(fd), pieces[0])
+			n, err = write(int(fd), pieces[0])
 		} else {
 			n, err = writev(fd, pieces, vec)
 		}

@@ -5,9 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"sort"
+	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Modes of what the store creates: message data is nobody else's business.
@@ -27,7 +26,7 @@ type readOnly struct{ osFS }
 func (readOnly) Open(name string) (File, error) {
 	f, err := os.Open(name)
 	if err != nil {
-		return nil, err
+		return nil, explainMissing(name, err)
 	}
 	return osFile{f}, nil
 }
@@ -51,7 +50,7 @@ func (o osFile) Truncate(size int64) error               { return o.f.Truncate(s
 func (o osFile) Sync() error {
 	for {
 		err := fdatasync(o.f)
-		if !errors.Is(err, unix.EINTR) {
+		if !errors.Is(err, syscall.EINTR) {
 			return os.NewSyscallError("fdatasync", err)
 		}
 	}
@@ -66,32 +65,35 @@ func (o osFile) Size() (int64, error) {
 }
 
 func (osFS) Open(name string) (File, error) {
-	f, err := os.OpenFile(name, os.O_RDWR, 0)
+	f, err := openFile(name)
 	if err != nil {
-		return nil, err
+		return nil, explainMissing(name, err)
 	}
 	return osFile{f}, nil
 }
 
 func (osFS) Create(name string) (File, error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, fileMode)
+	f, err := createFile(name)
 	if err != nil {
 		return nil, err
 	}
 	return osFile{f}, nil
 }
 
-func (osFS) MkdirAll(dir string) error            { return os.MkdirAll(dir, dirMode) }
-func (osFS) Remove(name string) error             { return os.Remove(name) }
-func (osFS) Rename(oldName, newName string) error { return os.Rename(oldName, newName) }
+func (osFS) MkdirAll(dir string) error { return os.MkdirAll(dir, dirMode) }
+func (osFS) Remove(name string) error  { return os.Remove(name) }
 
 func (osFS) ReadDir(dir string) ([]Entry, error) {
 	list, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, err
+		return nil, explainMissing(dir, err)
 	}
 	entries := make([]Entry, 0, len(list))
 	for _, e := range list {
+		if e.Type()&os.ModeSymlink != 0 {
+			entries = append(entries, linkEntry(dir, e.Name()))
+			continue
+		}
 		if e.IsDir() {
 			entries = append(entries, Entry{Name: e.Name(), Dir: true})
 			continue
@@ -112,24 +114,14 @@ func (osFS) ReadDir(dir string) ([]Entry, error) {
 func (osFS) Stat(name string) (Entry, error) {
 	info, err := os.Stat(name)
 	if err != nil {
-		return Entry{}, err
+		return Entry{}, explainMissing(name, err)
 	}
 	return Entry{Name: filepath.Base(name), Dir: info.IsDir(), Size: info.Size(), ModTime: info.ModTime()}, nil
 }
 
 func (osFS) Born(name string) (time.Time, error) { return born(name) }
 
-func (osFS) SyncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	err = d.Sync()
-	if closeErr := d.Close(); err == nil {
-		err = closeErr
-	}
-	return err
-}
+func (osFS) SyncDir(dir string) error { return syncName(dir) }
 
 func (osFS) SyncAll(dir string) error {
 	d, err := os.Open(dir)
@@ -141,16 +133,4 @@ func (osFS) SyncAll(dir string) error {
 		err = closeErr
 	}
 	return err
-}
-
-func (osFS) Usage(dir string) (Usage, error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		return Usage{}, &os.PathError{Op: "statfs", Path: dir, Err: err}
-	}
-	// What root keeps for itself is neither used nor free to us.
-	unit := uint64(st.Bsize)
-	used := st.Blocks - st.Bfree
-	free := st.Bavail
-	return Usage{Total: (used + free) * unit, Free: free * unit}, nil
 }

@@ -2,12 +2,9 @@
 
 package vfs
 
-import (
-	"os"
+import "os"
 
-	"golang.org/x/sys/unix"
-)
-
+// fdatasync is fcntl(F_FULLFSYNC) on macOS and FlushFileBuffers on Windows. Both flush the drive's cache.
 func fdatasync(f *os.File) error { return f.Sync() }
 
-func syncfs(*os.File) error { unix.Sync(); return nil }
+func syncfs(d *os.File) error { return walkTree(d.Name(), syncName) }

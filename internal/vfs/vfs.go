@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"path/filepath"
 	"time"
 )
 
@@ -24,12 +25,14 @@ type File interface {
 	Size() (int64, error)
 }
 
-// Entry is one name in a directory.
+// Entry is one name in a directory. For a symbolic link, Dir, Size and ModTime describe the target.
 type Entry struct {
 	Name    string
 	Dir     bool
 	Size    int64
 	ModTime time.Time
+	Link    bool // a symbolic link; set by ReadDir only
+	Broken  bool // a link whose target cannot be reached; using the name reports why
 }
 
 // Usage is the space of the file system that holds a path, in bytes. Free counts what an ordinary user may take.
@@ -61,7 +64,7 @@ type FS interface {
 	Born(name string) (time.Time, error)
 	// SyncDir makes creations, renames and removals of names in dir durable.
 	SyncDir(dir string) error
-	// SyncAll makes everything on the file system that holds dir durable (syncfs).
+	// SyncAll makes everything on the file system that holds dir durable (syncfs); on macOS and Windows, everything under dir.
 	SyncAll(dir string) error
 	// Usage reports the space of the file system that holds dir.
 	Usage(dir string) (Usage, error)
@@ -70,9 +73,10 @@ type FS interface {
 // MakeDir makes dir and its parents where they are missing, and makes the names of the new ones durable: what is synced in
 // a directory is lost with it.
 func MakeDir(fsys FS, dir string) error {
+	dir = filepath.ToSlash(dir)
 	var missing []string
-	for d := path.Clean(dir); ; d = path.Dir(d) {
-		if _, err := fsys.Stat(d); err == nil || d == path.Dir(d) {
+	for d := path.Clean(dir); ; d = Parent(d) {
+		if _, err := fsys.Stat(d); err == nil || d == Parent(d) {
 			break
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -81,18 +85,21 @@ func MakeDir(fsys FS, dir string) error {
 	}
 	if len(missing) == 0 {
 		// It may have been made by a process that was killed before it could sync.
-		return fsys.SyncDir(path.Dir(path.Clean(dir)))
+		return fsys.SyncDir(Parent(path.Clean(dir)))
 	}
 	if err := fsys.MkdirAll(dir); err != nil {
 		return err
 	}
 	for _, d := range missing {
-		if err := fsys.SyncDir(path.Dir(d)); err != nil {
+		if err := fsys.SyncDir(Parent(d)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
+
+// Parent is path.Dir that also understands the separators and drive letters of Windows.
+func Parent(name string) string { return filepath.ToSlash(filepath.Dir(name)) }
 
 // ReadFile returns the content of name.
 func ReadFile(fsys FS, name string) ([]byte, error) {
@@ -135,6 +142,7 @@ const TempSuffix = ".tmp"
 // Replace makes content the content of name, durably, in a directory that is there: after a crash at any moment the old or
 // the new content is. One caller at a time per name.
 func Replace(fsys FS, name string, content []byte) error {
+	name = Resolve(fsys, name)
 	temp := name + TempSuffix
 	if err := fsys.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("replace %s: %w", name, err)
@@ -144,7 +152,7 @@ func Replace(fsys FS, name string, content []byte) error {
 		err = fsys.Rename(temp, name)
 	}
 	if err == nil {
-		err = fsys.SyncDir(path.Dir(name))
+		err = fsys.SyncDir(Parent(name))
 	}
 	if err != nil {
 		return fmt.Errorf("replace %s: %w", name, err)
@@ -163,7 +171,7 @@ func RemoveTree(fsys FS, dir string) error {
 	}
 	for _, e := range entries {
 		name := dir + "/" + e.Name
-		if e.Dir {
+		if e.Dir && !e.Link {
 			err = RemoveTree(fsys, name)
 		} else {
 			err = fsys.Remove(name)

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/testseed"
 	"github.com/quorate/quorate/internal/watermark"
 )
 
@@ -107,8 +108,7 @@ func TestSubscribersSeeEveryAdvanceUntilCancelled(t *testing.T) {
 }
 
 func TestRandomWaitersAndCancellationsNeverMissAnAdvance(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := testseed.Get(t)
 	synctest.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		var w watermark.Watermark

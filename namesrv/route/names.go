@@ -8,8 +8,9 @@ import (
 
 // Bounds of what a broker may say.
 const (
-	nameBytesMax = 255
-	filtersMax   = 16
+	nameBytesMax    = 255
+	filtersMax      = 16
+	mappingBytesMax = 1 << 20
 )
 
 // ValidName reports whether a cluster, broker, zone or topic name may be in a route. It is wider than the rule for new

@@ -22,9 +22,9 @@ const TimeoutDefault = 120 * time.Second
 
 // Why a registration is refused.
 var (
-	ErrSingleTopic = errors.New("the first registration of a broker may not be of one topic alone")
-	ErrName        = errors.New("not a usable name or address")
-	ErrFull        = errors.New("the table is full")
+	ErrSingleTopic = errors.New("the first registration of a broker must contain more than one topic")
+	ErrName        = errors.New("invalid name or address: use 1 to 255 printable bytes without spaces, quotes or backslashes, and host:port")
+	ErrFull        = errors.New("the routing table is full; raise namesrvBrokersMax or namesrvTopicsMax")
 	ErrTaken       = errors.New("the broker name belongs to another cluster")
 )
 
@@ -77,6 +77,8 @@ type member struct {
 	timeout time.Duration
 	version protocol.DataVersion
 	filters []string
+	parts   int             // received so far of a split registration
+	listed  map[string]bool // the topics in those parts
 }
 
 // New returns an empty table.
@@ -106,6 +108,9 @@ type Registration struct {
 	Topics       map[string]protocol.TopicConfig
 	Mappings     map[string]fastjson.Raw
 	Filters      []string
+	// Partial says that Topics is not the whole table: it is part Part of Parts, counted from 1, or a change if both are 0.
+	Partial     bool
+	Part, Parts int
 }
 
 // Registered is the outcome of a registration.
@@ -168,15 +173,16 @@ func (t *Table) Register(now time.Time, r Registration) (Registered, error) {
 	lowest, _ := g.minID()
 	known := t.members[memberKey{r.Cluster, r.Addr}]
 	prime := r.ActingMaster != nil && r.ID != MasterID && r.ID == lowest
-	if r.ID == MasterID || prime {
-		out.LeftOut = t.takeTopics(g, r, out.New || known == nil || known.version != r.Version, prime && g.actingMaster)
-	}
 	timeout := r.Timeout
 	if timeout <= 0 {
 		timeout = TimeoutDefault
 	}
 	t.members[memberKey{r.Cluster, r.Addr}] = &member{
 		name: r.Name, id: r.ID, conn: r.Conn, haAddr: r.HAAddr, heard: now, timeout: timeout, version: r.Version, filters: r.Filters,
+	}
+	if r.ID == MasterID || prime {
+		out.LeftOut = t.takeTopics(g, r, out.New || known == nil || known.version != r.Version, prime && g.actingMaster)
+		t.collectPart(g, r, known)
 	}
 	if r.ID != MasterID {
 		if master := t.members[memberKey{r.Cluster, g.addrs[MasterID]}]; master != nil {
@@ -255,8 +261,8 @@ func (t *Table) leave(g *group) {
 // takeTopics makes the topics of a registration those of the group; wipe takes their write bit away, since producers may
 // not use an acting master. It returns how many were left out.
 func (t *Table) takeTopics(g *group, r Registration, changed, wipe bool) (leftOut int) {
-	if t.cfg.DeleteAbsentTopics && len(r.Mappings) == 0 {
-		t.dropAbsent(g, r.Topics)
+	if t.cfg.DeleteAbsentTopics && len(r.Mappings) == 0 && !r.Partial {
+		dropAbsent(t, g, r.Topics)
 	}
 	for topic, c := range r.Topics {
 		if _, has := t.topics[topic][g.name]; has && !changed {
@@ -281,6 +287,10 @@ func (t *Table) takeTopics(g *group, r Registration, changed, wipe bool) (leftOu
 		if t.topics[topic] == nil {
 			continue
 		}
+		if len(mapping) > mappingBytesMax {
+			leftOut++
+			continue
+		}
 		if t.mappings[topic] == nil {
 			t.mappings[topic] = map[string]fastjson.Raw{}
 		}
@@ -289,7 +299,32 @@ func (t *Table) takeTopics(g *group, r Registration, changed, wipe bool) (leftOu
 	return leftOut
 }
 
-func (t *Table) dropAbsent(g *group, present map[string]protocol.TopicConfig) {
+// collectPart notes the topics of a split registration, and deletes the absent ones once all parts have arrived in order.
+func (t *Table) collectPart(g *group, r Registration, before *member) {
+	if !t.cfg.DeleteAbsentTopics || r.Part < 1 {
+		return
+	}
+	listed := map[string]bool{}
+	if r.Part > 1 {
+		if before == nil || before.parts != r.Part-1 {
+			return
+		}
+		listed = before.listed
+	}
+	for topic := range r.Topics {
+		if t.topics[topic] != nil {
+			listed[topic] = true
+		}
+	}
+	if r.Part == r.Parts {
+		dropAbsent(t, g, listed)
+		return
+	}
+	m := t.members[memberKey{r.Cluster, r.Addr}]
+	m.parts, m.listed = r.Part, listed
+}
+
+func dropAbsent[V any](t *Table, g *group, present map[string]V) {
 	for topic, queues := range t.topics {
 		_, mine := queues[g.name]
 		if _, still := present[topic]; mine && !still {

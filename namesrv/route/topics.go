@@ -18,14 +18,14 @@ func (t *Table) DeleteTopic(topic, cluster string) {
 // RegisterTopic adds the queues of one topic on brokers that are known; an unknown broker refuses all.
 func (t *Table) RegisterTopic(topic string, queues []protocol.QueueData) error {
 	if !ValidName(topic) {
-		return fmt.Errorf("topic %q: %w", topic, ErrName)
+		return fmt.Errorf("topic %.255q: %w", topic, ErrName)
 	}
 	if t.topics[topic] == nil && len(t.topics) >= t.cfg.TopicsMax {
 		return ErrFull
 	}
 	for _, q := range queues {
 		if t.groups[q.BrokerName] == nil {
-			return fmt.Errorf("broker %q is not registered", q.BrokerName)
+			return fmt.Errorf("broker %.255q is not registered", q.BrokerName)
 		}
 	}
 	for _, q := range queues {

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/journal"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -74,7 +75,7 @@ func (x *File) create(c Checkpoint) error {
 	if err := x.Write(c); err != nil {
 		return err
 	}
-	if err := x.fsys.SyncDir(path.Dir(x.name)); err != nil {
+	if err := x.fsys.SyncDir(vfs.Parent(x.name)); err != nil {
 		return fmt.Errorf("create checkpoint: %w", err)
 	}
 	return nil
@@ -101,10 +102,10 @@ func Aborted(fsys vfs.FS, name string) (bool, error) {
 func SetAborted(fsys vfs.FS, name string) error {
 	err := vfs.WriteFile(fsys, name, []byte(strconv.Itoa(os.Getpid())))
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("make abort marker: %w", err)
+		return fmt.Errorf("create abort marker: %w", err)
 	}
-	if err := fsys.SyncDir(path.Dir(name)); err != nil {
-		return fmt.Errorf("make abort marker: %w", err)
+	if err := fsys.SyncDir(vfs.Parent(name)); err != nil {
+		return fmt.Errorf("create abort marker: %w", err)
 	}
 	return nil
 }
@@ -114,7 +115,7 @@ func ClearAborted(fsys vfs.FS, name string) error {
 	if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove abort marker: %w", err)
 	}
-	if err := fsys.SyncDir(path.Dir(name)); err != nil {
+	if err := fsys.SyncDir(vfs.Parent(name)); err != nil {
 		return fmt.Errorf("remove abort marker: %w", err)
 	}
 	return nil
@@ -129,6 +130,9 @@ const (
 // Replace makes content the content of name, durably; the old content stays as name.bak. After a crash at any moment Read
 // gives the old or the new content. One caller at a time per name.
 func Replace(fsys vfs.FS, name string, content []byte) error {
+	if isLink(fsys, name) {
+		return replaceTarget(fsys, name, content)
+	}
 	if err := writeTemp(fsys, name, content); err != nil {
 		return err
 	}
@@ -139,8 +143,26 @@ func Replace(fsys vfs.FS, name string, content []byte) error {
 	return commitTemp(fsys, name)
 }
 
+func isLink(fsys vfs.FS, name string) bool {
+	target := vfs.Resolve(fsys, name)
+	return target != name && target != path.Join(vfs.Resolve(fsys, vfs.Parent(name)), path.Base(name))
+}
+
+// replaceTarget is Replace for a symbolic link. The backup is a copy, because a rename would break or move the link.
+func replaceTarget(fsys vfs.FS, name string, content []byte) error {
+	old, err := vfs.ReadFile(fsys, name)
+	if err != nil {
+		return fmt.Errorf("replace %s: %w", name, err)
+	}
+	if err := ReplaceOnly(fsys, name+backupSuffix, old); err != nil {
+		return err
+	}
+	return ReplaceOnly(fsys, name, content)
+}
+
 // ReplaceOnly is Replace without a backup.
 func ReplaceOnly(fsys vfs.FS, name string, content []byte) error {
+	name = vfs.Resolve(fsys, name)
 	if err := writeTemp(fsys, name, content); err != nil {
 		return err
 	}
@@ -148,7 +170,7 @@ func ReplaceOnly(fsys vfs.FS, name string, content []byte) error {
 }
 
 func writeTemp(fsys vfs.FS, name string, content []byte) error {
-	if err := makeDir(fsys, path.Dir(name)); err != nil {
+	if err := makeDir(fsys, vfs.Parent(name)); err != nil {
 		return fmt.Errorf("replace %s: %w", name, err)
 	}
 	temp := name + tempSuffix
@@ -170,26 +192,35 @@ func makeDir(fsys vfs.FS, dir string) error {
 	if err := fsys.MkdirAll(dir); err != nil {
 		return err
 	}
-	return fsys.SyncDir(path.Dir(dir))
+	return fsys.SyncDir(vfs.Parent(dir))
 }
 
 func commitTemp(fsys vfs.FS, name string) error {
 	if err := fsys.Rename(name+tempSuffix, name); err != nil {
 		return fmt.Errorf("replace %s: %w", name, err)
 	}
-	if err := fsys.SyncDir(path.Dir(name)); err != nil {
+	if err := fsys.SyncDir(vfs.Parent(name)); err != nil {
 		return fmt.Errorf("replace %s: %w", name, err)
 	}
 	return nil
 }
 
 // ErrUnusable says that a small file is there, and neither it nor its backup can be read as what it should be.
-var ErrUnusable = errors.New("the file is empty or damaged, and so is its backup, or there is none")
+var ErrUnusable = errors.New("the file is empty or corrupt and has no usable backup")
 
 // Read returns the content of name, or of its backup when name is missing, empty or no whole document. fromBackup tells
 // that the backup was used although name is there: somebody should look. Without either it fails with fs.ErrNotExist; when
 // something is there and nothing of it is usable, with ErrUnusable: what was lost must not be taken for what never was.
+// The content includes the changes in the file's journal, if it has one.
 func Read(fsys vfs.FS, name string) (content []byte, fromBackup bool, err error) {
+	if content, fromBackup, err = readWhole(fsys, name); err != nil {
+		return nil, false, err
+	}
+	content, err = journal.Replay(fsys, name, content, fromBackup)
+	return content, fromBackup, err
+}
+
+func readWhole(fsys vfs.FS, name string) (content []byte, fromBackup bool, err error) {
 	content, err = vfs.ReadFile(fsys, name)
 	if err == nil && whole(name, content) {
 		return content, false, nil
@@ -221,5 +252,6 @@ func whole(name string, content []byte) bool {
 		return true
 	}
 	var document fastjson.Raw
-	return (text[0] == '{' || text[0] == '[') && fastjson.Unmarshal(text, &document) == nil
+	parsed := fastjson.Unmarshal(content, &document) == nil || fastjson.Unmarshal(text, &document) == nil // trimming breaks UTF-16
+	return parsed && len(document) > 0 && (document[0] == '{' || document[0] == '[')
 }

@@ -37,14 +37,14 @@ func DecodeEpochs(b []byte) (ha.History, error) {
 	second, body, ok2 := strings.Cut(rest, "\n")
 	count, err := strconv.Atoi(first)
 	if !ok || !ok2 || err != nil || count < 0 || count > epochsMax {
-		return ha.History{}, fmt.Errorf("%w: it begins with %q", ErrBadEpochs, first)
+		return ha.History{}, fmt.Errorf("%w: invalid header %q", ErrBadEpochs, first)
 	}
 	crc, err := strconv.ParseUint(second, 10, 31)
 	if err != nil {
 		return ha.History{}, fmt.Errorf("%w: checksum %q", ErrBadEpochs, second)
 	}
 	if crc != 0 && !sumFits(b, body, uint32(crc)) {
-		return ha.History{}, fmt.Errorf("%w: the checksum does not fit", ErrBadEpochs)
+		return ha.History{}, fmt.Errorf("%w: checksum mismatch", ErrBadEpochs)
 	}
 	entries := make([]ha.EpochEntry, 0, count)
 	for line := range strings.Lines(body) {
@@ -55,7 +55,7 @@ func DecodeEpochs(b []byte) (ha.History, error) {
 		entries = append(entries, e)
 	}
 	if len(entries) != count {
-		return ha.History{}, fmt.Errorf("%w: %d entries, %d are announced", ErrBadEpochs, len(entries), count)
+		return ha.History{}, fmt.Errorf("%w: found %d entries, expected %d", ErrBadEpochs, len(entries), count)
 	}
 	h, err := ha.NewHistory(entries)
 	if err != nil {

@@ -126,7 +126,7 @@ type QueueEnd struct {
 }
 
 // ErrDamaged is what DecodeEnds returns for bytes that are not whole.
-var ErrDamaged = errors.New("checkpoint: queue ends damaged")
+var ErrDamaged = errors.New("checkpoint: corrupt queue-ends file")
 
 // EncodeEnds returns the bytes of a queue-ends file that holds for a checkpoint at dispatched or later. logBegin is up to
 // where retention had gone.

@@ -3,11 +3,10 @@ package checkpoint
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 
-	"golang.org/x/sys/unix"
+	"github.com/quorate/quorate/internal/filelock"
 )
 
 // ErrLocked reports that another process, ours or RocketMQ's, has the store open.
@@ -22,7 +21,7 @@ func Acquire(name string) (*Lock, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open lock file: %w", err)
 	}
-	l, err := take(f, unix.F_WRLCK)
+	l, err := take(f, filelock.Exclusive)
 	if err != nil {
 		return nil, err
 	}
@@ -42,15 +41,14 @@ func Share(name string) (*Lock, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open lock file: %w", err)
 	}
-	return take(f, unix.F_RDLCK)
+	return take(f, filelock.Shared)
 }
 
 // take locks f, or closes it.
-func take(f *os.File, kind int16) (*Lock, error) {
-	region := unix.Flock_t{Type: kind, Whence: io.SeekStart, Start: 0, Len: 1}
-	err := unix.FcntlFlock(f.Fd(), setLock, &region)
+func take(f *os.File, mode filelock.Mode) (*Lock, error) {
+	err := filelock.File(f, mode)
 	switch {
-	case errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES):
+	case errors.Is(err, filelock.ErrHeld):
 		return nil, errors.Join(fmt.Errorf("%w: %s", ErrLocked, f.Name()), f.Close())
 	case err != nil:
 		return nil, errors.Join(fmt.Errorf("lock %s: %w", f.Name(), err), f.Close())

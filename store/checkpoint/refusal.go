@@ -31,7 +31,7 @@ func ReadRefusal(fsys vfs.FS, name string) (*Refusal, error) {
 	}
 	var r Refusal
 	if err := fastjson.Unmarshal(content, &r); err != nil || r.Offset < 0 && r.File != "" {
-		return &Refusal{Offset: -1, Reason: "the record of the refusal is damaged"}, nil //nolint:nilerr // a refusal all the same
+		return &Refusal{Offset: -1, Reason: "the file quorate-refused is corrupt"}, nil //nolint:nilerr // a refusal all the same
 	}
 	return &r, nil
 }

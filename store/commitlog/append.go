@@ -62,7 +62,7 @@ func (l *Log) Append(m *message.Message, allowed func() error, queue *QueueCount
 	if err != nil {
 		return Appended{}, err
 	}
-	if len(m.Body) > l.cfg.MaxMessageSize || int64(size) > l.cfg.unitMax()-message.BlankSize {
+	if len(m.Body) > l.cfg.MaxMessageSize && !m.Rewrite || int64(size) > l.cfg.appendMax() {
 		return Appended{}, l.tooLarge(size)
 	}
 	l.mu.Lock()
@@ -85,14 +85,18 @@ func (l *Log) AppendBatch(ms []message.Message, allowed func() error, queue *Que
 	if len(ms) == 0 {
 		return Appended{}, offsets, errors.New("commitlog: empty batch")
 	}
-	total := 0
+	total, sent := 0, 0
 	for i := range ms {
 		ms[i].Properties = ms[i].Properties.Sealed()
 		size, err := message.RecordSize(&ms[i])
 		if err != nil {
 			return Appended{}, offsets, fmt.Errorf("batch entry %d: %w", i, err)
 		}
-		if total += size; total > l.cfg.MaxMessageSize || int64(total) > l.cfg.unitMax()-message.BlankSize {
+		total += size
+		if !ms[i].Rewrite {
+			sent += batchEntryBytes + len(ms[i].Body) // without properties: the broker has added to them
+		}
+		if sent > l.cfg.MaxMessageSize || int64(total) > l.cfg.appendMax() {
 			return Appended{}, offsets, l.tooLarge(total)
 		}
 	}
@@ -190,29 +194,42 @@ func (q *QueueCounter) take(m *message.Message) int64 {
 // take makes room for size bytes in one file, asks allowed, and puts the filler when the file has no room left. With nil
 // the caller owns [l.next, l.next+size). mu is held.
 func (l *Log) take(size int64, allowed func() error) error {
-	filler := l.filler(size)
+	if need := 2*(size+message.BlankSize) + l.cfg.step(); need > l.ahead.Load() {
+		l.ahead.Store(need)
+	}
 	for {
-		at := l.next
-		if err := l.makeRoom(at + filler + size); err != nil {
+		at, filler := l.next, l.filler(size)
+		need := filler + size
+		// A record above maxMessageSize may not fit in memory together with its filler, which is then written out first.
+		split := need > l.cfg.tailMax()
+		if split {
+			need = filler
+		}
+		if err := l.makeRoom(at + need); err != nil {
 			return err
 		}
-		if l.next == at {
-			break
+		if l.next != at {
+			continue // others appended while this one waited
 		}
-		filler = l.filler(size) // others appended while this one waited
-	}
-	if allowed != nil {
-		if err := allowed(); err != nil {
-			return err
+		if allowed != nil {
+			if err := allowed(); err != nil {
+				return err
+			}
 		}
+		if filler > 0 {
+			var blank [message.BlankSize]byte
+			l.tail.zero(at, filler)
+			l.tail.put(message.AppendBlank(blank[:0], int32(filler)), at)
+			l.next += filler
+		}
+		if !split {
+			return nil
+		}
+		l.mu.Unlock()
+		l.publish(at+filler, 0)
+		l.writer.wake()
+		l.mu.Lock()
 	}
-	if filler > 0 {
-		var blank [message.BlankSize]byte
-		l.tail.zero(l.next, filler)
-		l.tail.put(message.AppendBlank(blank[:0], int32(filler)), l.next)
-		l.next += filler
-	}
-	return nil
 }
 
 // filler is what must be filled up so that a record of size bytes begins in the next file, 0 when it fits into this one.
@@ -266,7 +283,7 @@ func (l *Log) waitForRoom(end int64) error {
 		case begin+end > l.zeroed.Load() && l.scarce.Load() != nil:
 			return *l.scarce.Load()
 		case !time.Now().Before(deadline):
-			return fmt.Errorf("%w: no room for %d bytes within %s", ErrBusy, end, AppendWaitMax)
+			return fmt.Errorf("%w: no buffer or preallocated space for %d bytes within %s", ErrBusy, end, AppendWaitMax)
 		}
 		l.writer.wake()
 		l.preparer.wake()

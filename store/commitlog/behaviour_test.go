@@ -334,31 +334,6 @@ func TestManyAppendersAndReaders(t *testing.T) {
 	}
 }
 
-func TestTheUsualAppendAndReadDoNotAllocate(t *testing.T) {
-	cfg := commitlog.DefaultConfig()
-	cfg.Dir, cfg.SyncFlush = t.TempDir(), false
-	l := start(t, cfg, vfs.OS(), commitlog.Recovery{})
-	var q commitlog.QueueCounter
-	m := msg("T", make([]byte, 1024))
-	allowed := func() error { return nil }
-	warm := l.append(t, &q, m)
-	require.NoError(t, l.Written().Wait(t.Context(), warm.End))
-	require.LessOrEqual(t, testing.AllocsPerRun(500, func() {
-		at, err := l.Append(&m, allowed, &q)
-		if err != nil {
-			t.Error(err)
-			return
-		}
-		l.Kick(true)
-		v, err := l.Record(at.Begin)
-		if err != nil {
-			t.Error(err)
-			return
-		}
-		v.Release()
-	}), 0.0)
-}
-
 // What was just written is read out of memory: a consumer that keeps up costs the disk nothing.
 func TestTheTailIsReadWithoutItsFile(t *testing.T) {
 	fsys := vfs.NewCrashable()

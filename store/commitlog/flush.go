@@ -3,8 +3,8 @@ package commitlog
 import (
 	"context"
 	"errors"
-	"time"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/store/segment"
 )
 
@@ -149,30 +149,21 @@ func (l *Log) runPreparer(ctx context.Context) {
 			<-ctx.Done() // nothing will be appended any more
 		case err == nil:
 			// Looked at anew when falling asleep: a truncation may have moved it back after prepare was done.
-			due := func() int64 { return l.zeroed.Load() - l.cfg.ZeroAhead + l.cfg.step() }
+			due := func() int64 { return l.zeroed.Load() - l.ahead.Load() + l.cfg.step() }
 			l.prepareAt.Store(due())
 			l.preparer.park(ctx, func() bool { return l.appended.Load() >= due() })
 			l.prepareAt.Store(maxOffset)
 		case scarcity(err) != nil:
 			err = scarcity(err)
 			if l.scarce.Swap(&err) == nil {
-				l.logger.Warn("no file ahead of the log; appends will be refused until there is", "error", err)
+				l.logger.Warn("cannot preallocate CommitLog space; appends will fail until a retry succeeds", "error", err)
 			}
 			l.roomMade()
-			sleep(ctx, scarceRetry)
+			lifecycle.Sleep(ctx, scarceRetry)
 		default:
 			l.fail("prepare file", err)
 			<-ctx.Done()
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
 	}
 }
 
@@ -184,7 +175,7 @@ func (l *Log) prepare(ctx context.Context) error {
 			return err
 		}
 		if l.scarce.Swap(nil) != nil {
-			l.logger.Info("space ahead of the log again; appends go on")
+			l.logger.Info("CommitLog preallocation recovered; appends resume")
 		}
 		l.roomMade()
 	}
@@ -195,7 +186,7 @@ func (l *Log) prepareStep() (done bool, err error) {
 	l.prepareMu.Lock()
 	defer l.prepareMu.Unlock()
 	at := l.zeroed.Load()
-	target := l.appended.Load() + l.cfg.ZeroAhead
+	target := l.appended.Load() + l.ahead.Load()
 	if at >= target {
 		return true, nil
 	}

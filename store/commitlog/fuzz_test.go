@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/testseed"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"
@@ -148,8 +149,7 @@ func playModel(t *testing.T, ops []byte) {
 }
 
 func TestRandomHistoriesMatchTheModel(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testseed.Get(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	histories := 60
 	if testing.Short() {

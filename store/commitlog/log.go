@@ -16,8 +16,10 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/internal/watermark"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/segment"
 )
 
@@ -30,8 +32,8 @@ var (
 	ErrClosed      = errors.New("commitlog: closed")               // not recovered, or shut down
 	ErrNotFound    = errors.New("commitlog: offset not in log")    // below the first file, at or above the end, or no record starts there
 	ErrCorrupt     = errors.New("commitlog: corrupt")              // see CorruptError
-	ErrFileSize    = errors.New("commitlog: another file size")    // FileSize is not that of the files; nothing is damaged
-	ErrCut         = errors.New("commitlog: cut")                  // what a waiter waited for was taken away by TruncateTo
+	ErrFileSize    = errors.New("commitlog: file size mismatch")   // FileSize is not that of the files; nothing is damaged
+	ErrCut         = errors.New("commitlog: truncated")            // what a waiter waited for was taken away by TruncateTo
 	ErrNotNext     = errors.New("commitlog: not the next offset")  // AppendRaw elsewhere than at the end
 )
 
@@ -39,6 +41,8 @@ var (
 const (
 	// recordOverheadMax is what a record may need beside its body: properties, topic, hosts (RocketMQ allows 64 KiB).
 	recordOverheadMax = 64 << 10
+	// batchEntryBytes is the size of the fixed fields of one message in a batch request.
+	batchEntryBytes = 22
 	// UnsyncedBytesMax is how far the log may run ahead of the disk. Appends wait at it. Recovery relies on it: valid
 	// records farther behind a bad one than this cannot be what a power cut left.
 	UnsyncedBytesMax = 256 << 20
@@ -54,7 +58,7 @@ const (
 type Config struct {
 	Dir            string        `conf:"storePathCommitLog,important"`
 	FileSize       int64         `conf:"mappedFileSizeCommitLog"`
-	MaxMessageSize int           `conf:"maxMessageSize"`                   // of a body, and of all records of a batch
+	MaxMessageSize int           `conf:"maxMessageSize"`                   // of a body, and of a batch as it was sent
 	FlushInterval  time.Duration `conf:"flushIntervalCommitLog,important"` // ASYNC_FLUSH only
 	SyncFlush      bool          // flushDiskType=SYNC_FLUSH
 	// TailBytes is how much of the newest log stays in memory. It is raised to what the largest record needs.
@@ -66,6 +70,8 @@ type Config struct {
 	// OpenFilesMax is about how many files are kept open: the ones used last. Those that are not durable stay open beyond it.
 	OpenFilesMax int
 	Now          func() time.Time
+	// Dirs, if set, spreads the files over several directories. Dir then only names them in errors.
+	Dirs segment.Dirs
 }
 
 // DefaultConfig is RocketMQ's where it has the key. Dir is left to the caller.
@@ -82,25 +88,31 @@ func (c Config) Validate() error {
 	case c.Dir == "":
 		return errors.New("storePathCommitLog is empty")
 	case c.FileSize < 4096:
-		return fmt.Errorf("mappedFileSizeCommitLog=%d: at least 4096", c.FileSize)
+		return fmt.Errorf("mappedFileSizeCommitLog=%d: must be at least 4096", c.FileSize)
 	case c.MaxMessageSize < 1 || c.MaxMessageSize > math.MaxInt32-recordOverheadMax:
-		return fmt.Errorf("maxMessageSize=%d: 1 to %d", c.MaxMessageSize, math.MaxInt32-recordOverheadMax)
+		return fmt.Errorf("maxMessageSize=%d: must be 1 to %d", c.MaxMessageSize, math.MaxInt32-recordOverheadMax)
 	case c.FlushInterval <= 0:
-		return fmt.Errorf("flushIntervalCommitLog=%s: above 0", c.FlushInterval)
+		return fmt.Errorf("flushIntervalCommitLog=%s: must be above 0", c.FlushInterval)
 	case c.TailBytes < 0 || c.ZeroAhead < 0:
 		return errors.New("TailBytes and ZeroAhead must not be negative")
 	case c.OpenFilesMax < 1:
-		return fmt.Errorf("commitlog: %d open files, at least 1", c.OpenFilesMax)
+		return fmt.Errorf("commitlog: open file limit %d is below 1", c.OpenFilesMax)
 	case c.Now == nil:
 		return errors.New("no clock")
 	}
 	return nil
 }
 
-// unitMax is the most that one append can take: a record or batch, at most a whole file with its filler.
+// unitMax is the largest record that a producer can append, at most a whole file with its filler.
 func (c Config) unitMax() int64 {
 	return min(int64(c.MaxMessageSize)+recordOverheadMax, c.FileSize)
 }
+
+// tailMax is how many unwritten bytes fit in memory.
+func (c Config) tailMax() int64 { return max(c.TailBytes, 2*c.unitMax()) }
+
+// appendMax bounds the records of one append, including rewrites and batches, which may exceed unitMax.
+func (c Config) appendMax() int64 { return min(c.tailMax(), c.FileSize) - message.BlankSize }
 
 // step is how much is prepared at once.
 func (c Config) step() int64 { return min(segment.ZeroStep, c.FileSize) }
@@ -125,6 +137,7 @@ type Log struct {
 	ready   bool                  // recovered
 	waiting atomic.Int64          // appends that wait for room
 	zeroed  atomic.Int64          // the files are zero-filled up to here; appends stay below
+	ahead   atomic.Int64          // ZeroAhead, raised to what the largest append so far needed
 	scarce  atomic.Pointer[error] // why no file is prepared at the moment: ErrDiskFull or ErrBusy, with the cause
 	failed  atomic.Pointer[error]
 
@@ -151,26 +164,34 @@ func Open(cfg Config, fsys vfs.FS, logger *slog.Logger) (*Log, error) {
 		return nil, fmt.Errorf("commitlog: %w", err)
 	}
 	logger = logger.With(slog.String("component", "commitlog"))
-	files, err := segment.OpenQueue(fsys, cfg.Dir, cfg.FileSize, cfg.OpenFilesMax, logger)
+	files, err := cfg.openFiles(fsys, logger)
 	if size, ok := errors.AsType[*segment.FileSizeError](err); ok {
-		return nil, fmt.Errorf("%w: %s was made with mappedFileSizeCommitLog=%d, which cannot be changed to %d", ErrFileSize, cfg.Dir, size.Size, cfg.FileSize)
+		return nil, fmt.Errorf("%w: %s was created with mappedFileSizeCommitLog=%d, which cannot be changed to %d", ErrFileSize, cfg.Dir, size.Size, cfg.FileSize)
 	}
 	if err != nil {
 		if errors.Is(err, segment.ErrLayout) {
 			err = errors.Join(ErrCorrupt, err)
 		}
-		return nil, fmt.Errorf("open commit log: %w", err)
+		return nil, fmt.Errorf("open CommitLog: %w", err)
 	}
 	if begin, _ := files.Bounds(); begin%cfg.FileSize != 0 {
-		err := fmt.Errorf("%w: first file %s is no multiple of mappedFileSizeCommitLog=%d", ErrCorrupt, segment.Name(begin), cfg.FileSize)
+		err := fmt.Errorf("%w: first file %s is not a multiple of mappedFileSizeCommitLog=%d", ErrCorrupt, segment.Name(begin), cfg.FileSize)
 		return nil, errors.Join(err, files.Close())
 	}
 	cfg.ZeroAhead = max(cfg.ZeroAhead, 2*cfg.unitMax()+cfg.step())
 	l := &Log{cfg: cfg, logger: logger, fsys: fsys, files: files, tail: newTail(cfg.TailBytes, 2*cfg.unitMax())}
+	l.ahead.Store(cfg.ZeroAhead)
 	l.zeroFill = cfg.SyncFlush
 	l.room = sync.NewCond(&l.mu)
 	l.writer.ch, l.syncer.ch, l.preparer.ch = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
 	return l, nil
+}
+
+func (c Config) openFiles(fsys vfs.FS, logger *slog.Logger) (*segment.Queue, error) {
+	if c.Dirs != nil {
+		return segment.OpenDirs(fsys, c.Dirs, c.FileSize, c.OpenFilesMax, logger)
+	}
+	return segment.OpenQueue(fsys, c.Dir, c.FileSize, c.OpenFilesMax, logger)
 }
 
 // Run writes out, flushes and prepares files until ctx ends; then it refuses appends, flushes what is appended and
@@ -260,7 +281,7 @@ func (l *Log) fail(op string, cause error) {
 	if !l.failed.CompareAndSwap(nil, &err) {
 		return
 	}
-	l.logger.Error("commit log takes no more writes", slog.String("operation", op), slog.Any("error", cause))
+	l.logger.Error("CommitLog write failed; writes are disabled until the disk is fixed and the broker is restarted", slog.String("operation", op), slog.Any("error", cause))
 	l.written.Close(err)
 	l.durable.Close(err)
 	l.mu.Lock()
@@ -274,10 +295,10 @@ func (l *Log) fail(op string, cause error) {
 // written or synced (descriptors.Exhausted), while all files with records that are not durable stay open (segment.Settle).
 func scarcity(err error) error {
 	switch {
-	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+	case oserr.Is(err, syscall.ENOSPC), oserr.Is(err, syscall.EDQUOT):
 		return fmt.Errorf("%w: %w", ErrDiskFull, err)
 	case descriptors.Exhausted(err):
-		return fmt.Errorf("%w: no file can be opened: %w", ErrBusy, err)
+		return fmt.Errorf("%w: out of file descriptors: %w", ErrBusy, err)
 	}
 	return nil
 }

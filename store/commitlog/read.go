@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math/bits"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/message"
@@ -34,6 +36,9 @@ const (
 type buffer struct {
 	b     []byte
 	class int
+
+	lent *atomic.Int64 // has counted size until the release; nil if the buffer is not counted
+	size int64
 }
 
 // buffers are the pools of View, by class. A pool is shared state without meaning.
@@ -51,6 +56,10 @@ func newBuffer(size int) *buffer {
 }
 
 func (b *buffer) release() {
+	if b.lent != nil {
+		b.lent.Add(-b.size)
+		b.lent = nil
+	}
 	if b.class >= 0 {
 		buffers[b.class].Put(b)
 	}
@@ -60,6 +69,18 @@ func (b *buffer) release() {
 func NewView(size int) View {
 	buf := newBuffer(size)
 	return View{Bytes: buf.b[:size], buf: buf}
+}
+
+// NewCountedView is NewView for a View whose size is added to lent until it is released. It allocates nothing and returns
+// false if that would raise lent above limit. A View that is the only one may exceed the limit.
+func NewCountedView(size int, lent *atomic.Int64, limit int64) (View, bool) {
+	if total := lent.Add(int64(size)); total > max(limit, int64(size)) {
+		lent.Add(-int64(size))
+		return View{}, false
+	}
+	v := NewView(size)
+	v.buf.lent, v.buf.size = lent, int64(size)
+	return v, true
 }
 
 // Read copies log bytes from offset on into p and returns how many: as much as fits, but not across a file and not beyond
@@ -103,8 +124,12 @@ func (l *Log) readFile(p []byte, offset int64) (int, error) {
 	if errors.Is(err, segment.ErrNotFound) {
 		return 0, fmt.Errorf("%w: %d was removed", ErrNotFound, offset)
 	}
-	if err != nil && !errors.Is(err, io.EOF) {
-		return 0, fmt.Errorf("read commit log: %w", err)
+	if errors.Is(err, io.EOF) {
+		return 0, fmt.Errorf("read CommitLog at %d: file %s is too short; restore it from a replica or backup: %w",
+			offset, s.Path(), io.ErrUnexpectedEOF)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("read CommitLog: %w", err)
 	}
 	return n, nil
 }
@@ -117,7 +142,7 @@ func (l *Log) View(offset int64, size int) (View, error) {
 	v := NewView(size)
 	n, err := l.Read(v.Bytes, offset)
 	if err == nil && n < size {
-		err = fmt.Errorf("%w: %d bytes at %d, only %d are there", ErrNotFound, size, offset, n)
+		err = fmt.Errorf("%w: %d bytes at %d, only %d are available", ErrNotFound, size, offset, n)
 	}
 	if err != nil {
 		v.Release()
@@ -126,29 +151,29 @@ func (l *Log) View(offset int64, size int) (View, error) {
 	return v, nil
 }
 
-// recordGuess is how much Record reads before it knows the size: most records are smaller.
-const recordGuess = 2 << 10
-
 // Record returns the record that starts at offset. Its head is checked, not its checksum: an
 // offset that a client made up may lie within a body that looks like a record. It does not allocate.
 func (l *Log) Record(offset int64) (View, error) {
-	v := NewView(recordGuess)
-	n, err := l.Read(v.Bytes, offset)
+	size, err := l.RecordSize(offset)
 	if err != nil {
-		v.Release()
 		return View{}, err
 	}
-	size, magic := message.RecordHead(v.Bytes[:n])
-	switch {
-	case !message.IsRecordMagic(magic) || size < message.RecordSizeMin || message.RecordOffset(v.Bytes[:n]) != offset:
-		v.Release()
-		return View{}, fmt.Errorf("%w: no record starts at %d", ErrNotFound, offset)
-	case int(size) <= n:
-		v.Bytes = v.Bytes[:size]
-		return v, nil
+	return l.View(offset, size)
+}
+
+// RecordSize returns the size of the record that starts at offset. It reads only the head.
+func (l *Log) RecordSize(offset int64) (int, error) {
+	v := NewView(message.RecordSizeMin)
+	defer v.Release()
+	n, err := l.Read(v.Bytes, offset)
+	if err != nil {
+		return 0, err
 	}
-	v.Release()
-	return l.View(offset, int(size))
+	size, magic := message.RecordHead(v.Bytes[:n])
+	if !message.IsRecordMagic(magic) || size < message.RecordSizeMin || message.RecordOffset(v.Bytes[:n]) != offset {
+		return 0, fmt.Errorf("%w: no record starts at %d", ErrNotFound, offset)
+	}
+	return int(size), nil
 }
 
 // InMemory tells whether the bytes at offset are still served without a read of a file.
@@ -167,16 +192,17 @@ type File struct {
 
 // Files lists the files, oldest first, those prepared ahead included.
 func (l *Log) Files() ([]File, error) {
-	entries, err := l.fsys.ReadDir(l.cfg.Dir)
-	if err != nil {
-		return nil, fmt.Errorf("list commit log: %w", err)
-	}
-	begin, end := l.files.Bounds()
-	files := make([]File, 0, len(entries))
-	for _, e := range entries {
-		if at, ok := segment.ParseName(e.Name); ok && at >= begin && at < end {
-			files = append(files, File{Begin: at, Modified: e.ModTime})
+	segments := l.files.Segments()
+	files := make([]File, 0, len(segments))
+	for _, s := range segments {
+		e, err := l.fsys.Stat(s.Path())
+		if errors.Is(err, fs.ErrNotExist) {
+			continue // deleted meanwhile
 		}
+		if err != nil {
+			return nil, fmt.Errorf("list CommitLog: %w", err)
+		}
+		files = append(files, File{Begin: s.Begin(), Modified: e.ModTime})
 	}
 	return files, nil
 }
@@ -189,7 +215,7 @@ func (l *Log) RemoveFirst(limit int64) (bool, error) {
 		return false, nil
 	}
 	if err := l.files.RemoveFirst(); err != nil {
-		return false, fmt.Errorf("remove oldest file of commit log: %w", err)
+		return false, fmt.Errorf("remove oldest file of CommitLog: %w", err)
 	}
 	return true, nil
 }

@@ -61,7 +61,7 @@ func (l *Log) Recover(r Recovery, each func(offset int64, record *message.Record
 	begin, end := l.files.Bounds()
 	from := max(r.From, begin)
 	if from > end {
-		return Recovered{}, &CorruptError{Offset: from, Reason: fmt.Sprintf("recovery begins there, the files end at %d", end)}
+		return Recovered{}, &CorruptError{Offset: from, Reason: fmt.Sprintf("recovery starts at this offset, but the files end at %d", end)}
 	}
 	found := Recovered{From: from}
 	scan := scanner{log: l, at: from, durable: r.Durable, checkCRC: r.CheckCRC}
@@ -88,14 +88,14 @@ func (l *Log) Recover(r Recovery, each func(offset int64, record *message.Record
 	}
 	found.Torn = torn
 	if torn != "" {
-		l.logger.Warn("torn tail cut", slog.Int64("offset", found.End), slog.String("reason", torn))
+		l.logger.Warn("truncating torn CommitLog tail", slog.Int64("offset", found.End), slog.String("reason", torn))
 	}
 	if err := l.cut(found.End); err != nil {
-		return found, fmt.Errorf("cut commit log at %d: %w", found.End, err)
+		return found, fmt.Errorf("truncate CommitLog at %d: %w", found.End, err)
 	}
 	l.files.Settle(max(from, r.Durable)) // what is written again stays open until it is synced
 	if err := l.rewrite(max(from, r.Durable), found.End); err != nil {
-		return found, fmt.Errorf("sync recovered commit log: %w", err)
+		return found, fmt.Errorf("sync recovered CommitLog: %w", err)
 	}
 	l.continueAt(found.End)
 	return found, nil
@@ -140,7 +140,7 @@ func (l *Log) judge(at int64, bad string, r Recovery) (torn string, err error) {
 		return "", err
 	}
 	if valid >= 0 {
-		return "", &CorruptError{Offset: at, File: l.fileOf(at), Reason: fmt.Sprintf("%s, but a good record follows at %d", bad, valid)}
+		return "", &CorruptError{Offset: at, File: l.fileOf(at), Reason: fmt.Sprintf("%s, but a valid record follows at %d", bad, valid)}
 	}
 	if dirty {
 		return bad, nil
@@ -167,7 +167,7 @@ func (l *Log) look(at, from int64) (valid int64, dirty bool, err error) {
 		}
 		valid, dirtyHere, err := l.lookIn(s, max(at, s.Begin()), from, v.Bytes)
 		if err != nil {
-			return 0, false, fmt.Errorf("look behind the end: %w", err)
+			return 0, false, fmt.Errorf("scan after the last record: %w", err)
 		}
 		dirty = dirty || dirtyHere
 		if valid >= 0 || dirty && from == maxOffset {
@@ -190,8 +190,8 @@ func (l *Log) lookIn(s *segment.Segment, at, from int64, window []byte) (valid i
 		if dirty && from == maxOffset {
 			return -1, true, nil
 		}
-		if valid := l.firstValid(s, b, pos, from); valid >= 0 {
-			return valid, true, nil
+		if valid, err := l.firstValid(s, b, pos, from); valid >= 0 || err != nil {
+			return valid, true, err
 		}
 		if pos+int64(len(b)) >= s.End() {
 			return -1, dirty, nil
@@ -204,11 +204,11 @@ func (l *Log) lookIn(s *segment.Segment, at, from int64, window []byte) (valid i
 const lookWindow = 1 << 20
 
 // firstValid returns the offset of the first good record whose head lies in b, which was read from pos on.
-func (l *Log) firstValid(s *segment.Segment, b []byte, pos, from int64) int64 {
+func (l *Log) firstValid(s *segment.Segment, b []byte, pos, from int64) (int64, error) {
 	for i := 0; ; {
 		n := bytes.Index(b[i:], []byte(message.MagicPrefix))
 		if n < 0 {
-			return -1
+			return -1, nil
 		}
 		i += n + 1
 		at := pos + int64(i-1) - 4
@@ -220,15 +220,14 @@ func (l *Log) firstValid(s *segment.Segment, b []byte, pos, from int64) int64 {
 			continue
 		}
 		v := NewView(int(size))
-		_, err := s.ReadAt(v.Bytes, at)
-		good := false
-		if err == nil {
-			record, err := message.DecodeRecord(v.Bytes, true)
-			good = err == nil && record.PhysicalOffset == at
+		if _, err := s.ReadAt(v.Bytes, at); err != nil {
+			v.Release()
+			return -1, err
 		}
+		record, decodeErr := message.DecodeRecord(v.Bytes, true)
 		v.Release()
-		if good {
-			return at
+		if decodeErr == nil && record.PhysicalOffset == at {
+			return at, nil
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (sc *scanner) next() (*message.Record, error) {
 		}
 		left := s.End() - sc.at
 		if left < message.BlankSize {
-			sc.bad = "no room for a filler at the end of the file"
+			sc.bad = "no room for the end-of-file marker"
 			return nil, nil
 		}
 		b, err := sc.window(s, message.BlankSize)
@@ -50,7 +50,7 @@ func (sc *scanner) next() (*message.Record, error) {
 			sc.at = s.End()
 			continue
 		case magic == message.MagicBlank:
-			sc.bad = fmt.Sprintf("filler of %d bytes where %d are left in the file", size, left)
+			sc.bad = fmt.Sprintf("end-of-file marker of %d bytes where %d are left in the file", size, left)
 		case !message.IsRecordMagic(magic):
 			sc.bad = fmt.Sprintf("no record: magic %08x", magic)
 		case size < message.RecordSizeMin || int64(size) > left:
@@ -70,7 +70,7 @@ func (sc *scanner) decode(s *segment.Segment, size int) (*message.Record, error)
 	unproved := sc.at+int64(size) > sc.durable
 	sc.bad = sc.fault(b[:size], unproved)
 	if behind := b[size:min(size+message.BlankSize, len(b))]; sc.bad == "" && unproved && allZero(behind) && sc.endsInZero() {
-		sc.bad = "record of which only a part was written"
+		sc.bad = "partially written record"
 	}
 	if sc.bad != "" {
 		return nil, nil
@@ -87,7 +87,7 @@ func (sc *scanner) fault(b []byte, unproved bool) string {
 	case err != nil:
 		return err.Error()
 	case sc.record.PhysicalOffset != sc.at:
-		return fmt.Sprintf("record says it is at offset %d", sc.record.PhysicalOffset)
+		return fmt.Sprintf("record header has the wrong offset %d", sc.record.PhysicalOffset)
 	case unproved && sc.sectorMissing(&sc.record):
 		return "record with a sector that never reached the disk"
 	}
@@ -142,11 +142,11 @@ func (sc *scanner) window(s *segment.Segment, n int) ([]byte, error) {
 	sc.buf, sc.bufAt = sc.buf[:want], sc.at
 	m, err := s.ReadAt(sc.buf, sc.at)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("scan commit log at %d", sc.at), err)
+		return nil, errors.Join(fmt.Errorf("scan CommitLog at %d", sc.at), err)
 	}
 	sc.buf = sc.buf[:m]
 	if m < n {
-		return nil, fmt.Errorf("scan commit log at %d: %d bytes of %d", sc.at, m, n)
+		return nil, fmt.Errorf("scan CommitLog at %d: %d bytes of %d", sc.at, m, n)
 	}
 	return sc.buf, nil
 }

@@ -48,7 +48,7 @@ func (l *Log) TruncateTo(offset int64) error {
 	if err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrWriteFailed) {
 		// What is on disk now is unknown; only a reopen may look.
 		l.fail("truncate", err)
-		err = fmt.Errorf("truncate commit log to %d: %w", offset, l.WriteFailed())
+		err = fmt.Errorf("truncate CommitLog to %d: %w", offset, l.WriteFailed())
 	}
 	l.writer.wake() // for a Kick that found ioMu taken
 	l.preparer.wake()
@@ -94,7 +94,7 @@ func (l *Log) rewind(offset int64) {
 // does. It may be called while Run runs; nobody may append meanwhile.
 func (l *Log) StartAt(offset int64) error {
 	if offset < 0 || offset%l.cfg.FileSize != 0 {
-		return fmt.Errorf("commitlog: start at %d: no multiple of the file size", offset)
+		return fmt.Errorf("commitlog: start at %d: not a multiple of the file size", offset)
 	}
 	l.ioMu.Lock()
 	defer l.ioMu.Unlock()
@@ -107,7 +107,7 @@ func (l *Log) StartAt(offset int64) error {
 	}
 	for len(l.files.Segments()) > 0 {
 		if err := l.files.RemoveLast(); err != nil {
-			return fmt.Errorf("start commit log at %d: %w", offset, err)
+			return fmt.Errorf("start CommitLog at %d: %w", offset, err)
 		}
 	}
 	l.rewind(0)

@@ -86,7 +86,7 @@ func (t *Table) CutAbove(physical int64) error {
 			continue
 		}
 		if err := t.cutQueue(q, physical); err != nil {
-			return fmt.Errorf("cut consume queue %s/%d at %d: %w", q.topic, q.id, physical, err)
+			return fmt.Errorf("truncate ConsumeQueue %s/%d at %d: %w", q.topic, q.id, physical, err)
 		}
 	}
 	return nil
@@ -208,7 +208,7 @@ func (t *Table) RaiseMin(physical int64) (removed int, err error) {
 		n, qerr := t.raiseMin(q, physical)
 		removed += n
 		if qerr != nil {
-			err = errors.Join(err, fmt.Errorf("expire units of %s/%d: %w", q.topic, q.id, qerr))
+			err = errors.Join(err, fmt.Errorf("expire entries of %s/%d: %w", q.topic, q.id, qerr))
 		}
 	}
 	return removed, err

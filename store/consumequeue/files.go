@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"maps"
 	"path"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -204,7 +205,11 @@ func (c *files) sync() error {
 
 func (c *files) syncAll(changed map[fileKey]struct{}, dirs map[string]struct{}) error {
 	if len(changed)+len(dirs) > syncFilesMax {
-		return c.fsys.SyncAll(c.dir)
+		names := slices.Collect(maps.Keys(dirs))
+		for k := range changed {
+			names = append(names, c.name(k))
+		}
+		return vfs.SyncAllOf(c.fsys, c.dir, names)
 	}
 	for k := range changed {
 		if err := c.syncFile(k); err != nil {

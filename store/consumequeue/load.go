@@ -75,9 +75,9 @@ func Open(cfg Config, bounds Bounds, logger *slog.Logger) (*Table, []Damage, err
 		switch {
 		case damaged[k]:
 		case q == nil || q.end == 0:
-			l.damage = append(l.damage, Damage{k, fmt.Sprintf("queue is missing, it ended at %d", known.End), bounds.LogMin})
+			l.damage = append(l.damage, Damage{k, fmt.Sprintf("queue is missing, expected end offset %d", known.End), bounds.LogMin})
 		case q.end < known.End:
-			l.damage = append(l.damage, Damage{k, fmt.Sprintf("ends at %d, it ended at %d", q.end, known.End), q.resume(bounds.LogMin)})
+			l.damage = append(l.damage, Damage{k, fmt.Sprintf("ends at %d, expected %d", q.end, known.End), q.resume(bounds.LogMin)})
 		}
 	}
 	return t, l.damage, nil
@@ -105,20 +105,20 @@ func List(fsys vfs.FS, dir string) ([]Key, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list consume queues: %w", err)
+		return nil, fmt.Errorf("list ConsumeQueues: %w", err)
 	}
 	var keys []Key
 	for _, topic := range topics {
-		if !topic.Dir {
+		if !topic.Dir && !topic.Broken {
 			continue
 		}
 		ids, err := fsys.ReadDir(dir + "/" + topic.Name)
 		if err != nil {
-			return nil, fmt.Errorf("list consume queues: %w", err)
+			return nil, fmt.Errorf("list ConsumeQueues: %w", err)
 		}
 		for _, e := range ids {
 			id, err := strconv.ParseInt(e.Name, 10, 32)
-			if e.Dir && err == nil && strconv.FormatInt(id, 10) == e.Name {
+			if (e.Dir || e.Broken) && err == nil && strconv.FormatInt(id, 10) == e.Name {
 				keys = append(keys, Key{topic.Name, int32(id)})
 			}
 		}
@@ -153,7 +153,7 @@ func (l *loader) run(keys []Key) error {
 				}
 				if err := l.load(keys[i], &scratch); err != nil {
 					l.mu.Lock()
-					l.err = errors.Join(l.err, fmt.Errorf("load consume queue %s/%d: %w", keys[i].Topic, keys[i].ID, err))
+					l.err = errors.Join(l.err, fmt.Errorf("load ConsumeQueue %s/%d: %w", keys[i].Topic, keys[i].ID, err))
 					l.mu.Unlock()
 				}
 			}
@@ -265,7 +265,7 @@ func (l *loader) fileBegins(q *Queue) (begins []int64, reason string, err error)
 			continue
 		}
 		if e.Size > size || begin%size != 0 {
-			return nil, "", fmt.Errorf("file %s has %d bytes: mappedFileSizeConsumeQueue=%d does not fit this directory",
+			return nil, "", fmt.Errorf("file %s has %d bytes: mappedFileSizeConsumeQueue=%d does not match; set it to the size of the existing files",
 				e.Name, e.Size, size)
 		}
 		if n := len(begins); reason == "" && n > 0 && begin != begins[n-1]+size {

@@ -129,20 +129,29 @@ func (q *Queue) read(offset int64, n int, into *Units) (int, error) {
 	begin := offset * UnitSize / q.files.size * q.files.size
 	n = int(min(int64(n), (begin+q.files.size)/UnitSize-offset))
 	o, err := q.files.acquire(fileKey{q, begin}, false)
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil // retention took it
-	}
 	if err != nil {
-		return 0, fmt.Errorf("open units of %s/%d: %w", q.topic, q.id, err)
+		return 0, q.readError(offset, err)
 	}
 	defer q.files.release(o)
 	had := len(into.b)
 	into.b = append(into.b, make([]byte, n*UnitSize)...)
-	if _, err := o.f.ReadAt(into.b[had:], offset*UnitSize-begin); err != nil && !errors.Is(err, io.EOF) {
+	if got, err := o.f.ReadAt(into.b[had:], offset*UnitSize-begin); got < n*UnitSize {
 		into.b = into.b[:had]
-		return 0, fmt.Errorf("read units of %s/%d: %w", q.topic, q.id, err)
+		return 0, q.readError(offset, err)
 	}
 	return n, nil
+}
+
+// readError explains a failed read of the entry at offset. It returns nil if the entry was deleted during the read.
+func (q *Queue) readError(offset int64, err error) error {
+	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, io.EOF) {
+		return fmt.Errorf("read ConsumeQueue %s/%d: %w", q.topic, q.id, err)
+	}
+	if k := q.Known(); offset < k.First || offset >= k.End {
+		return nil
+	}
+	return fmt.Errorf("read ConsumeQueue %s/%d at offset %d: a file is missing or too short; restart the broker to rebuild it: %w",
+		q.topic, q.id, offset, err)
 }
 
 // unitAt reads one unit; ok is false outside the queue.

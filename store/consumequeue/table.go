@@ -16,8 +16,8 @@ import (
 
 // Causes that a queue's Arrived watermark closes with. Match with errors.Is.
 var (
-	ErrDeleted = errors.New("consume queue deleted")
-	ErrCut     = errors.New("consume queue cut back")
+	ErrDeleted = errors.New("ConsumeQueue deleted")
+	ErrCut     = errors.New("ConsumeQueue truncated")
 )
 
 // Config of a Table.
@@ -48,11 +48,11 @@ func DefaultConfig() Config {
 func (c Config) Validate() error {
 	switch {
 	case c.FS == nil || c.Dir == "":
-		return errors.New("consume queue: no directory")
+		return errors.New("ConsumeQueue: no directory")
 	case c.FileSize < UnitSize || c.FileSize%UnitSize != 0:
 		return fmt.Errorf("mappedFileSizeConsumeQueue: %d is not a positive multiple of %d", c.FileSize, UnitSize)
 	case c.OpenFilesMax < 1 || c.TailBytesMax < 16*UnitSize || c.PendingBytesMax < int64(c.TailBytesMax):
-		return errors.New("consume queue: bounds too small")
+		return errors.New("ConsumeQueue: bounds too small")
 	}
 	return nil
 }
@@ -404,6 +404,14 @@ func (t *Table) Sync() error {
 // Pending is how many bytes of units are not in their files.
 func (t *Table) Pending() int64 { return t.pending.Load() }
 
+// Scattered reports whether a WriteBack is better postponed: it would write to more files than can stay open, and at least
+// half of PendingBytesMax is still free.
+func (t *Table) Scattered() bool {
+	t.dirtyMu.Lock()
+	defer t.dirtyMu.Unlock()
+	return len(t.dirty) > t.cfg.OpenFilesMax && t.pending.Load() <= t.cfg.PendingBytesMax/2
+}
+
 // Close closes the files; units that were not written back are lost to them.
 func (t *Table) Close() error { return t.files.close() }
 
@@ -436,12 +444,12 @@ func (t *Table) writeUnits(q *Queue, from int64, b []byte) error {
 	k := fileKey{q, from / t.units * t.cfg.FileSize}
 	o, err := t.files.acquire(k, true)
 	if err != nil {
-		return fmt.Errorf("open consume queue file %s: %w", t.files.name(k), err)
+		return fmt.Errorf("open ConsumeQueue file %s: %w", t.files.name(k), err)
 	}
 	defer t.files.release(o)
 	t.files.markUnsynced(k)
 	if _, err := o.f.WriteAt(b, from*UnitSize-k.begin); err != nil {
-		return fmt.Errorf("write consume queue file %s: %w", t.files.name(k), err)
+		return fmt.Errorf("write ConsumeQueue file %s: %w", t.files.name(k), err)
 	}
 	return nil
 }

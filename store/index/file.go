@@ -32,6 +32,7 @@ type file struct {
 	pages [][]byte
 	dirty []bool
 
+	fetched byte // keeps the compiler from removing the loads of prefetch
 	changed bool // since the last sync
 	idle    int  // syncs without a change
 }
@@ -103,6 +104,18 @@ func readFull(f vfs.File, b []byte, at int64) error {
 		return nil
 	}
 	return err
+}
+
+// prefetch loads the slots of keys into the processor's cache. Here the cache misses overlap; in put, each would stall.
+func (x *file) prefetch(keys []pendingKey) {
+	var sum byte
+	for _, k := range keys {
+		i := uint32(k.hash) % uint32(x.slots)
+		if page := x.pages[i/pageSlots]; page != nil {
+			sum += page[i%pageSlots*slotSize]
+		}
+	}
+	x.fetched = sum
 }
 
 // put adds a key (RocketMQ IndexFile.putKey). On an error nothing has changed.
@@ -231,11 +244,21 @@ func (x *file) writeSlots() error {
 // slotRunMax bounds one write of slots.
 const slotRunMax = 1 << 20
 
-// timeMatches is IndexFile.isTimeMatched.
+// secondRest is how much later than its entry says a record may have been stored, in ms: entries hold whole seconds.
+const secondRest = 999
+
+// timeMatches reports whether the file may have records stored in [begin, end]. After a truncation endTime comes from an entry.
 func (x *file) timeMatches(begin, end int64) bool {
-	return begin < x.head.beginTime && end > x.head.endTime ||
-		begin >= x.head.beginTime && begin <= x.head.endTime ||
-		end >= x.head.beginTime && end <= x.head.endTime
+	return begin <= end && begin <= x.head.endTime+secondRest && end >= x.head.beginTime
+}
+
+// timeOf returns the earliest and latest possible store time of an entry's record.
+func (x *file) timeOf(e entry) (from, to int64) {
+	if e.physical == x.head.beginOffset { // the first entry counts its seconds from the end of the previous file
+		return x.head.beginTime, x.head.beginTime
+	}
+	from = x.head.beginTime + int64(e.seconds)*1000
+	return from, from + secondRest
 }
 
 // walk follows the chain of a hash from its newest entry on, until visit returns false. Numbers along a chain fall; a

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -121,11 +122,11 @@ func (x *Index) Run(ctx context.Context) error {
 			return x.Apply()
 		}
 		for err := x.Apply(); err != nil; err = x.Apply() {
-			if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) && !descriptors.Exhausted(err) {
+			if !oserr.Is(err, syscall.ENOSPC) && !oserr.Is(err, syscall.EDQUOT) && !descriptors.Exhausted(err) {
 				return err
 			}
 			if time.Since(said) > time.Minute {
-				x.logger.Warn("index stands still; it is tried again", slog.Any("error", err))
+				x.logger.Warn("indexing is stalled; retrying", slog.Any("error", err))
 				said = time.Now()
 			}
 			select {
@@ -179,6 +180,9 @@ func (x *Index) apply() error {
 func (x *Index) take(keys []pendingKey) (taken int, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if len(x.files) > 0 {
+		x.files[len(x.files)-1].prefetch(keys)
+	}
 	for i, k := range keys {
 		if k.physical <= x.resume {
 			if k.physical < x.resume {
@@ -250,7 +254,7 @@ func (x *Index) current() (*file, error) {
 
 func (x *Index) create(name string) (*file, error) {
 	if err := x.cfg.FS.MkdirAll(x.cfg.Dir); err != nil {
-		return nil, fmt.Errorf("make index directory: %w", err)
+		return nil, fmt.Errorf("create index directory: %w", err)
 	}
 	full := x.cfg.Dir + "/" + name
 	f, err := x.cfg.FS.Create(full)
@@ -336,12 +340,12 @@ func (x *Index) Query(topic, key string, byTag bool, maxNum int, begin, end int6
 		}
 		if f.head.next > 1 && f.timeMatches(begin, end) {
 			err := f.walk(hash, func(e entry) bool {
-				at := f.head.beginTime + int64(e.seconds)*1000
-				if e.hash == hash && at >= begin && at <= end && !seen[e.physical] {
+				from, to := f.timeOf(e)
+				if e.hash == hash && to >= begin && from <= end && !seen[e.physical] {
 					seen[e.physical] = true
 					found.Offsets = append(found.Offsets, e.physical)
 				}
-				return len(found.Offsets) < maxNum && at >= begin
+				return len(found.Offsets) < maxNum && to >= begin
 			})
 			if err != nil {
 				return found, err

@@ -54,7 +54,7 @@ func (x *Index) open(name string, size int64) error {
 	full := x.cfg.Dir + "/" + name
 	want := fileSize(x.cfg.Slots, x.cfg.Entries)
 	if size > want {
-		x.logger.Warn("index file left alone: its length is not what maxHashSlotNum and maxIndexNum give",
+		x.logger.Warn("ignoring index file: its size does not match maxHashSlotNum and maxIndexNum",
 			slog.String("file", full), slog.Int64("size", size), slog.Int64("expected", want))
 		return nil
 	}
@@ -120,7 +120,7 @@ func (x *Index) dropDamaged(b Bounds) error {
 		if why == "" {
 			continue
 		}
-		x.logger.Warn("index file is damaged; it and those behind are built anew", slog.String("file", f.name), slog.String("reason", why))
+		x.logger.Warn("index file is corrupt; rebuilding it and all later files", slog.String("file", f.name), slog.String("reason", why))
 		for _, f := range x.files[i:] {
 			if err := errors.Join(f.f.Close(), x.cfg.FS.Remove(x.cfg.Dir+"/"+f.name)); err != nil {
 				return fmt.Errorf("remove damaged index file %s: %w", f.name, err)
@@ -135,7 +135,7 @@ func (x *Index) dropDamaged(b Bounds) error {
 // flaw looks at the places where a file that lost bytes shows it: its head, its last entry, and the slot of that.
 func (x *file) flaw(last bool) (string, error) {
 	if !last && !x.full() {
-		return "it is not full, but others follow", nil
+		return "file is not full, but later files exist", nil
 	}
 	if x.head.next <= 1 {
 		return "", nil
@@ -146,7 +146,7 @@ func (x *file) flaw(last bool) (string, error) {
 		return "", err
 	}
 	if e.physical != x.head.endOffset || e.hash < 0 {
-		return "its last entry is not what its head says", nil
+		return "last entry does not match the header", nil
 	}
 	newest, err := x.slot(int(e.hash) % x.slots)
 	if err != nil {

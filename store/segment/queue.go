@@ -23,7 +23,7 @@ import (
 // Errors of a Queue. Match with errors.Is.
 var (
 	// ErrLayout reports files that cannot be one sequence: a gap, an overlap, or a wrong length in the middle.
-	ErrLayout = errors.New("segment: files do not fit together")
+	ErrLayout = errors.New("segment: inconsistent files")
 	// ErrNotFound reports an offset that no file covers.
 	ErrNotFound = errors.New("segment: offset not covered")
 )
@@ -35,7 +35,7 @@ type FileSizeError struct {
 }
 
 func (e *FileSizeError) Error() string {
-	return fmt.Sprintf("%v; they are files of %d bytes", e.layout, e.Size)
+	return fmt.Sprintf("%v; the existing files have %d bytes", e.layout, e.Size)
 }
 func (e *FileSizeError) Unwrap() error { return e.layout }
 
@@ -74,6 +74,9 @@ type Segment struct {
 
 // Begin is the offset of the first byte.
 func (s *Segment) Begin() int64 { return s.begin }
+
+// Path is the name of the file.
+func (s *Segment) Path() string { return s.name }
 
 // End is the offset behind the last byte.
 func (s *Segment) End() int64 { return s.end }
@@ -206,7 +209,7 @@ func (s *Segment) Cut(offset int64) error {
 // Queue is an unbroken run of segments. Lookups are lock-free; changes of the run are serialized by the Queue.
 type Queue struct {
 	fsys     vfs.FS
-	dir      string
+	dirs     Dirs
 	fileSize int64
 
 	mu       sync.Mutex                 // changes of the run
@@ -228,28 +231,48 @@ func OpenQueue(fsys vfs.FS, dir string, fileSize int64, openMax int, logger *slo
 	if err := vfs.MakeDir(fsys, dir); err != nil {
 		return nil, fmt.Errorf("make %s: %w", dir, err)
 	}
-	q := &Queue{fsys: fsys, dir: dir, fileSize: fileSize, openMax: openMax}
+	return OpenDirs(fsys, oneDir(dir), fileSize, openMax, logger)
+}
+
+// Dirs are the directories over which the files of a Queue are spread.
+type Dirs interface {
+	// All lists every directory that may hold files.
+	All() []string
+	// Place returns the existing directory in which to create the file that begins at offset.
+	Place(offset int64) string
+}
+
+type oneDir string
+
+func (d oneDir) All() []string      { return []string{string(d)} }
+func (d oneDir) Place(int64) string { return string(d) }
+
+// OpenDirs is OpenQueue for several directories. It creates none of them.
+func OpenDirs(fsys vfs.FS, dirs Dirs, fileSize int64, openMax int, logger *slog.Logger) (*Queue, error) {
+	q := &Queue{fsys: fsys, dirs: dirs, fileSize: fileSize, openMax: openMax}
 	q.settled.Store(math.MaxInt64)
 	q.segments.Store(&[]*Segment{})
-	entries, err := fsys.ReadDir(dir)
+	found, err := List(fsys, dirs.All()...)
 	if err != nil {
-		return nil, fmt.Errorf("list %s: %w", dir, err)
+		return nil, err
 	}
-	entries = slices.DeleteFunc(entries, func(e vfs.Entry) bool {
-		if _, ok := ParseName(e.Name); ok && !e.Dir {
-			return false
-		}
-		logger.Warn("foreign name left alone", slog.String("dir", dir), slog.String("name", e.Name))
-		return true
-	})
-	if err := checkLayout(dir, entries, fileSize); err != nil {
-		if size := entries[0].Size; size > 0 && checkLayout(dir, entries, size) == nil {
+	for _, name := range found.foreign {
+		logger.Warn("ignoring unknown file", slog.String("dir", path.Dir(name)), slog.String("name", path.Base(name)))
+	}
+	if err := checkLayout(found.Files, fileSize); err != nil {
+		if size := found.Files[0].Size; size > 0 && checkLayout(found.Files, size) == nil {
 			err = &FileSizeError{Size: size, layout: err}
 		}
 		return nil, err
 	}
-	for i, e := range entries {
-		if err := q.open(e, len(entries)-i <= openMax); err != nil {
+	for _, name := range found.unused {
+		logger.Warn("deleting empty duplicate of a segment file", slog.String("file", name))
+		if err := errors.Join(fsys.Remove(name), fsys.SyncDir(path.Dir(name))); err != nil {
+			return nil, fmt.Errorf("delete empty duplicate: %w", err)
+		}
+	}
+	for i, f := range found.Files {
+		if err := q.open(f, len(found.Files)-i <= openMax); err != nil {
 			_ = q.Close() // the first error says more
 			return nil, err
 		}
@@ -257,28 +280,23 @@ func OpenQueue(fsys vfs.FS, dir string, fileSize int64, openMax int, logger *slo
 	return q, nil
 }
 
-func checkLayout(dir string, entries []vfs.Entry, fileSize int64) error {
-	for i, e := range entries {
-		name := path.Join(dir, e.Name)
-		begin, _ := ParseName(e.Name)
-		if i > 0 {
-			previous, _ := ParseName(entries[i-1].Name)
-			if begin != previous+fileSize {
-				return fmt.Errorf("%w: %s follows %s, expected %s", ErrLayout, name, entries[i-1].Name, Name(previous+fileSize))
-			}
+func checkLayout(files []File, fileSize int64) error {
+	for i, f := range files {
+		if i > 0 && f.Begin != files[i-1].Begin+fileSize {
+			previous := files[i-1].Begin
+			return fmt.Errorf("%w: %s follows %s, expected %s", ErrLayout, f.Path, Name(previous), Name(previous+fileSize))
 		}
-		last := i == len(entries)-1
-		if e.Size > fileSize || e.Size < fileSize && !last {
-			return fmt.Errorf("%w: %s has %d bytes, every file must have %d", ErrLayout, name, e.Size, fileSize)
+		last := i == len(files)-1
+		if f.Size > fileSize || f.Size < fileSize && !last {
+			return fmt.Errorf("%w: %s has %d bytes, every file must have %d", ErrLayout, f.Path, f.Size, fileSize)
 		}
 	}
 	return nil
 }
 
 // open adds the segment of a file to the run. Without now the file is opened by its first use.
-func (q *Queue) open(e vfs.Entry, now bool) error {
-	begin, _ := ParseName(e.Name)
-	name := path.Join(q.dir, e.Name)
+func (q *Queue) open(e File, now bool) error {
+	begin, name := e.Begin, e.Path
 	s := &Segment{begin: begin, end: begin + q.fileSize, name: name, queue: q}
 	if !now && e.Size == q.fileSize {
 		q.push(s)
@@ -341,7 +359,7 @@ func (q *Queue) Grow(begin int64) (*Segment, error) {
 	if run := q.Segments(); len(run) > 0 {
 		begin = run[len(run)-1].end
 	}
-	name := path.Join(q.dir, Name(begin))
+	name := path.Join(q.dirs.Place(begin), Name(begin))
 	file, err := q.fsys.Create(name)
 	if err != nil {
 		return nil, fmt.Errorf("create segment: %w", err)
@@ -351,7 +369,7 @@ func (q *Queue) Grow(begin int64) (*Segment, error) {
 		err = file.Sync()
 	}
 	if err == nil {
-		err = q.fsys.SyncDir(q.dir)
+		err = q.fsys.SyncDir(path.Dir(name))
 	}
 	if err != nil {
 		// An incomplete segment must not stay: the next attempt would find its name taken.
@@ -402,7 +420,7 @@ func (q *Queue) remove(s *Segment) error {
 	if err := q.fsys.Remove(s.name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove segment: %w", err)
 	}
-	if err := q.fsys.SyncDir(q.dir); err != nil {
+	if err := q.fsys.SyncDir(path.Dir(s.name)); err != nil {
 		return fmt.Errorf("sync directory: %w", err)
 	}
 	q.stuck = nil

@@ -30,6 +30,7 @@ type Log struct {
 	files   map[string][]byte
 	refuse  error
 	lost    map[int64]bool
+	failing map[int64]error
 	// ManualFlush keeps appended records undurable until Flush.
 	ManualFlush atomic.Bool
 }
@@ -47,7 +48,7 @@ type queue struct {
 
 // New returns an empty log.
 func New() *Log {
-	return &Log{records: map[int64][]byte{}, queues: map[queueKey]*queue{}, files: map[string][]byte{}, lost: map[int64]bool{}}
+	return &Log{records: map[int64][]byte{}, queues: map[queueKey]*queue{}, files: map[string][]byte{}, lost: map[int64]bool{}, failing: map[int64]error{}}
 }
 
 func (l *Log) queue(topic string, id int32) *queue {
@@ -70,6 +71,13 @@ func (l *Log) Lose(physical int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lost[physical] = true
+}
+
+// FailRead makes reads of the record at a physical offset fail with err; nil ends it.
+func (l *Log) FailRead(physical int64, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.failing[physical] = err
 }
 
 // Write appends a message, as a pipeline does.
@@ -186,6 +194,9 @@ func (l *Log) Retain(topic string, id int32, offset int64) {
 func (l *Log) RecordAt(offset int64) (store.View, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if err := l.failing[offset]; err != nil {
+		return store.View{}, err
+	}
 	record, ok := l.records[offset]
 	if !ok || l.lost[offset] {
 		return store.View{}, store.ErrRecordNotFound

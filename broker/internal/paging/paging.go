@@ -9,14 +9,20 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
+// PageBytesMax bounds the entries of one page.
+const PageBytesMax = 4 << 20
+
 // Ask is which page is asked for.
 type Ask struct {
-	From    int32  // names before it, in their order, are left out
-	Max     *int32 // nil or below 1: as many as the limit
-	Version string // of the table that From counts in, as JSON; "" is whatever it is now
+	From    int32                 // names before it, in their order, are left out
+	Max     *int32                // nil or below 1: as many as the limit
+	Version string                // of the table that From counts in, as JSON; "" is whatever it is now
+	Size    func(name string) int // bytes of an entry in the response; nil: those of its value
 }
 
 // Page picks at most limit of all by name. Who counts in another version of the table than the one in force begins anew.
+// RocketMQ's clients stop one entry short of the total, so a page never leaves exactly one: it leaves two, or, if it would
+// be empty then, exceeds the limit by one.
 func Page[V any](all map[string]V, version protocol.DataVersion, limit int, a Ask) (map[string]V, error) {
 	from := int(a.From)
 	if a.Version != "" {
@@ -32,10 +38,28 @@ func Page[V any](all map[string]V, version protocol.DataVersion, limit int, a As
 		limit = min(limit, int(*a.Max))
 	}
 	names := slices.Sorted(maps.Keys(all))
-	from = min(max(from, 0), len(names))
-	out := map[string]V{}
-	for _, name := range names[from:min(from+limit, len(names))] {
-		out[name] = all[name]
+	names = names[min(max(from, 0), len(names)):]
+	if a.Size == nil {
+		a.Size = func(name string) int { return Size(name, all[name]) }
 	}
-	return out, nil
+	n := Fit(names[:min(limit, len(names))], PageBytesMax, a.Size)
+	switch {
+	case n != len(names)-1:
+	case n > 1:
+		n--
+	default:
+		n++
+	}
+	return Pick(all, names[:n]), nil
+}
+
+// Pick returns the entries of all that have the given names.
+func Pick[V any](all map[string]V, names []string) map[string]V {
+	out := map[string]V{}
+	for _, name := range names {
+		if v, ok := all[name]; ok {
+			out[name] = v
+		}
+	}
+	return out
 }

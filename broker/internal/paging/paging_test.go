@@ -1,6 +1,8 @@
 package paging
 
 import (
+	"maps"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -17,7 +19,7 @@ func TestPagesGoByNameWithinTheirVersion(t *testing.T) {
 		ask  Ask
 		want map[string]int
 	}{
-		{Ask{}, map[string]int{"a": 1, "b": 2, "c": 3}},
+		{Ask{}, map[string]int{"a": 1, "b": 2}},
 		{Ask{From: 2, Max: &two, Version: now}, map[string]int{"c": 3, "d": 4}},
 		{Ask{From: 2, Max: &two, Version: before}, map[string]int{"a": 1, "b": 2}},
 		{Ask{From: 1, Max: &many}, map[string]int{"b": 2, "c": 3, "d": 4}},
@@ -33,4 +35,22 @@ func TestPagesGoByNameWithinTheirVersion(t *testing.T) {
 	var refused *protocol.Error
 	require.ErrorAs(t, err, &refused)
 	require.Equal(t, protocol.InvalidParameter, refused.Code)
+}
+
+func TestClientThatStopsOneShortOfTheTotalGetsEveryEntry(t *testing.T) {
+	all := map[string]int{}
+	for i := range 30 {
+		all[strconv.Itoa(i)] = i
+		for limit := 1; limit < 15; limit++ {
+			got := map[string]int{}
+			for first := true; first || len(got) < len(all)-1; first = false {
+				page, err := Page(all, protocol.DataVersion{}, limit, Ask{From: int32(len(got))})
+				require.NoError(t, err)
+				require.NotEmpty(t, page)
+				require.LessOrEqual(t, len(page), max(limit, 2))
+				maps.Copy(got, page)
+			}
+			require.Equal(t, all, got, "limit %d", limit)
+		}
+	}
 }

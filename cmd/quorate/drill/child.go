@@ -199,9 +199,9 @@ func start(ctx context.Context, spec childSpec) (*child, error) {
 		case c.addr = <-up:
 			return c, nil
 		case <-c.ended:
-			err = fmt.Errorf("a server of the drill ended: %s", c.said.String())
+			err = fmt.Errorf("a drill server exited: %s", c.said.String())
 		case <-time.After(awaitTimeout):
-			err = errors.New("a server of the drill does not come up")
+			err = errors.New("timeout waiting for a drill server to start")
 		case <-ctx.Done():
 			err = context.Cause(ctx)
 		}
@@ -223,7 +223,7 @@ func (c *child) say(ctx context.Context, word string) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-time.After(awaitTimeout):
-		return fmt.Errorf("%s does not obey %q", c.spec.Name, word)
+		return fmt.Errorf("%s did not confirm command %q", c.spec.Name, word)
 	}
 }
 
@@ -239,7 +239,7 @@ func (c *child) pid() int { return c.cmd.Process.Pid }
 
 // stop lets it end by itself, and kills it when that takes long.
 func (c *child) stop() {
-	_ = c.signal(syscall.SIGCONT)
+	_ = c.signal(sigCont)
 	_ = c.in.Close()
 	select {
 	case <-c.ended:

@@ -35,7 +35,7 @@ func (n network) host(x int) string { return fmt.Sprintf("127.%d.%d.%d", n.a, n.
 func (n network) there() error {
 	l, err := net.Listen("tcp", net.JoinHostPort(n.host(innerFirst), "0")) //nolint:noctx // the loopback listens at once or not at all
 	if err != nil {
-		return fmt.Errorf("this drill needs the whole of 127.0.0.0/8, as Linux has it: %w", err)
+		return fmt.Errorf("this drill needs all of 127.0.0.0/8 on the loopback interface, as on Linux: %w", err)
 	}
 	return l.Close()
 }
@@ -164,6 +164,6 @@ func (g *group) stopped(ctx context.Context, c *child) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-time.After(awaitTimeout):
-		return fmt.Errorf("%s does not stop", c.spec.Name)
+		return fmt.Errorf("timeout waiting for %s to stop", c.spec.Name)
 	}
 }

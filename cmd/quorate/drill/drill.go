@@ -121,7 +121,7 @@ func Run(ctx context.Context, cfg Config, note func(string)) (v Verdict, err err
 	go func() { sent <- l.send(sending, g) }()
 	for n := range cfg.Times {
 		if cfg.Times > 1 {
-			note(fmt.Sprintf("time %d of %d", n+1, cfg.Times))
+			note(fmt.Sprintf("round %d of %d", n+1, cfg.Times))
 		}
 		if err := rehearse(ctx, cfg, g, f, &l, &v, note); err != nil {
 			stop()
@@ -133,7 +133,7 @@ func Run(ctx context.Context, cfg Config, note func(string)) (v Verdict, err err
 		return v, err
 	}
 	v.sum(&l)
-	note("reading back what every broker has")
+	note("verifying the messages on every broker")
 	return v, readBack(ctx, g, &l, &v)
 }
 
@@ -162,7 +162,7 @@ func rank(sorted []int64, percent int) int64 {
 
 // makeTopic has whoever is master make a topic. It is said again where a member was slow to take it, or the master changed.
 func (g *group) makeTopic(ctx context.Context, t protocol.TopicConfig) error {
-	return poll(ctx, "topic "+t.TopicName+" is made", func() (bool, error) {
+	return poll(ctx, "topic "+t.TopicName+" is created", func() (bool, error) {
 		if _, err := g.state(ctx); err != nil {
 			return false, err
 		}
@@ -199,7 +199,7 @@ func rehearse(ctx context.Context, cfg Config, g *group, f fault, l *ledger, v *
 		}
 		if !r.Bitten && f.bitten(ctx, b, s) {
 			r.Bitten, r.BittenAfterMs, r.Why = true, time.Since(began).Milliseconds(), why(s)
-			note(fmt.Sprintf("it shows after %d ms: %s", r.BittenAfterMs, r.Why))
+			note(fmt.Sprintf("detected after %d ms: %s", r.BittenAfterMs, r.Why))
 		}
 	}
 	if err := watch(ctx, g, third, l, note, see); err != nil {
@@ -210,9 +210,9 @@ func rehearse(ctx context.Context, cfg Config, g *group, f fault, l *ledger, v *
 			return err
 		}
 	}
-	note("the fault ends")
+	note("fault removed")
 	if err := f.heal(ctx, g, b.id); err != nil {
-		return fmt.Errorf("end of %s: %w", f.Name, err)
+		return fmt.Errorf("max offset of %s: %w", f.Name, err)
 	}
 	if err := watch(ctx, g, third, l, note, nil); err != nil {
 		return err
@@ -231,7 +231,7 @@ func rehearse(ctx context.Context, cfg Config, g *group, f fault, l *ledger, v *
 // aim chooses whom the fault hits, in a group that has a master.
 func aim(ctx context.Context, g *group, f fault, l *ledger) (b bite, r Round, err error) {
 	b = bite{g: g, l: l}
-	if err := g.await(ctx, "a master takes messages", func(s protocol.HAState) bool { b.before = s; return s.Refused == "" }); err != nil {
+	if err := g.await(ctx, "a master accepts messages", func(s protocol.HAState) bool { b.before = s; return s.Refused == "" }); err != nil {
 		return b, r, err
 	}
 	b.id = g.master()
@@ -254,7 +254,7 @@ func aim(ctx context.Context, g *group, f fault, l *ledger) (b bite, r Round, er
 func why(s protocol.HAState) string {
 	switch {
 	case s.Epoch == 0:
-		return "nobody is master"
+		return "no master"
 	case s.Refused != "":
 		return oneLine(s.Refused)
 	}
@@ -304,7 +304,7 @@ func progress(s protocol.HAState) string {
 // readBack compares the ledger with every broker's copy, over the wire.
 func readBack(ctx context.Context, g *group, l *ledger, v *Verdict) error {
 	end := int64(0)
-	if err := g.await(ctx, "all replicas have the whole log", func(s protocol.HAState) bool {
+	if err := g.await(ctx, "all replicas have caught up", func(s protocol.HAState) bool {
 		end = s.Appended
 		for _, r := range s.Replicas {
 			if r.Flushed < end {
@@ -340,7 +340,7 @@ func readBack(ctx context.Context, g *group, l *ledger, v *Verdict) error {
 // shows waits until the queues of a member show the log up to end. What it holds shows only when it has heard that it is
 // confirmed, and what doesn't show yet isn't lost.
 func (g *group) shows(ctx context.Context, m *child, end int64) (c Copied, err error) {
-	what := fmt.Sprintf("the queues of %s show its log up to %d", m.spec.Name, end)
+	what := fmt.Sprintf("%s has dispatched its CommitLog up to offset %d", m.spec.Name, end)
 	return c, poll(ctx, what, func() (bool, error) {
 		s, err := g.admin.HAState(ctx, m.addr)
 		c.BrokerID = s.BrokerID

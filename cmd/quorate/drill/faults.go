@@ -54,25 +54,25 @@ const slowBy = 400 * time.Millisecond
 
 func masterFaults() []fault {
 	return []fault{
-		{Name: "kill-master", Text: "the master's process is killed (SIGKILL) and started again", controlled: true, bite: kill, heal: restart, bitten: replaced},
+		{Name: "kill-master", Text: "the master is killed (SIGKILL) and restarted", controlled: true, bite: kill, heal: restart, bitten: replaced},
 		{
-			Name: "stop-master", Text: "the master's process is asked to stop (SIGTERM), hands over, and is started again", controlled: true, heal: restart, bitten: replaced,
+			Name: "stop-master", Text: "the master is stopped (SIGTERM), switches over gracefully and is restarted", controlled: true, heal: restart, bitten: replaced,
 			bite: func(ctx context.Context, g *group, id int) error { return g.stopped(ctx, g.members[id]) },
 		},
 		{
-			Name: "suspend", Text: "the master's process is frozen (SIGSTOP) and goes on", controlled: true, bite: raise(syscall.SIGSTOP), heal: raise(syscall.SIGCONT), bitten: replaced,
+			Name: "suspend", Text: "the master is frozen (SIGSTOP) and resumed", controlled: true, bite: raise(sigStop), heal: raise(sigCont), bitten: replaced,
 		},
-		{Name: "partition", Text: "no byte passes between the master and anybody else", controlled: true, bite: line(true), heal: line(false), bitten: replaced},
+		{Name: "partition", Text: "the master is partitioned from all other nodes", controlled: true, bite: line(true), heal: line(false), bitten: replaced},
 		{
-			Name: "slow-disk", Text: fmt.Sprintf("every fsync of the master takes %s more", slowBy), controlled: true,
+			Name: "slow-disk", Text: fmt.Sprintf("every fsync on the master is delayed by %s", slowBy), controlled: true,
 			bite: tell(wordSlow + millis(slowBy)), heal: tell(wordSlow + "0"),
 			bitten: func(_ context.Context, b bite, _ protocol.HAState) bool { return b.l.slowest() >= slowBy },
 		},
 		{
-			Name: "full-disk", Text: "the master's disk is full, so that another with room takes over, and has room again", controlled: true, bite: tell(wordFill), heal: tell(wordFree), bitten: replaced,
+			Name: "full-disk", Text: "the master's disk fills up, a replica takes over, and space is freed", controlled: true, bite: tell(wordFill), heal: tell(wordFree), bitten: replaced,
 		},
 		{
-			Name: "controllers-down", Text: "all Controllers are killed (SIGKILL) and started again", controlled: true,
+			Name: "controllers-down", Text: "all Controllers are killed (SIGKILL) and restarted", controlled: true,
 			bite: func(_ context.Context, g *group, _ int) error {
 				for _, c := range g.controllers {
 					g.kill(c)
@@ -90,9 +90,9 @@ func masterFaults() []fault {
 			bitten: func(_ context.Context, _ bite, s protocol.HAState) bool { return s.Lacks == protocol.LacksLease },
 		},
 		{
-			Name: "kill-controller", Text: "the Controller that leads is killed (SIGKILL) and started again", controlled: true,
+			Name: "kill-controller", Text: "the Controller leader is killed (SIGKILL) and restarted", controlled: true,
 			aim: func(ctx context.Context, g *group) (id int, err error) {
-				err = g.await(ctx, "a Controller leads", func(protocol.HAState) bool { id = g.leader(ctx); return id >= 0 })
+				err = g.await(ctx, "a Controller is leader", func(protocol.HAState) bool { id = g.leader(ctx); return id >= 0 })
 				return id, err
 			},
 			bite: func(_ context.Context, g *group, id int) error { g.kill(g.controllers[id]); return nil },
@@ -136,10 +136,10 @@ func replaced(_ context.Context, b bite, s protocol.HAState) bool {
 func replicaFaults() []fault {
 	last := func(_ context.Context, g *group) (int, error) { return len(g.members) - 1, nil }
 	return []fault{
-		{Name: "kill-replica", Text: "a replica's process is killed and started again", aim: last, bite: kill, heal: restart, bitten: missing},
-		{Name: "stop-replica", Text: "a replica's process is stopped and goes on", aim: last, bite: raise(syscall.SIGSTOP), heal: raise(syscall.SIGCONT), bitten: missing},
-		{Name: "cut-replica", Text: "no byte passes between a replica and its master", aim: last, bite: line(true), heal: line(false), bitten: missing},
-		{Name: "fill-disk", Text: "a replica's disk is full, and has room again", aim: last, bite: tell(wordFill), heal: tell(wordFree), bitten: missing},
+		{Name: "kill-replica", Text: "a replica is killed and restarted", aim: last, bite: kill, heal: restart, bitten: missing},
+		{Name: "stop-replica", Text: "a replica is frozen and resumed", aim: last, bite: raise(sigStop), heal: raise(sigCont), bitten: missing},
+		{Name: "cut-replica", Text: "a replica is partitioned from its master", aim: last, bite: line(true), heal: line(false), bitten: missing},
+		{Name: "fill-disk", Text: "a replica's disk fills up, and space is freed", aim: last, bite: tell(wordFill), heal: tell(wordFree), bitten: missing},
 	}
 }
 

@@ -166,7 +166,7 @@ func (g *group) master() int {
 	return g.current
 }
 
-var errNoMaster = errors.New("nobody says to be master")
+var errNoMaster = errors.New("no broker reports that it is master")
 
 // state is what the master says of the group.
 func (g *group) state(ctx context.Context) (protocol.HAState, error) {
@@ -231,7 +231,7 @@ func poll(ctx context.Context, what string, is func() (bool, error)) error {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return errors.Join(fmt.Errorf("after %s it is not so that %s", awaitTimeout, what), err)
+			return errors.Join(fmt.Errorf("timeout after %s waiting until %s", awaitTimeout, what), err)
 		}
 		select {
 		case <-ctx.Done():
@@ -278,7 +278,7 @@ func (g *group) kill(c *child) {
 }
 
 func signalName(s syscall.Signal) string {
-	return map[syscall.Signal]string{syscall.SIGKILL: "SIGKILL", syscall.SIGSTOP: "SIGSTOP", syscall.SIGCONT: "SIGCONT", syscall.SIGTERM: "SIGTERM"}[s]
+	return map[syscall.Signal]string{syscall.SIGKILL: "SIGKILL", sigStop: "SIGSTOP", sigCont: "SIGCONT", syscall.SIGTERM: "SIGTERM"}[s]
 }
 
 // close ends all processes and removes what they wrote.

@@ -20,21 +20,21 @@ func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys
 func brokerCommands() []command {
 	anywhere := javaopt.Options{arg("b", "brokerAddr", "broker address"), arg("c", "cluster", "cluster")}
 	return []command{
-		{"brokerStatus", "Show a broker's figures", place("brokers"), brokerStatus},
-		{"brokerConsumeStats", "Show the progress of all groups at a broker", javaopt.Options{
+		{"brokerStatus", "Show a broker's runtime statistics", place("brokers"), brokerStatus},
+		{"brokerConsumeStats", "Show the offsets of all consumer groups on a broker", javaopt.Options{
 			required("b", "brokerAddr", "broker address"), arg("t", "timeoutMillis", "ignored"),
-			arg("l", "level", "only a lag of so much"), arg("o", "order", "true or false"),
+			arg("l", "level", "minimum lag to show"), arg("o", "order", "true or false"),
 		}, brokerConsumeStats},
 		{"getBrokerConfig", "Show a broker's configuration", place("brokers"), getBrokerConfig},
-		{"updateBrokerConfig", "Change one key of running brokers", append(place("brokers"), arg("a", "updateAllBroker", "replicas too"), required("k", "key", "key"), required("v", "value", "value")), updateBrokerConfig},
+		{"updateBrokerConfig", "Change one key of running brokers", append(place("brokers"), arg("a", "updateAllBroker", "true also updates replicas"), required("k", "key", "key"), required("v", "value", "value")), updateBrokerConfig},
 		{"cleanExpiredCQ", "Delete expired consume queues", anywhere, cleaning(admin.ExpiredConsumeQueues)},
-		{"cleanUnusedTopic", "Delete the queues of topics that are gone", anywhere, cleaning(admin.UnusedTopics)},
-		{"deleteExpiredCommitLog", "Delete expired log files", anywhere, cleaning(admin.ExpiredCommitLog)},
+		{"cleanUnusedTopic", "Delete the queues of deleted topics", anywhere, cleaning(admin.UnusedTopics)},
+		{"deleteExpiredCommitLog", "Delete expired CommitLog files", anywhere, cleaning(admin.ExpiredCommitLog)},
 		{"clusterList", "List brokers by cluster", javaopt.Options{{Short: "m", Long: "moreStats", Text: "counts of today and yesterday"}, arg("i", "interval", "ignored: prints once"), arg("c", "clusterName", "cluster")}, clusterList},
 		{"statsAll", "Show rates and lag by topic and group", javaopt.Options{{Short: "a", Long: "activeTopic", Text: "only topics with traffic"}, arg("t", "topic", "only this topic")}, statsAll},
 		{"queryCq", "Show entries of a consume queue", javaopt.Options{
 			required("t", "topic", "topic name"), required("q", "queue", "queue id"), required("i", "index", "first entry"),
-			arg("c", "count", "how many"), arg("b", "broker", "broker address"), arg("g", "consumer", "consumer group"),
+			arg("c", "count", "number to read"), arg("b", "broker", "broker address"), arg("g", "consumer", "consumer group"),
 		}, queryCq},
 	}
 }
@@ -129,41 +129,27 @@ func property(line string) (key, value string, found bool) {
 }
 
 func updateBrokerConfig(ctx context.Context, c *call) error {
-	addrs, err := c.where(ctx)
+	all, err := c.flag("updateAllBroker", false)
 	if err != nil {
 		return err
 	}
-	if all, err := c.flag("updateAllBroker", false); err != nil {
-		return err
-	} else if all && c.v.Has("clusterName") {
-		info, err := c.Cluster(ctx)
-		if err != nil {
-			return err
-		}
-		addrs = nil
-		for _, b := range info.Of(c.v.Get("clusterName", "")) {
-			addrs = slices.AppendSeq(addrs, maps.Values(b.BrokerAddrs))
-		}
+	each := c.eachMaster
+	if all {
+		each = c.eachBroker
 	}
-	for _, addr := range addrs {
+	return each(ctx, func(addr string) error {
 		if _, err := c.SetBrokerConfig(ctx, addr, c.v.Get("key", ""), c.v.Get("value", "")); err != nil {
 			return err
 		}
 		c.printf("update broker config success, %s\n", addr)
-	}
-	return nil
+		return nil
+	})
 }
 
 func cleaning(what admin.Cleaning) func(context.Context, *call) error {
 	return func(ctx context.Context, c *call) error {
-		addrs, err := c.where(ctx)
-		if err != nil {
+		if err := c.eachBroker(ctx, func(addr string) error { return c.Clean(ctx, addr, what) }); err != nil {
 			return err
-		}
-		for _, addr := range addrs {
-			if err := c.Clean(ctx, addr, what); err != nil {
-				return err
-			}
 		}
 		c.printf("success")
 		return nil
@@ -364,10 +350,10 @@ func namesrvCommands() []command {
 	return []command{
 		{"getNamesrvConfig", "Show the configuration of NameServers", nil, getNamesrvConfig},
 		{"updateNamesrvConfig", "Change one key of running NameServers", javaopt.Options{required("k", "key", "key"), required("v", "value", "value")}, updateNamesrvConfig},
-		{"updateKvConfig", "Store a pair at the NameServers", javaopt.Options{required("s", "namespace", "namespace"), required("k", "key", "key"), required("v", "value", "value")}, updateKvConfig},
-		{"deleteKvConfig", "Remove a pair from the NameServers", javaopt.Options{required("s", "namespace", "namespace"), required("k", "key", "key")}, deleteKvConfig},
-		{"wipeWritePerm", "Take a broker's write permission away", javaopt.Options{required("b", "brokerName", "broker name")}, wipeWritePerm},
-		{"addWritePerm", "Give a broker's write permission back", javaopt.Options{required("b", "brokerName", "broker name")}, addWritePerm},
+		{"updateKvConfig", "Set a key-value config entry on the NameServers", javaopt.Options{required("s", "namespace", "namespace"), required("k", "key", "key"), required("v", "value", "value")}, updateKvConfig},
+		{"deleteKvConfig", "Delete a key-value config entry from the NameServers", javaopt.Options{required("s", "namespace", "namespace"), required("k", "key", "key")}, deleteKvConfig},
+		{"wipeWritePerm", "Revoke a broker's write permission", javaopt.Options{required("b", "brokerName", "broker name")}, wipeWritePerm},
+		{"addWritePerm", "Restore a broker's write permission", javaopt.Options{required("b", "brokerName", "broker name")}, addWritePerm},
 	}
 }
 
@@ -385,10 +371,12 @@ func getNamesrvConfig(ctx context.Context, c *call) error {
 
 func updateNamesrvConfig(ctx context.Context, c *call) error {
 	key, value := c.v.Get("key", ""), c.v.Get("value", "")
+	var errs []error
 	for _, addr := range c.to.NameServers {
-		if err := c.SetNameServerConfig(ctx, addr, key, value); err != nil {
-			return err
-		}
+		errs = append(errs, c.SetNameServerConfig(ctx, addr, key, value))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return err
 	}
 	c.printf("update name server config success![%s]\n%s : %s\n", strings.Join(c.to.NameServers, ", "), key, value)
 	return nil

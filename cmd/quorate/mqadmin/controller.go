@@ -13,28 +13,28 @@ import (
 )
 
 func controllerCommands() []command {
-	at := required("a", "controllerAddress", "address of a Controller; the leader is found by it")
-	several := required("a", "controllerAddress", "addresses of Controllers, ';' between them")
+	at := required("a", "controllerAddress", "address of any Controller")
+	several := required("a", "controllerAddress", "Controller addresses, separated by ';'")
 	name := required("bn", "brokerName", "broker name")
 	of := javaopt.Options{
-		arg("c", "clusterName", "groups of this cluster"), arg("b", "brokerName", "this group"), arg("i", "interval", "seconds between two looks; without it one"),
+		arg("c", "clusterName", "all replica groups of this cluster"), arg("b", "brokerName", "broker name"), arg("i", "interval", "refresh interval in seconds; default: print once"),
 	}
 	return []command{
-		{"getControllerMetaData", "Show who takes part as Controller, and who leads", javaopt.Options{at}, controllerMetaData},
+		{"getControllerMetaData", "Show the Controllers and their leader", javaopt.Options{at}, controllerMetaData},
 		{"getControllerConfig", "Show the configuration of Controllers", javaopt.Options{several}, controllerConfig},
 		{
 			"updateControllerConfig", "Change one key of running Controllers",
 			javaopt.Options{several, required("k", "key", "key"), required("v", "value", "value")},
 			updateControllerConfig,
 		},
-		{"electMaster", "Make a broker master of its group", javaopt.Options{
+		{"electMaster", "Elect a broker as master of its replica group", javaopt.Options{
 			at, required("b", "brokerId", "id of the broker"), name, required("c", "clusterName", "cluster"),
 		}, electMaster},
-		{"cleanBrokerMetadata", "Have Controllers forget brokers", javaopt.Options{
-			at, arg("b", "brokerControllerIdsToClean", "ids, ';' between them; without it the whole group"), name, arg("c", "clusterName", "cluster"),
-			{Short: "l", Long: "cleanLivingBroker", Text: "those that live, too"},
+		{"cleanBrokerMetadata", "Remove brokers from the Controllers' metadata", javaopt.Options{
+			at, arg("b", "brokerControllerIdsToClean", "broker ids, separated by ';'; default: the whole replica group"), name, arg("c", "clusterName", "cluster"),
+			{Short: "l", Long: "cleanLivingBroker", Text: "also remove live brokers"},
 		}, cleanBrokerMetadata},
-		{"getSyncStateSet", "Show the sync-state sets of groups", append(javaopt.Options{at}, of...), getSyncStateSet},
+		{"getSyncStateSet", "Show the SyncStateSet of replica groups", append(javaopt.Options{at}, of...), getSyncStateSet},
 		{"getBrokerEpoch", "Show the epochs of brokers' logs", of, getBrokerEpoch},
 	}
 }
@@ -103,7 +103,7 @@ func electMaster(ctx context.Context, c *call) error {
 func cleanBrokerMetadata(ctx context.Context, c *call) error {
 	cluster, name, ids, living := c.v.Get("clusterName", ""), c.v.Get("brokerName", ""), c.v.Get("brokerControllerIdsToClean", ""), c.v.Has("cleanLivingBroker")
 	if !living && cluster == "" {
-		return fmt.Errorf("%w: missing: -c, without which only living brokers are cleaned (-l)", ErrUsage)
+		return fmt.Errorf("%w: missing: -c (required unless -l is given)", ErrUsage)
 	}
 	if err := c.CleanBrokerData(ctx, c.v.Get("controllerAddress", ""), cluster, name, ids, living); err != nil {
 		return err

@@ -23,14 +23,14 @@ const exportDir = "/tmp/rocketmq/export"
 
 func exportCommands() []command {
 	cluster := required("c", "clusterName", "cluster")
-	dir := arg("f", "filePath", "directory of the file, made where it is missing (default "+exportDir+")")
+	dir := arg("f", "filePath", "output directory, created if missing (default "+exportDir+")")
 	return []command{
-		{"exportMetadata", "Write topics and groups to a file", append(place("tables"), dir,
+		{"exportMetadata", "Export topics and consumer groups", append(place("tables"), dir,
 			javaopt.Option{Short: "t", Long: "topic", Text: "topics only"},
 			javaopt.Option{Short: "g", Long: "subscriptionGroup", Text: "groups only"},
-			javaopt.Option{Short: "s", Long: "specialTopic", Text: "topics of retries and dead letters too"}), exportMetadata},
-		{"exportConfigs", "Write the main settings of a cluster's brokers to a file", javaopt.Options{cluster, dir}, exportConfigs},
-		{"exportMetrics", "Write rates, counts and clients of a cluster's brokers to a file", javaopt.Options{cluster, dir}, exportMetrics},
+			javaopt.Option{Short: "s", Long: "specialTopic", Text: "include retry and dead-letter topics"}), exportMetadata},
+		{"exportConfigs", "Export the main broker settings of a cluster", javaopt.Options{cluster, dir}, exportConfigs},
+		{"exportMetrics", "Export broker statistics and client versions of a cluster", javaopt.Options{cluster, dir}, exportMetrics},
 	}
 }
 
@@ -85,7 +85,11 @@ func exportMetadata(ctx context.Context, c *call) error {
 	default:
 		topics, groups = true, true
 	}
-	addrs, err := c.where(ctx)
+	var addrs []string
+	err := c.eachMaster(ctx, func(addr string) error { // fails if a group has no master
+		addrs = append(addrs, addr)
+		return nil
+	})
 	if err != nil {
 		return err
 	}
@@ -129,7 +133,7 @@ func (c *call) exportBroker(ctx context.Context, addr string, topics, groups boo
 			return err
 		}
 	default: // of which the original writes nothing, and says nothing
-		return fmt.Errorf("%w: of one broker either the topics (-t) or the groups (-g) are exported", ErrUsage)
+		return fmt.Errorf("%w: with -b, choose either the topics (-t) or the groups (-g)", ErrUsage)
 	}
 	c.printf("export %s success", path)
 	return nil
@@ -138,7 +142,8 @@ func (c *call) exportBroker(ctx context.Context, addr string, topics, groups boo
 // mergedTopics are the topics of users at any of the brokers, each with the queues of all of them.
 func (c *call) mergedTopics(ctx context.Context, addrs []string) (map[string]protocol.TopicConfig, error) {
 	all := map[string]protocol.TopicConfig{}
-	for _, addr := range addrs {
+	for i, addr := range addrs {
+		c.progress(i, len(addrs))
 		table, err := c.UserTopicTable(ctx, addr, c.v.Has("specialTopic"))
 		if err != nil {
 			return nil, err
@@ -155,7 +160,8 @@ func (c *call) mergedTopics(ctx context.Context, addrs []string) (map[string]pro
 // mergedGroups are the groups of users at any of the brokers, each with the retry queues of all of them.
 func (c *call) mergedGroups(ctx context.Context, addrs []string) (map[string]protocol.SubscriptionGroupConfig, error) {
 	all := map[string]protocol.SubscriptionGroupConfig{}
-	for _, addr := range addrs {
+	for i, addr := range addrs {
+		c.progress(i, len(addrs))
 		table, err := c.UserGroupTable(ctx, addr)
 		if err != nil {
 			return nil, err
@@ -181,7 +187,7 @@ func (c *call) clusterMasters(ctx context.Context) ([]protocol.BrokerData, error
 	groups := info.Of(c.v.Get("clusterName", ""))
 	for _, b := range groups {
 		if admin.Master(b) == "" {
-			return nil, fmt.Errorf("broker group %s has no master to ask", b.BrokerName)
+			return nil, fmt.Errorf("replica group %s has no master", b.BrokerName)
 		}
 	}
 	return groups, nil
@@ -201,7 +207,8 @@ func exportConfigs(ctx context.Context, c *call) error {
 	}
 	configs := map[string]map[string]string{}
 	scale := map[string]int{"namesrvSize": len(c.to.NameServers), "masterBrokerSize": len(groups), "slaveBrokerSize": 0}
-	for _, b := range groups {
+	for i, b := range groups {
+		c.progress(i, len(groups))
 		keys, err := c.brokerKeys(ctx, admin.Master(b))
 		if err != nil {
 			return err
@@ -302,7 +309,8 @@ func exportMetrics(ctx context.Context, c *call) error {
 	}
 	reports := map[string]brokerReport{}
 	var sum totals
-	for _, b := range groups {
+	for i, b := range groups {
+		c.progress(i, len(groups))
 		r, err := c.report(ctx, admin.Master(b))
 		if err != nil {
 			return err

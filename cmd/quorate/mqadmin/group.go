@@ -17,28 +17,31 @@ import (
 func groupCommands() []command {
 	group, topic := required("g", "group", "consumer group"), required("t", "topic", "topic name")
 	return []command{
-		{"updateSubGroup", "Create a consumer group or change it", append(place("masters"), required("g", "groupName", "consumer group"),
+		{"updateSubGroup", "Create or update a consumer group", append(place("masters"), required("g", "groupName", "consumer group"),
 			arg("s", "consumeEnable", "true or false"), arg("m", "consumeFromMinEnable", "true or false"),
 			arg("d", "consumeBroadcastEnable", "true or false"), arg("o", "consumeMessageOrderly", "true or false"),
 			arg("q", "retryQueueNums", "queues of the retry topic"), arg("r", "retryMaxTimes", "deliveries"),
 			arg("p", "groupRetryPolicy", "JSON"), arg("i", "brokerId", "broker id"), arg("w", "whichBrokerWhenConsumeSlowly", "broker id"),
 			arg("a", "notifyConsumerIdsChanged", "true or false")), updateSubGroup},
-		{"updateSubGroupList", "Create consumer groups or change them", append(place("masters"), required("f", "filename", "JSON list of groups")), updateSubGroupList},
+		{"updateSubGroupList", "Create or update consumer groups from a file", append(place("masters"), required("f", "filename", "JSON list of groups")), updateSubGroupList},
 		{"deleteSubGroup", "Delete a consumer group", append(place("masters"), required("g", "groupName", "consumer group"), arg("r", "removeOffset", "true or false")), deleteSubGroup},
+		{"setConsumeMode", "Switch a consumer group between pull and POP", append(place("masters"), required("t", "topicName", "topic name"),
+			required("g", "groupName", "consumer group"), required("m", "mode", "PULL or POP"),
+			arg("q", "popShareQueueNum", "each POP consumer also reads the queues of this many others; 0 is all")), setConsumeMode},
 		{"getConsumerConfig", "Show a group's configuration", javaopt.Options{required("g", "groupName", "consumer group")}, getConsumerConfig},
-		{"consumerProgress", "Show progress and lag", javaopt.Options{arg("g", "groupName", "consumer group"), arg("t", "topicName", "topic"), arg("s", "showClientIP", "true or false"), arg("c", "cluster", "cluster")}, consumerProgress},
+		{"consumerProgress", "Show consumer offsets and lag", javaopt.Options{arg("g", "groupName", "consumer group"), arg("t", "topicName", "topic"), arg("s", "showClientIP", "true or false"), arg("c", "cluster", "cluster")}, consumerProgress},
 		{"consumerConnection", "Show a group's members", javaopt.Options{required("g", "consumerGroup", "consumer group"), arg("b", "brokerAddr", "broker address")}, consumerConnection},
 		{"producerConnection", "Show a producer group's members", javaopt.Options{required("g", "producerGroup", "producer group"), topic}, producerConnection},
-		{"consumerStatus", "Show what consumers say of themselves", javaopt.Options{required("g", "consumerGroup", "consumer group"), arg("i", "clientId", "client id"), arg("b", "brokerAddr", "broker address"), {Short: "s", Long: "jstack", Text: "with stacks"}}, consumerStatus},
+		{"consumerStatus", "Show the internal state of consumers", javaopt.Options{required("g", "consumerGroup", "consumer group"), arg("i", "clientId", "client id"), arg("b", "brokerAddr", "broker address"), {Short: "s", Long: "jstack", Text: "include stack traces"}}, consumerStatus},
 		{"producer", "List a broker's producers", javaopt.Options{required("b", "broker", "broker address")}, producerTable},
-		{"resetOffsetByTime", "Move a group's progress to a time", javaopt.Options{
+		{"resetOffsetByTime", "Reset consumer offsets to a point in time", javaopt.Options{
 			group, topic, required("s", "timestamp", "now, milliseconds, or yyyy-MM-dd#HH:mm:ss:SSS"),
 			arg("f", "force", "true or false"),
 			{Short: "c", Long: "cplus", Text: "ignored"},
 			arg("b", "broker", "broker address"), arg("q", "queue", "queue id"), arg("o", "offset", "offset"),
 		}, resetOffsetByTime},
-		{"skipAccumulatedMessage", "Move a group's progress to the end", javaopt.Options{group, topic, arg("f", "force", "true or false"), arg("c", "cluster", "cluster")}, skipAccumulated},
-		{"cloneGroupOffset", "Copy progress to another group", javaopt.Options{required("s", "srcGroup", "from"), required("d", "destGroup", "to"), topic, arg("o", "offline", "true or false")}, cloneGroupOffset},
+		{"skipAccumulatedMessage", "Skip a consumer group's backlog", javaopt.Options{group, topic, arg("f", "force", "true or false"), arg("c", "cluster", "cluster")}, skipAccumulated},
+		{"cloneGroupOffset", "Copy consumer offsets to another group", javaopt.Options{required("s", "srcGroup", "from"), required("d", "destGroup", "to"), topic, arg("o", "offline", "true or false")}, cloneGroupOffset},
 	}
 }
 
@@ -60,15 +63,15 @@ func updateSubGroup(ctx context.Context, c *call) error {
 	if policy := c.v.Get("groupRetryPolicy", ""); policy != "" {
 		g.GroupRetryPolicy = fastjson.Raw(policy)
 	}
-	addrs, err := c.where(ctx)
-	if err != nil {
-		return err
-	}
-	for _, addr := range addrs {
+	err := c.eachMaster(ctx, func(addr string) error {
 		if err := c.PutGroup(ctx, addr, g); err != nil {
 			return err
 		}
 		c.printf("create subscription group to %s success.\n", addr)
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	c.printf("%s", groupText(g))
 	return nil
@@ -162,17 +165,13 @@ func submitList[T any](ctx context.Context, c *call, what string, fresh func(nam
 			return fmt.Errorf("%s: entry %d: %w", name, i+1, err)
 		}
 	}
-	addrs, err := c.where(ctx)
-	if err != nil {
-		return err
-	}
-	for _, addr := range addrs {
+	return c.eachMaster(ctx, func(addr string) error {
 		if err := put(ctx, addr, list); err != nil {
 			return err
 		}
 		c.printf("submit batch of %s config to %s success, please check the result later.\n", what, addr)
-	}
-	return nil
+		return nil
+	})
 }
 
 func deleteSubGroup(ctx context.Context, c *call) error {
@@ -181,19 +180,19 @@ func deleteSubGroup(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	addrs, err := c.where(ctx)
-	if err != nil {
-		return err
-	}
-	for _, addr := range addrs {
+	err = c.eachMaster(ctx, func(addr string) error {
 		if err := c.DeleteGroup(ctx, addr, group, progressToo); err != nil {
 			return err
 		}
 		if cluster == "" {
 			c.printf("delete subscription group [%s] from broker [%s] success.\n", group, addr)
-			continue
+			return nil
 		}
 		c.printf("delete subscription group [%s] from broker [%s] in cluster [%s] success.\n", group, addr, cluster)
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	if cluster == "" {
 		return nil
@@ -242,9 +241,10 @@ func consumerProgress(ctx context.Context, c *call) error {
 		return err
 	}
 	c.printf("%-64s  %-6s  %-24s %-5s  %-14s  %-7s  %s\n", "#Group", "#Count", "#Version", "#Type", "#Model", "#TPS", "#Diff Total")
+	groups, unlisted := c.GroupNames(ctx) // while a broker is unreachable, every retry topic gets a row
 	for _, topic := range topics {
 		group, retry := strings.CutPrefix(topic, admin.RetryPrefix)
-		if !retry {
+		if !retry || unlisted == nil && isPopRetry(group, groups) {
 			continue
 		}
 		version, kind, model, count := "OFFLINE", "", "", 0
@@ -264,6 +264,20 @@ func consumerProgress(ctx context.Context, c *call) error {
 		c.printf("%-64s  %-6d  %-24s %-5s  %-14s  %-7d  %d\n", front(group, 64), count, version, kind, model, int64(tps), diff)
 	}
 	return nil
+}
+
+// isPopRetry reports whether name is GROUP_TOPIC or GROUP+TOPIC rather than one of the sorted groups.
+func isPopRetry(name string, groups []string) bool {
+	isGroup := func(name string) bool {
+		_, found := slices.BinarySearch(groups, name)
+		return found
+	}
+	for i, r := range name {
+		if (r == '_' || r == '+') && isGroup(name[:i]) {
+			return !isGroup(name)
+		}
+	}
+	return false
 }
 
 func groupProgress(ctx context.Context, c *call, group string) error {

@@ -9,7 +9,7 @@ import (
 
 func haCommands() []command {
 	return []command{
-		{"haStatus", "Show the state of replication", append(place("brokers"), arg("i", "interval", "seconds between two looks; without it one")), haStatus},
+		{"haStatus", "Show the state of replication", append(place("brokers"), arg("i", "interval", "refresh interval in seconds; default: print once")), haStatus},
 	}
 }
 

@@ -26,21 +26,26 @@ const (
 
 func messageCommands() []command {
 	topic := required("t", "topic", "topic name")
-	span := javaopt.Options{arg("b", "beginTimestamp", "milliseconds or yyyy-MM-dd#HH:mm:ss:SSS"), arg("e", "endTimestamp", "the same")}
+	span := javaopt.Options{arg("b", "beginTimestamp", "milliseconds or yyyy-MM-dd#HH:mm:ss:SSS"), arg("e", "endTimestamp", "milliseconds or yyyy-MM-dd#HH:mm:ss:SSS")}
 	return []command{
-		{"queryMsgById", "Show the message of an offset id", javaopt.Options{
-			topic, required("i", "msgId", "offset ids, comma between them"), arg("g", "consumerGroup", "consumer group"),
-			arg("d", "clientId", "consumer that shall consume it"), arg("s", "sendMessage", "true sends it again"), arg("u", "unitName", "ignored"),
+		{"queryMsgById", "Show a message by offset id", javaopt.Options{
+			topic, required("i", "msgId", "offset ids, separated by commas"), arg("g", "consumerGroup", "consumer group"),
+			arg("d", "clientId", "client id of a consumer to deliver it to"), arg("s", "sendMessage", "true resends the message"), arg("u", "unitName", "ignored"),
 			arg("f", "bodyFormat", "print the body; UTF-8"), arg("c", "cluster", "cluster"),
 		}, queryMsgByID},
-		{"queryMsgByKey", "Find messages by key", append(javaopt.Options{topic, required("k", "msgKey", "key"), arg("m", "maxNum", "at most so many"), arg("c", "cluster", "cluster")}, span...), queryMsgByKey},
+		{"queryMsgByKey", "Find messages by key", append(javaopt.Options{topic, required("k", "msgKey", "key"), arg("m", "maxNum", "maximum number of messages"), arg("c", "cluster", "cluster")}, span...), queryMsgByKey},
 		{"queryMsgByUniqueKey", "Find messages by unique key", javaopt.Options{
 			topic, required("i", "msgId", "unique key"), arg("g", "consumerGroup", "consumer group"),
-			arg("d", "clientId", "consumer that shall consume it"),
-			{Short: "a", Long: "showAll", Text: "all of them"},
+			arg("d", "clientId", "client id of a consumer to deliver it to"),
+			{Short: "a", Long: "showAll", Text: "show all matches"},
 			arg("c", "cluster", "cluster"),
 		}, queryMsgByUniqueKey},
-		{"queryMsgByOffset", "Show the message of a queue offset", javaopt.Options{topic, required("b", "brokerName", "broker name"), required("i", "queueId", "queue id"), required("o", "offset", "offset"), arg("f", "bodyFormat", "print the body; UTF-8")}, queryMsgByOffset},
+		{"queryMsgByOffset", "Show a message by queue offset", javaopt.Options{topic, required("b", "brokerName", "broker name"), required("i", "queueId", "queue id"), required("o", "offset", "offset"), arg("f", "bodyFormat", "print the body; UTF-8")}, queryMsgByOffset},
+		{"queryMsgTraceById", "Show a message's trace", javaopt.Options{
+			required("i", "msgId", "unique key"), arg("t", "traceTopic", "trace topic; default "+admin.TraceTopic),
+			arg("b", "beginTimestamp", "start time in milliseconds"), arg("e", "endTimestamp", "end time in milliseconds"),
+			arg("c", "maxNum", "maximum number of trace messages; default 64"),
+		}, queryMsgTraceByID},
 		{"printMsg", "Print the messages of a topic", append(javaopt.Options{topic, arg("c", "charsetName", "ignored: UTF-8"), arg("s", "subExpression", "tags"), arg("d", "printBody", "true or false")}, span...), printMsg},
 		{"printMsgByQueue", "Print the messages of a queue", append(javaopt.Options{
 			topic, required("a", "brokerName", "broker name"), required("i", "queueId", "queue id"), arg("c", "charsetName", "ignored: UTF-8"),
@@ -49,10 +54,10 @@ func messageCommands() []command {
 		{"sendMessage", "Send a message", javaopt.Options{topic, required("p", "body", "body"), arg("k", "key", "keys"), arg("c", "tags", "tag"), arg("b", "broker", "broker name"), arg("i", "qid", "queue id"), arg("m", "msgTraceEnable", "ignored")}, sendMessage},
 		{"consumeMessage", "Read messages of a topic", javaopt.Options{
 			topic, arg("b", "brokerName", "broker name"), arg("i", "queueId", "queue id"), arg("o", "offset", "offset"), arg("g", "consumerGroup", "consumer group"),
-			arg("c", "MessageNumber", "how many"), arg("s", "beginTimestamp", "milliseconds or yyyy-MM-dd#HH:mm:ss:SSS"), arg("e", "endTimestamp", "the same"),
+			arg("c", "MessageNumber", "number to read"), arg("s", "beginTimestamp", "milliseconds or yyyy-MM-dd#HH:mm:ss:SSS"), arg("e", "endTimestamp", "milliseconds or yyyy-MM-dd#HH:mm:ss:SSS"),
 		}, consumeMessage},
-		{"checkMsgSendRT", "Measure sends to each queue", javaopt.Options{topic, arg("a", "amount", "sends"), arg("s", "size", "body bytes")}, checkMsgSendRT},
-		{"sendMsgStatus", "Send messages to a broker and show the answers", javaopt.Options{required("b", "brokerName", "broker name, whose own topic is sent to"), arg("s", "messageSize", "body bytes"), arg("c", "count", "sends")}, sendMsgStatus},
+		{"checkMsgSendRT", "Measure send latency per queue", javaopt.Options{topic, arg("a", "amount", "sends"), arg("s", "size", "body bytes")}, checkMsgSendRT},
+		{"sendMsgStatus", "Send test messages to a broker and show the results", javaopt.Options{required("b", "brokerName", "broker name, also used as the topic"), arg("s", "messageSize", "body bytes"), arg("c", "count", "sends")}, sendMsgStatus},
 	}
 }
 

@@ -21,8 +21,8 @@ import (
 
 // Errors of use. Match with errors.Is.
 var (
-	ErrUsage    = errors.New("wrong use")
-	ErrUnserved = errors.New("not served")
+	ErrUsage    = errors.New("invalid usage")
+	ErrUnserved = errors.New("not supported")
 )
 
 // command is one of mqadmin's commands.
@@ -46,10 +46,19 @@ func (c *call) printf(format string, args ...any) {
 	fmt.Fprintf(c.out, format, args...)
 }
 
+func (c *call) progress(done, total int) {
+	if c.to.Progress != nil {
+		c.to.Progress(int64(done), int64(total))
+	}
+}
+
 // Target is where requests go.
 type Target struct {
 	NameServers []string
-	TLS         *remoting.ClientTLS // nil: plaintext
+	TLS         *remoting.ClientTLS   // nil: plaintext
+	Credentials *remoting.Credentials // nil: anonymous
+	// Progress, if set, is told how many brokers an export has read.
+	Progress func(done, total int64)
 }
 
 // Run executes a command line. resolve turns the text of -n, or "", into NameServer addresses.
@@ -88,7 +97,7 @@ func run(ctx context.Context, out io.Writer, logger *slog.Logger, words []string
 	}
 	options := append(slices.Clone(common), cmd.options...)
 	if slices.Contains(rest, "-h") || slices.Contains(rest, "--help") {
-		fmt.Fprintf(out, "usage: mqadmin %s\n%s\n%s", cmd.name, cmd.text, options.Help())
+		fmt.Fprintf(out, "usage: mqadmin %s\n%s\n%s\nExample:\n  %s\n", cmd.name, cmd.text, options.Help(), cmd.example())
 		return nil
 	}
 	values, stray, err := options.Parse(rest)
@@ -96,28 +105,26 @@ func run(ctx context.Context, out io.Writer, logger *slog.Logger, words []string
 		return fmt.Errorf("%w: mqadmin %s: %w\n%s", ErrUsage, cmd.name, err, options.Help())
 	}
 	if len(stray) > 0 {
-		return fmt.Errorf("%w: mqadmin %s: stray words %q", ErrUsage, cmd.name, stray)
+		return fmt.Errorf("%w: mqadmin %s: unexpected arguments %q", ErrUsage, cmd.name, stray)
 	}
 	to, err := resolve(values.Get("namesrvAddr", ""))
 	if err != nil {
 		return err
 	}
-	rc := remoting.NewClient(remoting.ClientConfig{TLS: to.TLS}, logger)
+	rc := remoting.NewClient(remoting.ClientConfig{TLS: to.TLS, Credentials: to.Credentials}, logger)
 	err = cmd.run(ctx, &call{Client: admin.New(rc, to.NameServers), v: values, out: out, logger: logger, to: to})
-	if err != nil {
-		err = fmt.Errorf("%s: %w", cmd.name, err)
-	}
 	return errors.Join(err, rc.Close())
 }
 
 // common are the options of every command.
 var common = javaopt.Options{
 	{Short: "h", Long: "help", Text: "print this help"},
-	{Short: "n", Long: "namesrvAddr", Arg: true, Text: "NameServer addresses, ';' between them"},
+	{Short: "n", Long: "namesrvAddr", Arg: true, Text: "NameServer addresses, separated by ';'"},
 }
 
 func commands() []command {
-	return slices.Concat(topicCommands(), groupCommands(), messageCommands(), brokerCommands(), haCommands(), controllerCommands(), namesrvCommands(), exportCommands())
+	return slices.Concat(topicCommands(), groupCommands(), messageCommands(), brokerCommands(), haCommands(), controllerCommands(), namesrvCommands(),
+		exportCommands(), userCommands(), aclCommands())
 }
 
 func find(name string) (command, error) {
@@ -135,16 +142,16 @@ func find(name string) (command, error) {
 }
 
 func help(out io.Writer) {
-	fmt.Fprintln(out, "Commands of mqadmin served here:")
+	fmt.Fprintln(out, "Supported mqadmin commands:")
 	for _, c := range commands() {
 		fmt.Fprintf(out, "   %-35s %s\n", c.name, c.text)
 	}
-	fmt.Fprintln(out, "\nSee 'mqadmin help <command>' for the options of one.")
+	fmt.Fprintln(out, "\nExample:\n  quorate admin clusterList -n 127.0.0.1:9876\n\nSee 'mqadmin help <command>' for a command's options.")
 }
 
 // withClient runs fn with a client for messages.
 func (c *call) withClient(fn func(*client.Client) error) error {
-	mc, err := client.New(client.Config{NameServers: c.to.NameServers, TLS: c.to.TLS}, c.logger)
+	mc, err := client.New(client.Config{NameServers: c.to.NameServers, TLS: c.to.TLS, Credentials: c.to.Credentials}, c.logger)
 	if err != nil {
 		return err
 	}
@@ -156,8 +163,26 @@ func (c *call) where(ctx context.Context) ([]string, error) {
 	if addr := c.v.Get("brokerAddr", ""); addr != "" {
 		return []string{addr}, nil
 	}
-	return c.Masters(ctx, c.v.Get("clusterName", c.v.Get("cluster", "")))
+	return c.Masters(ctx, c.cluster())
 }
+
+// eachMaster applies a change where -b or -c says. Its error names the replica groups that were missed.
+func (c *call) eachMaster(ctx context.Context, fn func(addr string) error) error {
+	if addr := c.v.Get("brokerAddr", ""); addr != "" {
+		return fn(addr)
+	}
+	return c.EachMaster(ctx, c.cluster(), fn)
+}
+
+// eachBroker is eachMaster for masters and replicas.
+func (c *call) eachBroker(ctx context.Context, fn func(addr string) error) error {
+	if addr := c.v.Get("brokerAddr", ""); addr != "" {
+		return fn(addr)
+	}
+	return c.EachBroker(ctx, c.cluster(), fn)
+}
+
+func (c *call) cluster() string { return c.v.Get("clusterName", c.v.Get("cluster", "")) }
 
 // number is a whole number option.
 func number[T int32 | int64](c *call, long string, fallback T) (T, error) {

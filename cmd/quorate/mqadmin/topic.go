@@ -21,11 +21,11 @@ const orderNamespace = "ORDER_TOPIC_CONFIG"
 func topicCommands() []command {
 	topic := required("t", "topic", "topic name")
 	return []command{
-		{"updateTopic", "Create a topic or change it", append(place("masters"), topic, arg("a", "attributes", "+a=b,+c=d,-e"),
-			arg("r", "readQueueNums", "queues to read"), arg("w", "writeQueueNums", "queues to write"),
+		{"updateTopic", "Create or update a topic", append(place("masters"), topic, arg("a", "attributes", "+a=b,+c=d,-e"),
+			arg("r", "readQueueNums", "number of read queues"), arg("w", "writeQueueNums", "number of write queues"),
 			arg("p", "perm", "2 write, 4 read, 6 both"), arg("o", "order", "true or false"), arg("u", "unit", "true or false"),
 			arg("s", "hasUnitSub", "true or false")), updateTopic},
-		{"updateTopicList", "Create or change the topics of a file", append(place("masters"), required("f", "filename", "JSON list of topic configurations")), updateTopicList},
+		{"updateTopicList", "Create or update topics from a file", append(place("masters"), required("f", "filename", "JSON list of topic configurations")), updateTopicList},
 		{"deleteTopic", "Delete a topic from brokers and NameServers", javaopt.Options{topic, required("c", "clusterName", "cluster")}, deleteTopic},
 		{"updateTopicPerm", "Change a topic's permission", append(place("masters"), topic, required("p", "perm", "2 write, 4 read, 6 both")), updateTopicPerm},
 		{"topicRoute", "Show a topic's route", javaopt.Options{topic, {Short: "l", Long: "list", Text: "as a list"}}, topicRoute},
@@ -33,7 +33,7 @@ func topicCommands() []command {
 		{"topicClusterList", "List the clusters of a topic", javaopt.Options{topic}, topicClusterList},
 		{"topicList", "List all topics", javaopt.Options{{Short: "c", Long: "clusterModel", Text: "with cluster and groups"}}, topicList},
 		{"updateOrderConf", "Read, set or delete a topic's order", javaopt.Options{topic, arg("v", "orderConf", "broker:queues;…"), required("m", "method", "put, get or delete")}, updateOrderConf},
-		{"allocateMQ", "Divide a topic's queues between members", javaopt.Options{topic, required("i", "ipList", "members, comma between them")}, allocateMQ},
+		{"allocateMQ", "Show how a topic's queues would be allocated to consumers", javaopt.Options{topic, required("i", "ipList", "consumers, separated by commas")}, allocateMQ},
 	}
 }
 
@@ -63,23 +63,23 @@ func (c *call) topicConfig() (protocol.TopicConfig, error) {
 }
 
 func updateTopic(ctx context.Context, c *call) error {
+	changes := c.v.Get("attributes", "")
 	t, err := c.topicConfig()
 	if err != nil {
 		return err
 	}
-	addrs, err := c.where(ctx)
-	if err != nil {
-		return err
-	}
-	changes := c.v.Get("attributes", "")
-	for _, addr := range addrs {
+	err = c.eachMaster(ctx, func(addr string) error {
 		if err := c.PutTopic(ctx, addr, t, changes); err != nil {
 			return err
 		}
 		c.printf("create topic to %s success.\n", addr)
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	if t.Order {
-		if err := c.putOrder(ctx, t, addrs); err != nil {
+		if err := c.putOrder(ctx, t); err != nil {
 			return err
 		}
 	}
@@ -100,7 +100,11 @@ func attributeChanges(text string) map[string]string {
 }
 
 // putOrder stores at the NameServers how many queues each broker of an ordered topic has.
-func (c *call) putOrder(ctx context.Context, t protocol.TopicConfig, addrs []string) error {
+func (c *call) putOrder(ctx context.Context, t protocol.TopicConfig) error {
+	addrs, err := c.where(ctx)
+	if err != nil {
+		return err
+	}
 	info, err := c.Cluster(ctx)
 	if err != nil {
 		return err
@@ -171,11 +175,7 @@ func updateTopicPerm(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	addrs, err := c.where(ctx)
-	if err != nil {
-		return err
-	}
-	for _, addr := range addrs {
+	return c.eachMaster(ctx, func(addr string) error {
 		t, err := c.TopicConfig(ctx, addr, c.v.Get("topic", ""))
 		if err != nil {
 			return err
@@ -183,7 +183,7 @@ func updateTopicPerm(ctx context.Context, c *call) error {
 		before := t.Perm
 		if before == perm {
 			c.printf("new perm equals to the old one!\n")
-			continue
+			return nil
 		}
 		t.Perm = perm
 		if err := c.PutTopic(ctx, addr, t, ""); err != nil {
@@ -194,8 +194,8 @@ func updateTopicPerm(ctx context.Context, c *call) error {
 			t.Attributes, t.Order = nil, false // mqadmin reads a topic from its route, which has neither
 			c.printf("%s.\n", topicText(t))
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 func topicRoute(ctx context.Context, c *call) error {

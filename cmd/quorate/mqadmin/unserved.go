@@ -2,12 +2,10 @@ package mqadmin
 
 // Reasons why a command of RocketMQ 5.5.0 is not here.
 const (
-	awaitsReplicas = "nothing here goes by a flushed offset of the master that could be set"
-	awaitsAuth     = "authentication and authorization are not built yet"
-	awaitsPop      = "pop consumption is not built yet"
+	awaitsReplicas = "replication does not use a master flush offset"
 	noStaticTopics = "static topics are not supported"
-	noContainer    = "a broker runs alone in its process; there is no container"
-	noRocksDB      = "there is no RocksDB here"
+	noContainer    = "broker containers are not supported"
+	noRocksDB      = "Quorate does not use RocksDB"
 	noColdData     = "reads of old data never block other requests, so there is no cold-data control"
 )
 
@@ -15,16 +13,12 @@ const (
 var unserved = map[string]string{
 	"addBroker": noContainer, "removeBroker": noContainer,
 	"resetMasterFlushOffset": awaitsReplicas,
-	"createUser":             awaitsAuth, "updateUser": awaitsAuth, "deleteUser": awaitsAuth, "getUser": awaitsAuth, "listUser": awaitsAuth,
-	"copyUser": awaitsAuth, "createAcl": awaitsAuth, "updateAcl": awaitsAuth, "deleteAcl": awaitsAuth, "getAcl": awaitsAuth,
-	"listAcl": awaitsAuth, "copyAcl": awaitsAuth,
-	"setConsumeMode": awaitsPop, "exportPopRecord": awaitsPop,
-	"updateStaticTopic": noStaticTopics, "remappingStaticTopic": noStaticTopics,
+	"exportPopRecord":        noRocksDB,
+	"updateStaticTopic":      noStaticTopics, "remappingStaticTopic": noStaticTopics,
 	"checkRocksdbCqWriteProgress": noRocksDB, "exportMetadataInRocksDB": noRocksDB, "rocksDBConfigToJson": noRocksDB,
 	"getColdDataFlowCtrInfo": noColdData, "updateColdDataFlowCtrGroupConfig": noColdData,
-	"removeColdDataFlowCtrGroupConfig": noColdData, "setCommitLogReadAheadMode": "the log is read by position, the kernel reads ahead",
+	"removeColdDataFlowCtrGroupConfig": noColdData, "setCommitLogReadAheadMode": "read-ahead is left to the kernel",
 	"dumpCompactionLog": "compaction topics are not supported",
-	"queryMsgTraceById": "message trace is not built yet",
 	"startMonitoring":   "watch `quorate group lag` instead",
 	"clusterRT":         "use `quorate bench produce`",
 }

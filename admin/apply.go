@@ -1,0 +1,82 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/quorate/quorate/protocol"
+)
+
+var errNoMaster = errors.New("no master is registered")
+
+// Each calls fn for every member of the group and continues after a failure. The error names each member that was missed.
+func (g *ReplicaGroup) Each(fn func(*Member) error) error {
+	var missed []error
+	for _, m := range g.Members {
+		err := m.Err
+		if err == nil {
+			err = fn(m)
+		}
+		if err != nil {
+			missed = append(missed, fmt.Errorf("%w; missed %s %s", err, g.Name, m))
+		}
+	}
+	return incomplete(missed, len(g.Members))
+}
+
+// EachMaster calls fn for the master of every replica group in a cluster ("" is every cluster) and continues after a failure.
+// The error names each group that was missed, including those without a master. Replicas copy topics, consumer groups and
+// offsets from their master.
+func (c *Client) EachMaster(ctx context.Context, cluster string, fn func(addr string) error) error {
+	groups, err := c.groupsOf(ctx, cluster)
+	if err != nil {
+		return err
+	}
+	return eachMaster(groups, fn)
+}
+
+// EachBroker is EachMaster for masters and replicas.
+func (c *Client) EachBroker(ctx context.Context, cluster string, fn func(addr string) error) error {
+	groups, err := c.groupsOf(ctx, cluster)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, g := range c.survey(ctx, groups, []string{cluster}).Groups {
+		errs = append(errs, g.Each(func(m *Member) error { return fn(m.Addr) }))
+	}
+	return errors.Join(errs...)
+}
+
+func eachMaster(groups []protocol.BrokerData, fn func(addr string) error) error {
+	var missed []error
+	for _, b := range groups {
+		err := errNoMaster
+		if Master(b) != "" {
+			err = fn(Master(b))
+		}
+		if err != nil {
+			missed = append(missed, fmt.Errorf("%w; missed %s", err, b.BrokerName))
+		}
+	}
+	return incomplete(missed, len(groups))
+}
+
+// incomplete joins the failures of an operation on total brokers. It adds ErrIncomplete if some succeeded.
+func incomplete(missed []error, total int) error {
+	if len(missed) == 0 || len(missed) == total {
+		return errors.Join(missed...)
+	}
+	return fmt.Errorf("%w\n%w: done on %d of %d brokers; repeat the command for the others", errors.Join(missed...), ErrIncomplete, total-len(missed), total)
+}
+
+// readAddr is the address to read from: the master's or, while there is none, that of the replica with the lowest id.
+func readAddr(b protocol.BrokerData) string {
+	if len(b.BrokerAddrs) == 0 {
+		return ""
+	}
+	return b.BrokerAddrs[slices.Min(slices.Collect(maps.Keys(b.BrokerAddrs)))]
+}

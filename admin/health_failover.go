@@ -1,0 +1,87 @@
+package admin
+
+import (
+	"fmt"
+
+	"github.com/quorate/quorate/protocol"
+)
+
+// failoverWarnings reports a replica group in Controller mode that cannot fail over, or whose brokers are configured differently.
+func (t *Topology) failoverWarnings(g *ReplicaGroup) (all []Problem) {
+	if len(g.Members) == 0 || g.Members[0].RouteID != MasterID || g.Members[0].HA == nil || !g.Members[0].HA.Controlled {
+		return nil
+	}
+	master := g.Members[0].HA
+	switch {
+	case master.Unfenced: // elected by heartbeats, without a quorum
+	case !master.Policy.AllInSyncSet && master.Policy.InSyncReplicas <= 1:
+		all = append(all, Problem{
+			g.Name, "the replica group cannot fail over: with inSyncReplicas=1 an election waits for the failed master",
+			"set inSyncReplicas=2 or allAckInSyncStateSet=true on all its brokers, and restart them one at a time", false,
+		})
+	case t.electionNeedsAll(g.Name):
+		all = append(all, Problem{
+			g.Name, "the replica group cannot fail over: until its SyncStateSet is committed again, an election needs every member",
+			"run quorate drain on the master, then quorate drain --resume", false,
+		})
+	case len(g.Members) == 1 && g.Unaccounted() == 0:
+		all = append(all, Problem{g.Name, "the replica group cannot fail over: it has one broker", "add brokers with the same brokerName", false})
+	}
+	for _, m := range g.Members[1:] {
+		if m.HA == nil {
+			continue
+		}
+		own, masters := sharedSettings(m.HA), sharedSettings(master)
+		for i := range min(len(own), len(masters)) {
+			if own[i] != masters[i] {
+				all = append(all, Problem{
+					g.Name + " " + m.Addr,
+					fmt.Sprintf("broker %d has %s, but the master has %s: %s", m.ID, own[i].setting, masters[i].setting, own[i].risk),
+					"set the same value on all brokers of the replica group", false,
+				})
+			}
+		}
+	}
+	return all
+}
+
+// sharedSetting is a key=value that a replica group should agree on, and the consequence if it does not.
+type sharedSetting struct{ setting, risk string }
+
+// sharedSettings has a fixed order. Settings that older brokers do not report come last.
+func sharedSettings(s *protocol.HAState) []sharedSetting {
+	all := []sharedSetting{
+		{quorumSetting(s.Policy), "a failover would change the write quorum"},
+		{fmt.Sprintf("minInSyncReplicas=%d", s.Policy.MinInSync), "a failover would change when sends are refused"},
+	}
+	if f := s.Failover; f != nil {
+		all = append(all,
+			sharedSetting{fmt.Sprintf("dedupWindowMillis=%d", f.DedupWindowMillis), "a send retried across a failover may be stored twice"},
+			sharedSetting{fmt.Sprintf("enableEarlyElection=%t", f.EarlyElection), "a failover may wait for the lease to expire"},
+			sharedSetting{fmt.Sprintf("replicateQueueLocks=%t", f.ReplicateLocks), "a failover may lose queue locks"},
+		)
+	}
+	return all
+}
+
+// electionNeedsAll reports whether a group with replicas in its SyncStateSet needs the master's report too.
+func (t *Topology) electionNeedsAll(name string) bool {
+	for _, s := range t.Controllers {
+		if s.State == nil {
+			continue
+		}
+		for _, g := range s.State.Groups {
+			if g.Broker == name && len(g.Set) > 1 && g.Quorum >= len(g.Set) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func quorumSetting(p protocol.HAPolicy) string {
+	if p.AllInSyncSet {
+		return "allAckInSyncStateSet=true"
+	}
+	return fmt.Sprintf("inSyncReplicas=%d", p.InSyncReplicas)
+}

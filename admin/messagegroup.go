@@ -1,0 +1,32 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/jumphash"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/protocol"
+)
+
+// MessageGroupProperty is the message property that holds a FIFO message's group.
+const MessageGroupProperty = "__SHARDINGKEY"
+
+// MessageGroupQueue returns the queue to which gRPC endpoints send a message group. A replica group that the route lists without
+// a master keeps its queues, because moving a message group would break its order.
+func MessageGroupQueue(route protocol.TopicRouteData, topic, messageGroup string) (protocol.MessageQueue, error) {
+	var queues []protocol.MessageQueue
+	for _, q := range route.QueueDatas {
+		if q.Perm&protocol.PermWrite != 0 {
+			for id := range q.WriteQueueNums {
+				queues = append(queues, protocol.MessageQueue{Topic: topic, BrokerName: q.BrokerName, QueueID: id})
+			}
+		}
+	}
+	if len(queues) == 0 {
+		return protocol.MessageQueue{}, fmt.Errorf("topic %q has no writable queue; check its permissions and that its brokers have a master", topic)
+	}
+	slices.SortStableFunc(queues, func(a, b protocol.MessageQueue) int { return strings.Compare(a.BrokerName, b.BrokerName) })
+	return queues[jumphash.Bucket(int64(message.JavaHash(messageGroup)), int64(len(queues)))], nil
+}

@@ -1,0 +1,122 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/protocol"
+)
+
+// Reasons why a dead letter cannot be resent. Match with errors.Is.
+var (
+	// ErrOrderedGroup means that the broker put the resent message back into the dead-letter queue, as it does with every
+	// retry while the group holds queue locks.
+	ErrOrderedGroup = errors.New("the group consumes in order, so the broker returned the message to the dead-letter queue")
+	// ErrNoOriginalTopic means that the message was sent directly to the dead-letter topic.
+	ErrNoOriginalTopic = errors.New("the message has no original topic")
+)
+
+const (
+	// bodyFlags are the system flags that a resent message keeps: compressed, multiple tags, and the compression type.
+	bodyFlags message.SysFlag = 0x703
+	// readBackInterval is the pause between attempts to read a message that is acknowledged but not yet visible.
+	readBackInterval = 5 * time.Millisecond
+)
+
+// ResendToGroup sends a dead letter to its group's retry topic, so that only this group receives it, with a fresh retry count.
+// The message keeps its unique key, and also stays in the dead-letter queue until it expires.
+func (c *Client) ResendToGroup(ctx context.Context, d DeadLetter) error {
+	retry, err := c.retryTopic(ctx, d)
+	if err != nil {
+		return err
+	}
+	properties := resendProperties(d)
+	if retry != RetryPrefix+d.Source.Group {
+		properties[originGroup] = d.Source.Group
+	}
+	offsetID, err := c.resend(ctx, d, retry, properties)
+	if err != nil {
+		return err
+	}
+	// The response does not say which topic the broker chose.
+	topic, err := c.storedTopic(ctx, d.Source.Addr, offsetID)
+	if err != nil {
+		return fmt.Errorf("cannot verify the resent message %s: %w", offsetID, err)
+	}
+	if topic == d.Topic {
+		return ErrOrderedGroup
+	}
+	return nil
+}
+
+// ResendToTopic sends a dead letter to queue 0 of its original topic on the same broker. Every subscribed group receives it.
+func (c *Client) ResendToTopic(ctx context.Context, d DeadLetter) error {
+	if d.OriginalTopic() == "" {
+		return ErrNoOriginalTopic
+	}
+	properties := resendProperties(d)
+	delete(properties, message.RetryTopic)
+	_, err := c.resend(ctx, d, d.OriginalTopic(), properties)
+	return err
+}
+
+// MarkResent records on the broker that d and all earlier messages of its queue have been resent.
+func (c *Client) MarkResent(ctx context.Context, d DeadLetter) error {
+	return c.call(ctx, d.Source.Addr, &protocol.UpdateConsumerOffsetRequest{
+		ConsumerGroup: toolsConsumer, Topic: d.Topic, QueueID: d.Source.QueueID, CommitOffset: d.Offset + 1,
+	}, nil, nil, nil)
+}
+
+func (c *Client) resend(ctx context.Context, d DeadLetter, topic string, properties map[string]string) (offsetID string, err error) {
+	var response protocol.SendMessageResponse
+	err = c.call(ctx, d.Source.Addr, &protocol.SendMessageRequest{
+		ProducerGroup: "CLIENT_INNER_PRODUCER", Topic: topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: 1,
+		SysFlag: int32(d.SysFlag & bodyFlags), BornTimestamp: d.Born.UnixMilli(), Flag: d.Flag,
+		Properties: string(message.MakeProperties(properties)), ReconsumeTimes: new(int32(0)),
+	}, d.storedBody, &response, nil)
+	return response.MsgID, err
+}
+
+// resendProperties drops the properties that would delay the message again, make it a half message or a POP retry, or
+// skip the wait for the disk.
+func resendProperties(d DeadLetter) map[string]string {
+	properties := map[string]string{message.WaitStoreMsgOK: "true"}
+	for key, value := range d.Properties {
+		switch key {
+		case message.WaitStoreMsgOK, message.DelayTimeLevel, message.RealTopic, message.RealQueueID, message.TransactionPrepared,
+			message.TransactionCheckTime, message.PreparedQueueOffset, "RECONSUME_TIME", "MAX_RECONSUME_TIMES", "CONSUME_START_TIME",
+			"TIMER_DELAY_SEC", "TIMER_DELAY_MS", "TIMER_DELIVER_MS", "TIMER_OUT_MS", "__STARTDELIVERTIME",
+			originGroup, "POP_CK", "POP_REVIVED", "1ST_POP_TIME":
+		default:
+			properties[key] = value
+		}
+	}
+	return properties
+}
+
+func (c *Client) storedTopic(ctx context.Context, addr, offsetID string) (string, error) {
+	_, offset, err := message.ParseOffsetID(offsetID)
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	for {
+		stored, err := c.RecordAt(ctx, addr, offset)
+		if err != nil {
+			return "", err
+		}
+		if stored != nil {
+			r, err := message.DecodeRecord(stored, false)
+			return string(r.Topic), err
+		}
+		select {
+		case <-ctx.Done():
+			return "", ctx.Err()
+		case <-time.After(readBackInterval):
+		}
+	}
+}

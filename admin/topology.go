@@ -1,0 +1,231 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/quorate/quorate/protocol"
+)
+
+// probesMax bounds the servers that are queried concurrently.
+const probesMax = 32
+
+var errNotRegistered = errors.New("not registered with the NameServer")
+
+// Topology is every broker and Controller that should be running. A NameServer forgets a broker that is down, so its list is
+// completed from the Controllers and from the masters' replication state.
+type Topology struct {
+	Groups      []*ReplicaGroup // sorted by name
+	Controllers []ControllerSet
+}
+
+// ReplicaGroup is the brokers that share a broker name.
+type ReplicaGroup struct {
+	Cluster, Name string
+	Members       []*Member // the master first
+}
+
+// Member is one broker of a replica group.
+type Member struct {
+	ID      int64  // its own id; in Controller mode the master has a nonzero id but registers as 0
+	RouteID int64  // its id at the NameServer, or -1 if it is not registered
+	Addr    string // client address; empty if the broker is down and the address is not recorded anywhere
+	Err     error  // why it could not be queried; the fields below may then be empty
+	Runtime map[string]string
+	Config  map[string]string
+	HA      *protocol.HAState // nil for a RocketMQ broker
+
+	outOfSync bool // the Controller does not list it in the SyncStateSet
+}
+
+// String identifies the member within its group.
+func (m *Member) String() string {
+	if m.Addr == "" {
+		return fmt.Sprintf("id %d", m.ID)
+	}
+	return fmt.Sprintf("%s (id %d)", m.Addr, m.ID)
+}
+
+// Role is "master" or "replica", as registered with the NameServer.
+func (m *Member) Role() string {
+	if m.RouteID == MasterID || m.ID == MasterID {
+		return "master"
+	}
+	return "replica"
+}
+
+// Version is the broker's Quorate version or, if it reports none, its RocketMQ version. It is empty if the broker is down.
+func (m *Member) Version() string {
+	return cmp.Or(m.Runtime["quorateVersion"], m.Runtime["brokerVersionDesc"])
+}
+
+func (m *Member) controlled() bool { return m.Config["enableControllerMode"] == "true" }
+
+// Unaccounted is the number of brokers that totalReplicas expects beyond the known members. Controller mode ignores that key.
+func (g *ReplicaGroup) Unaccounted() int {
+	if len(g.Members) == 0 || g.Members[0].controlled() {
+		return 0
+	}
+	total, err := strconv.Atoi(g.Members[0].Config["totalReplicas"])
+	if err != nil {
+		return 0
+	}
+	return max(total-len(g.Members), 0)
+}
+
+// Topology queries all brokers and Controllers. It fails only if no NameServer responds.
+func (c *Client) Topology(ctx context.Context) (Topology, error) {
+	info, err := c.Cluster(ctx)
+	if err != nil {
+		return Topology{}, err
+	}
+	return c.survey(ctx, info.All(), info.Names()), nil
+}
+
+// ReplicaGroup queries the brokers that have a broker name.
+func (c *Client) ReplicaGroup(ctx context.Context, name string) (*ReplicaGroup, error) {
+	info, err := c.Cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	b, err := info.Named(name)
+	if err != nil {
+		return nil, err
+	}
+	return c.survey(ctx, []protocol.BrokerData{b}, nil).Groups[0], nil
+}
+
+// survey completes the registered groups. It adds the groups of clusters that only a Controller still knows.
+func (c *Client) survey(ctx context.Context, registered []protocol.BrokerData, clusters []string) Topology {
+	var t Topology
+	for _, b := range registered {
+		g := &ReplicaGroup{Cluster: b.Cluster, Name: b.BrokerName}
+		for _, id := range slices.Sorted(maps.Keys(b.BrokerAddrs)) {
+			g.Members = append(g.Members, &Member{ID: id, RouteID: id, Addr: b.BrokerAddrs[id]})
+		}
+		t.Groups = append(t.Groups, g)
+	}
+	concurrently(t.members(), func(m *Member) { c.probe(ctx, m) })
+	for _, addrs := range t.controllerLists() {
+		if slices.ContainsFunc(t.Controllers, func(s ControllerSet) bool { return s.hasAll(addrs) }) {
+			continue
+		}
+		set := c.Controllers(ctx, addrs, t.names()...)
+		t.Controllers = append(t.Controllers, set)
+		t.addControlled(set, clusters)
+	}
+	concurrently(t.members(), func(m *Member) {
+		if m.RouteID < 0 {
+			c.probe(ctx, m)
+		}
+	})
+	for _, g := range t.Groups {
+		g.addMissing()
+	}
+	slices.SortFunc(t.Groups, func(a, b *ReplicaGroup) int { return cmp.Compare(a.Name, b.Name) })
+	return t
+}
+
+func (c *Client) probe(ctx context.Context, m *Member) {
+	if m.Runtime, m.Err = c.Runtime(ctx, m.Addr); m.Err != nil {
+		return
+	}
+	text, err := c.BrokerConfig(ctx, m.Addr)
+	if m.Config, m.Err = ParseConfig(text), err; err != nil {
+		return
+	}
+	switch state, err := c.HAState(ctx, m.Addr); {
+	case err == nil:
+		m.HA, m.ID = &state, state.BrokerID
+	case !Is(err, protocol.RequestCodeNotSupported):
+		m.Err = err
+	}
+}
+
+func (t *Topology) members() (all []*Member) {
+	for _, g := range t.Groups {
+		all = append(all, g.Members...)
+	}
+	return all
+}
+
+func (t *Topology) names() (all []string) {
+	for _, g := range t.Groups {
+		all = append(all, g.Name)
+	}
+	return all
+}
+
+func (t *Topology) controllerLists() (lists [][]string) {
+	for _, m := range t.members() {
+		if addrs := SplitAddresses(m.Config["controllerAddr"]); m.controlled() && len(addrs) > 0 {
+			lists = append(lists, addrs)
+		}
+	}
+	return lists
+}
+
+func (t *Topology) addControlled(set ControllerSet, clusters []string) {
+	if set.State != nil {
+		for _, g := range set.State.Groups {
+			if slices.Contains(clusters, g.Cluster) && !slices.Contains(t.names(), g.Broker) {
+				t.Groups = append(t.Groups, &ReplicaGroup{Cluster: g.Cluster, Name: g.Broker})
+			}
+		}
+	}
+	for _, g := range t.Groups {
+		info := set.Replicas[g.Name]
+		for n, r := range slices.Concat(info.InSyncReplicas, info.NotInSyncReplicas) {
+			g.addControlled(r, n >= len(info.InSyncReplicas))
+		}
+	}
+}
+
+func (g *ReplicaGroup) addControlled(r protocol.ReplicaIdentity, outOfSync bool) {
+	i := slices.IndexFunc(g.Members, func(m *Member) bool { return m.Addr == r.BrokerAddress })
+	if i < 0 {
+		i = len(g.Members)
+		g.Members = append(g.Members, &Member{RouteID: -1, Addr: r.BrokerAddress})
+	}
+	// A broker whose store was replaced has a new id at its old address; its own report decides.
+	if m := g.Members[i]; m.HA == nil || m.ID == r.BrokerID {
+		m.ID, m.outOfSync = r.BrokerID, outOfSync
+	}
+}
+
+// addMissing adds the brokers that a group with fixed roles has lost: its master, or replicas that the master has seen.
+func (g *ReplicaGroup) addMissing() {
+	if len(g.Members) == 0 {
+		return
+	}
+	switch first := g.Members[0]; {
+	case first.Err != nil, first.controlled():
+	case first.RouteID != MasterID:
+		g.Members = slices.Insert(g.Members, 0, &Member{ID: MasterID, RouteID: -1, Err: errNotRegistered})
+	case first.HA != nil:
+		for _, r := range first.HA.Replicas {
+			if r.ID > MasterID && !slices.ContainsFunc(g.Members, func(m *Member) bool { return m.ID == r.ID }) {
+				g.Members = append(g.Members, &Member{ID: r.ID, RouteID: -1, Err: errNotRegistered})
+			}
+		}
+	}
+}
+
+func concurrently[T any](items []T, fn func(T)) {
+	var running sync.WaitGroup
+	slots := make(chan struct{}, probesMax)
+	for _, item := range items {
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			fn(item)
+		})
+	}
+	running.Wait()
+}

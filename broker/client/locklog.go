@@ -1,0 +1,177 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+const (
+	// recordQueuesMax bounds the size of one lock record.
+	recordQueuesMax = 128
+	// checkpointPoll is how often the master checks whether a checkpoint is due.
+	checkpointPoll = time.Second
+	// A checkpoint is due after checkpointRecords, which bounds the replay, and after checkpointAge, which keeps the records of
+	// live locks ahead of retention.
+	checkpointRecords = 4096
+	checkpointAge     = 5 * time.Minute
+)
+
+// lockRecord is the body of a message in topic.QueueLocks. See docs/formats/queue-locks.md.
+type lockRecord struct {
+	From     int64   `json:"from"` // the CommitLog offset where replay starts
+	Group    string  `json:"group,omitempty"`
+	ClientID string  `json:"clientId,omitempty"`
+	Queues   []Queue `json:"queues,omitempty"`
+	Release  bool    `json:"release,omitempty"`
+}
+
+// LockLog stores changes of queue lock ownership in the CommitLog. A grant is acknowledged like a message, so it survives
+// whatever a message survives. Renewals are not stored: a new master gives every lock a full lockLife.
+type LockLog struct {
+	Registry *Registry
+	Store    *store.Store
+	Writer   *write.Pipeline
+	Role     write.Masterships
+	Host     netip.AddrPort
+
+	mu      sync.Mutex // held from a change of the table to its append, so both have the same order
+	loaded  bool
+	from    int64
+	records int // since the last checkpoint
+}
+
+// Lead loads the locks and writes checkpoints until ctx ends. The CommitLog must be dispatched up to the start of this term.
+func (l *LockLog) Lead(ctx context.Context) error {
+	if err := l.load(); err != nil {
+		return fmt.Errorf("load queue locks: %w", err)
+	}
+	table := &l.Registry.locks
+	defer func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.loaded = false
+		table.clear()
+	}()
+	tick := time.NewTicker(checkpointPoll)
+	defer tick.Stop()
+	for last := (time.Time{}); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		l.mu.Lock()
+		due := l.records > checkpointRecords
+		l.mu.Unlock()
+		if due = due || table.unlogged.Load() || time.Since(last) > checkpointAge && !table.empty(); !due || l.Writer.Writable() != nil {
+			continue
+		}
+		last = time.Now()
+		if err := l.checkpoint(ctx); err != nil && ctx.Err() == nil {
+			table.unlogged.Store(true)
+			l.Registry.logger.Warn("cannot checkpoint queue locks; retrying", "error", err)
+		}
+	}
+}
+
+// load reads the records from the newest back to the last checkpoint. The newest record about a queue decides.
+func (l *LockLog) load() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	type key struct {
+		group string
+		queue Queue
+	}
+	decided, now := map[key]bool{}, time.Now()
+	l.from, l.records = 0, 0
+	low, high := l.Store.QueueBounds(topic.QueueLocks, 0)
+	for offset := high - 1; offset >= low; offset-- {
+		r, physical, err := l.read(offset)
+		if errors.Is(err, parked.ErrDamaged) || errors.Is(err, store.ErrRecordExpired) {
+			l.Registry.logger.Warn("skipping an unreadable queue lock record", "queue_offset", offset, "error", err)
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if l.from = max(l.from, min(r.From, physical)); physical < l.from {
+			break
+		}
+		l.records++
+		for _, q := range r.Queues {
+			if !decided[key{r.Group, q}] && !r.Release {
+				l.Registry.locks.restore(r.Group, r.ClientID, q, now)
+			}
+			decided[key{r.Group, q}] = true
+		}
+	}
+	l.loaded = true
+	return nil
+}
+
+func (l *LockLog) read(offset int64) (r lockRecord, physical int64, err error) {
+	stored, release, err := parked.ReadAt(l.Store, parked.Source{Topic: topic.QueueLocks, Offset: offset})
+	if err != nil {
+		return r, 0, err
+	}
+	defer release()
+	if err := json.Unmarshal(stored.Body, &r); err != nil {
+		return r, 0, fmt.Errorf("%w: %w", parked.ErrDamaged, err)
+	}
+	return r, stored.PhysicalOffset, nil
+}
+
+// checkpoint writes all locks again, and only then moves the start of replay to them. That drops expired locks.
+func (l *LockLog) checkpoint(ctx context.Context) error {
+	l.mu.Lock()
+	from := l.Store.Appended().Load()
+	l.Registry.locks.unlogged.Store(false)
+	var writes lockWrites
+	for _, r := range l.Registry.locks.records() {
+		writes = append(writes, l.submit(r)...)
+	}
+	l.mu.Unlock()
+	if err := writes.wait(ctx); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	l.from, l.records = from, 0
+	writes = lockWrites{l.submitOne(lockRecord{})}
+	l.mu.Unlock()
+	return writes.wait(ctx)
+}
+
+// submit appends r in as many records as it needs, which is none without queues. The caller holds mu.
+func (l *LockLog) submit(r lockRecord) (writes lockWrites) {
+	for r.Queues = range slices.Chunk(r.Queues, recordQueuesMax) {
+		writes = append(writes, l.submitOne(r))
+	}
+	return writes
+}
+
+func (l *LockLog) submitOne(r lockRecord) lockWrite {
+	r.From = l.from
+	done := make(lockWrite, 1)
+	body, err := json.Marshal(r)
+	if err != nil {
+		done <- err
+		return done
+	}
+	l.records++
+	l.Writer.Submit(write.Request{Message: &message.Message{
+		Topic: topic.QueueLocks, Body: body, BornTimestamp: time.Now().UnixMilli(), BornHost: l.Host, StoreHost: l.Host, Rewrite: true,
+	}}, done)
+	return done
+}

@@ -1,0 +1,117 @@
+package group
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/quorate/quorate/broker/internal/changelog"
+	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/internal/journal"
+	"github.com/quorate/quorate/protocol"
+)
+
+// edit is a change in preparation. It becomes visible once it is on disk.
+type edit struct {
+	groups    *journal.Edit[*Config]
+	forbidden *journal.Edit[map[string]int32]
+	deleted   *journal.Edit[Deletion]
+	version   protocol.DataVersion
+	adopted   bool // the change comes from the master
+	force     bool // commit the version even if no entry changed
+}
+
+// forbid replaces the forbidden topics of a group. A group that does not exist keeps an empty entry, since replicas would
+// not learn of its removal.
+func (e *edit) forbid(group string, topics map[string]int32) {
+	switch {
+	case len(topics) == 0 && e.groups.Get(group) != nil:
+		e.forbidden.Delete(group)
+	case !maps.Equal(e.forbidden.Get(group), topics):
+		e.forbidden.Set(group, topics)
+	}
+}
+
+func (e *edit) apply(s *Snapshot) *Snapshot {
+	*s = Snapshot{Version: e.version, Groups: e.groups.Apply(s.Groups), Forbidden: e.forbidden.Apply(s.Forbidden), Deleted: e.deleted.Apply(s.Deleted)}
+	return s
+}
+
+func (s *Snapshot) clone() *Snapshot {
+	return &Snapshot{Version: s.Version, Groups: maps.Clone(s.Groups), Forbidden: maps.Clone(s.Forbidden), Deleted: maps.Clone(s.Deleted)}
+}
+
+func (s *Snapshot) mentions(name string) bool {
+	_, deleted := s.Deleted[name]
+	return deleted || s.Groups[name] != nil || s.Forbidden[name] != nil
+}
+
+// size is the length of a group in a response.
+func (s *Snapshot) size(name string) int {
+	return paging.Size(name, s.Groups[name]) + paging.Size(name, s.Forbidden[name])
+}
+
+// Snapshot returns the table as it is now. The first call after a change copies the table.
+func (t *Table) Snapshot() *Snapshot {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if t.snapshot.Load() == nil {
+		t.snapshot.CompareAndSwap(nil, t.state.clone())
+	}
+	return t.snapshot.Load()
+}
+
+// page returns what a replica with the given cursor lacks.
+func (t *Table) page(cursor string) document {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	s := t.state
+	names, span := t.log.Page(cursor, s.size)
+	return document{
+		DataVersion: s.Version, Span: span,
+		Groups: paging.Pick(s.Groups, names), Forbidden: paging.Pick(s.Forbidden, names), Deleted: paging.Pick(s.Deleted, names),
+	}
+}
+
+// change commits what fn edits, or nothing if fn fails.
+func (t *Table) change(fn func(e *edit) error) error {
+	t.turn <- struct{}{}
+	defer func() { <-t.turn }()
+	e := t.begin()
+	if err := fn(e); err != nil {
+		return err
+	}
+	return t.commit(e)
+}
+
+// begin and commit require the turn.
+func (t *Table) begin() *edit {
+	return &edit{
+		groups: journal.NewEdit("subscriptionGroupTable", t.state.Groups), forbidden: journal.NewEdit("forbiddenTable", t.state.Forbidden),
+		deleted: journal.NewEdit("deletedGroups", t.state.Deleted), version: t.state.Version.Next(t.now()),
+	}
+}
+
+func (t *Table) commit(e *edit) error {
+	e.deleted.Trim(deletedMax, func(a, b Deletion) int { return cmp.Compare(a.Change, b.Change) })
+	names := slices.Concat(e.groups.Keys(), e.forbidden.Keys(), e.deleted.Keys())
+	if len(names) == 0 && !e.force {
+		return nil
+	}
+	err := journal.Commit(t.files, journal.Change{
+		Version: e.version, Sections: []journal.Section{e.groups, e.forbidden, e.deleted},
+		Save: func(files journal.Files) error { return save(files, e.apply(t.Snapshot().clone())) },
+	})
+	if err != nil {
+		return err
+	}
+	if !e.adopted && slices.ContainsFunc(names, t.state.mentions) {
+		t.cursor = changelog.Start // the master's next changes would not restore this entry
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e.apply(t.state)
+	t.log.Add(0, names)
+	t.snapshot.Store(nil)
+	return nil
+}

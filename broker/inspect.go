@@ -1,0 +1,47 @@
+package broker
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"strings"
+
+	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// inspectRoutes serves the diagnostic requests that the console uses.
+func (b *Broker) inspectRoutes() []remoting.Route {
+	return []remoting.Route{
+		b.clients.ListRoute(),
+		b.transactions.ListRoute(),
+		remoting.Handle(remoting.Admin, b.configSources),
+		remoting.Handle(remoting.Admin, b.setLogLevel),
+		remoting.Handle(remoting.Admin, b.deps.OpenPorts.Reply),
+	}
+}
+
+func (b *Broker) configSources(ctx context.Context, _ remoting.Call[protocol.GetConfigSourcesRequest]) (*remoting.Reply, error) {
+	body := protocol.ConfigSources{Sources: map[string]string{}, LogLevel: strings.ToLower(b.logLevel.Level(ctx).String())}
+	maps.Copy(body.Sources, b.deps.Origins)
+	initial, current := b.cfg.Live, b.settings.current().Live
+	before := conf.Fields(&initial)
+	for i, f := range conf.Fields(&current) {
+		if f.Text() != before[i].Text() {
+			body.Sources[f.Key] = "updateBrokerConfig"
+		}
+	}
+	return paging.Reply(body, nil)
+}
+
+func (b *Broker) setLogLevel(_ context.Context, call remoting.Call[protocol.SetLogLevelRequest]) (*remoting.Reply, error) {
+	var level slog.Level
+	if err := level.UnmarshalText([]byte(call.Header.Level)); err != nil || level > slog.LevelError {
+		return nil, protocol.Errorf(protocol.InvalidParameter, "unknown log level %.32q; use debug, info, warn or error", call.Header.Level)
+	}
+	b.logLevel.Set(level)
+	b.logger.Info("log level changed", "log_level", level)
+	return &remoting.Reply{}, nil
+}

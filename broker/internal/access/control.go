@@ -1,0 +1,167 @@
+// Package access is the broker's one gate: it authenticates each request and checks it against the rights that routes.go
+// declares for its code. It also serves the requests that manage users and policies.
+package access
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/broker/internal/users"
+	"github.com/quorate/quorate/internal/acl"
+	"github.com/quorate/quorate/internal/acl/plain"
+	"github.com/quorate/quorate/internal/audit"
+	"github.com/quorate/quorate/internal/clusterauth"
+	"github.com/quorate/quorate/internal/signature"
+	"github.com/quorate/quorate/remoting"
+)
+
+// refreshDelay bounds the rate of the polls that unauthenticated role notifications cause.
+const refreshDelay = 10 * time.Millisecond
+
+// Deps are the parts of a broker that access control uses.
+type Deps struct {
+	Users   users.Deps // without Keys, Seeds and Enforced
+	Cluster string
+	Members *clusterauth.Credentials // may be nil
+	// Replicated says that this broker can be a replica, and must then authenticate to its master.
+	Replicated bool
+	Replica    func() bool
+	Master     func() string // its address, or ""
+	// RefreshRole polls the Controllers; nil without them.
+	RefreshRole func()
+	Client      *remoting.Client
+	Audit       *audit.Log
+	Logger      *slog.Logger
+}
+
+// Control is safe for concurrent use.
+type Control struct {
+	parsed
+	// Users holds the accounts of ACL 2.0.
+	Users *users.Table
+
+	cfg     Config
+	deps    Deps
+	cluster []byte
+	file    atomic.Pointer[fileRules] // nil unless plain_acl.yml is enforced
+	broken  atomic.Bool               // the file on disk is not the one in force
+	// refreshing is set while a call of RefreshRole is scheduled.
+	refreshing atomic.Bool
+	checks     sync.Pool
+
+	localSecret string
+	localKey    *signature.Key
+
+	unauthenticatedTotal, unauthorizedTotal atomic.Int64
+}
+
+// Open loads the users. cfg must be valid.
+func Open(cfg Config, deps Deps) (c *Control, err error) {
+	c = &Control{cfg: cfg, deps: deps, cluster: []byte(deps.Cluster), checks: sync.Pool{New: func() any { return new(check) }}}
+	c.localSecret = rand.Text()
+	c.localKey = signature.NewKey(c.localSecret)
+	if c.parsed, err = cfg.parse(); err != nil {
+		deps.Logger.Warn("an access control setting is invalid and ignored", "error", err)
+	}
+	if cfg.Authentication && deps.Replicated && len(c.inner) == 0 && (!deps.Members.Connects() || deps.Members.Keys(keyPurpose) == nil) {
+		return nil, errors.New("authenticationEnabled=true in a replica group needs the same clusterKeyFile or " +
+			"innerClientAuthenticationCredentials on every broker, to replicate users and metadata")
+	}
+	deps.Users.Enforced = cfg.Authentication
+	if deps.Users.Keys, err = c.encryptionKeys(); err != nil {
+		return nil, err
+	}
+	if cfg.Authentication {
+		deps.Users.Seeds, err = c.seeds()
+	} else if cfg.Plain {
+		err = c.loadFile()
+	}
+	if err != nil {
+		return nil, err
+	}
+	if c.Users, err = users.Open(deps.Users); err != nil {
+		return nil, fmt.Errorf("load users: %w", err)
+	}
+	if cfg.Authentication && cfg.Plain {
+		deps.Logger.Warn("aclEnable has no effect beside authenticationEnabled; import plain_acl.yml with migrateAuthFromV1Enabled or `quorate acl import`")
+	}
+	if cfg.Authentication && !c.authorizes() {
+		deps.Logger.Warn("rules are not enforced, so any user can read and delete topics; set authorizationEnabled=true")
+	}
+	if cfg.Authentication && len(c.Users.All())+len(c.inner) == 0 && deps.Members == nil {
+		deps.Logger.Warn("no user exists, so every request is denied; set initAuthenticationUser")
+	}
+	return c, nil
+}
+
+// Enabled reports whether requests need credentials.
+func (c *Control) Enabled() bool { return c.cfg.Enabled() }
+
+// Stats returns the denied requests by step, and whether plain_acl.yml has an edit that could not be loaded.
+func (c *Control) Stats() (unauthenticated, unauthorized int64, brokenFile bool) {
+	return c.unauthenticatedTotal.Load(), c.unauthorizedTotal.Load(), c.broken.Load()
+}
+
+const keyPurpose = "acl users"
+
+// encryptionKeys prefers the cluster key once every broker has it.
+func (c *Control) encryptionKeys() (keys [][]byte, err error) {
+	for _, u := range c.inner {
+		key, err := users.DeriveKey(u.Name, u.Account().User.Password)
+		if err != nil {
+			return nil, fmt.Errorf("derive a key from the inner credentials: %w", err)
+		}
+		keys = append(keys, key)
+	}
+	if c.deps.Members.Connects() {
+		return append(c.deps.Members.Keys(keyPurpose), keys...), nil
+	}
+	return append(keys, c.deps.Members.Keys(keyPurpose)...), nil
+}
+
+// seeds returns the users that the configuration creates.
+func (c *Control) seeds() (map[string]*acl.User, error) {
+	seeds := map[string]*acl.User{}
+	if c.cfg.MigratePlain {
+		sources, err := c.cfg.readPlain()
+		if errors.Is(err, fs.ErrNotExist) { // the file may be removed after the import
+			c.deps.Logger.Warn("migrateAuthFromV1Enabled found nothing to import", "error", err)
+			err = nil
+		}
+		file, invalid := plain.Parse(sources...)
+		if err = errors.Join(err, invalid); err != nil {
+			return nil, fmt.Errorf("migrateAuthFromV1Enabled: %w", err)
+		}
+		_, warnings := file.Convert()
+		c.warnAboutFile(warnings)
+		for _, a := range file.Accounts {
+			seeds[a.User.Name] = a.User
+		}
+	}
+	if c.initial != nil {
+		seeds[c.initial.Name] = c.initial
+	}
+	for _, u := range c.inner {
+		delete(seeds, u.Name)
+	}
+	return seeds, nil
+}
+
+func (c *Control) authorizes() bool { return c.cfg.Authorization || c.cfg.Plain }
+
+// user returns the account in force, or nil.
+func (c *Control) user(name []byte) *acl.User {
+	if u := c.innerNamed(string(name)); u != nil {
+		return u
+	}
+	if file := c.file.Load(); file != nil {
+		return file.accounts[string(name)].User
+	}
+	return c.Users.Lookup(name)
+}

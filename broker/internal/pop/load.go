@@ -1,0 +1,259 @@
+package pop
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// pageEntries is how many ConsumeQueue entries are read at once.
+const pageEntries = 512
+
+// position is where and when the last record about a queue was stored.
+type position struct{ physical, storedAt int64 }
+
+// replayed is what a replay learns beside the table.
+type replayed struct {
+	salvage
+
+	last map[queueKey]position
+}
+
+// load rebuilds the state from the journal. It succeeds even if the broker cannot write.
+func load(ctx context.Context, base *shared) (*state, error) {
+	logEnd := base.Store.Appended().Load()
+	if err := base.Store.Dispatched().Wait(ctx, logEnd); err != nil {
+		return nil, err
+	}
+	s, found, err := replay(ctx, base)
+	if err == nil {
+		err = s.clampReviveOffsets()
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.logEnd.Store(logEnd)
+	for _, q := range s.allQueues() {
+		if err := s.reconcile(q, found.last[q.queueKey].physical); err != nil {
+			return nil, err
+		}
+	}
+	found.restore(s)
+	s.warn(ctx, "cannot read "+orderFileName+"; orderly batches that RocketMQ left are redelivered at once", s.importOrderFile(found.last))
+	s.firstImport(ctx)
+	return s, nil
+}
+
+// replay builds the table from the dispatched records, and changes nothing else.
+func replay(ctx context.Context, base *shared) (*state, *replayed, error) {
+	s := &state{
+		shared: base, reviveTopic: base.findReviveTopic(), loadedAt: nowMillis(), snapshotAt: nowMillis(), table: newTable(),
+		sooner: make(chan struct{}, 1), counts: map[subscription]*Counts{},
+		publisher: publisher{offsets: base.Offsets}, polls: polls{store: base.Store, watches: map[subscription]*watch{}},
+	}
+	if err := s.findReplayStart(ctx); err != nil {
+		return nil, nil, err
+	}
+	found, err := s.applyJournal(ctx, s.replayFrom)
+	if err != nil || !found.hasDamage() {
+		return s, found, err
+	}
+	// The damage may be in the snapshot itself, which the records since the previous one make redundant.
+	low, _ := s.Store.QueueBounds(s.reviveTopic, journalQueue)
+	previous, err := s.snapshotStart(ctx, low, s.replayFrom)
+	if err != nil || low >= s.replayFrom {
+		return s, found, err
+	}
+	imported := s.imported
+	s.table = newTable()
+	s.imported = imported
+	found, err = s.applyJournal(ctx, max(previous, low))
+	return s, found, err
+}
+
+func (s *state) applyJournal(ctx context.Context, next int64) (*replayed, error) {
+	found := &replayed{last: map[queueKey]position{}}
+	err := s.walkRevive(parked.Source{Topic: s.reviveTopic, QueueID: journalQueue, Offset: next}, s.journalEnd, true,
+		func(r *record, stored *message.Record) error {
+			found.intact(&s.table, r)
+			s.apply(r)
+			found.last[r.queueKey] = position{stored.PhysicalOffset, stored.StoreTimestamp}
+			if s.records++; r.tag == tagSnapshot {
+				s.records = 0
+			}
+			return ctx.Err()
+		}, func() { found.damaged(&s.table) })
+	return found, err
+}
+
+// clampReviveOffsets lowers offsets beyond the end of a revive queue, which would hide the records to come.
+func (s *state) clampReviveOffsets() error {
+	for id, done := range s.Offsets.Offsets(ReviveGroup, s.reviveTopic) {
+		if _, high := s.Store.QueueBounds(s.reviveTopic, id); done >= high {
+			s.Offsets.Set(ReviveGroup, s.reviveTopic, id, max(high-1, 0))
+			if err := s.Offsets.Persist(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// findReviveTopic prefers a revive topic that has records, so that renaming the cluster loses nothing.
+func (s *shared) findReviveTopic() string {
+	own, stored := topic.RevivePrefix+s.Cluster, s.Store.Topics()
+	maps.DeleteFunc(stored, func(name string, ids []int32) bool {
+		return !strings.HasPrefix(name, topic.RevivePrefix) || !slices.ContainsFunc(ids, func(id int32) bool {
+			low, high := s.Store.QueueBounds(name, id)
+			return high > low
+		})
+	})
+	if len(stored) == 0 || stored[own] != nil {
+		return own
+	}
+	return slices.Min(slices.Collect(maps.Keys(stored)))
+}
+
+// findReplayStart takes the later of the revive group's offset, which RocketMQ may have advanced, and the last snapshot.
+func (s *state) findReplayStart(ctx context.Context) error {
+	for _, id := range s.Store.Topics()[s.reviveTopic] {
+		s.imported[id] = 0
+	}
+	for id, done := range s.Offsets.Offsets(ReviveGroup, s.reviveTopic) {
+		_, high := s.Store.QueueBounds(s.reviveTopic, id)
+		s.imported[id] = min(done+1, high)
+	}
+	low, high := s.Store.QueueBounds(s.reviveTopic, journalQueue)
+	s.replayFrom, s.journalEnd, s.ownFrom = max(low, s.imported[journalQueue]), high, high
+	start, err := s.snapshotStart(ctx, s.replayFrom, high)
+	s.replayFrom = max(s.replayFrom, start)
+	return err
+}
+
+// snapshotStart returns where the last intact snapshot in a range of the journal begins, or -1 if there is none.
+func (s *state) snapshotStart(ctx context.Context, from, to int64) (int64, error) {
+	var entries [pageEntries]store.QueueEntry
+	start := int64(-1)
+	for end := to; end > from && start < 0; end -= pageEntries {
+		begin := max(end-pageEntries, from)
+		n, err := s.Store.QueueEntries(s.reviveTopic, journalQueue, begin, entries[:end-begin])
+		for i := int64(0); i < int64(n) && err == nil; i++ {
+			if entries[i].TagsCode != int64(message.JavaHash(tagSnapshot)) {
+				continue
+			}
+			err = s.readRevive(s.reviveTopic, journalQueue, begin+i, begin+i+1, true, func(r *record, _ *message.Record) error {
+				start = max(start, min(r.From, begin+i))
+				return nil
+			})
+		}
+		if err := errors.Join(err, ctx.Err()); err != nil {
+			return 0, err
+		}
+	}
+	return start, nil
+}
+
+// reconcile compares a replayed queue with the rest of the store.
+func (s *state) reconcile(q *queue, lastRecord int64) error {
+	before, err := s.Store.QueueFrom(q.Topic, q.ID, lastRecord)
+	if err != nil {
+		return err
+	}
+	if q.next > before || before == 0 && !s.exists(q.queueKey) { // the topic was deleted after the record
+		s.drop(q)
+		return nil
+	}
+	_, high := s.Store.QueueBounds(q.Topic, q.ID)
+	if committed := min(s.Offsets.Query(q.Group, q.Topic, q.ID), high); committed > max(q.committed(), q.high) {
+		q.next, q.ordered = max(q.next, committed), orderedFrom(q.ordered, committed) // RocketMQ or a pull consumer went on
+	}
+	s.overwriteOffset(q)
+	return s.finishRevival(q)
+}
+
+// readRevive visits either Quorate's or RocketMQ's records in a range of a revive queue. It reports and skips damaged ones.
+func (s *shared) readRevive(name string, id int32, from, to int64, own bool, visit func(*record, *message.Record) error) error {
+	return s.walkRevive(parked.Source{Topic: name, QueueID: id, Offset: from}, to, own, visit, func() {})
+}
+
+// walkRevive is readRevive, and calls damaged in place of visit for a damaged record.
+func (s *shared) walkRevive(first parked.Source, to int64, own bool, visit func(*record, *message.Record) error, damaged func()) error {
+	var entries [pageEntries]store.QueueEntry
+	for name, id, from := first.Topic, first.QueueID, first.Offset; ; {
+		low, _ := s.Store.QueueBounds(name, id)
+		if from = max(from, low); from >= to {
+			return nil
+		}
+		n, err := s.Store.QueueEntries(name, id, from, entries[:min(pageEntries, to-from)])
+		if err != nil {
+			return err
+		}
+		if n == 0 {
+			return fmt.Errorf("offset %d of %s queue %d is not readable", from, name, id)
+		}
+		for _, entry := range entries[:n] {
+			source := parked.Source{Topic: name, QueueID: id, Offset: from}
+			switch err := s.readEntry(source, entry, own, visit); {
+			case errors.Is(err, parked.ErrDamaged):
+				s.Parked.Report(1, "POP record "+source.String()+" skipped; consumers may get duplicates (see docs/pop.md)", err)
+				damaged()
+			case err != nil && !errors.Is(err, store.ErrRecordExpired):
+				return err
+			}
+			from++
+		}
+	}
+}
+
+func (s *shared) readEntry(source parked.Source, entry store.QueueEntry, own bool, visit func(*record, *message.Record) error) error {
+	stored, release, err := parked.Read(s.Store, source, entry)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if (stored.Flag == journalFlag) != own {
+		return nil
+	}
+	r, err := decodeRecord(stored.Properties.Get(message.Tags), stored.Body)
+	if err != nil {
+		return fmt.Errorf("%w: %w", parked.ErrDamaged, err)
+	}
+	return visit(r, &stored)
+}
+
+// Cut lowers the consumer offsets that depend on the records of a revive queue from end on, before they are truncated.
+func (e *Engine) Cut(name string, id int32, end int64) error {
+	if !strings.HasPrefix(name, topic.RevivePrefix) {
+		return nil
+	}
+	lower := func(key queueKey, to int64) {
+		if e.Offsets.Query(key.Group, key.Topic, key.ID) > max(to, 0) {
+			e.Offsets.Set(key.Group, key.Topic, key.ID, max(to, 0))
+		}
+	}
+	lower(queueKey{name, ReviveGroup, id}, end-1)
+	_, high := e.Store.QueueBounds(name, id)
+	return e.readRevive(name, id, end, high, true, func(r *record, _ *message.Record) error {
+		switch {
+		case r.tag == tagSnapshot:
+			lower(queueKey{name, ReviveGroup, id}, r.Previous-1)
+		case r.tag == tagCursor:
+			lower(r.queueKey, firstOffset(r.Ordered, r.Next))
+		case r.Next > 0:
+			lower(r.queueKey, r.Start)
+		default:
+			for source, next := range r.Imported {
+				lower(queueKey{name, ReviveGroup, source}, next-2)
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,150 @@
+package pop
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/quorate/quorate/broker/internal/lookup"
+	"github.com/quorate/quorate/broker/offset"
+)
+
+// publisher copies cursors into the consumer offsets once their records are confirmed. An offset that outlived the
+// checkpoints below it would skip their messages.
+type publisher struct {
+	offsets *offset.Table
+
+	mu      sync.Mutex
+	waiting []publication // ascending by logEnd
+}
+
+type publication struct {
+	queue          *queue
+	offset, logEnd int64
+}
+
+func (p *publisher) enqueue(q *queue, logEnd int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.waiting = append(p.waiting, publication{q, q.committed(), logEnd})
+}
+
+func (p *publisher) publish(confirmed int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	n := 0
+	for ; n < len(p.waiting) && p.waiting[n].logEnd <= confirmed; n++ {
+		w := p.waiting[n]
+		if q := w.queue; p.offsets.Replace(q.Group, q.Topic, q.ID, q.published, w.offset) {
+			q.published = w.offset
+		}
+	}
+	p.waiting = slices.Delete(p.waiting, 0, n)
+}
+
+// moved returns the consumer offset, and whether something other than POP has changed it.
+func (p *publisher) moved(q *queue) (int64, bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	committed := p.offsets.Query(q.Group, q.Topic, q.ID)
+	return committed, committed != q.published
+}
+
+// accept notes the current consumer offset and cancels the queue's older publications.
+func (p *publisher) accept(q *queue, committed int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	q.published = committed
+	p.waiting = slices.DeleteFunc(p.waiting, func(w publication) bool { return w.queue == q })
+}
+
+// startOffset is where a group without POP state begins in a queue.
+func (s *shared) startOffset(key queueKey, fromEnd bool) (int64, error) {
+	low, high := s.Store.QueueBounds(key.Topic, key.ID)
+	if committed := s.Offsets.Query(key.Group, key.Topic, key.ID); committed >= 0 {
+		return min(committed, high), nil
+	}
+	if !fromEnd || isRetry(key.Topic) || high == 0 {
+		return low, nil
+	}
+	if low == 0 && s.config.Load().StartAtZeroIfCached {
+		if cached, err := lookup.InMemory(s.Store, key.Topic, key.ID, 0); cached || err != nil {
+			return 0, err
+		}
+	}
+	return max(high-1, low), nil
+}
+
+// open returns the state of a queue, creating it if necessary. The caller holds mu.
+func (s *state) open(key queueKey, fromEnd bool) (*queue, error) {
+	if q := s.queues[key]; q != nil {
+		if err := s.follow(q); err != nil || s.queues[key] == q {
+			return q, err
+		}
+	}
+	if !s.exists(key) {
+		return nil, errNoTopic(key.Topic)
+	}
+	start, err := s.startOffset(key, fromEnd)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.commit(&record{tag: tagCursor, queueKey: key, Next: start}); err != nil {
+		return nil, err
+	}
+	q := s.queues[key]
+	s.overwriteOffset(q)
+	return q, nil
+}
+
+// exists also accepts a retry topic whose messages were replicated before its configuration.
+func (s *shared) exists(key queueKey) bool {
+	if s.Topics.Get(key.Topic) != nil {
+		return true
+	}
+	_, high := s.Store.QueueBounds(key.Topic, key.ID)
+	return high > 0 && isRetry(key.Topic)
+}
+
+// overwriteOffset publishes a cursor that depends on no unconfirmed checkpoint.
+func (s *state) overwriteOffset(q *queue) {
+	s.publisher.accept(q, q.committed())
+	s.Offsets.Set(q.Group, q.Topic, q.ID, q.committed())
+}
+
+// follow adopts a consumer offset that a pull consumer or a tool has committed or deleted.
+func (s *state) follow(q *queue) error {
+	committed, moved := s.publisher.moved(q)
+	switch {
+	case !moved:
+		return nil
+	case committed < 0 || q.inflight == 0 && committed >= max(q.next, q.high):
+		s.drop(q)
+		return nil
+	}
+	if err := s.move(q, committed, false); err != nil {
+		return err
+	}
+	s.publisher.accept(q, committed)
+	return nil
+}
+
+func (s *state) drop(q *queue) {
+	s.publisher.accept(q, -1)
+	s.owe(&record{tag: tagDrop, queueKey: q.queueKey})
+	delete(s.counts, subscription{q.Topic, q.Group})
+}
+
+// move sets the cursor. Messages in flight from target on are forgotten, because the cursor reaches them again. With skip,
+// so are those before it.
+func (s *state) move(q *queue, target int64, skip bool) error {
+	_, high := s.Store.QueueBounds(q.Topic, q.ID)
+	if err := s.commit(&record{tag: tagCursor, queueKey: q.queueKey, Next: min(target, high), High: max(q.high, q.next)}); err != nil {
+		return err
+	}
+	for _, c := range q.checkpoints {
+		if offsets := slices.DeleteFunc(c.offsets(), func(o int64) bool { return o < target && !skip }); len(offsets) > 0 {
+			s.owe(c.ack(offsets...))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,74 @@
+package pop
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/quorate/quorate/store"
+)
+
+// A replica that has found messages in flight replays the journal again after holdMin if it has grown. Otherwise only an
+// orderly batch can have expired, and it waits for holdMax.
+const (
+	holdMin = time.Minute
+	holdMax = 30 * time.Minute
+)
+
+type hold struct {
+	needed, journalEnd int64
+	at                 time.Time
+}
+
+// Holds reports whether a message in flight is stored below end, or an error leaves that unknown. False is always current,
+// whereas a replica may repeat an outdated true.
+func (e *Engine) Holds(ctx context.Context, end int64, now time.Time) (bool, error) {
+	_, journalEnd := e.Store.QueueBounds(e.findReviveTopic(), journalQueue)
+	if h := e.hold.Load(); h != nil && e.current.Load() == nil && h.needed < end && h.needed >= e.Store.Begin() {
+		if age := now.Sub(h.at).Abs(); age < holdMin || age < holdMax && h.journalEnd == journalEnd {
+			return true, nil
+		}
+	}
+	needed, err := e.Needed(ctx)
+	if err != nil {
+		return true, err
+	}
+	e.hold.Store(&hold{needed, journalEnd, now})
+	return needed < end, nil
+}
+
+// Needed returns the CommitLog offset of the oldest message that is within its invisible time or waits to be revived, or
+// math.MaxInt64. A replica keeps no table, so it replays the journal for this.
+func (e *Engine) Needed(ctx context.Context) (int64, error) {
+	s := e.current.Load()
+	if s == nil {
+		var err error
+		if s, _, err = replay(ctx, e.shared); err != nil {
+			return 0, err
+		}
+	}
+	oldest, now := map[queueKey]int64{}, nowMillis()
+	s.mu.Lock()
+	for key, q := range s.queues {
+		if q.inflight > 0 || q.blockedUntil() >= now {
+			oldest[key] = q.oldest()
+		}
+	}
+	s.mu.Unlock()
+	needed := int64(math.MaxInt64)
+	for key, offset := range oldest {
+		var entry [1]store.QueueEntry
+		low, high := e.Store.QueueBounds(key.Topic, key.ID)
+		if offset = max(offset, low); offset >= high {
+			continue
+		}
+		n, err := e.Store.QueueEntries(key.Topic, key.ID, offset, entry[:])
+		if err != nil {
+			return 0, err
+		}
+		if n == 1 && !entry[0].Filler() {
+			needed = min(needed, entry[0].PhysicalOffset)
+		}
+	}
+	return needed, nil
+}

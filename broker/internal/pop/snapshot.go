@@ -1,0 +1,150 @@
+package pop
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/remoting"
+)
+
+const (
+	// A snapshot is due when the journal has grown by twice the table's size, and also by snapshotRecords or for snapshotAge.
+	// That bounds replay, and keeps snapshots below a third of the journal.
+	snapshotRecords = 4096
+	snapshotAge     = 10 * time.Second
+	// chunkMax is how many entries background work handles before it lets requests in.
+	chunkMax = 128
+	// confirmWaitMax bounds the wait for a snapshot, which delays a shutdown.
+	confirmWaitMax = 2 * time.Second
+)
+
+// upkeep records cursors that moved without a pop, and takes a snapshot when one is due.
+func (s *state) upkeep() error {
+	defer s.flush()
+	s.publisher.publish(s.Store.Confirmed().Load())
+	if err := s.recordCursors(false); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	due := s.records > 2*(len(s.queues)+len(s.expiry)) && (s.records > snapshotRecords || nowMillis()-s.snapshotAt > snapshotAge.Milliseconds())
+	s.mu.Unlock()
+	if !due {
+		return nil
+	}
+	return s.snapshot()
+}
+
+func (s *state) recordCursors(all bool) error {
+	s.mu.Lock()
+	queues := s.allQueues()
+	s.mu.Unlock()
+	err := inChunks(s, queues, func(q *queue) error {
+		if s.queues[q.queueKey] != q {
+			return nil
+		}
+		if err := s.follow(q); err != nil || s.queues[q.queueKey] != q || !all && !q.skipped {
+			return err
+		}
+		return s.commit(q.cursor())
+	})
+	return cmp.Or(err, s.locked(s.payOwed))
+}
+
+// snapshot appends the whole table again, so that older records are not needed. Requests go on meanwhile: each entry is
+// written as it is at that moment, and its later changes follow it in the journal.
+func (s *state) snapshot() error {
+	s.mu.Lock()
+	from, checkpoints := s.journalEnd, slices.Clone(s.expiry)
+	s.mu.Unlock()
+	if err := s.recordCursors(true); err != nil {
+		return err
+	}
+	// RocketMQ revives in journal order, and waits at the first checkpoint that is not due.
+	slices.SortFunc(checkpoints, func(a, b *checkpoint) int { return cmp.Compare(a.PopTime+a.invisible, b.PopTime+b.invisible) })
+	err := inChunks(s, checkpoints, func(c *checkpoint) error {
+		if c.pending == 0 {
+			return nil
+		}
+		if err := s.payOwed(); err != nil {
+			return err
+		}
+		return s.appendRecord(c.record())
+	})
+	if err != nil {
+		return err
+	}
+	return s.completeSnapshot(from)
+}
+
+// completeSnapshot appends the end marker, and advances the revive group's offsets when that is acknowledged.
+func (s *state) completeSnapshot(from int64) error {
+	var needed map[int32]int64
+	err := s.locked(func() error {
+		s.skipOwnRecords()
+		needed = maps.Clone(s.imported)
+		if err := s.commit(&record{tag: tagSnapshot, From: from, Previous: s.replayFrom, Imported: needed}); err != nil {
+			return err
+		}
+		s.replayFrom, s.records, s.snapshotAt = from, 0, nowMillis()
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	needed[journalQueue] = min(needed[journalQueue], from)
+	s.whenAcknowledged(func(_ remoting.Claim, err error) {
+		if err != nil { // the old offsets stay valid, and only make replay longer
+			return
+		}
+		for id, first := range needed {
+			s.Offsets.Set(ReviveGroup, s.reviveTopic, id, first-1)
+		}
+	})
+	return nil
+}
+
+func inChunks[T any](s *state, all []T, visit func(T) error) error {
+	for chunk := range slices.Chunk(all, chunkMax) {
+		err := s.locked(func() error {
+			for _, item := range chunk {
+				if err := visit(item); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if s.Store.Written().Load() < s.logEnd.Load() {
+			s.Store.WriteOut() // paces a large table by the disk
+		}
+		s.flush()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// close ends the term. The last snapshot is optional: it shortens the next replay, here or in RocketMQ.
+func (s *state) close(ctx context.Context) error {
+	s.mu.Lock()
+	changed := s.records > 0 || len(s.owed) > 0
+	s.mu.Unlock()
+	if changed && s.Writer.Writable() == nil {
+		err := s.snapshot()
+		if err == nil {
+			limited, cancel := context.WithTimeout(ctx, confirmWaitMax)
+			_, err = s.await(limited)
+			cancel()
+		}
+		s.warn(ctx, "cannot write a final POP snapshot; the next start replays more records", err)
+	}
+	s.mu.Lock()
+	s.closed.Store(true)
+	s.mu.Unlock()
+	s.publisher.publish(s.Store.Confirmed().Load())
+	s.polls.close()
+	return s.exportOrderFile()
+}

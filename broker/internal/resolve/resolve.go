@@ -1,0 +1,72 @@
+// Package resolve gives proxies the topic and consumer group settings that their gRPC clients need.
+package resolve
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// autoQueues is the queue count that RocketMQ's remoting producers request for a new topic.
+const autoQueues = 4
+
+// Handlers serves QUORATE_RESOLVE_CLIENT.
+type Handlers struct {
+	Topics       *topic.Table
+	Groups       *group.Table
+	Announcer    topic.Announcer
+	Replica      func() bool
+	BrokerName   string
+	BodyBytesMax int
+}
+
+// Routes lists the request.
+func (h *Handlers) Routes() []remoting.Route {
+	return []remoting.Route{remoting.Handle(remoting.Query, h.resolve)}
+}
+
+func (h *Handlers) resolve(ctx context.Context, call remoting.Call[protocol.ResolveClientRequest]) (*remoting.Reply, error) {
+	r := call.Header
+	if r.Create && h.Topics.Get(r.Topic) == nil && !strings.HasPrefix(r.Topic, topic.RetryPrefix) && !h.Topics.System(r.Topic) {
+		if err := h.create(ctx, r.Topic); err != nil {
+			return nil, err
+		}
+	}
+	g := h.Groups.Lookup([]byte(r.ConsumerGroup))
+	if g == nil {
+		g = new(group.Default(r.ConsumerGroup))
+	}
+	out := protocol.ResolvedClient{
+		BodyBytesMax: h.BodyBytesMax, Now: time.Now().UnixMilli(),
+		Orderly: g.ConsumeMessageOrderly, RetryMaxTimes: g.RetryMaxTimes, RetryPolicy: g.RetryPolicy,
+	}
+	if t := h.Topics.Get(r.Topic); t != nil {
+		out.MessageType = t.Attributes["message.type"]
+		out.Queues = &protocol.QueueData{BrokerName: h.BrokerName, ReadQueueNums: t.ReadQueues, WriteQueueNums: t.WriteQueues, Perm: t.Perm}
+	}
+	return paging.Reply(out, nil)
+}
+
+// create does nothing if automatic creation is off.
+func (h *Handlers) create(ctx context.Context, name string) error {
+	if h.Replica() {
+		return protocol.Errorf(protocol.SlaveNotAvailable, "this broker is a replica; topics are created on the master")
+	}
+	_, err := h.Topics.CreateOnSend(name, topic.Template, autoQueues, 0)
+	if errors.Is(err, topic.ErrAutoCreateOff) || errors.Is(err, topic.ErrNoTemplate) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("create topic: %w", err)
+	}
+	h.Announcer.Await(ctx, h.Topics.Changes().Load())
+	return nil
+}

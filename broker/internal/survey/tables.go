@@ -1,0 +1,99 @@
+package survey
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/preflight"
+	"github.com/quorate/quorate/store/checkpoint"
+)
+
+const replaceTopics = "on RocketMQ, move their clients to ordinary topics and delete them with `mqadmin deleteTopic`"
+
+// offsetTable holds committed offsets by "topic@group" and queue.
+type offsetTable map[string]map[int32]int64
+
+// table decodes a file of config/. As in RocketMQ, a missing or empty file is an empty table.
+func (s *survey) table(name string, into any) error {
+	file := path.Join(s.RootDir, "config", name)
+	content, _, err := checkpoint.Read(s.FS, file)
+	if errors.Is(err, checkpoint.ErrUnusable) {
+		if e, statErr := s.FS.Stat(file); statErr == nil && e.Size == 0 {
+			return nil
+		}
+	}
+	if err == nil && len(content) > 0 {
+		err = fastjson.Unmarshal(content, into)
+	}
+	if unlessMissing(err) != nil {
+		return fmt.Errorf("%s: %w; restore it, or move the file and its .bak away to start without its content", file, err)
+	}
+	return nil
+}
+
+func (s *survey) lightQueueOffsets() error {
+	var plain, lmq struct {
+		Offsets offsetTable `json:"offsetTable"`
+	}
+	err := errors.Join(s.table("consumerOffset.json", &plain), s.table("lmqConsumerOffset.json", &lmq))
+	if len(lmq.Offsets) > 0 {
+		s.report(preflight.LMQ, "config/lmqConsumerOffset.json holds the offsets of all consumer groups (enableLmq)",
+			"rename it to consumerOffset.json (or remove it, if RocketMQ last ran without enableLmq), and remove lmqConsumerOffset.json.bak")
+	}
+	return err
+}
+
+func (s *survey) lightQueues() {
+	names := slices.DeleteFunc(slices.Clone(s.queued), func(topic string) bool { return !strings.HasPrefix(topic, "%LMQ%") })
+	if len(names) > 0 {
+		s.report(preflight.LMQ, "light message queues "+examples(names),
+			"let their consumers finish on RocketMQ, then move consumequeue/%LMQ%* out of the store")
+	}
+}
+
+var topicAttributes = []struct {
+	key, value string
+	feature    preflight.Feature
+}{
+	{"message.type", "LITE", preflight.Lite},
+	{"message.type", "PRIORITY", preflight.Priority},
+	{"cleanup.policy", "COMPACTION", preflight.Compaction},
+	{"queue.type", "BatchCQ", preflight.BatchQueues},
+}
+
+func (s *survey) topicKinds() error {
+	var file struct {
+		Topics map[string]struct {
+			Attributes map[string]string `json:"attributes"`
+		} `json:"topicConfigTable"`
+	}
+	err := s.table("topics.json", &file)
+	for _, a := range topicAttributes {
+		var names []string
+		for name, topic := range file.Topics {
+			if strings.EqualFold(topic.Attributes[a.key], a.value) {
+				names = append(names, name)
+			}
+		}
+		if len(names) > 0 {
+			s.report(a.feature, fmt.Sprintf("%s=%s is set on %s", a.key, a.value, examples(names)), replaceTopics)
+		}
+	}
+	return err
+}
+
+func (s *survey) staticTopics() error {
+	var file struct {
+		Topics map[string]struct{} `json:"topicQueueMappingInfoMap"`
+	}
+	err := s.table("topicQueueMapping.json", &file)
+	if len(file.Topics) > 0 {
+		s.report(preflight.Static, "config/topicQueueMapping.json maps "+examples(slices.Collect(maps.Keys(file.Topics))), replaceTopics)
+	}
+	return err
+}

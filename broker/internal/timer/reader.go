@@ -1,0 +1,100 @@
+package timer
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/broker/internal/limit"
+	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/timer/dueindex"
+	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// reader reads records into one buffer, so each is valid until the next read.
+type reader struct {
+	log    *store.Store
+	buffer []byte
+}
+
+// bytes returns up to size bytes of the CommitLog, fewer at the end of a file.
+func (r *reader) bytes(offset int64, size int) ([]byte, error) {
+	r.buffer = slices.Grow(r.buffer[:0], size)[:size]
+	n, err := r.log.Read(r.buffer, offset)
+	if offset < r.log.Begin() {
+		return nil, store.ErrRecordExpired
+	}
+	return r.buffer[:n], err
+}
+
+// shrink frees the buffer after a large record.
+func (r *reader) shrink() {
+	if cap(r.buffer) > 2*scanBytes {
+		r.buffer = nil
+	}
+}
+
+// record reads the record of an entry. The error is store.ErrRecordExpired, parked.ErrDamaged or an I/O error.
+func (r *reader) record(e dueindex.Entry, verify bool) (message.Record, error) {
+	if e.Size < message.RecordSizeMin || e.Size > 2*limit.RecordBytes || e.Offset >= r.log.Appended().Load() {
+		return message.Record{}, fmt.Errorf("%w: its ConsumeQueue entry has offset %d and size %d", parked.ErrDamaged, e.Offset, e.Size)
+	}
+	b, err := r.bytes(e.Offset, int(e.Size))
+	if err != nil {
+		return message.Record{}, err
+	}
+	record, err := message.DecodeRecord(b, verify)
+	if err == nil && (string(record.Topic) != topic.WheelTimer || record.QueueOffset != e.Seq || record.PhysicalOffset != e.Offset) {
+		err = errors.New("its ConsumeQueue entry points to another record")
+	}
+	if err != nil {
+		return message.Record{}, fmt.Errorf("%w: %w", parked.ErrDamaged, err)
+	}
+	return record, nil
+}
+
+// queued is a record of the timer queue.
+type queued struct {
+	dueindex.Entry
+	destination []byte // nil if the record is damaged; it is then due at once, and gets parked
+	stored      int64
+}
+
+// walk visits the retained records of the timer queue in [from, end) until visit returns false. It returns where to resume.
+func (r *reader) walk(from, end int64, visit func(queued) (more bool, err error)) (int64, error) {
+	var units [128]store.QueueEntry
+	for from < end {
+		n, err := r.log.QueueEntries(topic.WheelTimer, 0, from, units[:min(end-from, int64(len(units)))])
+		if low, _ := r.log.QueueBounds(topic.WheelTimer, 0); from < low {
+			from = low
+			continue
+		}
+		if err != nil || n == 0 {
+			return from, errors.Join(fmt.Errorf("cannot read the timer queue at offset %d", from), err)
+		}
+		for _, u := range units[:n] {
+			if more, err := r.visit(from, u, visit); !more || err != nil {
+				return from, err
+			}
+			from++
+		}
+	}
+	return from, nil
+}
+
+func (r *reader) visit(seq int64, u store.QueueEntry, visit func(queued) (bool, error)) (more bool, err error) {
+	q := queued{Entry: dueindex.Entry{Key: dueindex.Key{Seq: seq}, Offset: u.PhysicalOffset, Size: u.Size}}
+	record, err := r.record(q.Entry, false)
+	switch {
+	case u.Filler() || errors.Is(err, store.ErrRecordExpired):
+		return true, nil
+	case err == nil:
+		q.Entry, q.destination = describe(&record)
+		q.stored = record.StoreTimestamp
+	case !errors.Is(err, parked.ErrDamaged):
+		return false, err
+	}
+	return visit(q)
+}

@@ -1,0 +1,117 @@
+package users
+
+import (
+	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/pbkdf2"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/quorate/quorate/internal/vfs"
+)
+
+const (
+	keyBytes = 32
+	// keyIterations is part of the stored format.
+	keyIterations = 100_000
+)
+
+// keyring encrypts passwords with its first key. Its file remembers every key that the broker was ever configured with, so
+// replacing one loses no user.
+type keyring struct {
+	fsys vfs.FS
+	path string
+	keys [][]byte
+}
+
+// DeriveKey turns inner credentials into an encryption key.
+func DeriveKey(accessKey, secretKey string) ([]byte, error) {
+	return pbkdf2.Key(sha256.New, secretKey, []byte("quorate acl users "+accessKey), keyIterations, keyBytes)
+}
+
+func openKeyring(fsys vfs.FS, path string, configured [][]byte) (*keyring, error) {
+	var stored [][]byte
+	switch content, err := vfs.ReadFile(fsys, path); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return nil, err
+	case json.Unmarshal(content, &stored) != nil:
+		return nil, fmt.Errorf("%s is damaged; restore it from a backup, or remove it if the configured key encrypts all passwords", path)
+	}
+	var keys [][]byte
+	for _, key := range slices.Concat(configured, stored) {
+		if !slices.ContainsFunc(keys, func(other []byte) bool { return bytes.Equal(key, other) }) {
+			keys = append(keys, key)
+		}
+	}
+	k := &keyring{fsys: fsys, path: path, keys: stored}
+	if slices.EqualFunc(keys, stored, bytes.Equal) {
+		return k, nil
+	}
+	return k, k.replace(keys)
+}
+
+func (k *keyring) replace(keys [][]byte) error {
+	if err := writeJSON(k.fsys, k.path, keys); err != nil {
+		return err
+	}
+	k.keys = keys
+	return nil
+}
+
+// seal generates a key if there is none. The ciphertext is valid for this user name only.
+func (k *keyring) seal(name, password string) ([]byte, error) {
+	if len(k.keys) == 0 {
+		key := make([]byte, keyBytes)
+		_, _ = rand.Read(key) // never fails
+		if err := k.replace([][]byte{key}); err != nil {
+			return nil, err
+		}
+	}
+	aead, err := newAEAD(k.keys[0])
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", k.path, err)
+	}
+	return aead.Seal(nil, nil, []byte(password), []byte(name)), nil
+}
+
+// open returns "" if no key fits. stale says that the key is not the current one.
+func (k *keyring) open(name string, sealed []byte) (password string, stale bool) {
+	for i, key := range k.keys {
+		if aead, err := newAEAD(key); err == nil {
+			if text, err := aead.Open(nil, nil, sealed, []byte(name)); err == nil {
+				return string(text), i > 0
+			}
+		}
+	}
+	return "", false
+}
+
+func newAEAD(key []byte) (cipher.AEAD, error) {
+	block, err := aes.NewCipher(key)
+	if err != nil {
+		return nil, err
+	}
+	return cipher.NewGCMWithRandomNonce(block)
+}
+
+// writeJSON keeps no backup: falling back to an older user table would undo revocations.
+func writeJSON(fsys vfs.FS, path string, value any) error {
+	content, err := json.Marshal(value)
+	if err == nil {
+		err = vfs.MakeDir(fsys, vfs.Parent(path))
+	}
+	if err == nil {
+		err = vfs.Replace(fsys, path, content)
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
+	}
+	return nil
+}

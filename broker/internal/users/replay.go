@@ -1,0 +1,162 @@
+package users
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// savePeriod is how often a changed table is written to the snapshot.
+const savePeriod = time.Second
+
+// Run applies records as they arrive and writes the snapshot, until ctx ends.
+func (t *Table) Run(ctx context.Context) error {
+	arrived := make(chan struct{}, 1)
+	defer t.deps.Store.QueueArrived(Topic, 0).Subscribe(func(int64) {
+		select {
+		case arrived <- struct{}{}:
+		default:
+		}
+	})()
+	tick := time.NewTicker(savePeriod)
+	defer tick.Stop()
+	for {
+		var err error
+		select {
+		case <-ctx.Done():
+			return t.Save()
+		case <-arrived:
+			err = t.CatchUp()
+		case <-tick.C:
+			err = t.Save()
+		}
+		if err != nil {
+			t.deps.Logger.Error("cannot update the user table; retrying", "error", err)
+		}
+	}
+}
+
+// CatchUp applies the new records. If the table is enforced, that includes unconfirmed ones: a replica that is promoted may
+// never have learned that its master acknowledged them.
+func (t *Table) CatchUp() error { return t.catchUp(t.deps.Enforced) }
+
+// Truncate calls truncate(at) once the snapshot no longer claims that part of the CommitLog. Changes that were already applied
+// from it remain until the next Sync.
+func (t *Table) Truncate(at int64, truncate func(int64) error) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err := t.rewind(at); err != nil {
+		return err
+	}
+	return truncate(at)
+}
+
+func (t *Table) rewind(at int64) error {
+	t.scanned = min(t.scanned, at)
+	if t.through > at {
+		t.through, t.unsaved = at, true
+	}
+	return t.save()
+}
+
+func (t *Table) catchUp(unconfirmed bool) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.replay(unconfirmed)
+}
+
+func (t *Table) replay(unconfirmed bool) error {
+	dispatched := t.deps.Store.Dispatched().Load() // read first, so that the queue covers it
+	err := t.replayQueue()
+	if err == nil && unconfirmed {
+		err = t.replayTail(max(dispatched, t.scanned, t.deps.Store.Begin()))
+	}
+	if err != nil {
+		return fmt.Errorf("read %s: %w", Topic, err)
+	}
+	t.publish()
+	return nil
+}
+
+func (t *Table) replayQueue() error {
+	log := t.deps.Store
+	low, high := log.QueueBounds(Topic, 0)
+	first, err := log.QueueFrom(Topic, 0, t.through)
+	if err != nil {
+		return err
+	}
+	for offset := max(first, low); offset < high; offset++ {
+		r, release, err := parked.ReadAt(log, parked.Source{Topic: Topic, Offset: offset})
+		if errors.Is(err, parked.ErrDamaged) || errors.Is(err, store.ErrRecordExpired) {
+			t.deps.Logger.Error("skipping an unreadable user record; repeat the latest ACL changes", "queue_offset", offset, "error", err)
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		t.apply(&r)
+		release()
+	}
+	return nil
+}
+
+// replayTail scans the CommitLog from a record boundary up to the last whole record.
+func (t *Table) replayTail(offset int64) error {
+	var buffer []byte
+	for end := t.deps.Store.Appended().Load(); offset+message.BlankSize <= end; t.scanned = offset {
+		if whole, err := t.read(&buffer, offset, message.BlankSize); !whole {
+			return err
+		}
+		size, magic := message.RecordHead(buffer)
+		if size < message.BlankSize || offset+int64(size) > end {
+			return nil
+		}
+		if message.IsRecordMagic(magic) && size <= 2*recordBytesMax {
+			if whole, err := t.read(&buffer, offset, int(size)); !whole {
+				return err
+			}
+			if r, err := message.DecodeRecord(buffer, true); err == nil && string(r.Topic) == Topic { // replayQueue reports damage
+				t.apply(&r)
+			}
+		}
+		offset += int64(size)
+	}
+	return nil
+}
+
+func (t *Table) read(buffer *[]byte, offset int64, size int) (whole bool, err error) {
+	*buffer = slices.Grow((*buffer)[:0], size)[:size]
+	for done := 0; done < size; {
+		n, err := t.deps.Store.Read((*buffer)[done:], offset+int64(done))
+		if n == 0 || err != nil {
+			return false, err
+		}
+		done += n
+	}
+	return true, nil
+}
+
+func (t *Table) apply(r *message.Record) {
+	if r.PhysicalOffset < t.through {
+		return
+	}
+	t.through, t.unsaved, t.unpublished = r.PhysicalOffset+int64(r.Size), true, true
+	if r.BornHost != r.StoreHost {
+		t.deps.Logger.Error("skipping a user record that a client sent", "offset", r.PhysicalOffset, "client", r.BornHost)
+		return
+	}
+	switch e, err := t.decode(r.Body); {
+	case err != nil:
+		t.deps.Logger.Error("skipping an invalid user record", "offset", r.PhysicalOffset, "error", err)
+	case e.Deleted && !e.Seeded:
+		delete(t.entries, e.User.Username)
+	default:
+		t.entries[e.User.Username] = e
+	}
+}

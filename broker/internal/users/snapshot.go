@@ -1,0 +1,145 @@
+package users
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+
+	"github.com/quorate/quorate/internal/vfs"
+)
+
+const (
+	snapshotName    = "aclUsers.json"
+	keysName        = "aclKeys.json"
+	snapshotVersion = 1
+)
+
+// snapshot is the table after all records below the CommitLog offset Through.
+type snapshot[R any] struct {
+	Version int   `json:"version"`
+	Through int64 `json:"through"`
+	LogEnd  int64 `json:"logEnd"`
+	Records []R   `json:"records"`
+}
+
+// Save applies the new records and writes the snapshot if it has changed. Retention calls it before it deletes a file.
+func (t *Table) Save() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return errors.Join(t.replay(t.deps.Enforced), t.save())
+}
+
+// Snapshot returns the table for a replica, or nil if the replica's digest shows that it has the same.
+func (t *Table) Snapshot(digest int64) ([]byte, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if digest == t.digest() {
+		return nil, nil
+	}
+	return json.Marshal(t.snapshot())
+}
+
+// Sync adopts the master's Snapshot. A replica needs it if its CommitLog lacks old records or was truncated.
+func (t *Table) Sync(ctx context.Context, fetch func(digest int64) ([]byte, error)) error {
+	select {
+	case t.syncing <- struct{}{}:
+		defer func() { <-t.syncing }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	t.mu.Lock()
+	digest, end := t.digest(), t.deps.Store.Appended().Load()
+	t.mu.Unlock()
+	content, err := fetch(digest)
+	if err != nil || len(content) == 0 {
+		return err
+	}
+	s, err := parseSnapshot(content)
+	if err != nil {
+		return err
+	}
+	if s.LogEnd < end { // a master that has lost its disk must not erase the users here
+		return fmt.Errorf("the master's CommitLog ends at %d, before this replica's at %d", s.LogEnd, end)
+	}
+	// A table ahead of the local log would skip the records that this broker writes after a promotion.
+	if err := t.deps.Store.Appended().Wait(ctx, s.Through); err != nil {
+		return fmt.Errorf("wait for the CommitLog to reach offset %d: %w", s.Through, err)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err := t.adopt(s); err != nil {
+		return err
+	}
+	t.unsaved = true
+	return errors.Join(t.replay(t.deps.Enforced), t.save())
+}
+
+func parseSnapshot(content []byte) (s snapshot[json.RawMessage], err error) {
+	if err = json.Unmarshal(content, &s); err == nil && (s.Version != snapshotVersion || s.Through < 0) {
+		err = fmt.Errorf("unsupported user table: version %d, offset %d", s.Version, s.Through)
+	}
+	return s, err
+}
+
+func (t *Table) adopt(s snapshot[json.RawMessage]) error {
+	entries := make(map[string]*entry, len(s.Records))
+	for i, body := range s.Records {
+		e, err := t.decode(body)
+		if err != nil {
+			return fmt.Errorf("user record %d: %w", i+1, err)
+		}
+		entries[e.User.Username] = e
+	}
+	end := t.deps.Store.Appended().Load() // a power loss may have shortened the log
+	t.entries, t.through, t.scanned, t.unpublished, t.unsaved = entries, min(s.Through, end), 0, true, s.Through > end
+	return nil
+}
+
+func (t *Table) load() error {
+	name := path.Join(t.deps.Dir, snapshotName)
+	content, err := vfs.ReadFile(t.deps.Files, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		if low, _ := t.deps.Store.QueueBounds(Topic, 0); low > 0 {
+			t.deps.Logger.Error("the user table is missing and older records have expired; on a master, restore it from a replica or a backup", "file", name)
+		}
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	s, err := parseSnapshot(content)
+	if err == nil {
+		err = t.adopt(s)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w; copy the file from another broker of this replica group, or restore it from a backup", name, err)
+	}
+	return t.save()
+}
+
+func (t *Table) save() error {
+	if !t.unsaved {
+		return nil
+	}
+	err := writeJSON(t.deps.Files, path.Join(t.deps.Dir, snapshotName), t.snapshot())
+	t.unsaved = err != nil
+	return err
+}
+
+func (t *Table) snapshot() snapshot[*record] {
+	s := snapshot[*record]{Version: snapshotVersion, Through: t.through, LogEnd: t.deps.Store.Appended().Load()}
+	for _, e := range t.entries {
+		s.Records = append(s.Records, &e.record)
+	}
+	return s
+}
+
+func (t *Table) digest() (sum int64) {
+	for _, e := range t.entries {
+		sum ^= e.Revision
+	}
+	return sum
+}

@@ -1,0 +1,54 @@
+package offset
+
+import "context"
+
+// Cursors are positions that the broker keeps for POP consumers. They must change together with the consumer offsets.
+type Cursors interface {
+	Move(ctx context.Context, m Move) error
+}
+
+// Move is an operator's change of a group's offsets on a topic.
+type Move struct {
+	Group, Topic string
+	Targets      map[int32]int64
+	// Timestamp is set when the whole topic is reset to a time; a negative one means the end.
+	Timestamp *int64
+	// RewindOnly forbids discarding unacknowledged messages.
+	RewindOnly bool
+
+	set func(group, topic string, queueID int32, offset int64)
+}
+
+// Apply writes the targets to the consumer offsets.
+func (m Move) Apply() {
+	for id, target := range m.Targets {
+		m.set(m.Group, m.Topic, id, target)
+	}
+}
+
+func (h *Handlers) move(ctx context.Context, m Move) error {
+	if h.Cursors != nil {
+		return h.Cursors.Move(ctx, m)
+	}
+	m.Apply()
+	return nil
+}
+
+// Set stores an offset that the broker itself has decided. A negative one is ignored.
+func (t *Table) Set(group, topic string, queueID int32, offset int64) {
+	if t.Query(group, topic, queueID) != offset {
+		t.set(group, topic, queueID, offset)
+	}
+}
+
+// Replace stores offset only if the committed offset is old.
+func (t *Table) Replace(group, topic string, queueID int32, old, offset int64) bool {
+	q := t.find(group, topic, queueID)
+	if q == nil || !q.committed.CompareAndSwap(old, offset) {
+		return false
+	}
+	if old != offset && t.changes.Add(1)%t.step == 0 {
+		t.bumpVersion()
+	}
+	return true
+}

@@ -1,0 +1,38 @@
+package ops
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// backlogs is QUORATE_LIST_BACKLOGS. Unlike GET_BROKER_CONSUME_STATS it reads no record and has no entry per queue, so it is
+// cheap enough to poll.
+func (h *Handlers) backlogs(context.Context, remoting.Call[protocol.ListBacklogsRequest]) (*remoting.Reply, error) {
+	if h.GroupsOf == nil {
+		return nil, protocol.Errorf(protocol.RequestCodeNotSupported, "this broker does not list backlogs")
+	}
+	groups := map[string][]protocol.TopicBacklog{}
+	for _, g := range h.Groups.All() {
+		groups[g.Name] = []protocol.TopicBacklog{}
+	}
+	for _, c := range h.Topics.All() {
+		for _, group := range h.GroupsOf(c.Name) {
+			if list, exists := groups[group]; exists && h.consumes(group, c.Name) {
+				groups[group] = append(list, h.backlog(group, c))
+			}
+		}
+	}
+	return jsonReply(protocol.BacklogList{Groups: groups})
+}
+
+func (h *Handlers) backlog(group string, c *topic.Config) protocol.TopicBacklog {
+	b := protocol.TopicBacklog{Topic: c.Name, Rate: h.Meter.GetRate(group, c.Name)}
+	for id := range c.ReadQueues {
+		_, end := h.Store.QueueBounds(c.Name, id)
+		b.Lag += max(end-max(h.Progress.Query(group, c.Name, id), 0), 0)
+	}
+	return b
+}

@@ -1,0 +1,145 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/remoting"
+)
+
+func (b *Broker) openPop(host netip.AddrPort) {
+	b.popping = pop.New(b.cfg.Live.Pop, pop.Deps{
+		Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, Host: host, InvisibleMax: b.cfg.Timer.DelayMax,
+		Store: b.store, Writer: b.pipeline, Role: b.role, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Clients: b.clients,
+		Meter: b.meter, Parked: b.parked, Wheel: b.timers, Logger: b.component("pop"),
+		Supported: func() error { return b.groupSupports(feature.POP) },
+	})
+}
+
+func (b *Broker) popRoutes() []remoting.Route {
+	assigner := &pop.Assigner{
+		Engine: b.popping, Modes: b.modes, Replicate: tables{b}.tellOffsets, NameServers: b.cfg.Register.NameServers, Invoker: b.outgoing,
+	}
+	return append(b.popping.Routes(), assigner.Routes()...)
+}
+
+// lag is the consumer offsets as reports and metrics show them.
+func (b *Broker) lag() pop.Lag { return pop.Lag{Table: b.offsets, Engine: b.popping} }
+
+// offsetFiles flushes the CommitLog before consumer offsets are persisted. After a power cut, a POP group's offset without
+// the checkpoints below it would skip unacknowledged messages.
+type offsetFiles struct{ *Broker }
+
+func (b offsetFiles) ReadConfigFile(name string) ([]byte, error) { return b.store.ReadConfigFile(name) }
+
+func (b offsetFiles) WriteConfigFile(name string, content []byte) error {
+	if b.popping != nil && b.popping.Unflushed() {
+		if err := b.store.Flush(context.Background()); err != nil {
+			return fmt.Errorf("flush POP checkpoints: %w", err)
+		}
+	}
+	return b.store.WriteConfigFile(name, content)
+}
+
+// popCleanup deletes the POP state, retry topics and request modes of a deleted topic or group.
+type popCleanup struct{ *Broker }
+
+// DeleteTopic implements topic.Dependents. Retry topics go first, so that repeating an interrupted deletion finds them.
+func (b popCleanup) DeleteTopic(name string, remove func(string) error) error {
+	groups := b.offsets.Groups(name)
+	removeRetries := func() (err error) {
+		for _, group := range groups {
+			err = errors.Join(err, b.removeAll(b.popping.OwnRetryTopics(group, name), remove))
+		}
+		return err
+	}
+	if err := removeRetries(); err != nil {
+		return err
+	}
+	if err := b.removeAll([]string{name}, remove); err != nil {
+		return err
+	}
+	return errors.Join(removeRetries(), b.modes.Forget(name, "")) // a message may have expired meanwhile
+}
+
+// DeleteGroup implements group.Dependents. Like consumer offsets, unacknowledged messages stay unless the offsets are deleted.
+func (b popCleanup) DeleteGroup(ctx context.Context, name string, offsets bool) error {
+	if err := b.modes.Forget("", name); err != nil || !offsets {
+		return err
+	}
+	var retries []string
+	for _, consumed := range b.offsets.Topics(name) {
+		retries = append(retries, b.popping.OwnRetryTopics(name, consumed)...)
+	}
+	if len(retries) > 0 && !b.role.Replica() {
+		topics := topic.Handlers{Table: b.topics, Queues: b.store, Progress: b.offsets, Meter: b.meter}
+		if err := b.removeAll(retries, topics.Delete); err != nil {
+			return err
+		}
+	}
+	return b.popping.ForgetGroup(ctx, name)
+}
+
+func (b popCleanup) removeAll(names []string, remove func(string) error) error {
+	for _, name := range names {
+		if err := remove(name); err != nil {
+			return err
+		}
+		b.popping.ForgetTopic(name)
+	}
+	return nil
+}
+
+// ForgetTopic applies the master's deletion of a topic to a replica's statistics and request modes.
+func (b popCleanup) ForgetTopic(name string) {
+	b.meter.ForgetTopic(name)
+	b.forgetModes(name, "")
+}
+
+// ForgetGroup is ForgetTopic for a consumer group.
+func (b popCleanup) ForgetGroup(name string) {
+	b.meter.ForgetGroup(name)
+	b.forgetModes("", name)
+}
+
+func (b popCleanup) forgetModes(topic, group string) {
+	if err := b.modes.Forget(topic, group); err != nil {
+		b.logger.Warn("cannot delete consume modes; they apply again if the name is reused", "topic", topic, "consumer_group", group, "error", err)
+	}
+}
+
+// popNeeded is the CommitLog offset of the oldest POP message in flight.
+func (b *Broker) popNeeded(ctx context.Context) int64 {
+	needed, err := b.popping.Needed(ctx)
+	if err != nil && ctx.Err() == nil {
+		b.logger.Warn("cannot locate unacknowledged POP messages; assuming that the whole CommitLog is needed", "error", err)
+	}
+	return needed
+}
+
+// popReleases holds retention back for messages in flight, until the disk is so full that files of any age are deleted, or
+// that no ack can be stored.
+func (b *Broker) popReleases(ctx context.Context, end int64) bool {
+	held, err := b.popping.Holds(ctx, end, b.cfg.Store.Now())
+	if !held && b.popping.Unflushed() { // a retry must be durable before its original is deleted
+		err = b.store.Flush(ctx)
+	}
+	if ctx.Err() != nil {
+		return false
+	}
+	limits, stats := b.settings.current().Live.Retention, b.store.Stats()
+	usedPercent := 100 * max(stats.CommitLogDiskRatio, stats.ConsumeQueueDiskRatio)
+	forced := b.store.DiskFull() != nil || limits.CleanForcibly && usedPercent > float64(limits.ForceRatio)
+	if err != nil {
+		b.logger.Warn("cannot check a CommitLog file for unacknowledged POP messages; keeping it unless the disk is nearly full", "error", err)
+	} else if held && forced { // their checkpoints may be deleted too, and then no later report is possible
+		b.parked.Report(0, fmt.Sprintf("retention deletes unacknowledged POP messages below CommitLog offset %d", end),
+			fmt.Errorf("%.1f%% of the disk is used; free space or lower fileReservedTime", usedPercent))
+	}
+	return forced || !held && err == nil
+}

@@ -1,0 +1,132 @@
+package register
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/protocol"
+)
+
+// refresh brings one NameServer up to date and returns the change of the topic table that it has now.
+func (r *Registrar) refresh(ctx context.Context, t *target) (change int64, err error) {
+	if t.stale.Swap(false) {
+		t.outdated = true
+	}
+	if t.outdated || !t.registered.Load() {
+		return r.full(ctx, t, true)
+	}
+	// A NameServer that restarted must not mistake a partial registration for the whole table.
+	lost, err := r.query(ctx, t, t.version)
+	if err != nil {
+		return 0, err
+	}
+	if lost || r.cfg.Force && time.Since(t.fullAt) >= min(max(r.cfg.Period, periodMin), periodMax) {
+		return r.full(ctx, t, lost)
+	}
+	s, partial := r.changedSince(t.known.Load())
+	master := r.rank.Load().id == 0
+	switch {
+	case s.Change == t.known.Load() || partial && len(s.Topics) == 0:
+		return s.Change, nil
+	case !partial, r.cfg.SingleTopic && !master && r.self.Acting: // request 217 would make an acting master writable
+		return r.full(ctx, t, false)
+	case r.cfg.SingleTopic && master:
+		return s.Change, r.registerTopics(ctx, t, s.Topics)
+	}
+	for _, part := range r.split(s.Topics) {
+		if err := r.register(ctx, t, t.unlike(s.Version), part, "0/0"); err != nil {
+			return 0, err
+		}
+	}
+	return s.Change, nil
+}
+
+// changedSince returns the topics to register after a change. partial is false if only a full registration will do.
+func (r *Registrar) changedSince(change int64) (s *topic.Snapshot, partial bool) {
+	table, ok := r.topics.(interface {
+		ChangedSince(change int64) *topic.Snapshot
+	})
+	if !ok {
+		return r.topics.Snapshot(), false
+	}
+	s = table.ChangedSince(change)
+	for name := range s.Deleted {
+		if s.Topics[name] == nil {
+			return s, false
+		}
+	}
+	return s, true
+}
+
+// full registers every topic. lost says that the NameServer may have dropped this broker.
+func (r *Registrar) full(ctx context.Context, t *target, lost bool) (change int64, err error) {
+	s := r.topics.Snapshot()
+	parts := r.split(s.Topics)
+	// Repeating the last version preserves an operator's wipeWritePerm.
+	overwrite := !t.ever || t.outdated || s.Change != t.known.Load() || lost && len(parts) > 1
+	for i, part := range parts {
+		version, label := t.version, ""
+		if overwrite {
+			version = t.unlike(s.Version)
+		}
+		if len(parts) > 1 {
+			label = fmt.Sprintf("%d/%d", i+1, len(parts))
+		}
+		if err := r.register(ctx, t, version, part, label); err != nil {
+			return 0, err
+		}
+	}
+	t.fullAt, t.outdated = time.Now(), false
+	select {
+	case r.whole <- struct{}{}:
+	default:
+	}
+	return s.Change, nil
+}
+
+// unlike returns v, adjusted to differ from the last version sent: only then does a NameServer update topics that it knows.
+func (t *target) unlike(v protocol.DataVersion) protocol.DataVersion {
+	if t.sent && v.Counter == t.version.Counter {
+		v.Timestamp = max(v.Timestamp, t.version.Timestamp+1)
+	}
+	return v
+}
+
+// split divides topics into registrations that fit a frame, and splitRegistrationSize if that is enabled.
+func (r *Registrar) split(topics map[string]*topic.Config) (parts []map[string]*topic.Config) {
+	limit := protocol.RegisterTopicsMax
+	if r.cfg.Split {
+		limit = min(limit, max(r.cfg.SplitSize, 2)) // NameServers refuse a first registration of one topic
+	}
+	size := func(name string) int { return paging.Size(name, topics[name]) }
+	for names := slices.Collect(maps.Keys(topics)); len(names) > 0 || parts == nil; {
+		n := paging.Fit(names[:min(limit, len(names))], paging.BodyBytesMax, size)
+		parts, names = append(parts, paging.Pick(topics, names[:n])), names[n:]
+	}
+	return parts
+}
+
+// registerTopics sends REGISTER_TOPIC_IN_NAMESRV for each topic. The NameServer's data version does not change.
+func (r *Registrar) registerTopics(ctx context.Context, t *target, topics map[string]*topic.Config) error {
+	for name, c := range r.permitted(topics) {
+		if topic.CheckExisting(name) != nil {
+			continue // the NameServer would refuse it, and reports it at the next full registration
+		}
+		body, err := fastjson.Marshal(protocol.TopicRouteData{BrokerDatas: []protocol.BrokerData{}, QueueDatas: []protocol.QueueData{{
+			BrokerName: r.self.Broker, ReadQueueNums: c.ReadQueues, WriteQueueNums: c.WriteQueues, Perm: c.Perm, TopicSysFlag: c.SysFlag,
+		}}})
+		if err == nil {
+			_, err = r.ask(ctx, t, &protocol.RegisterTopicRequest{Topic: name}, body)
+		}
+		if err != nil {
+			return fmt.Errorf("register topic %s: %w", name, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,33 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+
+	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/timer"
+	"github.com/quorate/quorate/internal/vfs"
+)
+
+func (b *Broker) openTimers(host netip.AddrPort) (err error) {
+	b.timers, err = timer.Open(b.cfg.Timer, timer.Deps{
+		Log: b.store, FS: cmp.Or(b.cfg.Store.FS, vfs.OS()), RootDir: b.cfg.Store.RootDir, InMemory: b.cfg.Produce.NoDisk,
+		Broker: b.cfg.Identity.Name, Host: host, Pipeline: b.pipeline, Escape: b.bridge, Parked: b.parked, Topics: b.topics, Peers: b.outgoing,
+		Replica: b.role.Replica, Master: b.role.MasterAddr, DedupWindow: b.cfg.Produce.DedupWindow, Now: b.cfg.Store.Now, Logger: b.component("timer"),
+		Supported:  func() error { return b.groupSupports(feature.Timers) },
+		Live:       func() timer.Reloadable { return b.settings.current().Live.Timer },
+		Permission: func() int32 { return b.settings.current().Live.Produce.BrokerPermission },
+	})
+	return err
+}
+
+// releasing is store.Config.Releasing.
+func (b *Broker) releasing(ctx context.Context, end int64) bool {
+	return b.usersSaved() && b.timers.Release(ctx, end) && b.popReleases(ctx, end)
+}
+
+// Needed is the CommitLog offset after which an empty replica must not start.
+func (l followedLog) Needed() int64 {
+	return min(l.broker.timers.Needed(), l.broker.popNeeded(context.Background()))
+}

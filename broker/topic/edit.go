@@ -1,0 +1,123 @@
+package topic
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/quorate/quorate/broker/internal/changelog"
+	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/internal/journal"
+	"github.com/quorate/quorate/protocol"
+)
+
+// edit is a change in preparation. It becomes visible once it is on disk.
+type edit struct {
+	topics  *journal.Edit[*Config]
+	deleted *journal.Edit[int64]
+	version protocol.DataVersion
+	adopted bool // the change comes from the master
+}
+
+// put stores a topic unless it is unchanged.
+func (e *edit) put(c *Config) {
+	if have := e.topics.Get(c.Name); have == nil || !equal(have, c) {
+		e.topics.Set(c.Name, c)
+	}
+}
+
+// ensure adds the topics that are missing.
+func (e *edit) ensure(cs []Config) {
+	for i := range cs {
+		if e.topics.Get(cs[i].Name) == nil {
+			e.put(normal(cs[i]))
+		}
+	}
+}
+
+func (e *edit) apply(s *Snapshot) *Snapshot {
+	s.Version, s.Topics, s.Deleted = e.version, e.topics.Apply(s.Topics), e.deleted.Apply(s.Deleted)
+	return s
+}
+
+func (s *Snapshot) clone() *Snapshot {
+	return &Snapshot{Version: s.Version, Topics: maps.Clone(s.Topics), Deleted: maps.Clone(s.Deleted), Change: s.Change}
+}
+
+func (s *Snapshot) mentions(name string) bool {
+	_, deleted := s.Deleted[name]
+	return deleted || s.Topics[name] != nil
+}
+
+// Snapshot returns the table as it is now. The first call after a change copies the table.
+func (t *Table) Snapshot() *Snapshot {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if t.snapshot.Load() == nil {
+		t.snapshot.CompareAndSwap(nil, t.state.clone())
+	}
+	return t.snapshot.Load()
+}
+
+// ChangedSince is Snapshot restricted to the topics created, updated or deleted after the given Snapshot.Change.
+func (t *Table) ChangedSince(change int64) *Snapshot {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.state.pick(t.log.Since(change))
+}
+
+// page returns what a replica with the given cursor lacks.
+func (t *Table) page(cursor string) (*Snapshot, *changelog.Span) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	names, span := t.log.Page(cursor, func(name string) int { return paging.Size(name, t.state.Topics[name]) })
+	return t.state.pick(names), span
+}
+
+func (s *Snapshot) pick(names []string) *Snapshot {
+	return &Snapshot{Version: s.Version, Topics: paging.Pick(s.Topics, names), Deleted: paging.Pick(s.Deleted, names), Change: s.Change}
+}
+
+// change commits what fn edits, or nothing if fn fails.
+func (t *Table) change(fn func(e *edit) error) error {
+	t.turn <- struct{}{}
+	defer func() { <-t.turn }()
+	e := t.begin()
+	if err := fn(e); err != nil {
+		return err
+	}
+	return t.commit(e)
+}
+
+// begin and commit require the turn.
+func (t *Table) begin() *edit {
+	return &edit{
+		topics: journal.NewEdit("topicConfigTable", t.state.Topics), deleted: journal.NewEdit("deletedTopics", t.state.Deleted),
+		version: t.state.Version.Next(t.now()),
+	}
+}
+
+func (t *Table) commit(e *edit) error {
+	e.deleted.Trim(deletedMax, cmp.Compare[int64])
+	names := append(e.topics.Keys(), e.deleted.Keys()...)
+	if len(names) == 0 {
+		return nil
+	}
+	err := journal.Commit(t.files, journal.Change{
+		Version: e.version, Sections: []journal.Section{e.topics, e.deleted},
+		Save: func(files journal.Files) error { return save(files, e.apply(t.Snapshot().clone())) },
+	})
+	if err != nil {
+		return err
+	}
+	if !e.adopted && slices.ContainsFunc(names, t.state.mentions) {
+		t.cursor = changelog.Start // the master's next changes would not restore this entry
+	}
+	t.mu.Lock()
+	e.apply(t.state).Change++
+	t.log.Add(t.state.Change, names)
+	t.snapshot.Store(nil)
+	t.mu.Unlock()
+	t.changes.Advance(t.state.Change)
+	return nil
+}

@@ -1,0 +1,26 @@
+package transaction
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// confirmMax bounds the wait in confirmCommit.
+const confirmMax = 3 * time.Second
+
+// confirmCommit withholds the success of a commit that a failover can still truncate. Without replicas, this master may have a
+// successor already.
+func (t *Transactions) confirmCommit(ctx context.Context, call remoting.Call[protocol.EndTransactionRequest]) error {
+	if t.deps.Confirmed == nil || decision(call.Header.CommitOrRollback) != commit || call.Command.Oneway() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmMax)
+	defer cancel()
+	if err := t.deps.Confirmed.Wait(ctx, t.deps.Durability.Appended().Load()); err != nil {
+		return protocol.Errorf(protocol.FlushSlaveTimeout, "the commit is stored but not replicated (%v); after a failover the producer may be asked again", err)
+	}
+	return nil
+}

@@ -1,0 +1,204 @@
+package broker_test
+
+import (
+	"archive/zip"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/preflight"
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/protocol"
+)
+
+// javaStore is a copy of a store that RocketMQ 5.5.0 wrote; internal/survey/testdata/README.md describes each.
+type javaStore struct {
+	*testing.T
+	cfg broker.Config
+}
+
+func copyJavaStore(t *testing.T, name string) *javaStore {
+	t.Helper()
+	archive, err := zip.OpenReader("internal/survey/testdata/stores.zip")
+	require.NoError(t, err)
+	defer func() { require.NoError(t, archive.Close()) }()
+	files, err := fs.Sub(archive, name)
+	require.NoError(t, err)
+	cfg := config(t)
+	cfg.Store.CommitLogFileSize, cfg.Store.ConsumeQueueFileSize, cfg.Store.MaxMessageSize = 16384, 6000, 8192
+	cfg.Store.IndexSlots, cfg.Store.IndexEntries = 64, 256
+	require.NoError(t, os.CopyFS(cfg.Store.RootDir, files))
+	return &javaStore{t, cfg}
+}
+
+func (s *javaStore) path(name string) string { return filepath.Join(s.cfg.Store.RootDir, name) }
+
+func (s *javaStore) remove(names ...string) {
+	for _, name := range names {
+		require.NoError(s, os.RemoveAll(s.path(name)))
+	}
+}
+
+func (s *javaStore) write(name, content string) {
+	require.NoError(s, os.WriteFile(s.path(name), []byte(content), 0o600))
+}
+
+func (s *javaStore) contents() map[string]string {
+	all, root := map[string]string{}, os.DirFS(s.cfg.Store.RootDir)
+	require.NoError(s, fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
+		var content []byte
+		if err == nil && !d.IsDir() {
+			content, err = fs.ReadFile(root, name)
+		}
+		all[name] = string(content)
+		return err
+	}))
+	return all
+}
+
+// refusal requires a start to fail without changing a file.
+func (s *javaStore) refusal() error {
+	s.Helper()
+	before := s.contents()
+	_, err := broker.New(s.cfg, broker.Deps{Logger: slog.New(slog.DiscardHandler)})
+	require.ErrorContains(s, err, "ignoreUnsupportedState=true")
+	require.Equal(s, before, s.contents())
+	return err
+}
+
+func (s *javaStore) requireFindings(want ...string) {
+	s.Helper()
+	var refused *preflight.Error
+	require.ErrorAs(s, s.refusal(), &refused)
+	require.Len(s, refused.Findings, len(want))
+	for _, text := range want {
+		require.ErrorContains(s, refused, text)
+	}
+}
+
+// run starts a broker, requires the messages and the offset that every fixture has, and returns the warnings of the check.
+func (s *javaStore) run() []string {
+	s.Helper()
+	var log lines
+	n := &node{T: s.T, cfg: s.cfg, logger: slog.New(slog.NewTextHandler(&log, nil))}
+	n.start()
+	defer n.stop()
+	_, end := n.b.Store().QueueBounds("T", 0)
+	require.GreaterOrEqual(s, end, int64(4))
+	require.Equal(s, "3", n.must(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: "pulling", Topic: "T"}, nil, nil).Ext.Get("offset"))
+	return log.with("unsupported RocketMQ state")
+}
+
+func TestUnsupportedStateIsRefusedWithoutChanges(t *testing.T) {
+	for name, want := range map[string][]string{
+		"acl":            {"config/users"},
+		"rocksdb":        {"config/topics", "config/subscriptionGroups", "config/consumerOffsets", "consumequeue/"},
+		"rocksdb-single": {"config/metadata", "consumequeue/"},
+		"rocksdb-v2":     {"configManagerVersion=v2"},
+		"rocksdb-state":  {"kvStore", "rocksdbstore"},
+		"topics":         {`"%LMQ%a"`, "lmqConsumerOffset.json", `"Lite"`, `"Priority"`, `"Compacted"`, `"Batched"`, `"Static"`},
+		"dledger":        {"dledger-n0"},
+	} {
+		t.Run(name, func(t *testing.T) { copyJavaStore(t, name).requireFindings(want...) })
+	}
+}
+
+func TestStoreWithoutPendingStateOpens(t *testing.T) {
+	for _, name := range []string{"unused", "finished", "timers", "pop", "acl-unused"} {
+		t.Run(name, func(t *testing.T) {
+			s := copyJavaStore(t, name)
+			s.cfg.Unbound = map[string]string{"storeType": "default", "enableLmq": "false", "configManagerVersion": "v1"}
+			require.Empty(t, s.run())
+			require.Empty(t, s.run())
+		})
+	}
+}
+
+func TestFeatureKeysFollowTheRuleForState(t *testing.T) {
+	s := copyJavaStore(t, "unused")
+	keys := map[string]string{"storeType": "defaultrocksdb", "enableLmq": "true"}
+	s.cfg.Unbound = keys
+	s.requireFindings("storeType", "enableLmq")
+	s.cfg.Unbound = nil
+	require.Empty(t, s.run())
+	s.cfg.Unbound = keys
+	require.Len(t, s.run(), 2)
+}
+
+func TestIgnoredStateWarnsUntilRocketMQRunsAgain(t *testing.T) {
+	s := copyJavaStore(t, "unused")
+	s.cfg.Unbound = map[string]string{"enableLmq": "true"}
+	rocketMQs := s.contents()["checkpoint"]
+	s.cfg.IgnoreUnsupportedState = true
+	require.Len(t, s.run(), 1)
+	s.cfg.IgnoreUnsupportedState = false
+	require.Len(t, s.run(), 1)
+	s.write("checkpoint", rocketMQs)
+	s.requireFindings("enableLmq")
+}
+
+func TestStoreThatTheFirstReleaseRanOnOpens(t *testing.T) {
+	rocketMQs := copyJavaStore(t, "timers").contents()["checkpoint"]
+	for _, name := range []string{"timers-release-stopped", "timers-release-killed"} {
+		s := copyJavaStore(t, name)
+		s.cfg.Unbound = map[string]string{"enableLmq": "true"}
+		require.Len(t, s.run(), 1, name)
+		s.write("checkpoint", rocketMQs)
+		require.Len(t, s.run(), 1, name)
+	}
+}
+
+func TestRemediesKeepConsumerOffsets(t *testing.T) {
+	s := copyJavaStore(t, "rocksdb-exported")
+	s.remove("config/topics", "config/subscriptionGroups", "config/consumerOffsets", "consumequeue")
+	require.Empty(t, s.run())
+
+	s = copyJavaStore(t, "topics")
+	require.NoError(t, os.Rename(s.path("config/lmqConsumerOffset.json"), s.path("config/consumerOffset.json")))
+	s.remove("config/lmqConsumerOffset.json.bak", "consumequeue/%LMQ%a", "consumequeue/%LMQ%$Lite$x")
+	s.cfg.IgnoreUnsupportedState = true // for its other topics
+	require.NotContains(t, strings.Join(s.run(), ""), "LMQ")
+}
+
+func TestRelocatedEpochFileMustBeCopied(t *testing.T) {
+	s := copyJavaStore(t, "unused")
+	s.cfg.Unbound = map[string]string{"storePathEpochFile": s.path("epochs"), "storePathBrokerIdentity": s.path("absent")}
+	s.write("epochs", "0\n0\n")
+	s.requireFindings("storePathEpochFile")
+	s.write("epochFileCheckpoint", "0\n0\n")
+	require.Empty(t, s.run())
+	require.Empty(t, s.run())
+}
+
+// unopenable fails to open the files whose path contains part.
+type unopenable struct {
+	vfs.FS
+	part string
+}
+
+func (u unopenable) Open(name string) (vfs.File, error) {
+	if strings.Contains(name, u.part) {
+		return nil, syscall.EIO
+	}
+	return u.FS.Open(name)
+}
+
+func TestUnreadableStateIsNotTakenForNone(t *testing.T) {
+	s := copyJavaStore(t, "finished")
+	for _, part := range []string{"consumerOffset.json", "topics.json"} {
+		s.cfg.Store.FS = unopenable{vfs.OS(), part}
+		require.ErrorIs(t, s.refusal(), syscall.EIO, part)
+	}
+	s.cfg.Store.FS = nil
+	s.write("config/topicQueueMapping.json", `{"topicQueueMappingInfoMap":{`)
+	require.ErrorContains(t, s.refusal(), "topicQueueMapping.json")
+	s.write("config/topicQueueMapping.json", "")
+	require.Empty(t, s.run())
+}

@@ -1,0 +1,42 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestCommandsReachAStandaloneWithAClusterKey(t *testing.T) {
+	t.Parallel()
+	file := func(content string) string {
+		path := filepath.Join(t.TempDir(), "secret")
+		require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
+		return path
+	}
+	newKey := func() string {
+		code, key, stderr := command(t, "generate", "key")
+		require.Equal(t, exitOK, code, stderr)
+		return file(key)
+	}
+	key, account := newKey(), file("accessKey: ops\nsecretKey: secret\n")
+	out, _, stop := standalone(t, "--memory", "--console-port", "0", "--set", "clusterKeyFile="+key, "--set", "clusterAdminFile="+account)
+	defer stop()
+	nameServer := regexp.MustCompile(`namesrv (\S+)`).FindStringSubmatch(out.String())[1]
+	run := func(want int, words string, more ...string) string {
+		code, stdout, stderr := command(t, slices.Concat(strings.Fields(words), more, []string{"-n", nameServer})...)
+		require.Equal(t, want, code, "%s\n%s%s", words, stdout, stderr)
+		return stdout + stderr
+	}
+	run(exitOK, "msg send orders anonymous")
+	require.Contains(t, run(exitFailed, "kv set space key value"), "--cluster-key-file")
+	require.Contains(t, run(exitFailed, "kv set space key value --cluster-key-file", newKey()), "different cluster key")
+	run(exitOK, "kv set space key value --cluster-key-file", key)
+	run(exitOK, "kv set space key value --credentials", account)
+	require.Contains(t, run(exitOK, "doctor"), "not checked")
+	require.NotRegexp(t, "not checked|unprotected", run(exitOK, "doctor --cluster-key-file", key))
+}

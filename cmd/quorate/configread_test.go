@@ -1,0 +1,219 @@
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/text/encoding/unicode"
+
+	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/javaconf"
+	"github.com/quorate/quorate/internal/keydoc"
+)
+
+const soleController = "controllerDLegerGroup=g\ncontrollerDLegerPeers=n0-127.0.0.1:9878\ncontrollerDLegerSelfId=n0\n"
+
+func configFile(t *testing.T, name, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), name)
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+func lintFile(t *testing.T, file string) (int, lintReport) {
+	t.Helper()
+	code, stdout, stderr := command(t, "config", "lint", file, "-o", "json")
+	var r lintReport
+	require.NoError(t, json.Unmarshal([]byte(stdout), &r), stderr)
+	require.Equal(t, code == exitOK, r.OK)
+	return code, r
+}
+
+func shownConfig(t *testing.T, file string) map[string]string {
+	t.Helper()
+	code, stdout, stderr := command(t, "config", "show", file, "-o", "json")
+	require.Equal(t, exitOK, code, stderr)
+	var values map[string]string
+	require.NoError(t, json.Unmarshal([]byte(stdout), &values))
+	return values
+}
+
+func TestLinesThatRocketMQStartsWith(t *testing.T) {
+	const quiet = "no warning"
+	for _, c := range []struct{ line, want, java string }{
+		{"diskMaxUsedSpaceRatio=88", "88", quiet},
+		{"diskMaxUsedSpaceRatio=99", "95", "95"},
+		{"diskMaxUsedSpaceRatio=88 # guide", "88", "75"},
+		{"diskMaxUsedSpaceRatio=0.9", "90", "75"},
+		{"diskSpaceCleanForciblyRatio=20", "30", "30"},
+		{"diskSpaceCleanForciblyRatio=20\ndiskMaxUsedSpaceRatio=15", "20", "30"},
+		{"diskSpaceWarningLevelRatio=98", "98", "90"},
+		{"brokerId=1", "0", "0"},
+		{"brokerId=1\nbrokerRole=SLAVE", "1", quiet},
+		{"fileReservedTime=999999\n==========\n-----\n-----", "999999", quiet},
+		{"fileReservedTime=48 ", "48", "72"},
+		{"fileReservedTime=48 # two days", "72", "72"},
+		{"fileReservedTime=7d", "168", "72"},
+		{"fileReservedTime=-1", "876000", "-1"},
+		{"serverChannelMaxIdleTimeSeconds=0", "0", quiet},
+		{"autoCreateTopicEnable=false # prod", "false", "false"},
+		{"autoCreateTopicEnable=flase", "false", "false"},
+		{"autoCreateTopicEnable=TRUE", "true", quiet},
+		{"cleanFileForciblyEnable=true # x", "false", "false"},
+		{"useTLS=true#prod", "true", "false"},
+		{"haListenPort=", "0", "0"},
+		{"haListenPort=-1", "0", "-1"},
+		{"listenPort=http", "10911", "10911"},
+		{"flushDiskType=sync_flush", "SYNC_FLUSH", "ASYNC_FLUSH"},
+		{"flushDiskType=SYNC_FLUSH ", "SYNC_FLUSH", quiet},
+		{`flushDiskType="SYNC_FLUSH"; // 同步`, "SYNC_FLUSH", "ASYNC_FLUSH"},
+		{"maxMessageSize=1024 * 1024 * 8", "8388608", "4194304"},
+		{"mappedFileSizeCommitLog=512M", "1073741824", "1073741824"},
+		{"haSendHeartbeatInterval=20000", "5000", "20000"},
+		{"\ufeffbrokerClusterName=shop", "shop", "DefaultCluster"},
+		{"brokerName=caf\xe9", "café", "café"},
+		{"regionId=é", "é", "Ã©"},
+		{"brokerName=${HOSTNAME}", "${HOSTNAME}", "${HOSTNAME}"},
+		{"storePathRootDir=/data/store # data", "/data/store # data", "/data/store # data"},
+		{"brokerIP1=127.0.0.1 # host", "127.0.0.1", "127.0.0.1 # host"},
+		{"brokerIP1=[::1]", "[::1]", quiet},
+		{"namesrvAddr=127.0.0.1:1;", "127.0.0.1:1", quiet},
+		{"namesrvAddr=127.0.0.1:1, ::1:2", "127.0.0.1:1;[::1]:2", "127.0.0.1:1, ::1:2"},
+		{"deleteWhen=04,16 # twice", "04;16", "04,16 # twice"},
+		{"deleteWhen=24", "never", "24"},
+		{"metricsLabel=broken", "", "broken"},
+		{"orderMessageEnable=true # NameServer", "true", "false"},
+		{"enableElectUncleanMaster=true # x\n" + soleController, "false", "false"},
+	} {
+		t.Run(c.line, func(t *testing.T) {
+			file := configFile(t, "server.conf", c.line+"\n")
+			key, _, _ := strings.Cut(strings.TrimPrefix(c.line, "\ufeff"), "=")
+			require.Equal(t, c.want, shownConfig(t, file)[key])
+			code, r := lintFile(t, file)
+			if c.java == quiet {
+				require.Equal(t, exitOK, code, r.Problems)
+				return
+			}
+			require.Equal(t, exitFailed, code)
+			require.Len(t, r.Readings, 1)
+			require.Equal(t, []any{key, 1, c.want, &c.java}, []any{r.Readings[0].Key, r.Readings[0].Line, r.Readings[0].Value, r.Readings[0].RocketMQ})
+		})
+	}
+}
+
+func TestUTF16ConfigIsDecoded(t *testing.T) {
+	for _, order := range []unicode.Endianness{unicode.LittleEndian, unicode.BigEndian} {
+		for _, bom := range []unicode.BOMPolicy{unicode.UseBOM, unicode.IgnoreBOM} {
+			text, err := unicode.UTF16(order, bom).NewEncoder().String("# 集群\r\nbrokerClusterName=shop\r\n")
+			require.NoError(t, err)
+			_, r := lintFile(t, configFile(t, "broker.conf", text))
+			require.Len(t, r.Problems, 1)
+			require.Equal(t, "shop", r.Readings[0].Value)
+		}
+	}
+}
+
+func TestOnlyCriticalKeysCanRejectAFile(t *testing.T) {
+	t.Parallel()
+	file := configFile(t, "server.conf", "")
+	for _, k := range keysByRole() {
+		for _, f := range k.fields {
+			if _, inJava := k.java[f.Key]; !inJava || slices.Contains(javaconf.CriticalKeys(), f.Key) || f.Key == "enableControllerInNamesrv" {
+				continue
+			}
+			values := []string{"", "?"}
+			if f.Kind() == conf.Integer && !strings.HasSuffix(f.Key, "Port") {
+				values = []string{"?", "-1", "0", "2147483647"}
+			}
+			for _, value := range values {
+				require.NoError(t, os.WriteFile(file, []byte(only(k.role == "controller", soleController)+f.Key+"="+value), 0o600))
+				s, _, err := readServer(k.role, file)
+				if err == nil {
+					_, err = s.Lint()
+				}
+				if err != nil {
+					t.Errorf("%s: %s=%s: %v", k.role, f.Key, value, err)
+				}
+			}
+		}
+	}
+}
+
+func TestRocketMQsDefaultsLintClean(t *testing.T) {
+	for _, k := range keysByRole() {
+		var text strings.Builder
+		if k.role != "proxy" {
+			k.java["clientCallbackExecutorThreads"] = "96" // depends on the host
+		}
+		for key, value := range k.java {
+			text.WriteString(only(value != "", key+"="+value+"\n"))
+		}
+		code, r := lintFile(t, configFile(t, "server.conf", text.String()+only(k.role == "controller", soleController)))
+		require.Equal(t, k.role, r.Kind)
+		require.Equal(t, exitOK, code, r.Problems)
+		for key := range k.java {
+			require.NotEmpty(t, explainKey([]keysOf{k}, key), key)
+		}
+	}
+}
+
+func TestControllerInitializationIsExplained(t *testing.T) {
+	require.Equal(t, "true", shownConfig(t, configFile(t, "c.conf", soleController))["controllerAutoInit"])
+	require.Equal(t, "false", shownConfig(t, configFile(t, "c.conf", soleController+"controllerAutoInit=false"))["controllerAutoInit"])
+	pair := strings.Replace(soleController, "9878", "9878;n1-127.0.0.1:9868", 1) + "controllerStorePath=" + t.TempDir()
+	for text, want := range map[string]int{soleController: exitOK, pair: exitFailed} {
+		file := configFile(t, "namesrv.conf", "enableControllerInNamesrv = true\n"+text)
+		for _, words := range [][]string{{"config", "lint", file}, {"upgrade", "advise", file}, {"upgrade", "advise", file, "--from", "5", "-o", "json"}} {
+			code, stdout, stderr := command(t, words...)
+			require.Equal(t, want, code, stdout+stderr)
+			require.Contains(t, stdout, "controllerAutoInit")
+		}
+	}
+	shown := shownConfig(t, configFile(t, "c.conf",
+		"controllerType=jRaft\njRaftServerId=127.0.0.1:2\njRaftInitConf=127.0.0.1:1,127.0.0.1:2\njRaftControllerRPCAddr=127.0.0.1:3,127.0.0.1:4"))
+	require.Equal(t, "n0-127.0.0.1:3;n1-127.0.0.1:4", shown["controllerDLegerPeers"])
+	require.Equal(t, "n1", shown["controllerDLegerSelfId"])
+}
+
+func TestLintReadsMetadataFiles(t *testing.T) {
+	for text, want := range map[string]int{
+		"// edited\n" + `{"topicConfigTable":{"T":{"topicName":"T","perm":6},}}`: exitOK,
+		`{"subscriptionGroupTable":{"g":{"groupName":"g",}}}`:                    exitOK,
+		`{"offsetTable":{"T@g":{0:5,}}}`:                                         exitOK,
+		`{"offsetTable":{1:5}}`:                                                  exitOK,
+		`{"topicConfigTable":{"U":{"topicName":"T"}}}`:                           exitFailed,
+		`{"topicConfigTabel":{}}`:                                                exitFailed,
+		`{"offsetTable":{"T@g":{0:"five"}}}`:                                     exitUsage,
+		`{"topicConfigTable":{"T":{`:                                             exitUsage,
+	} {
+		code, r := lintFile(t, configFile(t, "topics.json", text))
+		require.Equal(t, want, code, "%s: %v", text, r)
+	}
+}
+
+func TestEveryKeyIsDocumented(t *testing.T) {
+	servers := keysByRole()
+	for _, k := range servers {
+		for _, f := range k.fields {
+			h := explainKey([]keysOf{k}, f.Key)[0]
+			require.NotEmpty(t, h.Meaning, "add %s to internal/keydoc/keys.txt", f.Key)
+			require.True(t, h.Type != conf.Integer || h.Unit != "" || f.Key == "brokerId", "%s has no unit", f.Key)
+		}
+	}
+	listed := javaconf.CriticalKeys()
+	for _, e := range keydoc.All() {
+		listed = append(listed, e.Key)
+	}
+	for _, key := range listed {
+		require.True(t, slices.ContainsFunc(explainKey(servers, key), func(h keyHelp) bool { return h.Status == keySupported }), "no server has %s", key)
+	}
+	_, stdout, _ := command(t, "config", "explain", "fileReservedTime")
+	require.Regexp(t, `(?s)expires.*unit +hours.*default +72.*range +0 to \d+.*reloadable +yes`, stdout)
+	_, stdout, _ = command(t, "__complete", "config", "explain", "flushD")
+	require.Contains(t, stdout, "flushDiskType\n")
+}

@@ -1,0 +1,54 @@
+package main
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/ports"
+)
+
+func TestCommandsUseGRPC(t *testing.T) {
+	port, err := ports.ForBroker()
+	require.NoError(t, err)
+	banner, _, stop := standalone(t, "--memory", "--nodes", "2", "--controller-port", "0", "--console-port", "0", "--grpc-port", strconv.Itoa(port),
+		"--set", "controller.controllerLeaseDurationMillis=60000", "--set", "controller.controllerLeaseMarginMillis=10000",
+		"--set", "slaveTimeout=60000", "--set", "haMaxTimeSlaveNotCatchup=60000")
+	defer stop()
+	nameServer := regexp.MustCompile(`namesrv (\S+)`).FindStringSubmatch(banner.String())[1]
+	fill := strings.NewReplacer("OPEN", "127.0.0.1:"+strconv.Itoa(port), "CLOSED", "127.0.0.1:"+strconv.Itoa(port+1))
+	require.Contains(t, banner.String(), fill.Replace("gRPC OPEN"))
+	for _, c := range []struct {
+		line string
+		exit int
+		want string
+	}{
+		{"try -o json", exitOK, `"grpc":"OPEN"`},
+		{"doctor", exitOK, `ok +gRPC OPEN`},
+		{"doctor --grpc CLOSED", exitFailed, `FAIL +gRPC CLOSED`},
+		{"doctor --grpc 8081", exitUsage, `host:port`},
+		{"bench produce --grpc OPEN --json -q 40 -b 2 -l 2", exitOK, `(?s)"messages": 40,.*"failed": 0,.*"durability": "\w+".*"protocol": "grpc"`},
+		{"bench consume --grpc OPEN --json -q 20 -w 2 --expression tag1", exitOK, `(?s)"messages": 20,.*"failed": 0,`},
+		{"bench produce --grpc OPEN --oneway", exitUsage, `--oneway`},
+		{"bench produce --grpc CLOSED", exitFailed, `CLOSED.*grpcServerPort`},
+		{"group create zone", exitOK, `zone`},
+		{"group create zone_a", exitOK, `zone_a`},
+		{"topic create %RETRY%zone_a", exitOK, `created`},
+		{"topic create %RETRY%zone_orders", exitOK, `created`},
+	} {
+		code, stdout, stderr := command(t, strings.Fields(fill.Replace(c.line)+" -n "+nameServer)...)
+		require.Equal(t, c.exit, code, c.line+"\n"+stdout+stderr)
+		require.Regexp(t, fill.Replace(c.want), stdout+stderr, c.line)
+	}
+	var progress string
+	require.Eventually(t, func() bool {
+		_, topics, _ := command(t, "admin", "topicList", "-n", nameServer)
+		_, progress, _ = command(t, "admin", "consumerProgress", "-n", nameServer)
+		return strings.Contains(topics, "zone_orders") && strings.Contains(progress, "zone_a")
+	}, time.Minute, 10*time.Millisecond)
+	require.NotContains(t, progress, "zone_orders", "a POP retry topic is not a consumer group")
+}

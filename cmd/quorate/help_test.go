@@ -1,0 +1,84 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/embed/quoratetest"
+)
+
+func visibleCommands(cmd *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{cmd}
+	for _, child := range cmd.Commands() {
+		if child.IsAvailableCommand() {
+			all = append(all, visibleCommands(child)...)
+		}
+	}
+	return all
+}
+
+func fullRoot() *cobra.Command {
+	root := newRoot()
+	addCompletion(root)
+	return root
+}
+
+// Examples are parsed, not run.
+func TestEveryCommandHasAValidExample(t *testing.T) {
+	quoted := regexp.MustCompile(`"[^"\n]*"`)
+	for _, cmd := range visibleCommands(fullRoot()) {
+		require.NotEmpty(t, cmd.Short, cmd.CommandPath())
+		require.Contains(t, cmd.Example, cmd.CommandPath())
+		require.NotNil(t, cmd.Flag("output"), cmd.CommandPath())
+		for _, line := range regexp.MustCompile(`(?m)^ +quorate ([^#>|\n]+)`).FindAllStringSubmatch(quoted.ReplaceAllString(cmd.Example, "WORD"), -1) {
+			found, rest, err := fullRoot().Find(strings.Fields(line[1]))
+			require.NoError(t, err, line[0])
+			require.False(t, found.HasAvailableSubCommands() && found.Name() != "console", line[0]) // console is also a server
+			require.NoError(t, found.ParseFlags(rest), line[0])
+			require.NoError(t, found.ValidateArgs(found.Flags().Args()), line[0])
+		}
+	}
+}
+
+func TestTopLevelCommandsAreGrouped(t *testing.T) {
+	for _, cmd := range newRoot().Commands() {
+		require.True(t, cmd.GroupID != "" || cmd.Hidden || cmd.Name() == "version", cmd.Name())
+	}
+}
+
+func TestVersionFlagMatchesVersionCommand(t *testing.T) {
+	code, flag, _ := command(t, "--version")
+	_, want, _ := command(t, "version")
+	require.Equal(t, exitOK, code)
+	require.Equal(t, want, flag)
+}
+
+func TestCompletion(t *testing.T) {
+	c := newSession(t, quoratetest.Start(t))
+	c.ok("topic create orders")
+	c.ok("group create billing")
+	for words, want := range map[string]string{
+		"topic show -n NS ord":                  "orders",
+		"group lag -n NS b":                     "billing",
+		"group lag -n NS billing --topic ord":   "orders",
+		"msg dlq ls -n NS b":                    "billing",
+		"drain -n NS bro":                       "broker-a",
+		"node clean broker-a q":                 "queues",
+		"node config set broker-a fileReserved": "fileReservedTime=",
+		"broker --set fileReserved":             "fileReservedTime=",
+		"config explain replicaA":               "replicaAck",
+		"drill kill-m":                          "kill-master",
+		"topic ls -o j":                         "json",
+		"admin clusterL":                        "clusterList",
+		"admin topicRoute --to":                 "--topic",
+		"admin topicRoute -n NS -t ord":         "orders",
+	} {
+		_, stdout, _ := command(t, strings.Fields("__complete "+strings.Replace(words, "NS", c.namesrv, 1))...)
+		require.Regexp(t, `(?m)^`+want+`(\t|$)`, stdout, words)
+	}
+	require.Equal(t, []string{"%DLQ%g"}, matching([]string{"a b", "$(x)", "a\nb", "%DLQ%g"}, ""))
+}

@@ -1,0 +1,71 @@
+package main
+
+import (
+	"bytes"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/conf"
+)
+
+func TestProxyCommandLines(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("RMQ_PROXY_HOME", "")
+	require.NoError(t, os.MkdirAll("home/conf", 0o700))
+	for name, text := range map[string]string{
+		"rmq-proxy.json":           `{"rocketMQClusterName": "c", "nameSrvAddr": "127.0.0.2:1", "grpcServerPort": 18081}`,
+		"local.json":               `{"proxyMode": "LOCAL", "brokerConfigPath": "b.conf", "messageDelayLevel": "9s", "maxMessageSize": 2048}`,
+		"typo-proxy.json":          `{"grpcServerPot": 1, "grpcThreadPoolNums": 4}`,
+		"bad.json":                 `{"grpcServerPort": 70000}`,
+		"b.conf":                   "brokerName=b\nnamesrvAddr=127.0.0.3:1\nmaxMessageSize=4096\n",
+		"home/conf/rmq-proxy.json": `{"grpcServerPort": 28081}`,
+		"home/conf/broker.conf":    "brokerName=installed\n",
+	} {
+		require.NoError(t, os.WriteFile(name, []byte(text), 0o600))
+	}
+	for _, c := range []struct {
+		home, line string
+		exit       int
+		want       string
+	}{
+		{"", "mqproxy -p", exitOK, "grpcServerPort=8081"},
+		{"", "mqproxy -p -pc rmq-proxy.json", exitOK, "grpcServerPort=18081 namesrvAddr=127.0.0.2:1"},
+		{"", "quorate proxy -p -c rmq-proxy.json", exitOK, "grpcServerPort=18081"},
+		{"", "mqproxy -p -pc=rmq-proxy.json -n 127.0.0.4:1 --set grpcServerPort=0", exitOK, "grpcServerPort=0 namesrvAddr=127.0.0.4:1"},
+		{"", "mqproxy -p -pc rmq-proxy.json -pm local -bc b.conf", exitOK, "brokerName=b grpcServerPort=18081 namesrvAddr=127.0.0.2:1"},
+		{"", "mqproxy -p -pc local.json", exitOK, "brokerName=b maxMessageSize=4096 key=maxMessageSize messageDelayLevel=1s"},
+		{"", "mqproxy -p -pc local.json -pm cluster", exitOK, "maxMessageSize=2048"},
+		{"", "mqbroker -p -c b.conf -pc rmq-proxy.json --enable-proxy", exitOK, "brokerName=b grpcServerPort=18081"},
+		{"home", "mqbroker -pc b.conf", exitOK, "brokerName=b grpcServerPort=0"},
+		{"home", "mqbroker -p --enable-proxy", exitOK, "brokerName=installed grpcServerPort=28081"},
+		{"", "quorate standalone -p", exitOK, "grpcServerPort=8081"},
+		{"", "quorate standalone -p --console-port 8081", exitOK, "grpcServerPort=0"},
+		{"", "quorate standalone -p --nodes 3 --set grpcServerPort=5 --grpc-port 6", exitOK, "grpcServerPort=6"},
+		{"", "quorate standalone -p --grpc-port 70000", exitUsage, "--grpc-port"},
+		{"", "quorate config show rmq-proxy.json", exitOK, "grpcServerPort=18081"},
+		{"", "quorate config lint rmq-proxy.json", exitOK, "proxy"},
+		{"", "quorate config lint typo-proxy.json", exitFailed, "grpcServerPort grpcThreadPoolNums"},
+		{"", "mqproxy -p -pc bad.json", exitUsage, "bad.json grpcServerPort"},
+		{"", "mqproxy -p -pc absent.json", exitUsage, "absent.json"},
+		{"", "mqproxy -p -pm remote", exitUsage, "cluster local"},
+		{"", "mqbroker -p --proxyConfigPath rmq-proxy.json", exitUsage, "--enable-proxy"},
+	} {
+		t.Setenv("ROCKETMQ_HOME", c.home)
+		var out bytes.Buffer
+		require.Equal(t, c.exit, run(t.Context(), strings.Fields(c.line), &out, &out), "%s\n%s", c.line, &out)
+		for word := range strings.FieldsSeq(c.want) {
+			require.Contains(t, out.String(), word, c.line)
+		}
+	}
+}
+
+func TestLocalModeKeepsTheProtectionOfEitherFile(t *testing.T) {
+	f := roleFlags{cmd: newProxyCommand(), proxyKeys: conf.Values{"authenticationEnabled": {Text: "true"}, "authorizationEnabled": {Text: "false"}}}
+	f.cmd.SetErr(t.Output())
+	v := conf.Values{"authenticationEnabled": {Text: "false"}, "authorizationEnabled": {Text: "true"}}
+	f.addProxyKeys(v)
+	require.Equal(t, map[string]string{"authenticationEnabled": "true", "authorizationEnabled": "true"}, v.Texts())
+}

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/embed/quoratetest"
+)
+
+func TestRecallReportsAnIncompleteHandle(t *testing.T) {
+	c := newSession(t, quoratetest.Start(t, quoratetest.With(map[string]string{"recallMessageEnable": "false"})))
+	c.ok("topic create orders -q 1")
+	c.ok("node config set broker-a recallMessageEnable=true")
+	handle := fmt.Sprint(c.object("msg send orders x --delay 1h")["recall_handle"])
+	c.ok("msg send orders y --delay 2h -c 2")
+	require.Contains(t, c.object("msg recall "+handle[:len(handle)-8]), "unmatched")
+	c.await(0, "msg delayed", "timer  3 ")
+	require.NotContains(t, c.object("msg recall "+handle), "unmatched")
+	c.await(0, "msg delayed", "timer  2 ")
+}
+
+func TestTimerDelayAcceptsDays(t *testing.T) {
+	var d delayFlag
+	for text, want := range map[string]time.Duration{"2d": 48 * time.Hour, "1d2h": 26 * time.Hour, "90s": 90 * time.Second} {
+		require.NoError(t, d.Set(text))
+		require.EqualValues(t, want, d)
+	}
+	for _, text := range []string{"30", "d", "1d1d", "999999d"} {
+		require.Error(t, d.Set(text), text)
+	}
+}
+
+func TestDelayedShowsTimers(t *testing.T) {
+	c := newSession(t, quoratetest.Start(t))
+	c.ok("topic create orders -q 1")
+	c.ok("msg send orders second --delay 2d")
+	first := c.object("msg send orders first --delay 1h")
+	c.await(0, "msg delayed", "timer  2 ")
+	c.await(0, "msg delayed -o json", `"level": 0`)
+	c.await(0, "msg delayed --timers -c 1", fmt.Sprint(first["recall_handle"]))
+	c.await(0, "msg delayed --topic other", "no pending timers")
+	require.Equal(t, "usage", c.failure("msg delayed --count 0")["kind"])
+}

@@ -1,0 +1,66 @@
+package cache
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+var twoSeconds = Lifetime{Min: 2 * time.Second}
+
+// counter returns a reader of a cached count of loads, each of which takes delay.
+func counter(t *testing.T, c *Cache, delay time.Duration) func() int64 {
+	var loads atomic.Int64
+	t.Cleanup(c.Close)
+	return func() int64 {
+		n, err := Get(t.Context(), c, "key", twoSeconds, func(context.Context) (int64, error) {
+			defer time.Sleep(delay)
+			return loads.Add(1), nil
+		})
+		require.NoError(t, err)
+		return n
+	}
+}
+
+func TestTenViewersCauseAsManyLoadsAsOne(t *testing.T) {
+	for _, viewers := range []time.Duration{1, 10} {
+		synctest.Test(t, func(t *testing.T) {
+			read := counter(t, &Cache{}, 0)
+			for range 30 * viewers {
+				read()
+				time.Sleep(twoSeconds.Min / viewers)
+			}
+			require.EqualValues(t, 31, read())
+		})
+	}
+}
+
+func TestSlowRefreshServesThePreviousResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &Cache{}
+		read := counter(t, c, 5*time.Second)
+		go read()
+		require.EqualValues(t, 1, read(), "concurrent readers share a load")
+		time.Sleep(twoSeconds.Min)
+		require.EqualValues(t, 1, read())
+		c.Clear()
+		require.EqualValues(t, 3, read(), "a load that began before a change is not used")
+		time.Sleep(staleMax)
+		require.EqualValues(t, 4, read())
+	})
+}
+
+func TestEntriesAreBounded(t *testing.T) {
+	var c Cache
+	defer c.Close()
+	for i := range 2 * entriesMax {
+		_, err := Get(t.Context(), &c, fmt.Sprint(i), twoSeconds, func(context.Context) (int, error) { return i, nil })
+		require.NoError(t, err)
+	}
+	require.LessOrEqual(t, len(c.entries), entriesMax)
+}

@@ -1,0 +1,138 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/protocol"
+)
+
+// GroupRef names a consumer group.
+type GroupRef struct {
+	Group string `path:"group" maxLength:"255"`
+}
+
+// GroupDetail is a consumer group with its queues and clients.
+type GroupDetail struct {
+	Partial
+	GroupLag
+
+	Model         string             `json:"model"`
+	ConsumeType   string             `json:"consumeType"`
+	Retrying      int64              `json:"retrying" doc:"Unconsumed messages in the retry topics"`
+	DeadLetters   int64              `json:"deadLetters"`
+	Queues        List[Position]     `json:"queues" doc:"Largest lag first"`
+	Clients       List[Consumer]     `json:"clients"`
+	Subscriptions List[Subscription] `json:"subscriptions"`
+	LagHistory    List[Point]        `json:"lagHistory"`
+}
+
+// Position is a group's offset in one queue.
+type Position struct {
+	QueueRef
+
+	Topic         string `json:"topic"`
+	Offset        int64  `json:"offset"`
+	End           int64  `json:"end"`
+	Lag           int64  `json:"lag"`
+	InFlight      int64  `json:"inFlight" doc:"The part of the lag that clients have received"`
+	LastConsumed  int64  `json:"lastConsumed" doc:"Store time of the last consumed message"`
+	Owner         string `json:"owner" doc:"Client id; empty if no single client owns the queue"`
+	OwnerInferred bool   `json:"ownerInferred" doc:"The client did not respond, so the default allocation is assumed"`
+	Shared        bool   `json:"shared" doc:"The clients share the queue by POP"`
+}
+
+// Consumer is a connected member of a group.
+type Consumer struct {
+	ID       string `json:"id"`
+	Address  string `json:"address"`
+	Language string `json:"language"`
+	Version  string `json:"version"`
+	Queues   int    `json:"queues"`
+	Lag      int64  `json:"lag"`
+}
+
+// Subscription is a topic with its filter.
+type Subscription struct {
+	Topic      string `json:"topic"`
+	Type       string `json:"type"`
+	Expression string `json:"expression"`
+}
+
+// Group describes one consumer group.
+func (v *View) Group(ctx context.Context, in *GroupRef) (GroupDetail, error) {
+	return cached(ctx, v, live, keyOf("group", *in), func(ctx context.Context) (GroupDetail, error) {
+		r, err := v.registry(ctx)
+		if err != nil {
+			return GroupDetail{}, err
+		}
+		d := GroupDetail{Partial: r.Partial, GroupLag: GroupLag{Name: in.Group}}
+		var reachable []broker
+		read := func(b broker) (protocol.ConsumeStats, error) {
+			return v.admin.BrokerConsumeStats(ctx, b.addr, in.Group, "")
+		}
+		for b, stats := range gather(&d.Partial, r.brokers, read) {
+			reachable = append(reachable, b)
+			d.addOffsets(stats)
+		}
+		online, err := v.membership(ctx, in.Group, reachable)
+		if err != nil {
+			return d, err
+		}
+		v.addSubscriptions(ctx, &d, online, reachable)
+		all, err := v.progress(ctx) // also samples the history
+		if err == nil && all.first == nil {
+			if len(d.Queues)+len(online.ConnectionSet) == 0 && !slices.ContainsFunc(all.groups, func(g Group) bool { return g.Name == in.Group }) {
+				return d, fmt.Errorf("consumer group %q %w", in.Group, admin.ErrNotFound)
+			}
+		}
+		if !admin.Is(all.first, protocol.NoPermission) {
+			d.LagHistory = v.lagHistory(in.Group)
+		}
+		dead := v.readQueues(ctx, admin.DeadLetterPrefix+in.Group, reachable)
+		d.DeadLetters = dead.messages
+		d.merge(online.Partial, dead.Partial)
+		v.addOwners(ctx, &d, online)
+		slices.SortStableFunc(d.Queues, func(a, b Position) int { return cmp.Compare(b.Lag, a.Lag) })
+		return d, err
+	})
+}
+
+func (d *GroupDetail) addOffsets(stats protocol.ConsumeStats) {
+	d.Backlog = d.plus(stats)
+	for _, q := range admin.SortedQueues(stats.OffsetTable) {
+		o := stats.OffsetTable[q]
+		if strings.HasPrefix(q.Topic, admin.RetryPrefix) {
+			d.Retrying += lagOf(o)
+		}
+		d.Queues = append(d.Queues, Position{
+			QueueRef: QueueRef{q.BrokerName, q.QueueID}, Topic: q.Topic, Offset: o.ConsumerOffset, End: o.BrokerOffset, Lag: lagOf(o), LastConsumed: o.LastTimestamp,
+			InFlight: min(max(o.PullOffset-o.ConsumerOffset, 0), lagOf(o)),
+		})
+	}
+}
+
+// addSubscriptions also adds the queues of subscribed topics for which the group has never committed an offset.
+func (v *View) addSubscriptions(ctx context.Context, d *GroupDetail, online membership, brokers []broker) {
+	d.Model, d.ConsumeType = online.MessageModel, online.ConsumeType
+	for _, topic := range sortedKeys(online.SubscriptionTable) {
+		d.Subscriptions = append(d.Subscriptions, subscriptionOf(online.SubscriptionTable[topic]))
+		if d.Model == broadcasting || slices.ContainsFunc(d.Queues, func(p Position) bool { return p.Topic == topic }) {
+			continue
+		}
+		read := func(b broker) (protocol.ConsumeStats, error) {
+			return v.admin.BrokerConsumeStats(ctx, b.addr, d.Name, topic)
+		}
+		for _, stats := range gather(&d.Partial, brokers, read) {
+			d.addOffsets(stats)
+		}
+	}
+}
+
+func subscriptionOf(s protocol.SubscriptionData) Subscription {
+	return Subscription{Topic: s.Topic, Type: cmp.Or(s.ExpressionType, "TAG"), Expression: s.SubString}
+}

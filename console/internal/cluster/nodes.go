@@ -1,0 +1,122 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/protocol"
+)
+
+// Node is one server.
+type Node struct {
+	Kind      string   `json:"kind" enum:"broker,controller,namesrv,proxy"`
+	Name      string   `json:"name" doc:"Broker name or Controller id"`
+	ID        int64    `json:"id" doc:"Broker id"`
+	Address   string   `json:"address" doc:"Empty for a broker that is down and not recorded anywhere"`
+	Role      string   `json:"role,omitempty" enum:"master,replica,leader,follower"`
+	State     string   `json:"state" enum:"up,down,drained,unknown"`
+	Term      int64    `json:"term" doc:"Master epoch or Raft term; 0 if there is none"`
+	Version   string   `json:"version"`
+	Drainable bool     `json:"drainable" doc:"A Quorate broker in Controller mode"`
+	DiskRatio *float64 `json:"diskRatio"`
+	LagBytes  *int64   `json:"lagBytes"`
+}
+
+// Nodes lists brokers, Controllers, NameServers and proxies.
+func (v *View) Nodes(ctx context.Context, in *Paging) (Page[Node], error) {
+	all, err := v.nodes(ctx)
+	return Paginate(all.Items, *in, all.Partial, func(n Node) string { return n.Kind + " " + n.Name + " " + n.Address }), err
+}
+
+func (v *View) nodes(ctx context.Context) (Page[Node], error) {
+	t, err := v.topology(ctx)
+	if err != nil {
+		return Page[Node]{}, err
+	}
+	all := Page[Node]{Partial: t.Partial}
+	for _, g := range t.Groups {
+		for _, m := range g.Members {
+			all.Items = append(all.Items, t.brokerNode(g, m))
+		}
+	}
+	routers, err := cached(ctx, v, live, "routers", v.routers)
+	all.merge(routers.Partial)
+	all.Items = slices.Concat(all.Items, t.controllerNodes(), routers.Items)
+	return all, err
+}
+
+// routers probes the NameServers and proxies.
+func (v *View) routers(ctx context.Context) (all Page[Node], _ error) {
+	nameServers := v.admin.NameServers()
+	addrs := slices.Concat(nameServers, v.options.Proxies)
+	up := maps.Collect(gather(&all.Partial, addrs, func(addr string) (string, error) { return "up", v.admin.PingRoutes(ctx, addr) }))
+	for i, addr := range addrs {
+		n := Node{Kind: "proxy", Address: addr, State: cmp.Or(up[addr], "down")}
+		if i < len(nameServers) {
+			n.Kind = "namesrv"
+		}
+		all.Items = append(all.Items, n)
+	}
+	return all, nil
+}
+
+func (t *topology) brokerNode(g *admin.ReplicaGroup, m *admin.Member) Node {
+	n := Node{Kind: "broker", Name: g.Name, ID: m.ID, Address: m.Addr, State: stateOf(m.Err)}
+	if m.Err != nil {
+		return n
+	}
+	n.Role, n.DiskRatio = "replica", new(max(metric(m.Runtime, "commitLogDiskRatio"), 0))
+	if m == currentMaster(g) {
+		n.Role = "master"
+	} else if lag, known := t.lag[m.Addr]; known {
+		n.LagBytes = &lag
+	}
+	n.Version = "RocketMQ " + versionNumber(m.Version())
+	if m.HA != nil {
+		n.Version, n.Term, n.Drainable = "Quorate "+m.Runtime["quorateVersion"], int64(m.HA.Epoch), m.HA.Controlled
+		if m.HA.Drained {
+			n.State = "drained"
+		}
+	}
+	return n
+}
+
+func (t *topology) controllerNodes() (all List[Node]) {
+	for _, set := range t.Controllers {
+		for _, c := range set.Nodes {
+			n := Node{Kind: "controller", Name: c.ID, Address: c.Addr, State: stateOf(c.Err)}
+			if c.Addr == set.Leader {
+				n.Role = "leader"
+			} else if c.Err == nil {
+				n.Role = "follower"
+			}
+			if set.State != nil && c.Err == nil {
+				n.Term = set.State.Term
+			}
+			all = append(all, n)
+		}
+	}
+	return all
+}
+
+func stateOf(err error) string {
+	switch {
+	case err == nil:
+		return "up"
+	case admin.Is(err, protocol.NoPermission):
+		return "unknown"
+	}
+	return "down"
+}
+
+// versionNumber turns V5_5_0 into 5.5.0.
+func versionNumber(name string) string {
+	if number, ok := strings.CutPrefix(name, "V"); ok {
+		return strings.ReplaceAll(number, "_", ".")
+	}
+	return name
+}

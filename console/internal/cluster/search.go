@@ -1,0 +1,150 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/protocol"
+)
+
+// Limits of a search. The key index is per topic, so a search without a topic queries each of them.
+const (
+	hitsPerTopicMax = 64
+	hitsMax         = 200
+	searchTimeMax   = 10 * time.Second
+)
+
+// waitingTopics hold timer, delayed and half messages until their delivery.
+var waitingTopics = []string{"rmq_sys_wheel_timer", "SCHEDULE_TOPIC_XXXX", "RMQ_SYS_TRANS_HALF_TOPIC"}
+
+// SearchQuery is any identifier of a message.
+type SearchQuery struct {
+	ID    string `query:"q" required:"true" minLength:"1" maxLength:"1024" doc:"A unique key, an offset id or a message key"`
+	Topic string `query:"topic" maxLength:"255" doc:"Every user and dead-letter topic by default"`
+}
+
+// index is one topic's key index at one broker.
+type index struct {
+	broker
+
+	topic string
+}
+
+// Search finds messages by id or key.
+func (v *View) Search(ctx context.Context, in *SearchQuery) (Messages, error) {
+	return cached(ctx, v, live, keyOf("search", *in), func(ctx context.Context) (found Messages, _ error) {
+		id := strings.TrimSpace(in.ID)
+		if err := v.findOffsetID(ctx, &found, id, in.Topic); err != nil || len(found.Items) > 0 {
+			return found, err
+		}
+		indexes, err := v.indexes(ctx, &found.Partial, in.Topic)
+		v.findKey(ctx, &found, id, indexes)
+		v.findUndelivered(ctx, &found, id, in.Topic, indexes)
+		slices.SortFunc(found.Items, newestFirst)
+		found.Items = slices.Compact(found.Items)
+		return found, err
+	})
+}
+
+// findOffsetID never dials the address in the id. If no broker has that address, as after a failover or behind a host name, it
+// tries the offset in every replica group.
+func (v *View) findOffsetID(ctx context.Context, found *Messages, id, topic string) error {
+	r, err := v.registry(ctx)
+	host, offset, notOffsetID := message.ParseOffsetID(id)
+	if err != nil || notOffsetID != nil || offset < 0 {
+		return err
+	}
+	candidates := r.brokers
+	for _, g := range r.cluster.All() {
+		if slices.Contains(slices.Collect(maps.Values(g.BrokerAddrs)), host.String()) {
+			candidates = readers([]protocol.BrokerData{g})
+		}
+	}
+	read := func(b broker) ([]Message, error) {
+		m, err := v.admin.MessageAt(ctx, b.addr, b.name, topic, offset)
+		switch {
+		case errors.Is(err, admin.ErrNotFound):
+			return nil, nil
+		case err != nil || !strings.EqualFold(m.OffsetID, id):
+			return nil, err
+		}
+		return []Message{summarize(m)}, nil
+	}
+	for _, hits := range gather(&found.Partial, candidates, read) {
+		found.Items = append(found.Items, hits...)
+	}
+	return nil
+}
+
+func (v *View) indexes(ctx context.Context, p *Partial, topic string) (all []index, _ error) {
+	if topic != "" {
+		route, err := v.route(ctx, topic)
+		for _, b := range readers(route.BrokerDatas) {
+			all = append(all, index{b, topic})
+		}
+		return all, err
+	}
+	c, err := v.catalog(ctx)
+	p.merge(c.Partial)
+	for _, t := range append(c.ofKind("user"), c.ofKind("dlq")...) {
+		for _, b := range t.brokers {
+			all = append(all, index{b, t.Name})
+		}
+	}
+	return all, err
+}
+
+func (v *View) findKey(ctx context.Context, found *Messages, key string, indexes []index) {
+	deadline := time.Now().Add(searchTimeMax)
+	query := func(i index) (hits []Message, err error) {
+		err = v.admin.EachWithKey(ctx, i.addr, i.name, i.topic, key, hitsPerTopicMax, func(m *client.Received) { hits = append(hits, summarize(m)) })
+		return hits, err
+	}
+	for batch := range slices.Chunk(indexes, requestsMax) {
+		if len(found.Items) >= hitsMax || time.Now().After(deadline) {
+			found.note(truncated, batch[0].topic, "the search stopped before this topic; choose a topic to search it")
+			break
+		}
+		for i, hits := range gather(&found.Partial, batch, query) {
+			found.Items = append(found.Items, hits...)
+			if len(hits) >= hitsPerTopicMax {
+				found.note(truncated, i.topic, fmt.Sprintf("only the newest %d messages with this key are listed", len(hits)))
+			}
+		}
+	}
+}
+
+// findUndelivered adds the messages that exist only in a waiting topic. It skips the brokers that have already failed.
+func (v *View) findUndelivered(ctx context.Context, found *Messages, key, topic string, searched []index) {
+	var brokers []broker
+	for _, i := range searched {
+		if !slices.Contains(brokers, i.broker) && !slices.ContainsFunc(found.Notices, func(n Notice) bool { return n.Source == i.name }) {
+			brokers = append(brokers, i.broker)
+		}
+	}
+	query := func(b broker) (hits []Message, _ error) {
+		for _, waiting := range waitingTopics {
+			err := v.admin.EachWithKey(ctx, b.addr, b.name, waiting, key, hitsPerTopicMax, func(m *client.Received) { hits = append(hits, summarize(m)) })
+			if except(err, protocol.NoPermission) != nil { // few users may read internal topics
+				return nil, err
+			}
+		}
+		slices.SortFunc(hits, newestFirst)
+		return hits, nil
+	}
+	for _, hits := range gather(&found.Partial, brokers, query) {
+		for _, hit := range slices.Backward(hits) { // the original precedes the broker's copies
+			if (topic == "" || hit.OriginalTopic == topic) && !slices.ContainsFunc(found.Items, func(m Message) bool { return m.ID == hit.ID }) {
+				found.Items = append(found.Items, hit)
+			}
+		}
+	}
+}

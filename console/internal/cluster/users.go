@@ -1,0 +1,90 @@
+package cluster
+
+import (
+	"context"
+	"strings"
+
+	"github.com/quorate/quorate/protocol"
+)
+
+// User is a cluster user. A user whose settings differ between replica groups is listed once per variant.
+type User struct {
+	Name    string       `json:"name"`
+	Super   bool         `json:"super"`
+	Enabled bool         `json:"enabled"`
+	Brokers List[string] `json:"brokers"`
+}
+
+// UserRef names a user.
+type UserRef struct {
+	User string `path:"user" maxLength:"255"`
+}
+
+// UserCreation is the input of CreateUser.
+type UserCreation struct {
+	Body struct {
+		Name     string `json:"name" minLength:"1" maxLength:"255"`
+		Password string `json:"password" minLength:"1" maxLength:"1024"`
+		Super    bool   `json:"super,omitempty"`
+	}
+}
+
+// Subject names the user in the audit log.
+func (c *UserCreation) Subject() string { return c.Body.Name }
+
+// UserChange is the input of UpdateUser.
+type UserChange struct {
+	UserRef
+
+	Body struct {
+		Password string `json:"password,omitempty" maxLength:"1024" doc:"Unchanged if empty"`
+		Enabled  bool   `json:"enabled"`
+	}
+}
+
+// Users lists users, without their passwords.
+func (v *View) Users(ctx context.Context, in *Paging) (Page[User], error) {
+	all, err := cached(ctx, v, costly, "users", func(ctx context.Context) (Page[User], error) {
+		r, err := v.registry(ctx)
+		all, variants := Page[User]{Partial: r.Partial}, map[string]User{}
+		read := func(b broker) ([]protocol.UserInfo, error) { return v.admin.Users(ctx, b.addr, "") }
+		for b, users := range gather(&all.Partial, r.brokers, read) {
+			for _, info := range users {
+				u := User{Name: info.Username, Super: strings.EqualFold(info.UserType, "Super"), Enabled: !strings.EqualFold(info.UserStatus, "disable")}
+				key := keyOf(u)
+				u.Brokers = append(variants[key].Brokers, b.name)
+				variants[key] = u
+			}
+		}
+		all.Items = sortedValues(variants)
+		return all, err
+	})
+	return Paginate(all.Items, *in, all.Partial, func(u User) string { return u.Name }), err
+}
+
+// CreateUser adds a user to every replica group.
+func (v *View) CreateUser(ctx context.Context, in *UserCreation) (Done, error) {
+	user := protocol.UserInfo{Username: in.Body.Name, Password: in.Body.Password, UserType: "Normal"}
+	if in.Body.Super {
+		user.UserType = "Super"
+	}
+	return v.changeAccess(ctx, func(addr string) error { return v.admin.CreateUser(ctx, addr, user) })
+}
+
+// UpdateUser changes a user's password or status.
+func (v *View) UpdateUser(ctx context.Context, in *UserChange) (Done, error) {
+	user := protocol.UserInfo{Username: in.User, Password: in.Body.Password, UserStatus: "disable"}
+	if in.Body.Enabled {
+		user.UserStatus = "enable"
+	}
+	return v.changeAccess(ctx, func(addr string) error { return v.admin.UpdateUser(ctx, addr, user) })
+}
+
+// DeleteUser removes a user and its rules.
+func (v *View) DeleteUser(ctx context.Context, in *UserRef) (Done, error) {
+	return v.changeAccess(ctx, func(addr string) error { return v.admin.DeleteUser(ctx, addr, in.User) })
+}
+
+func (v *View) changeAccess(ctx context.Context, change func(addr string) error) (Done, error) {
+	return Done{}, v.admin.EachMaster(ctx, "", func(master string) error { return v.admin.EachUserStore(ctx, master, change) })
+}

@@ -1,0 +1,200 @@
+// Package login decides who a visitor of the console is, and which connection to the cluster carries that visitor's requests.
+package login
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/console/internal/cache"
+	"github.com/quorate/quorate/console/internal/cluster"
+	"github.com/quorate/quorate/remoting"
+)
+
+// Mode is how visitors log in.
+type Mode string
+
+// Modes.
+const (
+	Open         Mode = "none"
+	ClusterUsers Mode = "cluster"
+	FileUsers    Mode = "file"
+)
+
+const (
+	// sampleInterval is the resolution of charts while no page is open.
+	sampleInterval = 15 * time.Second
+	// recheckInterval bounds how long a change of the cluster's ACL, a user or the password file goes unnoticed.
+	recheckInterval = 5 * time.Second
+)
+
+// ErrNoUsers means that a login is required but nobody could log in.
+var ErrNoUsers = errors.New("a login is required, but the cluster has no access control and there is no password file")
+
+// Config describes a cluster and who may use it.
+type Config struct {
+	Name        string
+	NameServers []string
+	Connection  remoting.ClientConfig // the console's own identity
+	Options     cluster.Options
+	Required    bool   // never serve a visitor without a login
+	Passwords   string // path of the password file; may be empty
+}
+
+// Realm is one cluster with its sessions. Safe for concurrent use.
+type Realm struct {
+	Config
+
+	logger    *slog.Logger
+	anonymous *remoting.Client
+	probes    cache.Cache
+	guest     *Session // serves everyone in Open mode
+
+	mu             sync.Mutex
+	authenticators []string                   // as last known
+	probed         bool                       // authenticators has been set
+	sessions       map[string]*Session        // by ID
+	memories       map[string]*cluster.Memory // by Session.rights
+}
+
+// NewRealm starts nothing.
+func NewRealm(cfg Config, logger *slog.Logger) *Realm {
+	r := &Realm{Config: cfg, logger: logger, sessions: map[string]*Session{}, memories: map[string]*cluster.Memory{}}
+	r.anonymous = r.connect(nil)
+	r.guest = &Session{Token: rand.Text(), Privileged: true, mode: Open, client: remoting.NewClient(cfg.Connection, logger)}
+	r.attach(r.guest)
+	return r
+}
+
+// connect returns a client that has none of the console's own rights.
+func (r *Realm) connect(credentials *remoting.Credentials) *remoting.Client {
+	cfg := r.Connection
+	cfg.Credentials, cfg.TLS = credentials, cfg.TLS.WithoutMembership()
+	return remoting.NewClient(cfg, r.logger)
+}
+
+func (r *Realm) admin(c *remoting.Client) *admin.Client { return admin.New(c, r.NameServers) }
+
+// GuestToken is the CSRF token of visitors without a session.
+func (r *Realm) GuestToken() string { return r.guest.Token }
+
+// Check fails with ErrNoUsers if the cluster is reachable and no login could succeed.
+func (r *Realm) Check(ctx context.Context) error {
+	if !r.Required || r.Passwords != "" {
+		return nil
+	}
+	if addrs, err := cluster.Authenticators(ctx, r.admin(r.anonymous)); err == nil && len(addrs) == 0 {
+		return fmt.Errorf("context %s: %w", r.Name, ErrNoUsers)
+	}
+	return nil
+}
+
+// Mode returns how visitors log in now, and whether the cluster checks credentials.
+func (r *Realm) Mode(ctx context.Context) (mode Mode, secured bool) {
+	addrs, known := r.brokers(ctx)
+	secured = len(addrs) > 0
+	// The cluster key overrides access control, so a visitor gets it without a login only if there is known to be none.
+	unprotected := !secured && (known || !r.Connection.TLS.Member())
+	switch {
+	case !r.Required && (unprotected || r.Connection.Credentials != nil):
+		return Open, secured
+	case unprotected && r.Passwords != "":
+		return FileUsers, secured
+	}
+	return ClusterUsers, secured
+}
+
+// brokers returns the brokers that check credentials. During an outage it returns the last known ones.
+func (r *Realm) brokers(ctx context.Context) (addrs []string, known bool) {
+	addrs, err := cache.Get(ctx, &r.probes, "", cache.Lifetime{Min: recheckInterval}, func(ctx context.Context) ([]string, error) {
+		return cluster.Authenticators(ctx, r.admin(r.anonymous))
+	})
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err == nil {
+		r.authenticators, r.probed = addrs, true
+	}
+	return r.authenticators, r.probed
+}
+
+// Changed makes every visitor's next request read from the cluster, and checks all logins again.
+func (r *Realm) Changed() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, m := range r.memories {
+		m.Clear()
+	}
+	for _, s := range r.sessions {
+		s.checked = time.Time{}
+	}
+}
+
+// Run samples the charts and expires sessions until ctx ends. It sends no request before the first visit.
+func (r *Realm) Run(ctx context.Context) {
+	for ticks := time.Tick(sampleInterval); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticks:
+		}
+		for _, s := range r.sweep() {
+			if err := s.View.Sample(ctx); err != nil {
+				r.logger.Debug("cannot sample the cluster", "error", err)
+			}
+		}
+	}
+}
+
+// sweep ends expired sessions and frees what they used. It returns the sessions whose charts are kept up to date between visits:
+// other users might be denied, which would fill the brokers' audit logs.
+func (r *Realm) sweep() (sampled []*Session) {
+	var expired []*Session
+	var unused []*cluster.Memory
+	used := map[string]bool{r.guest.rights(): true}
+	r.mu.Lock()
+	for _, s := range append(slices.Collect(maps.Values(r.sessions)), r.guest) {
+		if s.expired() {
+			expired = append(expired, s)
+			continue
+		}
+		if used[s.rights()] = true; s.Privileged || s.mode == FileUsers {
+			sampled = append(sampled, s)
+		}
+	}
+	for rights, m := range r.memories {
+		if m.Prune(); !used[rights] {
+			unused = append(unused, m)
+			delete(r.memories, rights)
+		}
+	}
+	r.mu.Unlock()
+	for _, s := range expired {
+		r.Logout(s.ID)
+	}
+	for _, m := range unused {
+		m.Close()
+	}
+	return sampled
+}
+
+// Close releases all connections.
+func (r *Realm) Close() error {
+	r.mu.Lock()
+	ids, memories := slices.Collect(maps.Keys(r.sessions)), slices.Collect(maps.Values(r.memories))
+	r.mu.Unlock()
+	r.probes.Close()
+	for _, m := range memories {
+		m.Close()
+	}
+	for _, id := range ids {
+		r.Logout(id)
+	}
+	return errors.Join(r.anonymous.Close(), r.guest.client.Close())
+}

@@ -1,0 +1,48 @@
+import { createContext, useContext } from 'react';
+import useSWR, { mutate, type SWRConfiguration } from 'swr';
+import { ApiError, apiUrl, type ParamsOf, type PathOf, request, type ResultOf, type Schemas } from './client';
+
+/** Matches the time for which the server reuses results. */
+const REFRESH_MS = 2000;
+export const PAGE_SIZE = 25;
+/** Options for results that must not change while they are read. */
+export const ONCE: SWRConfiguration = {
+  refreshInterval: 0,
+  revalidateOnFocus: false,
+  revalidateOnReconnect: false,
+  shouldRetryOnError: false,
+};
+
+export interface Query<T> {
+  data: T | undefined;
+  error: ApiError | undefined;
+}
+
+/** Polls an operation while the tab is visible. Null parameters suspend it. */
+export function useApi<P extends PathOf<'get'>>(
+  path: P,
+  params: ParamsOf<'get', P> | null,
+  options?: SWRConfiguration,
+) {
+  return useSWR<ResultOf<'get', P>, ApiError>(params && apiUrl(path, params as object), (url: string) => request(url), {
+    refreshInterval: REFRESH_MS,
+    dedupingInterval: 0,
+    onErrorRetry: (error: ApiError, _key, _config, retry) => {
+      if (error.status === 401) void mutate(apiUrl('/session', {}));
+      else setTimeout(retry, REFRESH_MS);
+    },
+    ...options,
+  });
+}
+
+export function refreshAll() {
+  void mutate(() => true);
+}
+
+export const SessionContext = createContext<Schemas['Session'] | null>(null);
+
+export function useSession() {
+  const session = useContext(SessionContext);
+  if (!session) throw new Error('useSession needs a SessionContext');
+  return session;
+}

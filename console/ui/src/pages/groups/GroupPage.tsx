@@ -1,0 +1,103 @@
+import { Link } from 'wouter';
+import type { Schemas } from '../../api/client';
+import { useApi } from '../../api/hooks';
+import { Card, Facts } from '../../components/Card';
+import { lagColumn, queueName, RelativeTime, TopicLink } from '../../components/Cells';
+import { Chart } from '../../components/Chart';
+import { Tabs } from '../../components/Choices';
+import { Loaded } from '../../components/Loaded';
+import { Page } from '../../components/Page';
+import { Badge } from '../../components/Status';
+import { Table } from '../../components/Table';
+import { t } from '../../i18n/translate';
+import { format } from '../../lib/format';
+import { links } from '../../lib/links';
+import { Consumers, SubscriptionTable } from './Consumers';
+import { ResetOffsets } from './ResetOffsets';
+import { modeName } from './mode';
+
+type Props = { detail: Schemas['GroupDetail'] };
+
+export function GroupPage({ group }: { group: string }) {
+  const query = useApi('/groups/{group}', { group });
+  return (
+    <Page
+      title={group}
+      parent={['/groups', 'Consumer groups']}
+      actions={query.data && <ResetOffsets detail={query.data} />}
+    >
+      <Loaded query={query}>
+        {(d) => (
+          <>
+            <Facts
+              headline
+              items={[
+                ['Lag', format.count(d.lag)],
+                ['Consuming', format.rate(d.rate)],
+                ['Mode', d.queues.some((q) => q.shared) ? 'POP' : modeName(d.model, d.consumeType) || t('Offline')],
+                ['Retrying', format.count(d.retrying)],
+                [
+                  'Dead letters',
+                  d.deadLetters ? <Link href={links.deadLetters(group)}>{format.count(d.deadLetters)}</Link> : 0,
+                ],
+              ]}
+            />
+            <Chart title="Lag history" unit="count" lines={[{ name: t('Messages'), points: d.lagHistory }]} />
+            <Tabs
+              panels={{
+                queues: ['Queues', <Positions detail={d} />],
+                clients: ['Clients', <Consumers detail={d} />],
+                subscriptions: [
+                  'Subscriptions',
+                  <Card>
+                    <SubscriptionTable rows={d.subscriptions} />
+                  </Card>,
+                ],
+              }}
+            />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function Positions({ detail: { queues } }: Props) {
+  const inferred = (
+    <span title={t('The client did not report its queues, so the default allocation is assumed.')}>
+      <Badge>{t('Inferred')}</Badge>
+    </span>
+  );
+  return (
+    <Card>
+      <Table
+        label="Queues"
+        rows={queues}
+        empty="The group has no offsets yet"
+        columns={[
+          ['Topic', (q) => <TopicLink name={q.topic} />, 'wide'],
+          ['Queue', queueName],
+          [
+            'Client',
+            (q) =>
+              q.shared ? (
+                <Badge>{t('Shared (POP)')}</Badge>
+              ) : (
+                q.owner && (
+                  <>
+                    {q.owner} {q.ownerInferred && inferred}
+                  </>
+                )
+              ),
+            'wide',
+          ],
+          ['Offset', (q) => format.count(q.offset), 'number'],
+          ['Max offset', (q) => format.count(q.end), 'number'],
+          ['Consumed up to', (q) => <RelativeTime at={q.lastConsumed} />],
+          ['In flight', (q) => format.count(q.inFlight), 'number'],
+          lagColumn(queues),
+        ]}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,15 @@
+import { useApi } from '../../api/hooks';
+import { Page } from '../../components/Page';
+import { PAGED, PagedList } from '../../components/PagedList';
+import { t } from '../../i18n/translate';
+import { usePaging } from '../../lib/location';
+import { NODE_COLUMNS } from './columns';
+
+export function NodesPage() {
+  const query = useApi('/nodes', usePaging(), PAGED);
+  return (
+    <Page title={t('Nodes')} description="Brokers, Controllers, NameServers and proxies.">
+      <PagedList label="Nodes" query={query} columns={NODE_COLUMNS} />
+    </Page>
+  );
+}

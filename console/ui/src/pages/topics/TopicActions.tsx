@@ -1,0 +1,103 @@
+import { PlusIcon, Trash2Icon } from 'lucide-react';
+import { useState } from 'react';
+import { navigate } from 'wouter/use-browser-location';
+import { change, type Schemas } from '../../api/client';
+import { Action, ActionForm } from '../../components/Action';
+import { Checkbox, type Fields, Input, Select } from '../../components/Form';
+import { Banner } from '../../components/Status';
+import { t } from '../../i18n/translate';
+import { links, withQuery } from '../../lib/links';
+
+const TYPES = ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION'] as const;
+const QUEUE_COUNT = { type: 'number', min: 1, max: 1024, required: true };
+
+export function CreateTopic() {
+  const create = async (field: Fields) => {
+    const name = field('name').trim();
+    await change(
+      'post',
+      '/topics',
+      {},
+      {
+        name,
+        queues: Number(field('queues')),
+        type: TYPES.find((type) => type === field('type')),
+        cluster: field('cluster').trim(),
+      },
+    );
+    navigate(links.topic(name));
+    return t('Created topic {0}.', name);
+  };
+  return (
+    <Action label="Create topic" icon={PlusIcon} look="primary">
+      <ActionForm confirm="Create" run={create}>
+        <Input label="Name" name="name" hint="Letters, digits, hyphens and underscores." maxLength={127} required />
+        <div className="fields">
+          <Input label="Queues per replica group" name="queues" defaultValue={8} {...QUEUE_COUNT} />
+          <Select label="Type" name="type" values={TYPES} defaultValue="NORMAL">
+            <option value="">{t('Untyped')}</option>
+          </Select>
+        </div>
+        <Input label="Cluster" name="cluster" placeholder={t('All clusters')} />
+      </ActionForm>
+    </Action>
+  );
+}
+
+export function EditTopic({ topic, route }: { topic: string; route: Schemas['Route'] }) {
+  const save = (field: Fields) =>
+    change(
+      'put',
+      '/topics/{topic}',
+      { topic },
+      {
+        broker: route.broker,
+        readQueues: Number(field('read')),
+        writeQueues: Number(field('write')),
+        readable: !!field('readable'),
+        writable: !!field('writable'),
+      },
+    );
+  return (
+    <Action label="Edit" subject={`${topic} (${route.broker})`}>
+      <ActionForm confirm="Save" run={save}>
+        <div className="fields">
+          <Input label="Read queues" name="read" defaultValue={route.readQueues} {...QUEUE_COUNT} />
+          <Input label="Write queues" name="write" defaultValue={route.writeQueues} {...QUEUE_COUNT} />
+        </div>
+        <Checkbox name="readable" defaultChecked={route.readable}>
+          {t('Readable')}
+        </Checkbox>
+        <Checkbox name="writable" defaultChecked={route.writable}>
+          {t('Writable')}
+        </Checkbox>
+        <Banner tone="warn" title={t('Consumers cannot read a removed queue')}>
+          {t('Lower the write queues first, and the read queues once their backlog is gone.')}
+        </Banner>
+      </ActionForm>
+    </Action>
+  );
+}
+
+export function DeleteTopic({ topic }: { topic: string }) {
+  return (
+    <Action label="Delete" subject={topic} icon={Trash2Icon} look="danger">
+      <DeleteForm topic={topic} />
+    </Action>
+  );
+}
+
+function DeleteForm({ topic }: { topic: string }) {
+  const [typed, setTyped] = useState('');
+  const remove = async () => {
+    await change('delete', '/topics/{topic}', { topic });
+    navigate(withQuery('/topics'));
+    return t('Deleted topic {0}.', topic);
+  };
+  return (
+    <ActionForm confirm="Delete" destructive disabled={typed !== topic} run={remove}>
+      <p>{t('This deletes the topic with its messages and consumer offsets on all brokers. It cannot be undone.')}</p>
+      <Input label="Type the topic’s name to confirm" value={typed} onChange={(e) => setTyped(e.target.value)} />
+    </ActionForm>
+  );
+}

@@ -1,0 +1,53 @@
+package consensus
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+
+	"google.golang.org/grpc/credentials"
+
+	"github.com/quorate/quorate/internal/clusterauth"
+)
+
+// memberCredentials add the cluster's credentials to Raft's own, so that a group moves to them one node at a time.
+type memberCredentials struct {
+	credentials.TransportCredentials // Raft's own, for dialing
+
+	cluster   *clusterauth.Credentials
+	serving   *tls.Config
+	dials     bool // as a cluster member
+	plaintext bool // is accepted
+}
+
+type memberInfo struct{}
+
+func (memberInfo) AuthType() string { return "quorate-cluster" }
+
+func (m memberCredentials) Clone() credentials.TransportCredentials { return m }
+
+func (m memberCredentials) ClientHandshake(ctx context.Context, authority string, nc net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	if !m.dials {
+		return m.TransportCredentials.ClientHandshake(ctx, authority, nc)
+	}
+	conn, err := m.cluster.Handshake(ctx, nc, clusterauth.Raft)
+	return conn, memberInfo{}, err
+}
+
+// ServerHandshake relies on gRPC to set a deadline, and to close nc after an error.
+func (m memberCredentials) ServerHandshake(nc net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	first := make([]byte, 1)
+	if _, err := io.ReadFull(nc, first); err != nil {
+		return nil, nil, err
+	}
+	nc = clusterauth.Unread(nc, first)
+	if m.plaintext && first[0] != clusterauth.FirstByte {
+		return nc, memberInfo{}, nil
+	}
+	t := tls.Server(nc, m.serving)
+	if err := t.HandshakeContext(context.Background()); err != nil {
+		return nil, nil, err
+	}
+	return clusterauth.Conn{Conn: t}, memberInfo{}, nil
+}

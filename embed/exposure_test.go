@@ -1,0 +1,94 @@
+package embed
+
+import (
+	"crypto/tls"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/preflight"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// runLogged starts cfg, calls use, stops the nodes and returns their log in the format of the quorate command.
+func runLogged(t *testing.T, cfg Config, use func(*Node)) string {
+	t.Helper()
+	var log strings.Builder
+	cfg.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	n, err := Start(t.Context(), cfg)
+	require.NoError(t, err)
+	use(n)
+	require.NoError(t, n.Stop())
+	return log.String()
+}
+
+func TestStartListsOpenPorts(t *testing.T) {
+	var addrs []string
+	note := func(n *Node) {
+		addrs = append(append(append(addrs, n.NameServers()...), n.Controllers()...), n.Brokers()...)
+	}
+	log := runLogged(t, Config{NameServers: []NameServer{{}}, Brokers: []Broker{{Name: "b", Memory: true, Settings: map[string]string{"totalReplicas": "2"}}}}, note)
+	log += runLogged(t, Config{Controllers: []Controller{{Dir: t.TempDir()}}}, note)
+	require.Len(t, addrs, 3)
+	for _, addr := range addrs {
+		require.Regexp(t, "INFO.*without credentials.*"+addr, log)
+	}
+	require.Regexp(t, "INFO.*port=HA.*plaintext", log)
+}
+
+type listenerAt struct {
+	net.Listener
+	ip net.IP
+}
+
+func (l listenerAt) Addr() net.Addr { return &net.TCPAddr{IP: l.ip, Port: 1} }
+
+func TestOnlyVerifiedCertificatesCountAsCredentials(t *testing.T) {
+	var log strings.Builder
+	n, public := &Node{logger: slog.New(slog.NewTextHandler(&log, nil))}, listenerAt{ip: net.IPv4zero}
+	verified := &remoting.TLSMode{Enforcing: true, Config: &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert}}
+	n.reportOpenPorts(t.Context(), "broker", brokerAllows, verified, public)
+	require.Empty(t, log.String())
+	n.reportHAPort(t.Context(), verified, listenerAt{ip: net.IPv6loopback})
+	for _, mode := range []*remoting.TLSMode{nil, {Config: verified.Config}, {Enforcing: true, Config: &tls.Config{ClientAuth: tls.RequireAnyClientCert}}} {
+		n.reportOpenPorts(t.Context(), "broker", brokerAllows, mode, public)
+	}
+	require.Equal(t, 4, strings.Count(log.String(), "level=WARN"))
+	require.Len(t, n.openPorts.Ports(), 3, "loopback ports are not listed")
+}
+
+func TestClientTextIsEscapedInLogs(t *testing.T) {
+	const text = "x\x1b[7m\u009b\u202e\r\nforged"
+	log := runLogged(t, Config{Loopback: true, NameServers: []NameServer{{}}}, func(n *Node) {
+		c := remoting.NewClient(remoting.ClientConfig{Dial: n.Dial}, nil)
+		_, err := c.Invoke(t.Context(), n.NameServers()[0], protocol.NewRequest(&protocol.RegisterBrokerRequest{
+			BrokerName: text, ClusterName: text, BrokerAddr: "127.0.0.1:1", HAServerAddr: "127.0.0.1:2",
+		}, nil))
+		require.NoError(t, err)
+		require.NoError(t, c.Close())
+	})
+	require.Contains(t, log, `x\x1b[7m\u009b\u202e\r\nforged`)
+	require.NotRegexp(t, "[\x1b\u009b\u202e\r]", log)
+}
+
+func TestRocketMQControllerStateIsRefused(t *testing.T) {
+	for _, name := range []string{"dledger-n0", "raft_meta"} {
+		dir := t.TempDir()
+		cfg, foreign := Config{Loopback: true, Controllers: []Controller{{Dir: dir, Port: 9878}}}, filepath.Join(dir, name)
+		require.NoError(t, os.Mkdir(foreign, 0o700))
+		_, err := Start(t.Context(), cfg)
+		require.ErrorAs(t, err, new(*preflight.Error))
+		require.NoError(t, os.Remove(foreign))
+		require.NoError(t, os.Remove(dir), "nothing was written")
+
+		runLogged(t, cfg, func(*Node) {})
+		require.NoError(t, os.Mkdir(foreign, 0o700))
+		require.Regexp(t, "WARN.*"+name, runLogged(t, cfg, func(*Node) {}), "a Controller that has run here starts")
+	}
+}

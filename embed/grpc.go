@@ -1,0 +1,137 @@
+package embed
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strconv"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/javaconf"
+	"github.com/quorate/quorate/internal/javakeys"
+	"github.com/quorate/quorate/internal/ports"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/proxy"
+	"github.com/quorate/quorate/remoting"
+)
+
+const keyGRPCPort = "grpcServerPort"
+
+var grpcAllows = protocol.OpenPort{Allows: "send and read messages", Remedy: needsACL, UnlessACL: true}
+
+// GRPC is the endpoint at which a broker or a proxy serves RocketMQ 5's gRPC clients. The setting grpcServerPort overrides all
+// of its fields, and there 0 means off.
+type GRPC struct {
+	Enabled bool
+	// Port to listen on; 0 picks a free one.
+	Port int
+	// Optional logs a warning and starts without the endpoint if Port is in use.
+	Optional bool
+}
+
+// GRPCEndpoints are the addresses for gRPC clients, those of brokers before those of proxies. Each serves the whole cluster.
+func (n *Node) GRPCEndpoints() []string { return n.grpcEndpoints }
+
+// defaults returns the gRPC keys before any setting is bound.
+func (g GRPC) defaults() *proxy.GRPCConfig {
+	c := proxy.DefaultGRPCConfig()
+	if c.Port = 0; g.Enabled {
+		c.Port = g.Port
+	}
+	return &c
+}
+
+// config applies a server's settings to the endpoint.
+func (g GRPC) config(v conf.Values) (GRPC, *proxy.GRPCConfig, error) {
+	c := g.defaults()
+	// The server has already reported clamped values and unknown keys.
+	javaconf.Reader{Fields: conf.Fields(c), Java: javakeys.BrokerDefaults()}.Clamp(v)
+	_, err := conf.Bind(v, nil, c)
+	if _, explicit := v[keyGRPCPort]; explicit {
+		g = GRPC{Enabled: c.Port != 0, Port: c.Port}
+	}
+	if err == nil && g.Enabled {
+		err = c.Validate()
+	}
+	if err != nil {
+		return g, c, fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	return g, c, nil
+}
+
+// grpcPlan is an endpoint that is yet to be opened. Endpoints come after all other ports, so that a default never takes a port
+// that was chosen for something else.
+type grpcPlan struct {
+	endpoint GRPC
+	settings conf.Values
+	host     string
+	tls      *remoting.TLSMode
+	acl      bool // its clients need credentials
+	serve    func(proxy.GRPCConfig, net.Listener) error
+}
+
+func (n *Node) openGRPC(ctx context.Context) error {
+	for _, plan := range n.grpcPlans {
+		g, c, err := plan.endpoint.config(plan.settings)
+		if err != nil {
+			return err
+		}
+		if !g.Enabled {
+			continue
+		}
+		var l net.Listener
+		l, c.Port, err = n.listen(ctx, plan.host, g.Port)
+		if ports.StartWithout(err, !g.Optional, "gRPC", "--grpc-port (standalone) or "+keyGRPCPort, n.logger) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		n.opened = append(n.opened, func() error { return ignoreClosed(l.Close()) })
+		if err := plan.serve(*c, l); err != nil {
+			return err
+		}
+		n.grpcEndpoints = append(n.grpcEndpoints, net.JoinHostPort(reachable(plan.host), strconv.Itoa(c.Port)))
+		if !plan.acl {
+			n.reportOpenPorts(ctx, "gRPC endpoint", grpcAllows, plan.tls, l)
+		}
+	}
+	return nil
+}
+
+// planBrokerGRPC plans a proxy that runs beside a broker, speaks only gRPC and stops before the broker does.
+func (n *Node) planBrokerGRPC(b Broker, node *broker.Broker, deps broker.Deps) {
+	own, c, settings := node.Config(), proxy.DefaultConfig(), values(b.Settings, b.Origins)
+	c.NameServers, c.TLS, c.ClientTLS, c.Slots, c.Dial = own.Register.NameServers, deps.TLS, deps.ClientTLS, n.slots, n.dialOwn
+	if len(c.NameServers) == 0 && b.GRPC.Port == 0 {
+		b.GRPC.Enabled = false // Standalone with its NameServer removed: there are no routes to serve
+	}
+	n.grpcPlans = append(n.grpcPlans, grpcPlan{
+		endpoint: b.GRPC, settings: settings, host: own.Network.BindAddress, tls: c.TLS, acl: own.Auth.Enabled(),
+		serve: func(g proxy.GRPCConfig, l net.Listener) error {
+			if _, err := conf.Bind(settings, nil, &c.Auth); err != nil {
+				return fmt.Errorf("%w: %w", ErrConfig, err)
+			}
+			c.Auth.InnerCredentials = node.VoucherCredentials()
+			s, err := proxy.NewGRPC(c, g, l, n.logger)
+			if err != nil {
+				return fmt.Errorf("%w: %w", ErrConfig, err)
+			}
+			n.group.Add("gRPC endpoint "+l.Addr().String(), s.Run)
+			return node.AttachGRPC(g.Port, s.Collector)
+		},
+	})
+}
+
+// dialOwn is Dial, but reaches the brokers of this process where they listen. Behind NAT, the address that they advertise may
+// be unreachable from inside.
+func (n *Node) dialOwn(ctx context.Context, addr string) (net.Conn, error) {
+	for _, b := range n.brokers {
+		if b.Addr() == addr && n.loopback == nil {
+			network := b.Config().Network
+			return n.Dial(ctx, net.JoinHostPort(reachable(network.BindAddress), strconv.Itoa(network.ListenPort)))
+		}
+	}
+	return n.Dial(ctx, addr)
+}

@@ -1,0 +1,132 @@
+package embed
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+
+	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/javakeys"
+	"github.com/quorate/quorate/proxy"
+	"github.com/quorate/quorate/remoting"
+)
+
+// Proxy is one proxy. Clients that use it as their NameServer follow a failover without waiting for their route poll.
+type Proxy struct {
+	// Port to listen on; 0 picks a free one.
+	Port int
+	// NameServers to watch, besides those of the same Config.
+	NameServers []string
+	// MetricsPort is as that of Broker.
+	MetricsPort int
+	// Settings are configuration keys. Key and value are checked: see ErrConfig.
+	Settings map[string]string
+	// Origins say where a setting came from, for messages.
+	Origins map[string]string
+	// GRPC serves gRPC clients too.
+	GRPC GRPC
+}
+
+// Proxies are the addresses of the proxies.
+func (n *Node) Proxies() []string { return n.proxies }
+
+// ProxyMetrics are the addresses where proxies serve metrics and health checks.
+func (n *Node) ProxyMetrics() []string { return n.metrics.proxies }
+
+// PrintConfig writes the configuration that Start would use as `key=value` lines: all keys, or the important ones.
+func (p Proxy) PrintConfig(w io.Writer, important bool, logger *slog.Logger) error {
+	c, tls, err := p.config(HostFromSettings, nil, logger)
+	if err != nil {
+		return err
+	}
+	_, grpc, err := p.GRPC.config(values(p.Settings, p.Origins))
+	if err != nil {
+		return err
+	}
+	return conf.Print(w, important, &c, &tls, grpc)
+}
+
+// Lint reports unknown keys. Invalid values are the error.
+func (p Proxy) Lint() (Lint, error) {
+	c, tls := proxy.DefaultConfig(), remoting.DefaultTLSSettings()
+	report, err := bindKnown(values(p.Settings, p.Origins), javakeys.Proxy(), &c, &tls, p.GRPC.defaults())
+	if err == nil {
+		err = c.Validate()
+	}
+	if err != nil {
+		err = fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	return Lint{Problems: report.problems()}, err
+}
+
+func (p Proxy) config(host string, nameServers []string, logger *slog.Logger) (proxy.Config, remoting.TLSSettings, error) {
+	c, tls := proxy.DefaultConfig(), remoting.DefaultTLSSettings()
+	if host != HostFromSettings {
+		c.BindAddress, c.ListenPort = host, p.Port
+	}
+	exporterOf(&c.Metrics, host, p.MetricsPort, p.Settings)
+	if err := bind(values(p.Settings, p.Origins), javakeys.Proxy(), logger, &c, &tls, p.GRPC.defaults()); err != nil {
+		return c, tls, err
+	}
+	unbracket(&c.BindAddress, &c.Metrics.Host)
+	c.NameServers = slices.Concat(nameServers, p.NameServers, c.NameServers)
+	if err := c.Validate(); err != nil {
+		return c, tls, fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	return c, tls, nil
+}
+
+func (n *Node) openProxy(ctx context.Context, cfg Config, p Proxy) error {
+	c, tls, err := p.config(cfg.Host, n.nameServers, cfg.Logger)
+	if err != nil {
+		return err
+	}
+	c.Dial, c.Slots, c.OpenPorts = n.dialer(), n.slots, &n.openPorts
+	if c.TLS, err = tls.Server(cfg.Logger); err != nil {
+		return fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	if c.ClientTLS, err = tls.Client(); err != nil {
+		return fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	ports, err := c.Ports()
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	listeners := map[string]net.Listener{}
+	for group, port := range ports {
+		if listeners[group], ports[group], err = n.listen(ctx, c.BindAddress, port); err != nil {
+			return err
+		}
+		n.opened = append(n.opened, func() error { return ignoreClosed(listeners[group].Close()) })
+	}
+	s, err := proxy.New(c, listeners, cfg.Logger)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	if err := n.addExporter(ctx, &c.Metrics, "proxy", &n.metrics.proxies, s.Exporter); err != nil {
+		return err
+	}
+	addr := net.JoinHostPort(reachable(c.BindAddress), strconv.Itoa(ports[""]))
+	n.proxies = append(n.proxies, addr)
+	n.reportClusterPorts(ctx, "proxy (NameServer requests)", relayAllows, c.TLS, slices.Collect(maps.Values(listeners))...)
+	acl := c.Auth.Authentication || c.Auth.Plain
+	if !acl {
+		n.reportOpenPorts(ctx, "proxy", proxyAllows, c.TLS, slices.Collect(maps.Values(listeners))...)
+	}
+	n.group.Add("proxy "+addr, s.Run)
+	n.grpcPlans = append(n.grpcPlans, grpcPlan{
+		endpoint: p.GRPC, settings: values(p.Settings, p.Origins), host: c.BindAddress, tls: c.TLS, acl: acl, serve: s.AddGRPC,
+	})
+	return nil
+}
+
+// Upgrade returns no advice, since RocketMQ's proxy has no properties file. Invalid values are the error.
+func (p Proxy) Upgrade() ([]Advice, error) {
+	_, err := p.Lint()
+	return nil, err
+}

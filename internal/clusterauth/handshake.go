@@ -1,0 +1,96 @@
+package clusterauth
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"slices"
+)
+
+// ALPN identifiers. Each port accepts only its own, so a connection cannot be redirected to a port of another kind.
+const (
+	Member = "quorate-member/1" // remoting: a member's own requests
+	Relay  = "quorate-relay/1"  // remoting: a PROXY header, then a client's requests
+	HA     = "quorate-ha/1"
+	Raft   = "quorate-raft/1"
+)
+
+// FirstByte starts every TLS handshake, and no plaintext protocol of these ports.
+const FirstByte = 0x16
+
+// ServerConfig serves members that offer one of protocols. Other TLS clients get ordinary, or are refused if that is nil.
+// After the handshake, the peer is a member exactly if the negotiated protocol is one of protocols.
+func (c *Credentials) ServerConfig(ordinary *tls.Config, protocols ...string) *tls.Config {
+	config := &tls.Config{}
+	if ordinary != nil {
+		config = ordinary.Clone()
+	}
+	config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		for _, protocol := range protocols {
+			if slices.Contains(hello.SupportedProtos, protocol) {
+				return c.config(protocol, x509.ExtKeyUsageClientAuth), nil
+			}
+		}
+		switch {
+		case ordinary == nil:
+			return nil, fmt.Errorf("%w: this port accepts TLS only from members", ErrNotMember)
+		case ordinary.GetConfigForClient != nil:
+			return ordinary.GetConfigForClient(hello)
+		}
+		return ordinary, nil
+	}
+	return config
+}
+
+// Handshake authenticates the dialed connection nc, and closes it on failure.
+func (c *Credentials) Handshake(ctx context.Context, nc net.Conn, protocol string) (net.Conn, error) {
+	t := tls.Client(nc, c.config(protocol, x509.ExtKeyUsageServerAuth))
+	if err := t.HandshakeContext(ctx); err != nil {
+		_ = nc.Close() // the handshake's error is the cause
+		return nil, fmt.Errorf("cluster authentication: %w", err)
+	}
+	return Conn{t}, nil
+}
+
+func (c *Credentials) config(protocol string, peerUsage x509.ExtKeyUsage) *tls.Config {
+	config := c.identity()
+	config.MinVersion, config.NextProtos = tls.VersionTLS13, []string{protocol}
+	config.SessionTicketsDisabled, config.DynamicRecordSizingDisabled = true, true
+	config.ClientAuth, config.InsecureSkipVerify = tls.RequireAnyClientCert, true // VerifyConnection verifies the peer
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		if state.NegotiatedProtocol != protocol || len(state.PeerCertificates) == 0 {
+			return fmt.Errorf("%w: it has no cluster credentials; set clusterKeyFile or clusterTlsCert there first", ErrNotMember)
+		}
+		if err := c.verify(state.PeerCertificates, peerUsage); err != nil {
+			return fmt.Errorf("%w: %w", ErrNotMember, err)
+		}
+		return nil
+	}
+	return config
+}
+
+// Conn is a TLS connection that closes at once. A close_notify alert to a frozen peer could delay a failover by 5 s, and the
+// framed protocols inside detect truncation themselves.
+type Conn struct{ *tls.Conn }
+
+// Close closes the underlying connection.
+func (c Conn) Close() error { return c.NetConn().Close() }
+
+// Unread returns nc with bytes that were read ahead put back.
+func Unread(nc net.Conn, ahead []byte) net.Conn { return &prefixedConn{Conn: nc, prefix: ahead} }
+
+type prefixedConn struct {
+	net.Conn
+	prefix []byte
+}
+
+func (p *prefixedConn) Read(b []byte) (int, error) {
+	if len(p.prefix) > 0 {
+		n := copy(b, p.prefix)
+		p.prefix = p.prefix[n:]
+		return n, nil
+	}
+	return p.Conn.Read(b)
+}

@@ -1,0 +1,75 @@
+package clusterauth
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/textfile"
+)
+
+// Limits of a key file. A handshake lets anyone test guesses offline, so keys must be long and random.
+const (
+	keyCharsMin  = 32
+	keysMax      = 8
+	fileBytesMax = 64 << 10
+)
+
+// ErrKeyFile reports unusable content of a key file. Its text never quotes the content.
+var ErrKeyFile = errors.New("invalid cluster key file")
+
+// NewKey returns a line for a key file, with 256 random bits.
+func NewKey() string {
+	key := make([]byte, 32)
+	_, _ = rand.Read(key) // never fails
+	return hex.EncodeToString(key) + "\n"
+}
+
+// FromKeyFile reads one key per line. The first is the current key, and all are accepted.
+func FromKeyFile(mode Mode, path string) (*Credentials, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	content, err := io.ReadAll(io.LimitReader(f, fileBytesMax+1))
+	if err = errors.Join(err, f.Close()); err != nil {
+		return nil, err
+	}
+	keys, err := parseKeys(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w; write one key per line, each from `quorate generate key`", path, err)
+	}
+	return fromKeys(mode, keys)
+}
+
+func parseKeys(content []byte) ([]string, error) {
+	if len(content) > fileBytesMax {
+		return nil, fmt.Errorf("%w: it exceeds %d bytes", ErrKeyFile, fileBytesMax)
+	}
+	text, _ := textfile.Decode(content)
+	var keys []string
+	for i, line := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(string(text)), "\n") {
+		key, _, _ := strings.Cut(" "+strings.Join(strings.Fields(line), " "), " #")
+		key = strings.TrimSpace(key)
+		switch {
+		case key == "" || slices.Contains(keys, key):
+			continue
+		case strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' }):
+			return nil, fmt.Errorf("%w: line %d has a space or a character that is not printable ASCII", ErrKeyFile, i+1)
+		case len(key) < keyCharsMin:
+			return nil, fmt.Errorf("%w: the key on line %d has %d characters; the minimum is %d", ErrKeyFile, i+1, len(key), keyCharsMin)
+		case len(keys) == keysMax:
+			return nil, fmt.Errorf("%w: it has more than %d keys", ErrKeyFile, keysMax)
+		}
+		keys = append(keys, key)
+	}
+	if len(keys) == 0 {
+		return nil, fmt.Errorf("%w: it has no key", ErrKeyFile)
+	}
+	return keys, nil
+}

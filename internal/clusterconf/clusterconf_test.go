@@ -1,0 +1,102 @@
+package clusterconf
+
+import (
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/conf"
+)
+
+func spec(hosts string) Spec {
+	return Spec{Hosts: strings.Split(hosts, ","), Cluster: "c", BrokerName: "b"}
+}
+
+func TestGeneratedFilesReadBack(t *testing.T) {
+	s, dir := spec("MQ1., 192.0.2.2,[2001:db8::3]"), t.TempDir()
+	s.DataDir = `/数据/a b\c #1`
+	result, err := Write(dir, s)
+	require.NoError(t, err)
+	require.Len(t, result.Files, 15)
+	v, err := conf.ReadFile(filepath.Join(dir, "2001_db8__3", "broker.conf"))
+	require.NoError(t, err)
+	for key, want := range map[string]string{
+		"namesrvAddr": "mq1:9876;192.0.2.2:9876;[2001:db8::3]:9876", "brokerIP1": "2001:db8::3",
+		"storePathRootDir": s.DataDir + "/store", "clusterKeyFile": "/etc/quorate/cluster.key", "inSyncReplicas": "2", "flushDiskType": "SYNC_FLUSH",
+	} {
+		require.Equal(t, want, v[key].Text, key)
+	}
+}
+
+func TestClusterKeyIsPrivateAndUniquePerCluster(t *testing.T) {
+	keys := map[string]bool{}
+	for clusters := 1; clusters <= 2; clusters++ {
+		dir := t.TempDir()
+		_, err := Write(dir, spec("a,b,c"))
+		require.NoError(t, err)
+		for _, h := range []string{"a", "b", "c"} {
+			name := filepath.Join(dir, h, "cluster.key")
+			key, err := os.ReadFile(name)
+			require.NoError(t, err)
+			keys[string(key)] = true
+			info, err := os.Stat(name)
+			require.NoError(t, err)
+			require.Equal(t, fs.FileMode(0o600), info.Mode())
+		}
+		require.Len(t, keys, clusters)
+	}
+}
+
+func TestWriteNeverOverwritesAndLeavesNothingBehind(t *testing.T) {
+	dir := t.TempDir()
+	existing := filepath.Join(dir, "c", "cluster.key")
+	require.NoError(t, os.Mkdir(filepath.Dir(existing), 0o700))
+	require.NoError(t, os.WriteFile(existing, []byte("in use"), 0o600))
+	_, err := Write(dir, spec("a,b,c"))
+	require.ErrorIs(t, err, fs.ErrExist)
+	files, err := filepath.Glob(filepath.Join(dir, "*", "*"))
+	require.NoError(t, err)
+	require.Equal(t, []string{existing}, files)
+	key, err := os.ReadFile(existing)
+	require.NoError(t, err)
+	require.Equal(t, "in use", string(key))
+}
+
+func TestInvalidSpecsCreateNothing(t *testing.T) {
+	hosts := []string{"a", "b", "c"}
+	for _, s := range []Spec{
+		spec("a,b"), spec("a,b,c,d"), spec("a,b,"), spec("a,b,A"), spec("a,b,c:9876"), spec("a,b,../c"), spec("a,b,c\nd"),
+		spec("a,b,0.0.0.0"), spec("a,b,localhost"), spec("a,b,192.0.2.300"), spec("localhost,127.0.0.1,127.0.0.2"),
+		{Hosts: hosts, Cluster: "a b", BrokerName: "b"},
+		{Hosts: hosts, Cluster: "c", BrokerName: "b", DataDir: "relative"},
+	} {
+		dir := filepath.Join(t.TempDir(), "out")
+		_, err := Write(dir, s)
+		require.ErrorIs(t, err, ErrSpec, "%+v", s)
+		require.NoDirExists(t, dir)
+	}
+}
+
+func FuzzParseHost(f *testing.F) {
+	for _, seed := range []string{"mq-1.example.", "[::1]", "::ffff:192.0.2.1", "..", "a;b", "fe80::1%eth0"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		h, err := parseHost(text)
+		if err != nil {
+			require.ErrorIs(t, err, ErrSpec)
+			return
+		}
+		require.True(t, filepath.IsLocal(h.dir()))
+		name, _, err := net.SplitHostPort(addresses([]host{h}, "1"))
+		require.NoError(t, err)
+		again, err := parseHost(name)
+		require.NoError(t, err)
+		require.Equal(t, h, again)
+	})
+}

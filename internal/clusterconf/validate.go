@@ -1,0 +1,96 @@
+package clusterconf
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// ErrSpec reports a Spec from which no working cluster can be generated.
+var ErrSpec = errors.New("invalid cluster")
+
+const (
+	hostCount        = 3
+	hostNameBytesMax = 253
+)
+
+var (
+	hostName  = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,62}(\.[a-z0-9][a-z0-9_-]{0,62})*$`)
+	plainName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,100}$`)
+)
+
+// host is a host name or an IP address in canonical form.
+type host struct {
+	name     string
+	loopback bool
+}
+
+// dir has no colons, which scp and Windows would misread.
+func (h host) dir() string { return strings.ReplaceAll(h.name, ":", "_") }
+
+// bind is the listen address. The advertised address of a real host may belong to a NAT gateway.
+func (h host) bind() string {
+	if h.loopback {
+		return h.name
+	}
+	return "0.0.0.0"
+}
+
+func parseHosts(texts []string) ([]host, error) {
+	if len(texts) != hostCount {
+		return nil, fmt.Errorf("%w: exactly %d hosts are required, got %d; use --hosts a,b,c", ErrSpec, hostCount, len(texts))
+	}
+	var hosts []host
+	for _, text := range texts {
+		h, err := parseHost(text)
+		switch {
+		case err != nil:
+			return nil, err
+		case slices.Contains(hosts, h):
+			return nil, fmt.Errorf("%w: host %q is listed twice; for a trial on one machine use 127.0.0.1,127.0.0.2,127.0.0.3", ErrSpec, text)
+		case len(hosts) > 0 && h.loopback != hosts[0].loopback:
+			return nil, fmt.Errorf("%w: other hosts cannot reach a loopback address; use each host's network address", ErrSpec)
+		}
+		hosts = append(hosts, h)
+	}
+	return hosts, nil
+}
+
+func parseHost(text string) (host, error) {
+	name := strings.TrimSuffix(strings.ToLower(strings.TrimSpace(text)), ".")
+	if name == "localhost" {
+		name = "127.0.0.1"
+	}
+	if ip, err := netip.ParseAddr(strings.Trim(name, "[]")); err == nil {
+		if ip = ip.Unmap(); ip.Zone() != "" || !ip.IsGlobalUnicast() && !ip.IsLoopback() {
+			return host{}, fmt.Errorf("%w: %q is not a routable unicast address; use the address that clients connect to", ErrSpec, text)
+		}
+		return host{name: ip.String(), loopback: ip.IsLoopback()}, nil
+	}
+	if len(name) > hostNameBytesMax || !hostName.MatchString(name) || strings.Trim(name, "0123456789.") == "" {
+		return host{}, fmt.Errorf("%w: %.300q is not a host name or IP address; give it without a port", ErrSpec, text)
+	}
+	return host{name: name}, nil
+}
+
+func (s Spec) validate() error {
+	for _, name := range []string{s.Cluster, s.BrokerName} {
+		if !plainName.MatchString(name) {
+			return fmt.Errorf("%w: name %.200q must have 1 to 100 letters, digits, '-' or '_'", ErrSpec, name)
+		}
+	}
+	for _, dir := range []string{s.ConfigDir, s.DataDir} {
+		relative := dir != "" && !path.IsAbs(dir) && !filepath.IsAbs(dir)
+		if relative || !utf8.ValidString(dir) || strings.ContainsFunc(dir, unicode.IsControl) {
+			return fmt.Errorf("%w: directory %.300q must be an absolute path without control characters", ErrSpec, dir)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,43 @@
+package javaconf
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/internal/conf"
+)
+
+// Refusal is a boolean key that stops the start when it is on. No other setting overrides that.
+type Refusal struct{ Key, Reason string }
+
+// Refusals lists all such keys.
+func Refusals() []Refusal {
+	return []Refusal{
+		{"enableDLegerCommitLog", "DLedger's log format and protocol are not supported. Let consumers drain the old group, then start with an " +
+			"empty store in Controller mode (enableControllerMode=true) and without this key"},
+	}
+}
+
+// RefusalsFor adds the access control keys that a server with these fields would ignore.
+func RefusalsFor(fields []conf.Field) []Refusal {
+	all := Refusals()
+	for _, key := range []string{"aclEnable", "authenticationEnabled", "authorizationEnabled"} {
+		if !slices.ContainsFunc(fields, func(f conf.Field) bool { return f.Key == key }) {
+			all = append(all, Refusal{key, "only brokers and proxies have this key. Remove it here, and protect NameServers and Controllers with clusterKeyFile"})
+		}
+	}
+	return all
+}
+
+// Check returns an error unless the key is absent, empty or evidently off.
+func (r Refusal) Check(v conf.Values) error {
+	value := v[r.Key]
+	on, evident := Boolean(value.Text)
+	switch {
+	case value.Text == "", evident && !on:
+		return nil
+	case evident:
+		return fmt.Errorf("%s: %s=true: %s", value.Origin, r.Key, r.Reason)
+	}
+	return fmt.Errorf("%s: %s: %.64q is not true or false; %s", value.Origin, r.Key, value.Text, r.Reason)
+}

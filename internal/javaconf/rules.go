@@ -1,0 +1,174 @@
+package javaconf
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/quorate/quorate/internal/javakeys"
+)
+
+// rule is what a key needs beyond the rules of its type.
+type rule struct {
+	// critical: a value without an evident meaning stops the start instead of selecting the default.
+	critical bool
+	// exact: a number outside the range has no nearest value.
+	exact bool
+	// safer chooses between the evident value and RocketMQ's; nil chooses the evident one.
+	safer func(evident, java string) string
+	// clamp is the range to which RocketMQ limits the number when it uses it.
+	clamp *[2]int64
+	// round is how RocketMQ adjusts the number when it reads it.
+	round func(int64) int64
+	// negative is the meaning of a negative number; "" is the lower bound.
+	negative string
+
+	unit           time.Duration
+	bytes, percent bool
+
+	// form normalizes text with an inner syntax, where a comment cannot be part of the value.
+	form func(string) string
+	// path: the value names files or directories. input: they must already exist.
+	path, input bool
+}
+
+// strongest prefers the value that comes first.
+func strongest(order ...string) func(a, b string) string {
+	return func(a, b string) string {
+		for _, value := range order {
+			if a == value || b == value {
+				return value
+			}
+		}
+		return a
+	}
+}
+
+func larger(a, b string) string {
+	x, errA := strconv.ParseInt(a, 10, 64)
+	y, errB := strconv.ParseInt(b, 10, 64)
+	if errA == nil && errB == nil && y > x {
+		return b
+	}
+	return a
+}
+
+// asStored keeps the file sizes with which RocketMQ has written the store.
+func asStored(_, java string) string { return java }
+
+var (
+	protectsOn  = rule{critical: true, safer: strongest("true")}
+	protectsOff = rule{critical: true, safer: strongest("false")}
+	copies      = rule{critical: true, safer: larger}
+	leaseTerm   = rule{critical: true, exact: true}
+	size        = rule{bytes: true}
+	fileSize    = rule{bytes: true, safer: asStored}
+	dataPath    = rule{critical: true, path: true}
+	inputPath   = rule{critical: true, path: true, input: true}
+	addressList = rule{critical: true, form: addresses}
+)
+
+var rules = map[string]rule{
+	"flushDiskType":                     {critical: true},
+	"brokerRole":                        {critical: true},
+	"replicaAck":                        {critical: true},
+	"controllerLease":                   {critical: true},
+	"brokerPermission":                  {critical: true, exact: true},
+	"inSyncReplicas":                    copies,
+	"minInSyncReplicas":                 copies,
+	"allAckInSyncStateSet":              protectsOn,
+	"enableControllerMode":              protectsOn,
+	"checkCRCOnRecover":                 protectsOn,
+	"enableAutoInSyncReplicas":          protectsOff,
+	"duplicationEnable":                 protectsOff,
+	"enableElectUncleanMaster":          protectsOff,
+	"controllerAllowUnfencedBrokers":    protectsOff,
+	"controllerLeaseDurationMillis":     leaseTerm,
+	"controllerLeaseMarginMillis":       leaseTerm,
+	"controllerLeaseEffectBudgetMillis": leaseTerm,
+	"controllerStorageBackend":          {critical: true, form: Bare},
+
+	"useTLS":                      protectsOn,
+	"tls.enable":                  protectsOn,
+	"tls.server.authClient":       protectsOn,
+	"tls.client.authServer":       protectsOn,
+	"tls.test.mode.enable":        protectsOff,
+	"tls.server.mode":             {critical: true, safer: strongest("enforcing", "permissive")},
+	"tls.server.need.client.auth": {critical: true, safer: strongest("require", "optional")},
+	"clusterAuthMode":             {critical: true, form: Bare},
+	"tls.ciphers":                 {critical: true, form: commaList},
+	"tls.protocols":               {critical: true, form: commaList},
+	"configBlackList":             {critical: true, form: list},
+
+	"fileReservedTime":              {safer: larger, unit: time.Hour, negative: "876000"},
+	"deleteWhen":                    {form: hours},
+	"cleanFileForciblyEnable":       {safer: strongest("false")},
+	"syncFromLastFile":              {safer: strongest("false")},
+	"transactionCheckMax":           {safer: larger},
+	"diskMaxUsedSpaceRatio":         {safer: larger, percent: true, clamp: &[2]int64{10, 95}},
+	"diskSpaceCleanForciblyRatio":   {safer: larger, percent: true, clamp: &[2]int64{30, 85}},
+	"diskSpaceWarningLevelRatio":    {safer: larger, percent: true, clamp: &[2]int64{35, 90}},
+	"accessMessageInMemoryMaxRatio": {percent: true},
+	"messageDelayLevel":             {critical: true, form: delayLevels},
+
+	"mappedFileSizeCommitLog":           fileSize,
+	"mappedFileSizeConsumeQueue":        fileSize,
+	"mappedFileSizeTimerLog":            fileSize,
+	"timerPrecisionMs":                  {safer: asStored, round: javakeys.TimerPrecision},
+	"maxHashSlotNum":                    {safer: asStored},
+	"maxIndexNum":                       {safer: asStored},
+	"maxMessageSize":                    size,
+	"maxFilterMessageSize":              size,
+	"maxTransferBytesOnMessageInMemory": size,
+	"maxTransferBytesOnMessageInDisk":   size,
+	"haTransferBatchSize":               size,
+	"haMaxGapNotInSync":                 size,
+	"maxHaTransferByteInSecond":         size,
+	"transactionOpMsgMaxSize":           size,
+
+	"listenPort":              {exact: true},
+	"haListenPort":            {exact: true, negative: "0"},
+	"metricsPromExporterPort": {exact: true, negative: "0"},
+	"brokerIP1":               {form: host},
+	"brokerIP2":               {form: host},
+	"bindAddress":             {critical: true, form: host},
+	"metricsPromExporterHost": {form: host},
+	"namesrvAddr":             addressList,
+	"controllerAddr":          addressList,
+	"haMasterAddress":         addressList,
+	"controllerDLegerPeers":   {critical: true, form: list},
+	"controllerRaftPeers":     {critical: true, form: list},
+	"controllerDLegerSelfId":  {critical: true, form: bareText},
+
+	"storePathRootDir":            dataPath,
+	"storePathCommitLog":          dataPath,
+	"readOnlyCommitLogStorePaths": dataPath,
+	"controllerStorePath":         dataPath,
+	"kvConfigPath":                dataPath,
+	"configStorePath":             dataPath,
+	"tls.server.keyPath":          inputPath,
+	"tls.server.certPath":         inputPath,
+	"tls.server.trustCertPath":    inputPath,
+	"tls.client.keyPath":          inputPath,
+	"tls.client.certPath":         inputPath,
+	"tls.client.trustCertPath":    inputPath,
+	"clusterAdminFile":            inputPath,
+	"aclEnable":                   protectsOn,
+	"authenticationEnabled":       protectsOn,
+	"authorizationEnabled":        protectsOn,
+	"aclPlainFile":                inputPath,
+	"clusterKeyFile":              inputPath,
+	"clusterTlsCert":              inputPath,
+	"clusterTlsKey":               inputPath,
+	"clusterTlsCa":                inputPath,
+	"controllerRaftTlsCert":       inputPath,
+	"controllerRaftTlsKey":        inputPath,
+	"controllerRaftTlsCa":         inputPath,
+	"controllerRaftSharedKeyFile": inputPath,
+}
+
+// CriticalKeys lists the keys whose value must have an evident meaning, sorted.
+func CriticalKeys() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(rules)), func(key string) bool { return !rules[key].critical })
+}

@@ -1,0 +1,65 @@
+package javaconf
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+)
+
+// readText reads a string or list. Names and paths are used literally, as in RocketMQ, because stored data depends on them.
+func (s setting) readText() (reading, error) {
+	if s.path {
+		if read, err := s.locate(); err != nil || read.reason != "" {
+			return read, err
+		}
+	}
+	text := s.Text
+	if s.form != nil {
+		text = s.form(text)
+	} else if s.validate(text) != nil {
+		text = bareText(text)
+	}
+	if err := s.validate(text); err != nil {
+		return s.fallback(err)
+	}
+	if text == "" && strings.Trim(s.Text, `;"'`) != "" && s.field.Key == "bindAddress" {
+		return s.fallback(fmt.Errorf("bindAddress: %.64q names no address", s.Text)) // "" would listen everywhere
+	}
+	read := reading{text: text}
+	switch {
+	case text != s.Text && textComment.MatchString(s.Text):
+		read.reason = "a comment must be on a line of its own"
+	case text != s.Text && text != strings.TrimRight(s.Text, ";"):
+		read.reason = fmt.Sprintf("%.64q is not in the standard form", s.Text)
+	case s.inJava && s.java() != s.Text:
+		read.reason = s.difference()
+	}
+	read.reason = cmp.Or(read.reason, s.suspicious(text))
+	return read, nil
+}
+
+func (s setting) validate(text string) error {
+	if s.check == nil {
+		return nil
+	}
+	return s.check(s.field.Key, text)
+}
+
+// suspicious explains why a literal value is probably not what its author meant.
+func (s setting) suspicious(text string) string {
+	switch {
+	case textComment.MatchString(text):
+		return "the inline comment is part of the value"
+	case placeholder.MatchString(text):
+		return "variables are not expanded"
+	case strings.HasPrefix(text, `"`), strings.HasPrefix(text, "'"):
+		return "the quotes are part of the value"
+	case s.path && strings.HasPrefix(text, "~"):
+		return "~ is not expanded"
+	case s.path && len(text) > 2 && text[1] == ':' && text[2] != '/' && text[2] != '\\':
+		return `a single backslash is an escape character (write / or \\)`
+	case !s.Source.UTF8:
+		return "the value is not UTF-8 and is read as ISO-8859-1"
+	}
+	return ""
+}

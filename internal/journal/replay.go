@@ -1,0 +1,124 @@
+package journal
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/vfs"
+)
+
+// Replay returns content, which was read from the file name or its backup, with the journal of name applied. It writes
+// nothing. Whatever another program wrote to the file wins: a new dataVersion voids the journal, and under the same
+// dataVersion (a manual edit) only entries that were not edited are updated.
+func Replay(fsys vfs.FS, name string, content []byte, fromBackup bool) ([]byte, error) {
+	s, err := read(fsys, name)
+	if err != nil {
+		return nil, err
+	}
+	if s == nil {
+		return content, nil
+	}
+	merged, err := s.apply(content, fromBackup)
+	if err != nil {
+		return nil, fmt.Errorf("replay %s: %w", name+Suffix, err)
+	}
+	return merged, nil
+}
+
+// read returns nil if the table has no journal.
+func read(fsys vfs.FS, name string) (*summary, error) {
+	content, err := vfs.ReadFile(fsys, name+Suffix)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", name+Suffix, err)
+	}
+	s, err := decode(content)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w; restore it from a backup, or move it away to start without the changes it lists", name+Suffix, err)
+	}
+	return s, nil
+}
+
+// object is a JSON object with unparsed values.
+type object = map[string]fastjson.Raw
+
+// parse splits a table into its fields and the entries of those sections that the journal changes.
+func (s *summary) parse(content []byte) (fields object, sections map[string]object, err error) {
+	fields, sections = object{}, map[string]object{}
+	if err := fastjson.Unmarshal(content, &fields); err != nil {
+		return nil, nil, err
+	}
+	for _, o := range s.ops {
+		if sections[o.Section] != nil {
+			continue
+		}
+		entries := object{}
+		if text := fields[o.Section]; text != nil {
+			if err := fastjson.Unmarshal(text, &entries); err != nil {
+				return nil, nil, fmt.Errorf("%s: %w", o.Section, err)
+			}
+		}
+		sections[o.Section] = entries
+	}
+	return fields, sections, nil
+}
+
+func (s *summary) apply(content []byte, fromBackup bool) ([]byte, error) {
+	fields, sections, err := s.parse(content)
+	if err != nil {
+		return nil, err
+	}
+	trusted := fromBackup || digest(content) == s.base.Digest
+	if !trusted && valueDigest(fields[versionField]) != valueDigest(s.base.Version) {
+		return content, nil
+	}
+	for _, o := range s.ops {
+		switch entries := sections[o.Section]; {
+		case !trusted && valueDigest(entries[o.Key]) != o.Was:
+		case o.Value == nil:
+			delete(entries, o.Key)
+		default:
+			entries[o.Key] = o.Value
+		}
+	}
+	table := map[string]any{}
+	for name, text := range fields {
+		table[name] = text
+	}
+	for name, entries := range sections {
+		table[name] = entries
+	}
+	table[versionField] = s.version
+	return fastjson.MarshalIndent(table)
+}
+
+// skipped lists the entries whose value in content is not the journal's.
+func (s *summary) skipped(content []byte) (keys []string, err error) {
+	_, sections, err := s.parse(content)
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range s.ops {
+		if valueDigest(sections[o.Section][o.Key]) != valueDigest(o.Value) {
+			keys = append(keys, o.Key)
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys), nil
+}
+
+// valueDigest identifies a value regardless of white space; it is empty for an absent value.
+func valueDigest(value fastjson.Raw) string {
+	if value == nil {
+		return ""
+	}
+	if compact, err := fastjson.Marshal(value); err == nil {
+		value = compact
+	}
+	return digest(value)
+}

@@ -1,0 +1,38 @@
+package preflight
+
+import "strings"
+
+// Remedies that apply to a key and to the state that it leaves in a store.
+const (
+	ExportTables   = "export the metadata with `mqadmin rocksDBConfigToJson -b BROKER` while RocketMQ runs and consumers are stopped"
+	ExportV2Tables = "save topics, groups and offsets with `mqadmin exportMetadata` and `mqadmin consumerProgress` on RocketMQ, to recreate them here"
+	ExportPOP      = "run `mqadmin exportPopRecord` on RocketMQ and let consumers acknowledge all messages"
+	DrainRocksDB   = "run RocketMQ until all timers have fired and all transactions have ended"
+)
+
+var stateKeys = []struct {
+	key, value    string
+	feature       Feature
+	keeps, remedy string
+}{
+	{"storeType", "defaultRocksDB", RocksDB, "topics, groups and consumer offsets in RocksDB", ExportTables},
+	{"configManagerVersion", "v2", RocksDB, "topics, groups and consumer offsets in RocksDB", ExportV2Tables},
+	{"popConsumerKVServiceEnable", "true", POP, "unacknowledged messages in RocksDB", ExportPOP},
+	{"timerRocksDBEnable", "true", RocksDB, "timers in RocksDB", DrainRocksDB},
+	{"transRocksDBEnable", "true", RocksDB, "open transactions in RocksDB", DrainRocksDB},
+	{"enableLmq", "true", LMQ, "light message queues, and every group's offsets in lmqConsumerOffset.json", "move LMQ clients to ordinary topics"},
+}
+
+// Keys returns the broker settings under which RocketMQ keeps state that Quorate cannot read.
+func Keys(settings map[string]string) []Finding {
+	var found []Finding
+	for _, k := range stateKeys {
+		if strings.EqualFold(strings.TrimSpace(settings[k.key]), k.value) {
+			found = append(found, Finding{
+				Feature: k.feature, Found: k.key + "=" + k.value + " keeps " + k.keeps,
+				Remedy: "remove the key; if the store has been used, first " + k.remedy,
+			})
+		}
+	}
+	return found
+}

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package trim
+
+func widenTimerSlack() error { return nil }

@@ -1,0 +1,18 @@
+package trim
+
+import (
+	"os"
+	"runtime/debug"
+)
+
+// brokerGCPercent suits a heap that is mostly the store's buffers, which hold no pointers and cost little to mark.
+const brokerGCPercent = 50
+
+// TuneForGRPC adapts the process to a broker that serves gRPC, where every call leaves garbage. The operator's own settings
+// take precedence.
+func TuneForGRPC() error {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(brokerGCPercent)
+	}
+	return widenTimerSlack()
+}

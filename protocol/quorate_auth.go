@@ -1,0 +1,93 @@
+package protocol
+
+// Header fields of a signed request.
+const (
+	FieldAccessKey     = "AccessKey"
+	FieldSignature     = "Signature"
+	FieldSecurityToken = "SecurityToken"
+)
+
+// Header fields with which a proxy or a forwarding broker passes on a caller. See docs/formats/acl.md.
+const (
+	// FieldGRPCDateTime is a gRPC client's x-mq-date-time. FieldSignature is then that client's hexadecimal signature of it.
+	FieldGRPCDateTime = "quorateGrpcDateTime"
+	// FieldVoucher is a superuser's signature of the caller's address, or VoucherUnverified.
+	FieldVoucher = "quorateVoucher"
+	// VoucherUnverified says that the forwarder itself does not trust the address.
+	VoucherUnverified = "-"
+	// FieldRequireACL makes a broker refuse the request unless it enforces DeniedAuthentication or DeniedAuthorization.
+	FieldRequireACL = "quorateRequireAcl"
+	// FieldSignedPrefix, followed by a field's name, holds the value that the client signed before a proxy changed it.
+	FieldSignedPrefix = "quorateSigned."
+)
+
+// FieldDenied marks a NO_PERMISSION response that comes from access control, and names the failed step.
+const (
+	FieldDenied          = "quorateDenied"
+	DeniedAuthentication = "authentication"
+	DeniedAuthorization  = "authorization"
+)
+
+// WhoAmIRequest is QUORATE_WHO_AM_I. It needs valid credentials and no rights.
+type WhoAmIRequest struct{}
+
+// Code returns 29050.
+func (*WhoAmIRequest) Code() RequestCode { return CodeQuorateWhoAmI }
+
+// Identity is the response body of QUORATE_WHO_AM_I.
+type Identity struct {
+	Authentication bool   `json:"authentication"`         // the broker checks signatures
+	Authorization  bool   `json:"authorization"`          // the broker checks policies
+	FileEnforced   bool   `json:"fileEnforced,omitempty"` // plain_acl.yml is in force instead of the stored users
+	FileInvalid    bool   `json:"fileInvalid,omitempty"`  // its last edit could not be loaded
+	Super          bool   `json:"super"`
+	Username       string `json:"username"` // empty unless a signature was verified
+}
+
+// CheckAccessRequest is QUORATE_CHECK_ACCESS. Checking another user needs Get on the cluster.
+type CheckAccessRequest struct {
+	Username string `ext:"username"`          // default: the caller
+	Action   string `ext:"action,required"`   // such as "Pub"; "Sub,Get" accepts either
+	Resource string `ext:"resource,required"` // such as "Topic:orders"
+	SourceIP string `ext:"sourceIp"`          // default: the caller's address
+}
+
+// Code returns 29051.
+func (*CheckAccessRequest) Code() RequestCode { return CodeQuorateCheckAccess }
+
+// AccessDecision is the response body of QUORATE_CHECK_ACCESS.
+type AccessDecision struct {
+	Allowed    bool             `json:"allowed"`
+	PolicyType string           `json:"policyType,omitempty"` // of Rule
+	Reason     string           `json:"reason"`
+	Rule       *PolicyEntryInfo `json:"rule,omitempty"` // nil if no rule decided
+	SourceIP   string           `json:"sourceIp"`
+}
+
+// ExportUsersRequest is QUORATE_EXPORT_USERS, for superusers: one page of the users whose names sort after After.
+type ExportUsersRequest struct {
+	After string `ext:"after"`
+}
+
+// Code returns 29052.
+func (*ExportUsersRequest) Code() RequestCode { return CodeQuorateExportUsers }
+
+// SyncUsersRequest is QUORATE_SYNC_USERS: a replica fetches the user table, with encrypted passwords, unless it has Digest.
+type SyncUsersRequest struct {
+	Digest int64 `ext:"digest"`
+}
+
+// Code returns 29053.
+func (*SyncUsersRequest) Code() RequestCode { return CodeQuorateSyncUsers }
+
+// AccountList is the response body of QUORATE_EXPORT_USERS. It contains passwords.
+type AccountList struct {
+	Accounts []Account `json:"accounts"`
+	More     bool      `json:"more"`
+}
+
+// Account is a user with its policies.
+type Account struct {
+	Policies []PolicyInfo `json:"policies,omitempty"`
+	User     UserInfo     `json:"user"`
+}

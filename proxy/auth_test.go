@@ -1,0 +1,38 @@
+package proxy
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+func TestSignaturesStayValidWhenRequestsAreReplayed(t *testing.T) {
+	credentials := remoting.NewCredentials("user", "secret")
+	withRig(t, func(r *rig) {
+		c := r.consumer()
+		request := func(code protocol.RequestCode, body string, pairs ...string) {
+			cmd := protocol.Command{Code: int32(code), Ext: fields(pairs...), Body: []byte(body)}
+			credentials.Sign(&cmd)
+			c.request(code, body, append(pairs, protocol.FieldAccessKey, "user", protocol.FieldSignature, cmd.Ext.Get(protocol.FieldSignature))...)
+		}
+		request(protocol.CodeHeartBeat, heartbeat)
+		accept(r.expect(a1, heartbeat)[0], r.expect(b1, heartbeat)[0])
+		request(protocol.CodeUnregisterClient, "leave", "consumerGroup", "other")
+		accept(r.expect(a1, "leave")[0], r.expect(b1, "leave")[0])
+		request(protocol.CodePullMessage, "pull", "bname", "a", "sysFlag", "3", "suspendTimeoutMillis", "15000")
+		request(protocol.CodePopMessage, "pop", "bname", "a", "pollTime", "15000", "bornTime", "1")
+		pass(5 * time.Second)
+		r.elect(a2, 2)
+		for _, bodies := range [][]string{{heartbeat}, {"leave"}, {"pull", "pop"}} {
+			for _, x := range r.expect(a2, bodies...) {
+				require.True(r, credentials.Verify(&x.Command), "%s", x.Command.Body)
+				require.NotEqual(r, "15000", x.Command.Ext.Get("suspendTimeoutMillis")+x.Command.Ext.Get("pollTime"))
+				accept(x)
+			}
+		}
+	})
+}

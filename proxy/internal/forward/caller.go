@@ -1,0 +1,86 @@
+package forward
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/internal/acl"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// Callers says what brokers learn about a client besides its own signature. See docs/formats/acl.md.
+type Callers struct {
+	Inner     *acl.User    // vouches for clients' addresses; may be nil
+	Balancers acl.Networks // their PROXY headers are trusted
+	Require   string       // the value of protocol.FieldRequireACL, or ""
+}
+
+// OpenVia returns a session for the client at source, which may come from a PROXY header that the peer at socket sent.
+// Connections are opened on demand.
+func (f *Forwarder) OpenVia(source, socket netip.AddrPort, client Client) *Session {
+	c, hop := &f.cfg.Callers, protocol.ExtFields{passedOn}
+	if !source.IsValid() || source != socket && !c.Balancers.Contains(socket.Addr()) {
+		hop = hop.Add(protocol.FieldVoucher, protocol.VoucherUnverified)
+	} else if c.Inner != nil {
+		hop = hop.Add(protocol.FieldVoucher, c.Inner.Key.Voucher(c.Inner.Name, source))
+	}
+	if c.Require != "" {
+		hop = hop.Add(protocol.FieldRequireACL, c.Require)
+	}
+	return &Session{forwarder: f, source: source, client: client, hop: hop}
+}
+
+// Leave handles a client's UNREGISTER_CLIENT. A signed heartbeat cannot be edited, so cmd is replayed after it.
+func (s *Session) Leave(cmd *protocol.Command) error {
+	before := s.heartbeat.Load()
+	if err := s.Unregister(cmd.Ext.Get("producerGroup"), cmd.Ext.Get("consumerGroup")); err != nil || before == nil || !signed(&before.cmd) {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	edited := s.heartbeat.Load()
+	if edited == nil {
+		return nil
+	}
+	h := *edited
+	h.cmd = before.cmd
+	if len(h.data.ProducerDataSet)+len(h.data.ConsumerDataSet) < len(before.data.ProducerDataSet)+len(before.data.ConsumerDataSet) {
+		bytes := int64(remoting.CloneBytes(cmd))
+		if !s.forwarder.Reserve(bytes) {
+			s.heartbeat.Store(before)
+			return ErrBusy
+		}
+		h.left, h.bytes = append(slices.Clip(h.left), remoting.Clone(cmd)), h.bytes+bytes
+	}
+	s.heartbeat.Store(&h)
+	return nil
+}
+
+// replay queues a client's registration ahead of the waiting requests.
+func (l *link) replay(h *heartbeat, now time.Time) {
+	by := now.Add(responseTimeout)
+	for _, cmd := range append(slices.Clip(h.left), h.cmd) {
+		r := &request{cmd: cmd, kind: kindMembership, replay: true, received: now, sendBy: by, answerBy: by, done: l.replayed}
+		r.cmd.Ext = slices.Concat(cmd.Ext, l.session.hop)
+		r.cmd.Flag &^= protocol.FlagOneway
+		r.element = l.others.PushFront(r)
+		l.countWaiting(r, 1)
+	}
+}
+
+// keepSigned saves a field's value before its first change, so that the broker can still verify the signature.
+func (r *request) keepSigned(key string) {
+	if _, present := r.cmd.Ext.Lookup(key); !present || !signed(&r.cmd) {
+		return
+	}
+	if _, saved := r.cmd.Ext.Lookup(protocol.FieldSignedPrefix + key); !saved {
+		r.cmd.Ext = r.cmd.Ext.Add(protocol.FieldSignedPrefix+key, r.cmd.Ext.Get(key))
+	}
+}
+
+// signed reports whether a signature covers the content of cmd.
+func signed(cmd *protocol.Command) bool {
+	return Field(cmd, protocol.FieldSignature) != nil && Field(cmd, protocol.FieldGRPCDateTime) == nil
+}

@@ -1,0 +1,103 @@
+package messaging
+
+import (
+	"cmp"
+	"crypto/md5" //nolint:gosec // the only digest that all clients encode alike; it detects corruption
+	"strconv"
+	"strings"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/quorate/quorate/internal/inflate"
+	"github.com/quorate/quorate/message"
+)
+
+// inflatedBytesMax bounds a decompressed body on delivery.
+const inflatedBytesMax = 64 << 20
+
+// toMessage converts a stored record. The result may alias its body.
+func (s *Service) toMessage(r *message.Record, topic string) *pb.Message {
+	sys := &pb.SystemProperties{
+		BodyEncoding: pb.Encoding_IDENTITY, MessageType: pb.MessageType_NORMAL,
+		BornTimestamp: timestamp(r.BornTimestamp), StoreTimestamp: timestamp(r.StoreTimestamp), StoreHost: r.StoreHost.String(),
+		QueueId: r.QueueID, QueueOffset: new(r.QueueOffset), DeliveryAttempt: new(r.ReconsumeTimes + 1),
+	}
+	m := &pb.Message{Topic: &pb.Resource{Name: topic}, SystemProperties: sys, Body: r.Body}
+	for key, value := range r.Properties.All {
+		setProperty(m, key, value)
+	}
+	if sys.MessageId == "" {
+		sys.MessageId = message.OffsetID(r.StoreHost, r.PhysicalOffset)
+	}
+	if sys.BornHost == "" {
+		sys.BornHost = r.BornHost.Addr().String()
+	}
+	if group, dead := strings.CutPrefix(topic, deadLetterPrefix); dead {
+		origin := cmp.Or(r.Properties.Get(propertyOriginTopic), r.Properties.Get(message.RetryTopic))
+		origin = strings.TrimPrefix(strings.TrimPrefix(origin, retryPrefix+group+"_"), retryPrefix+group+"+")
+		sys.DeadLetterQueue = &pb.DeadLetterQueue{Topic: validText(origin), MessageId: sys.MessageId}
+	}
+	if r.SysFlag&message.FlagCompressed != 0 {
+		if body, err := inflate.Body(int32(r.SysFlag), r.Body, inflatedBytesMax); err == nil {
+			m.Body = body
+		} else { // the client reports it as corrupted, and retries lead to the dead-letter queue
+			sys.BodyEncoding = pb.Encoding_GZIP
+			s.deps.Logger.Warn("cannot decompress a message; delivering it as stored", "topic", topic, "message_id", sys.MessageId, "error", err)
+		}
+	}
+	sys.BodyDigest = &pb.Digest{Type: pb.DigestType_MD5, Checksum: digestOf(m.Body)}
+	return m
+}
+
+func digestOf(body []byte) string {
+	const digits = "0123456789ABCDEF"
+	var text [2 * md5.Size]byte
+	for i, b := range md5.Sum(body) { //nolint:gosec // see the import
+		text[2*i], text[2*i+1] = digits[b>>4], digits[b&15]
+	}
+	return string(text[:])
+}
+
+// setProperty applies one stored property. Of several message types, the highest applies.
+func setProperty(m *pb.Message, key, value []byte) {
+	sys := m.GetSystemProperties()
+	text := func() string { return validText(string(value)) }
+	switch string(key) {
+	case message.UniqueKey:
+		sys.MessageId = text()
+	case message.Tags:
+		sys.Tag = new(text())
+	case message.Keys:
+		sys.Keys = strings.FieldsFunc(text(), func(r rune) bool { return r == ' ' })
+	case propertyBornHost:
+		sys.BornHost = text()
+	case propertyTraceContext:
+		sys.TraceContext = new(text())
+	case propertyMessageGroup:
+		sys.MessageGroup, sys.MessageType = new(text()), max(sys.MessageType, pb.MessageType_FIFO)
+	case propertyDeliverMillis, propertyDueMillis:
+		if at, err := strconv.ParseInt(string(value), 10, 64); err == nil {
+			sys.DeliveryTimestamp, sys.MessageType = timestamp(at), max(sys.MessageType, pb.MessageType_DELAY)
+		}
+	case message.TransactionPrepared:
+		if string(value) == "true" {
+			sys.MessageType = pb.MessageType_TRANSACTION
+		}
+	default:
+		if systemProperty(string(key)) {
+			return
+		}
+		if m.UserProperties == nil {
+			m.UserProperties = map[string]string{}
+		}
+		m.UserProperties[validText(string(key))] = text()
+	}
+}
+
+// timestamp clamps a producer's value to the range that clients can decode.
+func timestamp(millis int64) *timestamppb.Timestamp {
+	const endOfYear9999 = 253402300799999
+	return timestamppb.New(time.UnixMilli(min(max(millis, 0), endOfYear9999)))
+}

@@ -1,0 +1,155 @@
+package messaging
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/proxy/internal/forward"
+)
+
+// initModeMax starts a new consumer group at the end of a queue, unless the whole queue is recent.
+const initModeMax = 1
+
+// delivery is a popped message.
+type delivery struct {
+	record message.Record
+	handle handle
+}
+
+// pop takes the messages that a replica group has now.
+func (r *receive) pop(ctx context.Context, broker string) ([]delivery, error) {
+	h := &protocol.PopMessageRequest{
+		ConsumerGroup: r.group, Topic: r.topic, QueueID: anyQueue, MaxMsgNums: int32(r.batch), InvisibleTime: r.invisible.Milliseconds(),
+		InitMode: initModeMax, ExpType: r.filter.kind, Exp: r.filter.expression, Order: &r.settings.Orderly,
+	}
+	if r.settings.Orderly { // a repeat after a failover then returns the same messages
+		h.AttemptID = cmp.Or(r.attemptID, rand.Text())
+	}
+	if q := &r.service.renewals.quota; r.renew {
+		if err := q.take(1); err != nil {
+			return nil, err
+		}
+		q.give(1)
+		h.MaxMsgNums = int32(max(min(r.batch, q.limit-int(q.used.Load())), 1))
+	}
+	c := r.within(time.Until(deadlineOf(ctx, time.Now())))
+	var stalled <-chan time.Time
+	if len(r.brokers) > 1 { // a notification reports when the group is back
+		c, stalled = c.atMost(detourAfter/4), time.After(2*detourAfter)
+	} else if err := c.awaitBroker(ctx, broker); err != nil {
+		return nil, err
+	}
+	done := c.start(ctx, broker, c.request(h, nil))
+	c.client.session.Flush()
+	select {
+	case o := <-done:
+		return decodePop(o, broker, r.topic)
+	case <-stalled:
+	case <-ctx.Done():
+	}
+	r.detach(ctx, func(context.Context, *call) {
+		if late, err := decodePop(<-done, broker, r.topic); err == nil {
+			r.release(ctx, late)
+		}
+	})
+	return nil, cmp.Or(ctx.Err(), fmt.Errorf("%w (replica group %s does not respond)", forward.ErrUnavailable, broker))
+}
+
+// decodePop builds a receipt handle for each record of a POP response.
+func decodePop(o outcome, broker, topic string) ([]delivery, error) {
+	if responded(o.err, protocol.PollingTimeout) || responded(o.err, protocol.PullNotFound) {
+		return nil, nil
+	}
+	if o.err != nil {
+		return nil, o.err
+	}
+	var h protocol.PopMessageResponse
+	if err := protocol.DecodeHeader(o.resp.Ext, &h); err != nil {
+		return nil, fmt.Errorf("decode POP response of %s: %w", broker, err)
+	}
+	starts, counts := parsePopInfo(h.StartOffsetInfo), parsePopInfo(h.OrderCountInfo)
+	found := make([]delivery, 0, min(strings.Count(h.MsgOffsetInfo, ",")+len(starts), receiveBatchMax))
+	for body := o.resp.Body; len(body) > 0; {
+		record, err := message.DecodeRecord(body, false)
+		if err != nil {
+			return nil, fmt.Errorf("decode POP response of %s: %w", broker, err)
+		}
+		body = body[record.Size:]
+		retry := retryOf(record.Topic)
+		mark, queue := strconv.FormatInt(retry, 10), strconv.Itoa(int(record.QueueID))
+		if string(record.Topic) == topic {
+			retry = retryNone
+		}
+		d := delivery{record, handle{
+			startOffset: starts[mark+" "+queue], popTime: h.PopTime, invisible: h.InvisibleTime, reviveQueue: int64(h.ReviveQueueID),
+			retry: retry, broker: broker, queue: int64(record.QueueID), offset: record.QueueOffset,
+		}}
+		// A retry under its original topic has its own extra info. A forwarded message may have that of an earlier delivery.
+		if info := record.Properties.Get(message.PopCheckpoint); info != "" {
+			if own, err := parseHandle(info + " 0"); err == nil && own.popTime == h.PopTime && own.offset == record.QueueOffset {
+				d.handle = own
+			}
+		}
+		d.handle.logOffset = record.PhysicalOffset
+		if len(counts) > 0 {
+			count, ok := counts[mark+" qo"+queue+"%"+strconv.FormatInt(record.QueueOffset, 10)]
+			if !ok {
+				count = counts[mark+" "+queue]
+			}
+			d.record.ReconsumeTimes = cmp.Or(int32(count), record.ReconsumeTimes)
+		}
+		found = append(found, d)
+	}
+	return found, nil
+}
+
+func retryOf(topic []byte) int64 {
+	switch {
+	case !bytes.HasPrefix(topic, []byte(retryPrefix)):
+		return retryNone
+	case bytes.ContainsRune(topic, '+'):
+		return retryV2
+	}
+	return retryV1
+}
+
+// parsePopInfo reads "retry queue number;..." into numbers by "retry queue".
+func parsePopInfo(info string) map[string]int64 {
+	numbers := map[string]int64{}
+	for entry := range strings.SplitSeq(info, ";") {
+		i := strings.LastIndexByte(entry, ' ')
+		if n, err := strconv.ParseInt(entry[i+1:], 10, 64); i > 0 && err == nil {
+			numbers[entry[:i]] = n
+		}
+	}
+	return numbers
+}
+
+// sift acknowledges messages whose tag matches only by hash, and dead-letters those without attempts left. It returns the others.
+func (r *receive) sift(ctx context.Context, found []delivery) []delivery {
+	tags := r.filter.tags()
+	return slices.DeleteFunc(found, func(d delivery) bool {
+		var drop func(*call, context.Context, handle) error
+		switch {
+		case len(tags) > 0 && !slices.Contains(tags, d.record.Properties.Get(message.Tags)):
+			drop = (*call).ack
+		case d.record.ReconsumeTimes > max(r.settings.RetryMaxTimes, 0) && !strings.HasPrefix(r.topic, deadLetterPrefix):
+			drop = (*call).deadLetter
+		default:
+			return false
+		}
+		if err := drop(r.within(time.Until(deadlineOf(ctx, time.Now()))), ctx, d.handle); err != nil {
+			r.service.deps.Logger.Warn("cannot skip or dead-letter a message; retrying after its invisible duration", "topic", r.topic, "consumer_group", r.group, "error", err)
+		}
+		return true
+	})
+}

@@ -1,0 +1,58 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"net"
+
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// nameServerRoutes rewrites topic routes only. Cluster info keeps the brokers' addresses, which admin tools need.
+func (s *Server) nameServerRoutes() []remoting.Route {
+	table := []remoting.Route{remoting.Handle(remoting.Query, s.topicRoute), remoting.Handle(remoting.Admin, s.openPorts)}
+	relay := func(send func(context.Context, *protocol.Command) (*protocol.Command, error), codes ...protocol.RequestCode) {
+		for _, code := range codes {
+			table = append(table, remoting.HandleCode(code, remoting.Admin, func(ctx context.Context, c remoting.Call[struct{}]) (*remoting.Reply, error) {
+				resp, err := send(withCaller(ctx, c.Conn), c.Command)
+				if err != nil {
+					return nil, err
+				}
+				return new(replyOf(resp)), nil
+			}))
+		}
+	}
+	relay(s.watcher.Query, protocol.CodeGetBrokerClusterInfo, protocol.CodeGetBrokerMemberGroup, protocol.CodeGetKVConfig,
+		protocol.CodeGetKVListByNamespace, protocol.CodeGetAllTopicListFromNameServer, protocol.CodeGetTopicsByCluster,
+		protocol.CodeGetSystemTopicListFromNameServer, protocol.CodeGetUnitTopicList, protocol.CodeGetHasUnitSubTopicList,
+		protocol.CodeGetHasUnitSubUnunitTopicList, protocol.CodeGetNameServerConfig)
+	relay(s.watcher.Update, protocol.CodePutKVConfig, protocol.CodeDeleteKVConfig, protocol.CodeDeleteTopicInNameServer,
+		protocol.CodeWipeWritePermOfBroker, protocol.CodeAddWritePermOfBroker)
+	return table
+}
+
+// topicRoute names the proxy as the master of every group, so a failover does not change a client's route.
+func (s *Server) topicRoute(ctx context.Context, c remoting.Call[protocol.GetRouteInfoRequest]) (*remoting.Reply, error) {
+	data, err := s.watcher.Route(ctx, c.Command)
+	if err != nil {
+		return nil, err
+	}
+	host := cmp.Or(s.host, c.Conn.LocalAddr().Addr().String())
+	for i := range data.BrokerDatas {
+		b := &data.BrokerDatas[i]
+		b.BrokerAddrs = map[int64]string{0: net.JoinHostPort(host, cmp.Or(s.ports[b.BrokerName], s.ports[""]))}
+	}
+	data.FilterServerTable = map[string][]string{}
+	marshal := fastjson.Marshal
+	if standard := c.Header.AcceptStandardJSONOnly; c.Command.Version < protocol.Version4_9_4 && (standard == nil || !*standard) {
+		marshal = fastjson.MarshalDialect
+	}
+	body, err := marshal(data)
+	return &remoting.Reply{Body: body}, err
+}
+
+func replyOf(resp *protocol.Command) remoting.Reply {
+	return remoting.Reply{Code: protocol.ResponseCode(resp.Code), Remark: string(resp.Remark), Ext: resp.Ext, Body: resp.Body}
+}

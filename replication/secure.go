@@ -1,0 +1,61 @@
+package replication
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/quorate/quorate/internal/clusterauth"
+)
+
+const reportBufferBytes = 4096
+
+// authenticate returns the connection to replicate on, which is encrypted if the peer is a cluster member. It runs before
+// admission, so that other peers cannot use up ConnectionsMax.
+func (s *Server) authenticate(ctx context.Context, conn net.Conn) (net.Conn, *bufio.Reader, error) {
+	reader := bufio.NewReaderSize(conn, reportBufferBytes)
+	if s.cfg.Cluster == nil {
+		return conn, reader, nil
+	}
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // fails the read below
+	first, err := reader.Peek(1)
+	if err != nil {
+		return nil, nil, fmt.Errorf("no handshake from replica: %w", err)
+	}
+	if first[0] != clusterauth.FirstByte {
+		if s.cfg.Cluster.Required() {
+			return nil, nil, fmt.Errorf("%w: give the replica the cluster credentials and clusterAuthMode=connect or require", clusterauth.ErrNotMember)
+		}
+		return conn, reader, nil
+	}
+	ahead, _ := reader.Peek(reader.Buffered()) // buffered bytes cannot fail
+	t := tls.Server(clusterauth.Unread(conn, ahead), s.cfg.Cluster.ServerConfig(nil, clusterauth.HA))
+	if err := t.HandshakeContext(ctx); err != nil {
+		return nil, nil, fmt.Errorf("cluster authentication: %w", err)
+	}
+	return clusterauth.Conn{Conn: t}, bufio.NewReaderSize(t, reportBufferBytes), nil
+}
+
+func (s *Sender) encrypted() bool {
+	_, ok := s.conn.(clusterauth.Conn)
+	return ok
+}
+
+// watchLimits detects a stalled or silent replica while an encrypted write blocks. A plaintext write is interrupted with a
+// deadline instead, which TLS cannot resume from.
+func (s *Sender) watchLimits(ctx context.Context) error {
+	for {
+		in, err := s.limits()
+		if err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(min(in, s.patience)):
+		}
+	}
+}

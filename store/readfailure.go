@@ -1,0 +1,33 @@
+package store
+
+import (
+	"errors"
+	"io"
+	"syscall"
+	"time"
+)
+
+// readFailureShown is how long a failed read is reported. A later success does not end it, because that read may have been
+// served from memory or from another file.
+const readFailureShown = time.Minute
+
+type readFailure struct {
+	err error
+	at  time.Time
+}
+
+// noteRead returns err, and remembers it if it is an I/O error or a file that is too short.
+func (s *Store) noteRead(err error) error {
+	if _, system := errors.AsType[syscall.Errno](err); system || errors.Is(err, io.ErrUnexpectedEOF) {
+		s.readFailure.Store(&readFailure{err, s.cfg.Now()})
+	}
+	return err
+}
+
+// ReadFailed returns the latest I/O error of a read within the last minute, or nil.
+func (s *Store) ReadFailed() error {
+	if f := s.readFailure.Load(); f != nil && s.cfg.Now().Sub(f.at) < readFailureShown {
+		return f.err
+	}
+	return nil
+}
