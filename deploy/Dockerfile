@@ -1,0 +1,24 @@
+# Build from the repository root:
+#   docker build -f deploy/Dockerfile --build-arg VERSION=$(git describe --tags --always) -t quorate:local .
+FROM golang:1.26 AS build
+WORKDIR /src
+COPY go.mod go.sum ./
+RUN go mod download
+COPY . .
+ARG VERSION=unknown
+RUN make build VERSION="$VERSION" && sh packaging/licenses.sh >bin/THIRD_PARTY_LICENSES
+
+FROM debian:bookworm-slim
+# The user, its ids and its home are those of RocketMQ's image, so existing volumes keep working.
+RUN groupadd -g 3000 rocketmq && useradd -l -m -u 3000 -g 3000 rocketmq \
+    && install -d -o 3000 -g 3000 /home/rocketmq/store /home/rocketmq/keys
+COPY --from=build /src/bin/quorate /opt/quorate/bin/
+COPY --from=build /src/bin/THIRD_PARTY_LICENSES /src/LICENSE /opt/quorate/
+COPY packaging/bin/ deploy/docker-entrypoint.sh /opt/quorate/bin/
+COPY conf/ /opt/quorate/conf/
+ENV HOME=/home/rocketmq ROCKETMQ_HOME=/opt/quorate PATH=/opt/quorate/bin:/usr/local/bin:/usr/bin:/bin
+USER 3000:3000
+# `sh mqbroker -c ../conf/broker.conf` depends on this directory.
+WORKDIR /opt/quorate/bin
+EXPOSE 9876 9877 10877 10909 10911 10912 8080 8081 5557
+ENTRYPOINT ["/opt/quorate/bin/docker-entrypoint.sh"]

@@ -1,0 +1,5 @@
+apiVersion: v2
+name: quorate
+description: A RocketMQ-compatible broker cluster with automatic failover
+type: application
+version: 0.1.0

@@ -1,0 +1,67 @@
+# Build deploy/Dockerfile and push it to a registry that your cluster can reach.
+image:
+  repository: quorate
+  tag: local
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+clusterName: DefaultCluster
+clusterDomain: cluster.local
+# Empty selects the default StorageClass.
+storageClass: ""
+# Schedules the pods of each StatefulSet on different nodes. Turn it off only for a trial on one node.
+antiAffinity: true
+nodeSelector: {}
+tolerations: []
+# A stopping master forwards requests to its successor for passOnMillis (35 s). Keep this above that.
+terminationGracePeriodSeconds: 60
+
+# One key authenticates and encrypts all links between the servers.
+clusterAuth:
+  # A Secret with an entry cluster.key from `quorate generate key`, mounted at /etc/quorate-secret with any other entries.
+  # If empty, Helm generates one and keeps it. Set it when you apply the output of `helm template`, which would generate a
+  # new key each time.
+  existingSecret: ""
+
+# Each `config` map adds keys to the server's configuration file, or overrides the chart's.
+namesrv:
+  replicas: 3
+  storage: 1Gi
+  resources:
+    requests: { cpu: 100m, memory: 128Mi }
+  config: {}
+
+controller:
+  # Fixed at installation: Raft membership changes only through `quorate controllers`.
+  replicas: 3
+  # Overrides image.tag, so that the Controllers can be upgraded before the brokers.
+  imageTag: ""
+  storage: 1Gi
+  resources:
+    requests: { cpu: 100m, memory: 128Mi }
+  config:
+    controllerLeaseDurationMillis: 5000
+    controllerLeaseMarginMillis: 1000
+
+broker:
+  # One replica group and one StatefulSet per name.
+  groups: [broker-a]
+  # Brokers per group. A majority must have a message on disk before it is acknowledged.
+  replicas: 3
+  storage: 100Gi
+  resources:
+    requests: { cpu: "1", memory: 2Gi }
+    limits: { memory: 2Gi }
+  config:
+    flushDiskType: SYNC_FLUSH
+
+proxy:
+  # Stateless proxies behind one Service, which hide failovers from clients. 0 deploys none.
+  replicas: 2
+  # For RocketMQ 5's gRPC clients. It is off if 0, or if groupPorts has the same port.
+  grpcPort: 8081
+  # For rocketmq-client-go 2.1.2 and other clients that omit bname, such as { broker-a: 8091, broker-b: 8092 }.
+  groupPorts: {}
+  resources:
+    requests: { cpu: 500m, memory: 256Mi }
+  config: {}

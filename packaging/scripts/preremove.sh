@@ -1,0 +1,10 @@
+#!/bin/sh
+# Stops the services on removal (deb: "remove", rpm: 0), not on upgrade. Data, configuration and the user are kept.
+set -e
+case $1 in
+remove | 0)
+	if [ -d /run/systemd/system ]; then
+		systemctl disable --now quorate-standalone quorate-proxy quorate-broker quorate-controller quorate-namesrv
+	fi
+	;;
+esac
