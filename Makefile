@@ -1,7 +1,9 @@
 GO       ?= go
 BIN      := bin/quorate
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
-LDFLAGS  := -s -w -X main.version=$(VERSION)
+COMMIT   ?= $(shell git rev-parse HEAD 2>/dev/null)
+STAMP    := github.com/quorate/quorate/internal/buildinfo
+LDFLAGS  := -s -w -X $(STAMP).version=$(VERSION) -X $(STAMP).commit=$(COMMIT)
 FUZZTIME ?= 10s
 LINT     := $(GO) tool -modfile=tools/go.mod golangci-lint
 # Modules of their own: what they depend on never enters the product's go.mod.
@@ -9,27 +11,59 @@ COMPAT   := test/compat
 PEERS    := test/bench
 BROWSER  := test/browser
 
-.PHONY: build test race lint fuzz sim-long e2e browser compat chaos bench bench-peers cases-full model-full gen check-gen fix ci deps vet
+# All targets compile with the same flags, so that they share the build cache.
+export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
+export CGO_ENABLED := 0
+# Randomized tests use fixed seeds, except in `make long`.
+export QUORATE_SEED ?= 1
+export RAPID_SEED := $(QUORATE_SEED)
+
+.PHONY: long upgrade build dist deploy-test test race lint fuzz sim-long saturate e2e browser compat chaos bench bench-peers bench-failover cases-full model-full gen check-gen fix ci deps vet
 
 build:
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "$(LDFLAGS)" -o $(BIN) ./cmd/quorate
 
+# Archives, deb and rpm packages and checksums in dist/. Needs GNU tar, zip and sha256sum.
+PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
+dist:
+	GO="$(GO)" LDFLAGS="$(LDFLAGS)" PLATFORMS="$(PLATFORMS)" sh packaging/dist.sh
+
+# Tests the packages in dist/, the deployment guide and deploy/ on hosts made of namespaces. Needs root, and `make dist` first.
+export DEPLOY_TOOLS ?= $(HOME)/.cache/quorate-test/tools
+deploy-test: deps
+	cd test/deploy && PATH="$$PATH:$(DEPLOY_TOOLS)/bin" $(GO) test -tags deploy -count=1 -parallel 4 -timeout 15m
+
 vet:
-	$(GO) vet -tags chaos ./...
+	$(GO) vet -tags saturate,chaos,deploy,history ./...
+
+# These packages start first, so that others run while they wait.
+SLOWEST := ./embed ./cmd/quorate
 
 # Unit, property and scenario tests, fuzz seeds, the shape of the repository, and the example with a real client that a
 # user's own tests start from. Tests that call t.Parallel wait more than they work.
 test: vet
-	$(GO) test -p 4 -parallel 8 -timeout 10m ./...
+	$(GO) test -vet=off -p 4 -parallel 8 -timeout 10m $(SLOWEST) ./...
 	cd $(COMPAT) && $(GO) test -timeout 5m ./example/...
 
 # Where there are goroutines. The simulator is one goroutine, and the packages of rules and formats start none.
-RACELESS := test/sim(/.*)?|ha|ha/group|controller/(lead|replicas)|message|protocol|namesrv/route|broker/advice|internal/(conf|fastjson|gen/.*|javakeys|javaopt|lint)
+RACELESS := test/sim(/.*)?|test/(release|scale)|ha|ha/group|controller/(lead|replicas)|message|protocol|namesrv/route|broker/advice|internal/(conf|fastjson|gen/.*|javakeys|javaopt|lint)
+# These check sizes or long lists of inputs, which the race detector slows down tenfold. `make test` runs them.
+VOLUME := ReplicaFetchesPages|OnlyCriticalKeys|CompressionBombs|Case162|AnIdleQueueIsSmall|WhereThereAreManyGroups|LinesThatRocketMQStartsWith
+VOLUME += DerivedFilesAreBuiltAnew|JavaStoresAreReadRecordByRecord|CorruptFilesDoNotCrashStartup|RaftCarriesNoMessages|BackendsAgreeWithRaftsStore
+# These test the binary, which is built without the detector.
+EXTERNAL := TestCases/binary|MemoryComesBackAfterAFlood|SamplesOfConfStartAndServe
+# These mostly wait for a lease or a timeout. `make test` runs them, and `make long` also runs them with the detector.
+WAITING := ALearnerIsNeverMaster|Case54|ACopyOfAStoreThatRuns|AStoreThatStoppedMayBeMoved|ABrokerNamesWhatItLacks|WithoutControllersWritesEnd|TestDrills/replica
+WAITING += TestNoWayToWriteWithoutALease/ASYNC|DueMessagesEscapeToAnotherGroup|WithoutAnEscapeDueMessagesWait|AVanishedMasterIsGivenUp|Case49AnIdlePair
 race:
-	$(GO) test -race -short -timeout 10m $$($(GO) list ./... | grep -vE '/quorate/($(RACELESS))$$')
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -short -vet=off -p 3 -parallel 4 -skip '$(subst $() ,|,$(strip $(VOLUME) $(EXTERNAL) $(WAITING)))' -timeout 20m \
+		$(SLOWEST) $$($(GO) list ./... | grep -vE '/quorate/($(RACELESS))$$')
 
+# In the other modules, only code added since the first release is checked.
 lint:
 	$(LINT) run
+	lint=$$($(GO) tool -modfile=tools/go.mod -n golangci-lint) && for module in $(COMPAT) $(BROWSER) $(PEERS) examples/go; do \
+		(cd $$module && $$lint run --new-from-rev 256fd4d) || exit; done
 
 fuzz:
 	@GO="$(GO)" FUZZTIME=$(FUZZTIME) sh internal/lint/fuzz.sh
@@ -39,6 +73,7 @@ fuzz:
 SEEDS ?= 20000
 OPS ?= 100000
 sim-long:
+	$(GO) test -count=1 -timeout 1h ./test/sim -run TestSeeds -seeds 2000
 	$(GO) test -count=1 -timeout 6h ./test/sim/failover -run 'TestSeeds|TestEveryMutantIsCaught|TestTheProductPassesWhatMutantsMeet' -v -seeds $(SEEDS) -aimed-seeds 500
 	$(GO) test -count=1 -timeout 30m ./controller -run 'TestAGroupIsOneRegister|TestCase45' -v -ops $(OPS) -member-runs 200
 
@@ -46,24 +81,64 @@ sim-long:
 e2e: build
 	QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -timeout 10m ./test/e2e/...
 
-# The status page in headless Chromium.
-browser: build deps
+# apidiff and a rolling upgrade with rollback, against each release. Needs the git history.
+upgrade: build
+	QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -tags history -count=1 -timeout 15m -run 'GoAPI|RollingUpgrade|MixedGroup' ./test/release
+
+# Everything that is too long for the gate, with a new random seed. Takes hours and needs root.
+long:
+	$(MAKE) QUORATE_SEED=$$(date +%s) QUORATE_CHAOS=full QUORATE_COMPAT=full WAITING= test race compat chaos fuzz cases-full model-full sim-long saturate
+
+# Saturating load on a replica group with default timing must cause no election. Needs root.
+SATURATE ?= 10m
+saturate: build
+	cd test/chaos && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -tags chaos,saturate -count=1 -timeout 0 -v -run TestSaturatingLoad -saturate $(SATURATE)
+
+.PHONY: console check-console screenshots bench-console
+UI := console/ui
+$(UI)/node_modules/.package-lock.json: $(UI)/package-lock.json
+	cd $(UI) && npm ci
+
+# Regenerates the console's OpenAPI description, TypeScript types and embedded assets. Needs Node.js 20.19 or later.
+console: $(UI)/node_modules/.package-lock.json
+	$(GO) run ./console/internal/api/openapi > $(UI)/openapi.json
+	cd $(UI) && npm run --silent build
+
+# tsc, ESLint and Prettier; fails if the committed generated files do not match their source.
+check-console: console
+	cd $(UI) && npm run --silent check
+	@! git status --porcelain -- $(UI)/openapi.json $(UI)/src/api/schema.d.ts console/internal/assets/dist | grep '^.[^ ]' || \
+		{ echo "these files were out of date; commit them" >&2; exit 1; }
+
+# Every console page in both themes, in Chinese and at phone width, with contact sheets.
+SHOTS ?= $(CURDIR)/bin/screenshots
+screenshots: build $(UI)/node_modules/.package-lock.json
+	cd $(BROWSER) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -run 'TestReplicaGroup|TestAccess' -screenshots $(SHOTS)
+
+# Time until lists are usable at 10,000 topics and 1,000 groups, and broker load per viewer.
+bench-console: build
+	cd $(BROWSER) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -run '^$$' -bench . -benchtime 1x
+
+# The console and the status page in headless Chromium. axe comes from node_modules.
+browser: build deps $(UI)/node_modules/.package-lock.json
 	@sh .ci/skipped browser
-	cd $(BROWSER) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -timeout 5m ./...
+	cd $(BROWSER) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -parallel 3 -timeout 10m ./...
 
 # Unchanged Go and Java clients and mqadmin against the binary.
+# Only QUORATE_COMPAT=full checks the golden file against RocketMQ, and waits for Go clients after SIGTERM as well as SIGKILL.
+COMPAT_SKIP = $(if $(filter full,$(QUORATE_COMPAT)),,TestStoredLines|TestClientsGoOnAfterARestart/SIGTERM)
 compat: build deps
 	@sh .ci/skipped java
-	cd $(COMPAT) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -parallel 4 -timeout 20m ./...
+	cd $(COMPAT) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -parallel 5 -skip '$(COMPAT_SKIP)' -timeout 20m .
 
 # kill -9, SIGSTOP, full disks and failing writes against the binary; needs root. Tests that call t.Parallel wait more than they work.
 # Its end says for how long each fault kept producers waiting: go test shows that of tests that pass only in their own directory.
 # With QUORATE_CHAOS=full a master is frozen for a minute.
 chaos: build deps
 	@sh .ci/skipped chaos
-	cd test/chaos && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -tags chaos -count=1 -parallel 4 -timeout 20m
+	cd test/chaos && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -tags chaos -count=1 -parallel 6 -timeout 20m
 
-# docs/cases.md at the size of the reports; takes long, and needs some GB of disk.
+# docs/testing/cases.md at the size of the reports; takes long, and needs some GB of disk.
 cases-full:
 	QUORATE_CASES=full $(GO) test -count=1 -timeout 120m -run 'TestCase' ./store ./broker ./remoting ./namesrv
 
@@ -72,16 +147,38 @@ model-full:
 	QUORATE_MODEL=full $(GO) test -count=1 -timeout 60m -run TestModelExhaustsOurRules -v ./controller/replicas
 
 bench: build
-	cd $(PEERS) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) run .
+	cd $(PEERS) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) run . $(or $(BENCH),all)
+
+# Outages as default Java and Go clients see them; needs root. Example: FAILOVER='-setup direct -rounds 2 -faults kill,stop'.
+bench-failover: build
+	cd $(COMPAT)/failover && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -tags failover -exec 'unshare --net' -count=1 -timeout 0 -v -run TestFailover $(FAILOVER)
+
+# Two replica groups under mixed load and faults must lose and leak nothing; needs root. See docs/testing.md.
+.PHONY: soak
+SOAK ?= 30m
+SOAK_FAULT_INTERVAL ?= 1m
+soak: build
+	rm -rf bin/soak && mkdir -p bin/soak && cp $(BIN) bin/soak/quorate
+	cd $(COMPAT)/failover && QUORATE_BIN=$(CURDIR)/bin/soak/quorate $(GO) test -tags failover -exec 'unshare --net' -count=1 -timeout 0 -v \
+		-run TestSoak -soak $(SOAK) -fault-interval $(SOAK_FAULT_INTERVAL) -logs $(CURDIR)/bin/soak
+
+# These two update docs/benchmarks.json, which `make gen` renders. BENCH adds flags and selects workloads.
+.PHONY: bench-ceiling
+bench-ceiling: build
+	cd $(PEERS) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) run . -baseline '$(abspath $(BASELINE))' -passes 11 -d 500ms -results ../../docs/benchmarks.json $(BENCH)
 
 bench-peers: build
-	cd $(PEERS) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) run . -peers
+	cd $(PEERS) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) run . -peers -passes 3 -d 1s -results ../../docs/benchmarks.json $(BENCH)
 
 gen:
 	$(GO) run ./internal/gen/requestcodes > docs/request-codes.md
+	$(GO) run ./cmd/quorate cli-reference > docs/cli.md
+	$(GO) run ./cmd/quorate config reference > docs/configuration.md
+	cd $(PEERS) && $(GO) run ./results/gen
 
 check-gen: gen
-	git diff --exit-code -- docs/request-codes.md
+	cd $(PEERS) && $(GO) test ./results
+	git diff --exit-code -- docs/request-codes.md docs/cli.md docs/configuration.md docs/benchmarks.md docs/benchmarks.svg
 
 fix:
 	$(LINT) fmt
@@ -89,6 +186,7 @@ fix:
 	cd $(COMPAT) && $(GO) mod tidy
 	cd $(PEERS) && $(GO) mod tidy
 	cd $(BROWSER) && $(GO) mod tidy
+	cd examples/go && $(GO) mod tidy
 	$(MAKE) gen
 
 # Installs by name what the targets above need and the machine lacks.
@@ -97,7 +195,10 @@ deps:
 
 # From fast to slow; it stops at the first failure, and says at its end how long each stage took. The seeds of all fuzz targets
 # are in test; what fuzz finds beyond them, chance decides, and a gate must not.
-STAGES := deps build vet check-gen test lint browser chaos compat race
+STAGES := deps build vet check-gen check-console test lint upgrade browser dist deploy-test chaos compat race
 ci: export CI := 1
+ci: export QUORATE_BIN := $(CURDIR)/$(BIN)
+# One architecture per system: each further one costs over a CPU-minute on a cold cache.
+ci: export PLATFORMS = linux/$(shell $(GO) env GOHOSTARCH) darwin/arm64 windows/amd64
 ci:
 	@MAKE="$(MAKE)" sh .ci/stages $(STAGES)

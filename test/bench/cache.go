@@ -1,24 +1,24 @@
 package main
 
 import (
-	"io/fs"
 	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/quorate/quorate/store/segment"
 )
 
-// dropCache asks the kernel to forget the pages of all files below dir. What a host keeps for a virtual machine stays warm.
-func dropCache(dir string) error {
-	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return err
-		}
-		f, err := os.Open(path)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
-	})
+// dropLogCache evicts the first CommitLog file from the page cache. The host of a virtual machine may still cache it.
+func dropLogCache(data string) error {
+	store, err := findStore(data)
+	if err != nil {
+		return err
+	}
+	f, err := os.Open(filepath.Join(store, "commitlog", segment.Name(0)))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
 }

@@ -25,6 +25,8 @@ type mode struct {
 	copies int  // brokers of the group
 	needed int  // of them that must have a message
 	flush  bool // before the answer, on every disk that counts
+	acl    bool // RocketMQ enforces ACL 2.0
+	timers bool // RocketMQ runs its timer wheel
 }
 
 var (
@@ -32,11 +34,15 @@ var (
 	flushed  = mode{copies: 1, needed: 1, flush: true}
 	pair     = mode{copies: 2, needed: 2}
 	pairSafe = mode{copies: 2, needed: 2, flush: true}
-	trioSafe = mode{copies: 3, needed: 2, flush: true}
+	trio     = mode{copies: 3, needed: 3}
+	trioSafe = mode{copies: 3, needed: 3, flush: true}
 )
 
 func (m mode) String() string {
-	return fmt.Sprintf("%d-of-%d-%s", m.needed, m.copies, flushType(m.flush))
+	if m.flush {
+		return fmt.Sprint("sync-", m.copies)
+	}
+	return fmt.Sprint("async-", m.copies)
 }
 
 // keys are those of every broker of a group, of either product.
@@ -48,12 +54,16 @@ func (m mode) keys(id int) map[string]string {
 	if id == 0 {
 		set["brokerRole"] = "SYNC_MASTER"
 	}
+	if m.copies == 1 {
+		set["brokerRole"] = "ASYNC_MASTER"
+	}
 	return set
 }
 
 // group is a master and its replicas, with a NameServer, as processes of their own.
 type group struct {
-	letter     string
+	backlogAt
+	name       string
 	binary     string
 	dir        string
 	nameServer string
@@ -73,12 +83,12 @@ type member struct {
 const groupTimeout = 30 * time.Second
 
 // newGroup starts a NameServer and no broker.
-func newGroup(ctx context.Context, letter, binary, parent string) (*group, error) {
+func newGroup(ctx context.Context, name, binary, parent string) (*group, error) {
 	dir, err := os.MkdirTemp(parent, "group-")
 	if err != nil {
 		return nil, err
 	}
-	g := &group{letter: letter, binary: binary, dir: dir}
+	g := &group{name: name, binary: binary, dir: dir}
 	if g.namesrv, g.nameServer, err = process.StartNameServer(ctx, binary, dir); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
@@ -88,16 +98,16 @@ func newGroup(ctx context.Context, letter, binary, parent string) (*group, error
 }
 
 // startGroup starts all brokers of a mode and waits until each replica has what the master has.
-func startGroup(ctx context.Context, letter, binary, parent string, m mode, set map[string]string) (*group, error) {
+func startGroup(ctx context.Context, name, binary, parent string, m mode, set map[string]string) (*group, error) {
 	ctx, cancel := context.WithTimeout(ctx, bootTimeout)
 	defer cancel()
-	g, err := newGroup(ctx, letter, binary, parent)
+	g, err := newGroup(ctx, name, binary, parent)
 	if err != nil {
 		return nil, err
 	}
 	for id := range m.copies {
 		keys := m.keys(id)
-		if m.flush {
+		if m.flush && m.copies > 1 {
 			keys["replicaAck"] = "durable"
 		}
 		maps.Copy(keys, set)
@@ -105,6 +115,7 @@ func startGroup(ctx context.Context, letter, binary, parent string, m mode, set 
 			return nil, errors.Join(err, g.Stop())
 		}
 	}
+	g.backlogAt = backlogAt(g.members[0].addr)
 	if err := g.caughtUp(ctx, m.copies-1); err != nil {
 		return nil, errors.Join(err, g.Stop())
 	}
@@ -122,6 +133,7 @@ func (g *group) add(ctx context.Context, keys map[string]string) error {
 	own := map[string]string{
 		"brokerClusterName": "bench", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1", "listenPort": strconv.Itoa(port),
 		"storePathRootDir": data, "storePathCommitLog": filepath.Join(data, "commitlog"), "namesrvAddr": g.nameServer,
+		"bindAddress": "127.0.0.1",
 	}
 	maps.Copy(own, keys)
 	m := &member{addr: process.Loopback(port), data: data, conf: data + ".conf"}
@@ -164,7 +176,7 @@ func (g *group) caughtUp(ctx context.Context, n int) error {
 	}
 }
 
-func (g *group) Letter() string { return g.letter }
+func (g *group) Name() string { return g.name }
 
 func (g *group) PIDs() []int {
 	var pids []int

@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorate/quorate/test/bench/load"
 	"github.com/quorate/quorate/test/bench/probe"
-	"github.com/quorate/quorate/test/javapeer"
 )
 
 // measured runs f and returns its rate and the product's CPU per message.
@@ -26,57 +25,6 @@ func measured(p *remotingSystem, f func() (load.Result, error)) (r load.Result, 
 	}
 	after, err := cpuOf(p.PIDs())
 	return r, (after - before) / time.Duration(max(r.Acked, 1)), err
-}
-
-// pulls compares reads with the Java broker, interleaved.
-func pulls(ctx context.Context, c *comparison) error {
-	product, stop, err := c.product(ctx, false, nil)
-	if err != nil {
-		return err
-	}
-	systems := []*remotingSystem{product}
-	defer func() {
-		for _, s := range systems[1:] {
-			_ = s.Stop() // the figure is taken
-		}
-	}()
-	if c.peers && javapeer.Missing() == "" {
-		peer, err := javapeer.Open(ctx, javapeer.V5)
-		if err != nil {
-			return errors.Join(err, stop())
-		}
-		java, err := startJava(ctx, peer, c.dir, cached)
-		if err != nil {
-			return errors.Join(err, stop())
-		}
-		systems = append(systems, java)
-	}
-	for _, s := range systems {
-		if _, err := s.Send(ctx, wide, bodyBytes, 1, c.length); err != nil {
-			return errors.Join(err, stop())
-		}
-	}
-	for _, connections := range []int{1, 16} {
-		rates, cpus := map[string][]float64{}, map[string][]float64{}
-		for range c.passes {
-			for _, s := range systems {
-				cfg := load.PullConfig{Topic: sendTopic, Queues: sendQueues, Connections: connections, Max: 32, Group: "bench", Wrap: true}
-				r, cpu, err := measured(s, func() (load.Result, error) { return load.Pull(ctx, s.broker, cfg, c.length) })
-				if err != nil {
-					return errors.Join(err, stop())
-				}
-				rates[s.letter], cpus[s.letter] = append(rates[s.letter], r.Rate), append(cpus[s.letter], us(cpu))
-			}
-		}
-		for _, s := range systems {
-			c.say("%2d connections  %s  %.0f msg/s, %.2f µs CPU", connections, s.letter, middle(rates[s.letter]), middle(cpus[s.letter]))
-		}
-		if len(systems) > 1 {
-			c.say("               P/J rate %v (least 1.5 / 1, aim 3 / 1.3), CPU %v (least 0.4)",
-				spreadOf(ratios(rates["P"], rates["J"])), spreadOf(ratios(cpus["P"], cpus["J"])))
-		}
-	}
-	return stop()
 }
 
 func ratios(a, b []float64) []float64 {
@@ -146,22 +94,6 @@ func growLog(ctx context.Context, c *comparison) error {
 	})
 }
 
-func storeToConsumer(ctx context.Context, c *comparison) error {
-	return c.with(ctx, false, nil, func(p *remotingSystem) error {
-		trip, err := probe.Idle(time.Second, load.WakePause)
-		if err != nil {
-			return err
-		}
-		took, err := load.Wake(ctx, p.broker, sendTopic, 1, 500)
-		if err != nil {
-			return err
-		}
-		p50 := took[len(took)/2]
-		c.say("p50 %.0f µs = %.1f × a round trip on the idle machine (%.0f µs), p99 %.0f µs", us(p50), float64(p50)/float64(trip), us(trip), us(took[len(took)*99/100]))
-		return nil
-	})
-}
-
 // growHolds has many pulls held on queues that get nothing while one queue's consumer is woken again and again.
 func growHolds(ctx context.Context, c *comparison) error {
 	return c.with(ctx, false, nil, func(p *remotingSystem) error {
@@ -177,35 +109,6 @@ func growHolds(ctx context.Context, c *comparison) error {
 			}
 			c.say("%5d held: p50 %.0f µs (%.2f ×)", holds, us(p50), float64(p50)/float64(base))
 		}
-		return nil
-	})
-}
-
-func coldReader(ctx context.Context, c *comparison) error {
-	return c.with(ctx, false, nil, func(p *remotingSystem) error {
-		if err := fillLog(ctx, p, fillBytes); err != nil {
-			return err
-		}
-		alone, err := p.Send(ctx, load.Shape{Connections: 1, Window: 16}, bodyBytes, 1, c.length)
-		if err != nil {
-			return err
-		}
-		if err := dropCache(p.data); err != nil {
-			return err
-		}
-		var readers sync.WaitGroup
-		var readErr error
-		var read load.Result
-		readers.Go(func() {
-			read, readErr = load.Pull(ctx, p.broker, load.PullConfig{Topic: sendTopic, Queues: sendQueues, Connections: 1, Max: 32, Group: "cold"}, c.length)
-		})
-		beside, err := p.Send(ctx, load.Shape{Connections: 1, Window: 16}, bodyBytes, 1, c.length)
-		readers.Wait()
-		if err := errors.Join(err, readErr); err != nil {
-			return err
-		}
-		c.say("alone p50 %.0f µs p99 %.0f µs; beside a cold reader at %.0f msg/s p50 %.2f ×, p99 %.2f ×", us(alone.Percentile(50)), us(alone.Percentile(99)),
-			read.Rate, float64(beside.Percentile(50))/float64(alone.Percentile(50)), float64(beside.Percentile(99))/float64(alone.Percentile(99)))
 		return nil
 	})
 }
@@ -229,18 +132,6 @@ func (c *comparison) series(p *remotingSystem, names []string, prepare func(i in
 		c.say("%-12s %9.0f msg/s (%.2f ×), %.1f µs CPU (%.2f ×), p99 %.1f ms", name, r.Rate, r.Rate/rate, us(spent), us(spent)/cpu, us(r.Percentile(99))/1e3)
 	}
 	return nil
-}
-
-func growTopics(ctx context.Context, c *comparison) error {
-	counts := []int{1, 100, 2500}
-	return c.with(ctx, false, nil, func(p *remotingSystem) error {
-		prepare := func(i int) error { return fillTopics(ctx, p.broker, counts[i], sendQueues) }
-		return c.series(p, []string{"1×4", "100×4", "2500×4"}, prepare, func(i int) (load.Result, error) {
-			return load.Run(ctx, p.broker, load.Shape{Connections: 1, Window: 64}, c.length, func(int) load.Codec {
-				return load.NewSpread("Grow-", counts[i], sendQueues, bodyBytes)
-			})
-		})
-	})
 }
 
 func growConnections(ctx context.Context, c *comparison) error {

@@ -1,9 +1,8 @@
-// Command bench measures the product beside its ceiling and its peers, on one machine and in one run: passes are
-// interleaved, the machine is probed before each, and figures are ratios with their spread. See README.md for the rows.
+// Command bench measures Quorate beside its ceiling or its peers, in interleaved passes on one machine. See README.md.
 //
-//	bench [-peers] [-passes 5] [-d 3s] [ROW…]   compare; no row is all of them
-//	bench rows                                  list the rows
-//	bench probe|send|pull|ceiling|nats          the parts by themselves
+//	bench [-peers] [-passes 5] [-d 3s] [NAME…]  run workloads; by default the published ones
+//	bench list                                  list the workloads
+//	bench probe|send|pull|ceiling|nats          run one component
 package main
 
 import (
@@ -21,6 +20,7 @@ import (
 	"github.com/quorate/quorate/test/bench/ceiling"
 	"github.com/quorate/quorate/test/bench/load"
 	"github.com/quorate/quorate/test/bench/probe"
+	"github.com/quorate/quorate/test/javapeer"
 	"github.com/quorate/quorate/test/process"
 )
 
@@ -36,12 +36,12 @@ func main() {
 func run(ctx context.Context, args []string) error {
 	parts := map[string]func(context.Context, []string) error{
 		"ceiling": ceilingPart, "nats": natsPart, "send": sendPart, "pull": pullPart, "probe": probePart,
-		"rows": func(context.Context, []string) error {
-			for _, r := range rows {
-				fmt.Printf("%-5s %s\n", r.id, r.what)
+		"list": func(context.Context, []string) error {
+			for _, w := range workloads() {
+				fmt.Printf("%-21s %s: %s\n", w, w.heading(), w.title)
 			}
 			for _, f := range figures {
-				fmt.Printf("%-5s %s\n", f.id, f.what)
+				fmt.Printf("%-21s %s\n", f.id, f.what)
 			}
 			return nil
 		},
@@ -55,12 +55,28 @@ func run(ctx context.Context, args []string) error {
 func comparePart(ctx context.Context, args []string) error {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	c := &comparison{out: os.Stdout}
-	f.BoolVar(&c.peers, "peers", false, "also NATS JetStream, and the Java broker where Maven is")
-	f.IntVar(&c.passes, "passes", 5, "passes per row")
+	f.BoolVar(&c.peers, "peers", false, "compare with Kafka, RocketMQ and NATS JetStream instead of the ceiling")
+	f.IntVar(&c.passes, "passes", 5, "passes per workload")
 	f.DurationVar(&c.length, "d", 3*time.Second, "length of one pass of one system")
+	f.StringVar(&c.baseline, "baseline", "", "another quorate binary to compare with")
+	f.StringVar(&c.results, "results", "", "JSON file in which to replace the results of the throughput workloads that run")
+	f.DurationVar(&c.warmLimit, "warm", 2*time.Minute, "longest warm-up of a JVM")
 	dir := f.String("dir", "", "folder on the disk to measure; default a temporary one")
 	if err := f.Parse(args); err != nil {
 		return err
+	}
+	wanted, wantedFigures, err := choose(f.Args(), c.peers)
+	if err != nil {
+		return err
+	}
+	if c.passes < 1 {
+		return errors.New("-passes must be at least 1")
+	}
+	if why := javapeer.Missing(); c.peers && why != "" {
+		if c.results != "" {
+			return fmt.Errorf("the results would lack Kafka and RocketMQ: %s", why)
+		}
+		fmt.Fprintln(c.out, "SKIPPED: Kafka and RocketMQ:", why)
 	}
 	work, clean, err := workDir(*dir)
 	if err != nil {
@@ -70,27 +86,6 @@ func comparePart(ctx context.Context, args []string) error {
 	c.dir = work
 	if c.binary, err = process.Build(ctx, work, "-trimpath"); err != nil {
 		return err
-	}
-	var wanted []row
-	var wantedFigures []figure
-	for _, id := range f.Args() {
-		known := false
-		for _, r := range rows {
-			if r.id == id {
-				wanted, known = append(wanted, r), true
-			}
-		}
-		for _, g := range figures {
-			if g.id == id {
-				wantedFigures, known = append(wantedFigures, g), true
-			}
-		}
-		if !known {
-			return fmt.Errorf("no row %s; `bench rows` lists them", id)
-		}
-	}
-	if f.NArg() == 0 {
-		wanted, wantedFigures = rows, figures
 	}
 	if err := c.run(ctx, wanted); err != nil {
 		return err
@@ -192,7 +187,7 @@ func probePart(_ context.Context, args []string) error {
 		return err
 	}
 	var trips, flushes []float64
-	for range *n {
+	for range max(*n, 1) {
 		p, err := probe.Take(*dir, 2*time.Second)
 		if err != nil {
 			return err
@@ -201,6 +196,6 @@ func probePart(_ context.Context, args []string) error {
 	}
 	slices.Sort(trips)
 	slices.Sort(flushes)
-	fmt.Printf("L %v µs, F %v µs\n", spreadOf(trips), spreadOf(flushes))
+	fmt.Printf("round trip %v µs, fdatasync %v µs\n", spreadOf(trips), spreadOf(flushes))
 	return nil
 }

@@ -10,10 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/HdrHistogram/hdrhistogram-go"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -95,53 +93,26 @@ func serveNATS(ctx context.Context, dir string, copies int, always bool) error {
 
 // publishNATS keeps the shape's requests in flight: so many connections, each with Window goroutines that publish and wait.
 func publishNATS(ctx context.Context, urls string, copies int, shape load.Shape, body int, d time.Duration) (load.Result, error) {
-	out := load.Result{Duration: d, Latency: hdrhistogram.New(1000, int64(time.Minute), 3)}
 	url, err := natsLeader(ctx, strings.Split(urls, ","), copies)
 	if err != nil {
-		return out, err
+		return load.Result{}, err
 	}
-	conns := make([]*nats.Conn, shape.Connections)
-	for i := range conns {
+	streams := make([]jetstream.JetStream, shape.Connections)
+	for i := range streams {
 		c, err := nats.Connect(url)
 		if err != nil {
-			return out, fmt.Errorf("nats: %w", err)
+			return load.Result{}, fmt.Errorf("nats: %w", err)
 		}
 		defer c.Close()
-		conns[i] = c
+		if streams[i], err = jetstream.New(c); err != nil {
+			return load.Result{}, err
+		}
 	}
 	payload := make([]byte, body)
-	stop := time.Now().Add(d)
-	var (
-		mu    sync.Mutex
-		errs  []error
-		group sync.WaitGroup
-	)
-	for _, c := range conns {
-		js, err := jetstream.New(c)
-		if err != nil {
-			return out, err
-		}
-		for range shape.Window {
-			group.Go(func() {
-				mine := hdrhistogram.New(1000, int64(time.Minute), 3)
-				var err error
-				for began := time.Now(); began.Before(stop); began = time.Now() {
-					if _, err = js.Publish(ctx, natsSubject, payload); err != nil {
-						break
-					}
-					_ = mine.RecordValue(min(max(int64(time.Since(began)), 1000), int64(time.Minute))) // within the bounds
-				}
-				mu.Lock()
-				defer mu.Unlock()
-				errs = append(errs, err)
-				out.Latency.Merge(mine)
-			})
-		}
-	}
-	group.Wait()
-	out.Acked = out.Latency.TotalCount()
-	out.Rate = float64(out.Acked) / d.Seconds()
-	return out, errors.Join(errs...)
+	return load.Loop(shape.Connections*shape.Window, d, func(worker int) (int64, error) {
+		_, err := streams[worker%len(streams)].Publish(ctx, natsSubject, payload)
+		return 1, err
+	})
 }
 
 // natsLeader makes the stream if need be, and returns which of the servers leads it: clients of a cluster save a hop there.

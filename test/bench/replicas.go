@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/test/bench/load"
+	"github.com/quorate/quorate/test/bench/results"
 	"github.com/quorate/quorate/test/process"
 )
 
@@ -24,7 +25,7 @@ import (
 
 // withGroup runs f against a fresh group.
 func (c *comparison) withGroup(ctx context.Context, m mode, set map[string]string, f func(*group) error) error {
-	g, err := startGroup(ctx, "P", c.binary, c.dir, m, set)
+	g, err := startGroup(ctx, results.Quorate, c.binary, c.dir, m, set)
 	if err != nil {
 		return err
 	}
@@ -33,7 +34,7 @@ func (c *comparison) withGroup(ctx context.Context, m mode, set map[string]strin
 
 // alone is a group of which only the master is started, which waits for nobody, with about so many bytes in its log.
 func (c *comparison) alone(ctx context.Context, bytes int64) (*group, error) {
-	g, err := newGroup(ctx, "P", c.binary, c.dir)
+	g, err := newGroup(ctx, results.Quorate, c.binary, c.dir)
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-// Package browser looks at the status page in a real browser, headless Chromium. It is a module of its own, so that what drives a
+// Package browser tests the console and the status page in a real browser, headless Chromium. It is a module of its own, so that what drives a
 // browser never enters the product's go.mod.
 package browser
 
@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -21,67 +20,41 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/lacking"
-	"github.com/quorate/quorate/internal/ports"
-	"github.com/quorate/quorate/test/process"
 )
 
 // patience bounds every wait; the machine may be slow.
 const patience = 60 * time.Second
 
 // chromium is the browser's path. Without one the tests are skipped, and fail under CI.
-func chromium(t *testing.T) string {
+func chromium(t testing.TB) string {
 	t.Helper()
 	for _, name := range []string{"chromium", "chromium-browser", "google-chrome"} {
 		if path, err := exec.LookPath(name); err == nil {
 			return path
 		}
 	}
-	lacking.Skip(t, "no Chromium is installed, the status page was not looked at")
+	lacking.Skip(t, "no Chromium is installed")
 	return ""
-}
-
-// server is `quorate standalone --nodes 3`.
-type server struct {
-	binary, url, nameServer string
-	process                 *process.Process
-}
-
-func start(t *testing.T) *server {
-	t.Helper()
-	binary, err := process.Build(t.Context(), t.TempDir())
-	require.NoError(t, err)
-	port, err := ports.ForBroker()
-	require.NoError(t, err)
-	p, err := process.Start(process.Spec{Name: "standalone", Path: binary, Args: []string{
-		"standalone", "--nodes", "3", "--data", t.TempDir(), "--namesrv-port", "0", "--broker-port", "0", "--controller-port", "0",
-		"--console-port", fmt.Sprint(port),
-	}})
-	require.NoError(t, err)
-	t.Cleanup(p.Kill)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	require.NoError(t, p.WaitFor(ctx, "be ready", func() bool { return strings.Contains(p.Tail(), "Ready in") }), "%s", p.Tail())
-	return &server{binary, fmt.Sprintf("http://127.0.0.1:%d/", port), regexp.MustCompile(`namesrv (\S+)`).FindStringSubmatch(p.Tail())[1], p}
 }
 
 // tab is a page that is open, with what it fetched and complained about.
 type tab struct {
-	*testing.T
+	testing.TB
 	ctx context.Context
 
 	mu         sync.Mutex
 	urls, said []string
 }
 
-func open(t *testing.T, url string) *tab {
+func open(t testing.TB, url string) *tab {
 	t.Helper()
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(chromium(t)), chromedp.NoSandbox, chromedp.DisableGPU,
-		chromedp.Flag("disable-quic", true), chromedp.UserDataDir(t.TempDir()), chromedp.WindowSize(1180, 1800))
+		chromedp.Flag("disable-quic", true), chromedp.WindowSize(1180, 1800), chromedp.WSURLReadTimeout(patience))
 	alloc, cancel := chromedp.NewExecAllocator(context.Background(), options...)
 	t.Cleanup(cancel)
 	ctx, cancelTab := chromedp.NewContext(alloc)
 	t.Cleanup(cancelTab)
-	b := &tab{T: t, ctx: ctx}
+	b := &tab{TB: t, ctx: ctx}
 	require.NoError(t, chromedp.Listen(ctx, func(event any) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -121,7 +94,7 @@ func eval[V any](b *tab, js string) V {
 	b.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, patience)
 	defer cancel()
-	v, err := chromedp.Run(ctx, chromedp.Evaluate[V](js))
+	v, err := chromedp.Run(ctx, chromedp.Evaluate[V](js, chromedp.EvalAwaitPromise))
 	require.NoError(b, err)
 	return v
 }
@@ -155,42 +128,49 @@ const contrasts = `(() => {
 const nameless = `[...document.querySelectorAll('svg[role=img]:not([aria-label]), section:not([aria-label]):not([aria-labelledby]), button:empty, th:not([scope]), meter:not([aria-label])')].map((e) => e.outerHTML.slice(0, 80))`
 
 func TestTheStatusPageInChromium(t *testing.T) {
-	chromium(t)
-	s := start(t)
-	b := open(t, s.url)
+	t.Parallel()
+	s := startStandalone(t, 3)
+	s.awaitResponse(t, "/status", "<title>broker-a ") // live updates do not change the title
+	b := open(t, s.url+"/status")
 
-	b.until(`document.querySelector("h1").textContent.includes("takes messages")`)
+	b.until(`document.querySelector("h1").textContent.includes("is accepting messages")`)
 	b.until(`document.getElementById("link-state").textContent.startsWith("live, ")`)
 	b.until(`document.querySelectorAll("#brokers tbody tr").length === 3 && document.querySelectorAll("#controllers tbody tr").length === 3`)
 	b.until(`[...document.querySelectorAll("#lag .flushed")].filter((p) => p.tagName === "path" && p.getAttribute("d")).length === 3`)
-	b.until(`document.querySelector("#brokers meter").value > 0`) // the lease
+	b.until(`document.querySelector("#brokers meter")?.value > 0`) // the lease
 	require.Equal(t, "broker-a – Quorate", eval[string](b, "document.title"))
 
 	for _, scheme := range []string{"light", "dark"} {
-		call(b, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}})
+		b.scheme(scheme)
 		require.Empty(t, eval[[]string](b, contrasts), scheme)
 		require.Empty(t, eval[[]string](b, nameless))
 		ground := eval[string](b, "getComputedStyle(document.body).backgroundColor")
 		require.Equal(t, scheme == "light", ground == "rgb(246, 247, 249)", ground)
 	}
 	call(b, emulation.SetDeviceMetricsOverride, emulation.SetDeviceMetricsOverrideParams{Width: 390, Height: 800, DeviceScaleFactor: 1, Mobile: true})
-	require.False(t, eval[bool](b, "document.documentElement.scrollWidth > innerWidth"), "a narrow page scrolls sideways")
+	b.until("innerWidth === 390 && document.documentElement.scrollWidth <= innerWidth")
 	call(b, emulation.ClearDeviceMetricsOverride, cdp.Empty{})
 
 	// A hand-over shows without a reload.
 	eval[int](b, "window.marker = 1")
-	master := eval[string](b, `document.querySelector("#brokers tr:has(.tag.master) th span").textContent`)
-	out, err := exec.CommandContext(t.Context(), s.binary, "drain", master, "-n", s.nameServer).CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	b.until(`/epoch ([2-9]|\d\d)/.test(document.querySelector("h1").textContent) && document.querySelector("h1").textContent.includes("takes messages")`)
+	eventually(t, func() error { // standalone's lease is short, so a stalled machine may begin an election of its own
+		master := s.awaitInSync(t, 3)
+		if shown := eval[string](b, `document.querySelector("#brokers tr:has(.tag.master) th span")?.textContent ?? ""`); shown != master {
+			return fmt.Errorf("the page shows master %q instead of %s", shown, master)
+		}
+		_, err := s.admin.Drain(t.Context(), master)
+		return err
+	})
+	b.until(`/epoch ([2-9]|\d\d)/.test(document.querySelector("h1").textContent) && document.querySelector("h1").textContent.includes("is accepting messages")`)
 	b.until(`[...document.querySelectorAll(".happenings .tag")].some((e) => e.textContent === "master-began")`)
 	b.until(`document.querySelectorAll(".strip .span").length >= 2`)
 	require.Equal(t, 1, eval[int](b, "window.marker"), "the page was loaded anew")
 
 	// It can be halted, and goes on.
-	b.do(chromedp.Click(chromedp.CSS("#pause")))
+	eval[bool](b, `document.getElementById("pause").focus(), true`)
+	b.do(chromedp.KeyEvent("\r"))
 	b.until(`document.getElementById("link-state").textContent.startsWith("paused at ")`)
-	b.do(chromedp.Click(chromedp.CSS("#pause")))
+	b.do(chromedp.KeyEvent("\r"))
 	b.until(`document.getElementById("link-state").textContent.startsWith("live, ")`)
 
 	b.mu.Lock()
@@ -199,10 +179,10 @@ func TestTheStatusPageInChromium(t *testing.T) {
 	require.Empty(t, said, "the page, or the browser about it, complains")
 	require.NotEmpty(t, urls)
 	for _, url := range urls {
-		require.True(t, strings.HasPrefix(url, s.url), "it fetches from elsewhere: %s", url)
+		require.True(t, strings.HasPrefix(url, s.url+"/"), "it fetches from elsewhere: %s", url)
 	}
 
 	// A server that is gone is not taken for one that has nothing new.
-	s.process.Kill()
-	b.until(`document.body.classList.contains("stale") && document.getElementById("link-state").textContent.startsWith("no answer since ")`)
+	s.standalone.Kill()
+	b.until(`document.body.classList.contains("stale") && document.getElementById("link-state").textContent.startsWith("disconnected since ")`)
 }

@@ -117,6 +117,7 @@ func TestKillWhileStartingIsHarmless(t *testing.T) {
 
 // Row 19: a stopped process answers late or not at all, and goes on as if nothing had been.
 func TestStopAndContinue(t *testing.T) {
+	t.Parallel()
 	c := start(t, filepath.Join(t.TempDir(), "data"), nil)
 	c.load()
 	c.acked(300)
@@ -202,7 +203,7 @@ func TestFailedFsyncStopsWrites(t *testing.T) {
 	c.load()
 	c.acked(400)
 	once := inject(t, c.PID(), "fdatasync,fsync", "error=EIO:when=1") // of each thread
-	c.says("writes have stopped", "input/output error")
+	c.says("writes are disabled", "input/output error")
 	c.refuses("an fsync after a failed one proves nothing", 200)
 	once.end()
 	c.crash()

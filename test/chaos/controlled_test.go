@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -34,6 +35,7 @@ type controlled struct {
 	binary      string
 	keys        map[string]string // of its brokers
 	lease       time.Duration
+	raftMillis  string
 	led         int32 // the epoch that leads has seen last
 	exact       bool  // a fault has to meet who is master, which one that lost its lease in a slow moment is not
 }
@@ -75,6 +77,8 @@ func newPatientGroup(t *testing.T, set map[string]string) *controlled {
 
 // setup is what groups under Controllers differ in.
 type setup struct {
+	raftMillis string // controllerRaftElectionTimeoutMillis; "": 300
+
 	lease time.Duration
 	keys  map[string]string                      // of all brokers
 	own   func(l *lab, id int) map[string]string // further keys of one; nil: none
@@ -84,7 +88,7 @@ type setup struct {
 
 func (s setup) start(t *testing.T) *controlled {
 	t.Helper()
-	g := &controlled{group: &group{t: t, lab: newLab(t, spareHost), senders: 4}, keys: fast(), lease: s.lease}
+	g := &controlled{group: &group{t: t, lab: newLab(t, spareHost), senders: 4}, keys: fast(), lease: s.lease, raftMillis: s.raftMillis}
 	g.nameServer = g.lab.addr(0) + ":9876"
 	var err error
 	g.binary, err = process.Build(t.Context(), t.TempDir())
@@ -143,7 +147,7 @@ func (g *controlled) startControllers(binary, shared string) (addrs []string) {
 			"controllerDLegerGroup": "c", "controllerDLegerPeers": strings.Join(peers, ";"), "controllerDLegerSelfId": "n" + strconv.Itoa(i),
 			"controllerStorePath": c.dir, "controllerAutoInit": "true", "controllerRaftSharedKeyFile": key,
 			"controllerLeaseDurationMillis": strconv.FormatInt(g.lease.Milliseconds(), 10), "controllerLeaseMarginMillis": strconv.FormatInt(g.lease.Milliseconds()/4, 10),
-			"controllerRaftElectionTimeoutMillis": "300", "bindAddress": "0.0.0.0",
+			"controllerRaftElectionTimeoutMillis": cmp.Or(g.raftMillis, "300"), "bindAddress": "0.0.0.0",
 		}))
 		g.controllers = append(g.controllers, c)
 		g.startController(i)
@@ -178,7 +182,7 @@ func (g *controlled) leads() (master int) {
 	g.t.Helper()
 	g.eventually("no master with two replicas in its set", func() bool {
 		for id := range g.members {
-			if s, err := g.state(id); err == nil && s.Lacks == "" && s.Epoch > 0 && s.Required.SyncStateSet == len(g.members) {
+			if s, err := g.state(id); err == nil && s.Lacks == "" && s.Epoch > 0 && min(s.Required.InSync, s.Required.SyncStateSet) == len(g.members) {
 				master, g.led = id, s.Epoch
 				return true
 			}

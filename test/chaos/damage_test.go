@@ -45,8 +45,18 @@ func (d *extDisk) sh(args ...string) {
 	require.NoError(d.t, err, "%v: %s", args, out)
 }
 
-func (d *extDisk) mount()  { d.sh("mount", "-o", "loop", d.image, d.dir) }
-func (d *extDisk) umount() { d.sh("umount", d.dir) }
+func (d *extDisk) mount() { d.sh("mount", "-o", "loop", d.image, d.dir) }
+
+// umount waits until the loop device is released. Each `ip -n` of a parallel test briefly holds a copy of all mounts, and
+// mounting meanwhile would return the same file system, still without power.
+func (d *extDisk) umount() {
+	d.sh("umount", d.dir)
+	eventually(d.t, "the loop device stays attached", func() string { return d.image }, func() bool {
+		out, err := exec.Command("losetup", "--associated", d.image).Output() //nolint:noctx // cleanup outlives the test
+		require.NoError(d.t, err)
+		return len(out) == 0
+	})
+}
 
 // shutdownNoLogFlush is EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH: nothing that is not on the disk yet gets there.
 const (
@@ -132,7 +142,7 @@ func (g *group) repaired(data string) {
 	line := append(g.lab.in(m.host), binary, "store", "repair", data, "--from", g.members[0].addr)
 	out, err := exec.CommandContext(g.t.Context(), line[0], line[1:]...).CombinedOutput()
 	require.NoError(g.t, err, "%s", out)
-	require.Contains(g.t, string(out), "the next start finds nothing wrong")
+	require.Contains(g.t, string(out), "bytes) from ")
 }
 
 // copiedAnew removes the store of member 1 and lets it copy the log from its master, as its operator is told to.
@@ -247,13 +257,14 @@ func TestTwoReplicasOfOneIDAreOneCopy(t *testing.T) {
 // Row 41: a replica that vanished without a word is given up after two of its heartbeats, however long one of RocketMQ's would be
 // waited for, and is let in when it comes back from elsewhere.
 func TestAReplicaThatMovedIsLetIn(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, 3)
 	slow := map[string]string{"haSendHeartbeatInterval": "1000", "haHousekeepingInterval": "600000", "haReplicaStallTimeoutMillis": "0"}
 	g := newGroupIn(t, l, 2, 2, slow, nil)
 	binary := g.members[1].spec.Args[len(l.in(0))-1]
 	l.cut(g.members[1].host)
-	g.members[1].Kill()         // no word of it reaches the master
-	g.says(0, "peer is silent") // well before housekeeping
+	g.members[1].Kill()                 // no word of it reaches the master
+	g.says(0, "peer heartbeat timeout") // well before housekeeping
 	g.refusals(10)
 	keys := fast()
 	maps.Copy(keys, slow)
@@ -268,6 +279,7 @@ func TestAReplicaThatMovedIsLetIn(t *testing.T) {
 // Row 78: peers that forge what they hold, or send noise, are cut off, and no send is acknowledged on their word. They speak
 // RocketMQ's protocol, so that what a replica has received counts.
 func TestForgedPeersAreNoCopy(t *testing.T) {
+	t.Parallel()
 	g := newGroup(t, 2, 2, map[string]string{"replicaAck": "received"})
 	g.members[1].Kill()
 	report := func(offsets ...int64) (b []byte) {

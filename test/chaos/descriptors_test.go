@@ -25,7 +25,7 @@ func TestTooManyOpenFiles(t *testing.T) {
 	c.load()
 	c.acked(300)
 	held := holdConnections(t, func() (net.Conn, error) { return net.DialTimeout("tcp", c.Broker, time.Minute) }, 300)
-	c.says("the limit of open files leaves no room for more", "open_files_limit=128", "ulimit -n")
+	c.says("open file limit reached", "open_files_limit=128", "ulimit -n")
 	require.NoError(t, held[299].SetReadDeadline(time.Now().Add(time.Minute)))
 	_, err := held[299].Read(make([]byte, 1))
 	var timeout net.Error

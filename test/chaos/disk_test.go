@@ -12,6 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// writeFailed is logged for a failed CommitLog flush and for a failed checkpoint. A disk fault may reach either one first.
+const writeFailed = "write failed; writes are disabled"
+
 // thinDisk is an ext4 file system that promises more space than there is behind it: what was written fails at the fsync, in
 // the kernel itself, and the next fsync succeeds.
 type thinDisk struct {
@@ -53,7 +56,7 @@ func TestWriteBackThatFailsForReal(t *testing.T) {
 	c.load()
 	c.acked(200)
 	stop := c.flood()
-	c.says("writes have stopped")
+	c.says("writes are disabled")
 	stop()
 	c.refuses("an fsync after a failed one proves nothing", 200)
 	c.Kill()

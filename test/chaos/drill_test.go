@@ -15,6 +15,7 @@ import (
 // The rehearsals that users run, of masters, disks and Controllers: each bites, and loses, doubles and reorders nothing. The
 // one that kills a master is a test of cmd/quorate.
 func TestDrills(t *testing.T) {
+	t.Parallel()
 	binary, err := process.Build(t.Context(), t.TempDir())
 	require.NoError(t, err)
 	for _, fault := range []string{"stop-master", "suspend", "partition", "slow-disk", "full-disk", "controllers-down", "kill-controller"} {

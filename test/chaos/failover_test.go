@@ -238,7 +238,7 @@ func TestDisksOfAControlledGroup(t *testing.T) {
 				return false
 			})
 			stop := g.flood()
-			g.says(0, "commit log takes no more writes")
+			g.says(0, writeFailed)
 			stop()
 		}, func(int, time.Time) { g.replaced(0, time.Now()) }, func(int) {
 			g.members[0].Kill()

@@ -71,6 +71,7 @@ func fast() map[string]string {
 func unhurried() map[string]string {
 	return map[string]string{
 		"haSendHeartbeatInterval": "60000", "haHousekeepingInterval": "600000", "haReplicaStallTimeoutMillis": "0", "brokerNotActiveTimeoutMillis": "600000",
+		"earlyElectionSilenceMillis": "600000",
 	}
 }
 
@@ -229,7 +230,7 @@ func (g *group) session(master, replica int) (ends func()) {
 	atMaster := func() int {
 		return g.printed(master, "replica connection closed", g.lab.addr(g.members[replica].host)+":")
 	}
-	atReplica := func() int { return g.printed(replica, "not following the master") }
+	atReplica := func() int { return g.printed(replica, "replication from the master failed") }
 	closed, alone := atMaster(), atReplica()
 	return func() {
 		g.t.Helper()

@@ -37,7 +37,7 @@ func TestReplicasThatFallBehind(t *testing.T) {
 		return func(m int) { ailing = inject(t, replica(m).PID(), "fdatasync,fsync", fault) }
 	}
 	gone := 0
-	silence := func(m int) int { return g.printed(m, "peer is silent", g.lab.addr(replica(m).host)+":") }
+	silence := func(m int) int { return g.printed(m, "peer heartbeat timeout", g.lab.addr(replica(m).host)+":") }
 	g.rows(
 		fault{"nothing of the master reaches a replica", down, downShows, downEnds},
 		fault{"nothing of a replica reaches the master", up, upShows, upEnds},
@@ -54,7 +54,7 @@ func TestReplicasThatFallBehind(t *testing.T) {
 		}},
 		fault{"a replica's link carries 100 kbit/s", func(m int) { g.lab.narrow(replica(m).host, 100) }, g.without, func(m int) { g.lab.widen(replica(m).host) }},
 		fault{"an fsync of a replica fails", ails("error=EIO"), func(m int, at time.Time) {
-			g.says(id(m), "commit log takes no more writes")
+			g.says(id(m), writeFailed)
 			ailing.end()
 			g.setIs(m, brokersHere-1)
 			calm := time.Now()
@@ -94,7 +94,7 @@ func TestLinksOfAControlledGroup(t *testing.T) {
 		fault{"links are reset in the middle of a frame", func(m int) { relays[m].resetsAnywhere(g.group) }, g.goesOn, nil},
 		fault{"too many open files", func(m int) {
 			held = g.hold(m, 3*files)
-			g.says(m, "the limit of open files leaves no room for more")
+			g.says(m, "open file limit reached")
 		}, func(m int, at time.Time) {
 			relays[m].reset() // there is room for replicas that come back
 			g.copiesReach(brokersHere)

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/testseed"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -45,6 +46,7 @@ func TestABrokerDiesAtEveryKindOfPoint(t *testing.T) {
 		g.lives(m, id, 1)
 		require.Zero(t, b.ExitCode())
 		points := pointsOf(t, log, b.data)
+		points, stride := samplePoints(t, points)
 		died := 0
 		for n, at := range points {
 			g.doomed(id, at.call, at.files...)
@@ -55,7 +57,7 @@ func TestABrokerDiesAtEveryKindOfPoint(t *testing.T) {
 			}
 		}
 		t.Logf("it died at %d of %d points", died, len(points))
-		require.Greater(t, died, 40, "the fault did not bite")
+		require.Greater(t, died, 40/stride, "the fault did not bite")
 	}, g.goesOn, func(m int) {
 		id, _ := others(m)
 		g.start(id)
@@ -78,6 +80,7 @@ func TestAMasterDiesAtEveryKindOfPoint(t *testing.T) {
 			return p.call == "unlinkat" && strings.HasSuffix(p.name, ".tmp") || // of what is made at the next point
 				strings.HasPrefix(p.name, "fsync consumequeue") // once in the life of a queue
 		})
+		points, stride := samplePoints(t, points)
 		died := 0
 		for n, at := range points {
 			g.start(m)
@@ -92,8 +95,20 @@ func TestAMasterDiesAtEveryKindOfPoint(t *testing.T) {
 		}
 		g.start(m)
 		t.Logf("it died at %d of %d points", died, len(points))
-		require.Greater(t, died, 30, "the fault did not bite")
+		require.Greater(t, died, 30/stride, "the fault did not bite")
 	}, func(int, time.Time) { g.succeeded() }, nil})
+}
+
+// samplePoints keeps every fourth crash point, starting where the seed says. QUORATE_CHAOS=full keeps all.
+func samplePoints(t *testing.T, all []point) (sample []point, stride int) {
+	if os.Getenv("QUORATE_CHAOS") == "full" {
+		return all, 1
+	}
+	stride = 4
+	for i := int(testseed.Get(t) % uint64(stride)); i < len(all); i += stride {
+		sample = append(sample, all[i])
+	}
+	return sample, stride
 }
 
 // at are arguments of strace for the files of a point as a member has them now.

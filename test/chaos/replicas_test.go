@@ -34,6 +34,7 @@ func (g *group) degrades(fault, repair func()) {
 
 // HA.md 65 and the specification's 2/2: without its replica a message is stored and not acknowledged; row 3, row 20.
 func TestTwoOfTwoCopies(t *testing.T) {
+	t.Parallel()
 	g := newGroup(t, 2, 2, nil)
 	g.members[1].Kill()
 	g.refusals(20)
@@ -65,6 +66,7 @@ func TestTwoOfThreeCopies(t *testing.T) {
 
 // The specification's 4/3.
 func TestThreeOfFourCopies(t *testing.T) {
+	t.Parallel()
 	g := newGroup(t, 4, 3, nil)
 	g.members[3].Kill()
 	g.acked(100)
@@ -158,7 +160,7 @@ func TestFailingFsyncInAGroup(t *testing.T) {
 	began := time.Now()
 	failing := inject(t, g.members[1].PID(), "fdatasync,fsync", "error=EIO")
 	g.copiesBecome(1, began)
-	g.says(1, "commit log takes no more writes")
+	g.says(1, writeFailed)
 	failing.end()
 	calm := time.Now()
 	time.Sleep(time.Second) // a replica that tried again would be back by now
@@ -171,7 +173,7 @@ func TestFailingFsyncInAGroup(t *testing.T) {
 	g.copiesBecome(2, time.Now())
 
 	failing = inject(t, g.members[0].PID(), "fdatasync,fsync", "error=EIO")
-	g.says(0, "writes have stopped")
+	g.says(0, "writes are disabled")
 	failing.end()
 	g.refuses(200, "writes went on after a failed fsync")
 	g.members[0].Kill()

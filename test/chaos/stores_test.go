@@ -33,7 +33,7 @@ func TestStoresThatAreCopiedOrTooOld(t *testing.T) {
 		refuse := func() {
 			twin.Process = g.run(twin.spec)
 			g.eventually("the second one is not refused by name", func() bool {
-				return strings.Contains(twin.Output(), "it was copied while broker ")
+				return strings.Contains(twin.Output(), "copied or backed up while broker ")
 			})
 			require.NotZero(t, twin.ExitCode())
 		}
@@ -81,7 +81,7 @@ func TestStoresThatAreCopiedOrTooOld(t *testing.T) {
 			g.start(id)
 		}, func(m int, at time.Time) {
 			id := replica(m)
-			g.says(id, "replica asks for bytes the master no longer has")
+			g.says(id, "replica requests an offset that the master no longer retains")
 			g.goesOn(m, at)
 			g.setIs(m, len(g.members)-1)
 			_, has := logOf(t, g.members[id].data)

@@ -34,7 +34,7 @@ func TestFailedCallEndsWritesForGood(t *testing.T) {
 			c.load()
 			c.acked(300)
 			failing := inject(t, c.PID(), test.calls, "error="+test.fault)
-			c.says("writes have stopped")
+			c.says("writes are disabled")
 			failing.end()
 			c.refuses("writes went on after a failed "+test.calls, 200)
 			c.readable()

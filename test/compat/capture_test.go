@@ -11,8 +11,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/test/javapeer"
 )
 
 // capture stands between a replica and its master's HA port and keeps every byte of both directions, by connection.
@@ -128,40 +126,4 @@ func haPort(t *testing.T, broker string) string {
 	n, err := strconv.Atoi(port)
 	require.NoError(t, err)
 	return strconv.Itoa(n + 1)
-}
-
-// D3: a Java replica of our master never sees a byte that is not DefaultHA's, and our master none from it. The master names an
-// address of this machine for its HA port at which it does not listen itself.
-func TestAJavaReplicaSeesNoExtraByte(t *testing.T) {
-	needsProduct(t)
-	t.Parallel()
-	peer := openJava(t, javapeer.V5)
-	ns := startNameServer(t)
-	set := syncMaster()
-	set["bindAddress"], set["brokerIP2"] = "127.0.0.1", "127.0.0.2"
-	master := startOurBroker(t, ns.nameServer, filepath.Join(t.TempDir(), "master"), set)
-	port := haPort(t, master.broker)
-	c := startCapture(t, net.JoinHostPort("127.0.0.2", port), net.JoinHostPort("127.0.0.1", port))
-	replica := startJavaBroker(t, peer, ns.nameServer, filepath.Join(t.TempDir(), "replica"), slave())
-	replicated(t, master)
-	sameLogs(t, master, replica)
-	replica.kill()
-	c.check(t, master)
-}
-
-// And a Java master never sees one from our replica.
-func TestAJavaMasterSeesNoExtraByte(t *testing.T) {
-	needsProduct(t)
-	t.Parallel()
-	peer := openJava(t, javapeer.V5)
-	ns := startNameServer(t)
-	master := startJavaBroker(t, peer, ns.nameServer, filepath.Join(t.TempDir(), "master"), syncMaster())
-	c := startCapture(t, "127.0.0.1:0", net.JoinHostPort("127.0.0.1", haPort(t, master.broker)))
-	set := slave()
-	set["haMasterAddress"] = c.addr
-	replica := startOurBroker(t, ns.nameServer, filepath.Join(t.TempDir(), "replica"), set)
-	replicated(t, master)
-	sameLogs(t, master, replica)
-	replica.stop()
-	c.check(t, master)
 }

@@ -102,6 +102,11 @@ func (in *inbox) bodies() []string {
 	return out
 }
 
+// distinct returns the sorted bodies without repeats. The Go client delivers a message again if it rebalances during a pull.
+func (in *inbox) distinct() []string {
+	return slices.Compact(slices.Sorted(slices.Values(in.bodies())))
+}
+
 func (in *inbox) len() int {
 	in.mu.Lock()
 	defer in.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -47,6 +48,7 @@ func run(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
+	classesRoot = dir
 	if *peerFlag == "quorate" {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 		defer cancel()
@@ -107,6 +109,9 @@ func startQuorateOn(t *testing.T, data string, set map[string]string) *cluster {
 	return c
 }
 
+// longRun is set by `make long`.
+var longRun = os.Getenv("QUORATE_COMPAT") == "full"
+
 var peersMu sync.Mutex
 
 func openJava(t *testing.T, version string) *javapeer.Peer {
@@ -121,6 +126,23 @@ func openJava(t *testing.T, version string) *javapeer.Peer {
 	p, err := javapeer.Open(ctx, version)
 	require.NoError(t, err)
 	return p
+}
+
+var (
+	classesRoot string
+	programs    sync.Map // by version and name: func() (*javapeer.Peer, error)
+)
+
+// javaProgram returns a peer that can also run java/NAME.java, which is compiled once for all tests.
+func javaProgram(t *testing.T, version, name string) *javapeer.Peer {
+	t.Helper()
+	peer, dir := openJava(t, version), filepath.Join(classesRoot, name+version)
+	compile, _ := programs.LoadOrStore(dir, sync.OnceValues(func() (*javapeer.Peer, error) {
+		return peer, peer.Compile(t.Context(), dir, "java/"+name+".java")
+	}))
+	compiled, err := compile.(func() (*javapeer.Peer, error))()
+	require.NoError(t, err)
+	return compiled
 }
 
 func startJava(t *testing.T, peer *javapeer.Peer, set map[string]string) *cluster {
@@ -138,10 +160,17 @@ func startJavaBroker(t *testing.T, peer *javapeer.Peer, nameServer, dir string, 
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), bootTimeout)
 	defer cancel()
-	b, err := peer.StartBroker(ctx, javapeer.BrokerConfig{Dir: dir, NameServer: nameServer, Set: set})
+	// Each flush compares the whole timer wheel, which takes a third of a core at the default interval.
+	keys := map[string]string{"timerFlushIntervalMs": "4000", "reviveInterval": "200"}
+	maps.Copy(keys, set)
+	b, err := peer.StartBroker(ctx, javapeer.BrokerConfig{Dir: dir, NameServer: nameServer, Set: keys})
 	require.NoError(t, err)
 	c := &cluster{nameServer: nameServer, broker: b.Addr, brokerName: "broker-fixture", store: filepath.Join(dir, "store")}
-	c.stop = func() { endServer(t, b) }
+	c.stop = func() {
+		if err := b.Stop(stopTimeout); err != nil {
+			t.Log(err) // RocketMQ may wait longer for its own threads
+		}
+	}
 	c.kill = func() { b.Kill() }
 	c.start = func(ctx context.Context) {
 		require.NoError(t, b.Restart(ctx))
@@ -152,12 +181,11 @@ func startJavaBroker(t *testing.T, peer *javapeer.Peer, nameServer, dir string, 
 	return c
 }
 
+// endServer kills a server at the end of its test. A clean stop of a RocketMQ broker takes 8 s or more.
 func endServer(t *testing.T, s *javapeer.Server) {
 	t.Helper()
 	logOnFailure(t, s.Process)
-	if err := s.Stop(stopTimeout); err != nil {
-		t.Log(err) // a Java server may wait longer for its own threads; that is not what these tests are about
-	}
+	s.Kill()
 }
 
 func logOnFailure(t *testing.T, p *process.Process) {

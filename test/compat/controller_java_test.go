@@ -144,7 +144,7 @@ func TestOurBrokersUnderAJavaController(t *testing.T) {
 	ours := startOurBroker(t, ns.nameServer, dir, keys)
 	eventually(t, "the broker says what it lacks", func() bool {
 		v := haOf(t, ours)
-		return v.Lacks == "lease" && strings.Contains(v.Refused, "it is RocketMQ's")
+		return v.Lacks == "lease" && strings.Contains(v.Refused, "is a RocketMQ Controller")
 	})
 	const serviceNotAvailable = 14
 	require.Equal(t, serviceNotAvailable, sendRaw(t, ours.broker, "refused"))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -121,6 +120,7 @@ func inController(addrs string) map[string]string {
 	return map[string]string{
 		"enableControllerMode": "true", "controllerAddr": addrs, "syncBrokerMetadataPeriod": "1000", "checkSyncStateSetPeriod": "1000",
 		"brokerRole": "SYNC_MASTER", "inSyncReplicas": "1",
+		"earlyElectionSilenceMillis": "60000", // a master that waits for the CPU is not replaced
 	}
 }
 
@@ -148,8 +148,7 @@ func TestJavaBrokersUnderOurControllers(t *testing.T) {
 		require.Equal(t, ok, sendRaw(t, a.broker, fmt.Sprintf("%d-%s", i, strings.Repeat("x", 700))))
 	}
 	sameLogs(t, a, b)
-	mqadminShowsTheGroup(t, peer, cs, a.brokerName)
-	require.Contains(t, bothAdmins(t, peer, "getBrokerEpoch", "-n", ns.nameServer, "-b", a.brokerName), "EpochEntry{epoch=1, startOffset=0")
+	mqadminShowsTheGroup(t, peer, cs, ns.nameServer, a.brokerName)
 
 	a.kill()
 	eventually(t, "the second broker is elected", func() bool {
@@ -165,30 +164,33 @@ func TestJavaBrokersUnderOurControllers(t *testing.T) {
 	mqadminChangesTheGroup(t, peer, cs, a)
 }
 
-// mqadmin runs one command and returns all that it printed: it ends with status 0 when it failed, too.
-func mqadmin(t *testing.T, peer *javapeer.Peer, args ...string) string {
+// mqadmin runs commands in one JVM and returns the output of each. Its first requests can exceed mqadmin's 3 s timeout
+// while classes load, so they go to nameServer and are ignored.
+func mqadmin(t *testing.T, peer *javapeer.Peer, nameServer string, commands ...string) (outputs []string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	spec := peer.Spec(t.TempDir(), "org.apache.rocketmq.tools.command.MQAdminStartup", nil, args...)
-	cmd := exec.CommandContext(ctx, spec.Path, spec.Args...)
-	cmd.Dir, cmd.Env = spec.Dir, os.Environ()
-	for k, v := range spec.Env {
-		cmd.Env = append(cmd.Env, k+"="+v)
+	peer = javaProgram(t, peer.Version, "Admin")
+	script := strings.Repeat("topicList -n "+nameServer+"\n", adminWarmUp) + strings.Join(commands, "\n") + "\n"
+	out, err := peer.Run(ctx, t.TempDir(), "Admin", []string{"-Djava.security.manager=allow"}, strings.ReplaceAll(script, " ", "\t"))
+	require.NoError(t, err)
+	printed := splitAdmin(out)
+	for i := range commands {
+		outputs = append(outputs, printed[adminWarmUp+i])
 	}
-	out, err := cmd.CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	return string(out)
+	return outputs
 }
 
-// bothAdmins runs a command that changes nothing by the original and by the product's own form of it: they print alike.
-func bothAdmins(t *testing.T, peer *javapeer.Peer, args ...string) string {
+// bothAdmins runs commands that change nothing with RocketMQ's mqadmin and with ours, and requires the same output.
+func bothAdmins(t *testing.T, peer *javapeer.Peer, nameServer string, commands ...string) []string {
 	t.Helper()
-	original := mqadmin(t, peer, args...)
-	out, err := process.Run(exec.CommandContext(t.Context(), quorateBinary, append([]string{"admin"}, args...)...))
-	require.NoError(t, err)
-	require.Equal(t, controllerShape(original), controllerShape(string(out)), "the original:\n%s\nours:\n%s", original, out)
-	return original
+	outputs := mqadmin(t, peer, nameServer, commands...)
+	for i, original := range outputs {
+		out, err := process.Run(exec.CommandContext(t.Context(), quorateBinary, strings.Fields("admin "+commands[i])...))
+		require.NoError(t, err)
+		require.Equal(t, controllerShape(original), controllerShape(string(out)), "the original:\n%s\nours:\n%s", original, out)
+	}
+	return outputs
 }
 
 // controllerShape leaves out the lines of an output that hold keys of a configuration, whose order is a map's, but for a few.
@@ -198,29 +200,29 @@ func controllerShape(text string) []string {
 	})
 }
 
-func mqadminShowsTheGroup(t *testing.T, peer *javapeer.Peer, cs *controllers, name string) {
+func mqadminShowsTheGroup(t *testing.T, peer *javapeer.Peer, cs *controllers, nameServer, name string) {
 	t.Helper()
 	leader := cs.leader(t)
-	out := bothAdmins(t, peer, "getControllerMetaData", "-a", cs.addrs[0])
-	require.Regexp(t, `#ControllerGroup\s+compat`, out)
-	require.Contains(t, out, leader)
-	require.Regexp(t, `#Peer:\s+n0:`, out)
-	out = bothAdmins(t, peer, "getSyncStateSet", "-a", leader, "-b", name)
-	require.Regexp(t, `#brokerName\s+`+name, out)
-	require.Regexp(t, `#MasterBrokerId\s+1`, out)
-	require.Regexp(t, `#SyncStateSetNums\s+2`, out)
-	require.Regexp(t, `InSyncReplica:.*brokerId=2.*alive=true`, out)
-	out = bothAdmins(t, peer, "getControllerConfig", "-a", leader)
-	require.Regexp(t, `controllerDLegerGroup\s*=\s*compat`, out)
-	require.Regexp(t, `enableElectUncleanMaster\s*=\s*false`, out)
-	out = bothAdmins(t, peer, "updateControllerConfig", "-a", leader, "-k", "notifyBrokerRoleChanged", "-v", "true")
-	require.Contains(t, out, "update controller config success")
+	out := bothAdmins(t, peer, nameServer,
+		"getControllerMetaData -a "+cs.addrs[0], "getSyncStateSet -a "+leader+" -b "+name, "getControllerConfig -a "+leader,
+		"updateControllerConfig -a "+leader+" -k notifyBrokerRoleChanged -v true", "getBrokerEpoch -n "+nameServer+" -b "+name)
+	require.Regexp(t, `#ControllerGroup\s+compat`, out[0])
+	require.Contains(t, out[0], leader)
+	require.Regexp(t, `#Peer:\s+n0:`, out[0])
+	require.Regexp(t, `#brokerName\s+`+name, out[1])
+	require.Regexp(t, `#MasterBrokerId\s+1`, out[1])
+	require.Regexp(t, `#SyncStateSetNums\s+2`, out[1])
+	require.Regexp(t, `InSyncReplica:.*brokerId=2.*alive=true`, out[1])
+	require.Regexp(t, `controllerDLegerGroup\s*=\s*compat`, out[2])
+	require.Regexp(t, `enableElectUncleanMaster\s*=\s*false`, out[2])
+	require.Contains(t, out[3], "update controller config success")
+	require.Contains(t, out[4], "EpochEntry{epoch=1, startOffset=0")
 }
 
 func mqadminChangesTheGroup(t *testing.T, peer *javapeer.Peer, cs *controllers, a *cluster) {
 	t.Helper()
 	leader := cs.leader(t)
-	out := mqadmin(t, peer, "electMaster", "-a", leader, "-bn", a.brokerName, "-c", "DefaultCluster", "-b", "1")
+	out := mqadmin(t, peer, a.nameServer, "electMaster -a "+leader+" -bn "+a.brokerName+" -c DefaultCluster -b 1")[0]
 	require.Regexp(t, `#BrokerMasterAddr\s+`+a.broker, out)
 	require.Regexp(t, `#MasterEpoch\s+3`, out)
 	eventually(t, "the designated broker is master", func() bool {
@@ -228,7 +230,7 @@ func mqadminChangesTheGroup(t *testing.T, peer *javapeer.Peer, cs *controllers, 
 		return g.MasterBrokerID == 1 && g.MasterEpoch == 3
 	})
 	eventually(t, "it takes messages", func() bool { return sendRaw(t, a.broker, "again") == ok })
-	out = mqadmin(t, peer, "cleanBrokerMetadata", "-a", leader, "-bn", a.brokerName, "-c", "DefaultCluster", "-b", "2", "-l")
+	out = mqadmin(t, peer, a.nameServer, "cleanBrokerMetadata -a "+leader+" -bn "+a.brokerName+" -c DefaultCluster -b 2 -l")[0]
 	require.Contains(t, out, "success")
 	eventually(t, "the cleaned broker is gone", func() bool {
 		a, err := invoke(t.Context(), cs.leader(t), 901, map[string]string{"clusterName": "DefaultCluster", "brokerName": a.brokerName}, nil)

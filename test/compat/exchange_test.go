@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -103,12 +104,15 @@ func requireAlive(t *testing.T, c *cluster) {
 		require.Zero(t, a.Code, a.Remark)
 		require.Equal(t, fmt.Sprint(10+q), a.Ext["offset"])
 	}
-	a, err := invoke(t.Context(), c.broker, 12, map[string]string{
-		"topic": "Exchanged", "key": "key-77", "maxNum": "32", "beginTimestamp": "0", "endTimestamp": strconv.FormatInt(time.Now().UnixMilli()+1000, 10),
-	}, nil)
-	require.NoError(t, err)
-	require.Zero(t, a.Code, a.Remark)
-	found := primitive.DecodeMessage(a.Body)
+	var found []*primitive.MessageExt
+	eventually(t, "the key is indexed", func() bool {
+		a, err := invoke(t.Context(), c.broker, 12, map[string]string{
+			"topic": "Exchanged", "key": "key-77", "maxNum": "32", "beginTimestamp": "0", "endTimestamp": strconv.FormatInt(time.Now().UnixMilli()+1000, 10),
+		}, nil)
+		require.NoError(t, err)
+		found = primitive.DecodeMessage(a.Body)
+		return a.Code == ok
+	})
 	require.Len(t, found, 1)
 	require.Contains(t, string(found[0].Body), "body-77 ")
 	before := len(drainQueue(t, c.broker, "Exchanged", 0))
@@ -137,7 +141,11 @@ func TestStoresAreExchanged(t *testing.T) {
 				java := startJavaBroker(t, peer, ns.nameServer, dir, nil)
 				compareContents(t, want, java)
 				requireAlive(t, java)
+				roundTrip(t, java)
 			})
+			if version == javapeer.V5 && end == "stopped" {
+				continue // the first move of TestStoreRoundTripKeepsTimersAndPops
+			}
 			t.Run("Java's "+version+" opened by us "+end, func(t *testing.T) {
 				t.Parallel()
 				peer := openJava(t, version)
@@ -146,6 +154,10 @@ func TestStoresAreExchanged(t *testing.T) {
 				java := startJavaBroker(t, peer, ns.nameServer, dir, nil)
 				want := filled(t, java)
 				finish(t, java, end)
+				eventually(t, "the NameServer has dropped the broker", func() bool {
+					route, err := routeBody(t.Context(), ns.nameServer, "TBW102")
+					return err != nil || !strings.Contains(route, java.broker)
+				})
 				ours := startOurBroker(t, ns.nameServer, dir, nil)
 				waitRegistered(t, ns.nameServer, ours.brokerName)
 				compareContents(t, want, ours)
@@ -164,7 +176,7 @@ func finish(t *testing.T, c *cluster, how string) {
 	// Progress is written every 5 s, by the Java broker not before its tenth second; kill -9 may cost what came after.
 	eventually(t, "progress is on disk", func() bool {
 		b, err := os.ReadFile(filepath.Join(c.store, "config", "consumerOffset.json"))
-		return err == nil && strings.Contains(string(b), "Exchanged@exchange-group")
+		return err == nil && regexp.MustCompile(`Exchanged@exchange-group"[^}]*:\s*11\b`).Match(b) // the last commit
 	})
 	c.kill()
 }

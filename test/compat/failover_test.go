@@ -13,6 +13,7 @@ import (
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/producer"
 	"github.com/stretchr/testify/require"
 )
 
@@ -71,7 +72,7 @@ type load struct {
 	stop         func()
 }
 
-func startLoad(t *testing.T, g *controlledGroup, topic string) *load {
+func startLoad(t *testing.T, g *controlledGroup, topic string, opts ...producer.Option) *load {
 	t.Helper()
 	l := &load{}
 	var wg sync.WaitGroup
@@ -79,7 +80,7 @@ func startLoad(t *testing.T, g *controlledGroup, topic string) *load {
 	l.stop = func() { stop(); wg.Wait() }
 	t.Cleanup(l.stop)
 	for s := range 4 {
-		p := newProducer(t, g.cluster)
+		p := newProducer(t, g.cluster, opts...)
 		wg.Go(func() {
 			for n := 0; ctx.Err() == nil; n++ {
 				body := fmt.Sprintf("%d-%d", s, n)

@@ -74,6 +74,7 @@ var feedGolden = filepath.Join("testdata", "feed.golden")
 
 // The Java client cannot tell the product from the Java broker: the same program prints the same lines.
 func TestJavaClientPrintsWhatItPrintsAgainstJava(t *testing.T) {
+	t.Parallel()
 	peer := openJava(t, javapeer.V5)
 	want, err := os.ReadFile(feedGolden)
 	require.NoError(t, err)
@@ -83,6 +84,7 @@ func TestJavaClientPrintsWhatItPrintsAgainstJava(t *testing.T) {
 
 // The stored lines are those of the Java broker, run here and now; with -update they are written anew.
 func TestStoredLinesAreThoseOfTheJavaBroker(t *testing.T) {
+	t.Parallel()
 	peer := openJava(t, javapeer.V5)
 	c := startJava(t, peer, feedSet)
 	got := runFeed(t, peer, c.nameServer)

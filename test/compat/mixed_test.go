@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -34,27 +33,6 @@ func startNameServer(t *testing.T) *cluster {
 		require.NoError(t, p.Stop(stopTimeout))
 	})
 	return &cluster{nameServer: addr}
-}
-
-// A Java broker of either line registers with our NameServer, and unchanged clients find it there.
-func TestJavaBrokerUsesOurNameServer(t *testing.T) {
-	needsProduct(t)
-	t.Parallel()
-	for _, version := range []string{javapeer.V5, javapeer.V4} {
-		t.Run(version, func(t *testing.T) {
-			t.Parallel()
-			peer := openJava(t, version)
-			ns := startNameServer(t)
-			dir := filepath.Join(t.TempDir(), "broker")
-			c := startJavaBroker(t, peer, ns.nameServer, dir, nil)
-			roundTrip(t, c)
-			c.stop()
-			eventually(t, "a broker that took leave is gone", func() bool {
-				body, err := routeBody(t.Context(), ns.nameServer, "TBW102")
-				return err != nil || !strings.Contains(body, c.broker)
-			})
-		})
-	}
 }
 
 // Our broker registers with a Java NameServer of either line.

@@ -75,6 +75,7 @@ var adminCommands = []adminCommand{
 	{line: "updateSubGroup -n {ns} -b {broker} -g AdminGroup -r 5 -q 2", want: []string{`create subscription group to {broker} success`, `groupName=AdminGroup.*retryQueueNums=2.*retryMaxTimes=5`}},
 	{line: "updateSubGroup -n {ns} -c DefaultCluster -g AdminGroup2", want: []string{`create subscription group to {broker} success`}},
 	{line: "updateSubGroupList -n {ns} -b {broker} -f {groupsfile}", want: []string{`submit batch of group config to {broker} success`}},
+	{line: "setConsumeMode -n {ns} -c DefaultCluster -g AdminGroup -t AdminMade -m POP -q 2", want: []string{`set consume mode to {broker} success`, `consume mode\[POP\] popShareQueueNum\[2\]`}},
 	{line: "getConsumerConfig -n {ns} -g AdminGroup", want: []string{`DefaultCluster`, `{name}`, `groupName\s*=\s*AdminGroup`, `retryMaxTimes\s*=\s*5`}},
 	{line: "consumerConnection -n {ns} -g {group}", want: []string{`#ClientId\s+#ClientAddr\s+#Language\s+#Version`, `{client}\s+127.0.0.1:\d+\s+GO`, `#Topic\s+#SubExpression`, `{topic}\s+\*`, `%RETRY%{group}\s+\*`, `ConsumeType: CONSUME_PASSIVELY`, `MessageModel: CLUSTERING`, `ConsumeFromWhere: CONSUME_FROM_FIRST_OFFSET`}},
 	{line: "producerConnection -n {ns} -g {producergroup} -t {topic}", want: []string{`0001\s+{producerclient}\s+127.0.0.1:\d+\s+GO\s+V4_`}},
@@ -120,29 +121,31 @@ var adminCommands = []adminCommand{
 
 // adminLeftOut are the other registered commands of 5.5.0, each with why it is not in the table.
 var adminLeftOut = map[string]string{
-	"createUser": later("access control"), "updateUser": later("access control"), "deleteUser": later("access control"),
-	"getUser": later("access control"), "listUser": later("access control"), "copyUser": later("access control"),
-	"createAcl": later("access control"), "updateAcl": later("access control"), "deleteAcl": later("access control"),
-	"getAcl": later("access control"), "listAcl": later("access control"), "copyAcl": later("access control"),
+	"createUser": withCredentials, "updateUser": withCredentials, "deleteUser": withCredentials,
+	"getUser": withCredentials, "listUser": withCredentials, "copyUser": withCredentials,
+	"createAcl": withCredentials, "updateAcl": withCredentials, "deleteAcl": withCredentials,
+	"getAcl": withCredentials, "listAcl": withCredentials, "copyAcl": withCredentials,
 	"getControllerMetaData": underControllers, "getControllerConfig": underControllers, "updateControllerConfig": underControllers,
 	"electMaster": underControllers, "cleanBrokerMetadata": underControllers, "getSyncStateSet": underControllers,
 	"getBrokerEpoch": "needs brokers under Controllers, which this cluster has not", "resetMasterFlushOffset": "needs a replica, which this cluster has not",
 	"addBroker": "the broker container is not offered", "removeBroker": "the broker container is not offered",
 	"exportMetadataInRocksDB": "no RocksDB here", "rocksDBConfigToJson": "no RocksDB here", "checkRocksdbCqWriteProgress": "no RocksDB here",
-	"exportPopRecord": later("pop"), "setConsumeMode": later("pop"), "dumpCompactionLog": "compaction topics are not offered",
+	"exportPopRecord": "no RocksDB here", "dumpCompactionLog": "compaction topics are not offered",
 	"setCommitLogReadAheadMode": "advice about mapped files, of which there are none here",
 	"getColdDataFlowCtrInfo":    "flow control of cold reads is not offered", "updateColdDataFlowCtrGroupConfig": "flow control of cold reads is not offered",
 	"removeColdDataFlowCtrGroupConfig": "flow control of cold reads is not offered",
 	"clusterRT":                        "never ends: it sends and prints until killed; checkMsgSendRT makes the same requests",
 	"startMonitoring":                  "never ends: it watches until killed",
-	"queryMsgTraceById":                "reads messages that a tracing client sends to RMQ_SYS_TRACE_TOPIC; queryMsgByKey makes the same request",
+	"queryMsgTraceById":                "needs a tracing client; TestJavaTraceAndDeadLetterResend runs it",
 	"updateStaticTopic":                "static topics are not offered", "remappingStaticTopic": "static topics are not offered",
-	"switchTimerEngine": later("timers"),
+	"switchTimerEngine": "no RocksDB here",
 	"getBrokerLiteInfo": later("lite topics"), "getParentTopicInfo": later("lite topics"), "getLiteTopicInfo": later("lite topics"),
 	"getLiteClientInfo": later("lite topics"), "getLiteGroupInfo": later("lite topics"), "triggerLiteDispatch": later("lite topics"),
 }
 
 const underControllers = "run by TestJavaBrokersUnderOurControllers"
+
+const withCredentials = "run in TestSecuredClusterServesUnchangedClients"
 
 func later(what string) string { return "comes with " + what }
 
@@ -169,7 +172,7 @@ func adminScene(t *testing.T, c *cluster) map[string]string {
 	}
 	var in inbox
 	startConsumer(t, c, topic, "*", collect(&in), consumer.WithGroupName(group), consumer.WithInstance(group))
-	eventually(t, "the ten come", func() bool { return in.len() == 10 })
+	eventually(t, "the ten come", func() bool { return len(in.distinct()) == 10 })
 	eventually(t, "their progress is stored", func() bool {
 		for q := range 2 {
 			a, err := invoke(t.Context(), c.broker, 14, map[string]string{"consumerGroup": group, "topic": topic, "queueId": fmt.Sprint(q)}, nil)
@@ -207,7 +210,8 @@ func adminScene(t *testing.T, c *cluster) map[string]string {
 }
 
 func TestMQAdminAgainstTheBroker(t *testing.T) {
-	peer := openJava(t, javapeer.V5)
+	t.Parallel()
+	peer := javaProgram(t, javapeer.V5, "Admin")
 	c := startCluster(t, map[string]string{"timerWheelEnable": "true"}) // without its timer the original cannot delete a topic
 	values := adminScene(t, c)
 	fill := func(s string, quote bool) string {
@@ -226,7 +230,6 @@ func TestMQAdminAgainstTheBroker(t *testing.T) {
 		line := strings.ReplaceAll(fill(cmd.line, false), " ", "\t")
 		stdin.WriteString(strings.ReplaceAll(line, "{{_}}", " ") + "\n")
 	}
-	require.NoError(t, peer.Compile(t.Context(), t.TempDir(), "java/Admin.java"))
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	out, err := peer.Run(ctx, t.TempDir(), "Admin", []string{"-Djava.security.manager=allow"}, stdin.String())
@@ -270,8 +273,7 @@ func splitAdmin(out string) map[int]string {
 
 // Every command that mqadmin 5.5.0 registers is in the table or in the list of what is left out.
 func TestEveryMQAdminCommandIsRunOrExplained(t *testing.T) {
-	peer := openJava(t, javapeer.V5)
-	require.NoError(t, peer.Compile(t.Context(), t.TempDir(), "java/Admin.java"))
+	peer := javaProgram(t, javapeer.V5, "Admin")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	out, err := peer.Run(ctx, t.TempDir(), "Admin", []string{"-Djava.security.manager=allow"}, "\n")

@@ -20,6 +20,7 @@ var clientSet = map[string]string{"transactionTimeOut": "10000", "transactionChe
 
 // The Go client's tests share one cluster: they use topics of their own.
 func TestGoClient(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, clientSet)
 	for _, test := range []struct {
 		name string

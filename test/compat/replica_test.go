@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -81,6 +81,19 @@ func replicated(t *testing.T, master *cluster) {
 	}
 }
 
+// requireNoAcknowledgement requires that a send times out on a master whose replica is down.
+func requireNoAcknowledgement(t *testing.T, master *cluster) {
+	t.Helper()
+	setTimeout := func(millis string) {
+		a, err := invoke(t.Context(), master.broker, 25, nil, []byte("slaveTimeout="+millis))
+		require.NoError(t, err)
+		require.Equal(t, ok, a.Code, a.Remark)
+	}
+	setTimeout("200")
+	require.Equal(t, flushSlaveTimeout, sendRaw(t, master.broker, "alone"))
+	setTimeout(syncMaster()["slaveTimeout"])
+}
+
 func syncMaster() map[string]string {
 	return map[string]string{"brokerRole": "SYNC_MASTER", "totalReplicas": "2", "inSyncReplicas": "2", "slaveTimeout": "10000"}
 }
@@ -95,15 +108,18 @@ func TestJavaReplicaFollowsOurMaster(t *testing.T) {
 	t.Parallel()
 	peer := openJava(t, javapeer.V5)
 	ns := startNameServer(t)
-	master := startOurBroker(t, ns.nameServer, filepath.Join(t.TempDir(), "master"), syncMaster())
-	require.Equal(t, flushSlaveTimeout, sendRaw(t, master.broker, "alone"))
+	set := syncMaster()
+	set["bindAddress"], set["brokerIP2"] = "127.0.0.1", "127.0.0.2" // the capture listens on the advertised HA address
+	master := startOurBroker(t, ns.nameServer, filepath.Join(t.TempDir(), "master"), set)
+	port := haPort(t, master.broker)
+	wire := startCapture(t, net.JoinHostPort("127.0.0.2", port), net.JoinHostPort("127.0.0.1", port))
+	requireNoAcknowledgement(t, master)
 	replica := startJavaBroker(t, peer, ns.nameServer, filepath.Join(t.TempDir(), "replica"), slave())
 	replicated(t, master)
 	sameLogs(t, master, replica)
 	replica.kill()
-	eventually(t, "without its replica a send is not acknowledged", func() bool {
-		return sendRaw(t, master.broker, "alone again") == flushSlaveTimeout
-	})
+	wire.check(t, master)
+	requireNoAcknowledgement(t, master)
 	replica.start(t.Context())
 	replicated(t, master)
 	sameLogs(t, master, replica)
@@ -116,40 +132,39 @@ func TestOurReplicaFollowsAJavaMaster(t *testing.T) {
 	peer := openJava(t, javapeer.V5)
 	ns := startNameServer(t)
 	master := startJavaBroker(t, peer, ns.nameServer, filepath.Join(t.TempDir(), "master"), syncMaster())
-	replica := startOurBroker(t, ns.nameServer, filepath.Join(t.TempDir(), "replica"), slave())
+	wire := startCapture(t, "127.0.0.1:0", net.JoinHostPort("127.0.0.1", haPort(t, master.broker)))
+	set, dir := slave(), filepath.Join(t.TempDir(), "replica")
+	set["haMasterAddress"] = wire.addr
+	replica := startOurBroker(t, ns.nameServer, dir, set)
 	replicated(t, master)
 	sameLogs(t, master, replica)
 	replica.stop()
-	eventually(t, "without its replica a send is not acknowledged", func() bool {
-		return sendRaw(t, master.broker, "alone") == flushSlaveTimeout
-	})
-	replica.start(t.Context())
+	wire.check(t, master)
+	requireNoAcknowledgement(t, master)
+	replica = startOurBroker(t, ns.nameServer, dir, slave()) // finds the HA port through the NameServer
 	replicated(t, master)
 	sameLogs(t, master, replica)
-	head, _, err := exchange(t.Context(), replica.broker, 11, map[string]string{
-		"consumerGroup": "cg", "topic": "Replicated", "queueId": "0", "queueOffset": "0", "maxMsgNums": "32", "sysFlag": "4", "commitOffset": "0",
-		"suspendTimeoutMillis": "0", "subscription": "*", "subVersion": "0", "expressionType": "TAG",
-	}, nil)
-	require.NoError(t, err)
-	require.Equal(t, ok, codeOf(t, head), "topics came from the master, and the replica serves what it holds")
+	eventually(t, "the replica has the master's topic and serves it", func() bool {
+		head, _, err := exchange(t.Context(), replica.broker, 11, map[string]string{
+			"consumerGroup": "cg", "topic": "Replicated", "queueId": "0", "queueOffset": "0", "maxMsgNums": "32", "sysFlag": "4", "commitOffset": "0",
+			"suspendTimeoutMillis": "0", "subscription": "*", "subVersion": "0", "expressionType": "TAG",
+		}, nil)
+		require.NoError(t, err)
+		return codeOf(t, head) == ok
+	})
 }
 
 // Java's mqadmin haStatus shows our pair from both ends.
 func TestMQAdminShowsOurReplication(t *testing.T) {
+	t.Parallel()
 	needsProduct(t)
 	peer := openJava(t, javapeer.V5)
 	ns := startNameServer(t)
 	master := startOurBroker(t, ns.nameServer, filepath.Join(t.TempDir(), "master"), syncMaster())
 	replica := startOurBroker(t, ns.nameServer, filepath.Join(t.TempDir(), "replica"), slave())
 	replicated(t, master)
-	require.NoError(t, peer.Compile(t.Context(), t.TempDir(), "java/Admin.java"))
-	line := func(words ...string) string { return strings.Join(words, "\t") + "\n" }
-	stdin := strings.Repeat(line("topicList", "-n", ns.nameServer), adminWarmUp) +
-		line("haStatus", "-n", ns.nameServer, "-c", "DefaultCluster") + line("haStatus", "-n", ns.nameServer, "-b", replica.broker)
-	out, err := peer.Run(t.Context(), t.TempDir(), "Admin", []string{"-Djava.security.manager=allow"}, stdin)
-	require.NoError(t, err)
-	printed := splitAdmin(out)
-	require.Regexp(t, `#MasterAddr\s+`+master.broker+`\n#MasterCommitLogMaxOffset\s+[1-9]\d*\n#SlaveNum\s+1\n#InSyncSlaveNum\s+1\n`, printed[adminWarmUp])
-	require.Regexp(t, `127\.0\.0\.1:\d+\s+[1-9]\d*\s+0\s+[\d.]+\s+OK\s+[1-9]\d*`, printed[adminWarmUp])
-	require.Regexp(t, `#MasterAddr\s+127\.0\.0\.1:\d+\n#CommitLogMaxOffset\s+[1-9]\d*\n#TransferSpeed\(KB/s\)\s+[\d.]+\n#LastReadTime\s+\d{4}-\S+ \S+\n`, printed[adminWarmUp+1])
+	printed := mqadmin(t, peer, ns.nameServer, "haStatus -n "+ns.nameServer+" -c DefaultCluster", "haStatus -n "+ns.nameServer+" -b "+replica.broker)
+	require.Regexp(t, `#MasterAddr\s+`+master.broker+`\n#MasterCommitLogMaxOffset\s+[1-9]\d*\n#SlaveNum\s+1\n#InSyncSlaveNum\s+1\n`, printed[0])
+	require.Regexp(t, `127\.0\.0\.1:\d+\s+[1-9]\d*\s+0\s+[\d.]+\s+OK\s+[1-9]\d*`, printed[0])
+	require.Regexp(t, `#MasterAddr\s+127\.0\.0\.1:\d+\n#CommitLogMaxOffset\s+[1-9]\d*\n#TransferSpeed\(KB/s\)\s+[\d.]+\n#LastReadTime\s+\d{4}-\S+ \S+\n`, printed[1])
 }

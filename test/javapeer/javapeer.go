@@ -35,7 +35,11 @@ var access = []string{
 
 // Small heaps and the first compiler tier: a test's server starts faster and lives briefly.
 var (
-	small   = append([]string{"-Xms64m", "-Xmx256m", "-XX:MaxDirectMemorySize=256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"}, access...)
+	small = append([]string{
+		"-Xms64m", "-Xmx256m", "-XX:MaxDirectMemorySize=256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+		"-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
+		"-Dtls.server.mode=disabled", // generating a self-signed certificate doubles the start-up time
+	}, access...)
 	measure = append([]string{"-Xms2g", "-Xmx2g", "-XX:MaxDirectMemorySize=512m", "-XX:+UseG1GC"}, access...)
 )
 
@@ -103,7 +107,7 @@ func (p *Peer) prepareHome() error {
 
 // Compile compiles Java sources against the jars, into dir, for Run.
 func (p *Peer) Compile(ctx context.Context, dir string, sources ...string) error {
-	args := append([]string{"-nowarn", "-encoding", "UTF-8", "-cp", p.lib + "/*", "-d", dir}, sources...)
+	args := append([]string{"-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "-proc:none", "-nowarn", "-encoding", "UTF-8", "-cp", p.lib + "/*", "-d", dir}, sources...)
 	cmd := exec.CommandContext(ctx, "javac", args...)
 	if _, err := process.Run(cmd); err != nil {
 		return fmt.Errorf("java peer: %w", err)
@@ -251,6 +255,8 @@ func SmallBroker(store, nameServer string, port int) map[string]string {
 		"timerWheelEnable": "false", "autoCreateTopicEnable": "true", "defaultTopicQueueNums": "2",
 		// The Java broker refuses what it had no time for within 200 ms, which a busy machine brings about.
 		"waitTimeMillsInSendQueue": "60000", "waitTimeMillsInPullQueue": "60000", "osPageCacheBusyTimeOutMills": "60000",
+		// RocketMQ 5.5.0 spins on a whole core until this interval has passed once.
+		"transactionMetricFlushInterval": "200",
 	}
 }
 

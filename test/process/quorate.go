@@ -94,7 +94,7 @@ func StartNameServer(ctx context.Context, binary, dir string) (*Process, string,
 		return nil, "", err
 	}
 	conf := filepath.Join(dir, "namesrv.conf")
-	if err := os.WriteFile(conf, fmt.Appendf(nil, "listenPort=%d\n", port), 0o600); err != nil {
+	if err := os.WriteFile(conf, fmt.Appendf(nil, "bindAddress=127.0.0.1\nlistenPort=%d\n", port), 0o600); err != nil {
 		return nil, "", fmt.Errorf("write namesrv.conf: %w", err)
 	}
 	p, err := Start(Spec{Name: "quorate namesrv", Path: binary, Args: []string{"namesrv", "-c", conf}, Env: map[string]string{"HOME": dir}})

@@ -11,7 +11,7 @@ import (
 
 var (
 	seedFlag  = flag.Uint64("seed", 0, "run this seed alone")
-	seedsFlag = flag.Int("seeds", 300, "how many seeds to run")
+	seedsFlag = flag.Int("seeds", 100, "how many seeds to run")
 )
 
 // worth says whether a run proves anything: enough acknowledged, and a fault had an effect.

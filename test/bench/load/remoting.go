@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"hash"
 	"io"
 	"strconv"
 	"time"
@@ -18,6 +19,8 @@ type Send struct {
 	Body   int // bytes
 	Batch  int // 1: single
 	Group  int // a number in the unique keys, so that connections differ
+	User   string
+	Signer hash.Hash // HMAC-SHA1 with User's secret; nil sends no credentials
 
 	head, tail []byte // of the header, around what changes
 	body       []byte
@@ -53,10 +56,14 @@ func (s *Send) Append(dst []byte, slot, turn int) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0, 0, 0, 0, 0)
 	dst = append(dst, s.head...)
+	born := time.Now().UnixMilli()
+	if s.Signer != nil {
+		dst = s.appendSignature(dst, turn, born)
+	}
 	dst = append(dst, `"e":"`...)
 	dst = strconv.AppendInt(dst, int64((turn+s.Group)%s.Queues), 10)
 	dst = append(dst, `","g":"`...)
-	dst = strconv.AppendInt(dst, time.Now().UnixMilli(), 10)
+	dst = strconv.AppendInt(dst, born, 10)
 	dst = append(dst, `","i":"UNIQ_KEY\u0001AC110001`...)
 	dst = appendHex(dst, uint64(s.Group), 8)
 	dst = appendHex(dst, uint64(turn), 16)

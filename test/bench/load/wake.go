@@ -84,6 +84,29 @@ func Wake(ctx context.Context, addr, topic string, holds, rounds int) ([]time.Du
 	return took, nil
 }
 
+// AfterPause returns the median latency of single requests that each follow WakePause.
+func AfterPause(ctx context.Context, addr string, codec Codec, rounds int) (time.Duration, error) {
+	conn, err := dialOne(ctx, addr)
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close()
+	r, took := bufio.NewReader(conn), make([]time.Duration, rounds)
+	for i := range took {
+		time.Sleep(WakePause)
+		began := time.Now()
+		if _, err := conn.Write(codec.Append(nil, 0, i)); err != nil {
+			return 0, err
+		}
+		if _, refusal, err := codec.Read(r); err != nil || refusal != "" {
+			return 0, fmt.Errorf("send: %s %w", refusal, err)
+		}
+		took[i] = time.Since(began)
+	}
+	slices.Sort(took)
+	return took[rounds/2], nil
+}
+
 func dialOne(ctx context.Context, addr string) (net.Conn, error) {
 	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", addr)
 }
@@ -161,7 +184,10 @@ func tailQueue(ctx context.Context, addr string, cfg PullConfig, queue int) (n i
 }
 
 // spread sends to many topics in turn.
-type spread struct{ sends []*Send }
+type spread struct {
+	sends []*Send
+	turn  int // continues across runs
+}
 
 // NewSpread is Send over topics prefix+0, prefix+1, …
 func NewSpread(prefix string, topics, queues, body int) Codec {
@@ -172,8 +198,9 @@ func NewSpread(prefix string, topics, queues, body int) Codec {
 	return s
 }
 
-func (s *spread) Append(dst []byte, slot, turn int) []byte {
-	return s.sends[turn%len(s.sends)].Append(dst, slot, turn/len(s.sends))
+func (s *spread) Append(dst []byte, slot, _ int) []byte {
+	s.turn++
+	return s.sends[s.turn%len(s.sends)].Append(dst, slot, s.turn/len(s.sends))
 }
 
 func (s *spread) Read(r *bufio.Reader) (int, string, error) { return s.sends[0].Read(r) }

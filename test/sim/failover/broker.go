@@ -50,8 +50,11 @@ type broker struct {
 	turnSoon bool
 	draining bool           // it hands over, then stops
 	ballot   ha.MasterEpoch // of the mutant without fences
+	silence  time.Duration  // threshold of early election that this process announces; 0: none
 
 	// master
+	renewed   time.Duration           // when the last granted lease was requested
+	ahead     map[int64]time.Duration // when each offset beyond the log was first pulled
 	term      *group.Master
 	set       *group.SyncState
 	authority ha.Authority
@@ -98,6 +101,9 @@ func (b *broker) start() {
 	b.up, b.member, b.known = true, nil, -1
 	b.beating, b.hurry, b.asking, b.soonAsk, b.turning, b.turnSoon, b.draining = false, false, false, false, false, false, false
 	b.ballot, b.touch = 0, contact{}
+	if b.silence = b.w.Silence; b.w.Mixed && b.w.chance(3) {
+		b.silence = 0
+	}
 	b.term, b.set, b.sessions, b.pending, b.proposing = nil, nil, nil, map[*operation]bool{}, false
 	b.follow, b.follows, b.failures, b.told, b.confirmed = nil, nil, 0, b.disk.Base, b.disk.Base
 	if b.disk.asked == 0 {
@@ -232,7 +238,7 @@ func (b *broker) beat() {
 	limit, left := b.member.Interval(heartbeatEvery), controllersN
 	over := func() {
 		b.beating = false
-		wait := max(0, b.member.Interval(heartbeatEvery)-(b.clock()-sent))
+		wait := max(0, b.beatPeriod()-(b.clock()-sent))
 		if b.hurry {
 			wait = 0
 		}
@@ -262,7 +268,7 @@ func (b *broker) beat() {
 
 func (b *broker) heartbeat() heartbeat {
 	d := &b.disk
-	h := heartbeat{id: b.id, epoch: d.history.Last(), end: d.End(), ready: !d.Latched && !b.draining}
+	h := heartbeat{id: b.id, epoch: d.history.Last(), end: d.End(), ready: !d.Latched && !b.draining, silence: b.silence}
 	flushed := d.Durable
 	if b.w.Mutant == UnflushedReport {
 		flushed = d.End()
@@ -315,6 +321,7 @@ func (b *broker) install(g ha.LeaseGrant, sent time.Duration) {
 		b.w.seen["grant refused"]++
 		return
 	}
+	b.renewed = sent
 	b.w.truth.leased(b, until)
 	b.deliver(b.term.Extend(now, until))
 }
@@ -517,6 +524,7 @@ func (b *broker) lead(v group.View) error {
 	}
 	term, err := group.NewMaster(group.MasterConfig{
 		Authority: a, Set: v.Set, SyncFlush: b.w.SyncFlush, Durable: true, Sync: true, Quorum: quorum, Lease: true,
+		EarlyElection: b.silence > 0,
 	})
 	if err != nil {
 		b.w.broken("broker %d: new master: %v", b.id, err)
@@ -531,7 +539,7 @@ func (b *broker) lead(v group.View) error {
 		return nil
 	}
 	b.term, b.set, b.authority, b.sessions, b.proposing = term, set, a, map[ha.BrokerID]*session{}, false
-	b.guests, b.took = map[ha.BrokerID]bool{}, start
+	b.guests, b.took, b.ahead = map[ha.BrokerID]bool{}, start, map[int64]time.Duration{}
 	b.w.truth.mastered(b)
 	b.w.note("broker %d leads epoch %d from %d", b.id, v.Epoch, start)
 	b.w.elected(b)

@@ -30,6 +30,7 @@ type operation struct {
 	start, end    int64 // of its record, 0 before the append
 	epoch         ha.MasterEpoch
 	by            *broker
+	noWait        bool // WAIT=false
 	pass          group.Pass
 	need          ha.Need
 	status        status
@@ -113,7 +114,7 @@ func (b *broker) write(op *operation, reply func(status)) {
 		return
 	}
 	b.sync()
-	need, err := term.Need()
+	need, err := b.need(term, op)
 	pass, admitErr := term.Admit(b.clock())
 	if err != nil || admitErr != nil {
 		b.w.seen["send refused by the master"]++
@@ -139,7 +140,7 @@ func (b *broker) append(term *group.Master, op *operation) {
 	op.end = d.End()
 	b.sync()
 	wait := group.Wait{
-		Pass: op.pass, End: op.end, Flush: b.w.SyncFlush, Need: op.need, Deadline: at(b.mono() + flushLimit), Replicas: at(b.mono() + replicaLimit),
+		Pass: op.pass, End: op.end, Flush: b.w.SyncFlush && !op.noWait, Need: op.need, Deadline: at(b.mono() + flushLimit), Replicas: at(b.mono() + replicaLimit),
 	}
 	b.pending[op] = true
 	if o, decided := term.Submit(b.leaseClock(), wait, op); decided {

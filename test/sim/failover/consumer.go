@@ -100,7 +100,7 @@ func (b *broker) pull(from int64) (next int64) {
 	case b.confirmed < b.took && b.w.Mutant != EarlyCorrection:
 		return from
 	}
-	if _, err := b.term.Admit(b.clock()); err != nil { // another may have more
+	if _, err := b.term.Admit(b.clock()); err != nil || !b.stillLeads(from) { // another may have more
 		return from
 	}
 	return b.confirmed

@@ -146,6 +146,7 @@ func (c *controller) lookNow() {
 		return
 	}
 	l := c.lead
+	c.mutateEarly(&g)
 	elect := l.Election(&g, c.heard, c.mono(), c.w.wall, c.w.Unclean)
 	if elect == nil {
 		if g.Ballot.Epoch != 0 {
@@ -165,7 +166,7 @@ func (c *controller) lookNow() {
 // mutate breaks the evidence of an election.
 func (c *controller) mutate(g *replicas.Group, e *replicas.Elect) {
 	switch c.w.Mutant {
-	case NoQuorum: // whoever was not heard is made up
+	case NoQuorum, EarlyOneCopy: // whoever was not heard is made up
 		if len(e.Reports) == 0 {
 			return
 		}
@@ -235,6 +236,7 @@ type heartbeat struct {
 	ready   bool
 	report  ha.ElectionReport
 	release bool
+	silence time.Duration
 }
 
 func (c *controller) heartbeat(h heartbeat, reply func(beatAnswer)) {
@@ -243,8 +245,12 @@ func (c *controller) heartbeat(h heartbeat, reply func(beatAnswer)) {
 		reply(beatAnswer{})
 		return
 	}
+	if c.w.Mutant == EarlyUnsupported {
+		h.silence = c.w.Silence
+	}
 	if c.heard.Hear(lead.Key{Group: groupName, ID: h.id}, lead.Beat{
 		At: c.mono(), Timeout: lead.HeartbeatTimeout, Epoch: h.epoch, MaxOffset: h.end, Ready: h.ready, Fenced: true, Report: h.report,
+		Conn: uint64(h.id), Silence: h.silence,
 	}) {
 		c.poke()
 	}
@@ -291,7 +297,7 @@ func (c *controller) grant(authority ha.Authority, attempts int, done func(ha.Le
 			done(ha.LeaseGrant{})
 			return
 		}
-		if held := g.Lease.Authority; c.w.Mutant == NoGate && held != authority {
+		if held := g.Lease.Authority; c.skipsGate(&g) && held != authority {
 			g.Lease.Released = true
 		}
 		given, open := l.Grant(&g, c.heard, authority, c.mono())

@@ -11,7 +11,7 @@ type fault struct {
 	do   func(w *World, d time.Duration)
 }
 
-var faults = slices.Concat(anyTime, aimed)
+var faults = slices.Concat(anyTime, aimed, earlyFaults)
 
 // anyTime are faults of whatever moment the nemesis finds.
 var anyTime = []fault{
@@ -252,6 +252,7 @@ func (w *World) killBroker(b *broker, power bool) {
 			w.drop(b.follow)
 		}
 		b.closeSessions()
+		w.hint(b)
 	}
 	b.stop()
 	b.disk.restart(power)

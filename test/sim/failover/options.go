@@ -30,6 +30,8 @@ type Options struct {
 	Faults    []string // what the nemesis draws from
 	Pace      time.Duration
 	Mutant    Mutant
+	Silence   time.Duration // threshold of early election; 0: it is off
+	Mixed     bool          // at each start a broker may run a release without early election
 }
 
 // beyond says that clocks differ by more than the lease terms bear.
@@ -75,6 +77,12 @@ func Expand(seed uint64) Options {
 		o.Faults = []string{"kill master", "suspend master"}
 	}
 	o.Introduce = []time.Duration{0, 200 * time.Millisecond, time.Second}[rng.IntN(3)]
+	if rng.IntN(4) > 0 {
+		o.Silence, o.Mixed = []time.Duration{600 * time.Millisecond, time.Second}[rng.IntN(2)], rng.IntN(4) == 0
+	}
+	if o.Policy < 0 && rng.IntN(3) == 0 {
+		o.MinInSync = 2
+	}
 	return o
 }
 
@@ -129,4 +137,5 @@ var Mutants = []Mutant{
 	NoRecheck, NoSettleCheck, LeaseFromReceipt, NoGate, ForgetfulLeader, UnverifiedGrant, EarlyRelease, TruncateByOffset, MemoryTruncation, LedAgain,
 	VolatilePromise, OldMaster, AckOnReceipt, RetryFsync, NoDirSync, CarelessShrink, ConfirmWithoutLease, RefusedIsUndone, DoubleVote, CommitByOne,
 	OwnClock, NoRecall, AnyStore, EarlyCorrection, CutMiddle, RareProgress,
+	EarlyUnsupported, EarlyOneCopy, EarlyUnclean, EarlyOlderLease, AckOnLease, StaleCorrection, NoFloor,
 }

@@ -13,6 +13,9 @@ import (
 func (b *broker) keepSet() {
 	wait := checkSetEvery
 	if b.set != nil {
+		if b.set.Short() {
+			wait = watchfully
+		}
 		for _, id := range sortedKeys(b.sessions) {
 			if !b.set.Set().Has(id) {
 				wait = watchfully
@@ -35,7 +38,7 @@ func (b *broker) lookAtSet(term *group.Master) {
 	b.sync()
 	set := b.set
 	set.Introduce(b.w.Introduce > 0)
-	p, ok, err := term.Step(b.clock(), set, copies)
+	p, ok, err := b.step(term, set, copies)
 	if err != nil {
 		b.w.broken("broker %d: %v", b.id, err)
 	}
@@ -155,7 +158,7 @@ func (b *broker) handOver(then func()) {
 }
 
 func (b *broker) release(a ha.Authority, then func()) {
-	h := heartbeat{id: b.id, epoch: a.Epoch, release: true}
+	h := heartbeat{id: b.id, epoch: a.Epoch, release: true, silence: b.silence}
 	left, over := controllersN, false
 	for _, c := range b.w.controllers {
 		call(b.w, b.process, c.process, "release", 2*time.Second, func(reply func(beatAnswer)) { c.heartbeat(h, reply) }, func(an beatAnswer, ok bool) {

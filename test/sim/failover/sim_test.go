@@ -127,6 +127,7 @@ func TestSeeds(t *testing.T) {
 
 // sometimes are what a run of many seeds must have seen.
 var sometimes = []string{
+	"early election", "struck: false hint during a change of the set",
 	"failover under faults", "double failover", "truncation", "torn tail", "lost bytes", "shrink", "expand", "introduction failed", "lease ran out", "gate waits",
 	"lease given back", "election waits", "unclean election", "append refused under the lock", "send failed after the append",
 	"answer checked again and withheld", "alter unanswered", "stalled", "fsync error",
@@ -197,6 +198,7 @@ func aim(o *Options, m Mutant) {
 			o.Policy, o.MinInSync = f.policy, 1
 		}
 	}
+	aimEarly(o, m)
 	if m == UnflushedReport {
 		o.SyncFlush = false
 	}
@@ -205,11 +207,31 @@ func aim(o *Options, m Mutant) {
 	}
 }
 
+// aimEarly turns early election on for its own mutants, with a lease that outlasts an election, and off for most runs of the others.
+func aimEarly(o *Options, m Mutant) {
+	switch m {
+	case EarlyUnsupported, EarlyOneCopy, EarlyUnclean, EarlyOlderLease, AckOnLease, StaleCorrection:
+		o.Silence, o.Mixed, o.Unclean = time.Second, m == EarlyUnsupported || m == EarlyOlderLease, m == EarlyUnclean
+		o.Terms, o.Pace = terms(10*time.Second, 2*time.Second, 200*time.Millisecond), 10*time.Second
+	default:
+		if o.Seed%4 != 3 {
+			o.Silence = 0
+		}
+	}
+}
+
 // aims are what each mutant is weak against: faults, and a policy where it matters (−1: all).
 var aims = map[Mutant]struct {
 	policy int
 	faults []string
 }{
+	EarlyUnsupported:    {2, []string{hiddenMaster}},
+	EarlyOneCopy:        {1, []string{hiddenMaster}},
+	EarlyUnclean:        {2, []string{minorityReplica}},
+	EarlyOlderLease:     {2, []string{twoElections}},
+	AckOnLease:          {2, []string{hiddenMaster}},
+	StaleCorrection:     {2, []string{hiddenMaster}},
+	NoFloor:             {2, []string{bothReplicas}},
 	LateAddition:        {-1, []string{"a change of the set commits and its master is cut off", "kill master", "kill replica"}},
 	EarlyRemoval:        {-1, []string{"a removal is asked for by who is cut off"}},
 	CarelessShrink:      {2, []string{"one replica is slow, another goes, then the master"}},

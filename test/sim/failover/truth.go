@@ -168,6 +168,7 @@ func (t *truth) did(r replicas.Result) {
 				t.w.seen["unclean election"]++
 			}
 		case replicas.SetChanged:
+			t.checkFloor(&r.Group)
 			t.w.setChanged()
 		default:
 		}
@@ -270,7 +271,7 @@ func (t *truth) disjoint(b *broker) {
 		return
 	}
 	for _, other := range t.w.brokers {
-		if l := t.leases[other.id]; other != b && other.up && other.term != nil && l.until > other.clock() {
+		if l := t.leases[other.id]; other != b && other.up && other.term != nil && l.until > other.clock() && !t.overlapSafe(b, other) {
 			t.w.broken("I2: broker %d gets a lease under epoch %d while broker %d has one under epoch %d for another %v",
 				b.id, b.authority.Epoch, other.id, l.authority.Epoch, l.until-other.clock())
 		}
@@ -312,10 +313,10 @@ func (t *truth) evidence(op *operation) {
 		t.w.broken("I15: send %d says replicated with %d copies, the disks have %d", op.id, op.need.Copies, durable)
 	case op.epoch < t.promised[op.by.id]:
 		t.w.broken("I3: broker %d acknowledges send %d under epoch %d, it had promised epoch %d", op.by.id, op.id, op.epoch, t.promised[op.by.id])
-	case t.w.SyncFlush && p.Durability == ha.Memory:
+	case t.w.SyncFlush && !op.noWait && p.Durability == ha.Memory:
 		t.w.broken("I15: send %d waited for the flush and is labelled memory", op.id)
 	}
-	if t.w.Policy > 1 && p.DurableReplicas < t.w.Policy {
+	if t.w.Policy > 1 && op.need.Copies > 0 && p.DurableReplicas < t.w.Policy {
 		t.w.broken("I16: send %d was acknowledged with %d copies, the policy asks for %d", op.id, p.DurableReplicas, t.w.Policy)
 	}
 }
@@ -324,7 +325,7 @@ func (t *truth) evidence(op *operation) {
 func (t *truth) acknowledge(b *broker, op *operation) {
 	t.acked = append(t.acked, op)
 	t.kept(op)
-	if op.epoch < t.newest && !t.w.beyond() {
+	if op.epoch < t.newest && !t.w.beyond() && !t.lateAckSafe(b, op) {
 		t.w.broken("I2: broker %d acknowledges send %d under epoch %d, epoch %d has a lease already", b.id, op.id, op.epoch, t.newest)
 	}
 }

@@ -31,8 +31,9 @@ type World struct {
 	calm         bool           // the nemesis is over
 	wall         int64          // Unix ms that Controllers stamp; the nemesis steps it
 	armed        map[string]bool
-	incarnations int64 // given to stores
-	emptiedOne   bool  // a directory was emptied: no other is
+	incarnations int64          // given to stores
+	emptiedOne   bool           // a directory was emptied: no other is
+	skipGate     ha.MasterEpoch // whose lease the mutant EarlyOlderLease grants at once
 	trace        func(format string, args ...any)
 }
 

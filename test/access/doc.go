@@ -1,0 +1,2 @@
+// Package access tests authentication and authorization on clusters that run inside the test process.
+package access

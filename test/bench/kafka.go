@@ -1,0 +1,144 @@
+package main
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/internal/ports"
+	"github.com/quorate/quorate/test/javapeer"
+	"github.com/quorate/quorate/test/process"
+)
+
+//go:embed kafka-pom.xml
+var kafkaPOM []byte
+
+// kafkaOptions are the performance options of Kafka's start script, with the heap that RocketMQ gets.
+var kafkaOptions = []string{
+	"-Xms2g", "-Xmx2g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
+	"-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
+}
+
+// kafkaCluster runs in KRaft mode. Its first broker is also the only controller.
+type kafkaCluster struct {
+	dir   string
+	addrs []string
+	nodes []*process.Process
+}
+
+// kafkaClassPath resolves the jars into the user's cache on first use.
+func kafkaClassPath(ctx context.Context) (string, error) {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
+	root := filepath.Join(cache, "quorate-test", "kafka-4.4.0")
+	lib, pom, complete := filepath.Join(root, "lib"), filepath.Join(root, "pom.xml"), filepath.Join(root, "complete")
+	if _, err := os.Stat(complete); err == nil {
+		return lib + "/*", nil
+	}
+	if err := errors.Join(os.MkdirAll(root, 0o700), os.WriteFile(pom, kafkaPOM, 0o600)); err != nil {
+		return "", err
+	}
+	if out, err := process.Run(exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", pom, "dependency:copy-dependencies", "-DoutputDirectory="+lib)); err != nil {
+		return "", fmt.Errorf("resolve Kafka: %w\n%s", err, out)
+	}
+	return lib + "/*", os.WriteFile(complete, nil, 0o600)
+}
+
+// startKafka creates the topic of a mode, and first the cluster unless it is running.
+func (c *comparison) startKafka(ctx context.Context, m mode) (system, error) {
+	classPath, err := kafkaClassPath(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*bootTimeout)
+	defer cancel()
+	if c.kafka == nil {
+		c.kafka = &kafkaCluster{}
+		if c.kafka.dir, err = os.MkdirTemp(c.dir, "kafka-"); err != nil {
+			return nil, err
+		}
+		if err := c.kafka.start(ctx, classPath, m.copies); err != nil {
+			return nil, err
+		}
+	}
+	s := &kafkaSystem{cluster: c.kafka, topic: m.String()}
+	if m == cached {
+		if err := s.createTopic(ctx, backlogTopic, m); err != nil {
+			return nil, err
+		}
+	}
+	return s, s.createTopic(ctx, s.topic, m)
+}
+
+func (c *comparison) stopKafka() error {
+	k := c.kafka
+	if k == nil {
+		return nil
+	}
+	c.kafka = nil
+	for _, node := range k.nodes {
+		node.Kill()
+	}
+	return os.RemoveAll(k.dir)
+}
+
+func (k *kafkaCluster) start(ctx context.Context, classPath string, brokers int) error {
+	controller, err := ports.ForBroker()
+	if err != nil {
+		return err
+	}
+	for id := range brokers {
+		port, err := ports.ForBroker()
+		if err != nil {
+			return err
+		}
+		addr, data := process.Loopback(port), filepath.Join(k.dir, strconv.Itoa(id))
+		conf := data + ".properties"
+		if err := os.WriteFile(conf, []byte(javapeer.Properties(kafkaKeys(id, addr, process.Loopback(controller), data))), 0o600); err != nil {
+			return err
+		}
+		format := exec.CommandContext(ctx, "java", "-XX:TieredStopAtLevel=1", "-cp", classPath,
+			"kafka.tools.StorageTool", "format", "--cluster-id", "cXVvcmF0ZS1iZW5jaC0wMQ", "--config", conf)
+		if out, err := process.Run(format); err != nil {
+			return fmt.Errorf("format Kafka's storage: %w\n%s", err, strings.TrimSpace(string(out)))
+		}
+		args := slices.Concat(kafkaOptions, steadyJVM, []string{"-cp", classPath, "kafka.Kafka", conf})
+		node, err := process.Start(process.Spec{Name: "kafka", Path: "java", Args: args, Dir: k.dir})
+		if err != nil {
+			return err
+		}
+		k.addrs, k.nodes = append(k.addrs, addr), append(k.nodes, node)
+	}
+	for i, addr := range k.addrs {
+		if err := k.nodes[i].WaitFor(ctx, "listen on "+addr, func() bool { return process.Answers(addr) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func kafkaKeys(id int, addr, controller, data string) map[string]string {
+	keys := map[string]string{
+		"node.id": strconv.Itoa(id), "process.roles": "broker", "log.dirs": data,
+		"listeners": "PLAINTEXT://" + addr, "advertised.listeners": "PLAINTEXT://" + addr,
+		"controller.listener.names": "CONTROLLER", "controller.quorum.voters": "0@" + controller,
+		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+		// The kernel sizes the socket buffers, as it does for the other systems.
+		"socket.send.buffer.bytes": "-1", "socket.receive.buffer.bytes": "-1", "replica.socket.receive.buffer.bytes": "-1",
+		"socket.listen.backlog.size": "1024",
+	}
+	if id == 0 {
+		keys["process.roles"] += ",controller"
+		keys["listeners"] += ",CONTROLLER://" + controller
+	}
+	return keys
+}

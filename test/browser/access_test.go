@@ -1,0 +1,66 @@
+package browser
+
+func (p page) logIn(user, password string) {
+	p.fill("User", user)
+	p.fill("Password", password)
+	p.reloads(func() { p.click("Log in") })
+}
+
+func createUserAndRule(p page) {
+	p.awaitResponse(p, "/api/v1/session", `"login":"cluster"`)
+	p.visit("/access")
+	p.fill("User", "root")
+	p.fill("Password", "wrong")
+	p.click("Log in")
+	p.sees("[role=alert]", "Login failed")
+	p.review("login")
+	p.logIn("root", "root-secret")
+
+	p.click("Create user")
+	p.fill("Name", "shop")
+	p.fill("Password", "shop-secret")
+	p.confirm("Create")
+	p.sees("tr", "^shop Normal Enabled")
+	p.review("access-users")
+	p.click("Rules")
+	p.click("Add rule")
+	p.fill("User", "shop")
+	p.fill("Resource", "orders*")
+	for _, permission := range []string{"Pub", "Get", "Create"} {
+		p.click(permission)
+	}
+	p.review("access-rule")
+	p.confirm("Save")
+	p.sees("tr", `^shop Allow .*Pub.* Topic:orders\*`)
+	p.review("access-rules")
+}
+
+func usersAndRules(p page) {
+	createUserAndRule(p)
+	p.click("Check access")
+	p.fill("User", "shop")
+	p.fill("Resource", "payments")
+	p.click("Check")
+	p.sees(".banner", "^Denied on")
+	p.fill("Resource", "Topic:orders-eu")
+	p.click("Check")
+	p.sees(".banner", `^Allowed on .*Topic:orders\*`)
+	p.review("access-check")
+
+	switchToShop(p)
+	p.click("Topics")
+	p.click("Create topic")
+	p.fill("Name", "payments")
+	p.click("Create")
+	p.sees("[role=alert]", "Permission denied")
+	p.fill("Name", "orders-eu")
+	p.confirm("Create")
+	p.sees(".stats", "Queues 8")
+}
+
+func switchToShop(p page) {
+	p.reloads(func() { p.click("Log out root") })
+	p.logIn("shop", "shop-secret")
+	p.click("Users")
+	p.sees(".banner", "permission denied")
+}

@@ -1,0 +1,97 @@
+package compat
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/lacking"
+	"github.com/quorate/quorate/test/process"
+)
+
+var sdkInstalls sync.Mutex
+
+// installSDK runs an installer once per content of its manifests, in a directory of the user's cache, and returns that directory.
+func installSDK(t *testing.T, manifests []string, installer string, args ...string) string {
+	t.Helper()
+	if _, err := exec.LookPath(installer); err != nil {
+		lacking.Skip(t, installer+" is not installed")
+	}
+	sdkInstalls.Lock()
+	defer sdkInstalls.Unlock()
+	files := map[string][]byte{}
+	for _, path := range manifests {
+		content, err := os.ReadFile(path)
+		require.NoError(t, err)
+		files[filepath.Base(path)] = content
+	}
+	cache, err := os.UserCacheDir()
+	require.NoError(t, err)
+	dir := filepath.Join(cache, "quorate-test", fmt.Sprintf("sdk-%s-%.6x", installer, sha256.Sum256(fmt.Append(nil, files))))
+	complete := filepath.Join(dir, "complete")
+	if _, err := os.Stat(complete); err == nil {
+		return dir
+	}
+	require.NoError(t, os.RemoveAll(dir))
+	require.NoError(t, os.MkdirAll(dir, 0o700))
+	for name, content := range files {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), content, 0o600))
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, installer, args...)
+	cmd.Dir = dir
+	_, err = process.Run(cmd)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(complete, nil, 0o600))
+	return dir
+}
+
+// javaSDK runs one source file with rocketmq-client-java.
+func javaSDK(t *testing.T, source string) process.Spec {
+	dir := installSDK(t, []string{"../../examples/java/grpc/pom.xml"}, "mvn", "-q", "-B", "dependency:copy-dependencies")
+	return process.Spec{Name: source, Path: "java", Args: []string{
+		"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
+		"-Duser.home=" + t.TempDir(), "-cp", dir + "/target/dependency/*", source,
+	}, Env: map[string]string{}}
+}
+
+// offlinePython runs a script, and exits before Python code connects a socket. gRPC's own sockets are native, so they pass.
+const offlinePython = `import os, runpy, sys
+def refuse(event, args):
+    if event in ("socket.connect", "socket.sendto"):
+        print("the client tried to contact", args[1], flush=True)
+        os._exit(1)
+sys.addaudithook(refuse)
+del sys.argv[0]
+runpy.run_path(sys.argv[0], run_name="__main__")`
+
+// quickstart is the gRPC example of a language. It takes the endpoint as a further argument.
+func quickstart(t *testing.T, language string) process.Spec {
+	home, source := t.TempDir(), "../../examples/"+language
+	spec := process.Spec{Name: language, Env: map[string]string{"HOME": home}}
+	switch language {
+	case "go":
+		spec.Path = filepath.Join(home, "grpc")
+		_, err := process.Run(exec.CommandContext(t.Context(), "go", "build", "-C", source, "-ldflags=-s", "-o", spec.Path, "./grpc"))
+		require.NoError(t, err)
+	case "java":
+		return javaSDK(t, source+"/grpc/Quickstart.java")
+	case "node":
+		dir := installSDK(t, []string{source + "/package.json", source + "/package-lock.json"}, "npm", "ci", "--ignore-scripts", "--no-audit")
+		spec.Path, spec.Args, spec.Env["NODE_PATH"] = "node", []string{source + "/quickstart.js"}, dir+"/node_modules"
+	case "python":
+		dir := installSDK(t, []string{source + "/requirements.txt", "testdata/python-constraints.txt"}, "python3", "-m", "pip", "install",
+			"-q", "--no-compile", "--disable-pip-version-check", "--target", "lib", "-r", "requirements.txt", "-c", "python-constraints.txt")
+		spec.Path, spec.Args, spec.Env["PYTHONPATH"] = "python3", []string{"-u", "-c", offlinePython, source + "/quickstart.py"}, dir+"/lib"
+	}
+	return spec
+}

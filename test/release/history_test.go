@@ -1,0 +1,106 @@
+//go:build history
+
+package release
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/client"
+)
+
+func TestReleasedGoAPIRemains(t *testing.T) {
+	t.Parallel()
+	const module = "github.com/quorate/quorate"
+	apidiff := strings.TrimSpace(run(t, current.source, "go", "tool", "-modfile=tools/apidiff/go.mod", "-n", "apidiff"))
+	for _, commit := range releases(t) {
+		released := filepath.Join(t.TempDir(), "api")
+		run(t, checkout(t, commit), apidiff, "-m", "-w", released, module)
+		require.Empty(t, run(t, current.source, apidiff, "-m", "-incompatible", released, module), "incompatible with release %s", commit)
+	}
+}
+
+// Every process is replaced under load, one at a time, and then rolled back in the reverse order.
+func TestRollingUpgradeAndRollbackLoseNothing(t *testing.T) {
+	t.Parallel()
+	for _, commit := range releases(t) {
+		t.Run(commit, func(t *testing.T) {
+			released := buildRelease(t, commit)
+			c := startCluster(t, released)
+			c.createTopic("Orders")
+
+			var acknowledged []string
+			var count atomic.Int64
+			var load sync.WaitGroup
+			ctx, stop := context.WithCancel(t.Context())
+			defer load.Wait()
+			defer stop()
+			load.Go(func() {
+				for i := 0; ctx.Err() == nil; i++ {
+					if body := strconv.Itoa(i); c.send(&client.Message{Topic: "Orders", Body: []byte(body)}) == nil {
+						acknowledged = append(acknowledged, body)
+						count.Add(1)
+					}
+					time.Sleep(10 * time.Millisecond) // limits the rate
+				}
+			})
+			var topics []string
+			replace := func(s *server, b build) {
+				require.NoError(t, s.Stop(time.Minute))
+				s.start(t, b)
+				c.awaitSyncStateSet(3)
+				topics = append(topics, fmt.Sprint("Step", len(topics)))
+				c.createTopic(topics[len(topics)-1])
+				before := count.Load()
+				require.Eventually(t, func() bool { return count.Load() > before+10 }, time.Minute, 20*time.Millisecond, "sends after %s restarted", s.Name())
+			}
+			replace(c.servers[len(c.servers)-1], current) // one new broker under released Controllers
+			for i, s := range c.servers[:len(c.servers)-1] {
+				replace(s, current)
+				if commit == withoutEarlyElection && s.role == "controller" && c.servers[i+1].role == "broker" {
+					require.False(t, c.crashMaster(t, released), "early election in a group with released brokers")
+					replace(c.servers[len(c.servers)-1], current)
+				}
+			}
+			require.True(t, c.crashMaster(t, current), "no early election after the upgrade") // released Controllers replay it below
+			for _, s := range slices.Backward(c.servers) {
+				replace(s, released)
+			}
+			stop()
+			load.Wait()
+
+			stored := c.bodiesThrough("Orders", acknowledged[len(acknowledged)-1])
+			require.Equal(t, acknowledged, slices.DeleteFunc(stored, func(body string) bool { return !slices.Contains(acknowledged, body) }))
+			for _, topic := range topics {
+				c.onMaster(func(addr string) error { _, err := c.admin.TopicConfig(t.Context(), addr, topic); return err })
+			}
+		})
+	}
+}
+
+// withoutEarlyElection is the release whose brokers acknowledge WAIT=false sends on their lease alone.
+const withoutEarlyElection = "256fd4d"
+
+// crashMaster kills the master, waits for a successor, restarts it with b, and reports whether an election was early.
+func (c *cluster) crashMaster(t *testing.T, b build) (early bool) {
+	var master *server
+	c.onMaster(func(addr string) error {
+		master = c.servers[slices.IndexFunc(c.servers, func(s *server) bool { return s.addr == addr })]
+		return nil
+	})
+	master.Kill()
+	c.awaitSyncStateSet(2)
+	master.start(t, b)
+	c.awaitSyncStateSet(3)
+	return slices.ContainsFunc(c.servers, func(s *server) bool { return s.role == "controller" && strings.Contains(s.Output(), "early election") })
+}

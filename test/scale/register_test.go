@@ -1,0 +1,77 @@
+package scale_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/protocol"
+)
+
+var deleteAbsent = map[string]string{"deleteTopicWithBrokerRegistration": "true"}
+
+func TestPartialRegistrationKeepsOtherRoutes(t *testing.T) {
+	for name, keys := range map[string]map[string]string{
+		"default": nil,
+		"single":  {"enableSingleTopicRegister": "true"},
+		"split":   {"enableSplitRegistration": "true", "splitRegistrationSize": "1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := start(t, single(vfs.NewMemory(8<<30), keys, deleteAbsent))
+				c.createTopic("Old")
+				c.createTopic("New")
+				c.heartbeat("g")
+				synctest.Wait()
+				for _, topic := range []string{"Old", "New", "%RETRY%g"} {
+					require.NotNil(t, c.route(topic), topic)
+				}
+				c.must(&protocol.DeleteTopicRequest{Topic: "New"}, nil)
+				require.Nil(t, c.route("New"))
+				require.NotNil(t, c.route("Old"))
+
+				require.Zero(t, c.ask(c.node.NameServers()[0], &protocol.WipeWritePermOfBrokerRequest{BrokerName: "b"}, nil).Code)
+				time.Sleep(time.Minute)
+				require.EqualValues(t, 4, c.route("Old").QueueDatas[0].Perm, "periodic registration preserves wipeWritePerm")
+				c.must(&protocol.UpdateBrokerConfigRequest{}, []byte("brokerPermission=2"))
+				synctest.Wait()
+				for _, topic := range []string{"Old", "TBW102", "%RETRY%g"} {
+					require.EqualValues(t, 2, c.route(topic).QueueDatas[0].Perm, topic)
+				}
+			})
+		})
+	}
+}
+
+func TestTableLargerThanAFrameIsRegisteredAndPaged(t *testing.T) {
+	const topics = 30_000 // about 19 MB
+	name := func(i int) string { return fmt.Sprintf("%%DLQ%%%0245d", i) }
+	text := []byte(`{"topicConfigTable":{"first":{}`)
+	for i := range topics {
+		text = fmt.Appendf(text, `,"%s":{"perm":6,"readQueueNums":1,"writeQueueNums":1}`, name(i))
+	}
+	synctest.Test(t, func(t *testing.T) {
+		fsys := vfs.NewMemory(8 << 30)
+		require.NoError(t, fsys.MkdirAll("/store/config"))
+		require.NoError(t, vfs.WriteFile(fsys, "/store/config/topics.json", append(text, "}}"...)))
+		c := start(t, single(fsys, map[string]string{"splitMetadataSize": "1000000"}, deleteAbsent))
+		var routed protocol.TopicList
+		require.NoError(t, fastjson.Unmarshal(c.ask(c.node.NameServers()[0], &protocol.GetAllTopicListFromNameServerRequest{}, nil).Body, &routed))
+		require.Greater(t, len(routed.TopicList), topics)
+
+		require.EqualValues(t, protocol.SystemError, c.ask(c.master, &protocol.GetAllTopicConfigRequest{}, nil).Code)
+		seen := 0
+		for seen < len(routed.TopicList)-1 { // as RocketMQ's clients page
+			var page protocol.TopicConfigSerializeWrapper
+			require.NoError(t, fastjson.Unmarshal(c.ask(c.master, &protocol.GetAllTopicConfigRequest{TopicSeq: new(int32(seen))}, nil).Body, &page))
+			require.NotEmpty(t, page.TopicConfigTable)
+			seen += len(page.TopicConfigTable)
+		}
+		require.Len(t, routed.TopicList, seen)
+	})
+}
