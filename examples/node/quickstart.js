@@ -7,6 +7,8 @@ const config = {
   endpoints: process.argv[2] ?? '127.0.0.1:8081',
   namespace: '',
   sessionCredentials: accessKey ? { accessKey, accessSecret } : undefined,
+  // The default logger writes errors only to a file, and prints a stack trace at every shutdown.
+  logger: { info() {}, warn: console.warn, error: console.error },
 };
 
 async function main() {
