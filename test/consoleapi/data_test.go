@@ -191,3 +191,17 @@ func TestAssetsFitTheirBudget(t *testing.T) {
 	t.Logf("%d bytes", total)
 	require.LessOrEqual(t, total, 300_000)
 }
+
+func TestSQLFilterWorksWithoutEnablePropertyFilter(t *testing.T) {
+	t.Parallel()
+	v := startConsole(t, startBrokers(t, map[string]string{"enablePropertyFilter": "false"}, "a"), console.ServerConfig{})
+	v.ok("POST /topics", object{"name": "orders", "queues": 2})
+	var ids []any
+	for i := range 40 {
+		ids = append(ids, v.ok("POST /topics/orders/messages", object{"body": "x", "properties": object{"amount": fmt.Sprint(i)}})["id"])
+	}
+	v.await("GET /topics/orders", `"messages":40,`)
+	page := v.ok("GET /topics/orders/messages?filterType=SQL92&filter=amount+BETWEEN+10+AND+12", nil)
+	require.Empty(t, page["notices"])
+	require.ElementsMatch(t, ids[10:13], column(page["items"], "id"))
+}

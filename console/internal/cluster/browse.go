@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/console/internal/cache"
 	"github.com/quorate/quorate/internal/filter"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/protocol"
 )
 
 // Limits of one request. A scan that reaches one returns a cursor.
@@ -74,6 +75,8 @@ type scan struct {
 	bytes    int
 	result   Messages
 	next     cursor
+	// unfiltered holds the addresses of brokers that refused the filter.
+	unfiltered map[string]bool
 }
 
 // Browse returns the newest messages of a topic that match a filter and a time range.
@@ -100,7 +103,7 @@ func (v *View) Browse(ctx context.Context, in *BrowseQuery) (Messages, error) {
 		}
 	}
 	result, err := cached(ctx, v, unchanged, keyOf("browse", *in, queues), func(ctx context.Context) (Messages, error) {
-		s := scan{view: v, query: in, deadline: time.Now().Add(scanTimeMax), next: cursor{}}
+		s := scan{view: v, query: in, deadline: time.Now().Add(scanTimeMax), next: cursor{}, unfiltered: map[string]bool{}}
 		return s.run(ctx, queues)
 	})
 	result.merge(set.Partial)
@@ -135,13 +138,11 @@ func (s *scan) read(ctx context.Context, q *Queue) (err error) {
 	}
 	floor, oldest := max(q.Min, q.Max-scanPerQueueMax), q.LastStored
 	for window := int64(windowMin); err == nil && q.Max > floor && s.wants(oldest); window = min(2*window, windowMax) {
-		r := admin.QueueRange{
-			Addr: q.addr, Queue: q.of(s.query.Topic), Begin: max(floor, q.Max-window), End: q.Max, FilterType: s.query.FilterType, Filter: s.query.Filter,
-		}
-		err = s.view.admin.ReadRange(ctx, r, func(m *client.Received) {
+		r := admin.QueueRange{Addr: q.addr, Queue: q.of(s.query.Topic), Begin: max(floor, q.Max-window), End: q.Max}
+		err = s.readRange(ctx, r, func(m *client.Received) {
 			s.bytes += len(m.Body)
 			oldest = min(oldest, m.Stored.UnixMilli())
-			if matches(s.query.FilterType, s.query.Filter, m) { // brokers compare only the hashes of tags
+			if matches(s.query.FilterType, s.query.Filter, m) { // brokers compare only the hashes of tags, and may refuse SQL92
 				s.result.Items = append(s.result.Items, summarize(m))
 			}
 		})
@@ -149,6 +150,20 @@ func (s *scan) read(ctx context.Context, q *Queue) (err error) {
 		s.trim()
 	}
 	return err
+}
+
+// readRange lets the broker filter. A broker without enablePropertyFilter refuses SQL92, and is then read unfiltered.
+func (s *scan) readRange(ctx context.Context, r admin.QueueRange, fn func(*client.Received)) error {
+	if !s.unfiltered[r.Addr] {
+		filtered, found := r, len(s.result.Items)
+		filtered.FilterType, filtered.Filter = s.query.FilterType, s.query.Filter
+		err := s.view.admin.ReadRange(ctx, filtered, fn)
+		if s.query.FilterType != "SQL92" || !admin.Is(err, protocol.SystemError) {
+			return err
+		}
+		s.unfiltered[r.Addr], s.result.Items = true, s.result.Items[:found]
+	}
+	return s.view.admin.ReadRange(ctx, r, fn)
 }
 
 // wants reports whether the budget allows more reads, and a message stored at that time could still be on the page.
