@@ -59,7 +59,7 @@ func addRoleFlag(cmd *cobra.Command, role *string) {
 // lintReport is the result of config lint.
 type lintReport struct {
 	File string `json:"file"`
-	// Kind is a role, or "metadata".
+	// Kind is a role, "metadata" or "acl".
 	Kind     string   `json:"kind"`
 	OK       bool     `json:"ok"`
 	Problems []string `json:"problems"`
@@ -71,7 +71,7 @@ type lintReport struct {
 func newConfigLint() *cobra.Command {
 	var role string
 	cmd := &cobra.Command{
-		Use: "lint FILE", Short: "Check a configuration file or a JSON metadata file", Args: args(1, "FILE"),
+		Use: "lint FILE", Short: "Check a configuration file, a JSON metadata file or plain_acl.yml", Args: args(1, "FILE"),
 		Long: "Reports unknown, repeated and ignored keys, values that RocketMQ reads differently, and replication settings that\n" +
 			"contradict each other. Exits with 0 for a clean file, 1 if there are warnings, and 2 if the server would reject the file.",
 		Example: "  quorate config lint conf/broker.conf\n  quorate config lint store/config/topics.json -o json",
@@ -95,6 +95,9 @@ func newConfigLint() *cobra.Command {
 func (r *lintReport) lint(role string) error {
 	if isMetadataFile(r.File) && !isProxyJSON(role, r.File) {
 		return r.lintMetadata()
+	}
+	if role == "" && isYAML(r.File) {
+		return r.lintACL()
 	}
 	s, l, err := readServer(role, r.File)
 	r.Kind, r.Readings = l.role, append(r.Readings, l.warnings...)

@@ -196,6 +196,19 @@ func TestLintReadsMetadataFiles(t *testing.T) {
 	}
 }
 
+func TestLintReadsACLFiles(t *testing.T) {
+	const accounts = "accounts:\n  - accessKey: billing\n    secretKey: 12345678\n  - accessKey: shipping\n    secretKey: 87654321\n"
+	for text, want := range map[string]int{
+		accounts: exitOK,
+		accounts + "    topicPerm: [orders=PUB]\n": exitFailed,
+		accounts + "\tadmin: true\n":               exitUsage,
+	} {
+		code, r := lintFile(t, configFile(t, "plain_acl.yml", text))
+		require.Equal(t, want, code, "%s: %v", text, r)
+		require.Equal(t, "acl", r.Kind)
+	}
+}
+
 func TestEveryKeyIsDocumented(t *testing.T) {
 	servers := keysByRole()
 	for _, k := range servers {
