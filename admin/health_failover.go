@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/protocol"
 )
@@ -24,7 +25,7 @@ func (t *Topology) failoverWarnings(g *ReplicaGroup) (all []Problem) {
 			g.Name, "the replica group cannot fail over: until its SyncStateSet is committed again, an election needs every member",
 			"run quorate drain on the master, then quorate drain --resume", false,
 		})
-	case len(g.Members) == 1 && g.Unaccounted() == 0:
+	case len(g.Members) == 1 && g.Unaccounted() == 0 && !t.membersUnknown():
 		all = append(all, Problem{g.Name, "the replica group cannot fail over: it has one broker", "add brokers with the same brokerName", false})
 	}
 	for _, m := range g.Members[1:] {
@@ -62,6 +63,11 @@ func sharedSettings(s *protocol.HAState) []sharedSetting {
 		)
 	}
 	return all
+}
+
+// membersUnknown reports whether brokers that are down may be missing from t, because the Controllers could not be read.
+func (t *Topology) membersUnknown() bool {
+	return slices.ContainsFunc(t.Controllers, func(s ControllerSet) bool { return s.Err != nil })
 }
 
 // electionNeedsAll reports whether a group with replicas in its SyncStateSet needs the master's report too.
