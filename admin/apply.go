@@ -52,7 +52,11 @@ func (c *Client) EachBroker(ctx context.Context, cluster string, fn func(addr st
 }
 
 func eachMaster(groups []protocol.BrokerData, fn func(addr string) error) error {
-	var missed []error
+	return incomplete(missedMasters(groups, fn), len(groups))
+}
+
+// missedMasters calls fn for each group's master and returns the failures.
+func missedMasters(groups []protocol.BrokerData, fn func(addr string) error) (missed []error) {
 	for _, b := range groups {
 		err := errNoMaster
 		if Master(b) != "" {
@@ -62,7 +66,7 @@ func eachMaster(groups []protocol.BrokerData, fn func(addr string) error) error 
 			missed = append(missed, fmt.Errorf("%w; missed %s", err, b.BrokerName))
 		}
 	}
-	return incomplete(missed, len(groups))
+	return missed
 }
 
 // incomplete joins the failures of an operation on total brokers. It adds ErrIncomplete if some succeeded.

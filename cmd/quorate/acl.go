@@ -36,9 +36,13 @@ func onACLMasters(cmd *cobra.Command, fn brokerFunc) error {
 		if isAddress(broker) {
 			return fn(ctx, a, broker)
 		}
-		return eachMaster(ctx, a, optionalFlag(cmd, "cluster"), broker, func(master string) error {
+		onGroup := func(master string) error {
 			return a.EachUserStore(ctx, master, func(addr string) error { return fn(ctx, a, addr) })
-		})
+		}
+		if broker == "" {
+			return a.EachUserMaster(ctx, optionalFlag(cmd, "cluster"), onGroup)
+		}
+		return eachMaster(ctx, a, "", broker, onGroup)
 	})
 }
 

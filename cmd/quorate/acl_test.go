@@ -123,3 +123,23 @@ func TestImportAndExportOfUsers(t *testing.T) {
 		require.NotContains(t, failure["error"], "canary")
 	}
 }
+
+func TestUserChangeNamesAGroupThatIsDown(t *testing.T) {
+	t.Parallel()
+	start := (&pair{t: t}).run
+	servers := start(embed.Config{NameServers: []embed.NameServer{{}}, Controllers: []embed.Controller{{Memory: true}}})
+	s, nodes := newSession(t, servers), map[string]*embed.Node{}
+	for _, name := range []string{"up", "down"} {
+		nodes[name] = start(embed.Config{Brokers: []embed.Broker{{Name: name, Memory: true, NameServers: servers.NameServers(), Settings: map[string]string{
+			"enableControllerMode": "true", "controllerAddr": servers.Controllers()[0],
+		}}}})
+		s.await(exitOK, "acl user create shop -b "+name)
+	}
+	require.NoError(t, nodes["down"].Stop())
+	s.await(exitFailed, "acl user ls -b down", "registered brokers: [up]")
+
+	failure := s.failure("acl user delete shop --yes")
+	require.Equal(t, "incomplete", failure["kind"])
+	require.Contains(t, failure["error"], "missed down")
+	require.NotContains(t, s.ok("acl user ls -b up"), "shop")
+}
