@@ -55,7 +55,10 @@ func TestSettings(t *testing.T) {
 	invalid.GetSettings().GetSubscription().Group = named("a b")
 	require.NoError(t, stream.Send(&pb.TelemetryCommand{}), "is ignored")
 	require.NoError(t, stream.Send(invalid))
-	_, err := stream.Recv()
+	refusal, err := stream.Recv()
+	require.NoError(t, err)
+	require.Equal(t, pb.Code_ILLEGAL_CONSUMER_GROUP, refusal.GetStatus().GetCode(), "the Node.js client waits for a response")
+	_, err = stream.Recv()
 	require.Equal(t, codes.InvalidArgument, status.Code(err))
 }
 

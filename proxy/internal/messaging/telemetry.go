@@ -54,7 +54,7 @@ func (s *Service) Telemetry(stream pb.MessagingService_TelemetryServer) error {
 	case c == pb.Code_TOO_MANY_REQUESTS:
 		code = codes.ResourceExhausted
 	case c < pb.Code_UNAUTHORIZED:
-		return status.Error(codes.InvalidArgument, result.GetMessage())
+		code = codes.InvalidArgument
 	}
 	if code != codes.Unavailable {
 		if err := stream.Send(&pb.TelemetryCommand{Status: result}); err != nil {
