@@ -703,8 +703,8 @@ func TestFailuresSayWhatToDo(t *testing.T) {
 		{"topic show orders", exitOK, "broker-a  3            3             R "},
 		{"topic create a/b", exitFailed, "illegal characters"},
 		{"group create idle", exitOK, "created group idle"},
-		{"group lag idle", exitFailed, "group idle has no offsets: no consumer has ever connected"},
-		{"group members idle", exitFailed, "group idle has no offsets: no consumer has ever connected (its retry topic has no route)\n"},
+		{"group lag idle", exitFailed, "to look up offsets, name the topic"},
+		{"group members idle", exitFailed, "group idle is not known: no consumer has sent a heartbeat"},
 		{"node ls", exitOK, " % "},
 		{"node config set broker-a inSyncReplica=2", exitFailed, `unknown key "inSyncReplica"; did you mean "inSyncReplicas"?`},
 	} {
