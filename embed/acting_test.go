@@ -96,6 +96,9 @@ func (g *replicas) both() {
 
 func delayed(level int) string { return fmt.Sprintf("DELAY\x01%d\x02", level) }
 
+// neverDue keeps a master from delivering before the test stops it. Each broker computes due times from its own levels.
+const neverDue = "1h 1h 1h"
+
 const prepared = "TRAN_MSG\x01true\x02PGROUP\x01pg\x02"
 
 // RIP-32, PROTOCOL §8: without its master the replica with the lowest id is what consumers find at id 0, to read and not to
@@ -379,8 +382,11 @@ func TestAReplicaServesATopicWithItsRecords(t *testing.T) {
 func TestDueMessagesEscapeToAnotherGroup(t *testing.T) {
 	t.Parallel()
 	ns := actingNameServer(t)
-	g := newGroupAt(t, "g", ns, 1, actingKeys("enableRemoteEscape", "true", "messageDelayLevel", "3s 5s 7s"), map[int]map[string]string{
-		0: {"transactionCheckInterval": "600000"}, // a check that is cut off by the stop leaves an end that the replica has not
+	g := newGroupAt(t, "g", ns, 1, actingKeys("enableRemoteEscape", "true"), map[int]map[string]string{
+		0: {
+			"transactionCheckInterval": "600000", // a check that is cut off by the stop leaves an end that the replica has not
+			"messageDelayLevel":        neverDue,
+		},
 	})
 	other := newGroupAt(t, "other", ns, 0, map[string]string{"brokerRole": "ASYNC_MASTER", "transactionTimeOut": "100", "transactionCheckInterval": "300"}, nil)
 	const retry = "%RETRY%cg"
@@ -425,6 +431,7 @@ func TestDueMessagesEscapeToAnotherGroup(t *testing.T) {
 	left := len(arrived("T", "delayed")) + len(arrived(retry, "given back")) + 20
 	require.Equal(t, strconv.Itoa(left), g.runtime(1)["escapedMessages"], "each once")
 
+	g.keys[0]["messageDelayLevel"] = g.keys[1]["messageDelayLevel"]
 	g.start(0)
 	g.acts(1, false)
 	g.both()
@@ -526,7 +533,7 @@ func TestWithoutAnEscapeDueMessagesWaitForTheirMaster(t *testing.T) {
 		"escape without a way out": actingKeys("enableRemoteEscape", "true"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			g := newGroupAt(t, "g", actingNameServer(t), 1, keys, nil)
+			g := newGroupAt(t, "g", actingNameServer(t), 1, keys, map[int]map[string]string{0: {"messageDelayLevel": neverDue}})
 			g.both()
 			for i := range 10 {
 				g.ok(g.sendTo(0, "T", fmt.Sprint("delayed", i), delayed(2)))
@@ -540,6 +547,7 @@ func TestWithoutAnEscapeDueMessagesWaitForTheirMaster(t *testing.T) {
 			require.NoError(t, err)
 			require.GreaterOrEqual(t, halves, 10, "more where the stop cut off a check, whose end the replica has not")
 			require.Equal(t, "0", g.runtime(1)["escapedMessages"])
+			g.keys[0]["messageDelayLevel"] = g.keys[1]["messageDelayLevel"]
 			g.start(0)
 			require.Eventually(t, func() bool { return len(at(g, "T", "delayed")) == 10 }, time.Minute, 50*time.Millisecond)
 			g.both()

@@ -41,6 +41,7 @@ func startFailoverCluster(t *testing.T) failoverCluster {
 		n := start(embed.Config{Brokers: []embed.Broker{{Name: "g", Memory: true, NameServers: []string{c.namesrv}, Settings: map[string]string{
 			"enableControllerMode": "true", "controllerAddr": strings.Join(c.controllers, ";"), "inSyncReplicas": "2", "flushDiskType": "SYNC_FLUSH",
 			"brokerHeartbeatInterval": "200", "checkSyncStateSetPeriod": "200", "syncBrokerMetadataPeriod": "300",
+			"earlyElectionSilenceMillis": "60000", "controllerHeartBeatTimeoutMills": "60000",
 		}}}})
 		c.nodes[n.Brokers()[0]] = n
 		c.await(exitOK, "cluster ls -o json", `"`+n.Brokers()[0]+`"`)
