@@ -182,15 +182,7 @@ type keysOf struct {
 }
 
 func keysByRole() []keysOf {
-	b, n, c, tls := broker.DefaultConfig(), namesrv.DefaultConfig(), controller.DefaultConfig(), remoting.DefaultTLSSettings()
-	grpcOn, grpcOff := proxy.DefaultGRPCConfig(), proxy.DefaultGRPCConfig()
-	grpcOff.Port = 0
-	return []keysOf{
-		{"broker", "broker", conf.Fields(&b, &tls, &grpcOff), javakeys.Broker(), javakeys.BrokerDefaults(), keySet(&b.Live)},
-		{"namesrv", "NameServer", conf.Fields(&n, &tls), namesrv.UnusedKeys, javakeys.NamesrvDefaults(), keySet(&n.Reloadable)},
-		{"controller", "Controller", conf.Fields(&c, &tls), controller.UnusedKeys, javakeys.ControllerDefaults(), keySet(&c.Reloadable)},
-		{"proxy", "proxy", conf.Fields(new(proxy.DefaultConfig()), &tls, &grpcOn), javakeys.Proxy(), javakeys.ProxyDefaults(), nil},
-	}
+	return []keysOf{keysOfRole("broker"), keysOfRole("namesrv"), keysOfRole("controller"), keysOfRole("proxy")}
 }
 
 func (k keysOf) field(key string) (conf.Field, bool) {
@@ -203,10 +195,20 @@ func (k keysOf) field(key string) (conf.Field, bool) {
 
 // keysOfRole returns the zero value for an unknown role.
 func keysOfRole(role string) keysOf {
-	for _, k := range keysByRole() {
-		if k.role == role {
-			return k
-		}
+	tls, grpc := remoting.DefaultTLSSettings(), proxy.DefaultGRPCConfig()
+	switch role {
+	case "broker":
+		b := broker.DefaultConfig()
+		grpc.Port = 0
+		return keysOf{role, "broker", conf.Fields(&b, &tls, &grpc), javakeys.Broker(), javakeys.BrokerDefaults(), keySet(&b.Live)}
+	case "namesrv":
+		n := namesrv.DefaultConfig()
+		return keysOf{role, "NameServer", conf.Fields(&n, &tls), namesrv.UnusedKeys, javakeys.NamesrvDefaults(), keySet(&n.Reloadable)}
+	case "controller":
+		c := controller.DefaultConfig()
+		return keysOf{role, "Controller", conf.Fields(&c, &tls), controller.UnusedKeys, javakeys.ControllerDefaults(), keySet(&c.Reloadable)}
+	case "proxy":
+		return keysOf{role, "proxy", conf.Fields(new(proxy.DefaultConfig()), &tls, &grpc), javakeys.Proxy(), javakeys.ProxyDefaults(), nil}
 	}
 	return keysOf{}
 }
