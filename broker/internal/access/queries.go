@@ -108,7 +108,7 @@ func (c *Control) listRules(_ context.Context, call remoting.Call[protocol.ListA
 
 func (c *Control) export(_ context.Context, call remoting.Call[protocol.ExportUsersRequest]) (*remoting.Reply, error) {
 	if !c.seesPasswords(call.Conn, call.Command) {
-		return remoting.Denied(protocol.DeniedAuthorization, "an export contains passwords, so it needs a superuser's credentials or the cluster key"), nil
+		return remoting.Denied(protocol.DeniedAuthorization, "an export or import reads the stored passwords, so it needs a superuser's credentials or the cluster key"), nil
 	}
 	var page protocol.AccountList
 	for _, u := range c.sorted() {
