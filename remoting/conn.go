@@ -37,6 +37,10 @@ type Conn struct {
 	receiver Receiver     // gets all frames of a Stream
 	resets   *net.TCPConn // set by ServerConfig.ResetOnCrash
 
+	closed      atomic.Bool
+	readerOwns  atomic.Bool // the reader runs readSocket, and closes the socket afterwards
+	responseDue bool        // the reader's: its batch has a request to a Prompt route
+
 	handlers  atomic.Int32 // goroutines that handle its requests
 	readAt    atomic.Int64 // nanoseconds after born: last bytes read
 	wroteAt   atomic.Int64 // last bytes written
@@ -81,6 +85,7 @@ func (c *Conn) Close(cause error) {
 	if !c.out.close(cause) {
 		return
 	}
+	c.closed.Store(true)
 	c.cancel(cause)
 	c.mu.Lock()
 	nc := c.net
@@ -92,7 +97,11 @@ func (c *Conn) Close(cause error) {
 	if c.resets != nil {
 		_ = c.resets.SetLinger(-1) // fails only if the socket is closed already
 	}
-	_ = nc.Close() // the connection is given up either way
+	if c.readerOwns.Load() {
+		interrupt(nc.(*net.TCPConn))
+	} else {
+		_ = nc.Close() // the connection is given up either way
+	}
 	c.out.abandon()
 }
 
@@ -101,6 +110,9 @@ func (c *Conn) serve() {
 	c.startWatchdog()
 	err := c.read()
 	c.Close(err)
+	if c.readerOwns.Load() {
+		c.closeSocket()
+	}
 	c.stopWatchdog()
 	c.in.drop()
 	c.out.waitIdle()
@@ -122,6 +134,9 @@ func (c *Conn) read() error {
 		// Frames may already be buffered behind a preface.
 		if err := c.serveBuffered(); err != nil {
 			return err
+		}
+		if c.end.server && c.in.raw != nil {
+			return c.readSocket()
 		}
 		if err := c.in.fill(); err != nil {
 			return readError(err)

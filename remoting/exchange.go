@@ -201,6 +201,7 @@ func (c *Conn) request(x *Exchange) {
 		x.refuse(protocol.SystemBusy, overload)
 	default:
 		x.class, x.admitted = route.Class, true
+		c.responseDue = c.responseDue || route.prompt && !x.Command.Oneway()
 		if route.inline != nil {
 			x.serveInline(route.inline)
 			return

@@ -105,6 +105,11 @@ func (in *inbound) fill() error {
 	} else if in.err = in.room(); in.err == nil {
 		in.n, in.err = in.src.Read(in.buf[in.w:])
 	}
+	return in.filled()
+}
+
+// filled takes the outcome of a read.
+func (in *inbound) filled() error {
 	if in.n > 0 {
 		in.w += in.n
 		in.n = 0
@@ -125,10 +130,15 @@ func (in *inbound) readReady(fd uintptr) bool {
 	var again bool
 	in.n, again, in.err = socket.Read(fd, in.buf[in.w:])
 	if again {
-		in.park()
-		in.held.set(int64(max(len(in.buf), in.w))) // an evicted connection is closed, which ends the wait
+		in.idle()
 	}
 	return !again
+}
+
+// idle prepares to wait for the socket.
+func (in *inbound) idle() {
+	in.park()
+	in.held.set(int64(max(len(in.buf), in.w))) // an evicted connection is closed, which ends the wait
 }
 
 // park gives the pooled buffer back for as long as the connection waits.

@@ -99,6 +99,7 @@ type Route struct {
 	Code     protocol.RequestCode
 	Class    Class
 	MainOnly bool // not served on the fast port
+	prompt   bool
 	serve    func(context.Context, *Exchange) (*Reply, error)
 	inline   func(*Exchange)
 	due      func() bool // other answers now; nil: it never does
@@ -138,6 +139,9 @@ func (r Route) Unless(due func() bool, fn func(context.Context, *Exchange) (*Rep
 
 // OnMainPortOnly marks a route as not served on the fast port.
 func (r Route) OnMainPortOnly() Route { r.MainOnly = true; return r }
+
+// Prompt marks a route that always responds within seconds, unless the request is oneway. That saves a read per request.
+func (r Route) Prompt() Route { r.prompt = true; return r }
 
 // routerDenseMax is the number of low request codes that are found by index.
 const routerDenseMax = 512

@@ -169,6 +169,9 @@ const (
 	// answersInline is up to how many connections the goroutine that flushed answers by itself. More are left to Run: the
 	// log's next flush begins while their answers are encoded and written.
 	answersInline = 2
+	// unflushedInline is the same bound, in sends, for a group that did not wait for a flush. No flush waits for it either, and
+	// another goroutine would only add a wake-up and cache misses.
+	unflushedInline = 256
 	// answersWaiting bounds the groups that wait for Run; beyond it the flush waits after all.
 	answersWaiting = 64
 	// answersKept bounds the list that a pooled group keeps.
@@ -193,7 +196,7 @@ func (h *Handlers) collect(o *op, r *write.Result, g *replication.Group) bool {
 
 // Flush answers what was collected.
 func (a *answers) Flush() {
-	if len(a.conns) > answersInline && a.h.pass(a) {
+	if len(a.conns) > answersInline && (len(a.ops) > unflushedInline || a.ops[0].result.Outcome.Proved.DurableReplicas > 0) && a.h.pass(a) {
 		return
 	}
 	a.send()

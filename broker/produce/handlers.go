@@ -166,9 +166,9 @@ func (h *Handlers) Reload(r Reloadable) {
 // Routes lists every request code this package answers. Sends run on the connection's reader goroutine.
 func (h *Handlers) Routes() []remoting.Route {
 	return []remoting.Route{
-		remoting.Inline(protocol.CodeSendMessage, remoting.Data, h.sendV1),
-		remoting.Inline(protocol.CodeSendMessageV2, remoting.Data, h.sendV2),
-		remoting.Inline(protocol.CodeSendBatchMessage, remoting.Data, h.sendV2),
+		remoting.Inline(protocol.CodeSendMessage, remoting.Data, h.sendV1).Prompt(),
+		remoting.Inline(protocol.CodeSendMessageV2, remoting.Data, h.sendV2).Prompt(),
+		remoting.Inline(protocol.CodeSendBatchMessage, remoting.Data, h.sendV2).Prompt(),
 		remoting.Handle(remoting.Data, h.reply),
 		remoting.Handle(remoting.Data, h.replyV2),
 		remoting.Handle(remoting.Data, h.sendBack),
