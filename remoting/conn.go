@@ -150,6 +150,8 @@ func (c *Conn) serveBuffered() error {
 	c.out.hold()
 	defer c.out.unhold()
 	defer c.endBatch() // before the answers leave, so that what it decides leaves with them
+	ext := extArrays.Get().(*extArray)
+	defer ext.release()
 	served := false
 	for {
 		frame, err := c.in.next()
@@ -160,7 +162,7 @@ func (c *Conn) serveBuffered() error {
 			break
 		}
 		served = true
-		if err := c.frame(frame, received); err != nil {
+		if err := c.frame(frame, received, ext); err != nil {
 			return err
 		}
 	}
@@ -207,10 +209,11 @@ func (c *Conn) endBatch() {
 	}
 }
 
-func (c *Conn) frame(frame []byte, received time.Time) error {
+func (c *Conn) frame(frame []byte, received time.Time, ext *extArray) error {
 	x := newExchange(c, received)
+	x.Command.Ext = ext.fields[:0]
 	err := protocol.DecodeFrame(frame[4:], &x.Command)
-	x.ext = x.Command.Ext
+	ext.keep(x.Command.Ext)
 	switch {
 	case err != nil:
 		x.release(2)

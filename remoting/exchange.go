@@ -21,7 +21,6 @@ type Exchange struct {
 	Command  protocol.Command
 	Received time.Time
 
-	ext      protocol.ExtFields // the array that Command.Ext of an inline request uses
 	class    Class
 	gated    gated
 	kept     int64         // bytes counted by Keep
@@ -34,16 +33,12 @@ type Exchange struct {
 	refs     atomic.Int32 // the reader, and whoever answers; 0 returns it to the pool
 }
 
-// exchangeExtFieldsKept bounds the array of ext fields that a pooled Exchange keeps.
-const exchangeExtFieldsKept = 64
-
 var exchangePool = sync.Pool{New: func() any { return new(Exchange) }}
 
 // newExchange has two references.
 func newExchange(c *Conn, received time.Time) *Exchange {
 	x := exchangePool.Get().(*Exchange)
 	x.Conn, x.Received, x.took = c, received, 0
-	x.Command.Ext = x.ext[:0]
 	x.refs.Store(2)
 	return x
 }
@@ -51,10 +46,6 @@ func newExchange(c *Conn, received time.Time) *Exchange {
 func (x *Exchange) release(n int32) {
 	if x.refs.Add(-n) > 0 {
 		return
-	}
-	clear(x.ext) // no pointer into a read buffer may outlive the request
-	if cap(x.ext) > exchangeExtFieldsKept {
-		x.ext = nil
 	}
 	x.Conn, x.Command, x.admitted, x.held, x.waited = nil, protocol.Command{}, false, false, false
 	x.gated = gated{}
