@@ -28,15 +28,21 @@ type pair struct {
 
 // next returns the piece that starts at i. ok tells whether it is a pair; i < len(p).
 func (p Properties) next(i int) (at pair, ok bool) {
-	at.begin = i
-	if n := bytes.IndexByte(p[i:], propertyValueEnd); n >= 0 {
-		at.valueEnd, at.end = i+n, i+n+1
-	} else {
-		at.valueEnd, at.end = len(p), len(p)
+	at.begin, at.value = i, i
+	end := i
+	for end < len(p) && p[end]-propertyNameEnd > 1 { // names are too short for IndexByte to pay
+		end++
 	}
-	n := bytes.IndexByte(p[i:at.valueEnd], propertyNameEnd)
-	at.value = i + n + 1
-	return at, n > 0 && at.value < at.valueEnd
+	if end < len(p) && p[end] == propertyNameEnd {
+		at.value = end + 1
+		if n := bytes.IndexByte(p[end:], propertyValueEnd); n >= 0 {
+			end += n
+		} else {
+			end = len(p)
+		}
+	}
+	at.valueEnd, at.end = end, min(end+1, len(p))
+	return at, at.value > i+1 && at.value < end
 }
 
 // Lookup returns the value of key as a slice of p, and whether the key is there. It does not allocate.

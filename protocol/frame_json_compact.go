@@ -44,10 +44,7 @@ func (s *jsonScanner) shortFields(c *Command) {
 	b, n := s.b[s.at:], len(c.Ext)
 	ext := c.Ext[:min(cap(c.Ext), ExtFieldsMax)]
 	for n < len(ext) && len(b) > 6 && b[0] == '"' && b[1] >= 'a' && string(b[2:5]) == `":"` {
-		end := 5
-		for end < len(b) && b[end] != '"' && b[end] != '\\' {
-			end++
-		}
+		end := 5 + plainBytes(b[5:])
 		if end+2 >= len(b) || b[end] != '"' || b[end+1] != ',' {
 			break
 		}

@@ -80,7 +80,7 @@ func (r *reading) follow(o *op) {
 	first := r.first
 	first.sizes, first.uniques = append(first.sizes, o.size), append(first.uniques, o.unique...)
 	first.followers = append(first.followers, follower{o.x, at.Begin, at.QueueOffset, o.due, o.queue, len(first.uniques)})
-	o.free()
+	o.recycle()
 }
 
 // respondToFollowers repeats the op's response for the other sends of its run, each with its own position.

@@ -250,9 +250,7 @@ func (o *op) free() {
 	o.followers, o.sizes, o.uniques = o.followers[:0], o.sizes[:0], o.uniques[:0]
 	clear(o.batch)
 	clear(o.entries)
-	o.dedup, o.due = dedup.Send{}, 0
-	o.x, o.topic, o.body, o.unique, o.slow = nil, nil, nil, nil, false
-	o.view, o.msg, o.result, o.reply = protocol.SendView{}, message.Message{}, write.Result{}, remoting.Reply{}
+	o.dedup, o.result, o.reply = dedup.Send{}, write.Result{}, remoting.Reply{}
 	o.batch, o.entries, o.ext = o.batch[:0], o.entries[:0], o.ext[:0]
 	if cap(o.own) > opBufferBytesMax {
 		o.own = nil
@@ -260,6 +258,14 @@ func (o *op) free() {
 	if cap(o.entries) > batchEntriesKept {
 		o.batch, o.entries, o.scratch = nil, nil, nil
 	}
+	o.recycle()
+}
+
+// recycle is free for an op that has only checked a single send.
+func (o *op) recycle() {
+	o.x, o.topic, o.body, o.unique, o.slow, o.due = nil, nil, nil, nil, false, 0
+	o.view = protocol.SendView{}
+	o.msg = message.Message{}
 	o.h.ops.Put(o)
 }
 
