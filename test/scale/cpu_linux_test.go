@@ -12,16 +12,18 @@ import (
 	"github.com/quorate/quorate/embed"
 )
 
-// usage is the CPU time of this process and the bytes it wrote to files and sockets.
+// usage is the CPU time of this process and the bytes it wrote to files and sockets. The kernel does not count sendto, so the
+// bytes read are added; both ends of every socket are in this process.
 func usage(b *testing.B) (cpu time.Duration, written int64) {
 	b.Helper()
 	var u syscall.Rusage
 	require.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
 	text, err := os.ReadFile("/proc/self/io")
 	require.NoError(b, err)
-	_, err = fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", new(int64), &written)
+	var read int64
+	_, err = fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", &read, &written)
 	require.NoError(b, err)
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano()), written
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano()), read + written
 }
 
 // BenchmarkCreation creates topics or groups one by one over TCP on a real disk. The figures cover all nodes and the client.
