@@ -37,7 +37,7 @@ func newControlled(t *testing.T, controllers, n int, keys, theirs map[string]str
 // newControlledOn gives each member the disk of its index, if there are any.
 func newControlledOn(t *testing.T, disks []*stallable, controllers, n int, keys, theirs map[string]string) *controlled {
 	t.Helper()
-	g := &controlled{replicas: &replicas{T: t, name: "g", client: remoting.NewClient(remoting.ClientConfig{}, slog.New(slog.DiscardHandler)), disks: disks}, acked: map[string]bool{}}
+	g := &controlled{replicas: &replicas{T: t, name: "g", client: remoting.NewClient(remoting.ClientConfig{ConnectTimeout: time.Minute}, slog.New(slog.DiscardHandler)), disks: disks}, acked: map[string]bool{}}
 	t.Cleanup(func() { require.NoError(t, g.client.Close()) })
 	g.namesrv = g.run(embed.Config{NameServers: []embed.NameServer{{}}})
 	cfg := embed.Config{}

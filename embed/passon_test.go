@@ -116,7 +116,7 @@ func TestAMasterThatStopsServesItsClientsOn(t *testing.T) {
 	g := newControlled(t, 1, 3, map[string]string{"passOnMillis": "600000"}, map[string]string{"controllerLeaseDurationMillis": "300000", "controllerLeaseMarginMillis": "60000"})
 	g.sendSomewhere("first")
 	master := g.settled()
-	guest := remoting.NewClient(remoting.ClientConfig{}, slog.New(slog.DiscardHandler))
+	guest := remoting.NewClient(remoting.ClientConfig{ConnectTimeout: time.Minute}, slog.New(slog.DiscardHandler))
 	answer, err := guest.Invoke(t.Context(), g.addrs[master], protocol.NewRequest(&protocol.HeartbeatRequest{}, []byte(`{"clientID":"guest","producerDataSet":[{"groupName":"pg"}]}`)))
 	require.NoError(t, err)
 	g.ok(answer)

@@ -29,7 +29,7 @@ import (
 
 func newRawClient(t *testing.T) *remoting.Client {
 	t.Helper()
-	c := remoting.NewClient(remoting.ClientConfig{}, slog.New(slog.DiscardHandler))
+	c := remoting.NewClient(remoting.ClientConfig{ConnectTimeout: time.Minute}, slog.New(slog.DiscardHandler))
 	t.Cleanup(func() { require.NoError(t, c.Close()) })
 	return c
 }

@@ -45,7 +45,7 @@ func newGroup(t *testing.T, n int, keys map[string]string, own map[int]map[strin
 // newGroupAt starts a group of that name at a NameServer.
 func newGroupAt(t *testing.T, name string, at *embed.Node, n int, keys map[string]string, own map[int]map[string]string) *replicas {
 	t.Helper()
-	g := &replicas{T: t, name: name, namesrv: at, client: remoting.NewClient(remoting.ClientConfig{}, slog.New(slog.DiscardHandler))}
+	g := &replicas{T: t, name: name, namesrv: at, client: remoting.NewClient(remoting.ClientConfig{ConnectTimeout: time.Minute}, slog.New(slog.DiscardHandler))}
 	t.Cleanup(func() { require.NoError(t, g.client.Close()) })
 	for id := range n + 1 {
 		k := map[string]string{

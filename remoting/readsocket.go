@@ -7,10 +7,10 @@ import (
 
 // readSocket is the read loop of an accepted plain TCP connection.
 //
-// A read that does not fill the buffer has drained the socket, and the poller reports whatever arrives later, so a second read
-// would only return EAGAIN. RawConn.Read forgets those reports when it is called, which is why the whole loop runs inside one
-// call. The poller does not report a FIN or RST again that arrived together with the data. The second read is therefore skipped
-// only if a response is due: writing it to a peer that has closed provokes an error or a new report.
+// A short read has drained the socket, so a second one would only return EAGAIN; the poller reports what arrives later. RawConn.Read
+// forgets those reports when it is called, which is why the whole loop runs inside one call. A FIN or RST that arrived together
+// with the data is not reported again. The second read is therefore skipped only if a response is due: writing it to a peer that
+// has closed provokes an error or a new report. A peer that has only half-closed gets its response and then the idle timeout.
 func (c *Conn) readSocket() (err error) {
 	in := &c.in
 	c.readerOwns.Store(true)

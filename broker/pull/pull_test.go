@@ -394,7 +394,7 @@ func TestHeldPullsAreBoundedInBytes(t *testing.T) {
 func TestAHoldEndsWithItsConnection(t *testing.T) {
 	r := start(t, rig.Options{TCP: true})
 	fill(t, r, "a")
-	c := remoting.NewClient(remoting.ClientConfig{}, r.Logger)
+	c := remoting.NewClient(remoting.ClientConfig{ConnectTimeout: time.Minute}, r.Logger)
 	hold(t, r, c, from(1, flags(inRequest|suspend)))
 	require.NoError(t, c.Close())
 	require.Eventually(t, func() bool { return r.Pull.Held() == 0 }, time.Minute, time.Millisecond)

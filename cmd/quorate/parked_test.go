@@ -30,7 +30,7 @@ func TestParkedCommands(t *testing.T) {
 	require.JSONEq(t, "[]", list())
 
 	// The record fits into a CommitLog file under the schedule topic's name, but not under its own longer one.
-	rc := remoting.NewClient(remoting.ClientConfig{}, slog.New(slog.DiscardHandler))
+	rc := remoting.NewClient(remoting.ClientConfig{ConnectTimeout: time.Minute}, slog.New(slog.DiscardHandler))
 	t.Cleanup(func() { require.NoError(t, rc.Close()) })
 	_, err = remoting.InvokeTyped(t.Context(), rc, addr, &protocol.SendMessageRequest{
 		ProducerGroup: "pg", Topic: strings.Repeat("t", 127), DefaultTopic: "TBW102", DefaultTopicQueueNums: 1, Properties: "DELAY\x011",

@@ -92,7 +92,7 @@ func (c *cluster) startConsole(flags ...string) *process.Process {
 
 func (c *cluster) connect() {
 	logger := slog.New(slog.DiscardHandler)
-	rc := remoting.NewClient(remoting.ClientConfig{}, logger)
+	rc := remoting.NewClient(remoting.ClientConfig{ConnectTimeout: time.Minute}, logger)
 	c.admin = admin.New(rc, []string{c.nameServer})
 	var err error
 	c.client, err = client.New(client.Config{NameServers: []string{c.nameServer}, RequestTimeout: patience}, logger)

@@ -74,7 +74,7 @@ func TestMixedPairsHandOverPopState(t *testing.T) {
 	needsProduct(t)
 	t.Parallel()
 	peer, ns, root := openJava(t, javapeer.V5), startNameServer(t), t.TempDir()
-	p := &popPair{T: t, client: remoting.NewClient(remoting.ClientConfig{}, nil)}
+	p := &popPair{T: t, client: remoting.NewClient(remoting.ClientConfig{ConnectTimeout: time.Minute}, nil)}
 	defer func() { require.NoError(t, p.client.Close()) }()
 	master, replica := map[string]string{"timerWheelEnable": "true", "mappedFileSizeCommitLog": "1048576"}, slave()
 	maps.Copy(replica, master)

@@ -22,7 +22,7 @@ func TestMixedGroupKeepsLocksAndWithholdsNewRecords(t *testing.T) {
 	t.Parallel()
 	released := buildRelease(t, "256fd4d")
 	c := startCluster(t, released)
-	rc := remoting.NewClient(remoting.ClientConfig{}, slog.New(slog.DiscardHandler))
+	rc := remoting.NewClient(remoting.ClientConfig{ConnectTimeout: time.Minute}, slog.New(slog.DiscardHandler))
 	defer func() { require.NoError(t, rc.Close()) }()
 	lock := func(s *server, group, clientID string) (granted bool) {
 		eventually(t, func() error {
