@@ -27,8 +27,8 @@ import (
 func TestTenThousandConnections(t *testing.T) {
 	t.Parallel()
 	const connections, slow, bytesOfOne = 10_000, 2_000, 16 << 10
-	raiseOpenFiles(t, 2*connections) // of the brokers, too
-	g := newPatientGroup(t, nil)
+	raiseOpenFiles(t, 2*connections)                                                      // of the brokers, too
+	g := newPatientGroup(t, map[string]string{"serverChannelMaxIdleTimeSeconds": "3600"}) // opening them all can take minutes
 	var held []net.Conn
 	var said sync.WaitGroup
 	ctx, hush := context.WithCancel(t.Context())
