@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/quorate/quorate/internal/fastjson"
@@ -11,29 +10,6 @@ import (
 
 // Subject returns the name under which a user's rules are stored.
 func Subject(username string) string { return "User:" + username }
-
-// EachUserStore calls fn for the brokers of a master's replica group that a change of users or rules must be sent to: the
-// master and, if it is RocketMQ, which does not replicate them, its registered replicas.
-func (c *Client) EachUserStore(ctx context.Context, master string, fn func(addr string) error) error {
-	if _, err := c.WhoAmI(ctx, master); err == nil {
-		return fn(master)
-	} else if !Is(err, protocol.RequestCodeNotSupported) {
-		return err
-	}
-	info, err := c.Cluster(ctx)
-	if err != nil {
-		return err
-	}
-	errs := []error{fn(master)}
-	for _, group := range info.All() {
-		for _, addr := range group.BrokerAddrs {
-			if Master(group) == master && addr != master {
-				errs = append(errs, fn(addr))
-			}
-		}
-	}
-	return errors.Join(errs...)
-}
 
 // CreateUser adds a user at one broker.
 func (c *Client) CreateUser(ctx context.Context, addr string, user protocol.UserInfo) error {

@@ -45,22 +45,29 @@ func (c *Client) EachBroker(ctx context.Context, cluster string, fn func(addr st
 		return err
 	}
 	var errs []error
-	for _, g := range c.survey(ctx, groups, []string{cluster}).Groups {
+	for _, g := range c.survey(ctx, groups, clustersOf(groups)).Groups {
 		errs = append(errs, g.Each(func(m *Member) error { return fn(m.Addr) }))
 	}
 	return errors.Join(errs...)
 }
 
 func eachMaster(groups []protocol.BrokerData, fn func(addr string) error) error {
-	return incomplete(missedMasters(groups, fn), len(groups))
+	return incomplete(missedGroups(groups, func(b protocol.BrokerData) error { return fn(Master(b)) }), len(groups))
 }
 
-// missedMasters calls fn for each group's master and returns the failures.
-func missedMasters(groups []protocol.BrokerData, fn func(addr string) error) (missed []error) {
+func clustersOf(groups []protocol.BrokerData) (clusters []string) {
+	for _, b := range groups {
+		clusters = append(clusters, b.Cluster)
+	}
+	return clusters
+}
+
+// missedGroups calls fn for each group that has a master, and returns an error for every other group and every failure.
+func missedGroups(groups []protocol.BrokerData, fn func(protocol.BrokerData) error) (missed []error) {
 	for _, b := range groups {
 		err := errNoMaster
 		if Master(b) != "" {
-			err = fn(Master(b))
+			err = fn(b)
 		}
 		if err != nil {
 			missed = append(missed, fmt.Errorf("%w; missed %s", err, b.BrokerName))

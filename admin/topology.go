@@ -90,15 +90,20 @@ func (c *Client) Topology(ctx context.Context) (Topology, error) {
 
 // ReplicaGroup queries the brokers that have a broker name.
 func (c *Client) ReplicaGroup(ctx context.Context, name string) (*ReplicaGroup, error) {
-	info, err := c.Cluster(ctx)
-	if err != nil {
-		return nil, err
-	}
-	b, err := info.Named(name)
+	b, err := c.registered(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	return c.survey(ctx, []protocol.BrokerData{b}, nil).Groups[0], nil
+}
+
+// registered returns the NameServer's record of a broker name.
+func (c *Client) registered(ctx context.Context, name string) (protocol.BrokerData, error) {
+	info, err := c.Cluster(ctx)
+	if err != nil {
+		return protocol.BrokerData{}, err
+	}
+	return info.Named(name)
 }
 
 // survey completes the registered groups. It adds the groups of clusters that only a Controller still knows.

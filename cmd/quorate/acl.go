@@ -32,17 +32,15 @@ type brokerFunc func(ctx context.Context, a *admin.Client, addr string) error
 // users. The error names the replica groups that were missed.
 func onACLMasters(cmd *cobra.Command, fn brokerFunc) error {
 	return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-		broker := optionalFlag(cmd, "broker")
-		if isAddress(broker) {
-			return fn(ctx, a, broker)
+		at := func(addr string) error { return fn(ctx, a, addr) }
+		switch broker := optionalFlag(cmd, "broker"); {
+		case broker == "":
+			return a.EachUserStore(ctx, optionalFlag(cmd, "cluster"), at)
+		case isAddress(broker):
+			return at(broker)
+		default:
+			return a.EachUserStoreOf(ctx, broker, at)
 		}
-		onGroup := func(master string) error {
-			return a.EachUserStore(ctx, master, func(addr string) error { return fn(ctx, a, addr) })
-		}
-		if broker == "" {
-			return a.EachUserMaster(ctx, optionalFlag(cmd, "cluster"), onGroup)
-		}
-		return eachMaster(ctx, a, "", broker, onGroup)
 	})
 }
 

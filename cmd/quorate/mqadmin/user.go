@@ -57,7 +57,7 @@ func (c *call) changeAccess(ctx context.Context, what string, change func(addr s
 	if addr := c.trimmed("brokerAddr"); addr != "" {
 		return apply(addr)
 	}
-	return c.EachUserMaster(ctx, c.cluster(), func(master string) error { return c.EachUserStore(ctx, master, apply) })
+	return c.EachUserStore(ctx, c.cluster(), apply)
 }
 
 func (c *call) userInfo() protocol.UserInfo {

@@ -86,5 +86,5 @@ func (v *View) DeleteUser(ctx context.Context, in *UserRef) (Done, error) {
 }
 
 func (v *View) changeAccess(ctx context.Context, change func(addr string) error) (Done, error) {
-	return Done{}, v.admin.EachUserMaster(ctx, "", func(master string) error { return v.admin.EachUserStore(ctx, master, change) })
+	return Done{}, v.admin.EachUserStore(ctx, "", change)
 }

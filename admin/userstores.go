@@ -2,7 +2,9 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -12,14 +14,18 @@ import (
 // unregisteredTimeout bounds the search for replica groups that only the Controllers know.
 const unregisteredTimeout = 3 * time.Second
 
-// EachUserMaster is EachMaster for users and rules. Its error also names the replica groups whose brokers are all down, which
-// would return with their old users. The NameServers no longer list those, so they are found only if a Controller responds.
-func (c *Client) EachUserMaster(ctx context.Context, cluster string, fn func(addr string) error) error {
+// EachUserStore calls fn for every broker of a cluster ("" is every cluster) that stores users and rules: the masters, and the
+// replicas of RocketMQ masters, which do not replicate them. It continues after a failure.
+//
+// The error also names the replica groups whose brokers are all down, which would return with their old users. The NameServers
+// no longer list those, so they are found only if a Controller responds.
+func (c *Client) EachUserStore(ctx context.Context, cluster string, fn func(addr string) error) error {
 	groups, err := c.groupsOf(ctx, cluster)
 	if err != nil {
 		return err
 	}
-	missed := missedMasters(groups, fn) // first, so that a stalled Controller cannot delay a revocation
+	// First, so that a stalled Controller cannot delay a revocation.
+	missed := missedGroups(groups, func(b protocol.BrokerData) error { return c.userStores(ctx, b, fn) })
 	down := c.unregistered(ctx, groups)
 	for _, name := range down {
 		missed = append(missed, fmt.Errorf("%w (if the replica group is gone for good, remove it with quorate admin cleanBrokerMetadata); missed %s", errNoMaster, name))
@@ -27,15 +33,35 @@ func (c *Client) EachUserMaster(ctx context.Context, cluster string, fn func(add
 	return incomplete(missed, len(groups)+len(down))
 }
 
+// EachUserStoreOf is EachUserStore for the replica group that has a broker name.
+func (c *Client) EachUserStoreOf(ctx context.Context, name string, fn func(addr string) error) error {
+	b, err := c.registered(ctx, name)
+	if err != nil {
+		return err
+	}
+	return errors.Join(missedGroups([]protocol.BrokerData{b}, func(b protocol.BrokerData) error { return c.userStores(ctx, b, fn) })...)
+}
+
+func (c *Client) userStores(ctx context.Context, b protocol.BrokerData, fn func(addr string) error) error {
+	if _, err := c.WhoAmI(ctx, Master(b)); err == nil {
+		return fn(Master(b))
+	} else if !Is(err, protocol.RequestCodeNotSupported) {
+		return err
+	}
+	var errs []error
+	for _, id := range slices.Sorted(maps.Keys(b.BrokerAddrs)) {
+		errs = append(errs, fn(b.BrokerAddrs[id]))
+	}
+	return errors.Join(errs...)
+}
+
 // unregistered names the replica groups that the Controllers of the registered ones have in the same clusters.
 func (c *Client) unregistered(ctx context.Context, registered []protocol.BrokerData) (names []string) {
 	ctx, cancel := context.WithTimeout(ctx, unregisteredTimeout)
 	defer cancel()
 	var t Topology
-	var clusters []string
 	for _, b := range registered {
 		t.Groups = append(t.Groups, &ReplicaGroup{Name: b.BrokerName, Members: []*Member{{Addr: readAddr(b)}}})
-		clusters = append(clusters, b.Cluster)
 	}
 	concurrently(t.members(), func(m *Member) {
 		text, err := c.BrokerConfig(ctx, m.Addr)
@@ -53,7 +79,7 @@ func (c *Client) unregistered(ctx context.Context, registered []protocol.BrokerD
 	concurrently(probes, func(p *probe) { p.state, p.err = c.ControllerState(ctx, p.addr) })
 	for _, p := range probes {
 		if p.err == nil {
-			t.addControlled(ControllerSet{State: &p.state}, clusters)
+			t.addControlled(ControllerSet{State: &p.state}, clustersOf(registered))
 		}
 	}
 	return t.names()[len(registered):]
