@@ -1,13 +1,17 @@
 package access
 
 import (
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/ports"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -65,6 +69,41 @@ func TestPlainFileIsEnforcedAndReloaded(t *testing.T) {
 	writePlain(t, home, strings.ReplaceAll(plainFile, "app", "next"))
 	r.await("the reload", root.as("next").authenticates)
 	app.expect(unauthenticated, send("T"))
+}
+
+func TestMetricsCountDenialsAndReportAnInvalidFile(t *testing.T) {
+	r, home := newRig(t), t.TempDir()
+	writePlain(t, home, plainFile)
+	port, err := ports.ForBroker()
+	require.NoError(t, err)
+	b := brokerIn(t.TempDir(), settings{"aclEnable": "true", "rocketmqHome": home})
+	b.MetricsPort = port
+	n, root := r.lone(b)
+	await := func(name, value string) {
+		t.Helper()
+		series := regexp.MustCompile(`(?m)^` + name + `\S* ` + value + `$`)
+		r.await(name+" "+value, func() bool {
+			response, err := http.Get("http://" + n.Metrics()[0] + "/metrics")
+			require.NoError(t, err)
+			defer response.Body.Close()
+			page, err := io.ReadAll(response.Body)
+			require.NoError(t, err)
+			return series.Match(page)
+		})
+	}
+
+	root.as("").expect(unauthenticated, send("T"))
+	root.as("app").expect(admitted, send("T"))
+	root.as("app").expect(unauthorized, send("ReadOnly"))
+	root.as("app").expect(unauthorized, send("Private"))
+	await("rmq_acl_unauthenticated_total", "1")
+	await("rmq_acl_unauthorized_total", "2")
+
+	await("rmq_acl_file_invalid", "0")
+	writePlain(t, home, "accounts: [")
+	await("rmq_acl_file_invalid", "1")
+	writePlain(t, home, plainFile)
+	await("rmq_acl_file_invalid", "0")
 }
 
 func TestPlainFileIsMigratedOnce(t *testing.T) {
