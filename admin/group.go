@@ -111,7 +111,7 @@ func (c *Client) groupBrokers(ctx context.Context, addr, group string) ([]string
 // noMember explains a retry topic without route, as it is for a group that was created and that no member has joined yet. What
 // the NameServer said of that topic would only hide it; it stays to be asked for (Is).
 func noMember(group string, err error) error {
-	return &explainedError{fmt.Sprintf("consumer group %s is not known: no consumer has sent a heartbeat, so its retry topic has no route; to look up offsets, name the topic", group), err}
+	return &explainedError{fmt.Sprintf("no consumer of group %s has sent a heartbeat, so its retry topic has no route; check the group name or, to look up offsets, name the topic", group), err}
 }
 
 // explainedError is an error in other words.

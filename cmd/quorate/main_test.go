@@ -704,7 +704,7 @@ func TestFailuresSayWhatToDo(t *testing.T) {
 		{"topic create a/b", exitFailed, "illegal characters"},
 		{"group create idle", exitOK, "created group idle"},
 		{"group lag idle", exitFailed, "to look up offsets, name the topic"},
-		{"group members idle", exitFailed, "group idle is not known: no consumer has sent a heartbeat"},
+		{"group members idle", exitFailed, "no consumer of group idle has sent a heartbeat"},
 		{"node ls", exitOK, " % "},
 		{"node config set broker-a inSyncReplica=2", exitFailed, `unknown key "inSyncReplica"; did you mean "inSyncReplicas"?`},
 	} {
