@@ -439,7 +439,11 @@ func TestStandaloneRunsAGroup(t *testing.T) {
 	ports := freePorts(t)
 	first, page := strconv.Itoa(ports), strconv.Itoa(ports+3)
 	for i := range 2 {
-		out, errs, stop := standalone(t, "--nodes", "3", "--data", dir, "--controller-port", first, "--console-port", page)
+		out, errs, stop := standalone(t, "--nodes", "3", "--data", dir, "--controller-port", first, "--console-port", page,
+			// The commands below need a stable leader and SyncStateSet, also when the machine stalls.
+			"--set", "controller.controllerRaftElectionTimeoutMillis=4000",
+			"--set", "controller.controllerLeaseDurationMillis=10000", "--set", "controller.controllerLeaseMarginMillis=2000",
+			"--set", "haMaxTimeSlaveNotCatchup=60000", "--set", "haHousekeepingInterval=60000", "--set", "slaveTimeout=60000")
 		addr := regexp.MustCompile(`namesrv (\S+)`).FindStringSubmatch(out.String())[1]
 		code, stdout, stderr := command(t, "msg", "send", "hello", fmt.Sprint("message-", i), "-n", addr)
 		if code != exitOK || !strings.Contains(stdout, "durability replicated") {
@@ -494,7 +498,7 @@ func controllerCommands(t *testing.T, namesrv, controller string) {
 		want  string // a pattern
 	}{
 		{"getControllerMetaData -a " + controller, exitOK, `#ControllerLeaderAddress\t127[^\n]*\n#Peer:\tn0:127[^\n]*\n#Peer:\tn1:`},
-		{"getControllerConfig -a " + controller, exitOK, `=====` + controller + `=====[^ ]*\n(.*\n)*controllerLeaseDurationMillis +=  3000\n`},
+		{"getControllerConfig -a " + controller, exitOK, `=====` + controller + `=====[^ ]*\n(.*\n)*controllerLeaseDurationMillis +=  10000\n`},
 		{"updateControllerConfig -a " + controller + " -k notifyBrokerRoleChanged -v true", exitOK, `success!\[` + controller + `\]\nnotifyBrokerRoleChanged : true\n`},
 		{"updateControllerConfig -a " + controller + " -k controllerDLegerPeers -v x", exitFailed, `controllerDLegerPeers`},
 		{"getSyncStateSet -c DefaultCluster -a " + controller, exitOK, `#brokerName\tbroker-a\n#MasterBrokerId\t\d\n#MasterAddr\t127(.*\n)*\nInSyncReplica:\tReplicaIdentity\{brokerName='broker-a', brokerId=1, .*alive=true\}\n`},
