@@ -55,9 +55,17 @@ EXTERNAL := TestCases/binary|MemoryComesBackAfterAFlood|SamplesOfConfStartAndSer
 # These mostly wait for a lease or a timeout. `make test` runs them, and `make long` also runs them with the detector.
 WAITING := ALearnerIsNeverMaster|Case54|ACopyOfAStoreThatRuns|AStoreThatStoppedMayBeMoved|ABrokerNamesWhatItLacks|WithoutControllersWritesEnd|TestDrills/replica
 WAITING += TestNoWayToWriteWithoutALease/ASYNC|DueMessagesEscapeToAnotherGroup|WithoutAnEscapeDueMessagesWait|AVanishedMasterIsGivenUp|Case49AnIdlePair
+RACE_PACKAGES = $(SLOWEST) $$($(GO) list ./... | grep -vE '/quorate/($(RACELESS))$$')
 race:
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -short -vet=off -p 3 -parallel 4 -skip '$(subst $() ,|,$(strip $(VOLUME) $(EXTERNAL) $(WAITING)))' -timeout 20m \
-		$(SLOWEST) $$($(GO) list ./... | grep -vE '/quorate/($(RACELESS))$$')
+		$(RACE_PACKAGES)
+
+# These two only fill the build cache, for `make ci`.
+.PHONY: race-build lint-build
+race-build:
+	CGO_ENABLED=1 $(GO) list -race -test -deps -export $(RACE_PACKAGES) > /dev/null
+lint-build:
+	$(LINT) version
 
 # In the other modules, only code added since the first release is checked.
 lint:
@@ -193,12 +201,12 @@ fix:
 deps:
 	sh .ci/deps
 
-# From fast to slow; it stops at the first failure, and says at its end how long each stage took. The seeds of all fuzz targets
-# are in test; what fuzz finds beyond them, chance decides, and a gate must not.
-STAGES := deps build vet check-gen check-console test lint upgrade browser dist deploy-test chaos compat race
+# Targets after "+" run in the background; see .ci/stages. The first phase rewrites generated files, so nothing that reads them
+# runs beside it. Fuzzing is left out because its result depends on chance; `test` runs the seeds of all fuzz targets.
+PHASES := 'deps check-console build check-gen + lint-build' 'test upgrade browser chaos + dist lint' 'compat deploy-test + race-build' race
 ci: export CI := 1
 ci: export QUORATE_BIN := $(CURDIR)/$(BIN)
 # One architecture per system: each further one costs over a CPU-minute on a cold cache.
 ci: export PLATFORMS = linux/$(shell $(GO) env GOHOSTARCH) darwin/arm64 windows/amd64
 ci:
-	@MAKE="$(MAKE)" sh .ci/stages $(STAGES)
+	@MAKE="$(MAKE)" sh .ci/stages $(PHASES)
