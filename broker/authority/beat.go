@@ -123,11 +123,11 @@ func (k *Keeper) heartbeat() Heartbeat {
 	return h
 }
 
-// interval is brokerHeartbeatInterval, or less where the lease asks for it.
-func (k *Keeper) interval() time.Duration {
+// interval is wanted, or less where the lease asks for it.
+func (k *Keeper) interval(wanted time.Duration) time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.member.Interval(k.cfg.Heartbeat)
+	return k.member.Interval(wanted)
 }
 
 // install lets this broker write until what is left of the grant, counted from when it was asked for, is over.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -60,4 +61,24 @@ func TestABrokerWhoseHeartbeatsDoNotCountRegistersAnew(t *testing.T) {
 	require.NoError(t, k.unanswered(t.Context(), unknown), "it asks again")
 	c.refuses = refusal(&protocol.Command{Code: int32(protocol.ControllerBrokerIDInvalid)})
 	require.ErrorIs(t, k.unanswered(t.Context(), unknown), ErrCopied, "another store has the id: this one must not speak for it")
+}
+
+func TestShortHeartbeatIntervalStillWaitsForTheLease(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		change          func(*Config)
+		period, timeout time.Duration
+	}{
+		"default interval":  {func(c *Config) { c.Heartbeat = time.Second }, 500 * ms, time.Second},
+		"early election":    {func(*Config) {}, 100 * ms, time.Second},
+		"short silence":     {func(c *Config) { c.EarlySilence = 600 * ms }, 100 * ms, 300 * ms},
+		"no early election": {func(c *Config) { c.EarlyElection = false }, 100 * ms, time.Second},
+		"no leases":         {func(c *Config) { c.Lease = "compat" }, 100 * ms, 100 * ms},
+	} {
+		k := &Keeper{cfg: DefaultConfig(), member: group.NewMember(1, 0)}
+		k.cfg.Heartbeat = 100 * ms
+		c.change(&k.cfg)
+		period, timeout := k.beatTiming()
+		require.Equal(t, []time.Duration{c.period, c.timeout}, []time.Duration{period, timeout}, name)
+	}
 }

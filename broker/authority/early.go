@@ -8,6 +8,9 @@ import (
 const (
 	// beatsPerSilence is how many heartbeats a broker sends within its silence threshold.
 	beatsPerSilence = 4
+	// leaseResponseTimeout is how long a heartbeat waits for its lease, even if brokerHeartbeatInterval is shorter. A late
+	// response is discarded, so a shorter wait would leave the master of a slow Controller without a lease.
+	leaseResponseTimeout = time.Second
 	// contactGapMax is below the 3 s after which clients give up on a send.
 	contactGapMax = 2 * time.Second
 	// stillLeadsMax bounds the wait for the lease renewal in StillLeads.
@@ -21,11 +24,15 @@ func (c Config) early() bool { return c.EarlyElection && c.EarlySilence > 0 && c
 // beatTiming returns the time between heartbeats, and how long each waits for its response. Waiting for an unreachable
 // Controller must not look like silence to the others.
 func (k *Keeper) beatTiming() (period, timeout time.Duration) {
-	interval := k.interval()
-	if !k.cfg.early() {
-		return interval, interval
+	period = k.interval(k.cfg.Heartbeat)
+	if !k.cfg.Leased() {
+		return period, period
 	}
-	return min(interval, k.cfg.EarlySilence/beatsPerSilence), min(interval, k.cfg.EarlySilence/2)
+	timeout = k.interval(max(k.cfg.Heartbeat, leaseResponseTimeout))
+	if !k.cfg.early() {
+		return period, timeout
+	}
+	return min(period, k.cfg.EarlySilence/beatsPerSilence), min(timeout, k.cfg.EarlySilence/2)
 }
 
 // renewals holds when the term's last two granted leases were requested, on Deps.Clock.
