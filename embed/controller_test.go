@@ -71,7 +71,7 @@ func TestAControllerBesideANameServer(t *testing.T) {
 	t.Parallel()
 	ports := freePorts(t, 2)
 	n, err := Start(t.Context(), Config{NameServers: []NameServer{{Dir: t.TempDir(), Settings: map[string]string{
-		"enableControllerInNamesrv": "True", "controllerDLegerGroup": "g", "controllerDLegerSelfId": "n0", "controllerAutoInit": "true",
+		"enableControllerInNamesrv": "True", "controllerDLegerGroup": "g", "controllerDLegerSelfId": "n0", // no controllerAutoInit
 		"controllerDLegerPeers": "n0-" + ports[0], "controllerRaftPeers": "n0-" + ports[1], "scanNotActiveBrokerInterval": "1000",
 	}}}})
 	require.NoError(t, err)

@@ -83,6 +83,7 @@ func TestWhatIsNotReadySaysWhy(t *testing.T) {
 	n, err := embed.Start(t.Context(), embed.Config{NameServers: []embed.NameServer{{Dir: t.TempDir(), Settings: map[string]string{
 		"enableControllerInNamesrv": "true", "controllerDLegerSelfId": "n0", "controllerDLegerPeers": fmt.Sprintf("n0-127.0.0.1:%d", freePort(t)),
 		"controllerRaftPeers": fmt.Sprintf("n0-127.0.0.1:%d", freePort(t)), "needWaitForService": "true", "metricsPromExporterPort": fmt.Sprint(port),
+		"controllerAutoInit": "false", // a single Controller would otherwise elect itself
 	}}}})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, n.Stop()) }()
