@@ -55,9 +55,13 @@ EXTERNAL := TestCases/binary|MemoryComesBackAfterAFlood|SamplesOfConfStartAndSer
 # These mostly wait for a lease or a timeout. `make test` runs them, and `make long` also runs them with the detector.
 WAITING := ALearnerIsNeverMaster|Case54|ACopyOfAStoreThatRuns|AStoreThatStoppedMayBeMoved|ABrokerNamesWhatItLacks|WithoutControllersWritesEnd|TestDrills/replica
 WAITING += TestNoWayToWriteWithoutALease/ASYNC|DueMessagesEscapeToAnotherGroup|WithoutAnEscapeDueMessagesWait|AVanishedMasterIsGivenUp|Case49AnIdlePair
+# These take over ten seconds each with the detector. `make test` and `make long` run them as they do the waiting ones.
+HEAVY := ASnapshotTravels/bbolt|ConsoleServesHTTPS|PowerCutAnywhere|PowerCutAtEveryOperation|PullsAndQueriesStopAtTheFrameLimit
+HEAVY += RewriteIgnoresMaxMessageSize|StandaloneGreets|StandaloneRunsAGroup|UsersOutliveRetention|EveryRequestOnEveryPort
+HEAVY += HeartbeatsAndRenewalsAreNoEntries|DerivedFilesOutlast
 RACE_PACKAGES = $(SLOWEST) $$($(GO) list ./... | grep -vE '/quorate/($(RACELESS))$$')
 race:
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -short -vet=off -p 3 -parallel 4 -skip '$(subst $() ,|,$(strip $(VOLUME) $(EXTERNAL) $(WAITING)))' -timeout 20m \
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -short -vet=off -p 3 -parallel 4 -skip '$(subst $() ,|,$(strip $(VOLUME) $(EXTERNAL) $(WAITING) $(HEAVY)))' -timeout 20m \
 		$(RACE_PACKAGES)
 
 # These two only fill the build cache, for `make ci`.
@@ -95,7 +99,7 @@ upgrade: build
 
 # Everything that is too long for the gate, with a new random seed. Takes hours and needs root.
 long:
-	$(MAKE) QUORATE_SEED=$$(date +%s) QUORATE_CHAOS=full QUORATE_COMPAT=full WAITING= test race compat chaos fuzz cases-full model-full sim-long saturate
+	$(MAKE) QUORATE_SEED=$$(date +%s) QUORATE_CHAOS=full QUORATE_COMPAT=full WAITING= HEAVY= test race compat chaos fuzz cases-full model-full sim-long saturate
 
 # Saturating load on a replica group with default timing must cause no election. Needs root.
 SATURATE ?= 10m
