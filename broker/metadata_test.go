@@ -130,6 +130,27 @@ func TestCreationsSurvivePowerLossAndStopLeavesCompleteJSON(t *testing.T) {
 	}
 }
 
+func TestHandEditedTablesWinOverTheirBackups(t *testing.T) {
+	cfg, fsys := onCrashable(t)
+	n := start(t, cfg)
+	n.createTopic("Before", 1)
+	n.heartbeat("c", consumer("Before"))
+	n.stop()
+	for _, name := range []string{"topics.json", "subscriptionGroup.json"} {
+		file := path.Join(cfg.Store.RootDir, "config", name)
+		content, err := vfs.ReadFile(fsys, file)
+		require.NoError(t, err)
+		require.NoError(t, vfs.Replace(fsys, file+".bak", content))
+		edited := strings.ReplaceAll(strings.TrimSpace(string(content)), `"Before"`, `"After"`)
+		require.NoError(t, vfs.Replace(fsys, file, []byte("// renamed\n"+strings.TrimSuffix(edited, "}")+",}")))
+	}
+	n = start(t, cfg)
+	n.must(&protocol.GetTopicStatsInfoRequest{Topic: "After"}, nil, nil)
+	n.refused(&protocol.GetTopicStatsInfoRequest{Topic: "Before"}, nil, protocol.TopicNotExist)
+	n.must(&protocol.GetSubscriptionGroupConfigRequest{Group: "After", NoCreate: new(true)}, nil, nil)
+	n.refused(&protocol.GetSubscriptionGroupConfigRequest{Group: "Before", NoCreate: new(true)}, nil, protocol.SubscriptionGroupNotExist)
+}
+
 func TestReadErrorNeverBecomesAnOffset(t *testing.T) {
 	cfg, fsys := onCrashable(t)
 	n := start(t, cfg)
@@ -169,6 +190,25 @@ func TestResetNotifiesEveryBroadcastingConsumer(t *testing.T) {
 	n.must(&protocol.ResetOffsetRequest{Group: "g", Topic: "T"}, nil, nil)
 	require.Eventually(t, func() bool { return notified.Load() == 2 }, time.Minute, time.Millisecond)
 	require.Len(t, n.pull("g", "T", 0), 10)
+}
+
+func TestClientSideResetMovesForwardOnlyWhenForcedOrExplicit(t *testing.T) {
+	n := start(t, config(t))
+	n.must(&protocol.UpdateBrokerConfigRequest{}, []byte("useServerSideResetOffset=false"), nil)
+	n.consumedTwoOfTen()
+	n.heartbeat("one", consumer("g", "T"))
+	for _, c := range []struct {
+		request protocol.ResetOffsetRequest
+		want    int64
+	}{
+		{protocol.ResetOffsetRequest{Timestamp: -1}, 2},
+		{protocol.ResetOffsetRequest{QueueID: new(int32(0)), Offset: new(int64(7))}, 7},
+		{protocol.ResetOffsetRequest{Timestamp: -1, IsForce: true}, 10},
+	} {
+		c.request.Group, c.request.Topic = "g", "T"
+		n.must(&c.request, nil, nil)
+		require.Equal(t, c.want, n.firstQueueOffsets()["T@g"])
+	}
 }
 
 func TestGroupConfigRequestCreatesTheGroupWhenAllowed(t *testing.T) {

@@ -81,6 +81,10 @@ func (s *javaStore) requireFindings(want ...string) {
 	for _, text := range want {
 		require.ErrorContains(s, refused, text)
 	}
+	for _, f := range refused.Findings {
+		require.NotEmpty(s, f.Remedy, f.Found)
+		require.ErrorContains(s, refused, f.Remedy)
+	}
 }
 
 // run starts a broker, requires the messages and the offset that every fixture has, and returns the warnings of the check.
@@ -108,6 +112,10 @@ func TestUnsupportedStateIsRefusedWithoutChanges(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { copyJavaStore(t, name).requireFindings(want...) })
 	}
+}
+
+func TestRocksDBRefusalSaysHowToExport(t *testing.T) {
+	require.ErrorContains(t, copyJavaStore(t, "rocksdb").refusal(), "rocksDBConfigToJson")
 }
 
 func TestStoreWithoutPendingStateOpens(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -70,4 +71,18 @@ func TestAReplicaThatDoesNotReachItsMasterAsksWhereItIs(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatal("nobody is asked")
 	}
+}
+
+func TestFailedTaskIsLoggedWhileTheRoleLasts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		k := &Keeper{deps: Deps{Logger: slog.New(slog.NewTextHandler(&out, nil))}}
+		stop := k.run(t.Context(),
+			func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() },
+			func(context.Context) error { return errors.New("the log failed") })
+		synctest.Wait()
+		require.Contains(t, out.String(), "the log failed")
+		stop()
+		require.NotContains(t, out.String(), context.Canceled.Error())
+	})
 }

@@ -49,10 +49,14 @@ func TestTLSFromJVMOptions(t *testing.T) {
 		out, _, stop := standalone(t, "--memory", "--set", "tls.enable=false", "--set", "useTLS=true")
 		list := []string{"node", "ls", "-n", regexp.MustCompile(`namesrv (\S+)`).FindStringSubmatch(out.String())[1]}
 		plain, _, _ := command(t, list...)
+		atBroker := []string{"admin", "brokerStatus", "-n", list[3], "-b", regexp.MustCompile(`broker +(127\S+)`).FindStringSubmatch(out.String())[1]}
+		plainAtBroker, _, _ := command(t, atBroker...)
 		withFile, _, _ := command(t, append(list, "--tls-config", file)...)
 		t.Setenv("JAVA_OPT", "-Dtls.enable=true")
 		withOption, _, _ := command(t, list...)
+		withOptionAtBroker, _, _ := command(t, atBroker...)
 		stop()
+		require.Equal(t, []int{exitFailed, exitOK}, []int{plainAtBroker, withOptionAtBroker}, options)
 		require.Equal(t, []int{exitFailed, verified, exitOK}, []int{plain, withFile, withOption}, options)
 	}
 	t.Setenv("JAVA_OPT_EXT", "-Dtls.config.file="+filepath.Join(t.TempDir(), "missing"))

@@ -78,6 +78,7 @@ func TestLinesThatRocketMQStartsWith(t *testing.T) {
 		{"\ufeffbrokerClusterName=shop", "shop", "DefaultCluster"},
 		{"brokerName=caf\xe9", "café", "café"},
 		{"regionId=é", "é", "Ã©"},
+		{"storePathRootDir=/data/café", "/data/café", "/data/cafÃ©"},
 		{"brokerName=${HOSTNAME}", "${HOSTNAME}", "${HOSTNAME}"},
 		{"storePathRootDir=/data/store # data", "/data/store # data", "/data/store # data"},
 		{"brokerIP1=127.0.0.1 # host", "127.0.0.1", "127.0.0.1 # host"},

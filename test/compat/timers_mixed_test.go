@@ -53,8 +53,8 @@ func listedTimers(t *testing.T, c *cluster) string {
 	return string(body)
 }
 
-// Quorate leads a RocketMQ replica, the two swap stores and roles, and then the Quorate replica is promoted. RocketMQ thus
-// runs as master on files that Quorate exported.
+// Quorate leads a RocketMQ replica, the two swap stores and roles, and then each product is promoted on the Quorate
+// replica's store. RocketMQ thus runs as master on files that a Quorate master and a Quorate replica exported.
 func TestMixedPairsShareTimerProgress(t *testing.T) {
 	needsProduct(t)
 	t.Parallel()
@@ -113,6 +113,8 @@ func TestMixedPairsShareTimerProgress(t *testing.T) {
 	java.kill()
 	ours.stop()
 
+	third := t.TempDir()
+	require.NoError(t, os.CopyFS(filepath.Join(third, "store"), os.DirFS(ours.store)))
 	ours = startOurBroker(t, ns, second, async())
 	recall(ours, javaHandle)
 	want["final"] = 1
@@ -120,4 +122,10 @@ func TestMixedPairsShareTimerProgress(t *testing.T) {
 	eventually(t, "the promoted replica delivers", func() bool { return firedTimers(t, ours)["final"] > 0 })
 	require.Equal(t, want, firedTimers(t, ours))
 	require.Equal(t, 48, strings.Count(listedTimers(t, ours), "uniqueKey"))
+	ours.stop()
+
+	java = startJavaBroker(t, peer, ns, third, async())
+	scheduleRaw(t, java, "final", 2*time.Second) // a due time in the past would bypass RocketMQ's timer queue
+	eventually(t, "RocketMQ delivers on the replica's store", func() bool { return firedTimers(t, java)["final"] > 0 })
+	require.Equal(t, want, firedTimers(t, java))
 }
