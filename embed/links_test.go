@@ -2,6 +2,7 @@ package embed_test
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"log/slog"
 	"maps"
@@ -91,10 +92,19 @@ func (c *keyedCluster) denied(rc *remoting.Client, addr string, code protocol.Re
 	cmd.Body = map[protocol.RequestCode][]byte{
 		protocol.CodeUpdateNameServerConfig: []byte("orderMessageEnable=true"), protocol.CodeUpdateControllerConfig: []byte("enableElectUncleanMaster=true"),
 	}[code]
-	response, err := rc.Invoke(c.t.Context(), addr, cmd)
-	require.NoError(c.t, err, code)
-	require.NotContains(c.t, string(response.Body)+string(response.Remark), "canary")
-	return response.Code == int32(protocol.NoPermission) && response.Ext.Get(protocol.FieldDenied) != ""
+	for deadline := time.Now().Add(time.Minute); ; {
+		response, err := rc.Invoke(c.t.Context(), addr, cmd)
+		require.NoError(c.t, err, code)
+		require.NotContains(c.t, string(response.Body)+string(response.Remark), "canary")
+		if response.Code == int32(protocol.SystemError) || response.Code == int32(protocol.SystemBusy) {
+			c.t.Logf("%s at %s: code %d: %s", code, addr, response.Code, response.Remark)
+		}
+		// The proxy waits 2.5 s for the NameServer. Its timeout is neither a denial nor an admission.
+		if addr != c.Proxies()[0] || !strings.Contains(string(response.Remark), context.DeadlineExceeded.Error()) {
+			return response.Code == int32(protocol.NoPermission) && response.Ext.Get(protocol.FieldDenied) != ""
+		}
+		require.True(c.t, time.Now().Before(deadline), "%s: the NameServer never responds to the proxy", code)
+	}
 }
 
 func (c *keyedCluster) state() (all []any) {
