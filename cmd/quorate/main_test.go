@@ -292,6 +292,9 @@ func TestStandaloneTakesRocketMQsPorts(t *testing.T) {
 		controllers := []int{}
 		for _, c := range cfg.Controllers {
 			controllers = append(controllers, c.Port)
+			if lease := c.Settings["controllerLeaseDurationMillis"]; lease != "3000" {
+				t.Errorf("standalone %s has a lease of %q ms, want 3000", words, lease)
+			}
 		}
 		if got := fmt.Sprint(cfg.Host, " ", cfg.NameServers[0].Port, " ", controllers, " ", cfg.Brokers[0].Port, " ", cfg.Brokers[0].Dir); err != nil || got != want {
 			t.Errorf("standalone %s is at %s, want %s (%v)", words, got, want, err)
