@@ -55,7 +55,7 @@ EXTERNAL := TestCases/binary|MemoryComesBackAfterAFlood|SamplesOfConfStartAndSer
 # These mostly wait for a lease or a timeout. `make test` runs them, and `make long` also runs them with the detector.
 WAITING := ALearnerIsNeverMaster|Case54|ACopyOfAStoreThatRuns|AStoreThatStoppedMayBeMoved|ABrokerNamesWhatItLacks|WithoutControllersWritesEnd|TestDrills/replica
 WAITING += TestNoWayToWriteWithoutALease/ASYNC|DueMessagesEscapeToAnotherGroup|WithoutAnEscapeDueMessagesWait|AVanishedMasterIsGivenUp|Case49AnIdlePair
-# These take over ten seconds each with the detector. `make test` and `make long` run them as they do the waiting ones.
+# These take over ten seconds each with the detector. `make test` runs them without it, and `make long` with it.
 HEAVY := ASnapshotTravels/bbolt|ConsoleServesHTTPS|PowerCutAnywhere|PowerCutAtEveryOperation|PullsAndQueriesStopAtTheFrameLimit
 HEAVY += RewriteIgnoresMaxMessageSize|StandaloneGreets|StandaloneRunsAGroup|UsersOutliveRetention|EveryRequestOnEveryPort
 HEAVY += HeartbeatsAndRenewalsAreNoEntries|DerivedFilesOutlast
