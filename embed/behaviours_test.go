@@ -1,6 +1,7 @@
 package embed_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -264,7 +265,8 @@ func TestInternalWritersKeepTheirPromiseWithoutAQuorum(t *testing.T) {
 	if err != nil {
 		t.Log("the commit says:", err) // it may, the message is pending then
 	}
-	time.Sleep(1500 * time.Millisecond) // the delayed message is due, checks are due
+	g.awaitDelayedAppend()
+	require.Eventually(t, func() bool { return bytes.Contains(g.log(0), []byte(message.TransactionCheckTime)) }, time.Minute, 20*time.Millisecond, "no check begins")
 	g.start(1)
 	for topic, body := range map[string]string{"Tx": "committed", "Later": "delayed"} {
 		require.Eventually(t, func() bool { return g.count(topic, body) > 0 }, time.Minute, 50*time.Millisecond, "%s is lost", body)

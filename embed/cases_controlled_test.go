@@ -2,6 +2,7 @@ package embed_test
 
 import (
 	"bytes"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -113,7 +114,8 @@ func TestAPromotionGoesInOrder(t *testing.T) {
 func TestCase42ConsumersAreNeverBeyondTheEnd(t *testing.T) {
 	t.Parallel()
 	disks := []*stallable{newStallable(), newStallable()}
-	g := newControlledOn(t, disks, 1, 2, map[string]string{"inSyncReplicas": "1", "haReplicaStallTimeoutMillis": "0"}, map[string]string{"enableElectUncleanMaster": "true"})
+	g := newControlledOn(t, disks, 1, 2, map[string]string{"inSyncReplicas": "1", "haReplicaStallTimeoutMillis": "0", "metricsPromExporterPort": ""},
+		map[string]string{"enableElectUncleanMaster": "true"})
 	g.sendLocalSomewhere("before")
 	old := g.settled()
 	lags := 1 - old
@@ -126,7 +128,12 @@ func TestCase42ConsumersAreNeverBeyondTheEnd(t *testing.T) {
 	}
 	answer := g.ask(old, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T", CommitOffset: sent}, nil)
 	require.Equal(t, protocol.Success, protocol.ResponseCode(answer.Code), "%s", answer.Remark)
-	time.Sleep(4 * time.Second) // a replica asks for progress every 3 s
+	fetches := func() string {
+		_, text := httpGet(t, g.nodes[old].Metrics()[0], "/metrics")
+		return regexp.MustCompile(`_count\{.*request_code="get_all_consumer_offset".*`).FindString(text)
+	}
+	before := fetches()
+	require.Eventually(t, func() bool { return fetches() != before }, time.Minute, 100*time.Millisecond, "the replica does not fetch consumer offsets")
 	require.Eventually(t, func() bool { return g.state(old).Required.SyncStateSet == 1 }, time.Minute, 20*time.Millisecond)
 	confirmed := g.state(old).Confirmed
 	g.halt(old)

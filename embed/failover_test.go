@@ -57,6 +57,9 @@ func newControlledOn(t *testing.T, disks []*stallable, controllers, n int, keys,
 			"checkSyncStateSetPeriod": "200", "haMaxTimeSlaveNotCatchup": "5000", "syncBrokerMetadataPeriod": "300", "earlyElectionSilenceMillis": "10000",
 		}
 		maps.Copy(k, keys)
+		if _, metrics := k["metricsPromExporterPort"]; metrics { // each broker needs its own
+			k["metricsPromExporterPort"] = strconv.Itoa(freePort(t))
+		}
 		g.keys, g.dirs = append(g.keys, k), append(g.dirs, t.TempDir())
 		g.nodes, g.addrs = append(g.nodes, nil), append(g.addrs, "")
 		g.start(i)

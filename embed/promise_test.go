@@ -24,6 +24,12 @@ func (g *replicas) copiesOf(topic, body string) (n int) {
 	return n
 }
 
+// awaitDelayedAppend waits until the master has appended the first due message of delay level 1, which needs no replica.
+func (g *replicas) awaitDelayedAppend() {
+	g.Helper()
+	require.Eventually(g, func() bool { return strings.HasPrefix(g.runtime(0)["scheduleMessageOffset_1"], "1,") }, time.Minute, 20*time.Millisecond)
+}
+
 // CASES 8, 9; HA.md 86: what a broker writes itself is neither dropped nor called done when replicas are missing. It is
 // refused, or waits, and comes exactly once when they are back.
 func TestInternalWritersKeepTheirPromiseUnderQuorumLoss(t *testing.T) {
@@ -61,7 +67,7 @@ func TestInternalWritersKeepTheirPromiseUnderQuorumLoss(t *testing.T) {
 			require.Eventually(t, func() bool { code, _ := g.send("x"); return code != protocol.Success }, time.Minute, 20*time.Millisecond)
 			committed := end()
 			require.NotEqual(t, protocol.Success, back(lost), "a message that one broker has is not given back")
-			time.Sleep(1500 * time.Millisecond) // the delayed message is due
+			g.awaitDelayedAppend()
 
 			g.set(0, "slaveTimeout=20000\n")
 			g.start(1)
