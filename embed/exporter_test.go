@@ -118,7 +118,9 @@ func TestCase78HealthTellsHowFarARecoveryIs(t *testing.T) {
 	t.Parallel()
 	disk := vfs.NewCrashable()
 	start := func(disk *vfs.Crashable, port int) (*embed.Node, error) {
-		b := embed.Broker{Dir: "/store", MetricsPort: port, Settings: map[string]string{"mappedFileSizeCommitLog": "4096"}}
+		b := embed.Broker{Dir: "/store", MetricsPort: port, Settings: map[string]string{
+			"mappedFileSizeCommitLog": "4096", "mappedFileSizeConsumeQueue": "20000", "maxHashSlotNum": "100", "maxIndexNum": "1000",
+		}}
 		return embed.Start(t.Context(), embed.Config{NameServers: []embed.NameServer{{}}, Brokers: []embed.Broker{b.OnDisk(disk)}})
 	}
 	n, err := start(disk, 0)

@@ -18,6 +18,9 @@ import (
 // its directory is; SyncAll covers both. Anything else may or may not have reached the disk: writes page by page, and a
 // page whole or in sectors, names in their order within a directory. A Sync that failed has dropped what was to be written,
 // as Linux does: a later one no longer covers it. Safe for concurrent use.
+//
+// Files are not sparse, so tests must configure small ones. Under the race detector, copying an index file of the default 400 MB
+// blocks the garbage collector, and with it every parallel test, for seconds.
 type Crashable struct {
 	mu     sync.Mutex
 	inodes map[string]*inode // by clean path
