@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"net/http"
 	"os"
@@ -27,7 +28,11 @@ func TestControllersAndNameServersShowTheirFigures(t *testing.T) {
 	cfg.NameServers[0].Port, cfg.NameServers[0].MetricsPort, cfg.Brokers[0].Port, cfg.Brokers[0].MetricsPort = 0, freePort(t), 0, 0
 	for i := range cfg.Controllers {
 		cfg.Controllers[i].Port, cfg.Controllers[i].MetricsPort = 0, freePort(t)
-		cfg.Controllers[i].Settings["controllerDLegerGroup"], cfg.Controllers[i].Settings["metricsLabel"] = "group1", "zone:a"
+		maps.Copy(cfg.Controllers[i].Settings, map[string]string{
+			"controllerDLegerGroup": "group1", "metricsLabel": "zone:a",
+			// Only the leader that elected the master counts that election, so it must stay the leader.
+			"controllerRaftElectionTimeoutMillis": "4000", "controllerLeaseDurationMillis": "10000", "controllerLeaseMarginMillis": "2000",
+		})
 	}
 	n, err := embed.Start(t.Context(), cfg)
 	require.NoError(t, err)
