@@ -190,12 +190,11 @@ func (c *cluster) leader() *member {
 	return found
 }
 
+// propose has no timeout per attempt: a proposal that timed out may still be committed, and a retry would apply it twice.
 func (c *cluster) propose(text string) {
 	c.t.Helper()
 	require.Eventually(c.t, func() bool {
-		ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Second)
-		defer cancel()
-		_, err := c.leader().Propose(ctx, []byte(text))
+		_, err := c.leader().Propose(c.t.Context(), []byte(text))
 		return err == nil
 	}, time.Minute, 20*time.Millisecond)
 }
