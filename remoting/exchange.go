@@ -113,6 +113,10 @@ func (x *Exchange) respond(r *Reply, later, owned bool) (owes *Conn) {
 			Request: x.Command.Code, Response: int32(r.Code), Took: x.took, Waited: x.waited, Oneway: x.Command.Oneway(),
 		})
 	}
+	if x.kept > 0 { // before the response leaves: the client's next request may need these bytes
+		x.Conn.end.budgets.kept.Add(-x.kept)
+		x.kept = 0
+	}
 	switch {
 	case r == NoReply:
 	case x.Command.Oneway(), x.noErrors && r.Code != protocol.Success:
@@ -134,10 +138,6 @@ func (x *Exchange) respond(r *Reply, later, owned bool) (owes *Conn) {
 
 func (x *Exchange) finish() {
 	x.Resume()
-	if x.kept > 0 {
-		x.Conn.end.budgets.kept.Add(-x.kept)
-		x.kept = 0
-	}
 	if x.admitted {
 		x.admitted = false
 		x.Conn.end.admission.leave(x.class)

@@ -375,7 +375,8 @@ func TestAdmissionBoundsWorkAndHoldsApart(t *testing.T) {
 	f, network := newFixture(), remoting.NewLoopback()
 	l, err := network.Listen("127.0.0.1:1")
 	require.NoError(t, err)
-	serve(t, f.server(t, remoting.ServerConfig{Limits: remoting.Limits{AdminMax: 2, HoldsMax: 3}}), l)
+	server := f.server(t, remoting.ServerConfig{Limits: remoting.Limits{AdminMax: 2, HoldsMax: 3}})
+	serve(t, server, l)
 	c := newClient(t, remoting.ClientConfig{Dial: network.Dial})
 	results := make(chan string, 100)
 	invoke := func(body string) {
@@ -392,12 +393,17 @@ func TestAdmissionBoundsWorkAndHoldsApart(t *testing.T) {
 		t.Helper()
 		require.Eventually(t, func() bool { return f.holding.Load() == n }, time.Minute, time.Millisecond)
 	}
+	idle := func() { // a request keeps its slot until its response is queued, so the client may have the response first
+		t.Helper()
+		require.Eventually(t, func() bool { return server.AtWork(remoting.Admin) == 0 }, time.Minute, time.Millisecond)
+	}
 	for held := range int64(3) { // more than AdminMax: those that wait do not count as work
 		invoke("yield")
 		holding(held + 1)
 	}
 	invoke("yield")
 	require.Equal(t, "no hold", <-results)
+	idle()
 	invoke("work")
 	invoke("work")
 	holding(5)
@@ -407,6 +413,7 @@ func TestAdmissionBoundsWorkAndHoldsApart(t *testing.T) {
 	for range 5 {
 		require.Equal(t, "released", <-results)
 	}
+	idle()
 	invoke("work")
 	require.Equal(t, "released", <-results)
 }
