@@ -1,6 +1,7 @@
 package store_test
 
 import (
+	"bytes"
 	"math"
 	"os"
 	"path/filepath"
@@ -183,7 +184,8 @@ func below(files map[string][]byte, dir string) map[string][]byte {
 	part := map[string][]byte{}
 	for name, b := range files {
 		if filepath.Dir(name) == dir || len(name) > len(dir) && name[:len(dir)+1] == dir+"/" {
-			if filepath.Base(name) != "00000000000000016384" { // prepared ahead
+			// Preallocated CommitLog files hold only zeros. Their number depends on how long the store ran.
+			if dir != "commitlog" || len(bytes.Trim(b, "\x00")) > 0 {
 				part[name] = b
 			}
 		}
