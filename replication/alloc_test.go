@@ -38,8 +38,7 @@ func TestAReplicatedAppendDoesNotAllocate(t *testing.T) {
 			send := func() {
 				pass, err := m.term.Admit()
 				require.NoError(t, err)
-				at, err := m.Append(&msg, nil, &m.queue)
-				require.NoError(t, err)
+				at := m.append(t, &msg)
 				m.term.Submit(replication.Wait{Pass: pass, End: at.End, Flush: flush, Need: ha.Need{Copies: 2}, Deadline: deadline}, done)
 				m.Kick(true)
 				o := <-done

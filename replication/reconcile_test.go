@@ -32,8 +32,7 @@ func other(t *testing.T, n *node, text string) int64 {
 		Topic: "t", Body: bytes.Repeat([]byte(text), 50),
 		BornHost: netip.MustParseAddrPort("127.0.0.1:1"), StoreHost: netip.MustParseAddrPort("127.0.0.1:2"),
 	}
-	at, err := n.Append(&m, nil, &n.queue)
-	require.NoError(t, err)
+	at := n.append(t, &m)
 	n.Kick(false)
 	require.NoError(t, n.Durable().Wait(t.Context(), at.End))
 	return at.End

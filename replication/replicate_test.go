@@ -97,12 +97,21 @@ func (n *node) write(t *testing.T, count int) int64 {
 			Topic: "t", Body: bytes.Repeat([]byte{byte('a' + i%26)}, 100+i*37%3000),
 			BornHost: netip.MustParseAddrPort("127.0.0.1:1"), StoreHost: netip.MustParseAddrPort("127.0.0.1:2"),
 		}
-		at, err := n.Append(&m, nil, &n.queue)
-		require.NoError(t, err)
-		end = at.End
+		end = n.append(t, &m).End
 	}
 	n.Kick(false)
 	return end
+}
+
+// append waits for room in the log. Append waits one second at most, and a busy disk can need longer to create a file.
+func (n *node) append(t *testing.T, m *message.Message) commitlog.Appended {
+	t.Helper()
+	at, err := n.Append(m, nil, &n.queue)
+	for until := time.Now().Add(time.Minute); errors.Is(err, commitlog.ErrBusy) && time.Now().Before(until); {
+		at, err = n.Append(m, nil, &n.queue)
+	}
+	require.NoError(t, err)
+	return at
 }
 
 func (n *node) bytes(t *testing.T, begin, end int64) []byte {

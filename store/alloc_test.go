@@ -16,7 +16,9 @@ import (
 )
 
 func TestSendAndPullAllocateNothing(t *testing.T) {
-	s := run(t, config(crashable(t)))
+	cfg := config(crashable(t))
+	cfg.FlushQueueInterval = time.Hour // checkpoints allocate, and AllocsPerRun counts every goroutine
+	s := run(t, cfg)
 	for i := range 64 {
 		appendOne(t, s.Store, testMessage("T", int32(i%2), i))
 	}
