@@ -180,7 +180,7 @@ func (t *Table) zeroBehind(k fileKey, at int64) error {
 		return err
 	}
 	defer t.files.release(o)
-	t.files.markUnsynced(k)
+	defer t.files.markUnsynced(k)
 	if err := o.f.Truncate(at); err != nil {
 		return err
 	}

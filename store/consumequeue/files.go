@@ -149,6 +149,7 @@ func (c *files) release(o *openFile) {
 	}
 }
 
+// markUnsynced is called after a change: a concurrent sync would remove an earlier mark without covering the change.
 func (c *files) markUnsynced(k fileKey) {
 	c.mu.Lock()
 	c.unsynced[k] = struct{}{}

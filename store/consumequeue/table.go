@@ -68,6 +68,10 @@ type Table struct {
 	topics map[string]*topicQueues
 	count  int // of queues
 
+	// writeBackMu is held for a whole WriteBack, so that a second one, and with it Sync, waits for the queues that the first
+	// has taken from dirty. It is taken before writeMu.
+	writeBackMu sync.Mutex
+
 	// writeMu is held by whoever changes files: write back, cut, delete. It is never taken under a queue's lock.
 	writeMu sync.Mutex
 	scratch []byte
@@ -367,6 +371,8 @@ func (t *Table) Announce() {
 // WriteBack writes the units that are only in memory to their files, and lets go of tails that were not appended to since
 // the last call. After an error the rest stays pending; the call may be repeated.
 func (t *Table) WriteBack() error {
+	t.writeBackMu.Lock()
+	defer t.writeBackMu.Unlock()
 	t.dirtyMu.Lock()
 	dirty, warm := t.dirty, t.warm
 	t.dirty, t.warm = nil, nil
@@ -447,7 +453,7 @@ func (t *Table) writeUnits(q *Queue, from int64, b []byte) error {
 		return fmt.Errorf("open ConsumeQueue file %s: %w", t.files.name(k), err)
 	}
 	defer t.files.release(o)
-	t.files.markUnsynced(k)
+	defer t.files.markUnsynced(k)
 	if _, err := o.f.WriteAt(b, from*UnitSize-k.begin); err != nil {
 		return fmt.Errorf("write ConsumeQueue file %s: %w", t.files.name(k), err)
 	}
