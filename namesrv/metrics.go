@@ -85,7 +85,7 @@ func (s *Server) tooEarly() bool {
 	started := s.started
 	s.mu.RUnlock()
 	live := s.settings.live.Load()
-	return live.NeedWaitForService && time.Since(started) < live.WaitForService
+	return live.NeedWaitForService && (started.IsZero() || time.Since(started) < live.WaitForService)
 }
 
 // collector reads the routing table when it is asked.
