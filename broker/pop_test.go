@@ -230,6 +230,13 @@ func TestPopLongPollsShareQueuesAndRetries(t *testing.T) {
 		got = append(got, (<-results).messages...)
 	}
 	require.ElementsMatch(t, []string{"a", "b", "c"}, poptest.Bodies(got))
+	n.fill(1, "d")
+	require.Equal(t, []string{"d"}, poptest.Bodies((<-results).messages), "the fourth poll still waited")
+
+	// This group has no retries. Those may be delivered once more while their topic is being deleted.
+	other := n.popper("other")
+	other.take("a", "b", "c", "d")
+	results = other.hold(1)
 	n.must(&protocol.DeleteTopicRequest{Topic: "T"}, nil, nil)
 	requirePopCode(t, protocol.TopicNotExist, (<-results).err)
 }

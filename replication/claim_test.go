@@ -173,7 +173,7 @@ func TestTwoConnectionsFromThePlaceOfOneReplicaAreOneCopy(t *testing.T) {
 		return err == nil && len(s) == 1 && s[0].Addr == second.LocalAddr().String()
 	}, time.Minute, 20*time.Millisecond)
 	m.closedFor(t, replication.ErrReplaced)
-	require.Len(t, m.kinds("connected"), 2)
+	require.Eventually(t, func() bool { return len(m.kinds("connected")) == 2 }, time.Minute, 5*time.Millisecond)
 	m.onlyTwoOf(t, end)
 }
 

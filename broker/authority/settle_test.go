@@ -213,6 +213,7 @@ func (l lender) send(t *testing.T) int64 {
 	at, err := l.log.Append(&message.Message{Topic: "T", BornHost: host, StoreHost: host, BornTimestamp: 1, Body: []byte("body")}, func() error { return term.MayAppend(pass) })
 	require.NoError(t, err)
 	l.log.Kick(true)
+	synctest.Wait() // for the write: a send that has to wait for it requests a flush
 	end := l.log.Appended().Load()
 	o := term.Await(t.Context(), replication.Wait{Pass: pass, End: end, Need: ha.Need{Copies: 1}, Deadline: time.Now().Add(time.Second)})
 	require.True(t, o.Acknowledged(end), "%v, %v", at, o.Err)
