@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/oserr"
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/checkpoint"
 	"github.com/quorate/quorate/store/commitlog"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -156,6 +157,8 @@ func (s *Store) keep() {
 // never tried again.
 func (s *Store) storageError(op string, err error) {
 	switch {
+	case errors.Is(err, vfs.ErrSyncFailed):
+		s.fail(op, err)
 	case oserr.Is(err, syscall.ENOSPC), oserr.Is(err, syscall.EDQUOT):
 		s.logger.Warn("disk full; retrying", slog.String("operation", op), slog.Any("error", err))
 	case descriptors.Exhausted(err):

@@ -13,6 +13,10 @@ import (
 	"time"
 )
 
+// ErrSyncFailed marks the error of a sync that must not be retried, also if the cause is a full disk: the system may have
+// dropped the unwritten pages, so a later sync can succeed without them.
+var ErrSyncFailed = errors.New("sync failed")
+
 // File is an open file with positioned I/O. Safe for concurrent use.
 type File interface {
 	io.ReaderAt

@@ -30,6 +30,7 @@ type files struct {
 	// What the next sync has to cover.
 	unsynced     map[fileKey]struct{}
 	unsyncedDirs map[string]struct{}
+	syncFailed   error // returned by every later sync
 }
 
 type fileKey struct {
@@ -188,20 +189,25 @@ const syncFilesMax = 64
 // unless it was for want of a descriptor: then nothing was asked of the disk, and the next call covers all of it again.
 func (c *files) sync() error {
 	c.mu.Lock()
-	changed, dirs := c.unsynced, c.unsyncedDirs
+	changed, dirs, failed := c.unsynced, c.unsyncedDirs, c.syncFailed
 	c.unsynced, c.unsyncedDirs = map[fileKey]struct{}{}, map[string]struct{}{}
 	c.mu.Unlock()
-	if len(changed)+len(dirs) == 0 {
-		return nil
+	if failed != nil || len(changed)+len(dirs) == 0 {
+		return failed
 	}
 	err := c.syncAll(changed, dirs)
+	if err == nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if descriptors.Exhausted(err) {
-		c.mu.Lock()
 		maps.Copy(c.unsynced, changed)
 		maps.Copy(c.unsyncedDirs, dirs)
-		c.mu.Unlock()
+		return err
 	}
-	return err
+	c.syncFailed = fmt.Errorf("%w: %w", vfs.ErrSyncFailed, err)
+	return c.syncFailed
 }
 
 func (c *files) syncAll(changed map[fileKey]struct{}, dirs map[string]struct{}) error {

@@ -35,6 +35,8 @@ type file struct {
 	fetched byte // keeps the compiler from removing the loads of prefetch
 	changed bool // since the last sync
 	idle    int  // syncs without a change
+
+	syncFailed error // returned by every later sync
 }
 
 func fileSize(slots int, entries int32) int64 {
@@ -173,23 +175,32 @@ func (x *file) sync() error {
 	if err := x.writeEntries(); err != nil {
 		return err
 	}
-	if err := x.f.Sync(); err != nil {
-		return fmt.Errorf("sync entries of %s: %w", x.name, err)
+	if err := x.fsync("entries"); err != nil {
+		return err
 	}
 	if err := x.writeSlots(); err != nil {
 		return err
 	}
-	if err := x.f.Sync(); err != nil {
-		return fmt.Errorf("sync slots of %s: %w", x.name, err)
+	if err := x.fsync("slots"); err != nil {
+		return err
 	}
 	if _, err := x.f.WriteAt(x.head.append(nil), 0); err != nil {
 		return fmt.Errorf("write header of %s: %w", x.name, err)
 	}
-	if err := x.f.Sync(); err != nil {
-		return fmt.Errorf("sync header of %s: %w", x.name, err)
+	if err := x.fsync("header"); err != nil {
+		return err
 	}
 	x.changed, x.idle = false, 0
 	return nil
+}
+
+func (x *file) fsync(part string) error {
+	if x.syncFailed == nil {
+		if err := x.f.Sync(); err != nil {
+			x.syncFailed = fmt.Errorf("%w: %s of %s: %w", vfs.ErrSyncFailed, part, x.name, err)
+		}
+	}
+	return x.syncFailed
 }
 
 // idleSyncs is how many syncs without a change make a file give its memory back.

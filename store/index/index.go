@@ -122,7 +122,8 @@ func (x *Index) Run(ctx context.Context) error {
 			return x.Apply()
 		}
 		for err := x.Apply(); err != nil; err = x.Apply() {
-			if !oserr.Is(err, syscall.ENOSPC) && !oserr.Is(err, syscall.EDQUOT) && !descriptors.Exhausted(err) {
+			heals := oserr.Is(err, syscall.ENOSPC) || oserr.Is(err, syscall.EDQUOT) || descriptors.Exhausted(err)
+			if !heals || errors.Is(err, vfs.ErrSyncFailed) {
 				return err
 			}
 			if time.Since(said) > time.Minute {
