@@ -14,37 +14,35 @@ func (s *Schedule) Adopt(content []byte, onlyAhead bool) (bool, error) {
 	if err := fastjson.Unmarshal(content, &d); err != nil {
 		return false, fmt.Errorf("decode delay offsets from another broker: %w", err)
 	}
+	s.saving <- struct{}{}
+	defer func() { <-s.saving }()
 	changed := false
 	for level, offset := range d.Offsets {
 		if s.progress.adopt(level, offset, d.Marks.of(level), onlyAhead) {
 			changed = true
 		}
 	}
-	if !changed {
-		return false, nil
-	}
-	return true, s.write()
+	return changed, s.writeIf(changed)
 }
 
 // Cut takes the level whose messages are in a queue back to end, if it is beyond, and writes that: the queue is going to end there, and
 // other messages may follow.
 func (s *Schedule) Cut(queueID int32, end int64) error {
+	s.saving <- struct{}{}
+	defer func() { <-s.saving }()
 	level := int(queueID) + 1
-	if s.progress.next(level) <= end {
-		return nil
+	beyond := s.progress.next(level) > end
+	if beyond {
+		s.progress.set(level, end)
 	}
-	s.progress.set(level, end)
-	return s.write()
+	return s.writeIf(beyond)
 }
 
-func (s *Schedule) write() error {
-	next, _ := s.progress.copyOf(time.Now(), true)
-	text, err := fastjson.MarshalIndent(next)
-	if err == nil {
-		err = s.deps.Files.WriteConfigFile(fileName, text)
+// writeIf writes the progress if the caller changed it, or if the last write failed. The caller holds saving.
+func (s *Schedule) writeIf(changed bool) error {
+	if !changed && !s.writeFailed {
+		return nil
 	}
-	if err != nil {
-		return fmt.Errorf("write %s: %w", fileName, err)
-	}
-	return nil
+	d, _ := s.progress.copyOf(time.Now(), true)
+	return s.write(d)
 }

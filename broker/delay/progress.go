@@ -154,24 +154,40 @@ func (s *Schedule) Begin() error {
 // persist writes the progress once everything delivered up to it is durable, so that no crash can lose a delivery that the
 // file calls done.
 func (s *Schedule) persist(ctx context.Context) error {
+	select {
+	case s.saving <- struct{}{}:
+		defer func() { <-s.saving }()
+	case <-ctx.Done():
+		return fmt.Errorf("write %s: %w", fileName, context.Cause(ctx))
+	}
 	d, changed := s.progress.copyOf(time.Now(), true)
 	if !changed {
 		return nil
 	}
-	err := s.settle(ctx)
-	if err == nil {
-		var content []byte
-		if content, err = fastjson.MarshalIndent(d); err == nil {
-			err = s.deps.Files.WriteConfigFile(fileName, content)
-		}
+	if err := s.settle(ctx); err != nil {
+		return s.unsaved(err)
 	}
-	if err != nil {
-		s.progress.mu.Lock()
-		s.progress.changed = true
-		s.progress.mu.Unlock()
-		return fmt.Errorf("write %s: %w", fileName, err)
+	return s.write(d)
+}
+
+// write replaces the file. The caller has held saving since it copied d.
+func (s *Schedule) write(d document) error {
+	content, err := fastjson.MarshalIndent(d)
+	if err == nil {
+		err = s.deps.Files.WriteConfigFile(fileName, content)
+	}
+	if s.writeFailed = err != nil; s.writeFailed {
+		return s.unsaved(err)
 	}
 	return nil
+}
+
+// unsaved makes the next persist write the progress that this attempt could not.
+func (s *Schedule) unsaved(err error) error {
+	s.progress.mu.Lock()
+	defer s.progress.mu.Unlock()
+	s.progress.changed = true
+	return fmt.Errorf("write %s: %w", fileName, err)
 }
 
 // settle waits until all that is appended now is durable.

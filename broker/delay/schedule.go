@@ -101,6 +101,9 @@ type Schedule struct {
 	skipped     atomic.Int64
 	lastStored  int   // highest level with a queue at the start
 	searchBytes int64 // searchBytesMax, less in tests
+
+	saving      chan struct{} // capacity 1: held from a copy of the progress until it is written, so that no older copy follows
+	writeFailed bool          // the last write of the progress failed; guarded by saving
 }
 
 // New reads the progress of an earlier run. It starts nothing.
@@ -114,6 +117,7 @@ func New(cfg Config, deps Deps) (*Schedule, error) {
 	}
 	deps.Parked.Register(Topic, revive)
 	s := &Schedule{cfg: cfg, levels: levels, deps: deps, searchBytes: searchBytesMax, lastStored: lastStoredLevel(deps.Log)}
+	s.saving = make(chan struct{}, 1)
 	if err := s.progress.load(deps.Files, len(levels)); err != nil {
 		return nil, err
 	}
