@@ -20,7 +20,7 @@ func (t *Table) Adopt(content []byte, onlyAhead bool) (leftOut map[string]error,
 	if err := fastjson.Unmarshal(content, &c); err != nil {
 		return nil, fmt.Errorf("parse the peer's consumer offsets: %w", err)
 	}
-	leftOut, changed := map[string]error{}, false
+	leftOut = map[string]error{}
 	for key, offsets := range c.OffsetTable {
 		topic, group, ok := strings.Cut(key, "@")
 		if !ok {
@@ -32,31 +32,24 @@ func (t *Table) Adopt(content []byte, onlyAhead bool) (leftOut map[string]error,
 				leftOut[key] = fmt.Errorf("queue id %d is outside the range 0 to %d", id, queueIDMax-1)
 				continue
 			}
-			changed = t.adoptOffset(group, topic, id, offset, onlyAhead) || changed
+			t.adoptOffset(group, topic, id, offset, onlyAhead)
 		}
 	}
 	if !onlyAhead && t.adoptResets(&c) {
 		t.changes.Add(1)
-		changed = true
 	}
-	if !changed {
-		return leftOut, nil
-	}
-	return leftOut, t.Persist()
+	return leftOut, t.Persist() // also when nothing is new: the last write may have failed
 }
 
-func (t *Table) adoptOffset(group, topic string, id int32, offset int64, onlyAhead bool) (changed bool) {
+func (t *Table) adoptOffset(group, topic string, id int32, offset int64, onlyAhead bool) {
 	switch have := t.Query(group, topic, id); {
 	case offset < 0 || have == offset:
-		return false
 	case !onlyAhead:
 		t.set(group, topic, id, offset)
 	case offset < have || t.PendingReset(group, topic, id): // the replica may have missed the reset
-		return false
 	default:
 		t.MergeMax(group, topic, id, offset)
 	}
-	return true
 }
 
 // adoptResets replaces the pending resets of the groups and topics that c lists. A reset that disagrees with the committed

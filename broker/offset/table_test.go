@@ -214,3 +214,15 @@ func TestMalformedKeyIsKeptAndDoesNotBlockOthers(t *testing.T) {
 	require.NoError(t, table.Persist())
 	require.Contains(t, string(files.content[fileName]), "no-separator")
 }
+
+func TestRepeatedAdoptWritesAfterAFailedWrite(t *testing.T) {
+	table, files := newTable(t)
+	content := []byte(`{"offsetTable":{"T@g":{0:12}}}`)
+	files.fail = errors.New("disk full")
+	_, err := table.Adopt(content, false)
+	require.ErrorIs(t, err, files.fail)
+	files.fail = nil
+	_, err = table.Adopt(content, false)
+	require.NoError(t, err)
+	require.Contains(t, string(files.content[fileName]), "T@g")
+}

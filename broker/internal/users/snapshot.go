@@ -54,8 +54,13 @@ func (t *Table) Sync(ctx context.Context, fetch func(digest int64) ([]byte, erro
 	digest, end := t.digest(), t.deps.Store.Appended().Load()
 	t.mu.Unlock()
 	content, err := fetch(digest)
-	if err != nil || len(content) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(content) == 0 { // the tables are equal, but the last write may have failed
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		return t.save()
 	}
 	s, err := parseSnapshot(content)
 	if err != nil {

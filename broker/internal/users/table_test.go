@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -203,4 +204,18 @@ func FuzzSnapshot(f *testing.F) {
 			require.True(t, user.Key == nil || name == "a", "a ciphertext is valid for its own user only")
 		}
 	})
+}
+
+func TestRepeatedSyncWritesAfterAFailedWrite(t *testing.T) {
+	master, replica, disk := newNode(t), newNode(t), vfs.NewCrashable()
+	master.set("a", "1")
+	replica.follow(master)
+	clear(replica.entries) // as if the log no longer had the record
+	replica.deps.Files = disk
+	disk.SetFault(func(string, string) error { return syscall.ENOSPC })
+	require.ErrorIs(t, replica.Sync(t.Context(), master.Snapshot), syscall.ENOSPC)
+	disk.SetFault(nil)
+	require.NoError(t, replica.Sync(t.Context(), master.Snapshot))
+	_, err := disk.Stat(replica.deps.Dir + "/" + snapshotName)
+	require.NoError(t, err)
 }
