@@ -577,7 +577,7 @@ func freePorts(t *testing.T) (first int) {
 		return l
 	}
 	for range 100 {
-		first = 20000 + 2000*rand.IntN(6) + perTest*rand.IntN(1000/perTest)
+		first = 2000 + 2000*rand.IntN(3) + perTest*rand.IntN(1000/perTest) // below the range of ports.ForBroker
 		ours := held(first + hold)
 		if ours == nil {
 			continue

@@ -14,8 +14,14 @@ import (
 
 func TestControllersRecoverSaysWhatItDoesAndAsks(t *testing.T) {
 	dir := t.TempDir()
+	raftPeerOf := map[string]string{} // the default Raft port, 1,000 above, is not reserved for this test
 	settings := func(self string, peers ...string) map[string]string {
+		var raftPeers []string
+		for _, p := range peers {
+			raftPeers = append(raftPeers, raftPeerOf[p])
+		}
 		return map[string]string{
+			"controllerRaftPeers":    strings.Join(raftPeers, ";"),
 			"controllerDLegerSelfId": self, "controllerDLegerPeers": strings.Join(peers, ";"), "controllerStorePath": filepath.Join(dir, self),
 			"controllerAutoInit": "true", "controllerRaftElectionTimeoutMillis": "300", "metricsPromExporterPort": "0",
 		}
@@ -25,7 +31,9 @@ func TestControllersRecoverSaysWhatItDoesAndAsks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return fmt.Sprintf("%s-127.0.0.1:%d", id, port)
+		p := fmt.Sprintf("%s-127.0.0.1:%d", id, port)
+		raftPeerOf[p] = fmt.Sprintf("%s-127.0.0.1:%d", id, port+1)
+		return p
 	}
 	says := func(code int, want string, peers []string, words ...string) {
 		t.Helper()
