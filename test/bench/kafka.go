@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	_ "embed"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -35,22 +34,8 @@ type kafkaCluster struct {
 
 // kafkaClassPath resolves the jars into the user's cache on first use.
 func kafkaClassPath(ctx context.Context) (string, error) {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return "", err
-	}
-	root := filepath.Join(cache, "quorate-test", "kafka-4.4.0")
-	lib, pom, complete := filepath.Join(root, "lib"), filepath.Join(root, "pom.xml"), filepath.Join(root, "complete")
-	if _, err := os.Stat(complete); err == nil {
-		return lib + "/*", nil
-	}
-	if err := errors.Join(os.MkdirAll(root, 0o700), os.WriteFile(pom, kafkaPOM, 0o600)); err != nil {
-		return "", err
-	}
-	if out, err := process.Run(exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", pom, "dependency:copy-dependencies", "-DoutputDirectory="+lib)); err != nil {
-		return "", fmt.Errorf("resolve Kafka: %w\n%s", err, out)
-	}
-	return lib + "/*", os.WriteFile(complete, nil, 0o600)
+	root, err := process.Install(ctx, "kafka", map[string][]byte{"pom.xml": kafkaPOM}, "mvn", "-q", "-B", "dependency:copy-dependencies")
+	return root + "/target/dependency/*", err
 }
 
 // startKafka creates the topic of a mode, and first the cluster unless it is running.

@@ -112,8 +112,6 @@ func startQuorateOn(t *testing.T, data string, set map[string]string) *cluster {
 // longRun is set by `make long`.
 var longRun = os.Getenv("QUORATE_COMPAT") == "full"
 
-var peersMu sync.Mutex
-
 func openJava(t *testing.T, version string) *javapeer.Peer {
 	t.Helper()
 	if why := javapeer.Missing(); why != "" {
@@ -121,8 +119,6 @@ func openJava(t *testing.T, version string) *javapeer.Peer {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // Maven may have to fetch it all
 	defer cancel()
-	peersMu.Lock() // one at a time resolves
-	defer peersMu.Unlock()
 	p, err := javapeer.Open(ctx, version)
 	require.NoError(t, err)
 	return p

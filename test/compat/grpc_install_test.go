@@ -2,12 +2,9 @@ package compat
 
 import (
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 
@@ -17,41 +14,22 @@ import (
 	"github.com/quorate/quorate/test/process"
 )
 
-var sdkInstalls sync.Mutex
-
 // installSDK runs an installer once per content of its manifests, in a directory of the user's cache, and returns that directory.
 func installSDK(t *testing.T, manifests []string, installer string, args ...string) string {
 	t.Helper()
 	if _, err := exec.LookPath(installer); err != nil {
 		lacking.Skip(t, installer+" is not installed")
 	}
-	sdkInstalls.Lock()
-	defer sdkInstalls.Unlock()
 	files := map[string][]byte{}
 	for _, path := range manifests {
 		content, err := os.ReadFile(path)
 		require.NoError(t, err)
 		files[filepath.Base(path)] = content
 	}
-	cache, err := os.UserCacheDir()
-	require.NoError(t, err)
-	dir := filepath.Join(cache, "quorate-test", fmt.Sprintf("sdk-%s-%.6x", installer, sha256.Sum256(fmt.Append(nil, files))))
-	complete := filepath.Join(dir, "complete")
-	if _, err := os.Stat(complete); err == nil {
-		return dir
-	}
-	require.NoError(t, os.RemoveAll(dir))
-	require.NoError(t, os.MkdirAll(dir, 0o700))
-	for name, content := range files {
-		require.NoError(t, os.WriteFile(filepath.Join(dir, name), content, 0o600))
-	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, installer, args...)
-	cmd.Dir = dir
-	_, err = process.Run(cmd)
+	dir, err := process.Install(ctx, "sdk-"+installer, files, installer, args...)
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(complete, nil, 0o600))
 	return dir
 }
 

@@ -63,46 +63,20 @@ type Peer struct {
 
 // Open resolves the jars of a version, from the cache when they are there.
 func Open(ctx context.Context, version string) (*Peer, error) {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return nil, fmt.Errorf("java peer: %w", err)
-	}
-	root := filepath.Join(cache, "quorate-test", "rocketmq-"+version)
-	p := &Peer{Version: version, lib: filepath.Join(root, "lib"), home: filepath.Join(root, "home")}
-	if err := p.prepareHome(); err != nil {
-		return nil, err
-	}
-	whole := filepath.Join(root, "whole") // written last: a cache that was cut short is resolved again
-	if _, err := os.Stat(whole); err == nil {
-		return p, nil
-	}
 	pom, err := poms.ReadFile("pom-" + version + ".xml")
 	if err != nil {
 		return nil, fmt.Errorf("java peer %s: %w", version, err)
 	}
-	pomFile := filepath.Join(root, "pom.xml")
-	if err := os.WriteFile(pomFile, pom, 0o600); err != nil {
-		return nil, fmt.Errorf("java peer %s: %w", version, err)
+	files := map[string][]byte{"pom.xml": pom}
+	// ROCKETMQ_HOME must exist, and 4.x reads its logging configuration from there.
+	for _, role := range []string{"namesrv", "broker", "tools"} {
+		files["home/conf/logback_"+role+".xml"] = []byte("<configuration/>\n")
 	}
-	cmd := exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", pomFile, "dependency:copy-dependencies", "-DoutputDirectory="+p.lib)
-	if _, err := process.Run(cmd); err != nil {
-		return nil, fmt.Errorf("java peer %s: %w", version, err)
+	root, err := process.Install(ctx, "rocketmq-"+version, files, "mvn", "-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=lib")
+	if err != nil {
+		return nil, err
 	}
-	return p, os.WriteFile(whole, nil, 0o600)
-}
-
-// prepareHome makes the folder ROCKETMQ_HOME must name; 4.x reads its log set-up from there, and 5.x leaves it alone.
-func (p *Peer) prepareHome() error {
-	conf := filepath.Join(p.home, "conf")
-	if err := os.MkdirAll(conf, 0o700); err != nil {
-		return fmt.Errorf("java peer home: %w", err)
-	}
-	for _, name := range []string{"logback_namesrv.xml", "logback_broker.xml", "logback_tools.xml"} {
-		if err := os.WriteFile(filepath.Join(conf, name), []byte("<configuration/>\n"), 0o600); err != nil {
-			return fmt.Errorf("java peer home: %w", err)
-		}
-	}
-	return nil
+	return &Peer{Version: version, lib: filepath.Join(root, "lib"), home: filepath.Join(root, "home")}, nil
 }
 
 // Compile compiles Java sources against the jars, into dir, for Run.
