@@ -163,6 +163,7 @@ bench: build
 
 # Outages as default Java and Go clients see them; needs root. Example: FAILOVER='-setup direct -rounds 2 -faults kill,stop'.
 bench-failover: build
+	cd $(COMPAT)/failover && $(GO) test -tags failover -count=1 -run TestDownloadRocketMQ
 	cd $(COMPAT)/failover && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -tags failover -exec 'unshare --net' -count=1 -timeout 0 -v -run TestFailover $(FAILOVER)
 
 # Two replica groups under mixed load and faults must lose and leak nothing; needs root. See docs/testing.md.

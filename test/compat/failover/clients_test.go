@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2"
@@ -29,6 +30,14 @@ const (
 	threads   = 2
 	sendPause = 20 * time.Millisecond
 )
+
+// TestDownloadRocketMQ runs before the benchmark, whose network namespace cannot reach a Maven repository.
+func TestDownloadRocketMQ(t *testing.T) {
+	for _, version := range []string{javapeer.V5, javapeer.V4} {
+		_, err := javapeer.Open(t.Context(), version)
+		require.NoError(t, err)
+	}
+}
 
 func (c *cluster) startJavaClient(version string) *history {
 	t, h := c.t, newHistory("Java "+version, "java-"+version[:1])
