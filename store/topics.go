@@ -122,27 +122,3 @@ func (s *Store) CleanUnusedTopics(keep map[string]bool) (int, error) {
 	}
 	return removed, errors.Join(errs...)
 }
-
-// ReadConfigFile returns the content of config/name, or of its backup when it is missing, empty or cut off. It fails with
-// fs.ErrNotExist when there is neither.
-func (s *Store) ReadConfigFile(name string) ([]byte, error) {
-	if !validName(name) {
-		return nil, fmt.Errorf("config file: %q is not a valid file name", name)
-	}
-	content, fromBackup, err := checkpoint.Read(s.fsys, s.cfg.path(configDir)+"/"+name)
-	if fromBackup {
-		s.logger.Error("config file is unusable; using its backup", slog.String("file", name))
-	}
-	return content, err
-}
-
-// WriteConfigFile replaces config/name as RocketMQ's ConfigManager does, keeping the old one as .bak, durably: a crash
-// leaves the old or the new content.
-func (s *Store) WriteConfigFile(name string, content []byte) error {
-	if !validName(name) {
-		return fmt.Errorf("config file: %q is not a valid file name", name)
-	}
-	s.filesMu.Lock()
-	defer s.filesMu.Unlock()
-	return checkpoint.Replace(s.fsys, s.cfg.path(configDir)+"/"+name, content)
-}

@@ -57,10 +57,17 @@ func (s Store) Check() (first bool, err error) {
 	case slices.ContainsFunc(v.findings, func(f preflight.Finding) bool { return !f.Advisory }):
 		return false, fmt.Errorf("%w\n  %s", errors.Join(&preflight.Error{Dir: s.RootDir, Findings: v.findings}, err), overrideHint)
 	case err != nil:
-		return false, fmt.Errorf("cannot check store %s for unsupported RocketMQ state: %w\n  %s", s.RootDir, err, overrideHint)
+		return false, fmt.Errorf("cannot check store %s for unsupported RocketMQ state: %w\n  %s. "+
+			"Even then, topics.json and consumerOffset.json must be readable", s.RootDir, err, overrideHint)
 	}
 	preflight.Warn(s.Logger, v.findings)
 	return first, nil
+}
+
+// Refuses reports whether a finding would make Check fail.
+func (s Store) Refuses() (bool, error) {
+	_, adopted, err := s.history()
+	return !adopted && !s.Ignore, err
 }
 
 // Mark records that the store was checked, so that it is refused again if RocketMQ adds unsupported state after a rollback.

@@ -1,0 +1,75 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/store/checkpoint"
+)
+
+// damagedSuffix marks the copy of a metadata file whose content was not used. The store never reads it.
+const damagedSuffix = ".damaged"
+
+// tableFields names the JSON field that holds the table of each of RocketMQ's main metadata files.
+var tableFields = map[string]string{
+	"topics.json": "topicConfigTable", "subscriptionGroup.json": "subscriptionGroupTable",
+	"consumerOffset.json": "offsetTable", "delayOffset.json": "offsetTable",
+}
+
+// ReadConfigFile returns the content of config/name, or of its backup when it is missing, empty or cut off. It fails with
+// fs.ErrNotExist when there is neither.
+func (s *Store) ReadConfigFile(name string) ([]byte, error) {
+	if !validName(name) {
+		return nil, fmt.Errorf("config file: %q is not a valid file name", name)
+	}
+	file := s.cfg.path(configDir) + "/" + name
+	content, fromBackup, err := checkpoint.Read(s.fsys, file)
+	switch field := tableFields[name]; {
+	case fromBackup:
+		s.reportDamaged(file, "empty or not valid JSON; using its .bak file, which may lack the last changes")
+	case err == nil && field != "" && lacksField(content, field):
+		s.reportDamaged(file, "it has no "+field+" field; starting with an empty table")
+	}
+	return content, err
+}
+
+func lacksField(content []byte, field string) bool {
+	var fields map[string]fastjson.Raw
+	return fastjson.Unmarshal(content, &fields) == nil && fields[field] == nil // the file's owner reports a decoding error
+}
+
+// reportDamaged logs a file whose content is not used, and makes the next write keep a copy: it may be a manual edit with a typo.
+func (s *Store) reportDamaged(file, problem string) {
+	s.damagedFiles.Store(file, true)
+	s.logger.Error("metadata file is damaged", "file", file, "problem", problem, "remedy",
+		"stop the broker; if it has replaced the file, move "+file+damagedSuffix+" back; correct the error that `quorate config lint FILE` shows, and restart")
+}
+
+// WriteConfigFile replaces config/name as RocketMQ's ConfigManager does, keeping the old one as .bak, durably: a crash
+// leaves the old or the new content. A damaged file is kept as .damaged instead, so that it does not replace a good backup.
+func (s *Store) WriteConfigFile(name string, content []byte) error {
+	if !validName(name) {
+		return fmt.Errorf("config file: %q is not a valid file name", name)
+	}
+	s.filesMu.Lock()
+	defer s.filesMu.Unlock()
+	file := s.cfg.path(configDir) + "/" + name
+	if _, damaged := s.damagedFiles.Load(file); !damaged {
+		return checkpoint.Replace(s.fsys, file, content)
+	}
+	old, err := vfs.ReadFile(s.fsys, file)
+	if err == nil {
+		err = checkpoint.ReplaceOnly(s.fsys, file+damagedSuffix, old)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("keep a copy of %s: %w", file, err)
+	}
+	if err := checkpoint.ReplaceOnly(s.fsys, file, content); err != nil {
+		return err
+	}
+	s.damagedFiles.Delete(file)
+	return nil
+}
