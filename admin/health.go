@@ -102,6 +102,9 @@ func (g *ReplicaGroup) problems() (all []Problem) {
 // Warnings lists brokers that work but need attention: they are drained, their disk is filling up, or a failover would
 // not work as expected.
 func (t *Topology) Warnings() (all []Problem) {
+	if t.routeErr != nil {
+		all = append(all, Problem{"NameServer", "cannot read topic routes: " + t.routeErr.Error(), "wait if it has just started; otherwise check its log", false})
+	}
 	for _, s := range t.Controllers {
 		if Is(s.Err, protocol.NoPermission) {
 			all = append(all, Problem{"Controllers", "access denied, so brokers that are down may go unnoticed", "use --cluster-key-file, or the credentials in clusterAdminFile", false})
@@ -109,6 +112,7 @@ func (t *Topology) Warnings() (all []Problem) {
 	}
 	for _, g := range t.Groups {
 		all = append(all, t.failoverWarnings(g)...)
+		all = append(all, g.permissionWarnings()...)
 		for _, m := range g.Members {
 			where := g.Name + " " + m.Addr
 			all = append(all, m.diskWarnings(where)...)
@@ -118,6 +122,21 @@ func (t *Topology) Warnings() (all []Problem) {
 		}
 	}
 	return all
+}
+
+// permissionWarnings reports a write permission that was revoked on the NameServer. A brokerPermission without the write bit
+// gives the same route, but is the broker's configured state.
+func (g *ReplicaGroup) permissionWarnings() []Problem {
+	if !g.readOnlyRoute || len(g.Members) == 0 || g.Members[0].RouteID != MasterID {
+		return nil
+	}
+	if permission, err := strconv.ParseInt(g.Members[0].Config["brokerPermission"], 10, 32); err != nil || int32(permission)&protocol.PermWrite == 0 {
+		return nil
+	}
+	return []Problem{{
+		g.Name, "write permission is revoked on the NameServer (wipeWritePerm or node drain), so producers do not send to this group",
+		"quorate node drain --undo " + g.Name, false,
+	}}
 }
 
 // diskWarnings reports disks that are filling up. commitLogDiskRatio is that of the emptiest CommitLog disk, so the other

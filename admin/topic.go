@@ -197,7 +197,7 @@ func (c *Client) Producers(ctx context.Context, group, topic string) ([]protocol
 func IsSystemTopic(topic string) bool {
 	switch topic {
 	case "TBW102", "SCHEDULE_TOPIC_XXXX", "BenchmarkTest", "RMQ_SYS_TRANS_HALF_TOPIC", "RMQ_SYS_TRACE_TOPIC",
-		"RMQ_SYS_TRANS_OP_HALF_TOPIC", "TRANS_CHECK_MAX_TIME_TOPIC", "SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT", "CHECKPOINT_TOPIC":
+		"RMQ_SYS_TRANS_OP_HALF_TOPIC", "TRANS_CHECK_MAX_TIME_TOPIC", selfTestTopic, "OFFSET_MOVED_EVENT", "CHECKPOINT_TOPIC":
 		return true
 	}
 	return strings.HasPrefix(topic, "rmq_sys_")

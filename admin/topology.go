@@ -16,6 +16,8 @@ import (
 // probesMax bounds the servers that are queried concurrently.
 const probesMax = 32
 
+const selfTestTopic = "SELF_TEST_TOPIC"
+
 var errNotRegistered = errors.New("not registered with the NameServer")
 
 // Topology is every broker and Controller that should be running. A NameServer forgets a broker that is down, so its list is
@@ -23,12 +25,16 @@ var errNotRegistered = errors.New("not registered with the NameServer")
 type Topology struct {
 	Groups      []*ReplicaGroup // sorted by name
 	Controllers []ControllerSet
+
+	routeErr error // why the NameServer served no route
 }
 
 // ReplicaGroup is the brokers that share a broker name.
 type ReplicaGroup struct {
 	Cluster, Name string
 	Members       []*Member // the master first
+
+	readOnlyRoute bool // the NameServer offers producers none of its queues
 }
 
 // Member is one broker of a replica group.
@@ -85,7 +91,18 @@ func (c *Client) Topology(ctx context.Context) (Topology, error) {
 	if err != nil {
 		return Topology{}, err
 	}
-	return c.survey(ctx, info.All(), info.Names()), nil
+	t := c.survey(ctx, info.All(), info.Names())
+	// Every broker registers this topic as writable, so its route shows which groups lost their write permission.
+	route, err := c.Route(ctx, selfTestTopic)
+	if err != nil && !Is(err, protocol.TopicNotExist) && !Is(err, protocol.NoPermission) {
+		t.routeErr = err
+	}
+	for _, g := range t.Groups {
+		g.readOnlyRoute = slices.ContainsFunc(route.QueueDatas, func(q protocol.QueueData) bool {
+			return q.BrokerName == g.Name && q.Perm&protocol.PermWrite == 0
+		})
+	}
+	return t, nil
 }
 
 // ReplicaGroup queries the brokers that have a broker name.
