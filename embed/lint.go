@@ -3,6 +3,7 @@ package embed
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -26,7 +27,8 @@ type Lint struct {
 	Notes []string
 }
 
-// Lint reads the settings as an operator would wish somebody had. Values that cannot be taken are the error.
+// Lint reads the settings as an operator would wish somebody had. Values that cannot be taken are the error,
+// and so are unsupported settings that would stop a start on the configured store.
 func (b Broker) Lint() (Lint, error) {
 	var l Lint
 	keys, report, err := b.keys()
@@ -38,8 +40,7 @@ func (b Broker) Lint() (Lint, error) {
 	for _, f := range findings {
 		spoken[f.Key] = true
 	}
-	unsupported := b.stateAdvice()
-	for _, a := range unsupported {
+	for _, a := range b.stateAdvice() {
 		spoken[a.Key] = true
 	}
 	kept := report.Unused[:0:0]
@@ -50,8 +51,10 @@ func (b Broker) Lint() (Lint, error) {
 	}
 	report.Unused = kept
 	l.Problems = report.problems()
-	for _, a := range unsupported {
-		l.Problems = append(l.Problems, "error: "+a.Text)
+	if err == nil {
+		var problems []string
+		problems, err = b.lintStore()
+		l.Problems = append(l.Problems, problems...)
 	}
 	if t := b.Settings["metricsExporterType"]; t == "OTLP_GRPC" || t == "LOG" {
 		l.Problems = append(l.Problems, "warning: metricsExporterType: "+t+" is not implemented: nothing is exported; consider metricsExporterType=PROM")
@@ -64,6 +67,34 @@ func (b Broker) Lint() (Lint, error) {
 		}
 	}
 	return l, err
+}
+
+// lintStore reports the settings whose effect depends on the store. It returns an error if they would stop the start.
+func (b Broker) lintStore() (problems []string, err error) {
+	c, tls, err := b.config(HostFromSettings, nil, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return nil, err
+	}
+	if c.LacksUsers() && !tls.HasClusterCredentials() { // with them, users may come from the master
+		problems = append(problems, "warning: authenticationEnabled: neither this file nor the store in "+c.Store.RootDir+
+			" has a user, so every client will be refused; set initAuthenticationUser")
+	}
+	found := preflight.Keys(c.Unbound)
+	if len(found) == 0 {
+		return problems, nil
+	}
+	severity, effect := "warning: ", "the broker starts on this store, but does not serve such state"
+	switch refuses, unreadable := c.RefusesUnsupported(); {
+	case unreadable != nil:
+		severity, effect = "error: ", fmt.Sprintf("it may stop the start, but the store cannot be checked (%v)", unreadable)
+	case refuses:
+		severity, effect = "error: ", "it stops the start unless ignoreUnsupportedState=true is set"
+		err = fmt.Errorf("%w: the broker would not start on %s with unsupported settings", ErrConfig, c.Store.RootDir)
+	}
+	for _, f := range found {
+		problems = append(problems, severity+f.Found+", which is not supported; "+effect+": "+f.Remedy)
+	}
+	return problems, err
 }
 
 // Lint is that of a NameServer, and of the Controller that it may ask for beside it.

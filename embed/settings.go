@@ -116,7 +116,12 @@ func (b Broker) config(host string, nameServers []string, logger *slog.Logger) (
 			c.Store.RootDir = "/memory"
 		}
 	}
-	if err := bind(values(b.Settings, b.Origins), brokerUnused(), logger, &c, &tls, b.GRPC.defaults()); err != nil {
+	v := values(b.Settings, b.Origins)
+	for _, a := range b.stateAdvice() { // these may stop the start, so bind must not report them as having no effect
+		logger.Warn("configuration key is not supported", "key", a.Key, "origin", v[a.Key].Origin)
+		delete(v, a.Key)
+	}
+	if err := bind(v, brokerUnused(), logger, &c, &tls, b.GRPC.defaults()); err != nil {
 		return c, tls, err
 	}
 	c.Unbound = b.unbound()

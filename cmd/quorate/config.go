@@ -116,7 +116,10 @@ func (r *lintReport) lint(role string) error {
 	if err != nil {
 		return configError(err)
 	}
-	last := fmt.Sprintf("read as the file of a %s (use --role to override)", keysOfRole(l.role).title)
+	last := "read as the file of a " + keysOfRole(l.role).title
+	if role == "" {
+		last += " (use --role to override)"
+	}
 	if b, ok := s.(embed.Broker); ok {
 		last, err = b.Promise()
 	}

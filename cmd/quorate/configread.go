@@ -51,6 +51,9 @@ func (f *roleFlags) load(role string, words []string) (loaded, error) {
 	}
 	l := loaded{role: cmp.Or(role, roleOf(v)), values: v}
 	errs := []error{l.interpret(readerOf(l.role), v)}
+	if _, rooted := v["storePathRootDir"]; l.role == "broker" || l.role == "standalone" && rooted { // standalone has another default
+		l.warnings = readerOf(l.role).FollowStore(v, l.warnings)
+	}
 	for _, other := range []string{"namesrv", "controller"} { // standalone's keys for its other servers
 		own := take(v, other+".")
 		errs = append(errs, l.interpret(readerOf(other), own))

@@ -65,7 +65,7 @@ func writeKeyReference(w io.Writer, all []keyHelp) error {
 	}
 	return page.Execute(w, map[string]any{
 		"Sections": sections, "Ignored": ignored, "Critical": javaconf.CriticalKeys(), "Refusals": javaconf.Refusals(),
-		"StateKeys": preflight.Keys(preflight.Settings()),
+		"StateKeys": preflight.Keys(preflight.Settings()), "Protective": javaconf.ProtectiveKeys(),
 	})
 }
 

@@ -17,6 +17,8 @@ type rule struct {
 	exact bool
 	// safer chooses between the evident value and RocketMQ's; nil chooses the evident one.
 	safer func(evident, java string) string
+	// stored: the store's files depend on the value, so RocketMQ's is preferred to the evident one.
+	stored bool
 	// clamp is the range to which RocketMQ limits the number when it uses it.
 	clamp *[2]int64
 	// round is how RocketMQ adjusts the number when it reads it.
@@ -31,6 +33,8 @@ type rule struct {
 	form func(string) string
 	// path: the value names files or directories. input: they must already exist.
 	path, input bool
+	// dirs: the value is a comma-separated list of directories.
+	dirs bool
 }
 
 // strongest prefers the value that comes first.
@@ -54,17 +58,15 @@ func larger(a, b string) string {
 	return a
 }
 
-// asStored keeps the file sizes with which RocketMQ has written the store.
-func asStored(_, java string) string { return java }
-
 var (
 	protectsOn  = rule{critical: true, safer: strongest("true")}
 	protectsOff = rule{critical: true, safer: strongest("false")}
 	copies      = rule{critical: true, safer: larger}
 	leaseTerm   = rule{critical: true, exact: true}
 	size        = rule{bytes: true}
-	fileSize    = rule{bytes: true, safer: asStored}
+	fileSize    = rule{bytes: true, stored: true}
 	dataPath    = rule{critical: true, path: true}
+	dataDirs    = rule{critical: true, path: true, dirs: true}
 	inputPath   = rule{critical: true, path: true, input: true}
 	addressList = rule{critical: true, form: addresses}
 )
@@ -115,9 +117,9 @@ var rules = map[string]rule{
 	"mappedFileSizeCommitLog":           fileSize,
 	"mappedFileSizeConsumeQueue":        fileSize,
 	"mappedFileSizeTimerLog":            fileSize,
-	"timerPrecisionMs":                  {safer: asStored, round: javakeys.TimerPrecision},
-	"maxHashSlotNum":                    {safer: asStored},
-	"maxIndexNum":                       {safer: asStored},
+	"timerPrecisionMs":                  {stored: true, round: javakeys.TimerPrecision},
+	"maxHashSlotNum":                    {stored: true},
+	"maxIndexNum":                       {stored: true},
 	"maxMessageSize":                    size,
 	"maxFilterMessageSize":              size,
 	"maxTransferBytesOnMessageInMemory": size,
@@ -142,8 +144,8 @@ var rules = map[string]rule{
 	"controllerDLegerSelfId":  {critical: true, form: bareText},
 
 	"storePathRootDir":            dataPath,
-	"storePathCommitLog":          dataPath,
-	"readOnlyCommitLogStorePaths": dataPath,
+	"storePathCommitLog":          dataDirs,
+	"readOnlyCommitLogStorePaths": dataDirs,
 	"controllerStorePath":         dataPath,
 	"kvConfigPath":                dataPath,
 	"configStorePath":             dataPath,
@@ -166,6 +168,11 @@ var rules = map[string]rule{
 	"controllerRaftTlsKey":        inputPath,
 	"controllerRaftTlsCa":         inputPath,
 	"controllerRaftSharedKeyFile": inputPath,
+}
+
+// ProtectiveKeys lists the keys for which a malformed line selects the safer of the evident value and RocketMQ's, sorted.
+func ProtectiveKeys() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(rules)), func(key string) bool { return rules[key].safer == nil })
 }
 
 // CriticalKeys lists the keys whose value must have an evident meaning, sorted.

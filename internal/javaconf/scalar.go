@@ -77,12 +77,22 @@ func (s setting) readScalar() (reading, error) {
 		}
 		read.reason = s.outOfRange(evident)
 	}
+	return s.preferJava(read), nil
+}
+
+// preferJava replaces an evident value with RocketMQ's where the key's rule asks for that.
+func (s setting) preferJava(read reading) reading {
 	java, err := s.field.Canonical(s.java())
-	if err == nil && s.inJava && s.safer != nil && s.safer(read.text, java) != read.text {
-		read.reason += ", and RocketMQ's reading is safer than " + read.text
+	switch {
+	case err != nil || !s.inJava || java == read.text:
+	case s.stored:
+		read.reason += "; " + read.text + " is not used, because RocketMQ ignores the line and the store's files depend on the value"
+		read.text = java
+	case s.safer != nil && s.safer(read.text, java) != read.text:
+		read.reason += "; " + read.text + " is not used, because RocketMQ's value protects more or retains data longer"
 		read.text = java
 	}
-	return read, nil
+	return read
 }
 
 func (s setting) evident() (string, bool) {

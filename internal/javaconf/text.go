@@ -3,8 +3,11 @@ package javaconf
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"strings"
 )
+
+var spacedComma = regexp.MustCompile(`\s,|,\s`)
 
 // readText reads a string or list. Names and paths are used literally, as in RocketMQ, because stored data depends on them.
 func (s setting) readText() (reading, error) {
@@ -54,6 +57,9 @@ func (s setting) suspicious(text string) string {
 		return "variables are not expanded"
 	case strings.HasPrefix(text, `"`), strings.HasPrefix(text, "'"):
 		return "the quotes are part of the value"
+	case s.dirs && spacedComma.MatchString(text):
+		return `RocketMQ keeps spaces around a comma in the directory's name, and puts " /b" under its working directory; ` +
+			"remove the spaces, and move any files from such a directory to the intended one while the broker is stopped"
 	case s.path && strings.HasPrefix(text, "~"):
 		return "~ is not expanded"
 	case s.path && len(text) > 2 && text[1] == ':' && text[2] != '/' && text[2] != '\\':

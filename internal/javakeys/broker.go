@@ -87,8 +87,8 @@ var brokerGroups = []group{
 	{liteLater, `enableLiteEventMode enableLitePopLog liteEventCheckInterval liteEventFullDispatchDelayTime
 		liteEventFullDispatchDelayTimeForWildcardGroup liteLagCountMetricsEnable liteLagLatencyCollectEnable
 		liteLagLatencyMetricsEnable liteLagLatencyTopK liteSubscriptionCheckInterval liteSubscriptionCheckTimeoutMills
-		liteTtlCheckInterval maxLiteSubscriptionCount minLiteTTl maxClientEventCount enableLmq enableMultiDispatch
-		maxLmqConsumeQueueNum enableLmqStats enableLmqQuota`},
+		liteTtlCheckInterval maxLiteSubscriptionCount minLiteTTl maxClientEventCount`},
+	{"light message queues (LMQ) are not implemented", `enableLmq enableMultiDispatch maxLmqConsumeQueueNum enableLmqStats enableLmqQuota`},
 	{"access control is built in, has no cache and loads no Java classes", `authenticationProvider authenticationMetadataProvider
 		authenticationStrategy authorizationProvider authorizationMetadataProvider authorizationStrategy
 		aclCacheExpiredSecond aclCacheMaxNum aclCacheRefreshSecond userCacheExpiredSecond userCacheMaxNum userCacheRefreshSecond

@@ -166,7 +166,8 @@ func Open(cfg Config, fsys vfs.FS, logger *slog.Logger) (*Log, error) {
 	logger = logger.With(slog.String("component", "commitlog"))
 	files, err := cfg.openFiles(fsys, logger)
 	if size, ok := errors.AsType[*segment.FileSizeError](err); ok {
-		return nil, fmt.Errorf("%w: %s was created with mappedFileSizeCommitLog=%d, which cannot be changed to %d", ErrFileSize, cfg.Dir, size.Size, cfg.FileSize)
+		return nil, fmt.Errorf("%w: %s was created with mappedFileSizeCommitLog=%d, which cannot be changed to %d; set mappedFileSizeCommitLog=%[3]d",
+			ErrFileSize, cfg.Dir, size.Size, cfg.FileSize)
 	}
 	if err != nil {
 		if errors.Is(err, segment.ErrLayout) {

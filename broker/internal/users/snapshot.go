@@ -103,6 +103,13 @@ func (t *Table) adopt(s snapshot[json.RawMessage]) error {
 	return nil
 }
 
+// Absent reports whether the store in root certainly has neither a snapshot nor a queue of records.
+func Absent(fsys vfs.FS, root string) bool {
+	_, snapshotErr := fsys.Stat(path.Join(root, "config", snapshotName))
+	_, queueErr := fsys.Stat(path.Join(root, "consumequeue", Topic))
+	return errors.Is(snapshotErr, fs.ErrNotExist) && errors.Is(queueErr, fs.ErrNotExist)
+}
+
 func (t *Table) load() error {
 	name := path.Join(t.deps.Dir, snapshotName)
 	content, err := vfs.ReadFile(t.deps.Files, name)

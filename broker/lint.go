@@ -1,0 +1,24 @@
+package broker
+
+import (
+	"cmp"
+
+	"github.com/quorate/quorate/broker/internal/survey"
+	"github.com/quorate/quorate/broker/internal/users"
+	"github.com/quorate/quorate/internal/vfs"
+)
+
+// RefusesUnsupported reports whether unsupported RocketMQ settings or state would stop a start on the store as it is now,
+// instead of causing a warning. It changes no file.
+func (c Config) RefusesUnsupported() (bool, error) {
+	files := survey.Store{Config: c.Store, Settings: c.Unbound, Ignore: c.IgnoreUnsupportedState}
+	files.FS = cmp.Or(files.FS, vfs.OS())
+	return files.Refuses()
+}
+
+// LacksUsers reports whether authentication is enabled although neither the configuration nor the store has a user.
+func (c Config) LacksUsers() bool {
+	a := c.Auth
+	return a.Authentication && a.InitUser == "" && a.InnerCredentials == "" && !a.MigratePlain &&
+		users.Absent(cmp.Or(c.Store.FS, vfs.OS()), c.Store.RootDir)
+}
