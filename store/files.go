@@ -22,6 +22,7 @@ import (
 type Files struct {
 	fsys    vfs.FS
 	root    string
+	cfg     Config
 	log     logFiles
 	gap     *commitlog.CorruptError // a log file that is missing, nil without
 	saved   checkpoint.Checkpoint
@@ -71,7 +72,7 @@ func OpenFiles(fsys vfs.FS, root, logDir string) (*Files, error) {
 // OpenFilesOf is OpenFiles for the directories that cfg names, including the read-only ones.
 func OpenFilesOf(fsys vfs.FS, cfg Config) (*Files, error) {
 	root := cfg.RootDir
-	f := &Files{fsys: fsys, root: root, log: logFiles{fsys: fsys}}
+	f := &Files{fsys: fsys, root: root, cfg: cfg, log: logFiles{fsys: fsys}}
 	if err := f.log.list(cfg); err != nil && !errors.As(err, &f.gap) {
 		return nil, err
 	}
@@ -137,8 +138,12 @@ func (f *Files) epochs() (ha.History, error) {
 }
 
 func (f *Files) inspectLog(ctx context.Context, in *Inspection) error {
-	if f.gap != nil {
-		in.Problem = f.gap.Error()
+	missing, err := f.missingFiles()
+	if err != nil {
+		return err
+	}
+	if missing != nil {
+		in.Problem = missing.Reason
 	}
 	if in.LogFiles == 0 {
 		return nil

@@ -242,3 +242,83 @@ func TestPowerLossWithSeveralDirectories(t *testing.T) {
 		require.NoError(t, again.Close())
 	}
 }
+
+func verifiedIn(t *testing.T, cfg store.Config) (store.Verified, store.Inspection) {
+	t.Helper()
+	files, err := store.OpenFiles(vfs.ReadOnly(), cfg.RootDir, cfg.CommitLogDir)
+	require.NoError(t, err)
+	v, err := files.Verify(t.Context())
+	require.NoError(t, err)
+	in, err := files.Inspect(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, files.Close())
+	return v, in
+}
+
+func TestOfflineToolsReportMissingFilesLikeStartup(t *testing.T) {
+	for name, c := range map[string]struct {
+		file         int64
+		noCheckpoint bool
+	}{"oldest": {0, false}, "middle": {1, false}, "last": {4, false}, "last without a checkpoint": {4, true}} {
+		t.Run(name, func(t *testing.T) {
+			cfg, base := spread(t, 110)
+			require.NoError(t, open(t, cfg).Close()) // deletes preallocated files
+			require.NoFileExists(t, logFile(base+"/b", 5))
+			require.NoError(t, os.Remove(logFile(base+[]string{"/a", "/b"}[c.file%2], c.file)))
+			if c.noCheckpoint {
+				require.NoError(t, os.Remove(cfg.RootDir+"/checkpoint"))
+			}
+			v, in := verifiedIn(t, cfg)
+			require.Len(t, v.Damage, 1)
+			d := v.Damage[0]
+			require.Equal(t, store.FileDamage{Kind: store.MissingFile, Offset: c.file * 16384, File: segment.Name(c.file * 16384), Reason: d.Reason}, d)
+			require.Zero(t, v.Expired)
+			require.ErrorContains(t, openError(cfg), d.Reason)
+			require.Equal(t, d.Reason, in.Problem)
+			require.ErrorIs(t, store.Mend(t.Context(), vfs.OS(), cfg.RootDir, cfg.CommitLogDir, false, &goodCopy{}, nil), store.ErrNotMended)
+		})
+	}
+}
+
+func TestVerifyReportsMissingEndOfSingleDirectory(t *testing.T) {
+	cfg := config(nil)
+	cfg.RootDir, cfg.Retention.ForceRatio, cfg.Retention.WarnRatio = t.TempDir(), 100, 100
+	extend(t, cfg, 0, 30)
+	require.NoError(t, open(t, cfg).Close()) // deletes preallocated files
+	last := logFile(cfg.RootDir+"/commitlog", 1)
+	require.NoError(t, os.Remove(last))
+	v, _ := verifiedIn(t, cfg)
+	require.Len(t, v.Damage, 1)
+	require.Equal(t, store.MissingFile, v.Damage[0].Kind)
+	require.Equal(t, last, v.Damage[0].File)
+	require.ErrorIs(t, openError(cfg), store.ErrCorrupt)
+}
+
+func TestVerifyAcceptsRetentionInSeveralDirectories(t *testing.T) {
+	cfg, _ := spread(t, 100)
+	cfg.Retention.DeleteInterval, cfg.Now = 0, func() time.Time { return time.Now().AddDate(1, 0, 0) }
+	s := open(t, cfg)
+	require.NoError(t, s.DeleteExpired())
+	require.NoError(t, s.Close())
+	v, _ := verifiedIn(t, cfg)
+	require.Empty(t, v.Damage)
+	require.Positive(t, v.Expired)
+}
+
+func TestVerifyCountsMissingQueuesButNotDeletedTopics(t *testing.T) {
+	cfg, _ := spread(t, 30)
+	require.NoError(t, os.RemoveAll(cfg.RootDir+"/consumequeue/T/0"))
+	v, _ := verifiedIn(t, cfg)
+	require.Empty(t, v.Damage)
+	require.EqualValues(t, 1, v.MissingQueues)
+
+	extend(t, cfg, 30, 1)
+	v, _ = verifiedIn(t, cfg)
+	require.Zero(t, v.MissingQueues)
+
+	s := run(t, cfg)
+	require.NoError(t, s.DeleteTopic("T"))
+	s.close(t)
+	v, _ = verifiedIn(t, cfg)
+	require.Zero(t, v.MissingQueues)
+}

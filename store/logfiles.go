@@ -46,9 +46,13 @@ func (l *logFiles) list(cfg Config) error {
 	return nil
 }
 
-// path names the file that begins at an offset. For a missing file it names all directories.
+// path names the file that begins at an offset. A missing file that may belong in several directories has only its name.
 func (l *logFiles) path(begin int64) string {
-	return cmp.Or(l.paths[begin], path.Join(l.dirs.String(), segment.Name(begin)))
+	name := segment.Name(begin)
+	if len(l.dirs.all) == 1 {
+		name = path.Join(l.dirs.all[0], name)
+	}
+	return cmp.Or(l.paths[begin], name)
 }
 
 func (l *logFiles) close() error {

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store/commitlog"
 	"github.com/quorate/quorate/store/segment"
 )
 
@@ -42,11 +43,15 @@ func Mend(ctx context.Context, fsys vfs.FS, root, logDir string, all bool, peer 
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	if f.gap != nil {
-		return fmt.Errorf("%w: restore the missing files first: %w", ErrNotMended, f.gap)
-	}
 	if f.log.end == f.log.begin {
 		return fmt.Errorf("%w: no file in %s", ErrNotMended, f.log.dirs)
+	}
+	missing, err := f.missingFiles()
+	if err != nil {
+		return err
+	}
+	if missing != nil {
+		return fmt.Errorf("%w: restore the missing files first: %w", ErrNotMended, &commitlog.CorruptError{Offset: missing.Offset, Reason: missing.Reason})
 	}
 	mine, err := f.epochs()
 	if err != nil {

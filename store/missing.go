@@ -34,7 +34,7 @@ func (r *recovery) findLog() (err error) {
 		r.begin, r.files = r.list[0].Begin, r.list[n-1].Begin+max(s.cfg.CommitLogFileSize, r.list[n-1].Size)
 	}
 	if at, gap := firstGap(r.list); gap && s.dirs.listed {
-		return r.missing("file "+segment.Name(at)+" was not found", "restore them from a replica or backup")
+		return r.missing(at, "file "+segment.Name(at)+" was not found", "restore them from a replica or backup")
 	}
 	saved, source, err := readCheckpoint(s.fsys, s.cfg.RootDir)
 	if err != nil {
@@ -46,9 +46,55 @@ func (r *recovery) findLog() (err error) {
 	return r.checkAgainstQueues()
 }
 
-func (r *recovery) missing(evidence, ifLost string) error {
-	return fmt.Errorf("%w from %s: %s. Nothing was changed. Check storePathCommitLog and readOnlyCommitLogStorePaths, "+
-		"and that every disk is mounted. If the files no longer exist, %s%w", ErrLogMissing, r.s.dirs, evidence, ifLost, hidden{ErrCorrupt})
+// missingError is the refusal of a store that lacks CommitLog files.
+type missingError struct {
+	offset    int64 // at which one of the missing files begins
+	diagnosis string
+	ifLost    string // how to start if the files cannot be restored
+}
+
+func (e *missingError) Error() string {
+	return fmt.Sprintf("store: %s. Nothing was changed. Check storePathCommitLog and readOnlyCommitLogStorePaths, "+
+		"and that every disk is mounted. If the files no longer exist, %s", e.diagnosis, e.ifLost)
+}
+
+func (e *missingError) Unwrap() []error { return []error{ErrLogMissing, ErrCorrupt} }
+
+func (r *recovery) missing(offset int64, evidence, ifLost string) error {
+	for _, dir := range r.s.dirs.all {
+		if _, err := r.s.fsys.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+			evidence += "; directory " + dir + " does not exist"
+		}
+	}
+	return &missingError{offset, fmt.Sprintf("CommitLog files are missing from %s: %s", r.s.dirs, evidence), ifLost}
+}
+
+func (r *recovery) endsBefore(saved checkpoint.Checkpoint) error {
+	return r.missing(r.files, fmt.Sprintf("the checkpoint is at offset %d, but the files end at %d", saved.Dispatched, r.files), dropQueues)
+}
+
+// dryRun returns a recovery without an open store, for the startup checks that change nothing.
+func (f *Files) dryRun() *recovery {
+	s := &Store{cfg: f.cfg, fsys: f.fsys, logger: slog.New(slog.DiscardHandler)}
+	s.cfg.CommitLogFileSize = f.log.fileSize
+	return &recovery{s: s, aborted: f.aborted, saved: f.saved, source: f.source}
+}
+
+// missingFiles reports the missing CommitLog files for which a broker refuses to start, or nil.
+func (f *Files) missingFiles() (*FileDamage, error) {
+	r := f.dryRun()
+	err := r.findLog()
+	switch { // in a single directory, findLog leaves these two cases to later steps of recovery
+	case err != nil:
+	case f.gap != nil:
+		err = r.missing(f.gap.Offset, f.gap.Reason, "")
+	case f.source == checkpoint.Ours && f.saved.Dispatched > r.files:
+		err = r.endsBefore(f.saved)
+	}
+	if m, ok := errors.AsType[*missingError](err); ok {
+		return &FileDamage{MissingFile, m.offset, 0, f.log.path(m.offset), m.diagnosis}, nil
+	}
+	return nil, err
 }
 
 // dropQueues is the way to start without the end of the log.
@@ -64,14 +110,14 @@ func (r *recovery) checkAgainstCheckpoint(saved checkpoint.Checkpoint) error {
 	spread := err == nil
 	// In a single directory, files missing at the end are damage and no wrong path: recovery records a refusal.
 	if saved.Dispatched > r.files && (spread || s.dirs.listed || len(r.list) == 0) {
-		return r.missing(fmt.Sprintf("the checkpoint is at offset %d, but the files end at %d", saved.Dispatched, r.files), dropQueues)
+		return r.endsBefore(saved)
 	}
 	begin, ok := segment.ParseName(string(content))
 	if spread && !ok {
 		s.logger.Warn("file is corrupt; cannot check whether the oldest CommitLog files are missing", slog.String("file", name))
 	}
 	if ok && r.begin > begin {
-		return r.missing(fmt.Sprintf("the log began at offset %d, but the first file is %s", begin, r.list[0].Path), "delete "+name)
+		return r.missing(begin, fmt.Sprintf("the log began at offset %d, but the first file is %s", begin, r.list[0].Path), "delete "+name)
 	}
 	return nil
 }
@@ -86,7 +132,7 @@ func (r *recovery) checkAgainstQueues() error {
 		return err
 	}
 	if newest >= r.files {
-		return r.missing(fmt.Sprintf("a ConsumeQueue refers to offset %d, but the files end at %d", newest, r.files), dropQueues)
+		return r.missing(r.files, fmt.Sprintf("a ConsumeQueue refers to offset %d, but the files end at %d", newest, r.files), dropQueues)
 	}
 	if oldest >= r.begin {
 		return nil
@@ -99,7 +145,8 @@ func (r *recovery) checkAgainstQueues() error {
 		}
 		_, err := s.fsys.Stat(dir)
 		if err != nil || len(r.list) < len(s.dirs.writable) {
-			return r.missing(fmt.Sprintf("a ConsumeQueue refers to offset %d, but the files begin at %d and there are none in %s", oldest, r.begin, dir),
+			return r.missing(r.begin-s.cfg.CommitLogFileSize,
+				fmt.Sprintf("a ConsumeQueue refers to offset %d, but the files begin at %d and there are none in %s", oldest, r.begin, dir),
 				"start once without that directory in the list")
 		}
 	}

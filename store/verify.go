@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store/checkpoint"
 	"github.com/quorate/quorate/store/consumequeue"
 	"github.com/quorate/quorate/store/index"
 )
@@ -34,16 +35,20 @@ type FileDamage struct {
 	Reason string
 }
 
-// Verified is what was checked and what is wrong with it, in the order of the files.
+// Verified is what was checked and what is wrong with it, in the order of the files. A MissingFile comes first.
 type Verified struct {
 	Records, Bytes  int64 // that are good
 	Begin, End      int64
 	Queues, Entries int64 // entries that point at their record
-	Expired         int64 // entries whose record retention took
-	Waiting         int64 // records that the next start adds to queues, for the last run did not stop cleanly
-	Unreadable      int64 // bytes of the log that hold nothing good, before its end
-	Damage          []FileDamage
-	Untold          int64 // damage beyond what is listed
+	Expired         int64 // entries whose record retention took; not counted while log files are missing
+	MissingQueues   int64 // queues that existed at the last clean stop and are gone; the next start rebuilds them
+	// OrphanedQueues have records in the log but no directory after a clean stop of RocketMQ. They cannot be told from the
+	// queues of deleted topics, so a start does not rebuild them.
+	OrphanedQueues int64
+	Waiting        int64 // records that the next start adds to queues, for the last run did not stop cleanly
+	Unreadable     int64 // bytes of the log that hold nothing good, before its end
+	Damage         []FileDamage
+	Untold         int64 // damage beyond what is listed
 }
 
 // damageMax bounds how much damage is told, of the log and of each queue.
@@ -52,8 +57,11 @@ const damageMax = 100
 type verifier struct {
 	*Files
 	v    Verified
-	next map[consumequeue.Key]int64 // offset behind the last record of a queue in the log
+	next map[consumequeue.Key]int64 // offset behind the last record of a queue in the log, until the queue is checked
 	bad  [][2]int64                 // stretches of the log that hold nothing good, in order
+
+	incomplete bool                                    // log files are missing
+	unseen     map[consumequeue.Key]consumequeue.Known // queues of the last clean stop that were not found so far
 
 	logProgress, queueProgress func(done, total int64)
 }
@@ -68,10 +76,24 @@ func (f *Files) Verify(ctx context.Context) (Verified, error) {
 func (f *Files) VerifyWithProgress(ctx context.Context, logBytes, entries func(done, total int64)) (Verified, error) {
 	w := &verifier{Files: f, logProgress: logBytes, queueProgress: entries, next: map[consumequeue.Key]int64{}}
 	w.v.Begin, w.v.End = f.log.begin, f.log.begin
+	missing, err := f.missingFiles()
+	if err != nil {
+		return w.v, err
+	}
+	if missing != nil {
+		w.incomplete, w.v.Damage = true, []FileDamage{*missing}
+	}
 	if err := w.verifyLog(ctx); err != nil {
 		return w.v, err
 	}
-	err := f.eachQueue(func(q *queueFiles) error { return w.verifyQueue(ctx, q) })
+	if known, _, complete := f.dryRun().queueEnds(); complete && f.source == checkpoint.Ours {
+		w.unseen = known
+	}
+	err = f.eachQueue(func(q *queueFiles) error { return w.verifyQueue(ctx, q) })
+	w.v.MissingQueues = int64(len(w.unseen))
+	if f.source != checkpoint.Ours && !f.aborted && !w.incomplete {
+		w.v.OrphanedQueues = int64(len(w.next))
+	}
 	return w.v, err
 }
 
@@ -113,22 +135,20 @@ func (w *verifier) verifyLog(ctx context.Context) error {
 			break
 		}
 	}
-	if w.gap != nil {
-		w.v.Damage = append(w.v.Damage, FileDamage{MissingFile, w.gap.Offset, 0, w.log.path(w.gap.Offset), w.gap.Reason})
-	}
 	w.tail()
 	return nil
 }
 
 // tail tells damage at the end, which a power loss may have left, from damage before good records.
 func (w *verifier) tail() {
-	if n := len(w.v.Damage); n == 1 && w.aborted && w.gap == nil && w.v.End == w.v.Damage[0].Offset && w.v.End >= w.durable() {
+	if n := len(w.v.Damage); n == 1 && w.aborted && !w.incomplete && w.v.End == w.v.Damage[0].Offset && w.v.End >= w.durable() {
 		w.v.Damage[0].Kind = TornTail
 	}
 }
 
 func (w *verifier) verifyQueue(ctx context.Context, q *queueFiles) error {
 	w.v.Queues++
+	delete(w.unseen, q.Key)
 	found := 0
 	damaged := func(name string, offset int64, reason string) {
 		if found++; found <= damageMax {
@@ -150,6 +170,7 @@ func (w *verifier) verifyQueue(ctx context.Context, q *queueFiles) error {
 		}
 	}
 	behind := w.next[q.Key] - end
+	delete(w.next, q.Key)
 	switch {
 	case behind <= 0:
 	case w.aborted:
@@ -194,7 +215,9 @@ func (w *verifier) checkUnit(q *queueFiles, offset int64, u consumequeue.Unit) (
 	case !u.Valid():
 		return "entry is empty, but later entries exist", nil
 	case u.PhysicalOffset < w.log.begin:
-		w.v.Expired++
+		if !w.incomplete {
+			w.v.Expired++
+		}
 		return "", nil
 	case u.PhysicalOffset >= w.v.End && (w.aborted || len(w.v.Damage) > 0 && w.v.Damage[0].Kind != DamagedQueue):
 		return "", nil // the next start cuts it with the log, or the log's damage is what there is to say

@@ -58,6 +58,11 @@ func newStoreRepair() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if r.File != "" { // with the wrong directories, truncation would seem to discard nothing
+				if err := hasLog(args[0], logDir); err != nil {
+					return err
+				}
+			}
 			if cut >= 0 {
 				return acceptCut(cmd, args[0], cut, behind)
 			}
@@ -70,7 +75,7 @@ func newStoreRepair() *cobra.Command {
 			}
 			return emit(cmd, result, "startup refused at offset %d (file %s): %s\nup to %d bytes follow\nrepair it from another broker of the replica group: "+
 				"quorate store repair %s --from HOST:PORT\nor restore the file from a backup, or discard those bytes: quorate store repair %s --cut %d",
-				r.Offset, r.File, r.Reason, behind, args[0], args[0], r.Offset)
+				r.Offset, r.File, r.Reason, behind, storeArgs(cmd, args[0]), storeArgs(cmd, args[0]), r.Offset)
 		},
 	}
 	addTLSFlag(cmd)

@@ -53,8 +53,28 @@ func (s *storeReader) with(root string, alive bool, fn func(*store.Files) error)
 	return fn(files)
 }
 
+const checkLogDirs = "check that --commitlog lists every directory of storePathCommitLog and readOnlyCommitLogStorePaths, and that every disk is mounted"
+
+// storeArgs returns the shell words that select the same store in a suggested command.
+func storeArgs(cmd *cobra.Command, root string) string {
+	if logDir := cmd.Flag("commitlog").Value.String(); logDir != "" {
+		return shellWord(root) + " --commitlog " + shellWord(logDir)
+	}
+	return shellWord(root)
+}
+
+func shellWord(s string) string {
+	if !strings.ContainsAny(s, " \t\n'\"`$&|;<>()*?[]{}#!") {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
 // noStore says that a directory is none of a store, for err.
 func noStore(root string, err error) error {
+	if _, statErr := os.Stat(filepath.Join(root, "consumequeue")); statErr == nil {
+		return usagef("a CommitLog directory of %s is missing: %w (%s)", root, err, checkLogDirs)
+	}
 	hint := "DIR is storePathRootDir; use --commitlog if the CommitLog is elsewhere"
 	for _, below := range []string{"store", "cluster/broker-1"} { // as RocketMQ's storePathRootDir has it, and standalone --nodes
 		if _, statErr := os.Stat(filepath.Join(root, below, "commitlog")); statErr == nil {
@@ -136,12 +156,12 @@ func printInspection(cmd *cobra.Command, root string, live bool, in store.Inspec
 	fields.add("log", fmt.Sprintf("%d to %d, in %d files of %d bytes", in.Begin, in.End, in.LogFiles, in.LogFileSize))
 	fields.add("stored", fmt.Sprintf("%s to %s", millis(in.FirstStored), millis(in.LastStored)))
 	if in.Problem != "" {
-		fields.add("problem", in.Problem+": quorate store verify "+root)
+		fields.add("problem", in.Problem+": quorate store verify "+storeArgs(cmd, root))
 	}
 	fields.add("checkpoint", checkpointText(in))
 	fields.add("last stop", stopText(live, in.Aborted))
 	if in.Refused != nil {
-		fields.add("refused", in.Refused.Reason+": quorate store repair "+root)
+		fields.add("refused", in.Refused.Reason+": quorate store repair "+storeArgs(cmd, root))
 	}
 	for _, e := range in.Epochs {
 		fields.add("epoch", fmt.Sprintf("%d from %d", e.Epoch, e.Start))
@@ -221,9 +241,11 @@ func newStoreVerify() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "verify DIR", Short: "Check every CommitLog record and ConsumeQueue entry (exit 1 on damage)", Args: args(1, "DIR"),
 		Long: "Verify a Quorate or RocketMQ store. Read-only; the broker must be stopped and cannot start meanwhile.\n" + storeDirHelp + "\n\n" +
-			"Checks each record's format, position and body checksum, and each ConsumeQueue entry. Does not check\n" +
-			"the key index, or properties, which have no checksum (quorate store repair --from --all compares them).",
-		Example: "  quorate store verify ./data",
+			"Checks for missing CommitLog files as a starting broker does, then each record's format, position and\n" +
+			"body checksum, and each ConsumeQueue entry. Does not check the key index, properties, which have no\n" +
+			"checksum (quorate store repair --from --all compares them), or the JSON metadata in DIR/config\n" +
+			"(quorate config lint FILE checks topics, consumer groups and consumer offsets).",
+		Example: "  quorate store verify ./data\n  quorate store verify ./data --commitlog /disk1/commitlog,/disk2/commitlog",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.with(args[0], false, func(files *store.Files) error {
 				v, err := files.VerifyWithProgress(cmd.Context(), newProgress(cmd, "verifying CommitLog", "bytes"), newProgress(cmd, "verifying ConsumeQueues", "entries"))
@@ -250,7 +272,11 @@ type damageJSON struct {
 func printVerified(cmd *cobra.Command, root string, v store.Verified) (err error) {
 	damage := []damageJSON{}
 	for _, d := range v.Damage {
-		damage = append(damage, damageJSON{string(d.Kind), d.Offset, d.Bytes, d.File, d.Reason, remedyOf(root, d)})
+		remedy := remedyOf(root, storeArgs(cmd, root), d)
+		if d.Kind != store.MissingFile && v.Damage[0].Kind == store.MissingFile { // the queues show what is missing, and repair needs every file
+			remedy = "restore the missing CommitLog files first, then verify again"
+		}
+		damage = append(damage, damageJSON{string(d.Kind), d.Offset, d.Bytes, d.File, d.Reason, remedy})
 	}
 	if wantsJSON(cmd) {
 		err = printJSON(cmd.OutOrStdout(), struct {
@@ -265,7 +291,9 @@ func printVerified(cmd *cobra.Command, root string, v store.Verified) (err error
 			Missing int64        `json:"unreadable_bytes"`
 			Damage  []damageJSON `json:"damage"`
 			Untold  int64        `json:"damage_not_listed"`
-		}{v.Begin, v.End, v.Records, v.Bytes, v.Queues, v.Entries, v.Expired, v.Waiting, v.Unreadable, damage, v.Untold})
+			Rebuilt int64        `json:"missing_queues"`
+			Orphans int64        `json:"orphaned_queues"`
+		}{v.Begin, v.End, v.Records, v.Bytes, v.Queues, v.Entries, v.Expired, v.Waiting, v.Unreadable, damage, v.Untold, v.MissingQueues, v.OrphanedQueues})
 	} else {
 		err = sayVerified(cmd, v, damage)
 	}
@@ -287,6 +315,13 @@ func sayVerified(cmd *cobra.Command, v store.Verified, damage []damageJSON) erro
 	fmt.Fprintf(&b, "queues  %d with %d valid entries\n", v.Queues, v.Entries)
 	if v.Expired > 0 {
 		fmt.Fprintf(&b, "        %d entries refer to expired records\n", v.Expired)
+	}
+	if v.MissingQueues > 0 {
+		fmt.Fprintf(&b, "        %d missing since the last stop; the next start rebuilds missing queues from the log\n", v.MissingQueues)
+	}
+	if v.OrphanedQueues > 0 {
+		fmt.Fprintf(&b, "        %d more with records in the log but no directory, which is normal for deleted topics;\n"+
+			"        otherwise remove DIR/consumequeue before the next start, which then rebuilds all queues\n", v.OrphanedQueues)
 	}
 	if v.Waiting > 0 {
 		fmt.Fprintf(&b, "        the next start adds %d entries: the last run did not stop cleanly\n", v.Waiting)
@@ -312,17 +347,17 @@ func untilText(d damageJSON) string {
 	return fmt.Sprintf(", %d bytes", d.Bytes)
 }
 
-func remedyOf(root string, d store.FileDamage) string {
+func remedyOf(root, target string, d store.FileDamage) string {
 	switch d.Kind {
 	case store.MissingFile:
-		return "restore the file from a replica or a backup"
+		return checkLogDirs + "; if the files no longer exist, restore them from a replica or a backup"
 	case store.TornTail:
-		return "torn tail after an unclean shutdown: after a power loss the next start truncates it; otherwise run quorate store repair " + root + " --from HOST:PORT"
+		return "torn tail after an unclean shutdown: after a power loss the next start truncates it; otherwise run quorate store repair " + target + " --from HOST:PORT"
 	case store.DamagedQueue:
-		return "remove " + filepath.Join(root, "consumequeue") + " and the next start rebuilds all queues from the log, including those of deleted topics; if the record itself is wrong, run quorate store repair " + root + " --from HOST:PORT --all"
+		return "remove " + filepath.Join(root, "consumequeue") + " and the next start rebuilds all queues from the log, including those of deleted topics; if the record itself is wrong, run quorate store repair " + target + " --from HOST:PORT --all"
 	case store.DamagedLog:
 	}
-	return "copy it from another broker of the replica group: quorate store repair " + root + " --from HOST:PORT; or restore the file from a backup"
+	return "copy it from another broker of the replica group: quorate store repair " + target + " --from HOST:PORT; or restore the file from a backup"
 }
 
 // dumpFilter picks records.
@@ -373,7 +408,7 @@ func (s *storeReader) dump(cmd *cobra.Command, root string, files *store.Files, 
 		return shown != f.limit, nil
 	})
 	if bad != "" && !s.live {
-		return fmt.Errorf("damage at offset %d: %s; run quorate store verify %s", end, bad, root)
+		return fmt.Errorf("damage at offset %d: %s; run quorate store verify %s", end, bad, storeArgs(cmd, root))
 	}
 	return err
 }
