@@ -53,6 +53,7 @@ func TestADamagedQueueEntryHidesOnlyItsOwnMessage(t *testing.T) {
 				var g store.GetResult
 				if err := s.Get("T", 0, next, 32, 1<<20, nil, &g); err != nil {
 					require.ErrorIs(t, err, store.ErrCorrupt)
+					require.ErrorIs(t, s.ReadFailed(), store.ErrCorrupt)
 					require.EqualValues(t, bad, next)
 					next++
 					told++

@@ -346,6 +346,7 @@ func (s *Store) gone(p pick) error {
 
 // damaged logs once what readers are told.
 func (s *Store) damaged(p pick, err error) error {
+	s.readFailure.Store(&readFailure{err, s.cfg.Now()})
 	if s.corruptAt.Swap(p.offset+1) != p.offset+1 { // a consumer asks again and again
 		s.logger.Error("corrupt message on disk; reads of it fail, other messages are served; run `quorate store verify`", slog.Any("error", err))
 	}

@@ -24,7 +24,7 @@ func (s *Store) noteRead(err error) error {
 	return err
 }
 
-// ReadFailed returns the latest I/O error of a read within the last minute, or nil.
+// ReadFailed returns the latest I/O error or corrupt message that a read met within the last minute, or nil.
 func (s *Store) ReadFailed() error {
 	if f := s.readFailure.Load(); f != nil && s.cfg.Now().Sub(f.at) < readFailureShown {
 		return f.err
