@@ -191,7 +191,7 @@ func startError(err error) error {
 		return fmt.Errorf("%w\n  Grant this user write access, or choose another directory with --data (standalone) or storePathRootDir", err)
 	case errors.Is(err, store.ErrCorrupt) && !errors.Is(err, store.ErrLogMissing): // that one has its own remedy
 		return fmt.Errorf("%w\n  Nothing was changed. Repair the store from another broker of the replica group: quorate store repair DIR --from HOST:PORT "+
-			"(DIR is named above); or restore the file from a backup; or see what discarding the damage would lose: quorate store repair DIR", err)
+			"(DIR is named above; add --commitlog if storePathCommitLog is set); or restore the file from a backup; or see what discarding the damage would lose: quorate store repair DIR", err)
 	case errors.Is(err, store.ErrBadEpochs):
 		return fmt.Errorf("%w\n  Restore the file from a backup. Without one, remove a replica's store so that it resynchronizes; "+
 			"on a static master, move the file away to start a new epoch history, then resynchronize its replicas", err)
