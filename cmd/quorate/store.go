@@ -58,24 +58,24 @@ func newStoreRepair() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if r.File != "" { // with the wrong directories, truncation would seem to discard nothing
-				if err := hasLog(args[0], logDir); err != nil {
-					return err
-				}
+			lost := tailSize{behind, fmt.Sprintf("up to %d bytes", behind)}
+			if err := hasLog(args[0], logDir); err != nil && r.File != "" { // truncation must not seem to discard nothing
+				note(cmd, "warning: %v", err)
+				lost.text, lost.bytes = "an unknown number of bytes", nil
 			}
 			if cut >= 0 {
-				return acceptCut(cmd, args[0], cut, behind)
+				return acceptCut(cmd, args[0], cut, lost)
 			}
-			result := fields{"refused": true, "offset": r.Offset, "file": orNull(r.File), "reason": r.Reason, "truncation_accepted": r.Accepted, "bytes_after": behind}
+			result := fields{"refused": true, "offset": r.Offset, "file": orNull(r.File), "reason": r.Reason, "truncation_accepted": r.Accepted, "bytes_after": lost.bytes}
 			if r.Accepted {
 				return emit(cmd, result, "startup refused at offset %d (file %s): %s\nthe next start truncates the log there", r.Offset, r.File, r.Reason)
 			}
 			if r.File == "" {
 				return emit(cmd, result, "startup refused: %s\nrestore the missing files from a replica or a backup; truncation is not possible", r.Reason)
 			}
-			return emit(cmd, result, "startup refused at offset %d (file %s): %s\nup to %d bytes follow\nrepair it from another broker of the replica group: "+
+			return emit(cmd, result, "startup refused at offset %d (file %s): %s\n%s follow\nrepair it from another broker of the replica group: "+
 				"quorate store repair %s --from HOST:PORT\nor restore the file from a backup, or discard those bytes: quorate store repair %s --cut %d",
-				r.Offset, r.File, r.Reason, behind, storeArgs(cmd, args[0]), storeArgs(cmd, args[0]), r.Offset)
+				r.Offset, r.File, r.Reason, lost.text, storeArgs(cmd, args[0]), storeArgs(cmd, args[0]), r.Offset)
 		},
 	}
 	addTLSFlag(cmd)
@@ -85,6 +85,12 @@ func newStoreRepair() *cobra.Command {
 	cmd.Flags().Int64Var(&cut, "cut", -1, "truncate the log at this offset, which the failed start reported")
 	cmd.Flags().StringVar(&logDir, "commitlog", "", "CommitLog directories, comma-separated, including read-only ones (default DIR/commitlog)")
 	return cmd
+}
+
+// tailSize is the amount of the CommitLog that a truncation discards.
+type tailSize struct {
+	bytes any // nil if the files were not found
+	text  string
 }
 
 // hasLog refuses what is no store. One whose start was refused may have lost its log.
@@ -162,7 +168,7 @@ func mendFrom(cmd *cobra.Command, root, logDir, from string, all bool) (err erro
 }
 
 // acceptCut keeps a running broker out meanwhile.
-func acceptCut(cmd *cobra.Command, root string, offset, behind int64) (err error) {
+func acceptCut(cmd *cobra.Command, root string, offset int64, lost tailSize) (err error) {
 	lock, err := checkpoint.Acquire(root + "/lock")
 	if err != nil {
 		return fmt.Errorf("cannot lock %s; stop the broker first: %w", root, err)
@@ -171,6 +177,6 @@ func acceptCut(cmd *cobra.Command, root string, offset, behind int64) (err error
 	if err := store.Accept(vfs.OS(), root, offset); err != nil {
 		return err
 	}
-	return emit(cmd, fields{"truncation_accepted": true, "offset": offset, "bytes_after": behind},
-		"the next start truncates the log at offset %d and discards up to %d bytes", offset, behind)
+	return emit(cmd, fields{"truncation_accepted": true, "offset": offset, "bytes_after": lost.bytes},
+		"the next start truncates the log at offset %d and discards %s", offset, lost.text)
 }

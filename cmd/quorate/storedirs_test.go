@@ -77,7 +77,9 @@ func TestStoreCommandsSuggestTheSameDirectories(t *testing.T) {
 		require.Contains(t, storeOutput(t, exitOK, "inspect", root, "--commitlog", list), "repair "+same)
 		require.Contains(t, storeOutput(t, exitOK, "repair", root, "--commitlog", list), "repair "+same+" --cut 0")
 	}
-	require.Contains(t, storeOutput(t, exitUsage, "repair", root, "--cut", "0"), "--commitlog", "the cost of truncating is unknown without the files")
+	withoutLog := storeOutput(t, exitOK, "repair", root, "--cut", "0")
+	require.Contains(t, withoutLog, "discards an unknown number of bytes")
+	require.Contains(t, withoutLog, "--commitlog")
 }
 
 func TestStoreVerifyReportsRocketMQQueueWithoutDirectory(t *testing.T) {
