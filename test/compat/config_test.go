@@ -122,6 +122,9 @@ func compareTopics(t *testing.T, text string, java map[string]string) {
 	require.Equal(t, java, ours, text)
 }
 
+// allowState is Quorate's own key. Without it, samples that set keys such as enableLmq=true would stop the start.
+const allowState = "ignoreUnsupportedState"
+
 // settingSamples returns files that each write every key of a server in one style.
 func settingSamples(role string, defaults map[string]string) map[string]string {
 	other := map[string]string{"true": "false", "false": "true", "ASYNC_FLUSH": "SYNC_FLUSH", "ASYNC_MASTER": "SYNC_MASTER", "1": "2", "72": "48", "5000": "6000"}
@@ -134,6 +137,7 @@ func settingSamples(role string, defaults map[string]string) map[string]string {
 	for i, style := range []string{"@", "@ ", "@\t", "@ # note", "@#注释", `"@"`, "@;", "upper", "lower", "", "junk", "0", "-1", "99", "2147483647", "4294967296"} {
 		var text strings.Builder
 		text.WriteString("controllerDLegerPeers=n0-127.0.0.1:9878\ncontrollerDLegerSelfId=n0\n")
+		text.WriteString(allowState + "=true\n")
 		for key, value := range defaults {
 			if other[value] != "" {
 				value = other[value]
@@ -172,7 +176,7 @@ func compareSettings(t *testing.T, role, file string, java map[string]string) {
 	written, err := conf.ReadFile(file)
 	require.NoError(t, err)
 	for key, line := range written {
-		if value, bound := shown[key]; bound && strings.TrimRight(value, ";") != strings.TrimRight(java[key], ";") {
+		if value, bound := shown[key]; bound && key != allowState && strings.TrimRight(value, ";") != strings.TrimRight(java[key], ";") {
 			t.Errorf("%s: %s=%q: RocketMQ reads %q, not %q", role, key, line.Source.Java, java[key], value)
 		}
 	}
