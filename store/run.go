@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/internal/descriptors"
@@ -159,7 +158,7 @@ func (s *Store) storageError(op string, err error) {
 	switch {
 	case errors.Is(err, vfs.ErrSyncFailed):
 		s.fail(op, err)
-	case oserr.Is(err, syscall.ENOSPC), oserr.Is(err, syscall.EDQUOT):
+	case oserr.DiskFull(err):
 		s.logger.Warn("disk full; retrying", slog.String("operation", op), slog.Any("error", err))
 	case descriptors.Exhausted(err):
 		s.logger.Warn("out of file descriptors; retrying", slog.String("operation", op), slog.Any("error", err))

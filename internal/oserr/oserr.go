@@ -13,6 +13,9 @@ func Is(err error, target syscall.Errno) bool {
 	return errors.Is(err, target) || runtime.GOOS == "windows" && isOnWindows(err, target)
 }
 
+// DiskFull reports whether err is a lack of disk space or of quota.
+func DiskFull(err error) bool { return Is(err, syscall.ENOSPC) || Is(err, syscall.EDQUOT) }
+
 var windowsCodes = map[syscall.Errno]syscall.Errno{
 	4:     syscall.EMFILE,        // ERROR_TOO_MANY_OPEN_FILES
 	39:    syscall.ENOSPC,        // ERROR_HANDLE_DISK_FULL

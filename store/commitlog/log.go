@@ -12,7 +12,6 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/internal/descriptors"
@@ -296,7 +295,7 @@ func (l *Log) fail(op string, cause error) {
 // written or synced (descriptors.Exhausted), while all files with records that are not durable stay open (segment.Settle).
 func scarcity(err error) error {
 	switch {
-	case oserr.Is(err, syscall.ENOSPC), oserr.Is(err, syscall.EDQUOT):
+	case oserr.DiskFull(err):
 		return fmt.Errorf("%w: %w", ErrDiskFull, err)
 	case descriptors.Exhausted(err):
 		return fmt.Errorf("%w: out of file descriptors: %w", ErrBusy, err)

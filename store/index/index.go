@@ -14,7 +14,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/internal/descriptors"
@@ -122,7 +121,7 @@ func (x *Index) Run(ctx context.Context) error {
 			return x.Apply()
 		}
 		for err := x.Apply(); err != nil; err = x.Apply() {
-			heals := oserr.Is(err, syscall.ENOSPC) || oserr.Is(err, syscall.EDQUOT) || descriptors.Exhausted(err)
+			heals := oserr.DiskFull(err) || descriptors.Exhausted(err)
 			if !heals || errors.Is(err, vfs.ErrSyncFailed) {
 				return err
 			}
