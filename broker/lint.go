@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 
-	"github.com/quorate/quorate/broker/internal/survey"
 	"github.com/quorate/quorate/broker/internal/users"
 	"github.com/quorate/quorate/internal/vfs"
 )
@@ -11,9 +10,7 @@ import (
 // RefusesUnsupported reports whether unsupported RocketMQ settings or state would stop a start on the store as it is now,
 // instead of causing a warning. It changes no file.
 func (c Config) RefusesUnsupported() (bool, error) {
-	files := survey.Store{Config: c.Store, Settings: c.Unbound, Ignore: c.IgnoreUnsupportedState}
-	files.FS = cmp.Or(files.FS, vfs.OS())
-	return files.Refuses()
+	return c.survey(c.Store).Refuses()
 }
 
 // LacksUsers reports whether authentication is enabled although neither the configuration nor the store has a user.

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"cmp"
+
 	"github.com/quorate/quorate/broker/internal/survey"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"
@@ -8,13 +10,8 @@ import (
 
 // openStore opens the store, unless it holds RocketMQ state that this broker would ignore.
 func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
-	files := survey.Store{
-		Config: cfg, Settings: b.cfg.Unbound, Ignore: b.cfg.IgnoreUnsupportedState,
-		Logger: b.deps.Logger.With("component", "store"), // not rate-limited: every finding is logged
-	}
-	if files.FS == nil {
-		files.FS = vfs.OS()
-	}
+	files := b.cfg.survey(cfg)
+	files.Logger = b.deps.Logger.With("component", "store") // not rate-limited: every finding is logged
 	first, err := files.Check()
 	if err != nil {
 		return nil, err
@@ -24,4 +21,10 @@ func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
 		files.Mark()
 	}
 	return s, err
+}
+
+// survey returns the check for unsupported state that a start runs on a store.
+func (c Config) survey(files store.Config) survey.Store {
+	files.FS = cmp.Or(files.FS, vfs.OS())
+	return survey.Store{Config: files, Settings: c.Unbound, Ignore: c.IgnoreUnsupportedState}
 }

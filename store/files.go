@@ -21,7 +21,6 @@ import (
 // Files is a store as its files show it, of ours or of RocketMQ. It changes none of them. Not safe for concurrent use.
 type Files struct {
 	fsys    vfs.FS
-	root    string
 	cfg     Config
 	log     logFiles
 	gap     *commitlog.CorruptError // a log file that is missing, nil without
@@ -71,16 +70,15 @@ func OpenFiles(fsys vfs.FS, root, logDir string) (*Files, error) {
 
 // OpenFilesOf is OpenFiles for the directories that cfg names, including the read-only ones.
 func OpenFilesOf(fsys vfs.FS, cfg Config) (*Files, error) {
-	root := cfg.RootDir
-	f := &Files{fsys: fsys, root: root, cfg: cfg, log: logFiles{fsys: fsys}}
+	f := &Files{fsys: fsys, cfg: cfg, log: logFiles{fsys: fsys}}
 	if err := f.log.list(cfg); err != nil && !errors.As(err, &f.gap) {
 		return nil, err
 	}
 	var err error
-	if f.aborted, err = checkpoint.Aborted(fsys, path.Join(root, abortName)); err != nil {
+	if f.aborted, err = checkpoint.Aborted(fsys, cfg.path(abortName)); err != nil {
 		return nil, err
 	}
-	file, saved, source, err := checkpoint.Open(fsys, path.Join(root, checkpointName))
+	file, saved, source, err := checkpoint.Open(fsys, cfg.path(checkpointName))
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +107,7 @@ func (f *Files) Inspect(ctx context.Context) (Inspection, error) {
 		in.LogFiles = int((f.log.end - f.log.begin) / f.log.fileSize)
 	}
 	var err error
-	if in.Refused, err = checkpoint.ReadRefusal(f.fsys, path.Join(f.root, refusalName)); err != nil {
+	if in.Refused, err = checkpoint.ReadRefusal(f.fsys, f.cfg.path(refusalName)); err != nil {
 		return in, err
 	}
 	if err := f.inspectLog(ctx, &in); err != nil {
@@ -120,7 +118,7 @@ func (f *Files) Inspect(ctx context.Context) (Inspection, error) {
 		return in, err
 	}
 	in.Epochs = epochs.Entries()
-	index, err := f.fsys.ReadDir(path.Join(f.root, "index"))
+	index, err := f.fsys.ReadDir(f.cfg.path("index"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return in, fmt.Errorf("list index: %w", err)
 	}
@@ -130,7 +128,7 @@ func (f *Files) Inspect(ctx context.Context) (Inspection, error) {
 }
 
 func (f *Files) epochs() (ha.History, error) {
-	epochs, err := checkpoint.OpenEpochs(f.fsys, path.Join(f.root, epochsName))
+	epochs, err := checkpoint.OpenEpochs(f.fsys, f.cfg.path(epochsName))
 	if err != nil {
 		return ha.History{}, err
 	}
@@ -243,7 +241,7 @@ func (f *Files) queues() ([]QueueFiles, error) {
 }
 
 func (f *Files) eachQueue(do func(*queueFiles) error) error {
-	dir := path.Join(f.root, "consumequeue")
+	dir := f.cfg.path("consumequeue")
 	keys, err := consumequeue.List(f.fsys, dir)
 	if err != nil {
 		return err

@@ -48,14 +48,10 @@ func TestCommitLogRotatesOverDirectories(t *testing.T) {
 	for n := range int64(4) {
 		require.FileExists(t, logFile(base+[]string{"/a", "/b"}[n%2], n))
 	}
-	files, err := store.OpenFiles(vfs.ReadOnly(), cfg.RootDir, cfg.CommitLogDir)
-	require.NoError(t, err)
-	v, err := files.Verify(t.Context())
-	require.NoError(t, err)
+	v, _ := verifiedIn(t, cfg)
 	require.Empty(t, v.Damage)
 	require.EqualValues(t, 100, v.Entries)
-	require.NoError(t, files.Close())
-	_, err = store.OpenFiles(vfs.ReadOnly(), cfg.RootDir, base+"/typo,"+base+"/b")
+	_, err := store.OpenFiles(vfs.ReadOnly(), cfg.RootDir, base+"/typo,"+base+"/b")
 	require.ErrorIs(t, err, os.ErrNotExist)
 
 	s := open(t, cfg)

@@ -156,7 +156,7 @@ func (r *recovery) checkAgainstQueues() error {
 // queueSpan returns the lowest (if asked for) and the highest CommitLog offset in the ConsumeQueue files.
 func queueSpan(fsys vfs.FS, root string, withOldest bool) (oldest, newest int64, err error) {
 	oldest, newest = math.MaxInt64, -1
-	err = (&Files{fsys: fsys, root: root}).eachQueue(func(q *queueFiles) error {
+	err = (&Files{fsys: fsys, cfg: Config{RootDir: root}}).eachQueue(func(q *queueFiles) error {
 		end, err := q.end()
 		if err != nil {
 			return err

@@ -58,15 +58,15 @@ func newStoreRepair() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			lost := tailSize{behind, fmt.Sprintf("up to %d bytes", behind)}
+			lost := &behind
 			if err := hasLog(args[0], logDir); err != nil && r.File != "" { // truncation must not seem to discard nothing
 				note(cmd, "warning: %v", err)
-				lost.text, lost.bytes = "an unknown number of bytes", nil
+				lost = nil
 			}
 			if cut >= 0 {
 				return acceptCut(cmd, args[0], cut, lost)
 			}
-			result := fields{"refused": true, "offset": r.Offset, "file": orNull(r.File), "reason": r.Reason, "truncation_accepted": r.Accepted, "bytes_after": lost.bytes}
+			result := fields{"refused": true, "offset": r.Offset, "file": orNull(r.File), "reason": r.Reason, "truncation_accepted": r.Accepted, "bytes_after": lost}
 			if r.Accepted {
 				return emit(cmd, result, "startup refused at offset %d (file %s): %s\nthe next start truncates the log there", r.Offset, r.File, r.Reason)
 			}
@@ -75,7 +75,7 @@ func newStoreRepair() *cobra.Command {
 			}
 			return emit(cmd, result, "startup refused at offset %d (file %s): %s\n%s follow\nrepair it from another broker of the replica group: "+
 				"quorate store repair %s --from HOST:PORT\nor restore the file from a backup, or discard those bytes: quorate store repair %s --cut %d",
-				r.Offset, r.File, r.Reason, lost.text, storeArgs(cmd, args[0]), storeArgs(cmd, args[0]), r.Offset)
+				r.Offset, r.File, r.Reason, tailText(lost), storeArgs(cmd, args[0]), storeArgs(cmd, args[0]), r.Offset)
 		},
 	}
 	addTLSFlag(cmd)
@@ -87,10 +87,12 @@ func newStoreRepair() *cobra.Command {
 	return cmd
 }
 
-// tailSize is the amount of the CommitLog that a truncation discards.
-type tailSize struct {
-	bytes any // nil if the files were not found
-	text  string
+// tailText describes how much a truncation discards. bytes is nil if the CommitLog files were not found.
+func tailText(bytes *int64) string {
+	if bytes == nil {
+		return "an unknown number of bytes"
+	}
+	return fmt.Sprintf("up to %d bytes", *bytes)
 }
 
 // hasLog refuses what is no store. One whose start was refused may have lost its log.
@@ -168,7 +170,7 @@ func mendFrom(cmd *cobra.Command, root, logDir, from string, all bool) (err erro
 }
 
 // acceptCut keeps a running broker out meanwhile.
-func acceptCut(cmd *cobra.Command, root string, offset int64, lost tailSize) (err error) {
+func acceptCut(cmd *cobra.Command, root string, offset int64, lost *int64) (err error) {
 	lock, err := checkpoint.Acquire(root + "/lock")
 	if err != nil {
 		return fmt.Errorf("cannot lock %s; stop the broker first: %w", root, err)
@@ -177,6 +179,6 @@ func acceptCut(cmd *cobra.Command, root string, offset int64, lost tailSize) (er
 	if err := store.Accept(vfs.OS(), root, offset); err != nil {
 		return err
 	}
-	return emit(cmd, fields{"truncation_accepted": true, "offset": offset, "bytes_after": lost.bytes},
-		"the next start truncates the log at offset %d and discards %s", offset, lost.text)
+	return emit(cmd, fields{"truncation_accepted": true, "offset": offset, "bytes_after": lost},
+		"the next start truncates the log at offset %d and discards %s", offset, tailText(lost))
 }
