@@ -103,7 +103,7 @@ func (g *ReplicaGroup) problems() (all []Problem) {
 // not work as expected.
 func (t *Topology) Warnings() (all []Problem) {
 	if t.routeErr != nil {
-		all = append(all, Problem{"NameServer", "cannot read topic routes: " + t.routeErr.Error(), "wait if it has just started; otherwise check its log", false})
+		all = append(all, Problem{"NameServer", "cannot read topic routes: " + t.routeErr.Error(), "wait if the NameServer has just started; otherwise check its log", false})
 	}
 	for _, s := range t.Controllers {
 		if Is(s.Err, protocol.NoPermission) {

@@ -86,9 +86,9 @@ func (b Broker) lintStore() (problems []string, err error) {
 	severity, effect := "warning: ", "the broker starts on this store, but does not serve such state"
 	switch refuses, unreadable := c.RefusesUnsupported(); {
 	case unreadable != nil:
-		severity, effect = "error: ", fmt.Sprintf("it may stop the start, but the store cannot be checked (%v)", unreadable)
+		severity, effect = "error: ", fmt.Sprintf("this setting may stop the start, but the store cannot be checked (%v)", unreadable)
 	case refuses:
-		severity, effect = "error: ", "it stops the start unless ignoreUnsupportedState=true is set"
+		severity, effect = "error: ", "this setting stops the start unless ignoreUnsupportedState=true is set"
 		err = fmt.Errorf("%w: the broker would not start on %s with unsupported settings", ErrConfig, c.Store.RootDir)
 	}
 	for _, f := range found {

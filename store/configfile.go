@@ -29,9 +29,9 @@ func (s *Store) ReadConfigFile(name string) ([]byte, error) {
 	content, fromBackup, err := checkpoint.Read(s.fsys, file)
 	switch field := tableFields[name]; {
 	case fromBackup:
-		s.reportDamaged(file, "empty or not valid JSON; using its .bak file, which may lack the last changes")
+		s.reportDamaged(file, "the file is empty or not valid JSON; the broker is using its .bak file, which may lack the last changes")
 	case err == nil && field != "" && lacksField(content, field):
-		s.reportDamaged(file, "it has no "+field+" field; starting with an empty table")
+		s.reportDamaged(file, "the file has no "+field+" field; the broker starts with an empty table")
 	}
 	return content, err
 }
@@ -45,7 +45,8 @@ func lacksField(content []byte, field string) bool {
 func (s *Store) reportDamaged(file, problem string) {
 	s.damagedFiles.Store(file, true)
 	s.logger.Error("metadata file is damaged", "file", file, "problem", problem, "remedy",
-		"stop the broker; if it has replaced the file, move "+file+damagedSuffix+" back; correct the error that `quorate config lint FILE` shows, and restart")
+		"stop the broker; if the broker has already replaced the file, restore the file from "+file+damagedSuffix+"; "+
+			"correct the error that `quorate config lint FILE` shows, and restart")
 }
 
 // WriteConfigFile replaces config/name as RocketMQ's ConfigManager does, keeping the old one as .bak, durably: a crash

@@ -354,7 +354,7 @@ func load(files Files) (*Snapshot, error) {
 	for name, text := range d.Groups {
 		c, err := read(text)
 		if err != nil {
-			return nil, fmt.Errorf("read %s: group %q (lines count from its entry): %w", fileName, name, err)
+			return nil, fmt.Errorf("read %s: group %q (line 1 is the start of this entry): %w", fileName, name, err)
 		}
 		c.Name = name
 		s.Groups[name] = normal(c)

@@ -33,7 +33,7 @@ func load(files Files) (*Snapshot, error) {
 		}
 		c := queues(name, 16, PermRead|PermWrite) // RocketMQ's defaults for omitted fields
 		if err := fastjson.Unmarshal(text, &c); err != nil {
-			return nil, fmt.Errorf("read %s: topic %q (lines count from its entry): %w", fileName, name, err)
+			return nil, fmt.Errorf("read %s: topic %q (line 1 is the start of this entry): %w", fileName, name, err)
 		}
 		c.Name = name
 		s.Topics[name] = normal(c)

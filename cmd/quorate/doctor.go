@@ -139,7 +139,7 @@ func (d *diagnosis) checkTopic(ctx context.Context, a *admin.Client, topic strin
 	}
 	queues := fmt.Sprintf("%d queues to read and %d to write", read, write)
 	if read == 0 || write == 0 {
-		d.add("FAIL", "topic "+topic, queues, "quorate topic perm "+topic+" rw; if it is RW already, check brokerPermission and run quorate node drain --undo BROKER")
+		d.add("FAIL", "topic "+topic, queues, "quorate topic perm "+topic+" rw; if the topic is already RW, check brokerPermission and run quorate node drain --undo BROKER")
 		return
 	}
 	d.add("ok", "topic "+topic, queues, "")

@@ -87,5 +87,5 @@ func TestStoreVerifyReportsRocketMQQueueWithoutDirectory(t *testing.T) {
 	require.NoError(t, os.RemoveAll(filepath.Join(root, "abort")))
 	require.Contains(t, storeOutput(t, exitOK, "verify", root, "-o", "json"), `"orphaned_queues": 0`)
 	require.NoError(t, os.RemoveAll(filepath.Join(root, "consumequeue", "FixtureTopic", "0")))
-	require.Contains(t, storeOutput(t, exitOK, "verify", root), "1 more with records in the log but no directory")
+	require.Contains(t, storeOutput(t, exitOK, "verify", root), "queues with records in the log but no directory: 1.")
 }

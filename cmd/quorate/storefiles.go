@@ -317,10 +317,10 @@ func sayVerified(cmd *cobra.Command, v store.Verified, damage []damageJSON) erro
 		fmt.Fprintf(&b, "        %d entries refer to expired records\n", v.Expired)
 	}
 	if v.MissingQueues > 0 {
-		fmt.Fprintf(&b, "        %d missing since the last stop; the next start rebuilds missing queues from the log\n", v.MissingQueues)
+		fmt.Fprintf(&b, "        queues missing since the last stop: %d; the next start rebuilds them from the log\n", v.MissingQueues)
 	}
 	if v.OrphanedQueues > 0 {
-		fmt.Fprintf(&b, "        %d more with records in the log but no directory, which is normal for deleted topics;\n"+
+		fmt.Fprintf(&b, "        queues with records in the log but no directory: %d. This is normal for deleted topics;\n"+
 			"        otherwise remove DIR/consumequeue before the next start, which then rebuilds all queues\n", v.OrphanedQueues)
 	}
 	if v.Waiting > 0 {
