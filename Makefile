@@ -46,7 +46,7 @@ test: vet
 	cd $(COMPAT) && $(GO) test -timeout 5m ./example/...
 
 # Where there are goroutines. The simulator is one goroutine, and the packages of rules and formats start none.
-RACELESS := test/sim(/.*)?|test/(release|scale)|ha|ha/group|controller/(lead|replicas)|message|protocol|namesrv/route|broker/advice|internal/(conf|fastjson|gen/.*|javakeys|javaopt|lint)
+RACELESS := test/sim(/.*)?|test/(release|scale)|ha|ha/group|controller/(lead|replicas)|message|protocol|namesrv/route|broker/advice|internal/(conf|conf/javakeys|fastjson|gen/.*|lint)
 # These check sizes or long lists of inputs, which the race detector slows down tenfold. `make test` runs them.
 VOLUME := ReplicaFetchesPages|OnlyCriticalKeys|CompressionBombs|Case162|AnIdleQueueIsSmall|WhereThereAreManyGroups|LinesThatRocketMQStartsWith
 VOLUME += DerivedFilesAreBuiltAnew|JavaStoresAreReadRecordByRecord|CorruptFilesDoNotCrashStartup|RaftCarriesNoMessages|BackendsAgreeWithRaftsStore

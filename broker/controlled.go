@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/broker/role"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
-	"github.com/quorate/quorate/internal/boottime"
+	"github.com/quorate/quorate/internal/sys/boottime"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/replication"

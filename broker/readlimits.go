@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"github.com/quorate/quorate/internal/memlimit"
+	"github.com/quorate/quorate/internal/sys/memlimit"
 	"github.com/quorate/quorate/protocol"
 )
 

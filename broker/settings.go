@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/broker/role"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/javaconf"
-	"github.com/quorate/quorate/internal/javakeys"
+	"github.com/quorate/quorate/internal/conf/javaconf"
+	"github.com/quorate/quorate/internal/conf/javakeys"
 	"github.com/quorate/quorate/protocol"
 )
 

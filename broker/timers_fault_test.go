@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/internal/testseed"
+	"github.com/quorate/quorate/internal/testkit/testseed"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"

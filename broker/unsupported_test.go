@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/internal/preflight"
+	"github.com/quorate/quorate/internal/conf/preflight"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 )

@@ -8,9 +8,9 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/javaconf"
-	"github.com/quorate/quorate/internal/javakeys"
-	"github.com/quorate/quorate/internal/ports"
+	"github.com/quorate/quorate/internal/conf/javaconf"
+	"github.com/quorate/quorate/internal/conf/javakeys"
+	"github.com/quorate/quorate/internal/sys/ports"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy"
 	"github.com/quorate/quorate/remoting"

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/embed/quoratetest"
 	"github.com/quorate/quorate/internal/grpcclient"
-	"github.com/quorate/quorate/internal/ports"
+	"github.com/quorate/quorate/internal/sys/ports"
 )
 
 func sendOverGRPC(t *testing.T, addr string, bodyBytes int) (durability string) {

@@ -11,9 +11,9 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/broker/advice"
 	"github.com/quorate/quorate/controller"
-	"github.com/quorate/quorate/internal/javaconf"
-	"github.com/quorate/quorate/internal/javakeys"
-	"github.com/quorate/quorate/internal/preflight"
+	"github.com/quorate/quorate/internal/conf/javaconf"
+	"github.com/quorate/quorate/internal/conf/javakeys"
+	"github.com/quorate/quorate/internal/conf/preflight"
 	"github.com/quorate/quorate/namesrv"
 	"github.com/quorate/quorate/remoting"
 )

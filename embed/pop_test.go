@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/poptest"
+	"github.com/quorate/quorate/internal/testkit/poptest"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -11,7 +11,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/javakeys"
+	"github.com/quorate/quorate/internal/conf/javakeys"
 	"github.com/quorate/quorate/proxy"
 	"github.com/quorate/quorate/remoting"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/embed"
-	"github.com/quorate/quorate/internal/ports"
+	"github.com/quorate/quorate/internal/sys/ports"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

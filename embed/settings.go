@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/controller"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/javakeys"
+	"github.com/quorate/quorate/internal/conf/javakeys"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/namesrv"
 	"github.com/quorate/quorate/remoting"

@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/quorate/quorate/internal/conf/javakeys"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/exporter"
-	"github.com/quorate/quorate/internal/javakeys"
 	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/remoting"

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/memnet"
+	"github.com/quorate/quorate/internal/testkit/memnet"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/namesrv"
 	"github.com/quorate/quorate/protocol"

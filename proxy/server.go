@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/memlimit"
 	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/sys/memlimit"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/forward"
 	"github.com/quorate/quorate/proxy/internal/messaging"

@@ -1,7 +1,7 @@
 package remoting
 
 import (
-	"github.com/quorate/quorate/internal/signature"
+	"github.com/quorate/quorate/internal/acl/signature"
 	"github.com/quorate/quorate/protocol"
 )
 

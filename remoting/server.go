@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/descriptors"
-	"github.com/quorate/quorate/internal/memlimit"
+	"github.com/quorate/quorate/internal/sys/memlimit"
 )
 
 // ServerConfig has the limits of a server. Zero means the default.

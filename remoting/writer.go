@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/quorate/quorate/internal/socket"
+	"github.com/quorate/quorate/internal/sys/socket"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
-	"github.com/quorate/quorate/internal/socket"
+	"github.com/quorate/quorate/internal/sys/socket"
 	"github.com/quorate/quorate/internal/watermark"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/socket"
+	"github.com/quorate/quorate/internal/sys/socket"
 )
 
 // Errors of the HA port. Match with errors.Is.

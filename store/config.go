@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/memlimit"
+	"github.com/quorate/quorate/internal/sys/memlimit"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/commitlog"
 	"github.com/quorate/quorate/store/consumequeue"

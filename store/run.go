@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/descriptors"
-	"github.com/quorate/quorate/internal/oserr"
+	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/checkpoint"
 	"github.com/quorate/quorate/store/commitlog"

@@ -18,7 +18,7 @@ import (
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/filter"
-	"github.com/quorate/quorate/internal/memlimit"
+	"github.com/quorate/quorate/internal/sys/memlimit"
 	"github.com/quorate/quorate/protocol"
 )
 

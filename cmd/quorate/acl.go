@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/terminal"
+	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/protocol"
 )
 

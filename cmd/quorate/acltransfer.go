@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/acl/plain"
-	"github.com/quorate/quorate/internal/terminal"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

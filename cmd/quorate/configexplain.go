@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/javaconf"
-	"github.com/quorate/quorate/internal/keydoc"
-	"github.com/quorate/quorate/internal/preflight"
+	"github.com/quorate/quorate/internal/conf/javaconf"
+	"github.com/quorate/quorate/internal/conf/keydoc"
+	"github.com/quorate/quorate/internal/conf/preflight"
 )
 
 // Statuses of a key.

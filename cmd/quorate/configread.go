@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/javaconf"
+	"github.com/quorate/quorate/internal/conf/javaconf"
 	"github.com/quorate/quorate/remoting"
 )
 

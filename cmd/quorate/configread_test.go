@@ -12,8 +12,8 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/javaconf"
-	"github.com/quorate/quorate/internal/keydoc"
+	"github.com/quorate/quorate/internal/conf/javaconf"
+	"github.com/quorate/quorate/internal/conf/keydoc"
 )
 
 const soleController = "controllerDLegerGroup=g\ncontrollerDLegerPeers=n0-127.0.0.1:9878\ncontrollerDLegerSelfId=n0\n"
@@ -215,7 +215,7 @@ func TestEveryKeyIsDocumented(t *testing.T) {
 	for _, k := range servers {
 		for _, f := range k.fields {
 			h := explainKey([]keysOf{k}, f.Key)[0]
-			require.NotEmpty(t, h.Meaning, "add %s to internal/keydoc/keys.txt", f.Key)
+			require.NotEmpty(t, h.Meaning, "add %s to internal/conf/keydoc/keys.txt", f.Key)
 			require.True(t, h.Type != conf.Integer || h.Unit != "" || f.Key == "brokerId", "%s has no unit", f.Key)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/console"
-	"github.com/quorate/quorate/internal/keydoc"
+	"github.com/quorate/quorate/internal/conf/keydoc"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/internal/credfile"
+	"github.com/quorate/quorate/internal/acl/credfile"
 	"github.com/quorate/quorate/remoting"
 )
 

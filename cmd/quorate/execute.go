@@ -9,7 +9,7 @@ import (
 	"net"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/terminal"
+	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/internal/clusterauth"
-	"github.com/quorate/quorate/internal/clusterconf"
+	"github.com/quorate/quorate/internal/conf/clusterconf"
 )
 
 const generatedText = `Wrote:

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/buildinfo"
-	"github.com/quorate/quorate/internal/memlimit"
+	"github.com/quorate/quorate/internal/sys/memlimit"
 )
 
 var version = buildinfo.Version()

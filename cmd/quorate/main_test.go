@@ -27,7 +27,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/drill"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/embed/quoratetest"
-	"github.com/quorate/quorate/internal/ports"
+	"github.com/quorate/quorate/internal/sys/ports"
 )
 
 func TestMain(m *testing.M) {

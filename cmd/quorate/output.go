@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/terminal"
+	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 )
 
 // fields is a JSON object. Keys are snake_case, times are RFC 3339, and absent values are null.

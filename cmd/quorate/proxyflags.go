@@ -15,8 +15,8 @@ import (
 
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/javaconf"
-	"github.com/quorate/quorate/internal/proxyjson"
+	"github.com/quorate/quorate/internal/conf/javaconf"
+	"github.com/quorate/quorate/internal/conf/proxyjson"
 )
 
 // proxyOptions are mqproxy's two-letter options, which pflag would read as two options each.

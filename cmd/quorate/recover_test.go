@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/embed"
-	"github.com/quorate/quorate/internal/ports"
+	"github.com/quorate/quorate/internal/sys/ports"
 )
 
 func TestControllersRecoverSaysWhatItDoesAndAsks(t *testing.T) {

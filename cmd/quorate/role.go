@@ -17,8 +17,8 @@ import (
 
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/oserr"
-	"github.com/quorate/quorate/internal/trim"
+	"github.com/quorate/quorate/internal/sys/oserr"
+	"github.com/quorate/quorate/internal/sys/trim"
 	"github.com/quorate/quorate/store"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/ports"
+	"github.com/quorate/quorate/internal/sys/ports"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

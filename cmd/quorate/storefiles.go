@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/internal/terminal"
+	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/internal/terminal"
+	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 )
 
 // table prints rows under a header. With -o json it prints an array of objects whose keys are the column names in snake_case,

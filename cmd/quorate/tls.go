@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/javaconf"
+	"github.com/quorate/quorate/internal/conf/javaconf"
 	"github.com/quorate/quorate/remoting"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/quorate/quorate/internal/compact"
+	"github.com/quorate/quorate/controller/internal/compact"
 )
 
 // Messages between nodes: a version byte, then fields in the order of their declaration.

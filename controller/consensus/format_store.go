@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/quorate/quorate/internal/compact"
+	"github.com/quorate/quorate/controller/internal/compact"
 )
 
 // What is on disk: integers as keys are big-endian, so that they sort. An entry of the log and the description of a

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"github.com/quorate/quorate/internal/compact"
+	"github.com/quorate/quorate/controller/internal/compact"
 )
 
 // A snapshot on its way: pieces of

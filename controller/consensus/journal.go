@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/quorate/quorate/internal/filelock"
+	"github.com/quorate/quorate/internal/sys/filelock"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

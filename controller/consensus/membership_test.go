@@ -23,8 +23,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorate/quorate/internal/memnet"
-	"github.com/quorate/quorate/internal/ports"
+	"github.com/quorate/quorate/internal/sys/ports"
+	"github.com/quorate/quorate/internal/testkit/memnet"
 )
 
 func TestParsePeersNamesWhatIsThereTwice(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/quorate/quorate/internal/compact"
+	"github.com/quorate/quorate/controller/internal/compact"
 )
 
 // Records of the file backend's journal:

@@ -1,8 +1,8 @@
 package replicas
 
 import (
+	"github.com/quorate/quorate/controller/internal/compact"
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/compact"
 )
 
 // Command is one entry of the Controller's log.

@@ -5,8 +5,8 @@ import (
 	"hash/fnv"
 	"slices"
 
+	"github.com/quorate/quorate/controller/internal/compact"
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/compact"
 )
 
 // Bytes of this package: a version byte first, then fields in the order of their declaration. Integers are varints

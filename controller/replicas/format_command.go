@@ -3,8 +3,8 @@ package replicas
 import (
 	"fmt"
 
+	"github.com/quorate/quorate/controller/internal/compact"
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/compact"
 )
 
 // reasonMax bounds the words that say why.

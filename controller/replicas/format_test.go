@@ -7,8 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/controller/internal/compact"
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/compact"
 )
 
 func someCommands() []Command {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/quorate/quorate/internal/signature"
+	"github.com/quorate/quorate/internal/acl/signature"
 	"github.com/quorate/quorate/protocol"
 )
 

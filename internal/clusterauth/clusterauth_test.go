@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/text/encoding/unicode"
 
-	"github.com/quorate/quorate/internal/testseed"
+	"github.com/quorate/quorate/internal/testkit/testseed"
 )
 
 // holding returns credentials with one key per letter.

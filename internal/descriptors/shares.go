@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"syscall"
 
-	"github.com/quorate/quorate/internal/oserr"
+	"github.com/quorate/quorate/internal/sys/oserr"
 )
 
 // How the limit of open files (RLIMIT_NOFILE) is shared out.

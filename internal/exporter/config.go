@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/quorate/quorate/internal/oserr"
+	"github.com/quorate/quorate/internal/sys/oserr"
 )
 
 // Values of metricsExporterType (RocketMQ MetricsExporterType).

@@ -56,10 +56,10 @@ var mayImport = map[string][]string{
 var wiringOfInternal = []string{"internal/lint/", "internal/gen/"}
 
 // aboveProtocol are packages below internal that work on requests.
-var aboveProtocol = []string{"internal/acl/", "internal/audit/", "internal/proxyheader/", "internal/signature/"}
+var aboveProtocol = []string{"internal/acl/", "internal/proxyheader/"}
 
 // pure packages decide; they never touch the outside world.
-var pure = []string{"ha", "controller/lead", "controller/replicas", "namesrv/route", "internal/sql92"}
+var pure = []string{"ha", "controller/lead", "controller/replicas", "namesrv/route", "internal/filter/sql92"}
 
 var pureMayImport = []string{
 	"bytes", "cmp", "encoding/binary", "errors", "fmt", "hash/fnv", "iter", "maps", "math", "math/bits", "slices", "sort", "strconv", "strings", "time", "unicode", "unicode/utf8",
@@ -157,10 +157,10 @@ func checkLayer(t *testing.T, s source) {
 	if slices.ContainsFunc(aboveProtocol, func(p string) bool { return strings.HasPrefix(s.rel, p) }) {
 		allowed = []string{"protocol"}
 	}
-	if strings.HasPrefix(s.rel, "internal/clustergate/") || strings.HasPrefix(s.rel, "internal/openports/") { // shared by servers
+	if strings.HasPrefix(s.rel, "internal/acl/clustergate/") || strings.HasPrefix(s.rel, "internal/openports/") { // shared by servers
 		allowed = []string{"remoting", "protocol"}
 	}
-	if strings.HasPrefix(s.rel, "internal/poptest/") { // a consumer for the tests of several layers
+	if strings.HasPrefix(s.rel, "internal/testkit/poptest/") { // a consumer for the tests of several layers
 		allowed = []string{"protocol", "message"}
 	}
 	if slices.ContainsFunc(wiringOfInternal, func(p string) bool { return strings.HasPrefix(s.rel, p) }) {
@@ -228,7 +228,7 @@ func TestEveryByteLayoutHasItsPage(t *testing.T) {
 		pages = append(pages, string(text))
 	}
 	for _, s := range sources(t) {
-		binary := slices.ContainsFunc(imports(s.file), func(p string) bool { return p == "encoding/binary" || p == module+"internal/compact" })
+		binary := slices.ContainsFunc(imports(s.file), func(p string) bool { return p == "encoding/binary" || p == module+"controller/internal/compact" })
 		dir, base := path.Split(s.rel)
 		if !binary || strings.HasPrefix(dir, "test/") || strings.HasSuffix(base, "_test.go") || strings.HasSuffix(dir, "/rig/") ||
 			!slices.ContainsFunc(binaryFiles, func(p string) bool { return strings.HasPrefix(base, p) }) {

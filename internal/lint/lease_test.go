@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// leaseCode is where the time of a lease is decided on: it takes it from internal/boottime, by way of its owner, or as an
+// leaseCode is where the time of a lease is decided on: it takes it from internal/sys/boottime, by way of its owner, or as an
 // argument. Go's own clock stands still while the machine is suspended, when a lease does not.
 var leaseCode = []string{
 	"broker/authority/", "broker/controlled.go", "controller/lead/", "controller/lease.go", "controller/leader.go", "controller/handlers.go",
@@ -15,7 +15,7 @@ var leaseCode = []string{
 }
 
 // TestLeasesAreMeasuredByOneClock refuses other clocks in lease code, but for stamps for people and for the wire
-// (time.Now().UnixMilli()), and other readers of the kernel's clocks than internal/boottime.
+// (time.Now().UnixMilli()), and other readers of the kernel's clocks than internal/sys/boottime.
 func TestLeasesAreMeasuredByOneClock(t *testing.T) {
 	found := map[string]bool{}
 	for _, s := range sources(t) {
@@ -35,8 +35,8 @@ func TestLeasesAreMeasuredByOneClock(t *testing.T) {
 			x, ok := sel.X.(*ast.Ident)
 			switch {
 			case !ok:
-			case sel.Sel.Name == "ClockGettime" && !strings.HasPrefix(s.rel, "internal/boottime/"):
-				t.Errorf("%s reads a clock of the kernel: internal/boottime is the one reader", s.rel)
+			case sel.Sel.Name == "ClockGettime" && !strings.HasPrefix(s.rel, "internal/sys/boottime/"):
+				t.Errorf("%s reads a clock of the kernel: internal/sys/boottime is the one reader", s.rel)
 			case i >= 0 && x.Name == "time" && slices.Contains([]string{"Now", "Since", "Until"}, sel.Sel.Name) && !stamps[sel]:
 				t.Errorf("%s is lease code: time.%s stands still in a suspend, take the time from boottime", s.rel, sel.Sel.Name)
 			}

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/lacking"
+	"github.com/quorate/quorate/internal/testkit/lacking"
 )
 
 // forbidden is what no tracked text may hold. The patterns are spelled so that this file does not match them.
@@ -55,7 +55,7 @@ func TestNoFileSpeaksOfTheWorkplace(t *testing.T) {
 // What a machine lacks fails a test under CI, and skips it elsewhere: package lacking knows, and nobody skips a test without it.
 func TestNoTestSkipsByItself(t *testing.T) {
 	for _, s := range sources(t) {
-		if strings.HasPrefix(s.rel, "internal/lacking/") {
+		if strings.HasPrefix(s.rel, "internal/testkit/lacking/") {
 			continue
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {

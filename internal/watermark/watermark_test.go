@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/testseed"
+	"github.com/quorate/quorate/internal/testkit/testseed"
 	"github.com/quorate/quorate/internal/watermark"
 )
 

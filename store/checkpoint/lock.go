@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/quorate/quorate/internal/filelock"
+	"github.com/quorate/quorate/internal/sys/filelock"
 )
 
 // ErrLocked reports that another process, ours or RocketMQ's, has the store open.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/testseed"
+	"github.com/quorate/quorate/internal/testkit/testseed"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"

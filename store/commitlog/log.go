@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/descriptors"
-	"github.com/quorate/quorate/internal/oserr"
+	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/descriptors"
-	"github.com/quorate/quorate/internal/oserr"
+	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/ports"
+	"github.com/quorate/quorate/internal/sys/ports"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/test/bench/load"

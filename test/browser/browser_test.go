@@ -19,7 +19,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/lacking"
+	"github.com/quorate/quorate/internal/testkit/lacking"
 )
 
 // patience bounds every wait; the machine may be slow.

@@ -18,8 +18,8 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/lacking"
-	"github.com/quorate/quorate/internal/ports"
+	"github.com/quorate/quorate/internal/sys/ports"
+	"github.com/quorate/quorate/internal/testkit/lacking"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

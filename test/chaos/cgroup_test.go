@@ -18,7 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/lacking"
+	"github.com/quorate/quorate/internal/testkit/lacking"
 )
 
 // cgroup holds the processes that a test freezes, starves or bounds. Its hierarchy is mounted by the test and kept open only, so

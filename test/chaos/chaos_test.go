@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/lacking"
+	"github.com/quorate/quorate/internal/testkit/lacking"
 	"github.com/quorate/quorate/test/process"
 )
 

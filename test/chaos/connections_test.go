@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/quorate/quorate/internal/lacking"
+	"github.com/quorate/quorate/internal/testkit/lacking"
 	"github.com/quorate/quorate/replication"
 )
 

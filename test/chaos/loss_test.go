@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/lacking"
+	"github.com/quorate/quorate/internal/testkit/lacking"
 )
 
 // lose drops so many percent of the packets to and from hosts, of all without any, at random; keep ends that.

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/testseed"
+	"github.com/quorate/quorate/internal/testkit/testseed"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/rlog"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/lacking"
+	"github.com/quorate/quorate/internal/testkit/lacking"
 	"github.com/quorate/quorate/test/javapeer"
 	"github.com/quorate/quorate/test/process"
 )

@@ -16,9 +16,9 @@ import (
 
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/conf/javaconf"
+	"github.com/quorate/quorate/internal/conf/javakeys"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/javaconf"
-	"github.com/quorate/quorate/internal/javakeys"
 	"github.com/quorate/quorate/test/javapeer"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/lacking"
-	"github.com/quorate/quorate/internal/ports"
+	"github.com/quorate/quorate/internal/sys/ports"
+	"github.com/quorate/quorate/internal/testkit/lacking"
 	"github.com/quorate/quorate/test/javapeer"
 	"github.com/quorate/quorate/test/process"
 )

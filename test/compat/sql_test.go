@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/filter"
-	"github.com/quorate/quorate/internal/sql92"
-	"github.com/quorate/quorate/internal/sqltest"
-	"github.com/quorate/quorate/internal/testseed"
+	"github.com/quorate/quorate/internal/filter/sql92"
+	"github.com/quorate/quorate/internal/testkit/sqltest"
+	"github.com/quorate/quorate/internal/testkit/testseed"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/test/javapeer"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/ports"
+	"github.com/quorate/quorate/internal/sys/ports"
 	"github.com/quorate/quorate/test/process"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/audit"
+	"github.com/quorate/quorate/internal/acl/audit"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/protocol"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/acl"
-	"github.com/quorate/quorate/internal/signature"
+	"github.com/quorate/quorate/internal/acl/signature"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

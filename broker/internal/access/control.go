@@ -14,10 +14,10 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/users"
 	"github.com/quorate/quorate/internal/acl"
+	"github.com/quorate/quorate/internal/acl/audit"
 	"github.com/quorate/quorate/internal/acl/plain"
-	"github.com/quorate/quorate/internal/audit"
+	"github.com/quorate/quorate/internal/acl/signature"
 	"github.com/quorate/quorate/internal/clusterauth"
-	"github.com/quorate/quorate/internal/signature"
 	"github.com/quorate/quorate/remoting"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/users"
 	"github.com/quorate/quorate/internal/acl"
-	"github.com/quorate/quorate/internal/audit"
+	"github.com/quorate/quorate/internal/acl/audit"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/preflight"
+	"github.com/quorate/quorate/internal/conf/preflight"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

@@ -1,5 +1,5 @@
 // Package survey reads a store before the broker opens it, and refuses RocketMQ state that the broker would otherwise
-// ignore. To support a feature, remove its check from inspect and its keys from internal/preflight.
+// ignore. To support a feature, remove its check from inspect and its keys from internal/conf/preflight.
 package survey
 
 import (
@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/internal/preflight"
+	"github.com/quorate/quorate/internal/conf/preflight"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/checkpoint"

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/conf/preflight"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/preflight"
 	"github.com/quorate/quorate/store/checkpoint"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/timer/dueindex"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
-	"github.com/quorate/quorate/internal/javakeys"
+	"github.com/quorate/quorate/internal/conf/javakeys"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/remoting"

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/quorate/quorate/internal/ports"
+	"github.com/quorate/quorate/internal/sys/ports"
 )
 
 // A group under Controllers lives on addresses of its own, 127.a.b.x, so that relays stand in every way to and from a broker

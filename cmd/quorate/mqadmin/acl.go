@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/terminal"
+	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/protocol"
 )
 

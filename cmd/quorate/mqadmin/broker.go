@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/javaopt"
+	"github.com/quorate/quorate/cmd/quorate/internal/javaopt"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/internal/javaopt"
+	"github.com/quorate/quorate/cmd/quorate/internal/javaopt"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/javaopt"
+	"github.com/quorate/quorate/cmd/quorate/internal/javaopt"
 	"github.com/quorate/quorate/remoting"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/cmd/quorate/internal/javaopt"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/javaopt"
 	"github.com/quorate/quorate/protocol"
 )
 

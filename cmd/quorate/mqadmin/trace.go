@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/terminal"
+	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 )
 
 const traceRow = "%-10s %-20s %-20s %-20s %-10s %-10s\n"

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/javakeys"
+	"github.com/quorate/quorate/internal/conf/javakeys"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/quorate/quorate/internal/testseed"
+	"github.com/quorate/quorate/internal/testkit/testseed"
 )
 
 // populate sets each field with a probability, including those that a later protocol version adds.

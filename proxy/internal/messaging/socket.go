@@ -6,7 +6,7 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/quorate/quorate/internal/socket"
+	"github.com/quorate/quorate/internal/sys/socket"
 )
 
 // rawSocket is a TCP connection whose system calls bypass the scheduler, like those of remoting.

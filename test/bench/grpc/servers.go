@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/bench"
-	"github.com/quorate/quorate/internal/ports"
+	"github.com/quorate/quorate/internal/sys/ports"
 	"github.com/quorate/quorate/test/javapeer"
 	"github.com/quorate/quorate/test/process"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/memnet"
+	"github.com/quorate/quorate/internal/testkit/memnet"
 )
 
 // connected returns both ends of a connection from host a to host b.

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"syscall"
 
-	"github.com/quorate/quorate/internal/oserr"
+	"github.com/quorate/quorate/internal/sys/oserr"
 )
 
 // StartWithout reports whether a server should start without a service whose listener failed with err, and logs a warning if so. That

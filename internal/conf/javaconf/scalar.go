@@ -9,7 +9,7 @@ import (
 	"golang.org/x/text/width"
 
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/javakeys"
+	"github.com/quorate/quorate/internal/conf/javakeys"
 	"github.com/quorate/quorate/internal/textfile"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/boottime"
-	"github.com/quorate/quorate/internal/lacking"
+	"github.com/quorate/quorate/internal/sys/boottime"
+	"github.com/quorate/quorate/internal/testkit/lacking"
 )
 
 const printNow = "QUORATE_PRINT_BOOTTIME"

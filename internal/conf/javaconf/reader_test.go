@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/javakeys"
+	"github.com/quorate/quorate/internal/conf/javakeys"
 )
 
 type sample struct {

@@ -6,8 +6,6 @@ import (
 	"os"
 	"runtime/debug"
 	"sync"
-
-	"github.com/quorate/quorate/internal/machine"
 )
 
 const (
@@ -23,7 +21,7 @@ var cgroup = sync.OnceValue(func() int64 { return cgroupLimit(os.DirFS("/")) })
 // Bytes returns the smaller of the physical memory and the cgroup limit, or math.MaxInt64 if neither is known.
 // The cgroup limit is read once.
 func Bytes() int64 {
-	if physical := machine.PhysicalMemory(); physical > 0 {
+	if physical := physicalMemory(); physical > 0 {
 		return min(physical, cgroup())
 	}
 	return cgroup()

@@ -1,4 +1,4 @@
-package machine
+package memlimit
 
 import (
 	"unsafe"
@@ -13,6 +13,7 @@ type memoryStatus struct {
 	_         [6]uint64
 }
 
+// physicalMemory returns the installed memory in bytes, or 0 if the system does not report it.
 func physicalMemory() int64 {
 	status := memoryStatus{length: uint32(unsafe.Sizeof(memoryStatus{}))}
 	query := windows.NewLazySystemDLL("kernel32.dll").NewProc("GlobalMemoryStatusEx")

@@ -8,9 +8,9 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/quorate/quorate/internal/audit"
+	"github.com/quorate/quorate/internal/acl/audit"
+	"github.com/quorate/quorate/internal/acl/credfile"
 	"github.com/quorate/quorate/internal/clusterauth"
-	"github.com/quorate/quorate/internal/credfile"
 	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

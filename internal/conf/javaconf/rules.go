@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/internal/javakeys"
+	"github.com/quorate/quorate/internal/conf/javakeys"
 )
 
 // rule is what a key needs beyond the rules of its type.

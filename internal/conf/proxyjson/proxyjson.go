@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/conf/javaconf"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/javaconf"
 )
 
 const fileBytesMax = 1 << 20
