@@ -1,7 +1,6 @@
 package routes
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,55 +8,28 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 )
 
-const (
-	// queryTimeout ends a query before a client's 3 s do: a Java client closes a connection on which a request timed out.
-	queryTimeout = 2500 * time.Millisecond
-	// hedgeDelay is how long one NameServer may take before the next is queried too.
-	hedgeDelay = 200 * time.Millisecond
-)
+// queryTimeout ends a query before a client's 3 s do: a Java client closes a connection on which a request timed out.
+const queryTimeout = 2500 * time.Millisecond
 
 // Query sends a read-only request to one NameServer after another, and returns the first success or else a refusal.
 func (w *Watcher) Query(ctx context.Context, cmd *protocol.Command) (*protocol.Command, error) {
-	var wg sync.WaitGroup
-	defer wg.Wait()
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	type result struct {
-		resp *protocol.Command
-		err  error
-	}
-	addrs := w.preferred()
-	results := make(chan result, len(addrs))
-	var last result
-	for started, done := 0, 0; done < len(addrs); {
-		if started < len(addrs) {
-			addr := addrs[started]
-			started++
-			wg.Go(func() {
-				resp, err := w.invoker.Invoke(ctx, addr, cmd)
-				results <- result{resp, err}
-			})
+	resp, err := nameservers.Lookup(ctx, w.preferred(), nameservers.UntilAllQueried, func(ctx context.Context, addr string) (*protocol.Command, error) {
+		resp, err := w.invoker.Invoke(ctx, addr, cmd)
+		if err == nil && resp.Code != int32(protocol.Success) {
+			err = &protocol.Error{Code: protocol.ResponseCode(resp.Code)}
 		}
-		select {
-		case r := <-results:
-			if r.err == nil && r.resp.Code == int32(protocol.Success) {
-				return r.resp, nil
-			}
-			last = result{cmp.Or(last.resp, r.resp), r.err}
-			done++
-		case <-time.After(hedgeDelay):
-			if last.resp != nil && started == len(addrs) {
-				return last.resp, nil
-			}
-		}
+		return resp, err
+	})
+	if resp == nil {
+		return nil, fmt.Errorf("%w: %w", ErrNoNameServer, err)
 	}
-	if last.resp != nil {
-		return last.resp, nil
-	}
-	return nil, fmt.Errorf("%w: %w", ErrNoNameServer, last.err)
+	return resp, nil
 }
 
 // Update sends a request to every NameServer, since they do not replicate. It fails unless all of them accept it.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -34,11 +35,6 @@ const (
 // ErrNoNameServer means that no NameServer responds.
 var ErrNoNameServer = errors.New("no NameServer is reachable; check namesrvAddr")
 
-// Invoker sends a request (remoting.Client).
-type Invoker interface {
-	Invoke(ctx context.Context, addr string, cmd *protocol.Command) (*protocol.Command, error)
-}
-
 // Group is the state of one replica group.
 type Group struct {
 	// Addr is the master, or the last one during a failover. In an outage it is a replica, which may serve reads.
@@ -55,7 +51,7 @@ type Watcher struct {
 	// Idle, if set before Run, reports that no client is connected. Known groups are then polled every idleInterval only.
 	Idle func() bool
 
-	invoker  Invoker
+	invoker  nameservers.Invoker
 	interval time.Duration
 	logger   *slog.Logger
 	groups   atomic.Pointer[map[string]Group]
@@ -90,7 +86,7 @@ type listing struct {
 type history struct{ listed, led time.Time }
 
 // New starts nothing.
-func New(nameServers []string, interval time.Duration, invoker Invoker, logger *slog.Logger) *Watcher {
+func New(nameServers []string, interval time.Duration, invoker nameservers.Invoker, logger *slog.Logger) *Watcher {
 	w := &Watcher{invoker: invoker, interval: interval, logger: logger, history: map[string]*history{}, topics: map[string]*topic{}}
 	for _, addr := range nameServers {
 		w.views = append(w.views, &view{addr: addr})
