@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/write"
-	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -238,28 +238,14 @@ func (b *Bridge) route(ctx context.Context, topic string) ([]queue, error) {
 func (b *Bridge) ask(ctx context.Context, topic string) ([]queue, error) {
 	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
 	defer cancel()
-	standard := true
-	var errs []error
-	for _, addr := range b.deps.NameServers {
-		answer, err := b.deps.Invoker.Invoke(ctx, addr, protocol.NewRequest(
-			&protocol.GetRouteInfoRequest{Topic: topic, AcceptStandardJSONOnly: &standard}, nil))
-		switch {
-		case err != nil:
-			errs = append(errs, fmt.Errorf("NameServer %s: %w", addr, err))
-			continue
-		case answer.Code == int32(protocol.TopicNotExist):
-			return nil, nil
-		case answer.Code != int32(protocol.Success):
-			errs = append(errs, fmt.Errorf("NameServer %s: %w", addr, &protocol.Error{Code: protocol.ResponseCode(answer.Code), Remark: string(answer.Remark)}))
-			continue
-		}
-		var r protocol.TopicRouteData
-		if err := fastjson.Unmarshal(answer.Body, &r); err != nil {
-			return nil, fmt.Errorf("route of %s: %w", topic, err)
-		}
-		return b.others(&r), nil
+	req := &protocol.GetRouteInfoRequest{Topic: topic, AcceptStandardJSONOnly: new(true)}
+	r, err := nameservers.Lookup(ctx, b.deps.NameServers, nameservers.UntilMissingTopic, func(ctx context.Context, addr string) (protocol.TopicRouteData, error) {
+		return nameservers.Get[protocol.TopicRouteData](ctx, b.deps.Invoker, addr, req)
+	})
+	if nameservers.Refused(err, protocol.TopicNotExist) || errors.Is(err, nameservers.ErrNoAddress) {
+		return nil, nil
 	}
-	return nil, errors.Join(errs...)
+	return b.others(&r), err
 }
 
 // others are the queues that a producer could write, but for those of this group. A group that an acting master leads has
