@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -61,21 +62,12 @@ func (c *Client) raw(ctx context.Context, addr string, req protocol.Request) ([]
 	return answer, nil
 }
 
-// ask sends one request to the first NameServer that answers.
-func (c *Client) ask(ctx context.Context, req protocol.Request, header, body any) error {
-	if len(c.nameServers) == 0 {
-		return errors.New("no NameServer address")
-	}
-	var errs []error
-	for _, addr := range c.nameServers {
-		err := c.call(ctx, addr, req, nil, header, body)
-		var answered *protocol.Error
-		if err == nil || errors.As(err, &answered) {
-			return err
-		}
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
+// lookUp returns the JSON body of the first NameServer that responds.
+func lookUp[T any](ctx context.Context, c *Client, req protocol.Request) (T, error) {
+	return nameservers.Lookup(ctx, c.nameServers, nameservers.UntilResponse, func(ctx context.Context, addr string) (body T, err error) {
+		err = c.call(ctx, addr, req, nil, nil, &body)
+		return body, err
+	})
 }
 
 // tell sends one request to every NameServer: each has tables of its own.

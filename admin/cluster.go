@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -43,9 +44,8 @@ func (c Cluster) All() []protocol.BrokerData {
 
 // Cluster asks a NameServer for all brokers.
 func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
-	var info Cluster
-	err := c.ask(ctx, &protocol.GetBrokerClusterInfoRequest{}, nil, &info.ClusterInfo)
-	return info, err
+	info, err := lookUp[protocol.ClusterInfo](ctx, c, &protocol.GetBrokerClusterInfoRequest{})
+	return Cluster{ClusterInfo: info}, err
 }
 
 // Named returns the replica group with a broker name, or ErrNotFound.
@@ -96,8 +96,7 @@ func (c *Client) Masters(ctx context.Context, cluster string) ([]string, error) 
 
 // Route asks a NameServer for a topic's route.
 func (c *Client) Route(ctx context.Context, topic string) (protocol.TopicRouteData, error) {
-	var r protocol.TopicRouteData
-	err := c.ask(ctx, &protocol.GetRouteInfoRequest{Topic: topic}, nil, &r)
+	r, err := lookUp[protocol.TopicRouteData](ctx, c, &protocol.GetRouteInfoRequest{Topic: topic})
 	if Is(err, protocol.TopicNotExist) {
 		return r, fmt.Errorf("topic %q does not exist, or no broker that has it is registered: %w", topic, err)
 	}
@@ -133,15 +132,16 @@ func (c *Client) DeleteKV(ctx context.Context, namespace, key string) error {
 
 // KV reads a pair.
 func (c *Client) KV(ctx context.Context, namespace, key string) (string, error) {
-	var h protocol.GetKVConfigResponse
-	err := c.ask(ctx, &protocol.GetKVConfigRequest{Namespace: namespace, Key: key}, &h, nil)
-	return h.Value, err
+	return nameservers.Lookup(ctx, c.nameServers, nameservers.UntilResponse, func(ctx context.Context, addr string) (string, error) {
+		var h protocol.GetKVConfigResponse
+		err := c.call(ctx, addr, &protocol.GetKVConfigRequest{Namespace: namespace, Key: key}, nil, &h, nil)
+		return h.Value, err
+	})
 }
 
 // KVs lists the pairs of a namespace.
 func (c *Client) KVs(ctx context.Context, namespace string) (map[string]string, error) {
-	var body protocol.KVTable
-	err := c.ask(ctx, &protocol.GetKVListByNamespaceRequest{Namespace: namespace}, nil, &body)
+	body, err := lookUp[protocol.KVTable](ctx, c, &protocol.GetKVListByNamespaceRequest{Namespace: namespace})
 	return body.Table, err
 }
 

@@ -27,15 +27,13 @@ func sorted(l protocol.TopicList) []string {
 
 // Topics lists all topics a NameServer knows; TopicsOf those of one cluster.
 func (c *Client) Topics(ctx context.Context) ([]string, error) {
-	var l protocol.TopicList
-	err := c.ask(ctx, &protocol.GetAllTopicListFromNameServerRequest{}, nil, &l)
+	l, err := lookUp[protocol.TopicList](ctx, c, &protocol.GetAllTopicListFromNameServerRequest{})
 	return sorted(l), err
 }
 
 // TopicsOf lists the topics of one cluster.
 func (c *Client) TopicsOf(ctx context.Context, cluster string) ([]string, error) {
-	var l protocol.TopicList
-	err := c.ask(ctx, &protocol.GetTopicsByClusterRequest{Cluster: cluster}, nil, &l)
+	l, err := lookUp[protocol.TopicList](ctx, c, &protocol.GetTopicsByClusterRequest{Cluster: cluster})
 	return sorted(l), err
 }
 

@@ -9,10 +9,12 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -137,21 +139,24 @@ func (c *Client) Invoke(ctx context.Context, addr string, req protocol.Request, 
 	return remoting.InvokeTyped(ctx, c.remoting, addr, req, body, out)
 }
 
-// invokeNameServer tries each NameServer once, starting with the one that answered last.
-func (c *Client) invokeNameServer(ctx context.Context, req protocol.Request, out any) ([]byte, error) {
-	var errs []error
-	first := c.nextNS.Load()
-	for i := range len(c.cfg.NameServers) {
-		at := (int(first) + i) % len(c.cfg.NameServers)
-		body, err := c.Invoke(ctx, c.cfg.NameServers[at], req, nil, out)
-		var answered *protocol.Error
-		if err == nil || errors.As(err, &answered) {
-			c.nextNS.Store(uint32(at))
-			return body, err
-		}
-		errs = append(errs, fmt.Errorf("NameServer %s: %w", c.cfg.NameServers[at], err))
+// invokeNameServer returns the body of a NameServer's response. It starts with the one that responded last.
+func (c *Client) invokeNameServer(ctx context.Context, req protocol.Request) ([]byte, error) {
+	type response struct {
+		addr string
+		body []byte
 	}
-	return nil, errors.Join(errs...)
+	all, first := c.cfg.NameServers, c.nextNS.Load()
+	r, err := nameservers.Lookup(ctx, slices.Concat(all[first:], all[:first]), nameservers.UntilResponse, func(ctx context.Context, addr string) (response, error) {
+		body, err := c.Invoke(ctx, addr, req, nil, nil)
+		if _, refused := errors.AsType[*protocol.Error](err); err != nil && !refused {
+			err = fmt.Errorf("NameServer %s: %w", addr, err)
+		}
+		return response{addr, body}, err
+	})
+	if at := slices.Index(all, r.addr); at >= 0 {
+		c.nextNS.Store(uint32(at))
+	}
+	return r.body, err
 }
 
 // announce makes Run send a heartbeat soon.

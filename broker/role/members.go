@@ -2,8 +2,6 @@ package role
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"net"
 	"net/netip"
@@ -12,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -175,18 +173,14 @@ func (k *Keeper) Watch(ctx context.Context) error {
 const askTimeout = 3 * time.Second
 
 func (k *Keeper) askMembers(ctx context.Context) error {
-	var errs []error
-	for _, addr := range k.deps.NameServers {
-		group, err := k.membersFrom(ctx, addr)
-		if err == nil {
-			if k.members.set(group) {
-				k.changed()
-			}
-			return nil
-		}
-		errs = append(errs, fmt.Errorf("NameServer %s: %w", addr, err))
+	if len(k.deps.NameServers) == 0 {
+		return nil
 	}
-	return errors.Join(errs...)
+	group, err := nameservers.Lookup(ctx, k.deps.NameServers, nameservers.UntilSuccess, k.membersFrom)
+	if err == nil && k.members.set(group) {
+		k.changed()
+	}
+	return err
 }
 
 // changed acts on a change of who is alive.
@@ -205,20 +199,15 @@ func (k *Keeper) changed() {
 }
 
 func (k *Keeper) membersFrom(ctx context.Context, addr string) (map[int64]string, error) {
-	answer, err := k.ask(ctx, addr, protocol.NewRequest(
-		&protocol.GetBrokerMemberGroupRequest{ClusterName: k.self.Cluster, BrokerName: k.self.Broker}, nil))
-	if err != nil {
-		return nil, err
-	}
-	if answer.Code == int32(protocol.RequestCodeNotSupported) {
+	limited, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	body, err := nameservers.Get[protocol.GetBrokerMemberGroupResponseBody](limited, k.deps.Invoker, addr,
+		&protocol.GetBrokerMemberGroupRequest{ClusterName: k.self.Cluster, BrokerName: k.self.Broker})
+	if nameservers.Refused(err, protocol.RequestCodeNotSupported) {
 		return k.membersByRoute(ctx, addr)
 	}
-	if answer.Code != int32(protocol.Success) {
-		return nil, &protocol.Error{Code: protocol.ResponseCode(answer.Code), Remark: string(answer.Remark)}
-	}
-	var body protocol.GetBrokerMemberGroupResponseBody
-	if err := fastjson.Unmarshal(answer.Body, &body); err != nil {
-		return nil, fmt.Errorf("member group: %w", err)
+	if err != nil {
+		return nil, err
 	}
 	if body.BrokerMemberGroup == nil {
 		return map[int64]string{}, nil
@@ -231,19 +220,11 @@ func (k *Keeper) membersFrom(ctx context.Context, addr string) (map[int64]string
 const memberTopic = "rmq_sys_SYNC_BROKER_MEMBER_"
 
 func (k *Keeper) membersByRoute(ctx context.Context, addr string) (map[int64]string, error) {
-	answer, err := k.ask(ctx, addr, protocol.NewRequest(&protocol.GetRouteInfoRequest{Topic: memberTopic + k.self.Broker}, nil))
-	if err != nil {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	route, err := nameservers.Get[protocol.TopicRouteData](ctx, k.deps.Invoker, addr, &protocol.GetRouteInfoRequest{Topic: memberTopic + k.self.Broker})
+	if err != nil && !nameservers.Refused(err, protocol.TopicNotExist) {
 		return nil, err
-	}
-	if answer.Code == int32(protocol.TopicNotExist) {
-		return map[int64]string{}, nil
-	}
-	if answer.Code != int32(protocol.Success) {
-		return nil, &protocol.Error{Code: protocol.ResponseCode(answer.Code), Remark: string(answer.Remark)}
-	}
-	var route protocol.TopicRouteData
-	if err := fastjson.Unmarshal(answer.Body, &route); err != nil {
-		return nil, fmt.Errorf("member route: %w", err)
 	}
 	for _, b := range route.BrokerDatas {
 		if b.BrokerName == k.self.Broker && b.Cluster == k.self.Cluster {

@@ -3,14 +3,14 @@ package pop
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -28,7 +28,7 @@ type Assigner struct {
 	Modes       *Modes
 	Replicate   func(context.Context) error // waits until every possible next master has the modes
 	NameServers []string
-	Invoker     *remoting.Client
+	Invoker     nameservers.Invoker
 }
 
 // Routes lists the requests about assignment.
@@ -151,30 +151,26 @@ func (a *Assigner) readableQueues(ctx context.Context, name string) (queues []pr
 	return queues, err
 }
 
-// route asks the NameServers in turn. A broker without any knows only its own queues.
+// route returns no queues if every NameServer lacks the topic. A broker without NameServers knows only its own queues.
 func (a *Assigner) route(ctx context.Context, name string) ([]protocol.QueueData, error) {
-	if c := a.Engine.Topics.Get(name); c != nil && len(a.NameServers) == 0 {
-		return []protocol.QueueData{{BrokerName: a.Engine.Broker, ReadQueueNums: c.ReadQueues, Perm: c.Perm}}, nil
-	}
-	var failed error
-	for _, addr := range a.NameServers {
-		limited, cancel := context.WithTimeout(ctx, routeTimeout/time.Duration(len(a.NameServers)))
-		response, err := a.Invoker.Invoke(limited, addr, protocol.NewRequest(&protocol.GetRouteInfoRequest{Topic: name}, nil))
-		cancel()
-		switch {
-		case err != nil:
-		case response.Code == int32(protocol.Success):
-			var route protocol.TopicRouteData
-			if err = fastjson.Unmarshal(response.Body, &route); err == nil {
-				return route.QueueDatas, nil
-			}
-		case response.Code != int32(protocol.TopicNotExist):
-			err = &protocol.Error{Code: protocol.ResponseCode(response.Code), Remark: string(response.Remark)}
+	if len(a.NameServers) == 0 {
+		if c := a.Engine.Topics.Get(name); c != nil {
+			return []protocol.QueueData{{BrokerName: a.Engine.Broker, ReadQueueNums: c.ReadQueues, Perm: c.Perm}}, nil
 		}
-		failed = errors.Join(failed, err)
+		return nil, nil
 	}
-	if failed != nil {
-		return nil, protocol.Errorf(protocol.SystemError, "cannot get the route of topic %.255q from a NameServer: %v", name, failed)
+	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
+	defer cancel()
+	var lacking atomic.Int64
+	route, err := nameservers.Lookup(ctx, a.NameServers, nameservers.UntilSuccess, func(ctx context.Context, addr string) (protocol.TopicRouteData, error) {
+		route, err := nameservers.Get[protocol.TopicRouteData](ctx, a.Invoker, addr, &protocol.GetRouteInfoRequest{Topic: name})
+		if nameservers.Refused(err, protocol.TopicNotExist) {
+			lacking.Add(1)
+		}
+		return route, err
+	})
+	if err != nil && int(lacking.Load()) < len(a.NameServers) {
+		return nil, protocol.Errorf(protocol.SystemError, "cannot get the route of topic %.255q from a NameServer: %v", name, err)
 	}
-	return nil, nil
+	return route.QueueDatas, nil
 }

@@ -1,0 +1,40 @@
+package role
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/protocol"
+)
+
+// silentPeers adds the address "silent", which never responds.
+type silentPeers struct{ peers }
+
+func (p silentPeers) Invoke(ctx context.Context, addr string, cmd *protocol.Command) (*protocol.Command, error) {
+	if addr == "silent" {
+		<-ctx.Done()
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	return p.peers.Invoke(ctx, addr, cmd)
+}
+
+func TestMembersWithFaultyNameServers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := peers{
+			"busy": {901: {Code: int32(protocol.SystemBusy)}},
+			"ns":   {901: said(`{"brokerMemberGroup":{"brokerAddrs":{0:"10.0.0.1:10911",1:"10.0.0.2:10911"}}}`)},
+		}
+		k := keeper(t, DefaultConfig(), Identity{Addr: "10.0.0.1:10911"}, p, announced{}, "silent", "busy", "down", "ns")
+		k.deps.Invoker = silentPeers{p}
+		ctx, cancel := context.WithTimeout(t.Context(), askTimeout-time.Second)
+		defer cancel()
+		require.NoError(t, k.askMembers(ctx))
+		require.Equal(t, 2, k.alive())
+	})
+}
