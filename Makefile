@@ -1,6 +1,7 @@
 GO       ?= go
 BIN      := bin/quorate
-VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+# Replaces the version in internal/buildinfo, for a vendor's builds.
+VERSION  ?=
 COMMIT   ?= $(shell git rev-parse HEAD 2>/dev/null)
 STAMP    := github.com/quorate/quorate/internal/buildinfo
 LDFLAGS  := -s -w -X $(STAMP).version=$(VERSION) -X $(STAMP).commit=$(COMMIT)

@@ -1,12 +1,13 @@
 # Build from the repository root:
-#   docker build -f deploy/Dockerfile --build-arg VERSION=$(git describe --tags --always) -t quorate:local .
+#   docker build -f deploy/Dockerfile --build-arg COMMIT=$(git rev-parse HEAD) -t quorate:local .
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-ARG VERSION=unknown
-RUN make build VERSION="$VERSION" && sh packaging/licenses.sh >bin/THIRD_PARTY_LICENSES
+ARG VERSION=
+ARG COMMIT=
+RUN make build VERSION="$VERSION" COMMIT="$COMMIT" && sh packaging/licenses.sh >bin/THIRD_PARTY_LICENSES
 
 FROM debian:bookworm-slim
 # The user, its ids and its home are those of RocketMQ's image, so existing volumes keep working.
