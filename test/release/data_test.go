@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -43,6 +44,14 @@ var storeSettings = map[string]string{
 	"fileReservedTime": "876000", "messageDelayLevel": "1s 10s", "flushConsumerOffsetInterval": "100",
 }
 
+func settingsOf(commit string) map[string]string {
+	settings := maps.Clone(storeSettings)
+	if commit != firstRelease {
+		maps.Copy(settings, format2Settings)
+	}
+	return settings
+}
+
 func orders() []string {
 	bodies := make([]string, 100)
 	for i := range bodies {
@@ -63,7 +72,13 @@ func TestReleasedDataOpens(t *testing.T) {
 		for _, d := range datasets {
 			t.Run(commit+"/"+d.name, func(t *testing.T) {
 				t.Parallel()
-				d.verify(t, d.open(t, commit))
+				node := d.open(t, commit)
+				s := connect(t, node.NameServers()[0], node.Dial)
+				s.awaitSyncStateSet(d.brokers)
+				if commit != firstRelease {
+					s.verifyFormat2(t, node) // first, because a loaded queue lock lasts a minute
+				}
+				s.verify(t, node)
 			})
 		}
 	}
@@ -72,7 +87,7 @@ func TestReleasedDataOpens(t *testing.T) {
 func (d dataset) record(t *testing.T, b build) {
 	ctx, dir := t.Context(), t.TempDir()
 	p, err := process.StartStandalone(ctx, process.StandaloneConfig{
-		Binary: b.binary, Data: dir, Set: storeSettings, Args: []string{"--nodes", strconv.Itoa(d.brokers), "--controller-port", strconv.Itoa(firstControllerPort)},
+		Binary: b.binary, Data: dir, Set: settingsOf(*record), Args: []string{"--nodes", strconv.Itoa(d.brokers), "--controller-port", strconv.Itoa(firstControllerPort)},
 	})
 	require.NoError(t, err)
 	defer p.Kill()
@@ -107,11 +122,19 @@ func (d dataset) record(t *testing.T, b build) {
 			return nil
 		})
 	}
+	firstDue := s.recordFormat2(t)
 	require.NoError(t, s.send(&client.Message{Topic: "Delayed", Body: []byte("pending"), DelayLevel: 2}))
 	if d.killed {
 		p.Kill()
 	} else {
 		require.NoError(t, p.Stop(time.Minute))
+	}
+	require.True(t, time.Now().Before(firstDue), "messages that must be pending were delivered; record on an idle machine")
+	if d.killed {
+		require.True(t, slices.ContainsFunc(d.config(dir).Brokers, func(b embed.Broker) bool {
+			_, err := os.Stat(filepath.Join(b.Dir, "config", "topics.json.journal"))
+			return err == nil
+		}), "no broker left a metadata journal")
 	}
 
 	require.NoError(t, os.MkdirAll(filepath.Join("testdata", *record), 0o755))
@@ -140,7 +163,7 @@ func (d dataset) open(t *testing.T, commit string) *embed.Node {
 		cfg.Controllers[i].Port = firstControllerPort + i
 	}
 	for _, b := range cfg.Brokers {
-		maps.Copy(b.Settings, storeSettings)
+		maps.Copy(b.Settings, settingsOf(commit))
 		b.Settings["transactionCheckInterval"], b.Settings["transactionCheckMax"] = "500", "1000"
 		if d.killed && d.brokers > 1 { // unpacking moved the store after a crash, which an operator must confirm
 			require.NoError(t, os.Rename(filepath.Join(b.Dir, "brokerIncarnation"), filepath.Join(b.Dir, "brokerIncarnation-moved")))
@@ -154,9 +177,8 @@ func (d dataset) open(t *testing.T, commit string) *embed.Node {
 	return node
 }
 
-func (d dataset) verify(t *testing.T, node *embed.Node) {
-	ctx, s := t.Context(), connect(t, node.NameServers()[0], node.Dial)
-	s.awaitSyncStateSet(d.brokers)
+func (s session) verify(t *testing.T, node *embed.Node) {
+	ctx := t.Context()
 	eventually(t, func() error { return s.send(&client.Message{Topic: "Orders", Body: []byte("after the upgrade")}) })
 	require.Equal(t, append(orders(), "after the upgrade"), s.bodiesThrough("Orders", "after the upgrade")[:len(orders())+1])
 	require.Equal(t, []string{"delivered", "pending"}, s.bodiesThrough("Delayed", "pending"))

@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/client"
 )
 
-func TestReleasedGoAPIRemains(t *testing.T) {
+func TestSmokeReleasedGoAPIRemains(t *testing.T) {
 	t.Parallel()
 	const module = "github.com/quorate/quorate"
 	apidiff := strings.TrimSpace(run(t, current.source, "go", "tool", "-modfile=tools/apidiff/go.mod", "-n", "apidiff"))
@@ -61,13 +61,16 @@ func TestRollingUpgradeAndRollbackLoseNothing(t *testing.T) {
 				c.awaitSyncStateSet(3)
 				topics = append(topics, fmt.Sprint("Step", len(topics)))
 				c.createTopic(topics[len(topics)-1])
+				if commit != firstRelease {
+					c.useFormat2(t, topics[len(topics)-1])
+				}
 				before := count.Load()
 				require.Eventually(t, func() bool { return count.Load() > before+10 }, time.Minute, 20*time.Millisecond, "sends after %s restarted", s.Name())
 			}
 			replace(c.servers[len(c.servers)-1], current) // one new broker under released Controllers
 			for i, s := range c.servers[:len(c.servers)-1] {
 				replace(s, current)
-				if commit == withoutEarlyElection && s.role == "controller" && c.servers[i+1].role == "broker" {
+				if commit == firstRelease && s.role == "controller" && c.servers[i+1].role == "broker" {
 					require.False(t, c.crashMaster(t, released), "early election in a group with released brokers")
 					replace(c.servers[len(c.servers)-1], current)
 				}
@@ -83,13 +86,13 @@ func TestRollingUpgradeAndRollbackLoseNothing(t *testing.T) {
 			require.Equal(t, acknowledged, slices.DeleteFunc(stored, func(body string) bool { return !slices.Contains(acknowledged, body) }))
 			for _, topic := range topics {
 				c.onMaster(func(addr string) error { _, err := c.admin.TopicConfig(t.Context(), addr, topic); return err })
+				if commit != firstRelease {
+					c.checkFormat2(t, topic)
+				}
 			}
 		})
 	}
 }
-
-// withoutEarlyElection is the release whose brokers acknowledge WAIT=false sends on their lease alone.
-const withoutEarlyElection = "256fd4d"
 
 // crashMaster kills the master, waits for a successor, restarts it with b, and reports whether an election was early.
 func (c *cluster) crashMaster(t *testing.T, b build) (early bool) {

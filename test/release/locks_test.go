@@ -20,7 +20,7 @@ import (
 
 func TestMixedGroupKeepsLocksAndWithholdsNewRecords(t *testing.T) {
 	t.Parallel()
-	released := buildRelease(t, "256fd4d")
+	released := buildRelease(t, firstRelease)
 	c := startCluster(t, released)
 	rc := remoting.NewClient(remoting.ClientConfig{ConnectTimeout: time.Minute}, slog.New(slog.DiscardHandler))
 	defer func() { require.NoError(t, rc.Close()) }()

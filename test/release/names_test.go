@@ -2,6 +2,7 @@ package release
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -13,10 +14,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/protocol"
 )
 
 // names is a set of lines of a golden list.
@@ -35,7 +38,7 @@ func (n names) addMatches(prefix, pattern, text string) {
 
 // nameLists collect what scripts and dashboards depend on. Each has a golden file per release.
 var nameLists = map[string]func(*testing.T, build, *cluster) names{
-	"flags.txt": commandsAndFlags, "keys.txt": configKeys, "metrics.txt": metricNames, "json.txt": jsonFields,
+	"flags.txt": commandsAndFlags, "keys.txt": configKeys, "metrics.txt": metricNames, "json.txt": jsonFields, "console.txt": consoleAPI,
 }
 
 func TestReleasedNamesRemain(t *testing.T) {
@@ -56,6 +59,9 @@ func TestReleasedNamesRemain(t *testing.T) {
 		t.Run(file, func(t *testing.T) {
 			have := collect(t, current, c)
 			for _, commit := range releases(t) {
+				if commit == firstRelease && file == "console.txt" {
+					continue
+				}
 				golden, err := os.ReadFile(filepath.Join("testdata", commit, file))
 				require.NoError(t, err)
 				missing := slices.DeleteFunc(strings.Split(strings.TrimSpace(string(golden)), "\n"), func(name string) bool { return have[name] })
@@ -65,7 +71,7 @@ func TestReleasedNamesRemain(t *testing.T) {
 	}
 }
 
-// startUsedCluster starts a cluster with a topic, a message and a consumer offset, so that reports have rows.
+// startUsedCluster starts a cluster with a proxy and some of each kind of state, so that reports have rows.
 func startUsedCluster(t *testing.T, b build) *cluster {
 	c := startCluster(t, b)
 	c.createTopic("Orders")
@@ -77,6 +83,23 @@ func startUsedCluster(t *testing.T, b build) *cluster {
 	}
 	c.bodiesThrough("Orders", "second")
 	require.NoError(t, c.client.Commit(t.Context(), "reader", queue("Orders"), 1))
+	eventually(t, func() error { return c.send(&client.Message{Topic: "Orders", Body: []byte("timer"), Delay: time.Hour}) })
+	c.onMaster(func(addr string) error {
+		page, err := c.admin.Timers(t.Context(), addr, protocol.ListTimersRequest{Limit: 1})
+		if len(page.Timers) == 0 {
+			return errors.Join(errors.New("the timer is not indexed"), err)
+		}
+		return err
+	})
+	for _, command := range []string{"acl user create billing", "acl rule set billing Sub Topic:Orders", "group set-mode reader Orders pop"} {
+		run(t, "", b.binary, append(strings.Fields(command), "-n", c.servers[0].addr)...)
+	}
+	port := freePort(t)
+	proxy := newServer(t, "proxy", port, func(string) string {
+		return fmt.Sprintf("grpcServerPort=%d\nnamesrvAddr=%s", port+1, c.servers[0].addr)
+	})
+	proxy.start(t, b)
+	c.servers = append(c.servers, proxy)
 	return c
 }
 
@@ -161,12 +184,44 @@ func jsonFields(t *testing.T, b build, c *cluster) names {
 	}
 	for _, command := range []string{
 		"cluster ls", "node ls", "topic ls", "topic show Orders", "topic status Orders", "topic route Orders", "topic groups Orders",
-		"group ls", "group config reader", "group lag reader",
+		"group ls", "group config reader", "group lag reader", "group modes reader", "msg delayed broker-a --timers", "msg query Orders --key first",
+		"acl user ls", "acl rule ls", "acl check billing Sub Topic:Orders",
 	} {
 		var value any
 		out := run(t, "", b.binary, append(strings.Fields(command), "-n", c.servers[0].addr, "-o", "json")...)
 		require.NoError(t, json.Unmarshal([]byte(out), &value), "%s: %s", command, out)
 		walk(command+": ", value)
+	}
+	return all
+}
+
+// consoleAPI lists the console's routes, their parameters and the fields of their bodies, from its generated OpenAPI description.
+func consoleAPI(t *testing.T, b build, _ *cluster) names {
+	text, err := os.ReadFile(filepath.Join(b.source, "console", "ui", "openapi.json"))
+	require.NoError(t, err)
+	var api struct {
+		Paths map[string]map[string]struct {
+			Parameters []struct{ Name, In string }
+		}
+		Components struct {
+			Schemas map[string]struct{ Properties map[string]any }
+		}
+	}
+	require.NoError(t, json.Unmarshal(text, &api))
+	all := names{}
+	for path, methods := range api.Paths {
+		for method, operation := range methods {
+			route := strings.ToUpper(method) + " " + path
+			all[route] = true
+			for _, p := range operation.Parameters {
+				all[route+" "+p.In+" "+p.Name] = true
+			}
+		}
+	}
+	for name, schema := range api.Components.Schemas {
+		for field := range schema.Properties {
+			all[name+"."+field] = true
+		}
 	}
 	return all
 }

@@ -21,6 +21,9 @@ import (
 
 var record = flag.String("record", "", "first write testdata for this `commit`, using a binary built from it")
 
+// firstRelease is Quorate 0.1, with format version 1. It has no timers, POP, stored queue locks, users, proxy or early election.
+const firstRelease = "256fd4d"
+
 // current is the build under test.
 var current build
 
@@ -105,8 +108,12 @@ type server struct {
 func newServer(t *testing.T, role string, port int, settings func(dir string) string) *server {
 	metricsPort := freePort(t)
 	s := &server{role: role, dir: t.TempDir(), addr: process.Loopback(port), metrics: process.Loopback(metricsPort)}
-	conf := fmt.Sprintf("bindAddress=127.0.0.1\nlistenPort=%d\nmetricsExporterType=PROM\nmetricsPromExporterHost=127.0.0.1\nmetricsPromExporterPort=%d\n",
-		port, metricsPort)
+	portKey := "listenPort"
+	if role == "proxy" {
+		portKey = "remotingListenPort"
+	}
+	conf := fmt.Sprintf("bindAddress=127.0.0.1\n%s=%d\nmetricsExporterType=PROM\nmetricsPromExporterHost=127.0.0.1\nmetricsPromExporterPort=%d\n",
+		portKey, port, metricsPort)
 	require.NoError(t, os.WriteFile(filepath.Join(s.dir, "server.conf"), []byte(conf+settings(s.dir)), 0o600))
 	return s
 }
