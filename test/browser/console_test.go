@@ -7,6 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+func TestSmokeFirstMessage(t *testing.T) {
+	t.Parallel()
+	p := openConsole(t, startStandalone(t, 1))
+	p.unreviewed = *screenshots != "" // TestReplicaGroup takes the same screenshots
+	p.task(t, "1 first message", firstMessage)
+}
+
 func TestReplicaGroup(t *testing.T) {
 	t.Parallel()
 	p := openConsole(t, startReplicaGroup(t))

@@ -85,7 +85,7 @@ func (c *cluster) crash() {
 
 // Rows 1 and 6 of the fault matrix, CASES 65: kill -9 under load, again and again, in both flush modes. What ASYNC_FLUSH
 // acknowledged is with the operating system, which outlives the process.
-func TestKillUnderLoadLosesNothingAcknowledged(t *testing.T) {
+func TestSmokeKillUnderLoadLosesNothingAcknowledged(t *testing.T) {
 	for _, mode := range []string{"SYNC_FLUSH", "ASYNC_FLUSH"} {
 		t.Run(mode, func(t *testing.T) {
 			c := start(t, filepath.Join(t.TempDir(), "data"), map[string]string{"flushDiskType": mode})

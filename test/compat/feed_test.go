@@ -73,7 +73,7 @@ func runFeed(t *testing.T, peer *javapeer.Peer, nameServer string) string {
 var feedGolden = filepath.Join("testdata", "feed.golden")
 
 // The Java client cannot tell the product from the Java broker: the same program prints the same lines.
-func TestJavaClientPrintsWhatItPrintsAgainstJava(t *testing.T) {
+func TestSmokeJavaClientPrintsWhatItPrintsAgainstJava(t *testing.T) {
 	t.Parallel()
 	peer := openJava(t, javapeer.V5)
 	want, err := os.ReadFile(feedGolden)

@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/test/process"
 )
 
+func TestSmokeGRPCGoClientSendsAndReceives(t *testing.T) {
+	require.Contains(t, runQuickstart(t, quickstart(t, "go"), startGRPCStandalone(t, nil).endpoint, nil), "received hello from go")
+}
+
 // TestGRPCExamples runs the four official clients with default settings against a standalone with default settings, and with
 // credentials against one with access control. Their 3 s timeouts include class loading, so the test is not parallel.
 func TestGRPCExamples(t *testing.T) {

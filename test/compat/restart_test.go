@@ -12,10 +12,11 @@ import (
 // acknowledged before is gone: after a clean stop as after kill -9 (the process dies, the kernel does not).
 func TestClientsGoOnAfterARestart(t *testing.T) {
 	t.Parallel()
-	for name, end := range map[string]func(*cluster){
-		"SIGTERM": func(c *cluster) { c.stop() },
-		"SIGKILL": func(c *cluster) { c.kill() },
-	} {
+	ends := map[string]func(*cluster){"SIGKILL": func(c *cluster) { c.kill() }}
+	if longRun {
+		ends["SIGTERM"] = func(c *cluster) { c.stop() }
+	}
+	for name, end := range ends {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := startCluster(t, map[string]string{"flushDiskType": "SYNC_FLUSH"})
