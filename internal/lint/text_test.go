@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"go/ast"
+	"go/types"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -53,12 +54,16 @@ func TestNoFileSpeaksOfTheWorkplace(t *testing.T) {
 }
 
 // What a machine lacks fails a test under CI, and skips it elsewhere: package lacking knows, and nobody skips a test without it.
+// Only the race detector's runs use -short, so a test may skip itself under it.
 func TestNoTestSkipsByItself(t *testing.T) {
 	for _, s := range sources(t) {
 		if strings.HasPrefix(s.rel, "internal/testkit/lacking/") {
 			continue
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {
+			if branch, ok := n.(*ast.IfStmt); ok && strings.HasPrefix(types.ExprString(branch.Cond), "testing.Short()") {
+				return false
+			}
 			call, ok := n.(*ast.SelectorExpr)
 			if !ok || !slices.Contains([]string{"Skip", "Skipf", "SkipNow"}, call.Sel.Name) {
 				return true
