@@ -5,18 +5,13 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/textfile"
 	"github.com/quorate/quorate/protocol"
 )
-
-const passwordFileBytesMax = 4096
 
 func newUserList() *cobra.Command {
 	return &cobra.Command{
@@ -58,27 +53,6 @@ func passwordOf(cmd *cobra.Command) (string, error) {
 		return "", usagef("the password must be one non-empty line")
 	}
 	return password, nil
-}
-
-// readTextInput reads a file, or standard input for "-", as UTF-8.
-func readTextInput(cmd *cobra.Command, name string, limit int64) ([]byte, error) {
-	in := io.NopCloser(cmd.InOrStdin())
-	if name != "-" {
-		f, err := os.Open(name)
-		if err != nil {
-			return nil, &usageError{err}
-		}
-		in = f
-	}
-	content, err := io.ReadAll(io.LimitReader(in, limit+1))
-	if err = errors.Join(err, in.Close()); err != nil {
-		return nil, err
-	}
-	if int64(len(content)) > limit {
-		return nil, usagef("%s is larger than %d bytes; check that it is the right file", name, limit)
-	}
-	content, _ = textfile.Decode(content)
-	return content, nil
 }
 
 func newUserCreate() *cobra.Command {

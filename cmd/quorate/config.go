@@ -216,14 +216,6 @@ func keysOfRole(role string) keysOf {
 	return keysOf{}
 }
 
-func keySet(config any) map[string]bool {
-	keys := map[string]bool{}
-	for _, f := range conf.Fields(config) {
-		keys[f.Key] = true
-	}
-	return keys
-}
-
 // roleOf is the role that knows most of the keys, the broker's where several know as many. A key that has an effect counts
 // double: RocketMQ's servers share keys that some of them do nothing with. A NameServer's file that asks for a Controller
 // beside it has that one's keys too.

@@ -136,10 +136,3 @@ func verdictText(v drill.Verdict) string {
 	}
 	return b.String() + verdict
 }
-
-func brokers(n int) string {
-	if n == 1 {
-		return "1 broker"
-	}
-	return fmt.Sprintf("%d brokers", n)
-}

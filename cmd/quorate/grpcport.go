@@ -8,10 +8,7 @@ import (
 	"github.com/quorate/quorate/embed"
 )
 
-const (
-	grpcPortDefault = 8081
-	grpcPortKey     = "grpcServerPort"
-)
+const grpcPortDefault = 8081
 
 func defaultGRPC() embed.GRPC {
 	return embed.GRPC{Enabled: true, Port: grpcPortDefault, Optional: true}

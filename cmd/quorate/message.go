@@ -137,27 +137,6 @@ func printSendResult(cmd *cobra.Command, r client.SendResult) error {
 		r.Status, r.ID, r.Queue.BrokerName, r.Queue.QueueID, r.Offset, orDash(r.Durability), recall)
 }
 
-// confirmed is an error where the answer says that the message was stored and promises less than was asked for.
-func confirmed(r client.SendResult) error {
-	if r.Status == client.SendOK {
-		return nil
-	}
-	for _, a := range answers {
-		if a.code.String() == string(r.Status) {
-			return fmt.Errorf("%s: %s; %s", r.Status, a.means, a.remedy)
-		}
-	}
-	return errors.New(string(r.Status))
-}
-
-// proven is a send's outcome, an error also where it is stored and not confirmed.
-func proven(r client.SendResult, err error) (client.SendResult, error) {
-	if err == nil {
-		err = confirmed(r)
-	}
-	return r, err
-}
-
 func newMessageTail() *cobra.Command {
 	var from, tags, sql string
 	var count int64

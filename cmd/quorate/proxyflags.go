@@ -31,17 +31,6 @@ func expandProxyOptions(cmd *cobra.Command, words []string) []string {
 	return expandOptions(words, proxyOptions)
 }
 
-// expandOptions replaces options with their long forms.
-func expandOptions(words []string, long map[string]string) []string {
-	words = slices.Clone(words)
-	for i, word := range words {
-		if option, _, _ := strings.Cut(word, "="); long[option] != "" {
-			words[i] = long[option] + word[len(option):]
-		}
-	}
-	return words
-}
-
 // proxyFlags are the options of mqproxy, which `mqbroker --enable-proxy` takes too.
 type proxyFlags struct{ file, mode, brokerFile string }
 

@@ -1,14 +1,9 @@
 package main
 
 import (
-	"errors"
-	"fmt"
 	"runtime"
-	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/quorate/quorate/internal/buildinfo"
 )
@@ -58,23 +53,6 @@ func addHelpGroup(root *cobra.Command, title string, commands ...*cobra.Command)
 	}
 }
 
-// flagText says what is wrong with a flag in a user's words: where a number is no number, pflag passes on strconv's.
-func flagText(err error) string {
-	var invalid *pflag.InvalidValueError
-	var number *strconv.NumError
-	if !errors.As(err, &invalid) || !errors.As(err, &number) {
-		return err.Error()
-	}
-	name, kind := invalid.GetFlag().Name, invalid.GetFlag().Value.Type()
-	switch {
-	case errors.Is(number, strconv.ErrRange):
-		return fmt.Sprintf("--%s %s is out of the range of %s", name, invalid.GetValue(), kind)
-	case kind == "bool":
-		return fmt.Sprintf("--%s: %q is neither true nor false", name, invalid.GetValue())
-	}
-	return fmt.Sprintf("--%s: %q is not a number", name, invalid.GetValue())
-}
-
 // addCompletion adds cobra's command, which would print its help for a shell that it does not know and call that a success. Its
 // scripts go where root writes at this moment.
 func addCompletion(root *cobra.Command) {
@@ -88,16 +66,6 @@ func addCompletion(root *cobra.Command) {
 			}
 		}
 	}
-}
-
-// near names the commands that a mistyped word may have meant.
-func near(cmd *cobra.Command, word string) string {
-	cmd.SuggestionsMinimumDistance = 2 // as cobra's own message has it
-	names := cmd.SuggestionsFor(word)
-	if len(names) == 0 {
-		return ""
-	}
-	return "; did you mean " + strings.Join(names, " or ") + "?"
 }
 
 func newVersion() *cobra.Command {

@@ -333,13 +333,6 @@ func (f *standaloneFlags) next(n *embed.Node) string {
 		"  quorate drill kill-master        tests a failover in a temporary cluster\n"
 }
 
-func only(yes bool, text string) string {
-	if yes {
-		return text
-	}
-	return ""
-}
-
 func plural(word string, n int) string {
 	if n == 1 {
 		return word

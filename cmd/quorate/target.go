@@ -25,6 +25,8 @@ const namesrvEnvironment = "NAMESRV_ADDR"
 
 const namesrvDefault = "127.0.0.1:9876"
 
+const grpcPortKey = "grpcServerPort"
+
 // target is which NameServers a command talks to, and how it came to them.
 type target struct {
 	addrs  []string

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -16,4 +17,18 @@ func joinPairs(m map[string]string) string {
 		all = append(all, k+"="+m[k])
 	}
 	return strings.Join(all, ",")
+}
+
+func only(yes bool, text string) string {
+	if yes {
+		return text
+	}
+	return ""
+}
+
+func brokers(n int) string {
+	if n == 1 {
+		return "1 broker"
+	}
+	return fmt.Sprintf("%d brokers", n)
 }

@@ -11,40 +11,6 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-// nounExamplesMax is how many subcommands lend an example to their parent's help.
-const nounExamplesMax = 3
-
-// noun is a command that only groups others.
-func noun(use, short string, children ...*cobra.Command) *cobra.Command {
-	cmd := &cobra.Command{
-		Use: use, Short: short, Args: cobra.ArbitraryArgs,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return usagef("unknown command %q for %s%s (%s --help lists them)", args[0], cmd.CommandPath(), near(cmd, args[0]), cmd.CommandPath())
-			}
-			return cmd.Help()
-		},
-	}
-	cmd.AddCommand(children...)
-	var examples []string
-	for _, child := range children[:min(len(children), nounExamplesMax)] {
-		first, _, _ := strings.Cut(child.Example, "\n")
-		examples = append(examples, first)
-	}
-	cmd.Example = strings.Join(examples, "\n")
-	return cmd
-}
-
-// args is cobra's check of arguments, as a usage error.
-func args(n int, names string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, given []string) error {
-		if len(given) != n {
-			return usagef("usage: %s %s", cmd.CommandPath(), names)
-		}
-		return nil
-	}
-}
-
 func newTopicCommand() *cobra.Command {
 	cmd := noun("topic", "Manage topics",
 		newTopicList(), newTopicShow(), newTopicPut("create"), newTopicPut("update"), newTopicDelete(), newTopicRoute(),
@@ -287,23 +253,6 @@ func newTopicDelete() *cobra.Command {
 	cmd.Flags().StringVarP(&cluster, "cluster", "c", "", "only in this cluster")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation")
 	return cmd
-}
-
-// confirm asks before something is destroyed.
-func confirm(cmd *cobra.Command, yes bool, what string) error {
-	if yes {
-		return nil
-	}
-	if wantsJSON(cmd) {
-		note(cmd, "About to %s. Type yes to continue.", what)
-	} else if _, err := fmt.Fprintf(cmd.ErrOrStderr(), "About to %s. Type yes to continue: ", what); err != nil {
-		return err
-	}
-	var answer string
-	if _, err := fmt.Fscanln(cmd.InOrStdin(), &answer); err != nil || answer != "yes" {
-		return usagef("not confirmed (use --yes in scripts)")
-	}
-	return nil
 }
 
 func newTopicRoute() *cobra.Command {

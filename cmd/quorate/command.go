@@ -1,0 +1,63 @@
+package main
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// nounExamplesMax is how many subcommands lend an example to their parent's help.
+const nounExamplesMax = 3
+
+// noun is a command that only groups others.
+func noun(use, short string, children ...*cobra.Command) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: use, Short: short, Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return usagef("unknown command %q for %s%s (%s --help lists them)", args[0], cmd.CommandPath(), near(cmd, args[0]), cmd.CommandPath())
+			}
+			return cmd.Help()
+		},
+	}
+	cmd.AddCommand(children...)
+	var examples []string
+	for _, child := range children[:min(len(children), nounExamplesMax)] {
+		first, _, _ := strings.Cut(child.Example, "\n")
+		examples = append(examples, first)
+	}
+	cmd.Example = strings.Join(examples, "\n")
+	return cmd
+}
+
+// args is cobra's check of arguments, as a usage error.
+func args(n int, names string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, given []string) error {
+		if len(given) != n {
+			return usagef("usage: %s %s", cmd.CommandPath(), names)
+		}
+		return nil
+	}
+}
+
+// near names the commands that a mistyped word may have meant.
+func near(cmd *cobra.Command, word string) string {
+	cmd.SuggestionsMinimumDistance = 2 // as cobra's own message has it
+	names := cmd.SuggestionsFor(word)
+	if len(names) == 0 {
+		return ""
+	}
+	return "; did you mean " + strings.Join(names, " or ") + "?"
+}
+
+// expandOptions replaces options with their long forms.
+func expandOptions(words []string, long map[string]string) []string {
+	words = slices.Clone(words)
+	for i, word := range words {
+		if option, _, _ := strings.Cut(word, "="); long[option] != "" {
+			words[i] = long[option] + word[len(option):]
+		}
+	}
+	return words
+}

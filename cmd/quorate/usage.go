@@ -1,0 +1,45 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/pflag"
+)
+
+// Exit codes.
+const (
+	exitOK     = 0
+	exitFailed = 1
+	exitUsage  = 2
+)
+
+// usageError is wrong use or configuration: exit status 2.
+type usageError struct{ err error }
+
+func (e *usageError) Error() string { return e.err.Error() }
+
+func (e *usageError) Unwrap() error { return e.err }
+
+func usagef(format string, args ...any) error { return &usageError{fmt.Errorf(format, args...)} }
+
+// errReported is a failure whose text the user has already seen.
+var errReported = errors.New("reported")
+
+// flagText says what is wrong with a flag in a user's words: where a number is no number, pflag passes on strconv's.
+func flagText(err error) string {
+	var invalid *pflag.InvalidValueError
+	var number *strconv.NumError
+	if !errors.As(err, &invalid) || !errors.As(err, &number) {
+		return err.Error()
+	}
+	name, kind := invalid.GetFlag().Name, invalid.GetFlag().Value.Type()
+	switch {
+	case errors.Is(number, strconv.ErrRange):
+		return fmt.Sprintf("--%s %s is out of the range of %s", name, invalid.GetValue(), kind)
+	case kind == "bool":
+		return fmt.Sprintf("--%s: %q is neither true nor false", name, invalid.GetValue())
+	}
+	return fmt.Sprintf("--%s: %q is not a number", name, invalid.GetValue())
+}
