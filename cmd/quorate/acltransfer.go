@@ -86,7 +86,7 @@ func importSource(cmd *cobra.Command, paths []string) (accounts, error) {
 	default:
 		old, err := plain.Load(paths...)
 		if err != nil {
-			return nil, &usageError{err}
+			return nil, usage(err)
 		}
 		var warnings []string
 		file.Accounts, warnings = old.Convert()

@@ -31,7 +31,7 @@ func newAdminCommand() *cobra.Command {
 			})
 			switch {
 			case errors.Is(err, mqadmin.ErrUsage), errors.Is(err, mqadmin.ErrUnserved):
-				return &usageError{err}
+				return usage(err)
 			case used.addrs != nil:
 				return explain(err, used)
 			}

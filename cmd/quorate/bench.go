@@ -63,6 +63,14 @@ var scriptOptions = []struct{ short, long, instead string }{
 // benchOptions are the scripts' two-letter options, which pflag would read as an option and its value.
 var benchOptions = map[string]string{"-ak": "--accessKey", "-sk": "--secretKey"}
 
+// expandBenchOptions replaces the scripts' two-letter options with their long forms, if cmd has those.
+func expandBenchOptions(cmd *cobra.Command, words []string) []string {
+	if cmd.Flag("secretKey") == nil {
+		return words
+	}
+	return expandOptions(words, benchOptions)
+}
+
 // scriptName is the flag here that a long name of the scripts means.
 func scriptName(f *pflag.FlagSet, name string) pflag.NormalizedName {
 	for _, o := range scriptOptions {
@@ -260,7 +268,7 @@ func runBench(cmd *cobra.Command, c *bench.Config, o *benchOutput, validate func
 		c.Duration = math.MaxInt64
 	}
 	if err := validate(); err != nil {
-		return &usageError{err}
+		return usage(err)
 	}
 	progress := func(p bench.Progress) {
 		note(cmd, "%s", p)

@@ -10,6 +10,16 @@ import (
 // nounExamplesMax is how many subcommands lend an example to their parent's help.
 const nounExamplesMax = 3
 
+// setUpRoot gives root and its descendants -o, makes invalid flags usage errors, and leaves the printing of errors to reportFailure.
+func setUpRoot(root *cobra.Command) {
+	root.PersistentPreRunE = checkOutput
+	root.SilenceErrors, root.SilenceUsage = true, true
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		return usagef("%s (%s --help lists the flags)", flagText(err), cmd.CommandPath())
+	})
+	root.PersistentFlags().StringP("output", "o", "table", "output format: table or json")
+}
+
 // noun is a command that only groups others.
 func noun(use, short string, children ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{

@@ -99,13 +99,11 @@ func completionKeys(cmd *cobra.Command, suffix string) (keys []string) {
 		role = "broker"
 	case "controllers":
 		role = "controller"
+	case "config":
+		role = ""
 	}
-	for _, k := range keysByRole() {
-		if role == k.role || role == "config" {
-			for _, f := range k.fields {
-				keys = append(keys, f.Key+suffix)
-			}
-		}
+	for _, key := range keyNames(role) {
+		keys = append(keys, key+suffix)
 	}
 	return keys
 }

@@ -184,6 +184,18 @@ type keysOf struct {
 	reloadable  map[string]bool
 }
 
+// keyNames lists the configuration keys of a role, or of all roles if it is empty.
+func keyNames(role string) (keys []string) {
+	for _, k := range keysByRole() {
+		if role == k.role || role == "" {
+			for _, f := range k.fields {
+				keys = append(keys, f.Key)
+			}
+		}
+	}
+	return keys
+}
+
 func keysByRole() []keysOf {
 	return []keysOf{keysOfRole("broker"), keysOfRole("namesrv"), keysOfRole("controller"), keysOfRole("proxy")}
 }

@@ -16,9 +16,8 @@ import (
 
 // loaded is a server's configuration from all sources, in a form that package embed accepts.
 type loaded struct {
-	role     string
-	values   conf.Values
-	warnings []javaconf.Warning
+	loadedConfig
+	role string
 }
 
 // read loads the configuration of the command's server and logs the warnings. words are further key=value settings.
@@ -37,9 +36,9 @@ func (f *roleFlags) read(words []string) (conf.Values, error) {
 func (f *roleFlags) load(role string, words []string) (loaded, error) {
 	v, err := f.layers(words)
 	if err != nil {
-		return loaded{}, &usageError{err}
+		return loaded{}, usage(err)
 	}
-	l := loaded{role: cmp.Or(role, roleOf(v)), values: v}
+	l := loaded{role: cmp.Or(role, roleOf(v)), loadedConfig: loadedConfig{values: v}}
 	errs := []error{l.interpret(readerOf(l.role), v)}
 	if _, rooted := v["storePathRootDir"]; l.role == "broker" || l.role == "standalone" && rooted { // standalone has another default
 		l.warnings = readerOf(l.role).FollowStore(v, l.warnings)

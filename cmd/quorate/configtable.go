@@ -40,11 +40,11 @@ func (r *lintReport) lintMetadata() error {
 	r.Kind = "metadata"
 	f, err := os.Open(r.File)
 	if err != nil {
-		return &usageError{err}
+		return usage(err)
 	}
 	content, err := io.ReadAll(io.LimitReader(f, fastjson.BytesMax+1))
 	if err = errors.Join(err, f.Close()); err != nil {
-		return &usageError{err}
+		return usage(err)
 	}
 	var file metadataFile
 	if err = fastjson.Unmarshal(content, &file); err == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/buildinfo"
 	"github.com/quorate/quorate/internal/conf/keydoc"
 )
 
@@ -72,7 +73,7 @@ func (f *consoleFlags) run(cmd *cobra.Command) error {
 		return usagef("%w; run `quorate console passwd NAME >> FILE` and add --password-file FILE", err)
 	}
 	if err != nil {
-		return &usageError{err}
+		return usage(err)
 	}
 	url := "http" + only(f.cfg.HTTPS != nil, "s") + "://" + l.Addr().String() + "/"
 	err = emit(cmd, fields{"ready": true, "console_url": url, "read_only": f.cfg.ReadOnly}, "Console ready at %s%s", url, only(f.cfg.ReadOnly, " (read-only)"))
@@ -105,7 +106,7 @@ func (f *consoleFlags) configure(cmd *cobra.Command) (err error) {
 		}
 		f.cfg.HTTPS = &tls.Config{Certificates: []tls.Certificate{pair}}
 	}
-	f.cfg.Version, f.cfg.Contexts[0].Proxies, f.cfg.DescribeKey = version, f.proxies, keyDescriber()
+	f.cfg.Version, f.cfg.Contexts[0].Proxies, f.cfg.DescribeKey = buildinfo.Version(), f.proxies, keyDescriber()
 	f.cfg.Connection, err = connectionOf(cmd)
 	return err
 }

@@ -23,7 +23,7 @@ func newConsolePasswd() *cobra.Command {
 			}
 			line, err := console.PasswordLine(args[0], password, readOnly)
 			if err != nil {
-				return &usageError{err}
+				return usage(err)
 			}
 			return emit(cmd, fields{"user": args[0], "line": line}, "%s", line)
 		},

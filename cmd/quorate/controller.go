@@ -24,7 +24,7 @@ func newControllersCommand() *cobra.Command {
 	cmd := noun("controllers", "Show and change Controller membership",
 		newControllersStatus(), newControllersChange("add", "ID RAFT-ADDRESS", "Add a Controller as a non-voter", 2),
 		newControllersChange("promote", "ID", "Make a Controller a voter once it has caught up", 1),
-		newControllersChange("remove", "ID", "Remove a Controller", 1), newControllersRecover())
+		newControllersChange("remove", "ID", "Remove a Controller", 1))
 	addTargetFlag(cmd)
 	cmd.PersistentFlags().StringP("controller", "a", controllerDefault, "Controller addresses, separated by ';'; if omitted, they are also looked up through the brokers")
 	return cmd
@@ -127,11 +127,11 @@ func printControllers(cmd *cobra.Command, r controllersReport) error {
 func noController(err error) error {
 	switch {
 	case oserr.Is(err, syscall.ECONNREFUSED):
-		return explained{fmt.Errorf("%w\n  No Controller is listening there. Give other addresses with --controller, or start one with `quorate controller -c FILE`", err)}
+		return explained(fmt.Errorf("%w\n  No Controller is listening there. Give other addresses with --controller, or start one with `quorate controller -c FILE`", err))
 	case errors.Is(err, remoting.ErrPeerClosed):
-		return explained{fmt.Errorf("%w\n  %s", err, tlsHint)}
+		return explained(fmt.Errorf("%w\n  %s", err, tlsHint))
 	}
-	return explained{err}
+	return explained(err)
 }
 
 func newControllersChange(action, use, short string, n int) *cobra.Command {

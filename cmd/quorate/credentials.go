@@ -94,7 +94,7 @@ func toolsCredentials() (credentials, error) {
 
 func loadCredentials(file string) (c credentials, err error) {
 	if c.accessKey, c.secretKey, err = credfile.Load(file); err != nil {
-		return c, &usageError{err}
+		return c, usage(err)
 	}
 	return c, nil
 }

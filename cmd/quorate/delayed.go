@@ -57,7 +57,7 @@ func summarizeDelayed(cmd *cobra.Command, args []string) error {
 		if err := addTimerSummary(ctx, a, addr, t); err != nil {
 			return err
 		}
-		if len(t.rows) == 0 && !wantsJSON(cmd) {
+		if t.empty() && !wantsJSON(cmd) {
 			return say(cmd, "no delayed messages at %s", addr)
 		}
 		return t.print(cmd)

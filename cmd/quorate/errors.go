@@ -18,7 +18,7 @@ func newErrorsCommand() *cobra.Command {
 					t.add(int32(a.code), a.code.String(), a.means, a.remedy)
 				}
 			}
-			if len(t.rows) == 0 {
+			if t.empty() {
 				return usagef("unknown response code %q (quorate errors lists the codes)", args[0])
 			}
 			return t.print(cmd)

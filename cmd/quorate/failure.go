@@ -3,13 +3,37 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"io/fs"
 	"net"
+
+	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
+
+// reportFailure prints err, if any, and returns the exit status. cmd is the command that the command line words selected.
+func reportFailure(cmd *cobra.Command, words []string, err error, errOut io.Writer) int {
+	if err == nil {
+		return exitOK
+	}
+	if errors.Is(err, errReported) {
+		return exitFailed
+	}
+	status := exitFailed
+	if _, ok := errors.AsType[*usageError](err); ok {
+		status = exitUsage
+	}
+	if wantsJSON(cmd) || !cmd.DisableFlagParsing && mentionsJSON(words) {
+		_ = printJSONLine(errOut, errorFields(err, status)) // there is nowhere left to report this error
+	} else {
+		fmt.Fprintln(errOut, "quorate:", err)
+	}
+	return status
+}
 
 // mentionsJSON finds -o json on a command line whose parsing stopped at an earlier, invalid flag.
 func mentionsJSON(words []string) bool {

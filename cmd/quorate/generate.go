@@ -55,7 +55,7 @@ func newGenerateConfigCommand() *cobra.Command {
 			result, err := clusterconf.Write(dir, spec)
 			switch {
 			case errors.Is(err, clusterconf.ErrSpec):
-				return &usageError{err}
+				return usage(err)
 			case errors.Is(err, fs.ErrExist):
 				return fmt.Errorf("%w; nothing was written: move it away or choose another --dir", err)
 			case err != nil:

@@ -20,7 +20,7 @@ func newGroupSetMode() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			m.ConsumerGroup, m.Topic = args[0], args[1]
 			if m.Mode, err = admin.ParseConsumeMode(args[2]); err != nil {
-				return &usageError{err}
+				return usage(err)
 			}
 			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *results) error {
 				return eachMaster(ctx, a, cluster, broker, func(addr string) error {
@@ -53,7 +53,7 @@ func newGroupModes() *cobra.Command {
 					}
 					return err
 				})
-				if err != nil && len(t.rows) == 0 {
+				if err != nil && t.empty() {
 					return err
 				}
 				return errors.Join(err, t.print(cmd))

@@ -36,7 +36,7 @@ func readTextInput(cmd *cobra.Command, name string, limit int64) ([]byte, error)
 	if name != "-" {
 		f, err := os.Open(name)
 		if err != nil {
-			return nil, &usageError{err}
+			return nil, usage(err)
 		}
 		in = f
 	}

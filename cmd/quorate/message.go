@@ -152,7 +152,7 @@ func newMessageTail() *cobra.Command {
 					return usagef("use either --tags or --sql; SQL92 can test tags, as in TAGS IN ('a', 'b')")
 				}
 				if _, err := sql92.Compile(sql); err != nil { // RocketMQ would return all messages
-					return &usageError{err}
+					return usage(err)
 				}
 			}
 			if from != "start" && from != "end" {

@@ -84,7 +84,7 @@ func newMessageRecall() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			handle, err := protocol.ParseRecallHandle(args[0])
 			if err != nil {
-				return &usageError{err}
+				return usage(err)
 			}
 			absent := timerIsAbsent(cmd, handle)
 			return withClient(cmd, client.Config{}, func(ctx context.Context, c *client.Client) error {

@@ -88,7 +88,7 @@ func isProxyJSON(role, file string) bool {
 func readProxyJSON(path string) (proxyjson.File, error) {
 	file, err := proxyjson.Reader{Home: proxyHome(), Keys: knownKeys()}.Read(path)
 	if err != nil {
-		return file, &usageError{err}
+		return file, usage(err)
 	}
 	delete(file.Values, "rocketMQClusterName") // every file has it, and a proxy here serves all clusters
 	return file, nil

@@ -109,9 +109,9 @@ func recoveryWords(r consensus.Recovery, self string) (what, done string) {
 func recoveryError(err error) error {
 	switch {
 	case errors.Is(err, consensus.ErrInPlace):
-		return explained{fmt.Errorf("nothing to recover: %w\n  If the others are permanently lost, list only this Controller in controllerDLegerPeers (and controllerRaftPeers)", err)}
+		return explained(fmt.Errorf("nothing to recover: %w\n  If the others are permanently lost, list only this Controller in controllerDLegerPeers (and controllerRaftPeers)", err))
 	case errors.Is(err, consensus.ErrInUse):
-		return explained{fmt.Errorf("%w\n  Stop this Controller first", err)}
+		return explained(fmt.Errorf("%w\n  Stop this Controller first", err))
 	}
 	return configError(err)
 }

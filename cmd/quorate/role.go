@@ -130,7 +130,7 @@ func startError(err error) error {
 	var file *fs.PathError
 	switch {
 	case errors.Is(err, embed.ErrConfig):
-		return &usageError{err}
+		return usage(err)
 	case oserr.Is(err, syscall.EADDRINUSE):
 		return fmt.Errorf("%w\n  The port is in use. Stop the other server, or choose other ports with --namesrv-port, --broker-port and --grpc-port (standalone), "+
 			"listenPort, haListenPort, remotingListenPort, grpcServerPort, metricsPromExporterPort, controllerDLegerPeers or controllerRaftPeers", err)

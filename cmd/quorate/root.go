@@ -12,13 +12,10 @@ import (
 func newRoot() *cobra.Command {
 	var showVersion bool
 	root := &cobra.Command{
-		Use:               "quorate",
-		Short:             "A RocketMQ-compatible message broker",
-		Example:           "  quorate standalone\n  quorate try\n  quorate topic ls -n 127.0.0.1:9876 -o json",
-		PersistentPreRunE: checkOutput,
-		SilenceErrors:     true,
-		SilenceUsage:      true,
-		Args:              cobra.ArbitraryArgs,
+		Use:     "quorate",
+		Short:   "A RocketMQ-compatible message broker",
+		Example: "  quorate standalone\n  quorate try\n  quorate topic ls -n 127.0.0.1:9876 -o json",
+		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if showVersion {
 				return printVersion(cmd, nil)
@@ -29,15 +26,14 @@ func newRoot() *cobra.Command {
 			return usagef("unknown command %q%s (quorate --help lists them)", args[0], near(cmd, args[0]))
 		},
 	}
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return usagef("%s (%s --help lists the flags)", flagText(err), cmd.CommandPath())
-	})
+	setUpRoot(root)
 	root.Flags().BoolVar(&showVersion, "version", false, "print the version")
-	root.PersistentFlags().StringP("output", "o", "table", "output format: table or json")
+	controllers := newControllersCommand()
+	controllers.AddCommand(newControllersRecover()) // reads a server's configuration
 	addHelpGroup(root, "Run servers", newStandaloneCommand(), newNamesrvCommand(), newBrokerCommand(), newControllerCommand(), newProxyCommand(), newConsoleCommand())
 	addHelpGroup(root, "Topics and messages", newTopicCommand(), newGroupCommand(), newMessageCommand())
 	addHelpGroup(root, "Cluster administration", newClusterCommand(), newNodeCommand(), newACLCommand(), newKVCommand(), newAdminCommand())
-	addHelpGroup(root, "Replication and failover", newHACommand(), newControllersCommand(), newDrainCommand(), newAckCommand(), newEventCommand())
+	addHelpGroup(root, "Replication and failover", newHACommand(), controllers, newDrainCommand(), newAckCommand(), newEventCommand())
 	addHelpGroup(root, "Configuration and storage", newConfigCommand(), newGenerateCommand(), newUpgradeCommand(), newStoreCommand())
 	addHelpGroup(root, "Testing and diagnosis", newTryCommand(), newDoctorCommand(), newBenchCommand(), newDrillCommand(), newErrorsCommand())
 	root.AddCommand(newReferenceCommand(), newVersion())

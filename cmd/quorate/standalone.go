@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/buildinfo"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/remoting"
@@ -95,7 +96,7 @@ func (f *standaloneFlags) run(cmd *cobra.Command) error {
 		}
 		if wantsJSON(cmd) {
 			return printJSONLine(cmd.OutOrStdout(), fields{
-				"ready": true, "version": version, "namesrv": n.NameServers()[0], "brokers": n.Brokers(), "controllers": n.Controllers(),
+				"ready": true, "version": buildinfo.Version(), "namesrv": n.NameServers()[0], "brokers": n.Brokers(), "controllers": n.Controllers(),
 				"metrics": n.Metrics(), "status_url": orNull(only(f.nodes > 1, url)), "durability": promise, "startup_ms": time.Since(began).Milliseconds(),
 				"grpc": orNull(grpcEndpoint(n)), "console_url": orNull(url),
 			})
@@ -271,9 +272,9 @@ func (f *standaloneFlags) greet(w io.Writer, n *embed.Node, promise, url string,
 	var b strings.Builder
 	namesrv, brokers := n.NameServers()[0], n.Brokers()
 	if f.nodes == 1 {
-		fmt.Fprintf(&b, "quorate %s  standalone: NameServer and broker in one process\n\n", version)
+		fmt.Fprintf(&b, "quorate %s  standalone: NameServer and broker in one process\n\n", buildinfo.Version())
 	} else {
-		fmt.Fprintf(&b, "quorate %s  standalone: %d brokers with failover, three Controllers and a NameServer in one process\n\n", version, f.nodes)
+		fmt.Fprintf(&b, "quorate %s  standalone: %d brokers with failover, three Controllers and a NameServer in one process\n\n", buildinfo.Version(), f.nodes)
 	}
 	line := func(name, format string, args ...any) {
 		fmt.Fprintf(&b, "  %-12s"+format+"\n", append([]any{name}, args...)...)

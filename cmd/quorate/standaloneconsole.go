@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/buildinfo"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/sys/ports"
 	"github.com/quorate/quorate/protocol"
@@ -34,7 +35,7 @@ func (c *localConsole) start(ctx context.Context, n *embed.Node, tls conf.Values
 		return "", nil
 	}
 	cfg := console.ServerConfig{
-		Version: version, DescribeKey: keyDescriber(), Connection: remoting.ClientConfig{Dial: n.Dial},
+		Version: buildinfo.Version(), DescribeKey: keyDescriber(), Connection: remoting.ClientConfig{Dial: n.Dial},
 		Contexts: []console.Context{{Name: "standalone", NameServers: n.NameServers()}},
 	}
 	if cfg.Connection.TLS, err = tlsClient(tls); err != nil {
@@ -76,5 +77,5 @@ func statusPage(ctx context.Context, n *embed.Node, a *admin.Client, logger *slo
 	if _, err := a.WhoAmI(ctx, n.Brokers()[0]); admin.Is(err, protocol.NoPermission) {
 		return nil, nil
 	}
-	return console.New(console.Config{Version: version, Brokers: n.Brokers(), Controllers: n.Controllers()}, a, logger)
+	return console.New(console.Config{Version: buildinfo.Version(), Brokers: n.Brokers(), Controllers: n.Controllers()}, a, logger)
 }

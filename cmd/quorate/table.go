@@ -37,6 +37,8 @@ func (t *table) add(cells ...any) *tableRow {
 	return row
 }
 
+func (t *table) empty() bool { return len(t.rows) == 0 }
+
 // with sets fields that appear only in JSON: the typed values of cells that are formatted for people.
 func (r *tableRow) with(typed fields) { r.typed = typed }
 

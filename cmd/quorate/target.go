@@ -141,29 +141,32 @@ func withClient(cmd *cobra.Command, cfg client.Config, fn func(ctx context.Conte
 	return explain(err, t)
 }
 
-// explained is a failure that says which address was used. One client may be at work within another's function.
-type explained struct{ error }
+// explainedError is a failure that says which address was used. One client may be at work within another's function.
+type explainedError struct{ error }
 
-func (e explained) Unwrap() error { return e.error }
+func (e explainedError) Unwrap() error { return e.error }
+
+// explained marks err as complete: no NameServer address is added to it.
+func explained(err error) error { return explainedError{err} }
 
 // tlsHint is for whoever met a server that hung up at once.
 const tlsHint = "A server with tls.server.mode=enforcing closes plain connections. Set --tls-config or " + tlsEnvironment + " to a file of tls.client.* keys"
 
 // explain adds which address was used to a failure.
 func explain(err error, t target) error {
-	if _, done := errors.AsType[explained](err); err == nil || done || errors.Is(err, admin.ErrIncomplete) {
+	if _, done := errors.AsType[explainedError](err); err == nil || done || errors.Is(err, admin.ErrIncomplete) {
 		return err
 	}
 	if oserr.Is(err, syscall.ECONNREFUSED) {
-		return explained{fmt.Errorf("%w\n  (NameServer %s)\n  Nothing is listening at the address that refused the connection. Start the server (for a trial: `quorate standalone`), or check -n and %s", err, t, namesrvEnvironment)}
+		return explained(fmt.Errorf("%w\n  (NameServer %s)\n  Nothing is listening at the address that refused the connection. Start the server (for a trial: `quorate standalone`), or check -n and %s", err, t, namesrvEnvironment))
 	}
 	if admin.Is(err, protocol.NoPermission) {
-		return explained{fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, credentialsHint)}
+		return explained(fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, credentialsHint))
 	}
 	if errors.Is(err, remoting.ErrPeerClosed) {
-		return explained{fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, tlsHint)}
+		return explained(fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, tlsHint))
 	}
-	return explained{fmt.Errorf("%w\n  (NameServer %s)", err, t)}
+	return explained(fmt.Errorf("%w\n  (NameServer %s)", err, t))
 }
 
 // parseTime reads `now`, milliseconds since the epoch, a duration back (`-1h`), or a local date and time.

@@ -26,7 +26,7 @@ func memberTLS(file, clusterKeyFile string) (*remoting.ClientTLS, error) {
 	s.ClusterKeyFile = clusterKeyFile
 	file = cmp.Or(file, os.Getenv(tlsEnvironment))
 	jvm := javaconf.SystemProperties(os.Getenv)
-	l := loaded{values: conf.Values{}}
+	l := loadedConfig{values: conf.Values{}}
 	if file != "" {
 		if _, err := os.Stat(file); err != nil {
 			return nil, usagef("read TLS configuration: %w", err)
@@ -36,11 +36,11 @@ func memberTLS(file, clusterKeyFile string) (*remoting.ClientTLS, error) {
 		return loadClientTLS(s, "cluster key")
 	}
 	if err := l.addTLS(jvm); err != nil {
-		return nil, &usageError{err}
+		return nil, usage(err)
 	}
 	report, err := conf.Bind(l.values, nil, &s)
 	if err != nil {
-		return nil, &usageError{err}
+		return nil, usage(err)
 	}
 	// Other keys may share the file. A misspelt TLS key could turn verification off, and a file without any is the wrong file.
 	for _, f := range report.Unknown {

@@ -20,14 +20,20 @@ const (
 	tlsFileDefault = "/etc/rocketmq/tls.properties"
 )
 
-func (l *loaded) interpret(r javaconf.Reader, v conf.Values) error {
+// loadedConfig is the configuration that has been read so far, with the warnings about its values.
+type loadedConfig struct {
+	values   conf.Values
+	warnings []javaconf.Warning
+}
+
+func (l *loadedConfig) interpret(r javaconf.Reader, v conf.Values) error {
 	warnings, err := r.Interpret(v)
 	l.warnings = append(l.warnings, warnings...)
 	return err
 }
 
 // addTLS adds the TLS file and the JVM's TLS properties. No file weakens protection that a JVM property asks for.
-func (l *loaded) addTLS(jvm conf.Values) error {
+func (l *loadedConfig) addTLS(jvm conf.Values) error {
 	maps.DeleteFunc(jvm, func(key string, _ conf.Value) bool { return !strings.HasPrefix(key, "tls.") })
 	path := cmp.Or(l.values[tlsFileKey].Text, jvm[tlsFileKey].Text, tlsFileDefault)
 	file, err := conf.ReadFile(path)

@@ -22,6 +22,9 @@ func (e *usageError) Error() string { return e.err.Error() }
 
 func (e *usageError) Unwrap() error { return e.err }
 
+// usage marks err as wrong use.
+func usage(err error) error { return &usageError{err} }
+
 func usagef(format string, args ...any) error { return &usageError{fmt.Errorf(format, args...)} }
 
 // errReported is a failure whose text the user has already seen.
