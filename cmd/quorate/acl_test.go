@@ -34,7 +34,7 @@ func startWithACL(t *testing.T, names ...string) session {
 			"innerClientAuthenticationCredentials": `{"accessKey":"inner","secretKey":"canary-inner"}`,
 		}})
 	}
-	t.Setenv(credentialsEnvironment, credentialsFile(t, "root", "canary-root"))
+	t.Setenv("QUORATE_CREDENTIALS_FILE", credentialsFile(t, "root", "canary-root"))
 	return newSession(t, (&pair{t: t}).run(cfg))
 }
 
@@ -74,16 +74,16 @@ func TestUsersAndRulesFromTheCommandLine(t *testing.T) {
 
 func TestCredentialSourcesInOrder(t *testing.T) {
 	s := startWithACL(t, "a")
-	right, wrong := os.Getenv(credentialsEnvironment), credentialsFile(t, "root", "wrong")
-	t.Setenv(credentialsEnvironment, "")
+	right, wrong := os.Getenv("QUORATE_CREDENTIALS_FILE"), credentialsFile(t, "root", "wrong")
+	t.Setenv("QUORATE_CREDENTIALS_FILE", "")
 	require.Contains(t, s.failure("acl user ls")["error"], "--credentials")
 	t.Setenv("ROCKETMQ_HOME", filepath.Dir(filepath.Dir(right)))
 	require.Contains(t, s.ok("admin listUser -c DefaultCluster"), "root")
-	t.Setenv(credentialsEnvironment, wrong)
+	t.Setenv("QUORATE_CREDENTIALS_FILE", wrong)
 	require.Equal(t, "denied", s.failure("acl user ls")["kind"])
-	t.Setenv(accessKeyEnvironment, "root")
+	t.Setenv("QUORATE_ACCESS_KEY", "root")
 	require.Equal(t, "usage", s.failure("acl user ls")["kind"])
-	t.Setenv(secretKeyEnvironment, "canary-root")
+	t.Setenv("QUORATE_SECRET_KEY", "canary-root")
 	s.ok("acl user ls")
 	require.Equal(t, "denied", s.failure("acl user ls --credentials " + wrong)["kind"])
 }

@@ -16,7 +16,7 @@ func startSecuredBy(t *testing.T, settings map[string]string) session {
 	t.Helper()
 	all := map[string]string{"initAuthenticationUser": `{"username":"root","password":"canary-root"}`}
 	maps.Copy(all, settings)
-	t.Setenv(credentialsEnvironment, credentialsFile(t, "root", "canary-root"))
+	t.Setenv("QUORATE_CREDENTIALS_FILE", credentialsFile(t, "root", "canary-root"))
 	return newSession(t, (&pair{t: t}).run(embed.Config{
 		NameServers: []embed.NameServer{{Settings: map[string]string{"clusterKeyFile": all["clusterKeyFile"]}}},
 		Brokers:     []embed.Broker{{Name: "a", Memory: true, Settings: all}},
@@ -32,14 +32,14 @@ func TestCommandsOnAFullySecuredBroker(t *testing.T) {
 	}
 	require.Contains(t, s.failure("topic delete retired --yes")["error"], "deleted on the brokers")
 
-	t.Setenv(credentialsEnvironment, "")
+	t.Setenv("QUORATE_CREDENTIALS_FILE", "")
 	require.NotContains(t, s.await(exitFailed, "doctor", "--credentials"), "unreachable")
 	s.await(exitOK, "cluster ls", "access denied")
 	s.await(exitFailed, "doctor --cluster-key-file "+textFile(t, "other.key", clusterauth.NewKey()), "fix: check --cluster-key-file")
 
 	require.Equal(t, "usage", s.failure("bench produce -t load -q 8 -a true")["kind"])
 	require.Contains(t, s.ok("bench produce -t load -q 8 -a true -ak root -sk canary-root"), " 0 failed")
-	t.Setenv(clusterKeyEnvironment, key)
+	t.Setenv("QUORATE_CLUSTER_KEY_FILE", key)
 	for _, load := range []string{"produce", "produce -a false -ak root -sk wrong", "consume", "pop -g popper"} {
 		require.Contains(t, s.ok("bench "+load+" -t load -q 8"), " 0 failed")
 	}

@@ -22,7 +22,7 @@ func TestMissingProtectionStopsTheStartBeforeAnyFile(t *testing.T) {
 		"namesrv.aclEnable=true", "controller.authenticationEnabled=on", "enableDLegerCommitLog=true # x", "useTLS=perhaps",
 		"tls.server.mode=strict", "tls.server.certPath=missing.pem", "flushDiskType=SYNC_FLSH", "brokerRole=MASTER", "inSyncReplicas=two",
 	} {
-		data, file := t.TempDir(), configFile(t, "broker.conf", line+"\nignoreUnsupportedState=true\n")
+		data, file := t.TempDir(), textFile(t, "broker.conf", line+"\nignoreUnsupportedState=true\n")
 		var out bytes.Buffer
 		words := strings.Fields("quorate standalone --nodes 2 --namesrv-port 0 --broker-port 0 --controller-port 0 --console-port 0")
 		require.Equal(t, exitUsage, run(ctx, append(words, "--data", data, "-c", file), &out, &out), line)
@@ -31,16 +31,16 @@ func TestMissingProtectionStopsTheStartBeforeAnyFile(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, created, line)
 	}
-	code, r := lintFile(t, configFile(t, "broker.conf", "aclEnable=false\nauthenticationEnabled=False\nenableLmq=false\n"))
+	code, r := lintFile(t, textFile(t, "broker.conf", "aclEnable=false\nauthenticationEnabled=False\nenableLmq=false\n"))
 	require.Equal(t, exitOK, code, r.Problems)
-	code, stdout, _ := command(t, "upgrade", "advise", configFile(t, "broker.conf", "enableDLegerCommitLog=true\nenableLmq=true # mqtt\n"))
+	code, stdout, _ := command(t, "upgrade", "advise", textFile(t, "broker.conf", "enableDLegerCommitLog=true\nenableLmq=true # mqtt\n"))
 	require.Equal(t, exitFailed, code)
 	require.Regexp(t, `(?s)enableLmq=false.*enableDLegerCommitLog=false`, stdout)
 }
 
 func TestTLSFromJVMOptions(t *testing.T) {
 	cert, key := selfSigned(t, t.TempDir())
-	file := configFile(t, "tls.properties", "tls.test.mode.enable=false\ntls.server.mode=permissive\ntls.server.certPath="+cert+" # PEM\n"+
+	file := textFile(t, "tls.properties", "tls.test.mode.enable=false\ntls.server.mode=permissive\ntls.server.certPath="+cert+" # PEM\n"+
 		"tls.server.keyPath="+key+"\ntls.client.authServer=true # verify\ntls.client.trustCertPath="+cert+"\n")
 	for options, verified := range map[string]int{" -Dtls.config.file=" + file: exitOK, "": exitFailed} {
 		t.Setenv("JAVA_OPT", "")

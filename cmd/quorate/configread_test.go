@@ -3,7 +3,6 @@ package main
 import (
 	"encoding/json"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -17,13 +16,6 @@ import (
 )
 
 const soleController = "controllerDLegerGroup=g\ncontrollerDLegerPeers=n0-127.0.0.1:9878\ncontrollerDLegerSelfId=n0\n"
-
-func configFile(t *testing.T, name, text string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), name)
-	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
-	return path
-}
 
 func lintFile(t *testing.T, file string) (int, lintReport) {
 	t.Helper()
@@ -92,7 +84,7 @@ func TestLinesThatRocketMQStartsWith(t *testing.T) {
 		{"enableElectUncleanMaster=true # x\n" + soleController, "false", "false"},
 	} {
 		t.Run(c.line, func(t *testing.T) {
-			file := configFile(t, "server.conf", c.line+"\n")
+			file := textFile(t, "server.conf", c.line+"\n")
 			key, _, _ := strings.Cut(strings.TrimPrefix(c.line, "\ufeff"), "=")
 			require.Equal(t, c.want, shownConfig(t, file)[key])
 			code, r := lintFile(t, file)
@@ -112,7 +104,7 @@ func TestUTF16ConfigIsDecoded(t *testing.T) {
 		for _, bom := range []unicode.BOMPolicy{unicode.UseBOM, unicode.IgnoreBOM} {
 			text, err := unicode.UTF16(order, bom).NewEncoder().String("# 集群\r\nbrokerClusterName=shop\r\n")
 			require.NoError(t, err)
-			_, r := lintFile(t, configFile(t, "broker.conf", text))
+			_, r := lintFile(t, textFile(t, "broker.conf", text))
 			require.Len(t, r.Problems, 1)
 			require.Equal(t, "shop", r.Readings[0].Value)
 		}
@@ -121,7 +113,7 @@ func TestUTF16ConfigIsDecoded(t *testing.T) {
 
 func TestOnlyCriticalKeysCanRejectAFile(t *testing.T) {
 	t.Parallel()
-	file := configFile(t, "server.conf", "")
+	file := textFile(t, "server.conf", "")
 	for _, k := range keysByRole() {
 		for _, f := range k.fields {
 			if _, inJava := k.java[f.Key]; !inJava || slices.Contains(javaconf.CriticalKeys(), f.Key) || f.Key == "enableControllerInNamesrv" {
@@ -154,7 +146,7 @@ func TestRocketMQsDefaultsLintClean(t *testing.T) {
 		for key, value := range k.java {
 			text.WriteString(only(value != "", key+"="+value+"\n"))
 		}
-		code, r := lintFile(t, configFile(t, "server.conf", text.String()+only(k.role == "controller", soleController)))
+		code, r := lintFile(t, textFile(t, "server.conf", text.String()+only(k.role == "controller", soleController)))
 		require.Equal(t, k.role, r.Kind)
 		require.Equal(t, exitOK, code, r.Problems)
 		for key := range k.java {
@@ -164,18 +156,18 @@ func TestRocketMQsDefaultsLintClean(t *testing.T) {
 }
 
 func TestControllerInitializationIsExplained(t *testing.T) {
-	require.Equal(t, "true", shownConfig(t, configFile(t, "c.conf", soleController))["controllerAutoInit"])
-	require.Equal(t, "false", shownConfig(t, configFile(t, "c.conf", soleController+"controllerAutoInit=false"))["controllerAutoInit"])
+	require.Equal(t, "true", shownConfig(t, textFile(t, "c.conf", soleController))["controllerAutoInit"])
+	require.Equal(t, "false", shownConfig(t, textFile(t, "c.conf", soleController+"controllerAutoInit=false"))["controllerAutoInit"])
 	pair := strings.Replace(soleController, "9878", "9878;n1-127.0.0.1:9868", 1) + "controllerStorePath=" + t.TempDir()
 	for text, want := range map[string]int{soleController: exitOK, pair: exitFailed} {
-		file := configFile(t, "namesrv.conf", "enableControllerInNamesrv = true\n"+text)
+		file := textFile(t, "namesrv.conf", "enableControllerInNamesrv = true\n"+text)
 		for _, words := range [][]string{{"config", "lint", file}, {"upgrade", "advise", file}, {"upgrade", "advise", file, "--from", "5", "-o", "json"}} {
 			code, stdout, stderr := command(t, words...)
 			require.Equal(t, want, code, stdout+stderr)
 			require.Contains(t, stdout, "controllerAutoInit")
 		}
 	}
-	shown := shownConfig(t, configFile(t, "c.conf",
+	shown := shownConfig(t, textFile(t, "c.conf",
 		"controllerType=jRaft\njRaftServerId=127.0.0.1:2\njRaftInitConf=127.0.0.1:1,127.0.0.1:2\njRaftControllerRPCAddr=127.0.0.1:3,127.0.0.1:4"))
 	require.Equal(t, "n0-127.0.0.1:3;n1-127.0.0.1:4", shown["controllerDLegerPeers"])
 	require.Equal(t, "n1", shown["controllerDLegerSelfId"])
@@ -192,7 +184,7 @@ func TestLintReadsMetadataFiles(t *testing.T) {
 		`{"offsetTable":{"T@g":{0:"five"}}}`:                                     exitUsage,
 		`{"topicConfigTable":{"T":{`:                                             exitUsage,
 	} {
-		code, r := lintFile(t, configFile(t, "topics.json", text))
+		code, r := lintFile(t, textFile(t, "topics.json", text))
 		require.Equal(t, want, code, "%s: %v", text, r)
 	}
 }
@@ -204,7 +196,7 @@ func TestLintReadsACLFiles(t *testing.T) {
 		accounts + "    topicPerm: [orders=PUB]\n": exitFailed,
 		accounts + "\tadmin: true\n":               exitUsage,
 	} {
-		code, r := lintFile(t, configFile(t, "plain_acl.yml", text))
+		code, r := lintFile(t, textFile(t, "plain_acl.yml", text))
 		require.Equal(t, want, code, "%s: %v", text, r)
 		require.Equal(t, "acl", r.Kind)
 	}
@@ -228,6 +220,4 @@ func TestEveryKeyIsDocumented(t *testing.T) {
 	}
 	_, stdout, _ := command(t, "config", "explain", "fileReservedTime")
 	require.Regexp(t, `(?s)expires.*unit +hours.*default +72.*range +0 to \d+.*reloadable +yes`, stdout)
-	_, stdout, _ = command(t, "__complete", "config", "explain", "flushD")
-	require.Contains(t, stdout, "flushDiskType\n")
 }

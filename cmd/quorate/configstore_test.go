@@ -48,7 +48,7 @@ func TestStoreDecidesFileSizesThatRocketMQIgnores(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			root := filepath.ToSlash(storeWith(t, c.files))
-			file := configFile(t, "broker.conf", strings.ReplaceAll(c.lines+"\nstorePathRootDir=ROOT\n", "ROOT", root))
+			file := textFile(t, "broker.conf", strings.ReplaceAll(c.lines+"\nstorePathRootDir=ROOT\n", "ROOT", root))
 			key, _, _ := strings.Cut(strings.TrimPrefix(c.lines, "\ufeff"), "=")
 			require.Equal(t, c.want, shownConfig(t, file)[key])
 			_, r := lintFile(t, file)
@@ -66,7 +66,7 @@ func TestLintWarnsAboutSpacesInDirectoryLists(t *testing.T) {
 		"storePathCommitLog=/a,/b\nreadOnlyCommitLogStorePaths=/c, /d":    exitFailed,
 		"storePathCommitLog=/disk a,/disk b\nstorePathRootDir=/one, /two": exitOK,
 	} {
-		code, r := lintFile(t, configFile(t, "broker.conf", lines))
+		code, r := lintFile(t, textFile(t, "broker.conf", lines))
 		require.Equal(t, want, code, lines)
 		if want == exitFailed {
 			require.Contains(t, r.Problems[0], "remove the spaces")
@@ -86,7 +86,7 @@ func TestLintWarnsAboutAuthenticationWithoutUsers(t *testing.T) {
 		"records":        {"", "consumequeue/rmq_sys_acl/0/00000000000000000000", exitOK},
 	} {
 		root := filepath.ToSlash(storeWith(t, map[string]int64{c.file: 1}))
-		code, r := lintFile(t, configFile(t, "broker.conf", "authenticationEnabled=true\nstorePathRootDir="+root+"\n"+c.line))
+		code, r := lintFile(t, textFile(t, "broker.conf", "authenticationEnabled=true\nstorePathRootDir="+root+"\n"+c.line))
 		require.Equal(t, c.want, code, "%s: %v", name, r.Problems)
 		if c.want == exitFailed {
 			require.Contains(t, r.Problems[0], "set initAuthenticationUser")
@@ -105,20 +105,20 @@ func TestLintAgreesWithTheStartOnUnsupportedKeys(t *testing.T) {
 			lines + plain + "\nignoreUnsupportedState=true": exitFailed,
 			lines + released: exitFailed,
 		} {
-			code, r := lintFile(t, configFile(t, "broker.conf", text))
+			code, r := lintFile(t, textFile(t, "broker.conf", text))
 			require.Equal(t, want, code, text)
 			require.Len(t, r.Problems, 1)
 			require.Equal(t, want == exitUsage, strings.HasPrefix(r.Problems[0], "error: "), r.Problems)
 		}
 		var out bytes.Buffer
-		require.NotEqual(t, exitOK, run(ctx, []string{"quorate", "broker", "-c", configFile(t, "broker.conf", lines+plain)}, &out, &out))
+		require.NotEqual(t, exitOK, run(ctx, []string{"quorate", "broker", "-c", textFile(t, "broker.conf", lines+plain)}, &out, &out))
 		require.Contains(t, out.String(), "cannot start on")
 		require.NotContains(t, out.String(), "has no effect")
 	}
 }
 
 func TestLintSuggestsRoleOnlyWhenItWasInferred(t *testing.T) {
-	file := configFile(t, "namesrv.conf", "orderMessageEnable=true")
+	file := textFile(t, "namesrv.conf", "orderMessageEnable=true")
 	_, inferred, _ := command(t, "config", "lint", file)
 	require.Contains(t, inferred, "--role")
 	_, given, _ := command(t, "config", "lint", "--role", "namesrv", file)

@@ -21,8 +21,8 @@ func TestConsoleServesHTTPSWithAPasswordFile(t *testing.T) {
 	t.Parallel()
 	namesrv := quoratetest.Start(t).NameServers()[0]
 	var line bytes.Buffer
-	passwd := newRoot()
-	passwd.SetArgs([]string{"console", "passwd", "alice"})
+	passwd := newConsoleCommand()
+	passwd.SetArgs([]string{"passwd", "alice"})
 	passwd.SetIn(strings.NewReader("correct horse\r\n"))
 	passwd.SetOut(&line)
 	require.NoError(t, passwd.Execute())

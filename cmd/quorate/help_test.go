@@ -71,6 +71,7 @@ func TestCompletion(t *testing.T) {
 		"node config set broker-a fileReserved": "fileReservedTime=",
 		"broker --set fileReserved":             "fileReservedTime=",
 		"config explain replicaA":               "replicaAck",
+		"config explain flushD":                 "flushDiskType",
 		"drill kill-m":                          "kill-master",
 		"topic ls -o j":                         "json",
 		"admin clusterL":                        "clusterList",

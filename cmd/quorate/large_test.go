@@ -48,8 +48,10 @@ func TestVerifyAndRecoveryReportProgress(t *testing.T) {
 	require.NoError(t, n.Stop())
 	require.NoError(t, os.RemoveAll(filepath.Join(dir, "consumequeue")))
 	var replayed atomic.Int64
-	(&pair{t: t}).run(embed.Config{
+	n, err := embed.Start(t.Context(), embed.Config{
 		NameServers: []embed.NameServer{{}}, Brokers: []embed.Broker{{Dir: dir}}, Recovering: func(done, _ int64) { replayed.Store(done) },
 	})
+	require.NoError(t, err)
+	require.NoError(t, n.Stop())
 	require.Positive(t, replayed.Load())
 }

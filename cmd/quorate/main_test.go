@@ -28,6 +28,7 @@ import (
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/embed/quoratetest"
 	"github.com/quorate/quorate/internal/sys/ports"
+	"github.com/quorate/quorate/store"
 )
 
 func TestMain(m *testing.M) {
@@ -37,13 +38,11 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// command runs one command line to its end.
-func command(t *testing.T, words ...string) (code int, stdout, stderr string) {
-	t.Helper()
-	var out, err bytes.Buffer
-	code = run(t.Context(), append([]string{"quorate"}, words...), &out, &err)
-	return code, out.String(), err.String()
-}
+var (
+	quorate    = program(run)
+	command    = quorate.command
+	newSession = quorate.newSession
+)
 
 func TestExitStatusAndMessages(t *testing.T) {
 	dir := t.TempDir()
@@ -719,10 +718,14 @@ func TestFailuresSayWhatToDo(t *testing.T) {
 			t.Errorf("quorate %s: exit %d, want %d and %q in\n%s%s", c.words, code, c.code, c.output, stdout, stderr)
 		}
 	}
+}
+
+func TestStartErrorsNameTheRemedy(t *testing.T) {
 	for err, want := range map[error]string{
 		&fs.PathError{Op: "mkdir", Path: "/x", Err: syscall.EACCES}: "Grant this user write access",
 		&fs.PathError{Op: "open", Path: "/x", Err: syscall.EROFS}:   "Grant this user write access",
 		&net.OpError{Op: "listen", Err: syscall.EADDRNOTAVAIL}:      "bindAddress says where to listen",
+		store.ErrCorrupt: "quorate store repair",
 	} {
 		if text := startError(fmt.Errorf("start broker: %w", err)).Error(); !strings.Contains(text, want) {
 			t.Errorf("%q has no %q", text, want)

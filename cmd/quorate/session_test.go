@@ -16,17 +16,25 @@ import (
 // session runs commands against one NameServer.
 type session struct {
 	t       *testing.T
+	program program
 	namesrv string
 }
 
-func newSession(t *testing.T, n *embed.Node) session {
+// newSession returns a session with the first NameServer of n.
+func (p program) newSession(t *testing.T, n *embed.Node) session {
 	t.Helper()
-	return session{t, n.NameServers()[0]}
+	return p.sessionAt(t, n.NameServers()[0])
+}
+
+// sessionAt returns a session with the NameServer at an address.
+func (p program) sessionAt(t *testing.T, namesrv string) session {
+	t.Helper()
+	return session{t, p, namesrv}
 }
 
 func (s session) run(words string, more ...string) (code int, stdout, stderr string) {
 	s.t.Helper()
-	return command(s.t, slices.Concat(strings.Fields(words), more, []string{"-n", s.namesrv})...)
+	return s.program.command(s.t, slices.Concat(strings.Fields(words), more, []string{"-n", s.namesrv})...)
 }
 
 func (s session) ok(words string, more ...string) string {

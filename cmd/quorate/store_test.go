@@ -39,9 +39,6 @@ func TestStoreRepairShowsAndAccepts(t *testing.T) {
 	says(exitOK, "--cut 4711") // still
 	says(exitOK, "the next start truncates the log at offset 4711", "--cut", "4711")
 	says(exitOK, "the next start truncates the log there")
-	if text := startError(store.ErrCorrupt).Error(); !strings.Contains(text, "quorate store repair") {
-		t.Fatal(text)
-	}
 }
 
 // javaFixture copies a store that RocketMQ wrote; what it returns may be changed.

@@ -92,7 +92,7 @@ func TestCommandsCoverTheWholeFailoverCluster(t *testing.T) {
 func TestMissingStaticReplicaIsNamed(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, map[string]string{"inSyncReplicas": "1"})
-	c, replica := session{t, p.namesrv}, p.replicas[1].Brokers()[0]
+	c, replica := quorate.sessionAt(t, p.namesrv), p.replicas[1].Brokers()[0]
 	c.await(exitOK, "ha status -o json", `"connected":true`)
 	c.ok("node config set", replica, "fileReservedTime=5")
 	c.await(exitOK, "node config get g fileReservedTime", "fileReservedTime=72", replica, "fileReservedTime=5")
@@ -109,7 +109,7 @@ func TestChangesNameGroupsWithoutAMaster(t *testing.T) {
 	other := p.run(embed.Config{Brokers: []embed.Broker{{Name: "h", Memory: true, NameServers: []string{p.namesrv}}}})
 	require.NoError(t, other.Registered(t.Context()))
 	require.NoError(t, p.master.Stop())
-	c := session{t, p.namesrv}
+	c := quorate.sessionAt(t, p.namesrv)
 	c.await(exitFailed, "cluster health", "g id 0")
 	for _, words := range []string{
 		"topic create T", "topic perm T r", "group create G", "group delete G -y", "topic delete T -y", "admin updateTopic -c DefaultCluster -t U",
