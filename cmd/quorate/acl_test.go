@@ -11,14 +11,6 @@ import (
 	"github.com/quorate/quorate/embed"
 )
 
-func textFile(t *testing.T, name, content string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), name)
-	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
-	require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
-	return path
-}
-
 func credentialsFile(t *testing.T, user, password any) string {
 	t.Helper()
 	return textFile(t, "conf/tools.yml", fmt.Sprintf("accessKey: %s\nsecretKey: %s\n", user, password))

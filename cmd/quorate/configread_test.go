@@ -1,11 +1,17 @@
 package main
 
 import (
+	"bytes"
+	"context"
 	"encoding/json"
+	"io/fs"
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/text/encoding/unicode"
@@ -220,4 +226,57 @@ func TestEveryKeyIsDocumented(t *testing.T) {
 	}
 	_, stdout, _ := command(t, "config", "explain", "fileReservedTime")
 	require.Regexp(t, `(?s)expires.*unit +hours.*default +72.*range +0 to \d+.*reloadable +yes`, stdout)
+}
+
+// The samples are what operators begin with: lint finds nothing wrong in them, and tells whose they are.
+func TestLintTakesEverySample(t *testing.T) {
+	seen := 0
+	err := filepath.WalkDir("../../conf", func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() || filepath.Ext(path) == ".md" {
+			return err
+		}
+		seen++
+		want := "SEND_OK means"
+		switch name := filepath.Base(path); {
+		case strings.HasPrefix(name, "controller"):
+			want = "the file of a Controller"
+		case name == "rmq-proxy.json":
+			want = "the file of a proxy"
+		case name == "namesrv.conf":
+			want = "the file of a NameServer"
+		}
+		code, stdout, stderr := command(t, "config", "lint", path)
+		if code != exitOK || !strings.Contains(stdout, want) || (want != "SEND_OK means") == strings.Contains(stdout, "SEND_OK means") {
+			t.Errorf("%s: exit %d\n%s%s", path, code, stdout, stderr)
+		}
+		return nil
+	})
+	if err != nil || seen < 5 {
+		t.Fatal(seen, err)
+	}
+}
+
+func TestMissingProtectionStopsTheStartBeforeAnyFile(t *testing.T) {
+	t.Setenv("ROCKETMQ_HOME", t.TempDir()) // has no plain_acl.yml
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for _, line := range []string{
+		"aclEnable=true", "aclEnable=true # prod", "aclEnable=${ACL}", "\ufeffauthorizationEnabled=TRUE ", "authorizationEnabled=yes",
+		"namesrv.aclEnable=true", "controller.authenticationEnabled=on", "enableDLegerCommitLog=true # x", "useTLS=perhaps",
+		"tls.server.mode=strict", "tls.server.certPath=missing.pem", "flushDiskType=SYNC_FLSH", "brokerRole=MASTER", "inSyncReplicas=two",
+	} {
+		data, file := t.TempDir(), textFile(t, "broker.conf", line+"\nignoreUnsupportedState=true\n")
+		var out bytes.Buffer
+		words := strings.Fields("quorate standalone --nodes 2 --namesrv-port 0 --broker-port 0 --controller-port 0 --console-port 0")
+		require.Equal(t, exitUsage, run(ctx, append(words, "--data", data, "-c", file), &out, &out), line)
+		require.Contains(t, out.String(), regexp.MustCompile(`(\w+)=`).FindStringSubmatch(line)[1])
+		created, err := os.ReadDir(data)
+		require.NoError(t, err)
+		require.Empty(t, created, line)
+	}
+	code, r := lintFile(t, textFile(t, "broker.conf", "aclEnable=false\nauthenticationEnabled=False\nenableLmq=false\n"))
+	require.Equal(t, exitOK, code, r.Problems)
+	code, stdout, _ := command(t, "upgrade", "advise", textFile(t, "broker.conf", "enableDLegerCommitLog=true\nenableLmq=true # mqtt\n"))
+	require.Equal(t, exitFailed, code)
+	require.Regexp(t, `(?s)enableLmq=false.*enableDLegerCommitLog=false`, stdout)
 }

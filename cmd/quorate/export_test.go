@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -124,4 +125,21 @@ func TestWhatAListLeavesOutIsAsRocketMQHasIt(t *testing.T) {
 		_, stdout, stderr = command(t, append(strings.Fields(c.show), "-n", n.NameServers()[0])...)
 		require.Regexp(t, c.want, stdout+stderr)
 	}
+}
+
+func TestAdminReadsMetadataOfSeveralPages(t *testing.T) {
+	n := quoratetest.Start(t, quoratetest.With(map[string]string{"enableSplitMetadata": "true", "splitMetadataSize": "3"}))
+	c := newSession(t, n)
+	for i := range 7 {
+		c.ok(fmt.Sprint("topic create t", i))
+		c.ok(fmt.Sprint("group create g", i))
+	}
+	dir := t.TempDir()
+	c.ok("admin exportMetadata -c DefaultCluster -f", dir)
+	text, err := os.ReadFile(filepath.Join(dir, "metadata.json"))
+	require.NoError(t, err)
+	var exported fields
+	require.NoError(t, json.Unmarshal(text, &exported))
+	require.Len(t, exported["topicConfigTable"], 7)
+	require.Len(t, exported["subscriptionGroupTable"], 7)
 }

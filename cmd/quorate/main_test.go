@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -16,10 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -28,7 +24,6 @@ import (
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/embed/quoratetest"
 	"github.com/quorate/quorate/internal/sys/ports"
-	"github.com/quorate/quorate/store"
 )
 
 func TestMain(m *testing.M) {
@@ -163,40 +158,6 @@ func TestExitStatusAndMessages(t *testing.T) {
 	}
 }
 
-func TestAFailureSaysOnceWhichAddressWasUsed(t *testing.T) {
-	if code, _, stderr := command(t, "try", "-n", "127.0.0.1:1"); code != exitFailed || strings.Count(stderr, "(NameServer ") != 1 {
-		t.Errorf("exit %d\n%s", code, stderr)
-	}
-}
-
-// The samples are what operators begin with: lint finds nothing wrong in them, and tells whose they are.
-func TestLintTakesEverySample(t *testing.T) {
-	seen := 0
-	err := filepath.WalkDir("../../conf", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || filepath.Ext(path) == ".md" {
-			return err
-		}
-		seen++
-		want := "SEND_OK means"
-		switch name := filepath.Base(path); {
-		case strings.HasPrefix(name, "controller"):
-			want = "the file of a Controller"
-		case name == "rmq-proxy.json":
-			want = "the file of a proxy"
-		case name == "namesrv.conf":
-			want = "the file of a NameServer"
-		}
-		code, stdout, stderr := command(t, "config", "lint", path)
-		if code != exitOK || !strings.Contains(stdout, want) || (want != "SEND_OK means") == strings.Contains(stdout, "SEND_OK means") {
-			t.Errorf("%s: exit %d\n%s%s", path, code, stdout, stderr)
-		}
-		return nil
-	})
-	if err != nil || seen < 5 {
-		t.Fatal(seen, err)
-	}
-}
-
 func TestScriptNamesPickTheirRole(t *testing.T) {
 	for name, c := range map[string]struct{ words, want string }{
 		"mqadmin":   {"help", "clusterList"},
@@ -208,24 +169,6 @@ func TestScriptNamesPickTheirRole(t *testing.T) {
 			t.Errorf("%s %s: exit %d, %s%s", name, c.words, code, &out, &err)
 		}
 	}
-}
-
-// lockedBuffer is read while a command still writes.
-type lockedBuffer struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (b *lockedBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.buf.Write(p)
-}
-
-func (b *lockedBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.buf.String()
 }
 
 var readyLine = regexp.MustCompile(`(?m)^Ready in [0-9.]+ s\.`)
@@ -272,31 +215,6 @@ func standalone(t *testing.T, words ...string) (out, errs *lockedBuffer, stop fu
 		cancel()
 		if code := <-done; code != exitOK || !strings.Contains(out.String(), "stopped cleanly") {
 			t.Errorf("exit %d\n%s%s", code, out, errs)
-		}
-	}
-}
-
-// Without flags it is where RocketMQ's clients and tools look.
-func TestStandaloneTakesRocketMQsPorts(t *testing.T) {
-	for words, want := range map[string]string{
-		"":          "127.0.0.1 9876 [] 10911 ./data",
-		"--nodes 2": "127.0.0.1 9876 [9877 9878 9879] 10911 data-group/cluster/broker-1",
-	} {
-		var f standaloneFlags
-		cmd := f.command()
-		if err := cmd.ParseFlags(strings.Fields(words)); err != nil {
-			t.Fatal(err)
-		}
-		cfg, err := f.config(cmd)
-		controllers := []int{}
-		for _, c := range cfg.Controllers {
-			controllers = append(controllers, c.Port)
-			if lease := c.Settings["controllerLeaseDurationMillis"]; lease != "3000" {
-				t.Errorf("standalone %s has a lease of %q ms, want 3000", words, lease)
-			}
-		}
-		if got := fmt.Sprint(cfg.Host, " ", cfg.NameServers[0].Port, " ", controllers, " ", cfg.Brokers[0].Port, " ", cfg.Brokers[0].Dir); err != nil || got != want {
-			t.Errorf("standalone %s is at %s, want %s (%v)", words, got, want, err)
 		}
 	}
 }
@@ -716,80 +634,6 @@ func TestFailuresSayWhatToDo(t *testing.T) {
 	} {
 		if code, stdout, stderr := command(t, strings.Fields(c.words)...); code != c.code || !strings.Contains(stdout+stderr, c.output) {
 			t.Errorf("quorate %s: exit %d, want %d and %q in\n%s%s", c.words, code, c.code, c.output, stdout, stderr)
-		}
-	}
-}
-
-func TestStartErrorsNameTheRemedy(t *testing.T) {
-	for err, want := range map[error]string{
-		&fs.PathError{Op: "mkdir", Path: "/x", Err: syscall.EACCES}: "Grant this user write access",
-		&fs.PathError{Op: "open", Path: "/x", Err: syscall.EROFS}:   "Grant this user write access",
-		&net.OpError{Op: "listen", Err: syscall.EADDRNOTAVAIL}:      "bindAddress says where to listen",
-		store.ErrCorrupt: "quorate store repair",
-	} {
-		if text := startError(fmt.Errorf("start broker: %w", err)).Error(); !strings.Contains(text, want) {
-			t.Errorf("%q has no %q", text, want)
-		}
-	}
-}
-
-// A broker finds its NameServers as RocketMQ's does: by the environment, unless something nearer says otherwise.
-func TestABrokerTakesItsNameServersFromTheEnvironment(t *testing.T) {
-	node, err := embed.Start(t.Context(), embed.Config{NameServers: []embed.NameServer{{}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := node.Stop(); err != nil {
-			t.Error(err)
-		}
-	}()
-	t.Setenv(namesrvEnvironment, node.NameServers()[0])
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	var errs bytes.Buffer
-	out := &watched{look: func(string) { cancel() }}
-	words := "quorate broker --set bindAddress=127.0.0.1 --set brokerIP1=127.0.0.1 --set listenPort=0 --set metricsPromExporterPort=0 --set storePathRootDir=" + t.TempDir()
-	if code := run(ctx, strings.Fields(words), out, &errs); code != exitOK || !strings.Contains(out.text, "name server is "+node.NameServers()[0]+"\n") {
-		t.Errorf("exit %d\n%s%s", code, out.text, &errs)
-	}
-	if code, stdout, stderr := command(t, "broker", "-p", "-n", "127.0.0.1:1"); code != exitOK || !strings.Contains(stdout, "namesrvAddr=127.0.0.1:1\n") {
-		t.Errorf("exit %d\n%s%s", code, stdout, stderr)
-	}
-}
-
-// timeout(1) signals the process and then its group: that is one wish to stop, not the order to leave at once.
-func TestASignalThatComesTwiceAtOnceIsOneWish(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		signals, stopped := make(chan os.Signal, 2), make(chan struct{})
-		got := make(chan os.Signal)
-		go func() { got <- another(signals, stopped) }()
-		signals <- os.Interrupt
-		time.Sleep(echoTime - 1)
-		signals <- syscall.SIGTERM
-		time.Sleep(time.Hour)
-		select {
-		case s := <-got:
-			t.Fatal("an echo counts", s)
-		default:
-		}
-		signals <- syscall.SIGTERM
-		if s := <-got; s != syscall.SIGTERM {
-			t.Fatal(s)
-		}
-		close(stopped)
-		if s := another(signals, stopped); s != nil {
-			t.Fatal(s)
-		}
-	})
-}
-
-func TestTryProvesWhatItSays(t *testing.T) {
-	n := quoratetest.Start(t)
-	code, stdout, stderr := command(t, "try", "-n", n.NameServers()[0])
-	for _, want := range []string{"none missing, no duplicates, in order per queue", "delayed by 1 s", "rolled-back message not delivered", "Everything works."} {
-		if code != exitOK || !strings.Contains(stdout, want) {
-			t.Fatalf("exit %d, want %q in\n%s%s", code, want, stdout, stderr)
 		}
 	}
 }

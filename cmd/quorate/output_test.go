@@ -1,15 +1,12 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/embed/quoratetest"
@@ -92,18 +89,4 @@ func TestClientTextCannotControlTheTerminal(t *testing.T) {
 		require.Contains(t, output, `\u001b[7m`)
 		require.False(t, strings.ContainsAny(output, "\x1b\u009b\r\x7f\u202e"), "%q", output)
 	}
-}
-
-func TestProgressIsRateLimited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var stderr bytes.Buffer
-		cmd := &cobra.Command{}
-		cmd.SetErr(&stderr)
-		progress := newProgress(cmd, "verifying", "bytes")
-		for done := range int64(5) {
-			progress(done, 5)
-			time.Sleep(progressInterval / 2)
-		}
-		require.Equal(t, "verifying: 2 of 5 bytes (40%)\nverifying: 4 of 5 bytes (80%)\n", stderr.String())
-	})
 }

@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/internal/conf"
 )
 
 func TestProxyCommandLines(t *testing.T) {
@@ -60,12 +58,4 @@ func TestProxyCommandLines(t *testing.T) {
 			require.Contains(t, out.String(), word, c.line)
 		}
 	}
-}
-
-func TestLocalModeKeepsTheProtectionOfEitherFile(t *testing.T) {
-	f := roleFlags{cmd: newProxyCommand(), proxyKeys: conf.Values{"authenticationEnabled": {Text: "true"}, "authorizationEnabled": {Text: "false"}}}
-	f.cmd.SetErr(t.Output())
-	v := conf.Values{"authenticationEnabled": {Text: "false"}, "authorizationEnabled": {Text: "true"}}
-	f.addProxyKeys(v)
-	require.Equal(t, map[string]string{"authenticationEnabled": "true", "authorizationEnabled": "true"}, v.Texts())
 }

@@ -6,8 +6,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/embed/quoratetest"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/checkpoint"
@@ -112,4 +117,28 @@ func TestStoreIsInspectedDumpedAndVerified(t *testing.T) {
 		t.Fatal(text)
 	}
 	has(text, "quorate store repair "+dir+" --from HOST:PORT")
+}
+
+func TestVerifyAndRecoveryReportProgress(t *testing.T) {
+	dir := javaFixture(t)
+	var logBytes, entries int64
+	require.NoError(t, new(storeReader).with(dir, false, func(files *store.Files) error {
+		_, err := files.VerifyWithProgress(t.Context(), func(done, _ int64) { logBytes = done }, func(done, _ int64) { entries = done })
+		return err
+	}))
+	require.Positive(t, logBytes)
+	require.Positive(t, entries)
+
+	dir = t.TempDir()
+	n := quoratetest.Start(t, quoratetest.OnDisk(dir))
+	newSession(t, n).ok("msg send T x -c 3")
+	require.NoError(t, n.Stop())
+	require.NoError(t, os.RemoveAll(filepath.Join(dir, "consumequeue")))
+	var replayed atomic.Int64
+	n, err := embed.Start(t.Context(), embed.Config{
+		NameServers: []embed.NameServer{{}}, Brokers: []embed.Broker{{Dir: dir}}, Recovering: func(done, _ int64) { replayed.Store(done) },
+	})
+	require.NoError(t, err)
+	require.NoError(t, n.Stop())
+	require.Positive(t, replayed.Load())
 }

@@ -44,3 +44,20 @@ func TestDelayedShowsTimers(t *testing.T) {
 	c.await(0, "msg delayed --topic other", "no pending timers")
 	require.Equal(t, "usage", c.failure("msg delayed --count 0")["kind"])
 }
+
+func TestSendAndRecallTimers(t *testing.T) {
+	c := newSession(t, quoratetest.Start(t))
+	c.ok("topic create orders -q 1")
+	sent := c.object("msg send orders later --at " + time.Now().Add(time.Hour).Format(time.RFC3339))
+	require.Equal(t, sent["unique_key"], c.object(fmt.Sprint("msg recall ", sent["recall_handle"]))["unique_key"])
+
+	earliest := time.Now().Add(200 * time.Millisecond).Truncate(time.Millisecond)
+	c.ok("msg send orders soon --delay 200ms")
+	require.Equal(t, "soon", c.object("msg tail orders --from start -c 1")["body_text"])
+	require.False(t, time.Now().Before(earliest))
+
+	for _, flags := range []string{"--delay -1s", "--at 1h", "--at 1700000000", "--delay 1s --delay-level 1", "--delay 1s --at 2999-01-01"} {
+		require.Equal(t, "usage", c.failure("msg send orders x " + flags)["kind"], flags)
+	}
+	require.Equal(t, "usage", c.failure("msg recall nonsense")["kind"])
+}

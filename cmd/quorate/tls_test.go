@@ -1,19 +1,13 @@
 package main
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
-	"math/big"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/embed"
 )
@@ -87,30 +81,31 @@ func TestCommandsReachServersThatEnforceTLS(t *testing.T) {
 	}
 }
 
-// selfSigned writes a certificate that is its own authority, and its key.
-func selfSigned(t *testing.T, dir string) (cert, key string) {
-	t.Helper()
-	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
+func TestTLSFromJVMOptions(t *testing.T) {
+	cert, key := selfSigned(t, t.TempDir())
+	file := textFile(t, "tls.properties", "tls.test.mode.enable=false\ntls.server.mode=permissive\ntls.server.certPath="+cert+" # PEM\n"+
+		"tls.server.keyPath="+key+"\ntls.client.authServer=true # verify\ntls.client.trustCertPath="+cert+"\n")
+	for options, verified := range map[string]int{" -Dtls.config.file=" + file: exitOK, "": exitFailed} {
+		t.Setenv("JAVA_OPT", "")
+		t.Setenv("JAVA_OPT_EXT", "-Xmx1g -Dtls.server.mode=enforcing"+options)
+		// The broker can register with the enforcing NameServer only through useTLS.
+		out, _, stop := standalone(t, "--memory", "--set", "tls.enable=false", "--set", "useTLS=true")
+		list := []string{"node", "ls", "-n", regexp.MustCompile(`namesrv (\S+)`).FindStringSubmatch(out.String())[1]}
+		plain, _, _ := command(t, list...)
+		atBroker := []string{"admin", "brokerStatus", "-n", list[3], "-b", regexp.MustCompile(`broker +(127\S+)`).FindStringSubmatch(out.String())[1]}
+		plainAtBroker, _, _ := command(t, atBroker...)
+		withFile, _, _ := command(t, append(list, "--tls-config", file)...)
+		t.Setenv("JAVA_OPT", "-Dtls.enable=true")
+		withOption, _, _ := command(t, list...)
+		withOptionAtBroker, _, _ := command(t, atBroker...)
+		stop()
+		require.Equal(t, []int{exitFailed, exitOK}, []int{plainAtBroker, withOptionAtBroker}, options)
+		require.Equal(t, []int{exitFailed, verified, exitOK}, []int{plain, withFile, withOption}, options)
 	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "test"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
+	t.Setenv("JAVA_OPT_EXT", "-Dtls.config.file="+filepath.Join(t.TempDir(), "missing"))
+	for _, role := range []string{"broker", "namesrv", "controller"} {
+		code, _, stderr := command(t, role, "-p")
+		require.Equal(t, exitUsage, code)
+		require.Contains(t, stderr, tlsFileKey)
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, k.Public(), k)
-	if err != nil {
-		t.Fatal(err)
-	}
-	private, err := x509.MarshalPKCS8PrivateKey(k)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, key = filepath.Join(dir, "server.pem"), filepath.Join(dir, "server.key")
-	for path, block := range map[string]*pem.Block{cert: {Type: "CERTIFICATE", Bytes: der}, key: {Type: "PRIVATE KEY", Bytes: private}} {
-		if err := os.WriteFile(path, pem.EncodeToMemory(block), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return cert, key
 }
