@@ -14,9 +14,9 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-func newAckCommand() *cobra.Command {
-	cmd := noun("ack", "Explain how messages were acknowledged", newAckExplain())
-	addTargetFlag(cmd)
+func NewAckCommand() *cobra.Command {
+	cmd := Noun("ack", "Explain how messages were acknowledged", newAckExplain())
+	AddTargetFlag(cmd)
 	return cmd
 }
 
@@ -32,17 +32,17 @@ func newAckExplain() *cobra.Command {
 		queue         int32
 	}
 	cmd := &cobra.Command{
-		Use: "explain MSGID|OFFSET", Args: args(1, "MSGID|OFFSET"),
+		Use: "explain MSGID|OFFSET", Args: Args(1, "MSGID|OFFSET"),
 		Short:   "Show how a message was acknowledged and which replicas had it",
 		Example: "  quorate ack explain 7F00000100002A9F0000000000000000",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				places, err := locate(ctx, a, args[0], f.topic, f.broker, f.queue)
 				if err != nil {
 					return err
 				}
 				if len(places) > 1 {
-					note(cmd, "the message is stored %d times because the producer retried", len(places))
+					Note(cmd, "the message is stored %d times because the producer retried", len(places))
 				}
 				for _, p := range places {
 					e, err := a.ExplainAck(ctx, p.addr, p.offset)
@@ -78,7 +78,7 @@ func locate(ctx context.Context, a *admin.Client, id, topic, broker string, queu
 			return []place{{addr, offset}}, err
 		}
 		if topic == "" {
-			return nil, usagef("--queue needs --topic")
+			return nil, Usagef("--queue needs --topic")
 		}
 		units, err := a.ConsumeQueue(ctx, addr, topic, queue, offset, 1, "")
 		if err != nil {
@@ -92,7 +92,7 @@ func locate(ctx context.Context, a *admin.Client, id, topic, broker string, queu
 	if topic == "" {
 		host, offset, err := message.ParseOffsetID(id)
 		if err != nil {
-			return nil, usagef("%q is neither a CommitLog offset nor an offset id; a unique key needs --topic", id)
+			return nil, Usagef("%q is neither a CommitLog offset nor an offset id; a unique key needs --topic", id)
 		}
 		return []place{{host.String(), offset}}, nil
 	}
@@ -120,12 +120,12 @@ func locate(ctx context.Context, a *admin.Client, id, topic, broker string, queu
 }
 
 func showAck(cmd *cobra.Command, e protocol.AckExplanation) error {
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), e)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), e)
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s  offset %d to %d, topic %s queue %d offset %d, stored %s in epoch %d\n", e.Broker, e.Offset, e.End, e.Topic, e.QueueID,
-		e.Queue, millis(e.Stored), e.Epoch)
+		e.Queue, Millis(e.Stored), e.Epoch)
 	switch e.Decision {
 	case "exact", "rule":
 		showDecision(&b, e)
@@ -147,7 +147,7 @@ func showAck(cmd *cobra.Command, e protocol.AckExplanation) error {
 		}
 		fmt.Fprintf(&b, "%s%s\n", head, eventText(v))
 	}
-	return say(cmd, "%s", strings.TrimRight(b.String(), "\n"))
+	return Say(cmd, "%s", strings.TrimRight(b.String(), "\n"))
 }
 
 func showDecision(b *strings.Builder, e protocol.AckExplanation) {
@@ -156,9 +156,9 @@ func showDecision(b *strings.Builder, e protocol.AckExplanation) {
 		verdict = "NOT acknowledged: " + e.Error
 	}
 	if e.Decision == "rule" {
-		fmt.Fprintf(b, "decision   %s between %s and %s: %s\n", verdict, millis(e.Decided), millis(e.Until), e.Why)
+		fmt.Fprintf(b, "decision   %s between %s and %s: %s\n", verdict, Millis(e.Decided), Millis(e.Until), e.Why)
 	} else {
-		fmt.Fprintf(b, "decision   %s at %s, with %d append(s) up to offset %d\n", verdict, millis(e.Decided), e.Appends, e.Last)
+		fmt.Fprintf(b, "decision   %s at %s, with %d append(s) up to offset %d\n", verdict, Millis(e.Decided), e.Appends, e.Last)
 	}
 	fmt.Fprintf(b, "policy     %s", e.Policy)
 	if e.Copies > 1 {

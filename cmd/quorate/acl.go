@@ -14,12 +14,12 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-func newACLCommand() *cobra.Command {
-	cmd := noun("acl", "Manage users and access rules",
-		noun("user", "Manage users", newUserList(), newUserCreate(), newUserUpdate(), newUserDelete()),
-		noun("rule", "Manage access rules", newRuleList(), newRuleSet(), newRuleDelete()),
+func NewACLCommand() *cobra.Command {
+	cmd := Noun("acl", "Manage users and access rules",
+		Noun("user", "Manage users", newUserList(), newUserCreate(), newUserUpdate(), newUserDelete()),
+		Noun("rule", "Manage access rules", newRuleList(), newRuleSet(), newRuleDelete()),
 		newACLCheck(), newACLImport(), newACLExport())
-	addTargetFlag(cmd)
+	AddTargetFlag(cmd)
 	cmd.PersistentFlags().StringP("cluster", "c", "", "only the brokers of this cluster")
 	cmd.PersistentFlags().StringP("broker", "b", "", "only this broker name or address")
 	return cmd
@@ -31,11 +31,11 @@ type brokerFunc func(ctx context.Context, a *admin.Client, addr string) error
 // onACLMasters runs fn for each master that -c and -b select, and for the replicas of RocketMQ masters, which keep their own
 // users. The error names the replica groups that were missed.
 func onACLMasters(cmd *cobra.Command, fn brokerFunc) error {
-	return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+	return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 		at := func(addr string) error { return fn(ctx, a, addr) }
-		switch broker := optionalFlag(cmd, "broker"); {
+		switch broker := OptionalFlag(cmd, "broker"); {
 		case broker == "":
-			return a.EachUserStore(ctx, optionalFlag(cmd, "cluster"), at)
+			return a.EachUserStore(ctx, OptionalFlag(cmd, "cluster"), at)
 		case isAddress(broker):
 			return at(broker)
 		default:
@@ -59,30 +59,30 @@ func warnIfUnenforced(ctx context.Context, cmd *cobra.Command, a *admin.Client, 
 	switch identity, err := a.WhoAmI(ctx, addr); {
 	case err != nil: // RocketMQ, or the caller has changed its own password
 	case identity.FileEnforced:
-		note(cmd, "warning: %s enforces plain_acl.yml (aclEnable=true), not the stored users and rules", addr)
+		Note(cmd, "warning: %s enforces plain_acl.yml (aclEnable=true), not the stored users and rules", addr)
 	case !identity.Authorization:
-		note(cmd, "warning: %s enforces no rules until authenticationEnabled and authorizationEnabled are set", addr)
+		Note(cmd, "warning: %s enforces no rules until authenticationEnabled and authorizationEnabled are set", addr)
 	}
 }
 
 // changeACL applies a change to each selected master and prints one result for each.
-func changeACL(cmd *cobra.Command, result fields, text string, change brokerFunc) error {
-	return withResults(cmd, func(r *results) error {
+func changeACL(cmd *cobra.Command, result Fields, text string, change brokerFunc) error {
+	return WithResults(cmd, func(r *Results) error {
 		return onStoredUsers(cmd, func(ctx context.Context, a *admin.Client, addr string) error {
 			if err := change(ctx, a, addr); err != nil {
 				return err
 			}
-			object := fields{"broker": addr}
+			object := Fields{"broker": addr}
 			maps.Copy(object, result)
-			return r.add(object, "%s on %s", terminal.Line(text), addr)
+			return r.Add(object, "%s on %s", terminal.Line(text), addr)
 		})
 	})
 }
 
 // revoke runs remove on each selected master where find succeeds. It fails if find returns admin.ErrNotFound everywhere:
 // brokers accept the deletion of an unknown name, so a typo would look like a revocation.
-func revoke(cmd *cobra.Command, result fields, what string, find, remove brokerFunc) error {
-	return withResults(cmd, func(r *results) error {
+func revoke(cmd *cobra.Command, result Fields, what string, find, remove brokerFunc) error {
+	return WithResults(cmd, func(r *Results) error {
 		found := false
 		err := onStoredUsers(cmd, func(ctx context.Context, a *admin.Client, addr string) error {
 			if err := find(ctx, a, addr); errors.Is(err, admin.ErrNotFound) {
@@ -94,9 +94,9 @@ func revoke(cmd *cobra.Command, result fields, what string, find, remove brokerF
 			if err := remove(ctx, a, addr); err != nil {
 				return err
 			}
-			object := fields{"broker": addr, "deleted": true}
+			object := Fields{"broker": addr, "deleted": true}
 			maps.Copy(object, result)
-			return r.add(object, "deleted %s on %s", what, addr)
+			return r.Add(object, "deleted %s on %s", what, addr)
 		})
 		if err == nil && !found {
 			return fmt.Errorf("%s %w; `%s ls` lists them", what, admin.ErrNotFound, cmd.Parent().CommandPath())
@@ -124,15 +124,15 @@ func listACL(cmd *cobra.Command, header []string, read func(context.Context, *ad
 	if masters == 0 {
 		return missed
 	}
-	t := newTable(append(header, "brokers")...)
-	for _, key := range sortedKeys(rows) {
+	t := NewTable(append(header, "brokers")...)
+	for _, key := range SortedKeys(rows) {
 		where := strings.Join(holders[key], ",")
 		if missed == nil && len(holders[key]) == masters {
 			where = "all"
 		}
-		t.add(append(rows[key], where)...).with(fields{"brokers": holders[key]})
+		t.Add(append(rows[key], where)...).With(Fields{"brokers": holders[key]})
 	}
-	if err := t.print(cmd); err != nil {
+	if err := t.Print(cmd); err != nil {
 		return err
 	}
 	return missed
@@ -143,11 +143,11 @@ func newACLCheck() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "check USER ACTION RESOURCE", Short: "Show whether a user may do something, and which rule decides",
 		Long:    "Show whether a user may do something, and which rule decides. Exits with 1 if any broker denies it.",
-		Example: "  quorate acl check billing Pub Topic:orders --source-ip 10.0.0.7", Args: args(3, "USER ACTION RESOURCE"),
+		Example: "  quorate acl check billing Pub Topic:orders --source-ip 10.0.0.7", Args: Args(3, "USER ACTION RESOURCE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := protocol.CheckAccessRequest{Username: args[0], Action: args[1], Resource: args[2], SourceIP: source}
 			denied := false
-			err := withResults(cmd, func(r *results) error {
+			err := WithResults(cmd, func(r *Results) error {
 				return onACLMasters(cmd, func(ctx context.Context, a *admin.Client, addr string) error {
 					d, err := a.CheckAccess(ctx, addr, req)
 					if err != nil {
@@ -158,7 +158,7 @@ func newACLCheck() *cobra.Command {
 				})
 			})
 			if err == nil && denied {
-				return errReported
+				return ErrReported
 			}
 			return err
 		},
@@ -167,14 +167,14 @@ func newACLCheck() *cobra.Command {
 	return cmd
 }
 
-func addDecision(r *results, addr string, d protocol.AccessDecision) error {
-	object := fields{"broker": addr, "allowed": d.Allowed, "reason": d.Reason, "source_ip": orNull(d.SourceIP), "rule": nil}
+func addDecision(r *Results, addr string, d protocol.AccessDecision) error {
+	object := Fields{"broker": addr, "allowed": d.Allowed, "reason": d.Reason, "source_ip": OrNull(d.SourceIP), "rule": nil}
 	if e := d.Rule; e != nil {
-		object["rule"] = fields{"policy": d.PolicyType, "resource": e.Resource, "actions": e.Actions, "source_ips": listCellOf(e.SourceIPs), "decision": e.Decision}
+		object["rule"] = Fields{"policy": d.PolicyType, "resource": e.Resource, "actions": e.Actions, "source_ips": listCellOf(e.SourceIPs), "decision": e.Decision}
 	}
 	verdict := "denied"
 	if d.Allowed {
 		verdict = "allowed"
 	}
-	return r.add(object, "%s on %s: %s", verdict, addr, terminal.Line(d.Reason))
+	return r.Add(object, "%s on %s: %s", verdict, addr, terminal.Line(d.Reason))
 }

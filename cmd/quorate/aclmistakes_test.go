@@ -12,7 +12,7 @@ import (
 )
 
 // startSecuredBy starts a broker with settings, and a NameServer with the same cluster key. Commands run as root.
-func startSecuredBy(t *testing.T, settings map[string]string) session {
+func startSecuredBy(t *testing.T, settings map[string]string) Session {
 	t.Helper()
 	all := map[string]string{"initAuthenticationUser": `{"username":"root","password":"canary-root"}`}
 	maps.Copy(all, settings)
@@ -24,41 +24,41 @@ func startSecuredBy(t *testing.T, settings map[string]string) session {
 }
 
 func TestCommandsOnAFullySecuredBroker(t *testing.T) {
-	key := textFile(t, "cluster.key", clusterauth.NewKey())
+	key := TextFile(t, "cluster.key", clusterauth.NewKey())
 	s := startSecuredBy(t, map[string]string{"authenticationEnabled": "true", "authorizationEnabled": "true", "clusterKeyFile": key})
 	for _, topic := range []string{"load", "retired"} {
-		s.ok("topic create " + topic)
-		s.await(exitOK, "topic ls", topic)
+		s.OK("topic create " + topic)
+		s.Await(ExitOK, "topic ls", topic)
 	}
-	require.Contains(t, s.failure("topic delete retired --yes")["error"], "deleted on the brokers")
+	require.Contains(t, s.Failure("topic delete retired --yes")["error"], "deleted on the brokers")
 
 	t.Setenv("QUORATE_CREDENTIALS_FILE", "")
-	require.NotContains(t, s.await(exitFailed, "doctor", "--credentials"), "unreachable")
-	s.await(exitOK, "cluster ls", "access denied")
-	s.await(exitFailed, "doctor --cluster-key-file "+textFile(t, "other.key", clusterauth.NewKey()), "fix: check --cluster-key-file")
+	require.NotContains(t, s.Await(ExitFailed, "doctor", "--credentials"), "unreachable")
+	s.Await(ExitOK, "cluster ls", "access denied")
+	s.Await(ExitFailed, "doctor --cluster-key-file "+TextFile(t, "other.key", clusterauth.NewKey()), "fix: check --cluster-key-file")
 
-	require.Equal(t, "usage", s.failure("bench produce -t load -q 8 -a true")["kind"])
-	require.Contains(t, s.ok("bench produce -t load -q 8 -a true -ak root -sk canary-root"), " 0 failed")
+	require.Equal(t, "usage", s.Failure("bench produce -t load -q 8 -a true")["kind"])
+	require.Contains(t, s.OK("bench produce -t load -q 8 -a true -ak root -sk canary-root"), " 0 failed")
 	t.Setenv("QUORATE_CLUSTER_KEY_FILE", key)
 	for _, load := range []string{"produce", "produce -a false -ak root -sk wrong", "consume", "pop -g popper"} {
-		require.Contains(t, s.ok("bench "+load+" -t load -q 8"), " 0 failed")
+		require.Contains(t, s.OK("bench "+load+" -t load -q 8"), " 0 failed")
 	}
 }
 
 func TestAdministratorCannotLockItselfOut(t *testing.T) {
 	s := startWithACL(t, "a")
 	for _, change := range []string{"delete root --yes", "update root --status disable", "update root --type normal"} {
-		require.Equal(t, "usage", s.failure("acl user " + change)["kind"])
+		require.Equal(t, "usage", s.Failure("acl user " + change)["kind"])
 	}
-	s.ok("acl user delete root --yes --credentials " + credentialsFile(t, "inner", "canary-inner"))
+	s.OK("acl user delete root --yes --credentials " + credentialsFile(t, "inner", "canary-inner"))
 }
 
 func TestRuleResourcesMayBeSeparatedByCommas(t *testing.T) {
 	s := startWithACL(t, "a")
-	s.ok("acl user create shop")
-	s.ok("acl rule set shop Pub Topic:*")
-	s.ok("acl rule set shop Pub Topic:a,Topic:b --deny")
-	s.await(exitFailed, "acl check shop Pub Topic:b", "Deny")
+	s.OK("acl user create shop")
+	s.OK("acl rule set shop Pub Topic:*")
+	s.OK("acl rule set shop Pub Topic:a,Topic:b --deny")
+	s.Await(ExitFailed, "acl check shop Pub Topic:b", "Deny")
 }
 
 func TestInvalidImportNamesTheCauseAndChangesNothing(t *testing.T) {
@@ -70,21 +70,21 @@ func TestInvalidImportNamesTheCauseAndChangesNothing(t *testing.T) {
 		{start + `,"userStatus":"off"}}]}`, "userStatus"},
 		{start + `},"policies":[{"entries":[{"resource":"*","actions":["Pub"],"decision":"Allow","sourceIp":["127.0.0.1"]}]}]}]}`, "unknown"},
 	} {
-		require.Contains(t, s.failure("acl import " + textFile(t, "users.json", c.content))["error"], c.cause)
+		require.Contains(t, s.Failure("acl import " + TextFile(t, "users.json", c.content))["error"], c.cause)
 	}
-	require.Empty(t, s.rows("acl user ls new"))
+	require.Empty(t, s.Rows("acl user ls new"))
 }
 
 func TestRulesThatAreNotInForceAreReported(t *testing.T) {
 	s := startSecuredBy(t, map[string]string{"authenticationEnabled": "true"})
-	s.await(exitOK, "acl rule ls", "authorizationEnabled")
-	s.await(exitOK, "doctor", "authorizationEnabled")
+	s.Await(ExitOK, "acl rule ls", "authorizationEnabled")
+	s.Await(ExitOK, "doctor", "authorizationEnabled")
 
-	file := textFile(t, "plain_acl.yml", "accounts: [{accessKey: root, secretKey: canary-root, admin: true}]")
+	file := TextFile(t, "plain_acl.yml", "accounts: [{accessKey: root, secretKey: canary-root, admin: true}]")
 	s = startSecuredBy(t, map[string]string{"aclEnable": "true", "aclPlainFile": file})
-	s.await(exitOK, "acl user create shop --password secret", "plain_acl.yml")
-	s.await(exitOK, "acl export "+file+".json", "aclEnable")
-	require.NotContains(t, s.await(exitOK, "doctor"), "plain_acl.yml")
+	s.Await(ExitOK, "acl user create shop --password secret", "plain_acl.yml")
+	s.Await(ExitOK, "acl export "+file+".json", "aclEnable")
+	require.NotContains(t, s.Await(ExitOK, "doctor"), "plain_acl.yml")
 	require.NoError(t, os.WriteFile(file, []byte("accounts: ["), 0o600))
-	s.await(exitOK, "doctor", "plain_acl.yml is invalid")
+	s.Await(ExitOK, "doctor", "plain_acl.yml is invalid")
 }

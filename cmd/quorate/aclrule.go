@@ -73,7 +73,7 @@ func newRuleSet() *cobra.Command {
 				policy.Entries = append(policy.Entries, protocol.PolicyEntryInfo{Resource: resource, Actions: actions, SourceIPs: sources, Decision: decision})
 			}
 			rules := protocol.ACLInfo{Subject: admin.Subject(args[0]), Policies: []protocol.PolicyInfo{policy}}
-			return changeACL(cmd, fields{"user": args[0], "resources": resources, "actions": actions, "decision": decision},
+			return changeACL(cmd, Fields{"user": args[0], "resources": resources, "actions": actions, "decision": decision},
 				fmt.Sprintf("set %s %s for user %s and %s", decision, args[1], args[0], strings.Join(resources, ", ")),
 				func(ctx context.Context, a *admin.Client, addr string) error { return a.PutRules(ctx, addr, rules) })
 		},
@@ -87,12 +87,12 @@ func newRuleSet() *cobra.Command {
 func newRuleDelete() *cobra.Command {
 	var policy string
 	cmd := &cobra.Command{
-		Use: "delete USER RESOURCE", Aliases: []string{"rm"}, Short: "Delete a user's rule for a resource", Args: args(2, "USER RESOURCE"),
+		Use: "delete USER RESOURCE", Aliases: []string{"rm"}, Short: "Delete a user's rule for a resource", Args: Args(2, "USER RESOURCE"),
 		Example: "  quorate acl rule delete billing Topic:orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			subject, resource := admin.Subject(args[0]), args[1]
 			what := fmt.Sprintf("%s rule of user %q for %q", policy, args[0], resource)
-			return revoke(cmd, fields{"user": args[0], "resource": resource}, what, func(ctx context.Context, a *admin.Client, addr string) error {
+			return revoke(cmd, Fields{"user": args[0], "resource": resource}, what, func(ctx context.Context, a *admin.Client, addr string) error {
 				rules, err := a.RulesOf(ctx, addr, subject)
 				if err == nil && !hasRule(rules, policy, resource) {
 					return admin.ErrNotFound

@@ -44,15 +44,15 @@ func newACLImport() *cobra.Command {
 				return err
 			}
 			if len(t.source) == 0 {
-				return usagef("the source has no users; nothing was changed")
+				return Usagef("the source has no users; nothing was changed")
 			}
-			if t.caller, err = credentialsOf(cmd); err != nil {
+			if t.caller, err = CredentialsOf(cmd); err != nil {
 				return err
 			}
 			if t.dryRun {
-				note(cmd, "dry run: nothing is changed")
+				Note(cmd, "dry run: nothing is changed")
 			}
-			return withResults(cmd, func(r *results) error {
+			return WithResults(cmd, func(r *Results) error {
 				return onStoredUsers(cmd, func(ctx context.Context, a *admin.Client, addr string) error { return t.apply(ctx, a, addr, r) })
 			})
 		},
@@ -61,7 +61,7 @@ func newACLImport() *cobra.Command {
 	f.String("from", "", "NameServer addresses of the cluster to read")
 	f.String("from-broker", "", "read only this broker name or address of that cluster")
 	f.String("from-credentials", "", "credentials file for that cluster (default: this command's credentials)")
-	f.String("from-tls-config", "", "file of tls.client.* keys for that cluster (default $"+tlsEnvironment+", else plaintext)")
+	f.String("from-tls-config", "", "file of tls.client.* keys for that cluster (default $"+TLSEnvironment+", else plaintext)")
 	f.BoolVar(&t.overwrite, "overwrite", false, "replace the password, type, status and rules of existing users")
 	f.BoolVar(&t.prune, "prune", false, "delete users that the source does not have, except superusers")
 	f.BoolVar(&t.dryRun, "dry-run", false, "show the changes without making them")
@@ -70,34 +70,34 @@ func newACLImport() *cobra.Command {
 
 func importSource(cmd *cobra.Command, paths []string) (accounts, error) {
 	var file accountFile
-	switch from := optionalFlag(cmd, "from"); {
+	switch from := OptionalFlag(cmd, "from"); {
 	case (from == "") == (len(paths) == 0):
-		return nil, usagef("give either files or --from NAMESERVER")
+		return nil, Usagef("give either files or --from NAMESERVER")
 	case from != "":
 		return accountsOfOtherCluster(cmd, from)
 	case len(paths) == 1 && isAccountFile(paths[0]):
-		content, err := readTextInput(cmd, paths[0], accountFileBytesMax)
+		content, err := ReadTextInput(cmd, paths[0], accountFileBytesMax)
 		if err != nil {
 			return nil, err
 		}
 		if file, err = parseAccountFile(content); err != nil {
-			return nil, usagef("%s: %w", paths[0], err)
+			return nil, Usagef("%s: %w", paths[0], err)
 		}
 	default:
 		old, err := plain.Load(paths...)
 		if err != nil {
-			return nil, usage(err)
+			return nil, Usage(err)
 		}
 		var warnings []string
 		file.Accounts, warnings = old.Convert()
 		for _, warning := range warnings {
-			note(cmd, "warning: %s", warning)
+			Note(cmd, "warning: %s", warning)
 		}
 	}
 	all := accounts{}
 	for i, account := range file.Accounts {
 		if _, twice := all[account.User.Username]; twice || account.User.Username == "" || account.User.Password == "" {
-			return nil, usagef("%s: account %d needs a unique username and a password", paths[0], i+1)
+			return nil, Usagef("%s: account %d needs a unique username and a password", paths[0], i+1)
 		}
 		all[account.User.Username] = account
 	}
@@ -127,31 +127,31 @@ func parseAccountFile(content []byte) (file accountFile, err error) {
 func isAccountFile(path string) bool { return strings.EqualFold(filepath.Ext(path), ".json") }
 
 func accountsOfOtherCluster(cmd *cobra.Command, nameServers string) (accounts, error) {
-	t, err := newTarget(nameServers)
+	t, err := NewTarget(nameServers)
 	if err != nil {
 		return nil, err
 	}
-	t.origin = "from --from"
-	user, err := credentialsOf(cmd)
-	if file := optionalFlag(cmd, "from-credentials"); file != "" {
-		user, err = loadCredentials(file)
+	t.Origin = "from --from"
+	user, err := CredentialsOf(cmd)
+	if file := OptionalFlag(cmd, "from-credentials"); file != "" {
+		user, err = LoadCredentials(file)
 	}
 	if err != nil {
 		return nil, err
 	}
-	secure, err := clientTLS(optionalFlag(cmd, "from-tls-config"))
+	secure, err := ClientTLS(OptionalFlag(cmd, "from-tls-config"))
 	if err != nil {
 		return nil, err
 	}
-	rc := remoting.NewClient(remoting.ClientConfig{TLS: secure, Credentials: user.signer()}, clientLogger(cmd))
-	all, err := agreedAccounts(cmd, admin.New(rc, t.addrs), "", "from-broker")
-	return all, explain(errors.Join(err, rc.Close()), t)
+	rc := remoting.NewClient(remoting.ClientConfig{TLS: secure, Credentials: user.Signer()}, ClientLogger(cmd))
+	all, err := agreedAccounts(cmd, admin.New(rc, t.Addrs), "", "from-broker")
+	return all, Explain(errors.Join(err, rc.Close()), t)
 }
 
 // agreedAccounts reads the masters that a flag selects and requires that they agree: a merge could restore a revoked right.
 func agreedAccounts(cmd *cobra.Command, a *admin.Client, cluster, brokerFlag string) (accounts, error) {
 	found := map[string]accounts{}
-	err := eachMaster(cmd.Context(), a, cluster, optionalFlag(cmd, brokerFlag), func(addr string) (err error) {
+	err := eachMaster(cmd.Context(), a, cluster, OptionalFlag(cmd, brokerFlag), func(addr string) (err error) {
 		if found[addr], err = a.Accounts(cmd.Context(), addr); err == nil {
 			warnIfUnenforced(cmd.Context(), cmd, a, addr)
 		}
@@ -160,7 +160,7 @@ func agreedAccounts(cmd *cobra.Command, a *admin.Client, cluster, brokerFlag str
 	if err != nil || len(found) == 0 {
 		return nil, err
 	}
-	addrs := sortedKeys(found)
+	addrs := SortedKeys(found)
 	for _, addr := range addrs[1:] {
 		if !maps.EqualFunc(found[addrs[0]], found[addr], admin.SameAccount) {
 			return nil, fmt.Errorf("%s and %s have different users or rules; compare them with `quorate acl user ls` and `rule ls`, and choose one with --%s",
@@ -172,23 +172,23 @@ func agreedAccounts(cmd *cobra.Command, a *admin.Client, cluster, brokerFlag str
 
 func newACLExport() *cobra.Command {
 	return &cobra.Command{
-		Use: "export FILE.json", Short: "Write all users, passwords and rules to a new file", Args: args(1, "FILE.json"),
+		Use: "export FILE.json", Short: "Write all users, passwords and rules to a new file", Args: Args(1, "FILE.json"),
 		Long: "Write all users, passwords and rules of a Quorate or RocketMQ cluster to a new file that only you can read.\n" +
 			"`acl import` loads it into either. Needs a superuser.",
 		Example: "  quorate acl export users.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !isAccountFile(args[0]) {
-				return usagef("the file name must end in .json, by which `acl import` recognizes it")
+				return Usagef("the file name must end in .json, by which `acl import` recognizes it")
 			}
-			return withAdmin(cmd, func(_ context.Context, a *admin.Client) error {
-				all, err := agreedAccounts(cmd, a, optionalFlag(cmd, "cluster"), "broker")
+			return WithAdmin(cmd, func(_ context.Context, a *admin.Client) error {
+				all, err := agreedAccounts(cmd, a, OptionalFlag(cmd, "cluster"), "broker")
 				if err != nil {
 					return err
 				}
 				if err := writeAccountFile(args[0], all); err != nil {
 					return err
 				}
-				return emit(cmd, fields{"file": args[0], "users": len(all)}, "exported %d users to %s; it contains their passwords", len(all), args[0])
+				return Emit(cmd, Fields{"file": args[0], "users": len(all)}, "exported %d users to %s; it contains their passwords", len(all), args[0])
 			})
 		},
 	}
@@ -196,14 +196,14 @@ func newACLExport() *cobra.Command {
 
 func writeAccountFile(path string, all accounts) error {
 	file := accountFile{Accounts: []protocol.Account{}}
-	for _, name := range sortedKeys(all) {
+	for _, name := range SortedKeys(all) {
 		file.Accounts = append(file.Accounts, all[name])
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return fmt.Errorf("%w; choose a new file in a writable directory", err)
 	}
-	if err := errors.Join(printJSON(f, file), f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(PrintJSON(f, file), f.Sync(), f.Close()); err != nil {
 		return errors.Join(err, os.Remove(path))
 	}
 	return nil
@@ -212,11 +212,11 @@ func writeAccountFile(path string, all accounts) error {
 // accountTransfer applies accounts to a cluster.
 type accountTransfer struct {
 	source                   accounts
-	caller                   credentials
+	caller                   Credentials
 	overwrite, prune, dryRun bool
 }
 
-func (t *accountTransfer) apply(ctx context.Context, a *admin.Client, addr string, r *results) error {
+func (t *accountTransfer) apply(ctx context.Context, a *admin.Client, addr string, r *Results) error {
 	stored, err := a.Accounts(ctx, addr)
 	if err != nil {
 		return err
@@ -224,7 +224,7 @@ func (t *accountTransfer) apply(ctx context.Context, a *admin.Client, addr strin
 	names := maps.Clone(stored)
 	maps.Copy(names, t.source)
 	var errs []error
-	for _, name := range sortedKeys(names) {
+	for _, name := range SortedKeys(names) {
 		action, reason, err := t.plan(ctx, a, addr, name, stored)
 		switch {
 		case err != nil || t.dryRun:
@@ -234,7 +234,7 @@ func (t *accountTransfer) apply(ctx context.Context, a *admin.Client, addr strin
 			err = a.DeleteUser(ctx, addr, name)
 		}
 		if err == nil {
-			err = r.add(fields{"broker": addr, "user": name, "result": action, "reason": orNull(reason), "dry_run": t.dryRun},
+			err = r.Add(Fields{"broker": addr, "user": name, "result": action, "reason": OrNull(reason), "dry_run": t.dryRun},
 				"user %s on %s: %s", terminal.Line(name), addr, strings.TrimSuffix(action+": "+reason, ": "))
 		}
 		if err != nil {
@@ -259,7 +259,7 @@ func (t *accountTransfer) plan(ctx context.Context, a *admin.Client, addr, name 
 		return "created", "", nil
 	case wanted && admin.SameAccount(old, want):
 		return "unchanged", "", nil
-	case name == t.caller.accessKey:
+	case name == t.caller.AccessKey:
 		return "kept", "this command runs as that user", nil
 	case wanted && t.overwrite:
 		return "replaced", "", nil

@@ -36,12 +36,12 @@ func addUserFlags(cmd *cobra.Command, user *protocol.UserInfo) {
 
 // passwordOf returns "" if neither password flag is given.
 func passwordOf(cmd *cobra.Command) (string, error) {
-	password := optionalFlag(cmd, "password")
+	password := OptionalFlag(cmd, "password")
 	switch inline, inFile := cmd.Flags().Changed("password"), cmd.Flags().Changed("password-file"); {
 	case inline && inFile:
-		return "", usagef("give --password or --password-file, not both")
+		return "", Usagef("give --password or --password-file, not both")
 	case inFile:
-		content, err := readTextInput(cmd, optionalFlag(cmd, "password-file"), passwordFileBytesMax)
+		content, err := ReadTextInput(cmd, OptionalFlag(cmd, "password-file"), PasswordFileBytesMax)
 		if err != nil {
 			return "", err
 		}
@@ -50,7 +50,7 @@ func passwordOf(cmd *cobra.Command) (string, error) {
 		return "", nil
 	}
 	if password == "" || strings.ContainsAny(password, "\r\n") {
-		return "", usagef("the password must be one non-empty line")
+		return "", Usagef("the password must be one non-empty line")
 	}
 	return password, nil
 }
@@ -58,14 +58,14 @@ func passwordOf(cmd *cobra.Command) (string, error) {
 func newUserCreate() *cobra.Command {
 	var user protocol.UserInfo
 	cmd := &cobra.Command{
-		Use: "create USER", Aliases: []string{"add"}, Short: "Create a user; without a password, generate and print one", Args: args(1, "USER"),
+		Use: "create USER", Aliases: []string{"add"}, Short: "Create a user; without a password, generate and print one", Args: Args(1, "USER"),
 		Example: "  quorate acl user create billing\n  quorate acl user create ops --type Super --password-file ops.txt",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			user.Username = args[0]
 			if user.Password, err = passwordOf(cmd); err != nil {
 				return err
 			}
-			result, text := fields{"user": user.Username, "created": true}, "created user "+user.Username
+			result, text := Fields{"user": user.Username, "created": true}, "created user "+user.Username
 			if user.Password == "" {
 				user.Password = rand.Text()
 				result["password"], text = user.Password, text+" with password "+user.Password
@@ -84,14 +84,14 @@ func newUserCreate() *cobra.Command {
 func newUserUpdate() *cobra.Command {
 	var user protocol.UserInfo
 	cmd := &cobra.Command{
-		Use: "update USER", Short: "Change a user's password, type or status", Args: args(1, "USER"),
+		Use: "update USER", Short: "Change a user's password, type or status", Args: Args(1, "USER"),
 		Example: "  quorate acl user update billing --status disable",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if user.Password, err = passwordOf(cmd); err != nil {
 				return err
 			}
 			if user == (protocol.UserInfo{}) {
-				return usagef("nothing to change; give --password-file, --password, --type or --status")
+				return Usagef("nothing to change; give --password-file, --password, --type or --status")
 			}
 			if strings.EqualFold(user.UserStatus, "disable") || strings.EqualFold(user.UserType, "Normal") {
 				if err := refuseLockout(cmd, args[0]); err != nil {
@@ -99,7 +99,7 @@ func newUserUpdate() *cobra.Command {
 				}
 			}
 			user.Username = args[0]
-			return changeACL(cmd, fields{"user": args[0], "updated": true}, "updated user "+args[0],
+			return changeACL(cmd, Fields{"user": args[0], "updated": true}, "updated user "+args[0],
 				func(ctx context.Context, a *admin.Client, addr string) error { return a.UpdateUser(ctx, addr, user) })
 		},
 	}
@@ -110,9 +110,9 @@ func newUserUpdate() *cobra.Command {
 
 // refuseLockout keeps an administrator from revoking its own account, which may be the only one.
 func refuseLockout(cmd *cobra.Command, name string) error {
-	own, err := credentialsOf(cmd)
-	if err == nil && name != "" && own.accessKey == name {
-		return usagef("this command runs as %q and would lock that user out; run it as another superuser", name)
+	own, err := CredentialsOf(cmd)
+	if err == nil && name != "" && own.AccessKey == name {
+		return Usagef("this command runs as %q and would lock that user out; run it as another superuser", name)
 	}
 	return err
 }
@@ -120,16 +120,16 @@ func refuseLockout(cmd *cobra.Command, name string) error {
 func newUserDelete() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "delete USER", Aliases: []string{"rm"}, Short: "Delete a user and its rules", Args: args(1, "USER"), Example: "  quorate acl user delete billing --yes",
+		Use: "delete USER", Aliases: []string{"rm"}, Short: "Delete a user and its rules", Args: Args(1, "USER"), Example: "  quorate acl user delete billing --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := refuseLockout(cmd, args[0]); err != nil {
 				return err
 			}
 			what := fmt.Sprintf("user %q", args[0])
-			if err := confirm(cmd, yes, "delete "+what+" and its rules"); err != nil {
+			if err := Confirm(cmd, yes, "delete "+what+" and its rules"); err != nil {
 				return err
 			}
-			return revoke(cmd, fields{"user": args[0]}, what, func(ctx context.Context, a *admin.Client, addr string) error {
+			return revoke(cmd, Fields{"user": args[0]}, what, func(ctx context.Context, a *admin.Client, addr string) error {
 				_, err := a.User(ctx, addr, args[0])
 				return err
 			}, func(ctx context.Context, a *admin.Client, addr string) error { return a.DeleteUser(ctx, addr, args[0]) })

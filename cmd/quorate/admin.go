@@ -17,23 +17,23 @@ func newAdminCommand() *cobra.Command {
 		ValidArgsFunction:  completeAdmin,
 		Example:            "  quorate admin clusterList -n 127.0.0.1:9876\n  quorate admin help updateTopic",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var used target
-			logger := clientLoggerOf(cmd, slices.Contains(args, "--verbose"))
+			var used Target
+			logger := ClientLoggerOf(cmd, slices.Contains(args, "--verbose"))
 			args = slices.DeleteFunc(slices.Clone(args), func(word string) bool { return word == "--verbose" })
 			err := mqadmin.Run(cmd.Context(), cmd.OutOrStdout(), logger, args, func(flag string) (mqadmin.Target, error) {
-				t, err := newTarget(flag)
+				t, err := NewTarget(flag)
 				if err != nil {
 					return mqadmin.Target{}, err
 				}
 				used = t
-				c, err := connectionOf(cmd)
-				return mqadmin.Target{NameServers: t.addrs, TLS: c.TLS, Credentials: c.Credentials, Progress: newProgress(cmd, "exporting", "brokers")}, err
+				c, err := ConnectionOf(cmd)
+				return mqadmin.Target{NameServers: t.Addrs, TLS: c.TLS, Credentials: c.Credentials, Progress: NewProgress(cmd, "exporting", "brokers")}, err
 			})
 			switch {
 			case errors.Is(err, mqadmin.ErrUsage), errors.Is(err, mqadmin.ErrUnserved):
-				return usage(err)
-			case used.addrs != nil:
-				return explain(err, used)
+				return Usage(err)
+			case used.Addrs != nil:
+				return Explain(err, used)
 			}
 			return err
 		},

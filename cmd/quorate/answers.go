@@ -8,14 +8,14 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-// answer is one response code in words.
-type answer struct {
-	code          protocol.ResponseCode
-	means, remedy string
+// Answer is one response code in words.
+type Answer struct {
+	Code          protocol.ResponseCode
+	Means, Remedy string
 }
 
-// answers are the codes that servers of this product give.
-var answers = []answer{
+// Answers are the codes that servers of this product give.
+var Answers = []Answer{
 	{protocol.SystemError, "the server failed or rejected the request", "read the remark; the server's log has the details"},
 	{protocol.SystemBusy, "too many requests of this kind are in flight", "retry, on another broker if possible; raise the broker's limits"},
 	{protocol.RequestCodeNotSupported, "the server does not support this request", "see docs/request-codes.md"},
@@ -45,23 +45,23 @@ var answers = []answer{
 	{protocol.GoAway, "the server is stopping", "nothing to do: clients switch to another server"},
 }
 
-// confirmed is an error where the answer says that the message was stored and promises less than was asked for.
-func confirmed(r client.SendResult) error {
+// Confirmed is an error where the answer says that the message was stored and promises less than was asked for.
+func Confirmed(r client.SendResult) error {
 	if r.Status == client.SendOK {
 		return nil
 	}
-	for _, a := range answers {
-		if a.code.String() == string(r.Status) {
-			return fmt.Errorf("%s: %s; %s", r.Status, a.means, a.remedy)
+	for _, a := range Answers {
+		if a.Code.String() == string(r.Status) {
+			return fmt.Errorf("%s: %s; %s", r.Status, a.Means, a.Remedy)
 		}
 	}
 	return errors.New(string(r.Status))
 }
 
-// proven is a send's outcome, an error also where it is stored and not confirmed.
-func proven(r client.SendResult, err error) (client.SendResult, error) {
+// Proven is a send's outcome, an error also where it is stored and not confirmed.
+func Proven(r client.SendResult, err error) (client.SendResult, error) {
 	if err == nil {
-		err = confirmed(r)
+		err = Confirmed(r)
 	}
 	return r, err
 }

@@ -29,7 +29,7 @@ func (o *benchOutput) choose(cmd *cobra.Command) error {
 	}
 	o.json, o.csv = o.json || format == "json", o.csv || format == "csv"
 	if format != "table" && format != "json" && format != "csv" {
-		return usagef("unknown output format %q: use table, json or csv", format)
+		return Usagef("unknown output format %q: use table, json or csv", format)
 	}
 	return nil
 }
@@ -63,12 +63,12 @@ var scriptOptions = []struct{ short, long, instead string }{
 // benchOptions are the scripts' two-letter options, which pflag would read as an option and its value.
 var benchOptions = map[string]string{"-ak": "--accessKey", "-sk": "--secretKey"}
 
-// expandBenchOptions replaces the scripts' two-letter options with their long forms, if cmd has those.
-func expandBenchOptions(cmd *cobra.Command, words []string) []string {
+// ExpandBenchOptions replaces the scripts' two-letter options with their long forms, if cmd has those.
+func ExpandBenchOptions(cmd *cobra.Command, words []string) []string {
 	if cmd.Flag("secretKey") == nil {
 		return words
 	}
-	return expandOptions(words, benchOptions)
+	return ExpandOptions(words, benchOptions)
 }
 
 // scriptName is the flag here that a long name of the scripts means.
@@ -86,8 +86,8 @@ func scriptName(f *pflag.FlagSet, name string) pflag.NormalizedName {
 // takesValue has a boolean flag want its true or false as a word of its own, as the scripts do.
 func takesValue(f *pflag.FlagSet, name string) { f.Lookup(name).NoOptDefVal = "" }
 
-func newBenchCommand() *cobra.Command {
-	cmd := noun("bench", "Measure a broker's throughput, latency, CPU and memory", newBenchProduce(), newBenchConsume(), newBenchPop())
+func NewBenchCommand() *cobra.Command {
+	cmd := Noun("bench", "Measure a broker's throughput, latency, CPU and memory", newBenchProduce(), newBenchConsume(), newBenchPop())
 	cmd.Long = `Measure a broker's throughput, latency, CPU and memory.
 
 The options of RocketMQ's producer.sh, batchproducer.sh and consumer.sh are accepted.
@@ -97,13 +97,13 @@ For an unsupported option, the error names the alternative.`
 			name := cmp.Or(unknown.GetSpecifiedShortnames(), unknown.GetSpecifiedName())
 			for _, o := range scriptOptions {
 				if o.instead != "" && (name == o.short || name == o.long) {
-					return usagef("RocketMQ's -%s (--%s): %s", o.short, o.long, o.instead)
+					return Usagef("RocketMQ's -%s (--%s): %s", o.short, o.long, o.instead)
 				}
 			}
 		}
 		return cmd.Root().FlagErrorFunc()(cmd, err)
 	})
-	addTargetFlag(cmd)
+	AddTargetFlag(cmd)
 	cmd.PersistentFlags().StringP("output", "o", "table", "output format: table, json or csv")
 	return cmd
 }
@@ -134,13 +134,13 @@ func newBenchProduce() *cobra.Command {
 	var delay bool
 	var level int
 	cmd := &cobra.Command{
-		Use: "produce", Aliases: []string{"send"}, Short: "Measure sending", Args: args(0, ""),
+		Use: "produce", Aliases: []string{"send"}, Short: "Measure sending", Args: Args(0, ""),
 		Example: "  quorate bench produce --topic load --size 1024 --duration 30s\n  quorate bench produce --grpc 127.0.0.1:8081",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if delay {
 				c.DelayLevel = level
 			} else if cmd.Flags().Changed("delay-level") && !cmd.Flags().Changed("delay") {
-				return usagef("--delay-level %d requires --delay true", level)
+				return Usagef("--delay-level %d requires --delay true", level)
 			}
 			return runBench(cmd, &c.Config, &o, c.Validate, func(ctx context.Context, progress func(bench.Progress)) (bench.Result, error) {
 				if grpcFlag(cmd) != "" {
@@ -178,7 +178,7 @@ func newBenchConsume() *cobra.Command {
 	c := bench.DefaultConsumeConfig()
 	var o benchOutput
 	cmd := &cobra.Command{
-		Use: "consume", Aliases: []string{"pull"}, Short: "Measure pulling", Args: args(0, ""),
+		Use: "consume", Aliases: []string{"pull"}, Short: "Measure pulling", Args: Args(0, ""),
 		Example: "  quorate bench consume --topic load --duration 30s",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runBench(cmd, &c.Config, &o, c.Validate, func(ctx context.Context, progress func(bench.Progress)) (bench.Result, error) {
@@ -213,11 +213,11 @@ func newBenchPop() *cobra.Command {
 	c := bench.DefaultPopConfig()
 	var o benchOutput
 	cmd := &cobra.Command{
-		Use: "pop", Short: "Measure POP consumption, with one acknowledgement per message", Args: args(0, ""),
+		Use: "pop", Short: "Measure POP consumption, with one acknowledgement per message", Args: Args(0, ""),
 		Example: "  quorate bench pop --topic load -w 4\n  quorate bench pop --topic load --group late --redeliver --invisible 2s",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("serialization") && o.serialization != "json" {
-				return usagef("bench pop always sends JSON headers; omit --serialization")
+				return Usagef("bench pop always sends JSON headers; omit --serialization")
 			}
 			return runBench(cmd, &c.Config, &o, c.Validate, func(ctx context.Context, progress func(bench.Progress)) (bench.Result, error) {
 				r, _, err := bench.Pop(ctx, c, progress)
@@ -236,16 +236,16 @@ func newBenchPop() *cobra.Command {
 }
 
 func runBench(cmd *cobra.Command, c *bench.Config, o *benchOutput, validate func() error, load func(context.Context, func(bench.Progress)) (bench.Result, error)) error {
-	t, err := targetOf(cmd)
+	t, err := TargetOf(cmd)
 	if err != nil {
 		return err
 	}
-	connection, err := connectionOf(cmd)
+	connection, err := ConnectionOf(cmd)
 	if err != nil {
 		return err
 	}
-	if c.TLS, c.Credentials = connection.TLS, connection.Credentials; c.Credentials == nil && optionalFlag(cmd, "aclEnable") == "true" {
-		return usagef("-a true needs credentials; give -ak and -sk, or --credentials FILE")
+	if c.TLS, c.Credentials = connection.TLS, connection.Credentials; c.Credentials == nil && OptionalFlag(cmd, "aclEnable") == "true" {
+		return Usagef("-a true needs credentials; give -ak and -sk, or --credentials FILE")
 	}
 	if err := o.choose(cmd); err != nil {
 		return err
@@ -254,7 +254,7 @@ func runBench(cmd *cobra.Command, c *bench.Config, o *benchOutput, validate func
 		c.Topic = "BenchmarkGRPC" // the usual default is a system topic, which gRPC clients may not use
 	}
 	if len(c.Brokers) == 0 {
-		c.NameServers = t.addrs
+		c.NameServers = t.Addrs
 	}
 	switch o.serialization {
 	case "rocketmq":
@@ -262,25 +262,25 @@ func runBench(cmd *cobra.Command, c *bench.Config, o *benchOutput, validate func
 	case "json":
 		c.Serialization = protocol.JSON
 	default:
-		return usagef("unknown serialization %q: use rocketmq or json", o.serialization)
+		return Usagef("unknown serialization %q: use rocketmq or json", o.serialization)
 	}
 	if c.Messages > 0 && !cmd.Flags().Changed("duration") {
 		c.Duration = math.MaxInt64
 	}
 	if err := validate(); err != nil {
-		return usage(err)
+		return Usage(err)
 	}
 	progress := func(p bench.Progress) {
-		note(cmd, "%s", p)
+		Note(cmd, "%s", p)
 	}
 	if o.quiet {
 		progress = nil
 	}
-	ctx, stop := untilSignal(cmd.Context(), func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), text) })
+	ctx, stop := UntilSignal(cmd.Context(), func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), text) })
 	defer stop()
 	result, err := load(ctx, progress)
 	if err != nil && !errors.Is(err, context.Canceled) {
-		return explain(err, t)
+		return Explain(err, t)
 	}
 	switch {
 	case o.json:

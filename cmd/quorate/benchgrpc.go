@@ -18,7 +18,7 @@ func benchGRPC[C any](ctx context.Context, cmd *cobra.Command, cfg C, progress f
 ) (bench.Result, error) {
 	for name := range strings.FieldsSeq(remotingBenchFlags) {
 		if cmd.Flags().Changed(name) {
-			return bench.Result{}, explained(usagef("--%s applies to the remoting protocol only; omit it or --grpc", name))
+			return bench.Result{}, Explained(Usagef("--%s applies to the remoting protocol only; omit it or --grpc", name))
 		}
 	}
 	endpoint, err := grpcConfig(cmd, grpcFlag(cmd))
@@ -27,7 +27,7 @@ func benchGRPC[C any](ctx context.Context, cmd *cobra.Command, cfg C, progress f
 	}
 	result, err := load(bench.GRPC(endpoint), ctx, cfg, progress)
 	if err != nil {
-		return result, explained(err) // no NameServer was involved
+		return result, Explained(err) // no NameServer was involved
 	}
 	return result, nil
 }

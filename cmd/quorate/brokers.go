@@ -43,7 +43,7 @@ func eachMember(ctx context.Context, cmd *cobra.Command, a *admin.Client, broker
 		return err
 	}
 	if n := g.Unaccounted(); n > 0 {
-		note(cmd, "warning: by totalReplicas, %s has %s more than are registered; repeat the command when they are running", broker, brokers(n))
+		Note(cmd, "warning: by totalReplicas, %s has %s more than are registered; repeat the command when they are running", broker, BrokerCount(n))
 	}
 	return g.Each(func(m *admin.Member) error { return fn(m.Addr) })
 }
@@ -62,7 +62,7 @@ func registered(ctx context.Context, a *admin.Client, broker string) (map[int64]
 }
 
 func replicaAddrs(addrs map[int64]string) (all []string) {
-	for _, id := range sortedKeys(addrs) {
+	for _, id := range SortedKeys(addrs) {
 		if id != admin.MasterID {
 			all = append(all, addrs[id])
 		}
@@ -87,7 +87,7 @@ func noteReplicas(ctx context.Context, cmd *cobra.Command, a *admin.Client, name
 			return err
 		}
 		if others := replicaAddrs(addrs); len(others) > 0 {
-			note(cmd, "showing %s, the master of %s; to see a replica, give its address: %s", addrs[admin.MasterID], broker, strings.Join(others, ", "))
+			Note(cmd, "showing %s, the master of %s; to see a replica, give its address: %s", addrs[admin.MasterID], broker, strings.Join(others, ", "))
 		}
 	}
 	return nil
@@ -109,19 +109,19 @@ func oneBroker(ctx context.Context, a *admin.Client, named []string) (string, er
 	case 1:
 		return admin.Master(groups[0]), nil
 	}
-	return "", usagef("there are several replica groups; name one of %s", strings.Join(sortedKeys(info.BrokerAddrTable), ", "))
+	return "", Usagef("there are several replica groups; name one of %s", strings.Join(SortedKeys(info.BrokerAddrTable), ", "))
 }
 
-// withAdminResults combines withAdmin and withResults.
-func withAdminResults(cmd *cobra.Command, fn func(context.Context, *admin.Client, *results) error) error {
-	return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-		return withResults(cmd, func(r *results) error { return fn(ctx, a, r) })
+// withAdminResults combines WithAdmin and WithResults.
+func withAdminResults(cmd *cobra.Command, fn func(context.Context, *admin.Client, *Results) error) error {
+	return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+		return WithResults(cmd, func(r *Results) error { return fn(ctx, a, r) })
 	})
 }
 
 // onBroker runs fn for oneBroker.
 func onBroker(cmd *cobra.Command, named []string, fn func(context.Context, *admin.Client, string) error) error {
-	return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+	return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 		addr, err := oneBroker(ctx, a, named)
 		if err != nil {
 			return err

@@ -20,7 +20,7 @@ func TestCommandsReachAStandaloneWithAClusterKey(t *testing.T) {
 	}
 	newKey := func() string {
 		code, key, stderr := command(t, "generate", "key")
-		require.Equal(t, exitOK, code, stderr)
+		require.Equal(t, ExitOK, code, stderr)
 		return file(key)
 	}
 	key, account := newKey(), file("accessKey: ops\nsecretKey: secret\n")
@@ -32,11 +32,11 @@ func TestCommandsReachAStandaloneWithAClusterKey(t *testing.T) {
 		require.Equal(t, want, code, "%s\n%s%s", words, stdout, stderr)
 		return stdout + stderr
 	}
-	run(exitOK, "msg send orders anonymous")
-	require.Contains(t, run(exitFailed, "kv set space key value"), "--cluster-key-file")
-	require.Contains(t, run(exitFailed, "kv set space key value --cluster-key-file", newKey()), "different cluster key")
-	run(exitOK, "kv set space key value --cluster-key-file", key)
-	run(exitOK, "kv set space key value --credentials", account)
-	require.Contains(t, run(exitOK, "doctor"), "not checked")
-	require.NotRegexp(t, "not checked|unprotected", run(exitOK, "doctor --cluster-key-file", key))
+	run(ExitOK, "msg send orders anonymous")
+	require.Contains(t, run(ExitFailed, "kv set space key value"), "--cluster-key-file")
+	require.Contains(t, run(ExitFailed, "kv set space key value --cluster-key-file", newKey()), "different cluster key")
+	run(ExitOK, "kv set space key value --cluster-key-file", key)
+	run(ExitOK, "kv set space key value --credentials", account)
+	require.Contains(t, run(ExitOK, "doctor"), "not checked")
+	require.NotRegexp(t, "not checked|unprotected", run(ExitOK, "doctor --cluster-key-file", key))
 }

@@ -10,23 +10,23 @@ import (
 // nounExamplesMax is how many subcommands lend an example to their parent's help.
 const nounExamplesMax = 3
 
-// setUpRoot gives root and its descendants -o, makes invalid flags usage errors, and leaves the printing of errors to reportFailure.
-func setUpRoot(root *cobra.Command) {
+// SetUpRoot gives root and its descendants -o, makes invalid flags usage errors, and leaves the printing of errors to ReportFailure.
+func SetUpRoot(root *cobra.Command) {
 	root.PersistentPreRunE = checkOutput
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return usagef("%s (%s --help lists the flags)", flagText(err), cmd.CommandPath())
+		return Usagef("%s (%s --help lists the flags)", flagText(err), cmd.CommandPath())
 	})
 	root.PersistentFlags().StringP("output", "o", "table", "output format: table or json")
 }
 
-// noun is a command that only groups others.
-func noun(use, short string, children ...*cobra.Command) *cobra.Command {
+// Noun is a command that only groups others.
+func Noun(use, short string, children ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return usagef("unknown command %q for %s%s (%s --help lists them)", args[0], cmd.CommandPath(), near(cmd, args[0]), cmd.CommandPath())
+				return Usagef("unknown command %q for %s%s (%s --help lists them)", args[0], cmd.CommandPath(), Near(cmd, args[0]), cmd.CommandPath())
 			}
 			return cmd.Help()
 		},
@@ -41,18 +41,18 @@ func noun(use, short string, children ...*cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// args is cobra's check of arguments, as a usage error.
-func args(n int, names string) cobra.PositionalArgs {
+// Args is cobra's check of arguments, as a usage error.
+func Args(n int, names string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, given []string) error {
 		if len(given) != n {
-			return usagef("usage: %s %s", cmd.CommandPath(), names)
+			return Usagef("usage: %s %s", cmd.CommandPath(), names)
 		}
 		return nil
 	}
 }
 
-// near names the commands that a mistyped word may have meant.
-func near(cmd *cobra.Command, word string) string {
+// Near names the commands that a mistyped word may have meant.
+func Near(cmd *cobra.Command, word string) string {
 	cmd.SuggestionsMinimumDistance = 2 // as cobra's own message has it
 	names := cmd.SuggestionsFor(word)
 	if len(names) == 0 {
@@ -61,8 +61,8 @@ func near(cmd *cobra.Command, word string) string {
 	return "; did you mean " + strings.Join(names, " or ") + "?"
 }
 
-// expandOptions replaces options with their long forms.
-func expandOptions(words []string, long map[string]string) []string {
+// ExpandOptions replaces options with their long forms.
+func ExpandOptions(words []string, long map[string]string) []string {
 	words = slices.Clone(words)
 	for i, word := range words {
 		if option, _, _ := strings.Cut(word, "="); long[option] != "" {

@@ -63,11 +63,11 @@ func complete(cmd *cobra.Command, placeholder, prefix string) ([]string, cobra.S
 	case "FAULT":
 		all, _ = drill.Names()
 	case "CODE":
-		for _, a := range answers {
-			all = append(all, a.code.String())
+		for _, a := range Answers {
+			all = append(all, a.Code.String())
 		}
 	case "TOPIC", "GROUP", "FROM-GROUP", "TO-GROUP", "NAME", "ADDRESS", "NAME|ADDRESS", "CLUSTER":
-		err := withAdmin(cmd, func(ctx context.Context, a *admin.Client) (err error) {
+		err := WithAdmin(cmd, func(ctx context.Context, a *admin.Client) (err error) {
 			all, err = clusterNames(ctx, a, placeholder)
 			return err
 		})
@@ -102,7 +102,7 @@ func completionKeys(cmd *cobra.Command, suffix string) (keys []string) {
 	case "config":
 		role = ""
 	}
-	for _, key := range keyNames(role) {
+	for _, key := range KeyNames(role) {
 		keys = append(keys, key+suffix)
 	}
 	return keys
@@ -112,7 +112,7 @@ func clusterNames(ctx context.Context, a *admin.Client, placeholder string) (nam
 	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
 	if strings.HasSuffix(placeholder, "GROUP") {
-		return groupNames(ctx, a, false)
+		return GroupNames(ctx, a, false)
 	}
 	if placeholder == "TOPIC" {
 		return a.Topics(ctx)
@@ -164,7 +164,7 @@ func completeAdminValue(cmd *cobra.Command, args []string, placeholder, prefix s
 	}
 	lookup := &cobra.Command{}
 	lookup.SetContext(cmd.Context())
-	addTargetFlag(lookup)
+	AddTargetFlag(lookup)
 	if err := lookup.ParseFlags(namesrv); err != nil || placeholder == "" {
 		return nil, cobra.ShellCompDirectiveDefault
 	}

@@ -21,8 +21,8 @@ import (
 	"github.com/quorate/quorate/remoting"
 )
 
-func newConfigCommand() *cobra.Command {
-	return noun("config", "Check, show and explain configuration", newConfigLint(), newConfigShow(), newConfigExplain(), newConfigReference())
+func NewConfigCommand() *cobra.Command {
+	return Noun("config", "Check, show and explain configuration", newConfigLint(), newConfigShow(), newConfigExplain(), newConfigReference())
 }
 
 // server is what reads a configuration file: embed.Broker, embed.NameServer, embed.Controller or embed.Proxy.
@@ -35,10 +35,10 @@ type server interface {
 // readServer loads a file for a role; an empty role is inferred from the keys.
 func readServer(role, file string) (server, loaded, error) {
 	if role != "" && keysOfRole(role).role == "" {
-		return nil, loaded{}, usagef("--role %q: must be broker, namesrv, controller or proxy", role)
+		return nil, loaded{}, Usagef("--role %q: must be broker, namesrv, controller or proxy", role)
 	}
 	l, err := loadFile(role, file)
-	s := newSettings(l.values)
+	s := newSettings(l.Values)
 	switch l.role {
 	case "namesrv":
 		return embed.NameServer{Settings: s.values, Origins: s.origins}, l, err
@@ -71,7 +71,7 @@ type lintReport struct {
 func newConfigLint() *cobra.Command {
 	var role string
 	cmd := &cobra.Command{
-		Use: "lint FILE", Short: "Check a configuration file, a JSON metadata file or plain_acl.yml", Args: args(1, "FILE"),
+		Use: "lint FILE", Short: "Check a configuration file, a JSON metadata file or plain_acl.yml", Args: Args(1, "FILE"),
 		Long: "Reports unknown, repeated and ignored keys, values that RocketMQ reads differently, and replication settings that\n" +
 			"contradict each other. Exits with 0 for a clean file, 1 if there are warnings, and 2 if the server would reject the file.",
 		Example: "  quorate config lint conf/broker.conf\n  quorate config lint store/config/topics.json -o json",
@@ -80,10 +80,10 @@ func newConfigLint() *cobra.Command {
 			err := r.lint(role)
 			r.OK = err == nil && len(r.Problems) == 0
 			if err == nil && !r.OK {
-				err = errReported
+				err = ErrReported
 			}
-			if wantsJSON(cmd) {
-				return cmp.Or(printJSON(cmd.OutOrStdout(), r), err)
+			if WantsJSON(cmd) {
+				return cmp.Or(PrintJSON(cmd.OutOrStdout(), r), err)
 			}
 			return cmp.Or(sayLines(cmd, slices.Concat(r.Problems, r.Notes)), err)
 		},
@@ -100,8 +100,8 @@ func (r *lintReport) lint(role string) error {
 		return r.lintACL()
 	}
 	s, l, err := readServer(role, r.File)
-	r.Kind, r.Readings = l.role, append(r.Readings, l.warnings...)
-	for _, w := range l.warnings {
+	r.Kind, r.Readings = l.role, append(r.Readings, l.Warnings...)
+	for _, w := range l.Warnings {
 		r.Problems = append(r.Problems, w.String())
 	}
 	if err != nil {
@@ -145,7 +145,7 @@ func repeatedKeys(file string) ([]string, error) {
 
 func sayLines(cmd *cobra.Command, lines []string) error {
 	for _, line := range lines {
-		if err := say(cmd, "%s", line); err != nil {
+		if err := Say(cmd, "%s", line); err != nil {
 			return err
 		}
 	}
@@ -167,8 +167,8 @@ func newConfigShow() *cobra.Command {
 				return err
 			}
 			logger := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
-			javaconf.Log(logger, l.warnings)
-			return configError(printProperties(cmd, func(w io.Writer) error { return s.PrintConfig(w, false, logger) }))
+			javaconf.Log(logger, l.Warnings)
+			return configError(PrintProperties(cmd, func(w io.Writer) error { return s.PrintConfig(w, false, logger) }))
 		},
 	}
 	addRoleFlag(cmd, &role)
@@ -184,8 +184,8 @@ type keysOf struct {
 	reloadable  map[string]bool
 }
 
-// keyNames lists the configuration keys of a role, or of all roles if it is empty.
-func keyNames(role string) (keys []string) {
+// KeyNames lists the configuration keys of a role, or of all roles if it is empty.
+func KeyNames(role string) (keys []string) {
 	for _, k := range keysByRole() {
 		if role == k.role || role == "" {
 			for _, f := range k.fields {
@@ -215,13 +215,13 @@ func keysOfRole(role string) keysOf {
 	case "broker":
 		b := broker.DefaultConfig()
 		grpc.Port = 0
-		return keysOf{role, "broker", conf.Fields(&b, &tls, &grpc), javakeys.Broker(), javakeys.BrokerDefaults(), keySet(&b.Live)}
+		return keysOf{role, "broker", conf.Fields(&b, &tls, &grpc), javakeys.Broker(), javakeys.BrokerDefaults(), KeySet(&b.Live)}
 	case "namesrv":
 		n := namesrv.DefaultConfig()
-		return keysOf{role, "NameServer", conf.Fields(&n, &tls), namesrv.UnusedKeys, javakeys.NamesrvDefaults(), keySet(&n.Reloadable)}
+		return keysOf{role, "NameServer", conf.Fields(&n, &tls), namesrv.UnusedKeys, javakeys.NamesrvDefaults(), KeySet(&n.Reloadable)}
 	case "controller":
 		c := controller.DefaultConfig()
-		return keysOf{role, "Controller", conf.Fields(&c, &tls), controller.UnusedKeys, javakeys.ControllerDefaults(), keySet(&c.Reloadable)}
+		return keysOf{role, "Controller", conf.Fields(&c, &tls), controller.UnusedKeys, javakeys.ControllerDefaults(), KeySet(&c.Reloadable)}
 	case "proxy":
 		return keysOf{role, "proxy", conf.Fields(new(proxy.DefaultConfig()), &tls, &grpc), javakeys.Proxy(), javakeys.ProxyDefaults(), nil}
 	}

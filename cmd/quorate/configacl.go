@@ -18,7 +18,7 @@ func (r *lintReport) lintACL() error {
 	r.Kind = "acl"
 	file, err := plain.Load(r.File)
 	if err != nil {
-		return usage(err)
+		return Usage(err)
 	}
 	r.Problems = append(r.Problems, file.Warnings...)
 	r.Notes = append(r.Notes, fmt.Sprintf("read as a RocketMQ 4 ACL file (use --role to override); accounts: %d", len(file.Accounts)))

@@ -41,7 +41,7 @@ type keyHelp struct {
 
 func newConfigExplain() *cobra.Command {
 	return &cobra.Command{
-		Use: "explain KEY", Short: "Show a key's meaning, unit, default and range", Args: args(1, "KEY"),
+		Use: "explain KEY", Short: "Show a key's meaning, unit, default and range", Args: Args(1, "KEY"),
 		Example: "  quorate config explain fileReservedTime\n  quorate config explain replicaAck -o json",
 		ValidArgsFunction: func(_ *cobra.Command, given []string, prefix string) ([]string, cobra.ShellCompDirective) {
 			matches := slices.DeleteFunc(knownKeys(), func(key string) bool { return len(given) > 0 || !strings.HasPrefix(key, prefix) })
@@ -50,13 +50,13 @@ func newConfigExplain() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			all := explainKey(keysByRole(), args[0])
 			if len(all) == 0 {
-				return usagef("%s", conf.Unknown(args[0], slices.Values(knownKeys())))
+				return Usagef("%s", conf.Unknown(args[0], slices.Values(knownKeys())))
 			}
 			var blocks []string
 			for _, h := range mergeServers(all) {
 				blocks = append(blocks, h.String())
 			}
-			return emit(cmd, all, "%s", strings.Join(blocks, "\n"))
+			return Emit(cmd, all, "%s", strings.Join(blocks, "\n"))
 		},
 	}
 }
@@ -93,8 +93,8 @@ func explainKey(servers []keysOf, key string) []keyHelp {
 		switch {
 		case bound:
 			h.describe(f)
-		case key == tlsFileKey:
-			h.Type, h.Range, h.Default = conf.Text, "text", tlsFileDefault
+		case key == TLSFileKey:
+			h.Type, h.Range, h.Default = conf.Text, "text", TLSFileDefault
 		case k.unused[key] != "":
 			h.Unit, h.Default, h.InRocketMQ = "", java, true
 			h.Status, h.Meaning = whyUnsupported(key, k.unused[key])

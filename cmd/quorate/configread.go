@@ -16,7 +16,7 @@ import (
 
 // loaded is a server's configuration from all sources, in a form that package embed accepts.
 type loaded struct {
-	loadedConfig
+	LoadedConfig
 	role string
 }
 
@@ -27,8 +27,8 @@ func (f *roleFlags) read(words []string) (conf.Values, error) {
 		role, logger = cmp.Or(f.role, f.cmd.Name()), f.logger(f.cmd)
 	}
 	l, err := f.load(role, words)
-	javaconf.Log(logger, l.warnings)
-	return l.values, err
+	javaconf.Log(logger, l.Warnings)
+	return l.Values, err
 }
 
 // load merges, from lowest to highest priority: -Dtls.* JVM options, the TLS file, the configuration file, NAMESRV_ADDR and
@@ -36,24 +36,24 @@ func (f *roleFlags) read(words []string) (conf.Values, error) {
 func (f *roleFlags) load(role string, words []string) (loaded, error) {
 	v, err := f.layers(words)
 	if err != nil {
-		return loaded{}, usage(err)
+		return loaded{}, Usage(err)
 	}
-	l := loaded{role: cmp.Or(role, roleOf(v)), loadedConfig: loadedConfig{values: v}}
-	errs := []error{l.interpret(readerOf(l.role), v)}
+	l := loaded{role: cmp.Or(role, roleOf(v)), LoadedConfig: LoadedConfig{Values: v}}
+	errs := []error{l.Interpret(readerOf(l.role), v)}
 	if _, rooted := v["storePathRootDir"]; l.role == "broker" || l.role == "standalone" && rooted { // standalone has another default
-		l.warnings = readerOf(l.role).FollowStore(v, l.warnings)
+		l.Warnings = readerOf(l.role).FollowStore(v, l.Warnings)
 	}
 	for _, other := range []string{"namesrv", "controller"} { // standalone's keys for its other servers
 		own := take(v, other+".")
-		errs = append(errs, l.interpret(readerOf(other), own))
+		errs = append(errs, l.Interpret(readerOf(other), own))
 		for key, value := range own {
 			v[other+"."+key] = value
 		}
 	}
 	jvm := javaconf.SystemProperties(os.Getenv)
 	l.warnAboutJVM(jvm)
-	if err := errors.Join(append(errs, l.addTLS(jvm))...); err != nil {
-		return l, usagef("%w:\n%w", embed.ErrConfig, err)
+	if err := errors.Join(append(errs, l.AddTLS(jvm))...); err != nil {
+		return l, Usagef("%w:\n%w", embed.ErrConfig, err)
 	}
 	if _, given := v["configStorePath"]; !given && (l.role == "namesrv" || l.role == "controller") && writableFile(f.file) {
 		v.Set("configStorePath", f.file, "-c") // run-time updates must reach the file that the next start reads
@@ -79,8 +79,8 @@ func (f *roleFlags) layers(words []string) (conf.Values, error) {
 		v.Merge(file)
 	}
 	f.addProxyKeys(v)
-	if addr := os.Getenv(namesrvEnvironment); addr != "" && f.takesNamesrv && f.proxyKeys["namesrvAddr"].Text == "" {
-		v["namesrvAddr"] = javaconf.Lenient(addr, "environment "+namesrvEnvironment)
+	if addr := os.Getenv(NamesrvEnvironment); addr != "" && f.takesNamesrv && f.proxyKeys["namesrvAddr"].Text == "" {
+		v["namesrvAddr"] = javaconf.Lenient(addr, "environment "+NamesrvEnvironment)
 	}
 	if f.namesrv != "" {
 		v["namesrvAddr"] = javaconf.Lenient(f.namesrv, "-n")
@@ -108,8 +108,8 @@ func (l *loaded) warnAboutJVM(jvm conf.Values) {
 	} {
 		value, set := jvm[p.property]
 		field, bound := keysOfRole(l.role).field(p.key)
-		if _, given := l.values[p.key]; set && bound && !given {
-			l.warnings = append(l.warnings, javaconf.Warning{
+		if _, given := l.Values[p.key]; set && bound && !given {
+			l.Warnings = append(l.Warnings, javaconf.Warning{
 				Key: p.key, Origin: value.Origin, Reason: fmt.Sprintf("-D%s=%s is not read, so set this key instead", p.property, value.Text), Value: field.Text(),
 			})
 		}

@@ -28,14 +28,14 @@ func lintFile(t *testing.T, file string) (int, lintReport) {
 	code, stdout, stderr := command(t, "config", "lint", file, "-o", "json")
 	var r lintReport
 	require.NoError(t, json.Unmarshal([]byte(stdout), &r), stderr)
-	require.Equal(t, code == exitOK, r.OK)
+	require.Equal(t, code == ExitOK, r.OK)
 	return code, r
 }
 
 func shownConfig(t *testing.T, file string) map[string]string {
 	t.Helper()
 	code, stdout, stderr := command(t, "config", "show", file, "-o", "json")
-	require.Equal(t, exitOK, code, stderr)
+	require.Equal(t, ExitOK, code, stderr)
 	var values map[string]string
 	require.NoError(t, json.Unmarshal([]byte(stdout), &values))
 	return values
@@ -90,15 +90,15 @@ func TestLinesThatRocketMQStartsWith(t *testing.T) {
 		{"enableElectUncleanMaster=true # x\n" + soleController, "false", "false"},
 	} {
 		t.Run(c.line, func(t *testing.T) {
-			file := textFile(t, "server.conf", c.line+"\n")
+			file := TextFile(t, "server.conf", c.line+"\n")
 			key, _, _ := strings.Cut(strings.TrimPrefix(c.line, "\ufeff"), "=")
 			require.Equal(t, c.want, shownConfig(t, file)[key])
 			code, r := lintFile(t, file)
 			if c.java == quiet {
-				require.Equal(t, exitOK, code, r.Problems)
+				require.Equal(t, ExitOK, code, r.Problems)
 				return
 			}
-			require.Equal(t, exitFailed, code)
+			require.Equal(t, ExitFailed, code)
 			require.Len(t, r.Readings, 1)
 			require.Equal(t, []any{key, 1, c.want, &c.java}, []any{r.Readings[0].Key, r.Readings[0].Line, r.Readings[0].Value, r.Readings[0].RocketMQ})
 		})
@@ -110,7 +110,7 @@ func TestUTF16ConfigIsDecoded(t *testing.T) {
 		for _, bom := range []unicode.BOMPolicy{unicode.UseBOM, unicode.IgnoreBOM} {
 			text, err := unicode.UTF16(order, bom).NewEncoder().String("# 集群\r\nbrokerClusterName=shop\r\n")
 			require.NoError(t, err)
-			_, r := lintFile(t, textFile(t, "broker.conf", text))
+			_, r := lintFile(t, TextFile(t, "broker.conf", text))
 			require.Len(t, r.Problems, 1)
 			require.Equal(t, "shop", r.Readings[0].Value)
 		}
@@ -119,7 +119,7 @@ func TestUTF16ConfigIsDecoded(t *testing.T) {
 
 func TestOnlyCriticalKeysCanRejectAFile(t *testing.T) {
 	t.Parallel()
-	file := textFile(t, "server.conf", "")
+	file := TextFile(t, "server.conf", "")
 	for _, k := range keysByRole() {
 		for _, f := range k.fields {
 			if _, inJava := k.java[f.Key]; !inJava || slices.Contains(javaconf.CriticalKeys(), f.Key) || f.Key == "enableControllerInNamesrv" {
@@ -130,7 +130,7 @@ func TestOnlyCriticalKeysCanRejectAFile(t *testing.T) {
 				values = []string{"?", "-1", "0", "2147483647"}
 			}
 			for _, value := range values {
-				require.NoError(t, os.WriteFile(file, []byte(only(k.role == "controller", soleController)+f.Key+"="+value), 0o600))
+				require.NoError(t, os.WriteFile(file, []byte(Only(k.role == "controller", soleController)+f.Key+"="+value), 0o600))
 				s, _, err := readServer(k.role, file)
 				if err == nil {
 					_, err = s.Lint()
@@ -150,11 +150,11 @@ func TestRocketMQsDefaultsLintClean(t *testing.T) {
 			k.java["clientCallbackExecutorThreads"] = "96" // depends on the host
 		}
 		for key, value := range k.java {
-			text.WriteString(only(value != "", key+"="+value+"\n"))
+			text.WriteString(Only(value != "", key+"="+value+"\n"))
 		}
-		code, r := lintFile(t, textFile(t, "server.conf", text.String()+only(k.role == "controller", soleController)))
+		code, r := lintFile(t, TextFile(t, "server.conf", text.String()+Only(k.role == "controller", soleController)))
 		require.Equal(t, k.role, r.Kind)
-		require.Equal(t, exitOK, code, r.Problems)
+		require.Equal(t, ExitOK, code, r.Problems)
 		for key := range k.java {
 			require.NotEmpty(t, explainKey([]keysOf{k}, key), key)
 		}
@@ -162,18 +162,18 @@ func TestRocketMQsDefaultsLintClean(t *testing.T) {
 }
 
 func TestControllerInitializationIsExplained(t *testing.T) {
-	require.Equal(t, "true", shownConfig(t, textFile(t, "c.conf", soleController))["controllerAutoInit"])
-	require.Equal(t, "false", shownConfig(t, textFile(t, "c.conf", soleController+"controllerAutoInit=false"))["controllerAutoInit"])
+	require.Equal(t, "true", shownConfig(t, TextFile(t, "c.conf", soleController))["controllerAutoInit"])
+	require.Equal(t, "false", shownConfig(t, TextFile(t, "c.conf", soleController+"controllerAutoInit=false"))["controllerAutoInit"])
 	pair := strings.Replace(soleController, "9878", "9878;n1-127.0.0.1:9868", 1) + "controllerStorePath=" + t.TempDir()
-	for text, want := range map[string]int{soleController: exitOK, pair: exitFailed} {
-		file := textFile(t, "namesrv.conf", "enableControllerInNamesrv = true\n"+text)
+	for text, want := range map[string]int{soleController: ExitOK, pair: ExitFailed} {
+		file := TextFile(t, "namesrv.conf", "enableControllerInNamesrv = true\n"+text)
 		for _, words := range [][]string{{"config", "lint", file}, {"upgrade", "advise", file}, {"upgrade", "advise", file, "--from", "5", "-o", "json"}} {
 			code, stdout, stderr := command(t, words...)
 			require.Equal(t, want, code, stdout+stderr)
 			require.Contains(t, stdout, "controllerAutoInit")
 		}
 	}
-	shown := shownConfig(t, textFile(t, "c.conf",
+	shown := shownConfig(t, TextFile(t, "c.conf",
 		"controllerType=jRaft\njRaftServerId=127.0.0.1:2\njRaftInitConf=127.0.0.1:1,127.0.0.1:2\njRaftControllerRPCAddr=127.0.0.1:3,127.0.0.1:4"))
 	require.Equal(t, "n0-127.0.0.1:3;n1-127.0.0.1:4", shown["controllerDLegerPeers"])
 	require.Equal(t, "n1", shown["controllerDLegerSelfId"])
@@ -181,16 +181,16 @@ func TestControllerInitializationIsExplained(t *testing.T) {
 
 func TestLintReadsMetadataFiles(t *testing.T) {
 	for text, want := range map[string]int{
-		"// edited\n" + `{"topicConfigTable":{"T":{"topicName":"T","perm":6},}}`: exitOK,
-		`{"subscriptionGroupTable":{"g":{"groupName":"g",}}}`:                    exitOK,
-		`{"offsetTable":{"T@g":{0:5,}}}`:                                         exitOK,
-		`{"offsetTable":{1:5}}`:                                                  exitOK,
-		`{"topicConfigTable":{"U":{"topicName":"T"}}}`:                           exitFailed,
-		`{"topicConfigTabel":{}}`:                                                exitFailed,
-		`{"offsetTable":{"T@g":{0:"five"}}}`:                                     exitUsage,
-		`{"topicConfigTable":{"T":{`:                                             exitUsage,
+		"// edited\n" + `{"topicConfigTable":{"T":{"topicName":"T","perm":6},}}`: ExitOK,
+		`{"subscriptionGroupTable":{"g":{"groupName":"g",}}}`:                    ExitOK,
+		`{"offsetTable":{"T@g":{0:5,}}}`:                                         ExitOK,
+		`{"offsetTable":{1:5}}`:                                                  ExitOK,
+		`{"topicConfigTable":{"U":{"topicName":"T"}}}`:                           ExitFailed,
+		`{"topicConfigTabel":{}}`:                                                ExitFailed,
+		`{"offsetTable":{"T@g":{0:"five"}}}`:                                     ExitUsage,
+		`{"topicConfigTable":{"T":{`:                                             ExitUsage,
 	} {
-		code, r := lintFile(t, textFile(t, "topics.json", text))
+		code, r := lintFile(t, TextFile(t, "topics.json", text))
 		require.Equal(t, want, code, "%s: %v", text, r)
 	}
 }
@@ -198,11 +198,11 @@ func TestLintReadsMetadataFiles(t *testing.T) {
 func TestLintReadsACLFiles(t *testing.T) {
 	const accounts = "accounts:\n  - accessKey: billing\n    secretKey: 12345678\n  - accessKey: shipping\n    secretKey: 87654321\n"
 	for text, want := range map[string]int{
-		accounts: exitOK,
-		accounts + "    topicPerm: [orders=PUB]\n": exitFailed,
-		accounts + "\tadmin: true\n":               exitUsage,
+		accounts: ExitOK,
+		accounts + "    topicPerm: [orders=PUB]\n": ExitFailed,
+		accounts + "\tadmin: true\n":               ExitUsage,
 	} {
-		code, r := lintFile(t, textFile(t, "plain_acl.yml", text))
+		code, r := lintFile(t, TextFile(t, "plain_acl.yml", text))
 		require.Equal(t, want, code, "%s: %v", text, r)
 		require.Equal(t, "acl", r.Kind)
 	}
@@ -246,7 +246,7 @@ func TestLintTakesEverySample(t *testing.T) {
 			want = "the file of a NameServer"
 		}
 		code, stdout, stderr := command(t, "config", "lint", path)
-		if code != exitOK || !strings.Contains(stdout, want) || (want != "SEND_OK means") == strings.Contains(stdout, "SEND_OK means") {
+		if code != ExitOK || !strings.Contains(stdout, want) || (want != "SEND_OK means") == strings.Contains(stdout, "SEND_OK means") {
 			t.Errorf("%s: exit %d\n%s%s", path, code, stdout, stderr)
 		}
 		return nil
@@ -265,18 +265,18 @@ func TestMissingProtectionStopsTheStartBeforeAnyFile(t *testing.T) {
 		"namesrv.aclEnable=true", "controller.authenticationEnabled=on", "enableDLegerCommitLog=true # x", "useTLS=perhaps",
 		"tls.server.mode=strict", "tls.server.certPath=missing.pem", "flushDiskType=SYNC_FLSH", "brokerRole=MASTER", "inSyncReplicas=two",
 	} {
-		data, file := t.TempDir(), textFile(t, "broker.conf", line+"\nignoreUnsupportedState=true\n")
+		data, file := t.TempDir(), TextFile(t, "broker.conf", line+"\nignoreUnsupportedState=true\n")
 		var out bytes.Buffer
 		words := strings.Fields("quorate standalone --nodes 2 --namesrv-port 0 --broker-port 0 --controller-port 0 --console-port 0")
-		require.Equal(t, exitUsage, run(ctx, append(words, "--data", data, "-c", file), &out, &out), line)
+		require.Equal(t, ExitUsage, run(ctx, append(words, "--data", data, "-c", file), &out, &out), line)
 		require.Contains(t, out.String(), regexp.MustCompile(`(\w+)=`).FindStringSubmatch(line)[1])
 		created, err := os.ReadDir(data)
 		require.NoError(t, err)
 		require.Empty(t, created, line)
 	}
-	code, r := lintFile(t, textFile(t, "broker.conf", "aclEnable=false\nauthenticationEnabled=False\nenableLmq=false\n"))
-	require.Equal(t, exitOK, code, r.Problems)
-	code, stdout, _ := command(t, "upgrade", "advise", textFile(t, "broker.conf", "enableDLegerCommitLog=true\nenableLmq=true # mqtt\n"))
-	require.Equal(t, exitFailed, code)
+	code, r := lintFile(t, TextFile(t, "broker.conf", "aclEnable=false\nauthenticationEnabled=False\nenableLmq=false\n"))
+	require.Equal(t, ExitOK, code, r.Problems)
+	code, stdout, _ := command(t, "upgrade", "advise", TextFile(t, "broker.conf", "enableDLegerCommitLog=true\nenableLmq=true # mqtt\n"))
+	require.Equal(t, ExitFailed, code)
 	require.Regexp(t, `(?s)enableLmq=false.*enableDLegerCommitLog=false`, stdout)
 }

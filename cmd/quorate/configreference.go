@@ -17,7 +17,7 @@ import (
 
 func newConfigReference() *cobra.Command {
 	return &cobra.Command{
-		Use: "reference", Short: "Print the reference of all keys as Markdown", Args: args(0, ""),
+		Use: "reference", Short: "Print the reference of all keys as Markdown", Args: Args(0, ""),
 		Example: "  quorate config reference\n  quorate config reference -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var all []keyHelp
@@ -25,8 +25,8 @@ func newConfigReference() *cobra.Command {
 			for _, key := range knownKeys() {
 				all = append(all, explainKey(servers, key)...)
 			}
-			if wantsJSON(cmd) {
-				return printJSON(cmd.OutOrStdout(), all)
+			if WantsJSON(cmd) {
+				return PrintJSON(cmd.OutOrStdout(), all)
 			}
 			return writeKeyReference(cmd.OutOrStdout(), all)
 		},

@@ -48,7 +48,7 @@ func TestStoreDecidesFileSizesThatRocketMQIgnores(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			root := filepath.ToSlash(storeWith(t, c.files))
-			file := textFile(t, "broker.conf", strings.ReplaceAll(c.lines+"\nstorePathRootDir=ROOT\n", "ROOT", root))
+			file := TextFile(t, "broker.conf", strings.ReplaceAll(c.lines+"\nstorePathRootDir=ROOT\n", "ROOT", root))
 			key, _, _ := strings.Cut(strings.TrimPrefix(c.lines, "\ufeff"), "=")
 			require.Equal(t, c.want, shownConfig(t, file)[key])
 			_, r := lintFile(t, file)
@@ -61,14 +61,14 @@ func TestStoreDecidesFileSizesThatRocketMQIgnores(t *testing.T) {
 
 func TestLintWarnsAboutSpacesInDirectoryLists(t *testing.T) {
 	for lines, want := range map[string]int{
-		"storePathCommitLog=/a, /b":                                       exitFailed,
-		"storePathCommitLog=/a ,/b":                                       exitFailed,
-		"storePathCommitLog=/a,/b\nreadOnlyCommitLogStorePaths=/c, /d":    exitFailed,
-		"storePathCommitLog=/disk a,/disk b\nstorePathRootDir=/one, /two": exitOK,
+		"storePathCommitLog=/a, /b":                                       ExitFailed,
+		"storePathCommitLog=/a ,/b":                                       ExitFailed,
+		"storePathCommitLog=/a,/b\nreadOnlyCommitLogStorePaths=/c, /d":    ExitFailed,
+		"storePathCommitLog=/disk a,/disk b\nstorePathRootDir=/one, /two": ExitOK,
 	} {
-		code, r := lintFile(t, textFile(t, "broker.conf", lines))
+		code, r := lintFile(t, TextFile(t, "broker.conf", lines))
 		require.Equal(t, want, code, lines)
-		if want == exitFailed {
+		if want == ExitFailed {
 			require.Contains(t, r.Problems[0], "remove the spaces")
 		}
 	}
@@ -79,16 +79,16 @@ func TestLintWarnsAboutAuthenticationWithoutUsers(t *testing.T) {
 		line, file string
 		want       int
 	}{
-		"no users":       {"", "config/topics.json", exitFailed},
-		"initial user":   {`initAuthenticationUser={"username":"admin","password":"12345678"}`, "config/topics.json", exitOK},
-		"imported users": {"migrateAuthFromV1Enabled=true", "config/topics.json", exitOK},
-		"snapshot":       {"", "config/aclUsers.json", exitOK},
-		"records":        {"", "consumequeue/rmq_sys_acl/0/00000000000000000000", exitOK},
+		"no users":       {"", "config/topics.json", ExitFailed},
+		"initial user":   {`initAuthenticationUser={"username":"admin","password":"12345678"}`, "config/topics.json", ExitOK},
+		"imported users": {"migrateAuthFromV1Enabled=true", "config/topics.json", ExitOK},
+		"snapshot":       {"", "config/aclUsers.json", ExitOK},
+		"records":        {"", "consumequeue/rmq_sys_acl/0/00000000000000000000", ExitOK},
 	} {
 		root := filepath.ToSlash(storeWith(t, map[string]int64{c.file: 1}))
-		code, r := lintFile(t, textFile(t, "broker.conf", "authenticationEnabled=true\nstorePathRootDir="+root+"\n"+c.line))
+		code, r := lintFile(t, TextFile(t, "broker.conf", "authenticationEnabled=true\nstorePathRootDir="+root+"\n"+c.line))
 		require.Equal(t, c.want, code, "%s: %v", name, r.Problems)
-		if c.want == exitFailed {
+		if c.want == ExitFailed {
 			require.Contains(t, r.Problems[0], "set initAuthenticationUser")
 		}
 	}
@@ -101,24 +101,24 @@ func TestLintAgreesWithTheStartOnUnsupportedKeys(t *testing.T) {
 		lines := line + "\nbindAddress=127.0.0.1\nbrokerIP1=127.0.0.1\nlistenPort=0\nstorePathRootDir="
 		plain, released := filepath.ToSlash(t.TempDir()), filepath.ToSlash(storeWith(t, map[string]int64{"quorate-queue-ends": 0}))
 		for text, want := range map[string]int{
-			lines + plain: exitUsage,
-			lines + plain + "\nignoreUnsupportedState=true": exitFailed,
-			lines + released: exitFailed,
+			lines + plain: ExitUsage,
+			lines + plain + "\nignoreUnsupportedState=true": ExitFailed,
+			lines + released: ExitFailed,
 		} {
-			code, r := lintFile(t, textFile(t, "broker.conf", text))
+			code, r := lintFile(t, TextFile(t, "broker.conf", text))
 			require.Equal(t, want, code, text)
 			require.Len(t, r.Problems, 1)
-			require.Equal(t, want == exitUsage, strings.HasPrefix(r.Problems[0], "error: "), r.Problems)
+			require.Equal(t, want == ExitUsage, strings.HasPrefix(r.Problems[0], "error: "), r.Problems)
 		}
 		var out bytes.Buffer
-		require.NotEqual(t, exitOK, run(ctx, []string{"quorate", "broker", "-c", textFile(t, "broker.conf", lines+plain)}, &out, &out))
+		require.NotEqual(t, ExitOK, run(ctx, []string{"quorate", "broker", "-c", TextFile(t, "broker.conf", lines+plain)}, &out, &out))
 		require.Contains(t, out.String(), "cannot start on")
 		require.NotContains(t, out.String(), "has no effect")
 	}
 }
 
 func TestLintSuggestsRoleOnlyWhenItWasInferred(t *testing.T) {
-	file := textFile(t, "namesrv.conf", "orderMessageEnable=true")
+	file := TextFile(t, "namesrv.conf", "orderMessageEnable=true")
 	_, inferred, _ := command(t, "config", "lint", file)
 	require.Contains(t, inferred, "--role")
 	_, given, _ := command(t, "config", "lint", "--role", "namesrv", file)

@@ -40,18 +40,18 @@ func (r *lintReport) lintMetadata() error {
 	r.Kind = "metadata"
 	f, err := os.Open(r.File)
 	if err != nil {
-		return usage(err)
+		return Usage(err)
 	}
 	content, err := io.ReadAll(io.LimitReader(f, fastjson.BytesMax+1))
 	if err = errors.Join(err, f.Close()); err != nil {
-		return usage(err)
+		return Usage(err)
 	}
 	var file metadataFile
 	if err = fastjson.Unmarshal(content, &file); err == nil {
 		err = r.lintTables(content, file)
 	}
 	if err != nil {
-		return usagef("%s: %w; correct it before the next start, which would use the older .bak file or fail", r.File, err)
+		return Usagef("%s: %w; correct it before the next start, which would use the older .bak file or fail", r.File, err)
 	}
 	return nil
 }

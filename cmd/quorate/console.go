@@ -29,16 +29,16 @@ type consoleFlags struct {
 	proxies         []string
 }
 
-func newConsoleCommand() *cobra.Command {
+func NewConsoleCommand() *cobra.Command {
 	var f consoleFlags
 	cmd := &cobra.Command{
-		Use: "console", Short: "Run the web console for a Quorate or RocketMQ cluster", Args: args(0, ""),
+		Use: "console", Short: "Run the web console for a Quorate or RocketMQ cluster", Args: Args(0, ""),
 		Long: "Run the web console and its JSON API.\n\nOn loopback it needs no login. On any other address, visitors log in as cluster users or,\n" +
 			"if the cluster has no access control, as users from --password-file.",
 		Example: "  quorate console -n 127.0.0.1:9876\n  quorate console --host 0.0.0.0 --password-file console.passwd --read-only",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
-	addTargetFlag(cmd)
+	AddTargetFlag(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.host, "host", "127.0.0.1", "address to listen on; any but loopback requires a login")
 	flags.Uint16Var(&f.port, "port", consolePortDefault, "port to listen on; 0 picks a free port")
@@ -57,7 +57,7 @@ func (f *consoleFlags) run(cmd *cobra.Command) error {
 	if err := f.configure(cmd); err != nil {
 		return err
 	}
-	ctx, stop := untilSignal(cmd.Context(), func(text string) { note(cmd, "%s", text) })
+	ctx, stop := UntilSignal(cmd.Context(), func(text string) { Note(cmd, "%s", text) })
 	defer stop()
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(strings.Trim(f.host, "[]"), fmt.Sprint(f.port)))
 	if err != nil {
@@ -65,18 +65,18 @@ func (f *consoleFlags) run(cmd *cobra.Command) error {
 	}
 	defer l.Close()
 	logger := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
-	if optionalFlag(cmd, "verbose") == "true" {
-		logger = clientLogger(cmd)
+	if OptionalFlag(cmd, "verbose") == "true" {
+		logger = ClientLogger(cmd)
 	}
 	server, err := console.NewServer(ctx, f.cfg, l, logger)
 	if errors.Is(err, console.ErrNoUsers) {
-		return usagef("%w; run `quorate console passwd NAME >> FILE` and add --password-file FILE", err)
+		return Usagef("%w; run `quorate console passwd NAME >> FILE` and add --password-file FILE", err)
 	}
 	if err != nil {
-		return usage(err)
+		return Usage(err)
 	}
-	url := "http" + only(f.cfg.HTTPS != nil, "s") + "://" + l.Addr().String() + "/"
-	err = emit(cmd, fields{"ready": true, "console_url": url, "read_only": f.cfg.ReadOnly}, "Console ready at %s%s", url, only(f.cfg.ReadOnly, " (read-only)"))
+	url := "http" + Only(f.cfg.HTTPS != nil, "s") + "://" + l.Addr().String() + "/"
+	err = Emit(cmd, Fields{"ready": true, "console_url": url, "read_only": f.cfg.ReadOnly}, "Console ready at %s%s", url, Only(f.cfg.ReadOnly, " (read-only)"))
 	if err != nil {
 		return err
 	}
@@ -85,29 +85,29 @@ func (f *consoleFlags) run(cmd *cobra.Command) error {
 
 func (f *consoleFlags) configure(cmd *cobra.Command) (err error) {
 	if len(f.contexts) == 0 || cmd.Flags().Changed("namesrv") {
-		t, err := targetOf(cmd)
+		t, err := TargetOf(cmd)
 		if err != nil {
 			return err
 		}
-		f.cfg.Contexts = []console.Context{{Name: defaultContext, NameServers: t.addrs}}
+		f.cfg.Contexts = []console.Context{{Name: defaultContext, NameServers: t.Addrs}}
 	}
 	for _, text := range f.contexts {
 		name, addrs, _ := strings.Cut(text, "=")
-		t, err := newTarget(addrs)
+		t, err := NewTarget(addrs)
 		if addrs == "" || err != nil {
-			return usagef("--context %q: use NAME=NAMESERVERS, such as staging=127.0.0.1:9876", text)
+			return Usagef("--context %q: use NAME=NAMESERVERS, such as staging=127.0.0.1:9876", text)
 		}
-		f.cfg.Contexts = append(f.cfg.Contexts, console.Context{Name: name, NameServers: t.addrs})
+		f.cfg.Contexts = append(f.cfg.Contexts, console.Context{Name: name, NameServers: t.Addrs})
 	}
 	if f.cert != "" || f.key != "" {
 		pair, err := tls.LoadX509KeyPair(f.cert, f.key)
 		if err != nil {
-			return usagef("--https-cert and --https-key must name a PEM certificate and its key: %w", err)
+			return Usagef("--https-cert and --https-key must name a PEM certificate and its key: %w", err)
 		}
 		f.cfg.HTTPS = &tls.Config{Certificates: []tls.Certificate{pair}}
 	}
 	f.cfg.Version, f.cfg.Contexts[0].Proxies, f.cfg.DescribeKey = buildinfo.Version(), f.proxies, keyDescriber()
-	f.cfg.Connection, err = connectionOf(cmd)
+	f.cfg.Connection, err = ConnectionOf(cmd)
 	return err
 }
 

@@ -21,19 +21,19 @@ func TestConsoleServesHTTPSWithAPasswordFile(t *testing.T) {
 	t.Parallel()
 	namesrv := quoratetest.Start(t).NameServers()[0]
 	var line bytes.Buffer
-	passwd := newConsoleCommand()
+	passwd := NewConsoleCommand()
 	passwd.SetArgs([]string{"passwd", "alice"})
 	passwd.SetIn(strings.NewReader("correct horse\r\n"))
 	passwd.SetOut(&line)
 	require.NoError(t, passwd.Execute())
-	cert, key := selfSigned(t, t.TempDir())
+	cert, key := SelfSigned(t, t.TempDir())
 	words := []string{
 		"quorate", "console", "--context", "prod=" + namesrv, "--port", "0", "--read-only",
-		"--password-file", textFile(t, "passwords", line.String()), "--https-cert", cert, "--https-key", key,
+		"--password-file", TextFile(t, "passwords", line.String()), "--https-cert", cert, "--https-key", key,
 	}
-	out, done := &lockedBuffer{}, make(chan int, 1)
+	out, done := &LockedBuffer{}, make(chan int, 1)
 	go func() { done <- run(t.Context(), words, out, out) }()
-	t.Cleanup(func() { require.Equal(t, exitOK, <-done, out.String()) })
+	t.Cleanup(func() { require.Equal(t, ExitOK, <-done, out.String()) })
 	url := regexp.MustCompile(`https://\S+/`)
 	require.Eventually(t, func() bool { return url.MatchString(out.String()) }, time.Minute, 5*time.Millisecond)
 
@@ -59,7 +59,7 @@ func TestConsoleServesHTTPSWithAPasswordFile(t *testing.T) {
 
 	for _, flags := range []string{"--allow-host console.test", "--context prod", "--https-cert missing", "--password-file missing"} {
 		code, _, stderr := command(t, strings.Fields("console --port 0 -n "+namesrv+" "+flags)...)
-		require.Equal(t, exitUsage, code, stderr)
+		require.Equal(t, ExitUsage, code, stderr)
 	}
 }
 

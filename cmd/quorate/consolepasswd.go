@@ -13,7 +13,7 @@ import (
 func newConsolePasswd() *cobra.Command {
 	var readOnly bool
 	cmd := &cobra.Command{
-		Use: "passwd NAME", Short: "Print a user's line for the console's password file", Args: args(1, "NAME"),
+		Use: "passwd NAME", Short: "Print a user's line for the console's password file", Args: Args(1, "NAME"),
 		Long:    "Print a user's line for --password-file. The password is read from the terminal, or from standard input.",
 		Example: "  quorate console passwd alice\n  quorate console passwd guest --read-only",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -23,9 +23,9 @@ func newConsolePasswd() *cobra.Command {
 			}
 			line, err := console.PasswordLine(args[0], password, readOnly)
 			if err != nil {
-				return usage(err)
+				return Usage(err)
 			}
-			return emit(cmd, fields{"user": args[0], "line": line}, "%s", line)
+			return Emit(cmd, Fields{"user": args[0], "line": line}, "%s", line)
 		},
 	}
 	cmd.Flags().BoolVar(&readOnly, "read-only", false, "the user may not change anything")
@@ -34,14 +34,14 @@ func newConsolePasswd() *cobra.Command {
 
 func promptPassword(cmd *cobra.Command) (string, error) {
 	if in, ok := cmd.InOrStdin().(*os.File); ok && term.IsTerminal(int(in.Fd())) {
-		note(cmd, "Password (not shown):")
+		Note(cmd, "Password (not shown):")
 		password, err := term.ReadPassword(int(in.Fd()))
 		return string(password), err
 	}
-	content, err := readTextInput(cmd, "-", passwordFileBytesMax)
+	content, err := ReadTextInput(cmd, "-", PasswordFileBytesMax)
 	password := strings.TrimRight(string(content), "\r\n")
 	if strings.ContainsAny(password, "\r\n") {
-		return "", usagef("the password must be one line")
+		return "", Usagef("the password must be one line")
 	}
 	return password, err
 }

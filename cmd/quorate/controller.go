@@ -19,13 +19,13 @@ import (
 	"github.com/quorate/quorate/remoting"
 )
 
-// newControllersCommand has what operators do to Controllers; newControllerCommand runs one.
-func newControllersCommand() *cobra.Command {
-	cmd := noun("controllers", "Show and change Controller membership",
+// NewControllersCommand has what operators do to Controllers; NewControllerCommand runs one.
+func NewControllersCommand() *cobra.Command {
+	cmd := Noun("controllers", "Show and change Controller membership",
 		newControllersStatus(), newControllersChange("add", "ID RAFT-ADDRESS", "Add a Controller as a non-voter", 2),
 		newControllersChange("promote", "ID", "Make a Controller a voter once it has caught up", 1),
 		newControllersChange("remove", "ID", "Remove a Controller", 1))
-	addTargetFlag(cmd)
+	AddTargetFlag(cmd)
 	cmd.PersistentFlags().StringP("controller", "a", controllerDefault, "Controller addresses, separated by ';'; if omitted, they are also looked up through the brokers")
 	return cmd
 }
@@ -34,10 +34,10 @@ const controllerDefault = "127.0.0.1:9877"
 
 func newControllersStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show the Controllers, their leader and the replica groups", Args: args(0, ""),
+		Use: "status", Short: "Show the Controllers, their leader and the replica groups", Args: Args(0, ""),
 		Example: "  quorate controllers status -n 127.0.0.1:9876\n  quorate controllers status -a '127.0.0.1:9877;127.0.0.1:9878'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				set, asked, err := findControllers(ctx, cmd, a)
 				if err != nil {
 					return err
@@ -47,7 +47,7 @@ func newControllersStatus() *cobra.Command {
 					return noController(err)
 				}
 				if set.Err != nil {
-					note(cmd, "warning: cannot list the brokers: %v", set.Err)
+					Note(cmd, "warning: cannot list the brokers: %v", set.Err)
 				}
 				members := controlledBrokers(set)
 				addVersions(ctx, a, members)
@@ -67,11 +67,11 @@ func findControllers(ctx context.Context, cmd *cobra.Command, a *admin.Client) (
 	if !given && firstReachable(set) == "" {
 		switch t, err := a.Topology(ctx); {
 		case err == nil && len(t.Controllers) > 1:
-			return set, "", usagef("the brokers use %d Controller groups; choose one with -a", len(t.Controllers))
+			return set, "", Usagef("the brokers use %d Controller groups; choose one with -a", len(t.Controllers))
 		case err == nil && len(t.Controllers) == 1:
 			set = t.Controllers[0]
 		case namesrv:
-			note(cmd, "warning: found no Controllers through the NameServer; trying %s", controllerDefault)
+			Note(cmd, "warning: found no Controllers through the NameServer; trying %s", controllerDefault)
 			set = a.Controllers(ctx, []string{controllerDefault})
 		}
 	}
@@ -110,41 +110,41 @@ type controllersReport struct {
 }
 
 func printControllers(cmd *cobra.Command, r controllersReport) error {
-	if wantsJSON(cmd) {
-		return printJSONLine(cmd.OutOrStdout(), r)
+	if WantsJSON(cmd) {
+		return PrintJSONLine(cmd.OutOrStdout(), r)
 	}
 	if err := showControllers(cmd.OutOrStdout(), r.ControllerState); err != nil || len(r.Brokers) == 0 {
 		return err
 	}
-	t := newTable("broker", "id", "role", "address", "version")
+	t := NewTable("broker", "id", "role", "address", "version")
 	for _, b := range r.Brokers {
-		t.add(b.Broker, b.ID, b.Role, b.Address, cmp.Or(b.Version, "unreachable"))
+		t.Add(b.Broker, b.ID, b.Role, b.Address, cmp.Or(b.Version, "unreachable"))
 	}
-	return errors.Join(say(cmd, ""), t.print(cmd))
+	return errors.Join(Say(cmd, ""), t.Print(cmd))
 }
 
 // noController says of an address where nothing listens that it was to be a Controller's. No NameServer was asked.
 func noController(err error) error {
 	switch {
 	case oserr.Is(err, syscall.ECONNREFUSED):
-		return explained(fmt.Errorf("%w\n  No Controller is listening there. Give other addresses with --controller, or start one with `quorate controller -c FILE`", err))
+		return Explained(fmt.Errorf("%w\n  No Controller is listening there. Give other addresses with --controller, or start one with `quorate controller -c FILE`", err))
 	case errors.Is(err, remoting.ErrPeerClosed):
-		return explained(fmt.Errorf("%w\n  %s", err, tlsHint))
+		return Explained(fmt.Errorf("%w\n  %s", err, TLSHint))
 	}
-	return explained(err)
+	return Explained(err)
 }
 
 func newControllersChange(action, use, short string, n int) *cobra.Command {
 	return &cobra.Command{
 		Use: action + " " + use, Short: short,
-		Example: "  quorate controllers " + action + " n3" + only(n == 2, " 127.0.0.1:10880") + " -a 127.0.0.1:9877",
-		Args:    args(n, use),
+		Example: "  quorate controllers " + action + " n3" + Only(n == 2, " 127.0.0.1:10880") + " -a 127.0.0.1:9877",
+		Args:    Args(n, use),
 		RunE: func(cmd *cobra.Command, words []string) error {
 			address := ""
 			if n == 2 {
 				address = words[1]
 			}
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				set, first, err := findControllers(ctx, cmd, a)
 				if err != nil {
 					return err
@@ -156,7 +156,7 @@ func newControllersChange(action, use, short string, n int) *cobra.Command {
 				if action == "add" {
 					return sayAdded(ctx, cmd, a, addr, words[0], address)
 				}
-				return emit(cmd, fields{"action": action, "id": words[0]}, "%s %s: done", action, words[0])
+				return Emit(cmd, Fields{"action": action, "id": words[0]}, "%s %s: done", action, words[0])
 			})
 		},
 	}
@@ -169,12 +169,12 @@ func sayAdded(ctx context.Context, cmd *cobra.Command, a *admin.Client, addr, id
 		return fmt.Errorf("added %s, but cannot check whether it is reachable: %w", id, err)
 	}
 	reachable := slices.Contains(s.Reachable, id)
-	result := fields{"action": "add", "id": id, "raft_address": address, "reachable": reachable}
+	result := Fields{"action": "add", "id": id, "raft_address": address, "reachable": reachable}
 	if !reachable {
-		return emit(cmd, result, "add %s: done, but %s is not reachable yet. Start the Controller or, if the address is wrong, run quorate controllers remove %s",
+		return Emit(cmd, result, "add %s: done, but %s is not reachable yet. Start the Controller or, if the address is wrong, run quorate controllers remove %s",
 			id, address, id)
 	}
-	return emit(cmd, result, "add %s: done, the Controller is reachable", id)
+	return Emit(cmd, result, "add %s: done, the Controller is reachable", id)
 }
 
 func showControllers(w io.Writer, s protocol.ControllerState) error {

@@ -23,5 +23,5 @@ func TestControllersThatAnswerAndHaveNoVoteAreToldApart(t *testing.T) {
 // A Controller that refuses is named by its own address: no NameServer was asked.
 func TestARefusalOfAControllerNamesNoNameServer(t *testing.T) {
 	refused := noController(&protocol.Error{Code: protocol.InvalidParameter, Remark: "node n9 is not a member"})
-	require.Equal(t, refused, explain(refused, target{}))
+	require.Equal(t, refused, Explain(refused, Target{}))
 }

@@ -38,7 +38,7 @@ func summarizeDelayed(cmd *cobra.Command, args []string) error {
 		if err != nil {
 			return err
 		}
-		t := newTable("level", "waiting", "next due", "state")
+		t := NewTable("level", "waiting", "next due", "state")
 		for level := 1; ; level++ {
 			told, ok := runtime["scheduleMessageOffset_"+strconv.Itoa(level)]
 			if !ok {
@@ -52,15 +52,15 @@ func summarizeDelayed(cmd *cobra.Command, args []string) error {
 				continue
 			}
 			due, at, state := dueText(runtime["scheduleMessageDue_"+strconv.Itoa(level)], time.Now())
-			t.add(level, end-next, at, state).with(fields{"next_due_rfc3339": rfc3339(due)})
+			t.Add(level, end-next, at, state).With(Fields{"next_due_rfc3339": RFC3339(due)})
 		}
 		if err := addTimerSummary(ctx, a, addr, t); err != nil {
 			return err
 		}
-		if t.empty() && !wantsJSON(cmd) {
-			return say(cmd, "no delayed messages at %s", addr)
+		if t.Empty() && !WantsJSON(cmd) {
+			return Say(cmd, "no delayed messages at %s", addr)
 		}
-		return t.print(cmd)
+		return t.Print(cmd)
 	})
 }
 

@@ -17,7 +17,7 @@ import (
 )
 
 func newMessageDLQ() *cobra.Command {
-	return noun("dlq", "List, resend and export dead letters", newDLQList(), newDLQResend(), newDLQExport())
+	return Noun("dlq", "List, resend and export dead letters", newDLQList(), newDLQResend(), newDLQExport())
 }
 
 // dlqSelection holds the flags that select dead letters.
@@ -34,7 +34,7 @@ func (s *dlqSelection) addFlags(cmd *cobra.Command, count uint) {
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 		// An unset variable in a script must not widen the selection.
 		if slices.Contains(args, "") || cmd.Flags().Changed("id") && len(s.ids) == 0 {
-			return usagef("GROUP and --id must not be empty")
+			return Usagef("GROUP and --id must not be empty")
 		}
 		_, err := s.limits(0)
 		return err
@@ -51,7 +51,7 @@ func (s *dlqSelection) each(ctx context.Context, cmd *cobra.Command, a *admin.Cl
 	if err != nil {
 		return 0, err
 	}
-	progress, read, total := newProgress(cmd, "reading dead letters", "messages"), int64(0), deadLetterCount(queues)
+	progress, read, total := NewProgress(cmd, "reading dead letters", "messages"), int64(0), deadLetterCount(queues)
 	unseen := slices.Clone(s.ids)
 	visit := func(d admin.DeadLetter) error {
 		read++
@@ -70,7 +70,7 @@ func (s *dlqSelection) each(ctx context.Context, cmd *cobra.Command, a *admin.Cl
 	}
 	for _, q := range queues {
 		if err := a.ReadDeadLetters(ctx, q, visit); errors.Is(err, errCountReached) {
-			note(cmd, "stopped at --count %d; there are more dead letters", s.count)
+			Note(cmd, "stopped at --count %d; there are more dead letters", s.count)
 			return handled, nil
 		} else if err != nil {
 			return handled, err
@@ -91,7 +91,7 @@ func deadLetterCount(queues []admin.DeadLetterQueue) (n int64) {
 
 // withDeadLetters runs fn on the dead-letter queues of the group in args, or of all groups if args is empty.
 func withDeadLetters(cmd *cobra.Command, args []string, fn func(context.Context, *admin.Client, []admin.DeadLetterQueue) error) error {
-	return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+	return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 		group := ""
 		if len(args) > 0 {
 			group = args[0]
@@ -111,23 +111,23 @@ func newDLQList() *cobra.Command {
 		Example: "  quorate msg dlq ls\n  quorate msg dlq ls billing --begin -1h",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && s.filtered() {
-				return usagef("--id, --begin and --end require a GROUP")
+				return Usagef("--id, --begin and --end require a GROUP")
 			}
 			return withDeadLetters(cmd, args, func(ctx context.Context, a *admin.Client, queues []admin.DeadLetterQueue) error {
 				if len(args) == 0 {
-					t := newTable("group", "broker", "queue", "messages", "pending", "last stored")
+					t := NewTable("group", "broker", "queue", "messages", "pending", "last stored")
 					for _, q := range queues {
-						t.add(q.Group, q.Broker, q.QueueID, q.End-q.Begin, q.End-q.Resent, rfc3339(q.LastStoredMillis))
+						t.Add(q.Group, q.Broker, q.QueueID, q.End-q.Begin, q.End-q.Resent, RFC3339(q.LastStoredMillis))
 					}
-					return t.print(cmd)
+					return t.Print(cmd)
 				}
-				t := newTable("stored", "broker", "offset", "unique key", "original topic", "reconsume times", "pending", "body preview")
+				t := NewTable("stored", "broker", "offset", "unique key", "original topic", "reconsume times", "pending", "body preview")
 				_, err := s.each(ctx, cmd, a, queues, func(d admin.DeadLetter) error {
-					t.add(rfc3339(d.Stored.UnixMilli()), d.Source.Broker, d.Offset, orNull(d.UniqueKey), orNull(d.OriginalTopic()), d.ReconsumeTimes,
-						d.Offset >= d.Source.Resent, bodyText(d.Body)).with(fields{"offset_id": d.OffsetID, "tag": orNull(d.Tags), "keys": d.Keys})
+					t.Add(RFC3339(d.Stored.UnixMilli()), d.Source.Broker, d.Offset, OrNull(d.UniqueKey), OrNull(d.OriginalTopic()), d.ReconsumeTimes,
+						d.Offset >= d.Source.Resent, bodyText(d.Body)).With(Fields{"offset_id": d.OffsetID, "tag": OrNull(d.Tags), "keys": d.Keys})
 					return nil
 				})
-				return errors.Join(t.print(cmd), err)
+				return errors.Join(t.Print(cmd), err)
 			})
 		},
 	}
@@ -144,7 +144,7 @@ type dlqResend struct {
 func newDLQResend() *cobra.Command {
 	var r dlqResend
 	cmd := &cobra.Command{
-		Use: "resend GROUP", Short: "Deliver dead letters to their consumer group again", Args: args(1, "GROUP"),
+		Use: "resend GROUP", Short: "Deliver dead letters to their consumer group again", Args: Args(1, "GROUP"),
 		Long: `Deliver dead letters again through the group's retry topic, so no other group receives them.
 Messages keep their unique key, body, tag, keys and user properties; the retry count restarts.
 
@@ -179,17 +179,17 @@ func (r *dlqResend) run(ctx context.Context, cmd *cobra.Command, a *admin.Client
 	if err != nil {
 		return err
 	}
-	result := fields{"group": group, "selected": selected, "resent": 0, "dry_run": r.dryRun}
-	what := fmt.Sprintf("resend %d dead letter(s) of group %s%s", selected, group, only(r.toTopic, " to every subscriber of the original topics"))
+	result := Fields{"group": group, "selected": selected, "resent": 0, "dry_run": r.dryRun}
+	what := fmt.Sprintf("resend %d dead letter(s) of group %s%s", selected, group, Only(r.toTopic, " to every subscriber of the original topics"))
 	if r.dryRun {
-		return emit(cmd, result, "would %s", what)
+		return Emit(cmd, result, "would %s", what)
 	}
-	if err := confirm(cmd, r.yes || selected == 0, what); err != nil {
+	if err := Confirm(cmd, r.yes || selected == 0, what); err != nil {
 		return err
 	}
 	resent, err := r.each(ctx, cmd, a, queues, func(d admin.DeadLetter) error { return r.resend(ctx, a, d) })
 	result["resent"] = resent
-	return errors.Join(emit(cmd, result, "resent %d of %d dead letter(s) of group %s", resent, selected, group), err)
+	return errors.Join(Emit(cmd, result, "resent %d of %d dead letter(s) of group %s", resent, selected, group), err)
 }
 
 func (r *dlqResend) resend(ctx context.Context, a *admin.Client, d admin.DeadLetter) error {
@@ -215,19 +215,19 @@ func newDLQExport() *cobra.Command {
 	var s dlqSelection
 	var path string
 	cmd := &cobra.Command{
-		Use: "export GROUP", Short: "Export a consumer group's dead letters as JSON Lines", Args: args(1, "GROUP"),
+		Use: "export GROUP", Short: "Export a consumer group's dead letters as JSON Lines", Args: Args(1, "GROUP"),
 		Long:    "Export dead letters, one JSON object per line. \"body\" is base64; \"body_text\" is set if the body\nis valid UTF-8. An existing file is never overwritten.",
 		Example: "  quorate msg dlq export billing --file billing.jsonl",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withDeadLetters(cmd, args, func(ctx context.Context, a *admin.Client, queues []admin.DeadLetterQueue) error {
-				ctx, stop := untilSignal(ctx, func(string) {}) // an interrupted export leaves no partial file
+				ctx, stop := UntilSignal(ctx, func(string) {}) // an interrupted export leaves no partial file
 				defer stop()
 				var exported uint
 				write := func(w io.Writer) (err error) {
 					exported, err = s.each(ctx, cmd, a, queues, func(d admin.DeadLetter) error {
 						object := messageFields(d.Received)
-						object["group"], object["original_topic"] = d.Source.Group, orNull(d.OriginalTopic())
-						return printJSONLine(w, object)
+						object["group"], object["original_topic"] = d.Source.Group, OrNull(d.OriginalTopic())
+						return PrintJSONLine(w, object)
 					})
 					return err
 				}
@@ -237,7 +237,7 @@ func newDLQExport() *cobra.Command {
 				if err := writeExport(path, write); err != nil {
 					return err
 				}
-				return emit(cmd, fields{"group": args[0], "exported": exported, "file": path}, "exported %d dead letter(s) to %s", exported, path)
+				return Emit(cmd, Fields{"group": args[0], "exported": exported, "file": path}, "exported %d dead letter(s) to %s", exported, path)
 			})
 		},
 	}

@@ -15,19 +15,19 @@ import (
 	"github.com/quorate/quorate/remoting"
 )
 
-func newDoctorCommand() *cobra.Command {
+func NewDoctorCommand() *cobra.Command {
 	var topic string
 	var proxies []string
 	cmd := &cobra.Command{
-		Use: "doctor", Short: "Check NameServers, brokers and Controllers from this host", Args: args(0, ""),
+		Use: "doctor", Short: "Check NameServers, brokers and Controllers from this host", Args: Args(0, ""),
 		Long:    "Check that every NameServer, broker and Controller is running and reachable from this host.\nWarns about ports that other hosts can use without credentials. Exits 1 if a check fails.",
 		Example: "  quorate doctor -n 127.0.0.1:9876 --topic orders",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			t, err := targetOf(cmd)
+			t, err := TargetOf(cmd)
 			if err != nil {
 				return err
 			}
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				d := diagnosis{OK: true}
 				if d.checkNameServers(ctx, a) {
 					d.checkTopology(ctx, a)
@@ -37,14 +37,14 @@ func newDoctorCommand() *cobra.Command {
 					d.checkACL(ctx, a)
 				}
 				d.checkGRPC(ctx, cmd)
-				if err := emit(cmd, d, "using NameServer %s\n%s", t, strings.Join(d.lines, "\n")); err != nil || d.OK {
+				if err := Emit(cmd, d, "using NameServer %s\n%s", t, strings.Join(d.lines, "\n")); err != nil || d.OK {
 					return err
 				}
-				return errReported
+				return ErrReported
 			})
 		},
 	}
-	addTargetFlag(cmd)
+	AddTargetFlag(cmd)
 	addGRPCFlag(cmd, "check this gRPC endpoint (default: those that brokers report)")
 	cmd.Flags().StringVarP(&topic, "topic", "t", "", "also check this topic")
 	cmd.Flags().StringSliceVar(&proxies, "proxy", nil, "also check the proxies at these remoting addresses")
@@ -54,7 +54,7 @@ func newDoctorCommand() *cobra.Command {
 // diagnosis collects the results of doctor's checks.
 type diagnosis struct {
 	OK     bool     `json:"ok"`
-	Checks []fields `json:"checks"`
+	Checks []Fields `json:"checks"`
 	lines  []string
 
 	servers, brokers []string // addresses that responded
@@ -63,7 +63,7 @@ type diagnosis struct {
 
 func (d *diagnosis) add(status, where, what, remedy string) {
 	d.OK = d.OK && status != "FAIL"
-	d.Checks = append(d.Checks, fields{"status": strings.ToLower(status), "where": where, "what": what, "remedy": orNull(remedy)})
+	d.Checks = append(d.Checks, Fields{"status": strings.ToLower(status), "where": where, "what": what, "remedy": OrNull(remedy)})
 	d.lines = append(d.lines, terminal.Line(fmt.Sprintf("%-5s %s: %s", status, where, what)))
 	if remedy != "" {
 		d.lines = append(d.lines, "      fix: "+remedy)
@@ -75,7 +75,7 @@ func (d *diagnosis) checkNameServers(ctx context.Context, a *admin.Client) (resp
 	for _, addr := range a.NameServers() {
 		switch _, err := a.NameServerConfig(ctx, addr); {
 		case errors.Is(err, remoting.ErrPeerClosed):
-			d.add("FAIL", "NameServer "+addr, err.Error(), tlsHint)
+			d.add("FAIL", "NameServer "+addr, err.Error(), TLSHint)
 		case errors.Is(err, clusterauth.ErrNotMember):
 			d.add("FAIL", "NameServer "+addr, err.Error(), "check --cluster-key-file, --tls-config and their environment variables")
 		case err != nil && !admin.Is(err, protocol.NoPermission):
@@ -107,7 +107,7 @@ func (d *diagnosis) checkTopology(ctx context.Context, a *admin.Client) {
 		for _, n := range s.Nodes {
 			if n.Err == nil && n.ID != "" {
 				d.servers = append(d.servers, n.Addr)
-				d.add("ok", "Controller "+n.ID+" "+n.Addr, "reachable"+only(n.Addr == s.Leader, ", leader"), "")
+				d.add("ok", "Controller "+n.ID+" "+n.Addr, "reachable"+Only(n.Addr == s.Leader, ", leader"), "")
 			}
 		}
 	}

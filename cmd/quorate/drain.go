@@ -32,7 +32,7 @@ func newHAWhyNotWritable() *cobra.Command {
 					return fmt.Errorf("%s %s lacks %s: sends are stored but not acknowledged (%s required, %d in sync): %s",
 						r.Broker, r.Addr, protocol.LacksReplicas, copies(q.Copies), q.InSync, missing(r.Replicas))
 				}
-				return emit(cmd, fields{"broker": r.Broker, "address": r.Addr, "writable": true}, "%s %s accepts messages", r.Broker, r.Addr)
+				return Emit(cmd, Fields{"broker": r.Broker, "address": r.Addr, "writable": true}, "%s %s accepts messages", r.Broker, r.Addr)
 			})
 		},
 	}
@@ -55,10 +55,10 @@ func missing(replicas []protocol.HAReplica) string {
 	return strings.Join(why, "; ")
 }
 
-func newDrainCommand() *cobra.Command {
+func NewDrainCommand() *cobra.Command {
 	var resume bool
 	cmd := &cobra.Command{
-		Use: "drain NAME|ADDRESS", Aliases: []string{"switchover"}, Args: args(1, "NAME|ADDRESS"),
+		Use: "drain NAME|ADDRESS", Aliases: []string{"switchover"}, Args: Args(1, "NAME|ADDRESS"),
 		Short: "Move the master role to another broker for maintenance (Controller mode)",
 		Long: `Move the master role to another broker of the replica group, which keeps accepting sends.
 The drained broker is not elected again until it is resumed or restarted.
@@ -68,7 +68,7 @@ To move producers away from a whole replica group, use "quorate node drain".`,
 		Example: "  quorate drain broker-a\n  quorate drain --resume broker-a",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if resume {
-				return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *results) error {
+				return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *Results) error {
 					return eachMember(ctx, cmd, a, args[0], func(addr string) error { return resumeBroker(ctx, r, a, addr) })
 				})
 			}
@@ -76,7 +76,7 @@ To move producers away from a whole replica group, use "quorate node drain".`,
 		},
 	}
 	cmd.Flags().BoolVar(&resume, "resume", false, "make drained brokers eligible for election again")
-	addTargetFlag(cmd)
+	AddTargetFlag(cmd)
 	return cmd
 }
 
@@ -85,21 +85,21 @@ func drainBroker(ctx context.Context, cmd *cobra.Command, a *admin.Client, addr 
 	if err != nil {
 		return drainError(err, addr)
 	}
-	result := fields{
+	result := Fields{
 		"address": addr, "drained": true, "was_master": r.ClosedMillis != 0, "no_master_ms": r.ClosedMillis,
-		"master_id": orNull(r.MasterBrokerID), "master_address": orNull(r.MasterAddress), "epoch": orNull(r.MasterEpoch),
+		"master_id": OrNull(r.MasterBrokerID), "master_address": OrNull(r.MasterAddress), "epoch": OrNull(r.MasterEpoch),
 	}
 	master := fmt.Sprintf("broker %d at %s is master, epoch %d", r.MasterBrokerID, r.MasterAddress, r.MasterEpoch)
 	switch {
 	case r.ClosedMillis != 0:
-		return emit(cmd, result, "%s is drained: %s; no master for %d ms", addr, master, r.ClosedMillis)
+		return Emit(cmd, result, "%s is drained: %s; no master for %d ms", addr, master, r.ClosedMillis)
 	case r.MasterAddress == "":
 		master = "the replica group has no master (see quorate controllers status)"
 	}
-	return emit(cmd, result, "%s is drained and was not the master; %s", addr, master)
+	return Emit(cmd, result, "%s is drained and was not the master; %s", addr, master)
 }
 
-func resumeBroker(ctx context.Context, r *results, a *admin.Client, addr string) error {
+func resumeBroker(ctx context.Context, r *Results, a *admin.Client, addr string) error {
 	before, err := a.HAState(ctx, addr)
 	if err == nil {
 		_, err = a.Resume(ctx, addr)
@@ -107,11 +107,11 @@ func resumeBroker(ctx context.Context, r *results, a *admin.Client, addr string)
 	if err != nil {
 		return drainError(err, addr)
 	}
-	result := fields{"address": addr, "drained": false, "was_drained": before.Drained}
+	result := Fields{"address": addr, "drained": false, "was_drained": before.Drained}
 	if !before.Drained {
-		return r.add(result, "%s was not drained", addr)
+		return r.Add(result, "%s was not drained", addr)
 	}
-	return r.add(result, "%s may be elected again", addr)
+	return r.Add(result, "%s may be elected again", addr)
 }
 
 func drainError(err error, addr string) error {

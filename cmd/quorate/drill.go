@@ -12,14 +12,14 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/drill"
 )
 
-func newDrillCommand() *cobra.Command {
+func NewDrillCommand() *cobra.Command {
 	cfg := drill.Config{}
 	var seconds int
 	names, texts := drill.Names()
 	cmd := &cobra.Command{
 		Use: "drill FAULT", Short: "Test failure handling in a temporary local cluster",
 		Long:    "Inject a fault into a temporary local cluster, with one process per server, and report\nmessage loss and downtime. Faults:\n" + listed(names, texts),
-		Args:    args(1, strings.Join(names, "|")),
+		Args:    Args(1, strings.Join(names, "|")),
 		Example: "  quorate drill kill-master --times 3",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg.Fault, cfg.Duration = args[0], time.Duration(seconds)*time.Second
@@ -32,7 +32,7 @@ func newDrillCommand() *cobra.Command {
 			if err := checkDrill(cfg, names, texts); err != nil {
 				return err
 			}
-			return runDrill(cmd, cfg, wantsJSON(cmd))
+			return runDrill(cmd, cfg, WantsJSON(cmd))
 		},
 	}
 	flags := cmd.Flags()
@@ -56,7 +56,7 @@ func newDrillCommand() *cobra.Command {
 }
 
 func runDrill(cmd *cobra.Command, cfg drill.Config, asJSON bool) error {
-	ctx, stop := untilSignal(cmd.Context(), func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), text) })
+	ctx, stop := UntilSignal(cmd.Context(), func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), text) })
 	defer stop()
 	began := time.Now()
 	v, err := drill.Run(ctx, cfg, func(text string) {
@@ -75,10 +75,10 @@ func conclude(cmd *cobra.Command, v drill.Verdict, asJSON bool) (err error) {
 	if asJSON {
 		err = json.NewEncoder(cmd.OutOrStdout()).Encode(v)
 	} else {
-		err = say(cmd, "%s", verdictText(v))
+		err = Say(cmd, "%s", verdictText(v))
 	}
 	if err == nil && !v.Passed() {
-		return errReported
+		return ErrReported
 	}
 	return err
 }
@@ -94,17 +94,17 @@ func listed(names, texts []string) string {
 func checkDrill(cfg drill.Config, names, texts []string) error {
 	switch {
 	case !slices.Contains(names, cfg.Fault):
-		return usagef("unknown fault %q; choose one of\n%s", cfg.Fault, listed(names, texts))
+		return Usagef("unknown fault %q; choose one of\n%s", cfg.Fault, listed(names, texts))
 	case cfg.Replicas < 1 || cfg.Replicas > 4:
-		return usagef("--replicas %d: must be 1 to 4", cfg.Replicas)
+		return Usagef("--replicas %d: must be 1 to 4", cfg.Replicas)
 	case cfg.InSync < 1 || cfg.InSync > cfg.Replicas+1:
-		return usagef("--in-sync %d: must be 1 to %d, the number of brokers", cfg.InSync, cfg.Replicas+1)
+		return Usagef("--in-sync %d: must be 1 to %d, the number of brokers", cfg.InSync, cfg.Replicas+1)
 	case cfg.Duration < 3*time.Second || cfg.Duration > time.Hour:
-		return usagef("--seconds %.0f: must be 3 to 3600", cfg.Duration.Seconds())
+		return Usagef("--seconds %.0f: must be 3 to 3600", cfg.Duration.Seconds())
 	case cfg.Times < 1 || cfg.Times > 1000:
-		return usagef("--times %d: must be 1 to 1000", cfg.Times)
+		return Usagef("--times %d: must be 1 to 1000", cfg.Times)
 	case cfg.SendTimeout < 10*time.Millisecond || cfg.Retries < 0:
-		return usagef("--send-timeout must be at least 10ms and --retries at least 0")
+		return Usagef("--send-timeout must be at least 10ms and --retries at least 0")
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func verdictText(v drill.Verdict) string {
 	fmt.Fprintf(&b, "\n%s  %s\n", v.Fault, bit)
 	fmt.Fprintf(&b, "  acknowledged  %d   (not acknowledged: %d)\n", v.Acknowledged, v.Failed)
 	fmt.Fprintf(&b, "  lost          %d\n  duplicated    %d\n  reordered     %d\n", v.Lost, v.Duplicated, v.Reordered)
-	fmt.Fprintf(&b, "  unavailable   %d ms, the longest time without an acknowledgement; smallest write quorum: %s\n", v.UnavailableMs, brokers(v.FewestCopies))
+	fmt.Fprintf(&b, "  unavailable   %d ms, the longest time without an acknowledgement; smallest write quorum: %s\n", v.UnavailableMs, BrokerCount(v.FewestCopies))
 	for i, r := range v.Rounds {
 		if len(v.Rounds) > 1 {
 			fmt.Fprintf(&b, "  round %-3d     %s (pid %d): unavailable %d ms, then epoch %d\n", i+1, r.Target, r.Pid, r.UnavailableMs, r.Epoch)

@@ -33,7 +33,7 @@ func TestDrills(t *testing.T) {
 	t.Run("cut-replica", func(t *testing.T) { // as people see it
 		t.Parallel()
 		code, stdout, stderr := command(t, "drill", "cut-replica", "--seconds", "12")
-		require.Equal(t, exitOK, code, stdout+stderr)
+		require.Equal(t, ExitOK, code, stdout+stderr)
 		for _, line := range []string{
 			`starting a NameServer, a master and 1 replica\(s\)`,
 			` +\d+ acknowledged, \d+ failed; broker 0, epoch \d+: a send needs \d copies, \d of 1 replicas in sync`,
@@ -82,7 +82,7 @@ func drilled(t *testing.T, words ...string) (v drill.Verdict) {
 	t.Helper()
 	code, stdout, stderr := command(t, append(append([]string{"drill"}, words...), "--json")...)
 	require.NoError(t, json.Unmarshal([]byte(stdout), &v), stdout+stderr)
-	require.Equal(t, exitOK, code, "%+v %s", v, stderr)
+	require.Equal(t, ExitOK, code, "%+v %s", v, stderr)
 	require.True(t, v.Bitten)
 	require.Positive(t, v.Acknowledged)
 	return v
@@ -109,7 +109,7 @@ func TestADrillThatDidNotPassFails(t *testing.T) {
 			continue
 		}
 		require.Contains(t, out.String(), "FAILED")
-		require.ErrorIs(t, err, errReported, "exit status 1")
+		require.ErrorIs(t, err, ErrReported, "exit status 1")
 	}
 }
 
@@ -124,7 +124,7 @@ func TestDrillRefusesWhatItCannotRehearse(t *testing.T) {
 		"drill kill-master --times 0":     "--times 0: must be 1 to 1000",
 	} {
 		code, _, stderr := command(t, strings.Fields(words)...)
-		require.Equal(t, exitUsage, code, words)
+		require.Equal(t, ExitUsage, code, words)
 		require.Contains(t, stderr, want)
 	}
 }

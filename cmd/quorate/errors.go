@@ -7,21 +7,21 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newErrorsCommand() *cobra.Command {
+func NewErrorsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "errors [CODE]", Short: "Explain response codes", Args: cobra.MaximumNArgs(1),
 		Example: "  quorate errors 17\n  quorate errors FLUSH_SLAVE_TIMEOUT",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			t := newTable("code", "name", "means", "what to do")
-			for _, a := range answers {
-				if len(args) == 0 || args[0] == strconv.Itoa(int(a.code)) || strings.EqualFold(args[0], a.code.String()) {
-					t.add(int32(a.code), a.code.String(), a.means, a.remedy)
+			t := NewTable("code", "name", "means", "what to do")
+			for _, a := range Answers {
+				if len(args) == 0 || args[0] == strconv.Itoa(int(a.Code)) || strings.EqualFold(args[0], a.Code.String()) {
+					t.Add(int32(a.Code), a.Code.String(), a.Means, a.Remedy)
 				}
 			}
-			if t.empty() {
-				return usagef("unknown response code %q (quorate errors lists the codes)", args[0])
+			if t.Empty() {
+				return Usagef("unknown response code %q (quorate errors lists the codes)", args[0])
 			}
-			return t.print(cmd)
+			return t.Print(cmd)
 		},
 	}
 	return cmd

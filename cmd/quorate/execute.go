@@ -18,9 +18,9 @@ func execute(ctx context.Context, words []string, stdout, stderr io.Writer) int 
 	registerCompleters(root)
 	addCompletion(root)
 	if cmd, _, err := root.Find(words); err == nil { // else Execute reports it
-		words = expandBenchOptions(cmd, expandProxyOptions(cmd, words))
+		words = ExpandBenchOptions(cmd, ExpandProxyOptions(cmd, words))
 	}
 	root.SetArgs(words)
 	cmd, err := root.ExecuteContextC(ctx)
-	return reportFailure(cmd, words, errors.Join(err, out.Flush(), errOut.Flush()), errOut)
+	return ReportFailure(cmd, words, errors.Join(err, out.Flush(), errOut.Flush()), errOut)
 }

@@ -15,20 +15,20 @@ import (
 	"github.com/quorate/quorate/remoting"
 )
 
-// reportFailure prints err, if any, and returns the exit status. cmd is the command that the command line words selected.
-func reportFailure(cmd *cobra.Command, words []string, err error, errOut io.Writer) int {
+// ReportFailure prints err, if any, and returns the exit status. cmd is the command that the command line words selected.
+func ReportFailure(cmd *cobra.Command, words []string, err error, errOut io.Writer) int {
 	if err == nil {
-		return exitOK
+		return ExitOK
 	}
-	if errors.Is(err, errReported) {
-		return exitFailed
+	if errors.Is(err, ErrReported) {
+		return ExitFailed
 	}
-	status := exitFailed
+	status := ExitFailed
 	if _, ok := errors.AsType[*usageError](err); ok {
-		status = exitUsage
+		status = ExitUsage
 	}
-	if wantsJSON(cmd) || !cmd.DisableFlagParsing && mentionsJSON(words) {
-		_ = printJSONLine(errOut, errorFields(err, status)) // there is nowhere left to report this error
+	if WantsJSON(cmd) || !cmd.DisableFlagParsing && mentionsJSON(words) {
+		_ = PrintJSONLine(errOut, ErrorFields(err, status)) // there is nowhere left to report this error
 	} else {
 		fmt.Fprintln(errOut, "quorate:", err)
 	}
@@ -50,8 +50,8 @@ func mentionsJSON(words []string) bool {
 	return false
 }
 
-func errorFields(err error, status int) fields {
-	object := fields{"error": err.Error(), "kind": errorKind(err, status), "exit_status": status, "code": nil}
+func ErrorFields(err error, status int) Fields {
+	object := Fields{"error": err.Error(), "kind": errorKind(err, status), "exit_status": status, "code": nil}
 	if response, ok := errors.AsType[*protocol.Error](err); ok {
 		object["code"] = int32(response.Code)
 	}
@@ -62,7 +62,7 @@ func errorFields(err error, status int) fields {
 func errorKind(err error, status int) string {
 	_, network := errors.AsType[*net.OpError](err)
 	switch {
-	case status == exitUsage:
+	case status == ExitUsage:
 		return "usage"
 	case errors.Is(err, admin.ErrIncomplete):
 		return "incomplete"

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func textFile(t *testing.T, name, content string) string {
+func TextFile(t *testing.T, name, content string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
 	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
@@ -24,8 +24,8 @@ func textFile(t *testing.T, name, content string) string {
 	return path
 }
 
-// selfSigned writes a certificate that is its own authority, and its key.
-func selfSigned(t *testing.T, dir string) (cert, key string) {
+// SelfSigned writes a certificate that is its own authority, and its key.
+func SelfSigned(t *testing.T, dir string) (cert, key string) {
 	t.Helper()
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

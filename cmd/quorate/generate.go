@@ -23,17 +23,17 @@ Each host's files belong in %s. Start its servers from there:
 Keep cluster.key secret: it grants full access. Commands that administer NameServers or Controllers need --cluster-key-file.
 Clients use NAMESRV_ADDR='%s'`
 
-func newGenerateCommand() *cobra.Command {
-	return noun("generate", "Generate deployment files", newGenerateConfigCommand(), newGenerateKeyCommand())
+func NewGenerateCommand() *cobra.Command {
+	return Noun("generate", "Generate deployment files", newGenerateConfigCommand(), newGenerateKeyCommand())
 }
 
 func newGenerateKeyCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "key", Short: "Print a new random key for clusterKeyFile", Args: args(0, ""),
+		Use: "key", Short: "Print a new random key for clusterKeyFile", Args: Args(0, ""),
 		Example: "  (umask 077; quorate generate key >> cluster.key)",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			key := strings.TrimSpace(clusterauth.NewKey())
-			return emit(cmd, fields{"key": key}, "%s", key)
+			return Emit(cmd, Fields{"key": key}, "%s", key)
 		},
 	}
 }
@@ -50,18 +50,18 @@ func newGenerateConfigCommand() *cobra.Command {
 		Example: "  quorate generate config --hosts mq1,mq2,mq3\n  quorate generate config --hosts 127.0.0.1,127.0.0.2,127.0.0.3 --dir trial",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return usagef("unexpected argument %q: separate hosts with commas, as in --hosts a,b,c", args[0])
+				return Usagef("unexpected argument %q: separate hosts with commas, as in --hosts a,b,c", args[0])
 			}
 			result, err := clusterconf.Write(dir, spec)
 			switch {
 			case errors.Is(err, clusterconf.ErrSpec):
-				return usage(err)
+				return Usage(err)
 			case errors.Is(err, fs.ErrExist):
 				return fmt.Errorf("%w; nothing was written: move it away or choose another --dir", err)
 			case err != nil:
 				return fmt.Errorf("%w; choose a writable directory with --dir", err)
 			}
-			return emit(cmd, result, generatedText, strings.Join(result.Files, "\n  "), result.ConfigDir, result.NameServers)
+			return Emit(cmd, result, generatedText, strings.Join(result.Files, "\n  "), result.ConfigDir, result.NameServers)
 		},
 	}
 	flags := cmd.Flags()

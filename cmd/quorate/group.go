@@ -13,32 +13,32 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-func newGroupCommand() *cobra.Command {
-	cmd := noun("group", "Manage consumer groups and their offsets",
+func NewGroupCommand() *cobra.Command {
+	cmd := Noun("group", "Manage consumer groups and their offsets",
 		newGroupList(), newGroupPut("create"), newGroupPut("update"), newGroupDelete(), newGroupLag(), newGroupMembers(),
 		newGroupConfig(), newGroupReset(), newGroupSkip(), newGroupClone(), newGroupSetMode(), newGroupModes())
-	addTargetFlag(cmd)
+	AddTargetFlag(cmd)
 	return cmd
 }
 
 func newGroupList() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List consumer groups with their members and lag", Args: args(0, ""),
+		Use: "ls", Aliases: []string{"list"}, Short: "List consumer groups with their members and lag", Args: Args(0, ""),
 		Example: "  quorate group ls",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				names, err := groupNames(ctx, a, all)
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				names, err := GroupNames(ctx, a, all)
 				if err != nil {
 					return err
 				}
-				t := newTable("group", "members", "topics", "lag")
+				t := NewTable("group", "members", "topics", "lag")
 				for _, name := range names {
 					if err := addGroupRow(ctx, a, t, name); err != nil {
-						note(cmd, "warning: the row of group %s is incomplete: %v", name, err)
+						Note(cmd, "warning: the row of group %s is incomplete: %v", name, err)
 					}
 				}
-				return t.print(cmd)
+				return t.Print(cmd)
 			})
 		},
 	}
@@ -47,14 +47,14 @@ func newGroupList() *cobra.Command {
 }
 
 // addGroupRow always adds a row. A group without members or offsets is not an error.
-func addGroupRow(ctx context.Context, a *admin.Client, t *table, name string) error {
+func addGroupRow(ctx context.Context, a *admin.Client, t *Table, name string) error {
 	connected, membersErr := a.ConsumerConnections(ctx, "", name)
 	if admin.Is(membersErr, protocol.TopicNotExist, protocol.ConsumerNotOnline) {
 		membersErr = nil
 	}
 	stats, err := a.ConsumeStats(ctx, name, "")
 	if err != nil {
-		t.add(name, len(connected.ConnectionSet), 0, "-").with(fields{"lag_messages": nil})
+		t.Add(name, len(connected.ConnectionSet), 0, "-").With(Fields{"lag_messages": nil})
 		if admin.Is(err, protocol.TopicNotExist) {
 			return membersErr
 		}
@@ -65,12 +65,12 @@ func addGroupRow(ctx context.Context, a *admin.Client, t *table, name string) er
 		topics[q.Topic] = true
 		lag += p.BrokerOffset - p.ConsumerOffset
 	}
-	t.add(name, len(connected.ConnectionSet), len(topics), lag).with(fields{"lag_messages": lag})
+	t.Add(name, len(connected.ConnectionSet), len(topics), lag).With(Fields{"lag_messages": lag})
 	return membersErr
 }
 
-// groupNames lists the consumer groups of all brokers; system groups only if all is set.
-func groupNames(ctx context.Context, a *admin.Client, all bool) ([]string, error) {
+// GroupNames lists the consumer groups of all brokers; system groups only if all is set.
+func GroupNames(ctx context.Context, a *admin.Client, all bool) ([]string, error) {
 	names, err := a.GroupNames(ctx)
 	if !all {
 		names = slices.DeleteFunc(names, admin.IsSystemGroup)
@@ -88,10 +88,10 @@ type groupChange struct {
 func newGroupPut(verb string) *cobra.Command {
 	var change groupChange
 	cmd := &cobra.Command{
-		Use: verb + " GROUP", Short: map[string]string{"create": "Create a consumer group", "update": "Update a consumer group"}[verb], Args: args(1, "GROUP"),
+		Use: verb + " GROUP", Short: map[string]string{"create": "Create a consumer group", "update": "Update a consumer group"}[verb], Args: Args(1, "GROUP"),
 		Example: "  quorate group " + verb + " billing --retry-max 5",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *results) error {
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *Results) error {
 				return change.put(ctx, r, a, verb, args[0])
 			})
 		},
@@ -107,7 +107,7 @@ func newGroupPut(verb string) *cobra.Command {
 	return cmd
 }
 
-func (c *groupChange) put(ctx context.Context, r *results, a *admin.Client, verb, group string) error {
+func (c *groupChange) put(ctx context.Context, r *Results, a *admin.Client, verb, group string) error {
 	return eachMaster(ctx, a, c.cluster, c.broker, func(addr string) (err error) {
 		g := admin.NewGroup(group)
 		if verb == "update" {
@@ -115,11 +115,11 @@ func (c *groupChange) put(ctx context.Context, r *results, a *admin.Client, verb
 				return err
 			}
 		}
-		c.apply(r.cmd, &g)
+		c.apply(r.Cmd, &g)
 		if err := a.PutGroup(ctx, addr, g); err != nil {
 			return err
 		}
-		return r.add(fields{"group": group, "address": addr}, "%sd group %s at %s", verb, group, addr)
+		return r.Add(Fields{"group": group, "address": addr}, "%sd group %s at %s", verb, group, addr)
 	})
 }
 
@@ -143,22 +143,22 @@ func newGroupDelete() *cobra.Command {
 	var cluster, broker string
 	var yes, keep bool
 	cmd := &cobra.Command{
-		Use: "delete GROUP", Aliases: []string{"rm"}, Short: "Delete a consumer group and its offsets", Args: args(1, "GROUP"),
+		Use: "delete GROUP", Aliases: []string{"rm"}, Short: "Delete a consumer group and its offsets", Args: Args(1, "GROUP"),
 		Example: "  quorate group delete billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				addrs, err := chosen(ctx, a, cluster, broker)
 				if err != nil {
 					return err
 				}
-				if err := confirm(cmd, yes, fmt.Sprintf("delete group %s at %v", args[0], addrs)); err != nil {
+				if err := Confirm(cmd, yes, fmt.Sprintf("delete group %s at %v", args[0], addrs)); err != nil {
 					return err
 				}
 				err = eachMaster(ctx, a, cluster, broker, func(addr string) error { return a.DeleteGroup(ctx, addr, args[0], !keep) })
 				if err != nil {
 					return err
 				}
-				return emit(cmd, fields{"group": args[0], "deleted": true, "addresses": addrs}, "deleted group %s", args[0])
+				return Emit(cmd, Fields{"group": args[0], "deleted": true, "addresses": addrs}, "deleted group %s", args[0])
 			})
 		},
 	}
@@ -171,25 +171,25 @@ func newGroupDelete() *cobra.Command {
 func newGroupLag() *cobra.Command {
 	var topic string
 	cmd := &cobra.Command{
-		Use: "lag GROUP", Short: "Show a consumer group's offset and lag per queue", Args: args(1, "GROUP"),
+		Use: "lag GROUP", Short: "Show a consumer group's offset and lag per queue", Args: Args(1, "GROUP"),
 		Example: "  quorate group lag billing --topic orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				stats, err := a.ConsumeStats(ctx, args[0], topic)
 				if err != nil {
 					return err
 				}
-				t := newTable("topic", "broker", "queue", "broker offset", "consumer offset", "lag", "last consumed")
+				t := NewTable("topic", "broker", "queue", "broker offset", "consumer offset", "lag", "last consumed")
 				total := int64(0)
 				for _, q := range admin.SortedQueues(stats.OffsetTable) {
 					p := stats.OffsetTable[q]
 					total += (p.BrokerOffset - p.ConsumerOffset)
-					t.add(q.Topic, q.BrokerName, q.QueueID, p.BrokerOffset, p.ConsumerOffset, (p.BrokerOffset - p.ConsumerOffset), timeCell(p.LastTimestamp))
+					t.Add(q.Topic, q.BrokerName, q.QueueID, p.BrokerOffset, p.ConsumerOffset, (p.BrokerOffset - p.ConsumerOffset), TimeCell(p.LastTimestamp))
 				}
-				if err := t.print(cmd); err != nil {
+				if err := t.Print(cmd); err != nil {
 					return err
 				}
-				note(cmd, "total lag %d, consuming %.1f messages per second", total, stats.ConsumeTps)
+				Note(cmd, "total lag %d, consuming %.1f messages per second", total, stats.ConsumeTps)
 				return nil
 			})
 		},
@@ -200,23 +200,23 @@ func newGroupLag() *cobra.Command {
 
 func newGroupMembers() *cobra.Command {
 	return &cobra.Command{
-		Use: "members GROUP", Short: "Show a consumer group's connected clients and subscriptions", Args: args(1, "GROUP"),
+		Use: "members GROUP", Short: "Show a consumer group's connected clients and subscriptions", Args: Args(1, "GROUP"),
 		Example: "  quorate group members billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				connected, err := a.ConsumerConnections(ctx, "", args[0])
 				if err != nil {
 					return err
 				}
-				t := newTable("client", "address", "language", "version")
+				t := NewTable("client", "address", "language", "version")
 				for _, c := range connected.ConnectionSet {
-					t.add(c.ClientID, c.ClientAddr, c.Language, versionText(c.Version))
+					t.Add(c.ClientID, c.ClientAddr, c.Language, versionText(c.Version))
 				}
-				if err := t.print(cmd); err != nil {
+				if err := t.Print(cmd); err != nil {
 					return err
 				}
-				for _, topic := range sortedKeys(connected.SubscriptionTable) {
-					note(cmd, "subscribes to %s (%s)", topic, connected.SubscriptionTable[topic].SubString)
+				for _, topic := range SortedKeys(connected.SubscriptionTable) {
+					Note(cmd, "subscribes to %s (%s)", topic, connected.SubscriptionTable[topic].SubString)
 				}
 				return nil
 			})
@@ -226,23 +226,23 @@ func newGroupMembers() *cobra.Command {
 
 func newGroupConfig() *cobra.Command {
 	return &cobra.Command{
-		Use: "config GROUP", Short: "Show a consumer group's settings on each broker", Args: args(1, "GROUP"),
+		Use: "config GROUP", Short: "Show a consumer group's settings on each broker", Args: Args(1, "GROUP"),
 		Example: "  quorate group config billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				addrs, err := a.Masters(ctx, "")
 				if err != nil {
 					return err
 				}
-				t := newTable("broker", "enable", "from min", "broadcast", "orderly", "retry queues", "retry max")
+				t := NewTable("broker", "enable", "from min", "broadcast", "orderly", "retry queues", "retry max")
 				for _, addr := range addrs {
 					g, err := a.GroupConfig(ctx, addr, args[0])
 					if err != nil {
 						return err
 					}
-					t.add(addr, g.ConsumeEnable, g.ConsumeFromMinEnable, g.ConsumeBroadcastEnable, g.ConsumeMessageOrderly, g.RetryQueueNums, g.RetryMaxTimes)
+					t.Add(addr, g.ConsumeEnable, g.ConsumeFromMinEnable, g.ConsumeBroadcastEnable, g.ConsumeMessageOrderly, g.RetryQueueNums, g.RetryMaxTimes)
 				}
-				return t.print(cmd)
+				return t.Print(cmd)
 			})
 		},
 	}
@@ -252,15 +252,15 @@ func newGroupReset() *cobra.Command {
 	var topic, to string
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "reset GROUP", Short: "Reset a consumer group's offsets to a point in time", Args: args(1, "GROUP"),
+		Use: "reset GROUP", Short: "Reset a consumer group's offsets to a point in time", Args: Args(1, "GROUP"),
 		Example: "  quorate group reset billing --topic orders --to -1h",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if topic == "" || to == "" {
-				return usagef("usage: quorate group reset GROUP --topic TOPIC --to TIME")
+				return Usagef("usage: quorate group reset GROUP --topic TOPIC --to TIME")
 			}
 			at := admin.End
 			if to != "end" {
-				when, err := parseTime(to)
+				when, err := ParseTime(to)
 				if err != nil {
 					return err
 				}
@@ -279,11 +279,11 @@ func newGroupSkip() *cobra.Command {
 	var topic string
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "skip GROUP", Short: "Skip a consumer group's backlog on a topic", Args: args(1, "GROUP"),
+		Use: "skip GROUP", Short: "Skip a consumer group's backlog on a topic", Args: Args(1, "GROUP"),
 		Example: "  quorate group skip billing --topic orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if topic == "" {
-				return usagef("usage: quorate group skip GROUP --topic TOPIC")
+				return Usagef("usage: quorate group skip GROUP --topic TOPIC")
 			}
 			return resetGroup(cmd, args[0], topic, admin.End, yes)
 		},
@@ -298,41 +298,41 @@ func resetGroup(cmd *cobra.Command, group, topic string, at int64, yes bool) err
 	if at != admin.End {
 		where = time.UnixMilli(at).Format(time.DateTime)
 	}
-	return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+	return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 		before, err := a.ConsumeStats(ctx, group, topic)
 		if err != nil {
 			return err
 		}
-		if err := confirm(cmd, yes, fmt.Sprintf("reset the offsets of group %s on topic %s to %s", group, topic, where)); err != nil {
+		if err := Confirm(cmd, yes, fmt.Sprintf("reset the offsets of group %s on topic %s to %s", group, topic, where)); err != nil {
 			return err
 		}
 		set, err := a.ResetOffsets(ctx, group, topic, at, true)
 		if err != nil && len(set) == 0 {
 			return err
 		}
-		t := newTable("broker", "queue", "was", "is", "change")
+		t := NewTable("broker", "queue", "was", "is", "change")
 		for _, q := range admin.SortedQueues(set) {
 			was := before.OffsetTable[q].ConsumerOffset
-			t.add(q.BrokerName, q.QueueID, was, set[q], fmt.Sprintf("%+d", set[q]-was)).with(fields{"change_messages": set[q] - was})
+			t.Add(q.BrokerName, q.QueueID, was, set[q], fmt.Sprintf("%+d", set[q]-was)).With(Fields{"change_messages": set[q] - was})
 		}
-		return errors.Join(t.print(cmd), err)
+		return errors.Join(t.Print(cmd), err)
 	})
 }
 
 func newGroupClone() *cobra.Command {
 	var topic string
 	cmd := &cobra.Command{
-		Use: "clone FROM-GROUP TO-GROUP", Short: "Copy a consumer group's offsets to another group", Args: args(2, "FROM-GROUP TO-GROUP --topic TOPIC"),
+		Use: "clone FROM-GROUP TO-GROUP", Short: "Copy a consumer group's offsets to another group", Args: Args(2, "FROM-GROUP TO-GROUP --topic TOPIC"),
 		Example: "  quorate group clone billing billing-v2 --topic orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if topic == "" {
-				return usagef("usage: quorate group clone FROM-GROUP TO-GROUP --topic TOPIC")
+				return Usagef("usage: quorate group clone FROM-GROUP TO-GROUP --topic TOPIC")
 			}
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				if err := a.CloneOffsets(ctx, args[0], args[1], topic, true); err != nil {
 					return err
 				}
-				return emit(cmd, fields{"from": args[0], "to": args[1], "topic": topic}, "copied the offsets on topic %s from group %s to %s", topic, args[0], args[1])
+				return Emit(cmd, Fields{"from": args[0], "to": args[1], "topic": topic}, "copied the offsets on topic %s from group %s to %s", topic, args[0], args[1])
 			})
 		},
 	}

@@ -41,16 +41,16 @@ func addGRPCFlag(cmd *cobra.Command, usage string) {
 	cmd.PersistentFlags().Var(new(endpointFlag), "grpc", usage)
 }
 
-func grpcFlag(cmd *cobra.Command) string { return optionalFlag(cmd, "grpc") }
+func grpcFlag(cmd *cobra.Command) string { return OptionalFlag(cmd, "grpc") }
 
 // grpcConfig is how a command connects to an endpoint.
 func grpcConfig(cmd *cobra.Command, addr string) (grpcclient.Config, error) {
-	user, err := credentialsOf(cmd)
+	user, err := CredentialsOf(cmd)
 	if err != nil {
 		return grpcclient.Config{}, err
 	}
-	cfg := grpcclient.Config{Addr: addr, AccessKey: user.accessKey, SecretKey: user.secretKey}
-	secure, err := clientTLSOf(cmd)
+	cfg := grpcclient.Config{Addr: addr, AccessKey: user.AccessKey, SecretKey: user.SecretKey}
+	secure, err := ClientTLSOf(cmd)
 	if secure != nil {
 		cfg.TLS = secure.Config
 	}
@@ -76,8 +76,8 @@ func grpcEndpoints(cmd *cobra.Command, t admin.Topology) (addrs []string) {
 	}
 	for _, g := range t.Groups {
 		for _, m := range g.Members {
-			if host, _, err := net.SplitHostPort(m.Addr); err == nil && m.Runtime[grpcPortKey] != "" {
-				addrs = append(addrs, net.JoinHostPort(host, m.Runtime[grpcPortKey]))
+			if host, _, err := net.SplitHostPort(m.Addr); err == nil && m.Runtime[GRPCPortKey] != "" {
+				addrs = append(addrs, net.JoinHostPort(host, m.Runtime[GRPCPortKey]))
 			}
 		}
 	}
@@ -114,7 +114,7 @@ func (d *diagnosis) checkGRPC(ctx context.Context, cmd *cobra.Command) {
 func (t *trial) grpc(ctx context.Context) (addr string, err error) {
 	t.result["grpc"] = nil
 	var addrs []string
-	err = withAdmin(t.cmd, func(ctx context.Context, a *admin.Client) error {
+	err = WithAdmin(t.cmd, func(ctx context.Context, a *admin.Client) error {
 		topology, err := a.Topology(ctx)
 		addrs = grpcEndpoints(t.cmd, topology)
 		return err
@@ -139,7 +139,7 @@ func (t *trial) grpc(ctx context.Context) (addr string, err error) {
 	if err != nil {
 		return "", fmt.Errorf("gRPC endpoint %s: %w", addr, err)
 	}
-	return addr, t.report(fields{"grpc": addr}, "  gRPC at %s: %d messages sent, received and acknowledged", addr, tryGRPCCount)
+	return addr, t.report(Fields{"grpc": addr}, "  gRPC at %s: %d messages sent, received and acknowledged", addr, tryGRPCCount)
 }
 
 func (t *trial) skipGRPC(reason string) error {

@@ -27,18 +27,18 @@ func TestCommandsUseGRPC(t *testing.T) {
 		exit int
 		want string
 	}{
-		{"try -o json", exitOK, `"grpc":"OPEN"`},
-		{"doctor", exitOK, `ok +gRPC OPEN`},
-		{"doctor --grpc CLOSED", exitFailed, `FAIL +gRPC CLOSED`},
-		{"doctor --grpc 8081", exitUsage, `host:port`},
-		{"bench produce --grpc OPEN --json -q 40 -b 2 -l 2", exitOK, `(?s)"messages": 40,.*"failed": 0,.*"durability": "\w+".*"protocol": "grpc"`},
-		{"bench consume --grpc OPEN --json -q 20 -w 2 --expression tag1", exitOK, `(?s)"messages": 20,.*"failed": 0,`},
-		{"bench produce --grpc OPEN --oneway", exitUsage, `--oneway`},
-		{"bench produce --grpc CLOSED", exitFailed, `CLOSED.*grpcServerPort`},
-		{"group create zone", exitOK, `zone`},
-		{"group create zone_a", exitOK, `zone_a`},
-		{"topic create %RETRY%zone_a", exitOK, `created`},
-		{"topic create %RETRY%zone_orders", exitOK, `created`},
+		{"try -o json", ExitOK, `"grpc":"OPEN"`},
+		{"doctor", ExitOK, `ok +gRPC OPEN`},
+		{"doctor --grpc CLOSED", ExitFailed, `FAIL +gRPC CLOSED`},
+		{"doctor --grpc 8081", ExitUsage, `host:port`},
+		{"bench produce --grpc OPEN --json -q 40 -b 2 -l 2", ExitOK, `(?s)"messages": 40,.*"failed": 0,.*"durability": "\w+".*"protocol": "grpc"`},
+		{"bench consume --grpc OPEN --json -q 20 -w 2 --expression tag1", ExitOK, `(?s)"messages": 20,.*"failed": 0,`},
+		{"bench produce --grpc OPEN --oneway", ExitUsage, `--oneway`},
+		{"bench produce --grpc CLOSED", ExitFailed, `CLOSED.*grpcServerPort`},
+		{"group create zone", ExitOK, `zone`},
+		{"group create zone_a", ExitOK, `zone_a`},
+		{"topic create %RETRY%zone_a", ExitOK, `created`},
+		{"topic create %RETRY%zone_orders", ExitOK, `created`},
 	} {
 		code, stdout, stderr := command(t, strings.Fields(fill.Replace(c.line)+" -n "+nameServer)...)
 		require.Equal(t, c.exit, code, c.line+"\n"+stdout+stderr)

@@ -17,15 +17,15 @@ func defaultGRPC() embed.GRPC {
 // setGRPC gives standalone its one gRPC endpoint, which serves all brokers. The flag overrides the key.
 func (f *standaloneFlags) setGRPC(cmd *cobra.Command, cfg embed.Config) {
 	for _, b := range cfg.Brokers[1:] {
-		delete(b.Settings, grpcPortKey)
+		delete(b.Settings, GRPCPortKey)
 	}
 	first := &cfg.Brokers[0]
 	first.GRPC = defaultGRPC()
 	if cmd.Flags().Changed("grpc-port") {
-		first.Settings[grpcPortKey] = strconv.Itoa(f.grpcPort)
+		first.Settings[GRPCPortKey] = strconv.Itoa(f.grpcPort)
 	}
 	// The console listens after the servers have started.
-	if _, explicit := first.Settings[grpcPortKey]; !explicit && f.consolePort == grpcPortDefault {
+	if _, explicit := first.Settings[GRPCPortKey]; !explicit && f.consolePort == grpcPortDefault {
 		cfg.Logger.Warn("gRPC disabled: --console-port has its default port; choose another with --grpc-port")
 		first.GRPC.Enabled = false
 	}
@@ -41,5 +41,5 @@ func grpcEndpoint(n *embed.Node) string {
 
 // grpcBootLine follows a server's boot line. Scripts and test containers wait for RocketMQ's words.
 func grpcBootLine(n *embed.Node) string {
-	return only(grpcEndpoint(n) != "", "\nrocketmq-proxy startup successfully, gRPC endpoint "+grpcEndpoint(n))
+	return Only(grpcEndpoint(n) != "", "\nrocketmq-proxy startup successfully, gRPC endpoint "+grpcEndpoint(n))
 }

@@ -20,9 +20,9 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-func newHACommand() *cobra.Command {
-	cmd := noun("ha", "Show replica offsets and the write quorum", newHAWatch(), newHAWhatIf(), newHAWhyNotWritable())
-	addTargetFlag(cmd)
+func NewHACommand() *cobra.Command {
+	cmd := Noun("ha", "Show replica offsets and the write quorum", newHAWatch(), newHAWhatIf(), newHAWhyNotWritable())
+	AddTargetFlag(cmd)
 	return cmd
 }
 
@@ -61,11 +61,11 @@ func newHAWatch() *cobra.Command { //nolint:gocognit // flags and one loop, whos
 		RunE: func(cmd *cobra.Command, args []string) error {
 			once = once || cmd.CalledAs() == "status"
 			if interval < 100*time.Millisecond {
-				return usagef("--interval %s: must be at least 100ms", interval)
+				return Usagef("--interval %s: must be at least 100ms", interval)
 			}
-			ctx, stop := untilSignal(cmd.Context(), func(string) {})
+			ctx, stop := UntilSignal(cmd.Context(), func(string) {})
 			defer stop()
-			return withAdmin(cmd, func(_ context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(_ context.Context, a *admin.Client) error {
 				addr, err := oneBroker(ctx, a, args)
 				if err != nil {
 					return err
@@ -80,7 +80,7 @@ func newHAWatch() *cobra.Command { //nolint:gocognit // flags and one loop, whos
 						return err
 					}
 					r.Members = identities.of(ctx, a, r.HAState)
-					if err := showHA(cmd.OutOrStdout(), r, err, wantsJSON(cmd)); err != nil || once {
+					if err := showHA(cmd.OutOrStdout(), r, err, WantsJSON(cmd)); err != nil || once {
 						return err
 					}
 					select {
@@ -101,7 +101,7 @@ func newHAWatch() *cobra.Command { //nolint:gocognit // flags and one loop, whos
 // showHA writes one look. On a terminal it takes the place of the one before.
 func showHA(w io.Writer, r haReport, failed error, asJSON bool) error {
 	if failed != nil && asJSON {
-		return printJSONLine(w, errorFields(failed, exitFailed))
+		return PrintJSONLine(w, ErrorFields(failed, ExitFailed))
 	}
 	if failed != nil {
 		_, err := fmt.Fprintf(w, "%s  unreachable: %v\n", time.Now().Format(time.TimeOnly), failed)
@@ -119,7 +119,7 @@ func showHA(w io.Writer, r haReport, failed error, asJSON bool) error {
 		fmt.Fprintf(&b, "  epoch %d", r.Epoch)
 	}
 	fmt.Fprintf(&b, "  log end %d, durable %d, confirmed %d  %s\n", r.Appended, r.Durable, r.Confirmed, time.UnixMilli(r.Now).Format(time.TimeOnly))
-	fmt.Fprintf(&b, "broker    id %d, version %s\n", r.BrokerID, orDash(r.member(r.BrokerID).Version))
+	fmt.Fprintf(&b, "broker    id %d, version %s\n", r.BrokerID, OrDash(r.member(r.BrokerID).Version))
 	showControlled(&b, r)
 	switch {
 	case r.Follows != nil:
@@ -166,9 +166,9 @@ func showFollower(b *strings.Builder, r haReport) {
 	f := r.Follows
 	state := "connected"
 	if !f.Connected {
-		state = "NOT connected: " + orDash(f.Why)
+		state = "NOT connected: " + OrDash(f.Why)
 	}
-	fmt.Fprintf(b, "follows   %s (HA %s), %s; %d bytes behind, %d KB/s\n", orDash(f.Master), orDash(f.HAAddr), state,
+	fmt.Fprintf(b, "follows   %s (HA %s), %s; %d bytes behind, %d KB/s\n", OrDash(f.Master), OrDash(f.HAAddr), state,
 		max(f.MasterEnd-r.Appended, 0), f.BytesPerSecond>>10)
 }
 
@@ -196,7 +196,7 @@ func showNeither(b *strings.Builder, r haReport) {
 	if r.Role == "SLAVE" {
 		b.WriteString("follows   no master\n")
 	}
-	fmt.Fprintf(b, "sends     rejected: %s\n", orDash(r.Refused))
+	fmt.Fprintf(b, "sends     rejected: %s\n", OrDash(r.Refused))
 }
 
 func showMaster(b *strings.Builder, r haReport) {
@@ -222,8 +222,8 @@ func showMaster(b *strings.Builder, r haReport) {
 	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "REPLICA\tADDRESS\tPEER\tRECEIVED\tFLUSHED\tGAP\tKB/S\tIN SYNC\tVERSION\tWHY NOT")
 	for _, x := range r.Replicas {
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", x.ID, cmp.Or(r.member(x.ID).Address, x.Addr), orDash(x.Dialect), position(x.Received), position(x.Flushed),
-			gapText(x), x.BytesPerSecond>>10, map[bool]string{true: "yes", false: "NO"}[x.InSync], orDash(r.member(x.ID).Version), orDash(x.Why))
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", x.ID, cmp.Or(r.member(x.ID).Address, x.Addr), OrDash(x.Dialect), position(x.Received), position(x.Flushed),
+			gapText(x), x.BytesPerSecond>>10, map[bool]string{true: "yes", false: "NO"}[x.InSync], OrDash(r.member(x.ID).Version), OrDash(x.Why))
 	}
 	if len(r.Replicas) == 0 {
 		fmt.Fprintln(t, "-\tno replica is connected or known")
@@ -281,7 +281,7 @@ func eventText(e protocol.EventListItem) string {
 	return terminal.Line(text)
 }
 
-func newEventCommand() *cobra.Command {
+func NewEventCommand() *cobra.Command {
 	var limit int32
 	var kinds []string
 	list := &cobra.Command{
@@ -290,38 +290,38 @@ func newEventCommand() *cobra.Command {
 		Example: "  quorate event list broker-a --max 20",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 {
-				return usagef("--max %d: must be at least 1", limit)
+				return Usagef("--max %d: must be at least 1", limit)
 			}
 			return onBroker(cmd, args, func(ctx context.Context, a *admin.Client, addr string) error {
 				all, err := a.Events(ctx, addr, 0, limit)
 				if err != nil {
 					return err
 				}
-				t := newTable("number", "time", "kind", "replica", "address", "copies", "reason")
+				t := NewTable("number", "time", "kind", "replica", "address", "copies", "reason")
 				for _, e := range all.Events {
 					if len(kinds) == 0 || slices.Contains(kinds, e.Kind) {
 						addEventRow(t, e)
 					}
 				}
-				return errors.Join(t.print(cmd), noteReplicas(ctx, cmd, a, args))
+				return errors.Join(t.Print(cmd), noteReplicas(ctx, cmd, a, args))
 			})
 		},
 	}
 	list.Flags().Int32Var(&limit, "max", 100, "number of recent events to read; a broker retains 1024")
 	list.Flags().StringSliceVar(&kinds, "kind", nil, "only these kinds")
-	cmd := noun("event", "Show a broker's event history", list)
-	addTargetFlag(cmd)
+	cmd := Noun("event", "Show a broker's event history", list)
+	AddTargetFlag(cmd)
 	return cmd
 }
 
-func addEventRow(t *table, e protocol.EventListItem) {
+func addEventRow(t *Table, e protocol.EventListItem) {
 	replica, copies := "-", "-"
-	typed := fields{"replica_id": nil, "copies_from": nil, "copies_to": nil}
+	typed := Fields{"replica_id": nil, "copies_from": nil, "copies_to": nil}
 	if e.Replica >= 0 {
 		replica, typed["replica_id"] = fmt.Sprint(e.Replica), e.Replica
 	}
 	if e.From != e.To {
 		copies, typed["copies_from"], typed["copies_to"] = fmt.Sprintf("%d to %d", e.From, e.To), e.From, e.To
 	}
-	t.add(e.Number, timeCell(e.At), e.Kind, replica, orDash(e.Addr), copies, orDash(e.Reason)).with(typed)
+	t.Add(e.Number, TimeCell(e.At), e.Kind, replica, OrDash(e.Addr), copies, OrDash(e.Reason)).With(typed)
 }

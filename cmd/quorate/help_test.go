@@ -53,14 +53,14 @@ func TestTopLevelCommandsAreGrouped(t *testing.T) {
 func TestVersionFlagMatchesVersionCommand(t *testing.T) {
 	code, flag, _ := command(t, "--version")
 	_, want, _ := command(t, "version")
-	require.Equal(t, exitOK, code)
+	require.Equal(t, ExitOK, code)
 	require.Equal(t, want, flag)
 }
 
 func TestCompletion(t *testing.T) {
 	c := newSession(t, quoratetest.Start(t))
-	c.ok("topic create orders")
-	c.ok("group create billing")
+	c.OK("topic create orders")
+	c.OK("group create billing")
 	for words, want := range map[string]string{
 		"topic show -n NS ord":                  "orders",
 		"group lag -n NS b":                     "billing",
@@ -78,7 +78,7 @@ func TestCompletion(t *testing.T) {
 		"admin topicRoute --to":                 "--topic",
 		"admin topicRoute -n NS -t ord":         "orders",
 	} {
-		_, stdout, _ := command(t, strings.Fields("__complete "+strings.Replace(words, "NS", c.namesrv, 1))...)
+		_, stdout, _ := command(t, strings.Fields("__complete "+strings.Replace(words, "NS", c.Namesrv, 1))...)
 		require.Regexp(t, `(?m)^`+want+`(\t|$)`, stdout, words)
 	}
 	require.Equal(t, []string{"%DLQ%g"}, matching([]string{"a b", "$(x)", "a\nb", "%DLQ%g"}, ""))

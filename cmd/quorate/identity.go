@@ -69,7 +69,7 @@ func registeredReplicas(ctx context.Context, a *admin.Client, master protocol.HA
 	if err != nil || addrs[admin.MasterID] != master.Addr {
 		return nil
 	}
-	for _, id := range sortedKeys(addrs) {
+	for _, id := range SortedKeys(addrs) {
 		if addrs[id] != master.Addr {
 			all = append(all, brokerIdentity{Broker: master.Broker, ID: id, Role: roleWord(false), Address: addrs[id]})
 		}

@@ -11,32 +11,32 @@ import (
 	"github.com/quorate/quorate/internal/textfile"
 )
 
-const passwordFileBytesMax = 4096
+const PasswordFileBytesMax = 4096
 
-// confirm asks before something is destroyed.
-func confirm(cmd *cobra.Command, yes bool, what string) error {
+// Confirm asks before something is destroyed.
+func Confirm(cmd *cobra.Command, yes bool, what string) error {
 	if yes {
 		return nil
 	}
-	if wantsJSON(cmd) {
-		note(cmd, "About to %s. Type yes to continue.", what)
+	if WantsJSON(cmd) {
+		Note(cmd, "About to %s. Type yes to continue.", what)
 	} else if _, err := fmt.Fprintf(cmd.ErrOrStderr(), "About to %s. Type yes to continue: ", what); err != nil {
 		return err
 	}
 	var answer string
 	if _, err := fmt.Fscanln(cmd.InOrStdin(), &answer); err != nil || answer != "yes" {
-		return usagef("not confirmed (use --yes in scripts)")
+		return Usagef("not confirmed (use --yes in scripts)")
 	}
 	return nil
 }
 
-// readTextInput reads a file, or standard input for "-", as UTF-8.
-func readTextInput(cmd *cobra.Command, name string, limit int64) ([]byte, error) {
+// ReadTextInput reads a file, or standard input for "-", as UTF-8.
+func ReadTextInput(cmd *cobra.Command, name string, limit int64) ([]byte, error) {
 	in := io.NopCloser(cmd.InOrStdin())
 	if name != "-" {
 		f, err := os.Open(name)
 		if err != nil {
-			return nil, usage(err)
+			return nil, Usage(err)
 		}
 		in = f
 	}
@@ -45,7 +45,7 @@ func readTextInput(cmd *cobra.Command, name string, limit int64) ([]byte, error)
 		return nil, err
 	}
 	if int64(len(content)) > limit {
-		return nil, usagef("%s is larger than %d bytes; check that it is the right file", name, limit)
+		return nil, Usagef("%s is larger than %d bytes; check that it is the right file", name, limit)
 	}
 	content, _ = textfile.Decode(content)
 	return content, nil

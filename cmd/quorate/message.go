@@ -27,10 +27,10 @@ const (
 	toolsConsumer = "TOOLS_CONSUMER"
 )
 
-func newMessageCommand() *cobra.Command {
-	cmd := noun("msg", "Send, read and trace messages; manage dead letters", newMessageSend(), newMessageTail(), newMessageGet(), newMessageQuery(), newMessageTrace(),
+func NewMessageCommand() *cobra.Command {
+	cmd := Noun("msg", "Send, read and trace messages; manage dead letters", newMessageSend(), newMessageTail(), newMessageGet(), newMessageQuery(), newMessageTrace(),
 		newMessageDLQ(), newMessageParked(), newMessageDelayed(), newMessageRecall())
-	addTargetFlag(cmd)
+	AddTargetFlag(cmd)
 	return cmd
 }
 
@@ -41,14 +41,14 @@ func newMessageSend() *cobra.Command {
 	var broker, at, messageGroup string
 	var count int
 	cmd := &cobra.Command{
-		Use: "send TOPIC BODY|-", Short: "Send a message; - reads the body from standard input (exit 1 unless SEND_OK)", Args: args(2, "TOPIC BODY|-"),
+		Use: "send TOPIC BODY|-", Short: "Send a message; - reads the body from standard input (exit 1 unless SEND_OK)", Args: Args(2, "TOPIC BODY|-"),
 		Example: "  quorate msg send orders hello --tag paid --key order-1042\n  quorate msg send orders reminder --delay 90s",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if broker == "" && cmd.Flags().Changed("queue") {
-				return usagef("--queue %d needs --broker: queue ids are per broker", queue)
+				return Usagef("--queue %d needs --broker: queue ids are per broker", queue)
 			}
 			if broker != "" && messageGroup != "" {
-				return usagef("--message-group chooses the broker and queue; omit --broker")
+				return Usagef("--message-group chooses the broker and queue; omit --broker")
 			}
 			if err := setDeliveryTime(cmd, &m, at); err != nil {
 				return err
@@ -65,7 +65,7 @@ func newMessageSend() *cobra.Command {
 			if m.Properties, err = parsePairs(properties); err != nil {
 				return err
 			}
-			return withClient(cmd, client.Config{}, func(ctx context.Context, c *client.Client) error {
+			return WithClient(cmd, client.Config{}, func(ctx context.Context, c *client.Client) error {
 				p := c.NewProducer(client.ProducerConfig{Group: toolsProducer, Retries: 2})
 				return sendOften(cmd, count, func() (client.SendResult, error) {
 					if broker != "" {
@@ -101,7 +101,7 @@ func sendOften(cmd *cobra.Command, count int, send func() (client.SendResult, er
 		if err := printSendResult(cmd, r); err != nil {
 			return err
 		}
-		if err := confirmed(r); err != nil {
+		if err := Confirmed(r); err != nil {
 			unconfirmed = append(unconfirmed, err)
 		}
 	}
@@ -116,7 +116,7 @@ func parsePairs(words []string) (map[string]string, error) {
 	for _, word := range words {
 		key, value, ok := strings.Cut(word, "=")
 		if !ok {
-			return nil, usagef("property %q is not key=value", word)
+			return nil, Usagef("property %q is not key=value", word)
 		}
 		pairs[key] = value
 	}
@@ -124,17 +124,17 @@ func parsePairs(words []string) (map[string]string, error) {
 }
 
 func printSendResult(cmd *cobra.Command, r client.SendResult) error {
-	result := fields{
+	result := Fields{
 		"status": r.Status, "unique_key": r.ID, "offset_id": r.OffsetID, "topic": r.Queue.Topic, "broker": r.Queue.BrokerName,
-		"queue": r.Queue.QueueID, "offset": r.Offset, "durability": orNull(r.Durability),
-		"durable_replicas": numberOrNull(r.DurableReplicas), "epoch": numberOrNull(r.MasterEpoch),
+		"queue": r.Queue.QueueID, "offset": r.Offset, "durability": OrNull(r.Durability),
+		"durable_replicas": NumberOrNull(r.DurableReplicas), "epoch": NumberOrNull(r.MasterEpoch),
 	}
 	var recall string
 	if r.RecallHandle != "" {
 		result["recall_handle"], recall = r.RecallHandle, "  recall handle "+r.RecallHandle
 	}
-	return emit(cmd, result, "%s  id %s  %s queue %d offset %d  durability %s%s",
-		r.Status, r.ID, r.Queue.BrokerName, r.Queue.QueueID, r.Offset, orDash(r.Durability), recall)
+	return Emit(cmd, result, "%s  id %s  %s queue %d offset %d  durability %s%s",
+		r.Status, r.ID, r.Queue.BrokerName, r.Queue.QueueID, r.Offset, OrDash(r.Durability), recall)
 }
 
 func newMessageTail() *cobra.Command {
@@ -142,26 +142,26 @@ func newMessageTail() *cobra.Command {
 	var count int64
 	var follow bool
 	cmd := &cobra.Command{
-		Use: "tail TOPIC", Short: "Print a topic's messages without changing consumer offsets", Args: args(1, "TOPIC"),
+		Use: "tail TOPIC", Short: "Print a topic's messages without changing consumer offsets", Args: Args(1, "TOPIC"),
 		Example: "  quorate msg tail orders\n  quorate msg tail orders --from start --follow=false -o json\n" +
 			`  quorate msg tail orders --sql "region = 'eu' AND amount > 100"`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o := tailOptions{topic: args[0], from: from, tags: tags, count: count, follow: follow, sql: sql}
 			if cmd.Flags().Changed("sql") {
 				if tags != "" {
-					return usagef("use either --tags or --sql; SQL92 can test tags, as in TAGS IN ('a', 'b')")
+					return Usagef("use either --tags or --sql; SQL92 can test tags, as in TAGS IN ('a', 'b')")
 				}
 				if _, err := sql92.Compile(sql); err != nil { // RocketMQ would return all messages
-					return usage(err)
+					return Usage(err)
 				}
 			}
 			if from != "start" && from != "end" {
 				var err error
-				if o.at, err = parseTime(from); err != nil {
+				if o.at, err = ParseTime(from); err != nil {
 					return err
 				}
 			}
-			return withClient(cmd, client.Config{}, func(ctx context.Context, c *client.Client) error { return tail(ctx, cmd, c, o) })
+			return WithClient(cmd, client.Config{}, func(ctx context.Context, c *client.Client) error { return tail(ctx, cmd, c, o) })
 		},
 	}
 	f := cmd.Flags()
@@ -256,8 +256,8 @@ func tailQueue(ctx context.Context, c *client.Client, q client.Queue, o tailOpti
 }
 
 func printReceived(cmd *cobra.Command, m *client.Received) error {
-	if wantsJSON(cmd) {
-		return printJSONLine(cmd.OutOrStdout(), messageFields(m))
+	if WantsJSON(cmd) {
+		return PrintJSONLine(cmd.OutOrStdout(), messageFields(m))
 	}
 	var more string
 	if m.Tags != "" {
@@ -266,15 +266,15 @@ func printReceived(cmd *cobra.Command, m *client.Received) error {
 	if len(m.Keys) > 0 {
 		more += " keys=" + strings.Join(m.Keys, ",")
 	}
-	return say(cmd, "%s  %s:%d@%d%s  %s", m.Stored.Format("15:04:05.000"), m.Queue.BrokerName, m.Queue.QueueID, m.Offset, terminal.Line(more), bodyText(m.Body))
+	return Say(cmd, "%s  %s:%d@%d%s  %s", m.Stored.Format("15:04:05.000"), m.Queue.BrokerName, m.Queue.QueueID, m.Offset, terminal.Line(more), bodyText(m.Body))
 }
 
 // messageFields is a message as JSON. The body is base64, and also text if it is valid UTF-8.
-func messageFields(m *client.Received) fields {
-	object := fields{
+func messageFields(m *client.Received) Fields {
+	object := Fields{
 		"topic": m.Topic, "broker": m.Queue.BrokerName, "queue": m.Queue.QueueID, "offset": m.Offset, "offset_id": m.OffsetID,
-		"unique_key": orNull(m.UniqueKey), "tag": orNull(m.Tags), "keys": m.Keys, "flag": m.Flag, "reconsume_times": m.ReconsumeTimes,
-		"born": rfc3339(m.Born.UnixMilli()), "born_host": m.BornHost, "stored": rfc3339(m.Stored.UnixMilli()), "store_host": m.StoreHost,
+		"unique_key": OrNull(m.UniqueKey), "tag": OrNull(m.Tags), "keys": m.Keys, "flag": m.Flag, "reconsume_times": m.ReconsumeTimes,
+		"born": RFC3339(m.Born.UnixMilli()), "born_host": m.BornHost, "stored": RFC3339(m.Stored.UnixMilli()), "store_host": m.StoreHost,
 		"properties": m.Properties, "body": m.Body, "body_text": nil,
 	}
 	if utf8.Valid(m.Body) {
@@ -303,10 +303,10 @@ func bodyText(b []byte) string {
 func newMessageGet() *cobra.Command {
 	var topic string
 	cmd := &cobra.Command{
-		Use: "get ID", Short: "Show one message by offset id, or by unique key with --topic", Args: args(1, "ID"),
+		Use: "get ID", Short: "Show one message by offset id, or by unique key with --topic", Args: Args(1, "ID"),
 		Example: "  quorate msg get 7F00000100002A9F0000000000000000",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				found, err := findMessages(ctx, a, topic, args[0])
 				if err != nil {
 					return err
@@ -334,7 +334,7 @@ func findMessages(ctx context.Context, a *admin.Client, topic, id string) ([]*cl
 	}
 	if _, _, err := message.ParseOffsetID(id); err != nil {
 		if topic == "" {
-			return nil, usagef("%q is not an offset id; a unique key needs --topic", id)
+			return nil, Usagef("%q is not an offset id; a unique key needs --topic", id)
 		}
 		return nil, fmt.Errorf("message %s %w in topic %s", id, admin.ErrNotFound, topic)
 	}
@@ -346,23 +346,23 @@ func findMessages(ctx context.Context, a *admin.Client, topic, id string) ([]*cl
 }
 
 func printMessage(cmd *cobra.Command, m *client.Received) error {
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), m)
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), m)
 	}
-	t := newTable("field", "value")
-	t.add("offset id", m.OffsetID)
-	t.add("unique key", orDash(m.UniqueKey))
-	t.add("topic", m.Topic)
-	t.add("queue", fmt.Sprintf("%d offset %d", m.Queue.QueueID, m.Offset))
-	t.add("CommitLog offset", m.PhysicalOffset)
-	t.add("born", millis(m.Born.UnixMilli())+" at "+m.BornHost)
-	t.add("stored", millis(m.Stored.UnixMilli())+" at "+m.StoreHost)
-	t.add("tag", orDash(m.Tags))
-	t.add("keys", orDash(strings.Join(m.Keys, " ")))
-	t.add("reconsume times", m.ReconsumeTimes)
-	t.add("properties", orDash(joinPairs(m.Properties)))
-	t.add("body", bodyText(m.Body))
-	return t.print(cmd)
+	t := NewTable("field", "value")
+	t.Add("offset id", m.OffsetID)
+	t.Add("unique key", OrDash(m.UniqueKey))
+	t.Add("topic", m.Topic)
+	t.Add("queue", fmt.Sprintf("%d offset %d", m.Queue.QueueID, m.Offset))
+	t.Add("CommitLog offset", m.PhysicalOffset)
+	t.Add("born", Millis(m.Born.UnixMilli())+" at "+m.BornHost)
+	t.Add("stored", Millis(m.Stored.UnixMilli())+" at "+m.StoreHost)
+	t.Add("tag", OrDash(m.Tags))
+	t.Add("keys", OrDash(strings.Join(m.Keys, " ")))
+	t.Add("reconsume times", m.ReconsumeTimes)
+	t.Add("properties", OrDash(JoinPairs(m.Properties)))
+	t.Add("body", bodyText(m.Body))
+	return t.Print(cmd)
 }
 
 func newMessageQuery() *cobra.Command {
@@ -370,26 +370,26 @@ func newMessageQuery() *cobra.Command {
 	var period periodFlags
 	var limit int32
 	cmd := &cobra.Command{
-		Use: "query TOPIC --key KEY", Short: "Find messages by key", Args: args(1, "TOPIC --key KEY"),
+		Use: "query TOPIC --key KEY", Short: "Find messages by key", Args: Args(1, "TOPIC --key KEY"),
 		Example: "  quorate msg query orders --key order-1042 --begin -24h",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if key == "" {
-				return usagef("usage: quorate msg query TOPIC --key KEY")
+				return Usagef("usage: quorate msg query TOPIC --key KEY")
 			}
 			limits, err := period.limits(limit)
 			if err != nil {
 				return err
 			}
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				found, err := a.FindMessages(ctx, args[0], key, false, limits)
 				if err != nil {
 					return err
 				}
-				t := newTable("stored", "broker", "queue", "offset", "offset id", "unique key")
+				t := NewTable("stored", "broker", "queue", "offset", "offset id", "unique key")
 				for _, m := range found {
-					t.add(timeCell(m.Stored.UnixMilli()), m.Queue.BrokerName, m.Queue.QueueID, m.Offset, m.OffsetID, orDash(m.UniqueKey))
+					t.Add(TimeCell(m.Stored.UnixMilli()), m.Queue.BrokerName, m.Queue.QueueID, m.Offset, m.OffsetID, OrDash(m.UniqueKey))
 				}
-				return t.print(cmd)
+				return t.Print(cmd)
 			})
 		},
 	}

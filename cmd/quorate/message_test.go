@@ -10,13 +10,13 @@ import (
 
 func TestTailFiltersBySQL(t *testing.T) {
 	c := newSession(t, quoratetest.Start(t, quoratetest.With(map[string]string{"enablePropertyFilter": "false"})))
-	c.ok("topic create orders -q 1")
-	c.ok("msg send orders small -p amount=5")
-	c.ok("msg send orders large -p amount=50")
+	c.OK("topic create orders -q 1")
+	c.OK("msg send orders small -p amount=5")
+	c.OK("msg send orders large -p amount=50")
 	const tail = "msg tail orders --from start -c 1 --sql "
-	c.await(exitFailed, tail+"amount>10", "enablePropertyFilter=true")
-	c.ok("node config set broker-a enablePropertyFilter=true")
-	require.Equal(t, "large", c.object(tail + "amount>10")["body_text"])
-	c.await(exitUsage, tail+"amount!=10", "position 7")
-	c.await(exitUsage, tail+"amount>10 --tags a")
+	c.Await(ExitFailed, tail+"amount>10", "enablePropertyFilter=true")
+	c.OK("node config set broker-a enablePropertyFilter=true")
+	require.Equal(t, "large", c.Object(tail + "amount>10")["body_text"])
+	c.Await(ExitUsage, tail+"amount!=10", "position 7")
+	c.Await(ExitUsage, tail+"amount>10 --tags a")
 }

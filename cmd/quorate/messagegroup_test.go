@@ -12,11 +12,11 @@ import (
 
 func TestSendWithAMessageGroup(t *testing.T) {
 	c := newSession(t, quoratetest.Start(t))
-	c.ok("topic create orders -q 8")
-	c.await(exitOK, "topic status orders")
+	c.OK("topic create orders -q 8")
+	c.Await(ExitOK, "topic status orders")
 	for _, name := range []string{"ann", "bob", "eve"} {
-		require.EqualValues(t, jumphash.Bucket(int64(message.JavaHash(name)), 8), c.object("msg send orders x --message-group " + name)["queue"])
+		require.EqualValues(t, jumphash.Bucket(int64(message.JavaHash(name)), 8), c.Object("msg send orders x --message-group " + name)["queue"])
 	}
-	require.Contains(t, c.object("msg tail orders --from start -c 1")["properties"], "__SHARDINGKEY")
-	require.Equal(t, "usage", c.failure("msg send orders x --message-group ann -b broker-a")["kind"])
+	require.Contains(t, c.Object("msg tail orders --from start -c 1")["properties"], "__SHARDINGKEY")
+	require.Equal(t, "usage", c.Failure("msg send orders x --message-group ann -b broker-a")["kind"])
 }

@@ -46,17 +46,17 @@ func setDeliveryTime(cmd *cobra.Command, m *client.Message, at string) (err erro
 	absolute, relative := cmd.Flags().Changed("at"), cmd.Flags().Changed("delay")
 	switch {
 	case absolute && relative, (absolute || relative) && m.DelayLevel > 0:
-		return usagef("use only one of --delay, --at and --delay-level")
+		return Usagef("use only one of --delay, --at and --delay-level")
 	case m.Delay < 0:
-		return usagef("--delay %s is negative", m.Delay)
+		return Usagef("--delay %s is negative", m.Delay)
 	case !absolute:
 		return nil
 	}
-	if m.DeliverAt, err = parseTime(at); err != nil {
-		return usagef("invalid --at %q: use a local time such as \"2030-01-02 15:04\", RFC 3339 or epoch milliseconds; for a duration use --delay", at)
+	if m.DeliverAt, err = ParseTime(at); err != nil {
+		return Usagef("invalid --at %q: use a local time such as \"2030-01-02 15:04\", RFC 3339 or epoch milliseconds; for a duration use --delay", at)
 	}
 	if m.DeliverAt.Before(time.Now()) { // most likely a wrong zone or unit, and a delivery cannot be undone
-		return usagef("--at %s is in the past; omit it to deliver now", m.DeliverAt.Format(time.RFC3339))
+		return Usagef("--at %s is in the past; omit it to deliver now", m.DeliverAt.Format(time.RFC3339))
 	}
 	return nil
 }
@@ -77,28 +77,28 @@ func timerIsAbsent(cmd *cobra.Command, h protocol.RecallHandle) bool {
 
 func newMessageRecall() *cobra.Command {
 	return &cobra.Command{
-		Use: "recall HANDLE", Short: "Cancel a timer message before it is due", Args: args(1, "HANDLE"),
+		Use: "recall HANDLE", Short: "Cancel a timer message before it is due", Args: Args(1, "HANDLE"),
 		Long: "Cancel a timer message before it is due.\n\n" +
 			"HANDLE is printed by msg send --delay or --at. The broker needs recallMessageEnable=true.",
 		Example: "  quorate msg recall djEgb3JkZXJzIGJyb2tlci1hIDE4OTM0NTYwMDAwMDEgN0YwMDAwMDEwMDAx",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			handle, err := protocol.ParseRecallHandle(args[0])
 			if err != nil {
-				return usage(err)
+				return Usage(err)
 			}
 			absent := timerIsAbsent(cmd, handle)
-			return withClient(cmd, client.Config{}, func(ctx context.Context, c *client.Client) error {
+			return WithClient(cmd, client.Config{}, func(ctx context.Context, c *client.Client) error {
 				id, err := c.NewProducer(client.ProducerConfig{Group: toolsProducer}).Recall(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				result := fields{"recalled": true, "unique_key": id, "topic": handle.Topic, "broker": handle.BrokerName}
+				result := Fields{"recalled": true, "unique_key": id, "topic": handle.Topic, "broker": handle.BrokerName}
 				if absent {
 					result["unmatched"] = true
-					return emit(cmd, result, "recall stored, but topic %s had no pending timer %s: it was recalled before, or the handle is incomplete "+
+					return Emit(cmd, result, "recall stored, but topic %s had no pending timer %s: it was recalled before, or the handle is incomplete "+
 						"(see quorate msg delayed --timers)", handle.Topic, id)
 				}
-				return emit(cmd, result, "recalled message %s of topic %s", id, handle.Topic)
+				return Emit(cmd, result, "recalled message %s of topic %s", id, handle.Topic)
 			})
 		},
 	}

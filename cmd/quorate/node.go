@@ -14,43 +14,43 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-func newClusterCommand() *cobra.Command {
+func NewClusterCommand() *cobra.Command {
 	ls := &cobra.Command{
-		Use: "ls", Aliases: []string{"list", "show"}, Short: "List brokers by cluster", Args: args(0, ""),
+		Use: "ls", Aliases: []string{"list", "show"}, Short: "List brokers by cluster", Args: Args(0, ""),
 		Example: "  quorate cluster ls",
 		RunE:    listBrokers,
 	}
-	cmd := noun("cluster", "List brokers and check cluster health", ls, newClusterHealth())
-	addTargetFlag(cmd)
+	cmd := Noun("cluster", "List brokers and check cluster health", ls, newClusterHealth())
+	AddTargetFlag(cmd)
 	return cmd
 }
 
 func newClusterHealth() *cobra.Command {
 	return &cobra.Command{
-		Use: "health", Short: "Report missing or unhealthy brokers and Controllers (exit 1 if any)", Args: args(0, ""),
+		Use: "health", Short: "Report missing or unhealthy brokers and Controllers (exit 1 if any)", Args: Args(0, ""),
 		Example: "  quorate cluster health -n 127.0.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				problems, err := a.Health(ctx)
 				if err != nil {
 					return err
 				}
-				t := newTable("severity", "where", "what", "remedy")
+				t := NewTable("severity", "where", "what", "remedy")
 				for _, p := range problems {
 					severity := "warning"
 					if p.Stops {
 						severity = "error"
 					}
-					t.add(severity, p.Where, p.What, p.Remedy)
+					t.Add(severity, p.Where, p.What, p.Remedy)
 				}
-				if len(problems) == 0 && !wantsJSON(cmd) {
-					return say(cmd, "the cluster is healthy")
+				if len(problems) == 0 && !WantsJSON(cmd) {
+					return Say(cmd, "the cluster is healthy")
 				}
-				if err := t.print(cmd); err != nil {
+				if err := t.Print(cmd); err != nil {
 					return err
 				}
 				if len(problems) > 0 {
-					return errReported
+					return ErrReported
 				}
 				return nil
 			})
@@ -58,45 +58,45 @@ func newClusterHealth() *cobra.Command {
 	}
 }
 
-func newNodeCommand() *cobra.Command {
-	ls := &cobra.Command{Use: "ls", Aliases: []string{"list"}, Short: "List running brokers", Example: "  quorate node ls", Args: args(0, ""), RunE: listBrokers}
-	config := noun("config", "Read and change a running broker's configuration", newNodeConfigGet(), newNodeConfigSet(), newNodeConfigDiff())
-	cmd := noun("node", "Inspect and configure running brokers",
+func NewNodeCommand() *cobra.Command {
+	ls := &cobra.Command{Use: "ls", Aliases: []string{"list"}, Short: "List running brokers", Example: "  quorate node ls", Args: Args(0, ""), RunE: listBrokers}
+	config := Noun("config", "Read and change a running broker's configuration", newNodeConfigGet(), newNodeConfigSet(), newNodeConfigDiff())
+	cmd := Noun("node", "Inspect and configure running brokers",
 		ls, newNodeStatus(), config, newNodeDrain(), newNodeClean())
-	addTargetFlag(cmd)
+	AddTargetFlag(cmd)
 	return cmd
 }
 
 func listBrokers(cmd *cobra.Command, _ []string) error {
-	return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+	return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 		topology, err := a.Topology(ctx)
 		if err != nil {
 			return err
 		}
 		slices.SortStableFunc(topology.Groups, func(a, b *admin.ReplicaGroup) int { return cmp.Compare(a.Cluster, b.Cluster) })
-		t := newTable("cluster", "broker", "id", "address", "version", "in tps", "out tps", "disk", "role")
+		t := NewTable("cluster", "broker", "id", "address", "version", "in tps", "out tps", "disk", "role")
 		for _, g := range topology.Groups {
 			for _, m := range g.Members {
 				if m.RouteID < 0 {
-					note(cmd, "warning: %s %s is not registered; see quorate cluster health", g.Name, m)
+					Note(cmd, "warning: %s %s is not registered; see quorate cluster health", g.Name, m)
 					continue
 				}
 				addBrokerRow(t, g, m)
 			}
 		}
-		return t.print(cmd)
+		return t.Print(cmd)
 	})
 }
 
 // addBrokerRow shows a broker's own id and version. In JSON, "id" stays the NameServer's id and "version" the protocol version.
-func addBrokerRow(t *table, g *admin.ReplicaGroup, m *admin.Member) {
+func addBrokerRow(t *Table, g *admin.ReplicaGroup, m *admin.Member) {
 	in, out, disk := firstWord(m.Runtime["putTps"]), firstWord(m.Runtime["getTransferredTps"]), m.Runtime["commitLogDiskRatio"]
 	drained := m.HA != nil && m.HA.Drained
-	version := cmp.Or(m.Version(), only(admin.Is(m.Err, protocol.NoPermission), "access denied"), "unreachable")
-	t.add(g.Cluster, g.Name, m.ID, m.Addr, version, oneDecimal(in), oneDecimal(out), percent(disk), m.Role()+only(drained, " (drained)")).with(fields{
+	version := cmp.Or(m.Version(), Only(admin.Is(m.Err, protocol.NoPermission), "access denied"), "unreachable")
+	t.Add(g.Cluster, g.Name, m.ID, m.Addr, version, oneDecimal(in), oneDecimal(out), percent(disk), m.Role()+Only(drained, " (drained)")).With(Fields{
 		"id": m.RouteID, "broker_id": m.ID, "role": m.Role(), "drained": drained, "reachable": m.Err == nil,
-		"version": cmp.Or(m.Runtime["brokerVersionDesc"], "does not answer"), "quorate_version": orNull(m.Runtime["quorateVersion"]),
-		"in_tps": in, "out_tps": out, "in_per_second": numberOrNull(in), "out_per_second": numberOrNull(out), "disk_ratio": numberOrNull(disk),
+		"version": cmp.Or(m.Runtime["brokerVersionDesc"], "does not answer"), "quorate_version": OrNull(m.Runtime["quorateVersion"]),
+		"in_tps": in, "out_tps": out, "in_per_second": NumberOrNull(in), "out_per_second": NumberOrNull(out), "disk_ratio": NumberOrNull(disk),
 	})
 }
 
@@ -113,14 +113,14 @@ func oneDecimal(rate string) string {
 func percent(ratio string) string {
 	r, err := strconv.ParseFloat(ratio, 64)
 	if err != nil {
-		return orDash(ratio)
+		return OrDash(ratio)
 	}
 	return strconv.FormatFloat(100*r, 'f', 0, 64) + " %"
 }
 
 func firstWord(s string) string {
 	word, _, _ := strings.Cut(strings.TrimSpace(s), " ")
-	return orDash(word)
+	return OrDash(word)
 }
 
 // versionText names a protocol version as RocketMQ's MQVersion does.
@@ -128,7 +128,7 @@ func versionText(v int32) string { return protocol.VersionName(v) }
 
 func newNodeStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status NAME|ADDRESS", Short: "Show a broker's runtime statistics", Args: args(1, "NAME|ADDRESS"),
+		Use: "status NAME|ADDRESS", Short: "Show a broker's runtime statistics", Args: Args(1, "NAME|ADDRESS"),
 		Example: "  quorate node status broker-a",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return onBroker(cmd, args[:1], func(ctx context.Context, a *admin.Client, addr string) error {
@@ -136,11 +136,11 @@ func newNodeStatus() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				t := newTable("key", "value")
-				for _, key := range sortedKeys(table) {
-					t.add(key, table[key]).with(fields{"number": numberOrNull(table[key])})
+				t := NewTable("key", "value")
+				for _, key := range SortedKeys(table) {
+					t.Add(key, table[key]).With(Fields{"number": NumberOrNull(table[key])})
 				}
-				return errors.Join(t.print(cmd), noteReplicas(ctx, cmd, a, args))
+				return errors.Join(t.Print(cmd), noteReplicas(ctx, cmd, a, args))
 			})
 		},
 	}
@@ -149,19 +149,19 @@ func newNodeStatus() *cobra.Command {
 func newNodeDrain() *cobra.Command {
 	var undo bool
 	cmd := &cobra.Command{
-		Use: "drain NAME", Short: "Move producers away from a replica group by revoking its write permission", Args: args(1, "NAME"),
+		Use: "drain NAME", Short: "Move producers away from a replica group by revoking its write permission", Args: Args(1, "NAME"),
 		Aliases: []string{"stop-writes"},
 		Long: "Revoke a replica group's write permission on the NameServers, so that producers use other groups.\nConsumers keep reading. " +
 			"To switch the master within a replica group, use \"quorate drain\".",
 		Example: "  quorate node drain broker-a\n  quorate node drain broker-a --undo",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *results) error {
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *Results) error {
 				info, err := a.Cluster(ctx)
 				if err != nil {
 					return err
 				}
 				if _, err := info.Named(args[0]); err != nil {
-					note(cmd, "warning: %v", err)
+					Note(cmd, "warning: %v", err)
 				}
 				change := a.WipeWrite
 				if undo {
@@ -171,7 +171,7 @@ func newNodeDrain() *cobra.Command {
 				for _, ns := range a.NameServers() {
 					n, err := change(ctx, ns, args[0])
 					if err == nil {
-						err = r.add(fields{"broker": args[0], "namesrv": ns, "topics": n, "writable": undo}, "%d topics of %s changed at NameServer %s", n, args[0], ns)
+						err = r.Add(Fields{"broker": args[0], "namesrv": ns, "topics": n, "writable": undo}, "%d topics of %s changed at NameServer %s", n, args[0], ns)
 					}
 					errs = append(errs, err)
 				}
@@ -185,21 +185,21 @@ func newNodeDrain() *cobra.Command {
 
 func newNodeClean() *cobra.Command {
 	return &cobra.Command{
-		Use: "clean NAME|ADDRESS queues|topics|log", Short: "Delete expired or unused files on a replica group or a single broker", Args: args(2, "NAME|ADDRESS queues|topics|log"),
+		Use: "clean NAME|ADDRESS queues|topics|log", Short: "Delete expired or unused files on a replica group or a single broker", Args: Args(2, "NAME|ADDRESS queues|topics|log"),
 		Example: "  quorate node clean broker-a log",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			what, ok := map[string]admin.Cleaning{
 				"queues": admin.ExpiredConsumeQueues, "topics": admin.UnusedTopics, "log": admin.ExpiredCommitLog,
 			}[args[1]]
 			if !ok {
-				return usagef("unknown cleanup type %q: use queues, topics or log", args[1])
+				return Usagef("unknown cleanup type %q: use queues, topics or log", args[1])
 			}
-			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *results) error {
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *Results) error {
 				return eachMember(ctx, cmd, a, args[0], func(addr string) error {
 					if err := a.Clean(ctx, addr, what); err != nil {
 						return err
 					}
-					return r.add(fields{"cleaned": args[1], "address": addr}, "cleaned %s at %s", args[1], addr)
+					return r.Add(Fields{"cleaned": args[1], "address": addr}, "cleaned %s at %s", args[1], addr)
 				})
 			})
 		},

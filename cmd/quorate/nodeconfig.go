@@ -27,7 +27,7 @@ func newNodeConfigGet() *cobra.Command {
 		Long:    "Show a running broker's configuration, or one key.\n\nA broker name shows the master's values and warns about replicas that differ or are down.",
 		Example: "  quorate node config get broker-a fileReservedTime",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				config, err := brokerConfig(ctx, a, args[0])
 				if err != nil {
 					return err
@@ -40,10 +40,10 @@ func newNodeConfigGet() *cobra.Command {
 					config = map[string]string{args[1]: value}
 				}
 				var lines []string
-				for _, key := range sortedKeys(config) {
+				for _, key := range SortedKeys(config) {
 					lines = append(lines, key+"="+config[key])
 				}
-				return errors.Join(emit(cmd, config, "%s", strings.Join(lines, "\n")), noteDrift(ctx, cmd, a, args[0], config))
+				return errors.Join(Emit(cmd, config, "%s", strings.Join(lines, "\n")), noteDrift(ctx, cmd, a, args[0], config))
 			})
 		},
 	}
@@ -60,11 +60,11 @@ func noteDrift(ctx context.Context, cmd *cobra.Command, a *admin.Client, broker 
 	}
 	for _, m := range g.Members {
 		if m.Err != nil {
-			note(cmd, "warning: cannot read %s %s: %v", broker, m, m.Err)
+			Note(cmd, "warning: cannot read %s %s: %v", broker, m, m.Err)
 		}
-		for _, key := range sortedKeys(master) {
+		for _, key := range SortedKeys(master) {
 			if value, ok := m.Config[key]; ok && value != master[key] && !admin.IsMemberKey(key) {
-				note(cmd, "warning: %s %s has %s=%s", broker, m, key, value)
+				Note(cmd, "warning: %s %s has %s=%s", broker, m, key, value)
 			}
 		}
 	}
@@ -73,10 +73,10 @@ func noteDrift(ctx context.Context, cmd *cobra.Command, a *admin.Client, broker 
 
 func newNodeConfigDiff() *cobra.Command {
 	return &cobra.Command{
-		Use: "diff NAME|ADDRESS NAME|ADDRESS", Short: "Compare the configuration of two brokers", Args: args(2, "NAME|ADDRESS NAME|ADDRESS"),
+		Use: "diff NAME|ADDRESS NAME|ADDRESS", Short: "Compare the configuration of two brokers", Args: Args(2, "NAME|ADDRESS NAME|ADDRESS"),
 		Example: "  quorate node config diff 127.0.0.1:10911 127.0.0.1:10921",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) (err error) {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) (err error) {
 				var sides [2]map[string]string
 				both := map[string]string{}
 				for i, broker := range args {
@@ -85,15 +85,15 @@ func newNodeConfigDiff() *cobra.Command {
 					}
 					maps.Copy(both, sides[i])
 				}
-				t := newTable("key", "first", "second")
-				for _, key := range sortedKeys(both) {
+				t := NewTable("key", "first", "second")
+				for _, key := range SortedKeys(both) {
 					first, firstValue := configCell(sides[0], key)
 					second, secondValue := configCell(sides[1], key)
 					if firstValue != secondValue {
-						t.add(key, first, second).with(fields{"first_value": firstValue, "second_value": secondValue})
+						t.Add(key, first, second).With(Fields{"first_value": firstValue, "second_value": secondValue})
 					}
 				}
-				return errors.Join(t.print(cmd), noteReplicas(ctx, cmd, a, args))
+				return errors.Join(t.Print(cmd), noteReplicas(ctx, cmd, a, args))
 			})
 		},
 	}
@@ -109,16 +109,16 @@ func configCell(config map[string]string, key string) (text string, typed any) {
 
 func newNodeConfigSet() *cobra.Command {
 	return &cobra.Command{
-		Use: "set NAME|ADDRESS KEY=VALUE", Short: "Change one key on a replica group or a single broker", Args: args(2, "NAME|ADDRESS KEY=VALUE"),
+		Use: "set NAME|ADDRESS KEY=VALUE", Short: "Change one key on a replica group or a single broker", Args: Args(2, "NAME|ADDRESS KEY=VALUE"),
 		Long: "Change one key on running brokers.\n\nA broker name changes the master and all replicas; an address changes one broker.\n" +
 			"If a member is down or rejects the change, the command names it and exits 1.",
 		Example: "  quorate node config set broker-a fileReservedTime=200",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, value, ok := strings.Cut(args[1], "=")
 			if !ok {
-				return usagef("%q is not KEY=VALUE", args[1])
+				return Usagef("%q is not KEY=VALUE", args[1])
 			}
-			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *results) error {
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *Results) error {
 				addrs, err := registered(ctx, a, args[0])
 				if err != nil {
 					return err
@@ -132,7 +132,7 @@ func newNodeConfigSet() *cobra.Command {
 						return err
 					}
 					lines := append([]string{fmt.Sprintf("%s=%s at %s", key, value, addr)}, advice...)
-					return r.add(fields{"address": addr, "key": key, "value": value, "advice": lines[1:]}, "%s", strings.Join(lines, "\n"))
+					return r.Add(Fields{"address": addr, "key": key, "value": value, "advice": lines[1:]}, "%s", strings.Join(lines, "\n"))
 				})
 			})
 		},

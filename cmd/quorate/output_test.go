@@ -16,9 +16,9 @@ import (
 func TestCommandsPrintJSON(t *testing.T) {
 	n := quoratetest.Start(t)
 	c := newSession(t, n)
-	c.ok("topic create orders -q 1")
-	id := fmt.Sprint(c.object("msg send orders hello -k k1")["offset_id"])
-	c.await(exitOK, "msg query orders -k k1", id)
+	c.OK("topic create orders -q 1")
+	id := fmt.Sprint(c.Object("msg send orders hello -k k1")["offset_id"])
+	c.Await(ExitOK, "msg query orders -k k1", id)
 	for _, words := range []string{
 		"try", "doctor -t orders", "cluster ls", "cluster health", "topic create other", "topic update other -q 2", "topic perm other r",
 		"topic ls", "topic show orders", "topic route orders", "topic status orders", "topic groups orders", "topic delete other -y",
@@ -29,8 +29,8 @@ func TestCommandsPrintJSON(t *testing.T) {
 		"node config diff broker-a broker-a", "node drain broker-a", "node drain broker-a --undo",
 		"kv set s k v", "kv get s", "kv get s k", "kv delete s k", "ha status", "ha whatif --lose 0", "ha why-not-writable", "event list",
 	} {
-		code, stdout, stderr := c.run(words + " -o json")
-		require.Equal(t, exitOK, code, "%s: %s", words, stderr)
+		code, stdout, stderr := c.Run(words + " -o json")
+		require.Equal(t, ExitOK, code, "%s: %s", words, stderr)
 		require.True(t, json.Valid([]byte(stdout)), "%s: %s", words, stdout)
 		for line := range strings.Lines(stderr) {
 			require.True(t, json.Valid([]byte(line)), "%s: %s", words, line)
@@ -41,29 +41,29 @@ func TestCommandsPrintJSON(t *testing.T) {
 		require.True(t, json.Valid([]byte(stdout)), "%s: %s%s", words, stdout, stderr)
 	}
 
-	broker := c.rows("cluster ls")[0]
+	broker := c.Rows("cluster ls")[0]
 	require.Regexp(t, `^\d+ %$`, broker["disk"])
 	require.IsType(t, 0.0, broker["disk_ratio"])
-	require.Subset(t, broker, fields{"version": "V5_3_3", "quorate_version": version, "role": "master"})
-	_, err := time.Parse(time.RFC3339, fmt.Sprint(c.rows("topic status orders")[0]["last_updated_rfc3339"]))
+	require.Subset(t, broker, Fields{"version": "V5_3_3", "quorate_version": version, "role": "master"})
+	_, err := time.Parse(time.RFC3339, fmt.Sprint(c.Rows("topic status orders")[0]["last_updated_rfc3339"]))
 	require.NoError(t, err)
-	c.ok("group create idle")
-	require.Subset(t, c.rows("group ls")[0], fields{"group": "idle", "lag": "-", "lag_messages": nil})
+	c.OK("group create idle")
+	require.Subset(t, c.Rows("group ls")[0], Fields{"group": "idle", "lag": "-", "lag_messages": nil})
 }
 
 func TestErrorsPrintJSON(t *testing.T) {
 	n := quoratetest.Start(t)
 	c := newSession(t, n)
-	code, _, _ := c.run("topic create absent -o yaml")
-	require.Equal(t, exitUsage, code)
-	require.Subset(t, c.failure("topic show absent"), fields{"kind": "not-found", "code": float64(protocol.TopicNotExist)})
+	code, _, _ := c.Run("topic create absent -o yaml")
+	require.Equal(t, ExitUsage, code)
+	require.Subset(t, c.Failure("topic show absent"), Fields{"kind": "not-found", "code": float64(protocol.TopicNotExist)})
 	for words, kind := range map[string]string{
 		"topic ls --nope": "usage", "topic create": "usage", "node status absent": "not-found", "msg dlq ls absent": "not-found", "msg trace x": "not-found",
 	} {
-		require.Equal(t, kind, c.failure(words)["kind"], words)
+		require.Equal(t, kind, c.Failure(words)["kind"], words)
 	}
 	require.NoError(t, n.Stop())
-	require.Equal(t, "unreachable", c.failure("topic ls")["kind"])
+	require.Equal(t, "unreachable", c.Failure("topic ls")["kind"])
 }
 
 func TestClientTextCannotControlTheTerminal(t *testing.T) {
@@ -71,19 +71,19 @@ func TestClientTextCannotControlTheTerminal(t *testing.T) {
 	const text = "a\x1b[7m\u009b\r\x7f\u202e\nz"
 	dir := t.TempDir()
 	c := newSession(t, quoratetest.Start(t, quoratetest.OnDisk(dir), quoratetest.With(map[string]string{"mappedFileSizeCommitLog": "1048576"})))
-	c.ok("topic create T -q 1")
-	c.ok("msg send T", text, "-t", text, "-p", "p="+text)
-	c.ok("kv set s k", text)
+	c.OK("topic create T -q 1")
+	c.OK("msg send T", text, "-t", text, "-p", "p="+text)
+	c.OK("kv set s k", text)
 	tail := "msg tail T --from start -c 1"
-	m := c.object(tail)
+	m := c.Object(tail)
 	require.Equal(t, text, m["body_text"])
-	require.Equal(t, 1, strings.Count(c.ok(tail), "\n"))
+	require.Equal(t, 1, strings.Count(c.OK(tail), "\n"))
 
 	_, dump, _ := command(t, "store", "dump", dir)
-	_, _, failure := c.run("group lag", text)
+	_, _, failure := c.Run("group lag", text)
 	outputs, id := []string{dump, failure}, fmt.Sprint(m["offset_id"])
 	for _, words := range []string{tail, tail + " -o json", "msg get " + id, "kv get s", "kv get s k", "admin printMsg -t T", "admin queryMsgById -t T -i " + id} {
-		outputs = append(outputs, c.ok(words))
+		outputs = append(outputs, c.OK(words))
 	}
 	for _, output := range outputs {
 		require.Contains(t, output, `\u001b[7m`)

@@ -10,7 +10,7 @@ import (
 )
 
 func newMessageParked() *cobra.Command {
-	cmd := noun("parked", "List and resend messages that a broker could not deliver", newParkedList(), newParkedResend())
+	cmd := Noun("parked", "List and resend messages that a broker could not deliver", newParkedList(), newParkedResend())
 	cmd.Long = "A broker parks a delayed or transactional message that is damaged or too large to rewrite, so that it does not block others.\n" +
 		"For messages that consumers failed to process, see quorate msg dlq."
 	return cmd
@@ -26,14 +26,14 @@ func newParkedList() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if len(parked) == 0 && !wantsJSON(cmd) {
-					return say(cmd, "no parked messages on %s", addr)
+				if len(parked) == 0 && !WantsJSON(cmd) {
+					return Say(cmd, "no parked messages on %s", addr)
 				}
-				t := newTable("id", "parked", "topic", "message id", "commitlog offset", "bytes", "reason")
+				t := NewTable("id", "parked", "topic", "message id", "commitlog offset", "bytes", "reason")
 				for _, m := range parked {
-					t.add(m.ID, timeCell(m.ParkedAt), orNull(m.Topic), orNull(m.UniqueKey), m.CommitLogOffset, m.Size, m.Reason)
+					t.Add(m.ID, TimeCell(m.ParkedAt), OrNull(m.Topic), OrNull(m.UniqueKey), m.CommitLogOffset, m.Size, m.Reason)
 				}
-				return t.print(cmd)
+				return t.Print(cmd)
 			})
 		},
 	}
@@ -45,11 +45,11 @@ func newParkedResend() *cobra.Command {
 		Example: "  quorate msg parked resend broker-a SCHEDULE_TOPIC_XXXX:2:41",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return onBroker(cmd, args[:1], func(ctx context.Context, a *admin.Client, addr string) error {
-				return withResults(cmd, func(r *results) (failed error) {
+				return WithResults(cmd, func(r *Results) (failed error) {
 					for _, id := range args[1:] {
 						err := a.ResendParked(ctx, addr, id)
 						if err == nil {
-							err = r.add(fields{"id": id, "resent": true}, "resent %s", id)
+							err = r.Add(Fields{"id": id, "resent": true}, "resent %s", id)
 						}
 						failed = errors.Join(failed, err)
 					}

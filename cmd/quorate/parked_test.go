@@ -40,7 +40,7 @@ func TestParkedCommands(t *testing.T) {
 	require.Eventually(t, func() bool { return strings.Contains(list(), id) }, time.Minute, 10*time.Millisecond)
 
 	code, _, stderr := command(t, "msg", "parked", "resend", addr, "no-such-id", id, "-n", namesrv)
-	require.NotEqual(t, exitOK, code)
+	require.NotEqual(t, ExitOK, code)
 	require.Contains(t, stderr, "no-such-id")
 	require.Contains(t, stderr, "mappedFileSizeCommitLog")
 }

@@ -28,6 +28,6 @@ func parseMillis(text string, fallback int64) (int64, error) {
 	if text == "" {
 		return fallback, nil
 	}
-	at, err := parseTime(text)
+	at, err := ParseTime(text)
 	return at.UnixMilli(), err
 }

@@ -7,11 +7,11 @@ import (
 	"testing"
 )
 
-// program executes a command line, which begins with the program's name, and returns the exit status.
-type program func(ctx context.Context, args []string, stdout, stderr io.Writer) int
+// Program executes a command line, which begins with the program's name, and returns the exit status.
+type Program func(ctx context.Context, args []string, stdout, stderr io.Writer) int
 
-// command runs one command line to its end.
-func (p program) command(t *testing.T, words ...string) (code int, stdout, stderr string) {
+// Command runs one command line to its end.
+func (p Program) Command(t *testing.T, words ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, err bytes.Buffer
 	code = p(t.Context(), append([]string{"quorate"}, words...), &out, &err)

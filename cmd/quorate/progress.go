@@ -10,9 +10,9 @@ import (
 // progressInterval is the time before the first progress line, and between two lines.
 const progressInterval = time.Second
 
-// newProgress returns a function that reports a long operation's progress on standard error. It prints at most one line per
+// NewProgress returns a function that reports a long operation's progress on standard error. It prints at most one line per
 // progressInterval, so short operations stay silent. The function is safe for concurrent use.
-func newProgress(cmd *cobra.Command, operation, unit string) func(done, total int64) {
+func NewProgress(cmd *cobra.Command, operation, unit string) func(done, total int64) {
 	began := time.Now()
 	var printed atomic.Int64 // time of the last line, since began
 	return func(done, total int64) {
@@ -20,10 +20,10 @@ func newProgress(cmd *cobra.Command, operation, unit string) func(done, total in
 		if now-last < int64(progressInterval) || !printed.CompareAndSwap(last, now) {
 			return
 		}
-		if wantsJSON(cmd) {
-			_ = printJSONLine(cmd.ErrOrStderr(), fields{"progress": operation, "done": done, "total": total, "unit": unit}) // progress is optional
+		if WantsJSON(cmd) {
+			_ = PrintJSONLine(cmd.ErrOrStderr(), Fields{"progress": operation, "done": done, "total": total, "unit": unit}) // progress is optional
 			return
 		}
-		note(cmd, "%s: %d of %d %s (%d%%)", operation, done, total, unit, 100*done/max(total, 1))
+		Note(cmd, "%s: %d of %d %s (%d%%)", operation, done, total, unit, 100*done/max(total, 1))
 	}
 }

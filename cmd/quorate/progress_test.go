@@ -15,7 +15,7 @@ func TestProgressIsRateLimited(t *testing.T) {
 		var stderr bytes.Buffer
 		cmd := &cobra.Command{}
 		cmd.SetErr(&stderr)
-		progress := newProgress(cmd, "verifying", "bytes")
+		progress := NewProgress(cmd, "verifying", "bytes")
 		for done := range int64(5) {
 			progress(done, 5)
 			time.Sleep(progressInterval / 2)

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/embed"
 )
 
-func newProxyCommand() *cobra.Command {
+func NewProxyCommand() *cobra.Command {
 	f := roleFlags{takesNamesrv: true}
 	var p proxyFlags
 	cmd := &cobra.Command{
@@ -36,13 +36,13 @@ func runProxy(f *roleFlags, words []string) error {
 	s := newSettings(v)
 	p := embed.Proxy{Settings: s.values, Origins: s.origins, GRPC: defaultGRPC()}
 	if v["namesrvAddr"].Text == "" {
-		p.NameServers = []string{namesrvDefault}
+		p.NameServers = []string{NamesrvDefault}
 	}
 	if f.printAll || f.important {
-		return configError(printProperties(cmd, func(w io.Writer) error { return p.PrintConfig(w, !f.printAll, f.logger(cmd)) }))
+		return configError(PrintProperties(cmd, func(w io.Writer) error { return p.PrintConfig(w, !f.printAll, f.logger(cmd)) }))
 	}
 	cfg := embed.Config{Proxies: []embed.Proxy{p}, Host: embed.HostFromSettings, Logger: f.logger(cmd)}
 	return serve(cmd, cfg, func(n *embed.Node) error {
-		return say(cmd, "The Proxy boot success. serializeType=JSON, address %s", n.Proxies()[0]+grpcBootLine(n))
+		return Say(cmd, "The Proxy boot success. serializeType=JSON, address %s", n.Proxies()[0]+grpcBootLine(n))
 	})
 }

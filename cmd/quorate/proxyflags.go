@@ -22,13 +22,13 @@ import (
 // proxyOptions are mqproxy's two-letter options, which pflag would read as two options each.
 var proxyOptions = map[string]string{"-pc": "--proxyConfigPath", "-pm": "--proxyMode", "-bc": "--brokerConfigPath"}
 
-// expandProxyOptions replaces mqproxy's options with their long forms. For a broker without --enable-proxy, -pc remains -p -c.
-func expandProxyOptions(cmd *cobra.Command, words []string) []string {
+// ExpandProxyOptions replaces mqproxy's options with their long forms. For a broker without --enable-proxy, -pc remains -p -c.
+func ExpandProxyOptions(cmd *cobra.Command, words []string) []string {
 	enablesProxy := slices.Contains(words, "--enable-proxy") || slices.Contains(words, "--enable-proxy=true")
 	if cmd.Name() != "proxy" && !enablesProxy {
 		return words
 	}
-	return expandOptions(words, proxyOptions)
+	return ExpandOptions(words, proxyOptions)
 }
 
 // proxyFlags are the options of mqproxy, which `mqbroker --enable-proxy` takes too.
@@ -65,7 +65,7 @@ func (p *proxyFlags) run(f *roleFlags, words []string) (err error) {
 		f.role, f.proxyKeys = "broker", keysForLocalMode(file.Values, f.logger(f.cmd))
 		return runBroker(f, words, defaultGRPC())
 	default:
-		return usagef("proxyMode %q: must be cluster or local", mode)
+		return Usagef("proxyMode %q: must be cluster or local", mode)
 	}
 }
 
@@ -88,7 +88,7 @@ func isProxyJSON(role, file string) bool {
 func readProxyJSON(path string) (proxyjson.File, error) {
 	file, err := proxyjson.Reader{Home: proxyHome(), Keys: knownKeys()}.Read(path)
 	if err != nil {
-		return file, usage(err)
+		return file, Usage(err)
 	}
 	delete(file.Values, "rocketMQClusterName") // every file has it, and a proxy here serves all clusters
 	return file, nil
@@ -104,7 +104,7 @@ func loadFile(role, path string) (loaded, error) {
 		return loaded{role: "proxy"}, err
 	}
 	l, err := (&roleFlags{proxyKeys: file.Values}).load("proxy", nil)
-	l.warnings = append(l.warnings, file.Warnings...)
+	l.Warnings = append(l.Warnings, file.Warnings...)
 	return l, err
 }
 
@@ -147,9 +147,9 @@ func remotingProxy(v conf.Values) []embed.Proxy {
 		return nil
 	}
 	own, ofProxy, ofBroker := conf.Values{}, keysOfRole("proxy"), keysOfRole("broker")
-	own.Set("namesrvAddr", namesrvDefault, "default")
+	own.Set("namesrvAddr", NamesrvDefault, "default")
 	for key, value := range v {
-		if _, known := ofProxy.field(key); known && value.Text != "" && key != grpcPortKey {
+		if _, known := ofProxy.field(key); known && value.Text != "" && key != GRPCPortKey {
 			own[key] = value
 			if _, shared := ofBroker.field(key); !shared {
 				delete(v, key)

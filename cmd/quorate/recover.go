@@ -15,11 +15,11 @@ import (
 	"github.com/quorate/quorate/embed"
 )
 
-func newControllersRecover() *cobra.Command {
+func NewControllersRecover() *cobra.Command {
 	f := roleFlags{logLevel: slog.LevelWarn}
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "recover -c FILE", Short: "Rewrite a stopped Controller's membership after quorum loss or a move", Args: args(0, ""),
+		Use: "recover -c FILE", Short: "Rewrite a stopped Controller's membership after quorum loss or a move", Args: Args(0, ""),
 		Long: "Rewrite a stopped Controller's membership. controllerDLegerPeers (and controllerRaftPeers) in FILE list either:\n\n" +
 			"  - All members, at new addresses. Nothing is lost. Run this on each Controller, then start them.\n" +
 			"  - Only this Controller, because the majority is permanently lost. Entries that the others committed\n" +
@@ -29,7 +29,7 @@ func newControllersRecover() *cobra.Command {
 		Example: "  quorate controllers recover -c controller.conf",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.file == "" {
-				return usagef("-c FILE is required: the configuration of the Controller to recover")
+				return Usagef("-c FILE is required: the configuration of the Controller to recover")
 			}
 			v, err := f.read(nil)
 			if err != nil {
@@ -38,23 +38,23 @@ func newControllersRecover() *cobra.Command {
 			s := newSettings(v)
 			self := v["controllerDLegerSelfId"].Text
 			var done string
-			var result fields
+			var result Fields
 			err = embed.Controller{Settings: s.values, Origins: s.origins}.Recover(cmd.Context(), func(r consensus.Recovery) error {
-				result = fields{"id": self, "previous_members": r.Members, "alone": r.Alone, "last_index": r.Index, "last_term": r.Term}
-				if wantsJSON(cmd) {
-					note(cmd, "last entry %d, term %d", r.Index, r.Term)
+				result = Fields{"id": self, "previous_members": r.Members, "alone": r.Alone, "last_index": r.Index, "last_term": r.Term}
+				if WantsJSON(cmd) {
+					Note(cmd, "last entry %d, term %d", r.Index, r.Term)
 				} else if err := showRecovery(cmd.OutOrStdout(), r); err != nil {
 					return err
 				}
 				var what string
 				what, done = recoveryWords(r, self)
-				return confirm(cmd, yes, what)
+				return Confirm(cmd, yes, what)
 			}, f.logger(cmd))
 			if err != nil {
 				return recoveryError(err)
 			}
 			result["message"] = done
-			return emit(cmd, result, "%s", done)
+			return Emit(cmd, result, "%s", done)
 		},
 	}
 	cmd.Flags().VarP(fileFlag{&f.file}, "configFile", "c", "configuration file of the Controller")
@@ -78,7 +78,7 @@ func showRecovery(w io.Writer, r consensus.Recovery) error {
 	}
 	written := ""
 	if !r.At.IsZero() {
-		written = ", written " + millis(r.At.UnixMilli())
+		written = ", written " + Millis(r.At.UnixMilli())
 	}
 	fmt.Fprintf(t, "members\t%s\nnew members\t%s\nlast entry\t%d, term %d%s\n", list(r.Members), list(then), r.Index, r.Term, written)
 	return t.Flush()
@@ -109,9 +109,9 @@ func recoveryWords(r consensus.Recovery, self string) (what, done string) {
 func recoveryError(err error) error {
 	switch {
 	case errors.Is(err, consensus.ErrInPlace):
-		return explained(fmt.Errorf("nothing to recover: %w\n  If the others are permanently lost, list only this Controller in controllerDLegerPeers (and controllerRaftPeers)", err))
+		return Explained(fmt.Errorf("nothing to recover: %w\n  If the others are permanently lost, list only this Controller in controllerDLegerPeers (and controllerRaftPeers)", err))
 	case errors.Is(err, consensus.ErrInUse):
-		return explained(fmt.Errorf("%w\n  Stop this Controller first", err))
+		return Explained(fmt.Errorf("%w\n  Stop this Controller first", err))
 	}
 	return configError(err)
 }

@@ -51,7 +51,7 @@ func TestControllersRecoverSaysWhatItDoesAndAsks(t *testing.T) {
 		}
 	}
 	pair, moved := []string{peer("n0"), peer("n1")}, []string{peer("n0"), peer("n1")}
-	says(exitFailed, "no Raft state in "+dir, pair)
+	says(ExitFailed, "no Raft state in "+dir, pair)
 
 	cfg := embed.Config{Controllers: []embed.Controller{{Settings: settings("n0", pair...)}, {Settings: settings("n1", pair...)}}}
 	n, err := embed.Start(t.Context(), cfg)
@@ -63,18 +63,18 @@ func TestControllersRecoverSaysWhatItDoesAndAsks(t *testing.T) {
 			t.Fatal(out)
 		}
 	}
-	says(exitFailed, "Stop this Controller first", pair)
+	says(ExitFailed, "Stop this Controller first", pair)
 	if err := n.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	says(exitFailed, "list only this Controller in controllerDLegerPeers", pair)
-	says(exitUsage, "nothing is lost. Type yes", moved)
-	says(exitOK, "n0 now uses the new addresses", moved, "--yes")
-	says(exitFailed, "nothing to recover", moved, "--yes")
-	says(exitUsage, "permanently remove n1", moved[:1])
-	says(exitUsage, "n1", moved[1:], "--yes") // without this node
-	says(exitOK, "n0 is the only member now", moved[:1], "--yes")
-	if code, _, stderr := command(t, "controllers", "recover"); code != exitUsage || !strings.Contains(stderr, "-c FILE is required") {
+	says(ExitFailed, "list only this Controller in controllerDLegerPeers", pair)
+	says(ExitUsage, "nothing is lost. Type yes", moved)
+	says(ExitOK, "n0 now uses the new addresses", moved, "--yes")
+	says(ExitFailed, "nothing to recover", moved, "--yes")
+	says(ExitUsage, "permanently remove n1", moved[:1])
+	says(ExitUsage, "n1", moved[1:], "--yes") // without this node
+	says(ExitOK, "n0 is the only member now", moved[:1], "--yes")
+	if code, _, stderr := command(t, "controllers", "recover"); code != ExitUsage || !strings.Contains(stderr, "-c FILE is required") {
 		t.Fatal(code, stderr)
 	}
 }

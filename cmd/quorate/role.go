@@ -99,7 +99,7 @@ func (f *roleFlags) logger(cmd *cobra.Command) *slog.Logger {
 func serve(cmd *cobra.Command, cfg embed.Config, started func(*embed.Node) error) error {
 	ctx, release := untilHangup(cmd.Context())
 	defer release()
-	ctx, stop := untilSignal(ctx, func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), text) })
+	ctx, stop := UntilSignal(ctx, func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), text) })
 	defer stop()
 	node, err := embed.Start(ctx, cfg)
 	if err != nil {
@@ -130,7 +130,7 @@ func startError(err error) error {
 	var file *fs.PathError
 	switch {
 	case errors.Is(err, embed.ErrConfig):
-		return usage(err)
+		return Usage(err)
 	case oserr.Is(err, syscall.EADDRINUSE):
 		return fmt.Errorf("%w\n  The port is in use. Stop the other server, or choose other ports with --namesrv-port, --broker-port and --grpc-port (standalone), "+
 			"listenPort, haListenPort, remotingListenPort, grpcServerPort, metricsPromExporterPort, controllerDLegerPeers or controllerRaftPeers", err)

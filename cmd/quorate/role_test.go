@@ -42,22 +42,22 @@ func TestABrokerTakesItsNameServersFromTheEnvironment(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	t.Setenv(namesrvEnvironment, node.NameServers()[0])
+	t.Setenv(NamesrvEnvironment, node.NameServers()[0])
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var errs bytes.Buffer
-	out := &watched{look: func(string) { cancel() }}
+	out := &Watched{Look: func(string) { cancel() }}
 	words := "quorate broker --set bindAddress=127.0.0.1 --set brokerIP1=127.0.0.1 --set listenPort=0 --set metricsPromExporterPort=0 --set storePathRootDir=" + t.TempDir()
-	if code := run(ctx, strings.Fields(words), out, &errs); code != exitOK || !strings.Contains(out.text, "name server is "+node.NameServers()[0]+"\n") {
-		t.Errorf("exit %d\n%s%s", code, out.text, &errs)
+	if code := run(ctx, strings.Fields(words), out, &errs); code != ExitOK || !strings.Contains(out.Text, "name server is "+node.NameServers()[0]+"\n") {
+		t.Errorf("exit %d\n%s%s", code, out.Text, &errs)
 	}
-	if code, stdout, stderr := command(t, "broker", "-p", "-n", "127.0.0.1:1"); code != exitOK || !strings.Contains(stdout, "namesrvAddr=127.0.0.1:1\n") {
+	if code, stdout, stderr := command(t, "broker", "-p", "-n", "127.0.0.1:1"); code != ExitOK || !strings.Contains(stdout, "namesrvAddr=127.0.0.1:1\n") {
 		t.Errorf("exit %d\n%s%s", code, stdout, stderr)
 	}
 }
 
 func TestLocalModeKeepsTheProtectionOfEitherFile(t *testing.T) {
-	f := roleFlags{cmd: newProxyCommand(), proxyKeys: conf.Values{"authenticationEnabled": {Text: "true"}, "authorizationEnabled": {Text: "false"}}}
+	f := roleFlags{cmd: NewProxyCommand(), proxyKeys: conf.Values{"authenticationEnabled": {Text: "true"}, "authorizationEnabled": {Text: "false"}}}
 	f.cmd.SetErr(t.Output())
 	v := conf.Values{"authenticationEnabled": {Text: "false"}, "authorizationEnabled": {Text: "true"}}
 	f.addProxyKeys(v)

@@ -23,19 +23,19 @@ func newRoot() *cobra.Command {
 			if len(args) == 0 {
 				return cmd.Help()
 			}
-			return usagef("unknown command %q%s (quorate --help lists them)", args[0], near(cmd, args[0]))
+			return Usagef("unknown command %q%s (quorate --help lists them)", args[0], Near(cmd, args[0]))
 		},
 	}
-	setUpRoot(root)
+	SetUpRoot(root)
 	root.Flags().BoolVar(&showVersion, "version", false, "print the version")
-	controllers := newControllersCommand()
-	controllers.AddCommand(newControllersRecover()) // reads a server's configuration
-	addHelpGroup(root, "Run servers", newStandaloneCommand(), newNamesrvCommand(), newBrokerCommand(), newControllerCommand(), newProxyCommand(), newConsoleCommand())
-	addHelpGroup(root, "Topics and messages", newTopicCommand(), newGroupCommand(), newMessageCommand())
-	addHelpGroup(root, "Cluster administration", newClusterCommand(), newNodeCommand(), newACLCommand(), newKVCommand(), newAdminCommand())
-	addHelpGroup(root, "Replication and failover", newHACommand(), controllers, newDrainCommand(), newAckCommand(), newEventCommand())
-	addHelpGroup(root, "Configuration and storage", newConfigCommand(), newGenerateCommand(), newUpgradeCommand(), newStoreCommand())
-	addHelpGroup(root, "Testing and diagnosis", newTryCommand(), newDoctorCommand(), newBenchCommand(), newDrillCommand(), newErrorsCommand())
+	controllers := NewControllersCommand()
+	controllers.AddCommand(NewControllersRecover()) // reads a server's configuration
+	addHelpGroup(root, "Run servers", NewStandaloneCommand(), NewNamesrvCommand(), NewBrokerCommand(), NewControllerCommand(), NewProxyCommand(), NewConsoleCommand())
+	addHelpGroup(root, "Topics and messages", NewTopicCommand(), NewGroupCommand(), NewMessageCommand())
+	addHelpGroup(root, "Cluster administration", NewClusterCommand(), NewNodeCommand(), NewACLCommand(), NewKVCommand(), newAdminCommand())
+	addHelpGroup(root, "Replication and failover", NewHACommand(), controllers, NewDrainCommand(), NewAckCommand(), NewEventCommand())
+	addHelpGroup(root, "Configuration and storage", NewConfigCommand(), NewGenerateCommand(), NewUpgradeCommand(), NewStoreCommand())
+	addHelpGroup(root, "Testing and diagnosis", NewTryCommand(), NewDoctorCommand(), NewBenchCommand(), NewDrillCommand(), NewErrorsCommand())
 	root.AddCommand(newReferenceCommand(), newVersion())
 	return root
 }
@@ -55,7 +55,7 @@ func addCompletion(root *cobra.Command) {
 	root.InitDefaultCompletionCmd("completion")
 	for _, cmd := range root.Commands() {
 		if cmd.Name() == "completion" {
-			cmd.Args, cmd.RunE = cobra.ArbitraryArgs, noun("", "").RunE
+			cmd.Args, cmd.RunE = cobra.ArbitraryArgs, Noun("", "").RunE
 			cmd.Short, cmd.Example = "Print a shell completion script", "  quorate completion bash"
 			for _, shell := range cmd.Commands() {
 				shell.Example = "  quorate completion " + shell.Name()
@@ -69,6 +69,6 @@ func newVersion() *cobra.Command {
 }
 
 func printVersion(cmd *cobra.Command, _ []string) error {
-	return emit(cmd, fields{"version": version, "commit": orNull(buildinfo.Commit()), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH},
+	return Emit(cmd, Fields{"version": version, "commit": OrNull(buildinfo.Commit()), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH},
 		"quorate %s (%s, %s/%s)", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }

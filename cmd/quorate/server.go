@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/embed"
 )
 
-func newNamesrvCommand() *cobra.Command {
+func NewNamesrvCommand() *cobra.Command {
 	var f roleFlags
 	cmd := &cobra.Command{
 		Use: "namesrv", Short: "Run a NameServer",
@@ -24,11 +24,11 @@ func newNamesrvCommand() *cobra.Command {
 			s := newSettings(v)
 			ns := embed.NameServer{Settings: s.values, Origins: s.origins}
 			if f.printAll || f.important {
-				return configError(printProperties(cmd, func(w io.Writer) error { return ns.PrintConfig(w, !f.printAll, f.logger(cmd)) }))
+				return configError(PrintProperties(cmd, func(w io.Writer) error { return ns.PrintConfig(w, !f.printAll, f.logger(cmd)) }))
 			}
 			cfg := embed.Config{NameServers: []embed.NameServer{ns}, Host: embed.HostFromSettings, Logger: f.logger(cmd)}
 			return serve(cmd, cfg, func(n *embed.Node) error {
-				return say(cmd, "The Name Server boot success. serializeType=JSON, address %s", n.NameServers()[0])
+				return Say(cmd, "The Name Server boot success. serializeType=JSON, address %s", n.NameServers()[0])
 			})
 		},
 	}
@@ -37,7 +37,7 @@ func newNamesrvCommand() *cobra.Command {
 	return cmd
 }
 
-func newControllerCommand() *cobra.Command {
+func NewControllerCommand() *cobra.Command {
 	var f roleFlags
 	cmd := &cobra.Command{
 		Use: "controller", Short: "Run a Controller",
@@ -50,11 +50,11 @@ func newControllerCommand() *cobra.Command {
 			s := newSettings(v)
 			c := embed.Controller{Settings: s.values, Origins: s.origins}
 			if f.printAll || f.important {
-				return configError(printProperties(cmd, func(w io.Writer) error { return c.PrintConfig(w, !f.printAll, f.logger(cmd)) }))
+				return configError(PrintProperties(cmd, func(w io.Writer) error { return c.PrintConfig(w, !f.printAll, f.logger(cmd)) }))
 			}
 			cfg := embed.Config{Controllers: []embed.Controller{c}, Host: embed.HostFromSettings, Logger: f.logger(cmd)}
 			return serve(cmd, cfg, func(n *embed.Node) error {
-				return say(cmd, "The Controller boot success. serializeType=JSON, address %s", n.Controllers()[0])
+				return Say(cmd, "The Controller boot success. serializeType=JSON, address %s", n.Controllers()[0])
 			})
 		},
 	}
@@ -62,7 +62,7 @@ func newControllerCommand() *cobra.Command {
 	return cmd
 }
 
-func newBrokerCommand() *cobra.Command {
+func NewBrokerCommand() *cobra.Command {
 	f := roleFlags{takesNamesrv: true}
 	var proxy bool
 	var p proxyFlags
@@ -75,7 +75,7 @@ func newBrokerCommand() *cobra.Command {
 				return p.run(&f, words)
 			}
 			if p != (proxyFlags{}) {
-				return usagef("--proxyConfigPath, --proxyMode and --brokerConfigPath need --enable-proxy")
+				return Usagef("--proxyConfigPath, --proxyMode and --brokerConfigPath need --enable-proxy")
 			}
 			return runBroker(&f, words, embed.GRPC{})
 		},
@@ -100,10 +100,10 @@ func runBroker(f *roleFlags, words []string, grpc embed.GRPC) error {
 	s := newSettings(v)
 	b := embed.Broker{Port: -1, Settings: s.values, Origins: s.origins, ConfigFile: f.file, GRPC: grpc}
 	if f.printAll || f.important {
-		return configError(printProperties(cmd, func(w io.Writer) error { return b.PrintConfig(w, !f.printAll, f.logger(cmd)) }))
+		return configError(PrintProperties(cmd, func(w io.Writer) error { return b.PrintConfig(w, !f.printAll, f.logger(cmd)) }))
 	}
 	if v["namesrvAddr"].Text == "" {
-		b.NameServers = []string{namesrvDefault}
+		b.NameServers = []string{NamesrvDefault}
 	}
 	promise, err := b.Promise()
 	if err != nil {
@@ -113,7 +113,7 @@ func runBroker(f *roleFlags, words []string, grpc embed.GRPC) error {
 	return serve(cmd, cfg, func(n *embed.Node) error {
 		text := fmt.Sprintf("The broker[%s, %s] boot success. serializeType=JSON and name server is %s\n%s", n.BrokerNames()[0],
 			n.Brokers()[0], strings.Join(n.BrokerNameServers(), ";"), promise)
-		return say(cmd, "%s", text+grpcBootLine(n))
+		return Say(cmd, "%s", text+grpcBootLine(n))
 	})
 }
 

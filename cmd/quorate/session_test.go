@@ -13,54 +13,54 @@ import (
 	"github.com/quorate/quorate/embed"
 )
 
-// session runs commands against one NameServer.
-type session struct {
+// Session runs commands against one NameServer.
+type Session struct {
 	t       *testing.T
-	program program
-	namesrv string
+	program Program
+	Namesrv string
 }
 
-// newSession returns a session with the first NameServer of n.
-func (p program) newSession(t *testing.T, n *embed.Node) session {
+// NewSession returns a session with the first NameServer of n.
+func (p Program) NewSession(t *testing.T, n *embed.Node) Session {
 	t.Helper()
-	return p.sessionAt(t, n.NameServers()[0])
+	return p.SessionAt(t, n.NameServers()[0])
 }
 
-// sessionAt returns a session with the NameServer at an address.
-func (p program) sessionAt(t *testing.T, namesrv string) session {
+// SessionAt returns a session with the NameServer at an address.
+func (p Program) SessionAt(t *testing.T, namesrv string) Session {
 	t.Helper()
-	return session{t, p, namesrv}
+	return Session{t, p, namesrv}
 }
 
-func (s session) run(words string, more ...string) (code int, stdout, stderr string) {
+func (s Session) Run(words string, more ...string) (code int, stdout, stderr string) {
 	s.t.Helper()
-	return s.program.command(s.t, slices.Concat(strings.Fields(words), more, []string{"-n", s.namesrv})...)
+	return s.program.Command(s.t, slices.Concat(strings.Fields(words), more, []string{"-n", s.Namesrv})...)
 }
 
-func (s session) ok(words string, more ...string) string {
+func (s Session) OK(words string, more ...string) string {
 	s.t.Helper()
-	code, stdout, stderr := s.run(words, more...)
-	require.Equal(s.t, exitOK, code, "%s\n%s%s", words, stdout, stderr)
+	code, stdout, stderr := s.Run(words, more...)
+	require.Equal(s.t, ExitOK, code, "%s\n%s%s", words, stdout, stderr)
 	return stdout
 }
 
-func (s session) object(words string) (v fields) {
+func (s Session) Object(words string) (v Fields) {
 	s.t.Helper()
-	require.NoError(s.t, json.Unmarshal([]byte(s.ok(words+" -o json")), &v))
+	require.NoError(s.t, json.Unmarshal([]byte(s.OK(words+" -o json")), &v))
 	return v
 }
 
-func (s session) rows(words string) (v []fields) {
+func (s Session) Rows(words string) (v []Fields) {
 	s.t.Helper()
-	require.NoError(s.t, json.Unmarshal([]byte(s.ok(words+" -o json")), &v))
+	require.NoError(s.t, json.Unmarshal([]byte(s.OK(words+" -o json")), &v))
 	return v
 }
 
-// failure returns the error object, which is the last line of standard error.
-func (s session) failure(words string) (v fields) {
+// Failure returns the error object, which is the last line of standard error.
+func (s Session) Failure(words string) (v Fields) {
 	s.t.Helper()
-	code, stdout, stderr := s.run(words + " -o json")
-	require.NotEqual(s.t, exitOK, code, "%s\n%s", words, stdout)
+	code, stdout, stderr := s.Run(words + " -o json")
+	require.NotEqual(s.t, ExitOK, code, "%s\n%s", words, stdout)
 	for line := range strings.Lines(stderr) {
 		require.NoError(s.t, json.Unmarshal([]byte(line), &v), stderr)
 	}
@@ -68,11 +68,11 @@ func (s session) failure(words string) (v fields) {
 	return v
 }
 
-// await repeats a command until it has the exit status and its output has all texts.
-func (s session) await(status int, words string, texts ...string) (output string) {
+// Await repeats a command until it has the exit status and its output has all texts.
+func (s Session) Await(status int, words string, texts ...string) (output string) {
 	s.t.Helper()
 	require.EventuallyWithT(s.t, func(t *assert.CollectT) {
-		code, stdout, stderr := s.run(words)
+		code, stdout, stderr := s.Run(words)
 		output = stdout + stderr
 		require.Equal(t, status, code, output)
 		for _, text := range texts {

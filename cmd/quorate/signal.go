@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// untilSignal is a context that ends with SIGINT or SIGTERM. A second one leaves at once, without draining or flushing:
+// UntilSignal is a context that ends with SIGINT or SIGTERM. A second one leaves at once, without draining or flushing:
 // what it costs is a recovery at the next start.
-func untilSignal(ctx context.Context, stderr func(string)) (context.Context, context.CancelFunc) {
+func UntilSignal(ctx context.Context, stderr func(string)) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
@@ -25,7 +25,7 @@ func untilSignal(ctx context.Context, stderr func(string)) (context.Context, con
 		}
 		if s := another(signals, stopped); s != nil {
 			stderr(fmt.Sprintf("%s again: exiting immediately; the next start will run recovery", s))
-			os.Exit(exitFailed)
+			os.Exit(ExitFailed)
 		}
 	}()
 	return ctx, func() {

@@ -37,11 +37,11 @@ type standaloneFlags struct {
 	tls                                  conf.Values // of all servers
 }
 
-func newStandaloneCommand() *cobra.Command { return new(standaloneFlags).command() }
+func NewStandaloneCommand() *cobra.Command { return new(standaloneFlags).command() }
 
 func (f *standaloneFlags) command() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "standalone", Short: "Run a NameServer and a broker, or a failover cluster, in one process", Args: args(0, ""),
+		Use: "standalone", Short: "Run a NameServer and a broker, or a failover cluster, in one process", Args: Args(0, ""),
 		Example: "  quorate standalone\n  quorate standalone --nodes 3\n  quorate standalone --memory --set traceTopicEnable=true",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
@@ -66,11 +66,11 @@ const nodesMax = 5
 func (f *standaloneFlags) run(cmd *cobra.Command) error {
 	began := time.Now()
 	if f.nodes < 1 || f.nodes > nodesMax {
-		return usagef("--nodes %d: must be 1 to %d", f.nodes, nodesMax)
+		return Usagef("--nodes %d: must be 1 to %d", f.nodes, nodesMax)
 	}
 	for _, name := range []string{"namesrv-port", "broker-port", "controller-port", "grpc-port", "console-port"} {
 		if port, err := cmd.Flags().GetInt(name); err != nil || port < 0 || port > math.MaxUint16 {
-			return errors.Join(err, usagef("--%s %d: must be 0 to %d", name, port, math.MaxUint16))
+			return errors.Join(err, Usagef("--%s %d: must be 0 to %d", name, port, math.MaxUint16))
 		}
 	}
 	cfg, err := f.config(cmd)
@@ -79,7 +79,7 @@ func (f *standaloneFlags) run(cmd *cobra.Command) error {
 	}
 	b := firstBroker(cfg)
 	if f.printAll || f.important {
-		return printProperties(cmd, func(w io.Writer) error { return configError(b.PrintConfig(w, !f.printAll, f.logger(cmd))) })
+		return PrintProperties(cmd, func(w io.Writer) error { return configError(b.PrintConfig(w, !f.printAll, f.logger(cmd))) })
 	}
 	promise, err := b.Promise()
 	if err != nil {
@@ -94,11 +94,11 @@ func (f *standaloneFlags) run(cmd *cobra.Command) error {
 		if err != nil {
 			return err
 		}
-		if wantsJSON(cmd) {
-			return printJSONLine(cmd.OutOrStdout(), fields{
+		if WantsJSON(cmd) {
+			return PrintJSONLine(cmd.OutOrStdout(), Fields{
 				"ready": true, "version": buildinfo.Version(), "namesrv": n.NameServers()[0], "brokers": n.Brokers(), "controllers": n.Controllers(),
-				"metrics": n.Metrics(), "status_url": orNull(only(f.nodes > 1, url)), "durability": promise, "startup_ms": time.Since(began).Milliseconds(),
-				"grpc": orNull(grpcEndpoint(n)), "console_url": orNull(url),
+				"metrics": n.Metrics(), "status_url": OrNull(Only(f.nodes > 1, url)), "durability": promise, "startup_ms": time.Since(began).Milliseconds(),
+				"grpc": OrNull(grpcEndpoint(n)), "console_url": OrNull(url),
 			})
 		}
 		return f.greet(cmd.OutOrStdout(), n, promise, url, time.Since(began))
@@ -106,7 +106,7 @@ func (f *standaloneFlags) run(cmd *cobra.Command) error {
 	if err = errors.Join(err, page.stop()); err != nil {
 		return err
 	}
-	return say(cmd, "stopped cleanly")
+	return Say(cmd, "stopped cleanly")
 }
 
 // sameKind refuses a directory with messages of the other kind: one broker keeps its store elsewhere than a group does, and a
@@ -125,10 +125,10 @@ func (f *standaloneFlags) sameKind() error {
 	}
 	switch {
 	case f.nodes == 1 && !one && len(members) > 0:
-		return usagef("%s contains a replica group's data (%s), which a single broker would ignore: run with --nodes %d, or choose another --data",
+		return Usagef("%s contains a replica group's data (%s), which a single broker would ignore: run with --nodes %d, or choose another --data",
 			f.data, members[0], len(members))
 	case f.nodes > 1 && one && len(members) == 0:
-		return usagef("%s contains a single broker's data (%s), which a replica group would ignore: run without --nodes, or choose another --data",
+		return Usagef("%s contains a single broker's data (%s), which a replica group would ignore: run without --nodes, or choose another --data",
 			f.data, filepath.Join(f.data, "commitlog"))
 	}
 	return nil
@@ -173,7 +173,7 @@ func (f *standaloneFlags) config(cmd *cobra.Command) (embed.Config, error) {
 		cfg = embed.Cluster(dir, f.nodes)
 	}
 	cfg.Host, cfg.Logger = f.host, f.logger(cmd)
-	cfg.Recovering = newProgress(cmd, "recovering CommitLog", "bytes")
+	cfg.Recovering = NewProgress(cmd, "recovering CommitLog", "bytes")
 	cfg.NameServers[0].Port = f.namesrvPort
 	v, err := f.read(nil)
 	if err != nil {
@@ -181,7 +181,7 @@ func (f *standaloneFlags) config(cmd *cobra.Command) (embed.Config, error) {
 	}
 	ofNamesrv, ofController := take(v, "namesrv."), take(v, "controller.")
 	if f.nodes == 1 && len(ofController) > 0 {
-		return cfg, usagef("controller.KEY settings need --nodes 2 or more")
+		return cfg, Usagef("controller.KEY settings need --nodes 2 or more")
 	}
 	if account, ok := v["clusterAdminFile"]; ok { // brokers have no such key
 		delete(v, "clusterAdminFile")
@@ -292,13 +292,13 @@ func (f *standaloneFlags) greet(w io.Writer, n *embed.Node, promise, url string,
 		line("registered", "also with %s", f.namesrv)
 	}
 	for i, addr := range brokers {
-		line(only(i == 0, plural("broker", len(brokers))), "%s%s", addr, f.fastPort(addr))
+		line(Only(i == 0, plural("broker", len(brokers))), "%s%s", addr, f.fastPort(addr))
 	}
 	if len(n.Controllers()) > 0 {
 		line("Controllers", "%s", strings.Join(n.Controllers(), "  "))
 	}
 	for i, addr := range n.Metrics() {
-		line(only(i == 0, "metrics"), "http://%s/metrics", addr)
+		line(Only(i == 0, "metrics"), "http://%s/metrics", addr)
 	}
 	if all := slices.Concat(n.ControllerMetrics(), n.NameServerMetrics()); len(all) > 0 {
 		line("", "Controllers and NameServer: %s", strings.Join(all, "  "))
@@ -321,7 +321,7 @@ func (f *standaloneFlags) greet(w io.Writer, n *embed.Node, promise, url string,
 // next are the commands to go on with.
 func (f *standaloneFlags) next(n *embed.Node) string {
 	at := ""
-	if namesrv := n.NameServers()[0]; namesrv != namesrvDefault {
+	if namesrv := n.NameServers()[0]; namesrv != NamesrvDefault {
 		at = " -n " + namesrv
 	}
 	if f.nodes == 1 {

@@ -19,8 +19,8 @@ import (
 
 const storeDirHelp = "DIR is storePathRootDir. For standalone it is --data, or with --nodes its subdirectory cluster/broker-N."
 
-func newStoreCommand() *cobra.Command {
-	return noun("store", "Inspect, verify and repair a broker's files", newStoreInspect(), newStoreVerify(), newStoreDump(), newStoreRepair())
+func NewStoreCommand() *cobra.Command {
+	return Noun("store", "Inspect, verify and repair a broker's files", newStoreInspect(), newStoreVerify(), newStoreDump(), newStoreRepair())
 }
 
 // newStoreRepair shows what a start refused, and takes an operator's word for giving it up.
@@ -29,7 +29,7 @@ func newStoreRepair() *cobra.Command {
 	var all bool
 	cut := int64(-1)
 	cmd := &cobra.Command{
-		Use: "repair DIR", Short: "Show damage that blocks startup; repair it from a replica or truncate the log", Args: args(1, "DIR"),
+		Use: "repair DIR", Short: "Show damage that blocks startup; repair it from a replica or truncate the log", Args: Args(1, "DIR"),
 		Long: "Show or repair damage that blocks startup. Without --from or --cut nothing is changed.\n" + storeDirHelp + "\n\n" +
 			"--from replaces damaged records with those of another broker in the replica group (Quorate or\nRocketMQ), " +
 			"provided that the neighbouring records and the epoch match. --all also compares\n" +
@@ -39,47 +39,47 @@ func newStoreRepair() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case from != "" && cut >= 0:
-				return usagef("--from and --cut are mutually exclusive")
+				return Usagef("--from and --cut are mutually exclusive")
 			case from != "":
 				if err := hasLog(args[0], logDir); err != nil {
 					return err
 				}
 				return mendFrom(cmd, args[0], logDir, from, all)
 			case all:
-				return usagef("--all requires --from")
+				return Usagef("--all requires --from")
 			}
 			r, behind, err := store.Refused(vfs.OS(), args[0], logDir)
 			if errors.Is(err, store.ErrNoRefusal) {
 				if err := hasLog(args[0], logDir); err != nil {
 					return err
 				}
-				return emit(cmd, fields{"refused": false}, "no startup failure is recorded in %s", args[0])
+				return Emit(cmd, Fields{"refused": false}, "no startup failure is recorded in %s", args[0])
 			}
 			if err != nil {
 				return err
 			}
 			lost := &behind
 			if err := hasLog(args[0], logDir); err != nil && r.File != "" { // truncation must not seem to discard nothing
-				note(cmd, "warning: %v", err)
+				Note(cmd, "warning: %v", err)
 				lost = nil
 			}
 			if cut >= 0 {
 				return acceptCut(cmd, args[0], cut, lost)
 			}
-			result := fields{"refused": true, "offset": r.Offset, "file": orNull(r.File), "reason": r.Reason, "truncation_accepted": r.Accepted, "bytes_after": lost}
+			result := Fields{"refused": true, "offset": r.Offset, "file": OrNull(r.File), "reason": r.Reason, "truncation_accepted": r.Accepted, "bytes_after": lost}
 			if r.Accepted {
-				return emit(cmd, result, "startup refused at offset %d (file %s): %s\nthe next start truncates the log there", r.Offset, r.File, r.Reason)
+				return Emit(cmd, result, "startup refused at offset %d (file %s): %s\nthe next start truncates the log there", r.Offset, r.File, r.Reason)
 			}
 			if r.File == "" {
-				return emit(cmd, result, "startup refused: %s\nrestore the missing files from a replica or a backup; truncation is not possible", r.Reason)
+				return Emit(cmd, result, "startup refused: %s\nrestore the missing files from a replica or a backup; truncation is not possible", r.Reason)
 			}
-			return emit(cmd, result, "startup refused at offset %d (file %s): %s\n%s follow\nrepair it from another broker of the replica group: "+
+			return Emit(cmd, result, "startup refused at offset %d (file %s): %s\n%s follow\nrepair it from another broker of the replica group: "+
 				"quorate store repair %s --from HOST:PORT\nor restore the file from a backup, or discard those bytes: quorate store repair %s --cut %d",
 				r.Offset, r.File, r.Reason, tailText(lost), storeArgs(cmd, args[0]), storeArgs(cmd, args[0]), r.Offset)
 		},
 	}
-	addTLSFlag(cmd)
-	addCredentialFlags(cmd)
+	AddTLSFlag(cmd)
+	AddCredentialFlags(cmd)
 	cmd.Flags().StringVar(&from, "from", "", "address of a running broker of the same replica group to copy records from")
 	cmd.Flags().BoolVar(&all, "all", false, "with --from: also compare intact-looking records")
 	cmd.Flags().Int64Var(&cut, "cut", -1, "truncate the log at this offset, which the failed start reported")
@@ -143,11 +143,11 @@ func mendFrom(cmd *cobra.Command, root, logDir, from string, all bool) (err erro
 		return fmt.Errorf("cannot lock %s; stop the broker first: %w", root, err)
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
-	connection, err := connectionOf(cmd)
+	connection, err := ConnectionOf(cmd)
 	if err != nil {
 		return err
 	}
-	rc := remoting.NewClient(connection, clientLogger(cmd))
+	rc := remoting.NewClient(connection, ClientLogger(cmd))
 	defer func() { err = errors.Join(err, rc.Close()) }()
 	p := &peer{admin: admin.New(rc, nil), addr: from}
 	if err := p.readHistory(cmd.Context()); err != nil {
@@ -156,17 +156,17 @@ func mendFrom(cmd *cobra.Command, root, logDir, from string, all bool) (err erro
 	records, size := 0, int64(0)
 	err = store.Mend(cmd.Context(), vfs.OS(), root, logDir, all, p, func(m store.Mended) {
 		records, size = records+1, size+m.Bytes
-		_ = emit(cmd, fields{"offset": m.Offset, "file": m.File, "bytes": m.Bytes, "reason": m.Reason},
+		_ = Emit(cmd, Fields{"offset": m.Offset, "file": m.File, "bytes": m.Bytes, "reason": m.Reason},
 			"offset %d (file %s), %d bytes copied from %s: %s", m.Offset, m.File, m.Bytes, from, m.Reason) // who reads it is gone
 	})
-	result := fields{"repaired_records": records, "repaired_bytes": size, "from": from}
+	result := Fields{"repaired_records": records, "repaired_bytes": size, "from": from}
 	switch {
 	case err != nil:
 		return fmt.Errorf("repair stopped after %d records: %w", records, err)
 	case records == 0:
-		return emit(cmd, result, "nothing is damaged")
+		return Emit(cmd, result, "nothing is damaged")
 	}
-	return emit(cmd, result, "repaired %d records (%d bytes) from %s", records, size, from)
+	return Emit(cmd, result, "repaired %d records (%d bytes) from %s", records, size, from)
 }
 
 // acceptCut keeps a running broker out meanwhile.
@@ -179,6 +179,6 @@ func acceptCut(cmd *cobra.Command, root string, offset int64, lost *int64) (err 
 	if err := store.Accept(vfs.OS(), root, offset); err != nil {
 		return err
 	}
-	return emit(cmd, fields{"truncation_accepted": true, "offset": offset, "bytes_after": lost},
+	return Emit(cmd, Fields{"truncation_accepted": true, "offset": offset, "bytes_after": lost},
 		"the next start truncates the log at offset %d and discards %s", offset, tailText(lost))
 }

@@ -27,23 +27,23 @@ func TestStoreRepairShowsAndAccepts(t *testing.T) {
 			t.Fatalf("exit %d, want %d and %q in\n%s%s", got, code, want, stdout, stderr)
 		}
 	}
-	says(exitUsage, dir+" is not a store: ")
-	says(exitUsage, dir+" is not a store: ", "--from", "127.0.0.1:1")
+	says(ExitUsage, dir+" is not a store: ")
+	says(ExitUsage, dir+" is not a store: ", "--from", "127.0.0.1:1")
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
 		t.Fatal(entries, err)
 	}
 	if err := os.Mkdir(filepath.Join(dir, "commitlog"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	says(exitOK, "no startup failure")
+	says(ExitOK, "no startup failure")
 	if err := checkpoint.WriteRefusal(vfs.OS(), dir+"/quorate-refused", store.Refusal{Offset: 4711, File: "00000000000000000000", Reason: "body checksum"}); err != nil {
 		t.Fatal(err)
 	}
-	says(exitOK, "--cut 4711")
-	says(exitFailed, "is at offset 4711", "--cut", "5")
-	says(exitOK, "--cut 4711") // still
-	says(exitOK, "the next start truncates the log at offset 4711", "--cut", "4711")
-	says(exitOK, "the next start truncates the log there")
+	says(ExitOK, "--cut 4711")
+	says(ExitFailed, "is at offset 4711", "--cut", "5")
+	says(ExitOK, "--cut 4711") // still
+	says(ExitOK, "the next start truncates the log at offset 4711", "--cut", "4711")
+	says(ExitOK, "the next start truncates the log there")
 }
 
 // javaFixture copies a store that RocketMQ wrote; what it returns may be changed.
@@ -72,32 +72,32 @@ func TestStoreIsInspectedDumpedAndVerified(t *testing.T) {
 			t.Fatalf("no %q in\n%s", want, text)
 		}
 	}
-	has(says(exitOK, "inspect", dir), "FixtureOrder")
-	has(says(exitOK, "inspect", dir, "-o", "json"), `"topic": "FixtureOrder"`)
-	has(says(exitOK, "verify", dir), "no damage")
-	has(says(exitOK, "verify", dir, "-o", "json"), `"damage": []`)
-	if lines := says(exitOK, "dump", dir, "--topic", "FixtureTopic", "--limit", "2"); strings.Count(lines, "  FixtureTopic:") != 2 {
+	has(says(ExitOK, "inspect", dir), "FixtureOrder")
+	has(says(ExitOK, "inspect", dir, "-o", "json"), `"topic": "FixtureOrder"`)
+	has(says(ExitOK, "verify", dir), "no damage")
+	has(says(ExitOK, "verify", dir, "-o", "json"), `"damage": []`)
+	if lines := says(ExitOK, "dump", dir, "--topic", "FixtureTopic", "--limit", "2"); strings.Count(lines, "  FixtureTopic:") != 2 {
 		t.Fatal(lines)
 	}
 	var first struct {
 		Offset int64
 		Size   int64
 	}
-	if err := json.Unmarshal([]byte(says(exitOK, "dump", dir, "--limit", "1", "-o", "json")), &first); err != nil || first.Size == 0 {
+	if err := json.Unmarshal([]byte(says(ExitOK, "dump", dir, "--limit", "1", "-o", "json")), &first); err != nil || first.Size == 0 {
 		t.Fatal(first, err)
 	}
 	for _, verb := range []string{"inspect", "verify", "repair"} {
-		has(says(exitUsage, verb, filepath.Dir(dir)), filepath.Dir(dir)+" is not a store: ")
-		has(says(exitUsage, verb, filepath.Dir(dir)), "did you mean "+dir)
+		has(says(ExitUsage, verb, filepath.Dir(dir)), filepath.Dir(dir)+" is not a store: ")
+		has(says(ExitUsage, verb, filepath.Dir(dir)), "did you mean "+dir)
 	}
 
 	lock, err := checkpoint.Acquire(filepath.Join(dir, "lock"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	has(says(exitFailed, "verify", dir), "a broker has "+dir+" open")
-	has(says(exitOK, "inspect", dir), "a broker is running")
-	has(says(exitOK, "dump", dir, "--limit", "1"), "its newest messages may be missing")
+	has(says(ExitFailed, "verify", dir), "a broker has "+dir+" open")
+	has(says(ExitOK, "inspect", dir), "a broker is running")
+	has(says(ExitOK, "dump", dir, "--limit", "1"), "its newest messages may be missing")
 	if err := lock.Release(); err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +110,7 @@ func TestStoreIsInspectedDumpedAndVerified(t *testing.T) {
 	if _, err := log.WriteAt([]byte("damage"), first.Offset+28); err != nil { // the record's own offset among it
 		t.Fatal(err)
 	}
-	text := says(exitFailed, "verify", dir)
+	text := says(ExitFailed, "verify", dir)
 	has(text, fmt.Sprintf("DAMAGED log at offset %d, %d bytes (%s", first.Offset, first.Size, dir))
 	has(text, fmt.Sprintf("%d bytes are unreadable", first.Size))
 	if strings.Contains(text, ": 0 records") {
@@ -131,7 +131,7 @@ func TestVerifyAndRecoveryReportProgress(t *testing.T) {
 
 	dir = t.TempDir()
 	n := quoratetest.Start(t, quoratetest.OnDisk(dir))
-	newSession(t, n).ok("msg send T x -c 3")
+	newSession(t, n).OK("msg send T x -c 3")
 	require.NoError(t, n.Stop())
 	require.NoError(t, os.RemoveAll(filepath.Join(dir, "consumequeue")))
 	var replayed atomic.Int64

@@ -47,7 +47,7 @@ func TestStoreVerifyKeepsQueuesWhileLogFilesAreMissing(t *testing.T) {
 	require.NoError(t, os.Rename(filepath.Join(b, segment.Name(16384)), filepath.Join(a, segment.Name(32768)))) // leaves a gap
 	require.NoError(t, os.Remove(b))
 	overwriteAt(t, filepath.Join(root, "consumequeue", "FixtureTopic", "0", segment.Name(0)), 9) // the entry's size
-	text := storeOutput(t, exitFailed, "verify", root, "--commitlog", a+","+b)
+	text := storeOutput(t, ExitFailed, "verify", root, "--commitlog", a+","+b)
 	require.Equal(t, 1, strings.Count(text, "CommitLog files are missing"), text)
 	require.Contains(t, text, "("+segment.Name(16384)+")")
 	require.Contains(t, text, "directory "+b+" does not exist")
@@ -59,7 +59,7 @@ func TestStoreCommandsNameAnAbsentDirectory(t *testing.T) {
 	root, a, b := twoDisks(t)
 	require.NoError(t, os.RemoveAll(a))
 	for _, verb := range []string{"inspect", "verify", "dump", "repair"} {
-		text := storeOutput(t, exitUsage, verb, root, "--commitlog", a+","+b)
+		text := storeOutput(t, ExitUsage, verb, root, "--commitlog", a+","+b)
 		require.Contains(t, text, "a CommitLog directory of "+root+" is missing")
 		require.Contains(t, text, a+": ")
 	}
@@ -72,12 +72,12 @@ func TestStoreCommandsSuggestTheSameDirectories(t *testing.T) {
 	require.NoError(t, checkpoint.WriteRefusal(vfs.OS(), filepath.Join(root, "quorate-refused"), refusal))
 	for list, word := range map[string]string{a + "," + b: a + "," + b, a + ", " + b: "'" + a + ", " + b + "'"} {
 		same := root + " --commitlog " + word
-		require.Contains(t, storeOutput(t, exitFailed, "verify", root, "--commitlog", list), "repair "+same+" --from")
-		require.Contains(t, storeOutput(t, exitFailed, "dump", root, "--commitlog", list), "verify "+same)
-		require.Contains(t, storeOutput(t, exitOK, "inspect", root, "--commitlog", list), "repair "+same)
-		require.Contains(t, storeOutput(t, exitOK, "repair", root, "--commitlog", list), "repair "+same+" --cut 0")
+		require.Contains(t, storeOutput(t, ExitFailed, "verify", root, "--commitlog", list), "repair "+same+" --from")
+		require.Contains(t, storeOutput(t, ExitFailed, "dump", root, "--commitlog", list), "verify "+same)
+		require.Contains(t, storeOutput(t, ExitOK, "inspect", root, "--commitlog", list), "repair "+same)
+		require.Contains(t, storeOutput(t, ExitOK, "repair", root, "--commitlog", list), "repair "+same+" --cut 0")
 	}
-	withoutLog := storeOutput(t, exitOK, "repair", root, "--cut", "0")
+	withoutLog := storeOutput(t, ExitOK, "repair", root, "--cut", "0")
 	require.Contains(t, withoutLog, "discards an unknown number of bytes")
 	require.Contains(t, withoutLog, "--commitlog")
 }
@@ -85,7 +85,7 @@ func TestStoreCommandsSuggestTheSameDirectories(t *testing.T) {
 func TestStoreVerifyReportsRocketMQQueueWithoutDirectory(t *testing.T) {
 	root := javaFixture(t)
 	require.NoError(t, os.RemoveAll(filepath.Join(root, "abort")))
-	require.Contains(t, storeOutput(t, exitOK, "verify", root, "-o", "json"), `"orphaned_queues": 0`)
+	require.Contains(t, storeOutput(t, ExitOK, "verify", root, "-o", "json"), `"orphaned_queues": 0`)
 	require.NoError(t, os.RemoveAll(filepath.Join(root, "consumequeue", "FixtureTopic", "0")))
-	require.Contains(t, storeOutput(t, exitOK, "verify", root), "queues with records in the log but no directory: 1.")
+	require.Contains(t, storeOutput(t, ExitOK, "verify", root), "queues with records in the log but no directory: 1.")
 }

@@ -73,7 +73,7 @@ func shellWord(s string) string {
 // noStore says that a directory is none of a store, for err.
 func noStore(root string, err error) error {
 	if _, statErr := os.Stat(filepath.Join(root, "consumequeue")); statErr == nil {
-		return usagef("a CommitLog directory of %s is missing: %w (%s)", root, err, checkLogDirs)
+		return Usagef("a CommitLog directory of %s is missing: %w (%s)", root, err, checkLogDirs)
 	}
 	hint := "DIR is storePathRootDir; use --commitlog if the CommitLog is elsewhere"
 	for _, below := range []string{"store", "cluster/broker-1"} { // as RocketMQ's storePathRootDir has it, and standalone --nodes
@@ -81,20 +81,20 @@ func noStore(root string, err error) error {
 			hint = "did you mean " + filepath.Join(root, below) + "?"
 		}
 	}
-	return usagef("%s is not a store: %w (%s)", root, err, hint)
+	return Usagef("%s is not a store: %w (%s)", root, err, hint)
 }
 
 // beside tells, on standard error, that a broker changes the files while they are read.
 func (s *storeReader) beside(cmd *cobra.Command, root string) {
 	if s.live {
-		note(cmd, "a broker has %s open, so its newest messages may be missing", root)
+		Note(cmd, "a broker has %s open, so its newest messages may be missing", root)
 	}
 }
 
 func newStoreInspect() *cobra.Command {
 	var s storeReader
 	cmd := &cobra.Command{
-		Use: "inspect DIR", Short: "Summarize a store's CommitLog, checkpoint, epochs and queues", Args: args(1, "DIR"),
+		Use: "inspect DIR", Short: "Summarize a store's CommitLog, checkpoint, epochs and queues", Args: Args(1, "DIR"),
 		Long:    "Summarize a Quorate or RocketMQ store. Read-only; the broker may be running.\n" + storeDirHelp,
 		Example: "  quorate store inspect ./data",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -149,35 +149,35 @@ type queueJSON struct {
 }
 
 func printInspection(cmd *cobra.Command, root string, live bool, in store.Inspection) error {
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), inspectionOf(live, in))
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), inspectionOf(live, in))
 	}
-	fields := newTable("field", "value")
-	fields.add("log", fmt.Sprintf("%d to %d, in %d files of %d bytes", in.Begin, in.End, in.LogFiles, in.LogFileSize))
-	fields.add("stored", fmt.Sprintf("%s to %s", millis(in.FirstStored), millis(in.LastStored)))
+	fields := NewTable("field", "value")
+	fields.Add("log", fmt.Sprintf("%d to %d, in %d files of %d bytes", in.Begin, in.End, in.LogFiles, in.LogFileSize))
+	fields.Add("stored", fmt.Sprintf("%s to %s", Millis(in.FirstStored), Millis(in.LastStored)))
 	if in.Problem != "" {
-		fields.add("problem", in.Problem+": quorate store verify "+storeArgs(cmd, root))
+		fields.Add("problem", in.Problem+": quorate store verify "+storeArgs(cmd, root))
 	}
-	fields.add("checkpoint", checkpointText(in))
-	fields.add("last stop", stopText(live, in.Aborted))
+	fields.Add("checkpoint", checkpointText(in))
+	fields.Add("last stop", stopText(live, in.Aborted))
 	if in.Refused != nil {
-		fields.add("refused", in.Refused.Reason+": quorate store repair "+storeArgs(cmd, root))
+		fields.Add("refused", in.Refused.Reason+": quorate store repair "+storeArgs(cmd, root))
 	}
 	for _, e := range in.Epochs {
-		fields.add("epoch", fmt.Sprintf("%d from %d", e.Epoch, e.Start))
+		fields.Add("epoch", fmt.Sprintf("%d from %d", e.Epoch, e.Start))
 	}
-	fields.add("index files", in.IndexFiles)
-	if err := fields.print(cmd); err != nil {
+	fields.Add("index files", in.IndexFiles)
+	if err := fields.Print(cmd); err != nil {
 		return err
 	}
-	if err := say(cmd, ""); err != nil {
+	if err := Say(cmd, ""); err != nil {
 		return err
 	}
-	t := newTable("topic", "queue", "min", "end", "count", "files")
+	t := NewTable("topic", "queue", "min", "end", "count", "files")
 	for _, q := range in.Queues {
-		t.add(q.Topic, q.ID, q.Min, q.End, q.End-q.Min, q.Files)
+		t.Add(q.Topic, q.ID, q.Min, q.End, q.End-q.Min, q.Files)
 	}
-	return t.print(cmd)
+	return t.Print(cmd)
 }
 
 func inspectionOf(live bool, in store.Inspection) inspectionJSON {
@@ -218,7 +218,7 @@ func checkpointText(in store.Inspection) string {
 	case checkpoint.Ours:
 		return fmt.Sprintf("Quorate's: durable to %d, queues to %d, index to %d", c.Durable, c.Dispatched, c.Indexed)
 	case checkpoint.Foreign:
-		return fmt.Sprintf("RocketMQ's: log to %s, queues to %s, index to %s", millis(c.PhysicTime), millis(c.LogicsTime), millis(c.IndexTime))
+		return fmt.Sprintf("RocketMQ's: log to %s, queues to %s, index to %s", Millis(c.PhysicTime), Millis(c.LogicsTime), Millis(c.IndexTime))
 	case checkpoint.Damaged:
 		return "damaged: the next start rebuilds queues and index from the whole log"
 	case checkpoint.None:
@@ -239,7 +239,7 @@ func stopText(live, aborted bool) string {
 func newStoreVerify() *cobra.Command {
 	var s storeReader
 	cmd := &cobra.Command{
-		Use: "verify DIR", Short: "Check every CommitLog record and ConsumeQueue entry (exit 1 on damage)", Args: args(1, "DIR"),
+		Use: "verify DIR", Short: "Check every CommitLog record and ConsumeQueue entry (exit 1 on damage)", Args: Args(1, "DIR"),
 		Long: "Verify a Quorate or RocketMQ store. Read-only; the broker must be stopped and cannot start meanwhile.\n" + storeDirHelp + "\n\n" +
 			"Checks for missing CommitLog files as a starting broker does, then each record's format, position and\n" +
 			"body checksum, and each ConsumeQueue entry. Does not check the key index, properties, which have no\n" +
@@ -248,7 +248,7 @@ func newStoreVerify() *cobra.Command {
 		Example: "  quorate store verify ./data\n  quorate store verify ./data --commitlog /disk1/commitlog,/disk2/commitlog",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.with(args[0], false, func(files *store.Files) error {
-				v, err := files.VerifyWithProgress(cmd.Context(), newProgress(cmd, "verifying CommitLog", "bytes"), newProgress(cmd, "verifying ConsumeQueues", "entries"))
+				v, err := files.VerifyWithProgress(cmd.Context(), NewProgress(cmd, "verifying CommitLog", "bytes"), NewProgress(cmd, "verifying ConsumeQueues", "entries"))
 				if err != nil {
 					return err
 				}
@@ -278,8 +278,8 @@ func printVerified(cmd *cobra.Command, root string, v store.Verified) (err error
 		}
 		damage = append(damage, damageJSON{string(d.Kind), d.Offset, d.Bytes, d.File, d.Reason, remedy})
 	}
-	if wantsJSON(cmd) {
-		err = printJSON(cmd.OutOrStdout(), struct {
+	if WantsJSON(cmd) {
+		err = PrintJSON(cmd.OutOrStdout(), struct {
 			Begin   int64        `json:"begin"`
 			End     int64        `json:"end"`
 			Records int64        `json:"records"`
@@ -298,7 +298,7 @@ func printVerified(cmd *cobra.Command, root string, v store.Verified) (err error
 		err = sayVerified(cmd, v, damage)
 	}
 	if err == nil && len(damage) > 0 {
-		return errReported
+		return ErrReported
 	}
 	return err
 }
@@ -336,7 +336,7 @@ func sayVerified(cmd *cobra.Command, v store.Verified, damage []damageJSON) erro
 		}
 		fmt.Fprintf(&b, "DAMAGED %s at offset %d%s (%s): %s\n  %s\n", d.Kind, d.Offset, untilText(d), d.File, d.Reason, d.Remedy)
 	}
-	return say(cmd, "%s", strings.TrimSuffix(b.String(), "\n"))
+	return Say(cmd, "%s", strings.TrimSuffix(b.String(), "\n"))
 }
 
 // untilText says how far a damage of the log reaches.
@@ -370,7 +370,7 @@ func newStoreDump() *cobra.Command {
 	var s storeReader
 	var f dumpFilter
 	cmd := &cobra.Command{
-		Use: "dump DIR", Short: "Print a store's CommitLog records", Args: args(1, "DIR"),
+		Use: "dump DIR", Short: "Print a store's CommitLog records", Args: Args(1, "DIR"),
 		Long: "Print the records of a Quorate or RocketMQ store. Read-only; the broker may be running.\n" + storeDirHelp + "\n\n" +
 			"Half messages, delayed messages and those of deleted topics are shown as stored.\nWith -o json, prints one object per line.",
 		Example: "  quorate store dump ./data --topic orders --limit 10",
@@ -390,7 +390,7 @@ func newStoreDump() *cobra.Command {
 
 func (s *storeReader) dump(cmd *cobra.Command, root string, files *store.Files, f dumpFilter) error {
 	if f.from < 0 || f.limit < 0 {
-		return usagef("--from and --limit must not be negative")
+		return Usagef("--from and --limit must not be negative")
 	}
 	shown := int64(0)
 	end, bad, err := files.Records(cmd.Context(), f.from, func(r *message.Record) (bool, error) {
@@ -398,11 +398,11 @@ func (s *storeReader) dump(cmd *cobra.Command, root string, files *store.Files, 
 			return true, nil
 		}
 		shown++
-		if wantsJSON(cmd) {
+		if WantsJSON(cmd) {
 			if err := json.NewEncoder(cmd.OutOrStdout()).Encode(recordJSON(r)); err != nil {
 				return false, err
 			}
-		} else if err := say(cmd, "%s", recordLine(r)); err != nil {
+		} else if err := Say(cmd, "%s", recordLine(r)); err != nil {
 			return false, err
 		}
 		return shown != f.limit, nil
@@ -431,6 +431,6 @@ func recordJSON(r *message.Record) map[string]any {
 		"offset": r.PhysicalOffset, "size": r.Size, "topic": string(r.Topic), "queue": r.QueueID, "queue_offset": r.QueueOffset,
 		"sys_flag": r.SysFlag, "flag": r.Flag, "born_ms": r.BornTimestamp, "born_host": r.BornHost.String(), "stored_ms": r.StoreTimestamp,
 		"store_host": r.StoreHost.String(), "reconsume_times": r.ReconsumeTimes, "properties": message.ParseProperties(r.Properties), "body": r.Body,
-		"born_rfc3339": rfc3339(r.BornTimestamp), "stored_rfc3339": rfc3339(r.StoreTimestamp),
+		"born_rfc3339": RFC3339(r.BornTimestamp), "stored_rfc3339": RFC3339(r.StoreTimestamp),
 	}
 }

@@ -11,40 +11,40 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 )
 
-// table prints rows under a header. With -o json it prints an array of objects whose keys are the column names in snake_case,
+// Table prints rows under a header. With -o json it prints an array of objects whose keys are the column names in snake_case,
 // so renaming a column breaks scripts.
-type table struct {
+type Table struct {
 	header []string
-	rows   []*tableRow
+	rows   []*TableRow
 }
 
-type tableRow struct {
+type TableRow struct {
 	cells []any
-	typed fields
+	typed Fields
 }
 
-// timeCell is a time in milliseconds since the epoch. It is shown in local time; JSON also gets <column>_rfc3339.
-type timeCell int64
+// TimeCell is a time in milliseconds since the epoch. It is shown in local time; JSON also gets <column>_rfc3339.
+type TimeCell int64
 
-func (c timeCell) String() string { return millis(int64(c)) }
+func (c TimeCell) String() string { return Millis(int64(c)) }
 
-func newTable(header ...string) *table { return &table{header: header} }
+func NewTable(header ...string) *Table { return &Table{header: header} }
 
-// add appends a row. A nil cell is "-" in text and null in JSON.
-func (t *table) add(cells ...any) *tableRow {
-	row := &tableRow{cells: cells}
+// Add appends a row. A nil cell is "-" in text and null in JSON.
+func (t *Table) Add(cells ...any) *TableRow {
+	row := &TableRow{cells: cells}
 	t.rows = append(t.rows, row)
 	return row
 }
 
-func (t *table) empty() bool { return len(t.rows) == 0 }
+func (t *Table) Empty() bool { return len(t.rows) == 0 }
 
-// with sets fields that appear only in JSON: the typed values of cells that are formatted for people.
-func (r *tableRow) with(typed fields) { r.typed = typed }
+// With sets fields that appear only in JSON: the typed values of cells that are formatted for people.
+func (r *TableRow) With(typed Fields) { r.typed = typed }
 
-func (t *table) print(cmd *cobra.Command) error {
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), t.objects())
+func (t *Table) Print(cmd *cobra.Command) error {
+	if WantsJSON(cmd) {
+		return PrintJSON(cmd.OutOrStdout(), t.objects())
 	}
 	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
 	if _, err := fmt.Fprintln(w, strings.ToUpper(strings.Join(t.header, "\t"))); err != nil {
@@ -65,15 +65,15 @@ func (t *table) print(cmd *cobra.Command) error {
 	return w.Flush()
 }
 
-func (t *table) objects() []fields {
-	objects := make([]fields, 0, len(t.rows))
+func (t *Table) objects() []Fields {
+	objects := make([]Fields, 0, len(t.rows))
 	for _, row := range t.rows {
-		object := fields{}
+		object := Fields{}
 		for i, cell := range row.cells {
 			key := strings.ToLower(strings.ReplaceAll(t.header[i], " ", "_"))
 			object[key] = cell
-			if at, ok := cell.(timeCell); ok {
-				object[key], object[key+"_rfc3339"] = at.String(), rfc3339(int64(at))
+			if at, ok := cell.(TimeCell); ok {
+				object[key], object[key+"_rfc3339"] = at.String(), RFC3339(int64(at))
 			}
 		}
 		maps.Copy(object, row.typed)

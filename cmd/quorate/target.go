@@ -20,28 +20,28 @@ import (
 	"github.com/quorate/quorate/remoting"
 )
 
-// namesrvEnvironment is the variable that RocketMQ's tools read.
-const namesrvEnvironment = "NAMESRV_ADDR"
+// NamesrvEnvironment is the variable that RocketMQ's tools read.
+const NamesrvEnvironment = "NAMESRV_ADDR"
 
-const namesrvDefault = "127.0.0.1:9876"
+const NamesrvDefault = "127.0.0.1:9876"
 
-const grpcPortKey = "grpcServerPort"
+const GRPCPortKey = "grpcServerPort"
 
-// target is which NameServers a command talks to, and how it came to them.
-type target struct {
-	addrs  []string
-	origin string
+// Target is which NameServers a command talks to, and how it came to them.
+type Target struct {
+	Addrs  []string
+	Origin string
 }
 
-// newTarget takes the flag, else the environment, else the default.
-func newTarget(flag string) (target, error) {
-	t := target{origin: "from -n"}
+// NewTarget takes the flag, else the environment, else the default.
+func NewTarget(flag string) (Target, error) {
+	t := Target{Origin: "from -n"}
 	text := flag
 	if text == "" {
-		text, t.origin = os.Getenv(namesrvEnvironment), "from "+namesrvEnvironment
+		text, t.Origin = os.Getenv(NamesrvEnvironment), "from "+NamesrvEnvironment
 	}
 	if text == "" {
-		text, t.origin = namesrvDefault, "default"
+		text, t.Origin = NamesrvDefault, "default"
 	}
 	for addr := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ';' || r == ',' }) {
 		if addr = strings.TrimSpace(addr); addr == "" {
@@ -50,43 +50,43 @@ func newTarget(flag string) (target, error) {
 		if !strings.Contains(addr, ":") {
 			addr += ":9876"
 		}
-		t.addrs = append(t.addrs, addr)
+		t.Addrs = append(t.Addrs, addr)
 	}
-	if len(t.addrs) == 0 {
-		return t, usagef("no NameServer address in %q (%s)", text, t.origin)
+	if len(t.Addrs) == 0 {
+		return t, Usagef("no NameServer address in %q (%s)", text, t.Origin)
 	}
 	return t, nil
 }
 
-func (t target) String() string { return strings.Join(t.addrs, ";") + " (" + t.origin + ")" }
+func (t Target) String() string { return strings.Join(t.Addrs, ";") + " (" + t.Origin + ")" }
 
-// addTargetFlag gives a command and those below it -n.
-func addTargetFlag(cmd *cobra.Command) {
-	cmd.PersistentFlags().StringP("namesrv", "n", "", "NameServer addresses, separated by ';' (default $"+namesrvEnvironment+", else "+namesrvDefault+")")
-	addTLSFlag(cmd)
-	addCredentialFlags(cmd)
+// AddTargetFlag gives a command and those below it -n.
+func AddTargetFlag(cmd *cobra.Command) {
+	cmd.PersistentFlags().StringP("namesrv", "n", "", "NameServer addresses, separated by ';' (default $"+NamesrvEnvironment+", else "+NamesrvDefault+")")
+	AddTLSFlag(cmd)
+	AddCredentialFlags(cmd)
 	cmd.PersistentFlags().BoolP("verbose", "v", false, "log connections and requests")
 }
 
-func addTLSFlag(cmd *cobra.Command) {
-	cmd.PersistentFlags().String("tls-config", "", "connect with TLS, using this file of tls.client.* keys (default $"+tlsEnvironment+", else plaintext)")
+func AddTLSFlag(cmd *cobra.Command) {
+	cmd.PersistentFlags().String("tls-config", "", "connect with TLS, using this file of tls.client.* keys (default $"+TLSEnvironment+", else plaintext)")
 }
 
-func targetOf(cmd *cobra.Command) (target, error) {
+func TargetOf(cmd *cobra.Command) (Target, error) {
 	flag, err := cmd.Flags().GetString("namesrv")
 	if err != nil {
-		return target{}, err
+		return Target{}, err
 	}
-	return newTarget(flag)
+	return NewTarget(flag)
 }
 
-// clientLogger writes warnings to standard error, everything with --verbose.
-func clientLogger(cmd *cobra.Command) *slog.Logger {
+// ClientLogger writes warnings to standard error, everything with --verbose.
+func ClientLogger(cmd *cobra.Command) *slog.Logger {
 	verbose, err := cmd.Flags().GetBool("verbose")
-	return clientLoggerOf(cmd, err == nil && verbose)
+	return ClientLoggerOf(cmd, err == nil && verbose)
 }
 
-func clientLoggerOf(cmd *cobra.Command, verbose bool) *slog.Logger {
+func ClientLoggerOf(cmd *cobra.Command, verbose bool) *slog.Logger {
 	level := slog.LevelError
 	if verbose {
 		level = slog.LevelDebug
@@ -94,36 +94,36 @@ func clientLoggerOf(cmd *cobra.Command, verbose bool) *slog.Logger {
 	return slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: level}))
 }
 
-// withAdmin runs fn with a client for administrative requests.
-func withAdmin(cmd *cobra.Command, fn func(ctx context.Context, a *admin.Client) error) error {
-	t, err := targetOf(cmd)
+// WithAdmin runs fn with a client for administrative requests.
+func WithAdmin(cmd *cobra.Command, fn func(ctx context.Context, a *admin.Client) error) error {
+	t, err := TargetOf(cmd)
 	if err != nil {
 		return err
 	}
-	connection, err := connectionOf(cmd)
+	connection, err := ConnectionOf(cmd)
 	if err != nil {
 		return err
 	}
-	rc := remoting.NewClient(connection, clientLogger(cmd))
-	err = fn(cmd.Context(), admin.New(rc, t.addrs))
+	rc := remoting.NewClient(connection, ClientLogger(cmd))
+	err = fn(cmd.Context(), admin.New(rc, t.Addrs))
 	if closeErr := rc.Close(); err == nil {
 		err = closeErr
 	}
-	return explain(err, t)
+	return Explain(err, t)
 }
 
-// withClient runs fn with a client for messages; background work of the client runs until fn returns.
-func withClient(cmd *cobra.Command, cfg client.Config, fn func(ctx context.Context, c *client.Client) error) error {
-	t, err := targetOf(cmd)
+// WithClient runs fn with a client for messages; background work of the client runs until fn returns.
+func WithClient(cmd *cobra.Command, cfg client.Config, fn func(ctx context.Context, c *client.Client) error) error {
+	t, err := TargetOf(cmd)
 	if err != nil {
 		return err
 	}
-	connection, err := connectionOf(cmd)
+	connection, err := ConnectionOf(cmd)
 	if err != nil {
 		return err
 	}
-	cfg.NameServers, cfg.TLS, cfg.Credentials = t.addrs, connection.TLS, connection.Credentials
-	c, err := client.New(cfg, clientLogger(cmd))
+	cfg.NameServers, cfg.TLS, cfg.Credentials = t.Addrs, connection.TLS, connection.Credentials
+	c, err := client.New(cfg, ClientLogger(cmd))
 	if err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func withClient(cmd *cobra.Command, cfg client.Config, fn func(ctx context.Conte
 	if closeErr := c.Close(); err == nil {
 		err = closeErr
 	}
-	return explain(err, t)
+	return Explain(err, t)
 }
 
 // explainedError is a failure that says which address was used. One client may be at work within another's function.
@@ -146,31 +146,31 @@ type explainedError struct{ error }
 
 func (e explainedError) Unwrap() error { return e.error }
 
-// explained marks err as complete: no NameServer address is added to it.
-func explained(err error) error { return explainedError{err} }
+// Explained marks err as complete: no NameServer address is added to it.
+func Explained(err error) error { return explainedError{err} }
 
-// tlsHint is for whoever met a server that hung up at once.
-const tlsHint = "A server with tls.server.mode=enforcing closes plain connections. Set --tls-config or " + tlsEnvironment + " to a file of tls.client.* keys"
+// TLSHint is for whoever met a server that hung up at once.
+const TLSHint = "A server with tls.server.mode=enforcing closes plain connections. Set --tls-config or " + TLSEnvironment + " to a file of tls.client.* keys"
 
-// explain adds which address was used to a failure.
-func explain(err error, t target) error {
+// Explain adds which address was used to a failure.
+func Explain(err error, t Target) error {
 	if _, done := errors.AsType[explainedError](err); err == nil || done || errors.Is(err, admin.ErrIncomplete) {
 		return err
 	}
 	if oserr.Is(err, syscall.ECONNREFUSED) {
-		return explained(fmt.Errorf("%w\n  (NameServer %s)\n  Nothing is listening at the address that refused the connection. Start the server (for a trial: `quorate standalone`), or check -n and %s", err, t, namesrvEnvironment))
+		return Explained(fmt.Errorf("%w\n  (NameServer %s)\n  Nothing is listening at the address that refused the connection. Start the server (for a trial: `quorate standalone`), or check -n and %s", err, t, NamesrvEnvironment))
 	}
 	if admin.Is(err, protocol.NoPermission) {
-		return explained(fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, credentialsHint))
+		return Explained(fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, credentialsHint))
 	}
 	if errors.Is(err, remoting.ErrPeerClosed) {
-		return explained(fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, tlsHint))
+		return Explained(fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, TLSHint))
 	}
-	return explained(fmt.Errorf("%w\n  (NameServer %s)", err, t))
+	return Explained(fmt.Errorf("%w\n  (NameServer %s)", err, t))
 }
 
-// parseTime reads `now`, milliseconds since the epoch, a duration back (`-1h`), or a local date and time.
-func parseTime(text string) (time.Time, error) {
+// ParseTime reads `now`, milliseconds since the epoch, a duration back (`-1h`), or a local date and time.
+func ParseTime(text string) (time.Time, error) {
 	if text == "now" {
 		return time.Now(), nil
 	}
@@ -186,17 +186,17 @@ func parseTime(text string) (time.Time, error) {
 			return at, nil
 		}
 	}
-	return time.Time{}, usagef("invalid time %q: use now, -1h, 2026-01-02 15:04 or epoch milliseconds", text)
+	return time.Time{}, Usagef("invalid time %q: use now, -1h, 2026-01-02 15:04 or epoch milliseconds", text)
 }
 
 // javaTimeLayout is `yyyy-MM-dd#HH:mm:ss:SSS`, after its last colon is made a dot.
 const javaTimeLayout = "2006-01-02#15:04:05.000"
 
-func millis(ms int64) string {
+func Millis(ms int64) string {
 	if ms <= 0 {
 		return "-"
 	}
 	return time.UnixMilli(ms).Format("2006-01-02 15:04:05.000")
 }
 
-func orDash(s string) string { return cmp.Or(s, "-") }
+func OrDash(s string) string { return cmp.Or(s, "-") }

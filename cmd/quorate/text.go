@@ -8,25 +8,25 @@ import (
 	"strings"
 )
 
-func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }
+func SortedKeys[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }
 
-// joinPairs writes a map as `k=v,k=v`, sorted.
-func joinPairs(m map[string]string) string {
+// JoinPairs writes a map as `k=v,k=v`, sorted.
+func JoinPairs(m map[string]string) string {
 	var all []string
-	for _, k := range sortedKeys(m) {
+	for _, k := range SortedKeys(m) {
 		all = append(all, k+"="+m[k])
 	}
 	return strings.Join(all, ",")
 }
 
-func only(yes bool, text string) string {
+func Only(yes bool, text string) string {
 	if yes {
 		return text
 	}
 	return ""
 }
 
-func brokers(n int) string {
+func BrokerCount(n int) string {
 	if n == 1 {
 		return "1 broker"
 	}

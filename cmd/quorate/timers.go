@@ -29,38 +29,38 @@ func firstTimers(ctx context.Context, a *admin.Client, addr, topic string, count
 }
 
 // addTimerSummary adds a row for timer messages to the table of delay levels. In JSON, its level is 0.
-func addTimerSummary(ctx context.Context, a *admin.Client, addr string, t *table) error {
+func addTimerSummary(ctx context.Context, a *admin.Client, addr string, t *Table) error {
 	list, err := firstTimers(ctx, a, addr, "", protocol.TimerPageMax) // the total is exact if they fit
 	if e, ok := errors.AsType[*protocol.Error](err); ok && e.Code == protocol.RequestCodeNotSupported {
 		return nil
 	}
 	if len(list.Timers) > 0 {
 		due, at, state := dueText(strconv.FormatInt(list.Timers[0].DueMillis, 10), time.Now())
-		t.add("timer", list.Total, at, state).with(fields{"level": 0, "next_due_rfc3339": rfc3339(due)})
+		t.Add("timer", list.Total, at, state).With(Fields{"level": 0, "next_due_rfc3339": RFC3339(due)})
 	}
 	return err
 }
 
 func listTimers(cmd *cobra.Command, args []string, topic string, count int) error {
 	if count < 1 || count > timerListMax {
-		return usagef("--count must be from 1 to %d", timerListMax)
+		return Usagef("--count must be from 1 to %d", timerListMax)
 	}
 	return onBroker(cmd, args, func(ctx context.Context, a *admin.Client, addr string) error {
 		list, err := firstTimers(ctx, a, addr, topic, count)
 		if err != nil {
 			return err
 		}
-		if len(list.Timers) == 0 && !wantsJSON(cmd) {
-			return say(cmd, "no pending timers at %s", addr)
+		if len(list.Timers) == 0 && !WantsJSON(cmd) {
+			return Say(cmd, "no pending timers at %s", addr)
 		}
-		t := newTable("due", "state", "topic", "queue", "unique key", "recall handle")
+		t := NewTable("due", "state", "topic", "queue", "unique key", "recall handle")
 		for _, timer := range list.Timers {
 			due, at, state := dueText(strconv.FormatInt(timer.DueMillis, 10), time.Now())
-			t.add(at, state, timer.Topic, timer.QueueID, timer.UniqueKey, timer.RecallHandle).with(fields{"due_rfc3339": rfc3339(due)})
+			t.Add(at, state, timer.Topic, timer.QueueID, timer.UniqueKey, timer.RecallHandle).With(Fields{"due_rfc3339": RFC3339(due)})
 		}
 		if list.Next != "" {
-			note(cmd, "showing the first %d of about %d timers; raise --count for more", len(list.Timers), list.Total)
+			Note(cmd, "showing the first %d of about %d timers; raise --count for more", len(list.Timers), list.Total)
 		}
-		return t.print(cmd)
+		return t.Print(cmd)
 	})
 }

@@ -13,39 +13,39 @@ import (
 	"github.com/quorate/quorate/remoting"
 )
 
-// tlsEnvironment names a file of tls.client.* keys, for commands that have no flag for it (admin) and for sessions.
-const tlsEnvironment = "QUORATE_TLS_CONFIG"
+// TLSEnvironment names a file of tls.client.* keys, for commands that have no flag for it (admin) and for sessions.
+const TLSEnvironment = "QUORATE_TLS_CONFIG"
 
-// clientTLS is what connections to servers use; nil is plaintext. Naming a file of RocketMQ's tls.* keys enables TLS, and so
+// ClientTLS is what connections to servers use; nil is plaintext. Naming a file of RocketMQ's tls.* keys enables TLS, and so
 // does -Dtls.enable=true in the JVM options, as for mqadmin.
-func clientTLS(file string) (*remoting.ClientTLS, error) { return memberTLS(file, "") }
+func ClientTLS(file string) (*remoting.ClientTLS, error) { return memberTLS(file, "") }
 
-// memberTLS is clientTLS that authenticates as a cluster member if clusterKeyFile is set.
+// memberTLS is ClientTLS that authenticates as a cluster member if clusterKeyFile is set.
 func memberTLS(file, clusterKeyFile string) (*remoting.ClientTLS, error) {
 	s := remoting.DefaultTLSSettings()
 	s.ClusterKeyFile = clusterKeyFile
-	file = cmp.Or(file, os.Getenv(tlsEnvironment))
+	file = cmp.Or(file, os.Getenv(TLSEnvironment))
 	jvm := javaconf.SystemProperties(os.Getenv)
-	l := loadedConfig{values: conf.Values{}}
+	l := LoadedConfig{Values: conf.Values{}}
 	if file != "" {
 		if _, err := os.Stat(file); err != nil {
-			return nil, usagef("read TLS configuration: %w", err)
+			return nil, Usagef("read TLS configuration: %w", err)
 		}
-		l.values.Set(tlsFileKey, file, "--tls-config")
+		l.Values.Set(TLSFileKey, file, "--tls-config")
 	} else if on, evident := javaconf.Boolean(cmp.Or(jvm["tls.enable"].Text, "false")); evident && !on {
 		return loadClientTLS(s, "cluster key")
 	}
-	if err := l.addTLS(jvm); err != nil {
-		return nil, usage(err)
+	if err := l.AddTLS(jvm); err != nil {
+		return nil, Usage(err)
 	}
-	report, err := conf.Bind(l.values, nil, &s)
+	report, err := conf.Bind(l.Values, nil, &s)
 	if err != nil {
-		return nil, usage(err)
+		return nil, Usage(err)
 	}
 	// Other keys may share the file. A misspelt TLS key could turn verification off, and a file without any is the wrong file.
 	for _, f := range report.Unknown {
-		if f.Hint != "" && strings.HasPrefix(f.Key, "tls.client") || len(report.Unknown) == len(l.values) {
-			return nil, usagef("%s: TLS configuration: %s", f.Origin, conf.Unknown(f.Key, maps.Keys(keySet(&s))))
+		if f.Hint != "" && strings.HasPrefix(f.Key, "tls.client") || len(report.Unknown) == len(l.Values) {
+			return nil, Usagef("%s: TLS configuration: %s", f.Origin, conf.Unknown(f.Key, maps.Keys(KeySet(&s))))
 		}
 	}
 	s.ClientEnable, s.ClusterKeyFile = true, cmp.Or(clusterKeyFile, s.ClusterKeyFile)
@@ -55,11 +55,11 @@ func memberTLS(file, clusterKeyFile string) (*remoting.ClientTLS, error) {
 func loadClientTLS(s remoting.TLSSettings, origin string) (*remoting.ClientTLS, error) {
 	c, err := s.Client()
 	if err != nil {
-		return nil, usagef("%s: %w", origin, err)
+		return nil, Usagef("%s: %w", origin, err)
 	}
 	return c, nil
 }
 
-func clientTLSOf(cmd *cobra.Command) (*remoting.ClientTLS, error) {
-	return memberTLS(optionalFlag(cmd, "tls-config"), clusterKeyFileOf(cmd))
+func ClientTLSOf(cmd *cobra.Command) (*remoting.ClientTLS, error) {
+	return memberTLS(OptionalFlag(cmd, "tls-config"), clusterKeyFileOf(cmd))
 }

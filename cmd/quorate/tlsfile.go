@@ -15,54 +15,54 @@ import (
 )
 
 const (
-	tlsFileKey = "tls.config.file"
-	// tlsFileDefault is where RocketMQ looks for TLS keys unless tls.config.file is set.
-	tlsFileDefault = "/etc/rocketmq/tls.properties"
+	TLSFileKey = "tls.config.file"
+	// TLSFileDefault is where RocketMQ looks for TLS keys unless tls.config.file is set.
+	TLSFileDefault = "/etc/rocketmq/tls.properties"
 )
 
-// loadedConfig is the configuration that has been read so far, with the warnings about its values.
-type loadedConfig struct {
-	values   conf.Values
-	warnings []javaconf.Warning
+// LoadedConfig is the configuration that has been read so far, with the warnings about its values.
+type LoadedConfig struct {
+	Values   conf.Values
+	Warnings []javaconf.Warning
 }
 
-func (l *loadedConfig) interpret(r javaconf.Reader, v conf.Values) error {
+func (l *LoadedConfig) Interpret(r javaconf.Reader, v conf.Values) error {
 	warnings, err := r.Interpret(v)
-	l.warnings = append(l.warnings, warnings...)
+	l.Warnings = append(l.Warnings, warnings...)
 	return err
 }
 
-// addTLS adds the TLS file and the JVM's TLS properties. No file weakens protection that a JVM property asks for.
-func (l *loadedConfig) addTLS(jvm conf.Values) error {
+// AddTLS adds the TLS file and the JVM's TLS properties. No file weakens protection that a JVM property asks for.
+func (l *LoadedConfig) AddTLS(jvm conf.Values) error {
 	maps.DeleteFunc(jvm, func(key string, _ conf.Value) bool { return !strings.HasPrefix(key, "tls.") })
-	path := cmp.Or(l.values[tlsFileKey].Text, jvm[tlsFileKey].Text, tlsFileDefault)
+	path := cmp.Or(l.Values[TLSFileKey].Text, jvm[TLSFileKey].Text, TLSFileDefault)
 	file, err := conf.ReadFile(path)
-	if err != nil && (path != tlsFileDefault || !errors.Is(err, fs.ErrNotExist)) {
-		return fmt.Errorf("%s: %w", tlsFileKey, err)
+	if err != nil && (path != TLSFileDefault || !errors.Is(err, fs.ErrNotExist)) {
+		return fmt.Errorf("%s: %w", TLSFileKey, err)
 	}
-	if err := errors.Join(l.interpret(tlsReader(), file), l.interpret(tlsReader(), jvm)); err != nil {
+	if err := errors.Join(l.Interpret(tlsReader(), file), l.Interpret(tlsReader(), jvm)); err != nil {
 		return err
 	}
 	for key, value := range file {
-		if _, given := l.values[key]; !given {
-			l.values[key] = value
+		if _, given := l.Values[key]; !given {
+			l.Values[key] = value
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(jvm)) {
-		old, given := l.values[key]
+		old, given := l.Values[key]
 		if !given {
-			l.values[key] = jvm[key]
+			l.Values[key] = jvm[key]
 		} else if old.Source != nil && javaconf.Stronger(key, jvm[key].Text, old.Text) {
-			l.values[key] = jvm[key]
-			l.warnings = append(l.warnings, javaconf.Warning{
+			l.Values[key] = jvm[key]
+			l.Warnings = append(l.Warnings, javaconf.Warning{
 				Key: key, Origin: old.Origin, Line: old.Source.Line, Reason: jvm[key].Origin + " asks for more protection", Value: jvm[key].Text,
 			})
 		}
 	}
-	if _, given := l.values["tls.test.mode.enable"]; !given && jvm["tls.server.mode"].Text == "enforcing" {
-		l.values.Set("tls.test.mode.enable", "true", "RocketMQ's default")
+	if _, given := l.Values["tls.test.mode.enable"]; !given && jvm["tls.server.mode"].Text == "enforcing" {
+		l.Values.Set("tls.test.mode.enable", "true", "RocketMQ's default")
 	}
-	delete(l.values, tlsFileKey)
+	delete(l.Values, TLSFileKey)
 	return nil
 }
 
@@ -70,7 +70,7 @@ func tlsReader() javaconf.Reader {
 	return javaconf.Reader{Fields: conf.Fields(new(remoting.DefaultTLSSettings()))}
 }
 
-func keySet(config any) map[string]bool {
+func KeySet(config any) map[string]bool {
 	keys := map[string]bool{}
 	for _, f := range conf.Fields(config) {
 		keys[f.Key] = true

@@ -11,21 +11,21 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-func newTopicCommand() *cobra.Command {
-	cmd := noun("topic", "Manage topics",
+func NewTopicCommand() *cobra.Command {
+	cmd := Noun("topic", "Manage topics",
 		newTopicList(), newTopicShow(), newTopicPut("create"), newTopicPut("update"), newTopicDelete(), newTopicRoute(),
 		newTopicStatus(), newTopicPerm(), newTopicGroups())
-	addTargetFlag(cmd)
+	AddTargetFlag(cmd)
 	return cmd
 }
 
 func newTopicList() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List topics", Args: args(0, ""),
+		Use: "ls", Aliases: []string{"list"}, Short: "List topics", Args: Args(0, ""),
 		Example: "  quorate topic ls",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				topics, err := a.Topics(ctx)
 				if err != nil {
 					return err
@@ -34,13 +34,13 @@ func newTopicList() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				t := newTable("topic", "kind")
+				t := NewTable("topic", "kind")
 				for _, topic := range topics {
 					if kind := kindOf(topic, info); kind == "user" || all {
-						t.add(topic, kind)
+						t.Add(topic, kind)
 					}
 				}
-				return t.print(cmd)
+				return t.Print(cmd)
 			})
 		},
 	}
@@ -67,28 +67,28 @@ func kindOf(topic string, info admin.Cluster) string {
 
 func newTopicShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show TOPIC", Short: "Show a topic's settings on each broker", Args: args(1, "TOPIC"),
+		Use: "show TOPIC", Short: "Show a topic's settings on each broker", Args: Args(1, "TOPIC"),
 		Example: "  quorate topic show orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				r, err := a.Route(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				t := newTable("broker", "read queues", "write queues", "perm", "order", "attributes")
+				t := NewTable("broker", "read queues", "write queues", "perm", "order", "attributes")
 				for _, b := range r.BrokerDatas {
 					if admin.Master(b) == "" {
-						note(cmd, "warning: %s has no master and is not shown", b.BrokerName)
+						Note(cmd, "warning: %s has no master and is not shown", b.BrokerName)
 						continue
 					}
 					c, err := a.TopicConfig(ctx, admin.Master(b), args[0])
 					if err != nil {
 						return err
 					}
-					t.add(b.BrokerName, c.ReadQueueNums, c.WriteQueueNums, permText(c.Perm), c.Order, orDash(joinPairs(c.Attributes))).
-						with(fields{"perm_bits": c.Perm, "attribute_map": c.Attributes})
+					t.Add(b.BrokerName, c.ReadQueueNums, c.WriteQueueNums, permText(c.Perm), c.Order, OrDash(JoinPairs(c.Attributes))).
+						With(Fields{"perm_bits": c.Perm, "attribute_map": c.Attributes})
 				}
-				return t.print(cmd)
+				return t.Print(cmd)
 			})
 		},
 	}
@@ -102,7 +102,7 @@ func permText(perm int32) string {
 	if perm&protocol.PermWrite != 0 {
 		text += "W"
 	}
-	return orDash(text)
+	return OrDash(text)
 }
 
 func parsePerm(text string) (int32, error) {
@@ -114,7 +114,7 @@ func parsePerm(text string) (int32, error) {
 	case "W", "2":
 		return 2, nil
 	}
-	return 0, usagef("invalid permission %q: use rw, r or w", text)
+	return 0, Usagef("invalid permission %q: use rw, r or w", text)
 }
 
 // topicChange are the flags of create and update.
@@ -127,16 +127,16 @@ type topicChange struct {
 func newTopicPut(verb string) *cobra.Command {
 	var change topicChange
 	cmd := &cobra.Command{
-		Use: verb + " TOPIC", Short: map[string]string{"create": "Create a topic", "update": "Update a topic"}[verb], Args: args(1, "TOPIC"),
+		Use: verb + " TOPIC", Short: map[string]string{"create": "Create a topic", "update": "Update a topic"}[verb], Args: Args(1, "TOPIC"),
 		Example: "  quorate topic " + verb + " orders --queues 16",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := parsePerm(change.perm); err != nil {
 				return err
 			}
 			if change.queues < 1 {
-				return usagef("--queues %d: a topic has at least 1 queue (to stop sends, use --perm r or --write-queues 0)", change.queues)
+				return Usagef("--queues %d: a topic has at least 1 queue (to stop sends, use --perm r or --write-queues 0)", change.queues)
 			}
-			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *results) error {
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *Results) error {
 				return change.put(ctx, r, a, verb, args[0])
 			})
 		},
@@ -152,7 +152,7 @@ func newTopicPut(verb string) *cobra.Command {
 	return cmd
 }
 
-func (c *topicChange) put(ctx context.Context, r *results, a *admin.Client, verb, topic string) error {
+func (c *topicChange) put(ctx context.Context, r *Results, a *admin.Client, verb, topic string) error {
 	if verb == "create" {
 		if err := c.requireAbsent(ctx, a, topic); err != nil {
 			return err
@@ -165,13 +165,13 @@ func (c *topicChange) put(ctx context.Context, r *results, a *admin.Client, verb
 				return err
 			}
 		}
-		if err := c.apply(r.cmd, &t); err != nil {
+		if err := c.apply(r.Cmd, &t); err != nil {
 			return err
 		}
 		if err := a.PutTopic(ctx, addr, t, c.attributes); err != nil {
 			return err
 		}
-		return r.add(fields{"topic": topic, "address": addr, "read_queues": t.ReadQueueNums, "write_queues": t.WriteQueueNums, "perm": permText(t.Perm), "order": t.Order},
+		return r.Add(Fields{"topic": topic, "address": addr, "read_queues": t.ReadQueueNums, "write_queues": t.WriteQueueNums, "perm": permText(t.Perm), "order": t.Order},
 			"%sd topic %s at %s: %d read and %d write queues, %s", verb, topic, addr, t.ReadQueueNums, t.WriteQueueNums, permText(t.Perm))
 	})
 }
@@ -221,10 +221,10 @@ func newTopicDelete() *cobra.Command {
 	var cluster string
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "delete TOPIC", Aliases: []string{"rm"}, Short: "Delete a topic and its queues", Args: args(1, "TOPIC"),
+		Use: "delete TOPIC", Aliases: []string{"rm"}, Short: "Delete a topic and its queues", Args: Args(1, "TOPIC"),
 		Example: "  quorate topic delete orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				r, err := a.Route(ctx, args[0])
 				if err != nil {
 					return err
@@ -238,7 +238,7 @@ func newTopicDelete() *cobra.Command {
 				if len(clusters) == 0 {
 					return fmt.Errorf("topic %s is not in cluster %q", args[0], cluster)
 				}
-				if err := confirm(cmd, yes, fmt.Sprintf("delete topic %s at %d broker(s)", args[0], len(r.BrokerDatas))); err != nil {
+				if err := Confirm(cmd, yes, fmt.Sprintf("delete topic %s at %d broker(s)", args[0], len(r.BrokerDatas))); err != nil {
 					return err
 				}
 				for name := range clusters {
@@ -246,7 +246,7 @@ func newTopicDelete() *cobra.Command {
 						return err
 					}
 				}
-				return emit(cmd, fields{"topic": args[0], "deleted": true, "clusters": sortedKeys(clusters)}, "deleted topic %s", args[0])
+				return Emit(cmd, Fields{"topic": args[0], "deleted": true, "clusters": SortedKeys(clusters)}, "deleted topic %s", args[0])
 			})
 		},
 	}
@@ -257,26 +257,26 @@ func newTopicDelete() *cobra.Command {
 
 func newTopicRoute() *cobra.Command {
 	return &cobra.Command{
-		Use: "route TOPIC", Short: "Show the brokers that serve a topic", Args: args(1, "TOPIC"),
+		Use: "route TOPIC", Short: "Show the brokers that serve a topic", Args: Args(1, "TOPIC"),
 		Example: "  quorate topic route orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				r, err := a.Route(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				t := newTable("broker", "cluster", "id", "address", "read queues", "write queues", "perm")
+				t := NewTable("broker", "cluster", "id", "address", "read queues", "write queues", "perm")
 				for _, b := range r.BrokerDatas {
 					for _, q := range r.QueueDatas {
 						if q.BrokerName != b.BrokerName {
 							continue
 						}
-						for _, id := range sortedKeys(b.BrokerAddrs) {
-							t.add(b.BrokerName, b.Cluster, id, b.BrokerAddrs[id], q.ReadQueueNums, q.WriteQueueNums, permText(q.Perm)).with(fields{"perm_bits": q.Perm})
+						for _, id := range SortedKeys(b.BrokerAddrs) {
+							t.Add(b.BrokerName, b.Cluster, id, b.BrokerAddrs[id], q.ReadQueueNums, q.WriteQueueNums, permText(q.Perm)).With(Fields{"perm_bits": q.Perm})
 						}
 					}
 				}
-				return t.print(cmd)
+				return t.Print(cmd)
 			})
 		},
 	}
@@ -284,20 +284,20 @@ func newTopicRoute() *cobra.Command {
 
 func newTopicStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status TOPIC", Short: "Show the first and last offset of each queue", Args: args(1, "TOPIC"),
+		Use: "status TOPIC", Short: "Show the first and last offset of each queue", Args: Args(1, "TOPIC"),
 		Example: "  quorate topic status orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				s, err := a.TopicStats(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				t := newTable("broker", "queue", "min offset", "max offset", "last updated")
+				t := NewTable("broker", "queue", "min offset", "max offset", "last updated")
 				for _, q := range admin.SortedQueues(s.OffsetTable) {
 					st := s.OffsetTable[q]
-					t.add(q.BrokerName, q.QueueID, st.MinOffset, st.MaxOffset, timeCell(st.LastUpdateTimestamp))
+					t.Add(q.BrokerName, q.QueueID, st.MinOffset, st.MaxOffset, TimeCell(st.LastUpdateTimestamp))
 				}
-				return t.print(cmd)
+				return t.Print(cmd)
 			})
 		},
 	}
@@ -306,14 +306,14 @@ func newTopicStatus() *cobra.Command {
 func newTopicPerm() *cobra.Command {
 	var cluster, broker string
 	cmd := &cobra.Command{
-		Use: "perm TOPIC rw|r|w", Short: "Set a topic's read and write permission", Args: args(2, "TOPIC rw|r|w"),
+		Use: "perm TOPIC rw|r|w", Short: "Set a topic's read and write permission", Args: Args(2, "TOPIC rw|r|w"),
 		Example: "  quorate topic perm orders r",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			perm, err := parsePerm(args[1])
 			if err != nil {
 				return err
 			}
-			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *results) error {
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *Results) error {
 				return eachMaster(ctx, a, cluster, broker, func(addr string) error {
 					t, err := a.TopicConfig(ctx, addr, args[0])
 					if err != nil {
@@ -324,7 +324,7 @@ func newTopicPerm() *cobra.Command {
 					if err := a.PutTopic(ctx, addr, t, ""); err != nil {
 						return err
 					}
-					return r.add(fields{"topic": args[0], "address": addr, "perm": permText(perm), "previous_perm": before},
+					return r.Add(Fields{"topic": args[0], "address": addr, "perm": permText(perm), "previous_perm": before},
 						"topic %s at %s: %s, was %s", args[0], addr, permText(perm), before)
 				})
 			})
@@ -336,19 +336,19 @@ func newTopicPerm() *cobra.Command {
 
 func newTopicGroups() *cobra.Command {
 	return &cobra.Command{
-		Use: "groups TOPIC", Short: "List the consumer groups of a topic", Args: args(1, "TOPIC"),
+		Use: "groups TOPIC", Short: "List the consumer groups of a topic", Args: Args(1, "TOPIC"),
 		Example: "  quorate topic groups orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				groups, err := a.Consumers(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				t := newTable("group")
+				t := NewTable("group")
 				for _, g := range groups {
-					t.add(g)
+					t.Add(g)
 				}
-				return t.print(cmd)
+				return t.Print(cmd)
 			})
 		},
 	}

@@ -13,7 +13,7 @@ import (
 
 // failoverCluster is three Controllers and the three brokers of group g, which can be stopped one by one.
 type failoverCluster struct {
-	session
+	Session
 	controllers []string
 	nodes       map[string]*embed.Node // by client address
 }
@@ -21,7 +21,7 @@ type failoverCluster struct {
 func startFailoverCluster(t *testing.T) failoverCluster {
 	t.Helper()
 	start := (&pair{t: t}).run
-	c := failoverCluster{session: newSession(t, start(embed.Config{NameServers: []embed.NameServer{{}}})), nodes: map[string]*embed.Node{}}
+	c := failoverCluster{Session: newSession(t, start(embed.Config{NameServers: []embed.NameServer{{}}})), nodes: map[string]*embed.Node{}}
 	var peers, raftPeers []string
 	for i := range 3 {
 		port, err := ports.ForBroker()
@@ -38,69 +38,69 @@ func startFailoverCluster(t *testing.T) failoverCluster {
 		}}}})
 	}
 	for range 3 {
-		n := start(embed.Config{Brokers: []embed.Broker{{Name: "g", Memory: true, NameServers: []string{c.namesrv}, Settings: map[string]string{
+		n := start(embed.Config{Brokers: []embed.Broker{{Name: "g", Memory: true, NameServers: []string{c.Namesrv}, Settings: map[string]string{
 			"enableControllerMode": "true", "controllerAddr": strings.Join(c.controllers, ";"), "inSyncReplicas": "2", "flushDiskType": "SYNC_FLUSH",
 			"brokerHeartbeatInterval": "200", "checkSyncStateSetPeriod": "200", "syncBrokerMetadataPeriod": "300",
 			"earlyElectionSilenceMillis": "60000", "controllerHeartBeatTimeoutMills": "60000",
 		}}}})
 		c.nodes[n.Brokers()[0]] = n
-		c.await(exitOK, "cluster ls -o json", `"`+n.Brokers()[0]+`"`)
+		c.Await(ExitOK, "cluster ls -o json", `"`+n.Brokers()[0]+`"`)
 	}
-	c.await(exitOK, "cluster health")
+	c.Await(ExitOK, "cluster health")
 	return c
 }
 
 func TestCommandsCoverTheWholeFailoverCluster(t *testing.T) {
 	t.Parallel()
 	c := startFailoverCluster(t)
-	members := c.rows("cluster ls")
-	require.Subset(t, members[0], fields{"id": 0.0, "broker_id": 1.0, "role": "master"})
-	require.Len(t, c.rows("node config set g fileReservedTime=200"), 3)
-	require.Len(t, c.rows("node clean g queues"), 3)
+	members := c.Rows("cluster ls")
+	require.Subset(t, members[0], Fields{"id": 0.0, "broker_id": 1.0, "role": "master"})
+	require.Len(t, c.Rows("node config set g fileReservedTime=200"), 3)
+	require.Len(t, c.Rows("node clean g queues"), 3)
 	for _, m := range members {
 		addr := fmt.Sprint(m["address"])
-		require.Equal(t, "fileReservedTime=200\n", c.ok("node config get", addr, "fileReservedTime"))
+		require.Equal(t, "fileReservedTime=200\n", c.OK("node config get", addr, "fileReservedTime"))
 		for _, words := range []string{"doctor", "controllers status", "ha status"} {
-			c.await(exitOK, words, addr, version)
+			c.Await(ExitOK, words, addr, version)
 		}
 	}
 
 	first := fmt.Sprint(members[0]["address"])
-	c.await(exitOK, "drain g", first)
-	c.await(exitFailed, "cluster health", "--resume "+first)
-	c.ok("drain --resume g")
-	require.Equal(t, false, c.object("ha status " + first)["drained"])
-	c.await(exitOK, "cluster health")
+	c.Await(ExitOK, "drain g", first)
+	c.Await(ExitFailed, "cluster health", "--resume "+first)
+	c.OK("drain --resume g")
+	require.Equal(t, false, c.Object("ha status " + first)["drained"])
+	c.Await(ExitOK, "cluster health")
 
 	require.NoError(t, c.nodes[first].Stop())
 	require.NoError(t, c.nodes[c.controllers[0]].Stop())
 	for _, words := range []string{"cluster health", "doctor"} {
-		c.await(exitFailed, words, "g "+first, "Controller n0 "+c.controllers[0])
+		c.Await(ExitFailed, words, "g "+first, "Controller n0 "+c.controllers[0])
 	}
-	c.await(exitFailed, "node config set g fileReservedTime=300 -o json", first, `"kind":"incomplete"`)
-	require.Equal(t, "fileReservedTime=300\n", c.ok("node config get g fileReservedTime"))
-	c.await(exitOK, "controllers status -o json -a "+strings.Join(c.controllers, ";"), `{"id":"n1","leader"`, first)
+	c.Await(ExitFailed, "node config set g fileReservedTime=300 -o json", first, `"kind":"incomplete"`)
+	require.Equal(t, "fileReservedTime=300\n", c.OK("node config get g fileReservedTime"))
+	c.Await(ExitOK, "controllers status -o json -a "+strings.Join(c.controllers, ";"), `{"id":"n1","leader"`, first)
 
 	follower := c.controllers[1]
-	if c.object("controllers status")["leaderAddress"] == follower {
+	if c.Object("controllers status")["leaderAddress"] == follower {
 		follower = c.controllers[2]
 	}
-	c.await(exitOK, "controllers remove n0 -a "+follower)
-	require.NotContains(t, c.await(exitFailed, "cluster health", first), "Controller n0")
+	c.Await(ExitOK, "controllers remove n0 -a "+follower)
+	require.NotContains(t, c.Await(ExitFailed, "cluster health", first), "Controller n0")
 }
 
 func TestMissingStaticReplicaIsNamed(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, map[string]string{"inSyncReplicas": "1"})
-	c, replica := quorate.sessionAt(t, p.namesrv), p.replicas[1].Brokers()[0]
-	c.await(exitOK, "ha status -o json", `"connected":true`)
-	c.ok("node config set", replica, "fileReservedTime=5")
-	c.await(exitOK, "node config get g fileReservedTime", "fileReservedTime=72", replica, "fileReservedTime=5")
-	require.Contains(t, c.failure("node config set g brokerRole=SLAVE")["error"], "address of one broker")
+	c, replica := quorate.SessionAt(t, p.namesrv), p.replicas[1].Brokers()[0]
+	c.Await(ExitOK, "ha status -o json", `"connected":true`)
+	c.OK("node config set", replica, "fileReservedTime=5")
+	c.Await(ExitOK, "node config get g fileReservedTime", "fileReservedTime=72", replica, "fileReservedTime=5")
+	require.Contains(t, c.Failure("node config set g brokerRole=SLAVE")["error"], "address of one broker")
 
 	require.NoError(t, p.replicas[1].Stop())
-	c.await(exitFailed, "cluster health", "g id 1")
-	require.Equal(t, "incomplete", c.failure("node config set g fileReservedTime=6")["kind"])
+	c.Await(ExitFailed, "cluster health", "g id 1")
+	require.Equal(t, "incomplete", c.Failure("node config set g fileReservedTime=6")["kind"])
 }
 
 func TestChangesNameGroupsWithoutAMaster(t *testing.T) {
@@ -109,14 +109,14 @@ func TestChangesNameGroupsWithoutAMaster(t *testing.T) {
 	other := p.run(embed.Config{Brokers: []embed.Broker{{Name: "h", Memory: true, NameServers: []string{p.namesrv}}}})
 	require.NoError(t, other.Registered(t.Context()))
 	require.NoError(t, p.master.Stop())
-	c := quorate.sessionAt(t, p.namesrv)
-	c.await(exitFailed, "cluster health", "g id 0")
+	c := quorate.SessionAt(t, p.namesrv)
+	c.Await(ExitFailed, "cluster health", "g id 0")
 	for _, words := range []string{
 		"topic create T", "topic perm T r", "group create G", "group delete G -y", "topic delete T -y", "admin updateTopic -c DefaultCluster -t U",
 		"admin updateSubGroup -c DefaultCluster -g G", "admin updateBrokerConfig -c DefaultCluster -a true -k fileReservedTime -v 7",
 	} {
-		code, _, stderr := c.run(words)
-		require.Equal(t, exitFailed, code, words)
+		code, _, stderr := c.Run(words)
+		require.Equal(t, ExitFailed, code, words)
 		require.Contains(t, stderr, "missed g", words)
 		require.Contains(t, stderr, "1 of 2", words)
 	}
@@ -124,5 +124,5 @@ func TestChangesNameGroupsWithoutAMaster(t *testing.T) {
 
 func TestHealthWithoutBrokersMentionsControllers(t *testing.T) {
 	c := newSession(t, (&pair{t: t}).run(embed.Config{NameServers: []embed.NameServer{{}}}))
-	c.await(exitFailed, "cluster health", "controllerAutoInit")
+	c.Await(ExitFailed, "cluster health", "controllerAutoInit")
 }

@@ -14,7 +14,7 @@ func newMessageTrace() *cobra.Command {
 	var period periodFlags
 	var limit int32
 	cmd := &cobra.Command{
-		Use: "trace ID", Short: "Show who sent and consumed a message, and when", Args: args(1, "ID"),
+		Use: "trace ID", Short: "Show who sent and consumed a message, and when", Args: Args(1, "ID"),
 		Long: "Show who sent and consumed a message, and when.\n\nID is a unique key, an offset id or a message key. Clients must have tracing enabled, and\n" +
 			"a broker needs traceTopicEnable=true unless the clients use their own trace topic.",
 		Example: "  quorate msg trace 7F00000100002A9F0000000000000000\n  quorate msg trace order-1042 --trace-topic shop-trace",
@@ -23,7 +23,7 @@ func newMessageTrace() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return withAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				trace, err := a.Trace(ctx, topic, args[0], limits)
 				if err != nil {
 					return err
@@ -40,15 +40,15 @@ func newMessageTrace() *cobra.Command {
 
 func printTrace(cmd *cobra.Command, id string, trace admin.Trace) error {
 	if trace.Malformed > 0 {
-		note(cmd, "warning: skipped %d malformed trace entries", trace.Malformed)
+		Note(cmd, "warning: skipped %d malformed trace entries", trace.Malformed)
 	}
 	if trace.Truncated {
-		note(cmd, "warning: the query limit was reached and events may be missing; narrow the period with --begin and --end")
+		Note(cmd, "warning: the query limit was reached and events may be missing; narrow the period with --begin and --end")
 	}
 	if len(trace.Events) == 0 {
 		return fmt.Errorf("trace of %s %w; clients must have tracing enabled, and send traces after a short delay", id, admin.ErrNotFound)
 	}
-	t := newTable("time", "type", "group", "client", "status", "cost ms", "retries", "unique key")
+	t := NewTable("time", "type", "group", "client", "status", "cost ms", "retries", "unique key")
 	for _, e := range trace.Events {
 		var cost, retries any
 		if e.Type == admin.TracePub || e.Type == admin.TraceSubAfter {
@@ -57,8 +57,8 @@ func printTrace(cmd *cobra.Command, id string, trace admin.Trace) error {
 		if e.Type == admin.TraceSubBefore || e.Type == admin.TraceSubAfter {
 			retries = e.Retries
 		}
-		t.add(rfc3339(e.Time.UnixMilli()), e.Type, orNull(e.Group), e.ClientHost, e.Status, cost, retries, e.MessageID).
-			with(fields{"topic": orNull(e.Topic), "store_host": orNull(e.StoreHost), "keys": e.Keys})
+		t.Add(RFC3339(e.Time.UnixMilli()), e.Type, OrNull(e.Group), e.ClientHost, e.Status, cost, retries, e.MessageID).
+			With(Fields{"topic": OrNull(e.Topic), "store_host": OrNull(e.StoreHost), "keys": e.Keys})
 	}
-	return t.print(cmd)
+	return t.Print(cmd)
 }

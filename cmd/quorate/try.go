@@ -30,30 +30,30 @@ const (
 	tryNumber = "try-number"
 )
 
-func newTryCommand() *cobra.Command {
+func NewTryCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "try", Short: "Run a smoke test of ordering, delays, transactions, timers, SQL92, POP and gRPC", Args: args(0, ""),
+		Use: "try", Short: "Run a smoke test of ordering, delays, transactions, timers, SQL92, POP and gRPC", Args: Args(0, ""),
 		Example: "  quorate try -n 127.0.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			t, err := targetOf(cmd)
+			t, err := TargetOf(cmd)
 			if err != nil {
 				return err
 			}
-			run := &trial{cmd: cmd, run: strconv.FormatInt(time.Now().UnixNano(), 36), result: fields{}, skipped: map[string]string{}}
-			if err := run.report(fields{"namesrv": t.addrs}, "using %s\n", t); err != nil {
+			run := &trial{cmd: cmd, run: strconv.FormatInt(time.Now().UnixNano(), 36), result: Fields{}, skipped: map[string]string{}}
+			if err := run.report(Fields{"namesrv": t.Addrs}, "using %s\n", t); err != nil {
 				return err
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), 2*time.Minute)
 			defer cancel()
 			cmd.SetContext(ctx)
 			// Moving queues between members is not what is tried here: the first share is taken at once.
-			return withClient(cmd, client.Config{RebalanceInterval: time.Second}, func(ctx context.Context, c *client.Client) error {
+			return WithClient(cmd, client.Config{RebalanceInterval: time.Second}, func(ctx context.Context, c *client.Client) error {
 				run.client = c
 				return run.all(ctx, t)
 			})
 		},
 	}
-	addTargetFlag(cmd)
+	AddTargetFlag(cmd)
 	addGRPCFlag(cmd, "test this gRPC endpoint (default: one that a broker reports)")
 	return cmd
 }
@@ -63,7 +63,7 @@ type trial struct {
 	cmd    *cobra.Command
 	client *client.Client
 	run    string
-	result fields // printed at the end with -o json
+	result Fields // printed at the end with -o json
 
 	skipped map[string]string // the broker's reason, by step
 
@@ -74,15 +74,15 @@ type trial struct {
 }
 
 // report records the outcome of a step, and prints it unless the output is JSON.
-func (t *trial) report(outcome fields, format string, args ...any) error {
+func (t *trial) report(outcome Fields, format string, args ...any) error {
 	maps.Copy(t.result, outcome)
-	if wantsJSON(t.cmd) {
+	if WantsJSON(t.cmd) {
 		return nil
 	}
-	return say(t.cmd, format, args...)
+	return Say(t.cmd, format, args...)
 }
 
-func (t *trial) all(ctx context.Context, to target) error {
+func (t *trial) all(ctx context.Context, to Target) error {
 	t.received, t.arrived, t.news = map[string][]*client.Received{}, map[string]time.Time{}, make(chan struct{}, 1)
 	queues, err := t.prepare(ctx)
 	if err != nil {
@@ -113,19 +113,19 @@ func (t *trial) all(ctx context.Context, to target) error {
 	if len(t.skipped) > 0 {
 		verdict += ", apart from the skipped steps"
 	}
-	return emit(t.cmd, t.result, `
+	return Emit(t.cmd, t.result, `
 %[2]s. Your turn:
   quorate msg send hello "first message"
   quorate msg tail hello --from start
 Connect a program:
   Java, Go, C++, Python 4.x   setNamesrvAddr("%[1]s")
-  Spring                      rocketmq.name-server=%[1]s%[3]s`, to.addrs[0], verdict,
-		only(endpoint != "", fmt.Sprintf("\n  gRPC clients (5.x)          setEndpoints(%q)", endpoint)))
+  Spring                      rocketmq.name-server=%[1]s%[3]s`, to.Addrs[0], verdict,
+		Only(endpoint != "", fmt.Sprintf("\n  gRPC clients (5.x)          setEndpoints(%q)", endpoint)))
 }
 
 // createTopic creates a topic on every master and waits for its route.
 func (t *trial) createTopic(ctx context.Context, name string) error {
-	err := withAdmin(t.cmd, func(ctx context.Context, a *admin.Client) error {
+	err := WithAdmin(t.cmd, func(ctx context.Context, a *admin.Client) error {
 		addrs, err := a.Masters(ctx, "")
 		if err != nil {
 			return err
@@ -161,8 +161,8 @@ func (t *trial) prepare(ctx context.Context) ([]client.Queue, error) {
 	for _, q := range queues {
 		brokers[q.BrokerName] = true
 	}
-	return queues, t.report(fields{"topic": tryTopic, "queues": len(queues), "brokers": sortedKeys(brokers)},
-		"  topic %s: %d queues on %v", tryTopic, len(queues), sortedKeys(brokers))
+	return queues, t.report(Fields{"topic": tryTopic, "queues": len(queues), "brokers": SortedKeys(brokers)},
+		"  topic %s: %d queues on %v", tryTopic, len(queues), SortedKeys(brokers))
 }
 
 // collect keeps the messages of this run.
@@ -221,14 +221,14 @@ func (t *trial) order(ctx context.Context, p *client.Producer, queues []client.Q
 		go func() {
 			for n := i; n < tryCount; n += len(queues) {
 				began := time.Now()
-				r, err := proven(p.SendTo(ctx, q, t.message("ordered", n)))
+				r, err := Proven(p.SendTo(ctx, q, t.message("ordered", n)))
 				if err != nil {
 					errs <- err
 					return
 				}
 				mu.Lock()
 				latencies = append(latencies, time.Since(began))
-				durabilities[orDash(r.Durability)]++
+				durabilities[OrDash(r.Durability)]++
 				mu.Unlock()
 			}
 			errs <- nil
@@ -243,9 +243,9 @@ func (t *trial) order(ctx context.Context, p *client.Producer, queues []client.Q
 	}
 	slices.Sort(latencies)
 	p50, p99 := latencies[len(latencies)/2], latencies[len(latencies)*99/100]
-	sent := fields{"sent": tryCount, "p50_us": p50.Microseconds(), "p99_us": p99.Microseconds(), "durability": sortedKeys(durabilities)}
+	sent := Fields{"sent": tryCount, "p50_us": p50.Microseconds(), "p99_us": p99.Microseconds(), "durability": SortedKeys(durabilities)}
 	if err := t.report(sent, "  sent %d messages                 p50 %s  p99 %s  durability %v", tryCount,
-		round(p50), round(p99), sortedKeys(durabilities)); err != nil {
+		round(p50), round(p99), SortedKeys(durabilities)); err != nil {
 		return err
 	}
 	got, err := t.wait(ctx, "ordered", tryCount)
@@ -255,7 +255,7 @@ func (t *trial) order(ctx context.Context, p *client.Producer, queues []client.Q
 	if err := checkOrder(got); err != nil {
 		return err
 	}
-	return t.report(fields{"received": len(got), "ordered": true}, "  received %d, none missing, no duplicates, in order per queue", len(got))
+	return t.report(Fields{"received": len(got), "ordered": true}, "  received %d, none missing, no duplicates, in order per queue", len(got))
 }
 
 func checkOrder(got []*client.Received) error {
@@ -285,7 +285,7 @@ func (t *trial) delay(ctx context.Context, p *client.Producer, _ []client.Queue)
 	m := t.message("delayed", 0)
 	m.DelayLevel = delayLevel
 	began := time.Now()
-	if _, err := proven(p.Send(ctx, m)); err != nil {
+	if _, err := Proven(p.Send(ctx, m)); err != nil {
 		return err
 	}
 	got, err := t.wait(ctx, "delayed", 1)
@@ -298,7 +298,7 @@ func (t *trial) delay(ctx context.Context, p *client.Producer, _ []client.Queue)
 	if took < time.Second-time.Millisecond { // brokers count whole milliseconds
 		return fmt.Errorf("a message delayed by 1 s arrived after only %s", took)
 	}
-	return t.report(fields{"delay_ms": took.Milliseconds()}, "  message delayed by 1 s arrived after %.3f s", took.Seconds())
+	return t.report(Fields{"delay_ms": took.Milliseconds()}, "  message delayed by 1 s arrived after %.3f s", took.Seconds())
 }
 
 func (t *trial) transaction(ctx context.Context, p *client.Producer, _ []client.Queue) error {
@@ -310,7 +310,7 @@ func (t *trial) transaction(ctx context.Context, p *client.Producer, _ []client.
 		if err != nil {
 			return err
 		}
-		if err := confirmed(half); err != nil {
+		if err := Confirmed(half); err != nil {
 			return err
 		}
 		if state != end.state {
@@ -323,7 +323,7 @@ func (t *trial) transaction(ctx context.Context, p *client.Producer, _ []client.
 	// The rolled-back one was ended first: had it become visible, it would be on its way. One more message through every
 	// queue shows that nothing stands before it.
 	for n := range tryQueues {
-		if _, err := proven(p.Send(ctx, t.message("last", n))); err != nil {
+		if _, err := Proven(p.Send(ctx, t.message("last", n))); err != nil {
 			return err
 		}
 	}
@@ -336,7 +336,7 @@ func (t *trial) transaction(ctx context.Context, p *client.Producer, _ []client.
 		return fmt.Errorf("transaction: the committed message arrived %d times, the rolled-back one %d times",
 			len(t.received["committed"]), len(t.received["rolled back"]))
 	}
-	return t.report(fields{"transactions": true}, "  transaction: committed message delivered, rolled-back message not delivered")
+	return t.report(Fields{"transactions": true}, "  transaction: committed message delivered, rolled-back message not delivered")
 }
 
 // round shows a latency with two or three digits.

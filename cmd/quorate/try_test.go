@@ -10,7 +10,7 @@ import (
 )
 
 func TestAFailureSaysOnceWhichAddressWasUsed(t *testing.T) {
-	if code, _, stderr := command(t, "try", "-n", "127.0.0.1:1"); code != exitFailed || strings.Count(stderr, "(NameServer ") != 1 {
+	if code, _, stderr := command(t, "try", "-n", "127.0.0.1:1"); code != ExitFailed || strings.Count(stderr, "(NameServer ") != 1 {
 		t.Errorf("exit %d\n%s", code, stderr)
 	}
 }
@@ -19,7 +19,7 @@ func TestTryProvesWhatItSays(t *testing.T) {
 	n := quoratetest.Start(t)
 	code, stdout, stderr := command(t, "try", "-n", n.NameServers()[0])
 	for _, want := range []string{"none missing, no duplicates, in order per queue", "delayed by 1 s", "rolled-back message not delivered", "Everything works."} {
-		if code != exitOK || !strings.Contains(stdout, want) {
+		if code != ExitOK || !strings.Contains(stdout, want) {
 			t.Fatalf("exit %d, want %q in\n%s%s", code, want, stdout, stderr)
 		}
 	}
@@ -27,7 +27,7 @@ func TestTryProvesWhatItSays(t *testing.T) {
 
 func TestTrySkipsDisabledFeatures(t *testing.T) {
 	c := newSession(t, quoratetest.Start(t, quoratetest.With(map[string]string{"enablePropertyFilter": "false", "recallMessageEnable": "false"})))
-	result := c.object("try")
-	require.Subset(t, result, fields{"ok": true, "pop": true})
-	require.Equal(t, []string{"recall", "sql92"}, sortedKeys(result["skipped"].(map[string]any)))
+	result := c.Object("try")
+	require.Subset(t, result, Fields{"ok": true, "pop": true})
+	require.Equal(t, []string{"recall", "sql92"}, SortedKeys(result["skipped"].(map[string]any)))
 }

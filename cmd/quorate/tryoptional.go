@@ -30,7 +30,7 @@ func (t *trial) timer(ctx context.Context, p *client.Producer, _ []client.Queue)
 	m := t.message("timer", 0)
 	m.Delay = tryPause
 	began := time.Now()
-	sent, err := proven(p.Send(ctx, m))
+	sent, err := Proven(p.Send(ctx, m))
 	if err != nil {
 		return t.skipIfRefused("timer", err)
 	}
@@ -46,7 +46,7 @@ func (t *trial) timer(ctx context.Context, p *client.Producer, _ []client.Queue)
 		}
 		return fmt.Errorf("a timer of %s fired after only %s", tryPause, took)
 	}
-	if err := t.report(fields{"timer_ms": took.Milliseconds()}, "  timer of %s fired after %s", tryPause, round(took)); err != nil {
+	if err := t.report(Fields{"timer_ms": took.Milliseconds()}, "  timer of %s fired after %s", tryPause, round(took)); err != nil {
 		return err
 	}
 	return t.recall(ctx, p)
@@ -55,7 +55,7 @@ func (t *trial) timer(ctx context.Context, p *client.Producer, _ []client.Queue)
 func (t *trial) recall(ctx context.Context, p *client.Producer) error {
 	m := t.message("recalled", 0)
 	m.Delay = tryTimeout
-	sent, err := proven(p.Send(ctx, m))
+	sent, err := Proven(p.Send(ctx, m))
 	if err == nil && sent.RecallHandle == "" {
 		err = protocol.Errorf(protocol.RequestCodeNotSupported, "the broker returned no recall handle")
 	}
@@ -65,7 +65,7 @@ func (t *trial) recall(ctx context.Context, p *client.Producer) error {
 	if err != nil {
 		return t.skipIfRefused("recall", err)
 	}
-	return t.report(fields{"recall": true}, "  recall of a pending timer accepted")
+	return t.report(Fields{"recall": true}, "  recall of a pending timer accepted")
 }
 
 func (t *trial) sql(ctx context.Context, p *client.Producer, queues []client.Queue) error {
@@ -74,7 +74,7 @@ func (t *trial) sql(ctx context.Context, p *client.Producer, queues []client.Que
 	for _, amount := range []string{"5", "500", "50"} {
 		m := t.message("filtered", len(sent))
 		m.Properties["amount"] = amount
-		r, err := proven(p.SendTo(ctx, queues[0], m))
+		r, err := Proven(p.SendTo(ctx, queues[0], m))
 		if err != nil {
 			return err
 		}
@@ -90,13 +90,13 @@ func (t *trial) sql(ctx context.Context, p *client.Producer, queues []client.Que
 	if len(got.Messages) != 1 || got.Messages[0].UniqueKey != sent[2].ID {
 		return fmt.Errorf("filter %q should select only the amount 50 of 5, 500 and 50; it selected %d messages", expression, len(got.Messages))
 	}
-	return t.report(fields{"sql92": true}, "  SQL92: %q selected 1 of %d messages", expression, len(sent))
+	return t.report(Fields{"sql92": true}, "  SQL92: %q selected 1 of %d messages", expression, len(sent))
 }
 
 func (t *trial) pop(ctx context.Context, p *client.Producer, queues []client.Queue) error {
 	m := t.message("popped", 0)
 	m.Tags = t.run
-	if _, err := proven(p.SendTo(ctx, queues[0], m)); err != nil {
+	if _, err := Proven(p.SendTo(ctx, queues[0], m)); err != nil {
 		return err
 	}
 	request := client.PopRequest{
@@ -113,7 +113,7 @@ func (t *trial) pop(ctx context.Context, p *client.Producer, queues []client.Que
 	if err := t.client.Ack(ctx, tryPopGroup, again); err != nil {
 		return err
 	}
-	return t.report(fields{"pop": true}, "  POP: unacknowledged message redelivered, then acknowledged")
+	return t.report(Fields{"pop": true}, "  POP: unacknowledged message redelivered, then acknowledged")
 }
 
 // popOne waits for this run's message, and acknowledges those that an interrupted run left.

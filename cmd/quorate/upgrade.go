@@ -11,14 +11,14 @@ import (
 	"github.com/quorate/quorate/embed"
 )
 
-func newUpgradeCommand() *cobra.Command {
-	return noun("upgrade", "Prepare a migration from RocketMQ", newUpgradeAdvise())
+func NewUpgradeCommand() *cobra.Command {
+	return Noun("upgrade", "Prepare a migration from RocketMQ", newUpgradeAdvise())
 }
 
 func newUpgradeAdvise() *cobra.Command {
 	var from, to, role string
 	cmd := &cobra.Command{
-		Use: "advise FILE", Short: "List the changes that a RocketMQ configuration file needs", Args: args(1, "FILE"),
+		Use: "advise FILE", Short: "List the changes that a RocketMQ configuration file needs", Args: Args(1, "FILE"),
 		Long: "Reports settings whose meaning changed between RocketMQ 4 and 5, whose rules Quorate follows, values that Quorate reads\n" +
 			"differently, and keys that it refuses or requires. Exits with 1 if the file needs a change.",
 		Example: "  quorate upgrade advise conf/broker.conf\n  quorate upgrade advise conf/namesrv.conf --from 5 -o json",
@@ -29,7 +29,7 @@ func newUpgradeAdvise() *cobra.Command {
 				return err
 			}
 			if before != after && (before != 4 || after != 5) {
-				return usagef("--from %s --to %s: advice is about moving from 4 to 5", from, to)
+				return Usagef("--from %s --to %s: advice is about moving from 4 to 5", from, to)
 			}
 			all, err := upgradeAdvice(role, args[0], before != after)
 			return cmp.Or(err, printAdvice(cmd, args[0], all, err == nil))
@@ -51,18 +51,18 @@ func upgradeAdvice(role, file string, from4 bool) ([]embed.Advice, error) {
 		advise = b.UpgradeFrom4
 	}
 	all, err := advise()
-	for _, w := range l.warnings {
+	for _, w := range l.Warnings {
 		all = append(all, embed.Advice{Key: w.Key, Text: w.Detail()})
 	}
 	return all, configError(err)
 }
 
-// printAdvice returns errReported if the file needs a change.
+// printAdvice returns ErrReported if the file needs a change.
 func printAdvice(cmd *cobra.Command, file string, all []embed.Advice, valid bool) error {
 	var lines []string
-	objects, ok := []fields{}, valid
+	objects, ok := []Fields{}, valid
 	for _, a := range all {
-		objects = append(objects, fields{"key": a.Key, "text": a.Text, "lines": append([]string{}, a.Lines...)})
+		objects = append(objects, Fields{"key": a.Key, "text": a.Text, "lines": append([]string{}, a.Lines...)})
 		lines = append(lines, fmt.Sprintf("%s: %s: %s.", file, a.Key, a.Text))
 		if len(a.Lines) > 0 {
 			lines, ok = append(lines, "Suggested lines:\n\n  "+strings.Join(a.Lines, "\n  ")+"\n"), false
@@ -74,9 +74,9 @@ func printAdvice(cmd *cobra.Command, file string, all []embed.Advice, valid bool
 	if len(lines) == 0 {
 		return nil
 	}
-	err := emit(cmd, fields{"file": file, "ok": ok, "advice": objects}, "%s", strings.Join(lines, "\n"))
+	err := Emit(cmd, Fields{"file": file, "ok": ok, "advice": objects}, "%s", strings.Join(lines, "\n"))
 	if err == nil && !ok {
-		return errReported
+		return ErrReported
 	}
 	return err
 }
@@ -86,7 +86,7 @@ func majorVersion(flag, text string) (int, error) {
 	first, _, _ := strings.Cut(text, ".")
 	n, err := strconv.Atoi(first)
 	if err != nil || n < 1 {
-		return 0, usagef("%s %q is not a version of RocketMQ, such as 4.9 or 5", flag, text)
+		return 0, Usagef("%s %q is not a version of RocketMQ, such as 4.9 or 5", flag, text)
 	}
 	return n, nil
 }

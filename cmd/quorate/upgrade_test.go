@@ -14,7 +14,7 @@ func TestUpgradeAdviseOnRocketMQsOwnSample(t *testing.T) {
 	for _, name := range []string{"broker-a", "broker-b"} {
 		file := filepath.Join("testdata", "2m-2s-sync", name+".properties")
 		code, stdout, stderr := command(t, "upgrade", "advise", file, "--from", "4.9", "--to", "5")
-		require.Equal(t, exitFailed, code, stderr)
+		require.Equal(t, ExitFailed, code, stderr)
 		require.Contains(t, stdout, "one copy is enough")
 		require.Contains(t, stdout, "\n  totalReplicas=2\n  inSyncReplicas=2\n")
 
@@ -24,13 +24,13 @@ func TestUpgradeAdviseOnRocketMQsOwnSample(t *testing.T) {
 		restored := filepath.Join(t.TempDir(), "restored.conf")
 		require.NoError(t, os.WriteFile(restored, append(text, "totalReplicas=2\ninSyncReplicas=2\n"...), 0o600))
 		code, stdout, _ = command(t, "upgrade", "advise", restored)
-		require.Equal(t, exitOK, code)
+		require.Equal(t, ExitOK, code)
 		require.Contains(t, stdout, "no changes needed")
 		_, stdout, _ = command(t, "config", "lint", restored)
 		require.Contains(t, stdout, "effective: master + any 1")
 
 		code, stdout, _ = command(t, "upgrade", "advise", filepath.Join("testdata", "2m-2s-sync", name+"-s.properties"))
-		require.Equal(t, exitOK, code, stdout)
+		require.Equal(t, ExitOK, code, stdout)
 	}
 }
 
@@ -44,14 +44,14 @@ func TestUpgradeAdviseRefusesWhatItDoesNotKnow(t *testing.T) {
 	} {
 		code, stdout, stderr := command(t, append([]string{"upgrade", "advise", file}, strings.Fields(words)...)...)
 		if want == "" {
-			require.Equal(t, exitOK, code, stdout)
+			require.Equal(t, ExitOK, code, stdout)
 			continue
 		}
-		require.Equal(t, exitUsage, code)
+		require.Equal(t, ExitUsage, code)
 		require.Contains(t, stderr, want)
 	}
 	code, _, stderr := command(t, "upgrade", "advise", "no-such-file")
-	require.Equal(t, exitUsage, code)
+	require.Equal(t, ExitUsage, code)
 	require.Contains(t, stderr, "no-such-file")
 }
 
@@ -61,19 +61,19 @@ func TestConfigLintNamesContradictions(t *testing.T) {
 		text, want string
 		code       int
 	}{
-		"typo":                      {"inSyncReplica=2", `unknown key "inSyncReplica"; did you mean "inSyncReplicas"?`, exitFailed},
-		"auto without acting":       {"enableAutoInSyncReplicas=true", "error: enableAutoInSyncReplicas: enableAutoInSyncReplicas has no effect without enableSlaveActingMaster", exitFailed},
-		"min above inSync":          {"brokerRole=SYNC_MASTER\ntotalReplicas=2\ninSyncReplicas=2\nminInSyncReplicas=3", "error: minInSyncReplicas: minInSyncReplicas=3 is more than inSyncReplicas=2", exitFailed},
-		"inSync above total":        {"brokerRole=SYNC_MASTER\ninSyncReplicas=2", "error: inSyncReplicas: inSyncReplicas=2 is more than totalReplicas=1", exitFailed},
-		"inSync on ASYNC_MASTER":    {"totalReplicas=2\ninSyncReplicas=2", "warning: brokerRole: brokerRole is ASYNC_MASTER", exitFailed},
-		"sync that waits for none":  {"brokerRole=SYNC_MASTER", "waits for no replica", exitFailed},
-		"the documented gap":        {"haMaxGapNotInSync=262144", "its source has 268435456", exitOK},
-		"the retired key":           {"haSlaveFallbehindMax=1", "haMaxGapNotInSync replaces it", exitFailed},
-		"DLedger":                   {"enableDLegerCommitLog=true", "enableDLegerCommitLog=true: ", exitUsage},
-		"a timeout nobody sees":     {"slaveTimeout=3000", "gives up after 3000 ms", exitFailed},
-		"the specification's":       {specificationConf, "inSyncReplicas=2 has no effect; consider brokerRole=SYNC_MASTER", exitFailed},
-		"the specification's, sync": {specificationConf + "brokerRole=SYNC_MASTER", "effective: master + any 1; may fall to master only", exitOK},
-		"nothing to say":            {"brokerName=b", "effective: master only, acknowledged once the message is in the page cache", exitOK},
+		"typo":                      {"inSyncReplica=2", `unknown key "inSyncReplica"; did you mean "inSyncReplicas"?`, ExitFailed},
+		"auto without acting":       {"enableAutoInSyncReplicas=true", "error: enableAutoInSyncReplicas: enableAutoInSyncReplicas has no effect without enableSlaveActingMaster", ExitFailed},
+		"min above inSync":          {"brokerRole=SYNC_MASTER\ntotalReplicas=2\ninSyncReplicas=2\nminInSyncReplicas=3", "error: minInSyncReplicas: minInSyncReplicas=3 is more than inSyncReplicas=2", ExitFailed},
+		"inSync above total":        {"brokerRole=SYNC_MASTER\ninSyncReplicas=2", "error: inSyncReplicas: inSyncReplicas=2 is more than totalReplicas=1", ExitFailed},
+		"inSync on ASYNC_MASTER":    {"totalReplicas=2\ninSyncReplicas=2", "warning: brokerRole: brokerRole is ASYNC_MASTER", ExitFailed},
+		"sync that waits for none":  {"brokerRole=SYNC_MASTER", "waits for no replica", ExitFailed},
+		"the documented gap":        {"haMaxGapNotInSync=262144", "its source has 268435456", ExitOK},
+		"the retired key":           {"haSlaveFallbehindMax=1", "haMaxGapNotInSync replaces it", ExitFailed},
+		"DLedger":                   {"enableDLegerCommitLog=true", "enableDLegerCommitLog=true: ", ExitUsage},
+		"a timeout nobody sees":     {"slaveTimeout=3000", "gives up after 3000 ms", ExitFailed},
+		"the specification's":       {specificationConf, "inSyncReplicas=2 has no effect; consider brokerRole=SYNC_MASTER", ExitFailed},
+		"the specification's, sync": {specificationConf + "brokerRole=SYNC_MASTER", "effective: master + any 1; may fall to master only", ExitOK},
+		"nothing to say":            {"brokerName=b", "effective: master only, acknowledged once the message is in the page cache", ExitOK},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "broker.conf")

@@ -10,9 +10,9 @@ import (
 
 // Exit codes.
 const (
-	exitOK     = 0
-	exitFailed = 1
-	exitUsage  = 2
+	ExitOK     = 0
+	ExitFailed = 1
+	ExitUsage  = 2
 )
 
 // usageError is wrong use or configuration: exit status 2.
@@ -22,13 +22,13 @@ func (e *usageError) Error() string { return e.err.Error() }
 
 func (e *usageError) Unwrap() error { return e.err }
 
-// usage marks err as wrong use.
-func usage(err error) error { return &usageError{err} }
+// Usage marks err as wrong use.
+func Usage(err error) error { return &usageError{err} }
 
-func usagef(format string, args ...any) error { return &usageError{fmt.Errorf(format, args...)} }
+func Usagef(format string, args ...any) error { return &usageError{fmt.Errorf(format, args...)} }
 
-// errReported is a failure whose text the user has already seen.
-var errReported = errors.New("reported")
+// ErrReported is a failure whose text the user has already seen.
+var ErrReported = errors.New("reported")
 
 // flagText says what is wrong with a flag in a user's words: where a number is no number, pflag passes on strconv's.
 func flagText(err error) string {

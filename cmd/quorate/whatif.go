@@ -22,7 +22,7 @@ func newHAWhatIf() *cobra.Command {
 		Example: "  quorate ha whatif broker-a --lose 1,2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(lose) == 0 {
-				return usagef("--lose ID is required; quorate ha status lists the broker ids")
+				return Usagef("--lose ID is required; quorate ha status lists the broker ids")
 			}
 			return onBroker(cmd, args, func(ctx context.Context, a *admin.Client, addr string) error {
 				r, err := lookAt(ctx, a, addr)
@@ -34,15 +34,15 @@ func newHAWhatIf() *cobra.Command {
 					return err
 				}
 				now, then := ha.Foresee(admin.Situation(r.HAState), nil), ha.Foresee(admin.Situation(r.HAState), lost)
-				if wantsJSON(cmd) {
-					return printJSON(cmd.OutOrStdout(), map[string]any{
+				if WantsJSON(cmd) {
+					return PrintJSON(cmd.OutOrStdout(), map[string]any{
 						"broker": r.Broker, "lose": lose, "now": forecastJSON(now), "then": forecastJSON(then),
 					})
 				}
-				if err := say(cmd, "now          %s", forecastText(now)); err != nil {
+				if err := Say(cmd, "now          %s", forecastText(now)); err != nil {
 					return err
 				}
-				return say(cmd, "without %-4s %s", joinIDs(lost), forecastText(then))
+				return Say(cmd, "without %-4s %s", joinIDs(lost), forecastText(then))
 			})
 		},
 	}
@@ -61,7 +61,7 @@ func oneBrokerNoIDs(lose *[]int64) cobra.PositionalArgs {
 			}
 		}
 		if len(ids) > len(*lose) && len(*lose) > 0 {
-			return usagef("separate broker ids with commas: --lose %s", joinIDs(ids))
+			return Usagef("separate broker ids with commas: --lose %s", joinIDs(ids))
 		}
 		return cobra.MaximumNArgs(1)(cmd, args)
 	}
@@ -70,7 +70,7 @@ func oneBrokerNoIDs(lose *[]int64) cobra.PositionalArgs {
 // lostOf checks that the brokers to lose are of the group.
 func lostOf(s protocol.HAState, lose []int64) ([]ha.BrokerID, error) {
 	if s.Follows != nil {
-		return nil, usagef("%s is a replica; query its master %s", s.Addr, orDash(s.Follows.Master))
+		return nil, Usagef("%s is a replica; query its master %s", s.Addr, OrDash(s.Follows.Master))
 	}
 	known := []int64{s.BrokerID}
 	for _, r := range s.Replicas {
@@ -79,7 +79,7 @@ func lostOf(s protocol.HAState, lose []int64) ([]ha.BrokerID, error) {
 	var lost []ha.BrokerID
 	for _, id := range lose {
 		if !slices.Contains(known, id) {
-			return nil, usagef("--lose %d: the replica group's broker ids are %s", id, joinIDs(known))
+			return nil, Usagef("--lose %d: the replica group's broker ids are %s", id, joinIDs(known))
 		}
 		lost = append(lost, ha.BrokerID(id))
 	}

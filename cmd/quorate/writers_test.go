@@ -5,32 +5,32 @@ import (
 	"sync"
 )
 
-// lockedBuffer is read while a command still writes.
-type lockedBuffer struct {
+// LockedBuffer is read while a command still writes.
+type LockedBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (b *lockedBuffer) Write(p []byte) (int, error) {
+func (b *LockedBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.buf.Write(p)
 }
 
-func (b *lockedBuffer) String() string {
+func (b *LockedBuffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.buf.String()
 }
 
-// watched calls look with all that a command wrote, each time it writes more.
-type watched struct {
-	text string
-	look func(text string)
+// Watched calls look with all that a command wrote, each time it writes more.
+type Watched struct {
+	Text string
+	Look func(text string)
 }
 
-func (w *watched) Write(b []byte) (int, error) {
-	w.text += string(b)
-	w.look(w.text)
+func (w *Watched) Write(b []byte) (int, error) {
+	w.Text += string(b)
+	w.Look(w.Text)
 	return len(b), nil
 }
