@@ -8,16 +8,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
 	"github.com/quorate/quorate/embed"
 )
 
 func credentialsFile(t *testing.T, user, password any) string {
 	t.Helper()
-	return TextFile(t, "conf/tools.yml", fmt.Sprintf("accessKey: %s\nsecretKey: %s\n", user, password))
+	return clitest.TextFile(t, "conf/tools.yml", fmt.Sprintf("accessKey: %s\nsecretKey: %s\n", user, password))
 }
 
 // startWithACL starts one broker per name. Commands run as its superuser.
-func startWithACL(t *testing.T, names ...string) Session {
+func startWithACL(t *testing.T, names ...string) clitest.Session {
 	t.Helper()
 	cfg := embed.Config{NameServers: []embed.NameServer{{}}}
 	for _, name := range names {
@@ -33,26 +35,26 @@ func startWithACL(t *testing.T, names ...string) Session {
 func TestUsersAndRulesFromTheCommandLine(t *testing.T) {
 	s := startWithACL(t, "a", "b")
 	s.OK("topic create orders")
-	s.Await(ExitOK, "topic ls", "orders")
+	s.Await(cli.ExitOK, "topic ls", "orders")
 	created := s.Rows("acl user create shop")
 	require.Len(t, created, 2)
 	asShop := " --credentials " + credentialsFile(t, "shop", created[0]["password"])
 	send := "msg send orders hello" + asShop
 	require.Equal(t, "denied", s.Failure(send)["kind"])
-	s.Await(ExitFailed, "acl check shop Pub Topic:orders", "denied on")
+	s.Await(cli.ExitFailed, "acl check shop Pub Topic:orders", "denied on")
 
 	s.OK("acl rule set shop Pub,Get Topic:ord* --source-ip 127.0.0.0/8")
 	s.OK(send)
 	s.OK("bench produce --topic orders --count 20" + asShop)
 	require.Contains(t, s.OK("acl check shop Pub Topic:orders"), "Topic:ord*")
-	s.Await(ExitFailed, "acl check shop Pub Topic:orders --source-ip 10.0.0.1", "denied on")
+	s.Await(cli.ExitFailed, "acl check shop Pub Topic:orders --source-ip 10.0.0.1", "denied on")
 	require.Regexp(t, `shop +Custom +Topic:ord\* +Pub,Get +127.0.0.0/8 +Allow +all`, s.OK("acl rule ls shop"))
 	require.NotContains(t, s.OK("acl user ls -o json"), "canary")
 
 	s.OK("acl user update shop --status disable -b a")
 	require.Len(t, s.Rows("acl user ls shop"), 2, "the replica groups differ")
 	require.Contains(t, s.Failure("acl export " + filepath.Join(t.TempDir(), "users.json"))["error"], "--broker")
-	s.OK("acl user update shop --status enable --password-file " + TextFile(t, "password", "\ufeffchanged\r\n"))
+	s.OK("acl user update shop --status enable --password-file " + clitest.TextFile(t, "password", "\ufeffchanged\r\n"))
 	require.Equal(t, "denied", s.Failure(send)["kind"])
 	s.OK("msg send orders hello --credentials " + credentialsFile(t, "shop", "changed"))
 
@@ -82,21 +84,21 @@ func TestCredentialSourcesInOrder(t *testing.T) {
 
 func TestImportAndExportOfUsers(t *testing.T) {
 	source, target := startWithACL(t, "a"), startWithACL(t, "b")
-	imported := func(s Session, words string) Fields {
-		byUser := Fields{}
+	imported := func(s clitest.Session, words string) cli.Fields {
+		byUser := cli.Fields{}
 		for _, row := range s.Rows("acl import " + words) {
 			byUser[fmt.Sprint(row["user"])] = row["result"]
 		}
 		return byUser
 	}
-	old := TextFile(t, "plain_acl.yml", `accounts:
+	old := clitest.TextFile(t, "plain_acl.yml", `accounts:
   - {accessKey: billing, secretKey: 12345678, defaultTopicPerm: DENY, topicPerms: [orders=PUB|SUB], groupPerms: [billing=SUB]}
 `)
-	require.Subset(t, imported(source, old+" --dry-run"), Fields{"billing": "created"})
+	require.Subset(t, imported(source, old+" --dry-run"), cli.Fields{"billing": "created"})
 	require.Empty(t, source.Rows("acl user ls billing"))
-	require.Subset(t, imported(source, old), Fields{"billing": "created"})
-	require.Subset(t, imported(source, old), Fields{"billing": "unchanged"})
-	require.Subset(t, imported(target, "--from "+source.Namesrv), Fields{"billing": "created"})
+	require.Subset(t, imported(source, old), cli.Fields{"billing": "created"})
+	require.Subset(t, imported(source, old), cli.Fields{"billing": "unchanged"})
+	require.Subset(t, imported(target, "--from "+source.Namesrv), cli.Fields{"billing": "created"})
 	require.Equal(t, source.OK("acl rule ls"), target.OK("acl rule ls"))
 
 	source.OK("acl rule delete billing Topic:orders")
@@ -104,13 +106,13 @@ func TestImportAndExportOfUsers(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users.json")
 	source.OK("acl export " + file)
 	require.Contains(t, source.Failure("acl export " + file)["error"], "choose a new file")
-	require.Subset(t, imported(target, file), Fields{"billing": "kept", "revoked": "kept"})
-	require.Subset(t, imported(target, file+" --overwrite --prune"), Fields{"billing": "replaced", "revoked": "deleted"})
+	require.Subset(t, imported(target, file), cli.Fields{"billing": "kept", "revoked": "kept"})
+	require.Subset(t, imported(target, file+" --overwrite --prune"), cli.Fields{"billing": "replaced", "revoked": "deleted"})
 	require.Equal(t, source.OK("acl rule ls"), target.OK("acl rule ls"))
 	require.Equal(t, source.OK("acl user ls"), target.OK("acl user ls"))
 
 	for _, content := range []string{`{}`, `canary`, `{"accounts":[{"user":{"username":"x"}}]}`} {
-		failure := target.Failure("acl import --prune " + TextFile(t, "bad.json", content))
+		failure := target.Failure("acl import --prune " + clitest.TextFile(t, "bad.json", content))
 		require.Equal(t, "usage", failure["kind"])
 		require.NotContains(t, failure["error"], "canary")
 	}
@@ -125,10 +127,10 @@ func TestUserChangeNamesAGroupThatIsDown(t *testing.T) {
 		nodes[name] = start(embed.Config{Brokers: []embed.Broker{{Name: name, Memory: true, NameServers: servers.NameServers(), Settings: map[string]string{
 			"enableControllerMode": "true", "controllerAddr": servers.Controllers()[0],
 		}}}})
-		s.Await(ExitOK, "acl user create shop -b "+name)
+		s.Await(cli.ExitOK, "acl user create shop -b "+name)
 	}
 	require.NoError(t, nodes["down"].Stop())
-	s.Await(ExitFailed, "acl user ls -b down", "registered brokers: [up]")
+	s.Await(cli.ExitFailed, "acl user ls -b down", "registered brokers: [up]")
 
 	failure := s.Failure("acl user delete shop --yes")
 	require.Equal(t, "incomplete", failure["kind"])

@@ -7,12 +7,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/clusterauth"
 )
 
 // startSecuredBy starts a broker with settings, and a NameServer with the same cluster key. Commands run as root.
-func startSecuredBy(t *testing.T, settings map[string]string) Session {
+func startSecuredBy(t *testing.T, settings map[string]string) clitest.Session {
 	t.Helper()
 	all := map[string]string{"initAuthenticationUser": `{"username":"root","password":"canary-root"}`}
 	maps.Copy(all, settings)
@@ -24,18 +26,18 @@ func startSecuredBy(t *testing.T, settings map[string]string) Session {
 }
 
 func TestCommandsOnAFullySecuredBroker(t *testing.T) {
-	key := TextFile(t, "cluster.key", clusterauth.NewKey())
+	key := clitest.TextFile(t, "cluster.key", clusterauth.NewKey())
 	s := startSecuredBy(t, map[string]string{"authenticationEnabled": "true", "authorizationEnabled": "true", "clusterKeyFile": key})
 	for _, topic := range []string{"load", "retired"} {
 		s.OK("topic create " + topic)
-		s.Await(ExitOK, "topic ls", topic)
+		s.Await(cli.ExitOK, "topic ls", topic)
 	}
 	require.Contains(t, s.Failure("topic delete retired --yes")["error"], "deleted on the brokers")
 
 	t.Setenv("QUORATE_CREDENTIALS_FILE", "")
-	require.NotContains(t, s.Await(ExitFailed, "doctor", "--credentials"), "unreachable")
-	s.Await(ExitOK, "cluster ls", "access denied")
-	s.Await(ExitFailed, "doctor --cluster-key-file "+TextFile(t, "other.key", clusterauth.NewKey()), "fix: check --cluster-key-file")
+	require.NotContains(t, s.Await(cli.ExitFailed, "doctor", "--credentials"), "unreachable")
+	s.Await(cli.ExitOK, "cluster ls", "access denied")
+	s.Await(cli.ExitFailed, "doctor --cluster-key-file "+clitest.TextFile(t, "other.key", clusterauth.NewKey()), "fix: check --cluster-key-file")
 
 	require.Equal(t, "usage", s.Failure("bench produce -t load -q 8 -a true")["kind"])
 	require.Contains(t, s.OK("bench produce -t load -q 8 -a true -ak root -sk canary-root"), " 0 failed")
@@ -58,7 +60,7 @@ func TestRuleResourcesMayBeSeparatedByCommas(t *testing.T) {
 	s.OK("acl user create shop")
 	s.OK("acl rule set shop Pub Topic:*")
 	s.OK("acl rule set shop Pub Topic:a,Topic:b --deny")
-	s.Await(ExitFailed, "acl check shop Pub Topic:b", "Deny")
+	s.Await(cli.ExitFailed, "acl check shop Pub Topic:b", "Deny")
 }
 
 func TestInvalidImportNamesTheCauseAndChangesNothing(t *testing.T) {
@@ -70,21 +72,21 @@ func TestInvalidImportNamesTheCauseAndChangesNothing(t *testing.T) {
 		{start + `,"userStatus":"off"}}]}`, "userStatus"},
 		{start + `},"policies":[{"entries":[{"resource":"*","actions":["Pub"],"decision":"Allow","sourceIp":["127.0.0.1"]}]}]}]}`, "unknown"},
 	} {
-		require.Contains(t, s.Failure("acl import " + TextFile(t, "users.json", c.content))["error"], c.cause)
+		require.Contains(t, s.Failure("acl import " + clitest.TextFile(t, "users.json", c.content))["error"], c.cause)
 	}
 	require.Empty(t, s.Rows("acl user ls new"))
 }
 
 func TestRulesThatAreNotInForceAreReported(t *testing.T) {
 	s := startSecuredBy(t, map[string]string{"authenticationEnabled": "true"})
-	s.Await(ExitOK, "acl rule ls", "authorizationEnabled")
-	s.Await(ExitOK, "doctor", "authorizationEnabled")
+	s.Await(cli.ExitOK, "acl rule ls", "authorizationEnabled")
+	s.Await(cli.ExitOK, "doctor", "authorizationEnabled")
 
-	file := TextFile(t, "plain_acl.yml", "accounts: [{accessKey: root, secretKey: canary-root, admin: true}]")
+	file := clitest.TextFile(t, "plain_acl.yml", "accounts: [{accessKey: root, secretKey: canary-root, admin: true}]")
 	s = startSecuredBy(t, map[string]string{"aclEnable": "true", "aclPlainFile": file})
-	s.Await(ExitOK, "acl user create shop --password secret", "plain_acl.yml")
-	s.Await(ExitOK, "acl export "+file+".json", "aclEnable")
-	require.NotContains(t, s.Await(ExitOK, "doctor"), "plain_acl.yml")
+	s.Await(cli.ExitOK, "acl user create shop --password secret", "plain_acl.yml")
+	s.Await(cli.ExitOK, "acl export "+file+".json", "aclEnable")
+	require.NotContains(t, s.Await(cli.ExitOK, "doctor"), "plain_acl.yml")
 	require.NoError(t, os.WriteFile(file, []byte("accounts: ["), 0o600))
-	s.Await(ExitOK, "doctor", "plain_acl.yml is invalid")
+	s.Await(cli.ExitOK, "doctor", "plain_acl.yml is invalid")
 }

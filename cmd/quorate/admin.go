@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/mqadmin"
 )
 
@@ -17,23 +18,23 @@ func newAdminCommand() *cobra.Command {
 		ValidArgsFunction:  completeAdmin,
 		Example:            "  quorate admin clusterList -n 127.0.0.1:9876\n  quorate admin help updateTopic",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var used Target
-			logger := ClientLoggerOf(cmd, slices.Contains(args, "--verbose"))
+			var used cli.Target
+			logger := cli.ClientLoggerOf(cmd, slices.Contains(args, "--verbose"))
 			args = slices.DeleteFunc(slices.Clone(args), func(word string) bool { return word == "--verbose" })
 			err := mqadmin.Run(cmd.Context(), cmd.OutOrStdout(), logger, args, func(flag string) (mqadmin.Target, error) {
-				t, err := NewTarget(flag)
+				t, err := cli.NewTarget(flag)
 				if err != nil {
 					return mqadmin.Target{}, err
 				}
 				used = t
-				c, err := ConnectionOf(cmd)
-				return mqadmin.Target{NameServers: t.Addrs, TLS: c.TLS, Credentials: c.Credentials, Progress: NewProgress(cmd, "exporting", "brokers")}, err
+				c, err := cli.ConnectionOf(cmd)
+				return mqadmin.Target{NameServers: t.Addrs, TLS: c.TLS, Credentials: c.Credentials, Progress: cli.NewProgress(cmd, "exporting", "brokers")}, err
 			})
 			switch {
 			case errors.Is(err, mqadmin.ErrUsage), errors.Is(err, mqadmin.ErrUnserved):
-				return Usage(err)
+				return cli.Usage(err)
 			case used.Addrs != nil:
-				return Explain(err, used)
+				return cli.Explain(err, used)
 			}
 			return err
 		},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/embed/quoratetest"
 )
 
@@ -41,11 +42,11 @@ func TestBenchTakesCommandLinesOfRocketMQsScripts(t *testing.T) {
 		{"consume -x", `unknown shorthand flag: 'x' in -x (quorate bench consume --help lists the flags)`, ""},
 	} {
 		code, stdout, stderr := command(t, strings.Fields("bench "+c.words+" --quiet --json -n "+n.NameServers()[0])...)
-		if code == ExitUsage {
+		if code == cli.ExitUsage {
 			require.Contains(t, stderr, c.result, c.words)
 			continue
 		}
-		require.Equal(t, ExitOK, code, c.words+stderr)
+		require.Equal(t, cli.ExitOK, code, c.words+stderr)
 		require.Regexp(t, c.result, stdout, c.words)
 		if topic, pattern, found := strings.Cut(c.stored, " "); found {
 			require.Eventually(t, func() bool { // what readers see follows the acknowledgement

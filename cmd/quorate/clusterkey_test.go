@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 )
 
 func TestCommandsReachAStandaloneWithAClusterKey(t *testing.T) {
@@ -20,7 +22,7 @@ func TestCommandsReachAStandaloneWithAClusterKey(t *testing.T) {
 	}
 	newKey := func() string {
 		code, key, stderr := command(t, "generate", "key")
-		require.Equal(t, ExitOK, code, stderr)
+		require.Equal(t, cli.ExitOK, code, stderr)
 		return file(key)
 	}
 	key, account := newKey(), file("accessKey: ops\nsecretKey: secret\n")
@@ -32,11 +34,11 @@ func TestCommandsReachAStandaloneWithAClusterKey(t *testing.T) {
 		require.Equal(t, want, code, "%s\n%s%s", words, stdout, stderr)
 		return stdout + stderr
 	}
-	run(ExitOK, "msg send orders anonymous")
-	require.Contains(t, run(ExitFailed, "kv set space key value"), "--cluster-key-file")
-	require.Contains(t, run(ExitFailed, "kv set space key value --cluster-key-file", newKey()), "different cluster key")
-	run(ExitOK, "kv set space key value --cluster-key-file", key)
-	run(ExitOK, "kv set space key value --credentials", account)
-	require.Contains(t, run(ExitOK, "doctor"), "not checked")
-	require.NotRegexp(t, "not checked|unprotected", run(ExitOK, "doctor --cluster-key-file", key))
+	run(cli.ExitOK, "msg send orders anonymous")
+	require.Contains(t, run(cli.ExitFailed, "kv set space key value"), "--cluster-key-file")
+	require.Contains(t, run(cli.ExitFailed, "kv set space key value --cluster-key-file", newKey()), "different cluster key")
+	run(cli.ExitOK, "kv set space key value --cluster-key-file", key)
+	run(cli.ExitOK, "kv set space key value --credentials", account)
+	require.Contains(t, run(cli.ExitOK, "doctor"), "not checked")
+	require.NotRegexp(t, "not checked|unprotected", run(cli.ExitOK, "doctor --cluster-key-file", key))
 }

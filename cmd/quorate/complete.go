@@ -12,6 +12,9 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/drill"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/cmd/quorate/internal/manage"
+	"github.com/quorate/quorate/cmd/quorate/internal/serve"
 	"github.com/quorate/quorate/cmd/quorate/mqadmin"
 )
 
@@ -63,11 +66,11 @@ func complete(cmd *cobra.Command, placeholder, prefix string) ([]string, cobra.S
 	case "FAULT":
 		all, _ = drill.Names()
 	case "CODE":
-		for _, a := range Answers {
+		for _, a := range cli.Answers {
 			all = append(all, a.Code.String())
 		}
 	case "TOPIC", "GROUP", "FROM-GROUP", "TO-GROUP", "NAME", "ADDRESS", "NAME|ADDRESS", "CLUSTER":
-		err := WithAdmin(cmd, func(ctx context.Context, a *admin.Client) (err error) {
+		err := cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) (err error) {
 			all, err = clusterNames(ctx, a, placeholder)
 			return err
 		})
@@ -102,7 +105,7 @@ func completionKeys(cmd *cobra.Command, suffix string) (keys []string) {
 	case "config":
 		role = ""
 	}
-	for _, key := range KeyNames(role) {
+	for _, key := range serve.KeyNames(role) {
 		keys = append(keys, key+suffix)
 	}
 	return keys
@@ -112,7 +115,7 @@ func clusterNames(ctx context.Context, a *admin.Client, placeholder string) (nam
 	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
 	if strings.HasSuffix(placeholder, "GROUP") {
-		return GroupNames(ctx, a, false)
+		return manage.GroupNames(ctx, a, false)
 	}
 	if placeholder == "TOPIC" {
 		return a.Topics(ctx)
@@ -164,7 +167,7 @@ func completeAdminValue(cmd *cobra.Command, args []string, placeholder, prefix s
 	}
 	lookup := &cobra.Command{}
 	lookup.SetContext(cmd.Context())
-	AddTargetFlag(lookup)
+	cli.AddTargetFlag(lookup)
 	if err := lookup.ParseFlags(namesrv); err != nil || placeholder == "" {
 		return nil, cobra.ShellCompDirectiveDefault
 	}

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"io"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/check"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/cmd/quorate/internal/serve"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 )
 
@@ -18,9 +21,9 @@ func execute(ctx context.Context, words []string, stdout, stderr io.Writer) int 
 	registerCompleters(root)
 	addCompletion(root)
 	if cmd, _, err := root.Find(words); err == nil { // else Execute reports it
-		words = ExpandBenchOptions(cmd, ExpandProxyOptions(cmd, words))
+		words = check.ExpandBenchOptions(cmd, serve.ExpandProxyOptions(cmd, words))
 	}
 	root.SetArgs(words)
 	cmd, err := root.ExecuteContextC(ctx)
-	return ReportFailure(cmd, words, errors.Join(err, out.Flush(), errOut.Flush()), errOut)
+	return cli.ReportFailure(cmd, words, errors.Join(err, out.Flush(), errOut.Flush()), errOut)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/embed/quoratetest"
 )
@@ -26,7 +27,7 @@ func TestExportsCoverACluster(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, node.Stop()) })
 	require.NoError(t, node.Registered(t.Context()))
 	// names are the members of a JSON object, and table is one of them that is an object.
-	names := func(object any) []string { return SortedKeys(object.(map[string]any)) }
+	names := func(object any) []string { return cli.SortedKeys(object.(map[string]any)) }
 	table := func(object any, name string) map[string]any { return object.(map[string]any)[name].(map[string]any) }
 	dir, first := t.TempDir(), node.Brokers()[0]
 	mqadmin := func(words string) (int, string) {
@@ -37,7 +38,7 @@ func TestExportsCoverACluster(t *testing.T) {
 		t.Helper()
 		at := filepath.Join(t.TempDir(), "made", "by", "it")
 		code, out := mqadmin(words + " -f " + at)
-		require.Equal(t, ExitOK, code, out)
+		require.Equal(t, cli.ExitOK, code, out)
 		require.Equal(t, "export "+filepath.Join(at, name)+" success", strings.TrimSpace(out))
 		files, err := os.ReadDir(at)
 		require.NoError(t, err)
@@ -54,7 +55,7 @@ func TestExportsCoverACluster(t *testing.T) {
 		"updateSubGroup -c C -g g -q 2", "sendMessage -t one -p body",
 	} {
 		code, out := mqadmin(words)
-		require.Equal(t, ExitOK, code, out)
+		require.Equal(t, cli.ExitOK, code, out)
 	}
 
 	all := export("exportMetadata -c C", "metadata.json")
@@ -92,7 +93,7 @@ func TestExportsCoverACluster(t *testing.T) {
 	require.NoError(t, os.WriteFile(victim, []byte("mine"), 0o600))
 	require.NoError(t, os.Symlink(victim, filepath.Join(dir, "configs.json")))
 	code, out := mqadmin("exportConfigs -c C -f " + dir)
-	require.Equal(t, ExitOK, code, out)
+	require.Equal(t, cli.ExitOK, code, out)
 	text, err := os.ReadFile(victim)
 	require.NoError(t, err)
 	require.Equal(t, "mine", string(text))
@@ -104,7 +105,7 @@ func TestExportsCoverACluster(t *testing.T) {
 		"exportConfigs -c C -f " + victim: "not a directory",
 	} {
 		code, out := mqadmin(words)
-		require.NotEqual(t, ExitOK, code, words)
+		require.NotEqual(t, cli.ExitOK, code, words)
 		require.Contains(t, out, want)
 	}
 }
@@ -121,7 +122,7 @@ func TestWhatAListLeavesOutIsAsRocketMQHasIt(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "list")
 		require.NoError(t, os.WriteFile(file, []byte(c.text), 0o600))
 		code, stdout, stderr := command(t, "admin", c.list, "-b", n.Brokers()[0], "-f", file, "-n", n.NameServers()[0])
-		require.Equal(t, ExitOK, code, stdout+stderr)
+		require.Equal(t, cli.ExitOK, code, stdout+stderr)
 		_, stdout, stderr = command(t, append(strings.Fields(c.show), "-n", n.NameServers()[0])...)
 		require.Regexp(t, c.want, stdout+stderr)
 	}
@@ -138,7 +139,7 @@ func TestAdminReadsMetadataOfSeveralPages(t *testing.T) {
 	c.OK("admin exportMetadata -c DefaultCluster -f", dir)
 	text, err := os.ReadFile(filepath.Join(dir, "metadata.json"))
 	require.NoError(t, err)
-	var exported Fields
+	var exported cli.Fields
 	require.NoError(t, json.Unmarshal(text, &exported))
 	require.Len(t, exported["topicConfigTable"], 7)
 	require.Len(t, exported["subscriptionGroupTable"], 7)

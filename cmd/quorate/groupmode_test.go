@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/embed/quoratetest"
 )
 
@@ -13,7 +14,7 @@ func TestSetConsumeMode(t *testing.T) {
 	c.OK("topic create orders")
 	require.Empty(t, c.Rows("group modes billing"))
 	c.OK("group set-mode billing orders pop --share 2")
-	require.Subset(t, c.Rows("group modes billing")[0], Fields{"topic": "orders", "mode": "POP", "share": 2.0})
+	require.Subset(t, c.Rows("group modes billing")[0], cli.Fields{"topic": "orders", "mode": "POP", "share": 2.0})
 	c.OK("admin setConsumeMode -c DefaultCluster -g billing -t orders -m PULL")
 	require.Equal(t, "PULL", c.Rows("group modes billing")[0]["mode"])
 	require.Equal(t, "usage", c.Failure("group set-mode billing orders push")["kind"])

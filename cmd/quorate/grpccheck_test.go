@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/sys/ports"
 )
 
@@ -27,18 +28,18 @@ func TestCommandsUseGRPC(t *testing.T) {
 		exit int
 		want string
 	}{
-		{"try -o json", ExitOK, `"grpc":"OPEN"`},
-		{"doctor", ExitOK, `ok +gRPC OPEN`},
-		{"doctor --grpc CLOSED", ExitFailed, `FAIL +gRPC CLOSED`},
-		{"doctor --grpc 8081", ExitUsage, `host:port`},
-		{"bench produce --grpc OPEN --json -q 40 -b 2 -l 2", ExitOK, `(?s)"messages": 40,.*"failed": 0,.*"durability": "\w+".*"protocol": "grpc"`},
-		{"bench consume --grpc OPEN --json -q 20 -w 2 --expression tag1", ExitOK, `(?s)"messages": 20,.*"failed": 0,`},
-		{"bench produce --grpc OPEN --oneway", ExitUsage, `--oneway`},
-		{"bench produce --grpc CLOSED", ExitFailed, `CLOSED.*grpcServerPort`},
-		{"group create zone", ExitOK, `zone`},
-		{"group create zone_a", ExitOK, `zone_a`},
-		{"topic create %RETRY%zone_a", ExitOK, `created`},
-		{"topic create %RETRY%zone_orders", ExitOK, `created`},
+		{"try -o json", cli.ExitOK, `"grpc":"OPEN"`},
+		{"doctor", cli.ExitOK, `ok +gRPC OPEN`},
+		{"doctor --grpc CLOSED", cli.ExitFailed, `FAIL +gRPC CLOSED`},
+		{"doctor --grpc 8081", cli.ExitUsage, `host:port`},
+		{"bench produce --grpc OPEN --json -q 40 -b 2 -l 2", cli.ExitOK, `(?s)"messages": 40,.*"failed": 0,.*"durability": "\w+".*"protocol": "grpc"`},
+		{"bench consume --grpc OPEN --json -q 20 -w 2 --expression tag1", cli.ExitOK, `(?s)"messages": 20,.*"failed": 0,`},
+		{"bench produce --grpc OPEN --oneway", cli.ExitUsage, `--oneway`},
+		{"bench produce --grpc CLOSED", cli.ExitFailed, `CLOSED.*grpcServerPort`},
+		{"group create zone", cli.ExitOK, `zone`},
+		{"group create zone_a", cli.ExitOK, `zone_a`},
+		{"topic create %RETRY%zone_a", cli.ExitOK, `created`},
+		{"topic create %RETRY%zone_orders", cli.ExitOK, `created`},
 	} {
 		code, stdout, stderr := command(t, strings.Fields(fill.Replace(c.line)+" -n "+nameServer)...)
 		require.Equal(t, c.exit, code, c.line+"\n"+stdout+stderr)

@@ -14,6 +14,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
 	"github.com/quorate/quorate/embed"
 )
 
@@ -71,7 +73,7 @@ func (p *pair) eventually(words string, texts ...string) string {
 		code, stdout, stderr := p.command(strings.Fields(words)...)
 		out = stdout + stderr
 		for _, text := range texts {
-			if code != ExitOK || !strings.Contains(out, text) {
+			if code != cli.ExitOK || !strings.Contains(out, text) {
 				return false
 			}
 		}
@@ -89,7 +91,7 @@ func (l *latest) String() string { return *l.text }
 func (p *pair) send(want string) string {
 	p.t.Helper()
 	code, stdout, stderr := p.command("msg", "send", "T", "x")
-	require.Equal(p.t, ExitOK, code, stderr)
+	require.Equal(p.t, cli.ExitOK, code, stderr)
 	require.Contains(p.t, stdout, want)
 	return strings.Fields(stdout)[2]
 }
@@ -122,7 +124,7 @@ func TestOperatorsSeeDegradationAndReturn(t *testing.T) {
 	_, out, _ = p.command("ha", "whatif", "--lose", "0")
 	require.Contains(t, out, "NO_MASTER")
 	code, _, stderr := p.command("ha", "whatif", "--lose", "7")
-	require.Equal(t, ExitUsage, code)
+	require.Equal(t, cli.ExitUsage, code)
 	require.Contains(t, stderr, "--lose 7: the replica group's broker ids are 0,1")
 
 	require.NoError(t, p.replicas[1].Stop())
@@ -162,7 +164,7 @@ func TestOperatorsSeeDegradationAndReturn(t *testing.T) {
 	_, out, _ = p.command("ack", "explain", strconv.FormatInt(e.Offset, 10))
 	require.Contains(t, out, "replica-count(2)", "by physical offset")
 	code, _, stderr = p.command("ack", "explain", strconv.FormatInt(e.Offset+1, 10))
-	require.Equal(t, ExitFailed, code)
+	require.Equal(t, cli.ExitFailed, code)
 	require.Contains(t, stderr, "specify the physical offset of a message")
 }
 
@@ -196,10 +198,10 @@ func TestHAWatchSaysItAsJSON(t *testing.T) {
 	addr := replica.Brokers()[0]
 	p.eventually("ha watch --once "+addr, "follows   "+p.master.Brokers()[0], "connected")
 	code, _, stderr := p.command("ack", "explain", "0", "-b", addr)
-	require.Equal(t, ExitFailed, code)
+	require.Equal(t, cli.ExitFailed, code)
 	require.Contains(t, stderr, "query its master "+p.master.Brokers()[0])
 	code, _, stderr = p.command("ha", "whatif", addr, "--lose", "0")
-	require.Equal(t, ExitUsage, code)
+	require.Equal(t, cli.ExitUsage, code)
 	require.Contains(t, stderr, "query its master")
 }
 
@@ -216,12 +218,12 @@ func TestHAWatchIsLive(t *testing.T) {
 	}{
 		{"log end 0,", func() {
 			code, _, stderr := command(t, "msg", "send", "T", "x", "-n", n.NameServers()[0])
-			require.Equal(t, ExitOK, code, stderr)
+			require.Equal(t, cli.ExitOK, code, stderr)
 		}},
 		{"log end [1-9]", func() { require.NoError(t, n.Stop()) }},
 		{"unreachable: .+\n(.+\n)*.+ unreachable: ", cancel},
 	}
-	out := &Watched{Look: func(text string) {
+	out := &clitest.Watched{Look: func(text string) {
 		if len(steps) > 0 && regexp.MustCompile(steps[0].seen).MatchString(text) {
 			then := steps[0].then
 			steps = steps[1:]
@@ -230,7 +232,7 @@ func TestHAWatchIsLive(t *testing.T) {
 	}}
 	words := "quorate ha watch --interval 100ms -n " + n.NameServers()[0]
 	var stderr bytes.Buffer
-	require.Equal(t, ExitOK, run(ctx, strings.Fields(words), out, &stderr), stderr.String())
+	require.Equal(t, cli.ExitOK, run(ctx, strings.Fields(words), out, &stderr), stderr.String())
 	require.Empty(t, steps, out.Text)
 }
 
@@ -243,7 +245,7 @@ func TestABrokerWithoutARoleSaysWhatItWaitsFor(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, lone.Stop()) }()
 	code, out, stderr := command(t, "ha", "watch", "--once", lone.Brokers()[0])
-	require.Equal(t, ExitOK, code, stderr)
+	require.Equal(t, cli.ExitOK, code, stderr)
 	require.Contains(t, out, "policy    controller: inSyncReplicas=2 of the SyncStateSet; minInSyncReplicas=1")
 	require.Contains(t, out, "follows   no master\nsends     rejected: not registered with a Controller yet")
 	require.NotContains(t, out, "required")
@@ -258,23 +260,23 @@ func TestSendsThatAreStoredAndNotConfirmedAreNoSuccess(t *testing.T) {
 	timeout := func(ms string) {
 		t.Helper()
 		code, _, stderr := p.command("node", "config", "set", addr, "slaveTimeout="+ms)
-		require.Equal(t, ExitOK, code, stderr)
+		require.Equal(t, cli.ExitOK, code, stderr)
 	}
 	timeout("300")
 	require.NoError(t, p.replicas[1].Stop())
 	code, stdout, stderr := p.command("msg", "send", "T", "x", "--count", "2")
-	require.Equal(t, ExitFailed, code, stdout)
+	require.Equal(t, cli.ExitFailed, code, stdout)
 	require.Equal(t, 2, strings.Count(stdout, "FLUSH_SLAVE_TIMEOUT  id "), "each is shown, and where it lies: %s", stdout)
 	require.Contains(t, stderr, "2 of 2 sends are not confirmed: FLUSH_SLAVE_TIMEOUT: the message is stored, but not enough replicas confirmed in time; treat it as unconfirmed")
 	code, stdout, stderr = p.command("ha", "why-not-writable", addr)
-	require.Equal(t, ExitFailed, code, stdout)
+	require.Equal(t, cli.ExitFailed, code, stdout)
 	require.Contains(t, stderr, "lacks replicas: sends are stored but not acknowledged (2 copies required, 1 in sync): replica 1: not connected")
 	p.eventually("ha watch --once", "required  2 copies, 1 in sync", "SENDS ARE NOT ACKNOWLEDGED")
 	code, _, stderr = p.command("try")
-	require.Equal(t, ExitFailed, code)
+	require.Equal(t, cli.ExitFailed, code)
 	require.Contains(t, stderr, "FLUSH_SLAVE_TIMEOUT: the message is stored")
 	code, stdout, _ = p.command("cluster", "health")
-	require.Equal(t, ExitFailed, code)
+	require.Equal(t, cli.ExitFailed, code)
 	require.Contains(t, stdout, "sends are stored but not acknowledged")
 
 	timeout("60000")
@@ -297,7 +299,7 @@ func TestOperatorsAreToldWhatToGive(t *testing.T) {
 		"ha whatif --lose 0,1 2 3":   "with commas: --lose 0,1,2,3",
 	} {
 		code, stdout, stderr := command(t, strings.Fields(words)...)
-		require.NotEqual(t, ExitOK, code, words)
+		require.NotEqual(t, cli.ExitOK, code, words)
 		require.Contains(t, stderr, want, fmt.Sprint(words, stdout))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/embed/quoratetest"
 )
 
@@ -53,7 +54,7 @@ func TestTopLevelCommandsAreGrouped(t *testing.T) {
 func TestVersionFlagMatchesVersionCommand(t *testing.T) {
 	code, flag, _ := command(t, "--version")
 	_, want, _ := command(t, "version")
-	require.Equal(t, ExitOK, code)
+	require.Equal(t, cli.ExitOK, code)
 	require.Equal(t, want, flag)
 }
 

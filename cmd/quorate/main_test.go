@@ -12,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -20,21 +19,19 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/quorate/quorate/cmd/quorate/drill"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/embed/quoratetest"
 	"github.com/quorate/quorate/internal/sys/ports"
 )
 
 func TestMain(m *testing.M) {
-	if slices.Equal(os.Args[1:], drill.ChildCommand) { // a drill runs its servers by this program
-		os.Exit(run(context.Background(), os.Args, os.Stdout, os.Stderr))
-	}
 	goleak.VerifyTestMain(m)
 }
 
 var (
-	quorate    = Program(run)
+	quorate    = clitest.Program(run)
 	command    = quorate.Command
 	newSession = quorate.NewSession
 )
@@ -74,82 +71,82 @@ func TestExitStatusAndMessages(t *testing.T) {
 		stdout string
 		stderr string
 	}{
-		{"version", ExitOK, "quorate ", ""},
-		{"standalon", ExitUsage, "", `unknown command "standalon"; did you mean standalone?`},
-		{"tpic ls", ExitUsage, "", `unknown command "tpic"; did you mean topic?`},
-		{"topic lst", ExitUsage, "", `unknown command "lst" for quorate topic; did you mean ls?`},
-		{"topic ls --nope", ExitUsage, "", "unknown flag: --nope"},
-		{"topic create", ExitUsage, "", "usage: quorate topic create TOPIC"},
-		{"standalone --namesrv-port 70000", ExitUsage, "", "--namesrv-port 70000: must be 0 to 65535"},
-		{"controllers status --controller 127.0.0.1:1", ExitFailed, "", "No Controller is listening"},
-		{"standalone --nodes 6", ExitUsage, "", "--nodes 6: must be 1 to 5"},
-		{"standalone --memory --set controller.controllerLeaseDurationMillis=1", ExitUsage, "", "need --nodes 2 or more"},
-		{"standalone --nodes 3 -p", ExitOK, "controllerAddr=127.0.0.1:9877;127.0.0.1:9878;127.0.0.1:9879", ""},
-		{"standalone --memory --set listenPort", ExitUsage, "", `"listenPort" is not key=value`},
-		{"standalone --memory --namesrv-port " + taken + " --set maxMessageSize=big", ExitUsage, "", `--set: maxMessageSize: "big" is not a whole number`},
-		{"standalone --memory --namesrv-port " + taken, ExitFailed, "", "choose other ports with --namesrv-port"},
-		{"broker -c " + bad, ExitUsage, "", `listenPort: "70000" is out of range`},
-		{"broker -c " + filepath.Join(dir, "none"), ExitUsage, "", "no such file"},
-		{"broker --configFile=", ExitUsage, "", `invalid argument "" for "-c, --configFile" flag: it names no file`},
-		{"config lint " + nokey, ExitOK, "", ""},
-		{"topic create T --queues abc", ExitUsage, "", `--queues: "abc" is not a number (quorate topic create --help lists the flags)`},
-		{"topic create T --queues 5000000000", ExitUsage, "", "--queues 5000000000 is out of the range of int32"},
-		{"topic create T --order=perhaps", ExitUsage, "", `--order: "perhaps" is neither true nor false`},
-		{"topic create T --queues 0 -n 127.0.0.1:1", ExitUsage, "", "--queues 0: a topic has at least 1 queue"},
-		{"completion bash", ExitOK, "bash completion V2 for quorate", ""},
-		{"completion tcsh", ExitUsage, "", `unknown command "tcsh" for quorate completion`},
-		{"broker --enable-proxy -p", ExitOK, "grpcServerPort=8081", ""},
-		{"broker -p -c " + good, ExitOK, "flushDiskType=SYNC_FLUSH\n", ""},
-		{"broker -m -c " + good, ExitOK, "brokerName=", ""},
-		{"broker -m listenPort=12345", ExitOK, "listenPort=12345\n", ""},
-		{"broker -p --set flushDiskTyp=SYNC_FLUSH", ExitOK, "flushDiskType=ASYNC_FLUSH", "did_you_mean=flushDiskType"},
-		{"broker -m --set sendMessageThreadPoolNums=4", ExitOK, "", "configuration key has no effect"},
-		{"namesrv -p --set listenPor=1", ExitOK, "", "did_you_mean=listenPort"},
-		{"standalone -p --set flushDiskTyp=SYNC_FLUSH", ExitOK, "", "did_you_mean=flushDiskType"},
-		{"config show " + odd, ExitOK, "", "did_you_mean=flushDiskType"},
-		{"namesrv -n 127.0.0.1:1 -m", ExitOK, "listenPort=9876\n", ""},
-		{"namesrv -p --set listenPort=19876", ExitOK, "listenPort=19876\n", ""},
-		{"config lint " + good, ExitOK, "survives kill -9", ""},
-		{"config lint " + odd, ExitFailed, `unknown key "flushDiskTyp"; did you mean "flushDiskType"?`, ""},
-		{"config lint " + odd, ExitFailed, "sendMessageThreadPoolNums has no effect", ""},
-		{"config lint " + bad, ExitUsage, "", "listenPort"},
-		{"config lint " + twice, ExitFailed, twice + ": listenPort is given more than once; the last one counts", ""},
-		{"config lint " + peers, ExitFailed, `unknown key "controllerLeaseDurationMilis"; did you mean "controllerLeaseDurationMillis"?`, ""},
-		{"config lint --role broker " + peers, ExitFailed, "controllerDLegerPeers has no effect: it is a key of the Controller", ""},
-		{"config lint --role console " + good, ExitUsage, "", `--role "console": must be broker, namesrv, controller or proxy`},
+		{"version", cli.ExitOK, "quorate ", ""},
+		{"standalon", cli.ExitUsage, "", `unknown command "standalon"; did you mean standalone?`},
+		{"tpic ls", cli.ExitUsage, "", `unknown command "tpic"; did you mean topic?`},
+		{"topic lst", cli.ExitUsage, "", `unknown command "lst" for quorate topic; did you mean ls?`},
+		{"topic ls --nope", cli.ExitUsage, "", "unknown flag: --nope"},
+		{"topic create", cli.ExitUsage, "", "usage: quorate topic create TOPIC"},
+		{"standalone --namesrv-port 70000", cli.ExitUsage, "", "--namesrv-port 70000: must be 0 to 65535"},
+		{"controllers status --controller 127.0.0.1:1", cli.ExitFailed, "", "No Controller is listening"},
+		{"standalone --nodes 6", cli.ExitUsage, "", "--nodes 6: must be 1 to 5"},
+		{"standalone --memory --set controller.controllerLeaseDurationMillis=1", cli.ExitUsage, "", "need --nodes 2 or more"},
+		{"standalone --nodes 3 -p", cli.ExitOK, "controllerAddr=127.0.0.1:9877;127.0.0.1:9878;127.0.0.1:9879", ""},
+		{"standalone --memory --set listenPort", cli.ExitUsage, "", `"listenPort" is not key=value`},
+		{"standalone --memory --namesrv-port " + taken + " --set maxMessageSize=big", cli.ExitUsage, "", `--set: maxMessageSize: "big" is not a whole number`},
+		{"standalone --memory --namesrv-port " + taken, cli.ExitFailed, "", "choose other ports with --namesrv-port"},
+		{"broker -c " + bad, cli.ExitUsage, "", `listenPort: "70000" is out of range`},
+		{"broker -c " + filepath.Join(dir, "none"), cli.ExitUsage, "", "no such file"},
+		{"broker --configFile=", cli.ExitUsage, "", `invalid argument "" for "-c, --configFile" flag: it names no file`},
+		{"config lint " + nokey, cli.ExitOK, "", ""},
+		{"topic create T --queues abc", cli.ExitUsage, "", `--queues: "abc" is not a number (quorate topic create --help lists the flags)`},
+		{"topic create T --queues 5000000000", cli.ExitUsage, "", "--queues 5000000000 is out of the range of int32"},
+		{"topic create T --order=perhaps", cli.ExitUsage, "", `--order: "perhaps" is neither true nor false`},
+		{"topic create T --queues 0 -n 127.0.0.1:1", cli.ExitUsage, "", "--queues 0: a topic has at least 1 queue"},
+		{"completion bash", cli.ExitOK, "bash completion V2 for quorate", ""},
+		{"completion tcsh", cli.ExitUsage, "", `unknown command "tcsh" for quorate completion`},
+		{"broker --enable-proxy -p", cli.ExitOK, "grpcServerPort=8081", ""},
+		{"broker -p -c " + good, cli.ExitOK, "flushDiskType=SYNC_FLUSH\n", ""},
+		{"broker -m -c " + good, cli.ExitOK, "brokerName=", ""},
+		{"broker -m listenPort=12345", cli.ExitOK, "listenPort=12345\n", ""},
+		{"broker -p --set flushDiskTyp=SYNC_FLUSH", cli.ExitOK, "flushDiskType=ASYNC_FLUSH", "did_you_mean=flushDiskType"},
+		{"broker -m --set sendMessageThreadPoolNums=4", cli.ExitOK, "", "configuration key has no effect"},
+		{"namesrv -p --set listenPor=1", cli.ExitOK, "", "did_you_mean=listenPort"},
+		{"standalone -p --set flushDiskTyp=SYNC_FLUSH", cli.ExitOK, "", "did_you_mean=flushDiskType"},
+		{"config show " + odd, cli.ExitOK, "", "did_you_mean=flushDiskType"},
+		{"namesrv -n 127.0.0.1:1 -m", cli.ExitOK, "listenPort=9876\n", ""},
+		{"namesrv -p --set listenPort=19876", cli.ExitOK, "listenPort=19876\n", ""},
+		{"config lint " + good, cli.ExitOK, "survives kill -9", ""},
+		{"config lint " + odd, cli.ExitFailed, `unknown key "flushDiskTyp"; did you mean "flushDiskType"?`, ""},
+		{"config lint " + odd, cli.ExitFailed, "sendMessageThreadPoolNums has no effect", ""},
+		{"config lint " + bad, cli.ExitUsage, "", "listenPort"},
+		{"config lint " + twice, cli.ExitFailed, twice + ": listenPort is given more than once; the last one counts", ""},
+		{"config lint " + peers, cli.ExitFailed, `unknown key "controllerLeaseDurationMilis"; did you mean "controllerLeaseDurationMillis"?`, ""},
+		{"config lint --role broker " + peers, cli.ExitFailed, "controllerDLegerPeers has no effect: it is a key of the Controller", ""},
+		{"config lint --role console " + good, cli.ExitUsage, "", `--role "console": must be broker, namesrv, controller or proxy`},
 		{"proxy -m --set remotingListenPort=8088", 0, "remotingListenPort=8088", ""},
-		{"proxy -m --set remotingAccessAddr=0.0.0.0", ExitUsage, "", "remotingAccessAddr"},
-		{"config lint --role controller " + good, ExitUsage, "flushDiskType has no effect: it is a key of the broker", "controllerDLegerPeers"},
-		{"config lint " + acting, ExitFailed, "supportActingMaster has no effect: it is a key of the NameServer", ""},
-		{"broker -m -c " + acting, ExitOK, "", "it is a key of the NameServer"},
-		{"config lint " + beside, ExitFailed, "controllerType has no effect", ""},
-		{"config show " + peers, ExitOK, "controllerDLegerSelfId=n0\n", "did_you_mean=controllerLeaseDurationMillis"},
-		{"controller --set controllerDLegerSelfId=n0 --set controllerDLegerPeers=n0-h:9877;n1-h:9877", ExitUsage, "", `controllerDLegerPeers: invalid Raft configuration: peers "n0" and "n1" have the same address, h:9877`},
-		{"controller --set controllerDLegerSelfId=n0 --set controllerDLegerPeers=n0-h:9877;n0-h:9878", ExitUsage, "", `controllerDLegerPeers: invalid Raft configuration: peer "n0" is listed twice`},
-		{"controller --set controllerDLegerSelfId=n0 --set controllerDLegerPeers=n0-h:9877;n1-h:10877", ExitUsage, "", `h:10877 is both the client address of n1 and the Raft address of n0`},
-		{"config explain controllerLeaseDurationMillis", ExitOK, "controllerLeaseDurationMillis (Controller)", ""},
-		{"config explain fileReservedTime", ExitOK, "fileReservedTime (broker)", ""},
-		{"config explain transientStorePoolEnable", ExitOK, "has no effect", ""},
-		{"config explain nonsense", ExitUsage, "", `unknown key "nonsense"`},
-		{"errors 17", ExitOK, "TOPIC_NOT_EXIST", ""},
-		{"errors 4711", ExitUsage, "", "4711"},
-		{"admin", ExitOK, "clusterList", ""},
-		{"admin help updateTopic", ExitOK, "--readQueueNums", ""},
-		{"admin updateTopic -t T", ExitUsage, "", "missing: one of -b"},
-		{"admin addBroker", ExitUsage, "", "not supported"},
-		{"admin nope", ExitUsage, "", `no command "nope"`},
-		{"topic ls -n 127.0.0.1:1", ExitFailed, "", "(NameServer 127.0.0.1:1 (from -n))"},
-		{"topic ls -n 127.0.0.1:1", ExitFailed, "", "Nothing is listening"},
-		{"group lag g -n 127.0.0.1:1", ExitFailed, "", "quorate: connection refused (GET_ROUTEINFO_BY_TOPIC at 127.0.0.1:1"},
-		{"broker -n bad", ExitUsage, "", `namesrvAddr: "bad" is not host:port`},
-		{"broker --set messageDelayLevel=1x", ExitUsage, "", "messageDelayLevel: "},
-		{"broker --set bindAddress=192.0.2.1 --set storePathRootDir=" + dir, ExitFailed, "", "bindAddress says where to listen"},
-		{"broker --set listenPort=0 --set metricsPromExporterPort=0 --set storePathRootDir=" + epochs, ExitFailed, "", "so that it resynchronizes"},
-		{"topic ls --tls-config " + filepath.Join(dir, "none"), ExitUsage, "", "no such file"},
-		{"topic ls --tls-config " + odd, ExitUsage, "", `unknown key "flushDiskTyp"`},
-		{"msg send T x -p broken", ExitUsage, "", "not key=value"},
-		{"msg send T x -q 9 -n 127.0.0.1:1", ExitUsage, "", "--queue 9 needs --broker"},
-		{"msg tail T --from yesterday -n 127.0.0.1:1", ExitUsage, "", `time "yesterday": use now`},
+		{"proxy -m --set remotingAccessAddr=0.0.0.0", cli.ExitUsage, "", "remotingAccessAddr"},
+		{"config lint --role controller " + good, cli.ExitUsage, "flushDiskType has no effect: it is a key of the broker", "controllerDLegerPeers"},
+		{"config lint " + acting, cli.ExitFailed, "supportActingMaster has no effect: it is a key of the NameServer", ""},
+		{"broker -m -c " + acting, cli.ExitOK, "", "it is a key of the NameServer"},
+		{"config lint " + beside, cli.ExitFailed, "controllerType has no effect", ""},
+		{"config show " + peers, cli.ExitOK, "controllerDLegerSelfId=n0\n", "did_you_mean=controllerLeaseDurationMillis"},
+		{"controller --set controllerDLegerSelfId=n0 --set controllerDLegerPeers=n0-h:9877;n1-h:9877", cli.ExitUsage, "", `controllerDLegerPeers: invalid Raft configuration: peers "n0" and "n1" have the same address, h:9877`},
+		{"controller --set controllerDLegerSelfId=n0 --set controllerDLegerPeers=n0-h:9877;n0-h:9878", cli.ExitUsage, "", `controllerDLegerPeers: invalid Raft configuration: peer "n0" is listed twice`},
+		{"controller --set controllerDLegerSelfId=n0 --set controllerDLegerPeers=n0-h:9877;n1-h:10877", cli.ExitUsage, "", `h:10877 is both the client address of n1 and the Raft address of n0`},
+		{"config explain controllerLeaseDurationMillis", cli.ExitOK, "controllerLeaseDurationMillis (Controller)", ""},
+		{"config explain fileReservedTime", cli.ExitOK, "fileReservedTime (broker)", ""},
+		{"config explain transientStorePoolEnable", cli.ExitOK, "has no effect", ""},
+		{"config explain nonsense", cli.ExitUsage, "", `unknown key "nonsense"`},
+		{"errors 17", cli.ExitOK, "TOPIC_NOT_EXIST", ""},
+		{"errors 4711", cli.ExitUsage, "", "4711"},
+		{"admin", cli.ExitOK, "clusterList", ""},
+		{"admin help updateTopic", cli.ExitOK, "--readQueueNums", ""},
+		{"admin updateTopic -t T", cli.ExitUsage, "", "missing: one of -b"},
+		{"admin addBroker", cli.ExitUsage, "", "not supported"},
+		{"admin nope", cli.ExitUsage, "", `no command "nope"`},
+		{"topic ls -n 127.0.0.1:1", cli.ExitFailed, "", "(NameServer 127.0.0.1:1 (from -n))"},
+		{"topic ls -n 127.0.0.1:1", cli.ExitFailed, "", "Nothing is listening"},
+		{"group lag g -n 127.0.0.1:1", cli.ExitFailed, "", "quorate: connection refused (GET_ROUTEINFO_BY_TOPIC at 127.0.0.1:1"},
+		{"broker -n bad", cli.ExitUsage, "", `namesrvAddr: "bad" is not host:port`},
+		{"broker --set messageDelayLevel=1x", cli.ExitUsage, "", "messageDelayLevel: "},
+		{"broker --set bindAddress=192.0.2.1 --set storePathRootDir=" + dir, cli.ExitFailed, "", "bindAddress says where to listen"},
+		{"broker --set listenPort=0 --set metricsPromExporterPort=0 --set storePathRootDir=" + epochs, cli.ExitFailed, "", "so that it resynchronizes"},
+		{"topic ls --tls-config " + filepath.Join(dir, "none"), cli.ExitUsage, "", "no such file"},
+		{"topic ls --tls-config " + odd, cli.ExitUsage, "", `unknown key "flushDiskTyp"`},
+		{"msg send T x -p broken", cli.ExitUsage, "", "not key=value"},
+		{"msg send T x -q 9 -n 127.0.0.1:1", cli.ExitUsage, "", "--queue 9 needs --broker"},
+		{"msg tail T --from yesterday -n 127.0.0.1:1", cli.ExitUsage, "", `time "yesterday": use now`},
 	} {
 		code, stdout, stderr := command(t, strings.Fields(c.words)...)
 		if code != c.code || !strings.Contains(stdout, c.stdout) || !strings.Contains(stderr, c.stderr) {
@@ -165,7 +162,7 @@ func TestScriptNamesPickTheirRole(t *testing.T) {
 		"mqnamesrv": {"-m", "listenPort=9876"},
 	} {
 		var out, err bytes.Buffer
-		if code := run(t.Context(), append([]string{"/opt/bin/" + name}, strings.Fields(c.words)...), &out, &err); code != ExitOK || !strings.Contains(out.String(), c.want) {
+		if code := run(t.Context(), append([]string{"/opt/bin/" + name}, strings.Fields(c.words)...), &out, &err); code != cli.ExitOK || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%s %s: exit %d, %s%s", name, c.words, code, &out, &err)
 		}
 	}
@@ -185,17 +182,17 @@ func TestStandaloneSaysReadyWhenAClientSucceeds(t *testing.T) {
 		t.Errorf("the word ready comes earlier:\n%s%s", before, errs)
 	}
 	addr := regexp.MustCompile(`namesrv (\S+)`).FindStringSubmatch(out.String())[1]
-	if code, stdout, stderr := command(t, "msg", "send", "hello", "first", "-n", addr); code != ExitOK || !strings.Contains(stdout, "SEND_OK") || !strings.Contains(stdout, "durability local") {
+	if code, stdout, stderr := command(t, "msg", "send", "hello", "first", "-n", addr); code != cli.ExitOK || !strings.Contains(stdout, "SEND_OK") || !strings.Contains(stdout, "durability local") {
 		t.Errorf("exit %d\n%s%s", code, stdout, stderr)
 	}
 	stop()
 }
 
 // standalone runs the command on ports that are free until it is ready. What is returned stops it, and must be called.
-func standalone(t *testing.T, words ...string) (out, errs *LockedBuffer, stop func()) {
+func standalone(t *testing.T, words ...string) (out, errs *clitest.LockedBuffer, stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	out, errs = &LockedBuffer{}, &LockedBuffer{}
+	out, errs = &clitest.LockedBuffer{}, &clitest.LockedBuffer{}
 	done := make(chan int, 1)
 	go func() {
 		done <- run(ctx, append([]string{"quorate", "standalone", "--grpc-port", "0", "--console-port", "0", "--namesrv-port", "0", "--broker-port", "0"}, words...), out, errs)
@@ -213,7 +210,7 @@ func standalone(t *testing.T, words ...string) (out, errs *LockedBuffer, stop fu
 	return out, errs, func() {
 		t.Helper()
 		cancel()
-		if code := <-done; code != ExitOK || !strings.Contains(out.String(), "stopped cleanly") {
+		if code := <-done; code != cli.ExitOK || !strings.Contains(out.String(), "stopped cleanly") {
 			t.Errorf("exit %d\n%s%s", code, out, errs)
 		}
 	}
@@ -242,7 +239,7 @@ Next, in another terminal:  quorate (try -n 127\.0\.0\.2:\d+)
 	if greeting == nil {
 		t.Fatal(out)
 	}
-	if code, stdout, stderr := command(t, strings.Fields(greeting[2])...); code != ExitOK {
+	if code, stdout, stderr := command(t, strings.Fields(greeting[2])...); code != cli.ExitOK {
 		t.Errorf("%s: exit %d\n%s%s", greeting[2], code, stdout, stderr)
 	}
 	fast, err := net.Dial("tcp", fmt.Sprintf("127.0.0.2:%d", port-2))
@@ -269,7 +266,7 @@ func TestStandaloneKeepsToTheKindOfItsDirectory(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // what is not refused runs until then
 		defer cancel()
 		var out, errs bytes.Buffer
-		if code := run(ctx, append([]string{"quorate"}, all...), &out, &errs); code != ExitUsage || !strings.Contains(errs.String(), want) {
+		if code := run(ctx, append([]string{"quorate"}, all...), &out, &errs); code != cli.ExitUsage || !strings.Contains(errs.String(), want) {
 			t.Fatalf("exit %d, want %q\n%s%s", code, want, &out, &errs)
 		}
 	}
@@ -281,7 +278,7 @@ func TestStandaloneKeepsToTheKindOfItsDirectory(t *testing.T) {
 	_, _, stop = standalone(t, "--data", dir, "--nodes", "2", "--controller-port", "0", "--console-port", "0")
 	stop()
 	refused(dir + " contains a replica group's data (" + dir + "/cluster/broker-1), which a single broker would ignore: run with --nodes 2")
-	if code, _, stderr := command(t, "store", "verify", dir); code != ExitUsage || !strings.Contains(stderr, "did you mean "+dir+"/cluster/broker-1?") {
+	if code, _, stderr := command(t, "store", "verify", dir); code != cli.ExitUsage || !strings.Contains(stderr, "did you mean "+dir+"/cluster/broker-1?") {
 		t.Errorf("exit %d: %s", code, stderr)
 	}
 	if err := os.Mkdir(filepath.Join(dir, "commitlog"), 0o700); err != nil {
@@ -331,7 +328,7 @@ func TestBrokersThatAreNotAlikeOrNotWellAreTold(t *testing.T) {
 	}
 	other := quoratetest.Start(t)
 	code, stdout, stderr := command(t, "node", "config", "diff", lone.Brokers()[0], other.Brokers()[0], "-n", lone.NameServers()[0])
-	if code != ExitOK || !regexp.MustCompile(`inSyncReplicas +2 +1\n`).MatchString(stdout) || strings.Contains(stdout, "fileReservedTime ") {
+	if code != cli.ExitOK || !regexp.MustCompile(`inSyncReplicas +2 +1\n`).MatchString(stdout) || strings.Contains(stdout, "fileReservedTime ") {
 		t.Errorf("exit %d\n%s%s", code, stdout, stderr)
 	}
 	for _, c := range []struct{ namesrv, want string }{
@@ -340,7 +337,7 @@ func TestBrokersThatAreNotAlikeOrNotWellAreTold(t *testing.T) {
 		{lone.NameServers()[0] + ";127.0.0.1:1", "NameServer is unreachable"},
 	} {
 		code, stdout, stderr := command(t, "cluster", "health", "-n", c.namesrv)
-		if code != ExitFailed || !strings.Contains(stdout, c.want) {
+		if code != cli.ExitFailed || !strings.Contains(stdout, c.want) {
 			t.Errorf("exit %d, want 1 and %q in\n%s%s", code, c.want, stdout, stderr)
 		}
 	}
@@ -366,7 +363,7 @@ func TestStandaloneRunsAGroup(t *testing.T) {
 			"--set", "haMaxTimeSlaveNotCatchup=60000", "--set", "haHousekeepingInterval=60000", "--set", "slaveTimeout=60000")
 		addr := regexp.MustCompile(`namesrv (\S+)`).FindStringSubmatch(out.String())[1]
 		code, stdout, stderr := command(t, "msg", "send", "hello", fmt.Sprint("message-", i), "-n", addr)
-		if code != ExitOK || !strings.Contains(stdout, "durability replicated") {
+		if code != cli.ExitOK || !strings.Contains(stdout, "durability replicated") {
 			t.Errorf("exit %d\n%s%s\n%s%s", code, stdout, stderr, out, errs)
 		}
 		url := regexp.MustCompile(`status +(\S+)`).FindStringSubmatch(out.String())[1]
@@ -380,11 +377,11 @@ func TestStandaloneRunsAGroup(t *testing.T) {
 			}
 		}
 		code, stdout, stderr = command(t, "controllers", "status", "-a", "127.0.0.1:"+first)
-		if code != ExitOK || !strings.Contains(stdout, "reachable   n0 n1 n2") || !strings.Contains(stdout, "2 copies") {
+		if code != cli.ExitOK || !strings.Contains(stdout, "reachable   n0 n1 n2") || !strings.Contains(stdout, "2 copies") {
 			t.Errorf("exit %d\n%s%s", code, stdout, stderr)
 		}
 		code, stdout, stderr = command(t, "ha", "watch", "--once", "-n", addr)
-		if code != ExitOK || !strings.Contains(stdout, "policy    controller: inSyncReplicas=2 of the SyncStateSet;") ||
+		if code != cli.ExitOK || !strings.Contains(stdout, "policy    controller: inSyncReplicas=2 of the SyncStateSet;") ||
 			!strings.Contains(stdout, "required  2 copies, 3 in the SyncStateSet: inSyncReplicas=2\n") {
 			t.Errorf("exit %d\n%s%s", code, stdout, stderr)
 		}
@@ -417,16 +414,16 @@ func controllerCommands(t *testing.T, namesrv, controller string) {
 		code  int
 		want  string // a pattern
 	}{
-		{"getControllerMetaData -a " + controller, ExitOK, `#ControllerLeaderAddress\t127[^\n]*\n#Peer:\tn0:127[^\n]*\n#Peer:\tn1:`},
-		{"getControllerConfig -a " + controller, ExitOK, `=====` + controller + `=====[^ ]*\n(.*\n)*controllerLeaseDurationMillis +=  10000\n`},
-		{"updateControllerConfig -a " + controller + " -k notifyBrokerRoleChanged -v true", ExitOK, `success!\[` + controller + `\]\nnotifyBrokerRoleChanged : true\n`},
-		{"updateControllerConfig -a " + controller + " -k controllerDLegerPeers -v x", ExitFailed, `controllerDLegerPeers`},
-		{"getSyncStateSet -c DefaultCluster -a " + controller, ExitOK, `#brokerName\tbroker-a\n#MasterBrokerId\t\d\n#MasterAddr\t127(.*\n)*\nInSyncReplica:\tReplicaIdentity\{brokerName='broker-a', brokerId=1, .*alive=true\}\n`},
-		{"getSyncStateSet -a " + controller, ExitUsage, `one of -b, -c`},
-		{"getBrokerEpoch -b broker-a", ExitOK, `#brokerId\t\d+(\n.*)*#Epoch: EpochEntry\{epoch=\d+, startOffset=\d+, endOffset=\d+\}\n`},
-		{"electMaster -c DefaultCluster -bn broker-a -b " + next + " -a " + controller, ExitOK, `#BrokerMasterAddr\t127.*\n#MasterEpoch\t\d+\n#SyncStateSetEpoch\t\d+\n(\t#Broker\t\d\t.*\n){3}`},
-		{"cleanBrokerMetadata -c DefaultCluster -bn broker-a -b 3 -a " + controller, ExitFailed, `still living|alive`},
-		{"cleanBrokerMetadata -bn broker-a -a " + controller, ExitUsage, `missing: -c`},
+		{"getControllerMetaData -a " + controller, cli.ExitOK, `#ControllerLeaderAddress\t127[^\n]*\n#Peer:\tn0:127[^\n]*\n#Peer:\tn1:`},
+		{"getControllerConfig -a " + controller, cli.ExitOK, `=====` + controller + `=====[^ ]*\n(.*\n)*controllerLeaseDurationMillis +=  10000\n`},
+		{"updateControllerConfig -a " + controller + " -k notifyBrokerRoleChanged -v true", cli.ExitOK, `success!\[` + controller + `\]\nnotifyBrokerRoleChanged : true\n`},
+		{"updateControllerConfig -a " + controller + " -k controllerDLegerPeers -v x", cli.ExitFailed, `controllerDLegerPeers`},
+		{"getSyncStateSet -c DefaultCluster -a " + controller, cli.ExitOK, `#brokerName\tbroker-a\n#MasterBrokerId\t\d\n#MasterAddr\t127(.*\n)*\nInSyncReplica:\tReplicaIdentity\{brokerName='broker-a', brokerId=1, .*alive=true\}\n`},
+		{"getSyncStateSet -a " + controller, cli.ExitUsage, `one of -b, -c`},
+		{"getBrokerEpoch -b broker-a", cli.ExitOK, `#brokerId\t\d+(\n.*)*#Epoch: EpochEntry\{epoch=\d+, startOffset=\d+, endOffset=\d+\}\n`},
+		{"electMaster -c DefaultCluster -bn broker-a -b " + next + " -a " + controller, cli.ExitOK, `#BrokerMasterAddr\t127.*\n#MasterEpoch\t\d+\n#SyncStateSetEpoch\t\d+\n(\t#Broker\t\d\t.*\n){3}`},
+		{"cleanBrokerMetadata -c DefaultCluster -bn broker-a -b 3 -a " + controller, cli.ExitFailed, `still living|alive`},
+		{"cleanBrokerMetadata -bn broker-a -a " + controller, cli.ExitUsage, `missing: -c`},
 	} {
 		code, stdout, stderr := command(t, append(append([]string{"admin"}, strings.Fields(c.words)...), "-n", namesrv)...)
 		if code != c.code || !regexp.MustCompile(c.want).MatchString(stdout+stderr) {
@@ -453,10 +450,10 @@ func controllersAdd(t *testing.T, namesrv, controller string) {
 		code  int
 		want  string
 	}{
-		{"add n9 " + namesrv, ExitFailed, "the server at " + namesrv + " is not a Controller's Raft port"},
-		{"add n9 " + leader[1], ExitFailed, "the server at " + leader[1] + " is not a Controller's Raft port"},
-		{"add n9 " + nobody, ExitOK, "add n9: done, but " + nobody + " is not reachable yet"},
-		{"remove n9", ExitOK, "remove n9: done"},
+		{"add n9 " + namesrv, cli.ExitFailed, "the server at " + namesrv + " is not a Controller's Raft port"},
+		{"add n9 " + leader[1], cli.ExitFailed, "the server at " + leader[1] + " is not a Controller's Raft port"},
+		{"add n9 " + nobody, cli.ExitOK, "add n9: done, but " + nobody + " is not reachable yet"},
+		{"remove n9", cli.ExitOK, "remove n9: done"},
 	} {
 		code, stdout, stderr := command(t, append(append([]string{"controllers"}, strings.Fields(c.words)...), "-a", leader[1])...)
 		if code != c.code || !strings.Contains(stdout+stderr, c.want) {
@@ -520,7 +517,7 @@ func freePorts(t *testing.T) (first int) {
 // TestCommandsOfAdministration walks through the nouns against a running broker.
 func TestCommandsOfAdministration(t *testing.T) {
 	n := quoratetest.Start(t)
-	t.Setenv(NamesrvEnvironment, n.NameServers()[0])
+	t.Setenv(cli.NamesrvEnvironment, n.NameServers()[0])
 	broker := n.Brokers()[0]
 	for _, c := range []struct{ words, want string }{
 		{"topic create orders -q 3", "created topic orders"},
@@ -607,7 +604,7 @@ func TestCommandsOfAdministration(t *testing.T) {
 		for end := time.Now().Add(time.Minute); until && !strings.Contains(stdout, c.want) && time.Now().Before(end); {
 			code, stdout, stderr = command(t, strings.Fields(words)...)
 		}
-		if code != ExitOK || !strings.Contains(stdout, c.want) {
+		if code != cli.ExitOK || !strings.Contains(stdout, c.want) {
 			t.Errorf("quorate %s: exit %d, want %q in\n%s%s", c.words, code, c.want, stdout, stderr)
 		}
 	}
@@ -616,21 +613,21 @@ func TestCommandsOfAdministration(t *testing.T) {
 // What is wrong, and what to do: for a topic that would be overwritten, a group that nobody joined, a directory of others.
 func TestFailuresSayWhatToDo(t *testing.T) {
 	n := quoratetest.Start(t)
-	t.Setenv(NamesrvEnvironment, n.NameServers()[0])
+	t.Setenv(cli.NamesrvEnvironment, n.NameServers()[0])
 	for _, c := range []struct {
 		words  string
 		code   int
 		output string
 	}{
-		{"topic create orders -q 3 --perm r", ExitOK, "3 read and 3 write queues, R"},
-		{"topic create orders", ExitFailed, "topic orders exists at " + n.Brokers()[0] + ", with 3 read and 3 write queues, R; use `quorate topic update orders`"},
-		{"topic show orders", ExitOK, "broker-a  3            3             R "},
-		{"topic create a/b", ExitFailed, "illegal characters"},
-		{"group create idle", ExitOK, "created group idle"},
-		{"group lag idle", ExitFailed, "to look up offsets, name the topic"},
-		{"group members idle", ExitFailed, "no consumer of group idle has sent a heartbeat"},
-		{"node ls", ExitOK, " % "},
-		{"node config set broker-a inSyncReplica=2", ExitFailed, `unknown key "inSyncReplica"; did you mean "inSyncReplicas"?`},
+		{"topic create orders -q 3 --perm r", cli.ExitOK, "3 read and 3 write queues, R"},
+		{"topic create orders", cli.ExitFailed, "topic orders exists at " + n.Brokers()[0] + ", with 3 read and 3 write queues, R; use `quorate topic update orders`"},
+		{"topic show orders", cli.ExitOK, "broker-a  3            3             R "},
+		{"topic create a/b", cli.ExitFailed, "illegal characters"},
+		{"group create idle", cli.ExitOK, "created group idle"},
+		{"group lag idle", cli.ExitFailed, "to look up offsets, name the topic"},
+		{"group members idle", cli.ExitFailed, "no consumer of group idle has sent a heartbeat"},
+		{"node ls", cli.ExitOK, " % "},
+		{"node config set broker-a inSyncReplica=2", cli.ExitFailed, `unknown key "inSyncReplica"; did you mean "inSyncReplicas"?`},
 	} {
 		if code, stdout, stderr := command(t, strings.Fields(c.words)...); code != c.code || !strings.Contains(stdout+stderr, c.output) {
 			t.Errorf("quorate %s: exit %d, want %d and %q in\n%s%s", c.words, code, c.code, c.output, stdout, stderr)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/embed/quoratetest"
 	"github.com/quorate/quorate/protocol"
 )
@@ -18,7 +19,7 @@ func TestCommandsPrintJSON(t *testing.T) {
 	c := newSession(t, n)
 	c.OK("topic create orders -q 1")
 	id := fmt.Sprint(c.Object("msg send orders hello -k k1")["offset_id"])
-	c.Await(ExitOK, "msg query orders -k k1", id)
+	c.Await(cli.ExitOK, "msg query orders -k k1", id)
 	for _, words := range []string{
 		"try", "doctor -t orders", "cluster ls", "cluster health", "topic create other", "topic update other -q 2", "topic perm other r",
 		"topic ls", "topic show orders", "topic route orders", "topic status orders", "topic groups orders", "topic delete other -y",
@@ -30,7 +31,7 @@ func TestCommandsPrintJSON(t *testing.T) {
 		"kv set s k v", "kv get s", "kv get s k", "kv delete s k", "ha status", "ha whatif --lose 0", "ha why-not-writable", "event list",
 	} {
 		code, stdout, stderr := c.Run(words + " -o json")
-		require.Equal(t, ExitOK, code, "%s: %s", words, stderr)
+		require.Equal(t, cli.ExitOK, code, "%s: %s", words, stderr)
 		require.True(t, json.Valid([]byte(stdout)), "%s: %s", words, stdout)
 		for line := range strings.Lines(stderr) {
 			require.True(t, json.Valid([]byte(line)), "%s: %s", words, line)
@@ -44,19 +45,19 @@ func TestCommandsPrintJSON(t *testing.T) {
 	broker := c.Rows("cluster ls")[0]
 	require.Regexp(t, `^\d+ %$`, broker["disk"])
 	require.IsType(t, 0.0, broker["disk_ratio"])
-	require.Subset(t, broker, Fields{"version": "V5_3_3", "quorate_version": version, "role": "master"})
+	require.Subset(t, broker, cli.Fields{"version": "V5_3_3", "quorate_version": version, "role": "master"})
 	_, err := time.Parse(time.RFC3339, fmt.Sprint(c.Rows("topic status orders")[0]["last_updated_rfc3339"]))
 	require.NoError(t, err)
 	c.OK("group create idle")
-	require.Subset(t, c.Rows("group ls")[0], Fields{"group": "idle", "lag": "-", "lag_messages": nil})
+	require.Subset(t, c.Rows("group ls")[0], cli.Fields{"group": "idle", "lag": "-", "lag_messages": nil})
 }
 
 func TestErrorsPrintJSON(t *testing.T) {
 	n := quoratetest.Start(t)
 	c := newSession(t, n)
 	code, _, _ := c.Run("topic create absent -o yaml")
-	require.Equal(t, ExitUsage, code)
-	require.Subset(t, c.Failure("topic show absent"), Fields{"kind": "not-found", "code": float64(protocol.TopicNotExist)})
+	require.Equal(t, cli.ExitUsage, code)
+	require.Subset(t, c.Failure("topic show absent"), cli.Fields{"kind": "not-found", "code": float64(protocol.TopicNotExist)})
 	for words, kind := range map[string]string{
 		"topic ls --nope": "usage", "topic create": "usage", "node status absent": "not-found", "msg dlq ls absent": "not-found", "msg trace x": "not-found",
 	} {

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 )
 
 func TestProxyCommandLines(t *testing.T) {
@@ -29,27 +31,27 @@ func TestProxyCommandLines(t *testing.T) {
 		exit       int
 		want       string
 	}{
-		{"", "mqproxy -p", ExitOK, "grpcServerPort=8081"},
-		{"", "mqproxy -p -pc rmq-proxy.json", ExitOK, "grpcServerPort=18081 namesrvAddr=127.0.0.2:1"},
-		{"", "quorate proxy -p -c rmq-proxy.json", ExitOK, "grpcServerPort=18081"},
-		{"", "mqproxy -p -pc=rmq-proxy.json -n 127.0.0.4:1 --set grpcServerPort=0", ExitOK, "grpcServerPort=0 namesrvAddr=127.0.0.4:1"},
-		{"", "mqproxy -p -pc rmq-proxy.json -pm local -bc b.conf", ExitOK, "brokerName=b grpcServerPort=18081 namesrvAddr=127.0.0.2:1"},
-		{"", "mqproxy -p -pc local.json", ExitOK, "brokerName=b maxMessageSize=4096 key=maxMessageSize messageDelayLevel=1s"},
-		{"", "mqproxy -p -pc local.json -pm cluster", ExitOK, "maxMessageSize=2048"},
-		{"", "mqbroker -p -c b.conf -pc rmq-proxy.json --enable-proxy", ExitOK, "brokerName=b grpcServerPort=18081"},
-		{"home", "mqbroker -pc b.conf", ExitOK, "brokerName=b grpcServerPort=0"},
-		{"home", "mqbroker -p --enable-proxy", ExitOK, "brokerName=installed grpcServerPort=28081"},
-		{"", "quorate standalone -p", ExitOK, "grpcServerPort=8081"},
-		{"", "quorate standalone -p --console-port 8081", ExitOK, "grpcServerPort=0"},
-		{"", "quorate standalone -p --nodes 3 --set grpcServerPort=5 --grpc-port 6", ExitOK, "grpcServerPort=6"},
-		{"", "quorate standalone -p --grpc-port 70000", ExitUsage, "--grpc-port"},
-		{"", "quorate config show rmq-proxy.json", ExitOK, "grpcServerPort=18081"},
-		{"", "quorate config lint rmq-proxy.json", ExitOK, "proxy"},
-		{"", "quorate config lint typo-proxy.json", ExitFailed, "grpcServerPort grpcThreadPoolNums"},
-		{"", "mqproxy -p -pc bad.json", ExitUsage, "bad.json grpcServerPort"},
-		{"", "mqproxy -p -pc absent.json", ExitUsage, "absent.json"},
-		{"", "mqproxy -p -pm remote", ExitUsage, "cluster local"},
-		{"", "mqbroker -p --proxyConfigPath rmq-proxy.json", ExitUsage, "--enable-proxy"},
+		{"", "mqproxy -p", cli.ExitOK, "grpcServerPort=8081"},
+		{"", "mqproxy -p -pc rmq-proxy.json", cli.ExitOK, "grpcServerPort=18081 namesrvAddr=127.0.0.2:1"},
+		{"", "quorate proxy -p -c rmq-proxy.json", cli.ExitOK, "grpcServerPort=18081"},
+		{"", "mqproxy -p -pc=rmq-proxy.json -n 127.0.0.4:1 --set grpcServerPort=0", cli.ExitOK, "grpcServerPort=0 namesrvAddr=127.0.0.4:1"},
+		{"", "mqproxy -p -pc rmq-proxy.json -pm local -bc b.conf", cli.ExitOK, "brokerName=b grpcServerPort=18081 namesrvAddr=127.0.0.2:1"},
+		{"", "mqproxy -p -pc local.json", cli.ExitOK, "brokerName=b maxMessageSize=4096 key=maxMessageSize messageDelayLevel=1s"},
+		{"", "mqproxy -p -pc local.json -pm cluster", cli.ExitOK, "maxMessageSize=2048"},
+		{"", "mqbroker -p -c b.conf -pc rmq-proxy.json --enable-proxy", cli.ExitOK, "brokerName=b grpcServerPort=18081"},
+		{"home", "mqbroker -pc b.conf", cli.ExitOK, "brokerName=b grpcServerPort=0"},
+		{"home", "mqbroker -p --enable-proxy", cli.ExitOK, "brokerName=installed grpcServerPort=28081"},
+		{"", "quorate standalone -p", cli.ExitOK, "grpcServerPort=8081"},
+		{"", "quorate standalone -p --console-port 8081", cli.ExitOK, "grpcServerPort=0"},
+		{"", "quorate standalone -p --nodes 3 --set grpcServerPort=5 --grpc-port 6", cli.ExitOK, "grpcServerPort=6"},
+		{"", "quorate standalone -p --grpc-port 70000", cli.ExitUsage, "--grpc-port"},
+		{"", "quorate config show rmq-proxy.json", cli.ExitOK, "grpcServerPort=18081"},
+		{"", "quorate config lint rmq-proxy.json", cli.ExitOK, "proxy"},
+		{"", "quorate config lint typo-proxy.json", cli.ExitFailed, "grpcServerPort grpcThreadPoolNums"},
+		{"", "mqproxy -p -pc bad.json", cli.ExitUsage, "bad.json grpcServerPort"},
+		{"", "mqproxy -p -pc absent.json", cli.ExitUsage, "absent.json"},
+		{"", "mqproxy -p -pm remote", cli.ExitUsage, "cluster local"},
+		{"", "mqbroker -p --proxyConfigPath rmq-proxy.json", cli.ExitUsage, "--enable-proxy"},
 	} {
 		t.Setenv("ROCKETMQ_HOME", c.home)
 		var out bytes.Buffer

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/sys/ports"
 )
@@ -51,7 +52,7 @@ func TestControllersRecoverSaysWhatItDoesAndAsks(t *testing.T) {
 		}
 	}
 	pair, moved := []string{peer("n0"), peer("n1")}, []string{peer("n0"), peer("n1")}
-	says(ExitFailed, "no Raft state in "+dir, pair)
+	says(cli.ExitFailed, "no Raft state in "+dir, pair)
 
 	cfg := embed.Config{Controllers: []embed.Controller{{Settings: settings("n0", pair...)}, {Settings: settings("n1", pair...)}}}
 	n, err := embed.Start(t.Context(), cfg)
@@ -63,18 +64,18 @@ func TestControllersRecoverSaysWhatItDoesAndAsks(t *testing.T) {
 			t.Fatal(out)
 		}
 	}
-	says(ExitFailed, "Stop this Controller first", pair)
+	says(cli.ExitFailed, "Stop this Controller first", pair)
 	if err := n.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	says(ExitFailed, "list only this Controller in controllerDLegerPeers", pair)
-	says(ExitUsage, "nothing is lost. Type yes", moved)
-	says(ExitOK, "n0 now uses the new addresses", moved, "--yes")
-	says(ExitFailed, "nothing to recover", moved, "--yes")
-	says(ExitUsage, "permanently remove n1", moved[:1])
-	says(ExitUsage, "n1", moved[1:], "--yes") // without this node
-	says(ExitOK, "n0 is the only member now", moved[:1], "--yes")
-	if code, _, stderr := command(t, "controllers", "recover"); code != ExitUsage || !strings.Contains(stderr, "-c FILE is required") {
+	says(cli.ExitFailed, "list only this Controller in controllerDLegerPeers", pair)
+	says(cli.ExitUsage, "nothing is lost. Type yes", moved)
+	says(cli.ExitOK, "n0 now uses the new addresses", moved, "--yes")
+	says(cli.ExitFailed, "nothing to recover", moved, "--yes")
+	says(cli.ExitUsage, "permanently remove n1", moved[:1])
+	says(cli.ExitUsage, "n1", moved[1:], "--yes") // without this node
+	says(cli.ExitOK, "n0 is the only member now", moved[:1], "--yes")
+	if code, _, stderr := command(t, "controllers", "recover"); code != cli.ExitUsage || !strings.Contains(stderr, "-c FILE is required") {
 		t.Fatal(code, stderr)
 	}
 }

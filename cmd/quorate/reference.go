@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/mqadmin"
 )
 
@@ -46,7 +47,7 @@ func cliReference(root *cobra.Command) string {
 
 func writeCommandReference(b *strings.Builder, cmd *cobra.Command) {
 	fmt.Fprintf(b, "\n### %s\n\n%s.\n", cmd.CommandPath(), cmd.Short)
-	text := "Usage: " + cmd.Parent().CommandPath() + " " + cmd.Use + Only(cmd.HasAvailableSubCommands(), " COMMAND")
+	text := "Usage: " + cmd.Parent().CommandPath() + " " + cmd.Use + cli.Only(cmd.HasAvailableSubCommands(), " COMMAND")
 	if len(cmd.Aliases) > 0 {
 		text += "\nAliases: " + strings.Join(cmd.Aliases, ", ")
 	}

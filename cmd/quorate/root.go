@@ -5,6 +5,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/check"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/cmd/quorate/internal/manage"
+	"github.com/quorate/quorate/cmd/quorate/internal/serve"
 	"github.com/quorate/quorate/internal/buildinfo"
 )
 
@@ -23,19 +27,19 @@ func newRoot() *cobra.Command {
 			if len(args) == 0 {
 				return cmd.Help()
 			}
-			return Usagef("unknown command %q%s (quorate --help lists them)", args[0], Near(cmd, args[0]))
+			return cli.Usagef("unknown command %q%s (quorate --help lists them)", args[0], cli.Near(cmd, args[0]))
 		},
 	}
-	SetUpRoot(root)
+	cli.SetUpRoot(root)
 	root.Flags().BoolVar(&showVersion, "version", false, "print the version")
-	controllers := NewControllersCommand()
-	controllers.AddCommand(NewControllersRecover()) // reads a server's configuration
-	addHelpGroup(root, "Run servers", NewStandaloneCommand(), NewNamesrvCommand(), NewBrokerCommand(), NewControllerCommand(), NewProxyCommand(), NewConsoleCommand())
-	addHelpGroup(root, "Topics and messages", NewTopicCommand(), NewGroupCommand(), NewMessageCommand())
-	addHelpGroup(root, "Cluster administration", NewClusterCommand(), NewNodeCommand(), NewACLCommand(), NewKVCommand(), newAdminCommand())
-	addHelpGroup(root, "Replication and failover", NewHACommand(), controllers, NewDrainCommand(), NewAckCommand(), NewEventCommand())
-	addHelpGroup(root, "Configuration and storage", NewConfigCommand(), NewGenerateCommand(), NewUpgradeCommand(), NewStoreCommand())
-	addHelpGroup(root, "Testing and diagnosis", NewTryCommand(), NewDoctorCommand(), NewBenchCommand(), NewDrillCommand(), NewErrorsCommand())
+	controllers := manage.NewControllersCommand()
+	controllers.AddCommand(serve.NewControllersRecover()) // reads a server's configuration
+	addHelpGroup(root, "Run servers", serve.NewStandaloneCommand(), serve.NewNamesrvCommand(), serve.NewBrokerCommand(), serve.NewControllerCommand(), serve.NewProxyCommand(), serve.NewConsoleCommand())
+	addHelpGroup(root, "Topics and messages", manage.NewTopicCommand(), manage.NewGroupCommand(), manage.NewMessageCommand())
+	addHelpGroup(root, "Cluster administration", manage.NewClusterCommand(), manage.NewNodeCommand(), manage.NewACLCommand(), manage.NewKVCommand(), newAdminCommand())
+	addHelpGroup(root, "Replication and failover", manage.NewHACommand(), controllers, manage.NewDrainCommand(), manage.NewAckCommand(), manage.NewEventCommand())
+	addHelpGroup(root, "Configuration and storage", serve.NewConfigCommand(), serve.NewGenerateCommand(), serve.NewUpgradeCommand(), manage.NewStoreCommand())
+	addHelpGroup(root, "Testing and diagnosis", check.NewTryCommand(), check.NewDoctorCommand(), check.NewBenchCommand(), check.NewDrillCommand(), check.NewErrorsCommand())
 	root.AddCommand(newReferenceCommand(), newVersion())
 	return root
 }
@@ -55,7 +59,7 @@ func addCompletion(root *cobra.Command) {
 	root.InitDefaultCompletionCmd("completion")
 	for _, cmd := range root.Commands() {
 		if cmd.Name() == "completion" {
-			cmd.Args, cmd.RunE = cobra.ArbitraryArgs, Noun("", "").RunE
+			cmd.Args, cmd.RunE = cobra.ArbitraryArgs, cli.Noun("", "").RunE
 			cmd.Short, cmd.Example = "Print a shell completion script", "  quorate completion bash"
 			for _, shell := range cmd.Commands() {
 				shell.Example = "  quorate completion " + shell.Name()
@@ -69,6 +73,6 @@ func newVersion() *cobra.Command {
 }
 
 func printVersion(cmd *cobra.Command, _ []string) error {
-	return Emit(cmd, Fields{"version": version, "commit": OrNull(buildinfo.Commit()), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH},
+	return cli.Emit(cmd, cli.Fields{"version": version, "commit": cli.OrNull(buildinfo.Commit()), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH},
 		"quorate %s (%s, %s/%s)", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }

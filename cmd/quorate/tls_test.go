@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
 	"github.com/quorate/quorate/embed"
 )
 
@@ -16,7 +18,7 @@ import (
 func TestTLSOfStandaloneIsForAllItsServers(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	cert, key := SelfSigned(t, dir)
+	cert, key := clitest.SelfSigned(t, dir)
 	file := filepath.Join(dir, "tls.properties")
 	text := "tls.server.mode=enforcing\ntls.server.certPath=" + cert + "\ntls.server.keyPath=" + key +
 		"\ntls.client.authServer=true\ntls.client.trustCertPath=" + cert + "\n"
@@ -26,10 +28,10 @@ func TestTLSOfStandaloneIsForAllItsServers(t *testing.T) {
 	for _, nodes := range []string{"1", "3"} {
 		out, errs, stop := standalone(t, "--memory", "--nodes", nodes, "--controller-port", "0", "--console-port", "0", "--set", "tls.config.file="+file)
 		own := regexp.MustCompile(`namesrv (\S+)`).FindStringSubmatch(out.String())[1]
-		if code, stdout, stderr := command(t, "msg", "send", "hello", "one", "-n", own, "--tls-config", file); code != ExitOK {
+		if code, stdout, stderr := command(t, "msg", "send", "hello", "one", "-n", own, "--tls-config", file); code != cli.ExitOK {
 			t.Errorf("--nodes %s: exit %d\n%s%s%s", nodes, code, stdout, stderr, errs)
 		}
-		if code, _, _ := command(t, "cluster", "ls", "-n", own); code != ExitFailed {
+		if code, _, _ := command(t, "cluster", "ls", "-n", own); code != cli.ExitFailed {
 			t.Errorf("--nodes %s: the NameServer takes plain connections", nodes)
 		}
 		stop()
@@ -40,7 +42,7 @@ func TestTLSOfStandaloneIsForAllItsServers(t *testing.T) {
 // without them the failure names the remedy.
 func TestCommandsReachServersThatEnforceTLS(t *testing.T) {
 	dir := t.TempDir()
-	cert, key := SelfSigned(t, dir)
+	cert, key := clitest.SelfSigned(t, dir)
 	secure := map[string]string{
 		"tls.server.mode": "enforcing", "tls.server.certPath": cert, "tls.server.keyPath": key, "tls.enable": "true",
 	}
@@ -57,35 +59,35 @@ func TestCommandsReachServersThatEnforceTLS(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	t.Setenv(NamesrvEnvironment, n.NameServers()[0])
+	t.Setenv(cli.NamesrvEnvironment, n.NameServers()[0])
 	file := filepath.Join(dir, "client.properties")
 	if err := os.WriteFile(file, []byte("tls.client.authServer=true\ntls.client.trustCertPath="+cert+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, stdout, stderr := command(t, "node", "ls"); code != ExitFailed || !strings.Contains(stderr, "--tls-config or QUORATE_TLS_CONFIG to a file") {
+	if code, stdout, stderr := command(t, "node", "ls"); code != cli.ExitFailed || !strings.Contains(stderr, "--tls-config or QUORATE_TLS_CONFIG to a file") {
 		t.Errorf("plain: exit %d\n%s%s", code, stdout, stderr)
 	}
-	if code, stdout, stderr := command(t, "node", "ls", "--tls-config", file); code != ExitOK || !strings.Contains(stdout, n.Brokers()[0]) {
+	if code, stdout, stderr := command(t, "node", "ls", "--tls-config", file); code != cli.ExitOK || !strings.Contains(stdout, n.Brokers()[0]) {
 		t.Errorf("--tls-config: exit %d\n%s%s", code, stdout, stderr)
 	}
-	t.Setenv(TLSEnvironment, file)
+	t.Setenv(cli.TLSEnvironment, file)
 	for words, want := range map[string]string{
 		"admin clusterList":  "#Cluster Name",
 		"bench produce -q 1": " 0 failed",
 		"msg send hello one": "SEND_OK",
 		"doctor":             "reachable, master",
 	} {
-		if code, stdout, stderr := command(t, strings.Fields(words)...); code != ExitOK || !strings.Contains(stdout, want) {
+		if code, stdout, stderr := command(t, strings.Fields(words)...); code != cli.ExitOK || !strings.Contains(stdout, want) {
 			t.Errorf("%s: exit %d\n%s%s", words, code, stdout, stderr)
 		}
 	}
 }
 
 func TestTLSFromJVMOptions(t *testing.T) {
-	cert, key := SelfSigned(t, t.TempDir())
-	file := TextFile(t, "tls.properties", "tls.test.mode.enable=false\ntls.server.mode=permissive\ntls.server.certPath="+cert+" # PEM\n"+
+	cert, key := clitest.SelfSigned(t, t.TempDir())
+	file := clitest.TextFile(t, "tls.properties", "tls.test.mode.enable=false\ntls.server.mode=permissive\ntls.server.certPath="+cert+" # PEM\n"+
 		"tls.server.keyPath="+key+"\ntls.client.authServer=true # verify\ntls.client.trustCertPath="+cert+"\n")
-	for options, verified := range map[string]int{" -Dtls.config.file=" + file: ExitOK, "": ExitFailed} {
+	for options, verified := range map[string]int{" -Dtls.config.file=" + file: cli.ExitOK, "": cli.ExitFailed} {
 		t.Setenv("JAVA_OPT", "")
 		t.Setenv("JAVA_OPT_EXT", "-Xmx1g -Dtls.server.mode=enforcing"+options)
 		// The broker can register with the enforcing NameServer only through useTLS.
@@ -99,13 +101,13 @@ func TestTLSFromJVMOptions(t *testing.T) {
 		withOption, _, _ := command(t, list...)
 		withOptionAtBroker, _, _ := command(t, atBroker...)
 		stop()
-		require.Equal(t, []int{ExitFailed, ExitOK}, []int{plainAtBroker, withOptionAtBroker}, options)
-		require.Equal(t, []int{ExitFailed, verified, ExitOK}, []int{plain, withFile, withOption}, options)
+		require.Equal(t, []int{cli.ExitFailed, cli.ExitOK}, []int{plainAtBroker, withOptionAtBroker}, options)
+		require.Equal(t, []int{cli.ExitFailed, verified, cli.ExitOK}, []int{plain, withFile, withOption}, options)
 	}
 	t.Setenv("JAVA_OPT_EXT", "-Dtls.config.file="+filepath.Join(t.TempDir(), "missing"))
 	for _, role := range []string{"broker", "namesrv", "controller"} {
 		code, _, stderr := command(t, role, "-p")
-		require.Equal(t, ExitUsage, code)
-		require.Contains(t, stderr, TLSFileKey)
+		require.Equal(t, cli.ExitUsage, code)
+		require.Contains(t, stderr, cli.TLSFileKey)
 	}
 }

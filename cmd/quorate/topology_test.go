@@ -7,13 +7,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/sys/ports"
 )
 
 // failoverCluster is three Controllers and the three brokers of group g, which can be stopped one by one.
 type failoverCluster struct {
-	Session
+	clitest.Session
 	controllers []string
 	nodes       map[string]*embed.Node // by client address
 }
@@ -44,9 +46,9 @@ func startFailoverCluster(t *testing.T) failoverCluster {
 			"earlyElectionSilenceMillis": "60000", "controllerHeartBeatTimeoutMills": "60000",
 		}}}})
 		c.nodes[n.Brokers()[0]] = n
-		c.Await(ExitOK, "cluster ls -o json", `"`+n.Brokers()[0]+`"`)
+		c.Await(cli.ExitOK, "cluster ls -o json", `"`+n.Brokers()[0]+`"`)
 	}
-	c.Await(ExitOK, "cluster health")
+	c.Await(cli.ExitOK, "cluster health")
 	return c
 }
 
@@ -54,52 +56,52 @@ func TestCommandsCoverTheWholeFailoverCluster(t *testing.T) {
 	t.Parallel()
 	c := startFailoverCluster(t)
 	members := c.Rows("cluster ls")
-	require.Subset(t, members[0], Fields{"id": 0.0, "broker_id": 1.0, "role": "master"})
+	require.Subset(t, members[0], cli.Fields{"id": 0.0, "broker_id": 1.0, "role": "master"})
 	require.Len(t, c.Rows("node config set g fileReservedTime=200"), 3)
 	require.Len(t, c.Rows("node clean g queues"), 3)
 	for _, m := range members {
 		addr := fmt.Sprint(m["address"])
 		require.Equal(t, "fileReservedTime=200\n", c.OK("node config get", addr, "fileReservedTime"))
 		for _, words := range []string{"doctor", "controllers status", "ha status"} {
-			c.Await(ExitOK, words, addr, version)
+			c.Await(cli.ExitOK, words, addr, version)
 		}
 	}
 
 	first := fmt.Sprint(members[0]["address"])
-	c.Await(ExitOK, "drain g", first)
-	c.Await(ExitFailed, "cluster health", "--resume "+first)
+	c.Await(cli.ExitOK, "drain g", first)
+	c.Await(cli.ExitFailed, "cluster health", "--resume "+first)
 	c.OK("drain --resume g")
 	require.Equal(t, false, c.Object("ha status " + first)["drained"])
-	c.Await(ExitOK, "cluster health")
+	c.Await(cli.ExitOK, "cluster health")
 
 	require.NoError(t, c.nodes[first].Stop())
 	require.NoError(t, c.nodes[c.controllers[0]].Stop())
 	for _, words := range []string{"cluster health", "doctor"} {
-		c.Await(ExitFailed, words, "g "+first, "Controller n0 "+c.controllers[0])
+		c.Await(cli.ExitFailed, words, "g "+first, "Controller n0 "+c.controllers[0])
 	}
-	c.Await(ExitFailed, "node config set g fileReservedTime=300 -o json", first, `"kind":"incomplete"`)
+	c.Await(cli.ExitFailed, "node config set g fileReservedTime=300 -o json", first, `"kind":"incomplete"`)
 	require.Equal(t, "fileReservedTime=300\n", c.OK("node config get g fileReservedTime"))
-	c.Await(ExitOK, "controllers status -o json -a "+strings.Join(c.controllers, ";"), `{"id":"n1","leader"`, first)
+	c.Await(cli.ExitOK, "controllers status -o json -a "+strings.Join(c.controllers, ";"), `{"id":"n1","leader"`, first)
 
 	follower := c.controllers[1]
 	if c.Object("controllers status")["leaderAddress"] == follower {
 		follower = c.controllers[2]
 	}
-	c.Await(ExitOK, "controllers remove n0 -a "+follower)
-	require.NotContains(t, c.Await(ExitFailed, "cluster health", first), "Controller n0")
+	c.Await(cli.ExitOK, "controllers remove n0 -a "+follower)
+	require.NotContains(t, c.Await(cli.ExitFailed, "cluster health", first), "Controller n0")
 }
 
 func TestMissingStaticReplicaIsNamed(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, map[string]string{"inSyncReplicas": "1"})
 	c, replica := quorate.SessionAt(t, p.namesrv), p.replicas[1].Brokers()[0]
-	c.Await(ExitOK, "ha status -o json", `"connected":true`)
+	c.Await(cli.ExitOK, "ha status -o json", `"connected":true`)
 	c.OK("node config set", replica, "fileReservedTime=5")
-	c.Await(ExitOK, "node config get g fileReservedTime", "fileReservedTime=72", replica, "fileReservedTime=5")
+	c.Await(cli.ExitOK, "node config get g fileReservedTime", "fileReservedTime=72", replica, "fileReservedTime=5")
 	require.Contains(t, c.Failure("node config set g brokerRole=SLAVE")["error"], "address of one broker")
 
 	require.NoError(t, p.replicas[1].Stop())
-	c.Await(ExitFailed, "cluster health", "g id 1")
+	c.Await(cli.ExitFailed, "cluster health", "g id 1")
 	require.Equal(t, "incomplete", c.Failure("node config set g fileReservedTime=6")["kind"])
 }
 
@@ -110,13 +112,13 @@ func TestChangesNameGroupsWithoutAMaster(t *testing.T) {
 	require.NoError(t, other.Registered(t.Context()))
 	require.NoError(t, p.master.Stop())
 	c := quorate.SessionAt(t, p.namesrv)
-	c.Await(ExitFailed, "cluster health", "g id 0")
+	c.Await(cli.ExitFailed, "cluster health", "g id 0")
 	for _, words := range []string{
 		"topic create T", "topic perm T r", "group create G", "group delete G -y", "topic delete T -y", "admin updateTopic -c DefaultCluster -t U",
 		"admin updateSubGroup -c DefaultCluster -g G", "admin updateBrokerConfig -c DefaultCluster -a true -k fileReservedTime -v 7",
 	} {
 		code, _, stderr := c.Run(words)
-		require.Equal(t, ExitFailed, code, words)
+		require.Equal(t, cli.ExitFailed, code, words)
 		require.Contains(t, stderr, "missed g", words)
 		require.Contains(t, stderr, "1 of 2", words)
 	}
@@ -124,5 +126,5 @@ func TestChangesNameGroupsWithoutAMaster(t *testing.T) {
 
 func TestHealthWithoutBrokersMentionsControllers(t *testing.T) {
 	c := newSession(t, (&pair{t: t}).run(embed.Config{NameServers: []embed.NameServer{{}}}))
-	c.Await(ExitFailed, "cluster health", "controllerAutoInit")
+	c.Await(cli.ExitFailed, "cluster health", "controllerAutoInit")
 }

@@ -1,0 +1,52 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/internal/textfile"
+)
+
+const PasswordFileBytesMax = 4096
+
+// Confirm asks before something is destroyed.
+func Confirm(cmd *cobra.Command, yes bool, what string) error {
+	if yes {
+		return nil
+	}
+	if WantsJSON(cmd) {
+		Note(cmd, "About to %s. Type yes to continue.", what)
+	} else if _, err := fmt.Fprintf(cmd.ErrOrStderr(), "About to %s. Type yes to continue: ", what); err != nil {
+		return err
+	}
+	var answer string
+	if _, err := fmt.Fscanln(cmd.InOrStdin(), &answer); err != nil || answer != "yes" {
+		return Usagef("not confirmed (use --yes in scripts)")
+	}
+	return nil
+}
+
+// ReadTextInput reads a file, or standard input for "-", as UTF-8.
+func ReadTextInput(cmd *cobra.Command, name string, limit int64) ([]byte, error) {
+	in := io.NopCloser(cmd.InOrStdin())
+	if name != "-" {
+		f, err := os.Open(name)
+		if err != nil {
+			return nil, Usage(err)
+		}
+		in = f
+	}
+	content, err := io.ReadAll(io.LimitReader(in, limit+1))
+	if err = errors.Join(err, in.Close()); err != nil {
+		return nil, err
+	}
+	if int64(len(content)) > limit {
+		return nil, Usagef("%s is larger than %d bytes; check that it is the right file", name, limit)
+	}
+	content, _ = textfile.Decode(content)
+	return content, nil
+}

@@ -1,0 +1,202 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/sys/oserr"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// NamesrvEnvironment is the variable that RocketMQ's tools read.
+const NamesrvEnvironment = "NAMESRV_ADDR"
+
+const NamesrvDefault = "127.0.0.1:9876"
+
+const GRPCPortKey = "grpcServerPort"
+
+// Target is which NameServers a command talks to, and how it came to them.
+type Target struct {
+	Addrs  []string
+	Origin string
+}
+
+// NewTarget takes the flag, else the environment, else the default.
+func NewTarget(flag string) (Target, error) {
+	t := Target{Origin: "from -n"}
+	text := flag
+	if text == "" {
+		text, t.Origin = os.Getenv(NamesrvEnvironment), "from "+NamesrvEnvironment
+	}
+	if text == "" {
+		text, t.Origin = NamesrvDefault, "default"
+	}
+	for addr := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ';' || r == ',' }) {
+		if addr = strings.TrimSpace(addr); addr == "" {
+			continue
+		}
+		if !strings.Contains(addr, ":") {
+			addr += ":9876"
+		}
+		t.Addrs = append(t.Addrs, addr)
+	}
+	if len(t.Addrs) == 0 {
+		return t, Usagef("no NameServer address in %q (%s)", text, t.Origin)
+	}
+	return t, nil
+}
+
+func (t Target) String() string { return strings.Join(t.Addrs, ";") + " (" + t.Origin + ")" }
+
+// AddTargetFlag gives a command and those below it -n.
+func AddTargetFlag(cmd *cobra.Command) {
+	cmd.PersistentFlags().StringP("namesrv", "n", "", "NameServer addresses, separated by ';' (default $"+NamesrvEnvironment+", else "+NamesrvDefault+")")
+	AddTLSFlag(cmd)
+	AddCredentialFlags(cmd)
+	cmd.PersistentFlags().BoolP("verbose", "v", false, "log connections and requests")
+}
+
+func AddTLSFlag(cmd *cobra.Command) {
+	cmd.PersistentFlags().String("tls-config", "", "connect with TLS, using this file of tls.client.* keys (default $"+TLSEnvironment+", else plaintext)")
+}
+
+func TargetOf(cmd *cobra.Command) (Target, error) {
+	flag, err := cmd.Flags().GetString("namesrv")
+	if err != nil {
+		return Target{}, err
+	}
+	return NewTarget(flag)
+}
+
+// ClientLogger writes warnings to standard error, everything with --verbose.
+func ClientLogger(cmd *cobra.Command) *slog.Logger {
+	verbose, err := cmd.Flags().GetBool("verbose")
+	return ClientLoggerOf(cmd, err == nil && verbose)
+}
+
+func ClientLoggerOf(cmd *cobra.Command, verbose bool) *slog.Logger {
+	level := slog.LevelError
+	if verbose {
+		level = slog.LevelDebug
+	}
+	return slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: level}))
+}
+
+// WithAdmin runs fn with a client for administrative requests.
+func WithAdmin(cmd *cobra.Command, fn func(ctx context.Context, a *admin.Client) error) error {
+	t, err := TargetOf(cmd)
+	if err != nil {
+		return err
+	}
+	connection, err := ConnectionOf(cmd)
+	if err != nil {
+		return err
+	}
+	rc := remoting.NewClient(connection, ClientLogger(cmd))
+	err = fn(cmd.Context(), admin.New(rc, t.Addrs))
+	if closeErr := rc.Close(); err == nil {
+		err = closeErr
+	}
+	return Explain(err, t)
+}
+
+// WithClient runs fn with a client for messages; background work of the client runs until fn returns.
+func WithClient(cmd *cobra.Command, cfg client.Config, fn func(ctx context.Context, c *client.Client) error) error {
+	t, err := TargetOf(cmd)
+	if err != nil {
+		return err
+	}
+	connection, err := ConnectionOf(cmd)
+	if err != nil {
+		return err
+	}
+	cfg.NameServers, cfg.TLS, cfg.Credentials = t.Addrs, connection.TLS, connection.Credentials
+	c, err := client.New(cfg, ClientLogger(cmd))
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(cmd.Context())
+	background := make(chan error, 1)
+	go func() { background <- c.Run(ctx) }()
+	err = fn(ctx, c)
+	cancel()
+	if runErr := <-background; err == nil {
+		err = runErr
+	}
+	if closeErr := c.Close(); err == nil {
+		err = closeErr
+	}
+	return Explain(err, t)
+}
+
+// explainedError is a failure that says which address was used. One client may be at work within another's function.
+type explainedError struct{ error }
+
+func (e explainedError) Unwrap() error { return e.error }
+
+// Explained marks err as complete: no NameServer address is added to it.
+func Explained(err error) error { return explainedError{err} }
+
+// TLSHint is for whoever met a server that hung up at once.
+const TLSHint = "A server with tls.server.mode=enforcing closes plain connections. Set --tls-config or " + TLSEnvironment + " to a file of tls.client.* keys"
+
+// Explain adds which address was used to a failure.
+func Explain(err error, t Target) error {
+	if _, done := errors.AsType[explainedError](err); err == nil || done || errors.Is(err, admin.ErrIncomplete) {
+		return err
+	}
+	if oserr.Is(err, syscall.ECONNREFUSED) {
+		return Explained(fmt.Errorf("%w\n  (NameServer %s)\n  Nothing is listening at the address that refused the connection. Start the server (for a trial: `quorate standalone`), or check -n and %s", err, t, NamesrvEnvironment))
+	}
+	if admin.Is(err, protocol.NoPermission) {
+		return Explained(fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, credentialsHint))
+	}
+	if errors.Is(err, remoting.ErrPeerClosed) {
+		return Explained(fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, TLSHint))
+	}
+	return Explained(fmt.Errorf("%w\n  (NameServer %s)", err, t))
+}
+
+// ParseTime reads `now`, milliseconds since the epoch, a duration back (`-1h`), or a local date and time.
+func ParseTime(text string) (time.Time, error) {
+	if text == "now" {
+		return time.Now(), nil
+	}
+	if d, err := time.ParseDuration(text); err == nil && d <= 0 {
+		return time.Now().Add(d), nil
+	}
+	var ms int64
+	if n, err := fmt.Sscanf(text, "%d", &ms); n == 1 && err == nil && fmt.Sprint(ms) == text {
+		return time.UnixMilli(ms), nil
+	}
+	for _, layout := range []string{"2006-01-02 15:04:05", "2006-01-02 15:04", "2006-01-02", time.RFC3339, javaTimeLayout} {
+		if at, err := time.ParseInLocation(layout, text, time.Local); err == nil {
+			return at, nil
+		}
+	}
+	return time.Time{}, Usagef("invalid time %q: use now, -1h, 2026-01-02 15:04 or epoch milliseconds", text)
+}
+
+// javaTimeLayout is `yyyy-MM-dd#HH:mm:ss:SSS`, after its last colon is made a dot.
+const javaTimeLayout = "2006-01-02#15:04:05.000"
+
+func Millis(ms int64) string {
+	if ms <= 0 {
+		return "-"
+	}
+	return time.UnixMilli(ms).Format("2006-01-02 15:04:05.000")
+}
+
+func OrDash(s string) string { return cmp.Or(s, "-") }

@@ -1,0 +1,34 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+func SortedKeys[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }
+
+// JoinPairs writes a map as `k=v,k=v`, sorted.
+func JoinPairs(m map[string]string) string {
+	var all []string
+	for _, k := range SortedKeys(m) {
+		all = append(all, k+"="+m[k])
+	}
+	return strings.Join(all, ",")
+}
+
+func Only(yes bool, text string) string {
+	if yes {
+		return text
+	}
+	return ""
+}
+
+func BrokerCount(n int) string {
+	if n == 1 {
+		return "1 broker"
+	}
+	return fmt.Sprintf("%d brokers", n)
+}

@@ -1,0 +1,48 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/pflag"
+)
+
+// Exit codes.
+const (
+	ExitOK     = 0
+	ExitFailed = 1
+	ExitUsage  = 2
+)
+
+// usageError is wrong use or configuration: exit status 2.
+type usageError struct{ err error }
+
+func (e *usageError) Error() string { return e.err.Error() }
+
+func (e *usageError) Unwrap() error { return e.err }
+
+// Usage marks err as wrong use.
+func Usage(err error) error { return &usageError{err} }
+
+func Usagef(format string, args ...any) error { return &usageError{fmt.Errorf(format, args...)} }
+
+// ErrReported is a failure whose text the user has already seen.
+var ErrReported = errors.New("reported")
+
+// flagText says what is wrong with a flag in a user's words: where a number is no number, pflag passes on strconv's.
+func flagText(err error) string {
+	var invalid *pflag.InvalidValueError
+	var number *strconv.NumError
+	if !errors.As(err, &invalid) || !errors.As(err, &number) {
+		return err.Error()
+	}
+	name, kind := invalid.GetFlag().Name, invalid.GetFlag().Value.Type()
+	switch {
+	case errors.Is(number, strconv.ErrRange):
+		return fmt.Sprintf("--%s %s is out of the range of %s", name, invalid.GetValue(), kind)
+	case kind == "bool":
+		return fmt.Sprintf("--%s: %q is neither true nor false", name, invalid.GetValue())
+	}
+	return fmt.Sprintf("--%s: %q is not a number", name, invalid.GetValue())
+}

@@ -1,0 +1,119 @@
+package manage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/protocol"
+)
+
+// listCell is comma-separated in a table and an array in JSON.
+type listCell []string
+
+func listCellOf(items []string) listCell { return append(listCell{}, items...) }
+
+func (c listCell) String() string { return cmp.Or(strings.Join(c, ","), "-") }
+
+func newRuleList() *cobra.Command {
+	return &cobra.Command{
+		Use: "ls [USER]", Aliases: []string{"list"}, Short: "List the rules of one user or of all", Example: "  quorate acl rule ls billing", Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			header := []string{"user", "policy", "resource", "actions", "source ips", "decision"}
+			return listACL(cmd, header, func(ctx context.Context, a *admin.Client, addr string) ([][]any, error) {
+				if len(args) == 1 {
+					rules, err := a.RulesOf(ctx, addr, admin.Subject(args[0]))
+					return ruleRows(rules), err
+				}
+				all, err := a.Rules(ctx, addr, "", "")
+				return ruleRows(all...), err
+			})
+		},
+	}
+}
+
+func ruleRows(all ...protocol.ACLInfo) (rows [][]any) {
+	for _, rules := range all {
+		user := strings.TrimPrefix(rules.Subject, admin.Subject(""))
+		for _, policy := range rules.Policies {
+			for _, e := range policy.Entries {
+				rows = append(rows, []any{user, policy.PolicyType, e.Resource, listCellOf(e.Actions), listCellOf(e.SourceIPs), e.Decision})
+			}
+		}
+	}
+	return rows
+}
+
+func addPolicyFlag(cmd *cobra.Command, policy *string) {
+	cmd.Flags().StringVar(policy, "policy", "Custom", "Custom, or Default for a rule that applies when no Custom rule matches")
+}
+
+func newRuleSet() *cobra.Command {
+	var policy protocol.PolicyInfo
+	var sources []string
+	var deny bool
+	cmd := &cobra.Command{
+		Use: "set USER ACTIONS RESOURCE…", Short: "Allow or deny actions, replacing the user's rule for each resource", Args: cobra.MinimumNArgs(3),
+		Long: "Allow or deny actions, replacing the user's rule for each resource.\n\n" +
+			"ACTIONS is a comma-separated list of Pub, Sub, Create, Update, Delete, Get and List, or All.\n" +
+			"RESOURCE is Topic:NAME, Group:NAME, Cluster:NAME or *. A name may end in *. Consumers need Sub on the topic and on the group.",
+		Example: "  quorate acl rule set billing Sub Topic:orders Group:billing\n  quorate acl rule set shop Pub,Get 'Topic:orders*' --source-ip 10.0.0.0/8",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			decision, actions := "Allow", strings.Fields(strings.ReplaceAll(args[1], ",", " "))
+			if deny {
+				decision = "Deny"
+			}
+			resources := strings.Split(strings.Join(args[2:], ","), ",") // mqadmin separates them with commas
+			for _, resource := range resources {
+				policy.Entries = append(policy.Entries, protocol.PolicyEntryInfo{Resource: resource, Actions: actions, SourceIPs: sources, Decision: decision})
+			}
+			rules := protocol.ACLInfo{Subject: admin.Subject(args[0]), Policies: []protocol.PolicyInfo{policy}}
+			return changeACL(cmd, cli.Fields{"user": args[0], "resources": resources, "actions": actions, "decision": decision},
+				fmt.Sprintf("set %s %s for user %s and %s", decision, args[1], args[0], strings.Join(resources, ", ")),
+				func(ctx context.Context, a *admin.Client, addr string) error { return a.PutRules(ctx, addr, rules) })
+		},
+	}
+	addPolicyFlag(cmd, &policy.PolicyType)
+	cmd.Flags().BoolVar(&deny, "deny", false, "deny the actions instead of allowing them")
+	cmd.Flags().StringSliceVar(&sources, "source-ip", nil, "apply the rule only to these addresses or CIDR ranges")
+	return cmd
+}
+
+func newRuleDelete() *cobra.Command {
+	var policy string
+	cmd := &cobra.Command{
+		Use: "delete USER RESOURCE", Aliases: []string{"rm"}, Short: "Delete a user's rule for a resource", Args: cli.Args(2, "USER RESOURCE"),
+		Example: "  quorate acl rule delete billing Topic:orders",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			subject, resource := admin.Subject(args[0]), args[1]
+			what := fmt.Sprintf("%s rule of user %q for %q", policy, args[0], resource)
+			return revoke(cmd, cli.Fields{"user": args[0], "resource": resource}, what, func(ctx context.Context, a *admin.Client, addr string) error {
+				rules, err := a.RulesOf(ctx, addr, subject)
+				if err == nil && !hasRule(rules, policy, resource) {
+					return admin.ErrNotFound
+				}
+				return err
+			}, func(ctx context.Context, a *admin.Client, addr string) error {
+				return a.DeleteRules(ctx, addr, subject, policy, resource)
+			})
+		},
+	}
+	addPolicyFlag(cmd, &policy)
+	return cmd
+}
+
+func hasRule(rules protocol.ACLInfo, policy, resource string) bool {
+	kind, name, _ := strings.Cut(resource, ":")
+	return slices.ContainsFunc(rules.Policies, func(p protocol.PolicyInfo) bool {
+		return strings.EqualFold(p.PolicyType, policy) && slices.ContainsFunc(p.Entries, func(e protocol.PolicyEntryInfo) bool {
+			k, n, _ := strings.Cut(e.Resource, ":")
+			return strings.EqualFold(k, kind) && n == name
+		})
+	})
+}

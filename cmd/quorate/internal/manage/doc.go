@@ -1,0 +1,2 @@
+// Package manage has the commands that administer a cluster or a store: topics, groups, messages, users, nodes and replication.
+package manage

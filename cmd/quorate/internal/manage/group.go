@@ -1,0 +1,342 @@
+package manage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/protocol"
+)
+
+func NewGroupCommand() *cobra.Command {
+	cmd := cli.Noun("group", "Manage consumer groups and their offsets",
+		newGroupList(), newGroupPut("create"), newGroupPut("update"), newGroupDelete(), newGroupLag(), newGroupMembers(),
+		newGroupConfig(), newGroupReset(), newGroupSkip(), newGroupClone(), newGroupSetMode(), newGroupModes())
+	cli.AddTargetFlag(cmd)
+	return cmd
+}
+
+func newGroupList() *cobra.Command {
+	var all bool
+	cmd := &cobra.Command{
+		Use: "ls", Aliases: []string{"list"}, Short: "List consumer groups with their members and lag", Args: cli.Args(0, ""),
+		Example: "  quorate group ls",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				names, err := GroupNames(ctx, a, all)
+				if err != nil {
+					return err
+				}
+				t := cli.NewTable("group", "members", "topics", "lag")
+				for _, name := range names {
+					if err := addGroupRow(ctx, a, t, name); err != nil {
+						cli.Note(cmd, "warning: the row of group %s is incomplete: %v", name, err)
+					}
+				}
+				return t.Print(cmd)
+			})
+		},
+	}
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "include system groups")
+	return cmd
+}
+
+// addGroupRow always adds a row. A group without members or offsets is not an error.
+func addGroupRow(ctx context.Context, a *admin.Client, t *cli.Table, name string) error {
+	connected, membersErr := a.ConsumerConnections(ctx, "", name)
+	if admin.Is(membersErr, protocol.TopicNotExist, protocol.ConsumerNotOnline) {
+		membersErr = nil
+	}
+	stats, err := a.ConsumeStats(ctx, name, "")
+	if err != nil {
+		t.Add(name, len(connected.ConnectionSet), 0, "-").With(cli.Fields{"lag_messages": nil})
+		if admin.Is(err, protocol.TopicNotExist) {
+			return membersErr
+		}
+		return err
+	}
+	topics, lag := map[string]bool{}, int64(0)
+	for q, p := range stats.OffsetTable {
+		topics[q.Topic] = true
+		lag += p.BrokerOffset - p.ConsumerOffset
+	}
+	t.Add(name, len(connected.ConnectionSet), len(topics), lag).With(cli.Fields{"lag_messages": lag})
+	return membersErr
+}
+
+// GroupNames lists the consumer groups of all brokers; system groups only if all is set.
+func GroupNames(ctx context.Context, a *admin.Client, all bool) ([]string, error) {
+	names, err := a.GroupNames(ctx)
+	if !all {
+		names = slices.DeleteFunc(names, admin.IsSystemGroup)
+	}
+	return names, err
+}
+
+// groupChange are the flags of create and update.
+type groupChange struct {
+	cluster, broker                     string
+	enable, fromMin, broadcast, orderly bool
+	retryMax, retryQueues               int32
+}
+
+func newGroupPut(verb string) *cobra.Command {
+	var change groupChange
+	cmd := &cobra.Command{
+		Use: verb + " GROUP", Short: map[string]string{"create": "Create a consumer group", "update": "Update a consumer group"}[verb], Args: cli.Args(1, "GROUP"),
+		Example: "  quorate group " + verb + " billing --retry-max 5",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
+				return change.put(ctx, r, a, verb, args[0])
+			})
+		},
+	}
+	f := cmd.Flags()
+	f.BoolVar(&change.enable, "enable", true, "allow the group to consume")
+	f.BoolVar(&change.fromMin, "from-min", true, "start at the first message")
+	f.BoolVar(&change.broadcast, "broadcast", true, "allow broadcast consumption")
+	f.BoolVar(&change.orderly, "orderly", false, "the group consumes in order")
+	f.Int32Var(&change.retryMax, "retry-max", 16, "retries before a message goes to the dead-letter queue")
+	f.Int32Var(&change.retryQueues, "retry-queues", 1, "queues of the group's retry topic")
+	addPlaceFlags(cmd, &change.cluster, &change.broker)
+	return cmd
+}
+
+func (c *groupChange) put(ctx context.Context, r *cli.Results, a *admin.Client, verb, group string) error {
+	return eachMaster(ctx, a, c.cluster, c.broker, func(addr string) (err error) {
+		g := admin.NewGroup(group)
+		if verb == "update" {
+			if g, err = a.GroupConfig(ctx, addr, group); err != nil {
+				return err
+			}
+		}
+		c.apply(r.Cmd, &g)
+		if err := a.PutGroup(ctx, addr, g); err != nil {
+			return err
+		}
+		return r.Add(cli.Fields{"group": group, "address": addr}, "%sd group %s at %s", verb, group, addr)
+	})
+}
+
+// apply sets what was given on the command line.
+func (c *groupChange) apply(cmd *cobra.Command, g *protocol.SubscriptionGroupConfig) {
+	for flag, set := range map[string]func(){
+		"enable":       func() { g.ConsumeEnable = c.enable },
+		"from-min":     func() { g.ConsumeFromMinEnable = c.fromMin },
+		"broadcast":    func() { g.ConsumeBroadcastEnable = c.broadcast },
+		"orderly":      func() { g.ConsumeMessageOrderly = c.orderly },
+		"retry-max":    func() { g.RetryMaxTimes = c.retryMax },
+		"retry-queues": func() { g.RetryQueueNums = c.retryQueues },
+	} {
+		if cmd.Flags().Changed(flag) {
+			set()
+		}
+	}
+}
+
+func newGroupDelete() *cobra.Command {
+	var cluster, broker string
+	var yes, keep bool
+	cmd := &cobra.Command{
+		Use: "delete GROUP", Aliases: []string{"rm"}, Short: "Delete a consumer group and its offsets", Args: cli.Args(1, "GROUP"),
+		Example: "  quorate group delete billing",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				addrs, err := chosen(ctx, a, cluster, broker)
+				if err != nil {
+					return err
+				}
+				if err := cli.Confirm(cmd, yes, fmt.Sprintf("delete group %s at %v", args[0], addrs)); err != nil {
+					return err
+				}
+				err = eachMaster(ctx, a, cluster, broker, func(addr string) error { return a.DeleteGroup(ctx, addr, args[0], !keep) })
+				if err != nil {
+					return err
+				}
+				return cli.Emit(cmd, cli.Fields{"group": args[0], "deleted": true, "addresses": addrs}, "deleted group %s", args[0])
+			})
+		},
+	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation")
+	cmd.Flags().BoolVar(&keep, "keep-progress", false, "keep the group's offsets")
+	addPlaceFlags(cmd, &cluster, &broker)
+	return cmd
+}
+
+func newGroupLag() *cobra.Command {
+	var topic string
+	cmd := &cobra.Command{
+		Use: "lag GROUP", Short: "Show a consumer group's offset and lag per queue", Args: cli.Args(1, "GROUP"),
+		Example: "  quorate group lag billing --topic orders",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				stats, err := a.ConsumeStats(ctx, args[0], topic)
+				if err != nil {
+					return err
+				}
+				t := cli.NewTable("topic", "broker", "queue", "broker offset", "consumer offset", "lag", "last consumed")
+				total := int64(0)
+				for _, q := range admin.SortedQueues(stats.OffsetTable) {
+					p := stats.OffsetTable[q]
+					total += (p.BrokerOffset - p.ConsumerOffset)
+					t.Add(q.Topic, q.BrokerName, q.QueueID, p.BrokerOffset, p.ConsumerOffset, (p.BrokerOffset - p.ConsumerOffset), cli.TimeCell(p.LastTimestamp))
+				}
+				if err := t.Print(cmd); err != nil {
+					return err
+				}
+				cli.Note(cmd, "total lag %d, consuming %.1f messages per second", total, stats.ConsumeTps)
+				return nil
+			})
+		},
+	}
+	cmd.Flags().StringVarP(&topic, "topic", "t", "", "only this topic")
+	return cmd
+}
+
+func newGroupMembers() *cobra.Command {
+	return &cobra.Command{
+		Use: "members GROUP", Short: "Show a consumer group's connected clients and subscriptions", Args: cli.Args(1, "GROUP"),
+		Example: "  quorate group members billing",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				connected, err := a.ConsumerConnections(ctx, "", args[0])
+				if err != nil {
+					return err
+				}
+				t := cli.NewTable("client", "address", "language", "version")
+				for _, c := range connected.ConnectionSet {
+					t.Add(c.ClientID, c.ClientAddr, c.Language, versionText(c.Version))
+				}
+				if err := t.Print(cmd); err != nil {
+					return err
+				}
+				for _, topic := range cli.SortedKeys(connected.SubscriptionTable) {
+					cli.Note(cmd, "subscribes to %s (%s)", topic, connected.SubscriptionTable[topic].SubString)
+				}
+				return nil
+			})
+		},
+	}
+}
+
+func newGroupConfig() *cobra.Command {
+	return &cobra.Command{
+		Use: "config GROUP", Short: "Show a consumer group's settings on each broker", Args: cli.Args(1, "GROUP"),
+		Example: "  quorate group config billing",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				addrs, err := a.Masters(ctx, "")
+				if err != nil {
+					return err
+				}
+				t := cli.NewTable("broker", "enable", "from min", "broadcast", "orderly", "retry queues", "retry max")
+				for _, addr := range addrs {
+					g, err := a.GroupConfig(ctx, addr, args[0])
+					if err != nil {
+						return err
+					}
+					t.Add(addr, g.ConsumeEnable, g.ConsumeFromMinEnable, g.ConsumeBroadcastEnable, g.ConsumeMessageOrderly, g.RetryQueueNums, g.RetryMaxTimes)
+				}
+				return t.Print(cmd)
+			})
+		},
+	}
+}
+
+func newGroupReset() *cobra.Command {
+	var topic, to string
+	var yes bool
+	cmd := &cobra.Command{
+		Use: "reset GROUP", Short: "Reset a consumer group's offsets to a point in time", Args: cli.Args(1, "GROUP"),
+		Example: "  quorate group reset billing --topic orders --to -1h",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if topic == "" || to == "" {
+				return cli.Usagef("usage: quorate group reset GROUP --topic TOPIC --to TIME")
+			}
+			at := admin.End
+			if to != "end" {
+				when, err := cli.ParseTime(to)
+				if err != nil {
+					return err
+				}
+				at = admin.At(when)
+			}
+			return resetGroup(cmd, args[0], topic, at, yes)
+		},
+	}
+	cmd.Flags().StringVarP(&topic, "topic", "t", "", "topic (required)")
+	cmd.Flags().StringVar(&to, "to", "", "end, now, -1h, a date and time, or milliseconds")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation")
+	return cmd
+}
+
+func newGroupSkip() *cobra.Command {
+	var topic string
+	var yes bool
+	cmd := &cobra.Command{
+		Use: "skip GROUP", Short: "Skip a consumer group's backlog on a topic", Args: cli.Args(1, "GROUP"),
+		Example: "  quorate group skip billing --topic orders",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if topic == "" {
+				return cli.Usagef("usage: quorate group skip GROUP --topic TOPIC")
+			}
+			return resetGroup(cmd, args[0], topic, admin.End, yes)
+		},
+	}
+	cmd.Flags().StringVarP(&topic, "topic", "t", "", "topic (required)")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation")
+	return cmd
+}
+
+func resetGroup(cmd *cobra.Command, group, topic string, at int64, yes bool) error {
+	where := "the end"
+	if at != admin.End {
+		where = time.UnixMilli(at).Format(time.DateTime)
+	}
+	return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+		before, err := a.ConsumeStats(ctx, group, topic)
+		if err != nil {
+			return err
+		}
+		if err := cli.Confirm(cmd, yes, fmt.Sprintf("reset the offsets of group %s on topic %s to %s", group, topic, where)); err != nil {
+			return err
+		}
+		set, err := a.ResetOffsets(ctx, group, topic, at, true)
+		if err != nil && len(set) == 0 {
+			return err
+		}
+		t := cli.NewTable("broker", "queue", "was", "is", "change")
+		for _, q := range admin.SortedQueues(set) {
+			was := before.OffsetTable[q].ConsumerOffset
+			t.Add(q.BrokerName, q.QueueID, was, set[q], fmt.Sprintf("%+d", set[q]-was)).With(cli.Fields{"change_messages": set[q] - was})
+		}
+		return errors.Join(t.Print(cmd), err)
+	})
+}
+
+func newGroupClone() *cobra.Command {
+	var topic string
+	cmd := &cobra.Command{
+		Use: "clone FROM-GROUP TO-GROUP", Short: "Copy a consumer group's offsets to another group", Args: cli.Args(2, "FROM-GROUP TO-GROUP --topic TOPIC"),
+		Example: "  quorate group clone billing billing-v2 --topic orders",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if topic == "" {
+				return cli.Usagef("usage: quorate group clone FROM-GROUP TO-GROUP --topic TOPIC")
+			}
+			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				if err := a.CloneOffsets(ctx, args[0], args[1], topic, true); err != nil {
+					return err
+				}
+				return cli.Emit(cmd, cli.Fields{"from": args[0], "to": args[1], "topic": topic}, "copied the offsets on topic %s from group %s to %s", topic, args[0], args[1])
+			})
+		},
+	}
+	cmd.Flags().StringVarP(&topic, "topic", "t", "", "topic (required)")
+	return cmd
+}

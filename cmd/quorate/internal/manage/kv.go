@@ -1,0 +1,73 @@
+package manage
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+)
+
+func NewKVCommand() *cobra.Command {
+	cmd := cli.Noun("kv", "Manage NameServer key-value config", newKVGet(), newKVSet(), newKVDelete())
+	cli.AddTargetFlag(cmd)
+	return cmd
+}
+
+func newKVGet() *cobra.Command {
+	return &cobra.Command{
+		Use: "get NAMESPACE [KEY]", Short: "Show one value, or a whole namespace", Args: cobra.RangeArgs(1, 2),
+		Example: "  quorate kv get ORDER_TOPIC_CONFIG orders",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				if len(args) == 2 {
+					value, err := a.KV(ctx, args[0], args[1])
+					if err != nil {
+						return err
+					}
+					return cli.Emit(cmd, cli.Fields{"namespace": args[0], "key": args[1], "value": value}, "%s", value)
+				}
+				pairs, err := a.KVs(ctx, args[0])
+				if err != nil {
+					return err
+				}
+				t := cli.NewTable("key", "value")
+				for _, key := range cli.SortedKeys(pairs) {
+					t.Add(key, pairs[key])
+				}
+				return t.Print(cmd)
+			})
+		},
+	}
+}
+
+func newKVSet() *cobra.Command {
+	return &cobra.Command{
+		Use: "set NAMESPACE KEY VALUE", Short: "Set a value on every NameServer", Args: cli.Args(3, "NAMESPACE KEY VALUE"),
+		Example: "  quorate kv set ORDER_TOPIC_CONFIG orders broker-a:8",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				if err := a.PutKV(ctx, args[0], args[1], args[2]); err != nil || !cli.WantsJSON(cmd) {
+					return err
+				}
+				return cli.PrintJSON(cmd.OutOrStdout(), cli.Fields{"namespace": args[0], "key": args[1], "value": args[2]})
+			})
+		},
+	}
+}
+
+func newKVDelete() *cobra.Command {
+	return &cobra.Command{
+		Use: "delete NAMESPACE KEY", Short: "Delete a key from every NameServer", Args: cli.Args(2, "NAMESPACE KEY"),
+		Example: "  quorate kv delete ORDER_TOPIC_CONFIG orders",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				if err := a.DeleteKV(ctx, args[0], args[1]); err != nil || !cli.WantsJSON(cmd) {
+					return err
+				}
+				return cli.PrintJSON(cmd.OutOrStdout(), cli.Fields{"namespace": args[0], "key": args[1], "deleted": true})
+			})
+		},
+	}
+}

@@ -1,0 +1,19 @@
+package manage
+
+import (
+	"testing"
+
+	"go.uber.org/goleak"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
+)
+
+var (
+	run        = clitest.NewProgram(NewTopicCommand, NewGroupCommand, NewMessageCommand, NewNodeCommand, NewStoreCommand)
+	command    = run.Command
+	newSession = run.NewSession
+)
+
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m)
+}

@@ -1,0 +1,208 @@
+package manage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/protocol"
+)
+
+func NewClusterCommand() *cobra.Command {
+	ls := &cobra.Command{
+		Use: "ls", Aliases: []string{"list", "show"}, Short: "List brokers by cluster", Args: cli.Args(0, ""),
+		Example: "  quorate cluster ls",
+		RunE:    listBrokers,
+	}
+	cmd := cli.Noun("cluster", "List brokers and check cluster health", ls, newClusterHealth())
+	cli.AddTargetFlag(cmd)
+	return cmd
+}
+
+func newClusterHealth() *cobra.Command {
+	return &cobra.Command{
+		Use: "health", Short: "Report missing or unhealthy brokers and Controllers (exit 1 if any)", Args: cli.Args(0, ""),
+		Example: "  quorate cluster health -n 127.0.0.1:9876",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				problems, err := a.Health(ctx)
+				if err != nil {
+					return err
+				}
+				t := cli.NewTable("severity", "where", "what", "remedy")
+				for _, p := range problems {
+					severity := "warning"
+					if p.Stops {
+						severity = "error"
+					}
+					t.Add(severity, p.Where, p.What, p.Remedy)
+				}
+				if len(problems) == 0 && !cli.WantsJSON(cmd) {
+					return cli.Say(cmd, "the cluster is healthy")
+				}
+				if err := t.Print(cmd); err != nil {
+					return err
+				}
+				if len(problems) > 0 {
+					return cli.ErrReported
+				}
+				return nil
+			})
+		},
+	}
+}
+
+func NewNodeCommand() *cobra.Command {
+	ls := &cobra.Command{Use: "ls", Aliases: []string{"list"}, Short: "List running brokers", Example: "  quorate node ls", Args: cli.Args(0, ""), RunE: listBrokers}
+	config := cli.Noun("config", "Read and change a running broker's configuration", newNodeConfigGet(), newNodeConfigSet(), newNodeConfigDiff())
+	cmd := cli.Noun("node", "Inspect and configure running brokers",
+		ls, newNodeStatus(), config, newNodeDrain(), newNodeClean())
+	cli.AddTargetFlag(cmd)
+	return cmd
+}
+
+func listBrokers(cmd *cobra.Command, _ []string) error {
+	return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+		topology, err := a.Topology(ctx)
+		if err != nil {
+			return err
+		}
+		slices.SortStableFunc(topology.Groups, func(a, b *admin.ReplicaGroup) int { return cmp.Compare(a.Cluster, b.Cluster) })
+		t := cli.NewTable("cluster", "broker", "id", "address", "version", "in tps", "out tps", "disk", "role")
+		for _, g := range topology.Groups {
+			for _, m := range g.Members {
+				if m.RouteID < 0 {
+					cli.Note(cmd, "warning: %s %s is not registered; see quorate cluster health", g.Name, m)
+					continue
+				}
+				addBrokerRow(t, g, m)
+			}
+		}
+		return t.Print(cmd)
+	})
+}
+
+// addBrokerRow shows a broker's own id and version. In JSON, "id" stays the NameServer's id and "version" the protocol version.
+func addBrokerRow(t *cli.Table, g *admin.ReplicaGroup, m *admin.Member) {
+	in, out, disk := firstWord(m.Runtime["putTps"]), firstWord(m.Runtime["getTransferredTps"]), m.Runtime["commitLogDiskRatio"]
+	drained := m.HA != nil && m.HA.Drained
+	version := cmp.Or(m.Version(), cli.Only(admin.Is(m.Err, protocol.NoPermission), "access denied"), "unreachable")
+	t.Add(g.Cluster, g.Name, m.ID, m.Addr, version, oneDecimal(in), oneDecimal(out), percent(disk), m.Role()+cli.Only(drained, " (drained)")).With(cli.Fields{
+		"id": m.RouteID, "broker_id": m.ID, "role": m.Role(), "drained": drained, "reachable": m.Err == nil,
+		"version": cmp.Or(m.Runtime["brokerVersionDesc"], "does not answer"), "quorate_version": cli.OrNull(m.Runtime["quorateVersion"]),
+		"in_tps": in, "out_tps": out, "in_per_second": cli.NumberOrNull(in), "out_per_second": cli.NumberOrNull(out), "disk_ratio": cli.NumberOrNull(disk),
+	})
+}
+
+// oneDecimal rounds a rate, which RocketMQ reports with up to 17 digits.
+func oneDecimal(rate string) string {
+	r, err := strconv.ParseFloat(rate, 64)
+	if err != nil {
+		return rate
+	}
+	return strconv.FormatFloat(r, 'f', 1, 64)
+}
+
+// percent is a ratio as people read it.
+func percent(ratio string) string {
+	r, err := strconv.ParseFloat(ratio, 64)
+	if err != nil {
+		return cli.OrDash(ratio)
+	}
+	return strconv.FormatFloat(100*r, 'f', 0, 64) + " %"
+}
+
+func firstWord(s string) string {
+	word, _, _ := strings.Cut(strings.TrimSpace(s), " ")
+	return cli.OrDash(word)
+}
+
+// versionText names a protocol version as RocketMQ's MQVersion does.
+func versionText(v int32) string { return protocol.VersionName(v) }
+
+func newNodeStatus() *cobra.Command {
+	return &cobra.Command{
+		Use: "status NAME|ADDRESS", Short: "Show a broker's runtime statistics", Args: cli.Args(1, "NAME|ADDRESS"),
+		Example: "  quorate node status broker-a",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return onBroker(cmd, args[:1], func(ctx context.Context, a *admin.Client, addr string) error {
+				table, err := a.Runtime(ctx, addr)
+				if err != nil {
+					return err
+				}
+				t := cli.NewTable("key", "value")
+				for _, key := range cli.SortedKeys(table) {
+					t.Add(key, table[key]).With(cli.Fields{"number": cli.NumberOrNull(table[key])})
+				}
+				return errors.Join(t.Print(cmd), noteReplicas(ctx, cmd, a, args))
+			})
+		},
+	}
+}
+
+func newNodeDrain() *cobra.Command {
+	var undo bool
+	cmd := &cobra.Command{
+		Use: "drain NAME", Short: "Move producers away from a replica group by revoking its write permission", Args: cli.Args(1, "NAME"),
+		Aliases: []string{"stop-writes"},
+		Long: "Revoke a replica group's write permission on the NameServers, so that producers use other groups.\nConsumers keep reading. " +
+			"To switch the master within a replica group, use \"quorate drain\".",
+		Example: "  quorate node drain broker-a\n  quorate node drain broker-a --undo",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
+				info, err := a.Cluster(ctx)
+				if err != nil {
+					return err
+				}
+				if _, err := info.Named(args[0]); err != nil {
+					cli.Note(cmd, "warning: %v", err)
+				}
+				change := a.WipeWrite
+				if undo {
+					change = a.AddWrite
+				}
+				var errs []error
+				for _, ns := range a.NameServers() {
+					n, err := change(ctx, ns, args[0])
+					if err == nil {
+						err = r.Add(cli.Fields{"broker": args[0], "namesrv": ns, "topics": n, "writable": undo}, "%d topics of %s changed at NameServer %s", n, args[0], ns)
+					}
+					errs = append(errs, err)
+				}
+				return errors.Join(errs...)
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&undo, "undo", false, "restore the write permission")
+	return cmd
+}
+
+func newNodeClean() *cobra.Command {
+	return &cobra.Command{
+		Use: "clean NAME|ADDRESS queues|topics|log", Short: "Delete expired or unused files on a replica group or a single broker", Args: cli.Args(2, "NAME|ADDRESS queues|topics|log"),
+		Example: "  quorate node clean broker-a log",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			what, ok := map[string]admin.Cleaning{
+				"queues": admin.ExpiredConsumeQueues, "topics": admin.UnusedTopics, "log": admin.ExpiredCommitLog,
+			}[args[1]]
+			if !ok {
+				return cli.Usagef("unknown cleanup type %q: use queues, topics or log", args[1])
+			}
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
+				return eachMember(ctx, cmd, a, args[0], func(addr string) error {
+					if err := a.Clean(ctx, addr, what); err != nil {
+						return err
+					}
+					return r.Add(cli.Fields{"cleaned": args[1], "address": addr}, "cleaned %s at %s", args[1], addr)
+				})
+			})
+		},
+	}
+}

@@ -1,0 +1,185 @@
+package manage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/store/checkpoint"
+)
+
+const storeDirHelp = "DIR is storePathRootDir. For standalone it is --data, or with --nodes its subdirectory cluster/broker-N."
+
+func NewStoreCommand() *cobra.Command {
+	return cli.Noun("store", "Inspect, verify and repair a broker's files", newStoreInspect(), newStoreVerify(), newStoreDump(), newStoreRepair())
+}
+
+// newStoreRepair shows what a start refused, and takes an operator's word for giving it up.
+func newStoreRepair() *cobra.Command {
+	var logDir, from string
+	var all bool
+	cut := int64(-1)
+	cmd := &cobra.Command{
+		Use: "repair DIR", Short: "Show damage that blocks startup; repair it from a replica or truncate the log", Args: cli.Args(1, "DIR"),
+		Long: "Show or repair damage that blocks startup. Without --from or --cut nothing is changed.\n" + storeDirHelp + "\n\n" +
+			"--from replaces damaged records with those of another broker in the replica group (Quorate or\nRocketMQ), " +
+			"provided that the neighbouring records and the epoch match. --all also compares\n" +
+			"intact-looking records, because no checksum covers their properties.\n\n" +
+			"--cut truncates the CommitLog at the next start. All later messages are lost, even acknowledged ones.",
+		Example: "  quorate store repair ./data\n  quorate store repair ./data --from 127.0.0.1:10921",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case from != "" && cut >= 0:
+				return cli.Usagef("--from and --cut are mutually exclusive")
+			case from != "":
+				if err := hasLog(args[0], logDir); err != nil {
+					return err
+				}
+				return mendFrom(cmd, args[0], logDir, from, all)
+			case all:
+				return cli.Usagef("--all requires --from")
+			}
+			r, behind, err := store.Refused(vfs.OS(), args[0], logDir)
+			if errors.Is(err, store.ErrNoRefusal) {
+				if err := hasLog(args[0], logDir); err != nil {
+					return err
+				}
+				return cli.Emit(cmd, cli.Fields{"refused": false}, "no startup failure is recorded in %s", args[0])
+			}
+			if err != nil {
+				return err
+			}
+			lost := &behind
+			if err := hasLog(args[0], logDir); err != nil && r.File != "" { // truncation must not seem to discard nothing
+				cli.Note(cmd, "warning: %v", err)
+				lost = nil
+			}
+			if cut >= 0 {
+				return acceptCut(cmd, args[0], cut, lost)
+			}
+			result := cli.Fields{"refused": true, "offset": r.Offset, "file": cli.OrNull(r.File), "reason": r.Reason, "truncation_accepted": r.Accepted, "bytes_after": lost}
+			if r.Accepted {
+				return cli.Emit(cmd, result, "startup refused at offset %d (file %s): %s\nthe next start truncates the log there", r.Offset, r.File, r.Reason)
+			}
+			if r.File == "" {
+				return cli.Emit(cmd, result, "startup refused: %s\nrestore the missing files from a replica or a backup; truncation is not possible", r.Reason)
+			}
+			return cli.Emit(cmd, result, "startup refused at offset %d (file %s): %s\n%s follow\nrepair it from another broker of the replica group: "+
+				"quorate store repair %s --from HOST:PORT\nor restore the file from a backup, or discard those bytes: quorate store repair %s --cut %d",
+				r.Offset, r.File, r.Reason, tailText(lost), storeArgs(cmd, args[0]), storeArgs(cmd, args[0]), r.Offset)
+		},
+	}
+	cli.AddTLSFlag(cmd)
+	cli.AddCredentialFlags(cmd)
+	cmd.Flags().StringVar(&from, "from", "", "address of a running broker of the same replica group to copy records from")
+	cmd.Flags().BoolVar(&all, "all", false, "with --from: also compare intact-looking records")
+	cmd.Flags().Int64Var(&cut, "cut", -1, "truncate the log at this offset, which the failed start reported")
+	cmd.Flags().StringVar(&logDir, "commitlog", "", "CommitLog directories, comma-separated, including read-only ones (default DIR/commitlog)")
+	return cmd
+}
+
+// tailText describes how much a truncation discards. bytes is nil if the CommitLog files were not found.
+func tailText(bytes *int64) string {
+	if bytes == nil {
+		return "an unknown number of bytes"
+	}
+	return fmt.Sprintf("up to %d bytes", *bytes)
+}
+
+// hasLog refuses what is no store. One whose start was refused may have lost its log.
+func hasLog(root, logDir string) error {
+	files, err := store.OpenFiles(vfs.ReadOnly(), root, logDir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return noStore(root, err)
+	}
+	if err != nil {
+		return err
+	}
+	return files.Close()
+}
+
+// peer is a broker that is asked for records of its log (store.Peer).
+type peer struct {
+	admin   *admin.Client
+	addr    string
+	history ha.History
+}
+
+func (p *peer) Record(ctx context.Context, offset int64) ([]byte, error) {
+	return p.admin.RecordAt(ctx, p.addr, offset)
+}
+func (p *peer) History() ha.History { return p.history }
+
+// readHistory asks for the epochs; RocketMQ tells none.
+func (p *peer) readHistory(ctx context.Context) error {
+	state, err := p.admin.HAState(ctx, p.addr)
+	if admin.Is(err, protocol.RequestCodeNotSupported) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	entries := make([]ha.EpochEntry, 0, len(state.Epochs))
+	for _, e := range state.Epochs {
+		entries = append(entries, ha.EpochEntry{Epoch: ha.MasterEpoch(e.Epoch), Start: e.Start})
+	}
+	p.history, err = ha.NewHistory(entries)
+	return err
+}
+
+// mendFrom keeps a running broker out meanwhile.
+func mendFrom(cmd *cobra.Command, root, logDir, from string, all bool) (err error) {
+	lock, err := checkpoint.Acquire(root + "/lock")
+	if err != nil {
+		return fmt.Errorf("cannot lock %s; stop the broker first: %w", root, err)
+	}
+	defer func() { err = errors.Join(err, lock.Release()) }()
+	connection, err := cli.ConnectionOf(cmd)
+	if err != nil {
+		return err
+	}
+	rc := remoting.NewClient(connection, cli.ClientLogger(cmd))
+	defer func() { err = errors.Join(err, rc.Close()) }()
+	p := &peer{admin: admin.New(rc, nil), addr: from}
+	if err := p.readHistory(cmd.Context()); err != nil {
+		return err
+	}
+	records, size := 0, int64(0)
+	err = store.Mend(cmd.Context(), vfs.OS(), root, logDir, all, p, func(m store.Mended) {
+		records, size = records+1, size+m.Bytes
+		_ = cli.Emit(cmd, cli.Fields{"offset": m.Offset, "file": m.File, "bytes": m.Bytes, "reason": m.Reason},
+			"offset %d (file %s), %d bytes copied from %s: %s", m.Offset, m.File, m.Bytes, from, m.Reason) // who reads it is gone
+	})
+	result := cli.Fields{"repaired_records": records, "repaired_bytes": size, "from": from}
+	switch {
+	case err != nil:
+		return fmt.Errorf("repair stopped after %d records: %w", records, err)
+	case records == 0:
+		return cli.Emit(cmd, result, "nothing is damaged")
+	}
+	return cli.Emit(cmd, result, "repaired %d records (%d bytes) from %s", records, size, from)
+}
+
+// acceptCut keeps a running broker out meanwhile.
+func acceptCut(cmd *cobra.Command, root string, offset int64, lost *int64) (err error) {
+	lock, err := checkpoint.Acquire(root + "/lock")
+	if err != nil {
+		return fmt.Errorf("cannot lock %s; stop the broker first: %w", root, err)
+	}
+	defer func() { err = errors.Join(err, lock.Release()) }()
+	if err := store.Accept(vfs.OS(), root, offset); err != nil {
+		return err
+	}
+	return cli.Emit(cmd, cli.Fields{"truncation_accepted": true, "offset": offset, "bytes_after": lost},
+		"the next start truncates the log at offset %d and discards %s", offset, tailText(lost))
+}
