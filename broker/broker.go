@@ -45,6 +45,7 @@ import (
 	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/sys/boottime"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
@@ -68,6 +69,8 @@ type Deps struct {
 	Slots *descriptors.Slots
 	// OpenFiles bounds the queue and log files that the store keeps open; 0: its default.
 	OpenFiles int
+	// LeaseClock is set only by tests on fake time; nil: the kernel's boot-time clock.
+	LeaseClock boottime.Clock
 }
 
 // Broker is one broker node. New takes its files; Run serves; Close gives the files back.

@@ -12,7 +12,6 @@ import (
 	"github.com/quorate/quorate/broker/role"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
-	"github.com/quorate/quorate/internal/sys/boottime"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/replication"
@@ -80,7 +79,7 @@ func (b *Broker) openAuthority() (err error) {
 			return b.role.Agree(ctx, master, self, cfg.AsyncLearner)
 		},
 		Introduce: tables{b}.introduce, Clients: func() int { return b.clients.Connected() },
-		Dial: b.haDial(), Invoker: b.outgoing, Clock: boottime.Now, Server: b.role.Server(), Event: b.role.Event, Record: b.events.Add, Changed: b.role.Changed,
+		Dial: b.haDial(), Invoker: b.outgoing, Clock: b.deps.LeaseClock.Now, Server: b.role.Server(), Event: b.role.Event, Record: b.events.Add, Changed: b.role.Changed,
 		Logger: b.component("authority"),
 	}, authority.Duties{Master: b.masterDuties, Replica: b.replicaDuties, Announce: b.announceRole})
 	if err != nil {

@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/openports"
+	"github.com/quorate/quorate/internal/sys/sandbox"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/namesrv"
 	"github.com/quorate/quorate/remoting"
@@ -110,7 +111,8 @@ type Node struct {
 	brokers     []*broker.Broker
 	metrics     metricsPorts
 	openPorts   openports.List
-	loopback    *remoting.Loopback
+	network     sandbox.Network     // the in-process network; nil: TCP
+	host        sandbox.Host        // zero except in tests
 	tls         *remoting.ClientTLS // as the brokers connect
 	logger      *slog.Logger
 	recovering  func(done, total int64)
@@ -147,8 +149,9 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n := &Node{logger: cfg.Logger, recovering: cfg.Recovering, group: lifecycle.Group{Logger: cfg.Logger}, done: make(chan struct{})}
-	if cfg.Loopback {
-		n.loopback = remoting.NewLoopback()
+	n.host = sandbox.From(ctx)
+	if n.network = n.host.Network; n.network == nil && cfg.Loopback {
+		n.network = remoting.NewLoopback()
 	}
 	defer func() {
 		if err != nil && n.stop == nil {
@@ -206,7 +209,7 @@ func (n *Node) shareDescriptors(stores int) error {
 	if n.shares, err = descriptors.Share(limit, stores); err != nil {
 		return err
 	}
-	if n.loopback == nil {
+	if n.network == nil {
 		n.slots = descriptors.NewSlots(n.shares)
 		n.logger.Debug("file descriptor budgets", "open_files_limit", limit, "each_store", n.shares.Store, "connections_max", n.shares.Connections)
 	}
@@ -279,8 +282,8 @@ func (n *Node) NameServerMetrics() []string { return n.metrics.nameServers }
 
 // Dial connects to a node: inside the process when it is on the loopback, else over TCP.
 func (n *Node) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	if n.loopback != nil {
-		return n.loopback.Dial(ctx, addr)
+	if n.network != nil {
+		return n.network.Dial(ctx, addr)
 	}
 	var d net.Dialer
 	return d.DialContext(ctx, "tcp", addr)
@@ -298,11 +301,11 @@ func (n *Node) close() error {
 
 // listen opens a port, or an address of the loopback.
 func (n *Node) listen(ctx context.Context, host string, port int) (net.Listener, int, error) {
-	if n.loopback != nil {
+	if n.network != nil {
 		if port == 0 {
 			port = firstLoopbackPort + int(loopbacks.Add(4)%40000)
 		}
-		l, err := n.loopback.Listen(net.JoinHostPort(host, strconv.Itoa(port)))
+		l, err := n.network.Listen(net.JoinHostPort(host, strconv.Itoa(port)))
 		return l, port, err
 	}
 	var lc net.ListenConfig
@@ -317,10 +320,10 @@ func (n *Node) listen(ctx context.Context, host string, port int) (net.Listener,
 }
 
 func (n *Node) dialer() remoting.Dialer {
-	if n.loopback == nil {
+	if n.network == nil {
 		return nil
 	}
-	return n.loopback.Dial
+	return n.network.Dial
 }
 
 func (n *Node) openNameServer(ctx context.Context, cfg Config, ns NameServer) error {
@@ -381,7 +384,7 @@ func (n *Node) openBroker(ctx context.Context, cfg Config, b Broker) error {
 		return err
 	}
 	deps := broker.Deps{Logger: cfg.Logger, Dial: n.dialer(), SaveConfig: b.save(), Unused: brokerUnused(), Origins: b.Origins, Slots: n.slots, OpenFiles: n.shares.OpenFiles()}
-	deps.OpenPorts = &n.openPorts
+	deps.OpenPorts, deps.LeaseClock = &n.openPorts, n.host.LeaseClock
 	if deps.TLS, err = tls.Server(cfg.Logger); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
@@ -417,7 +420,7 @@ func (n *Node) openBroker(ctx context.Context, cfg Config, b Broker) error {
 
 // listenBroker opens the ports of a broker.
 func (n *Node) listenBroker(ctx context.Context, c *broker.Config) (broker.Listeners, error) {
-	if n.loopback == nil {
+	if n.network == nil {
 		return broker.Listen(ctx, c)
 	}
 	main, port, err := n.listen(ctx, c.Identity.IP1, c.Network.ListenPort)

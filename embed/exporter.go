@@ -27,9 +27,12 @@ func exporterOf(cfg *exporter.Config, host string, port int, settings map[string
 	cfg.Movable = !asked && host == HostFromSettings
 }
 
-// listenMetrics opens the port for figures and health, nil where none is to be served. There is none without TCP.
+// listenMetrics opens the port for figures and health, nil where none is to be served. There is none with Config.Loopback.
 func (n *Node) listenMetrics(ctx context.Context, cfg *exporter.Config) (net.Listener, error) {
-	if n.loopback != nil {
+	if n.host.Network != nil && cfg.On() {
+		return n.host.Network.Listen(cfg.Addr())
+	}
+	if n.network != nil {
 		return nil, nil
 	}
 	l, err := cfg.Listen(ctx, func(text string) { n.logger.Warn("metrics port", "reason", text) })

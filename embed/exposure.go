@@ -29,7 +29,7 @@ var (
 
 // reportOpenPorts records ports as unprotected, unless mode requires verified client certificates. It skips nil listeners.
 func (n *Node) reportOpenPorts(ctx context.Context, name string, kind protocol.OpenPort, mode *remoting.TLSMode, ports ...net.Listener) {
-	if n.loopback != nil || enforcesTLS(mode) && mode.Config.ClientAuth == tls.RequireAndVerifyClientCert {
+	if n.network != nil || enforcesTLS(mode) && mode.Config.ClientAuth == tls.RequireAndVerifyClientCert {
 		return
 	}
 	kind.Name = name
@@ -49,7 +49,7 @@ func (n *Node) reportClusterPorts(ctx context.Context, name string, kind protoco
 
 // reportHAPort records that replication is unprotected. l may be nil.
 func (n *Node) reportHAPort(ctx context.Context, mode *remoting.TLSMode, l net.Listener) {
-	if n.loopback != nil || l == nil || mode.Cluster().Required() {
+	if n.network != nil || l == nil || mode.Cluster().Required() {
 		return
 	}
 	n.reportOpenPorts(ctx, "HA", haAllows, nil, l)

@@ -128,7 +128,7 @@ func (n *Node) planBrokerGRPC(b Broker, node *broker.Broker, deps broker.Deps) {
 // be unreachable from inside.
 func (n *Node) dialOwn(ctx context.Context, addr string) (net.Conn, error) {
 	for _, b := range n.brokers {
-		if b.Addr() == addr && n.loopback == nil {
+		if b.Addr() == addr && n.network == nil {
 			network := b.Config().Network
 			return n.Dial(ctx, net.JoinHostPort(reachable(network.BindAddress), strconv.Itoa(network.ListenPort)))
 		}

@@ -1,0 +1,33 @@
+// Package sandbox lets a test replace the network and the lease clock of the nodes that embed.Start starts. The replacement
+// travels in Start's context, which keeps it out of the public API.
+package sandbox
+
+import (
+	"context"
+	"net"
+
+	"github.com/quorate/quorate/internal/sys/boottime"
+)
+
+// Network opens connections without the operating system. Addresses are "host:port".
+type Network interface {
+	Listen(addr string) (net.Listener, error)
+	Dial(ctx context.Context, addr string) (net.Conn, error)
+}
+
+// Host is what the nodes of one Start run on. A nil field stands for the machine's own.
+type Host struct {
+	Network    Network
+	LeaseClock boottime.Clock
+}
+
+type hostKey struct{}
+
+// With returns a context that carries h.
+func With(ctx context.Context, h Host) context.Context { return context.WithValue(ctx, hostKey{}, h) }
+
+// From returns the Host of ctx, or the zero Host.
+func From(ctx context.Context) Host {
+	h, _ := ctx.Value(hostKey{}).(Host)
+	return h
+}
