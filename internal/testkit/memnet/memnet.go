@@ -167,10 +167,19 @@ func (n *Network) Delay(from, to string, d time.Duration) {
 
 // Reset ends all open connections between two hosts with ErrReset on both sides.
 func (n *Network) Reset(a, b string) {
+	n.reset(func(d direction) bool { return d == direction{a, b} || d == direction{b, a} })
+}
+
+// ResetHost is Reset between a host and every other.
+func (n *Network) ResetHost(a string) {
+	n.reset(func(d direction) bool { return d.from == a || d.to == a })
+}
+
+func (n *Network) reset(match func(direction) bool) {
 	n.mu.Lock()
 	var hit []*conn
 	for c := range n.conns {
-		if c.way == (direction{a, b}) || c.way == (direction{b, a}) {
+		if match(c.way) {
 			hit = append(hit, c)
 		}
 	}
