@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -30,6 +31,24 @@ const (
 	linkKey     = "canary-cluster-key-0123456789abcdef"
 	adminSecret = "canary-admin-secret"
 )
+
+// said is what a node has logged.
+type said struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (s *said) Write(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.text.Write(p)
+}
+
+func (s *said) has(text string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return strings.Contains(s.text.String(), text)
+}
 
 // keyedCluster has one server of each kind, which require the cluster key, and a client for each kind of caller.
 type keyedCluster struct {

@@ -10,10 +10,11 @@ import (
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
 )
 
 // lockRequest repeats a request until the member serves it, and returns the queues that it granted.
-func (g *controlled) lockRequest(id int, req protocol.Request, client string, queues ...int32) (granted []int32) {
+func lockRequest(g *cluster.Group, id int, req protocol.Request, client string, queues ...int32) (granted []int32) {
 	g.Helper()
 	request := protocol.LockBatchRequestBody{ConsumerGroup: "cg", ClientID: client}
 	for _, q := range queues {
@@ -22,10 +23,10 @@ func (g *controlled) lockRequest(id int, req protocol.Request, client string, qu
 	body, err := fastjson.Marshal(request)
 	require.NoError(g, err)
 	var response *protocol.Command
-	require.Eventually(g, func() bool {
-		response = g.ask(id, req, body)
+	cluster.Wait(g, func() bool {
+		response = g.Ask(id, req, body)
 		return response.Code == int32(protocol.Success)
-	}, time.Minute, 20*time.Millisecond)
+	})
 	var locked protocol.LockBatchResponseBody
 	if len(response.Body) > 0 {
 		require.NoError(g, fastjson.Unmarshal(response.Body, &locked))
@@ -36,57 +37,63 @@ func (g *controlled) lockRequest(id int, req protocol.Request, client string, qu
 	return granted
 }
 
-func (g *controlled) tryLock(id int, client string, queues ...int32) []int32 {
+func tryLock(g *cluster.Group, id int, client string, queues ...int32) []int32 {
 	g.Helper()
-	return g.lockRequest(id, &protocol.LockBatchMqRequest{}, client, queues...)
+	return lockRequest(g, id, &protocol.LockBatchMqRequest{}, client, queues...)
 }
 
 // mustLock waits for less than a lock's life, so expiry cannot satisfy it.
-func (g *controlled) mustLock(id int, client string, queues ...int32) {
+func mustLock(g *cluster.Group, id int, client string, queues ...int32) {
 	g.Helper()
-	require.Eventually(g, func() bool { return len(g.tryLock(id, client, queues...)) == len(queues) }, 50*time.Second, 20*time.Millisecond)
+	began := time.Now()
+	cluster.Wait(g, func() bool { return len(tryLock(g, id, client, queues...)) == len(queues) })
+	require.Less(g, time.Since(began), 50*time.Second)
 }
 
 func TestQueueLocksSurviveFailoverAndRestart(t *testing.T) {
 	t.Parallel()
-	g := newControlled(t, 1, 3, nil, nil)
-	first := g.settled()
-	many := make([]int32, 300) // more than one record holds
-	for i := range many {
-		many[i] = int32(i)
-	}
-	g.mustLock(first, "one", many...)
-	checkpoint := regexp.MustCompile(`\{"from":[1-9]\d*\}`)
-	require.Eventually(t, func() bool { return checkpoint.Match(g.log(first)) }, time.Minute, 50*time.Millisecond)
-	g.lockRequest(first, &protocol.UnlockBatchMqRequest{}, "one", 0)
-	g.lockRequest(first, &protocol.UnlockBatchMqRequest{}, "two", 1) // not the owner
-	require.EqualValues(t, protocol.NoPermission, g.sendTo(first, topic.QueueLocks, "{}", "").Code)
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := rig.ControlledGroup("g", 3, nil)
+		first := g.Settled()
+		many := make([]int32, 300) // more than one record holds
+		for i := range many {
+			many[i] = int32(i)
+		}
+		mustLock(g, first, "one", many...)
+		checkpoint := regexp.MustCompile(`\{"from":[1-9]\d*\}`)
+		cluster.Wait(t, func() bool { return checkpoint.Match(g.CommitLog(first)) })
+		lockRequest(g, first, &protocol.UnlockBatchMqRequest{}, "one", 0)
+		lockRequest(g, first, &protocol.UnlockBatchMqRequest{}, "two", 1) // not the owner
+		require.EqualValues(t, protocol.NoPermission, g.SendTo(first, topic.QueueLocks, "{}", "").Code)
 
-	g.halt(first)
-	master := g.settled()
-	g.mustLock(master, "two", 0)
-	require.Equal(t, []int32{0}, g.tryLock(master, "two", many...))
+		g.Stop(first)
+		master := g.Settled()
+		mustLock(g, master, "two", 0)
+		require.Equal(t, []int32{0}, tryLock(g, master, "two", many...))
 
-	g.halt(3 - first - master)
-	g.halt(master)
-	for id := range 3 {
-		g.start(id)
-	}
-	master = g.settled()
-	require.Empty(t, g.tryLock(master, "three", many...))
-	require.Equal(t, many[1:], g.tryLock(master, "one", many...))
+		g.Stop(3 - first - master)
+		g.Stop(master)
+		for id := range 3 {
+			g.Start(id)
+		}
+		master = g.Settled()
+		require.Empty(t, tryLock(g, master, "three", many...))
+		require.Equal(t, many[1:], tryLock(g, master, "one", many...))
+	})
 }
 
 // A master that an early election has replaced is in the same position: it has a lease, but no replica acknowledges.
 func TestWithoutReplicasLocksAreRenewedButNotGranted(t *testing.T) {
 	t.Parallel()
-	g := newControlled(t, 1, 2, nil, nil)
-	master := g.settled()
-	g.mustLock(master, "one", 0)
-	g.halt(1 - master)
-	for range 2 {
-		require.Equal(t, []int32{0}, g.tryLock(master, "one", 0, 1))
-	}
-	g.start(1 - master)
-	g.mustLock(master, "one", 0, 1)
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := rig.ControlledGroup("g", 2, nil)
+		master := g.Settled()
+		mustLock(g, master, "one", 0)
+		g.Stop(1 - master)
+		for range 2 {
+			require.Equal(t, []int32{0}, tryLock(g, master, "one", 0, 1))
+		}
+		g.Start(1 - master)
+		mustLock(g, master, "one", 0, 1)
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -12,28 +11,31 @@ import (
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
 )
 
 func TestResetAndDeletionReachTheReplicaBeforeTheResponse(t *testing.T) {
 	t.Parallel()
-	g := newControlled(t, 1, 2, nil, nil)
-	master := g.settled()
-	g.ok(g.sendTo(master, "Reset", "x", ""))
-	g.ok(g.ask(master, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "Reset", CommitOffset: 1}, nil))
-	onReplicaAfter := func(req protocol.Request) (c offset.Content) {
-		require.Eventually(t, func() bool { return g.ask(master, req, nil).Code == 0 }, time.Minute, 20*time.Millisecond)
-		require.NoError(t, fastjson.Unmarshal(g.ask(1-master, &protocol.GetAllConsumerOffsetRequest{}, nil).Body, &c))
-		return c
-	}
-	c := onReplicaAfter(&protocol.ResetOffsetRequest{Group: "cg", Topic: "Reset", QueueID: new(int32(0))})
-	require.Equal(t, map[int32]int64{0: 0}, c.OffsetTable["Reset@cg"])
-	require.Equal(t, map[int32]int64{0: 0}, c.PendingResets["Reset@cg"])
-	var set map[protocol.MessageQueue]int64
-	require.Eventually(t, func() bool {
-		var err error
-		set, err = admin.New(g.client, g.namesrv.NameServers()).ResetOffsets(t.Context(), "cg", "Reset", admin.End, false)
-		return err == nil && len(set) > 0
-	}, time.Minute, 20*time.Millisecond)
-	require.Zero(t, slices.Max(slices.Collect(maps.Values(set))), "without force, ResetOffsets never moves forward")
-	require.NotContains(t, onReplicaAfter(&protocol.DeleteTopicRequest{Topic: "Reset"}).OffsetTable, "Reset@cg")
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := rig.ControlledGroup("g", 2, nil)
+		master := g.Settled()
+		g.OK(g.SendTo(master, "Reset", "x", ""))
+		g.OK(g.Ask(master, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "Reset", CommitOffset: 1}, nil))
+		onReplicaAfter := func(req protocol.Request) (c offset.Content) {
+			cluster.Wait(t, func() bool { return g.Ask(master, req, nil).Code == 0 })
+			require.NoError(t, fastjson.Unmarshal(g.Ask(1-master, &protocol.GetAllConsumerOffsetRequest{}, nil).Body, &c))
+			return c
+		}
+		c := onReplicaAfter(&protocol.ResetOffsetRequest{Group: "cg", Topic: "Reset", QueueID: new(int32(0))})
+		require.Equal(t, map[int32]int64{0: 0}, c.OffsetTable["Reset@cg"])
+		require.Equal(t, map[int32]int64{0: 0}, c.PendingResets["Reset@cg"])
+		var set map[protocol.MessageQueue]int64
+		cluster.Wait(t, func() bool {
+			var err error
+			set, err = rig.Admin().ResetOffsets(t.Context(), "cg", "Reset", admin.End, false)
+			return err == nil && len(set) > 0
+		})
+		require.Zero(t, slices.Max(slices.Collect(maps.Values(set))), "without force, ResetOffsets never moves forward")
+		require.NotContains(t, onReplicaAfter(&protocol.DeleteTopicRequest{Topic: "Reset"}).OffsetTable, "Reset@cg")
+	})
 }

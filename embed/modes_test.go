@@ -16,9 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+	"github.com/quorate/quorate/test/cluster"
 )
 
 // modeCase is one line of testdata/modes.txt.
@@ -92,7 +93,7 @@ func (c modeCase) settings() map[string]string {
 	s := map[string]string{
 		"brokerRole": c.role + "_MASTER", "flushDiskType": c.flush + "_FLUSH", "totalReplicas": c.total, "inSyncReplicas": c.inSync,
 		"minInSyncReplicas": c.least, "slaveTimeout": c.patience(), "syncFlushTimeout": c.patience(), "syncBrokerMemberGroupPeriod": "100",
-		"mappedFileSizeCommitLog": "1048576", "haReplicaStallTimeoutMillis": "0", "haHousekeepingInterval": "600000", "flushIntervalCommitLog": "60000",
+		"haReplicaStallTimeoutMillis": "0", "haHousekeepingInterval": "600000", "flushIntervalCommitLog": "60000",
 		"skipPreOnline":           "true", // the members that the NameServer names answer nothing
 		"enableSlaveActingMaster": strconv.FormatBool(c.mode == "acting"), "enableAutoInSyncReplicas": strconv.FormatBool(c.auto == "on"),
 	}
@@ -114,7 +115,9 @@ func TestEveryModeAnswersAsTheTableSays(t *testing.T) {
 		codes[c.code]++
 		t.Run(c.name(), func(t *testing.T) {
 			t.Parallel()
-			runMode(t, c)
+			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+				runMode(rig, c)
+			})
 		})
 	}
 	require.Greater(t, len(cases), 90)
@@ -125,31 +128,27 @@ func TestEveryModeAnswersAsTheTableSays(t *testing.T) {
 	}
 }
 
-func runMode(t *testing.T, c modeCase) {
-	ns := startMembers(t, c.alive)
+func runMode(rig *cluster.Cluster, c modeCase) {
+	t := rig.T
+	ns := startMembers(rig, c.alive)
 	disk := newStallable()
-	g := &replicas{T: t, client: newRawClient(t)}
-	g.nodes = []*embed.Node{g.run(embed.Config{Brokers: []embed.Broker{
-		embed.Broker{Name: "g", Dir: t.TempDir(), NameServers: []string{ns.addr}, Settings: c.settings()}.OnFS(disk),
-	}})}
-	g.addrs = g.nodes[0].Brokers()
+	g := ns.startBroker(rig, disk, c.settings())
 	t.Cleanup(disk.goOn) // before the broker stops
-	ns.master.Store(&g.addrs[0])
 
 	syncs := disk.syncs.Load()
 	if c.role != "SLAVE" {
-		require.Equal(t, protocol.Success, protocol.ResponseCode(g.sendTo(0, "T", "makes the topic", "WAIT\x01false\x02").Code))
+		require.Equal(t, protocol.Success, protocol.ResponseCode(g.SendTo(0, "T", "makes the topic", "WAIT\x01false\x02").Code))
 	}
 	var peers []*peer
 	for i := range c.replicas {
 		peers = append(peers, follow(t, g, i+1))
 	}
-	g.caughtUp(peers)
+	caughtUp(g, peers)
 	if c.stalls { // its answer comes when all before it is flushed: the fsync held below is the next
-		g.sendTo(0, "T", "is flushed", "")
-		g.caughtUp(peers)
+		g.SendTo(0, "T", "is flushed", "")
+		caughtUp(g, peers)
 	}
-	g.fallBehind(c, peers)
+	fallBehind(g, c, peers)
 	if c.mode == "acting" { // else it does not matter, and a master that waits for nobody does not ask
 		ns.seen(t)
 	}
@@ -157,12 +156,12 @@ func runMode(t *testing.T, c modeCase) {
 		p.will(c.replicas[i])
 	}
 	if c.stalls {
-		require.Eventually(t, func() bool { return c.flush == "ASYNC" || disk.syncs.Load() > syncs }, time.Minute, time.Millisecond)
+		cluster.Wait(t, func() bool { return c.flush == "ASYNC" || disk.syncs.Load() > syncs })
 		disk.stall()
 	}
 
-	before := g.logEnd()
-	answers, result, err := sendAs(t, ns.addr, c.send)
+	before := logEnd(g)
+	answers, result, err := sendAs(rig, ns.addr, c.send)
 	require.NotEmpty(t, answers, "%v", err)
 	answer := answers[len(answers)-1]
 	require.Equal(t, c.code, protocol.ResponseCode(answer.Code), "%s", answer.Remark)
@@ -193,42 +192,42 @@ func runMode(t *testing.T, c modeCase) {
 		require.Equal(t, c.label, answer.Ext.Get("durability"))
 	}
 	if c.logMoves == "=" {
-		require.Equal(t, before, g.logEnd(), "refused, and yet appended")
+		require.Equal(t, before, logEnd(g), "refused, and yet appended")
 	} else {
-		require.Greater(t, g.logEnd(), before)
+		require.Greater(t, logEnd(g), before)
 	}
 }
 
-func (g *replicas) logEnd() int64 {
-	s := g.status(0)
+func logEnd(g *cluster.Group) int64 {
+	s := g.Status(0)
 	return max(s.MasterCommitLogMaxOffset, s.HAClientRuntimeInfo.MaxOffset)
 }
 
-// acked waits until the master has heard from p that it holds everything up to end.
-func (g *replicas) acked(p *peer, end int64) {
+// awaitAcked waits until the master has heard from p that it holds everything up to end.
+func awaitAcked(g *cluster.Group, p *peer, end int64) {
 	g.Helper()
-	require.Eventually(g, func() bool {
-		for _, c := range g.status(0).HAConnectionInfo {
+	cluster.Wait(g, func() bool {
+		for _, c := range g.Status(0).HAConnectionInfo {
 			if c.Addr == p.conn.LocalAddr().String() {
 				return c.SlaveAckOffset == end
 			}
 		}
 		return false
-	}, time.Minute, 5*time.Millisecond, "a replica never held everything")
+	}, "a replica never held everything")
 }
 
-func (g *replicas) caughtUp(peers []*peer) {
+func caughtUp(g *cluster.Group, peers []*peer) {
 	g.Helper()
-	end := g.logEnd()
+	end := logEnd(g)
 	for _, p := range peers {
-		g.acked(p, end)
+		awaitAcked(g, p, end)
 	}
 }
 
 // fallBehind lets the replicas named gap… stay behind, and sets haMaxGapNotInSync by how far they are.
-func (g *replicas) fallBehind(c modeCase, peers []*peer) {
+func fallBehind(g *cluster.Group, c modeCase, peers []*peer) {
 	g.Helper()
-	held, by := g.logEnd(), int64(0)
+	held, by := logEnd(g), int64(0)
 	for i, name := range c.replicas {
 		switch name {
 		case "gap-1":
@@ -245,22 +244,23 @@ func (g *replicas) fallBehind(c modeCase, peers []*peer) {
 		return
 	}
 	for range 3 {
-		require.Equal(g, protocol.Success, protocol.ResponseCode(g.sendTo(0, "T", "the gap", "WAIT\x01false\x02").Code))
+		require.Equal(g, protocol.Success, protocol.ResponseCode(g.SendTo(0, "T", "the gap", "WAIT\x01false\x02").Code))
 	}
-	end := g.logEnd()
+	end := logEnd(g)
 	for i, name := range c.replicas {
 		if !strings.HasPrefix(name, "gap") {
-			g.acked(peers[i], end)
+			awaitAcked(g, peers[i], end)
 		}
 	}
-	g.set(0, fmt.Sprintf("haMaxGapNotInSync=%d\n", end-held+by))
+	g.Set(0, fmt.Sprintf("haMaxGapNotInSync=%d\n", end-held+by))
 }
 
 // sendAs sends as an unchanged client would, which tries once more, and returns the broker's answers beside what the
 // client made of them.
-func sendAs(t *testing.T, nameServer, how string) (answers []*protocol.Command, r client.SendResult, err error) {
+func sendAs(rig *cluster.Cluster, nameServer, how string) (answers []*protocol.Command, r client.SendResult, err error) {
+	t := rig.T
 	t.Helper()
-	var heard hearing
+	heard := hearing{through: rig.Dial}
 	c, err := client.New(client.Config{NameServers: []string{nameServer}, Dial: heard.dial, RequestTimeout: time.Minute}, slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	p := c.NewProducer(client.ProducerConfig{Group: "pg", Retries: 1, TopicQueues: 1})
@@ -282,12 +282,14 @@ func sendAs(t *testing.T, nameServer, how string) (answers []*protocol.Command, 
 
 // hearing keeps what servers answered on the connections of a client.
 type hearing struct {
+	through remoting.Dialer
+
 	mu    sync.Mutex
 	bytes map[string][]byte
 }
 
 func (h *hearing) dial(ctx context.Context, addr string) (net.Conn, error) {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+	conn, err := h.through(ctx, addr)
 	return heardConn{conn, h, addr}, err
 }
 

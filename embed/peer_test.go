@@ -20,11 +20,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/replication"
+	"github.com/quorate/quorate/test/cluster"
 )
 
 func newRawClient(t *testing.T) *remoting.Client {
@@ -52,12 +52,12 @@ const (
 )
 
 // follow connects a replica with an id, which follows until it is told otherwise.
-func follow(t *testing.T, g *replicas, id int) *peer {
+func follow(t *testing.T, g *cluster.Group, id int) *peer {
 	t.Helper()
-	answer := g.ask(0, &protocol.ExchangeHAInfoRequest{}, nil, "quorateHa", "1", "quorateBrokerId", strconv.Itoa(id))
+	answer := g.Ask(0, &protocol.ExchangeHAInfoRequest{}, nil, "quorateHa", "1", "quorateBrokerId", strconv.Itoa(id))
 	session, err := strconv.ParseUint(answer.Ext.Get("haSession"), 16, 64)
 	require.NoError(t, err)
-	conn, err := net.Dial("tcp", answer.Ext.Get("masterHaAddress"))
+	conn, err := g.Dial(t.Context(), answer.Ext.Get("masterHaAddress"))
 	require.NoError(t, err)
 	p := &peer{conn: conn, how: "follows"}
 	_, err = conn.Write(replication.AppendHello(nil, replication.Hello{Session: session, BrokerID: int64(id)}))
@@ -169,10 +169,10 @@ func (m *members) alive(t *testing.T, n int) {
 	m.list.Store(&list)
 }
 
-func startMembers(t *testing.T, alive int) *members {
+func startMembers(rig *cluster.Cluster, alive int) *members {
+	t := rig.T
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
+	l := rig.Listen()
 	m := &members{addr: l.Addr().String()}
 	m.alive(t, alive)
 	route := func() []byte {
@@ -217,10 +217,20 @@ func startMembers(t *testing.T, alive int) *members {
 	return m
 }
 
+// startBroker starts a group of one broker, which m names as the master.
+func (m *members) startBroker(rig *cluster.Cluster, disk *stallable, keys cluster.Keys) *cluster.Group {
+	rig.Helper()
+	n := rig.NewBroker("g", keys)
+	n.Disk, n.Keys["namesrvAddr"] = disk, m.addr
+	m.master.Store(new(n.Addr()))
+	n.Start()
+	return &cluster.Group{Cluster: rig, Nodes: []*cluster.Node{n}}
+}
+
 // seen waits until the broker knows who is alive: once it asks anew, it has used the answer before.
 func (m *members) seen(t *testing.T) {
 	t.Helper()
-	require.Eventually(t, func() bool { return m.asked.Load() >= 2 }, time.Minute, 5*time.Millisecond, "the broker never asks who is alive")
+	cluster.Wait(t, func() bool { return m.asked.Load() >= 2 }, "the broker never asks who is alive")
 }
 
 // stallable is a disk in memory, on which the fsync of the log can be held: how long else one takes is this machine's other
@@ -342,8 +352,4 @@ func (f stallableFile) Sync() error {
 	err := f.File.Sync()
 	f.on.syncs.Add(1)
 	return err
-}
-
-func oneBroker(nameServer, dir string, settings map[string]string) embed.Config {
-	return embed.Config{Brokers: []embed.Broker{{Name: "g", Dir: dir, NameServers: []string{nameServer}, Settings: settings}}}
 }

@@ -5,18 +5,18 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
 )
 
 // copiesOf is how often a body lies in a topic at the master.
-func (g *replicas) copiesOf(topic, body string) (n int) {
+func copiesOf(g *cluster.Group, topic, body string) (n int) {
 	g.Helper()
-	for _, b := range g.bodies(0, topic) {
+	for _, b := range g.Bodies(0, topic) {
 		if b == body {
 			n++
 		}
@@ -25,9 +25,9 @@ func (g *replicas) copiesOf(topic, body string) (n int) {
 }
 
 // awaitDelayedAppend waits until the master has appended the first due message of delay level 1, which needs no replica.
-func (g *replicas) awaitDelayedAppend() {
+func awaitDelayedAppend(g *cluster.Group) {
 	g.Helper()
-	require.Eventually(g, func() bool { return strings.HasPrefix(g.runtime(0)["scheduleMessageOffset_1"], "1,") }, time.Minute, 20*time.Millisecond)
+	cluster.Wait(g, func() bool { return strings.HasPrefix(g.Runtime(0)["scheduleMessageOffset_1"], "1,") })
 }
 
 // CASES 8, 9; HA.md 86: what a broker writes itself is neither dropped nor called done when replicas are missing. It is
@@ -39,52 +39,55 @@ func TestInternalWritersKeepTheirPromiseUnderQuorumLoss(t *testing.T) {
 		"waits in vain":             {"inSyncReplicas": "2"},
 	} {
 		t.Run(mode, func(t *testing.T) {
-			keys["messageDelayLevel"], keys["transactionTimeOut"], keys["transactionCheckInterval"] = "1s 2s", "600000", "600000"
-			keys["skipPreOnline"] = "true"
-			g := newGroup(t, 1, keys, nil)
-			g.sendsBecome(protocol.Success)
-			g.ok(g.sendTo(0, "T", "delayed", delayed(1)))
-			half := g.ok(g.sendTo(0, "T", "half", prepared))
-			given := g.ok(g.sendTo(0, "T", "given back", ""))
-			lost := g.ok(g.sendTo(0, "T", "not given back", ""))
-			retry := &protocol.CreateTopicRequest{Topic: "%RETRY%cg", DefaultTopic: "TBW102", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: "SINGLE_TAG"}
-			g.ok(g.ask(0, retry, nil))
-			back := func(answer *protocol.Command) protocol.ResponseCode {
-				return protocol.ResponseCode(g.ask(0, &protocol.ConsumerSendMsgBackRequest{
-					Offset: offsetOf(t, answer), Group: "cg", DelayLevel: 1, OriginTopic: "T",
-				}, nil).Code)
-			}
-			end := func() protocol.ResponseCode {
-				at, err := strconv.ParseInt(half.Ext.Get("queueOffset"), 10, 64)
-				require.NoError(t, err)
-				return protocol.ResponseCode(g.ask(0, &protocol.EndTransactionRequest{
-					ProducerGroup: "pg", TranStateTableOffset: at, CommitLogOffset: offsetOf(t, half), CommitOrRollback: 8, MsgID: "m", Topic: "T",
-				}, nil).Code)
-			}
+			t.Parallel()
+			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+				keys["messageDelayLevel"], keys["transactionTimeOut"], keys["transactionCheckInterval"] = "1s 2s", "600000", "600000"
+				keys["skipPreOnline"] = "true"
+				g := rig.StaticGroup("g", 2, keys)
+				g.AwaitSend(protocol.Success)
+				g.OK(g.SendTo(0, "T", "delayed", delayed(1)))
+				half := g.OK(g.SendTo(0, "T", "half", prepared))
+				given := g.OK(g.SendTo(0, "T", "given back", ""))
+				lost := g.OK(g.SendTo(0, "T", "not given back", ""))
+				retry := &protocol.CreateTopicRequest{Topic: "%RETRY%cg", DefaultTopic: "TBW102", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: "SINGLE_TAG"}
+				g.OK(g.Ask(0, retry, nil))
+				back := func(answer *protocol.Command) protocol.ResponseCode {
+					return protocol.ResponseCode(g.Ask(0, &protocol.ConsumerSendMsgBackRequest{
+						Offset: offsetOf(t, answer), Group: "cg", DelayLevel: 1, OriginTopic: "T",
+					}, nil).Code)
+				}
+				end := func() protocol.ResponseCode {
+					at, err := strconv.ParseInt(half.Ext.Get("queueOffset"), 10, 64)
+					require.NoError(t, err)
+					return protocol.ResponseCode(g.Ask(0, &protocol.EndTransactionRequest{
+						ProducerGroup: "pg", TranStateTableOffset: at, CommitLogOffset: offsetOf(t, half), CommitOrRollback: 8, MsgID: "m", Topic: "T",
+					}, nil).Code)
+				}
 
-			g.set(0, "slaveTimeout=300\n")
-			g.stop(1)
-			require.Eventually(t, func() bool { code, _ := g.send("x"); return code != protocol.Success }, time.Minute, 20*time.Millisecond)
-			committed := end()
-			require.NotEqual(t, protocol.Success, back(lost), "a message that one broker has is not given back")
-			g.awaitDelayedAppend()
+				g.Set(0, "slaveTimeout=300\n")
+				g.Stop(1)
+				cluster.Wait(t, func() bool { code, _ := sendToMaster(g, "x"); return code != protocol.Success })
+				committed := end()
+				require.NotEqual(t, protocol.Success, back(lost), "a message that one broker has is not given back")
+				awaitDelayedAppend(g)
 
-			g.set(0, "slaveTimeout=20000\n")
-			g.start(1)
-			g.sendsBecome(protocol.Success)
-			if committed != protocol.Success { // as the check would
-				require.Equal(t, protocol.Success, end())
-			}
-			require.Equal(t, protocol.Success, back(given))
-			for _, want := range []struct{ topic, body string }{{"T", "half"}, {"T", "delayed"}, {"%RETRY%cg", "given back"}} {
-				require.Eventually(t, func() bool { return g.copiesOf(want.topic, want.body) > 0 }, time.Minute, 50*time.Millisecond, want.body)
-			}
-			require.LessOrEqual(t, g.copiesOf("%RETRY%cg", "not given back"), 1)
-			g.awaitDelayLevels(1)
-			require.Equal(t, 1, g.copiesOf("T", "half"))
-			require.Equal(t, 1, g.copiesOf("T", "delayed"))
-			require.Equal(t, 1, g.copiesOf("%RETRY%cg", "given back"))
-			g.equal()
+				g.Set(0, "slaveTimeout=20000\n")
+				g.Start(1)
+				g.AwaitSend(protocol.Success)
+				if committed != protocol.Success { // as the check would
+					require.Equal(t, protocol.Success, end())
+				}
+				require.Equal(t, protocol.Success, back(given))
+				for _, want := range []struct{ topic, body string }{{"T", "half"}, {"T", "delayed"}, {"%RETRY%cg", "given back"}} {
+					cluster.Wait(t, func() bool { return copiesOf(g, want.topic, want.body) > 0 }, want.body)
+				}
+				require.LessOrEqual(t, copiesOf(g, "%RETRY%cg", "not given back"), 1)
+				awaitDelayLevels(g, 1)
+				require.Equal(t, 1, copiesOf(g, "T", "half"))
+				require.Equal(t, 1, copiesOf(g, "T", "delayed"))
+				require.Equal(t, 1, copiesOf(g, "%RETRY%cg", "given back"))
+				g.AwaitEqualLogs()
+			})
 		})
 	}
 }
@@ -101,36 +104,39 @@ func offsetOf(t *testing.T, answer *protocol.Command) int64 {
 
 // Keys of replication take updateBrokerConfig; what makes no sense is refused by name and changes nothing.
 func TestTheQuorumKeysAreValidated(t *testing.T) {
-	g := newGroup(t, 0, nil, nil)
-	config := func() string { return string(g.ok(g.ask(0, &protocol.GetBrokerConfigRequest{}, nil)).Body) }
-	update := func(text string) *protocol.Command {
-		return g.ask(0, &protocol.UpdateBrokerConfigRequest{}, []byte(text))
-	}
-	for _, kv := range []string{
-		"totalReplicas=3", "inSyncReplicas=2", "minInSyncReplicas=2", "enableAutoInSyncReplicas=true", "haMaxGapNotInSync=262144",
-	} {
-		g.ok(update(kv + "\n"))
-		require.Contains(t, config(), kv+"\n")
-	}
-	for accepted, effective := range map[string]string{ // RocketMQ accepts these
-		"totalReplicas=0": "totalReplicas=1", "haMaxGapNotInSync=0": "haMaxGapNotInSync=1",
-	} {
-		g.ok(update(accepted + "\n"))
-		require.Contains(t, config(), effective+"\n")
-	}
-	before := config()
-	for _, kv := range []string{
-		"inSyncReplicas=-1", "inSyncReplicas=two", "minInSyncReplicas=1001", "enableAutoInSyncReplicas=maybe",
-	} {
-		answer := update("slaveTimeout=1234\n" + kv + "\n")
-		require.Equal(t, protocol.InvalidParameter, protocol.ResponseCode(answer.Code), kv)
-		key, _, _ := strings.Cut(kv, "=")
-		require.Contains(t, string(answer.Remark), key)
-	}
-	for _, kv := range []string{"enableSlaveActingMaster=true", "enableRemoteEscape=true", "brokerRole=SLAVE"} {
-		require.Equal(t, protocol.NoPermission, protocol.ResponseCode(update(kv+"\n").Code), kv)
-	}
-	require.Equal(t, before, config(), "all or none")
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := rig.StaticGroup("g", 1, nil)
+		config := func() string { return string(g.OK(g.Ask(0, &protocol.GetBrokerConfigRequest{}, nil)).Body) }
+		update := func(text string) *protocol.Command {
+			return g.Ask(0, &protocol.UpdateBrokerConfigRequest{}, []byte(text))
+		}
+		for _, kv := range []string{
+			"totalReplicas=3", "inSyncReplicas=2", "minInSyncReplicas=2", "enableAutoInSyncReplicas=true", "haMaxGapNotInSync=262144",
+		} {
+			g.OK(update(kv + "\n"))
+			require.Contains(t, config(), kv+"\n")
+		}
+		for accepted, effective := range map[string]string{ // RocketMQ accepts these
+			"totalReplicas=0": "totalReplicas=1", "haMaxGapNotInSync=0": "haMaxGapNotInSync=1",
+		} {
+			g.OK(update(accepted + "\n"))
+			require.Contains(t, config(), effective+"\n")
+		}
+		before := config()
+		for _, kv := range []string{
+			"inSyncReplicas=-1", "inSyncReplicas=two", "minInSyncReplicas=1001", "enableAutoInSyncReplicas=maybe",
+		} {
+			answer := update("slaveTimeout=1234\n" + kv + "\n")
+			require.Equal(t, protocol.InvalidParameter, protocol.ResponseCode(answer.Code), kv)
+			key, _, _ := strings.Cut(kv, "=")
+			require.Contains(t, string(answer.Remark), key)
+		}
+		for _, kv := range []string{"enableSlaveActingMaster=true", "enableRemoteEscape=true", "brokerRole=SLAVE"} {
+			require.Equal(t, protocol.NoPermission, protocol.ResponseCode(update(kv+"\n").Code), kv)
+		}
+		require.Equal(t, before, config(), "all or none")
+	})
 }
 
 // PROTOCOL §3.8: in strict mode a lock is held by more than half of the group, so that it outlives its master; else each
@@ -139,35 +145,39 @@ func TestOrderLocksAcrossTheGroup(t *testing.T) {
 	t.Parallel()
 	for _, strict := range []bool{true, false} {
 		t.Run(fmt.Sprint("strict ", strict), func(t *testing.T) {
-			g := newGroup(t, 2, actingKeys("lockInStrictMode", strconv.FormatBool(strict)), nil)
-			g.both()
-			locked := func(id int, client string, code protocol.Request) int {
-				body, err := fastjson.Marshal(protocol.LockBatchRequestBody{ConsumerGroup: "cg", ClientID: client, MQSet: []protocol.MessageQueue{
-					{Topic: "T", BrokerName: "g", QueueID: 0}, {Topic: "T", BrokerName: "g", QueueID: 1},
-				}})
-				require.NoError(t, err)
-				answer := g.ok(g.ask(id, code, body))
-				var b protocol.LockBatchResponseBody
-				if len(answer.Body) > 0 {
-					require.NoError(t, fastjson.Unmarshal(answer.Body, &b))
+			t.Parallel()
+			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+				rig.StartNameServer(nil)
+				g := rig.ActingGroup("g", 3, cluster.Keys{"lockInStrictMode": strconv.FormatBool(strict)})
+				g.AwaitReplicas()
+				locked := func(id int, client string, code protocol.Request) int {
+					body, err := fastjson.Marshal(protocol.LockBatchRequestBody{ConsumerGroup: "cg", ClientID: client, MQSet: []protocol.MessageQueue{
+						{Topic: "T", BrokerName: "g", QueueID: 0}, {Topic: "T", BrokerName: "g", QueueID: 1},
+					}})
+					require.NoError(t, err)
+					answer := g.OK(g.Ask(id, code, body))
+					var b protocol.LockBatchResponseBody
+					if len(answer.Body) > 0 {
+						require.NoError(t, fastjson.Unmarshal(answer.Body, &b))
+					}
+					return len(b.LockOKMQSet)
 				}
-				return len(b.LockOKMQSet)
-			}
-			lock := &protocol.LockBatchMqRequest{}
-			require.Eventually(t, func() bool { return locked(0, "one", lock) == 2 }, time.Minute, 50*time.Millisecond)
-			require.Zero(t, locked(0, "two", lock))
-			g.stop(0)
-			g.acts(1, true)
-			if strict {
-				require.Zero(t, locked(1, "two", lock), "it belongs to one, also without the master")
-				require.Equal(t, 2, locked(1, "one", lock))
-				locked(1, "one", &protocol.UnlockBatchMqRequest{})
+				lock := &protocol.LockBatchMqRequest{}
+				cluster.Wait(t, func() bool { return locked(0, "one", lock) == 2 })
+				require.Zero(t, locked(0, "two", lock))
+				g.Stop(0)
+				g.AwaitActing(1, true)
+				if strict {
+					require.Zero(t, locked(1, "two", lock), "it belongs to one, also without the master")
+					require.Equal(t, 2, locked(1, "one", lock))
+					locked(1, "one", &protocol.UnlockBatchMqRequest{})
+					require.Equal(t, 2, locked(1, "two", lock))
+					g.Stop(2)
+					cluster.Wait(t, func() bool { return locked(1, "two", lock) == 0 }, "one of three is no majority")
+					g.Set(1, "totalReplicas=1\n")
+				}
 				require.Equal(t, 2, locked(1, "two", lock))
-				g.stop(2)
-				require.Eventually(t, func() bool { return locked(1, "two", lock) == 0 }, time.Minute, 50*time.Millisecond, "one of three is no majority")
-				g.set(1, "totalReplicas=1\n")
-			}
-			require.Equal(t, 2, locked(1, "two", lock))
+			})
 		})
 	}
 }

@@ -20,80 +20,70 @@ import (
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
+	"github.com/quorate/quorate/test/cluster"
 )
 
-func startWithProxy(t *testing.T, cfg embed.Config) *embed.Node {
-	t.Helper()
-	node, err := embed.Start(t.Context(), cfg)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, node.Stop()) })
-	return node
-}
-
-// pairBehindProxy is a replica group of two whose master changes only on request.
-func pairBehindProxy(name string) embed.Config {
-	cfg := embed.Config{
-		NameServers: []embed.NameServer{{}},
-		Controllers: []embed.Controller{{Memory: true, Settings: map[string]string{"controllerLeaseDurationMillis": "60000", "controllerLeaseMarginMillis": "10000"}}},
-		Proxies:     []embed.Proxy{{Settings: map[string]string{"proxyHoldMillis": "60000"}}},
-	}
-	for range 2 {
-		cfg.Brokers = append(cfg.Brokers, embed.Broker{Name: name, Memory: true, Settings: map[string]string{
-			"enableControllerMode": "true", "inSyncReplicas": "2", "totalReplicas": "2", "slaveTimeout": "60000", "enableEarlyElection": "false",
-		}})
-	}
-	return cfg
+// pairBehindProxy starts a replica group of two whose master changes only on request, and returns the proxy's address.
+func pairBehindProxy(rig *cluster.Cluster, keys cluster.Keys) (g *cluster.Group, proxy string) {
+	rig.Helper()
+	rig.StartControllers(1, longLease())
+	g = rig.ControlledGroup("g", 2, keys)
+	g.Settled()
+	return g, rig.StartProxy(cluster.Keys{"proxyHoldMillis": "60000"}).Addr()
 }
 
 func TestForwardedRequestsKeepTheClientsAddress(t *testing.T) {
 	t.Parallel()
-	node, ctx := startWithProxy(t, pairBehindProxy("a")), t.Context()
-	var local sync.Map // the client's address, by server
-	rc := remoting.NewClient(remoting.ClientConfig{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-		conn, err := node.Dial(ctx, addr)
-		if err == nil {
-			local.Store(addr, conn.LocalAddr().String())
-		}
-		return conn, err
-	}}, nil)
-	defer func() { require.NoError(t, rc.Close()) }()
-	a, proxy := admin.New(rc, node.Proxies()), node.Proxies()[0]
-	info, err := a.Cluster(ctx)
-	require.NoError(t, err)
-	former := admin.Master(info.All()[0])
-	_, err = remoting.InvokeTyped(ctx, rc, proxy, &protocol.HeartbeatRequest{}, []byte(`{"clientID":"c","consumerDataSet":[{"groupName":"g"}]}`), nil)
-	require.NoError(t, err)
-	require.Eventually(t, func() bool { _, err := a.Drain(ctx, former); return err == nil }, time.Minute, 50*time.Millisecond)
-
-	for _, via := range []string{proxy, former} {
-		var sent protocol.SendMessageResponse
-		send := &protocol.SendMessageRequestV2{ProducerGroup: "p", Topic: "T", DefaultTopic: "TBW102", DefaultTopicQueueNums: 1}
-		_, err := remoting.InvokeTyped(ctx, rc, via, send, []byte("body"), &sent)
-		require.NoError(t, err)
-		master, offset, err := message.ParseOffsetID(sent.MsgID)
-		require.NoError(t, err)
-		require.NotEqual(t, former, master.String())
-		var stored []byte
-		var members protocol.ConsumerConnection
-		require.Eventually(t, func() bool {
-			if stored, err = remoting.InvokeTyped(ctx, rc, master.String(), &protocol.ViewMessageRequest{Offset: offset}, nil, nil); err == nil {
-				members, err = a.ConsumerConnections(ctx, master.String(), "g")
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		_, proxy := pairBehindProxy(rig, nil)
+		ctx := t.Context()
+		var local sync.Map // the client's address, by server
+		rc := remoting.NewClient(remoting.ClientConfig{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+			conn, err := rig.Dial(ctx, addr)
+			if err == nil {
+				local.Store(addr, conn.LocalAddr().String())
 			}
-			return err == nil
-		}, time.Minute, 10*time.Millisecond)
-		record, err := message.DecodeRecord(stored, true)
+			return conn, err
+		}}, nil)
+		defer func() { require.NoError(t, rc.Close()) }()
+		a := admin.New(rc, []string{proxy})
+		info, err := a.Cluster(ctx)
 		require.NoError(t, err)
-		producer, _ := local.Load(via)
-		require.Equal(t, producer, record.BornHost.String())
-		consumer, _ := local.Load(proxy)
-		require.Equal(t, consumer, members.ConnectionSet[0].ClientAddr)
-	}
+		former := admin.Master(info.All()[0])
+		_, err = remoting.InvokeTyped(ctx, rc, proxy, &protocol.HeartbeatRequest{}, []byte(`{"clientID":"c","consumerDataSet":[{"groupName":"g"}]}`), nil)
+		require.NoError(t, err)
+		cluster.Wait(t, func() bool { _, err := a.Drain(ctx, former); return err == nil })
 
-	poll := protocol.NewRequest(&protocol.GetBrokerClusterInfoRequest{}, nil)
-	poll.Ext = poll.Ext.Add(protocol.FieldMasterEpochs, "true")
-	resp, err := rc.Invoke(ctx, node.NameServers()[0], poll)
-	require.NoError(t, err)
-	require.Regexp(t, `^{"a":[2-9]}$`, resp.Ext.Get(protocol.FieldMasterEpochs))
+		for _, via := range []string{proxy, former} {
+			var sent protocol.SendMessageResponse
+			send := &protocol.SendMessageRequestV2{ProducerGroup: "p", Topic: "T", DefaultTopic: "TBW102", DefaultTopicQueueNums: 1}
+			_, err := remoting.InvokeTyped(ctx, rc, via, send, []byte("body"), &sent)
+			require.NoError(t, err)
+			master, offset, err := message.ParseOffsetID(sent.MsgID)
+			require.NoError(t, err)
+			require.NotEqual(t, former, master.String())
+			var stored []byte
+			var members protocol.ConsumerConnection
+			cluster.Wait(t, func() bool {
+				if stored, err = remoting.InvokeTyped(ctx, rc, master.String(), &protocol.ViewMessageRequest{Offset: offset}, nil, nil); err == nil {
+					members, err = a.ConsumerConnections(ctx, master.String(), "g")
+				}
+				return err == nil
+			})
+			record, err := message.DecodeRecord(stored, true)
+			require.NoError(t, err)
+			producer, _ := local.Load(via)
+			require.Equal(t, producer, record.BornHost.String())
+			consumer, _ := local.Load(proxy)
+			require.Equal(t, consumer, members.ConnectionSet[0].ClientAddr)
+		}
+
+		poll := protocol.NewRequest(&protocol.GetBrokerClusterInfoRequest{}, nil)
+		poll.Ext = poll.Ext.Add(protocol.FieldMasterEpochs, "true")
+		resp, err := rc.Invoke(ctx, rig.NameServers()[0].Addr(), poll)
+		require.NoError(t, err)
+		require.Regexp(t, `^{"g":[2-9]}$`, resp.Ext.Get(protocol.FieldMasterEpochs))
+	})
 }
 
 func TestProxyStartsFirstAndUsesTLSOnBothSides(t *testing.T) {
@@ -105,7 +95,7 @@ func TestProxyStartsFirstAndUsesTLSOnBothSides(t *testing.T) {
 	secure := map[string]string{"tls.server.mode": "enforcing", "tls.test.mode.enable": "true", "tls.enable": "true"}
 	own := maps.Clone(secure)
 	own["proxyHoldMillis"], own["namesrvAddr"] = "60000", (&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: nameServerPort}).String()
-	node := startWithProxy(t, embed.Config{Proxies: []embed.Proxy{{MetricsPort: metricsPort, Settings: own}}})
+	node := startConfigured(t, embed.Config{Proxies: []embed.Proxy{{MetricsPort: metricsPort, Settings: own}}})
 	get := func(path string, status int) string {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+node.ProxyMetrics()[0]+path, nil)
 		require.NoError(t, err)
@@ -121,7 +111,7 @@ func TestProxyStartsFirstAndUsesTLSOnBothSides(t *testing.T) {
 	get("/live", http.StatusOK)
 	get("/ready", http.StatusServiceUnavailable)
 
-	startWithProxy(t, embed.Config{
+	startConfigured(t, embed.Config{
 		NameServers: []embed.NameServer{{Port: nameServerPort, Settings: secure}}, Brokers: []embed.Broker{{Name: "a", Memory: true, Settings: secure}},
 	})
 	tls, err := remoting.TLSSettings{ClientEnable: true}.Client()
@@ -137,7 +127,7 @@ func TestProxyStartsFirstAndUsesTLSOnBothSides(t *testing.T) {
 
 func TestProxyOnTheLoopbackServesTwoGroups(t *testing.T) {
 	t.Parallel()
-	node := startWithProxy(t, embed.Config{
+	node := startConfigured(t, embed.Config{
 		Loopback: true, NameServers: []embed.NameServer{{}}, Brokers: []embed.Broker{{Name: "a", Memory: true}, {Name: "b", Memory: true}},
 		Proxies: []embed.Proxy{{Settings: map[string]string{"proxyHoldMillis": "60000"}}},
 	})

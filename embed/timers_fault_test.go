@@ -2,7 +2,6 @@ package embed_test
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -12,49 +11,48 @@ import (
 
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
 )
 
-func (g *replicas) fillLogFile() {
+func fillLogFile(g *cluster.Group) {
 	g.Helper()
 	for range 3 {
-		g.ok(g.sendTo(0, "Filler", strings.Repeat("x", 500<<10), ""))
+		g.OK(g.SendTo(0, "Filler", strings.Repeat("x", 500<<10), ""))
 	}
 }
 
 // through waits for a timer that is due after all that are due now, and returns the topic's earlier messages.
-func (g *replicas) through(id int, topic string) (bodies []string) {
+func through(g *cluster.Group, id int, topic string) (bodies []string) {
 	g.Helper()
-	g.ok(g.sendTo(id, topic, "last", timerIn(time.Millisecond)))
-	require.Eventually(g, func() bool { bodies = g.bodies(id, topic); return slices.Contains(bodies, "last") }, time.Minute, 20*time.Millisecond)
+	g.OK(g.SendTo(id, topic, "last", timerIn(time.Millisecond)))
+	cluster.Wait(g, func() bool { bodies = g.Bodies(id, topic); return slices.Contains(bodies, "last") })
 	return bodies[:len(bodies)-1]
 }
 
 func TestPromotedLateReplicaDeliversPendingTimersOnce(t *testing.T) {
 	t.Parallel()
-	for delay := time.Second; ; delay *= 2 {
-		g := newGroup(t, 1, map[string]string{"recallMessageEnable": "true"}, map[int]map[string]string{0: {"brokerRole": "ASYNC_MASTER"}})
-		g.stop(1)
-		require.NoError(t, os.RemoveAll(g.dirs[1]))
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		const delay = 5 * time.Second
+		g := rig.StaticGroup("g", 2, cluster.Keys{"recallMessageEnable": "true"}, cluster.With(0, cluster.Keys{"brokerRole": "ASYNC_MASTER"}))
+		g.Stop(1)
+		g.Nodes[1].Dir = t.TempDir()
 		began := time.Now()
-		g.ok(g.sendTo(0, "T", "delivered", timerIn(time.Millisecond)))
-		g.ok(g.sendTo(0, "T", "pending", timerIn(delay)))
-		handle := g.ok(g.sendTo(0, "T", "recalled", timerIn(time.Hour))).Ext.Get("recallHandle")
-		g.ok(g.ask(0, &protocol.RecallMessageRequest{Topic: "T", RecallHandle: handle}, nil))
-		g.fillLogFile() // an empty replica would start at the last file
-		g.start(1)
-		g.awaitOffsetSync(1)
-		g.equal()
-		g.stop(1)
-		g.stop(0)
-		if time.Since(began) >= delay { // the master may have delivered it
-			continue
-		}
-		g.keys[1] = g.keys[0]
-		g.start(1)
-		g.awaitTimers(1, 0)
-		require.Equal(t, []string{"delivered", "pending"}, g.through(1, "T"))
-		return
-	}
+		g.OK(g.SendTo(0, "T", "delivered", timerIn(time.Millisecond)))
+		g.OK(g.SendTo(0, "T", "pending", timerIn(delay)))
+		handle := g.OK(g.SendTo(0, "T", "recalled", timerIn(time.Hour))).Ext.Get("recallHandle")
+		g.OK(g.Ask(0, &protocol.RecallMessageRequest{Topic: "T", RecallHandle: handle}, nil))
+		fillLogFile(g) // an empty replica would start at the last file
+		g.Start(1)
+		g.AwaitOffsetSync(1)
+		g.AwaitEqualLogs()
+		g.Stop(1)
+		g.Stop(0)
+		require.Less(t, time.Since(began), delay, "the master may have delivered it")
+		g.Nodes[1].Keys = g.Nodes[0].Keys
+		g.Start(1)
+		g.AwaitTimers(1, 0)
+		require.Equal(t, []string{"delivered", "pending"}, through(g, 1, "T"))
+	})
 }
 
 // fullUntilCleaned is a disk that is 95% full while it has the first and the second CommitLog file.
@@ -76,49 +74,48 @@ func (d fullUntilCleaned) Usage(string) (vfs.Usage, error) {
 
 func TestGroupWithPendingTimersRecoversFromFullDisks(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, 1, map[string]string{"inSyncReplicas": "2"}, nil)
-	g.both()
-	g.ok(g.sendTo(0, "T", "pending", timerIn(time.Hour)))
-	g.fillLogFile()
-	for id := range 2 {
-		g.stop(id)
-		g.disks = append(g.disks, &stallable{FS: fullUntilCleaned{vfs.OS(), g.dirs[id]}})
-		g.keys[id]["cleanResourceInterval"] = "100"
-	}
-	g.start(0)
-	g.start(1)
-	for id := range 2 {
-		require.Eventually(t, func() bool { return g.runtime(id)["commitLogMinOffset"] == "1048576" }, time.Minute, 20*time.Millisecond)
-		g.awaitTimers(id, 1)
-	}
-	g.sendsBecome(protocol.Success)
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := rig.StaticGroup("g", 2, cluster.Keys{"inSyncReplicas": "2"})
+		g.AwaitReplicas()
+		g.OK(g.SendTo(0, "T", "pending", timerIn(time.Hour)))
+		fillLogFile(g)
+		for id := range 2 {
+			g.Stop(id)
+			g.Nodes[id].Disk = fullUntilCleaned{g.Nodes[id].Disk, g.Nodes[id].Dir}
+			g.Nodes[id].Keys["cleanResourceInterval"] = "100"
+		}
+		g.Start(0)
+		g.Start(1)
+		for id := range 2 {
+			cluster.Wait(t, func() bool { return g.Runtime(id)["commitLogMinOffset"] == "1048576" })
+			g.AwaitTimers(id, 1)
+		}
+		g.AwaitSend(protocol.Success)
+	})
 }
 
 func TestActingMasterOvertakesUnroutableTimers(t *testing.T) {
 	t.Parallel()
-	for delay := 500 * time.Millisecond; ; delay *= 2 {
-		ns := actingNameServer(t)
-		g := newGroupAt(t, "g", ns, 1, actingKeys("enableRemoteEscape", "true"), nil)
-		other := newGroupAt(t, "other", ns, 0, map[string]string{"brokerRole": "ASYNC_MASTER"}, nil)
-		other.ok(other.sendTo(0, "Shared", "first", ""))
-		g.both()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		const delay = 5 * time.Second
+		g := rig.ActingGroup("g", 2, cluster.Keys{"enableRemoteEscape": "true"})
+		other := rig.StaticGroup("other", 1, cluster.Keys{"brokerRole": "ASYNC_MASTER"})
+		other.OK(other.SendTo(0, "Shared", "first", ""))
+		g.AwaitReplicas()
 		began := time.Now()
 		for i, topic := range []string{"Local", "Shared", "AlsoLocal", "Local", "Shared"} {
-			g.ok(g.sendTo(0, topic, fmt.Sprint(i), timerIn(delay)))
+			g.OK(g.SendTo(0, topic, fmt.Sprint(i), timerIn(delay)))
 		}
-		g.both()
-		g.stop(0)
-		if time.Since(began) >= delay { // the master may have delivered some
-			continue
-		}
-		require.Eventually(t, func() bool { return slices.Contains(other.bodies(0, "Shared"), "4") }, time.Minute, 20*time.Millisecond)
-		require.Contains(t, other.bodies(0, "Shared"), "1")
-		g.awaitTimers(1, 3)
-		g.start(0)
-		g.both()
-		require.Empty(t, g.through(0, "Shared"))
-		require.Equal(t, []string{"0", "3"}, g.bodies(0, "Local"))
-		require.Equal(t, []string{"2"}, g.bodies(0, "AlsoLocal"))
-		return
-	}
+		g.AwaitReplicas()
+		g.Stop(0)
+		require.Less(t, time.Since(began), delay, "the master may have delivered some")
+		cluster.Wait(t, func() bool { return slices.Contains(other.Bodies(0, "Shared"), "4") })
+		require.Contains(t, other.Bodies(0, "Shared"), "1")
+		g.AwaitTimers(1, 3)
+		g.Start(0)
+		g.AwaitReplicas()
+		require.Empty(t, through(g, 0, "Shared"))
+		require.Equal(t, []string{"0", "3"}, g.Bodies(0, "Local"))
+		require.Equal(t, []string{"2"}, g.Bodies(0, "AlsoLocal"))
+	})
 }
