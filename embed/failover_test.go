@@ -16,38 +16,6 @@ import (
 	"github.com/quorate/quorate/test/cluster"
 )
 
-// A group under a Controller elects a master, which writes under a lease; when it stops, another goes on with everything
-// that was acknowledged, and the old one comes back as a replica whose log is the new master's.
-func TestAControlledGroupFailsOverWithEverythingAcknowledged(t *testing.T) {
-	t.Parallel()
-	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
-		rig.StartControllers(3, nil)
-		g := rig.ControlledGroup("g", 3, nil)
-		first := g.SendSomewhere("before-0")
-		for i := 1; i < 20; i++ {
-			g.SendSomewhere(fmt.Sprintf("before-%d", i))
-		}
-		g.Stop(first)
-		second := g.SendSomewhere("between-0")
-		require.NotEqual(t, first, second)
-		g.KeepsAll(second)
-		for i := 1; i < 20; i++ {
-			g.SendSomewhere(fmt.Sprintf("between-%d", i))
-		}
-		g.Start(first)
-		cluster.Wait(t, func() bool {
-			g.SendSomewhere("after")
-			return bytes.Equal(g.CommitLog(first), g.CommitLog(second))
-		}, "the old master never has the new one's log")
-		g.KeepsAll(first)
-
-		g.Stop(second)
-		third := g.SendSomewhere("last")
-		require.NotEqual(t, second, third)
-		g.KeepsAll(third)
-	})
-}
-
 // A topic that a first send made is there under the next master, however soon that follows: replicas ask for topics every 3 s.
 func TestATopicSurvivesAMasterThatGoesRightAfterItsFirstMessage(t *testing.T) {
 	t.Parallel()

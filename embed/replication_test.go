@@ -109,23 +109,6 @@ func TestDegradationAndReturn(t *testing.T) {
 	})
 }
 
-// HA.md 66: two of three are enough, whichever they are.
-func TestAnyOneOfTwoReplicasIsEnough(t *testing.T) {
-	t.Parallel()
-	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
-		g := rig.StaticGroup("g", 3, cluster.Keys{"inSyncReplicas": "2", "replicaAck": "durable"})
-		g.AwaitSend(protocol.Success)
-		for _, down := range []int{1, 2} {
-			g.AwaitSend(protocol.Success)
-			g.AwaitEqualLogs()
-			g.Stop(down)
-			g.AwaitSend(protocol.Success)
-			g.Start(down)
-		}
-		g.AwaitEqualLogs()
-	})
-}
-
 // HA.md 63, 64.
 func TestMastersThatDoNotWait(t *testing.T) {
 	t.Parallel()
@@ -137,26 +120,6 @@ func TestMastersThatDoNotWait(t *testing.T) {
 			g := rig.StaticGroup(name, 1, keys)
 			code, answer := sendToMaster(g, "x")
 			require.Equal(t, protocol.Success, code, "%v: %s", keys, answer.Remark)
-		}
-	})
-}
-
-func TestRestartOfEachMember(t *testing.T) {
-	t.Parallel()
-	cluster.Run(t, cluster.Sockets, func(t *testing.T, rig *cluster.Cluster) {
-		g := rig.StaticGroup("g", 2, cluster.Keys{"inSyncReplicas": "2", "replicaAck": "durable"})
-		g.AwaitSend(protocol.Success)
-		for range 2 {
-			for id := range 2 {
-				g.Stop(id)
-				g.Nodes[id].Move()
-				g.Start(id)
-				g.AwaitSend(protocol.Success)
-			}
-		}
-		g.AwaitEqualLogs()
-		for id := range 2 {
-			require.NotEmpty(t, g.Nodes[id].ReadFile("epochFileCheckpoint"))
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package embed_test
+package cluster_test
 
 import (
 	"context"
