@@ -24,7 +24,7 @@ func longLease() cluster.Keys {
 // that was acknowledged, and the old one comes back as a replica whose log is the new master's.
 func TestAControlledGroupFailsOverWithEverythingAcknowledged(t *testing.T) {
 	t.Parallel()
-	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+	alsoOnSockets(t, func(t *testing.T, rig *cluster.Cluster) {
 		rig.StartControllers(3, nil)
 		g := rig.ControlledGroup("g", 3, nil)
 		first := g.SendSomewhere("before-0")
@@ -57,7 +57,7 @@ func TestAControlledGroupFailsOverWithEverythingAcknowledged(t *testing.T) {
 // not elected, and is when it is resumed.
 func TestADrainedMasterHandsOverAndNoSendFails(t *testing.T) {
 	t.Parallel()
-	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+	alsoOnSockets(t, func(t *testing.T, rig *cluster.Cluster) {
 		rig.StartControllers(1, longLease())
 		g := rig.ControlledGroup("g", 3, nil)
 		g.SendSomewhere("first")

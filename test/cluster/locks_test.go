@@ -85,7 +85,7 @@ func TestQueueLocksSurviveFailoverAndRestart(t *testing.T) {
 // A master that an early election has replaced is in the same position: it has a lease, but no replica acknowledges.
 func TestWithoutReplicasLocksAreRenewedButNotGranted(t *testing.T) {
 	t.Parallel()
-	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+	alsoOnSockets(t, func(t *testing.T, rig *cluster.Cluster) {
 		g := rig.ControlledGroup("g", 2, nil)
 		master := g.Settled()
 		mustLock(g, master, "one", 0)

@@ -47,7 +47,7 @@ func mustReturn(t *testing.T, c poptest.Consumer, m poptest.Message) {
 
 func TestPopSurvivesASwitchoverThroughProxyAndFormerMaster(t *testing.T) {
 	t.Parallel()
-	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+	alsoOnSockets(t, func(t *testing.T, rig *cluster.Cluster) {
 		_, proxy := pairBehindProxy(rig, nil)
 		ctx, rc := t.Context(), rig.Client
 		a := admin.New(rc, []string{proxy})

@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"context"
+	"maps"
 	"net"
 	"sync"
 	"testing"
@@ -19,7 +20,9 @@ import (
 func pairBehindProxy(rig *cluster.Cluster, keys cluster.Keys) (g *cluster.Group, proxy string) {
 	rig.Helper()
 	rig.StartControllers(1, longLease())
-	g = rig.ControlledGroup("g", 2, keys)
+	all := cluster.Keys{"slaveTimeout": "60000", "haMaxTimeSlaveNotCatchup": "60000", "enableEarlyElection": "false"}
+	maps.Copy(all, keys)
+	g = rig.ControlledGroup("g", 2, all)
 	g.Settled()
 	return g, rig.StartProxy(cluster.Keys{"proxyHoldMillis": "60000"}).Addr()
 }

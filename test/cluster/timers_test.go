@@ -42,7 +42,7 @@ func TestActingMasterDeliversTimersToAnotherGroup(t *testing.T) {
 
 func TestTimersAreRecalledThroughProxyAndFormerMaster(t *testing.T) {
 	t.Parallel()
-	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+	alsoOnSockets(t, func(t *testing.T, rig *cluster.Cluster) {
 		g, proxy := pairBehindProxy(rig, cluster.Keys{"recallMessageEnable": "true"})
 		former := g.Settled()
 		cluster.Wait(t, func() bool { _, err := rig.Admin().Drain(t.Context(), g.Addr(former)); return err == nil })
