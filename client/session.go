@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/message"
@@ -73,14 +74,18 @@ func (c *Client) unregister(ctx context.Context) {
 	for _, co := range registration.ConsumerDataSet {
 		requests = append(requests, &protocol.UnregisterClientRequest{ClientID: c.cfg.ID, ConsumerGroup: co.GroupName})
 	}
+	var wg sync.WaitGroup // the brokers share one deadline, which a silent one must not use up
 	for _, addr := range c.brokerAddrs(true) {
-		for _, r := range requests {
-			if _, err := c.Invoke(ctx, addr, r, nil, nil); err != nil {
-				c.logger.Debug("cannot unregister consumer", "broker", addr, "error", err)
-				break // the broker is gone, and with it the registration
+		wg.Go(func() {
+			for _, r := range requests {
+				if _, err := c.Invoke(ctx, addr, r, nil, nil); err != nil {
+					c.logger.Debug("cannot unregister consumer", "broker", addr, "error", err)
+					return // the broker is gone, and with it the registration
+				}
 			}
-		}
+		})
 	}
+	wg.Wait()
 }
 
 // members lists the client ids of a group as a broker of the topic knows them, sorted.

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,5 +56,22 @@ func TestRouteWithASilentNameServer(t *testing.T) {
 		_, err = c.Route(ctx, "missing")
 		require.ErrorIs(t, err, ErrNoRoute)
 		require.NoError(t, ctx.Err(), "the NameServer that responded last is queried first")
+	})
+}
+
+func TestUnregisterWithASilentBroker(t *testing.T) {
+	var unregistered atomic.Int64
+	route := remoting.Inline(protocol.CodeUnregisterClient, remoting.Data, func(x *remoting.Exchange) {
+		unregistered.Add(1)
+		x.Respond(&remoting.Reply{})
+	})
+	withSilentServer(t, route, func(t *testing.T, c *Client) {
+		c.producers["a"], c.producers["b"] = &Producer{}, &Producer{}
+		c.routes["t"] = &Route{}
+		c.routes["t"].BrokerDatas = []protocol.BrokerData{{BrokerAddrs: map[int64]string{0: silentAddr, 1: healthyAddr}}}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		require.NoError(t, c.Run(ctx))
+		require.EqualValues(t, 2, unregistered.Load())
 	})
 }
