@@ -104,13 +104,17 @@ var systemTopics = map[string]bool{
 	"SELF_TEST_TOPIC": true, "OFFSET_MOVED_EVENT": true, "CHECKPOINT_TOPIC": true,
 }
 
+func neverUnused(topic string) bool {
+	return systemTopics[topic] || strings.HasPrefix(topic, "rmq_sys_") || strings.HasPrefix(topic, "%LMQ%")
+}
+
 // CleanUnusedTopics removes the consume queues of topics not in keep, except system topics (CLEAN_UNUSED_TOPIC), and
 // returns how many topics went.
 func (s *Store) CleanUnusedTopics(keep map[string]bool) (int, error) {
 	removed := 0
 	var errs []error
 	for topic := range s.queues.Topics() {
-		if keep[topic] || systemTopics[topic] || strings.HasPrefix(topic, "rmq_sys_") || strings.HasPrefix(topic, "%LMQ%") {
+		if keep[topic] || neverUnused(topic) {
 			continue
 		}
 		s.logger.Info("deleting ConsumeQueues of an unused topic", slog.String("topic", topic))
