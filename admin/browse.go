@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -125,7 +126,7 @@ func (c *Client) EachWithKey(ctx context.Context, addr, broker, topic, key strin
 func (c *Client) SendToQueue(ctx context.Context, addr string, q protocol.MessageQueue, flag int32, properties map[string]string, body []byte) (protocol.SendMessageResponse, error) {
 	var response protocol.SendMessageResponse
 	err := c.call(ctx, addr, &protocol.SendMessageRequest{
-		ProducerGroup: "CLIENT_INNER_PRODUCER", Topic: q.Topic, QueueID: q.QueueID, DefaultTopic: "TBW102", DefaultTopicQueueNums: 1,
+		ProducerGroup: "CLIENT_INNER_PRODUCER", Topic: q.Topic, QueueID: q.QueueID, DefaultTopic: names.Template, DefaultTopicQueueNums: 1,
 		BornTimestamp: time.Now().UnixMilli(), Flag: flag, Properties: string(message.MakeProperties(properties)),
 	}, body, &response, nil)
 	return response, err

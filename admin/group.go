@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
 // RetryPrefix and DeadLetterPrefix make the names of a group's own topics.
 const (
-	RetryPrefix      = "%RETRY%"
-	DeadLetterPrefix = "%DLQ%"
+	RetryPrefix      = names.RetryPrefix
+	DeadLetterPrefix = names.DeadLetterPrefix
 )
 
 // NewGroup has RocketMQ's defaults (SubscriptionGroupConfig).
@@ -65,7 +66,7 @@ func IsSystemGroup(name string) bool {
 		"CID_ONSAPI_PERMISSION", "CID_ONSAPI_OWNER", "CID_ONSAPI_PULL":
 		return true
 	}
-	return strings.HasPrefix(name, "CID_RMQ_SYS_")
+	return strings.HasPrefix(name, names.SystemGroupPrefix)
 }
 
 // GroupConfigs reads the group table of one broker, sorted by name.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -84,7 +85,7 @@ func (c *Client) SetLogLevel(ctx context.Context, addr, level string) error {
 
 // PingRoutes checks that the NameServer or proxy at addr serves route lookups.
 func (c *Client) PingRoutes(ctx context.Context, addr string) error {
-	err := c.call(ctx, addr, &protocol.GetRouteInfoRequest{Topic: "TBW102"}, nil, nil, nil)
+	err := c.call(ctx, addr, &protocol.GetRouteInfoRequest{Topic: names.Template}, nil, nil, nil)
 	if Is(err, protocol.TopicNotExist) {
 		return nil
 	}

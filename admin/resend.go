@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -73,7 +74,7 @@ func (c *Client) MarkResent(ctx context.Context, d DeadLetter) error {
 func (c *Client) resend(ctx context.Context, d DeadLetter, topic string, properties map[string]string) (offsetID string, err error) {
 	var response protocol.SendMessageResponse
 	err = c.call(ctx, d.Source.Addr, &protocol.SendMessageRequest{
-		ProducerGroup: "CLIENT_INNER_PRODUCER", Topic: topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: 1,
+		ProducerGroup: "CLIENT_INNER_PRODUCER", Topic: topic, DefaultTopic: names.Template, DefaultTopicQueueNums: 1,
 		SysFlag: int32(d.SysFlag & bodyFlags), BornTimestamp: d.Born.UnixMilli(), Flag: d.Flag,
 		Properties: string(message.MakeProperties(properties)), ReconsumeTimes: new(int32(0)),
 	}, d.storedBody, &response, nil)

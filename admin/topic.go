@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -47,7 +48,7 @@ func (c *Client) SystemTopics(ctx context.Context, addr string) ([]string, error
 // PutTopic creates or changes a topic at one broker. attributes is `+key=value,-key`, "" changes none.
 func (c *Client) PutTopic(ctx context.Context, addr string, t protocol.TopicConfig, attributes string) error {
 	return c.call(ctx, addr, &protocol.CreateTopicRequest{
-		Topic: t.TopicName, DefaultTopic: "TBW102", ReadQueueNums: t.ReadQueueNums, WriteQueueNums: t.WriteQueueNums, Perm: t.Perm,
+		Topic: t.TopicName, DefaultTopic: names.Template, ReadQueueNums: t.ReadQueueNums, WriteQueueNums: t.WriteQueueNums, Perm: t.Perm,
 		TopicFilterType: cmp.Or(t.TopicFilterType, "SINGLE_TAG"), TopicSysFlag: &t.TopicSysFlag, Order: t.Order, Attributes: attributes,
 	}, nil, nil, nil)
 }
@@ -192,13 +193,6 @@ func (c *Client) Producers(ctx context.Context, group, topic string) ([]protocol
 }
 
 // IsSystemTopic tells topics of the broker from those of users (RocketMQ TopicValidator).
-func IsSystemTopic(topic string) bool {
-	switch topic {
-	case "TBW102", "SCHEDULE_TOPIC_XXXX", "BenchmarkTest", "RMQ_SYS_TRANS_HALF_TOPIC", "RMQ_SYS_TRACE_TOPIC",
-		"RMQ_SYS_TRANS_OP_HALF_TOPIC", "TRANS_CHECK_MAX_TIME_TOPIC", selfTestTopic, "OFFSET_MOVED_EVENT", "CHECKPOINT_TOPIC":
-		return true
-	}
-	return strings.HasPrefix(topic, "rmq_sys_")
-}
+func IsSystemTopic(topic string) bool { return names.Is(topic, names.System) }
 
 func compareNames(a, b string) int { return cmp.Compare(a, b) }

@@ -10,13 +10,12 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
 // probesMax bounds the servers that are queried concurrently.
 const probesMax = 32
-
-const selfTestTopic = "SELF_TEST_TOPIC"
 
 var errNotRegistered = errors.New("not registered with the NameServer")
 
@@ -93,7 +92,7 @@ func (c *Client) Topology(ctx context.Context) (Topology, error) {
 	}
 	t := c.survey(ctx, info.All(), info.Names())
 	// Every broker registers this topic as writable, so its route shows which groups lost their write permission.
-	route, err := c.Route(ctx, selfTestTopic)
+	route, err := c.Route(ctx, names.SelfTest)
 	if err != nil && !Is(err, protocol.TopicNotExist) && !Is(err, protocol.NoPermission) {
 		t.routeErr = err
 	}

@@ -12,12 +12,13 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
 
 // TraceTopic is where clients write message traces by default.
-const TraceTopic = "RMQ_SYS_TRACE_TOPIC"
+const TraceTopic = names.Trace
 
 // Types of trace events, as RocketMQ clients name them.
 const (

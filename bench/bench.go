@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -49,7 +50,7 @@ type Config struct {
 // DefaultConfig mirrors RocketMQ's benchmark scripts: one topic, one connection with 64 requests in flight.
 func DefaultConfig() Config {
 	return Config{
-		Topic: "BenchmarkTest", Topics: 1, Queues: 4, Connections: 1, InFlight: 64, Duration: 10 * time.Second,
+		Topic: names.Benchmark, Topics: 1, Queues: 4, Connections: 1, InFlight: 64, Duration: 10 * time.Second,
 		Serialization: protocol.RocketMQ, Interval: time.Second,
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -129,7 +130,7 @@ func newSender(w *wire, cfg *ProduceConfig, r *run, index int) *sender {
 	}
 	batch := cfg.Batch > 1
 	header := protocol.SendMessageRequestV2{
-		ProducerGroup: cfg.Group, Topic: cfg.topic(0), DefaultTopic: "TBW102", DefaultTopicQueueNums: int32(cfg.Queues), Properties: "x", Batch: &batch,
+		ProducerGroup: cfg.Group, Topic: cfg.topic(0), DefaultTopic: names.Template, DefaultTopicQueueNums: int32(cfg.Queues), Properties: "x", Batch: &batch,
 	}
 	var req protocol.Request = &header
 	if batch {

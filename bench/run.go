@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -157,13 +158,13 @@ func prepare(ctx context.Context, cfg *Config, create bool) (brokers []string, f
 
 // createTopic creates a topic at every broker that new topics may be created at.
 func createTopic(ctx context.Context, c *client.Client, cfg *Config, topic string) (*client.Route, error) {
-	template, err := c.Route(ctx, "TBW102")
+	template, err := c.Route(ctx, names.Template)
 	if err != nil {
 		return nil, fmt.Errorf("topic does not exist and cannot be created: %w", err)
 	}
 	for _, b := range template.BrokerDatas {
 		req := &protocol.CreateTopicRequest{
-			Topic: topic, DefaultTopic: "TBW102", ReadQueueNums: int32(cfg.Queues), WriteQueueNums: int32(cfg.Queues), Perm: 6,
+			Topic: topic, DefaultTopic: names.Template, ReadQueueNums: int32(cfg.Queues), WriteQueueNums: int32(cfg.Queues), Perm: 6,
 			TopicFilterType: "SINGLE_TAG",
 		}
 		if _, err := c.Invoke(ctx, b.BrokerAddrs[0], req, nil, nil); err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -22,9 +23,6 @@ const (
 	FromLast  FromWhere = protocol.ConsumeFromLastOffset
 	FromFirst FromWhere = protocol.ConsumeFromFirstOffset
 )
-
-// retryPrefix names the topic that holds a group's messages to be tried again.
-const retryPrefix = "%RETRY%"
 
 // pauses between attempts of things that failed.
 const (
@@ -68,7 +66,7 @@ func (c *Client) NewConsumer(cfg ConsumerConfig, handle Handler) *Consumer {
 		cfg.From = FromLast
 	}
 	cfg.Subscriptions = maps.Clone(cfg.Subscriptions)
-	cfg.Subscriptions[retryPrefix+cfg.Group] = "*"
+	cfg.Subscriptions[names.RetryPrefix+cfg.Group] = "*"
 	registration := protocol.ConsumerData{
 		GroupName: cfg.Group, ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Clustering,
 		ConsumeFromWhere: string(cfg.From),
@@ -154,7 +152,7 @@ func (co *Consumer) rebalance(ctx context.Context, readers map[Queue]*reader) bo
 	for topic := range co.cfg.Subscriptions {
 		queues, err := co.share(ctx, topic)
 		if err != nil {
-			if strings.HasPrefix(topic, retryPrefix) && errors.Is(err, ErrNoRoute) {
+			if strings.HasPrefix(topic, names.RetryPrefix) && errors.Is(err, ErrNoRoute) {
 				continue // made by the first heartbeat; nothing is lost before
 			}
 			if ctx.Err() == nil {
@@ -301,7 +299,7 @@ func (co *Consumer) start(ctx context.Context, q Queue) (int64, error) {
 	if err != nil || ok {
 		return offset, err
 	}
-	if co.cfg.From == FromFirst || strings.HasPrefix(q.Topic, retryPrefix) {
+	if co.cfg.From == FromFirst || strings.HasPrefix(q.Topic, names.RetryPrefix) {
 		first, _, err := co.client.Bounds(ctx, q)
 		return first, err
 	}
@@ -312,7 +310,7 @@ func (co *Consumer) start(ctx context.Context, q Queue) (int64, error) {
 // consume hands messages to the handler until they are consumed or given back; false when ctx ended before.
 func (co *Consumer) consume(ctx context.Context, q Queue, messages []*Received) bool {
 	for _, m := range messages {
-		if topic := m.Properties["RETRY_TOPIC"]; topic != "" && strings.HasPrefix(q.Topic, retryPrefix) {
+		if topic := m.Properties["RETRY_TOPIC"]; topic != "" && strings.HasPrefix(q.Topic, names.RetryPrefix) {
 			m.Topic = topic
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -94,9 +95,9 @@ func (c *Client) Ack(ctx context.Context, group string, m *Received) error {
 	}
 	switch fields[retryField] {
 	case "1":
-		header.Topic = "%RETRY%" + group + "_" + m.Topic
+		header.Topic = names.RetryPrefix + group + "_" + m.Topic
 	case "2":
-		header.Topic = "%RETRY%" + group + "+" + m.Topic
+		header.Topic = names.RetryPrefix + group + "+" + m.Topic
 	}
 	if _, err := c.Invoke(ctx, addr, header, nil, nil); err != nil {
 		return fmt.Errorf("%w (ack %s at %s)", err, m.Queue, addr)

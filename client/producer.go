@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -270,7 +271,7 @@ func (o *outgoing) command(p *Producer, q Queue) *protocol.Command {
 	ext := protocol.ExtFields{
 		{Key: sendKeys[0:1], Value: []byte(p.group)},
 		{Key: sendKeys[1:2], Value: []byte(o.topic)},
-		{Key: sendKeys[2:3], Value: []byte(templateTopic)},
+		{Key: sendKeys[2:3], Value: []byte(names.Template)},
 		{Key: sendKeys[3:4], Value: number(int64(p.cfg.TopicQueues))},
 		{Key: sendKeys[4:5], Value: number(int64(q.QueueID))},
 		{Key: sendKeys[5:6], Value: number(int64(o.sysFlag))},

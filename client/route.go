@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -26,9 +27,6 @@ type Route struct {
 
 // masterID is the key of a group's master among its addresses.
 const masterID = 0
-
-// templateTopic is whose route a producer uses for a topic nobody has created yet.
-const templateTopic = "TBW102"
 
 // autoQueues is how many queues a producer asks for when its send creates the topic.
 const autoQueues = 4
@@ -133,7 +131,7 @@ func (c *Client) routeForSend(ctx context.Context, topic string, queues int32) (
 	if err == nil || !errors.Is(err, ErrNoRoute) {
 		return r, err
 	}
-	template, templateErr := c.fetchRoute(ctx, templateTopic)
+	template, templateErr := c.fetchRoute(ctx, names.Template)
 	if templateErr != nil {
 		if errors.Is(templateErr, ErrNoRoute) {
 			return nil, fmt.Errorf("%w, and no broker creates topics on send (is one running and registered there?)", err)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/forward"
 	"github.com/quorate/quorate/proxy/internal/routes"
@@ -173,7 +174,7 @@ func (r resolver) ofLocks() ([]string, error) {
 func (r resolver) ofSubscriptions(ctx context.Context) ([]string, error) {
 	var groups []string
 	for _, sub := range r.peer.session.Subscriptions(r.x.Command.Ext.Get("consumerGroup")) {
-		if strings.HasPrefix(sub.Topic, "%RETRY%") {
+		if strings.HasPrefix(sub.Topic, names.RetryPrefix) {
 			continue
 		}
 		holders, err := r.holders(ctx, []byte(sub.Topic))

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"
 )
@@ -154,7 +155,7 @@ type topicCounters struct {
 }
 
 // transactionPrefix begins the topics of prepared messages, whose store times decide when their producer is asked.
-const transactionPrefix = "RMQ_SYS_TRANS_"
+const transactionPrefix = names.TransactionPrefix
 
 // denseIDs bounds what one absurd queue id may cost.
 const denseIDs = 4096

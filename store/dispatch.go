@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -24,7 +25,7 @@ const (
 )
 
 // scheduleTopic is where delayed messages wait (TopicValidator.RMQ_SYS_SCHEDULE_TOPIC).
-const scheduleTopic = "SCHEDULE_TOPIC_XXXX"
+const scheduleTopic = names.Schedule
 
 // indexed tells whether a record has a place in a queue: half messages and rolled back ones have none.
 func indexed(r *message.Record) bool {

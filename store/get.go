@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -96,7 +97,7 @@ type pick struct {
 }
 
 // lightPrefix begins the names of light queues (MixAll.LMQ_PREFIX), which a store that RocketMQ wrote may have.
-const lightPrefix = "%LMQ%"
+const lightPrefix = names.LMQPrefix
 
 // getter is the scratch of one Get.
 type getter struct {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strings"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/store/checkpoint"
 	"github.com/quorate/quorate/store/consumequeue"
 )
@@ -97,15 +98,8 @@ func (s *Store) forgetEnds(topic string) error {
 	return checkpoint.ReplaceOnly(s.fsys, s.cfg.path(queueEndsName), checkpoint.EncodeEnds(dispatched, trimmed, kept))
 }
 
-// systemTopics are never unused (TopicValidator).
-var systemTopics = map[string]bool{
-	"TBW102": true, scheduleTopic: true, "BenchmarkTest": true, "RMQ_SYS_TRANS_HALF_TOPIC": true,
-	"RMQ_SYS_TRACE_TOPIC": true, "RMQ_SYS_TRANS_OP_HALF_TOPIC": true, "TRANS_CHECK_MAX_TIME_TOPIC": true,
-	"SELF_TEST_TOPIC": true, "OFFSET_MOVED_EVENT": true, "CHECKPOINT_TOPIC": true,
-}
-
 func neverUnused(topic string) bool {
-	return systemTopics[topic] || strings.HasPrefix(topic, "rmq_sys_") || strings.HasPrefix(topic, "%LMQ%")
+	return names.Is(topic, names.System) || strings.HasPrefix(topic, names.LMQPrefix)
 }
 
 // CleanUnusedTopics removes the consume queues of topics not in keep, except system topics (CLEAN_UNUSED_TOPIC), and

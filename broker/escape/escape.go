@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -158,11 +159,11 @@ func (b *Bridge) sendTo(ctx context.Context, q queue, m *message.Message) error 
 		group = b.group
 	}
 	h := &protocol.SendMessageRequestV2{
-		ProducerGroup: group, Topic: m.Topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: defaultQueues, QueueID: q.id,
+		ProducerGroup: group, Topic: m.Topic, DefaultTopic: names.Template, DefaultTopicQueueNums: defaultQueues, QueueID: q.id,
 		SysFlag: int32(m.SysFlag), BornTimestamp: m.BornTimestamp, Flag: m.Flag, Properties: string(slices.Clone(m.Properties).Without(ignored...)),
 		ReconsumeTimes: &m.ReconsumeTimes, TargetBroker: q.broker,
 	}
-	if strings.HasPrefix(m.Topic, "%RETRY%") { // it was judged when it was given back: the dead-letter queue is not for it
+	if strings.HasPrefix(m.Topic, names.RetryPrefix) { // it was judged when it was given back: the dead-letter queue is not for it
 		limit := m.ReconsumeTimes + 1
 		h.MaxReconsumeTimes = &limit
 	}

@@ -5,7 +5,6 @@ package metrics
 
 import (
 	"log/slog"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -22,6 +21,7 @@ import (
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/exporter"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/replication"
 	"github.com/quorate/quorate/store"
@@ -145,19 +145,12 @@ func (p *page) histogram(name, help string, h *meter.Histogram, bounds *[15]int6
 	p.Histogram(name, help, buckets, count, float64(sum)/unit, l)
 }
 
-// System topics and groups (TopicValidator, MixAll.isSysConsumerGroup).
+// system is the is_system label of a topic or a group (TopicValidator, MixAll.isSysConsumerGroup). CHECKPOINT_TOPIC was released
+// without it.
 func system(name string) string {
-	fixed := []string{
-		"TBW102", "SCHEDULE_TOPIC_XXXX", "RMQ_SYS_TRANS_HALF_TOPIC", "RMQ_SYS_TRACE_TOPIC", "RMQ_SYS_TRANS_OP_HALF_TOPIC",
-		"TRANS_CHECK_MAX_TIME_TOPIC", "SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT", "TOOLS_CONSUMER", "BenchmarkTest",
-	}
-	return strconv.FormatBool(slices.Contains(fixed, name) || strings.HasPrefix(name, "rmq_sys_") || strings.HasPrefix(name, "CID_RMQ_SYS_"))
+	topic := names.Is(name, names.System) && name != names.Checkpoint
+	return strconv.FormatBool(topic || name == "TOOLS_CONSUMER" || strings.HasPrefix(name, names.SystemGroupPrefix))
 }
-
-const (
-	retryPrefix = "%RETRY%"
-	dlqPrefix   = "%DLQ%"
-)
 
 func (c *Collector) traffic(p *page) {
 	c.from.Meter.Topics(func(name string, t *meter.Topic) {
@@ -179,7 +172,7 @@ func (c *Collector) traffic(p *page) {
 			p.Counter("rocketmq_rollback_messages_total", "Transactions rolled back", float64(n), ends)
 		}
 		t.Groups(func(group string, g *meter.Group) {
-			l := labels{"topic", name, "consumer_group", group, "is_system", system(group), "is_retry", strconv.FormatBool(strings.HasPrefix(name, retryPrefix))}
+			l := labels{"topic", name, "consumer_group", group, "is_system", system(group), "is_retry", strconv.FormatBool(strings.HasPrefix(name, names.RetryPrefix))}
 			p.Counter("rocketmq_messages_out_total", "Messages delivered to consumers", float64(g.GetNums.Sum()), l)
 			p.Counter("rocketmq_throughput_out_total", "Bytes delivered to consumers", float64(g.GetSize.Sum()), l)
 		})

@@ -3,6 +3,8 @@ package metrics
 import (
 	"strconv"
 	"strings"
+
+	"github.com/quorate/quorate/internal/names"
 )
 
 // lag shows how far groups are behind, by topic. The work of one scrape is bounded by the bound of series.
@@ -12,7 +14,7 @@ func (c *Collector) lag(p *page) {
 		for _, name := range c.from.Progress.Topics(g.Name) {
 			c.lagOf(p, g.Name, name)
 		}
-		if cfg := c.from.Topics.Get(dlqPrefix + g.Name); cfg != nil {
+		if cfg := c.from.Topics.Get(names.DeadLetterPrefix + g.Name); cfg != nil {
 			total := int64(0)
 			for id := range cfg.ReadQueues {
 				_, end := c.from.Store.QueueBounds(cfg.Name, id)
@@ -46,7 +48,7 @@ func (c *Collector) lagOf(p *page, group, name string) {
 		oldestWaiting = earlier(oldestWaiting, c.storedAt(name, id, pulled, end))
 	}
 	l := labels{
-		"topic", name, "consumer_group", group, "is_retry", strconv.FormatBool(strings.HasPrefix(name, retryPrefix)), "is_system", system(group),
+		"topic", name, "consumer_group", group, "is_retry", strconv.FormatBool(strings.HasPrefix(name, names.RetryPrefix)), "is_system", system(group),
 	}
 	now := p.now.UnixMilli()
 	p.Gauge("rocketmq_consumer_lag_messages", "Messages not yet consumed", float64(behind), l)

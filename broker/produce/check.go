@@ -9,10 +9,8 @@ import (
 
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/lookup"
-	"github.com/quorate/quorate/broker/internal/parked"
-	"github.com/quorate/quorate/broker/internal/timer"
-	"github.com/quorate/quorate/broker/internal/users"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -47,7 +45,7 @@ func (o *op) prepare() error {
 	if len(v.Properties) > sentPropertiesBytesMax {
 		return errProperties(len(v.Properties), 0)
 	}
-	if !checked && brokerOnly(v.Topic) {
+	if !checked && names.Is(v.Topic, names.BrokerOnly) {
 		return protocol.Errorf(protocol.NoPermission, "sending to topic %q is forbidden", v.Topic)
 	}
 	if c == nil {
@@ -74,22 +72,13 @@ func (o *op) prepare() error {
 	return nil
 }
 
-// brokerOnly reports whether only the broker itself may write to a topic.
-func brokerOnly(name []byte) bool {
-	switch string(name) {
-	case topic.WheelTimer, timer.ProgressTopic, parked.Topic, topic.QueueLocks, users.Topic:
-		return true
-	}
-	return !topic.SendAllowed(name)
-}
-
 func (o *op) create() (*topic.Config, error) {
 	if o.h.replica() {
 		o.h.deps.Writer.RefusedByReplica()
 		return nil, errReplica()
 	}
 	v := &o.view
-	if strings.HasPrefix(string(v.Topic), "%LMQ%") {
+	if strings.HasPrefix(string(v.Topic), names.LMQPrefix) {
 		return nil, protocol.Errorf(protocol.MessageIllegal, "cannot create topic %q: LMQ is not supported; use an ordinary topic name", v.Topic)
 	}
 	sysFlag := int32(0)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 )
@@ -215,14 +216,11 @@ func (k *Keeper) membersFrom(ctx context.Context, addr string) (map[int64]string
 	return body.BrokerMemberGroup.BrokerAddrs, nil
 }
 
-// memberTopic is the topic whose route names the members at a NameServer that does not know GET_BROKER_MEMBER_GROUP
-// (TopicValidator.SYNC_BROKER_MEMBER_GROUP_PREFIX).
-const memberTopic = "rmq_sys_SYNC_BROKER_MEMBER_"
-
+// membersByRoute is for a NameServer that does not know GET_BROKER_MEMBER_GROUP.
 func (k *Keeper) membersByRoute(ctx context.Context, addr string) (map[int64]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	route, err := nameservers.Get[protocol.TopicRouteData](ctx, k.deps.Invoker, addr, &protocol.GetRouteInfoRequest{Topic: memberTopic + k.self.Broker})
+	route, err := nameservers.Get[protocol.TopicRouteData](ctx, k.deps.Invoker, addr, &protocol.GetRouteInfoRequest{Topic: names.MemberPrefix + k.self.Broker})
 	if err != nil && !nameservers.Refused(err, protocol.TopicNotExist) {
 		return nil, err
 	}

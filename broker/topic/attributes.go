@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/quorate/quorate/internal/names"
 )
 
 // Attribute keys of topics (RocketMQ TopicAttributes).
@@ -18,7 +20,7 @@ const (
 
 const (
 	attributeBytesMax = 64
-	lmqPrefix         = "%LMQ%"
+	lmqPrefix         = names.LMQPrefix
 )
 
 type attribute struct {

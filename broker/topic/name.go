@@ -2,30 +2,31 @@ package topic
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/quorate/quorate/internal/names"
 )
 
 // Names of topics that the broker makes and uses itself (RocketMQ TopicValidator, MixAll). Never rename.
 const (
-	Template         = "TBW102" // template of topics created by a send
-	Schedule         = "SCHEDULE_TOPIC_XXXX"
-	Benchmark        = "BenchmarkTest"
-	Half             = "RMQ_SYS_TRANS_HALF_TOPIC"
-	OpHalf           = "RMQ_SYS_TRANS_OP_HALF_TOPIC"
-	CheckMaxTime     = "TRANS_CHECK_MAX_TIME_TOPIC"
-	SelfTest         = "SELF_TEST_TOPIC"
-	OffsetMoved      = "OFFSET_MOVED_EVENT"
-	Checkpoint       = "CHECKPOINT_TOPIC"
-	TraceDefault     = "RMQ_SYS_TRACE_TOPIC"
-	WheelTimer       = "rmq_sys_wheel_timer"
-	QueueLocks       = "rmq_sys_queue_locks"
-	RevivePrefix     = "rmq_sys_REVIVE_LOG_"
-	SystemPrefix     = "rmq_sys_"
-	RetryPrefix      = "%RETRY%"
-	DeadLetterPrefix = "%DLQ%"
+	Template         = names.Template // template of topics created by a send
+	Schedule         = names.Schedule
+	Benchmark        = names.Benchmark
+	Half             = names.Half
+	OpHalf           = names.OpHalf
+	CheckMaxTime     = names.CheckMaxTime
+	SelfTest         = names.SelfTest
+	OffsetMoved      = names.OffsetMoved
+	Checkpoint       = names.Checkpoint
+	TraceDefault     = names.Trace
+	WheelTimer       = names.WheelTimer
+	QueueLocks       = names.QueueLocks
+	RevivePrefix     = names.RevivePrefix
+	SystemPrefix     = names.SystemPrefix
+	RetryPrefix      = names.RetryPrefix
+	DeadLetterPrefix = names.DeadLetterPrefix
 )
 
 // Lengths of names in bytes (RocketMQ Validators, HookUtils): topics of users, and retry and dead-letter topics.
@@ -39,11 +40,6 @@ const (
 	PermInherit int32 = 1
 	PermWrite   int32 = 2
 	PermRead    int32 = 4
-)
-
-var (
-	fixedSystem = []string{Template, Schedule, Benchmark, Half, TraceDefault, OpHalf, CheckMaxTime, SelfTest, OffsetMoved, Checkpoint}
-	unsendable  = []string{Schedule, Half, OpHalf, CheckMaxTime, SelfTest, OffsetMoved}
 )
 
 // CheckName tells why a name cannot be a topic: only letters, digits and %|_- are allowed, 1 to 127 bytes, and up to 255
@@ -94,7 +90,7 @@ func nameByte(c byte) bool {
 
 // SendAllowed reports whether clients may send to a topic; those of the broker's own machinery are closed to them.
 func SendAllowed[T ~string | ~[]byte](name T) bool {
-	return !slices.Contains(unsendable, string(name)) && !hasPrefix(name, RevivePrefix)
+	return !names.Is(name, names.Unsendable)
 }
 
 // Retry and DeadLetter name the topics of a group.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -57,14 +58,14 @@ func save(files Files, s *Snapshot) error {
 // restored, nil for none, returns topics that come back in the same change; it is called when System knows the names.
 func (t *Table) EnsureSystem(cluster, broker string, restored func() []Config) error {
 	systems := t.systemTopics(cluster, broker)
-	names := map[string]bool{}
-	for _, n := range fixedSystem {
-		names[n] = true
+	listed := map[string]bool{}
+	for _, n := range names.With(names.Listed) {
+		listed[n] = true
 	}
 	for _, c := range systems {
-		names[c.Name] = true
+		listed[c.Name] = true
 	}
-	t.system.Store(&names)
+	t.system.Store(&listed)
 	if restored != nil {
 		systems = append(systems, restored()...)
 	}
@@ -92,9 +93,9 @@ func (t *Table) systemTopics(cluster, broker string) []Config {
 		queues(broker, 1, perm(t.settings.BrokerTopic)),
 		queues(OffsetMoved, 1, rw),
 		queues(Schedule, 18, rw),
-		queues(cluster+"_REPLY_TOPIC", 1, rw),
-		queues(SystemPrefix+"REVIVE_LOG_"+cluster, t.settings.ReviveQueues, rw),
-		queues(SystemPrefix+"SYNC_BROKER_MEMBER_"+broker, 1, PermInherit),
+		queues(cluster+names.ReplySuffix, 1, rw),
+		queues(RevivePrefix+cluster, t.settings.ReviveQueues, rw),
+		queues(names.MemberPrefix+broker, 1, PermInherit),
 		queues(Half, 1, rw),
 		queues(OpHalf, 1, rw),
 	}

@@ -6,11 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
-
-// syncMemberPrefix begins the topics whose route old brokers read to learn the members of their group.
-const syncMemberPrefix = "rmq_sys_SYNC_BROKER_MEMBER_"
 
 // Route is the route of a topic, queues and brokers in the order of broker names; false unless the topic has queues on a
 // broker that is known. It shares nothing with the table.
@@ -36,7 +34,7 @@ func (t *Table) Route(topic string) (*protocol.TopicRouteData, bool) {
 	if len(r.BrokerDatas) == 0 {
 		return nil, false
 	}
-	if t.cfg.SupportActingMaster && needsActing && !strings.HasPrefix(topic, syncMemberPrefix) {
+	if t.cfg.SupportActingMaster && needsActing && !strings.HasPrefix(topic, names.MemberPrefix) {
 		nameActingMasters(r, queues)
 	}
 	return r, true

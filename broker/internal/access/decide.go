@@ -2,11 +2,9 @@ package access
 
 import (
 	"net/netip"
-	"strings"
 
-	"github.com/quorate/quorate/broker/internal/users"
-	topics "github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/acl"
+	"github.com/quorate/quorate/internal/names"
 )
 
 // need is a right that a request requires: any one of actions or, if no rule covers those, of fallback.
@@ -35,7 +33,7 @@ func (v verdict) String() string {
 
 // normalized turns a retry topic into its consumer group. Consumers write to that topic, so Pub becomes Sub.
 func (n need) normalized() need {
-	const prefix = topics.RetryPrefix
+	const prefix = names.RetryPrefix
 	if n.kind == acl.Topic && len(n.name) >= len(prefix) && string(n.name[:len(prefix)]) == prefix {
 		n.kind, n.name = acl.Group, n.name[len(prefix):]
 		if n.actions&acl.Pub != 0 {
@@ -55,7 +53,7 @@ func (c *Control) decide(who caller, n need, source netip.Addr) verdict {
 		return verdict{reason: "the caller is anonymous"}
 	case user.Super && (file == nil || !file.accounts[user.Name].Restricted || n.actions&^(acl.Pub|acl.Sub) != 0):
 		return verdict{allowed: true, reason: "a superuser has every right"}
-	case file != nil && n.kind == acl.Topic && n.actions&acl.Pub != 0 && string(n.name) == topics.TraceDefault:
+	case file != nil && n.kind == acl.Topic && n.actions&acl.Pub != 0 && string(n.name) == names.Trace:
 		return verdict{allowed: true, reason: "every account of plain_acl.yml may send traces"}
 	case file != nil && n.actions&acl.Get != 0: // the file has no Get
 		n.actions |= acl.Sub | n.fallback
@@ -68,25 +66,9 @@ func (c *Control) decide(who caller, n need, source netip.Addr) verdict {
 	switch {
 	case rule == nil:
 		return verdict{reason: "no rule matches"}
-	case !rule.Deny && n.kind == acl.Topic && n.actions&(acl.Pub|acl.Sub) != 0 && internalTopic(n.name) &&
-		(rule.Resource.Prefix || string(n.name) == users.Topic):
-		return verdict{reason: "the topic is internal: no wildcard covers it, and no rule covers " + users.Topic}
+	case !rule.Deny && n.kind == acl.Topic && n.actions&(acl.Pub|acl.Sub) != 0 && names.Is(n.name, names.Internal) &&
+		(rule.Resource.Prefix || string(n.name) == names.Users):
+		return verdict{reason: "the topic is internal: no wildcard covers it, and no rule covers " + names.Users}
 	}
 	return verdict{allowed: !rule.Deny, rule: rule}
-}
-
-// holdingTopic reports whether a topic keeps messages for the topic in their REAL_TOPIC property.
-func holdingTopic(name []byte) bool {
-	switch string(name) {
-	case topics.Schedule, topics.Half, topics.CheckMaxTime, topics.WheelTimer:
-		return true
-	}
-	return false
-}
-
-// internalTopic reports whether a topic holds the broker's state or the messages of other topics.
-func internalTopic(name []byte) bool {
-	const traces = topics.SystemPrefix + "TRACE_DATA_"
-	head := string(name[:min(len(name), len(traces))])
-	return holdingTopic(name) || string(name) == topics.OpHalf || strings.HasPrefix(head, topics.SystemPrefix) && head != traces
 }

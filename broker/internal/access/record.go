@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/acl"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -43,7 +44,7 @@ func (k *check) recordCheck(n *recordNeed) func(context.Context) *remoting.Reply
 			k.deps.Logger.Warn("cannot read a message to check access to it", "offset", offset, "error", err)
 			return replyOf(fmt.Errorf("cannot read the message at offset %d: %w", offset, err))
 		}
-		if internalTopic(name) {
+		if names.Is(name, names.Internal) {
 			k.require(acl.Topic, name, acl.Sub)
 		}
 		k.require(acl.Topic, name, n.actions...)
@@ -75,7 +76,7 @@ func (k *check) realTopic(ctx context.Context, offset int64) ([]byte, error) {
 	if n, err := log.QueueEntries(string(r.Topic), r.QueueID, r.QueueOffset, entry[:]); err != nil || n == 0 || entry[0].PhysicalOffset != offset {
 		return nil, cmp.Or(err, store.ErrRecordNotFound)
 	}
-	if destination := r.Properties.Get(message.RealTopic); destination != "" && holdingTopic(r.Topic) {
+	if destination := r.Properties.Get(message.RealTopic); destination != "" && names.Is(r.Topic, names.Holding) {
 		return []byte(destination), nil
 	}
 	// %RETRY%a_b is also the retry topic of group a_b, whose records name their own origin.

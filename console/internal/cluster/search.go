@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -23,7 +24,7 @@ const (
 )
 
 // waitingTopics hold timer, delayed and half messages until their delivery.
-var waitingTopics = []string{"rmq_sys_wheel_timer", "SCHEDULE_TOPIC_XXXX", "RMQ_SYS_TRANS_HALF_TOPIC"}
+var waitingTopics = []string{names.WheelTimer, names.Schedule, names.Half}
 
 // SearchQuery is any identifier of a message.
 type SearchQuery struct {

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -86,13 +87,13 @@ func (v *View) catalog(ctx context.Context) (catalog, error) {
 
 func (r registry) kindOf(topic string) string {
 	_, ofBroker := r.cluster.BrokerAddrTable[topic]
-	_, ofCluster := r.cluster.ClusterAddrTable[strings.TrimSuffix(topic, "_REPLY_TOPIC")]
+	_, ofCluster := r.cluster.ClusterAddrTable[strings.TrimSuffix(topic, names.ReplySuffix)]
 	switch {
 	case strings.HasPrefix(topic, admin.RetryPrefix):
 		return "retry"
 	case strings.HasPrefix(topic, admin.DeadLetterPrefix):
 		return "dlq"
-	case ofBroker, ofCluster, admin.IsSystemTopic(topic), strings.HasPrefix(topic, "RMQ_SYS_"):
+	case ofBroker, ofCluster, names.Is(topic, names.Reserved):
 		return "system"
 	}
 	return "user"

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
+	"github.com/quorate/quorate/internal/names"
 )
 
 const handleBytesMax = 512
@@ -68,9 +70,9 @@ func (h *handle) extraInfo() string {
 func (h *handle) storedTopic(of subject) string {
 	switch h.retry {
 	case retryV1:
-		return retryPrefix + of.group + "_" + of.topic
+		return names.RetryPrefix + of.group + "_" + of.topic
 	case retryV2:
-		return retryPrefix + of.group + "+" + of.topic
+		return names.RetryPrefix + of.group + "+" + of.topic
 	}
 	return of.topic
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/quorate/quorate/internal/inflate"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 )
 
@@ -34,9 +35,9 @@ func (s *Service) toMessage(r *message.Record, topic string) *pb.Message {
 	if sys.BornHost == "" {
 		sys.BornHost = r.BornHost.Addr().String()
 	}
-	if group, dead := strings.CutPrefix(topic, deadLetterPrefix); dead {
+	if group, dead := strings.CutPrefix(topic, names.DeadLetterPrefix); dead {
 		origin := cmp.Or(r.Properties.Get(propertyOriginTopic), r.Properties.Get(message.RetryTopic))
-		origin = strings.TrimPrefix(strings.TrimPrefix(origin, retryPrefix+group+"_"), retryPrefix+group+"+")
+		origin = strings.TrimPrefix(strings.TrimPrefix(origin, names.RetryPrefix+group+"_"), names.RetryPrefix+group+"+")
 		sys.DeadLetterQueue = &pb.DeadLetterQueue{Topic: validText(origin), MessageId: sys.MessageId}
 	}
 	if r.SysFlag&message.FlagCompressed != 0 {

@@ -5,44 +5,34 @@ import (
 	"unicode"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
+	"github.com/quorate/quorate/internal/names"
 )
 
 const (
-	templateTopic    = "TBW102" // brokers with autoCreateTopicEnable have it
-	retryPrefix      = "%RETRY%"
-	deadLetterPrefix = "%DLQ%"
-
 	topicBytesMax = 127
 	groupBytesMax = 255 // also of a group's retry and dead-letter topics
 )
 
 func checkTopic(name string) error {
 	limit := topicBytesMax
-	if strings.HasPrefix(name, deadLetterPrefix) || strings.HasPrefix(name, retryPrefix) {
+	if strings.HasPrefix(name, names.DeadLetterPrefix) || strings.HasPrefix(name, names.RetryPrefix) {
 		limit = groupBytesMax
 	}
 	if !validName(name, limit) {
 		return refuse(pb.Code_ILLEGAL_TOPIC, "topic %.255q is invalid; use 1 to %d letters, digits or %%|_-", name, limit)
 	}
-	if systemTopic(name) {
+	if names.Is(name, names.Reserved) {
 		return refuse(pb.Code_ILLEGAL_TOPIC, "topic %s is a system topic; use another name", name)
 	}
 	return nil
-}
-
-func systemTopic(name string) bool {
-	switch name {
-	case templateTopic, "SCHEDULE_TOPIC_XXXX", "BenchmarkTest", "TRANS_CHECK_MAX_TIME_TOPIC", "SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT", "CHECKPOINT_TOPIC":
-		return true
-	}
-	return strings.HasPrefix(name, "rmq_sys_") || strings.HasPrefix(name, "RMQ_SYS_")
 }
 
 func checkGroup(name string) error {
 	if !validName(name, groupBytesMax) {
 		return refuse(pb.Code_ILLEGAL_CONSUMER_GROUP, "consumer group %.255q is invalid; use 1 to %d letters, digits or %%|_-", name, groupBytesMax)
 	}
-	if strings.HasPrefix(name, "CID_RMQ_SYS_") {
+	if strings.HasPrefix(name, names.SystemGroupPrefix) {
 		return refuse(pb.Code_ILLEGAL_CONSUMER_GROUP, "consumer group %s is a system group; use another name", name)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/forward"
@@ -114,7 +115,7 @@ func decodePop(o outcome, broker, topic string) ([]delivery, error) {
 
 func retryOf(topic []byte) int64 {
 	switch {
-	case !bytes.HasPrefix(topic, []byte(retryPrefix)):
+	case !bytes.HasPrefix(topic, []byte(names.RetryPrefix)):
 		return retryNone
 	case bytes.ContainsRune(topic, '+'):
 		return retryV2
@@ -142,7 +143,7 @@ func (r *receive) sift(ctx context.Context, found []delivery) []delivery {
 		switch {
 		case len(tags) > 0 && !slices.Contains(tags, d.record.Properties.Get(message.Tags)):
 			drop = (*call).ack
-		case d.record.ReconsumeTimes > max(r.settings.RetryMaxTimes, 0) && !strings.HasPrefix(r.topic, deadLetterPrefix):
+		case d.record.ReconsumeTimes > max(r.settings.RetryMaxTimes, 0) && !strings.HasPrefix(r.topic, names.DeadLetterPrefix):
 			drop = (*call).deadLetter
 		default:
 			return false

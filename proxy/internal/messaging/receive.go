@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -242,7 +243,7 @@ func (r *receive) deliver(ctx context.Context, stream pb.MessagingService_Receiv
 }
 
 func (r *receive) warnUnordered(record *message.Record) {
-	if strings.HasPrefix(r.topic, deadLetterPrefix) {
+	if strings.HasPrefix(r.topic, names.DeadLetterPrefix) {
 		return
 	}
 	if !r.settings.Orderly && (r.settings.MessageType == "FIFO" || record.Properties.Has(propertyMessageGroup)) && !r.client.warned.Swap(true) {

@@ -10,6 +10,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -110,7 +111,7 @@ func (c *call) createTopic(ctx context.Context) ([]protocol.QueueData, error) {
 	if _, err := c.authorize(ctx); err != nil {
 		return nil, err
 	}
-	template, err := c.service.queryRoute(ctx, templateTopic, &topicRoute{})
+	template, err := c.service.queryRoute(ctx, names.Template, &topicRoute{})
 	if err != nil {
 		return nil, err
 	}
