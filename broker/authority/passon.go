@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/request"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -14,22 +15,12 @@ import (
 // passOnMax is longer than clients have a master hold a pull, or wait for its replicas: its answer is the answer.
 const passOnMax = time.Minute
 
-// passedOn are what a client asks of a master alone: messages, ends of transactions, pulls (a replica serves them with
-// slaveReadEnable only), locks of orderly consumers, progress.
-var passedOn = []protocol.RequestCode{
-	protocol.CodeSendMessage, protocol.CodeSendMessageV2, protocol.CodeSendBatchMessage, protocol.CodeConsumerSendMsgBack,
-	protocol.CodeEndTransaction, protocol.CodePullMessage, protocol.CodeLitePullMessage, protocol.CodeLockBatchMQ, protocol.CodeUnlockBatchMQ,
-	protocol.CodeQueryConsumerOffset, protocol.CodeUpdateConsumerOffset, protocol.CodeRecallMessage,
-	protocol.CodePopMessage, protocol.CodeAckMessage, protocol.CodeBatchAckMessage, protocol.CodeChangeMessageInvisibleTime,
-	protocol.CodeNotification, protocol.CodePeekMessage, protocol.CodePollingInfo,
-}
-
 // PassOn makes routes whose requests go to the group's master while this broker is drained, and for Config.PassOn after it was
 // master or started. RocketMQ's clients ask who is master every 30 s (pollNameServerInterval), and until then send to the last one.
 func (k *Keeper) PassOn(routes []remoting.Route) []remoting.Route {
 	out := slices.Clone(routes)
 	for i, r := range out {
-		if slices.Contains(passedOn, r.Code) {
+		if request.RuleOf(r.Code).Forwarded {
 			out[i] = r.Unless(k.passesOn, k.passOn)
 		}
 	}

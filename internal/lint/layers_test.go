@@ -56,10 +56,10 @@ var mayImport = map[string][]string{
 var wiringOfInternal = []string{"internal/lint/", "internal/gen/"}
 
 // aboveProtocol are packages below internal that work on requests.
-var aboveProtocol = []string{"internal/acl/", "internal/nameservers/", "internal/proxyheader/"}
+var aboveProtocol = []string{"internal/acl/", "internal/nameservers/", "internal/proxyheader/", "internal/request/"}
 
 // pure packages decide; they never touch the outside world.
-var pure = []string{"ha", "controller/lead", "controller/replicas", "namesrv/route", "internal/filter/sql92", "internal/names"}
+var pure = []string{"ha", "controller/lead", "controller/replicas", "namesrv/route", "internal/filter/sql92", "internal/names", "internal/request"}
 
 var pureMayImport = []string{
 	"bytes", "cmp", "encoding/binary", "errors", "fmt", "hash/fnv", "iter", "maps", "math", "math/bits", "slices", "sort", "strconv", "strings", "time", "unicode", "unicode/utf8",

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/acl"
+	requests "github.com/quorate/quorate/internal/request"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -62,7 +63,7 @@ func (s *Session) Leave(cmd *protocol.Command) error {
 func (l *link) replay(h *heartbeat, now time.Time) {
 	by := now.Add(responseTimeout)
 	for _, cmd := range append(slices.Clip(h.left), h.cmd) {
-		r := &request{cmd: cmd, kind: kindMembership, replay: true, received: now, sendBy: by, answerBy: by, done: l.replayed}
+		r := &request{cmd: cmd, kind: requests.Membership, replay: true, received: now, sendBy: by, answerBy: by, done: l.replayed}
 		r.cmd.Ext = slices.Concat(cmd.Ext, l.session.hop)
 		r.cmd.Flag &^= protocol.FlagOneway
 		r.element = l.others.PushFront(r)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	requests "github.com/quorate/quorate/internal/request"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/routes"
 	"github.com/quorate/quorate/remoting"
@@ -75,7 +76,7 @@ func (q *lane) all() iter.Seq[*request] {
 }
 
 func (l *link) laneOf(r *request) *lane {
-	if r.kind == kindSend {
+	if r.kind == requests.Send {
 		return &l.sends
 	}
 	return &l.others
@@ -116,7 +117,7 @@ func (l *link) submit(r *request) {
 	case !l.connected():
 		l.wake(r.sendBy)
 		l.connect(now)
-	case r.kind == kindSend && q.waiting > 1 || !l.offer(r, now):
+	case r.kind == requests.Send && q.waiting > 1 || !l.offer(r, now):
 		l.wake(r.sendBy)
 	}
 	if len(l.deferred) > 0 {
@@ -179,7 +180,7 @@ func (l *link) sweep(now time.Time) {
 // hopeless reports whether r must fail now.
 func (l *link) hopeless(r *request, now time.Time) bool {
 	switch {
-	case l.closed && !r.oneway, r.kind == kindPull && l.forwarder.draining.Load() && (r.suspend > 0 || !r.inFlight):
+	case l.closed && !r.oneway, r.kind == requests.Pull && l.forwarder.draining.Load() && (r.suspend > 0 || !r.inFlight):
 		return true
 	case r.inFlight:
 		return !now.Before(r.answerBy)
@@ -189,7 +190,7 @@ func (l *link) hopeless(r *request, now time.Time) bool {
 		return false
 	}
 	// In an outage a prompt failure lets a producer turn to another replica group.
-	outage := !l.failing.IsZero() && now.Sub(l.failing) > max(routes.Outage, l.forwarder.cfg.Hold) && r.kind == kindSend && r.attempted
+	outage := !l.failing.IsZero() && now.Sub(l.failing) > max(routes.Outage, l.forwarder.cfg.Hold) && r.kind == requests.Send && r.attempted
 	return l.closed || outage || l.route().Down && r.suspend == 0
 }
 
@@ -205,7 +206,7 @@ func (l *link) advance(now time.Time) {
 			}
 			if l.hopeless(r, now) {
 				l.fail(r)
-			} else if !l.offer(r, now) && (r.kind == kindSend || r.kind == kindMembership) {
+			} else if !l.offer(r, now) && (r.kind == requests.Send || r.kind == requests.Membership) {
 				break
 			}
 		}
@@ -220,11 +221,11 @@ func (l *link) maySend() bool { return l.pipelining || l.sends.waiting == l.send
 
 // offer transmits r, or returns false if it has to wait.
 func (l *link) offer(r *request, now time.Time) bool {
-	if r.kind == kindSend && !l.maySend() || r.kind != kindSend && (l.registering || !r.replay && l.replaying()) {
+	if r.kind == requests.Send && !l.maySend() || r.kind != requests.Send && (l.registering || !r.replay && l.replaying()) {
 		return false
 	}
 	at := r.notBefore
-	if r.kind == kindMembers || r.kind == kindReply {
+	if r.kind == requests.Members || r.kind == requests.Reply {
 		at = latest(at, l.forwarder.settledAt(l.group))
 	}
 	if now.Before(at) {
@@ -240,7 +241,7 @@ func (l *link) replaying() bool {
 }
 
 func (l *link) transmit(r *request, now time.Time) bool {
-	if r.kind == kindPull {
+	if r.kind == requests.Pull {
 		r.refreshPull(now)
 	}
 	l.opaque++
@@ -265,7 +266,7 @@ func (l *link) transmit(r *request, now time.Time) bool {
 	r.inFlight, r.attempted, r.probe, r.refusal = true, true, !l.pipelining, nil
 	l.inFlight[cmd.Opaque] = r
 	l.countWaiting(r, -1)
-	l.registering = l.registering || r.kind == kindMembership
+	l.registering = l.registering || r.kind == requests.Membership
 	l.wake(r.answerBy)
 	return true
 }
@@ -275,7 +276,7 @@ func (l *link) recall(r *request) {
 	delete(l.inFlight, r.cmd.Opaque)
 	r.inFlight = false
 	l.countWaiting(r, 1)
-	l.registering = l.registering && r.kind != kindMembership
+	l.registering = l.registering && r.kind != requests.Membership
 }
 
 // answered handles a response to r and reports whether it is r's result.
@@ -289,15 +290,15 @@ func (l *link) answered(r *request, resp *protocol.Command, now time.Time) bool 
 	if r.replay && !l.lost.IsZero() && l.session.consumes() {
 		l.forwarder.noteRejoin(l.group, now)
 	}
-	if r.uncertain && (r.kind == kindSend || r.kind == kindSendBack) && !stored(resp) { // the refusal covers the last attempt only
+	if r.uncertain && (r.kind == requests.Send || r.kind == requests.SendBack) && !stored(resp) { // the refusal covers the last attempt only
 		r.refusal = new(remoting.Clone(resp))
 		l.fail(r)
 		return false
 	}
-	if r.kind == kindSend && !unstored(resp) {
+	if r.kind == requests.Send && !unstored(resp) {
 		l.overtake(r, false)
 	}
-	if r.kind == kindSend && stored(resp) {
+	if r.kind == requests.Send && stored(resp) {
 		l.pipelining, l.failing = l.pipelining || r.probe, time.Time{}
 		if r.uncertain {
 			l.forwarder.Stats.RepeatedUnknown.Add(1)
@@ -311,7 +312,7 @@ func (l *link) answered(r *request, resp *protocol.Command, now time.Time) bool 
 func (l *link) postpone(r *request, resp *protocol.Command, v verdict, now time.Time) {
 	r.refusal, r.uncertain = new(remoting.Clone(resp)), r.uncertain || v == interrupted
 	r.notBefore = now.Add(pause(now.Sub(latest(r.received, l.conn.opened))))
-	if r.kind == kindSend {
+	if r.kind == requests.Send {
 		l.pipelining = false
 		if l.failing.IsZero() {
 			l.failing = now
@@ -352,11 +353,11 @@ func (l *link) fail(r *request) {
 		detail = l.cause.Error()
 	}
 	switch {
-	case r.uncertain && r.kind != kindPull && r.kind != kindMembers:
-		if err = ErrUnknown; r.kind == kindSend {
+	case r.uncertain && r.kind != requests.Pull && r.kind != requests.Members:
+		if err = ErrUnknown; r.kind == requests.Send {
 			l.overtake(r, false)
 		}
-	case r.kind == kindSend && r.refusal != nil && unstored(r.refusal):
+	case r.kind == requests.Send && r.refusal != nil && unstored(r.refusal):
 		l.finish(r, Result{Response: r.refusal})
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	requests "github.com/quorate/quorate/internal/request"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -20,21 +21,6 @@ type Result struct {
 	Batch *remoting.Batch
 }
 
-// kind selects the rules for holding and repeating a request.
-type kind uint8
-
-const (
-	kindOther      kind = iota // not repeated once a broker may have executed it
-	kindSend                   // ordered
-	kindSendBack               // a duplicate is one more redelivery
-	kindReply                  // needs the requester's registration
-	kindPull                   // may be a long poll
-	kindMembership             // later requests wait for its response
-	kindMembers                // needs every consumer's registration
-	kindLock                   // clients wait for 1 s only
-	kindIdempotent
-)
-
 const (
 	// requestBytes approximates a request's bookkeeping.
 	requestBytes = 512
@@ -46,31 +32,7 @@ const (
 	pullCommit, pullSuspend = 1, 2
 )
 
-func kindOf(code int32) kind {
-	switch protocol.RequestCode(code) {
-	case protocol.CodeSendMessage, protocol.CodeSendMessageV2, protocol.CodeSendBatchMessage:
-		return kindSend
-	case protocol.CodeConsumerSendMsgBack:
-		return kindSendBack
-	case protocol.CodeSendReplyMessage, protocol.CodeSendReplyMessageV2:
-		return kindReply
-	case protocol.CodePullMessage, protocol.CodeLitePullMessage, protocol.CodePopMessage, protocol.CodeNotification:
-		return kindPull
-	case protocol.CodeHeartBeat, protocol.CodeUnregisterClient:
-		return kindMembership
-	case protocol.CodeGetConsumerListByGroup, protocol.CodeQueryAssignment:
-		return kindMembers
-	case protocol.CodeLockBatchMQ, protocol.CodeUnlockBatchMQ:
-		return kindLock
-	case protocol.CodeQueryConsumerOffset, protocol.CodeUpdateConsumerOffset, protocol.CodeEndTransaction, protocol.CodeCheckClientConfig,
-		protocol.CodeGetMaxOffset, protocol.CodeGetMinOffset, protocol.CodeSearchOffsetByTimestamp, protocol.CodeGetEarliestMsgStoreTime,
-		protocol.CodeAckMessage, protocol.CodeBatchAckMessage, protocol.CodeChangeMessageInvisibleTime, protocol.CodeRecallMessage,
-		protocol.CodeResolveClient:
-		return kindIdempotent
-	default:
-		return kindOther
-	}
-}
+func kindOf(code int32) requests.Kind { return requests.RuleOf(protocol.RequestCode(code)).Kind }
 
 // request is an unfinished request. Its link's mutex guards it.
 type request struct {
@@ -80,7 +42,7 @@ type request struct {
 	element *list.Element
 	bytes   int64
 	queue   uint32 // hash of a send's topic and queue; a collision only prevents a repeat
-	kind    kind
+	kind    requests.Kind
 
 	received  time.Time
 	suspend   time.Duration // of a long poll
@@ -105,14 +67,14 @@ func newRequest(cmd *protocol.Command, hop protocol.ExtFields, received time.Tim
 	r.cmd.Flag &^= protocol.FlagOneway // only a response shows that a former master refused it
 	r.sendBy, r.answerBy = received.Add(hold), received.Add(hold+responseTimeout)
 	switch r.kind {
-	case kindSend:
+	case requests.Send:
 		r.queue = crc32.Update(crc32.ChecksumIEEE(Field(cmd, "b", "topic")), crc32.IEEETable, Field(cmd, "e", "queueId"))
-	case kindPull:
+	case requests.Pull:
 		if Number(cmd, "sysFlag")&pullSuspend != 0 || Number(cmd, "pollTime") > 0 {
 			r.suspend = time.Duration(min(max(Number(cmd, "suspendTimeoutMillis", "pollTime"), 0), suspendMax.Milliseconds())) * time.Millisecond
 			r.sendBy, r.answerBy = r.sendBy.Add(r.suspend+hold), r.answerBy.Add(r.suspend+hold)
 		}
-	case kindLock:
+	case requests.Lock:
 		r.sendBy = received.Add(hold / 3)
 	default:
 	}
@@ -133,7 +95,7 @@ func decides(end *protocol.Command) bool {
 // urgent requests fail before the client's timeout even while they are in flight. A Java consumer closes its connection
 // after a timeout, which would remove it from its group.
 func (r *request) urgent() bool {
-	return !r.replay && r.kind != kindSend && r.kind != kindPull && r.kind != kindReply && r.kind != kindOther
+	return !r.replay && r.kind != requests.Send && r.kind != requests.Pull && r.kind != requests.Reply && r.kind != requests.Other
 }
 
 // repeatable reports whether another attempt is allowed. One-way sends stay at most once.
@@ -143,7 +105,7 @@ func (r *request) repeatable() bool {
 		return false
 	default:
 	}
-	once := r.kind == kindOther || r.kind == kindReply || r.kind == kindSend && r.oneway
+	once := r.kind == requests.Other || r.kind == requests.Reply || r.kind == requests.Send && r.oneway
 	return !r.overtaken && (!r.uncertain || !once)
 }
 
@@ -188,15 +150,15 @@ func (r *request) judge(resp *protocol.Command, failover bool) verdict {
 	case code == protocol.GoAway, r.replay && code == protocol.SystemBusy:
 		return refused
 	case unstored(resp):
-		if r.kind != kindSend || code == protocol.ServiceNotAvailable || failover && (code == protocol.SystemError || code == protocol.SlaveNotAvailable) {
+		if r.kind != requests.Send || code == protocol.ServiceNotAvailable || failover && (code == protocol.SystemError || code == protocol.SlaveNotAvailable) {
 			return refused
 		}
-	case r.kind == kindOther || r.kind == kindReply:
-	case code == protocol.SlaveNotAvailable && r.kind == kindIdempotent:
+	case r.kind == requests.Other || r.kind == requests.Reply:
+	case code == protocol.SlaveNotAvailable && r.kind == requests.Idempotent:
 		return refused
 	case code == protocol.ServiceNotAvailable:
 		return interrupted
-	case failover && code == protocol.SystemError && (r.kind == kindSendBack || protocol.RequestCode(r.cmd.Code) == protocol.CodeEndTransaction):
+	case failover && code == protocol.SystemError && (r.kind == requests.SendBack || protocol.RequestCode(r.cmd.Code) == protocol.CodeEndTransaction):
 		return interrupted
 	}
 	return final

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	requests "github.com/quorate/quorate/internal/request"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -64,7 +65,7 @@ type Window struct {
 func (s *Session) ForwardWithin(group string, cmd *protocol.Command, w Window, done func(Result)) {
 	f := s.forwarder
 	bytes, limit := int64(requestBytes+remoting.CloneBytes(cmd)), f.cfg.BytesMax
-	if kindOf(cmd.Code) == kindSend {
+	if kindOf(cmd.Code) == requests.Send {
 		limit -= limit / 4 // held sends must not lock consumers out
 	}
 	l := s.link(group)
