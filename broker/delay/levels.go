@@ -6,11 +6,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 )
 
 // Topic holds delayed messages until they are due: queue = level − 1 (RocketMQ RMQ_SYS_SCHEDULE_TOPIC).
-const Topic = "SCHEDULE_TOPIC_XXXX"
+const Topic = names.Schedule
 
 // DefaultLevels is RocketMQ's messageDelayLevel.
 const DefaultLevels = "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h"

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -95,7 +96,7 @@ func (h *Handlers) updateList(
 
 func (h *Handlers) put(ctx context.Context, cs []Config) (*remoting.Reply, error) {
 	for i := range cs {
-		if strings.HasPrefix(cs[i].Name, "%LMQ%") && h.Table.get(cs[i].Name) == nil {
+		if strings.HasPrefix(cs[i].Name, names.LMQPrefix) && h.Table.get(cs[i].Name) == nil {
 			return nil, protocol.Errorf(protocol.InvalidParameter, "light message queues (LMQ) are not supported; use a group name without the prefix %%LMQ%%")
 		}
 		if err := check(&cs[i]); err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -62,7 +63,7 @@ var systemGroups = []string{
 const TransactionGroup = "CID_RMQ_SYS_TRANS"
 
 // systemPrefix starts the names of groups of the broker's own (MixAll.CID_RMQ_SYS_PREFIX).
-const systemPrefix = "CID_RMQ_SYS_"
+const systemPrefix = names.SystemGroupPrefix
 
 // NameBytesMax bounds a group name (RocketMQ TopicValidator.validateGroup).
 const NameBytesMax = 255

@@ -8,11 +8,12 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/timer/dueindex"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 )
 
 // ProgressTopic holds the marks that no delivery carries.
-const ProgressTopic = "rmq_sys_timer_progress"
+const ProgressTopic = names.TimerProgress
 
 // Properties that the broker adds to a timer message.
 const (

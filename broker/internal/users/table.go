@@ -15,13 +15,14 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/internal/acl"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 )
 
 // Topic holds one record per change, in queue 0.
-const Topic = "rmq_sys_acl"
+const Topic = names.Users
 
 // Deps are the parts of a broker that a Table uses.
 type Deps struct {
