@@ -108,8 +108,11 @@ func (l *loaded) warnAboutJVM(jvm conf.Values) {
 		{"rocketmq.broker.diskSpaceCleanForciblyRatio", "diskSpaceCleanForciblyRatio"},
 	} {
 		value, set := jvm[p.property]
+		if !set {
+			continue
+		}
 		field, bound := keysOfRole(l.role).field(p.key)
-		if _, given := l.Values[p.key]; set && bound && !given {
+		if _, given := l.Values[p.key]; bound && !given {
 			l.Warnings = append(l.Warnings, javaconf.Warning{
 				Key: p.key, Origin: value.Origin, Reason: fmt.Sprintf("-D%s=%s is not read, so set this key instead", p.property, value.Text), Value: field.Text(),
 			})
