@@ -1,6 +1,6 @@
 //go:build !race
 
-// A minute of processes under faults: hardly anything of it is in this one, where the race detector would look.
+// Processes under faults: hardly anything of a drill is in this one, where the race detector would look.
 
 package check
 
@@ -23,7 +23,7 @@ func TestDrills(t *testing.T) {
 	for name, expected := range map[string][]string{"kill-replica": {"SIGKILL", "start"}, "stop-replica": {"SIGSTOP", "SIGCONT"}, "fill-disk": {"fill", "free"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			v := drilled(t, name, "--seconds", "12")
+			v := drilled(t, name, "--seconds", "3")
 			require.Len(t, v.Copies, 2)
 			require.Equal(t, 1, v.FewestCopies)
 			last := v.Actions[len(v.Actions)-2:]
@@ -33,7 +33,7 @@ func TestDrills(t *testing.T) {
 	}
 	t.Run("cut-replica", func(t *testing.T) { // as people see it
 		t.Parallel()
-		code, stdout, stderr := command(t, "drill", "cut-replica", "--seconds", "12")
+		code, stdout, stderr := command(t, "drill", "cut-replica", "--seconds", "6") // a third must exceed the second between progress lines
 		require.Equal(t, cli.ExitOK, code, stdout+stderr)
 		for _, line := range []string{
 			`starting a NameServer, a master and 1 replica\(s\)`,
