@@ -14,6 +14,7 @@ import (
 )
 
 func TestCommandsUseGRPC(t *testing.T) {
+	t.Parallel()
 	port, err := ports.ForBroker()
 	require.NoError(t, err)
 	banner, _, stop := standalone(t, "--memory", "--nodes", "2", "--controller-port", "0", "--console-port", "0", "--grpc-port", strconv.Itoa(port),

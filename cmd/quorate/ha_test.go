@@ -253,6 +253,7 @@ func TestABrokerWithoutARoleSaysWhatItWaitsFor(t *testing.T) {
 
 // A master that stores sends and acknowledges none says so wherever somebody asks, and its sends are no success to a script.
 func TestSendsThatAreStoredAndNotConfirmedAreNoSuccess(t *testing.T) {
+	t.Parallel()
 	p := newPair(t, map[string]string{"enableSlaveActingMaster": "false", "enableAutoInSyncReplicas": "false"})
 	addr := p.master.Brokers()[0]
 	p.eventually("ha why-not-writable "+addr, "accepts messages")

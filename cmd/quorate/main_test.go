@@ -257,6 +257,7 @@ Next, in another terminal:  quorate (try -n 127\.0\.0\.2:\d+)
 // One broker and a group keep their stores in different places of the same directory: the one does not begin empty beside the
 // other's messages. Where both are already, neither is kept out.
 func TestStandaloneKeepsToTheKindOfItsDirectory(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	_, _, stop := standalone(t, "--data", dir)
 	stop()

@@ -15,6 +15,7 @@ import (
 )
 
 func TestCommandsPrintJSON(t *testing.T) {
+	t.Parallel()
 	n := quoratetest.Start(t)
 	c := newSession(t, n)
 	c.OK("topic create orders -q 1")

@@ -14,6 +14,7 @@ import (
 )
 
 func TestControllersRecoverSaysWhatItDoesAndAsks(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	raftPeerOf := map[string]string{} // the default Raft port, 1,000 above, is not reserved for this test
 	settings := func(self string, peers ...string) map[string]string {

@@ -20,6 +20,7 @@ import (
 // Faults bite in real processes, and nothing acknowledged is missing at any broker afterwards. Those under Controllers that
 // are not here are in test/chaos.
 func TestDrills(t *testing.T) {
+	t.Parallel()
 	for name, expected := range map[string][]string{"kill-replica": {"SIGKILL", "start"}, "stop-replica": {"SIGSTOP", "SIGCONT"}, "fill-disk": {"fill", "free"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

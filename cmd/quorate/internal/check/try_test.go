@@ -17,6 +17,7 @@ func TestAFailureSaysOnceWhichAddressWasUsed(t *testing.T) {
 }
 
 func TestTryProvesWhatItSays(t *testing.T) {
+	t.Parallel()
 	n := quoratetest.Start(t)
 	code, stdout, stderr := command(t, "try", "-n", n.NameServers()[0])
 	for _, want := range []string{"none missing, no duplicates, in order per queue", "delayed by 1 s", "rolled-back message not delivered", "Everything works."} {
@@ -27,6 +28,7 @@ func TestTryProvesWhatItSays(t *testing.T) {
 }
 
 func TestTrySkipsDisabledFeatures(t *testing.T) {
+	t.Parallel()
 	c := newSession(t, quoratetest.Start(t, quoratetest.With(map[string]string{"enablePropertyFilter": "false", "recallMessageEnable": "false"})))
 	result := c.Object("try")
 	require.Subset(t, result, cli.Fields{"ok": true, "pop": true})
