@@ -239,8 +239,10 @@ Next, in another terminal:  quorate (try -n 127\.0\.0\.2:\d+)
 	if greeting == nil {
 		t.Fatal(out)
 	}
-	if code, stdout, stderr := command(t, strings.Fields(greeting[2])...); code != cli.ExitOK {
-		t.Errorf("%s: exit %d\n%s%s", greeting[2], code, stdout, stderr)
+	if !testing.Short() { // try sends many messages, and has tests of its own
+		if code, stdout, stderr := command(t, strings.Fields(greeting[2])...); code != cli.ExitOK {
+			t.Errorf("%s: exit %d\n%s%s", greeting[2], code, stdout, stderr)
+		}
 	}
 	fast, err := net.Dial("tcp", fmt.Sprintf("127.0.0.2:%d", port-2))
 	if err != nil {
@@ -356,7 +358,11 @@ func TestStandaloneRunsAGroup(t *testing.T) {
 	dir := t.TempDir()
 	ports := freePorts(t)
 	first, page := strconv.Itoa(ports), strconv.Itoa(ports+3)
-	for i := range 2 {
+	starts := 2
+	if testing.Short() {
+		starts = 1 // each waits seconds for an election
+	}
+	for i := range starts {
 		out, errs, stop := standalone(t, "--nodes", "3", "--data", dir, "--controller-port", first, "--console-port", page,
 			// The commands below need a stable leader and SyncStateSet, also when the machine stalls.
 			"--set", "controller.controllerRaftElectionTimeoutMillis=4000",

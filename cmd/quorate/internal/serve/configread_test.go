@@ -44,6 +44,9 @@ func shownConfig(t *testing.T, file string) map[string]string {
 }
 
 func TestLinesThatRocketMQStartsWith(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a long list of inputs")
+	}
 	const quiet = "no warning"
 	for _, c := range []struct{ line, want, java string }{
 		{"diskMaxUsedSpaceRatio=88", "88", quiet},
@@ -120,6 +123,9 @@ func TestUTF16ConfigIsDecoded(t *testing.T) {
 }
 
 func TestOnlyCriticalKeysCanRejectAFile(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads hundreds of files")
+	}
 	t.Parallel()
 	file := clitest.TextFile(t, "server.conf", "")
 	for _, k := range keysByRole() {

@@ -20,6 +20,9 @@ import (
 )
 
 func TestConsoleServesHTTPSWithAPasswordFile(t *testing.T) {
+	if testing.Short() {
+		t.Skip("bcrypt is slow under the race detector")
+	}
 	t.Parallel()
 	namesrv := quoratetest.Start(t).NameServers()[0]
 	var line bytes.Buffer
