@@ -8,7 +8,6 @@ import (
 	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/broker/internal/users"
 	"github.com/quorate/quorate/internal/acl/audit"
-	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -37,32 +36,4 @@ func (b *Broker) openAccess(host netip.AddrPort) (err error) {
 	}
 	b.access, err = access.Open(b.cfg.Auth, deps)
 	return err
-}
-
-func (b *Broker) addAccess(g *lifecycle.Group) {
-	g.Add("users", b.access.Users.Run)
-	g.Add("user sync", b.access.Follow)
-	g.Add("ACL file", b.access.WatchFile)
-}
-
-// usersSaved reports whether retention may delete the records of users.
-func (b *Broker) usersSaved() bool {
-	err := b.access.Users.Save()
-	if err != nil {
-		b.logger.Error("cannot save the user table; retention waits for it", "error", err)
-	}
-	return err == nil
-}
-
-// ReadyToAppend precedes a promotion, so every revocation in the log is in force before the first request.
-func (l followedLog) ReadyToAppend() error {
-	if err := l.Store.ReadyToAppend(); err != nil {
-		return err
-	}
-	return l.broker.access.Users.CatchUp()
-}
-
-// truncateStore keeps the user table consistent with the CommitLog.
-func (l followedLog) truncateStore(at int64) error {
-	return l.broker.access.Users.Truncate(at, l.Store.TruncateTo)
 }

@@ -483,9 +483,7 @@ func (b *Broker) Close() (err error) {
 		if b.outgoing != nil {
 			err = b.outgoing.Close()
 		}
-		if b.timers != nil {
-			err = errors.Join(err, b.timers.Close())
-		}
+		err = errors.Join(err, b.closeDerived())
 		if b.role != nil {
 			b.role.Close()
 		}

@@ -114,9 +114,9 @@ func (b popCleanup) forgetModes(topic, group string) {
 }
 
 // popNeeded is the CommitLog offset of the oldest POP message in flight.
-func (b *Broker) popNeeded(ctx context.Context) int64 {
-	needed, err := b.popping.Needed(ctx)
-	if err != nil && ctx.Err() == nil {
+func (b *Broker) popNeeded() int64 {
+	needed, err := b.popping.Needed(context.Background())
+	if err != nil {
 		b.logger.Warn("cannot locate unacknowledged POP messages; assuming that the whole CommitLog is needed", "error", err)
 	}
 	return needed

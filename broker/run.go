@@ -92,13 +92,9 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 	b.warn(b.cfg.Advice())
 	g := lifecycle.Group{Logger: b.logger}
 	g.Add("store", b.store.Run)
-	g.Add("offsets", func(ctx context.Context) error {
-		return b.offsets.Run(ctx, b.cfg.Offset.PersistInterval, b.component("offset"))
-	})
-	if b.dedup != nil {
-		g.Add("deduplication", b.dedup.Run)
-	}
-	b.addAccess(&g)
+	b.addDerived(&g, func(d derived) func(context.Context) error { return d.run })
+	g.Add("user sync", b.access.Follow)
+	g.Add("ACL file", b.access.WatchFile)
 	g.Add("journals", b.journals.run)
 	g.Add("events", b.events.Run)
 	g.Add("term", b.role.Hold)
@@ -113,7 +109,7 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 		g.Add("coming online", b.comeOnline)
 	}
 	g.Add("meter", b.meter.Run)
-	g.Add("timers", b.timers.Run)
+	b.addDerived(&g, func(d derived) func(context.Context) error { return d.runReplicated })
 	b.addDuties(&g)
 	g.Add("clients", b.clients.Run)
 	g.Add("pulls", b.pulling.Run)

@@ -17,14 +17,14 @@ func TestFailedRoleTaskIsLoggedAndRestartedAlone(t *testing.T) {
 		var log bytes.Buffer
 		var failingRuns, healthyRuns int
 		tasks := []roleTask{
-			{name: "failing", lead: func(ctx context.Context) error {
+			{name: "failing", run: func(ctx context.Context) error {
 				if failingRuns++; failingRuns == 1 {
 					return syscall.EIO
 				}
 				<-ctx.Done()
 				return ctx.Err()
 			}},
-			{name: "healthy", lead: func(ctx context.Context) error {
+			{name: "healthy", run: func(ctx context.Context) error {
 				healthyRuns++
 				<-ctx.Done()
 				return syscall.ENOSPC
@@ -33,7 +33,7 @@ func TestFailedRoleTaskIsLoggedAndRestartedAlone(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() {
-			done <- runTasks(ctx, slog.New(slog.NewTextHandler(&log, nil)), tasks, func(task roleTask) error { return task.lead(ctx) })
+			done <- runTasks(ctx, slog.New(slog.NewTextHandler(&log, nil)), tasks)
 		}()
 		synctest.Wait()
 		require.Contains(t, log.String(), "task=failing")

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"cmp"
-	"context"
 	"net/netip"
 
 	"github.com/quorate/quorate/broker/internal/feature"
@@ -20,14 +19,4 @@ func (b *Broker) openTimers(host netip.AddrPort) (err error) {
 		Permission: func() int32 { return b.settings.current().Live.Produce.BrokerPermission },
 	})
 	return err
-}
-
-// releasing is store.Config.Releasing.
-func (b *Broker) releasing(ctx context.Context, end int64) bool {
-	return b.usersSaved() && b.timers.Release(ctx, end) && b.popReleases(ctx, end)
-}
-
-// Needed is the CommitLog offset after which an empty replica must not start.
-func (l followedLog) Needed() int64 {
-	return min(l.broker.timers.Needed(), l.broker.popNeeded(context.Background()))
 }

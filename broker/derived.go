@@ -1,0 +1,144 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/store/consumequeue"
+)
+
+// derived is a state that is built from the CommitLog or refers to positions in it, with its response to each event in the
+// life of the log. A nil function means that the event does not concern the state.
+type derived struct {
+	name string
+
+	// run starts before replication and stops after it, so it sees the final log. runReplicated starts after replication
+	// and stops before it, so it can still wait for replicas. Both run in every role.
+	run, runReplicated func(context.Context) error
+	// lead runs on the master, static or elected, and act on an acting master, which cannot append to its own log. Both
+	// persist their progress before they return, and may be called again afterwards.
+	lead, act func(context.Context) error
+
+	// truncate forgets the log from at on and calls next, which truncates it. What must survive a crash comes before next.
+	truncate func(at int64, next func(int64) error) error
+	// lower moves positions in a queue back to the end that a truncation will leave. See truncateOffsets.
+	lower func(queue consumequeue.Key, end int64) error
+	// save writes a snapshot that replaces the state's records. Retention deletes nothing until it succeeds.
+	save func() error
+	// release reports whether retention may delete the log below end. It may first copy what is still needed.
+	release func(ctx context.Context, end int64) bool
+	// needed returns the CommitLog offset after which an empty replica must not start.
+	needed func() int64
+	// promote runs when the log is complete, before an elected master's first append.
+	promote func() error
+	close   func() error
+}
+
+// derivedStates lists every derived state; one that is off or not open has only its name. Each needs a row in
+// TestDerivedStates.
+//
+// The order is that of every event. Truncation nests the states' locks in it, the first outermost. POP is the last with a
+// release function, because it reports the messages that a forced deletion loses.
+func (b *Broker) derivedStates() []derived {
+	return []derived{
+		b.timerState(),
+		b.offsetState(),
+		b.popState(),
+		b.delayState(),
+		b.transactionState(),
+		b.dedupState(),
+		b.userState(),
+		b.lockState(),
+	}
+}
+
+// addDerived adds one kind of goroutine of every state to g.
+func (b *Broker) addDerived(g *lifecycle.Group, kind func(derived) func(context.Context) error) {
+	for _, d := range b.derivedStates() {
+		if run := kind(d); run != nil {
+			g.Add(d.name, run)
+		}
+	}
+}
+
+// derivedTasks returns one kind of background task of every state.
+func (b *Broker) derivedTasks(kind func(derived) func(context.Context) error) (tasks []roleTask) {
+	for _, d := range b.derivedStates() {
+		if run := kind(d); run != nil {
+			tasks = append(tasks, roleTask{name: d.name, run: run})
+		}
+	}
+	return tasks
+}
+
+// releasing is store.Config.Releasing. Snapshots come first, so that nothing is copied or reported for a file that stays.
+func (b *Broker) releasing(ctx context.Context, end int64) bool {
+	states := b.derivedStates()
+	for _, d := range states {
+		if d.save == nil {
+			continue
+		}
+		if err := d.save(); err != nil {
+			b.logger.Error("cannot save a snapshot; retention waits for it", "state", d.name, "error", err)
+			return false
+		}
+	}
+	return !slices.ContainsFunc(states, func(d derived) bool { return d.release != nil && !d.release(ctx, end) })
+}
+
+func (b *Broker) closeDerived() (err error) {
+	for _, d := range b.derivedStates() {
+		if d.close != nil {
+			err = errors.Join(err, d.close())
+		}
+	}
+	return err
+}
+
+// followedLog is the store as replication sees it: each operation includes the derived states.
+type followedLog struct {
+	*store.Store
+	broker *Broker
+}
+
+// TruncateTo removes what the master does not have. After an unclean election, consumers may have read it.
+func (l followedLog) TruncateTo(at int64) error {
+	truncate := l.Store.TruncateTo
+	for _, d := range slices.Backward(l.broker.derivedStates()) {
+		if next := truncate; d.truncate != nil {
+			truncate = func(at int64) error { return d.truncate(at, next) }
+		}
+	}
+	return truncate(at)
+}
+
+// Needed is the CommitLog offset after which an empty replica must not start.
+func (l followedLog) Needed() int64 {
+	needed := int64(math.MaxInt64)
+	for _, d := range l.broker.derivedStates() {
+		if d.needed != nil {
+			needed = min(needed, d.needed())
+		}
+	}
+	return needed
+}
+
+// ReadyToAppend precedes a promotion.
+func (l followedLog) ReadyToAppend() error {
+	if err := l.Store.ReadyToAppend(); err != nil {
+		return err
+	}
+	for _, d := range l.broker.derivedStates() {
+		if d.promote == nil {
+			continue
+		}
+		if err := d.promote(); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,123 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/quorate/quorate/broker/delay"
+	"github.com/quorate/quorate/store/consumequeue"
+)
+
+// The entries of derivedStates, in its order. Close also asks for them after New has failed halfway.
+
+func (b *Broker) timerState() derived {
+	d := derived{name: "timers"}
+	if t := b.timers; t != nil {
+		d.runReplicated, d.lead, d.act = t.Run, t.Lead, t.Act
+		d.truncate, d.release, d.needed, d.close = t.Truncate, t.Release, t.Needed, t.Close
+	}
+	return d
+}
+
+func (b *Broker) offsetState() derived {
+	return derived{
+		name: "offsets",
+		run: func(ctx context.Context) error {
+			return b.offsets.Run(ctx, b.cfg.Offset.PersistInterval, b.component("offset"))
+		},
+		truncate: b.truncateOffsets,
+		lower: func(queue consumequeue.Key, end int64) error {
+			b.offsets.Cut(queue.Topic, queue.ID, end)
+			return nil
+		},
+	}
+}
+
+// truncateOffsets lowers every state's queue positions before the log is truncated, or they would skip the records that
+// replace the truncated ones. Consumer offsets are persisted last, because other states keep positions in them.
+func (b *Broker) truncateOffsets(at int64, next func(int64) error) error {
+	ends, err := b.store.QueueEndsAt(at)
+	if err != nil {
+		return err
+	}
+	states := b.derivedStates()
+	for queue, end := range ends {
+		for _, d := range states {
+			if d.lower != nil {
+				err = errors.Join(err, d.lower(queue, end))
+			}
+		}
+	}
+	if err := errors.Join(err, b.offsets.Persist()); err != nil {
+		return err
+	}
+	return next(at)
+}
+
+// popState has no act: an acting master has no log for checkpoints.
+func (b *Broker) popState() derived {
+	return derived{
+		name:    "POP",
+		lead:    b.popping.Lead,
+		lower:   func(queue consumequeue.Key, end int64) error { return b.popping.Cut(queue.Topic, queue.ID, end) },
+		release: b.popReleases,
+		needed:  b.popNeeded,
+	}
+}
+
+func (b *Broker) delayState() derived {
+	return derived{
+		name: "delays",
+		lead: b.delays.Lead,
+		act:  b.delays.Run,
+		lower: func(queue consumequeue.Key, end int64) error {
+			if queue.Topic != delay.Topic {
+				return nil
+			}
+			return b.delays.Cut(queue.ID, end)
+		},
+	}
+}
+
+// transactionState is loaded at the start of each term, and keeps its positions in the consumer offsets.
+func (b *Broker) transactionState() derived {
+	return derived{
+		name: "transactions",
+		lead: func(ctx context.Context) error {
+			defer b.transactions.Reset()
+			if err := b.transactions.Load(ctx); err != nil {
+				return fmt.Errorf("load open transactions: %w", err)
+			}
+			return b.transactions.Run(ctx)
+		},
+		act: func(ctx context.Context) error { return b.transactions.Act(ctx, b.bridge) },
+	}
+}
+
+func (b *Broker) dedupState() derived {
+	d := derived{name: "deduplication"}
+	if b.dedup != nil {
+		d.run, d.truncate = b.dedup.Run, b.dedup.Truncate
+	}
+	return d
+}
+
+// userState catches up at a promotion, so every revocation in the log is in force before the first request.
+func (b *Broker) userState() derived {
+	d := derived{name: "users"}
+	if b.access != nil {
+		u := b.access.Users
+		d.run, d.lead, d.truncate, d.save, d.promote = u.Run, u.Lead, u.Truncate, u.Save, u.CatchUp
+	}
+	return d
+}
+
+// lockState is loaded at the start of each term. It exists only in Controller mode, which has no acting master.
+func (b *Broker) lockState() derived {
+	d := derived{name: "queue locks"}
+	if b.locks != nil {
+		d.lead = b.locks.Lead
+	}
+	return d
+}
