@@ -315,9 +315,7 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 		}
 	}
 	b.metadata = metasync.New(metasync.Deps{
-		Invoker: b.outgoing, Master: b.role.MasterAddr, Offsets: b.offsets, Delays: b.delays, Modes: b.modes,
-		Topics: &topic.Copy{Table: b.topics, Queues: b.store, Progress: b.offsets, Meter: popCleanup{b}},
-		Groups: &group.Copy{Table: b.groups, Progress: b.offsets, Meter: popCleanup{b}},
+		Invoker: b.outgoing, Master: b.role.MasterAddr, Tables: b.copiedTables(), Offsets: b.offsets, Delays: b.delays,
 		Logger: b.component("metasync"), Online: b.role.MasterOnline,
 		Reached: func(ctx context.Context, end int64) (int64, error) {
 			err := b.store.Appended().Wait(ctx, end)

@@ -6,10 +6,29 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/metasync"
+	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
+
+// copiedTables lists the metadata that a replica copies from its master, besides consumer and delay offsets.
+func (b *Broker) copiedTables() []metasync.Source {
+	return []metasync.Source{
+		{
+			Name: "topics", Request: &protocol.GetAllTopicConfigRequest{}, Paged: true,
+			Table: &topic.Copy{Table: b.topics, Queues: b.store, Progress: b.offsets, Meter: popCleanup{b}},
+		},
+		{
+			Name: "groups", Request: &protocol.GetAllSubscriptionGroupRequest{}, Paged: true,
+			Table: &group.Copy{Table: b.groups, Progress: b.offsets, Meter: popCleanup{b}},
+		},
+		// RocketMQ 4 and older Quorate releases have no request modes.
+		{Name: "request modes", Request: &protocol.GetAllMessageRequestModeRequest{}, WithOffsets: true, Optional: true, Table: b.modes},
+	}
+}
 
 // tables brings topics and groups that an operator changes at a master to whoever the Controllers could elect next.
 type tables struct{ *Broker }

@@ -46,15 +46,31 @@ type Delays interface {
 	Adopt(content []byte, onlyAhead bool) (changed bool, err error)
 }
 
+// Source is a table that a replica copies from its master.
+type Source struct {
+	Name    string           // for logs
+	Request protocol.Request // fetches the table
+	Table   Table
+	// Paged requests the table in pages, and only its changes if it has a cursor.
+	Paged bool
+	// WithOffsets fetches the table with the consumer offsets. Otherwise Syncer.Topics fetches it.
+	WithOffsets bool
+	// Optional accepts a master that does not support the request.
+	Optional bool
+}
+
 // Deps are what is kept alike, and how the master is reached.
 type Deps struct {
 	Invoker Invoker
 	Master  func() string // its main address, "" while unknown
-	Topics  Table
-	Groups  Table
+	// Tables are fetched in their order. Offsets and Delays are apart, because they depend on the CommitLog.
+	Tables  []Source
 	Offsets Offsets
 	Delays  Delays
-	Modes   Table // message request modes; optional
+	// Topics, Groups and Modes (message request modes) are optional shorthands for entries before Tables.
+	Topics Table
+	Groups Table
+	Modes  Table
 	// Online reports whether the master is announced. Before, it may not have taken over what this replica did in its place,
 	// and its progress counts only where it is ahead; nil: always.
 	Online func() bool
@@ -64,10 +80,21 @@ type Deps struct {
 	Logger  *slog.Logger
 }
 
+// sources returns all tables.
+func (d Deps) sources() []Source {
+	named := slices.DeleteFunc([]Source{
+		{Name: "topics", Request: &protocol.GetAllTopicConfigRequest{}, Table: d.Topics, Paged: true},
+		{Name: "groups", Request: &protocol.GetAllSubscriptionGroupRequest{}, Table: d.Groups, Paged: true},
+		{Name: "request modes", Request: &protocol.GetAllMessageRequestModeRequest{}, Table: d.Modes, WithOffsets: true, Optional: true},
+	}, func(t Source) bool { return t.Table == nil })
+	return append(named, d.Tables...)
+}
+
 // Syncer asks. Run and Return are called by one goroutine each, Topics, All and Soon by any.
 type Syncer struct {
-	deps Deps
-	soon chan struct{} // capacity 1: ask now
+	deps   Deps
+	tables []Source
+	soon   chan struct{} // capacity 1: ask now
 
 	asking chan struct{} // held by whoever asks for topics, so that no older answer is taken after a newer one
 	asked  time.Time     // when the last such question began; guarded by asking
@@ -81,7 +108,10 @@ type Syncer struct {
 
 // New starts nothing.
 func New(deps Deps) *Syncer {
-	return &Syncer{deps: deps, soon: make(chan struct{}, 1), asking: make(chan struct{}, 1), progressing: make(chan struct{}, 1), left: map[string][]string{}}
+	return &Syncer{
+		deps: deps, tables: deps.sources(), left: map[string][]string{},
+		soon: make(chan struct{}, 1), asking: make(chan struct{}, 1), progressing: make(chan struct{}, 1),
+	}
 }
 
 // topicsPause is the least time between two questions for topics.
@@ -110,7 +140,7 @@ func (s *Syncer) Topics(ctx context.Context) error {
 		return s.answer
 	}
 	pause := topicsPause
-	if cursorOf(s.deps.Topics) != changelog.Start {
+	if len(s.tables) > 0 && cursorOf(s.tables[0].Table) != changelog.Start {
 		pause = changesPause
 	}
 	timer := time.NewTimer(time.Until(s.asked.Add(pause)))
@@ -126,10 +156,7 @@ func (s *Syncer) Topics(ctx context.Context) error {
 		s.answer = errNoMaster
 		return s.answer
 	}
-	s.answer = errors.Join(
-		s.take(ctx, master, &protocol.GetAllTopicConfigRequest{}, cursorOf(s.deps.Topics), s.table("topics", s.deps.Topics)),
-		s.take(ctx, master, &protocol.GetAllSubscriptionGroupRequest{}, cursorOf(s.deps.Groups), s.table("groups", s.deps.Groups)),
-	)
+	s.answer = s.takeTables(ctx, master, false)
 	return s.answer
 }
 
@@ -217,7 +244,7 @@ func (s *Syncer) fetchProgress(ctx context.Context, patient bool) error {
 		offsets = append(offsets, page)
 		return nil
 	})
-	failed = errors.Join(failed, s.modes(ctx, master))
+	failed = errors.Join(failed, s.takeTables(ctx, master, true))
 	delays, err := s.ask(ctx, master, &protocol.GetAllDelayOffsetRequest{}, "")
 	if err != nil {
 		return errors.Join(failed, err)
@@ -243,16 +270,23 @@ func (s *Syncer) fetchProgress(ctx context.Context, patient bool) error {
 	return errors.Join(failed, s.delays(ahead).take(delays))
 }
 
-// modes fetches the request modes. RocketMQ 4 and older Quorate releases have none.
-func (s *Syncer) modes(ctx context.Context, master string) error {
-	if s.deps.Modes == nil {
-		return nil
+// takeTables fetches the tables that come with the consumer offsets, or the others. A failure does not hold up the rest.
+func (s *Syncer) takeTables(ctx context.Context, master string, withOffsets bool) (failed error) {
+	for _, t := range s.tables {
+		if t.WithOffsets != withOffsets {
+			continue
+		}
+		cursor := ""
+		if t.Paged {
+			cursor = cursorOf(t.Table)
+		}
+		err := s.take(ctx, master, t.Request, cursor, s.table(t.Name, t.Table))
+		if refused, ok := errors.AsType[*protocol.Error](err); ok && t.Optional && refused.Code == protocol.RequestCodeNotSupported {
+			continue
+		}
+		failed = errors.Join(failed, err)
 	}
-	err := s.take(ctx, master, &protocol.GetAllMessageRequestModeRequest{}, "", s.table("request modes", s.deps.Modes))
-	if refused, ok := errors.AsType[*protocol.Error](err); ok && refused.Code == protocol.RequestCodeNotSupported {
-		return nil
-	}
-	return err
+	return failed
 }
 
 func (s *Syncer) reached(ctx context.Context, end int64, patient bool) error {
