@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker/event"
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
@@ -26,7 +27,7 @@ func (n *node) awaitRecord(topic string, offset int64) message.Record {
 	ctx, cancel := context.WithTimeout(n.Context(), time.Minute)
 	defer cancel()
 	require.NoError(n, n.b.Store().QueueArrived(topic, 0).Wait(ctx, offset+1))
-	r, release, err := parked.ReadAt(n.b.Store(), parked.Source{Topic: topic, Offset: offset})
+	r, release, err := logread.ReadAt(n.b.Store(), logread.Source{Topic: topic, Offset: offset})
 	require.NoError(n, err)
 	n.Cleanup(release)
 	return r

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/message"
@@ -99,7 +99,7 @@ func (l *LockLog) load() error {
 	low, high := l.Store.QueueBounds(topic.QueueLocks, 0)
 	for offset := high - 1; offset >= low; offset-- {
 		r, physical, err := l.read(offset)
-		if errors.Is(err, parked.ErrDamaged) || errors.Is(err, store.ErrRecordExpired) {
+		if errors.Is(err, logread.ErrDamaged) || errors.Is(err, store.ErrRecordExpired) {
 			l.Registry.logger.Warn("skipping an unreadable queue lock record", "queue_offset", offset, "error", err)
 			continue
 		}
@@ -122,13 +122,13 @@ func (l *LockLog) load() error {
 }
 
 func (l *LockLog) read(offset int64) (r lockRecord, physical int64, err error) {
-	stored, release, err := parked.ReadAt(l.Store, parked.Source{Topic: topic.QueueLocks, Offset: offset})
+	stored, release, err := logread.ReadAt(l.Store, logread.Source{Topic: topic.QueueLocks, Offset: offset})
 	if err != nil {
 		return r, 0, err
 	}
 	defer release()
 	if err := json.Unmarshal(stored.Body, &r); err != nil {
-		return r, 0, fmt.Errorf("%w: %w", parked.ErrDamaged, err)
+		return r, 0, fmt.Errorf("%w: %w", logread.ErrDamaged, err)
 	}
 	return r, stored.PhysicalOffset, nil
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/message"
@@ -127,7 +128,7 @@ func (r *recall) last(ctx context.Context, queue int32, offset, end int64) int64
 		}
 		for _, e := range entries[:n] {
 			offset++
-			switch r.look(ctx, parked.Source{Topic: Topic, QueueID: queue, Offset: offset - 1}, e) {
+			switch r.look(ctx, logread.Source{Topic: Topic, QueueID: queue, Offset: offset - 1}, e) {
 			case found:
 				last = offset
 			case missing:
@@ -148,9 +149,9 @@ const (
 )
 
 // look looks for the delivery of one message.
-func (r *recall) look(ctx context.Context, from parked.Source, e store.QueueEntry) finding {
+func (r *recall) look(ctx context.Context, from logread.Source, e store.QueueEntry) finding {
 	r.left -= int64(e.Size)
-	record, release, err := parked.Read(r.log, from, e)
+	record, release, err := logread.Read(r.log, from, e)
 	if errors.Is(err, store.ErrRecordExpired) || parked.Permanent(err) {
 		return untold
 	}

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/watermark"
@@ -255,7 +256,7 @@ func (s *Schedule) deliverDue(ctx context.Context, level int, offset int64, entr
 			break
 		}
 		var logEnd int64
-		if logEnd, err = s.process(ctx, parked.Source{Topic: Topic, QueueID: int32(level - 1), Offset: next}, e); err != nil {
+		if logEnd, err = s.process(ctx, logread.Source{Topic: Topic, QueueID: int32(level - 1), Offset: next}, e); err != nil {
 			break
 		}
 		next, lastEnd = next+1, max(lastEnd, logEnd)
@@ -296,7 +297,7 @@ func (s *Schedule) due(level int, tagsCode int64) time.Time {
 
 // process delivers or parks one entry, and returns the CommitLog offset after what it wrote: 0 if the message went to another
 // broker or retention has deleted it. After an error the same entry must be processed again.
-func (s *Schedule) process(ctx context.Context, from parked.Source, e store.QueueEntry) (logEnd int64, err error) {
+func (s *Schedule) process(ctx context.Context, from logread.Source, e store.QueueEntry) (logEnd int64, err error) {
 	logEnd, err = s.put(ctx, from, e)
 	switch {
 	case errors.Is(err, store.ErrRecordExpired):
@@ -310,8 +311,8 @@ func (s *Schedule) process(ctx context.Context, from parked.Source, e store.Queu
 	return logEnd, err
 }
 
-func (s *Schedule) put(ctx context.Context, from parked.Source, e store.QueueEntry) (logEnd int64, err error) {
-	record, release, err := parked.Read(s.deps.Log, from, e)
+func (s *Schedule) put(ctx context.Context, from logread.Source, e store.QueueEntry) (logEnd int64, err error) {
+	record, release, err := logread.Read(s.deps.Log, from, e)
 	if err != nil {
 		return 0, err
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
@@ -112,7 +113,7 @@ func (t *Transactions) escapeAll(ctx context.Context, out Escape) error {
 }
 
 func (t *Transactions) escapeOne(ctx context.Context, out Escape, e store.QueueEntry, offset int64) error {
-	record, release, err := parked.Read(t.deps.Log, halfAt(offset), e)
+	record, release, err := logread.Read(t.deps.Log, halfAt(offset), e)
 	if err != nil {
 		return err // a replica cannot park, and the master may have an intact copy
 	}

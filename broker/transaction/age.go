@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -16,12 +16,12 @@ import (
 func (t *Transactions) age(r *message.Record, now time.Time) (time.Duration, error) {
 	stored := r.StoreTimestamp
 	if first := firstOffset(r); first < r.QueueOffset {
-		original, release, err := parked.ReadAt(t.deps.Log, halfAt(first))
+		original, release, err := logread.ReadAt(t.deps.Log, halfAt(first))
 		switch {
 		case err == nil:
 			stored = original.StoreTimestamp
 			release()
-		case errors.Is(err, store.ErrRecordExpired), errors.Is(err, parked.ErrDamaged):
+		case errors.Is(err, store.ErrRecordExpired), errors.Is(err, logread.ErrDamaged):
 			return ageExpired, nil
 		default:
 			return 0, err
@@ -32,4 +32,4 @@ func (t *Transactions) age(r *message.Record, now time.Time) (time.Duration, err
 
 const ageExpired = time.Duration(math.MaxInt64)
 
-func halfAt(offset int64) parked.Source { return parked.Source{Topic: topic.Half, Offset: offset} }
+func halfAt(offset int64) logread.Source { return logread.Source{Topic: topic.Half, Offset: offset} }

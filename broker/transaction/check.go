@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
@@ -30,7 +31,7 @@ func (t *Transactions) Load(ctx context.Context) error {
 		return err
 	}
 	err := t.scan(ctx, from, high, func(e store.QueueEntry, offset int64) error {
-		record, release, err := parked.Read(t.deps.Log, halfAt(offset), e)
+		record, release, err := logread.Read(t.deps.Log, halfAt(offset), e)
 		if unreadable(err) {
 			return nil // the first round reports it
 		}
@@ -165,7 +166,7 @@ const (
 
 // consider decides what to do about one undecided half message.
 func (t *Transactions) consider(ctx context.Context, e store.QueueEntry, offset int64, waiting map[string]int64) error {
-	record, release, err := parked.Read(t.deps.Log, halfAt(offset), e)
+	record, release, err := logread.Read(t.deps.Log, halfAt(offset), e)
 	if err != nil {
 		return t.setAside(ctx, e, offset, err)
 	}
@@ -374,7 +375,7 @@ func (t *Transactions) save(ctx context.Context) error {
 
 // unreadable reports whether a record is deleted or damaged, as opposed to an I/O error.
 func unreadable(err error) bool {
-	return errors.Is(err, store.ErrRecordExpired) || errors.Is(err, parked.ErrDamaged)
+	return errors.Is(err, store.ErrRecordExpired) || errors.Is(err, logread.ErrDamaged)
 }
 
 func (t *Transactions) quarantine(why string, e store.QueueEntry) {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/paging"
-	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -34,8 +34,8 @@ func (t *Transactions) list(ctx context.Context, _ remoting.Call[protocol.ListTr
 			list.More = true
 			break
 		}
-		r, release, err := parked.ReadAt(t.deps.Log, halfAt(offset))
-		if errors.Is(err, store.ErrRecordExpired) || errors.Is(err, parked.ErrDamaged) {
+		r, release, err := logread.ReadAt(t.deps.Log, halfAt(offset))
+		if errors.Is(err, store.ErrRecordExpired) || errors.Is(err, logread.ErrDamaged) {
 			continue // the next check round reports it
 		}
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/message"
@@ -113,7 +113,7 @@ func (t *Transactions) readOp(e store.QueueEntry, offset int64) error {
 // opOffsets reads one op record. A record that is gone or broken has none: passing it leaves at most its messages to be
 // checked again, stopping would leave all later ones unresolved.
 func (t *Transactions) opOffsets(e store.QueueEntry, offset int64) ([]int64, error) {
-	record, release, err := parked.Read(t.deps.Log, parked.Source{Topic: topic.OpHalf, Offset: offset}, e)
+	record, release, err := logread.Read(t.deps.Log, logread.Source{Topic: topic.OpHalf, Offset: offset}, e)
 	if unreadable(err) {
 		t.quarantine(err.Error(), e)
 		return nil, nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
@@ -88,9 +89,9 @@ func (h *handlers) deliver(ctx context.Context, e *entry) (remoting.Claim, error
 	}
 	from := e.Source
 	if e.Copy != noCopy {
-		from = Source{Topic, copyQueue, e.Copy}
+		from = logread.Source{Topic: Topic, QueueID: copyQueue, Offset: e.Copy}
 	}
-	r, release, err := ReadAt(h.Log, from)
+	r, release, err := logread.ReadAt(h.Log, from)
 	if err != nil {
 		return remoting.Claim{}, err
 	}

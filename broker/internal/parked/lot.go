@@ -1,4 +1,4 @@
-// Package parked reads and rewrites stored records for the broker's background tasks, and sets aside those that can never be
+// Package parked rewrites stored records for the broker's background tasks, and sets aside those that can never be
 // written so that they do not block the rest. Its state is ordinary messages in a system topic and therefore replicates with
 // the CommitLog (docs/formats/parked.md).
 package parked
@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -32,13 +33,6 @@ const (
 	textBytesMax = 255
 )
 
-// Log reads queues and records (store.Store).
-type Log interface {
-	QueueBounds(topic string, queueID int32) (minOffset, maxOffset int64)
-	QueueEntries(topic string, queueID int32, offset int64, into []store.QueueEntry) (int, error)
-	RecordAt(offset int64) (store.View, error)
-}
-
 // Writer appends a message (write.Pipeline).
 type Writer interface {
 	Write(ctx context.Context, r write.Request) write.Result
@@ -49,7 +43,7 @@ type Revive func(*message.Record) (message.Message, bool)
 
 // Lot is where a broker parks records. Safe for concurrent use.
 type Lot struct {
-	Log    Log
+	Log    logread.Log
 	Writer Writer // to the local CommitLog
 	Host   netip.AddrPort
 	Event  func(reason string) // optional
@@ -62,8 +56,8 @@ type Lot struct {
 // entry is the body of a journal message.
 type entry struct {
 	protocol.ParkedMessage
-	Source Source `json:"source"`
-	Copy   int64  `json:"copy"` // offset in copyQueue, or noCopy
+	Source logread.Source `json:"source"`
+	Copy   int64          `json:"copy"` // offset in copyQueue, or noCopy
 }
 
 // Register sets how records parked from a system topic are resent.
@@ -83,7 +77,7 @@ func (l *Lot) Report(count int64, outcome string, cause error) {
 
 // Park sets aside the record of e, which failed with a Permanent cause, and returns the CommitLog offset after its journal entry.
 // The caller may move past the record only if Park succeeds. Parking a record twice lists it once.
-func (l *Lot) Park(ctx context.Context, from Source, e store.QueueEntry, cause error) (logEnd int64, err error) {
+func (l *Lot) Park(ctx context.Context, from logread.Source, e store.QueueEntry, cause error) (logEnd int64, err error) {
 	parked := entry{Source: from, Copy: noCopy, ParkedMessage: protocol.ParkedMessage{
 		ID: from.String(), CommitLogOffset: e.PhysicalOffset, Size: e.Size, ParkedAt: time.Now().UnixMilli(), Reason: clip(cause.Error()),
 	}}
@@ -105,14 +99,14 @@ func (l *Lot) Park(ctx context.Context, from Source, e store.QueueEntry, cause e
 }
 
 // Has reports whether a record was ever parked.
-func (l *Lot) Has(from Source) (bool, error) {
+func (l *Lot) Has(from logread.Source) (bool, error) {
 	_, found, err := l.find(from.String())
 	return found, err
 }
 
 // copyRecord gives the record a full retention period from now.
 func (l *Lot) copyRecord(ctx context.Context, parked *entry, e store.QueueEntry) error {
-	r, release, err := Read(l.Log, parked.Source, e)
+	r, release, err := logread.Read(l.Log, parked.Source, e)
 	if err != nil {
 		return err
 	}
@@ -166,7 +160,7 @@ func (l *Lot) page(from int64, id string, visit func(entry)) (next int64, more b
 		switch e, err := l.decode(from+int64(i), u); {
 		case err == nil:
 			visit(e)
-		case errors.Is(err, ErrDamaged):
+		case errors.Is(err, logread.ErrDamaged):
 			l.Logger.Error("skipping a damaged entry in the list of parked messages; list them on a replica", "physical_offset", u.PhysicalOffset, "error", err)
 		case !errors.Is(err, store.ErrRecordExpired):
 			return from, false, err
@@ -177,13 +171,13 @@ func (l *Lot) page(from int64, id string, visit func(entry)) (next int64, more b
 }
 
 func (l *Lot) decode(offset int64, u store.QueueEntry) (e entry, err error) {
-	r, release, err := Read(l.Log, Source{Topic, journalQueue, offset}, u)
+	r, release, err := logread.Read(l.Log, logread.Source{Topic: Topic, QueueID: journalQueue, Offset: offset}, u)
 	if err != nil {
 		return e, err
 	}
 	defer release()
 	if err := json.Unmarshal(r.Body, &e); err != nil {
-		return e, fmt.Errorf("%w: %w", ErrDamaged, err)
+		return e, fmt.Errorf("%w: %w", logread.ErrDamaged, err)
 	}
 	return e, nil
 }

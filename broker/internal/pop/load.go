@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -81,7 +81,7 @@ func replay(ctx context.Context, base *shared) (*state, *replayed, error) {
 
 func (s *state) applyJournal(ctx context.Context, next int64) (*replayed, error) {
 	found := &replayed{last: map[queueKey]position{}}
-	err := s.walkRevive(parked.Source{Topic: s.reviveTopic, QueueID: journalQueue, Offset: next}, s.journalEnd, true,
+	err := s.walkRevive(logread.Source{Topic: s.reviveTopic, QueueID: journalQueue, Offset: next}, s.journalEnd, true,
 		func(r *record, stored *message.Record) error {
 			found.intact(&s.table, r)
 			s.apply(r)
@@ -181,11 +181,11 @@ func (s *state) reconcile(q *queue, lastRecord int64) error {
 
 // readRevive visits either Quorate's or RocketMQ's records in a range of a revive queue. It reports and skips damaged ones.
 func (s *shared) readRevive(name string, id int32, from, to int64, own bool, visit func(*record, *message.Record) error) error {
-	return s.walkRevive(parked.Source{Topic: name, QueueID: id, Offset: from}, to, own, visit, func() {})
+	return s.walkRevive(logread.Source{Topic: name, QueueID: id, Offset: from}, to, own, visit, func() {})
 }
 
 // walkRevive is readRevive, and calls damaged in place of visit for a damaged record.
-func (s *shared) walkRevive(first parked.Source, to int64, own bool, visit func(*record, *message.Record) error, damaged func()) error {
+func (s *shared) walkRevive(first logread.Source, to int64, own bool, visit func(*record, *message.Record) error, damaged func()) error {
 	var entries [pageEntries]store.QueueEntry
 	for name, id, from := first.Topic, first.QueueID, first.Offset; ; {
 		low, _ := s.Store.QueueBounds(name, id)
@@ -200,9 +200,9 @@ func (s *shared) walkRevive(first parked.Source, to int64, own bool, visit func(
 			return fmt.Errorf("offset %d of %s queue %d is not readable", from, name, id)
 		}
 		for _, entry := range entries[:n] {
-			source := parked.Source{Topic: name, QueueID: id, Offset: from}
+			source := logread.Source{Topic: name, QueueID: id, Offset: from}
 			switch err := s.readEntry(source, entry, own, visit); {
-			case errors.Is(err, parked.ErrDamaged):
+			case errors.Is(err, logread.ErrDamaged):
 				s.Parked.Report(1, "POP record "+source.String()+" skipped; consumers may get duplicates (see docs/pop.md)", err)
 				damaged()
 			case err != nil && !errors.Is(err, store.ErrRecordExpired):
@@ -213,8 +213,8 @@ func (s *shared) walkRevive(first parked.Source, to int64, own bool, visit func(
 	}
 }
 
-func (s *shared) readEntry(source parked.Source, entry store.QueueEntry, own bool, visit func(*record, *message.Record) error) error {
-	stored, release, err := parked.Read(s.Store, source, entry)
+func (s *shared) readEntry(source logread.Source, entry store.QueueEntry, own bool, visit func(*record, *message.Record) error) error {
+	stored, release, err := logread.Read(s.Store, source, entry)
 	if err != nil {
 		return err
 	}
@@ -224,7 +224,7 @@ func (s *shared) readEntry(source parked.Source, entry store.QueueEntry, own boo
 	}
 	r, err := decodeRecord(stored.Properties.Get(message.Tags), stored.Body)
 	if err != nil {
-		return fmt.Errorf("%w: %w", parked.ErrDamaged, err)
+		return fmt.Errorf("%w: %w", logread.ErrDamaged, err)
 	}
 	return visit(r, &stored)
 }

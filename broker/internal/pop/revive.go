@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/limit"
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
@@ -63,7 +64,7 @@ func (s *state) nextDue() (*checkpoint, []int64, time.Duration) {
 
 // revive retries one message, or reports why that will never be possible.
 func (s *state) revive(ctx context.Context, c *checkpoint, offset int64) error {
-	source := parked.Source{Topic: c.queue.Topic, QueueID: c.queue.ID, Offset: offset}
+	source := logread.Source{Topic: c.queue.Topic, QueueID: c.queue.ID, Offset: offset}
 	if _, high := s.Store.QueueBounds(source.Topic, source.QueueID); offset < high { // otherwise the topic was deleted
 		switch err := s.retry(c, source); {
 		case errors.Is(err, store.ErrRecordExpired):
@@ -82,7 +83,7 @@ func (s *state) revive(ctx context.Context, c *checkpoint, offset int64) error {
 	})
 }
 
-func (s *state) park(ctx context.Context, source parked.Source, cause error) error {
+func (s *state) park(ctx context.Context, source logread.Source, cause error) error {
 	var entry [1]store.QueueEntry
 	if _, err := s.Store.QueueEntries(source.Topic, source.QueueID, source.Offset, entry[:]); err != nil {
 		return err
@@ -93,8 +94,8 @@ func (s *state) park(ctx context.Context, source parked.Source, cause error) err
 
 // retry appends the copy and then the ack of the original, with no other POP record between them. If the log ends between
 // the two, finishRevival finds the copy's stamp.
-func (s *state) retry(c *checkpoint, source parked.Source) error {
-	stored, release, err := parked.ReadAt(s.Store, source)
+func (s *state) retry(c *checkpoint, source logread.Source) error {
+	stored, release, err := logread.ReadAt(s.Store, source)
 	if err != nil {
 		return err
 	}
@@ -164,8 +165,8 @@ func (s *state) finishRevival(q *queue) error {
 		if high <= low || q.inflight == 0 {
 			continue
 		}
-		stored, release, err := parked.ReadAt(s.Store, parked.Source{Topic: name, Offset: high - 1})
-		if errors.Is(err, store.ErrRecordExpired) || errors.Is(err, parked.ErrDamaged) {
+		stored, release, err := logread.ReadAt(s.Store, logread.Source{Topic: name, Offset: high - 1})
+		if errors.Is(err, store.ErrRecordExpired) || errors.Is(err, logread.ErrDamaged) {
 			continue // the copy is unusable, so the original is still needed
 		}
 		if err != nil {

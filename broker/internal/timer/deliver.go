@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/timer/dueindex"
 	"github.com/quorate/quorate/broker/topic"
@@ -177,7 +178,7 @@ func (d *deliverer) setAside(ctx context.Context, e dueindex.Entry, err error) e
 		d.deps.Parked.Report(1, "timer lost: its CommitLog file was deleted by hand, by RocketMQ or by an older release", err)
 		return nil
 	case parked.Permanent(err):
-		_, err = d.deps.Parked.Park(ctx, parked.Source{Topic: topic.WheelTimer, Offset: e.Seq}, store.QueueEntry{PhysicalOffset: e.Offset, Size: e.Size}, err)
+		_, err = d.deps.Parked.Park(ctx, logread.Source{Topic: topic.WheelTimer, Offset: e.Seq}, store.QueueEntry{PhysicalOffset: e.Offset, Size: e.Size}, err)
 	}
 	return err
 }

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/timer/dueindex"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -90,7 +90,7 @@ func (t *Timers) page(name string, from dueindex.Key, limit int) (protocol.Timer
 func (t *Timers) summarize(records *reader, e dueindex.Entry) (protocol.PendingTimer, error) {
 	timer := protocol.PendingTimer{DueMillis: e.Due, CommitLogOffset: e.Offset}
 	r, err := records.record(e, false)
-	if errors.Is(err, parked.ErrDamaged) || errors.Is(err, store.ErrRecordExpired) {
+	if errors.Is(err, logread.ErrDamaged) || errors.Is(err, store.ErrRecordExpired) {
 		return timer, nil
 	}
 	m, _ := revive(&r)

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker/internal/limit"
-	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/timer/dueindex"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
@@ -36,10 +36,10 @@ func (r *reader) shrink() {
 	}
 }
 
-// record reads the record of an entry. The error is store.ErrRecordExpired, parked.ErrDamaged or an I/O error.
+// record reads the record of an entry. The error is store.ErrRecordExpired, logread.ErrDamaged or an I/O error.
 func (r *reader) record(e dueindex.Entry, verify bool) (message.Record, error) {
 	if e.Size < message.RecordSizeMin || e.Size > 2*limit.RecordBytes || e.Offset >= r.log.Appended().Load() {
-		return message.Record{}, fmt.Errorf("%w: its ConsumeQueue entry has offset %d and size %d", parked.ErrDamaged, e.Offset, e.Size)
+		return message.Record{}, fmt.Errorf("%w: its ConsumeQueue entry has offset %d and size %d", logread.ErrDamaged, e.Offset, e.Size)
 	}
 	b, err := r.bytes(e.Offset, int(e.Size))
 	if err != nil {
@@ -50,7 +50,7 @@ func (r *reader) record(e dueindex.Entry, verify bool) (message.Record, error) {
 		err = errors.New("its ConsumeQueue entry points to another record")
 	}
 	if err != nil {
-		return message.Record{}, fmt.Errorf("%w: %w", parked.ErrDamaged, err)
+		return message.Record{}, fmt.Errorf("%w: %w", logread.ErrDamaged, err)
 	}
 	return record, nil
 }
@@ -93,7 +93,7 @@ func (r *reader) visit(seq int64, u store.QueueEntry, visit func(queued) (bool, 
 	case err == nil:
 		q.Entry, q.destination = describe(&record)
 		q.stored = record.StoreTimestamp
-	case !errors.Is(err, parked.ErrDamaged):
+	case !errors.Is(err, logread.ErrDamaged):
 		return false, err
 	}
 	return visit(q)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -92,8 +92,8 @@ func (t *Table) replayQueue() error {
 		return err
 	}
 	for offset := max(first, low); offset < high; offset++ {
-		r, release, err := parked.ReadAt(log, parked.Source{Topic: Topic, Offset: offset})
-		if errors.Is(err, parked.ErrDamaged) || errors.Is(err, store.ErrRecordExpired) {
+		r, release, err := logread.ReadAt(log, logread.Source{Topic: Topic, Offset: offset})
+		if errors.Is(err, logread.ErrDamaged) || errors.Is(err, store.ErrRecordExpired) {
 			t.deps.Logger.Error("skipping an unreadable user record; repeat the latest ACL changes", "queue_offset", offset, "error", err)
 			continue
 		}

@@ -1,0 +1,71 @@
+// Package logread reads stored records for the broker's own use: one by its position in a queue, a range of a queue, or the
+// CommitLog in order. It tells expired and damaged records from I/O errors; the caller decides what to do about them.
+package logread
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// ErrDamaged is an error of a stored record that no retry resolves.
+var ErrDamaged = errors.New("record is damaged")
+
+// Log reads queues and records (store.Store).
+type Log interface {
+	QueueBounds(topic string, queueID int32) (minOffset, maxOffset int64)
+	QueueEntries(topic string, queueID int32, offset int64, into []store.QueueEntry) (int, error)
+	RecordAt(offset int64) (store.View, error)
+}
+
+// Source is the position of a record in a system queue. It is the same on all replicas.
+type Source struct {
+	Topic   string `json:"topic"`
+	QueueID int32  `json:"queueId"`
+	Offset  int64  `json:"offset"`
+}
+
+// String is the ID that operators see.
+func (s Source) String() string { return fmt.Sprintf("%s:%d:%d", s.Topic, s.QueueID, s.Offset) }
+
+// Read returns the record of e, the queue entry at from. It verifies the checksum, because a rewrite would give a damaged body
+// a valid one. The error matches store.ErrRecordExpired or ErrDamaged, or else is an I/O error.
+func Read(log Log, from Source, e store.QueueEntry) (r message.Record, release func(), err error) {
+	if e.Filler() {
+		return r, nil, store.ErrRecordExpired
+	}
+	view, err := log.RecordAt(e.PhysicalOffset)
+	if errors.Is(err, store.ErrRecordNotFound) && !errors.Is(err, store.ErrRecordExpired) || errors.Is(err, store.ErrCorrupt) {
+		return r, nil, fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	if err != nil {
+		return r, nil, err
+	}
+	r, err = message.DecodeRecord(view.Bytes, true)
+	if err == nil && (string(r.Topic) != from.Topic || r.QueueID != from.QueueID || r.QueueOffset != from.Offset) {
+		err = errors.New("its ConsumeQueue entry points to another record")
+	}
+	if err != nil {
+		view.Release()
+		return message.Record{}, nil, fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	return r, view.Release, nil
+}
+
+// ReadAt is Read for a caller that does not have the queue entry.
+func ReadAt(log Log, from Source) (r message.Record, release func(), err error) {
+	var e [1]store.QueueEntry
+	n, err := log.QueueEntries(from.Topic, from.QueueID, from.Offset, e[:])
+	if low, _ := log.QueueBounds(from.Topic, from.QueueID); from.Offset < low {
+		return r, nil, store.ErrRecordExpired
+	}
+	if err != nil {
+		return r, nil, err
+	}
+	if n == 0 {
+		return r, nil, fmt.Errorf("%s is not readable yet", from)
+	}
+	return Read(log, from, e[0])
+}
