@@ -147,39 +147,23 @@ func (l *Lot) page(from int64, id string, visit func(entry)) (next int64, more b
 	if from = max(from, low); from >= high {
 		return high, false, nil
 	}
-	var units [pageEntries]store.QueueEntry
-	n, err := l.Log.QueueEntries(Topic, journalQueue, from, units[:])
+	next = min(from+pageEntries, high)
+	err = logread.Range{Topic: Topic, QueueID: journalQueue, From: from, End: next, Tag: id}.Records(l.Log, func(r *message.Record) error {
+		var e entry
+		if err := json.Unmarshal(r.Body, &e); err != nil {
+			return fmt.Errorf("%w: %w", logread.ErrDamaged, err)
+		}
+		visit(e)
+		return nil
+	}, func(_ logread.Source, u store.QueueEntry, err error) {
+		if errors.Is(err, logread.ErrDamaged) {
+			l.Logger.Error("skipping a damaged entry in the list of parked messages; list them on a replica", "physical_offset", u.PhysicalOffset, "error", err)
+		}
+	})
 	if err != nil {
 		return from, false, err
 	}
-	hash := int64(message.JavaHash(id))
-	for i, u := range units[:n] {
-		if id != "" && u.TagsCode != hash {
-			continue
-		}
-		switch e, err := l.decode(from+int64(i), u); {
-		case err == nil:
-			visit(e)
-		case errors.Is(err, logread.ErrDamaged):
-			l.Logger.Error("skipping a damaged entry in the list of parked messages; list them on a replica", "physical_offset", u.PhysicalOffset, "error", err)
-		case !errors.Is(err, store.ErrRecordExpired):
-			return from, false, err
-		}
-	}
-	next = from + int64(n)
-	return next, n > 0 && next < high, nil
-}
-
-func (l *Lot) decode(offset int64, u store.QueueEntry) (e entry, err error) {
-	r, release, err := logread.Read(l.Log, logread.Source{Topic: Topic, QueueID: journalQueue, Offset: offset}, u)
-	if err != nil {
-		return e, err
-	}
-	defer release()
-	if err := json.Unmarshal(r.Body, &e); err != nil {
-		return e, fmt.Errorf("%w: %w", logread.ErrDamaged, err)
-	}
-	return e, nil
+	return next, next < high, nil
 }
 
 func clip(s string) string { return s[:min(len(s), textBytesMax)] }

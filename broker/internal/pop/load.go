@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// pageEntries is how many ConsumeQueue entries are read at once.
-const pageEntries = 512
+// searchEntries is the step of the backward search for a snapshot.
+const searchEntries = 512
 
 // position is where and when the last record about a queue was stored.
 type position struct{ physical, storedAt int64 }
@@ -81,7 +81,7 @@ func replay(ctx context.Context, base *shared) (*state, *replayed, error) {
 
 func (s *state) applyJournal(ctx context.Context, next int64) (*replayed, error) {
 	found := &replayed{last: map[queueKey]position{}}
-	err := s.walkRevive(logread.Source{Topic: s.reviveTopic, QueueID: journalQueue, Offset: next}, s.journalEnd, true,
+	err := s.walkRevive(logread.Range{Topic: s.reviveTopic, QueueID: journalQueue, From: next, End: s.journalEnd}, true,
 		func(r *record, stored *message.Record) error {
 			found.intact(&s.table, r)
 			s.apply(r)
@@ -140,20 +140,13 @@ func (s *state) findReplayStart(ctx context.Context) error {
 
 // snapshotStart returns where the last intact snapshot in a range of the journal begins, or -1 if there is none.
 func (s *state) snapshotStart(ctx context.Context, from, to int64) (int64, error) {
-	var entries [pageEntries]store.QueueEntry
 	start := int64(-1)
-	for end := to; end > from && start < 0; end -= pageEntries {
-		begin := max(end-pageEntries, from)
-		n, err := s.Store.QueueEntries(s.reviveTopic, journalQueue, begin, entries[:end-begin])
-		for i := int64(0); i < int64(n) && err == nil; i++ {
-			if entries[i].TagsCode != int64(message.JavaHash(tagSnapshot)) {
-				continue
-			}
-			err = s.readRevive(s.reviveTopic, journalQueue, begin+i, begin+i+1, true, func(r *record, _ *message.Record) error {
-				start = max(start, min(r.From, begin+i))
-				return nil
-			})
-		}
+	for end := to; end > from && start < 0; end -= searchEntries {
+		snapshots := logread.Range{Topic: s.reviveTopic, QueueID: journalQueue, From: max(end-searchEntries, from), End: end, Tag: tagSnapshot}
+		err := s.walkRevive(snapshots, true, func(r *record, stored *message.Record) error {
+			start = max(start, min(r.From, stored.QueueOffset))
+			return nil
+		}, func() {})
 		if err := errors.Join(err, ctx.Err()); err != nil {
 			return 0, err
 		}
@@ -181,52 +174,26 @@ func (s *state) reconcile(q *queue, lastRecord int64) error {
 
 // readRevive visits either Quorate's or RocketMQ's records in a range of a revive queue. It reports and skips damaged ones.
 func (s *shared) readRevive(name string, id int32, from, to int64, own bool, visit func(*record, *message.Record) error) error {
-	return s.walkRevive(logread.Source{Topic: name, QueueID: id, Offset: from}, to, own, visit, func() {})
+	return s.walkRevive(logread.Range{Topic: name, QueueID: id, From: from, End: to}, own, visit, func() {})
 }
 
 // walkRevive is readRevive, and calls damaged in place of visit for a damaged record.
-func (s *shared) walkRevive(first logread.Source, to int64, own bool, visit func(*record, *message.Record) error, damaged func()) error {
-	var entries [pageEntries]store.QueueEntry
-	for name, id, from := first.Topic, first.QueueID, first.Offset; ; {
-		low, _ := s.Store.QueueBounds(name, id)
-		if from = max(from, low); from >= to {
+func (s *shared) walkRevive(queue logread.Range, own bool, visit func(*record, *message.Record) error, damaged func()) error {
+	return queue.Records(s.Store, func(stored *message.Record) error {
+		if (stored.Flag == journalFlag) != own {
 			return nil
 		}
-		n, err := s.Store.QueueEntries(name, id, from, entries[:min(pageEntries, to-from)])
+		r, err := decodeRecord(stored.Properties.Get(message.Tags), stored.Body)
 		if err != nil {
-			return err
+			return fmt.Errorf("%w: %w", logread.ErrDamaged, err)
 		}
-		if n == 0 {
-			return fmt.Errorf("offset %d of %s queue %d is not readable", from, name, id)
+		return visit(r, stored)
+	}, func(source logread.Source, _ store.QueueEntry, err error) {
+		if errors.Is(err, logread.ErrDamaged) {
+			s.Parked.Report(1, "POP record "+source.String()+" skipped; consumers may get duplicates (see docs/pop.md)", err)
+			damaged()
 		}
-		for _, entry := range entries[:n] {
-			source := logread.Source{Topic: name, QueueID: id, Offset: from}
-			switch err := s.readEntry(source, entry, own, visit); {
-			case errors.Is(err, logread.ErrDamaged):
-				s.Parked.Report(1, "POP record "+source.String()+" skipped; consumers may get duplicates (see docs/pop.md)", err)
-				damaged()
-			case err != nil && !errors.Is(err, store.ErrRecordExpired):
-				return err
-			}
-			from++
-		}
-	}
-}
-
-func (s *shared) readEntry(source logread.Source, entry store.QueueEntry, own bool, visit func(*record, *message.Record) error) error {
-	stored, release, err := logread.Read(s.Store, source, entry)
-	if err != nil {
-		return err
-	}
-	defer release()
-	if (stored.Flag == journalFlag) != own {
-		return nil
-	}
-	r, err := decodeRecord(stored.Properties.Get(message.Tags), stored.Body)
-	if err != nil {
-		return fmt.Errorf("%w: %w", logread.ErrDamaged, err)
-	}
-	return visit(r, &stored)
+	})
 }
 
 // Cut lowers the consumer offsets that depend on the records of a revive queue from end on, before they are truncated.

@@ -64,24 +64,9 @@ type queued struct {
 
 // walk visits the retained records of the timer queue in [from, end) until visit returns false. It returns where to resume.
 func (r *reader) walk(from, end int64, visit func(queued) (more bool, err error)) (int64, error) {
-	var units [128]store.QueueEntry
-	for from < end {
-		n, err := r.log.QueueEntries(topic.WheelTimer, 0, from, units[:min(end-from, int64(len(units)))])
-		if low, _ := r.log.QueueBounds(topic.WheelTimer, 0); from < low {
-			from = low
-			continue
-		}
-		if err != nil || n == 0 {
-			return from, errors.Join(fmt.Errorf("cannot read the timer queue at offset %d", from), err)
-		}
-		for _, u := range units[:n] {
-			if more, err := r.visit(from, u, visit); !more || err != nil {
-				return from, err
-			}
-			from++
-		}
-	}
-	return from, nil
+	return logread.Range{Topic: topic.WheelTimer, From: from, End: end}.Entries(r.log, func(at logread.Source, u store.QueueEntry) (bool, error) {
+		return r.visit(at.Offset, u, visit)
+	})
 }
 
 func (r *reader) visit(seq int64, u store.QueueEntry, visit func(queued) (bool, error)) (more bool, err error) {

@@ -2,7 +2,6 @@ package users
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -91,19 +90,12 @@ func (t *Table) replayQueue() error {
 	if err != nil {
 		return err
 	}
-	for offset := max(first, low); offset < high; offset++ {
-		r, release, err := logread.ReadAt(log, logread.Source{Topic: Topic, Offset: offset})
-		if errors.Is(err, logread.ErrDamaged) || errors.Is(err, store.ErrRecordExpired) {
-			t.deps.Logger.Error("skipping an unreadable user record; repeat the latest ACL changes", "queue_offset", offset, "error", err)
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		t.apply(&r)
-		release()
-	}
-	return nil
+	return logread.Range{Topic: Topic, From: max(first, low), End: high}.Records(log, func(r *message.Record) error {
+		t.apply(r)
+		return nil
+	}, func(at logread.Source, _ store.QueueEntry, err error) {
+		t.deps.Logger.Error("skipping an unreadable user record; repeat the latest ACL changes", "queue_offset", at.Offset, "error", err)
+	})
 }
 
 // replayTail scans the CommitLog from a record boundary up to the last whole record.
