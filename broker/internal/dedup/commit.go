@@ -3,6 +3,7 @@ package dedup
 import (
 	"strconv"
 
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -50,9 +51,9 @@ func (c Commit) owns(offset int64) (bool, error) {
 	if offset < log.Begin() {
 		return false, nil
 	}
-	records := scanner{log: log, offset: offset, end: log.Appended().Load(), buffer: make([]byte, 4<<10)}
+	records := logread.Scanner{Log: log, Offset: offset, End: log.Appended().Load(), Buffer: make([]byte, 4<<10)}
 	var r message.Record
-	if found, err := records.next(&r); !found || r.PhysicalOffset != offset || string(r.Topic) != topic.Half {
+	if found, err := records.Next(&r); !found || r.PhysicalOffset != offset || string(r.Topic) != topic.Half {
 		return false, err
 	}
 	return r.QueueOffset == c.First || r.Properties.Get(message.PreparedQueueOffset) == strconv.FormatInt(c.First, 10), nil

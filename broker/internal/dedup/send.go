@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
@@ -110,10 +111,10 @@ func (s *Send) match(offset int64) (o *Original, err error) {
 	if messages == nil {
 		messages = []message.Message{*s.Message}
 	}
-	records := scanner{log: log, offset: offset, end: log.Appended().Load(), buffer: make([]byte, 4<<10)}
+	records := logread.Scanner{Log: log, Offset: offset, End: log.Appended().Load(), Buffer: make([]byte, 4<<10)}
 	var r message.Record
 	for i := range messages {
-		found, err := records.next(&r)
+		found, err := records.Next(&r)
 		if !found || r.PhysicalOffset != offset || !equal(&messages[i], &r) || message.BodyChecksum(r.Body) != r.BodyCRC {
 			return nil, err
 		}
@@ -130,7 +131,7 @@ func (s *Send) match(offset int64) (o *Original, err error) {
 		if s.Batch != nil {
 			o.at.RecordOffsets = append(o.at.RecordOffsets, offset)
 		}
-		offset = records.offset
+		offset = records.Offset
 	}
 	o.at.End = offset
 	return o, nil

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -116,11 +117,11 @@ func (w *Window) catchUp() error {
 	if w.indexed == end {
 		return nil
 	}
-	s, since := scanner{log: log, offset: min(max(w.indexed, log.Begin()), end), end: end, buffer: w.buffer}, w.since()
+	s, since := logread.Scanner{Log: log, Offset: min(max(w.indexed, log.Begin()), end), End: end, Buffer: w.buffer}, w.since()
 	var r message.Record
 	for {
-		found, err := s.next(&r)
-		w.indexed = s.offset
+		found, err := s.Next(&r)
+		w.indexed = s.Offset
 		if !found {
 			return err
 		}

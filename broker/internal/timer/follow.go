@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/broker/internal/limit"
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/timer/dueindex"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
@@ -120,37 +121,26 @@ func (t *Timers) offsetOf(seq int64) (int64, error) {
 	return min(unit[0].PhysicalOffset, logEnd), err
 }
 
-// scan applies the marks in one piece of the CommitLog. It steps over damage byte by byte, until a record names its own offset.
+// scan applies the marks in one piece of the CommitLog. A damaged delivery is repeated, unless a later mark implies it.
 func (t *Timers) scan(p dueindex.Position, logEnd int64) error {
-	fileSize := t.deps.Log.FileSize()
-	fileEnd := (p.Scanned/fileSize + 1) * fileSize
-	end := min(logEnd, fileEnd)
-	b, err := t.reader.bytes(p.Scanned, int(min(end-p.Scanned, scanBytes)))
-	for err == nil && len(b) >= message.RecordSizeMin {
-		size, magic := message.RecordHead(b)
-		switch {
-		case magic == message.MagicBlank && p.Scanned+int64(size) == fileEnd:
-			p.Scanned, b = fileEnd, nil
-		case !message.IsRecordMagic(magic) || message.RecordOffset(b) != p.Scanned ||
-			size < message.RecordSizeMin || int64(size) > min(end-p.Scanned, 2*limit.RecordBytes):
-			p.Scanned, b = p.Scanned+1, b[1:]
-		case int(size) > len(b):
-			b, err = t.reader.bytes(p.Scanned, int(size))
-		default:
-			t.applyMark(b[:size], &p)
-			p.Scanned, b = p.Scanned+int64(size), b[size:]
+	s := logread.Scanner{
+		Log: t.deps.Log, Policy: logread.SearchToEnd, Offset: p.Scanned, End: logEnd, Limit: p.Scanned + scanBytes, Buffer: t.reader.sized(scanBytes),
+	}
+	var r message.Record
+	for {
+		found, err := s.Next(&r)
+		if !found {
+			p.Scanned = s.Offset
+			t.index.Advance(p)
+			return err
 		}
+		p.Scanned = r.PhysicalOffset
+		t.applyMark(&r, &p)
 	}
-	if err == nil && end-p.Scanned < message.RecordSizeMin {
-		p.Scanned = max(p.Scanned, end)
-	}
-	t.index.Advance(p)
-	return err
 }
 
-func (t *Timers) applyMark(encoded []byte, p *dueindex.Position) {
-	r, err := message.DecodeRecord(encoded, false)
-	if err != nil || r.PreparedTransactionOffset != stamped { // a damaged delivery is repeated, unless a later mark implies it
+func (t *Timers) applyMark(r *message.Record, p *dueindex.Position) {
+	if r.PreparedTransactionOffset != stamped {
 		return
 	}
 	text, _ := r.Properties.Lookup(markProperty)

@@ -21,12 +21,17 @@ type reader struct {
 
 // bytes returns up to size bytes of the CommitLog, fewer at the end of a file.
 func (r *reader) bytes(offset int64, size int) ([]byte, error) {
-	r.buffer = slices.Grow(r.buffer[:0], size)[:size]
-	n, err := r.log.Read(r.buffer, offset)
+	n, err := r.log.Read(r.sized(size), offset)
 	if offset < r.log.Begin() {
 		return nil, store.ErrRecordExpired
 	}
 	return r.buffer[:n], err
+}
+
+// sized returns the buffer with a length of size.
+func (r *reader) sized(size int) []byte {
+	r.buffer = slices.Grow(r.buffer[:0], size)[:size]
+	return r.buffer
 }
 
 // shrink frees the buffer after a large record.

@@ -2,8 +2,8 @@ package users
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/logread"
@@ -11,8 +11,12 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// savePeriod is how often a changed table is written to the snapshot.
-const savePeriod = time.Second
+const (
+	// savePeriod is how often a changed table is written to the snapshot.
+	savePeriod = time.Second
+	// scanBytes is the size of sequential CommitLog reads.
+	scanBytes = 64 << 10
+)
 
 // Run applies records as they arrive and writes the snapshot, until ctx ends.
 func (t *Table) Run(ctx context.Context) error {
@@ -98,40 +102,26 @@ func (t *Table) replayQueue() error {
 	})
 }
 
-// replayTail scans the CommitLog from a record boundary up to the last whole record.
+// replayTail scans the CommitLog from a record boundary up to the last whole record. It leaves damage for replayQueue to report.
 func (t *Table) replayTail(offset int64) error {
-	var buffer []byte
-	for end := t.deps.Store.Appended().Load(); offset+message.BlankSize <= end; t.scanned = offset {
-		if whole, err := t.read(&buffer, offset, message.BlankSize); !whole {
-			return err
-		}
-		size, magic := message.RecordHead(buffer)
-		if size < message.BlankSize || offset+int64(size) > end {
+	end := t.deps.Store.Appended().Load()
+	if offset >= end {
+		return nil
+	}
+	s := logread.Scanner{Log: t.deps.Store, Policy: logread.FollowSizes, Offset: offset, End: end, Buffer: make([]byte, min(end-offset, scanBytes))}
+	var r message.Record
+	for {
+		found, err := s.Next(&r)
+		t.scanned = s.Offset
+		switch {
+		case errors.Is(err, message.ErrIncomplete): // a promotion has truncated a partly received record
 			return nil
+		case !found:
+			return err
+		case string(r.Topic) == Topic && message.BodyChecksum(r.Body) == r.BodyCRC:
+			t.apply(&r)
 		}
-		if message.IsRecordMagic(magic) && size <= 2*recordBytesMax {
-			if whole, err := t.read(&buffer, offset, int(size)); !whole {
-				return err
-			}
-			if r, err := message.DecodeRecord(buffer, true); err == nil && string(r.Topic) == Topic { // replayQueue reports damage
-				t.apply(&r)
-			}
-		}
-		offset += int64(size)
 	}
-	return nil
-}
-
-func (t *Table) read(buffer *[]byte, offset int64, size int) (whole bool, err error) {
-	*buffer = slices.Grow((*buffer)[:0], size)[:size]
-	for done := 0; done < size; {
-		n, err := t.deps.Store.Read((*buffer)[done:], offset+int64(done))
-		if n == 0 || err != nil {
-			return false, err
-		}
-		done += n
-	}
-	return true, nil
 }
 
 func (t *Table) apply(r *message.Record) {
