@@ -32,6 +32,12 @@ type Source interface {
 	Read(p []byte, offset int64) (int, error)
 }
 
+// NeededSource is an optional extension of Source.
+type NeededSource interface {
+	// Needed returns the offset after which an empty replica must not start.
+	Needed() int64
+}
+
 // Epochs is the epoch history of the log (store.Store).
 type Epochs interface{ History() ha.History }
 
@@ -200,7 +206,7 @@ func (s *Sender) acknowledge(received, flushed int64, last bool) error {
 	if !s.session.Started() {
 		fileSize, end := s.source.FileSize(), s.source.Appended().Load()
 		log := group.LogBounds{Min: s.source.Begin(), End: end, LastFile: end - end%fileSize}
-		if source, ok := s.source.(interface{ Needed() int64 }); ok { // an empty replica must not skip pending timers or pops
+		if source, ok := s.source.(NeededSource); ok { // an empty replica must not skip pending timers or pops
 			s.mu.Unlock() // Needed reads the store, and waits for writers that send to this replica
 			log.LastFile = min(log.LastFile, source.Needed()/fileSize*fileSize)
 			s.mu.Lock()

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/protocol"
@@ -374,8 +375,6 @@ func jsonReply(body any) (*remoting.Reply, error) { return paging.Reply(body, ni
 // holdsAny reports whether this broker has one of the subscribed topics. A proxy sends heartbeats to every replica group,
 // and a retry topic in all of them would be ambiguous for clients that omit bname.
 func (r *Registry) holdsAny(list []protocol.SubscriptionData) bool {
-	table, ok := r.topics.(interface {
-		Get(name string) *topic.Config
-	})
+	table, ok := r.topics.(extension.TopicGetter[topic.Config])
 	return !ok || slices.ContainsFunc(list, func(s protocol.SubscriptionData) bool { return table.Get(s.Topic) != nil })
 }

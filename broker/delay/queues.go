@@ -3,6 +3,8 @@ package delay
 import (
 	"context"
 	"sync"
+
+	"github.com/quorate/quorate/broker/internal/extension"
 )
 
 // LastLevel is the highest level that is configured or has a queue. Queues above the configured levels remain from a longer
@@ -18,7 +20,7 @@ func (s *Schedule) LastLevel() int {
 
 // lastStoredLevel finds the levels above LevelsMax that a RocketMQ store may have.
 func lastStoredLevel(log Log) (last int) {
-	if lister, ok := log.(interface{ Topics() map[string][]int32 }); ok {
+	if lister, ok := log.(extension.QueueLister); ok {
 		for _, id := range lister.Topics()[Topic] {
 			last = max(last, int(id)+1)
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
 )
@@ -37,7 +38,7 @@ func (e *edit) bury(name string, d Deletion) {
 
 // persist makes the removal of consumer offsets durable.
 func persist(p Progress) error {
-	if p, ok := p.(interface{ Persist() error }); ok {
+	if p, ok := p.(extension.Persister); ok {
 		return p.Persist()
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/internal/changelog"
+	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -227,7 +228,7 @@ const fetchesMax = 3
 var errObsolete = errors.New("a topic or consumer group was deleted while consumer offsets were being fetched")
 
 func (s *Syncer) removals() int64 {
-	if t, ok := s.deps.Offsets.(interface{ Removals() int64 }); ok {
+	if t, ok := s.deps.Offsets.(extension.RemovalCounter); ok {
 		return t.Removals()
 	}
 	return 0
@@ -332,7 +333,7 @@ func (s *Syncer) take(ctx context.Context, addr string, req protocol.Request, cu
 }
 
 func cursorOf(t Table) string {
-	if t, ok := t.(interface{ Cursor() string }); ok {
+	if t, ok := t.(extension.Incremental); ok {
 		return t.Cursor()
 	}
 	return changelog.Start

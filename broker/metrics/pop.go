@@ -1,5 +1,9 @@
 package metrics
 
+import (
+	"github.com/quorate/quorate/broker/internal/extension"
+)
+
 func (c *Collector) pop(p *page) {
 	if c.from.Pop == nil {
 		return
@@ -28,9 +32,7 @@ func (c *Collector) pop(p *page) {
 // oldest is the offset of the oldest unconsumed message. POP consumers acknowledge in any order, so it can precede the
 // offset that the lag is counted from.
 func (c *Collector) oldest(group, topic string, queueID int32) int64 {
-	if p, ok := c.from.Progress.(interface {
-		Oldest(string, string, int32) int64
-	}); ok {
+	if p, ok := c.from.Progress.(extension.OldestOffsets); ok {
 		return p.Oldest(group, topic, queueID)
 	}
 	return c.from.Progress.Query(group, topic, queueID)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/internal/buildinfo"
 	"github.com/quorate/quorate/protocol"
@@ -74,14 +75,14 @@ func (h *Handlers) rates(t map[string]string) {
 func (h *Handlers) storage(t map[string]string) {
 	s := h.Store.Stats()
 	t["commitLogDiskRatio"], t["consumeQueueDiskRatio"] = decimal(s.CommitLogDiskRatio), decimal(s.ConsumeQueueDiskRatio)
-	if disks, ok := h.Store.(interface{ CommitLogDiskRatios() map[string]float64 }); ok {
+	if disks, ok := h.Store.(extension.DiskRatios); ok {
 		for dir, ratio := range disks.CommitLogDiskRatios() {
 			t["commitLogDiskRatio_"+dir] = decimal(ratio)
 		}
 	} else if s.CommitLogDir != "" {
 		t["commitLogDiskRatio_"+s.CommitLogDir] = decimal(s.CommitLogDiskRatio)
 	}
-	if reads, ok := h.Store.(interface{ ReadFailed() error }); ok {
+	if reads, ok := h.Store.(extension.ReadHealth); ok {
 		if err := reads.ReadFailed(); err != nil {
 			t["readFailedReason"] = err.Error()
 		}

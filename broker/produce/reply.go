@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/client"
+	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -122,14 +123,9 @@ func (h *Handlers) push(ctx context.Context, r *protocol.SendMessageRequest, m *
 	return nil
 }
 
-// requesters extends Clients with access control.
-type requesters interface {
-	FindRequester(clientID, topic string) (client.Member, bool)
-}
-
 // requester finds the connection that receives a reply.
 func (h *Handlers) requester(id, topic string) (client.Member, error) {
-	clients, guarded := h.deps.Clients.(requesters)
+	clients, guarded := h.deps.Clients.(extension.Requesters[client.Member])
 	if guarded {
 		if member, ok := clients.FindRequester(id, topic); ok {
 			return member, nil

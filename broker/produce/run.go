@@ -3,6 +3,7 @@ package produce
 import (
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/remoting"
@@ -94,16 +95,11 @@ func (o *op) respondToFollowers(r *write.Result, b *remoting.Batch) {
 	}
 }
 
-// runMeter is a Meter that can count several acknowledged sends at once.
-type runMeter interface {
-	AcknowledgedRun(topic []byte, sizes []int64, took time.Duration, byReplicas bool)
-}
-
 // count adds the op's send and its followers to the metrics.
 func (o *op) count(r *write.Result, waited time.Duration) {
 	meter := o.h.deps.Meter
 	o.name, o.sizes = append(o.name[:0], o.topic.Name...), append(o.sizes, o.size)
-	if runs, ok := meter.(runMeter); ok && r.Err == nil && !o.view.Batch {
+	if runs, ok := meter.(extension.RunMeter); ok && r.Err == nil && !o.view.Batch {
 		runs.AcknowledgedRun(o.name, o.sizes, waited, r.Copies > 1)
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/filter"
@@ -17,7 +18,7 @@ import (
 // view is VIEW_MESSAGE_BY_ID: the record at a physical offset.
 func (h *Handlers) view(ctx context.Context, c remoting.Call[protocol.ViewMessageRequest]) (*remoting.Reply, error) {
 	read := h.deps.Log.RecordAt
-	if log, ok := h.deps.Log.(countedLog); ok {
+	if log, ok := h.deps.Log.(extension.CountedLog); ok {
 		read = log.QueryRecord
 	}
 	v, err := awaitMemory(ctx, func() (store.View, error) { return read(c.Header.Offset) })
@@ -39,16 +40,6 @@ func (h *Handlers) readFailed(err error) error {
 	return protocol.Errorf(protocol.SystemError, "cannot read from the store; retry, and see the broker's log for the cause")
 }
 
-// countedLog is a Log that charges single records to its memory budget (store.Store).
-type countedLog interface {
-	QueryRecord(offset int64) (store.View, error)
-}
-
-// tagIndex is a Log that can be queried by tag (store.Store).
-type tagIndex interface {
-	QueryTag(topic, tag string, maxNum int, begin, end int64) (store.QueryResult, error)
-}
-
 const (
 	// indexTypeTag is the indexType of a query whose key is a tag.
 	indexTypeTag = "T"
@@ -64,7 +55,7 @@ func (h *Handlers) search(ctx context.Context, c remoting.Call[protocol.QueryMes
 	if unique, ok := c.Command.Ext.Lookup("_UNIQUE_KEY_QUERY"); ok && string(unique) == "true" {
 		num = live.QueryNumDefault
 	} else if r.IndexType == indexTypeTag {
-		index, ok := h.deps.Log.(tagIndex)
+		index, ok := h.deps.Log.(extension.TagIndex)
 		if !ok {
 			return store.QueryResult{}, protocol.Errorf(protocol.SystemError, "this store does not support queries by tag")
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
@@ -49,9 +50,7 @@ func (r *Registrar) refresh(ctx context.Context, t *target) (change int64, err e
 
 // changedSince returns the topics to register after a change. partial is false if only a full registration will do.
 func (r *Registrar) changedSince(change int64) (s *topic.Snapshot, partial bool) {
-	table, ok := r.topics.(interface {
-		ChangedSince(change int64) *topic.Snapshot
-	})
+	table, ok := r.topics.(extension.TopicChanges[topic.Snapshot])
 	if !ok {
 		return r.topics.Snapshot(), false
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/watermark"
 )
@@ -56,7 +57,7 @@ func (h *Handlers) delete(name string) error {
 
 // persist makes the removal of consumer offsets durable.
 func persist(p Progress) error {
-	if p, ok := p.(interface{ Persist() error }); ok {
+	if p, ok := p.(extension.Persister); ok {
 		return p.Persist()
 	}
 	return nil
