@@ -116,7 +116,7 @@ func TestEveryModeAnswersAsTheTableSays(t *testing.T) {
 		t.Run(c.name(), func(t *testing.T) {
 			t.Parallel()
 			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
-				runMode(rig, c)
+				runMode(t, rig, c)
 			})
 		})
 	}
@@ -128,8 +128,7 @@ func TestEveryModeAnswersAsTheTableSays(t *testing.T) {
 	}
 }
 
-func runMode(rig *cluster.Cluster, c modeCase) {
-	t := rig.T
+func runMode(t *testing.T, rig *cluster.Cluster, c modeCase) {
 	ns := startMembers(rig, c.alive)
 	disk := newStallable()
 	g := ns.startBroker(rig, disk, c.settings())

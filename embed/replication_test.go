@@ -196,6 +196,7 @@ func TestSendsInFlightDoNotWaitForAReplicaThatDied(t *testing.T) {
 			_, a := sendToMaster(g, "x")
 			return a.Ext.Get("receivedReplicas") == "2"
 		})
+		rig.Net.Delay(g.Nodes[1].Host(), g.Nodes[0].Host(), 30*time.Millisecond) // keeps sends in flight
 		stop, took := make(chan struct{}), make(chan time.Duration, 8)
 		for range cap(took) {
 			go func() {
@@ -209,14 +210,14 @@ func TestSendsInFlightDoNotWaitForAReplicaThatDied(t *testing.T) {
 					select {
 					case <-stop:
 						open = false
-					case <-time.After(10 * time.Millisecond):
+					case <-time.After(time.Millisecond):
 					}
 				}
 				took <- slowest
 			}()
 		}
 		time.Sleep(200 * time.Millisecond)
-		g.Stop(1)
+		g.Kill(1)
 		_, answer := sendToMaster(g, "degraded")
 		require.Equal(t, "1", answer.Ext.Get("receivedReplicas"))
 		close(stop)
@@ -233,14 +234,14 @@ func TestATwinIsNotAnnounced(t *testing.T) {
 		t.Run(strconv.Itoa(id), func(t *testing.T) {
 			t.Parallel()
 			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
-				twinOf(rig, id, says)
+				twinOf(t, rig, id, says)
 			})
 		})
 	}
 }
 
-func twinOf(rig *cluster.Cluster, id int, says string) {
-	t := rig.T
+func twinOf(t *testing.T, rig *cluster.Cluster, id int, says string) {
+	t.Helper()
 	g := rig.StaticGroup("g", 2, nil)
 	announced := func() string {
 		answer, err := g.Client.Invoke(t.Context(), g.NameServers()[0].Addr(), protocol.NewRequest(

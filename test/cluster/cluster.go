@@ -8,7 +8,8 @@
 //	})
 //
 // Fake time advances only while every goroutine of the test is blocked on a channel, a timer or the in-memory network. A loop
-// without a pause therefore stops the clock, and so does a goroutine that waits for a mutex or a real socket.
+// without a pause therefore stops the clock, and so does a goroutine that waits for a mutex or a real socket. The store and the
+// promised epoch are flushed under mutexes, so a stalled flush may stop it too. Links have no latency unless Net.Delay adds some.
 package cluster
 
 import (

@@ -62,6 +62,11 @@ func TestADrainedMasterHandsOverAndNoSendFails(t *testing.T) {
 		g := rig.ControlledGroup("g", 3, nil)
 		g.SendSomewhere("first")
 		master := g.Settled()
+		if rig.Net != nil { // without latency a switchover takes no fake time, and no send meets it
+			for _, n := range g.Nodes {
+				rig.Net.Delay(n.Host(), rig.Controllers()[0].Host(), 25*time.Millisecond)
+			}
+		}
 
 		c := rig.Connect(client.Config{RequestTimeout: time.Minute})
 		p := c.NewProducer(client.ProducerConfig{Group: "drain", TopicQueues: 1, Retries: 8})

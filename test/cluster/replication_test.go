@@ -12,7 +12,7 @@ import (
 // HA.md 66: two of three are enough, whichever they are.
 func TestAnyOneOfTwoReplicasIsEnough(t *testing.T) {
 	t.Parallel()
-	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+	cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) {
 		g := rig.StaticGroup("g", 3, cluster.Keys{"inSyncReplicas": "2", "replicaAck": "durable"})
 		g.AwaitSend(protocol.Success)
 		for _, down := range []int{1, 2} {
