@@ -22,6 +22,9 @@ func TestCase162NoKeyOfRocketMQTakesHostileText(t *testing.T) {
 	nameServerBefore, err := a.NameServerConfig(t.Context(), n.NameServers()[0])
 	require.NoError(t, err)
 	hostile := []string{"$(touch /tmp/x);`id`", "../../../etc/cron.d/x", "-9223372036854775808", "9223372036854775808"}
+	if testing.Short() {
+		hostile = hostile[:1]
+	}
 	for _, file := range []string{"broker-defaults.properties", "store-keys.txt", "namesrv-defaults.properties"} {
 		f, err := os.Open("testdata/" + file)
 		require.NoError(t, err)
