@@ -113,7 +113,8 @@ func (b *Broker) userState() derived {
 	return d
 }
 
-// lockState is loaded at the start of each term. It exists only in Controller mode, which has no acting master.
+// lockState is loaded at the start of each term. It exists only in Controller mode, which has no acting master. Its
+// checkpoints follow the last CommitLog file, so retention need not ask it.
 func (b *Broker) lockState() derived {
 	d := derived{name: "queue locks"}
 	if b.locks != nil {

@@ -23,7 +23,8 @@ const (
 	// checkpointPoll is how often the master checks whether a checkpoint is due.
 	checkpointPoll = time.Second
 	// A checkpoint is due after checkpointRecords, which bounds the replay, and after checkpointAge, which keeps the records of
-	// live locks ahead of retention.
+	// live locks ahead of retention by age. It is also due in each new CommitLog file: a full disk deletes all but the last,
+	// whatever their age, and a replica's retention cannot ask the master first.
 	checkpointRecords = 4096
 	checkpointAge     = 5 * time.Minute
 )
@@ -66,7 +67,7 @@ func (l *LockLog) Lead(ctx context.Context) error {
 	}()
 	tick := time.NewTicker(checkpointPoll)
 	defer tick.Stop()
-	for last := (time.Time{}); ; {
+	for last, lastFile := (time.Time{}), int64(0); ; {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -75,7 +76,8 @@ func (l *LockLog) Lead(ctx context.Context) error {
 		l.mu.Lock()
 		due := l.records > checkpointRecords
 		l.mu.Unlock()
-		if due = due || table.unlogged.Load() || time.Since(last) > checkpointAge && !table.empty(); !due || l.Writer.Writable() != nil {
+		old := time.Since(last) > checkpointAge || l.lastFile() > lastFile
+		if due = due || table.unlogged.Load() || old && !table.empty(); !due || l.Writer.Writable() != nil {
 			continue
 		}
 		last = time.Now()
@@ -83,8 +85,12 @@ func (l *LockLog) Lead(ctx context.Context) error {
 			table.unlogged.Store(true)
 			l.Registry.logger.Warn("cannot checkpoint queue locks; retrying", "error", err)
 		}
+		lastFile = l.lastFile() // afterwards, or a checkpoint larger than a file would cause the next
 	}
 }
+
+// lastFile returns the number of the CommitLog file that receives appends.
+func (l *LockLog) lastFile() int64 { return l.Store.Appended().Load() / l.Store.FileSize() }
 
 // load reads the records from the newest back to the last checkpoint. The newest record about a queue decides.
 func (l *LockLog) load() error {
