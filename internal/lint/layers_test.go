@@ -163,6 +163,9 @@ func checkLayer(t *testing.T, s source) {
 	if strings.HasPrefix(s.rel, "internal/testkit/poptest/") { // a consumer for the tests of several layers
 		allowed = []string{"protocol", "message"}
 	}
+	if s.rel == "broker/replicagroup_test.go" { // a group for the test of the broker's unexported list of derived states
+		allowed = append([]string{"controller", "namesrv"}, allowed...)
+	}
 	if slices.ContainsFunc(wiringOfInternal, func(p string) bool { return strings.HasPrefix(s.rel, p) }) {
 		return
 	}
