@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"runtime"
 
 	"github.com/spf13/cobra"
@@ -73,6 +74,10 @@ func newVersion() *cobra.Command {
 }
 
 func printVersion(cmd *cobra.Command, _ []string) error {
-	return cli.Emit(cmd, cli.Fields{"version": version, "commit": cli.OrNull(buildinfo.Commit()), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH},
-		"quorate %s (%s, %s/%s)", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	commit, suffix := buildinfo.Commit(), ""
+	if commit != "" {
+		suffix = fmt.Sprintf(", commit %.12s", commit)
+	}
+	return cli.Emit(cmd, cli.Fields{"version": version, "commit": cli.OrNull(commit), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH},
+		"quorate %s (%s, %s/%s%s)", version, runtime.Version(), runtime.GOOS, runtime.GOARCH, suffix)
 }
