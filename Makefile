@@ -6,11 +6,13 @@ COMMIT   ?= $(shell git rev-parse HEAD 2>/dev/null)
 STAMP    := github.com/quorate/quorate/internal/buildinfo
 LDFLAGS  := -s -w -X $(STAMP).version=$(VERSION) -X $(STAMP).commit=$(COMMIT)
 FUZZTIME ?= 10s
-LINT     := $(GO) tool -modfile=tools/go.mod golangci-lint
+LINT     := GO="$(GO)" $(CURDIR)/.ci/golangci-lint
+TESTFLAGS ?=
 # Modules of their own: what they depend on never enters the product's go.mod.
 COMPAT   := test/compat
 PEERS    := test/bench
 BROWSER  := test/browser
+UI       := console/ui
 
 # All targets compile with the same flags, so that they share the build cache.
 export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
@@ -19,7 +21,7 @@ export CGO_ENABLED := 0
 export QUORATE_SEED ?= 1
 export RAPID_SEED := $(QUORATE_SEED)
 
-.PHONY: long upgrade build dist deploy-test test race lint fuzz sim-long saturate e2e browser compat chaos bench bench-peers bench-failover cases-full model-full gen check-gen fix ci deps vet
+.PHONY: long upgrade build dist deploy-test test race lint fuzz sim-long saturate e2e browser compat chaos bench bench-peers bench-failover cases-full model-full gen check-gen fix ci full smoke deps deps-full vet
 
 build:
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "$(LDFLAGS)" -o $(BIN) ./cmd/quorate
@@ -31,43 +33,35 @@ dist:
 
 # Tests the packages in dist/, the deployment guide and deploy/ on hosts made of namespaces. Needs root, and `make dist` first.
 export DEPLOY_TOOLS ?= $(HOME)/.cache/quorate-test/tools
-deploy-test: deps
-	cd test/deploy && PATH="$$PATH:$(DEPLOY_TOOLS)/bin" $(GO) test -tags deploy -count=1 -parallel 4 -timeout 15m
+deploy-test: deps-full
+	cd test/deploy && PATH="$$PATH:$(DEPLOY_TOOLS)/bin" $(GO) test $(TESTFLAGS) -tags deploy -count=1 -parallel 4 -timeout 15m
 
 vet:
 	$(GO) vet -tags saturate,chaos,deploy,history ./...
 
 # These packages start first, so that others run while they wait.
-SLOWEST := ./embed ./cmd/quorate
+SLOWEST := ./broker ./embed ./cmd/quorate/...
 
 # Unit, property and scenario tests, fuzz seeds, the shape of the repository, and the example with a real client that a
-# user's own tests start from. Tests that call t.Parallel wait more than they work.
-test: vet
-	$(GO) test -vet=off -p 4 -parallel 8 -timeout 10m $(SLOWEST) ./...
-	cd $(COMPAT) && $(GO) test -timeout 5m ./example/...
+# user's own tests start from. Tests that call t.Parallel wait more than they work. `make lint` runs vet.
+test:
+	$(GO) test $(TESTFLAGS) -vet=off -p 4 -parallel 8 -timeout 10m $(SLOWEST) ./...
+	cd $(COMPAT) && $(GO) test $(TESTFLAGS) -vet=off -timeout 5m ./example/...
 
-# Where there are goroutines. The simulator is one goroutine, and the packages of rules and formats start none.
+# The packages that own goroutines, and the rig's cluster scenarios. Heavy tests shrink themselves under -short.
+RACE_PACKAGES = ./broker/... ./store/... ./test/cluster ./replication ./controller ./controller/consensus ./remoting ./proxy/... ./namesrv ./client \
+	./console/... ./internal/journal ./internal/lifecycle ./internal/nameservers ./internal/watermark
+RACE_SIZE ?= -short
+race race-full:
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test $(TESTFLAGS) -race $(RACE_SIZE) -vet=off -p 3 -parallel 4 -timeout 30m $(RACE_PACKAGES)
+
+# Also the wiring, the commands and the system tests. The simulators are one goroutine, and rules and formats start none.
 RACELESS := test/sim(/.*)?|test/(release|scale)|ha|ha/group|controller/(lead|replicas)|message|protocol|namesrv/route|broker/advice|internal/(conf|conf/javakeys|fastjson|gen/.*|lint)
-# These check sizes or long lists of inputs, which the race detector slows down tenfold. `make test` runs them.
-VOLUME := ReplicaFetchesPages|OnlyCriticalKeys|CompressionBombs|Case162|AnIdleQueueIsSmall|WhereThereAreManyGroups|LinesThatRocketMQStartsWith
-VOLUME += DerivedFilesAreBuiltAnew|JavaStoresAreReadRecordByRecord|CorruptFilesDoNotCrashStartup|RaftCarriesNoMessages|BackendsAgreeWithRaftsStore
-# These test the binary, which is built without the detector.
-EXTERNAL := TestCases/binary|MemoryComesBackAfterAFlood|SamplesOfConfStartAndServe
-# These mostly wait for a lease or a timeout. `make test` runs them, and `make long` also runs them with the detector.
-WAITING := ALearnerIsNeverMaster|Case54|ACopyOfAStoreThatRuns|AStoreThatStoppedMayBeMoved|ABrokerNamesWhatItLacks|WithoutControllersWritesEnd|TestDrills/replica
-WAITING += TestNoWayToWriteWithoutALease/ASYNC|DueMessagesEscapeToAnotherGroup|WithoutAnEscapeDueMessagesWait|AVanishedMasterIsGivenUp|Case49AnIdlePair
-# These take over ten seconds each with the detector. `make test` runs them without it, and `make long` with it.
-HEAVY := ASnapshotTravels/bbolt|ConsoleServesHTTPS|PowerCutAnywhere|PowerCutAtEveryOperation|PullsAndQueriesStopAtTheFrameLimit
-HEAVY += RewriteIgnoresMaxMessageSize|StandaloneGreets|StandaloneRunsAGroup|UsersOutliveRetention|EveryRequestOnEveryPort
-HEAVY += HeartbeatsAndRenewalsAreNoEntries|DerivedFilesOutlast
-RACE_PACKAGES = $(SLOWEST) $$($(GO) list ./... | grep -vE '/quorate/($(RACELESS))$$')
-race:
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -short -vet=off -p 3 -parallel 4 -skip '$(subst $() ,|,$(strip $(VOLUME) $(EXTERNAL) $(WAITING) $(HEAVY)))' -timeout 20m \
-		$(RACE_PACKAGES)
+race-full race-full-build: RACE_PACKAGES = $(SLOWEST) $$($(GO) list ./... | grep -vE '/quorate/($(RACELESS))$$')
 
-# These two only fill the build cache, for `make ci`.
-.PHONY: race-build lint-build
-race-build:
+# These only fill the build cache, in the background of the gate.
+.PHONY: race-full race-build race-full-build lint-build
+race-build race-full-build:
 	CGO_ENABLED=1 $(GO) list -race -test -deps -export $(RACE_PACKAGES) > /dev/null
 lint-build:
 	$(LINT) version
@@ -75,8 +69,21 @@ lint-build:
 # In the other modules, only code added since the first release is checked.
 lint:
 	$(LINT) run
-	lint=$$($(GO) tool -modfile=tools/go.mod -n golangci-lint) && for module in $(COMPAT) $(BROWSER) $(PEERS) examples/go; do \
-		(cd $$module && $$lint run --new-from-rev 256fd4d) || exit; done
+	for module in $(COMPAT) $(BROWSER) $(PEERS) examples/go; do (cd $$module && $(LINT) run --new-from-rev 256fd4d) || exit; done
+
+# The cases named TestSmoke… of the slow suites: the Java client, a gRPC SDK, the browser, kill -9 and the released Go API.
+SMOKE := QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -vet=off -tags chaos,history -count=1 -timeout 15m -run '^TestSmoke'
+.PHONY: smoke-clients smoke-browser smoke-servers
+smoke: build deps $(UI)/node_modules/.package-lock.json
+	@$(MAKE) --no-print-directory -j 2 smoke-clients smoke-browser smoke-servers
+smoke-clients:
+	@sh .ci/skipped java
+	cd $(COMPAT) && $(SMOKE) .
+smoke-browser:
+	@sh .ci/skipped browser
+	cd $(BROWSER) && $(SMOKE) .
+smoke-servers:
+	$(SMOKE) ./test/chaos ./test/release
 
 fuzz:
 	@GO="$(GO)" FUZZTIME=$(FUZZTIME) sh internal/lint/fuzz.sh
@@ -86,9 +93,9 @@ fuzz:
 SEEDS ?= 20000
 OPS ?= 100000
 sim-long:
-	$(GO) test -count=1 -timeout 1h ./test/sim -run TestSeeds -seeds 2000
-	$(GO) test -count=1 -timeout 6h ./test/sim/failover -run 'TestSeeds|TestEveryMutantIsCaught|TestTheProductPassesWhatMutantsMeet' -v -seeds $(SEEDS) -aimed-seeds 500
-	$(GO) test -count=1 -timeout 30m ./controller -run 'TestAGroupIsOneRegister|TestCase45' -v -ops $(OPS) -member-runs 200
+	$(GO) test -count=1 -timeout 1h ./test/sim -seeds 2000
+	$(GO) test -count=1 -timeout 6h ./test/sim/failover -v -seeds $(SEEDS) -aimed-seeds 500
+	$(GO) test -count=1 -timeout 30m ./controller -v -ops $(OPS) -member-runs 200
 
 # The same cases against embed and against the binary over TCP: in test too, here against the binary as it is shipped.
 e2e: build
@@ -96,11 +103,11 @@ e2e: build
 
 # apidiff and a rolling upgrade with rollback, against each release. Needs the git history.
 upgrade: build
-	QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -tags history -count=1 -timeout 15m -run 'GoAPI|RollingUpgrade|MixedGroup' ./test/release
+	QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -tags history -count=1 -parallel 4 -timeout 15m ./test/release
 
 # Everything that is too long for the gate, with a new random seed. Takes hours and needs root.
 long:
-	$(MAKE) QUORATE_SEED=$$(date +%s) QUORATE_CHAOS=full QUORATE_COMPAT=full WAITING= HEAVY= test race compat chaos fuzz cases-full model-full sim-long saturate
+	$(MAKE) QUORATE_SEED=$$(date +%s) QUORATE_CHAOS=full QUORATE_COMPAT=full RACE_SIZE= test race-full compat chaos fuzz cases-full model-full sim-long saturate
 
 # Saturating load on a replica group with default timing must cause no election. Needs root.
 SATURATE ?= 10m
@@ -108,7 +115,6 @@ saturate: build
 	cd test/chaos && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -tags chaos,saturate -count=1 -timeout 0 -v -run TestSaturatingLoad -saturate $(SATURATE)
 
 .PHONY: console check-console screenshots bench-console
-UI := console/ui
 $(UI)/node_modules/.package-lock.json: $(UI)/package-lock.json
 	cd $(UI) && npm ci
 
@@ -126,7 +132,7 @@ check-console: console
 # Every console page in both themes, in Chinese and at phone width, with contact sheets.
 SHOTS ?= $(CURDIR)/bin/screenshots
 screenshots: build $(UI)/node_modules/.package-lock.json
-	cd $(BROWSER) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -run 'TestReplicaGroup|TestAccess' -screenshots $(SHOTS)
+	cd $(BROWSER) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -screenshots $(SHOTS)
 
 # Time until lists are usable at 10,000 topics and 1,000 groups, and broker load per viewer.
 bench-console: build
@@ -135,21 +141,20 @@ bench-console: build
 # The console and the status page in headless Chromium. axe comes from node_modules.
 browser: build deps $(UI)/node_modules/.package-lock.json
 	@sh .ci/skipped browser
-	cd $(BROWSER) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -parallel 3 -timeout 10m ./...
+	cd $(BROWSER) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -count=1 -parallel 3 -timeout 10m ./...
 
 # Unchanged Go and Java clients and mqadmin against the binary.
-# Only QUORATE_COMPAT=full checks the golden file against RocketMQ, and waits for Go clients after SIGTERM as well as SIGKILL.
-COMPAT_SKIP = $(if $(filter full,$(QUORATE_COMPAT)),,TestStoredLines|TestClientsGoOnAfterARestart/SIGTERM)
-compat: build deps
+# QUORATE_COMPAT=full adds slow variants.
+compat: build deps-full
 	@sh .ci/skipped java
-	cd $(COMPAT) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -parallel 5 -skip '$(COMPAT_SKIP)' -timeout 20m .
+	cd $(COMPAT) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -count=1 -parallel 5 -timeout 20m .
 
 # kill -9, SIGSTOP, full disks and failing writes against the binary; needs root. Tests that call t.Parallel wait more than they work.
 # Its end says for how long each fault kept producers waiting: go test shows that of tests that pass only in their own directory.
 # With QUORATE_CHAOS=full a master is frozen for a minute.
-chaos: build deps
+chaos: build deps-full
 	@sh .ci/skipped chaos
-	cd test/chaos && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -tags chaos -count=1 -parallel 6 -timeout 20m
+	cd test/chaos && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -tags chaos -count=1 -parallel 6 -timeout 20m
 
 # docs/testing/cases.md at the size of the reports; takes long, and needs some GB of disk.
 cases-full:
@@ -203,16 +208,22 @@ fix:
 	cd examples/go && $(GO) mod tidy
 	$(MAKE) gen
 
-# Installs by name what the targets above need and the machine lacks.
+# Installs by name what the machine lacks: for `make ci`, and for all targets above.
 deps:
 	sh .ci/deps
+deps-full:
+	sh .ci/deps full
 
+# The gate has two tiers: `make ci` for every change, and `make full` before a feature is finished or released.
 # Targets after "+" run in the background; see .ci/stages. The first phase rewrites generated files, so nothing that reads them
 # runs beside it. Fuzzing is left out because its result depends on chance; `test` runs the seeds of all fuzz targets.
-PHASES := 'deps check-console build check-gen + lint-build' 'test upgrade browser chaos + dist lint' 'compat deploy-test + race-build' race
-ci: export CI := 1
-ci: export QUORATE_BIN := $(CURDIR)/$(BIN)
+ci: PHASES = 'deps check-console build check-gen + lint-build' 'test smoke + lint race-build' race
+full: PHASES = 'deps-full check-console build check-gen + lint-build' 'test upgrade browser chaos + dist lint' \
+	'compat deploy-test + race-full-build' race-full
+ci full: export CI := 1
+ci full: export QUORATE_BIN := $(CURDIR)/$(BIN)
+ci full: export TESTFLAGS := -exec $(CURDIR)/.ci/cputime
 # One architecture per system: each further one costs over a CPU-minute on a cold cache.
-ci: export PLATFORMS = linux/$(shell $(GO) env GOHOSTARCH) darwin/arm64 windows/amd64
-ci:
+full: export PLATFORMS = linux/$(shell $(GO) env GOHOSTARCH) darwin/arm64 windows/amd64
+ci full:
 	@MAKE="$(MAKE)" sh .ci/stages $(PHASES)
