@@ -295,6 +295,9 @@ func newTableReplica(n *node) *tableReplica {
 }
 
 func TestReplicaFetchesPagesAndThenOnlyChanges(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs more than a page of 4 MiB")
+	}
 	n := start(t, config(t))
 	offsets := offset.Content{OffsetTable: map[string]map[int32]int64{}}
 	for i := range 18_000 { // more than one page

@@ -95,9 +95,12 @@ func TestCorruptFilesDoNotCrashStartup(t *testing.T) {
 	n.stop()
 	cfg = n.cfg
 	cfg.Network.ListenPort = 10911 // New opens no port
-	random := rand.New(rand.NewPCG(1, 2))
+	random, rounds := rand.New(rand.NewPCG(1, 2)), 8
+	if testing.Short() {
+		rounds = 2
+	}
 	for _, name := range filesBelow(t, fsys, cfg.Store.RootDir) {
-		for round := range 8 {
+		for round := range rounds {
 			left := fsys.Kill()
 			content, err := vfs.ReadFile(left, name)
 			require.NoError(t, err)

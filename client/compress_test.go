@@ -72,6 +72,9 @@ func (zeros) Read(b []byte) (int, error) {
 
 // S13: a small body that says it is a large one costs no more than a large one may.
 func TestCompressionBombsAreBounded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("inflates 64 MiB per codec on one goroutine")
+	}
 	for kind := range packers {
 		bomb := pack(t, kind, io.LimitReader(zeros{}, bodyBytesMax+(1<<20)))
 		var before, after runtime.MemStats

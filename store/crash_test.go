@@ -138,7 +138,10 @@ func TestPowerCutAnywhereKeepsWhatWasAcknowledged(t *testing.T) {
 	l := work(t, fsys, s, 150)
 	s.settled(t)
 	s.close(t)
-	const points = 120
+	points := 120
+	if testing.Short() {
+		points = 20
+	}
 	rng := rand.New(rand.NewPCG(11, 12))
 	ops := fsys.Ops()
 	for i := range points {
@@ -234,6 +237,9 @@ func TestDerivedFilesAreBuiltAnew(t *testing.T) {
 	names = append(names, root+"/consumequeue", root+"/index", root+"/checkpoint", root+"/quorate-queue-ends")
 	walk(root + "/consumequeue")
 	walk(root + "/index")
+	if testing.Short() {
+		names = names[:4] // whole directories and the checkpoints
+	}
 	for _, aborted := range []bool{false, true} {
 		for _, name := range names {
 			for _, how := range []string{"remove", "zero", "truncate"} {

@@ -254,7 +254,11 @@ func derivedFilesOutlast(t *testing.T, fault error, kinds ...string) {
 		for i := 5; i < 60; i++ {
 			appendOne(t, s.Store, testMessage("T", int32(i%3), i))
 		}
-		time.Sleep(time.Minute)
+		outage := time.Minute
+		if testing.Short() {
+			outage = 15 * time.Second // each retry costs CPU time
+		}
+		time.Sleep(outage)
 		require.NoError(t, s.WriteFailed(), "what ends by itself is no failure")
 		k.fsys.SetFault(nil)
 		time.Sleep(20 * time.Second)

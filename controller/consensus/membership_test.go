@@ -461,7 +461,11 @@ func TestANodeIsTakenInWhereNoStrangerAnswers(t *testing.T) {
 
 // A follower that lags behind the log gets the snapshot, over the wire, and has the same state.
 func TestASnapshotTravels(t *testing.T) {
-	for _, backend := range []Backend{BackendBolt, BackendFile} {
+	backends := []Backend{BackendFile}
+	if !testing.Short() {
+		backends = append(backends, BackendBolt)
+	}
+	for _, backend := range backends {
 		t.Run(string(backend), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newVirtualCluster(t, 3, func(cfg *Config) { cfg.TrailingLogs, cfg.Backend = 1, backend })

@@ -359,7 +359,11 @@ func TestTheTailIsReadWithoutItsFile(t *testing.T) {
 func TestRoomIsMadeAfterEveryTruncation(t *testing.T) {
 	l := start(t, smallConfig(), vfs.NewCrashable(), commitlog.Recovery{})
 	var q commitlog.QueueCounter
-	for range 10_000 {
+	rounds := 10_000
+	if testing.Short() {
+		rounds = 1000
+	}
+	for range rounds {
 		l.append(t, &q, msg("T", body(1)))
 		require.NoError(t, l.TruncateTo(0))
 		q.Set(0)

@@ -3,6 +3,7 @@ package commitlog_test
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"testing"
 	"testing/synctest"
@@ -138,9 +139,9 @@ const combinationsMax = 600
 func TestPowerCutAtEveryOperation(t *testing.T) {
 	fsys := vfs.NewCrashable()
 	promises := history(t, fsys, []int{1, 1, 3, 7, 2, 12, 1, 5, 9, 1, 4}, 6)
-	seeds := uint64(24)
+	seeds, statesMax := uint64(24), math.MaxInt
 	if testing.Short() {
-		seeds = 2
+		seeds, statesMax = 2, 2
 	}
 	states, exhausted, p := 0, 0, 0
 	for at := range fsys.Ops() + 1 {
@@ -156,7 +157,7 @@ func TestPowerCutAtEveryOperation(t *testing.T) {
 		if ok {
 			exhausted++
 		}
-		for i, left := range every {
+		for i, left := range every[:min(len(every), statesMax)] {
 			try(left, "combination", i)
 		}
 		for seed := uint64(0); seed < seeds && !ok; seed++ {
