@@ -2,9 +2,13 @@
 
 package cluster
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/quorate/quorate/internal/testkit/lacking"
+)
 
 func launchBinary(n *Node) (run, error) {
-	n.cluster.Skip("test/process runs binaries only on Linux")
+	lacking.Skip(n.cluster, "test/process runs binaries only on Linux")
 	return nil, errors.ErrUnsupported
 }

@@ -18,7 +18,7 @@ func TestKilledMasterLosesNoAcknowledgedMessage(t *testing.T) {
 	for name, mode := range map[string]cluster.Mode{"fake time": cluster.FakeTime, "binaries": cluster.Binaries} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if mode == cluster.Binaries && testing.Short() {
+			if testing.Short() && mode == cluster.Binaries {
 				t.Skip("the binary is built without the race detector")
 			}
 			cluster.Run(t, mode, func(t *testing.T, rig *cluster.Cluster) {
