@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -81,8 +82,18 @@ type source struct {
 
 func sources(t *testing.T) []source {
 	t.Helper()
-	var all []source
-	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+	all, err := parsedSources()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(all) < 20 {
+		t.Fatalf("only %d files found: is the root right?", len(all))
+	}
+	return all
+}
+
+var parsedSources = sync.OnceValues(func() (all []source, err error) {
+	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -100,14 +111,8 @@ func sources(t *testing.T) []source {
 		all = append(all, source{filepath.ToSlash(rel), file, fset})
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(all) < 20 {
-		t.Fatalf("only %d files found: is the root right?", len(all))
-	}
-	return all
-}
+	return all, err
+})
 
 func TestLayersPurityAndFormats(t *testing.T) {
 	for _, s := range sources(t) {
@@ -117,6 +122,17 @@ func TestLayersPurityAndFormats(t *testing.T) {
 		}
 		checkPure(t, s)
 		checkBinary(t, s)
+	}
+}
+
+func TestCommandGroupsDoNotImportEachOther(t *testing.T) {
+	const dir = "cmd/quorate/internal/"
+	for _, s := range sources(t) {
+		for _, group := range []string{dir + "serve", dir + "manage", dir + "check"} {
+			if strings.HasPrefix(s.rel, dir) && path.Dir(s.rel) != group && slices.Contains(imports(s.file), module+group) {
+				t.Errorf("%s imports %s: move what they share to cli, or attach the command in main", s.rel, group)
+			}
+		}
 	}
 }
 
