@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -346,7 +347,7 @@ func revive(r *message.Record) (message.Message, bool) {
 }
 
 // halfTopic never takes a delayed message: a half message that came out of the delay topic would be checked for ever.
-const halfTopic = "RMQ_SYS_TRANS_HALF_TOPIC"
+const halfTopic = names.Half
 
 func pause(ctx context.Context, d time.Duration) { sleepUntil(ctx, time.Now().Add(d)) }
 

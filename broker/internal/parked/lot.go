@@ -16,13 +16,14 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 )
 
 // Topic holds the journal and the copies of parked records.
-const Topic = "rmq_sys_parked"
+const Topic = names.Parked
 
 const (
 	journalQueue = 0
