@@ -2,6 +2,7 @@ package role
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"net"
 	"net/netip"
@@ -56,6 +57,18 @@ func (m *watchedMembers) set(addrs map[int64]string) bool {
 	changed := !m.known || !maps.Equal(m.addrs, addrs)
 	m.known, m.addrs, m.hosts = true, addrs, found
 	return changed
+}
+
+// missingFrom reports whether addrs is empty or lacks a member that was known last.
+func (m *watchedMembers) missingFrom(addrs map[int64]string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id := range m.addrs {
+		if _, listed := addrs[id]; !listed {
+			return true
+		}
+	}
+	return len(addrs) == 0
 }
 
 // others counts the members that were known last, without self.
@@ -177,12 +190,25 @@ func (k *Keeper) askMembers(ctx context.Context) error {
 	if len(k.deps.NameServers) == 0 {
 		return nil
 	}
-	group, err := nameservers.Lookup(ctx, k.deps.NameServers, nameservers.UntilSuccess, k.membersFrom)
-	if err == nil && k.members.set(group) {
+	group, err := nameservers.Lookup(ctx, k.deps.NameServers, nameservers.UntilMissingTopic, func(ctx context.Context, addr string) (map[int64]string, error) {
+		group, err := k.membersFrom(ctx, addr)
+		if err == nil && k.members.missingFrom(group) {
+			err = errMembersMissing
+		}
+		return group, err
+	})
+	if err != nil && !errors.Is(err, errMembersMissing) {
+		return err
+	}
+	if k.members.set(group) {
 		k.changed()
 	}
-	return err
+	return nil
 }
+
+// errMembersMissing makes a lookup treat a response like a missing topic, which counts only after the NameServers before it have
+// failed. Otherwise one that has just restarted could overtake a slow one, and live members would be taken for dead.
+var errMembersMissing = &protocol.Error{Code: protocol.TopicNotExist}
 
 // changed acts on a change of who is alive.
 func (k *Keeper) changed() {
