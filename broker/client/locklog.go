@@ -67,7 +67,7 @@ func (l *LockLog) Lead(ctx context.Context) error {
 	}()
 	tick := time.NewTicker(checkpointPoll)
 	defer tick.Stop()
-	for last, lastFile := (time.Time{}), int64(0); ; {
+	for last, lastFile, repeat := (time.Time{}), int64(0), false; ; {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -76,7 +76,8 @@ func (l *LockLog) Lead(ctx context.Context) error {
 		l.mu.Lock()
 		due := l.records > checkpointRecords
 		l.mu.Unlock()
-		old := time.Since(last) > checkpointAge || l.lastFile() > lastFile
+		file := l.lastFile()
+		old := time.Since(last) > checkpointAge || file > lastFile || repeat
 		if due = due || table.unlogged.Load() || old && !table.empty(); !due || l.Writer.Writable() != nil {
 			continue
 		}
@@ -85,7 +86,9 @@ func (l *LockLog) Lead(ctx context.Context) error {
 			table.unlogged.Store(true)
 			l.Registry.logger.Warn("cannot checkpoint queue locks; retrying", "error", err)
 		}
-		lastFile = l.lastFile() // afterwards, or a checkpoint larger than a file would cause the next
+		// A checkpoint that began in an earlier file is repeated, but only once: it may be larger than a file.
+		lastFile = l.lastFile()
+		repeat = lastFile > file && !repeat
 	}
 }
 
