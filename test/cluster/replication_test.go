@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/test/cluster"
 )
 
-// HA.md 66: two of three are enough, whichever they are.
+// With inSyncReplicas=2 in a group of three, the master and either replica can acknowledge a send.
 func TestAnyOneOfTwoReplicasIsEnough(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) {
