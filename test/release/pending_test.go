@@ -3,7 +3,6 @@
 package release
 
 import (
-	"errors"
 	"path/filepath"
 	"testing"
 	"time"
@@ -28,19 +27,8 @@ func TestTimersAndPopsOutlastAReleasedMaster(t *testing.T) {
 	s.createTopic("Timers")
 	s.createTopic("Popped")
 	send := func(m *client.Message) { eventually(t, func() error { return s.send(m) }) }
-	pop := func() {
-		eventually(t, func() error {
-			got, err := s.client.Pop(t.Context(), client.PopRequest{
-				Group: "popper", Topic: "Popped", BrokerName: "broker-a", Hold: time.Second, Invisible: time.Second,
-			})
-			if len(got) == 0 {
-				return errors.Join(errors.New("no message"), err)
-			}
-			return nil
-		})
-	}
 	send(&client.Message{Topic: "Popped", Body: []byte("unacknowledged")})
-	pop()
+	s.pop("Popped", time.Second)
 	send(&client.Message{Topic: "Timers", Body: []byte("timer"), Delay: time.Second})
 	for _, next := range []build{released, current} {
 		require.NoError(t, b.Stop(time.Minute))
@@ -48,5 +36,5 @@ func TestTimersAndPopsOutlastAReleasedMaster(t *testing.T) {
 		send(&client.Message{Topic: "Timers", Body: []byte("plain")})
 	}
 	s.bodiesThrough("Timers", "timer")
-	pop()
+	s.pop("Popped", time.Second)
 }
