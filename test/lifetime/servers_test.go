@@ -205,11 +205,19 @@ func (w *world) someEntry(r *rand.Rand) string {
 
 // someMember is the master half of the time.
 func (w *world) someMember(r *rand.Rand) *cluster.Node {
-	n, master := pick(r, w.members...), w.master()
-	if i := slices.IndexFunc(w.members, func(n *cluster.Node) bool { return n.Addr() == master }); r.IntN(3) == 0 && i >= 0 {
-		return w.members[i]
+	n := pick(r, w.members...)
+	if master := w.member(w.master()); r.IntN(3) == 0 && master != nil {
+		return master
 	}
 	return n
+}
+
+// member returns the member with an address, or nil.
+func (w *world) member(addr string) *cluster.Node {
+	if i := slices.IndexFunc(w.members, func(n *cluster.Node) bool { return n.Addr() == addr }); i >= 0 {
+		return w.members[i]
+	}
+	return nil
 }
 
 // invoke sends a client's request.

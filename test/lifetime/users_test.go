@@ -40,16 +40,16 @@ var _ = register(func(w *world) []action {
 			}
 		}
 	})
+	create := func(r *rand.Rand, name string) bool {
+		return users.record(name, true, w.operate("create user "+name, func(ctx context.Context) error {
+			return w.admin.CreateUser(ctx, w.someBroker(r), protocol.UserInfo{Username: name, Password: "a-long-password", UserType: "Normal"})
+		}))
+	}
 	return []action{
-		{name: "create a user", weight: 2, run: func(r *rand.Rand) bool {
-			name := pick(r, names...)
-			return users.record(name, true, w.operate("create user "+name, func(ctx context.Context) error {
-				return w.admin.CreateUser(ctx, w.someBroker(r), protocol.UserInfo{Username: name, Password: "a-long-password", UserType: "Normal"})
-			}))
-		}},
+		{name: "create a user", weight: 2, run: func(r *rand.Rand) bool { return create(r, pick(r, names...)) }},
 		{name: "delete a user", weight: 1, run: func(r *rand.Rand) bool {
 			name := pick(r, names...)
-			existed := users[name]
+			existed := users[name] || r.IntN(4) > 0 && create(r, name)
 			return users.record(name, false, w.operate("delete user "+name, func(ctx context.Context) error {
 				return w.admin.DeleteUser(ctx, w.someBroker(r), name)
 			})) && existed
