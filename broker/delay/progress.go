@@ -84,8 +84,7 @@ func (p *progress) set(level int, offset int64) {
 	if old, known := p.offsets[level]; known && old == offset || !known && offset == 0 {
 		return
 	}
-	p.offsets[level] = offset
-	p.changed = true
+	p.move(level, offset)
 }
 
 // delivered sets the next offset of a level whose last message went into the log, which ended at logEnd then; 0: it went
@@ -93,11 +92,19 @@ func (p *progress) set(level int, offset int64) {
 func (p *progress) delivered(level int, offset, logEnd int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.offsets[level] = offset
+	p.move(level, offset)
 	if logEnd > 0 {
 		p.marks.set(level, mark{offset, logEnd})
 	}
-	p.changed = true
+}
+
+// move requires mu. If a level's first messages were dropped or expired, its zero mark would come to say that nothing is known, so
+// it is replaced by one that means the same: no delivery is the log's first record.
+func (p *progress) move(level int, offset int64) {
+	if p.offsets[level] == 0 && p.marks.of(level) == (mark{}) && !p.missing {
+		p.marks.set(level, mark{LogEnd: 1})
+	}
+	p.offsets[level], p.changed = offset, true
 }
 
 // marked returns the next offset of a level and its mark, if there is one to go by.

@@ -75,7 +75,7 @@ func (s *Schedule) persistRecalled(ctx context.Context) {
 func (s *Schedule) recallLevel(ctx context.Context, level int) (moved bool, err error) {
 	next, from, ok := s.progress.marked(level)
 	low, high := s.deps.Log.QueueBounds(Topic, int32(level-1))
-	if !ok || from.Offset < low || next >= high {
+	if next = max(next, low); !ok || next >= high {
 		return false, nil
 	}
 	due := s.dueBefore(level, next, high)
@@ -84,7 +84,7 @@ func (s *Schedule) recallLevel(ctx context.Context, level int) (moved bool, err 
 	}
 	end := s.deps.Durability.Appended().Load() // nothing is delivered meanwhile
 	r := recall{log: s.deps.Log, lot: s.deps.Parked, topics: s.deps.Topics, after: from.LogEnd, left: s.searchBytes, places: map[place]int64{}}
-	last := r.last(ctx, int32(level-1), from.Offset, due)
+	last := r.last(ctx, int32(level-1), max(from.Offset, low), due)
 	if err := cmp.Or(r.err, ctx.Err()); err != nil {
 		return false, err
 	}

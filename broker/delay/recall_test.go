@@ -211,6 +211,29 @@ func TestWhatIsGoneDoesNotHideLaterDeliveries(t *testing.T) {
 	})
 }
 
+func TestACrashRepeatsNoDeliveryAfterMessagesExpired(t *testing.T) {
+	for _, delivered := range [][]string{{}, {"first"}} {
+		synctest.Test(t, func(t *testing.T) {
+			log := memlog.New()
+			b := newBroker(t, log, log).lead(t)
+			for _, body := range delivered {
+				park(t, log, b.Levels(), 1, body)
+			}
+			b.allow(-1)
+			b.end()
+			park(t, log, b.Levels(), 1, "expired")
+			log.Retain(Topic, 0, int64(len(delivered))+1)
+			b = newBroker(t, log, log).lead(t)
+			time.Sleep(DefaultConfig().FlushInterval + time.Second)
+			park(t, log, b.Levels(), 1, "a")
+			b.allow(-1)
+			b.kill(t)
+			defer newBroker(t, log, log).lead(t).end()
+			require.Equal(t, append(delivered, "a"), bodies(log))
+		})
+	}
+}
+
 func TestAStartWithNothingOverdueReadsNoMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := memlog.New()
