@@ -7,9 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"time"
-
-	"github.com/quorate/quorate/broker/internal/deletion"
-	"github.com/quorate/quorate/broker/topic"
 )
 
 // Times of coming online.
@@ -131,37 +128,6 @@ func (b *Broker) actingDuties(ctx context.Context) error {
 		return nil
 	}
 	return b.runActingTasks(ctx)
-}
-
-// missing gets a topic whose records are here from the master, or makes it where there is none.
-func (b *Broker) missing(ctx context.Context, name string) {
-	err := b.metadata.Topics(ctx)
-	if err == nil || b.role.MasterAlive() {
-		return // the master's word counts
-	}
-	if made := b.makeMissing(func(topic string) bool { return topic == name }); made != nil {
-		b.logger.Warn("cannot create a missing topic for stored messages", "topic", name, "error", errors.Join(err, made))
-	}
-}
-
-// makeMissing makes the topics that a replica has queues of and does not know, since its master went before it told: with as
-// many queues as there are. nil takes all. A deleted topic stays deleted: its re-creation has a record.
-func (b *Broker) makeMissing(only func(name string) bool) error {
-	var found []topic.Config
-	for name, queues := range b.store.Topics() {
-		if b.topics.Get(name) != nil || topic.CheckExisting(name) != nil || len(queues) == 0 || only != nil && !only(name) {
-			continue
-		}
-		if b.topics.Tombstones().Check(name) != nil || name == deletion.Topic {
-			continue
-		}
-		n := min(slices.Max(queues)+1, topic.QueuesMax)
-		found = append(found, topic.Config{Name: name, ReadQueues: n, WriteQueues: n, Perm: topic.PermRead | topic.PermWrite})
-	}
-	if len(found) == 0 {
-		return nil
-	}
-	return b.topics.EnsureAll(found)
 }
 
 // duties are the figures of a group whose replicas stand in for its master, in the broker's runtime information: what waits

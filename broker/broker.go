@@ -301,6 +301,9 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 	}
 	w := b.cfg.Write
 	w.StillLeads = b.stillLeads()
+	if b.authority != nil {
+		w.RestoreTopic = b.restoreTopic
+	}
 	if b.cfg.Produce.SlaveNotAvailable == "4x" {
 		w.NoReplica = b.role.NoReplica
 	}

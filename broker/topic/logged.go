@@ -72,6 +72,14 @@ func (t *Table) Recreate(cs []Config, end int64) error {
 	})
 }
 
+// Restore creates those of the topics that are missing and were not deleted.
+func (t *Table) Restore(cs []Config) error {
+	return t.change(func(e *edit) error {
+		e.ensure(slices.DeleteFunc(slices.Clone(cs), func(c Config) bool { return t.tombstones.Check(c.Name) != nil }))
+		return nil
+	})
+}
+
 // Apply carries out the deletion whose record ends at a CommitLog offset, and reports whether it did: one that was complete
 // before leaves a topic of the same name alone. Nothing may be written to the topic meanwhile.
 func (c *Copy) Apply(name string, end int64) (applied bool, err error) {

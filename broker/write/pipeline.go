@@ -118,6 +118,9 @@ type Config struct {
 	// StillLeads blocks for a bounded time until it is proved that no successor existed when it was called, and reports whether it
 	// was. It is nil outside Controller mode.
 	StillLeads func(ctx context.Context) bool
+	// RestoreTopic precedes the write of a rewritten message, whose topic a failover may have lost. It may block unless the topic
+	// is internal, and is nil outside Controller mode.
+	RestoreTopic func(topic string, queueID int32)
 }
 
 // Reloadable are the deadlines that may change while the broker runs.

@@ -21,6 +21,9 @@ func (p *Pipeline) route(r *Request) string {
 	case m == nil:
 		return ""
 	case m.Rewrite && p.topics != nil:
+		if p.cfg.RestoreTopic != nil {
+			p.cfg.RestoreTopic(m.Topic, m.QueueID)
+		}
 		m.QueueID = p.topics.LiveQueue(m.Topic, m.QueueID)
 	}
 	return r.Message.Topic
