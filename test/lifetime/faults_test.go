@@ -83,6 +83,21 @@ func (w *world) partition(r *rand.Rand, n *cluster.Node, others []string, cut fu
 	return n.Running() && len(others) > 0
 }
 
+// isolateMaster ends all faults, sends a message to topic and partitions the master from all servers. The caller's next request
+// meets a master that has not noticed yet, which independent steps seldom achieve.
+func (w *world) isolateMaster(r *rand.Rand, topic string) bool {
+	w.awaitClients()
+	return w.settle() && w.send(w.master(), w.ledger.add(topic)) == nil && w.partition(r, w.member(w.master()), w.hosts(), w.Net.Cut)
+}
+
+// awaitSuccessor reports whether a master was elected after old.
+func (w *world) awaitSuccessor(old route) bool {
+	for deadline := time.Now().Add(stuckTime); w.master() == old.master && time.Now().Before(deadline); w.findMaster() {
+		time.Sleep(100 * time.Millisecond)
+	}
+	return w.master() != old.master
+}
+
 // changeLatencies gives each direction of each link a delay of its own. That is no fault, and stays.
 func (w *world) changeLatencies(r *rand.Rand) bool {
 	most := pick(r, 2*time.Millisecond, 10*time.Millisecond, 60*time.Millisecond)

@@ -35,6 +35,7 @@ var _ = register(func(w *world) []action {
 		{name: "create a topic", weight: 5, run: func(*rand.Rand) bool { existed := m.topics[churnTopic]; return m.resize(churnQueues) && !existed }},
 		{name: "shrink a topic", weight: 1, run: func(r *rand.Rand) bool { return m.resize(1 + r.Int32N(churnQueues-1)) }},
 		{name: "delete a topic", weight: 4, run: m.deleteTopic},
+		{name: "delete a topic at a deposed master", weight: 1, run: m.deleteAtDeposedMaster},
 		{name: "delete a group with its offsets", weight: 2, run: func(r *rand.Rand) bool { return m.deleteGroup(r, true) }},
 		{name: "delete a group", weight: 1, run: func(r *rand.Rand) bool { return m.deleteGroup(r, false) }},
 		{name: "reset offsets", weight: 2, run: m.reset},
@@ -82,10 +83,17 @@ func deletionRefused(err error) bool {
 func (m *metadata) deleteTopic(*rand.Rand) bool {
 	m.stopConsumers()
 	began, existed := time.Now(), m.topics[churnTopic]
-	err := m.operate("delete "+churnTopic, func(ctx context.Context) error {
+	return m.recordDeletion(began, m.requestDeletion()) && existed
+}
+
+func (m *metadata) requestDeletion() error {
+	return m.operate("delete "+churnTopic, func(ctx context.Context) error {
 		_, err := remoting.InvokeTyped(ctx, m.operator, m.master(), &protocol.DeleteTopicRequest{Topic: churnTopic}, nil, nil)
 		return err
 	})
+}
+
+func (m *metadata) recordDeletion(began time.Time, err error) (deleted bool) {
 	if deletionRefused(err) {
 		return false
 	}
@@ -97,7 +105,21 @@ func (m *metadata) deleteTopic(*rand.Rand) bool {
 			}
 		}
 	})
-	return m.topics.record(churnTopic, false, err) && existed
+	return m.topics.record(churnTopic, false, err)
+}
+
+// deleteAtDeposedMaster requests a deletion that no replica receives. It is truncated, so the topic's messages stay owed, also
+// when the former master leads again.
+func (m *metadata) deleteAtDeposedMaster(r *rand.Rand) bool {
+	if !m.settle() || !m.resize(churnQueues) || !m.isolateMaster(r, churnTopic) {
+		return false
+	}
+	old, began := m.currentRoute(), time.Now()
+	if err := m.requestDeletion(); err == nil || !m.awaitSuccessor(old) {
+		m.recordDeletion(began, err)
+		return false
+	}
+	return m.settle() && m.electMember(m.member(old.master)) && m.audit()
 }
 
 // check compares the topic with the record on every member. A message that became due while it did not exist must not appear later.

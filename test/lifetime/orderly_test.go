@@ -46,6 +46,7 @@ var _ = register(func(w *world) []action {
 			p.finish(func() string { return w.someBroker(r) }, func() bool { return r.IntN(3) > 0 })
 			return popped
 		}},
+		{name: "pop in order without replicas", weight: 1, run: p.popWithoutReplicas},
 	}
 })
 
@@ -74,6 +75,22 @@ func (p *orderlyPopper) popInOrder(addr, topic string, invisible time.Duration) 
 		p.entries[at] = d.entry
 	}
 	return len(popped) > 0
+}
+
+// popWithoutReplicas has the master refuse a pop that it has begun. It stays master, because it can reach the Controllers.
+func (p *orderlyPopper) popWithoutReplicas(*rand.Rand) bool {
+	if !p.audit() || p.send(p.master(), p.ledger.add(idleTopic)) != nil {
+		return false
+	}
+	master, refused := p.member(p.master()), len(p.refusedIn[idleTopic])
+	for _, n := range p.members {
+		if n != master {
+			p.Net.Cut(master.Host(), n.Host())
+			defer p.Net.Heal(master.Host(), n.Host())
+		}
+	}
+	p.popInOrder(master.Addr(), idleTopic, 5*time.Second)
+	return len(p.refusedIn[idleTopic]) > refused
 }
 
 // checkOrder checks a message's first delivery.

@@ -133,24 +133,19 @@ func (p *popper) finish(server func() string, chosen func() bool) (acked bool) {
 	return acked
 }
 
-// ackAtDeposedMaster pops at a successor and acknowledges at the former master, whose lease has not ended. Independent steps seldom
-// meet in that second or two.
+// ackAtDeposedMaster pops at a successor and acknowledges at the former master, whose lease has not ended.
 func (p *popper) ackAtDeposedMaster(r *rand.Rand) bool {
-	p.awaitClients()
-	if !p.settle() || p.send(p.master(), p.ledger.add(busyTopic)) != nil {
+	if !p.isolateMaster(r, busyTopic) {
 		return false
 	}
 	old := p.currentRoute()
-	p.partition(r, p.member(old.master), p.hosts(), p.Net.Cut)
-	for deadline := time.Now().Add(stuckTime); p.currentRoute().epoch == old.epoch && time.Now().Before(deadline); p.findMaster() {
-		time.Sleep(100 * time.Millisecond)
-	}
+	deposed := p.awaitSuccessor(old)
 	popped, _ := p.pop(p.master(), busyTopic, 32, 5*time.Second) // a failed pop leaves nothing to acknowledge
 	p.held = slices.DeleteFunc(p.held, func(d delivery) bool {
 		return !slices.ContainsFunc(popped, func(now delivery) bool { return now.entry == d.entry })
 	})
 	p.finish(func() string { return old.master }, func() bool { return true })
-	return len(popped) > 0 && p.master() != old.master
+	return deposed && len(popped) > 0
 }
 
 func (p *popper) change(r *rand.Rand) bool {

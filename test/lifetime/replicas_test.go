@@ -133,12 +133,17 @@ func (w *world) elect(r *rand.Rand) bool {
 			ids, newest = append(ids, s.BrokerID), max(newest, s.BrokerID)
 		}
 	}
+	return len(ids) > 0 && w.electID(pick(r, newest, pick(r, ids...)))
+}
+
+func (w *world) electMember(n *cluster.Node) bool {
+	s, err := w.haState(n.Addr())
+	return err == nil && w.electID(s.BrokerID)
+}
+
+func (w *world) electID(id int64) bool {
 	leader, _ := w.leadingController()
-	if len(ids) == 0 || leader == nil {
-		return false
-	}
-	id := pick(r, newest, pick(r, ids...))
-	return w.operate("elect a replica", func(ctx context.Context) error {
+	return leader != nil && w.operate("elect a replica", func(ctx context.Context) error {
 		_, _, err := w.admin.ElectMaster(ctx, leader.Addr(), clusterName, brokerName, id)
 		return err
 	}) == nil

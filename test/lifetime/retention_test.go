@@ -105,7 +105,8 @@ func (w *world) forceDeletion(r *rand.Rand) bool {
 		defer diskOf(n).SetCapacity(0)
 	}
 	w.notef("all disks are full")
-	time.Sleep(2 * time.Second) // the brokers notice
+	w.fill(pick(r, 0, 16), fillerTopic, nil) // sends may use up what is preallocated
+	time.Sleep(2 * time.Second)              // the brokers notice
 	return w.awaitWrites()
 }
 
