@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -176,7 +177,11 @@ func (m *Member) checkReplication(add func(stops bool, what, remedy string)) {
 	case master && state.Required.Degraded:
 		add(false, "the write quorum is degraded: "+state.Required.Why, status)
 	case state.Follows != nil && !state.Follows.Connected:
-		add(false, fmt.Sprintf("broker %d is not replicating: %s", m.ID, state.Follows.Why), status)
+		remedy := status
+		if strings.Contains(state.Follows.Why, group.ErrBelow.Error()) {
+			remedy = "it cannot catch up: stop it, move its store away and start it empty"
+		}
+		add(false, fmt.Sprintf("broker %d is not replicating: %s", m.ID, state.Follows.Why), remedy)
 	case m.outOfSync && m.Config["asyncLearner"] != "true":
 		add(false, fmt.Sprintf("broker %d is not in the SyncStateSet, so it cannot become master", m.ID), "wait for it to catch up; see "+status)
 	case m.RouteID < 0 && !state.Drained:

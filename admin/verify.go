@@ -164,7 +164,7 @@ func (v *verification) candidates(ctx context.Context, members []*Member) (logs 
 		case l.err != nil:
 			v.skip(m.Addr, true, "%v", l.err)
 		case len(logs) > 0 && logs[0].Confirmed > logs[0].Begin && max(l.Begin, logs[0].Begin) >= min(l.Confirmed, logs[0].Confirmed):
-			v.skip(m.Addr, true, "its confirmed log [%d, %d) shares nothing with that of %s; wait for it to catch up", l.Begin, l.Confirmed, logs[0].addr)
+			v.skip(m.Addr, true, "its confirmed log [%d, %d) shares nothing with that of %s; see quorate cluster health", l.Begin, l.Confirmed, logs[0].addr)
 		default:
 			logs = append(logs, l)
 		}
