@@ -63,6 +63,16 @@ func TestABrokerWhoseHeartbeatsDoNotCountRegistersAnew(t *testing.T) {
 	require.ErrorIs(t, k.unanswered(t.Context(), unknown), ErrCopied, "another store has the id: this one must not speak for it")
 }
 
+func TestUnknownBrokerIDNamesTheIdentityFile(t *testing.T) {
+	fsys := vfs.NewMemory(1 << 20)
+	k := &Keeper{deps: Deps{Controllers: &registry{refuses: ErrNotKnown}}}
+	k.identity = identityFile{fsys: fsys, name: "brokerIdentity"}
+	k.incarnation = incarnation{fsys: fsys, name: "brokerIncarnation"}
+	_, err := k.register(t.Context(), 7, 2)
+	require.ErrorIs(t, err, ErrNotKnown)
+	require.ErrorContains(t, err, "remove brokerIdentity")
+}
+
 func TestShortHeartbeatIntervalStillWaitsForTheLease(t *testing.T) {
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {

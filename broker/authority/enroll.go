@@ -77,6 +77,9 @@ func (k *Keeper) register(ctx context.Context, id ha.BrokerID, copies int) (grou
 	switch {
 	case errors.Is(err, ErrIDTaken):
 		return v, fmt.Errorf("%w: %w. Remove %s to rejoin with a new id and replicate missing data from the master", ErrCopied, err, k.identity.name)
+	case errors.Is(err, ErrNotKnown):
+		return v, fmt.Errorf("register broker %d: %w. Check controllerAddr. If this store is a backup or its id was removed, "+
+			"stop the broker and remove %s to get a new id; see docs/operations/controller.md", id, err, k.identity.name)
 	case err != nil:
 		return v, fmt.Errorf("register broker %d: %w", id, err)
 	case remembered:
