@@ -38,3 +38,18 @@ func TestLocksOutliveAFileThatFillsDuringTheirCheckpoint(t *testing.T) {
 		finish()
 	})
 }
+
+func TestExpiredLockRecordsAreNotLoggedAsUnreadable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := startGroup(t)
+		g.createTopic("T", 1)
+		openLock(g, 0)()
+		end := g.logEnd()
+		for range 3 {
+			g.roll()
+		}
+		g.runRetention()
+		require.Greater(t, g.b.Store().Begin(), end+g.b.Store().FileSize())
+		require.Empty(t, g.log.with("unreadable queue lock record"))
+	})
+}

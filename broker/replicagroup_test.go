@@ -33,6 +33,7 @@ type replicaGroup struct {
 
 	network *memnet.Network
 	members []*member
+	log     *lines
 	logger  *slog.Logger
 	began   time.Time
 	running sync.WaitGroup
@@ -50,7 +51,7 @@ type member struct {
 func startGroup(t *testing.T, changes ...func(*broker.Config)) *replicaGroup {
 	t.Helper()
 	var log lines
-	g := &replicaGroup{node: &node{T: t}, network: memnet.New(), logger: slog.New(slog.NewTextHandler(&log, nil)), began: time.Now(), changes: changes}
+	g := &replicaGroup{node: &node{T: t}, network: memnet.New(), log: &log, logger: slog.New(slog.NewTextHandler(&log, nil)), began: time.Now(), changes: changes}
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -132,7 +132,10 @@ func (l *LockLog) replay(visit func(r *lockRecord, q Queue, physical int64)) (fr
 	low, high := l.Store.QueueBounds(topic.QueueLocks, 0)
 	for offset := high - 1; offset >= low; offset-- {
 		r, physical, err := l.read(offset)
-		if errors.Is(err, logread.ErrDamaged) || errors.Is(err, store.ErrRecordExpired) {
+		if errors.Is(err, store.ErrRecordExpired) { // retention reports the live locks that it loses
+			continue
+		}
+		if errors.Is(err, logread.ErrDamaged) {
 			l.Registry.logger.Warn("skipping an unreadable queue lock record", "queue_offset", offset, "error", err)
 			continue
 		}
