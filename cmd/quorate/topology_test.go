@@ -91,6 +91,16 @@ func TestCommandsCoverTheWholeFailoverCluster(t *testing.T) {
 	require.NotContains(t, c.Await(cli.ExitFailed, "cluster health", first), "Controller n0")
 }
 
+func TestControllersStatusQueriesTheLeaderUnlessGivenAnAddress(t *testing.T) {
+	t.Parallel()
+	c := startFailoverCluster(t)
+	status := c.Object("controllers status")
+	require.Equal(t, status["leader"], status["id"])
+	for i, addr := range c.controllers {
+		require.Equal(t, fmt.Sprint("n", i), c.Object("controllers status -a " + addr)["id"])
+	}
+}
+
 func TestMissingStaticReplicaIsNamed(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, map[string]string{"inSyncReplicas": "1"})

@@ -43,6 +43,9 @@ func newControllersStatus() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if !cmd.Flags().Changed("controller") { // a follower may lag, and a removed Controller never learns of its removal
+					asked = cmp.Or(set.Leader, asked)
+				}
 				s, err := a.ControllerState(ctx, asked)
 				if err != nil {
 					return noController(err)
