@@ -51,13 +51,29 @@ func (v *verifier) Verify(ctx context.Context, m replication.Match) error {
 	}
 	g.writing.Lock()
 	defer g.writing.Unlock()
-	switch {
+	switch end := g.log.Appended().Load(); {
 	case evidence != "":
 		return g.refuse(v.master, evidence)
 	case m.Err != nil:
 		return m.Err
+	case m.Keep < end && v.masterWentBack(end):
+		return g.refuse(v.master, fmt.Sprintf("the master lacks an epoch of it, as after a restore from a backup, so joining would delete %d bytes from offset %d on",
+			end-m.Keep, m.Keep))
 	}
 	return g.accept(v.master.ID)
+}
+
+// masterWentBack reports whether a static master has forgotten an epoch in which this log has records. A power cut takes only
+// the tail of its log, so its next epoch is higher than any before. Each restart raises that epoch, so a refusal stays.
+func (v *verifier) masterWentBack(end int64) bool {
+	g := v.guard
+	if g.controlled || v.master.Epoch == 0 || g.empty() {
+		return false
+	}
+	last := g.log.History().TruncateTo(end).Last()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return last >= v.master.Epoch || g.state.Refusal != nil && g.refuser.ID == v.master.ID
 }
 
 // judge returns why the log is foreign, or "".
