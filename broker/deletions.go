@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/deletion"
+	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/broker/topic"
 )
 
@@ -229,6 +230,17 @@ func (b deletions) Pass(applied int64) error {
 		applied = math.MaxInt64
 	}
 	return b.deleting.Pass(applied)
+}
+
+// Marks implements metasync.Deletions.
+func (b deletions) Marks() metasync.Marks {
+	m := metasync.Marks{Topics: b.topics.Snapshot().Deleted, Groups: map[string]group.Deletion{}}
+	for name, d := range b.groups.Snapshot().Deleted {
+		if d.Offsets || d.Cleaned != 0 {
+			m.Groups[name] = d
+		}
+	}
+	return m
 }
 
 // overdueNamesMax bounds the list in the runtime information.

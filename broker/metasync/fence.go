@@ -49,6 +49,8 @@ type Deletions interface {
 	Rewind(applied int64) error
 	// Pass follows them. applied is -1 if the master does not know such records.
 	Pass(applied int64) error
+	// Marks lists this broker's deletions that removed consumer offsets.
+	Marks() Marks
 }
 
 // takeTopics fetches topics and groups. The first response says which deletions they reflect.

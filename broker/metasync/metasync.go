@@ -326,7 +326,7 @@ func logEnd(answer *protocol.Command) (int64, bool) {
 // Return gives a master what the replica at addr knows better: progress, by maximum and never by age.
 func (s *Syncer) Return(ctx context.Context, addr string) error {
 	return errors.Join(
-		s.take(ctx, addr, &protocol.GetAllConsumerOffsetRequest{}, changelog.Start, s.offsets(true).take),
+		s.returnOffsets(ctx, addr),
 		s.take(ctx, addr, &protocol.GetAllDelayOffsetRequest{}, "", s.delays(true).take),
 	)
 }
