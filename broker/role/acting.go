@@ -182,7 +182,7 @@ func (k *Keeper) AwaitPeer(ctx context.Context, id int64, limit time.Duration) b
 			}
 		} else {
 			for _, s := range k.server.Status() {
-				if int64(s.ID) == id {
+				if int64(s.ID) == id && s.Received >= 0 { // it reports only after it has compared the logs
 					return true
 				}
 			}

@@ -2,9 +2,11 @@ package maintenance_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -46,4 +48,21 @@ func TestReturningMasterTakesNoDeletedOffsets(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The replica's connection stands for a few round trips before it has compared the logs.
+func TestEmptyMasterTakesNoOffsetsFromADistantReplica(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := deletionGroup{rig.ActingGroup("g", 2, nil)}
+		g.AwaitReplicas()
+		g.AwaitOffsetSync(1)
+		g.Stop(0)
+		g.AwaitActing(1, true)
+		g.Net.Delay(g.Nodes[0].Host(), g.Nodes[1].Host(), 40*time.Millisecond)
+		g.Net.Delay(g.Nodes[1].Host(), g.Nodes[0].Host(), 40*time.Millisecond)
+		g.Nodes[0].Disk = vfs.NewMemory(1 << 30)
+		g.Start(0)
+		require.NotContains(t, g.offsets(0), "T@marker")
+	})
 }
