@@ -77,6 +77,7 @@ func (b *Broker) deletionState() derived {
 	d := derived{name: "deletions"}
 	if l := b.deleting; l != nil {
 		d.lead, d.act, d.truncate, d.release, d.promote = l.Lead, l.Lead, l.Truncate, deletions{b}.releases, deletions{b}.prepare
+		d.close = l.Close
 	}
 	return d
 }

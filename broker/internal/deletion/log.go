@@ -53,14 +53,14 @@ type Log struct {
 	turn, saving chan struct{}
 
 	applied atomic.Int64 // CommitLog offset: every record that ends by it is applied
-	saved   atomic.Int64 // applied as it is on disk; -1 without a file
+	saved   atomic.Int64 // applied as it is on disk; -1 without a file, and after Close
 
 	mu      sync.Mutex
 	pending []*pending
 }
 
-// Open reads the applied offset. A store without one has nothing to apply: it is new, or was run by a release that ignores the
-// records and whose metadata may be newer than they are.
+// Open reads the applied offset. A store without one has nothing to apply: it is new, or stopped cleanly. A release that ignores
+// the records may have run since, and its metadata may be newer than they are.
 func Open(deps Deps) (*Log, error) {
 	l := &Log{deps: deps, turn: make(chan struct{}, 1), saving: make(chan struct{}, 1)}
 	end := deps.Store.Appended().Load()
@@ -75,10 +75,31 @@ func Open(deps Deps) (*Log, error) {
 	l.saved.Store(d.Applied)
 	if d.Applied < 0 {
 		l.applied.Store(end)
+		if deps.Replica() { // records arrive before the first Pass, which would save it
+			l.warnUnsaved(l.save())
+		}
 		return l, nil
 	}
 	l.applied.Store(min(d.Applied, end))
 	return l, l.save()
+}
+
+// Close withdraws the applied offset unless a record is still to be applied. Otherwise the next upgrade would repeat the
+// deletions that arrive during a rollback. Nothing is appended any more.
+func (l *Log) Close() error {
+	found, err := l.unapplied()
+	if err == nil && len(found) == 0 {
+		l.applied.Store(-1)
+	}
+	l.warnUnsaved(l.save())
+	return nil
+}
+
+// warnUnsaved lets a broker start and stop on a full disk.
+func (l *Log) warnUnsaved(err error) {
+	if err != nil {
+		l.deps.Logger.Warn("cannot record which deletions are applied", "error", err)
+	}
 }
 
 func (l *Log) save() error {
