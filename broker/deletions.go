@@ -173,11 +173,19 @@ func (b deletions) DeleteGroup(ctx context.Context, name string, offsets bool) e
 	return b.deleting.Delete(ctx, r)
 }
 
+// AwaitTopic precedes each update of a topic.
 func (b deletions) AwaitTopic(ctx context.Context, name string) error {
+	if tables(b).atReplica() {
+		return errChangeAtReplica
+	}
 	return b.deleting.AwaitTopic(ctx, name)
 }
 
+// AwaitGroup precedes each update of a consumer group.
 func (b deletions) AwaitGroup(ctx context.Context, name string) error {
+	if tables(b).atReplica() {
+		return errChangeAtReplica
+	}
 	return b.deleting.AwaitGroup(ctx, name)
 }
 

@@ -48,16 +48,28 @@ func (b tables) tellOffsets(ctx context.Context) error {
 	return b.tell(ctx, protocol.SyncTablesRequest{Progress: new(true)})
 }
 
+var errChangeAtReplica = protocol.Errorf(protocol.SystemError, "change refused: this broker is not the master; repeat it at the master")
+
+func (b tables) leased() bool {
+	if b.authority == nil {
+		return false
+	}
+	s := b.authority.State()
+	return s.Leases && !s.Unfenced
+}
+
+// atReplica reports whether a change would stay at this broker until it is elected.
+func (b tables) atReplica() bool {
+	return b.leased() && !b.authority.Leads() && !b.authority.JustDeposed()
+}
+
 // tell also waits until the replicas' logs have reached each topic deletion. Before that, they copy neither the deletion nor a
 // new topic of the same name.
 func (b tables) tell(ctx context.Context, req protocol.SyncTablesRequest) error {
-	if b.authority == nil {
+	if !b.leased() {
 		return nil
 	}
-	if s := b.authority.State(); !s.Leases || s.Unfenced {
-		return nil
-	}
-	if !b.authority.Leads() && !b.authority.JustDeposed() {
+	if b.atReplica() {
 		return protocol.Errorf(protocol.SystemError, "change not replicated: this broker is not the master, so only it has the change; repeat it at the master")
 	}
 	req.Deletions = new(true)

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -17,5 +18,7 @@ func TestReplicaConfirmsNoMetadataChange(t *testing.T) {
 		replica := g.Addr(1 - g.Settled())
 		require.ErrorContains(t, g.Admin().PutTopic(t.Context(), replica, admin.NewTopic("T"), ""), "repeat it at the master")
 		require.ErrorContains(t, g.Admin().PutGroup(t.Context(), replica, admin.NewGroup("cg")), "repeat it at the master")
+		require.NotContains(t, string(g.OK(g.Invoke(replica, &protocol.GetAllTopicConfigRequest{}, nil)).Body), `"T"`)
+		require.NotContains(t, string(g.OK(g.Invoke(replica, &protocol.GetAllSubscriptionGroupRequest{}, nil)).Body), `"cg"`)
 	})
 }
