@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/deletion"
 	"github.com/quorate/quorate/broker/metasync"
+	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/topic"
 )
 
@@ -214,11 +215,13 @@ func (b deletions) Apply(ctx context.Context, r deletion.Record, end int64) erro
 	if r.Group == "" {
 		return nil
 	}
-	return b.groupCopy().Apply(r.Group, r.Offsets, end, func() error {
+	groups := b.groupCopy()
+	groups.Progress = pop.OffsetRemover{Engine: b.popping, End: end}
+	return groups.Apply(r.Group, r.Offsets, end, func() error {
 		if !r.Offsets { // like consumer offsets, unacknowledged messages stay
 			return nil
 		}
-		return b.popping.ForgetGroup(ctx, r.Group)
+		return b.popping.ForgetGroup(ctx, r.Group, end)
 	})
 }
 

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"math"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -82,7 +83,7 @@ func (b popCleanup) DeleteGroup(ctx context.Context, name string, offsets bool) 
 			return err
 		}
 	}
-	return b.popping.ForgetGroup(ctx, name)
+	return b.popping.ForgetGroup(ctx, name, math.MaxInt64)
 }
 
 func (b popCleanup) removeAll(names []string, remove func(string) error) error {

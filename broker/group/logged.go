@@ -41,6 +41,13 @@ func (c *Copy) Apply(name string, offsets bool, end int64, forget func() error) 
 	return persist(c.Progress)
 }
 
+// DeletedAt returns the CommitLog offset after the last deletion record of a group, or 0.
+func (t *Table) DeletedAt(name string) int64 {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.state.Deleted[name].End
+}
+
 // Unmark forgets the deletions after a CommitLog offset. A replica then copies the master's whole table again.
 func (t *Table) Unmark(after int64) error {
 	return t.change(func(e *edit) error {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
@@ -223,6 +225,38 @@ func TestDeletionSparesTheTimersOfTheNextTopic(t *testing.T) {
 		g.sendToQueue(master, 0, "timer", deletionTimer)
 		require.False(g, g.hasTopic(1-master, "T"))
 		g.awaitBodies(g.failOver(master), "T", "timer")
+	})
+}
+
+// The replica has the record, but is elected before it has copied the result.
+func TestRepeatedDeletionOfAGroupKeepsLaterPOPState(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		disks := []*vfs.Crashable{vfs.NewCrashable(), vfs.NewCrashable()}
+		keys := cluster.Keys{"mappedFileSizeCommitLog": "65536", "mappedFileSizeConsumeQueue": "400", "maxHashSlotNum": "100", "maxIndexNum": "400"}
+		g := deletionGroup{rig.ControlledGroup("g", 2, keys, func(id int, n *cluster.Node) { n.Disk, n.Dir = disks[id], "/store" })}
+		master := g.Settled()
+		g.OK(g.SendTo(master, "T", "a", ""))
+		consumer := popAt(g.Group, master, "cg", false)
+		popExactly(t, consumer, 1, "a")
+		disks[1-master].SetFault(func(_, name string) error {
+			if strings.Contains(name, "subscriptionGroup") {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+		deleted := g.Ask(master, &protocol.DeleteSubscriptionGroupRequest{GroupName: "cg", CleanOffset: true}, nil)
+		require.Contains(t, string(deleted.Remark), "not replicated")
+		require.NoError(t, consumer.Ack(popExactly(t, consumer, 1, "a")[0]))
+
+		g.Kill(master)
+		disks[1-master].SetFault(nil)
+		next := g.Settled()
+		g.Start(master)
+		require.Equal(t, next, g.Settled())
+		time.Sleep(5 * time.Second) // the deletion is retried
+		g.OK(g.SendTo(next, "T", "b", ""))
+		popExactly(t, popAt(g.Group, next, "cg", false), 2, "b")
 	})
 }
 

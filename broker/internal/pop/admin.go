@@ -120,14 +120,15 @@ func (s *state) reset(m offset.Move, retries map[queueKey]int64) error {
 // ForgetTopic drops the state of a deleted topic. It needs no write, so it works on a full disk: load detects the deletion too.
 func (e *Engine) ForgetTopic(name string) {
 	if s := e.current.Load(); s != nil {
-		s.forget(func(key queueKey) bool { return key.Topic == name })
+		s.forget(func(q *queue) bool { return q.Topic == name })
 	}
 }
 
-// ForgetGroup drops the state of a group whose consumer offsets are being deleted.
-func (e *Engine) ForgetGroup(ctx context.Context, name string) error {
+// ForgetGroup drops the state of a group whose consumer offsets are being deleted, by the record that ends at a CommitLog offset. A
+// successor may repeat that deletion, so the positions that were created after it stay.
+func (e *Engine) ForgetGroup(ctx context.Context, name string, end int64) error {
 	s, err := e.administered(ctx)
-	if s == nil || !s.forget(func(key queueKey) bool { return key.Group == name }) {
+	if s == nil || !s.forget(func(q *queue) bool { return q.Group == name && q.after < end }) {
 		return err
 	}
 	_, err = s.update(ctx, s.payOwed)
@@ -135,12 +136,12 @@ func (e *Engine) ForgetGroup(ctx context.Context, name string) error {
 }
 
 // forget reports whether records are owed.
-func (s *state) forget(match func(queueKey) bool) bool {
+func (s *state) forget(match func(*queue) bool) bool {
 	defer s.polls.sweep()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for key, q := range s.queues {
-		if match(key) {
+	for _, q := range s.queues {
+		if match(q) {
 			s.drop(q)
 		}
 	}

@@ -81,6 +81,7 @@ type record struct {
 	High    int64      `json:"high,omitempty"`
 	Ordered []delivery `json:"ordered,omitempty"`
 	Attempt string     `json:"attempt,omitempty"`
+	After   int64      `json:"after,omitempty"`
 
 	From     int64           `json:"from,omitempty"`
 	Previous int64           `json:"previous,omitempty"`

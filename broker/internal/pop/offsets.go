@@ -88,7 +88,7 @@ func (s *state) open(key queueKey, fromEnd bool) (*queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.commit(&record{tag: tagCursor, queueKey: key, Next: start}); err != nil {
+	if err := s.commit(&record{tag: tagCursor, queueKey: key, Next: start, After: s.Groups.DeletedAt(key.Group)}); err != nil {
 		return nil, err
 	}
 	q := s.queues[key]

@@ -29,6 +29,7 @@ type queue struct {
 	inflight    int
 	ordered     []delivery // ascending; replaced, never modified
 	attempt     string     // the attemptId that received ordered
+	after       int64      // the CommitLog offset of the group's last deletion before this position was created
 
 	reading   sync.Mutex // held by a pop from reading next until it has advanced next; taken before state.mu
 	version   int64      // changes with next and ordered
@@ -72,6 +73,7 @@ func (t *table) apply(r *record) {
 	case tagCursor:
 		q := t.ensure(r.queueKey)
 		q.next, q.high, q.ordered, q.attempt, q.skipped = r.Next, r.High, r.Ordered, r.Attempt, false
+		q.after = max(q.after, r.After)
 		q.version++
 	case tagDrop:
 		q := t.ensure(r.queueKey)
@@ -176,7 +178,7 @@ func (q *queue) oldest() int64 {
 }
 
 func (q *queue) cursor() *record {
-	return &record{tag: tagCursor, queueKey: q.queueKey, Next: q.next, High: q.high, Ordered: q.ordered, Attempt: q.attempt}
+	return &record{tag: tagCursor, queueKey: q.queueKey, Next: q.next, High: q.high, Ordered: q.ordered, Attempt: q.attempt, After: q.after}
 }
 
 // mask returns the bits of those offsets that are pending. c may be nil.
