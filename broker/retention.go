@@ -41,6 +41,9 @@ func (b *Broker) release(ctx context.Context, end int64) error {
 	if !b.logGuard.State().Accepted() { // nothing is appended to it, and it may be the only copy
 		return errors.New("the replica group has not accepted this log")
 	}
+	if b.store.FullSince(end-b.store.FileSize()) && b.timers.Needed() < end && !b.role.Replica() {
+		return errors.New("it holds only copies of pending timers, and copying them again would free nothing; free other space on the disk")
+	}
 	states := b.derivedStates()
 	for _, d := range states {
 		if d.save == nil {

@@ -65,6 +65,26 @@ func TestTimersDoNotKeepAFullDiskFull(t *testing.T) {
 	}
 }
 
+func TestTimersAreNotCopiedForEverOnADiskThatStaysFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const fileSize, timers = 1 << 20, 30
+		n := startTimerNode(t, func(c *broker.Config) { c.Store.CommitLogFileSize, c.Store.MaxMessageSize = fileSize, 200_000 })
+		for range timers {
+			n.send("T", strings.Repeat("x", 100_000), map[string]string{"TIMER_DELAY_SEC": "3600"})
+		}
+		before := n.b.Store().Appended().Load()
+		n.disk.SetUsage(vfs.Usage{Total: 1 << 40, Free: 1 << 30})
+		time.Sleep(2 * time.Minute)
+		require.Less(t, n.b.Store().Appended().Load(), 2*before+fileSize)
+		require.Contains(t, n.blockedReason(), "free other space")
+
+		n.disk.SetUsage(vfs.Usage{Total: 1 << 40, Free: 1 << 39})
+		n.clock.Add(time.Hour.Milliseconds())
+		time.Sleep(time.Minute)
+		require.EqualValues(t, timers, n.maxOffset("T"))
+	})
+}
+
 // startRetainingGroup returns a group whose retention runs by itself but finds no expired file.
 func startRetainingGroup(t *testing.T) *replicaGroup {
 	t.Helper()

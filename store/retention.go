@@ -51,6 +51,9 @@ func (s *Store) judgeDisk(use diskUse) {
 	refusal := fmt.Errorf("%w: disk full: %.1f %% of %s used, writes stop at %d %% (diskSpaceWarningLevelRatio). "+
 		"Free space or raise it: quorate node config set BROKER diskSpaceWarningLevelRatio=…%w",
 		ErrNotWritable, use.most()*100, use.limiting, limit, hidden{ErrDiskFull})
+	if s.diskFull.Load() == nil {
+		s.fullAt.Store(s.Appended().Load())
+	}
 	if s.diskFull.Swap(&refusal) == nil {
 		s.logger.Error("disk is full; appends are refused until space is freed", slog.Float64("used_percent", use.most()*100),
 			slog.Int("limit_percent", limit))

@@ -90,6 +90,7 @@ type Store struct {
 
 	failed   atomic.Pointer[error]
 	diskFull atomic.Pointer[error]
+	fullAt   atomic.Int64 // where the log ended when diskFull was last set
 
 	retentionHeld atomic.Bool // the last retention run stopped at a file that is still needed
 	blocked       atomic.Pointer[blockage]
@@ -159,6 +160,10 @@ func (s *Store) DiskFull() error {
 	}
 	return s.log.DiskFull()
 }
+
+// FullSince reports whether the disk has been above diskSpaceWarningLevelRatio since the CommitLog reached offset. All later records
+// are then relocations.
+func (s *Store) FullSince(offset int64) bool { return s.diskFull.Load() != nil && s.fullAt.Load() <= offset }
 
 // fail latches writes off: after a failed write or sync nobody knows what is on disk, until a reopen has looked.
 func (s *Store) fail(op string, cause error) {
