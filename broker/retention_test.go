@@ -156,18 +156,27 @@ func TestFullReplicaDeletesTimersThatItsMasterHasCopied(t *testing.T) {
 	})
 }
 
+func failUserSnapshots(kind, name string) error {
+	if kind == "write" && strings.Contains(name, "aclUsers") {
+		return syscall.ENOSPC
+	}
+	return nil
+}
+
 func TestUnsavedUsersDoNotKeepAFullDiskFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startRetainingGroup(t)
 		time.Sleep(2 * time.Second)
+		for _, m := range g.up() {
+			m.disk.SetFault(failUserSnapshots)
+		}
 		finish, end := openUser(g, 0), g.logEnd()
 		for range 15 {
 			g.roll()
 		}
 		for _, m := range g.up() {
-			_, err := m.disk.Stat("/data/store/config/aclUsers.json")
-			require.Error(t, err, "the table is saved already")
 			fillDisk(m.disk)
+			m.disk.SetFault(nil)
 		}
 		for _, m := range g.up() {
 			g.await("retention deletes the user's record", func() bool { return m.b.Store().Begin() > end })
@@ -180,12 +189,7 @@ func TestUnsavedUsersDoNotKeepAFullDiskFull(t *testing.T) {
 func TestUnsavedUsersHoldOnlyTheirOwnFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startGroup(t)
-		g.members[0].disk.SetFault(func(kind, name string) error {
-			if kind == "write" && strings.Contains(name, "aclUsers") {
-				return syscall.ENOSPC
-			}
-			return nil
-		})
+		g.members[0].disk.SetFault(failUserSnapshots)
 		g.roll()
 		openUser(g, 0)
 		g.roll()
