@@ -65,7 +65,7 @@ type ledger struct {
 	entries    []*entry
 	byID       map[string]*entry
 	slots      map[slot]*entry
-	consumed   map[string]map[*entry]bool // by consumer group
+	consumed   map[string]map[*entry]bool // by consumer group; false after a rewind
 	subscribed []string                   // the groups that an audit waits for
 	suspicions []suspicion
 	retained   int64         // the highest CommitLog offset at which any member's log has begun
@@ -153,7 +153,7 @@ func (l *ledger) receive(group string, r *message.Record) *entry {
 		if e.copies == once {
 			l.violate(rule, "%s", detail)
 		} else if e.copies == onceUnlessExpired && l.skew == 0 {
-			l.suspicions = append(l.suspicions, suspicion{l.endAt(e.sent), violation{rule, detail}})
+			l.suspicions = append(l.suspicions, suspicion{l.guardOffset(e), violation{rule, detail}})
 		}
 	}
 	e.stored[r.PhysicalOffset] = true
@@ -184,8 +184,19 @@ func (l *ledger) rewind(group, topic string, confirmed bool) {
 		if e.topic != topic {
 			continue
 		}
-		if e.rewound = append(e.rewound, group); confirmed {
-			delete(l.consumed[group], e)
+		if e.rewound = append(e.rewound, group); confirmed && l.consumed[group][e] {
+			l.consumed[group][e] = false
+		}
+	}
+}
+
+// excuseRewinds records that the confirmed rewinds may have been lost.
+func (l *ledger) excuseRewinds() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, consumed := range l.consumed {
+		for e := range consumed {
+			consumed[e] = true
 		}
 	}
 }
@@ -214,6 +225,15 @@ func (l *ledger) endAt(t time.Time) (offset int64) {
 		}
 	}
 	return offset
+}
+
+// guardOffset bounds the records whose deletion allows a second copy. For a delay level, they include the messages that waited
+// before it: a successor that still has one of them resumes there.
+func (l *ledger) guardOffset(e *entry) int64 {
+	if e.held && l.forced && !e.due.IsZero() {
+		return l.endAt(e.sent.Add(-e.due.Sub(e.sent)))
+	}
+	return l.endAt(e.sent)
 }
 
 // lowestOffset bounds the record whose deletion would lose a message. For a scheduled message or a transaction, that is its

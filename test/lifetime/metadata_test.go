@@ -29,8 +29,8 @@ var _ = register(func(w *world) []action {
 	// Consumers cannot read a removed queue, so an audit brings it back.
 	w.onDrain = slices.Insert(w.onDrain, 0, m.restoreQueues)
 	w.onAudit = append(w.onAudit, m.check)
-	// A master that is alone in the SyncStateSet confirms a topic's creation, and its store was then the only copy.
-	w.onUnclean = append(w.onUnclean, func() { maps.DeleteFunc(m.topics, func(_ string, exists bool) bool { return exists }) })
+	// A master that is alone in the SyncStateSet confirms a topic's creation or a rewind, and its store was then the only copy.
+	w.onUnclean = append(w.onUnclean, func() { maps.DeleteFunc(m.topics, func(_ string, exists bool) bool { return exists }) }, w.ledger.excuseRewinds)
 	return []action{
 		{name: "create a topic", weight: 5, run: func(*rand.Rand) bool { existed := m.topics[churnTopic]; return m.resize(churnQueues) && !existed }},
 		{name: "shrink a topic", weight: 1, run: func(r *rand.Rand) bool { return m.resize(1 + r.Int32N(churnQueues-1)) }},

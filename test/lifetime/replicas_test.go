@@ -1,6 +1,7 @@
 package lifetime
 
 import (
+	"bytes"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -88,10 +89,8 @@ func (w *world) copyOf(from *vfs.Crashable) *vfs.Crashable {
 		for _, e := range entries {
 			if name := dir + "/" + e.Name; e.Dir {
 				copyDir(name)
-			} else if e.Name != "brokerIdentity" {
-				content, err := vfs.ReadFile(from, name)
-				require.NoError(w, err)
-				require.NoError(w, vfs.WriteFile(to, name, content))
+			} else if !strings.HasPrefix(e.Name, "brokerIdentity") { // it has a temporary name during the registration
+				w.copySparse(from, to, name)
 			}
 		}
 	}
@@ -100,6 +99,24 @@ func (w *world) copyOf(from *vfs.Crashable) *vfs.Crashable {
 	}
 	require.NoError(w, to.SyncAll("/"))
 	return to
+}
+
+// copySparse leaves holes as cp does. Without them, the timer wheel of a stopped store would fill a small disk.
+func (w *world) copySparse(from, to *vfs.Crashable, name string) {
+	content, err := vfs.ReadFile(from, name)
+	require.NoError(w, err)
+	file, err := to.Create(name)
+	require.NoError(w, err)
+	require.NoError(w, file.Truncate(int64(len(content))))
+	at, hole := int64(0), make([]byte, 4096)
+	for page := range slices.Chunk(content, len(hole)) {
+		if !bytes.Equal(page, hole) {
+			_, err = file.WriteAt(page, at)
+			require.NoError(w, err)
+		}
+		at += int64(len(page))
+	}
+	require.NoError(w, file.Close())
 }
 
 func (w *world) rebuildQueues(r *rand.Rand) bool {

@@ -56,6 +56,7 @@ func (w *world) start() {
 		"enableEarlyElection": pick(w.setup, "true", "true", "true", "false"), "passOnMillis": pick(w.setup, "0", "2000"),
 		"slaveTimeout": "2000", "haMaxTimeSlaveNotCatchup": "6000", "checkSyncStateSetPeriod": "1000", "autoCreateTopicEnable": "false",
 		"mappedFileSizeCommitLog": fmt.Sprint(logFileBytes), "mappedFileSizeConsumeQueue": "400", "maxHashSlotNum": "100", "maxIndexNum": "400",
+		"mappedFileSizeTimerLog": "5200",
 	})
 	size := pick(w.setup, 2, 3, 3)
 	for range size {
