@@ -3,7 +3,9 @@ package lifetime
 import (
 	"context"
 	"errors"
+	"maps"
 	"math/rand/v2"
+	"time"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/protocol"
@@ -32,7 +34,10 @@ func (p presence) observe(name string, exists bool) bool {
 var _ = register(func(w *world) []action {
 	names := []string{"alice", "bob"}
 	users := presence{"alice": false, "bob": false}
+	late := map[string]bool{} // a former master may still forward a request that timed out, after a later one has succeeded
 	w.onAudit = append(w.onAudit, func() {
+		maps.DeleteFunc(users, func(name string, _ bool) bool { return late[name] })
+		clear(late)
 		for _, name := range names {
 			_, err := w.admin.User(w.Context(), w.master(), name)
 			if (err == nil || errors.Is(err, admin.ErrNotFound)) && !users.observe(name, err == nil) {
@@ -40,19 +45,23 @@ var _ = register(func(w *world) []action {
 			}
 		}
 	})
+	change := func(what, name string, exists bool, request func(ctx context.Context) error) bool {
+		began := time.Now()
+		err := w.operate(what+" user "+name, request)
+		late[name] = late[name] || err != nil && time.Since(began) > time.Second
+		return users.record(name, exists, err)
+	}
 	create := func(r *rand.Rand, name string) bool {
-		return users.record(name, true, w.operate("create user "+name, func(ctx context.Context) error {
+		return change("create", name, true, func(ctx context.Context) error {
 			return w.admin.CreateUser(ctx, w.someBroker(r), protocol.UserInfo{Username: name, Password: "a-long-password", UserType: "Normal"})
-		}))
+		})
 	}
 	return []action{
 		{name: "create a user", weight: 2, run: func(r *rand.Rand) bool { return create(r, pick(r, names...)) }},
 		{name: "delete a user", weight: 1, run: func(r *rand.Rand) bool {
 			name := pick(r, names...)
 			existed := users[name] || r.IntN(4) > 0 && create(r, name)
-			return users.record(name, false, w.operate("delete user "+name, func(ctx context.Context) error {
-				return w.admin.DeleteUser(ctx, w.someBroker(r), name)
-			})) && existed
+			return change("delete", name, false, func(ctx context.Context) error { return w.admin.DeleteUser(ctx, w.someBroker(r), name) }) && existed
 		}},
 	}
 })
