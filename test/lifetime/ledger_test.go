@@ -213,6 +213,17 @@ func (l *ledger) suspect(e *entry, rule, detail string) {
 	l.update(func() { l.suspicions = append(l.suspicions, suspicion{l.lowestOffset(e), violation{rule, detail}}) })
 }
 
+// violateUnlessForced excuses a message that forced deletion has taken from one member, with its POP state, while another kept it.
+func (l *ledger) violateUnlessForced(e *entry, rule, detail string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.forced {
+		l.suspicions = append(l.suspicions, suspicion{l.lowestOffset(e), violation{rule, detail}})
+	} else {
+		l.violate(rule, "%s", detail)
+	}
+}
+
 // keepsTime is false for a delay level once clocks differ: as in RocketMQ, a message that has more time left than its level's delay
 // is delivered at once.
 func (l *ledger) keepsTime(e *entry) bool { return e.timer || l.skew == 0 }

@@ -1,6 +1,7 @@
 package lifetime
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -90,9 +91,9 @@ func (p *popper) pop(addr, topic string, count int32, invisible time.Duration) (
 		d := delivery{m, e}
 		if until := p.hidden[e]; time.UnixMilli(m.PopTime).Before(until) && p.ledger.deliveredOnce(p.group, e) {
 			if until.Equal(forever) {
-				p.violate("an acknowledged pop never returns", "%s received %s", p.group, e)
+				p.ledger.violateUnlessForced(e, "an acknowledged pop never returns", fmt.Sprintf("%s received %s", p.group, e))
 			} else {
-				p.violate("a popped message stays invisible", "%s received %s before %s", p.group, e, clock(until))
+				p.ledger.violateUnlessForced(e, "a popped message stays invisible", fmt.Sprintf("%s received %s before %s", p.group, e, clock(until)))
 			}
 		}
 		p.held = slices.DeleteFunc(p.held, func(old delivery) bool { return old.entry == e })
