@@ -10,8 +10,8 @@ import (
 
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/deletion"
-	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/broker/topic"
 )
 

@@ -2,9 +2,9 @@ package broker
 
 import (
 	"context"
-	"math"
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
 
 	"github.com/quorate/quorate/broker/internal/feature"

@@ -163,7 +163,9 @@ func (s *Store) DiskFull() error {
 
 // FullSince reports whether the disk has been above diskSpaceWarningLevelRatio since the CommitLog reached offset. All later records
 // are then relocations.
-func (s *Store) FullSince(offset int64) bool { return s.diskFull.Load() != nil && s.fullAt.Load() <= offset }
+func (s *Store) FullSince(offset int64) bool {
+	return s.diskFull.Load() != nil && s.fullAt.Load() <= offset
+}
 
 // fail latches writes off: after a failed write or sync nobody knows what is on disk, until a reopen has looked.
 func (s *Store) fail(op string, cause error) {
