@@ -1,7 +1,6 @@
 package lifetime
 
 import (
-	"bytes"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/testkit/fstest"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -81,42 +81,18 @@ func (w *world) replaceDisk(r *rand.Rand, disk *vfs.Crashable) bool {
 // copyOf copies a store as the manual says: all files but brokerIdentity.
 func (w *world) copyOf(from *vfs.Crashable) *vfs.Crashable {
 	to := newDisk()
-	var copyDir func(dir string)
-	copyDir = func(dir string) {
-		entries, err := from.ReadDir(dir)
+	if _, err := from.Stat(storeDir); err == nil { // a new disk may not have been used yet
+		fstest.CopyTree(w, from, to, storeDir)
+		files, err := to.ReadDir(storeDir)
 		require.NoError(w, err)
-		require.NoError(w, to.MkdirAll(dir))
-		for _, e := range entries {
-			if name := dir + "/" + e.Name; e.Dir {
-				copyDir(name)
-			} else if !strings.HasPrefix(e.Name, "brokerIdentity") { // it has a temporary name during the registration
-				w.copySparse(from, to, name)
+		for _, f := range files {
+			if strings.HasPrefix(f.Name, "brokerIdentity") { // it has a temporary name during the registration
+				require.NoError(w, to.Remove(storeDir+"/"+f.Name))
 			}
 		}
 	}
-	if _, err := from.Stat(storeDir); err == nil { // a new disk may not have been used yet
-		copyDir(storeDir)
-	}
 	require.NoError(w, to.SyncAll("/"))
 	return to
-}
-
-// copySparse leaves holes as cp does. Without them, the timer wheel of a stopped store would fill a small disk.
-func (w *world) copySparse(from, to *vfs.Crashable, name string) {
-	content, err := vfs.ReadFile(from, name)
-	require.NoError(w, err)
-	file, err := to.Create(name)
-	require.NoError(w, err)
-	require.NoError(w, file.Truncate(int64(len(content))))
-	at, hole := int64(0), make([]byte, 4096)
-	for page := range slices.Chunk(content, len(hole)) {
-		if !bytes.Equal(page, hole) {
-			_, err = file.WriteAt(page, at)
-			require.NoError(w, err)
-		}
-		at += int64(len(page))
-	}
-	require.NoError(w, file.Close())
 }
 
 func (w *world) rebuildQueues(r *rand.Rand) bool {

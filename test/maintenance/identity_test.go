@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/testkit/fstest"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
@@ -33,23 +34,7 @@ func identityStoreOf(t *testing.T, n *cluster.Node) identityStore {
 func identityBackup(t *testing.T, n *cluster.Node, without ...string) identityStore {
 	t.Helper()
 	s := identityStore{t, vfs.NewMemory(1 << 30), n.Dir}
-	var copyDir func(dir string)
-	copyDir = func(dir string) {
-		require.NoError(t, s.disk.MkdirAll(dir))
-		entries, err := n.Disk.ReadDir(dir)
-		require.NoError(t, err)
-		for _, e := range entries {
-			name := path.Join(dir, e.Name)
-			if e.Dir {
-				copyDir(name)
-				continue
-			}
-			content, err := vfs.ReadFile(n.Disk, name)
-			require.NoError(t, err)
-			require.NoError(t, vfs.WriteFile(s.disk, name, content))
-		}
-	}
-	copyDir(n.Dir)
+	fstest.CopyTree(t, n.Disk, s.disk, n.Dir)
 	s.remove(without...)
 	return s
 }
