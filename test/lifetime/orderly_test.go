@@ -65,7 +65,7 @@ func (p *orderlyPopper) popInOrder(addr, topic string, invisible time.Duration) 
 	for _, d := range popped {
 		at := slot{topic, d.QueueID, d.QueueOffset}
 		if p.seen[at] == 0 {
-			p.checkOrder(at, d)
+			p.checkOrder(at, d, popped)
 		}
 		p.checkCount(at, d)
 	}
@@ -93,8 +93,12 @@ func (p *orderlyPopper) popWithoutReplicas(*rand.Rand) bool {
 	return len(p.refusedIn[idleTopic]) > refused
 }
 
-// checkOrder checks a message's first delivery.
-func (p *orderlyPopper) checkOrder(at slot, d delivery) {
+// checkOrder checks a message's first delivery. A pop that failed may have opened a larger batch than the consumer has seen, and
+// that batch may come again as a whole.
+func (p *orderlyPopper) checkOrder(at slot, d delivery, batch []delivery) {
+	if p.unseen[at.topic]+len(p.refusedIn[at.topic]) == 0 {
+		batch = nil
+	}
 	for other := range p.seen {
 		if other.topic != at.topic || other.queue != at.queue {
 			continue
@@ -102,7 +106,8 @@ func (p *orderlyPopper) checkOrder(at slot, d delivery) {
 		if other.offset > at.offset {
 			p.violate("orderly POP keeps the order", "%s at offset %d came after offset %d", d.entry, at.offset, other.offset)
 		}
-		if e := p.entries[other]; !p.ledger.hasConsumed(p.group, e) {
+		e := p.entries[other]
+		if !p.ledger.hasConsumed(p.group, e) && !slices.ContainsFunc(batch, func(d delivery) bool { return d.entry == e }) {
 			p.ledger.suspect(e, "orderly POP never passes an open message", fmt.Sprintf("%s was delivered while %s was open", d.entry, e))
 		}
 	}
