@@ -127,11 +127,20 @@ func (w *world) recoverControllers(*rand.Rand) bool {
 	return w.settle()
 }
 
+// cleanRetiredBrokers spares a member that the Controller has yet to add to the SyncStateSet.
 func (w *world) cleanRetiredBrokers(leader *cluster.Node) bool {
+	var members []int64
+	for _, n := range w.members {
+		s, err := w.haState(n.Addr())
+		if err != nil {
+			return false
+		}
+		members = append(members, s.BrokerID)
+	}
 	return w.operate("clean retired brokers", func(ctx context.Context) error {
 		info, err := w.admin.SyncStateSets(ctx, leader.Addr(), []string{brokerName})
 		for _, retired := range info.ReplicasInfoTable[brokerName].NotInSyncReplicas {
-			if err == nil {
+			if err == nil && !slices.Contains(members, retired.BrokerID) {
 				err = w.admin.CleanBrokerData(ctx, leader.Addr(), clusterName, brokerName, fmt.Sprint(retired.BrokerID), true)
 			}
 		}
