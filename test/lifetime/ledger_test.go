@@ -67,6 +67,7 @@ type ledger struct {
 	slots      map[slot]*entry
 	consumed   map[string]map[*entry]bool // by consumer group; false after a rewind
 	subscribed []string                   // the groups that an audit waits for
+	rewinding  []string                   // the groups with an unconfirmed rewind, which may take effect until the next audit ends
 	suspicions []suspicion
 	retained   int64         // the highest CommitLog offset at which any member's log has begun
 	forced     bool          // whether a disk was ever full
@@ -89,7 +90,7 @@ func (l *ledger) update(change func()) {
 func (l *ledger) add(topic string) *entry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e := &entry{id: fmt.Sprint("m", len(l.entries)), topic: topic, sent: time.Now(), stored: map[int64]bool{}}
+	e := &entry{id: fmt.Sprint("m", len(l.entries)), topic: topic, sent: time.Now(), stored: map[int64]bool{}, rewound: slices.Clone(l.rewinding)}
 	l.entries, l.byID[e.id] = append(l.entries, e), e
 	return e
 }
@@ -180,6 +181,9 @@ func (l *ledger) hasConsumed(group string, e *entry) bool {
 func (l *ledger) rewind(group, topic string, confirmed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if !confirmed {
+		l.rewinding = append(l.rewinding, group)
+	}
 	for _, e := range l.entries {
 		if e.topic != topic {
 			continue
@@ -305,5 +309,5 @@ func (l *ledger) endAudit() {
 			l.violate(s.rule, "%s", s.detail)
 		}
 	}
-	l.suspicions, l.auditing = nil, time.Time{}
+	l.suspicions, l.rewinding, l.auditing = nil, nil, time.Time{}
 }
