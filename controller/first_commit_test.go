@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -40,11 +41,13 @@ func (d *lateDisk) wrap(f vfs.File, err error) (vfs.File, error) {
 
 // A record of the journal: length, checksum, version, kind; 2 is of entries.
 func (f *lateFile) WriteAt(b []byte, at int64) (int, error) {
-	for entries := len(b) > 9 && b[9] == 2; entries && f.disk.late.Load(); time.Sleep(10 * time.Millisecond) {
-		if s := f.disk.of.Load(); s != nil {
+	if s := f.disk.of.Load(); s != nil && len(b) > 9 && b[9] == 2 {
+		// A follower always waits once, so that both are sent an entry before it commits, and neither learns of the commit with it.
+		for first := true; first || f.disk.late.Load(); first = false {
 			if _, leads, _ := s.node.Leader(); leads {
 				break
 			}
+			time.Sleep(10 * time.Millisecond)
 		}
 	}
 	f.disk.bytes.Add(int64(len(b)))
@@ -73,6 +76,7 @@ func TestCase34ANewLeaderAnswersNothingBeforeItsFirstCommit(t *testing.T) {
 		old := w.leader()
 		require.NoError(t, all[0].alter(1, 2, []int64{1, 2}, "1;2"))
 		w.end(old)       // before the others know that this is committed
+		synctest.Wait()  // the commit needed one follower; the other may still be about to write the entry
 		late.Store(true) // now that no entry of its is under way: a follower whose disk waits for one votes for nobody
 		var next *running
 		w.eventually(10*time.Second, "another has won the votes", func() bool {
