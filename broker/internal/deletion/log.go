@@ -87,8 +87,9 @@ func Open(deps Deps) (*Log, error) {
 // Close withdraws the applied offset unless a record is still to be applied. Otherwise the next upgrade would repeat the
 // deletions that arrive during a rollback. Nothing is appended any more.
 func (l *Log) Close() error {
-	found, err := l.unapplied()
-	if err == nil && len(found) == 0 {
+	if found, err := l.unapplied(); err != nil {
+		l.deps.Logger.Warn("cannot check for pending deletions; start and stop this broker again before a rollback", "error", err)
+	} else if len(found) == 0 {
 		l.applied.Store(-1)
 	}
 	l.warnUnsaved(l.save())
