@@ -81,8 +81,7 @@ func (c *Client) tell(ctx context.Context, req protocol.Request, send []byte) er
 
 // Is reports whether err is an answer with one of the codes.
 func Is(err error, codes ...protocol.ResponseCode) bool {
-	var answered *protocol.Error
-	return errors.As(err, &answered) && slices.Contains(codes, answered.Code)
+	return nameservers.Refused(err, codes...)
 }
 
 // SortedQueues are the keys of a table by queue, in order of topic, broker and id.

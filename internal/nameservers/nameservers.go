@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -120,8 +121,8 @@ func Get[T any](ctx context.Context, invoker Invoker, addr string, req protocol.
 	return body, nil
 }
 
-// Refused reports whether err is a refusal with the code.
-func Refused(err error, code protocol.ResponseCode) bool {
+// Refused reports whether err is a refusal with one of the codes.
+func Refused(err error, codes ...protocol.ResponseCode) bool {
 	refusal, ok := errors.AsType[*protocol.Error](err)
-	return ok && refusal.Code == code
+	return ok && slices.Contains(codes, refusal.Code)
 }
