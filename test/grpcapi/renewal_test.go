@@ -112,9 +112,11 @@ func TestRenewalEnds(t *testing.T) {
 		option option
 		end    func(*stub)
 	}{
-		"connection closes": {renewEvery(short), func(s *stub) { require.NoError(s, s.conn.Close()) }},
-		"proxy stops":       {renewEvery(short), func(s *stub) { s.stop() }},
-		"time limit":        {func(_ *proxy.Config, g *proxy.GRPCConfig) { g.Invisible, g.RenewMax = short, short }, func(*stub) {}},
+		"connection closes": {func(_ *proxy.Config, g *proxy.GRPCConfig) { g.Invisible, g.ClientExpiry = short, 2*time.Second }, func(s *stub) {
+			require.NoError(s, s.conn.Close())
+		}},
+		"proxy stops": {renewEvery(short), func(s *stub) { s.stop() }},
+		"time limit":  {func(_ *proxy.Config, g *proxy.GRPCConfig) { g.Invisible, g.RenewMax = short, short }, func(*stub) {}},
 		"client terminates": {renewEvery(time.Hour), func(s *stub) {
 			expect(s, pb.Code_OK, s.NotifyClientTermination, &pb.NotifyClientTerminationRequest{Group: named(group)})
 		}},

@@ -91,11 +91,11 @@ func (s *Service) serve(ctx context.Context, about subject, handle func(*call) e
 
 	now := time.Now()
 	c := &call{service: s, subject: about, access: m.access, token: tokenOf(ctx), deadline: deadlineOf(ctx, now)}
-	var err error
-	if c.client, err = s.acquireClient(ctx, c.token.user, now); err != nil {
+	err := c.attach(ctx, now)
+	if err != nil {
 		return statusOf(err)
 	}
-	defer c.client.users.Add(-1)
+	defer c.origin.users.Add(-1)
 	if err = about.check(m.access); err == nil && !m.carried {
 		_, err = c.authorize(ctx)
 	}

@@ -105,12 +105,12 @@ func (a *arrivals) arm(me *waiter, c *call) {
 			ConsumerGroup: c.group, Topic: c.topic, QueueID: anyQueue, PollTime: notificationPoll.Milliseconds(),
 			Order: &w.key.orderly, ExpType: w.key.filter.kind, Exp: w.key.filter.expression,
 		}, nil)
-		c.client.session.Forward(w.key.broker, cmd, time.Now(), func(forward.Result) {
+		c.origin.session.Forward(w.key.broker, cmd, time.Now(), func(forward.Result) {
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			w.armed = false
 			a.wakeNext(w)
 		})
 	}
-	c.client.session.Flush()
+	c.origin.session.Flush()
 }

@@ -29,6 +29,9 @@ type call struct {
 	subject
 	service  *Service
 	client   *client
+	origin   *origin
+	conn     *connection
+	arrived  time.Time
 	access   access
 	token    token
 	deadline time.Time // nothing is sent to a broker after it
@@ -78,7 +81,7 @@ func (c *call) start(ctx context.Context, broker string, cmd *protocol.Command) 
 
 func (c *call) queue(ctx context.Context, broker string, cmd *protocol.Command, done func(forward.Result)) {
 	now := time.Now()
-	c.client.session.ForwardWithin(broker, cmd, forward.Window{Received: now, Hold: c.deadline.Sub(now), Cancel: ctx.Done()}, done)
+	c.origin.session.ForwardWithin(broker, cmd, forward.Window{Received: now, Hold: c.deadline.Sub(now), Cancel: ctx.Done()}, done)
 }
 
 // outcomeOf copies the borrowed response with keep.
@@ -86,10 +89,10 @@ func (c *call) outcomeOf(r forward.Result, keep func(*protocol.Command) *protoco
 	if r.Err != nil {
 		return outcome{err: r.Err}
 	}
-	if !c.client.accepted.Load() {
-		if _, denied := r.Response.Ext.Lookup(protocol.FieldDenied); !denied {
-			c.client.accepted.Store(true)
-		}
+	if r.Response.Code == int32(protocol.Success) {
+		c.admitted()
+	} else if _, denied := r.Response.Ext.Lookup(protocol.FieldDenied); !denied {
+		c.admitted()
 	}
 	return outcome{keep(r.Response), responseError(r.Response)}
 }
@@ -100,10 +103,10 @@ func (c *call) invoke(ctx context.Context, broker string, cmd *protocol.Command)
 		return nil, err
 	}
 	done := c.start(ctx, broker, cmd)
-	if c.client.users.Load() > 2 { // beyond this call and Telemetry: let the others join the same write
+	if c.origin.users.Load() > 2 { // beyond this call and Telemetry: let the others join the same write
 		runtime.Gosched()
 	}
-	c.client.session.Flush()
+	c.origin.session.Flush()
 	select {
 	case o := <-done:
 		return o.resp, o.err
@@ -114,9 +117,9 @@ func (c *call) invoke(ctx context.Context, broker string, cmd *protocol.Command)
 
 // detach runs cleanup that must outlive the RPC. It keeps the client's broker connections open.
 func (c *call) detach(ctx context.Context, do func(context.Context, *call)) {
-	c.client.users.Add(1)
+	c.origin.users.Add(1)
 	c.service.background.Go(func() {
-		defer c.client.users.Add(-1)
+		defer c.origin.users.Add(-1)
 		do(context.WithoutCancel(ctx), c.within(routes.Outage))
 	})
 }

@@ -73,7 +73,7 @@ func (f *fields) invoke(ctx context.Context, c *call, broker string, cmd *protoc
 	}
 	f.call = c
 	c.queue(ctx, broker, cmd, f.callback)
-	rpcOf(ctx).flush(c.client.session)
+	rpcOf(ctx).flush(c.origin.session)
 	select {
 	case o := <-f.done:
 		f.call = nil

@@ -50,7 +50,7 @@ func (r *receive) pop(ctx context.Context, broker string) ([]delivery, error) {
 		return nil, err
 	}
 	done := c.start(ctx, broker, c.request(h, nil))
-	c.client.session.Flush()
+	c.origin.session.Flush()
 	select {
 	case o := <-done:
 		return decodePop(o, broker, r.topic)

@@ -96,7 +96,7 @@ func (c *client) heartbeat() *protocol.HeartbeatData {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	data := &protocol.HeartbeatData{ClientID: c.id}
-	if c.stream != nil {
+	if len(c.streams) > 0 {
 		for _, topic := range slices.Sorted(maps.Keys(c.published)) {
 			data.ProducerDataSet = append(data.ProducerDataSet, protocol.ProducerData{GroupName: topic})
 		}
@@ -115,6 +115,7 @@ func (c *client) heartbeat() *protocol.HeartbeatData {
 
 // registration is what the brokers were last sent about a client.
 type registration struct {
+	origin  *origin // whose session carries it, so that brokers list the client once
 	brokers []string
 	groups  map[protocol.UnregisterClientRequest]bool
 }
@@ -125,7 +126,11 @@ func (c *call) register() {
 	cl.registering.Lock()
 	defer cl.registering.Unlock()
 	data := cl.heartbeat()
-	next := registration{c.service.brokersOf(cl.topicNames()), map[protocol.UnregisterClientRequest]bool{}}
+	if last := cl.registered; len(last.groups) == 0 || last.origin.removed.Load() {
+		cl.registered = registration{origin: c.origin}
+	}
+	session := cl.registered.origin.session
+	next := registration{cl.registered.origin, c.service.brokersOf(cl.topicNames()), map[protocol.UnregisterClientRequest]bool{}}
 	for _, p := range data.ProducerDataSet {
 		next.groups[protocol.UnregisterClientRequest{ClientID: cl.id, ProducerGroup: p.GroupName}] = true
 	}
@@ -139,7 +144,7 @@ func (c *call) register() {
 	cmd := c.request(&protocol.HeartbeatRequest{}, body)
 	cmd.Ext = cmd.Ext.Add(protocol.FieldGRPCClient, "true")
 	if err == nil {
-		err = cl.session.Register(cmd, data)
+		err = session.Register(cmd, data)
 	}
 	if err != nil {
 		c.registrationDone(forward.Result{Err: err})
@@ -148,16 +153,16 @@ func (c *call) register() {
 	for _, broker := range cl.registered.brokers {
 		for h := range cl.registered.groups {
 			if !next.groups[h] || !slices.Contains(next.brokers, broker) {
-				cl.session.Forward(broker, c.request(&h, nil), time.Now(), c.registrationDone)
+				session.Forward(broker, c.request(&h, nil), time.Now(), c.registrationDone)
 			}
 		}
 	}
 	if cl.registered = next; len(next.groups) > 0 {
 		for _, broker := range next.brokers {
-			cl.session.Forward(broker, cmd, time.Now(), c.registrationDone)
+			session.Forward(broker, cmd, time.Now(), c.registrationDone)
 		}
 	}
-	cl.session.Flush()
+	session.Flush()
 }
 
 func (c *call) registrationDone(r forward.Result) {

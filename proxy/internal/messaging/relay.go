@@ -19,7 +19,7 @@ import (
 // relay turns the brokers' requests to a client into Telemetry commands.
 type relay struct {
 	service *Service
-	client  *client
+	*origin
 }
 
 // Notify relays transaction checks. Rebalance and offset notices do not concern POP consumers.
@@ -60,7 +60,7 @@ func (c *client) publisher(topic string) (_ *telemetry, transactional bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if transactional, ok := c.published[topic]; ok {
-		return c.stream, transactional
+		return c.stream(), transactional
 	}
 	return nil, false
 }
@@ -68,7 +68,7 @@ func (c *client) publisher(topic string) (_ *telemetry, transactional bool) {
 // Invoke serves the admin tools' requests to a consumer.
 func (r relay) Invoke(ctx context.Context, cmd *protocol.Command) (_ *protocol.Command, err error) {
 	r.client.mu.Lock()
-	t, kind := r.client.stream, r.client.kind
+	t, kind := r.client.stream(), r.client.kind
 	r.client.mu.Unlock()
 	var result any
 	switch protocol.RequestCode(cmd.Code) {
@@ -88,7 +88,7 @@ func (r relay) Invoke(ctx context.Context, cmd *protocol.Command) (_ *protocol.C
 
 func (r relay) runningInfo(ctx context.Context, t *telemetry, kind pb.ClientType, cmd *protocol.Command) (*protocol.ConsumerRunningInfo, error) {
 	info := &protocol.ConsumerRunningInfo{
-		SubscriptionSet: r.client.session.Subscriptions(cmd.Ext.Get("consumerGroup")),
+		SubscriptionSet: r.session.Subscriptions(cmd.Ext.Get("consumerGroup")),
 		Properties: map[string]string{
 			"protocol": "gRPC", "clientType": kind.String(), "PROP_CONSUME_TYPE": protocol.ConsumePop,
 			"PROP_CONSUMER_START_TIMESTAMP": strconv.FormatInt(r.client.created.UnixMilli(), 10),

@@ -53,6 +53,7 @@ func (t *renewals) add(owner *call, h handle, now time.Time) {
 		t.remove(old)
 	}
 	t.all[r.position] = r
+	owner.origin.renewed.Add(1)
 }
 
 // remove expects mu to be held.
@@ -60,6 +61,7 @@ func (t *renewals) remove(r *renewal) {
 	if t.all[r.position] == r {
 		delete(t.all, r.position)
 		t.quota.give(1)
+		r.owner.origin.renewed.Add(-1)
 	}
 }
 
@@ -73,9 +75,21 @@ func (c *call) settle(ctx context.Context, text string, do func(handle) error) e
 	t := &c.service.renewals
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r := t.all[h.position(c.subject)]
-	if r != nil && r.handle.popTime == h.popTime && (err == nil || c.client == r.owner.client && codeOf(err) != pb.Code_UNAUTHORIZED) {
+	switch r := t.all[h.position(c.subject)]; {
+	case r == nil || r.handle.popTime != h.popTime:
+	case err == nil:
 		t.remove(r)
+	case c.client != r.owner.client || codeOf(err) == pb.Code_UNAUTHORIZED:
+	case c.token == r.owner.token:
+		t.remove(r)
+	default: // the attempt may have failed before a broker checked its credentials
+		c.detach(ctx, func(ctx context.Context, c *call) {
+			if _, err := c.authorize(ctx); codeOf(err) != pb.Code_UNAUTHORIZED {
+				t.mu.Lock()
+				defer t.mu.Unlock()
+				t.remove(r)
+			}
+		})
 	}
 	return err
 }
@@ -143,6 +157,7 @@ func (c *call) releaseRenewed(ctx context.Context) {
 	t.mu.Lock()
 	for _, r := range t.all {
 		if r.owner.client == c.client {
+			r.owner.origin.users.Add(1)
 			t.remove(r)
 			owned = append(owned, r)
 		}
@@ -151,6 +166,7 @@ func (c *call) releaseRenewed(ctx context.Context) {
 	c.detach(ctx, func(ctx context.Context, c *call) {
 		inParallel(len(owned), func(i int) {
 			owner := owned[i].owner.within(time.Until(c.deadline))
+			defer owner.origin.users.Add(-1)
 			_, err := owner.changeInvisible(ctx, owned[i].handle, releaseDelay, false)
 			owner.logUnreleased(err)
 		})

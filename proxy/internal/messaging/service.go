@@ -83,7 +83,9 @@ func New(cfg Config, deps Deps) *Service {
 	s.calls = quota{limit: cfg.CallsMax, key: "proxyGrpcCallsMax", of: "calls in flight"}
 	s.receives = quota{limit: cfg.ReceivesMax, key: "proxyGrpcReceivesMax", of: "waiting receives"}
 	s.streams = quota{limit: cfg.ClientsMax, key: "proxyGrpcClientsMax", of: "Telemetry streams"}
-	s.clients = registry{all: map[clientKey]*client{}, quota: quota{limit: cfg.ClientsMax, key: "proxyGrpcClientsMax", of: "clients"}}
+	s.clients = registry{
+		all: map[clientKey]*client{}, origins: map[originKey]*origin{}, quota: quota{limit: cfg.ClientsMax, key: "proxyGrpcClientsMax", of: "clients"},
+	}
 	s.renewals = renewals{all: map[position]*renewal{}, quota: quota{limit: cfg.RenewalsMax, key: "proxyGrpcRenewalsMax", of: "unacknowledged messages"}}
 	s.arrivals.watches = map[watchKey]*watch{}
 	s.methods = s.declareMethods()
@@ -110,7 +112,7 @@ func (s *Service) Run(ctx context.Context) error {
 	s.health.Shutdown()
 	close(s.stopping)
 	s.drain(server, l)
-	s.clients.sweep(func(*client) bool { return true })
+	s.clients.sweep(func(*origin) bool { return true })
 	s.background.Wait()
 	if err := <-served; err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 		return fmt.Errorf("serve gRPC: %w", err)
@@ -148,9 +150,7 @@ func (s *Service) maintain(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			s.clients.sweep(func(c *client) bool {
-				return c.users.Load() == 0 && (!c.accepted.Load() || !c.online(now, s.cfg.ClientExpiry))
-			})
+			s.clients.sweep(func(o *origin) bool { return !o.needed(now, s.cfg.ClientExpiry) })
 			s.renewDue(ctx, now)
 		}
 	}

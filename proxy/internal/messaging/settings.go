@@ -37,7 +37,10 @@ func (c *call) applySettings(ctx context.Context, in *pb.Settings, t *telemetry)
 	}
 	cl := c.client
 	cl.mu.Lock()
-	cl.stream, cl.kind, cl.group = t, in.GetClientType(), c.group
+	if !slices.Contains(cl.streams, t) {
+		cl.streams = append(cl.streams, t)
+	}
+	cl.kind, cl.group = in.GetClientType(), c.group
 	cl.wait, cl.requestTimeout = max(sub.GetLongPollingTimeout().AsDuration(), 0), max(in.GetRequestTimeout().AsDuration(), 0)
 	if sub != nil {
 		cl.subscriptions, cl.version = topics, time.Now().UnixMilli()
@@ -51,7 +54,7 @@ func (c *call) applySettings(ctx context.Context, in *pb.Settings, t *telemetry)
 	cl.mu.Unlock()
 	c.register()
 	c.service.completeSettings(in, set)
-	adaptBackoff(in.GetBackoffPolicy(), cl.language)
+	adaptBackoff(in.GetBackoffPolicy(), languageOf(header(ctx, "x-mq-language")))
 	return nil
 }
 

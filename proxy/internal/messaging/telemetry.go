@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -89,7 +90,9 @@ func (c *call) runTelemetry(ctx context.Context, t *telemetry, stream pb.Messagi
 // awaitSettings outlasts an outage of the brokers. Some clients take minutes to replace a closed stream.
 func (c *call) awaitSettings(ctx context.Context, in *pb.Settings, t *telemetry) error {
 	for {
-		err := c.within(routes.Outage).applySettings(ctx, in, t)
+		attempt := c.within(routes.Outage)
+		attempt.arrived = time.Now()
+		err := attempt.applySettings(ctx, in, t)
 		if code := codeOf(err); code < pb.Code_TOO_MANY_REQUESTS || code == pb.Code_NOT_IMPLEMENTED || !c.service.pause(ctx, time.Second) {
 			return err
 		}
@@ -104,12 +107,12 @@ func (c *call) closeTelemetry(t *telemetry) {
 	t.mu.Unlock()
 
 	c.client.mu.Lock()
-	current := c.client.stream == t
-	if current {
-		c.client.stream = nil
+	i := slices.Index(c.client.streams, t)
+	if i >= 0 {
+		c.client.streams, c.client.streamConn = slices.Delete(c.client.streams, i, i+1), c.conn
 	}
 	c.client.mu.Unlock()
-	if current {
+	if i >= 0 {
 		c.register()
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unique"
 
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
@@ -127,6 +128,7 @@ type connection struct {
 	net.Conn
 	socket  netip.AddrPort // the TCP peer
 	source  netip.AddrPort // the client: socket, unless a PROXY header names another
+	address unique.Handle[address]
 	peeked  []byte
 	reads   *semaphore.Weighted
 	closed  atomic.Bool
@@ -202,5 +204,6 @@ func (h handshaker) ServerHandshake(nc net.Conn) (_ net.Conn, _ credentials.Auth
 		h.logger.Warn("gRPC handshake failed", "client", c.source, "error", err)
 		return nil, nil, err
 	}
+	c.address = unique.Make(address{c.source.Addr(), c.socket.Addr(), c.source != c.socket})
 	return nc, c, nil
 }

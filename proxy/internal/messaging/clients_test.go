@@ -1,0 +1,39 @@
+package messaging
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestSilentClientGoesOfflineInBoundedTime(t *testing.T) {
+	const expiry = 2 * time.Minute
+	for name, test := range map[string]struct {
+		stream, closed bool
+		group          string
+		renewed        int64
+		online, kept   time.Duration
+	}{
+		"stream":                    {stream: true, closed: true, renewed: 1, online: streamSilenceMax, kept: streamSilenceMax},
+		"open connection":           {online: expiry, kept: expiry},
+		"disconnected consumer":     {closed: true, group: "g", online: reconnectGrace, kept: reconnectGrace},
+		"disconnected with message": {closed: true, renewed: 1, online: reconnectGrace, kept: reconnectGrace},
+		"disconnected producer":     {closed: true, online: reconnectGrace},
+	} {
+		now := time.Now()
+		cl := &client{created: now.Add(-time.Hour), group: test.group}
+		c := &call{client: cl, origin: &origin{client: cl}, conn: &connection{}, arrived: now}
+		if test.stream {
+			cl.streams = []*telemetry{{}}
+		}
+		c.conn.closed.Store(test.closed)
+		c.origin.renewed.Store(test.renewed)
+		require.False(t, cl.online(now, expiry) || c.origin.needed(now, expiry), "%s, before a broker admits it", name)
+		c.admitted()
+		require.True(t, cl.online(now.Add(test.online-1), expiry), name)
+		require.False(t, cl.online(now.Add(test.online), expiry), name)
+		require.Equal(t, test.kept > 0, c.origin.needed(now.Add(test.kept-1), expiry), name)
+		require.False(t, c.origin.needed(now.Add(test.kept), expiry), name)
+	}
+}
