@@ -33,12 +33,12 @@ type ProducerData struct {
 	GroupName string `json:"groupName"`
 }
 
-// ConsumerData is one consumer group of a heartbeat (ConsumerData).
+// ConsumerData is one consumer group of a heartbeat (ConsumerData). The C++ client writes the enums as ordinals.
 type ConsumerData struct {
 	GroupName           string             `json:"groupName"`
-	ConsumeType         string             `json:"consumeType"`
-	MessageModel        string             `json:"messageModel"`
-	ConsumeFromWhere    string             `json:"consumeFromWhere"`
+	ConsumeType         string             `json:"consumeType" enum:"CONSUME_ACTIVELY,CONSUME_PASSIVELY,CONSUME_POP"`
+	MessageModel        string             `json:"messageModel" enum:"BROADCASTING,CLUSTERING"`
+	ConsumeFromWhere    string             `json:"consumeFromWhere" enum:"CONSUME_FROM_LAST_OFFSET,CONSUME_FROM_LAST_OFFSET_AND_FROM_MIN_WHEN_BOOT_FIRST,CONSUME_FROM_MIN_OFFSET,CONSUME_FROM_MAX_OFFSET,CONSUME_FROM_FIRST_OFFSET,CONSUME_FROM_TIMESTAMP"`
 	SubscriptionDataSet []SubscriptionData `json:"subscriptionDataSet"`
 	UnitMode            bool               `json:"unitMode"`
 }

@@ -25,7 +25,7 @@ type QueryAssignmentRequestBody struct {
 	ConsumerGroup string `json:"consumerGroup"`
 	ClientID      string `json:"clientId"`
 	StrategyName  string `json:"strategyName"`
-	MessageModel  string `json:"messageModel"`
+	MessageModel  string `json:"messageModel" enum:"BROADCASTING,CLUSTERING"`
 }
 
 // QueryAssignmentResponseBody answers QUERY_ASSIGNMENT (QueryAssignmentResponseBody).
@@ -44,7 +44,7 @@ type MessageQueueAssignment struct {
 type SetMessageRequestModeRequestBody struct {
 	Topic            string `json:"topic"`
 	ConsumerGroup    string `json:"consumerGroup"`
-	Mode             string `json:"mode"`
+	Mode             string `json:"mode" enum:"PULL,POP"`
 	PopShareQueueNum int32  `json:"popShareQueueNum"`
 }
 

@@ -89,7 +89,7 @@ func (d *decoder) structValue(v reflect.Value, depth int) error {
 		if err != nil {
 			return err
 		}
-		i, known := fields.byName[name]
+		i, known := fields.find(name)
 		if !known {
 			if err := d.skip(depth + 1); err != nil {
 				return err
@@ -103,6 +103,9 @@ func (d *decoder) structValue(v reflect.Value, depth int) error {
 		seen[i/64&3] |= 1 << (i % 64)
 		if err := d.value(f, depth+1); err != nil {
 			return err
+		}
+		if member := &fields.sorted[i]; member.enum != nil {
+			f.SetString(member.constant(f.String()))
 		}
 	}
 }

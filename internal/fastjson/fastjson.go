@@ -2,9 +2,10 @@
 // map keys, sorted keys, nulls left out. docs/formats/json.md describes it. It knows no RocketMQ type.
 //
 // Values are matched to Go values as encoding/json does with its `json` tags ("-", "omitempty" and embedded structs
-// included), except that names match exactly, MarshalJSON and UnmarshalJSON are not called (MarshalText and UnmarshalText
+// included), except that '_' and '-' in names are ignored, MarshalJSON and UnmarshalJSON are not called (MarshalText and UnmarshalText
 // are), a key met twice holds what came last, and scalars convert as fastjson converts them: "5" is an integer where one
 // is wanted, 5 a string. Unknown fields are skipped; null leaves the Go value as it is.
+// A string field with the tag `enum:"A,B"` stands for a Java enum: its ordinals, and its names in any case, are read as the names.
 package fastjson
 
 import (
@@ -94,9 +95,9 @@ const takeBytesMin = 4 << 10
 
 // UnmarshalWithin is UnmarshalStrict for text of strangers, which may take many times its own size: more is asked for further bytes
 // before they are used, and its no ends the reading with ErrMemory. The count is what the values hold, and what growing
-// lists held; what the caller makes of them is its own.
+// lists held; what the caller makes of them is its own. Scalars convert as loosely as in Unmarshal.
 func UnmarshalWithin(data []byte, into any, more func(bytes int) bool) error {
-	return unmarshal(decoder{data: data, more: more}, into)
+	return unmarshal(decoder{data: data, loose: true, more: more}, into)
 }
 
 // Marshal writes compact standard JSON, except that a Map has object keys.

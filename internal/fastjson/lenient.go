@@ -119,6 +119,9 @@ func looseInteger(s string) string {
 	if s == "" {
 		return "0"
 	}
+	if !strings.ContainsAny(s, ".eE") {
+		return s
+	}
 	if f, err := strconv.ParseFloat(s, 64); err == nil && -1<<53 < f && f < 1<<53 {
 		return strconv.FormatInt(int64(f), 10)
 	}
