@@ -63,7 +63,7 @@ func TestCase126EveryRequiredFieldIsNamed(t *testing.T) {
 			require.NotEqual(t, protocol.Success, protocol.ResponseCode(answer.Code), "%d without %s", code, name)
 			require.Contains(t, string(answer.Remark), name, "%d without %s", code, name)
 			checked++
-			if required[name] == "1" { // a number
+			if required[name] == "3" { // a number
 				ext[name] = "many"
 				answer = ask(code, ext)
 				require.NotEqual(t, protocol.Success, protocol.ResponseCode(answer.Code), "%d with a wrong %s", code, name)
@@ -88,7 +88,7 @@ func requiredFields(t reflect.Type) map[string]string {
 		case reflect.Bool:
 			all[name] = "true"
 		default:
-			all[name] = "1"
+			all[name] = "3" // as a pull's sysFlag, it uses every field
 		}
 	}
 	return all

@@ -105,7 +105,7 @@ func (*UnlockBatchMqRequest) Code() RequestCode { return CodeUnlockBatchMQ }
 
 // UnregisterClientRequest is UnregisterClientRequestHeader, the header of UNREGISTER_CLIENT.
 type UnregisterClientRequest struct {
-	ClientID      string `ext:"clientID,required"`
+	ClientID      string `ext:"clientID,always"`
 	ProducerGroup string `ext:"producerGroup"`
 	ConsumerGroup string `ext:"consumerGroup"`
 	RPC

@@ -32,7 +32,7 @@ type ElectMasterRequest struct {
 	ClusterName    string `ext:"clusterName,required"`
 	BrokerName     string `ext:"brokerName,required"`
 	BrokerID       int64  `ext:"brokerId,required"`
-	DesignateElect bool   `ext:"designateElect,required"`
+	DesignateElect bool   `ext:"designateElect"`
 	InvokeTime     *int64 `ext:"invokeTime"`
 }
 

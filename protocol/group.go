@@ -27,7 +27,7 @@ type GetAllSubscriptionGroupResponse struct {
 
 // GetConsumeStatsInBrokerRequest is GetConsumeStatsInBrokerHeader, the header of GET_BROKER_CONSUME_STATS.
 type GetConsumeStatsInBrokerRequest struct {
-	IsOrder bool `ext:"isOrder,required"`
+	IsOrder bool `ext:"isOrder"`
 }
 
 // Code returns 317.

@@ -13,6 +13,10 @@ import (
 // Typed headers are structs whose fields carry a tag `ext:"wireName"` or `ext:"wireName,required"`. Field types: string,
 // bool, int, int32, int64 and types made from them, and pointers to them for fields whose absence matters. Embedded
 // structs are flattened; fields without a tag are not part of the header.
+//
+// RocketMQ only logs a missing field, and fails later if it uses the value. So a field is required only if RocketMQ fails without
+// it, or if its zero value would misplace data. Two more options exist: "always" marks a string that is written even when empty but
+// may be absent when read, and "digit" marks a boolean that is read with parseDigitBool.
 
 // headerFieldsMax bounds the fields of one typed header, so that a word can hold which of them were seen.
 const headerFieldsMax = 64
@@ -23,6 +27,8 @@ type headerField struct {
 	index   []int
 	kind    reflect.Kind // of the value, behind the pointer if there is one
 	pointer bool
+	always  bool // written even when empty
+	digit   bool // "1" is true
 }
 
 // headerPlan is what reflection has to know about a header type, worked out once.
@@ -58,6 +64,7 @@ func (p *headerPlan) add(t reflect.Type, outer []int) {
 		}
 		name, option, _ := strings.Cut(tag, ",")
 		field := headerField{name: []byte(name), index: index, kind: f.Type.Kind()}
+		field.always, field.digit = option == "always" || option == "required", option == "digit"
 		if field.pointer = field.kind == reflect.Pointer; field.pointer {
 			field.kind = f.Type.Elem().Kind()
 		}
@@ -84,7 +91,7 @@ func (f *headerField) supported() bool {
 }
 
 // DecodeHeader fills a typed header (a pointer to struct) from ext fields and copies what it keeps. A missing required
-// field or a value of the wrong type is an *Error that names the field; fields that could be read are filled all the same.
+// field or a malformed number is an *Error that names the field; fields that could be read are filled all the same.
 // Unknown fields are ignored, an empty value counts as absent except for strings, and of two values of one key the last counts.
 func DecodeHeader(ext ExtFields, into any) error {
 	v := reflect.ValueOf(into).Elem()
@@ -138,11 +145,7 @@ func (f *headerField) set(v reflect.Value, text []byte) bool {
 	case reflect.String:
 		target.SetString(string(text))
 	case reflect.Bool:
-		b, ok := parseBool(text)
-		if !ok {
-			return false
-		}
-		target.SetBool(b)
+		target.SetBool(parseBool(text) || f.digit && parseDigitBool(text))
 	default:
 		n, ok := parseInt(text)
 		if !ok || target.OverflowInt(n) {
@@ -156,21 +159,14 @@ func (f *headerField) set(v reflect.Value, text []byte) bool {
 	return true
 }
 
-func parseBool(text []byte) (value, ok bool) {
-	switch string(text) {
-	case "true":
-		return true, true
-	case "false":
-		return false, true
-	}
-	switch { // Java's parseBoolean does not mind the case
-	case strings.EqualFold(string(text), "true"):
-		return true, true
-	case strings.EqualFold(string(text), "false"):
-		return false, true
-	}
-	return false, false
+// parseBool is Java's Boolean.parseBoolean: "true" in any case is true, and everything else is false.
+func parseBool(text []byte) bool {
+	return len(text) == len("true") && strings.EqualFold(string(text), "true")
 }
+
+// parseDigitBool also reads "1" as true, which is how the C++ client writes it. RocketMQ reads that as false, and so stores the
+// client's batch as one message and can reject its answer to a transaction check. Only those two fields differ from RocketMQ here.
+func parseDigitBool(text []byte) bool { return string(text) == "1" || parseBool(text) }
 
 // AppendHeader appends the fields of a typed header (struct or pointer) to ext, in the order of the struct; nil pointers and
 // empty optional strings are left out. A nil from adds nothing.
@@ -200,7 +196,7 @@ func AppendHeader(ext ExtFields, from any) ExtFields {
 		switch f.kind {
 		case reflect.String:
 			s := value.String()
-			if s == "" && !f.pointer && p.required>>i&1 == 0 {
+			if s == "" && !f.pointer && !f.always {
 				continue
 			}
 			text = append(text, s...)

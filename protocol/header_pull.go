@@ -37,7 +37,23 @@ var pullRequiredNames = [pullRequired]string{
 	"consumerGroup", "topic", "queueId", "queueOffset", "maxMsgNums", "sysFlag", "commitOffset", "suspendTimeoutMillis", "subVersion",
 }
 
-// DecodePull reads the header of codes 11 and 361. Same rules as DecodeHeader, without allocation.
+// unusedPullFields returns the required fields that a pull with this sysFlag does not use (RocketMQ PullSysFlag).
+func unusedPullFields(sysFlag int32) (fields uint32) {
+	const commits, suspends, hasSubscription = 1, 2, 4
+	if sysFlag&commits == 0 {
+		fields |= 1 << pullCommitOffset
+	}
+	if sysFlag&suspends == 0 {
+		fields |= 1 << pullSuspend
+	}
+	if sysFlag&hasSubscription != 0 {
+		fields |= 1 << pullSubVersion
+	}
+	return fields
+}
+
+// DecodePull reads the header of codes 11 and 361. Same rules as DecodeHeader, without allocation, except that a field may be
+// absent if sysFlag leaves it unused.
 func DecodePull(ext ExtFields, into *PullView) error {
 	*into = PullView{}
 	var seen uint32
@@ -50,6 +66,7 @@ func DecodePull(ext ExtFields, into *PullView) error {
 			return err
 		}
 	}
+	seen |= unusedPullFields(into.SysFlag)
 	if missing := (1<<pullRequired - 1) &^ seen; missing != 0 {
 		for f := range pullRequiredNames {
 			if missing>>f&1 == 1 {

@@ -30,8 +30,8 @@ var sendNames = [sendFields]string{
 	"properties", "reconsumeTimes", "unitMode", "maxReconsumeTimes", "batch", "bname",
 }
 
-// sendRequired are the fields a to h (SendMessageRequestHeader, CFNotNull).
-const sendRequired = 1<<8 - 1
+// sendRequired are the fields b and e to h. RocketMQ does not need a, and needs c and d only to create the topic.
+const sendRequired = 1<<1 | 1<<4 | 1<<5 | 1<<6 | 1<<7
 
 // DecodeSendV2 reads the one-letter header of codes 310, 320 and 325. Same rules as DecodeHeader, without allocation.
 func DecodeSendV2(ext ExtFields, into *SendView) error {
@@ -112,11 +112,11 @@ func (v *SendView) set(f sendField, key, value []byte, seen *uint32) (err error)
 	case 9:
 		number = &v.ReconsumeTimes
 	case 10:
-		v.UnitMode, err = boolField(key, value)
+		v.UnitMode = parseBool(value)
 	case 11:
 		number, v.HasMaxReconsumeTimes = &v.MaxReconsumeTimes, true
 	case 12:
-		v.Batch, err = boolField(key, value)
+		v.Batch = parseDigitBool(value)
 	case 13:
 		v.BrokerName = value
 	}
@@ -144,12 +144,4 @@ func int64Field(key, value []byte) (int64, error) {
 		return 0, wrongValue(key, "int64", value)
 	}
 	return n, nil
-}
-
-func boolField(key, value []byte) (bool, error) {
-	b, ok := parseBool(value)
-	if !ok {
-		return false, wrongValue(key, "bool", value)
-	}
-	return b, nil
 }

@@ -59,7 +59,6 @@ func TestHeaderFaultsNameTheField(t *testing.T) {
 		{full().Add("queueId", "2147483648"), "queueId"},
 		{full().Add("queueId", "1.5"), "queueId"},
 		{full().Add("offset", "9223372036854775808"), "offset is not of type int64"},
-		{full().Add("wanted", "maybe"), "wanted is not of type bool"},
 	} {
 		var h sampleHeader
 		err := protocol.DecodeHeader(tc.ext, &h)
@@ -76,10 +75,10 @@ func TestHeaderFaultsNameTheField(t *testing.T) {
 
 // The typed twins of the hand-written codecs, as PROTOCOL lists them.
 type sendV2 struct {
-	ProducerGroup         string `ext:"a,required"`
+	ProducerGroup         string `ext:"a,always"`
 	Topic                 string `ext:"b,required"`
-	DefaultTopic          string `ext:"c,required"`
-	DefaultTopicQueueNums int32  `ext:"d,required"`
+	DefaultTopic          string `ext:"c,always"`
+	DefaultTopicQueueNums int32  `ext:"d"`
 	QueueID               int32  `ext:"e,required"`
 	SysFlag               int32  `ext:"f,required"`
 	BornTimestamp         int64  `ext:"g,required"`
@@ -88,15 +87,15 @@ type sendV2 struct {
 	ReconsumeTimes        int32  `ext:"j"`
 	UnitMode              bool   `ext:"k"`
 	MaxReconsumeTimes     *int32 `ext:"l"`
-	Batch                 bool   `ext:"m"`
+	Batch                 bool   `ext:"m,digit"`
 	BrokerName            string `ext:"n"`
 }
 
 type sendV1 struct {
-	ProducerGroup         string `ext:"producerGroup,required"`
+	ProducerGroup         string `ext:"producerGroup,always"`
 	Topic                 string `ext:"topic,required"`
-	DefaultTopic          string `ext:"defaultTopic,required"`
-	DefaultTopicQueueNums int32  `ext:"defaultTopicQueueNums,required"`
+	DefaultTopic          string `ext:"defaultTopic,always"`
+	DefaultTopicQueueNums int32  `ext:"defaultTopicQueueNums"`
 	QueueID               int32  `ext:"queueId,required"`
 	SysFlag               int32  `ext:"sysFlag,required"`
 	BornTimestamp         int64  `ext:"bornTimestamp,required"`
@@ -105,7 +104,7 @@ type sendV1 struct {
 	ReconsumeTimes        int32  `ext:"reconsumeTimes"`
 	UnitMode              bool   `ext:"unitMode"`
 	MaxReconsumeTimes     *int32 `ext:"maxReconsumeTimes"`
-	Batch                 bool   `ext:"batch"`
+	Batch                 bool   `ext:"batch,digit"`
 	BrokerName            string `ext:"bname"`
 }
 
@@ -169,6 +168,8 @@ func agree(t *testing.T, ext protocol.ExtFields) {
 		gotV2.from(&send)
 		require.Equal(t, sendV2(v1), gotV2)
 	}
+	// Whether these three are required depends on sysFlag, which the generic codec cannot express.
+	ext = append(protocol.ExtFields{}.Add("commitOffset", "0").Add("suspendTimeoutMillis", "0").Add("subVersion", "0"), ext...)
 	generic, hand = protocol.DecodeHeader(ext, &pulled), protocol.DecodePull(ext, &pull)
 	require.Equal(t, generic == nil, hand == nil, "%v, %v", generic, hand)
 	if hand == nil {
@@ -204,14 +205,14 @@ func TestHandCodecsAgreeWithTheGenericOneOnCapturedFrames(t *testing.T) {
 func TestHandCodecsNameMissingAndWrongFields(t *testing.T) {
 	c, err := decode(sendFrame(protocol.JSON))
 	require.NoError(t, err)
-	for i := range 8 {
+	for _, i := range []int{1, 4, 5, 6, 7} {
 		ext := append(append(protocol.ExtFields{}, c.Ext[:i]...), c.Ext[i+1:]...)
 		var v protocol.SendView
 		require.ErrorContains(t, protocol.DecodeSendV2(ext, &v), "field "+string(c.Ext[i].Key)+" is missing")
 	}
 	var v protocol.SendView
 	require.ErrorContains(t, protocol.DecodeSendV2(c.Ext.Add("e", "two"), &v), "field e is not of type int32")
-	require.ErrorContains(t, protocol.DecodeSendV1(nil, &v), "producerGroup is missing")
+	require.ErrorContains(t, protocol.DecodeSendV1(nil, &v), "topic is missing")
 	var p protocol.PullView
 	require.ErrorContains(t, protocol.DecodePull(nil, &p), "consumerGroup is missing")
 	require.ErrorContains(t, protocol.DecodePull(protocol.ExtFields(nil).Add("queueOffset", "-"), &p), "queueOffset is not of type int64")

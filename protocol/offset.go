@@ -93,7 +93,7 @@ type ResetOffsetRequest struct {
 	QueueID   *int32 `ext:"queueId"`
 	Offset    *int64 `ext:"offset"`
 	Timestamp int64  `ext:"timestamp,required"`
-	IsForce   bool   `ext:"isForce,required"`
+	IsForce   bool   `ext:"isForce"`
 	// RewindOnly, a Quorate extension, leaves queues alone whose offset would move forward. A server-side reset ignores IsForce.
 	RewindOnly *bool `ext:"quorateRewindOnly"`
 	TopicRPC

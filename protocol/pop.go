@@ -41,9 +41,9 @@ type ChangeInvisibleTimeResponse struct {
 type NotificationRequest struct {
 	ConsumerGroup string `ext:"consumerGroup,required"`
 	Topic         string `ext:"topic,required"`
-	QueueID       int32  `ext:"queueId,required"`
-	PollTime      int64  `ext:"pollTime,required"`
-	BornTime      int64  `ext:"bornTime,required"`
+	QueueID       int32  `ext:"queueId"`
+	PollTime      int64  `ext:"pollTime"`
+	BornTime      int64  `ext:"bornTime"`
 	Order         *bool  `ext:"order"`
 	AttemptID     string `ext:"attemptId"`
 	ExpType       string `ext:"expType"`
@@ -63,8 +63,8 @@ type NotificationResponse struct {
 // PeekMessageRequest is PeekMessageRequestHeader, the header of PEEK_MESSAGE.
 type PeekMessageRequest struct {
 	Topic         string `ext:"topic,required"`
-	QueueID       int32  `ext:"queueId,required"`
-	MaxMsgNums    int32  `ext:"maxMsgNums,required"`
+	QueueID       int32  `ext:"queueId"`
+	MaxMsgNums    int32  `ext:"maxMsgNums"`
 	ConsumerGroup string `ext:"consumerGroup,required"`
 	TopicRPC
 }
@@ -76,7 +76,7 @@ func (*PeekMessageRequest) Code() RequestCode { return CodePeekMessage }
 type PollingInfoRequest struct {
 	ConsumerGroup string `ext:"consumerGroup,required"`
 	Topic         string `ext:"topic,required"`
-	QueueID       int32  `ext:"queueId,required"`
+	QueueID       int32  `ext:"queueId"`
 	TopicRPC
 }
 
@@ -92,12 +92,12 @@ type PollingInfoResponse struct {
 type PopMessageRequest struct {
 	ConsumerGroup string `ext:"consumerGroup,required"`
 	Topic         string `ext:"topic,required"`
-	QueueID       int32  `ext:"queueId,required"`
-	MaxMsgNums    int32  `ext:"maxMsgNums,required"`
-	InvisibleTime int64  `ext:"invisibleTime,required"`
-	PollTime      int64  `ext:"pollTime,required"`
+	QueueID       int32  `ext:"queueId"`
+	MaxMsgNums    int32  `ext:"maxMsgNums"`
+	InvisibleTime int64  `ext:"invisibleTime"`
+	PollTime      int64  `ext:"pollTime"`
 	BornTime      *int64 `ext:"bornTime"`
-	InitMode      int32  `ext:"initMode,required"`
+	InitMode      int32  `ext:"initMode"`
 	ExpType       string `ext:"expType"`
 	Exp           string `ext:"exp"`
 	Order         *bool  `ext:"order"`

@@ -55,10 +55,10 @@ func (*ReplyMessageRequest) Code() RequestCode { return CodePushReplyMessageToCl
 
 // SendMessageRequest is SendMessageRequestHeader, the header of SEND_MESSAGE.
 type SendMessageRequest struct {
-	ProducerGroup         string `ext:"producerGroup,required"`
+	ProducerGroup         string `ext:"producerGroup,always"`
 	Topic                 string `ext:"topic,required"`
-	DefaultTopic          string `ext:"defaultTopic,required"`
-	DefaultTopicQueueNums int32  `ext:"defaultTopicQueueNums,required"`
+	DefaultTopic          string `ext:"defaultTopic,always"`
+	DefaultTopicQueueNums int32  `ext:"defaultTopicQueueNums"`
 	QueueID               int32  `ext:"queueId,required"`
 	SysFlag               int32  `ext:"sysFlag,required"`
 	BornTimestamp         int64  `ext:"bornTimestamp,required"`
@@ -66,7 +66,7 @@ type SendMessageRequest struct {
 	Properties            string `ext:"properties"`
 	ReconsumeTimes        *int32 `ext:"reconsumeTimes"`
 	UnitMode              *bool  `ext:"unitMode"`
-	Batch                 *bool  `ext:"batch"`
+	Batch                 *bool  `ext:"batch,digit"`
 	MaxReconsumeTimes     *int32 `ext:"maxReconsumeTimes"`
 	TopicRPC
 }
@@ -76,10 +76,10 @@ func (*SendMessageRequest) Code() RequestCode { return CodeSendMessage }
 
 // SendMessageRequestV2 is SendMessageRequestHeaderV2, the header of SEND_MESSAGE_V2.
 type SendMessageRequestV2 struct {
-	ProducerGroup         string `ext:"a,required"`
+	ProducerGroup         string `ext:"a,always"`
 	Topic                 string `ext:"b,required"`
-	DefaultTopic          string `ext:"c,required"`
-	DefaultTopicQueueNums int32  `ext:"d,required"`
+	DefaultTopic          string `ext:"c,always"`
+	DefaultTopicQueueNums int32  `ext:"d"`
 	QueueID               int32  `ext:"e,required"`
 	SysFlag               int32  `ext:"f,required"`
 	BornTimestamp         int64  `ext:"g,required"`
@@ -88,7 +88,7 @@ type SendMessageRequestV2 struct {
 	ReconsumeTimes        *int32 `ext:"j"`
 	UnitMode              *bool  `ext:"k"`
 	MaxReconsumeTimes     *int32 `ext:"l"`
-	Batch                 *bool  `ext:"m"`
+	Batch                 *bool  `ext:"m,digit"`
 	TargetBroker          string `ext:"n"`
 }
 

@@ -11,13 +11,13 @@ func (*CreateTopicListRequest) Code() RequestCode { return CodeUpdateAndCreateTo
 // CreateTopicRequest is CreateTopicRequestHeader, the header of UPDATE_AND_CREATE_TOPIC.
 type CreateTopicRequest struct {
 	Topic           string `ext:"topic,required"`
-	DefaultTopic    string `ext:"defaultTopic,required"`
+	DefaultTopic    string `ext:"defaultTopic,always"`
 	ReadQueueNums   int32  `ext:"readQueueNums,required"`
 	WriteQueueNums  int32  `ext:"writeQueueNums,required"`
 	Perm            int32  `ext:"perm,required"`
 	TopicFilterType string `ext:"topicFilterType,required"`
 	TopicSysFlag    *int32 `ext:"topicSysFlag"`
-	Order           bool   `ext:"order,required"`
+	Order           bool   `ext:"order"`
 	Attributes      string `ext:"attributes"`
 	Force           *bool  `ext:"force"`
 	TopicRPC

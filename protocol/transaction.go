@@ -29,8 +29,8 @@ type EndTransactionRequest struct {
 	TranStateTableOffset int64  `ext:"tranStateTableOffset,required"`
 	CommitLogOffset      int64  `ext:"commitLogOffset,required"`
 	CommitOrRollback     int32  `ext:"commitOrRollback,required"`
-	FromTransactionCheck *bool  `ext:"fromTransactionCheck"`
-	MsgID                string `ext:"msgId,required"`
+	FromTransactionCheck *bool  `ext:"fromTransactionCheck,digit"`
+	MsgID                string `ext:"msgId,always"`
 	TransactionID        string `ext:"transactionId"`
 	RPC
 }

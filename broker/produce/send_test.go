@@ -211,7 +211,7 @@ func TestEachMissingOrWrongFieldIsNamedAndTheConnectionStays(t *testing.T) {
 	r := rig.New(t, rig.Options{})
 	put(t, r, plain("T"))
 	whole := protocol.NewRequest(sendTo("T"), []byte("x"))
-	for _, key := range []string{"a", "b", "c", "d", "e", "f", "g", "h"} {
+	for _, key := range []string{"b", "e", "f", "g", "h"} {
 		cmd := *whole
 		cmd.Ext = nil
 		for _, f := range whole.Ext {
