@@ -108,9 +108,6 @@ const (
 	unitSubFlag = 2
 )
 
-// maxReconsumeVersion is MQVersion.V3_4_9: clients from it on say how often they retry.
-const maxReconsumeVersion = 79
-
 // redirect sends a retry message that was consumed too often, or in order, to the dead-letter queue, and checks what only
 // concerns single messages (SendMessageProcessor.handleRetryAndDLQ).
 func (o *op) redirect() error {
@@ -122,7 +119,7 @@ func (o *op) redirect() error {
 			return err
 		}
 		limit := g.RetryMaxTimes
-		if o.view.HasMaxReconsumeTimes && o.x.Command.Version >= maxReconsumeVersion {
+		if o.view.HasMaxReconsumeTimes && o.x.Command.Version >= protocol.Version3_4_9 {
 			limit = o.view.MaxReconsumeTimes
 		}
 		if m.ReconsumeTimes > limit || o.h.deps.Clients.OrderLocked(name) {

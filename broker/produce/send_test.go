@@ -355,7 +355,7 @@ func TestRetriedTooOftenGoesToTheDeadLetterQueue(t *testing.T) {
 		version      int32
 		dead         bool
 	}{
-		{16, 100, 400, false}, {17, 16, 400, true}, {1, 0, 400, true}, {16, 0, 10, false}, {17, 100, 10, true},
+		{16, 100, 400, false}, {17, 16, 400, true}, {1, 0, 400, true}, {16, 0, 120, false}, {17, 100, 120, true},
 	} {
 		group := fmt.Sprintf("g%d-%d-%d", c.times, c.limit, c.version)
 		request := sendTo("%RETRY%"+group, func(q *protocol.SendMessageRequestV2) {

@@ -59,7 +59,7 @@ func (h *Handlers) sendBack(ctx context.Context, c remoting.Call[protocol.Consum
 	m := h.again(&record)
 	level := r.DelayLevel
 	limit := g.RetryMaxTimes
-	if r.MaxReconsumeTimes != nil && c.Command.Version >= maxReconsumeVersion {
+	if r.MaxReconsumeTimes != nil && c.Command.Version >= protocol.Version3_4_9 {
 		limit = *r.MaxReconsumeTimes
 	}
 	if record.ReconsumeTimes >= limit || level < 0 {
