@@ -105,6 +105,9 @@ func (x *Exchange) respond(r *Reply, later, owned bool) (owes *Conn) {
 		return nil
 	}
 	r = x.conclude(r)
+	if r.Code == protocol.InvalidParameter {
+		x.logInvalid(r.Remark)
+	}
 	if tell := x.Conn.end.answered; tell != nil && r != NoReply {
 		if x.took <= 0 {
 			x.took = time.Since(x.Received)
