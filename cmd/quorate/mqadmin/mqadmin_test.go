@@ -18,8 +18,8 @@ func TestEveryCommandOfRocketMQIsServedOrExplained(t *testing.T) {
 		t.Fatal(err)
 	}
 	names := strings.Fields(string(text))
-	if len(names) != 89 {
-		t.Fatalf("%d names, RocketMQ 5.5.0 registers 89", len(names))
+	if len(names) != 96 {
+		t.Fatalf("%d names, RocketMQ 5.5.0 registers 96", len(names))
 	}
 	known := map[string]bool{}
 	for _, c := range commands() {

@@ -6,6 +6,7 @@ const (
 	noStaticTopics = "static topics are not supported"
 	noContainer    = "broker containers are not supported"
 	noRocksDB      = "Quorate does not use RocksDB"
+	noLiteTopics   = "lite topics are not supported"
 	noColdData     = "reads of old data never block other requests, so there is no cold-data control"
 )
 
@@ -21,4 +22,7 @@ var unserved = map[string]string{
 	"dumpCompactionLog": "compaction topics are not supported",
 	"startMonitoring":   "watch `quorate group lag` instead",
 	"clusterRT":         "use `quorate bench produce`",
+	"switchTimerEngine": "there is one timer engine",
+	"getBrokerLiteInfo": noLiteTopics, "getLiteClientInfo": noLiteTopics, "getLiteGroupInfo": noLiteTopics,
+	"getLiteTopicInfo": noLiteTopics, "getParentTopicInfo": noLiteTopics, "triggerLiteDispatch": noLiteTopics,
 }
