@@ -14,6 +14,7 @@ type diskUse struct {
 	log, queues float64 // log is the emptiest disk that receives new CommitLog files
 	limiting    string  // the directory that most is measured at
 	byDir       map[string]float64
+	logDisk     vfs.Usage // the disk that log is measured at
 }
 
 func (u diskUse) most() float64 { return max(u.log, u.queues) }
@@ -36,17 +37,18 @@ func (s *Store) diskUse() (diskUse, error) {
 		return diskUse{}, err
 	}
 	use := diskUse{queues: queues.UsedRatio(), byDir: map[string]float64{}}
+	disks := map[string]vfs.Usage{}
 	var errs []error
 	for _, dir := range s.dirs.all {
 		u, err := s.fsys.Usage(dir)
-		use.byDir[dir] = u.UsedRatio()
+		use.byDir[dir], disks[dir] = u.UsedRatio(), u
 		if err != nil {
 			use.byDir[dir], errs = -1, append(errs, err)
 		}
 	}
 	for _, dir := range s.dirs.writable {
 		if ratio := use.byDir[dir]; ratio >= 0 && (use.limiting == "" || ratio < use.log) {
-			use.log, use.limiting = ratio, dir
+			use.log, use.limiting, use.logDisk = ratio, dir, disks[dir]
 		}
 	}
 	if use.limiting == "" {

@@ -196,17 +196,21 @@ type Stats struct {
 	NotWritableReason                                                           string
 	Flushes, FlushedRecords, AppendedRecords, AppendedBytes                     uint64
 	CutBytes, CutShown                                                          int64 // see Store.TruncateTo; messages that were confirmed here
+
+	WrittenOffset                          int64  // the end of what survives a kill of the process
+	CommitLogDiskBytes, CommitLogFreeBytes uint64 // of the disk that CommitLogDiskRatio describes
 }
 
 // Stats returns current figures.
 func (s *Store) Stats() Stats {
 	log := s.log.Stats()
+	written := s.log.Written().Load() // before Appended, which it must not exceed
 	st := Stats{
 		MinOffset: s.log.Begin(), AppendedOffset: s.log.Appended().Load(), DurableOffset: s.log.Durable().Load(),
 		ConfirmedOffset: s.confirmed.Load(), DispatchedOffset: s.dispatched.Load(), EarliestStoreTime: s.earliestStoreTime(),
 		CommitLogDir: s.cfg.logConfig().Dir, Writable: true,
 		Flushes: log.Flushes, FlushedRecords: log.Records, AppendedRecords: log.Records, AppendedBytes: s.appendedBytes.Load(),
-		CutBytes: s.cutBytes.Load(), CutShown: s.cutShown.Load(),
+		CutBytes: s.cutBytes.Load(), CutShown: s.cutShown.Load(), WrittenOffset: written,
 	}
 	if s.index != nil {
 		st.IndexedOffset = s.index.Covered()
@@ -219,6 +223,7 @@ func (s *Store) Stats() Stats {
 	s.checkpointMu.Unlock()
 	if use := s.disk.Load(); use != nil {
 		st.CommitLogDiskRatio, st.ConsumeQueueDiskRatio = use.log, use.queues
+		st.CommitLogDiskBytes, st.CommitLogFreeBytes = use.logDisk.Total, use.logDisk.Free
 	}
 	if err := errors.Join(s.log.WriteFailed(), cmp.Or(s.refusal(), s.log.DiskFull())); err != nil {
 		st.Writable, st.NotWritableReason = false, err.Error()

@@ -83,9 +83,9 @@ func (i *Item) figures(list []sample, now time.Time) Figures {
 	return f
 }
 
-// rate keeps the last minute of a total in seconds.
+// rate keeps the last ten minutes of a total in seconds.
 type rate struct {
-	samples [61]int64
+	samples [601]int64
 	taken   int
 }
 

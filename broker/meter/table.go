@@ -40,6 +40,7 @@ type Table struct {
 	put, found, miss, moved rate
 	total                   rate
 	days                    Days
+	recent                  []putTimes // one sample per minuteGrain, the oldest first
 }
 
 // Days are totals at day borders (local time), as runtime info reports them.
@@ -156,7 +157,7 @@ func (t *Table) ForgetGroup(group string) {
 	}
 }
 
-// Rates are events per second over 1, 10 and 60 s.
+// Rates are events per second over 10, 60 and 600 s, as RocketMQ reports them.
 type Rates [3]float64
 
 // Speed are the rates of the whole broker.
@@ -166,7 +167,7 @@ type Speed struct{ Put, GetFound, GetMiss, GetTotal, Transferred Rates }
 func (t *Table) Speed() Speed {
 	t.sampling.Lock()
 	defer t.sampling.Unlock()
-	three := func(r *rate) Rates { return Rates{r.per(1), r.per(10), r.per(60)} }
+	three := func(r *rate) Rates { return Rates{r.per(10), r.per(60), r.per(600)} }
 	return Speed{three(&t.put), three(&t.found), three(&t.miss), three(&t.total), three(&t.moved)}
 }
 
@@ -263,6 +264,7 @@ func (t *Table) sample(now time.Time, items bool) {
 	if !items {
 		return
 	}
+	t.samplePutTimes()
 	t.Put.take(now)
 	t.Get.take(now)
 	for _, c := range t.topics.all() {

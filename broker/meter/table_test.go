@@ -30,7 +30,7 @@ func TestRatesFollowTheLastSecondsAndMinute(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
 		s = m.Speed()
-		require.Equal(t, 0.0, s.Put[1], "nothing for ten seconds")
+		require.Equal(t, 0.0, s.Put[0], "nothing for ten seconds")
 		require.InDelta(t, 200.0/30, s.Put[2], 0.01)
 
 		minute, hour, day := m.Spans(m.mustFind(t, "TOPIC_PUT_NUMS", "T", ""))
@@ -48,6 +48,27 @@ func TestRatesFollowTheLastSecondsAndMinute(t *testing.T) {
 		cancel()
 		require.NoError(t, <-done)
 	})
+}
+
+func TestPutTimesCoverTheLastMinuteAndRatesTenMinutes(t *testing.T) {
+	var m Table
+	start := time.Now()
+	m.sample(start, true)
+	m.AcknowledgedRun([]byte("T"), make([]int64, 995), 80*time.Microsecond, false)
+	m.AcknowledgedRun([]byte("T"), make([]int64, 5), 40*time.Millisecond, true)
+	require.Equal(t, []int64{995, 0, 5}, m.RecentPutClasses()[:3])
+	require.InDelta(t, 100, m.PutLatency(0.99).Microseconds(), 1)
+	require.Equal(t, 45*time.Millisecond, m.PutLatency(0.999))
+
+	for second := 1; second <= 100; second++ {
+		m.sample(start.Add(time.Duration(second)*time.Second), second%10 == 0)
+	}
+	require.Equal(t, Rates{0, 0, 10}, m.Speed().Put)
+	require.Equal(t, []int64{0, 0, 0}, m.RecentPutClasses()[:3])
+	require.Zero(t, m.PutLatency(0.99))
+
+	m.AcknowledgedRun([]byte("T"), make([]int64, 1), 4*time.Second, true)
+	require.Equal(t, 4*time.Second, m.PutLatency(1), "above the last bound")
 }
 
 func (t *Table) mustFind(tb testing.TB, name, topic, group string) *Item {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math/bits"
 	"strconv"
 	"strings"
 	"time"
@@ -43,6 +44,17 @@ func decimal(f float64) string {
 	return s
 }
 
+func millis(d time.Duration) string { return fmt.Sprintf("%.2f", d.Seconds()*1000) }
+
+// size writes a number of bytes as RocketMQ does, such as "512 B" or "12.3 GiB".
+func size(bytes uint64) string {
+	if bytes < 1024 {
+		return fmt.Sprintf("%d B", bytes)
+	}
+	power := (bits.Len64(bytes) - 1) / 10
+	return fmt.Sprintf("%.1f %ciB", float64(bytes)/float64(uint64(1)<<(10*power)), "KMGTPE"[power-1])
+}
+
 func triple(r meter.Rates) string {
 	return decimal(r[0]) + " " + decimal(r[1]) + " " + decimal(r[2])
 }
@@ -52,6 +64,8 @@ func (h *Handlers) rates(t map[string]string) {
 	s := m.Speed()
 	t["putTps"], t["getFoundTps"], t["getMissTps"] = triple(s.Put), triple(s.GetFound), triple(s.GetMiss)
 	t["getTotalTps"], t["getTransferredTps"] = triple(s.GetTotal), triple(s.Transferred)
+	t["getTransferedTps"] = t["getTransferredTps"] // RocketMQ 4's spelling
+	t["putLatency99"], t["putLatency999"] = millis(m.PutLatency(0.99)), millis(m.PutLatency(0.999))
 	t["putMessageTimesTotal"], t["putMessageSizeTotal"] = whole(m.Put.Sum()), whole(m.PutBytes.Load())
 	t["putMessageFailedTimes"] = whole(m.PutFailures.Load())
 	average := 0.0
@@ -62,7 +76,7 @@ func (h *Handlers) rates(t map[string]string) {
 	t["putMessageEntireTimeMax"], t["getMessageEntireTimeMax"] = whole(m.PutSlowest()), whole(m.GetSlowest())
 	names := []string{"<=0ms", "0~10ms", "10~50ms", "50~100ms", "100~200ms", "200~500ms", "500ms~1s", "1~2s", "2~3s", "3~4s", "4~5s", "5~10s", "10s~"}
 	var b strings.Builder
-	for i, n := range m.PutClasses() {
+	for i, n := range m.RecentPutClasses() {
 		fmt.Fprintf(&b, "[%s]:%d ", names[i], n)
 	}
 	t["putMessageDistributeTime"] = strings.TrimSpace(b.String())
@@ -89,7 +103,10 @@ func (h *Handlers) storage(t map[string]string) {
 	}
 	t["commitLogMinOffset"], t["commitLogMaxOffset"] = whole(s.MinOffset), whole(s.AppendedOffset)
 	t["dispatchBehindBytes"] = whole(s.AppendedOffset - s.DispatchedOffset)
-	t["remainHowManyDataToFlush"] = strconv.FormatInt(s.AppendedOffset-s.DurableOffset, 10) + " B"
+	// Always in bytes: rocketmq-exporter ignores the unit.
+	t["remainHowManyDataToFlush"] = whole(s.AppendedOffset-s.DurableOffset) + " B"
+	t["remainHowManyDataToCommit"] = whole(s.AppendedOffset-s.WrittenOffset) + " B"
+	t["commitLogDirCapacity"] = fmt.Sprintf("Total : %s, Free : %s.", size(s.CommitLogDiskBytes), size(s.CommitLogFreeBytes))
 	t["earliestMessageTimeStamp"] = whole(s.EarliestStoreTime)
 	t["brokerActive"] = strconv.FormatBool(s.Writable)
 	if !s.Writable {
@@ -110,6 +127,12 @@ func (h *Handlers) constants(t map[string]string) {
 	for _, pool := range []string{"send", "pull", "litePull", "query", "ack"} {
 		t[pool+"ThreadPoolQueueSize"], t[pool+"ThreadPoolQueueHeadWaitTimeMills"] = "0", "0"
 	}
+	// The admission limits bound the requests in flight, as the queues of RocketMQ's thread pools do.
+	limits := remoting.DefaultLimits()
+	for _, pool := range []string{"send", "pull", "litePull", "ack", "EndTransaction"} {
+		t[pool+"ThreadPoolQueueCapacity"] = strconv.Itoa(limits.DataMax)
+	}
+	t["queryThreadPoolQueueCapacity"] = strconv.Itoa(limits.QueryMax)
 	for _, key := range []string{
 		"EndTransactionQueueSize", "pageCacheLockTimeMills", "timerReadBehind", "timerOffsetBehind", "timerCongestNum",
 		"dispatchMaxBuffer", "remainTransientStoreBufferNumbs",

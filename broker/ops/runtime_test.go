@@ -31,10 +31,11 @@ func runtimeOf(t *testing.T, b *broker, m *meter.Table, duties map[string]string
 func TestRuntimeInfoHasTheKeysAndFormsThatToolsParse(t *testing.T) {
 	m := &meter.Table{}
 	m.Stored([]byte("T"), 2, 300, 3*time.Millisecond)
+	m.Acknowledged(3*time.Millisecond, false)
 	m.Refused()
 	b := &broker{figures: store.Stats{
 		MinOffset: 100, AppendedOffset: 1000, DurableOffset: 900, DispatchedOffset: 950, EarliestStoreTime: 77, CommitLogDiskRatio: 0.25,
-		CommitLogDir: "/data/commitlog", Writable: true,
+		CommitLogDir: "/data/commitlog", Writable: true, WrittenOffset: 990, CommitLogDiskBytes: 252 << 30, CommitLogFreeBytes: 1536,
 	}}
 	got := runtimeOf(t, b, m, map[string]string{"actingMaster": "true"})
 	for key, want := range map[string]string{
@@ -43,7 +44,8 @@ func TestRuntimeInfoHasTheKeysAndFormsThatToolsParse(t *testing.T) {
 		"brokerActive": "true", "brokerVersionDesc": "V5_5_0", "startAcceptSendRequestTimeStamp": "4", "offsetsMovedFarBack": "3",
 		"putMessageTimesTotal": "2", "putMessageSizeTotal": "300", "putMessageAverageSize": "150.0", "putMessageFailedTimes": "1",
 		"scheduleMessageOffset_1": "1,10", "scheduleMessageOffset_2": "2,20", "scheduleMessageDue_2": "2", "actingMaster": "true", "sendThreadPoolQueueSize": "0",
-		"pageCacheLockTimeMills": "0", "timerReadBehind": "0",
+		"pageCacheLockTimeMills": "0", "timerReadBehind": "0", "commitLogDirCapacity": "Total : 252.0 GiB, Free : 1.5 KiB.",
+		"remainHowManyDataToCommit": "10 B", "putLatency999": "5.00", "sendThreadPoolQueueCapacity": "65536", "queryThreadPoolQueueCapacity": "16384",
 	} {
 		require.Equal(t, want, got[key], key)
 	}
