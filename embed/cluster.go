@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -90,19 +92,18 @@ const masterLook = 10 * time.Millisecond
 // led waits until every group under Controllers of this node has a master that takes messages and that the NameServer
 // names.
 func (n *Node) led(ctx context.Context) error {
-	waits := map[string]bool{}
+	waits := map[string]string{} // the cluster of each group
 	for _, b := range n.brokers {
 		if cfg := b.Config(); cfg.Replication.Controller.Enabled && len(n.controllers) > 0 {
-			waits[cfg.Identity.Name] = true
+			waits[cfg.Identity.Name] = cfg.Identity.Cluster
 		}
 	}
 	if len(waits) == 0 {
 		return nil
 	}
 	rc := remoting.NewClient(remoting.ClientConfig{Dial: n.dialer(), TLS: n.tls}, n.logger)
-	a := admin.New(rc, n.nameServers)
 	for {
-		reason := n.unled(ctx, a, waits)
+		reason := n.unled(ctx, rc, waits)
 		if reason == "" {
 			return rc.Close()
 		}
@@ -117,20 +118,22 @@ func (n *Node) led(ctx context.Context) error {
 }
 
 // unled says why a client would not succeed yet, "" when it would.
-func (n *Node) unled(ctx context.Context, a *admin.Client, groups map[string]bool) (reason string) {
-	info, err := a.Cluster(ctx)
-	if err != nil {
-		return err.Error()
-	}
-	masters := map[string]string{}
-	for _, b := range info.All() {
-		masters[b.BrokerName] = admin.Master(b)
-	}
-	for name := range groups {
-		if masters[name] == "" {
-			return name + " has no master"
+func (n *Node) unled(ctx context.Context, rc *remoting.Client, groups map[string]string) (reason string) {
+	a := admin.New(rc, n.nameServers)
+	for name, cluster := range groups {
+		var master string
+		for _, addr := range n.nameServers { // a request for the cluster's brokers would wait for this very check
+			body, err := nameservers.Get[protocol.GetBrokerMemberGroupResponseBody](ctx, rc, addr,
+				&protocol.GetBrokerMemberGroupRequest{ClusterName: cluster, BrokerName: name})
+			if err != nil {
+				return err.Error()
+			}
+			if body.BrokerMemberGroup == nil || body.BrokerMemberGroup.BrokerAddrs[0] == "" {
+				return name + " has no master"
+			}
+			master = body.BrokerMemberGroup.BrokerAddrs[0]
 		}
-		s, err := a.HAState(ctx, masters[name])
+		s, err := a.HAState(ctx, master)
 		switch {
 		case err != nil:
 			return err.Error()

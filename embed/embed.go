@@ -117,6 +117,7 @@ type Node struct {
 	tls         *remoting.ClientTLS // as the brokers connect
 	logger      *slog.Logger
 	recovering  func(done, total int64)
+	starting    starting
 
 	grpcPlans     []grpcPlan
 	grpcEndpoints []string
@@ -138,7 +139,8 @@ var loopbacks atomic.Uint32
 const firstLoopbackPort = 20000
 
 // Start opens and starts all nodes and returns when a client would succeed: every broker is registered with the
-// NameServers of cfg, and a group under Controllers of cfg has a master that takes messages. ctx bounds the start only; the nodes run until Stop.
+// NameServers of cfg, and a group under Controllers of cfg has a master that takes messages.
+// Clients that connect earlier wait, for up to 15 s. ctx bounds the start only; the nodes run until Stop.
 func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if cfg.Host == "" {
 		cfg.Host = "127.0.0.1"
@@ -150,7 +152,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n := &Node{logger: cfg.Logger, recovering: cfg.Recovering, group: lifecycle.Group{Logger: cfg.Logger}, done: make(chan struct{})}
-	n.host = sandbox.From(ctx)
+	n.host, n.starting = sandbox.From(ctx), newStarting(cfg)
 	if n.network = n.host.Network; n.network == nil && cfg.Loopback {
 		n.network = remoting.NewLoopback()
 	}
@@ -192,10 +194,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if len(cfg.NameServers) == 0 {
 		return n, nil // whether and when foreign NameServers answer is their affair: see Registered
 	}
-	if err := n.Registered(ctx); err != nil {
-		return nil, errors.Join(err, n.Stop())
-	}
-	if err := n.led(ctx); err != nil {
+	if err := n.awaitStart(ctx); err != nil {
 		return nil, errors.Join(err, n.Stop())
 	}
 	return n, nil
@@ -338,7 +337,7 @@ func (n *Node) openNameServer(ctx context.Context, cfg Config, ns NameServer) er
 	if err != nil {
 		return err
 	}
-	c.Dial, c.Slots, c.OpenPorts = n.dialer(), n.slots, &n.openPorts
+	c.Dial, c.Slots, c.OpenPorts, c.Starting = n.dialer(), n.slots, &n.openPorts, n.starting.done
 	if c.TLS, err = tls.Server(cfg.Logger); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
@@ -357,6 +356,7 @@ func (n *Node) openNameServer(ctx context.Context, cfg Config, ns NameServer) er
 	if err := n.addExporter(ctx, &c.Metrics, "NameServer", &n.metrics.nameServers, s.Exporter); err != nil {
 		return err
 	}
+	n.starting.servers = append(n.starting.servers, s)
 	n.nameServers = append(n.nameServers, net.JoinHostPort(reachable(c.BindAddress), strconv.Itoa(port)))
 	n.reportClusterPorts(ctx, "NameServer", nameServerAllows, c.TLS, l)
 	n.group.Add("NameServer "+strconv.Itoa(port), func(ctx context.Context) error { return s.Run(ctx, l) })

@@ -118,7 +118,7 @@ func (n *Node) planBrokerGRPC(b Broker, node *broker.Broker, deps broker.Deps) {
 			if err != nil {
 				return fmt.Errorf("%w: %w", ErrConfig, err)
 			}
-			n.group.Add("gRPC endpoint "+l.Addr().String(), s.Run)
+			n.group.Add("gRPC endpoint "+l.Addr().String(), n.starting.after(s.Run))
 			return node.AttachGRPC(g.Port, s.Collector)
 		},
 	})

@@ -118,7 +118,7 @@ func (n *Node) openProxy(ctx context.Context, cfg Config, p Proxy) error {
 	if !acl {
 		n.reportOpenPorts(ctx, "proxy", proxyAllows, c.TLS, slices.Collect(maps.Values(listeners))...)
 	}
-	n.group.Add("proxy "+addr, s.Run)
+	n.group.Add("proxy "+addr, n.starting.after(s.Run))
 	n.grpcPlans = append(n.grpcPlans, grpcPlan{
 		endpoint: p.GRPC, settings: values(p.Settings, p.Origins), host: c.BindAddress, tls: c.TLS, acl: acl, serve: s.AddGRPC,
 	})

@@ -50,6 +50,9 @@ type Config struct {
 	Dial      remoting.Dialer     // towards brokers; nil is TCP
 	FS        vfs.FS              // nil is the operating system's
 	Slots     *descriptors.Slots  // of the process's connections; nil: bounded by ConnectionsMax only
+
+	// Starting, if set, holds clients' requests for routes, brokers and topics until it is closed.
+	Starting <-chan struct{}
 }
 
 // Reloadable is what UPDATE_NAMESRV_CONFIG may change: every key outside of it is refused, whatever it is.

@@ -1,0 +1,121 @@
+package embed_test
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/sys/sandbox"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+func fakeLeaseClock() func() time.Duration {
+	began := time.Now()
+	return func() time.Duration { return time.Hour + time.Since(began) }
+}
+
+// slowNetwork delays the servers' own connections, and with them the registration, and reports each port that opens.
+type slowNetwork struct {
+	*remoting.Loopback
+	opened func(addr string)
+}
+
+func (n slowNetwork) Listen(addr string) (net.Listener, error) {
+	l, err := n.Loopback.Listen(addr)
+	n.opened(addr)
+	return l, err
+}
+
+func (n slowNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	time.Sleep(100 * time.Millisecond)
+	return n.Loopback.Dial(ctx, addr)
+}
+
+// startWithEarlyClient runs use as soon as addr is open, and stops the nodes after it.
+func startWithEarlyClient(t *testing.T, cfg embed.Config, addr string, use func(remoting.Dialer)) {
+	t.Helper()
+	var early sync.WaitGroup
+	network := slowNetwork{Loopback: remoting.NewLoopback()}
+	network.opened = func(opened string) {
+		if opened == addr {
+			early.Go(func() { use(network.Loopback.Dial) })
+		}
+	}
+	for i := range cfg.Brokers {
+		cfg.Brokers[i].GRPC.Enabled = false
+	}
+	host := sandbox.Host{Network: network, LeaseClock: fakeLeaseClock()}
+	n, err := embed.Start(sandbox.With(t.Context(), host), cfg)
+	require.NoError(t, err)
+	early.Wait()
+	require.NoError(t, n.Stop())
+}
+
+func TestTheFirstSendAtAnOpenPortSucceeds(t *testing.T) {
+	proxied := embed.Standalone("")
+	proxied.Proxies = []embed.Proxy{{Port: 8080}}
+	for name, c := range map[string]struct {
+		cfg  embed.Config
+		addr string
+	}{
+		"standalone": {embed.Standalone(""), "127.0.0.1:9876"},
+		"cluster":    {embed.Cluster("", 3), "127.0.0.1:9876"},
+		"proxy":      {proxied, "127.0.0.1:8080"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				sent := false
+				startWithEarlyClient(t, c.cfg, c.addr, func(dial remoting.Dialer) {
+					rc := remoting.NewClient(remoting.ClientConfig{Dial: dial}, slog.New(slog.DiscardHandler))
+					defer func() { assert.NoError(t, rc.Close()) }()
+					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+					defer cancel()
+					route, err := nameservers.Get[protocol.TopicRouteData](ctx, rc, c.addr, &protocol.GetRouteInfoRequest{Topic: "TBW102"})
+					if !assert.NoError(t, err) {
+						return
+					}
+					resp, err := rc.Invoke(ctx, admin.Master(route.BrokerDatas[0]), protocol.NewRequest(&protocol.SendMessageRequest{
+						ProducerGroup: "early", Topic: "orders", DefaultTopic: "TBW102", DefaultTopicQueueNums: 4,
+					}, []byte("first")))
+					sent = assert.NoError(t, err) && assert.Zero(t, resp.Code, "%s", resp.Remark)
+				})
+				require.True(t, sent)
+			})
+		})
+	}
+}
+
+func TestLookupsAreServedWhenTheStartDoesNotFinish(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := remoting.NewLoopback()
+		cfg := embed.Standalone("")
+		cfg.Brokers[0].GRPC.Enabled = false
+		cfg.Brokers[0].Settings = map[string]string{"enableControllerMode": "true", "controllerAddr": "127.0.0.1:9877"}
+		ctx, cancel := context.WithCancel(sandbox.With(t.Context(), sandbox.Host{Network: network, LeaseClock: fakeLeaseClock()}))
+		var start sync.WaitGroup
+		start.Go(func() {
+			_, err := embed.Start(ctx, cfg)
+			assert.ErrorIs(t, err, context.Canceled)
+		})
+		synctest.Wait()
+		c, err := client.New(client.Config{NameServers: []string{"127.0.0.1:9876"}, Dial: network.Dial, RequestTimeout: time.Minute}, slog.New(slog.DiscardHandler))
+		require.NoError(t, err)
+		_, err = c.Invoke(ctx, "127.0.0.1:9876", &protocol.GetRouteInfoRequest{Topic: "orders"}, nil, nil)
+		require.True(t, nameservers.Refused(err, protocol.TopicNotExist), "%v", err)
+		require.NoError(t, c.Close())
+		cancel()
+		start.Wait()
+	})
+}
