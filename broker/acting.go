@@ -34,7 +34,7 @@ func (b *Broker) whenOnline(run func(context.Context) error) func(context.Contex
 func (b *Broker) comeOnline(ctx context.Context) error {
 	b.role.AwaitPlace(ctx)
 	ha, q := b.cfg.Replication.HA, b.cfg.Live.Quorum
-	if ha.SlaveActing && !ha.SkipPreOnline && q.TotalReplicas > 1 && len(b.cfg.Register.NameServers) > 0 {
+	if ha.SlaveActing && !ha.SkipPreOnline && q.TotalReplicas > 1 && b.nameServers.Configured() {
 		limited, cancel := context.WithTimeout(ctx, onlineMax)
 		if b.role.Replica() {
 			b.awaitMaster(limited)

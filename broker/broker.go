@@ -46,6 +46,7 @@ import (
 	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/exporter"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/sys/boottime"
@@ -121,6 +122,7 @@ type Broker struct {
 	modes        *pop.Modes
 	pulling      *pull.Handlers
 	outgoing     *remoting.Client
+	nameServers  *nameservers.List
 	registrar    *register.Registrar
 	settings     *settings
 	logLevel     loglevel.Handler
@@ -265,7 +267,7 @@ func (b *Broker) openRole() (err error) {
 			ReplicateLocks:    b.cfg.Client.ReplicateLocks,
 		},
 	}, role.Deps{
-		Log: followedLog{b.store, b}, Dial: b.haDial(), Invoker: b.outgoing, Announced: b.registrar, NameServers: b.cfg.Register.NameServers,
+		Log: followedLog{b.store, b}, Dial: b.haDial(), Invoker: b.outgoing, Announced: b.registrar, NameServerList: b.nameServers,
 		Events: b.events, Logger: b.component("replication"), Lacks: b.lacks, ReplicaFeatures: b.replicaAnnounced, LogGuard: b.logGuard,
 		Cluster: b.deps.TLS.Cluster(), MasterBack: func() { b.metadata.Soon(); b.pulling.Release() },
 	})
@@ -310,7 +312,7 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 	b.pipeline = write.New(w, b.store, b.role)
 	b.pipeline.Reload(b.cfg.Live.Write)
 	b.bridge = escape.New(b.cfg.Escape, escape.Deps{
-		Broker: b.cfg.Identity.Name, ID: b.cfg.Identity.ID, NameServers: b.cfg.Register.NameServers, Invoker: b.outgoing, Logger: b.component("escape"),
+		Broker: b.cfg.Identity.Name, ID: b.cfg.Identity.ID, NameServerList: b.nameServers, Invoker: b.outgoing, Logger: b.component("escape"),
 		Tombstones: b.topics.Tombstones(),
 	})
 	if err = b.openDeletions(host); err != nil {
@@ -418,7 +420,8 @@ func (b *Broker) openAnnouncing() error {
 	}
 	b.haAddr = haAddr
 	b.outgoing = remoting.NewClient(remoting.ClientConfig{Dial: b.deps.Dial, TLS: b.deps.ClientTLS, Credentials: b.cfg.Auth.Credentials()}, b.logs)
-	b.registrar = register.New(b.cfg.Register, register.Identity{
+	b.nameServers = nameservers.NewList(b.cfg.Register.NameServers, b.cfg.Register.Discovery, b.deps.Dial, b.component("discovery"))
+	b.registrar = register.NewFor(b.nameServers, b.cfg.Register, register.Identity{
 		Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, ID: b.cfg.Identity.ID, Addr: b.addr, HAAddr: haAddr,
 		Permission: b.cfg.Live.Produce.BrokerPermission, Acting: b.cfg.Replication.HA.SlaveActing, AliveTimeout: b.cfg.Replication.HA.AliveTimeout,
 	}, b.topics, b.outgoing, b.component("register"))

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/quorate/quorate/broker/metrics"
@@ -49,10 +50,14 @@ func (b *Broker) atWork() map[string]int64 {
 
 // ready says why a client that asks a NameServer does not find this broker.
 func (b *Broker) ready() error {
-	if now, of := b.registrar.Registered(); of > 0 && now == 0 {
+	switch now, of := b.registrar.Registered(); {
+	case now > 0 || !b.nameServers.Configured():
+		return nil
+	case of == 0:
+		return errors.New("no NameServer has been discovered yet; the log says why")
+	default:
 		return fmt.Errorf("not registered with any of %d NameServers", of)
 	}
-	return nil
 }
 
 // lacks is the one thing for want of which a send would be refused now, as a word of package protocol and a sentence; ""

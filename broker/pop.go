@@ -24,7 +24,7 @@ func (b *Broker) openPop(host netip.AddrPort) {
 
 func (b *Broker) popRoutes() []remoting.Route {
 	assigner := &pop.Assigner{
-		Engine: b.popping, Modes: b.modes, Replicate: tables{b}.tellOffsets, NameServers: b.cfg.Register.NameServers, Invoker: b.outgoing,
+		Engine: b.popping, Modes: b.modes, Replicate: tables{b}.tellOffsets, NameServers: b.nameServers, Invoker: b.outgoing,
 	}
 	return append(b.popping.Routes(), assigner.Routes()...)
 }

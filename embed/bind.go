@@ -1,6 +1,7 @@
 package embed
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,6 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/conf/javaconf"
 	"github.com/quorate/quorate/internal/conf/javakeys"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/namesrv"
 	"github.com/quorate/quorate/proxy"
 	"github.com/quorate/quorate/remoting"
@@ -31,6 +33,13 @@ func (r bindReport) problems() []string {
 		lines = append(lines, w.String())
 	}
 	return lines
+}
+
+// addDiscovery reports a key of NameServer discovery that has no effect. A running server logs that itself.
+func (r *bindReport) addDiscovery(d nameservers.Discovery, addrs []string, origins map[string]string) {
+	if key, reason := d.Unused(addrs); key != "" {
+		r.Unused = append(r.Unused, conf.Finding{Key: key, Origin: cmp.Or(origins[key], "settings"), Hint: reason})
+	}
 }
 
 // bind is bindKnown with the report in the log.

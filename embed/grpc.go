@@ -104,7 +104,8 @@ func (n *Node) openGRPC(ctx context.Context) error {
 func (n *Node) planBrokerGRPC(b Broker, node *broker.Broker, deps broker.Deps) {
 	own, c, settings := node.Config(), proxy.DefaultConfig(), values(b.Settings, b.Origins)
 	c.NameServers, c.TLS, c.ClientTLS, c.Slots, c.Dial = own.Register.NameServers, deps.TLS, deps.ClientTLS, n.slots, n.dialOwn
-	if len(c.NameServers) == 0 && b.GRPC.Port == 0 {
+	c.Discovery = own.Register.Discovery
+	if len(c.NameServers) == 0 && c.Discovery.AddressServer() == "" && b.GRPC.Port == 0 {
 		b.GRPC.Enabled = false // Standalone with its NameServer removed: there are no routes to serve
 	}
 	n.grpcPlans = append(n.grpcPlans, grpcPlan{

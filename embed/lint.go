@@ -204,6 +204,7 @@ func (b Broker) keys() (advice.Keys, bindReport, error) {
 	if err := c.Validate(); err != nil {
 		return advice.Keys{}, report, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
+	report.addDiscovery(c.Register.Discovery, c.Register.NameServers, b.Origins)
 	keys := c.ReplicationKeys()
 	keys.HaSlaveFallbehindMax = b.Settings["haSlaveFallbehindMax"]
 	if need, _ := keys.Copies(); need == 1 && !keys.AllAckInSyncStateSet && javakeys.Generated(b.Settings) {

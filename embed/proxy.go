@@ -61,6 +61,7 @@ func (p Proxy) Lint() (Lint, error) {
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrConfig, err)
 	}
+	report.addDiscovery(c.Discovery, c.NameServers, p.Origins)
 	return Lint{Problems: report.problems()}, err
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/exporter"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/remoting"
 )
@@ -29,8 +30,9 @@ type Config struct {
 	ConnectionsMax int           `conf:"proxyConnectionsMax" bounds:"1..1000000"`
 	PollInterval   time.Duration `conf:"proxyRoutePollMillis,ms" bounds:"10..500"`
 
-	Auth    AuthConfig
-	Metrics exporter.Config
+	Discovery nameservers.Discovery
+	Auth      AuthConfig
+	Metrics   exporter.Config
 
 	TLS       *remoting.TLSMode   // nil: plaintext
 	ClientTLS *remoting.ClientTLS // towards NameServers and brokers
@@ -44,6 +46,7 @@ func DefaultConfig() Config {
 	return Config{
 		ListenPort: 8080, BindAddress: "0.0.0.0", IdleTimeout: 120 * time.Second, Hold: 2700 * time.Millisecond,
 		HeldBytesMax: 128 << 20, ConnectionsMax: 16384, PollInterval: 50 * time.Millisecond, Metrics: exporter.DefaultConfig(),
+		Discovery: nameservers.DefaultDiscovery(),
 	}
 }
 
@@ -59,7 +62,7 @@ func (c Config) Validate() error {
 	}
 	_, _, accessErr := c.access()
 	_, portsErr := c.Ports()
-	return errors.Join(accessErr, portsErr, c.Metrics.Validate(), c.Auth.validate())
+	return errors.Join(accessErr, portsErr, c.Discovery.Validate(c.NameServers), c.Metrics.Validate(), c.Auth.validate())
 }
 
 // Ports returns the ports to listen on by broker name. The main port has the empty name.

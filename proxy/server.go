@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/sys/memlimit"
 	"github.com/quorate/quorate/protocol"
@@ -64,15 +65,16 @@ func newServer(cfg Config, listeners map[string]net.Listener, logger *slog.Logge
 	if err != nil {
 		return nil, fmt.Errorf("proxy configuration: %w", err)
 	}
-	if len(cfg.NameServers) == 0 {
-		return nil, errors.New("proxy configuration: namesrvAddr is required")
+	if len(cfg.NameServers) == 0 && cfg.Discovery.AddressServer() == "" {
+		return nil, errors.New("proxy configuration: namesrvAddr or namesrvDomain is required")
 	}
 	cfg.HeldBytesMax = memlimit.Budget(cfg.HeldBytesMax, 4)
 	logger = ratelog.New(logger).With("component", "proxy")
 	s := &Server{cfg: cfg, logger: logger, host: host, ports: map[string]string{}, servers: map[net.Listener]*remoting.Server{}}
 	s.client = remoting.NewClient(remoting.ClientConfig{Dial: cfg.Dial, TLS: cfg.ClientTLS}, logger)
 	s.relay = remoting.NewClient(remoting.ClientConfig{Dial: cfg.Dial, TLS: cfg.ClientTLS.Relaying()}, logger)
-	s.watcher = routes.New(cfg.NameServers, cfg.PollInterval, nameServerInvoker{s.client, s.relay}, logger)
+	list := nameservers.NewList(cfg.NameServers, cfg.Discovery, cfg.Dial, logger)
+	s.watcher = routes.New(list, cfg.PollInterval, nameServerInvoker{s.client, s.relay}, logger)
 	callers, _ := cfg.Auth.parse() // validated above
 	s.forwarder = forward.New(forward.Config{Hold: cfg.Hold, BytesMax: cfg.HeldBytesMax, Callers: callers}, s.watcher, s.client, logger)
 	for group, l := range listeners {

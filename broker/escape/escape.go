@@ -57,6 +57,8 @@ type Deps struct {
 	Invoker     Invoker
 	Logger      *slog.Logger
 	Tombstones  *tombstone.Set // the messages of these topics go nowhere; nil: none
+
+	NameServerList *nameservers.List // replaces NameServers if set
 }
 
 // Bridge sends messages to other groups. Safe for concurrent use.
@@ -87,6 +89,9 @@ type queue struct {
 
 // New starts nothing.
 func New(cfg Config, deps Deps) *Bridge {
+	if deps.NameServerList == nil {
+		deps.NameServerList = nameservers.Fixed(deps.NameServers)
+	}
 	return &Bridge{
 		cfg: cfg, deps: deps, group: fmt.Sprintf("InnerProducerGroup_%s_%d", deps.Broker, deps.ID),
 		routes: map[string]route{}, avoided: map[string]time.Time{},
@@ -245,7 +250,7 @@ func (b *Bridge) ask(ctx context.Context, topic string) ([]queue, error) {
 	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
 	defer cancel()
 	req := &protocol.GetRouteInfoRequest{Topic: topic, AcceptStandardJSONOnly: new(true)}
-	r, err := nameservers.Lookup(ctx, b.deps.NameServers, nameservers.UntilMissingTopic, func(ctx context.Context, addr string) (protocol.TopicRouteData, error) {
+	r, err := nameservers.Lookup(ctx, b.deps.NameServerList.Addrs(), nameservers.UntilMissingTopic, func(ctx context.Context, addr string) (protocol.TopicRouteData, error) {
 		return nameservers.Get[protocol.TopicRouteData](ctx, b.deps.Invoker, addr, req)
 	})
 	if nameservers.Refused(err, protocol.TopicNotExist) || errors.Is(err, nameservers.ErrNoAddress) {

@@ -68,7 +68,7 @@ func (r *Registrar) full(ctx context.Context, t *target, lost bool) (change int6
 	s := r.topics.Snapshot()
 	parts := r.split(s.Topics)
 	// Repeating the last version preserves an operator's wipeWritePerm.
-	overwrite := !t.ever || t.outdated || s.Change != t.known.Load() || lost && len(parts) > 1
+	overwrite := !t.ever.Load() || t.outdated || s.Change != t.known.Load() || lost && len(parts) > 1
 	for i, part := range parts {
 		version, label := t.version, ""
 		if overwrite {

@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 )
@@ -32,11 +33,13 @@ type Config struct {
 	SingleTopic bool          `conf:"enableSingleTopicRegister"`
 	Split       bool          `conf:"enableSplitRegistration"`
 	SplitSize   int           `conf:"splitRegistrationSize" bounds:"1..2147483647"`
+
+	Discovery nameservers.Discovery
 }
 
 // DefaultConfig has RocketMQ's defaults.
 func DefaultConfig() Config {
-	return Config{Period: 30 * time.Second, Timeout: 24 * time.Second, Force: true, SplitSize: 800}
+	return Config{Period: 30 * time.Second, Timeout: 24 * time.Second, Force: true, SplitSize: 800, Discovery: nameservers.DefaultDiscovery()}
 }
 
 // Validate refuses addresses that no connection could ever be made to; RocketMQ's broker does not start with one either.
@@ -47,7 +50,7 @@ func (c Config) Validate() error {
 			return fmt.Errorf("namesrvAddr: %q is not host:port, as in 192.168.0.1:9876;192.168.0.2:9876", addr)
 		}
 	}
-	return nil
+	return c.Discovery.Validate(c.NameServers)
 }
 
 // Bounds of the period between full registrations (BrokerController), and our own times.
@@ -90,15 +93,18 @@ type Registrar struct {
 	topics  Topics
 	invoker Invoker
 	logger  *slog.Logger
-	targets []*target
+	list    *nameservers.List
 	any     chan struct{}
 	all     chan struct{}
 	whole   chan struct{} // capacity 1: a NameServer has taken all of it
-	waiting atomic.Int64
-	allowed atomic.Int32 // brokerPermission
+	allowed atomic.Int32  // brokerPermission
 	master  atomic.Pointer[protocol.RegisterBrokerResponse]
 	rank    atomic.Pointer[rank]
 	once    sync.Once
+	allOnce sync.Once
+
+	mu      sync.Mutex
+	targets map[string]*target // of the listed NameServers, from their first registration attempt on
 }
 
 // rank is as whom a broker is announced.
@@ -114,7 +120,7 @@ type target struct {
 	registered atomic.Bool
 	stale      atomic.Bool // it was told what holds no more
 	wake       atomic.Pointer[context.CancelFunc]
-	ever       bool
+	ever       atomic.Bool
 	sent       bool
 	version    protocol.DataVersion // of the last REGISTER_BROKER, if one was sent
 	outdated   bool                 // stale was set, and no full registration has succeeded since
@@ -124,18 +130,19 @@ type target struct {
 
 // New starts nothing.
 func New(cfg Config, self Identity, topics Topics, invoker Invoker, logger *slog.Logger) *Registrar {
+	return NewFor(nameservers.Fixed(cfg.NameServers), cfg, self, topics, invoker, logger)
+}
+
+// NewFor is New for a list of NameServers that may change.
+func NewFor(list *nameservers.List, cfg Config, self Identity, topics Topics, invoker Invoker, logger *slog.Logger) *Registrar {
 	r := &Registrar{
 		cfg: cfg, self: self, topics: topics, invoker: invoker, logger: logger, any: make(chan struct{}), all: make(chan struct{}),
-		whole: make(chan struct{}, 1),
+		whole: make(chan struct{}, 1), list: list, targets: map[string]*target{},
 	}
-	for _, addr := range cfg.NameServers {
-		r.targets = append(r.targets, &target{addr: addr})
-	}
-	r.waiting.Store(int64(len(r.targets)))
 	r.allowed.Store(self.Permission)
 	r.rank.Store(&rank{id: self.ID})
-	if len(r.targets) == 0 {
-		r.once.Do(func() { close(r.any) })
+	if !list.Configured() {
+		close(r.any)
 		close(r.all)
 	}
 	return r
@@ -153,19 +160,19 @@ func (r *Registrar) Known() <-chan struct{} { return r.whole }
 
 // Registered counts the NameServers that know the broker now.
 func (r *Registrar) Registered() (now, of int) {
-	for _, t := range r.targets {
+	for _, t := range r.served() {
 		if t.registered.Load() {
 			now++
 		}
 	}
-	return now, len(r.targets)
+	return now, len(r.list.Addrs())
 }
 
 // Await waits until each NameServer that knows the broker has a change of the topic table, at most 3 s.
 func (r *Registrar) Await(ctx context.Context, change int64) {
 	ctx, cancel := context.WithTimeout(ctx, awaitMax)
 	defer cancel()
-	for _, t := range r.targets {
+	for _, t := range r.served() {
 		if t.registered.Load() {
 			if err := t.known.Wait(ctx, change); err != nil {
 				r.logger.Warn("topic change is not registered with the NameServer yet", "namesrv", t.addr, "error", err)
@@ -198,7 +205,7 @@ func (r *Registrar) Become(id, epoch int64) {
 }
 
 func (r *Registrar) registerAgain() {
-	for _, t := range r.targets {
+	for _, t := range r.served() {
 		t.stale.Store(true)
 		if wake := t.wake.Load(); wake != nil {
 			(*wake)()
@@ -208,15 +215,10 @@ func (r *Registrar) registerAgain() {
 
 // Run announces until ctx ends, and takes the broker back from every NameServer then.
 func (r *Registrar) Run(ctx context.Context) error {
-	if len(r.targets) == 0 {
+	if !r.list.Configured() {
 		r.logger.Warn("no NameServer is configured: clients cannot discover this broker; set namesrvAddr")
 	}
-	var wg sync.WaitGroup
-	for _, t := range r.targets {
-		wg.Go(func() { r.serve(ctx, t) })
-	}
-	<-ctx.Done()
-	wg.Wait()
+	r.list.Each(ctx, func(ctx context.Context, addr string) { r.serve(ctx, r.target(addr)) })
 	return nil
 }
 
@@ -246,6 +248,11 @@ func (r *Registrar) serve(ctx context.Context, t *target) {
 		_ = r.topics.Wait(next, change) // ends with a change, or with the time of the next question
 		cancel()
 	}
+	if nameservers.Delisted(ctx) {
+		// The registration is left to expire, as in RocketMQ: the NameServer's clients keep their routes if it was delisted by mistake.
+		r.drop(t)
+		return
+	}
 	r.unregister(context.WithoutCancel(ctx), t)
 }
 
@@ -255,12 +262,9 @@ func (r *Registrar) succeeded(t *target, change int64) {
 	if !t.registered.Swap(true) {
 		r.logger.Info("broker registered", "namesrv", t.addr, "broker", r.self.Broker, "address", r.self.Addr)
 	}
-	if !t.ever {
-		t.ever = true
+	if !t.ever.Swap(true) {
 		r.once.Do(func() { close(r.any) })
-		if r.waiting.Add(-1) == 0 {
-			close(r.all)
-		}
+		r.checkAll()
 	}
 }
 

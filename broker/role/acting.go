@@ -47,7 +47,7 @@ func (k *Keeper) MasterOnline() bool {
 		f := k.following()
 		return f != nil && f.Status().Connected
 	}
-	return len(k.deps.NameServers) == 0 || k.MasterAlive()
+	return !k.deps.NameServerList.Configured() || k.MasterAlive()
 }
 
 // due judges by what is known now (group.Missing).

@@ -140,7 +140,7 @@ var errNotMaster = errors.New("not currently master")
 
 // findMaster finds the master to follow, and agrees with it on the dialect.
 func (k *Keeper) findMaster(ctx context.Context) (replication.Upstream, error) {
-	if len(k.deps.NameServers) > 0 && k.members.master() == "" {
+	if k.deps.NameServerList.Configured() && k.members.master() == "" {
 		_ = k.askMembers(ctx) // whoever else may know the master is asked below
 	}
 	_, haAddr := k.deps.Announced.Upstream()

@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/replication"
@@ -81,6 +82,8 @@ type Deps struct {
 	ReplicaFeatures func(id ha.BrokerID, features string)
 	// LogGuard holds the log's identity; nil: logs are compared by their epochs alone.
 	LogGuard *logid.Guard
+	// NameServerList replaces NameServers if it is set.
+	NameServerList *nameservers.List
 }
 
 // Keeper holds the role of a broker. Safe for concurrent use.
@@ -116,6 +119,9 @@ type Keeper struct {
 func New(cfg Config, policy Policy, self Identity, deps Deps) (*Keeper, error) {
 	if self.Given {
 		cfg.ReplicaAck = Durable
+	}
+	if deps.NameServerList == nil {
+		deps.NameServerList = nameservers.Fixed(deps.NameServers)
 	}
 	k := &Keeper{cfg: cfg, self: self, deps: deps, began: deps.Log.Appended().Load(), instance: rand.Text()}
 	k.policy.Store(&policy)

@@ -145,7 +145,7 @@ func (k *Keeper) hasPeers() bool { return k.Replica() || k.members.others(k.list
 // Watch asks the NameServers who is alive, every syncBrokerMemberGroupPeriod, when one of them says that it changed and when
 // one has begun to know this broker (it tells members of changes: one that happened before is not told), until ctx ends. With enableSlaveActingMaster it also tells them that this broker is.
 func (k *Keeper) Watch(ctx context.Context) error {
-	if len(k.deps.NameServers) == 0 {
+	if !k.deps.NameServerList.Configured() {
 		<-ctx.Done()
 		return nil
 	}
@@ -187,10 +187,10 @@ func (k *Keeper) Watch(ctx context.Context) error {
 const askTimeout = 3 * time.Second
 
 func (k *Keeper) askMembers(ctx context.Context) error {
-	if len(k.deps.NameServers) == 0 {
+	if !k.deps.NameServerList.Configured() {
 		return nil
 	}
-	group, err := nameservers.Lookup(ctx, k.deps.NameServers, nameservers.UntilMissingTopic, func(ctx context.Context, addr string) (map[int64]string, error) {
+	group, err := nameservers.Lookup(ctx, k.deps.NameServerList.Addrs(), nameservers.UntilMissingTopic, func(ctx context.Context, addr string) (map[int64]string, error) {
 		group, err := k.membersFrom(ctx, addr)
 		if err == nil && k.members.missingFrom(group) {
 			err = errMembersMissing
@@ -261,7 +261,7 @@ func (k *Keeper) membersByRoute(ctx context.Context, addr string) (map[int64]str
 // beat tells every NameServer that this broker is alive (BROKER_HEARTBEAT). Nobody waits for it.
 func (k *Keeper) beat(ctx context.Context) {
 	id, timeout := int64(k.listed()), k.cfg.AliveTimeout.Milliseconds()
-	for _, addr := range k.deps.NameServers {
+	for _, addr := range k.deps.NameServerList.Addrs() {
 		ctx, cancel := context.WithTimeout(ctx, askTimeout)
 		err := k.deps.Invoker.InvokeOneway(ctx, addr, protocol.NewRequest(&protocol.BrokerHeartbeatRequest{
 			ClusterName: k.self.Cluster, BrokerAddr: k.self.Addr, BrokerName: k.self.Broker, BrokerID: &id, HeartbeatTimeoutMills: &timeout,

@@ -27,7 +27,7 @@ type Assigner struct {
 	Engine      *Engine
 	Modes       *Modes
 	Replicate   func(context.Context) error // waits until every possible next master has the modes
-	NameServers []string
+	NameServers *nameservers.List
 	Invoker     nameservers.Invoker
 }
 
@@ -153,7 +153,7 @@ func (a *Assigner) readableQueues(ctx context.Context, name string) (queues []pr
 
 // route returns no queues if every NameServer lacks the topic. A broker without NameServers knows only its own queues.
 func (a *Assigner) route(ctx context.Context, name string) ([]protocol.QueueData, error) {
-	if len(a.NameServers) == 0 {
+	if !a.NameServers.Configured() {
 		if c := a.Engine.Topics.Get(name); c != nil {
 			return []protocol.QueueData{{BrokerName: a.Engine.Broker, ReadQueueNums: c.ReadQueues, Perm: c.Perm}}, nil
 		}
@@ -162,14 +162,15 @@ func (a *Assigner) route(ctx context.Context, name string) ([]protocol.QueueData
 	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
 	defer cancel()
 	var lacking atomic.Int64
-	route, err := nameservers.Lookup(ctx, a.NameServers, nameservers.UntilSuccess, func(ctx context.Context, addr string) (protocol.TopicRouteData, error) {
+	addrs := a.NameServers.Addrs()
+	route, err := nameservers.Lookup(ctx, addrs, nameservers.UntilSuccess, func(ctx context.Context, addr string) (protocol.TopicRouteData, error) {
 		route, err := nameservers.Get[protocol.TopicRouteData](ctx, a.Invoker, addr, &protocol.GetRouteInfoRequest{Topic: name})
 		if nameservers.Refused(err, protocol.TopicNotExist) {
 			lacking.Add(1)
 		}
 		return route, err
 	})
-	if err != nil && int(lacking.Load()) < len(a.NameServers) {
+	if err != nil && int(lacking.Load()) < max(len(addrs), 1) {
 		return nil, protocol.Errorf(protocol.SystemError, "cannot get the route of topic %.255q from a NameServer: %v", name, err)
 	}
 	return route.QueueDatas, nil

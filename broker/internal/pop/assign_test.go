@@ -38,7 +38,7 @@ func TestAssignmentWithFaultyNameServers(t *testing.T) {
 		{[]string{"empty", "silent"}, 0, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			a := &Assigner{NameServers: c.nameServers, Invoker: fakeNameServers{}}
+			a := &Assigner{NameServers: nameservers.Fixed(c.nameServers), Invoker: fakeNameServers{}}
 			queues, err := a.readableQueues(t.Context(), "T")
 			require.Len(t, queues, c.queues, c.nameServers)
 			require.Equal(t, c.fails, err != nil, c.nameServers)

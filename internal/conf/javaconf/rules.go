@@ -137,6 +137,8 @@ var rules = map[string]rule{
 	"bindAddress":             {critical: true, form: host},
 	"metricsPromExporterHost": {form: host},
 	"namesrvAddr":             addressList,
+	"namesrvDomain":           {critical: true, form: bareText},
+	"rmqAddressServerDomain":  {critical: true, form: bareText},
 	"controllerAddr":          addressList,
 	"haMasterAddress":         addressList,
 	"controllerDLegerPeers":   {critical: true, form: list},

@@ -158,8 +158,6 @@ var brokerGroups = []group{
 	{"a delayed message is written by the same path as any other", `enableScheduleAsyncDeliver scheduleAsyncDeliverMaxPendingLimit
 		scheduleAsyncDeliverMaxResendNum2Blocked`},
 	{"registrations are not compressed; one that exceeds the frame limit is sent in parts", `compressedRegister`},
-	{"NameServer discovery is not implemented; set namesrvAddr", `fetchNamesrvAddrByAddressServer fetchNameSrvAddrByDnsLookup fetchNamesrvAddrInterval
-		updateNameServerAddrPeriod`},
 	{"BrokerContainer is not implemented", `cleanOfflineBrokerInterval isInBrokerContainer isBrokerContainer inBrokerContainer`},
 	{"proxies and remote brokers are not implemented", `forwardTimeout enableNetWorkFlowControl`},
 	{logOnly, `isolateLogEnable printChannelGroups printChannelGroupsMinNum`},

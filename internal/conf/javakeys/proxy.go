@@ -27,7 +27,6 @@ var proxyGroups = []group{
 	{"each proxy registers its clients with the brokers", `heartbeatSyncerTopicName transactionHeartbeatPeriodSecond
 		transactionHeartbeatBatchNum`},
 	{"gRPC routes always repeat the address that the client used", `localServeAddr useEndpointPortFromRequest`},
-	{"NameServers are not looked up over HTTP; set namesrvAddr", `namesrvDomain namesrvDomainSubgroup`},
 	{"the proxy follows routes and metadata by itself; see proxyRoutePollMillis", `topicRouteServiceCacheExpiredSeconds
 		topicRouteServiceCacheRefreshSeconds topicRouteServiceCacheMaxNum topicConfigCacheExpiredSeconds topicConfigCacheRefreshSeconds
 		topicConfigCacheMaxNum subscriptionGroupConfigCacheExpiredSeconds subscriptionGroupConfigCacheRefreshSeconds

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/testkit/testseed"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -22,7 +23,7 @@ import (
 func offlineService() *Service {
 	logger := slog.New(slog.DiscardHandler)
 	cfg := Config{BodyBytesMax: 1 << 20, PropertiesMax: 128, PropertyBytesMax: 1 << 14, MessageGroupBytes: 64}
-	return New(cfg, Deps{Watcher: routes.New(nil, 1, nil, logger), Logger: logger})
+	return New(cfg, Deps{Watcher: routes.New(nameservers.Fixed(nil), 1, nil, logger), Logger: logger})
 }
 
 func TestEveryRPCDeclaresItsAccess(t *testing.T) {

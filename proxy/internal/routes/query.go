@@ -36,10 +36,14 @@ func (w *Watcher) Query(ctx context.Context, cmd *protocol.Command) (*protocol.C
 func (w *Watcher) Update(ctx context.Context, cmd *protocol.Command) (*protocol.Command, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	responses, errs := make([]*protocol.Command, len(w.views)), make([]error, len(w.views))
+	addrs := w.list.Addrs()
+	if len(addrs) == 0 {
+		return nil, fmt.Errorf("%w: %w", ErrNoNameServer, nameservers.ErrNoAddress)
+	}
+	responses, errs := make([]*protocol.Command, len(addrs)), make([]error, len(addrs))
 	var wg sync.WaitGroup
-	for i, v := range w.views {
-		wg.Go(func() { responses[i], errs[i] = w.invoker.Invoke(ctx, v.addr, cmd) })
+	for i, addr := range addrs {
+		wg.Go(func() { responses[i], errs[i] = w.invoker.Invoke(ctx, addr, cmd) })
 	}
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {
@@ -54,15 +58,15 @@ func (w *Watcher) Update(ctx context.Context, cmd *protocol.Command) (*protocol.
 func (w *Watcher) preferred() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	rank := func(v *view) int {
-		if v.failing {
+	rank := func(addr string) int {
+		switch v := w.views[addr]; {
+		case v == nil:
+			return 0
+		case v.failing:
 			return -1
+		default:
+			return len(v.groups)
 		}
-		return len(v.groups)
 	}
-	var addrs []string
-	for _, v := range slices.SortedStableFunc(slices.Values(w.views), func(a, b *view) int { return rank(b) - rank(a) }) {
-		addrs = append(addrs, v.addr)
-	}
-	return addrs
+	return slices.SortedStableFunc(slices.Values(w.list.Addrs()), func(a, b string) int { return rank(b) - rank(a) })
 }

@@ -51,6 +51,7 @@ type Watcher struct {
 	// Idle, if set before Run, reports that no client is connected. Known groups are then polled every idleInterval only.
 	Idle func() bool
 
+	list     *nameservers.List
 	invoker  nameservers.Invoker
 	interval time.Duration
 	logger   *slog.Logger
@@ -58,7 +59,7 @@ type Watcher struct {
 	changes  atomic.Int64
 
 	mu      sync.Mutex
-	views   []*view
+	views   map[string]*view // of the NameServers that Run polls
 	history map[string]*history
 
 	topicsMu sync.RWMutex
@@ -86,10 +87,10 @@ type listing struct {
 type history struct{ listed, led time.Time }
 
 // New starts nothing.
-func New(nameServers []string, interval time.Duration, invoker nameservers.Invoker, logger *slog.Logger) *Watcher {
-	w := &Watcher{invoker: invoker, interval: interval, logger: logger, history: map[string]*history{}, topics: map[string]*topic{}}
-	for _, addr := range nameServers {
-		w.views = append(w.views, &view{addr: addr})
+func New(list *nameservers.List, interval time.Duration, invoker nameservers.Invoker, logger *slog.Logger) *Watcher {
+	w := &Watcher{
+		list: list, invoker: invoker, interval: interval, logger: logger,
+		views: map[string]*view{}, history: map[string]*history{}, topics: map[string]*topic{},
 	}
 	w.groups.Store(&map[string]Group{})
 	return w
@@ -98,20 +99,28 @@ func New(nameServers []string, interval time.Duration, invoker nameservers.Invok
 // Run polls until ctx ends. It calls changed, possibly concurrently, after Groups has changed.
 func (w *Watcher) Run(ctx context.Context, changed func()) {
 	var wg sync.WaitGroup
-	for _, v := range w.views {
-		wg.Go(func() {
-			every(ctx, w.interval, func() {
-				if w.Idle != nil && w.Idle() && len(v.groups) > 0 && time.Since(v.heard) < idleInterval {
-					return
-				}
-				if err := w.poll(ctx, v); ctx.Err() == nil && w.record(v, err) {
-					changed()
-				}
-			})
-		})
-	}
-	every(ctx, retention, w.expireTopics)
+	wg.Go(func() { w.list.Run(ctx) })
+	wg.Go(func() { every(ctx, retention, w.expireTopics) })
+	w.list.Each(ctx, func(ctx context.Context, addr string) { w.watch(ctx, &view{addr: addr}, changed) })
 	wg.Wait()
+}
+
+// watch polls one NameServer until ctx ends.
+func (w *Watcher) watch(ctx context.Context, v *view, changed func()) {
+	w.mu.Lock()
+	w.views[v.addr] = v
+	w.mu.Unlock()
+	every(ctx, w.interval, func() {
+		if w.Idle != nil && w.Idle() && len(v.groups) > 0 && time.Since(v.heard) < idleInterval {
+			return
+		}
+		if err := w.poll(ctx, v); ctx.Err() == nil && w.record(v, err) {
+			changed()
+		}
+	})
+	w.mu.Lock()
+	delete(w.views, v.addr)
+	w.mu.Unlock()
 }
 
 // Groups returns the known replica groups by broker name. The caller must not change the map.
@@ -231,8 +240,9 @@ func (l listing) supersedes(other listing) bool {
 // bestListings combines the current views. mu is held.
 func (w *Watcher) bestListings(now time.Time) map[string]listing {
 	best := map[string]listing{}
-	for _, v := range w.views {
-		if now.Sub(v.heard) > viewLifetime {
+	for _, addr := range w.list.Addrs() {
+		v := w.views[addr]
+		if v == nil || now.Sub(v.heard) > viewLifetime {
 			continue
 		}
 		for name, l := range v.groups {

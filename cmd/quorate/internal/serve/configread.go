@@ -104,6 +104,8 @@ func (l *loaded) warnAboutJVM(jvm conf.Values) {
 	for _, p := range []struct{ property, key string }{
 		{"user.home", "storePathRootDir"},
 		{"rocketmq.namesrv.addr", "namesrvAddr"},
+		{"rocketmq.namesrv.domain", "rmqAddressServerDomain"},
+		{"rocketmq.namesrv.domain.subgroup", "rmqAddressServerSubGroup"},
 		{"rocketmq.broker.diskSpaceWarningLevelRatio", "diskSpaceWarningLevelRatio"},
 		{"rocketmq.broker.diskSpaceCleanForciblyRatio", "diskSpaceCleanForciblyRatio"},
 	} {

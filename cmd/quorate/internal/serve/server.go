@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"log/slog"
@@ -103,9 +104,7 @@ func runBroker(f *roleFlags, words []string, grpc embed.GRPC) error {
 	if f.printAll || f.important {
 		return configError(cli.PrintProperties(cmd, func(w io.Writer) error { return b.PrintConfig(w, !f.printAll, f.logger(cmd)) }))
 	}
-	if v["namesrvAddr"].Text == "" {
-		b.NameServers = []string{cli.NamesrvDefault}
-	}
+	b.NameServers = defaultNameServers(v)
 	promise, err := b.Promise()
 	if err != nil {
 		return configError(err)
@@ -113,7 +112,7 @@ func runBroker(f *roleFlags, words []string, grpc embed.GRPC) error {
 	cfg := embed.Config{Brokers: []embed.Broker{b}, Proxies: proxies, Host: embed.HostFromSettings, Logger: f.logger(cmd)}
 	return serve(cmd, cfg, func(n *embed.Node) error {
 		text := fmt.Sprintf("The broker[%s, %s] boot success. serializeType=JSON and name server is %s\n%s", n.BrokerNames()[0],
-			n.Brokers()[0], strings.Join(n.BrokerNameServers(), ";"), promise)
+			n.Brokers()[0], cmp.Or(strings.Join(n.BrokerNameServers(), ";"), "listed at "+addressServer(v)), promise)
 		return cli.Say(cmd, "%s", text+grpcBootLine(n))
 	})
 }
