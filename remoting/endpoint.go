@@ -108,7 +108,7 @@ type endpoint struct {
 	limits     Limits
 	logger     *slog.Logger
 	complaints complaints
-	invalid    complaints // of invalid requests, which must not hide closed connections
+	invalid    complaints     // of invalid requests, which must not hide closed connections
 	goroutines sync.WaitGroup // readers, writers, handlers
 	budgets    *budgets
 	poison     bool // overwrite read buffers after use (tests)
