@@ -62,17 +62,16 @@ func (x *Index) Decide(kind Kind, name []byte, actions Action, source netip.Addr
 	return nil
 }
 
-// decideAmong chooses among the rules of one resource. For each action, Deny wins over Allow.
-func decideAmong(rules []*Rule, actions Action, source netip.Addr) (denial *Rule) {
+// decideAmong chooses among the rules of one resource. A Deny of any of the actions wins over an Allow of another.
+func decideAmong(rules []*Rule, actions Action, source netip.Addr) (allowing *Rule) {
 	for _, r := range rules {
-		if r.Deny && r.Actions&actions != 0 && r.covers(source) {
-			denial, actions = r, actions&^r.Actions
-		}
-	}
-	for _, r := range rules {
-		if !r.Deny && r.Actions&actions != 0 && r.covers(source) {
+		switch {
+		case r.Actions&actions == 0 || !r.covers(source):
+		case r.Deny:
 			return r
+		case allowing == nil:
+			allowing = r
 		}
 	}
-	return denial
+	return allowing
 }

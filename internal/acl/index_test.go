@@ -32,23 +32,24 @@ func TestIndexAgreesWithSortingAllMatches(t *testing.T) {
 		for i := range policies {
 			policies[i] = protocol.PolicyInfo{PolicyType: pick(Custom, Default), Entries: []protocol.PolicyEntryInfo{{
 				Resource: pick("*", "Topic:*", "Topic:a*", "Topic:ab*", "Topic:ab", "Topic:a", "Group:*", "Group:ab"), Decision: pick(Allow, Deny),
-				Actions: []string{pick("Pub", "Sub", "All")}, SourceIPs: strings.Fields(pick("", "", "10.0.0.0/8", "::1 ::ffff:10.0.0.1")),
+				Actions: []string{pick("Pub", "Sub", "Get", "All")}, SourceIPs: strings.Fields(pick("", "", "10.0.0.0/8", "::1 ::ffff:10.0.0.1")),
 			}}}
 		}
 		rules, err := ParsePolicies(policies)
 		require.NoError(t, err)
 		name, source := pick("a", "ab", "abc", "b"), netip.MustParseAddr(pick("10.0.0.1", "10.0.0.2", "::1"))
+		actions := []Action{Pub, Sub | Get}[rng.IntN(2)]
 		matches := slices.DeleteFunc(slices.Clone(rules), func(r Rule) bool {
 			named := r.Resource.Name == name || r.Resource.Prefix && strings.HasPrefix(name, r.Resource.Name)
-			return !named || r.Resource.Kind == Group || r.Actions&Pub == 0 || len(r.Sources) > 0 && !r.Sources.Contains(source)
+			return !named || r.Resource.Kind == Group || r.Actions&actions == 0 || len(r.Sources) > 0 && !r.Sources.Contains(source)
 		})
 		index := NewIndex(rules)
-		got := index.Decide(Topic, []byte(name), Pub, source)
+		got := index.Decide(Topic, []byte(name), actions, source)
 		require.Equal(t, len(matches) == 0, got == nil)
 		if got != nil {
 			require.Equal(t, rank(slices.MaxFunc(matches, func(a, b Rule) int { return rank(a) - rank(b) })), rank(*got), "%s: %v", name, rules)
 		}
-		if unknown := index.Decide(Topic, []byte(name), Pub, netip.Addr{}); unknown != nil && !unknown.Deny {
+		if unknown := index.Decide(Topic, []byte(name), actions, netip.Addr{}); unknown != nil && !unknown.Deny {
 			require.False(t, got.Deny, "an unknown address has no more rights than any known one")
 		}
 	}
