@@ -15,7 +15,7 @@ const (
 	FieldVoucher = "quorateVoucher"
 	// VoucherUnverified says that the forwarder itself does not trust the address.
 	VoucherUnverified = "-"
-	// FieldRequireACL makes a broker refuse the request unless it enforces DeniedAuthentication or DeniedAuthorization.
+	// FieldRequireACL makes a broker enforce DeniedAuthentication or DeniedAuthorization for the request, or refuse it.
 	FieldRequireACL = "quorateRequireAcl"
 	// FieldSignedPrefix, followed by a field's name, holds the value that the client signed before a proxy changed it.
 	FieldSignedPrefix = "quorateSigned."
@@ -40,6 +40,7 @@ type Identity struct {
 	Authorization  bool   `json:"authorization"`          // the broker checks policies
 	FileEnforced   bool   `json:"fileEnforced,omitempty"` // plain_acl.yml is in force instead of the stored users
 	FileInvalid    bool   `json:"fileInvalid,omitempty"`  // its last edit could not be loaded
+	ForProxy       bool   `json:"forProxy,omitempty"`     // the broker checks more than usual, because a proxy requires it
 	Super          bool   `json:"super"`
 	Username       string `json:"username"` // empty unless a signature was verified
 }

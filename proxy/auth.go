@@ -1,17 +1,23 @@
 package proxy
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/quorate/quorate/internal/acl"
+	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/forward"
+	"github.com/quorate/quorate/remoting"
 )
 
 // AuthConfig configures how callers are passed on. A proxy holds no users: brokers check each client's own signature.
 type AuthConfig struct {
-	// Authentication, Authorization and Plain make brokers that do not enforce them refuse this proxy's clients.
+	// Authentication, Authorization and Plain make the brokers check this proxy's clients, even if they check no others.
 	Authentication   bool   `conf:"authenticationEnabled"`
 	Authorization    bool   `conf:"authorizationEnabled"`
 	Plain            bool   `conf:"aclEnable"`
@@ -36,4 +42,59 @@ func (c AuthConfig) parse() (callers forward.Callers, err error) {
 func (c AuthConfig) validate() error {
 	_, err := c.parse()
 	return err
+}
+
+func (c AuthConfig) enabled() bool { return c.Authentication || c.Authorization || c.Plain }
+
+// guardNameServers returns the denial of a request that administers the NameServers, or nil. NameServers have no users, so
+// unless the cluster key protects them, a proxy that requires credentials lets a broker identify the caller.
+func (s *Server) guardNameServers(ctx context.Context, conn *remoting.Conn, cmd *protocol.Command) (*remoting.Reply, error) {
+	if !s.cfg.Auth.enabled() || conn.Member() || s.cfg.TLS.Cluster().Required() {
+		return nil, nil //nolint:nilnil // admitted
+	}
+	resp, err := s.identify(ctx, conn, cmd)
+	if err != nil {
+		return nil, fmt.Errorf("check the caller's credentials: %w", err)
+	}
+	if resp.Code != int32(protocol.Success) {
+		return new(replyOf(resp)), nil
+	}
+	var id protocol.Identity
+	if err := fastjson.Unmarshal(resp.Body, &id); err != nil {
+		return nil, fmt.Errorf("decode the caller's identity: %w", err)
+	}
+	_, bearer := cmd.Ext.Lookup(protocol.FieldGRPCDateTime)
+	// Deleting a topic includes its route, and brokers that enforce ACL by themselves let ordinary users delete topics.
+	deletes := protocol.RequestCode(cmd.Code) == protocol.CodeDeleteTopicInNameServer && id.Username != "" && !id.ForProxy
+	if bearer || !id.Super && !deletes {
+		return remoting.Denied(protocol.DeniedAuthorization, "only a superuser may administer the NameServers through this proxy"), nil
+	}
+	return nil, nil //nolint:nilnil // admitted
+}
+
+// identify repeats cmd as QUORATE_WHO_AM_I to the first replica group that responds. A signature does not cover the request code.
+func (s *Server) identify(ctx context.Context, conn *remoting.Conn, cmd *protocol.Command) (*protocol.Command, error) {
+	session := s.forwarder.OpenVia(conn.RemoteAddr(), conn.SocketAddr(), &peer{server: s, conn: conn})
+	defer session.Close()
+	query, err := *cmd, fmt.Errorf("%w: no broker is registered", forward.ErrUnavailable)
+	query.Code, query.Flag = int32(protocol.CodeQuorateWhoAmI), 0
+	for _, group := range slices.Sorted(maps.Keys(s.watcher.Groups())) {
+		done := make(chan forward.Result, 1)
+		session.Forward(group, &query, time.Now(), func(r forward.Result) {
+			if r.Err == nil {
+				r.Response = new(remoting.Clone(r.Response))
+			}
+			done <- r
+		})
+		session.Flush()
+		select {
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		case r := <-done:
+			if err = r.Err; err == nil {
+				return r.Response, nil
+			}
+		}
+	}
+	return nil, err
 }

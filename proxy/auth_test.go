@@ -36,3 +36,36 @@ func TestSignaturesStayValidWhenRequestsAreReplayed(t *testing.T) {
 		}
 	})
 }
+
+func requiringACL(cfg *Config) { cfg.Auth.Authorization = true }
+
+// probe returns the only request that a broker has received.
+func (r *rig) probe(addr string) *remoting.Exchange {
+	r.Helper()
+	x := r.expect(addr, "")[0]
+	require.EqualValues(r, protocol.CodeQuorateWhoAmI, x.Command.Code)
+	return x
+}
+
+func TestSecuredProxyForwardsNothingToABrokerThatCannotCheck(t *testing.T) {
+	// RocketMQ and Quorate 0.1 do not know the probe. RocketMQ with ACL denies it without naming a step.
+	for _, code := range []protocol.ResponseCode{protocol.RequestCodeNotSupported, protocol.NoPermission} {
+		withRig(t, func(r *rig) {
+			c := r.connect()
+			c.send("checked")
+			r.probe(a1).Respond(remoting.Denied(protocol.DeniedAuthentication, "not signed"))
+			checked := r.expect(a1, "checked")[0]
+			require.Equal(r, protocol.DeniedAuthorization, checked.Command.Ext.Get(protocol.FieldRequireACL))
+			accept(checked)
+
+			r.brokers[a1].kill()
+			r.startBroker(a1) // another program at the same address
+			pass(time.Second)
+			id := c.send("unchecked")
+			r.probe(a1).Respond(&remoting.Reply{Code: code})
+			pass(time.Second)
+			r.expect(a1)
+			require.Contains(r, string(c.result(id, protocol.NoPermission).Remark), "cannot apply")
+		}, requiringACL)
+	}
+}

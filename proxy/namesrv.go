@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"slices"
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
@@ -16,6 +17,11 @@ func (s *Server) nameServerRoutes() []remoting.Route {
 	relay := func(send func(context.Context, *protocol.Command) (*protocol.Command, error), codes ...protocol.RequestCode) {
 		for _, code := range codes {
 			table = append(table, remoting.HandleCode(code, remoting.Admin, func(ctx context.Context, c remoting.Call[struct{}]) (*remoting.Reply, error) {
+				if administers(code) {
+					if denial, err := s.guardNameServers(ctx, c.Conn, c.Command); denial != nil || err != nil {
+						return denial, err
+					}
+				}
 				resp, err := send(withCaller(ctx, c.Conn), c.Command)
 				if err != nil {
 					return nil, err
@@ -28,9 +34,17 @@ func (s *Server) nameServerRoutes() []remoting.Route {
 		protocol.CodeGetKVListByNamespace, protocol.CodeGetAllTopicListFromNameServer, protocol.CodeGetTopicsByCluster,
 		protocol.CodeGetSystemTopicListFromNameServer, protocol.CodeGetUnitTopicList, protocol.CodeGetHasUnitSubTopicList,
 		protocol.CodeGetHasUnitSubUnunitTopicList, protocol.CodeGetNameServerConfig)
-	relay(s.watcher.Update, protocol.CodePutKVConfig, protocol.CodeDeleteKVConfig, protocol.CodeDeleteTopicInNameServer,
-		protocol.CodeWipeWritePermOfBroker, protocol.CodeAddWritePermOfBroker)
+	relay(s.watcher.Update, nameServerUpdates...)
 	return table
+}
+
+var nameServerUpdates = []protocol.RequestCode{
+	protocol.CodePutKVConfig, protocol.CodeDeleteKVConfig, protocol.CodeDeleteTopicInNameServer,
+	protocol.CodeWipeWritePermOfBroker, protocol.CodeAddWritePermOfBroker,
+}
+
+func administers(code protocol.RequestCode) bool {
+	return code == protocol.CodeGetNameServerConfig || slices.Contains(nameServerUpdates, code)
 }
 
 // topicRoute names the proxy as the master of every group, so a failover does not change a client's route.

@@ -39,6 +39,14 @@ func TestMessagingRights(t *testing.T) {
 	require.NotZero(t, root.ask(send("rmq_sys_acl"), []byte("{}")).Code)
 }
 
+func TestDenyOfOneAcceptedActionWins(t *testing.T) {
+	_, root := newRig(t).lone(brokerIn(t.TempDir(), secured()))
+	root.store(send("T"), []byte("x"))
+	u := root.create("u", "Allow Get Topic:T", "Deny Sub Topic:T")
+	u.expect(unauthorized, &protocol.QueryMessageRequest{Topic: "T", Key: "k"})
+	u.expect(admitted, &protocol.GetMaxOffsetRequest{Topic: "T"}) // needs Get alone
+}
+
 func TestLookupsAreCheckedAgainstTheRealTopic(t *testing.T) {
 	_, root := newRig(t).lone(brokerIn(t.TempDir(), secured()))
 	u := root.create("u", "Allow All Topic:*", "Allow All Group:G", "Deny All Topic:Private")
@@ -118,10 +126,10 @@ func TestAuthenticationWithoutAuthorization(t *testing.T) {
 	u.as("").expect(unauthenticated, send("T"))
 	u.gets(protocol.NoPermission, &protocol.DeleteUserRequest{Username: "root"}, nil)
 	u.at(r.proxy(n.NameServers(), settings{"authenticationEnabled": "true"})).expect(admitted, send("T"))
-	u.at(r.proxy(n.NameServers(), settings{"authorizationEnabled": "true"})).expect(unauthenticated, send("T"))
+	u.at(r.proxy(n.NameServers(), settings{"authorizationEnabled": "true"})).expect(unauthorized, send("T"))
 }
 
-func TestOpenBrokerRefusesASecuredProxyAndHidesPasswords(t *testing.T) {
+func TestOpenBrokerChecksASecuredProxyAndHidesPasswords(t *testing.T) {
 	r := newRig(t)
 	n, anyone := r.lone(brokerIn(t.TempDir(), settings{"initAuthenticationUser": canary}))
 	anyone.create("u").expect(admitted, send("T"))

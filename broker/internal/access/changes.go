@@ -47,7 +47,7 @@ func apply[H any](ctx context.Context, c *Control, call remoting.Call[H], name s
 		return nil, protocol.Errorf(protocol.NoPermission, "user %q exists in innerClientAuthenticationCredentials; change it in the brokers' configuration", name)
 	}
 	who, _ := c.identify(call.Conn, call.Command)
-	limited := c.cfg.Enabled() && !who.super()
+	limited := c.levelOf(call.Command) > levelOpen && !who.super()
 	forbidden := protocol.Errorf(protocol.NoPermission, "only a superuser may create, change or delete a superuser")
 	claim, err := c.Users.Change(ctx, name, func(old *acl.User) (*protocol.Account, error) {
 		if limited && old != nil && old.Super {
@@ -110,7 +110,8 @@ func (c *Control) createUser(ctx context.Context, call remoting.Call[protocol.Cr
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
 	if given.Password == "" {
-		return nil, protocol.Errorf(protocol.InvalidParameter, "a new user needs a password")
+		return nil, protocol.Errorf(protocol.InvalidParameter, "a new user needs a password. For copyUser, sign as a superuser of the source broker, "+
+			"such as its initAuthenticationUser: a broker hides passwords from other callers, also while ACL is off")
 	}
 	return apply(ctx, c, call, user.Name, func(old *acl.User) (*protocol.Account, error) {
 		if old != nil && old.Account().User != user.Account().User {

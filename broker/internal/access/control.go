@@ -47,6 +47,8 @@ type Control struct {
 	Users *users.Table
 
 	cfg     Config
+	own     level       // what cfg requires of every request
+	proxied atomic.Bool // a proxy has required more than own
 	deps    Deps
 	cluster []byte
 	file    atomic.Pointer[fileRules] // nil unless plain_acl.yml is enforced
@@ -63,7 +65,7 @@ type Control struct {
 
 // Open loads the users. cfg must be valid.
 func Open(cfg Config, deps Deps) (c *Control, err error) {
-	c = &Control{cfg: cfg, deps: deps, cluster: []byte(deps.Cluster), checks: sync.Pool{New: func() any { return new(check) }}}
+	c = &Control{cfg: cfg, own: cfg.level(), deps: deps, cluster: []byte(deps.Cluster), checks: sync.Pool{New: func() any { return new(check) }}}
 	c.localSecret = rand.Text()
 	c.localKey = signature.NewKey(c.localSecret)
 	if c.parsed, err = cfg.parse(); err != nil {
@@ -73,25 +75,31 @@ func Open(cfg Config, deps Deps) (c *Control, err error) {
 		return nil, errors.New("authenticationEnabled=true in a replica group needs the same clusterKeyFile or " +
 			"innerClientAuthenticationCredentials on every broker, to replicate users and metadata")
 	}
-	deps.Users.Enforced = cfg.Authentication
 	if deps.Users.Keys, err = c.encryptionKeys(); err != nil {
 		return nil, err
 	}
-	if cfg.Authentication {
+	switch {
+	case cfg.Authentication:
 		deps.Users.Seeds, err = c.seeds()
-	} else if cfg.Plain {
+	case cfg.Plain:
 		err = c.loadFile()
+	default: // a proxy may require these users
+		var invalid error
+		if deps.Users.Seeds, invalid = c.seeds(); invalid != nil {
+			deps.Logger.Warn("the configured users are not created", "error", invalid)
+		}
 	}
 	if err != nil {
 		return nil, err
 	}
+	deps.Users.Enforced = cfg.Authentication || len(deps.Users.Seeds) > 0
 	if c.Users, err = users.Open(deps.Users); err != nil {
 		return nil, fmt.Errorf("load users: %w", err)
 	}
 	if cfg.Authentication && cfg.Plain {
 		deps.Logger.Warn("aclEnable has no effect beside authenticationEnabled; import plain_acl.yml with migrateAuthFromV1Enabled or `quorate acl import`")
 	}
-	if cfg.Authentication && !c.authorizes() {
+	if cfg.Authentication && !cfg.Authorization && !cfg.Plain {
 		deps.Logger.Warn("rules are not enforced, so any user can read and delete topics; set authorizationEnabled=true")
 	}
 	if cfg.Authentication && len(c.Users.All())+len(c.inner) == 0 && deps.Members == nil {
@@ -100,8 +108,8 @@ func Open(cfg Config, deps Deps) (c *Control, err error) {
 	return c, nil
 }
 
-// Enabled reports whether requests need credentials.
-func (c *Control) Enabled() bool { return c.cfg.Enabled() }
+// Enabled reports whether any requests need credentials: all of them, or those that a proxy has forwarded.
+func (c *Control) Enabled() bool { return c.cfg.Enabled() || c.proxied.Load() }
 
 // Stats returns the denied requests by step, and whether plain_acl.yml has an edit that could not be loaded.
 func (c *Control) Stats() (unauthenticated, unauthorized int64, brokenFile bool) {
@@ -152,8 +160,6 @@ func (c *Control) seeds() (map[string]*acl.User, error) {
 	}
 	return seeds, nil
 }
-
-func (c *Control) authorizes() bool { return c.cfg.Authorization || c.cfg.Plain }
 
 // user returns the account in force, or nil.
 func (c *Control) user(name []byte) *acl.User {

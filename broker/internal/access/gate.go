@@ -19,6 +19,7 @@ const needsKept = 64
 type check struct {
 	*Control
 	x       *remoting.Exchange
+	level   level
 	who     caller
 	needs   []need
 	invalid error  // the needs could not be determined
@@ -31,17 +32,12 @@ func (c *Control) Gate(x *remoting.Exchange) *remoting.Reply {
 		c.vouch(x)
 		return nil
 	}
-	if !c.authorizes() {
-		if step, ok := x.Command.Ext.Lookup(protocol.FieldRequireACL); ok && (!c.cfg.Enabled() || string(step) != protocol.DeniedAuthentication) {
-			return remoting.Denied(protocol.DeniedAuthentication,
-				"the proxy requires %.16s, which this broker does not enforce; set authenticationEnabled and authorizationEnabled on the brokers", step)
-		}
-		if !c.cfg.Enabled() && !c.deps.Members.Required() {
-			return nil
-		}
+	required := c.levelOf(&x.Command)
+	if required == levelOpen && !c.deps.Members.Required() {
+		return nil
 	}
 	k := c.checks.Get().(*check)
-	k.Control, k.x = c, x
+	k.Control, k.x, k.level = c, x, required
 	refusal := k.run(declared[k.code()])
 	if cap(k.needs) <= needsKept {
 		clear(k.needs)
@@ -62,7 +58,7 @@ func (k *check) run(d declaration) *remoting.Reply {
 	if d.class == classInternal && k.deps.Members.Required() && (!k.x.Conn.Member() || forwarded(&k.x.Command)) {
 		return k.deny(protocol.DeniedAuthentication, "", "only cluster members may send this request; configure clusterKeyFile")
 	}
-	if k.cfg.Enabled() {
+	if k.level >= levelAuthenticate {
 		if refusal := k.authenticate(d); refusal != nil {
 			return refusal
 		}
@@ -84,8 +80,11 @@ func (k *check) authenticate(d declaration) *remoting.Reply {
 	var failure string
 	k.who, failure = k.identify(k.x.Conn, &k.x.Command)
 	switch {
-	case k.who.known(), slices.Contains(k.unauthenticated, k.code()):
+	case k.who.known(), k.own >= levelAuthenticate && slices.Contains(k.unauthenticated, k.code()):
 		return nil
+	case len(k.field(protocol.FieldAccessKey)) > 0 && k.own == levelOpen && len(k.Users.All()) == 0:
+		return k.deny(protocol.DeniedAuthentication, failure, "the proxy requires credentials, but the broker stores no users; "+
+			"create them with `quorate acl user create`, or import plain_acl.yml with `quorate acl import`")
 	case len(k.field(protocol.FieldAccessKey)) > 0:
 		return k.deny(protocol.DeniedAuthentication, failure, "check signature failed: the user is unknown or disabled, or the secret key is wrong")
 	case d.quiet:
@@ -103,11 +102,11 @@ func (k *check) authorize(d declaration) *remoting.Reply {
 		return k.deny(protocol.DeniedAuthorization, "", "the request has no access declaration")
 	case k.who.bearer && d.class != classMessaging:
 		return k.deny(protocol.DeniedAuthorization, "", "a gRPC signature is not valid for administration")
-	case slices.Contains(k.unauthorized, k.code()):
+	case k.own == k.level && slices.Contains(k.unauthorized, k.code()):
 		return nil
-	case d.class >= classSuper && !k.who.super() && (k.who.known() || k.authorizes()):
+	case d.class >= classSuper && !k.who.super() && (k.who.known() || k.level == levelAuthorize):
 		return k.deny(protocol.DeniedAuthorization, "", "only a superuser may send this request")
-	case !k.authorizes():
+	case k.level < levelAuthorize:
 		return nil
 	}
 	for _, collect := range d.needs {

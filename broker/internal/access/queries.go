@@ -108,7 +108,8 @@ func (c *Control) listRules(_ context.Context, call remoting.Call[protocol.ListA
 
 func (c *Control) export(_ context.Context, call remoting.Call[protocol.ExportUsersRequest]) (*remoting.Reply, error) {
 	if !c.seesPasswords(call.Conn, call.Command) {
-		return remoting.Denied(protocol.DeniedAuthorization, "an export or import reads the stored passwords, so it needs a superuser's credentials or the cluster key"), nil
+		return remoting.Denied(protocol.DeniedAuthorization, "an export or import reads the stored passwords, so it needs a superuser's credentials or the cluster key, "+
+			"also while ACL is off; sign as the initAuthenticationUser or with the inner credentials"), nil
 	}
 	var page protocol.AccountList
 	for _, u := range c.sorted() {
@@ -128,7 +129,11 @@ func (c *Control) export(_ context.Context, call remoting.Call[protocol.ExportUs
 }
 
 func (c *Control) whoAmI(_ context.Context, call remoting.Call[protocol.WhoAmIRequest]) (*remoting.Reply, error) {
-	id := protocol.Identity{Authentication: c.cfg.Enabled(), Authorization: c.authorizes(), FileEnforced: c.file.Load() != nil, FileInvalid: c.broken.Load()}
+	required := c.levelOf(call.Command)
+	id := protocol.Identity{
+		Authentication: required >= levelAuthenticate, Authorization: required == levelAuthorize, ForProxy: required > c.own,
+		FileEnforced: c.file.Load() != nil, FileInvalid: c.broken.Load(),
+	}
 	if who, _ := c.identify(call.Conn, call.Command); id.Authentication {
 		if id.Super = who.super(); who.user != nil {
 			id.Username, id.Super = who.user.Name, who.user.Super
@@ -154,10 +159,11 @@ func (c *Control) checkAccess(_ context.Context, call remoting.Call[protocol.Che
 	if name, file := []byte(h.Username), c.file.Load(); len(name) > 0 {
 		who = caller{user: c.user(name), whitelisted: file != nil && file.admits(name, source)}
 	}
-	return respond(c.explain(who, need{kind: resource.Kind, name: []byte(resource.Name), actions: actions}.normalized(), source))
+	n := need{kind: resource.Kind, name: []byte(resource.Name), actions: actions}.normalized()
+	return respond(c.explain(c.levelOf(call.Command), who, n, source))
 }
 
-func (c *Control) explain(who caller, n need, source netip.Addr) protocol.AccessDecision {
+func (c *Control) explain(required level, who caller, n need, source netip.Addr) protocol.AccessDecision {
 	v, admitted := c.decide(who, n, source), false
 	switch {
 	case !who.known():
@@ -167,7 +173,7 @@ func (c *Control) explain(who caller, n need, source netip.Addr) protocol.Access
 	default:
 		admitted = true
 	}
-	if !v.allowed && !c.authorizes() && (admitted || !c.cfg.Enabled()) {
+	if !v.allowed && required < levelAuthorize && (admitted || required == levelOpen) {
 		v = verdict{allowed: true, reason: "authorization is off; it would be denied otherwise: " + v.String()}
 	}
 	d := protocol.AccessDecision{Allowed: v.allowed, Reason: v.String()}

@@ -108,7 +108,7 @@ func (t *Table) write(ctx context.Context, name string, edit Edit) (result write
 	result = t.deps.Writer.Write(ctx, write.Request{Message: &message.Message{
 		Topic: Topic, Body: body, BornTimestamp: time.Now().UnixMilli(), BornHost: t.deps.Host, StoreHost: t.deps.Host, Rewrite: true,
 	}})
-	if err = t.catchUp(true); result.Err != nil {
+	if err = t.catchUpUnconfirmed(); result.Err != nil {
 		err = errors.Join(result.Err, err)
 	}
 	return result, err

@@ -47,7 +47,15 @@ func (t *Table) Run(ctx context.Context) error {
 
 // CatchUp applies the new records. If the table is enforced, that includes unconfirmed ones: a replica that is promoted may
 // never have learned that its master acknowledged them.
-func (t *Table) CatchUp() error { return t.catchUp(t.deps.Enforced) }
+func (t *Table) CatchUp() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.replay(t.enforced())
+}
+
+// enforced reports whether a request may be checked against the table. A proxy can require that of any broker that has users.
+// The caller holds mu.
+func (t *Table) enforced() bool { return t.deps.Enforced || len(t.entries) > 0 }
 
 // Truncate calls truncate(at) once the snapshot no longer claims that part of the CommitLog. Changes that were already applied
 // from it remain until the next Sync.
@@ -68,10 +76,10 @@ func (t *Table) rewind(at int64) error {
 	return t.save()
 }
 
-func (t *Table) catchUp(unconfirmed bool) error {
+func (t *Table) catchUpUnconfirmed() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.replay(unconfirmed)
+	return t.replay(true)
 }
 
 func (t *Table) replay(unconfirmed bool) error {

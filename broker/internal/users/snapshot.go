@@ -29,7 +29,7 @@ type snapshot[R any] struct {
 func (t *Table) Save() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return errors.Join(t.replay(t.deps.Enforced), t.save())
+	return errors.Join(t.replay(t.enforced()), t.save())
 }
 
 // Snapshot returns the table for a replica, or nil if the replica's digest shows that it has the same.
@@ -79,7 +79,7 @@ func (t *Table) Sync(ctx context.Context, fetch func(digest int64) ([]byte, erro
 		return err
 	}
 	t.unsaved = true
-	return errors.Join(t.replay(t.deps.Enforced), t.save())
+	return errors.Join(t.replay(t.enforced()), t.save())
 }
 
 func parseSnapshot(content []byte) (s snapshot[json.RawMessage], err error) {

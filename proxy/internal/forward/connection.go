@@ -20,6 +20,7 @@ type connection struct {
 	link   *link
 	cancel context.CancelFunc
 	stream *remoting.Stream // nil while connecting; set under the link's mutex
+	probe  *probe           // the reader's; nil unless the broker has yet to confirm that it checks access
 	opened time.Time
 	closes time.Time      // of a retired connection
 	batch  remoting.Batch // the reader's
@@ -113,8 +114,17 @@ func (l *link) end() {
 	delete(l.forwarder.links, l)
 }
 
-// Opened replays the client's heartbeat ahead of the waiting requests.
+// Opened puts the connection to use, after a probe if the proxy requires access control.
 func (c *connection) Opened(s *remoting.Stream) {
+	if c.link.forwarder.cfg.Callers.Require != "" {
+		c.startProbe(s)
+		return
+	}
+	c.use(s)
+}
+
+// use replays the client's heartbeat ahead of the waiting requests.
+func (c *connection) use(s *remoting.Stream) {
 	l, now := c.link, time.Now()
 	l.forwarder.Stats.Connections.Add(1)
 	l.mu.Lock()
@@ -138,6 +148,10 @@ func (l *link) replayed(r Result) {
 // Receive handles a frame from the broker.
 func (c *connection) Receive(cmd *protocol.Command) {
 	l := c.link
+	if c.probe != nil {
+		c.probed(cmd)
+		return
+	}
 	if !cmd.Response() {
 		c.relay(cmd)
 		return
@@ -163,6 +177,9 @@ func (c *connection) BatchEnd() {
 func (c *connection) ended(cause error) {
 	l, now := c.link, time.Now()
 	c.cancel()
+	if c.probe != nil {
+		cause = c.probe.end(cause)
+	}
 	l.forwarder.logger.Debug("broker connection ended", "broker", l.group, "client", l.session.source, "cause", cause)
 	if c.stream != nil {
 		l.forwarder.Stats.Connections.Add(-1)
