@@ -140,6 +140,31 @@ func TestFeatureKeysFollowTheRuleForState(t *testing.T) {
 	require.Len(t, s.run(), 2)
 }
 
+func TestTieredStoreIsRefusedUnlessQuorateRanOnIt(t *testing.T) {
+	const metadata = "config/tieredStoreMetadata.json"
+	const segments = `{0:{"baseOffset":0,"path":"broker-a/T/0","size":4096,"status":1,"type":0}}`
+	listed := `{"commitLogFileSegmentTable":{"broker-a/T/0":` + segments + `},"indexFileSegmentTable":{},"topicMetadataTable":{}}`
+	plugIns := map[string]string{"messageStorePlugIn": "example.Audit, org.apache.rocketmq.tieredstore.TieredMessageStore"}
+
+	s := copyJavaStore(t, "unused")
+	s.cfg.Unbound = plugIns
+	s.requireFindings("messageStorePlugIn")
+	s.cfg.Unbound = map[string]string{"messageStorePlugIn": "example.Audit"}
+	s.write(metadata, listed)
+	s.requireFindings(metadata)
+	s.write(metadata, `{"commitLogFileSegmentTable":{{"brokerName":"broker-a","queueId":0,"topic":"T"}:`+segments+`}}`) // RocketMQ 5.1.0
+	s.requireFindings(metadata)
+	s.write(metadata, `{"commitLogFileSegmentTable":{"broker-a/T/0":{}},"topicMetadataTable":{"T":{"topic":"T"}}}`)
+	require.Empty(t, s.run())
+
+	for _, name := range []string{"unused", "timers-release-stopped", "timers-release-killed"} {
+		s = copyJavaStore(t, name)
+		s.cfg.Unbound, s.cfg.IgnoreUnsupportedState = plugIns, name == "unused"
+		s.write(metadata, listed)
+		require.Len(t, s.run(), 2, name)
+	}
+}
+
 func TestIgnoredStateWarnsUntilRocketMQRunsAgain(t *testing.T) {
 	s := copyJavaStore(t, "unused")
 	s.cfg.Unbound = map[string]string{"enableLmq": "true"}

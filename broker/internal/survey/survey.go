@@ -109,7 +109,7 @@ func (s *survey) inspect() error {
 		}
 	}
 	s.lightQueues()
-	return errors.Join(err, s.lightQueueOffsets(), s.databases(), s.dledger(), s.topicKinds(), s.staticTopics(),
+	return errors.Join(err, s.lightQueueOffsets(), s.databases(), s.dledger(), s.topicKinds(), s.staticTopics(), s.tieredFiles(),
 		s.relocated("storePathEpochFile", "epochFileCheckpoint"), s.relocated("storePathBrokerIdentity", "brokerIdentity"))
 }
 

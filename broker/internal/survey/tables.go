@@ -97,3 +97,22 @@ func (s *survey) staticTopics() error {
 	}
 	return err
 }
+
+// tieredFiles reads only RocketMQ's list of the files in its tiered storage, never the files.
+func (s *survey) tieredFiles() error {
+	var file map[string]any // RocketMQ 5.1.0 has objects as the keys of queues, and later releases have paths
+	err := s.table("tieredStoreMetadata.json", &file)
+	files := 0
+	for _, table := range []string{"commitLogFileSegmentTable", "consumeQueueFileSegmentTable", "indexFileSegmentTable"} {
+		queues, _ := file[table].(map[string]any)
+		for _, queue := range queues {
+			segments, _ := queue.(map[string]any)
+			files += len(segments)
+		}
+	}
+	if files > 0 {
+		s.report(preflight.Tiered, fmt.Sprintf("config/tieredStoreMetadata.json lists %d files, whose messages consumers would skip", files),
+			preflight.DrainTier+"; then move that file and its .bak out of the store")
+	}
+	return err
+}

@@ -1,6 +1,9 @@
 package preflight
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Remedies that apply to a key and to the state that it leaves in a store.
 const (
@@ -8,6 +11,7 @@ const (
 	ExportV2Tables = "save topics, groups and offsets with `mqadmin exportMetadata` and `mqadmin consumerProgress` on RocketMQ, to recreate them here"
 	ExportPOP      = "run `mqadmin exportPopRecord` on RocketMQ and let consumers acknowledge all messages"
 	DrainRocksDB   = "run RocketMQ until all timers have fired and all transactions have ended"
+	DrainTier      = "let every consumer group catch up on RocketMQ (`mqadmin consumerProgress`), because only local messages stay readable"
 )
 
 var stateKeys = []struct {
@@ -21,13 +25,15 @@ var stateKeys = []struct {
 	{"timerRocksDBEnable", "true", RocksDB, "timers in RocksDB", DrainRocksDB},
 	{"transRocksDBEnable", "true", RocksDB, "open transactions in RocksDB", DrainRocksDB},
 	{"enableLmq", "true", LMQ, "light message queues, and every group's offsets in lmqConsumerOffset.json", "move LMQ clients to ordinary topics"},
+	{"messageStorePlugIn", "org.apache.rocketmq.tieredstore.TieredMessageStore", Tiered, "old messages outside the store", DrainTier},
 }
 
 // Keys returns the broker settings under which RocketMQ keeps state that Quorate cannot read.
 func Keys(settings map[string]string) []Finding {
 	var found []Finding
 	for _, k := range stateKeys {
-		if strings.EqualFold(strings.TrimSpace(settings[k.key]), k.value) {
+		matches := func(item string) bool { return strings.EqualFold(strings.TrimSpace(item), k.value) }
+		if slices.ContainsFunc(strings.Split(settings[k.key], ","), matches) { // messageStorePlugIn is a list
 			found = append(found, Finding{
 				Feature: k.feature, Found: k.key + "=" + k.value + " keeps " + k.keeps,
 				Remedy: "remove the key; if the store has been used, first " + k.remedy,

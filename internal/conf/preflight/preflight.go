@@ -24,6 +24,7 @@ const (
 	BatchQueues Feature = "batch ConsumeQueues"
 	DLedger     Feature = "DLedger"
 	JRaft       Feature = "JRaft"
+	Tiered      Feature = "tiered storage"
 	Relocated   Feature = "custom file paths"
 )
 
