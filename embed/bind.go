@@ -74,12 +74,11 @@ func bindKnown(v conf.Values, unused map[string]string, into ...any) (bindReport
 			err = errors.Join(err, tls.ValidateCluster())
 		}
 	}
-	for _, refusal := range javaconf.RefusalsFor(conf.Fields(into...)) {
-		if refused := refusal.Check(v); refused != nil {
-			err = errors.Join(err, refused)
-			same := func(f conf.Finding) bool { return f.Key == refusal.Key }
-			found.Unused, found.Unknown = slices.DeleteFunc(found.Unused, same), slices.DeleteFunc(found.Unknown, same)
-		}
+	refused := javaconf.Unenforced(conf.Fields(into...), v)
+	for _, key := range slices.Sorted(maps.Keys(refused)) {
+		err = errors.Join(err, refused[key])
+		same := func(f conf.Finding) bool { return f.Key == key }
+		found.Unused, found.Unknown = slices.DeleteFunc(found.Unused, same), slices.DeleteFunc(found.Unknown, same)
 	}
 	generated := javakeys.Generated(v.Texts())
 	report.Unused = slices.DeleteFunc(found.Unused, func(f conf.Finding) bool { return javakeys.AtDefault(f.Key, v[f.Key].Text, generated) })

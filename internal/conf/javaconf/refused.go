@@ -2,7 +2,6 @@ package javaconf
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/quorate/quorate/internal/conf"
 )
@@ -16,17 +15,6 @@ func Refusals() []Refusal {
 		{"enableDLegerCommitLog", "DLedger's log format and protocol are not supported. Let consumers drain the old group, then start with an " +
 			"empty store in Controller mode (enableControllerMode=true) and without this key"},
 	}
-}
-
-// RefusalsFor adds the access control keys that a server with these fields would ignore.
-func RefusalsFor(fields []conf.Field) []Refusal {
-	all := Refusals()
-	for _, key := range []string{"aclEnable", "authenticationEnabled", "authorizationEnabled"} {
-		if !slices.ContainsFunc(fields, func(f conf.Field) bool { return f.Key == key }) {
-			all = append(all, Refusal{key, "only brokers and proxies have this key. Remove it here, and protect NameServers and Controllers with clusterKeyFile"})
-		}
-	}
-	return all
 }
 
 // Check returns an error unless the key is absent, empty or evidently off.

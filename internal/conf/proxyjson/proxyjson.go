@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/internal/conf"
@@ -64,9 +65,15 @@ func (r Reader) Parse(name string, text []byte) (File, error) {
 	for _, key := range slices.Concat(r.Keys, ownKeys) {
 		known[fold(key)] = key
 	}
+	renamed := slices.DeleteFunc(javaconf.Protections(), func(p javaconf.Protection) bool { return p.Current == "" })
+	for _, p := range renamed {
+		known[fold(p.Key)] = p.Key
+	}
 	f := File{Values: conf.Values{}}
 	for _, written := range slices.Sorted(maps.Keys(members)) {
-		key, value := cmp.Or(known[fold(written)], written), string(members[written])
+		// RocketMQ also accepts the name of a boolean's getter, such as isEnableACL.
+		key := cmp.Or(known[fold(written)], known[strings.TrimPrefix(fold(written), "is")], written)
+		value := string(members[written])
 		if value == "null" || value == "" {
 			continue
 		}
@@ -83,12 +90,43 @@ func (r Reader) Parse(name string, text []byte) (File, error) {
 		}
 		f.Values.Set(key, value, name)
 	}
+	for _, p := range renamed {
+		if err := f.rename(name, p); err != nil {
+			return File{}, err
+		}
+	}
 	f.Mode, f.BrokerConfig = f.Values["proxyMode"].Text, f.Values["brokerConfigPath"].Text
 	err := f.translateTLS(name, r.Home)
 	for _, key := range ownKeys {
 		delete(f.Values, key)
 	}
 	return f, err
+}
+
+// rename moves the value of a key of RocketMQ 5.0 to 5.3 to its current name. If a file has both, the current path wins, and the
+// switch that protects more.
+func (f *File) rename(name string, p javaconf.Protection) error {
+	old, given := f.Values[p.Key]
+	if !given {
+		return nil
+	}
+	delete(f.Values, p.Key)
+	protective, isSwitch := map[string]bool{"aclEnable": true, "tlsTestModeEnable": false}[p.Current]
+	if !isSwitch {
+		f.Values.Set(p.Current, cmp.Or(f.Values[p.Current].Text, old.Text), name)
+		return nil
+	}
+	on, evident := javaconf.Boolean(old.Text)
+	if !evident {
+		return fmt.Errorf("%s: %s: %.64q is not true or false; correct it, or replace the key with %s", name, p.Key, old.Text, p.Current)
+	}
+	if on == protective {
+		f.Values.Set(p.Current, strconv.FormatBool(on), name)
+		f.Warnings = append(f.Warnings, javaconf.Warning{
+			Key: p.Key, Origin: name, Reason: "it is read as " + p.Current + ", so rename it", Value: strconv.FormatBool(on),
+		})
+	}
+	return nil
 }
 
 // translateTLS sets the tls.server keys. RocketMQ uses the certificate files only with tlsTestModeEnable=false.

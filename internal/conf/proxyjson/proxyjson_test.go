@@ -44,6 +44,28 @@ func TestCertificateIsUsedOutsideTestMode(t *testing.T) {
 	require.Len(t, f.Warnings, 1)
 }
 
+func TestFormerProtectiveKeysTakeEffect(t *testing.T) {
+	on := map[string]string{"aclEnable": "true"}
+	for text, want := range map[string]map[string]string{
+		`{"enableACL": true}`:                     on,
+		`{"enable_acl": "TRUE"}`:                  on,
+		`{"isEnableACL": 1}`:                      on,
+		`{"enableACL": true, "aclEnable": false}`: on,
+		`{"enableACL": false, "aclEnable": true}`: on,
+		`{"enableACL": false}`:                    {},
+		`{"grpcTlsTestModeEnable": true}`:         {},
+		`{"grpcTlsTestModeEnable": false, "grpcTlsCertPath": "old.crt", "tlsCertPath": "a.crt", "grpcTlsKeyPath": "a.key"}`: {
+			"tls.server.certPath": "a.crt", "tls.server.keyPath": "a.key",
+		},
+	} {
+		f, err := reader.Parse("file", []byte(text))
+		require.NoError(t, err, text)
+		require.Equal(t, want, f.Values.Texts(), text)
+	}
+	_, err := reader.Parse("file", []byte(`{"enableACL": "maybe"}`))
+	require.ErrorContains(t, err, "aclEnable")
+}
+
 func TestInvalidFileIsRefused(t *testing.T) {
 	for _, text := range []string{
 		"", "grpcServerPort=1", `{"grpcServerPort": 1`, `[1]`, `{"tlsTestModeEnable": "maybe"}`, `{"namesrvAddr": "a", "nameSrvAddr": "b"}`,

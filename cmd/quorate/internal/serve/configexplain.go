@@ -122,6 +122,11 @@ func whyUnsupported(key, reason string) (status, meaning string) {
 			return keyRefused, "true stops the start: " + r.Reason
 		}
 	}
+	for _, p := range javaconf.Protections() {
+		if p.Key == key && p.EnforcedBy == 0 && p.Remedy != "" {
+			return keyIgnored, reason + ". A value that would add protection stops the start: " + p.Remedy
+		}
+	}
 	if found := preflight.Keys(map[string]string{key: preflight.Settings()[key]}); len(found) > 0 {
 		return keyRefused, found[0].Found + ", which stops the start (see ignoreUnsupportedState): " + found[0].Remedy
 	}

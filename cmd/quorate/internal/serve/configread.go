@@ -53,6 +53,9 @@ func (f *roleFlags) load(role string, words []string) (loaded, error) {
 	}
 	jvm := javaconf.SystemProperties(os.Getenv)
 	l.warnAboutJVM(jvm)
+	if l.role == "broker" || l.role == "standalone" {
+		errs = append(errs, javaconf.CheckACLFileOption(jvm, v))
+	}
 	if err := errors.Join(append(errs, l.AddTLS(jvm))...); err != nil {
 		return l, cli.Usagef("%w:\n%w", embed.ErrConfig, err)
 	}
