@@ -43,3 +43,14 @@ func zeroHighBytes(content []byte, high int) bool {
 	return len(content) >= 4 && len(content)%2 == 0 && content[high] == 0 && content[1-high] != 0 &&
 		bytes.Count(content, []byte{0}) > max(2, len(content)/16)
 }
+
+// BlankComments empties the lines that begin with #, so that comments in a legacy encoding, such as GBK, pass a YAML reader.
+func BlankComments(text []byte) (out []byte) {
+	for line := range bytes.Lines(text) {
+		if trimmed := bytes.TrimSpace(line); bytes.HasPrefix(trimmed, []byte("#")) && !bytes.ContainsRune(trimmed, '\r') {
+			line = []byte("\n")
+		}
+		out = append(out, line...)
+	}
+	return out
+}

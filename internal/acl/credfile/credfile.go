@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
@@ -40,11 +41,14 @@ func parse(content []byte) (accessKey, secretKey string, err error) {
 		return "", "", fmt.Errorf("larger than %d bytes; %s", bytesMax, format)
 	}
 	content, _ = textfile.Decode(content)
+	content = textfile.BlankComments(content)
 	var file struct {
 		AccessKey string `yaml:"accessKey"`
 		SecretKey string `yaml:"secretKey"`
 	}
 	switch err := yaml.Unmarshal(content, &file); {
+	case err != nil && !utf8.Valid(content):
+		return "", "", errors.New("a line that is not a comment has another encoding than UTF-8; save the file as UTF-8, and " + format)
 	case err != nil: // the library's message may quote the secret
 		return "", "", errors.New("invalid YAML; " + format)
 	case file.AccessKey == "" && file.SecretKey == "":

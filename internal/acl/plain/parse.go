@@ -117,7 +117,7 @@ func (f *File) add(s Source, seen map[string]bool) error {
 // decode keeps only the line of a YAML error, because the library quotes values.
 func decode(content string) (doc document, err error) {
 	text, _ := textfile.Decode([]byte(content))
-	decoder := yaml.NewDecoder(bytes.NewReader(validComments(text)))
+	decoder := yaml.NewDecoder(bytes.NewReader(textfile.BlankComments(text)))
 	for err = decoder.Decode(&doc); err == nil; {
 		var next any
 		if err = decoder.Decode(&next); next != nil {
@@ -129,17 +129,6 @@ func decode(content string) (doc document, err error) {
 	}
 	return doc, fmt.Errorf("%sinvalid YAML; check the indentation, lists and repeated keys, quote values with special characters, and save as UTF-8",
 		errorLine.FindString(err.Error()))
-}
-
-// validComments lets comment lines in a legacy encoding, such as GBK, pass the YAML reader.
-func validComments(text []byte) (out []byte) {
-	for line := range bytes.Lines(text) {
-		if trimmed := bytes.TrimSpace(line); bytes.HasPrefix(trimmed, []byte("#")) && !bytes.ContainsRune(trimmed, '\r') {
-			line = []byte("\n")
-		}
-		out = append(out, line...)
-	}
-	return out
 }
 
 // warnUnknown names the line and not the key, which could be a misplaced secret.
