@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -11,7 +12,7 @@ import (
 )
 
 func newAdminCommand() *cobra.Command {
-	return &cobra.Command{
+	admin := &cobra.Command{
 		Use: "admin COMMAND …", Short: "Run RocketMQ mqadmin commands, with the same options and output",
 		// Java's options are not cobra's: -topic is one option there and three here.
 		DisableFlagParsing: true,
@@ -21,7 +22,11 @@ func newAdminCommand() *cobra.Command {
 			var used cli.Target
 			logger := cli.ClientLoggerOf(cmd, slices.Contains(args, "--verbose"))
 			args = slices.DeleteFunc(slices.Clone(args), func(word string) bool { return word == "--verbose" })
-			err := mqadmin.Run(cmd.Context(), cmd.OutOrStdout(), logger, args, func(flag string) (mqadmin.Target, error) {
+			args, err := takeCredentialFlags(cmd, args)
+			if err != nil {
+				return err
+			}
+			err = mqadmin.Run(cmd.Context(), cmd.OutOrStdout(), logger, args, func(flag string) (mqadmin.Target, error) {
 				t, err := cli.NewTarget(flag)
 				if err != nil {
 					return mqadmin.Target{}, err
@@ -39,4 +44,29 @@ func newAdminCommand() *cobra.Command {
 			return err
 		},
 	}
+	cli.AddCredentialFlags(admin)
+	return admin
+}
+
+// takeCredentialFlags sets the credential flags that every command has, and returns the other words. Only the full names count,
+// so abbreviations of mqadmin's options keep their meaning.
+func takeCredentialFlags(cmd *cobra.Command, words []string) (rest []string, err error) {
+	for i := 0; i < len(words); i++ {
+		name, value, inline := strings.Cut(words[i], "=")
+		if name != "--credentials" && name != "--cluster-key-file" {
+			rest = append(rest, words[i])
+			continue
+		}
+		if !inline && i+1 < len(words) && !strings.HasPrefix(words[i+1], "-") {
+			i++
+			value = words[i]
+		}
+		if value == "" {
+			return nil, cli.Usagef("%s needs a file", name)
+		}
+		if err := cmd.Flag(name[2:]).Value.Set(value); err != nil {
+			return nil, cli.Usage(err)
+		}
+	}
+	return rest, nil
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/quorate/quorate/internal/names"
 )
 
 // NameBytesMax bounds the name of a user or resource.
@@ -128,4 +130,17 @@ func Choose(field, text, fallback string, choices ...string) (string, error) {
 
 func indexFold(names []string, text string) int {
 	return slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(name, strings.TrimSpace(text)) })
+}
+
+// Advice explains why a rule for the resource matches no request, and what to write instead. It is "" for other resources.
+func (r Resource) Advice() string {
+	switch group, retry := strings.CutPrefix(r.Name, names.RetryPrefix); {
+	case r.Kind == Namespace && r.Prefix:
+		return fmt.Sprintf("no request is checked against a namespace; use %s and %s", Resource{Topic, r.Name, true}, Resource{Group, r.Name, true})
+	case r.Kind == Namespace:
+		return fmt.Sprintf("no request is checked against a namespace; use Topic:%[1]s%%* and Group:%[1]s%%*", r.Name)
+	case r.Kind == Topic && retry:
+		return "a retry topic is checked as its consumer group; use " + Resource{Group, group, r.Prefix}.String()
+	}
+	return ""
 }

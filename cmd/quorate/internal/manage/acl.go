@@ -62,7 +62,8 @@ func warnIfUnenforced(ctx context.Context, cmd *cobra.Command, a *admin.Client, 
 	case identity.FileEnforced:
 		cli.Note(cmd, "warning: %s enforces plain_acl.yml (aclEnable=true), not the stored users and rules", addr)
 	case !identity.Authorization:
-		cli.Note(cmd, "warning: %s enforces no rules until authenticationEnabled and authorizationEnabled are set", addr)
+		cli.Note(cmd, "warning: %s enforces no rules until authenticationEnabled and authorizationEnabled are set, "+
+			"except for the clients of a proxy that has them", addr)
 	}
 }
 

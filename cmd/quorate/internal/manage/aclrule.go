@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -72,6 +73,9 @@ func newRuleSet() *cobra.Command {
 			resources := strings.Split(strings.Join(args[2:], ","), ",") // mqadmin separates them with commas
 			for _, resource := range resources {
 				policy.Entries = append(policy.Entries, protocol.PolicyEntryInfo{Resource: resource, Actions: actions, SourceIPs: sources, Decision: decision})
+				if parsed, err := acl.ParseResource(resource); err == nil && parsed.Advice() != "" { // brokers report an invalid one
+					cli.Note(cmd, "warning: the rule for %s has no effect: %s", parsed, parsed.Advice())
+				}
 			}
 			rules := protocol.ACLInfo{Subject: admin.Subject(args[0]), Policies: []protocol.PolicyInfo{policy}}
 			return changeACL(cmd, cli.Fields{"user": args[0], "resources": resources, "actions": actions, "decision": decision},

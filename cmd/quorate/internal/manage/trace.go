@@ -47,7 +47,8 @@ func printTrace(cmd *cobra.Command, id string, trace admin.Trace) error {
 		cli.Note(cmd, "warning: the query limit was reached and events may be missing; narrow the period with --begin and --end")
 	}
 	if len(trace.Events) == 0 {
-		return fmt.Errorf("trace of %s %w; clients must have tracing enabled, and send traces after a short delay", id, admin.ErrNotFound)
+		return fmt.Errorf("trace of %s %w; remoting clients must have tracing enabled, and send traces after a short delay. "+
+			"gRPC clients write no traces, as with RocketMQ", id, admin.ErrNotFound)
 	}
 	t := cli.NewTable("time", "type", "group", "client", "status", "cost ms", "retries", "unique key")
 	for _, e := range trace.Events {
