@@ -28,12 +28,9 @@ const (
 	questionBytesMax = 4 << 20
 )
 
-// ask queues the check of a half message that is now stored at at.
-func (t *Transactions) ask(ctx context.Context, r *message.Record, at store.Appended) error {
-	m := again(r, 0)
-	if text, has := r.Properties.Lookup(message.TransactionCheckTime); has {
-		m.Properties = m.Properties.Set(message.TransactionCheckTime, string(text))
-	}
+// ask queues the check of a half message that is now stored at at. checks includes this one.
+func (t *Transactions) ask(ctx context.Context, r *message.Record, at store.Appended, checks int) error {
+	m := again(r, checks)
 	if len(m.Properties) > message.PropertiesBytesMax {
 		m.Properties = r.Properties
 	}

@@ -206,7 +206,7 @@ func (t *Transactions) consider(ctx context.Context, e store.QueueEntry, offset 
 	if at.QueueOffset == offset {
 		t.checkDelta[offset]++
 	}
-	return t.ask(ctx, &record, at)
+	return t.ask(ctx, &record, at, checks+1)
 }
 
 // awaitProducer keeps a half message whose check is due while no producer of its group is connected.
