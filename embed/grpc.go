@@ -47,6 +47,7 @@ func (g GRPC) config(v conf.Values) (GRPC, *proxy.GRPCConfig, error) {
 	c := g.defaults()
 	// The server has already reported clamped values and unknown keys.
 	javaconf.Reader{Fields: conf.Fields(c), Java: javakeys.BrokerDefaults()}.Clamp(v)
+	_, c.CountTagAndKeys = v["maxUserPropertySize"] // an explicit limit has RocketMQ's meaning, unless the key of this field is set too
 	_, err := conf.Bind(v, nil, c)
 	if _, explicit := v[keyGRPCPort]; explicit {
 		g = GRPC{Enabled: c.Port != 0, Port: c.Port}

@@ -29,6 +29,14 @@ type GRPCConfig struct {
 	CallsMax    int `conf:"proxyGrpcCallsMax" bounds:"1..1000000"`      // unary RPCs in flight
 	ReceivesMax int `conf:"proxyGrpcReceivesMax" bounds:"1..1000000"`   // ReceiveMessage streams in flight
 	RenewalsMax int `conf:"proxyGrpcRenewalsMax" bounds:"1..100000000"` // unacknowledged messages of push consumers
+
+	// These refuse what RocketMQ refuses by default. Their zero values, which are the defaults, refuse nothing.
+	DelayMax            time.Duration `conf:"maxDelayTimeMills,ms" bounds:"0..3153600000000"`                      // of a delivery time
+	RecoveryMax         time.Duration `conf:"maxTransactionRecoverySecond,s" bounds:"0..2147483647"`               // before a transaction's first check
+	InvisibleMin        time.Duration `conf:"minInvisibleTimeMillsForRecv,ms" bounds:"0..2147483647"`              // of a receive without renewal
+	WaitMin             time.Duration `conf:"grpcClientConsumerMinLongPollingTimeoutMillis,ms" bounds:"0..600000"` // of one receive
+	CountTagAndKeys     bool          `conf:"proxyGrpcCountTagAndKeys"`                                            // toward PropertyBytesMax
+	RefuseUnknownTopics bool          `conf:"proxyGrpcRefuseUnknownTopics"`                                        // instead of creating them
 }
 
 // DefaultGRPCConfig returns the defaults.
@@ -48,6 +56,9 @@ func (c GRPCConfig) Validate() error {
 	counts := min(c.SendAttempts, c.ReceiveBatch, c.ClientsMax, c.CallsMax, c.ReceivesMax, c.RenewalsMax)
 	if min(sizes, counts) <= 0 || min(c.WaitMax, c.Invisible, c.InvisibleMax, c.RenewMax, c.ClientExpiry) < time.Millisecond {
 		return errors.New("every gRPC limit and duration must be positive; start from DefaultGRPCConfig")
+	}
+	if min(c.DelayMax, c.RecoveryMax, c.InvisibleMin, c.WaitMin) < 0 {
+		return errors.New("a gRPC limit is negative; use 0 for no limit")
 	}
 	return nil
 }

@@ -44,6 +44,7 @@ func TestMessagesKeepTheirFields(t *testing.T) {
 	want.BodyDigest, want.BodyEncoding = &pb.Digest{Type: pb.DigestType_MD5, Checksum: "5D41402ABC4B2A76B9719D911017C592"}, pb.Encoding_IDENTITY
 	want.MessageType, want.QueueOffset, want.DeliveryAttempt, want.StoreHost = pb.MessageType_FIFO, new(int64(0)), new(int32(1)), s.node.Brokers()[0]
 	want.StoreTimestamp, want.ReceiptHandle = got.GetSystemProperties().GetStoreTimestamp(), new(handleOf(got))
+	m.UserProperties["__SHARDINGKEY"], m.UserProperties["TRACE_CONTEXT"] = "order-1", "00-ab-01"
 	require.True(t, proto.Equal(m, got), "%v", got)
 	require.Contains(t, s.log.String(), "quorate group update billing --orderly")
 

@@ -55,7 +55,8 @@ func TestOrphanedTransactionIsCheckedAtAnotherProducer(t *testing.T) {
 	require.Equal(t, commit.GetMessageId(), check.GetMessage().GetSystemProperties().GetMessageId())
 	commit.TransactionId, commit.Source = check.GetTransactionId(), pb.TransactionSource_SOURCE_SERVER_CHECK
 	expect(s, pb.Code_OK, s.EndTransaction, commit)
-	require.Empty(t, s.next("orphan", 1).GetUserProperties())
+	require.Regexp(t, `^[1-9]\d*$`, check.GetMessage().GetUserProperties()["TRANSACTION_CHECK_TIMES"])
+	require.Equal(t, commit.GetMessageId(), s.next("orphan", 1).GetUserProperties()["__transactionId__"])
 }
 
 func TestChecksPreferAProducerThatSendsTransactions(t *testing.T) {

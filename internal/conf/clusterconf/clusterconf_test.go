@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/conf/javakeys"
 )
 
 func spec(hosts string) Spec {
@@ -30,6 +31,22 @@ func TestGeneratedFilesReadBack(t *testing.T) {
 		"storePathRootDir": s.DataDir + "/store", "clusterKeyFile": "/etc/quorate/cluster.key", "inSyncReplicas": "2", "flushDiskType": "SYNC_FLUSH",
 	} {
 		require.Equal(t, want, v[key].Text, key)
+	}
+}
+
+func TestNewClustersGetRocketMQsGRPCLimits(t *testing.T) {
+	dir := t.TempDir()
+	_, err := Write(dir, spec("a,b,c"))
+	require.NoError(t, err)
+	v, err := conf.ReadFile(filepath.Join(dir, "a", "proxy.conf"))
+	require.NoError(t, err)
+	require.Equal(t, "true", v["proxyGrpcRefuseUnknownTopics"].Text)
+	for _, key := range []string{
+		"maxUserPropertySize", "maxDelayTimeMills", "maxTransactionRecoverySecond", "minInvisibleTimeMillsForRecv",
+		"grpcClientConsumerMinLongPollingTimeoutMillis",
+	} {
+		require.Contains(t, v, key)
+		require.Equal(t, javakeys.ProxyDefaults()[key], v[key].Text, key)
 	}
 }
 

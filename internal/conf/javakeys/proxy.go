@@ -32,10 +32,9 @@ var proxyGroups = []group{
 		topicConfigCacheMaxNum subscriptionGroupConfigCacheExpiredSeconds subscriptionGroupConfigCacheRefreshSeconds
 		subscriptionGroupConfigCacheMaxNum userCacheExpiredSeconds userCacheRefreshSeconds userCacheMaxNum aclCacheExpiredSeconds
 		aclCacheRefreshSeconds aclCacheMaxNum sendLatencyEnable startDetectorEnable detectTimeout detectInterval`},
-	{"the proxy keeps no transaction state; the brokers time the checks", `maxTransactionRecoverySecond
-		transactionDataExpireScanPeriodMillis transactionDataMaxWaitClearMillis transactionDataExpireMillis transactionDataMaxNum`},
-	{"brokers schedule delayed messages; see timerMaxDelaySec", `maxDelayTimeMills useDelayLevel messageDelayLevel`},
-	{"short waits and invisible times are honoured", `minInvisibleTimeMillsForRecv grpcClientConsumerMinLongPollingTimeoutMillis`},
+	{"the proxy keeps no transaction state; the brokers time the checks", `transactionDataExpireScanPeriodMillis
+		transactionDataMaxWaitClearMillis transactionDataExpireMillis transactionDataMaxNum`},
+	{"brokers schedule delayed messages; see timerMaxDelaySec", `useDelayLevel messageDelayLevel`},
 	{"the renewal schedule follows from defaultInvisibleTimeMills", `maxRenewRetryTimes lockTimeoutMsInHandleGroup renewAheadTimeMillis
 		renewSchedulePeriodMillis`},
 	{"gRPC is served on grpcServerPort only", `enableRemotingLocalProxyGrpc localProxyConnectTimeoutMs`},
@@ -55,6 +54,7 @@ func ProxyDefaults() map[string]string {
 		"maxMessageGroupSize": "64", "enableTopicMessageTypeCheck": "true", "grpcClientProducerMaxAttempts": "3",
 		"grpcClientConsumerMaxLongPollingTimeoutMillis": "20000", "grpcClientConsumerLongPollingBatchSize": "32",
 		"defaultInvisibleTimeMills": "60000", "maxInvisibleTimeMills": "43200000", "enableProxyAutoRenew": "true",
-		"renewMaxTimeMillis": "10800000", "channelExpiredTimeout": "120000",
+		"renewMaxTimeMillis": "10800000", "channelExpiredTimeout": "120000", "maxDelayTimeMills": "86400000",
+		"maxTransactionRecoverySecond": "3600", "minInvisibleTimeMillsForRecv": "10000", "grpcClientConsumerMinLongPollingTimeoutMillis": "5000",
 	}
 }

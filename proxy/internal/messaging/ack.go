@@ -14,7 +14,7 @@ import (
 const releaseDelay = time.Second
 
 var errExpired = refuse(pb.Code_INVALID_RECEIPT_HANDLE,
-	"the receipt handle has expired, and an unacknowledged message is delivered again; use a longer invisible duration")
+	"receipt handle is expired, and an unacknowledged message is delivered again; use a longer invisible duration")
 
 // AckMessage returns one result per entry.
 func (s *Service) AckMessage(ctx context.Context, req *pb.AckMessageRequest) (*pb.AckMessageResponse, error) {
@@ -34,7 +34,7 @@ func (s *Service) AckMessage(ctx context.Context, req *pb.AckMessageRequest) (*p
 			})
 			resp.Entries[i] = &pb.AckMessageResultEntry{MessageId: e.GetMessageId(), ReceiptHandle: e.GetReceiptHandle(), Status: statusOf(err)}
 		})
-		return summarize(resp.Entries)
+		return named(summarize(resp.Entries))
 	})
 	return resp, nil
 }
@@ -44,7 +44,7 @@ func (s *Service) ChangeInvisibleDuration(ctx context.Context, req *pb.ChangeInv
 	resp := &pb.ChangeInvisibleDurationResponse{ReceiptHandle: req.GetReceiptHandle()}
 	resp.Status = s.serve(ctx, subjectOf(req.GetTopic(), req.GetGroup()), func(c *call) error {
 		invisible := req.GetInvisibleDuration().AsDuration()
-		if err := s.checkInvisible(invisible, 0); err != nil {
+		if err := s.cfg.checkInvisible(invisible); err != nil {
 			return err
 		}
 		return c.settle(ctx, req.GetReceiptHandle(), func(h handle) error {
@@ -68,13 +68,6 @@ func (s *Service) ForwardMessageToDeadLetterQueue(
 	return &pb.ForwardMessageToDeadLetterQueueResponse{Status: s.serve(ctx, subjectOf(req.GetTopic(), req.GetGroup()), func(c *call) error {
 		return c.settle(ctx, req.GetReceiptHandle(), func(h handle) error { return c.deadLetter(ctx, h) })
 	})}, nil
-}
-
-func (s *Service) checkInvisible(d, least time.Duration) error {
-	if d < least || d > s.cfg.InvisibleMax {
-		return refuse(pb.Code_ILLEGAL_INVISIBLE_TIME, "invisible duration %s is out of range; use %s to %s (maxInvisibleTimeMills)", d, least, s.cfg.InvisibleMax)
-	}
-	return nil
 }
 
 // checkExpiry confirms an expiry with the broker, since another proxy may have renewed the message or this one's clock may be ahead.

@@ -19,7 +19,9 @@ func filterOf(e *pb.FilterExpression) (filter, error) {
 	switch {
 	case len(e.GetExpression()) > expressionBytesMax:
 		return f, refuse(pb.Code_ILLEGAL_FILTER_EXPRESSION, "the filter expression exceeds %d bytes; shorten it", expressionBytesMax)
-	case e.GetType() == pb.FilterType_SQL && f.expression != "":
+	case e.GetType() == pb.FilterType_SQL && f.expression == "":
+		return f, refuse(pb.Code_ILLEGAL_FILTER_EXPRESSION, "Expression can't be null! SQL92 needs a condition; to receive everything, use the TAG filter *")
+	case e.GetType() == pb.FilterType_SQL:
 		f.kind = protocol.ExpressionSQL92
 	case e.GetType() != pb.FilterType_TAG && e.GetType() != pb.FilterType_FILTER_TYPE_UNSPECIFIED:
 		return f, refuse(pb.Code_ILLEGAL_FILTER_EXPRESSION, "use a TAG filter, or an SQL filter with an expression")

@@ -1,25 +1,34 @@
 package messaging
 
 import (
+	"bytes"
 	"cmp"
+	"compress/gzip"
 	"crypto/md5" //nolint:gosec // the only digest that all clients encode alike; it detects corruption
 	"strconv"
 	"strings"
 	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/quorate/quorate/internal/inflate"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/protocol"
 )
 
-// inflatedBytesMax bounds a decompressed body on delivery.
-const inflatedBytesMax = 64 << 20
+const (
+	// inflatedBytesMax bounds a decompressed body on delivery.
+	inflatedBytesMax = 64 << 20
+	// responseBytesMax is gRPC's default receive limit, which the C#, Node.js and Rust clients keep, less room for the digest, the
+	// receipt handle and the envelope.
+	responseBytesMax = 4<<20 - 2*handleBytesMax
+)
 
-// toMessage converts a stored record. The result may alias its body.
-func (s *Service) toMessage(r *message.Record, topic string) *pb.Message {
+// toMessage converts a stored record. The result may alias its body. mayGzip is the result of readsGzip.
+func (s *Service) toMessage(r *message.Record, topic string, mayGzip bool) *pb.Message {
 	sys := &pb.SystemProperties{
 		BodyEncoding: pb.Encoding_IDENTITY, MessageType: pb.MessageType_NORMAL,
 		BornTimestamp: timestamp(r.BornTimestamp), StoreTimestamp: timestamp(r.StoreTimestamp), StoreHost: r.StoreHost.String(),
@@ -42,7 +51,9 @@ func (s *Service) toMessage(r *message.Record, topic string) *pb.Message {
 	}
 	if r.SysFlag&message.FlagCompressed != 0 {
 		if body, err := inflate.Body(int32(r.SysFlag), r.Body, inflatedBytesMax); err == nil {
-			m.Body = body
+			if m.Body = body; mayGzip && proto.Size(m) > responseBytesMax {
+				m.Body, sys.BodyEncoding = gzipped(body), pb.Encoding_GZIP
+			}
 		} else { // the client reports it as corrupted, and retries lead to the dead-letter queue
 			sys.BodyEncoding = pb.Encoding_GZIP
 			s.deps.Logger.Warn("cannot decompress a message; delivering it as stored", "topic", topic, "message_id", sys.MessageId, "error", err)
@@ -50,6 +61,20 @@ func (s *Service) toMessage(r *message.Record, topic string) *pb.Message {
 	}
 	sys.BodyDigest = &pb.Digest{Type: pb.DigestType_MD5, Checksum: digestOf(m.Body)}
 	return m
+}
+
+// readsGzip is false for the clients that read GZIP as zlib: C++, and Java before 5.0.8. Neither limits the size of a response.
+func readsGzip(language protocol.Language, version string) bool {
+	early := len(version) == len("5.0.7") && version >= "5.0.0" && version <= "5.0.7"
+	return language != protocol.CPP && (language != protocol.Java || !early)
+}
+
+func gzipped(body []byte) []byte {
+	var out bytes.Buffer
+	w := gzip.NewWriter(&out)
+	_, _ = w.Write(body) // writes to a bytes.Buffer cannot fail
+	_ = w.Close()
+	return out.Bytes()
 }
 
 func digestOf(body []byte) string {
@@ -86,15 +111,14 @@ func setProperty(m *pb.Message, key, value []byte) {
 		if string(value) == "true" {
 			sys.MessageType = pb.MessageType_TRANSACTION
 		}
-	default:
-		if systemProperty(string(key)) {
-			return
-		}
-		if m.UserProperties == nil {
-			m.UserProperties = map[string]string{}
-		}
-		m.UserProperties[validText(string(key))] = text()
 	}
+	if systemProperty(string(key)) {
+		return
+	}
+	if m.UserProperties == nil {
+		m.UserProperties = map[string]string{}
+	}
+	m.UserProperties[validText(string(key))] = text()
 }
 
 // timestamp clamps a producer's value to the range that clients can decode.

@@ -12,6 +12,7 @@ import (
 const (
 	topicBytesMax = 127
 	groupBytesMax = 255 // also of a group's retry and dead-letter topics
+	namePattern   = "^[%|a-zA-Z0-9_-]+$"
 )
 
 func checkTopic(name string) error {
@@ -19,27 +20,37 @@ func checkTopic(name string) error {
 	if strings.HasPrefix(name, names.DeadLetterPrefix) || strings.HasPrefix(name, names.RetryPrefix) {
 		limit = groupBytesMax
 	}
-	if !validName(name, limit) {
-		return refuse(pb.Code_ILLEGAL_TOPIC, "topic %.255q is invalid; use 1 to %d letters, digits or %%|_-", name, limit)
-	}
-	if names.Is(name, names.Reserved) {
-		return refuse(pb.Code_ILLEGAL_TOPIC, "topic %s is a system topic; use another name", name)
+	const code, remedy = pb.Code_ILLEGAL_TOPIC, "; use 1 to %d letters, digits or %%|_-"
+	switch {
+	case strings.TrimSpace(name) == "":
+		return refuse(code, "The specified topic is blank"+remedy, limit)
+	case len(name) > limit:
+		return refuse(code, "The specified topic is longer than topic max length %d. Use a shorter name", limit)
+	case !validName(name):
+		return refuse(code, "The specified topic[%s] contains illegal characters, allowing only %s"+remedy, name, namePattern, limit)
+	case names.Is(name, names.Reserved):
+		return refuse(code, "cannot access system topic %s; use another name", name)
 	}
 	return nil
 }
 
 func checkGroup(name string) error {
-	if !validName(name, groupBytesMax) {
-		return refuse(pb.Code_ILLEGAL_CONSUMER_GROUP, "consumer group %.255q is invalid; use 1 to %d letters, digits or %%|_-", name, groupBytesMax)
-	}
-	if strings.HasPrefix(name, names.SystemGroupPrefix) {
-		return refuse(pb.Code_ILLEGAL_CONSUMER_GROUP, "consumer group %s is a system group; use another name", name)
+	const code, remedy = pb.Code_ILLEGAL_CONSUMER_GROUP, "; use 1 to %d letters, digits or %%|_-"
+	switch {
+	case strings.TrimSpace(name) == "":
+		return refuse(code, "the specified group is blank"+remedy, groupBytesMax)
+	case len(name) > groupBytesMax:
+		return refuse(code, "the specified group[%.300s] is longer than group max length: %d. Use a shorter name", name, groupBytesMax)
+	case !validName(name):
+		return refuse(code, "the specified group[%s] contains illegal characters, allowing only %s"+remedy, name, namePattern, groupBytesMax)
+	case strings.HasPrefix(name, names.SystemGroupPrefix):
+		return refuse(code, "cannot use system consumer group %s; use another name", name)
 	}
 	return nil
 }
 
-func validName(name string, bytesMax int) bool {
-	return name != "" && len(name) <= bytesMax && !strings.ContainsFunc(name, func(r rune) bool {
+func validName(name string) bool {
+	return !strings.ContainsFunc(name, func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("%|_-", r)
 	})
 }

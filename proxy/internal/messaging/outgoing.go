@@ -3,7 +3,7 @@ package messaging
 import (
 	"cmp"
 	"errors"
-	"slices"
+	"maps"
 	"strconv"
 	"strings"
 	"time"
@@ -32,19 +32,24 @@ type outgoing struct {
 func (c *call) prepare(m *pb.Message, set *settings) (_ *outgoing, err error) {
 	cfg, sys := &c.service.cfg, m.GetSystemProperties()
 	if m.GetTopic().GetName() != c.topic {
-		return nil, refuse(pb.Code_MESSAGE_CORRUPTED, "the messages have different topics; send one request per topic")
+		return nil, refuse(pb.Code_MESSAGE_CORRUPTED, "topic in message is not same; send one request per topic")
 	}
-	if err := cmp.Or(cfg.checkSystemProperties(sys), cfg.checkUserProperties(m.GetUserProperties())); err != nil {
+	if err := cmp.Or(cfg.checkProperties(m), cfg.checkIdentity(sys), cfg.checkTimes(sys)); err != nil {
 		return nil, err
 	}
+	only, typed := c.service.topicType(set)
 	o := &outgoing{group: sys.GetMessageGroup()}
+	// A consumer that sends a FIFO message on has its group among the user properties. That must not make a NORMAL topic refuse it.
+	if o.group == "" && (!typed || only != pb.MessageType_NORMAL) {
+		o.group = m.GetUserProperties()[propertyMessageGroup]
+	}
 	o.result.MessageId = sys.GetMessageId()
-	if o.kind, err = typeOf(sys); err != nil {
+	if o.kind, err = typeOf(sys, o.group); err != nil {
 		return nil, err
 	}
-	if only, typed := c.service.topicType(set); typed && only != o.kind {
-		return nil, refuse(pb.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE, "topic %s accepts %s messages, not %s; use another topic or run "+
-			"`quorate topic update %[1]s --attributes +message.type=%[3]s`", c.topic, only, o.kind)
+	if typed && only != o.kind {
+		return nil, refuse(pb.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE, "TopicMessageType validate failed, the expected type is %[2]s, "+
+			"but actual type is %[3]s; use another topic or run `quorate topic update %[1]s --attributes +message.type=%[3]s`", c.topic, only, o.kind)
 	}
 	if o.body, err = bodyOf(m, min(cfg.BodyBytesMax, set.BodyBytesMax)); err != nil {
 		return nil, err
@@ -61,46 +66,8 @@ func (c *call) prepare(m *pb.Message, set *settings) (_ *outgoing, err error) {
 	return o, nil
 }
 
-func (cfg *Config) checkSystemProperties(sys *pb.SystemProperties) error {
-	tag, group := sys.GetTag(), sys.GetMessageGroup()
-	switch {
-	case !printable(sys.GetMessageId()) || len(sys.GetMessageId()) > messageIDBytesMax:
-		return refuse(pb.Code_ILLEGAL_MESSAGE_ID, "set a message id of 1 to %d bytes without control characters", messageIDBytesMax)
-	case tag != "" && (!printable(tag) || strings.Contains(tag, "|")):
-		return refuse(pb.Code_ILLEGAL_MESSAGE_TAG, "tag %.64q must not be blank or contain | or control characters", tag)
-	case slices.ContainsFunc(sys.GetKeys(), func(key string) bool { return key != "" && !printable(key) }):
-		return refuse(pb.Code_ILLEGAL_MESSAGE_KEY, "a message key must not be blank or contain control characters")
-	case group != "" && (!printable(group) || len(group) >= cfg.MessageGroupBytes):
-		return refuse(pb.Code_ILLEGAL_MESSAGE_GROUP, "a message group must be shorter than maxMessageGroupSize=%d bytes, "+
-			"not blank and without control characters", cfg.MessageGroupBytes)
-	case hasControl(sys.GetBornHost()) || hasControl(sys.GetTraceContext()):
-		return refuse(pb.Code_ILLEGAL_MESSAGE_PROPERTY_KEY, "born_host and trace_context must not contain control characters")
-	case sys.GetDeliveryTimestamp() != nil && !sys.GetDeliveryTimestamp().IsValid():
-		return refuse(pb.Code_ILLEGAL_DELIVERY_TIME, "delivery_timestamp is out of range; check its unit")
-	}
-	return nil
-}
-
-func (cfg *Config) checkUserProperties(properties map[string]string) error {
-	size := 0
-	for key, value := range properties {
-		if systemProperty(key) {
-			return refuse(pb.Code_ILLEGAL_MESSAGE_PROPERTY_KEY, "property %.64q is reserved; use another name", key)
-		}
-		if key == "" || hasControl(key) || hasControl(value) {
-			return refuse(pb.Code_ILLEGAL_MESSAGE_PROPERTY_KEY, "property %.64q needs a name and must not contain control characters", key)
-		}
-		size += len(key) + len(value)
-	}
-	if len(properties) > cfg.PropertiesMax || size > cfg.PropertyBytesMax {
-		return refuse(pb.Code_MESSAGE_PROPERTIES_TOO_LARGE, "%d properties of %d bytes exceed userPropertyMaxNum=%d or maxUserPropertySize=%d; "+
-			"move data to the body", len(properties), size, cfg.PropertiesMax, cfg.PropertyBytesMax)
-	}
-	return nil
-}
-
 // typeOf derives the type from the fields that are set, as RocketMQ does. Only a transaction must be declared.
-func typeOf(sys *pb.SystemProperties) (pb.MessageType, error) {
+func typeOf(sys *pb.SystemProperties, messageGroup string) (pb.MessageType, error) {
 	declared, timed := sys.GetMessageType(), sys.GetDeliveryTimestamp() != nil
 	switch {
 	case declared > pb.MessageType_TRANSACTION || sys.GetLiteTopic() != "" || sys.GetPriority() > 0:
@@ -111,7 +78,7 @@ func typeOf(sys *pb.SystemProperties) (pb.MessageType, error) {
 		return declared, nil
 	case timed:
 		return pb.MessageType_DELAY, nil
-	case sys.GetMessageGroup() != "":
+	case messageGroup != "":
 		return pb.MessageType_FIFO, nil
 	}
 	return pb.MessageType_NORMAL, nil
@@ -124,11 +91,11 @@ func bodyOf(m *pb.Message, bytesMax int) (body []byte, err error) {
 	}
 	switch {
 	case len(body) > bytesMax || errors.Is(err, inflate.ErrTooLarge):
-		return nil, refuse(pb.Code_MESSAGE_BODY_TOO_LARGE, "the body exceeds maxMessageSize=%d; split it or raise the limit on proxies and brokers", bytesMax)
+		return nil, refuse(pb.Code_MESSAGE_BODY_TOO_LARGE, "message body cannot exceed the max %d; split it or raise maxMessageSize on proxies and brokers", bytesMax)
 	case err != nil:
 		return nil, refuse(pb.Code_MESSAGE_CORRUPTED, "cannot decompress the body (%v); check body_encoding", err)
 	case len(body) == 0:
-		return nil, refuse(pb.Code_MESSAGE_BODY_EMPTY, "the body is empty; send at least one byte")
+		return nil, refuse(pb.Code_MESSAGE_BODY_EMPTY, "message body cannot be empty; send at least one byte")
 	}
 	return body, nil
 }
@@ -159,9 +126,20 @@ func (o *outgoing) encodeProperties(m *pb.Message) {
 		}
 	}
 	if user := m.GetUserProperties(); len(user) > 0 {
-		p = p.Join(message.MakeProperties(user))
+		p = p.Join(message.MakeProperties(withoutOverridden(user, p)))
 	}
 	o.properties = p
+}
+
+// withoutOverridden omits the user properties that a field of the message has set, and the one without a name.
+func withoutOverridden(user map[string]string, set message.Properties) map[string]string {
+	for _, name := range [...]string{"", propertyMessageGroup, propertyTraceContext, message.CheckImmunityTime} {
+		if _, given := user[name]; given && (name == "" || name == propertyMessageGroup || set.Has(name)) {
+			user = maps.Clone(user)
+			delete(user, name)
+		}
+	}
+	return user
 }
 
 func (o *outgoing) batchable() bool {

@@ -103,7 +103,7 @@ func FuzzPoppedRecords(f *testing.F) {
 		ext := protocol.AppendHeader(nil, &protocol.PopMessageResponse{StartOffsetInfo: info, OrderCountInfo: info})
 		found, _ := decodePop(outcome{resp: &protocol.Command{Ext: ext, Body: body}}, "a", "T") // an error yields no message
 		for i := range found {
-			_, err := proto.Marshal(s.toMessage(&found[i].record, "%DLQ%g"))
+			_, err := proto.Marshal(s.toMessage(&found[i].record, "%DLQ%g", true))
 			require.NoError(t, err)
 		}
 	})
@@ -129,12 +129,14 @@ func FuzzSentMessages(f *testing.F) {
 		if err != nil {
 			return
 		}
-		out := c.service.toMessage(&message.Record{Properties: o.properties, Body: o.body}, "T")
+		out := c.service.toMessage(&message.Record{Properties: o.properties, Body: o.body}, "T", true)
 		require.True(t, bytes.Equal(o.body, out.GetBody()))
 		require.Equal(t, o.kind, out.GetSystemProperties().GetMessageType())
 		require.Equal(t, in.GetSystemProperties().GetTag(), out.GetSystemProperties().GetTag())
 		for key, value := range in.GetUserProperties() {
-			require.Equal(t, value, out.GetUserProperties()[key])
+			if !slices.Contains([]string{"", propertyMessageGroup, propertyTraceContext, message.CheckImmunityTime}, key) { // fields override these
+				require.Equal(t, value, out.GetUserProperties()[key])
+			}
 		}
 	})
 }

@@ -16,7 +16,7 @@ type quota struct {
 func (q *quota) take(n int) error {
 	if q.used.Add(int64(n)) > int64(q.limit) {
 		q.give(n)
-		return refuse(pb.Code_TOO_MANY_REQUESTS, "too many %s (%s=%d); retry later, add a proxy or raise the limit", q.of, q.key, q.limit)
+		return refuse(pb.Code_TOO_MANY_REQUESTS, "flow limit: too many %s (%s=%d); retry later, add a proxy or raise the limit", q.of, q.key, q.limit)
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func (c *call) newReceive(ctx context.Context, req *pb.ReceiveMessageRequest) (*
 	}
 	if r.renew || req.GetAutoRenew() && r.invisible == 0 {
 		r.invisible = s.cfg.Invisible
-	} else if err := s.checkInvisible(r.invisible, time.Millisecond); err != nil {
+	} else if err := s.cfg.checkFirstInvisible(r.invisible); err != nil {
 		return nil, err
 	}
 	if r.batch < 1 || len(r.attemptID) > messageIDBytesMax {
@@ -122,8 +122,14 @@ func (c *call) waitOf(ctx context.Context, req *pb.ReceiveMessageRequest) (time.
 		wait, margin = cmp.Or(c.client.wait, c.service.cfg.WaitMax), cmp.Or(c.client.requestTimeout, defaultRequestTimeout)/2
 		c.client.mu.Unlock()
 	}
+	minimum := c.service.cfg.WaitMin
+	wait = max(wait, minimum)
 	if at, ok := ctx.Deadline(); ok {
 		left := time.Until(at)
+		if minimum > 0 && left < minimum {
+			return 0, refuse(pb.Code_ILLEGAL_POLLING_TIME, "The deadline time remaining is not enough for polling, please check network condition; "+
+				"the await duration and the request timeout together must exceed %s (grpcClientConsumerMinLongPollingTimeoutMillis)", minimum)
+		}
 		wait = min(wait, left-min(margin, left/2))
 	}
 	return min(wait, c.service.cfg.WaitMax), nil
@@ -204,7 +210,7 @@ func (r *receive) reserve(found []delivery) (release func(), _ error) {
 		bytes += int64(found[i].record.Size)
 	}
 	if !s.deps.Forwarder.Reserve(bytes) {
-		return nil, refuse(pb.Code_TOO_MANY_REQUESTS, "too many messages are in transit; retry later or raise proxyHeldBytesMax")
+		return nil, refuse(pb.Code_TOO_MANY_REQUESTS, "flow limit: too many messages are in transit; retry later or raise proxyHeldBytesMax")
 	}
 	release = func() { s.deps.Forwarder.Release(bytes) }
 	if r.renew {
@@ -226,8 +232,9 @@ func (r *receive) deliver(ctx context.Context, stream pb.MessagingService_Receiv
 	err := out.add(&pb.ReceiveMessageResponse{Content: &pb.ReceiveMessageResponse_Status{Status: statusOK}})
 	content := &pb.ReceiveMessageResponse_Message{}
 	response := &pb.ReceiveMessageResponse{Content: content}
+	gzip := readsGzip(r.client.language, header(ctx, "x-mq-client-version"))
 	for i := 0; i < len(found) && err == nil; i++ {
-		m := r.service.toMessage(&found[i].record, r.topic)
+		m := r.service.toMessage(&found[i].record, r.topic, gzip)
 		m.SystemProperties.ReceiptHandle = new(found[i].handle.String())
 		content.Message = m
 		err = out.add(response)

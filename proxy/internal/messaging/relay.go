@@ -32,12 +32,16 @@ func (r relay) Notify(broker string, cmd *protocol.Command) {
 	if err == nil {
 		id := transactionID{broker, forward.Number(cmd, "tranStateTableOffset"), forward.Number(cmd, "commitLogOffset")}
 		err = r.checker(topic).post(&pb.TelemetryCommand{Command: &pb.TelemetryCommand_RecoverOrphanedTransactionCommand{
-			RecoverOrphanedTransactionCommand: &pb.RecoverOrphanedTransactionCommand{Message: r.service.toMessage(&record, topic), TransactionId: id.String()},
+			RecoverOrphanedTransactionCommand: &pb.RecoverOrphanedTransactionCommand{Message: r.toMessage(&record), TransactionId: id.String()},
 		}})
 	}
 	if err != nil {
 		r.service.deps.Logger.Warn("cannot relay a transaction check", "topic", topic, "client", r.client.id, "error", err)
 	}
+}
+
+func (r relay) toMessage(record *message.Record) *pb.Message {
+	return r.service.toMessage(record, string(record.Topic), readsGzip(r.client.language, ""))
 }
 
 // checker returns the stream for a transaction check, or nil. An untyped topic can have producers without a checker, so one of
@@ -112,7 +116,7 @@ func (r relay) verify(ctx context.Context, t *telemetry, cmd *protocol.Command) 
 	}
 	nonce, began := rand.Text(), time.Now()
 	reply, err := t.exchange(ctx, nonce, &pb.TelemetryCommand{Command: &pb.TelemetryCommand_VerifyMessageCommand{
-		VerifyMessageCommand: &pb.VerifyMessageCommand{Nonce: nonce, Message: r.service.toMessage(&record, string(record.Topic))},
+		VerifyMessageCommand: &pb.VerifyMessageCommand{Nonce: nonce, Message: r.toMessage(&record)},
 	}})
 	result := &protocol.ConsumeMessageDirectlyResult{
 		AutoCommit: true, ConsumeResult: "CR_SUCCESS", Remark: reply.GetStatus().GetMessage(), SpentTimeMills: time.Since(began).Milliseconds(),

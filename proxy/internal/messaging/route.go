@@ -57,7 +57,7 @@ func (s *Service) QueryAssignment(ctx context.Context, req *pb.QueryAssignmentRe
 }
 
 func noQueue(topic, kind string) error {
-	return refuse(pb.Code_FORBIDDEN, "topic %s has no %s queue; run `quorate topic perm %[1]s rw` and check brokerPermission", topic, kind)
+	return refuse(pb.Code_FORBIDDEN, "no %[2]s queue in topic %[1]s; run `quorate topic perm %[1]s rw` and check brokerPermission", topic, kind)
 }
 
 func (c *call) queues(ctx context.Context, topic *pb.Resource, requested *pb.Endpoints) ([]*pb.MessageQueue, *settings, error) {

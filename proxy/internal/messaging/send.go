@@ -28,7 +28,11 @@ var durabilityFields = [...]struct{ field, trailer string }{
 // SendMessage stores nothing unless all messages pass the proxy's checks. It returns one entry per message.
 func (s *Service) SendMessage(ctx context.Context, req *pb.SendMessageRequest) (*pb.SendMessageResponse, error) {
 	messages, resp := req.GetMessages(), &pb.SendMessageResponse{}
-	if len(messages) == 0 || len(messages) > entriesMax {
+	if len(messages) == 0 {
+		resp.Status = statusOf(refuse(pb.Code_MESSAGE_CORRUPTED, "no message to send; put 1 to %d into the request", entriesMax))
+		return resp, nil
+	}
+	if len(messages) > entriesMax {
 		resp.Status = statusOf(refuse(pb.Code_MESSAGE_CORRUPTED, "the request has %d messages; send 1 to %d", len(messages), entriesMax))
 		return resp, nil
 	}
@@ -45,7 +49,12 @@ func (s *Service) SendMessage(ctx context.Context, req *pb.SendMessageRequest) (
 		for _, o := range all {
 			resp.Entries = append(resp.Entries, &o.result)
 		}
-		return summarize(resp.Entries)
+		switch err = summarize(resp.Entries); codeOf(err) {
+		case pb.Code_MASTER_PERSISTENCE_TIMEOUT, pb.Code_SLAVE_PERSISTENCE_TIMEOUT, pb.Code_HA_NOT_AVAILABLE:
+			return named(err)
+		default:
+			return err
+		}
 	})
 	return resp, grpc.SetTrailer(ctx, rpcOf(ctx).conn.trailerOf(all))
 }
@@ -214,7 +223,7 @@ func (c *call) storeAt(ctx context.Context, q queue, batch []*outgoing, movable 
 	}
 	offset := forward.Number(resp, "queueOffset")
 	for i, o := range batch {
-		o.result.Offset = offset + int64(i)
+		o.result.Offset, o.result.TransactionId = offset+int64(i), o.result.MessageId // as RocketMQ does for every type
 	}
 	for i, f := range durabilityFields {
 		first.durability[i] = resp.Ext.Get(f.field)

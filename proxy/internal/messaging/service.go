@@ -40,6 +40,9 @@ type Config struct {
 	RenewMax, ClientExpiry  time.Duration
 
 	ClientsMax, CallsMax, ReceivesMax, RenewalsMax int
+
+	DelayMax, RecoveryMax, InvisibleMin, WaitMin time.Duration
+	CountTagAndKeys, RefuseUnknownTopics         bool
 }
 
 // Deps are shared with the rest of the proxy.

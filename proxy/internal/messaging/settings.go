@@ -63,8 +63,10 @@ func topicsOf(in *pb.Settings) (topics map[string]filter, err error) {
 	pub, sub := in.GetPublishing(), in.GetSubscription()
 	_, known := pb.ClientType_name[int32(in.GetClientType())]
 	switch {
-	case pub == nil && sub == nil || !known:
-		return nil, refuse(pb.Code_UNRECOGNIZED_CLIENT_TYPE, "settings need a known client type, and either publishing or subscription")
+	case pub == nil && sub == nil:
+		return nil, refuse(pb.Code_UNRECOGNIZED_CLIENT_TYPE, "there is no publishing or subscription data in settings; set one of them")
+	case !known:
+		return nil, refuse(pb.Code_UNRECOGNIZED_CLIENT_TYPE, "client type %d is unknown; use a producer, a simple consumer or a push consumer", in.GetClientType())
 	case len(pub.GetTopics())+len(sub.GetSubscriptions()) > clientTopicsMax || proto.Size(in) > settingsBytesMax:
 		return nil, refuse(pb.Code_BAD_REQUEST, "settings exceed %d topics or %d bytes; use several clients", clientTopicsMax, settingsBytesMax)
 	case sub != nil:

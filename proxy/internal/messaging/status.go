@@ -24,6 +24,7 @@ type refusal struct {
 
 func (r *refusal) Error() string { return r.text }
 
+// refuse makes a refusal. Applications search its text, so it begins with RocketMQ's words for the same case, if there are any.
 func refuse(code pb.Code, format string, args ...any) error {
 	return &refusal{code, fmt.Sprintf(format, args...)}
 }
@@ -99,13 +100,21 @@ func summarize[E interface{ GetStatus() *pb.Status }](entries []E) error {
 	first := entries[0].GetStatus()
 	for _, e := range entries[1:] {
 		if e.GetStatus().GetCode() != first.GetCode() {
-			return refuse(pb.Code_MULTIPLE_RESULTS, "the entries have different results; check each status")
+			return refuse(pb.Code_MULTIPLE_RESULTS, "MULTIPLE_RESULTS: the entries have different results; check each status")
 		}
 	}
 	if first.GetCode() == pb.Code_OK {
 		return nil
 	}
 	return &refusal{first.GetCode(), first.GetMessage()}
+}
+
+// named begins the text of a summary with the name of its code, which is RocketMQ's whole text.
+func named(summary error) error {
+	if r, ok := errors.AsType[*refusal](summary); ok && r.code != pb.Code_MULTIPLE_RESULTS {
+		return refuse(r.code, "%s: %s", r.code, r.text)
+	}
+	return summary
 }
 
 // validText replaces invalid UTF-8, which protobuf cannot encode.

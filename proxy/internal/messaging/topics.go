@@ -111,6 +111,9 @@ func (c *call) createTopic(ctx context.Context) ([]protocol.QueueData, error) {
 	if _, err := c.authorize(ctx); err != nil {
 		return nil, err
 	}
+	if c.service.cfg.RefuseUnknownTopics {
+		return nil, c.topicNotFound("proxyGrpcRefuseUnknownTopics=false")
+	}
 	template, err := c.service.queryRoute(ctx, names.Template, &topicRoute{})
 	if err != nil {
 		return nil, err
@@ -133,11 +136,17 @@ func (c *call) createTopic(ctx context.Context) ([]protocol.QueueData, error) {
 	created = slices.DeleteFunc(created, func(q protocol.QueueData) bool { return q.BrokerName == "" })
 	switch {
 	case len(created) == 0 && err == nil:
-		return nil, refuse(pb.Code_TOPIC_NOT_FOUND, "topic %s does not exist; run `quorate topic create %[1]s` or set autoCreateTopicEnable=true", c.topic)
+		return nil, c.topicNotFound("autoCreateTopicEnable=true")
 	case len(created) == 0:
 		return nil, err
 	case err != nil:
 		c.service.deps.Logger.Warn("topic was not created in every replica group", "topic", c.topic, "error", err)
 	}
 	return created, nil
+}
+
+// topicNotFound names the setting with which the topic would have been created.
+func (c *call) topicNotFound(setting string) error {
+	return refuse(pb.Code_TOPIC_NOT_FOUND, "CODE: 17  DESC: No topic route info in name server for the topic: %s; "+
+		"topic not found, so check its name, run `quorate topic create %[1]s` or set %s", c.topic, setting)
 }

@@ -36,9 +36,12 @@ func parseTransactionID(text string) (t transactionID, ok bool) {
 func (s *Service) EndTransaction(ctx context.Context, req *pb.EndTransactionRequest) (*pb.EndTransactionResponse, error) {
 	return &pb.EndTransactionResponse{Status: s.serve(ctx, subjectOf(req.GetTopic(), nil), func(c *call) error {
 		const remedy = "pass the topic, message id and transaction id of one send receipt"
+		if strings.TrimSpace(req.GetTransactionId()) == "" {
+			return c.unlessDenied(ctx, refuse(pb.Code_INVALID_TRANSACTION_ID, "transaction id cannot be empty; %s", remedy))
+		}
 		id, ok := parseTransactionID(req.GetTransactionId())
 		if !ok || req.GetMessageId() == "" || len(req.GetMessageId()) > messageIDBytesMax {
-			return c.unlessDenied(ctx, refuse(pb.Code_INVALID_TRANSACTION_ID, "invalid transaction id or message id; %s", remedy))
+			return c.unlessDenied(ctx, refuse(pb.Code_INVALID_TRANSACTION_ID, "cannot found transaction data: invalid transaction id or message id; %s", remedy))
 		}
 		var state message.SysFlag
 		switch req.GetResolution() {
@@ -58,7 +61,7 @@ func (s *Service) EndTransaction(ctx context.Context, req *pb.EndTransactionRequ
 		cmd.Ext = cmd.Ext.Add(protocol.FieldVerifyHalf, "true")
 		_, err := c.invoke(ctx, id.broker, cmd)
 		if responded(err, protocol.InvalidParameter) {
-			return refuse(pb.Code_INVALID_TRANSACTION_ID, "%s; %s", statusOf(err).GetMessage(), remedy)
+			return refuse(pb.Code_INVALID_TRANSACTION_ID, "cannot found transaction data: %s; %s", statusOf(err).GetMessage(), remedy)
 		}
 		return err
 	})}, nil
