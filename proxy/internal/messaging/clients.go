@@ -94,7 +94,7 @@ func (c *call) attach(ctx context.Context, now time.Time) error {
 	o := r.origins[key]
 	if o == nil {
 		if !printable(key.id) || !utf8.ValidString(key.id) || len(key.id) > clientIDBytesMax {
-			return refuse(pb.Code_CLIENT_ID_REQUIRED, "set the metadata x-mq-client-id to 1 to %d bytes of text", clientIDBytesMax)
+			return refuse(pb.Code_CLIENT_ID_REQUIRED, "client id cannot be empty; set the metadata x-mq-client-id to 1 to %d bytes of text", clientIDBytesMax)
 		}
 		if err := r.quota.take(1); err != nil {
 			return err
