@@ -22,7 +22,7 @@ func TestCompressedBodyFitsTheClientsLimit(t *testing.T) {
 	const limit, flagZstd = 4 << 20, 0x201
 	unlimited := start(t, nil)
 	limited := unlimited.connect(grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(limit)))
-	java := unlimited.connect().with("x-mq-language", "JAVA")
+	java := unlimited.with("x-mq-language", "JAVA")
 	for name, c := range map[string]struct {
 		client *stub
 		bytes  int
@@ -35,7 +35,7 @@ func TestCompressedBodyFitsTheClientsLimit(t *testing.T) {
 		"Java reads only zlib": {java.with("x-mq-client-version", "5.0.7"), limit, pb.Encoding_IDENTITY},
 		"Java reads gzip":      {java.with("x-mq-client-version", "5.0.8"), limit, pb.Encoding_GZIP},
 	} {
-		s, plain := c.client, make([]byte, c.bytes)
+		s, plain := c.client.with("x-mq-client-id", name), make([]byte, c.bytes)
 		h := &protocol.SendMessageRequestV2{ProducerGroup: "p", Topic: topic, DefaultTopic: topic, SysFlag: flagZstd}
 		_, err := remoting.InvokeTyped(t.Context(), s.rc, s.node.Brokers()[0], h, zstd.EncodeTo(nil, plain), nil)
 		require.NoError(t, err)
