@@ -37,3 +37,22 @@ func TestSilentClientGoesOfflineInBoundedTime(t *testing.T) {
 		require.False(t, c.origin.needed(now.Add(test.kept), expiry), name)
 	}
 }
+
+func TestMessagesDeliveredJustBeforeAStreamEndsAreRenewedBriefly(t *testing.T) {
+	now, cfg := time.Now(), &Config{RenewMax: time.Hour, ClientExpiry: time.Hour}
+	online := func() *call {
+		cl := &client{created: now.Add(-time.Hour)}
+		c := &call{client: cl, origin: &origin{client: cl}, conn: &connection{}, arrived: now}
+		c.admitted()
+		return c
+	}
+	owner := online()
+	recent, old, foreign := &renewal{owner: owner, delivered: now}, &renewal{owner: owner, delivered: now.Add(-lossWindow)}, &renewal{owner: online(), delivered: now}
+	table := renewals{all: map[position]*renewal{{offset: 1}: recent, {offset: 2}: old, {offset: 3}: foreign}}
+	table.doubt(owner.client, now)
+	later := now.Add(doubtedRenewMax)
+	require.True(t, recent.renewable(later.Add(-1), cfg))
+	require.False(t, recent.renewable(later, cfg))
+	require.True(t, old.renewable(later, cfg))
+	require.True(t, foreign.renewable(later, cfg))
+}

@@ -12,6 +12,13 @@ import (
 // earlyRenewalAge is when a message is first renewed while more than half of proxyGrpcRenewalsMax is in use.
 const earlyRenewalAge = time.Second
 
+const (
+	// lossWindow exceeds the time in which pings detect a broken connection.
+	lossWindow = 3 * time.Minute
+	// doubtedRenewMax replaces renewMaxTimeMillis for a message that may not have reached its consumer.
+	doubtedRenewMax = 10 * time.Minute
+)
+
 // renewals tracks the unacknowledged messages of push consumers. Renewal keeps a handle valid, so any proxy can settle them.
 type renewals struct {
 	quota           quota
@@ -42,6 +49,25 @@ type renewal struct {
 	expires time.Time
 	queued  bool // for renewal
 	tried   bool // a renewal has been sent
+	doubted bool // see doubt
+}
+
+// renewable expects renewals.mu to be held.
+func (r *renewal) renewable(now time.Time, cfg *Config) bool {
+	age := now.Sub(r.delivered)
+	return age < cfg.RenewMax && (!r.doubted || age < doubtedRenewMax) && r.owner.client.online(now, cfg.ClientExpiry)
+}
+
+// doubt limits the renewal of a client's recent messages after its stream has ended. They may have been lost with the same
+// connection, and the client would stay online without ever settling them.
+func (t *renewals) doubt(c *client, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, r := range t.all {
+		if r.owner.client == c && now.Sub(r.delivered) < lossWindow {
+			r.doubted = true
+		}
+	}
 }
 
 // add uses a slot that the caller has taken from the quota.
@@ -109,7 +135,7 @@ func (s *Service) renewDue(ctx context.Context, now time.Time) {
 		case r.queued || !early && r.expires.Sub(now) > s.renewalLead():
 		case now.After(r.expires):
 			t.remove(r)
-		case now.Sub(r.delivered) < s.cfg.RenewMax && r.owner.client.online(now, s.cfg.ClientExpiry):
+		case r.renewable(now, &s.cfg):
 			r.queued, r.tried = true, true
 			due[r.position.broker] = append(due[r.position.broker], r)
 		}
