@@ -37,6 +37,7 @@ type Conn struct {
 	receiver Receiver     // gets all frames of a Stream
 	resets   *net.TCPConn // set by ServerConfig.ResetOnCrash
 
+	shared      bool // its port also serves HTTP/2
 	closed      atomic.Bool
 	readerOwns  atomic.Bool // the reader runs readSocket, and closes the socket afterwards
 	responseDue bool        // the reader's: its batch has a request to a Prompt route

@@ -138,8 +138,8 @@ func (s TLSSettings) cluster(reloadFailed func(error), usages ...x509.ExtKeyUsag
 }
 
 // startSharedTLS serves a handshake on a port that members share with other clients.
-func (c *Conn) startSharedTLS(config *tls.Config) error {
-	protocol, err := c.startTLS(config)
+func (c *Conn) startSharedTLS(config *tls.Config, extra []byte) error {
+	protocol, err := c.startTLS(config, extra)
 	if err != nil {
 		return err
 	}

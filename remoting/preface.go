@@ -33,26 +33,32 @@ func (c *Conn) preface() error {
 	if err != nil {
 		return err
 	}
-	mode := c.end.tls
+	first, mode := b[0], c.end.tls
+	var extra []byte
+	if c.shared {
+		if extra, err = c.detectHTTP2(first); err != nil {
+			return err
+		}
+	}
 	switch {
-	case b[0] == tlsRecordHandshake && mode.Cluster() != nil:
-		return c.startSharedTLS(mode.shared)
-	case b[0] == tlsRecordHandshake && mode != nil && mode.Config != nil:
-		_, err := c.startTLS(mode.Config)
+	case first == tlsRecordHandshake && mode.Cluster() != nil:
+		return c.startSharedTLS(mode.shared, extra)
+	case first == tlsRecordHandshake && mode != nil && mode.Config != nil:
+		_, err := c.startTLS(mode.Config, extra)
 		return err
-	case b[0] != tlsRecordHandshake && mode != nil && mode.Enforcing:
+	case first != tlsRecordHandshake && mode != nil && mode.Enforcing:
 		return fmt.Errorf("%w: plaintext on a port that enforces TLS", protocol.ErrFrame)
 	}
 	return nil
 }
 
-// startTLS returns the protocol that ALPN selected.
-func (c *Conn) startTLS(config *tls.Config) (negotiated string, err error) {
+// startTLS returns the protocol that ALPN selected. extra was read after the buffered bytes.
+func (c *Conn) startTLS(config *tls.Config, extra []byte) (negotiated string, err error) {
 	err = c.in.replaceSource(func(buffered []byte) (io.Reader, error) {
 		c.mu.Lock()
 		nc := c.net
 		c.mu.Unlock()
-		t := tls.Server(clusterauth.Unread(nc, buffered), config)
+		t := tls.Server(clusterauth.Unread(nc, append(buffered, extra...)), config)
 		ctx, cancel := context.WithTimeout(c.ctx, c.end.limits.FrameTimeout)
 		defer cancel()
 		if err := t.HandshakeContext(ctx); err != nil {

@@ -57,8 +57,9 @@ const (
 
 // Server accepts connections and serves a router.
 type Server struct {
-	cfg ServerConfig
-	end *endpoint
+	cfg   ServerConfig
+	end   *endpoint
+	http2 HTTP2Server // nil without ShareWith
 
 	mu    sync.Mutex
 	conns map[*Conn]struct{}
@@ -170,7 +171,9 @@ func (s *Server) start(base context.Context, nc net.Conn) {
 		s.cfg.Slots.Give()
 		return
 	}
+	c.shared = s.http2 != nil
 	s.end.goroutines.Go(func() {
+		defer s.passOn(c)
 		defer s.cfg.Slots.Give()
 		defer s.forget(c)
 		c.serve()
