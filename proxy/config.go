@@ -18,12 +18,13 @@ import (
 
 // Config configures a proxy. Keys that begin with "proxy" are Quorate's; the others have RocketMQ's names.
 type Config struct {
-	NameServers []string      `conf:"namesrvAddr,important"`
-	ListenPort  int           `conf:"remotingListenPort,important" bounds:"0..65535"`
-	BindAddress string        `conf:"bindAddress"`
-	AccessAddr  string        `conf:"remotingAccessAddr,important"` // host or host:port in routes; "" is the address the client reached
-	GroupPorts  string        `conf:"proxyGroupPorts"`              // brokerName:port pairs, separated by commas
-	IdleTimeout time.Duration `conf:"serverChannelMaxIdleTimeSeconds,s" bounds:"0..2147483647"`
+	NameServers  []string      `conf:"namesrvAddr,important"`
+	ListenPort   int           `conf:"remotingListenPort,important" bounds:"0..65535"`
+	BindAddress  string        `conf:"bindAddress"`
+	AccessAddr   string        `conf:"remotingAccessAddr,important"` // host or host:port in routes; "" is the address the client reached
+	GroupPorts   string        `conf:"proxyGroupPorts"`              // brokerName:port pairs, separated by commas
+	IdleTimeout  time.Duration `conf:"serverChannelMaxIdleTimeSeconds,s" bounds:"0..2147483647"`
+	RemotingGRPC bool          `conf:"enableRemotingLocalProxyGrpc"` // ListenPort also serves the gRPC service, if there is one
 
 	Hold           time.Duration `conf:"proxyHoldMillis,ms" bounds:"100..600000"`
 	HeldBytesMax   int64         `conf:"proxyHeldBytesMax" bounds:"65536..1099511627776"`
@@ -44,7 +45,7 @@ type Config struct {
 // DefaultConfig returns the defaults. NameServers must still be set.
 func DefaultConfig() Config {
 	return Config{
-		ListenPort: 8080, BindAddress: "0.0.0.0", IdleTimeout: 120 * time.Second, Hold: 2700 * time.Millisecond,
+		ListenPort: 8080, BindAddress: "0.0.0.0", IdleTimeout: 120 * time.Second, Hold: 2700 * time.Millisecond, RemotingGRPC: true,
 		HeldBytesMax: 128 << 20, ConnectionsMax: 16384, PollInterval: 50 * time.Millisecond, Metrics: exporter.DefaultConfig(),
 		Discovery: nameservers.DefaultDiscovery(),
 	}

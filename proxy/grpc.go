@@ -25,7 +25,8 @@ func NewGRPC(cfg Config, g GRPCConfig, l net.Listener, logger *slog.Logger) (*Se
 	return s, nil
 }
 
-// AddGRPC also serves RocketMQ 5's gRPC clients, on l. It may be called once, before Run.
+// AddGRPC also serves RocketMQ 5's gRPC clients, on l and, with Config.RemotingGRPC, on the main port.
+// It may be called once, before Run.
 func (s *Server) AddGRPC(g GRPCConfig, l net.Listener) error {
 	if err := g.Validate(); err != nil {
 		return fmt.Errorf("proxy configuration: %w", err)
@@ -38,5 +39,30 @@ func (s *Server) AddGRPC(g GRPCConfig, l net.Listener) error {
 		Watcher: s.watcher, Forwarder: s.forwarder, Listener: l, TLS: s.cfg.TLS, Slots: s.cfg.Slots,
 		ConnectionsMax: s.cfg.ConnectionsMax, Logger: s.logger,
 	})
+	s.shareMainPort(s.grpc)
 	return nil
+}
+
+// ShareGRPC is AddGRPC with the service of another proxy, whose limits, TLS mode and access control then apply to the gRPC clients
+// of the main port. It must be called before either proxy runs.
+func (s *Server) ShareGRPC(of *Server) error {
+	if of.grpc == nil || s.grpc != nil {
+		return errors.New("proxy configuration: of two proxies that share a gRPC service, only the other may have one")
+	}
+	s.shareMainPort(of.grpc)
+	s.watcher.Idle = func() bool { // such a proxy runs by default, and often has no remoting client
+		for _, server := range s.servers {
+			if server.Connections() > 0 {
+				return false
+			}
+		}
+		return true
+	}
+	return nil
+}
+
+func (s *Server) shareMainPort(with *messaging.Service) {
+	if s.main != nil && s.cfg.RemotingGRPC {
+		s.main.ShareWith(with)
+	}
 }

@@ -43,6 +43,7 @@ type Server struct {
 	host    string            // advertised; "" is the local address of each connection
 	ports   map[string]string // advertised, by broker name; "" is the main port
 	servers map[net.Listener]*remoting.Server
+	main    *remoting.Server // nil with NewGRPC
 
 	peers    sync.Map // *remoting.Conn → *peer
 	backlogs sync.WaitGroup
@@ -90,6 +91,7 @@ func newServer(cfg Config, listeners map[string]net.Listener, logger *slog.Logge
 			Limits: remoting.Limits{IdleTimeout: conf.ZeroIsNever(cfg.IdleTimeout), DataMax: requestsMax},
 		}, router, s.replyFor, s.closed, logger)
 	}
+	s.main = s.servers[listeners[""]]
 	if port != "" {
 		s.ports[""] = port
 	}

@@ -43,10 +43,13 @@ func TestProxyHeaderCountsOnlyFromATrustedBalancer(t *testing.T) {
 	secure := grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{InsecureSkipVerify: true}))
 
 	for trusted, want := range map[string]pb.Code{"127.0.0.1": pb.Code_OK, "": pb.Code_UNAUTHORIZED} {
-		e := startSecured(t, func(cfg *proxy.Config, _ *proxy.GRPCConfig) { cfg.TLS, cfg.Auth.TrustedProxies = mode, trusted })
+		e := startSecured(t, withRemotingPort, func(cfg *proxy.Config, _ *proxy.GRPCConfig) { cfg.TLS, cfg.Auth.TrustedProxies = mode, trusted })
 		e.user("branch", allow("Topic:"+topic, "Pub", "127.0.0.9"))
 		for _, header := range []string{v1, v2} {
-			for _, s := range []*stub{e.connect(withHeader(header)), e.connect(withHeader(header), secure)} {
+			for _, s := range []*stub{
+				e.connect(withHeader(header)), e.connect(withHeader(header), secure),
+				e.connectToRemotingPort(withHeader(header)), e.connectToRemotingPort(withHeader(header), secure),
+			} {
 				expect(s.as("branch", secretOf("branch")), want, s.SendMessage, batch(newMessage("x")))
 			}
 		}

@@ -135,10 +135,11 @@ type option func(*proxy.Config, *proxy.GRPCConfig)
 // endpoint is a running proxy.
 type endpoint struct {
 	*cluster
-	addr    string
-	stop    func()
-	metrics *prometheus.Registry
-	log     logBuffer
+	addr         string
+	remotingAddr string // with the option withRemotingPort
+	stop         func()
+	metrics      *prometheus.Registry
+	log          logBuffer
 }
 
 type logBuffer struct {
@@ -168,8 +169,7 @@ func (c *cluster) startProxy(options ...option) *endpoint {
 	l, err := new(net.ListenConfig).Listen(c.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(c, err)
 	e := &endpoint{cluster: c, addr: l.Addr().String(), metrics: prometheus.NewRegistry()}
-	server, err := proxy.NewGRPC(cfg, g, l, slog.New(slog.NewTextHandler(&e.log, &slog.HandlerOptions{Level: slog.LevelDebug})))
-	require.NoError(c, err)
+	server := e.newServer(cfg, g, l)
 	e.metrics.MustRegister(server.Collector(nil, 1000))
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -188,6 +188,22 @@ func (c *cluster) startProxy(options ...option) *endpoint {
 	c.Cleanup(e.stop)
 	c.eventually(func() bool { return e.metric("group_has_master") >= len(c.node.Brokers()) })
 	return e
+}
+
+func (e *endpoint) newServer(cfg proxy.Config, g proxy.GRPCConfig, l net.Listener) *proxy.Server {
+	logger := slog.New(slog.NewTextHandler(&e.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	if cfg.ListenPort != 0 {
+		server, err := proxy.NewGRPC(cfg, g, l, logger)
+		require.NoError(e, err)
+		return server
+	}
+	main, err := new(net.ListenConfig).Listen(e.Context(), "tcp", "127.0.0.1:0")
+	require.NoError(e, err)
+	e.remotingAddr = main.Addr().String()
+	server, err := proxy.New(cfg, map[string]net.Listener{"": main}, logger)
+	require.NoError(e, err)
+	require.NoError(e, server.AddGRPC(g, l))
+	return server
 }
 
 // metric sums the series of rmq_proxy_NAME.
@@ -218,8 +234,10 @@ type stub struct {
 	timeout time.Duration
 }
 
-func (e *endpoint) connect(options ...grpc.DialOption) *stub {
-	conn, err := grpc.NewClient("passthrough:///"+e.addr, append([]grpc.DialOption{
+func (e *endpoint) connect(options ...grpc.DialOption) *stub { return e.connectTo(e.addr, options...) }
+
+func (e *endpoint) connectTo(addr string, options ...grpc.DialOption) *stub {
+	conn, err := grpc.NewClient("passthrough:///"+addr, append([]grpc.DialOption{
 		grpc.WithNoProxy(), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(8 << 20)),
 	}, options...)...)
 	require.NoError(e, err)

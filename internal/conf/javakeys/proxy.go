@@ -37,7 +37,7 @@ var proxyGroups = []group{
 	{"brokers schedule delayed messages; see timerMaxDelaySec", `useDelayLevel messageDelayLevel`},
 	{"the renewal schedule follows from defaultInvisibleTimeMills", `maxRenewRetryTimes lockTimeoutMsInHandleGroup renewAheadTimeMillis
 		renewSchedulePeriodMillis`},
-	{"gRPC is served on grpcServerPort only", `enableRemotingLocalProxyGrpc localProxyConnectTimeoutMs`},
+	{"the remoting port serves gRPC clients without a further connection", `localProxyConnectTimeoutMs`},
 	{"proxyGrpcCallsMax and proxyGrpcReceivesMax bound the calls in flight", `grpcMaxConcurrentCallsPerConnection`},
 	{"renewed certificate files are used without a restart", `tlsCertWatchIntervalMs`},
 	{"this behaviour of the proxy is not configurable", `grpcShutdownTimeSeconds enableMessageBodyEmptyCheck
@@ -56,5 +56,6 @@ func ProxyDefaults() map[string]string {
 		"defaultInvisibleTimeMills": "60000", "maxInvisibleTimeMills": "43200000", "enableProxyAutoRenew": "true",
 		"renewMaxTimeMillis": "10800000", "channelExpiredTimeout": "120000", "maxDelayTimeMills": "86400000",
 		"maxTransactionRecoverySecond": "3600", "minInvisibleTimeMillsForRecv": "10000", "grpcClientConsumerMinLongPollingTimeoutMillis": "5000",
+		"enableRemotingLocalProxyGrpc": "true",
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -68,6 +69,8 @@ type Service struct {
 
 	connections, calls, receives, streams quota
 
+	adoptions *adoptions
+
 	clients  registry
 	topics   cache[string, topicRoute]
 	settings cache[subject, settings]
@@ -90,6 +93,7 @@ func New(cfg Config, deps Deps) *Service {
 		all: map[clientKey]*client{}, origins: map[originKey]*origin{}, quota: quota{limit: cfg.ClientsMax, key: "proxyGrpcClientsMax", of: "clients"},
 	}
 	s.renewals = renewals{all: map[position]*renewal{}, quota: quota{limit: cfg.RenewalsMax, key: "proxyGrpcRenewalsMax", of: "unacknowledged messages"}}
+	s.adoptions = newAdoptions(deps.Listener)
 	s.arrivals.watches = map[watchKey]*watch{}
 	s.methods = s.declareMethods()
 	s.UpdateHealth()
@@ -101,30 +105,33 @@ func (s *Service) Run(ctx context.Context) error {
 	server := grpc.NewServer(s.serverOptions()...)
 	server.RegisterService(paced(pb.MessagingService_ServiceDesc), s)
 	healthpb.RegisterHealthServer(server, s.health)
+	registerReflection(server)
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	served := make(chan error, 1)
-	l := &listener{Listener: s.deps.Listener, quota: &s.connections, slots: s.deps.Slots, logger: s.deps.Logger}
-	go func() {
-		served <- server.Serve(l)
-		cancel()
-	}()
+	var serving errgroup.Group
+	var open sync.Map
+	for _, l := range []net.Listener{s.deps.Listener, s.adoptions} {
+		serving.Go(func() error {
+			defer cancel()
+			return server.Serve(&listener{Listener: l, quota: &s.connections, slots: s.deps.Slots, logger: s.deps.Logger, open: &open})
+		})
+	}
 	s.maintain(ctx)
 
 	s.health.Shutdown()
 	close(s.stopping)
-	s.drain(server, l)
+	s.drain(server, &open)
 	s.clients.sweep(func(*origin) bool { return true })
 	s.background.Wait()
-	if err := <-served; err != nil && !errors.Is(err, grpc.ErrServerStopped) {
+	if err := serving.Wait(); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 		return fmt.Errorf("serve gRPC: %w", err)
 	}
 	return nil
 }
 
 // drain lets calls in flight finish. It does not wait for health watches, silent peers or unfinished handshakes.
-func (s *Service) drain(server *grpc.Server, l *listener) {
+func (s *Service) drain(server *grpc.Server, open *sync.Map) {
 	const flushTime = 200 * time.Millisecond // for the last responses
 	stopped := make(chan struct{})
 	go func() {
@@ -139,7 +146,7 @@ func (s *Service) drain(server *grpc.Server, l *listener) {
 		case <-time.After(flushTime):
 		}
 		if last {
-			l.closeAll()
+			closeAll(open)
 		}
 	}
 }

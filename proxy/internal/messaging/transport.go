@@ -83,7 +83,7 @@ type listener struct {
 	quota  *quota
 	slots  *descriptors.Slots
 	logger *slog.Logger
-	open   sync.Map // set of *connection
+	open   *sync.Map // set of *connection, of all listeners
 }
 
 // Accept closes the connections that exceed a limit.
@@ -103,6 +103,9 @@ func (l *listener) Accept() (net.Conn, error) {
 			continue
 		}
 		c := &connection{reads: semaphore.NewWeighted(readsPerConnection)}
+		if a, ok := nc.(*adopted); ok {
+			nc, c.source, c.peeked = a.Conn, a.source, a.ahead
+		}
 		c.Conn = newRawSocket(nc, c.requests.setReading)
 		if addr, err := netip.ParseAddrPort(nc.RemoteAddr().String()); err == nil {
 			c.socket = netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port())
@@ -117,8 +120,8 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-func (l *listener) closeAll() {
-	for c := range l.open.Range {
+func closeAll(open *sync.Map) {
+	for c := range open.Range {
 		_ = c.(*connection).Close() // the transport may have closed it first
 	}
 }
@@ -154,6 +157,9 @@ func (c *connection) Read(b []byte) (int, error) {
 
 // readPreface consumes a PROXY header, if there is one, and peeks at the next byte.
 func (c *connection) readPreface() (first byte, _ error) {
+	if len(c.peeked) > 0 { // adopted
+		return c.peeked[0], nil
+	}
 	r := bufio.NewReaderSize(c.Conn, proxyheader.BytesMax+1)
 	source, size, err := proxyheader.Read(r.Peek)
 	if c.source = cmp.Or(source, c.socket); err != nil {
