@@ -121,6 +121,7 @@ type Node struct {
 
 	grpcPlans     []grpcPlan
 	grpcEndpoints []string
+	local         localMode
 
 	shares descriptors.Shares
 	slots  *descriptors.Slots // nil on the loopback, whose connections take no descriptor
@@ -177,13 +178,8 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 			return nil, fmt.Errorf("start broker: %w", err)
 		}
 	}
-	for _, p := range cfg.Proxies {
-		if err := n.openProxy(ctx, cfg, p); err != nil {
-			return nil, fmt.Errorf("start proxy: %w", err)
-		}
-	}
-	if err := n.openGRPC(ctx); err != nil {
-		return nil, fmt.Errorf("start gRPC endpoint: %w", err)
+	if err := n.openProxies(ctx, cfg); err != nil {
+		return nil, err
 	}
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	n.stop = stop

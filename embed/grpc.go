@@ -1,6 +1,7 @@
 package embed
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -117,6 +118,7 @@ func (n *Node) planBrokerGRPC(b Broker, node *broker.Broker, deps broker.Deps) {
 			}
 			c.Auth.InnerCredentials = node.VoucherCredentials()
 			s, err := proxy.NewGRPC(c, g, l, n.logger)
+			n.local.endpoint = cmp.Or(n.local.endpoint, s)
 			if err != nil {
 				return fmt.Errorf("%w: %w", ErrConfig, err)
 			}

@@ -30,6 +30,11 @@ type Proxy struct {
 	Origins map[string]string
 	// GRPC serves gRPC clients too.
 	GRPC GRPC
+	// Local replaces GRPC, as in RocketMQ's local mode: gRPC clients of Port reach the first endpoint of a broker of the same Config.
+	// That broker's TLS and access settings apply to them.
+	Local bool
+	// Optional logs a warning and starts without the proxy if one of its ports is in use.
+	Optional bool
 }
 
 // Proxies are the addresses of the proxies.
@@ -101,7 +106,7 @@ func (n *Node) openProxy(ctx context.Context, cfg Config, p Proxy) error {
 	listeners := map[string]net.Listener{}
 	for group, port := range ports {
 		if listeners[group], ports[group], err = n.listen(ctx, c.BindAddress, port); err != nil {
-			return err
+			return abandon(err, listeners)
 		}
 		n.opened = append(n.opened, func() error { return ignoreClosed(listeners[group].Close()) })
 	}
@@ -110,10 +115,13 @@ func (n *Node) openProxy(ctx context.Context, cfg Config, p Proxy) error {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	if err := n.addExporter(ctx, &c.Metrics, "proxy", &n.metrics.proxies, s.Exporter); err != nil {
-		return err
+		return abandon(err, listeners)
 	}
 	addr := net.JoinHostPort(reachable(c.BindAddress), strconv.Itoa(ports[""]))
 	n.proxies = append(n.proxies, addr)
+	if p.Local {
+		n.local.proxies = append(n.local.proxies, s)
+	}
 	n.reportClusterPorts(ctx, "proxy (NameServer requests)", relayAllows, c.TLS, slices.Collect(maps.Values(listeners))...)
 	acl := c.Auth.Authentication || c.Auth.Plain
 	if !acl {

@@ -16,7 +16,7 @@ func NewProxyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "proxy", Short: "Run a proxy that serves gRPC clients and hides failovers",
 		Long: "Run a stateless proxy. It holds requests during a failover and forwards them to the new master.\n\n" +
-			"gRPC clients connect to grpcServerPort (8081). Remoting clients use remotingListenPort (8080) as their NameServer.\n" +
+			"Remoting clients use remotingListenPort (8080) as their NameServer. gRPC clients connect to it or to grpcServerPort (8081).\n" +
 			"RocketMQ's mqproxy options -pc, -pm and -bc are accepted.",
 		Example: "  quorate proxy -n 127.0.0.1:9876 --set grpcServerPort=8081\n  quorate proxy --proxyConfigPath conf/rmq-proxy.json",
 		RunE: func(_ *cobra.Command, words []string) error {

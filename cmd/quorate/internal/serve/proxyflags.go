@@ -142,11 +142,10 @@ func (f *roleFlags) addProxyKeys(v conf.Values) {
 	}
 }
 
-// remotingProxy takes the keys of a remoting proxy out of a broker's settings. Local mode has one if remotingListenPort is set.
-func remotingProxy(v conf.Values) []embed.Proxy {
-	if _, wanted := v["remotingListenPort"]; !wanted {
-		return nil
-	}
+// remotingProxy takes the keys of a remoting proxy out of a broker's settings. Unless remotingListenPort is set, local mode starts
+// without that proxy if it cannot run, or with enableRemotingLocalProxyGrpc=false.
+func remotingProxy(v conf.Values, logger *slog.Logger) []embed.Proxy {
+	_, explicit := v["remotingListenPort"]
 	own, ofProxy, ofBroker := conf.Values{}, keysOfRole("proxy"), keysOfRole("broker")
 	own.Set("namesrvAddr", cli.NamesrvDefault, "default")
 	for key, value := range v {
@@ -159,5 +158,15 @@ func remotingProxy(v conf.Values) []embed.Proxy {
 	}
 	own.Set("metricsExporterType", "DISABLE", "local mode")
 	s := newSettings(own)
-	return []embed.Proxy{{Settings: s.values, Origins: s.origins}}
+	p := embed.Proxy{Settings: s.values, Origins: s.origins, Local: true, Optional: !explicit}
+	if p.Optional {
+		if on, evident := javaconf.Boolean(own["enableRemotingLocalProxyGrpc"].Text); evident && !on {
+			return nil
+		}
+		if _, err := p.Lint(); err != nil {
+			logger.Warn("remoting proxy disabled: its configuration is invalid", "error", err)
+			return nil
+		}
+	}
+	return []embed.Proxy{p}
 }

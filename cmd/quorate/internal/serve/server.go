@@ -83,7 +83,7 @@ func NewBrokerCommand() *cobra.Command {
 		},
 	}
 	f.add(cmd, slog.LevelInfo)
-	cmd.Flags().BoolVar(&proxy, "enable-proxy", false, "serve gRPC clients on grpcServerPort (default 8081)")
+	cmd.Flags().BoolVar(&proxy, "enable-proxy", false, "serve gRPC clients on grpcServerPort (default 8081), and all clients on remotingListenPort (default 8080)")
 	p.add(cmd)
 	return cmd
 }
@@ -97,7 +97,7 @@ func runBroker(f *roleFlags, words []string, grpc embed.GRPC) error {
 	}
 	var proxies []embed.Proxy
 	if grpc.Enabled {
-		proxies = remotingProxy(v)
+		proxies = remotingProxy(v, f.logger(cmd))
 	}
 	s := newSettings(v)
 	b := embed.Broker{Port: -1, Settings: s.values, Origins: s.origins, ConfigFile: f.file, GRPC: grpc}
