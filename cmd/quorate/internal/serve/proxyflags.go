@@ -147,7 +147,6 @@ func (f *roleFlags) addProxyKeys(v conf.Values) {
 func remotingProxy(v conf.Values, logger *slog.Logger) []embed.Proxy {
 	_, explicit := v["remotingListenPort"]
 	own, ofProxy, ofBroker := conf.Values{}, keysOfRole("proxy"), keysOfRole("broker")
-	own.Set("namesrvAddr", cli.NamesrvDefault, "default")
 	for key, value := range v {
 		if _, known := ofProxy.field(key); known && value.Text != "" && key != cli.GRPCPortKey {
 			own[key] = value
@@ -158,7 +157,7 @@ func remotingProxy(v conf.Values, logger *slog.Logger) []embed.Proxy {
 	}
 	own.Set("metricsExporterType", "DISABLE", "local mode")
 	s := newSettings(own)
-	p := embed.Proxy{Settings: s.values, Origins: s.origins, Local: true, Optional: !explicit}
+	p := embed.Proxy{Settings: s.values, Origins: s.origins, NameServers: defaultNameServers(own), Local: true, Optional: !explicit}
 	if p.Optional {
 		if on, evident := javaconf.Boolean(own["enableRemotingLocalProxyGrpc"].Text); evident && !on {
 			return nil
