@@ -454,7 +454,10 @@ func (b *Broker) Routes() [][]remoting.Route {
 			Dependents: popCleanup{b}, Log: b.topicDeletions(), Shrinks: shrinks{b},
 		}).Routes(),
 		(&group.Handlers{Table: b.groups, Progress: b.offsets, Replicas: tables{b}, Meter: b.meter, Dependents: popCleanup{b}, Log: b.groupDeletions()}).Routes(),
-		(&client.Handlers{Registry: b.clients, Progress: b.offsets, Records: b.store, BrokerName: name, Group: b.role, Locks: b.locks, Pulls: b.pulling}).Routes(),
+		(&client.Handlers{
+			Registry: b.clients, Progress: b.offsets, Records: b.store, BrokerName: name, BrokerAddr: b.addr,
+			Group: b.role, Locks: b.locks, Pulls: b.pulling,
+		}).Routes(),
 		b.inspectRoutes(),
 		(&resolve.Handlers{
 			Topics: b.topics, Groups: b.groups, Announcer: b.registrar, Replica: b.role.Replica, BrokerName: name,

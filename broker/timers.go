@@ -17,6 +17,7 @@ func (b *Broker) openTimers(host netip.AddrPort) (err error) {
 		Supported:  func() error { return b.groupSupports(feature.Timers) },
 		Live:       func() timer.Reloadable { return b.settings.current().Live.Timer },
 		Permission: func() int32 { return b.settings.current().Live.Produce.BrokerPermission },
+		Region:     func() string { return b.settings.current().Live.Produce.RegionID },
 	})
 	return err
 }

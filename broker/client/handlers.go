@@ -40,6 +40,8 @@ type Handlers struct {
 	Locks      *LockLog // nil: queue locks are held in memory only
 	// Pulls reports enablePropertyFilter; nil means false.
 	Pulls interface{ PropertyFilter() bool }
+	// BrokerAddr is the address that the broker advertises.
+	BrokerAddr string
 }
 
 // BrokerGroup is the broker group as strict queue locks need it (role.Keeper).
@@ -225,7 +227,7 @@ func (h *Handlers) consumersOfTopic(_ context.Context, call remoting.Call[protoc
 func (h *Handlers) topicsOfGroup(_ context.Context, call remoting.Call[protocol.QueryTopicsByConsumerRequest]) (*remoting.Reply, error) {
 	topics := slices.Clone(h.Progress.Topics(call.Header.Group))
 	slices.Sort(topics)
-	return jsonReply(protocol.TopicList{TopicList: append([]string{}, topics...)})
+	return jsonReply(protocol.TopicList{TopicList: append([]string{}, topics...), BrokerAddr: h.BrokerAddr})
 }
 
 func (h *Handlers) subscriptionOfGroup(_ context.Context, call remoting.Call[protocol.QuerySubscriptionByConsumerRequest]) (*remoting.Reply, error) {

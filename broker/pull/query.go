@@ -129,8 +129,8 @@ func (h *Handlers) consumeQueue(_ context.Context, c remoting.Call[protocol.Quer
 	var selected *filter.Filter
 	if s := h.deps.Clients.Subscription([]byte(r.ConsumerGroup), []byte(r.Topic)); r.ConsumerGroup != "" && s != nil {
 		body.SubscriptionData = &protocol.SubscriptionData{
-			ClassFilterMode: s.ClassFilterMode, Topic: s.Topic, SubString: s.SubString, TagsSet: s.Tags, SubVersion: s.Version,
-			ExpressionType: s.ExpressionType,
+			ClassFilterMode: s.ClassFilterMode, Topic: s.Topic, SubString: s.SubString, SubVersion: s.Version,
+			ExpressionType: s.ExpressionType, TagsSet: append([]string{}, s.Tags...), CodeSet: []int32{},
 		}
 		for _, code := range s.Codes {
 			body.SubscriptionData.CodeSet = append(body.SubscriptionData.CodeSet, int32(code))
@@ -139,6 +139,8 @@ func (h *Handlers) consumeQueue(_ context.Context, c remoting.Call[protocol.Quer
 		if selected, err = s.Filter(&h.filters); err != nil {
 			return nil, err
 		}
+	} else if r.ConsumerGroup != "" {
+		body.FilterData = r.ConsumerGroup + "@" + r.Topic + " is not online!"
 	}
 	entries := make([]store.QueueEntry, min(max(r.Count, 0), queueEntriesMax))
 	n, err := h.deps.Log.QueueEntries(r.Topic, queueID, r.Index, entries)

@@ -58,7 +58,9 @@ func (t *Timers) recall(ctx context.Context, c remoting.Call[protocol.RecallMess
 	if result.Err != nil {
 		return nil, result.Err
 	}
-	return &remoting.Reply{Ext: protocol.ExtFields{}.Add("msgId", handle.UniqueKey), Claim: result.Claim()}, nil
+	// Clients trace a recall only if the response names the region.
+	fields := protocol.ExtFields{}.Add("msgId", handle.UniqueKey).Add(message.MsgRegion, t.deps.Region())
+	return &remoting.Reply{Ext: fields, Claim: result.Claim()}, nil
 }
 
 func (t *Timers) checkRecall(name, encoded string) (protocol.RecallHandle, error) {

@@ -57,6 +57,7 @@ type Deps struct {
 	Master     func() string // the address, or "" if it is unknown
 	Supported  func() error  // refuses new timers while a replica could not deliver them
 	Permission func() int32  // brokerPermission
+	Region     func() string // regionId
 	Live       func() Reloadable
 	Now        func() time.Time
 	Logger     *slog.Logger
