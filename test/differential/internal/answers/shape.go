@@ -61,7 +61,7 @@ func Format(text string) string {
 
 // AddJSON adds a JSON document below a path. The format of a string is in quotes, and null counts as absent. The keys of an object
 // whose own name is in tables are data: its values share the path "name.*", and its keys "name.key". So do keys that are numbers or
-// objects, which RocketMQ writes without quotes.
+// objects, which RocketMQ may write without quotes.
 func (s Shape) AddJSON(path string, data []byte, tables ...string) error {
 	w := walker{shape: s, rest: string(data), tables: tables}
 	if err := w.value(path); err != nil {
@@ -119,9 +119,11 @@ func (w *walker) elements(path, end string, element func() error) error {
 	return nil
 }
 
+var dataKey = regexp.MustCompile(`^\s*([^"\s]|"-?\d+")`)
+
 func (w *walker) member(path string) (err error) {
 	name := "*"
-	if slices.Contains(w.tables, path[strings.LastIndex(path, ".")+1:]) || !strings.HasPrefix(strings.TrimSpace(w.rest), `"`) {
+	if slices.Contains(w.tables, path[strings.LastIndex(path, ".")+1:]) || dataKey.MatchString(w.rest) {
 		err = w.value(path + ".key")
 	} else {
 		name, _, err = w.scalar(path)
