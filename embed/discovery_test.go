@@ -1,7 +1,6 @@
 package embed_test
 
 import (
-	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -10,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/embed"
@@ -32,10 +30,10 @@ func awaitRoute(t *testing.T, addr, topic string) {
 	t.Helper()
 	rc := remoting.NewClient(remoting.ClientConfig{}, slog.New(slog.DiscardHandler))
 	defer func() { require.NoError(t, rc.Close()) }()
-	require.EventuallyWithT(t, func(c *assert.CollectT) {
+	require.Eventually(t, func() bool {
 		_, err := nameservers.Get[protocol.TopicRouteData](t.Context(), rc, addr, &protocol.GetRouteInfoRequest{Topic: topic})
-		assert.NoError(c, err)
-	}, time.Minute, 10*time.Millisecond)
+		return err == nil
+	}, time.Minute, 10*time.Millisecond, "no route for %s at %s", topic, addr)
 }
 
 func TestBrokerAndProxyFollowAnAddressServer(t *testing.T) {
@@ -49,8 +47,7 @@ func TestBrokerAndProxyFollowAnAddressServer(t *testing.T) {
 			http.NotFound(w, r)
 			return
 		}
-		_, err := io.WriteString(w, *text+"\n")
-		assert.NoError(t, err)
+		http.ServeContent(w, r, "", time.Time{}, strings.NewReader(*text+"\n"))
 	}))
 	t.Cleanup(server.Close)
 	list := func(text string) { // returns once the three lists (broker, its gRPC endpoint, proxy) had time to read it

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker"
@@ -42,7 +41,7 @@ func TestEveryProtectiveKeyIsInTheTable(t *testing.T) {
 	for _, key := range keys {
 		listed := slices.ContainsFunc(javaconf.Protections(), func(p javaconf.Protection) bool { return p.Key == key })
 		if suspect.MatchString(key) && !strings.Contains(key, "Cache") && !slices.Contains(strings.Fields(harmlessKeys), key) {
-			assert.True(t, listed, "add %s to javaconf.Protections", key)
+			require.True(t, listed, "add %s to javaconf.Protections", key)
 		}
 	}
 }
@@ -56,10 +55,10 @@ func TestEveryProtectiveKeyIsBoundRenamedOrRefused(t *testing.T) {
 		javaconf.Proxy:      conf.Fields(new(proxy.DefaultConfig()), tls, grpc),
 	}
 	for _, p := range javaconf.Protections() {
-		assert.True(t, p.EnforcedBy != 0 || p.Current != "" || p.Remedy != "", p.Key)
+		require.True(t, p.EnforcedBy != 0 || p.Current != "" || p.Remedy != "", p.Key)
 		for server, own := range fields {
 			bound := slices.ContainsFunc(own, func(f conf.Field) bool { return f.Key == p.Key })
-			assert.True(t, bound || p.EnforcedBy&server == 0, "server %d does not bind %s", server, p.Key)
+			require.True(t, bound || p.EnforcedBy&server == 0, "server %d does not bind %s", server, p.Key)
 		}
 	}
 }
@@ -89,12 +88,12 @@ func TestUnenforcedProtectionStopsTheStart(t *testing.T) {
 		_, proxyErr := Proxy{Settings: settings}.Lint()
 		for _, err := range []error{brokerErr, proxyErr} {
 			if replacement == "" {
-				assert.NoError(t, err, line)
+				require.NoError(t, err, line)
 				continue
 			}
-			assert.ErrorIs(t, err, ErrConfig, line)
-			assert.ErrorContains(t, err, strings.Fields(line)[0])
-			assert.ErrorContains(t, err, replacement)
+			require.ErrorIs(t, err, ErrConfig, line)
+			require.ErrorContains(t, err, strings.Fields(line)[0])
+			require.ErrorContains(t, err, replacement)
 		}
 	}
 }

@@ -2,14 +2,14 @@ package embed_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"net"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
@@ -43,14 +43,33 @@ func (n slowNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return n.Loopback.Dial(ctx, addr)
 }
 
-// startWithEarlyClient runs use as soon as addr is open, and stops the nodes after it.
-func startWithEarlyClient(t *testing.T, cfg embed.Config, addr string, use func(remoting.Dialer)) {
+// sendOnce looks up a route and sends a message, and repeats neither.
+func sendOnce(ctx context.Context, dial remoting.Dialer, addr string) (err error) {
+	rc := remoting.NewClient(remoting.ClientConfig{Dial: dial}, slog.New(slog.DiscardHandler))
+	defer func() { err = errors.Join(err, rc.Close()) }()
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	route, err := nameservers.Get[protocol.TopicRouteData](ctx, rc, addr, &protocol.GetRouteInfoRequest{Topic: "TBW102"})
+	if err != nil {
+		return err
+	}
+	resp, err := rc.Invoke(ctx, admin.Master(route.BrokerDatas[0]), protocol.NewRequest(&protocol.SendMessageRequest{
+		ProducerGroup: "early", Topic: "orders", DefaultTopic: "TBW102", DefaultTopicQueueNums: 4,
+	}, []byte("first")))
+	if err == nil && resp.Code != int32(protocol.Success) {
+		return fmt.Errorf("send: code %d: %s", resp.Code, resp.Remark)
+	}
+	return err
+}
+
+// startWithEarlyClient starts and stops the nodes, and returns the result of a send that begins as soon as addr is open.
+func startWithEarlyClient(t *testing.T, cfg embed.Config, addr string) error {
 	t.Helper()
-	var early sync.WaitGroup
+	sent := make(chan error, 1)
 	network := slowNetwork{Loopback: remoting.NewLoopback()}
 	network.opened = func(opened string) {
 		if opened == addr {
-			early.Go(func() { use(network.Loopback.Dial) })
+			go func() { sent <- sendOnce(t.Context(), network.Loopback.Dial, addr) }()
 		}
 	}
 	for i := range cfg.Brokers {
@@ -59,8 +78,8 @@ func startWithEarlyClient(t *testing.T, cfg embed.Config, addr string, use func(
 	host := sandbox.Host{Network: network, LeaseClock: fakeLeaseClock()}
 	n, err := embed.Start(sandbox.With(t.Context(), host), cfg)
 	require.NoError(t, err)
-	early.Wait()
-	require.NoError(t, n.Stop())
+	defer func() { require.NoError(t, n.Stop()) }()
+	return <-sent
 }
 
 func TestTheFirstSendAtAnOpenPortSucceeds(t *testing.T) {
@@ -76,22 +95,7 @@ func TestTheFirstSendAtAnOpenPortSucceeds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sent := false
-				startWithEarlyClient(t, c.cfg, c.addr, func(dial remoting.Dialer) {
-					rc := remoting.NewClient(remoting.ClientConfig{Dial: dial}, slog.New(slog.DiscardHandler))
-					defer func() { assert.NoError(t, rc.Close()) }()
-					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-					defer cancel()
-					route, err := nameservers.Get[protocol.TopicRouteData](ctx, rc, c.addr, &protocol.GetRouteInfoRequest{Topic: "TBW102"})
-					if !assert.NoError(t, err) {
-						return
-					}
-					resp, err := rc.Invoke(ctx, admin.Master(route.BrokerDatas[0]), protocol.NewRequest(&protocol.SendMessageRequest{
-						ProducerGroup: "early", Topic: "orders", DefaultTopic: "TBW102", DefaultTopicQueueNums: 4,
-					}, []byte("first")))
-					sent = assert.NoError(t, err) && assert.Zero(t, resp.Code, "%s", resp.Remark)
-				})
-				require.True(t, sent)
+				require.NoError(t, startWithEarlyClient(t, c.cfg, c.addr))
 			})
 		})
 	}
@@ -104,11 +108,11 @@ func TestLookupsAreServedWhenTheStartDoesNotFinish(t *testing.T) {
 		cfg.Brokers[0].GRPC.Enabled = false
 		cfg.Brokers[0].Settings = map[string]string{"enableControllerMode": "true", "controllerAddr": "127.0.0.1:9877"}
 		ctx, cancel := context.WithCancel(sandbox.With(t.Context(), sandbox.Host{Network: network, LeaseClock: fakeLeaseClock()}))
-		var start sync.WaitGroup
-		start.Go(func() {
+		started := make(chan error)
+		go func() {
 			_, err := embed.Start(ctx, cfg)
-			assert.ErrorIs(t, err, context.Canceled)
-		})
+			started <- err
+		}()
 		synctest.Wait()
 		c, err := client.New(client.Config{NameServers: []string{"127.0.0.1:9876"}, Dial: network.Dial, RequestTimeout: time.Minute}, slog.New(slog.DiscardHandler))
 		require.NoError(t, err)
@@ -116,6 +120,6 @@ func TestLookupsAreServedWhenTheStartDoesNotFinish(t *testing.T) {
 		require.True(t, nameservers.Refused(err, protocol.TopicNotExist), "%v", err)
 		require.NoError(t, c.Close())
 		cancel()
-		start.Wait()
+		require.ErrorIs(t, <-started, context.Canceled)
 	})
 }
