@@ -112,7 +112,7 @@ func TestSessionLifecycle(t *testing.T) {
 func TestFailedLoginsAreThrottled(t *testing.T) {
 	t.Parallel()
 	v := startConsole(t, startBrokers(t, nil, "a"), console.ServerConfig{PasswordFile: passwordFile(t)})
-	for range 5 {
+	for range 10 {
 		v.expect(http.StatusUnauthorized, "POST /session", object{"user": "alice", "password": "wrong"})
 		v.expect(http.StatusUnauthorized, "POST /session", object{"user": "unknown", "password": "correct horse"})
 	}
