@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/remoting"
 )
 
-// openMetrics makes the server of figures and health, when its port is open.
+// openMetrics makes the server of figures and health, when its port is open or metrics are pushed.
 func (b *Broker) openMetrics() (err error) {
-	if !b.cfg.Metrics.On() {
+	if !b.cfg.Metrics.On() && !b.cfg.Metrics.Pushes() {
 		return nil
 	}
 	b.figures, err = metrics.New(b.cfg.Metrics, metrics.Sources{

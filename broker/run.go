@@ -113,6 +113,9 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 	g.Add("meter", b.meter.Run)
 	b.addDerived(&g, func(d derived) func(context.Context) error { return d.runReplicated })
 	b.addDuties(&g)
+	if b.cfg.Metrics.Pushes() {
+		g.Add("OTLP metrics", func(ctx context.Context) error { return b.figures.Push(ctx, b.cfg.Network.ListenPort) })
+	}
 	g.Add("clients", b.clients.Run)
 	g.Add("pulls", b.pulling.Run)
 	g.Add("sends", b.producing.Run)

@@ -180,7 +180,7 @@ func (n *Node) openController(ctx context.Context, cfg Config, c Controller, ser
 		return err
 	}
 	n.opened = append(n.opened, s.Close)
-	if err := n.addExporter(ctx, &settings.Metrics, "Controller "+address, &n.metrics.controllers, s.Exporter); err != nil {
+	if err := n.addExporter(ctx, &settings.Metrics, "Controller "+address, portOf(address), &n.metrics.controllers, s.Exporter); err != nil {
 		return err
 	}
 	n.controllers = append(n.controllers, address)

@@ -349,7 +349,7 @@ func (n *Node) openNameServer(ctx context.Context, cfg Config, ns NameServer) er
 	if err != nil {
 		return err
 	}
-	if err := n.addExporter(ctx, &c.Metrics, "NameServer", &n.metrics.nameServers, s.Exporter); err != nil {
+	if err := n.addExporter(ctx, &c.Metrics, "NameServer", port, &n.metrics.nameServers, s.Exporter); err != nil {
 		return err
 	}
 	n.starting.servers = append(n.starting.servers, s)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"strconv"
+	"strings"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker"
@@ -67,18 +69,31 @@ func (n *Node) recoverBroker(ctx context.Context, c broker.Config, deps broker.D
 	return broker.New(c, deps)
 }
 
-// addExporter serves the figures of a server, if there is a port for them, and notes its address.
-func (n *Node) addExporter(ctx context.Context, cfg *exporter.Config, name string, at *[]string, open func(exporter.Config) (*exporter.Server, error)) error {
+// addExporter serves and pushes the metrics of the server on port as cfg says, and records the HTTP address.
+func (n *Node) addExporter(ctx context.Context, cfg *exporter.Config, name string, port int, at *[]string, open func(exporter.Config) (*exporter.Server, error)) error {
 	l, err := n.listenMetrics(ctx, cfg)
-	if err != nil || l == nil {
+	if err != nil || l == nil && !cfg.Pushes() {
 		return err
 	}
-	n.opened = append(n.opened, func() error { return ignoreClosed(l.Close()) })
+	if l != nil {
+		n.opened = append(n.opened, func() error { return ignoreClosed(l.Close()) })
+	}
 	x, err := open(*cfg)
 	if err != nil {
 		return err
 	}
-	*at = append(*at, l.Addr().String())
-	n.group.Add("metrics of "+name, func(ctx context.Context) error { return x.Serve(ctx, l) })
+	if cfg.Pushes() {
+		n.group.Add("OTLP metrics of "+name, func(ctx context.Context) error { return x.Push(ctx, port) })
+	}
+	if l != nil {
+		*at = append(*at, l.Addr().String())
+		n.group.Add("metrics of "+name, func(ctx context.Context) error { return x.Serve(ctx, l) })
+	}
 	return nil
+}
+
+// portOf returns the port of a validated host:port.
+func portOf(address string) int {
+	port, _ := strconv.Atoi(address[strings.LastIndexByte(address, ':')+1:])
+	return port
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/conf/javaconf"
 	"github.com/quorate/quorate/internal/conf/javakeys"
 	"github.com/quorate/quorate/internal/conf/preflight"
+	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/namesrv"
 	"github.com/quorate/quorate/remoting"
 )
@@ -56,8 +57,10 @@ func (b Broker) Lint() (Lint, error) {
 		problems, err = b.lintStore()
 		l.Problems = append(l.Problems, problems...)
 	}
-	if t := b.Settings["metricsExporterType"]; t == "OTLP_GRPC" || t == "LOG" {
-		l.Problems = append(l.Problems, "warning: metricsExporterType: "+t+" is not implemented: nothing is exported; consider metricsExporterType=PROM")
+	metrics := exporter.Config{Type: b.Settings["metricsExporterType"]}
+	metrics.Push.Target = b.Settings["metricsGrpcExporterTarget"]
+	if warning := metrics.Ineffective(); warning != "" {
+		l.Problems = append(l.Problems, "warning: metricsExporterType: "+warning)
 	}
 	for _, f := range findings {
 		if f.Severity > advice.Note {

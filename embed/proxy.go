@@ -114,7 +114,7 @@ func (n *Node) openProxy(ctx context.Context, cfg Config, p Proxy) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	if err := n.addExporter(ctx, &c.Metrics, "proxy", &n.metrics.proxies, s.Exporter); err != nil {
+	if err := n.addExporter(ctx, &c.Metrics, "proxy", ports[""], &n.metrics.proxies, s.Exporter); err != nil {
 		return abandon(err, listeners)
 	}
 	addr := net.JoinHostPort(reachable(c.BindAddress), strconv.Itoa(ports[""]))

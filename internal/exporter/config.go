@@ -4,12 +4,14 @@ package exporter
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
 	"strings"
 	"syscall"
 
+	"github.com/quorate/quorate/internal/exporter/otlp"
 	"github.com/quorate/quorate/internal/sys/oserr"
 )
 
@@ -17,6 +19,7 @@ import (
 const (
 	Disable = "DISABLE"
 	Prom    = "PROM"
+	OTLP    = "OTLP_GRPC"
 )
 
 // Config of the exporter.
@@ -28,6 +31,8 @@ type Config struct {
 	Label string `conf:"metricsLabel"`
 	// SeriesMax bounds the series of one name; what is beyond is left out, and counted.
 	SeriesMax int `conf:"metricsOtelCardinalityLimit" bounds:"1..1000000"`
+	// Push is used with Type OTLP.
+	Push otlp.Config
 	// Optional goes on without the port when another process has it: nobody asked for it by name.
 	Optional bool
 	// Movable tries the following ports when Port is in use, as when a broker and a Controller share a host.
@@ -39,11 +44,25 @@ const fallbackPorts = 9
 
 // DefaultConfig has RocketMQ's defaults, but that metrics are shown: on the loopback only, unless told otherwise.
 func DefaultConfig() Config {
-	return Config{Type: Prom, Port: 5557, SeriesMax: 50_000}
+	return Config{Type: Prom, Port: 5557, SeriesMax: 50_000, Push: otlp.DefaultConfig()}
 }
 
-// On reports whether anything is served.
-func (c Config) On() bool { return c.Type == Prom && c.Port > 0 }
+// On reports whether the HTTP port is served. A server that pushes its metrics serves it for probes, unless it is only the default.
+func (c Config) On() bool { return c.Port > 0 && (c.Type == Prom || c.Type == OTLP && !c.Movable) }
+
+// Pushes reports whether metrics are sent to an OpenTelemetry collector.
+func (c Config) Pushes() bool { return c.Type == OTLP && strings.TrimSpace(c.Push.Target) != "" }
+
+// Ineffective returns a warning if Type exports nothing although it is not Disable, and otherwise "". RocketMQ starts in that case too.
+func (c Config) Ineffective() string {
+	switch {
+	case c.Type == OTLP && !c.Pushes():
+		return "OTLP_GRPC has no collector, so no metrics are pushed; set metricsGrpcExporterTarget"
+	case c.Type == "LOG":
+		return "LOG is not implemented, so metrics and health checks are disabled; use PROM or OTLP_GRPC"
+	}
+	return ""
+}
 
 // Addr is where to listen.
 func (c Config) Addr() string {
@@ -57,8 +76,8 @@ func (c Config) Addr() string {
 // Listen opens the port. One that nobody asked for by name may be another process's: note is then told, and c has no such
 // port any more. The listener is nil where nothing is to be served.
 func (c *Config) Listen(ctx context.Context, note func(string)) (net.Listener, error) {
-	if c.Type != Prom && c.Type != Disable {
-		note("metricsExporterType=" + c.Type + " is not supported, so metrics and health checks are disabled; use PROM")
+	if warning := c.Ineffective(); warning != "" {
+		note("metricsExporterType=" + warning)
 	}
 	if !c.On() {
 		return nil, nil
@@ -76,7 +95,7 @@ func (c *Config) Listen(ctx context.Context, note func(string)) (net.Listener, e
 			note(fmt.Sprintf("port %d is in use, so metrics and health checks are on port %d; set metricsPromExporterPort for a fixed port", first, c.Port))
 		}
 		return l, nil
-	case c.Optional && oserr.Is(err, syscall.EADDRINUSE):
+	case (c.Optional || c.Type == OTLP) && oserr.Is(err, syscall.EADDRINUSE): // in RocketMQ, OTLP_GRPC needs no port
 		note(fmt.Sprintf("port %d is in use, so metrics and health checks are disabled; set metricsPromExporterPort to a free port", first))
 		c.Port = 0
 		return nil, nil
@@ -112,5 +131,8 @@ func labelName(s string) bool {
 // Validate checks what the fields cannot say.
 func (c Config) Validate() error {
 	_, err := c.labels()
+	if c.Pushes() {
+		return errors.Join(err, c.Push.Validate())
+	}
 	return err
 }

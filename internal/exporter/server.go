@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/quorate/quorate/internal/exporter/otlp"
 	"github.com/quorate/quorate/internal/httplimit"
 )
 
@@ -35,6 +36,8 @@ type Server struct {
 
 	registry *prometheus.Registry
 	constant prometheus.Labels
+	all      prometheus.Gatherer
+	push     otlp.Config
 }
 
 // Check is what is asked at a path: 200 with Well, or 503 with why not.
@@ -68,8 +71,12 @@ func New(cfg Config, x Exports, logger *slog.Logger) (*Server, error) {
 			return nil, fmt.Errorf("register metrics: %w", err)
 		}
 	}
+	if cfg.Pushes() && cfg.Push.Delta {
+		labels["aggregation"] = "delta" // as in RocketMQ
+	}
+	all := prometheus.Gatherers{withLabels(registry, labels), process}
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(prometheus.Gatherers{withLabels(registry, labels), process}, promhttp.HandlerOpts{
+	mux.Handle("GET /metrics", promhttp.HandlerFor(all, promhttp.HandlerOpts{
 		MaxRequestsInFlight: scrapesAtOnce, Timeout: writeTimeout, ErrorHandling: promhttp.ContinueOnError,
 		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelWarn),
 	}))
@@ -77,7 +84,12 @@ func New(cfg Config, x Exports, logger *slog.Logger) (*Server, error) {
 	for _, c := range x.Checks {
 		mux.Handle("GET "+c.Path, health(c.Ask, c.Well))
 	}
-	return &Server{handler: mux, logger: logger, registry: registry, constant: constant}, nil
+	return &Server{handler: mux, logger: logger, registry: registry, constant: constant, all: all, push: cfg.Push}, nil
+}
+
+// Push sends the metrics to the configured collector until ctx ends. port is the main port of the server.
+func (s *Server) Push(ctx context.Context, port int) error {
+	return otlp.Push(ctx, s.push, s.all, port, s.logger)
 }
 
 // Add registers a further collector.

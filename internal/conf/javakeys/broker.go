@@ -15,7 +15,7 @@ const (
 	liteLater = "lite topics are not implemented"
 	rocksdb   = "RocksDB is not used; metadata is stored in RocketMQ's JSON files"
 	timerKey  = "tunes RocketMQ's timer wheel; timers use a different index here"
-	metrics   = "only the Prometheus exporter is implemented (metricsExporterType=PROM), and it exports all metrics"
+	metrics   = "only the exporters PROM and OTLP_GRPC are implemented (metricsExporterType), and they export all metrics"
 	cold      = "reads of old data never block other requests, so there is no cold-data control"
 	dledger   = "DLedger mode is not supported; use Controller mode"
 	logOnly   = "it only controls RocketMQ's logging"
@@ -103,10 +103,7 @@ var brokerGroups = []group{
 	{"slow consumer groups are never disabled", `disableConsumeIfConsumerReadSlowly consumerFallbehindThreshold`},
 	{"RocketMQ 5 itself does not read it", `maxSlaveResendLength`},
 	{"there is no separate zero-copy mode for pulls", `transferMsgByHeap`},
-	{metrics, `metricsGrpcExporterTarget
-		metricsGrpcExporterHeader metricGrpcExporterTimeOutInMills metricGrpcExporterIntervalInMills
-		metricLoggingExporterIntervalInMills metricsInDelta
-		metricsExportBatchMaxDataPoints enableConnectionMetrics enableLagAndDlqMetrics enableMessageStoreMetrics
+	{metrics, `metricLoggingExporterIntervalInMills enableConnectionMetrics enableLagAndDlqMetrics enableMessageStoreMetrics
 		enableRemotingMetrics enableRequestMetrics enableStatsMetrics enableTransactionMetrics
 		transactionMetricFlushInterval`},
 	{statsOnly, `accountStatsEnable accountStatsPrintZeroValues autoDeleteUnusedStats enableDetailStat maxStatsIdleTimeInMinutes
@@ -203,7 +200,6 @@ var controllerGroups = []group{
 	{"elections are retried until they succeed", `electMasterMaxRetryCount`},
 	{"an election starts as soon as the master's lease or heartbeat expires", `scanInactiveMasterInterval scanNotActiveBrokerInterval`},
 	{"reads are not written to the Raft log", `isProcessReadEvent processReadEvent`},
-	{metrics, `metricGrpcExporterIntervalInMills metricGrpcExporterTimeOutInMills metricLoggingExporterIntervalInMills
-		metricsGrpcExporterHeader metricsGrpcExporterTarget metricsInDelta`},
+	{metrics, `metricLoggingExporterIntervalInMills`},
 	{"the port comes from this node's entry in controllerDLegerPeers", `listenPort`},
 }

@@ -19,8 +19,7 @@ var proxyGroups = []group{
 		remotingWaitTimeMillsInUpdateOffsetQueue remotingWaitTimeMillsInTopicRouteQueue remotingWaitTimeMillsInDefaultQueue`},
 	{netty, `grpcBossLoopNum grpcWorkerLoopNum enableGrpcEpoll`},
 	{liteLater, `maxLiteTopicSize maxLiteRenewNumPerChannel maxSyncLiteSubscriptionRate`},
-	{metrics, `metricCollectorMode metricCollectorAddress metricsGrpcExporterTarget metricsGrpcExporterHeader
-		metricGrpcExporterTimeOutInMills metricGrpcExporterIntervalInMills metricLoggingExporterIntervalInMills metricsInDelta`},
+	{metrics, `metricCollectorMode metricCollectorAddress metricLoggingExporterIntervalInMills`},
 	{logOnly, `enablePrintJstack printJstackInMillis`},
 	{"a proxy serves every cluster of its NameServers and has no identity of its own", `rocketMQClusterName proxyClusterName proxyName
 		heartbeatSyncerTopicClusterName regionId traceOn`},

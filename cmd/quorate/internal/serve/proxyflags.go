@@ -114,7 +114,7 @@ func keysForLocalMode(v conf.Values, logger *slog.Logger) conf.Values {
 	unused := keysOfRole("proxy").unused
 	for _, key := range slices.Sorted(maps.Keys(v)) {
 		reason := unused[key]
-		if strings.HasPrefix(key, "metrics") {
+		if strings.HasPrefix(key, "metric") {
 			reason = "in local mode the broker's file configures metrics"
 		}
 		if reason != "" {
