@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/internal/timer"
+	"github.com/quorate/quorate/broker/metrics"
 	"github.com/quorate/quorate/broker/produce"
 	"github.com/quorate/quorate/broker/pull"
 	"github.com/quorate/quorate/broker/register"
@@ -53,6 +54,7 @@ type Config struct {
 	Produce     produce.Config
 	Auth        AuthConfig
 	Metrics     exporter.Config
+	Lag         metrics.LagConfig
 	Live        Reloadable
 
 	// ConfigBlackList names keys that requests may not change.
@@ -144,6 +146,7 @@ func DefaultConfig() Config {
 		Transaction: transaction.DefaultConfig(),
 		Register:    register.DefaultConfig(),
 		Metrics:     exporter.DefaultConfig(),
+		Lag:         metrics.DefaultLagConfig(),
 		Produce:     produce.Config{Cluster: "DefaultCluster", StoreReplies: true, SlaveNotAvailable: "5x", DedupBytesMax: dedupBytesDefault},
 		Live: Reloadable{
 			Produce: produce.DefaultReloadable(), Pull: pull.DefaultReloadable(), Topic: topic.DefaultReloadable(), Group: group.DefaultReloadable(),

@@ -17,12 +17,13 @@ func (b *Broker) openMetrics() (err error) {
 	b.figures, err = metrics.New(b.cfg.Metrics, metrics.Sources{
 		Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, Store: b.store, Progress: b.lag(), Topics: b.topics, Groups: b.groups,
 		Clients: b.clients, Meter: b.meter, Role: b.role, Half: b.transactions.Waiting, Duties: b.standing, AtWork: b.atWork, Ready: b.ready, Writable: b.Writable, Refused: b.pipeline.Refused,
-		InSync:     b.inSync,
-		Access:     b.access,
-		Dedup:      b.dedup,
-		Pop:        b.popping,
-		Timers:     b.timers,
-		Retention:  b.retentionMetrics,
+		InSync:    b.inSync,
+		Access:    b.access,
+		Dedup:     b.dedup,
+		Pop:       b.popping,
+		Timers:    b.timers,
+		Retention: b.retentionMetrics,
+		Lag:       b.cfg.Lag, QueueEntries: b.store.QueueEntries,
 		Permission: func() int32 { return b.settings.current().Live.Produce.BrokerPermission },
 	}, b.component("metrics"))
 	return err

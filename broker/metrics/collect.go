@@ -72,6 +72,10 @@ type Sources struct {
 	Dedup           *dedup.Window           // optional
 	Timers          *timer.Timers           // optional
 	Retention       func() Retention        // optional
+
+	Lag LagConfig
+	// QueueEntries is store.Store.QueueEntries. Lag.Estimate needs it.
+	QueueEntries func(topic string, queueID int32, offset int64, into []store.QueueEntry) (int, error)
 }
 
 // Duties are those of a replica that stands in for its master; a master has the pending ones, too.

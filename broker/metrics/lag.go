@@ -7,12 +7,21 @@ import (
 	"github.com/quorate/quorate/internal/names"
 )
 
-// lag shows how far groups are behind, by topic. The work of one scrape is bounded by the bound of series.
+// lag shows how far groups are behind, by topic. The work of one scrape is bounded by the bound of series and the sampler's limits.
 func (c *Collector) lag(p *page) {
 	p.Counter("rmq_offset_moved_back_total", "Offset commits that moved a consumer group further back than a rebalance would", float64(c.from.Progress.FarBack()), nil)
+	var backlogs []*backlog
+	var spans []span
 	for _, g := range c.from.Groups.All() {
 		for _, name := range c.from.Progress.Topics(g.Name) {
-			c.lagOf(p, g.Name, name)
+			switch cfg := c.from.Topics.Get(name); {
+			case cfg == nil:
+			case len(backlogs) == c.seriesMax:
+				p.Drop()
+			default:
+				b := &backlog{group: g.Name, topic: name}
+				backlogs, spans = append(backlogs, b), c.measure(b, cfg.ReadQueues, spans)
+			}
 		}
 		if cfg := c.from.Topics.Get(names.DeadLetterPrefix + g.Name); cfg != nil {
 			total := int64(0)
@@ -24,38 +33,58 @@ func (c *Collector) lag(p *page) {
 				labels{"topic", cfg.Name, "consumer_group", g.Name, "is_system", system(g.Name)})
 		}
 	}
+	(&sampler{read: c.from.QueueEntries, scanMax: c.from.Lag.ScanMax}).estimate(spans)
+	for _, b := range backlogs {
+		b.write(p)
+	}
 }
 
-func (c *Collector) lagOf(p *page, group, name string) {
-	cfg := c.from.Topics.Get(name)
-	if cfg == nil || p.Full("rocketmq_consumer_lag_messages") {
-		return
+// backlog is the lag of one consumer group on one topic.
+type backlog struct {
+	group, topic          string
+	inflight, ready       int64 // messages
+	oldest, oldestWaiting int64 // store times; they ignore the subscription, so they never depend on a sample
+}
+
+// measure fills b. It appends to spans the ranges whose counts must still be estimated.
+func (c *Collector) measure(b *backlog, queues int32, spans []span) []span {
+	var tags *tagSet
+	if c.from.Lag.Estimate && c.from.QueueEntries != nil {
+		tags = tagsOf(c.from.Clients.Subscription([]byte(b.group), []byte(b.topic)))
 	}
-	var behind, inflight, waiting int64
-	var oldest, oldestWaiting int64
-	for id := range cfg.ReadQueues {
-		begin, end := c.from.Store.QueueBounds(name, id)
-		committed := c.from.Progress.Query(group, name, id)
+	for id := range queues {
+		begin, end := c.from.Store.QueueBounds(b.topic, id)
+		committed := c.from.Progress.Query(b.group, b.topic, id)
 		if committed < 0 {
 			continue // it never consumed of this queue
 		}
 		committed = max(committed, begin)
-		pulled := max(committed, c.from.Progress.Pulled(group, name, id))
-		behind += max(end-committed, 0)
-		inflight += pulled - committed
-		waiting += max(end-pulled, 0)
-		oldest = earlier(oldest, c.storedAt(name, id, max(c.oldest(group, name, id), begin), end))
-		oldestWaiting = earlier(oldestWaiting, c.storedAt(name, id, pulled, end))
+		pulled := max(committed, c.from.Progress.Pulled(b.group, b.topic, id))
+		count := func(total *int64, from, to int64, sampled bool) {
+			if sampled && from < to && len(spans) < scrapeReadsMax {
+				spans = append(spans, span{topic: b.topic, queueID: id, from: from, to: to, tags: tags, total: total})
+			} else {
+				*total += max(to-from, 0)
+			}
+		}
+		count(&b.inflight, committed, min(pulled, end), tags != nil && (c.from.Pop == nil || !c.from.Pop.Pops(b.group, b.topic, id)))
+		count(&b.ready, pulled, end, tags != nil)
+		b.oldest = earlier(b.oldest, c.storedAt(b.topic, id, max(c.oldest(b.group, b.topic, id), begin), end))
+		b.oldestWaiting = earlier(b.oldestWaiting, c.storedAt(b.topic, id, pulled, end))
 	}
+	return spans
+}
+
+func (b *backlog) write(p *page) {
 	l := labels{
-		"topic", name, "consumer_group", group, "is_retry", strconv.FormatBool(strings.HasPrefix(name, names.RetryPrefix)), "is_system", system(group),
+		"topic", b.topic, "consumer_group", b.group, "is_retry", strconv.FormatBool(strings.HasPrefix(b.topic, names.RetryPrefix)), "is_system", system(b.group),
 	}
 	now := p.now.UnixMilli()
-	p.Gauge("rocketmq_consumer_lag_messages", "Messages not yet consumed", float64(behind), l)
-	p.Gauge("rocketmq_consumer_lag_latency_milliseconds", "Age of the oldest unconsumed message", float64(age(now, oldest)), l)
-	p.Gauge("rocketmq_consumer_inflight_messages", "Messages delivered to a consumer but not yet committed", float64(inflight), l)
-	p.Gauge("rocketmq_consumer_queueing_latency_milliseconds", "Age of the oldest message not yet delivered to a consumer", float64(age(now, oldestWaiting)), l)
-	p.Gauge("rocketmq_consumer_ready_messages", "Messages not yet delivered to a consumer", float64(waiting), l)
+	p.Gauge("rocketmq_consumer_lag_messages", "Messages not yet consumed", float64(b.inflight+b.ready), l)
+	p.Gauge("rocketmq_consumer_lag_latency_milliseconds", "Age of the oldest unconsumed message", float64(age(now, b.oldest)), l)
+	p.Gauge("rocketmq_consumer_inflight_messages", "Messages delivered to a consumer but not yet committed", float64(b.inflight), l)
+	p.Gauge("rocketmq_consumer_queueing_latency_milliseconds", "Age of the oldest message not yet delivered to a consumer", float64(age(now, b.oldestWaiting)), l)
+	p.Gauge("rocketmq_consumer_ready_messages", "Messages not yet delivered to a consumer", float64(b.ready), l)
 }
 
 // storedAt is when the message at offset was stored, 0 when there is none.

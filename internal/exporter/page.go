@@ -39,6 +39,9 @@ func (p *Page) Full(name string) bool {
 	return true
 }
 
+// Drop counts a series that the collector leaves out itself.
+func (p *Page) Drop() { p.dropped++ }
+
 // Dropped counts the series that were left out.
 func (p *Page) Dropped() int64 { return p.dropped }
 

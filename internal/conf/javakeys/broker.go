@@ -107,7 +107,7 @@ var brokerGroups = []group{
 		enableRemotingMetrics enableRequestMetrics enableStatsMetrics enableTransactionMetrics
 		transactionMetricFlushInterval`},
 	{statsOnly, `accountStatsEnable accountStatsPrintZeroValues autoDeleteUnusedStats enableDetailStat maxStatsIdleTimeInMinutes
-		enableCalcFilterBitMap estimateAccumulation commercialBaseCount commercialSizePerMsg commercialBigCount
+		enableCalcFilterBitMap commercialBaseCount commercialSizePerMsg commercialBigCount
 		commercialEnable commercialTimerCount commercialTransCount enableScheduleMessageStats`},
 	{"SQL92 filters are evaluated on read, without Bloom filters or filter servers", `expectConsumerNumUseFilter maxErrorRateOfBloomFilter
 		filterDataCleanTimeSpan bitMapLengthConsumeQueueExt enableConsumeQueueExt mappedFileSizeConsumeQueueExt
@@ -149,8 +149,9 @@ var brokerGroups = []group{
 		checkCommitLogOffsetOnRecover commitLogRecoverMaxNum`},
 	{"compaction topics are not implemented", `enableCompaction compactionMappedFileSize compactionCqMappedFileSize compactionScheduleInternal
 		compactionThreadNum maxOffsetMapSize`},
-	{"batch consume queues are not implemented", `mapperFileSizeBatchConsumeQueue searchBcqByCacheEnable maxChecksumRange sampleCountThreshold
-		sampleSteps maxConsumeQueueScan pullBatchMaxMessageCount travelCqFileNumWhenGetMessage`},
+	{"batch consume queues are not implemented", `mapperFileSizeBatchConsumeQueue searchBcqByCacheEnable maxChecksumRange
+		sampleSteps pullBatchMaxMessageCount travelCqFileNumWhenGetMessage`},
+	{"only maxConsumeQueueScan limits the sample for a lag estimate", `sampleCountThreshold`},
 	{"logical disk quotas are not implemented; the disk ratios apply to each disk", `replicasPerDiskPartition logicalDiskSpaceCleanForciblyThreshold`},
 	{"a delayed message is written by the same path as any other", `enableScheduleAsyncDeliver scheduleAsyncDeliverMaxPendingLimit
 		scheduleAsyncDeliverMaxResendNum2Blocked`},
