@@ -194,12 +194,14 @@ func (s *Server) groupFigures(p *exporter.Page, g *replicas.Group) {
 	p.Gauge("rmq_group_election_under_way", "1 while an election waits for reports", exporter.OneIf(g.Ballot.Epoch != 0), l)
 	p.Gauge("rmq_group_unfenced", "1 while the replica group has brokers without lease fencing", exporter.OneIf(!g.Fenced()), l)
 	p.Gauge("rmq_group_unclean_elections", "Unclean elections in the audit history (at most 16)", float64(len(g.Unclean)), l)
-	lost, unknown := int64(0), 0
+	lost, unknown, last := int64(0), 0, 0.0
 	for _, u := range g.Unclean {
+		last = max(last, float64(u.Epoch))
 		if lost += max(u.Lost, 0); u.Lost < 0 {
 			unknown++
 		}
 	}
+	p.Gauge("rmq_group_unclean_last_epoch", "Master epoch of the latest unclean election, 0 for none", last, l)
 	p.Gauge("rmq_group_unclean_lost_bytes", "Lower bound of confirmed CommitLog bytes lost in unclean elections, from the last heartbeats", float64(lost), l)
 	p.Gauge("rmq_group_unclean_unknown_losses", "Unclean elections whose data loss cannot be estimated", float64(unknown), l)
 }

@@ -2,6 +2,24 @@
 groups:
   - name: quorate
     rules:
+      # The series of a server that is gone are absent, not 0. These rules remember each replica group and who reported it.
+      - record: quorate:group_reported
+        expr: max by (cluster, node_id) (rmq_writable) * 0 + 1
+        labels: { source: broker }
+      - record: quorate:group_reported
+        expr: max by (cluster, node_id) (label_replace(rmq_group_master_id, "node_id", "$1", "broker_set", "(.*)")) * 0 + 1
+        labels: { source: controller }
+      - record: quorate:group_reported
+        expr: max by (cluster, node_id) (label_replace(rmq_namesrv_brokers, "node_id", "$1", "broker_set", "(.*)")) * 0 + 1
+        labels: { source: namesrv }
+      # 1 from the first report on, 0 once retired (docs/operations/monitoring.md). The rule reads its own result, so the range
+      # limits only how long Prometheus itself may be down.
+      - record: quorate:group_known
+        expr: |
+          0 * (quorate:group_reported or last_over_time(quorate:group_known[7d])) and on (cluster, node_id) quorate:group_retired
+          or quorate:group_reported
+          or last_over_time(quorate:group_known[7d])
+
       - alert: QuorateServerDown
         expr: up{job="quorate"} == 0
         for: 2m
@@ -10,12 +28,29 @@ groups:
           summary: "{{ $labels.instance }} cannot be scraped."
           description: Check the process and its log.
       - alert: QuorateGroupNotWritable
-        expr: max by (cluster, node_id) (rmq_writable) == 0
+        # A master with fewer live replicas than a send needs stores messages but acknowledges none.
+        expr: |
+          max by (cluster, node_id) (quorate:group_known) == 1
+          unless on (cluster, node_id) (rmq_writable == 1 unless rmq_alive_replicas < rmq_required_acks)
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "No broker of {{ $labels.node_id }} accepts messages."
-          description: Run quorate ha why-not-writable for each broker.
+          description: Check that its brokers run, then run quorate ha why-not-writable for each. If it was removed, retire it.
+      - alert: QuorateGroupNotRegistered
+        expr: quorate:group_known{source="namesrv"} == 1 unless quorate:group_reported and on (cluster, node_id) rmq_writable == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "No NameServer lists {{ $labels.node_id }}, so clients cannot find it."
+          description: Check that the NameServers run, and namesrvAddr on the brokers.
+      - alert: QuorateControllersDown
+        expr: quorate:group_known{source="controller"} == 1 unless quorate:group_reported
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "No Controller reports {{ $labels.node_id }}."
+          description: Writes stop without a majority of Controllers. Check that they run and can be scraped.
       - alert: QuorateReplicaOutOfSync
         expr: rmq_replica_in_sync == 0
         for: 5m
@@ -30,20 +65,38 @@ groups:
         annotations:
           summary: "{{ $labels.broker_set }} has lost an in-sync broker."
           description: Restore it before another fails; see quorate controllers status.
+      # increase() misses what a counter counted before its first scrape. The second term finds a series that begins above 0, and
+      # the third a server that restarted and counted up to its old value again.
       - alert: QuorateSendsNotAcknowledged
-        expr: increase(rmq_ack_failed_total[5m]) > 0
+        expr: |
+          increase(rmq_ack_failed_total[5m]) > 0
+          or max_over_time(rmq_ack_failed_total[5m]) > 0
+            unless max_over_time(rmq_ack_failed_total[5m]) == last_over_time(rmq_ack_failed_total[1d] offset 5m)
+          or rmq_ack_failed_total > 0
+            and on (instance) process_start_time_seconds - last_over_time(process_start_time_seconds[1d] offset 5m) > 5
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} stored messages that it could not acknowledge."
           description: Check its disk and replicas with quorate ha watch.
       - alert: QuoratePossibleMessageLoss
-        expr: increase(rmq_possible_loss_messages_total[1h]) > 0
+        expr: |
+          increase(rmq_possible_loss_messages_total[1h]) > 0
+          or max_over_time(rmq_possible_loss_messages_total[1h]) > 0
+            unless max_over_time(rmq_possible_loss_messages_total[1h]) == last_over_time(rmq_possible_loss_messages_total[1d] offset 1h)
+          or rmq_possible_loss_messages_total > 0
+            and on (instance) process_start_time_seconds - last_over_time(process_start_time_seconds[1d] offset 1h) > 5
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} truncated messages that may have been acknowledged."
           description: Run quorate event list for this broker.
       - alert: QuorateUncleanElection
-        expr: max by (cluster, broker_set) (delta(rmq_group_unclean_elections[1h])) > 0
+        # All Controllers report the same history, so a new one is no event. The count stops at 16; the epoch keeps growing.
+        expr: |
+          max by (cluster, broker_set) (max_over_time(rmq_group_unclean_elections[1h])) > 0
+            unless max by (cluster, broker_set) (max_over_time(rmq_group_unclean_elections[1h]))
+              <= max by (cluster, broker_set) (last_over_time(rmq_group_unclean_elections[7d] offset 1h))
+          or max by (cluster, broker_set) (max_over_time(rmq_group_unclean_last_epoch[1h]))
+            > max by (cluster, broker_set) (last_over_time(rmq_group_unclean_last_epoch[7d] offset 1h))
         labels: { severity: critical }
         annotations:
           summary: "An unclean election in {{ $labels.broker_set }} may have lost messages."
@@ -56,7 +109,7 @@ groups:
           summary: "Controller {{ $labels.instance }} knows no Raft leader."
           description: Writes stop without a majority of Controllers. Check them and their Raft ports.
       - alert: QuorateNameServerWithoutBrokers
-        expr: rmq_namesrv_brokers == 0
+        expr: rmq_namesrv_topics unless on (instance) rmq_namesrv_brokers > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -84,7 +137,9 @@ groups:
           summary: "{{ $labels.instance }} uses over 80% of its file descriptors."
           description: Raise LimitNOFILE or find the client that leaks connections.
       - alert: QuorateProxyFailingRequests
-        expr: rate(rmq_proxy_failures_total[2m]) > 0
+        expr: |
+          rate(rmq_proxy_failures_total[2m]) > 0
+          or min_over_time(rmq_proxy_failures_total[10m]) > 0 unless last_over_time(rmq_proxy_failures_total[1d] offset 10m)
         for: 5m
         labels: { severity: warning }
         annotations:

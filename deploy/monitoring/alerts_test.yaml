@@ -14,7 +14,8 @@ tests:
       - { series: 'rmq_possible_loss_messages_total', values: 0x20 4x20 }
       - { series: 'rmq_group_unclean_elections', values: 0x20 1x20 }
       - { series: 'rmq_controller_leader_known', values: 1x20 0x20 }
-      - { series: 'rmq_namesrv_brokers', values: 3x20 0x20 }
+      - { series: 'rmq_namesrv_topics', values: 9x41 }
+      - { series: 'rmq_namesrv_brokers', values: 3x20 stale }
       - { series: 'rmq_commitlog_disk_ratio', values: 0.5x20 0.82x20 }
       - { series: 'rocketmq_consumer_lag_latency_milliseconds{instance="c"}', values: 0x20 700000x20 }
       - { series: 'rocketmq_consumer_lag_latency_milliseconds{instance="b"}', values: 700000x41 }
@@ -39,3 +40,107 @@ tests:
           - { labels: '{alertname="QuorateConsumerLag"}', value: 1 }
           - { labels: '{alertname="QuorateFileDescriptorsLow"}', value: 1 }
           - { labels: '{alertname="QuorateProxyFailingRequests"}', value: 1 }
+
+  - name: events before the first scrape
+    interval: 1m
+    input_series:
+      - { series: 'rmq_possible_loss_messages_total', values: 4x200 }
+      - { series: 'rmq_ack_failed_total', values: 4x200 }
+      - { series: 'rmq_group_unclean_elections', values: 1x200 }
+      - { series: 'rmq_proxy_failures_total', values: 4x200 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{alertname="QuoratePossibleMessageLoss"}', value: 1 }
+          - { labels: '{alertname="QuorateSendsNotAcknowledged"}', value: 1 }
+          - { labels: '{alertname="QuorateUncleanElection"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="QuoratePossibleMessageLoss"}', value: 1 }
+          - { labels: '{alertname="QuorateProxyFailingRequests"}', value: 1 }
+          - { labels: '{alertname="QuorateUncleanElection"}', value: 1 }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 70m, exp_samples: [] }
+
+  - name: loss at a restart
+    interval: 1m
+    input_series:
+      - { series: 'rmq_possible_loss_messages_total{instance="long-down"}', values: 0x9 stale _x109 4x99 }
+      - { series: 'rmq_possible_loss_messages_total{instance="same-count"}', values: 4x219 }
+      - { series: 'process_start_time_seconds{instance="same-count"}', values: 0x119 7200x99 }
+      - { series: 'rmq_possible_loss_messages_total{instance="no-loss"}', values: 4x119 0x99 }
+      - { series: 'process_start_time_seconds{instance="no-loss"}', values: 0x119 7200x99 }
+      - { series: 'rmq_possible_loss_messages_total{instance="missed-scrape"}', values: 4x64 stale 4x153 }
+      - { series: 'rmq_possible_loss_messages_total{instance="replaced"}', values: _x120 4 stale }
+    promql_expr_test:
+      - { expr: 'count by (instance) (ALERTS{alertstate="firing"})', eval_time: 110m, exp_samples: [] }
+      - expr: count by (instance) (ALERTS{alertstate="firing"})
+        eval_time: 125m
+        exp_samples:
+          - { labels: '{instance="long-down"}', value: 1 }
+          - { labels: '{instance="same-count"}', value: 1 }
+          - { labels: '{instance="replaced"}', value: 1 }
+      - { expr: 'count by (instance) (ALERTS{alertstate="firing"})', eval_time: 190m, exp_samples: [] }
+
+  - name: unclean elections
+    interval: 1m
+    input_series:
+      - { series: 'rmq_group_unclean_elections{broker_set="old",instance="a"}', values: 1x99 stale }
+      - { series: 'rmq_group_unclean_elections{broker_set="old",instance="b"}', values: _x100 1x30 }
+      - { series: 'rmq_group_unclean_elections{broker_set="new",instance="a"}', values: 1x99 stale }
+      - { series: 'rmq_group_unclean_elections{broker_set="new",instance="b"}', values: _x100 2x30 }
+      - { series: 'rmq_group_unclean_elections{broker_set="full",instance="a"}', values: 16x130 }
+      - { series: 'rmq_group_unclean_last_epoch{broker_set="full",instance="a"}', values: 40x99 41x30 }
+    promql_expr_test:
+      - { expr: 'count by (broker_set) (ALERTS{alertstate="firing"})', eval_time: 90m, exp_samples: [] }
+      - expr: count by (broker_set) (ALERTS{alertstate="firing"})
+        eval_time: 105m
+        exp_samples:
+          - { labels: '{broker_set="new"}', value: 1 }
+          - { labels: '{broker_set="full"}', value: 1 }
+
+  - name: servers that are gone
+    interval: 1m
+    input_series:
+      - { series: 'rmq_writable{cluster="c",node_id="no-brokers"}', values: 1x9 stale }
+      - { series: 'rmq_group_master_id{cluster="c",broker_set="never-scraped"}', values: 0x30 }
+      - { series: 'rmq_writable{cluster="c",node_id="no-namesrv"}', values: 1x30 }
+      - { series: 'rmq_namesrv_brokers{cluster="c",broker_set="no-namesrv"}', values: 3x9 stale }
+      - { series: 'rmq_writable{cluster="c",node_id="no-controllers"}', values: 1x9 0x20 }
+      - { series: 'rmq_group_master_id{cluster="c",broker_set="no-controllers"}', values: 1x9 stale }
+      - { series: 'rmq_writable{cluster="c",node_id="no-replicas"}', values: 1x30 }
+      - { series: 'rmq_alive_replicas{cluster="c",node_id="no-replicas"}', values: 3x9 1x20 }
+      - { series: 'rmq_required_acks{cluster="c",node_id="no-replicas"}', values: 2x30 }
+      - { series: 'rmq_writable{cluster="c",node_id="healthy"}', values: 1x30 }
+      - { series: 'rmq_group_master_id{cluster="c",broker_set="healthy"}', values: 1x30 }
+      - { series: 'rmq_namesrv_brokers{cluster="c",broker_set="healthy"}', values: 3x30 }
+    promql_expr_test:
+      - expr: count by (alertname, severity, node_id) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="QuorateGroupNotWritable",severity="critical",node_id="no-brokers"}', value: 1 }
+          - { labels: '{alertname="QuorateGroupNotWritable",severity="critical",node_id="never-scraped"}', value: 1 }
+          - { labels: '{alertname="QuorateGroupNotWritable",severity="critical",node_id="no-controllers"}', value: 1 }
+          - { labels: '{alertname="QuorateGroupNotWritable",severity="critical",node_id="no-replicas"}', value: 1 }
+          - { labels: '{alertname="QuorateGroupNotRegistered",severity="critical",node_id="no-namesrv"}', value: 1 }
+          - { labels: '{alertname="QuorateControllersDown",severity="critical",node_id="no-controllers"}', value: 1 }
+
+  - name: a retired group stays silent without its rule, until it returns
+    interval: 1m
+    input_series:
+      - { series: 'rmq_writable{cluster="c",node_id="g"}', values: 1x9 stale _x49 0x9 }
+      - { series: 'rmq_group_master_id{cluster="c",broker_set="g"}', values: 1x9 stale }
+      - { series: 'quorate:group_retired{cluster="c",node_id="g"}', values: _x20 1x4 stale }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="QuorateGroupNotWritable"}', value: 1 }
+          - { labels: '{alertname="QuorateControllersDown"}', value: 1 }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 22m, exp_samples: [] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 55m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - { labels: '{alertname="QuorateGroupNotWritable"}', value: 1 }

@@ -43,7 +43,7 @@ func queries(t *testing.T) (all []query) {
 func TestAlertsFireAndQueriesParse(t *testing.T) {
 	t.Parallel()
 	tool(t, "promtool", "check", "config", monitoring+"prometheus.yaml")
-	tool(t, "promtool", "test", "rules", monitoring+"alerts_test.yaml")
+	tool(t, "promtool", "test", "rules", monitoring+"alerts_test.yaml", monitoring+"alerts_outage_test.yaml")
 	rules := []byte("groups:\n- name: all\n  rules:\n")
 	for i, q := range queries(t) {
 		rules = fmt.Appendf(rules, "  - {record: q%d, expr: %q}\n", i, strings.ReplaceAll(q.Expr, "$__rate_interval", "1m"))
@@ -55,8 +55,8 @@ func TestAlertsFireAndQueriesParse(t *testing.T) {
 
 var (
 	// notAName matches the strings, ranges, functions and keywords of a query. Metric and label names remain.
-	notAName    = regexp.MustCompile(`"[^"]*"|\[[^]]*]|\w+\(|\b(sum|max|by|and|on)\b`)
-	identifier  = regexp.MustCompile(`[a-zA-Z_]\w*`)
+	notAName    = regexp.MustCompile(`"[^"]*"|\[[^]]*]|\w+\(|\boffset \w+|\b(sum|max|by|and|or|unless|on)\b`)
+	identifier  = regexp.MustCompile(`[a-zA-Z_][\w:]*`)
 	placeholder = regexp.MustCompile(`(\w+) ?}}`)
 )
 
@@ -65,7 +65,8 @@ var (
 func checkQueriedMetricsExist(t *testing.T, h *host) {
 	h.sh(`quorate group create billing; quorate group reset billing --topic orders --to -1h --yes
 		quorate msg tail orders --from start --count 1`)
-	labelsOf := map[string][]string{"up": nil}
+	recorded := []string{"cluster", "node_id", "source"}
+	labelsOf := map[string][]string{"up": nil, "quorate:group_reported": recorded, "quorate:group_known": recorded, "quorate:group_retired": recorded}
 	for _, target := range regexp.MustCompile(`mq\d:\d+`).FindAllString(read(t, repo(t, monitoring+"prometheus.yaml")), -1) {
 		for line := range strings.Lines(h.sh("curl -fsS $1/metrics | grep -v '^#'", target)) {
 			names := identifier.FindAllString(notAName.ReplaceAllString(line, " "), -1)
@@ -82,6 +83,9 @@ func checkQueriedMetricsExist(t *testing.T, h *host) {
 			if labels, ok := labelsOf[name]; ok {
 				known = slices.Concat(known, labels, []string{name})
 			}
+		}
+		if strings.Contains(q.Expr, "label_replace") {
+			known = append(known, "node_id")
 		}
 		require.Subset(t, known, names, q.Expr)
 	}
