@@ -42,6 +42,17 @@ func TestStartListsOpenPorts(t *testing.T) {
 	require.Regexp(t, "INFO.*port=HA.*plaintext", log)
 }
 
+func TestProxyWithACLIsNoOpenPort(t *testing.T) {
+	for key, open := range map[string]bool{"": true, "authenticationEnabled": false, "aclEnable": false} {
+		p := Proxy{Settings: map[string]string{}}
+		if key != "" {
+			p.Settings[key] = "true"
+		}
+		log := runLogged(t, Config{NameServers: []NameServer{{}}, Proxies: []Proxy{p}}, func(*Node) {})
+		require.Equal(t, open, strings.Contains(log, `port="proxy (NameServer requests)"`), "%s: %s", key, log)
+	}
+}
+
 type listenerAt struct {
 	net.Listener
 	ip net.IP

@@ -122,9 +122,9 @@ func (n *Node) openProxy(ctx context.Context, cfg Config, p Proxy) error {
 	if p.Local {
 		n.local.proxies = append(n.local.proxies, s)
 	}
-	n.reportClusterPorts(ctx, "proxy (NameServer requests)", relayAllows, c.TLS, slices.Collect(maps.Values(listeners))...)
 	acl := c.Auth.Authentication || c.Auth.Plain
 	if !acl {
+		n.reportClusterPorts(ctx, "proxy (NameServer requests)", relayAllows, c.TLS, slices.Collect(maps.Values(listeners))...)
 		n.reportOpenPorts(ctx, "proxy", proxyAllows, c.TLS, slices.Collect(maps.Values(listeners))...)
 	}
 	n.group.Add("proxy "+addr, n.starting.after(s.Run))
