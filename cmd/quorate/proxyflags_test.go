@@ -18,6 +18,7 @@ func TestProxyCommandLines(t *testing.T) {
 	for name, text := range map[string]string{
 		"rmq-proxy.json":           `{"rocketMQClusterName": "c", "nameSrvAddr": "127.0.0.2:1", "grpcServerPort": 18081}`,
 		"local.json":               `{"proxyMode": "LOCAL", "brokerConfigPath": "b.conf", "messageDelayLevel": "9s", "maxMessageSize": 2048}`,
+		"site.json":                `{"grpcServerPort": 18081}`,
 		"typo-proxy.json":          `{"grpcServerPot": 1, "grpcThreadPoolNums": 4}`,
 		"bad.json":                 `{"grpcServerPort": 70000}`,
 		"b.conf":                   "brokerName=b\nnamesrvAddr=127.0.0.3:1\nmaxMessageSize=4096\n",
@@ -47,6 +48,8 @@ func TestProxyCommandLines(t *testing.T) {
 		{"", "quorate standalone -p --grpc-port 70000", cli.ExitUsage, "--grpc-port"},
 		{"", "quorate config show rmq-proxy.json", cli.ExitOK, "grpcServerPort=18081"},
 		{"", "quorate config lint rmq-proxy.json", cli.ExitOK, "proxy"},
+		{"", "quorate config lint site.json", cli.ExitFailed, "--role proxy"},
+		{"", "quorate config lint site.json --role proxy", cli.ExitOK, ""},
 		{"", "quorate config lint typo-proxy.json", cli.ExitFailed, "grpcServerPort grpcThreadPoolNums"},
 		{"", "mqproxy -p -pc bad.json", cli.ExitUsage, "bad.json grpcServerPort"},
 		{"", "mqproxy -p -pc absent.json", cli.ExitUsage, "absent.json"},

@@ -11,10 +11,12 @@ import (
 	"syscall"
 	"time"
 
+	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/grpcclient"
 	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -160,7 +162,8 @@ func Explain(err error, t Target) error {
 	if oserr.Is(err, syscall.ECONNREFUSED) {
 		return Explained(fmt.Errorf("%w\n  (NameServer %s)\n  Nothing is listening at the address that refused the connection. Start the server (for a trial: `quorate standalone`), or check -n and %s", err, t, NamesrvEnvironment))
 	}
-	if admin.Is(err, protocol.NoPermission) {
+	refusal, refused := errors.AsType[*grpcclient.Error](err)
+	if admin.Is(err, protocol.NoPermission) || refused && refusal.Code == v2.Code_UNAUTHORIZED {
 		return Explained(fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, credentialsHint))
 	}
 	if errors.Is(err, remoting.ErrPeerClosed) {

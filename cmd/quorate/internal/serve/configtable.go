@@ -81,7 +81,8 @@ func (r *lintReport) lintTables(content []byte, file metadataFile) error {
 		})
 		return fastjson.Unmarshal(content, &offsetFile[string, map[int32]int64]{})
 	default:
-		r.Problems = append(r.Problems, r.File+": valid JSON, but without topicConfigTable, subscriptionGroupTable, offsetTable or configTable")
+		r.Problems = append(r.Problems, r.File+": valid JSON, but without topicConfigTable, subscriptionGroupTable, offsetTable or configTable; "+
+			"if it configures a proxy, add --role proxy")
 	}
 	return nil
 }
