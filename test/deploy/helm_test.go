@@ -21,11 +21,15 @@ const chart = "deploy/helm/quorate"
 // manifest has the fields of Kubernetes objects that the tests use.
 type manifest struct {
 	Kind     string
-	Metadata struct{ Name string }
-	Data     map[string]string
-	Spec     struct {
+	Metadata struct {
+		Name        string
+		Annotations map[string]string
+	}
+	Data map[string]string
+	Spec struct {
 		Replicas, MaxUnavailable int
-		ServiceName              string
+		ServiceName, Type        string
+		Ports                    []struct{ Port, NodePort int }
 		PublishNotReadyAddresses bool
 		Selector                 map[string]any
 		VolumeClaimTemplates     []manifest

@@ -32,8 +32,10 @@ namesrv:
   config: {}
 
 controller:
-  # Fixed at installation: Raft membership changes only through `quorate controllers`.
+  # Fixed at installation: Raft membership changes only through `quorate controllers`, and an upgrade to another number is refused.
   replicas: 3
+  # Set this to the same number as replicas to confirm that you change the membership with `quorate controllers`.
+  resizeTo: 0
   # Overrides image.tag, so that the Controllers can be upgraded before the brokers.
   imageTag: ""
   storage: 1Gi
@@ -47,6 +49,7 @@ broker:
   # One replica group and one StatefulSet per name.
   groups: [broker-a]
   # Brokers per group. A majority must have a message on disk before it is acknowledged.
+  # An upgrade that would leave a group without a quorum is refused: see "Shrink a replica group" in docs/operations/deployment.md.
   replicas: 3
   storage: 100Gi
   resources:
@@ -62,6 +65,18 @@ proxy:
   grpcPort: 8081
   # For rocketmq-client-go 2.1.2 and other clients that omit bname, such as { broker-a: 8091, broker-b: 8092 }.
   groupPorts: {}
+  # Applies RocketMQ's limits to gRPC clients, and keeps them from creating topics. "auto" does so in a new cluster, and keeps an
+  # existing cluster as it is.
+  grpcLimits: auto
+  # The host or host:port at which remoting clients reach the Service. Empty is its name inside the cluster.
+  remotingAccessAddr: ""
+  service:
+    # ClusterIP, NodePort or LoadBalancer. Enable ACL before you open it to a network that you do not trust.
+    type: ClusterIP
+    annotations: {}
+    # Fixed node ports, such as { remoting: 30080, grpc: 30081 }. With NodePort, each of groupPorts is its own node port.
+    nodePorts: {}
+    loadBalancerSourceRanges: []
   resources:
     requests: { cpu: 500m, memory: 256Mi }
   config: {}

@@ -9,6 +9,7 @@ Takes root, role, component, config, ports, readyPath, and optionally args (shel
 {{- if gt (len $name) 52 }}
 {{- fail (printf "StatefulSet name %s exceeds 52 characters: use a shorter release or group name" $name) }}
 {{- end }}
+{{- include "quorate.checkProbes" (dict "role" .role "config" $own.config) }}
 {{- $metrics := dict "metricsPromExporterHost" "0.0.0.0" "metricsPromExporterPort" .ports.metrics }}
 {{- $auth := dict "clusterKeyFile" (include "quorate.keyFile" .) }}
 {{- $config := include "quorate.properties" (mergeOverwrite .config $auth $own.config $metrics) | trim }}

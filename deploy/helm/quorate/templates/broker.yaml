@@ -10,6 +10,7 @@
   "inSyncReplicas" $majority
   "minInSyncReplicas" $majority
 }}
+{{- include "quorate.checkGroupSize" (dict "root" $ "group" .) }}
 ---
 {{- include "quorate.server" (dict
   "root" $ "role" "broker" "component" . "config" $config "readyPath" "/in-sync"

@@ -1,3 +1,4 @@
+{{- include "quorate.checkControllerCount" . }}
 {{- $config := dict
   "controllerDLegerGroup" .Values.clusterName
   "controllerDLegerPeers" (include "quorate.addresses" (dict "root" . "component" "controller" "port" 9877 "ids" true))

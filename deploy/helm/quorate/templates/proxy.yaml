@@ -1,7 +1,27 @@
 {{- if .Values.proxy.replicas }}
 {{- $self := dict "root" . "component" "proxy" }}
 {{- $name := printf "%s-proxy" .Release.Name }}
-{{- $defaults := dict "namesrvAddr" (include "quorate.namesrvAddr" .) "remotingAccessAddr" (include "quorate.domain" $self) }}
+{{- /* With --reuse-values, values that an earlier chart lacks are absent. */}}
+{{- $service := .Values.proxy.service | default dict }}
+{{- $type := $service.type | default "ClusterIP" }}
+{{- $nodePorts := $service.nodePorts | default dict }}
+{{- if and $nodePorts (eq $type "ClusterIP") }}
+{{- fail "proxy.service.nodePorts needs proxy.service.type NodePort or LoadBalancer" }}
+{{- end }}
+{{- $access := .Values.proxy.remotingAccessAddr }}
+{{- if and $access (eq $type "NodePort") (not (regexMatch "^([^:]+|\\[.*\\]):[0-9]+$" $access)) }}
+{{- $port := required "with a NodePort Service, set proxy.service.nodePorts.remoting or add the port to proxy.remotingAccessAddr" $nodePorts.remoting }}
+{{- $access = printf (ternary "[%s]:%d" "%s:%d" (contains ":" $access)) (trimAll "[]" $access) (int $port) }}
+{{- end }}
+{{- $defaults := dict "namesrvAddr" (include "quorate.namesrvAddr" .) "remotingAccessAddr" ($access | default (include "quorate.domain" $self)) }}
+{{- $limits := include "quorate.grpcLimits" . }}
+{{- if eq $limits "true" }}
+{{- $defaults = merge $defaults (dict
+  "maxUserPropertySize" 16384 "maxDelayTimeMills" 86400000 "maxTransactionRecoverySecond" 3600 "minInvisibleTimeMillsForRecv" 10000
+  "grpcClientConsumerMinLongPollingTimeoutMillis" 5000 "proxyGrpcRefuseUnknownTopics" true
+) }}
+{{- end }}
+{{- include "quorate.checkProbes" (dict "role" "proxy" "config" .Values.proxy.config) }}
 {{- $groupPorts := list }}
 {{- range $group, $port := .Values.proxy.groupPorts }}
 {{- $groupPorts = append $groupPorts (printf "%s:%d" $group (int $port)) }}
@@ -18,6 +38,8 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}
   labels: {{- include "quorate.labels" $self | nindent 4 }}
+  annotations:
+    quorate/grpc-limits: {{ quote $limits }}
 data:
   proxy.conf: | {{- $config | nindent 4 }}
 ---
@@ -27,15 +49,26 @@ kind: Service
 metadata:
   name: {{ $name }}
   labels: {{- include "quorate.labels" $self | nindent 4 }}
+  {{- with $service.annotations }}
+  annotations:
+    {{- range $key, $value := . }}
+    {{ quote $key }}: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}
+    {{- end }}
+  {{- end }}
 spec:
+  type: {{ $type }}
+  {{- with $service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
   selector: {{- include "quorate.labels" $self | nindent 4 }}
   ports:
-    - { name: remoting, port: 8080 }
+    - { name: remoting, port: 8080{{ with $nodePorts.remoting }}, nodePort: {{ int . }}{{ end }} }
     {{- with $grpcPort }}
-    - { name: grpc, port: {{ . }}, appProtocol: tcp }
+    - { name: grpc, port: {{ . }}, appProtocol: tcp{{ with $nodePorts.grpc }}, nodePort: {{ int . }}{{ end }} }
     {{- end }}
     {{- range .Values.proxy.groupPorts }}
-    - { name: group-{{ . }}, port: {{ . }} }
+    {{- /* Routes name this port, so it must be the same outside. */}}
+    - { name: group-{{ . }}, port: {{ . }}{{ if eq $type "NodePort" }}, nodePort: {{ . }}{{ end }} }
     {{- end }}
 ---
 apiVersion: policy/v1

@@ -1,0 +1,83 @@
+{{/*
+Decisions that depend on the installed release. `helm template` has no connection to a cluster, so there every lookup is empty.
+*/}}
+
+{{/* The value of a key in the live ConfigMap of a component, or "". Takes root, component, role and key. */}}
+{{- define "quorate.installedKey" -}}
+{{- $file := lookup "v1" "ConfigMap" .root.Release.Namespace (printf "%s-%s" .root.Release.Name .component) | dig "data" (printf "%s.conf" .role) "" }}
+{{- regexFind (printf "(?m)^%s=.*$" .key) $file | trimPrefix (printf "%s=" .key) }}
+{{- end }}
+
+{{/* "true" if the volume of a pod exists, else "". Volumes outlive `helm uninstall`. Takes root, component and ordinal. */}}
+{{- define "quorate.hasVolume" -}}
+{{- if lookup "v1" "PersistentVolumeClaim" .root.Release.Namespace (printf "data-%s-%s-%d" .root.Release.Name .component (int .ordinal)) }}true{{ end }}
+{{- end }}
+
+{{/*
+Refuses a size that leaves a replica group without a master. Kubernetes stops all surplus pods at once, and the others still run
+with their old keys. An election needs one broker of every possible write quorum. Takes root and group.
+*/}}
+{{- define "quorate.checkGroupSize" -}}
+{{- $size := int .root.Values.broker.replicas }}
+{{- $own := .root.Values.broker.config | default dict }}
+{{- range $key := list "inSyncReplicas" "minInSyncReplicas" }}
+{{- if gt (int (get $own $key)) $size }}
+{{- fail (printf "broker.config.%s=%v exceeds broker.replicas=%d, so no send could be acknowledged" $key (get $own $key) $size) }}
+{{- end }}
+{{- end }}
+{{- $self := dict "root" .root "component" .group "role" "broker" }}
+{{- $inSync := int (include "quorate.installedKey" (set $self "key" "inSyncReplicas")) }}
+{{- $minimum := int (include "quorate.installedKey" (set $self "key" "minInSyncReplicas")) }}
+{{- $quorum := max $inSync $minimum }}
+{{- $running := lookup "apps/v1" "StatefulSet" .root.Release.Namespace (printf "%s-%s" .root.Release.Name .group) | dig "spec" "replicas" 0 | int }}
+{{- $remedy := "follow \"Shrink a replica group\" in docs/operations/deployment.md" }}
+{{- if and (gt $running $size) (or (ge (sub $running $size) $quorum) (lt $size $quorum)) }}
+{{- fail (printf "broker.replicas=%d would leave %s, which has %d brokers and a write quorum of %d, without a master: %s" $size .group $running $quorum $remedy) }}
+{{- end }}
+{{- /* After an uninstall or a manual scale, only the volumes show that the group was larger. */}}
+{{- if and (eq $size 1) (or (eq $running 0) (gt $quorum 1)) (include "quorate.hasVolume" (set $self "ordinal" 1)) }}
+{{- fail (printf "broker.replicas=1 would leave %s without a master, because it has volumes of more brokers: restore its size, then %s" .group $remedy) }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses another number of Controllers, because Raft membership does not follow the number of pods. */}}
+{{- define "quorate.checkControllerCount" -}}
+{{- $size := int .Values.controller.replicas }}
+{{- $self := dict "root" . "component" "controller" "role" "controller" "key" "controllerDLegerPeers" }}
+{{- $installed := include "quorate.installedKey" $self | splitList ";" | compact | len }}
+{{- if not $installed }}
+{{- range $i := until 5 }}
+{{- if include "quorate.hasVolume" (set $self "ordinal" $i) }}
+{{- $installed = add1 $i }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- $managed := or (eq (int .Values.controller.resizeTo) $size) (hasKey (.Values.controller.config | default dict) "controllerDLegerPeers") }}
+{{- if and $installed (ne (int $installed) $size) (not $managed) }}
+{{- fail (printf "controller.replicas=%d, but the cluster has %d Controllers, and writes stop without their majority: keep that number, or follow \"Change the number of Controllers\" in docs/operations/deployment.md" $size $installed) }}
+{{- end }}
+{{- end }}
+
+{{/* "true" or "false": whether the proxy enforces RocketMQ's limits. They refuse requests that an existing cluster accepts. */}}
+{{- define "quorate.grpcLimits" -}}
+{{- $choice := dig "grpcLimits" "auto" .Values.proxy | toString }}
+{{- if ne $choice "auto" }}
+{{- $choice }}
+{{- else if .Release.IsUpgrade }}
+{{- lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-proxy" .Release.Name) | dig "metadata" "annotations" "quorate/grpc-limits" "false" }}
+{{- else if include "quorate.hasVolume" (dict "root" . "component" "controller" "ordinal" 0) }}
+{{- false }}
+{{- else }}
+{{- /* Tools that apply `helm template` render every update as an install. They need existingSecret, and cannot look it up. */}}
+{{- $secret := .Values.clusterAuth.existingSecret }}
+{{- or (not $secret) (not (empty (lookup "v1" "Secret" .Release.Namespace (include "quorate.secret" .)))) }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses an exporter without the HTTP port, because failing probes would restart the pods for ever. Takes role and config. */}}
+{{- define "quorate.checkProbes" -}}
+{{- $type := get (.config | default dict) "metricsExporterType" | toString | upper }}
+{{- if has $type (list "DISABLE" "LOG") }}
+{{- fail (printf "%s.config.metricsExporterType=%s closes the port of the pods' probes: use PROM or OTLP_GRPC" .role $type) }}
+{{- end }}
+{{- end }}
