@@ -40,8 +40,10 @@ func TestParseAddresses(t *testing.T) {
 		require.NoError(t, err, body)
 		require.Equal(t, []string{"a:1", "[::1]:2"}, addrs)
 	}
-	for _, body := range []string{"", " \n", ";", "<html>", "a:1;b", "a:0", "a:65536", ":1", "a\x1bb:1", strings.Repeat("a:1;", discoveredMax+1),
-		"a:1\n" + strings.Repeat(" ", responseBytesMax)} {
+	for _, body := range []string{
+		"", " \n", ";", "<html>", "a:1;b", "a:0", "a:65536", ":1", "a\x1bb:1", strings.Repeat("a:1;", discoveredMax+1),
+		"a:1\n" + strings.Repeat(" ", responseBytesMax),
+	} {
 		_, err := parseAddresses([]byte(body))
 		require.Error(t, err, "%.40q", body)
 	}

@@ -66,7 +66,9 @@ func TestProxyAloneChecksGRPCClients(t *testing.T) {
 		_, err = c.Route(t.Context(), topic)
 		return err
 	}
-	r.await("a route", func() bool { return route("u", secret("u"), "T") == nil && route("root", secret("root"), "Private") == nil })
+	r.await("a route", func() bool {
+		return route("u", secret("u"), "T") == nil && route("root", secret("root"), "Private") == nil
+	})
 	require.ErrorContains(t, route("u", secret("u"), "Private"), "no permission")
 	require.ErrorContains(t, route("u", "wrong", "T"), "check signature failed")
 	require.ErrorContains(t, route("", "", "T"), "not signed")
