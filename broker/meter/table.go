@@ -157,17 +157,23 @@ func (t *Table) ForgetGroup(group string) {
 	}
 }
 
-// Rates are events per second over 10, 60 and 600 s, as RocketMQ reports them.
+// Rates are events per second over three periods, the shortest first.
 type Rates [3]float64
 
 // Speed are the rates of the whole broker.
 type Speed struct{ Put, GetFound, GetMiss, GetTotal, Transferred Rates }
 
-// Speed returns the current rates.
-func (t *Table) Speed() Speed {
+// Speed returns the rates over 1, 10 and 60 s.
+func (t *Table) Speed() Speed { return t.speedOver(1, 10, 60) }
+
+// AverageSpeed returns the rates over 10, 60 and 600 s, as RocketMQ's runtime info reports them.
+func (t *Table) AverageSpeed() Speed { return t.speedOver(10, 60, 600) }
+
+// speedOver takes periods in seconds.
+func (t *Table) speedOver(short, medium, long int) Speed {
 	t.sampling.Lock()
 	defer t.sampling.Unlock()
-	three := func(r *rate) Rates { return Rates{r.per(10), r.per(60), r.per(600)} }
+	three := func(r *rate) Rates { return Rates{r.per(short), r.per(medium), r.per(long)} }
 	return Speed{three(&t.put), three(&t.found), three(&t.miss), three(&t.total), three(&t.moved)}
 }
 

@@ -30,7 +30,7 @@ func TestRatesFollowTheLastSecondsAndMinute(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
 		s = m.Speed()
-		require.Equal(t, 0.0, s.Put[0], "nothing for ten seconds")
+		require.Equal(t, 0.0, s.Put[1], "nothing for ten seconds")
 		require.InDelta(t, 200.0/30, s.Put[2], 0.01)
 
 		minute, hour, day := m.Spans(m.mustFind(t, "TOPIC_PUT_NUMS", "T", ""))
@@ -63,7 +63,7 @@ func TestPutTimesCoverTheLastMinuteAndRatesTenMinutes(t *testing.T) {
 	for second := 1; second <= 100; second++ {
 		m.sample(start.Add(time.Duration(second)*time.Second), second%10 == 0)
 	}
-	require.Equal(t, Rates{0, 0, 10}, m.Speed().Put)
+	require.Equal(t, Rates{0, 0, 10}, m.AverageSpeed().Put)
 	require.Equal(t, []int64{0, 0, 0}, m.RecentPutClasses()[:3])
 	require.Zero(t, m.PutLatency(0.99))
 

@@ -61,7 +61,7 @@ func triple(r meter.Rates) string {
 
 func (h *Handlers) rates(t map[string]string) {
 	m := h.Meter
-	s := m.Speed()
+	s := m.AverageSpeed()
 	t["putTps"], t["getFoundTps"], t["getMissTps"] = triple(s.Put), triple(s.GetFound), triple(s.GetMiss)
 	t["getTotalTps"], t["getTransferredTps"] = triple(s.GetTotal), triple(s.Transferred)
 	t["getTransferedTps"] = t["getTransferredTps"] // RocketMQ 4's spelling
