@@ -190,7 +190,7 @@ func (k *Keeper) askMembers(ctx context.Context) error {
 	if !k.deps.NameServerList.Configured() {
 		return nil
 	}
-	group, err := nameservers.Lookup(ctx, k.deps.NameServerList.Addrs(), nameservers.UntilMissingTopic, func(ctx context.Context, addr string) (map[int64]string, error) {
+	group, err := nameservers.Lookup(ctx, k.deps.NameServerList.Await(ctx), nameservers.UntilMissingTopic, func(ctx context.Context, addr string) (map[int64]string, error) {
 		group, err := k.membersFrom(ctx, addr)
 		if err == nil && k.members.missingFrom(group) {
 			err = errMembersMissing

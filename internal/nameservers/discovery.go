@@ -136,6 +136,11 @@ func (l *List) Run(ctx context.Context) {
 			f.logger.Info("NameServers discovered", "namesrv", strings.Join(addrs, ";"))
 			l.set(addrs)
 		}
+		select {
+		case <-l.tried:
+		default:
+			close(l.tried)
+		}
 		switch {
 		case err != nil && pause == 0:
 			f.logger.Warn("cannot discover NameServers; retrying", "error", err, "using", strings.Join(l.Addrs(), ";"))

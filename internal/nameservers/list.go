@@ -14,7 +14,8 @@ var errDelisted = errors.New("the NameServer is no longer listed")
 // List holds the NameServers of a server. Only discovery changes it. Safe for concurrent use.
 type List struct {
 	current atomic.Pointer[listing]
-	finder  *finder // nil: the list is fixed
+	finder  *finder       // nil: the list is fixed
+	tried   chan struct{} // closed after the finder's first attempt
 }
 
 // listing is one immutable state of a List.
@@ -25,13 +26,24 @@ type listing struct {
 
 // Fixed returns a list that never changes.
 func Fixed(addrs []string) *List {
-	l := &List{}
+	l := &List{tried: make(chan struct{})}
 	l.set(addrs)
 	return l
 }
 
 // Addrs returns the present addresses, which the caller must not change. It is empty until discovery first succeeds.
 func (l *List) Addrs() []string { return l.current.Load().addrs }
+
+// Await is Addrs after the first attempt at discovery, or once ctx has ended. It is for checks that take an empty list for an outage.
+func (l *List) Await(ctx context.Context) []string {
+	if l.finder != nil {
+		select {
+		case <-l.tried:
+		case <-ctx.Done():
+		}
+	}
+	return l.Addrs()
+}
 
 // Configured reports whether the server has NameServers or is looking for them.
 func (l *List) Configured() bool { return l.finder != nil || len(l.Addrs()) > 0 }
