@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy"
 )
 
@@ -60,6 +61,20 @@ func TestRenewalFollowsTheClient(t *testing.T) {
 			s.awaitMetric("grpc_renewed_messages", 0)
 		})
 	}
+}
+
+func TestMessageLostWithItsConnectionReturnsToAReconnectedConsumer(t *testing.T) {
+	t.Parallel()
+	s := start(t, nil, renewEvery(time.Second))
+	s.putGroup(func(g *protocol.SubscriptionGroupConfig) { g.ConsumeMessageOrderly = true })
+	s.send(newMessage("x"))
+	s.once(func(first *stub) {
+		first.telemetry(consumerSettings())
+		s.telemetry(consumerSettings()) // the client stays online
+		first.next("x", 1, push)
+	})
+	s.awaitMetric("grpc_renewed_messages", 0)
+	s.next("x", 2, push)
 }
 
 func TestTerminationOnAnotherConnection(t *testing.T) {

@@ -49,10 +49,31 @@ func TestMessagesDeliveredJustBeforeAStreamEndsAreRenewedBriefly(t *testing.T) {
 	owner := online()
 	recent, old, foreign := &renewal{owner: owner, delivered: now}, &renewal{owner: owner, delivered: now.Add(-lossWindow)}, &renewal{owner: online(), delivered: now}
 	table := renewals{all: map[position]*renewal{{offset: 1}: recent, {offset: 2}: old, {offset: 3}: foreign}}
-	table.doubt(owner.client, now)
+	table.doubt(owner.client, &connection{}, now)
 	later := now.Add(doubtedRenewMax)
 	require.True(t, recent.renewable(later.Add(-1), cfg))
 	require.False(t, recent.renewable(later, cfg))
 	require.True(t, old.renewable(later, cfg))
 	require.True(t, foreign.renewable(later, cfg))
+}
+
+func TestOnlyTheLastDeliveryOfABrokenConnectionCountsAsLost(t *testing.T) {
+	now, s := time.Now(), &Service{cfg: Config{RenewMax: time.Hour, ClientExpiry: time.Hour}}
+	cl, table := &client{created: now}, renewals{all: map[position]*renewal{}}
+	broken, other := &connection{}, &connection{}
+	deliver := func(conn *connection, offset int64) *renewal {
+		c := &call{service: s, client: cl, origin: &origin{client: cl}, conn: conn, arrived: now}
+		c.admitted()
+		conn.receives.Add(1)
+		table.add(c, handle{offset: offset}, now)
+		return table.all[position{offset: offset}]
+	}
+	followed, last, elsewhere := deliver(broken, 1), deliver(broken, 2), deliver(other, 3)
+	table.doubt(cl, broken, now)
+	require.True(t, last.renewable(now, &s.cfg), "only the stream has ended")
+	broken.closed.Store(true)
+	other.closed.Store(true)
+	require.False(t, last.renewable(now, &s.cfg))
+	require.True(t, followed.renewable(now, &s.cfg))
+	require.True(t, elsewhere.renewable(now, &s.cfg))
 }

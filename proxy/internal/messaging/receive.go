@@ -75,6 +75,7 @@ func (s *Service) ReceiveMessage(req *pb.ReceiveMessageRequest, stream pb.Messag
 
 func (c *call) newReceive(ctx context.Context, req *pb.ReceiveMessageRequest) (*receive, error) {
 	s := c.service
+	c.conn.receives.Add(1)
 	r := &receive{
 		call: c, batch: min(int(req.GetBatchSize()), receiveBatchMax), invisible: req.GetInvisibleDuration().AsDuration(),
 		renew: req.GetAutoRenew() && s.cfg.AutoRenew, attemptID: req.GetAttemptId(),

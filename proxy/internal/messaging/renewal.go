@@ -44,28 +44,35 @@ type renewal struct {
 	owner     *call
 	handle    handle
 	delivered time.Time
+	receives  int64 // of the owner's connection, at the delivery
 
 	// Guarded by renewals.mu.
 	expires time.Time
 	queued  bool // for renewal
 	tried   bool // a renewal has been sent
 	doubted bool // see doubt
+	lost    bool // see doubt; it applies once the owner's connection has closed
 }
 
 // renewable expects renewals.mu to be held.
 func (r *renewal) renewable(now time.Time, cfg *Config) bool {
+	if r.lost && r.owner.conn.closed.Load() {
+		return false
+	}
 	age := now.Sub(r.delivered)
 	return age < cfg.RenewMax && (!r.doubted || age < doubtedRenewMax) && r.owner.client.online(now, cfg.ClientExpiry)
 }
 
-// doubt limits the renewal of a client's recent messages after its stream has ended. They may have been lost with the same
-// connection, and the client would stay online without ever settling them.
-func (t *renewals) doubt(c *client, now time.Time) {
+// doubt limits the renewal of a client's recent messages after its stream on conn has ended. They may have been lost with that
+// connection, and the client would stay online without ever settling them. A push consumer follows a response with its next
+// receive, so a delivery on conn that no receive has followed counts as lost.
+func (t *renewals) doubt(c *client, conn *connection, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, r := range t.all {
 		if r.owner.client == c && now.Sub(r.delivered) < lossWindow {
 			r.doubted = true
+			r.lost = r.lost || r.owner.conn == conn && r.receives == conn.receives.Load()
 		}
 	}
 }
@@ -73,6 +80,7 @@ func (t *renewals) doubt(c *client, now time.Time) {
 // add uses a slot that the caller has taken from the quota.
 func (t *renewals) add(owner *call, h handle, now time.Time) {
 	r := &renewal{position: h.position(owner.subject), owner: owner, handle: h, delivered: now, expires: now.Add(owner.service.cfg.Invisible)}
+	r.receives = owner.conn.receives.Load()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if old := t.all[r.position]; old != nil {

@@ -115,7 +115,7 @@ func (c *call) closeTelemetry(t *telemetry) {
 	c.client.mu.Unlock()
 	if i >= 0 {
 		if pushed {
-			c.service.renewals.doubt(c.client, time.Now())
+			c.service.renewals.doubt(c.client, c.conn, time.Now())
 		}
 		c.register()
 	}

@@ -137,6 +137,7 @@ type connection struct {
 	closed  atomic.Bool
 	release func()
 
+	receives atomic.Int64 // counts its ReceiveMessage calls
 	requests requestBatch
 	trailer  atomic.Pointer[trailer]
 }
