@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"testing"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
@@ -66,7 +67,7 @@ func TestBothPortsShareClientsAndLimits(t *testing.T) {
 	require.Equal(t, 2, s.metric("grpc_connections"))
 	_, err := s.connectToRemotingPort().Heartbeat(s.ctx(), heartbeat())
 	require.Equal(t, codes.Unavailable, status.Code(err))
-	require.Contains(t, s.log.String(), "proxyConnectionsMax")
+	s.eventually(func() bool { return strings.Contains(s.log.String(), "proxyConnectionsMax") }) // logged after the close
 
 	stream, _ := other.telemetry(consumerSettings())
 	s.stop()
