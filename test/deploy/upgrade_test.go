@@ -30,7 +30,7 @@ func apiServer(t *testing.T, objects map[string]manifest) []string {
 	responses := map[string]any{
 		"/version": json.RawMessage(`{"major": "1", "minor": "33", "gitVersion": "v1.33.0"}`),
 		"/api":     json.RawMessage(`{"kind": "APIVersions", "versions": ["v1"]}`),
-		"/apis":    json.RawMessage(`{"kind": "APIGroupList", "groups": [{"name": "apps", "versions": [{"groupVersion": "apps/v1", "version": "v1"}]},
+		"/apis": json.RawMessage(`{"kind": "APIGroupList", "groups": [{"name": "apps", "versions": [{"groupVersion": "apps/v1", "version": "v1"}]},
 			{"name": "policy", "versions": [{"groupVersion": "policy/v1", "version": "v1"}]}]}`),
 	}
 	for path, kinds := range apiKinds {
