@@ -133,7 +133,7 @@ func TestLocalModeOpensItsDefaultPortIfItCan(t *testing.T) {
 	require.NoError(t, occupy(taken), "the port is bound to bindAddress only")
 	require.Regexp(t, "WARN.*default port is in use.*remotingListenPort", start(taken).Output())
 
-	for _, setting := range strings.Fields("enableRemotingLocalProxyGrpc=false remotingAccessAddr=0.0.0.0") {
+	for setting := range strings.FieldsSeq("enableRemotingLocalProxyGrpc=false remotingAccessAddr=0.0.0.0") {
 		require.NoError(t, occupy(start(ownHost(), setting).host), setting)
 	}
 }
