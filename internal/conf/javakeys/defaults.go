@@ -68,9 +68,10 @@ func Bits(key string) int {
 }
 
 const longKeys = `brokerId brokerNotActiveTimeoutMillis channelExpiredTimeout checkSyncStateSetPeriod consumerOffsetUpdateVersionStep
-	controllerHeartBeatTimeoutMills flushDelayOffsetInterval haMaxTimeSlaveNotCatchup maxHaTransferByteInSecond
-	scanNotActiveBrokerInterval shortPollingTimeMills startAcceptSendRequestTimeStamp syncBrokerMetadataPeriod
-	transactionCheckInterval transactionTimeOut maxPopPollingSize popInflightMessageThreshold`
+	controllerHeartBeatTimeoutMills fetchNamesrvAddrInterval flushDelayOffsetInterval haMaxTimeSlaveNotCatchup maxHaTransferByteInSecond
+	maxPopPollingSize metricGrpcExporterIntervalInMills metricGrpcExporterTimeOutInMills popInflightMessageThreshold
+	scanNotActiveBrokerInterval shortPollingTimeMills startAcceptSendRequestTimeStamp syncBrokerMetadataPeriod transactionCheckInterval
+	transactionTimeOut`
 
 // TimerPrecision returns the slot width that RocketMQ uses for a value of timerPrecisionMs.
 func TimerPrecision(millis int64) int64 {
