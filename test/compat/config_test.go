@@ -129,7 +129,9 @@ const allowState = "ignoreUnsupportedState"
 func settingSamples(role string, defaults map[string]string) map[string]string {
 	other := map[string]string{"true": "false", "false": "true", "ASYNC_FLUSH": "SYNC_FLUSH", "ASYNC_MASTER": "SYNC_MASTER", "1": "2", "72": "48", "5000": "6000"}
 	// These stop the start, need further keys, or are clamped outside RocketMQ's configuration classes.
-	skipped := []string{"enableControllerMode", "enableControllerInNamesrv", "brokerId", "diskSpaceCleanForciblyRatio", "diskSpaceWarningLevelRatio"}
+	skipped := []string{
+		"enableControllerMode", "enableControllerInNamesrv", "enableCreateSysGroup", "brokerId", "diskSpaceCleanForciblyRatio", "diskSpaceWarningLevelRatio",
+	}
 	for _, r := range javaconf.Refusals() {
 		skipped = append(skipped, r.Key)
 	}
