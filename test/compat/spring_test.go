@@ -36,7 +36,9 @@ func TestSpringBootStarter(t *testing.T) {
 		createTopic(t, c, topic, 2)
 	}
 	p, err := process.Start(process.Spec{Name: "Shop", Path: "java", Args: []string{
-		"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Duser.home=" + home, "-cp", home + ":" + jars, "shop.Shop",
+		"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Duser.home=" + home,
+		"-Dcom.rocketmq.remoting.client.closeSocketIfTimeout=false", "-Dcom.rocketmq.remoting.client.connect.timeout=60000",
+		"-cp", home + ":" + jars, "shop.Shop",
 		"--rocketmq.name-server=" + c.nameServer, "--rocketmq.producer.group=shop", "--rocketmq.producer.send-message-timeout=60000",
 		"--spring.main.web-application-type=none", "--spring.main.banner-mode=off", "--logging.level.root=error",
 	}})

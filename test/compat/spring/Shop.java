@@ -5,6 +5,7 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
+import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.producer.SendCallback;
 import org.apache.rocketmq.client.producer.SendResult;
@@ -19,6 +20,7 @@ import org.apache.rocketmq.spring.core.RocketMQLocalTransactionListener;
 import org.apache.rocketmq.spring.core.RocketMQLocalTransactionState;
 import org.apache.rocketmq.spring.core.RocketMQPushConsumerLifecycleListener;
 import org.apache.rocketmq.spring.core.RocketMQTemplate;
+import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.ConfigurableApplicationContext;
@@ -36,11 +38,26 @@ public class Shop {
         public int count;
     }
 
+    /** On a busy machine a starting JVM misses the default of 3 s, and a failed route lookup ends the application. */
+    static final int LOOKUP_TIMEOUT_MILLIS = 60_000;
+
+    @Component
+    public static class PatientProducer implements BeanPostProcessor {
+        @Override
+        public Object postProcessBeforeInitialization(Object bean, String name) {
+            if (bean instanceof ClientConfig client) {
+                client.setMqClientApiTimeout(LOOKUP_TIMEOUT_MILLIS);
+            }
+            return bean;
+        }
+    }
+
     /** Reads from the first offset, so that no send has to wait for a rebalance. */
     abstract static class FromStart implements RocketMQPushConsumerLifecycleListener {
         @Override
         public void prepareStart(DefaultMQPushConsumer consumer) {
             consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+            consumer.setMqClientApiTimeout(LOOKUP_TIMEOUT_MILLIS);
         }
     }
 
