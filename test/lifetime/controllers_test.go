@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/test/cluster"
 )
 
-var _ = register(func(w *world) []action {
+var _ = registerOnce(func(w *world) []action {
 	w.onStart = append(w.onStart, func() {
 		for _, n := range w.controllers {
 			n.SetPeers(w.controllers...)
@@ -104,8 +104,13 @@ func (w *world) changeController(r *rand.Rand, change string, voter bool) bool {
 // would wait for them.
 func (w *world) recoverControllers(*rand.Rand) bool {
 	survivor, state := w.settledControllers()
-	if survivor == nil || len(state.Committed) == 1 || !w.cleanRetiredBrokers(survivor) {
+	if survivor == nil || len(state.Committed) == 1 {
 		return false
+	}
+	for _, g := range w.groups {
+		if g != w && !g.settle() || !g.cleanRetiredBrokers(survivor) {
+			return false
+		}
 	}
 	for _, n := range w.controllers {
 		if n != survivor {
@@ -124,7 +129,7 @@ func (w *world) recoverControllers(*rand.Rand) bool {
 	if w.revive(survivor) != nil || !poll(recoveryTime, func() bool { w.findMaster(); return w.currentRoute().epoch > epoch }) {
 		w.violate("the Controllers recover", "no master was elected after the recovery of %s", survivor)
 	}
-	return w.settle()
+	return !slices.ContainsFunc(w.groups, func(g *world) bool { return !g.settle() })
 }
 
 // cleanRetiredBrokers spares a member that the Controller has yet to add to the SyncStateSet.
@@ -138,10 +143,10 @@ func (w *world) cleanRetiredBrokers(leader *cluster.Node) bool {
 		members = append(members, s.BrokerID)
 	}
 	return w.operate("clean retired brokers", func(ctx context.Context) error {
-		info, err := w.admin.SyncStateSets(ctx, leader.Addr(), []string{brokerName})
-		for _, retired := range info.ReplicasInfoTable[brokerName].NotInSyncReplicas {
+		info, err := w.admin.SyncStateSets(ctx, leader.Addr(), []string{w.name})
+		for _, retired := range info.ReplicasInfoTable[w.name].NotInSyncReplicas {
 			if err == nil && !slices.Contains(members, retired.BrokerID) {
-				err = w.admin.CleanBrokerData(ctx, leader.Addr(), clusterName, brokerName, fmt.Sprint(retired.BrokerID), true)
+				err = w.admin.CleanBrokerData(ctx, leader.Addr(), clusterName, w.name, fmt.Sprint(retired.BrokerID), true)
 			}
 		}
 		return err

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/test/cluster"
 )
 
-var _ = register(func(w *world) []action {
+var _ = registerOnce(func(w *world) []action {
 	var foreign *vfs.Crashable
 	return []action{{name: "start a foreign store", weight: 2, run: func(r *rand.Rand) bool {
 		if foreign == nil {
@@ -32,7 +32,7 @@ func (w *world) foreignStore(r *rand.Rand) *vfs.Crashable {
 		"controllerAddr": controller.Addr(), "namesrvAddr": "", "inSyncReplicas": "1", "minInSyncReplicas": "1", "autoCreateTopicEnable": "true",
 		"passOnMillis": "0",
 	})
-	n := w.NewBroker(brokerName, keys)
+	n := w.NewBroker(w.name, keys)
 	n.Dir, n.Disk = storeDir, newDisk()
 	require.NoError(w, n.Launch())
 	for range 1 + r.IntN(50) {
@@ -48,7 +48,7 @@ func (w *world) startForeign(disk *vfs.Crashable) bool {
 	const firstFile = storeDir + "/commitlog/00000000000000000000"
 	before, err := vfs.ReadFile(disk, firstFile)
 	require.NoError(w, err)
-	n := w.NewBroker(brokerName, w.keys)
+	n := w.NewBroker(w.name, w.keys)
 	n.Dir, n.Disk = storeDir, disk
 	if err = n.Launch(); err == nil {
 		time.Sleep(5 * time.Second)

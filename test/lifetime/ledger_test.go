@@ -59,7 +59,8 @@ type suspicion struct {
 
 // ledger records what was acknowledged and what each consumer group has consumed.
 type ledger struct {
-	violate func(rule, format string, args ...any)
+	idPrefix string
+	violate  func(rule, format string, args ...any)
 
 	mu         sync.Mutex
 	entries    []*entry
@@ -75,8 +76,8 @@ type ledger struct {
 	auditing   time.Time     // when the current audit began; zero between audits
 }
 
-func newLedger(violate func(rule, format string, args ...any)) *ledger {
-	return &ledger{violate: violate, byID: map[string]*entry{}, slots: map[slot]*entry{}, consumed: map[string]map[*entry]bool{}}
+func newLedger(idPrefix string, violate func(rule, format string, args ...any)) *ledger {
+	return &ledger{idPrefix: idPrefix, violate: violate, byID: map[string]*entry{}, slots: map[slot]*entry{}, consumed: map[string]map[*entry]bool{}}
 }
 
 // update runs change under the ledger's mutex.
@@ -90,7 +91,7 @@ func (l *ledger) update(change func()) {
 func (l *ledger) add(topic string) *entry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e := &entry{id: fmt.Sprint("m", len(l.entries)), topic: topic, sent: time.Now(), stored: map[int64]bool{}, rewound: slices.Clone(l.rewinding)}
+	e := &entry{id: fmt.Sprint(l.idPrefix, len(l.entries)), topic: topic, sent: time.Now(), stored: map[int64]bool{}, rewound: slices.Clone(l.rewinding)}
 	l.entries, l.byID[e.id] = append(l.entries, e), e
 	return e
 }

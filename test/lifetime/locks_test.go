@@ -21,7 +21,7 @@ type locks struct {
 	unlocking map[string]bool
 }
 
-var _ = register(func(w *world) []action {
+var _ = registerOnce(func(w *world) []action {
 	l := &locks{world: w, until: map[string]time.Time{}, unlocking: map[string]bool{}}
 	w.onAudit = append(w.onAudit, func() {
 		clear(l.unlocking)
@@ -39,7 +39,7 @@ var _ = register(func(w *world) []action {
 
 func (l *locks) body(client string) []byte {
 	body, err := fastjson.Marshal(protocol.LockBatchRequestBody{
-		ConsumerGroup: "orderly", ClientID: client, MQSet: []protocol.MessageQueue{{Topic: busyTopic, BrokerName: brokerName}},
+		ConsumerGroup: "orderly", ClientID: client, MQSet: []protocol.MessageQueue{{Topic: busyTopic, BrokerName: l.name}},
 	})
 	require.NoError(l, err)
 	return body

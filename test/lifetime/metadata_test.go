@@ -23,7 +23,7 @@ type metadata struct {
 	shrunk bool
 }
 
-var _ = register(func(w *world) []action {
+var _ = registerOnce(func(w *world) []action {
 	m := &metadata{world: w, topics: presence{}}
 	w.onStart = append(w.onStart, func() { require.True(w, m.resize(churnQueues)) })
 	// Consumers cannot read a removed queue, so an audit brings it back.

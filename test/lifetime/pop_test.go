@@ -74,7 +74,7 @@ var _ = register(func(w *world) []action {
 
 func (p *popper) consumer(addr, topic string) poptest.Consumer {
 	return poptest.Consumer{
-		Group: p.group, Topic: topic, Broker: brokerName, Orderly: p.orderly,
+		Group: p.group, Topic: topic, Broker: p.name, Orderly: p.orderly,
 		Invoke: func(cmd *protocol.Command) (*protocol.Command, error) { return p.invoke(addr, cmd) },
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/internal/testkit/fstest"
 	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -137,7 +138,7 @@ func (w *world) electMember(n *cluster.Node) bool {
 func (w *world) electID(id int64) bool {
 	leader, _ := w.leadingController()
 	return leader != nil && w.operate("elect a replica", func(ctx context.Context) error {
-		_, _, err := w.admin.ElectMaster(ctx, leader.Addr(), clusterName, brokerName, id)
+		_, _, err := w.admin.ElectMaster(ctx, leader.Addr(), clusterName, w.name, id)
 		return err
 	}) == nil
 }
@@ -159,10 +160,11 @@ func (w *world) emptyOutdatedStores() {
 // election whose winner was destroyed before a replica rejoined. All other members take part, so no message may be lost.
 func (w *world) electWithoutDestroyedStore() {
 	leader, state := w.leadingController()
-	if leader == nil || len(state.Groups) == 0 || state.Groups[0].WaitsFor == "" {
+	i := slices.IndexFunc(state.Groups, func(g protocol.ControllerGroup) bool { return g.Broker == w.name })
+	if i < 0 || state.Groups[i].WaitsFor == "" {
 		return
 	}
-	missing := state.Groups[0].Set
+	missing := state.Groups[i].Set
 	for _, n := range w.members {
 		s, err := w.haState(n.Addr())
 		if err != nil {
@@ -181,8 +183,10 @@ func (w *world) electWithoutDestroyedStore() {
 	require.NoError(w, allow("true"))
 	time.Sleep(10 * time.Second)
 	require.NoError(w, allow("false"))
-	for _, hook := range w.onUnclean {
-		hook()
+	for _, g := range w.groups { // the setting is not per replica group
+		for _, hook := range g.onUnclean {
+			hook()
+		}
 	}
 }
 

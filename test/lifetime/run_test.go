@@ -188,7 +188,7 @@ func play(t *testing.T, s schedule) (o outcome) {
 		panic(fmt.Sprintf("the fake clock has stopped; repeat with -replay %s", s)) //nolint:forbidigo // nothing else ends a bubble
 	})
 	defer watchdog.Stop()
-	cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) { o = newWorld(rig, s.seed).live(s) })
+	cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) { o = live(rig, s) })
 	return o
 }
 

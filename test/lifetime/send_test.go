@@ -88,7 +88,7 @@ func (w *world) attempt(addr string, q *request) error {
 	cmd := q.command()
 	if q.oneway {
 		cmd.Flag |= protocol.FlagOneway
-		return w.Client.InvokeOneway(w.Context(), addr, cmd)
+		return w.Client.InvokeOneway(w.Context(), addr, w.addressed(cmd))
 	}
 	response, err := w.invoke(addr, cmd)
 	if err != nil {

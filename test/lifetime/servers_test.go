@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	brokerName   = "g"
+	firstGroup   = "g"
 	clientHost   = "127.0.0.1"
 	operatorHost = "127.0.0.2"
 	logFileBytes = 64 << 10
@@ -38,14 +38,26 @@ type route struct {
 	members        []string
 }
 
-// start starts the servers. Their timing is the default, except where a run would spend its time waiting.
-func (w *world) start() {
-	w.operator = remoting.NewClient(remoting.ClientConfig{Dial: w.Net.Dialer(operatorHost)}, slog.New(slog.DiscardHandler))
-	nameServer := w.StartNameServer(nil)
-	w.admin = admin.New(w.operator, []string{nameServer.Addr()})
-	w.controllers = w.StartControllers(3, nil)
-	w.servers = append([]*cluster.Node{nameServer}, w.controllers...)
-	w.controllers = append(w.controllers, w.NewController("n3", nil))
+// start starts the servers other than brokers.
+func (s *site) start() {
+	s.operator = remoting.NewClient(remoting.ClientConfig{Dial: s.Net.Dialer(operatorHost)}, slog.New(slog.DiscardHandler))
+	var addrs []string
+	for range pick(s.setup, 1, 2) {
+		n := s.StartNameServer(nil)
+		s.nameServers, addrs = append(s.nameServers, n), append(addrs, n.Addr())
+	}
+	s.admin = admin.New(s.operator, addrs)
+	s.controllers = s.StartControllers(3, nil)
+	s.servers = slices.Concat(s.nameServers, s.controllers)
+	s.controllers = append(s.controllers, s.NewController("n3", nil))
+	if s.setup.IntN(2) == 0 {
+		proxy := s.StartProxy(nil)
+		s.servers, s.proxy = append(s.servers, proxy), proxy.Addr()
+	}
+}
+
+// startGroup starts the brokers. Their timing is the default, except where a run would spend its time waiting.
+func (w *world) startGroup() {
 	var addrs []string
 	for _, n := range w.controllers {
 		addrs = append(addrs, n.Addr())
@@ -62,17 +74,15 @@ func (w *world) start() {
 	for range size {
 		w.addMember(newDisk())
 	}
-	if w.setup.IntN(2) == 0 {
-		proxy := w.StartProxy(nil)
-		w.servers, w.proxy = append(w.servers, proxy), proxy.Addr()
-	}
-	w.notef("%d brokers, proxy %t, minInSyncReplicas=%s %s enableEarlyElection=%s dedupWindowMillis=%s", size, w.proxy != "",
+	w.notef("%s has %d brokers, proxy %t, minInSyncReplicas=%s %s enableEarlyElection=%s dedupWindowMillis=%s", w.name, size, w.proxy != "",
 		w.keys["minInSyncReplicas"], w.keys["flushDiskType"], w.keys["enableEarlyElection"], w.keys["dedupWindowMillis"])
 	if !w.awaitGroup() {
 		return
 	}
 	for topic, queues := range fixedTopics {
-		require.NoError(w, w.putTopic(topic, queues))
+		if w.name == firstGroup || topic == fillerTopic { // the others are spread
+			require.NoError(w, w.putTopic(topic, queues))
+		}
 	}
 	for _, hook := range w.onStart {
 		hook()
@@ -81,7 +91,9 @@ func (w *world) start() {
 
 // stop kills every server, after collecting the logs of a failed run.
 func (w *world) stop() {
-	w.awaitClients()
+	for _, g := range w.groups {
+		g.awaitClients()
+	}
 	if w.failed() {
 		w.outcome.logs = map[string]string{}
 		for _, n := range w.servers {
@@ -107,7 +119,7 @@ func diskOf(n *cluster.Node) *vfs.Crashable {
 }
 
 func (w *world) addMember(disk *vfs.Crashable) *cluster.Node {
-	n := w.NewBroker(brokerName, w.keys)
+	n := w.NewBroker(w.name, w.keys)
 	n.Dir, n.Disk = storeDir, disk
 	w.members, w.servers = append(w.members, n), append(w.servers, n)
 	w.mu.Lock()
@@ -221,18 +233,31 @@ func (w *world) member(addr string) *cluster.Node {
 	return nil
 }
 
+// addressed names the replica group in a request, as clients do for a proxy.
+func (w *world) addressed(cmd *protocol.Command) *protocol.Command {
+	cmd.Ext = cmd.Ext.Add("bname", w.name)
+	return cmd
+}
+
 // invoke sends a client's request.
 func (w *world) invoke(addr string, cmd *protocol.Command) (*protocol.Command, error) {
 	ctx, cancel := context.WithTimeout(w.Context(), requestTime)
 	defer cancel()
-	return w.Client.Invoke(ctx, addr, cmd)
+	return w.Client.Invoke(ctx, addr, w.addressed(cmd))
 }
 
 // call is invoke for a request whose only good response is a success. header may be nil.
 func (w *world) call(addr string, req protocol.Request, body []byte, header any) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(w.Context(), requestTime)
-	defer cancel()
-	return remoting.InvokeTyped(ctx, w.Client, addr, req, body, header)
+	response, err := w.invoke(addr, protocol.NewRequest(req, body))
+	switch {
+	case err != nil:
+		return nil, err
+	case response.Code != int32(protocol.Success):
+		return nil, &protocol.Error{Code: protocol.ResponseCode(response.Code), Remark: string(response.Remark)}
+	case header != nil:
+		err = protocol.DecodeHeader(response.Ext, header)
+	}
+	return response.Body, err
 }
 
 // operate runs an operator's request and notes its result.

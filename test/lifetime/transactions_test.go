@@ -2,7 +2,10 @@ package lifetime
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
+	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,7 +26,7 @@ var _ = register(func(w *world) []action {
 	w.keys["transactionTimeOut"], w.keys["transactionCheckInterval"], w.keys["transactionCheckMax"] = "2000", "3000", "1000"
 	x, checked := &transactions{world: w}, w.effect("transaction check")
 	w.onStart = append(w.onStart, func() {
-		c := w.Connect(client.Config{RequestTimeout: requestTime, HeartbeatInterval: 5 * time.Second, RouteInterval: 3 * time.Second})
+		c := w.Connect(client.Config{RequestTimeout: requestTime, HeartbeatInterval: 5 * time.Second, RouteInterval: 3 * time.Second, Dial: x.dial})
 		x.producer = c.NewProducer(client.ProducerConfig{Group: "transactions", Check: func(_ context.Context, m *client.Received) client.TransactionState {
 			checked()
 			decision, _ := x.decisions.Load(string(m.Body))
@@ -44,6 +47,14 @@ var _ = register(func(w *world) []action {
 		{name: "roll back a transaction", weight: 2, client: "transactions", run: func(r *rand.Rand) bool { return x.run(r, client.Rollback) }},
 	}
 })
+
+// dial reaches no other replica group, so the producer moves on to the one whose ledger has the message.
+func (x *transactions) dial(ctx context.Context, addr string) (net.Conn, error) {
+	if !slices.Contains(x.currentRoute().members, addr) && !slices.Contains(x.admin.NameServers(), addr) {
+		return nil, fmt.Errorf("%s is not in replica group %s", addr, x.name)
+	}
+	return x.Dial(ctx, addr)
+}
 
 func (x *transactions) run(r *rand.Rand, decision client.TransactionState) (decided bool) {
 	topic, _ := someQueue(r)

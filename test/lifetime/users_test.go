@@ -31,7 +31,7 @@ func (p presence) observe(name string, exists bool) bool {
 	return !known || was == exists
 }
 
-var _ = register(func(w *world) []action {
+var _ = registerOnce(func(w *world) []action {
 	names := []string{"alice", "bob"}
 	users := presence{"alice": false, "bob": false}
 	late := map[string]bool{} // a former master may still forward a request that timed out, after a later one has succeeded

@@ -8,7 +8,7 @@ import (
 var _ = register(func(w *world) []action {
 	compared := w.effect("comparison of replicas")
 	w.onAudit = append(w.onAudit, func() {
-		groups, err := w.admin.VerifyReplicas(w.Context(), admin.VerifyOptions{})
+		groups, err := w.admin.VerifyReplicas(w.Context(), admin.VerifyOptions{Groups: []string{w.name}})
 		if err != nil { // a restarted NameServer may not know the group yet
 			w.notef("cannot verify: %v", err)
 		}

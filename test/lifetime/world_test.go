@@ -24,6 +24,16 @@ func register(f feature) bool {
 	return true
 }
 
+// registerOnce is register for a feature that only the first replica group has.
+func registerOnce(f feature) bool {
+	return register(func(w *world) []action {
+		if w.name != firstGroup {
+			return nil
+		}
+		return f(w)
+	})
+}
+
 // action is one kind of step.
 type action struct {
 	name   string
@@ -35,39 +45,50 @@ type action struct {
 	run func(r *rand.Rand) bool
 }
 
-// world is the cluster, the clients and the ledger of one run.
-type world struct {
+// site is what the replica groups of one run share.
+type site struct {
 	*cluster.Cluster
-	ledger *ledger
 
-	// setup decides what differs between runs, and keys are the brokers'.
+	// setup decides what differs between runs.
 	setup *rand.Rand
-	keys  cluster.Keys
 
-	// onStart runs when the cluster first accepts writes. An audit calls onDrain until nothing is owed, and then onAudit.
+	nameServers []*cluster.Node
+	controllers []*cluster.Node // including spares
+	servers     []*cluster.Node // all nodes that should be running
+	proxy       string          // "" in a run without one
+
+	operator *remoting.Client // its links never fail
+	admin    *admin.Client
+
+	began  time.Time
+	agenda []repair
+
+	mu      sync.Mutex
+	groups  []*world // the first one stays; only the operator changes the list
+	outcome outcome
+}
+
+// world is one replica group with its clients and its ledger.
+type world struct {
+	*site
+	name   string
+	ledger *ledger
+	keys   cluster.Keys // of its brokers
+	deck   []action     // each as often as its frequency
+
+	// onStart runs when the group first accepts writes. An audit calls onDrain until nothing is owed, and then onAudit.
 	onStart, onDrain, onAudit []func()
 	// onStuck runs while the group does not recover by itself, and applies a remedy from the manual if its symptom is there.
 	onStuck []func()
 	// onUnclean runs after an unclean election.
 	onUnclean []func()
 
-	members     []*cluster.Node // the replica group
-	controllers []*cluster.Node // including spares
-	servers     []*cluster.Node // all nodes that should be running
-	proxy       string          // "" in a run without one
+	members []*cluster.Node
 	// destroyed is whether a store was destroyed since the group last had all its copies.
 	destroyed bool
 
-	operator *remoting.Client // its links never fail
-	admin    *admin.Client
-
-	began   time.Time
-	agenda  []repair
 	clients map[string]chan struct{} // holds a token while that client is busy
-
-	mu      sync.Mutex
-	route   route
-	outcome outcome
+	route   route                    // guarded by mu
 }
 
 // repair ends a fault.
@@ -76,44 +97,50 @@ type repair struct {
 	run func()
 }
 
-func newWorld(rig *cluster.Cluster, seed uint64) *world {
-	w := &world{
-		Cluster: rig, setup: rand.New(rand.NewPCG(seed, 0)), keys: cluster.Keys{}, began: time.Now(),
-		clients: map[string]chan struct{}{}, outcome: outcome{effects: map[string]int{}},
+// live runs a schedule until its end or the first violation.
+func live(rig *cluster.Cluster, s schedule) outcome {
+	shared := &site{Cluster: rig, setup: rand.New(rand.NewPCG(s.seed, 0)), began: time.Now(), outcome: outcome{effects: map[string]int{}}}
+	shared.start()
+	w := shared.addGroup(firstGroup, "m")
+	reached := 0
+	for ; reached < len(s.steps) && !w.failed(); reached++ {
+		r := rand.New(rand.NewPCG(s.seed, uint64(1+s.steps[reached])))
+		g := w.groups[r.IntN(2)%len(w.groups)]
+		if a := pick(r, g.deck...); !leftOut(a) {
+			g.step(s.steps[reached], a, r)
+		}
 	}
-	w.ledger = newLedger(w.violate)
-	return w
+	for _, g := range slices.Backward(w.groups) {
+		g.finalAudit()
+	}
+	w.outcome.schedule, w.outcome.reached = s, reached
+	w.stop()
+	return w.outcome
 }
 
-// live runs a schedule until its end or the first violation.
-func (w *world) live(s schedule) outcome {
+// addGroup starts a replica group with every feature. The ids of its messages begin with idPrefix.
+func (s *site) addGroup(name, idPrefix string) *world {
+	w := &world{site: s, name: name, keys: cluster.Keys{}, clients: map[string]chan struct{}{}}
+	w.ledger = newLedger(idPrefix, w.violate)
 	var actions []action
 	for _, f := range features {
 		actions = append(actions, f(w)...)
 	}
-	var deck []action
 	for _, a := range actions {
 		if !leftOut(a) {
-			w.outcome.effects[a.name] = 0
+			w.effect(a.name)
 		}
 		// Some actions are absent from a run and some frequent, which reaches states that an even mix seldom does.
-		deck = append(deck, slices.Repeat([]action{a}, a.weight*pick(w.setup, 0, 1, 1, 1, 3))...)
+		w.deck = append(w.deck, slices.Repeat([]action{a}, a.weight*pick(w.setup, 0, 1, 1, 1, 3))...)
 		if a.client != "" {
 			w.clients[a.client] = make(chan struct{}, 1)
 		}
 	}
-	w.start()
-	reached := 0
-	for ; reached < len(s.steps) && !w.failed(); reached++ {
-		r := rand.New(rand.NewPCG(s.seed, uint64(1+s.steps[reached])))
-		if a := pick(r, deck...); !leftOut(a) {
-			w.step(s.steps[reached], a, r)
-		}
-	}
-	w.finalAudit()
-	w.outcome.schedule, w.outcome.reached = s, reached
-	w.stop()
-	return w.outcome
+	s.mu.Lock()
+	s.groups = append(s.groups, w)
+	s.mu.Unlock()
+	w.startGroup()
+	return w
 }
 
 func leftOut(a action) bool { return slices.Contains(strings.Split(*withoutFlag, ","), a.name) }
@@ -121,7 +148,7 @@ func leftOut(a action) bool { return slices.Contains(strings.Split(*withoutFlag,
 func (w *world) step(number int, a action, r *rand.Rand) {
 	pause := upTo(r, pick(r, 10*time.Millisecond, 100*time.Millisecond, time.Second, 4*time.Second))
 	run := func() {
-		w.notef("step %d: %s", number, a.name)
+		w.notef("step %d at %s: %s", number, w.name, a.name)
 		if a.run(r) {
 			w.count(a.name)
 		}
@@ -141,7 +168,9 @@ func (w *world) step(number int, a action, r *rand.Rand) {
 	}
 	time.Sleep(pause)
 	w.repairUntil(time.Now())
-	w.observeRetention()
+	for _, g := range w.groups {
+		g.observeRetention()
+	}
 }
 
 // awaitClients returns when the named clients, or without names all, have ended their actions.
@@ -174,7 +203,9 @@ func (w *world) repairUntil(t time.Time) {
 
 // effect declares something other than an action that must happen in some run, and returns its counter.
 func (w *world) effect(kind string) (happened func()) {
-	w.outcome.effects[kind] = 0
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.outcome.effects[kind] += 0
 	return func() { w.count(kind) }
 }
 
