@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/internal/acl/credfile"
+	"github.com/quorate/quorate/internal/contexts"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -32,8 +33,8 @@ func (c Credentials) Signer() *remoting.Credentials {
 
 func AddCredentialFlags(cmd *cobra.Command) {
 	cmd.PersistentFlags().String("credentials", "", "file with accessKey and secretKey, like tools.yml (default $"+accessKeyEnvironment+
-		" and $"+secretKeyEnvironment+", else $"+credentialsEnvironment+", else $ROCKETMQ_HOME/conf/tools.yml)")
-	cmd.PersistentFlags().String("cluster-key-file", "", "connect as a cluster member, with all rights unless credentials name a user (default $"+clusterKeyEnvironment+")")
+		" and $"+secretKeyEnvironment+", else $"+credentialsEnvironment+", else the context's, else $ROCKETMQ_HOME/conf/tools.yml)")
+	cmd.PersistentFlags().String("cluster-key-file", "", "connect as a cluster member, with all rights unless credentials name a user (default $"+clusterKeyEnvironment+", else the context's)")
 }
 
 // OptionalFlag returns "" for a flag that the command does not have.
@@ -48,8 +49,23 @@ func clusterKeyFileOf(cmd *cobra.Command) string {
 	return cmp.Or(OptionalFlag(cmd, "cluster-key-file"), os.Getenv(clusterKeyEnvironment))
 }
 
-// CredentialsOf takes the flags, else the environment, else mqadmin's tools.yml.
+// ClusterKeyFileOf takes the flag, else the environment, else the context. It returns "" if none names a key.
+func ClusterKeyFileOf(cmd *cobra.Command) (string, error) {
+	saved, err := ContextOf(cmd)
+	return cmp.Or(clusterKeyFileOf(cmd), saved.ClusterKeyFile), err
+}
+
+// CredentialsOf takes the flags, else the environment, else the context, else mqadmin's tools.yml.
 func CredentialsOf(cmd *cobra.Command) (Credentials, error) {
+	saved, err := ContextOf(cmd)
+	if err != nil {
+		return Credentials{}, err
+	}
+	return CredentialsWith(cmd, saved)
+}
+
+// CredentialsWith is CredentialsOf with a given context, which may be the zero value.
+func CredentialsWith(cmd *cobra.Command, saved contexts.Context) (Credentials, error) {
 	switch inline := (Credentials{OptionalFlag(cmd, "accessKey"), OptionalFlag(cmd, "secretKey")}); { // bench has these flags
 	case cmd.Flags().Changed("aclEnable") && OptionalFlag(cmd, "aclEnable") == "false":
 		return Credentials{}, nil
@@ -70,6 +86,11 @@ func CredentialsOf(cmd *cobra.Command) (Credentials, error) {
 	case file != "":
 		return LoadCredentials(file)
 	case clusterKeyFileOf(cmd) != "": // RocketMQ ships a tools.yml with a sample user, who would be refused
+		return c, nil
+	case saved.Credentials != "":
+		c, err := LoadCredentials(saved.Credentials)
+		return c, inContext(saved, err)
+	case saved.ClusterKeyFile != "":
 		return c, nil
 	}
 	c, err := toolsCredentials()
@@ -101,10 +122,19 @@ func LoadCredentials(file string) (c Credentials, err error) {
 
 // ConnectionOf returns the TLS settings and credentials that a command connects with.
 func ConnectionOf(cmd *cobra.Command) (remoting.ClientConfig, error) {
-	secure, err := ClientTLSOf(cmd)
+	saved, err := ContextOf(cmd)
 	if err != nil {
 		return remoting.ClientConfig{}, err
 	}
-	c, err := CredentialsOf(cmd)
+	return ConnectionWith(cmd, saved)
+}
+
+// ConnectionWith is ConnectionOf with a given context, which may be the zero value.
+func ConnectionWith(cmd *cobra.Command, saved contexts.Context) (remoting.ClientConfig, error) {
+	secure, err := clientTLSWith(cmd, saved)
+	if err != nil {
+		return remoting.ClientConfig{}, err
+	}
+	c, err := CredentialsWith(cmd, saved)
 	return remoting.ClientConfig{TLS: secure, Credentials: c.Signer()}, err
 }

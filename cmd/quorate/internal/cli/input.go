@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"github.com/quorate/quorate/internal/textfile"
 )
@@ -18,6 +19,9 @@ func Confirm(cmd *cobra.Command, yes bool, what string) error {
 	if yes {
 		return nil
 	}
+	if saved, err := ContextOf(cmd); err == nil && saved.Name != "" {
+		what += " in context " + saved.Name
+	}
 	if WantsJSON(cmd) {
 		Note(cmd, "About to %s. Type yes to continue.", what)
 	} else if _, err := fmt.Fprintf(cmd.ErrOrStderr(), "About to %s. Type yes to continue: ", what); err != nil {
@@ -28,6 +32,15 @@ func Confirm(cmd *cobra.Command, yes bool, what string) error {
 		return Usagef("not confirmed (use --yes in scripts)")
 	}
 	return nil
+}
+
+// ConfirmOnTerminal prints a warning, and asks whether to continue only if standard input is a terminal. Scripts proceed.
+func ConfirmOnTerminal(cmd *cobra.Command, yes bool, warning string) error {
+	Note(cmd, "warning: %s", warning)
+	if in, ok := cmd.InOrStdin().(*os.File); !ok || !term.IsTerminal(int(in.Fd())) {
+		return nil
+	}
+	return Confirm(cmd, yes, "run "+cmd.CommandPath())
 }
 
 // ReadTextInput reads a file, or standard input for "-", as UTF-8.

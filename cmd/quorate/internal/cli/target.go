@@ -25,7 +25,9 @@ import (
 // NamesrvEnvironment is the variable that RocketMQ's tools read.
 const NamesrvEnvironment = "NAMESRV_ADDR"
 
-const NamesrvDefault = "127.0.0.1:9876"
+const NamesrvDefault = "127.0.0.1:" + namesrvPort
+
+const namesrvPort = "9876"
 
 const GRPCPortKey = "grpcServerPort"
 
@@ -33,6 +35,8 @@ const GRPCPortKey = "grpcServerPort"
 type Target struct {
 	Addrs  []string
 	Origin string
+	// Context is the name of the saved context that applies, if any.
+	Context string
 }
 
 // NewTarget takes the flag, else the environment, else the default.
@@ -45,41 +49,61 @@ func NewTarget(flag string) (Target, error) {
 	if text == "" {
 		text, t.Origin = NamesrvDefault, "default"
 	}
-	for addr := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ';' || r == ',' }) {
-		if addr = strings.TrimSpace(addr); addr == "" {
-			continue
-		}
-		if !strings.Contains(addr, ":") {
-			addr += ":9876"
-		}
-		t.Addrs = append(t.Addrs, addr)
-	}
-	if len(t.Addrs) == 0 {
+	if t.Addrs = SplitAddresses(text, namesrvPort); len(t.Addrs) == 0 {
 		return t, Usagef("no NameServer address in %q (%s)", text, t.Origin)
 	}
 	return t, nil
 }
 
+// SplitAddresses reads addresses that are separated by ';' or ','. One without a port gets the default.
+func SplitAddresses(text, defaultPort string) (addrs []string) {
+	for addr := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ';' || r == ',' }) {
+		if addr = strings.TrimSpace(addr); addr == "" {
+			continue
+		}
+		if !strings.Contains(addr, ":") {
+			addr += ":" + defaultPort
+		}
+		addrs = append(addrs, addr)
+	}
+	return addrs
+}
+
 func (t Target) String() string { return strings.Join(t.Addrs, ";") + " (" + t.Origin + ")" }
 
-// AddTargetFlag gives a command and those below it -n.
+// AddTargetFlag gives a command and those below it -n, --context and the flags for credentials.
 func AddTargetFlag(cmd *cobra.Command) {
-	cmd.PersistentFlags().StringP("namesrv", "n", "", "NameServer addresses, separated by ';' (default $"+NamesrvEnvironment+", else "+NamesrvDefault+")")
+	AddConnectionFlags(cmd)
+	AddContextFlag(cmd)
+}
+
+// AddConnectionFlags is AddTargetFlag without --context.
+func AddConnectionFlags(cmd *cobra.Command) {
+	cmd.PersistentFlags().StringP("namesrv", "n", "", "NameServer addresses, separated by ';' (default $"+NamesrvEnvironment+", else the context's, else "+NamesrvDefault+")")
 	AddTLSFlag(cmd)
 	AddCredentialFlags(cmd)
 	cmd.PersistentFlags().BoolP("verbose", "v", false, "log connections and requests")
 }
 
 func AddTLSFlag(cmd *cobra.Command) {
-	cmd.PersistentFlags().String("tls-config", "", "connect with TLS, using this file of tls.client.* keys (default $"+TLSEnvironment+", else plaintext)")
+	cmd.PersistentFlags().String("tls-config", "", "connect with TLS, using this file of tls.client.* keys (default $"+TLSEnvironment+", else the context's, else plaintext)")
 }
 
+// TargetOf takes -n, else the context that --context names, else the environment, else the current context, else the default.
 func TargetOf(cmd *cobra.Command) (Target, error) {
-	flag, err := cmd.Flags().GetString("namesrv")
-	if err != nil {
+	flag := OptionalFlag(cmd, "namesrv")
+	saved, err := ContextOf(cmd)
+	switch {
+	case err != nil:
 		return Target{}, err
+	case saved.Name == "":
+		return NewTarget(flag)
+	case flag == "" && (OptionalFlag(cmd, "context") != "" || os.Getenv(NamesrvEnvironment) == ""):
+		return Target{Addrs: saved.NameServers, Origin: "from context " + saved.Name, Context: saved.Name}, nil
 	}
-	return NewTarget(flag)
+	t, err := NewTarget(flag)
+	t.Origin, t.Context = t.Origin+", with context "+saved.Name, saved.Name
+	return t, err
 }
 
 // ClientLogger writes warnings to standard error, everything with --verbose.

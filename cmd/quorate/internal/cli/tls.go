@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/conf/javaconf"
+	"github.com/quorate/quorate/internal/contexts"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -61,5 +62,15 @@ func loadClientTLS(s remoting.TLSSettings, origin string) (*remoting.ClientTLS, 
 }
 
 func ClientTLSOf(cmd *cobra.Command) (*remoting.ClientTLS, error) {
-	return memberTLS(OptionalFlag(cmd, "tls-config"), clusterKeyFileOf(cmd))
+	saved, err := ContextOf(cmd)
+	if err != nil {
+		return nil, err
+	}
+	return clientTLSWith(cmd, saved)
+}
+
+func clientTLSWith(cmd *cobra.Command, saved contexts.Context) (*remoting.ClientTLS, error) {
+	file := cmp.Or(OptionalFlag(cmd, "tls-config"), os.Getenv(TLSEnvironment), saved.TLSConfig)
+	secure, err := memberTLS(file, cmp.Or(clusterKeyFileOf(cmd), saved.ClusterKeyFile))
+	return secure, inContext(saved, err)
 }

@@ -39,7 +39,7 @@ func NewConsoleCommand() *cobra.Command {
 		Example: "  quorate console -n 127.0.0.1:9876\n  quorate console --host 0.0.0.0 --password-file console.passwd --read-only",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
-	cli.AddTargetFlag(cmd)
+	cli.AddConnectionFlags(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.host, "host", "127.0.0.1", "address to listen on; any but loopback requires a login")
 	flags.Uint16Var(&f.port, "port", consolePortDefault, "port to listen on; 0 picks a free port")
