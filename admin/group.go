@@ -50,6 +50,27 @@ func (c *Client) GroupConfig(ctx context.Context, addr, group string) (protocol.
 	return g, err
 }
 
+// HasGroup reports whether a broker knows a consumer group. It never creates the group.
+func (c *Client) HasGroup(ctx context.Context, addr, group string) (bool, error) {
+	if _, err := c.WhoAmI(ctx, addr); Is(err, protocol.RequestCodeNotSupported) { // RocketMQ creates a group whose config is read
+		table, err := c.GroupTable(ctx, addr)
+		_, has := table.SubscriptionGroupTable[group]
+		return has, err
+	} else if err != nil {
+		return false, err
+	}
+	_, err := c.GroupConfig(ctx, addr, group)
+	if Is(err, protocol.SubscriptionGroupNotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// UnknownGroup is the ErrNotFound for a consumer group that no broker has.
+func UnknownGroup(group string) error {
+	return fmt.Errorf("consumer group %q %w; check the name with quorate group ls, or run quorate group create", group, ErrNotFound)
+}
+
 // UserGroupTable is GroupTable without the groups of brokers and tools.
 func (c *Client) UserGroupTable(ctx context.Context, addr string) (protocol.SubscriptionGroupWrapper, error) {
 	body, err := c.GroupTable(ctx, addr)
