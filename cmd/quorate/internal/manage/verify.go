@@ -26,7 +26,7 @@ func newClusterVerify() *cobra.Command {
 		Use: "verify [NAME...]", Short: "Compare the CommitLogs and queue ends of running replicas (exit 1 if they differ)",
 		Long: "Compare checksums of the confirmed CommitLog range that the brokers of each replica group share, and their queue ends.\n" +
 			"It exits with 1 on a difference, or if a broker is down, denies access or shares nothing with the others.\n" +
-			"RocketMQ and Quorate 0.2 brokers cannot take part; they are listed as not compared. With ACL, it needs a superuser.",
+			"Brokers that cannot take part, such as RocketMQ, are listed as not compared. With ACL, it needs a superuser.",
 		Example: "  quorate cluster verify\n  quorate cluster verify broker-a --rate 200 -o json",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if rate < 0 || rate > verifyRateMax {
