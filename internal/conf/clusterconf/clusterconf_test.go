@@ -23,7 +23,7 @@ func TestGeneratedFilesReadBack(t *testing.T) {
 	s.DataDir = `/数据/a b\c #1`
 	result, err := Write(dir, s)
 	require.NoError(t, err)
-	require.Len(t, result.Files, 15)
+	require.Len(t, result.Files, 16)
 	v, err := conf.ReadFile(filepath.Join(dir, "2001_db8__3", "broker.conf"))
 	require.NoError(t, err)
 	for key, want := range map[string]string{
@@ -91,6 +91,11 @@ func TestInvalidSpecsCreateNothing(t *testing.T) {
 		spec("a,b,0.0.0.0"), spec("a,b,localhost"), spec("a,b,192.0.2.300"), spec("localhost,127.0.0.1,127.0.0.2"),
 		{Hosts: hosts, Cluster: "a b", BrokerName: "b"},
 		{Hosts: hosts, Cluster: "c", BrokerName: "b", DataDir: "relative"},
+		{Hosts: hosts, Cluster: "c", BrokerName: "b", VIP: "name"},
+		{Hosts: hosts, Cluster: "c", BrokerName: "b", VIP: "192.0.2.9/24"},
+		{Hosts: []string{"a", "b", "192.0.2.9"}, Cluster: "c", BrokerName: "b", VIP: "192.0.2.9"},
+		{Hosts: []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}, Cluster: "c", BrokerName: "b", VIP: "192.0.2.9"},
+		{Hosts: []string{"a", "b", "admin"}, Cluster: "c", BrokerName: "b", Secure: true},
 	} {
 		dir := filepath.Join(t.TempDir(), "out")
 		_, err := Write(dir, s)

@@ -1,6 +1,7 @@
 package clusterconf
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -80,11 +81,42 @@ func parseHost(text string) (host, error) {
 	return host{name: name}, nil
 }
 
+// parseVIP returns the zero address for an empty text.
+func parseVIP(text string, hosts []host) (netip.Addr, error) {
+	if text == "" {
+		return netip.Addr{}, nil
+	}
+	h, hostErr := parseHost(text)
+	vip, err := netip.ParseAddr(h.name)
+	switch {
+	case hostErr != nil || err != nil || h.loopback:
+		return vip, fmt.Errorf("%w: --vip %.300q must be an unused IP address of the hosts' network, without a port or prefix length", ErrSpec, text)
+	case hosts[0].loopback:
+		return vip, fmt.Errorf("%w: hosts on loopback addresses cannot share a virtual IP address; leave out --vip", ErrSpec)
+	case slices.Contains(hosts, h):
+		return vip, fmt.Errorf("%w: --vip %s is a host's own address; choose an unused one", ErrSpec, vip)
+	}
+	return vip, nil
+}
+
+// checkReserved refuses a host whose directory would be AdminDir, if that holds more than the cluster key.
+func checkReserved(hosts []host, secure bool) error {
+	if secure && slices.Contains(hosts, host{name: AdminDir}) {
+		return fmt.Errorf("%w: the directory %q is the administrator's; give that host's full name or IP address", ErrSpec, AdminDir)
+	}
+	return nil
+}
+
+func checkName(name string) error {
+	if !plainName.MatchString(name) {
+		return fmt.Errorf("%w: name %.200q must have 1 to 100 letters, digits, '-' or '_'", ErrSpec, name)
+	}
+	return nil
+}
+
 func (s Spec) validate() error {
-	for _, name := range []string{s.Cluster, s.BrokerName} {
-		if !plainName.MatchString(name) {
-			return fmt.Errorf("%w: name %.200q must have 1 to 100 letters, digits, '-' or '_'", ErrSpec, name)
-		}
+	if err := cmp.Or(checkName(s.Cluster), checkName(s.BrokerName)); err != nil {
+		return err
 	}
 	for _, dir := range []string{s.ConfigDir, s.DataDir} {
 		relative := dir != "" && !path.IsAbs(dir) && !filepath.IsAbs(dir)

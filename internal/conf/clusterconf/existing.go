@@ -1,0 +1,172 @@
+package clusterconf
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/clusterauth"
+)
+
+// ErrDir reports a directory whose files do not describe one cluster.
+var ErrDir = errors.New("unusable cluster directory")
+
+// member is a host's directory. Its files are the only record of the host, so that the user's edits carry over to new hosts.
+type member struct {
+	host
+	files files
+	keys  map[string]map[string]string // settings by role file
+}
+
+// cluster is a directory that Write created, possibly edited since.
+type cluster struct {
+	dir      string
+	admin    files
+	members  []member
+	replaced []replacement // oldest first
+	result   Result
+}
+
+func load(dir string) (*cluster, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w; give the directory that `quorate generate config` wrote", ErrDir, err)
+	}
+	c := &cluster{dir: dir, result: Result{Files: []string{}}}
+	for _, e := range entries {
+		h, ok := hostOfDir(e.Name())
+		if !ok || !hasRoleFile(filepath.Join(dir, e.Name())) {
+			continue
+		}
+		m, err := loadMember(filepath.Join(dir, e.Name()), h)
+		if err != nil {
+			return nil, err
+		}
+		c.members = append(c.members, m)
+	}
+	if len(c.members) == 0 {
+		return nil, fmt.Errorf("%w: %s has no HOST/%s; give the directory that `quorate generate config` wrote", ErrDir, dir, brokerFile)
+	}
+	if c.admin, err = readFiles(filepath.Join(dir, AdminDir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return c, c.loadReplacements()
+}
+
+// hostOfDir reverses host.dir.
+func hostOfDir(name string) (host, bool) {
+	text := name
+	if ip, err := netip.ParseAddr(strings.ReplaceAll(name, "_", ":")); err == nil {
+		text = ip.String()
+	}
+	h, err := parseHost(text)
+	return h, err == nil && h.dir() == name
+}
+
+// hasRoleFile is also true for a directory that cannot be searched, so that reading it reports the cause.
+func hasRoleFile(dir string) bool {
+	return slices.ContainsFunc(roleFiles, func(name string) bool {
+		_, err := os.Stat(filepath.Join(dir, name))
+		return err == nil || errors.Is(err, fs.ErrPermission)
+	})
+}
+
+func loadMember(dir string, h host) (member, error) {
+	f, err := readFiles(dir)
+	if err != nil {
+		return member{}, err
+	}
+	m, err := newMember(h, f)
+	if err != nil {
+		return member{}, fmt.Errorf("%w: %s: %w", ErrDir, dir, err)
+	}
+	return m, nil
+}
+
+func newMember(h host, f files) (m member, err error) {
+	m = member{host: h, files: f, keys: map[string]map[string]string{}}
+	for _, name := range roleFiles {
+		if m.keys[name], err = f.settings(name); err != nil {
+			return member{}, err
+		}
+	}
+	return m, nil
+}
+
+func (c *cluster) find(h host) (member, bool) {
+	i := slices.IndexFunc(c.members, func(m member) bool { return m.host == h })
+	if i < 0 {
+		return member{}, false
+	}
+	return c.members[i], true
+}
+
+func (c *cluster) warn(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(c.result.Warnings, text) {
+		c.result.Warnings = append(c.result.Warnings, text)
+	}
+}
+
+// clusterKey returns the key file for new hosts: the administrator's, which a rotation rewrites, or else the one that all hosts have.
+func (c *cluster) clusterKey() ([]byte, error) {
+	adminPath := filepath.Join(c.dir, AdminDir, KeyFile)
+	key, source := c.admin[KeyFile], adminPath
+	var outdated []string
+	for _, m := range c.members {
+		switch own, name := m.files[KeyFile], filepath.Join(c.dir, m.dir(), KeyFile); {
+		case own == nil || bytes.Equal(bytes.TrimSpace(own), bytes.TrimSpace(key)):
+		case key == nil:
+			key, source = own, name
+		case source != adminPath:
+			return nil, fmt.Errorf("%w: %s and %s differ; put the cluster's current key into %s", ErrDir, source, name, adminPath)
+		default:
+			outdated = append(outdated, m.dir())
+		}
+	}
+	if key == nil {
+		if slices.ContainsFunc(c.members, func(m member) bool { return m.keys[brokerFile]["clusterKeyFile"] != "" }) {
+			return nil, fmt.Errorf("%w: it has no %s; copy the file from a running host to %s", ErrDir, KeyFile, adminPath)
+		}
+		return nil, nil
+	}
+	if _, err := clusterauth.FromKeyFile(clusterauth.Require, source); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrDir, err)
+	}
+	if outdated != nil {
+		c.warn("%s in the directories %s differs from %s, as after a key rotation; copy that file there before you install them again",
+			KeyFile, strings.Join(outdated, ", "), adminPath)
+	}
+	return key, nil
+}
+
+// checkNew refuses a host that cannot be part of this cluster.
+func (c *cluster) checkNew(h host) error {
+	if h.loopback != c.members[0].loopback {
+		return fmt.Errorf("%w: %s and %s cannot reach each other; use only loopback addresses, or none", ErrSpec, h.name, c.members[0].name)
+	}
+	for _, m := range c.members {
+		if m.files[keepalivedFile] != nil && hostOf(m.keys[proxyFile]["remotingAccessAddr"]) == h.name {
+			return fmt.Errorf("%w: %s is the cluster's virtual IP address; give the host's own address", ErrSpec, h.name)
+		}
+	}
+	return checkReserved([]host{h}, c.admin != nil)
+}
+
+// describe completes the result from one of the hosts to install.
+func (c *cluster) describe(m member) Result {
+	broker := m.keys[brokerFile]
+	c.result.NameServers, c.result.Controllers, c.result.Units = broker["namesrvAddr"], broker["controllerAddr"], m.files.units()
+	c.result.ConfigDir = path.Dir(cmp.Or(broker["clusterKeyFile"], path.Join(DefaultConfigDir, KeyFile)))
+	if m.loopback {
+		c.result.ConfigDir = path.Join(path.Dir(c.result.ConfigDir), "HOST")
+	}
+	return c.result
+}
