@@ -1,10 +1,13 @@
 package serve
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -12,17 +15,6 @@ import (
 	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/conf/clusterconf"
 )
-
-const generatedText = `Wrote:
-  %s
-
-Each host's files belong in %s. Start its servers from there:
-  quorate namesrv -c namesrv.conf
-  quorate controller -c controller.conf
-  quorate broker -c broker.conf
-  quorate proxy -c proxy.conf (optional, on port 8080: hides failovers from its clients)
-Keep cluster.key secret: it grants full access. Commands that administer NameServers or Controllers need --cluster-key-file.
-Clients use NAMESRV_ADDR='%s'`
 
 func NewGenerateCommand() *cobra.Command {
 	return cli.Noun("generate", "Generate deployment files", newGenerateConfigCommand(), newGenerateKeyCommand())
@@ -39,38 +31,144 @@ func newGenerateKeyCommand() *cobra.Command {
 	}
 }
 
+type generateFlags struct {
+	spec               clusterconf.Spec
+	dir, join, replace string
+	renew              bool
+}
+
 func newGenerateConfigCommand() *cobra.Command {
-	var spec clusterconf.Spec
-	var dir string
+	var f generateFlags
 	cmd := &cobra.Command{
 		Use:   "config",
 		Short: "Write the configuration of a three-host cluster that survives the loss of any one host",
-		Long: "Write one directory per host with namesrv.conf, controller.conf, broker.conf, proxy.conf and the shared cluster.key.\n" +
-			"A send is acknowledged once two brokers have it on disk. Existing files are never overwritten.\n" +
-			"With three loopback addresses, the cluster runs on this machine from the output directory.",
-		Example: "  quorate generate config --hosts mq1,mq2,mq3\n  quorate generate config --hosts 127.0.0.1,127.0.0.2,127.0.0.3 --dir trial",
+		Long: "Write one directory per host with namesrv.conf, controller.conf, broker.conf, proxy.conf and the shared cluster.key,\n" +
+			"and the directory admin for the administrator. A send is acknowledged once two brokers have it on disk.\n" +
+			"An existing cluster is never overwritten. With three loopback addresses, the cluster runs on this machine from the\n" +
+			"output directory.\n\n" +
+			"--join extends such a directory: with a replica group, a replacement host or renewed certificates. New hosts get copies\n" +
+			"of an existing host's files, with your edits. The command contacts no server, and can be repeated.",
+		Example: "  quorate generate config --hosts mq1,mq2,mq3 --secure\n" +
+			"  quorate generate config --hosts mq1,mq2,mq3 --secure --vip 192.0.2.100\n" +
+			"  quorate generate config --hosts 127.0.0.1,127.0.0.2,127.0.0.3 --dir trial\n" +
+			"  quorate generate config --join quorate-cluster --broker-name broker-b --hosts mq4,mq5,mq6\n" +
+			"  quorate generate config --join quorate-cluster --replace mq3=mq7\n" +
+			"  quorate generate config --join quorate-cluster --renew",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return cli.Usagef("unexpected argument %q: separate hosts with commas, as in --hosts a,b,c", args[0])
 			}
-			result, err := clusterconf.Write(dir, spec)
-			switch {
-			case errors.Is(err, clusterconf.ErrSpec):
+			err := f.run(cmd)
+			if errors.Is(err, clusterconf.ErrSpec) || errors.Is(err, clusterconf.ErrDir) {
 				return cli.Usage(err)
-			case errors.Is(err, fs.ErrExist):
-				return fmt.Errorf("%w; nothing was written: move it away or choose another --dir", err)
-			case err != nil:
-				return fmt.Errorf("%w; choose a writable directory with --dir", err)
 			}
-			return cli.Emit(cmd, result, generatedText, strings.Join(result.Files, "\n  "), result.ConfigDir, result.NameServers)
+			return err
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringSliceVar(&spec.Hosts, "hosts", nil, "three host names or IP addresses, separated by commas")
-	flags.StringVar(&dir, "dir", "quorate-cluster", "output directory")
-	flags.StringVar(&spec.Cluster, "cluster", "DefaultCluster", "cluster name")
-	flags.StringVar(&spec.BrokerName, "broker-name", "broker-a", "name of the replica group")
-	flags.StringVar(&spec.ConfigDir, "config-dir", "", "directory of these files on each host (default "+clusterconf.DefaultConfigDir+")")
-	flags.StringVar(&spec.DataDir, "data-dir", "", "data directory on each host (default "+clusterconf.DefaultDataDir+")")
+	flags.StringSliceVar(&f.spec.Hosts, "hosts", nil, "three host names or IP addresses, separated by commas")
+	flags.StringVar(&f.dir, "dir", "quorate-cluster", "output directory")
+	flags.StringVar(&f.spec.Cluster, "cluster", "DefaultCluster", "cluster name")
+	flags.StringVar(&f.spec.BrokerName, "broker-name", "broker-a", "name of the replica group")
+	flags.StringVar(&f.spec.ConfigDir, "config-dir", "", "directory of these files on each host (default "+clusterconf.DefaultConfigDir+")")
+	flags.StringVar(&f.spec.DataDir, "data-dir", "", "data directory on each host (default "+clusterconf.DefaultDataDir+")")
+	flags.BoolVar(&f.spec.Secure, "secure", false, "require TLS and a user of every client; create a CA, an administrator and a saved context")
+	flags.StringVar(&f.spec.VIP, "vip", "", "unused IP `address` of the hosts' subnet, which keepalived moves between the proxies")
+	flags.StringVar(&f.join, "join", "", "`directory` of an existing cluster; alone, adds the replica group --broker-name on --hosts")
+	flags.StringVar(&f.replace, "replace", "", "with --join: give a new host the roles of another, as `OLD=NEW`")
+	flags.BoolVar(&f.renew, "renew", false, "with --join: issue new server certificates")
 	return cmd
+}
+
+func (f *generateFlags) run(cmd *cobra.Command) error {
+	given := cmd.Flags().Changed
+	switch {
+	case !given("join") && (given("replace") || f.renew):
+		return cli.Usagef("--replace and --renew need --join DIR, the directory that generate config wrote for the cluster")
+	case given("vip") && f.spec.VIP == "":
+		return cli.Usagef("--vip needs an IP address")
+	case !given("join"):
+		return f.create(cmd)
+	case given("replace"):
+		return f.replaceHost(cmd)
+	case f.renew:
+		return f.renewCertificates(cmd)
+	}
+	return f.addGroup(cmd)
+}
+
+// checkJoinFlags refuses the flags that one form of --join would ignore.
+func checkJoinFlags(cmd *cobra.Command, form string, allowed ...string) error {
+	for _, name := range []string{"hosts", "dir", "cluster", "broker-name", "config-dir", "data-dir", "secure", "vip", "replace", "renew"} {
+		if cmd.Flags().Changed(name) && !slices.Contains(allowed, name) {
+			return cli.Usagef("--%s does not apply to %s, which takes the settings from the cluster's files; leave it out", name, form)
+		}
+	}
+	return nil
+}
+
+func (f *generateFlags) create(cmd *cobra.Command) error {
+	result, err := clusterconf.Write(f.dir, f.spec)
+	switch {
+	case errors.Is(err, clusterconf.ErrSpec):
+		return err
+	case errors.Is(err, fs.ErrExist):
+		return fmt.Errorf("%w; nothing was written: move it away or choose another --dir, or use --join to add hosts to that cluster", err)
+	case err != nil:
+		return fmt.Errorf("%w; choose a writable directory with --dir", err)
+	}
+	out := generated{Result: result, dir: f.dir}
+	if f.spec.Secure {
+		if err := out.saveContext(f.spec.Cluster); err != nil {
+			return err
+		}
+	}
+	return out.emit(cmd, out.installText()+"\n\n"+out.administrationText(f.spec.Secure)+"\n\n"+out.clientText(f.spec))
+}
+
+func (f *generateFlags) addGroup(cmd *cobra.Command) error {
+	if err := checkJoinFlags(cmd, "--join", "hosts", "broker-name"); err != nil {
+		return err
+	}
+	if !cmd.Flags().Changed("broker-name") {
+		return cli.Usagef("--join needs --broker-name and --hosts for a new replica group, or --replace OLD=NEW, or --renew")
+	}
+	result, err := clusterconf.Join(f.join, f.spec.BrokerName, f.spec.Hosts)
+	if errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("%w; nothing was written: move it away", err)
+	} else if err != nil {
+		return err
+	}
+	out := generated{Result: result, dir: f.join}
+	return out.emit(cmd, out.installText()+"\n\nThen give the group topics, with their users, rules and consumer groups:\n  quorate topic spread TOPIC")
+}
+
+func (f *generateFlags) replaceHost(cmd *cobra.Command) error {
+	replacement, err := clusterconf.ParseReplacement(f.replace)
+	if err = cmp.Or(checkJoinFlags(cmd, "--replace", "replace"), err); err != nil {
+		return err
+	}
+	result, err := clusterconf.Replace(f.join, replacement)
+	if err != nil {
+		return err
+	}
+	out := generated{Result: result, dir: f.join}
+	if err := out.updateContexts(replacement); err != nil {
+		return err
+	}
+	oldName, newName := replacement.Names()
+	return out.emit(cmd, fmt.Sprintf("%s\n\nThen let the running servers use it:\n  quorate cluster replace %s %s", out.installText(), oldName, newName))
+}
+
+func (f *generateFlags) renewCertificates(cmd *cobra.Command) error {
+	if err := checkJoinFlags(cmd, "--renew", "renew"); err != nil {
+		return err
+	}
+	result, err := clusterconf.Renew(f.join)
+	if err != nil {
+		return err
+	}
+	out := generated{Result: result, dir: f.join}
+	return out.emit(cmd, fmt.Sprintf("The certificates expire on %s. Install only server.crt in %s on each host; no server needs a restart.",
+		result.Expires.Format(time.DateOnly), result.ConfigDir))
 }

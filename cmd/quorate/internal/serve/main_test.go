@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	run     = clitest.NewProgram(NewStandaloneCommand, NewBrokerCommand, NewConsoleCommand, NewConfigCommand, NewUpgradeCommand)
+	run     = clitest.NewProgram(NewStandaloneCommand, NewBrokerCommand, NewConsoleCommand, NewConfigCommand, NewUpgradeCommand, NewGenerateCommand)
 	command = run.Command
 )
 

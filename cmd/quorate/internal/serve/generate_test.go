@@ -1,0 +1,75 @@
+package serve
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/contexts"
+)
+
+func generateConfig(t *testing.T, words string, more ...string) (code int, output string) {
+	code, stdout, stderr := command(t, append(strings.Fields("generate config "+words), more...)...)
+	return code, stdout + stderr
+}
+
+func TestGeneratedBrokersHaveTheFeaturesOfStandalone(t *testing.T) {
+	dir := t.TempDir()
+	code, out := generateConfig(t, "--hosts a,b,c --dir", dir)
+	require.Zero(t, code, out)
+	require.Contains(t, out, "NAMESRV_ADDR='a:8080;b:8080;c:8080'")
+	for _, file := range []string{filepath.Join(dir, "a/broker.conf"), "../../../../deploy/compose/broker.conf"} {
+		v, err := conf.ReadFile(file)
+		require.NoError(t, err)
+		require.Subset(t, v.Texts(), embed.Standalone("").Brokers[0].Settings, file)
+	}
+}
+
+func TestGenerateSavesAContextAndOverwritesNone(t *testing.T) {
+	t.Setenv(contexts.FileEnvironment, filepath.Join(t.TempDir(), "contexts.yaml"))
+	first, second := filepath.Join(t.TempDir(), "it's here"), t.TempDir()
+	code, out := generateConfig(t, "--hosts a,b,c --secure --vip 192.0.2.100 --dir", first)
+	require.Zero(t, code, out)
+	require.Contains(t, out, "NAMESRV_ADDR='192.0.2.100:8080'")
+	require.Contains(t, out, `/it'\''s here'/$host`)
+	code, out = generateConfig(t, "--hosts a,b,c --secure --dir", second)
+	require.Zero(t, code, out)
+	require.Contains(t, out, "quorate context use DefaultCluster-2")
+	code, out = generateConfig(t, "--replace c=d --join", first)
+	require.Zero(t, code, out)
+
+	saved, err := contexts.Load()
+	require.NoError(t, err)
+	require.Equal(t, "DefaultCluster", saved.Current)
+	require.Equal(t, contexts.Context{
+		Name: "DefaultCluster", NameServers: []string{"a:9876", "b:9876", "d:9876"}, Proxies: []string{"a:8080", "b:8080", "d:8080"},
+		Credentials: first + "/admin/admin.yml", TLSConfig: first + "/admin/tls.properties", ClusterKeyFile: first + "/admin/cluster.key",
+	}, saved.Contexts[0])
+	require.Equal(t, []string{"a:9876", "b:9876", "c:9876"}, saved.Contexts[1].NameServers)
+
+	require.NoError(t, os.WriteFile(os.Getenv(contexts.FileEnvironment), []byte("{"), 0o600))
+	code, out = generateConfig(t, "--hosts a,b,c --secure --dir", t.TempDir())
+	require.Equal(t, 1, code, out)
+	require.Contains(t, out, "quorate context add DefaultCluster")
+}
+
+func TestGenerateRefusesFlagsThatItWouldIgnore(t *testing.T) {
+	t.Chdir(t.TempDir())
+	code, out := generateConfig(t, "--hosts a,b,c --dir d")
+	require.Zero(t, code, out)
+	for _, words := range []string{
+		"--replace a=x", "--renew", "--hosts x,y,z --vip=", "--join d", "--join d --hosts x,y,z", "--join d --broker-name g --hosts x,y,z --secure",
+		"--join d --replace a=x --hosts x,y,z", "--join d --replace a=x --renew", "--join d --renew", "--join missing --replace a=x", "--join= --replace a=x",
+	} {
+		code, out = generateConfig(t, words)
+		require.Equal(t, 2, code, "%s: %s", words, out)
+	}
+	all, err := filepath.Glob("*/*")
+	require.NoError(t, err)
+	require.Equal(t, []string{"d/a", "d/admin", "d/b", "d/c"}, all)
+}

@@ -1,0 +1,169 @@
+package serve
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/conf/clusterconf"
+	"github.com/quorate/quorate/internal/contexts"
+)
+
+// generated is the output of generate config.
+type generated struct {
+	clusterconf.Result
+	Context        string `json:"context,omitempty"`
+	ContextCurrent bool   `json:"context_current,omitempty"`
+
+	dir string
+}
+
+func (g *generated) adminFile(name string) string {
+	return filepath.Join(g.dir, clusterconf.AdminDir, name)
+}
+
+// saveContext saves a context under the first free name, unless an equal one exists.
+func (g *generated) saveContext(cluster string) error {
+	if os.Getenv(contexts.FileEnvironment) == contexts.Off {
+		g.Warnings = append(g.Warnings, "no context was saved, because "+contexts.FileEnvironment+" is "+contexts.Off)
+		return nil
+	}
+	admin, err := filepath.Abs(g.adminFile(""))
+	if err != nil {
+		return err
+	}
+	c := contexts.Context{
+		NameServers: strings.Split(g.NameServers, ";"), Proxies: strings.Split(g.HostProxies, ";"),
+		Credentials: filepath.Join(admin, clusterconf.CredentialsFile), TLSConfig: filepath.Join(admin, clusterconf.TLSFile),
+		ClusterKeyFile: filepath.Join(admin, clusterconf.KeyFile),
+	}
+	base := strings.TrimLeft(cluster, "-")
+	if base == "" {
+		base = "cluster"
+	}
+	err = contexts.Update(func(f *contexts.File) error {
+		c.Name = base
+		for n := 2; slices.ContainsFunc(f.Contexts, func(o contexts.Context) bool { return o.Name == c.Name && !reflect.DeepEqual(o, c) }); n++ {
+			c.Name = fmt.Sprintf("%s-%d", base, n)
+		}
+		if err := f.Add(c); err != nil {
+			return err
+		}
+		if f.Current == "" {
+			f.Current = c.Name
+		}
+		g.Context, g.ContextCurrent = c.Name, f.Current == c.Name
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("the files are in %s, but no context was saved: %w\n  Correct that and run: quorate context add %s -n %s --proxy %s "+
+			"--credentials %s --tls-config %s --cluster-key-file %s", g.dir, err, base, shellWord(g.NameServers), shellWord(g.HostProxies),
+			shellWord(c.Credentials), shellWord(c.TLSConfig), shellWord(c.ClusterKeyFile))
+	}
+	return nil
+}
+
+// updateContexts puts the new host into the contexts that name this cluster's key file.
+func (g *generated) updateContexts(r clusterconf.Replacement) error {
+	key, keyErr := os.Stat(g.adminFile(clusterconf.KeyFile))
+	ours := func(c contexts.Context) bool {
+		other, err := os.Stat(c.ClusterKeyFile)
+		return keyErr == nil && err == nil && os.SameFile(key, other)
+	}
+	saved, err := contexts.Load()
+	if err == nil && slices.ContainsFunc(saved.Contexts, ours) {
+		err = contexts.Update(func(f *contexts.File) error {
+			for _, c := range f.Contexts {
+				if !ours(c) {
+					continue
+				}
+				for _, list := range [][]string{c.NameServers, c.Proxies} {
+					for i, address := range list {
+						list[i] = r.Apply(address)
+					}
+				}
+				g.Context, g.ContextCurrent = c.Name, f.Current == c.Name
+			}
+			return nil
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("the files are in %s, but the saved context still names the old host: %w; correct that and repeat the command", g.dir, err)
+	}
+	return nil
+}
+
+func (g *generated) emit(cmd *cobra.Command, text string) error {
+	for _, warning := range g.Warnings {
+		cli.Note(cmd, "warning: %s", warning)
+	}
+	if len(g.Files) == 0 {
+		return cli.Emit(cmd, g, "The files are already in %s.\n\n%s", g.dir, text)
+	}
+	return cli.Emit(cmd, g, "Wrote:\n  %s\n\n%s", strings.Join(g.Files, "\n  "), text)
+}
+
+// installText says how to start the new hosts.
+func (g *generated) installText() string {
+	plainNames := !slices.ContainsFunc(g.Hosts, func(dir string) bool { return strings.Contains(dir, "_") }) // not IPv6
+	if g.ConfigDir == clusterconf.DefaultConfigDir && plainNames {
+		return fmt.Sprintf("Copy the files to the hosts:\n  for host in %s; do scp -rp %s/$host $host:quorate-conf; done\nOn each of them, run:\n"+
+			"  sudo install -o quorate -g quorate -m 600 quorate-conf/* %s/\n  sudo systemctl enable --now %s",
+			strings.Join(g.Hosts, " "), shellWord(g.dir), g.ConfigDir, strings.Join(g.Units, " "))
+	}
+	text := fmt.Sprintf("Each host's files belong in %s. Start its servers from there:", g.ConfigDir)
+	for _, unit := range g.Units {
+		if role := strings.TrimPrefix(unit, "quorate-"); role == "vip" {
+			text += "\n  sudo quorate-vip keepalived.conf"
+		} else {
+			text += fmt.Sprintf("\n  quorate %s -c %s.conf", role, role)
+		}
+	}
+	return text
+}
+
+func (g *generated) administrationText(secure bool) string {
+	text := fmt.Sprintf("Keep %s private and back it up: it grants full access, and --join needs it.\n", g.dir)
+	switch {
+	case g.ContextCurrent:
+		text += fmt.Sprintf("Commands now use the context %s, as the user admin.", g.Context)
+	case g.Context != "":
+		text += fmt.Sprintf("Another context is current. To administer this cluster, run:\n  quorate context use %s", g.Context)
+	default:
+		text += fmt.Sprintf("To administer the cluster, give commands:\n  -n %s --cluster-key-file %s",
+			shellWord(g.NameServers), shellWord(g.adminFile(clusterconf.KeyFile)))
+	}
+	if secure {
+		text += fmt.Sprintf("\nThe server certificates expire on %s. Before then, run:\n  quorate generate config --join %s --renew",
+			g.Expires.Format(time.DateOnly), shellWord(g.dir))
+	}
+	return text
+}
+
+func (g *generated) clientText(spec clusterconf.Spec) string {
+	text := fmt.Sprintf("Give applications the proxies, which hide failovers:\n  NAMESRV_ADDR='%s'\n  gRPC endpoints: %s\n", g.Proxies, g.GRPC)
+	if spec.VIP != "" {
+		text += "The hosts need keepalived and curl for that address.\n"
+	}
+	if !spec.Secure {
+		return text + "Clients need no credentials and no TLS. To require both, generate the cluster with --secure."
+	}
+	return text + fmt.Sprintf("They also need TLS with the CA certificate %s, and a user:\n  quorate acl user create NAME\n"+
+		"  quorate acl rule set NAME Pub,Sub Topic:TOPIC Group:GROUP", g.adminFile(clusterconf.CAFile))
+}
+
+// shellWord quotes a text for a POSIX shell, if it needs that.
+func shellWord(text string) string {
+	if regexp.MustCompile(`^[\w./:-]+$`).MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
