@@ -24,7 +24,10 @@ stage() {
 	cp -R LICENSE README*.md conf docs "$work/completions" "$3"
 	GOOS=$1 GOARCH=$2 sh packaging/licenses.sh >"$3/THIRD_PARTY_LICENSES"
 	case $1 in
-	linux) cp -R packaging/systemd "$3" ;;
+	linux)
+		cp -R packaging/systemd "$3"
+		cp packaging/quorate-vip "$3/bin"
+		;;
 	windows)
 		for role in admin broker controller namesrv proxy; do
 			printf '@"%%~dp0quorate.exe" %s %%*\r\n' $role >"$3/bin/mq$role.cmd"

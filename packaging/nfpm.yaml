@@ -24,6 +24,7 @@ scripts:
   preremove: scripts/preremove.sh
 rpm:
   buildhost: localhost
+suggests: [keepalived, curl]
 overrides:
   deb:
     depends: [passwd]
