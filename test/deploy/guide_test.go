@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,14 +14,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const guide = "docs/operations/deployment.md"
+const (
+	guide = "docs/operations/deployment.md"
+	vip   = "198.18.0.200"
+)
 
 // shellBlocks returns the sh code blocks of a page, from a heading to the next second-level heading.
 func shellBlocks(t *testing.T, page, heading string) (blocks []string) {
 	_, section, _ := strings.Cut(read(t, repo(t, page)), "# "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
-		blocks = append(blocks, m[1])
+	for _, m := range regexp.MustCompile("(?s)( *)```sh(\n.*?\n) *```").FindAllStringSubmatch(section, -1) {
+		blocks = append(blocks, strings.ReplaceAll(m[2], "\n"+m[1], "\n")[1:]) // without a list item's indentation
 	}
 	require.NotEmpty(t, blocks, "%s has no commands under %q", page, heading)
 	return blocks
@@ -40,38 +44,71 @@ func TestDeploymentGuideReachesFailover(t *testing.T) {
 			}
 		})
 	}
-	var failed *host
-	for _, block := range shellBlocks(t, guide, "Three hosts with automatic failover") {
-		switch where, _, _ := strings.Cut(block, "\n"); where {
-		case "# On every host":
-			for _, h := range hosts {
-				h.sh(block)
+	follow := func(admin *host, blocks ...string) (output string) {
+		for _, block := range blocks {
+			switch where, _, _ := strings.Cut(block, "\n"); where {
+			case "# On every host":
+				for _, h := range hosts {
+					h.sh(block)
+				}
+			case "# On mq1":
+				output += admin.sh(strings.Replace(block, "--secure", "--secure --vip "+vip, 1))
+			default:
+				t.Fatalf("a block of the guide does not say where it runs: %s", where)
 			}
-		case "# On mq1":
-			hosts[0].sh(block)
-		case "# On a surviving host":
-			checkQueriedMetricsExist(t, hosts[0])
-			// The worst host to lose is mq1: it is first in every address list and usually runs the Controller leader.
-			failed = hosts[0]
-			if master(hosts) != 0 {
-				failed.until("quorate drain mq2:10911")
-				failed.until("quorate drain mq3:10911")
-				failed.sh("quorate drain --resume mq2:10911; quorate drain --resume mq3:10911")
-			}
-			require.Zero(t, master(hosts))
-			failed.sh("ip link set lan down; systemctl poweroff")
-			began := time.Now()
-			require.Regexp(t, `(?s)SEND_OK.*\n100\n$`, hosts[1].sh(block))
-			t.Logf("messages were sent and read back %s after the master's host was lost", time.Since(began))
-		case "# On the restarted host":
-			failed.sh("ip link set lan up; systemctl default")
-			failed.sh(block)
-		default:
-			t.Fatalf("a block of the guide does not say where it runs: %s", where)
 		}
+		return output
 	}
-	require.NotNil(t, failed, "the guide has no failover")
-	require.NotEqual(t, failed.name, hosts[master(hosts)].name)
+	// The worst host to lose is mq1: it is first in every address list and usually runs the Controller leader. So mq2 also has its
+	// administrator's files.
+	failed, survivor := hosts[0], *hosts[1]
+	survivor.dir, survivor.env = failed.dir, failed.env
+	require.Contains(t, follow(failed, shellBlocks(t, guide, "Three hosts with automatic failover")...), "SEND_OK")
+	follow(failed, shellBlocks(t, "docs/operations/proxy.md", "One virtual IP address")[1:]...) // .ci/deps has installed keepalived
+	require.NotContains(t, failed.sh("for file in /etc/quorate/[bcnp]*.conf; do quorate config lint $file; done"), "warning")
+
+	_, password, _ := strings.Cut(follow(failed, shellBlocks(t, guide, "Connect applications")...), "with password ")
+	application := survivor
+	application.env = slices.Concat(survivor.env, []string{"QUORATE_CONTEXTS_FILE=off", "NAMESRV_ADDR=" + vip + ":8080"})
+	const withTLS, withUser = "QUORATE_TLS_CONFIG=quorate-cluster/admin/tls.properties ", "QUORATE_ACCESS_KEY=billing QUORATE_SECRET_KEY=$1 "
+	password = strings.Fields(password)[0]
+	application.until(withTLS+withUser+"quorate msg send orders through-vip", password)
+	for _, insufficient := range []string{withTLS, withUser} {
+		out, sent := application.try(insufficient+"quorate msg send orders refused", password)
+		require.False(t, sent, out)
+	}
+	// The administrator needs no cluster key.
+	application.sh(withTLS + `QUORATE_CREDENTIALS_FILE=quorate-cluster/admin/admin.yml NAMESRV_ADDR='mq1:9876;mq2:9876;mq3:9876' sh -ec \
+		'quorate controllers status; quorate topic delete hello --yes'`)
+	follow(failed, shellBlocks(t, guide, "Run the console")...)
+	failed.until(`curl -fsS http://127.0.0.1:8082/api/v1/session`)
+	require.Equal(t, "401", failed.sh(`curl -s -o /dev/null -w '%{http_code}' http://127.0.0.1:8082/api/v1/topics`))
+
+	failover := shellBlocks(t, guide, "Test a failover")
+	require.Len(t, failover, 3)
+	require.NotContains(t, follow(failed, failover[0]), "skipped")
+	checkQueriedMetricsExist(t, failed)
+	if master(hosts) != 0 {
+		failed.until("quorate drain mq2:10911")
+		failed.until("quorate drain mq3:10911")
+		failed.sh("quorate drain --resume mq2:10911; quorate drain --resume mq3:10911")
+	}
+	require.Zero(t, master(hosts))
+	for _, h := range hosts[1:] {
+		h.sh("systemctl disable --now quorate-vip")
+	}
+	failed.until("ip addr | grep $1", vip)
+	for _, h := range hosts[1:] {
+		h.sh("systemctl enable --now quorate-vip")
+	}
+	failed.sh("ip link set lan down; systemctl poweroff")
+	began := time.Now()
+	require.Regexp(t, `(?s)SEND_OK.*\n100\n$`, follow(&survivor, failover[1]))
+	application.until(withTLS+withUser+"quorate msg send orders through-vip", password)
+	t.Logf("messages were sent and read back %s after the master's host was lost", time.Since(began))
+	failed.sh("ip link set lan up; systemctl default")
+	follow(failed, failover[2])
+	require.NotZero(t, master(hosts))
 
 	failed.until("quorate node config set 127.0.0.1:10911 fileReservedTime=99")
 	failed.sh("grep 'fileReservedTime *= *99' /etc/quorate/broker.conf")

@@ -63,7 +63,7 @@ var (
 // checkQueriedMetricsExist scrapes the targets of prometheus.yaml from h. Each name in a query must be a scraped metric,
 // or a label of one of that query's metrics.
 func checkQueriedMetricsExist(t *testing.T, h *host) {
-	h.sh(`quorate group create billing; quorate group reset billing --topic orders --to -1h --yes
+	h.sh(`quorate group reset billing --topic orders --to -1h --yes
 		quorate msg tail orders --from start --count 1`)
 	recorded := []string{"cluster", "node_id", "source"}
 	labelsOf := map[string][]string{"up": nil, "quorate:group_reported": recorded, "quorate:group_known": recorded, "quorate:group_retired": recorded}
