@@ -26,6 +26,8 @@ type DeadLetterQueue struct {
 	Begin, End          int64 // the offsets to read; End is exclusive
 	Resent              int64 // MarkResent has recorded the offsets below this one
 	LastStoredMillis    int64
+
+	marks *protocol.ResentList // nil if the broker records only Resent
 }
 
 // DeadLetter is a message that a consumer group failed to consume.
@@ -80,32 +82,37 @@ func (c *Client) requireGroup(ctx context.Context, group string) error {
 }
 
 func (c *Client) deadLetterQueues(ctx context.Context, group string) ([]DeadLetterQueue, error) {
-	topic := DeadLetterPrefix + group
-	addrs, err := c.brokersOf(ctx, topic)
+	addrs, err := c.brokersOf(ctx, DeadLetterPrefix+group)
 	if err != nil {
 		return nil, err
 	}
 	var all []DeadLetterQueue
 	for _, addr := range addrs {
-		stats, err := c.BrokerTopicStats(ctx, addr, topic)
+		queues, err := c.BrokerDeadLetterQueues(ctx, addr, group)
 		if err != nil {
 			return nil, err
 		}
-		for _, q := range SortedQueues(stats.OffsetTable) {
-			var resent protocol.QueryConsumerOffsetResponse
-			err := c.call(ctx, addr, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: toolsConsumer, Topic: topic, QueueID: q.QueueID}, nil, &resent, nil)
-			if err != nil && !Is(err, protocol.QueryNotFound) {
-				return nil, err
-			}
-			bounds := stats.OffsetTable[q]
-			if resent.Offset < bounds.MinOffset || resent.Offset > bounds.MaxOffset {
-				resent.Offset = bounds.MinOffset
-			}
-			all = append(all, DeadLetterQueue{
-				Group: group, Broker: q.BrokerName, Addr: addr, QueueID: q.QueueID,
-				Begin: bounds.MinOffset, End: bounds.MaxOffset, Resent: resent.Offset, LastStoredMillis: bounds.LastUpdateTimestamp,
-			})
+		all = append(all, queues...)
+	}
+	return all, nil
+}
+
+// BrokerDeadLetterQueues lists a consumer group's dead-letter queues at one broker.
+func (c *Client) BrokerDeadLetterQueues(ctx context.Context, addr, group string) (all []DeadLetterQueue, _ error) {
+	stats, err := c.BrokerTopicStats(ctx, addr, DeadLetterPrefix+group)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range SortedQueues(stats.OffsetTable) {
+		bounds := stats.OffsetTable[id]
+		q := DeadLetterQueue{
+			Group: group, Broker: id.BrokerName, Addr: addr, QueueID: id.QueueID,
+			Begin: bounds.MinOffset, End: bounds.MaxOffset, LastStoredMillis: bounds.LastUpdateTimestamp,
 		}
+		if err := c.readResent(ctx, &q); err != nil {
+			return nil, err
+		}
+		all = append(all, q)
 	}
 	return all, nil
 }

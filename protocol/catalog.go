@@ -181,6 +181,8 @@ func clusterTypes() []RequestType {
 		{Request: &GetConfigSourcesRequest{}, ResponseBody: &ConfigSources{}},
 		{Request: &SetLogLevelRequest{}},
 		{Request: &ListBacklogsRequest{}, ResponseBody: &BacklogList{}},
+		{Request: &ListResentRequest{}, ResponseBody: &ResentList{}},
+		{Request: &MarkResentRequest{}},
 		{Request: &ListOpenPortsRequest{}, ResponseBody: &OpenPortList{}},
 		{Request: &LogChecksumsRequest{}, ResponseBody: &LogChecksums{}},
 		{Request: &GetQueueEndsRequest{}, ResponseBody: &QueueEnds{}},

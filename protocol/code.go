@@ -206,6 +206,9 @@ const (
 	CodeQuorateSetLogLevel      RequestCode = 29063
 	CodeQuorateListBacklogs     RequestCode = 29064
 
+	CodeQuorateListResent RequestCode = 29150
+	CodeQuorateMarkResent RequestCode = 29151
+
 	CodeQuorateListOpenPorts RequestCode = 29070
 
 	CodeQuorateLogChecksums RequestCode = 29080

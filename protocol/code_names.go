@@ -213,6 +213,9 @@ var requestNames = map[RequestCode]string{
 	CodeQuorateSetLogLevel:      "QUORATE_SET_LOG_LEVEL",
 	CodeQuorateListBacklogs:     "QUORATE_LIST_BACKLOGS",
 
+	CodeQuorateListResent: "QUORATE_LIST_RESENT",
+	CodeQuorateMarkResent: "QUORATE_MARK_RESENT",
+
 	CodeQuorateListOpenPorts: "QUORATE_LIST_OPEN_PORTS",
 
 	CodeQuorateLogChecksums: "QUORATE_LOG_CHECKSUMS",

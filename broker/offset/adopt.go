@@ -9,7 +9,10 @@ import (
 	"github.com/quorate/quorate/internal/fastjson"
 )
 
-var errKey = errors.New("key is not topic@group")
+var (
+	errKey    = errors.New("key is not topic@group")
+	errResent = fmt.Errorf("a queue has more than %d ranges of resent dead letters", resentRangesMax)
+)
 
 // Adopt takes the offsets of another broker's answer to GET_ALL_CONSUMER_OFFSET. A replica takes its master's as they are,
 // since a group may have been reset to an earlier place; a master that comes back takes those of its replicas where they are
@@ -37,6 +40,9 @@ func (t *Table) Adopt(content []byte, onlyAhead bool) (leftOut map[string]error,
 	}
 	if !onlyAhead && t.adoptResets(&c) {
 		t.changes.Add(1)
+	}
+	for _, key := range t.adoptResent(&c) {
+		leftOut[key] = errResent
 	}
 	return leftOut, t.Persist() // also when nothing is new: the last write may have failed
 }

@@ -71,6 +71,8 @@ func (h *Handlers) Routes() []remoting.Route {
 		remoting.Handle(remoting.Admin, h.reset),
 		remoting.Handle(remoting.Admin, h.correct),
 		remoting.Handle(remoting.Admin, h.timeSpan),
+		remoting.Handle(remoting.Admin, h.listResent),
+		remoting.Handle(remoting.Admin, h.markResent),
 	}
 }
 
@@ -142,7 +144,10 @@ func (h *Handlers) all(_ context.Context, call remoting.Call[protocol.GetAllCons
 		first, _ := slices.BinarySearch(keys, cursor)
 		keys = keys[first:]
 	}
-	n := paging.Fit(keys, paging.PageBytesMax, func(key string) int { return paging.Size(key, c.OffsetTable[key]) })
+	n := paging.Fit(keys, paging.PageBytesMax, func(key string) int {
+		return paging.Size(key, c.OffsetTable[key]) + resentRangeBytes*countRanges(c.Resent[key])
+	})
+	c.Resent = paging.Pick(c.Resent, keys[:n])
 	c.OffsetTable, c.PendingResets = paging.Pick(c.OffsetTable, keys[:n]), paging.Pick(c.PendingResets, keys[:n])
 	var span changelog.Span
 	if n < len(keys) {

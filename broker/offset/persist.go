@@ -21,11 +21,14 @@ type Content struct {
 	// PendingResets, a Quorate extension, are server-side resets that no consumer has pulled yet. Without them a consumer
 	// that outlives a restart or failover would commit over the reset.
 	PendingResets map[string]map[int32]int64 `json:"pendingResets,omitempty"`
+	// Resent, a Quorate extension, are the dead letters that were resent after the offset with the same key.
+	Resent map[string]map[int32][]protocol.OffsetRange `json:"resent,omitempty"`
 }
 
 // Content returns a snapshot of all committed offsets.
 func (t *Table) Content() Content {
 	c := Content{DataVersion: *t.version.Load(), OffsetTable: map[string]map[int32]int64{}}
+	c.Resent = t.resent.content() // first: a range that an offset absorbs meanwhile is then in both
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	for topic, groups := range t.progress {
@@ -78,6 +81,9 @@ func (t *Table) Load() error {
 		}
 	}
 	t.adoptResets(&c)
+	if leftOut := t.adoptResent(&c); len(leftOut) > 0 {
+		return fmt.Errorf("load consumer offsets: %s: %s: %w", fileName, leftOut[0], errResent)
+	}
 	return nil
 }
 

@@ -31,6 +31,8 @@ type Table struct {
 	progress map[string]map[string]*progress // topic → group
 	resets   map[resetKey]int64
 
+	resent resentRanges
+
 	changes   atomic.Int64 // commits since start; every step-th one bumps the data version
 	persisted atomic.Int64 // changes at the last Persist
 	removals  atomic.Int64
@@ -199,6 +201,9 @@ func (t *Table) MergeMax(group, topic string, queueID int32, offset int64) {
 
 // Cut takes everybody who is beyond end back to it: the queue is going to end there, and other messages may follow.
 func (t *Table) Cut(topic string, queueID int32, end int64) {
+	if t.resent.truncate(topic, queueID, end) {
+		t.changes.Add(1)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for group, p := range t.progress[topic] {
@@ -322,6 +327,7 @@ func (p *progress) offsets() map[int32]int64 {
 
 // RemoveTopic forgets all progress on a topic, pending resets included.
 func (t *Table) RemoveTopic(topic string) {
+	t.resent.removeTopic(topic)
 	t.removals.Add(1)
 	t.mu.Lock()
 	defer t.mu.Unlock()

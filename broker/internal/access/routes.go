@@ -69,6 +69,10 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeConsumeMessageDirectly: change(group("consumerGroup", acl.Sub)).onRecord("msgId", acl.Sub),
 	protocol.CodeResumeCheckHalfMessage: change().onRecord("msgId", acl.Update),
 
+	// Dead letters.
+	protocol.CodeQuorateListResent: query(topic("topic", acl.Sub|acl.Get)),
+	protocol.CodeQuorateMarkResent: query(topic("topic", acl.Sub|acl.Update), group("consumerGroup", acl.Sub|acl.Update)),
+
 	// Topics.
 	protocol.CodeUpdateAndCreateTopic:     change(topic("topic", acl.Create)),
 	protocol.CodeUpdateAndCreateTopicList: change(body(newTopics)),

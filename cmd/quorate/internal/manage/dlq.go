@@ -26,6 +26,8 @@ type dlqSelection struct {
 	periodFlags
 	ids   []string
 	count uint // 0 is unlimited
+
+	onlyPending bool
 }
 
 func (s *dlqSelection) addFlags(cmd *cobra.Command, count uint) {
@@ -58,7 +60,7 @@ func (s *dlqSelection) each(ctx context.Context, cmd *cobra.Command, a *admin.Cl
 		read++
 		progress(read, total)
 		switch at := d.Stored.UnixMilli(); {
-		case at < period.Begin, at > period.End, len(s.ids) > 0 && !slices.ContainsFunc(s.ids, d.HasID):
+		case s.onlyPending && !d.Pending(), at < period.Begin, at > period.End, len(s.ids) > 0 && !slices.ContainsFunc(s.ids, d.HasID):
 			return nil
 		case s.count > 0 && handled == s.count:
 			return errCountReached
@@ -118,14 +120,14 @@ func newDLQList() *cobra.Command {
 				if len(args) == 0 {
 					t := cli.NewTable("group", "broker", "queue", "messages", "pending", "last stored")
 					for _, q := range queues {
-						t.Add(q.Group, q.Broker, q.QueueID, q.End-q.Begin, q.End-q.Resent, cli.RFC3339(q.LastStoredMillis))
+						t.Add(q.Group, q.Broker, q.QueueID, q.End-q.Begin, q.Pending(), cli.RFC3339(q.LastStoredMillis))
 					}
 					return t.Print(cmd)
 				}
 				t := cli.NewTable("stored", "broker", "offset", "unique key", "original topic", "reconsume times", "pending", "body preview")
 				_, err := s.each(ctx, cmd, a, queues, func(d admin.DeadLetter) error {
 					t.Add(cli.RFC3339(d.Stored.UnixMilli()), d.Source.Broker, d.Offset, cli.OrNull(d.UniqueKey), cli.OrNull(d.OriginalTopic()), d.ReconsumeTimes,
-						d.Offset >= d.Source.Resent, bodyText(d.Body)).With(cli.Fields{"offset_id": d.OffsetID, "tag": cli.OrNull(d.Tags), "keys": d.Keys})
+						d.Pending(), bodyText(d.Body)).With(cli.Fields{"offset_id": d.OffsetID, "tag": cli.OrNull(d.Tags), "keys": d.Keys})
 					return nil
 				})
 				return errors.Join(t.Print(cmd), err)
@@ -149,9 +151,9 @@ func newDLQResend() *cobra.Command {
 		Long: `Deliver dead letters again through the group's retry topic, so no other group receives them.
 Messages keep their unique key, body, tag, keys and user properties; the retry count restarts.
 
-Dead letters stay in their queue until they expire. The broker records how far each queue has
-been resent, so the next run sends only pending messages; after an interruption the last one may
-be sent twice. --id, --begin and --end neither use nor move that position.
+Dead letters stay in their queue until they expire. The broker records which ones this command or
+the console has resent, so the next run sends only pending messages; after an interruption the last
+one may be sent twice. --again, --id, --begin and --end also select messages that were resent before.
 
 Stop an ordered consumer group first, or use --to-topic.`,
 		Example: "  quorate msg dlq resend billing --dry-run\n  quorate msg dlq resend billing --id 7F00000100002A9F0000000000000000 --yes",
@@ -170,15 +172,24 @@ Stop an ordered consumer group first, or use --to-topic.`,
 }
 
 func (r *dlqResend) run(ctx context.Context, cmd *cobra.Command, a *admin.Client, group string, queues []admin.DeadLetterQueue) error {
-	if !r.filtered() && !r.again {
+	if r.onlyPending = !r.filtered() && !r.again; r.onlyPending {
 		for i := range queues {
 			queues[i].Begin = queues[i].Resent
 		}
 	}
 	// Count first, so that a mistyped --id fails before anything is sent.
-	selected, err := r.each(ctx, cmd, a, queues, func(admin.DeadLetter) error { return nil })
+	repeated := 0
+	selected, err := r.each(ctx, cmd, a, queues, func(d admin.DeadLetter) error {
+		if !d.Pending() {
+			repeated++
+		}
+		return nil
+	})
 	if err != nil {
 		return err
+	}
+	if repeated > 0 && !r.again {
+		cli.Note(cmd, "warning: %d of the selected dead letters were resent before", repeated)
 	}
 	result := cli.Fields{"group": group, "selected": selected, "resent": 0, "dry_run": r.dryRun}
 	what := fmt.Sprintf("resend %d dead letter(s) of group %s%s", selected, group, cli.Only(r.toTopic, " to every subscriber of the original topics"))
@@ -188,23 +199,18 @@ func (r *dlqResend) run(ctx context.Context, cmd *cobra.Command, a *admin.Client
 	if err := cli.Confirm(cmd, r.yes || selected == 0, what); err != nil {
 		return err
 	}
-	resent, err := r.each(ctx, cmd, a, queues, func(d admin.DeadLetter) error { return r.resend(ctx, a, d) })
+	resender := admin.Resender{Client: a, ToTopic: r.toTopic, Complete: !r.filtered()}
+	resent, err := r.each(ctx, cmd, a, queues, func(d admin.DeadLetter) error { return explainResend(resender.Resend(ctx, d), d) })
+	if resender.Unrecorded > 0 {
+		cli.Note(cmd, "warning: %d resent dead letters stay pending, because their broker records only a position per queue", resender.Unrecorded)
+	}
 	result["resent"] = resent
-	return errors.Join(cli.Emit(cmd, result, "resent %d of %d dead letter(s) of group %s", resent, selected, group), err)
+	return errors.Join(cli.Emit(cmd, result, "resent %d of %d dead letter(s) of group %s", resent, selected, group), err, resender.Finish(ctx))
 }
 
-func (r *dlqResend) resend(ctx context.Context, a *admin.Client, d admin.DeadLetter) error {
-	send := a.ResendToGroup
-	if r.toTopic {
-		send = a.ResendToTopic
-	}
-	err := send(ctx, d)
-	returned := errors.Is(err, admin.ErrOrderedGroup) // its copy at the end of the queue is now the pending one
-	if (err == nil || returned) && !r.filtered() && d.Offset >= d.Source.Resent {
-		err = errors.Join(err, a.MarkResent(ctx, d))
-	}
+func explainResend(err error, d admin.DeadLetter) error {
 	switch {
-	case returned:
+	case errors.Is(err, admin.ErrOrderedGroup):
 		return fmt.Errorf("%w; stop its consumers first, or use --to-topic", err)
 	case err != nil:
 		return fmt.Errorf("%w; stopped at message %s (select later ones with --begin or --id)", err, d.OffsetID)
