@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strconv"
 
 	"github.com/quorate/quorate/broker/advice"
@@ -161,15 +160,13 @@ func (b *Broker) serve(name string, l net.Listener, fast bool) func(context.Cont
 	return func(ctx context.Context) error { return s.Serve(ctx, l) }
 }
 
-// noStop are reasons to take no message that are no stop of this broker's: replicas that are missing are the role's to
-// record, and one that is not master, or not yet, never began.
-var noStop = []error{ha.ErrInSyncNotEnough, authority.ErrNotMaster, authority.ErrNotRegistered}
-
 // writesStopped says why the store or the role takes no message any more.
 func (b *Broker) writesStopped() error {
-	err := b.pipeline.Writable()
-	if err == nil || slices.ContainsFunc(noStop, func(of error) bool { return errors.Is(err, of) }) {
+	switch err := b.pipeline.Writable(); {
+	case err == nil, errors.Is(err, ha.ErrInSyncNotEnough): // the role records missing replicas
 		return nil
+	case errors.Is(err, authority.ErrNotMaster), errors.Is(err, authority.ErrNotRegistered):
+		return event.ErrReplica
 	}
 	return b.Writable() // in the words of who gives the role
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/protocol"
@@ -127,6 +128,9 @@ func (k *Keeper) handOn(ctx context.Context) (closed time.Duration, err error) {
 	k.mu.Unlock()
 	if err := k.fence(ctx, a.Epoch+1); err != nil { // this broker writes under the epoch no more, whatever becomes of the rest
 		return 0, err
+	}
+	if k.deps.Record != nil {
+		k.deps.Record(event.Event{Kind: event.HandedOver, Replica: int64(a.BrokerID), Reason: fmt.Sprintf("epoch %d", a.Epoch)})
 	}
 	k.release(ctx, a)
 	if !k.awaitElection(ctx, a.Epoch) {

@@ -196,3 +196,21 @@ func TestWatchRecordsWhenWritesStopAndGoOn(t *testing.T) {
 		require.Equal(t, WritesContinued, all[1].Kind)
 	})
 }
+
+func TestFormerMasterDoesNotReportThatWritesContinue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, states := open(&files{}), []error{errors.New("fenced"), ErrReplica, nil}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		require.NoError(t, l.Watch(ctx, func() error {
+			state := states[0]
+			if states = states[1:]; len(states) == 0 {
+				cancel()
+			}
+			return state
+		}, func() {}))
+		all, _ := l.List(0, 10)
+		require.Len(t, all, 1)
+		require.Equal(t, WritesStopped, all[0].Kind)
+	})
+}

@@ -2,8 +2,12 @@ package event
 
 import (
 	"context"
+	"errors"
 	"time"
 )
+
+// ErrReplica tells Watch that writes neither stop nor continue at this broker, because it is not the master.
+var ErrReplica = errors.New("this broker is not the master")
 
 // watchEvery is how often a broker that nobody sends to looks whether it would take a message.
 const watchEvery = time.Second
@@ -17,7 +21,9 @@ func (l *Log) Watch(ctx context.Context, writable func() error, look func()) err
 	for {
 		look()
 		reason := ""
-		if err := writable(); err != nil {
+		if err := writable(); errors.Is(err, ErrReplica) {
+			stopped = ""
+		} else if err != nil {
 			reason = err.Error()
 		}
 		switch {
