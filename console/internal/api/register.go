@@ -42,7 +42,11 @@ func handle[I, O any](s *server, pattern, summary string, fn func(*cluster.View,
 	huma.Register(s.api, op, func(ctx context.Context, in *I) (*response[O], error) {
 		v := visitorOf(ctx)
 		if op.Method == http.MethodGet {
-			out, err := fn(v.session.View, ctx, in)
+			var stale cache.Staleness
+			out, err := fn(v.session.View, stale.Track(ctx), in)
+			if result, partial := any(&out).(cluster.Aging); partial && !stale.Since().IsZero() {
+				result.SetStale(time.Since(stale.Since()))
+			}
 			return &response[O]{out}, problem(err)
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTimeout)

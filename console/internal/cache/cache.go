@@ -15,6 +15,8 @@ const (
 	loadTimeout = 30 * time.Second
 	// staleWait is how long a viewer waits for a refresh before it gets the previous result.
 	staleWait = 400 * time.Millisecond
+	// overdueMax is how long after its expiry a result counts as stale. It is longer than the interval at which pages poll.
+	overdueMax = 2500 * time.Millisecond
 	// staleMax is the age after which a result is never served.
 	staleMax = time.Minute
 	// restFactor keeps an expensive load from running more than a twentieth of the time, within Lifetime.Max.
@@ -43,6 +45,7 @@ type load struct {
 	value          any
 	err            error
 	ended, expires time.Time
+	inputs         Staleness // of the results that the load used
 }
 
 // Get returns the result for key, and calls fn if it has expired. fn outlives a caller that gives up, because others may be waiting.
@@ -68,10 +71,14 @@ func Update[V any](ctx context.Context, c *Cache, key string, life Lifetime, fn 
 		case <-e.next.done:
 			e.last = e.next
 		case <-impatient:
+			if time.Since(e.last.expires) > overdueMax {
+				noteStale(ctx, e.last.ended)
+			}
 		case <-ctx.Done():
 			return value, ctx.Err()
 		}
 	}
+	noteStale(ctx, e.last.inputs.Since())
 	value, _ = e.last.value.(V)
 	return value, e.last.err
 }
@@ -133,7 +140,7 @@ func (c *Cache) begin(ctx context.Context, key string, life Lifetime, fn func(co
 	c.loads.Go(func() {
 		defer cancel()
 		defer c.finish(e, l, life, time.Now())
-		l.value, l.err = fn(ctx, previous)
+		l.value, l.err = fn(l.inputs.Track(ctx), previous)
 	})
 	return *e, nil
 }

@@ -64,3 +64,27 @@ func TestEntriesAreBounded(t *testing.T) {
 	}
 	require.LessOrEqual(t, len(c.entries), entriesMax)
 }
+
+func TestStaleResultsReportTheirAge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c Cache
+		defer c.Close()
+		slow := func(context.Context) (int, error) { time.Sleep(10 * time.Second); return 1, nil }
+		since := func() time.Time {
+			var s Staleness
+			_, err := Get(s.Track(t.Context()), &c, "outer", twoSeconds, func(ctx context.Context) (int, error) {
+				return Get(ctx, &c, "inner", twoSeconds, slow)
+			})
+			require.NoError(t, err)
+			return s.Since()
+		}
+		require.Zero(t, since())
+		loaded := time.Now()
+		time.Sleep(twoSeconds.Min + overdueMax)
+		require.Equal(t, loaded, since())
+		time.Sleep(time.Second)
+		require.Equal(t, loaded, since(), "a new result that was built from a stale one")
+		time.Sleep(9 * time.Second)
+		require.Zero(t, since())
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/protocol"
@@ -30,10 +31,17 @@ type Notice struct {
 
 // Partial is embedded in results that tolerate the failure of some servers.
 type Partial struct {
-	Notices List[Notice] `json:"notices" doc:"Empty if the result is complete"`
+	Notices     List[Notice] `json:"notices" doc:"Empty if the result is complete"`
+	StaleMillis int64        `json:"staleMillis,omitempty" doc:"Age of the oldest data, if its refresh is overdue"`
 
 	first error
 }
+
+// Aging is a result that can show its age.
+type Aging interface{ SetStale(age time.Duration) }
+
+// SetStale implements Aging.
+func (p *Partial) SetStale(age time.Duration) { p.StaleMillis = age.Milliseconds() }
 
 // ok reports whether err is nil, and otherwise records it.
 func (p *Partial) ok(source string, err error) bool {

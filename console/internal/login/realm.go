@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/console/internal/cache"
 	"github.com/quorate/quorate/console/internal/cluster"
+	"github.com/quorate/quorate/console/internal/liveness"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -53,6 +54,7 @@ type Realm struct {
 	Config
 
 	logger    *slog.Logger
+	liveness  *liveness.Monitor
 	anonymous *remoting.Client
 	probes    cache.Cache
 	guest     *Session // serves everyone in Open mode
@@ -66,7 +68,9 @@ type Realm struct {
 
 // NewRealm starts nothing.
 func NewRealm(cfg Config, logger *slog.Logger) *Realm {
-	r := &Realm{Config: cfg, logger: logger, sessions: map[string]*Session{}, memories: map[string]*cluster.Memory{}}
+	monitor := liveness.New(cfg.Connection, logger)
+	cfg.Connection.Dial = monitor.Dial
+	r := &Realm{Config: cfg, logger: logger, liveness: monitor, sessions: map[string]*Session{}, memories: map[string]*cluster.Memory{}}
 	r.anonymous = r.connect(nil)
 	r.guest = &Session{Token: rand.Text(), Privileged: true, mode: Open, client: remoting.NewClient(cfg.Connection, logger)}
 	r.attach(r.guest)
@@ -189,6 +193,7 @@ func (r *Realm) Close() error {
 	r.mu.Lock()
 	ids, memories := slices.Collect(maps.Keys(r.sessions)), slices.Collect(maps.Values(r.memories))
 	r.mu.Unlock()
+	defer r.liveness.Close()
 	r.probes.Close()
 	for _, m := range memories {
 		m.Close()
