@@ -33,6 +33,7 @@ func (c *Client) Health(ctx context.Context) ([]Problem, error) {
 	}
 	all := append(t.Problems(), t.Warnings()...)
 	all = append(all, c.queueEndWarnings(ctx, t.Groups)...)
+	all = append(all, c.syncWarnings(ctx, t.Groups)...)
 	for _, addr := range c.nameServers {
 		if _, err := c.NameServerConfig(ctx, addr); err != nil && !Is(err, protocol.NoPermission) {
 			all = append(all, Problem{addr, "NameServer is unreachable: " + err.Error(), "start it, or remove it from the clients' address lists", false})

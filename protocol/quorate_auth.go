@@ -85,6 +85,8 @@ func (*SyncUsersRequest) Code() RequestCode { return CodeQuorateSyncUsers }
 type AccountList struct {
 	Accounts []Account `json:"accounts"`
 	More     bool      `json:"more"`
+	// Deleted is on the last page: the users that were deleted and not created again. It is nil if the broker keeps no such list.
+	Deleted []string `json:"deleted,omitzero"`
 }
 
 // Account is a user with its policies.

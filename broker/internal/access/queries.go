@@ -124,6 +124,9 @@ func (c *Control) export(_ context.Context, call remoting.Call[protocol.ExportUs
 		}
 		page.Accounts = append(page.Accounts, u.Account())
 	}
+	if !page.More {
+		page.Deleted = c.Users.Deleted()
+	}
 	body, err := json.Marshal(page)
 	return &remoting.Reply{Body: body}, err
 }

@@ -145,8 +145,10 @@ func (t *Table) apply(r *message.Record) {
 	case err != nil:
 		t.deps.Logger.Error("skipping an invalid user record", "offset", r.PhysicalOffset, "error", err)
 	case e.Deleted && !e.Seeded:
+		t.remember(e)
 		delete(t.entries, e.User.Username)
 	default:
+		t.remember(e)
 		t.entries[e.User.Username] = e
 	}
 }

@@ -23,6 +23,8 @@ type snapshot[R any] struct {
 	Through int64 `json:"through"`
 	LogEnd  int64 `json:"logEnd"`
 	Records []R   `json:"records"`
+
+	Deleted []string `json:"deleted,omitempty"`
 }
 
 // Save applies the new records and writes the snapshot if it has changed.
@@ -98,6 +100,9 @@ func (t *Table) adopt(s snapshot[json.RawMessage]) error {
 		}
 		entries[e.User.Username] = e
 	}
+	if s.Deleted != nil { // an older master sends none
+		t.deleted = s.Deleted[max(0, len(s.Deleted)-deletedMax):]
+	}
 	end := t.deps.Store.Appended().Load() // a power loss may have shortened the log
 	t.entries, t.through, t.scanned, t.unpublished, t.unsaved = entries, min(s.Through, end), 0, true, s.Through > end
 	return nil
@@ -145,7 +150,7 @@ func (t *Table) save() error {
 }
 
 func (t *Table) snapshot() snapshot[*record] {
-	s := snapshot[*record]{Version: snapshotVersion, Through: t.through, LogEnd: t.deps.Store.Appended().Load()}
+	s := snapshot[*record]{Version: snapshotVersion, Through: t.through, LogEnd: t.deps.Store.Appended().Load(), Deleted: t.deleted}
 	for _, e := range t.entries {
 		s.Records = append(s.Records, &e.record)
 	}

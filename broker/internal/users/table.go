@@ -66,9 +66,10 @@ type Table struct {
 	mu          sync.Mutex // held across disk I/O; Lookup does not take it
 	keyring     *keyring
 	entries     map[string]*entry
-	through     int64 // the CommitLog offset after the last applied record
-	scanned     int64 // no unapplied record starts below it
-	saved       int64 // through, as the snapshot on disk has it
+	deleted     []string // names, oldest first
+	through     int64    // the CommitLog offset after the last applied record
+	scanned     int64    // no unapplied record starts below it
+	saved       int64    // through, as the snapshot on disk has it
 	unsaved     bool
 	unpublished bool
 }
