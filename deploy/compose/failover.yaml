@@ -67,6 +67,22 @@ services:
       --set clusterKeyFile=/home/rocketmq/keys/cluster.key
     volumes: ["keys:/home/rocketmq/keys:ro"]
     depends_on: [namesrv-1, namesrv-2, namesrv-3]
+  # Runs with --profile console, at http://127.0.0.1:8082/. Its first start creates the password of the user admin:
+  #   docker compose -f deploy/compose/failover.yaml exec console cat /home/rocketmq/store/password
+  console:
+    <<: *server
+    profiles: [console]
+    ports: ["${QUORATE_BIND:-127.0.0.1}:${QUORATE_CONSOLE_PORT:-8082}:8082"]
+    command:
+      - sh
+      - -ec
+      - |
+        cd /home/rocketmq/store; umask 077
+        test -s password || quorate generate key >password
+        quorate console passwd admin <password >console.passwd
+        exec quorate console --host 0.0.0.0 --password-file console.passwd --proxy proxy:8080
+    volumes: ["console:/home/rocketmq/store", "keys:/home/rocketmq/keys:ro"]
+    depends_on: [namesrv-1, namesrv-2, namesrv-3]
 
 configs:
   namesrv: { file: ./namesrv.conf }
@@ -80,3 +96,4 @@ volumes:
   broker-1:
   broker-2:
   broker-3:
+  console:

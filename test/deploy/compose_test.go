@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -26,7 +27,7 @@ type composeProject struct {
 // composeUp starts each service of a Compose file on a host of its own, in dependency order.
 func composeUp(t *testing.T, file string) map[string]server {
 	var project composeProject
-	require.NoError(t, json.Unmarshal([]byte(tool(t, "docker-compose", "-f", file, "config", "--format", "json")), &project))
+	require.NoError(t, json.Unmarshal([]byte(tool(t, "docker-compose", "-f", file, "--profile", "console", "config", "--format", "json")), &project))
 	volumes, names := t.TempDir(), slices.Sorted(maps.Keys(project.Services))
 	hosts := newNetwork(t, names...)
 	entrypoint := applyImage(t, hosts...)
@@ -79,4 +80,6 @@ func TestComposeGroupFailsOver(t *testing.T) {
 	checkFailover(t, []server{services["broker-1"], services["broker-2"], services["broker-3"]}, "KILL")
 	services["namesrv-1"].host.until("quorate msg send orders proxied -n proxy:8080")
 	sendOverGRPC(services["namesrv-1"].host, "proxy:8081")
+	password := services["console"].await("Console ready").host.sh("cat ~/store/password")
+	checkConsoleLogin(services["namesrv-1"].host, services["console"].host, strings.TrimSpace(password))
 }

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -120,7 +121,8 @@ func awaitProbes(h *host, c container) {
 func TestHelmChartSwitchesOverOnTermination(t *testing.T) {
 	t.Parallel()
 	// The lease outlasts the test, so only a graceful switchover can produce a new master.
-	objects := render(t, "--set", "controller.config.controllerLeaseDurationMillis=600000,controller.config.controllerLeaseMarginMillis=100000")
+	objects := render(t, "--set", "controller.config.controllerLeaseDurationMillis=600000,controller.config.controllerLeaseMarginMillis=100000",
+		"--set", "console.enabled=true,console.passwordSecret=passwords")
 	var names []string
 	var sets []manifest // of each pod
 	for _, name := range []string{"mq-broker-a", "mq-controller", "mq-namesrv"} {
@@ -136,8 +138,9 @@ func TestHelmChartSwitchesOverOnTermination(t *testing.T) {
 	const proxy = "mq-proxy.test.svc.cluster.local" // one pod stands for the Service
 	names, sets = append(names, proxy), append(sets, objects["Deployment/mq-proxy"])
 	require.Equal(t, objects["Deployment/mq-proxy"].Spec.Template.Metadata.Labels, objects["Service/mq-proxy"].Spec.Selector)
-	hosts := newNetwork(t, names...)
+	hosts := newNetwork(t, append(names, "console")...)
 	applyImage(t, hosts...)
+	console, hosts := hosts[len(names)], hosts[:len(names)]
 	var pods []server
 	for i, h := range hosts {
 		pods = append(pods, startPod(t, h, sets[i], objects))
@@ -157,6 +160,12 @@ func TestHelmChartSwitchesOverOnTermination(t *testing.T) {
 		require.Regexp(t, ":"+port+" on .*unprotected", report)
 	}
 	require.NotRegexp(t, ":(9876|9877|10912) on .*unprotected", report)
+
+	line := console.sh("echo test-password | quorate console passwd admin")
+	objects["Secret/passwords"] = manifest{Data: map[string]string{"console.passwd": base64.StdEncoding.EncodeToString([]byte(line))}}
+	require.Equal(t, objects["Deployment/mq-console"].Spec.Template.Metadata.Labels, objects["Service/mq-console"].Spec.Selector)
+	startPod(t, console, objects["Deployment/mq-console"], objects).await("Console ready")
+	checkConsoleLogin(hosts[0], console, "test-password")
 
 	old := checkFailover(t, pods[:3], "TERM")
 	require.Zero(t, old.ExitCode())
@@ -185,7 +194,13 @@ func TestHelmValuesAreAppliedAndValidated(t *testing.T) {
 	require.Contains(t, objects["ConfigMap/mq-proxy"].Data["proxy.conf"], "proxyGroupPorts=a:8081,b:8082")
 	require.Contains(t, objects["ConfigMap/mq-proxy"].Data["proxy.conf"], "grpcServerPort=0")
 	require.NotContains(t, objects, "Secret/mine")
-	for _, bad := range []string{"controller.replicas=2", "broker.groups={a,a}", "broker.groups={namesrv}", "broker.groups={" + strings.Repeat("a", 50) + "}"} {
+	require.NotContains(t, objects, "Deployment/mq-console")
+	require.Contains(t, render(t, "--set", "console.enabled=true,broker.config.authenticationEnabled=true"), "Deployment/mq-console")
+	version := regexp.MustCompile(`sourceVersion = "(.*)"`).FindStringSubmatch(read(t, repo(t, "internal/buildinfo/buildinfo.go")))[1]
+	require.Contains(t, read(t, repo(t, chart+"/Chart.yaml")), "\nversion: "+version+"\n")
+	for _, bad := range []string{
+		"controller.replicas=2", "broker.groups={a,a}", "broker.groups={namesrv}", "broker.groups={" + strings.Repeat("a", 50) + "}", "console.enabled=true",
+	} {
 		require.Error(t, exec.Command("helm", "template", "mq", repo(t, chart), "--set", bad).Run(), bad)
 	}
 }

@@ -57,6 +57,8 @@ broker:
     limits: { memory: 2Gi }
   config:
     flushDiskType: SYNC_FLUSH
+    enablePropertyFilter: true
+    recallMessageEnable: true
 
 proxy:
   # Stateless proxies behind one Service, which hide failovers from clients. 0 deploys none.
@@ -80,3 +82,13 @@ proxy:
   resources:
     requests: { cpu: 500m, memory: 256Mi }
   config: {}
+
+console:
+  # The web console, behind the Service RELEASE-console, port 8082.
+  enabled: false
+  # A Secret with an entry console.passwd from `quorate console passwd`. Required unless the brokers have ACL, whose users then log in.
+  passwordSecret: ""
+  # Further arguments of `quorate console`, such as [--read-only] or [--allow-host, mq.example.com].
+  args: []
+  resources:
+    requests: { cpu: 100m, memory: 128Mi }
