@@ -37,6 +37,7 @@ type cluster struct {
 	brokerName       string
 	java             *javapeer.Peer // nil: the servers are Quorate's
 	brokers, control []*host
+	proxies          []*host // empty unless the proxies have hosts of their own
 	nameServers      []string
 	controllers      []string
 	entry            []string // the clients' NameServer addresses
@@ -79,7 +80,9 @@ func startServers(t *testing.T, secured bool, settings map[string]string) *clust
 
 func startCluster(t *testing.T, settings map[string]string) *cluster {
 	c := startServers(t, *setup == "secured", settings)
-	if proxied() {
+	if *setup == "proxies" || *setup == "vip" {
+		c.startProxyHosts()
+	} else if proxied() {
 		c.entry = []string{clientIP + ":" + proxyPort}
 		proxy, err := process.Start(c.spec("proxy", clientIP, map[string]string{
 			"namesrvAddr": strings.Join(c.nameServers, ";"), "remotingListenPort": proxyPort,
@@ -135,8 +138,8 @@ func (c *cluster) startBrokers(settings map[string]string) {
 func (c *cluster) spec(role, ip string, keys map[string]string) process.Spec {
 	dir := c.t.TempDir()
 	file := filepath.Join(dir, "server.conf")
-	keys["bindAddress"] = ip
-	keys["metricsPromExporterHost"], keys["metricsPromExporterPort"] = ip, metricsPorts[role]
+	keys["bindAddress"] = cmp.Or(keys["bindAddress"], ip)
+	keys["metricsPromExporterHost"], keys["metricsPromExporterPort"] = keys["bindAddress"], metricsPorts[role]
 	if c.keyFile != "" {
 		c.addSecurityKeys(role, keys)
 	}
@@ -153,6 +156,7 @@ func (c *cluster) spec(role, ip string, keys map[string]string) process.Spec {
 type view struct {
 	leader, master *host
 	epoch, inSync  int
+	proxies        []*host
 }
 
 func (c *cluster) view() view {
@@ -176,7 +180,7 @@ func (c *cluster) viewAt(h *host) view {
 	if err != nil || group.MasterEpoch == nil {
 		return view{}
 	}
-	v := view{leader: h, epoch: int(*group.MasterEpoch), inSync: len(group.InSyncReplicas)}
+	v := view{leader: h, epoch: int(*group.MasterEpoch), inSync: len(group.InSyncReplicas), proxies: c.proxies}
 	for _, b := range c.brokers {
 		if b.servers[0].addr == group.MasterAddress {
 			v.master = b

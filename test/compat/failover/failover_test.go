@@ -16,7 +16,8 @@ import (
 )
 
 var (
-	setup    = flag.String("setup", "proxy", "proxy, secured (proxy with a cluster key and ACL), direct (Quorate without the proxy) or rocketmq")
+	setup = flag.String("setup", "proxy", "proxy (beside the clients), secured (the same with a cluster key and ACL), proxies (a list of three), "+
+		"vip (three behind keepalived), direct (Quorate without the proxy) or rocketmq")
 	rounds   = flag.Int("rounds", 10, "rounds per fault")
 	selected = flag.String("faults", "kill,freeze,partition,stop,host,stop-all-ack", "faults, separated by commas")
 	rest     = flag.Duration("rest", 2*time.Second, "healthy time before each round")
@@ -59,21 +60,27 @@ func stop(t *testing.T, v view) func() {
 	return v.master.start
 }
 
-// loseHost takes away the master, the leading Controller and a NameServer. As in a power failure, no connection is reset.
-func loseHost(_ *testing.T, v view) func() {
-	both := func(steps ...func(*host)) {
+// loseHost takes away the master, the leading Controller, a NameServer and, if proxies have hosts, the busiest proxy. As in a power
+// failure, no connection is reset.
+func loseHost(t *testing.T, v view) func() {
+	lost := []*host{v.leader, v.master}
+	if v.proxies != nil {
+		lost = append(lost, busiest(t, v.proxies))
+	}
+	all := func(steps ...func(*host)) {
 		for _, step := range steps {
-			step(v.leader)
-			step(v.master)
+			for _, h := range lost {
+				step(h)
+			}
 		}
 	}
-	both((*host).disconnect, (*host).kill)
-	return func() { both((*host).connect, (*host).start, (*host).awaitListening) }
+	all((*host).disconnect, (*host).kill, (*host).dropVIP)
+	return func() { all((*host).connect, (*host).start, (*host).awaitListening) }
 }
 
 // TestFailover fails on a lost, reordered or duplicated message, or a lost queue lock. A missed time limit is only reported.
 func TestFailover(t *testing.T) {
-	require.Contains(t, []string{"proxy", "secured", "direct", "rocketmq"}, *setup, "-setup")
+	require.Contains(t, []string{"proxy", "secured", "proxies", "vip", "direct", "rocketmq"}, *setup, "-setup")
 	require.Positive(t, *rounds, "-rounds")
 	chosen := map[bool][]fault{}
 	for name := range strings.SplitSeq(*selected, ",") {
@@ -116,7 +123,7 @@ func (c *cluster) measure(f fault, clients []*history) (rows []string) {
 		repair := f.inject(c.t, before)
 		await(c.t, "a new master", func() bool { v := c.view(); return v.master != nil && v.master != before.master })
 		c.awaitProgress(clients)
-		if proxied() { // without it, recovery can outlast the lock
+		if proxied() && *setup != "proxies" { // otherwise, recovery can outlast the lock
 			require.False(c.t, c.lock(group, "rival"), "the new master granted a held queue lock")
 		}
 		repair()

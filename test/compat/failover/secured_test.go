@@ -22,7 +22,7 @@ type security struct {
 	user    primitive.Credentials // of the clients
 }
 
-func proxied() bool { return *setup == "proxy" || *setup == "secured" }
+func proxied() bool { return *setup != "direct" && *setup != "rocketmq" }
 
 func (c *cluster) secure() {
 	c.keyFile, c.user = filepath.Join(c.t.TempDir(), "cluster.key"), primitive.Credentials{AccessKey: "app", SecretKey: "app-secret"}
