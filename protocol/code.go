@@ -213,6 +213,11 @@ const (
 
 	CodeQuorateLogChecksums RequestCode = 29080
 	CodeQuorateQueueEnds    RequestCode = 29082
+
+	CodeQuorateServerState    RequestCode = 29120
+	CodeQuorateListKVEntries  RequestCode = 29121
+	CodeQuorateMergeKVEntries RequestCode = 29122
+	CodeQuorateSetAddresses   RequestCode = 29123
 )
 
 // Response codes (RocketMQ ResponseCode and RemotingSysResponseCode of 5.5.0). Never renumber.

@@ -220,6 +220,11 @@ var requestNames = map[RequestCode]string{
 
 	CodeQuorateLogChecksums: "QUORATE_LOG_CHECKSUMS",
 	CodeQuorateQueueEnds:    "QUORATE_QUEUE_ENDS",
+
+	CodeQuorateServerState:    "QUORATE_SERVER_STATE",
+	CodeQuorateListKVEntries:  "QUORATE_LIST_KV_ENTRIES",
+	CodeQuorateMergeKVEntries: "QUORATE_MERGE_KV_ENTRIES",
+	CodeQuorateSetAddresses:   "QUORATE_SET_ADDRESSES",
 }
 
 var responseNames = map[ResponseCode]string{
