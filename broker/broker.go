@@ -291,7 +291,7 @@ func (b *Broker) haDial() func(ctx context.Context, addr string) (net.Conn, erro
 		if err != nil || !cluster.Connects() {
 			return conn, err
 		}
-		return cluster.Handshake(ctx, conn, clusterauth.HA)
+		return cluster.Connect(ctx, conn, clusterauth.HA, func(ctx context.Context) (net.Conn, error) { return dial(ctx, addr) })
 	}
 }
 

@@ -69,6 +69,9 @@ func NewClient(cfg ClientConfig, logger *slog.Logger) *Client {
 		cfg.Dial = dialTCP
 	}
 	c := &Client{cfg: cfg, end: newEndpoint(cfg.Limits, cfg.Router, logger), links: map[string]*link{}}
+	if cfg.TLS != nil {
+		cfg.TLS.cluster.LogTo(logger)
+	}
 	c.base, c.cancel = context.WithCancelCause(context.Background())
 	return c
 }
@@ -227,18 +230,26 @@ func (c *Client) dial(addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.cfg.TLS.Handshake(ctx, nc, addr)
+	return c.cfg.TLS.handshake(ctx, nc, addr, c.redial(addr))
+}
+
+func (c *Client) redial(addr string) clusterauth.Dial {
+	return func(ctx context.Context) (net.Conn, error) { return c.cfg.Dial(ctx, addr) }
 }
 
 // Handshake starts TLS on nc, a new connection to addr, and closes nc on failure. If t is nil, it returns nc.
 func (t *ClientTLS) Handshake(ctx context.Context, nc net.Conn, addr string) (net.Conn, error) {
+	return t.handshake(ctx, nc, addr, nil)
+}
+
+func (t *ClientTLS) handshake(ctx context.Context, nc net.Conn, addr string, redial clusterauth.Dial) (net.Conn, error) {
 	switch {
 	case t == nil:
 		return nc, nil
 	case t.cluster != nil && t.relaying:
-		return t.relay(ctx, nc, netip.AddrPort{})
+		return t.relay(ctx, nc, netip.AddrPort{}, redial)
 	case t.cluster != nil:
-		return t.cluster.Handshake(ctx, nc, clusterauth.Member)
+		return t.cluster.Connect(ctx, nc, clusterauth.Member, redial)
 	}
 	config := t.Config.Clone()
 	if config.ServerName == "" {

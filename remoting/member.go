@@ -152,8 +152,8 @@ func (c *Conn) startSharedTLS(config *tls.Config, extra []byte) error {
 }
 
 // relay starts a relay connection on nc, and closes nc on failure. source may be invalid.
-func (t *ClientTLS) relay(ctx context.Context, nc net.Conn, source netip.AddrPort) (net.Conn, error) {
-	nc, err := t.cluster.Handshake(ctx, nc, clusterauth.Relay)
+func (t *ClientTLS) relay(ctx context.Context, nc net.Conn, source netip.AddrPort, redial clusterauth.Dial) (net.Conn, error) {
+	nc, err := t.cluster.Connect(ctx, nc, clusterauth.Relay, redial)
 	if err != nil {
 		return nil, err
 	}

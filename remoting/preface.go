@@ -58,18 +58,24 @@ func (c *Conn) startTLS(config *tls.Config, extra []byte) (negotiated string, er
 		c.mu.Lock()
 		nc := c.net
 		c.mu.Unlock()
-		t := tls.Server(clusterauth.Unread(nc, append(buffered, extra...)), config)
 		ctx, cancel := context.WithTimeout(c.ctx, c.end.limits.FrameTimeout)
 		defer cancel()
-		if err := t.HandshakeContext(ctx); err != nil {
+		secured, err := c.end.tls.Cluster().Accept(ctx, clusterauth.Unread(nc, append(buffered, extra...)), config)
+		if errors.Is(err, clusterauth.ErrRenewal) {
+			return nil, err
+		} else if err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrHandshake, err)
 		}
+		t := secured.Conn
 		c.out.mu.Lock() // nothing is queued before the first request
 		c.out.dst, c.out.raw = t, nil
 		c.out.mu.Unlock()
 		c.mu.Lock()
 		c.net = t
 		c.mu.Unlock()
+		if c.closed.Load() { // Close has seen only the socket
+			_ = secured.Close()
+		}
 		negotiated = t.ConnectionState().NegotiatedProtocol
 		return t, nil
 	})

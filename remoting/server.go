@@ -97,6 +97,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	defer stop(ErrStopped)
 	unwatch := context.AfterFunc(ctx, func() { _ = l.Close() }) // makes Accept return; nothing to do about a failure
 	defer unwatch()
+	defer s.cfg.TLS.Cluster().Watch(s.end.logger)()
 
 	err := s.accept(ctx, base, l)
 	_ = l.Close() // as above

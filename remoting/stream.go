@@ -55,7 +55,7 @@ func (c *Client) dialStream(ctx context.Context, addr string, source netip.AddrP
 		err = tcp.SetLinger(0)
 	}
 	if t := c.cfg.TLS; err == nil && t != nil && t.cluster != nil {
-		return t.relay(ctx, nc, source)
+		return t.relay(ctx, nc, source, c.redial(addr))
 	}
 	if err == nil && source.IsValid() {
 		err = writeProxyHeader(nc, source)

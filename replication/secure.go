@@ -3,7 +3,6 @@ package replication
 import (
 	"bufio"
 	"context"
-	"crypto/tls"
 	"fmt"
 	"net"
 	"time"
@@ -32,11 +31,11 @@ func (s *Server) authenticate(ctx context.Context, conn net.Conn) (net.Conn, *bu
 		return conn, reader, nil
 	}
 	ahead, _ := reader.Peek(reader.Buffered()) // buffered bytes cannot fail
-	t := tls.Server(clusterauth.Unread(conn, ahead), s.cfg.Cluster.ServerConfig(nil, clusterauth.HA))
-	if err := t.HandshakeContext(ctx); err != nil {
+	t, err := s.cfg.Cluster.Accept(ctx, clusterauth.Unread(conn, ahead), s.cfg.Cluster.ServerConfig(nil, clusterauth.HA))
+	if err != nil {
 		return nil, nil, fmt.Errorf("cluster authentication: %w", err)
 	}
-	return clusterauth.Conn{Conn: t}, bufio.NewReaderSize(t, reportBufferBytes), nil
+	return t, bufio.NewReaderSize(t, reportBufferBytes), nil
 }
 
 func (s *Sender) encrypted() bool {

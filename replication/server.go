@@ -189,7 +189,7 @@ func (s *Server) serve(ctx context.Context, conn net.Conn) {
 	addr := conn.RemoteAddr().String()
 	id, joined, err := s.replicate(ctx, conn)
 	closeErr := conn.Close()
-	if ctx.Err() != nil {
+	if ctx.Err() != nil || errors.Is(err, clusterauth.ErrRenewal) {
 		return
 	}
 	if errors.Is(closeErr, net.ErrClosed) {
@@ -216,6 +216,9 @@ func (s *Server) replicate(ctx context.Context, conn net.Conn) (id ha.BrokerID, 
 	conn, reader, err := s.authenticate(ctx, conn)
 	if err != nil {
 		return strangerID, false, err
+	}
+	if secured, ok := conn.(clusterauth.Conn); ok {
+		defer func() { _ = secured.Close() }() // the cluster credentials forget it; why it ended is known already
 	}
 	if err := s.admit(); err != nil {
 		return strangerID, false, err

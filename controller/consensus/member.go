@@ -21,6 +21,12 @@ type memberCredentials struct {
 	plaintext bool // is accepted
 }
 
+// redialable carries the transport's dialer through gRPC to the handshake.
+type redialable struct {
+	net.Conn
+	again clusterauth.Dial
+}
+
 type memberInfo struct{}
 
 func (memberInfo) AuthType() string { return "quorate-cluster" }
@@ -31,7 +37,11 @@ func (m memberCredentials) ClientHandshake(ctx context.Context, authority string
 	if !m.dials {
 		return m.TransportCredentials.ClientHandshake(ctx, authority, nc)
 	}
-	conn, err := m.cluster.Handshake(ctx, nc, clusterauth.Raft)
+	var redial clusterauth.Dial
+	if dialed, ok := nc.(redialable); ok {
+		redial = dialed.again
+	}
+	conn, err := m.cluster.Connect(ctx, nc, clusterauth.Raft, redial)
 	return conn, memberInfo{}, err
 }
 
@@ -45,9 +55,9 @@ func (m memberCredentials) ServerHandshake(nc net.Conn) (net.Conn, credentials.A
 	if m.plaintext && first[0] != clusterauth.FirstByte {
 		return nc, memberInfo{}, nil
 	}
-	t := tls.Server(nc, m.serving)
-	if err := t.HandshakeContext(context.Background()); err != nil {
+	t, err := m.cluster.Accept(context.Background(), nc, m.serving)
+	if err != nil {
 		return nil, nil, err
 	}
-	return clusterauth.Conn{Conn: t}, memberInfo{}, nil
+	return t, memberInfo{}, nil
 }

@@ -208,7 +208,7 @@ func (t *transport) connect(ctx context.Context, addr string) (net.Conn, error) 
 	if err != nil {
 		return nil, err
 	}
-	return counted{c, &t.traffic}, nil
+	return redialable{counted{c, &t.traffic}, func(ctx context.Context) (net.Conn, error) { return dial(ctx, addr) }}, nil
 }
 
 // strangerAt refuses an address at which something answers that is not the node p. Nobody there, and no answer in time, is no

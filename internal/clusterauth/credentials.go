@@ -37,8 +37,8 @@ func ParseMode(text string) (Mode, error) {
 
 // Credentials prove and verify membership. A nil value means that none are configured. Safe for concurrent use.
 type Credentials struct {
-	mode    Mode
-	secrets [][]byte // pseudorandom keys extracted from the key file, current first
+	mode   Mode
+	source *keySource // nil with certificates
 	// identity returns a new configuration with this member's certificates.
 	identity func() *tls.Config
 	// verify checks a peer's chain, which is not empty.

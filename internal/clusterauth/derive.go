@@ -23,11 +23,11 @@ const (
 
 // Keys derives a 32-byte key for purpose from each key of the key file, current first. It returns nil without a key file.
 func (c *Credentials) Keys(purpose string) [][]byte {
-	if c == nil {
+	if c == nil || c.source == nil {
 		return nil
 	}
 	var keys [][]byte
-	for _, secret := range c.secrets {
+	for _, secret := range c.source.set.Load().secrets {
 		key, err := hkdf.Expand(sha256.New, secret, purposeLabel+purpose, sha256.Size)
 		if err != nil {
 			panic(err) //nolint:forbidigo // only lengths can be refused, and they are constant
@@ -63,10 +63,15 @@ func SameKey(peer *x509.Certificate, derived ...tls.Certificate) bool {
 	return ok && slices.ContainsFunc(derived, func(c tls.Certificate) bool { return public.Equal(c.Leaf.PublicKey) })
 }
 
-func fromKeys(mode Mode, keys []string) (*Credentials, error) {
-	c := &Credentials{mode: mode}
-	var certs []tls.Certificate
-	names := x509.NewCertPool()
+// keySet is what the keys of a file yield, the current one first. It is immutable.
+type keySet struct {
+	keys, ids []string
+	secrets   [][]byte // pseudorandom keys extracted from keys
+	certs     []tls.Certificate
+}
+
+func deriveKeys(keys []string) (*keySet, error) {
+	set := &keySet{keys: keys}
 	for _, key := range keys {
 		secret, err := hkdf.Extract(sha256.New, []byte(key), nil)
 		if err != nil {
@@ -76,18 +81,41 @@ func fromKeys(mode Mode, keys []string) (*Credentials, error) {
 		if err != nil {
 			return nil, fmt.Errorf("derive certificate: %w", err)
 		}
-		c.secrets, certs = append(c.secrets, secret), append(certs, cert)
+		set.ids, set.secrets, set.certs = append(set.ids, idOf(cert.Leaf)), append(set.secrets, secret), append(set.certs, cert)
+	}
+	return set, nil
+}
+
+// idOf uses the public key, because a peer chooses the names in its certificate.
+func idOf(cert *x509.Certificate) string { return fmt.Sprintf("%.8x", cert.PublicKey) }
+
+// identity makes each side present a key that the other has, through the server name and the list of acceptable issuers.
+func (s *keySet) identity() *tls.Config {
+	names := x509.NewCertPool()
+	for _, cert := range s.certs {
 		names.AddCert(cert.Leaf)
 	}
-	// During a rotation, the server name and the list of acceptable issuers make each side present a key that the other has.
-	c.identity = func() *tls.Config {
-		return &tls.Config{Certificates: certs, ServerName: certs[0].Leaf.DNSNames[0], ClientCAs: names}
+	return &tls.Config{Certificates: s.certs, ServerName: s.certs[0].Leaf.DNSNames[0], ClientCAs: names}
+}
+
+func (s *keySet) verify(chain []*x509.Certificate, _ x509.ExtKeyUsage) error {
+	if !SameKey(chain[0], s.certs...) {
+		return errors.New("it has a different cluster key; use the same key file on both sides")
 	}
-	c.verify = func(chain []*x509.Certificate, _ x509.ExtKeyUsage) error {
-		if !SameKey(chain[0], certs...) {
-			return errors.New("it has a different cluster key; use the same key file on both sides")
-		}
-		return nil
+	return nil
+}
+
+func fromKeys(mode Mode, keys []string) (*Credentials, error) {
+	set, err := deriveKeys(keys)
+	if err != nil {
+		return nil, err
 	}
-	return c, nil
+	s := &keySource{links: map[linkID]*link{}}
+	s.set.Store(set)
+	return &Credentials{
+		mode: mode, source: s, identity: func() *tls.Config { return s.current().identity() },
+		verify: func(chain []*x509.Certificate, usage x509.ExtKeyUsage) error {
+			return s.set.Load().verify(chain, usage)
+		},
+	}, nil
 }

@@ -21,11 +21,14 @@ const (
 const FirstByte = 0x16
 
 // ServerConfig serves members that offer one of protocols. Other TLS clients get ordinary, or are refused if that is nil.
-// After the handshake, the peer is a member exactly if the negotiated protocol is one of protocols.
+// After Accept, the peer is a member exactly if the negotiated protocol is one of protocols.
 func (c *Credentials) ServerConfig(ordinary *tls.Config, protocols ...string) *tls.Config {
 	config := &tls.Config{}
 	if ordinary != nil {
 		config = ordinary.Clone()
+	}
+	if c.source != nil {
+		protocols = append(slices.Clip(protocols), renewProtocol)
 	}
 	config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		for _, protocol := range protocols {
@@ -44,10 +47,37 @@ func (c *Credentials) ServerConfig(ordinary *tls.Config, protocols ...string) *t
 	return config
 }
 
-// Handshake authenticates the dialed connection nc, and closes it on failure.
+// Accept runs the handshake of an accepted connection. The caller closes the result, or nc after an error, which may be
+// ErrRenewal. config comes from ServerConfig; if c is nil, it is any configuration.
+func (c *Credentials) Accept(ctx context.Context, nc net.Conn, config *tls.Config) (Conn, error) {
+	l := &link{Conn: nc}
+	t := tls.Server(l, config)
+	if err := t.HandshakeContext(ctx); err != nil || c == nil || c.source == nil {
+		return Conn{t}, err
+	}
+	switch t.ConnectionState().NegotiatedProtocol {
+	case renewProtocol:
+		return Conn{t}, c.source.serveRenewal(ctx, t)
+	case Member, Relay, HA, Raft:
+		return Conn{t}, c.source.track(t, l)
+	}
+	return Conn{t}, nil
+}
+
+// Handshake is Connect for a connection that ends when its key is removed.
 func (c *Credentials) Handshake(ctx context.Context, nc net.Conn, protocol string) (net.Conn, error) {
-	t := tls.Client(nc, c.config(protocol, x509.ExtKeyUsageServerAuth))
-	if err := t.HandshakeContext(ctx); err != nil {
+	return c.Connect(ctx, nc, protocol, nil)
+}
+
+// Connect authenticates the dialed connection nc, and closes it on failure. With redial, it survives a key rotation.
+func (c *Credentials) Connect(ctx context.Context, nc net.Conn, protocol string, redial Dial) (net.Conn, error) {
+	l := &link{Conn: nc, redial: redial}
+	t := tls.Client(l, c.config(protocol, x509.ExtKeyUsageServerAuth))
+	err := t.HandshakeContext(ctx)
+	if err == nil {
+		err = c.source.track(t, l)
+	}
+	if err != nil {
 		_ = nc.Close() // the handshake's error is the cause
 		return nil, fmt.Errorf("cluster authentication: %w", err)
 	}
@@ -55,7 +85,10 @@ func (c *Credentials) Handshake(ctx context.Context, nc net.Conn, protocol strin
 }
 
 func (c *Credentials) config(protocol string, peerUsage x509.ExtKeyUsage) *tls.Config {
-	config := c.identity()
+	return memberConfig(c.identity(), c.verify, protocol, peerUsage)
+}
+
+func memberConfig(config *tls.Config, verify func([]*x509.Certificate, x509.ExtKeyUsage) error, protocol string, peerUsage x509.ExtKeyUsage) *tls.Config {
 	config.MinVersion, config.NextProtos = tls.VersionTLS13, []string{protocol}
 	config.SessionTicketsDisabled, config.DynamicRecordSizingDisabled = true, true
 	config.ClientAuth, config.InsecureSkipVerify = tls.RequireAnyClientCert, true // VerifyConnection verifies the peer
@@ -63,7 +96,7 @@ func (c *Credentials) config(protocol string, peerUsage x509.ExtKeyUsage) *tls.C
 		if state.NegotiatedProtocol != protocol || len(state.PeerCertificates) == 0 {
 			return fmt.Errorf("%w: it has no cluster credentials; set clusterKeyFile or clusterTlsCert there first", ErrNotMember)
 		}
-		if err := c.verify(state.PeerCertificates, peerUsage); err != nil {
+		if err := verify(state.PeerCertificates, peerUsage); err != nil {
 			return fmt.Errorf("%w: %w", ErrNotMember, err)
 		}
 		return nil

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -30,21 +31,41 @@ func NewKey() string {
 	return hex.EncodeToString(key) + "\n"
 }
 
-// FromKeyFile reads one key per line. The first is the current key, and all are accepted.
+// FromKeyFile reads one key per line. The first is the current key, and all are accepted. Later edits of the file take effect.
 func FromKeyFile(mode Mode, path string) (*Credentials, error) {
+	_, keys, err := loadKeys(path)
+	if err != nil {
+		return nil, err
+	}
+	c, err := fromKeys(mode, keys)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+		c.source.path = path
+	}
+	return c, nil
+}
+
+func loadKeys(path string) (content []byte, keys []string, err error) {
+	if content, _, err = readKeyFile(path); err != nil {
+		return nil, nil, err
+	}
+	if keys, err = parseKeys(content); err != nil {
+		return nil, nil, fmt.Errorf("%s: %w; write one key per line, each from `quorate generate key`", path, err)
+	}
+	return content, keys, nil
+}
+
+// readKeyFile returns the file's attributes as they were after the read.
+func readKeyFile(path string) ([]byte, fs.FileInfo, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	content, err := io.ReadAll(io.LimitReader(f, fileBytesMax+1))
-	if err = errors.Join(err, f.Close()); err != nil {
-		return nil, err
-	}
-	keys, err := parseKeys(content)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w; write one key per line, each from `quorate generate key`", path, err)
-	}
-	return fromKeys(mode, keys)
+	content, readErr := io.ReadAll(io.LimitReader(f, fileBytesMax+1))
+	info, err := f.Stat()
+	return content, info, errors.Join(readErr, err, f.Close())
 }
 
 func parseKeys(content []byte) ([]string, error) {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -75,8 +76,12 @@ func Open(cfg Config, deps Deps) (c *Control, err error) {
 		return nil, errors.New("authenticationEnabled=true in a replica group needs the same clusterKeyFile or " +
 			"innerClientAuthenticationCredentials on every broker, to replicate users and metadata")
 	}
-	if deps.Users.Keys, err = c.encryptionKeys(); err != nil {
+	keys, err := c.encryptionKeys()
+	if err != nil {
 		return nil, err
+	}
+	if deps.Users.Keys = keys(); deps.Members != nil {
+		deps.Users.Reloaded = keys
 	}
 	switch {
 	case cfg.Authentication:
@@ -119,7 +124,8 @@ func (c *Control) Stats() (unauthenticated, unauthorized int64, brokenFile bool)
 const keyPurpose = "acl users"
 
 // encryptionKeys prefers the cluster key once every broker has it.
-func (c *Control) encryptionKeys() (keys [][]byte, err error) {
+func (c *Control) encryptionKeys() (func() [][]byte, error) {
+	var keys [][]byte
 	for _, u := range c.inner {
 		key, err := users.DeriveKey(u.Name, u.Account().User.Password)
 		if err != nil {
@@ -127,10 +133,12 @@ func (c *Control) encryptionKeys() (keys [][]byte, err error) {
 		}
 		keys = append(keys, key)
 	}
-	if c.deps.Members.Connects() {
-		return append(c.deps.Members.Keys(keyPurpose), keys...), nil
-	}
-	return append(keys, c.deps.Members.Keys(keyPurpose)...), nil
+	return func() [][]byte {
+		if c.deps.Members.Connects() {
+			return slices.Concat(c.deps.Members.Keys(keyPurpose), keys)
+		}
+		return slices.Concat(keys, c.deps.Members.Keys(keyPurpose))
+	}, nil
 }
 
 // seeds returns the users that the configuration creates.

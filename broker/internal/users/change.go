@@ -67,6 +67,7 @@ func (t *Table) Lead(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-retry:
+		case <-t.rekeyed:
 		}
 	}
 }

@@ -83,6 +83,9 @@ func (t *Table) catchUpUnconfirmed() error {
 }
 
 func (t *Table) replay(unconfirmed bool) error {
+	if err := t.rekey(); err != nil { // the records may hold revocations, so they are applied anyway
+		t.deps.Logger.Error("cannot adopt the reloaded cluster key for stored users; retrying", "error", err)
+	}
 	dispatched := t.deps.Store.Dispatched().Load() // read first, so that the queue covers it
 	err := t.replayQueue()
 	if err == nil && unconfirmed {

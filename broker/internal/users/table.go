@@ -32,6 +32,7 @@ type Deps struct {
 	Files     vfs.FS
 	Dir       string
 	Keys      [][]byte             // the current one first
+	Reloaded  func() [][]byte      // Keys after an edit of the cluster key file; nil without one
 	Seeds     map[string]*acl.User // exist until a record replaces or deletes them
 	Enforced  bool                 // requests are checked against the table
 	Supported func() error
@@ -61,6 +62,7 @@ type Table struct {
 	deps     Deps
 	view     atomic.Pointer[map[string]*acl.User]
 	changing chan struct{} // held from reading a user to applying its record
+	rekeyed  chan struct{} // signals that the encryption keys have changed
 	syncing  chan struct{} // held from fetching a snapshot to adopting it
 
 	mu          sync.Mutex // held across disk I/O; Lookup does not take it
@@ -77,6 +79,7 @@ type Table struct {
 // Open loads the snapshot and applies the records after it.
 func Open(deps Deps) (t *Table, err error) {
 	t = &Table{deps: deps, changing: make(chan struct{}, 1), syncing: make(chan struct{}, 1), entries: map[string]*entry{}, unpublished: true}
+	t.rekeyed = make(chan struct{}, 1)
 	if t.keyring, err = openKeyring(deps.Files, path.Join(deps.Dir, keysName), deps.Keys); err != nil {
 		return nil, err
 	}
