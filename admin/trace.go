@@ -3,6 +3,8 @@ package admin
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"net"
@@ -31,17 +33,18 @@ const (
 
 // TraceEvent is one step in the life of a message, as reported by a client.
 type TraceEvent struct {
-	Type       string
-	Time       time.Time // by the client's clock
-	MessageID  string    // the unique key
-	Group      string    // producer or consumer group
-	ClientHost string
-	Status     string // success, failed, started (SubBefore), or the transaction state (EndTransaction)
-	Topic      string // empty in consumer events
-	StoreHost  string // empty in consumer events
-	Keys       []string
-	CostMillis int64 // of Pub and SubAfter
-	Retries    int64 // earlier deliveries, in consumer events
+	Type          string
+	Time          time.Time // by the client's clock
+	MessageID     string    // the unique key
+	Group         string    // producer or consumer group
+	ClientHost    string
+	ClientProcess int    // the low 16 bits of the client's process id; 0 if unknown
+	Status        string // success, failed, started (SubBefore), or the transaction state (EndTransaction)
+	Topic         string // empty in consumer events
+	StoreHost     string // empty in consumer events
+	Keys          []string
+	CostMillis    int64 // of Pub and SubAfter
+	Retries       int64 // earlier deliveries, in consumer events
 
 	requestID string // pairs a SubAfter with its SubBefore
 }
@@ -104,10 +107,19 @@ func (t *Trace) add(m *client.Received, key string) {
 		case !ok:
 			t.Malformed++
 		case e.MessageID == key, slices.Contains(e.Keys, key), slices.Contains(strings.Split(e.MessageID, ","), key): // a batch lists its ids
-			e.ClientHost, e.Time = host, cmp.Or(e.Time, m.Born)
+			e.ClientHost, e.ClientProcess, e.Time = host, processOf(m.UniqueKey), cmp.Or(e.Time, m.Born)
 			t.Events = append(t.Events, e)
 		}
 	}
+}
+
+// processOf reads a unique key of the Java or Go client: an IPv4 or IPv6 address, the process id, and ten more bytes.
+func processOf(uniqueKey string) int {
+	key, err := hex.DecodeString(uniqueKey)
+	if address := len(key) - 12; err == nil && (address == net.IPv4len || address == net.IPv6len) {
+		return int(binary.BigEndian.Uint16(key[address:]))
+	}
+	return 0
 }
 
 // pair completes each SubAfter from its SubBefore. Older clients put the group only in the latter.

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -57,6 +58,9 @@ func TestEveryRouteUsesTheVisitorsRights(t *testing.T) {
 	const query = "?q=k&topic=orders&to=0&id=c&action=Pub&resource=Topic:orders&traceTopic=RMQ_SYS_TRACE_TOPIC_2"
 	positions := []object{{"broker": "a", "queue": 0, "offset": 0}}
 	bodies := map[string]any{
+		"POST /groups":                   newGroup("new"),
+		"PUT /groups/{group}":            groupSettings(true, 1),
+		"POST /timers/recall":            object{"recallHandle": protocol.RecallHandle{Topic: "orders", BrokerName: "a", UniqueKey: "k"}.String()},
 		"POST /topics":                   object{"name": "new"},
 		"PUT /topics/{topic}":            object{"broker": "a", "readQueues": 2, "writeQueues": 2, "readable": true, "writable": true},
 		"POST /topics/{topic}/messages":  object{"body": "x"},

@@ -118,7 +118,7 @@ func problem(err error) error {
 
 func statusOf(err error) int {
 	switch {
-	case errors.Is(err, cluster.ErrInvalid), admin.Is(err, protocol.InvalidParameter, protocol.MessageIllegal):
+	case errors.Is(err, cluster.ErrInvalid), errors.Is(err, admin.ErrInvalidReset), admin.Is(err, protocol.InvalidParameter, protocol.MessageIllegal):
 		return http.StatusBadRequest
 	case errors.Is(err, cluster.ErrCredentials):
 		return http.StatusUnauthorized

@@ -32,11 +32,15 @@ func (s *server) topicRoutes() {
 
 func (s *server) groupRoutes() {
 	handle(s, "GET /groups", "List consumer groups", view.Groups)
+	handle(s, "POST /groups", "Create consumer group", view.CreateGroup)
 	handle(s, "GET /groups/{group}", "Describe a consumer group", view.Group)
+	handle(s, "PUT /groups/{group}", "Update consumer group", view.UpdateGroup)
+	handle(s, "DELETE /groups/{group}", "Delete consumer group", view.DeleteGroup)
 	handle(s, "GET /groups/{group}/client", "Get a consumer's subscriptions and stack", view.Consumer)
 	handle(s, "GET /groups/{group}/reset", "Preview an offset reset", view.PreviewReset)
 	handle(s, "POST /groups/{group}/reset", "Reset offsets", view.ResetOffsets)
 	handle(s, "GET /dlq", "List dead-letter queues", view.DeadLetterQueues)
+	handle(s, "GET /dlq/{group}", "List which dead letters have been resent", view.DeadLetters)
 	handle(s, "POST /dlq/{group}/resend", "Resend dead letters", view.ResendDeadLetters)
 	download(s, "GET /dlq/{group}/export.jsonl", "Export dead letters as JSON Lines", file{"dead-letters.jsonl", "application/jsonl"}, view.ExportJSON)
 	download(s, "GET /dlq/{group}/export.csv", "Export dead letters as CSV", file{"dead-letters.csv", "text/csv; charset=utf-8"}, view.ExportCSV)
@@ -50,6 +54,7 @@ func (s *server) messageRoutes() {
 	download(s, "GET /messages/{broker}/{logOffset}/body", "Download a message body", file{"message.bin", "application/octet-stream"}, view.MessageBody)
 	handle(s, "GET /trace", "Get a message's trace", view.Trace)
 	handle(s, "GET /timers", "List pending timers", view.Timers)
+	handle(s, "POST /timers/recall", "Recall timer", view.RecallTimer)
 	handle(s, "GET /delay-levels", "List delay levels with waiting messages", view.DelayLevels)
 	handle(s, "GET /transactions", "List open transactions", view.Transactions)
 }

@@ -21,14 +21,17 @@ type GroupDetail struct {
 	Partial
 	GroupLag
 
-	Model         string             `json:"model"`
-	ConsumeType   string             `json:"consumeType"`
-	Retrying      int64              `json:"retrying" doc:"Unconsumed messages in the retry topics"`
-	DeadLetters   int64              `json:"deadLetters"`
-	Queues        List[Position]     `json:"queues" doc:"Largest lag first"`
-	Clients       List[Consumer]     `json:"clients"`
-	Subscriptions List[Subscription] `json:"subscriptions"`
-	LagHistory    List[Point]        `json:"lagHistory"`
+	Model              string             `json:"model"`
+	ConsumeType        string             `json:"consumeType"`
+	Retrying           int64              `json:"retrying" doc:"Unconsumed messages in the retry topics"`
+	DeadLetters        int64              `json:"deadLetters"`
+	PendingDeadLetters int64              `json:"pendingDeadLetters" doc:"Those that have not been resent"`
+	Settings           *GroupSettings     `json:"settings,omitempty" doc:"Absent if no reachable broker has the group"`
+	SettingsDiffer     bool               `json:"settingsDiffer" doc:"Another replica group has other settings"`
+	Queues             List[Position]     `json:"queues" doc:"Largest lag first"`
+	Clients            List[Consumer]     `json:"clients"`
+	Subscriptions      List[Subscription] `json:"subscriptions"`
+	LagHistory         List[Point]        `json:"lagHistory"`
 }
 
 // Position is a group's offset in one queue.
@@ -85,7 +88,7 @@ func (v *View) Group(ctx context.Context, in *GroupRef) (GroupDetail, error) {
 		}
 		v.addSubscriptions(ctx, &d, online, reachable)
 		all, err := v.progress(ctx) // also samples the history
-		if err == nil && all.first == nil {
+		if !v.addSettings(ctx, &d, reachable) && err == nil && all.first == nil {
 			if len(d.Queues)+len(online.ConnectionSet) == 0 && !slices.ContainsFunc(all.groups, func(g Group) bool { return g.Name == in.Group }) {
 				return d, fmt.Errorf("consumer group %q %w", in.Group, admin.ErrNotFound)
 			}
@@ -93,8 +96,8 @@ func (v *View) Group(ctx context.Context, in *GroupRef) (GroupDetail, error) {
 		if !admin.Is(all.first, protocol.NoPermission) {
 			d.LagHistory = v.lagHistory(in.Group)
 		}
-		dead := v.readQueues(ctx, admin.DeadLetterPrefix+in.Group, reachable)
-		d.DeadLetters = dead.messages
+		dead := v.readDeadLetters(ctx, in.Group, reachable)
+		d.DeadLetters, d.PendingDeadLetters = dead.Messages, dead.Pending
 		d.merge(online.Partial, dead.Partial)
 		v.addOwners(ctx, &d, online)
 		slices.SortStableFunc(d.Queues, func(a, b Position) int { return cmp.Compare(b.Lag, a.Lag) })

@@ -43,6 +43,7 @@ type Group struct {
 	Clients     *int         `json:"clients" doc:"Null if unknown"`
 	Model       string       `json:"model" doc:"CLUSTERING or BROADCASTING; empty while offline"`
 	ConsumeType string       `json:"consumeType"`
+	Pop         bool         `json:"pop" doc:"Its clients share the queues by POP"`
 
 	brokers []broker
 }
@@ -130,7 +131,11 @@ func (v *View) Groups(ctx context.Context, in *GroupQuery) (Page[Group], error) 
 	for i, g := range page.Items {
 		rows[g.Name] = &page.Items[i]
 	}
-	read := func(name string) (membership, error) { return v.membership(ctx, name, rows[name].brokers) }
+	read := func(name string) (membership, error) {
+		online, err := v.membership(ctx, name, rows[name].brokers)
+		rows[name].Pop = v.consumesByPop(ctx, rows[name], online)
+		return online, err
+	}
 	for name, online := range gather(&page.Partial, sortedKeys(rows), read) {
 		page.merge(online.Partial)
 		if online.first == nil || len(online.ConnectionSet) > 0 {

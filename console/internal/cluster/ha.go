@@ -23,19 +23,20 @@ type ReplicationQuery struct {
 type Replication struct {
 	Partial
 
-	Brokers         List[string]  `json:"brokers" doc:"The names of all replica groups"`
-	Broker          string        `json:"broker"`
-	Writes          string        `json:"writes" enum:"accepted,refused,no-master,unknown"`
-	Reason          string        `json:"reason" doc:"Why writes are refused, or the rule for acknowledgements"`
-	Copies          *int          `json:"copies" doc:"Copies that an acknowledgement requires; Quorate only"`
-	LeaseMillis     *int64        `json:"leaseMillis" doc:"Remaining lease; null without leases"`
-	MasterOnlyBytes *int64        `json:"masterOnlyBytes" doc:"CommitLog bytes that no replica is known to have"`
-	MasterOnlyExact bool          `json:"masterOnlyExact" doc:"False if it is an upper bound, because no replica is connected"`
-	SyncStateSet    List[int64]   `json:"syncStateSet"`
-	Members         List[Replica] `json:"members"`
-	Controllers     List[Node]    `json:"controllers"`
-	Epochs          List[Epoch]   `json:"epochs"`
-	Events          List[Event]   `json:"events" doc:"Newest first; Quorate only"`
+	Brokers         List[string]     `json:"brokers" doc:"The names of all replica groups"`
+	Broker          string           `json:"broker"`
+	Writes          string           `json:"writes" enum:"accepted,refused,no-master,unknown"`
+	Reason          string           `json:"reason" doc:"Why writes are refused, or the rule for acknowledgements"`
+	Copies          *int             `json:"copies" doc:"Copies that an acknowledgement requires; Quorate only"`
+	LeaseMillis     *int64           `json:"leaseMillis" doc:"Remaining lease; null without leases"`
+	MasterOnlyBytes *int64           `json:"masterOnlyBytes" doc:"CommitLog bytes that no replica is known to have"`
+	MasterOnlyExact bool             `json:"masterOnlyExact" doc:"False if it is an upper bound, because no replica is connected"`
+	SyncStateSet    List[int64]      `json:"syncStateSet"`
+	Members         List[Replica]    `json:"members"`
+	Controllers     List[Node]       `json:"controllers"`
+	Epochs          List[Epoch]      `json:"epochs"`
+	Events          List[Event]      `json:"events" doc:"Newest first; Quorate only"`
+	Switchovers     List[Switchover] `json:"switchovers" doc:"Newest first; Quorate in Controller mode only"`
 
 	elections map[int32]protocol.Election // by epoch
 }
@@ -56,14 +57,18 @@ type Epoch struct {
 	Master int64  `json:"master" doc:"0 if no Controller remembers the election"`
 	At     int64  `json:"at"`
 	Reason string `json:"reason" doc:"Why the election was held"`
+	Cause  string `json:"cause,omitempty" enum:"first,handover,stepped-down,lost,unhealthy,operator,requested,other"`
 }
 
 // Event is an entry of a broker's event log.
 type Event struct {
-	At       int64  `json:"at"`
-	Kind     string `json:"kind"`
-	BrokerID int64  `json:"brokerId"`
-	Detail   string `json:"detail"`
+	At         int64  `json:"at"`
+	Kind       string `json:"kind"`
+	BrokerID   int64  `json:"brokerId"`
+	Detail     string `json:"detail"`
+	Switchover int32  `json:"switchover,omitempty" doc:"The epoch of the switchover that this is a step of"`
+
+	epoch int32 // that a controlled master began or ended
 }
 
 // Replication returns the topology, lag, lease and events of a replica group.
@@ -80,6 +85,7 @@ func (v *View) Replication(ctx context.Context, in *ReplicationQuery) (Replicati
 				r.addControllers(t.Controllers)
 				v.addMembers(ctx, &r, t, g)
 				v.addEvents(ctx, &r, g)
+				r.addSwitchovers()
 			}
 		}
 		return r, nil
@@ -107,6 +113,7 @@ func (r *Replication) addControllers(sets []admin.ControllerSet) {
 		}
 	}
 	slices.Sort(r.SyncStateSet)
+	r.SyncStateSet = slices.Compact(r.SyncStateSet)
 }
 
 func (v *View) addMembers(ctx context.Context, r *Replication, t *topology, g *admin.ReplicaGroup) {
@@ -178,6 +185,9 @@ func (v *View) addEvents(ctx context.Context, r *Replication, g *admin.ReplicaGr
 				detail = fmt.Sprintf("broker %d: %s", e.Replica, detail)
 			}
 			r.Events = append(r.Events, Event{At: e.At, Kind: e.Kind, BrokerID: m.ID, Detail: strings.TrimSuffix(detail, ": ")})
+			if m.HA.Controlled {
+				r.Events[len(r.Events)-1].epoch = epochIn(e.Reason)
+			}
 		}
 	}
 	slices.SortStableFunc(r.Events, func(a, b Event) int { return cmp.Compare(b.At, a.At) })

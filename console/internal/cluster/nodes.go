@@ -88,6 +88,9 @@ func (t *topology) brokerNode(g *admin.ReplicaGroup, m *admin.Member) Node {
 func (t *topology) controllerNodes() (all List[Node]) {
 	for _, set := range t.Controllers {
 		for _, c := range set.Nodes {
+			if slices.ContainsFunc(all, func(n Node) bool { return n.Address == c.Addr }) {
+				continue
+			}
 			n := Node{Kind: "controller", Name: c.ID, Address: c.Addr, State: stateOf(c.Err)}
 			if c.Addr == set.Leader {
 				n.Role = "leader"

@@ -16,18 +16,19 @@ const laggingShown = 5
 type Overview struct {
 	Partial
 
-	Alarms      List[Alarm]    `json:"alarms"`
-	NameServers List[string]   `json:"nameServers"`
-	Topics      int            `json:"topics" doc:"Without system, retry and dead-letter topics"`
-	Groups      int            `json:"groups"`
-	RateIn      float64        `json:"rateIn" doc:"Messages per second"`
-	RateOut     float64        `json:"rateOut" doc:"Messages per second"`
-	Backlog     int64          `json:"backlog"`
-	Lagging     List[GroupLag] `json:"lagging"`
-	Nodes       List[Node]     `json:"nodes"`
-	InHistory   List[Point]    `json:"inHistory"`
-	OutHistory  List[Point]    `json:"outHistory"`
-	LagHistory  List[Point]    `json:"lagHistory"`
+	Alarms      List[Alarm]      `json:"alarms"`
+	Stuck       List[StuckQueue] `json:"stuck" doc:"Queues whose oldest unconsumed message is old, oldest first"`
+	NameServers List[string]     `json:"nameServers"`
+	Topics      int              `json:"topics" doc:"Without system, retry and dead-letter topics"`
+	Groups      int              `json:"groups"`
+	RateIn      float64          `json:"rateIn" doc:"Messages per second"`
+	RateOut     float64          `json:"rateOut" doc:"Messages per second"`
+	Backlog     int64            `json:"backlog"`
+	Lagging     List[GroupLag]   `json:"lagging"`
+	Nodes       List[Node]       `json:"nodes"`
+	InHistory   List[Point]      `json:"inHistory"`
+	OutHistory  List[Point]      `json:"outHistory"`
+	LagHistory  List[Point]      `json:"lagHistory"`
 }
 
 // Alarm is a finding of the cluster health check.
@@ -36,6 +37,16 @@ type Alarm struct {
 	What   string `json:"what"`
 	Remedy string `json:"remedy"`
 	Stops  bool   `json:"outage" doc:"Sends or reads fail; otherwise it is a warning"`
+}
+
+// StuckQueue is a queue in which a consumer group has left a message unconsumed for long.
+type StuckQueue struct {
+	QueueRef
+
+	Group     string `json:"group"`
+	Topic     string `json:"topic"`
+	Lag       int64  `json:"lag"`
+	AgeMillis int64  `json:"ageMillis"`
 }
 
 // Overview returns alarms, rates and backlog.

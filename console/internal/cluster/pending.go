@@ -22,11 +22,33 @@ type TimerQuery struct {
 
 // Timer is a message that waits for its delivery time.
 type Timer struct {
-	Due       int64  `json:"due"`
-	Topic     string `json:"topic"`
-	ID        string `json:"id"`
-	Broker    string `json:"broker"`
-	LogOffset int64  `json:"logOffset"`
+	Due       int64    `json:"due"`
+	Topic     string   `json:"topic"`
+	ID        string   `json:"id"`
+	Broker    string   `json:"broker"`
+	LogOffset int64    `json:"logOffset"`
+	Handle    string   `json:"recallHandle"`
+	Message   *Message `json:"message,omitempty" doc:"Its keys, tag and body; absent if it cannot be read"`
+
+	addr string
+}
+
+func (t *Timer) String() string { return t.Broker }
+
+// TimerRecall is the input of RecallTimer.
+type TimerRecall struct {
+	Body struct {
+		Handle string `json:"recallHandle" minLength:"1" maxLength:"49152" doc:"From the list of timers"`
+	}
+}
+
+// Subject names the message in the audit log.
+func (r *TimerRecall) Subject() string {
+	h, err := protocol.ParseRecallHandle(r.Body.Handle)
+	if err != nil {
+		return r.Body.Handle
+	}
+	return h.Topic + " " + h.UniqueKey
 }
 
 // DelayLevel is the messages that wait in one fixed delay level.
@@ -62,13 +84,42 @@ func (v *View) Timers(ctx context.Context, in *TimerQuery) (Page[Timer], error) 
 				all.note(truncated, b.name, fmt.Sprintf("the next %d of %d timers are listed", len(list.Timers), list.Total))
 			}
 			for _, t := range list.Timers {
-				all.Items = append(all.Items, Timer{Due: t.DueMillis, Topic: t.Topic, ID: t.UniqueKey, Broker: b.name, LogOffset: t.CommitLogOffset})
+				all.Items = append(all.Items, Timer{
+					Due: t.DueMillis, Topic: t.Topic, ID: t.UniqueKey, Broker: b.name, LogOffset: t.CommitLogOffset,
+					Handle: t.RecallHandle, addr: b.addr,
+				})
 			}
 		}
 		slices.SortStableFunc(all.Items, func(a, b Timer) int { return cmp.Compare(a.Due, b.Due) })
 		return all, err
 	})
-	return Paginate(all.Items, in.Paging, all.Partial, func(t Timer) string { return t.Topic + " " + t.ID }), err
+	page := Paginate(all.Items, in.Paging, all.Partial, func(t Timer) string { return t.Topic + " " + t.ID })
+	rows := make([]*Timer, len(page.Items))
+	for i := range rows {
+		rows[i] = &page.Items[i]
+	}
+	for t, m := range gather(&page.Partial, rows, func(t *Timer) (*Message, error) { return v.timerMessage(ctx, *t) }) {
+		t.Message = m
+	}
+	return page, err
+}
+
+func (v *View) timerMessage(ctx context.Context, t Timer) (*Message, error) {
+	return cached(ctx, v, unchanged, keyOf("timer", t.addr, t.LogOffset, t.ID), func(ctx context.Context) (*Message, error) {
+		m, err := v.admin.MessageAt(ctx, t.addr, t.Broker, t.Topic, t.LogOffset)
+		if err != nil {
+			return nil, err
+		}
+		return new(summarize(m)), nil
+	})
+}
+
+// RecallTimer cancels a timer message before it is due.
+func (v *View) RecallTimer(ctx context.Context, in *TimerRecall) (Done, error) {
+	if _, err := protocol.ParseRecallHandle(in.Body.Handle); err != nil {
+		return Done{}, invalidf("the recall handle is damaged; take it from the list of timers")
+	}
+	return Done{}, v.admin.RecallTimer(ctx, in.Body.Handle)
 }
 
 // DelayLevels lists the delay levels that have waiting messages.

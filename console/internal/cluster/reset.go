@@ -3,8 +3,6 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"maps"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/protocol"
@@ -14,9 +12,12 @@ import (
 type ResetQuery struct {
 	GroupRef
 
-	Topic string `query:"topic" required:"true" maxLength:"255"`
-	To    string `query:"to" required:"true" enum:"earliest,latest,time"`
-	At    int64  `query:"at" minimum:"0" doc:"With to=time: Unix time in milliseconds"`
+	Topic  string `query:"topic" required:"true" maxLength:"255"`
+	To     string `query:"to" required:"true" enum:"earliest,latest,time,offset"`
+	At     int64  `query:"at" minimum:"0" doc:"With to=time: Unix time in milliseconds"`
+	Offset int64  `query:"offset" minimum:"-1" default:"-1" doc:"With to=offset, which needs a single queue"`
+	Broker string `query:"broker" maxLength:"255" doc:"Only the queues of this replica group"`
+	Queue  int32  `query:"queue" minimum:"-1" default:"-1" doc:"Only the queue with this id; -1 is all"`
 }
 
 // ResetPreview is the effect of an offset reset. The counts include messages that the group's filter would drop.
@@ -56,79 +57,43 @@ func (r *Reset) Subject() string { return r.Body.Topic }
 
 // PreviewReset counts the messages that a reset would skip or repeat. It bypasses the cache.
 func (v *View) PreviewReset(ctx context.Context, in *ResetQuery) (ResetPreview, error) {
-	if in.To == "time" && in.At == 0 {
+	reset := admin.Reset{Group: in.Group, Topic: in.Topic, Broker: in.Broker, Time: in.At}
+	if in.Queue >= 0 {
+		reset.Queue = &in.Queue
+	}
+	switch {
+	case in.To == "earliest":
+		reset.Time = admin.Start
+	case in.To == "latest":
+		reset.Time = admin.End
+	case in.To == "offset" && in.Offset >= 0:
+		reset.Offset = &in.Offset
+	case in.To == "offset":
+		return ResetPreview{}, invalidf("to=offset needs the parameter offset")
+	case in.At == 0:
 		return ResetPreview{}, invalidf("to=time needs the parameter at")
 	}
 	r, registryErr := v.registry(ctx)
-	route, err := v.admin.Route(ctx, in.Topic)
+	found, err := v.admin.PreviewReset(ctx, reset)
 	if err := cmp.Or(registryErr, err); err != nil {
 		return ResetPreview{}, err
 	}
-	preview, current := ResetPreview{Partial: r.Partial}, map[protocol.MessageQueue]protocol.OffsetWrapper{}
-	var reachable []broker
-	read := func(b broker) (protocol.ConsumeStats, error) {
-		return v.admin.BrokerConsumeStats(ctx, b.addr, in.Group, in.Topic)
+	preview := ResetPreview{Partial: r.Partial, Skipped: found.Skipped, Repeated: found.Repeated}
+	for _, name := range sortedKeys(found.Missed) {
+		preview.ok(name, found.Missed[name])
 	}
-	for b, stats := range gather(&preview.Partial, readers(route.BrokerDatas), read) {
-		reachable = append(reachable, b)
-		maps.Copy(current, stats.OffsetTable)
-	}
-	set := v.readQueues(ctx, in.Topic, reachable)
-	preview.merge(set.Partial)
-	target := func(q Queue) (int64, error) {
-		switch in.To {
-		case "earliest":
-			return q.Min, nil
-		case "latest":
-			return q.Max, nil
-		}
-		return v.offsetAt(ctx, in.Topic, q, in.At)
-	}
-	for q, to := range gather(&preview.Partial, set.queues, target) {
-		if o, consumed := current[q.of(in.Topic)]; consumed {
-			from := min(max(o.ConsumerOffset, q.Min), q.Max) // expired messages are neither skipped nor repeated
-			preview.Skipped += max(to-from, 0)
-			preview.Repeated += max(from-to, 0)
-			preview.Moves = append(preview.Moves, Move{from, QueueOffset{q.QueueRef, to}})
-		}
+	for _, m := range found.Moves {
+		preview.Moves = append(preview.Moves, Move{m.From, QueueOffset{QueueRef{m.Queue.BrokerName, m.Queue.QueueID}, m.To}})
 	}
 	return preview, nil
 }
 
 // ResetOffsets sets a group's offsets. It changes nothing unless every master concerned can do so.
 func (v *View) ResetOffsets(ctx context.Context, in *Reset) (Done, error) {
-	route, err := v.admin.Route(ctx, in.Body.Topic)
-	if err != nil {
-		return Done{}, err
-	}
-	masters := map[string]string{}
+	targets := map[protocol.MessageQueue]int64{}
 	for _, o := range in.Body.Offsets {
-		if masters[o.Broker] != "" {
-			continue
-		}
-		if masters[o.Broker], err = masterOf(route.BrokerDatas, o.Broker); err != nil {
-			return Done{}, err
-		}
-		if err := v.requireQueueReset(ctx, masters[o.Broker]); err != nil {
-			return Done{}, err
-		}
+		targets[o.of(in.Body.Topic)] = o.Offset
 	}
-	for i, o := range in.Body.Offsets {
-		if _, err := v.admin.ResetQueue(ctx, masters[o.Broker], in.Group, in.Body.Topic, o.Queue, 0, o.Offset); err != nil {
-			return Done{}, fmt.Errorf("%w; %d of %d queues were reset", err, i, len(in.Body.Offsets))
-		}
-	}
-	return Done{}, nil
-}
-
-// requireQueueReset refuses a RocketMQ broker that would ignore the queue and offset, and rewind the whole topic.
-func (v *View) requireQueueReset(ctx context.Context, addr string) error {
-	if _, err := v.admin.WhoAmI(ctx, addr); !admin.Is(err, protocol.RequestCodeNotSupported) { // only Quorate knows this request
-		return err
-	}
-	text, err := v.admin.BrokerConfig(ctx, addr)
-	if err == nil && admin.ParseConfig(text)["useServerSideResetOffset"] != "true" {
-		return invalidf("%s cannot reset to exact offsets; set useServerSideResetOffset=true (RocketMQ 5), or use quorate group reset", addr)
-	}
-	return err
+	_, err := v.admin.SetOffsets(ctx, in.Group, in.Body.Topic, targets)
+	return Done{}, err
 }
