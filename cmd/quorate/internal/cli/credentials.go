@@ -21,9 +21,6 @@ const (
 	clusterKeyEnvironment  = "QUORATE_CLUSTER_KEY_FILE"
 )
 
-const credentialsHint = "If access control is on, give credentials with --credentials FILE, or " + accessKeyEnvironment + " and " + secretKeyEnvironment +
-	"; `quorate acl check` explains a denial"
-
 // Credentials identify the user of a command. The zero value is anonymous.
 type Credentials struct{ AccessKey, SecretKey string }
 

@@ -30,7 +30,7 @@ func ReportFailure(cmd *cobra.Command, words []string, err error, errOut io.Writ
 	if WantsJSON(cmd) || !cmd.DisableFlagParsing && mentionsJSON(words) {
 		_ = PrintJSONLine(errOut, ErrorFields(err, status)) // there is nowhere left to report this error
 	} else {
-		fmt.Fprintln(errOut, "quorate:", err)
+		fmt.Fprintln(errOut, "quorate:", Fold(err))
 	}
 	return status
 }
@@ -51,7 +51,7 @@ func mentionsJSON(words []string) bool {
 }
 
 func ErrorFields(err error, status int) Fields {
-	object := Fields{"error": err.Error(), "kind": errorKind(err, status), "exit_status": status, "code": nil}
+	object := Fields{"error": Fold(err), "kind": errorKind(err, status), "exit_status": status, "code": nil}
 	if response, ok := errors.AsType[*protocol.Error](err); ok {
 		object["code"] = int32(response.Code)
 	}

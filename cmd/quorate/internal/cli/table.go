@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"maps"
 	"strings"
 	"text/tabwriter"
@@ -46,7 +47,12 @@ func (t *Table) Print(cmd *cobra.Command) error {
 	if WantsJSON(cmd) {
 		return PrintJSON(cmd.OutOrStdout(), t.objects())
 	}
-	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	return t.WriteText(cmd.OutOrStdout())
+}
+
+// WriteText writes the table as aligned columns.
+func (t *Table) WriteText(out io.Writer) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	if _, err := fmt.Fprintln(w, strings.ToUpper(strings.Join(t.header, "\t"))); err != nil {
 		return err
 	}

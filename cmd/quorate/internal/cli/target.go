@@ -8,17 +8,12 @@ import (
 	"log/slog"
 	"os"
 	"strings"
-	"syscall"
 	"time"
 
-	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/grpcclient"
-	"github.com/quorate/quorate/internal/sys/oserr"
-	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -183,41 +178,11 @@ func Explain(err error, t Target) error {
 	if _, done := errors.AsType[explainedError](err); err == nil || done || errors.Is(err, admin.ErrIncomplete) {
 		return err
 	}
-	if oserr.Is(err, syscall.ECONNREFUSED) {
-		return Explained(fmt.Errorf("%w\n  (NameServer %s)\n  Nothing is listening at the address that refused the connection. Start the server (for a trial: `quorate standalone`), or check -n and %s", err, t, NamesrvEnvironment))
-	}
-	refusal, refused := errors.AsType[*grpcclient.Error](err)
-	if admin.Is(err, protocol.NoPermission) || refused && refusal.Code == v2.Code_UNAUTHORIZED {
-		return Explained(fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, credentialsHint))
-	}
-	if errors.Is(err, remoting.ErrPeerClosed) {
-		return Explained(fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, TLSHint))
+	if advice := adviceFor(err, t); advice != "" {
+		return Explained(fmt.Errorf("%w\n  (NameServer %s)\n  %s", err, t, advice))
 	}
 	return Explained(fmt.Errorf("%w\n  (NameServer %s)", err, t))
 }
-
-// ParseTime reads `now`, milliseconds since the epoch, a duration back (`-1h`), or a local date and time.
-func ParseTime(text string) (time.Time, error) {
-	if text == "now" {
-		return time.Now(), nil
-	}
-	if d, err := time.ParseDuration(text); err == nil && d <= 0 {
-		return time.Now().Add(d), nil
-	}
-	var ms int64
-	if n, err := fmt.Sscanf(text, "%d", &ms); n == 1 && err == nil && fmt.Sprint(ms) == text {
-		return time.UnixMilli(ms), nil
-	}
-	for _, layout := range []string{"2006-01-02 15:04:05", "2006-01-02 15:04", "2006-01-02", time.RFC3339, javaTimeLayout} {
-		if at, err := time.ParseInLocation(layout, text, time.Local); err == nil {
-			return at, nil
-		}
-	}
-	return time.Time{}, Usagef("invalid time %q: use now, -1h, 2026-01-02 15:04 or epoch milliseconds", text)
-}
-
-// javaTimeLayout is `yyyy-MM-dd#HH:mm:ss:SSS`, after its last colon is made a dot.
-const javaTimeLayout = "2006-01-02#15:04:05.000"
 
 func Millis(ms int64) string {
 	if ms <= 0 {

@@ -2,11 +2,8 @@ package manage
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,13 +27,9 @@ func (d *delayFlag) String() string {
 }
 
 func (d *delayFlag) Set(text string) error {
-	before, rest, found := strings.Cut(text, "d")
-	if days, err := strconv.ParseUint(before, 10, 32); found && err == nil {
-		text = fmt.Sprintf("%dh%s", 24*days, rest)
-	}
-	parsed, err := time.ParseDuration(text)
+	parsed, err := cli.ParseDuration(text)
 	if err != nil {
-		return errors.New("use numbers with units, such as 500ms, 90s, 1h30m or 2d")
+		return err
 	}
 	*d = delayFlag(parsed)
 	return nil

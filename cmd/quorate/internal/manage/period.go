@@ -11,24 +11,28 @@ import (
 )
 
 // periodFlags are --begin and --end, which select messages by store time.
-type periodFlags struct{ begin, end string }
+type periodFlags struct {
+	cmd        *cobra.Command
+	begin, end string
+}
 
 func (p *periodFlags) add(cmd *cobra.Command) {
+	p.cmd = cmd
 	cmd.Flags().StringVar(&p.begin, "begin", "", "only messages stored at or after this time")
 	cmd.Flags().StringVar(&p.end, "end", "", "only messages stored at or before this time")
 }
 
 // limits returns the period, with count as the maximum number of results.
 func (p *periodFlags) limits(count int32) (admin.QueryLimits, error) {
-	begin, errBegin := parseMillis(p.begin, 0)
-	end, errEnd := parseMillis(p.end, math.MaxInt64)
+	begin, errBegin := p.millis(cmp.Or(p.begin, "start"))
+	end, errEnd := p.millis(cmp.Or(p.end, "end"))
 	return admin.QueryLimits{Max: count, Begin: begin, End: end}, cmp.Or(errBegin, errEnd)
 }
 
-func parseMillis(text string, fallback int64) (int64, error) {
-	if text == "" {
-		return fallback, nil
+func (p *periodFlags) millis(text string) (int64, error) {
+	at, err := cli.ParsePosition(p.cmd, text)
+	if at == admin.End {
+		at = math.MaxInt64
 	}
-	at, err := cli.ParseTime(text)
-	return at.UnixMilli(), err
+	return at, err
 }
