@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -27,7 +28,10 @@ func newAdminCommand() *cobra.Command {
 				return err
 			}
 			err = mqadmin.Run(cmd.Context(), cmd.OutOrStdout(), logger, args, func(flag string) (mqadmin.Target, error) {
-				t, err := cli.NewTarget(flag)
+				if err := cmd.Flags().Set("namesrv", flag); err != nil {
+					return mqadmin.Target{}, err
+				}
+				t, err := cli.TargetOf(cmd)
 				if err != nil {
 					return mqadmin.Target{}, err
 				}
@@ -45,15 +49,19 @@ func newAdminCommand() *cobra.Command {
 		},
 	}
 	cli.AddCredentialFlags(admin)
+	cli.AddTLSFlag(admin)
+	cli.AddContextFlag(admin)
+	admin.Flags().String("namesrv", "", "receives mqadmin's -n")
+	admin.Flags().Lookup("namesrv").Hidden = true
 	return admin
 }
 
-// takeCredentialFlags sets the credential flags that every command has, and returns the other words. Only the full names count,
+// takeCredentialFlags sets the connection flags that every command has, and returns the other words. Only the full names count,
 // so abbreviations of mqadmin's options keep their meaning.
 func takeCredentialFlags(cmd *cobra.Command, words []string) (rest []string, err error) {
 	for i := 0; i < len(words); i++ {
 		name, value, inline := strings.Cut(words[i], "=")
-		if name != "--credentials" && name != "--cluster-key-file" {
+		if !slices.Contains([]string{"--credentials", "--cluster-key-file", "--tls-config", "--context"}, name) {
 			rest = append(rest, words[i])
 			continue
 		}
@@ -62,7 +70,7 @@ func takeCredentialFlags(cmd *cobra.Command, words []string) (rest []string, err
 			value = words[i]
 		}
 		if value == "" {
-			return nil, cli.Usagef("%s needs a file", name)
+			return nil, cli.Usagef("%s needs a %s", name, cmp.Or(cli.Only(name == "--context", "name"), "file"))
 		}
 		if err := cmd.Flag(name[2:]).Value.Set(value); err != nil {
 			return nil, cli.Usage(err)

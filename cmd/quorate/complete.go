@@ -23,7 +23,7 @@ const completionTimeout = 3 * time.Second
 
 // flagPlaceholders says what the values of flags are, in the notation of usage lines.
 var flagPlaceholders = map[string]string{
-	"topic": "TOPIC", "trace-topic": "TOPIC", "group": "GROUP", "broker": "NAME|ADDRESS", "cluster": "CLUSTER", "set": "KEY=VALUE",
+	"topic": "TOPIC", "trace-topic": "TOPIC", "group": "GROUP", "broker": "NAME|ADDRESS", "cluster": "CLUSTER", "set": "KEY=VALUE", "context": "CONTEXT",
 	"output": "table|json", "perm": "rw|r|w", "role": "broker|namesrv|controller", "log-level": "debug|info|warn|error",
 }
 
@@ -59,6 +59,8 @@ func complete(cmd *cobra.Command, placeholder, prefix string) ([]string, cobra.S
 		return nil, cobra.ShellCompDirectiveDefault
 	case "DIR":
 		return nil, cobra.ShellCompDirectiveFilterDirs
+	case "CONTEXT":
+		return manage.CompleteContext(cmd, nil, prefix)
 	case "KEY":
 		all = completionKeys(cmd, "")
 	case "KEY=VALUE":
@@ -164,6 +166,9 @@ func completeAdminValue(cmd *cobra.Command, args []string, placeholder, prefix s
 	var namesrv []string
 	if i := slices.IndexFunc(args[:len(args)-1], func(word string) bool { return word == "-n" || word == "--namesrvAddr" }); i >= 0 {
 		namesrv = []string{"-n", args[i+1]}
+	}
+	if i := slices.Index(args[:len(args)-1], "--context"); i >= 0 {
+		namesrv = append(namesrv, args[i:i+2]...)
 	}
 	lookup := &cobra.Command{}
 	lookup.SetContext(cmd.Context())

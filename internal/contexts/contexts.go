@@ -34,10 +34,10 @@ type File struct {
 	Contexts []Context `yaml:"contexts"`
 }
 
-// CheckName refuses a name that a shell would need quoted, or that looks like a flag or NAME=NAMESERVERS.
+// CheckName refuses a name that a shell would need quoted, that looks like a flag, or that the console would refuse.
 func CheckName(name string) error {
-	if !regexp.MustCompile(`^[\pL\pN_][\pL\pN_.-]*$`).MatchString(name) || len(name) > 127 {
-		return fmt.Errorf("invalid context name %q: use at most 127 bytes of letters, digits, '_', '.' and '-', and begin with a letter or digit", name)
+	if !regexp.MustCompile(`^\w[\w.-]{0,63}$`).MatchString(name) {
+		return fmt.Errorf("invalid context name %q: use 1 to 64 ASCII letters, digits and _.-, and do not begin with . or -", name)
 	}
 	return nil
 }
@@ -52,7 +52,9 @@ func (c Context) Has(addrs []string) bool {
 	return true
 }
 
-func (c *Context) paths() []*string { return []*string{&c.Credentials, &c.TLSConfig, &c.ClusterKeyFile} }
+func (c *Context) paths() []*string {
+	return []*string{&c.Credentials, &c.TLSConfig, &c.ClusterKeyFile}
+}
 
 func (c *Context) check() error {
 	if err := CheckName(c.Name); err != nil {
@@ -75,7 +77,7 @@ func (c *Context) check() error {
 }
 
 func printable(text string) bool {
-	return utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
+	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp) })
 }
 
 func validAddress(addr string) bool {

@@ -28,6 +28,13 @@ func NewDoctorCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			saved, err := cli.ContextOf(cmd)
+			if err != nil {
+				return err
+			}
+			if !cmd.Flags().Changed("proxy") {
+				proxies = saved.Proxies
+			}
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				d := diagnosis{OK: true}
 				if d.checkNameServers(ctx, a) {
@@ -48,7 +55,7 @@ func NewDoctorCommand() *cobra.Command {
 	cli.AddTargetFlag(cmd)
 	addGRPCFlag(cmd, "check this gRPC endpoint (default: those that brokers report)")
 	cmd.Flags().StringVarP(&topic, "topic", "t", "", "also check this topic")
-	cmd.Flags().StringSliceVar(&proxies, "proxy", nil, "also check the proxies at these remoting addresses")
+	cmd.Flags().StringSliceVar(&proxies, "proxy", nil, "also check the proxies at these remoting addresses (default: the context's)")
 	return cmd
 }
 

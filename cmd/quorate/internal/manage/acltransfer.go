@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/acl/plain"
+	"github.com/quorate/quorate/internal/contexts"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -61,7 +62,7 @@ func newACLImport() *cobra.Command {
 	f := cmd.Flags()
 	f.String("from", "", "NameServer addresses of the cluster to read")
 	f.String("from-broker", "", "read only this broker name or address of that cluster")
-	f.String("from-credentials", "", "credentials file for that cluster (default: this command's credentials)")
+	f.String("from-credentials", "", "credentials file for that cluster (default: this command's credentials, but not a context's)")
 	f.String("from-tls-config", "", "file of tls.client.* keys for that cluster (default $"+cli.TLSEnvironment+", else plaintext)")
 	f.BoolVar(&t.overwrite, "overwrite", false, "replace the password, type, status and rules of existing users")
 	f.BoolVar(&t.prune, "prune", false, "delete users that the source does not have, except superusers")
@@ -133,7 +134,7 @@ func accountsOfOtherCluster(cmd *cobra.Command, nameServers string) (accounts, e
 		return nil, err
 	}
 	t.Origin = "from --from"
-	user, err := cli.CredentialsOf(cmd)
+	user, err := cli.CredentialsWith(cmd, contexts.Context{}) // the context's are for the target cluster
 	if file := cli.OptionalFlag(cmd, "from-credentials"); file != "" {
 		user, err = cli.LoadCredentials(file)
 	}

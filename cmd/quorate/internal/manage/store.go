@@ -81,6 +81,7 @@ func newStoreRepair() *cobra.Command {
 	}
 	cli.AddTLSFlag(cmd)
 	cli.AddCredentialFlags(cmd)
+	cli.AddContextFlag(cmd)
 	cmd.Flags().StringVar(&from, "from", "", "address of a running broker of the same replica group to copy records from")
 	cmd.Flags().BoolVar(&all, "all", false, "with --from: also compare intact-looking records")
 	cmd.Flags().Int64Var(&cut, "cut", -1, "truncate the log at this offset, which the failed start reported")

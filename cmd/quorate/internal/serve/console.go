@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"strings"
 	"sync"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/buildinfo"
 	"github.com/quorate/quorate/internal/conf/keydoc"
+	"github.com/quorate/quorate/internal/contexts"
 )
 
 const (
@@ -48,7 +50,7 @@ func NewConsoleCommand() *cobra.Command {
 	flags.StringSliceVar(&f.cfg.AllowedHosts, "allow-host", nil, "host names that browsers may use besides localhost; requires a login")
 	flags.StringVar(&f.cert, "https-cert", "", "serve HTTPS with this PEM certificate chain")
 	flags.StringVar(&f.key, "https-key", "", "PEM private key for --https-cert")
-	flags.StringArrayVar(&f.contexts, "context", nil, "serve a named cluster: NAME=NAMESERVERS; repeatable")
+	flags.StringArrayVar(&f.contexts, "context", nil, "serve a named cluster: NAME=NAMESERVERS, repeatable; or only a saved context: NAME")
 	flags.StringSliceVar(&f.proxies, "proxy", nil, "remoting addresses of the first cluster's proxies, to list among its nodes")
 	cmd.AddCommand(newConsolePasswd())
 	return cmd
@@ -84,7 +86,24 @@ func (f *consoleFlags) run(cmd *cobra.Command) error {
 	return server.Serve(ctx)
 }
 
-func (f *consoleFlags) configure(cmd *cobra.Command) (err error) {
+// savedContext returns the saved context that --context NAME selects or, if nothing names a cluster, the current one. Its credentials
+// would reach every cluster of the console, so it never applies beside another.
+func (f *consoleFlags) savedContext(cmd *cobra.Command) (contexts.Context, error) {
+	switch addressed := cmd.Flags().Changed("namesrv"); {
+	case !addressed && len(f.contexts) == 0 && os.Getenv(cli.NamesrvEnvironment) == "":
+		return cli.SavedContext("")
+	case !addressed && len(f.contexts) == 1 && contexts.CheckName(f.contexts[0]) == nil:
+		saved, err := cli.SavedContext(f.contexts[0])
+		if err != nil {
+			err = fmt.Errorf("%w; or use --context NAME=NAMESERVERS", err)
+		}
+		return saved, err
+	}
+	return contexts.Context{}, nil
+}
+
+// addressedClusters reads -n and each --context NAME=NAMESERVERS.
+func (f *consoleFlags) addressedClusters(cmd *cobra.Command) error {
 	if len(f.contexts) == 0 || cmd.Flags().Changed("namesrv") {
 		t, err := cli.TargetOf(cmd)
 		if err != nil {
@@ -96,9 +115,26 @@ func (f *consoleFlags) configure(cmd *cobra.Command) (err error) {
 		name, addrs, _ := strings.Cut(text, "=")
 		t, err := cli.NewTarget(addrs)
 		if addrs == "" || err != nil {
-			return cli.Usagef("--context %q: use NAME=NAMESERVERS, such as staging=127.0.0.1:9876", text)
+			return cli.Usagef("--context %q: use NAME=NAMESERVERS, such as staging=127.0.0.1:9876; a saved context can only be served alone", text)
 		}
 		f.cfg.Contexts = append(f.cfg.Contexts, console.Context{Name: name, NameServers: t.Addrs})
+	}
+	return nil
+}
+
+func (f *consoleFlags) configure(cmd *cobra.Command) error {
+	saved, err := f.savedContext(cmd)
+	if err != nil {
+		return err
+	}
+	if saved.Name != "" {
+		cli.Note(cmd, "using context %s", saved.Name)
+		f.cfg.Contexts = []console.Context{{Name: saved.Name, NameServers: saved.NameServers}}
+		if len(f.proxies) == 0 {
+			f.proxies = saved.Proxies
+		}
+	} else if err := f.addressedClusters(cmd); err != nil {
+		return err
 	}
 	if f.cert != "" || f.key != "" {
 		pair, err := tls.LoadX509KeyPair(f.cert, f.key)
@@ -108,7 +144,7 @@ func (f *consoleFlags) configure(cmd *cobra.Command) (err error) {
 		f.cfg.HTTPS = &tls.Config{Certificates: []tls.Certificate{pair}}
 	}
 	f.cfg.Version, f.cfg.Contexts[0].Proxies, f.cfg.DescribeKey = buildinfo.Version(), f.proxies, keyDescriber()
-	f.cfg.Connection, err = cli.ConnectionOf(cmd)
+	f.cfg.Connection, err = cli.ConnectionWith(cmd, saved)
 	return err
 }
 
