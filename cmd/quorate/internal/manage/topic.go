@@ -20,35 +20,6 @@ func NewTopicCommand() *cobra.Command {
 	return cmd
 }
 
-func newTopicList() *cobra.Command {
-	var all bool
-	cmd := &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List topics", Args: cli.Args(0, ""),
-		Example: "  quorate topic ls",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				topics, err := a.Topics(ctx)
-				if err != nil {
-					return err
-				}
-				info, err := a.Cluster(ctx)
-				if err != nil {
-					return err
-				}
-				t := cli.NewTable("topic", "kind")
-				for _, topic := range topics {
-					if kind := kindOf(topic, info); kind == "user" || all {
-						t.Add(topic, kind)
-					}
-				}
-				return t.Print(cmd)
-			})
-		},
-	}
-	cmd.Flags().BoolVarP(&all, "all", "a", false, "include system, retry and dead-letter topics")
-	return cmd
-}
-
 // kindOf tells topics of users from those that brokers make: each has one of its own name and one of its cluster's.
 func kindOf(topic string, info admin.Cluster) string {
 	_, cluster := info.ClusterAddrTable[topic]
@@ -122,7 +93,7 @@ func parsePerm(text string) (int32, error) {
 type topicChange struct {
 	queues, read, write               int32
 	perm, cluster, broker, attributes string
-	order                             bool
+	order, yes                        bool
 }
 
 func newTopicPut(verb string) *cobra.Command {
@@ -149,6 +120,7 @@ func newTopicPut(verb string) *cobra.Command {
 	f.StringVar(&change.perm, "perm", "rw", "rw, r or w")
 	f.BoolVar(&change.order, "order", false, "mark the topic as ordered")
 	f.StringVar(&change.attributes, "attributes", "", "+key=value,-key")
+	f.BoolVarP(&change.yes, "yes", "y", false, "do not ask before hiding or reordering messages")
 	addPlaceFlags(cmd, &change.cluster, &change.broker)
 	return cmd
 }
@@ -159,6 +131,9 @@ func (c *topicChange) put(ctx context.Context, r *cli.Results, a *admin.Client, 
 			return err
 		}
 	}
+	if err := c.confirm(ctx, r.Cmd, a, topic, verb == "create", func(t *protocol.TopicConfig) error { return c.apply(r.Cmd, t) }); err != nil {
+		return err
+	}
 	return eachMaster(ctx, a, c.cluster, c.broker, func(addr string) (err error) {
 		t := admin.NewTopic(topic)
 		if verb == "update" {
@@ -166,37 +141,48 @@ func (c *topicChange) put(ctx context.Context, r *cli.Results, a *admin.Client, 
 				return err
 			}
 		}
-		readBefore := t.ReadQueueNums
 		if err := c.apply(r.Cmd, &t); err != nil {
 			return err
 		}
-		var hidden int64
-		if verb == "update" && t.ReadQueueNums < readBefore {
-			if hidden, err = messagesInQueues(ctx, a, addr, topic, t.ReadQueueNums, readBefore); err != nil {
-				return err
-			}
-		}
 		if err := a.PutTopic(ctx, addr, t, c.attributes); err != nil {
 			return err
-		}
-		if hidden > 0 {
-			cli.Note(r.Cmd, "warning: consumers no longer see %d stored message(s) of %s at %s; if some are unconsumed, "+
-				"set --read-queues %d until they are consumed", hidden, topic, addr, readBefore)
 		}
 		return r.Add(cli.Fields{"topic": topic, "address": addr, "read_queues": t.ReadQueueNums, "write_queues": t.WriteQueueNums, "perm": permText(t.Perm), "order": t.Order},
 			"%sd topic %s at %s: %d read and %d write queues, %s", verb, topic, addr, t.ReadQueueNums, t.WriteQueueNums, permText(t.Perm))
 	})
 }
 
-// messagesInQueues counts the retained messages of the queues with ids from first up to end.
-func messagesInQueues(ctx context.Context, a *admin.Client, addr, topic string, first, end int32) (count int64, err error) {
-	stats, err := a.BrokerTopicStats(ctx, addr, topic)
-	for queue, offsets := range stats.OffsetTable {
-		if queue.QueueID >= first && queue.QueueID < end {
-			count += offsets.MaxOffset - offsets.MinOffset
-		}
+// confirm warns about what edit would do to the topic's messages, and asks on a terminal. A broker that lacks the topic gets it only
+// if create is set.
+func (c *topicChange) confirm(ctx context.Context, cmd *cobra.Command, a *admin.Client, topic string, create bool, edit func(*protocol.TopicConfig) error) error {
+	addrs, err := chosen(ctx, a, c.cluster, c.broker)
+	if err != nil {
+		return err
 	}
-	return count, err
+	var changes []admin.TopicChange
+	for _, addr := range addrs {
+		change := admin.TopicChange{Addr: addr, After: admin.NewTopic(topic)}
+		if !create {
+			if change.Before, err = a.TopicConfig(ctx, addr, topic); admin.Is(err, protocol.NoPermission) {
+				return err
+			} else if err != nil {
+				continue // the change fails there too, and reports it
+			}
+			change.After = change.Before
+		}
+		if err := edit(&change.After); err != nil {
+			return err
+		}
+		changes = append(changes, change)
+	}
+	warnings, err := a.TopicChangeWarnings(ctx, topic, changes)
+	if err != nil || len(warnings) == 0 {
+		return err
+	}
+	for _, warning := range warnings[:len(warnings)-1] {
+		cli.Note(cmd, "warning: %s", warning)
+	}
+	return cli.ConfirmOnTerminal(cmd, c.yes, warnings[len(warnings)-1])
 }
 
 // requireAbsent refuses to create over a topic that a broker has: the defaults of create would replace its queues and permission.
@@ -327,7 +313,7 @@ func newTopicStatus() *cobra.Command {
 }
 
 func newTopicPerm() *cobra.Command {
-	var cluster, broker string
+	var c topicChange
 	cmd := &cobra.Command{
 		Use: "perm TOPIC rw|r|w", Short: "Set a topic's read and write permission", Args: cli.Args(2, "TOPIC rw|r|w"),
 		Example: "  quorate topic perm orders r",
@@ -337,7 +323,10 @@ func newTopicPerm() *cobra.Command {
 				return err
 			}
 			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
-				return eachMaster(ctx, a, cluster, broker, func(addr string) error {
+				if err := c.confirm(ctx, cmd, a, args[0], false, func(t *protocol.TopicConfig) error { t.Perm = perm; return nil }); err != nil {
+					return err
+				}
+				return eachMaster(ctx, a, c.cluster, c.broker, func(addr string) error {
 					t, err := a.TopicConfig(ctx, addr, args[0])
 					if err != nil {
 						return err
@@ -353,7 +342,8 @@ func newTopicPerm() *cobra.Command {
 			})
 		},
 	}
-	addPlaceFlags(cmd, &cluster, &broker)
+	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "do not ask before reordering messages")
+	addPlaceFlags(cmd, &c.cluster, &c.broker)
 	return cmd
 }
 

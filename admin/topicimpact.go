@@ -1,0 +1,94 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/protocol"
+)
+
+// TopicChange is a topic's configuration at one master, before and after a change. Before is zero where the topic is created.
+type TopicChange struct {
+	Addr          string
+	Before, After protocol.TopicConfig
+}
+
+// TopicChangeWarnings says which unread messages the changes of a topic would hide from consumers. It changes nothing.
+func (c *Client) TopicChangeWarnings(ctx context.Context, topic string, changes []TopicChange) (warnings []string, err error) {
+	for _, change := range changes {
+		before, after := change.Before, change.After
+		if after.ReadQueueNums >= before.ReadQueueNums {
+			continue
+		}
+		hidden, err := c.hiddenMessages(ctx, topic, change)
+		if err != nil {
+			return nil, err
+		}
+		if hidden != "" {
+			warnings = append(warnings, hidden)
+		}
+		if after.WriteQueueNums > after.ReadQueueNums {
+			warnings = append(warnings, fmt.Sprintf("topic %s at %s will have %d write but %d read queues, so consumers will miss some new messages",
+				topic, change.Addr, after.WriteQueueNums, after.ReadQueueNums))
+		}
+	}
+	return warnings, nil
+}
+
+// hiddenMessages describes the messages in the read queues that a change removes. It returns "" if every consumer group has read them.
+func (c *Client) hiddenMessages(ctx context.Context, topic string, change TopicChange) (string, error) {
+	stats, err := c.BrokerTopicStats(ctx, change.Addr, topic)
+	if err != nil {
+		return "", err
+	}
+	queues := stats.OffsetTable
+	maps.DeleteFunc(queues, func(q protocol.MessageQueue, o protocol.TopicOffset) bool {
+		return q.QueueID < change.After.ReadQueueNums || q.QueueID >= change.Before.ReadQueueNums || o.MaxOffset <= o.MinOffset
+	})
+	var stored int64
+	for _, o := range queues {
+		stored += o.MaxOffset - o.MinOffset
+	}
+	if stored == 0 {
+		return "", nil
+	}
+	groups, unread, err := c.unreadByGroup(ctx, change.Addr, topic, queues)
+	readers := "unread: " + strings.Join(unread, ", ")
+	switch {
+	case Is(err, protocol.NoPermission):
+		readers = "this user may not count the unread ones"
+	case err != nil:
+		return "", err
+	case groups == 0:
+		readers = "no consumer group has read them"
+	case len(unread) == 0:
+		return "", nil
+	}
+	return fmt.Sprintf("consumers will no longer see %d stored message(s) of %s at %s (%s); to let them finish, keep --read-queues %d and lower only --write-queues",
+		stored, topic, change.Addr, readers, change.Before.ReadQueueNums), nil
+}
+
+// unreadByGroup returns the number of a topic's consumer groups at one broker, and the lag in queues of each group that has some.
+func (c *Client) unreadByGroup(ctx context.Context, addr, topic string, queues map[protocol.MessageQueue]protocol.TopicOffset) (groups int, unread []string, err error) {
+	var list protocol.GroupList
+	if err := c.call(ctx, addr, &protocol.QueryTopicConsumeByWhoRequest{Topic: topic}, nil, nil, &list); err != nil {
+		return 0, nil, err
+	}
+	for _, group := range slices.Sorted(slices.Values(list.GroupList)) {
+		var lag int64
+		for q, o := range queues {
+			committed, err := c.committedOffset(ctx, addr, group, q)
+			if err != nil {
+				return 0, nil, err
+			}
+			lag += max(o.MaxOffset-max(committed, o.MinOffset), 0)
+		}
+		if lag > 0 {
+			unread = append(unread, fmt.Sprintf("%d by group %s", lag, group))
+		}
+	}
+	return len(list.GroupList), unread, nil
+}
