@@ -68,7 +68,35 @@ func (c *Client) HasGroup(ctx context.Context, addr, group string) (bool, error)
 
 // UnknownGroup is the ErrNotFound for a consumer group that no broker has.
 func UnknownGroup(group string) error {
-	return fmt.Errorf("consumer group %q %w; check the name with quorate group ls, or run quorate group create", group, ErrNotFound)
+	return fmt.Errorf("consumer group %s %w; check the name with quorate group ls, or run quorate group create", group, ErrNotFound)
+}
+
+// GroupExists reports whether any broker knows a consumer group.
+func (c *Client) GroupExists(ctx context.Context, group string) (bool, error) {
+	groups, err := c.groupsOf(ctx, "")
+	for _, b := range groups {
+		has, failure := c.HasGroup(ctx, readAddr(b), group)
+		if has {
+			return true, nil
+		}
+		err = errors.Join(err, failure)
+	}
+	return false, err
+}
+
+// ExplainGroup rewords the error about a retry topic without a route, to tell a misspelt group from one that no consumer has joined.
+// It returns any other error unchanged.
+func (c *Client) ExplainGroup(ctx context.Context, group string, err error) error {
+	if !Is(err, protocol.TopicNotExist) {
+		return err
+	}
+	switch exists, unknown := c.GroupExists(ctx, group); {
+	case unknown != nil:
+		return err
+	case exists:
+		return &explainedError{fmt.Sprintf("the group exists, but no consumer of group %s has sent a heartbeat; start one or, to look up offsets, name the topic", group), err}
+	}
+	return &explainedError{UnknownGroup(group).Error(), errors.Join(err, ErrNotFound)}
 }
 
 // UserGroupTable is GroupTable without the groups of brokers and tools.
@@ -163,26 +191,46 @@ func (c *Client) brokersOf(ctx context.Context, topic string) ([]string, error) 
 // ConsumeStats reads a group's progress at all brokers that hold it; topic "" is every topic.
 func (c *Client) ConsumeStats(ctx context.Context, group, topic string) (protocol.ConsumeStats, error) {
 	all := protocol.ConsumeStats{OffsetTable: fastjson.Map[protocol.MessageQueue, protocol.OffsetWrapper]{}}
-	addrs, err := c.brokersOf(ctx, RetryPrefix+group)
-	if Is(err, protocol.TopicNotExist) && topic != "" {
-		// No member has connected yet; its progress may have been set all the same.
-		addrs, err = c.brokersOf(ctx, topic)
-	}
-	if Is(err, protocol.TopicNotExist) {
-		err = noMember(group, err)
-	}
+	groups, unjoined, err := c.offsetHolders(ctx, group, topic)
 	if err != nil {
 		return all, err
 	}
-	for _, addr := range addrs {
-		one, err := c.BrokerConsumeStats(ctx, addr, group, topic)
+	for _, b := range groups {
+		one, err := c.BrokerConsumeStats(ctx, readAddr(b), group, topic)
 		if err != nil {
 			return all, err
 		}
 		maps.Copy(all.OffsetTable, one.OffsetTable)
 		all.ConsumeTps += one.ConsumeTps
 	}
+	if len(all.OffsetTable) == 0 {
+		return all, unjoined
+	}
 	return all, nil
+}
+
+// offsetHolders returns the replica groups that may have a group's offsets on a topic ("" is every topic). The retry topic does not
+// tell: only a heartbeat creates it, and a reset needs none. unjoined is the error for a group without one, if no topic replaces it.
+func (c *Client) offsetHolders(ctx context.Context, group, topic string) (groups []protocol.BrokerData, unjoined, err error) {
+	if topic != "" {
+		if route, err := c.Route(ctx, topic); !Is(err, protocol.TopicNotExist) {
+			return route.BrokerDatas, nil, err
+		}
+	}
+	retry, err := c.Route(ctx, RetryPrefix+group)
+	if Is(err, protocol.TopicNotExist) {
+		unjoined = noMember(group, err)
+	} else if err != nil {
+		return nil, nil, err
+	}
+	info, err := c.Cluster(ctx)
+	if Is(err, protocol.NoPermission, protocol.RequestCodeNotSupported) { // a proxy may serve only routes
+		return retry.BrokerDatas, unjoined, nil
+	}
+	clusters := clustersOf(retry.BrokerDatas)
+	return slices.DeleteFunc(info.All(), func(b protocol.BrokerData) bool {
+		return readAddr(b) == "" || unjoined == nil && !slices.Contains(clusters, b.Cluster)
+	}), unjoined, err
 }
 
 // BrokerConsumeStats reads a group's progress at one broker.

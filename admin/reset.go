@@ -232,7 +232,8 @@ func (c *Client) SetOffsets(ctx context.Context, group, topic string, targets ma
 	return set, nil
 }
 
-// resetGroups returns the replica groups of the targets. It fails unless each has a master that knows the consumer group.
+// resetGroups returns the replica groups of the targets. It fails unless each has a master that knows the consumer group
+// and allows the reset.
 func (c *Client) resetGroups(ctx context.Context, group, topic string, targets map[protocol.MessageQueue]int64) ([]protocol.BrokerData, error) {
 	route, err := c.Route(ctx, topic)
 	if err != nil {
@@ -249,15 +250,45 @@ func (c *Client) resetGroups(ctx context.Context, group, topic string, targets m
 		wanted[q.BrokerName] = true
 	}
 	groups := slices.DeleteFunc(route.BrokerDatas, func(b protocol.BrokerData) bool { return !wanted[b.BrokerName] })
-	missed := missedGroups(groups, func(b protocol.BrokerData) error { return c.requireGroupAt(ctx, Master(b), group) })
+	missed := missedGroups(groups, func(b protocol.BrokerData) error {
+		if err := c.requireGroupAt(ctx, Master(b), group); err != nil || len(groups) == 1 {
+			return err
+		}
+		return c.requireResetRights(ctx, Master(b), group, topic)
+	})
 	if len(missed) > 0 {
 		return nil, fmt.Errorf("%w\nno offset was changed", errors.Join(missed...))
 	}
 	return groups, nil
 }
 
+// requireResetRights fails if a Quorate broker would deny a reset. Each replica group has its own rules.
+func (c *Client) requireResetRights(ctx context.Context, addr, group, topic string) error {
+	who, err := c.WhoAmI(ctx, addr)
+	if Is(err, protocol.RequestCodeNotSupported) {
+		return nil
+	}
+	if err != nil || !who.Authorization || who.Super || who.Username == "" {
+		return err
+	}
+	for _, resource := range []string{"Topic:" + topic, "Group:" + group} {
+		decision, err := c.CheckAccess(ctx, addr, protocol.CheckAccessRequest{Action: "Update", Resource: resource})
+		if err != nil {
+			return err
+		}
+		if !decision.Allowed {
+			denial := protocol.Errorf(protocol.NoPermission, "user %q has no permission to access %s for Update: %s", who.Username, resource, decision.Reason)
+			return requestError(denial, &protocol.ResetOffsetRequest{}, addr)
+		}
+	}
+	return nil
+}
+
 func (c *Client) requireGroupAt(ctx context.Context, addr, group string) error {
 	has, err := c.HasGroup(ctx, addr, group)
+	if Is(err, protocol.NoPermission) { // RocketMQ lists groups only for administrators; the reset itself is still checked
+		return nil
+	}
 	if err == nil && !has {
 		return fmt.Errorf("consumer group %q %w at %s; create it there with quorate cluster sync", group, ErrNotFound, addr)
 	}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -34,11 +34,14 @@ func newGroupList() *cobra.Command {
 					return err
 				}
 				t := cli.NewTable("group", "members", "topics", "lag")
+				var incomplete []string
+				var causes []error
 				for _, name := range names {
 					if err := addGroupRow(ctx, a, t, name); err != nil {
-						cli.Note(cmd, "warning: the row of group %s is incomplete: %v", name, err)
+						incomplete, causes = append(incomplete, name), append(causes, err)
 					}
 				}
+				cli.Warn(cmd, "incomplete rows of group "+strings.Join(incomplete, ", "), errors.Join(causes...))
 				return t.Print(cmd)
 			})
 		},
@@ -155,47 +158,27 @@ func newGroupDelete() *cobra.Command {
 				if err := cli.Confirm(cmd, yes, fmt.Sprintf("delete group %s at %v", args[0], addrs)); err != nil {
 					return err
 				}
-				err = eachMaster(ctx, a, cluster, broker, func(addr string) error { return a.DeleteGroup(ctx, addr, args[0], !keep) })
+				existed := false
+				err = eachMaster(ctx, a, cluster, broker, func(addr string) error {
+					has, err := a.HasGroup(ctx, addr, args[0])
+					existed = existed || has || err != nil          // the right to delete does not include the right to read
+					return a.DeleteGroup(ctx, addr, args[0], !keep) // offsets may outlive their group
+				})
 				if err != nil {
 					return err
 				}
-				return cli.Emit(cmd, cli.Fields{"group": args[0], "deleted": true, "addresses": addrs}, "deleted group %s", args[0])
+				result := cli.Fields{"group": args[0], "deleted": true, "existed": existed, "addresses": addrs}
+				if !existed {
+					cli.Note(cmd, "warning: consumer group %s did not exist; check the name with quorate group ls", args[0])
+					return cli.Emit(cmd, result, "no group %s to delete", args[0])
+				}
+				return cli.Emit(cmd, result, "deleted group %s", args[0])
 			})
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation")
 	cmd.Flags().BoolVar(&keep, "keep-progress", false, "keep the group's offsets")
 	addPlaceFlags(cmd, &cluster, &broker)
-	return cmd
-}
-
-func newGroupLag() *cobra.Command {
-	var topic string
-	cmd := &cobra.Command{
-		Use: "lag GROUP", Short: "Show a consumer group's offset and lag per queue", Args: cli.Args(1, "GROUP"),
-		Example: "  quorate group lag billing --topic orders",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				stats, err := a.ConsumeStats(ctx, args[0], topic)
-				if err != nil {
-					return err
-				}
-				t := cli.NewTable("topic", "broker", "queue", "broker offset", "consumer offset", "lag", "last consumed")
-				total := int64(0)
-				for _, q := range admin.SortedQueues(stats.OffsetTable) {
-					p := stats.OffsetTable[q]
-					total += (p.BrokerOffset - p.ConsumerOffset)
-					t.Add(q.Topic, q.BrokerName, q.QueueID, p.BrokerOffset, p.ConsumerOffset, (p.BrokerOffset - p.ConsumerOffset), cli.TimeCell(p.LastTimestamp))
-				}
-				if err := t.Print(cmd); err != nil {
-					return err
-				}
-				cli.Note(cmd, "total lag %d, consuming %.1f messages per second", total, stats.ConsumeTps)
-				return nil
-			})
-		},
-	}
-	cmd.Flags().StringVarP(&topic, "topic", "t", "", "only this topic")
 	return cmd
 }
 
@@ -207,7 +190,7 @@ func newGroupMembers() *cobra.Command {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				connected, err := a.ConsumerConnections(ctx, "", args[0])
 				if err != nil {
-					return err
+					return a.ExplainGroup(ctx, args[0], err)
 				}
 				t := cli.NewTable("client", "address", "language", "version")
 				for _, c := range connected.ConnectionSet {
@@ -227,7 +210,7 @@ func newGroupMembers() *cobra.Command {
 
 func newGroupConfig() *cobra.Command {
 	return &cobra.Command{
-		Use: "config GROUP", Short: "Show a consumer group's settings on each broker", Args: cli.Args(1, "GROUP"),
+		Use: "config GROUP", Aliases: []string{"show"}, Short: "Show a consumer group's settings on each broker", Args: cli.Args(1, "GROUP"),
 		Example: "  quorate group config billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
@@ -249,77 +232,6 @@ func newGroupConfig() *cobra.Command {
 	}
 }
 
-func newGroupReset() *cobra.Command {
-	var topic, to string
-	var yes bool
-	cmd := &cobra.Command{
-		Use: "reset GROUP", Short: "Reset a consumer group's offsets to a point in time", Args: cli.Args(1, "GROUP"),
-		Example: "  quorate group reset billing --topic orders --to -1h",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if topic == "" || to == "" {
-				return cli.Usagef("usage: quorate group reset GROUP --topic TOPIC --to TIME")
-			}
-			at := admin.End
-			if to != "end" {
-				when, err := cli.ParseTime(to)
-				if err != nil {
-					return err
-				}
-				at = admin.At(when)
-			}
-			return resetGroup(cmd, args[0], topic, at, yes)
-		},
-	}
-	cmd.Flags().StringVarP(&topic, "topic", "t", "", "topic (required)")
-	cmd.Flags().StringVar(&to, "to", "", "end, now, -1h, a date and time, or milliseconds")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation")
-	return cmd
-}
-
-func newGroupSkip() *cobra.Command {
-	var topic string
-	var yes bool
-	cmd := &cobra.Command{
-		Use: "skip GROUP", Short: "Skip a consumer group's backlog on a topic", Args: cli.Args(1, "GROUP"),
-		Example: "  quorate group skip billing --topic orders",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if topic == "" {
-				return cli.Usagef("usage: quorate group skip GROUP --topic TOPIC")
-			}
-			return resetGroup(cmd, args[0], topic, admin.End, yes)
-		},
-	}
-	cmd.Flags().StringVarP(&topic, "topic", "t", "", "topic (required)")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation")
-	return cmd
-}
-
-func resetGroup(cmd *cobra.Command, group, topic string, at int64, yes bool) error {
-	where := "the end"
-	if at != admin.End {
-		where = time.UnixMilli(at).Format(time.DateTime)
-	}
-	return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-		before, err := a.ConsumeStats(ctx, group, topic)
-		if err != nil {
-			return err
-		}
-		if err := cli.Confirm(cmd, yes, fmt.Sprintf("reset the offsets of group %s on topic %s to %s", group, topic, where)); err != nil {
-			return err
-		}
-		set, err := a.ResetOffsets(ctx, group, topic, at, true)
-		if err != nil && len(set) == 0 {
-			return err
-		}
-		t := cli.NewTable("broker", "queue", "was", "is", "change")
-		for _, q := range admin.SortedQueues(set) {
-			was := before.OffsetTable[q].ConsumerOffset
-			t.Add(q.BrokerName, q.QueueID, was, set[q], fmt.Sprintf("%+d", set[q]-was)).With(cli.Fields{"change_messages": set[q] - was})
-		}
-		return errors.Join(t.Print(cmd), err)
-	})
-}
-
 func newGroupClone() *cobra.Command {
 	var topic string
 	cmd := &cobra.Command{
@@ -331,7 +243,7 @@ func newGroupClone() *cobra.Command {
 			}
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				if err := a.CloneOffsets(ctx, args[0], args[1], topic, true); err != nil {
-					return err
+					return a.ExplainGroup(ctx, args[0], err)
 				}
 				return cli.Emit(cmd, cli.Fields{"from": args[0], "to": args[1], "topic": topic}, "copied the offsets on topic %s from group %s to %s", topic, args[0], args[1])
 			})
