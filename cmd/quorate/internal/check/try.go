@@ -119,7 +119,7 @@ func (t *trial) all(ctx context.Context, to cli.Target) error {
   quorate msg send hello "first message"
   quorate msg tail hello --from start
 Connect a program:
-  Java, Go, C++, Python 4.x   setNamesrvAddr("%[1]s")
+  Java, Go                    setNamesrvAddr("%[1]s")
   Spring                      rocketmq.name-server=%[1]s%[3]s`, to.Addrs[0], verdict,
 		cli.Only(endpoint != "", fmt.Sprintf("\n  gRPC clients (5.x)          setEndpoints(%q)", endpoint)))
 }
