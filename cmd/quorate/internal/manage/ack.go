@@ -92,10 +92,12 @@ func locate(ctx context.Context, a *admin.Client, id, topic, broker string, queu
 	}
 	if topic == "" {
 		host, offset, err := message.ParseOffsetID(id)
-		if err != nil {
-			return nil, cli.Usagef("%q is neither a CommitLog offset nor an offset id; a unique key needs --topic", id)
+		if err == nil {
+			return []place{{host.String(), offset}}, nil
 		}
-		return []place{{host.String(), offset}}, nil
+		if !looksLikeUniqueKey(id) {
+			return nil, cli.Usagef("%q is neither a CommitLog offset nor a generated id; such a unique key needs --topic", id)
+		}
 	}
 	found, err := findMessages(ctx, a, topic, id)
 	if err != nil {

@@ -4,12 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"strconv"
 	"strings"
-	"sync"
-	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -18,7 +15,6 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
-	"github.com/quorate/quorate/internal/filter/sql92"
 	"github.com/quorate/quorate/message"
 )
 
@@ -30,86 +26,9 @@ const (
 
 func NewMessageCommand() *cobra.Command {
 	cmd := cli.Noun("msg", "Send, read and trace messages; manage dead letters", newMessageSend(), newMessageTail(), newMessageGet(), newMessageQuery(), newMessageTrace(),
-		newMessageDLQ(), newMessageParked(), newMessageDelayed(), newMessageRecall())
+		newMessageDLQ(), newMessageParked(), newMessageDelayed(), newMessageRecall(), newMessageConsume())
 	cli.AddTargetFlag(cmd)
 	return cmd
-}
-
-func newMessageSend() *cobra.Command {
-	var m client.Message
-	var properties []string
-	var queue int32
-	var broker, at, messageGroup string
-	var count int
-	cmd := &cobra.Command{
-		Use: "send TOPIC BODY|-", Short: "Send a message; - reads the body from standard input (exit 1 unless SEND_OK)", Args: cli.Args(2, "TOPIC BODY|-"),
-		Example: "  quorate msg send orders hello --tag paid --key order-1042\n  quorate msg send orders reminder --delay 90s",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if broker == "" && cmd.Flags().Changed("queue") {
-				return cli.Usagef("--queue %d needs --broker: queue ids are per broker", queue)
-			}
-			if broker != "" && messageGroup != "" {
-				return cli.Usagef("--message-group chooses the broker and queue; omit --broker")
-			}
-			if err := setDeliveryTime(cmd, &m, at); err != nil {
-				return err
-			}
-			m.Topic, m.Body = args[0], []byte(args[1])
-			if args[1] == "-" {
-				body, err := io.ReadAll(cmd.InOrStdin())
-				if err != nil {
-					return err
-				}
-				m.Body = body
-			}
-			var err error
-			if m.Properties, err = parsePairs(properties); err != nil {
-				return err
-			}
-			return cli.WithClient(cmd, client.Config{}, func(ctx context.Context, c *client.Client) error {
-				p := c.NewProducer(client.ProducerConfig{Group: toolsProducer, Retries: 2})
-				return sendOften(cmd, count, func() (client.SendResult, error) {
-					if broker != "" {
-						return p.SendTo(ctx, client.Queue{Topic: m.Topic, BrokerName: broker, QueueID: queue}, &m)
-					}
-					return sendInOrder(ctx, c, p, &m, messageGroup)
-				})
-			})
-		},
-	}
-	f := cmd.Flags()
-	f.StringVarP(&m.Tags, "tag", "t", "", "tag")
-	f.StringSliceVarP(&m.Keys, "key", "k", nil, "keys")
-	f.IntVar(&m.DelayLevel, "delay-level", 0, "delay level, 1 (1 s) to 18 (2 h)")
-	f.Var((*delayFlag)(&m.Delay), "delay", "deliver after this time, such as 90s, 1h30m or 2d")
-	f.StringVar(&at, "at", "", "deliver at this local date and time, RFC 3339 time or epoch millisecond")
-	f.StringArrayVarP(&properties, "property", "p", nil, "key=value, may be repeated")
-	f.StringVar(&messageGroup, "message-group", "", "FIFO message group; chooses the same queue as for gRPC producers")
-	f.StringVarP(&broker, "broker", "b", "", "send to this broker name")
-	f.Int32VarP(&queue, "queue", "q", 0, "queue id on --broker")
-	f.IntVarP(&count, "count", "c", 1, "number of times to send")
-	return cmd
-}
-
-// sendOften sends and prints each answer. It fails at once with a send, and at the end when an answer proves too little.
-func sendOften(cmd *cobra.Command, count int, send func() (client.SendResult, error)) error {
-	var unconfirmed []error
-	for range count {
-		r, err := send()
-		if err != nil {
-			return err
-		}
-		if err := printSendResult(cmd, r); err != nil {
-			return err
-		}
-		if err := cli.Confirmed(r); err != nil {
-			unconfirmed = append(unconfirmed, err)
-		}
-	}
-	if len(unconfirmed) > 0 {
-		return fmt.Errorf("%d of %d sends are not confirmed: %w", len(unconfirmed), count, unconfirmed[0])
-	}
-	return nil
 }
 
 func parsePairs(words []string) (map[string]string, error) {
@@ -136,124 +55,6 @@ func printSendResult(cmd *cobra.Command, r client.SendResult) error {
 	}
 	return cli.Emit(cmd, result, "%s  id %s  %s queue %d offset %d  durability %s%s",
 		r.Status, r.ID, r.Queue.BrokerName, r.Queue.QueueID, r.Offset, cli.OrDash(r.Durability), recall)
-}
-
-func newMessageTail() *cobra.Command {
-	var from, tags, sql string
-	var count int64
-	var follow bool
-	cmd := &cobra.Command{
-		Use: "tail TOPIC", Short: "Print a topic's messages without changing consumer offsets", Args: cli.Args(1, "TOPIC"),
-		Example: "  quorate msg tail orders\n  quorate msg tail orders --from start --follow=false -o json\n" +
-			`  quorate msg tail orders --sql "region = 'eu' AND amount > 100"`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			o := tailOptions{topic: args[0], from: from, tags: tags, count: count, follow: follow, sql: sql}
-			if cmd.Flags().Changed("sql") {
-				if tags != "" {
-					return cli.Usagef("use either --tags or --sql; SQL92 can test tags, as in TAGS IN ('a', 'b')")
-				}
-				if _, err := sql92.Compile(sql); err != nil { // RocketMQ would return all messages
-					return cli.Usage(err)
-				}
-			}
-			if from != "start" && from != "end" {
-				var err error
-				if o.at, err = cli.ParseTime(from); err != nil {
-					return err
-				}
-			}
-			return cli.WithClient(cmd, client.Config{}, func(ctx context.Context, c *client.Client) error { return tail(ctx, cmd, c, o) })
-		},
-	}
-	f := cmd.Flags()
-	f.StringVar(&from, "from", "end", "start, end, now, -1h, a date and time, or milliseconds")
-	f.StringVarP(&tags, "tags", "t", "", "only these tags: a || b")
-	f.StringVar(&sql, "sql", "", "only messages that match this SQL92 expression; the broker needs enablePropertyFilter=true")
-	f.Int64VarP(&count, "count", "c", math.MaxInt64, "stop after this many messages")
-	f.BoolVarP(&follow, "follow", "f", true, "wait for more (--follow=false stops at the end)")
-	return cmd
-}
-
-type tailOptions struct {
-	topic, from, tags string
-	sql               string
-	at                time.Time // where from is neither start nor end
-	count             int64
-	follow            bool
-}
-
-// tail reads all queues of a topic side by side and prints what they hold.
-func tail(ctx context.Context, cmd *cobra.Command, c *client.Client, o tailOptions) error {
-	queues, err := c.Queues(ctx, o.topic)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	out := make(chan *client.Received, 64)
-	failures := make(chan error, len(queues))
-	var wg sync.WaitGroup
-	for _, q := range queues {
-		wg.Go(func() { failures <- tailQueue(ctx, c, q, o, out) })
-	}
-	go func() { wg.Wait(); close(out) }()
-	left := o.count
-	for m := range out {
-		if left > 0 {
-			if err := printReceived(cmd, m); err != nil {
-				return err
-			}
-		}
-		if left--; left == 0 {
-			cancel()
-		}
-	}
-	var errs []error
-	for range queues {
-		if err := <-failures; err != nil && !errors.Is(err, context.Canceled) {
-			errs = append(errs, err)
-		}
-	}
-	return errors.Join(errs...)
-}
-
-func tailQueue(ctx context.Context, c *client.Client, q client.Queue, o tailOptions, out chan<- *client.Received) error {
-	first, end, err := c.Bounds(ctx, q)
-	if err != nil {
-		return err
-	}
-	offset := end
-	switch o.from {
-	case "end":
-	case "start":
-		offset = first
-	default:
-		if offset, err = c.OffsetAt(ctx, q, o.at); err != nil {
-			return err
-		}
-	}
-	hold := 5 * time.Second
-	if !o.follow {
-		hold = 0
-	}
-	for o.follow || offset < end {
-		r, err := c.Pull(ctx, client.PullRequest{Group: toolsConsumer, Queue: q, Offset: offset, Expression: o.tags, SQL: o.sql, Hold: hold})
-		if err != nil {
-			return err
-		}
-		for _, m := range r.Messages {
-			select {
-			case out <- m:
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		}
-		if r.Next == offset && len(r.Messages) == 0 && !o.follow {
-			return nil
-		}
-		offset = r.Next
-	}
-	return nil
 }
 
 func printReceived(cmd *cobra.Command, m *client.Received) error {
@@ -304,7 +105,7 @@ func bodyText(b []byte) string {
 func newMessageGet() *cobra.Command {
 	var topic string
 	cmd := &cobra.Command{
-		Use: "get ID", Short: "Show one message by offset id, or by unique key with --topic", Args: cli.Args(1, "ID"),
+		Use: "get ID", Short: "Show one message by its unique key or offset id", Args: cli.Args(1, "ID"),
 		Example: "  quorate msg get 7F00000100002A9F0000000000000000",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
@@ -321,7 +122,7 @@ func newMessageGet() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVarP(&topic, "topic", "t", "", "topic; if given, ID is tried as a unique key first")
+	cmd.Flags().StringVarP(&topic, "topic", "t", "", "search only this topic, and try ID as a unique key first")
 	return cmd
 }
 
@@ -333,17 +134,34 @@ func findMessages(ctx context.Context, a *admin.Client, topic, id string) ([]*cl
 			return found, err
 		}
 	}
-	if _, _, err := message.ParseOffsetID(id); err != nil {
-		if topic == "" {
-			return nil, cli.Usagef("%q is not an offset id; a unique key needs --topic", id)
+	if _, _, err := message.ParseOffsetID(id); err == nil {
+		records, err := a.ViewMessage(ctx, topic, id)
+		if err == nil {
+			return client.DecodeRecords("", records)
 		}
+		if topic != "" || !errors.Is(err, admin.ErrForeignAddress) {
+			return nil, err
+		}
+		found, searchErr := a.FindUniqueKey(ctx, id) // a unique key can look like an offset id
+		if searchErr != nil {
+			searchErr = fmt.Errorf("%w\nas an offset id: %w", searchErr, err)
+		}
+		return found, searchErr
+	}
+	switch {
+	case topic != "":
 		return nil, fmt.Errorf("message %s %w in topic %s", id, admin.ErrNotFound, topic)
+	case !looksLikeUniqueKey(id):
+		return nil, cli.Usagef("%q is not a message id, which has at least %d hexadecimal digits; any other unique key needs --topic", id, idDigitsMin)
 	}
-	records, err := a.ViewMessage(ctx, topic, id)
-	if err != nil {
-		return nil, err
-	}
-	return client.DecodeRecords("", records)
+	return a.FindUniqueKey(ctx, id)
+}
+
+// idDigitsMin is the length of the shortest unique keys that clients generate.
+const idDigitsMin = 32
+
+func looksLikeUniqueKey(id string) bool {
+	return len(id) >= idDigitsMin && strings.Trim(id, "0123456789abcdefABCDEF") == ""
 }
 
 func printMessage(cmd *cobra.Command, m *client.Received) error {
