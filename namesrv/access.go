@@ -22,6 +22,7 @@ func accessRules() clustergate.Rules {
 		protocol.CodeGetHasUnitSubUnunitTopicList:     clustergate.Lookup,
 		protocol.CodeGetKVConfig:                      clustergate.Lookup,
 		protocol.CodeGetKVListByNamespace:             clustergate.Lookup,
+		protocol.CodeQuorateServerState:               clustergate.Lookup,
 
 		protocol.CodeGetNameServerConfig:  clustergate.Inspect,
 		protocol.CodeQuorateListOpenPorts: clustergate.Inspect,

@@ -38,6 +38,7 @@ func (s *Server) Routes() []remoting.Route {
 		lookup(s, remoting.Admin, s.wipeWritePerm),
 		lookup(s, remoting.Admin, s.addWritePerm),
 
+		remoting.Handle(remoting.Admin, s.serverState),
 		remoting.Handle(remoting.Admin, s.putKV),
 		remoting.Handle(remoting.Admin, s.getKV),
 		remoting.Handle(remoting.Admin, s.deleteKV),
@@ -132,6 +133,7 @@ func keepZone(data *protocol.TopicRouteData, zone string) {
 }
 
 func (s *Server) getClusterInfo(_ context.Context, c remoting.Call[protocol.GetBrokerClusterInfoRequest]) (*remoting.Reply, error) {
+	s.noteAnnouncement(c.Conn, c.Command)
 	if _, wanted := c.Command.Ext.Lookup(protocol.FieldMasterEpochs); wanted {
 		return s.clusterInfoWithEpochs()
 	}

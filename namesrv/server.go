@@ -27,16 +27,17 @@ const noticeTimeout = 300 * time.Millisecond
 
 // Server is one NameServer.
 type Server struct {
-	settings *settings
-	kv       *kvStore
-	fs       vfs.FS
-	router   *remoting.Router
-	gate     *remoting.Gate // a pointer keeps Server comparable, as released
-	client   *remoting.Client
-	logger   *slog.Logger
-	notices  chan route.Notice
-	figures  *figures
-	rescan   chan struct{} // the scan interval changed
+	settings  *settings
+	kv        *kvStore
+	announced *announcements
+	fs        vfs.FS
+	router    *remoting.Router
+	gate      *remoting.Gate // a pointer keeps Server comparable, as released
+	client    *remoting.Client
+	logger    *slog.Logger
+	notices   chan route.Notice
+	figures   *figures
+	rescan    chan struct{} // the scan interval changed
 
 	started time.Time // of Run
 
@@ -66,7 +67,7 @@ func New(cfg Config, logger *slog.Logger) (*Server, error) {
 	}
 	logger = ratelog.New(logger).With("component", "namesrv") // a stranger can make it complain
 	s := &Server{
-		settings: newSettings(cfg), kv: kv, fs: cfg.FS, logger: logger,
+		settings: newSettings(cfg), kv: kv, announced: newAnnouncements(), fs: cfg.FS, logger: logger,
 		notices: make(chan route.Notice, cfg.NoticesQueueMax), rescan: make(chan struct{}, 1), figures: newFigures(), gate: &gate,
 		table: route.New(tableConfig(cfg, cfg.Reloadable)), arrived: make(chan struct{}),
 	}

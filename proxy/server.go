@@ -5,6 +5,7 @@ package proxy
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -34,6 +35,8 @@ type Server struct {
 	logger       *slog.Logger
 	client       *remoting.Client
 	relay        *remoting.Client // to NameServers, without the rights of a cluster member
+	nameServers  *nameservers.List
+	instance     string // see protocol.ServerState
 	watcher      *routes.Watcher
 	forwarder    *forward.Forwarder
 	transactions transactions
@@ -74,8 +77,8 @@ func newServer(cfg Config, listeners map[string]net.Listener, logger *slog.Logge
 	s := &Server{cfg: cfg, logger: logger, host: host, ports: map[string]string{}, servers: map[net.Listener]*remoting.Server{}}
 	s.client = remoting.NewClient(remoting.ClientConfig{Dial: cfg.Dial, TLS: cfg.ClientTLS}, logger)
 	s.relay = remoting.NewClient(remoting.ClientConfig{Dial: cfg.Dial, TLS: cfg.ClientTLS.Relaying()}, logger)
-	list := nameservers.NewList(cfg.NameServers, cfg.Discovery, cfg.Dial, logger)
-	s.watcher = routes.New(list, cfg.PollInterval, nameServerInvoker{s.client, s.relay}, logger)
+	s.nameServers, s.instance = nameservers.NewList(cfg.NameServers, cfg.Discovery, cfg.Dial, logger), rand.Text()
+	s.watcher = routes.New(s.nameServers, cfg.PollInterval, nameServerInvoker{s.client, s.relay}, logger)
 	callers, _ := cfg.Auth.parse() // validated above
 	s.forwarder = forward.New(forward.Config{Hold: cfg.Hold, BytesMax: cfg.HeldBytesMax, Callers: callers}, s.watcher, s.client, logger)
 	for group, l := range listeners {
@@ -91,7 +94,11 @@ func newServer(cfg Config, listeners map[string]net.Listener, logger *slog.Logge
 			Limits: remoting.Limits{IdleTimeout: conf.ZeroIsNever(cfg.IdleTimeout), DataMax: requestsMax},
 		}, router, s.replyFor, s.closed, logger)
 	}
-	s.main = s.servers[listeners[""]]
+	if s.main = s.servers[listeners[""]]; s.main != nil {
+		if err := s.announceAt(listeners[""]); err != nil {
+			return nil, fmt.Errorf("proxy listener: %w", err)
+		}
+	}
 	if port != "" {
 		s.ports[""] = port
 	}

@@ -125,7 +125,7 @@ type target struct {
 	version    protocol.DataVersion // of the last REGISTER_BROKER, if one was sent
 	outdated   bool                 // stale was set, and no full registration has succeeded since
 	fullAt     time.Time
-	failing    bool
+	failing    atomic.Bool
 }
 
 // New starts nothing.
@@ -231,8 +231,7 @@ func (r *Registrar) serve(ctx context.Context, t *target) {
 				break
 			}
 			t.registered.Store(false) // the next attempt sends everything
-			if !t.failing {
-				t.failing = true
+			if !t.failing.Swap(true) {
 				r.logger.Warn("cannot register with the NameServer; retrying", "namesrv", t.addr, "error", err)
 			}
 			lifecycle.Sleep(ctx, pause)
@@ -258,7 +257,7 @@ func (r *Registrar) serve(ctx context.Context, t *target) {
 
 func (r *Registrar) succeeded(t *target, change int64) {
 	t.known.Advance(change)
-	t.failing = false
+	t.failing.Store(false)
 	if !t.registered.Swap(true) {
 		r.logger.Info("broker registered", "namesrv", t.addr, "broker", r.self.Broker, "address", r.self.Addr)
 	}
@@ -304,7 +303,7 @@ func (r *Registrar) register(ctx context.Context, t *target, version protocol.Da
 	if part != "" {
 		cmd.Ext = cmd.Ext.Add(protocol.ExtRegisterPart, part)
 	}
-	answer, err := r.invoke(ctx, t, cmd)
+	answer, err := r.invokeAnnouncing(ctx, t, cmd)
 	if err != nil {
 		return fmt.Errorf("register: %w", err)
 	}
@@ -353,9 +352,9 @@ func (r *Registrar) query(ctx context.Context, t *target, version protocol.DataV
 	if err != nil {
 		return false, err
 	}
-	answer, err := r.ask(ctx, t, &protocol.QueryDataVersionRequest{
+	answer, err := r.invokeAnnouncing(ctx, t, protocol.NewRequest(&protocol.QueryDataVersionRequest{
 		BrokerName: r.self.Broker, BrokerAddr: r.self.Addr, ClusterName: r.self.Cluster, BrokerID: r.rank.Load().id,
-	}, body)
+	}, body))
 	if err != nil {
 		return false, fmt.Errorf("query data version: %w", err)
 	}

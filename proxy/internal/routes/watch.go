@@ -50,6 +50,8 @@ type Group struct {
 type Watcher struct {
 	// Idle, if set before Run, reports that no client is connected. Known groups are then polled every idleInterval only.
 	Idle func() bool
+	// Self, if set before Run, is announced to the NameServers.
+	Self *Self
 
 	list     *nameservers.List
 	invoker  nameservers.Invoker
@@ -68,12 +70,13 @@ type Watcher struct {
 
 // view is the last response of one NameServer.
 type view struct {
-	addr    string
-	heard   time.Time
-	failing bool
-	body    []byte
-	epochs  string
-	groups  map[string]listing
+	addr      string
+	heard     time.Time
+	announced time.Time
+	failing   bool
+	body      []byte
+	epochs    string
+	groups    map[string]listing
 }
 
 // listing is one NameServer's entry for a group.
@@ -160,7 +163,7 @@ func (w *Watcher) poll(ctx context.Context, v *view) error {
 	defer cancel()
 	cmd := protocol.NewRequest(&protocol.GetBrokerClusterInfoRequest{}, nil)
 	cmd.Ext = cmd.Ext.Add(protocol.FieldMasterEpochs, "true")
-	resp, err := w.invoker.Invoke(ctx, v.addr, cmd)
+	resp, err := w.sendPoll(ctx, v, cmd)
 	if err != nil {
 		return err
 	}

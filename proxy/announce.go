@@ -1,0 +1,26 @@
+package proxy
+
+import (
+	"context"
+	"net"
+
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/proxy/internal/routes"
+	"github.com/quorate/quorate/remoting"
+)
+
+// announceAt makes the watcher announce the main port. remotingAccessAddr is not used, since several proxies may share it.
+func (s *Server) announceAt(l net.Listener) error {
+	host, port, err := net.SplitHostPort(l.Addr().String())
+	if net.ParseIP(host).IsUnspecified() {
+		host = ""
+	}
+	s.watcher.Self = &routes.Self{Addr: net.JoinHostPort(host, port), Instance: s.instance, Invoker: s.client}
+	return err
+}
+
+func (s *Server) serverState(context.Context, remoting.Call[protocol.GetServerStateRequest]) (*remoting.Reply, error) {
+	body, err := fastjson.Marshal(protocol.ServerState{Role: protocol.RoleProxy, Instance: s.instance, NameServers: s.nameServers.Addrs()})
+	return &remoting.Reply{Body: body}, err
+}
