@@ -217,6 +217,8 @@ func (s *Server) cleanBrokerData(ctx context.Context, c remoting.Call[protocol.C
 	command := &replicas.Clean{Name: h.BrokerName, IDs: ids, Living: h.IsCleanLivingBroker}
 	if g, ok := s.machine.group(h.BrokerName); ok {
 		command.Alive = s.alive(&g)
+		// The state machine takes a group with a master or a pending election for alive, which a stopped group has for ever.
+		command.Living = command.Living || len(ids) == 0 && len(command.Alive) == 0 && s.now() > lead.HeartbeatTimeout && (g.Master == 0 || !s.lives(&g))
 	}
 	r, err := s.propose(ctx, command)
 	if err != nil {
