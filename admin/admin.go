@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/fastjson"
@@ -24,11 +26,14 @@ const requestTimeout = 5 * time.Second
 type Client struct {
 	remoting    *remoting.Client
 	nameServers []string
+	proxies     []string
+	onlyGiven   bool                    // see OnlyGivenNameServers
+	responder   *atomic.Pointer[string] // the NameServer that lookups try first
 }
 
 // New uses rc for its connections and does not close it.
 func New(rc *remoting.Client, nameServers []string) *Client {
-	return &Client{remoting: rc, nameServers: slices.Clone(nameServers)}
+	return &Client{remoting: rc, nameServers: slices.Clone(nameServers), responder: new(atomic.Pointer[string])}
 }
 
 // NameServers are the addresses in use.
@@ -64,9 +69,32 @@ func (c *Client) raw(ctx context.Context, addr string, req protocol.Request) ([]
 
 // lookUp returns the JSON body of the first NameServer that responds.
 func lookUp[T any](ctx context.Context, c *Client, req protocol.Request) (T, error) {
-	return nameservers.Lookup(ctx, c.nameServers, nameservers.UntilResponse, func(ctx context.Context, addr string) (body T, err error) {
+	return firstResponse(ctx, c, func(ctx context.Context, addr string) (body T, err error) {
 		err = c.call(ctx, addr, req, nil, nil, &body)
 		return body, err
+	})
+}
+
+// firstResponse queries the NameServers in order, but begins with the last one that succeeded, so that a silent one delays only
+// one lookup. A refusal waits at most stragglerWait for the NameServers before it.
+func firstResponse[T any](ctx context.Context, c *Client, query func(ctx context.Context, addr string) (T, error)) (T, error) {
+	addrs := c.nameServers
+	if last := c.responder.Load(); last != nil {
+		i := slices.Index(addrs, *last)
+		addrs = slices.Concat(addrs[i:], addrs[:i])
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	giveUp := sync.OnceValue(func() *time.Timer { return time.AfterFunc(stragglerWait, cancel) })
+	defer func() { giveUp().Stop() }()
+	return nameservers.Lookup(ctx, addrs, nameservers.UntilResponse, func(ctx context.Context, addr string) (T, error) {
+		value, err := query(ctx, addr)
+		if err == nil {
+			c.responder.Store(&addr)
+		} else if refused(err) {
+			giveUp()
+		}
+		return value, err
 	})
 }
 

@@ -42,9 +42,23 @@ func (c Cluster) All() []protocol.BrokerData {
 	return all
 }
 
-// Cluster asks a NameServer for all brokers.
+// Cluster asks a NameServer for all brokers. It passes over one that knows none, such as a new one.
 func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 	info, err := lookUp[protocol.ClusterInfo](ctx, c, &protocol.GetBrokerClusterInfoRequest{})
+	if err == nil && len(info.BrokerAddrTable) == 0 && len(c.nameServers) > 1 {
+		other, err := nameservers.Lookup(ctx, c.nameServers, nameservers.UntilAllQueried, func(ctx context.Context, addr string) (found protocol.ClusterInfo, err error) {
+			if err = c.call(ctx, addr, &protocol.GetBrokerClusterInfoRequest{}, nil, nil, &found); err == nil && len(found.BrokerAddrTable) == 0 {
+				return found, protocol.Errorf(protocol.BrokerNotExist, "no broker is registered")
+			}
+			if err == nil {
+				c.responder.Store(&addr)
+			}
+			return found, err
+		})
+		if err == nil {
+			info = other
+		}
+	}
 	return Cluster{ClusterInfo: info}, err
 }
 
@@ -132,7 +146,7 @@ func (c *Client) DeleteKV(ctx context.Context, namespace, key string) error {
 
 // KV reads a pair.
 func (c *Client) KV(ctx context.Context, namespace, key string) (string, error) {
-	return nameservers.Lookup(ctx, c.nameServers, nameservers.UntilResponse, func(ctx context.Context, addr string) (string, error) {
+	return firstResponse(ctx, c, func(ctx context.Context, addr string) (string, error) {
 		var h protocol.GetKVConfigResponse
 		err := c.call(ctx, addr, &protocol.GetKVConfigRequest{Namespace: namespace, Key: key}, nil, &h, nil)
 		return h.Value, err

@@ -90,9 +90,16 @@ func (c *Client) Topology(ctx context.Context) (Topology, error) {
 	if err != nil {
 		return Topology{}, err
 	}
-	t := c.survey(ctx, info.All(), info.Names())
+	w := c.newCrawl(ctx)
+	w.watch(info.All(), info.Names())
+	return w.topology(info), nil
+}
+
+// topology finishes a crawl of all registered brokers.
+func (w *crawl) topology(info Cluster) Topology {
 	// Every broker registers this topic as writable, so its route shows which groups lost their write permission.
-	route, err := c.Route(ctx, names.SelfTest)
+	route, err := w.client.Route(w.ctx, names.SelfTest)
+	t := w.survey(info.All())
 	if err != nil && !Is(err, protocol.TopicNotExist) && !Is(err, protocol.NoPermission) {
 		t.routeErr = err
 	}
@@ -101,7 +108,7 @@ func (c *Client) Topology(ctx context.Context) (Topology, error) {
 			return q.BrokerName == g.Name && q.Perm&protocol.PermWrite == 0
 		})
 	}
-	return t, nil
+	return t
 }
 
 // ReplicaGroup queries the brokers that have a broker name.
@@ -124,6 +131,25 @@ func (c *Client) registered(ctx context.Context, name string) (protocol.BrokerDa
 
 // survey completes the registered groups. It adds the groups of clusters that only a Controller still knows.
 func (c *Client) survey(ctx context.Context, registered []protocol.BrokerData, clusters []string) Topology {
+	w := c.newCrawl(ctx)
+	w.watch(registered, clusters)
+	return w.survey(registered)
+}
+
+// watch starts the queries of the registered brokers. It must be the first to start any.
+func (w *crawl) watch(registered []protocol.BrokerData, clusters []string) {
+	w.clusters, w.followBrokers = clusters, true
+	for _, b := range registered {
+		w.names = append(w.names, b.BrokerName)
+	}
+	for _, b := range registered {
+		for _, addr := range b.BrokerAddrs {
+			w.broker(addr)
+		}
+	}
+}
+
+func (w *crawl) survey(registered []protocol.BrokerData) Topology {
 	var t Topology
 	for _, b := range registered {
 		g := &ReplicaGroup{Cluster: b.Cluster, Name: b.BrokerName}
@@ -132,23 +158,15 @@ func (c *Client) survey(ctx context.Context, registered []protocol.BrokerData, c
 		}
 		t.Groups = append(t.Groups, g)
 	}
-	concurrently(t.members(), func(m *Member) { c.probe(ctx, m) })
-	for _, addrs := range t.controllerLists() {
-		if slices.ContainsFunc(t.Controllers, func(s ControllerSet) bool { return s.hasAll(addrs) }) {
-			continue
-		}
-		set := c.Controllers(ctx, addrs, t.names()...)
-		t.Controllers = append(t.Controllers, set)
-		t.addControlled(set, clusters)
+	w.fill(t.members())
+	t.Controllers = w.controllerSets(t.controllerLists())
+	for _, set := range t.Controllers {
+		t.addControlled(set, w.clusters)
 	}
 	for _, g := range t.Groups {
 		g.addRefused()
 	}
-	concurrently(t.members(), func(m *Member) {
-		if m.RouteID < 0 {
-			c.probe(ctx, m)
-		}
-	})
+	w.fill(t.members())
 	for _, g := range t.Groups {
 		g.addMissing()
 	}
@@ -157,11 +175,14 @@ func (c *Client) survey(ctx context.Context, registered []protocol.BrokerData, c
 }
 
 func (c *Client) probe(ctx context.Context, m *Member) {
-	if m.Runtime, m.Err = c.Runtime(ctx, m.Addr); m.Err != nil {
+	first, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	text, err := c.BrokerConfig(first, m.Addr)
+	if m.Err = err; err != nil {
 		return
 	}
-	text, err := c.BrokerConfig(ctx, m.Addr)
-	if m.Config, m.Err = ParseConfig(text), err; err != nil {
+	m.Config = ParseConfig(text)
+	if m.Runtime, m.Err = c.Runtime(ctx, m.Addr); m.Err != nil {
 		return
 	}
 	switch state, err := c.HAState(ctx, m.Addr); {

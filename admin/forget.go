@@ -1,0 +1,95 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/protocol"
+)
+
+const (
+	// forgetWait exceeds the default of controllerHeartBeatTimeoutMills, for which a stopped broker counts as alive.
+	forgetWait = 15 * time.Second
+	// pollInterval is the pause between checks of a condition that a command waits for.
+	pollInterval = 200 * time.Millisecond
+)
+
+// ForgetBrokers removes stopped brokers of a replica group from the Controllers; without ids, the whole group. It waits until the
+// Controllers have noticed the stop, and succeeds if they do not know the brokers. With nil controllers, it uses those of the
+// registered brokers.
+func (c *Client) ForgetBrokers(ctx context.Context, controllers []string, brokerName string, ids ...int64) error {
+	sets, err := c.controllerSets(ctx, controllers, brokerName)
+	if err != nil {
+		return err
+	}
+	for _, set := range sets {
+		if err := c.forgetAt(ctx, set, brokerName, ids); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Client) controllerSets(ctx context.Context, controllers []string, brokerName string) ([]ControllerSet, error) {
+	if len(controllers) == 0 {
+		t, err := c.Topology(ctx)
+		return t.Controllers, err
+	}
+	return []ControllerSet{c.Controllers(ctx, controllers, brokerName)}, nil
+}
+
+// usable fails unless the set has a leader whose state the caller may read, and so also change.
+func (s *ControllerSet) usable() error {
+	if s.Err == nil && s.Leader == "" {
+		return fmt.Errorf("%w; start a majority of them", ErrNoController)
+	}
+	return s.Err
+}
+
+func (c *Client) forgetAt(ctx context.Context, set ControllerSet, brokerName string, ids []int64) error {
+	if err := set.usable(); err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	for deadline := time.Now().Add(forgetWait); ; {
+		info, err := c.SyncStateSets(ctx, set.Leader, []string{brokerName})
+		if err != nil {
+			return err
+		}
+		g := info.ReplicasInfoTable[brokerName]
+		var known, alive []string
+		for _, r := range slices.Concat(g.InSyncReplicas, g.NotInSyncReplicas) {
+			if len(ids) > 0 && !slices.Contains(ids, r.BrokerID) {
+				continue
+			}
+			known = append(known, strconv.FormatInt(r.BrokerID, 10))
+			if r.Alive != nil && *r.Alive {
+				alive = append(alive, fmt.Sprintf("%s (id %d)", r.BrokerAddress, r.BrokerID))
+			}
+		}
+		switch {
+		case len(known) == 0:
+			return nil
+		case len(alive) == 0: // by id, because Controllers of earlier releases take a group with a pending election for alive
+			return c.CleanBrokerData(ctx, set.Leader, set.clusterOf(brokerName), brokerName, strings.Join(known, ";"), false)
+		case time.Now().After(deadline):
+			return fmt.Errorf("nothing was changed: the Controllers still count %s of %s as running; stop the broker, wait for "+
+				"controllerHeartBeatTimeoutMills and repeat the command", strings.Join(alive, ", "), brokerName)
+		case !lifecycle.Sleep(ctx, pollInterval):
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (s *ControllerSet) clusterOf(brokerName string) string {
+	if s.State != nil {
+		if i := slices.IndexFunc(s.State.Groups, func(g protocol.ControllerGroup) bool { return g.Broker == brokerName }); i >= 0 {
+			return s.State.Groups[i].Cluster
+		}
+	}
+	return "DefaultCluster" // RocketMQ's Controllers do not list their groups
+}

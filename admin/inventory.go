@@ -1,0 +1,292 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/protocol"
+)
+
+// Role is the kind of a server. It is also the command that runs it.
+type Role string
+
+// Roles.
+const (
+	RoleNameServer Role = protocol.RoleNameServer
+	RoleController Role = protocol.RoleController
+	RoleBroker     Role = protocol.RoleBroker
+	RoleProxy      Role = protocol.RoleProxy
+)
+
+// Server is one server of a cluster.
+type Server struct {
+	Role Role
+	Addr string // where it accepts administrative requests
+	Host string // of Addr
+	Name string // the broker name or the Controller id
+	Err  error  // why it did not respond; a refusal is a response
+}
+
+// String names the server in a message.
+func (s Server) String() string {
+	kind := map[Role]string{RoleNameServer: "NameServer", RoleController: "Controller"}[s.Role]
+	return strings.Join(strings.Fields(cmp.Or(kind, string(s.Role))+" "+s.Name+" "+s.Addr), " ")
+}
+
+func newServer(role Role, addr, name string, err error) Server {
+	if refused(err) {
+		err = nil
+	}
+	return Server{Role: role, Addr: addr, Host: hostOf(addr), Name: name, Err: err}
+}
+
+// Inventory is every server of a cluster.
+type Inventory struct {
+	Topology
+	Servers []Server // each once: NameServers, Controllers, brokers, proxies
+
+	nameServers, proxies []*entryPoint
+}
+
+// Of returns the servers of one role.
+func (inv Inventory) Of(role Role) []Server {
+	return slices.DeleteFunc(slices.Clone(inv.Servers), func(s Server) bool { return s.Role != role })
+}
+
+// WithProxies returns a client whose inventory also has these proxies, even if they are down or do not announce themselves.
+func (c *Client) WithProxies(addrs []string) *Client {
+	other := *c
+	other.proxies = slices.Clone(addrs)
+	return &other
+}
+
+// Inventory queries all servers at once. It fails only if no NameServer responds.
+func (c *Client) Inventory(ctx context.Context) (Inventory, error) {
+	info, err := c.Cluster(ctx)
+	if err != nil {
+		return Inventory{}, err
+	}
+	w := c.newCrawl(ctx)
+	w.registered = &info
+	w.watch(info.All(), info.Names())
+	follow(w, w.entries, slices.Concat(c.nameServers, c.proxies), w.entry)
+	inv := Inventory{Topology: w.topology(info)}
+	inv.nameServers, inv.proxies = w.entryPoints()
+	for _, e := range inv.nameServers {
+		inv.Servers = append(inv.Servers, newServer(RoleNameServer, e.addr, "", e.err))
+	}
+	for _, set := range inv.Controllers {
+		for _, n := range set.Nodes {
+			if n.Err == nil || !set.removed(n) {
+				inv.Servers = append(inv.Servers, newServer(RoleController, n.Addr, n.ID, n.Err))
+			}
+		}
+	}
+	for _, g := range inv.Groups {
+		for _, m := range g.Members {
+			if m.Addr != "" {
+				inv.Servers = append(inv.Servers, newServer(RoleBroker, m.Addr, g.Name, m.Err))
+			}
+		}
+	}
+	inv.addProxies(ctx, c.proxies)
+	return inv, nil
+}
+
+// addProxies lists a proxy under the name that other servers have for its host. NameServers know only its IP address.
+func (inv *Inventory) addProxies(ctx context.Context, listed []string) {
+	if len(inv.proxies) == 0 {
+		return
+	}
+	var hosts []string
+	for _, s := range inv.Servers {
+		hosts = append(hosts, s.Host)
+	}
+	for _, addr := range listed {
+		hosts = append(hosts, hostOf(addr))
+	}
+	names := namesByIP(ctx, hosts)
+	var proxies []Server
+	for _, e := range inv.proxies {
+		if name := names[hostOf(e.addr)]; name != "" && !slices.Contains(hosts, hostOf(e.addr)) {
+			e.addr = withHost(e.addr, name)
+		}
+		if !slices.ContainsFunc(proxies, func(s Server) bool { return s.Addr == e.addr }) {
+			proxies = append(proxies, newServer(RoleProxy, e.addr, "", e.err))
+		}
+	}
+	slices.SortFunc(proxies, func(a, b Server) int { return cmp.Compare(a.Addr, b.Addr) })
+	inv.Servers = append(inv.Servers, proxies...)
+}
+
+// resolveTimeout bounds the lookups of namesByIP. A host whose lookup fails keeps its IP address as its name.
+const resolveTimeout = 500 * time.Millisecond
+
+func namesByIP(ctx context.Context, hosts []string) map[string]string {
+	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	names := map[string]string{}
+	hosts = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(hosts))), func(host string) bool { return net.ParseIP(host) != nil })
+	concurrently(hosts, func(host string) {
+		ips, err := net.DefaultResolver.LookupHost(ctx, host)
+		if err != nil {
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		for _, ip := range ips {
+			names[ip] = min(cmp.Or(names[ip], host), host)
+		}
+	})
+	return names
+}
+
+// entryPoint is a NameServer or a proxy. Clients use both alike, so an address alone does not say which it is.
+type entryPoint struct {
+	addr    string
+	err     error
+	cluster Cluster
+	state   protocol.ServerState // empty for RocketMQ and earlier releases
+	foreign bool                 // a broker's address for a NameServer leads to another cluster from here
+	given   bool                 // it is one of the client's NameServers
+}
+
+func (w *crawl) entry(addr string) *entryPoint {
+	return visit(w, w.entries, addr, func(e *entryPoint) {
+		e.addr, e.given = addr, slices.Contains(w.client.nameServers, addr)
+		ctx, cancel := context.WithTimeout(w.ctx, probeTimeout)
+		defer cancel()
+		if e.err = w.client.call(ctx, addr, &protocol.GetBrokerClusterInfoRequest{}, nil, nil, &e.cluster.ClusterInfo); e.err != nil && !refused(e.err) {
+			return
+		}
+		if e.foreign = !e.given && e.cluster.disjoint(*w.registered); e.foreign {
+			return
+		}
+		if err := w.client.call(w.ctx, addr, &protocol.GetServerStateRequest{}, nil, nil, &e.state); !refused(err) {
+			e.err = cmp.Or(e.err, err)
+		}
+		w.responded(e)
+		if e.given {
+			follow(w, w.entries, seenFrom(addr, e.state.NameServers), w.entry)
+		}
+		for _, a := range e.announced(protocol.RoleBroker) {
+			follow(w, w.entries, a.NameServers, w.entry)
+		}
+		for _, a := range e.announced(protocol.RoleProxy) {
+			if w.followBrokers {
+				follow(w, w.entries, []string{a.Addr}, w.entry)
+			}
+		}
+	})
+}
+
+// announced returns the announcements of one role, with addresses for use on this host. A broker must still be registered.
+func (e *entryPoint) announced(role string) (all []protocol.Announcement) {
+	registered := e.cluster.addrs()
+	for _, a := range e.state.Announced {
+		if a.Role != role || role == protocol.RoleBroker && !registered[a.Addr] {
+			continue
+		}
+		if role == protocol.RoleProxy {
+			a.Addr = seenFrom(e.addr, []string{a.Addr})[0]
+		}
+		a.NameServers, a.Unreachable = seenFrom(a.Addr, a.NameServers), seenFrom(a.Addr, a.Unreachable)
+		all = append(all, a)
+	}
+	return all
+}
+
+// entryPoints returns each NameServer and proxy once, preferably under the address that other servers use.
+func (w *crawl) entryPoints() (nameServers, proxies []*entryPoint) {
+	named, announced := map[string]bool{}, map[string]string{}
+	for _, e := range w.entries {
+		for _, a := range e.announced(protocol.RoleBroker) {
+			for _, addr := range a.NameServers {
+				named[addr] = true
+			}
+		}
+		for _, a := range e.announced(protocol.RoleProxy) {
+			named[a.Addr], announced[a.Addr] = true, a.Instance
+		}
+	}
+	rank := func(e *entryPoint) int {
+		switch {
+		case e.err != nil:
+			return 2
+		case !named[e.addr]:
+			return 1
+		}
+		return 0
+	}
+	seen := map[string]*entryPoint{}
+	for _, e := range slices.SortedFunc(maps.Values(w.entries), func(a, b *entryPoint) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a.addr, b.addr)) }) {
+		instance := cmp.Or(e.state.Instance, announced[e.addr], e.addr)
+		switch same := seen[instance]; {
+		case e.foreign:
+			continue
+		case same != nil:
+			same.given = same.given || e.given
+			continue
+		case e.state.Role == protocol.RoleProxy, e.state.Role == "" && (announced[e.addr] != "" || slices.Contains(w.client.proxies, e.addr)):
+			proxies = append(proxies, e)
+		default:
+			nameServers = append(nameServers, e)
+		}
+		seen[instance] = e
+	}
+	slices.SortFunc(nameServers, func(a, b *entryPoint) int { return cmp.Compare(a.addr, b.addr) })
+	return nameServers, proxies
+}
+
+// addrs are the addresses of all registered brokers.
+func (c Cluster) addrs() map[string]bool {
+	all := map[string]bool{}
+	for _, b := range c.BrokerAddrTable {
+		for _, addr := range b.BrokerAddrs {
+			all[addr] = true
+		}
+	}
+	return all
+}
+
+// disjoint reports whether both have brokers, and none in common.
+func (c Cluster) disjoint(other Cluster) bool {
+	ours, theirs := c.addrs(), other.addrs()
+	for addr := range ours {
+		if theirs[addr] {
+			return false
+		}
+	}
+	return len(ours) > 0 && len(theirs) > 0
+}
+
+// hostOf also accepts an IPv6 address without brackets, as Java writes it.
+func hostOf(addr string) string {
+	return strings.Trim(addr[:max(strings.LastIndexByte(addr, ':'), 0)], "[]")
+}
+
+func withHost(addr, host string) string {
+	return net.JoinHostPort(host, addr[strings.LastIndexByte(addr, ':')+1:])
+}
+
+func isLoopback(addr string) bool {
+	return hostOf(addr) == "localhost" || net.ParseIP(hostOf(addr)).IsLoopback()
+}
+
+// seenFrom translates addresses that the server at origin uses: its loopback is not this host's.
+func seenFrom(origin string, addrs []string) []string {
+	addrs = slices.Clone(addrs)
+	for i, addr := range addrs {
+		if isLoopback(addr) && !isLoopback(origin) {
+			addrs[i] = withHost(addr, hostOf(origin))
+		}
+	}
+	return addrs
+}
