@@ -6,8 +6,8 @@ import (
 	"maps"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
-	"strings"
 )
 
 // Join adds the broker files of a new replica group to the cluster in dir. They are copies of an existing broker's files. Hosts
@@ -83,10 +83,10 @@ func (c *cluster) modelBroker(brokerName string, hosts []host) (member, error) {
 	return newMember(model.host, own)
 }
 
-// splitList splits a list of addresses or peers.
-func splitList(list string) []string {
-	return strings.FieldsFunc(list, func(r rune) bool { return r == ';' || r == ',' || r == ' ' || r == '\t' })
-}
+// listEntry matches an address or a peer in a list.
+var listEntry = regexp.MustCompile(`[^\s;,"']+`)
+
+func splitList(list string) []string { return listEntry.FindAllString(list, -1) }
 
 func sortedList(list string) []string { return slices.Sorted(slices.Values(splitList(list))) }
 

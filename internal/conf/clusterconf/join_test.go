@@ -242,6 +242,15 @@ func TestAddressListsFollowAnyReplacements(t *testing.T) {
 	})
 }
 
+func TestReplaceKeepsTheSpellingOfEditedLists(t *testing.T) {
+	o := secured(t)
+	o.write("mq3/broker.conf", o.read("mq3/broker.conf")+"brokerIP1=192.0.2.3\n")
+	o.write("mq1/proxy.conf", `namesrvAddr "192.0.2.3:19876; mq33:9876;" # by address`)
+	_, err := o.replace("mq3=mq7")
+	require.NoError(t, err)
+	require.Equal(t, `"mq7:19876; mq33:9876;" # by address`, o.keys("mq1/proxy.conf")["namesrvAddr"])
+}
+
 func TestAnotherCAsKeyIsNeverCopied(t *testing.T) {
 	o := secured(t)
 	o.write("mq3/server.crt", secured(t).read("mq3/server.crt"))

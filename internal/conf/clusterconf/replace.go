@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -252,17 +251,19 @@ type addressLists struct {
 func (l addressLists) changes(keys map[string]string) map[string]string {
 	changed := map[string]string{}
 	for _, key := range []string{"namesrvAddr", "controllerAddr", "controllerDLegerPeers", "controllerRaftPeers"} {
-		entries := splitList(keys[key])
-		for i, entry := range entries {
+		value := listEntry.ReplaceAllStringFunc(keys[key], func(entry string) string {
 			if !strings.HasSuffix(key, "Peers") {
-				entries[i] = replaceHost(entry, l.names, l.to)
-			} else if address, own := strings.CutPrefix(entry, l.oldID+"-"); own && l.oldID != "" {
-				entries[i] = l.newID + "-" + replaceHost(address, []string{hostOf(address)}, l.to)
+				return replaceHost(entry, l.names, l.to)
 			}
+			if address, own := strings.CutPrefix(entry, l.oldID+"-"); own && l.oldID != "" {
+				return l.newID + "-" + replaceHost(address, []string{hostOf(address)}, l.to)
+			}
+			return entry
+		})
+		if value != keys[key] {
+			changed[key] = value
 		}
-		changed[key] = strings.Join(entries, ";")
 	}
-	maps.DeleteFunc(changed, func(key, value string) bool { return value == strings.Join(splitList(keys[key]), ";") })
 	return changed
 }
 
