@@ -113,11 +113,12 @@ func (g *generated) emit(cmd *cobra.Command, text string) error {
 
 // installText says how to start the new hosts.
 func (g *generated) installText() string {
+	needs := cli.Only(slices.Contains(g.Units, "quorate-vip"), "\nThe virtual IP address needs the packages keepalived and curl on each host.")
 	plainNames := !slices.ContainsFunc(g.Hosts, func(dir string) bool { return strings.Contains(dir, "_") }) // not IPv6
 	if g.ConfigDir == clusterconf.DefaultConfigDir && plainNames {
 		return fmt.Sprintf("Copy the files to the hosts:\n  for host in %s; do scp -rp %s/$host $host:quorate-conf; done\nOn each of them, run:\n"+
 			"  sudo install -o quorate -g quorate -m 600 quorate-conf/* %s/\n  sudo systemctl enable --now %s",
-			strings.Join(g.Hosts, " "), shellWord(g.dir), g.ConfigDir, strings.Join(g.Units, " "))
+			strings.Join(g.Hosts, " "), shellWord(g.dir), g.ConfigDir, strings.Join(g.Units, " ")) + needs
 	}
 	text := fmt.Sprintf("Each host's files belong in %s. Start its servers from there:", g.ConfigDir)
 	for _, unit := range g.Units {
@@ -127,7 +128,7 @@ func (g *generated) installText() string {
 			text += fmt.Sprintf("\n  quorate %s -c %s.conf", role, role)
 		}
 	}
-	return text
+	return text + needs
 }
 
 func (g *generated) administrationText(secure bool) string {
@@ -150,13 +151,13 @@ func (g *generated) administrationText(secure bool) string {
 
 func (g *generated) clientText(spec clusterconf.Spec) string {
 	text := fmt.Sprintf("Give applications the proxies, which hide failovers:\n  NAMESRV_ADDR='%s'\n  gRPC endpoints: %s\n", g.Proxies, g.GRPC)
-	if spec.VIP != "" {
-		text += "The hosts need keepalived and curl for that address.\n"
+	if spec.VIP == "" {
+		text += "If a host is lost, the clients of its proxy wait up to about 30 s. --vip or a load balancer avoids that.\n"
 	}
 	if !spec.Secure {
 		return text + "Clients need no credentials and no TLS. To require both, generate the cluster with --secure."
 	}
-	return text + fmt.Sprintf("They also need TLS with the CA certificate %s, and a user:\n  quorate acl user create NAME\n"+
+	return text + fmt.Sprintf("Applications also need TLS with the CA certificate %s, and a user:\n  quorate acl user create NAME\n"+
 		"  quorate acl rule set NAME Pub,Sub Topic:TOPIC Group:GROUP", g.adminFile(clusterconf.CAFile))
 }
 
