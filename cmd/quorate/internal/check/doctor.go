@@ -28,12 +28,8 @@ func NewDoctorCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			saved, err := cli.ContextOf(cmd)
-			if err != nil {
-				return err
-			}
 			if !cmd.Flags().Changed("proxy") {
-				proxies = saved.Proxies
+				proxies = t.Proxies
 			}
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				d := diagnosis{OK: true}

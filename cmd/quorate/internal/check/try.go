@@ -1,12 +1,14 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -114,14 +116,15 @@ func (t *trial) all(ctx context.Context, to cli.Target) error {
 	if len(t.skipped) > 0 {
 		verdict += ", apart from the skipped steps"
 	}
+	addr := cmp.Or(strings.Join(to.Proxies, ";"), to.Addrs[0]) // proxies hide failovers
 	return cli.Emit(t.cmd, t.result, `
 %[2]s. Your turn:
   quorate msg send hello "first message"
   quorate msg tail hello --from start
 Connect a program:
-  Java, Go                    setNamesrvAddr("%[1]s")
-  Spring                      rocketmq.name-server=%[1]s%[3]s`, to.Addrs[0], verdict,
-		cli.Only(endpoint != "", fmt.Sprintf("\n  gRPC clients (5.x)          setEndpoints(%q)", endpoint)))
+  Java, Go                          setNamesrvAddr("%[1]s")
+  Spring                            rocketmq.name-server=%[1]s%[3]s`, addr, verdict,
+		cli.Only(endpoint != "", fmt.Sprintf("\n  gRPC (Java, Go, Node.js, Python)  setEndpoints(%q)", endpoint)))
 }
 
 // createTopic creates a topic on every master and waits for its route.

@@ -25,6 +25,7 @@ func TestTryProvesWhatItSays(t *testing.T) {
 			t.Fatalf("exit %d, want %q in\n%s%s", code, want, stdout, stderr)
 		}
 	}
+	require.NotRegexp(t, `C\+\+|C#|Rust`, stdout, "no test runs these clients")
 }
 
 func TestTrySkipsDisabledFeatures(t *testing.T) {

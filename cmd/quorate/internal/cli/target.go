@@ -30,8 +30,9 @@ const GRPCPortKey = "grpcServerPort"
 type Target struct {
 	Addrs  []string
 	Origin string
-	// Context is the name of the saved context that applies, if any.
+	// Context and Proxies come from the saved context that applies, if any.
 	Context string
+	Proxies []string
 }
 
 // NewTarget takes the flag, else the environment, else the default.
@@ -94,10 +95,13 @@ func TargetOf(cmd *cobra.Command) (Target, error) {
 	case saved.Name == "":
 		return NewTarget(flag)
 	case flag == "" && (OptionalFlag(cmd, "context") != "" || os.Getenv(NamesrvEnvironment) == ""):
-		return Target{Addrs: saved.NameServers, Origin: "from context " + saved.Name, Context: saved.Name}, nil
+		return Target{Addrs: saved.NameServers, Origin: "from context " + saved.Name, Context: saved.Name, Proxies: saved.Proxies}, nil
 	}
 	t, err := NewTarget(flag)
 	t.Origin, t.Context = t.Origin+", with context "+saved.Name, saved.Name
+	if saved.Has(t.Addrs) { // else the context only lends its files to another cluster
+		t.Proxies = saved.Proxies
+	}
 	return t, err
 }
 
@@ -126,7 +130,7 @@ func WithAdmin(cmd *cobra.Command, fn func(ctx context.Context, a *admin.Client)
 		return err
 	}
 	rc := remoting.NewClient(connection, ClientLogger(cmd))
-	err = fn(cmd.Context(), admin.New(rc, t.Addrs))
+	err = fn(cmd.Context(), admin.New(rc, t.Addrs).WithProxies(t.Proxies))
 	if closeErr := rc.Close(); err == nil {
 		err = closeErr
 	}
