@@ -146,6 +146,8 @@ func TestResetChecksRightsOnEveryReplicaGroupFirst(t *testing.T) {
 	s.OK("acl rule set ops Get,Update Topic:T Group:g -b a")
 	s.Await(cli.ExitFailed, "group skip g -t T -y"+as, "missed b", "no offset was changed")
 	require.Equal(t, "0 0", column(s.Rows("group lag g -t T"), "consumer_offset"))
+	s.OK("acl rule set ops Sub Topic:T Group:g")
+	s.Await(cli.ExitOK, "msg consume T -g g --follow=false"+as, "a:0@0", "cannot check")
 	require.NotContains(t, s.Await(cli.ExitFailed, "node config set a listenPort=1", "restart"), "redentials")
 }
 

@@ -95,7 +95,7 @@ func newMessageConsume() *cobra.Command {
 			if r.group == "" {
 				return cli.Usagef("usage: quorate msg consume TOPIC --group GROUP; msg tail reads without a group")
 			}
-			if err := cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error { return requireStopped(ctx, a, r.group, args[0]) }); err != nil {
+			if err := cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error { return requireStopped(ctx, cmd, a, r.group, args[0]) }); err != nil {
 				return err
 			}
 			return r.run(cmd, args[0])
@@ -107,7 +107,7 @@ func newMessageConsume() *cobra.Command {
 }
 
 // requireStopped refuses a group whose consumers would overwrite the offsets that consume commits.
-func requireStopped(ctx context.Context, a *admin.Client, group, topic string) error {
+func requireStopped(ctx context.Context, cmd *cobra.Command, a *admin.Client, group, topic string) error {
 	route, err := a.Route(ctx, topic)
 	if err != nil {
 		return err
@@ -117,6 +117,10 @@ func requireStopped(ctx context.Context, a *admin.Client, group, topic string) e
 			return fmt.Errorf("%s has no master to store the offsets; see quorate cluster health", b.BrokerName)
 		}
 		online, err := a.ConsumerConnections(ctx, admin.Master(b), group)
+		if admin.Is(err, protocol.NoPermission) { // consuming needs Sub on the group, and this request needs Get
+			cli.Warn(cmd, "cannot check that the group has no running consumers", err)
+			return nil
+		}
 		if err != nil && !admin.Is(err, protocol.ConsumerNotOnline) {
 			return err
 		}
