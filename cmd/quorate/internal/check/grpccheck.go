@@ -70,7 +70,7 @@ func withGRPC(cmd *cobra.Command, addr string, fn func(*grpcclient.Client) error
 	return errors.Join(fn(c), c.Close())
 }
 
-// grpcEndpoints returns the endpoint of --grpc, or else those that brokers report. Proxies register nowhere.
+// grpcEndpoints returns the endpoint of --grpc, or else those that brokers report.
 func grpcEndpoints(cmd *cobra.Command, t admin.Topology) (addrs []string) {
 	if addr := grpcFlag(cmd); addr != "" {
 		return []string{addr}
@@ -116,8 +116,13 @@ func (t *trial) grpc(ctx context.Context) (addr string, err error) {
 	t.result["grpc"] = nil
 	var addrs []string
 	err = cli.WithAdmin(t.cmd, func(ctx context.Context, a *admin.Client) error {
-		topology, err := a.Topology(ctx)
-		addrs = grpcEndpoints(t.cmd, topology)
+		inventory, err := a.Inventory(ctx)
+		addrs = grpcEndpoints(t.cmd, inventory.Topology)
+		for _, proxy := range inventory.Of(admin.RoleProxy) {
+			if proxy.Err == nil {
+				addrs = append(addrs, proxy.Addr) // its remoting port also serves gRPC
+			}
+		}
 		return err
 	})
 	if err != nil || len(addrs) == 0 {
