@@ -71,7 +71,7 @@ func Update[V any](ctx context.Context, c *Cache, key string, life Lifetime, fn 
 		case <-e.next.done:
 			e.last = e.next
 		case <-impatient:
-			if time.Since(e.last.expires) > overdueMax {
+			if noteExpired(ctx); time.Since(e.last.expires) > overdueMax {
 				noteStale(ctx, e.last.ended)
 			}
 		case <-ctx.Done():
@@ -152,6 +152,9 @@ func (c *Cache) finish(e *entry, l *load, life Lifetime, began time.Time) {
 	}
 	l.ended = time.Now()
 	l.expires = l.ended.Add(max(life.Min, min(life.Max, restFactor*l.ended.Sub(began))))
+	if life.Max == 0 && l.inputs.servedExpired() { // a cheap result must not hide the refresh of its input
+		l.expires = l.ended.Add(staleWait)
+	}
 	c.mu.Lock()
 	e.last, e.next = l, nil
 	delete(c.running, l)

@@ -88,3 +88,22 @@ func TestStaleResultsReportTheirAge(t *testing.T) {
 		require.Zero(t, since())
 	})
 }
+
+func TestResultFromAnExpiredInputIsSoonRebuilt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c Cache
+		inner := counter(t, &c, time.Second)
+		read := func() int64 {
+			n, err := Get(t.Context(), &c, "outer", twoSeconds, func(ctx context.Context) (int64, error) {
+				return Get(ctx, &c, "key", twoSeconds, func(context.Context) (int64, error) { time.Sleep(time.Second); return 2, nil })
+			})
+			require.NoError(t, err)
+			return n
+		}
+		require.EqualValues(t, 1, inner())
+		time.Sleep(twoSeconds.Min)
+		require.EqualValues(t, 1, read())
+		time.Sleep(time.Second)
+		require.EqualValues(t, 2, read())
+	})
+}

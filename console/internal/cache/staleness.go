@@ -10,6 +10,8 @@ import (
 type Staleness struct {
 	mu    sync.Mutex
 	since time.Time
+	// expired says that a result was served after its expiry, even if it was not yet stale.
+	expired bool
 }
 
 type stalenessKey struct{}
@@ -24,6 +26,20 @@ func (s *Staleness) Since() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.since
+}
+
+func (s *Staleness) servedExpired() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.expired
+}
+
+func noteExpired(ctx context.Context) {
+	if s, tracked := ctx.Value(stalenessKey{}).(*Staleness); tracked {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.expired = true
+	}
 }
 
 func noteStale(ctx context.Context, loaded time.Time) {
