@@ -142,6 +142,7 @@ func (b *Broker) duties() map[string]string {
 		"pendingHalfMessages":    strconv.FormatInt(d.PendingHalf, 10),
 	}
 	b.timers.Runtime(table)
+	b.scaling.Runtime(table)
 	b.retentionRuntime(table)
 	deletions{b}.runtime(table)
 	return table

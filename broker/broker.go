@@ -29,6 +29,8 @@ import (
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/internal/resolve"
+	"github.com/quorate/quorate/broker/internal/scaling"
+	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/lost"
 	"github.com/quorate/quorate/broker/metasync"
@@ -129,6 +131,8 @@ type Broker struct {
 	router       *remoting.Router
 	started      time.Time
 
+	scaling         *scaling.Keeper
+	sendGate        sendgate.Gate
 	replicaFeatures feature.Replicas
 	lost            losses
 }
@@ -368,12 +372,15 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 		return err
 	}
 	b.openPop(host)
+	if err := b.openScaling(); err != nil {
+		return err
+	}
 	p := b.cfg.Produce
 	p.Cluster, p.StoreHost, p.Levels = b.cfg.Identity.Cluster, host, b.delays.Levels()
 	p.BatchBytesMax = b.cfg.Store.MaxMessageSize
 	b.producing = produce.New(p, b.cfg.Live.Produce, produce.Deps{
 		Topics: b.topics, Groups: b.groups, Clients: b.clients, Writer: b.pipeline, Records: b.store, Meter: b.meter, Replica: b.role.Replica, NoReplica: b.role.NoReplica,
-		Parked: b.parked, Dedup: b.dedup, Timers: b.timers, Tombstones: b.topics.Tombstones(), Logger: b.component("produce"),
+		Parked: b.parked, Gate: &b.sendGate, Dedup: b.dedup, Timers: b.timers, Tombstones: b.topics.Tombstones(), Logger: b.component("produce"),
 	})
 	var missing func(context.Context, string)
 	if b.authority != nil || b.role.Replica() {
@@ -442,6 +449,7 @@ func (b *Broker) Routes() [][]remoting.Route {
 		b.transactions.Routes(),
 		b.delays.Routes(),
 		b.timers.Routes(),
+		b.scaling.Routes(),
 		b.ends.Routes(),
 		b.parked.Routes(b.store),
 		(&offset.Handlers{

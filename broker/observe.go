@@ -54,6 +54,8 @@ func (b *Broker) ready() error {
 	switch now, of := b.registrar.Registered(); {
 	case now > 0 || !b.nameServers.Configured():
 		return nil
+	case b.registrar.Withdrawn():
+		return errors.New("the replica group is retired")
 	case of == 0:
 		return errors.New("no NameServer has been discovered yet; the log says why")
 	default:

@@ -128,7 +128,7 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 	if b.authority != nil {
 		g.Add("lease release", b.authority.Succession)
 	}
-	g.Add("registrar", b.whenOnline(b.logGuard.WhileAccepted(b.registrar.Run)))
+	g.Add("registrar", b.whenOnline(b.logGuard.WhileAccepted(b.registrar.RunUnlessWithdrawn)))
 	if b.authority != nil {
 		g.Add("graceful switchover", b.authority.Farewell)
 	}

@@ -29,6 +29,9 @@ func (o *op) prepare() error {
 	if live.AcceptFrom > 0 && live.AcceptFrom > time.Now().UnixMilli() {
 		return protocol.Errorf(protocol.SystemError, "broker rejects sends until startAcceptSendRequestTimeStamp=%d", live.AcceptFrom)
 	}
+	if err := h.deps.Gate.Send(v.Topic); err != nil {
+		return err
+	}
 	c := o.runTopic()
 	checked := c != nil
 	if !checked {

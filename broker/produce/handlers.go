@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/dedup"
 	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/internal/tombstone"
 	"github.com/quorate/quorate/broker/topic"
@@ -117,6 +118,8 @@ type Deps struct {
 	Logger    *slog.Logger
 	// Tombstones refuses messages that would wait for a topic that is being deleted; nil: none is.
 	Tombstones *tombstone.Set
+	// Gate refuses the sends to a retiring replica group or a paused topic; nil: none.
+	Gate *sendgate.Gate
 }
 
 // Handlers serves the requests that write messages. Safe for concurrent use.

@@ -33,6 +33,9 @@ func (h *Handlers) sendBack(ctx context.Context, c remoting.Call[protocol.Consum
 	if live := h.live.Load(); live.BrokerPermission&topic.PermWrite == 0 {
 		return nil, protocol.Errorf(protocol.NoPermission, "brokerPermission=%d: sending is forbidden", live.BrokerPermission)
 	}
+	if err := h.deps.Gate.SendBack(); err != nil {
+		return nil, err
+	}
 	if g.RetryQueueNums <= 0 {
 		return &remoting.Reply{}, nil
 	}

@@ -105,6 +105,10 @@ type Registrar struct {
 
 	mu      sync.Mutex
 	targets map[string]*target // of the listed NameServers, from their first registration attempt on
+
+	readOnly   atomic.Bool   // see Restrict
+	withdrawn  bool          // guarded by mu
+	withdrawal chan struct{} // closed when withdrawn changes; guarded by mu
 }
 
 // rank is as whom a broker is announced.
@@ -333,6 +337,9 @@ func (r *Registrar) register(ctx context.Context, t *target, version protocol.Da
 func (r *Registrar) permitted(topics map[string]*topic.Config) map[string]*topic.Config {
 	const rw = topic.PermRead | topic.PermWrite
 	allowed := r.allowed.Load()
+	if r.readOnly.Load() {
+		allowed &^= topic.PermWrite
+	}
 	if allowed&rw == rw {
 		return topics
 	}

@@ -21,10 +21,12 @@ const (
 	Timers Name = "timers"
 	POP    Name = "pop"
 	ACL    Name = "acl"
+
+	Scaling Name = "scaling"
 )
 
 // Supported is the list that this release sends to its master.
-const Supported = string(Timers + "," + POP + "," + ACL)
+const Supported = string(Timers + "," + POP + "," + ACL + "," + Scaling)
 
 // connectTime covers the interval between a replica's announcement and its HA connection.
 const connectTime = 5 * time.Second

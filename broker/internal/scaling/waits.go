@@ -1,0 +1,198 @@
+package scaling
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/broker/delay"
+	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/protocol"
+)
+
+// listedMax bounds each list in a response.
+const listedMax = 200
+
+// reader is a consumer group as this broker sees it.
+type reader struct {
+	name                 string
+	online, broadcasting bool
+}
+
+func (k *Keeper) reader(name string) reader {
+	g, _, online := k.Clients.Consumers(name)
+	return reader{name, online, online && g.MessageModel == protocol.Broadcasting}
+}
+
+// consumers lists the consumer groups that will read a topic, whether they are online or not.
+func (k *Keeper) consumers(s *protocol.ScalingState, name string) []string {
+	groups := k.Offsets.Groups(name)
+	if owner, isRetry := topic.GroupOfRetry(name); isRetry {
+		groups = append(slices.Clip(groups), owner)
+	}
+	groups = slices.DeleteFunc(slices.Clone(groups), func(g string) bool { return k.Groups.Lookup([]byte(g)) == nil })
+	for _, g := range s.Consumers[name] { // such a group may be created here by its first request
+		if k.Groups.Lookup([]byte(g)) != nil || k.Groups.DeletedAt(g) == 0 {
+			groups = append(groups, g)
+		}
+	}
+	groups = append(groups, k.Clients.GroupsOfTopic(name)...)
+	slices.Sort(groups)
+	return slices.DeleteFunc(slices.Compact(groups), func(g string) bool { return strings.HasPrefix(g, names.SystemGroupPrefix) })
+}
+
+// ends returns the end of each queue that consumers can read.
+func (k *Keeper) ends(c *topic.Config) []int64 {
+	ends := make([]int64, max(c.ReadQueues, 0))
+	for id := range ends {
+		_, ends[id] = k.Store.QueueBounds(c.Name, int32(id))
+	}
+	return ends
+}
+
+// lag counts the messages before ends that a group has not consumed. A broadcasting group commits no offsets, so its last pull
+// counts instead.
+func (k *Keeper) lag(r reader, name string, ends []int64) (lag int64) {
+	offsets := pop.Lag{Table: k.Offsets, Engine: k.Pop}
+	for i, end := range ends {
+		id := int32(i)
+		low, _ := k.Store.QueueBounds(name, id)
+		oldest, consumed := offsets.Oldest(r.name, name, id), offsets.Query(r.name, name, id)
+		if r.broadcasting {
+			oldest = offsets.Pulled(r.name, name, id)
+			consumed = oldest
+		}
+		if max(oldest, low, 0) < end {
+			lag += max(end-max(consumed, low, 0), 1)
+		}
+	}
+	return lag
+}
+
+func (k *Keeper) lagWaits(groups []string, name string, ends []int64) (waits []protocol.ScalingWait) {
+	for _, g := range groups {
+		r := k.reader(g)
+		lag := k.lag(r, name, ends)
+		if lag == 0 {
+			continue
+		}
+		w := k.wait(protocol.WaitLag, lag, "consumer group %s to consume %d messages of topic %s", g, lag, name)
+		if w.Topic, w.ConsumerGroup = name, g; !r.online {
+			w.Text += " (it is offline)"
+		}
+		waits = append(waits, w)
+	}
+	return waits
+}
+
+func (k *Keeper) wait(kind string, count int64, format string, args ...any) protocol.ScalingWait {
+	return protocol.ScalingWait{Kind: kind, Broker: k.Broker, Count: count, Text: fmt.Sprintf(format, args...)}
+}
+
+// settled reports whether the queues show the CommitLog up to end, and the master has loaded what it tracks of consumers.
+func (k *Keeper) settled(end int64) bool {
+	return k.leading.Load() && k.Pop.Loaded() && k.Store.Dispatched().Load() >= end
+}
+
+// unfinished returns what a retirement waits for and what it leaves behind. A message moves from one wait to another only by an
+// append, so no wait at all is reported only if the CommitLog did not grow during the count.
+func (k *Keeper) unfinished(s *protocol.ScalingState) (waits, left []protocol.ScalingWait, err error) {
+	end := k.Store.Appended().Load()
+	settled := k.settled(end)
+	if waits, err = k.undelivered(); err != nil {
+		return nil, nil, err
+	}
+	stored := k.Store.Topics()
+	for _, c := range k.Topics.All() {
+		if len(stored[c.Name]) == 0 || names.Is(c.Name, names.Internal) || k.Topics.System(c.Name) && strings.HasSuffix(c.Name, names.ReplySuffix) {
+			continue
+		}
+		groups := k.consumers(s, c.Name)
+		waits = append(waits, k.lagWaits(groups, c.Name, k.ends(c))...)
+		left = append(left, k.unread(c, stored[c.Name], groups)...)
+	}
+	if len(waits) == 0 && (!settled || k.Store.Appended().Load() != end) {
+		waits = append(waits, k.wait(protocol.WaitReplication, 0, "the latest writes to be replicated and counted"))
+	}
+	return k.bounded(waits), k.bounded(left), nil
+}
+
+// undelivered lists the messages that are not in their queue yet, or may return to one.
+func (k *Keeper) undelivered() (waits []protocol.ScalingWait, err error) {
+	switch n, loaded := k.Transactions.Undecided(); {
+	case !loaded:
+		waits = append(waits, k.wait(protocol.WaitTransactions, 0, "the master to load its open transactions"))
+	case n > 0:
+		waits = append(waits, k.wait(protocol.WaitTransactions, n, "%d open transactions", n))
+	}
+	timers, due, err := k.Timers.Undelivered()
+	if err != nil {
+		return nil, protocol.Errorf(protocol.SystemError, "cannot count the pending timers: %v", err)
+	}
+	if timers > 0 {
+		w := k.wait(protocol.WaitTimers, timers, "%d timer messages", timers)
+		if due > 0 {
+			w.Text += ", the next due at " + time.UnixMilli(due).UTC().Format(time.RFC3339)
+		}
+		waits = append(waits, w)
+	}
+	var delayed int64
+	for level := range k.Delays.LastLevel() {
+		low, _ := k.Store.QueueBounds(delay.Topic, int32(level))
+		next, end := k.Delays.Progress(level + 1)
+		delayed += max(end-max(next, low), 0)
+	}
+	if delayed > 0 {
+		waits = append(waits, k.wait(protocol.WaitDelays, delayed, "%d delayed messages and consumer retries", delayed))
+	}
+	if n := int64(k.Pop.Stats().Inflight); n > 0 {
+		waits = append(waits, k.wait(protocol.WaitPop, n, "%d unacknowledged POP messages", n))
+	}
+	return waits, nil
+}
+
+// unread counts the messages of a topic that no consumer group will read: it has none, or they are beyond readQueueNums.
+func (k *Keeper) unread(c *topic.Config, queues []int32, groups []string) []protocol.ScalingWait {
+	var count int64
+	for _, id := range queues {
+		if len(groups) > 0 && id < c.ReadQueues {
+			continue
+		}
+		low, end := k.Store.QueueBounds(c.Name, id)
+		from := low
+		for i, g := range groups {
+			if at := max(k.Offsets.Query(g, c.Name, id), low); i == 0 || at < from {
+				from = at
+			}
+		}
+		count += max(end-from, 0)
+	}
+	if count == 0 {
+		return nil
+	}
+	w := k.wait(protocol.LeftUnread, count, "%d messages of topic %s, which has no consumer group", count, c.Name)
+	if owner, dead := strings.CutPrefix(c.Name, names.DeadLetterPrefix); dead {
+		w = k.wait(protocol.LeftDeadLetters, count, "%d dead letters of consumer group %s", count, owner)
+		w.ConsumerGroup = owner
+	} else if len(groups) > 0 {
+		w.Text = fmt.Sprintf("%d messages of topic %s in queues beyond its readQueueNums", count, c.Name)
+	}
+	w.Topic = c.Name
+	return []protocol.ScalingWait{w}
+}
+
+func (k *Keeper) bounded(list []protocol.ScalingWait) []protocol.ScalingWait {
+	if len(list) <= listedMax {
+		return list
+	}
+	var count int64
+	for _, w := range list[listedMax:] {
+		count += w.Count
+	}
+	more := k.wait(protocol.WaitMore, count, "%d messages in %d further entries", count, len(list)-listedMax)
+	more.Pause = list[listedMax].Pause
+	return append(list[:listedMax], more)
+}

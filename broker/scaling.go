@@ -1,0 +1,39 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/scaling"
+	"github.com/quorate/quorate/broker/topic"
+)
+
+func (b *Broker) openScaling() (err error) {
+	b.scaling, err = scaling.Open(scaling.Deps{
+		Broker: b.cfg.Identity.Name, Master: scalingMaster{b}, Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
+		Clients: b.clients, Delays: b.delays, Timers: b.timers, Transactions: b.transactions, Pop: b.popping, Registrar: b.registrar,
+		NameServers: b.nameServers, Peers: b.outgoing, Logger: b.component("scaling"),
+	}, &b.sendGate)
+	return err
+}
+
+// scalingMaster implements scaling.Master.
+type scalingMaster struct{ *Broker }
+
+func (b scalingMaster) Prove(ctx context.Context) error { return b.pipeline.Prove(ctx) }
+
+func (b scalingMaster) Supported() error { return b.groupSupports(feature.Scaling) }
+
+func (b scalingMaster) Replicate(ctx context.Context) error { return tables(b).tellOffsets(ctx) }
+
+func (b scalingMaster) PutTopics(ctx context.Context, topics []topic.Config) error {
+	h := topic.Handlers{Table: b.topics, Announcer: b.registrar, Log: b.topicDeletions(), Shrinks: shrinks(b)}
+	return h.Put(ctx, topics)
+}
+
+// scalingCopy implements metasync.Table. The tables are listed before the scaling state is opened.
+type scalingCopy struct{ *Broker }
+
+func (b scalingCopy) Adopt(content []byte) (leftOut map[string]error, err error) {
+	return b.scaling.Adopt(content)
+}
