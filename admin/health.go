@@ -33,6 +33,7 @@ func (c *Client) Health(ctx context.Context) ([]Problem, error) {
 	}
 	all := append(t.Problems(), t.Warnings()...)
 	all = append(all, c.queueEndWarnings(ctx, t.Groups)...)
+	all = append(all, c.scalingWarnings(ctx, t.Groups)...)
 	all = append(all, c.syncWarnings(ctx, t.Groups)...)
 	for _, addr := range c.nameServers {
 		if _, err := c.NameServerConfig(ctx, addr); err != nil && !Is(err, protocol.NoPermission) {
@@ -135,6 +136,9 @@ func (t *Topology) Warnings() (all []Problem) {
 // gives the same route, but is the broker's configured state.
 func (g *ReplicaGroup) permissionWarnings() []Problem {
 	if !g.readOnlyRoute || len(g.Members) == 0 || g.Members[0].RouteID != MasterID {
+		return nil
+	}
+	if mode := g.Members[0].Runtime["scalingMode"]; mode == protocol.ScalingRetiring || mode == protocol.ScalingRetired {
 		return nil
 	}
 	if permission, err := strconv.ParseInt(g.Members[0].Config["brokerPermission"], 10, 32); err != nil || int32(permission)&protocol.PermWrite == 0 {

@@ -1,0 +1,192 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/protocol"
+)
+
+// queuesMax is the brokers' limit for one topic.
+const queuesMax = 65536
+
+// PlanSpread plans to create topics on the replica groups of their clusters that lack them, except drained and retiring ones.
+func (c *Client) PlanSpread(ctx context.Context, topics []string, o ScaleOptions) (*ScalePlan, error) {
+	if o.Queues < 0 || o.Queues > queuesMax {
+		return nil, fmt.Errorf("the number of queues must be from 1 to %d", queuesMax)
+	}
+	topics = slices.Compact(slices.Sorted(slices.Values(topics)))
+	info, err := c.Cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var groups []protocol.BrokerData
+	for _, topic := range topics {
+		route, err := c.Route(ctx, topic)
+		if err != nil {
+			return nil, err
+		}
+		for _, b := range route.BrokerDatas {
+			groups = append(groups, info.Of(b.Cluster)...)
+		}
+	}
+	s, err := c.newPlanner(ctx, groups, o)
+	if err != nil {
+		return nil, err
+	}
+	for _, topic := range topics {
+		holders := s.view.holders(topic)
+		if len(holders) == 0 {
+			return nil, fmt.Errorf("topic %q is a system, retry or dead-letter topic, or was deleted; brokers create those that they need", topic)
+		}
+		targets := s.view.where(func(g *scaleGroup) bool {
+			return g.open() && slices.ContainsFunc(holders, func(h *scaleGroup) bool { return h.cluster == g.cluster })
+		})
+		if len(targets) == 0 {
+			return nil, errors.New("every replica group is drained or retiring; add one, or run quorate node drain NAME --undo")
+		}
+		s.protect(topic, s.place(topic, targets), "", (*scaleGroup).open)
+	}
+	s.everyGroup = true
+	return s.finish(ctx, c)
+}
+
+// planner builds a ScalePlan.
+type planner struct {
+	*ScalePlan
+
+	view    scaleView
+	options ScaleOptions
+	order   map[string]string // ORDER_TOPIC_CONFIG
+
+	everyGroup bool // the result would be partial without a replica group that is down
+}
+
+func (c *Client) newPlanner(ctx context.Context, groups []protocol.BrokerData, o ScaleOptions) (*planner, error) {
+	view, err := c.viewOf(ctx, groups)
+	if err != nil {
+		return nil, err
+	}
+	order, err := c.orderTable(ctx)
+	return &planner{ScalePlan: newScalePlan(), view: view, options: o, order: order}, err
+}
+
+func (s *planner) finish(ctx context.Context, c *Client) (*ScalePlan, error) {
+	for _, g := range s.view.where((*scaleGroup).open) { // a new replica group may have the name of a retired one
+		s.forgetRetired(g.name)
+	}
+	if len(s.Paused) > 0 || s.everyGroup {
+		if err := c.requireAllGroups(ctx, s.view); err != nil {
+			return nil, err
+		}
+	}
+	return s.ScalePlan, nil
+}
+
+func (s *planner) forgetRetired(name string) {
+	for _, g := range s.view.where(func(g *scaleGroup) bool { return g.state.Retired[name] != nil }) {
+		change := &s.step(g).change
+		if change.Retired == nil {
+			change.Retired = map[string][]string{}
+		}
+		change.Retired[name] = []string{}
+	}
+}
+
+// place gives a topic to those of the targets that lack it, applies ScaleOptions.Queues, and reports whether anything changes. It
+// updates the view to the result.
+func (s *planner) place(topic string, targets scaleView) (changed bool) {
+	holders := s.view.holders(topic)
+	model := append(holders.where((*scaleGroup).open), holders...)[0].topics[topic]
+	gained := false
+	for _, g := range targets {
+		old, has := g.topics[topic]
+		t := old
+		if !has {
+			t = model
+			s.syncs[g.name] = slices.Compact(slices.Sorted(slices.Values(append(s.syncs[g.name], holders.names()...))))
+		}
+		if n := s.options.Queues; n > 0 {
+			t.WriteQueueNums, t.ReadQueueNums = n, max(n, old.ReadQueueNums) // consumers still read the queues that producers lose
+		}
+		if has && t.WriteQueueNums == old.WriteQueueNums && t.ReadQueueNums == old.ReadQueueNums {
+			continue
+		}
+		step := s.step(g)
+		step.change.Topics, step.change.Consumers[topic] = append(step.change.Topics, t), s.view.consumerNames(topic)
+		s.Placed = append(s.Placed, Placement{Topic: topic, Group: g.name, Queues: t.WriteQueueNums, Created: !has})
+		g.topics[topic], changed, gained = t, true, gained || t.ReadQueueNums > old.ReadQueueNums
+	}
+	for _, consumer := range s.view.consumers(topic) {
+		if consumer.Broadcasting && gained {
+			s.warn("consumer group %s broadcasts and keeps its own offsets: unless it consumes from the first offset, it skips what the new "+
+				"queues of topic %s receive before it finds them", consumer.Group, topic)
+		}
+	}
+	return changed
+}
+
+// protect makes ORDER_TOPIC_CONFIG follow, and pauses an ordered topic whose write queues change. writable selects the replica groups
+// that producers will use. cause names a change that can be undone without a catch-up.
+func (s *planner) protect(topic string, changed bool, cause string, writable func(*scaleGroup) bool) {
+	holders, why := s.view.holders(topic), s.view.ordered(topic)
+	if old, listed := s.order[topic]; listed {
+		queues := map[string]int32{}
+		for _, g := range holders.where(writable) {
+			if g.writes(topic) {
+				queues[g.name] = g.topics[topic].WriteQueueNums
+			}
+		}
+		if value := orderValue(old, queues); value != old {
+			s.orders[topic], changed = value, true
+		}
+		why, cause = "it is listed in "+orderNamespace, "" // an undo may list the queues in another order
+	}
+	switch {
+	case why == "":
+	case s.options.AllowReorder:
+		s.resume(topic, why, changed)
+	case changed:
+		s.Paused = append(s.Paused, topic)
+		for _, g := range holders {
+			step := s.step(g)
+			step.pause[topic], step.change.Consumers[topic] = cause, s.view.consumerNames(topic)
+			step.groups = slices.Compact(slices.Sorted(slices.Values(append(step.groups, holders.names()...))))
+		}
+		s.warnOfPause(topic, why)
+	}
+}
+
+func (s *planner) resume(topic, why string, changed bool) {
+	for _, g := range s.view {
+		if _, paused := g.state.Pauses[topic]; paused {
+			step := s.step(g)
+			step.change.Resume, changed = append(step.change.Resume, topic), true
+		}
+	}
+	if changed {
+		s.warn("topic %s is ordered (%s), and --allow-reorder lets new messages overtake older ones with the same key", topic, why)
+	}
+}
+
+func (s *planner) warnOfPause(topic, why string) {
+	s.warn("topic %s is ordered (%s): its sends will be refused for at least 40 s, until its consumers have caught up and clients have the "+
+		"new route; --allow-reorder skips this pause", topic, why)
+	consumers := s.view.consumers(topic)
+	var offline []string
+	for _, consumer := range consumers {
+		if !consumer.Online && consumer.Lag > 0 {
+			offline = append(offline, fmt.Sprintf("%s (%d unread messages)", consumer.Group, consumer.Lag))
+		}
+	}
+	if len(offline) > 0 {
+		s.warn("sends to topic %s stay refused until these offline consumer groups catch up, are reset to the end or are deleted: %s",
+			topic, strings.Join(offline, ", "))
+	}
+	if len(consumers) == 0 {
+		s.warn("topic %s has no consumer group; one that starts later may read the messages from before and after this change out of order", topic)
+	}
+}
