@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/internal/acl/keyroute"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -20,6 +21,7 @@ func (b *Broker) inspectRoutes() []remoting.Route {
 		remoting.Handle(remoting.Admin, b.configSources),
 		remoting.Handle(remoting.Admin, b.setLogLevel),
 		remoting.Handle(remoting.Admin, b.deps.OpenPorts.Reply),
+		keyroute.Route(b.deps.TLS),
 	}
 }
 

@@ -30,6 +30,7 @@ func accessRules() clustergate.Rules {
 		protocol.CodeControllerRegisterBroker:    clustergate.Internal,
 		protocol.CodeControllerGetNextBrokerID:   clustergate.Internal,
 		protocol.CodeControllerApplyBrokerID:     clustergate.Internal,
+		protocol.CodeQuorateClusterKeys:          clustergate.Internal,
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/controller/lead"
 	"github.com/quorate/quorate/controller/replicas"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/acl/keyroute"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -32,6 +33,7 @@ func (s *Server) Routes() []remoting.Route {
 		remoting.Handle(remoting.Admin, s.updateConfig),
 		remoting.Handle(remoting.Admin, s.getConfig),
 		remoting.Handle(remoting.Admin, s.openPorts),
+		keyroute.Route(s.settings.fixed.TLS),
 		remoting.Handle(remoting.Admin, s.state),
 		remoting.Handle(remoting.Admin, s.changeControllers),
 	}

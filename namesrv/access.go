@@ -38,6 +38,7 @@ func accessRules() clustergate.Rules {
 		protocol.CodeUnregisterBroker:          clustergate.Internal,
 		protocol.CodeRegisterTopicInNameServer: clustergate.Internal,
 		protocol.CodeQueryDataVersion:          clustergate.Internal,
+		protocol.CodeQuorateClusterKeys:        clustergate.Internal,
 		protocol.CodeBrokerHeartbeat:           clustergate.Internal,
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/acl/keyroute"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/namesrv/route"
@@ -46,6 +47,7 @@ func (s *Server) Routes() []remoting.Route {
 		remoting.Handle(remoting.Admin, s.updateConfig),
 		remoting.Handle(remoting.Admin, s.getConfig),
 		remoting.Handle(remoting.Admin, s.openPorts),
+		keyroute.Route(s.settings.fixed.TLS),
 	}
 }
 

@@ -188,6 +188,7 @@ func clusterTypes() []RequestType {
 		{Request: &ListKVEntriesRequest{}, ResponseBody: &KVEntries{}},
 		{Request: &MergeKVEntriesRequest{}, Body: &KVEntries{}},
 		{Request: &SetAddressesRequest{}, ResponseBody: &Addresses{}},
+		{Request: &ClusterKeysRequest{}, ResponseBody: &ClusterKeys{}},
 		{Request: &ListResentRequest{}, ResponseBody: &ResentList{}},
 		{Request: &MarkResentRequest{}},
 		{Request: &PopMessageRequest{}, Response: &PopMessageResponse{}},

@@ -206,6 +206,8 @@ const (
 	CodeQuorateSetLogLevel      RequestCode = 29063
 	CodeQuorateListBacklogs     RequestCode = 29064
 
+	CodeQuorateClusterKeys RequestCode = 29130
+
 	CodeQuorateListResent RequestCode = 29150
 	CodeQuorateMarkResent RequestCode = 29151
 

@@ -213,6 +213,8 @@ var requestNames = map[RequestCode]string{
 	CodeQuorateSetLogLevel:      "QUORATE_SET_LOG_LEVEL",
 	CodeQuorateListBacklogs:     "QUORATE_LIST_BACKLOGS",
 
+	CodeQuorateClusterKeys: "QUORATE_CLUSTER_KEYS",
+
 	CodeQuorateListResent: "QUORATE_LIST_RESENT",
 	CodeQuorateMarkResent: "QUORATE_MARK_RESENT",
 

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 
+	"github.com/quorate/quorate/internal/acl/keyroute"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -13,7 +14,7 @@ import (
 
 // nameServerRoutes rewrites topic routes only. Cluster info keeps the brokers' addresses, which admin tools need.
 func (s *Server) nameServerRoutes() []remoting.Route {
-	table := []remoting.Route{remoting.Handle(remoting.Query, s.topicRoute), remoting.Handle(remoting.Admin, s.openPorts)}
+	table := []remoting.Route{remoting.Handle(remoting.Query, s.topicRoute), remoting.Handle(remoting.Admin, s.openPorts), keyroute.Route(s.cfg.TLS)}
 	table = append(table, remoting.Handle(remoting.Admin, s.serverState))
 	relay := func(send func(context.Context, *protocol.Command) (*protocol.Command, error), codes ...protocol.RequestCode) {
 		for _, code := range codes {

@@ -103,6 +103,10 @@ func TestEveryRequestOnEveryPortAsEveryCaller(t *testing.T) {
 				}
 				response := caller.at(addr).invoke(request(route.Code))
 				where := fmt.Sprintf("%v on the %s as %q: %d %s", route.Code, port, caller.credentials.AccessKey(), response.Code, response.Remark)
+				if route.Code == protocol.CodeQuorateClusterKeys { // no user's signature is enough
+					require.Equal(t, int32(protocol.NoPermission), response.Code, where)
+					continue
+				}
 				if route.MainOnly && strings.HasSuffix(port, "VIP") || port == "proxy" && route.Code >= 900 && route.Code < 2000 {
 					require.Equal(t, int32(protocol.RequestCodeNotSupported), response.Code, where)
 					continue

@@ -161,6 +161,7 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeExchangeBrokerHAInfo:    {class: classInternal},
 	protocol.CodeQuorateSyncTables:       {class: classInternal},
 	protocol.CodeQuorateSyncUsers:        {class: classInternal},
+	protocol.CodeQuorateClusterKeys:      {class: classInternal},
 }
 
 // Declares reports whether a request code has a declaration. The gate denies all others.
