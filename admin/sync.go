@@ -161,6 +161,8 @@ func decideSync(key sharedKey, target, source *sharedState, witnesses []*sharedS
 		}
 	}
 	switch {
+	case key.kind == sharedQuota && target.noQuotas:
+		return syncKept, target.BrokerName + " runs a release without quotas; upgrade it"
 	case key.kind == sharedUser && target.usersDenied != nil:
 		return syncKept, target.usersDenied.Error()
 	case !exists && key.kind == sharedUser && !target.recordsDeletedUsers && !o.Overwrite:

@@ -53,6 +53,7 @@ type sharedState struct {
 	accounts            map[string]protocol.Account
 	forbidden           map[string]map[string]int32
 	autoCreates         bool
+	noQuotas            bool // its release has none
 	recordsDeletedUsers bool
 	usersDenied         error // the caller is no superuser of a group without users
 }
@@ -74,7 +75,28 @@ func (c *Client) readShared(ctx context.Context, s *sharedState, forCopy bool) e
 	if err := c.readSharedGroups(ctx, s); err != nil {
 		return err
 	}
+	if err := c.readSharedQuotas(ctx, s); err != nil {
+		return err
+	}
 	return c.readSharedModes(ctx, s)
+}
+
+func (c *Client) readSharedQuotas(ctx context.Context, s *sharedState) error {
+	list, err := c.Quotas(ctx, Master(s.BrokerData))
+	if err != nil && !Is(err, protocol.RequestCodeNotSupported) {
+		return err
+	}
+	s.noQuotas = err != nil
+	for _, q := range list.Quotas {
+		key := sharedKey{sharedQuota, q.Resource}
+		s.entries[key] = sharedEntry{
+			text: fmt.Sprint(q), owner: key,
+			put: func(ctx context.Context, target *sharedState) error {
+				return c.SetQuota(ctx, Master(target.BrokerData), q)
+			},
+		}
+	}
+	return nil
 }
 
 func (c *Client) readSharedUsers(ctx context.Context, s *sharedState, forCopy bool) (err error) {
