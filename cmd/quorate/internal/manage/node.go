@@ -21,7 +21,7 @@ func NewClusterCommand() *cobra.Command {
 		Example: "  quorate cluster ls",
 		RunE:    listBrokers,
 	}
-	cmd := cli.Noun("cluster", "List brokers and check cluster health", ls, newClusterHealth(), newClusterVerify(), newClusterSync())
+	cmd := cli.Noun("cluster", "List brokers and check cluster health", ls, newClusterHealth(), newClusterVerify(), newClusterSync(), newClusterRoll(), newClusterRotateKey())
 	cli.AddTargetFlag(cmd)
 	return cmd
 }

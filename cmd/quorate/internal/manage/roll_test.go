@@ -1,0 +1,65 @@
+package manage
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/clusterauth"
+)
+
+func TestRollKeepsNamesFromTheShell(t *testing.T) {
+	server := func(host, name string) admin.Server {
+		return admin.Server{Role: admin.RoleBroker, Host: host, Addr: host + ":10911", Name: name}
+	}
+	lines, err := rollCommands("ssh {host} restart {role} {name} {port}", []admin.Server{server("mq-1.example", "a"), server("::1", "")})
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"mq-1.example:10911": "ssh mq-1.example restart broker a 10911", "::1:10911": "ssh ::1 restart broker broker 10911"}, lines)
+	for _, word := range []string{"a;b", "$(a)", "`a`", "a b", "a'", "-oA", "a\n", "{role}", "%A%", "*"} {
+		_, err := rollCommands("ssh {host} {name}", []admin.Server{server(word, "a")})
+		require.ErrorContains(t, err, "not safe", word)
+		_, err = rollCommands("ssh {host} {name}", []admin.Server{server("a", word)})
+		require.ErrorContains(t, err, "not safe", word)
+	}
+	_, err = rollCommands("restart {role}", []admin.Server{server("a", "a"), server("b", "a")})
+	require.ErrorContains(t, err, "same command")
+}
+
+func TestMaintenanceCommands(t *testing.T) {
+	t.Parallel()
+	key := clusterauth.NewKey()
+	file := filepath.Join(t.TempDir(), "cluster.key")
+	require.NoError(t, os.WriteFile(file, []byte(key), 0o640)) //nolint:gosec // the mode must survive
+	n, err := embed.Start(t.Context(), embed.Config{
+		NameServers: []embed.NameServer{{Settings: map[string]string{"clusterKeyFile": file}}},
+		Brokers:     []embed.Broker{{Name: "a", Memory: true, Settings: map[string]string{"clusterKeyFile": file}}},
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, n.Stop()) })
+	s := newSession(t, n)
+	member := " --cluster-key-file " + file
+
+	require.Equal(t, "echo namesrv\necho broker\n", s.OK("cluster roll --dry-run"+member, "--exec", "echo {role}"))
+	code, _, stderr := s.Run("cluster roll --role broker"+member, "--exec", "echo from-{role} && exit 3")
+	require.Equal(t, cli.ExitFailed, code)
+	require.Regexp(t, `(?s)sends to a will fail.*from-broker.*exit status 3.*repeat the command`, stderr)
+	require.Equal(t, "usage", s.Failure("cluster roll")["kind"])
+	require.Equal(t, "usage", s.Failure("cluster rotate-key")["kind"])
+
+	before, err := os.Stat(file)
+	require.NoError(t, err)
+	require.EqualValues(t, 2, s.Object("cluster rotate-key" + member)["servers"])
+	after, err := os.Stat(file)
+	require.NoError(t, err)
+	require.Equal(t, before.Mode(), after.Mode())
+	content, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.NotContains(t, string(content), strings.TrimSpace(key))
+	s.OK("cluster health" + member)
+}
