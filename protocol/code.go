@@ -216,6 +216,10 @@ const (
 	CodeQuorateLogChecksums RequestCode = 29080
 	CodeQuorateQueueEnds    RequestCode = 29082
 
+	CodeQuorateGetScaling     RequestCode = 29100
+	CodeQuorateChangeScaling  RequestCode = 29101
+	CodeQuorateListTopicUsage RequestCode = 29102
+
 	CodeQuorateServerState    RequestCode = 29120
 	CodeQuorateListKVEntries  RequestCode = 29121
 	CodeQuorateMergeKVEntries RequestCode = 29122

@@ -223,6 +223,10 @@ var requestNames = map[RequestCode]string{
 	CodeQuorateLogChecksums: "QUORATE_LOG_CHECKSUMS",
 	CodeQuorateQueueEnds:    "QUORATE_QUEUE_ENDS",
 
+	CodeQuorateGetScaling:     "QUORATE_GET_SCALING",
+	CodeQuorateChangeScaling:  "QUORATE_CHANGE_SCALING",
+	CodeQuorateListTopicUsage: "QUORATE_LIST_TOPIC_USAGE",
+
 	CodeQuorateServerState:    "QUORATE_SERVER_STATE",
 	CodeQuorateListKVEntries:  "QUORATE_LIST_KV_ENTRIES",
 	CodeQuorateMergeKVEntries: "QUORATE_MERGE_KV_ENTRIES",

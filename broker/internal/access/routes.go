@@ -137,6 +137,11 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeQuorateResendParked:           change(cluster(acl.Update)),
 	protocol.CodeQuorateSetLogLevel:            change(cluster(acl.Update)),
 
+	// Drains, retirements and pauses.
+	protocol.CodeQuorateGetScaling:     query(cluster(acl.Get)),
+	protocol.CodeQuorateListTopicUsage: query(cluster(acl.Get)),
+	protocol.CodeQuorateChangeScaling:  change(cluster(acl.Update)),
+
 	// Users and policies.
 	protocol.CodeAuthCreateUser:     change(cluster(acl.Update)),
 	protocol.CodeAuthUpdateUser:     change(cluster(acl.Update)),
