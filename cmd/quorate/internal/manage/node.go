@@ -63,7 +63,7 @@ func NewNodeCommand() *cobra.Command {
 	ls := &cobra.Command{Use: "ls", Aliases: []string{"list"}, Short: "List running brokers", Example: "  quorate node ls", Args: cli.Args(0, ""), RunE: listBrokers}
 	config := cli.Noun("config", "Read and change a running broker's configuration", newNodeConfigGet(), newNodeConfigSet(), newNodeConfigDiff())
 	cmd := cli.Noun("node", "Inspect and configure running brokers",
-		ls, newNodeStatus(), config, newNodeDrain(), newNodeClean())
+		ls, newNodeStatus(), config, newNodeDrain(), newNodeRetire(), newNodeClean())
 	cli.AddTargetFlag(cmd)
 	return cmd
 }
@@ -145,43 +145,6 @@ func newNodeStatus() *cobra.Command {
 			})
 		},
 	}
-}
-
-func newNodeDrain() *cobra.Command {
-	var undo bool
-	cmd := &cobra.Command{
-		Use: "drain NAME", Short: "Move producers away from a replica group by revoking its write permission", Args: cli.Args(1, "NAME"),
-		Aliases: []string{"stop-writes"},
-		Long: "Revoke a replica group's write permission on the NameServers, so that producers use other groups.\nConsumers keep reading. " +
-			"To switch the master within a replica group, use \"quorate drain\".",
-		Example: "  quorate node drain broker-a\n  quorate node drain broker-a --undo",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
-				info, err := a.Cluster(ctx)
-				if err != nil {
-					return err
-				}
-				if _, err := info.Named(args[0]); err != nil {
-					cli.Note(cmd, "warning: %v", err)
-				}
-				change := a.WipeWrite
-				if undo {
-					change = a.AddWrite
-				}
-				var errs []error
-				for _, ns := range a.NameServers() {
-					n, err := change(ctx, ns, args[0])
-					if err == nil {
-						err = r.Add(cli.Fields{"broker": args[0], "namesrv": ns, "topics": n, "writable": undo}, "%d topics of %s changed at NameServer %s", n, args[0], ns)
-					}
-					errs = append(errs, err)
-				}
-				return errors.Join(errs...)
-			})
-		},
-	}
-	cmd.Flags().BoolVar(&undo, "undo", false, "restore the write permission")
-	return cmd
 }
 
 func newNodeClean() *cobra.Command {

@@ -15,7 +15,7 @@ import (
 func NewTopicCommand() *cobra.Command {
 	cmd := cli.Noun("topic", "Manage topics",
 		newTopicList(), newTopicShow(), newTopicPut("create"), newTopicPut("update"), newTopicDelete(), newTopicRoute(),
-		newTopicStatus(), newTopicPerm(), newTopicGroups())
+		newTopicStatus(), newTopicPerm(), newTopicSpread(), newTopicGroups())
 	cli.AddTargetFlag(cmd)
 	return cmd
 }

@@ -1,0 +1,212 @@
+package manage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/protocol"
+)
+
+const (
+	// scalePoll is the period in which a command asks what it still waits for.
+	scalePoll = time.Second
+	// scaleReport is the least time between two lines of progress.
+	scaleReport = 10 * time.Second
+	// unregisterMax is how long a retired replica group may take to leave the routes, whatever the timeout.
+	unregisterMax = 20 * time.Second
+)
+
+// scaleFlags are shared by the commands that change the queues of topics.
+type scaleFlags struct {
+	admin.ScaleOptions
+
+	timeout time.Duration
+	yes     bool
+}
+
+func (f *scaleFlags) add(cmd *cobra.Command) {
+	cmd.Flags().DurationVar(&f.timeout, "timeout", 10*time.Minute, "exit with 1 after waiting this long; the brokers keep the state, so repeat the command to continue")
+	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&f.AllowReorder, "allow-reorder", false, "do not pause ordered topics, and end their pauses; messages with the same key may be reordered")
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if f.timeout < 0 {
+			return cli.Usagef("--timeout must not be negative")
+		}
+		if cmd.Flags().Changed("queues") && f.Queues < 1 {
+			return cli.Usagef("--queues must be at least 1")
+		}
+		return nil
+	}
+}
+
+// apply shows the warnings of a plan, asks on a terminal, and carries it out.
+func (f *scaleFlags) apply(ctx context.Context, cmd *cobra.Command, a *admin.Client, r *cli.Results, plan *admin.ScalePlan) error {
+	if n := len(plan.Warnings); n > 0 {
+		for _, warning := range plan.Warnings[:n-1] {
+			cli.Note(cmd, "warning: %s", warning)
+		}
+		if err := cli.ConfirmOnTerminal(cmd, f.yes, plan.Warnings[n-1]); err != nil {
+			return err
+		}
+	}
+	err := a.ApplyScale(ctx, plan)
+	for _, note := range plan.Notes {
+		cli.Note(cmd, "warning: %s", note)
+	}
+	for _, p := range plan.Placed {
+		format := "topic %s has %d write queues on %s"
+		if p.Created {
+			format = "created topic %s with %d queues on %s"
+		}
+		if err == nil {
+			err = r.Add(cli.Fields{"topic": p.Topic, "broker": p.Group, "queues": p.Queues, "created": p.Created}, format, p.Topic, p.Queues, p.Group)
+		}
+	}
+	return err
+}
+
+// await polls until nothing is left to wait for. It outlasts failures, such as a failover, except a denial or an undone retirement.
+// poll may move the deadline.
+func await(ctx context.Context, cmd *cobra.Command, deadline *time.Time, remedy string, poll func() ([]protocol.ScalingWait, error)) error {
+	var reported time.Time
+	for last := ""; ; {
+		waits, err := poll()
+		if err == nil && len(waits) == 0 {
+			return nil
+		}
+		if admin.Is(err, protocol.NoPermission, protocol.RequestCodeNotSupported) || errors.Is(err, admin.ErrNotRetiring) {
+			return err
+		}
+		text := admin.DescribeWaits(waits)
+		if err != nil {
+			text = "a response: " + err.Error()
+		}
+		if !time.Now().Before(*deadline) {
+			return fmt.Errorf("timed out waiting for %s\n%s", text, remedy)
+		}
+		if text != last && time.Since(reported) >= scaleReport {
+			cli.Note(cmd, "waiting for %s", text)
+			last, reported = text, time.Now()
+		}
+		if !lifecycle.Sleep(ctx, min(scalePoll, time.Until(*deadline))) {
+			return fmt.Errorf("interrupted while waiting for %s: %w\n%s", text, context.Cause(ctx), remedy)
+		}
+	}
+}
+
+func (f *scaleFlags) awaitPauses(ctx context.Context, cmd *cobra.Command, a *admin.Client, topics []string) error {
+	return await(ctx, cmd, new(time.Now().Add(f.timeout)),
+		"the queues are changed, and sends resume by themselves once the consumers have caught up; see quorate cluster health",
+		func() ([]protocol.ScalingWait, error) { return a.PauseWaits(ctx, topics) })
+}
+
+func newTopicSpread() *cobra.Command {
+	var f scaleFlags
+	cmd := &cobra.Command{
+		Use: "spread TOPIC...", Short: "Put a topic's queues on the replica groups that lack it, keeping the order of messages",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return cli.Usagef("name at least one TOPIC")
+			}
+			return nil
+		},
+		Long: `Create topics on the replica groups that lack them, after copying users, rules, quotas and consumer groups there.
+Existing consumer groups read the new queues from their first message.
+
+A topic that is marked ordered, has the FIFO type or has an orderly consumer refuses sends until its consumers have caught
+up and clients have the new route. That takes at least 40 s, and ends by itself even if this command is interrupted.`,
+		Example: "  quorate topic spread orders payments\n  quorate topic spread orders --queues 16",
+		RunE: func(cmd *cobra.Command, topics []string) error {
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
+				plan, err := a.PlanSpread(ctx, topics, f.ScaleOptions)
+				if err != nil {
+					return err
+				}
+				if err := f.apply(ctx, cmd, a, r, plan); err != nil {
+					return err
+				}
+				if err := f.awaitPauses(ctx, cmd, a, topics); err != nil {
+					return err
+				}
+				return r.Add(cli.Fields{"topics": topics, "spread": true}, "%s: on every replica group that accepts sends", strings.Join(topics, ", "))
+			})
+		},
+	}
+	f.add(cmd)
+	cmd.Flags().Int32Var(&f.Queues, "queues", 0, "also set the number of write queues on each replica group")
+	return cmd
+}
+
+func newNodeRetire() *cobra.Command {
+	var f scaleFlags
+	var undo bool
+	cmd := &cobra.Command{
+		Use: "retire NAME", Short: "Remove a replica group once its messages are consumed", Args: cli.Args(1, "NAME"),
+		Long: `Take a replica group out of the producers' routes and refuse their sends. It still accepts consumer retries and the ends of
+transactions. Then wait for consumers, delayed messages, timers, transactions and POP, and remove the group from the cluster.
+
+Topics that only this group has are created on the others. Ordered topics are paused as in "quorate topic spread".
+Dead letters, parked messages and topics without a consumer group are named beforehand, and stay on the group's disks.`,
+		Example: "  quorate node retire broker-a --timeout 1h\n  quorate node retire broker-a --undo",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
+				if undo {
+					return f.unretire(ctx, cmd, a, r, args[0])
+				}
+				return f.retire(ctx, cmd, a, r, args[0])
+			})
+		},
+	}
+	f.add(cmd)
+	cmd.Flags().BoolVar(&undo, "undo", false, "return the replica group to service; its brokers must be running")
+	return cmd
+}
+
+func (f *scaleFlags) retire(ctx context.Context, cmd *cobra.Command, a *admin.Client, r *cli.Results, name string) error {
+	plan, err := a.PlanRetire(ctx, name, f.ScaleOptions)
+	if err != nil {
+		return err
+	}
+	if err := f.apply(ctx, cmd, a, r, plan); err != nil {
+		return err
+	}
+	deadline, leaving, left := time.Now().Add(f.timeout), false, []protocol.ScalingWait{}
+	remedy := name + " is still retiring; repeat the command to continue, or add --undo to reverse it"
+	err = await(ctx, cmd, &deadline, remedy, func() ([]protocol.ScalingWait, error) {
+		progress, err := a.FinishRetirement(ctx, name)
+		if progress.Leaving && !leaving {
+			leaving, left = true, progress.LeftBehind
+			deadline = time.Now().Add(max(unregisterMax, time.Until(deadline)))
+			for _, w := range left {
+				cli.Note(cmd, "warning: left on the disks of %s: %s", name, w.Text)
+			}
+		}
+		return progress.Waits, err
+	})
+	if err != nil {
+		return err
+	}
+	return r.Add(cli.Fields{"broker": name, "state": protocol.ScalingRetired, "left_behind": left}, "replica group %s is retired; its brokers can be stopped", name)
+}
+
+func (f *scaleFlags) unretire(ctx context.Context, cmd *cobra.Command, a *admin.Client, r *cli.Results, name string) error {
+	plan, err := a.PlanUnretire(ctx, name, f.ScaleOptions)
+	if err != nil {
+		return err
+	}
+	if err := f.apply(ctx, cmd, a, r, plan); err != nil {
+		return err
+	}
+	if err := f.awaitPauses(ctx, cmd, a, plan.Paused); err != nil {
+		return err
+	}
+	return r.Add(cli.Fields{"broker": name, "state": "open"}, "replica group %s accepts sends", name)
+}

@@ -1,0 +1,55 @@
+package manage
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+func TestSpreadAndRetireCommands(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.Sockets, func(t *testing.T, rig *cluster.Cluster) {
+		g := rig.StaticGroup("g", 1, nil)
+		c := run.SessionAt(t, rig.NameServers()[0].Addr())
+		expect := func(status int, words string, texts ...string) {
+			t.Helper()
+			code, stdout, stderr := c.Run(words)
+			require.Equal(t, status, code, "%s: %s%s", words, stdout, stderr)
+			for _, text := range texts {
+				require.Contains(t, stdout+stderr, text, words)
+			}
+		}
+		commit := func(offset int64) {
+			g.OK(g.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "c", Topic: "orders", CommitOffset: offset}, nil))
+		}
+		c.OK("topic create orders --queues 1 --order")
+		g.OK(g.SendTo(0, "orders", "x", ""))
+		g.OK(g.SendTo(0, "unread", "x", ""))
+		commit(0)
+		expect(cli.ExitFailed, "node retire g", "no other replica group")
+		expect(cli.ExitUsage, "topic spread")
+		expect(cli.ExitUsage, "topic spread orders --queues 0")
+		expect(cli.ExitUsage, "node retire g --timeout -1s")
+
+		rig.StaticGroup("h", 1, nil)
+		expect(cli.ExitFailed, "topic spread missing", "does not exist")
+		expect(cli.ExitFailed, "topic spread orders --timeout 0",
+			"sends will be refused", "created topic orders with 1 queues on h", "timed out waiting for consumer group c to consume 1 messages")
+		expect(cli.ExitOK, "topic spread orders --allow-reorder", "overtake")
+		expect(cli.ExitOK, "node drain g", "may reorder", "topics of g changed")
+		expect(cli.ExitOK, "node drain g --undo")
+
+		expect(cli.ExitFailed, "node retire g --timeout 0 --allow-reorder", "1 messages of topic unread", "consumer group c", "still retiring")
+		expect(cli.ExitFailed, "node drain g --undo", "node retire g --undo")
+		expect(cli.ExitOK, "node retire g --undo --allow-reorder", "accepts sends")
+		commit(1)
+		expect(cli.ExitOK, "node retire g --timeout 1m --allow-reorder --yes", "left on the disks of g: 1 messages of topic unread", "is retired")
+		require.Equal(t, "retired", c.Rows("node retire g")[0]["state"])
+		expect(cli.ExitOK, "cluster health")
+		expect(cli.ExitFailed, "node retire misspelt", "not found")
+	})
+}
