@@ -5,7 +5,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -96,15 +95,6 @@ func firstResponse[T any](ctx context.Context, c *Client, query func(ctx context
 		}
 		return value, err
 	})
-}
-
-// tell sends one request to every NameServer: each has tables of its own.
-func (c *Client) tell(ctx context.Context, req protocol.Request, send []byte) error {
-	var errs []error
-	for _, addr := range c.nameServers {
-		errs = append(errs, c.call(ctx, addr, req, send, nil, nil))
-	}
-	return errors.Join(errs...)
 }
 
 // Is reports whether err is an answer with one of the codes.

@@ -136,12 +136,14 @@ func (c *Client) AddWrite(ctx context.Context, nameServer, broker string) (int32
 
 // PutKV stores a pair in a namespace of every NameServer; DeleteKV removes it.
 func (c *Client) PutKV(ctx context.Context, namespace, key, value string) error {
-	return c.tell(ctx, &protocol.PutKVConfigRequest{Namespace: namespace, Key: key, Value: value}, nil)
+	_, err := c.ChangeKV(ctx, namespace, key, &value)
+	return err
 }
 
 // DeleteKV removes a pair from every NameServer.
 func (c *Client) DeleteKV(ctx context.Context, namespace, key string) error {
-	return c.tell(ctx, &protocol.DeleteKVConfigRequest{Namespace: namespace, Key: key}, nil)
+	_, err := c.ChangeKV(ctx, namespace, key, nil)
+	return err
 }
 
 // KV reads a pair.

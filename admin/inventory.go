@@ -229,7 +229,7 @@ func (w *crawl) entryPoints() (nameServers, proxies []*entryPoint) {
 	for _, e := range slices.SortedFunc(maps.Values(w.entries), func(a, b *entryPoint) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a.addr, b.addr)) }) {
 		instance := cmp.Or(e.state.Instance, announced[e.addr], e.addr)
 		switch same := seen[instance]; {
-		case e.foreign:
+		case e.foreign, w.isAlias(e):
 			continue
 		case same != nil:
 			same.given = same.given || e.given
@@ -243,6 +243,34 @@ func (w *crawl) entryPoints() (nameServers, proxies []*entryPoint) {
 	}
 	slices.SortFunc(nameServers, func(a, b *entryPoint) int { return cmp.Compare(a.addr, b.addr) })
 	return nameServers, proxies
+}
+
+// isAlias reports a silent address that only brokers can use, as inside a container, for a NameServer that responded under another.
+func (w *crawl) isAlias(e *entryPoint) bool {
+	if e.reachable() || e.given || slices.Contains(w.client.proxies, e.addr) {
+		return false
+	}
+	named, heardBy := map[string]int{}, map[string]map[string]bool{} // by broker: the length of its list, and the instances that know it
+	for _, other := range w.entries {
+		if slices.ContainsFunc(other.announced(protocol.RoleProxy), func(a protocol.Announcement) bool { return a.Addr == e.addr }) {
+			return false
+		}
+		for _, a := range other.announced(protocol.RoleBroker) {
+			if slices.Contains(a.NameServers, e.addr) {
+				named[a.Addr] = len(a.NameServers)
+			}
+			if heardBy[a.Addr] == nil {
+				heardBy[a.Addr] = map[string]bool{}
+			}
+			heardBy[a.Addr][other.state.Instance] = true
+		}
+	}
+	for broker, listed := range named {
+		if len(heardBy[broker]) < listed {
+			return false
+		}
+	}
+	return len(named) > 0 || isLoopback(e.addr)
 }
 
 // addrs are the addresses of all registered brokers.

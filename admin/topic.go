@@ -101,19 +101,10 @@ func (c *Client) TopicConfigs(ctx context.Context, addr string) ([]protocol.Topi
 	return topics, nil
 }
 
-// DeleteTopic removes a topic from the brokers of a cluster and then from every NameServer. If a broker is missed, the route is
-// kept so that the deletion can be repeated.
+// DeleteTopic is RemoveTopic without the list of NameServers that get the deletion later.
 func (c *Client) DeleteTopic(ctx context.Context, cluster, topic string) error {
-	err := c.EachMaster(ctx, cluster, func(addr string) error {
-		return c.call(ctx, addr, &protocol.DeleteTopicRequest{Topic: topic}, nil, nil, nil)
-	})
-	if err != nil {
-		return err
-	}
-	if err := c.tell(ctx, &protocol.DeleteTopicFromNamesrvRequest{Topic: topic, ClusterName: cluster}, nil); err != nil {
-		return fmt.Errorf("topic %s is deleted on the brokers; repeat the deletion to remove its route: %w", topic, err)
-	}
-	return nil
+	_, err := c.RemoveTopic(ctx, cluster, topic)
+	return err
 }
 
 // BrokerTopicStats reads the bounds of a topic's queues at one broker.

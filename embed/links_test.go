@@ -148,7 +148,7 @@ func (c *keyedCluster) checkRoutes() {
 		return codes
 	}
 	type codes = []protocol.RequestCode
-	lookups, registration := codes{101, 105, 106, 206, 219, 224, 304, 311, 312, 313, 901}, codes{103, 104, 217, 322, 904}
+	lookups, registration := codes{101, 105, 106, 206, 219, 224, 304, 311, 312, 313, 901, 29120}, codes{103, 104, 217, 322, 904, 29121, 29122}
 	proxied := slices.DeleteFunc(codesOf(new(namesrv.Server).Routes()), func(code protocol.RequestCode) bool {
 		return slices.Contains(registration, code) || code == protocol.CodeUpdateNameServerConfig
 	})

@@ -98,5 +98,7 @@ func (s *Server) noteAnnouncement(conn *remoting.Conn, cmd *protocol.Command) bo
 }
 
 func (s *Server) serverState(context.Context, remoting.Call[protocol.GetServerStateRequest]) (*remoting.Reply, error) {
-	return body(protocol.ServerState{Role: protocol.RoleNameServer, Instance: s.announced.instance, Announced: s.announced.list(time.Now())})
+	return body(protocol.ServerState{
+		Role: protocol.RoleNameServer, Instance: s.announced.instance, Announced: s.announced.list(time.Now()), KVDigest: s.kv.state.Load().digest,
+	})
 }

@@ -60,8 +60,8 @@ func (s *Server) registerBroker(_ context.Context, c remoting.Call[protocol.Regi
 		who.Warn("topics omitted from a registration: invalid name, oversized mapping, or namesrvTopicsMax reached", "topics", out.LeftOut)
 	}
 	s.notify(out.Notices)
-	s.noteAnnouncement(c.Conn, c.Command)
 	reply := &remoting.Reply{Header: &protocol.RegisterBrokerResponse{HAServerAddr: out.MasterHA, MasterAddr: out.MasterAddr}}
+	s.withKVVersion(c.Conn, c.Command, reply)
 	if reply.Body, err = s.orderTopics(&r); err != nil {
 		who.Warn("ordered topics omitted from the registration response; delete unused ORDER_TOPIC_CONFIG entries", "error", err)
 	}
@@ -103,9 +103,10 @@ func (s *Server) queryDataVersion(_ context.Context, c remoting.Call[protocol.Qu
 	s.mu.Lock()
 	s.table.Heard(time.Now(), c.Header.ClusterName, c.Header.BrokerAddr)
 	ours, known := s.table.Version(c.Header.ClusterName, c.Header.BrokerAddr)
+	doubts := s.table.Doubts(c.Header.ClusterName, c.Header.BrokerAddr)
 	s.mu.Unlock()
-	s.noteAnnouncement(c.Conn, c.Command)
-	reply := &remoting.Reply{Header: &protocol.QueryDataVersionResponse{Changed: !known || ours != theirs}}
+	reply := &remoting.Reply{Header: &protocol.QueryDataVersionResponse{Changed: !known || ours != theirs || doubts}}
+	s.withKVVersion(c.Conn, c.Command, reply)
 	if known {
 		var err error
 		if reply.Body, err = fastjson.Marshal(ours); err != nil {

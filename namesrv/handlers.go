@@ -44,6 +44,8 @@ func (s *Server) Routes() []remoting.Route {
 		remoting.Handle(remoting.Admin, s.getKV),
 		remoting.Handle(remoting.Admin, s.deleteKV),
 		remoting.Handle(remoting.Admin, s.getKVList),
+		remoting.Handle(remoting.Admin, s.listKVEntries),
+		remoting.Handle(remoting.Admin, s.mergeKVEntries),
 		remoting.Handle(remoting.Admin, s.updateConfig),
 		remoting.Handle(remoting.Admin, s.getConfig),
 		remoting.Handle(remoting.Admin, s.openPorts),
@@ -192,10 +194,15 @@ func (s *Server) getUnitSubUnunitTopics(context.Context, remoting.Call[protocol.
 	return s.byFlag(func(f int32) bool { return f&protocol.TopicUnit == 0 && f&protocol.TopicUnitSub != 0 })
 }
 
-func (s *Server) deleteTopic(_ context.Context, c remoting.Call[protocol.DeleteTopicFromNamesrvRequest]) (*remoting.Reply, error) {
+func (s *Server) deleteTopic(ctx context.Context, c remoting.Call[protocol.DeleteTopicFromNamesrvRequest]) (*remoting.Reply, error) {
 	s.mu.Lock()
 	s.table.DeleteTopic(c.Header.Topic, c.Header.ClusterName)
 	s.mu.Unlock()
+	if route.ValidName(c.Header.Topic) {
+		if err := s.kv.set(ctx, protocol.KVEntry{Namespace: topicDeletions, Key: c.Header.Topic, Deleted: true}); err != nil {
+			s.logger.Warn("cannot persist a topic deletion; after a restart it is not forwarded to other NameServers", "topic", c.Header.Topic, "error", err)
+		}
+	}
 	s.logger.Info("topic removed by request", "topic", clip(c.Header.Topic), "cluster", clip(c.Header.ClusterName), "remote", c.Conn.RemoteAddr())
 	return &remoting.Reply{}, nil
 }

@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"strings"
 	"sync/atomic"
+	"time"
 	"unicode"
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/protocol"
 )
 
 // OrderTopicNamespace is the namespace whose entries are the order configurations of topics (NamesrvUtil).
@@ -42,7 +43,7 @@ type kvStore struct {
 	path       string // "": memory only
 	entriesMax int
 	turn       chan struct{}
-	tables     atomic.Pointer[kvTables]
+	state atomic.Pointer[kvState]
 }
 
 // openKV reads the file; one that cannot be read or parsed is an error, not an empty table.
@@ -60,21 +61,30 @@ func openKV(fsys vfs.FS, path string, entriesMax int) (*kvStore, error) {
 			}
 		}
 	}
-	if file.ConfigTable == nil {
-		file.ConfigTable = kvTables{}
+	var recorded versionsFile
+	if path != "" {
+		content, err := readFile(fsys, path+versionsSuffix)
+		if err != nil {
+			return nil, err
+		}
+		if len(content) > 0 {
+			if err := fastjson.Unmarshal(content, &recorded); err != nil {
+				return nil, fmt.Errorf("read %s: %w; delete the file, and other NameServers decide where their entries differ", path+versionsSuffix, err)
+			}
+		}
 	}
-	k.tables.Store(&file.ConfigTable)
+	k.state.Store(restoreState(file.ConfigTable, recorded.Versions))
 	return k, nil
 }
 
 func (k *kvStore) get(namespace, key string) (string, bool) {
-	v, ok := (*k.tables.Load())[namespace][key]
+	v, ok := k.state.Load().tables[namespace][key]
 	return v, ok
 }
 
 // namespace returns the entries of a namespace, not to be changed.
 func (k *kvStore) namespace(namespace string) (map[string]string, bool) {
-	t, ok := (*k.tables.Load())[namespace]
+	t, ok := k.state.Load().tables[namespace]
 	return t, ok
 }
 
@@ -82,64 +92,78 @@ func (k *kvStore) put(ctx context.Context, namespace, key, value string) error {
 	if !validKV(namespace) || !validKV(key) || len(value) > kvValueBytesMax {
 		return errKVName
 	}
-	return k.change(ctx, func(t kvTables) error {
-		entries := 0
-		for _, of := range t {
-			entries += len(of)
-		}
-		if _, there := t[namespace][key]; !there && entries >= k.entriesMax {
-			return errKVFull
-		}
-		of := maps.Clone(t[namespace])
-		if of == nil {
-			of = map[string]string{}
-		}
-		of[key] = value
-		t[namespace] = of
-		// Every namespace must fit into a response, and the file must remain readable.
-		if _, err := fastjson.MarshalWithin(kvFile{t}, bodyBytesMax); err != nil {
-			return errKVFull
-		}
-		return nil
-	})
+	return k.set(ctx, protocol.KVEntry{Namespace: namespace, Key: key, Value: value})
 }
 
-// remove forgets an entry; a namespace that has none left stays, as in RocketMQ.
+// remove also records the deletion of an absent entry, which another NameServer may have.
 func (k *kvStore) remove(ctx context.Context, namespace, key string) error {
-	if _, there := k.get(namespace, key); !there {
+	if _, there := k.get(namespace, key); !there && (!validKV(namespace) || !validKV(key)) {
 		return nil
 	}
-	return k.change(ctx, func(t kvTables) error {
-		of := maps.Clone(t[namespace])
-		delete(of, key)
-		t[namespace] = of
-		return nil
-	})
+	return k.set(ctx, protocol.KVEntry{Namespace: namespace, Key: key, Deleted: true})
 }
 
-// change edits a copy of the outer map, persists it and publishes it.
-func (k *kvStore) change(ctx context.Context, edit func(kvTables) error) error {
+// set applies a change that a client requested here.
+func (k *kvStore) set(ctx context.Context, e protocol.KVEntry) error {
+	_, err := k.change(ctx, func(s *kvState) []protocol.KVEntry {
+		e.Version = max(time.Now().UnixMilli(), s.versions[kvKey{e.Namespace, e.Key}].Version+1)
+		return []protocol.KVEntry{e}
+	})
+	return err
+}
+
+// change persists and publishes the changes that are newer than the present entries, and returns them. Changes that leave
+// the entries as they are, such as deletions of topics, are published even if they cannot be written.
+func (k *kvStore) change(ctx context.Context, changes func(*kvState) []protocol.KVEntry) ([]protocol.KVEntry, error) {
 	select {
 	case k.turn <- struct{}{}:
 		defer func() { <-k.turn }()
 	case <-ctx.Done():
-		return ctx.Err()
+		return nil, ctx.Err()
 	}
-	next := maps.Clone(*k.tables.Load())
-	if err := edit(next); err != nil {
+	before := k.state.Load()
+	next, applied := before.with(changes(before))
+	if next.version == before.version {
+		return nil, nil
+	}
+	if next.digest == before.digest {
+		k.state.Store(next)
+		return applied, k.write(versionsSuffix, next.marshalVersions)
+	}
+	// Every namespace must fit into a response, and the file must remain readable.
+	content, err := fastjson.MarshalWithin(kvFile{next.tables}, bodyBytesMax)
+	if err != nil && next.tables.size() < before.tables.size() {
+		content, err = fastjson.Marshal(kvFile{next.tables})
+	}
+	if err != nil || next.tables.size() > max(k.entriesMax, before.tables.size()) {
+		return nil, errKVFull
+	}
+	if err := k.write("", func() ([]byte, error) { return content, nil }); err != nil {
+		return nil, err
+	}
+	if err := k.write(versionsSuffix, next.marshalVersions); err != nil {
+		return nil, err
+	}
+	k.state.Store(next)
+	return applied, nil
+}
+
+func (k *kvStore) write(suffix string, marshal func() ([]byte, error)) error {
+	if k.path == "" {
+		return nil
+	}
+	content, err := marshal()
+	if err != nil {
 		return err
 	}
-	if k.path != "" {
-		content, err := fastjson.Marshal(kvFile{next})
-		if err != nil {
-			return err
-		}
-		if err := replaceFile(k.fs, k.path, content); err != nil {
-			return err
-		}
+	return replaceFile(k.fs, k.path+suffix, content)
+}
+
+func (t kvTables) size() (entries int) {
+	for _, of := range t {
+		entries += len(of)
 	}
-	k.tables.Store(&next)
-	return nil
+	return entries
 }
 
 func validKV(name string) bool {

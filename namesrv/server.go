@@ -1,6 +1,7 @@
 // Package namesrv is the NameServer: brokers register with it, clients ask it for routes. The routing table and its rules
 // are package route; this package has the requests, the clock that expires silent brokers, the key-value settings and
-// their file, and the notices to brokers. A NameServer knows no other NameServer: each broker registers with all of them.
+// their file, and the notices to brokers. A NameServer knows no other NameServer: each broker registers with all of them,
+// and masters carry changes from one to another (ADR 0033).
 package namesrv
 
 import (

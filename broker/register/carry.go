@@ -2,7 +2,11 @@ package register
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"maps"
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
@@ -22,5 +26,89 @@ func (r *Registrar) invokeAnnouncing(ctx context.Context, t *target, cmd *protoc
 		return nil, err
 	}
 	cmd.Ext = cmd.Ext.Add(protocol.FieldAnnouncement, string(text))
-	return r.invoke(ctx, t, cmd)
+	answer, err := r.invoke(ctx, t, cmd)
+	if err == nil {
+		t.kvVersion.Store(new(answer.Ext.Get(protocol.FieldKVVersion)))
+		select {
+		case r.compare <- struct{}{}:
+		default:
+		}
+	}
+	return answer, err
+}
+
+const (
+	// carryTimeout bounds one request of a transfer, so that a silent NameServer does not hold up the others for long.
+	carryTimeout = 3 * time.Second
+	// carryPagesMax is more than the pages of a full key-value config.
+	carryPagesMax = 256
+)
+
+// carry has a master copy key-value changes and topic deletions between NameServers that report different versions (ADR 0033).
+func (r *Registrar) carry(ctx context.Context) {
+	failing := false
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.compare:
+		}
+		byVersion := map[string][]*target{}
+		for _, t := range r.served() {
+			if version := t.kvVersion.Load(); version != nil && *version != "" && !t.failing.Load() {
+				byVersion[*version] = append(byVersion[*version], t)
+			}
+		}
+		if len(byVersion) < 2 || r.rank.Load().id != 0 {
+			continue
+		}
+		err := r.exchange(ctx, slices.Collect(maps.Values(byVersion)))
+		if err != nil && !failing && ctx.Err() == nil {
+			r.logger.Warn("cannot copy key-value config between NameServers; retrying", "error", err)
+		}
+		failing = err != nil
+	}
+}
+
+// exchange copies from one NameServer of each set to the other sets. It is not repeated until they report their versions again.
+func (r *Registrar) exchange(ctx context.Context, sets [][]*target) (err error) {
+	for _, t := range slices.Concat(sets...) {
+		t.kvVersion.Store(nil)
+	}
+	for i, set := range sets {
+		others := slices.Concat(slices.Concat(sets[:i]...), slices.Concat(sets[i+1:]...))
+		err = errors.Join(err, r.copyEntries(ctx, set[0], others))
+	}
+	return err
+}
+
+func (r *Registrar) copyEntries(ctx context.Context, from *target, to []*target) (failures error) {
+	ask := func(t *target, h protocol.Request, body []byte) (*protocol.Command, error) {
+		ctx, cancel := context.WithTimeout(ctx, carryTimeout)
+		defer cancel()
+		answer, err := r.ask(ctx, t, h, body)
+		if err != nil {
+			failures = errors.Join(failures, fmt.Errorf("NameServer %s: %w", t.addr, err))
+		}
+		return answer, err
+	}
+	after := ""
+	for range carryPagesMax {
+		answer, err := ask(from, &protocol.ListKVEntriesRequest{After: after}, nil)
+		if err != nil {
+			return failures
+		}
+		var page protocol.KVEntries
+		if err := fastjson.Unmarshal(answer.Body, &page); err != nil {
+			return errors.Join(failures, fmt.Errorf("NameServer %s: %w", from.addr, err))
+		}
+		to = slices.DeleteFunc(to, func(t *target) bool {
+			_, err := ask(t, &protocol.MergeKVEntriesRequest{}, answer.Body)
+			return err != nil
+		})
+		if after = page.Next; after == "" {
+			return failures
+		}
+	}
+	return errors.Join(failures, fmt.Errorf("NameServer %s: the key-value config exceeds %d pages", from.addr, carryPagesMax))
 }

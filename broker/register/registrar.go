@@ -62,6 +62,7 @@ const (
 	retryPauseMax     = time.Second
 	unregisterTimeout = 3 * time.Second
 	awaitMax          = 3 * time.Second // of an operator's request for an announcement
+	awaitOthersMax = time.Second // once one NameServer has it, so that a silent one delays little
 )
 
 // Identity is who announces itself.
@@ -97,6 +98,7 @@ type Registrar struct {
 	any     chan struct{}
 	all     chan struct{}
 	whole   chan struct{} // capacity 1: a NameServer has taken all of it
+	compare chan struct{} // capacity 1: a NameServer has reported its key-value version
 	allowed atomic.Int32  // brokerPermission
 	master  atomic.Pointer[protocol.RegisterBrokerResponse]
 	rank    atomic.Pointer[rank]
@@ -130,6 +132,7 @@ type target struct {
 	outdated   bool                 // stale was set, and no full registration has succeeded since
 	fullAt     time.Time
 	failing    atomic.Bool
+	kvVersion atomic.Pointer[string] // see protocol.FieldKVVersion; nil or empty if unknown
 }
 
 // New starts nothing.
@@ -141,7 +144,7 @@ func New(cfg Config, self Identity, topics Topics, invoker Invoker, logger *slog
 func NewFor(list *nameservers.List, cfg Config, self Identity, topics Topics, invoker Invoker, logger *slog.Logger) *Registrar {
 	r := &Registrar{
 		cfg: cfg, self: self, topics: topics, invoker: invoker, logger: logger, any: make(chan struct{}), all: make(chan struct{}),
-		whole: make(chan struct{}, 1), list: list, targets: map[string]*target{},
+		whole: make(chan struct{}, 1), compare: make(chan struct{}, 1), list: list, targets: map[string]*target{},
 	}
 	r.allowed.Store(self.Permission)
 	r.rank.Store(&rank{id: self.ID})
@@ -176,13 +179,21 @@ func (r *Registrar) Registered() (now, of int) {
 func (r *Registrar) Await(ctx context.Context, change int64) {
 	ctx, cancel := context.WithTimeout(ctx, awaitMax)
 	defer cancel()
+	giveUp := sync.OnceValue(func() *time.Timer { return time.AfterFunc(awaitOthersMax, cancel) })
+	var waiting sync.WaitGroup
 	for _, t := range r.served() {
-		if t.registered.Load() {
+		if !t.registered.Load() {
+			continue
+		}
+		waiting.Go(func() {
 			if err := t.known.Wait(ctx, change); err != nil {
 				r.logger.Warn("topic change is not registered with the NameServer yet", "namesrv", t.addr, "error", err)
 			}
-		}
+			giveUp()
+		})
 	}
+	waiting.Wait()
+	giveUp().Stop()
 }
 
 // Upstream are the main and the HA address of the group's master, as a NameServer last told a replica; "" before.
@@ -222,6 +233,9 @@ func (r *Registrar) Run(ctx context.Context) error {
 	if !r.list.Configured() {
 		r.logger.Warn("no NameServer is configured: clients cannot discover this broker; set namesrvAddr")
 	}
+	var carrying sync.WaitGroup
+	defer carrying.Wait()
+	carrying.Go(func() { r.carry(ctx) })
 	r.list.Each(ctx, func(ctx context.Context, addr string) { r.serve(ctx, r.target(addr)) })
 	return nil
 }

@@ -53,6 +53,7 @@ type group struct {
 	zone         string
 	actingMaster bool
 	addrs        map[int64]string
+	doubted map[string]bool // topics (see Doubt); true once a complete registration has begun without them
 }
 
 func (g *group) minID() (lowest int64, found bool) {
@@ -183,6 +184,9 @@ func (t *Table) Register(now time.Time, r Registration) (Registered, error) {
 	if r.ID == MasterID || prime {
 		out.LeftOut = t.takeTopics(g, r, out.New || known == nil || known.version != r.Version, prime && g.actingMaster)
 		t.collectPart(g, r, known)
+	}
+	if r.ID == MasterID {
+		t.resolveDoubts(g, r)
 	}
 	if r.ID != MasterID {
 		if master := t.members[memberKey{r.Cluster, g.addrs[MasterID]}]; master != nil {

@@ -112,7 +112,7 @@ func run(ctx context.Context, out io.Writer, logger *slog.Logger, words []string
 		return err
 	}
 	rc := remoting.NewClient(remoting.ClientConfig{TLS: to.TLS, Credentials: to.Credentials}, logger)
-	err = cmd.run(ctx, &call{Client: admin.New(rc, to.NameServers), v: values, out: out, logger: logger, to: to})
+	err = cmd.run(ctx, &call{Client: admin.New(rc, to.NameServers).OnlyGivenNameServers(), v: values, out: out, logger: logger, to: to})
 	return errors.Join(err, rc.Close())
 }
 

@@ -48,7 +48,8 @@ func newKVSet() *cobra.Command {
 		Example: "  quorate kv set ORDER_TOPIC_CONFIG orders broker-a:8",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				if err := a.PutKV(ctx, args[0], args[1], args[2]); err != nil || !cli.WantsJSON(cmd) {
+				later, err := a.ChangeKV(ctx, args[0], args[1], &args[2])
+				if noteLater(cmd, later); err != nil || !cli.WantsJSON(cmd) {
 					return err
 				}
 				return cli.PrintJSON(cmd.OutOrStdout(), cli.Fields{"namespace": args[0], "key": args[1], "value": args[2]})
@@ -63,11 +64,19 @@ func newKVDelete() *cobra.Command {
 		Example: "  quorate kv delete ORDER_TOPIC_CONFIG orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				if err := a.DeleteKV(ctx, args[0], args[1]); err != nil || !cli.WantsJSON(cmd) {
+				later, err := a.ChangeKV(ctx, args[0], args[1], nil)
+				if noteLater(cmd, later); err != nil || !cli.WantsJSON(cmd) {
 					return err
 				}
 				return cli.PrintJSON(cmd.OutOrStdout(), cli.Fields{"namespace": args[0], "key": args[1], "deleted": true})
 			})
 		},
+	}
+}
+
+// noteLater names the NameServers that missed a change.
+func noteLater(cmd *cobra.Command, nameServers []string) {
+	for _, addr := range nameServers {
+		cli.Note(cmd, "warning: NameServer %s does not respond; the brokers bring it the change when it returns", addr)
 	}
 }

@@ -251,7 +251,8 @@ func newTopicDelete() *cobra.Command {
 					return err
 				}
 				for name := range clusters {
-					if err := a.DeleteTopic(ctx, name, args[0]); err != nil {
+					later, err := a.RemoveTopic(ctx, name, args[0])
+					if noteLater(cmd, later); err != nil {
 						return err
 					}
 				}
