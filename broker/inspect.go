@@ -16,6 +16,7 @@ import (
 // inspectRoutes serves the diagnostic requests that the console uses.
 func (b *Broker) inspectRoutes() []remoting.Route {
 	return []remoting.Route{
+		remoting.Handle(remoting.Admin, b.setAddresses),
 		b.clients.ListRoute(),
 		b.transactions.ListRoute(),
 		remoting.Handle(remoting.Admin, b.configSources),

@@ -68,6 +68,9 @@ type Config struct {
 	Dial      remoting.Dialer     // towards brokers and, in a test, peers; nil is TCP
 	FS        vfs.FS              // of ConfigStorePath and the file backend; nil is the operating system's
 
+	// Origins says where each key was set. Changed peer lists are saved to the file that they came from.
+	Origins map[string]string
+
 	// ExpectCluster makes Validate assume that TLS will carry cluster credentials, so a file can be checked without its secrets.
 	ExpectCluster bool
 }

@@ -48,7 +48,7 @@ import (
 // Server is one Controller. Safe for concurrent use.
 type Server struct {
 	settings *settings
-	serving  []consensus.Peer // remoting addresses
+	peers peerLists
 	node     *consensus.Node
 	machine  *machine
 	router   *remoting.Router
@@ -90,9 +90,10 @@ func New(cfg Config, logger *slog.Logger) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		settings: newSettings(cfg), serving: serving, machine: newMachine(), heard: lead.NewHeard(), logger: logger, wake: make(chan struct{}, 1),
+		settings: newSettings(cfg), machine: newMachine(), heard: lead.NewHeard(), logger: logger, wake: make(chan struct{}, 1),
 		figures: newFigures(), gate: gate, started: time.Now(),
 	}
+	s.peers.set(cfg, serving)
 	c, err := cfg.consensusConfig()
 	if err != nil {
 		return nil, fmt.Errorf("controller configuration: %w", err)

@@ -22,6 +22,7 @@ func (s *Server) Routes() []remoting.Route {
 		remoting.HandleCode(protocol.CodeBrokerHeartbeat, remoting.Query, s.heartbeat),
 		remoting.HandleCode(protocol.CodeControllerAlterSyncStateSet, remoting.Query, s.alterSet),
 		remoting.Handle(remoting.Query, s.electMaster),
+		remoting.Handle(remoting.Admin, s.setAddresses),
 		remoting.HandleCode(protocol.CodeControllerRegisterBroker, remoting.Query, s.register),
 		remoting.Handle(remoting.Query, s.replicaInfo),
 		remoting.Handle(remoting.Query, s.metadata),

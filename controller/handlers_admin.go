@@ -21,8 +21,8 @@ import (
 func (s *Server) metadata(context.Context, remoting.Call[protocol.ControllerGetMetadataInfoRequest]) (*remoting.Reply, error) {
 	cfg := s.settings.fixed
 	leader, self, _ := s.node.Leader()
-	answer := &protocol.GetMetaDataResponse{Group: cfg.Group, ControllerLeaderID: leader, IsLeader: self, Peers: peersText(s.serving)}
-	for _, p := range s.serving {
+	answer := &protocol.GetMetaDataResponse{Group: cfg.Group, ControllerLeaderID: leader, IsLeader: self, Peers: peersText(s.serving())}
+	for _, p := range s.serving() {
 		if p.ID == leader {
 			answer.ControllerLeaderAddress = p.Address
 		}
@@ -245,7 +245,7 @@ func (s *Server) getConfig(context.Context, remoting.Call[protocol.GetController
 	if err != nil {
 		return nil, err
 	}
-	return &remoting.Reply{Body: text}, nil
+	return &remoting.Reply{Body: s.withPeers(text)}, nil
 }
 
 // closed ends the liveness of RocketMQ's brokers behind a connection.

@@ -79,6 +79,10 @@ func (s *Server) changeControllers(ctx context.Context, c remoting.Call[protocol
 		err = s.node.Promote(ctx, h.ID)
 	case "remove":
 		err = s.node.Remove(ctx, h.ID)
+	case "resign":
+		if h.ID == s.settings.fixed.SelfID {
+			err = s.node.TransferLeadership()
+		}
 	default:
 		err = fmt.Errorf("%w: unknown action %.40q; use add, promote or remove", consensus.ErrConfig, h.Action)
 	}

@@ -120,7 +120,7 @@ func (f *figures) proposed(c replicas.Command, r replicas.Result, took time.Dura
 // Exporter serves the figures and the health of this Controller.
 func (s *Server) Exporter(cfg exporter.Config) (*exporter.Server, error) {
 	of, address := s.settings.fixed, ""
-	for _, p := range s.serving {
+	for _, p := range s.serving() {
 		if p.ID == of.SelfID {
 			address = p.Address
 		}

@@ -156,7 +156,7 @@ func (n *Node) openController(ctx context.Context, cfg Config, c Controller, ser
 	if err != nil {
 		return err
 	}
-	settings.Dial, settings.OpenPorts = n.dialer(), &n.openPorts
+	settings.Dial, settings.OpenPorts, settings.Origins = n.dialer(), &n.openPorts, c.Origins
 	if settings.TLS, err = tls.Server(cfg.Logger); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}

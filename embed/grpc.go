@@ -122,6 +122,7 @@ func (n *Node) planBrokerGRPC(b Broker, node *broker.Broker, deps broker.Deps) {
 			if err != nil {
 				return fmt.Errorf("%w: %w", ErrConfig, err)
 			}
+			node.NameServerList().Link(s.NameServerList())
 			n.group.Add("gRPC endpoint "+l.Addr().String(), n.starting.after(s.Run))
 			return node.AttachGRPC(g.Port, s.Collector)
 		},

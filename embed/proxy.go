@@ -28,6 +28,8 @@ type Proxy struct {
 	Settings map[string]string
 	// Origins say where a setting came from, for messages.
 	Origins map[string]string
+	// ConfigFile is where a change of namesrvAddr at run time is saved; "" keeps it until the proxy stops.
+	ConfigFile string
 	// GRPC serves gRPC clients too.
 	GRPC GRPC
 	// Local replaces GRPC, as in RocketMQ's local mode: gRPC clients of Port reach the first endpoint of a broker of the same Config.
@@ -92,7 +94,7 @@ func (n *Node) openProxy(ctx context.Context, cfg Config, p Proxy) error {
 	if err != nil {
 		return err
 	}
-	c.Dial, c.Slots, c.OpenPorts = n.dialer(), n.slots, &n.openPorts
+	c.Dial, c.Slots, c.OpenPorts, c.File, c.Origins = n.dialer(), n.slots, &n.openPorts, p.ConfigFile, p.Origins
 	if c.TLS, err = tls.Server(cfg.Logger); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}

@@ -35,6 +35,9 @@ type Config struct {
 	Auth      AuthConfig
 	Metrics   exporter.Config
 
+	File string // where a changed namesrvAddr is saved; "": nowhere
+	Origins map[string]string // where each key was set
+
 	TLS       *remoting.TLSMode   // nil: plaintext
 	ClientTLS *remoting.ClientTLS // towards NameServers and brokers
 	OpenPorts *openports.List     // of the process, for doctor; may be nil

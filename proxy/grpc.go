@@ -50,6 +50,7 @@ func (s *Server) ShareGRPC(of *Server) error {
 		return errors.New("proxy configuration: of two proxies that share a gRPC service, only the other may have one")
 	}
 	s.shareMainPort(of.grpc)
+	of.nameServers.Link(s.nameServers)
 	s.watcher.Self = nil           // it is part of a broker, and no server of its own
 	s.watcher.Idle = func() bool { // such a proxy runs by default, and often has no remoting client
 		for _, server := range s.servers {

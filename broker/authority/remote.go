@@ -25,7 +25,6 @@ type Invoker interface {
 // use.
 type Remote struct {
 	invoker               Invoker
-	addrs                 []string
 	cluster, broker, addr string
 	priority              int32
 	timeout               time.Duration // controllerHeartBeatTimeoutMills
@@ -33,6 +32,7 @@ type Remote struct {
 	earlyMillis           *int64        // nil without early election
 
 	mu     sync.Mutex
+	addrs []string // replaced, never changed in place
 	leader string // "" until one is found
 }
 
@@ -49,6 +49,29 @@ func NewRemote(invoker Invoker, addrs []string, cluster, broker, addr string, cf
 		r.earlyMillis = new(cfg.EarlySilence.Milliseconds())
 	}
 	return r
+}
+
+// SetAddrs replaces controllerAddr. The next heartbeat goes to the new list.
+func (r *Remote) SetAddrs(addrs []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.addrs = addrs
+}
+
+// Remote returns the keeper's link to the Controllers; nil for a nil keeper, and for another kind of link.
+func (k *Keeper) Remote() *Remote {
+	if k != nil {
+		if r, ok := k.deps.Controllers.(*Remote); ok {
+			return r
+		}
+	}
+	return nil
+}
+
+func (r *Remote) listed() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.addrs
 }
 
 // SplitAddrs reads controllerAddr, "host:port;host:port".
@@ -72,8 +95,9 @@ func (r *Remote) find(ctx context.Context) (string, error) {
 		addr string
 		err  error
 	}
-	responses := make(chan response, len(r.addrs))
-	for _, addr := range r.addrs {
+	addrs := r.listed()
+	responses := make(chan response, len(addrs))
+	for _, addr := range addrs {
 		go func() {
 			one := response{addr: addr}
 			answer, err := r.invoker.Invoke(ctx, addr, &protocol.Command{Code: int32(protocol.CodeControllerGetMetadataInfo)})
@@ -84,7 +108,7 @@ func (r *Remote) find(ctx context.Context) (string, error) {
 		}()
 	}
 	errs, named := []error{ErrNoLeader}, ""
-	for range r.addrs {
+	for range addrs {
 		switch one := <-responses; {
 		case one.err != nil:
 			errs = append(errs, fmt.Errorf("controller %s: %w", one.addr, one.err))
@@ -302,8 +326,9 @@ func (r *Remote) beat(ctx context.Context, h *protocol.ControllerHeartbeatReques
 		a    Answer
 		err  error
 	}
-	answers := make(chan said, len(r.addrs))
-	for _, addr := range r.addrs {
+	addrs := r.listed()
+	answers := make(chan said, len(addrs))
+	for _, addr := range addrs {
 		go func() {
 			// The leader's response must not cancel the others: the next leader judges silence by what it heard as a follower.
 			one, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout)
@@ -313,8 +338,8 @@ func (r *Remote) beat(ctx context.Context, h *protocol.ControllerHeartbeatReques
 		}()
 	}
 	errs := []error{ErrNoLeader}
-	unleased, silent := Answer{}, slices.Clone(r.addrs)
-	for range r.addrs {
+	unleased, silent := Answer{}, slices.Clone(addrs)
+	for range addrs {
 		var s said
 		select {
 		case s = <-answers:

@@ -201,6 +201,7 @@ type Node struct {
 	recall  recall
 	over    chan error // why this node has to end, by what others say
 
+	configured atomic.Pointer[[]Peer] // replaces cfg.Peers in Membership; nil until SetConfigured
 	progress progress
 	heard    atomic.Uint64 // the term of the leader that called last
 

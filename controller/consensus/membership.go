@@ -35,11 +35,14 @@ type Membership struct {
 // probeTimeout is how long a node may take to count as reachable.
 const probeTimeout = time.Second
 
+// SetConfigured replaces the peers that Membership reports as configured. It changes no member.
+func (n *Node) SetConfigured(peers []Peer) { n.configured.Store(&peers) }
+
 // Membership asks every known node whether it is there.
 func (n *Node) Membership(ctx context.Context) (Membership, error) {
 	var m Membership
 	address := map[string]string{}
-	for _, p := range n.cfg.Peers {
+	for _, p := range *cmp.Or(n.configured.Load(), &n.cfg.Peers) {
 		m.Configured = append(m.Configured, Member{ID: p.ID, Address: p.Address, Voter: true})
 		address[p.ID] = p.Address
 	}

@@ -109,6 +109,13 @@ func (l *Live[R]) Update(ctx context.Context, fsys vfs.FS, text []byte) (R, erro
 	return next, nil
 }
 
+// Save writes keys outside of R to a file, in turn with updates, which may write the same one.
+func (l *Live[R]) Save(file string, changed map[string]string) error {
+	l.turn <- struct{}{}
+	defer func() { <-l.turn }()
+	return Save(file, changed)
+}
+
 func (l *Live[R]) judge(values Values) error {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		switch {

@@ -173,7 +173,8 @@ func checkLayer(t *testing.T, s source) {
 	if slices.ContainsFunc(aboveProtocol, func(p string) bool { return strings.HasPrefix(s.rel, p) }) {
 		allowed = []string{"protocol"}
 	}
-	if strings.HasPrefix(s.rel, "internal/acl/clustergate/") || strings.HasPrefix(s.rel, "internal/openports/") { // shared by servers
+	if strings.HasPrefix(s.rel, "internal/acl/clustergate/") || strings.HasPrefix(s.rel, "internal/openports/") ||
+		strings.HasPrefix(s.rel, "internal/addresses/") { // shared by servers
 		allowed = []string{"remoting", "protocol"}
 	}
 	if strings.HasPrefix(s.rel, "internal/testkit/poptest/") { // a consumer for the tests of several layers

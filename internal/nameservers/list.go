@@ -11,11 +11,12 @@ import (
 // errDelisted ends the context that Each gave to an address which has left the list.
 var errDelisted = errors.New("the NameServer is no longer listed")
 
-// List holds the NameServers of a server. Only discovery changes it. Safe for concurrent use.
+// List holds the NameServers of a server. Discovery or Replace changes it. Safe for concurrent use.
 type List struct {
 	current atomic.Pointer[listing]
 	finder  *finder       // nil: the list is fixed
 	tried   chan struct{} // closed after the finder's first attempt
+	linked []*List
 }
 
 // listing is one immutable state of a List.
@@ -24,7 +25,7 @@ type listing struct {
 	replaced chan struct{}
 }
 
-// Fixed returns a list that never changes.
+// Fixed returns a list without discovery.
 func Fixed(addrs []string) *List {
 	l := &List{tried: make(chan struct{})}
 	l.set(addrs)
@@ -48,7 +49,29 @@ func (l *List) Await(ctx context.Context) []string {
 // Configured reports whether the server has NameServers or is looking for them.
 func (l *List) Configured() bool { return l.finder != nil || len(l.Addrs()) > 0 }
 
-// set replaces the addresses, without repeats. Calls must not overlap.
+// ErrDiscovered is why a server with discovery refuses a new list.
+var ErrDiscovered = errors.New("this server resolves namesrvAddr with fetchNameSrvAddrByDnsLookup; change the DNS record, or edit its file and restart it")
+
+// Discovered reports whether discovery maintains the list.
+func (l *List) Discovered() bool { return l.finder != nil }
+
+// Link makes Replace change other too. It must be called before the server runs.
+func (l *List) Link(other *List) { l.linked = append(l.linked, other) }
+
+// Replace sets the addresses, unless the list is Discovered.
+func (l *List) Replace(addrs []string) {
+	if !l.Discovered() {
+		l.set(addrs)
+	}
+	for _, other := range l.linked {
+		other.Replace(addrs)
+	}
+}
+
+// Valid reports whether addr is an IP address or a host name, with a port.
+func Valid(addr string) bool { return validAddr(addr) }
+
+// set replaces the addresses, without repeats.
 func (l *List) set(addrs []string) {
 	next := &listing{replaced: make(chan struct{})}
 	for _, addr := range addrs {

@@ -35,7 +35,7 @@ func runProxy(f *roleFlags, words []string) error {
 		return err
 	}
 	s := newSettings(v)
-	p := embed.Proxy{Settings: s.values, Origins: s.origins, GRPC: defaultGRPC(), NameServers: defaultNameServers(v)}
+	p := embed.Proxy{Settings: s.values, Origins: s.origins, ConfigFile: f.file, GRPC: defaultGRPC(), NameServers: defaultNameServers(v)}
 	if f.printAll || f.important {
 		return configError(cli.PrintProperties(cmd, func(w io.Writer) error { return p.PrintConfig(w, !f.printAll, f.logger(cmd)) }))
 	}

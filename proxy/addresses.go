@@ -1,0 +1,72 @@
+package proxy
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/quorate/quorate/internal/addresses"
+	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// NameServerList lets a proxy inside a broker's process follow that broker's namesrvAddr.
+func (s *Server) NameServerList() *nameservers.List { return s.nameServers }
+
+func (s *Server) setAddresses(ctx context.Context, c remoting.Call[protocol.SetAddressesRequest]) (*remoting.Reply, error) {
+	if denial, err := s.guardAddresses(ctx, c.Conn, c.Command); denial != nil || err != nil {
+		return denial, err
+	}
+	s.addressesMu.Lock()
+	defer s.addressesMu.Unlock()
+	lists := map[string]string{addresses.NameServers: strings.Join(s.nameServers.Addrs(), ";")}
+	if s.nameServers.Discovered() {
+		lists[addresses.NameServers] = strings.Join(s.cfg.NameServers, ";")
+	}
+	changes, err := addresses.Changes(c.Header, lists, nil)
+	if err != nil {
+		return nil, err
+	}
+	if list := changes[addresses.NameServers]; list != "" {
+		if s.nameServers.Discovered() {
+			return nil, protocol.Errorf(protocol.InvalidParameter, "%v", nameservers.ErrDiscovered)
+		}
+		if s.cfg.File != "" {
+			if err := conf.Save(s.cfg.File, changes); err != nil {
+				return nil, addresses.NotSaved(err)
+			}
+		}
+		lists[addresses.NameServers] = list
+		s.nameServers.Replace(addresses.Split(list))
+		s.logger.Info("address list changed by request", "key", addresses.NameServers, "value", list, "remote", c.Conn.RemoteAddr())
+	}
+	return addresses.Source{Saved: s.cfg.File != "", Origins: s.cfg.Origins}.Reply(lists, "")
+}
+
+// guardAddresses admits members. Without a cluster key it admits whoever the brokers would admit, since clients reach this port.
+func (s *Server) guardAddresses(ctx context.Context, conn *remoting.Conn, cmd *protocol.Command) (*remoting.Reply, error) {
+	switch {
+	case conn.Member():
+		return nil, nil //nolint:nilnil // admitted
+	case s.cfg.TLS.Cluster().Required():
+		return remoting.Denied(protocol.DeniedAuthentication, "this request needs the cluster key (--cluster-key-file)"), nil
+	}
+	resp, err := s.identify(ctx, conn, cmd)
+	if err != nil {
+		return nil, fmt.Errorf("check the caller's credentials: %w", err)
+	}
+	if resp.Code != int32(protocol.Success) {
+		return new(replyOf(resp)), nil
+	}
+	var id protocol.Identity
+	if err := fastjson.Unmarshal(resp.Body, &id); err != nil {
+		return nil, fmt.Errorf("decode the caller's identity: %w", err)
+	}
+	if _, bearer := cmd.Ext.Lookup(protocol.FieldGRPCDateTime); bearer || id.Authentication && !id.Super {
+		return remoting.Denied(protocol.DeniedAuthorization, "only a superuser may change the NameServers of a proxy"), nil
+	}
+	return nil, nil //nolint:nilnil // admitted
+}
