@@ -18,7 +18,8 @@ func (c *Client) ControllerState(ctx context.Context, addr string) (protocol.Con
 }
 
 // ChangeControllers adds a Controller without a vote, gives it one, or removes it: action is add, promote or remove; address
-// is that of its Raft port, with add. The leader does it; others answer ControllerNotLeader.
+// is that of its Raft port, with add. With resign, the leader id hands its leadership over.
+// The leader does it; others answer ControllerNotLeader.
 func (c *Client) ChangeControllers(ctx context.Context, addr, action, id, address string) error {
 	return c.call(ctx, addr, &protocol.ChangeControllersRequest{Action: action, ID: id, Address: address}, nil, nil, nil)
 }

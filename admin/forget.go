@@ -19,6 +19,48 @@ const (
 	pollInterval = 200 * time.Millisecond
 )
 
+// ForgetPlan is what ForgetBrokers would do.
+type ForgetPlan struct {
+	Controllers []string
+	IDs         []int64 // those that the Controllers know
+	InSync      []int64 // the group's SyncStateSet
+}
+
+// PlanForget changes nothing. It fails with ErrNotFound if no registered broker names Controllers.
+func (c *Client) PlanForget(ctx context.Context, controllers []string, brokerName string, ids ...int64) (ForgetPlan, error) {
+	plan := ForgetPlan{IDs: []int64{}}
+	sets, err := c.controllerSets(ctx, controllers, brokerName)
+	if err != nil {
+		return plan, err
+	}
+	if len(sets) == 0 {
+		return plan, fmt.Errorf("the Controllers were %w: no running broker that you may read uses any", ErrNotFound)
+	}
+	for _, set := range sets {
+		if err := set.usable(); err != nil {
+			return plan, err
+		}
+		info, err := c.SyncStateSets(ctx, set.Leader, []string{brokerName})
+		if err != nil {
+			return plan, err
+		}
+		g := info.ReplicasInfoTable[brokerName]
+		for i, r := range slices.Concat(g.InSyncReplicas, g.NotInSyncReplicas) {
+			if i < len(g.InSyncReplicas) {
+				plan.InSync = append(plan.InSync, r.BrokerID)
+			}
+			if len(ids) == 0 || slices.Contains(ids, r.BrokerID) {
+				plan.IDs, plan.Controllers = append(plan.IDs, r.BrokerID), []string{set.Leader}
+			}
+		}
+		if len(plan.IDs) > 0 {
+			break
+		}
+	}
+	slices.Sort(plan.IDs)
+	return plan, nil
+}
+
 // ForgetBrokers removes stopped brokers of a replica group from the Controllers; without ids, the whole group. It waits until the
 // Controllers have noticed the stop, and succeeds if they do not know the brokers. With nil controllers, it uses those of the
 // registered brokers.

@@ -27,20 +27,21 @@ const diskWarnPercent = 75
 // Health checks every NameServer, broker and Controller, and returns the problems, errors first. It fails if no NameServer
 // responds.
 func (c *Client) Health(ctx context.Context) ([]Problem, error) {
-	t, err := c.Topology(ctx)
+	inv, err := c.Inventory(ctx)
 	if err != nil {
 		return nil, err
 	}
-	all := append(t.Problems(), t.Warnings()...)
+	return c.problems(ctx, inv), nil
+}
+
+func (c *Client) problems(ctx context.Context, inv Inventory) []Problem {
+	t := inv.Topology
+	all := slices.DeleteFunc(append(t.Problems(), t.Warnings()...), func(p Problem) bool { return p == controllersDenied }) // a notice
 	all = append(all, c.queueEndWarnings(ctx, t.Groups)...)
 	all = append(all, c.scalingWarnings(ctx, t.Groups)...)
 	all = append(all, c.syncWarnings(ctx, t.Groups)...)
-	for _, addr := range c.nameServers {
-		if _, err := c.NameServerConfig(ctx, addr); err != nil && !Is(err, protocol.NoPermission) {
-			all = append(all, Problem{addr, "NameServer is unreachable: " + err.Error(), "start it, or remove it from the clients' address lists", false})
-		}
-	}
-	return all, nil
+	all = append(all, t.controllerListProblems()...)
+	return append(all, c.NameServerProblems(ctx, inv)...)
 }
 
 // Problems lists outages and lost redundancy among brokers and Controllers, outages first.
@@ -78,7 +79,7 @@ func (g *ReplicaGroup) problems() (all []Problem) {
 	if n := g.Unaccounted(); n > 0 {
 		all = append(all, Problem{g.Name, fmt.Sprintf("%d of %d brokers are missing", n, n+len(g.Members)), "start the replicas, or lower totalReplicas", false})
 	}
-	for _, m := range g.Members {
+	for i, m := range g.Members {
 		add := func(stops bool, what, remedy string) {
 			all = append(all, Problem{g.Name + " " + cmp.Or(m.Addr, m.String()), what, remedy, stops})
 		}
@@ -91,13 +92,16 @@ func (g *ReplicaGroup) problems() (all []Problem) {
 				add(true, "a read failed within the last minute: "+reason, "check the disk and the broker's log")
 			}
 		case Is(m.Err, protocol.NoPermission):
-			add(false, fmt.Sprintf("the broker is running but denied the check: %v", m.Err),
-				"use the credentials of a user with Get on Cluster:"+g.Cluster+" (--credentials FILE)")
+			if !slices.ContainsFunc(g.Members[:i], func(before *Member) bool { return Is(before.Err, protocol.NoPermission) }) {
+				add(false, fmt.Sprintf("the broker is running but denied the check: %v", m.Err),
+					"use the credentials of a user with Get on Cluster:"+g.Cluster+" (--credentials FILE)")
+			}
 		case m.RouteID >= 0:
 			add(m.RouteID == MasterID, fmt.Sprintf("broker %d is unreachable: %v", m.ID, m.Err),
 				"start it, or check its log; if it advertises the wrong address, set brokerIP1 (standalone: --host)")
 		case m.Addr != "":
-			add(false, fmt.Sprintf("broker %d is down: %v", m.ID, m.Err), "start it; if it was retired, run quorate admin cleanBrokerMetadata")
+			add(false, fmt.Sprintf("broker %d is down: %v", m.ID, m.Err),
+				fmt.Sprintf("start it; if its host is lost, see quorate cluster replace; if it was retired, run quorate node forget %s --id %d", g.Name, m.ID))
 		default:
 			add(false, fmt.Sprintf("broker %d is missing: %v", m.ID, m.Err), "start it; a retired replica is forgotten when the master restarts")
 		}
@@ -113,7 +117,7 @@ func (t *Topology) Warnings() (all []Problem) {
 	}
 	for _, s := range t.Controllers {
 		if Is(s.Err, protocol.NoPermission) {
-			all = append(all, Problem{"Controllers", "access denied, so brokers that are down may go unnoticed", "use --cluster-key-file, or the credentials in clusterAdminFile", false})
+			all = append(all, controllersDenied)
 		}
 	}
 	for _, g := range t.Groups {
@@ -224,7 +228,7 @@ func (s *ControllerSet) missingMembers() (all []Problem) {
 		}
 		all = append(all, Problem{
 			"Controller " + m.ID + " " + addr, fmt.Sprintf("Controller is down or partitioned: %s cannot reach its Raft address %s", s.State.ID, m.Address),
-			"start it; if it was retired, run quorate controllers remove " + m.ID, false,
+			"start it; if its host is lost, see quorate cluster replace; if it was retired, run quorate controllers remove " + m.ID, false,
 		})
 	}
 	return all

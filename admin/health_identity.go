@@ -25,7 +25,7 @@ func (m *Member) checkIdentity(add func(stops bool, what, remedy string)) bool {
 	case m.HA.ForeignLog != "":
 		remedy := "stop it, and start it with an empty store unless its messages are the ones to keep"
 		if m.HA.Controlled {
-			remedy += fmt.Sprintf("; remove id %d with quorate admin cleanBrokerMetadata", m.ID)
+			remedy += fmt.Sprintf("; then run quorate node forget %s --id %d", m.Config["brokerName"], m.ID)
 		}
 		add(false, fmt.Sprintf("broker %d is refused: %s", m.ID, m.HA.ForeignLog), remedy)
 	case m.HA.LogUnverified:

@@ -21,49 +21,16 @@ func NewClusterCommand() *cobra.Command {
 		Example: "  quorate cluster ls",
 		RunE:    listBrokers,
 	}
-	cmd := cli.Noun("cluster", "List brokers and check cluster health", ls, newClusterHealth(), newClusterVerify(), newClusterSync(), newClusterRoll(), newClusterRotateKey())
+	cmd := cli.Noun("cluster", "List brokers and check cluster health", ls, newClusterHealth(), newClusterVerify(), newClusterReplace(), newClusterSync(), newClusterRoll(), newClusterRotateKey())
 	cli.AddTargetFlag(cmd)
 	return cmd
-}
-
-func newClusterHealth() *cobra.Command {
-	return &cobra.Command{
-		Use: "health", Short: "Report missing or unhealthy brokers and Controllers (exit 1 if any)", Args: cli.Args(0, ""),
-		Example: "  quorate cluster health -n 127.0.0.1:9876",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				problems, err := a.Health(ctx)
-				if err != nil {
-					return err
-				}
-				t := cli.NewTable("severity", "where", "what", "remedy")
-				for _, p := range problems {
-					severity := "warning"
-					if p.Stops {
-						severity = "error"
-					}
-					t.Add(severity, p.Where, p.What, p.Remedy)
-				}
-				if len(problems) == 0 && !cli.WantsJSON(cmd) {
-					return cli.Say(cmd, "the cluster is healthy")
-				}
-				if err := t.Print(cmd); err != nil {
-					return err
-				}
-				if len(problems) > 0 {
-					return cli.ErrReported
-				}
-				return nil
-			})
-		},
-	}
 }
 
 func NewNodeCommand() *cobra.Command {
 	ls := &cobra.Command{Use: "ls", Aliases: []string{"list"}, Short: "List running brokers", Example: "  quorate node ls", Args: cli.Args(0, ""), RunE: listBrokers}
 	config := cli.Noun("config", "Read and change a running broker's configuration", newNodeConfigGet(), newNodeConfigSet(), newNodeConfigDiff())
 	cmd := cli.Noun("node", "Inspect and configure running brokers",
-		ls, newNodeStatus(), config, newNodeDrain(), newNodeRetire(), newNodeClean())
+		ls, newNodeStatus(), config, newNodeDrain(), newNodeRetire(), newNodeClean(), newNodeForget())
 	cli.AddTargetFlag(cmd)
 	return cmd
 }

@@ -1,0 +1,58 @@
+package manage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+)
+
+func newNodeForget() *cobra.Command {
+	var ids []int64
+	var controllers string
+	var yes bool
+	cmd := &cobra.Command{
+		Use: "forget NAME", Short: "Remove a stopped broker, or a whole stopped replica group, from the Controllers", Args: cli.Args(1, "NAME"),
+		Long: "Remove brokers that will not return from the Controllers' records, so that \"quorate cluster health\" no longer misses them.\n" +
+			"The brokers must be stopped. No message is deleted.",
+		Example: "  quorate node forget broker-a --id 3\n  quorate node forget broker-b",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				plan, err := a.PlanForget(ctx, admin.SplitAddresses(controllers), args[0], ids...)
+				if errors.Is(err, admin.ErrNotFound) {
+					return fmt.Errorf("%w; name them with --controller", err)
+				}
+				if err != nil {
+					return err
+				}
+				result := cli.Fields{"broker": args[0], "forgotten": plan.IDs}
+				if len(plan.IDs) == 0 {
+					cli.Note(cmd, "warning: the Controllers know no such broker; see quorate controllers status")
+					return cli.Emit(cmd, result, "nothing to forget")
+				}
+				brokers := cli.Only(len(plan.IDs) > 1, "s") + " " + strings.Trim(fmt.Sprint(plan.IDs), "[]") + " of " + args[0]
+				warning := "the Controllers will forget broker" + brokers
+				if slices.ContainsFunc(plan.IDs, func(id int64) bool { return slices.Contains(plan.InSync, id) }) {
+					warning += fmt.Sprintf("; the SyncStateSet is %v, and acknowledged messages that only forgotten members have can be lost", plan.InSync)
+				}
+				if err := cli.ConfirmOnTerminal(cmd, yes, warning); err != nil {
+					return err
+				}
+				if err := a.ForgetBrokers(ctx, plan.Controllers, args[0], ids...); err != nil {
+					return err
+				}
+				return cli.Emit(cmd, result, "forgot broker%s", brokers)
+			})
+		},
+	}
+	cmd.Flags().Int64SliceVar(&ids, "id", nil, "broker id, as quorate controllers status lists it; repeatable (default: the whole group)")
+	cmd.Flags().StringVarP(&controllers, "controller", "a", "", "Controller addresses, separated by ';' (default: those of the running brokers)")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	return cmd
+}

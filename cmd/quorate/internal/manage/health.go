@@ -1,0 +1,51 @@
+package manage
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+)
+
+func newClusterHealth() *cobra.Command {
+	return &cobra.Command{
+		Use: "health", Short: "Report missing or unhealthy servers (exit 1 if any), and stuck consumers", Args: cli.Args(0, ""),
+		Long: "Check all brokers and Controllers, and compare the NameServers. If those differ, the command waits 12 s for changes to spread.\n" +
+			"Stuck consumer groups, outdated address lists and checks that were denied are warnings that leave the exit code at 0.",
+		Example: "  quorate cluster health -n 127.0.0.1:9876",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				report, err := a.CheckHealth(ctx)
+				if err != nil {
+					return err
+				}
+				return printHealth(cmd, report)
+			})
+		},
+	}
+}
+
+func printHealth(cmd *cobra.Command, report admin.HealthReport) error {
+	t, all := cli.NewTable("severity", "where", "what", "remedy"), append(report.Problems, report.Notices...)
+	for i, p := range all {
+		severity := "warning"
+		if p.Stops {
+			severity = "error"
+		}
+		t.Add(severity, p.Where, p.What, p.Remedy).With(cli.Fields{"unhealthy": i < len(report.Problems)})
+	}
+	if len(all) > 0 || cli.WantsJSON(cmd) {
+		if err := t.Print(cmd); err != nil {
+			return err
+		}
+	}
+	switch {
+	case len(report.Problems) > 0:
+		return cli.ErrReported
+	case cli.WantsJSON(cmd):
+		return nil
+	}
+	return cli.Say(cmd, "the cluster is healthy%s", cli.Only(len(all) > 0, ", apart from these warnings"))
+}

@@ -1,0 +1,96 @@
+package manage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/contexts"
+	"github.com/quorate/quorate/internal/nameservers"
+)
+
+func newClusterReplace() *cobra.Command {
+	var yes bool
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use: "replace OLD NEW", Short: "Replace a host with one of another name, without restarting the others", Args: cli.Args(2, "OLD NEW"),
+		Long: "Move the NameServer, Controller, brokers and proxy of host OLD to host NEW. Start NEW first, with the files of\n" +
+			"\"quorate generate config --join DIR --replace OLD=NEW\".\n\n" +
+			"The command changes the Controller membership and the address lists of all running servers, waits until the new broker\n" +
+			"is in sync, forgets the old one and updates the context. Repeat it after an interruption or a timeout.",
+		Example: "  quorate cluster replace mq3 mq7",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			oldHost, newHost, err := replacedHosts(args)
+			if err != nil {
+				return err
+			}
+			if timeout <= 0 {
+				return cli.Usagef("--timeout must be positive")
+			}
+			if err := cli.ConfirmOnTerminal(cmd, yes, fmt.Sprintf("%s leaves the cluster for good, and %s takes its place", oldHost, newHost)); err != nil {
+				return err
+			}
+			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				ctx, cancel := context.WithTimeout(ctx, timeout)
+				defer cancel()
+				r, err := a.ReplaceHost(ctx, oldHost, newHost, func(step string) { cli.Note(cmd, "%s", step) })
+				for _, warning := range r.Warnings {
+					cli.Note(cmd, "warning: %s", warning)
+				}
+				if r.Switched {
+					err = errors.Join(err, replaceInContext(cmd, oldHost, newHost))
+				}
+				if err != nil {
+					return err
+				}
+				result := cli.Fields{"old": oldHost, "new": newHost, "steps": r.Steps, "warnings": r.Warnings}
+				if len(r.Steps) == 0 {
+					return cli.Emit(cmd, result, "nothing to do: no server names %s", oldHost)
+				}
+				return cli.Emit(cmd, result, "replaced %s with %s; update the address lists of your clients", oldHost, newHost)
+			})
+		},
+	}
+	cmd.Flags().DurationVar(&timeout, "timeout", 30*time.Minute, "give up waiting after this time; the new broker must copy the whole log")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	return cmd
+}
+
+func replacedHosts(args []string) (oldHost, newHost string, err error) {
+	hosts := slices.Clone(args)
+	for i, arg := range args {
+		hosts[i] = strings.TrimSuffix(strings.ToLower(strings.Trim(arg, "[]")), ".")
+		if !nameservers.Valid(net.JoinHostPort(hosts[i], "1")) || strings.Contains(hosts[i], ":") && net.ParseIP(hosts[i]) == nil {
+			return "", "", cli.Usagef("%q is not a host name or IP address; give it without a port", arg)
+		}
+	}
+	if hosts[0] == hosts[1] {
+		return "", "", cli.Usagef("OLD and NEW are the same; a host that keeps its name rejoins without this command")
+	}
+	return hosts[0], hosts[1], nil
+}
+
+func replaceInContext(cmd *cobra.Command, oldHost, newHost string) error {
+	used, err := cli.ContextOf(cmd)
+	if err != nil || used.Name == "" {
+		return err
+	}
+	nameServers, proxies := admin.ReplaceInList(used.NameServers, oldHost, newHost), admin.ReplaceInList(used.Proxies, oldHost, newHost)
+	if slices.Equal(nameServers, used.NameServers) && slices.Equal(proxies, used.Proxies) {
+		return nil
+	}
+	used.NameServers, used.Proxies = nameServers, proxies
+	if err := contexts.Update(func(f *contexts.File) error { return f.Add(used) }); err != nil {
+		return fmt.Errorf("update context %s: %w", used.Name, err)
+	}
+	cli.Note(cmd, "updated context %s", used.Name)
+	return nil
+}

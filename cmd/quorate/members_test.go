@@ -1,0 +1,85 @@
+package main
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
+	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/clusterauth"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+func TestDeletionChecksRightsFirst(t *testing.T) {
+	t.Parallel()
+	key := clitest.TextFile(t, "cluster.key", clusterauth.NewKey())
+	secured := map[string]string{"clusterKeyFile": key}
+	n := (&pair{t: t}).run(embed.Config{
+		NameServers: []embed.NameServer{{Settings: secured}}, Controllers: []embed.Controller{{Memory: true, Settings: secured}},
+		Brokers: []embed.Broker{{Name: "g", Memory: true, Settings: map[string]string{"clusterKeyFile": key, "enableControllerMode": "true", "inSyncReplicas": "1", "allAckInSyncStateSet": "true"}}},
+	})
+	c := newSession(t, n)
+	c.Await(cli.ExitOK, "msg send orders kept")
+	require.Contains(t, c.Failure("topic delete orders --yes")["error"], "nothing was changed")
+	require.Contains(t, c.OK("admin printMsg -t orders"), "kept")
+	c.Await(cli.ExitOK, "cluster health", "warning", "access denied")
+	require.Contains(t, c.Failure("node forget g")["error"], "cluster key")
+	require.Contains(t, c.Failure("cluster replace a b")["error"], "nothing was changed")
+	c.OK("topic delete orders --yes --cluster-key-file", key)
+	require.Contains(t, c.OK("node forget g --id 7 --cluster-key-file", key), "nothing to forget")
+	for _, words := range []string{"cluster replace a a", "cluster replace a:9876 b", "cluster replace a b;c"} {
+		code, _, _ := c.Run(words)
+		require.Equal(t, cli.ExitUsage, code, words)
+	}
+}
+
+func TestChangedAddressListsAreSaved(t *testing.T) {
+	t.Parallel()
+	brokerFile, proxyFile := clitest.TextFile(t, "broker.conf", "# kept\n"), clitest.TextFile(t, "proxy.conf", "# kept\n")
+	controllerFile := clitest.TextFile(t, "controller.conf", "# kept\n")
+	n := (&pair{t: t}).run(embed.Config{
+		NameServers: []embed.NameServer{{}},
+		Controllers: []embed.Controller{{Memory: true, Origins: map[string]string{"controllerDLegerPeers": controllerFile}}},
+		Brokers: []embed.Broker{{Name: "g", Memory: true, ConfigFile: brokerFile, Settings: map[string]string{"enableControllerMode": "true"}}},
+		Proxies: []embed.Proxy{{ConfigFile: proxyFile}},
+	})
+	newSession(t, n).Await(cli.ExitOK, "msg send orders ready")
+	rc := remoting.NewClient(remoting.ClientConfig{}, slog.New(slog.DiscardHandler))
+	defer func() { require.NoError(t, rc.Close()) }()
+	set := func(addr string, req protocol.SetAddressesRequest) (string, error) {
+		body, err := remoting.InvokeTyped(t.Context(), rc, addr, &req, nil, nil)
+		return string(body), err
+	}
+	alias := func(addr string) string { return addr + ";" + strings.Replace(addr, "127.0.0.1", "localhost", 1) }
+	nameServers, controllers := alias(n.NameServers()[0]), alias(n.Controllers()[0])
+	peers := "n0-" + n.Controllers()[0] + ";"
+	for _, c := range []struct {
+		addr, file, want string
+		req              protocol.SetAddressesRequest
+	}{
+		{n.Brokers()[0], brokerFile, "namesrvAddr=" + nameServers, protocol.SetAddressesRequest{NameServers: nameServers}},
+		{n.Brokers()[0], brokerFile, "controllerAddr=" + controllers, protocol.SetAddressesRequest{Controllers: controllers}},
+		{n.Proxies()[0], proxyFile, "namesrvAddr=" + nameServers, protocol.SetAddressesRequest{NameServers: nameServers}},
+		{n.Controllers()[0], controllerFile, "controllerDLegerPeers=" + peers, protocol.SetAddressesRequest{Peers: peers}},
+	} {
+		body, err := set(c.addr, c.req)
+		require.NoError(t, err)
+		require.NotContains(t, body, "transient")
+		content, err := os.ReadFile(c.file)
+		require.NoError(t, err)
+		require.Contains(t, string(content), "# kept\n")
+		require.Contains(t, string(content), c.want+"\n")
+		for _, list := range []string{";", "no-port", "localhost:1\nbrokerPermission=4"} {
+			_, err := set(c.addr, protocol.SetAddressesRequest{NameServers: list, Peers: list})
+			require.Error(t, err, list)
+		}
+	}
+	require.Len(t, strings.Fields(fmt.Sprint(newSession(t, n).Object("controllers status")["reachable"])), 1, "a Controller with two names is one")
+}
