@@ -24,7 +24,7 @@ func accessRules() clustergate.Rules {
 		protocol.CodeUpdateControllerConfig:   clustergate.Change,
 		protocol.CodeCleanBrokerData:          clustergate.Change,
 		protocol.CodeQuorateChangeControllers: clustergate.Change,
-		protocol.CodeQuorateSetAddresses: clustergate.Change,
+		protocol.CodeQuorateSetAddresses:      clustergate.Change,
 
 		protocol.CodeBrokerHeartbeat:             clustergate.Internal,
 		protocol.CodeControllerAlterSyncStateSet: clustergate.Internal,

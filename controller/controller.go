@@ -48,7 +48,7 @@ import (
 // Server is one Controller. Safe for concurrent use.
 type Server struct {
 	settings *settings
-	peers peerLists
+	peers    peerLists
 	node     *consensus.Node
 	machine  *machine
 	router   *remoting.Router

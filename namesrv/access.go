@@ -34,8 +34,8 @@ func accessRules() clustergate.Rules {
 		protocol.CodeAddWritePermOfBroker:    clustergate.Change,
 		protocol.CodeUpdateNameServerConfig:  clustergate.Change,
 
-		protocol.CodeQuorateListKVEntries: clustergate.Internal,
-		protocol.CodeQuorateMergeKVEntries: clustergate.Internal,
+		protocol.CodeQuorateListKVEntries:      clustergate.Internal,
+		protocol.CodeQuorateMergeKVEntries:     clustergate.Internal,
 		protocol.CodeRegisterBroker:            clustergate.Internal,
 		protocol.CodeUnregisterBroker:          clustergate.Internal,
 		protocol.CodeRegisterTopicInNameServer: clustergate.Internal,

@@ -43,7 +43,7 @@ type kvStore struct {
 	path       string // "": memory only
 	entriesMax int
 	turn       chan struct{}
-	state atomic.Pointer[kvState]
+	state      atomic.Pointer[kvState]
 }
 
 // openKV reads the file; one that cannot be read or parsed is an error, not an empty table.

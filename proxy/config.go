@@ -35,7 +35,7 @@ type Config struct {
 	Auth      AuthConfig
 	Metrics   exporter.Config
 
-	File string // where a changed namesrvAddr is saved; "": nowhere
+	File    string            // where a changed namesrvAddr is saved; "": nowhere
 	Origins map[string]string // where each key was set
 
 	TLS       *remoting.TLSMode   // nil: plaintext

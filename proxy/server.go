@@ -36,8 +36,8 @@ type Server struct {
 	client       *remoting.Client
 	relay        *remoting.Client // to NameServers, without the rights of a cluster member
 	nameServers  *nameservers.List
-	addressesMu sync.Mutex // held by a change of nameServers, also while it writes the file
-	instance     string // see protocol.ServerState
+	addressesMu  sync.Mutex // held by a change of nameServers, also while it writes the file
+	instance     string     // see protocol.ServerState
 	watcher      *routes.Watcher
 	forwarder    *forward.Forwarder
 	transactions transactions

@@ -32,8 +32,8 @@ type Remote struct {
 	earlyMillis           *int64        // nil without early election
 
 	mu     sync.Mutex
-	addrs []string // replaced, never changed in place
-	leader string // "" until one is found
+	addrs  []string // replaced, never changed in place
+	leader string   // "" until one is found
 }
 
 // NewRemote asks the Controllers at addrs for the broker that clients reach at addr.

@@ -62,7 +62,7 @@ const (
 	retryPauseMax     = time.Second
 	unregisterTimeout = 3 * time.Second
 	awaitMax          = 3 * time.Second // of an operator's request for an announcement
-	awaitOthersMax = time.Second // once one NameServer has it, so that a silent one delays little
+	awaitOthersMax    = time.Second     // once one NameServer has it, so that a silent one delays little
 )
 
 // Identity is who announces itself.
@@ -132,7 +132,7 @@ type target struct {
 	outdated   bool                 // stale was set, and no full registration has succeeded since
 	fullAt     time.Time
 	failing    atomic.Bool
-	kvVersion atomic.Pointer[string] // see protocol.FieldKVVersion; nil or empty if unknown
+	kvVersion  atomic.Pointer[string] // see protocol.FieldKVVersion; nil or empty if unknown
 }
 
 // New starts nothing.

@@ -47,8 +47,8 @@ func TestChangedAddressListsAreSaved(t *testing.T) {
 	n := (&pair{t: t}).run(embed.Config{
 		NameServers: []embed.NameServer{{}},
 		Controllers: []embed.Controller{{Memory: true, Origins: map[string]string{"controllerDLegerPeers": controllerFile}}},
-		Brokers: []embed.Broker{{Name: "g", Memory: true, ConfigFile: brokerFile, Settings: map[string]string{"enableControllerMode": "true"}}},
-		Proxies: []embed.Proxy{{ConfigFile: proxyFile}},
+		Brokers:     []embed.Broker{{Name: "g", Memory: true, ConfigFile: brokerFile, Settings: map[string]string{"enableControllerMode": "true"}}},
+		Proxies:     []embed.Proxy{{ConfigFile: proxyFile}},
 	})
 	newSession(t, n).Await(cli.ExitOK, "msg send orders ready")
 	rc := remoting.NewClient(remoting.ClientConfig{}, slog.New(slog.DiscardHandler))

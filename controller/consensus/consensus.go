@@ -202,8 +202,8 @@ type Node struct {
 	over    chan error // why this node has to end, by what others say
 
 	configured atomic.Pointer[[]Peer] // replaces cfg.Peers in Membership; nil until SetConfigured
-	progress progress
-	heard    atomic.Uint64 // the term of the leader that called last
+	progress   progress
+	heard      atomic.Uint64 // the term of the leader that called last
 
 	mu      sync.Mutex
 	raft    *raft.Raft // of Run

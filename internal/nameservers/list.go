@@ -16,7 +16,7 @@ type List struct {
 	current atomic.Pointer[listing]
 	finder  *finder       // nil: the list is fixed
 	tried   chan struct{} // closed after the finder's first attempt
-	linked []*List
+	linked  []*List
 }
 
 // listing is one immutable state of a List.

@@ -53,7 +53,7 @@ type group struct {
 	zone         string
 	actingMaster bool
 	addrs        map[int64]string
-	doubted map[string]bool // topics (see Doubt); true once a complete registration has begun without them
+	doubted      map[string]bool // topics (see Doubt); true once a complete registration has begun without them
 }
 
 func (g *group) minID() (lowest int64, found bool) {

@@ -165,7 +165,7 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeNotifyBrokerRoleChanged: {class: classInternal, quiet: true},
 	protocol.CodeExchangeBrokerHAInfo:    {class: classInternal},
 	protocol.CodeQuorateSyncTables:       {class: classInternal},
-	protocol.CodeQuorateSetAddresses: {class: classInternal, audited: true},
+	protocol.CodeQuorateSetAddresses:     {class: classInternal, audited: true},
 	protocol.CodeQuorateSyncUsers:        {class: classInternal},
 	protocol.CodeQuorateClusterKeys:      {class: classInternal},
 }
