@@ -139,6 +139,11 @@ func (r *Roll) checkHealth(ctx context.Context) error {
 		if Is(set.Err, protocol.NoPermission) {
 			errs = append(errs, fmt.Errorf("cannot check the Controllers: %w", set.Err))
 		}
+		for _, n := range set.Nodes { // the leader may not have noticed the restart of a follower
+			if n.Err == nil && n.metadata.ControllerLeaderID == "" {
+				errs = append(errs, fmt.Errorf("the Controller at %s has not heard from a leader; see quorate controllers status", n.Addr))
+			}
+		}
 	}
 	for _, g := range r.latest.Groups {
 		errs = append(errs, g.checkInSync())
