@@ -16,7 +16,8 @@ type TopicChange struct {
 	Before, After protocol.TopicConfig
 }
 
-// TopicChangeWarnings says which unread messages the changes of a topic would hide from consumers. It changes nothing.
+// TopicChangeWarnings says which unread messages the changes of a topic would hide from consumers, and whether they would reorder
+// an ordered topic. It changes nothing.
 func (c *Client) TopicChangeWarnings(ctx context.Context, topic string, changes []TopicChange) (warnings []string, err error) {
 	for _, change := range changes {
 		before, after := change.Before, change.After
@@ -35,7 +36,41 @@ func (c *Client) TopicChangeWarnings(ctx context.Context, topic string, changes 
 				topic, change.Addr, after.WriteQueueNums, after.ReadQueueNums))
 		}
 	}
+	if warning := c.reorderWarning(ctx, topic, changes); warning != "" {
+		warnings = append(warnings, warning)
+	}
 	return warnings, nil
+}
+
+// reorderWarning returns "" unless the changes move the keys of an ordered topic to other queues, or may do so.
+func (c *Client) reorderWarning(ctx context.Context, topic string, changes []TopicChange) string {
+	resized, switched := false, 0
+	for _, change := range changes {
+		resized = resized || change.Before.WriteQueueNums != change.After.WriteQueueNums
+		if (change.Before.Perm^change.After.Perm)&protocol.PermWrite != 0 {
+			switched++
+		}
+	}
+	if !resized && switched == 0 {
+		return ""
+	}
+	route, err := c.Route(ctx, topic)
+	if Is(err, protocol.TopicNotExist) || err == nil && !resized && switched >= len(route.BrokerDatas) { // new, or all sends stop or resume
+		return ""
+	}
+	var reasons map[string]string
+	if err == nil {
+		reasons, err = c.OrderedTopics(ctx, topic)
+	}
+	const effect = "this change moves keys to other queues, so new messages can overtake unread ones"
+	remedy := fmt.Sprintf("to keep the order, use quorate topic spread %s --queues N, or quorate node retire", topic)
+	switch {
+	case err != nil:
+		return fmt.Sprintf("cannot tell whether topic %s is ordered: %v; %s; %s", topic, err, effect, remedy)
+	case reasons[topic] != "":
+		return fmt.Sprintf("topic %s is ordered (%s), and %s; %s", topic, reasons[topic], effect, remedy)
+	}
+	return ""
 }
 
 // hiddenMessages describes the messages in the read queues that a change removes. It returns "" if every consumer group has read them.

@@ -172,3 +172,28 @@ func TestShrinkingNamesTheUnreadMessages(t *testing.T) {
 	require.Contains(t, output, "unread: 2 by group g")
 	require.Equal(t, 1, strings.Count(output, "warning"), "replica group a has nothing unread")
 }
+
+func TestChangesOfAnOrderedTopicWarnAboutReordering(t *testing.T) {
+	t.Parallel()
+	s := startWithBacklog(t)
+	s.OK("topic create F -b a --attributes +message.type=FIFO")
+	s.Await(cli.ExitOK, "topic route F")
+	for _, step := range []struct {
+		words string
+		warns bool
+	}{
+		{"topic update T --queues 3", false},
+		{"topic update T --order", false},
+		{"topic update T --queues 4", true},
+		{"topic update T --read-queues 5", false},
+		{"topic perm T r", false},
+		{"topic perm T rw", false},
+		{"topic perm T r -b a", true},
+		{"topic create F -b b", true},
+		{"topic create N --order", false},
+	} {
+		code, _, stderr := s.Run(step.words)
+		require.Equal(t, cli.ExitOK, code, stderr)
+		require.Equal(t, step.warns, strings.Contains(stderr, "quorate topic spread"), "%s: %s", step.words, stderr)
+	}
+}
