@@ -28,6 +28,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/loglevel"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/internal/resolve"
 	"github.com/quorate/quorate/broker/internal/scaling"
 	"github.com/quorate/quorate/broker/internal/sendgate"
@@ -122,6 +123,7 @@ type Broker struct {
 	producing    *produce.Handlers
 	popping      *pop.Engine
 	modes        *pop.Modes
+	quotas       *quota.Table
 	pulling      *pull.Handlers
 	outgoing     *remoting.Client
 	nameServers  *nameservers.List
@@ -210,6 +212,9 @@ func (b *Broker) openTables() (err error) {
 		return b.search().Remedy(err)
 	}
 	if b.modes, err = pop.OpenModes(b.store); err != nil {
+		return err
+	}
+	if b.quotas, err = quota.Open(b.cfg.Live.Quota, b.store); err != nil {
 		return err
 	}
 	if err = b.dropDeletedOffsets(); err != nil {
@@ -442,6 +447,7 @@ func (b *Broker) Routes() [][]remoting.Route {
 		b.producing.Routes(),
 		b.pulling.Routes(),
 		b.popRoutes(),
+		b.quotaRoutes(),
 		b.role.Routes(),
 		b.access.Routes(),
 		b.authorityRoutes(),

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/escape"
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/metrics"
 	"github.com/quorate/quorate/broker/produce"
@@ -119,6 +120,7 @@ type Reloadable struct {
 	Group   group.Reloadable
 	Quorum  role.Policy
 	Write   write.Reloadable
+	Quota   quota.Config
 
 	Read        store.ReadConfig
 	Retention   store.RetentionConfig
@@ -151,7 +153,7 @@ func DefaultConfig() Config {
 		Live: Reloadable{
 			Produce: produce.DefaultReloadable(), Pull: pull.DefaultReloadable(), Topic: topic.DefaultReloadable(), Group: group.DefaultReloadable(),
 			Quorum: role.DefaultPolicy(), Write: write.DefaultReloadable(), Read: d.Read, Retention: d.Retention,
-			Transaction: transaction.DefaultReloadable(), Pop: pop.DefaultConfig(), Timer: timer.DefaultReloadable(),
+			Transaction: transaction.DefaultReloadable(), Pop: pop.DefaultConfig(), Timer: timer.DefaultReloadable(), Quota: quota.DefaultConfig(),
 		},
 		ConfigBlackList: []string{"configBlackList", "brokerConfigPath"},
 	}

@@ -22,6 +22,7 @@ func (b *Broker) openMetrics() (err error) {
 		Dedup:     b.dedup,
 		Pop:       b.popping,
 		Timers:    b.timers,
+		Quotas:    b.quotas,
 		Retention: b.retentionMetrics,
 		Lag:       b.cfg.Lag, QueueEntries: b.store.QueueEntries,
 		Permission: func() int32 { return b.settings.current().Live.Produce.BrokerPermission },

@@ -26,6 +26,7 @@ func (b *Broker) copiedTables() []metasync.Source {
 		{Name: "scaling", Request: &protocol.GetScalingRequest{}, Optional: true, Table: scalingCopy{b}},
 		// RocketMQ 4 and older Quorate releases have no request modes.
 		{Name: "request modes", Request: &protocol.GetAllMessageRequestModeRequest{}, WithOffsets: true, Optional: true, Table: b.modes},
+		{Name: "quotas", Request: &protocol.ListQuotasRequest{}, Optional: true, Table: b.quotas},
 	}
 }
 

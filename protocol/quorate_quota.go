@@ -128,3 +128,9 @@ const (
 	CodeQuorateSetQuota    RequestCode = 29111
 	CodeQuorateDeleteQuota RequestCode = 29112
 )
+
+func init() {
+	requestNames[CodeQuorateListQuotas] = "QUORATE_LIST_QUOTAS"
+	requestNames[CodeQuorateSetQuota] = "QUORATE_SET_QUOTA"
+	requestNames[CodeQuorateDeleteQuota] = "QUORATE_DELETE_QUOTA"
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/access"
 	"github.com/quorate/quorate/broker/internal/dedup"
 	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/topic"
@@ -71,6 +72,7 @@ type Sources struct {
 	Access          *access.Control         // optional
 	Dedup           *dedup.Window           // optional
 	Timers          *timer.Timers           // optional
+	Quotas          *quota.Table            // optional
 	Retention       func() Retention        // optional
 
 	Lag LagConfig
@@ -126,6 +128,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	c.deduplication(p)
 	c.access(p)
 	c.timers(p)
+	c.quotas(p)
 	c.retention(p)
 	c.replication(p)
 	p.Counter("rmq_metrics_dropped_series_total", "Series dropped because a metric exceeded metricsOtelCardinalityLimit",

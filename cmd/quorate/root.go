@@ -37,7 +37,7 @@ func newRoot() *cobra.Command {
 	controllers.AddCommand(serve.NewControllersRecover()) // reads a server's configuration
 	addHelpGroup(root, "Run servers", serve.NewStandaloneCommand(), serve.NewNamesrvCommand(), serve.NewBrokerCommand(), serve.NewControllerCommand(), serve.NewProxyCommand(), serve.NewConsoleCommand())
 	addHelpGroup(root, "Topics and messages", manage.NewTopicCommand(), manage.NewGroupCommand(), manage.NewMessageCommand())
-	addHelpGroup(root, "Cluster administration", manage.NewContextCommand(), manage.NewClusterCommand(), manage.NewNodeCommand(), manage.NewACLCommand(), manage.NewKVCommand(), newAdminCommand())
+	addHelpGroup(root, "Cluster administration", manage.NewContextCommand(), manage.NewClusterCommand(), manage.NewNodeCommand(), manage.NewACLCommand(), manage.NewQuotaCommand(), manage.NewKVCommand(), newAdminCommand())
 	addHelpGroup(root, "Replication and failover", manage.NewHACommand(), controllers, manage.NewDrainCommand(), manage.NewAckCommand(), manage.NewEventCommand())
 	addHelpGroup(root, "Configuration and storage", serve.NewConfigCommand(), serve.NewGenerateCommand(), serve.NewUpgradeCommand(), manage.NewStoreCommand())
 	addHelpGroup(root, "Testing and diagnosis", check.NewTryCommand(), check.NewDoctorCommand(), check.NewBenchCommand(), check.NewDrillCommand(), check.NewErrorsCommand())

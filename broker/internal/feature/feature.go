@@ -23,10 +23,11 @@ const (
 	ACL    Name = "acl"
 
 	Scaling Name = "scaling"
+	Quotas  Name = "quotas"
 )
 
 // Supported is the list that this release sends to its master.
-const Supported = string(Timers + "," + POP + "," + ACL + "," + Scaling)
+const Supported = string(Timers + "," + POP + "," + ACL + "," + Scaling + "," + Quotas)
 
 // connectTime covers the interval between a replica's announcement and its HA connection.
 const connectTime = 5 * time.Second

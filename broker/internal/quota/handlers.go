@@ -1,0 +1,83 @@
+package quota
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// ReplicaGroup is the broker's view of the brokers that share its table.
+type ReplicaGroup interface {
+	// Master reports whether this broker may change the table.
+	Master() bool
+	// Supported fails while a replica runs a release without quotas.
+	Supported() error
+	// Tell waits until every broker that could be the next master has the table.
+	Tell(ctx context.Context) error
+}
+
+// Handlers serves the requests that list and change quotas.
+type Handlers struct {
+	Table  *Table
+	Group  ReplicaGroup
+	Logger *slog.Logger
+}
+
+// Routes lists the requests.
+func (h *Handlers) Routes() []remoting.Route {
+	return []remoting.Route{
+		remoting.Handle(remoting.Admin, h.list),
+		remoting.Handle(remoting.Admin, h.set),
+		remoting.Handle(remoting.Admin, h.delete),
+	}
+}
+
+var errReplica = protocol.Errorf(protocol.SystemError, "change refused: this broker is not the master; repeat it at the master")
+
+func (h *Handlers) list(context.Context, remoting.Call[protocol.ListQuotasRequest]) (*remoting.Reply, error) {
+	return paging.Reply(h.Table.List(), nil)
+}
+
+func (h *Handlers) set(ctx context.Context, c remoting.Call[protocol.SetQuotaRequest]) (*remoting.Reply, error) {
+	if !c.Header.Apply(protocol.Quota{}).Unlimited() { // removing a limit is always safe
+		if err := h.Group.Supported(); err != nil {
+			return nil, err
+		}
+	}
+	_, changed, err := h.change(ctx, c.Header.Resource, c.Header.DryRun, c.Header.Apply)
+	if err != nil {
+		return nil, err
+	}
+	return paging.Reply(protocol.QuotaList{Quotas: []protocol.Quota{changed}}, nil)
+}
+
+func (h *Handlers) delete(ctx context.Context, c remoting.Call[protocol.DeleteQuotaRequest]) (*remoting.Reply, error) {
+	old, _, err := h.change(ctx, c.Header.Resource, c.Header.DryRun, func(q protocol.Quota) protocol.Quota { return protocol.Quota{Resource: q.Resource} })
+	if err != nil {
+		return nil, err
+	}
+	deleted := []protocol.Quota{}
+	if !old.Unlimited() {
+		deleted = append(deleted, old)
+	}
+	return paging.Reply(protocol.QuotaList{Quotas: deleted}, nil)
+}
+
+// change also replicates a change without effect, which may be the repetition of one that was not replicated.
+func (h *Handlers) change(ctx context.Context, resource string, dryRun *bool, edit func(protocol.Quota) protocol.Quota) (old, changed protocol.Quota, err error) {
+	if !h.Group.Master() {
+		return old, changed, errReplica
+	}
+	dry := dryRun != nil && *dryRun
+	if old, changed, err = h.Table.change(resource, dry, edit); err != nil || dry {
+		return old, changed, err
+	}
+	if old != changed {
+		h.Logger.Info("quota changed", "resource", resource, "send_rate", changed.SendRate, "send_bytes", changed.SendBytes,
+			"receive_rate", changed.ReceiveRate, "receive_bytes", changed.ReceiveBytes)
+	}
+	return old, changed, h.Group.Tell(ctx)
+}
