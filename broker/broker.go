@@ -386,6 +386,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 	b.producing = produce.New(p, b.cfg.Live.Produce, produce.Deps{
 		Topics: b.topics, Groups: b.groups, Clients: b.clients, Writer: b.pipeline, Records: b.store, Meter: b.meter, Replica: b.role.Replica, NoReplica: b.role.NoReplica,
 		Parked: b.parked, Gate: &b.sendGate, Dedup: b.dedup, Timers: b.timers, Tombstones: b.topics.Tombstones(), Logger: b.component("produce"),
+		Throttle: produce.Throttle{Table: b.quotas, Trusted: b.access.Trusted, Writable: b.pipeline.Writable},
 	})
 	var missing func(context.Context, string)
 	if b.authority != nil || b.role.Replica() {
@@ -406,7 +407,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 		Topics: b.topics, Groups: b.groups, Clients: client.ForPulls{Registry: b.clients},
 		Progress: b.offsets, Queues: b.store, Log: b.store, Meter: b.meter,
 		Replica: b.role.Replica, MasterAlive: b.role.MasterAlive, Missing: missing, Whole: whole, Leads: leads, StillLeads: b.stillLeads(),
-		Logger: b.component("pull"),
+		Quotas: b.quotas, Logger: b.component("pull"),
 	})
 	return nil
 }

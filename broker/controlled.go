@@ -78,7 +78,7 @@ func (b *Broker) openAuthority() (err error) {
 		Upstream: func(ctx context.Context, master string, self ha.BrokerID) (replication.Upstream, error) {
 			return b.role.Agree(ctx, master, self, cfg.AsyncLearner)
 		},
-		Introduce: tables{b}.introduce, Clients: func() int { return b.clients.Connected() },
+		Introduce: tables{b}.introduce, Draining: b.quotas.Release, Clients: func() int { return b.clients.Connected() },
 		Dial: b.haDial(), Invoker: b.outgoing, Clock: b.deps.LeaseClock.Now, Server: b.role.Server(), Event: b.role.Event, Record: b.events.Add, Changed: b.role.Changed,
 		Logger: b.component("authority"), LogGuard: b.logGuard,
 	}, authority.Duties{Master: b.masterDuties, Replica: b.replicaDuties, Announce: b.announceRole})

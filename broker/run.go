@@ -129,6 +129,7 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 		g.Add("lease release", b.authority.Succession)
 	}
 	g.Add("registrar", b.whenOnline(b.logGuard.WhileAccepted(b.registrar.RunUnlessWithdrawn)))
+	g.Add("quotas", b.quotas.Run) // stops while the lease holds and the ports are open
 	if b.authority != nil {
 		g.Add("graceful switchover", b.authority.Farewell)
 	}

@@ -116,6 +116,9 @@ func (k *Keeper) handOn(ctx context.Context) (closed time.Duration, err error) {
 		}
 		return closed, err
 	}
+	if k.deps.Draining != nil {
+		k.deps.Draining()
+	}
 	began := k.deps.Clock()
 	a := term.Authority()
 	if !k.awaitSuccessor(within, term, began) {

@@ -62,7 +62,7 @@ func (k *Keeper) passOn(ctx context.Context, x *remoting.Exchange) (*remoting.Re
 		}
 		k.passed.Add(1)
 		reply, err := k.askMaster(ctx, master, &cmd)
-		if err != nil || reply.Ext.Get(protocol.FieldPassedOn) != protocol.PassedOnUnstored {
+		if err != nil || reply.Ext.Get(protocol.FieldPassedOn) != protocol.PassedOnUnstored || throttled(&cmd, reply) {
 			return reply, err
 		}
 		select {
@@ -71,6 +71,11 @@ func (k *Keeper) passOn(ctx context.Context, x *remoting.Exchange) (*remoting.Re
 		case <-time.After(handOverLook):
 		}
 	}
+}
+
+// throttled reports whether a working master wants fewer sends. Repeating the send here would add to its load.
+func throttled(cmd *protocol.Command, reply *remoting.Reply) bool {
+	return reply.Code == protocol.SystemBusy && request.RuleOf(protocol.RequestCode(cmd.Code)).Kind == request.Send
 }
 
 func notPassedOn(why string) *remoting.Reply {

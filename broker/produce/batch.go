@@ -54,6 +54,10 @@ func (o *op) submitBatch() {
 	has := askedBy(o.props)
 	o.unique = has.unique
 	o.size = int64(len(o.body))
+	if err := o.charge(len(o.batch)); err != nil {
+		o.refuse(err)
+		return
+	}
 	r := write.Request{Batch: o.batch, Received: o.x.Received, NoWait: message.NoWait(has.wait)}
 	if guarded {
 		o.dedup = dedup.Send{Window: h.deps.Dedup, Message: &o.batch[0], Batch: o.batch}

@@ -118,6 +118,7 @@ type Deps struct {
 	Logger    *slog.Logger
 	// Tombstones refuses messages that would wait for a topic that is being deleted; nil: none is.
 	Tombstones *tombstone.Set
+	Throttle   Throttle
 	// Gate refuses the sends to a retiring replica group or a paused topic; nil: none.
 	Gate *sendgate.Gate
 }

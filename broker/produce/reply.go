@@ -19,7 +19,7 @@ import (
 const replyPushTimeout = 3 * time.Second
 
 func (h *Handlers) reply(ctx context.Context, c remoting.Call[protocol.SendReplyMessageRequest]) (*remoting.Reply, error) {
-	return h.pushReply(ctx, &c.Header.SendMessageRequest, c.Body, c.Conn, c.Received)
+	return h.pushReply(ctx, &c.Header.SendMessageRequest, c.Command, c.Conn, c.Received)
 }
 
 func (h *Handlers) replyV2(ctx context.Context, c remoting.Call[protocol.SendReplyMessageV2Request]) (*remoting.Reply, error) {
@@ -28,13 +28,13 @@ func (h *Handlers) replyV2(ctx context.Context, c remoting.Call[protocol.SendRep
 		ProducerGroup: r.ProducerGroup, Topic: r.Topic, DefaultTopic: r.DefaultTopic,
 		DefaultTopicQueueNums: r.DefaultTopicQueueNums, QueueID: r.QueueID, SysFlag: r.SysFlag, BornTimestamp: r.BornTimestamp,
 		Flag: r.Flag, Properties: r.Properties, ReconsumeTimes: r.ReconsumeTimes, UnitMode: r.UnitMode,
-	}, c.Body, c.Conn, c.Received)
+	}, c.Command, c.Conn, c.Received)
 }
 
 // pushReply is SEND_REPLY_MESSAGE: the answer to a request message goes straight to the producer that waits for it, and,
 // where storeReplyMessageEnable, into the log as well. The code says how the push ended, whatever the log did.
-func (h *Handlers) pushReply(ctx context.Context, r *protocol.SendMessageRequest, body []byte, conn *remoting.Conn, received time.Time) (*remoting.Reply, error) {
-	live := h.live.Load()
+func (h *Handlers) pushReply(ctx context.Context, r *protocol.SendMessageRequest, cmd *protocol.Command, conn *remoting.Conn, received time.Time) (*remoting.Reply, error) {
+	live, body := h.live.Load(), cmd.Body
 	if live.AcceptFrom > time.Now().UnixMilli() {
 		return nil, protocol.Errorf(protocol.SystemError, "admission: broker rejects sends until startAcceptSendRequestTimeStamp=%d", live.AcceptFrom)
 	}
@@ -64,6 +64,9 @@ func (h *Handlers) pushReply(ctx context.Context, r *protocol.SendMessageRequest
 	if err := cmp.Or(checkFeatures(&m, &has), checkSize(&m, m.Topic)); err != nil {
 		code, text := wire(err)
 		return nil, protocol.Errorf(code, "%s: %s", write.Admission, text)
+	}
+	if err := o.throttleReply(ctx, conn, cmd); err != nil {
+		return nil, err
 	}
 
 	reply := &remoting.Reply{Remark: ""}

@@ -37,6 +37,7 @@ type op struct {
 	due     int64        // of a timer message, in ms
 	result  write.Result // while it waits to be answered
 	dedup   dedup.Send
+	account account
 
 	followers []follower // the later sends of the run that this one began
 	sizes     []int64    // of the followers
@@ -63,6 +64,9 @@ func (h *Handlers) send(x *remoting.Exchange, decode func(protocol.ExtFields, *p
 		return
 	}
 	o.body, o.born = x.Command.Body, bornHost(x, o.view.PassedOn)
+	if h.deps.Throttle.Table.LimitsSends() {
+		o.identify(x.Conn, &x.Command)
+	}
 	o.run()
 }
 
@@ -139,6 +143,10 @@ func (o *op) submit() {
 	}
 	o.props, o.unique = m.Properties, has.unique
 	o.size = int64(len(o.body) + len(m.Properties))
+	if err := o.charge(1); err != nil {
+		o.refuse(err)
+		return
+	}
 	noWait, guard := message.NoWait(has.wait), o.guardSingle(&has)
 	if o.slow {
 		h.deps.Writer.Submit(write.Request{Message: m, Received: o.x.Received, NoWait: noWait, Guard: guard}, o)
@@ -205,9 +213,13 @@ func (o *op) tell(r *write.Result, now time.Time, b *remoting.Batch) {
 			h.deps.Logger.Error("message stored but not acknowledged", "topic", o.topic.Name, "stage", string(r.Err.Stage), "error", r.Err.Err)
 		}
 		o.reply.Claim = r.Claim()
+		if o.delay(r) {
+			return
+		}
 		o.respondStored(r, b)
 		o.respondToFollowers(r, b)
 	} else {
+		h.deps.Throttle.Table.Refund(&o.account.Send)
 		o.nothingStored()
 		o.respond(b)
 	}
@@ -267,6 +279,7 @@ func (o *op) free() {
 // recycle is free for an op that has only checked a single send.
 func (o *op) recycle() {
 	o.x, o.topic, o.body, o.unique, o.slow, o.due = nil, nil, nil, nil, false, 0
+	o.account.reset()
 	o.view = protocol.SendView{}
 	o.msg = message.Message{}
 	o.h.ops.Put(o)

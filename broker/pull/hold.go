@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/quorate/quorate/store"
 )
@@ -28,18 +27,16 @@ func (o *op) hold() bool {
 }
 
 func (o *op) await() {
-	h, v := o.h, &o.view
-	live := h.live.Load()
-	suspend := min(time.Duration(v.SuspendTimeoutMillis)*time.Millisecond, suspendMax)
-	if !live.LongPolling {
-		suspend = live.ShortPolling
-	}
-	ctx, cancel := context.WithTimeout(o.x.Conn.Context(), suspend)
+	h := o.h
+	ctx, cancel := context.WithTimeout(o.x.Conn.Context(), o.waitMax())
 	defer cancel()
 	if h.replica() {
 		defer o.untilReleased(ctx, cancel)()
 	}
 	err := o.watch(ctx)
+	if err == nil && o.quota.Throttled() && !o.longPoll() {
+		err = o.quota.Refuse()
+	}
 	h.held.Add(-1)
 	o.x.Resume()
 	if err != nil {
@@ -80,12 +77,18 @@ func (o *op) watch(ctx context.Context) error {
 		if err != nil {
 			return o.over()
 		}
-		if err := o.get(); err != nil {
+		if err := o.getWithinQuota(ctx); err != nil {
 			return err
+		}
+		if o.quota.Throttled() {
+			return o.over()
 		}
 		switch o.result.Status {
 		case store.NoMatchedMessage:
 			o.offset = o.result.NextBegin
+			if !o.longPoll() {
+				return o.over()
+			}
 		case store.OffsetOverflowOne, store.OffsetFoundNull, store.NoMessageInQueue, store.NoMatchedLogicQueue:
 			// Arrived and gone, or not readable yet: what QueueArrived says next decides.
 			if o.result.MaxOffset > o.offset {

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/limit"
 	"github.com/quorate/quorate/broker/internal/lookup"
+	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/filter"
 	"github.com/quorate/quorate/internal/names"
@@ -56,6 +57,7 @@ type op struct {
 	early  bool // the queue may be about to show what is at offset: see Deps.Whole
 	proof  proof
 	result store.GetResult
+	quota  *quota.Receive // nil: no limit applies
 
 	reply   remoting.Reply
 	parts   [][]byte
@@ -78,6 +80,9 @@ func (h *Handlers) start(x *remoting.Exchange, lite bool) {
 	if err := o.checkRequest(); err != nil {
 		o.fail(err)
 		return
+	}
+	if h.deps.Quotas.LimitsReceives() {
+		o.openQuota()
 	}
 	err := o.check()
 	if errors.Is(err, errReplica) {
@@ -322,7 +327,11 @@ func (o *op) run() {
 				"topic", o.topic.Name, "queue_id", v.QueueID, "moved_back", back, "offset", v.CommitOffset)
 		}
 	}
-	if v.SysFlag&flagSuspend != 0 && o.code() == protocol.PullNotFound && o.hold() {
+	if (o.quota.Throttled() || o.longPoll() && o.code() == protocol.PullNotFound) && o.hold() {
+		return
+	}
+	if o.quota.Throttled() {
+		o.fail(o.quota.Refuse())
 		return
 	}
 	o.respond()
@@ -348,7 +357,7 @@ func (o *op) get() error {
 		f = o.forRetries()
 	}
 	early := o.h.deps.Whole != nil && !o.h.deps.Whole() // asked before the queue is read
-	if err := o.h.deps.Queues.Get(o.topic.Name, v.QueueID, o.offset, count, size, f, &o.result); err != nil {
+	if err := o.read(count, size, f); err != nil {
 		o.result.NextBegin = v.QueueOffset // the error response carries it
 		if errors.Is(err, store.ErrBusy) {
 			return protocol.Errorf(protocol.SystemBusy, "[OVERLOAD]system busy, not enough memory for reads; retry later")
@@ -518,6 +527,7 @@ const opBufferBytesMax = 64 << 10
 
 // written gives the messages back once the answer is on the wire, or dropped with its connection.
 func (o *op) written() {
+	o.quota.Close()
 	for i := range o.result.Views {
 		o.result.Views[i].Release()
 	}

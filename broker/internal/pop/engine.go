@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"
@@ -61,6 +62,7 @@ type Deps struct {
 	Meter   *meter.Table
 	Parked  *parked.Lot
 	Wheel   Wheel
+	Quotas  *quota.Table // nil: no limits
 	// Supported fails while a broker of the replica group could not take over POP state.
 	Supported func() error
 	Logger    *slog.Logger

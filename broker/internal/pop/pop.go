@@ -46,7 +46,7 @@ func (s *state) pop(ctx context.Context, c remoting.Call[protocol.PopMessageRequ
 		return nil, err
 	}
 	since := s.arrived()
-	if err := s.poll(ctx, c, &p.request, c.Received, h.PollTime, func() (bool, error) { return s.tryPop(p) }); err != nil {
+	if err := s.pollWithinQuota(ctx, c, p); err != nil {
 		return nil, err
 	}
 	if p.count == 0 {
