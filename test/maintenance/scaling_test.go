@@ -447,3 +447,19 @@ func TestUndoOfARetirementKeepsOrder(t *testing.T) {
 		})
 	}
 }
+
+func TestStaticReplicaFollowsARetirementAndItsUndo(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) {
+		r := &scaleRig{Cluster: rig, g: rig.StaticGroup("g", 2, slowTimers), h: rig.StaticGroup("h", 1, slowTimers), admin: rig.Admin()}
+		r.g.AwaitReplicas()
+		r.put("g", "T", false)
+		r.retire()
+		r.awaitWaits()
+		recallRestartAll(r.g, 0)
+		r.awaitWaits()
+		r.apply(r.admin.PlanUnretire(r.Context(), "g", admin.ScaleOptions{}))
+		r.awaitWritable("T", "g", "h")
+		cluster.Wait(r, func() bool { return r.health() == "[]" })
+	})
+}
