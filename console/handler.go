@@ -15,7 +15,7 @@ import (
 const webPolicy = "default-src 'self'; object-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 
 // sections are the first path segments of the application's pages.
-var sections = []string{"", "topics", "groups", "messages", "tail", "trace", "dlq", "delayed", "nodes", "ha", "clients", "access", "settings"}
+var sections = []string{"", "topics", "groups", "messages", "tail", "trace", "dlq", "delayed", "nodes", "ha", "clients", "quotas", "access", "settings"}
 
 func (s *Server) handler() http.Handler {
 	// Deriving the schemas takes memory and time that a broker whose console is never opened should not spend.

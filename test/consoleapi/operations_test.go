@@ -106,7 +106,8 @@ func TestGroupsAreCreatedEditedAndDeletedEverywhere(t *testing.T) {
 
 func TestOneQueueIsResetToAnOffset(t *testing.T) {
 	t.Parallel()
-	v := startConsole(t, startBrokers(t, nil, "a", "b"), console.ServerConfig{})
+	n := startBrokers(t, nil, "a", "b")
+	v := startConsole(t, n, console.ServerConfig{})
 	v.ok("POST /groups", newGroup("billing"))
 	v.ok("POST /topics", object{"name": "orders", "queues": 2})
 	var sent object
@@ -124,6 +125,15 @@ func TestOneQueueIsResetToAnOffset(t *testing.T) {
 	require.Len(t, found["moves"], 1)
 	v.ok("POST /groups/billing/reset", object{"topic": "orders", "offsets": column(found["moves"], "to")})
 	require.EqualValues(t, 1, v.ok("GET /groups/billing", nil)["lag"])
+
+	require.Empty(t, v.ok("GET /overview", nil)["stuck"], "the message is young")
+	a := adminOf(t, n)
+	topology, err := a.Topology(t.Context())
+	require.NoError(t, err)
+	stuck, err := a.StuckConsumers(t.Context(), topology.Groups, -time.Second)
+	require.NoError(t, err)
+	require.Len(t, stuck, 1)
+	require.Equal(t, fmt.Sprint("billing", sent["broker"], sent["queue"], 1), fmt.Sprint(stuck[0].Group, stuck[0].Broker, stuck[0].QueueID, stuck[0].Lag))
 }
 
 func TestTimersShowTheirMessageAndAreRecalled(t *testing.T) {

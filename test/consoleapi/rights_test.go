@@ -58,6 +58,7 @@ func TestEveryRouteUsesTheVisitorsRights(t *testing.T) {
 	const query = "?q=k&topic=orders&to=0&id=c&action=Pub&resource=Topic:orders&traceTopic=RMQ_SYS_TRACE_TOPIC_2"
 	positions := []object{{"broker": "a", "queue": 0, "offset": 0}}
 	bodies := map[string]any{
+		"PUT /quotas":                    object{"resource": "Topic:orders", "sendRate": 1},
 		"POST /groups":                   newGroup("new"),
 		"PUT /groups/{group}":            groupSettings(true, 1),
 		"POST /timers/recall":            object{"recallHandle": protocol.RecallHandle{Topic: "orders", BrokerName: "a", UniqueKey: "k"}.String()},

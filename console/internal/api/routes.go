@@ -15,6 +15,7 @@ func (s *server) nodeRoutes() {
 	handle(s, "POST /nodes/{address}/drain", "Drain broker", view.Drain)
 	handle(s, "POST /nodes/{address}/resume", "Resume broker", view.Resume)
 	handle(s, "GET /ha", "Describe a replica group", view.Replication)
+	handle(s, "GET /retirements", "List drains, retirements and paused topics", view.Retirements)
 	handle(s, "GET /clients", "List connected clients", view.Clients)
 }
 
@@ -68,4 +69,7 @@ func (s *server) accessRoutes() {
 	handle(s, "PUT /users/{user}/rules", "Save rule", view.PutRule)
 	handle(s, "DELETE /users/{user}/rules", "Delete rule", view.DeleteRule)
 	handle(s, "GET /users/{user}/check", "Ask whether a user may do something", view.CheckAccess)
+	handle(s, "GET /quotas", "List quotas", view.Quotas)
+	handle(s, "PUT /quotas", "Set quota", view.SetQuota)
+	handle(s, "DELETE /quotas", "Delete quota", view.DeleteQuota)
 }

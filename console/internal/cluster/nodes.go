@@ -1,9 +1,7 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strings"
 
@@ -43,23 +41,10 @@ func (v *View) nodes(ctx context.Context) (Page[Node], error) {
 			all.Items = append(all.Items, t.brokerNode(g, m))
 		}
 	}
-	routers, err := cached(ctx, v, live, "routers", v.routers)
-	all.merge(routers.Partial)
-	all.Items = slices.Concat(all.Items, t.controllerNodes(), routers.Items)
-	return all, err
-}
-
-// routers probes the NameServers and proxies.
-func (v *View) routers(ctx context.Context) (all Page[Node], _ error) {
-	nameServers := v.admin.NameServers()
-	addrs := slices.Concat(nameServers, v.options.Proxies)
-	up := maps.Collect(gather(&all.Partial, addrs, func(addr string) (string, error) { return "up", v.admin.PingRoutes(ctx, addr) }))
-	for i, addr := range addrs {
-		n := Node{Kind: "proxy", Address: addr, State: cmp.Or(up[addr], "down")}
-		if i < len(nameServers) {
-			n.Kind = "namesrv"
-		}
-		all.Items = append(all.Items, n)
+	all.Items = append(all.Items, t.controllerNodes()...)
+	for _, s := range slices.Concat(t.Of(admin.RoleNameServer), t.Of(admin.RoleProxy)) {
+		all.ok(s.Addr, s.Err)
+		all.Items = append(all.Items, Node{Kind: string(s.Role), Address: s.Addr, State: stateOf(s.Err)})
 	}
 	return all, nil
 }
@@ -88,7 +73,8 @@ func (t *topology) brokerNode(g *admin.ReplicaGroup, m *admin.Member) Node {
 func (t *topology) controllerNodes() (all List[Node]) {
 	for _, set := range t.Controllers {
 		for _, c := range set.Nodes {
-			if slices.ContainsFunc(all, func(n Node) bool { return n.Address == c.Addr }) {
+			member := slices.ContainsFunc(t.Servers, func(s admin.Server) bool { return s.Addr == c.Addr }) // it was not removed
+			if !member || slices.ContainsFunc(all, func(n Node) bool { return n.Address == c.Addr }) {
 				continue
 			}
 			n := Node{Kind: "controller", Name: c.ID, Address: c.Addr, State: stateOf(c.Err)}

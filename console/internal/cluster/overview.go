@@ -4,13 +4,21 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"time"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/console/internal/cache"
 	"github.com/quorate/quorate/protocol"
 )
 
 // laggingShown is the length of the overview's list of consumer groups.
 const laggingShown = 5
+
+// stuckListedMax bounds the overview's list of stuck queues.
+const stuckListedMax = 100
+
+// slowAlarm is for checks that cost many requests, and whose findings take minutes to arise.
+var slowAlarm = cache.Lifetime{Min: 15 * time.Second, Max: 45 * time.Second}
 
 // Overview summarizes a cluster.
 type Overview struct {
@@ -65,13 +73,17 @@ func (v *View) Overview(ctx context.Context, _ *None) (Overview, error) {
 	if err := cmp.Or(err, nodesErr, topicsErr, progressErr); err != nil {
 		return Overview{}, err
 	}
+	stuck, err := v.stuck(ctx, t)
+	if err != nil {
+		return Overview{}, err
+	}
 	o := Overview{
-		NameServers: v.admin.NameServers(), Nodes: nodes.Items, Topics: len(topics.ofKind("user")), Groups: len(consumers.groups),
+		NameServers: v.admin.NameServers(), Nodes: nodes.Items, Stuck: stuck.Items, Topics: len(topics.ofKind("user")), Groups: len(consumers.groups),
 		RateIn: t.rates.in, RateOut: t.rates.out, LagHistory: v.lagHistory(allGroups),
 		InHistory:  v.memory.traffic.points(func(t totals) (float64, bool) { return t.in, true }),
 		OutHistory: v.memory.traffic.points(func(t totals) (float64, bool) { return t.out, true }),
 	}
-	o.merge(nodes.Partial, topics.Partial, consumers.Partial)
+	o.merge(nodes.Partial, topics.Partial, consumers.Partial, stuck.Partial)
 	if !admin.Is(t.first, protocol.NoPermission) { // the health check would report a refusal as an outage
 		for _, p := range append(t.Problems(), t.Warnings()...) {
 			o.Alarms = append(o.Alarms, Alarm(p))
@@ -84,4 +96,15 @@ func (v *View) Overview(ctx context.Context, _ *None) (Overview, error) {
 		}
 	}
 	return o, nil
+}
+
+func (v *View) stuck(ctx context.Context, t *topology) (Page[StuckQueue], error) {
+	return cached(ctx, v, slowAlarm, "stuck", func(ctx context.Context) (all Page[StuckQueue], _ error) {
+		found, err := v.admin.StuckConsumers(ctx, t.Groups, admin.StuckAfter)
+		all.ok("consumer groups", err)
+		for _, s := range found[:min(len(found), stuckListedMax)] {
+			all.Items = append(all.Items, StuckQueue{QueueRef{s.Broker, s.QueueID}, s.Group, s.Topic, s.Lag, s.Age.Milliseconds()})
+		}
+		return all, nil
+	})
 }

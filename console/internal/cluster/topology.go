@@ -17,9 +17,9 @@ import (
 // totals are messages per second over all brokers.
 type totals struct{ in, out float64 }
 
-// topology is the state of all brokers and Controllers at one time.
+// topology is the state of all servers at one time.
 type topology struct {
-	admin.Topology
+	admin.Inventory
 	Partial
 
 	at      time.Time
@@ -35,7 +35,7 @@ func (v *View) topology(ctx context.Context) (*topology, error) {
 			return nil, err
 		}
 		t := &topology{Partial: r.Partial, at: time.Now(), members: map[string]*admin.Member{}, lag: map[string]int64{}}
-		if t.Topology, err = v.admin.Topology(ctx); err != nil {
+		if t.Inventory, err = v.admin.WithProxies(v.options.Proxies).Inventory(ctx); err != nil {
 			return nil, err
 		}
 		for _, g := range t.Groups {
