@@ -75,7 +75,7 @@ func deadLetters(p page) {
 	}
 	p.awaitResponse(p, "/api/v1/topics/%25DLQ%25mailer/messages?limit=100", "invoice-2.*invoice-1.*invoice-0")
 	p.clickIn("nav", "Dead letters")
-	p.sees("tr", "^mailer 3 ")
+	p.sees("tr", "^mailer 3 3 ")
 	p.review("dlq")
 	p.click("mailer")
 	p.sees("tr", "invoices .*invoice-1 mailbox full 1")

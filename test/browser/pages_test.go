@@ -85,7 +85,7 @@ func keyboardAndPreferences(p page) {
 	p.sees("button:disabled", "^创建主题$")
 	if *screenshots != "" {
 		for i, path := range strings.Fields("/ /topics /topics/orders /groups /groups/billing /messages?q=order-3 /tail?topic=orders /trace?q=order-3 " +
-			"/dlq/mailer /delayed /nodes /ha /clients /access /settings") {
+			"/dlq/mailer /delayed /nodes /ha /clients /quotas /access /settings") {
 			p.visit(path)
 			p.capture("zh", fmt.Sprintf("%02d", i))
 		}

@@ -27,6 +27,9 @@ type BodyOf<M extends Method, P extends keyof paths> = paths[P][M] extends { req
 
 /** A failed request. The status is 0 if the console did not respond. */
 export class ApiError extends Error {
+  /** When the same request last succeeded, in Unix milliseconds. */
+  lastSuccess?: number;
+
   constructor(
     readonly status: number,
     message: string,

@@ -18,13 +18,27 @@ export interface Query<T> {
   error: ApiError | undefined;
 }
 
+const succeeded = new Map<string, number>();
+
+/** Requests a URL. A failure says how old the result is that the page still shows. */
+async function poll<T>(url: string): Promise<T> {
+  try {
+    const result = await request<T>(url);
+    succeeded.set(url, Date.now());
+    return result;
+  } catch (error) {
+    if (error instanceof ApiError) error.lastSuccess = succeeded.get(url);
+    throw error;
+  }
+}
+
 /** Polls an operation while the tab is visible. Null parameters suspend it. */
 export function useApi<P extends PathOf<'get'>>(
   path: P,
   params: ParamsOf<'get', P> | null,
   options?: SWRConfiguration,
 ) {
-  return useSWR<ResultOf<'get', P>, ApiError>(params && apiUrl(path, params as object), (url: string) => request(url), {
+  return useSWR<ResultOf<'get', P>, ApiError>(params && apiUrl(path, params as object), poll, {
     refreshInterval: REFRESH_MS,
     dedupingInterval: 0,
     onErrorRetry: (error: ApiError, _key, _config, retry) => {

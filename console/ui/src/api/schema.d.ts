@@ -72,6 +72,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/dlq/{group}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List which dead letters have been resent */
+        get: operations["get-dlq-by-group"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/dlq/{group}/export.csv": {
         parameters: {
             query?: never;
@@ -133,7 +150,8 @@ export interface paths {
         /** List consumer groups */
         get: operations["get-groups"];
         put?: never;
-        post?: never;
+        /** Create consumer group */
+        post: operations["post-groups"];
         delete?: never;
         options?: never;
         head?: never;
@@ -149,9 +167,11 @@ export interface paths {
         };
         /** Describe a consumer group */
         get: operations["get-groups-by-group"];
-        put?: never;
+        /** Update consumer group */
+        put: operations["put-groups-by-group"];
         post?: never;
-        delete?: never;
+        /** Delete consumer group */
+        delete: operations["delete-groups-by-group"];
         options?: never;
         head?: never;
         patch?: never;
@@ -413,6 +433,42 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/quotas": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List quotas */
+        get: operations["get-quotas"];
+        /** Set quota */
+        put: operations["put-quotas"];
+        post?: never;
+        /** Delete quota */
+        delete: operations["delete-quotas"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/retirements": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List drains, retirements and paused topics */
+        get: operations["get-retirements"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/rules": {
         parameters: {
             query?: never;
@@ -460,6 +516,23 @@ export interface paths {
         get: operations["get-timers"];
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/timers/recall": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Recall timer */
+        post: operations["post-timers-recall"];
         delete?: never;
         options?: never;
         head?: never;
@@ -736,12 +809,34 @@ export interface components {
              * @description Null if unknown
              */
             messages: number | null;
+            /**
+             * Format: int64
+             * @description Messages that have not been resent; null if unknown
+             */
+            pending: number | null;
         };
         DeadLetterResendBody: {
             /** @description Positions in the topic %DLQ%GROUP */
             messages: components["schemas"]["QueueOffset"][];
             /** @description Send to the original topic, and so to every subscribed group */
             toTopic?: boolean;
+        };
+        DeadLetterState: {
+            /** Format: int64 */
+            messages: number;
+            /** @description Empty if the result is complete */
+            notices: components["schemas"]["Notice"][];
+            /**
+             * Format: int64
+             * @description Messages that have not been resent
+             */
+            pending: number;
+            resent: components["schemas"]["ResentRange"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
         };
         DelayLevel: {
             broker: string;
@@ -760,6 +855,11 @@ export interface components {
             /** @description Empty if the result is complete */
             notices: components["schemas"]["Notice"][];
             replicas: components["schemas"]["Copy"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
         };
         Done: Record<string, never>;
         Drained: {
@@ -771,6 +871,8 @@ export interface components {
         Epoch: {
             /** Format: int64 */
             at: number;
+            /** @enum {string} */
+            cause?: "first" | "handover" | "stepped-down" | "lost" | "unhealthy" | "operator" | "requested" | "other";
             /** Format: int32 */
             epoch: number;
             /**
@@ -831,6 +933,11 @@ export interface components {
             brokerId: number;
             detail: string;
             kind: string;
+            /**
+             * Format: int32
+             * @description The epoch of the switchover that this is a step of
+             */
+            switchover?: number;
         };
         Forecast: {
             accepted: boolean;
@@ -856,12 +963,28 @@ export interface components {
             /** @description CLUSTERING or BROADCASTING; empty while offline */
             model: string;
             name: string;
+            /** @description Its clients share the queues by POP */
+            pop: boolean;
             /**
              * Format: double
              * @description Messages per second, averaged over a minute
              */
             rate: number;
             topics: string[];
+        };
+        GroupCreationBody: {
+            /** @description Broadcast consumption is allowed */
+            broadcast: boolean;
+            /** @description The group may consume */
+            enabled: boolean;
+            name: string;
+            /** @description The group consumes in order, as FIFO gRPC consumers require */
+            orderly: boolean;
+            /**
+             * Format: int32
+             * @description Retries before a message becomes a dead letter
+             */
+            retryMax: number;
         };
         GroupDetail: {
             clients: components["schemas"]["Consumer"][];
@@ -875,6 +998,11 @@ export interface components {
             name: string;
             /** @description Empty if the result is complete */
             notices: components["schemas"]["Notice"][];
+            /**
+             * Format: int64
+             * @description Those that have not been resent
+             */
+            pendingDeadLetters: number;
             /** @description Largest lag first */
             queues: components["schemas"]["Position"][];
             /**
@@ -887,6 +1015,15 @@ export interface components {
              * @description Unconsumed messages in the retry topics
              */
             retrying: number;
+            /** @description Absent if no reachable broker has the group */
+            settings?: components["schemas"]["GroupSettings"];
+            /** @description Another replica group has other settings */
+            settingsDiffer: boolean;
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
             subscriptions: components["schemas"]["Subscription"][];
         };
         GroupLag: {
@@ -898,6 +1035,31 @@ export interface components {
              * @description Messages per second, averaged over a minute
              */
             rate: number;
+        };
+        GroupSettings: {
+            /** @description Broadcast consumption is allowed */
+            broadcast: boolean;
+            /** @description The group may consume */
+            enabled: boolean;
+            /** @description The group consumes in order, as FIFO gRPC consumers require */
+            orderly: boolean;
+            /**
+             * Format: int32
+             * @description Retries before a message becomes a dead letter
+             */
+            retryMax: number;
+        };
+        Limits: {
+            /** Format: int64 */
+            receiveBytes?: number;
+            /** Format: int64 */
+            receiveRate?: number;
+            /** @description Topic:NAME, Group:NAME or User:NAME; NAME may be * */
+            resource: string;
+            /** Format: int64 */
+            sendBytes?: number;
+            /** Format: int64 */
+            sendRate?: number;
         };
         LogLevelChangeBody: {
             /** @enum {string} */
@@ -981,6 +1143,11 @@ export interface components {
             next: string;
             /** @description Empty if the result is complete */
             notices: components["schemas"]["Notice"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
         };
         Move: {
             /** Format: int64 */
@@ -1024,6 +1191,11 @@ export interface components {
             notices: components["schemas"]["Notice"][];
             runtime: components["schemas"]["Pair"][];
             settings: components["schemas"]["Setting"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
         };
         Notice: {
             /** @enum {string} */
@@ -1058,6 +1230,13 @@ export interface components {
             rateOut: number;
             /**
              * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
+            /** @description Queues whose oldest unconsumed message is old, oldest first */
+            stuck: components["schemas"]["StuckQueue"][];
+            /**
+             * Format: int64
              * @description Without system, retry and dead-letter topics
              */
             topics: number;
@@ -1066,6 +1245,11 @@ export interface components {
             items: components["schemas"]["AuditEntry"][];
             /** @description Empty if the result is complete */
             notices: components["schemas"]["Notice"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
             /**
              * Format: int64
              * @description Matching items on all pages
@@ -1078,6 +1262,11 @@ export interface components {
             notices: components["schemas"]["Notice"][];
             /**
              * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
+            /**
+             * Format: int64
              * @description Matching items on all pages
              */
             total: number;
@@ -1086,6 +1275,11 @@ export interface components {
             items: components["schemas"]["DeadLetterQueue"][];
             /** @description Empty if the result is complete */
             notices: components["schemas"]["Notice"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
             /**
              * Format: int64
              * @description Matching items on all pages
@@ -1098,6 +1292,11 @@ export interface components {
             notices: components["schemas"]["Notice"][];
             /**
              * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
+            /**
+             * Format: int64
              * @description Matching items on all pages
              */
             total: number;
@@ -1106,6 +1305,11 @@ export interface components {
             items: components["schemas"]["Group"][];
             /** @description Empty if the result is complete */
             notices: components["schemas"]["Notice"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
             /**
              * Format: int64
              * @description Matching items on all pages
@@ -1118,6 +1322,11 @@ export interface components {
             notices: components["schemas"]["Notice"][];
             /**
              * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
+            /**
+             * Format: int64
              * @description Matching items on all pages
              */
             total: number;
@@ -1126,6 +1335,41 @@ export interface components {
             items: components["schemas"]["Producer"][];
             /** @description Empty if the result is complete */
             notices: components["schemas"]["Notice"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
+            /**
+             * Format: int64
+             * @description Matching items on all pages
+             */
+            total: number;
+        };
+        PageQuota: {
+            items: components["schemas"]["Quota"][];
+            /** @description Empty if the result is complete */
+            notices: components["schemas"]["Notice"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
+            /**
+             * Format: int64
+             * @description Matching items on all pages
+             */
+            total: number;
+        };
+        PageRetirement: {
+            items: components["schemas"]["Retirement"][];
+            /** @description Empty if the result is complete */
+            notices: components["schemas"]["Notice"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
             /**
              * Format: int64
              * @description Matching items on all pages
@@ -1138,6 +1382,11 @@ export interface components {
             notices: components["schemas"]["Notice"][];
             /**
              * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
+            /**
+             * Format: int64
              * @description Matching items on all pages
              */
             total: number;
@@ -1146,6 +1395,11 @@ export interface components {
             items: string[];
             /** @description Empty if the result is complete */
             notices: components["schemas"]["Notice"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
             /**
              * Format: int64
              * @description Matching items on all pages
@@ -1158,6 +1412,11 @@ export interface components {
             notices: components["schemas"]["Notice"][];
             /**
              * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
+            /**
+             * Format: int64
              * @description Matching items on all pages
              */
             total: number;
@@ -1166,6 +1425,11 @@ export interface components {
             items: components["schemas"]["Topic"][];
             /** @description Empty if the result is complete */
             notices: components["schemas"]["Notice"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
             /**
              * Format: int64
              * @description Matching items on all pages
@@ -1178,6 +1442,11 @@ export interface components {
             notices: components["schemas"]["Notice"][];
             /**
              * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
+            /**
+             * Format: int64
              * @description Matching items on all pages
              */
             total: number;
@@ -1188,6 +1457,11 @@ export interface components {
             notices: components["schemas"]["Notice"][];
             /**
              * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
+            /**
+             * Format: int64
              * @description Matching items on all pages
              */
             total: number;
@@ -1196,6 +1470,11 @@ export interface components {
             items: components["schemas"]["Verdict"][];
             /** @description Empty if the result is complete */
             notices: components["schemas"]["Notice"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
             /**
              * Format: int64
              * @description Matching items on all pages
@@ -1280,6 +1559,34 @@ export interface components {
             /** Format: int32 */
             queue: number;
         };
+        Quota: {
+            brokers: string[];
+            /**
+             * Format: int64
+             * @description Requests
+             */
+            delayed: number;
+            /**
+             * Format: int64
+             * @description Summed over requests, since each master started
+             */
+            delayedMillis: number;
+            /** Format: int64 */
+            receiveBytes?: number;
+            /** Format: int64 */
+            receiveRate?: number;
+            /**
+             * Format: int64
+             * @description Requests
+             */
+            refused: number;
+            /** @description Topic:NAME, Group:NAME or User:NAME; NAME may be * */
+            resource: string;
+            /** Format: int64 */
+            sendBytes?: number;
+            /** Format: int64 */
+            sendRate?: number;
+        };
         Replica: {
             /** @description Empty for a broker that is down and not recorded anywhere */
             address: string;
@@ -1344,6 +1651,13 @@ export interface components {
             notices: components["schemas"]["Notice"][];
             /** @description Why writes are refused, or the rule for acknowledgements */
             reason: string;
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
+            /** @description Newest first; Quorate in Controller mode only */
+            switchovers: components["schemas"]["Switchover"][];
             syncStateSet: number[];
             /** @enum {string} */
             writes: "accepted" | "refused" | "no-master" | "unknown";
@@ -1354,8 +1668,25 @@ export interface components {
              * @description This many messages, from the start of the request, were resent
              */
             count: number;
-            /** @description Why the next one was not; empty if all were */
+            /** @description Why it stopped, or why the marks may be lost; empty after a full success */
             error: string;
+            /**
+             * Format: int64
+             * @description Resent messages that stay pending, because their broker records only a position per queue
+             */
+            unrecorded: number;
+        };
+        ResentRange: {
+            /** Format: int64 */
+            begin: number;
+            broker: string;
+            /**
+             * Format: int64
+             * @description Exclusive
+             */
+            end: number;
+            /** Format: int32 */
+            queue: number;
         };
         ResetBody: {
             /** @description The targets from the preview */
@@ -1370,6 +1701,27 @@ export interface components {
             repeated: number;
             /** Format: int64 */
             skipped: number;
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
+        };
+        Retirement: {
+            broker: string;
+            /** @description Messages that no consumer group will read */
+            leftBehind: components["schemas"]["Wait"][];
+            /** @description Ordered topics whose sends are refused while their queues change */
+            paused: string[];
+            /**
+             * Format: int64
+             * @description 0 if unknown
+             */
+            since: number;
+            /** @enum {string} */
+            state: "open" | "drained" | "retiring" | "retired";
+            /** @description What has to happen before the retirement and the pauses end */
+            waits: components["schemas"]["Wait"][];
         };
         Route: {
             address: string;
@@ -1440,10 +1792,36 @@ export interface components {
             source: string;
             value: string;
         };
+        StuckQueue: {
+            /** Format: int64 */
+            ageMillis: number;
+            broker: string;
+            group: string;
+            /** Format: int64 */
+            lag: number;
+            /** Format: int32 */
+            queue: number;
+            topic: string;
+        };
         Subscription: {
             expression: string;
             topic: string;
             type: string;
+        };
+        Switchover: {
+            /** Format: int64 */
+            at: number;
+            /** @enum {string} */
+            cause: "first" | "handover" | "stepped-down" | "lost" | "unhealthy" | "operator" | "requested" | "other";
+            /** Format: int32 */
+            epoch: number;
+            /**
+             * Format: int64
+             * @description The previous master; 0 if there was none or it is unknown
+             */
+            from: number;
+            /** Format: int64 */
+            to: number;
         };
         Timer: {
             broker: string;
@@ -1452,7 +1830,14 @@ export interface components {
             id: string;
             /** Format: int64 */
             logOffset: number;
+            /** @description Its keys, tag and body; absent if it cannot be read */
+            message?: components["schemas"]["Message"];
+            recallHandle: string;
             topic: string;
+        };
+        TimerRecallBody: {
+            /** @description From the list of timers */
+            recallHandle: string;
         };
         Topic: {
             /**
@@ -1518,6 +1903,11 @@ export interface components {
             /** Format: double */
             rateIn: number;
             route: components["schemas"]["Route"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
             type: string;
         };
         Trace: {
@@ -1525,6 +1915,11 @@ export interface components {
             enabled: boolean;
             /** @description Empty if the result is complete */
             notices: components["schemas"]["Notice"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
             steps: components["schemas"]["TraceStep"][];
         };
         TraceStep: {
@@ -1534,10 +1929,17 @@ export interface components {
              */
             at: number;
             client: string;
+            /** @description The clients that are connected now and match the group, host and process */
+            clientIds: string[];
             /** Format: int64 */
             costMillis: number;
             group: string;
             messageId: string;
+            /**
+             * Format: int64
+             * @description The low 16 bits of the client's process id; 0 if unknown
+             */
+            process: number;
             /** Format: int64 */
             retries: number;
             status: string;
@@ -1577,6 +1979,16 @@ export interface components {
             allowed: boolean;
             broker: string;
             reason: string;
+        };
+        Wait: {
+            broker: string;
+            /** Format: int64 */
+            count: number;
+            group: string;
+            kind: string;
+            /** @description All of the above, in English */
+            text: string;
+            topic: string;
         };
         WhatIf: {
             master: boolean;
@@ -1730,6 +2142,37 @@ export interface operations {
             };
         };
     };
+    "get-dlq-by-group": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                group: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DeadLetterState"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
     "get-dlq-by-group-export-csv": {
         parameters: {
             query?: never;
@@ -1862,6 +2305,39 @@ export interface operations {
             };
         };
     };
+    "post-groups": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["GroupCreationBody"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Done"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
     "get-groups-by-group": {
         parameters: {
             query?: never;
@@ -1880,6 +2356,72 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["GroupDetail"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "put-groups-by-group": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                group: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["GroupSettings"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Done"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "delete-groups-by-group": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                group: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Done"];
                 };
             };
             /** @description Error */
@@ -1930,9 +2472,15 @@ export interface operations {
         parameters: {
             query: {
                 topic: string;
-                to: "earliest" | "latest" | "time";
+                to: "earliest" | "latest" | "time" | "offset";
                 /** @description With to=time: Unix time in milliseconds */
                 at?: number;
+                /** @description With to=offset, which needs a single queue */
+                offset?: number;
+                /** @description Only the queues of this replica group */
+                broker?: string;
+                /** @description Only the queue with this id; -1 is all */
+                queue?: number;
             };
             header?: never;
             path: {
@@ -2430,6 +2978,133 @@ export interface operations {
             };
         };
     };
+    "get-quotas": {
+        parameters: {
+            query?: {
+                /** @description Keep the items that contain this text, ignoring case */
+                q?: string;
+                offset?: number;
+                limit?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PageQuota"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "put-quotas": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["Limits"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Done"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "delete-quotas": {
+        parameters: {
+            query: {
+                resource: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Done"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "get-retirements": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PageRetirement"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
     "get-rules": {
         parameters: {
             query?: {
@@ -2577,6 +3252,39 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["PageTimer"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "post-timers-recall": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["TimerRecallBody"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Done"];
                 };
             };
             /** @description Error */

@@ -2,6 +2,7 @@ import type { ReactNode } from 'react';
 import { ApiError, type Schemas } from '../api/client';
 import type { Query } from '../api/hooks';
 import { type Phrase, t } from '../i18n/translate';
+import { format } from '../lib/format';
 import { Banner, type Tone } from './Status';
 
 type Notice = Schemas['Notice'];
@@ -33,11 +34,18 @@ export function Loaded<T extends { notices?: Notice[] } | object>({
 }) {
   if (error && (!data || (error.status >= 400 && error.status < 500))) return <Failure error={error} />;
   if (!data) return <Skeleton />;
+  const staleMillis = 'staleMillis' in data ? Number(data.staleMillis) : 0;
   return (
     <>
       {error && (
         <Banner tone="bad" title={t('Cannot refresh; showing the last known data')}>
+          {error.lastSuccess && <p>{t('Last updated {0}.', format.relative(error.lastSuccess - staleMillis))}</p>}
           {error.message}
+        </Banner>
+      )}
+      {!error && staleMillis > 0 && (
+        <Banner tone="warn" title={t('This data is {0} s old', Math.round(staleMillis / 1000))}>
+          {t('A server is slow to respond. The page updates when it has.')}
         </Banner>
       )}
       {'notices' in data && <Notices notices={data.notices ?? []} />}

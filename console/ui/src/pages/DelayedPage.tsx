@@ -1,4 +1,6 @@
+import { change, type Schemas } from '../api/client';
 import { useApi } from '../api/hooks';
+import { Action, ActionForm } from '../components/Action';
 import { MessageLink, RelativeTime, TopicLink } from '../components/Cells';
 import { Tabs } from '../components/Choices';
 import { Page } from '../components/Page';
@@ -7,6 +9,7 @@ import { Badge } from '../components/Status';
 import { t } from '../i18n/translate';
 import { format } from '../lib/format';
 import { usePaging } from '../lib/location';
+import { MESSAGE_COLUMNS } from './messages/MessageTable';
 
 export function DelayedPage() {
   return (
@@ -29,14 +32,35 @@ function Timers() {
       label="Timers"
       query={query}
       empty="No pending timers"
+      rowKey={(m) => `${m.broker}/${m.logOffset}`}
       columns={[
         ['Message id', (m) => <MessageLink to={m} />, 'wide'],
         ['Topic', (m) => <TopicLink name={m.topic} />],
         ['Replica group', (m) => m.broker],
-        ['Due', (m) => <RelativeTime at={m.due} />],
-        ['Time', (m) => format.time(m.due)],
+        [
+          'Due',
+          (m) => (
+            <>
+              <RelativeTime at={m.due} />
+              <small>{format.time(m.due)}</small>
+            </>
+          ),
+        ],
+        ['Keys', (m) => m.message && MESSAGE_COLUMNS.keys[1](m.message)],
+        ['Body', (m) => m.message && MESSAGE_COLUMNS.body[1](m.message), 'clip'],
+        ['Actions', (m) => <Recall timer={m} />, 'actions'],
       ]}
     />
+  );
+}
+
+function Recall({ timer: { id, topic, due, recallHandle } }: { timer: Schemas['Timer'] }) {
+  return (
+    <Action label="Recall" subject={id} look="danger" disabled={!recallHandle}>
+      <ActionForm confirm="Recall" destructive run={() => change('post', '/timers/recall', {}, { recallHandle })}>
+        <p>{t('Topic {0} will not receive this message at {1}. This cannot be undone.', topic, format.time(due))}</p>
+      </ActionForm>
+    </Action>
   );
 }
 

@@ -1,6 +1,7 @@
 import type { Schemas } from '../api/client';
 import { useApi } from '../api/hooks';
 import { Card, Empty, Facts } from '../components/Card';
+import { GroupLink, queueName } from '../components/Cells';
 import { Chart } from '../components/Chart';
 import { Loaded } from '../components/Loaded';
 import { Page } from '../components/Page';
@@ -9,8 +10,11 @@ import { Table } from '../components/Table';
 import { t } from '../i18n/translate';
 import { format } from '../lib/format';
 import { GroupLagTable } from './groups/GroupLagTable';
-import { NODE_COLUMNS } from './nodes/columns';
+import { Retirements } from './nodes/Retirements';
+import { NODE_COLUMNS, nodeName } from './nodes/columns';
 import { CreateTopic } from './topics/TopicActions';
+
+const STUCK_SHOWN = 5;
 
 type Props = { overview: Schemas['Overview'] };
 
@@ -32,6 +36,7 @@ export function OverviewPage() {
                 ['Consumer groups', format.count(o.groups)],
               ]}
             />
+            <Retirements />
             {o.topics === 0 && o.notices.length === 0 ? (
               <FirstSteps overview={o} />
             ) : (
@@ -62,13 +67,46 @@ export function OverviewPage() {
   );
 }
 
-function Alarms({ overview: { alarms, notices } }: Props) {
-  if (alarms.length + notices.length === 0) return <Banner tone="good" title={t('All nodes are healthy')} />;
-  return alarms.map((a, index) => (
-    <Banner key={index} tone={a.outage ? 'bad' : 'warn'} title={`${a.where}: ${a.what}`}>
-      {t('Next step: {0}', a.remedy)}
+function Alarms({ overview: { alarms, notices, nodes, stuck, staleMillis } }: Props) {
+  const down = nodes.filter((n) => n.state === 'down');
+  if (alarms.length + notices.length + stuck.length === 0 && nodes.every((n) => n.state === 'up'))
+    return !staleMillis && <Banner tone="good" title={t('All nodes are healthy')} />;
+  return (
+    <>
+      {alarms.map((a, index) => (
+        <Banner key={index} tone={a.outage ? 'bad' : 'warn'} title={`${a.where}: ${a.what}`}>
+          {t('Next step: {0}', a.remedy)}
+        </Banner>
+      ))}
+      {alarms.length === 0 && down.length > 0 && (
+        <Banner tone="warn" title={t('Nodes that are down: {0}', down.length)}>
+          {down.map((n) => `${nodeName(n)} ${n.address}`).join(', ')}
+        </Banner>
+      )}
+      {stuck.length > 0 && <StuckQueues stuck={stuck} />}
+    </>
+  );
+}
+
+function StuckQueues({ stuck }: { stuck: Schemas['StuckQueue'][] }) {
+  return (
+    <Banner tone="warn" title={t('Consumers are stuck or far behind')}>
+      {stuck.slice(0, STUCK_SHOWN).map((q, index) => (
+        <p key={index}>
+          <GroupLink name={q.group} />
+          {': '}
+          {t(
+            '{0}, queue {1}: the oldest unconsumed message has waited {2} min (lag {3})',
+            q.topic,
+            queueName(q),
+            format.count(Math.floor(q.ageMillis / 60_000)),
+            format.count(q.lag),
+          )}
+        </p>
+      ))}
+      {stuck.length > STUCK_SHOWN && t('and {0} more', stuck.length - STUCK_SHOWN)}
     </Banner>
-  ));
+  );
 }
 
 function FirstSteps({ overview }: Props) {

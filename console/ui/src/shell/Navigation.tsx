@@ -1,5 +1,6 @@
 import {
   ClockIcon,
+  GaugeIcon,
   LayersIcon,
   LayoutDashboardIcon,
   type LucideIcon,
@@ -42,6 +43,7 @@ const SECTIONS: { title?: Phrase; pages: [path: string, label: Phrase, icon: Luc
       ['/nodes', 'Nodes', ServerIcon],
       ['/ha', 'High availability', NetworkIcon],
       ['/clients', 'Clients', PlugIcon],
+      ['/quotas', 'Quotas', GaugeIcon],
       ['/access', 'Access control', ShieldCheckIcon],
       ['/settings', 'Settings', SettingsIcon],
     ],

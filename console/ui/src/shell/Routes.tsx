@@ -6,6 +6,7 @@ import { withQuery } from '../lib/links';
 import { ClientsPage } from '../pages/ClientsPage';
 import { DelayedPage } from '../pages/DelayedPage';
 import { OverviewPage } from '../pages/OverviewPage';
+import { QuotasPage } from '../pages/QuotasPage';
 import { SettingsPage } from '../pages/SettingsPage';
 import { AccessPage } from '../pages/access/AccessPage';
 import { DeadLetterQueuesPage } from '../pages/dlq/DeadLetterQueuesPage';
@@ -44,6 +45,7 @@ export function Routes() {
       <Route path="/nodes/:address">{(p) => <NodePage address={decodeURIComponent(p.address)} />}</Route>
       <Route path="/ha" component={ReplicationPage} />
       <Route path="/clients" component={ClientsPage} />
+      <Route path="/quotas" component={QuotasPage} />
       <Route path="/access" component={AccessPage} />
       <Route path="/settings" component={SettingsPage} />
       <Route>

@@ -18,6 +18,7 @@ export function DeadLetterQueuesPage() {
         empty="No dead letters"
         columns={[
           ['Group', (q) => <Link href={links.deadLetters(q.group)}>{q.group}</Link>, 'wide'],
+          ['Not resent', (q) => format.count(q.pending), 'number'],
           ['Messages', (q) => format.count(q.messages), 'number'],
           ['Last message', (q) => <RelativeTime at={q.lastStored} />, 'number'],
         ]}

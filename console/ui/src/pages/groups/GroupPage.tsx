@@ -7,12 +7,13 @@ import { Chart } from '../../components/Chart';
 import { Tabs } from '../../components/Choices';
 import { Loaded } from '../../components/Loaded';
 import { Page } from '../../components/Page';
-import { Badge } from '../../components/Status';
+import { Badge, Banner } from '../../components/Status';
 import { Table } from '../../components/Table';
 import { t } from '../../i18n/translate';
 import { format } from '../../lib/format';
 import { links } from '../../lib/links';
 import { Consumers, SubscriptionTable } from './Consumers';
+import { DeleteGroup, EditGroup } from './GroupActions';
 import { ResetOffsets } from './ResetOffsets';
 import { modeName } from './mode';
 
@@ -24,11 +25,22 @@ export function GroupPage({ group }: { group: string }) {
     <Page
       title={group}
       parent={['/groups', 'Consumer groups']}
-      actions={query.data && <ResetOffsets detail={query.data} />}
+      actions={
+        query.data && (
+          <>
+            <ResetOffsets detail={query.data} />
+            <EditGroup detail={query.data} />
+            <DeleteGroup detail={query.data} />
+          </>
+        )
+      }
     >
       <Loaded query={query}>
         {(d) => (
           <>
+            {d.settings?.enabled === false && (
+              <Banner tone="warn" title={t('Consumption is disabled for this group')} />
+            )}
             <Facts
               headline
               items={[
@@ -37,8 +49,8 @@ export function GroupPage({ group }: { group: string }) {
                 ['Mode', d.queues.some((q) => q.shared) ? 'POP' : modeName(d.model, d.consumeType) || t('Offline')],
                 ['Retrying', format.count(d.retrying)],
                 [
-                  'Dead letters',
-                  d.deadLetters ? <Link href={links.deadLetters(group)}>{format.count(d.deadLetters)}</Link> : 0,
+                  'Dead letters not resent',
+                  d.deadLetters ? <Link href={links.deadLetters(group)}>{format.count(d.pendingDeadLetters)}</Link> : 0,
                 ],
               ]}
             />

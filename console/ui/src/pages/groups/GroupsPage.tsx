@@ -8,6 +8,7 @@ import { Badge } from '../../components/Status';
 import { t } from '../../i18n/translate';
 import { format } from '../../lib/format';
 import { setParams, useChoice, usePaging } from '../../lib/location';
+import { CreateGroup } from './GroupActions';
 import { modeName } from './mode';
 
 const SORTS = { lag: 'By lag', name: 'By name' } as const;
@@ -20,6 +21,7 @@ export function GroupsPage() {
     <Page
       title={t('Consumer groups')}
       description="Lag is the number of stored messages that a group has not consumed yet."
+      actions={<CreateGroup />}
     >
       <PagedList<Schemas['Group']>
         label="Consumer groups"
@@ -42,7 +44,7 @@ export function GroupsPage() {
               g.clients !== null &&
               (g.clients ? <Badge tone="good">{t('{0} online', g.clients)}</Badge> : <Badge>{t('Offline')}</Badge>),
           ],
-          ['Mode', (g) => modeName(g.model, g.consumeType)],
+          ['Mode', (g) => (g.pop ? 'POP' : modeName(g.model, g.consumeType))],
           ['Consuming', (g) => format.rate(g.rate), 'number'],
           lagColumn(query.data?.items),
         ]}

@@ -9,9 +9,11 @@ import { Choices } from '../../components/Choices';
 import { Input, Select } from '../../components/Form';
 import { Loaded } from '../../components/Loaded';
 import { Table } from '../../components/Table';
+import { t } from '../../i18n/translate';
 import { format } from '../../lib/format';
 
 const TARGETS = { latest: 'Latest', earliest: 'Earliest', time: 'Point in time' } as const;
+const QUEUE_TARGETS = { ...TARGETS, offset: 'Offset' } as const;
 
 export function ResetOffsets({ detail }: { detail: Schemas['GroupDetail'] }) {
   const isRetry = (topic: string) => Number(topic.startsWith('%RETRY%'));
@@ -20,18 +22,36 @@ export function ResetOffsets({ detail }: { detail: Schemas['GroupDetail'] }) {
   );
   return (
     <Action label="Reset offsets" subject={detail.name} icon={RotateCcwIcon} disabled={topics.length === 0}>
-      <ResetForm group={detail.name} topics={topics} />
+      <ResetForm detail={detail} topics={topics} />
     </Action>
   );
 }
 
-function ResetForm({ group, topics }: { group: string; topics: string[] }) {
+function ResetForm({ detail: { name: group, queues }, topics }: { detail: Schemas['GroupDetail']; topics: string[] }) {
   const [topic, setTopic] = useState(topics[0] ?? '');
-  const [to, setTo] = useState<keyof typeof TARGETS>('latest');
+  const choices = queues
+    .filter((q) => q.topic === topic)
+    .sort((a, b) => a.broker.localeCompare(b.broker) || a.queue - b.queue);
+  const [chosen, setChosen] = useState('');
+  const queue = choices.find((q) => queueName(q) === chosen);
+  const [wanted, setTo] = useState<keyof typeof QUEUE_TARGETS>('latest');
+  const to = wanted === 'offset' && !queue ? 'latest' : wanted;
+  const [offset, setOffset] = useState('');
+  const incomplete = to === 'offset' && offset === '';
   const [time, setTime] = useState(() => format.inputTime(Date.now()));
   const { data, error, isValidating } = useApi(
     '/groups/{group}/reset',
-    { group, topic, to, at: Date.parse(time) || 0 },
+    incomplete
+      ? null
+      : {
+          group,
+          topic,
+          to,
+          at: Date.parse(time) || 0,
+          broker: queue?.broker,
+          queue: queue?.queue,
+          offset: to === 'offset' ? Number(offset) : undefined,
+        },
     ONCE,
   );
   const preview = isValidating || error ? undefined : data; // an earlier preview must not be confirmed
@@ -43,8 +63,38 @@ function ResetForm({ group, topics }: { group: string; topics: string[] }) {
       disabled={offsets.length === 0}
       run={() => change('post', '/groups/{group}/reset', { group }, { topic, offsets })}
     >
-      <Select label="Topic" values={topics} value={topic} onChange={(e) => setTopic(e.target.value)} />
-      <Choices label="New offset" options={TARGETS} value={to} onChange={setTo} />
+      <div className="fields">
+        <Select label="Topic" values={topics} value={topic} onChange={(e) => setTopic(e.target.value)} />
+        <Select
+          label="Queue"
+          values={choices.map(queueName)}
+          value={queue ? chosen : ''}
+          onChange={(e) => setChosen(e.target.value)}
+        >
+          <option value="">{t('All queues')}</option>
+        </Select>
+      </div>
+      <Choices
+        label="New offset"
+        options={(queue ? QUEUE_TARGETS : TARGETS) as typeof QUEUE_TARGETS}
+        value={to}
+        onChange={setTo}
+      />
+      {to === 'offset' && queue && (
+        <>
+          <Input
+            label="Offset"
+            type="number"
+            min={0}
+            value={offset}
+            required
+            onChange={(e) => setOffset(e.target.value)}
+          />
+          <p className="muted">
+            {t('The group is at offset {0}, and the queue ends at {1}.', queue.offset, queue.end)}
+          </p>
+        </>
+      )}
       {to === 'time' && (
         <Input
           label="Time"
@@ -55,31 +105,33 @@ function ResetForm({ group, topics }: { group: string; topics: string[] }) {
           onChange={(e) => setTime(e.target.value)}
         />
       )}
-      <Loaded query={{ data: preview, error }}>
-        {({ skipped, repeated, moves }) => (
-          <>
-            <Facts
-              headline
-              items={[
-                ['Messages skipped', format.count(skipped)],
-                ['Messages repeated', format.count(repeated)],
-              ]}
-            />
-            <Card>
-              <Table
-                label="Preview"
-                rows={moves}
-                pageSize={4}
-                columns={[
-                  ['Queue', (m) => queueName(m.to)],
-                  ['Offset', (m) => format.count(m.from), 'number'],
-                  ['New offset', (m) => format.count(m.to.offset), 'number'],
+      {!incomplete && (
+        <Loaded query={{ data: preview, error }}>
+          {({ skipped, repeated, moves }) => (
+            <>
+              <Facts
+                headline
+                items={[
+                  ['Messages skipped', format.count(skipped)],
+                  ['Messages repeated', format.count(repeated)],
                 ]}
               />
-            </Card>
-          </>
-        )}
-      </Loaded>
+              <Card>
+                <Table
+                  label="Preview"
+                  rows={moves}
+                  pageSize={4}
+                  columns={[
+                    ['Queue', (m) => queueName(m.to)],
+                    ['Offset', (m) => format.count(m.from), 'number'],
+                    ['New offset', (m) => format.count(m.to.offset), 'number'],
+                  ]}
+                />
+              </Card>
+            </>
+          )}
+        </Loaded>
+      )}
     </ActionForm>
   );
 }

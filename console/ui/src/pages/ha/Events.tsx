@@ -1,40 +1,92 @@
+import { useState } from 'react';
 import type { Schemas } from '../../api/client';
 import { Card } from '../../components/Card';
-import { Badge, type Tone } from '../../components/Status';
+import { Checkbox } from '../../components/Form';
+import { Badge, StateBadge, type Tone } from '../../components/Status';
 import { Table } from '../../components/Table';
+import { type Phrase, t } from '../../i18n/translate';
 import { format } from '../../lib/format';
 
-const TONES: Record<string, Tone> = {
-  'master-began': 'info',
-  'replica-joined': 'good',
-  'writes-continued': 'good',
-  'sends-accepted': 'good',
-  'copies-rose': 'good',
-  'set-grew': 'good',
-  'set-shrank': 'warn',
-  'master-ended': 'warn',
-  'copies-fell': 'warn',
-  'replica-left': 'warn',
-  'replica-stalled': 'warn',
-  'replica-refused': 'warn',
-  'log-cut': 'warn',
-  'sends-refused': 'bad',
-  'sends-unacknowledged': 'bad',
-  'writes-stopped': 'bad',
+type Switchover = Schemas['Switchover'];
+type Row = Schemas['Event'] | Switchover;
+
+export const CAUSES: Record<Switchover['cause'], readonly [Phrase, Tone]> = {
+  first: ['First election', 'info'],
+  handover: ['Planned handover (drain or stop)', 'info'],
+  'stepped-down': ['The master stepped down', 'warn'],
+  lost: ['The master stopped responding', 'warn'],
+  unhealthy: ['The master’s disk was unhealthy', 'warn'],
+  operator: ['Requested by an operator', 'info'],
+  requested: ['The group had no master', 'warn'],
+  other: ['Cause not recorded', 'plain'],
 };
 
-export function Events({ events }: { events: Schemas['Event'][] }) {
+const KINDS: Record<string, readonly [Phrase, Tone]> = {
+  started: ['Started', 'plain'],
+  'master-began': ['Became master', 'info'],
+  'master-ended': ['No longer master', 'warn'],
+  'handed-over': ['Handed over', 'info'],
+  'acting-began': ['Became acting master', 'warn'],
+  'acting-ended': ['No longer acting master', 'plain'],
+  'replica-joined': ['Replica connected', 'good'],
+  'replica-left': ['Replica disconnected', 'warn'],
+  'replica-stalled': ['Replica stalled', 'warn'],
+  'replica-refused': ['Replica refused', 'warn'],
+  'log-cut': ['Log truncated', 'warn'],
+  'copies-rose': ['Write quorum raised', 'good'],
+  'copies-fell': ['Write quorum lowered', 'warn'],
+  'set-grew': ['Joined the SyncStateSet', 'good'],
+  'set-shrank': ['Left the SyncStateSet', 'warn'],
+  'sends-accepted': ['Sends accepted', 'good'],
+  'sends-refused': ['Sends refused', 'bad'],
+  'sends-unacknowledged': ['Sends unacknowledged', 'bad'],
+  'writes-continued': ['Writes resumed', 'good'],
+  'writes-stopped': ['Writes stopped', 'bad'],
+  'policy-changed': ['Replication settings changed', 'plain'],
+  'unread-removed': ['Unread messages expired', 'warn'],
+  undeliverable: ['Message undeliverable', 'warn'],
+};
+
+function Kind({ row }: { row: Row }) {
+  if ('cause' in row) return <StateBadge state={[row.from ? 'Switchover' : 'Election', CAUSES[row.cause][1]]} />;
+  const known = KINDS[row.kind];
+  return <span title={row.kind}>{known ? <StateBadge state={known} /> : <Badge>{row.kind}</Badge>}</span>;
+}
+
+const DETAILS: Phrase[] = ['broker id and role are assigned by the Controllers'];
+
+function detailOf({ detail }: Schemas['Event']): string {
+  const known = DETAILS.find((phrase) => phrase === detail);
+  return known ? t(known) : detail;
+}
+
+function describe({ from, to, epoch, cause }: Switchover): string {
+  const why = t(CAUSES[cause][0]);
+  return from && from !== to
+    ? t('{0}: #{1} replaced #{2} as master, in epoch {3}', why, to, from, epoch)
+    : t('{0}: #{1} became master, in epoch {2}', why, to, epoch);
+}
+
+/** Shows each switchover as one row, in place of the events that it caused. */
+export function Events({ state: { events, switchovers } }: { state: Schemas['Replication'] }) {
+  const [steps, setSteps] = useState(false);
+  const rows: Row[] = [...switchovers, ...events.filter((e) => steps || !e.switchover)].sort((a, b) => b.at - a.at);
+  const toggle = switchovers.length > 0 && (
+    <Checkbox checked={steps} onChange={() => setSteps(!steps)}>
+      {t('Show the steps of switchovers')}
+    </Checkbox>
+  );
   return (
-    <Card title="Events">
+    <Card title="Events" actions={toggle}>
       <Table
         label="Events"
         pageSize={10}
-        rows={events}
+        rows={rows}
         columns={[
           ['Time', (e) => format.exactTime(e.at)],
-          ['Event', (e) => <Badge tone={TONES[e.kind]}>{e.kind}</Badge>],
-          ['Broker', (e) => `#${e.brokerId}`],
-          ['Reason', (e) => e.detail, 'wide'],
+          ['Event', (e) => <Kind row={e} />],
+          ['Broker', (e) => `#${'cause' in e ? e.to : e.brokerId}`],
+          ['Reason', (e) => ('cause' in e ? describe(e) : detailOf(e)), 'wide'],
         ]}
       />
     </Card>

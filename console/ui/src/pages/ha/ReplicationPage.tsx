@@ -10,7 +10,7 @@ import { Table } from '../../components/Table';
 import { t } from '../../i18n/translate';
 import { format } from '../../lib/format';
 import { setParams, useParam } from '../../lib/location';
-import { Events } from './Events';
+import { CAUSES, Events } from './Events';
 import { Topology } from './Topology';
 
 const WRITES = {
@@ -91,7 +91,7 @@ function ReplicaGroup({ state }: { state: Schemas['Replication'] }) {
                 (e) =>
                   e.reason && (
                     <>
-                      {e.reason}
+                      <span title={e.reason}>{e.cause && e.cause !== 'other' ? t(CAUSES[e.cause][0]) : e.reason}</span>
                       <small>{format.time(e.at)}</small>
                     </>
                   ),
@@ -102,7 +102,7 @@ function ReplicaGroup({ state }: { state: Schemas['Replication'] }) {
           />
         </Card>
       </div>
-      <Events events={state.events} />
+      <Events state={state} />
     </>
   );
 }

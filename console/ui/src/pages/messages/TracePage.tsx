@@ -68,6 +68,18 @@ export function TraceView({ id, traceTopic }: { id: string; traceTopic?: string 
 const startOf = (s: Step) => (s.type === 'SubAfter' ? s.at - s.costMillis : s.at);
 const toneOf = (s: Step): Tone => (s.status === 'failed' ? 'bad' : s.status === 'success' ? 'good' : 'info');
 
+/** A trace records only a host and a process, so several connected clients may match. */
+function Reporter({ step: { client, process, clientIds } }: { step: Step }) {
+  const origin = process ? t('{0}, process {1}', client, process) : client;
+  if (clientIds.length === 0) return origin;
+  return (
+    <>
+      {clientIds.length === 1 ? clientIds[0] : t('One of {0}', clientIds.join(', '))}
+      <small>{origin}</small>
+    </>
+  );
+}
+
 function Timeline({ steps }: { steps: Step[] }) {
   const first = Math.min(...steps.map(startOf));
   const span = Math.max(1, ...steps.map((s) => startOf(s) + s.costMillis - first));
@@ -88,7 +100,7 @@ function Timeline({ steps }: { steps: Step[] }) {
           ),
         ],
         ['Group', (s) => s.group],
-        ['Client', (s) => s.client],
+        ['Client', (s) => <Reporter step={s} />, 'wide'],
         ['Time', (s) => format.exactTime(s.at)],
         ['Result', (s) => <Badge tone={toneOf(s)}>{s.status}</Badge>],
         ['Retries', (s) => s.retries, 'number'],
