@@ -31,7 +31,7 @@ type nameServerView struct {
 	kvDigest string          // empty if it reports none
 }
 
-func (c *Client) viewOf(ctx context.Context, addr string) nameServerView {
+func (c *Client) nameServerViewOf(ctx context.Context, addr string) nameServerView {
 	var info Cluster
 	v := nameServerView{addr: addr}
 	if v.err = c.call(ctx, addr, &protocol.GetBrokerClusterInfoRequest{}, nil, nil, &info.ClusterInfo); v.err != nil {
@@ -74,7 +74,7 @@ func (c *Client) NameServerProblems(ctx context.Context, inv Inventory) (all []P
 		return all
 	}
 	compare := func() map[string]Problem {
-		views := gather(addrs, func(addr string) nameServerView { return c.viewOf(ctx, addr) })
+		views := gather(addrs, func(addr string) nameServerView { return c.nameServerViewOf(ctx, addr) })
 		return inv.differences(slices.DeleteFunc(views, func(v nameServerView) bool { return v.err != nil }))
 	}
 	lasting := compare()

@@ -338,7 +338,7 @@ func (r *replacer) awaitNameServers(ctx context.Context) error {
 			continue
 		}
 		err := r.await(ctx, "NameServer "+addr+" to get routes and key-value config", func() error {
-			views := gather([]string{addr, others[0].addr}, func(addr string) nameServerView { return r.viewOf(ctx, addr) })
+			views := gather([]string{addr, others[0].addr}, func(addr string) nameServerView { return r.nameServerViewOf(ctx, addr) })
 			if err := errors.Join(views[0].err, views[1].err); err != nil {
 				return err
 			}
