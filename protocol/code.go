@@ -220,6 +220,10 @@ const (
 	CodeQuorateChangeScaling  RequestCode = 29101
 	CodeQuorateListTopicUsage RequestCode = 29102
 
+	CodeQuorateListQuotas  RequestCode = 29110
+	CodeQuorateSetQuota    RequestCode = 29111
+	CodeQuorateDeleteQuota RequestCode = 29112
+
 	CodeQuorateServerState    RequestCode = 29120
 	CodeQuorateListKVEntries  RequestCode = 29121
 	CodeQuorateMergeKVEntries RequestCode = 29122

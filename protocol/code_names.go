@@ -227,6 +227,10 @@ var requestNames = map[RequestCode]string{
 	CodeQuorateChangeScaling:  "QUORATE_CHANGE_SCALING",
 	CodeQuorateListTopicUsage: "QUORATE_LIST_TOPIC_USAGE",
 
+	CodeQuorateListQuotas:  "QUORATE_LIST_QUOTAS",
+	CodeQuorateSetQuota:    "QUORATE_SET_QUOTA",
+	CodeQuorateDeleteQuota: "QUORATE_DELETE_QUOTA",
+
 	CodeQuorateServerState:    "QUORATE_SERVER_STATE",
 	CodeQuorateListKVEntries:  "QUORATE_LIST_KV_ENTRIES",
 	CodeQuorateMergeKVEntries: "QUORATE_MERGE_KV_ENTRIES",

@@ -121,16 +121,3 @@ type DeleteQuotaRequest struct {
 
 // Code returns 29112.
 func (*DeleteQuotaRequest) Code() RequestCode { return CodeQuorateDeleteQuota }
-
-// The request codes of quotas.
-const (
-	CodeQuorateListQuotas  RequestCode = 29110
-	CodeQuorateSetQuota    RequestCode = 29111
-	CodeQuorateDeleteQuota RequestCode = 29112
-)
-
-func init() {
-	requestNames[CodeQuorateListQuotas] = "QUORATE_LIST_QUOTAS"
-	requestNames[CodeQuorateSetQuota] = "QUORATE_SET_QUOTA"
-	requestNames[CodeQuorateDeleteQuota] = "QUORATE_DELETE_QUOTA"
-}

@@ -137,6 +137,11 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeQuorateResendParked:           change(cluster(acl.Update)),
 	protocol.CodeQuorateSetLogLevel:            change(cluster(acl.Update)),
 
+	// Quotas.
+	protocol.CodeQuorateListQuotas:  query(cluster(acl.Get)),
+	protocol.CodeQuorateSetQuota:    change(cluster(acl.Update)),
+	protocol.CodeQuorateDeleteQuota: change(cluster(acl.Update)),
+
 	// Drains, retirements and pauses.
 	protocol.CodeQuorateGetScaling:     query(cluster(acl.Get)),
 	protocol.CodeQuorateListTopicUsage: query(cluster(acl.Get)),
