@@ -61,6 +61,6 @@ func (c *Client) mayAtBroker(ctx context.Context, addr, action, resource string)
 	if err != nil || decision.Allowed {
 		return err
 	}
-	denial := protocol.Errorf(protocol.NoPermission, "no permission to access %s for %s: %s", resource, action, decision.Reason)
+	denial := protocol.Errorf(protocol.NoPermission, "this user has no permission to access %s for %s: %s", resource, action, decision.Reason)
 	return requestError(denial, &protocol.CheckAccessRequest{}, addr)
 }

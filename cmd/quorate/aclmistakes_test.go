@@ -32,7 +32,8 @@ func TestCommandsOnAFullySecuredBroker(t *testing.T) {
 		s.OK("topic create " + topic)
 		s.Await(cli.ExitOK, "topic ls", topic)
 	}
-	require.Contains(t, s.Failure("topic delete retired --yes")["error"], "deleted on the brokers")
+	require.Contains(t, s.Failure("topic delete retired --yes")["error"], "nothing was changed")
+	require.Contains(t, s.OK("topic show retired"), "retired")
 
 	t.Setenv("QUORATE_CREDENTIALS_FILE", "")
 	require.NotContains(t, s.Await(cli.ExitFailed, "doctor", "--credentials"), "unreachable")
