@@ -22,7 +22,7 @@ func (b *Broker) inspectRoutes() []remoting.Route {
 		remoting.Handle(remoting.Admin, b.configSources),
 		remoting.Handle(remoting.Admin, b.setLogLevel),
 		remoting.Handle(remoting.Admin, b.deps.OpenPorts.Reply),
-		keyroute.Route(b.deps.TLS),
+		keyroute.Route(func() *remoting.TLSMode { return b.deps.TLS }),
 	}
 }
 

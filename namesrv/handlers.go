@@ -49,7 +49,7 @@ func (s *Server) Routes() []remoting.Route {
 		remoting.Handle(remoting.Admin, s.updateConfig),
 		remoting.Handle(remoting.Admin, s.getConfig),
 		remoting.Handle(remoting.Admin, s.openPorts),
-		keyroute.Route(s.settings.fixed.TLS),
+		keyroute.Route(func() *remoting.TLSMode { return s.settings.fixed.TLS }),
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 
 // nameServerRoutes rewrites topic routes only. Cluster info keeps the brokers' addresses, which admin tools need.
 func (s *Server) nameServerRoutes() []remoting.Route {
-	table := []remoting.Route{remoting.Handle(remoting.Query, s.topicRoute), remoting.Handle(remoting.Admin, s.openPorts), keyroute.Route(s.cfg.TLS)}
+	table := []remoting.Route{remoting.Handle(remoting.Query, s.topicRoute), remoting.Handle(remoting.Admin, s.openPorts), keyroute.Route(func() *remoting.TLSMode { return s.cfg.TLS })}
 	table = append(table, remoting.Handle(remoting.Admin, s.serverState), remoting.Handle(remoting.Admin, s.setAddresses))
 	relay := func(send func(context.Context, *protocol.Command) (*protocol.Command, error), codes ...protocol.RequestCode) {
 		for _, code := range codes {

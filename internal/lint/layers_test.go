@@ -174,7 +174,7 @@ func checkLayer(t *testing.T, s source) {
 		allowed = []string{"protocol"}
 	}
 	if strings.HasPrefix(s.rel, "internal/acl/clustergate/") || strings.HasPrefix(s.rel, "internal/openports/") ||
-		strings.HasPrefix(s.rel, "internal/addresses/") { // shared by servers
+		strings.HasPrefix(s.rel, "internal/addresses/") || strings.HasPrefix(s.rel, "internal/acl/keyroute/") { // shared by servers
 		allowed = []string{"remoting", "protocol"}
 	}
 	if strings.HasPrefix(s.rel, "internal/testkit/poptest/") { // a consumer for the tests of several layers
