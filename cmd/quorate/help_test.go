@@ -30,7 +30,7 @@ func fullRoot() *cobra.Command {
 
 // Examples are parsed, not run.
 func TestEveryCommandHasAValidExample(t *testing.T) {
-	quoted := regexp.MustCompile(`"[^"\n]*"`)
+	quoted := regexp.MustCompile(`"[^"\n]*"|'[^'\n]* [^'\n]*'`)
 	for _, cmd := range visibleCommands(fullRoot()) {
 		require.NotEmpty(t, cmd.Short, cmd.CommandPath())
 		require.Contains(t, cmd.Example, cmd.CommandPath())

@@ -117,11 +117,13 @@ func TestEveryKindOfEventIsDocumented(t *testing.T) {
 	}
 }
 
-// TestServersStartNoProcess is case 161: nothing in the binary can put a value on a command line. A drill starts servers of
-// its own; their settings go over a pipe, and their command line is a constant.
+// TestServersStartNoProcess is case 161: no server can put a value on a command line. A drill starts servers of
+// its own; their settings go over a pipe, and their command line is a constant. `cluster roll` runs the operator's
+// own command, and inserts only plain words.
 func TestServersStartNoProcess(t *testing.T) {
 	for _, s := range sources(t) {
-		if strings.HasSuffix(s.rel, "_test.go") || strings.HasPrefix(s.rel, "test/") || s.rel == "cmd/quorate/drill/child.go" {
+		if strings.HasSuffix(s.rel, "_test.go") || strings.HasPrefix(s.rel, "test/") || s.rel == "cmd/quorate/drill/child.go" ||
+			s.rel == "cmd/quorate/internal/manage/roll.go" {
 			continue
 		}
 		for _, i := range s.file.Imports {
