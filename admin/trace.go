@@ -3,8 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"net"
@@ -111,15 +109,6 @@ func (t *Trace) add(m *client.Received, key string) {
 			t.Events = append(t.Events, e)
 		}
 	}
-}
-
-// processOf reads a unique key of the Java or Go client: an IPv4 or IPv6 address, the process id, and ten more bytes.
-func processOf(uniqueKey string) int {
-	key, err := hex.DecodeString(uniqueKey)
-	if address := len(key) - 12; err == nil && (address == net.IPv4len || address == net.IPv6len) {
-		return int(binary.BigEndian.Uint16(key[address:]))
-	}
-	return 0
 }
 
 // pair completes each SubAfter from its SubBefore. Older clients put the group only in the latter.
