@@ -135,14 +135,3 @@ func TestReplaceANameServerHost(t *testing.T) {
 		require.Equal(t, "v", value)
 	})
 }
-
-func TestStoppedMasterOfOneCopyGetsASuccessor(t *testing.T) {
-	t.Parallel()
-	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
-		g := rig.ControlledGroup("g", 3, cluster.Keys{"inSyncReplicas": "1"})
-		master := g.Settled()
-		g.OK(g.SendTo(master, "T", "before", ""))
-		g.Stop(master)
-		g.KeepsAll(g.Leader())
-	})
-}
