@@ -33,7 +33,7 @@ func TestCommandsOnAFullySecuredBroker(t *testing.T) {
 		s.Await(cli.ExitOK, "topic ls", topic)
 	}
 	require.Contains(t, s.Failure("topic delete retired --yes")["error"], "nothing was changed")
-	require.Contains(t, s.OK("topic show retired"), "retired")
+	require.Len(t, s.Rows("topic show retired"), 1, "the broker keeps the topic")
 
 	t.Setenv("QUORATE_CREDENTIALS_FILE", "")
 	require.NotContains(t, s.Await(cli.ExitFailed, "doctor", "--credentials"), "unreachable")

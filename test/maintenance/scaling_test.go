@@ -2,6 +2,7 @@ package maintenance_test
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -451,7 +452,9 @@ func TestUndoOfARetirementKeepsOrder(t *testing.T) {
 func TestStaticReplicaFollowsARetirementAndItsUndo(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) {
-		r := &scaleRig{Cluster: rig, g: rig.StaticGroup("g", 2, slowTimers), h: rig.StaticGroup("h", 1, slowTimers), admin: rig.Admin()}
+		twoCopies := maps.Clone(slowTimers)
+		twoCopies["inSyncReplicas"] = "2"
+		r := &scaleRig{Cluster: rig, g: rig.StaticGroup("g", 2, twoCopies), h: rig.StaticGroup("h", 1, slowTimers), admin: rig.Admin()}
 		r.g.AwaitReplicas()
 		r.put("g", "T", false)
 		r.retire()
