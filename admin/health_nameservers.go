@@ -127,25 +127,30 @@ func (inv *Inventory) differences(views []nameServerView) map[string]Problem {
 			add("kv", "", "its key-value config differs from that of the other NameServers",
 				"check that a master has all NameServers in namesrvAddr, and its log for \"key-value config\"")
 		}
-		peers := slices.DeleteFunc(slices.Clone(views), func(o nameServerView) bool { return o.topics == nil || !slices.Equal(o.groups, v.groups) })
-		for _, other := range peers {
-			if v.topics == nil || slices.Equal(other.topics, v.topics) {
+		v.compareTopics(views, add)
+	}
+	return found
+}
+
+// compareTopics reports the topics on which no majority of the NameServers with the same replica groups agrees with v.
+func (v nameServerView) compareTopics(views []nameServerView, add func(kind, item, what, remedy string)) {
+	peers := slices.DeleteFunc(slices.Clone(views), func(o nameServerView) bool { return o.topics == nil || !slices.Equal(o.groups, v.groups) })
+	for _, other := range peers {
+		if v.topics == nil || slices.Equal(other.topics, v.topics) {
+			continue
+		}
+		for _, topic := range slices.Concat(v.topics, other.topics) {
+			has := v.has(topic)
+			if has == other.has(topic) || !outvoted(peers, func(o nameServerView) bool { return o.has(topic) == has }) {
 				continue
 			}
-			for _, topic := range slices.Concat(v.topics, other.topics) {
-				has := v.has(topic)
-				if has == other.has(topic) || !outvoted(peers, func(o nameServerView) bool { return o.has(topic) == has }) {
-					continue
-				}
-				if has {
-					add("extra", topic, "it has a route that other NameServers lack: topic "+topic, "if the topic was deleted, repeat quorate topic delete")
-				} else {
-					add("missing", topic, "it lacks a route that other NameServers have: topic "+topic, "if the topic exists, check the brokers' logs and namesrvTopicsMax")
-				}
+			if has {
+				add("extra", topic, "it has a route that other NameServers lack: topic "+topic, "if the topic was deleted, repeat quorate topic delete")
+			} else {
+				add("missing", topic, "it lacks a route that other NameServers have: topic "+topic, "if the topic exists, check the brokers' logs and namesrvTopicsMax")
 			}
 		}
 	}
-	return found
 }
 
 func (v nameServerView) has(topic string) bool {

@@ -179,7 +179,7 @@ func TestQuotaRefusesAFloodBeforeStoring(t *testing.T) {
 }
 
 func TestQuotaCountsBatchesAndLargeMessages(t *testing.T) {
-	onOneBroker(t, func(t *testing.T, r quotaRig) {
+	onOneBroker(t, func(_ *testing.T, r quotaRig) {
 		r.limit(admin.Quota{Resource: "Topic:T", SendRate: 10})
 		var body []byte
 		for range 15 {

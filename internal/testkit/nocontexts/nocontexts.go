@@ -1,4 +1,4 @@
-// Package nocontexts, when imported, hides the user's saved contexts from a test and from the programs that it starts.
+// Package nocontexts hides the user's saved contexts from a test that imports it, and from the programs that it starts.
 // A test that needs contexts sets contexts.FileEnvironment to a temporary file.
 package nocontexts
 

@@ -99,6 +99,11 @@ func locate(ctx context.Context, a *admin.Client, id, topic, broker string, queu
 			return nil, cli.Usagef("%q is neither a CommitLog offset nor a generated id; such a unique key needs --topic", id)
 		}
 	}
+	return locateByID(ctx, a, id, topic)
+}
+
+// locateByID searches a topic, or all topics, for the messages with an id.
+func locateByID(ctx context.Context, a *admin.Client, id, topic string) ([]place, error) {
 	found, err := findMessages(ctx, a, topic, id)
 	if err != nil {
 		return nil, err

@@ -69,8 +69,13 @@ func TestDeadLettersAreListedExportedAndResent(t *testing.T) {
 		flags           string
 		resent, pending int
 	}{
-		{"--dry-run", 0, count}, {"--id " + ids[7], 1, count - 1}, {"--id " + ids[7], 1, count - 1},
-		{"-c 5", 5, count - 6}, {"", count - 6, 0}, {"", 0, 0}, {"--again -c 2", 2, 0},
+		{"--dry-run", 0, count},
+		{"--id " + ids[7], 1, count - 1},
+		{"--id " + ids[7], 1, count - 1},
+		{"-c 5", 5, count - 6},
+		{"", count - 6, 0},
+		{"", 0, 0},
+		{"--again -c 2", 2, 0},
 	} {
 		require.EqualValues(t, step.resent, c.Object("msg dlq resend billing -y " + step.flags)["resent"], step.flags)
 		require.EqualValues(t, step.pending, c.Rows("msg dlq ls")[0]["pending"], step.flags)

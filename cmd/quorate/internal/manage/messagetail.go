@@ -177,7 +177,7 @@ func (r *messageReader) read(ctx context.Context, cmd *cobra.Command, c *client.
 			stop()
 		}
 	}
-	return errors.Join(append(errs, failure)...)
+	return errors.Join(errors.Join(errs...), failure)
 }
 
 // print prints as much of a batch as --count allows, and commits exactly that.

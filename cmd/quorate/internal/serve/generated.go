@@ -120,15 +120,15 @@ func (g *generated) installText() string {
 			"  sudo install -o quorate -g quorate -m 600 quorate-conf/* %s/\n  sudo systemctl enable --now %s",
 			strings.Join(g.Hosts, " "), shellWord(g.dir), g.ConfigDir, strings.Join(g.Units, " ")) + needs
 	}
-	text := fmt.Sprintf("Each host's files belong in %s. Start its servers from there:", g.ConfigDir)
+	lines := []string{fmt.Sprintf("Each host's files belong in %s. Start its servers from there:", g.ConfigDir)}
 	for _, unit := range g.Units {
 		if role := strings.TrimPrefix(unit, "quorate-"); role == "vip" {
-			text += "\n  sudo quorate-vip keepalived.conf"
+			lines = append(lines, "sudo quorate-vip keepalived.conf")
 		} else {
-			text += fmt.Sprintf("\n  quorate %s -c %s.conf", role, role)
+			lines = append(lines, fmt.Sprintf("quorate %s -c %s.conf", role, role))
 		}
 	}
-	return text + needs
+	return strings.Join(lines, "\n  ") + needs
 }
 
 func (g *generated) administrationText(secure bool) string {
