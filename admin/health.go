@@ -73,7 +73,7 @@ func (t *Topology) Problems() []Problem {
 }
 
 func (g *ReplicaGroup) problems() (all []Problem) {
-	if len(g.Members) == 0 || g.Members[0].RouteID != MasterID {
+	if !g.hasMaster() {
 		all = append(all, Problem{g.Name, "no master is registered, so sends fail", "start the master, or run quorate ha why-not-writable ADDRESS", true})
 	}
 	if n := g.Unaccounted(); n > 0 {
@@ -139,7 +139,7 @@ func (t *Topology) Warnings() (all []Problem) {
 // permissionWarnings reports a write permission that was revoked on the NameServer. A brokerPermission without the write bit
 // gives the same route, but is the broker's configured state.
 func (g *ReplicaGroup) permissionWarnings() []Problem {
-	if !g.readOnlyRoute || len(g.Members) == 0 || g.Members[0].RouteID != MasterID {
+	if !g.readOnlyRoute || !g.hasMaster() {
 		return nil
 	}
 	if mode := g.Members[0].Runtime["scalingMode"]; mode == protocol.ScalingRetiring || mode == protocol.ScalingRetired {

@@ -39,7 +39,7 @@ type subscriptionLag struct {
 func (c *Client) StuckConsumers(ctx context.Context, groups []*ReplicaGroup, after time.Duration) (all []StuckConsumer, failure error) {
 	var mu sync.Mutex
 	concurrently(groups, func(g *ReplicaGroup) {
-		if len(g.Members) == 0 || g.Members[0].RouteID != MasterID || g.Members[0].Err != nil {
+		if !g.hasMaster() || g.Members[0].Err != nil {
 			return
 		}
 		found, err := c.stuckAt(ctx, g.Members[0].Addr, after)

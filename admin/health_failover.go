@@ -9,7 +9,7 @@ import (
 
 // failoverWarnings reports a replica group in Controller mode that cannot fail over, or whose brokers are configured differently.
 func (t *Topology) failoverWarnings(g *ReplicaGroup) (all []Problem) {
-	if len(g.Members) == 0 || g.Members[0].RouteID != MasterID || g.Members[0].HA == nil || !g.Members[0].HA.Controlled {
+	if !g.hasMaster() || g.Members[0].HA == nil || !g.Members[0].HA.Controlled {
 		return nil
 	}
 	master := g.Members[0].HA

@@ -41,7 +41,7 @@ func (t *Topology) dropRetired() {
 // permissionWarnings has the drained groups.
 func (c *Client) scalingWarnings(ctx context.Context, groups []*ReplicaGroup) (all []Problem) {
 	for _, g := range groups {
-		if len(g.Members) == 0 || g.Members[0].RouteID != MasterID {
+		if !g.hasMaster() {
 			continue
 		}
 		m := g.Members[0]

@@ -16,7 +16,7 @@ const syncNamesMax = 5
 func (c *Client) syncWarnings(ctx context.Context, groups []*ReplicaGroup) (all []Problem) {
 	var states []*sharedState
 	for _, g := range groups {
-		if len(g.Members) > 0 && g.Members[0].RouteID == MasterID && g.Members[0].HA != nil {
+		if g.hasMaster() && g.Members[0].HA != nil {
 			addrs := map[int64]string{MasterID: g.Members[0].Addr}
 			states = append(states, &sharedState{BrokerData: protocol.BrokerData{Cluster: g.Cluster, BrokerName: g.Name, BrokerAddrs: addrs}})
 		}

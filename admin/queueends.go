@@ -87,7 +87,7 @@ func (c *Client) queueEndWarnings(ctx context.Context, groups []*ReplicaGroup) [
 }
 
 func (c *Client) checkQueueEnds(ctx context.Context, g *ReplicaGroup) (all []Problem) {
-	if len(g.Members) == 0 || g.Members[0].RouteID != MasterID || g.Members[0].HA == nil {
+	if !g.hasMaster() || g.Members[0].HA == nil {
 		return nil
 	}
 	master, at := g.Members[0], g.Members[0].HA.Dispatched

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/quorate/quorate/protocol"
 )
@@ -90,7 +89,7 @@ func (c *Client) changeQuota(ctx context.Context, cluster, broker string, check,
 	}
 	if len(groups) > 1 {
 		_, failed := c.quotaRound(ctx, groups, check)
-		if slices.ContainsFunc(failed, func(err error) bool { _, refused := errors.AsType[*protocol.Error](err); return refused }) {
+		if slices.ContainsFunc(failed, refused) {
 			return nil, fmt.Errorf("%w\nno quota was changed", errors.Join(failed...))
 		}
 	}
@@ -118,19 +117,19 @@ func (c *Client) quotaGroups(ctx context.Context, cluster, broker string) ([]pro
 
 // quotaRound sends a request to all masters concurrently, and returns an error for each group that it missed.
 func (c *Client) quotaRound(ctx context.Context, groups []protocol.BrokerData, req protocol.Request) (rows []GroupQuota, missed []error) {
-	var mu sync.Mutex
-	lists, errs := map[string]protocol.QuotaList{}, map[string]error{}
-	concurrently(groups, func(b protocol.BrokerData) {
-		list, err := protocol.QuotaList{}, errNoMaster
-		if Master(b) != "" {
-			list, err = c.quotaCall(ctx, Master(b), req)
+	type response struct {
+		list protocol.QuotaList
+		err  error
+	}
+	responses := gather(groups, func(b protocol.BrokerData) response {
+		if Master(b) == "" {
+			return response{err: errNoMaster}
 		}
-		mu.Lock()
-		defer mu.Unlock()
-		lists[b.BrokerName], errs[b.BrokerName] = list, err
+		list, err := c.quotaCall(ctx, Master(b), req)
+		return response{list, err}
 	})
-	for _, b := range groups {
-		list, err := lists[b.BrokerName], errs[b.BrokerName]
+	for i, b := range groups {
+		list, err := responses[i].list, responses[i].err
 		if err != nil && b.BrokerName != "" {
 			err = fmt.Errorf("%w; missed %s", err, b.BrokerName)
 		}

@@ -43,16 +43,6 @@ func firstDenial[T any](servers []T, check func(T) error) error {
 	return nil
 }
 
-// gather returns fn's result for each item. The calls are concurrent.
-func gather[T, R any](items []T, fn func(T) R) []R {
-	results, indexes := make([]R, len(items)), make([]int, len(items))
-	for i := range indexes {
-		indexes[i] = i
-	}
-	concurrently(indexes, func(i int) { results[i] = fn(items[i]) })
-	return results
-}
-
 // mayAtBroker returns a denial if the broker's policies forbid an action. RocketMQ's brokers do not support the request.
 func (c *Client) mayAtBroker(ctx context.Context, addr, action, resource string) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)

@@ -70,7 +70,7 @@ func (r *Roll) leads(s Server) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(r.latest.members(), func(m *Member) bool { return m.Addr == s.Addr && m.RouteID == MasterID })
+	return r.latest.isMaster(s.Addr)
 }
 
 // Outages names the restarts that clients will notice, because nothing can take over.

@@ -150,25 +150,24 @@ func (c *Client) keyHolders(ctx context.Context) ([]Server, error) {
 
 // checkKeys reads the keys of all servers, and names each server that fails.
 func (c *Client) checkKeys(ctx context.Context, servers []Server, check func(protocol.ClusterKeys) error) error {
-	errs := make([]error, len(servers))
-	concurrently(servers, func(s Server) {
+	errs := gather(servers, func(s Server) error {
 		var keys protocol.ClusterKeys
 		err := s.Err
 		if err == nil {
 			err = c.call(ctx, s.Addr, &protocol.ClusterKeysRequest{}, nil, nil, &keys)
 		}
-		_, responded := errors.AsType[*protocol.Error](err)
 		switch {
 		case err == nil:
 			err = check(keys)
-		case !responded:
+		case !refused(err):
 			err = fmt.Errorf("it is down or has another key: %w; start it, or remove it from the cluster", err)
 		case Is(err, protocol.RequestCodeNotSupported), s.Role == RoleProxy: // an older proxy forwards the request
 			err = fmt.Errorf("it is too old to reload its key, or has no key file: %w; upgrade it first", err)
 		}
 		if err != nil {
-			errs[slices.IndexFunc(servers, func(other Server) bool { return other.Addr == s.Addr && other.Role == s.Role })] = fmt.Errorf("%s: %w", s, err)
+			return fmt.Errorf("%s: %w", s, err)
 		}
+		return nil
 	})
 	return errors.Join(errs...)
 }

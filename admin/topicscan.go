@@ -34,7 +34,7 @@ func (c *Client) scanTopics(ctx context.Context, topics []string, read func(topi
 			if err == nil {
 				err = read(topic, readAddr(route.BrokerDatas[i]), d)
 			}
-			if _, responded := errors.AsType[*protocol.Error](err); err != nil && !responded {
+			if err != nil && !refused(err) {
 				mu.Lock()
 				silent[d.BrokerName] = err
 				mu.Unlock()

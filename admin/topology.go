@@ -72,6 +72,11 @@ func (m *Member) Version() string {
 
 func (m *Member) controlled() bool { return m.Config["enableControllerMode"] == "true" }
 
+// hasMaster reports whether a master is registered. It is the first member.
+func (g *ReplicaGroup) hasMaster() bool {
+	return len(g.Members) > 0 && g.Members[0].RouteID == MasterID
+}
+
 // Unaccounted is the number of brokers that totalReplicas expects beyond the known members. Controller mode ignores that key.
 func (g *ReplicaGroup) Unaccounted() int {
 	if len(g.Members) == 0 || g.Members[0].controlled() {
@@ -274,4 +279,14 @@ func concurrently[T any](items []T, fn func(T)) {
 		})
 	}
 	running.Wait()
+}
+
+// gather returns fn's result for each item. The calls are concurrent.
+func gather[T, R any](items []T, fn func(T) R) []R {
+	results, indexes := make([]R, len(items)), make([]int, len(items))
+	for i := range indexes {
+		indexes[i] = i
+	}
+	concurrently(indexes, func(i int) { results[i] = fn(items[i]) })
+	return results
 }
