@@ -2,12 +2,10 @@ package proxy
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/quorate/quorate/internal/addresses"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -54,16 +52,9 @@ func (s *Server) guardAddresses(ctx context.Context, conn *remoting.Conn, cmd *p
 	case s.cfg.TLS.Cluster().Required():
 		return remoting.Denied(protocol.DeniedAuthentication, "this request needs the cluster key (--cluster-key-file)"), nil
 	}
-	resp, err := s.identify(ctx, conn, cmd)
-	if err != nil {
-		return nil, fmt.Errorf("check the caller's credentials: %w", err)
-	}
-	if resp.Code != int32(protocol.Success) {
-		return new(replyOf(resp)), nil
-	}
-	var id protocol.Identity
-	if err := fastjson.Unmarshal(resp.Body, &id); err != nil {
-		return nil, fmt.Errorf("decode the caller's identity: %w", err)
+	id, denial, err := s.caller(ctx, conn, cmd)
+	if denial != nil || err != nil {
+		return denial, err
 	}
 	if _, bearer := cmd.Ext.Lookup(protocol.FieldGRPCDateTime); bearer || id.Authentication && !id.Super {
 		return remoting.Denied(protocol.DeniedAuthorization, "only a superuser may change the NameServers of a proxy"), nil

@@ -52,16 +52,9 @@ func (s *Server) guardNameServers(ctx context.Context, conn *remoting.Conn, cmd 
 	if !s.cfg.Auth.enabled() || conn.Member() || s.cfg.TLS.Cluster().Required() {
 		return nil, nil //nolint:nilnil // admitted
 	}
-	resp, err := s.identify(ctx, conn, cmd)
-	if err != nil {
-		return nil, fmt.Errorf("check the caller's credentials: %w", err)
-	}
-	if resp.Code != int32(protocol.Success) {
-		return new(replyOf(resp)), nil
-	}
-	var id protocol.Identity
-	if err := fastjson.Unmarshal(resp.Body, &id); err != nil {
-		return nil, fmt.Errorf("decode the caller's identity: %w", err)
+	id, denial, err := s.caller(ctx, conn, cmd)
+	if denial != nil || err != nil {
+		return denial, err
 	}
 	_, bearer := cmd.Ext.Lookup(protocol.FieldGRPCDateTime)
 	// Deleting a topic includes its route, and brokers that enforce ACL by themselves let ordinary users delete topics.
@@ -70,6 +63,21 @@ func (s *Server) guardNameServers(ctx context.Context, conn *remoting.Conn, cmd 
 		return remoting.Denied(protocol.DeniedAuthorization, "only a superuser may administer the NameServers through this proxy"), nil
 	}
 	return nil, nil //nolint:nilnil // admitted
+}
+
+// caller returns who sent cmd, or a broker's denial of the credentials.
+func (s *Server) caller(ctx context.Context, conn *remoting.Conn, cmd *protocol.Command) (id protocol.Identity, denial *remoting.Reply, err error) {
+	resp, err := s.identify(ctx, conn, cmd)
+	if err != nil {
+		return id, nil, fmt.Errorf("check the caller's credentials: %w", err)
+	}
+	if resp.Code != int32(protocol.Success) {
+		return id, new(replyOf(resp)), nil
+	}
+	if err := fastjson.Unmarshal(resp.Body, &id); err != nil {
+		return id, nil, fmt.Errorf("decode the caller's identity: %w", err)
+	}
+	return id, nil, nil
 }
 
 // identify repeats cmd as QUORATE_WHO_AM_I to the first replica group that responds. A signature does not cover the request code.
