@@ -34,9 +34,14 @@ func Confirm(cmd *cobra.Command, yes bool, what string) error {
 	return nil
 }
 
-// ConfirmOnTerminal prints a warning, and asks whether to continue only if standard input is a terminal. Scripts proceed.
-func ConfirmOnTerminal(cmd *cobra.Command, yes bool, warning string) error {
-	Note(cmd, "warning: %s", warning)
+// ConfirmOnTerminal prints the warnings. If there are any, and standard input is a terminal, it asks whether to continue. Scripts proceed.
+func ConfirmOnTerminal(cmd *cobra.Command, yes bool, warnings ...string) error {
+	if len(warnings) == 0 {
+		return nil
+	}
+	for _, warning := range warnings {
+		Note(cmd, "warning: %s", warning)
+	}
 	if in, ok := cmd.InOrStdin().(*os.File); !ok || !term.IsTerminal(int(in.Fd())) {
 		return nil
 	}

@@ -49,13 +49,8 @@ func (f *scaleFlags) add(cmd *cobra.Command) {
 
 // apply shows the warnings of a plan, asks on a terminal, and carries it out.
 func (f *scaleFlags) apply(ctx context.Context, cmd *cobra.Command, a *admin.Client, r *cli.Results, plan *admin.ScalePlan) error {
-	if n := len(plan.Warnings); n > 0 {
-		for _, warning := range plan.Warnings[:n-1] {
-			cli.Note(cmd, "warning: %s", warning)
-		}
-		if err := cli.ConfirmOnTerminal(cmd, f.yes, plan.Warnings[n-1]); err != nil {
-			return err
-		}
+	if err := cli.ConfirmOnTerminal(cmd, f.yes, plan.Warnings...); err != nil {
+		return err
 	}
 	err := a.ApplyScale(ctx, plan)
 	for _, note := range plan.Notes {

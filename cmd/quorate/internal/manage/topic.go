@@ -176,13 +176,10 @@ func (c *topicChange) confirm(ctx context.Context, cmd *cobra.Command, a *admin.
 		changes = append(changes, change)
 	}
 	warnings, err := a.TopicChangeWarnings(ctx, topic, changes)
-	if err != nil || len(warnings) == 0 {
+	if err != nil {
 		return err
 	}
-	for _, warning := range warnings[:len(warnings)-1] {
-		cli.Note(cmd, "warning: %s", warning)
-	}
-	return cli.ConfirmOnTerminal(cmd, c.yes, warnings[len(warnings)-1])
+	return cli.ConfirmOnTerminal(cmd, c.yes, warnings...)
 }
 
 // requireAbsent refuses to create over a topic that a broker has: the defaults of create would replace its queues and permission.
