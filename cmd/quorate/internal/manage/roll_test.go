@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/clusterauth"
+	"github.com/quorate/quorate/internal/contexts"
 )
 
 func TestRollKeepsNamesFromTheShell(t *testing.T) {
@@ -29,6 +30,17 @@ func TestRollKeepsNamesFromTheShell(t *testing.T) {
 	}
 	_, err = rollCommands("restart {role}", []admin.Server{server("a", "a"), server("b", "a")})
 	require.ErrorContains(t, err, "same command")
+}
+
+func TestRollOmitsTheProxiesOfAnotherClustersContext(t *testing.T) {
+	t.Setenv(contexts.FileEnvironment, filepath.Join(t.TempDir(), "contexts.yaml"))
+	other := contexts.Context{Name: "other", NameServers: []string{"127.0.0.1:1"}, Proxies: []string{"127.0.0.1:2"}}
+	require.NoError(t, contexts.Update(func(f *contexts.File) error { return f.Add(other) }))
+	n, err := embed.Start(t.Context(), embed.Config{NameServers: []embed.NameServer{{}}, Brokers: []embed.Broker{{Name: "a", Memory: true}}})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, n.Stop()) })
+
+	require.Equal(t, "echo namesrv\necho broker\n", newSession(t, n).OK("cluster roll --dry-run --context other", "--exec", "echo {role}"))
 }
 
 func TestMaintenanceCommands(t *testing.T) {

@@ -51,11 +51,11 @@ func addProxiesFlag(cmd *cobra.Command, proxies *string) {
 
 // withProxies is cli.WithAdmin with the proxies of a flag and of the context in the inventory.
 func withProxies(cmd *cobra.Command, proxies string, fn func(context.Context, *admin.Client) error) error {
-	saved, err := cli.ContextOf(cmd)
+	target, err := cli.TargetOf(cmd)
 	if err != nil {
 		return err
 	}
 	return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-		return fn(ctx, a.WithProxies(append(admin.SplitAddresses(proxies), saved.Proxies...)))
+		return fn(ctx, a.WithProxies(append(admin.SplitAddresses(proxies), target.Proxies...)))
 	})
 }
