@@ -194,7 +194,7 @@ func (r *replacer) swapBroker(ctx context.Context, controllers []string, cluster
 		r.done("drained broker %s %s", name, old.BrokerAddress)
 		return nil
 	}
-	return r.await(ctx, fmt.Sprintf("the Controllers to give up on broker %d of %s", old.BrokerID, name), func() error {
+	return r.await(ctx, fmt.Sprintf("the Controllers to remove broker %d of %s", old.BrokerID, name), func() error {
 		leader, g, err := read()
 		if err != nil {
 			return err

@@ -312,8 +312,8 @@ func (c *Client) FinishRetirement(ctx context.Context, name string) (Retirement,
 		return Retirement{}, err
 	}
 	if len(s.Placed) > 0 || len(s.orders) > 0 {
-		return Retirement{}, fmt.Errorf("replica group %s has topics that the others lack, or is still in %s, so it %w completely; repeat quorate node retire %[1]s",
-			name, orderNamespace, ErrNotRetiring)
+		return Retirement{}, &explainedError{fmt.Sprintf("the retirement of %s cannot finish: the replica group has topics that the others lack, "+
+			"or is still in %s; repeat quorate node retire %[1]s", name, orderNamespace), ErrNotRetiring}
 	}
 	return c.finishRetirement(ctx, s, g, b)
 }

@@ -162,7 +162,7 @@ func (c *Client) checkKeys(ctx context.Context, servers []Server, check func(pro
 		case !refused(err):
 			err = fmt.Errorf("it is down or has another key: %w; start it, or remove it from the cluster", err)
 		case Is(err, protocol.RequestCodeNotSupported), s.Role == RoleProxy: // an older proxy forwards the request
-			err = fmt.Errorf("it is too old to reload its key, or has no key file: %w; upgrade it first", err)
+			err = fmt.Errorf("its release does not support key rotation, or it has no key file: %w; upgrade it first", err)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", s, err)

@@ -222,7 +222,7 @@ func (c *Client) requireAllGroups(ctx context.Context, v scaleView) error {
 	}
 	for _, g := range t.Groups {
 		if v.named(g.Name) == nil && slices.ContainsFunc(v, func(known *scaleGroup) bool { return known.cluster == g.Cluster }) {
-			return fmt.Errorf("replica group %s is down, so the change would miss it; start it, or run quorate node forget %[1]s if it is gone for good", g.Name)
+			return fmt.Errorf("replica group %s is down, so the change would miss it; start it, or run quorate node forget %[1]s if it is permanently lost", g.Name)
 		}
 	}
 	return nil

@@ -28,7 +28,7 @@ func (c *Client) EachUserStore(ctx context.Context, cluster string, fn func(addr
 	missed := missedGroups(groups, func(b protocol.BrokerData) error { return c.userStores(ctx, b, fn) })
 	down := c.unregistered(ctx, groups)
 	for _, name := range down {
-		missed = append(missed, fmt.Errorf("%w (if the replica group is gone for good, run quorate node forget %s); missed %[2]s", errNoMaster, name))
+		missed = append(missed, fmt.Errorf("%w (if the replica group is permanently lost, run quorate node forget %s); missed %[2]s", errNoMaster, name))
 	}
 	return incomplete(missed, len(groups)+len(down))
 }

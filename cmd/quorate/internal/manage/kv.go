@@ -77,6 +77,6 @@ func newKVDelete() *cobra.Command {
 // noteLater names the NameServers that missed a change.
 func noteLater(cmd *cobra.Command, nameServers []string) {
 	for _, addr := range nameServers {
-		cli.Note(cmd, "warning: NameServer %s does not respond; the brokers bring it the change when it returns", addr)
+		cli.Note(cmd, "warning: NameServer %s does not respond; the brokers will send it the change when it is available", addr)
 	}
 }

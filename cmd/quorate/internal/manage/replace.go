@@ -35,7 +35,7 @@ func newClusterReplace() *cobra.Command {
 			if timeout <= 0 {
 				return cli.Usagef("--timeout must be positive")
 			}
-			if err := cli.ConfirmOnTerminal(cmd, yes, fmt.Sprintf("%s leaves the cluster for good, and %s takes its place", oldHost, newHost)); err != nil {
+			if err := cli.ConfirmOnTerminal(cmd, yes, fmt.Sprintf("%s will be permanently removed from the cluster and replaced by %s", oldHost, newHost)); err != nil {
 				return err
 			}
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {

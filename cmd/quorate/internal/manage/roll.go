@@ -73,7 +73,7 @@ func (o *roller) roll(ctx context.Context, a *admin.Client, r *cli.Results) erro
 		return err
 	}
 	if len(lines) == 0 {
-		return fmt.Errorf("a server to restart was %w; check --role and --skip, and name proxies with --proxy", admin.ErrNotFound)
+		return fmt.Errorf("the selected servers were %w; check --role and --skip, and name proxies with --proxy", admin.ErrNotFound)
 	}
 	for _, outage := range plan.Outages() {
 		cli.Note(r.Cmd, "warning: %s", outage)
