@@ -150,11 +150,13 @@ func (k *Keeper) handOn(ctx context.Context) (closed time.Duration, err error) {
 
 // Farewell holds up the stop of a broker that clients take for the master until they know better: it hands over, as a drain
 // does, and passes on what they ask. Where nobody can take over, and where no client is connected, it does not wait.
+// With a write quorum of one it always switches over first, because the election needs this broker's report.
 func (k *Keeper) Farewell(ctx context.Context) error {
 	<-ctx.Done()
 	ctx = context.WithoutCancel(ctx)
 	relied := func() bool { return k.deps.Clients != nil && k.deps.Clients() > 0 }
-	if k.cfg.PassOn == 0 || !relied() {
+	v := k.View()
+	if neededForElection := v.Copies == 1 && v.Set.Size() > 1; !neededForElection && (k.cfg.PassOn == 0 || !relied()) {
 		return nil
 	}
 	k.mu.Lock()
@@ -169,7 +171,7 @@ func (k *Keeper) Farewell(ctx context.Context) error {
 	k.mu.Lock()
 	left := k.handedOver + k.cfg.PassOn - k.deps.Clock()
 	k.mu.Unlock()
-	if !k.away.Load() || left <= 0 {
+	if !k.away.Load() || left <= 0 || !relied() {
 		return nil
 	}
 	k.deps.Logger.Info("delaying shutdown until clients discover the new master", "clients", k.deps.Clients(), "within", left)
