@@ -15,7 +15,14 @@ const waitsNamedMax = 5
 // DescribeWaits joins the phrases of the first few waits.
 func DescribeWaits(waits []protocol.ScalingWait) string {
 	var texts []string
+	refreshing := map[string]bool{} // by topic: each master counts down the same wait
 	for _, w := range waits {
+		if w.Kind == protocol.WaitRoutes && w.Pause {
+			if refreshing[w.Topic] {
+				continue
+			}
+			refreshing[w.Topic] = true
+		}
 		if !slices.Contains(texts, w.Text) {
 			texts = append(texts, w.Text)
 		}
