@@ -73,12 +73,13 @@ func (c *Client) ReplaceHost(ctx context.Context, oldHost, newHost string, progr
 // awaitExpiry waits until NameServers no longer list the old host's servers, so that the next command does not miss them.
 func (r *replacer) awaitExpiry(ctx context.Context) error {
 	after := New(r.remoting, ReplaceInList(r.Client.nameServers, r.oldHost, r.newHost))
+	oldIPs := namesByIP(ctx, []string{r.oldHost}) // NameServers know a proxy only by its IP address
 	return r.await(ctx, "the NameServers to forget "+r.oldHost, func() error {
 		inv, err := after.Inventory(ctx)
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(inv.Servers, func(s Server) bool { return s.Err != nil && r.onOld(s.Addr) })
+		i := slices.IndexFunc(inv.Servers, func(s Server) bool { return s.Err != nil && (r.onOld(s.Addr) || oldIPs[s.Host] != "") })
 		if i < 0 {
 			return nil
 		}
