@@ -83,6 +83,10 @@ func replaceInContext(cmd *cobra.Command, oldHost, newHost string) error {
 	if err != nil || used.Name == "" {
 		return err
 	}
+	// A context that only lends its files describes another cluster, which may still use the host.
+	if target, err := cli.TargetOf(cmd); err != nil || !used.Has(target.Addrs) {
+		return err
+	}
 	nameServers, proxies := admin.ReplaceInList(used.NameServers, oldHost, newHost), admin.ReplaceInList(used.Proxies, oldHost, newHost)
 	if slices.Equal(nameServers, used.NameServers) && slices.Equal(proxies, used.Proxies) {
 		return nil
