@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/protocol"
@@ -41,7 +42,8 @@ func (c *Client) problems(ctx context.Context, inv Inventory) []Problem {
 	all = append(all, c.scalingWarnings(ctx, t.Groups)...)
 	all = append(all, c.syncWarnings(ctx, t.Groups)...)
 	all = append(all, t.controllerListProblems()...)
-	return append(all, c.NameServerProblems(ctx, inv)...)
+	expired, _ := inv.certificateProblems(time.Now())
+	return slices.Concat(all, c.NameServerProblems(ctx, inv), expired)
 }
 
 // Problems lists outages and lost redundancy among brokers and Controllers, outages first.

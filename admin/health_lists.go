@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/protocol"
 )
@@ -40,7 +41,7 @@ func (t *Topology) eachControllerList(fn func(where string, set *ControllerSet, 
 	}
 }
 
-// Notices reports what could not be checked, and address lists that are out of date. Nothing fails because of them yet.
+// Notices reports what could not be checked, outdated address lists and certificates that expire soon. Nothing fails because of them yet.
 func (inv *Inventory) Notices() (all []Problem) {
 	for _, s := range inv.Controllers {
 		if Is(s.Err, protocol.NoPermission) {
@@ -65,7 +66,8 @@ func (inv *Inventory) Notices() (all []Problem) {
 			all = append(all, Problem{s.String(), "proxy is unreachable: " + s.Err.Error(), "start it, or remove it from the context and the clients' address lists", false})
 		}
 	}
-	return append(all, inv.nameServerListNotices()...)
+	_, expiring := inv.certificateProblems(time.Now())
+	return slices.Concat(all, inv.nameServerListNotices(), expiring)
 }
 
 var controllersDenied = Problem{

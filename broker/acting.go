@@ -144,6 +144,7 @@ func (b *Broker) duties() map[string]string {
 	b.timers.Runtime(table)
 	b.scaling.Runtime(table)
 	b.retentionRuntime(table)
+	b.certificateRuntime(table)
 	deletions{b}.runtime(table)
 	return table
 }

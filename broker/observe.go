@@ -3,8 +3,10 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/quorate/quorate/broker/metrics"
+	"github.com/quorate/quorate/internal/certexpiry"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -27,7 +29,17 @@ func (b *Broker) openMetrics() (err error) {
 		Lag:       b.cfg.Lag, QueueEntries: b.store.QueueEntries,
 		Permission: func() int32 { return b.settings.current().Live.Produce.BrokerPermission },
 	}, b.component("metrics"))
-	return err
+	if err != nil {
+		return err
+	}
+	return certexpiry.Export(b.figures, b.deps.TLS)
+}
+
+// certificateRuntime adds to GET_BROKER_RUNTIME_INFO.
+func (b *Broker) certificateRuntime(table map[string]string) {
+	if expiry := certexpiry.Unix(b.deps.TLS); expiry != 0 {
+		table[certexpiry.RuntimeKey] = strconv.FormatInt(expiry, 10)
+	}
 }
 
 // standing is what a replica that stands in for its master did and has to do.

@@ -180,11 +180,12 @@ func (n *Node) openController(ctx context.Context, cfg Config, c Controller, ser
 		return err
 	}
 	n.opened = append(n.opened, s.Close)
-	if err := n.addExporter(ctx, &settings.Metrics, "Controller "+address, portOf(address), &n.metrics.controllers, s.Exporter); err != nil {
+	if err := n.addExporter(ctx, &settings.Metrics, "Controller "+address, portOf(address), &n.metrics.controllers, settings.TLS, s.Exporter); err != nil {
 		return err
 	}
 	n.controllers = append(n.controllers, address)
 	n.reportClusterPorts(ctx, "Controller", controllerAllows, settings.TLS, serving)
+	n.watchCertificate("Controller "+address, settings.TLS)
 	n.group.Add("Controller "+address, func(ctx context.Context) error { return s.Run(ctx, serving, raft) })
 	return nil
 }

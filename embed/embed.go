@@ -349,12 +349,13 @@ func (n *Node) openNameServer(ctx context.Context, cfg Config, ns NameServer) er
 	if err != nil {
 		return err
 	}
-	if err := n.addExporter(ctx, &c.Metrics, "NameServer", port, &n.metrics.nameServers, s.Exporter); err != nil {
+	if err := n.addExporter(ctx, &c.Metrics, "NameServer", port, &n.metrics.nameServers, c.TLS, s.Exporter); err != nil {
 		return err
 	}
 	n.starting.servers = append(n.starting.servers, s)
 	n.nameServers = append(n.nameServers, net.JoinHostPort(reachable(c.BindAddress), strconv.Itoa(port)))
 	n.reportClusterPorts(ctx, "NameServer", nameServerAllows, c.TLS, l)
+	n.watchCertificate("NameServer "+strconv.Itoa(port), c.TLS)
 	n.group.Add("NameServer "+strconv.Itoa(port), func(ctx context.Context) error { return s.Run(ctx, l) })
 	return nil
 }
@@ -414,6 +415,7 @@ func (n *Node) openBroker(ctx context.Context, cfg Config, b Broker) error {
 		n.reportOpenPorts(ctx, "broker", brokerAllows, deps.TLS, listeners.Main, listeners.Fast)
 	}
 	n.reportHAPort(ctx, deps.TLS, listeners.HA)
+	n.watchCertificate("broker "+node.Addr(), deps.TLS)
 	n.group.Add("broker "+node.Addr(), func(ctx context.Context) error { return node.Run(ctx, listeners) })
 	n.planBrokerGRPC(b, node, deps)
 	return nil

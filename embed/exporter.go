@@ -9,8 +9,10 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/certexpiry"
 	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/internal/openports"
+	"github.com/quorate/quorate/remoting"
 )
 
 // metricsPorts are where servers show figures and health.
@@ -70,7 +72,9 @@ func (n *Node) recoverBroker(ctx context.Context, c broker.Config, deps broker.D
 }
 
 // addExporter serves and pushes the metrics of the server on port as cfg says, and records the HTTP address.
-func (n *Node) addExporter(ctx context.Context, cfg *exporter.Config, name string, port int, at *[]string, open func(exporter.Config) (*exporter.Server, error)) error {
+func (n *Node) addExporter(ctx context.Context, cfg *exporter.Config, name string, port int, at *[]string, mode *remoting.TLSMode,
+	open func(exporter.Config) (*exporter.Server, error),
+) error {
 	l, err := n.listenMetrics(ctx, cfg)
 	if err != nil || l == nil && !cfg.Pushes() {
 		return err
@@ -80,6 +84,9 @@ func (n *Node) addExporter(ctx context.Context, cfg *exporter.Config, name strin
 	}
 	x, err := open(*cfg)
 	if err != nil {
+		return err
+	}
+	if err := certexpiry.Export(x, mode); err != nil {
 		return err
 	}
 	if cfg.Pushes() {

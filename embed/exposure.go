@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 
+	"github.com/quorate/quorate/internal/certexpiry"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -55,6 +56,13 @@ func (n *Node) reportHAPort(ctx context.Context, mode *remoting.TLSMode, l net.L
 	n.reportOpenPorts(ctx, "HA", haAllows, nil, l)
 	if enforcesTLS(mode) {
 		n.logger.Warn("tls.server.mode does not apply to the HA port", "remedy", needsClusterKey)
+	}
+}
+
+// watchCertificate logs the approaching expiry of a server's certificate, if one is configured.
+func (n *Node) watchCertificate(server string, mode *remoting.TLSMode) {
+	if certexpiry.Unix(mode) != 0 {
+		n.group.Add("certificate of "+server, func(ctx context.Context) error { return certexpiry.Watch(ctx, mode, n.logger.With("server", server)) })
 	}
 }
 

@@ -116,7 +116,7 @@ func (n *Node) openProxy(ctx context.Context, cfg Config, p Proxy) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	if err := n.addExporter(ctx, &c.Metrics, "proxy", ports[""], &n.metrics.proxies, s.Exporter); err != nil {
+	if err := n.addExporter(ctx, &c.Metrics, "proxy", ports[""], &n.metrics.proxies, c.TLS, s.Exporter); err != nil {
 		return abandon(err, listeners)
 	}
 	addr := net.JoinHostPort(reachable(c.BindAddress), strconv.Itoa(ports[""]))
@@ -129,6 +129,7 @@ func (n *Node) openProxy(ctx context.Context, cfg Config, p Proxy) error {
 		n.reportClusterPorts(ctx, "proxy (NameServer requests)", relayAllows, c.TLS, slices.Collect(maps.Values(listeners))...)
 		n.reportOpenPorts(ctx, "proxy", proxyAllows, c.TLS, slices.Collect(maps.Values(listeners))...)
 	}
+	n.watchCertificate("proxy "+addr, c.TLS)
 	n.group.Add("proxy "+addr, n.starting.after(s.Run))
 	n.grpcPlans = append(n.grpcPlans, grpcPlan{
 		endpoint: p.GRPC, settings: values(p.Settings, p.Origins), host: c.BindAddress, tls: c.TLS, acl: acl, serve: s.AddGRPC,

@@ -38,6 +38,9 @@ type ServerState struct {
 	KVDigest    string         `json:"kvDigest,omitempty"`    // of a NameServer's keys and values
 	NameServers []string       `json:"nameServers,omitempty"` // of a proxy
 	Role        string         `json:"role"`
+
+	// CertificateExpiry is when the TLS server certificate expires, in Unix seconds; 0 if none is configured.
+	CertificateExpiry int64 `json:"tlsCertificateExpiry,omitempty"`
 }
 
 // ListKVEntriesRequest is QUORATE_LIST_KV_ENTRIES: one page of a NameServer's entries and deletions.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 
+	"github.com/quorate/quorate/internal/certexpiry"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/routes"
@@ -21,6 +22,8 @@ func (s *Server) announceAt(l net.Listener) error {
 }
 
 func (s *Server) serverState(context.Context, remoting.Call[protocol.GetServerStateRequest]) (*remoting.Reply, error) {
-	body, err := fastjson.Marshal(protocol.ServerState{Role: protocol.RoleProxy, Instance: s.instance, NameServers: s.nameServers.Addrs()})
+	body, err := fastjson.Marshal(protocol.ServerState{
+		Role: protocol.RoleProxy, Instance: s.instance, NameServers: s.nameServers.Addrs(), CertificateExpiry: certexpiry.Unix(s.cfg.TLS),
+	})
 	return &remoting.Reply{Body: body}, err
 }

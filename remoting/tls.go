@@ -25,7 +25,22 @@ type TLSMode struct {
 	Enforcing bool // plaintext is refused
 
 	cluster *clusterauth.Credentials
-	shared  *tls.Config // serves members, and other clients with Config, which may then be nil
+	shared  *tls.Config        // serves members, and other clients with Config, which may then be nil
+	current func() *tls.Config // with the files as they are now; nil unless tls.server.certPath is set
+}
+
+// CertificateExpiry returns when the certificate that the next handshake would present expires, or the first of its chain to do so. It is
+// zero unless tls.server.certPath is set. m may be nil.
+func (m *TLSMode) CertificateExpiry() (first time.Time) {
+	if m == nil || m.current == nil {
+		return first
+	}
+	for _, der := range m.current().Certificates[0].Certificate {
+		if cert, err := x509.ParseCertificate(der); err == nil && (first.IsZero() || cert.NotAfter.Before(first)) {
+			first = cert.NotAfter
+		}
+	}
+	return first
 }
 
 // TLSSettings have the names and defaults of RocketMQ's TlsSystemConfig; its tag names each key for internal/conf. The
@@ -87,7 +102,11 @@ func (s TLSSettings) ordinaryServer(logger *slog.Logger) (*TLSMode, error) {
 	if len(files.paths) > 0 {
 		config.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return files.get(), nil }
 	}
-	return &TLSMode{Config: config, Enforcing: s.ServerMode == "enforcing"}, nil
+	mode := &TLSMode{Config: config, Enforcing: s.ServerMode == "enforcing"}
+	if s.ServerCertPath != "" {
+		mode.current = files.get
+	}
+	return mode, nil
 }
 
 // server reads what a port needs.

@@ -136,6 +136,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses over 80% of its file descriptors."
           description: Raise LimitNOFILE or find the client that leaks connections.
+      - alert: QuorateCertificateExpiring
+        expr: rmq_tls_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The TLS certificate of {{ $labels.instance }} expires within 30 days, or has expired."
+          description: Replace the file tls.server.certPath. For a generated cluster, run quorate generate config --join DIR --renew.
       - alert: QuorateProxyFailingRequests
         expr: |
           rate(rmq_proxy_failures_total[2m]) > 0

@@ -41,6 +41,21 @@ tests:
           - { labels: '{alertname="QuorateFileDescriptorsLow"}', value: 1 }
           - { labels: '{alertname="QuorateProxyFailingRequests"}', value: 1 }
 
+  - name: one certificate reaches its last 30 days after 20.5 minutes, and an expired one is renewed
+    interval: 1m
+    input_series:
+      - { series: 'rmq_tls_certificate_expiry_timestamp_seconds{instance="soon"}', values: 2593230x60 }
+      - { series: 'rmq_tls_certificate_expiry_timestamp_seconds{instance="renewed"}', values: 60x30 157680000x30 }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="QuorateCertificateExpiring",instance="renewed"}', value: 1 }
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - { labels: '{alertname="QuorateCertificateExpiring",instance="soon"}', value: 1 }
+
   - name: events before the first scrape
     interval: 1m
     input_series:

@@ -1,0 +1,74 @@
+// Package certexpiry reports when a server's TLS certificate expires: as a metric, in the log, and in words for cluster health.
+package certexpiry
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+const (
+	// Warning is how long before the expiry the warnings begin. deploy/monitoring/alerts.yaml has the same value.
+	Warning = 30 * 24 * time.Hour
+	// logInterval repeats the warning, so that log rotation does not hide it.
+	logInterval = 24 * time.Hour
+
+	// RuntimeKey is the expiry in a broker's runtime statistics, in Unix seconds.
+	RuntimeKey = "tlsCertificateExpiry"
+	// Remedy says how to renew a certificate.
+	Remedy = "replace the file tls.server.certPath, which needs no restart; for a generated cluster, run quorate generate config --join DIR --renew"
+)
+
+// Source is a server's TLS settings.
+type Source interface {
+	// CertificateExpiry follows a renewal. It is zero, and stays so, if no certificate is configured.
+	CertificateExpiry() time.Time
+}
+
+// Registry is a server's metrics.
+type Registry interface {
+	Add(of func(prometheus.Labels) prometheus.Collector) error
+}
+
+// Unix returns the expiry in Unix seconds, or 0 if no certificate is configured.
+func Unix(from Source) int64 {
+	if expiry := from.CertificateExpiry(); !expiry.IsZero() {
+		return expiry.Unix()
+	}
+	return 0
+}
+
+// Export adds the expiry to r, if a certificate is configured.
+func Export(r Registry, from Source) error {
+	if Unix(from) == 0 {
+		return nil
+	}
+	return r.Add(func(labels prometheus.Labels) prometheus.Collector {
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "rmq_tls_certificate_expiry_timestamp_seconds", Help: "When the TLS server certificate in use expires", ConstLabels: labels,
+		}, func() float64 { return float64(Unix(from)) })
+	})
+}
+
+// Watch logs at once, and then daily, if the configured certificate expires soon or has expired. It returns nil when ctx ends.
+func Watch(ctx context.Context, from Source, logger *slog.Logger) error {
+	ticker := time.NewTicker(logInterval)
+	defer ticker.Stop()
+	for {
+		expiry := from.CertificateExpiry()
+		about := []any{"expiry", expiry.UTC().Format(time.RFC3339), "remedy", Remedy}
+		switch left := time.Until(expiry); {
+		case left < 0:
+			logger.Error("TLS server certificate has expired; clients that verify it cannot connect", about...)
+		case left <= Warning:
+			logger.Warn("TLS server certificate expires soon", about...)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticker.C:
+		}
+	}
+}
