@@ -32,7 +32,7 @@ func (b *Broker) openMetrics() (err error) {
 	if err != nil {
 		return err
 	}
-	return certexpiry.Export(b.figures, b.deps.TLS)
+	return b.figures.AddCertificateExpiry(b.deps.TLS)
 }
 
 // certificateRuntime adds to GET_BROKER_RUNTIME_INFO.

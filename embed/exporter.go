@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/internal/certexpiry"
 	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/remoting"
@@ -86,7 +85,7 @@ func (n *Node) addExporter(ctx context.Context, cfg *exporter.Config, name strin
 	if err != nil {
 		return err
 	}
-	if err := certexpiry.Export(x, mode); err != nil {
+	if err := x.AddCertificateExpiry(mode); err != nil {
 		return err
 	}
 	if cfg.Pushes() {

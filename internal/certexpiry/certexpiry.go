@@ -1,12 +1,10 @@
-// Package certexpiry reports when a server's TLS certificate expires: as a metric, in the log, and in words for cluster health.
+// Package certexpiry reports when a server's TLS certificate expires: in the log, and in words for cluster health.
 package certexpiry
 
 import (
 	"context"
 	"log/slog"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 const (
@@ -27,29 +25,12 @@ type Source interface {
 	CertificateExpiry() time.Time
 }
 
-// Registry is a server's metrics.
-type Registry interface {
-	Add(of func(prometheus.Labels) prometheus.Collector) error
-}
-
 // Unix returns the expiry in Unix seconds, or 0 if no certificate is configured.
 func Unix(from Source) int64 {
 	if expiry := from.CertificateExpiry(); !expiry.IsZero() {
 		return expiry.Unix()
 	}
 	return 0
-}
-
-// Export adds the expiry to r, if a certificate is configured.
-func Export(r Registry, from Source) error {
-	if Unix(from) == 0 {
-		return nil
-	}
-	return r.Add(func(labels prometheus.Labels) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "rmq_tls_certificate_expiry_timestamp_seconds", Help: "When the TLS server certificate in use expires", ConstLabels: labels,
-		}, func() float64 { return float64(Unix(from)) })
-	})
 }
 
 // Watch logs at once, and then daily, if the configured certificate expires soon or has expired. It returns nil when ctx ends.
