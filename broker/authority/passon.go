@@ -2,6 +2,7 @@ package authority
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -48,6 +49,9 @@ func (k *Keeper) passOn(ctx context.Context, x *remoting.Exchange) (*remoting.Re
 	if _, again := x.Command.Ext.Lookup(protocol.FieldPassedOn); again {
 		return notPassedOn("this broker is no longer master"), nil
 	}
+	if isLockCopy(&x.Command) { // it is unsigned, so a master with ACL would log a denial
+		return &remoting.Reply{Body: []byte(`{"lockOKMQSet":[]}`)}, nil
+	}
 	if !x.Yield() {
 		return nil, protocol.Errorf(protocol.SystemBusy, "too many requests are waiting to be forwarded to the master")
 	}
@@ -71,6 +75,14 @@ func (k *Keeper) passOn(ctx context.Context, x *remoting.Exchange) (*remoting.Re
 		case <-time.After(handOverLook):
 		}
 	}
+}
+
+// isLockCopy recognizes the master's copy of a lock request, which this broker reads from the CommitLog instead.
+func isLockCopy(cmd *protocol.Command) bool {
+	var body struct {
+		Logged bool `json:"quorateLogged"`
+	}
+	return request.RuleOf(protocol.RequestCode(cmd.Code)).Kind == request.Lock && json.Unmarshal(cmd.Body, &body) == nil && body.Logged
 }
 
 // throttled reports whether a working master wants fewer sends. Repeating the send here would add to its load.

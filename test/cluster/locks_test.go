@@ -83,6 +83,24 @@ func TestQueueLocksSurviveFailoverAndRestart(t *testing.T) {
 }
 
 // A master that an early election has replaced is in the same position: it has a lease, but no replica acknowledges.
+func TestRestartedReplicaDoesNotReturnLockCopies(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := rig.ControlledGroup("g", 3, cluster.Keys{"passOnMillis": "600000"})
+		master := g.Settled()
+		replica := (master + 1) % 3
+		g.Stop(replica)
+		g.Start(replica)
+		g.Settled()
+		time.Sleep(5 * time.Second) // several refreshes of the member list
+		mustLock(g, master, "one", 0)
+		lockRequest(g, master, &protocol.UnlockBatchMqRequest{}, "one", 0)
+		mustLock(g, replica, "two", 0)
+		_, metrics := g.Nodes[replica].Get("/metrics")
+		require.Regexp(t, `(?m)^rmq_passed_on_total.* 1$`, metrics, "only the client's request is forwarded")
+	})
+}
+
 func TestWithoutReplicasLocksAreRenewedButNotGranted(t *testing.T) {
 	t.Parallel()
 	alsoOnSockets(t, func(t *testing.T, rig *cluster.Cluster) {
