@@ -91,9 +91,13 @@ func (c *Client) rotationStep(ctx context.Context, r KeyRotation, step clusterau
 
 var errFormerKey = errors.New("these peers still use the old key")
 
+// renewalsExpected covers two attempts of a running peer to renew its connections.
+const renewalsExpected = 5 * time.Second
+
 // awaitRenewals also finds the members that no inventory lists, such as a console with its own key file.
 func (c *Client) awaitRenewals(ctx context.Context, r KeyRotation, servers []Server) error {
-	for deadline := time.Now().Add(r.Timeout); ; {
+	began, reported := time.Now(), false
+	for deadline := began.Add(r.Timeout); ; {
 		err := c.checkKeys(ctx, servers, func(keys protocol.ClusterKeys) error {
 			if len(keys.Former) > 0 {
 				return fmt.Errorf("%w: %s", errFormerKey, someNames(keys.Former))
@@ -108,6 +112,10 @@ func (c *Client) awaitRenewals(ctx context.Context, r KeyRotation, servers []Ser
 			return nil
 		case late:
 			return fmt.Errorf("%w\ncopy %s to these peers, such as a console or a proxy that is not listed, or lock them out with --force", err, r.KeyFile)
+		case !reported && time.Since(began) > renewalsExpected:
+			reported = true
+			r.Progress("waiting for peers to use the new key; the connections of a lost host close within two minutes: " +
+				strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
 		if !lifecycle.Sleep(ctx, maintenancePoll) {
 			return context.Cause(ctx)

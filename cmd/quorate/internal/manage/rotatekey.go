@@ -39,7 +39,8 @@ copies of the old key stop working. After an interruption, repeat it with the sa
 			})
 		},
 	}
-	cmd.Flags().DurationVar(&r.Timeout, "timeout", 30*time.Second, "how long to wait for all connected members to use the new key")
+	// The default outlasts serverChannelMaxIdleTimeSeconds, after which servers close the connections of a lost host.
+	cmd.Flags().DurationVar(&r.Timeout, "timeout", 3*time.Minute, "how long to wait for all connected members to use the new key")
 	cmd.Flags().BoolVar(&r.Force, "force", false, "after --timeout, lock out the members that still use the old key")
 	addProxiesFlag(cmd, &proxies)
 	return cmd
