@@ -140,9 +140,6 @@ func (c *comparison) compare(ctx context.Context, w workload, systems []contende
 		Name: w.String(), Heading: w.heading(), Load: w.title, Order: slices.Index(workloads(), w), Passes: c.passes,
 		Busy: c.busy, RoundTrip: us(machine.RoundTrip), Fsync: us(machine.Flush), Systems: map[string]results.System{},
 	}
-	if !c.peers {
-		r.Minimum, r.Target = w.ceilingGoals()
-	}
 	fmt.Fprintf(c.out, "%s  round trip %.0f µs, fdatasync %.0f µs\n", w, r.RoundTrip, r.Fsync)
 	for i, s := range systems {
 		sum := summarize(samples[i], samples[0])

@@ -71,21 +71,6 @@ func (w workload) published(peers bool) bool {
 	return w.mode != trioSafe && (single || w.consume || w.traffic == batched && w.mode.copies != 2)
 }
 
-// ceilingGoals returns the minimum and target share of the ceiling's rate, or 0 where there is none.
-func (w workload) ceilingGoals() (minimum, target float64) {
-	switch {
-	case !w.published(false):
-		return 0, 0
-	case w.mode.flush:
-		return 0, 0.7
-	case w.traffic == pipelined:
-		return 0.2, 0.4
-	case w.mode == cached:
-		return 0.5, 0.75
-	}
-	return 0.45, 0.75
-}
-
 // choose resolves command-line arguments. Without any, it returns the published workloads.
 func choose(args []string, peers bool) (chosen []workload, others []figure, err error) {
 	if len(args) == 0 {

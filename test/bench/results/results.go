@@ -39,8 +39,6 @@ type Workload struct {
 	Busy      bool              `json:"machineBusy,omitzero"`
 	RoundTrip float64           `json:"roundTripMicros"`
 	Fsync     float64           `json:"fdatasyncMicros"`
-	Minimum   float64           `json:"minimumShare,omitzero"`
-	Target    float64           `json:"targetShare,omitzero"`
 	Systems   map[string]System `json:"systems"`
 }
 

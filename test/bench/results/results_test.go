@@ -27,17 +27,17 @@ func TestUpdateReplacesOnlyItsWorkload(t *testing.T) {
 	require.Equal(t, File{Peers: []Workload{rerun, second}, Ceiling: []Workload{first}}, got)
 }
 
-func TestRenderingShowsLossesAndMisses(t *testing.T) {
+func TestRenderingShowsLosses(t *testing.T) {
 	f := File{
 		Peers:   []Workload{workload("a", 0, 60e3, 100e3)},
-		Ceiling: []Workload{{Minimum: 0.2, Target: 0.4, Systems: map[string]System{Ceiling: {RateRatio: Range{0.3, 0.1, 0.5}}}}},
+		Ceiling: []Workload{{Systems: map[string]System{Ceiling: {RateRatio: Range{0.3, 0.1, 0.5}, CPURatio: Range{3, 2, 4}}}}},
 	}
 	const rest = "<!-- generated: cpu --><!-- end --><!-- generated: ceiling --><!-- end -->"
 	page, err := f.Fill("<!-- generated: rates -->stale<!-- end -->" + rest)
 	require.NoError(t, err)
 	require.NotContains(t, page, "stale")
 	require.Contains(t, page, "| 60 (30–120) | 100 (100–100) ‡ |  |  | **0.60, Kafka wins** |")
-	require.Contains(t, page, "| 0.30 (0.10–0.50) | 0.2 | 0.4, **missed** |")
+	require.Contains(t, page, "| 0.30 (0.10–0.50) | 3.00 (2.00–4.00) |")
 
 	_, err = f.Fill("<!-- generated: rates -->prose" + rest)
 	require.Error(t, err, "a missing end marker must not delete prose")

@@ -43,13 +43,10 @@ func (f File) cpuTable() string {
 	})
 }
 
+// ceilingTable has only ratios: the comparison with the peers gives the rates.
 func (f File) ceilingTable() string {
-	const header = "1,000 messages/s | CPU, µs | Share of ceiling | Minimum | Target | Rate ÷ baseline | CPU ÷ baseline"
-	return table(f.Ceiling, header, func(w Workload) []string {
-		own, share := w.Systems[Quorate], w.Systems[Ceiling].RateRatio.Median
-		rates := w.cells(func(s System) string { return s.RateRatio.String() }, Ceiling, Baseline)
-		cpu := w.cells(func(s System) string { return s.CPURatio.String() }, Baseline)
-		return []string{short(own.Rate.Median / 1e3), short(own.CPU.Median), rates[0], goal(w.Minimum, share), goal(w.Target, share), rates[1], cpu[0]}
+	return table(f.Ceiling, "Rate ÷ ceiling's | CPU per message ÷ ceiling's", func(w Workload) []string {
+		return []string{w.Systems[Ceiling].RateRatio.String(), w.Systems[Ceiling].CPURatio.String()}
 	})
 }
 
@@ -94,16 +91,6 @@ func (s System) mark() string {
 		return " ‡"
 	}
 	return ""
-}
-
-func goal(limit, got float64) string {
-	switch {
-	case limit == 0:
-		return ""
-	case got < limit:
-		return fmt.Sprint(limit, ", **missed**")
-	}
-	return fmt.Sprint(limit)
 }
 
 // short prints at least two significant digits of values from 0.1 up.
