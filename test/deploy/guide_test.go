@@ -3,9 +3,7 @@
 package deploy
 
 import (
-	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -32,29 +30,14 @@ func shellBlocks(t *testing.T, page, heading string) (blocks []string) {
 
 func TestDeploymentGuideReachesFailover(t *testing.T) {
 	t.Parallel()
-	homes := t.TempDir()
-	hosts := newNetwork(t, "mq1", "mq2", "mq3")
-	for _, h := range hosts {
-		home := filepath.Join(homes, h.name)
-		h.sh(`mkdir "$1"; cp "$2" "$1"; cp "$3"/* /usr/local/bin`, home, artifact(t, "*_"+runtime.GOARCH+".deb"), repo(t, "test/deploy/testdata/bin"))
-		h.dir, h.env = home, append(h.env, "HOME="+home)
-		t.Cleanup(func() {
-			if t.Failed() {
-				t.Log(h.try("tail -n 20 /run/*.log"))
-			}
-		})
-	}
+	s := newSite(t, "mq1", "mq2", "mq3")
+	hosts := s.named("every host")
 	follow := func(admin *host, blocks ...string) (output string) {
 		for _, block := range blocks {
-			switch where, _, _ := strings.Cut(block, "\n"); where {
-			case "# On every host":
-				for _, h := range hosts {
-					h.sh(block)
-				}
-			case "# On mq1":
+			if strings.HasPrefix(block, "# On mq1\n") {
 				output += admin.sh(strings.Replace(block, "--secure", "--secure --vip "+vip, 1))
-			default:
-				t.Fatalf("a block of the guide does not say where it runs: %s", where)
+			} else {
+				s.follow(block)
 			}
 		}
 		return output
@@ -80,6 +63,10 @@ func TestDeploymentGuideReachesFailover(t *testing.T) {
 	// The administrator needs no cluster key.
 	application.sh(withTLS + `QUORATE_CREDENTIALS_FILE=quorate-cluster/admin/admin.yml NAMESRV_ADDR='mq1:9876;mq2:9876;mq3:9876' sh -ec \
 		'quorate controllers status; quorate topic delete hello --yes'`)
+	const certificate = "cat /etc/quorate/server.crt"
+	expiring := hosts[2].sh(certificate)
+	follow(failed, shellBlocks(t, guide, "Renew the certificates")...)
+	require.NotEqual(t, expiring, hosts[2].sh(certificate))
 	follow(failed, shellBlocks(t, guide, "Run the console")...)
 	failed.until(`curl -fsS http://127.0.0.1:8082/api/v1/session`)
 	require.Equal(t, "401", failed.sh(`curl -s -o /dev/null -w '%{http_code}' http://127.0.0.1:8082/api/v1/topics`))

@@ -31,6 +31,8 @@ type host struct {
 	user string   // numeric id that commands run as
 	dir  string   // their working directory
 	env  []string // their whole environment
+
+	patience time.Duration // for each script
 }
 
 // server is a background process of a host.
@@ -76,7 +78,7 @@ func newHost(t *testing.T, name, hostsFile string) *host {
 	require.NoError(t, err)
 	t.Cleanup(p.Kill)
 	require.NoError(t, p.WaitOutput(t.Context(), "booted"))
-	return &host{t: t, name: name, pid: strconv.Itoa(p.PID()), user: "0", dir: "/", env: []string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}}
+	return &host{t: t, name: name, pid: strconv.Itoa(p.PID()), user: "0", dir: "/", patience: patience, env: []string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}}
 }
 
 // newNetwork starts hosts on one bridge. They resolve each other's names through /etc/hosts.
@@ -120,7 +122,7 @@ func (h *host) try(script string, args ...string) (string, bool) {
 	p := h.spawn(append([]string{"sh", "-ec", script, "sh"}, args...)...)
 	select {
 	case <-p.Done():
-	case <-time.After(patience):
+	case <-time.After(h.patience):
 		h.t.Fatalf("%s: timed out: %s %q\n%s", h.name, script, args, p.Tail())
 	}
 	return p.Output(), p.ExitCode() == 0
