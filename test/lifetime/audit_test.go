@@ -22,7 +22,7 @@ var _ = register(func(w *world) []action {
 	}
 })
 
-// settle ends all faults, and waits until every member is in the SyncStateSet and a send is acknowledged.
+// settle ends all faults, and waits until every member is in the SyncStateSet and a send is acknowledged, unless the group is retiring.
 func (w *world) settle() bool {
 	if w.failed() {
 		return false
@@ -67,7 +67,7 @@ func (w *world) awaitWrites() bool {
 	resumed := poll(recoveryTime, func() bool {
 		w.findMaster()
 		err = w.send(w.master(), w.ledger.add(fillerTopic))
-		return err == nil
+		return err == nil || closed(err) && w.mode.mayBeClosed()
 	})
 	if !resumed {
 		w.violate("writes resume", "%v", err)
@@ -107,6 +107,9 @@ func (w *world) audit() bool {
 
 // finalAudit also waits for every timer, and brings back the consumers that stayed away.
 func (w *world) finalAudit() {
+	for _, hook := range w.onEnd {
+		hook()
+	}
 	w.awaitClients()
 	if w.settle() {
 		time.Sleep(time.Until(w.ledger.lastDue()))

@@ -267,20 +267,38 @@ func (l *ledger) lowestOffset(e *entry) int64 {
 }
 
 // owed describes the messages that were due when the audit began and that a group has not consumed.
-func (l *ledger) owed() (owed []string) {
+func (l *ledger) owed() []string {
+	return l.unconsumed(func(e *entry) bool {
+		// The consumer of keyedTopic stays behind until the last audit, so that pauses have a backlog to wait for.
+		return !e.dueBy.After(l.auditing) && (e.topic != keyedTopic || slices.Contains(l.subscribed, awayGroup))
+	})
+}
+
+// unconsumed describes the selected messages that a group has yet to consume. selected runs under the ledger's mutex.
+func (l *ledger) unconsumed(selected func(*entry) bool) (owed []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range l.entries {
-		if e.acked.IsZero() || e.topic == fillerTopic || e.void != "" || e.excused || e.dueBy.After(l.auditing) {
+		if e.acked.IsZero() || e.topic == fillerTopic || e.void != "" || e.excused || !selected(e) {
 			continue
 		}
-		for _, group := range l.subscribed {
+		groups := l.subscribed
+		if e.topic == keyedTopic {
+			groups = []string{keyedGroup}
+		}
+		for _, group := range groups {
 			if !l.consumed[group][e] && l.lowestOffset(e) >= l.retained {
 				owed = append(owed, fmt.Sprintf("%s never reached %s; the log begins at %d", e, group, l.retained))
 			}
 		}
 	}
 	return owed
+}
+
+func (l *ledger) isAcknowledged(e *entry) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !e.acked.IsZero()
 }
 
 func (l *ledger) lastDue() (last time.Time) {

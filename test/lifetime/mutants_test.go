@@ -15,8 +15,11 @@ import (
 
 var mutantsFlag = flag.Bool("mutants", false, "build the product with each fix undone, and require TestLifetime to fail")
 
-// mutantSeeds is within how many seeds a mutant must be caught.
-const mutantSeeds = "200"
+// Within how many seeds a mutant must be caught. -growing runs one in four.
+const (
+	mutantSeeds        = "200"
+	growingMutantSeeds = "400"
+)
 
 // edit replaces text in a file of the product.
 type edit struct{ file, old, new string }
@@ -31,24 +34,48 @@ var mutants = map[string]edit{
 	"reserve for retention":   {"broker/retention.go", "return b.store.Reserve(sum)", "return nil"},
 	"open orderly message":    {"broker/internal/pop/orderly.go", "}); count <= 0 {", "}); count <= batchMax {"},
 	"refused orderly pop":     {"broker/internal/pop/orderly.go", "d.VisibleAt, d.Suspend = popTime, true", "d.Suspend = false"},
+
+	"copy of quotas":            {"broker/tables.go", `{Name: "quotas", Request: &protocol.ListQuotasRequest{}, Optional: true, Table: b.quotas},`, ""},
+	"replicated quota change":   {"broker/internal/quota/handlers.go", "return old, changed, h.Group.Tell(ctx)", "return old, changed, nil"},
+	"copy of the scaling state": {"broker/internal/scaling/keeper.go", "return nil, k.commit(&status.State)", "return nil, nil"},
+	"replicated scaling change": {"broker/internal/scaling/keeper.go", "k.Master.Replicate(ctx); err != nil", "ctx.Err(); err != nil"},
+}
+
+// growingMutants need a second replica group.
+var growingMutants = map[string]edit{
+	"sends to a retiring group":  {"broker/internal/sendgate/sendgate.go", "s.Mode == protocol.ScalingRetiring || ", ""},
+	"retry at a retiring group":  {"broker/internal/sendgate/sendgate.go", "return r.retries", "return r.sends"},
+	"retirement awaits timers":   {"broker/internal/scaling/waits.go", "if timers > 0 {", "if timers < 0 {"},
+	"retirement awaits delays":   {"broker/internal/scaling/waits.go", "if delayed > 0 {", "if delayed < 0 {"},
+	"retirement awaits backlogs": {"broker/internal/scaling/waits.go", "waits = append(waits, k.lagWaits(groups, c.Name, k.ends(c))...)", ""},
+	"retirement awaits commits":  {"broker/internal/scaling/waits.go", "case n > 0:", "case n < 0:"},
+	"pause awaits consumers":     {"broker/internal/scaling/pause.go", "(p.Reverted || k.caughtUp(next, name, c))", "true"},
+	"pause awaits routes":        {"broker/internal/scaling/state.go", "routeLifetime = 40 * time.Second", "routeLifetime = time.Second"},
+	"pause awaits other groups":  {"broker/internal/scaling/pause.go", "!paused || p.Ready && peer.status.Replicated {", "!paused || p.Ready || true {"},
 }
 
 // Without -mutants, this only checks that the edits still apply.
 func TestUndoneFixesAreCaught(t *testing.T) {
 	for name, e := range mutants {
-		t.Run(name, func(t *testing.T) {
-			overlay := writeOverlay(t, e)
-			if !*mutantsFlag {
-				return
-			}
-			output, err := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-timeout=1h", "-run=^TestLifetime$",
-				".", "-seeds", mutantSeeds, "-reduce", "0").CombinedOutput()
-			require.Error(t, err, "%s seeds pass", mutantSeeds)
-			caught := regexp.MustCompile(`(?s)VIOLATION of (".*?").*?-replay (\d+)`).FindSubmatch(output)
-			require.NotNil(t, caught, "%s", output)
-			t.Logf("seed %s breaks %s", caught[2], caught[1])
-		})
+		t.Run(name, func(t *testing.T) { requireCaught(t, e, "-seeds", mutantSeeds) })
 	}
+	for name, e := range growingMutants {
+		t.Run(name, func(t *testing.T) { requireCaught(t, e, "-seeds", growingMutantSeeds, "-growing") })
+	}
+}
+
+func requireCaught(t *testing.T, e edit, flags ...string) {
+	t.Helper()
+	overlay := writeOverlay(t, e)
+	if !*mutantsFlag {
+		return
+	}
+	args := append([]string{"test", "-overlay", overlay, "-vet=off", "-count=1", "-timeout=1h", "-run=^TestLifetime$", ".", "-reduce", "0"}, flags...)
+	output, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput()
+	require.Error(t, err, "%s passes", flags)
+	caught := regexp.MustCompile(`(?s)VIOLATION of (".*?").*?-replay (\d+)`).FindSubmatch(output)
+	require.NotNil(t, caught, "%s", output)
+	t.Logf("seed %s breaks %s", caught[2], caught[1])
 }
 
 // writeOverlay returns a file for go test -overlay.

@@ -99,7 +99,7 @@ func (p *popper) pop(addr, topic string, count int32, invisible time.Duration) (
 		p.held = slices.DeleteFunc(p.held, func(old delivery) bool { return old.entry == e })
 		p.hidden[e], p.held, popped, ids = d.visibleAt(), append(p.held, d), append(popped, d), append(ids, e.id)
 	}
-	if (err != nil || len(ids) > 0) && !p.ledger.inAudit() {
+	if (err != nil || len(ids) > 0) && (topic != churnTopic || p.name == firstGroup) && !p.ledger.inAudit() {
 		p.notef("%s popped %s from %s at %s for %s: %s", p.group, ids, topic, addr, invisible, result(err))
 	}
 	return popped, err

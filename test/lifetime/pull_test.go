@@ -2,6 +2,7 @@ package lifetime
 
 import (
 	"math/rand/v2"
+	"strings"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/message"
@@ -20,6 +21,7 @@ type puller struct {
 	group     string
 	positions map[slot]int64 // nil unless it remembers them
 	sentBack  func()
+	keyed     *keyed // nil unless it consumes keyedTopic
 }
 
 var _ = register(func(w *world) []action {
@@ -84,7 +86,7 @@ func (p *puller) consume(addr, topic string, queue int32, r *rand.Rand) (receive
 		}
 		next = after
 	}
-	if next == from {
+	if next == from && !known { // a running consumer repeats its commit, which a failover may have lost
 		return received
 	}
 	if p.positions != nil && topic != churnTopic { // a running consumer does not notice that its topic was recreated
@@ -126,8 +128,14 @@ func (p *puller) handle(addr string, record *message.Record, r *rand.Rand) {
 	if e == nil {
 		return
 	}
+	if p.keyed != nil {
+		p.keyed.checkOrder(e)
+	}
 	if r != nil && r.IntN(4) == 0 {
 		_, err := p.call(addr, &protocol.ConsumerSendMsgBackRequest{Offset: record.PhysicalOffset, Group: p.group, DelayLevel: 1, OriginTopic: e.topic}, nil, nil)
+		if closed(err) && strings.Contains(err.Error(), "is "+protocol.ScalingRetiring) {
+			p.violate("a retiring group accepts retries", "%s cannot send %s back: %v", p.group, e, err)
+		}
 		if err == nil {
 			p.sentBack()
 			p.notef("%s sent %s back", p.group, e.id)

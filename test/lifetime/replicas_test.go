@@ -180,14 +180,14 @@ func (w *world) electWithoutDestroyedStore() {
 			return w.admin.SetControllerConfig(ctx, leader.Addr(), "enableElectUncleanMaster", value)
 		})
 	}
-	require.NoError(w, allow("true"))
-	time.Sleep(10 * time.Second)
-	require.NoError(w, allow("false"))
 	for _, g := range w.groups { // the setting is not per replica group
 		for _, hook := range g.onUnclean {
 			hook()
 		}
 	}
+	require.NoError(w, allow("true"))
+	time.Sleep(10 * time.Second)
+	require.NoError(w, allow("false"))
 }
 
 // restartLater leaves a start that fails, as on a full disk, to the end of all faults.

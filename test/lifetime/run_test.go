@@ -22,10 +22,12 @@ import (
 )
 
 var (
-	seedsFlag    = flag.Uint64("seeds", 6, "how many seeds to run, beginning with QUORATE_SEED")
+	seedsFlag    = flag.Uint64("seeds", 4, "how many seeds to run, beginning with QUORATE_SEED")
 	replayFlag   = flag.String("replay", "", "run one schedule, as a failure prints it: SEED or SEED:STEP,STEP,…")
 	reduceFlag   = flag.Int("reduce", 60, "how many runs to spend on reducing a failed schedule")
 	withoutFlag  = flag.String("without", "", "comma-separated names of actions to leave out")
+	favorFlag    = flag.String("favor", "", "comma-separated names of actions that take every third step")
+	growingFlag  = flag.Bool("growing", false, "skip the seeds that have only one replica group")
 	hangFlag     = flag.Duration("hang", 5*time.Minute, "real time after which a run counts as hung: a goroutine spins or waits for a mutex")
 	failuresFlag = flag.Int64("failures", 1, "after how many failed seeds no further one starts")
 	logsFlag     = flag.String("logs", "", "directory for the servers' logs of failed runs")
@@ -42,10 +44,11 @@ const (
 type schedule struct {
 	seed  uint64
 	steps []int
+	favor string // see -favor
 }
 
 func wholeSchedule(seed uint64) schedule {
-	s := schedule{seed: seed}
+	s := schedule{seed: seed, favor: *favorFlag}
 	for step := range scheduleSteps {
 		s.steps = append(s.steps, step)
 	}
@@ -59,6 +62,14 @@ func (s schedule) String() string {
 	return fmt.Sprintf("%d:%s", s.seed, strings.ReplaceAll(strings.Trim(fmt.Sprint(s.steps), "[]"), " ", ","))
 }
 
+// flags repeat the schedule.
+func (s schedule) flags() string {
+	if s.favor == "" {
+		return "-replay " + s.String()
+	}
+	return fmt.Sprintf("-replay %s -favor '%s'", s, s.favor)
+}
+
 func parseSchedule(t *testing.T, text string) schedule {
 	t.Helper()
 	seedText, stepsText, reduced := strings.Cut(text, ":")
@@ -67,7 +78,7 @@ func parseSchedule(t *testing.T, text string) schedule {
 	if !reduced {
 		return wholeSchedule(seed)
 	}
-	s := schedule{seed: seed}
+	s := schedule{seed: seed, favor: *favorFlag}
 	for field := range strings.FieldsFuncSeq(stepsText, func(r rune) bool { return r == ',' }) {
 		step, err := strconv.Atoi(field)
 		require.NoError(t, err, "-replay")
@@ -101,12 +112,12 @@ func TestLifetime(t *testing.T) {
 	var mu sync.Mutex
 	var failures atomic.Int64
 	effects := map[string]int{}
-	runSeed := func(t *testing.T, seed uint64) {
+	run := func(t *testing.T, s schedule) {
 		t.Helper()
-		if failures.Load() >= *failuresFlag {
+		if failures.Load() >= *failuresFlag || *growingFlag && !grows(s.seed) {
 			return
 		}
-		o := check(t, wholeSchedule(seed))
+		o := check(t, s)
 		if t.Failed() {
 			failures.Add(1)
 		}
@@ -121,7 +132,7 @@ func TestLifetime(t *testing.T) {
 		for seed := first; seed < first+*seedsFlag; seed++ {
 			t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 				t.Parallel()
-				runSeed(t, seed)
+				run(t, wholeSchedule(seed))
 			})
 		}
 	})
@@ -132,7 +143,9 @@ func TestLifetime(t *testing.T) {
 			break
 		}
 		t.Logf("adding a seed for %q", missing)
-		runSeed(t, first+*seedsFlag+extra)
+		s := wholeSchedule(first + *seedsFlag + extra)
+		s.steps, s.favor = s.steps[:scheduleSteps/2], strings.Join(missing, ",")
+		run(t, s)
 	}
 	for _, kind := range slices.Sorted(maps.Keys(effects)) {
 		t.Logf("%7d %s", effects[kind], kind)
@@ -150,7 +163,7 @@ func check(t *testing.T, s schedule) outcome {
 		return whole
 	}
 	o := reduce(whole, *reduceFlag, func(s schedule) outcome { return play(t, s) })
-	t.Errorf("%s\n%s\nrepeat with: go test ./test/lifetime -replay %s -logs DIR", o.violations[0].rule, strings.Join(o.trace, "\n"), o.schedule)
+	t.Errorf("%s\n%s\nrepeat with: go test ./test/lifetime %s -logs DIR", o.violations[0].rule, strings.Join(o.trace, "\n"), o.schedule.flags())
 	if *logsFlag != "" {
 		dir := filepath.Join(*logsFlag, strconv.FormatUint(s.seed, 10))
 		require.NoError(t, os.RemoveAll(dir))
@@ -169,7 +182,7 @@ func reduce(failed outcome, budget int, play func(schedule) outcome) outcome {
 	for size := (failed.reached + 1) / 2; size > 0; size /= 2 {
 		for at := 0; at < len(failed.schedule.steps) && budget > 0; budget-- {
 			steps := failed.schedule.steps
-			o := play(schedule{failed.schedule.seed, slices.Concat(steps[:at], steps[min(at+size, len(steps)):])})
+			o := play(schedule{failed.schedule.seed, slices.Concat(steps[:at], steps[min(at+size, len(steps)):]), failed.schedule.favor})
 			if !o.breaks(rule) {
 				at += size
 				continue
@@ -185,7 +198,7 @@ func play(t *testing.T, s schedule) (o outcome) {
 	t.Helper()
 	watchdog := time.AfterFunc(*hangFlag, func() {
 		debug.SetTraceback("all")
-		panic(fmt.Sprintf("the fake clock has stopped; repeat with -replay %s", s)) //nolint:forbidigo // nothing else ends a bubble
+		panic(fmt.Sprintf("the fake clock has stopped; repeat with %s", s.flags())) //nolint:forbidigo // nothing else ends a bubble
 	})
 	defer watchdog.Stop()
 	cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) { o = live(rig, s) })

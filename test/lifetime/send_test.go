@@ -90,18 +90,21 @@ func (w *world) attempt(addr string, q *request) error {
 		cmd.Flag |= protocol.FlagOneway
 		return w.Client.InvokeOneway(w.Context(), addr, w.addressed(cmd))
 	}
+	began := time.Now()
 	response, err := w.invoke(addr, cmd)
 	if err != nil {
 		return err
 	}
 	if response.Code != int32(protocol.Success) {
-		if q.attempts == 1 && addr != w.proxy && refused(response) {
+		err := &protocol.Error{Code: protocol.ResponseCode(response.Code), Remark: string(response.Remark)}
+		if q.attempts == 1 && addr != w.proxy && (w.quotas.countRefusal(err) || refused(response) || closed(err) || paused(err)) {
 			for _, e := range q.entries {
 				l.forbid(e, fmt.Sprintf("refused with %q", response.Remark))
 			}
 		}
-		return &protocol.Error{Code: protocol.ResponseCode(response.Code), Remark: string(response.Remark)}
+		return err
 	}
+	w.mode.checkAccepted(q.entries[0], began)
 	if err := w.recordAcknowledgement(q, response); err != nil {
 		w.violate("a send's response is well-formed", "%s: %v", q.entries[0], err)
 	}

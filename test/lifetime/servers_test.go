@@ -22,9 +22,12 @@ import (
 
 const (
 	firstGroup   = "g"
+	secondGroup  = "h"
 	clientHost   = "127.0.0.1"
 	operatorHost = "127.0.0.2"
 	logFileBytes = 64 << 10
+	// superuser may copy users to another replica group.
+	superuser, superuserSecret = "operator", "operator-secret"
 	// requestTime is the clients' timeout. It exceeds the brokers' waits, so that their refusals arrive.
 	requestTime = 5 * time.Second
 	// operatorTime is the timeout of an administrative request.
@@ -40,7 +43,11 @@ type route struct {
 
 // start starts the servers other than brokers.
 func (s *site) start() {
-	s.operator = remoting.NewClient(remoting.ClientConfig{Dial: s.Net.Dialer(operatorHost)}, slog.New(slog.DiscardHandler))
+	config := remoting.ClientConfig{Dial: s.Net.Dialer(operatorHost)}
+	if s.grows {
+		config.Credentials = remoting.NewCredentials(superuser, superuserSecret)
+	}
+	s.operator = remoting.NewClient(config, slog.New(slog.DiscardHandler))
 	var addrs []string
 	for range pick(s.setup, 1, 2) {
 		n := s.StartNameServer(nil)
@@ -70,7 +77,13 @@ func (w *world) startGroup() {
 		"mappedFileSizeCommitLog": fmt.Sprint(logFileBytes), "mappedFileSizeConsumeQueue": "400", "maxHashSlotNum": "100", "maxIndexNum": "400",
 		"mappedFileSizeTimerLog": "5200",
 	})
+	if w.grows {
+		w.keys["innerClientAuthenticationCredentials"] = fmt.Sprintf(`{"accessKey":%q,"secretKey":%q}`, superuser, superuserSecret)
+	}
 	size := pick(w.setup, 2, 3, 3)
+	if w.name != firstGroup {
+		size = 2 // a run costs by the broker
+	}
 	for range size {
 		w.addMember(newDisk())
 	}

@@ -43,8 +43,11 @@ var _ = register(func(w *world) []action {
 		})
 	})
 	return []action{
-		{name: "commit a transaction", weight: 6, client: "transactions", run: func(r *rand.Rand) bool { return x.run(r, client.Commit) }},
-		{name: "roll back a transaction", weight: 2, client: "transactions", run: func(r *rand.Rand) bool { return x.run(r, client.Rollback) }},
+		{name: "commit a transaction", weight: 6, client: "transactions", run: func(r *rand.Rand) bool { return x.run(r, client.Commit, 0) }},
+		{name: "roll back a transaction", weight: 2, client: "transactions", run: func(r *rand.Rand) bool { return x.run(r, client.Rollback, 0) }},
+		{name: "leave a transaction open", weight: 2, client: "transactions", run: func(r *rand.Rand) bool {
+			return x.run(r, client.Commit, 20*time.Second+upTo(r, time.Minute))
+		}},
 	}
 })
 
@@ -56,8 +59,12 @@ func (x *transactions) dial(ctx context.Context, addr string) (net.Conn, error) 
 	return x.Dial(ctx, addr)
 }
 
-func (x *transactions) run(r *rand.Rand, decision client.TransactionState) (decided bool) {
+// run keeps the decision from the broker's checks for the time open.
+func (x *transactions) run(r *rand.Rand, decision client.TransactionState, open time.Duration) (decided bool) {
 	topic, _ := someQueue(r)
+	if open > 0 {
+		topic = busyTopic
+	}
 	e := x.ledger.add(topic)
 	x.ledger.update(func() {
 		if e.held, e.copies = true, atLeastOnce; x.deduplicates() {
@@ -70,6 +77,11 @@ func (x *transactions) run(r *rand.Rand, decision client.TransactionState) (deci
 		require.NoError(x, err)
 		if decided = true; decision == client.Commit {
 			x.ledger.acknowledge(e, logOffset)
+		}
+		if open > 0 {
+			x.ledger.update(func() { e.dueBy = time.Now().Add(open) })
+			time.AfterFunc(open, func() { x.decisions.Store(e.id, decision) })
+			return client.Unknown
 		}
 		x.decisions.Store(e.id, decision)
 		return pick(r, decision, decision, client.Unknown) // Unknown leaves it to a check

@@ -37,7 +37,8 @@ func registerOnce(f feature) bool {
 // action is one kind of step.
 type action struct {
 	name   string
-	weight int // relative frequency
+	weight int  // relative frequency
+	steady bool // the frequency is the same in every run; for actions that few runs have
 	// client names the client that runs the action in the background, one action at a time. An action without one is an
 	// operator's or a fault: the next step waits for it, and only it may start, stop or inspect nodes.
 	client string
@@ -51,6 +52,7 @@ type site struct {
 
 	// setup decides what differs between runs.
 	setup *rand.Rand
+	grows bool // a second replica group joins
 
 	nameServers []*cluster.Node
 	controllers []*cluster.Node // including spares
@@ -75,13 +77,22 @@ type world struct {
 	ledger *ledger
 	keys   cluster.Keys // of its brokers
 	deck   []action     // each as often as its frequency
+	named  map[string]action
 
 	// onStart runs when the group first accepts writes. An audit calls onDrain until nothing is owed, and then onAudit.
 	onStart, onDrain, onAudit []func()
+	// onEnd runs after the last step.
+	onEnd []func()
 	// onStuck runs while the group does not recover by itself, and applies a remedy from the manual if its symptom is there.
 	onStuck []func()
-	// onUnclean runs after an unclean election.
+	// onUnclean runs before an unclean election.
 	onUnclean []func()
+	// onElected runs after a step in which another master has proved that it leads.
+	onElected []func()
+	inspected int32 // the epoch for which onElected ran last
+
+	quotas *quotas
+	mode   *mode
 
 	members []*cluster.Node
 	// destroyed is whether a store was destroyed since the group last had all its copies.
@@ -100,13 +111,23 @@ type repair struct {
 // live runs a schedule until its end or the first violation.
 func live(rig *cluster.Cluster, s schedule) outcome {
 	shared := &site{Cluster: rig, setup: rand.New(rand.NewPCG(s.seed, 0)), began: time.Now(), outcome: outcome{effects: map[string]int{}}}
+	shared.grows = grows(s.seed)
 	shared.start()
 	w := shared.addGroup(firstGroup, "m")
 	reached := 0
 	for ; reached < len(s.steps) && !w.failed(); reached++ {
+		if w.grows && len(w.groups) == 1 && s.steps[reached] >= growthStep(s.seed) && !w.grow() {
+			break
+		}
 		r := rand.New(rand.NewPCG(s.seed, uint64(1+s.steps[reached])))
 		g := w.groups[r.IntN(2)%len(w.groups)]
-		if a := pick(r, g.deck...); !leftOut(a) {
+		a := pick(r, g.deck...)
+		if s.favor != "" && s.steps[reached]%3 == 0 {
+			if favored, ok := g.named[pick(r, strings.Split(s.favor, ",")...)]; ok {
+				a = favored
+			}
+		}
+		if !leftOut(a) {
 			g.step(s.steps[reached], a, r)
 		}
 	}
@@ -120,7 +141,7 @@ func live(rig *cluster.Cluster, s schedule) outcome {
 
 // addGroup starts a replica group with every feature. The ids of its messages begin with idPrefix.
 func (s *site) addGroup(name, idPrefix string) *world {
-	w := &world{site: s, name: name, keys: cluster.Keys{}, clients: map[string]chan struct{}{}}
+	w := &world{site: s, name: name, keys: cluster.Keys{}, named: map[string]action{}, clients: map[string]chan struct{}{}}
 	w.ledger = newLedger(idPrefix, w.violate)
 	var actions []action
 	for _, f := range features {
@@ -129,9 +150,14 @@ func (s *site) addGroup(name, idPrefix string) *world {
 	for _, a := range actions {
 		if !leftOut(a) {
 			w.effect(a.name)
+			w.named[a.name] = a
 		}
 		// Some actions are absent from a run and some frequent, which reaches states that an even mix seldom does.
-		w.deck = append(w.deck, slices.Repeat([]action{a}, a.weight*pick(w.setup, 0, 1, 1, 1, 3))...)
+		factor := pick(w.setup, 0, 1, 1, 1, 3)
+		if a.steady {
+			factor = 1
+		}
+		w.deck = append(w.deck, slices.Repeat([]action{a}, a.weight*factor)...)
 		if a.client != "" {
 			w.clients[a.client] = make(chan struct{}, 1)
 		}
@@ -147,13 +173,24 @@ func leftOut(a action) bool { return slices.Contains(strings.Split(*withoutFlag,
 
 func (w *world) step(number int, a action, r *rand.Rand) {
 	pause := upTo(r, pick(r, 10*time.Millisecond, 100*time.Millisecond, time.Second, 4*time.Second))
+	w.findMaster()
+	w.launch(fmt.Sprint("step ", number), a, r)
+	time.Sleep(pause)
+	w.repairUntil(time.Now())
+	for _, g := range w.groups {
+		g.observeRetention()
+		g.inspectNewMaster()
+	}
+}
+
+// launch runs an operator's action, or starts a client's unless that client is busy.
+func (w *world) launch(label string, a action, r *rand.Rand) {
 	run := func() {
-		w.notef("step %d at %s: %s", number, w.name, a.name)
+		w.notef("%s at %s: %s", label, w.name, a.name)
 		if a.run(r) {
 			w.count(a.name)
 		}
 	}
-	w.findMaster()
 	if a.client == "" {
 		run()
 	} else {
@@ -166,10 +203,12 @@ func (w *world) step(number int, a action, r *rand.Rand) {
 		default:
 		}
 	}
-	time.Sleep(pause)
-	w.repairUntil(time.Now())
-	for _, g := range w.groups {
-		g.observeRetention()
+}
+
+// meanwhile launches an action as a part of another, unless it is left out.
+func (w *world) meanwhile(r *rand.Rand, name string) {
+	if a, ok := w.named[name]; ok {
+		w.launch("meanwhile", a, rand.New(rand.NewPCG(r.Uint64(), 0)))
 	}
 }
 
@@ -207,6 +246,12 @@ func (w *world) effect(kind string) (happened func()) {
 	defer w.mu.Unlock()
 	w.outcome.effects[kind] += 0
 	return func() { w.count(kind) }
+}
+
+func (w *world) happened(kind string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.outcome.effects[kind] > 0
 }
 
 func (w *world) count(kind string) {
