@@ -98,7 +98,7 @@ func (k *Keeper) admit(ctx context.Context, c *protocol.ScalingChange) (*protoco
 		return nil, err
 	}
 	for name, groups := range c.Consumers {
-		local := k.Offsets.Groups(name)
+		local := k.existing(k.Offsets.Groups(name))
 		next.Consumers[name] = slices.DeleteFunc(slices.Clone(groups), func(g string) bool { return slices.Contains(local, g) })
 	}
 	return next, nil

@@ -27,13 +27,19 @@ func (k *Keeper) reader(name string) reader {
 	return reader{name, online, online && g.MessageModel == protocol.Broadcasting}
 }
 
+// existing selects the consumer groups that this broker has. Offsets alone prove nothing: they outlive a deletion, and a spread sets
+// them for a group that it could not copy.
+func (k *Keeper) existing(groups []string) []string {
+	return slices.DeleteFunc(slices.Clone(groups), func(g string) bool { return k.Groups.Lookup([]byte(g)) == nil })
+}
+
 // consumers lists the consumer groups that will read a topic, whether they are online or not.
 func (k *Keeper) consumers(s *protocol.ScalingState, name string) []string {
 	groups := k.Offsets.Groups(name)
 	if owner, isRetry := topic.GroupOfRetry(name); isRetry {
 		groups = append(slices.Clip(groups), owner)
 	}
-	groups = slices.DeleteFunc(slices.Clone(groups), func(g string) bool { return k.Groups.Lookup([]byte(g)) == nil })
+	groups = k.existing(groups)
 	for _, g := range s.Consumers[name] { // such a group may be created here by its first request
 		if k.Groups.Lookup([]byte(g)) != nil || k.Groups.DeletedAt(g) == 0 {
 			groups = append(groups, g)

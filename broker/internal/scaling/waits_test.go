@@ -1,0 +1,43 @@
+package scaling
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/broker/client"
+	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/memlog"
+	"github.com/quorate/quorate/broker/offset"
+	"github.com/quorate/quorate/protocol"
+)
+
+// leader admits every change.
+type leader struct{ Master }
+
+func (leader) Prove(context.Context) error { return nil }
+
+func (leader) Supported() error { return nil }
+
+// A spread gives every consumer group offsets, but does not copy one whose settings differ between the other replica groups.
+func TestWaitsIncludeEveryConsumerGroupOfOtherReplicaGroups(t *testing.T) {
+	files, logger := memlog.New(), slog.New(slog.DiscardHandler)
+	groups, err := group.Open(group.DefaultReloadable(), files, time.Now, logger)
+	require.NoError(t, err)
+	k := &Keeper{Deps: Deps{
+		Master: leader{}, Groups: groups, Offsets: offset.NewTable(files, 1, time.Now), Clients: client.New(client.DefaultConfig(), groups, nil, logger),
+	}}
+	k.state.Store(&protocol.ScalingState{})
+	require.NoError(t, groups.PutAll([]group.Config{group.Default("both"), group.Default("only-settings")}))
+	k.Offsets.Set("both", "T", 0, 0)
+	k.Offsets.Set("only-offsets", "T", 0, 0)
+
+	all := []string{"both", "neither", "only-offsets", "only-settings"}
+	state, err := k.admit(t.Context(), &protocol.ScalingChange{Consumers: map[string][]string{"T": all}})
+	require.NoError(t, err)
+	require.Equal(t, all, k.consumers(state, "T"))
+	require.NotContains(t, state.Consumers["T"], "both", "its deletion here must end the wait")
+}
