@@ -11,7 +11,11 @@ import (
 )
 
 var _ = register(func(w *world) []action {
-	w.keys["recallMessageEnable"], w.keys["messageDelayLevel"] = "true", "1s 5s 20s"
+	longest := 20
+	if w.name == secondGroup {
+		longest = 75 // outlasts the other waits of a retirement
+	}
+	w.keys["recallMessageEnable"], w.keys["messageDelayLevel"] = "true", fmt.Sprintf("1s 5s %ds", longest)
 	return []action{
 		{name: "send timers", weight: 6, client: "timer producer", run: func(r *rand.Rand) bool {
 			return w.burst(r, func(q *request) { w.makeTimer(q, upTo(r, pick(r, 3*time.Second, time.Minute))) })
@@ -20,7 +24,7 @@ var _ = register(func(w *world) []action {
 			return w.burst(r, func(q *request) {
 				level := r.IntN(3)
 				q.properties = map[string]string{message.DelayTimeLevel: fmt.Sprint(1 + level)}
-				w.schedule(q.entries[0], []time.Duration{time.Second, 5 * time.Second, 20 * time.Second}[level])
+				w.schedule(q.entries[0], []time.Duration{time.Second, 5 * time.Second, time.Duration(longest) * time.Second}[level])
 				w.ledger.update(func() { q.entries[0].copies, q.entries[0].held = onceUnlessExpired, true })
 			})
 		}},
