@@ -105,7 +105,6 @@ func (w *crawl) topology(info Cluster) Topology {
 	// Every broker registers this topic as writable, so its route shows which groups lost their write permission.
 	route, err := w.client.Route(w.ctx, names.SelfTest)
 	t := w.survey(info.All())
-	t.dropRetired()
 	if err != nil && !Is(err, protocol.TopicNotExist) && !Is(err, protocol.NoPermission) {
 		t.routeErr = err
 	}
@@ -169,6 +168,7 @@ func (w *crawl) survey(registered []protocol.BrokerData) Topology {
 	for _, set := range t.Controllers {
 		t.addControlled(set, w.clusters)
 	}
+	t.dropRetired()
 	for _, g := range t.Groups {
 		g.addRefused()
 	}

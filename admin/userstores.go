@@ -55,7 +55,7 @@ func (c *Client) userStores(ctx context.Context, b protocol.BrokerData, fn func(
 	return errors.Join(errs...)
 }
 
-// unregistered names the replica groups that the Controllers of the registered ones have in the same clusters.
+// unregistered names the replica groups that the Controllers of the registered ones have in the same clusters, except retired ones.
 func (c *Client) unregistered(ctx context.Context, registered []protocol.BrokerData) (names []string) {
 	ctx, cancel := context.WithTimeout(ctx, unregisteredTimeout)
 	defer cancel()
@@ -82,5 +82,11 @@ func (c *Client) unregistered(ctx context.Context, registered []protocol.BrokerD
 			t.addControlled(ControllerSet{State: &p.state}, clustersOf(registered))
 		}
 	}
-	return t.names()[len(registered):]
+	if names = t.names()[len(registered):]; len(names) == 0 {
+		return nil
+	}
+	for _, g := range c.scalingStates(ctx, registered) {
+		names = slices.DeleteFunc(names, func(name string) bool { return len(g.state.Retired[name]) > 0 })
+	}
+	return names
 }
