@@ -16,7 +16,7 @@ import (
 
 const (
 	// resentGroup is the group whose offset on a dead-letter queue says how far all messages have been resent.
-	resentGroup = "TOOLS_CONSUMER"
+	resentGroup = names.ResentGroup
 	// resentRangesMax keeps the ranges of one queue below 200 KiB in consumerOffset.json and in each metadata sync.
 	resentRangesMax = 2048
 	// resentRangeBytes bounds the JSON of one range.

@@ -36,6 +36,9 @@ const (
 	SystemGroupPrefix = "CID_RMQ_SYS_" // of consumer groups
 )
 
+// ResentGroup is the consumer group whose offset on a dead-letter queue says how far all messages have been resent.
+const ResentGroup = "TOOLS_CONSUMER"
+
 // Trait is a set of properties of a topic.
 type Trait uint8
 

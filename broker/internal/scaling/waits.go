@@ -47,7 +47,9 @@ func (k *Keeper) consumers(s *protocol.ScalingState, name string) []string {
 	}
 	groups = append(groups, k.Clients.GroupsOfTopic(name)...)
 	slices.Sort(groups)
-	return slices.DeleteFunc(slices.Compact(groups), func(g string) bool { return strings.HasPrefix(g, names.SystemGroupPrefix) })
+	return slices.DeleteFunc(slices.Compact(groups), func(g string) bool {
+		return strings.HasPrefix(g, names.SystemGroupPrefix) || g == names.ResentGroup && strings.HasPrefix(name, names.DeadLetterPrefix)
+	})
 }
 
 // ends returns the end of each queue that consumers can read.
@@ -169,6 +171,11 @@ func (k *Keeper) unread(c *topic.Config, queues []int32, groups []string) []prot
 		}
 		low, end := k.Store.QueueBounds(c.Name, id)
 		from := low
+		if strings.HasPrefix(c.Name, names.DeadLetterPrefix) {
+			if resent := k.Offsets.Query(names.ResentGroup, c.Name, id); resent <= end {
+				from = max(resent, low)
+			}
+		}
 		for i, g := range groups {
 			if at := max(k.Offsets.Query(g, c.Name, id), low); i == 0 || at < from {
 				from = at
