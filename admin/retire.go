@@ -255,13 +255,28 @@ func (c *Client) PlanUnretire(ctx context.Context, name string, o ScaleOptions) 
 	}
 	if g.state.Mode == protocol.ScalingRetired || !registered {
 		s.revive = name
+		s.warnOfMissedChanges(g)
+	}
+	if others := s.view.where(func(other *scaleGroup) bool { return other != g && other.cluster == g.cluster }); len(others) > 0 {
+		s.syncs[name] = others.names()
 	}
 	s.step(g).change.Mode, s.reverts = new(protocol.ScalingOpen), retireCause(name)
 	s.forgetRetired(name)
 	for _, topic := range slices.Sorted(maps.Keys(g.topics)) {
+		s.step(g).change.Consumers[topic] = s.view.consumerNames(topic)
 		s.protect(topic, !g.open() && g.writes(topic), "", func(other *scaleGroup) bool { return other == g || other.open() })
 	}
 	return s.finish(ctx, c)
+}
+
+// warnOfMissedChanges names what a sync cannot repair. The retirement gave every topic of g to another replica group.
+func (s *planner) warnOfMissedChanges(g *scaleGroup) {
+	s.warn("replica group %s has missed all changes since its retirement, so deleted users and old passwords may work there; "+
+		"afterwards, repeat the changes that quorate cluster health names", g.name)
+	deleted := slices.DeleteFunc(slices.Collect(maps.Keys(g.topics)), func(topic string) bool { return len(s.view.holders(topic)) > 1 })
+	if len(deleted) > 0 {
+		s.warn("only %s has these topics, which return with it: %s; if you have deleted them since, delete them again", g.name, someNames(deleted))
+	}
 }
 
 // findRetired finds the master of a replica group that does not register.

@@ -99,6 +99,7 @@ type ScalingChange struct {
 	// Check changes nothing. It fails if the caller or a replica is unfit for a change, or a master in Groups is unreachable.
 	Check bool `json:"check,omitempty"`
 	// Consumers replaces entries of ScalingState.Consumers, and names the groups that start at the beginning of new queues.
+	// With Mode ScalingOpen, they do so in every queue in which they have no offset.
 	Consumers map[string][]string `json:"consumers,omitempty"`
 	// From lists the modes in which the change is allowed; empty: all.
 	From []string `json:"from,omitempty"`

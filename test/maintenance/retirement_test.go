@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -24,5 +25,28 @@ func TestRetirementLeavesTheRestOfAResentDeadLetterQueue(t *testing.T) {
 		})
 		r.retire()
 		r.awaitWaits()
+	})
+}
+
+func TestUndoOfARetirementBringsTheGroupUpToDate(t *testing.T) {
+	scaleTest(t, true, func(r *scaleRig) {
+		r.put("g", "Deleted", false)
+		r.retire()
+		r.awaitWaits()
+		r.commit("h", "late", "T", 0)
+		config, err := r.admin.GroupConfig(r.Context(), r.master("h"), "late")
+		require.NoError(r, err)
+		config.RetryMaxTimes = 3
+		require.NoError(r, r.admin.PutGroup(r.Context(), r.master("h"), config))
+		require.NoError(r, r.admin.DeleteTopic(r.Context(), "DefaultCluster", "Deleted"))
+
+		plan := r.apply(r.admin.PlanUnretire(r.Context(), "g", admin.ScaleOptions{}))
+		r.failOver()
+		response := r.OK(r.Invoke(r.master("g"), &protocol.QueryConsumerOffsetRequest{ConsumerGroup: "late", Topic: "T", SetZeroIfNotFound: new(false)}, nil))
+		require.Equal(r, "0", response.Ext.Get("offset"), "without an offset, the group may start after the first new messages")
+		config, err = r.admin.GroupConfig(r.Context(), r.master("g"), "late")
+		require.NoError(r, err)
+		require.EqualValues(r, 3, config.RetryMaxTimes)
+		require.Contains(r, fmt.Sprint(plan.Warnings), "has these topics, which return with it: Deleted")
 	})
 }

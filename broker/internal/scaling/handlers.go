@@ -78,6 +78,11 @@ func (k *Keeper) change(ctx context.Context, call remoting.Call[protocol.ChangeS
 		}
 		next = clone(next)
 	}
+	if c.Mode != nil && *c.Mode == protocol.ScalingOpen && len(c.Consumers) > 0 {
+		if err := k.seedReturningQueues(ctx, c.Consumers); err != nil {
+			return nil, err
+		}
+	}
 	status, err := k.setMode(ctx, &c, next)
 	if err != nil {
 		return nil, err
@@ -132,13 +137,20 @@ func (k *Keeper) topicsOf(c *protocol.ScalingChange) ([]topic.Config, error) {
 		if err := k.Topics.Check(configs[i]); err != nil {
 			return nil, err
 		}
-		for _, g := range c.Consumers[t.TopicName] {
-			if err := topic.CheckExisting(g); err != nil {
-				return nil, protocol.Errorf(protocol.InvalidParameter, "consumer group: %v", err)
-			}
+		if err := checkGroupNames(c.Consumers[t.TopicName]); err != nil {
+			return nil, err
 		}
 	}
 	return configs, nil
+}
+
+func checkGroupNames(groups []string) error {
+	for _, g := range groups {
+		if err := topic.CheckExisting(g); err != nil {
+			return protocol.Errorf(protocol.InvalidParameter, "consumer group: %v", err)
+		}
+	}
+	return nil
 }
 
 // putTopics first replicates the renewed pauses and the offsets of the new queues, so that no successor has the queues without
@@ -149,7 +161,11 @@ func (k *Keeper) putTopics(ctx context.Context, c *protocol.ScalingChange, next 
 		return err
 	}
 	for _, t := range configs {
-		k.seedOffsets(t, c.Consumers[t.Name])
+		var have int32
+		if old := k.Topics.Get(t.Name); old != nil {
+			have = old.ReadQueues
+		}
+		k.seedOffsets(t.Name, have, t.ReadQueues, c.Consumers[t.Name])
 	}
 	if err := errors.Join(k.Offsets.Persist(), k.commit(next)); err != nil {
 		return err
@@ -161,17 +177,30 @@ func (k *Keeper) putTopics(ctx context.Context, c *protocol.ScalingChange, next 
 	return k.Master.PutTopics(ctx, configs)
 }
 
-// seedOffsets makes consumer groups start at the beginning of the queues that a topic gains, whatever their consumeFromWhere.
-func (k *Keeper) seedOffsets(next topic.Config, groups []string) {
-	var have int32
-	if old := k.Topics.Get(next.Name); old != nil {
-		have = old.ReadQueues
+// seedReturningQueues replicates offsets for the consumer groups that began while this replica group was retired, before it accepts
+// sends again. It requires the turn.
+func (k *Keeper) seedReturningQueues(ctx context.Context, consumers map[string][]string) error {
+	for name, groups := range consumers {
+		if err := checkGroupNames(groups); err != nil {
+			return err
+		}
+		if t := k.Topics.Get(name); t != nil {
+			k.seedOffsets(name, 0, t.ReadQueues, groups)
+		}
 	}
-	for id := have; id < next.ReadQueues; id++ {
-		low, _ := k.Store.QueueBounds(next.Name, id)
+	if err := k.Offsets.Persist(); err != nil {
+		return err
+	}
+	return k.replicate(ctx)
+}
+
+// seedOffsets makes the consumer groups without an offset start at the beginning of a range of queues, whatever their consumeFromWhere.
+func (k *Keeper) seedOffsets(name string, from, end int32, groups []string) {
+	for id := from; id < end; id++ {
+		low, _ := k.Store.QueueBounds(name, id)
 		for _, g := range groups {
-			if k.Offsets.Query(g, next.Name, id) < 0 {
-				k.Offsets.Set(g, next.Name, id, max(low, 0))
+			if k.Offsets.Query(g, name, id) < 0 {
+				k.Offsets.Set(g, name, id, max(low, 0))
 			}
 		}
 	}
