@@ -132,6 +132,14 @@ func (c *Client) SetDrained(ctx context.Context, name string, drained, check boo
 // PlanRetire plans the start of a retirement. Topics that only this replica group has are created on the others. FinishRetirement
 // completes it.
 func (c *Client) PlanRetire(ctx context.Context, name string, o ScaleOptions) (*ScalePlan, error) {
+	plan, err := c.planRetire(ctx, name, o)
+	if err != nil && o.AllowReorder {
+		return c.planResume(ctx, err, waitsFor(name))
+	}
+	return plan, err
+}
+
+func (c *Client) planRetire(ctx context.Context, name string, o ScaleOptions) (*ScalePlan, error) {
 	info, err := c.Cluster(ctx)
 	if err != nil {
 		return nil, err
@@ -185,6 +193,11 @@ func (c *Client) plannerAround(ctx context.Context, info Cluster, b protocol.Bro
 	return c.newPlanner(ctx, groups, ScaleOptions{AllowReorder: o.AllowReorder})
 }
 
+// waitsFor selects the pauses that cannot end without a replica group.
+func waitsFor(name string) func(string, protocol.TopicPause) bool {
+	return func(_ string, p protocol.TopicPause) bool { return slices.Contains(p.Groups, name) }
+}
+
 func retireCause(name string) string { return "retire " + name }
 
 func (s *planner) retire(g *scaleGroup) error {
@@ -235,6 +248,14 @@ func (c *Client) leftBehind(ctx context.Context, g *scaleGroup) ([]protocol.Scal
 
 // PlanUnretire plans to return a retiring or retired replica group to the producers' routes. Its brokers must be running.
 func (c *Client) PlanUnretire(ctx context.Context, name string, o ScaleOptions) (*ScalePlan, error) {
+	plan, err := c.planUnretire(ctx, name, o)
+	if err != nil && o.AllowReorder {
+		return c.planResume(ctx, err, waitsFor(name))
+	}
+	return plan, err
+}
+
+func (c *Client) planUnretire(ctx context.Context, name string, o ScaleOptions) (*ScalePlan, error) {
 	info, err := c.Cluster(ctx)
 	if err != nil {
 		return nil, err
@@ -345,14 +366,13 @@ func (c *Client) finishRetirement(ctx context.Context, s *planner, g *scaleGroup
 		return Retirement{}, err
 	}
 	r := retirementOf(g.name, status)
-	involves := func(_ string, p protocol.TopicPause) bool { return slices.Contains(p.Groups, g.name) }
 	others := s.view.where(func(other *scaleGroup) bool { return other != g })
 	for _, other := range others.where(func(other *scaleGroup) bool { return len(other.state.Pauses) > 0 }) {
 		status, err := c.scalingStatus(ctx, other.addr, protocol.GetScalingRequest{Waits: true})
 		if err != nil {
 			return r, err
 		}
-		r.Waits = append(r.Waits, pauseWaitsOf(other.name, status, involves)...) // they could not ask a retired group
+		r.Waits = append(r.Waits, pauseWaitsOf(other.name, status, waitsFor(g.name))...) // they could not ask a retired group
 	}
 	if len(r.Waits) > 0 {
 		return r, nil

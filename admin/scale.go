@@ -51,6 +51,7 @@ type ScalePlan struct {
 	syncs   map[string][]string   // the replica groups that get a topic, with those that have it
 	revive  string                // a retired replica group that must register first
 	reverts string                // see protocol.ScalingChange.Reverts
+	blocked error                 // why the plan only ends pauses
 }
 
 // scaleStep is one replica group's part of a plan.
@@ -74,6 +75,32 @@ func newScalePlan() *ScalePlan {
 
 func (p *ScalePlan) warn(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
+}
+
+// planResume stands in for a plan with AllowReorder that has failed, as it does while a replica group is down. It ends the selected
+// pauses on the masters that respond, and returns cause if they have none.
+func (c *Client) planResume(ctx context.Context, cause error, selected func(string, protocol.TopicPause) bool) (*ScalePlan, error) {
+	info, err := c.Cluster(ctx)
+	if err != nil {
+		return nil, cause
+	}
+	p := newScalePlan()
+	var topics []string
+	for _, g := range c.scalingStates(ctx, slices.DeleteFunc(info.All(), func(b protocol.BrokerData) bool { return Master(b) == "" })) {
+		for topic, pause := range g.state.Pauses {
+			if selected(topic, pause) {
+				change := &p.step(g).change
+				change.Resume, topics = append(change.Resume, topic), append(topics, topic)
+			}
+		}
+	}
+	if len(topics) == 0 {
+		return nil, cause
+	}
+	p.blocked = cause
+	p.warn("--allow-reorder only ends the pauses of %s, which lets new messages overtake older ones with the same key; nothing else can change now: %v",
+		someNames(topics), cause)
+	return p, nil
 }
 
 // ApplyScale carries out a plan, and does not wait for its pauses to end. After a failure, make a new plan and apply that.
@@ -114,6 +141,9 @@ func (c *Client) ApplyScale(ctx context.Context, p *ScalePlan) error {
 	}
 	if err != nil {
 		return fmt.Errorf("%w\n%w: the change may be applied in part; repeat the command", err, ErrIncomplete)
+	}
+	if p.blocked != nil {
+		return fmt.Errorf("%w\n%w: the pauses have ended on the masters that respond, and nothing else was changed", p.blocked, ErrIncomplete)
 	}
 	return nil
 }

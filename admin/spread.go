@@ -19,6 +19,14 @@ func (c *Client) PlanSpread(ctx context.Context, topics []string, o ScaleOptions
 		return nil, fmt.Errorf("the number of queues must be from 1 to %d", queuesMax)
 	}
 	topics = slices.Compact(slices.Sorted(slices.Values(topics)))
+	plan, err := c.planSpread(ctx, topics, o)
+	if err != nil && o.AllowReorder {
+		return c.planResume(ctx, err, func(topic string, _ protocol.TopicPause) bool { return slices.Contains(topics, topic) })
+	}
+	return plan, err
+}
+
+func (c *Client) planSpread(ctx context.Context, topics []string, o ScaleOptions) (*ScalePlan, error) {
 	info, err := c.Cluster(ctx)
 	if err != nil {
 		return nil, err

@@ -50,3 +50,44 @@ func TestUndoOfARetirementBringsTheGroupUpToDate(t *testing.T) {
 		require.Contains(r, fmt.Sprint(plan.Warnings), "has these topics, which return with it: Deleted")
 	})
 }
+
+func TestAllowReorderEndsAPauseWhileAGroupIsDown(t *testing.T) {
+	reorder := admin.ScaleOptions{AllowReorder: true}
+	for name, plan := range map[string]func(*scaleRig, admin.ScaleOptions) (*admin.ScalePlan, error){
+		"spread": func(r *scaleRig, o admin.ScaleOptions) (*admin.ScalePlan, error) {
+			return r.admin.PlanSpread(r.Context(), []string{"T"}, o)
+		},
+		"retire": func(r *scaleRig, o admin.ScaleOptions) (*admin.ScalePlan, error) {
+			return r.admin.PlanRetire(r.Context(), "g", o)
+		},
+		"undo": func(r *scaleRig, o admin.ScaleOptions) (*admin.ScalePlan, error) {
+			return r.admin.PlanUnretire(r.Context(), "g", o)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) {
+				r := &scaleRig{Cluster: rig, g: rig.ControlledGroup("g", 2, slowTimers), h: rig.ControlledGroup("h", 2, slowTimers), admin: rig.Admin()}
+				master := r.g.Settled()
+				r.h.Settled()
+				r.backlog()
+				r.retire()
+				r.g.Kill(1 - master)
+				r.g.Kill(master)
+				cluster.Wait(r, func() bool {
+					info, err := r.admin.Cluster(r.Context())
+					return err == nil && len(info.BrokerAddrTable) == 1
+				})
+				_, err := plan(r, admin.ScaleOptions{})
+				require.Error(r, err)
+				r.requireSend(protocol.SystemBusy, "T", "h")
+
+				p, err := plan(r, reorder)
+				require.NoError(r, err)
+				require.Contains(r, fmt.Sprint(p.Warnings), "overtake")
+				require.ErrorIs(r, r.admin.ApplyScale(r.Context(), p), admin.ErrIncomplete)
+				r.requireSend(protocol.Success, "T", "h")
+			})
+		})
+	}
+}
