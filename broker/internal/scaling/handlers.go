@@ -95,7 +95,7 @@ func (k *Keeper) admit(ctx context.Context, c *protocol.ScalingChange) (*protoco
 	if err := k.Master.Prove(ctx); err != nil {
 		return nil, err
 	}
-	if err := k.Master.Supported(); err != nil {
+	if err := k.Master.Supported(); err != nil && !onlyOpens(c) {
 		return nil, protocol.Errorf(protocol.VersionNotSupported, "%v", err)
 	}
 	next, err := apply(k.state.Load(), c)
