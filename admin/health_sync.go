@@ -32,7 +32,7 @@ func (c *Client) syncWarnings(ctx context.Context, groups []*ReplicaGroup) (all 
 	}
 	states = slices.DeleteFunc(states, func(s *sharedState) bool { return s.err != nil })
 	for _, s := range states {
-		missing, different := s.compare(states)
+		missing, different := c.compareShared(ctx, s, states)
 		if len(missing) > 0 {
 			all = append(all, Problem{s.BrokerName, "it lacks what other replica groups have: " + someNames(missing), "quorate cluster sync " + s.BrokerName, false})
 		}
@@ -46,12 +46,12 @@ func (c *Client) syncWarnings(ctx context.Context, groups []*ReplicaGroup) (all 
 	return all
 }
 
-// compare ignores the consumer groups that clients create when they need them.
-func (s *sharedState) compare(others []*sharedState) (missing, different []string) {
+// compareShared ignores the consumer groups that clients create when they need them, and the modes of topics that s lacks.
+func (c *Client) compareShared(ctx context.Context, s *sharedState, others []*sharedState) (missing, different []string) {
 	for _, other := range others {
 		for key, want := range other.entries {
 			switch have, exists := s.entries[key]; {
-			case other.Cluster != s.Cluster:
+			case other.Cluster != s.Cluster, !exists && c.lacksTopicOf(ctx, s, want):
 			case !exists && (!want.automatic || !s.autoCreates):
 				missing = append(missing, fmt.Sprintf("%s %q", key.kind, key.name))
 			case exists && have.text != want.text:

@@ -139,6 +139,9 @@ func (c *Client) ApplyScale(ctx context.Context, p *ScalePlan) error {
 			return change
 		})
 	}
+	if err == nil && len(p.Placed) > 0 { // a broker accepts consume modes only for the topics that it has
+		err = c.syncTargets(ctx, p)
+	}
 	if err != nil {
 		return fmt.Errorf("%w\n%w: the change may be applied in part; repeat the command", err, ErrIncomplete)
 	}
@@ -175,6 +178,11 @@ func (c *Client) prepareScale(ctx context.Context, p *ScalePlan) error {
 	if err := check(true); err != nil {
 		return err
 	}
+	return c.syncTargets(ctx, p)
+}
+
+func (c *Client) syncTargets(ctx context.Context, p *ScalePlan) error {
+	p.Notes = nil
 	for _, target := range slices.Sorted(maps.Keys(p.syncs)) {
 		switch _, err := c.SyncGroups(ctx, SyncOptions{Target: target, From: p.syncs[target]}); {
 		case errors.Is(err, ErrDiffers):

@@ -61,10 +61,13 @@ func (c *Client) SyncGroups(ctx context.Context, o SyncOptions) ([]SyncItem, err
 			continue
 		}
 		for _, step := range planSync(target, all, o) {
+			if c.lacksTopicOf(ctx, target, step.entry) {
+				continue
+			}
 			if step.Result == syncKept {
 				kept++
 			} else if !o.DryRun {
-				if err := step.put(ctx, target); err != nil {
+				if err := step.entry.put(ctx, target); err != nil {
 					return items, fmt.Errorf("copy %s %q to %s: %w; repeat the command", step.Kind, step.Name, step.Group, err)
 				}
 			}
@@ -113,7 +116,7 @@ func (c *Client) groupsToSync(ctx context.Context, o SyncOptions) ([]protocol.Br
 
 type syncStep struct {
 	SyncItem
-	put func(context.Context, *sharedState) error
+	entry sharedEntry
 }
 
 // planSync lists the entries in which target differs from the other groups of its cluster.
@@ -137,7 +140,7 @@ func planSync(target *sharedState, all []*sharedState, o SyncOptions) (steps []s
 	}) {
 		source := wanted[key]
 		if result, reason := decideSync(key, target, source, witnesses, o); result != "" {
-			steps = append(steps, syncStep{SyncItem{target.BrokerName, key.kind.String(), key.name, result, reason}, source.entries[key].put})
+			steps = append(steps, syncStep{SyncItem{target.BrokerName, key.kind.String(), key.name, result, reason}, source.entries[key]})
 		}
 	}
 	return steps

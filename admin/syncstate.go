@@ -39,6 +39,7 @@ type sharedKey struct {
 type sharedEntry struct {
 	text      string    // equal for equal entries; may contain a password
 	owner     sharedKey // the entry whose deletion also deletes this one
+	topic     string    // if set, only a replica group with this topic accepts the entry
 	automatic bool      // a client's first request creates the same entry
 	put       func(ctx context.Context, target *sharedState) error
 }
@@ -61,6 +62,15 @@ type sharedState struct {
 func (s *sharedState) hasDeleted(key sharedKey) bool {
 	_, exists := s.entries[key]
 	return s.deleted[key] && !exists
+}
+
+// lacksTopicOf reports whether an entry does not apply to s. A broker that cannot be asked may have the topic.
+func (c *Client) lacksTopicOf(ctx context.Context, s *sharedState, e sharedEntry) bool {
+	if e.topic == "" {
+		return false
+	}
+	_, err := c.TopicConfig(ctx, Master(s.BrokerData), e.topic)
+	return Is(err, protocol.TopicNotExist)
 }
 
 // readShared fills s from its master. Without forCopy it needs no superuser, and its users cannot be copied.
@@ -235,7 +245,7 @@ func (c *Client) readSharedModes(ctx context.Context, s *sharedState) error {
 	for topic, groups := range all.MessageRequestModeMap {
 		for group, mode := range groups {
 			s.entries[sharedKey{sharedMode, group + "@" + topic}] = sharedEntry{
-				text: fmt.Sprint(mode), owner: sharedKey{sharedGroup, group},
+				text: fmt.Sprint(mode), owner: sharedKey{sharedGroup, group}, topic: topic,
 				put: func(ctx context.Context, target *sharedState) error {
 					return c.SetConsumeMode(ctx, Master(target.BrokerData), mode)
 				},
