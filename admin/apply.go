@@ -35,7 +35,27 @@ func (c *Client) EachMaster(ctx context.Context, cluster string, fn func(addr st
 	if err != nil {
 		return err
 	}
-	return eachMaster(groups, fn)
+	return c.eachGroup(ctx, groups, func(b protocol.BrokerData) error { return fn(Master(b)) })
+}
+
+// eachGroup calls fn for each of the registered groups that has a master. The error also names the replica groups whose brokers are
+// all down, which would return without the change. The NameServers no longer list those, so they are found only if a Controller responds.
+func (c *Client) eachGroup(ctx context.Context, groups []protocol.BrokerData, fn func(protocol.BrokerData) error) error {
+	missed := missedGroups(groups, fn) // first, so that a stalled Controller cannot delay a revocation
+	down := c.unregistered(ctx, groups)
+	for _, name := range down {
+		missed = append(missed, fmt.Errorf("%w (if the replica group is permanently lost, run quorate node forget %s); missed %[2]s", errNoMaster, name))
+	}
+	return incomplete(missed, len(groups)+len(down))
+}
+
+// DownGroups names the replica groups whose brokers are all down, as far as a Controller knows them.
+func (c *Client) DownGroups(ctx context.Context) ([]string, error) {
+	groups, err := c.groupsOf(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	return c.unregistered(ctx, groups), nil
 }
 
 // EachBroker is EachMaster for masters and replicas.

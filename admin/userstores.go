@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -15,22 +14,13 @@ import (
 const unregisteredTimeout = 3 * time.Second
 
 // EachUserStore calls fn for every broker of a cluster ("" is every cluster) that stores users and rules: the masters, and the
-// replicas of RocketMQ masters, which do not replicate them. It continues after a failure.
-//
-// The error also names the replica groups whose brokers are all down, which would return with their old users. The NameServers
-// no longer list those, so they are found only if a Controller responds.
+// replicas of RocketMQ masters, which do not replicate them. It continues after a failure, and its error is as in EachMaster.
 func (c *Client) EachUserStore(ctx context.Context, cluster string, fn func(addr string) error) error {
 	groups, err := c.groupsOf(ctx, cluster)
 	if err != nil {
 		return err
 	}
-	// First, so that a stalled Controller cannot delay a revocation.
-	missed := missedGroups(groups, func(b protocol.BrokerData) error { return c.userStores(ctx, b, fn) })
-	down := c.unregistered(ctx, groups)
-	for _, name := range down {
-		missed = append(missed, fmt.Errorf("%w (if the replica group is permanently lost, run quorate node forget %s); missed %[2]s", errNoMaster, name))
-	}
-	return incomplete(missed, len(groups)+len(down))
+	return c.eachGroup(ctx, groups, func(b protocol.BrokerData) error { return c.userStores(ctx, b, fn) })
 }
 
 // EachUserStoreOf is EachUserStore for the replica group that has a broker name.

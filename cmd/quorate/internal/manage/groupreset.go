@@ -96,6 +96,13 @@ func (r *groupReset) run(cmd *cobra.Command, group string) error {
 		if err := errors.Join(err, p.Err()); err != nil {
 			return err
 		}
+		down, err := a.DownGroups(ctx)
+		if err != nil {
+			return err
+		}
+		for _, name := range down {
+			cli.Note(cmd, "warning: replica group %s is down; if it has queues of %s, repeat the reset when it has returned", name, r.Topic)
+		}
 		effect := fmt.Sprintf("skips %d and repeats %d message(s) in %d queue(s)", p.Skipped, p.Repeated, len(p.Moves))
 		if r.dryRun {
 			defer cli.Note(cmd, "dry run, nothing was changed: the reset %s", effect)
