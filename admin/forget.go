@@ -74,6 +74,24 @@ func (c *Client) ForgetBrokers(ctx context.Context, controllers []string, broker
 			return err
 		}
 	}
+	if len(ids) > 0 {
+		return nil
+	}
+	return c.forgetRetirement(ctx, brokerName)
+}
+
+// forgetRetirement makes the other replica groups drop their record of a retired one. An outage of a new group with that name would
+// otherwise pass for its retirement.
+func (c *Client) forgetRetirement(ctx context.Context, name string) error {
+	info, err := c.Cluster(ctx)
+	if err != nil {
+		return nil //nolint:nilerr // Controllers can be named without any NameServer; topic spread drops the record too
+	}
+	for _, g := range c.scalingStates(ctx, info.All()).where(func(g *scaleGroup) bool { return g.state.Retired[name] != nil }) {
+		if _, err := c.changeScaling(ctx, g.addr, protocol.ScalingChange{Retired: map[string][]string{name: {}}}); err != nil {
+			return fmt.Errorf("replica group %s still counts %s as retired; repeat the command: %w", g.name, name, err)
+		}
+	}
 	return nil
 }
 

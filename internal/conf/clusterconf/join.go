@@ -57,7 +57,8 @@ func (c *cluster) modelBroker(brokerName string, hosts []host) (member, error) {
 		case listed && group != brokerName:
 			return member{}, fmt.Errorf("%w: %s is already a host of this cluster; a new replica group needs new hosts", ErrSpec, m.name)
 		case !listed && group == brokerName:
-			return member{}, fmt.Errorf("%w: the replica group %s exists, with the host %s; choose another --broker-name", ErrSpec, group, m.name)
+			return member{}, fmt.Errorf("%w: the replica group %s exists, with the host %s; choose another --broker-name or, "+
+				"if that group is retired and forgotten, delete its hosts' directories", ErrSpec, group, m.name)
 		case m.files[brokerFile] != nil:
 			brokers = append(brokers, m)
 		}

@@ -34,6 +34,9 @@ func newNodeForget() *cobra.Command {
 				result := cli.Fields{"broker": args[0], "forgotten": plan.IDs}
 				if len(plan.IDs) == 0 {
 					cli.Note(cmd, "warning: the Controllers know no such broker; see quorate controllers status")
+					if err := a.ForgetBrokers(ctx, admin.SplitAddresses(controllers), args[0], ids...); err != nil { // finishes an interrupted call
+						return err
+					}
 					return cli.Emit(cmd, result, "nothing to forget")
 				}
 				brokers := cli.Only(len(plan.IDs) > 1, "s") + " " + strings.Trim(fmt.Sprint(plan.IDs), "[]") + " of " + args[0]
