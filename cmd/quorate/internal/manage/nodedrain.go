@@ -3,16 +3,19 @@ package manage
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
 func newNodeDrain() *cobra.Command {
-	var undo bool
+	var undo, yes bool
 	cmd := &cobra.Command{
 		Use: "drain NAME", Short: "Move producers away from a replica group by revoking its write permission", Args: cli.Args(1, "NAME"),
 		Aliases: []string{"stop-writes"},
@@ -21,17 +24,18 @@ func newNodeDrain() *cobra.Command {
 		Example: "  quorate node drain broker-a\n  quorate node drain broker-a --undo",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
-				return drainGroup(ctx, cmd, a, r, args[0], undo)
+				return drainGroup(ctx, cmd, a, r, args[0], undo, yes)
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&undo, "undo", false, "restore the write permission")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before stopping or reordering sends")
 	return cmd
 }
 
 // drainGroup changes the NameServers, which takes effect at once, and then the replica group, whose registrations keep it so.
-func drainGroup(ctx context.Context, cmd *cobra.Command, a *admin.Client, r *cli.Results, name string, undo bool) error {
-	durable, err := checkDrain(ctx, cmd, a, name, undo)
+func drainGroup(ctx context.Context, cmd *cobra.Command, a *admin.Client, r *cli.Results, name string, undo, yes bool) error {
+	durable, err := checkDrain(ctx, cmd, a, name, undo, yes)
 	if err != nil {
 		return err
 	}
@@ -68,7 +72,7 @@ func drainGroup(ctx context.Context, cmd *cobra.Command, a *admin.Client, r *cli
 }
 
 // checkDrain reports whether the replica group can keep the state itself, and warns of what a drain does not guarantee.
-func checkDrain(ctx context.Context, cmd *cobra.Command, a *admin.Client, name string, undo bool) (durable bool, err error) {
+func checkDrain(ctx context.Context, cmd *cobra.Command, a *admin.Client, name string, undo, yes bool) (durable bool, err error) {
 	switch err := a.SetDrained(ctx, name, !undo, true); {
 	case errors.Is(err, admin.ErrNotFound):
 		cli.Note(cmd, "warning: %v", err)
@@ -83,9 +87,24 @@ func checkDrain(ctx context.Context, cmd *cobra.Command, a *admin.Client, name s
 		return false, err
 	}
 	ordered, err := a.OrderedTopicsOf(ctx, name)
-	for _, topic := range cli.SortedKeys(ordered) {
-		cli.Note(cmd, "warning: topic %s is ordered (%s), and its keys move to other queues, which may reorder messages; quorate node retire keeps the order",
-			topic, ordered[topic])
+	if err != nil {
+		return false, err
 	}
-	return true, err
+	var warnings []string
+	for _, topic := range cli.SortedKeys(ordered) {
+		warnings = append(warnings, fmt.Sprintf("topic %s is ordered (%s), and its keys move to other queues, which may reorder messages; "+
+			"quorate node retire keeps the order", topic, ordered[topic]))
+	}
+	if !undo && isLastWritable(ctx, a, name) {
+		warnings = append(warnings, "no other replica group accepts sends, so every send will fail until quorate node drain "+name+" --undo")
+	}
+	return true, cli.ConfirmOnTerminal(cmd, yes, warnings...)
+}
+
+// isLastWritable reads the route of a topic that every broker registers as writable. Without that route, it reports false.
+func isLastWritable(ctx context.Context, a *admin.Client, name string) bool {
+	route, err := a.Route(ctx, names.SelfTest)
+	return err == nil && !slices.ContainsFunc(route.QueueDatas, func(q protocol.QueueData) bool {
+		return q.BrokerName != name && q.Perm&protocol.PermWrite != 0
+	})
 }
