@@ -34,6 +34,26 @@ func eachMaster(ctx context.Context, a *admin.Client, cluster, broker string, fn
 	return fn(addr)
 }
 
+// eachHolder is eachMaster for a change to an existing topic or consumer group, which need not be on every replica group. It
+// skips the masters at which fn fails with the code absent, unless all do.
+func eachHolder(ctx context.Context, a *admin.Client, cluster, broker string, absent protocol.ResponseCode, fn func(addr string) error) error {
+	var lacking error
+	held := false
+	err := eachMaster(ctx, a, cluster, broker, func(addr string) error {
+		err := fn(addr)
+		if admin.Is(err, absent) {
+			lacking = err
+			return nil
+		}
+		held = true
+		return err
+	})
+	if !held {
+		return errors.Join(lacking, err)
+	}
+	return err
+}
+
 // eachMember applies a change that is not replicated: to one address, or to every member of a named replica group.
 func eachMember(ctx context.Context, cmd *cobra.Command, a *admin.Client, broker string, fn func(addr string) error) error {
 	if isAddress(broker) {

@@ -87,6 +87,7 @@ type groupChange struct {
 	cluster, broker                     string
 	enable, fromMin, broadcast, orderly bool
 	retryMax, retryQueues               int32
+	yes                                 bool
 }
 
 func newGroupPut(verb string) *cobra.Command {
@@ -107,12 +108,20 @@ func newGroupPut(verb string) *cobra.Command {
 	f.BoolVar(&change.orderly, "orderly", false, "the group consumes in order")
 	f.Int32Var(&change.retryMax, "retry-max", 16, "retries before a message goes to the dead-letter queue")
 	f.Int32Var(&change.retryQueues, "retry-queues", 1, "queues of the group's retry topic")
+	if verb == "create" {
+		f.BoolVarP(&change.yes, "yes", "y", false, "do not ask before replacing the settings of an existing group")
+	}
 	addPlaceFlags(cmd, &change.cluster, &change.broker)
 	return cmd
 }
 
 func (c *groupChange) put(ctx context.Context, r *cli.Results, a *admin.Client, verb, group string) error {
-	return eachMaster(ctx, a, c.cluster, c.broker, func(addr string) (err error) {
+	if verb == "create" {
+		if err := c.confirmReplacement(ctx, r.Cmd, a, group); err != nil {
+			return err
+		}
+	}
+	return eachHolder(ctx, a, c.cluster, c.broker, protocol.SubscriptionGroupNotExist, func(addr string) (err error) {
 		g := admin.NewGroup(group)
 		if verb == "update" {
 			if g, err = a.GroupConfig(ctx, addr, group); err != nil {
@@ -125,6 +134,32 @@ func (c *groupChange) put(ctx context.Context, r *cli.Results, a *admin.Client, 
 		}
 		return r.Add(cli.Fields{"group": group, "address": addr}, "%sd group %s at %s", verb, group, addr)
 	})
+}
+
+// confirmReplacement warns if create would change the settings of an existing group, and asks on a terminal.
+func (c *groupChange) confirmReplacement(ctx context.Context, cmd *cobra.Command, a *admin.Client, group string) error {
+	addrs, err := chosen(ctx, a, c.cluster, c.broker)
+	if err != nil {
+		return err
+	}
+	wanted := admin.NewGroup(group)
+	c.apply(cmd, &wanted)
+	for _, addr := range addrs {
+		// A broker that cannot be read fails the change too, unless the user may only write.
+		if has, err := a.HasGroup(ctx, addr, group); err != nil || !has {
+			continue
+		}
+		if g, err := a.GroupConfig(ctx, addr, group); err == nil && groupFlags(g) != groupFlags(wanted) {
+			return cli.ConfirmOnTerminal(cmd, c.yes, fmt.Sprintf("consumer group %s exists at %s with %s, and create replaces these settings; "+
+				"quorate group update changes only those that you give", group, addr, groupFlags(g)))
+		}
+	}
+	return nil
+}
+
+func groupFlags(g protocol.SubscriptionGroupConfig) string {
+	return fmt.Sprintf("--enable=%t --from-min=%t --broadcast=%t --orderly=%t --retry-max=%d --retry-queues=%d",
+		g.ConsumeEnable, g.ConsumeFromMinEnable, g.ConsumeBroadcastEnable, g.ConsumeMessageOrderly, g.RetryMaxTimes, g.RetryQueueNums)
 }
 
 // apply sets what was given on the command line.
@@ -219,12 +254,21 @@ func newGroupConfig() *cobra.Command {
 					return err
 				}
 				t := cli.NewTable("broker", "enable", "from min", "broadcast", "orderly", "retry queues", "retry max")
+				var lacking []string
 				for _, addr := range addrs {
 					g, err := a.GroupConfig(ctx, addr, args[0])
+					if admin.Is(err, protocol.SubscriptionGroupNotExist) {
+						if lacking = append(lacking, addr); len(lacking) < len(addrs) {
+							continue
+						}
+					}
 					if err != nil {
 						return err
 					}
 					t.Add(addr, g.ConsumeEnable, g.ConsumeFromMinEnable, g.ConsumeBroadcastEnable, g.ConsumeMessageOrderly, g.RetryQueueNums, g.RetryMaxTimes)
+				}
+				if len(lacking) > 0 {
+					cli.Note(cmd, "the group is not at %s; quorate cluster sync copies it there", strings.Join(lacking, ", "))
 				}
 				return t.Print(cmd)
 			})

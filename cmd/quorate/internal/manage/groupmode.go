@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/protocol"
 )
 
 func newGroupSetMode() *cobra.Command {
@@ -24,7 +25,7 @@ func newGroupSetMode() *cobra.Command {
 				return cli.Usage(err)
 			}
 			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
-				return eachMaster(ctx, a, cluster, broker, func(addr string) error {
+				return eachHolder(ctx, a, cluster, broker, protocol.TopicNotExist, func(addr string) error {
 					if err := a.SetConsumeMode(ctx, addr, m); err != nil {
 						return err
 					}

@@ -134,7 +134,7 @@ func (c *topicChange) put(ctx context.Context, r *cli.Results, a *admin.Client, 
 	if err := c.confirm(ctx, r.Cmd, a, topic, verb == "create", func(t *protocol.TopicConfig) error { return c.apply(r.Cmd, t) }); err != nil {
 		return err
 	}
-	return eachMaster(ctx, a, c.cluster, c.broker, func(addr string) (err error) {
+	return eachHolder(ctx, a, c.cluster, c.broker, protocol.TopicNotExist, func(addr string) (err error) {
 		t := admin.NewTopic(topic)
 		if verb == "update" {
 			if t, err = a.TopicConfig(ctx, addr, topic); err != nil {
@@ -166,7 +166,7 @@ func (c *topicChange) confirm(ctx context.Context, cmd *cobra.Command, a *admin.
 			if change.Before, err = a.TopicConfig(ctx, addr, topic); admin.Is(err, protocol.NoPermission) {
 				return err
 			} else if err != nil {
-				continue // the change fails there too, and reports it
+				continue // the change skips that broker, or fails there too and reports it
 			}
 			change.After = change.Before
 		}
@@ -324,7 +324,7 @@ func newTopicPerm() *cobra.Command {
 				if err := c.confirm(ctx, cmd, a, args[0], false, func(t *protocol.TopicConfig) error { t.Perm = perm; return nil }); err != nil {
 					return err
 				}
-				return eachMaster(ctx, a, c.cluster, c.broker, func(addr string) error {
+				return eachHolder(ctx, a, c.cluster, c.broker, protocol.TopicNotExist, func(addr string) error {
 					t, err := a.TopicConfig(ctx, addr, args[0])
 					if err != nil {
 						return err
