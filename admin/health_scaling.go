@@ -64,7 +64,7 @@ func (c *Client) scalingWarnings(ctx context.Context, groups []*ReplicaGroup) (a
 			waits := pauseWaitsOf(g.Name, status, func(name string, _ protocol.TopicPause) bool { return name == topic })
 			all = append(all, Problem{
 				g.Name, fmt.Sprintf("ordered topic %s is paused, so its sends are refused; waiting for %s", topic, DescribeWaits(waits)),
-				"let its consumers catch up, and the pause ends by itself; to end it now, repeat the command with --allow-reorder", true,
+				"let its consumers catch up, and the pause ends by itself; to end it now, repeat topic spread or node retire with --allow-reorder", true,
 			})
 		}
 		if status.State.Mode == protocol.ScalingRetiring {

@@ -290,7 +290,7 @@ func (c *Client) requireGroupAt(ctx context.Context, addr, group string) error {
 		return nil
 	}
 	if err == nil && !has {
-		return fmt.Errorf("consumer group %q %w at %s; create it there with quorate cluster sync", group, ErrNotFound, addr)
+		return fmt.Errorf("consumer group %q %w at %s; if another replica group has it, copy it with quorate cluster sync", group, ErrNotFound, addr)
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
@@ -45,7 +46,7 @@ func ConfirmOnTerminal(cmd *cobra.Command, yes bool, warnings ...string) error {
 	if in, ok := cmd.InOrStdin().(*os.File); !ok || !term.IsTerminal(int(in.Fd())) {
 		return nil
 	}
-	return Confirm(cmd, yes, "run "+cmd.CommandPath())
+	return Confirm(cmd, yes, strings.Join(append([]string{"run", cmd.CommandPath()}, cmd.Flags().Args()...), " "))
 }
 
 // ReadTextInput reads a file, or standard input for "-", as UTF-8.
