@@ -292,8 +292,8 @@ func (c *Client) planUnretire(ctx context.Context, name string, o ScaleOptions) 
 
 // warnOfMissedChanges names what a sync cannot repair. The retirement gave every topic of g to another replica group.
 func (s *planner) warnOfMissedChanges(g *scaleGroup) {
-	s.warn("replica group %s has missed all changes since its retirement, so deleted users and old passwords may work there; "+
-		"afterwards, repeat the changes that quorate cluster health names", g.name)
+	s.warn("replica group %s has missed all deletions since its retirement, so deleted users may work there; "+
+		"afterwards, repeat those that quorate cluster health names", g.name)
 	deleted := slices.DeleteFunc(slices.Collect(maps.Keys(g.topics)), func(topic string) bool { return len(s.view.holders(topic)) > 1 })
 	if len(deleted) > 0 {
 		s.warn("only %s has these topics, which return with it: %s; if you have deleted them since, delete them again", g.name, someNames(deleted))

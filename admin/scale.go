@@ -181,10 +181,11 @@ func (c *Client) prepareScale(ctx context.Context, p *ScalePlan) error {
 	return c.syncTargets(ctx, p)
 }
 
+// syncTargets overwrites only in a group that was retired: it has missed every change since, including revoked rights.
 func (c *Client) syncTargets(ctx context.Context, p *ScalePlan) error {
 	p.Notes = nil
 	for _, target := range slices.Sorted(maps.Keys(p.syncs)) {
-		switch _, err := c.SyncGroups(ctx, SyncOptions{Target: target, From: p.syncs[target]}); {
+		switch _, err := c.SyncGroups(ctx, SyncOptions{Target: target, From: p.syncs[target], Overwrite: target == p.revive}); {
 		case errors.Is(err, ErrDiffers):
 			p.Notes = append(p.Notes, err.Error())
 		case err != nil:

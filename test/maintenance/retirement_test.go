@@ -31,8 +31,13 @@ func TestRetirementLeavesTheRestOfAResentDeadLetterQueue(t *testing.T) {
 func TestUndoOfARetirementBringsTheGroupUpToDate(t *testing.T) {
 	scaleTest(t, true, func(r *scaleRig) {
 		r.put("g", "Deleted", false)
+		changed := admin.NewGroup("changed")
+		changed.RetryMaxTimes = 5
+		require.NoError(r, r.admin.PutGroup(r.Context(), r.master("g"), changed))
 		r.retire()
 		r.awaitWaits()
+		changed.ConsumeEnable = false
+		require.NoError(r, r.admin.PutGroup(r.Context(), r.master("h"), changed))
 		r.commit("h", "late", "T", 0)
 		config, err := r.admin.GroupConfig(r.Context(), r.master("h"), "late")
 		require.NoError(r, err)
@@ -47,6 +52,9 @@ func TestUndoOfARetirementBringsTheGroupUpToDate(t *testing.T) {
 		config, err = r.admin.GroupConfig(r.Context(), r.master("g"), "late")
 		require.NoError(r, err)
 		require.EqualValues(r, 3, config.RetryMaxTimes)
+		config, err = r.admin.GroupConfig(r.Context(), r.master("g"), "changed")
+		require.NoError(r, err)
+		require.False(r, config.ConsumeEnable, "a revocation from the time of the retirement")
 		require.Contains(r, fmt.Sprint(plan.Warnings), "has these topics, which return with it: Deleted")
 	})
 }
