@@ -74,7 +74,7 @@ func Fold(err error) string {
 	for line := range strings.SplitSeq(err.Error(), "\n") {
 		cause, place := line, ""
 		if m := request.FindStringSubmatch(line); m != nil {
-			cause, place = m[1], cmp.Or(m[3], "at "+m[2])
+			cause, place = strings.ReplaceAll(m[1], "connect to "+m[2]+": ", ""), cmp.Or(m[3], "at "+m[2])
 		}
 		if i := slices.IndexFunc(responses, func(r *protocol.Error) bool { return r.Remark != "" && strings.HasSuffix(cause, r.Remark) }); i >= 0 {
 			cause = responses[i].Remark

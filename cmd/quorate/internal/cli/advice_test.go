@@ -17,6 +17,9 @@ func TestFoldKeepsEveryCauseAndPlace(t *testing.T) {
 	}
 	err := errors.Join(fmt.Errorf("topic T: %w", denied(0)), denied(1), refused("b:1"), refused("c:1"), fmt.Errorf("%w; missed h", refused("d:1")), errors.New("x\nx"))
 	require.Equal(t, "topic T: code 16: denied (no rule) (pull T:0 at a:1)\nconnection refused (SEND at b:1); also at c:1; also missed h\nx\nx", Fold(err))
+
+	wrongKey := func(addr string) error { return fmt.Errorf("connect to %s: wrong key (SEND at %[1]s)", addr) }
+	require.Equal(t, "connect to b:1: wrong key (SEND at b:1); also at c:1", Fold(errors.Join(wrongKey("b:1"), wrongKey("c:1"))))
 }
 
 func TestAdviceFitsTheRefusal(t *testing.T) {
