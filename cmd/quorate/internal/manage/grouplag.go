@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/protocol"
 )
 
 func newGroupLag() *cobra.Command {
@@ -25,6 +26,11 @@ func newGroupLag() *cobra.Command {
 
 func showLag(ctx context.Context, cmd *cobra.Command, a *admin.Client, group, topic string) error {
 	stats, err := a.ConsumeStats(ctx, group, topic)
+	if err != nil && topic != "" {
+		if _, missing := a.Route(ctx, topic); admin.Is(missing, protocol.TopicNotExist) {
+			return missing
+		}
+	}
 	if err != nil {
 		return a.ExplainGroup(ctx, group, err)
 	}

@@ -44,6 +44,9 @@ func listBrokers(cmd *cobra.Command, _ []string) error {
 		slices.SortStableFunc(topology.Groups, func(a, b *admin.ReplicaGroup) int { return cmp.Compare(a.Cluster, b.Cluster) })
 		t := cli.NewTable("cluster", "broker", "id", "address", "version", "in tps", "out tps", "disk", "role")
 		for _, g := range topology.Groups {
+			if len(g.Members) > 0 && g.Members[0].Runtime["scalingMode"] != "" {
+				cli.Note(cmd, "replica group %s is %s, so producers do not use it", g.Name, g.Members[0].Runtime["scalingMode"])
+			}
 			for _, m := range g.Members {
 				if m.RouteID < 0 {
 					cli.Note(cmd, "warning: %s %s is not registered; see quorate cluster health", g.Name, m)

@@ -52,6 +52,8 @@ func TestSpreadAndRetireCommands(t *testing.T) {
 			"sends will be refused", "created topic orders with 1 queues on h", "timed out waiting for consumer group c to consume 1 messages")
 		expect(cli.ExitOK, "topic spread orders --allow-reorder", "overtake")
 		expect(cli.ExitOK, "node drain g", "may reorder", "topics of g changed")
+		expect(cli.ExitOK, "cluster ls", "replica group g is drained")
+		expect(cli.ExitFailed, "group lag local --topic ordrs", `topic "ordrs" does not exist`)
 		expect(cli.ExitOK, "node drain g --undo")
 
 		expect(cli.ExitFailed, "node retire g --timeout 0 --allow-reorder", "1 messages of topic unread", "consumer group c", "still retiring")
