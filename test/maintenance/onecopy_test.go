@@ -10,7 +10,7 @@ func TestStoppedMasterOfOneCopyGetsASuccessor(t *testing.T) {
 	t.Parallel()
 	for _, passOn := range []string{"0", "35000"} {
 		t.Run("passOnMillis="+passOn, func(t *testing.T) {
-			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+			cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) {
 				g := rig.ControlledGroup("g", 3, cluster.Keys{"inSyncReplicas": "1", "passOnMillis": passOn})
 				master := g.Settled()
 				g.OK(g.SendTo(master, "T", "before", ""))
