@@ -116,3 +116,31 @@ func TestDrainCanBeUndoneWithAnOlderReplica(t *testing.T) {
 		r.awaitWritable("T", "g")
 	})
 }
+
+func TestHealthReportsAGroupThatReusesARetiredName(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) {
+		r := &scaleRig{Cluster: rig, g: rig.ControlledGroup("g", 2, slowTimers), h: rig.ControlledGroup("h", 2, slowTimers), admin: rig.Admin()}
+		r.g.Settled()
+		r.h.Settled()
+		r.put("g", "T", false)
+		r.retire()
+		r.awaitWaits()
+		r.g.Stop(0)
+		r.g.Stop(1)
+		require.NoError(r, r.admin.ForgetBrokers(r.Context(), nil, "g"))
+		require.Equal(r, "[]", r.health())
+
+		r.g = rig.ControlledGroup("g", 2, slowTimers)
+		r.g.Settled()
+		r.g.Kill(0)
+		r.g.Kill(1)
+		cluster.Wait(r, func() bool {
+			info, err := r.admin.Cluster(r.Context())
+			return err == nil && len(info.BrokerAddrTable) == 1
+		})
+		require.Contains(r, r.health(), "g no master is registered")
+		_, err := r.admin.FinishRetirement(r.Context(), "g")
+		require.ErrorIs(r, err, admin.ErrNotFound)
+	})
+}
