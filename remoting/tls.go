@@ -25,8 +25,8 @@ type TLSMode struct {
 	Enforcing bool // plaintext is refused
 
 	cluster *clusterauth.Credentials
-	shared  *tls.Config        // serves members, and other clients with Config, which may then be nil
-	current func() *tls.Config // with the files as they are now; nil unless tls.server.certPath is set
+	shared  *tls.Config           // serves members, and other clients with Config, which may then be nil
+	current *watched[*tls.Config] // with the files as they are now; nil unless tls.server.certPath is set
 }
 
 // CertificateExpiry returns when the certificate that the next handshake would present expires, or the first of its chain to do so. It is
@@ -35,7 +35,7 @@ func (m *TLSMode) CertificateExpiry() (first time.Time) {
 	if m == nil || m.current == nil {
 		return first
 	}
-	for _, der := range m.current().Certificates[0].Certificate {
+	for _, der := range m.current.get().Certificates[0].Certificate {
 		if cert, err := x509.ParseCertificate(der); err == nil && (first.IsZero() || cert.NotAfter.Before(first)) {
 			first = cert.NotAfter
 		}
@@ -104,7 +104,7 @@ func (s TLSSettings) ordinaryServer(logger *slog.Logger) (*TLSMode, error) {
 	}
 	mode := &TLSMode{Config: config, Enforcing: s.ServerMode == "enforcing"}
 	if s.ServerCertPath != "" {
-		mode.current = files.get
+		mode.current = files
 	}
 	return mode, nil
 }
