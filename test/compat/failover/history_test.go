@@ -165,6 +165,7 @@ func (c *cluster) read(topic string, id int32) (bodies []string) {
 	reader, err := client.New(client.Config{NameServers: c.nameServers, TLS: c.member, RequestTimeout: time.Minute}, slog.New(slog.DiscardHandler))
 	require.NoError(c.t, err)
 	defer func() { require.NoError(c.t, reader.Close()) }()
+	await(c.t, "the route at a restarted NameServer", func() bool { _, err := reader.Route(c.t.Context(), topic); return err == nil })
 	queue := client.Queue{Topic: topic, BrokerName: c.brokerName, QueueID: id}
 	next, end, err := reader.Bounds(c.t.Context(), queue)
 	require.NoError(c.t, err)
