@@ -258,6 +258,11 @@ func (c *Client) PauseWaits(ctx context.Context, topics []string) (waits []proto
 	groups := map[string]protocol.BrokerData{}
 	for _, topic := range topics {
 		route, err := c.Route(ctx, topic)
+		if Is(err, protocol.TopicNotExist) { // it was deleted during its pause, unless its replica groups are down
+			if all, failed := c.groupsOf(ctx, ""); failed == nil && len(c.unregistered(ctx, all)) == 0 {
+				route.BrokerDatas, err = all, nil
+			}
+		}
 		if err != nil {
 			return nil, err
 		}

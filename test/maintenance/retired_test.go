@@ -71,3 +71,12 @@ func TestConsumeModeFollowsItsTopic(t *testing.T) {
 		require.Equal(r, []admin.ConsumeMode{mode}, modes)
 	})
 }
+
+func TestWaitEndsWhenThePausedTopicIsDeleted(t *testing.T) {
+	scaleTest(t, false, func(r *scaleRig) {
+		r.backlog()
+		r.spread(admin.ScaleOptions{})
+		require.NoError(r, r.admin.DeleteTopic(r.Context(), "DefaultCluster", "T"))
+		r.awaitResumed()
+	})
+}
