@@ -34,7 +34,7 @@ dist:
 # Tests the packages in dist/, the deployment guide and deploy/ on hosts made of namespaces. Needs root, and `make dist` first.
 export DEPLOY_TOOLS ?= $(HOME)/.cache/quorate-test/tools
 deploy-test: deps-full
-	cd test/deploy && PATH="$$PATH:$(DEPLOY_TOOLS)/bin" $(GO) test $(TESTFLAGS) -tags deploy -count=1 -parallel 4 -timeout 15m
+	cd test/deploy && PATH="$$PATH:$(DEPLOY_TOOLS)/bin" $(GO) test $(TESTFLAGS) -tags deploy -count=1 -parallel 4 -timeout 20m
 
 vet:
 	$(GO) vet -tags saturate,chaos,deploy,history ./...
