@@ -60,10 +60,8 @@ func (c *Client) SyncGroups(ctx context.Context, o SyncOptions) ([]SyncItem, err
 		if o.Target != "" && o.Target != target.BrokerName {
 			continue
 		}
-		for _, step := range planSync(target, all, o) {
-			if c.lacksTopicOf(ctx, target, step.entry) {
-				continue
-			}
+		inapplicable := func(step syncStep) bool { return c.lacksTopicOf(ctx, target, step.entry) }
+		for _, step := range slices.DeleteFunc(planSync(target, all, o), inapplicable) {
 			if step.Result == syncKept {
 				kept++
 			} else if !o.DryRun {
