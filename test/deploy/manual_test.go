@@ -16,7 +16,7 @@ const (
 )
 
 // TestManualUnderLoad takes a secured cluster through the manual's procedures, while clients use ordered topics and timers and build up
-// a backlog. The clients keep the addresses that they got at the start.
+// a backlog. Running clients keep the addresses that they got at the start.
 func TestManualUnderLoad(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "mq1", "mq2", "mq3", "mq4", "mq5", "mq6", "mq7", "app")
@@ -105,7 +105,14 @@ func TestManualUnderLoad(t *testing.T) {
 	out, retired := admin.try("quorate node retire broker-a --timeout 5s --yes")
 	require.False(t, retired, out)
 	require.Contains(t, out, "audit")
-	clients.start("RemotingLoad", verifiedTLS, proxies, "billing", password, "backlog")
+	// A new client gets the current list, as the manual says: the Java client can fail to start if it picks a dead address.
+	clients.start("RemotingLoad", verifiedTLS, "mq1:8080;mq2:8080;mq7:8080", "billing", password, "backlog")
+	clients.await("the backlog is not consumed", func(_ string, h *history) string {
+		if len(h.consumed) == 0 {
+			return "nothing consumed"
+		}
+		return ""
+	})
 	step(scaling, "Retire a replica group")
 	require.NotContains(t, admin.sh("quorate cluster ls"), "broker-a")
 	clients.requireDelivery()
