@@ -42,6 +42,11 @@ func (c *Client) EachMaster(ctx context.Context, cluster string, fn func(addr st
 // all down, which would return without the change. The NameServers no longer list those, so they are found only if a Controller responds.
 func (c *Client) eachGroup(ctx context.Context, groups []protocol.BrokerData, fn func(protocol.BrokerData) error) error {
 	missed := missedGroups(groups, fn) // first, so that a stalled Controller cannot delay a revocation
+	return c.incompleteInCluster(ctx, groups, missed)
+}
+
+// incompleteInCluster is incomplete for an operation on the registered groups, and also counts the replica groups that are down.
+func (c *Client) incompleteInCluster(ctx context.Context, groups []protocol.BrokerData, missed []error) error {
 	down := c.unregistered(ctx, groups)
 	for _, name := range down {
 		missed = append(missed, fmt.Errorf("%w (if the replica group is permanently lost, run quorate node forget %s); missed %[2]s", errNoMaster, name))

@@ -94,14 +94,10 @@ func (c *Client) changeQuota(ctx context.Context, cluster, broker string, check,
 		}
 	}
 	rows, missed := c.quotaRound(ctx, groups, change)
-	var down []string
-	if broker == "" {
-		down = c.unregistered(ctx, groups)
+	if broker != "" {
+		return rows, incomplete(missed, len(groups))
 	}
-	for _, name := range down {
-		missed = append(missed, fmt.Errorf("%w; missed %s", errNoMaster, name))
-	}
-	return rows, incomplete(missed, len(groups)+len(down))
+	return rows, c.incompleteInCluster(ctx, groups, missed)
 }
 
 func (c *Client) quotaGroups(ctx context.Context, cluster, broker string) ([]protocol.BrokerData, error) {
