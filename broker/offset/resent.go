@@ -15,15 +15,13 @@ import (
 )
 
 const (
-	// resentGroup is the group whose offset on a dead-letter queue says how far all messages have been resent.
-	resentGroup = names.ResentGroup
 	// resentRangesMax keeps the ranges of one queue below 200 KiB in consumerOffset.json and in each metadata sync.
 	resentRangesMax = 2048
 	// resentRangeBytes bounds the JSON of one range.
 	resentRangeBytes = 80
 )
 
-// resentRanges records the dead letters that were resent out of order, after the offset of resentGroup.
+// resentRanges records the dead letters that were resent out of order, after the offset of names.ResentGroup.
 type resentRanges struct {
 	mu      sync.Mutex                                  // taken before Table.mu
 	byTopic map[string]map[int32][]protocol.OffsetRange // a slice is replaced, never modified
@@ -51,7 +49,7 @@ func (r *resentRanges) content() map[string]map[int32][]protocol.OffsetRange {
 	defer r.mu.Unlock()
 	all := map[string]map[int32][]protocol.OffsetRange{}
 	for topic, queues := range r.byTopic {
-		all[topic+"@"+resentGroup] = maps.Clone(queues)
+		all[topic+"@"+names.ResentGroup] = maps.Clone(queues)
 	}
 	return all
 }
@@ -106,7 +104,7 @@ func mergeResent(position int64, ranges ...[]protocol.OffsetRange) protocol.Rese
 func (t *Table) resentIn(topic string, id int32, first int64) protocol.ResentList {
 	t.resent.mu.Lock()
 	defer t.resent.mu.Unlock()
-	return mergeResent(max(t.Query(resentGroup, topic, id), first), t.resent.byTopic[topic][id])
+	return mergeResent(max(t.Query(names.ResentGroup, topic, id), first), t.resent.byTopic[topic][id])
 }
 
 // markResent adds ranges. It changes nothing and returns false if the queue would have more than resentRangesMax.
@@ -114,11 +112,11 @@ func (t *Table) markResent(topic string, id int32, first int64, ranges ...protoc
 	t.resent.mu.Lock()
 	defer t.resent.mu.Unlock()
 	before := t.resent.byTopic[topic][id]
-	list := mergeResent(max(t.Query(resentGroup, topic, id), first), before, ranges)
+	list := mergeResent(max(t.Query(names.ResentGroup, topic, id), first), before, ranges)
 	if len(list.Ranges) > resentRangesMax {
 		return false
 	}
-	t.MergeMax(resentGroup, topic, id, list.Position)
+	t.MergeMax(names.ResentGroup, topic, id, list.Position)
 	if !slices.Equal(before, list.Ranges) {
 		t.resent.put(topic, id, list.Ranges)
 		t.changes.Add(1)
@@ -130,12 +128,12 @@ func (t *Table) markResent(topic string, id int32, first int64, ranges ...protoc
 // offsets of c have been adopted. It returns the keys that exceed the limits.
 func (t *Table) adoptResent(c *Content) (leftOut []string) {
 	for key, queues := range c.OffsetTable {
-		topic, ours := strings.CutSuffix(key, "@"+resentGroup)
+		topic, ours := strings.CutSuffix(key, "@"+names.ResentGroup)
 		if !ours {
 			continue
 		}
 		for id := range queues {
-			if t.Query(resentGroup, topic, id) >= 0 && !t.markResent(topic, id, 0, c.Resent[key][id]...) {
+			if t.Query(names.ResentGroup, topic, id) >= 0 && !t.markResent(topic, id, 0, c.Resent[key][id]...) {
 				leftOut = append(leftOut, key)
 			}
 		}
@@ -156,8 +154,8 @@ func (h *Handlers) markResent(ctx context.Context, c remoting.Call[protocol.Mark
 	switch {
 	case !exists:
 		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %q does not exist", r.Topic)
-	case r.ConsumerGroup != resentGroup || !strings.HasPrefix(r.Topic, names.DeadLetterPrefix) || r.QueueID < 0 || r.QueueID >= min(queues, queueIDMax):
-		return nil, protocol.Errorf(protocol.InvalidParameter, "only a queue of a dead-letter topic can be marked, with consumerGroup %s", resentGroup)
+	case r.ConsumerGroup != names.ResentGroup || !strings.HasPrefix(r.Topic, names.DeadLetterPrefix) || r.QueueID < 0 || r.QueueID >= min(queues, queueIDMax):
+		return nil, protocol.Errorf(protocol.InvalidParameter, "only a queue of a dead-letter topic can be marked, with consumerGroup %s", names.ResentGroup)
 	case h.replica():
 		return nil, protocol.Errorf(protocol.SystemError, "this broker is a replica; retry once the replica group has a master")
 	}

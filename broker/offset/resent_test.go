@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -48,7 +49,7 @@ func TestResentMarksSurviveRestartAndReplication(t *testing.T) {
 
 		list := master.resentIn(deadTopic, 0, 0)
 		require.Equal(t, list, replica.resentIn(deadTopic, 0, 0))
-		require.Equal(t, list.Position, master.Query(resentGroup, deadTopic, 0))
+		require.Equal(t, list.Position, master.Query(names.ResentGroup, deadTopic, 0))
 		for i, resent := range model {
 			within := func(o protocol.OffsetRange) bool { return o.Begin <= int64(i) && int64(i) < o.End }
 			require.Equal(t, resent, int64(i) < list.Position || slices.ContainsFunc(list.Ranges, within), i)
