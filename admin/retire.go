@@ -292,8 +292,8 @@ func (c *Client) planUnretire(ctx context.Context, name string, o ScaleOptions) 
 
 // warnOfMissedChanges names what a sync cannot repair. The retirement gave every topic of g to another replica group.
 func (s *planner) warnOfMissedChanges(g *scaleGroup) {
-	s.warn("replica group %s has missed all deletions since its retirement, so deleted users may work there; "+
-		"afterwards, repeat those that quorate cluster health names", g.name)
+	s.warn("replica group %s has missed all deletions since its retirement, so deleted users can still connect to it; "+
+		"after the undo, run quorate cluster health and delete those users again", g.name)
 	deleted := slices.DeleteFunc(slices.Collect(maps.Keys(g.topics)), func(topic string) bool { return len(s.view.holders(topic)) > 1 })
 	if len(deleted) > 0 {
 		s.warn("only %s has these topics, which return with it: %s; if you have deleted them since, delete them again", g.name, someNames(deleted))

@@ -98,7 +98,8 @@ func (c *Client) planResume(ctx context.Context, cause error, selected func(stri
 		return nil, cause
 	}
 	p.blocked = cause
-	p.warn("--allow-reorder only ends the pauses of %s, which lets new messages overtake older ones with the same key; nothing else can change now: %v",
+	p.warn("the command can only resume sends to the topics %s, so new messages can overtake older ones with the same key; "+
+		"it cannot make the other changes now: %v",
 		someNames(topics), cause)
 	return p, nil
 }
