@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/protocol"
 )
 
 func NewQuotaCommand() *cobra.Command {
@@ -59,6 +61,9 @@ func newQuotaSet() *cobra.Command {
 				for _, q := range rows {
 					err = errors.Join(err, r.Add(quotaFields(q), "quota %s at %s: %s", q.Resource, quotaPlace(q), quotaLimits(q.Quota)))
 				}
+				if err == nil && quotaIsUnused(ctx, a, rows) {
+					cli.Note(cmd, "warning: %s does not exist yet; if the name is misspelt, run quorate quota delete %[1]s", change.Resource)
+				}
 				return err
 			})
 		},
@@ -68,6 +73,25 @@ func newQuotaSet() *cobra.Command {
 	}
 	addPlaceFlags(cmd, &cluster, &broker)
 	return cmd
+}
+
+// quotaIsUnused reports whether the brokers that stored a quota all lack its topic, group or user. A failed lookup counts as found.
+func quotaIsUnused(ctx context.Context, a *admin.Client, rows []admin.GroupQuota) bool {
+	return len(rows) > 0 && !slices.ContainsFunc(rows, func(q admin.GroupQuota) bool {
+		switch kind, name, _ := strings.Cut(q.Resource, ":"); {
+		case name == "*":
+			return true
+		case kind == "Topic":
+			_, err := a.TopicConfig(ctx, q.Address, name)
+			return !admin.Is(err, protocol.TopicNotExist)
+		case kind == "Group":
+			has, err := a.HasGroup(ctx, q.Address, name)
+			return has || err != nil
+		default:
+			users, err := a.Users(ctx, q.Address, name)
+			return err != nil || slices.ContainsFunc(users, func(u protocol.UserInfo) bool { return u.Username == name })
+		}
+	})
 }
 
 func newQuotaList() *cobra.Command {

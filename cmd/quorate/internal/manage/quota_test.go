@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -48,4 +49,10 @@ func TestQuotaCommands(t *testing.T) {
 	require.Equal(t, cli.ExitOK, code)
 	require.Contains(t, stderr, "has no quota")
 	require.Len(t, s.Rows("quota ls"), 1)
+
+	for resource, missing := range map[string]bool{"Topic:ordrs": true, "Group:biling": true, "Topic:TBW102": false, "Group:*": false} {
+		code, _, stderr := s.Run("quota set " + resource + " --receive-rate 1")
+		require.Equal(t, cli.ExitOK, code)
+		require.Equal(t, missing, strings.Contains(stderr, "does not exist yet"), "%s: %s", resource, stderr)
+	}
 }
