@@ -63,6 +63,10 @@ func TestConsumeCommitsExactlyWhatItPrints(t *testing.T) {
 	s.OK("group reset g -t T -b a -q 1 --offset 1 -y")
 	require.Equal(t, "1 2", printed(t, s, "msg consume T --group g --follow=false", "offset"))
 	require.Equal(t, "0 0 0 0", column(s.Rows("group lag g"), "lag"))
+	for group, isNew := range map[string]bool{"g": false, "misspelt": true} {
+		_, _, stderr := s.Run("msg consume T --follow=false --group " + group)
+		require.Equal(t, isNew, strings.Contains(stderr, "is new"), stderr)
+	}
 }
 
 func TestGetFindsTheIDThatSendPrints(t *testing.T) {

@@ -88,8 +88,9 @@ func newMessageConsume() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "consume TOPIC --group GROUP", Short: "Print a topic's messages as a consumer group, and commit its offsets", Args: cli.Args(1, "TOPIC --group GROUP"),
 		Long: "Print a topic's messages as a consumer group, and commit its offsets.\n\n" +
-			"It continues at the group's offsets, or at the oldest message, and commits each message after printing it. It does not read\n" +
-			"retries or share queues, so it refuses a group that has running consumers. Run one instance per queue at most.",
+			"It continues at the group's offsets, or at the oldest message, and commits each batch after printing it. Use --count instead of\n" +
+			"a pipe to head, which ends the command before it commits. It does not read retries or share queues, so it refuses a group\n" +
+			"that has running consumers. Run one instance per queue at most.",
 		Example: "  quorate msg consume orders --group audit --count 10",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if r.group == "" {
@@ -128,6 +129,9 @@ func requireStopped(ctx context.Context, cmd *cobra.Command, a *admin.Client, gr
 			return fmt.Errorf("group %s has running consumers, such as %s; stop them, use another group, or read with quorate msg tail",
 				group, online.ConnectionSet[0].ClientID)
 		}
+	}
+	if exists, err := a.GroupExists(ctx, group); err == nil && !exists {
+		cli.Note(cmd, "warning: consumer group %s is new, so it starts at the oldest message; quorate group ls lists the existing groups", group)
 	}
 	return nil
 }
