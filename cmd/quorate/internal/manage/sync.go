@@ -34,7 +34,8 @@ command exits with 1; --from with --overwrite decides them. Nothing is deleted. 
 				items, err := a.SyncGroups(ctx, o)
 				for _, i := range items {
 					object := cli.Fields{"broker": i.Group, "kind": i.Kind, "name": i.Name, "result": i.Result, "reason": i.Reason, "dry_run": o.DryRun}
-					if err := r.Add(object, "%s", terminal.Line(i.Kind+" "+i.Name+" on "+i.Group+": "+i.Result+": "+i.Reason)); err != nil {
+					result := cli.Only(o.DryRun, "would be ") + i.Result
+					if err := r.Add(object, "%s", terminal.Line(i.Kind+" "+i.Name+" on "+i.Group+": "+result+": "+i.Reason)); err != nil {
 						return err
 					}
 				}

@@ -51,6 +51,7 @@ func TestSyncCompletesAGroupAndKeepsRevocations(t *testing.T) {
 	require.Contains(t, health(), `consume mode "fifo@orders", consumer group "fifo", user "audit", user "billing"`)
 	require.Equal(t, "denied", s.Failure("cluster sync --credentials " + file("billing.yml", "accessKey: billing\nsecretKey: secret-2\n"))["kind"])
 	require.Len(t, s.Rows("cluster sync b --dry-run"+root), 5)
+	require.Contains(t, s.OK("cluster sync b --dry-run"+root), "on b: would be created")
 	require.Len(t, s.Rows("cluster sync b"+root), 5)
 	require.Empty(t, s.Rows("cluster sync"+root))
 	require.NotContains(t, health(), "other replica groups")
