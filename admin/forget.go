@@ -24,6 +24,7 @@ type ForgetPlan struct {
 	Controllers []string
 	IDs         []int64 // those that the Controllers know
 	InSync      []int64 // the group's SyncStateSet
+	Retired     bool    // the group is known to be retired, so it has no message left to lose
 }
 
 // PlanForget changes nothing. It fails with ErrNotFound if no registered broker names Controllers.
@@ -58,6 +59,9 @@ func (c *Client) PlanForget(ctx context.Context, controllers []string, brokerNam
 		}
 	}
 	slices.Sort(plan.IDs)
+	if info, err := c.Cluster(ctx); err == nil { // Controllers can be named without any NameServer
+		plan.Retired = len(c.recordsOfRetired(ctx, info, brokerName)) > 0
+	}
 	return plan, nil
 }
 
@@ -87,12 +91,17 @@ func (c *Client) forgetRetirement(ctx context.Context, name string) error {
 	if err != nil {
 		return nil //nolint:nilerr // Controllers can be named without any NameServer; topic spread drops the record too
 	}
-	for _, g := range c.scalingStates(ctx, info.All()).where(func(g *scaleGroup) bool { return g.state.Retired[name] != nil }) {
+	for _, g := range c.recordsOfRetired(ctx, info, name) {
 		if _, err := c.changeScaling(ctx, g.addr, protocol.ScalingChange{Retired: map[string][]string{name: {}}}); err != nil {
 			return fmt.Errorf("replica group %s still counts %s as retired; repeat the command: %w", g.name, name, err)
 		}
 	}
 	return nil
+}
+
+// recordsOfRetired returns the replica groups that record the named one as retired.
+func (c *Client) recordsOfRetired(ctx context.Context, info Cluster, name string) scaleView {
+	return c.scalingStates(ctx, info.All()).where(func(g *scaleGroup) bool { return g.state.Retired[name] != nil })
 }
 
 func (c *Client) controllerSets(ctx context.Context, controllers []string, brokerName string) ([]ControllerSet, error) {
@@ -137,8 +146,8 @@ func (c *Client) forgetAt(ctx context.Context, set ControllerSet, brokerName str
 		case len(alive) == 0: // by id, because Controllers of earlier releases take a group with a pending election for alive
 			return c.CleanBrokerData(ctx, set.Leader, set.clusterOf(brokerName), brokerName, strings.Join(known, ";"), false)
 		case time.Now().After(deadline):
-			return fmt.Errorf("nothing was changed: the Controllers still count %s of %s as running; stop the broker, wait for "+
-				"controllerHeartBeatTimeoutMills and repeat the command", strings.Join(alive, ", "), brokerName)
+			return fmt.Errorf("nothing was changed: the Controllers still count %s of %s as running; once the broker has exited, "+
+				"wait for controllerHeartBeatTimeoutMills and repeat the command", strings.Join(alive, ", "), brokerName)
 		case !lifecycle.Sleep(ctx, pollInterval):
 			return context.Cause(ctx)
 		}

@@ -41,7 +41,7 @@ func newNodeForget() *cobra.Command {
 				}
 				brokers := cli.Only(len(plan.IDs) > 1, "s") + " " + strings.Trim(fmt.Sprint(plan.IDs), "[]") + " of " + args[0]
 				warning := "the Controllers will forget broker" + brokers
-				if slices.ContainsFunc(plan.IDs, func(id int64) bool { return slices.Contains(plan.InSync, id) }) {
+				if !plan.Retired && slices.ContainsFunc(plan.IDs, func(id int64) bool { return slices.Contains(plan.InSync, id) }) {
 					warning += fmt.Sprintf("; the SyncStateSet is %v, and acknowledged messages that only forgotten members have can be lost", plan.InSync)
 				}
 				if err := cli.ConfirmOnTerminal(cmd, yes, warning); err != nil {
