@@ -3,6 +3,7 @@ package manage
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -130,6 +131,11 @@ func (c *topicChange) put(ctx context.Context, r *cli.Results, a *admin.Client, 
 		if err := c.requireAbsent(ctx, a, topic); err != nil {
 			return err
 		}
+		if !r.Cmd.Flags().Changed("order") && isMarkedOrdered(ctx, a, topic) {
+			if err := r.Cmd.Flags().Set("order", "true"); err != nil {
+				return err
+			}
+		}
 	}
 	if err := c.confirm(ctx, r.Cmd, a, topic, verb == "create", func(t *protocol.TopicConfig) error { return c.apply(r.Cmd, t) }); err != nil {
 		return err
@@ -200,6 +206,15 @@ func (c *topicChange) requireAbsent(ctx context.Context, a *admin.Client, topic 
 		}
 	}
 	return nil
+}
+
+// isMarkedOrdered reports whether another replica group is known to have the topic with the order mark.
+func isMarkedOrdered(ctx context.Context, a *admin.Client, topic string) bool {
+	route, err := a.Route(ctx, topic)
+	return err == nil && slices.ContainsFunc(route.BrokerDatas, func(b protocol.BrokerData) bool {
+		t, err := a.TopicConfig(ctx, admin.Master(b), topic)
+		return err == nil && t.Order
+	})
 }
 
 // apply sets what was given on the command line.
