@@ -98,10 +98,10 @@ func (q *quotas) change(r *rand.Rand, resource string, l limits, target string, 
 	return err == nil
 }
 
-// mayCopy records that a command may copy the quotas that this group lacks from another.
-func (q *quotas) mayCopy(from *quotas) {
+// mayCopy records that a command may copy the quotas that this group lacks from another, or with overwrite all of them.
+func (q *quotas) mayCopy(from *quotas, overwrite bool) {
 	for resource, s := range q.table {
-		if s.allows(limits{}) {
+		if overwrite || s.allows(limits{}) {
 			s.attempt(from.table[resource].possible()...)
 		}
 	}

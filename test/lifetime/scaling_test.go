@@ -99,9 +99,9 @@ func (s *scaler) apply(what string, plan func(context.Context) (*admin.ScalePlan
 	begin()
 	for _, placed := range p.Placed {
 		if placed.Created && placed.Group == s.name {
-			s.quotas.mayCopy(s.first.quotas)
+			s.quotas.mayCopy(s.first.quotas, false)
 		} else if placed.Created {
-			s.first.quotas.mayCopy(s.quotas)
+			s.first.quotas.mayCopy(s.quotas, false)
 		}
 	}
 	err = s.admin.ApplyScale(ctx, p)
@@ -281,7 +281,10 @@ func (s *scaler) undo(r *rand.Rand) bool {
 	if !s.mode.mayBeClosed() || !s.command(r, nil, func() error {
 		return s.apply("undo the retirement of "+s.name, func(ctx context.Context) (*admin.ScalePlan, error) {
 			return s.admin.PlanUnretire(ctx, s.name, admin.ScaleOptions{})
-		}, func() { s.mode.attempt(protocol.ScalingRetiring, protocol.ScalingOpen) })
+		}, func() {
+			s.quotas.mayCopy(s.first.quotas, s.mode.modes.allows(protocol.ScalingRetired))
+			s.mode.attempt(protocol.ScalingRetiring, protocol.ScalingOpen)
+		})
 	}) {
 		return false
 	}
