@@ -36,15 +36,18 @@ func TestDeletionsDuringARollbackAreNotRepeatedAtTheNextUpgrade(t *testing.T) {
 			}
 			ns.start(t, current)
 			master, replica, s := newBroker(masterRole), newBroker(replicaRole), connect(t, ns.addr, nil)
+			commitOffset := func(offset int64) {
+				request := &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "billing", Topic: "Orders", CommitOffset: offset}
+				_, err := s.client.Invoke(ctx, master.addr, request, nil, nil)
+				require.NoError(t, err)
+			}
 			fill := func(bodies ...string) {
 				s.createTopic("Orders")
 				require.NoError(t, s.admin.PutGroup(ctx, master.addr, admin.NewGroup("billing")))
 				for _, body := range bodies {
 					eventually(t, func() error { return s.send(&client.Message{Topic: "Orders", Body: []byte(body)}) })
 				}
-				commit := &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "billing", Topic: "Orders", CommitOffset: int64(len(bodies) - 1)}
-				_, err := s.client.Invoke(ctx, master.addr, commit, nil, nil)
-				require.NoError(t, err)
+				commitOffset(int64(len(bodies) - 1))
 			}
 			replicaOffsetIs := func(want int64) error {
 				var got protocol.QueryConsumerOffsetResponse
@@ -63,6 +66,8 @@ func TestDeletionsDuringARollbackAreNotRepeatedAtTheNextUpgrade(t *testing.T) {
 			require.NoError(t, s.admin.DeleteGroup(ctx, master.addr, "billing", true))
 			fill("new", "last")
 			eventually(t, func() error { return replicaOffsetIs(1) })
+			commitOffset(2) // the round that copied offset 1 may have read the topics before the log reached the deletion; the next cannot
+			eventually(t, func() error { return replicaOffsetIs(2) })
 
 			require.NoError(t, errors.Join(master.Stop(time.Minute), replica.Stop(time.Minute)))
 			name := filepath.Join(replica.dir, "server.conf")
@@ -71,7 +76,7 @@ func TestDeletionsDuringARollbackAreNotRepeatedAtTheNextUpgrade(t *testing.T) {
 			require.NoError(t, os.WriteFile(name, []byte(strings.Replace(string(text), replicaRole, masterRole, 1)), 0o600))
 			replica.start(t, current)
 			require.Equal(t, []string{"new", "last"}, s.bodiesThrough("Orders", "last"))
-			require.NoError(t, replicaOffsetIs(1))
+			require.NoError(t, replicaOffsetIs(2))
 		})
 	}
 }
