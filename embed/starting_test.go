@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/sys/sandbox"
 	"github.com/quorate/quorate/protocol"
@@ -39,7 +40,9 @@ func (n slowNetwork) Listen(addr string) (net.Listener, error) {
 }
 
 func (n slowNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	time.Sleep(100 * time.Millisecond)
+	if !lifecycle.Sleep(ctx, 100*time.Millisecond) { // gRPC cancels a dial when it closes, and does not wait for it
+		return nil, ctx.Err()
+	}
 	return n.Loopback.Dial(ctx, addr)
 }
 
