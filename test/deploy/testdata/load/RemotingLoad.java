@@ -54,7 +54,11 @@ public class RemotingLoad {
             consumer.registerMessageListener(
                 (MessageListenerConcurrently) (messages, context) -> report(messages, ConsumeConcurrentlyStatus.CONSUME_SUCCESS));
         }
+        // A start fails if its route lookup times out, and that includes the first TLS handshake of a cold JVM.
+        int standard = consumer.getMqClientApiTimeout();
+        consumer.setMqClientApiTimeout(60_000);
         consumer.start();
+        consumer.getDefaultMQPushConsumerImpl().getmQClientFactory().getClientConfig().setMqClientApiTimeout(standard);
     }
 
     static <T> T report(List<MessageExt> messages, T status) {
