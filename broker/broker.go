@@ -449,6 +449,7 @@ func (b *Broker) Routes() [][]remoting.Route {
 		b.pulling.Routes(),
 		b.popRoutes(),
 		b.quotaRoutes(),
+		b.tierRoutes(),
 		b.role.Routes(),
 		b.access.Routes(),
 		b.authorityRoutes(),

@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/internal/quota"
+	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/metrics"
 	"github.com/quorate/quorate/broker/produce"
@@ -50,6 +51,7 @@ type Config struct {
 	Delay       delay.Config
 	Timer       timer.Config
 	Transaction transaction.Config
+	Tier        tier.Config
 	Escape      escape.Config
 	Register    register.Config
 	Produce     produce.Config
@@ -121,6 +123,7 @@ type Reloadable struct {
 	Quorum  role.Policy
 	Write   write.Reloadable
 	Quota   quota.Config
+	Tier    tier.Reloadable
 
 	Read        store.ReadConfig
 	Retention   store.RetentionConfig
@@ -146,6 +149,7 @@ func DefaultConfig() Config {
 		Delay:       delay.DefaultConfig(),
 		Timer:       timer.DefaultConfig(),
 		Transaction: transaction.DefaultConfig(),
+		Tier:        tier.DefaultConfig(),
 		Register:    register.DefaultConfig(),
 		Metrics:     exporter.DefaultConfig(),
 		Lag:         metrics.DefaultLagConfig(),
@@ -154,6 +158,7 @@ func DefaultConfig() Config {
 			Produce: produce.DefaultReloadable(), Pull: pull.DefaultReloadable(), Topic: topic.DefaultReloadable(), Group: group.DefaultReloadable(),
 			Quorum: role.DefaultPolicy(), Write: write.DefaultReloadable(), Read: d.Read, Retention: d.Retention,
 			Transaction: transaction.DefaultReloadable(), Pop: pop.DefaultConfig(), Timer: timer.DefaultReloadable(), Quota: quota.DefaultConfig(),
+			Tier: tier.DefaultReloadable(),
 		},
 		ConfigBlackList: []string{"configBlackList", "brokerConfigPath"},
 	}
@@ -203,7 +208,7 @@ func (c Config) validateRest() error {
 	case r.Role != Slave && c.Identity.ID != 0:
 		errs = append(errs, fmt.Errorf("brokerId=%d: a master has brokerId=0", c.Identity.ID))
 	}
-	errs = append(errs, c.Replication.HA.Validate(), c.stored(0).Validate(), c.Auth.Validate())
+	errs = append(errs, c.Replication.HA.Validate(), c.stored(0).Validate(), c.Auth.Validate(), c.Tier.Bucket.Validate())
 	errs = append(errs, c.Topic.Validate(), c.Delay.Validate(), c.Register.Validate(), c.Metrics.Validate(), c.Live.Validate())
 	return errors.Join(errs...)
 }

@@ -20,6 +20,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/openports"
@@ -92,6 +93,8 @@ type Broker struct {
 	GRPC GRPC
 
 	fs vfs.FS // where tests put faults; nil: the machine's
+
+	bucket bucket.Bucket // see OnBucket
 }
 
 // Standalone is what `quorate standalone` runs: a NameServer and a broker that flushes every message before it says OK, on

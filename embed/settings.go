@@ -110,6 +110,7 @@ func (b Broker) config(host string, nameServers []string, logger *slog.Logger) (
 	if b.fs != nil {
 		c.Store.FS = b.fs
 	}
+	c.Tier.Bucket.Replacement = b.bucket
 	if b.Memory {
 		c.Store.FS, c.Store.CommitLogFileSize = vfs.NewMemory(memoryBytesMax), memoryLogFileSize
 		if b.Dir == "" {

@@ -190,6 +190,9 @@ func clusterTypes() []RequestType {
 		{Request: &ListQuotasRequest{}, ResponseBody: &QuotaList{}},
 		{Request: &SetQuotaRequest{}, ResponseBody: &QuotaList{}},
 		{Request: &DeleteQuotaRequest{}, ResponseBody: &QuotaList{}},
+
+		{Request: &TierStatusRequest{}, ResponseBody: &TierStatus{}},
+		{Request: &SyncTierRequest{}},
 		{Request: &GetServerStateRequest{}, ResponseBody: &ServerState{}},
 		{Request: &ListKVEntriesRequest{}, ResponseBody: &KVEntries{}},
 		{Request: &MergeKVEntriesRequest{}, Body: &KVEntries{}},

@@ -228,6 +228,9 @@ const (
 	CodeQuorateListKVEntries  RequestCode = 29121
 	CodeQuorateMergeKVEntries RequestCode = 29122
 	CodeQuorateSetAddresses   RequestCode = 29123
+
+	CodeQuorateTierStatus RequestCode = 29160
+	CodeQuorateSyncTier   RequestCode = 29161
 )
 
 // Response codes (RocketMQ ResponseCode and RemotingSysResponseCode of 5.5.0). Never renumber.

@@ -231,6 +231,9 @@ var requestNames = map[RequestCode]string{
 	CodeQuorateSetQuota:    "QUORATE_SET_QUOTA",
 	CodeQuorateDeleteQuota: "QUORATE_DELETE_QUOTA",
 
+	CodeQuorateTierStatus: "QUORATE_TIER_STATUS",
+	CodeQuorateSyncTier:   "QUORATE_SYNC_TIER",
+
 	CodeQuorateServerState:    "QUORATE_SERVER_STATE",
 	CodeQuorateListKVEntries:  "QUORATE_LIST_KV_ENTRIES",
 	CodeQuorateMergeKVEntries: "QUORATE_MERGE_KV_ENTRIES",

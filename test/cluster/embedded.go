@@ -52,7 +52,7 @@ func launchEmbedded(n *Node) (run, error) {
 	case controller:
 		cfg.Controllers = []embed.Controller{{Settings: settings}}
 	case broker:
-		cfg.Brokers = []embed.Broker{embed.Broker{Settings: settings}.OnDisk(disk)}
+		cfg.Brokers = []embed.Broker{embed.Broker{Settings: settings}.OnDisk(disk).OnBucket(n.Bucket)}
 	case proxy:
 		cfg.Proxies = []embed.Proxy{{Settings: settings}}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/sys/ports"
 	"github.com/quorate/quorate/internal/vfs"
 )
@@ -39,6 +40,8 @@ type Node struct {
 	Dir string
 	// Disk is the file system of a broker's Dir; nil is the machine's. Binaries ignore it.
 	Disk vfs.FS
+	// Bucket replaces the objects at a broker's tieredStoreUrl. Binaries ignore it.
+	Bucket bucket.Bucket
 
 	cluster *Cluster
 	role    role

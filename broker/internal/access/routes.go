@@ -137,6 +137,8 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeQuorateResendParked:           change(cluster(acl.Update)),
 	protocol.CodeQuorateSetLogLevel:            change(cluster(acl.Update)),
 
+	protocol.CodeQuorateTierStatus: query(cluster(acl.Get)),
+
 	// Quotas.
 	protocol.CodeQuorateListQuotas:  query(cluster(acl.Get)),
 	protocol.CodeQuorateSetQuota:    change(cluster(acl.Update)),
@@ -172,6 +174,7 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeQuorateSyncTables:       {class: classInternal},
 	protocol.CodeQuorateSetAddresses:     {class: classInternal, audited: true},
 	protocol.CodeQuorateSyncUsers:        {class: classInternal},
+	protocol.CodeQuorateSyncTier:         {class: classInternal},
 	protocol.CodeQuorateClusterKeys:      {class: classInternal},
 }
 

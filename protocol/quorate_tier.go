@@ -1,0 +1,53 @@
+package protocol
+
+// TierStatusRequest is QUORATE_TIER_STATUS. The response body is a TierStatus.
+type TierStatusRequest struct{}
+
+// Code returns 29160.
+func (*TierStatusRequest) Code() RequestCode { return CodeQuorateTierStatus }
+
+// TierStatus is one broker's view of its replica group's backup and archive.
+type TierStatus struct {
+	// URL is tieredStoreUrl, or "" if it is not set.
+	URL      string `json:"url"`
+	ReadOnly bool   `json:"readOnly"`
+	// Master is true at the broker that writes to the bucket. BackupTime, BackupAgeMillis, Objects and Bytes are known only there.
+	Master bool `json:"master"`
+
+	// BackupIntervalMillis is 0 if the backup is off.
+	BackupIntervalMillis int64 `json:"backupIntervalMillis"`
+	// BackupTime is in Unix milliseconds, and 0 before the first backup. Everything that was confirmed before it is in the bucket.
+	BackupTime int64 `json:"backupTime"`
+	// BackupAgeMillis is measured on the broker's clock. Before the first backup, it counts from the start of the term as master.
+	BackupAgeMillis int64 `json:"backupAgeMillis"`
+	// UnarchivedBytes is the size of the closed CommitLog files that wait for the archive.
+	UnarchivedBytes int64 `json:"unarchivedBytes"`
+	// Objects and Bytes count the log pieces of the backup and the objects of the archive.
+	Objects int64 `json:"objects"`
+	Bytes   int64 `json:"bytes"`
+	// Error says why the backup, the archive, deletion or cold reads fail now.
+	Error string `json:"error"`
+
+	// ReservedHours is tieredStoreFileReservedTime, and LocalHours is fileReservedTime.
+	ReservedHours int64 `json:"reservedHours"`
+	LocalHours    int64 `json:"localHours"`
+	// IgnoredRetentions names up to ten topics whose reserve.time has no effect, because URL is empty.
+	IgnoredRetentions []string `json:"ignoredRetentions,omitempty"`
+
+	// The counters begin at the broker's start.
+	Writes        int64 `json:"writes"`
+	WrittenBytes  int64 `json:"writtenBytes"`
+	Reads         int64 `json:"reads"`
+	ReadBytes     int64 `json:"readBytes"`
+	FailedCalls   int64 `json:"failedCalls"`
+	CacheUseBytes int64 `json:"cacheUseBytes"`
+}
+
+// SyncTierRequest is QUORATE_SYNC_TIER: a replica fetches the archive's catalog, unless the master's has the same Seq and Through.
+type SyncTierRequest struct {
+	Seq     int64 `ext:"seq"`
+	Through int64 `ext:"through"`
+}
+
+// Code returns 29161.
+func (*SyncTierRequest) Code() RequestCode { return CodeQuorateSyncTier }
