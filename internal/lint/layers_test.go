@@ -170,6 +170,9 @@ func checkLayer(t *testing.T, s source) {
 	if strings.HasPrefix(s.rel, "internal/filter/") { // reads records, for brokers and proxies
 		allowed = []string{"message"}
 	}
+	if strings.HasPrefix(s.rel, "internal/tiered/") { // restores a store, for brokers and commands
+		allowed = []string{"store", "message", "ha"}
+	}
 	if slices.ContainsFunc(aboveProtocol, func(p string) bool { return strings.HasPrefix(s.rel, p) }) {
 		allowed = []string{"protocol"}
 	}

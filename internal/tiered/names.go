@@ -1,0 +1,79 @@
+// Package tiered defines the objects of a replica group's backup and archive (docs/formats/tiered-storage.md), and verifies and
+// restores them without a broker.
+package tiered
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/ha"
+)
+
+// The directories of a replica group's prefix.
+const (
+	ManifestDir = "manifests/"
+	LogDir      = "log/"
+	ArchiveDir  = "archive/"
+)
+
+// ObjectBytes is the usual size of the largest objects. Each is built in memory and stored with one request.
+const ObjectBytes = 8 << 20
+
+// ErrDamaged means that an object does not have the content that was written.
+var ErrDamaged = errors.New("object is damaged")
+
+func damaged(name, format string, args ...any) error {
+	return fmt.Errorf("%s: %w: %s", name, ErrDamaged, fmt.Sprintf(format, args...))
+}
+
+// Writer names one term of one master. Every object's name has it, so two masters never write the same name. Writers sort by
+// generation, then by epoch.
+type Writer string
+
+const (
+	generationDigits = 16
+	epochDigits      = 10
+	randomLetters    = 8
+	rankBytes        = generationDigits + 1 + epochDigits
+	writerBytes      = rankBytes + 1 + randomLetters
+)
+
+// NewWriter returns a name that was never used.
+func NewWriter(generation int64, epoch ha.MasterEpoch) Writer {
+	return Writer(fmt.Sprintf("%0*d-%0*d-%s", generationDigits, generation, epochDigits, epoch, strings.ToLower(rand.Text()[:randomLetters])))
+}
+
+// WriterOf returns who wrote an object. ok is false for a name that no broker writes.
+func WriterOf(name string) (w Writer, ok bool) {
+	_, rest, _ := strings.Cut(name, "/")
+	w = Writer(rest[:min(len(rest), writerBytes)])
+	return w, w.valid()
+}
+
+func (w Writer) valid() bool {
+	return len(w) == writerBytes && w[generationDigits] == '-' && w[rankBytes] == '-' &&
+		strings.Trim(string(w[:generationDigits]+w[generationDigits+1:rankBytes]), "0123456789") == "" &&
+		strings.Trim(string(w[rankBytes+1:]), "abcdefghijklmnopqrstuvwxyz234567") == ""
+}
+
+// Generation counts restores.
+func (w Writer) Generation() int64 {
+	n, _ := strconv.ParseInt(string(w[:generationDigits]), 10, 64) // valid has checked the digits
+	return n
+}
+
+// Before reports whether w has an earlier generation than other, or an earlier epoch in the same one.
+func (w Writer) Before(other Writer) bool { return w[:rankBytes] < other[:rankBytes] }
+
+// ManifestName names a writer's manifest with a serial number.
+func (w Writer) ManifestName(serial int64) string {
+	return fmt.Sprintf("%s%s-%012d.tar.gz", ManifestDir, w, serial)
+}
+
+// FileName names the objects of one attempt to archive the CommitLog file at begin.
+func (w Writer) FileName(begin, attempt int64) string {
+	return fmt.Sprintf("%s/%020d-%d", w, begin, attempt)
+}

@@ -1,0 +1,236 @@
+package tiered
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/bucket"
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/store/checkpoint"
+	"github.com/quorate/quorate/store/segment"
+)
+
+// KeepTime is how long a master leaves the objects that may hold messages which its log lacks.
+const KeepTime = 24 * time.Hour
+
+// markerName is in the root of a store while a restore is unfinished.
+const markerName = "quorate-restoring"
+
+const epochsName = "epochFileCheckpoint"
+
+// leftovers are what a broker that never stored a record, or an unfinished restore, may have written besides the CommitLog and config/.
+var leftovers = []string{
+	"abort", "checkpoint", "consumequeue", "index", epochsName, epochsName + ".bak", "brokerIdentity", "brokerIdentity-temp",
+	"brokerIncarnation", "promisedEpoch", "logIdentity", "logUnverified", "quorate-commitlog-begin", "quorate-queue-ends", FloorsName,
+}
+
+// CheckRestored fails if the store in root has an unfinished restore.
+func CheckRestored(fsys vfs.FS, root string) error {
+	if _, err := fsys.Stat(path.Join(root, markerName)); err != nil {
+		return nil //nolint:nilerr // the store reports a root that it cannot read
+	}
+	return fmt.Errorf("the restore into %s is unfinished; repeat quorate tier restore, or empty the directory", root)
+}
+
+// Restore fills the store that cfg locates with a backup. That store must have no record, or an unfinished restore, which is started
+// over. Restore writes nothing to the bucket. The broker's first start builds the ConsumeQueues and the index.
+func Restore(ctx context.Context, b bucket.Bucket, cfg store.Config, o Options) (Report, error) {
+	j, err := begin(ctx, b, o)
+	switch {
+	case err != nil:
+		return j.Report, err
+	case j.manifest.Time == 0:
+		return j.Report, errors.New("the bucket has no backup, because the replica group ran with tieredStoreBackupIntervalMillis=0")
+	case j.manifest.FileSize != cfg.CommitLogFileSize:
+		return j.Report, fmt.Errorf("the backup has CommitLog files of %d bytes; set mappedFileSizeCommitLog=%[1]d", j.manifest.FileSize)
+	}
+	r := &restore{job: j, cfg: cfg, fsys: cmp.Or(cfg.FS, vfs.OS())}
+	if err := vfs.MakeDir(r.fsys, cfg.RootDir); err != nil {
+		return j.Report, err
+	}
+	if cfg.FS == nil {
+		lock, err := checkpoint.Acquire(r.path("lock"))
+		if err != nil {
+			return j.Report, fmt.Errorf("%w; stop the broker first", err)
+		}
+		defer lock.Release() //nolint:errcheck // the end of the process releases it too
+	}
+	for _, step := range []func(context.Context) error{r.checkEmpty, r.clear, r.writeLog, r.writeFiles} {
+		if err := step(ctx); err != nil {
+			return j.Report, err
+		}
+	}
+	if err := r.fsys.Remove(r.path(markerName)); err != nil {
+		return j.Report, err
+	}
+	return j.Report, r.fsys.SyncDir(cfg.RootDir)
+}
+
+type restore struct {
+	*job
+	cfg  store.Config
+	fsys vfs.FS
+}
+
+func (r *restore) path(name string) string { return path.Join(r.cfg.RootDir, name) }
+
+// logDirs returns the directories that receive CommitLog files.
+func (r *restore) logDirs() (dirs []string) {
+	if r.cfg.CommitLogDir == "" {
+		return []string{r.path("commitlog")}
+	}
+	for dir := range strings.SplitSeq(r.cfg.CommitLogDir, ",") {
+		if dir = strings.TrimSpace(dir); dir != "" {
+			dirs = append(dirs, dir)
+		}
+	}
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
+}
+
+func (r *restore) checkEmpty(ctx context.Context) error {
+	if CheckRestored(r.fsys, r.cfg.RootDir) != nil {
+		return nil //nolint:nilerr // everything there is from the unfinished restore
+	}
+	files, err := store.OpenFilesOf(r.fsys, r.cfg)
+	if err != nil {
+		return fmt.Errorf("cannot tell whether %s is empty: %w", r.cfg.RootDir, err)
+	}
+	in, err := files.Inspect(ctx)
+	if err = errors.Join(err, files.Close()); err != nil {
+		return fmt.Errorf("cannot tell whether %s is empty: %w", r.cfg.RootDir, err)
+	}
+	if in.End > 0 || in.Problem != "" || len(in.Queues) > 0 {
+		return fmt.Errorf("the store in %s is not empty; move it away, with storePathCommitLog if that is elsewhere, or set another storePathRootDir",
+			r.cfg.RootDir)
+	}
+	return nil
+}
+
+// clear marks the store, and removes only what a broker writes: the operator's files may be in the same directories.
+func (r *restore) clear(context.Context) error {
+	if err := vfs.Replace(r.fsys, r.path(markerName), nil); err != nil {
+		return err
+	}
+	var names []string
+	for _, name := range leftovers {
+		names = append(names, r.path(name))
+	}
+	for _, dir := range append(r.logDirs(), r.path("config")) {
+		if err := vfs.MakeDir(r.fsys, dir); err != nil {
+			return err
+		}
+		entries, err := r.fsys.ReadDir(dir)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if isLogFile(e.Name) || r.isMetadata(e.Name) {
+				names = append(names, path.Join(dir, e.Name))
+			}
+		}
+	}
+	for _, name := range names {
+		if err := r.remove(name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isLogFile(name string) bool {
+	return len(name) == len(segment.Name(0)) && strings.Trim(name, "0123456789") == ""
+}
+
+// isMetadata matches the backup's files in config/, with their journals and previous versions.
+func (r *restore) isMetadata(name string) bool {
+	base, _, _ := strings.Cut(name, ".")
+	_, restored := r.manifest.Files["config/"+base+".json"]
+	return restored || base+".json" == CatalogName
+}
+
+func (r *restore) remove(name string) error {
+	switch e, err := r.fsys.Stat(name); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	case e.Dir:
+		return vfs.RemoveTree(r.fsys, name)
+	}
+	return r.fsys.Remove(name)
+}
+
+func (r *restore) writeLog(ctx context.Context) (err error) {
+	dirs, size := r.logDirs(), r.manifest.FileSize
+	var file vfs.File
+	finish := func() error {
+		if file == nil {
+			return nil
+		}
+		defer func() { file = nil }()
+		return errors.Join(file.Truncate(size), file.Sync(), file.Close())
+	}
+	write := func(offset int64, data []byte) (err error) {
+		if offset%size == 0 {
+			if err := finish(); err != nil {
+				return err
+			}
+			if file, err = r.fsys.Create(path.Join(dirs[offset/size%int64(len(dirs))], segment.Name(offset))); err != nil {
+				return err
+			}
+		}
+		if _, err = file.WriteAt(data, offset%size); err == nil {
+			vfs.StartWriteback(file, offset%size, int64(len(data)))
+		}
+		return err
+	}
+	err = errors.Join(r.readLog(ctx, write, func(f finding) error {
+		return fmt.Errorf("cannot read the backup: %w; quorate tier verify lists all damage", f.err)
+	}), finish())
+	for _, dir := range dirs {
+		err = errors.Join(err, r.fsys.SyncDir(dir))
+	}
+	return err
+}
+
+// writeFiles gives the catalog a new generation, with which the restored broker takes the bucket over from the old replica group.
+func (r *restore) writeFiles(ctx context.Context) error {
+	all, err := Manifests(ctx, r.bucket)
+	if err != nil {
+		return err
+	}
+	m, now := r.manifest, time.Now()
+	c := m.Catalog.Clone()
+	c.RestoredFrom, c.KeepUntil, c.Generation = m.Name, now.Add(KeepTime).UnixMilli(), max(c.Generation+1, now.UnixMilli())
+	for _, o := range all {
+		w, _ := WriterOf(o.Name)
+		c.Generation = max(c.Generation, w.Generation()+1)
+	}
+	history, err := ha.NewHistory(m.Epochs)
+	if err != nil {
+		return err
+	}
+	files := maps.Clone(m.Files)
+	files[epochsName] = checkpoint.EncodeEpochs(history)
+	if files["config/"+CatalogName], err = json.Marshal(c); err != nil {
+		return err
+	}
+	for name, content := range files {
+		if err := vfs.Replace(r.fsys, r.path(name), content); err != nil {
+			return err
+		}
+	}
+	return nil
+}
