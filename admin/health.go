@@ -32,7 +32,7 @@ func (c *Client) Health(ctx context.Context) ([]Problem, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.problems(ctx, inv), nil
+	return append(c.problems(ctx, inv), c.tierHealth(ctx, inv.Groups).Problems...), nil
 }
 
 func (c *Client) problems(ctx context.Context, inv Inventory) []Problem {

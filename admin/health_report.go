@@ -1,6 +1,9 @@
 package admin
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 // HealthReport is the result of all checks.
 type HealthReport struct {
@@ -8,11 +11,15 @@ type HealthReport struct {
 	Notices  []Problem // they need attention, but the servers work
 }
 
-// CheckHealth is Health with the notices: consumer groups that are stuck, and Inventory.Notices.
+// CheckHealth is Health with the notices: consumer groups that are stuck, retentions without a tier, and Inventory.Notices.
 func (c *Client) CheckHealth(ctx context.Context) (HealthReport, error) {
 	inv, err := c.Inventory(ctx)
 	if err != nil {
 		return HealthReport{}, err
 	}
-	return HealthReport{Problems: c.problems(ctx, inv), Notices: append(inv.Notices(), c.consumerWarnings(ctx, inv.Groups)...)}, nil
+	tier := c.tierHealth(ctx, inv.Groups)
+	return HealthReport{
+		Problems: append(c.problems(ctx, inv), tier.Problems...),
+		Notices:  slices.Concat(inv.Notices(), tier.Notices, c.consumerWarnings(ctx, inv.Groups)),
+	}, nil
 }

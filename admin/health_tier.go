@@ -1,0 +1,122 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/protocol"
+)
+
+// backupGrace is how far a backup may lag beyond two intervals. It covers a failover and a slow upload. The alert QuorateBackupOverdue
+// has the same bound.
+const backupGrace = 5 * time.Minute
+
+// overdueBackup describes a master's backup that is too old, and is empty otherwise.
+func overdueBackup(s protocol.TierStatus) string {
+	if s.URL == "" || !s.Master || s.ReadOnly || s.BackupIntervalMillis == 0 || s.BackupAgeMillis <= backupGrace.Milliseconds()+2*s.BackupIntervalMillis {
+		return ""
+	}
+	age := (time.Duration(s.BackupAgeMillis) * time.Millisecond).Round(time.Second)
+	if s.BackupTime == 0 {
+		return fmt.Sprintf("no backup has finished in the %v since the broker became master", age)
+	}
+	return fmt.Sprintf("the backup is %v old", age)
+}
+
+// memberTier is the status of a broker that reported one.
+type memberTier struct {
+	protocol.TierStatus
+	addr string
+}
+
+// tierHealth checks the backups and archives. Roll does not wait for its problems, because it is the way to change the tier's keys.
+func (c *Client) tierHealth(ctx context.Context, groups []*ReplicaGroup) (all HealthReport) {
+	for _, r := range gather(groups, func(g *ReplicaGroup) HealthReport { return c.groupTierHealth(ctx, g) }) {
+		all.Problems, all.Notices = append(all.Problems, r.Problems...), append(all.Notices, r.Notices...)
+	}
+	return all
+}
+
+func (c *Client) groupTierHealth(ctx context.Context, g *ReplicaGroup) HealthReport {
+	var reported []memberTier
+	var unchecked []Problem
+	used := slices.ContainsFunc(g.Members, func(m *Member) bool { return m.Config["tieredStoreUrl"] != "" })
+	for _, m := range g.Members {
+		if m.Err != nil {
+			continue // ReplicaGroup.problems reports it
+		}
+		where := g.Name + " " + m.Addr
+		if _, supported := m.Config["tieredStoreUrl"]; !supported {
+			unchecked = append(unchecked, Problem{
+				where, "the broker is RocketMQ or a release without tieredStoreUrl, so as master it would make no backup", "upgrade it", false,
+			})
+		} else if status, err := c.TierStatus(ctx, m.Addr); err != nil {
+			unchecked = append(unchecked, Problem{where, "its backup and archive were not checked: " + err.Error(), "repeat the check", false})
+		} else {
+			reported = append(reported, memberTier{status, m.Addr})
+		}
+	}
+	report := judgeTier(g.Name, reported)
+	if used {
+		report.Notices = append(report.Notices, unchecked...)
+	}
+	return report
+}
+
+// judgeTier applies the rules to the brokers of one replica group.
+func judgeTier(group string, members []memberTier) (r HealthReport) {
+	for _, m := range members {
+		where := group + " " + m.addr
+		switch overdue := overdueBackup(m.TierStatus); {
+		case m.Error != "":
+			what := "the backup or archive fails: " + m.Error
+			if overdue != "" {
+				what += "; " + overdue
+			}
+			p := Problem{where, what, "check the bucket, its credentials and the broker's log; the CommitLog grows while files cannot be archived", false}
+			if m.Master {
+				r.Problems = append(r.Problems, p)
+			} else {
+				r.Notices = append(r.Notices, p)
+			}
+		case overdue != "":
+			r.Problems = append(r.Problems, Problem{where, overdue, "check that uploads keep up with sends; see quorate tier status", false})
+		}
+		if m.URL != "" && m.ReadOnly {
+			r.Notices = append(r.Notices, Problem{
+				where, "tieredStoreReadOnly is set, so this broker backs up and archives nothing", "unless this is a restore drill, remove the key and restart the broker", false,
+			})
+		}
+		if m.Master && len(m.IgnoredRetentions) > 0 {
+			r.Notices = append(r.Notices, Problem{
+				group, "tieredStoreUrl is not set, so the retention (reserve.time) of these topics has no effect: " + strings.Join(m.IgnoredRetentions, ", "),
+				"set tieredStoreUrl on all brokers of the group, or run quorate topic update TOPIC --retention default", false,
+			})
+		}
+	}
+	r.Problems = append(r.Problems, tierDifference(group, "tieredStoreUrl", members, func(m memberTier) string { return strings.TrimRight(m.URL, "/") })...)
+	if slices.ContainsFunc(members, func(m memberTier) bool { return m.URL != "" }) {
+		hours := func(m memberTier) string { return strconv.FormatInt(m.ReservedHours, 10) }
+		r.Problems = append(r.Problems, tierDifference(group, "tieredStoreFileReservedTime", members, hours)...)
+	}
+	return r
+}
+
+func tierDifference(group, key string, members []memberTier, value func(memberTier) string) []Problem {
+	if !slices.ContainsFunc(members, func(m memberTier) bool { return value(m) != value(members[0]) }) {
+		return nil
+	}
+	var values []string
+	for _, m := range members {
+		values = append(values, cmp.Or(value(m), "none")+" at "+m.addr)
+	}
+	return []Problem{{
+		group, fmt.Sprintf("%s differs between the brokers, so a failover changes the backup or archive: %s", key, strings.Join(values, ", ")),
+		"give all brokers of the group the same value", false,
+	}}
+}

@@ -1,0 +1,148 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/protocol"
+)
+
+// RetentionAttribute is the topic attribute that says how many hours the archive keeps a topic's messages.
+const RetentionAttribute = "reserve.time"
+
+// RetentionHoursMax is the bound of tieredStoreFileReservedTime, which also fits a time.Duration.
+const RetentionHoursMax = 2_000_000
+
+// TierState summarizes a replica group's backup and archive.
+type TierState string
+
+// States of a tier.
+const (
+	TierOK          TierState = "ok"
+	TierFailing     TierState = "failing"     // the master reports an error, or the backup is overdue
+	TierReadOnly    TierState = "read-only"   // tieredStoreReadOnly is set
+	TierOff         TierState = "off"         // tieredStoreUrl is not set
+	TierUnsupported TierState = "unsupported" // the master is RocketMQ or an earlier release
+	TierUnknown     TierState = "unknown"     // there is no master, or it did not report
+)
+
+// GroupTier is the backup and archive of one replica group, as its master reports them.
+type GroupTier struct {
+	BrokerName string    `json:"brokerName"`
+	State      TierState `json:"state"`
+	URL        string    `json:"url"`
+	// BackupIntervalMillis is 0 if the backup is off.
+	BackupIntervalMillis int64 `json:"backupIntervalMillis"`
+	// BackupTime is in Unix milliseconds, and 0 without a backup. Everything that was confirmed before it is in the bucket.
+	BackupTime      int64 `json:"backupTime"`
+	UnarchivedBytes int64 `json:"unarchivedBytes"`
+	Objects         int64 `json:"objects"`
+	Bytes           int64 `json:"bytes"`
+	// Error explains every State but TierOK and TierReadOnly.
+	Error string `json:"error"`
+}
+
+// TierStatus reads one broker's view of its backup and archive.
+func (c *Client) TierStatus(ctx context.Context, addr string) (status protocol.TierStatus, err error) {
+	err = c.call(ctx, addr, &protocol.TierStatusRequest{}, nil, nil, &status)
+	return status, err
+}
+
+// Tiers returns one entry for each of the replica groups of a Topology.
+func (c *Client) Tiers(ctx context.Context, groups []*ReplicaGroup) []GroupTier {
+	return gather(groups, func(g *ReplicaGroup) GroupTier {
+		without := func(state TierState, reason string) GroupTier {
+			return GroupTier{BrokerName: g.Name, State: state, Error: reason}
+		}
+		if !g.hasMaster() {
+			return without(TierUnknown, errNoMaster.Error())
+		}
+		status, err := protocol.TierStatus{}, g.Members[0].Err
+		if err == nil {
+			status, err = c.TierStatus(ctx, g.Members[0].Addr)
+		}
+		switch {
+		case Is(err, protocol.RequestCodeNotSupported):
+			return without(TierUnsupported, "the master is RocketMQ or a release without tieredStoreUrl")
+		case err != nil:
+			return without(TierUnknown, err.Error())
+		case status.URL == "":
+			return without(TierOff, "tieredStoreUrl is not set")
+		}
+		return groupTier(g.Name, status)
+	})
+}
+
+func groupTier(name string, s protocol.TierStatus) GroupTier {
+	t := GroupTier{
+		BrokerName: name, State: TierOK, URL: s.URL, BackupIntervalMillis: s.BackupIntervalMillis, BackupTime: s.BackupTime,
+		UnarchivedBytes: s.UnarchivedBytes, Objects: s.Objects, Bytes: s.Bytes,
+	}
+	switch overdue := overdueBackup(s); {
+	case s.Error != "":
+		t.State, t.Error = TierFailing, s.Error
+	case !s.Master:
+		t.State, t.Error = TierUnknown, "the registered broker is not master, so no broker writes to the bucket"
+	case overdue != "":
+		t.State, t.Error = TierFailing, overdue
+	case s.ReadOnly:
+		t.State = TierReadOnly
+	}
+	return t
+}
+
+// RetentionWarnings says why a topic's retention would have no effect at the masters addrs.
+func (c *Client) RetentionWarnings(ctx context.Context, addrs []string, hours int64) (warnings []string) {
+	reasons := gather(addrs, func(addr string) string {
+		switch s, err := c.TierStatus(ctx, addr); {
+		case Is(err, protocol.RequestCodeNotSupported):
+			return "may have no effect: the broker is RocketMQ or a release without tieredStoreUrl"
+		case err != nil:
+			return "needs tieredStoreUrl, which could not be checked: " + err.Error()
+		case s.URL == "":
+			return fmt.Sprintf("has no effect until tieredStoreUrl is set; messages are kept for %s (fileReservedTime)", FormatHours(s.LocalHours))
+		case hours < s.LocalHours:
+			return fmt.Sprintf("is below the local one, so messages are still kept for %s (fileReservedTime)", FormatHours(s.LocalHours))
+		case s.ReadOnly:
+			return "has no effect while tieredStoreReadOnly is set"
+		}
+		return ""
+	})
+	places := map[string][]string{}
+	for i, reason := range reasons {
+		places[reason] = append(places[reason], addrs[i])
+	}
+	for i, reason := range reasons {
+		if reason != "" && places[reason][0] == addrs[i] {
+			warnings = append(warnings, fmt.Sprintf("at %s, the retention of %s %s", strings.Join(places[reason], ", "), FormatHours(hours), reason))
+		}
+	}
+	return warnings
+}
+
+// RetentionChange returns the attribute change for PutTopic that sets a retention. 0 returns to the broker's default.
+func RetentionChange(hours int64) string {
+	if hours == 0 {
+		return "-" + RetentionAttribute
+	}
+	return fmt.Sprintf("+%s=%d", RetentionAttribute, hours)
+}
+
+// RetentionHours returns the retention in a topic's attributes, or 0 if the broker's default applies.
+func RetentionHours(attributes map[string]string) int64 {
+	hours, err := strconv.ParseInt(attributes[RetentionAttribute], 10, 64)
+	if err != nil {
+		return 0
+	}
+	return max(hours, 0)
+}
+
+// FormatHours writes a retention in whole days if possible, and otherwise in hours.
+func FormatHours(hours int64) string {
+	if hours > 0 && hours%24 == 0 {
+		return fmt.Sprintf("%dd", hours/24)
+	}
+	return fmt.Sprintf("%dh", hours)
+}
