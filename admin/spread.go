@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -123,8 +124,12 @@ func (s *planner) place(topic string, targets scaleView) (changed bool) {
 		if has && t.WriteQueueNums == old.WriteQueueNums && t.ReadQueueNums == old.ReadQueueNums {
 			continue
 		}
-		step := s.step(g)
-		step.change.Topics, step.change.Consumers[topic] = append(step.change.Topics, t), s.view.consumerNames(topic)
+		step, sent := s.step(g), t
+		if has { // the broker keeps the attribute, and would take a repeated one as a decision on retention
+			sent.Attributes = maps.Clone(t.Attributes)
+			delete(sent.Attributes, RetentionAttribute)
+		}
+		step.change.Topics, step.change.Consumers[topic] = append(step.change.Topics, sent), s.view.consumerNames(topic)
 		s.Placed = append(s.Placed, Placement{Topic: topic, Group: g.name, Queues: t.WriteQueueNums, Created: !has})
 		g.topics[topic], changed, gained = t, true, gained || t.ReadQueueNums > old.ReadQueueNums
 	}
