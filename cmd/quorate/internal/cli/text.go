@@ -32,3 +32,14 @@ func BrokerCount(n int) string {
 	}
 	return fmt.Sprintf("%d brokers", n)
 }
+
+// Size writes a number of bytes for people.
+func Size(bytes int64) string {
+	size, unit := float64(bytes), "B"
+	for _, larger := range []string{"KiB", "MiB", "GiB", "TiB"} {
+		if size >= 1024 {
+			size, unit = size/1024, larger
+		}
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + unit
+}

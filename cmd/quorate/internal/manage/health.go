@@ -13,8 +13,8 @@ func newClusterHealth() *cobra.Command {
 	return &cobra.Command{
 		Use: "health", Short: "Report missing or unhealthy servers (exit 1 if any), and stuck consumers", Args: cli.Args(0, ""),
 		Long: "Check all brokers and Controllers, and compare the NameServers. If those differ, the command waits 12 s for changes to spread.\n" +
-			"Stuck consumer groups, outdated address lists, certificates that expire within 30 days and checks that were denied are\n" +
-			"warnings that leave the exit code at 0.",
+			"A backup that fails or is overdue is a problem. Stuck consumer groups, outdated address lists, certificates that expire within\n" +
+			"30 days, retentions without tieredStoreUrl and checks that were denied are warnings that leave the exit code at 0.",
 		Example: "  quorate cluster health -n 127.0.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {

@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	run        = clitest.NewProgram(NewTopicCommand, NewGroupCommand, NewMessageCommand, NewNodeCommand, NewClusterCommand, NewStoreCommand)
+	run        = clitest.NewProgram(NewTopicCommand, NewGroupCommand, NewMessageCommand, NewNodeCommand, NewClusterCommand, NewStoreCommand, NewTierCommand)
 	command    = run.Command
 	newSession = run.NewSession
 )

@@ -26,7 +26,7 @@ func TestSpreadAndRetireCommands(t *testing.T) {
 		commit := func(offset int64) {
 			g.OK(g.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "c", Topic: "orders", CommitOffset: offset}, nil))
 		}
-		c.OK("topic create orders --queues 1 --order")
+		c.OK("topic create orders --queues 1 --order --retention 30d")
 		g.OK(g.SendTo(0, "orders", "x", ""))
 		g.OK(g.SendTo(0, "unread", "x", ""))
 		commit(0)
@@ -54,12 +54,17 @@ func TestSpreadAndRetireCommands(t *testing.T) {
 		expect(cli.ExitFailed, "topic spread orders --timeout 0",
 			"sends will be refused", "created topic orders with 1 queues on h", "timed out waiting for consumer group c to consume 1 messages")
 		expect(cli.ExitOK, "topic spread orders --allow-reorder", "overtake")
+		c.OK("topic update unread --retention 36h")
 		expect(cli.ExitOK, "node drain g", "may reorder", "topics of g changed")
 		expect(cli.ExitOK, "cluster ls", "replica group g is drained")
 		expect(cli.ExitFailed, "group lag local --topic ordrs", `topic "ordrs" does not exist`)
 		expect(cli.ExitOK, "node drain g --undo")
 
 		expect(cli.ExitFailed, "node retire g --timeout 0 --allow-reorder", "1 messages of topic unread", "consumer group c", "still retiring")
+		c.Await(cli.ExitOK, "topic route unread", "\nh ")
+		for topic, hours := range map[string]int{"orders": 720, "unread": 36} {
+			require.EqualValues(t, hours, c.Rows("topic show " + topic)[1]["retention_hours"], "%s at h", topic)
+		}
 		expect(cli.ExitFailed, "node drain g --undo", "node retire g --undo")
 		expect(cli.ExitOK, "node retire g --undo --allow-reorder", "accepts sends")
 		commit(1)

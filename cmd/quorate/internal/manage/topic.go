@@ -48,7 +48,7 @@ func newTopicShow() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				t := cli.NewTable("broker", "read queues", "write queues", "perm", "order", "attributes")
+				t := cli.NewTable("broker", "read queues", "write queues", "perm", "order", "attributes", "retention")
 				for _, b := range r.BrokerDatas {
 					if admin.Master(b) == "" {
 						cli.Note(cmd, "warning: %s has no master and is not shown", b.BrokerName)
@@ -58,8 +58,9 @@ func newTopicShow() *cobra.Command {
 					if err != nil {
 						return err
 					}
-					t.Add(b.BrokerName, c.ReadQueueNums, c.WriteQueueNums, permText(c.Perm), c.Order, cli.OrDash(cli.JoinPairs(c.Attributes))).
-						With(cli.Fields{"perm_bits": c.Perm, "attribute_map": c.Attributes})
+					hours := admin.RetentionHours(c.Attributes)
+					t.Add(b.BrokerName, c.ReadQueueNums, c.WriteQueueNums, permText(c.Perm), c.Order, cli.OrDash(cli.JoinPairs(c.Attributes)), retentionText(hours)).
+						With(cli.Fields{"perm_bits": c.Perm, "attribute_map": c.Attributes, "retention_hours": cli.OrNull(hours)})
 				}
 				return t.Print(cmd)
 			})
@@ -94,6 +95,7 @@ func parsePerm(text string) (int32, error) {
 type topicChange struct {
 	queues, read, write               int32
 	perm, cluster, broker, attributes string
+	retention                         string
 	order, yes                        bool
 }
 
@@ -101,13 +103,18 @@ func newTopicPut(verb string) *cobra.Command {
 	var change topicChange
 	cmd := &cobra.Command{
 		Use: verb + " TOPIC", Short: map[string]string{"create": "Create a topic", "update": "Update a topic"}[verb], Args: cli.Args(1, "TOPIC"),
-		Example: "  quorate topic " + verb + " orders --queues 16",
-		RunE: func(cmd *cobra.Command, args []string) error {
+		Example: "  quorate topic " + verb + " orders --queues 16\n  quorate topic " + verb + " orders --retention 30d",
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if _, err := parsePerm(change.perm); err != nil {
 				return err
 			}
 			if change.queues < 1 {
 				return cli.Usagef("--queues %d: a topic has at least 1 queue (to stop sends, use --perm r or --write-queues 0)", change.queues)
+			}
+			if cmd.Flags().Changed("retention") {
+				if change.attributes, err = withRetention(change.attributes, change.retention, verb == "create"); err != nil {
+					return err
+				}
 			}
 			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
 				return change.put(ctx, r, a, verb, args[0])
@@ -121,6 +128,7 @@ func newTopicPut(verb string) *cobra.Command {
 	f.StringVar(&change.perm, "perm", "rw", "rw, r or w")
 	f.BoolVar(&change.order, "order", false, "mark the topic as ordered")
 	f.StringVar(&change.attributes, "attributes", "", "+key=value,-key")
+	f.StringVar(&change.retention, "retention", "", "how long the archive keeps messages, in days or hours (30d, 36h), or default; needs tieredStoreUrl")
 	f.BoolVarP(&change.yes, "yes", "y", false, "do not ask before hiding or reordering messages")
 	addPlaceFlags(cmd, &change.cluster, &change.broker)
 	return cmd
@@ -140,7 +148,9 @@ func (c *topicChange) put(ctx context.Context, r *cli.Results, a *admin.Client, 
 	if err := c.confirm(ctx, r.Cmd, a, topic, verb == "create", func(t *protocol.TopicConfig) error { return c.apply(r.Cmd, t) }); err != nil {
 		return err
 	}
-	return eachHolder(ctx, a, c.cluster, c.broker, protocol.TopicNotExist, func(addr string) (err error) {
+	hours, retains := changedRetention(c.attributes)
+	var changed []string
+	err := eachHolder(ctx, a, c.cluster, c.broker, protocol.TopicNotExist, func(addr string) (err error) {
 		t := admin.NewTopic(topic)
 		if verb == "update" {
 			if t, err = a.TopicConfig(ctx, addr, topic); err != nil {
@@ -153,9 +163,20 @@ func (c *topicChange) put(ctx context.Context, r *cli.Results, a *admin.Client, 
 		if err := a.PutTopic(ctx, addr, t, c.attributes); err != nil {
 			return err
 		}
-		return r.Add(cli.Fields{"topic": topic, "address": addr, "read_queues": t.ReadQueueNums, "write_queues": t.WriteQueueNums, "perm": permText(t.Perm), "order": t.Order},
-			"%sd topic %s at %s: %d read and %d write queues, %s", verb, topic, addr, t.ReadQueueNums, t.WriteQueueNums, permText(t.Perm))
+		changed = append(changed, addr)
+		result := cli.Fields{"topic": topic, "address": addr, "read_queues": t.ReadQueueNums, "write_queues": t.WriteQueueNums, "perm": permText(t.Perm), "order": t.Order}
+		if retains {
+			result["retention_hours"] = cli.OrNull(hours)
+		}
+		return r.Add(result, "%sd topic %s at %s: %d read and %d write queues, %s%s",
+			verb, topic, addr, t.ReadQueueNums, t.WriteQueueNums, permText(t.Perm), cli.Only(retains, ", retention "+retentionText(hours)))
 	})
+	if hours > 0 {
+		for _, warning := range a.RetentionWarnings(ctx, changed, hours) {
+			cli.Note(r.Cmd, "warning: %s", warning)
+		}
+	}
+	return err
 }
 
 // confirm warns about what edit would do to the topic's messages, and asks on a terminal. A broker that lacks the topic gets it only

@@ -1,0 +1,55 @@
+package manage
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+)
+
+// NewTierCommand lacks the subcommands that read a broker's configuration; package serve has them.
+func NewTierCommand() *cobra.Command {
+	return cli.Noun("tier", "Manage backups and archives on object storage", newTierStatus())
+}
+
+func newTierStatus() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "status", Short: "Show the backup and the archive of each replica group", Args: cli.Args(0, ""),
+		Long: "Show what each master reports. Everything that was confirmed before the backup time is in the bucket. UNARCHIVED is the size of\n" +
+			"the closed CommitLog files that wait for the archive. The exit code is 0 even if a row has an error; quorate cluster health is\n" +
+			"the check.",
+		Example: "  quorate tier status\n  quorate tier status -o json",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				topology, err := a.Topology(ctx)
+				if err != nil {
+					return err
+				}
+				return printTiers(cmd, a.Tiers(ctx, topology.Groups))
+			})
+		},
+	}
+	cli.AddTargetFlag(cmd)
+	return cmd
+}
+
+func printTiers(cmd *cobra.Command, tiers []admin.GroupTier) error {
+	if cli.WantsJSON(cmd) {
+		return cli.PrintJSON(cmd.OutOrStdout(), tiers)
+	}
+	t := cli.NewTable("broker", "state", "backup time", "unarchived", "objects", "size", "url", "error")
+	for _, g := range tiers {
+		if g.URL == "" {
+			t.Add(g.BrokerName, g.State, nil, nil, nil, nil, nil, g.Error)
+			continue
+		}
+		backup := cli.Millis(g.BackupTime)
+		if g.BackupIntervalMillis == 0 {
+			backup = "off"
+		}
+		t.Add(g.BrokerName, g.State, backup, cli.Size(g.UnarchivedBytes), g.Objects, cli.Size(g.Bytes), g.URL, cli.OrDash(g.Error))
+	}
+	return t.Print(cmd)
+}

@@ -1,0 +1,61 @@
+package manage
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/embed/quoratetest"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+func TestRetentionWithoutATier(t *testing.T) {
+	c := newSession(t, quoratetest.Start(t))
+	hours := func() any { return c.Rows("topic show orders")[0]["retention_hours"] }
+	c.Await(0, "topic create orders --retention 30d --attributes +message.type=NORMAL", "retention 30d", "warning", "tieredStoreUrl")
+	c.Await(0, "topic show orders", "30d", "message.type=NORMAL,reserve.time=720")
+	c.OK("topic update orders -q 9")
+	require.EqualValues(t, 720, hours())
+	c.Await(0, "topic update orders --attributes +reserve.time=36", "36h", "tieredStoreUrl")
+	require.EqualValues(t, 36, hours())
+	for _, words := range []string{"update orders", "create other"} {
+		code, _, stderr := c.Run("topic " + words + " --retention default")
+		require.Zero(t, code, stderr)
+		require.Empty(t, stderr)
+	}
+	require.Nil(t, hours())
+	for _, value := range []string{"=", "=30", "=0h", "=-1d", "=90m", "=1w", "=99999d", "=1d --attributes -reserve.time"} {
+		require.Equal(t, "usage", c.Failure("topic update orders --retention" + value)["kind"], value)
+	}
+
+	require.Equal(t, []cli.Fields{{
+		"brokerName": "broker-a", "state": "off", "url": "", "backupIntervalMillis": 0.0, "backupTime": 0.0, "unarchivedBytes": 0.0,
+		"objects": 0.0, "bytes": 0.0, "error": "tieredStoreUrl is not set",
+	}}, c.Rows("tier status"))
+	c.Await(0, "tier status", "off", "tieredStoreUrl is not set")
+}
+
+func TestRetentionBelowTheLocalOneWarns(t *testing.T) {
+	url := "file://" + t.TempDir()
+	c := newSession(t, quoratetest.Start(t, quoratetest.With(map[string]string{"tieredStoreUrl": url, "fileReservedTime": "48"})))
+	c.Await(0, "topic create orders --retention 1d", "warning", "2d (fileReservedTime)")
+	code, _, stderr := c.Run("topic update orders --retention 2d")
+	require.Zero(t, code, stderr)
+	require.Empty(t, stderr)
+	c.Await(0, "tier status", " ok ", url)
+}
+
+func TestDifferentTierKeysFailHealthButNotARoll(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.Sockets, func(t *testing.T, rig *cluster.Cluster) {
+		rig.StaticGroup("g", 2, map[string]string{"tieredStoreUrl": "file://" + t.TempDir()})
+		c := run.SessionAt(t, rig.NameServers()[0].Addr())
+		c.OK("topic create orders")
+		c.Await(cli.ExitOK, "cluster health")
+		c.OK(fmt.Sprint("node config set ", c.Rows("topic route orders")[0]["address"], " tieredStoreFileReservedTime=100"))
+		c.Await(cli.ExitFailed, "cluster health", "tieredStoreFileReservedTime differs")
+		c.Await(cli.ExitOK, "cluster roll --dry-run --exec {port}")
+	})
+}
