@@ -26,6 +26,7 @@ func (b *Broker) openMetrics() (err error) {
 		Timers:    b.timers,
 		Quotas:    b.quotas,
 		Retention: b.retentionMetrics,
+		Tier:      b.tierStatus,
 		Lag:       b.cfg.Lag, QueueEntries: b.store.QueueEntries,
 		Permission: func() int32 { return b.settings.current().Live.Produce.BrokerPermission },
 	}, b.component("metrics"))

@@ -122,6 +122,28 @@ groups:
         annotations:
           summary: "The CommitLog disk of {{ $labels.instance }} is over 80% full."
           description: Add space. By default, unexpired messages are deleted from 85% and sends fail from 90%.
+      - alert: QuorateBackupOverdue
+        # The bound of quorate cluster health. Only a master whose backup is on has these series.
+        expr: max by (cluster, node_id) (rmq_tier_backup_age_seconds - 2 * rmq_tier_backup_interval_seconds) > 300
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The backup of {{ $labels.node_id }} is over 5 minutes late."
+          description: A restore would lose everything since the backup time. Run quorate tier status.
+      - alert: QuorateTierFailing
+        expr: rmq_tier_failing == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup or archive of {{ $labels.instance }} fails."
+          description: Run quorate cluster health for the error. Check the bucket and its credentials.
+      - alert: QuorateArchiveBehind
+        expr: max by (cluster, node_id) (rmq_tier_unarchived_bytes) > 4 * 1024 ^ 3
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Over 4 GiB of the CommitLog of {{ $labels.node_id }} wait for the archive."
+          description: Unarchived files are never deleted, so sends fail once the disk is full. Run quorate tier status.
       - alert: QuorateConsumerLag
         expr: rocketmq_consumer_lag_latency_milliseconds > 600000 and on (instance) rmq_writable == 1
         for: 10m

@@ -159,3 +159,23 @@ tests:
         eval_time: 65m
         exp_samples:
           - { labels: '{alertname="QuorateGroupNotWritable"}', value: 1 }
+
+  - name: backups and archives
+    interval: 1m
+    input_series:
+      - { series: 'rmq_tier_backup_age_seconds{cluster="c",node_id="late"}', values: 0+60x40 }
+      - { series: 'rmq_tier_backup_interval_seconds{cluster="c",node_id="late"}', values: 10x40 }
+      - { series: 'rmq_tier_backup_age_seconds{cluster="c",node_id="hourly"}', values: 0+60x40 }
+      - { series: 'rmq_tier_backup_interval_seconds{cluster="c",node_id="hourly"}', values: 3600x40 }
+      - { series: 'rmq_tier_failing{cluster="c",node_id="late"}', values: 1x40 }
+      - { series: 'rmq_tier_failing{cluster="c",node_id="hourly"}', values: 0x32 1x2 0x5 }
+      - { series: 'rmq_tier_unarchived_bytes{cluster="c",node_id="late"}', values: 5000000000x40 }
+      - { series: 'rmq_tier_unarchived_bytes{cluster="c",node_id="hourly"}', values: 1073741824x40 }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 4m, exp_samples: [] }
+      - expr: count by (alertname, node_id) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - { labels: '{alertname="QuorateBackupOverdue",node_id="late"}', value: 1 }
+          - { labels: '{alertname="QuorateTierFailing",node_id="late"}', value: 1 }
+          - { labels: '{alertname="QuorateArchiveBehind",node_id="late"}', value: 1 }

@@ -67,6 +67,10 @@ func checkQueriedMetricsExist(t *testing.T, h *host) {
 		quorate msg tail orders --from start --count 1`)
 	recorded := []string{"cluster", "node_id", "source"}
 	labelsOf := map[string][]string{"up": nil, "quorate:group_reported": recorded, "quorate:group_known": recorded, "quorate:group_retired": recorded}
+	// This cluster has no tieredStoreUrl, so the names of those metrics come from their source.
+	for _, name := range regexp.MustCompile(`rmq_tier_\w+`).FindAllString(read(t, repo(t, "broker/metrics/tier.go")), -1) {
+		labelsOf[name] = []string{"cluster", "node_id"}
+	}
 	for _, target := range regexp.MustCompile(`mq\d:\d+`).FindAllString(read(t, repo(t, monitoring+"prometheus.yaml")), -1) {
 		for line := range strings.Lines(h.sh("curl -fsS $1/metrics | grep -v '^#'", target)) {
 			names := identifier.FindAllString(notAName.ReplaceAllString(line, " "), -1)
