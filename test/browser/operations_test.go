@@ -22,6 +22,7 @@ func TestOperations(t *testing.T) {
 	p.task(t, "alarms", alarmsAndAge)
 	p.task(t, "retirement", retirementProgress)
 	p.task(t, "quotas", quotas)
+	p.task(t, "backup", backupAndRetention)
 }
 
 // reviewInChinese checks the current page in the other language, and returns to the overview.
@@ -168,4 +169,26 @@ func quotas(p page) {
 	p.click("Delete")
 	p.confirm("Delete")
 	p.sees(".empty", "No quotas yet")
+}
+
+func backupAndRetention(p page) {
+	p.visit("/topics/orders")
+	p.click("Route & settings")
+	p.click("Edit")
+	p.fill("Retention in hours", "720")
+	p.review("topic-retention")
+	p.confirm("Save")
+	p.sees("tr", " 30 d .*reserve.time=720")
+
+	const tiers = `{ items: [
+		{ broker: "broker-a", state: "ok", url: "s3://backups/mq", backup: true, backupTime: Date.now() - 4000, unarchivedBytes: 0, objects: 1200, bytes: 2 ** 40, error: "" },
+		{ broker: "broker-b", state: "failing", url: "s3://backups/mq", backup: true, backupTime: Date.now() - 900000, unarchivedBytes: 2 ** 31, objects: 9, bytes: 2 ** 32, error: "access denied" }] }`
+	p.visit("/nodes")
+	p.sees("tr", "^broker-a Off tieredStoreUrl is not set")
+	p.amend("/tiers", tiers)
+	p.sees("tr", "^broker-b Failing s3://backups/mq ?access denied 15 minutes ago 2 GiB 9 4 GiB$")
+	p.review("nodes-backup")
+	p.reviewInChinese("nodes-backup", "th", "^备份时间点$")
+	p.amend("/tiers", tiers)
+	p.sees(".banner", "archive of broker-b is failing")
 }

@@ -30,13 +30,14 @@ type TopicDetail struct {
 
 // Route is a topic's settings at one replica group.
 type Route struct {
-	Broker      string     `json:"broker"`
-	Address     string     `json:"address"`
-	ReadQueues  int32      `json:"readQueues"`
-	WriteQueues int32      `json:"writeQueues"`
-	Readable    bool       `json:"readable"`
-	Writable    bool       `json:"writable"`
-	Attributes  List[Pair] `json:"attributes"`
+	Broker         string     `json:"broker"`
+	Address        string     `json:"address"`
+	ReadQueues     int32      `json:"readQueues"`
+	WriteQueues    int32      `json:"writeQueues"`
+	Readable       bool       `json:"readable"`
+	Writable       bool       `json:"writable"`
+	Attributes     List[Pair] `json:"attributes"`
+	RetentionHours int64      `json:"retentionHours" doc:"How long the archive keeps messages; 0 for the broker's default"`
 }
 
 // Topic describes one topic.
@@ -55,6 +56,7 @@ func (v *View) Topic(ctx context.Context, in *TopicRef) (TopicDetail, error) {
 			d.Route = append(d.Route, Route{
 				Broker: b.name, Address: b.addr, ReadQueues: c.ReadQueueNums, WriteQueues: c.WriteQueueNums,
 				Readable: c.Perm&protocol.PermRead != 0, Writable: c.Perm&protocol.PermWrite != 0, Attributes: pairs(c.Attributes),
+				RetentionHours: admin.RetentionHours(c.Attributes),
 			})
 			for group, stats := range v.consumersOf(ctx, &d.Partial, b, in.Topic) {
 				groups[group] = groups[group].plus(stats)

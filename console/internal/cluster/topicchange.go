@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/admin"
@@ -29,6 +30,8 @@ type TopicCreation struct {
 		Queues  int32  `json:"queues,omitempty" minimum:"1" maximum:"1024" default:"8" doc:"Per replica group"`
 		Type    string `json:"type,omitempty" enum:"NORMAL,FIFO,DELAY,TRANSACTION"`
 		Cluster string `json:"cluster,omitempty" doc:"Every cluster of the NameServer by default"`
+
+		RetentionHours int64 `json:"retentionHours,omitempty" minimum:"0" maximum:"2000000" doc:"Needs tieredStoreUrl; 0 for the broker's default"`
 	}
 }
 
@@ -45,6 +48,8 @@ type TopicChange struct {
 		WriteQueues int32  `json:"writeQueues" minimum:"1" maximum:"1024"`
 		Readable    bool   `json:"readable"`
 		Writable    bool   `json:"writable"`
+
+		RetentionHours *int64 `json:"retentionHours,omitempty" minimum:"0" maximum:"2000000" doc:"Unchanged if absent; 0 for the broker's default"`
 	}
 }
 
@@ -54,6 +59,9 @@ func (v *View) CreateTopic(ctx context.Context, in *TopicCreation) (Done, error)
 	config.ReadQueueNums, config.WriteQueueNums = in.Body.Queues, in.Body.Queues
 	if in.Body.Type != "" {
 		attributes = "+" + messageTypeAttribute + "=" + in.Body.Type
+	}
+	if in.Body.RetentionHours > 0 {
+		attributes = strings.TrimPrefix(attributes+","+admin.RetentionChange(in.Body.RetentionHours), ",")
 	}
 	route, err := v.admin.Route(ctx, config.TopicName)
 	if except(err, protocol.TopicNotExist) != nil {
@@ -86,6 +94,9 @@ func (v *View) requireSameSettings(ctx context.Context, in *TopicCreation, route
 		if config.WriteQueueNums != in.Body.Queues || config.Attributes[messageTypeAttribute] != in.Body.Type {
 			return fmt.Errorf("topic %q %w on %s, with another type or number of queues", in.Body.Name, ErrExists, b.name)
 		}
+		if admin.RetentionHours(config.Attributes) != in.Body.RetentionHours {
+			return fmt.Errorf("topic %q %w on %s, with another retention", in.Body.Name, ErrExists, b.name)
+		}
 	}
 	return nil
 }
@@ -103,7 +114,7 @@ func (v *View) awaitRoute(ctx context.Context, topic string, brokers int) error 
 	}
 }
 
-// UpdateTopic changes a topic's queue counts and permissions at one replica group.
+// UpdateTopic changes a topic's queue counts, permissions and retention at one replica group.
 func (v *View) UpdateTopic(ctx context.Context, in *TopicChange) (Done, error) {
 	if in.Body.WriteQueues > in.Body.ReadQueues {
 		return Done{}, invalidf("with more write queues than read queues, some messages would never be consumed")
@@ -128,7 +139,11 @@ func (v *View) UpdateTopic(ctx context.Context, in *TopicChange) (Done, error) {
 	if in.Body.Writable {
 		config.Perm |= protocol.PermWrite
 	}
-	return Done{}, v.admin.PutTopic(ctx, addr, config, "")
+	attributes := ""
+	if in.Body.RetentionHours != nil {
+		attributes = admin.RetentionChange(*in.Body.RetentionHours)
+	}
+	return Done{}, v.admin.PutTopic(ctx, addr, config, attributes)
 }
 
 // DeleteTopic deletes a topic and its messages.

@@ -505,6 +505,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/tiers": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the backup and archive of each replica group */
+        get: operations["get-tiers"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/timers": {
         parameters: {
             query?: never;
@@ -1406,6 +1423,21 @@ export interface components {
              */
             total: number;
         };
+        PageTier: {
+            items: components["schemas"]["Tier"][];
+            /** @description Empty if the result is complete */
+            notices: components["schemas"]["Notice"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
+            /**
+             * Format: int64
+             * @description Matching items on all pages
+             */
+            total: number;
+        };
         PageTimer: {
             items: components["schemas"]["Timer"][];
             /** @description Empty if the result is complete */
@@ -1730,6 +1762,11 @@ export interface components {
             /** Format: int32 */
             readQueues: number;
             readable: boolean;
+            /**
+             * Format: int64
+             * @description How long the archive keeps messages; 0 for the broker's default
+             */
+            retentionHours: number;
             writable: boolean;
             /** Format: int32 */
             writeQueues: number;
@@ -1823,6 +1860,28 @@ export interface components {
             /** Format: int64 */
             to: number;
         };
+        Tier: {
+            /** @description Whether the backup is on */
+            backup: boolean;
+            /**
+             * Format: int64
+             * @description Everything confirmed before it is in the bucket; 0 without a backup
+             */
+            backupTime: number;
+            broker: string;
+            /** Format: int64 */
+            bytes: number;
+            /** @description The reason for the state, in English */
+            error: string;
+            /** Format: int64 */
+            objects: number;
+            /** @enum {string} */
+            state: "ok" | "failing" | "read-only" | "off" | "unsupported" | "unknown";
+            /** Format: int64 */
+            unarchivedBytes: number;
+            /** @description tieredStoreUrl; empty if it is not set or not known */
+            url: string;
+        };
         Timer: {
             broker: string;
             /** Format: int64 */
@@ -1875,6 +1934,11 @@ export interface components {
             /** Format: int32 */
             readQueues: number;
             readable: boolean;
+            /**
+             * Format: int64
+             * @description Unchanged if absent; 0 for the broker's default
+             */
+            retentionHours?: number;
             writable: boolean;
             /** Format: int32 */
             writeQueues: number;
@@ -1889,6 +1953,11 @@ export interface components {
              * @default 8
              */
             queues?: number;
+            /**
+             * Format: int64
+             * @description Needs tieredStoreUrl; 0 for the broker's default
+             */
+            retentionHours?: number;
             /** @enum {string} */
             type?: "NORMAL" | "FIFO" | "DELAY" | "TRANSACTION";
         };
@@ -3217,6 +3286,35 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Session"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "get-tiers": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PageTier"];
                 };
             };
             /** @description Error */

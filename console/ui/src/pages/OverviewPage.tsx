@@ -11,6 +11,7 @@ import { t } from '../i18n/translate';
 import { format } from '../lib/format';
 import { GroupLagTable } from './groups/GroupLagTable';
 import { Retirements } from './nodes/Retirements';
+import { TierFailures } from './nodes/Tiers';
 import { NODE_COLUMNS, nodeName } from './nodes/columns';
 import { CreateTopic } from './topics/TopicActions';
 
@@ -36,6 +37,7 @@ export function OverviewPage() {
                 ['Consumer groups', format.count(o.groups)],
               ]}
             />
+            <TierFailures />
             <Retirements />
             {o.topics === 0 && o.notices.length === 0 ? (
               <FirstSteps overview={o} />

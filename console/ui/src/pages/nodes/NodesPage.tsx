@@ -4,6 +4,7 @@ import { PAGED, PagedList } from '../../components/PagedList';
 import { t } from '../../i18n/translate';
 import { usePaging } from '../../lib/location';
 import { Retirements } from './Retirements';
+import { Tiers } from './Tiers';
 import { NODE_COLUMNS } from './columns';
 
 export function NodesPage() {
@@ -12,6 +13,7 @@ export function NodesPage() {
     <Page title={t('Nodes')} description="Brokers, Controllers, NameServers and proxies.">
       <Retirements finished />
       <PagedList label="Nodes" query={query} columns={NODE_COLUMNS} />
+      <Tiers />
     </Page>
   );
 }

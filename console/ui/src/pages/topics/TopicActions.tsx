@@ -11,6 +11,21 @@ import { links, withQuery } from '../../lib/links';
 const TYPES = ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION'] as const;
 const QUEUE_COUNT = { type: 'number', min: 1, max: 1024, required: true };
 
+function RetentionInput({ hours }: { hours?: number }) {
+  return (
+    <Input
+      label="Retention in hours"
+      name="retention"
+      hint="Has no effect without tieredStoreUrl, or below fileReservedTime."
+      placeholder={t('Default')}
+      defaultValue={hours || ''}
+      type="number"
+      min={1}
+      max={2_000_000}
+    />
+  );
+}
+
 export function CreateTopic() {
   const create = async (field: Fields) => {
     const name = field('name').trim();
@@ -23,6 +38,7 @@ export function CreateTopic() {
         queues: Number(field('queues')),
         type: TYPES.find((type) => type === field('type')),
         cluster: field('cluster').trim(),
+        retentionHours: Number(field('retention')),
       },
     );
     navigate(links.topic(name));
@@ -38,13 +54,26 @@ export function CreateTopic() {
             <option value="">{t('Untyped')}</option>
           </Select>
         </div>
+        <RetentionInput />
         <Input label="Cluster" name="cluster" placeholder={t('All clusters')} />
       </ActionForm>
     </Action>
   );
 }
 
-export function EditTopic({ topic, route }: { topic: string; route: Schemas['Route'] }) {
+type EditProps = { topic: string; route: Schemas['Route'] };
+
+export function EditTopic({ topic, route }: EditProps) {
+  return (
+    <Action label="Edit" subject={`${topic} (${route.broker})`}>
+      <EditForm topic={topic} route={route} />
+    </Action>
+  );
+}
+
+function EditForm({ topic, route }: EditProps) {
+  // Sending a retention can shorten the archive, so it is sent only if the user changed what the dialog opened with.
+  const [hours] = useState(route.retentionHours);
   const save = (field: Fields) =>
     change(
       'put',
@@ -56,26 +85,26 @@ export function EditTopic({ topic, route }: { topic: string; route: Schemas['Rou
         writeQueues: Number(field('write')),
         readable: !!field('readable'),
         writable: !!field('writable'),
+        retentionHours: Number(field('retention')) === hours ? undefined : Number(field('retention')),
       },
     );
   return (
-    <Action label="Edit" subject={`${topic} (${route.broker})`}>
-      <ActionForm confirm="Save" run={save}>
-        <div className="fields">
-          <Input label="Read queues" name="read" defaultValue={route.readQueues} {...QUEUE_COUNT} />
-          <Input label="Write queues" name="write" defaultValue={route.writeQueues} {...QUEUE_COUNT} />
-        </div>
-        <Checkbox name="readable" defaultChecked={route.readable}>
-          {t('Readable')}
-        </Checkbox>
-        <Checkbox name="writable" defaultChecked={route.writable}>
-          {t('Writable')}
-        </Checkbox>
-        <Banner tone="warn" title={t('Consumers cannot read a removed queue')}>
-          {t('Lower the write queues first, and the read queues once their backlog is gone.')}
-        </Banner>
-      </ActionForm>
-    </Action>
+    <ActionForm confirm="Save" run={save}>
+      <div className="fields">
+        <Input label="Read queues" name="read" defaultValue={route.readQueues} {...QUEUE_COUNT} />
+        <Input label="Write queues" name="write" defaultValue={route.writeQueues} {...QUEUE_COUNT} />
+      </div>
+      <Checkbox name="readable" defaultChecked={route.readable}>
+        {t('Readable')}
+      </Checkbox>
+      <Checkbox name="writable" defaultChecked={route.writable}>
+        {t('Writable')}
+      </Checkbox>
+      <Banner tone="warn" title={t('Consumers cannot read a removed queue')}>
+        {t('Lower the write queues first, and the read queues once their backlog is gone.')}
+      </Banner>
+      <RetentionInput hours={hours} />
+    </ActionForm>
   );
 }
 

@@ -106,6 +106,11 @@ function Producers({ topic }: { topic: string }) {
   );
 }
 
+function retention(hours: number): string {
+  if (hours === 0) return t('Default');
+  return hours % 24 === 0 ? t('{0} d', hours / 24) : t('{0} h', hours);
+}
+
 function RouteSettings({ detail }: Props) {
   return (
     <Card>
@@ -120,6 +125,7 @@ function RouteSettings({ detail }: Props) {
           ['Write queues', (r) => r.writeQueues, 'number'],
           ['Readable', (r) => t(r.readable ? 'Yes' : 'No')],
           ['Writable', (r) => t(r.writable ? 'Yes' : 'No')],
+          ['Retention', (r) => retention(r.retentionHours)],
           ['Attributes', (r) => r.attributes.map((a) => `${a.key}=${a.value}`).join(', '), 'wide'],
           ['Actions', (r) => <EditTopic topic={detail.name} route={r} />, 'actions'],
         ]}

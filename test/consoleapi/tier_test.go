@@ -1,0 +1,22 @@
+package consoleapi
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/quorate/quorate/console"
+)
+
+func TestRetentionChangesOnlyWhenItIsSent(t *testing.T) {
+	t.Parallel()
+	v := startConsole(t, startBrokers(t, map[string]string{"tieredStoreUrl": "file://" + t.TempDir()}, "a"), console.ServerConfig{})
+	v.await("GET /tiers", `"broker":"a","state":"ok","url":"file://[^"]+","backup":true`)
+	v.ok("POST /topics", object{"name": "orders", "type": "FIFO", "retentionHours": 720})
+	v.expect(http.StatusUnprocessableEntity, "POST /topics", object{"name": "other", "retentionHours": -1})
+	change := object{"broker": "a", "readQueues": 9, "writeQueues": 9, "readable": true, "writable": true}
+	v.ok("PUT /topics/orders", change)
+	v.await("GET /topics/orders", `"type":"FIFO".*"readQueues":9.*"retentionHours":720`)
+	change["retentionHours"] = 0
+	v.ok("PUT /topics/orders", change)
+	v.await("GET /topics/orders", `"retentionHours":0`)
+}
