@@ -52,7 +52,10 @@ type container struct {
 	Command     []string
 	Env         []struct {
 		Name, Value string
-		ValueFrom   struct{ FieldRef struct{ FieldPath string } }
+		ValueFrom   struct {
+			FieldRef     struct{ FieldPath string }
+			SecretKeyRef struct{ Name, Key string }
+		}
 	}
 	Ports []struct {
 		Name          string
@@ -202,5 +205,30 @@ func TestHelmValuesAreAppliedAndValidated(t *testing.T) {
 		"controller.replicas=2", "broker.groups={a,a}", "broker.groups={namesrv}", "broker.groups={" + strings.Repeat("a", 50) + "}", "console.enabled=true",
 	} {
 		require.Error(t, exec.Command("helm", "template", "mq", repo(t, chart), "--set", bad).Run(), bad)
+	}
+}
+
+func TestHelmChartConfiguresTheTier(t *testing.T) {
+	t.Parallel()
+	config := func(objects map[string]manifest) string { return objects["ConfigMap/mq-broker-a"].Data["broker.conf"] }
+	pod := func(objects map[string]manifest, name string) container {
+		return objects["StatefulSet/"+name].Spec.Template.Spec.Containers[0]
+	}
+	require.NotRegexp(t, "tieredStore|objectStore", config(render(t)))
+	require.NotRegexp(t, "tieredStore|objectStore", config(render(t, "--set", "broker.tier=null")), "helm upgrade --reuse-values")
+
+	s3 := render(t, "--set", "broker.tier.url=s3://backups/mq,broker.tier.endpoint=http://127.0.0.1:8333,broker.tier.region=r",
+		"--set", "broker.tier.pathStyle=true,broker.tier.existingSecret=keys,broker.tier.serviceAccountName=mq")
+	require.Subset(t, strings.Fields(config(s3)),
+		[]string{"tieredStoreUrl=s3://backups/mq", "objectStoreEndpoint=http://127.0.0.1:8333", "objectStoreRegion=r", "objectStorePathStyle=true"})
+	require.Contains(t, fmt.Sprint(pod(s3, "mq-broker-a").Env), "{keys AWS_SECRET_ACCESS_KEY}")
+	require.NotContains(t, fmt.Sprint(pod(s3, "mq-namesrv").Env), "AWS")
+
+	directory := render(t, "--set", "broker.tier.url=file:///mnt/tier,broker.tier.existingClaim=shared")
+	require.Contains(t, fmt.Sprint(pod(directory, "mq-broker-a").VolumeMounts), "{tier /mnt/tier}")
+	for _, value := range []string{"url=file:///mnt/tier", "existingClaim=shared", "url=backups", "secretKey=x"} {
+		out, err := exec.CommandContext(t.Context(), "helm", "template", "mq", repo(t, chart), "--set", "broker.tier."+value).CombinedOutput()
+		require.Error(t, err, value)
+		require.Contains(t, string(out), "tier")
 	}
 }

@@ -55,6 +55,22 @@ broker:
   resources:
     requests: { cpu: "1", memory: 2Gi }
     limits: { memory: 2Gi }
+  # Backup and archive on object storage.
+  tier:
+    # s3://BUCKET/PREFIX, or file:///DIR with existingClaim. Empty turns both off.
+    url: ""
+    # The URL of the S3 service. Empty is AWS.
+    endpoint: ""
+    # Empty is us-east-1.
+    region: ""
+    # Most self-hosted S3 servers need this.
+    pathStyle: false
+    # A Secret with the entries AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Brokers read it when they start.
+    existingSecret: ""
+    # Instead of a Secret: an existing ServiceAccount that is bound to a role with access to the bucket.
+    serviceAccountName: ""
+    # A ReadWriteMany PersistentVolumeClaim, which every broker mounts at the DIR of url.
+    existingClaim: ""
   config:
     flushDiskType: SYNC_FLUSH
     enablePropertyFilter: true

@@ -5,6 +5,7 @@ Takes root, role, component, config, ports, readyPath, and optionally args (shel
 {{- define "quorate.server" -}}
 {{- $all := .root.Values }}
 {{- $own := get $all .role }}
+{{- $tier := $own.tier | default dict }}
 {{- $name := printf "%s-%s" .root.Release.Name .component }}
 {{- if gt (len $name) 52 }}
 {{- fail (printf "StatefulSet name %s exceeds 52 characters: use a shorter release or group name" $name) }}
@@ -69,6 +70,9 @@ spec:
         prometheus.io/port: {{ quote .ports.metrics }}
     spec:
       terminationGracePeriodSeconds: {{ $all.terminationGracePeriodSeconds }}
+      {{- with $tier.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       imagePullSecrets: {{ toJson $all.image.pullSecrets }}
@@ -110,6 +114,13 @@ spec:
               value: {{ include "quorate.namesrvAddr" .root | quote }}
             - name: QUORATE_CLUSTER_KEY_FILE
               value: {{ include "quorate.keyFile" . }}
+            {{- if $tier.existingSecret }}
+            {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+            - name: {{ . }}
+              valueFrom:
+                secretKeyRef: { name: {{ quote $tier.existingSecret }}, key: {{ . }} }
+            {{- end }}
+            {{- end }}
           ports:
             {{- range $port, $number := .ports }}
             - { name: {{ $port }}, containerPort: {{ $number }} }
@@ -135,7 +146,14 @@ spec:
             - { name: data, mountPath: /var/lib/quorate }
             - { name: config, mountPath: /etc/quorate, readOnly: true }
             - { name: secret, mountPath: /etc/quorate-secret, readOnly: true }
+            {{- if $tier.existingClaim }}
+            - { name: tier, mountPath: {{ trimPrefix "file://" $tier.url | quote }} }
+            {{- end }}
       volumes:
+        {{- with $tier.existingClaim }}
+        - name: tier
+          persistentVolumeClaim: { claimName: {{ quote . }} }
+        {{- end }}
         - name: config
           configMap: { name: {{ $name }} }
         - name: secret

@@ -10,6 +10,7 @@
   "inSyncReplicas" $majority
   "minInSyncReplicas" $majority
 }}
+{{- $_ := merge $config (include "quorate.tierConfig" ($.Values.broker.tier | default dict) | fromYaml) }}
 {{- include "quorate.checkGroupSize" (dict "root" $ "group" .) }}
 ---
 {{- include "quorate.server" (dict
