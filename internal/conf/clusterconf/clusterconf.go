@@ -17,6 +17,7 @@ import (
 	"text/template"
 	"time"
 
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/clusterauth"
 )
 
@@ -64,6 +65,8 @@ type Spec struct {
 	Secure bool
 	// VIP is an IP address that keepalived moves between the proxies; empty for none.
 	VIP string
+	// Tier is the bucket of the backup and the archive. Empty fields keep their defaults.
+	Tier bucket.Config
 }
 
 // Result describes the files that were written, and the cluster that they belong to.
@@ -96,7 +99,7 @@ type node struct {
 // any error, no generated file remains.
 func Write(dir string, s Spec) (Result, error) {
 	hosts, err := parseHosts(s.Hosts)
-	if err = errors.Join(err, s.validate()); err != nil {
+	if err = errors.Join(err, s.validate(), validateTier(s.Tier)); err != nil {
 		return Result{}, err
 	}
 	vip, err := parseVIP(s.VIP, hosts)
@@ -115,6 +118,7 @@ func Write(dir string, s Spec) (Result, error) {
 	result := Result{
 		NameServers: shared.NameServers, Controllers: shared.Controllers, Proxies: addresses(entry, "8080"), GRPC: addresses(entry, "8081"),
 		ConfigDir: s.placed(host{name: "HOST", loopback: hosts[0].loopback}, output).ConfigDir, HostProxies: addresses(hosts, "8080"),
+		Warnings: tierWarnings(s.Tier, hosts[0].loopback),
 	}
 	admin := files{KeyFile: []byte(clusterauth.NewKey())}
 	var ca *authority
@@ -164,6 +168,7 @@ func (n node) files(admin files, ca *authority) (files, error) {
 		}
 		out[name] = text.Bytes()
 	}
+	out[brokerFile] = withTier(out[brokerFile], n.Tier)
 	if ca == nil {
 		return out, nil
 	}

@@ -80,7 +80,7 @@ func (c *cluster) ownSettings(from member, to host, file string) map[string]stri
 		case "remotingAccessAddr":
 			changed[key] = replaceHost(value, []string{from.name}, to)
 		default:
-			if at := strings.LastIndex(value+"/", "/"+from.dir()+"/"); from.loopback && at >= 0 {
+			if at := strings.LastIndex(value+"/", "/"+from.dir()+"/"); from.loopback && at >= 0 && !isTierKey(key) {
 				changed[key] = value[:at+1] + to.dir() + value[at+1+len(from.dir()):]
 			}
 		}

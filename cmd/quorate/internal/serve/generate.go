@@ -34,6 +34,7 @@ func newGenerateKeyCommand() *cobra.Command {
 type generateFlags struct {
 	spec               clusterconf.Spec
 	dir, join, replace string
+	tierCredentials    string
 	renew              bool
 }
 
@@ -50,6 +51,7 @@ func newGenerateConfigCommand() *cobra.Command {
 			"of an existing host's files, with your edits. The command contacts no server, and can be repeated.",
 		Example: "  quorate generate config --hosts mq1,mq2,mq3 --secure\n" +
 			"  quorate generate config --hosts mq1,mq2,mq3 --secure --vip 192.0.2.100\n" +
+			"  quorate generate config --hosts mq1,mq2,mq3 --secure --tier-url s3://backups/mq --tier-credentials s3.yml\n" +
 			"  quorate generate config --hosts 127.0.0.1,127.0.0.2,127.0.0.3 --dir trial\n" +
 			"  quorate generate config --join quorate-cluster --broker-name broker-b --hosts mq4,mq5,mq6\n" +
 			"  quorate generate config --join quorate-cluster --replace mq3=mq7\n" +
@@ -77,6 +79,7 @@ func newGenerateConfigCommand() *cobra.Command {
 	flags.StringVar(&f.join, "join", "", "`directory` of an existing cluster; alone, adds the replica group --broker-name on --hosts")
 	flags.StringVar(&f.replace, "replace", "", "with --join: give a new host the roles of another, as `OLD=NEW`")
 	flags.BoolVar(&f.renew, "renew", false, "with --join: issue new server certificates")
+	f.addTierFlags(cmd)
 	return cmd
 }
 
@@ -99,7 +102,8 @@ func (f *generateFlags) run(cmd *cobra.Command) error {
 
 // checkJoinFlags refuses the flags that one form of --join would ignore.
 func checkJoinFlags(cmd *cobra.Command, form string, allowed ...string) error {
-	for _, name := range []string{"hosts", "dir", "cluster", "broker-name", "config-dir", "data-dir", "secure", "vip", "replace", "renew"} {
+	names := []string{"hosts", "dir", "cluster", "broker-name", "config-dir", "data-dir", "secure", "vip", "replace", "renew", "tier-url"}
+	for _, name := range slices.Concat(names, s3Flags) {
 		if cmd.Flags().Changed(name) && !slices.Contains(allowed, name) {
 			return cli.Usagef("--%s does not apply to %s, which takes the settings from the cluster's files; leave it out", name, form)
 		}
@@ -108,6 +112,9 @@ func checkJoinFlags(cmd *cobra.Command, form string, allowed ...string) error {
 }
 
 func (f *generateFlags) create(cmd *cobra.Command) error {
+	if err := f.completeTier(cmd); err != nil {
+		return err
+	}
 	result, err := clusterconf.Write(f.dir, f.spec)
 	switch {
 	case errors.Is(err, clusterconf.ErrSpec):
