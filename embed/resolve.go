@@ -1,0 +1,13 @@
+package embed
+
+import (
+	"log/slog"
+
+	"github.com/quorate/quorate/broker"
+)
+
+// Resolve returns the validated configuration that PrintConfig prints, for tools that work on a stopped broker's store or bucket.
+func (b Broker) Resolve(logger *slog.Logger) (broker.Config, error) {
+	c, _, err := b.config(HostFromSettings, nil, logger)
+	return c, err
+}
