@@ -21,7 +21,7 @@ export CGO_ENABLED := 0
 export QUORATE_SEED ?= 1
 export RAPID_SEED := $(QUORATE_SEED)
 
-.PHONY: lifetime long upgrade build dist deploy-test test race lint fuzz sim-long saturate e2e browser compat chaos bench bench-peers bench-failover cases-full model-full gen check-gen fix ci full smoke deps deps-full vet
+.PHONY: lifetime long upgrade build dist deploy-test test race lint fuzz sim-long saturate e2e browser compat chaos s3 bench bench-peers bench-failover cases-full model-full gen check-gen fix ci full smoke deps deps-full vet
 
 build:
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "$(LDFLAGS)" -o $(BIN) ./cmd/quorate
@@ -37,7 +37,7 @@ deploy-test: deps-full
 	cd test/deploy && PATH="$$PATH:$(DEPLOY_TOOLS)/bin" $(GO) test $(TESTFLAGS) -tags deploy -count=1 -parallel 4 -timeout 20m
 
 vet:
-	$(GO) vet -tags saturate,chaos,deploy,history ./...
+	$(GO) vet -tags saturate,chaos,deploy,history,s3 ./...
 
 # These packages start first, so that others run while they wait.
 SLOWEST := ./broker ./embed ./cmd/quorate/...
@@ -161,6 +161,11 @@ chaos: build deps-full
 	@sh .ci/skipped chaos
 	cd test/chaos && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -tags chaos -count=1 -parallel 6 -timeout 20m
 
+# The S3 back end against SeaweedFS on the loopback.
+s3: deps-full
+	@sh .ci/skipped s3
+	$(GO) test $(TESTFLAGS) -tags s3 -count=1 -timeout 10m ./test/seaweed
+
 # docs/testing/cases.md at the size of the reports; takes long, and needs some GB of disk.
 cases-full:
 	QUORATE_CASES=full $(GO) test -count=1 -timeout 120m -run 'TestCase' ./store ./broker ./remoting ./namesrv
@@ -223,7 +228,7 @@ deps-full:
 # Targets after "+" run in the background; see .ci/stages. The first phase rewrites generated files, so nothing that reads them
 # runs beside it. Fuzzing is left out because its result depends on chance; `test` runs the seeds of all fuzz targets.
 ci: PHASES = 'deps check-console build check-gen + lint-build' 'test smoke + lint race-build' race
-full: PHASES = 'deps-full check-console build check-gen + lint-build' 'test upgrade browser chaos + dist lint' \
+full: PHASES = 'deps-full check-console build check-gen + lint-build' 'test upgrade browser chaos s3 + dist lint' \
 	'compat deploy-test + race-full-build' race-full
 ci full: export CI := 1
 ci full: export QUORATE_BIN := $(CURDIR)/$(BIN)
