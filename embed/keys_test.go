@@ -54,6 +54,7 @@ func TestEveryKeyOfRocketMQIsBoundOrExplained(t *testing.T) {
 	}{
 		{"broker-defaults.properties", boundBy(&b, &tls), brokerUnused()},
 		{"store-keys.txt", boundBy(&b, &tls), brokerUnused()},
+		{"tiered-store-keys.txt", boundBy(&b, &tls), brokerUnused()},
 		{"namesrv-defaults.properties", boundBy(&n, &tls), namesrv.UnusedKeys},
 		{"controller-defaults.properties", boundBy(&ctl, &tls), controller.UnusedKeys},
 	} {

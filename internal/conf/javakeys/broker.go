@@ -158,8 +158,19 @@ var brokerGroups = []group{
 	{"registrations are not compressed; one that exceeds the frame limit is sent in parts", `compressedRegister`},
 	{"BrokerContainer is not implemented", `cleanOfflineBrokerInterval isInBrokerContainer isBrokerContainer inBrokerContainer`},
 	{"proxies and remote brokers are not implemented", `forwardTimeout enableNetWorkFlowControl`},
-	{logOnly, `isolateLogEnable printChannelGroups printChannelGroupsMinNum`},
+	{logOnly, `isolateLogEnable printChannelGroups printChannelGroupsMinNum recordGetMessageResult`},
 	{"Java store plug-ins cannot be loaded", `messageStorePlugIn`},
+	{"tieredStoreUrl selects the back end and its location", `tieredBackendServiceProvider tieredStoreFilePath objectStoreBucket`},
+	{"tieredStoreUrl turns the tier on, and only messages that are no longer local are read from it", `tieredStorageLevel`},
+	{"the tier's catalog is stored in the CommitLog", `tieredMetadataServiceProvider`},
+	{"each closed CommitLog file is archived whole, with its own index", `tieredStoreCommitLogMaxSize tieredStoreConsumeQueueMaxSize
+		tieredStoreIndexFileMaxHashSlotNum tieredStoreIndexFileMaxIndexNum commitLogRollingInterval commitLogRollingMinimumSize
+		tieredStoreGroupCommit tieredStoreGroupCommitTimeout tieredStoreGroupCommitCount tieredStoreGroupCommitSize
+		tieredStoreMaxGroupCommitCount tieredStoreMaxPendingLimit`},
+	{"only tieredStoreCacheBytes configures the cache for reads from the archive", `readAheadCacheEnable readAheadMessageCountThreshold
+		readAheadMessageSizeThreshold readAheadCacheExpireDuration readAheadCacheSizeThresholdRate`},
+	{"expired objects are always deleted; raise tieredStoreFileReservedTime to keep them", `tieredStoreDeleteFileEnable`},
+	{"archived data is always verified when it is read", `tieredStoreCrcCheckEnable`},
 	{"offset files are written whole, without history", `  delayOffsetUpdateVersionStep
 		flushConsumerOffsetHistoryInterval`},
 	{"topics longer than 127 bytes always use record format version 2", `autoMessageVersionOnTopicLen`},
