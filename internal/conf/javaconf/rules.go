@@ -114,6 +114,14 @@ var rules = map[string]rule{
 	"accessMessageInMemoryMaxRatio": {percent: true},
 	"messageDelayLevel":             {critical: true, form: delayLevels},
 
+	// A default in place of one of these would turn the backup off, send it to AWS, or let a drill write to it.
+	"tieredStoreUrl":              {critical: true, form: bareText},
+	"objectStoreEndpoint":         {critical: true, form: bareText},
+	"objectStoreRegion":           {form: bareText},
+	"tieredStoreReadOnly":         protectsOn,
+	"tieredStoreFileReservedTime": {safer: larger, unit: time.Hour, negative: "876000"},
+	"tieredStoreCacheBytes":       size,
+
 	"mappedFileSizeCommitLog":           fileSize,
 	"mappedFileSizeConsumeQueue":        fileSize,
 	"mappedFileSizeTimerLog":            fileSize,
