@@ -44,7 +44,7 @@ type Server struct {
 	process *process.Process
 }
 
-// Start returns once the bucket accepts writes. The server is killed when the test ends, or the test binary dies.
+// Start returns once the bucket accepts writes, after about 25 s. The server is killed when the test ends, or the test binary dies.
 func Start(t testing.TB) *Server {
 	t.Helper()
 	weed, dir := program(t), t.TempDir()
@@ -56,8 +56,6 @@ func Start(t testing.TB) *Server {
 		"-master.volumeSizeLimitMB=256", "-volume.max=100", "-volume.minFreeSpace=100MiB", "-volume.preStopSeconds=0",
 		"-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock",
 	}}}
-	// A new master delays each volume after the first by 15 s, and writes wait for all of them.
-	s.spec.Env = map[string]string{"WEED_MASTER_VOLUME_GROWTH_COPY_1": "1"}
 	var port int
 	for _, service := range []string{"master", "volume", "filer", "s3"} {
 		var err error
@@ -151,8 +149,13 @@ func (s *Server) Restart() {
 	s.wait("to accept writes", func(ctx context.Context) bool {
 		const probe = "probe"
 		_ = s.Client.MakeBucket(ctx, Bucket, minio.MakeBucketOptions{}) // it exists after a restart
-		_, err := s.Client.PutObject(ctx, Bucket, probe, strings.NewReader(probe), int64(len(probe)), minio.PutObjectOptions{})
-		return err == nil && s.Client.RemoveObject(ctx, Bucket, probe, minio.RemoveObjectOptions{}) == nil
+		// A new server accepts one write, and then stalls all others until its warm-up of 15 s is over.
+		for range 2 {
+			if _, err := s.Client.PutObject(ctx, Bucket, probe, strings.NewReader(probe), int64(len(probe)), minio.PutObjectOptions{}); err != nil {
+				return false
+			}
+		}
+		return s.Client.RemoveObject(ctx, Bucket, probe, minio.RemoveObjectOptions{}) == nil
 	})
 }
 
