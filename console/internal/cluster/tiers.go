@@ -1,6 +1,11 @@
 package cluster
 
-import "context"
+import (
+	"context"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/protocol"
+)
 
 // Tier is the backup and archive of one replica group.
 type Tier struct {
@@ -21,6 +26,11 @@ func (v *View) Tiers(ctx context.Context, _ *None) (Page[Tier], error) {
 		t, err := v.topology(ctx)
 		if err != nil {
 			return all, err
+		}
+		for _, g := range t.Groups {
+			if len(g.Members) > 0 && admin.Is(g.Members[0].Err, protocol.NoPermission) {
+				all.ok(g.Name, g.Members[0].Err)
+			}
 		}
 		for _, g := range v.admin.Tiers(ctx, t.Groups) {
 			all.Items = append(all.Items, Tier{
