@@ -1,7 +1,6 @@
 package clusterconf
 
 import (
-	"cmp"
 	"fmt"
 	"path"
 	"strings"
@@ -16,10 +15,6 @@ const tierComment = "\n# Backup and archive. Keep these keys equal on all broker
 var privateDirs = []string{"/boot/", "/efi/", "/etc/", "/usr/", "/tmp/", "/var/tmp/"}
 
 func validateTier(c bucket.Config) error {
-	if c.URL == "" {
-		return nil
-	}
-	c.Region = cmp.Or(c.Region, bucket.DefaultConfig().Region)
 	if err := c.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", ErrSpec, err)
 	}

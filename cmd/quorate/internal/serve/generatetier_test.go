@@ -49,7 +49,8 @@ func TestGenerateChecksTheTierFlags(t *testing.T) {
 	require.Contains(t, out, "shared file system")
 	require.Contains(t, out, "cannot keep files in /var/tmp/")
 	for _, words := range []string{
-		"--hosts x,y,z --tier-url=", "--hosts x,y,z --tier-path-style", "--hosts x,y,z --tier-url file:///srv/t --tier-region r",
+		"--hosts x,y,z --tier-url=", "--hosts x,y,z --tier-url backups",
+		"--hosts x,y,z --tier-path-style", "--hosts x,y,z --tier-url file:///srv/t --tier-region r",
 		"--hosts x,y,z --tier-url s3://backups --tier-endpoint http://127.0.0.1:1 --tier-credentials missing",
 		"--join d --broker-name g --hosts x,y,z --tier-url file:///srv/t", "--join d --replace a=x --tier-path-style",
 	} {
