@@ -27,6 +27,11 @@ func (s *Store) newView(have, size int, limit int64) (View, error) {
 	return v, nil
 }
 
+// NewView allocates size bytes for records from elsewhere, in a result that holds have. It fails with ErrBusy as Get does.
+func (s *Store) NewView(have, size int) (View, error) {
+	return s.newView(have, size, s.cfg.ResultsBytesMax)
+}
+
 // heldBytesMax is a budget apart from that of results, so that unread responses cannot delay a commit. 0 means no limit.
 func (c Config) heldBytesMax() int64 { return c.ResultsBytesMax / 2 }
 

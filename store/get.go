@@ -61,6 +61,8 @@ type GetResult struct {
 	Bytes              int
 	Count              int
 	SuggestFromReplica bool
+	// Expired means that retention deleted records during the read, which NextBegin may have passed.
+	Expired bool
 }
 
 // Release gives back all views. It may be called again, and on a zero result.
@@ -154,7 +156,7 @@ func (s *Store) get(q *consumequeue.Queue, offset int64, maxCount, maxBytes int,
 	}
 	into.Status = NoMatchedMessage
 	if g.units.Len() == 0 { // retention took it between the two looks
-		into.Status = OffsetFoundNull
+		into.Status, into.Expired = OffsetFoundNull, true
 		into.NextBegin = s.rollQueue(offset)
 		return nil
 	}
@@ -185,6 +187,7 @@ func (s *Store) get(q *consumequeue.Queue, offset int64, maxCount, maxBytes int,
 	case removing:
 		into.Status = MessageWasRemoving
 	}
+	into.Expired = removing
 	into.SuggestFromReplica = end-lastPhysical > s.memory()
 	return nil
 }
