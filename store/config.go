@@ -69,6 +69,9 @@ type Config struct {
 	Releasing func(ctx context.Context, end int64) bool
 	// Release is Releasing with a reason, which RetentionBlocked reports. Both may use the space of Store.Reserve. Optional.
 	Release func(ctx context.Context, end int64) error
+	// Keep comes before both, and before the reserved space is freed for them. It is for waits that can be long, during which other
+	// files would take that space. Optional.
+	Keep func(ctx context.Context, end int64) error
 	// Recovering is told while the store opens how many bytes of the log were read again, and of how many at most; nil: nobody
 	// wants to know.
 	Recovering func(done, most int64)

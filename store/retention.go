@@ -211,8 +211,13 @@ func (s *Store) removeFiles(ctx context.Context, now time.Time, w why, manual bo
 
 // removeFile removes the oldest file, unless held says why it is still needed.
 func (s *Store) removeFile(ctx context.Context, begin int64, attrs ...slog.Attr) (removed bool, held, err error) {
-	defer s.lendBallast()()
 	end := begin + s.cfg.CommitLogFileSize
+	if s.cfg.Keep != nil {
+		if held := s.cfg.Keep(ctx, end); held != nil {
+			return false, held, nil
+		}
+	}
+	defer s.lendBallast()()
 	if held := s.released(ctx, end); held != nil {
 		return false, held, nil
 	}
