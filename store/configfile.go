@@ -25,6 +25,8 @@ func (s *Store) ReadConfigFile(name string) ([]byte, error) {
 	if !validName(name) {
 		return nil, fmt.Errorf("config file: %q is not a valid file name", name)
 	}
+	s.filesMu.Lock() // a file is missing for a moment while it is replaced
+	defer s.filesMu.Unlock()
 	file := s.cfg.path(configDir) + "/" + name
 	content, fromBackup, err := checkpoint.Read(s.fsys, file)
 	switch field := tableFields[name]; {
