@@ -113,3 +113,11 @@ func (t *Table) Persist() error {
 	t.persisted.Store(changes)
 	return nil
 }
+
+// Encoded returns the offsets in the format of their file. It omits the version, which also counts commits that change nothing.
+func (t *Table) Encoded() ([]byte, error) {
+	c := t.Content()
+	c.DataVersion = protocol.DataVersion{}
+	maps.Copy(c.OffsetTable, t.foreign)
+	return fastjson.MarshalIndent(c)
+}

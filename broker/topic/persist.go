@@ -42,8 +42,15 @@ func load(files Files) (*Snapshot, error) {
 	return s, nil
 }
 
+// Encoded returns the table in the format of its file.
+func (t *Table) Encoded() ([]byte, error) { return encode(t.Snapshot()) }
+
+func encode(s *Snapshot) ([]byte, error) {
+	return fastjson.MarshalIndent(document{DataVersion: s.Version, Topics: s.Topics, Deleted: s.Deleted})
+}
+
 func save(files Files, s *Snapshot) error {
-	content, err := fastjson.MarshalIndent(document{DataVersion: s.Version, Topics: s.Topics, Deleted: s.Deleted})
+	content, err := encode(s)
 	if err != nil {
 		return fmt.Errorf("write %s: %w", fileName, err)
 	}

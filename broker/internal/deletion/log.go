@@ -208,6 +208,15 @@ func (l *Log) Applied() (int64, error) {
 	return applied, err
 }
 
+// Encoded returns the file that goes with the metadata from now on.
+func (l *Log) Encoded() ([]byte, error) {
+	applied, err := l.Applied()
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(document{Applied: applied})
+}
+
 // Holds reports whether a record before a CommitLog offset is still to be applied.
 func (l *Log) Holds(end int64) (holds bool, err error) {
 	err = l.dispatched(l.applied.Load(), min(end, l.deps.Store.Dispatched().Load()), func(stored) (bool, error) {
