@@ -21,6 +21,7 @@ const (
 	QueueEnds     = SystemPrefix + "queue_ends"
 	Users         = SystemPrefix + "acl"
 	Deletions     = SystemPrefix + "deletions"
+	Tier          = SystemPrefix + "tier"
 )
 
 // Prefixes and suffixes.
@@ -87,6 +88,7 @@ var table = [...]struct {
 	{QueueEnds, false, system | BrokerOnly | Internal},
 	{Users, false, system | BrokerOnly | Internal},
 	{Deletions, false, system | BrokerOnly | Internal},
+	{Tier, false, system | BrokerOnly | Internal},
 	{RevivePrefix, true, system | closed | Internal},
 	{SystemPrefix + "TRACE_DATA_", true, system}, // clients write their traces here
 	{SystemPrefix, true, system | Internal},

@@ -175,10 +175,8 @@ func (c *Catalog) At(offset int64) *File {
 
 // Lists reports whether an object below ArchiveDir belongs to one of the files.
 func (c *Catalog) Lists(object string) (f *File, listed bool) {
-	_, rest, _ := strings.Cut(strings.TrimPrefix(object, ArchiveDir), "/")
-	digits, _, _ := strings.Cut(rest, "-")
-	begin, err := strconv.ParseInt(digits, 10, 64)
-	if f = c.At(begin); err != nil || f == nil {
+	begin, _ := parseFileName(object)
+	if f = c.At(begin); f == nil {
 		return nil, false
 	}
 	return f, slices.Contains(f.Objects(), object)

@@ -77,3 +77,22 @@ func (w Writer) ManifestName(serial int64) string {
 func (w Writer) FileName(begin, attempt int64) string {
 	return fmt.Sprintf("%s/%020d-%d", w, begin, attempt)
 }
+
+// AttemptOf returns the attempt in the name of an object below ArchiveDir, or 0.
+func AttemptOf(object string) int64 {
+	_, attempt := parseFileName(object)
+	return attempt
+}
+
+// parseFileName reverses FileName for one of a file's objects. begin is -1 for any other name.
+func parseFileName(object string) (begin, attempt int64) {
+	_, rest, _ := strings.Cut(strings.TrimPrefix(object, ArchiveDir), "/")
+	file, _, _ := strings.Cut(rest, "/")
+	first, second, _ := strings.Cut(file, "-")
+	begin, beginErr := strconv.ParseInt(first, 10, 64)
+	attempt, attemptErr := strconv.ParseInt(second, 10, 64)
+	if beginErr != nil || attemptErr != nil {
+		return -1, 0
+	}
+	return begin, attempt
+}

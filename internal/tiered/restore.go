@@ -100,6 +100,11 @@ func (r *restore) logDirs() (dirs []string) {
 }
 
 func (r *restore) checkEmpty(ctx context.Context) error {
+	for _, dir := range append(r.logDirs(), r.path("config")) {
+		if err := vfs.MakeDir(r.fsys, dir); err != nil {
+			return err
+		}
+	}
 	if CheckRestored(r.fsys, r.cfg.RootDir) != nil {
 		return nil //nolint:nilerr // everything there is from the unfinished restore
 	}
@@ -128,9 +133,6 @@ func (r *restore) clear(context.Context) error {
 		names = append(names, r.path(name))
 	}
 	for _, dir := range append(r.logDirs(), r.path("config")) {
-		if err := vfs.MakeDir(r.fsys, dir); err != nil {
-			return err
-		}
 		entries, err := r.fsys.ReadDir(dir)
 		if err != nil {
 			return err
