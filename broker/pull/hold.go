@@ -12,6 +12,17 @@ import (
 // the admission slot back meanwhile. It returns false when too many pulls are held, or what they hold takes too much: the
 // client is then answered at once and will ask again.
 func (o *op) hold() bool {
+	if !o.park() {
+		return false
+	}
+	// What was read may have been stale by a hair; the watermark is looked at first, so no arrival is missed.
+	o.h.held.Add(1)
+	o.h.holds.Go(o.await)
+	return true
+}
+
+// park lets the pull outlive its turn on the connection's reader, unless too many do.
+func (o *op) park() bool {
 	size := len(o.view.Subscription) * (filterBytesPerByte - 1)
 	for _, f := range o.borrowed() {
 		size += len(*f)
@@ -19,10 +30,7 @@ func (o *op) hold() bool {
 	if !o.x.Keep(size) || !o.x.Yield() {
 		return false
 	}
-	// What was read may have been stale by a hair; the watermark is looked at first, so no arrival is missed.
 	o.detach()
-	o.h.held.Add(1)
-	o.h.holds.Go(o.await)
 	return true
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/limit"
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/quota"
@@ -313,7 +314,28 @@ func (o *op) run() {
 			return
 		}
 	}
-	if err := o.get(); err != nil {
+	if err := o.get(); !archive.Missed(err) || !o.fetch(err) {
+		o.conclude(err)
+	}
+}
+
+// fetch has the pull wait for archived messages, away from the connection's reader.
+func (o *op) fetch(miss error) bool {
+	if !o.park() {
+		return false
+	}
+	o.h.holds.Go(func() {
+		err := archive.Retry(o.x.Conn.Context(), miss, o.get)
+		o.x.Resume()
+		o.conclude(err)
+	})
+	return true
+}
+
+// conclude goes on with the outcome of the pull's first read.
+func (o *op) conclude(err error) {
+	h, v := o.h, &o.view
+	if err != nil {
 		o.fail(err)
 		return
 	}
@@ -358,7 +380,10 @@ func (o *op) get() error {
 	}
 	early := o.h.deps.Whole != nil && !o.h.deps.Whole() // asked before the queue is read
 	if err := o.read(count, size, f); err != nil {
-		o.result.NextBegin = v.QueueOffset // the error response carries it
+		o.result.NextBegin = v.QueueOffset          // the error response carries it
+		if errors.Is(err, archive.ErrUnavailable) { // the archive logs its failures
+			return err
+		}
 		if errors.Is(err, store.ErrBusy) {
 			return protocol.Errorf(protocol.SystemBusy, "[OVERLOAD]system busy, not enough memory for reads; retry later")
 		}
@@ -460,6 +485,10 @@ func (o *op) fail(err error) {
 		code, text, forbidden = e.code, e.remark, e.forbidden
 	case *protocol.Error:
 		code, text = e.Code, e.Remark
+	default:
+		if errors.Is(err, archive.ErrUnavailable) {
+			text = archive.Remark(err)
+		}
 	}
 	o.reply.Code, o.reply.Remark, o.reply.Parts = code, text, nil
 	o.ext = o.header()

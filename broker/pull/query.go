@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/internal/fastjson"
@@ -35,6 +36,9 @@ func (h *Handlers) view(ctx context.Context, c remoting.Call[protocol.ViewMessag
 func (h *Handlers) readFailed(err error) error {
 	if errors.Is(err, store.ErrBusy) {
 		return protocol.Errorf(protocol.SystemBusy, "%v", err)
+	}
+	if errors.Is(err, archive.ErrUnavailable) { // the archive logs its failures
+		return protocol.Errorf(protocol.SystemError, "%s", archive.Remark(err))
 	}
 	h.deps.Logger.Error("cannot read from the store", "error", err)
 	return protocol.Errorf(protocol.SystemError, "cannot read from the store; retry, and see the broker's log for the cause")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/store"
 )
@@ -54,9 +55,9 @@ func (o *op) read(count, size int, f store.Filter) error {
 
 // getWithinQuota is get, and waits for tokens. The pull is still throttled if its time ends first.
 func (o *op) getWithinQuota(ctx context.Context) error {
-	err := o.get()
+	err := archive.Retry(o.x.Conn.Context(), o.get(), o.get)
 	for err == nil && o.quota.Throttled() && o.quota.Wait(ctx, suspendMax) {
-		err = o.again()
+		err = archive.Retry(o.x.Conn.Context(), o.again(), o.get)
 	}
 	return err
 }

@@ -76,7 +76,7 @@ func (s *state) retryTargets(m offset.Move) (map[queueKey]int64, error) {
 			_, target := s.Store.QueueBounds(name, id)
 			if *m.Timestamp >= 0 {
 				var err error
-				if target, err = lookup.OffsetByTime(s.Store, name, id, *m.Timestamp, false); err != nil {
+				if target, err = lookup.OffsetByTime(s.Archive, name, id, *m.Timestamp, false); err != nil {
 					return nil, err
 				}
 			}

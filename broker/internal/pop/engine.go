@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/meter"
@@ -53,6 +54,7 @@ type Deps struct {
 	InvisibleMax    time.Duration
 
 	Store   *store.Store
+	Archive *archive.Store // Store, for the consumers' messages; nil: there is no archive
 	Writer  *write.Pipeline
 	Role    write.Masterships
 	Topics  *topic.Table
@@ -89,6 +91,9 @@ type Engine struct {
 
 // New starts nothing.
 func New(cfg Config, deps Deps) *Engine {
+	if deps.Archive == nil {
+		deps.Archive = archive.Local(deps.Store)
+	}
 	e := &Engine{shared: &shared{Deps: deps}}
 	e.Reload(cfg)
 	return e

@@ -45,7 +45,7 @@ type span struct{ from, to int64 }
 func (s *state) available(r *request, key queueKey, rejected map[queueKey]span) (bool, error) {
 	v, open, err := s.look(r, key)
 	from := firstOffset(v.ordered, v.next)
-	low, high := s.Store.QueueBounds(key.Topic, key.ID)
+	low, high := s.Archive.QueueBounds(key.Topic, key.ID)
 	if err != nil || !open || max(from, low) >= high {
 		return false, err
 	}
@@ -78,7 +78,7 @@ func (s *state) look(r *request, key queueKey) (v view, open bool, err error) {
 }
 
 // peek returns the next messages and changes nothing.
-func (s *state) peek(_ context.Context, c remoting.Call[protocol.PeekMessageRequest]) (*remoting.Reply, error) {
+func (s *state) peek(ctx context.Context, c remoting.Call[protocol.PeekMessageRequest]) (*remoting.Reply, error) {
 	h := c.Header
 	r := &request{subscription: subscription{h.Topic, h.ConsumerGroup}, pollKind: pollKind{queueID: h.QueueID}}
 	if err := cmp.Or(checkCount(min(h.MaxMsgNums, batchMax)), s.prepare(r, "")); err != nil {
@@ -86,7 +86,8 @@ func (s *state) peek(_ context.Context, c remoting.Call[protocol.PeekMessageRequ
 	}
 	out := &response{wanted: int(min(h.MaxMsgNums, batchMax))}
 	for _, key := range slices.Concat(r.queues, r.retries) {
-		if err := s.peekQueue(r, key, out); err != nil {
+		peek := func() error { return s.peekQueue(r, key, out) }
+		if err := awaitArchive(ctx, c, peek(), peek); err != nil {
 			out.release()
 			return nil, err
 		}

@@ -56,6 +56,7 @@ func (s *state) commit(r *record) error {
 	if err := s.payOwed(); err != nil {
 		return err
 	}
+	s.applyingAt = s.Store.Appended().Load()
 	if err := s.appendRecord(r); err != nil {
 		return err
 	}
@@ -71,6 +72,7 @@ func (s *state) commit(r *record) error {
 
 // owe applies a change that cannot be refused, because its cause has already happened.
 func (s *state) owe(r *record) {
+	s.applyingAt = s.Store.Appended().Load()
 	s.apply(r)
 	s.owed = append(s.owed, r)
 }

@@ -97,6 +97,7 @@ func (s *state) applyJournal(ctx context.Context, next int64) (*replayed, error)
 	err := s.walkRevive(logread.Range{Topic: s.reviveTopic, QueueID: journalQueue, From: next, End: s.journalEnd}, true,
 		func(r *record, stored *message.Record) error {
 			found.intact(&s.table, r)
+			s.applyingAt = stored.PhysicalOffset
 			s.apply(r)
 			found.last[r.queueKey] = position{stored.PhysicalOffset, stored.QueueOffset, stored.StoreTimestamp}
 			if s.records++; r.tag == tagSnapshot {

@@ -59,7 +59,7 @@ func (p *publisher) accept(q *queue, committed int64) {
 
 // startOffset is where a group without POP state begins in a queue.
 func (s *shared) startOffset(key queueKey, fromEnd bool) (int64, error) {
-	low, high := s.Store.QueueBounds(key.Topic, key.ID)
+	low, high := s.Archive.QueueBounds(key.Topic, key.ID)
 	if committed := s.Offsets.Query(key.Group, key.Topic, key.ID); committed >= 0 {
 		return min(committed, high), nil
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
@@ -55,7 +56,12 @@ type holder interface {
 // poll calls try until it succeeds or fails, or the poll time or the term ends. An unsuccessful try sets r.retryAt if time
 // alone can change its result.
 func (s *state) poll(ctx context.Context, slot holder, r *request, received time.Time, pollMillis int64, try func() (bool, error)) error {
-	if found, err := try(); found || err != nil || pollMillis <= 0 {
+	var found bool
+	attempt := func() (err error) {
+		found, err = try()
+		return err
+	}
+	if err := awaitArchive(ctx, slot, attempt(), attempt); found || err != nil || pollMillis <= 0 {
 		return err
 	}
 	deadline := received.Add(time.Duration(min(pollMillis, pollMax.Milliseconds())) * time.Millisecond)
@@ -74,7 +80,7 @@ func (s *state) poll(ctx context.Context, slot holder, r *request, received time
 		}
 		s.polls.subscribe(r)
 		r.retryAt = numberMax
-		if found, err := try(); found || err != nil {
+		if err := archive.Retry(ctx, attempt(), attempt); found || err != nil {
 			return err
 		}
 		left := time.Until(deadline)
@@ -84,6 +90,15 @@ func (s *state) poll(ctx context.Context, slot holder, r *request, received time
 		}
 	}
 	return nil
+}
+
+// awaitArchive gives up the request's slot and repeats read, if its result err says that archived messages must be fetched first.
+func awaitArchive(ctx context.Context, slot holder, err error, read func() error) error {
+	if !archive.Missed(err) || !slot.Yield() {
+		return err
+	}
+	defer slot.Resume()
+	return archive.Retry(ctx, err, read)
 }
 
 func (p *polls) join(r *request, wake chan struct{}, cfg *Config) error {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -103,6 +104,10 @@ func (s *state) tryPop(p *popping) (bool, error) {
 			err := s.take(p, key)
 			for errors.Is(err, errChanged) {
 				err = s.take(p, key)
+			}
+			if miss, ok := errors.AsType[*archive.Miss](err); ok && !archive.Missed(failed) {
+				miss.Start() // only one, because a pop may need no more; even if other queues have messages, so that this one gets its turn
+				failed = err
 			}
 			failed = cmp.Or(failed, err)
 		}

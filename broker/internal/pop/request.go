@@ -178,7 +178,7 @@ func (s *shared) read(key queueKey, v view, from int64, count int) (*batch, erro
 	// Only a filter makes a read stop short of the transfer limits.
 	for reads := 0; reads < readsMax && b.Count < count && (f != nil || b.Count == 0); reads++ {
 		var got store.GetResult
-		err := s.Store.Get(key.Topic, key.ID, b.NextBegin, count-b.Count, responseBytesMax, f, &got)
+		err := s.Archive.Get(key.Topic, key.ID, b.NextBegin, count-b.Count, responseBytesMax, f, &got)
 		if errors.Is(err, store.ErrBusy) {
 			err = protocol.Errorf(protocol.SystemBusy, "[OVERLOAD]system busy, not enough memory for reads; retry later")
 		}

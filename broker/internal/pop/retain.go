@@ -37,6 +37,31 @@ func (e *Engine) Holds(ctx context.Context, end int64, now time.Time) (bool, err
 	return needed < end, nil
 }
 
+// needs returns the first message in flight from the queue offset low on, or math.MaxInt64. Those before low are archived or lost.
+// They need only the records that list them, of which the first is at the CommitLog offset journal.
+func (q *queue) needs(low int64) (first, journal int64) {
+	if first, journal = q.oldest(), math.MaxInt64; first >= low {
+		return first, journal
+	}
+	first = math.MaxInt64
+	note := func(offset, storedAt int64) {
+		if offset >= low {
+			first = min(first, offset)
+		} else {
+			journal = min(journal, storedAt)
+		}
+	}
+	for _, c := range q.checkpoints {
+		for _, offset := range c.offsets() {
+			note(offset, c.storedAt)
+		}
+	}
+	for _, d := range q.ordered {
+		note(d.Offset, q.cursorAt)
+	}
+	return first, journal
+}
+
 // Needed returns the CommitLog offset of the oldest message that is within its invisible time or waits to be revived, or
 // math.MaxInt64. A replica keeps no table, so it replays the journal for this.
 func (e *Engine) Needed(ctx context.Context) (int64, error) {
@@ -47,15 +72,16 @@ func (e *Engine) Needed(ctx context.Context) (int64, error) {
 			return 0, err
 		}
 	}
-	oldest, now := map[queueKey]int64{}, nowMillis()
+	oldest, now, needed := map[queueKey]int64{}, nowMillis(), int64(math.MaxInt64)
 	s.mu.Lock()
 	for key, q := range s.queues {
 		if q.inflight > 0 || q.blockedUntil() >= now {
-			oldest[key] = q.oldest()
+			low, _ := e.Store.QueueBounds(key.Topic, key.ID)
+			first, journal := q.needs(low)
+			oldest[key], needed = first, min(needed, journal)
 		}
 	}
 	s.mu.Unlock()
-	needed := int64(math.MaxInt64)
 	for key, offset := range oldest {
 		var entry [1]store.QueueEntry
 		low, high := e.Store.QueueBounds(key.Topic, key.ID)

@@ -85,7 +85,7 @@ func (s *state) revive(ctx context.Context, c *checkpoint, offset int64) error {
 
 func (s *state) park(ctx context.Context, source logread.Source, cause error) error {
 	var entry [1]store.QueueEntry
-	if _, err := s.Store.QueueEntries(source.Topic, source.QueueID, source.Offset, entry[:]); err != nil {
+	if _, err := s.Archive.QueueEntries(source.Topic, source.QueueID, source.Offset, entry[:]); err != nil {
 		return err
 	}
 	_, err := s.Parked.Park(ctx, source, entry[0], cause)
@@ -95,7 +95,7 @@ func (s *state) park(ctx context.Context, source logread.Source, cause error) er
 // retry appends the copy and then the ack of the original, with no other POP record between them. If the log ends between
 // the two, finishRevival finds the copy's stamp.
 func (s *state) retry(c *checkpoint, source logread.Source) error {
-	stored, release, err := logread.ReadAt(s.Store, source)
+	stored, release, err := logread.ReadAt(s.Archive, source)
 	if err != nil {
 		return err
 	}

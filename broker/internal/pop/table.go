@@ -16,6 +16,8 @@ type table struct {
 	inflight int             // unacknowledged messages in checkpoints
 	byGroup  map[string]int  // inflight by consumer group
 	imported map[int32]int64 // by revive queue, the next offset to search for RocketMQ's records
+	// applyingAt is the CommitLog offset of the record that is being applied, or a slightly lower one.
+	applyingAt int64
 }
 
 // queue is one group's position in one queue. Every message below next is acknowledged, filtered out, copied to the retry
@@ -30,6 +32,7 @@ type queue struct {
 	ordered     []delivery // ascending; replaced, never modified
 	attempt     string     // the attemptId that received ordered
 	after       int64      // the CommitLog offset of the group's last deletion before this position was created
+	cursorAt    int64      // table.applyingAt of the last cursor record
 
 	reading   sync.Mutex // held by a pop from reading next until it has advanced next; taken before state.mu
 	version   int64      // changes with next and ordered
@@ -50,6 +53,7 @@ type checkpoint struct {
 	invisible int64
 	due       int64  // of the next attempt to revive it
 	logEnd    int64  // of its pop's record, in this term; until that is confirmed, the pop may still fail
+	storedAt  int64  // table.applyingAt of its record
 	index     int    // in expiry
 	pending   uint32 // bit i: deltas[i] is unacknowledged; 0 once the checkpoint is removed
 	suspend   bool   // a retry does not count as a reconsumption
@@ -73,7 +77,7 @@ func (t *table) apply(r *record) {
 	case tagCursor:
 		q := t.ensure(r.queueKey)
 		q.next, q.high, q.ordered, q.attempt, q.skipped = r.Next, r.High, r.Ordered, r.Attempt, false
-		q.after = max(q.after, r.After)
+		q.after, q.cursorAt = max(q.after, r.After), t.applyingAt
 		q.version++
 	case tagDrop:
 		q := t.ensure(r.queueKey)
@@ -103,7 +107,7 @@ func (t *table) put(r *record) {
 	}
 	c := &checkpoint{
 		batchID: r.batchID, queue: q, deltas: r.Deltas, invisible: r.Invisible, due: r.PopTime + r.Invisible, suspend: r.Suspend,
-		pending: allBits(len(r.Deltas)) &^ uint32(r.AckedBits),
+		pending: allBits(len(r.Deltas)) &^ uint32(r.AckedBits), storedAt: t.applyingAt,
 	}
 	if c.pending == 0 {
 		return
