@@ -25,7 +25,7 @@ func (b *Broker) openAccess(host netip.AddrPort) (err error) {
 			Store: b.store, Writer: b.pipeline, Host: host, Files: b.cfg.Store.FS, Dir: path.Join(b.cfg.Store.RootDir, "config"),
 			Supported: func() error { return b.groupSupports(feature.ACL) }, Logger: logger,
 		},
-		Cluster: b.cfg.Identity.Cluster, Members: b.deps.TLS.Cluster(), Replicated: b.authority != nil || b.role.Replica(),
+		Records: b.messages, Cluster: b.cfg.Identity.Cluster, Members: b.deps.TLS.Cluster(), Replicated: b.authority != nil || b.role.Replica(),
 		Replica: b.role.Replica, Master: b.role.TrustedMaster, Client: b.outgoing, Audit: audit.New(b.deps.Logger), Logger: logger,
 	}
 	if deps.Users.Files == nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/access"
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/dedup"
 	"github.com/quorate/quorate/broker/internal/deletion"
 	"github.com/quorate/quorate/broker/internal/ends"
@@ -32,6 +33,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/resolve"
 	"github.com/quorate/quorate/broker/internal/scaling"
 	"github.com/quorate/quorate/broker/internal/sendgate"
+	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/lost"
 	"github.com/quorate/quorate/broker/metasync"
@@ -93,6 +95,8 @@ type Broker struct {
 	grpcPort int // 0: no gRPC endpoint
 
 	store        *store.Store
+	messages     *archive.Store // store, continued into the archive
+	tier         *tier.Tier
 	journals     journals
 	topics       *topic.Table
 	groups       *group.Table
@@ -161,7 +165,7 @@ func New(cfg Config, deps Deps) (_ *Broker, err error) {
 	host := netip.AddrPortFrom(numeric.Unmap(), uint16(cfg.Network.ListenPort))
 
 	stored := cfg.stored(deps.OpenFiles)
-	stored.Expiring, stored.Release = b.reportLosses, b.release
+	stored.Expiring, stored.Release, stored.Keep = b.reportLosses, b.release, b.awaitsArchive
 	stored.ResultBytesMax, stored.ResultsBytesMax = readLimits()
 	if b.store, err = b.openStore(stored); err != nil {
 		return nil, err
@@ -176,6 +180,9 @@ func New(cfg Config, deps Deps) (_ *Broker, err error) {
 		return nil, err
 	}
 	if err := b.openAnnouncing(); err != nil {
+		return nil, err
+	}
+	if err := b.openTier(host); err != nil {
 		return nil, err
 	}
 	if err := b.openWriting(host); err != nil {
@@ -384,7 +391,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 	p.Cluster, p.StoreHost, p.Levels = b.cfg.Identity.Cluster, host, b.delays.Levels()
 	p.BatchBytesMax = b.cfg.Store.MaxMessageSize
 	b.producing = produce.New(p, b.cfg.Live.Produce, produce.Deps{
-		Topics: b.topics, Groups: b.groups, Clients: b.clients, Writer: b.pipeline, Records: b.store, Meter: b.meter, Replica: b.role.Replica, NoReplica: b.role.NoReplica,
+		Topics: b.topics, Groups: b.groups, Clients: b.clients, Writer: b.pipeline, Records: b.messages, Meter: b.meter, Replica: b.role.Replica, NoReplica: b.role.NoReplica,
 		Parked: b.parked, Gate: &b.sendGate, Dedup: b.dedup, Timers: b.timers, Tombstones: b.topics.Tombstones(), Logger: b.component("produce"),
 		Throttle: produce.Throttle{Table: b.quotas, Trusted: b.access.Trusted, Writable: b.pipeline.Writable},
 	})
@@ -405,7 +412,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 	}
 	b.pulling = pull.New(b.cfg.Live.Pull, pull.Deps{
 		Topics: b.topics, Groups: b.groups, Clients: client.ForPulls{Registry: b.clients},
-		Progress: b.offsets, Queues: b.store, Log: b.store, Meter: b.meter,
+		Progress: b.offsets, Queues: b.messages, Log: b.messages, Meter: b.meter,
 		Replica: b.role.Replica, MasterAlive: b.role.MasterAlive, Missing: missing, Whole: whole, Leads: leads, StillLeads: b.stillLeads(),
 		Quotas: b.quotas, Logger: b.component("pull"),
 	})
@@ -461,17 +468,17 @@ func (b *Broker) Routes() [][]remoting.Route {
 		b.ends.Routes(),
 		b.parked.Routes(b.store),
 		(&offset.Handlers{
-			Table: b.offsets, Queues: b.store, Names: names{b.topics, b.groups}, Online: b.consumers,
+			Table: b.offsets, Queues: b.statistics(), Names: names{b.topics, b.groups}, Online: b.consumers,
 			ServerSideReset: b.pulling.ServerSideReset, BrokerName: name, Logger: b.component("offset"),
 			Replicate: tables{b}.tellOffsets, Replica: b.role.Replica, Cursors: b.popping,
 		}).Routes(),
 		(&topic.Handlers{
-			Table: b.topics, Queues: topicQueues{b.store, b}, Progress: b.offsets, Announcer: b.registrar, Replicas: tables{b}, Meter: b.meter, BrokerName: name,
-			Dependents: popCleanup{b}, Log: b.topicDeletions(), Shrinks: shrinks{b},
+			Table: b.topics, Queues: topicQueues{b.statistics(), b}, Progress: b.offsets, Announcer: b.registrar, Replicas: tables{b}, Meter: b.meter, BrokerName: name,
+			Dependents: popCleanup{b}, Log: b.topicDeletions(), Shrinks: shrinks{b}, Retentions: b.tier,
 		}).Routes(),
 		(&group.Handlers{Table: b.groups, Progress: b.offsets, Replicas: tables{b}, Meter: b.meter, Dependents: popCleanup{b}, Log: b.groupDeletions()}).Routes(),
 		(&client.Handlers{
-			Registry: b.clients, Progress: b.offsets, Records: b.store, BrokerName: name, BrokerAddr: b.addr,
+			Registry: b.clients, Progress: b.offsets, Records: b.messages, BrokerName: name, BrokerAddr: b.addr,
 			Group: b.role, Locks: b.locks, Pulls: b.pulling,
 		}).Routes(),
 		b.inspectRoutes(),
@@ -484,7 +491,7 @@ func (b *Broker) Routes() [][]remoting.Route {
 				Cluster: b.cfg.Identity.Cluster, Broker: name, Addr: b.addr, Version: protocol.VersionName(protocol.ServerVersion),
 				Levels: b.delays.LastLevel(), Started: b.started, AcceptFrom: b.cfg.Live.Produce.AcceptFrom,
 			},
-			Store: b.store, Topics: b.topics, Groups: b.groups, Progress: b.lag(), Clients: b.clients, Schedule: b.delays, Meter: b.meter,
+			Store: b.statistics(), Topics: b.topics, Groups: b.groups, Progress: b.lag(), Clients: b.clients, Schedule: b.delays, Meter: b.meter,
 			Settings: b.settings, Duties: b.withGRPCPort(b.duties), GroupsOf: b.offsets.Groups,
 		}).Routes(),
 	})

@@ -272,7 +272,7 @@ type shrinks struct{ *Broker }
 func (b shrinks) Shrunk(name string, from, to int32) {
 	groups, unread := b.offsets.Groups(name), int64(0)
 	for id := to; id < from; id++ {
-		low, high := b.store.QueueBounds(name, id)
+		low, high := b.messages.QueueBounds(name, id)
 		oldest := []int64{high}
 		for _, group := range groups {
 			oldest = append(oldest, b.lag().Oldest(group, name, id))

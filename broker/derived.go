@@ -58,6 +58,7 @@ func (b *Broker) derivedStates() []derived {
 		b.userState(),
 		b.lockState(),
 		b.endState(),
+		b.tierState(),
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -19,7 +20,8 @@ const pendingTime = 20 * time.Second
 
 // derivedRow exercises one derived state through its items: a timer, a lock, a popped message.
 type derivedRow struct {
-	prepare func(g *replicaGroup) // optional
+	configure func() func(*broker.Config) // optional; called once per group
+	prepare   func(g *replicaGroup)       // optional
 	// open requires that exactly n items were finished and none is open, and opens the next. The returned function requires
 	// that the item is still in force at the current master, and finishes it.
 	open func(g *replicaGroup, n int64) (finish func())
@@ -50,6 +52,7 @@ func derivedRows() map[string]derivedRow {
 		"users":         {open: openUser},
 		"queue locks":   {open: openLock, needed: true},
 		"queue ends":    {open: openQueueEnd},
+		"archive":       {open: openArchived, configure: withBucket},
 	}
 }
 
@@ -78,7 +81,11 @@ func TestDerivedStates(t *testing.T) {
 			}
 			t.Run(name+"/"+event.name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					g := startGroup(t)
+					var changes []func(*broker.Config)
+					if row.configure != nil {
+						changes = append(changes, row.configure())
+					}
+					g := startGroup(t, changes...)
 					g.createTopic("T", 1)
 					g.roll() // the log does not begin at 0
 					g.runRetention()
@@ -269,6 +276,24 @@ func openOffset(g *replicaGroup, n int64) func() {
 func openQueueEnd(g *replicaGroup, n int64) func() {
 	require.Equal(g, n, g.send("T", "x", nil).QueueOffset)
 	return func() { g.requireMessages(n + 1) }
+}
+
+func withBucket() func(*broker.Config) {
+	objects := &membucket.Bucket{}
+	return func(c *broker.Config) { c.Tier.Bucket.URL, c.Tier.Bucket.Replacement = "file:///bucket", objects }
+}
+
+// openArchived archives a message. The other master of a truncation may have done so at the same offsets.
+func openArchived(g *replicaGroup, n int64) func() {
+	body := time.Now().String()
+	require.Equal(g, n, g.send("T", body, nil).QueueOffset)
+	g.roll()
+	g.awaitArchive()
+	return func() {
+		g.roll()
+		g.runRetention()
+		require.Equal(g, body, string(g.awaitRecord("T", n).Body))
+	}
 }
 
 func openPopped(g *replicaGroup, n int64) func() {

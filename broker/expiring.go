@@ -23,6 +23,9 @@ func (b *Broker) expiring(from, to int64) {
 	var all []unread
 	for _, group := range b.offsets.AllGroups() {
 		for _, topic := range b.offsets.Topics(group) {
+			if b.messages.Has(topic, to) {
+				continue
+			}
 			u := unread{group: group, topic: topic}
 			for id, next := range b.offsets.Offsets(group, topic) {
 				first, err := b.store.QueueFrom(topic, id, from)

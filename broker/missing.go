@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker/internal/deletion"
+	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/broker/topic"
 	system "github.com/quorate/quorate/internal/names"
 )
@@ -41,7 +42,7 @@ func (b *Broker) makeMissing(only func(name string) bool) error {
 
 // lacksTopic is false for a deleted topic, whose re-creation has a record.
 func (b *Broker) lacksTopic(name string) bool {
-	return b.topics.Get(name) == nil && name != deletion.Topic && topic.CheckExisting(name) == nil && b.topics.Tombstones().Check(name) == nil
+	return b.topics.Get(name) == nil && name != deletion.Topic && name != tier.Topic && topic.CheckExisting(name) == nil && b.topics.Tombstones().Check(name) == nil
 }
 
 func restoredTopic(name string, lastQueue int32) topic.Config {

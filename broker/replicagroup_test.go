@@ -240,8 +240,15 @@ func (g *replicaGroup) roll() {
 	}
 }
 
+// awaitArchive waits until no closed file waits for the archive, if there is one.
+func (g *replicaGroup) awaitArchive() {
+	size := g.b.Store().FileSize()
+	g.await("the archive", func() bool { return !g.cfg.Tier.On() || g.b.Needed() >= g.logEnd()/size*size })
+}
+
 // runRetention lets every member delete all files that it may, the master first.
 func (g *replicaGroup) runRetention() {
+	g.awaitArchive()
 	g.dispatched()
 	require.NoError(g, g.b.Store().DeleteExpired())
 	g.dispatched()

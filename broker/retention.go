@@ -23,7 +23,7 @@ const (
 	// reservePeriod is how often the reserved space follows the live state. The CommitLog's usual preallocation covers what
 	// arrives in between.
 	reservePeriod = time.Second
-	// copiedKey is the runtime statistic below which the master's confirmed CommitLog has no live timer or queue lock.
+	// copiedKey is the runtime statistic below which the master's confirmed CommitLog has no live timer or queue lock, and is archived.
 	copiedKey = "commitLogCopiedOffset"
 	// masterQueryTimeout bounds a replica's request to its master.
 	masterQueryTimeout = 3 * time.Second
@@ -106,13 +106,13 @@ func (b *Broker) masterHasCopies(ctx context.Context, end int64) bool {
 	if copied, err := strconv.ParseInt(runtime.Table[copiedKey], 10, 64); err != nil || copied < end { // older masters do not send it
 		return false
 	}
-	b.logger.Warn("disk is full; deleting timers and queue locks before their copies arrive from the master", "end_offset", end)
+	b.logger.Warn("disk is full; deleting a CommitLog file before the records that release it arrive from the master", "end_offset", end)
 	return true
 }
 
 // retentionRuntime adds to GET_BROKER_RUNTIME_INFO.
 func (b *Broker) retentionRuntime(table map[string]string) {
-	table[copiedKey] = strconv.FormatInt(min(b.timers.Needed(), b.locksNeeded()), 10)
+	table[copiedKey] = strconv.FormatInt(min(b.timers.Needed(), b.locksNeeded(), b.tier.Needed()), 10)
 	if since, err := b.store.RetentionBlocked(); err != nil {
 		table["retentionBlockedReason"] = err.Error()
 		table["retentionBlockedSeconds"] = strconv.Itoa(int(time.Since(since).Seconds()))

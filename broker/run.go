@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/broker/advice"
 	"github.com/quorate/quorate/broker/authority"
 	"github.com/quorate/quorate/broker/event"
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/produce"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/ha"
@@ -188,6 +189,8 @@ func (b *Broker) responseFor(err error) *remoting.Reply {
 		return &remoting.Reply{Code: protocol.SystemError, Remark: "no such message"}
 	case errors.Is(err, store.ErrCorrupt): // the operator may skip it by moving the group's offset
 		return &remoting.Reply{Code: protocol.SystemError, Remark: err.Error()}
+	case errors.Is(err, archive.ErrUnavailable):
+		return &remoting.Reply{Code: protocol.SystemError, Remark: archive.Remark(err)}
 	case errors.Is(err, context.DeadlineExceeded):
 		return &remoting.Reply{Code: protocol.SystemBusy, Remark: "request timed out"}
 	case errors.Is(err, context.Canceled):

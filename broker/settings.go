@@ -51,6 +51,7 @@ func newSettings(b *Broker) *settings {
 			b.transactions.Retain(r.reserved())
 			b.transactions.Reload(r.Transaction)
 			b.store.Limit(r.Read)
+			b.tier.Reload(r.Tier, r.Read)
 			return b.store.Retain(r.Retention)
 		},
 	}}

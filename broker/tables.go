@@ -144,7 +144,7 @@ func (b *Broker) syncTables(ctx context.Context, c remoting.Call[protocol.SyncTa
 	take := b.metadata.Topics
 	if c.Header.Progress != nil && *c.Header.Progress {
 		take = func(ctx context.Context) error {
-			return errors.Join(b.metadata.All(ctx), b.access.Sync(ctx), b.ends.Sync(ctx))
+			return errors.Join(b.metadata.All(ctx), b.access.Sync(ctx), b.ends.Sync(ctx), b.tier.Sync(ctx))
 		}
 	}
 	if err := take(ctx); err != nil {

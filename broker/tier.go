@@ -2,25 +2,123 @@ package broker
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
 
+	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/tier"
+	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
 
+// openTier precedes the role, because a store that may not lead must not begin an epoch.
+func (b *Broker) openTier(host netip.AddrPort) (err error) {
+	static := !b.cfg.Replication.Controller.Enabled
+	b.tier, err = tier.Open(b.cfg.Tier, b.cfg.Live.Tier, tier.Deps{
+		Name: b.cfg.Identity.Name, Broker: tierBroker{b}, Store: b.store, Limits: b.cfg.Live.Read, Topics: b.topics, Client: b.outgoing, Host: host,
+		Static: static, Ignore: b.cfg.IgnoreUnsupportedState, Now: b.cfg.Store.Now, Logger: b.component("tier"),
+	})
+	if err != nil {
+		return err
+	}
+	if b.messages = b.tier.Archive; !static || b.cfg.Replication.Role == Slave || !b.cfg.Tier.On() {
+		return nil
+	}
+	if err := b.tier.MayLead(); err != nil || b.store.History().Last() > 0 {
+		return err
+	}
+	return b.store.BeginEpoch(ha.EpochEntry{Epoch: 1}) // a lone master keeps no epochs otherwise, and they order its manifests
+}
+
+// statistics is the store for reports, which do not fail with the bucket.
+func (b *Broker) statistics() archive.Statistics { return archive.Statistics{Store: b.messages} }
+
+func (b *Broker) tierState() derived {
+	d := derived{name: "archive"}
+	if t := b.tier; t != nil {
+		d.run, d.lead, d.truncate, d.promote = t.Run, t.Lead, t.Truncate, t.CatchUp
+		d.save, d.reserve, d.needed = t.Save, t.Reservation, t.Needed
+		if b.authority != nil || b.cfg.Replication.Role == Slave {
+			d.runReplicated = t.Follow
+		}
+	}
+	return d
+}
+
+// awaitsArchive is store.Config.Keep. It keeps a file until it is archived, also when the disk is full.
+func (b *Broker) awaitsArchive(ctx context.Context, end int64) error {
+	if b.tier.Needed() < end && !b.masterHasCopies(ctx, end) {
+		return errors.New("it is not archived yet; see quorate tier status")
+	}
+	return nil
+}
+
 // tierStatus does no I/O.
 func (b *Broker) tierStatus() protocol.TierStatus {
-	live := b.settings.current().Live
-	return protocol.TierStatus{
-		URL: b.cfg.Tier.Bucket.URL, ReadOnly: b.cfg.Tier.ReadOnly, Master: !b.role.Replica(), ReservedHours: live.Tier.ReservedHours,
-		LocalHours: int64(live.Retention.ReservedHours), BackupIntervalMillis: live.Tier.BackupInterval.Milliseconds(),
-	}
+	s := b.tier.Status()
+	s.LocalHours = int64(b.settings.current().Live.Retention.ReservedHours)
+	return s
 }
 
 func (b *Broker) tierRoutes() []remoting.Route {
-	return []remoting.Route{
-		remoting.Handle(remoting.Admin, func(context.Context, remoting.Call[protocol.TierStatusRequest]) (*remoting.Reply, error) {
-			return paging.Reply(b.tierStatus(), nil)
-		}),
+	return append(b.tier.Routes(), remoting.Handle(remoting.Admin, func(context.Context, remoting.Call[protocol.TierStatusRequest]) (*remoting.Reply, error) {
+		return paging.Reply(b.tierStatus(), nil)
+	}))
+}
+
+// tierBroker implements tier.Broker.
+type tierBroker struct{ *Broker }
+
+func (b tierBroker) Replica() bool { return b.role.Replica() }
+
+func (b tierBroker) Master() string { return b.role.TrustedMaster() }
+
+func (b tierBroker) Supported() error { return b.groupSupports(feature.Tier) }
+
+func (b tierBroker) DeletionsApplied() (int64, error) { return b.deleting.Applied() }
+
+func (b tierBroker) Writer() *write.Pipeline { return b.pipeline }
+
+// backedUpFiles lists the files in config/ that a backup has. It names each, because others there hold keys or are the operator's.
+// They are read in this order: a deletion that is applied meanwhile is then applied again after a restore.
+func (b *Broker) backedUpFiles() []backedUpFile {
+	return []backedUpFile{
+		{"deletions.json", b.deleting.Encoded},
+		{"topics.json", b.topics.Encoded},
+		{"subscriptionGroup.json", b.groups.Encoded},
+		{"consumerOffset.json", b.offsets.Encoded},
+		{"delayOffset.json", b.delays.Encoded},
+		{name: "aclUsers.json"},
+		{name: "messageRequestMode.json"},
+		{name: "quotas.json"},
+		{name: "scaling.json"},
 	}
+}
+
+type backedUpFile struct {
+	name string
+	// encode returns the content from memory. It is nil for a file that is current on disk, or completed by the CommitLog.
+	encode func() ([]byte, error)
+}
+
+func (b tierBroker) Metadata() (map[string][]byte, error) {
+	files := map[string][]byte{}
+	for _, f := range b.backedUpFiles() {
+		if f.encode == nil {
+			f.encode = func() ([]byte, error) { return b.store.ReadConfigFile(f.name) }
+		}
+		switch content, err := f.encode(); {
+		case err == nil:
+			files[f.name] = content
+		case !errors.Is(err, fs.ErrNotExist):
+			return nil, fmt.Errorf("read config/%s: %w", f.name, err)
+		}
+	}
+	return files, nil
 }

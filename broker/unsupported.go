@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/quorate/quorate/broker/internal/survey"
+	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"
 )
@@ -12,6 +13,9 @@ import (
 func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
 	files := b.cfg.survey(cfg)
 	files.Logger = b.deps.Logger.With("component", "store") // not rate-limited: every finding is logged
+	if err := tiered.CheckRestored(files.FS, cfg.RootDir); err != nil {
+		return nil, err
+	}
 	first, err := files.Check()
 	if err != nil {
 		return nil, err

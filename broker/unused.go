@@ -5,15 +5,15 @@ import (
 	"errors"
 	"maps"
 
+	"github.com/quorate/quorate/broker/internal/archive"
 	system "github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
-	"github.com/quorate/quorate/store"
 )
 
 // topicQueues is the store as the topic handlers see it.
 type topicQueues struct {
-	*store.Store
+	archive.Statistics
 	broker *Broker
 }
 

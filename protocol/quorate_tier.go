@@ -43,10 +43,11 @@ type TierStatus struct {
 	CacheUseBytes int64 `json:"cacheUseBytes"`
 }
 
-// SyncTierRequest is QUORATE_SYNC_TIER: a replica fetches the archive's catalog, unless the master's has the same Seq and Through.
+// SyncTierRequest is QUORATE_SYNC_TIER: a replica fetches the archive's catalog, unless the master's has the same fields.
 type SyncTierRequest struct {
-	Seq     int64 `ext:"seq"`
-	Through int64 `ext:"through"`
+	Generation int64 `ext:"generation"`
+	Seq        int64 `ext:"seq"`
+	Through    int64 `ext:"through"`
 }
 
 // Code returns 29161.

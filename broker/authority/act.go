@@ -199,6 +199,11 @@ func (k *Keeper) lead(ctx context.Context, v group.View) (stop func(), err error
 	if err := log.WriteFailed(); err != nil {
 		return nil, fmt.Errorf("the store is not writable: %w", err)
 	}
+	if k.deps.MayLead != nil {
+		if err := k.deps.MayLead(); err != nil {
+			return nil, err
+		}
+	}
 	if err := k.deps.LogGuard.Lead(); err != nil {
 		return nil, err
 	}

@@ -88,6 +88,8 @@ type Deps struct {
 	Changed   func(replication.QuorumChange) // of what acknowledgements need and can have; nil: nobody asks for it
 	Logger    *slog.Logger
 	LogGuard  *logid.Guard // nil: every log counts as the group's
+	// MayLead can refuse a promotion, which is then tried again. It may block briefly, and may be nil.
+	MayLead func() error
 	// Draining is called when a switchover has stopped the writes, while the lease still holds. It may be nil.
 	Draining func()
 }

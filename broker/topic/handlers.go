@@ -69,6 +69,22 @@ type Handlers struct {
 	Log DeletionLog
 	// Shrinks is optional.
 	Shrinks Shrinks
+	// Retentions is optional.
+	Retentions Retentions
+}
+
+// Retentions learns of an operator's updates, whose attributes are signed changes. Its error fails a request that has taken effect.
+type Retentions interface {
+	TopicsUpdated(ctx context.Context, requested []Config) error
+}
+
+// replicate ends an update.
+func (h *Handlers) replicate(ctx context.Context, requested []Config) error {
+	h.Announcer.Await(ctx, h.Table.changes.Load())
+	if err := h.Replicas.Tell(ctx); err != nil || h.Retentions == nil {
+		return err
+	}
+	return h.Retentions.TopicsUpdated(ctx, requested)
 }
 
 // Dependents is state that is deleted with its topic.
@@ -116,8 +132,7 @@ func (h *Handlers) update(ctx context.Context, call remoting.Call[protocol.Creat
 	if err := h.wish(ctx, []Config{c}); err != nil {
 		return nil, err
 	}
-	h.Announcer.Await(ctx, h.Table.changes.Load())
-	return &remoting.Reply{}, h.Replicas.Tell(ctx)
+	return &remoting.Reply{}, h.replicate(ctx, []Config{c})
 }
 
 // wish is Table.wish, after the deletions that are in progress.
@@ -211,8 +226,7 @@ func (h *Handlers) updateList(ctx context.Context, call remoting.Call[protocol.C
 	if err := h.wish(ctx, b.Topics); err != nil {
 		return nil, err
 	}
-	h.Announcer.Await(ctx, h.Table.changes.Load())
-	return &remoting.Reply{}, h.Replicas.Tell(ctx)
+	return &remoting.Reply{}, h.replicate(ctx, b.Topics)
 }
 
 // signed gives attributes that a tool copied from a table the sign of an addition.

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/users"
 	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/acl/audit"
@@ -28,6 +29,7 @@ const refreshDelay = 10 * time.Millisecond
 // Deps are the parts of a broker that access control uses.
 type Deps struct {
 	Users   users.Deps // without Keys, Seeds and Enforced
+	Records *archive.Store
 	Cluster string
 	Members *clusterauth.Credentials // may be nil
 	// Replicated says that this broker can be a replica, and must then authenticate to its master.

@@ -55,7 +55,7 @@ func (k *check) recordCheck(n *recordNeed) func(context.Context) *remoting.Reply
 // realTopic accepts only a record that its ConsumeQueue points to. A message body can imitate a record of any topic, and the
 // imitation can extend over the records after it.
 func (k *check) realTopic(ctx context.Context, offset int64) ([]byte, error) {
-	log := k.deps.Users.Store
+	log := k.deps.Records
 	if offset >= log.Dispatched().Load() && offset < log.Appended().Load() {
 		ctx, cancel := context.WithTimeout(ctx, dispatchTimeout)
 		defer cancel()

@@ -24,10 +24,11 @@ const (
 
 	Scaling Name = "scaling"
 	Quotas  Name = "quotas"
+	Tier    Name = "tier"
 )
 
 // Supported is the list that this release sends to its master.
-const Supported = string(Timers + "," + POP + "," + ACL + "," + Scaling + "," + Quotas)
+const Supported = string(Timers + "," + POP + "," + ACL + "," + Scaling + "," + Quotas + "," + Tier)
 
 // connectTime covers the interval between a replica's announcement and its HA connection.
 const connectTime = 5 * time.Second

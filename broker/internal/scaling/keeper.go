@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/internal/timer"
@@ -28,7 +29,6 @@ import (
 	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
-	"github.com/quorate/quorate/store"
 )
 
 const fileName = "scaling.json"
@@ -49,7 +49,7 @@ type Master interface {
 type Deps struct {
 	Broker       string
 	Master       Master
-	Store        *store.Store
+	Store        *archive.Store
 	Topics       *topic.Table
 	Groups       *group.Table
 	Offsets      *offset.Table

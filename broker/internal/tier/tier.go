@@ -1,3 +1,166 @@
-// Package tier copies a replica group's CommitLog and metadata to object storage, and reads archived messages from there
-// (docs/adr/0035-tiered-storage.md).
+// Package tier copies a replica group's CommitLog and metadata to object storage (docs/adr/0035-tiered-storage.md). Every broker
+// derives the archive's catalog from its log. Only the master writes to the bucket.
 package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/remoting"
+	"github.com/quorate/quorate/store"
+)
+
+// Broker is what the tier needs of the rest of its broker.
+type Broker interface {
+	Replica() bool
+	// Master returns the address from which a replica may copy state, or "".
+	Master() string
+	// Supported fails while a replica runs a release without the catalog.
+	Supported() error
+	// Metadata returns the files in config/ that a restore needs, by name.
+	Metadata() (map[string][]byte, error)
+	// DeletionsApplied returns a CommitLog offset up to which the store and the topics reflect every deletion.
+	DeletionsApplied() (int64, error)
+	// Writer is the write path, which opens after the tier.
+	Writer() *write.Pipeline
+}
+
+// Deps are what a Tier works with.
+type Deps struct {
+	Name   string // of the replica group
+	Broker Broker
+	Store  *store.Store
+	Limits store.ReadConfig
+	Topics *topic.Table
+	Client *remoting.Client
+	Host   netip.AddrPort
+	// Static means that no Controller orders this group's masters.
+	Static bool
+	// Ignore is ignoreUnsupportedState.
+	Ignore bool
+	Now    func() time.Time
+	Logger *slog.Logger
+}
+
+// Tier is one broker's part in the backup and the archive. It is safe for concurrent use.
+type Tier struct {
+	// Archive reads messages, also those that are no longer local.
+	Archive *archive.Store
+
+	cfg    Config
+	live   atomic.Pointer[Reloadable]
+	deps   Deps
+	bucket *meter
+	// ignored means that the operator has given the archive up.
+	ignored bool
+
+	catalog  atomic.Pointer[tiered.Catalog]
+	compared atomic.Bool // with the master's
+
+	applying lifecycle.SlowMutex // held while the catalog changes or is saved
+	saved    *tiered.Catalog     // guarded by applying
+	fileSize atomic.Int64        // of the snapshot
+
+	committing chan struct{} // held from the planning of changes until they are applied
+
+	mu   sync.Mutex
+	term *term // the last one
+}
+
+var errNoURL = errors.New("the replica group has an archive, but this broker has no tieredStoreUrl; set it as on the other brokers")
+
+// Open loads the catalog. It does not contact the bucket.
+func Open(cfg Config, live Reloadable, deps Deps) (*Tier, error) {
+	t := &Tier{cfg: cfg, deps: deps, bucket: &meter{}, ignored: !cfg.On() && deps.Ignore, committing: make(chan struct{}, 1)}
+	t.live.Store(&live)
+	if cfg.On() {
+		objects, err := cfg.Bucket.Open(deps.Name)
+		if err != nil {
+			return nil, err
+		}
+		t.bucket.objects = tiered.Timed{Bucket: objects}
+	}
+	t.Archive = archive.New(deps.Store, source{t}, t.bucket, cfg.CacheBytes, deps.Limits, deps.Logger)
+	if err := t.load(); err != nil {
+		return nil, err
+	}
+	if files := len(t.catalog.Load().Files); files > 0 && !cfg.On() && !t.ignored {
+		return nil, fmt.Errorf("%d CommitLog files of this store are archived, and without tieredStoreUrl consumers would skip their messages; "+
+			"set it again, or set ignoreUnsupportedState=true to give them up", files)
+	}
+	return t, nil
+}
+
+// Reload replaces the keys that may change at run time.
+func (t *Tier) Reload(live Reloadable, limits store.ReadConfig) {
+	t.live.Store(&live)
+	t.Archive.Reload(limits)
+}
+
+func (t *Tier) writes() bool { return t.cfg.On() && !t.cfg.ReadOnly }
+
+// Run follows the catalog and serves reads, in every role, until ctx ends.
+func (t *Tier) Run(ctx context.Context) error {
+	g := lifecycle.Group{Logger: t.deps.Logger}
+	g.Add("catalog", t.replay)
+	g.Add("archive reads", t.Archive.Run)
+	return g.Run(ctx)
+}
+
+// claimTimeout bounds MayLead.
+const claimTimeout = 10 * time.Second
+
+var errUsedPrefix = errors.New("tieredStoreUrl has the backup of another log of this replica group; " +
+	"to bring that log back, run quorate tier restore with an empty store; to start a new one, use another prefix")
+
+// MayLead keeps a store that is not the backup's from becoming master over it. In Controller mode it refuses only an empty store,
+// because a group that has messages must not lose its master to a setting.
+func (t *Tier) MayLead() error {
+	log := t.deps.Store
+	if !t.writes() || t.catalog.Load().ID != "" || !t.deps.Static && log.Appended().Load() > log.Begin() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), claimTimeout)
+	defer cancel()
+	return t.checkUnused(ctx)
+}
+
+func (t *Tier) checkUnused(ctx context.Context) error {
+	switch all, err := tiered.Manifests(ctx, t.bucket); {
+	case err != nil:
+		return fmt.Errorf("cannot check whether tieredStoreUrl has a backup of this replica group: %w", err)
+	case len(all) > 0:
+		return errUsedPrefix
+	}
+	return nil
+}
+
+// source implements archive.Source.
+type source struct{ *Tier }
+
+var noCatalog = &tiered.Catalog{}
+
+// Catalog returns nil while records may be missing from it.
+func (t source) Catalog() *tiered.Catalog {
+	switch c := t.catalog.Load(); {
+	case t.ignored || !t.cfg.On() && len(c.Files) == 0 && !c.Incomplete:
+		return noCatalog
+	case c.Incomplete || c.ID == "" && !t.compared.Load() && t.deps.Broker.Replica():
+		return nil
+	default:
+		return c
+	}
+}
+
+func (t source) DeletedAt(name string) int64 { return t.deps.Topics.DeletedAt(name) }

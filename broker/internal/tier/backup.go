@@ -1,0 +1,259 @@
+package tier
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/store/checkpoint"
+)
+
+const (
+	// manifestsKept leaves two to fall back on if the newest is damaged.
+	manifestsKept = 3
+	// smallPiece is the size below which a piece is replaced by a longer one, so that a quiet log does not become many objects.
+	smallPiece = 1 << 20
+	// catalogInterval is how often a changed catalog is stored while the backup is off.
+	catalogInterval = 10 * time.Second
+	// metadataWait bounds the wait for the confirmation of the records that the metadata may refer to.
+	metadataWait = 3 * time.Second
+)
+
+// backup is what a term has stored of the log and the metadata.
+type backup struct {
+	turn lifecycle.SlowMutex // guards the rest, and is held during a round
+
+	spans  []tiered.Span
+	tail   tiered.Piece // the last one uploaded
+	serial int64
+	last   *tiered.Manifest
+	kept   []stored // this writer's manifests, the oldest first
+	floors floors
+}
+
+// stored is what decides which objects a manifest needs.
+type stored struct {
+	name       string
+	begin, seq int64
+}
+
+// floors caches the file of queue ends, which takes a search of every queue.
+type floors struct {
+	begin, removals int64
+	content         []byte
+}
+
+func (m *term) backupInterval() time.Duration {
+	return cmp.Or(m.live.Load().BackupInterval, catalogInterval)
+}
+
+// keepPieces takes over those parts of spans that the bucket really has.
+func (m *term) keepPieces(ctx context.Context, spans []tiered.Span) error {
+	chain, err := tiered.Chain(ctx, m.bucket, spans)
+	if err != nil {
+		return err
+	}
+	m.backup.turn.Lock()
+	defer m.backup.turn.Unlock()
+	m.backup.spans = tiered.Covered(chain)
+	m.pieces.Store(int64(len(chain)))
+	return nil
+}
+
+// backUp is one round. An idle broker writes nothing.
+func (m *term) backUp(ctx context.Context) error {
+	if err := m.claim(ctx); err != nil {
+		return err
+	}
+	m.backup.turn.Lock()
+	defer m.backup.turn.Unlock()
+	return m.round(ctx, false)
+}
+
+// round requires the turn. With always, it writes a manifest even if nothing has changed.
+func (m *term) round(ctx context.Context, always bool) error {
+	b := &m.backup
+	next, unconfirmed, err := m.capture(ctx)
+	if err != nil {
+		return err
+	}
+	var gaps []tiered.Span
+	if b.spans = tiered.Clip(b.spans, next.Begin, next.End); next.Time == 0 {
+		b.spans = nil
+	} else {
+		gaps = tiered.Gaps(b.spans, next.Begin, next.End)
+	}
+	if always || len(gaps) > 0 || !same(b.last, next) {
+		if err := m.checkOwner(ctx); err != nil {
+			return err
+		}
+		if err := m.upload(ctx, gaps); err != nil {
+			return err
+		}
+		if err := m.putManifest(ctx, next); err != nil {
+			return err
+		}
+	}
+	m.backupTime.Store(next.Time)
+	return unconfirmed
+}
+
+func same(last, next *tiered.Manifest) bool {
+	return last != nil && last.Catalog == next.Catalog && (last.Time == 0) == (next.Time == 0) && last.Begin == next.Begin &&
+		maps.EqualFunc(last.Files, next.Files, bytes.Equal)
+}
+
+// checkOwner fails if a later master, or a restored replica group, has taken the bucket over.
+func (m *term) checkOwner(ctx context.Context) error {
+	all, err := tiered.Manifests(ctx, m.bucket)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	return checkWriter(m.writer, all[len(all)-1].Name)
+}
+
+// capture returns the confirmed state, without spans. If the log cannot be confirmed as far as the metadata may need it, the last
+// metadata stands in, as after a crash, so that what was acknowledged before the stall is backed up. unconfirmed then says why.
+func (m *term) capture(ctx context.Context) (next *tiered.Manifest, unconfirmed, err error) {
+	log, last := m.deps.Store, m.backup.last
+	next = &tiered.Manifest{Begin: log.Begin(), FileSize: log.FileSize()}
+	if m.live.Load().BackupInterval > 0 {
+		next.Time = m.deps.Now().UnixMilli()
+		if next.Files, err = m.metadata(next.Begin); err != nil {
+			return nil, nil, err
+		}
+		limited, cancel := context.WithTimeout(ctx, metadataWait)
+		unconfirmed = m.settle(limited, log.Appended().Load())
+		cancel()
+	}
+	if unconfirmed != nil {
+		if last == nil || last.Time == 0 || last.Begin != next.Begin {
+			return nil, nil, unconfirmed
+		}
+		next.Time, next.Files = last.Time, last.Files
+	}
+	if err := m.CatchUp(); err != nil {
+		return nil, nil, err
+	}
+	next.Catalog = m.catalog.Load()
+	next.End = max(log.Dispatched().Load(), next.Catalog.Through) // a queue shows its entries a moment before Dispatched does
+	next.Epochs = log.History().Entries()
+	if log.Durable().Load() < next.End { // a power cut must not give these offsets to other records
+		err = log.Flush(ctx)
+	}
+	return next, unconfirmed, cmp.Or(context.Cause(ctx), err)
+}
+
+var errExpired = errors.New("retention deleted a CommitLog file during the backup")
+
+// metadata returns the files that a log from begin on needs, by their paths below the store's root.
+func (m *term) metadata(begin int64) (map[string][]byte, error) {
+	config, err := m.deps.Broker.Metadata()
+	if err != nil {
+		return nil, err
+	}
+	files := map[string][]byte{}
+	for name, content := range config {
+		files["config/"+name] = content
+	}
+	log, cached := m.deps.Store, &m.backup.floors
+	if removals := log.QueueRemovals(); cached.content == nil || cached.begin != begin || cached.removals != removals {
+		var ends []checkpoint.QueueEnd
+		for name, ids := range log.Topics() {
+			for _, id := range ids {
+				end, err := log.QueueEndAt(name, id, begin)
+				if err != nil {
+					return nil, err
+				}
+				if end > 0 {
+					ends = append(ends, checkpoint.QueueEnd{Topic: name, ID: id, First: end, Min: end, End: end})
+				}
+			}
+		}
+		if log.Begin() != begin {
+			return nil, errExpired
+		}
+		slices.SortFunc(ends, func(a, b checkpoint.QueueEnd) int {
+			return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.ID, b.ID))
+		})
+		*cached = floors{begin, removals, checkpoint.EncodeEnds(begin, begin, ends)}
+	}
+	files[tiered.FloorsName] = cached.content
+	return files, nil
+}
+
+// upload stores ranges of the log, the oldest first, because retention may take those.
+func (m *term) upload(ctx context.Context, gaps []tiered.Span) error {
+	b, log := &m.backup, m.deps.Store
+	var buffer []byte
+	for _, gap := range gaps {
+		for at := gap.From; at < gap.To; at = b.tail.To {
+			p, before := tiered.Piece{Writer: m.writer, From: at}, b.tail
+			extends := before.To == at && at%log.FileSize() != 0 && before.To-before.From < smallPiece
+			if extends {
+				p.From = before.From
+			}
+			p.To = min(gap.To, p.From+tiered.ObjectBytes, (at/log.FileSize()+1)*log.FileSize())
+			buffer = slices.Grow(buffer[:0], int(p.Size()))[:p.To-p.From]
+			if err := m.readLog(ctx, buffer, p.From); err != nil {
+				return err
+			}
+			if err := m.bucket.Put(ctx, p.Name(), p.Seal(buffer)); err != nil {
+				return err
+			}
+			b.spans, b.tail = tiered.Insert(b.spans, tiered.Span{Writer: m.writer, From: at, To: p.To}), p
+			if !extends {
+				m.pieces.Add(1)
+			} else if err := m.bucket.Delete(ctx, before.Name()); err != nil { // whoever needs it takes the longer one
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (m *term) readLog(ctx context.Context, into []byte, offset int64) error {
+	n, err := m.deps.Store.Read(into, offset)
+	switch {
+	case offset < m.deps.Store.Begin():
+		return errExpired
+	case err == nil && n < len(into):
+		err = io.ErrUnexpectedEOF
+	case err == nil:
+		return context.Cause(ctx)
+	}
+	return fmt.Errorf("read the CommitLog at offset %d: %w", offset, err)
+}
+
+func (m *term) putManifest(ctx context.Context, next *tiered.Manifest) error {
+	b := &m.backup
+	b.serial++
+	next.Name, next.Spans = m.writer.ManifestName(b.serial), slices.Clone(b.spans)
+	content, err := next.Encode()
+	if err != nil {
+		return err
+	}
+	if err := m.bucket.Put(ctx, next.Name, content); err != nil {
+		return err
+	}
+	b.last, b.kept = next, append(b.kept, stored{next.Name, next.Begin, next.Catalog.Seq})
+	if m.spanBytes.Store(next.End - next.Begin); next.Time == 0 {
+		m.spanBytes.Store(0)
+	}
+	for len(b.kept) > manifestsKept {
+		if err := m.bucket.Delete(ctx, b.kept[0].name); err != nil {
+			return err
+		}
+		b.kept = b.kept[1:]
+	}
+	return nil
+}

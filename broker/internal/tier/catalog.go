@@ -1,0 +1,251 @@
+package tier
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"time"
+
+	"github.com/quorate/quorate/broker/internal/logread"
+	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/sys/oserr"
+	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// Topic holds the catalog's changes, in queue 0.
+const Topic = names.Tier
+
+// retryPause follows a failure of the local store.
+const retryPause = time.Second
+
+func (t *Tier) load() error {
+	c := &tiered.Catalog{}
+	content, err := t.deps.Store.ReadConfigFile(tiered.CatalogName)
+	if err == nil {
+		c, err = tiered.DecodeCatalog(content)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("read config/%s: %w; copy the file from another broker of this replica group", tiered.CatalogName, err)
+	}
+	t.saved = c
+	t.catalog.Store(c)
+	t.fileSize.Store(int64(len(content)))
+	if end := t.deps.Store.Appended().Load(); c.Through > end { // a power loss has shortened the log
+		if err := t.Truncate(end, func(int64) error { return nil }); err != nil {
+			return err
+		}
+	}
+	return t.CatchUp()
+}
+
+// replay applies the records as they are confirmed, until ctx ends.
+func (t *Tier) replay(ctx context.Context) error {
+	for log := t.deps.Store; ctx.Err() == nil; {
+		_, seen := log.QueueBounds(Topic, 0)
+		err := t.CatchUp()
+		if err != nil {
+			t.deps.Logger.Error("cannot update the archive's catalog; retrying", "error", err)
+		}
+		if err != nil || log.QueueArrived(Topic, 0).Wait(ctx, seen+1) != nil { // a truncation ends the wait too
+			lifecycle.Sleep(ctx, retryPause)
+		}
+	}
+	if err := t.Save(0); err != nil {
+		t.deps.Logger.Warn("cannot save the archive's catalog; the next start reads it from the CommitLog", "error", err)
+	}
+	return nil
+}
+
+// CatchUp applies the confirmed records.
+func (t *Tier) CatchUp() error {
+	t.applying.Lock()
+	defer t.applying.Unlock()
+	return t.advance(t.catalog.Load())
+}
+
+// advance makes c, with the records after it, the catalog. The caller holds applying.
+func (t *Tier) advance(c *tiered.Catalog) error {
+	log := t.deps.Store
+	first, err := log.QueueFrom(Topic, 0, c.Through)
+	if err != nil {
+		return fmt.Errorf("read the ConsumeQueue of %s: %w", Topic, err)
+	}
+	if _, end := log.QueueBounds(Topic, 0); first < end {
+		c = c.Clone()
+		err := logread.Range{Topic: Topic, From: first, End: end}.Records(log, func(r *message.Record) error {
+			after := r.PhysicalOffset + int64(r.Size)
+			if r.BornHost != r.StoreHost { // an older release let a client send it
+				c.Through = after
+				return nil
+			}
+			change, err := tiered.DecodeChange(r.Body)
+			if err != nil {
+				return fmt.Errorf("%w: %w", logread.ErrDamaged, err)
+			}
+			c.Apply(change, after)
+			return nil
+		}, func(at logread.Source, e store.QueueEntry, err error) {
+			if !errors.Is(err, store.ErrRecordExpired) { // the next record shows whether an expired one was missed
+				t.deps.Logger.Error("skipping a damaged record of the archive's catalog", "queue_offset", at.Offset, "error", err)
+				c.Incomplete, c.Through = true, e.End()
+			}
+		})
+		if err != nil {
+			return fmt.Errorf("read %s: %w", Topic, err)
+		}
+	}
+	if t.catalog.Swap(c) != c {
+		t.Archive.Changed()
+	}
+	return nil
+}
+
+// Save writes the snapshot that replaces the records. Retention calls it before it deletes a file, which a full disk must not
+// prevent. After a crash, the record that archived that file then shows that the catalog is incomplete, and it is fetched again.
+func (t *Tier) Save(int64) error {
+	t.applying.Lock()
+	defer t.applying.Unlock()
+	if err := t.advance(t.catalog.Load()); err != nil {
+		return err
+	}
+	err := t.save(t.catalog.Load())
+	if oserr.DiskFull(err) {
+		t.deps.Logger.Warn("disk is full; the archive's catalog is saved later", "error", err)
+		return nil
+	}
+	return err
+}
+
+// save requires applying.
+func (t *Tier) save(c *tiered.Catalog) error {
+	if c == t.saved {
+		return nil
+	}
+	content, err := json.Marshal(c)
+	if err == nil {
+		err = t.deps.Store.WriteConfigFile(tiered.CatalogName, content)
+	}
+	if err != nil {
+		return fmt.Errorf("write config/%s: %w", tiered.CatalogName, err)
+	}
+	t.saved = c
+	t.fileSize.Store(int64(len(content)))
+	return nil
+}
+
+// adopt replaces the catalog with a confirmed one of this log.
+func (t *Tier) adopt(c *tiered.Catalog) error {
+	t.applying.Lock()
+	defer t.applying.Unlock()
+	if end := t.deps.Store.Appended().Load(); c.Through > end {
+		return fmt.Errorf("the catalog needs the CommitLog up to offset %d, and it ends at %d", c.Through, end)
+	}
+	if err := t.advance(c); err != nil {
+		return err
+	}
+	return t.save(t.catalog.Load())
+}
+
+// Truncate calls next once the catalog no longer claims the CommitLog from an offset on. Other changes from there remain until Sync.
+func (t *Tier) Truncate(at int64, next func(int64) error) error {
+	t.applying.Lock()
+	defer t.applying.Unlock()
+	if c := t.catalog.Load(); c.Through > at {
+		c = c.Clone()
+		c.Truncate(at, t.deps.Store.FileSize())
+		if err := t.save(c); err != nil {
+			return err
+		}
+		t.catalog.Store(c)
+		t.Archive.Forget()
+		t.Archive.Changed()
+	}
+	return next(at)
+}
+
+// Needed returns the CommitLog offset from which files wait for the archive, or math.MaxInt64 if retention need not wait.
+func (t *Tier) Needed() int64 {
+	switch c := (source{t}).Catalog(); {
+	case c == nil:
+		return 0
+	case c == noCatalog || c.ID == "" && (t.cfg.ReadOnly || t.deps.Broker.Replica()): // nobody archives
+		return math.MaxInt64
+	default:
+		return c.Archived
+	}
+}
+
+// Reservation returns the space for the records and the snapshot that let a file go when the disk is full.
+func (t *Tier) Reservation() (store.Reservation, error) {
+	if t.Needed() == math.MaxInt64 {
+		return store.Reservation{}, nil
+	}
+	snapshot := t.fileSize.Load()
+	records := 2 + int64(len(t.catalog.Load().Topics))*topicBytes/changeBytes
+	return store.Reservation{LogBytes: 2 * records * changeBytes, Records: records, FileBytes: 2*snapshot + 2*changeBytes}, nil
+}
+
+var errIncomplete = errors.New("this broker has missed changes of the archive's catalog; make a replica that has them the master")
+
+// commit appends the changes that plan derives from the current catalog, and returns once they are confirmed and applied.
+func (t *Tier) commit(ctx context.Context, plan func(c *tiered.Catalog) []tiered.Change) error {
+	select {
+	case t.committing <- struct{}{}:
+		defer func() { <-t.committing }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if err := t.settle(ctx, t.deps.Store.Appended().Load()); err != nil { // an abandoned commit may have records there
+		return err
+	}
+	c := t.catalog.Load()
+	if c.Incomplete {
+		return errIncomplete
+	}
+	changes := plan(c)
+	if len(changes) == 0 {
+		return nil
+	}
+	if err := t.deps.Broker.Supported(); err != nil {
+		return err
+	}
+	var end int64
+	for i, change := range changes {
+		if change.Seq = c.Seq + int64(i) + 1; change.ID == "" {
+			change.ID = c.ID
+		}
+		body, err := json.Marshal(change)
+		if err != nil {
+			return err
+		}
+		result := t.deps.Broker.Writer().Write(ctx, write.Request{NoWait: true, Background: true, Message: &message.Message{
+			Topic: Topic, Body: body, BornTimestamp: time.Now().UnixMilli(), BornHost: t.deps.Host, StoreHost: t.deps.Host,
+			Rewrite: true, Relocation: true,
+		}})
+		if !result.Stored() {
+			return fmt.Errorf("write the catalog's record: %w", result.Err)
+		}
+		end = result.Appended.End
+	}
+	return t.settle(ctx, end)
+}
+
+// confirmTimeout bounds a wait for the replicas, so that its cause is reported.
+const confirmTimeout = 10 * time.Second
+
+// settle applies the records up to a CommitLog offset, once they are confirmed.
+func (t *Tier) settle(ctx context.Context, end int64) error {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	if err := t.deps.Store.Dispatched().Wait(ctx, end); err != nil {
+		return fmt.Errorf("the CommitLog is not confirmed; check the replicas: %w", err)
+	}
+	return t.CatchUp()
+}

@@ -1,0 +1,271 @@
+package tier
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/store"
+)
+
+const (
+	// tick is how often the master looks for work, and for changed intervals.
+	tick = 250 * time.Millisecond
+	// The pause after a failure doubles between these bounds.
+	backoffMin, backoffMax = 500 * time.Millisecond, 10 * time.Second
+	// corruptPause follows local damage, because each attempt uploads what precedes it again.
+	corruptPause = 10 * time.Minute
+	// firstDeletion is the latest time of a term's first deletion round, so that frequent failovers do not prevent them all.
+	firstDeletion = time.Minute
+)
+
+// The master's jobs, in the order of their errors in the status.
+const (
+	backupJob = iota
+	archiveJob
+	deletionJob
+	jobs
+)
+
+var jobNames = [jobs]string{"backup", "archive", "deletion"}
+
+// term is the work of one master in one epoch.
+type term struct {
+	*Tier
+	epoch ha.MasterEpoch
+	began time.Time
+
+	leading    atomic.Bool
+	failures   [jobs]atomic.Pointer[error]
+	backupTime atomic.Int64
+	pieces     atomic.Int64
+	spanBytes  atomic.Int64
+
+	claiming lifecycle.SlowMutex
+	writer   tiered.Writer // set once by claim
+
+	backup   backup
+	archiver archiver
+}
+
+// Lead runs the master's jobs until ctx ends.
+func (t *Tier) Lead(ctx context.Context) error {
+	if !t.writes() {
+		t.warnOfIgnoredRetentions(t.ignoredRetentions())
+		<-ctx.Done()
+		return nil
+	}
+	m := t.termOf(t.deps.Store.History().Last())
+	m.leading.Store(true)
+	defer m.leading.Store(false)
+	var running sync.WaitGroup
+	running.Go(func() { m.repeat(ctx, backupJob, 0, m.backupInterval, m.backUp) })
+	running.Go(func() { m.repeat(ctx, archiveJob, 0, func() time.Duration { return tick }, m.archiveFiles) })
+	interval := func() time.Duration { return t.live.Load().DeleteInterval }
+	m.repeat(ctx, deletionJob, min(interval(), firstDeletion), interval, m.deleteExpired)
+	running.Wait()
+	return nil
+}
+
+// termOf keeps the term of an epoch whose tasks start again, because a writer's serial numbers must only rise.
+func (t *Tier) termOf(epoch ha.MasterEpoch) *term {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.term == nil || t.term.epoch != epoch {
+		t.term = &term{Tier: t, epoch: epoch, began: t.deps.Now()}
+	}
+	return t.term
+}
+
+// repeat runs a job after first, and then once per interval. A job that failed is repeated sooner or later, as its error suggests.
+func (m *term) repeat(ctx context.Context, job int, first time.Duration, interval func() time.Duration, run func(context.Context) error) {
+	if !lifecycle.Sleep(ctx, first) {
+		return
+	}
+	for backoff := backoffMin; ctx.Err() == nil; {
+		began := time.Now()
+		err := run(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		m.report(job, err)
+		switch {
+		case errors.Is(err, store.ErrCorrupt):
+			lifecycle.Sleep(ctx, corruptPause)
+		case err != nil && job != deletionJob: // a deletion round lists the whole bucket
+			lifecycle.Sleep(ctx, backoff)
+			backoff = min(2*backoff, backoffMax)
+		case err != nil:
+			lifecycle.Sleep(ctx, min(interval(), 10*firstDeletion))
+		default:
+			backoff = backoffMin
+			for time.Since(began) < interval() && lifecycle.Sleep(ctx, min(interval()-time.Since(began), time.Second)) { //nolint:revive // the interval may change
+			}
+		}
+	}
+}
+
+func (m *term) report(job int, err error) {
+	if err == nil {
+		if m.failures[job].Swap(nil) != nil {
+			m.deps.Logger.Info("tiered storage works again", "job", jobNames[job])
+		}
+		return
+	}
+	if m.failures[job].Swap(&err) == nil {
+		m.deps.Logger.Error("tiered storage failed; retrying", "job", jobNames[job], "error", err)
+	}
+}
+
+// startCatalog gives the log a catalog, unless it has one. Only that first step needs the bucket.
+func (m *term) startCatalog(ctx context.Context) error {
+	if m.catalog.Load().ID != "" {
+		return nil
+	}
+	if err := m.commit(ctx, func(*tiered.Catalog) []tiered.Change { return nil }); err != nil || m.catalog.Load().ID != "" {
+		return err // a predecessor's first record may have been waiting for its confirmation
+	}
+	if err := m.checkUnused(ctx); err != nil && m.catalog.Load().ID == "" { // otherwise another job was faster
+		return err
+	}
+	return m.commit(ctx, func(c *tiered.Catalog) []tiered.Change {
+		if c.ID != "" {
+			return nil
+		}
+		return []tiered.Change{{ID: rand.Text(), Archived: m.deps.Store.Begin()}}
+	})
+}
+
+// claim precedes the term's first write to the bucket. It continues from the newest manifest, unless that rules this master out.
+func (m *term) claim(ctx context.Context) error {
+	m.claiming.Lock()
+	defer m.claiming.Unlock()
+	if m.writer != "" {
+		return nil
+	}
+	if err := m.startCatalog(ctx); err != nil {
+		return err
+	}
+	if err := m.settle(ctx, m.deps.Store.Appended().Load()); err != nil {
+		return err
+	}
+	if err := m.Save(0); err != nil { // without its id, this store could not start over its own manifests
+		m.deps.Logger.Warn("cannot save the archive's catalog; retention tries again", "error", err)
+	}
+	last, err := m.newestManifest(ctx)
+	if err != nil {
+		return err
+	}
+	if last != nil {
+		if err := m.takeOver(ctx, last); err != nil {
+			return err
+		}
+	}
+	if m.catalog.Load().Incomplete {
+		return errIncomplete
+	}
+	m.writer = tiered.NewWriter(m.catalog.Load().Generation, m.epoch)
+	m.deps.Logger.Info("writing to tiered storage", "url", m.cfg.Bucket.URL, "writer", string(m.writer))
+	return nil
+}
+
+// newestManifest skips damaged ones, which this master's first manifest replaces. It returns nil if the prefix is unused.
+func (m *term) newestManifest(ctx context.Context) (last *tiered.Manifest, err error) {
+	all, err := tiered.Manifests(ctx, m.bucket)
+	for _, o := range slices.Backward(all) {
+		if last, err = tiered.ReadManifest(ctx, m.bucket, o); !errors.Is(err, tiered.ErrDamaged) {
+			return last, err
+		}
+		m.deps.Logger.Error("skipping a damaged manifest", "error", err)
+	}
+	if errors.Is(err, tiered.ErrDamaged) {
+		err = fmt.Errorf("%w; %s", err, takeOverAdvice)
+	}
+	return nil, err
+}
+
+const takeOverAdvice = "if this broker has the log to keep, delete the objects in manifests/ of its prefix"
+
+// checkWriter fails if a manifest is from a master that does not precede w.
+func checkWriter(w tiered.Writer, manifest string) error {
+	switch other, _ := tiered.WriterOf(manifest); {
+	case other == w || other.Before(w):
+		return nil
+	case other.Generation() > w.Generation():
+		return fmt.Errorf("the replica group was restored elsewhere (%s), so this broker no longer writes to the bucket; stop it or, %s", manifest, takeOverAdvice)
+	}
+	return fmt.Errorf("a later master has written %s, so this broker no longer writes to the bucket; %s", manifest, takeOverAdvice)
+}
+
+// takeOver keeps the pieces of the backup that equal this log.
+func (m *term) takeOver(ctx context.Context, last *tiered.Manifest) error {
+	log, c := m.deps.Store, m.catalog.Load()
+	if last.Catalog.ID != c.ID {
+		return errUsedPrefix
+	}
+	theirs, err := ha.NewHistory(last.Epochs)
+	if err != nil {
+		return err
+	}
+	shared, known := log.History().ConsistentPoint(log.Appended().Load(), theirs, last.End)
+	if !known && last.End <= log.Begin() { // their epochs have expired here
+		shared = last.End
+	}
+	sameLog := last.Catalog.Generation == c.Generation || last.Name == c.RestoredFrom
+	if shared == last.End && (c.Incomplete || sameLog && last.Catalog.Seq > c.Seq) { // it has changes that this broker missed
+		missed := last.Catalog.Clone()
+		missed.Generation = max(missed.Generation, c.Generation)
+		if err := m.adopt(missed); err != nil {
+			return err
+		}
+		sameLog = true
+	}
+	if err := checkWriter(tiered.NewWriter(m.catalog.Load().Generation, m.epoch), last.Name); err != nil || !sameLog {
+		return err
+	}
+	if shared < last.End {
+		if m.deps.Static && len(last.Epochs) > 0 && !slices.Contains(log.History().Entries(), last.Epochs[len(last.Epochs)-1]) {
+			return fmt.Errorf("%s is from a master that this broker never followed, and has messages that this broker lacks; %s", last.Name, takeOverAdvice)
+		}
+		if err := m.diverge(ctx, last, shared); err != nil {
+			return err
+		}
+	} else {
+		m.backupTime.Store(last.Time)
+	}
+	return m.keepPieces(ctx, tiered.Clip(last.Spans, log.Begin(), shared))
+}
+
+// diverge follows an election that lost confirmed records, of which the bucket has some. It protects those objects for a while, and
+// takes over what the lost master has dropped, because that may be deleted.
+func (m *term) diverge(ctx context.Context, last *tiered.Manifest, shared int64) error {
+	m.deps.Logger.Warn("the backup has messages that this master lacks; it keeps them for 24 hours, for quorate tier restore --manifest",
+		"manifest", last.Name, "from_offset", shared, "to_offset", last.End)
+	return m.commit(ctx, func(c *tiered.Catalog) []tiered.Change {
+		both := min(c.Archived, last.Catalog.Archived, shared)
+		floors := map[string]int64{}
+		for name, t := range last.Catalog.Topics {
+			if min(t.Floor, both) > c.Topics[name].Floor {
+				floors[name] = min(t.Floor, both)
+			}
+		}
+		changes := append(floorChanges(floors), tiered.Change{KeepUntil: m.deps.Now().Add(tiered.KeepTime).UnixMilli()})
+		for _, f := range c.Files[:len(c.Files)-len(c.After(both))] {
+			switch theirs := last.Catalog.At(f.Begin); {
+			case theirs == nil:
+				changes = append(changes, tiered.Change{File: &tiered.File{Begin: f.Begin}})
+			case theirs.Name != f.Name || len(theirs.Classes) < len(f.Classes):
+				changes = append(changes, tiered.Change{File: theirs})
+			}
+		}
+		return changes
+	})
+}
