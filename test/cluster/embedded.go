@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/sys/sandbox"
+	"github.com/quorate/quorate/internal/testkit/membucket"
 )
 
 // uptime is what the lease clock shows when a test on FakeTime begins. No real machine shows zero.
@@ -33,7 +34,7 @@ func launchEmbedded(n *Node) (run, error) {
 	c, r := n.cluster, &embedded{node: n, killed: make(chan struct{})}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	disk := n.Disk
+	disk, objects := n.Disk, n.Bucket
 	if c.mode == FakeTime {
 		r.fence = &fence{network: c.Net, host: n.Host()}
 		ctx = sandbox.With(ctx, sandbox.Host{
@@ -44,6 +45,9 @@ func launchEmbedded(n *Node) (run, error) {
 		if r.hasDisk = disk != nil; r.hasDisk {
 			disk = fencedDisk{disk, r.fence}
 		}
+		if objects != nil {
+			objects = membucket.Faulty{Bucket: objects, Fault: func(_ context.Context, c membucket.Call) error { return r.fence.unlessClosed(c.Do) }}
+		}
 	}
 	cfg, settings := embed.Config{Host: n.Host(), Logger: slog.New(slog.NewTextHandler(r, nil))}, n.Settings()
 	switch n.role {
@@ -52,7 +56,7 @@ func launchEmbedded(n *Node) (run, error) {
 	case controller:
 		cfg.Controllers = []embed.Controller{{Settings: settings}}
 	case broker:
-		cfg.Brokers = []embed.Broker{embed.Broker{Settings: settings}.OnDisk(disk).OnBucket(n.Bucket)}
+		cfg.Brokers = []embed.Broker{embed.Broker{Settings: settings}.OnDisk(disk).OnBucket(objects)}
 	case proxy:
 		cfg.Proxies = []embed.Proxy{{Settings: settings}}
 	}
