@@ -2,7 +2,10 @@ package manage
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -16,6 +19,7 @@ func TestRetentionWithoutATier(t *testing.T) {
 	hours := func() any { return c.Rows("topic show orders")[0]["retention_hours"] }
 	c.Await(0, "topic create orders --retention 30d --attributes +message.type=NORMAL", "retention 30d", "warning", "tieredStoreUrl")
 	c.Await(0, "topic show orders", "30d", "message.type=NORMAL,reserve.time=720")
+	c.Await(0, "cluster health", "tieredStoreUrl is not set", "orders")
 	c.OK("topic update orders -q 9")
 	require.EqualValues(t, 720, hours())
 	c.Await(0, "topic update orders --attributes +reserve.time=36", "36h", "tieredStoreUrl")
@@ -58,4 +62,17 @@ func TestDifferentTierKeysFailHealthButNotARoll(t *testing.T) {
 		c.Await(cli.ExitFailed, "cluster health", "tieredStoreFileReservedTime differs")
 		c.Await(cli.ExitOK, "cluster roll --dry-run --exec {port}")
 	})
+}
+
+func TestFailingTierFailsHealthButNotStatus(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "tier")
+	c := newSession(t, quoratetest.Start(t, quoratetest.With(map[string]string{"tieredStoreUrl": "file://" + dir, "tieredStoreBackupIntervalMillis": "50"})))
+	c.OK("topic create orders")
+	require.Eventually(t, func() bool { return c.Rows("tier status")[0]["backupTime"] != 0.0 }, time.Minute, 20*time.Millisecond)
+	for n := 0; os.WriteFile(dir, nil, 0o600) != nil; n++ { // a write of the broker may create the directory again
+		require.NoError(t, os.Rename(dir, fmt.Sprint(dir, n)))
+	}
+	c.OK("msg send orders x")
+	c.Await(cli.ExitOK, "tier status", "failing")
+	c.Await(cli.ExitFailed, "cluster health", "the backup or archive fails")
 }
