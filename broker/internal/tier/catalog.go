@@ -164,6 +164,7 @@ func (t *Tier) Truncate(at int64, next func(int64) error) error {
 			return err
 		}
 		t.catalog.Store(c)
+		t.compared.Store(false)
 		t.Archive.Forget()
 		t.Archive.Changed()
 	}

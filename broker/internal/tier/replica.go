@@ -42,7 +42,7 @@ func (t *Tier) Sync(ctx context.Context) error {
 	defer cancel()
 	master, own := t.deps.Broker.Master(), t.catalog.Load()
 	request := &protocol.SyncTierRequest{Generation: own.Generation, Seq: own.Seq, Through: own.Through}
-	if own.Incomplete {
+	if own.Incomplete || !t.compared.Load() { // after a truncation, equal numbers prove nothing
 		request.Seq = -1
 	}
 	body, err := remoting.InvokeTyped(ctx, t.deps.Client, master, request, nil, nil)

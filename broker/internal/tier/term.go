@@ -219,6 +219,7 @@ func (m *term) takeOver(ctx context.Context, last *tiered.Manifest) error {
 	if !known && last.End <= log.Begin() { // their epochs have expired here
 		shared = last.End
 	}
+	shared = min(shared, last.End) // their last epoch may begin after it
 	sameLog := last.Catalog.Generation == c.Generation || last.Name == c.RestoredFrom
 	if shared == last.End && (c.Incomplete || sameLog && last.Catalog.Seq > c.Seq) { // it has changes that this broker missed
 		missed := last.Catalog.Clone()
