@@ -54,7 +54,7 @@ func (j *job) readLog(ctx context.Context, write func(offset int64, data []byte)
 			return err
 		}
 		j.Records = records.count
-		j.count(1, l.Piece.Size())
+		j.count(l.Piece.Size())
 	}
 	return nil
 }

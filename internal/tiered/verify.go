@@ -87,8 +87,9 @@ func (j *job) choose(ctx context.Context) (m *Manifest, err error) {
 	return m, err
 }
 
-func (j *job) count(objects, bytes int64) {
-	j.Objects, j.Bytes = j.Objects+objects, j.Bytes+bytes
+// count notes an object that was read.
+func (j *job) count(bytes int64) {
+	j.Objects, j.Bytes = j.Objects+1, j.Bytes+bytes
 	if j.Progress != nil {
 		j.Progress(min(j.Bytes, j.total), j.total)
 	}
@@ -162,7 +163,7 @@ func (j *job) verifyFile(ctx context.Context, f *File, note func(finding) error)
 	if err != nil {
 		return note(finding{err: err, object: f.indexName()})
 	}
-	j.count(1, f.FenceBytes+f.DirectoryBytes)
+	j.count(f.FenceBytes+f.DirectoryBytes)
 	for n, t := range tables {
 		content := make([]byte, t.size())
 		if err = j.bucket.Get(ctx, f.keysName(n), 0, content); err == nil {
@@ -171,7 +172,7 @@ func (j *job) verifyFile(ctx context.Context, f *File, note func(finding) error)
 		if err := note(finding{err: err, object: f.keysName(n)}); err != nil {
 			return err
 		}
-		j.count(1, int64(len(content)))
+		j.count(int64(len(content)))
 	}
 	for blocks := dir.Blocks; len(blocks) > 0; {
 		run := Run(blocks, f.End-f.Begin) // a whole object
@@ -182,7 +183,7 @@ func (j *job) verifyFile(ctx context.Context, f *File, note func(finding) error)
 		if err := note(finding{err: err, object: f.dataName(run[0].Class, int(run[0].Object))}); err != nil {
 			return err
 		}
-		j.count(1, int64(len(content)))
+		j.count(int64(len(content)))
 	}
 	return nil
 }

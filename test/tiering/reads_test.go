@@ -127,7 +127,7 @@ func TestAFailedReadKeepsTheOffset(t *testing.T) {
 		index := first[:strings.LastIndex(first, "/")] + "/index"
 		only := func(name string, f fault) fault {
 			return func(ctx context.Context, c membucket.Call) error {
-				if c.Method == "get" && c.Name == name {
+				if c.Into != nil && c.Name == name {
 					return f(ctx, c)
 				}
 				return c.Do()
@@ -199,7 +199,7 @@ func TestCostsDoNotGrowWithTheQueues(t *testing.T) {
 			s.awaitBackup()
 			var puts, fetched atomic.Int64
 			s.inject(func(_ context.Context, c membucket.Call) error {
-				if fetched.Add(int64(len(c.Into))); c.Method == "put" {
+				if fetched.Add(int64(len(c.Into))); c.Method == put {
 					puts.Add(1)
 				}
 				return c.Do()

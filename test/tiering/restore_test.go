@@ -293,7 +293,7 @@ func TestADeposedMasterCannotDamageTheBucket(t *testing.T) {
 		var mu sync.Mutex
 		var late []membucket.Call
 		s.inject(func(_ context.Context, c membucket.Call) error {
-			if w, _ := tiered.WriterOf(c.Name); w != writer || c.Method != "put" && c.Method != "delete" {
+			if w, _ := tiered.WriterOf(c.Name); w != writer || c.Into != nil {
 				return c.Do()
 			}
 			mu.Lock()

@@ -27,6 +27,7 @@ const (
 	storeDir  = "/store"
 	fileBytes = 64 << 10
 	filler    = "filler"
+	put       = "put"
 )
 
 var errDown = errors.New("the bucket is down")

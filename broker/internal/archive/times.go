@@ -152,7 +152,7 @@ type Statistics struct{ *Store }
 // ReadStoreTime returns -1 for a time that the archive cannot provide now.
 func (s Statistics) ReadStoreTime(topic string, queueID int32, offset int64) (int64, error) {
 	if _, archived := s.archivedPosition(topic, queueID, offset); archived && s.Failure() != nil {
-		return -1, nil
+		return -1, nil //nolint:nilerr // thousands of queues must not each wait for a bucket that has just failed
 	}
 	ms, err := s.Store.ReadStoreTime(topic, queueID, offset)
 	if errors.Is(err, ErrUnavailable) {
