@@ -54,8 +54,8 @@ func (w *world) hosts() (hosts []string) {
 	return hosts
 }
 
-func someOf(r *rand.Rand, hosts []string) []string {
-	return slices.DeleteFunc(hosts, func(string) bool { return r.IntN(2) == 0 })
+func someOf(r *rand.Rand, names []string) []string {
+	return slices.DeleteFunc(names, func(string) bool { return r.IntN(2) == 0 })
 }
 
 func (w *world) end(r *rand.Rand, n *cluster.Node, how func(*cluster.Node)) bool {
@@ -74,7 +74,11 @@ func (w *world) partition(r *rand.Rand, n *cluster.Node, others []string, cut fu
 	for _, other := range others {
 		cut(n.Host(), other)
 	}
-	w.later(faultTime(r), func() {
+	d := faultTime(r)
+	if w.tiered && r.IntN(3) == 0 {
+		w.storage.inject(&bucketFault{symptom: pick(r, stall, stall, lateness), host: n.Host(), methods: allMethods, share: 1}, d)
+	}
+	w.later(d, func() {
 		w.notef("reconnected %s", n)
 		for _, other := range others {
 			w.Net.Heal(n.Host(), other)

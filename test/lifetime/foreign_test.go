@@ -22,9 +22,9 @@ var _ = registerOnce(func(w *world) []action {
 	}}}
 })
 
-// foreignStore returns the store of a group with the same name in another cluster.
-func (w *world) foreignStore(r *rand.Rand) *vfs.Crashable {
-	controller := w.NewController("other", nil)
+// newOutsider starts the Controller of another cluster, and returns it with the only broker of a group that has the same name there.
+func (w *world) newOutsider(disk *vfs.Crashable) (controller, n *cluster.Node) {
+	controller = w.NewController("other", nil)
 	controller.SetPeers(controller)
 	controller.Start()
 	keys := maps.Clone(w.keys)
@@ -32,8 +32,13 @@ func (w *world) foreignStore(r *rand.Rand) *vfs.Crashable {
 		"controllerAddr": controller.Addr(), "namesrvAddr": "", "inSyncReplicas": "1", "minInSyncReplicas": "1", "autoCreateTopicEnable": "true",
 		"passOnMillis": "0",
 	})
-	n := w.NewBroker(w.name, keys)
-	n.Dir, n.Disk = storeDir, newDisk()
+	n = w.NewBroker(w.name, keys)
+	n.Dir, n.Disk = storeDir, disk
+	return controller, n
+}
+
+func (w *world) foreignStore(r *rand.Rand) *vfs.Crashable {
+	controller, n := w.newOutsider(newDisk())
 	require.NoError(w, n.Launch())
 	for range 1 + r.IntN(50) {
 		cluster.Wait(w, func() bool { return w.Send(n.Addr(), busyTopic, "foreign", "").Code == int32(protocol.Success) })
@@ -50,6 +55,9 @@ func (w *world) startForeign(disk *vfs.Crashable) bool {
 	require.NoError(w, err)
 	n := w.NewBroker(w.name, w.keys)
 	n.Dir, n.Disk = storeDir, disk
+	if w.tiered {
+		w.storage.connect(n)
+	}
 	if err = n.Launch(); err == nil {
 		time.Sleep(5 * time.Second)
 		err = n.Shutdown()

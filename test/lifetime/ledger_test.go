@@ -3,6 +3,7 @@ package lifetime
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -36,6 +37,10 @@ type entry struct {
 	deleted bool   // with its topic; a deposed master may still serve it
 	excused bool   // an operation may have removed it
 
+	// The archive's retention may have ended for it, or for its copy in a retry topic.
+	expirable, retryExpirable bool
+	sentBack                  bool // its retry waits in a delay level
+
 	rewound []string       // the groups that were reset since it was sent
 	stored  map[int64]bool // the CommitLog offsets at which consumers found it
 }
@@ -54,6 +59,7 @@ type slot struct {
 // suspicion is a violation unless retention has deleted the log from offset on.
 type suspicion struct {
 	offset int64
+	entry  *entry // if not nil, the archive must not have this message either
 	violation
 }
 
@@ -71,6 +77,8 @@ type ledger struct {
 	rewinding  []string                   // the groups with an unconfirmed rewind, which may take effect until the next audit ends
 	suspicions []suspicion
 	retained   int64         // the highest CommitLog offset at which any member's log has begun
+	archived   bool          // whether messages outlast the local log
+	expiring   int           // how many brokers may have a default retention of 0
 	forced     bool          // whether a disk was ever full
 	skew       time.Duration // the most that two clocks have differed by
 	auditing   time.Time     // when the current audit began; zero between audits
@@ -155,7 +163,7 @@ func (l *ledger) receive(group string, r *message.Record) *entry {
 		if e.copies == once {
 			l.violate(rule, "%s", detail)
 		} else if e.copies == onceUnlessExpired && l.skew == 0 {
-			l.suspicions = append(l.suspicions, suspicion{l.guardOffset(e), violation{rule, detail}})
+			l.suspicions = append(l.suspicions, suspicion{l.guardOffset(e), nil, violation{rule, detail}})
 		}
 	}
 	e.stored[r.PhysicalOffset] = true
@@ -215,7 +223,7 @@ func (l *ledger) deliveredOnce(group string, e *entry) bool {
 
 // suspect reports a violation at the next audit, unless retention has deleted the message by then.
 func (l *ledger) suspect(e *entry, rule, detail string) {
-	l.update(func() { l.suspicions = append(l.suspicions, suspicion{l.lowestOffset(e), violation{rule, detail}}) })
+	l.update(func() { l.suspicions = append(l.suspicions, suspicion{l.lowestOffset(e), e, violation{rule, detail}}) })
 }
 
 // violateUnlessForced excuses a message that forced deletion has taken from one member, with its POP state, while another kept it.
@@ -223,7 +231,7 @@ func (l *ledger) violateUnlessForced(e *entry, rule, detail string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.forced {
-		l.suspicions = append(l.suspicions, suspicion{l.lowestOffset(e), violation{rule, detail}})
+		l.suspicions = append(l.suspicions, suspicion{l.lowestOffset(e), nil, violation{rule, detail}})
 	} else {
 		l.violate(rule, "%s", detail)
 	}
@@ -266,6 +274,40 @@ func (l *ledger) lowestOffset(e *entry) int64 {
 	return max(e.logOffset, l.endAt(e.due.Add(-l.skew)))
 }
 
+// inArchive reports whether a message outlasts the local log. Forced deletion may take it from a system topic, which is not archived.
+func (l *ledger) inArchive(e *entry) bool {
+	return l.archived && l.expiring == 0 && !e.expirable && (!e.held || !l.forced)
+}
+
+// mayLoseRetry reports whether a group may lose a message that its topic still has, because it waits for a copy.
+func (l *ledger) mayLoseRetry(group string, e *entry) bool {
+	return group == runningGroup && e.sentBack && (e.retryExpirable || l.forced) || group == popGroup && e.retryExpirable
+}
+
+// firstKept returns a selected message that must be readable, or nil. selected runs under the ledger's mutex.
+func (l *ledger) firstKept(selected func(*entry) bool) *entry {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range l.entries {
+		if !e.acked.IsZero() && !e.excused && selected(e) && (l.lowestOffset(e) >= l.retained || l.inArchive(e)) {
+			return e
+		}
+	}
+	return nil
+}
+
+// truncate records that a restore has lost the CommitLog from an offset on, and that other messages will take those places.
+func (l *ledger) truncate(end int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.slots, func(_ slot, e *entry) bool { return e.logOffset >= end })
+	for _, e := range l.entries {
+		if e.logOffset >= end {
+			e.acked, e.logOffset, e.void = time.Time{}, 0, "lost in a restore"
+		}
+	}
+}
+
 // owed describes the messages that were due when the audit began and that a group has not consumed.
 func (l *ledger) owed() []string {
 	return l.unconsumed(func(e *entry) bool {
@@ -287,7 +329,7 @@ func (l *ledger) unconsumed(selected func(*entry) bool) (owed []string) {
 			groups = []string{keyedGroup}
 		}
 		for _, group := range groups {
-			if !l.consumed[group][e] && l.lowestOffset(e) >= l.retained {
+			if !l.consumed[group][e] && (l.lowestOffset(e) >= l.retained || l.inArchive(e) && !l.mayLoseRetry(group, e)) {
 				owed = append(owed, fmt.Sprintf("%s never reached %s; the log begins at %d", e, group, l.retained))
 			}
 		}
@@ -324,7 +366,7 @@ func (l *ledger) endAudit() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.suspicions {
-		if s.offset >= l.retained {
+		if s.offset >= l.retained || s.entry != nil && l.inArchive(s.entry) {
 			l.violate(s.rule, "%s", s.detail)
 		}
 	}

@@ -33,7 +33,13 @@ var _ = registerOnce(func(w *world) []action {
 	})
 	return []action{
 		{name: "lock a queue", weight: 8, client: "locks", run: func(r *rand.Rand) bool { return l.lock(w.someEntry(r), pick(r, "a", "b")) }},
-		{name: "unlock a queue", weight: 2, client: "locks", run: func(r *rand.Rand) bool { return l.unlock(w.someEntry(r), pick(r, "a", "b")) }},
+		{name: "unlock a queue", weight: 2, client: "locks", run: func(r *rand.Rand) bool {
+			client := pick(r, "a", "b")
+			if r.IntN(2) == 0 {
+				l.lock(w.someEntry(r), client)
+			}
+			return l.unlock(w.someEntry(r), client)
+		}},
 	}
 })
 

@@ -1,6 +1,7 @@
 package lifetime
 
 import (
+	"cmp"
 	"encoding/json"
 	"flag"
 	"os"
@@ -54,19 +55,55 @@ var growingMutants = map[string]edit{
 	"pause awaits other groups":  {"broker/internal/scaling/pause.go", "!paused || p.Ready && peer.status.Replicated {", "!paused || p.Ready || true {"},
 }
 
+const (
+	catalogFile = "broker/internal/tier/catalog.go"
+	sweepFile   = "broker/internal/tier/sweep.go"
+)
+
+var withoutProof = edit{sweepFile, "s.deps.Broker.Writer().Prove(ctx); err != nil", "ctx.Err(); err != nil"}
+
+// bucketMutants need a bucket. Some undo several safeguards that stand in for each other.
+var bucketMutants = map[string][]edit{
+	"catalog fencing": {
+		{catalogFile, "t.deps.Store.Dispatched().Wait(ctx, end); err != nil", "ctx.Err(); err != nil"},
+		{catalogFile, "end = result.Appended.End", `end = result.Appended.End
+			t.applying.Lock()
+			early := t.catalog.Load().Clone()
+			early.Apply(change, end)
+			t.catalog.Store(early)
+			t.applying.Unlock()`},
+		withoutProof,
+	},
+	"proof before deleting": {withoutProof},
+	"retention awaits the archive": {
+		{"broker/tier.go", "b.tier.Needed() < end && ", "false && "},
+	},
+	"deletion spares uploads": {{sweepFile, "tiered.AttemptOf(o.Name) > s.attempts", "false"}},
+	"superseded piece goes last": {{"broker/internal/tier/backup.go", "\t\t\tif err := m.bucket.Put(ctx, p.Name(),", `if extends { _ = m.bucket.Delete(ctx, before.Name()) }
+			if err := m.bucket.Put(ctx, p.Name(),`}},
+	"repair of lost pieces":        {{sweepFile, "s.repairLog(ctx), ", ""}},
+	"generation of a restore":      {{"broker/internal/tier/term.go", "case other == w || other.Before(w):", "case other == w || other.Before(w) || other.Generation() > w.Generation():"}},
+	"empty store on a used prefix": {{"broker/internal/tier/tier.go", "case len(all) > 0:", "case len(all) < 0:"}},
+	"retention of a topic":         {{"broker/internal/tier/retention.go", "hours := m.retention(c, name)\n", "hours := m.live.Load().ReservedHours\n"}},
+	"failed read keeps the offset": {{"broker/internal/archive/locate.go", "return nil, at.offset, f.err", "return nil, at.offset + 1, nil"}},
+}
+
 // Without -mutants, this only checks that the edits still apply.
 func TestUndoneFixesAreCaught(t *testing.T) {
 	for name, e := range mutants {
-		t.Run(name, func(t *testing.T) { requireCaught(t, e, "-seeds", mutantSeeds) })
+		t.Run(name, func(t *testing.T) { requireCaught(t, []edit{e}, "-seeds", mutantSeeds) })
 	}
 	for name, e := range growingMutants {
-		t.Run(name, func(t *testing.T) { requireCaught(t, e, "-seeds", growingMutantSeeds, "-growing") })
+		t.Run(name, func(t *testing.T) { requireCaught(t, []edit{e}, "-seeds", growingMutantSeeds, "-growing") })
+	}
+	for name, edits := range bucketMutants {
+		t.Run(name, func(t *testing.T) { requireCaught(t, edits, "-seeds", mutantSeeds, "-bucket") })
 	}
 }
 
-func requireCaught(t *testing.T, e edit, flags ...string) {
+func requireCaught(t *testing.T, edits []edit, flags ...string) {
 	t.Helper()
-	overlay := writeOverlay(t, e)
+	overlay := writeOverlay(t, edits)
 	if !*mutantsFlag {
 		return
 	}
@@ -79,16 +116,20 @@ func requireCaught(t *testing.T, e edit, flags ...string) {
 }
 
 // writeOverlay returns a file for go test -overlay.
-func writeOverlay(t *testing.T, e edit) string {
+func writeOverlay(t *testing.T, edits []edit) string {
 	t.Helper()
-	original, err := filepath.Abs(filepath.Join("..", "..", e.file))
-	require.NoError(t, err)
-	source, err := os.ReadFile(original)
-	require.NoError(t, err)
-	require.Equal(t, 1, strings.Count(string(source), e.old), "%s has changed: update the mutant, which replaces %q", e.file, e.old)
-	mutant, overlay := filepath.Join(t.TempDir(), "mutant.go"), filepath.Join(t.TempDir(), "overlay.json")
-	require.NoError(t, os.WriteFile(mutant, []byte(strings.Replace(string(source), e.old, e.new, 1)), 0o600))
-	text, err := json.Marshal(map[string]any{"Replace": map[string]string{original: mutant}})
+	replaced := map[string]string{}
+	for _, e := range edits {
+		original, err := filepath.Abs(filepath.Join("..", "..", e.file))
+		require.NoError(t, err)
+		source, err := os.ReadFile(cmp.Or(replaced[original], original))
+		require.NoError(t, err)
+		require.Equal(t, 1, strings.Count(string(source), e.old), "%s has changed: update the mutant, which replaces %q", e.file, e.old)
+		replaced[original] = filepath.Join(t.TempDir(), "mutant.go")
+		require.NoError(t, os.WriteFile(replaced[original], []byte(strings.Replace(string(source), e.old, e.new, 1)), 0o600))
+	}
+	overlay := filepath.Join(t.TempDir(), "overlay.json")
+	text, err := json.Marshal(map[string]any{"Replace": replaced})
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(overlay, text, 0o600))
 	return overlay

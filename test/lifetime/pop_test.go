@@ -62,6 +62,9 @@ var _ = register(func(w *world) []action {
 			return popped
 		}},
 		{name: "ack", weight: 5, client: popGroup, run: func(r *rand.Rand) bool {
+			if len(p.held) == 0 && w.send(w.master(), w.ledger.add(busyTopic)) == nil {
+				pop(w.someEntry(r), busyTopic, 2, 10*time.Second)
+			}
 			return p.finish(func() string { return w.someEntry(r) }, func() bool { return r.IntN(4) > 0 })
 		}},
 		{name: "change an invisible time", weight: 3, client: popGroup, run: func(r *rand.Rand) bool {

@@ -138,6 +138,7 @@ func (p *puller) handle(addr string, record *message.Record, r *rand.Rand) {
 		}
 		if err == nil {
 			p.sentBack()
+			p.ledger.update(func() { e.sentBack = true })
 			p.notef("%s sent %s back", p.group, e.id)
 			return
 		}

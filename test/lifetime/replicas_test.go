@@ -23,6 +23,7 @@ const (
 
 var _ = register(func(w *world) []action {
 	var backup *vfs.Crashable
+	w.onRestored = append(w.onRestored, func() { backup = nil }) // it may have records that the restored log lacks
 	w.onStuck = append(w.onStuck, w.emptyOutdatedStores, w.electWithoutDestroyedStore)
 	return []action{
 		{name: "replace a disk", weight: 5, run: func(r *rand.Rand) bool { return w.replaceDisk(r, newDisk()) }},

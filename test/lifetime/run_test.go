@@ -28,6 +28,8 @@ var (
 	withoutFlag  = flag.String("without", "", "comma-separated names of actions to leave out")
 	favorFlag    = flag.String("favor", "", "comma-separated names of actions that take every third step")
 	growingFlag  = flag.Bool("growing", false, "skip the seeds that have only one replica group")
+	bucketFlag   = flag.Bool("bucket", false, "skip the seeds that have no bucket")
+	effectsFlag  = flag.Bool("effects", true, "add seeds until every kind of step has taken effect")
 	hangFlag     = flag.Duration("hang", 5*time.Minute, "real time after which a run counts as hung: a goroutine spins or waits for a mutex")
 	failuresFlag = flag.Int64("failures", 1, "after how many failed seeds no further one starts")
 	logsFlag     = flag.String("logs", "", "directory for the servers' logs of failed runs")
@@ -44,7 +46,8 @@ const (
 type schedule struct {
 	seed  uint64
 	steps []int
-	favor string // see -favor
+	favor string   // see -favor
+	until []string // if not empty, the run ends once these kinds of steps have taken effect
 }
 
 func wholeSchedule(seed uint64) schedule {
@@ -112,9 +115,10 @@ func TestLifetime(t *testing.T) {
 	var mu sync.Mutex
 	var failures atomic.Int64
 	effects := map[string]int{}
+	withoutBucket, withoutGrowth := map[string]bool{}, map[string]bool{} // the kinds of steps that such runs have
 	run := func(t *testing.T, s schedule) {
 		t.Helper()
-		if failures.Load() >= *failuresFlag || *growingFlag && !grows(s.seed) {
+		if failures.Load() >= *failuresFlag || *growingFlag && !grows(s.seed) || *bucketFlag && !hasBucket(s.seed) {
 			return
 		}
 		o := check(t, s)
@@ -125,6 +129,8 @@ func TestLifetime(t *testing.T) {
 		defer mu.Unlock()
 		for kind, count := range o.effects {
 			effects[kind] += count
+			withoutBucket[kind] = withoutBucket[kind] || !hasBucket(s.seed)
+			withoutGrowth[kind] = withoutGrowth[kind] || !grows(s.seed)
 		}
 	}
 	first := testseed.Get(t)
@@ -136,16 +142,27 @@ func TestLifetime(t *testing.T) {
 			})
 		}
 	})
+	if !*effectsFlag {
+		return
+	}
 	// Goroutines are not scheduled by the seed, so no fixed number of seeds is sure to have every effect.
-	for extra := range uint64(extraSeedsMax) {
+	seed := first + *seedsFlag
+	for range extraSeedsMax {
 		missing := slices.DeleteFunc(slices.Sorted(maps.Keys(effects)), func(kind string) bool { return effects[kind] > 0 })
 		if t.Failed() || len(missing) == 0 {
 			break
 		}
 		t.Logf("adding a seed for %q", missing)
-		s := wholeSchedule(first + *seedsFlag + extra)
-		s.steps, s.favor = s.steps[:scheduleSteps/2], strings.Join(missing, ",")
+		all := func(in map[string]bool) bool {
+			return !slices.ContainsFunc(missing, func(kind string) bool { return !in[kind] })
+		}
+		for grows(seed) == all(withoutGrowth) || !hasBucket(seed) && !all(withoutBucket) {
+			seed++
+		}
+		s := wholeSchedule(seed)
+		s.favor, s.until = strings.Join(missing, ","), missing
 		run(t, s)
+		seed++
 	}
 	for _, kind := range slices.Sorted(maps.Keys(effects)) {
 		t.Logf("%7d %s", effects[kind], kind)
@@ -182,7 +199,7 @@ func reduce(failed outcome, budget int, play func(schedule) outcome) outcome {
 	for size := (failed.reached + 1) / 2; size > 0; size /= 2 {
 		for at := 0; at < len(failed.schedule.steps) && budget > 0; budget-- {
 			steps := failed.schedule.steps
-			o := play(schedule{failed.schedule.seed, slices.Concat(steps[:at], steps[min(at+size, len(steps)):]), failed.schedule.favor})
+			o := play(schedule{seed: failed.schedule.seed, steps: slices.Concat(steps[:at], steps[min(at+size, len(steps)):]), favor: failed.schedule.favor})
 			if !o.breaks(rule) {
 				at += size
 				continue

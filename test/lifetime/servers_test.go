@@ -87,7 +87,7 @@ func (w *world) startGroup() {
 	for range size {
 		w.addMember(newDisk())
 	}
-	w.notef("%s has %d brokers, proxy %t, minInSyncReplicas=%s %s enableEarlyElection=%s dedupWindowMillis=%s", w.name, size, w.proxy != "",
+	w.notef("%s has %d brokers, proxy %t, bucket %t, minInSyncReplicas=%s %s enableEarlyElection=%s dedupWindowMillis=%s", w.name, size, w.proxy != "", w.tiered,
 		w.keys["minInSyncReplicas"], w.keys["flushDiskType"], w.keys["enableEarlyElection"], w.keys["dedupWindowMillis"])
 	if !w.awaitGroup() {
 		return
@@ -134,6 +134,9 @@ func diskOf(n *cluster.Node) *vfs.Crashable {
 func (w *world) addMember(disk *vfs.Crashable) *cluster.Node {
 	n := w.NewBroker(w.name, w.keys)
 	n.Dir, n.Disk = storeDir, disk
+	for _, hook := range w.onMember {
+		hook(n)
+	}
 	w.members, w.servers = append(w.members, n), append(w.servers, n)
 	w.mu.Lock()
 	w.route.members = append(w.route.members, n.Addr())

@@ -51,8 +51,9 @@ type site struct {
 	*cluster.Cluster
 
 	// setup decides what differs between runs.
-	setup *rand.Rand
-	grows bool // a second replica group joins
+	setup  *rand.Rand
+	grows  bool // a second replica group joins
+	tiered bool // the replica groups have a bucket
 
 	nameServers []*cluster.Node
 	controllers []*cluster.Node // including spares
@@ -81,8 +82,12 @@ type world struct {
 
 	// onStart runs when the group first accepts writes. An audit calls onDrain until nothing is owed, and then onAudit.
 	onStart, onDrain, onAudit []func()
-	// onEnd runs after the last step.
-	onEnd []func()
+	// onStep runs after each step, and onEnd after the last.
+	onStep, onEnd []func()
+	// onMember runs before a new member's first start.
+	onMember []func(*cluster.Node)
+	// onRestored runs when the log of a destroyed group has come back from the bucket.
+	onRestored []func()
 	// onStuck runs while the group does not recover by itself, and applies a remedy from the manual if its symptom is there.
 	onStuck []func()
 	// onUnclean runs before an unclean election.
@@ -91,8 +96,9 @@ type world struct {
 	onElected []func()
 	inspected int32 // the epoch for which onElected ran last
 
-	quotas *quotas
-	mode   *mode
+	quotas  *quotas
+	mode    *mode
+	storage *storage // nil in a run without a bucket
 
 	members []*cluster.Node
 	// destroyed is whether a store was destroyed since the group last had all its copies.
@@ -111,11 +117,14 @@ type repair struct {
 // live runs a schedule until its end or the first violation.
 func live(rig *cluster.Cluster, s schedule) outcome {
 	shared := &site{Cluster: rig, setup: rand.New(rand.NewPCG(s.seed, 0)), began: time.Now(), outcome: outcome{effects: map[string]int{}}}
-	shared.grows = grows(s.seed)
+	shared.grows, shared.tiered = grows(s.seed), hasBucket(s.seed)
 	shared.start()
 	w := shared.addGroup(firstGroup, "m")
 	reached := 0
 	for ; reached < len(s.steps) && !w.failed(); reached++ {
+		if len(s.until) > 0 && !slices.ContainsFunc(s.until, func(kind string) bool { return !w.happened(kind) }) {
+			break
+		}
 		if w.grows && len(w.groups) == 1 && s.steps[reached] >= growthStep(s.seed) && !w.grow() {
 			break
 		}
@@ -180,6 +189,9 @@ func (w *world) step(number int, a action, r *rand.Rand) {
 	for _, g := range w.groups {
 		g.observeRetention()
 		g.inspectNewMaster()
+		for _, hook := range g.onStep {
+			hook()
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package membucket
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -67,15 +68,24 @@ func (b *Bucket) Delete(_ context.Context, name string) error {
 	return nil
 }
 
+// Has reports whether an object exists.
+func (b *Bucket) Has(name string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	_, exists := b.objects[name]
+	return exists
+}
+
 // Objects lists the objects whose names have a prefix.
 func (b *Bucket) Objects(prefix string) (found []bucket.Object) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(b.objects)) {
+	for name, content := range b.objects {
 		if strings.HasPrefix(name, prefix) {
-			found = append(found, bucket.Object{Name: name, Size: int64(len(b.objects[name]))})
+			found = append(found, bucket.Object{Name: name, Size: int64(len(content))})
 		}
 	}
+	slices.SortFunc(found, func(a, b bucket.Object) int { return strings.Compare(a.Name, b.Name) })
 	return found
 }
 
@@ -104,6 +114,8 @@ type Call struct {
 	Into []byte
 	// Do makes the request. That of a put or delete may also be called after the fault has returned.
 	Do func() error
+	// Truncate is Do for a get or list whose response breaks off after n bytes or objects.
+	Truncate func(n int) error
 }
 
 // Faulty passes each request to a function, which may fail, delay or repeat it.
@@ -120,12 +132,24 @@ func (f Faulty) Put(ctx context.Context, name string, content []byte) error {
 
 // Get implements bucket.Bucket.
 func (f Faulty) Get(ctx context.Context, name string, offset int64, into []byte) error {
-	return f.Fault(ctx, Call{Method: "get", Name: name, Into: into, Do: func() error { return f.Bucket.Get(ctx, name, offset, into) }})
+	get := func(n int) error { return f.Bucket.Get(ctx, name, offset, into[:min(n, len(into))]) }
+	return f.Fault(ctx, Call{
+		Method: "get", Name: name, Into: into, Do: func() error { return get(len(into)) },
+		Truncate: func(n int) error { return cmp.Or(get(n), io.ErrUnexpectedEOF) },
+	})
 }
 
 // List implements bucket.Bucket.
 func (f Faulty) List(ctx context.Context, dir string, visit func(bucket.Object) error) error {
-	return f.Fault(ctx, Call{Method: "list", Name: dir, Do: func() error { return f.Bucket.List(ctx, dir, visit) }})
+	truncate := func(n int) error {
+		return cmp.Or(f.Bucket.List(ctx, dir, func(o bucket.Object) error {
+			if n--; n < 0 {
+				return io.ErrUnexpectedEOF
+			}
+			return visit(o)
+		}), io.ErrUnexpectedEOF)
+	}
+	return f.Fault(ctx, Call{Method: "list", Name: dir, Do: func() error { return f.Bucket.List(ctx, dir, visit) }, Truncate: truncate})
 }
 
 // Delete implements bucket.Bucket.

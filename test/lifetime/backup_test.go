@@ -1,0 +1,232 @@
+package lifetime
+
+import (
+	"bytes"
+	"context"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/testkit/membucket"
+	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/store/segment"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+const (
+	backupRule   = "the backup has everything that was acknowledged before its time"
+	restoreRule  = "a replica group is restored from the bucket"
+	outsiderRule = "a store that is not the backup's leaves the bucket alone"
+)
+
+// jobError matches the errors in a status that are current. That of a read stays for a minute.
+var jobError = regexp.MustCompile(`(^|; )(backup|archive|deletion): `)
+
+// backups is the operator who checks and restores the backup.
+type backups struct {
+	*world
+	former *vfs.Crashable // a master's disk from before a restore
+}
+
+var _ = register(func(w *world) []action {
+	if !w.tiered {
+		return nil
+	}
+	b := &backups{world: w}
+	w.onAudit = append(w.onAudit, func() {
+		if b.await() {
+			w.storage.verify()
+			b.compareLog()
+		}
+	})
+	return []action{
+		{name: "bucket loses an object", weight: 2, run: b.loseObject},
+		{name: "restore from the bucket", weight: 2, run: b.restore},
+		{name: "start the group from before a restore", weight: 1, run: func(r *rand.Rand) bool {
+			return (b.former != nil || b.restore(r)) && b.startOutsider(w.copyOf(b.former), "restored elsewhere")
+		}},
+		{name: "start an empty store on a used prefix", weight: 1, run: func(*rand.Rand) bool { return b.startOutsider(newDisk(), "quorate tier restore") }},
+	}
+})
+
+func (b *backups) manifest() (m *tiered.Manifest) {
+	b.storage.locked(func() { m = b.storage.newestManifest() })
+	return m
+}
+
+// await requires that faults have ended. It returns once the master reports a backup of the present, and checks that claim.
+func (b *backups) await() bool {
+	began := time.Now()
+	var status protocol.TierStatus
+	var err error
+	if !poll(recoveryTime, func() bool {
+		b.findMaster()
+		status, err = b.admin.TierStatus(b.Context(), b.master())
+		return err == nil && status.BackupTime > began.Add(b.ledger.skew/2).UnixMilli() && status.UnarchivedBytes == 0 && !jobError.MatchString(status.Error)
+	}) {
+		b.violate("the backup and the archive catch up", "%s: %s, %+v", b.master(), result(err), status)
+		return false
+	}
+	b.checkCovers(b.manifest(), began)
+	return !b.failed()
+}
+
+func (b *backups) checkCovers(m *tiered.Manifest, t time.Time) {
+	var end int64
+	b.ledger.update(func() { end = b.ledger.endAt(t) })
+	if m == nil {
+		b.violate(backupRule, "there is no manifest")
+	} else if m.End <= end {
+		b.violate(backupRule, "%s ends at %d, and offset %d was acknowledged before %s", m.Name, m.End, end, clock(t))
+	}
+}
+
+// compareLog compares the backup with the files that the master has.
+func (b *backups) compareLog() {
+	var objects *membucket.Bucket
+	var m *tiered.Manifest
+	b.storage.locked(func() { objects, m = b.storage.objects.Clone(), b.storage.newestManifest() })
+	chain, err := tiered.Chain(b.Context(), objects, m.Spans)
+	require.NoError(b, err)
+	for _, link := range chain {
+		begin := link.From / logFileBytes * logFileBytes
+		file, err := vfs.ReadFile(b.member(b.master()).Disk, storeDir+"/commitlog/"+segment.Name(begin))
+		if err != nil { // it has expired
+			continue
+		}
+		file = append(file, make([]byte, logFileBytes-len(file))...)
+		piece, err := link.Piece.Read(b.Context(), objects, nil)
+		if err != nil || !bytes.Equal(piece[link.From-link.Piece.From:link.To-link.Piece.From], file[link.From-begin:link.To-begin]) {
+			b.violate("the backup equals the master's log", "%s of %s: %s", link.Piece.Name(), m.Name, result(err))
+		}
+	}
+}
+
+// loseObject removes one whose content the master still has, and waits for the repair.
+func (b *backups) loseObject(r *rand.Rand) bool {
+	if !b.settle() || !b.fill(1, fillerTopic, nil) || !b.await() {
+		return false
+	}
+	s, begin, lost := b.storage, logBegin(b.member(b.master())), ""
+	s.locked(func() {
+		m := s.newestManifest()
+		chain, err := tiered.Chain(b.Context(), s.objects, m.Spans)
+		require.NoError(b, err)
+		lost = pick(r, m.Name, pick(r, chain...).Piece.Name())
+		if local := m.Catalog.After(begin); len(local) > 0 && r.IntN(2) == 0 {
+			lost = pick(r, local[r.IntN(len(local))].Objects()...)
+		}
+		s.damaged = true
+		require.NoError(b, s.objects.Delete(b.Context(), lost))
+	})
+	b.notef("lost %s", lost)
+	missing := ""
+	if !poll(recoveryTime, func() bool {
+		s.guard.Lock()
+		defer s.guard.Unlock()
+		m := s.newestManifest()
+		if missing = s.missing(m); strings.HasPrefix(lost, tiered.ManifestDir) && (m == nil || m.Name < lost) {
+			missing = lost
+		}
+		s.damaged = missing != ""
+		return !s.damaged
+	}) {
+		b.violate("the master uploads a lost object again", "the bucket lacks %s", missing)
+	}
+	return true
+}
+
+// restore destroys every disk, and follows the manual. The backup has all but some plain messages, which no consumer has seen.
+func (b *backups) restore(r *rand.Rand) bool {
+	b.awaitClients()
+	leader, _ := b.settledControllers()
+	if leader == nil || b.mode.mayBeClosed() || !b.await() {
+		return false
+	}
+	if r.IntN(2) == 0 {
+		b.sendUntilDisaster(r)
+	}
+	b.observeRetention()
+	b.former = diskOf(b.member(b.master()))
+	for _, n := range b.members {
+		b.halt(n)
+		n.Disk = newDisk()
+	}
+	b.notef("destroyed every disk")
+	var err error
+	if !poll(recoveryTime, func() bool {
+		err = b.admin.ForgetBrokers(b.Context(), []string{leader.Addr()}, b.name)
+		return err == nil
+	}) {
+		b.violate(restoreRule, "node forget: %v", err)
+		return false
+	}
+	return b.restoreInto(pick(r, b.members...)) && b.audit()
+}
+
+// sendUntilDisaster gives the master work, so that its end finds it in any step of an upload or a deletion.
+func (b *backups) sendUntilDisaster(r *rand.Rand) {
+	if r.IntN(2) == 0 {
+		b.storage.inject(&bucketFault{symptom: lateness, methods: writeMethods, share: pick(r, 1, 0.3)}, time.Minute)
+	}
+	for range 1 + r.IntN(4) {
+		_ = b.send(b.master(), b.ledger.add(pick(r, busyTopic, idleTopic))) // the ledger has the result
+		if r.IntN(2) == 0 {
+			b.expire(r)
+		}
+		time.Sleep(upTo(r, time.Second))
+	}
+}
+
+func (b *backups) restoreInto(first *cluster.Node) bool {
+	var m *tiered.Manifest
+	var objects *membucket.Bucket
+	b.storage.locked(func() { objects, m = b.storage.objects.Clone(), b.storage.newestManifest() })
+	b.checkCovers(m, time.UnixMilli(m.Time).Add(-b.ledger.skew/2))
+	_, err := tiered.Restore(b.Context(), objects, store.Config{RootDir: storeDir, FS: first.Disk, CommitLogFileSize: logFileBytes}, tiered.Options{})
+	if b.notef("restored %s, from offset %d to %d, at %s: %s", m.Name, m.Begin, m.End, first, result(err)); err != nil {
+		b.violate(restoreRule, "%v", err)
+		return false
+	}
+	b.ledger.truncate(m.End)
+	for _, hook := range b.onRestored {
+		hook()
+	}
+	epoch := b.currentRoute().epoch
+	if err := b.revive(first); err != nil || !poll(recoveryTime, func() bool { b.findMaster(); return b.currentRoute().epoch > epoch }) {
+		b.violate(restoreRule, "%s does not lead after epoch %d: %s", first, epoch, result(err))
+	}
+	return !b.failed()
+}
+
+// startOutsider runs a broker of another cluster on the group's prefix, until it logs why it does not write there.
+func (b *backups) startOutsider(disk *vfs.Crashable, reason string) bool {
+	if !b.settle() || !b.await() {
+		return false
+	}
+	controller, n := b.newOutsider(disk)
+	b.storage.connect(n)
+	n.Keys["tieredStoreFileReservedTime"] = "0"
+	n.Bucket = membucket.Faulty{Bucket: b.storage.objects, Fault: func(_ context.Context, c membucket.Call) error {
+		if slices.Contains(writeMethods, c.Method) {
+			b.violate(outsiderRule, "%s requests the %s of %s", n, c.Method, c.Name)
+			return errBucket
+		}
+		return c.Do()
+	}}
+	require.NoError(b, n.Launch())
+	if !poll(recoveryTime, func() bool { return b.failed() || strings.Contains(n.Log(), reason) }) {
+		b.violate(outsiderRule, "%s never logs %q:\n%s", n, reason, n.Log())
+	}
+	time.Sleep(4 * time.Second) // a deletion round
+	b.halt(n)
+	controller.Stop()
+	return true
+}
