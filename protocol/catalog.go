@@ -190,9 +190,6 @@ func clusterTypes() []RequestType {
 		{Request: &ListQuotasRequest{}, ResponseBody: &QuotaList{}},
 		{Request: &SetQuotaRequest{}, ResponseBody: &QuotaList{}},
 		{Request: &DeleteQuotaRequest{}, ResponseBody: &QuotaList{}},
-
-		{Request: &TierStatusRequest{}, ResponseBody: &TierStatus{}},
-		{Request: &SyncTierRequest{}},
 		{Request: &GetServerStateRequest{}, ResponseBody: &ServerState{}},
 		{Request: &ListKVEntriesRequest{}, ResponseBody: &KVEntries{}},
 		{Request: &MergeKVEntriesRequest{}, Body: &KVEntries{}},
@@ -200,6 +197,8 @@ func clusterTypes() []RequestType {
 		{Request: &ClusterKeysRequest{}, ResponseBody: &ClusterKeys{}},
 		{Request: &ListResentRequest{}, ResponseBody: &ResentList{}},
 		{Request: &MarkResentRequest{}},
+		{Request: &TierStatusRequest{}, ResponseBody: &TierStatus{}},
+		{Request: &SyncTierRequest{}},
 		{Request: &PopMessageRequest{}, Response: &PopMessageResponse{}},
 		{Request: &AckMessageRequest{}},
 		{Request: &PeekMessageRequest{}},
