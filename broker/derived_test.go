@@ -24,7 +24,8 @@ type derivedRow struct {
 	prepare   func(g *replicaGroup)       // optional
 	// open requires that exactly n items were finished and none is open, and opens the next. The returned function requires
 	// that the item is still in force at the current master, and finishes it.
-	open func(g *replicaGroup, n int64) (finish func())
+	open    func(g *replicaGroup, n int64) (finish func())
+	finally func(g *replicaGroup) // optional
 
 	retention retentionRule
 	// needed means that an open item holds back the start of an empty RocketMQ replica.
@@ -52,7 +53,7 @@ func derivedRows() map[string]derivedRow {
 		"users":         {open: openUser},
 		"queue locks":   {open: openLock, needed: true},
 		"queue ends":    {open: openQueueEnd},
-		"archive":       {open: openArchived, configure: withBucket},
+		"archive":       {open: openArchived, configure: withBucket, finally: requireArchiveEqualsLog},
 	}
 }
 
@@ -93,6 +94,9 @@ func TestDerivedStates(t *testing.T) {
 						row.prepare(g)
 					}
 					row.open(g, event.run(g, row))()
+					if row.finally != nil {
+						row.finally(g)
+					}
 				})
 			})
 		}
@@ -289,11 +293,27 @@ func openArchived(g *replicaGroup, n int64) func() {
 	require.Equal(g, n, g.send("T", body, nil).QueueOffset)
 	g.roll()
 	g.awaitArchive()
-	return func() {
-		g.roll()
-		g.runRetention()
-		require.Equal(g, body, string(g.awaitRecord("T", n).Body))
+	return func() { require.Contains(g, g.pulled(n), body) }
+}
+
+func (g *replicaGroup) pulled(offset int64) string {
+	pull := &protocol.PullMessageRequest{ConsumerGroup: "g", Topic: "T", QueueOffset: offset, MaxMsgNums: 1, SysFlag: 4, Subscription: "*"}
+	return string(g.must(pull, nil, nil).Body)
+}
+
+// requireArchiveEqualsLog reads every message before and after retention.
+func requireArchiveEqualsLog(g *replicaGroup) {
+	read := func() (all []string) {
+		for offset := range g.maxOffset("T") {
+			all = append(all, g.pulled(offset))
+		}
+		return all
 	}
+	before, end := read(), g.logEnd()
+	g.roll()
+	g.runRetention()
+	require.GreaterOrEqual(g, g.b.Store().Begin(), end)
+	require.Equal(g, before, read())
 }
 
 func openPopped(g *replicaGroup, n int64) func() {
