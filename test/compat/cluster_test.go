@@ -69,6 +69,7 @@ type cluster struct {
 	stop       func()                // SIGTERM and wait
 	kill       func()                // SIGKILL
 	start      func(context.Context) // again, after stop or kill, on the same ports and files
+	output     func() string         // of all starts; only startOurBroker sets it
 }
 
 // startCluster starts the servers under test; they end with the test.

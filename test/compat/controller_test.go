@@ -88,8 +88,9 @@ type groupView struct {
 	MasterEpoch       int    `json:"masterEpoch"`
 	SyncStateSetEpoch int    `json:"syncStateSetEpoch"`
 	InSyncReplicas    []struct {
-		BrokerID int64 `json:"brokerId"`
-		Alive    bool  `json:"alive"`
+		BrokerID int64  `json:"brokerId"`
+		Address  string `json:"brokerAddress"`
+		Alive    bool   `json:"alive"`
 	} `json:"inSyncReplicas"`
 	NotInSyncReplicas []struct {
 		BrokerID int64 `json:"brokerId"`

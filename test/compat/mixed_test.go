@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -65,8 +66,14 @@ func startOurBroker(t *testing.T, nameServer, dir string, set map[string]string)
 	conf, err := javapeer.WriteBrokerConf(dir, nameServer, port, keys)
 	require.NoError(t, err)
 	c := &cluster{nameServer: nameServer, broker: process.Loopback(port), brokerName: "broker-fixture", store: filepath.Join(dir, "store")}
+	c.brokerName = cmp.Or(set["brokerName"], c.brokerName)
 	var p *process.Process
+	var earlier string
+	c.output = func() string { return earlier + p.Output() }
 	c.start = func(ctx context.Context) {
+		if p != nil {
+			earlier = c.output()
+		}
 		p, err = process.StartBroker(ctx, quorateBinary, conf, nameServer, c.broker)
 		require.NoError(t, err)
 	}

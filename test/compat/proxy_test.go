@@ -36,7 +36,6 @@ func TestProxyServesTwoReplicaGroups(t *testing.T) {
 			"brokerName": name, "transactionTimeOut": "10000", "transactionCheckInterval": "2000",
 			"autoCreateTopicEnable": fmt.Sprint(name == "broker-b"),
 		})
-		c.brokerName = name
 		groups = append(groups, c)
 	}
 	shared := throughProxy(t, groups[1], map[string]string{"proxyHoldMillis": "60000"})
