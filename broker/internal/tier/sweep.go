@@ -42,7 +42,10 @@ func (m *term) sweep(ctx context.Context) error {
 		return err
 	}
 	m.backup.turn.Lock()
-	err := m.round(ctx, false)
+	lost, err := m.lostManifest(ctx)
+	if err == nil {
+		err = m.round(ctx, lost)
+	}
 	s.base = m.backup.last
 	m.backup.turn.Unlock()
 	if err != nil {
@@ -57,6 +60,20 @@ func (m *term) sweep(ctx context.Context) error {
 		return err
 	}
 	return errors.Join(s.sweepManifests(ctx), s.repairLog(ctx), s.repairArchive(ctx, found))
+}
+
+// lostManifest reports whether the bucket has lost the last manifest, which an idle broker would never replace. It requires the turn.
+func (m *term) lostManifest(ctx context.Context) (bool, error) {
+	last := m.backup.last
+	if last == nil {
+		return false, nil
+	}
+	all, err := tiered.Manifests(ctx, m.bucket)
+	if err != nil || slices.ContainsFunc(all, func(o bucket.Object) bool { return o.Name == last.Name }) {
+		return false, err
+	}
+	m.deps.Logger.Error("the bucket has lost the newest manifest; writing another", "manifest", last.Name)
+	return true, nil
 }
 
 // owns reports whether an object is this master's to delete.
