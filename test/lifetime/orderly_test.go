@@ -96,9 +96,8 @@ func (p *orderlyPopper) popWithoutReplicas(*rand.Rand) bool {
 // checkOrder checks a message's first delivery. A pop that failed may have opened a larger batch than the consumer has seen, and
 // that batch may come again as a whole.
 func (p *orderlyPopper) checkOrder(at slot, d delivery, batch []delivery) {
-	if p.unseen[at.topic]+len(p.refusedIn[at.topic]) == 0 {
-		batch = nil
-	}
+	const rule = "orderly POP never passes an open message"
+	failures := p.unseen[at.topic] + len(p.refusedIn[at.topic])
 	for other := range p.seen {
 		if other.topic != at.topic || other.queue != at.queue {
 			continue
@@ -107,8 +106,14 @@ func (p *orderlyPopper) checkOrder(at slot, d delivery, batch []delivery) {
 			p.violate("orderly POP keeps the order", "%s at offset %d came after offset %d", d.entry, at.offset, other.offset)
 		}
 		e := p.entries[other]
-		if !p.ledger.hasConsumed(p.group, e) && !slices.ContainsFunc(batch, func(d delivery) bool { return d.entry == e }) {
-			p.ledger.suspect(e, "orderly POP never passes an open message", fmt.Sprintf("%s was delivered while %s was open", d.entry, e))
+		together := slices.ContainsFunc(batch, func(d delivery) bool { return d.entry == e })
+		if p.ledger.hasConsumed(p.group, e) || together && failures > 0 {
+			continue
+		}
+		if detail := fmt.Sprintf("%s was delivered while %s was open", d.entry, e); together && p.tiered {
+			p.ledger.violateUnlessForced(e, rule, detail) // the archive has the message, but not the record of its batch
+		} else {
+			p.ledger.suspect(e, rule, detail)
 		}
 	}
 }
