@@ -39,8 +39,8 @@ func TestSpreadAndRetireCommands(t *testing.T) {
 
 		rig.StaticGroup("h", 1, nil)
 		expect(cli.ExitOK, "topic update orders --queues 1", "updated topic orders")
-		c.OK("topic create keyed --order -b g")
-		require.Equal(t, true, c.Rows("topic create keyed -b h")[0]["order"])
+		c.OK("topic create keyed --order --retention 30d -b g")
+		require.Subset(t, c.Rows("topic create keyed -b h")[0], map[string]any{"order": true, "retention_hours": 720.0})
 		c.OK("topic delete keyed -y")
 		expect(cli.ExitOK, "topic perm orders rw", "was RW")
 		expect(cli.ExitFailed, "topic update missing --queues 2", "missing")

@@ -3,7 +3,6 @@ package manage
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -139,10 +138,8 @@ func (c *topicChange) put(ctx context.Context, r *cli.Results, a *admin.Client, 
 		if err := c.requireAbsent(ctx, a, topic); err != nil {
 			return err
 		}
-		if !r.Cmd.Flags().Changed("order") && isMarkedOrdered(ctx, a, topic) {
-			if err := r.Cmd.Flags().Set("order", "true"); err != nil {
-				return err
-			}
+		if err := c.inherit(ctx, r.Cmd, a, topic); err != nil {
+			return err
 		}
 	}
 	if err := c.confirm(ctx, r.Cmd, a, topic, verb == "create", func(t *protocol.TopicConfig) error { return c.apply(r.Cmd, t) }); err != nil {
@@ -229,13 +226,23 @@ func (c *topicChange) requireAbsent(ctx context.Context, a *admin.Client, topic 
 	return nil
 }
 
-// isMarkedOrdered reports whether another replica group is known to have the topic with the order mark.
-func isMarkedOrdered(ctx context.Context, a *admin.Client, topic string) bool {
-	route, err := a.Route(ctx, topic)
-	return err == nil && slices.ContainsFunc(route.BrokerDatas, func(b protocol.BrokerData) bool {
-		t, err := a.TopicConfig(ctx, admin.Master(b), topic)
-		return err == nil && t.Order
-	})
+// inherit gives a new topic the order mark and the longest retention that it has on other replica groups, unless flags say otherwise.
+// A group that does not respond passes nothing on.
+func (c *topicChange) inherit(ctx context.Context, cmd *cobra.Command, a *admin.Client, topic string) error {
+	route, _ := a.Route(ctx, topic) // empty for a topic that no group has
+	ordered, hours := false, int64(0)
+	for _, b := range route.BrokerDatas {
+		if t, err := a.TopicConfig(ctx, admin.Master(b), topic); err == nil {
+			ordered, hours = ordered || t.Order, max(hours, admin.RetentionHours(t.Attributes))
+		}
+	}
+	if _, given := changedRetention(c.attributes); hours > 0 && !given && !cmd.Flags().Changed("retention") {
+		c.attributes = strings.TrimPrefix(c.attributes+","+admin.RetentionChange(hours), ",")
+	}
+	if ordered && !cmd.Flags().Changed("order") {
+		return cmd.Flags().Set("order", "true")
+	}
+	return nil
 }
 
 // apply sets what was given on the command line.
