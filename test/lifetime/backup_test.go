@@ -26,6 +26,9 @@ const (
 	outsiderRule = "a store that is not the backup's leaves the bucket alone"
 )
 
+// What a store that is not the backup's logs.
+const usedPrefix, superseded = "quorate tier restore", "restored elsewhere"
+
 // jobError matches the errors in a status that are current. That of a read stays for a minute.
 var jobError = regexp.MustCompile(`(^|; )(backup|archive|deletion): `)
 
@@ -50,9 +53,9 @@ var _ = register(func(w *world) []action {
 		{name: "bucket loses an object", weight: 2, run: b.loseObject},
 		{name: "restore from the bucket", weight: 2, run: b.restore},
 		{name: "start the group from before a restore", weight: 1, run: func(r *rand.Rand) bool {
-			return (b.former != nil || b.restore(r)) && b.startOutsider(w.copyOf(b.former), "restored elsewhere")
+			return (b.former != nil || b.restore(r)) && b.startOutsider(w.copyOf(b.former), superseded)
 		}},
-		{name: "start an empty store on a used prefix", weight: 1, run: func(*rand.Rand) bool { return b.startOutsider(newDisk(), "quorate tier restore") }},
+		{name: "start an empty store on a used prefix", weight: 1, run: func(*rand.Rand) bool { return b.startOutsider(newDisk(), usedPrefix) }},
 	}
 })
 
@@ -226,6 +229,9 @@ func (b *backups) startOutsider(disk *vfs.Crashable, reason string) bool {
 		b.violate(outsiderRule, "%s never logs %q:\n%s", n, reason, n.Log())
 	}
 	time.Sleep(4 * time.Second) // a deletion round
+	if s, err := b.haState(n.Addr()); err == nil && s.Epoch > 0 && reason == usedPrefix {
+		b.violate(outsiderRule, "%s leads with an empty store", n)
+	}
 	b.halt(n)
 	controller.Stop()
 	return true
