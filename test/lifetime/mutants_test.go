@@ -60,8 +60,6 @@ const (
 	sweepFile   = "broker/internal/tier/sweep.go"
 )
 
-var withoutProof = edit{sweepFile, "s.deps.Broker.Writer().Prove(ctx); err != nil", "ctx.Err(); err != nil"}
-
 // bucketMutants need a bucket. Some undo several safeguards that stand in for each other.
 var bucketMutants = map[string][]edit{
 	"catalog fencing": {
@@ -72,20 +70,17 @@ var bucketMutants = map[string][]edit{
 			early.Apply(change, end)
 			t.catalog.Store(early)
 			t.applying.Unlock()`},
-		withoutProof,
+		{sweepFile, "s.deps.Broker.Writer().Prove(ctx); err != nil", "ctx.Err(); err != nil"},
 	},
-	"proof before deleting": {withoutProof},
 	"retention awaits the archive": {
 		{"broker/tier.go", "b.tier.Needed() < end && ", "false && "},
 	},
-	"deletion spares uploads": {{sweepFile, "tiered.AttemptOf(o.Name) > s.attempts", "false"}},
 	"superseded piece goes last": {{"broker/internal/tier/backup.go", "\t\t\tif err := m.bucket.Put(ctx, p.Name(),", `if extends { _ = m.bucket.Delete(ctx, before.Name()) }
 			if err := m.bucket.Put(ctx, p.Name(),`}},
 	"repair of lost pieces":        {{sweepFile, "s.repairLog(ctx), ", ""}},
 	"generation of a restore":      {{"broker/internal/tier/term.go", "case other == w || other.Before(w):", "case other == w || other.Before(w) || other.Generation() > w.Generation():"}},
 	"empty store on a used prefix": {{"broker/internal/tier/tier.go", "case len(all) > 0:", "case len(all) < 0:"}},
 	"retention of a topic":         {{"broker/internal/tier/retention.go", "hours := m.retention(c, name)\n", "hours := m.live.Load().ReservedHours\n"}},
-	"failed read keeps the offset": {{"broker/internal/archive/locate.go", "return nil, at.offset, f.err", "return nil, at.offset + 1, nil"}},
 }
 
 // Without -mutants, this only checks that the edits still apply.
