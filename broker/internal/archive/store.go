@@ -128,6 +128,9 @@ func (s *Store) Has(topic string, end int64) bool {
 	return len(files) > 0 && files[0].End <= end && end <= files[len(files)-1].End
 }
 
+// Keeps reports whether the archive may have messages of a topic.
+func (s *Store) Keeps(topic string) bool { return !s.view(topic).empty() }
+
 // QueueBounds includes the archive, and does no I/O. Until the first archived offset is known, it returns a lower one.
 func (s *Store) QueueBounds(topic string, queueID int32) (minOffset, maxOffset int64) {
 	local, maxOffset := s.Store.QueueBounds(topic, queueID)

@@ -62,6 +62,10 @@ func (q *queue) needs(low int64) (first, journal int64) {
 	return first, journal
 }
 
+// outlastsCursor reports whether the messages of a queue's orderly batch may stay in the archive after retention has deleted its
+// record. The master repeats that record in each CommitLog file, so that an abandoned batch holds none.
+func (s *shared) outlastsCursor(q *queue) bool { return len(q.ordered) > 0 && s.Archive.Keeps(q.Topic) }
+
 // Needed returns the CommitLog offset of the oldest message that is within its invisible time or waits to be revived, or
 // math.MaxInt64. A replica keeps no table, so it replays the journal for this.
 func (e *Engine) Needed(ctx context.Context) (int64, error) {
@@ -79,6 +83,8 @@ func (e *Engine) Needed(ctx context.Context) (int64, error) {
 			low, _ := e.Store.QueueBounds(key.Topic, key.ID)
 			first, journal := q.needs(low)
 			oldest[key], needed = first, min(needed, journal)
+		} else if e.outlastsCursor(q) {
+			needed = min(needed, q.cursorAt)
 		}
 	}
 	s.mu.Unlock()

@@ -47,12 +47,16 @@ func (s *state) recordCursors(all bool) error {
 	s.mu.Lock()
 	queues := s.allQueues()
 	s.mu.Unlock()
+	fileBegin := s.Store.Appended().Load() / s.Store.FileSize() * s.Store.FileSize()
 	err := inChunks(s, queues, func(q *queue) error {
 		if s.queues[q.queueKey] != q {
 			return nil
 		}
-		if err := s.follow(q); err != nil || s.queues[q.queueKey] != q || !all && !q.skipped {
+		if err := s.follow(q); err != nil || s.queues[q.queueKey] != q {
 			return err
+		}
+		if renew := q.cursorAt < fileBegin && s.outlastsCursor(q); !all && !q.skipped && !renew {
+			return nil
 		}
 		return s.commit(q.cursor())
 	})
