@@ -1,6 +1,7 @@
 package scale_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -50,12 +51,10 @@ func compareSends(b *testing.B, messages int64, brokers ...*measured) {
 	b.ReportMetric(float64(brokers[1].usage().CPU-cpu[1])/float64(brokers[0].usage().CPU-cpu[0]), "cpu-ratio")
 }
 
-// BenchmarkTierOff compares sends without tieredStoreUrl with another build.
+// BenchmarkTierOff compares sends without tieredStoreUrl with another build. Without -baseline, it shows the noise.
 func BenchmarkTierOff(b *testing.B) {
-	if *baseline == "" {
-		b.Skip("needs -baseline BINARY")
-	}
-	compareSends(b, 30_000, startMeasured(b, *baseline), startMeasured(b, build(b)))
+	binary := build(b)
+	compareSends(b, 30_000, startMeasured(b, cmp.Or(*baseline, binary)), startMeasured(b, binary))
 }
 
 // BenchmarkTierSends compares sends with and without a tier in a directory.
