@@ -155,13 +155,13 @@ func (k *Keeper) Farewell(ctx context.Context) error {
 	<-ctx.Done()
 	ctx = context.WithoutCancel(ctx)
 	relied := func() bool { return k.deps.Clients != nil && k.deps.Clients() > 0 }
-	v := k.View()
-	if neededForElection := v.Copies == 1 && v.Set.Size() > 1; !neededForElection && (k.cfg.PassOn == 0 || !relied()) {
-		return nil
-	}
 	k.mu.Lock()
 	master := k.term != nil
+	neededForElection := master && k.count.InForce() == 1 && k.member.View().Set.Size() > 1
 	k.mu.Unlock()
+	if !neededForElection && (k.cfg.PassOn == 0 || !relied()) {
+		return nil
+	}
 	if master {
 		if _, err := k.Drain(ctx); err != nil {
 			k.deps.Logger.Warn("graceful switchover failed; clients may see errors during shutdown", "reason", err)
