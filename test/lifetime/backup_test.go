@@ -35,14 +35,15 @@ var jobError = regexp.MustCompile(`(^|; )(backup|archive|deletion): `)
 // backups is the operator who checks and restores the backup.
 type backups struct {
 	*world
-	former *vfs.Crashable // a master's disk from before a restore
+	former      *vfs.Crashable // a master's disk from before a restore
+	interrupted func()
 }
 
 var _ = register(func(w *world) []action {
 	if !w.tiered {
 		return nil
 	}
-	b := &backups{world: w}
+	b := &backups{world: w, interrupted: w.effect("power loss during a restore")}
 	w.onAudit = append(w.onAudit, func() {
 		if b.await() {
 			w.storage.verify()
@@ -55,6 +56,8 @@ var _ = register(func(w *world) []action {
 		{name: "start the group from before a restore", weight: 1, run: func(r *rand.Rand) bool {
 			return (b.former != nil || b.restore(r)) && b.startOutsider(w.copyOf(b.former), superseded)
 		}},
+		{name: "elect a replica that is behind the backup", weight: 1, run: b.electOutdated},
+		{name: "start without tieredStoreUrl", weight: 1, run: b.removeURL},
 		{name: "start an empty store on a used prefix", weight: 1, run: func(*rand.Rand) bool { return b.startOutsider(newDisk(), usedPrefix) }},
 	}
 })
@@ -171,7 +174,7 @@ func (b *backups) restore(r *rand.Rand) bool {
 		b.violate(restoreRule, "node forget: %v", err)
 		return false
 	}
-	return b.restoreInto(pick(r, b.members...)) && b.audit()
+	return b.restoreInto(r, pick(r, b.members...)) && b.audit()
 }
 
 // sendUntilDisaster gives the master work, so that its end finds it in any step of an upload or a deletion.
@@ -188,25 +191,101 @@ func (b *backups) sendUntilDisaster(r *rand.Rand) {
 	}
 }
 
-func (b *backups) restoreInto(first *cluster.Node) bool {
+func (b *backups) restoreInto(r *rand.Rand, first *cluster.Node) bool {
 	var m *tiered.Manifest
 	var objects *membucket.Bucket
 	b.storage.locked(func() { objects, m = b.storage.objects.Clone(), b.storage.newestManifest() })
 	b.checkCovers(m, time.UnixMilli(m.Time).Add(-b.ledger.skew/2))
-	_, err := tiered.Restore(b.Context(), objects, store.Config{RootDir: storeDir, FS: first.Disk, CommitLogFileSize: logFileBytes}, tiered.Options{})
+	restore := func() error {
+		_, err := tiered.Restore(b.Context(), objects, store.Config{RootDir: storeDir, FS: first.Disk, CommitLogFileSize: logFileBytes}, tiered.Options{})
+		return err
+	}
+	err := restore()
+	if err == nil && r.IntN(2) == 0 && b.interrupt(r, first) {
+		err = restore()
+	}
 	if b.notef("restored %s, from offset %d to %d, at %s: %s", m.Name, m.Begin, m.End, first, result(err)); err != nil {
 		b.violate(restoreRule, "%v", err)
 		return false
 	}
-	b.ledger.truncate(m.End)
-	for _, hook := range b.onRestored {
-		hook()
-	}
+	b.loseLogFrom(m.End)
 	epoch := b.currentRoute().epoch
 	if err := b.revive(first); err != nil || !poll(recoveryTime, func() bool { b.findMaster(); return b.currentRoute().epoch > epoch }) {
 		b.violate(restoreRule, "%s does not lead after epoch %d: %s", first, epoch, result(err))
 	}
 	return !b.failed()
+}
+
+// interrupt cuts the power at some step of the restore that has just filled a disk, and reports whether it must be repeated.
+func (b *backups) interrupt(r *rand.Rand, n *cluster.Node) bool {
+	whole := diskOf(n)
+	cut := whole.Crash(r.IntN(whole.Ops()), func() bool { return r.IntN(2) == 0 })
+	if tiered.CheckRestored(cut, storeDir) == nil { // before its first step, or after its last
+		return false
+	}
+	n.Disk = cut
+	if err := n.Launch(); err == nil {
+		b.violate("an unfinished restore does not start", "%s", n)
+	}
+	b.interrupted()
+	return true
+}
+
+func (b *backups) loseLogFrom(end int64) {
+	b.ledger.truncate(end)
+	for _, hook := range b.onRestored {
+		hook()
+	}
+}
+
+// electOutdated destroys all stores but one that lacks the backup's last messages, which no consumer has seen. That leaves only an
+// unclean election.
+func (b *backups) electOutdated(r *rand.Rand) bool {
+	b.awaitClients()
+	if !b.settle() || b.mode.mayBeClosed() || !b.await() {
+		return false
+	}
+	others := slices.Clone(b.members)
+	survivor := others[slices.IndexFunc(others, func(n *cluster.Node) bool { return n.Addr() != b.master() })]
+	others = slices.DeleteFunc(others, func(n *cluster.Node) bool { return n == survivor })
+	end := b.manifest().End
+	if s, err := b.haState(survivor.Addr()); err != nil || s.Written < end {
+		return false
+	}
+	b.collect(survivor)
+	b.sendUntilDisaster(r)
+	time.Sleep(upTo(r, 6*time.Second))
+	b.observeRetention()
+	for _, n := range others {
+		b.halt(n)
+		n.Disk = newDisk()
+	}
+	backedUp := b.manifest().End
+	b.notef("destroyed every disk but that of %s, which has the log up to %d of %d", survivor, end, backedUp)
+	b.loseLogFrom(end)
+	return b.audit() && backedUp > end
+}
+
+// removeURL requires that a store with an archive refuses to start without it.
+func (b *backups) removeURL(r *rand.Rand) bool {
+	if !b.settle() || !b.await() || len(b.manifest().Catalog.Files) == 0 {
+		return false
+	}
+	n := b.member(b.master())
+	b.collect(n)
+	content, err := vfs.ReadFile(n.Disk, storeDir+"/config/"+tiered.CatalogName)
+	require.NoError(b, err)
+	catalog, err := tiered.DecodeCatalog(content)
+	require.NoError(b, err)
+	if len(catalog.Files) > 0 { // the last one may have expired meanwhile
+		n.Keys["tieredStoreUrl"] = ""
+		if err := n.Launch(); err == nil || !strings.Contains(err.Error(), "tieredStoreUrl") {
+			b.violate("a store with an archive needs tieredStoreUrl", "%s: %s", n, result(err))
+		}
+		b.storage.connect(n)
+	}
+	b.restartLater(r, n)
+	return len(catalog.Files) > 0
 }
 
 // startOutsider runs a broker of another cluster on the group's prefix, until it logs why it does not write there.

@@ -17,7 +17,10 @@ import (
 	"github.com/quorate/quorate/test/cluster"
 )
 
-const intactRule = "every object of the newest manifest exists and is intact"
+const (
+	bucketURL  = "file:///bucket"
+	intactRule = "every object of the newest manifest exists and is intact"
+)
 
 // hasBucket reports whether a seed runs with tiered storage. Half of the seeds do, and half of those that grow.
 func hasBucket(seed uint64) bool { return slices.Contains([]uint64{0, 1, 3, 6}, seed%8) }
@@ -61,6 +64,7 @@ type lateCall struct {
 // storage is a replica group's prefix in the bucket.
 type storage struct {
 	*world
+	url     string // "" until the tier is enabled
 	objects *membucket.Bucket
 	latency time.Duration // the most that a request takes without a fault
 
@@ -80,13 +84,17 @@ var _ = register(func(w *world) []action {
 		return nil
 	}
 	s := &storage{
-		world: w, objects: &membucket.Bucket{}, checksums: map[string]uint32{}, random: rand.New(rand.NewPCG(w.setup.Uint64(), 0)),
+		world: w, url: bucketURL, objects: &membucket.Bucket{}, checksums: map[string]uint32{}, random: rand.New(rand.NewPCG(w.setup.Uint64(), 0)),
 		latency: pick(w.setup, time.Millisecond, 20*time.Millisecond, 150*time.Millisecond),
 	}
 	w.storage, w.ledger.archived = s, true
 	w.keys["tieredStoreBackupIntervalMillis"] = pick(w.setup, "1000", "3000")
 	w.keys["tieredStoreDeleteFileInterval"], w.keys["tieredStoreCacheBytes"] = "3000", "1048576"
 	w.onMember = append(w.onMember, s.connect)
+	if enabled := w.effect("tier enabled on an existing store"); w.name == firstGroup && w.setup.IntN(4) == 0 {
+		s.url = ""
+		w.onStart = append(w.onStart, func() { s.enable(); enabled() })
+	}
 	w.onStep = append(w.onStep, func() { s.deliverLate(time.Now()) })
 	w.onEnd = append(w.onEnd, func() { s.deliverLate(forever) })
 	fault := func(what symptom, weight int, methods ...[]string) action {
@@ -112,10 +120,21 @@ var _ = register(func(w *world) []action {
 // connect gives a broker the bucket. Only such a broker gets the URL, which would otherwise name a real directory.
 func (s *storage) connect(n *cluster.Node) {
 	host := n.Host()
-	n.Keys["tieredStoreUrl"] = "file:///bucket"
+	n.Keys["tieredStoreUrl"] = s.url
 	n.Bucket = membucket.Faulty{Bucket: checkedBucket{s.objects, s}, Fault: func(ctx context.Context, c membucket.Call) error {
 		return s.serve(ctx, host, c)
 	}}
+}
+
+// enable restarts the members with the URL, one at a time.
+func (s *storage) enable() {
+	s.url = bucketURL
+	for _, n := range s.members {
+		s.collect(n)
+		if s.connect(n); !s.settle() {
+			return
+		}
+	}
 }
 
 func (s *storage) inject(f *bucketFault, d time.Duration) {
@@ -153,7 +172,6 @@ func (s *storage) serve(ctx context.Context, host string, c membucket.Call) erro
 	case lostAck:
 		return errors.Join(c.Do(), errBucket)
 	case truncation:
-
 		return c.Truncate(at)
 	case flippedBit:
 		err := c.Do()

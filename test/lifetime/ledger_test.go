@@ -296,14 +296,14 @@ func (l *ledger) firstKept(selected func(*entry) bool) *entry {
 	return nil
 }
 
-// truncate records that a restore has lost the CommitLog from an offset on, and that other messages will take those places.
+// truncate records that a disaster has lost the CommitLog from an offset on, and that other messages will take those places.
 func (l *ledger) truncate(end int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	maps.DeleteFunc(l.slots, func(_ slot, e *entry) bool { return e.logOffset >= end })
 	for _, e := range l.entries {
 		if e.logOffset >= end {
-			e.acked, e.logOffset, e.void = time.Time{}, 0, "lost in a restore"
+			e.acked, e.logOffset, e.void = time.Time{}, 0, "lost in a disaster"
 		}
 	}
 }

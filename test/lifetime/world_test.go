@@ -86,7 +86,7 @@ type world struct {
 	onStep, onEnd []func()
 	// onMember runs before a new member's first start.
 	onMember []func(*cluster.Node)
-	// onRestored runs when the log of a destroyed group has come back from the bucket.
+	// onRestored runs when the group continues from a shorter log, as after a restore from the bucket.
 	onRestored []func()
 	// onStuck runs while the group does not recover by itself, and applies a remedy from the manual if its symptom is there.
 	onStuck []func()
