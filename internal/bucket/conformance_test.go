@@ -1,8 +1,11 @@
 package bucket_test
 
 import (
+	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/bucket/buckettest"
@@ -10,5 +13,7 @@ import (
 
 // test/seaweed runs the same test against S3.
 func TestDirectoryConforms(t *testing.T) {
-	buckettest.Run(t, bucket.Config{URL: "file://" + filepath.ToSlash(t.TempDir()) + "/new dir"})
+	dir := filepath.Join(t.TempDir(), "my dir")
+	require.NoError(t, os.Mkdir(dir, 0o700))
+	buckettest.Run(t, bucket.Config{URL: "file://" + filepath.ToSlash(dir)})
 }

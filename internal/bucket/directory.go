@@ -98,6 +98,9 @@ func (d *directory) Put(ctx context.Context, name string, content []byte) error 
 	source := lend(content)
 	defer source.end()
 	return d.run(ctx, "put", name, func() error {
+		if err := d.checkMounted(); err != nil {
+			return err
+		}
 		temp := d.path(tempDir + "/" + rand.Text())
 		err := d.write(temp, source)
 		if err == nil {
@@ -138,7 +141,16 @@ func copyChunks(to io.WriterAt, from io.Reader) (int64, error) {
 	return io.CopyBuffer(io.NewOffsetWriter(to, 0), from, chunk[:])
 }
 
-// prepare creates the directory, and removes the temporary files of writers that crashed.
+// checkMounted fails if the directory of the URL is missing. Creating it could put the backup on the broker's own disk.
+func (d *directory) checkMounted() error {
+	_, err := d.fsys.Stat(vfs.Parent(d.root))
+	if errors.Is(err, fs.ErrNotExist) {
+		return errors.New("the directory of tieredStoreUrl does not exist; mount its disk, or create it")
+	}
+	return err
+}
+
+// prepare creates the replica group's directory, and removes the temporary files of writers that crashed.
 func (d *directory) prepare() error {
 	if err := vfs.MakeDir(d.fsys, d.root); err != nil {
 		return err
@@ -228,7 +240,7 @@ func (d *directory) walk(ctx context.Context, dir string, visit func(Object) err
 	var entries []vfs.Entry
 	err := d.run(ctx, "list", dir, func() (err error) {
 		if entries, err = d.fsys.ReadDir(strings.TrimSuffix(d.path(dir), "/")); errors.Is(err, fs.ErrNotExist) {
-			return nil
+			return d.checkMounted()
 		}
 		return err
 	})

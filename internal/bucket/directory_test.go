@@ -16,7 +16,7 @@ import (
 )
 
 func onDisk(disk vfs.FS) *directory {
-	d := newDirectory("/mnt/tier/g")
+	d := newDirectory("/g")
 	d.fsys, d.readOnly = disk, disk
 	return d
 }
@@ -34,12 +34,14 @@ func TestMissingDirectoryIsNotAMissingObject(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "tier")
 	d := newDirectory(filepath.Join(dir, "g"))
 	for range 2 {
-		err := d.Get(t.Context(), "a/b", 0, nil)
-		require.ErrorContains(t, err, "mount its disk")
-		require.NotErrorIs(t, err, ErrNotFound)
-		require.Empty(t, listed(t, d))
+		for _, err := range []error{d.Get(t.Context(), "a/b", 0, nil), d.Put(t.Context(), "a/b", nil), d.List(t.Context(), "", nil)} {
+			require.ErrorContains(t, err, "mount its disk")
+			require.NotErrorIs(t, err, ErrNotFound)
+		}
 		require.NoDirExists(t, dir)
 
+		require.NoError(t, os.Mkdir(dir, 0o700))
+		require.Empty(t, listed(t, d))
 		require.NoError(t, d.Put(t.Context(), "a/b", nil))
 		require.NoError(t, os.RemoveAll(dir))
 	}

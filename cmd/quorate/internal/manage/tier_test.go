@@ -3,7 +3,6 @@ package manage
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -65,11 +64,11 @@ func TestDifferentTierKeysFailHealthButNotARoll(t *testing.T) {
 }
 
 func TestFailingTierFailsHealthButNotStatus(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "tier")
+	dir := t.TempDir()
 	c := newSession(t, quoratetest.Start(t, quoratetest.With(map[string]string{"tieredStoreUrl": "file://" + dir, "tieredStoreBackupIntervalMillis": "50"})))
 	c.OK("topic create orders")
 	require.Eventually(t, func() bool { return c.Rows("tier status")[0]["backupTime"] != 0.0 }, time.Minute, 20*time.Millisecond)
-	for n := 0; os.WriteFile(dir, nil, 0o600) != nil; n++ { // a write of the broker may create the directory again
+	for n := 0; os.WriteFile(dir, nil, 0o600) != nil; n++ { // a write in progress may create the directory again
 		require.NoError(t, os.Rename(dir, fmt.Sprint(dir, n)))
 	}
 	c.OK("msg send orders x")
