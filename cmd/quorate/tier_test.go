@@ -101,6 +101,8 @@ func TestTierCommandsNeedABackup(t *testing.T) {
 		tierCommand(t, cli.ExitUsage, verb, file, "--set", "tieredStoreUrl=nonsense")
 		require.Contains(t, tierCommand(t, cli.ExitUsage, verb, file), "tieredStoreUrl")
 		require.Contains(t, tierCommand(t, cli.ExitFailed, verb, file, "--set", "tieredStoreUrl=file://"+t.TempDir()), "cannot "+verb+" g from")
+		unnamed := clitest.TextFile(t, "broker.conf", "brokerIP1=127.0.0.1\nstorePathRootDir="+filepath.ToSlash(store))
+		require.Contains(t, tierCommand(t, cli.ExitFailed, verb, unnamed, "--set", "tieredStoreUrl=file://"+t.TempDir()), "--set brokerName=")
 	}
 	require.NoDirExists(t, store)
 }

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"path"
@@ -22,6 +23,7 @@ type tierJob struct {
 	manifest string
 
 	cfg     broker.Config
+	named   bool // brokerName is set
 	objects bucket.Bucket
 }
 
@@ -41,6 +43,7 @@ func (j *tierJob) open(file string) error {
 		return err
 	}
 	s := newSettings(v)
+	j.named = s.values["brokerName"] != ""
 	if j.cfg, err = (embed.Broker{Port: -1, Settings: s.values, Origins: s.origins}).Resolve(j.flags.logger(j.flags.cmd)); err != nil {
 		return configError(err)
 	}
@@ -56,6 +59,9 @@ func (j *tierJob) options(operation string) tiered.Options {
 }
 
 func (j *tierJob) failure(verb string, err error) error {
+	if errors.Is(err, tiered.ErrNoManifest) && !j.named {
+		err = fmt.Errorf("%w: it is not set, so the host name was used; add --set brokerName=NAME, which is broker-a for quorate standalone", err)
+	}
 	return fmt.Errorf("cannot %s %s from %s: %w", verb, j.cfg.Identity.Name, j.cfg.Tier.Bucket.URL, err)
 }
 
