@@ -98,9 +98,6 @@ func (d *directory) Put(ctx context.Context, name string, content []byte) error 
 	source := lend(content)
 	defer source.end()
 	return d.run(ctx, "put", name, func() error {
-		if err := d.checkMounted(); err != nil {
-			return err
-		}
 		temp := d.path(tempDir + "/" + rand.Text())
 		err := d.write(temp, source)
 		if err == nil {
@@ -141,17 +138,25 @@ func copyChunks(to io.WriterAt, from io.Reader) (int64, error) {
 	return io.CopyBuffer(io.NewOffsetWriter(to, 0), from, chunk[:])
 }
 
-// checkMounted fails if the directory of the URL is missing. Creating it could put the backup on the broker's own disk.
+// checkMounted fails if the directory of the URL is missing, or the replica group's has vanished. Creating either could put the
+// backup on the broker's own disk.
 func (d *directory) checkMounted() error {
-	_, err := d.fsys.Stat(vfs.Parent(d.root))
+	needed, missing := vfs.Parent(d.root), "the directory of tieredStoreUrl does not exist; mount its disk, or create it"
+	if d.prepared.Load() != nil {
+		needed, missing = d.root, "the replica group's directory has vanished; mount its disk, or create it again"
+	}
+	_, err := d.fsys.Stat(needed)
 	if errors.Is(err, fs.ErrNotExist) {
-		return errors.New("the directory of tieredStoreUrl does not exist; mount its disk, or create it")
+		return errors.New(missing)
 	}
 	return err
 }
 
 // prepare creates the replica group's directory, and removes the temporary files of writers that crashed.
 func (d *directory) prepare() error {
+	if err := d.checkMounted(); err != nil {
+		return err
+	}
 	if err := vfs.MakeDir(d.fsys, d.root); err != nil {
 		return err
 	}
@@ -172,6 +177,9 @@ func (d *directory) prepare() error {
 func (d *directory) publish(temp, name string) error {
 	err := d.fsys.Rename(temp, d.path(name))
 	for try := 0; try < renameTries && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrExist)); try++ {
+		if err := d.checkMounted(); err != nil {
+			return err
+		}
 		if err = d.fsys.MkdirAll(vfs.Parent(d.path(name))); err == nil {
 			err = d.fsys.Rename(temp, d.path(name))
 		}

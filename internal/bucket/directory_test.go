@@ -33,18 +33,21 @@ func listed(t *testing.T, b Bucket) (objects []Object) {
 func TestMissingDirectoryIsNotAMissingObject(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "tier")
 	d := newDirectory(filepath.Join(dir, "g"))
-	for range 2 {
+	requireUnmounted := func() {
 		for _, err := range []error{d.Get(t.Context(), "a/b", 0, nil), d.Put(t.Context(), "a/b", nil), d.List(t.Context(), "", nil)} {
 			require.ErrorContains(t, err, "mount its disk")
 			require.NotErrorIs(t, err, ErrNotFound)
 		}
-		require.NoDirExists(t, dir)
-
-		require.NoError(t, os.Mkdir(dir, 0o700))
-		require.Empty(t, listed(t, d))
-		require.NoError(t, d.Put(t.Context(), "a/b", nil))
-		require.NoError(t, os.RemoveAll(dir))
+		require.NoDirExists(t, d.root)
 	}
+	requireUnmounted()
+
+	require.NoError(t, os.Mkdir(dir, 0o700))
+	require.Empty(t, listed(t, d))
+	require.NoError(t, d.Put(t.Context(), "a/b", nil))
+
+	require.NoError(t, os.RemoveAll(d.root)) // the mount point stays
+	requireUnmounted()
 }
 
 func TestListSortsFullNames(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/store/checkpoint"
@@ -115,10 +116,28 @@ func same(last, next *tiered.Manifest) bool {
 // checkOwner fails if a later master, or a restored replica group, has taken the bucket over.
 func (m *term) checkOwner(ctx context.Context) error {
 	all, err := tiered.Manifests(ctx, m.bucket)
-	if err != nil || len(all) == 0 {
+	if err != nil {
 		return err
 	}
+	if len(all) == 0 {
+		return m.checkLocation(ctx)
+	}
 	return checkWriter(m.writer, all[len(all)-1].Name)
+}
+
+// checkLocation fails if a prefix without manifests has none of the archive either, as with a typo or an empty mount point.
+// What is archived there would be lost once the mistake is corrected.
+func (m *term) checkLocation(ctx context.Context) error {
+	c, found := m.catalog.Load(), false
+	if len(c.Files) == 0 || m.deps.Ignore {
+		return nil
+	}
+	err := m.bucket.List(ctx, tiered.ArchiveDir, func(bucket.Object) error { found = true; return nil })
+	if err != nil || found {
+		return err
+	}
+	return fmt.Errorf("tieredStoreUrl has none of the %d archived CommitLog files of this replica group; mount its disk or correct the URL, "+
+		"or set ignoreUnsupportedState=true if they are lost", len(c.Files))
 }
 
 // capture returns the confirmed state, without spans. If the log cannot be confirmed as far as the metadata may need it, the last

@@ -1,7 +1,6 @@
 package manage
 
 import (
-	"fmt"
 	"os"
 	"testing"
 	"time"
@@ -68,9 +67,7 @@ func TestFailingTierFailsHealthButNotStatus(t *testing.T) {
 	c := newSession(t, quoratetest.Start(t, quoratetest.With(map[string]string{"tieredStoreUrl": "file://" + dir, "tieredStoreBackupIntervalMillis": "50"})))
 	c.OK("topic create orders")
 	require.Eventually(t, func() bool { return c.Rows("tier status")[0]["backupTime"] != 0.0 }, time.Minute, 20*time.Millisecond)
-	for n := 0; os.WriteFile(dir, nil, 0o600) != nil; n++ { // a write in progress may create the directory again
-		require.NoError(t, os.Rename(dir, fmt.Sprint(dir, n)))
-	}
+	require.NoError(t, os.Rename(dir, dir+"-unmounted"))
 	c.OK("msg send orders x")
 	c.Await(cli.ExitOK, "tier status", "failing")
 	c.Await(cli.ExitFailed, "cluster health", "the backup or archive fails")
