@@ -93,7 +93,7 @@ func (m *term) round(ctx context.Context, always bool) error {
 	} else {
 		gaps = tiered.Gaps(b.spans, next.Begin, next.End)
 	}
-	if always || len(gaps) > 0 || !same(b.last, next) {
+	if always || len(gaps) > 0 || !same(b.last, next) || !slices.Equal(b.last.Spans, b.spans) {
 		if err := m.checkOwner(ctx); err != nil {
 			return err
 		}
