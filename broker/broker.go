@@ -262,8 +262,12 @@ func (b *Broker) restore() error {
 func (b *Broker) unused() bool { return b.store.Appended().Load() == 0 }
 
 func (b *Broker) search() lost.Search {
+	var queues lost.Queues = b.store
+	if b.cfg.Tier.On() {
+		queues = archivedQueues{b.store}
+	}
 	return lost.Search{
-		Root: b.cfg.Store.RootDir, Queues: b.store, Replica: b.cfg.Replication.Role == Slave,
+		Root: b.cfg.Store.RootDir, Queues: queues, Replica: b.cfg.Replication.Role == Slave,
 		Logger: b.deps.Logger.With("component", "lost"),
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
+	"github.com/quorate/quorate/store"
 )
 
 // openTier precedes the role, because a store that may not lead must not begin an epoch.
@@ -38,6 +39,16 @@ func (b *Broker) openTier(host netip.AddrPort) (err error) {
 
 // statistics is the store for reports, which do not fail with the bucket.
 func (b *Broker) statistics() archive.Statistics { return archive.Statistics{Store: b.messages} }
+
+// archivedQueues assumes that the archive has every message, for decisions that precede the tier's start.
+type archivedQueues struct{ *store.Store }
+
+func (q archivedQueues) QueueBounds(topic string, queueID int32) (minOffset, maxOffset int64) {
+	if minOffset, maxOffset = q.Store.QueueBounds(topic, queueID); archive.Covers(topic) {
+		minOffset = 0
+	}
+	return minOffset, maxOffset
+}
 
 func (b *Broker) tierState() derived {
 	d := derived{name: "archive"}

@@ -24,6 +24,7 @@ func (q topicQueues) CleanUnusedTopics(keep map[string]bool) (int, error) {
 	if !b.role.Replica() && b.authority != nil && !b.whole.Load() {
 		return 0, protocol.Errorf(protocol.ServiceNotAvailable, "this broker is still becoming master and may not know every topic; retry")
 	}
+	q.keepArchived(keep)
 	for more := b.role.Replica(); more; { // further topics may arrive meanwhile
 		more = false
 		for name := range q.Topics() {
@@ -39,6 +40,17 @@ func (q topicQueues) CleanUnusedTopics(keep map[string]bool) (int, error) {
 		}
 	}
 	return q.Store.CleanUnusedTopics(keep)
+}
+
+// keepArchived spares the topics that an archive may have. Without a deletion record, a queue that started again at offset 0
+// would collide with its archived messages.
+func (q topicQueues) keepArchived(keep map[string]bool) {
+	for name := range q.Topics() {
+		if !keep[name] && q.broker.cfg.Tier.On() && archive.Covers(name) {
+			keep[name] = true
+			q.broker.logger.Warn("keeping an unused topic, because the archive may have its messages", "topic", name, "remedy", "quorate topic delete "+name)
+		}
+	}
 }
 
 func (b *Broker) masterHasTopic(name string) (bool, error) {
