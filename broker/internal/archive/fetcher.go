@@ -167,6 +167,14 @@ func (f *fetcher) recentFailure() error {
 	return f.failure
 }
 
+// Stalled fails if a message is no longer local and the bucket does not respond, for callers that must not wait at all.
+func (s *Store) Stalled(topic string, queueID int32, offset int64) error {
+	if local, _ := s.Store.QueueBounds(topic, queueID); offset < local && s.Keeps(topic) && s.fetcher.stalled() {
+		return errSlow
+	}
+	return nil
+}
+
 // stalledWaitMax replaces waitMax for lookups while the bucket stalls. Their callers have other work, such as retrying local messages.
 const stalledWaitMax = 100 * time.Millisecond
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/limit"
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
@@ -37,6 +38,8 @@ func (s *state) runRevival(ctx context.Context) {
 			s.mu.Lock()
 			s.postpone(c, nowMillis()+upkeepPeriod.Milliseconds())
 			s.mu.Unlock()
+		}
+		if failed != nil && !errors.Is(failed, archive.ErrUnavailable) { // the bucket does not hold up local messages
 			pause(ctx, importPoll, nil)
 		}
 	}
@@ -95,6 +98,9 @@ func (s *state) park(ctx context.Context, source logread.Source, cause error) er
 // retry appends the copy and then the ack of the original, with no other POP record between them. If the log ends between
 // the two, finishRevival finds the copy's stamp.
 func (s *state) retry(c *checkpoint, source logread.Source) error {
+	if err := s.Archive.Stalled(source.Topic, source.QueueID, source.Offset); err != nil {
+		return err
+	}
 	stored, release, err := logread.ReadAt(s.Archive, source)
 	if err != nil {
 		return err
