@@ -94,6 +94,10 @@ func (b tierBroker) Supported() error { return b.groupSupports(feature.Tier) }
 
 func (b tierBroker) DeletionsApplied() (int64, error) { return b.deleting.Applied() }
 
+func (b tierBroker) DeletionForced() bool { return b.deletionForced() }
+
+func (b tierBroker) ReportLoss(outcome string, cause error) { b.parked.Report(1, outcome, cause) }
+
 func (b tierBroker) Writer() *write.Pipeline { return b.pipeline }
 
 // backedUpFiles lists the files in config/ that a backup has. It names each, because others there hold keys or are the operator's.

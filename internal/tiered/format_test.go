@@ -166,11 +166,10 @@ func TestRecordsAreCheckedHoweverTheLogIsCut(t *testing.T) {
 		if damage {
 			log[rapid.SampledFrom(bodies).Draw(t, "at")] ^= 1
 		}
-		check, failures := recordCheck{fileSize: fileSize}, 0
+		check, failures := NewRecordCheck(fileSize, 0), 0
 		for at := int64(0); at < int64(len(log)); {
 			end := min(at+rapid.Int64Range(1, fileSize).Draw(t, "piece"), (at/fileSize+1)*fileSize, int64(len(log)))
-			if err := check.take(Link{From: at, To: end}, log[at:end]); err != nil {
-				require.ErrorIs(t, err, ErrDamaged)
+			if check.Take(at, log[at:end]) != nil {
 				failures++
 			}
 			at = end

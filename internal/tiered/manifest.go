@@ -49,7 +49,10 @@ type Manifest struct {
 	FileSize int64           `json:"fileSize"`
 	Epochs   []ha.EpochEntry `json:"epochs"`
 	// Spans cover the log from Begin to End, in order.
-	Spans   []Span   `json:"spans"`
+	Spans []Span `json:"spans"`
+	// Invalid has the first invalid record of each file that was uploaded with one.
+	Invalid []InvalidRecord `json:"invalid,omitempty"`
+
 	Catalog *Catalog `json:"catalog"`
 
 	// Files are the store's metadata files, by their path below its root.

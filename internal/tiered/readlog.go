@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/internal/bucket"
-	"github.com/quorate/quorate/message"
 )
 
 // readAhead is how many pieces are fetched at once.
@@ -30,7 +29,7 @@ func (j *job) readLog(ctx context.Context, write func(offset int64, data []byte)
 		err  error
 	}
 	var ahead []chan fetched
-	records := recordCheck{fileSize: j.manifest.FileSize, next: j.LogBegin}
+	records := NewRecordCheck(j.manifest.FileSize, j.LogBegin)
 	for i, l := range j.chain {
 		for _, next := range j.chain[i+len(ahead) : min(i+readAhead, len(j.chain))] {
 			done := make(chan fetched, 1)
@@ -41,13 +40,11 @@ func (j *job) readLog(ctx context.Context, write func(offset int64, data []byte)
 			})
 		}
 		got := <-ahead[0]
-		if ahead = ahead[1:]; got.err == nil {
-			got.err = records.take(l, got.data)
-		}
 		var err error
-		if got.err != nil {
+		if ahead = ahead[1:]; got.err != nil {
 			err = failed(finding{err: got.err, logEnd: l.To})
 		} else {
+			j.noteInvalid(l, records.Take(l.From, got.data))
 			err = write(l.From, got.data)
 		}
 		if err != nil {
@@ -57,6 +54,14 @@ func (j *job) readLog(ctx context.Context, write func(offset int64, data []byte)
 		j.count(l.Piece.Size())
 	}
 	return nil
+}
+
+// noteInvalid reports a record, if there is one. A restore keeps it, because the broker ran with those bytes.
+func (j *job) noteInvalid(l Link, r *InvalidRecord) {
+	if r != nil {
+		j.Damage = append(j.Damage,
+			damaged(l.Piece.Name(), "the record at CommitLog offset %d was invalid when it was uploaded: %s", r.Offset, r.Reason).Error())
+	}
 }
 
 // readLink returns a link's bytes. A running master may have replaced its piece with a longer one.
@@ -78,52 +83,4 @@ func (j *job) readLink(ctx context.Context, l Link) (data []byte, err error) {
 		l = now[0]
 	}
 	return nil, err
-}
-
-// recordCheck finds the damage that a log already had on the master's disk. After a gap or damage, it resumes at the next file.
-type recordCheck struct {
-	fileSize int64
-	next     int64  // where the next record begins
-	partial  []byte // its bytes from earlier pieces
-	count    int64
-}
-
-func (c *recordCheck) take(l Link, data []byte) error {
-	if c.next+int64(len(c.partial)) < l.From {
-		c.skipFile(l.From - 1)
-	}
-	if c.next >= l.To {
-		return nil
-	}
-	rest := data[max(c.next-l.From, 0):]
-	if len(c.partial) > 0 {
-		c.partial = append(c.partial, rest...)
-		rest = c.partial
-	}
-	for len(rest) >= message.BlankSize {
-		size, magic := message.RecordHead(rest)
-		if magic == message.MagicBlank {
-			c.skipFile(c.next)
-			return nil
-		}
-		if message.IsRecordMagic(magic) && int(size) > len(rest) && int64(size) <= c.fileSize-c.next%c.fileSize {
-			break
-		}
-		r, err := message.DecodeRecord(rest, true)
-		if err == nil && r.PhysicalOffset != c.next {
-			err = fmt.Errorf("it has offset %d", r.PhysicalOffset)
-		}
-		if at := c.next; err != nil {
-			c.skipFile(at)
-			return damaged(l.Piece.Name(), "the record at CommitLog offset %d was invalid when it was uploaded: %v", at, err)
-		}
-		c.next, c.count, rest = c.next+int64(r.Size), c.count+1, rest[r.Size:]
-	}
-	c.partial = append(c.partial[:0], rest...)
-	return nil
-}
-
-// skipFile moves to the end of the file that has an offset.
-func (c *recordCheck) skipFile(offset int64) {
-	c.next, c.partial = (offset/c.fileSize+1)*c.fileSize, nil
 }

@@ -28,7 +28,7 @@ type Report struct {
 	ArchivedFiles             int
 	// Objects and Bytes count what was read.
 	Objects, Bytes int64
-	// Damage has a line for each damaged or missing object that Verify found.
+	// Damage has a line for each invalid record, and for each damaged or missing object that Verify found.
 	Damage []string
 }
 
@@ -163,7 +163,7 @@ func (j *job) verifyFile(ctx context.Context, f *File, note func(finding) error)
 	if err != nil {
 		return note(finding{err: err, object: f.indexName()})
 	}
-	j.count(f.FenceBytes+f.DirectoryBytes)
+	j.count(f.FenceBytes + f.DirectoryBytes)
 	for n, t := range tables {
 		content := make([]byte, t.size())
 		if err = j.bucket.Get(ctx, f.keysName(n), 0, content); err == nil {

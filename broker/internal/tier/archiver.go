@@ -184,10 +184,16 @@ func (m *term) copyQueue(ctx context.Context, p *plan, index int, b *tiered.Buil
 	name := p.dir.Topics[q.Topic]
 	var got store.GetResult
 	for offset := q.Start; offset < q.End && ctx.Err() == nil; offset = got.NextBegin {
-		if err := m.deps.Store.Get(name, q.ID, offset, int(min(q.End-offset, readBytes)), readBytes, nil, &got); err != nil {
+		err := m.deps.Store.Get(name, q.ID, offset, int(min(q.End-offset, readBytes)), readBytes, nil, &got)
+		if errors.Is(err, store.ErrCorrupt) && m.deps.Broker.DeletionForced() {
+			m.deps.Broker.ReportLoss(fmt.Sprintf("the disk is nearly full, so the archive leaves out message %d of %s/%d", offset, name, q.ID), err)
+			got.NextBegin = offset + 1
+			continue
+		}
+		if err != nil {
 			return err
 		}
-		err := addRecords(b, index, got.Views, p)
+		err = addRecords(b, index, got.Views, p)
 		got.Release()
 		moved := got.Expired || got.NextBegin <= offset || got.Status != store.Found && got.Status != store.NoMatchedMessage
 		switch {

@@ -39,6 +39,9 @@ type backup struct {
 	last   *tiered.Manifest
 	kept   []stored // this writer's manifests, the oldest first
 	floors floors
+
+	records *tiered.RecordCheck // of what is uploaded; nil at first
+	invalid []tiered.InvalidRecord
 }
 
 // stored is what decides which objects a manifest needs.
@@ -57,15 +60,22 @@ func (m *term) backupInterval() time.Duration {
 	return cmp.Or(m.live.Load().BackupInterval, catalogInterval)
 }
 
-// keepPieces takes over those parts of spans that the bucket really has.
-func (m *term) keepPieces(ctx context.Context, spans []tiered.Span) error {
+// keepPieces takes over a manifest's pieces up to a record's offset, as far as the bucket really has them. A file with an invalid record
+// is uploaded again, because this broker's copy may be intact.
+func (m *term) keepPieces(ctx context.Context, last *tiered.Manifest, end int64) error {
+	size := m.deps.Store.FileSize()
+	spans := tiered.Clip(last.Spans, m.deps.Store.Begin(), end)
+	for _, r := range last.Invalid {
+		file := r.Offset / size * size
+		spans = slices.Concat(tiered.Clip(spans, 0, file), tiered.Clip(spans, file+size, end))
+	}
 	chain, err := tiered.Chain(ctx, m.bucket, spans)
 	if err != nil {
 		return err
 	}
 	m.backup.turn.Lock()
 	defer m.backup.turn.Unlock()
-	m.backup.spans = tiered.Covered(chain)
+	m.backup.spans, m.backup.records = tiered.Covered(chain), tiered.NewRecordCheck(size, end)
 	m.pieces.Store(int64(len(chain)))
 	return nil
 }
@@ -226,9 +236,13 @@ func (m *term) upload(ctx context.Context, gaps []tiered.Span) error {
 			if err := m.readLog(ctx, buffer, p.From); err != nil {
 				return err
 			}
+			if err := m.checkUpTo(ctx, at); err != nil {
+				return err
+			}
 			if err := m.bucket.Put(ctx, p.Name(), p.Seal(buffer)); err != nil {
 				return err
 			}
+			m.checkRecords(at, buffer[at-p.From:])
 			b.spans, b.tail = tiered.Insert(b.spans, tiered.Span{Writer: m.writer, From: at, To: p.To}), p
 			if !extends {
 				m.pieces.Add(1)
@@ -239,6 +253,35 @@ func (m *term) upload(ctx context.Context, gaps []tiered.Span) error {
 	}
 	return nil
 }
+
+// checkUpTo prepares the check of the records from an offset on, which may be within one.
+func (m *term) checkUpTo(ctx context.Context, offset int64) error {
+	b, size := &m.backup, m.deps.Store.FileSize()
+	if b.records != nil && b.records.End() == offset {
+		return nil
+	}
+	b.records = tiered.NewRecordCheck(size, offset/size*size)
+	buffer := make([]byte, min(offset%size, smallPiece))
+	for at := b.records.End(); at < offset; at = b.records.End() {
+		part := buffer[:min(offset-at, smallPiece)]
+		if err := m.readLog(ctx, part, at); err != nil {
+			return err
+		}
+		b.records.Take(at, part) // these bytes are not uploaded
+	}
+	return nil
+}
+
+// checkRecords notes an invalid record. The backup continues, because the records after it are needed too.
+func (m *term) checkRecords(from int64, data []byte) {
+	b := &m.backup
+	if r := b.records.Take(from, data); r != nil && !slices.Contains(b.invalid, *r) {
+		m.deps.Logger.Error("backing up a corrupt record; "+repairAdvice, "offset", r.Offset, "error", r.Reason)
+		b.invalid = append(b.invalid, *r)
+	}
+}
+
+const repairAdvice = "switch the master, or run quorate store repair --from"
 
 func (m *term) readLog(ctx context.Context, into []byte, offset int64) error {
 	n, err := m.deps.Store.Read(into, offset)
@@ -256,7 +299,8 @@ func (m *term) readLog(ctx context.Context, into []byte, offset int64) error {
 func (m *term) putManifest(ctx context.Context, next *tiered.Manifest) error {
 	b := &m.backup
 	b.serial++
-	next.Name, next.Spans = m.writer.ManifestName(b.serial), slices.Clone(b.spans)
+	b.invalid = slices.DeleteFunc(b.invalid, func(r tiered.InvalidRecord) bool { return r.Offset < next.Begin || next.Time == 0 })
+	next.Name, next.Spans, next.Invalid = m.writer.ManifestName(b.serial), slices.Clone(b.spans), slices.Clone(b.invalid)
 	content, err := next.Encode()
 	if err != nil {
 		return err
@@ -265,6 +309,7 @@ func (m *term) putManifest(ctx context.Context, next *tiered.Manifest) error {
 		return err
 	}
 	b.last, b.kept = next, append(b.kept, stored{next.Name, next.Begin, next.Catalog.Seq})
+	m.invalid.Store(&next.Invalid)
 	if m.spanBytes.Store(next.End - next.Begin); next.Time == 0 {
 		m.spanBytes.Store(0)
 	}

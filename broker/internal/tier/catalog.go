@@ -246,7 +246,7 @@ func (t *Tier) settle(ctx context.Context, end int64) error {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	if err := t.deps.Store.Dispatched().Wait(ctx, end); err != nil {
-		return fmt.Errorf("the CommitLog is not confirmed; check the replicas: %w", err)
+		return fmt.Errorf("the CommitLog is not confirmed; check the replicas, and free some space on one whose disk is full: %w", err)
 	}
 	return t.CatchUp()
 }

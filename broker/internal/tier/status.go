@@ -2,6 +2,7 @@ package tier
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -56,6 +57,9 @@ func (m *term) describe(s *protocol.TierStatus) (failures []string) {
 	if s.BackupIntervalMillis > 0 {
 		s.BackupTime = m.backupTime.Load()
 		s.BackupAgeMillis = max(m.deps.Now().UnixMilli()-cmp.Or(s.BackupTime, m.began.UnixMilli()), 0)
+	}
+	if invalid := m.invalid.Load(); invalid != nil && len(*invalid) > 0 {
+		failures = append(failures, fmt.Sprintf("backup: it has a corrupt record at CommitLog offset %d; %s", (*invalid)[0].Offset, repairAdvice))
 	}
 	var seen []string
 	for job := range m.failures {

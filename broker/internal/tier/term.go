@@ -48,6 +48,7 @@ type term struct {
 	backupTime atomic.Int64
 	pieces     atomic.Int64
 	spanBytes  atomic.Int64
+	invalid    atomic.Pointer[[]tiered.InvalidRecord] // of the last manifest
 
 	claiming lifecycle.SlowMutex
 	writer   tiered.Writer // set once by claim
@@ -99,7 +100,7 @@ func (m *term) repeat(ctx context.Context, job int, first time.Duration, interva
 		m.report(job, err)
 		switch {
 		case errors.Is(err, store.ErrCorrupt):
-			lifecycle.Sleep(ctx, corruptPause)
+			m.pauseUnlessForced(ctx)
 		case err != nil && job != deletionJob: // a deletion round lists the whole bucket
 			lifecycle.Sleep(ctx, backoff)
 			backoff = min(2*backoff, backoffMax)
@@ -109,6 +110,15 @@ func (m *term) repeat(ctx context.Context, job int, first time.Duration, interva
 			backoff = backoffMin
 			for time.Since(began) < interval() && lifecycle.Sleep(ctx, min(interval()-time.Since(began), time.Second)) { //nolint:revive // the interval may change
 			}
+		}
+	}
+}
+
+// pauseUnlessForced waits for corruptPause, or until the archive may leave corrupt records out.
+func (m *term) pauseUnlessForced(ctx context.Context) {
+	for waited := time.Duration(0); waited < corruptPause && lifecycle.Sleep(ctx, backoffMax); waited += backoffMax {
+		if m.deps.Broker.DeletionForced() {
+			return
 		}
 	}
 }
@@ -242,7 +252,7 @@ func (m *term) takeOver(ctx context.Context, last *tiered.Manifest) error {
 	} else {
 		m.backupTime.Store(last.Time)
 	}
-	return m.keepPieces(ctx, tiered.Clip(last.Spans, log.Begin(), shared))
+	return m.keepPieces(ctx, last, shared)
 }
 
 // diverge follows an election that lost confirmed records, of which the bucket has some. It protects those objects for a while, and

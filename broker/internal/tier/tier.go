@@ -32,6 +32,10 @@ type Broker interface {
 	Metadata() (map[string][]byte, error)
 	// DeletionsApplied returns a CommitLog offset up to which the store and the topics reflect every deletion.
 	DeletionsApplied() (int64, error)
+	// DeletionForced reports whether the disk is so full that retention cannot wait for a repair.
+	DeletionForced() bool
+	// ReportLoss counts and logs a message that consumers will not get.
+	ReportLoss(outcome string, cause error)
 	// Writer is the write path, which opens after the tier.
 	Writer() *write.Pipeline
 }

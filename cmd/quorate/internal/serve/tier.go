@@ -88,6 +88,24 @@ func describeBackup(r tiered.Report) []string {
 		fmt.Sprintf("  read         %d objects, %s", r.Objects, cli.Size(r.Bytes)))
 }
 
+// describeReport is describeBackup with the damage.
+func describeReport(r tiered.Report) []string {
+	lines := describeBackup(r)
+	for _, damage := range r.Damage {
+		lines = append(lines, "  damage       "+terminal.Line(damage))
+	}
+	return lines
+}
+
+// emitReport prints a result, and fails if the report has damage.
+func emitReport(cmd *cobra.Command, r tiered.Report, result cli.Fields, lines []string) error {
+	result["damage"] = append([]string{}, r.Damage...)
+	if err := cli.Emit(cmd, result, "%s", strings.Join(lines, "\n")); err != nil || len(r.Damage) == 0 {
+		return err
+	}
+	return cli.ErrReported
+}
+
 // NewTierVerify is tier verify.
 func NewTierVerify() *cobra.Command {
 	var j tierJob
@@ -108,16 +126,8 @@ func NewTierVerify() *cobra.Command {
 			if len(report.Damage) > 0 {
 				verdict = "objects are damaged or missing"
 			}
-			lines := append([]string{fmt.Sprintf("%s at %s: %s", j.cfg.Identity.Name, j.cfg.Tier.Bucket.URL, verdict)}, describeBackup(report)...)
-			for _, damage := range report.Damage {
-				lines = append(lines, "  damage       "+terminal.Line(damage))
-			}
-			result := j.fields(report)
-			result["damage"] = append([]string{}, report.Damage...)
-			if err := cli.Emit(cmd, result, "%s", strings.Join(lines, "\n")); err != nil || len(report.Damage) == 0 {
-				return err
-			}
-			return cli.ErrReported
+			lines := append([]string{fmt.Sprintf("%s at %s: %s", j.cfg.Identity.Name, j.cfg.Tier.Bucket.URL, verdict)}, describeReport(report)...)
+			return emitReport(cmd, report, j.fields(report), lines)
 		},
 	}
 	j.addFlags(cmd)
@@ -147,13 +157,16 @@ func NewTierRestore() *cobra.Command {
 				return j.failure("restore", err)
 			}
 			result, steps := j.fields(report), j.nextSteps()
+			if len(report.Damage) > 0 {
+				steps = append([]string{corruptRecordStep}, steps...)
+			}
 			result["store"], result["nextSteps"] = j.cfg.Store.RootDir, steps
-			lines := append([]string{fmt.Sprintf("restored %s into %s", j.cfg.Identity.Name, j.cfg.Store.RootDir)}, describeBackup(report)...)
+			lines := append([]string{fmt.Sprintf("restored %s into %s", j.cfg.Identity.Name, j.cfg.Store.RootDir)}, describeReport(report)...)
 			lines = append(lines, "The store has everything that was confirmed before the backup time. Next:")
 			for i, step := range steps {
 				lines = append(lines, fmt.Sprintf("  %d. %s", i+1, step))
 			}
-			return cli.Emit(cmd, result, "%s", strings.Join(lines, "\n"))
+			return emitReport(cmd, report, result, lines)
 		},
 	}
 	j.addFlags(cmd)
@@ -168,6 +181,9 @@ func (j *tierJob) takeOverWarnings() []string {
 	return []string{fmt.Sprintf("the restored broker takes %s over: any group %s that still runs stops backing up and archiving, "+
 		"and may lose its archive; for a drill, set tieredStoreReadOnly=true", j.cfg.Tier.Bucket.URL, j.cfg.Identity.Name)}
 }
+
+const corruptRecordStep = "A corrupt record stops the first start. If only its body is damaged, set checkCRCOnRecover=false for that start; " +
+	"otherwise see quorate store repair."
 
 func (j *tierJob) nextSteps() (steps []string) {
 	name, start := j.cfg.Identity.Name, "quorate broker -c "+shellWord(j.flags.file)
