@@ -30,7 +30,8 @@ func (e *Engine) administered(ctx context.Context) (*state, error) {
 	if s := e.current.Load(); s != nil {
 		return s, nil
 	}
-	if _, err := e.Role.Current(); err == nil && e.used() {
+	_, journalEnd := e.Store.QueueBounds(e.findReviveTopic(), journalQueue) // a replica may have records that have expired here
+	if _, err := e.Role.Current(); err == nil && journalEnd > 0 {
 		return e.loaded(ctx)
 	}
 	return nil, nil //nolint:nilnil // having no state is not an error
