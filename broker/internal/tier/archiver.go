@@ -149,11 +149,22 @@ func classesOf(hours []int64) []int64 {
 	return classes
 }
 
+// mayCommit fails for the lasting reasons for which a change of the catalog would fail.
+func (m *term) mayCommit(ctx context.Context) error {
+	if err := m.deps.Broker.Supported(); err != nil {
+		return err
+	}
+	return m.commit(ctx, func(*tiered.Catalog) []tiered.Change { return nil })
+}
+
 func (m *term) uploadFile(ctx context.Context, p *plan, classes []int64, attempt int64) (*tiered.File, error) {
 	if err := m.claim(ctx); err != nil {
 		return nil, err
 	}
 	if err := m.checkOwner(ctx); err != nil {
+		return nil, err
+	}
+	if err := m.mayCommit(ctx); err != nil { // or each attempt would leave a copy
 		return nil, err
 	}
 	b := tiered.NewBuilder(m.writer.FileName(p.begin, attempt), p.begin, p.end, &p.dir, func(name string, content []byte) error {
