@@ -30,20 +30,35 @@ func damaged(name, format string, args ...any) error {
 }
 
 // Writer names one term of one master. Every object's name has it, so two masters never write the same name. Writers sort by
-// generation, then by epoch.
+// generation, then by epoch, then by the restarts within it.
 type Writer string
 
 const (
 	generationDigits = 16
 	epochDigits      = 10
+	restartDigits    = 6
 	randomLetters    = 8
-	rankBytes        = generationDigits + 1 + epochDigits
+	termBytes        = generationDigits + 1 + epochDigits
+	rankBytes        = termBytes + restartDigits
 	writerBytes      = rankBytes + 1 + randomLetters
 )
 
 // NewWriter returns a name that was never used.
 func NewWriter(generation int64, epoch ha.MasterEpoch) Writer {
-	return Writer(fmt.Sprintf("%0*d-%0*d-%s", generationDigits, generation, epochDigits, epoch, strings.ToLower(rand.Text()[:randomLetters])))
+	return writerIn(fmt.Sprintf("%0*d-%0*d", generationDigits, generation, epochDigits, epoch), 0)
+}
+
+func writerIn(term string, restarts int) Writer {
+	return Writer(fmt.Sprintf("%s%0*d-%s", term, restartDigits, restarts, strings.ToLower(rand.Text()[:randomLetters])))
+}
+
+// Resuming returns the successor of other if that has w's generation and epoch, and otherwise w.
+func (w Writer) Resuming(other Writer) Writer {
+	restarts, _ := strconv.Atoi(string(other[termBytes:rankBytes])) // valid has checked the digits
+	if next := writerIn(string(other[:termBytes]), restarts+1); w[:termBytes] == other[:termBytes] && next.valid() {
+		return next
+	}
+	return w
 }
 
 // WriterOf returns who wrote an object. ok is false for a name that no broker writes.
@@ -65,7 +80,7 @@ func (w Writer) Generation() int64 {
 	return n
 }
 
-// Before reports whether w has an earlier generation than other, or an earlier epoch in the same one.
+// Before reports whether w has an earlier generation than other, an earlier epoch in the same one, or fewer restarts in that.
 func (w Writer) Before(other Writer) bool { return w[:rankBytes] < other[:rankBytes] }
 
 // ManifestName names a writer's manifest with a serial number.

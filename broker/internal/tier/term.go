@@ -182,9 +182,20 @@ func (m *term) claim(ctx context.Context) error {
 	if m.catalog.Load().Incomplete {
 		return errIncomplete
 	}
-	m.writer = tiered.NewWriter(m.catalog.Load().Generation, m.epoch)
+	m.writer = m.writerAfter(last)
 	m.deps.Logger.Info("writing to tiered storage", "url", m.cfg.Bucket.URL, "writer", string(m.writer))
 	return nil
+}
+
+// writerAfter returns a new name for this master. last may be nil. Without leases, an elected master keeps its epoch over a restart, and
+// then follows itself. Static masters of one epoch are different brokers.
+func (m *term) writerAfter(last *tiered.Manifest) tiered.Writer {
+	w := tiered.NewWriter(m.catalog.Load().Generation, m.epoch)
+	if last == nil || m.deps.Static {
+		return w
+	}
+	previous, _ := tiered.WriterOf(last.Name) // a listed manifest has one
+	return w.Resuming(previous)
 }
 
 // newestManifest skips damaged ones, which this master's first manifest replaces. It returns nil if the prefix is unused.
@@ -239,7 +250,7 @@ func (m *term) takeOver(ctx context.Context, last *tiered.Manifest) error {
 		}
 		sameLog = true
 	}
-	if err := checkWriter(tiered.NewWriter(m.catalog.Load().Generation, m.epoch), last.Name); err != nil || !sameLog {
+	if err := checkWriter(m.writerAfter(last), last.Name); err != nil || !sameLog {
 		return err
 	}
 	if shared < last.End {
