@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/store/index"
 )
 
-// Builder writes the archive of one CommitLog file. Besides the directory, it holds one data object and one key table in memory.
+// Builder writes the archive of one CommitLog file. Besides the directory, it holds one object and the entries of one key table in memory.
 type Builder struct {
 	file File
 	dir  *Directory
@@ -113,6 +113,9 @@ func (b *Builder) addKeys(r *message.Record) error {
 	if len(b.entries) > tableEntries-recordEntriesMax {
 		return b.flushKeys()
 	}
+	if len(b.entries) > recordEntriesMax { // in one step, which leaves no large garbage
+		b.entries = slices.Grow(b.entries, tableEntries-len(b.entries))
+	}
 	return nil
 }
 
@@ -120,9 +123,12 @@ func (b *Builder) flushKeys() error {
 	if len(b.entries) == 0 {
 		return nil
 	}
+	if err := b.flushData(); err != nil { // the table takes its buffer
+		return err
+	}
 	slices.Sort(b.entries)
 	entries, name := slices.Compact(b.entries), b.file.keysName(len(b.tables))
-	content, table := appendTable(name, make([]byte, 0, (len(entries)/pageEntries+1)*pageBytes), entries)
+	content, table := appendTable(name, b.data, entries)
 	b.entries, b.tables = b.entries[:0], append(b.tables, table)
 	b.file.KeyObjects, b.file.KeyBytes = len(b.tables), b.file.KeyBytes+int64(len(content))
 	return b.put(name, content)
@@ -130,9 +136,6 @@ func (b *Builder) flushKeys() error {
 
 // Finish writes the last objects, and returns the file's entry for the catalog.
 func (b *Builder) Finish() (File, error) {
-	if err := b.flushData(); err != nil {
-		return File{}, err
-	}
 	if err := b.flushKeys(); err != nil {
 		return File{}, err
 	}
