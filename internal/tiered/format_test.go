@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-const testWriter Writer = "0000000000000001-0000000002-abcdefgh"
+const testWriter Writer = "0000000000000001-0000000002000000-abcdefgh"
 
 var host = netip.MustParseAddrPort("127.0.0.1:10911")
 

@@ -191,11 +191,16 @@ func (m *term) claim(ctx context.Context) error {
 // then follows itself. Static masters of one epoch are different brokers.
 func (m *term) writerAfter(last *tiered.Manifest) tiered.Writer {
 	w := tiered.NewWriter(m.catalog.Load().Generation, m.epoch)
-	if last == nil || m.deps.Static {
+	if last == nil || m.deps.Static || !m.hasEpochOf(last) {
 		return w
 	}
 	previous, _ := tiered.WriterOf(last.Name) // a listed manifest has one
 	return w.Resuming(previous)
+}
+
+// hasEpochOf reports whether the log has the epoch in which a manifest was written, from the same offset.
+func (m *term) hasEpochOf(last *tiered.Manifest) bool {
+	return len(last.Epochs) == 0 || slices.Contains(m.deps.Store.History().Entries(), last.Epochs[len(last.Epochs)-1])
 }
 
 // newestManifest skips damaged ones, which this master's first manifest replaces. It returns nil if the prefix is unused.
@@ -254,7 +259,7 @@ func (m *term) takeOver(ctx context.Context, last *tiered.Manifest) error {
 		return err
 	}
 	if shared < last.End {
-		if m.deps.Static && len(last.Epochs) > 0 && !slices.Contains(log.History().Entries(), last.Epochs[len(last.Epochs)-1]) {
+		if m.deps.Static && !m.hasEpochOf(last) {
 			return fmt.Errorf("%s is from a master that this broker never followed, and has messages that this broker lacks; %s", last.Name, takeOverAdvice)
 		}
 		if err := m.diverge(ctx, last, shared); err != nil {

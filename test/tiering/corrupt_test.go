@@ -1,0 +1,101 @@
+package tiering
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/store/segment"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+// corrupt flips a bit of the message with an id, in a broker's first CommitLog file.
+func (s *site) corrupt(n *cluster.Node, id string) {
+	name := storeDir + "/commitlog/" + segment.Name(0)
+	content, err := vfs.ReadFile(n.Disk, name)
+	require.NoError(s, err)
+	at := bytes.Index(content, []byte(id+" x")) + 100
+	f, err := n.Disk.Open(name)
+	require.NoError(s, err)
+	_, err = f.WriteAt([]byte{content[at] ^ 1}, int64(at))
+	require.NoError(s, err)
+	require.NoError(s, f.Close())
+}
+
+func TestTheArchiveLeavesACorruptRecordOutOnceTheDiskIsFull(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		ids := s.sendMany("T", "a", 10)
+		s.awaitBackup()
+		s.inject(refuse)
+		ids = append(ids, s.sendMany("T", "b", 400)...)
+		end := s.roll()
+		s.master.Stop()
+		s.corrupt(s.master, "a3")
+		s.inject(nil)
+		s.master.Start()
+		s.awaitError("corrupt")
+		s.clean(s.master)
+		require.Zero(t, s.logBegin(s.master))
+
+		s.fill(s.master)
+		s.sendUntilRefused()
+		s.awaitSend()
+		cluster.Wait(t, func() bool { s.clean(s.master); return s.logBegin(s.master) >= end })
+		require.Equal(t, slices.Delete(ids, 3, 4), s.read("T", 0))
+		require.Contains(t, s.master.Log(), "leaves out message 3 of T/0")
+	})
+}
+
+func TestABackupWithACorruptRecordIsReportedAndRestored(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, cluster.Keys{"tieredStoreUrl": "", "tieredStoreFileReservedTime": "0"})
+		ids := s.sendMany("T", "a", 400)
+		s.master.Stop()
+		s.corrupt(s.master, "a3")
+		s.master.Keys["tieredStoreUrl"] = "file:///bucket"
+		s.master.Start()
+		s.awaitError("backup: it has a corrupt record")
+		s.destroy()
+
+		s.master = s.newBroker()
+		report, err := tiered.Restore(t.Context(), s.objects, storeOf(s.master), tiered.Options{})
+		require.NoError(t, err)
+		require.Len(t, report.Damage, 1)
+		require.ErrorContains(t, s.master.Launch(), "corrupt")
+		s.master.Keys["checkCRCOnRecover"] = "false"
+		s.master.Start()
+		require.Equal(t, ids[4:], s.read("T", 4))
+	})
+}
+
+func TestASwitchOfTheMasterRepairsACorruptRecordInTheBackup(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := controlled(rig, cluster.Keys{"tieredStoreUrl": ""})
+		s.sendMany("T", "a", 400)
+		for _, n := range s.Nodes {
+			n.Stop()
+			n.Keys["tieredStoreUrl"] = "file:///bucket"
+		}
+		s.inject(refuse)
+		s.Nodes[0].Start()
+		s.Nodes[1].Start()
+		s.findMaster()
+		s.corrupt(s.master, "a3")
+		s.inject(nil)
+		s.awaitError("backup: it has a corrupt record")
+
+		s.master.Kill()
+		s.Leader()
+		s.newBroker().Start()
+		s.findMaster()
+		s.awaitBackup()
+		s.age(0)
+		require.Empty(t, s.status().Error)
+		s.requireIntact()
+	})
+}

@@ -1,0 +1,96 @@
+package tiering
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+// fill lets another program take the rest of a broker's disk.
+func (s *site) fill(n *cluster.Node) {
+	time.Sleep(30 * time.Second) // the ConsumeQueues are written, and the reserve is allocated
+	disk := n.Disk.(*vfs.Crashable)
+	disk.SetCapacity(disk.Used() + 1)
+	s.Cleanup(func() { disk.SetCapacity(0) })
+}
+
+func (s *site) sendUntilRefused() {
+	cluster.Wait(s, func() bool { return s.try(filler, 0, strings.Repeat("f", 1000)).Code != 0 }, "a refused send")
+}
+
+func (s *site) awaitSend() {
+	s.Helper()
+	for deadline := time.Now().Add(5 * time.Minute); s.try(filler, 0, "x").Code != 0; time.Sleep(time.Second) {
+		require.True(s, time.Now().Before(deadline), "sends do not resume; %s", s.status().Error)
+	}
+}
+
+func TestALoneMasterRestartsOnADiskThatAnOutageHasFilled(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		s.awaitBackup()
+		s.inject(refuse)
+		ids := s.sendMany("T", "a", 400)
+		s.fill(s.master)
+		s.sendUntilRefused()
+		s.master.Kill()
+
+		s.inject(nil)
+		s.master.Start()
+		s.awaitSend()
+		require.Equal(t, ids, s.read("T", 0))
+	})
+}
+
+func TestAReplicaThatHasFilledUpFirstNeedsSomeSpace(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := controlled(rig, cluster.Keys{"slaveTimeout": "1000"})
+		s.awaitBackup()
+		s.inject(refuse)
+		ids := s.sendMany("T", "a", 400)
+		s.fill(s.replica())
+		s.sendUntilRefused()
+		s.inject(nil)
+		s.awaitError("free some space")
+
+		disk := s.replica().Disk.(*vfs.Crashable)
+		disk.SetCapacity(disk.Used() + 2*fileBytes)
+		s.awaitSend()
+		require.Equal(t, ids, s.read("T", 0))
+	})
+}
+
+func TestNothingIsArchivedIntoAnEmptyMountPoint(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		dir := t.TempDir()
+		mount, disk := filepath.Join(dir, "mount"), filepath.Join(dir, "disk")
+		require.NoError(t, os.Mkdir(mount, 0o700))
+		s := newSite(rig, cluster.Keys{"tieredStoreUrl": "file://" + filepath.ToSlash(mount), "brokerRole": "ASYNC_MASTER"})
+		s.Group = rig.StaticGroup("g", 1, s.keys, s.equip, func(_ int, n *cluster.Node) { n.Bucket = nil })
+		s.master = s.Nodes[0]
+		ids := s.sendMany("T", "a", 70)
+		s.expire()
+
+		s.master.Stop()
+		require.NoError(t, os.Rename(mount, disk))
+		require.NoError(t, os.Mkdir(mount, 0o700))
+		s.master.Start()
+		ids = append(ids, s.sendMany("T", "b", 70)...)
+		s.roll()
+		s.awaitError("mount its disk")
+		s.clean(s.master)
+
+		s.master.Stop()
+		require.NoError(t, os.RemoveAll(mount))
+		require.NoError(t, os.Rename(disk, mount))
+		s.master.Start()
+		require.Equal(t, ids, s.read("T", 0))
+	})
+}
