@@ -43,6 +43,9 @@ type Manifest struct {
 	// are then neither Spans nor Files.
 	Time int64 `json:"time"`
 
+	// ReservedHours is the master's tieredStoreFileReservedTime.
+	ReservedHours int64 `json:"reservedHours"`
+
 	// Begin and End are CommitLog offsets.
 	Begin    int64           `json:"begin"`
 	End      int64           `json:"end"`

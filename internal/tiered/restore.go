@@ -226,6 +226,8 @@ func (r *restore) writeFiles(ctx context.Context) error {
 	}
 	files := maps.Clone(m.Files)
 	files[epochsName] = checkpoint.EncodeEpochs(history)
+	// Recovery then neither writes the log again nor takes a corrupt last record for a torn one.
+	files["checkpoint"] = checkpoint.Encode(checkpoint.Checkpoint{Java: checkpoint.Java{Confirm: m.End}, Durable: m.End})
 	if files["config/"+CatalogName], err = json.Marshal(c); err != nil {
 		return err
 	}

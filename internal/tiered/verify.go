@@ -26,6 +26,8 @@ type Report struct {
 	// LogBegin and LogEnd are CommitLog offsets, and Records counts the records between them.
 	LogBegin, LogEnd, Records int64
 	ArchivedFiles             int
+	// ReservedHours is the default retention with which the archive was kept.
+	ReservedHours int64
 	// Objects and Bytes count what was read.
 	Objects, Bytes int64
 	// Damage has a line for each invalid record, and for each damaged or missing object that Verify found.
@@ -49,7 +51,7 @@ func begin(ctx context.Context, b bucket.Bucket, o Options) (j *job, err error) 
 		return j, err
 	}
 	m := j.manifest
-	j.Report = Report{Manifest: m.Name, BackupTime: m.Time, ArchivedFiles: len(m.Catalog.Files)}
+	j.Report = Report{Manifest: m.Name, BackupTime: m.Time, ArchivedFiles: len(m.Catalog.Files), ReservedHours: m.ReservedHours}
 	if m.Time != 0 {
 		j.LogBegin, j.LogEnd = m.Begin, m.End
 	}

@@ -120,7 +120,7 @@ func (m *term) round(ctx context.Context, always bool) error {
 
 func same(last, next *tiered.Manifest) bool {
 	return last != nil && last.Catalog == next.Catalog && (last.Time == 0) == (next.Time == 0) && last.Begin == next.Begin &&
-		maps.EqualFunc(last.Files, next.Files, bytes.Equal)
+		last.ReservedHours == next.ReservedHours && maps.EqualFunc(last.Files, next.Files, bytes.Equal)
 }
 
 // checkOwner fails if a later master, or a restored replica group, has taken the bucket over.
@@ -154,7 +154,7 @@ func (m *term) checkLocation(ctx context.Context) error {
 // metadata stands in, as after a crash, so that what was acknowledged before the stall is backed up. unconfirmed then says why.
 func (m *term) capture(ctx context.Context) (next *tiered.Manifest, unconfirmed, err error) {
 	log, last := m.deps.Store, m.backup.last
-	next = &tiered.Manifest{Begin: log.Begin(), FileSize: log.FileSize()}
+	next = &tiered.Manifest{Begin: log.Begin(), FileSize: log.FileSize(), ReservedHours: m.live.Load().ReservedHours}
 	if m.live.Load().BackupInterval > 0 {
 		next.Time = m.deps.Now().UnixMilli()
 		if next.Files, err = m.metadata(next.Begin); err != nil {

@@ -156,10 +156,7 @@ func NewTierRestore() *cobra.Command {
 			if err != nil {
 				return j.failure("restore", err)
 			}
-			result, steps := j.fields(report), j.nextSteps()
-			if len(report.Damage) > 0 {
-				steps = append([]string{corruptRecordStep}, steps...)
-			}
+			result, steps := j.fields(report), append(j.precautions(report), j.nextSteps()...)
 			result["store"], result["nextSteps"] = j.cfg.Store.RootDir, steps
 			lines := append([]string{fmt.Sprintf("restored %s into %s", j.cfg.Identity.Name, j.cfg.Store.RootDir)}, describeReport(report)...)
 			lines = append(lines, "The store has everything that was confirmed before the backup time. Next:")
@@ -182,8 +179,18 @@ func (j *tierJob) takeOverWarnings() []string {
 		"and may lose its archive; for a drill, set tieredStoreReadOnly=true", j.cfg.Tier.Bucket.URL, j.cfg.Identity.Name)}
 }
 
-const corruptRecordStep = "A corrupt record stops the first start. If only its body is damaged, set checkCRCOnRecover=false for that start; " +
-	"otherwise see quorate store repair."
+// precautions are the steps without which the restored broker would not start, or would lose messages.
+func (j *tierJob) precautions(r tiered.Report) (steps []string) {
+	if own := j.cfg.Live.Tier.ReservedHours; own < r.ReservedHours && !j.cfg.Tier.ReadOnly {
+		steps = append(steps, fmt.Sprintf("Set tieredStoreFileReservedTime=%d on all brokers, as the group had it. With %d, older archived messages are deleted.",
+			r.ReservedHours, own))
+	}
+	if len(r.Damage) > 0 {
+		steps = append(steps, "A corrupt record stops the first start. If only its body is damaged, set checkCRCOnRecover=false for that start; "+
+			"otherwise see quorate store repair.")
+	}
+	return steps
+}
 
 func (j *tierJob) nextSteps() (steps []string) {
 	name, start := j.cfg.Identity.Name, "quorate broker -c "+shellWord(j.flags.file)
@@ -197,7 +204,7 @@ func (j *tierJob) nextSteps() (steps []string) {
 	case j.cfg.Tier.ReadOnly:
 		steps = append(steps, "Check that namesrvAddr and controllerAddr do not name the servers of a running "+name+", and keep tieredStoreReadOnly=true.")
 	case j.cfg.Replication.Controller.Enabled:
-		steps = append(steps, "If the Controllers survived, stop all brokers of the group and run: quorate node forget "+name)
+		steps = append(steps, "If the Controllers survived, stop all brokers of the group and run: quorate node forget "+name+" --controller ADDRESS")
 	case j.cfg.Replication.Role == broker.Slave:
 		steps = append(steps, "Make this broker the master: set brokerId=0 and a master's brokerRole.")
 	}
