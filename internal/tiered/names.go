@@ -37,6 +37,7 @@ const (
 	generationDigits = 16
 	epochDigits      = 10
 	restartDigits    = 6
+	restartsMax      = 999_999
 	randomLetters    = 8
 	termBytes        = generationDigits + 1 + epochDigits
 	rankBytes        = termBytes + restartDigits
@@ -52,14 +53,14 @@ func writerIn(term string, restarts int) Writer {
 	return Writer(fmt.Sprintf("%s%0*d-%s", term, restartDigits, restarts, strings.ToLower(rand.Text()[:randomLetters])))
 }
 
-// Resuming returns the successor of other if that has w's generation and epoch, and otherwise w.
-func (w Writer) Resuming(other Writer) Writer {
-	restarts, _ := strconv.Atoi(string(other[termBytes:rankBytes])) // valid has checked the digits
-	if next := writerIn(string(other[:termBytes]), restarts+1); w[:termBytes] == other[:termBytes] && next.valid() {
-		return next
-	}
-	return w
+// Next returns a new name that follows w in its generation and epoch. At the limit of restarts, it does not follow w.
+func (w Writer) Next() Writer {
+	restarts, _ := strconv.Atoi(string(w[termBytes:rankBytes])) // valid has checked the digits
+	return writerIn(string(w[:termBytes]), min(restarts+1, restartsMax))
 }
+
+// SameEpoch reports whether two writers have one generation and epoch.
+func (w Writer) SameEpoch(other Writer) bool { return w[:termBytes] == other[:termBytes] }
 
 // WriterOf returns who wrote an object. ok is false for a name that no broker writes.
 func WriterOf(name string) (w Writer, ok bool) {

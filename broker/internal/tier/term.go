@@ -187,15 +187,38 @@ func (m *term) claim(ctx context.Context) error {
 	return nil
 }
 
-// writerAfter returns a new name for this master. last may be nil. Without leases, an elected master keeps its epoch over a restart, and
-// then follows itself. Static masters of one epoch are different brokers.
+// writerAfter returns a new name for this master. last may be nil. Two kinds of master follow a manifest without having a later epoch:
+// one that has kept its epoch over a restart, as it does without leases, and a static one that has all of the manifest's log, whose
+// predecessor may have begun epochs without records.
 func (m *term) writerAfter(last *tiered.Manifest) tiered.Writer {
 	w := tiered.NewWriter(m.catalog.Load().Generation, m.epoch)
-	if last == nil || m.deps.Static || !m.hasEpochOf(last) {
+	if last == nil {
 		return w
 	}
 	previous, _ := tiered.WriterOf(last.Name) // a listed manifest has one
-	return w.Resuming(previous)
+	follows := w.SameEpoch(previous) && m.hasEpochOf(last)
+	if m.deps.Static {
+		shared, err := m.sharedWith(last)
+		follows = err == nil && shared == last.End && w.Generation() == previous.Generation() && !previous.Before(w)
+	}
+	if follows {
+		return previous.Next()
+	}
+	return w
+}
+
+// sharedWith returns the offset up to which this log equals a manifest's.
+func (m *term) sharedWith(last *tiered.Manifest) (int64, error) {
+	theirs, err := ha.NewHistory(last.Epochs)
+	if err != nil {
+		return 0, err
+	}
+	log := m.deps.Store
+	shared, known := log.History().ConsistentPoint(log.Appended().Load(), theirs, last.End)
+	if !known && last.End <= log.Begin() { // their epochs have expired here
+		shared = last.End
+	}
+	return min(shared, last.End), nil // their last epoch may begin after it
 }
 
 // hasEpochOf reports whether the log has the epoch in which a manifest was written, from the same offset.
@@ -233,19 +256,14 @@ func checkWriter(w tiered.Writer, manifest string) error {
 
 // takeOver keeps the pieces of the backup that equal this log.
 func (m *term) takeOver(ctx context.Context, last *tiered.Manifest) error {
-	log, c := m.deps.Store, m.catalog.Load()
+	c := m.catalog.Load()
 	if last.Catalog.ID != c.ID {
 		return errUsedPrefix
 	}
-	theirs, err := ha.NewHistory(last.Epochs)
+	shared, err := m.sharedWith(last)
 	if err != nil {
 		return err
 	}
-	shared, known := log.History().ConsistentPoint(log.Appended().Load(), theirs, last.End)
-	if !known && last.End <= log.Begin() { // their epochs have expired here
-		shared = last.End
-	}
-	shared = min(shared, last.End) // their last epoch may begin after it
 	sameLog := last.Catalog.Generation == c.Generation || last.Name == c.RestoredFrom
 	if shared == last.End && (c.Incomplete || sameLog && last.Catalog.Seq > c.Seq) { // it has changes that this broker missed
 		missed := last.Catalog.Clone()
@@ -277,7 +295,8 @@ func (m *term) diverge(ctx context.Context, last *tiered.Manifest, shared int64)
 	m.deps.Logger.Warn("the backup has messages that this master lacks; it keeps them for 24 hours, for quorate tier restore --manifest",
 		"manifest", last.Name, "from_offset", shared, "to_offset", last.End)
 	return m.commit(ctx, func(c *tiered.Catalog) []tiered.Change {
-		both := min(c.Archived, last.Catalog.Archived, shared)
+		size := m.deps.Store.FileSize()
+		both := min(max(c.Archived, m.deps.Store.Begin()), last.Catalog.Archived, shared/size*size)
 		floors := map[string]int64{}
 		for name, t := range last.Catalog.Topics {
 			if min(t.Floor, both) > c.Topics[name].Floor {
@@ -291,6 +310,11 @@ func (m *term) diverge(ctx context.Context, last *tiered.Manifest, shared int64)
 				changes = append(changes, tiered.Change{File: &tiered.File{Begin: f.Begin}})
 			case theirs.Name != f.Name || len(theirs.Classes) < len(f.Classes):
 				changes = append(changes, tiered.Change{File: theirs})
+			}
+		}
+		for _, f := range last.Catalog.After(c.Archived) { // a full replica deletes files on its master's word
+			if f.End <= both {
+				changes = append(changes, tiered.Change{File: &f, Archived: f.End})
 			}
 		}
 		return changes
