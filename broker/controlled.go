@@ -63,10 +63,7 @@ func (c Config) controlledPolicy() authority.Policy {
 
 // openAuthority makes this broker one whose role a Controller gives: it starts as nobody, and takes no messages.
 func (b *Broker) openAuthority() (err error) {
-	cfg, self, fsys := b.cfg.Replication.Controller.Keeper, b.cfg.Identity, b.cfg.Store.FS
-	if fsys == nil {
-		fsys = vfs.OS()
-	}
+	cfg, self, fsys := b.cfg.Replication.Controller.Keeper, b.cfg.Identity, b.store.ReservedFS()
 	cfg.Heartbeat = b.cfg.Replication.HA.AliveInterval
 	b.authority, err = authority.New(cfg, b.cfg.controlledPolicy(), b.cfg.Replication.HA.Timing(), self.Cluster, self.Name, b.addr, authority.Deps{
 		Log:         followedLog{b.store, b},

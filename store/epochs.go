@@ -27,7 +27,7 @@ func (s *Store) SetHistory(h ha.History) error { return s.epochs.Replace(h) }
 // openEpochs reads the epoch history and makes it fit the log. An epoch that begins at the end stays: it may have had no
 // bytes yet.
 func (s *Store) openEpochs() (err error) {
-	if s.epochs, err = checkpoint.OpenEpochs(s.fsys, s.cfg.path(epochsName)); err != nil {
+	if s.epochs, err = checkpoint.OpenEpochs(s.ReservedFS(), s.cfg.path(epochsName)); err != nil {
 		return err
 	}
 	if err := s.epochs.TruncateTo(s.log.Appended().Load() + 1); err != nil {

@@ -104,6 +104,11 @@ func (b *ballast) resize(f vfs.File) error {
 // nothing meanwhile, or it would take the space. Lending it for longer would leave it to whatever has filled the disk.
 func (s *Store) lendBallast() (restore func()) {
 	s.ballast.mu.Lock()
+	return s.lendLockedBallast()
+}
+
+// lendLockedBallast requires ballast.mu, which restore unlocks.
+func (s *Store) lendLockedBallast() (restore func()) {
 	if !s.lacksRoom(s.ballast.want) {
 		return s.ballast.mu.Unlock
 	}

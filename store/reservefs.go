@@ -1,0 +1,49 @@
+package store
+
+import (
+	"github.com/quorate/quorate/internal/sys/oserr"
+	"github.com/quorate/quorate/internal/vfs"
+)
+
+// ReservedFS returns the store's file system for the small files without which a broker cannot take a role. On a full disk their
+// writes use the reserved space, because retention may need that role to free any.
+func (s *Store) ReservedFS() vfs.FS { return reservedFS{s.fsys, s} }
+
+// withBallast repeats a write that found the disk full, with the ballast lent.
+func (s *Store) withBallast(write func() error) error {
+	err := write()
+	if !oserr.DiskFull(err) || !s.ballast.mu.TryLock() { // it is lent already
+		return err
+	}
+	defer s.lendLockedBallast()()
+	return write()
+}
+
+type reservedFS struct {
+	vfs.FS
+	store *Store
+}
+
+func (r reservedFS) Create(name string) (f vfs.File, err error) {
+	err = r.store.withBallast(func() (err error) {
+		f, err = r.FS.Create(name)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return reservedFile{f, r.store}, nil
+}
+
+type reservedFile struct {
+	vfs.File
+	store *Store
+}
+
+func (r reservedFile) WriteAt(p []byte, offset int64) (n int, err error) {
+	err = r.store.withBallast(func() (err error) {
+		n, err = r.File.WriteAt(p, offset)
+		return err
+	})
+	return n, err
+}
