@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/netip"
+	"slices"
 
 	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/feature"
@@ -86,6 +87,8 @@ func (b *Broker) tierRoutes() []remoting.Route {
 // tierBroker implements tier.Broker.
 type tierBroker struct{ *Broker }
 
+func (b tierBroker) ID() int64 { return b.role.State().BrokerID }
+
 func (b tierBroker) Replica() bool { return b.role.Replica() }
 
 func (b tierBroker) Master() string { return b.role.TrustedMaster() }
@@ -97,6 +100,22 @@ func (b tierBroker) DeletionsApplied() (int64, error) { return b.deleting.Applie
 func (b tierBroker) DeletionForced() bool { return b.deletionForced() }
 
 func (b tierBroker) ReportLoss(outcome string, cause error) { b.parked.Report(1, outcome, cause) }
+
+func (b tierBroker) QuorumNeeds(ids []int64) bool {
+	state, others := b.role.State(), 1
+	for _, r := range state.Replicas {
+		if r.Connected && r.InSet && !slices.Contains(ids, r.ID) {
+			others++
+		}
+	}
+	needed := state.Required.Copies
+	if p := state.Policy; p.AutoInSync || p.AllInSyncSet {
+		needed = p.MinInSync
+	}
+	return needed > others
+}
+
+func (b tierBroker) HoldSends(err error) { b.sendGate.Hold(err) }
 
 func (b tierBroker) Writer() *write.Pipeline { return b.pipeline }
 

@@ -48,6 +48,8 @@ type SyncTierRequest struct {
 	Generation int64 `ext:"generation"`
 	Seq        int64 `ext:"seq"`
 	Through    int64 `ext:"through"`
+	// Full is the replica's broker id while its disk is nearly full and its oldest file waits for the archive.
+	Full int64 `ext:"full"`
 }
 
 // Code returns 29161.

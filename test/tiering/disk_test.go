@@ -49,7 +49,7 @@ func TestALoneMasterRestartsOnADiskThatAnOutageHasFilled(t *testing.T) {
 	})
 }
 
-func TestAReplicaThatHasFilledUpFirstNeedsSomeSpace(t *testing.T) {
+func TestSendsResumeAfterOnlyTheReplicaHasFilledUp(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := controlled(rig, cluster.Keys{"slaveTimeout": "1000"})
 		s.awaitBackup()
@@ -57,11 +57,9 @@ func TestAReplicaThatHasFilledUpFirstNeedsSomeSpace(t *testing.T) {
 		ids := s.sendMany("T", "a", 400)
 		s.fill(s.replica())
 		s.sendUntilRefused()
-		s.inject(nil)
-		s.awaitError("free some space")
+		time.Sleep(time.Minute)
 
-		disk := s.replica().Disk.(*vfs.Crashable)
-		disk.SetCapacity(disk.Used() + 2*fileBytes)
+		s.inject(nil)
 		s.awaitSend()
 		require.Equal(t, ids, s.read("T", 0))
 	})
@@ -91,6 +89,86 @@ func TestNothingIsArchivedIntoAnEmptyMountPoint(t *testing.T) {
 		require.NoError(t, os.RemoveAll(mount))
 		require.NoError(t, os.Rename(disk, mount))
 		s.master.Start()
+		require.Equal(t, ids, s.read("T", 0))
+	})
+}
+
+func (s *site) limit(n *cluster.Node, capacity int64) {
+	disk := n.Disk.(*vfs.Crashable)
+	disk.SetCapacity(capacity)
+	s.Cleanup(func() { disk.SetCapacity(0) })
+}
+
+func TestSendsResumeAfterAnOutageHasFilledTheSmallerDisk(t *testing.T) {
+	for name, percent := range map[string][]int64{"equal": {200, 200}, "master": {200, 300}, "replica": {260, 200}} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := controlled(rig, cluster.Keys{"slaveTimeout": "1000"})
+				s.awaitBackup()
+				s.inject(refuse)
+				ids := s.sendMany("T", "a", 400)
+				time.Sleep(30 * time.Second)
+				used := s.master.Disk.(*vfs.Crashable).Used()
+				for i, n := range s.Nodes {
+					s.limit(n, used*percent[i]/100)
+				}
+				for refusals := 0; refusals < 30; time.Sleep(200 * time.Millisecond) {
+					if s.try(filler, 0, strings.Repeat("f", 4000)).Code == 0 {
+						refusals = 0
+					} else {
+						refusals, s.master = refusals+1, s.replica()
+					}
+				}
+
+				s.inject(nil)
+				time.Sleep(5 * time.Minute)
+				s.findMaster()
+				s.awaitSend()
+				require.Equal(t, ids, s.read("T", 0))
+			})
+		})
+	}
+}
+
+// The Controller replaces a master whose disk is full. The former master needs space to become a replica.
+func TestSendsResumeAfterOnlyTheMasterHasFilledUp(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := controlled(rig, cluster.Keys{"slaveTimeout": "1000"})
+		s.awaitBackup()
+		s.inject(refuse)
+		ids := s.sendMany("T", "a", 400)
+		s.send(filler, 0, "x")
+		full := s.master
+		s.fill(full)
+		s.sendUntilRefused()
+		time.Sleep(time.Minute)
+
+		s.inject(nil)
+		time.Sleep(5 * time.Minute)
+		require.Positive(t, s.logBegin(full))
+		s.findMaster()
+		s.awaitSend()
+		require.Equal(t, ids, s.read("T", 0))
+	})
+}
+
+func TestAGroupFailsOverOnDisksThatAnOutageHasFilled(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := controlled(rig, cluster.Keys{"slaveTimeout": "1000"})
+		s.awaitBackup()
+		s.inject(refuse)
+		ids := s.sendMany("T", "a", 400)
+		s.fill(s.Nodes[0])
+		s.fill(s.Nodes[1])
+		s.sendUntilRefused()
+		s.master.Kill()
+		time.Sleep(30 * time.Second)
+		require.NoError(t, s.master.Launch())
+
+		s.inject(nil)
+		time.Sleep(5 * time.Minute)
+		s.findMaster()
+		s.awaitSend()
 		require.Equal(t, ids, s.read("T", 0))
 	})
 }

@@ -29,9 +29,8 @@ func largeArchive(rig *cluster.Cluster, queues int32, cacheBytes int) (s *site, 
 			s.send("T", queue, ids[i]+" "+strings.Repeat("x", size))
 		}
 	}
-	cluster.Wait(s, func() bool { return s.status().UnarchivedBytes == 0 })
-	s.clean(s.master)
-	require.Positive(s, s.logBegin(s.master))
+	end := s.statistic(s.master, "commitLogMaxOffset") / (10 << 20) * (10 << 20)
+	cluster.Wait(s, func() bool { s.clean(s.master); return s.logBegin(s.master) == end })
 	return s, ids
 }
 

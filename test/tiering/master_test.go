@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -70,5 +71,65 @@ func TestAFileIsNotUploadedAgainWhileItsRecordCannotBeConfirmed(t *testing.T) {
 		s.inject(nil)
 		time.Sleep(10 * time.Minute)
 		require.LessOrEqual(t, len(s.dataObjects()), 1)
+	})
+}
+
+// static starts a master and a replica with configured roles.
+func static(rig *cluster.Cluster, keys cluster.Keys) *site {
+	s := newSite(rig, keys)
+	s.keys["inSyncReplicas"] = "2"
+	s.Group = rig.StaticGroup("g", 2, s.keys, s.equip)
+	s.master = s.Nodes[0]
+	s.awaitSend()
+	return s
+}
+
+// promote restarts a configured replica as the master.
+func (s *site) promote(n *cluster.Node) {
+	n.Stop()
+	n.Keys["brokerRole"], n.Keys["brokerId"], n.Keys["inSyncReplicas"], s.master = "ASYNC_MASTER", "0", "1", n
+	n.Start()
+}
+
+func TestAPromotedReplicaContinuesTheBackupOfAnIdleMaster(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := static(rig, nil)
+		ids := s.sendMany("A", "a", 100)
+		s.expire()
+		s.age(0)
+		s.master.Stop()
+		s.master.Start()
+		time.Sleep(time.Minute) // the replica has connected
+		s.master.Kill()
+
+		s.promote(s.Nodes[1])
+		s.age(0)
+		require.Empty(t, s.status().Error)
+		require.Equal(t, ids, s.read("A", 0))
+	})
+}
+
+// The replica deletes files on the master's word, and is promoted before the records that archived them arrive.
+func TestAPromotedReplicaKeepsTheFilesThatOnlyTheBucketLists(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := static(rig, nil)
+		replica := s.Nodes[1]
+		s.master.Stop()
+		s.master.Keys["brokerRole"], s.master.Keys["inSyncReplicas"] = "ASYNC_MASTER", "1"
+		s.master.Start()
+		s.awaitBackup()
+		s.inject(refuse)
+		ids := s.sendMany("A", "a", 400)
+		s.fill(replica)
+		s.sendMany(filler, "f", 4000)
+		s.inject(nil)
+		cluster.Wait(t, func() bool { return s.logBegin(replica) > 0 })
+		s.awaitBackup()
+		s.master.Kill()
+		replica.Disk.(*vfs.Crashable).SetCapacity(0)
+
+		s.promote(replica)
+		s.age(0)
+		require.Equal(t, ids, s.read("A", 0))
 	})
 }

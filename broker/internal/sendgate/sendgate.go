@@ -1,4 +1,5 @@
-// Package sendgate refuses the sends to a retiring replica group and to paused topics. Package scaling controls it.
+// Package sendgate refuses the sends to a retiring replica group and to paused topics. Package scaling controls it, and the
+// tier can hold all sends.
 package sendgate
 
 import (
@@ -13,6 +14,16 @@ import (
 // are open.
 type Gate struct {
 	rules atomic.Pointer[rules] // nil: nothing is refused
+	held  atomic.Pointer[error]
+}
+
+// Hold refuses every send with err, whatever the rules say. nil ends that.
+func (g *Gate) Hold(err error) {
+	if err == nil {
+		g.held.Store(nil)
+	} else {
+		g.held.Store(&err)
+	}
 }
 
 type rules struct {
@@ -25,6 +36,9 @@ type rules struct {
 func (g *Gate) Send(topic []byte) error {
 	if g == nil {
 		return nil
+	}
+	if err := g.held.Load(); err != nil {
+		return *err
 	}
 	if r := g.rules.Load(); r != nil {
 		return r.refusal(string(topic))

@@ -42,6 +42,9 @@ func (t *Tier) Sync(ctx context.Context) error {
 	defer cancel()
 	master, own := t.deps.Broker.Master(), t.catalog.Load()
 	request := &protocol.SyncTierRequest{Generation: own.Generation, Seq: own.Seq, Through: own.Through}
+	if log := t.deps.Store; log.DiskFull() != nil && t.Needed() < log.Begin()+log.FileSize() {
+		request.Full = t.deps.Broker.ID()
+	}
 	if own.Incomplete || !t.compared.Load() { // after a truncation, equal numbers prove nothing
 		request.Seq = -1
 	}
@@ -85,8 +88,9 @@ func (t *Tier) snapshot(_ context.Context, call remoting.Call[protocol.SyncTierR
 	if t.deps.Broker.Replica() {
 		return nil, protocol.Errorf(protocol.ServiceNotAvailable, "this broker is not the master")
 	}
-	c := t.catalog.Load()
-	if c.ID == "" || *call.Header == (protocol.SyncTierRequest{Generation: c.Generation, Seq: c.Seq, Through: c.Through}) {
+	c, h := t.catalog.Load(), call.Header
+	t.full.note(h.Full)
+	if c.ID == "" || h.Generation == c.Generation && h.Seq == c.Seq && h.Through == c.Through {
 		return &remoting.Reply{}, nil
 	}
 	body, err := json.Marshal(c)

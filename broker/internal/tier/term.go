@@ -70,6 +70,7 @@ func (t *Tier) Lead(ctx context.Context) error {
 	var running sync.WaitGroup
 	running.Go(func() { m.repeat(ctx, backupJob, 0, m.backupInterval, m.backUp) })
 	running.Go(func() { m.repeat(ctx, archiveJob, 0, func() time.Duration { return tick }, m.archiveFiles) })
+	running.Go(func() { t.guardReplicas(ctx) })
 	interval := func() time.Duration { return t.live.Load().DeleteInterval }
 	m.repeat(ctx, deletionJob, min(interval(), firstDeletion), interval, m.deleteExpired)
 	running.Wait()

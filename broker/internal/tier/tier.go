@@ -23,6 +23,7 @@ import (
 
 // Broker is what the tier needs of the rest of its broker.
 type Broker interface {
+	ID() int64
 	Replica() bool
 	// Master returns the address from which a replica may copy state, or "".
 	Master() string
@@ -36,6 +37,10 @@ type Broker interface {
 	DeletionForced() bool
 	// ReportLoss counts and logs a message that consumers will not get.
 	ReportLoss(outcome string, cause error)
+	// QuorumNeeds reports whether no record could be confirmed without some of these replicas.
+	QuorumNeeds(ids []int64) bool
+	// HoldSends refuses clients' sends with an error. nil ends that.
+	HoldSends(err error)
 	// Writer is the write path, which opens after the tier.
 	Writer() *write.Pipeline
 }
@@ -77,6 +82,8 @@ type Tier struct {
 	fileSize atomic.Int64        // of the snapshot
 
 	committing chan struct{} // held from the planning of changes until they are applied
+
+	full fullReplicas
 
 	mu   sync.Mutex
 	term *term // the last one
