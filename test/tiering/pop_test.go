@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/testkit/poptest"
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -112,5 +113,33 @@ func TestALocalMessageIsRetriedWhileTheBucketStalls(t *testing.T) {
 			})
 			require.Less(t, time.Since(began), 20*time.Second)
 		}
+	})
+}
+
+// The messages stay in the archive, so only the record that lists them is at stake.
+func TestForcedDeletionKeepsArchivedMessagesInFlight(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		s.sendMany("T", "a", 6)
+		s.expire()
+		p := s.popper("T")
+		batch, err := p.Pop(5, 10*time.Minute, time.Second)
+		require.NoError(t, err)
+		require.Len(t, batch, 5)
+		end := s.roll()
+		batch, err = p.Pop(1, time.Minute, time.Second)
+		require.NoError(t, err)
+		require.NoError(t, p.Ack(batch...))
+		time.Sleep(2 * time.Minute)
+
+		disk := s.master.Disk.(*vfs.Crashable)
+		disk.SetUsage(vfs.Usage{Total: 100 << 30, Free: 13 << 30})
+		cluster.Wait(t, func() bool { return s.logBegin(s.master) >= end })
+		s.master.Kill()
+		s.master.Start()
+		time.Sleep(10 * time.Minute)
+		batch, err = p.Pop(32, time.Minute, time.Second)
+		require.NoError(t, err)
+		require.Len(t, batch, 5)
 	})
 }

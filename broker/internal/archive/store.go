@@ -131,6 +131,15 @@ func (s *Store) Has(topic string, end int64) bool {
 // Keeps reports whether the archive may have messages of a topic.
 func (s *Store) Keeps(topic string) bool { return !s.view(topic).empty() }
 
+// MayKeep is Keeps for now or later.
+func (s *Store) MayKeep(topic string) bool {
+	if s.source == nil || !Covers(topic) {
+		return false
+	}
+	c := s.source.Catalog()
+	return c == nil || c.ID != ""
+}
+
 // QueueBounds includes the archive, and does no I/O. Until the first archived offset is known, it returns a lower one.
 func (s *Store) QueueBounds(topic string, queueID int32) (minOffset, maxOffset int64) {
 	local, maxOffset := s.Store.QueueBounds(topic, queueID)

@@ -36,9 +36,11 @@ type state struct {
 	replayFrom int64     // start of the last complete snapshot
 	records    int       // appended since then, without the snapshot itself
 	snapshotAt int64
-	wakeAt     int64
-	horizon    int64 // every RocketMQ ack that was due by then is imported
-	counts     map[subscription]*Counts
+	// No checkpoint needs repeating in the CommitLog file at renewedFile. renewFrom keeps snapshots from filling files by themselves.
+	renewedFile, renewFrom int64
+	wakeAt                 int64
+	horizon                int64 // every RocketMQ ack that was due by then is imported
+	counts                 map[subscription]*Counts
 }
 
 // locked runs f under mu.

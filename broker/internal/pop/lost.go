@@ -2,7 +2,8 @@ package pop
 
 import "context"
 
-// InflightBefore counts the retained messages below a CommitLog offset that a consumer has received and not acknowledged.
+// InflightBefore counts the messages that a consumer has received and not acknowledged, and that would not be delivered again without
+// the CommitLog below an offset.
 func (e *Engine) InflightBefore(ctx context.Context, end int64) (n int64, err error) {
 	s := e.current.Load()
 	if s == nil {
@@ -13,6 +14,10 @@ func (e *Engine) InflightBefore(ctx context.Context, end int64) (n int64, err er
 	open := map[queueKey][]int64{}
 	s.mu.Lock()
 	for key, q := range s.queues {
+		if e.Archive.Has(key.Topic, end) {
+			n += q.listedBefore(end)
+			continue
+		}
 		for _, c := range q.checkpoints {
 			open[key] = append(open[key], c.offsets()...)
 		}
@@ -34,4 +39,17 @@ func (e *Engine) InflightBefore(ctx context.Context, end int64) (n int64, err er
 		}
 	}
 	return n, nil
+}
+
+// listedBefore counts the messages in flight whose record is below a CommitLog offset.
+func (q *queue) listedBefore(end int64) (n int64) {
+	for _, c := range q.checkpoints {
+		if c.storedAt < end {
+			n += int64(len(c.offsets()))
+		}
+	}
+	if q.cursorAt < end {
+		n += int64(len(q.ordered))
+	}
+	return n
 }

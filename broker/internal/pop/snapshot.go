@@ -35,12 +35,27 @@ func (s *state) upkeep() error {
 	}
 	s.mu.Lock()
 	due := s.records > 2*(len(s.queues)+len(s.expiry)) && (s.records > snapshotRecords || nowMillis()-s.snapshotAt > snapshotAge.Milliseconds())
-	due = due || s.offsetWrong
+	due = due || s.offsetWrong || s.outlastsCheckpoints()
 	s.mu.Unlock()
 	if !due {
 		return nil
 	}
 	return s.snapshot()
+}
+
+// outlastsCheckpoints reports whether messages in flight may stay in the archive after retention has deleted their checkpoint's record.
+// A snapshot then repeats it in the current CommitLog file. The caller holds mu.
+func (s *state) outlastsCheckpoints() bool {
+	end := s.Store.Appended().Load()
+	fileBegin := end / s.Store.FileSize() * s.Store.FileSize()
+	if fileBegin == s.renewedFile || end < s.renewFrom {
+		return false
+	}
+	if slices.ContainsFunc(s.expiry, func(c *checkpoint) bool { return c.storedAt < fileBegin && s.Archive.MayKeep(c.queue.Topic) }) {
+		return true
+	}
+	s.renewedFile = fileBegin
+	return false
 }
 
 func (s *state) recordCursors(all bool) error {
@@ -67,7 +82,7 @@ func (s *state) recordCursors(all bool) error {
 // written as it is at that moment, and its later changes follow it in the journal.
 func (s *state) snapshot() error {
 	s.mu.Lock()
-	from, checkpoints := s.journalEnd, slices.Clone(s.expiry)
+	from, began, checkpoints := s.journalEnd, s.Store.Appended().Load(), slices.Clone(s.expiry)
 	s.mu.Unlock()
 	if err := s.recordCursors(true); err != nil {
 		return err
@@ -81,7 +96,12 @@ func (s *state) snapshot() error {
 		if err := s.payOwed(); err != nil {
 			return err
 		}
-		return s.appendRecord(c.record())
+		at := s.Store.Appended().Load()
+		err := s.appendRecord(c.record())
+		if err == nil {
+			c.storedAt, s.renewFrom = at, at+(at-began)
+		}
+		return err
 	})
 	if err != nil {
 		return err
