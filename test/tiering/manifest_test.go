@@ -21,3 +21,24 @@ func TestAnIdleMasterReplacesALostManifest(t *testing.T) {
 		cluster.Wait(t, func() bool { return s.requireIntact().LogEnd == lost.LogEnd })
 	})
 }
+
+func TestAnEmptiedPrefixIsFilledAgainOrReported(t *testing.T) {
+	for name, hours := range map[string]string{"backup": "0", "archive": "72"} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(_ *testing.T, rig *cluster.Cluster) {
+				s := lone(rig, cluster.Keys{"tieredStoreDeleteFileInterval": "3600000", "tieredStoreFileReservedTime": hours})
+				s.sendMany("T", "a", 100)
+				time.Sleep(2 * time.Minute) // the first deletion round has passed
+				for _, o := range s.objects.Objects("") {
+					require.NoError(s, s.objects.Delete(s.Context(), o.Name))
+				}
+				if s.sendMany("T", "b", 1); name == "archive" {
+					s.awaitError("has none of the 1 archived")
+					return
+				}
+				s.awaitBackup()
+				s.requireIntact()
+			})
+		})
+	}
+}

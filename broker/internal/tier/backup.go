@@ -104,8 +104,13 @@ func (m *term) round(ctx context.Context, always bool) error {
 		gaps = tiered.Gaps(b.spans, next.Begin, next.End)
 	}
 	if always || len(gaps) > 0 || !same(b.last, next) || !slices.Equal(b.last.Spans, b.spans) {
-		if err := m.checkOwner(ctx); err != nil {
+		emptied, err := m.inspect(ctx)
+		if err != nil {
 			return err
+		}
+		if emptied && b.last != nil && next.Time != 0 { // the pieces may be gone too
+			b.spans, b.tail, gaps = nil, tiered.Piece{}, tiered.Gaps(nil, next.Begin, next.End)
+			m.pieces.Store(0)
 		}
 		if err := m.upload(ctx, gaps); err != nil {
 			return err
@@ -125,14 +130,20 @@ func same(last, next *tiered.Manifest) bool {
 
 // checkOwner fails if a later master, or a restored replica group, has taken the bucket over.
 func (m *term) checkOwner(ctx context.Context) error {
+	_, err := m.inspect(ctx)
+	return err
+}
+
+// inspect is checkOwner, and also reports whether the bucket has no manifest.
+func (m *term) inspect(ctx context.Context) (empty bool, err error) {
 	all, err := tiered.Manifests(ctx, m.bucket)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if len(all) == 0 {
-		return m.checkLocation(ctx)
+		return true, m.checkLocation(ctx)
 	}
-	return checkWriter(m.writer, all[len(all)-1].Name)
+	return false, checkWriter(m.writer, all[len(all)-1].Name)
 }
 
 // checkLocation fails if a prefix without manifests has none of the archive either, as with a typo or an empty mount point.
