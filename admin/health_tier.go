@@ -78,7 +78,8 @@ func judgeTier(group string, members []memberTier) (r HealthReport) {
 			if overdue != "" {
 				what += "; " + overdue
 			}
-			p := Problem{where, what, "check the bucket, its credentials and the broker's log; the CommitLog grows while files cannot be archived", false}
+			p := Problem{where, what, "check the bucket, its credentials and the broker's log, and find damage with quorate tier verify; " +
+				"the CommitLog grows while files cannot be archived", false}
 			if m.Master {
 				r.Problems = append(r.Problems, p)
 			} else {

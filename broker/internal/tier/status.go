@@ -63,7 +63,8 @@ func (m *term) describe(s *protocol.TierStatus) (failures []string) {
 	}
 	var seen []string
 	for job := range m.failures {
-		if err := m.failures[job].Load(); err != nil && !slices.Contains(seen, (*err).Error()) {
+		err := m.failures[job].Load()
+		if err != nil && !slices.ContainsFunc(seen, func(cause string) bool { return strings.HasSuffix((*err).Error(), cause) }) {
 			seen, failures = append(seen, (*err).Error()), append(failures, jobNames[job]+": "+(*err).Error())
 		}
 	}

@@ -152,7 +152,12 @@ func NewTierRestore() *cobra.Command {
 			if err := cli.ConfirmOnTerminal(cmd, yes, j.takeOverWarnings()...); err != nil {
 				return err
 			}
-			report, err := tiered.Restore(cmd.Context(), j.objects, j.cfg.Store, j.options("restoring"))
+			ctx, stop := cli.UntilSignal(cmd.Context(), func(string) {})
+			defer stop()
+			report, err := tiered.Restore(ctx, j.objects, j.cfg.Store, j.options("restoring"))
+			if err != nil && ctx.Err() != nil {
+				err = errors.New("interrupted; run the command again")
+			}
 			if err != nil {
 				return j.failure("restore", err)
 			}
