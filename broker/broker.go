@@ -455,7 +455,7 @@ func (b *Broker) openAnnouncing() error {
 // Routes is the full request table of a broker.
 func (b *Broker) Routes() [][]remoting.Route {
 	name := b.cfg.Identity.Name
-	return b.passOn([][]remoting.Route{
+	return b.passOn(b.guardCopies([][]remoting.Route{
 		b.producing.Routes(),
 		b.pulling.Routes(),
 		b.popRoutes(),
@@ -498,7 +498,7 @@ func (b *Broker) Routes() [][]remoting.Route {
 			Store: b.statistics(), Topics: b.topics, Groups: b.groups, Progress: b.lag(), Clients: b.clients, Schedule: b.delays, Meter: b.meter,
 			Settings: b.settings, Duties: b.withGRPCPort(b.duties), GroupsOf: b.offsets.Groups,
 		}).Routes(),
-	})
+	}))
 }
 
 // Addr is the address that clients are told.

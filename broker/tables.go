@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/protocol"
@@ -28,6 +30,32 @@ func (b *Broker) copiedTables() []metasync.Source {
 		{Name: "request modes", Request: &protocol.GetAllMessageRequestModeRequest{}, WithOffsets: true, Optional: true, Table: b.modes},
 		{Name: "quotas", Request: &protocol.ListQuotasRequest{}, Optional: true, Table: b.quotas},
 	}
+}
+
+// guardCopies keeps replicas from copying the tables of a broker that has not led since its start. After a disk replacement, such a
+// broker listens at the master's address before they notice.
+func (b *Broker) guardCopies(routes [][]remoting.Route) [][]remoting.Route {
+	if b.authority == nil {
+		return routes
+	}
+	copied := []protocol.RequestCode{protocol.CodeGetAllConsumerOffset, protocol.CodeGetAllDelayOffset}
+	for _, t := range b.copiedTables() {
+		copied = append(copied, t.Request.Code())
+	}
+	check := func(cmd *protocol.Command) error {
+		if _, copying := cmd.Ext.Lookup(changelog.ExtCopy); copying && b.role.Replica() && b.authority.State().Masterships == 0 {
+			return protocol.Errorf(protocol.ServiceNotAvailable, "this broker is not the master")
+		}
+		return nil
+	}
+	for _, table := range routes {
+		for i, r := range table {
+			if slices.Contains(copied, r.Code) {
+				table[i] = r.Guarded(check)
+			}
+		}
+	}
+	return routes
 }
 
 // tables brings topics and groups that an operator changes at a master to whoever the Controllers could elect next.

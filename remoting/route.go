@@ -137,6 +137,18 @@ func (r Route) Unless(due func() bool, fn func(context.Context, *Exchange) (*Rep
 	return r
 }
 
+// Guarded refuses the requests for which check fails. The route must come from Handle or HandleCode.
+func (r Route) Guarded(check func(*protocol.Command) error) Route {
+	serve := r.serve
+	r.serve = func(ctx context.Context, x *Exchange) (*Reply, error) {
+		if err := check(&x.Command); err != nil {
+			return nil, err
+		}
+		return serve(ctx, x)
+	}
+	return r
+}
+
 // OnMainPortOnly marks a route as not served on the fast port.
 func (r Route) OnMainPortOnly() Route { r.MainOnly = true; return r }
 

@@ -411,6 +411,7 @@ func (s *Syncer) ask(ctx context.Context, addr string, req protocol.Request, cur
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	cmd := protocol.NewRequest(req, nil)
+	cmd.Ext = cmd.Ext.Add(changelog.ExtCopy, "true")
 	if cursor != "" {
 		cmd.Ext = cmd.Ext.Add(changelog.ExtCursor, cursor)
 	}

@@ -18,6 +18,8 @@ import (
 const (
 	ExtCursor = "quorateCursor" // request: send the entries after this cursor
 	ExtNext   = "quorateNext"   // response: more entries follow after this cursor
+	// ExtCopy, in a request for any table, says that the response will replace the sender's own.
+	ExtCopy = "quorateCopy"
 	// ExtApplied, in the response about topics, is the CommitLog offset up to which topics and groups reflect every deletion.
 	ExtApplied = "quorateDeletionsApplied"
 )
