@@ -134,11 +134,12 @@ func (b *backups) loseObject(r *rand.Rand) bool {
 	})
 	b.notef("lost %s", lost)
 	missing := ""
+	piece, isPiece := tiered.ParsePiece(lost) // until a manifest needs all of it, a shorter one may stand in
 	if !poll(recoveryTime, func() bool {
 		s.guard.Lock()
 		defer s.guard.Unlock()
 		m := s.newestManifest()
-		if missing = s.missing(m); strings.HasPrefix(lost, tiered.ManifestDir) && (m == nil || m.Name < lost) {
+		if missing = s.missing(m); strings.HasPrefix(lost, tiered.ManifestDir) && (m == nil || m.Name < lost) || isPiece && m.End < piece.To {
 			missing = lost
 		}
 		s.damaged = missing != ""
