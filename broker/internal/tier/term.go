@@ -72,7 +72,7 @@ func (t *Tier) Lead(ctx context.Context) error {
 	running.Go(func() { m.repeat(ctx, archiveJob, 0, func() time.Duration { return tick }, m.archiveFiles) })
 	running.Go(func() { t.guardReplicas(ctx) })
 	interval := func() time.Duration { return t.live.Load().DeleteInterval }
-	m.repeat(ctx, deletionJob, min(interval(), firstDeletion), interval, m.deleteExpired)
+	m.repeat(ctx, deletionJob, firstDeletion, interval, m.deleteExpired)
 	running.Wait()
 	return nil
 }
@@ -89,9 +89,7 @@ func (t *Tier) termOf(epoch ha.MasterEpoch) *term {
 
 // repeat runs a job after first, and then once per interval. A job that failed is repeated sooner or later, as its error suggests.
 func (m *term) repeat(ctx context.Context, job int, first time.Duration, interval func() time.Duration, run func(context.Context) error) {
-	if !lifecycle.Sleep(ctx, first) {
-		return
-	}
+	pause(ctx, time.Now(), func() time.Duration { return min(first, interval()) })
 	for backoff := backoffMin; ctx.Err() == nil; {
 		began := time.Now()
 		err := run(ctx)
@@ -106,12 +104,18 @@ func (m *term) repeat(ctx context.Context, job int, first time.Duration, interva
 			lifecycle.Sleep(ctx, backoff)
 			backoff = min(2*backoff, backoffMax)
 		case err != nil:
-			lifecycle.Sleep(ctx, min(interval(), 10*firstDeletion))
+			pause(ctx, time.Now(), func() time.Duration { return min(interval(), 10*firstDeletion) })
 		default:
 			backoff = backoffMin
-			for time.Since(began) < interval() && lifecycle.Sleep(ctx, min(interval()-time.Since(began), time.Second)) { //nolint:revive // the interval may change
-			}
+			pause(ctx, began, interval)
 		}
+	}
+}
+
+// pause waits until an interval, which may change meanwhile, has passed since began.
+func pause(ctx context.Context, began time.Time, interval func() time.Duration) {
+	for left := interval() - time.Since(began); left > 0 && lifecycle.Sleep(ctx, min(left, time.Second)); {
+		left = interval() - time.Since(began)
 	}
 }
 
