@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -120,6 +121,23 @@ func (c *Client) RetentionWarnings(ctx context.Context, addrs []string, hours in
 		}
 	}
 	return warnings
+}
+
+// expiryWarning returns "" unless a change shortens the time for which an archive keeps a topic's messages.
+func (c *Client) expiryWarning(ctx context.Context, topic string, change TopicChange) string {
+	if change.RetentionHours == nil || change.Before.TopicName == "" {
+		return ""
+	}
+	s, err := c.TierStatus(ctx, change.Addr)
+	if err != nil || s.URL == "" { // RetentionWarnings reports both
+		return ""
+	}
+	before, after := cmp.Or(RetentionHours(change.Before.Attributes), s.ReservedHours), max(cmp.Or(*change.RetentionHours, s.ReservedHours), s.LocalHours)
+	if after >= before {
+		return ""
+	}
+	return fmt.Sprintf("topic %s at %s will keep messages for %s instead of %s; older ones are deleted from the archive for good",
+		topic, change.Addr, FormatHours(after), FormatHours(before))
 }
 
 // RetentionChange returns the attribute change for PutTopic that sets a retention. 0 returns to the broker's default.

@@ -14,12 +14,17 @@ import (
 type TopicChange struct {
 	Addr          string
 	Before, After protocol.TopicConfig
+	// RetentionHours is the new retention, or 0 for the default. It is nil if the retention stays.
+	RetentionHours *int64
 }
 
-// TopicChangeWarnings says which unread messages the changes of a topic would hide from consumers, and whether they would reorder
-// an ordered topic. It changes nothing.
+// TopicChangeWarnings says which unread messages the changes of a topic would hide from consumers, and whether they would shorten
+// its retention or reorder an ordered topic. It changes nothing.
 func (c *Client) TopicChangeWarnings(ctx context.Context, topic string, changes []TopicChange) (warnings []string, err error) {
 	for _, change := range changes {
+		if warning := c.expiryWarning(ctx, topic, change); warning != "" {
+			warnings = append(warnings, warning)
+		}
 		before, after := change.Before, change.After
 		if after.ReadQueueNums >= before.ReadQueueNums {
 			continue

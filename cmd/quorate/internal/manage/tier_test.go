@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"fmt"
 	"os"
 	"testing"
 	"time"
@@ -47,6 +48,9 @@ func TestRetentionBelowTheLocalOneWarns(t *testing.T) {
 	require.Zero(t, code, stderr)
 	require.Empty(t, stderr)
 	c.Await(0, "tier status", " ok ", url)
+
+	c.OK("topic update orders --retention 30d")
+	c.Await(0, "topic update orders --retention default", "warning", "for 3d instead of 30d")
 }
 
 func TestDifferentTierKeysFailHealthButNotARoll(t *testing.T) {

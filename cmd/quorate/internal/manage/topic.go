@@ -197,6 +197,9 @@ func (c *topicChange) confirm(ctx context.Context, cmd *cobra.Command, a *admin.
 		if err := edit(&change.After); err != nil {
 			return err
 		}
+		if hours, given := changedRetention(c.attributes); given {
+			change.RetentionHours = &hours
+		}
 		changes = append(changes, change)
 	}
 	warnings, err := a.TopicChangeWarnings(ctx, topic, changes)
