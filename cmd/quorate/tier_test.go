@@ -56,10 +56,12 @@ func TestBackupIsVerifiedAndRestored(t *testing.T) {
 	stdout, stderr := tier(cli.ExitOK, "restore", "--set", "tieredStoreReadOnly=true", "--set", "storePathRootDir="+t.TempDir())
 	require.Empty(t, stderr)
 	require.Contains(t, stdout, "--set 'tieredStoreReadOnly=true'")
-	stdout, stderr = tier(cli.ExitOK, "restore", "--manifest", report.Manifest)
+	tier(cli.ExitUsage, "restore")
+	stdout, stderr = tier(cli.ExitOK, "restore", "--yes", "--manifest", report.Manifest, "--set", "tieredStoreFileReservedTime=1")
+	require.Contains(t, stdout, "Set tieredStoreFileReservedTime=72")
 	require.Contains(t, stderr, "warning: the restored broker takes")
 	require.Contains(t, stdout, "backup time")
-	_, stderr = tier(cli.ExitFailed, "restore")
+	_, stderr = tier(cli.ExitFailed, "restore", "--yes")
 	require.Contains(t, stderr, "not empty")
 
 	n, c = start(restored)
@@ -81,7 +83,7 @@ func TestBackupIsVerifiedAndRestored(t *testing.T) {
 	}))
 	stdout, _ = tier(cli.ExitFailed, "verify")
 	require.Contains(t, stdout, "  damage ")
-	tier(cli.ExitFailed, "restore", "--set", fmt.Sprint("storePathRootDir=", t.TempDir()))
+	tier(cli.ExitFailed, "restore", "--yes", "--set", fmt.Sprint("storePathRootDir=", t.TempDir()))
 }
 
 func tierCommand(t *testing.T, status int, words ...string) string {
@@ -95,14 +97,15 @@ func TestTierCommandsNeedABackup(t *testing.T) {
 	store := filepath.Join(t.TempDir(), "store")
 	file := clitest.TextFile(t, "broker.conf", "brokerName=g\nbrokerIP1=127.0.0.1\nstorePathRootDir="+filepath.ToSlash(store))
 	for _, verb := range []string{"verify", "restore"} {
+		const drill = "--set=tieredStoreReadOnly=true" // asks nothing
 		tierCommand(t, cli.ExitUsage, verb)
 		tierCommand(t, cli.ExitUsage, verb, "")
 		tierCommand(t, cli.ExitUsage, verb, file+".missing")
 		tierCommand(t, cli.ExitUsage, verb, file, "--set", "tieredStoreUrl=nonsense")
 		require.Contains(t, tierCommand(t, cli.ExitUsage, verb, file), "tieredStoreUrl")
-		require.Contains(t, tierCommand(t, cli.ExitFailed, verb, file, "--set", "tieredStoreUrl=file://"+t.TempDir()), "cannot "+verb+" g from")
+		require.Contains(t, tierCommand(t, cli.ExitFailed, verb, file, drill, "--set", "tieredStoreUrl=file://"+t.TempDir()), "cannot "+verb+" g from")
 		unnamed := clitest.TextFile(t, "broker.conf", "brokerIP1=127.0.0.1\nstorePathRootDir="+filepath.ToSlash(store))
-		require.Contains(t, tierCommand(t, cli.ExitFailed, verb, unnamed, "--set", "tieredStoreUrl=file://"+t.TempDir()), "--set brokerName=")
+		require.Contains(t, tierCommand(t, cli.ExitFailed, verb, unnamed, drill, "--set", "tieredStoreUrl=file://"+t.TempDir()), "--set brokerName=")
 	}
 	require.NoDirExists(t, store)
 }

@@ -149,7 +149,7 @@ func NewTierRestore() *cobra.Command {
 			if err := j.open(args[0]); err != nil {
 				return err
 			}
-			if err := cli.ConfirmOnTerminal(cmd, yes, j.takeOverWarnings()...); err != nil {
+			if err := j.confirm(cmd, yes); err != nil {
 				return err
 			}
 			ctx, stop := cli.UntilSignal(cmd.Context(), func(string) {})
@@ -176,12 +176,14 @@ func NewTierRestore() *cobra.Command {
 	return cmd
 }
 
-func (j *tierJob) takeOverWarnings() []string {
+// confirm also asks in a script, where a drill with a misspelled key would take the bucket from the running group.
+func (j *tierJob) confirm(cmd *cobra.Command, yes bool) error {
 	if j.cfg.Tier.ReadOnly {
 		return nil
 	}
-	return []string{fmt.Sprintf("the restored broker takes %s over: any group %s that still runs stops backing up and archiving, "+
-		"and may lose its archive; for a drill, set tieredStoreReadOnly=true", j.cfg.Tier.Bucket.URL, j.cfg.Identity.Name)}
+	cli.Note(cmd, "warning: the restored broker takes %s over: any group %s that still runs stops backing up and archiving, "+
+		"and may lose its archive; for a drill, set tieredStoreReadOnly=true", j.cfg.Tier.Bucket.URL, j.cfg.Identity.Name)
+	return cli.Confirm(cmd, yes, "restore "+j.cfg.Identity.Name)
 }
 
 // precautions are the steps without which the restored broker would not start, or would lose messages.
