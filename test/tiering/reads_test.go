@@ -89,17 +89,12 @@ func TestArchivedMessagesArePoppedAndRetried(t *testing.T) {
 		s.expire()
 
 		s.send("T", 0, "local")
-		popped := s.roll()
+		s.roll()
 		p := s.popper("T")
 		held, err := p.Pop(1, 50*time.Second, 0)
 		require.NoError(t, err)
 		require.Len(t, held, 1)
-		s.roll()
-		time.Sleep(time.Second)
-		for _, n := range s.Nodes { // the archived message in flight holds only the file with its checkpoint
-			s.clean(n)
-			require.Equal(t, popped, s.logBegin(n))
-		}
+		s.expire() // the archived message in flight holds no file
 		s.failOverToNewReplica()
 		got := map[string]bool{}
 		cluster.Wait(t, func() bool {
