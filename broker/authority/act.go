@@ -263,6 +263,7 @@ func (k *Keeper) enter(term *replication.Term, set *group.SyncState, policy Poli
 	k.setMu.Lock()
 	k.set = set
 	k.setMu.Unlock()
+	k.published.Store(term)
 	kick(k.check)
 	kick(k.hurry) // for its lease
 	return true

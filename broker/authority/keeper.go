@@ -118,6 +118,9 @@ type Keeper struct {
 	mistaken atomic.Int64        // clients may take it for the master until then, on Deps.Clock; 0: it is, or they do not
 	passed   atomic.Int64        // requests that went there
 
+	// published is term, for Current. A term completes its sends while mu is held, and their handlers may call that.
+	published atomic.Pointer[replication.Term]
+
 	registering sync.Mutex // one registration at a time; taken before all others
 
 	// steps orders what changes the role: a promise is made durable between the end of one and the begin of the next, and
@@ -207,6 +210,9 @@ func (k *Keeper) keepHistory() error {
 
 // Current returns the term under which this broker may write (write.Masterships), or why there is none.
 func (k *Keeper) Current() (*replication.Term, error) {
+	if term := k.published.Load(); term != nil {
+		return term, nil
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.term != nil {
@@ -364,6 +370,7 @@ func (k *Keeper) endTerm(cause error) {
 		k.deposedUntil = k.deps.Clock() + deposedFor
 	}
 	k.term, k.until, k.renewed = nil, 0, renewals{}
+	k.published.Store(nil)
 	k.setMu.Lock()
 	k.set = nil
 	k.setMu.Unlock()

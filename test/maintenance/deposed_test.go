@@ -1,0 +1,38 @@
+package maintenance_test
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+func TestMasterIsDeposedWhileSendsOverAQuotaAwaitItsReplica(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := rig.ControlledGroup("g", 2, cluster.Keys{"slaveTimeout": "20000"})
+		master, operator := g.Settled(), rig.Admin()
+		g.OK(g.SendTo(master, "T", "before", ""))
+		require.NoError(t, operator.SetQuota(t.Context(), g.Addr(master), admin.Quota{Resource: "Topic:T", SendRate: 1}))
+		id := g.State(1 - master).BrokerID
+
+		rig.Net.Cut(g.Nodes[master].Host(), g.Nodes[1-master].Host())
+		var sending sync.WaitGroup
+		for range 3 {
+			sending.Go(func() { assert.NotEqualValues(t, protocol.Success, g.SendTo(master, "T", "waiting", "").Code) })
+		}
+		time.Sleep(time.Millisecond) // all goroutines block before the fake clock moves
+		_, _, err := operator.ElectMaster(t.Context(), rig.Controllers()[0].Addr(), "DefaultCluster", "g", id)
+		require.ErrorContains(t, err, "shorter log", "the master wins, in a new epoch")
+		sending.Wait()
+
+		rig.Net.Heal(g.Nodes[master].Host(), g.Nodes[1-master].Host())
+		g.KeepsAll(g.Settled())
+	})
+}
