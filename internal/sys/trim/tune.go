@@ -11,8 +11,13 @@ const brokerGCPercent = 50
 // TuneForGRPC adapts the process to a broker that serves gRPC, where every call leaves garbage. The operator's own settings
 // take precedence.
 func TuneForGRPC() error {
+	TuneGC()
+	return widenTimerSlack()
+}
+
+// TuneGC adapts the garbage collector to a broker that allocates much, unless the operator has set GOGC.
+func TuneGC() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(brokerGCPercent)
 	}
-	return widenTimerSlack()
 }

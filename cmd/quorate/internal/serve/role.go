@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -110,6 +111,9 @@ func serve(cmd *cobra.Command, cfg embed.Config, started func(*embed.Node) error
 		if err := trim.TuneForGRPC(); err != nil && cfg.Logger != nil {
 			cfg.Logger.Debug("cannot tune the process; gRPC calls use more CPU", "error", err)
 		}
+	}
+	if slices.ContainsFunc(cfg.Brokers, func(b embed.Broker) bool { return b.Settings["tieredStoreUrl"] != "" }) {
+		trim.TuneGC() // or the garbage of cold reads doubles the memory of the cache and the uploads
 	}
 	if err := started(node); err != nil {
 		return errors.Join(err, node.Stop())
