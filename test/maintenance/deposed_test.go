@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
@@ -24,8 +23,9 @@ func TestMasterIsDeposedWhileSendsOverAQuotaAwaitItsReplica(t *testing.T) {
 
 		rig.Net.Cut(g.Nodes[master].Host(), g.Nodes[1-master].Host())
 		var sending sync.WaitGroup
-		for range 3 {
-			sending.Go(func() { assert.NotEqualValues(t, protocol.Success, g.SendTo(master, "T", "waiting", "").Code) })
+		var codes [3]int32
+		for i := range codes {
+			sending.Go(func() { codes[i] = g.SendTo(master, "T", "waiting", "").Code })
 		}
 		time.Sleep(time.Millisecond) // all goroutines block before the fake clock moves
 		_, _, err := operator.ElectMaster(t.Context(), rig.Controllers()[0].Addr(), "DefaultCluster", "g", id)
@@ -33,6 +33,7 @@ func TestMasterIsDeposedWhileSendsOverAQuotaAwaitItsReplica(t *testing.T) {
 			require.ErrorContains(t, err, "shorter log")
 		}
 		sending.Wait()
+		require.NotContains(t, codes, int32(protocol.Success))
 
 		rig.Net.Heal(g.Nodes[master].Host(), g.Nodes[1-master].Host())
 		g.KeepsAll(g.Settled())
