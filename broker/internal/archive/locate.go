@@ -12,7 +12,7 @@ import (
 )
 
 // runBytesMax bounds one request of a sequential reader.
-const runBytesMax = 4 << 20
+const runBytesMax = tiered.ObjectBytes
 
 // position is an offset of a queue. floor keeps a topic apart from a deleted one of the same name.
 type position struct {
