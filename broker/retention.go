@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
@@ -200,6 +201,9 @@ func (b *Broker) holdUnlessForced(d derived, items string, count func(ctx contex
 // popsBefore counts the POP messages in flight below end.
 func (b *Broker) popsBefore(ctx context.Context, end int64, exact bool) (int64, error) {
 	held, err := b.popping.Holds(ctx, end, b.cfg.Store.Now())
+	if err == nil && (!held || exact) { // the file is about to be deleted
+		err = b.savePopOffsets(ctx)
+	}
 	if !held || err != nil {
 		return 0, err
 	}
@@ -207,6 +211,20 @@ func (b *Broker) popsBefore(ctx context.Context, end int64, exact bool) (int64, 
 		return 1, nil
 	}
 	return b.popping.InflightBefore(ctx, end)
+}
+
+// savePopOffsets keeps acknowledged POP messages from returning out of the archive. A full disk does not wait for that.
+func (b *Broker) savePopOffsets(ctx context.Context) error {
+	if !b.cfg.Tier.On() {
+		return nil
+	}
+	if err := b.popping.Publish(ctx); err != nil {
+		return err
+	}
+	if err := b.offsets.Persist(); !oserr.DiskFull(err) {
+		return err
+	}
+	return nil
 }
 
 // delaysBefore counts the undelivered messages of all delay levels below end. Without any, it persists their progress.

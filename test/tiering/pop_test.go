@@ -143,3 +143,34 @@ func TestForcedDeletionKeepsArchivedMessagesInFlight(t *testing.T) {
 		require.Len(t, batch, 5)
 	})
 }
+
+func TestAcknowledgedMessagesDoNotReturnFromTheArchive(t *testing.T) {
+	for name, start := range map[string]func(*cluster.Cluster, cluster.Keys) *site{"restart": lone, "failover": controlled} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := start(rig, nil)
+				s.putTopic("T", 1, "")
+				p := s.popper("T")
+				_, err := p.Pop(3, time.Minute, 4*time.Second) // the replica learns of the group
+				require.NoError(t, err)
+				s.sendMany("T", "a", 3)
+				batch, err := p.Pop(3, time.Minute, time.Second)
+				require.NoError(t, err)
+				require.NoError(t, p.Ack(batch...))
+				s.expire() // sooner than the consumer offsets are copied or saved
+				s.master.Kill()
+				if name == "restart" {
+					s.master.Start()
+				} else {
+					s.Leader()
+					s.newBroker().Start()
+					s.findMaster()
+				}
+				s.send("T", 0, "next")
+				batch, err = p.Pop(32, time.Minute, time.Second)
+				require.NoError(t, err)
+				require.Equal(t, []string{"next"}, poptest.Bodies(batch))
+			})
+		})
+	}
+}

@@ -37,6 +37,25 @@ func (e *Engine) Holds(ctx context.Context, end int64, now time.Time) (bool, err
 	return needed < end, nil
 }
 
+// Publish raises the consumer offsets of archived topics to their cursors. It precedes the deletion of a CommitLog file, after which
+// only those offsets may say that the archived messages were consumed.
+func (e *Engine) Publish(ctx context.Context) error {
+	if s := e.current.Load(); s != nil {
+		s.publisher.publish(e.Store.Confirmed().Load())
+		return nil
+	}
+	s, _, err := replay(ctx, e.shared)
+	if err != nil {
+		return err
+	}
+	for _, q := range s.allQueues() {
+		if e.Archive.MayKeep(q.Topic) && s.exists(q.queueKey) && e.Offsets.Query(q.Group, q.Topic, q.ID) < q.committed() {
+			e.Offsets.Set(q.Group, q.Topic, q.ID, q.committed())
+		}
+	}
+	return nil
+}
+
 // needs returns the first message in flight from the queue offset low on, or math.MaxInt64. Those before low are archived or lost.
 // They need only the records that list them, of which the first is at the CommitLog offset journal.
 func (q *queue) needs(low int64) (first, journal int64) {
