@@ -26,6 +26,7 @@ const everyBody = `{"clientID":"c","clientId":"c","group":"G","groupName":"G","c
 var superuserOnly = []protocol.RequestCode{
 	protocol.CodeNotifyMinBrokerIDChange, protocol.CodeExchangeBrokerHAInfo, protocol.CodeNotifyBrokerRoleChanged,
 	protocol.CodeQuorateSyncTables, protocol.CodeQuorateSyncUsers, protocol.CodeQuorateExportUsers, protocol.CodeQuorateLogChecksums,
+	protocol.CodeQuorateSyncTier,
 	protocol.CodeQuorateSetAddresses,
 }
 
