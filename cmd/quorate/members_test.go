@@ -27,6 +27,7 @@ func TestDeletionChecksRightsFirst(t *testing.T) {
 	})
 	c := newSession(t, n)
 	c.Await(cli.ExitOK, "msg send orders kept")
+	c.Await(cli.ExitOK, "topic show orders") // its route follows the acknowledgement
 	require.Contains(t, c.Failure("topic delete orders --yes")["error"], "nothing was changed")
 	require.Contains(t, c.OK("admin printMsg -t orders"), "kept")
 	c.Await(cli.ExitOK, "cluster health", "warning", "access denied")
