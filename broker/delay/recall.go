@@ -84,7 +84,7 @@ func (s *Schedule) recallLevel(ctx context.Context, level int) (moved bool, err 
 	}
 	end := s.deps.Durability.Appended().Load() // nothing is delivered meanwhile
 	r := recall{log: s.deps.Log, lot: s.deps.Parked, topics: s.deps.Topics, after: from.LogEnd, left: s.searchBytes, places: map[place]int64{}}
-	last := r.last(ctx, int32(level-1), max(from.Offset, low), due)
+	last := r.last(ctx, int32(level-1), max(from.Offset, low), next, due)
 	if err := cmp.Or(r.err, ctx.Err()); err != nil {
 		return false, err
 	}
@@ -117,8 +117,9 @@ type place struct {
 	queue int32
 }
 
-// last is the offset behind the last delivered message of a level's queue from offset up to end.
-func (r *recall) last(ctx context.Context, queue int32, offset, end int64) int64 {
+// last is the offset behind the last delivered message of a level's queue from offset up to end. A message before next may
+// have been skipped by a master whose retention had deleted it.
+func (r *recall) last(ctx context.Context, queue int32, offset, next, end int64) int64 {
 	last := offset
 	var entries [entriesPerRead]store.QueueEntry
 	for offset < end && r.left > 0 && ctx.Err() == nil {
@@ -133,7 +134,9 @@ func (r *recall) last(ctx context.Context, queue int32, offset, end int64) int64
 			case found:
 				last = offset
 			case missing:
-				return last
+				if offset > next || r.err != nil {
+					return last
+				}
 			case untold:
 			}
 		}

@@ -269,3 +269,22 @@ func TestFromRocketMQsProgressOnEverythingComes(t *testing.T) {
 		require.Len(t, bodies(log), 5)
 	})
 }
+
+// Forced deletion has taken a message from the master, but not from its successor.
+func TestMessageThatTheMasterSkippedHidesNoDelivery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := memlog.New()
+		b := newBroker(t, log, memlog.New())
+		for _, body := range []string{"skipped", "delivered"} {
+			park(t, log, b.Levels(), 1, body)
+		}
+		b.progress.set(1, 1)
+		require.NoError(t, b.persist(t.Context()))
+		b.lead(t).allow(-1)
+		b.kill(t)
+		b = newBroker(t, log, b.files).lead(t)
+		b.allow(-1)
+		b.end()
+		require.Equal(t, []string{"delivered"}, bodies(log))
+	})
+}
