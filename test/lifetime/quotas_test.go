@@ -89,6 +89,14 @@ func (q *quotas) delete(r *rand.Rand) bool {
 	})
 }
 
+// lift deletes a quota without provoking a fault.
+func (q *quotas) lift(resource string) {
+	q.table[resource].attempt(limits{})
+	if _, err := q.admin.DeleteClusterQuota(q.Context(), clusterName, q.name, resource); err == nil {
+		q.table[resource].confirm(limits{})
+	}
+}
+
 func (q *quotas) change(r *rand.Rand, resource string, l limits, target string, request func(context.Context) error) bool {
 	q.table[resource].attempt(l)
 	err := q.amidFault(r, func() error { return q.operate(fmt.Sprintf("quota %s is %+v at %s", resource, l, target), request) })

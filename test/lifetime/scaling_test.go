@@ -29,7 +29,14 @@ func (w *world) grow() bool {
 		return false
 	}
 	for _, topic := range []string{busyTopic, idleTopic} {
-		w.persist("send to "+topic, func() error { w.findMaster(); return w.send(w.master(), w.ledger.add(topic)) })
+		w.persist("send to "+topic, func() error {
+			w.findMaster()
+			err := w.send(w.master(), w.ledger.add(topic))
+			if w.quotas.countRefusal(err) { // one large message may have used up many minutes
+				w.quotas.lift("Topic:" + topic)
+			}
+			return err
+		})
 	}
 	if w.audit() {
 		w.addGroup(secondGroup, "n")
