@@ -19,6 +19,8 @@ type Deletion struct {
 	// Cleaned identifies the last deletion that included the offsets, which a replica may have missed; 0: none.
 	Cleaned int64 `json:"cleaned,omitempty"`
 	End     int64 `json:"end,omitempty"` // CommitLog offset after its record; 0 without one
+	// CleanedEnd is End of the last deletion that included the offsets.
+	CleanedEnd int64 `json:"cleanedEnd,omitempty"`
 }
 
 // Delete removes a group and what was forbidden to it, and remembers that, since what a master does not mention is not
@@ -36,8 +38,9 @@ func (t *Table) Delete(name string, offsets bool) error {
 func (e *edit) delete(name string, offsets bool, end int64) {
 	earlier := e.deleted.Get(name)
 	d := Deletion{Change: e.version.Counter, Offsets: offsets, Cleaned: earlier.cleaned(), End: max(end, earlier.End)}
+	d.CleanedEnd = earlier.cleanedEnd()
 	if offsets {
-		d.Cleaned = max(d.Change, d.Cleaned+1)
+		d.Cleaned, d.CleanedEnd = max(d.Change, d.Cleaned+1), d.End
 	}
 	e.bury(name, d)
 }
@@ -48,6 +51,14 @@ func (d Deletion) cleaned() int64 {
 		return d.Change
 	}
 	return d.Cleaned
+}
+
+// cleanedEnd is CleanedEnd, also for a mark without that field.
+func (d Deletion) cleanedEnd() int64 {
+	if d.Offsets {
+		return d.End
+	}
+	return d.CleanedEnd
 }
 
 func (e *edit) bury(name string, d Deletion) {

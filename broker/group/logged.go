@@ -48,6 +48,13 @@ func (t *Table) DeletedAt(name string) int64 {
 	return t.state.Deleted[name].End
 }
 
+// OffsetsDeletedAt is DeletedAt for the last deletion that included the group's consumer offsets.
+func (t *Table) OffsetsDeletedAt(name string) int64 {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.state.Deleted[name].cleanedEnd()
+}
+
 // Unmark forgets the deletions after a CommitLog offset. A replica then copies the master's whole table again.
 func (t *Table) Unmark(after int64) error {
 	return t.change(func(e *edit) error {
@@ -66,7 +73,7 @@ func (t *Table) LowerMarks(logEnd int64) error {
 	return t.change(func(e *edit) error {
 		for name, d := range t.state.Deleted {
 			if d.End > logEnd {
-				d.End = logEnd
+				d.End, d.CleanedEnd = logEnd, min(d.CleanedEnd, logEnd)
 				e.deleted.Set(name, d)
 			}
 		}

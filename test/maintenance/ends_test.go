@@ -218,15 +218,20 @@ func (g *endsGroup) loseEnds(id int) {
 func (g *endsGroup) failOverToANewDisk() {
 	g.Helper()
 	g.replaceDisk(1)
-	cluster.Wait(g, func() bool {
-		s := g.State(0)
-		joined := slices.ContainsFunc(s.Replicas, func(r protocol.HAReplica) bool { return r.ID == g.State(1).BrokerID && r.InSet })
-		return joined && s.Required.SyncStateSet == 2 && len(g.warnings("SyncStateSet")) == 0
-	}, "the new replica never joins")
+	g.awaitInSet(1)
 	g.Kill(0)
 	g.master = g.Settled()
 	g.Start(0)
 	require.Equal(g, 1, g.Settled())
+}
+
+func (g *endsGroup) awaitInSet(id int) {
+	g.Helper()
+	cluster.Wait(g, func() bool {
+		s := g.State(0)
+		joined := slices.ContainsFunc(s.Replicas, func(r protocol.HAReplica) bool { return r.ID == g.State(id).BrokerID && r.InSet })
+		return joined && s.Required.SyncStateSet == 2 && len(g.warnings("SyncStateSet")) == 0
+	}, "the replica never joins")
 }
 
 func (g *endsGroup) warnings(text string) (found []admin.Problem) {
@@ -255,6 +260,32 @@ func TestEndsPopGroupSkipsNothingAfterADiskReplacement(t *testing.T) {
 		g.failOverToANewDisk()
 		require.EqualValues(g, 20, g.send(5))
 		g.pop(5)
+	})
+}
+
+// The master has no POP record left when the group is deleted, so it writes no drop record. The replica still has them all.
+func TestPopStateOfADeletedGroupDoesNotReturnFromALongerLog(t *testing.T) {
+	endsRun(t, endsControlled, func(g *endsGroup) {
+		g.send(20)
+		g.pop(20)
+		g.roll()
+		cluster.Wait(g, func() bool {
+			g.OK(g.Ask(0, &protocol.DeleteExpiredCommitLogRequest{}, nil))
+			return g.Runtime(0)["commitLogMinOffset"] != "0"
+		})
+		g.Kill(1)
+		g.Kill(0) // a clean stop would write a snapshot
+		g.Start(0)
+		require.Zero(g, g.Leader())
+		g.Start(1)
+		g.awaitInSet(1)
+		g.OK(g.Ask(0, &protocol.DeleteSubscriptionGroupRequest{GroupName: "pop", CleanOffset: true}, nil))
+		g.dispatched()
+		g.Kill(0)
+		g.master = g.Settled()
+		g.Start(0)
+		require.Equal(g, 1, g.Settled())
+		g.pop(20)
 	})
 }
 

@@ -177,7 +177,8 @@ func (s *state) reconcile(q *queue, found *replayed) error {
 	if err != nil {
 		return err
 	}
-	if q.next > before || before == 0 && !s.exists(q.queueKey) { // the topic was deleted after the record
+	topicDeleted := q.next > before || before == 0 && !s.exists(q.queueKey)
+	if topicDeleted || s.groupDeleted(q, found) {
 		s.drop(q)
 		return nil
 	}
@@ -192,6 +193,12 @@ func (s *state) reconcile(q *queue, found *replayed) error {
 		s.overwriteOffset(q)
 	}
 	return s.finishRevival(q)
+}
+
+// groupDeleted reports whether a replayed queue's group was deleted with its offsets after the last record. A master whose copy of
+// the records had expired wrote no drop record for it.
+func (s *state) groupDeleted(q *queue, found *replayed) bool {
+	return found.last[q.queueKey].physical < s.Groups.OffsetsDeletedAt(q.Group)
 }
 
 // readRevive visits either Quorate's or RocketMQ's records in a range of a revive queue. It reports and skips damaged ones.

@@ -44,12 +44,13 @@ func (e *Engine) Publish(ctx context.Context) error {
 		s.publisher.publish(e.Store.Confirmed().Load())
 		return nil
 	}
-	s, _, err := replay(ctx, e.shared)
+	s, found, err := replay(ctx, e.shared)
 	if err != nil {
 		return err
 	}
 	for _, q := range s.allQueues() {
-		if e.Archive.MayKeep(q.Topic) && s.exists(q.queueKey) && e.Offsets.Query(q.Group, q.Topic, q.ID) < q.committed() {
+		live := s.exists(q.queueKey) && !s.groupDeleted(q, found)
+		if live && e.Archive.MayKeep(q.Topic) && e.Offsets.Query(q.Group, q.Topic, q.ID) < q.committed() {
 			e.Offsets.Set(q.Group, q.Topic, q.ID, q.committed())
 		}
 	}
