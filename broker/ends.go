@@ -13,7 +13,7 @@ const membersWait = 100 * time.Millisecond
 
 func (b *Broker) openEnds(host netip.AddrPort) error {
 	b.ends = ends.New(ends.Deps{
-		Store: b.store, Topics: b.topics, Offsets: b.offsets, Writer: b.pipeline, Client: b.outgoing, Group: endsGroup{b},
+		Store: b.store, Topics: b.topics, Deletions: b.deleting, Offsets: b.offsets, Writer: b.pipeline, Client: b.outgoing, Group: endsGroup{b},
 		Replicated: b.cfg.ListensForReplicas(), Host: host, Logger: b.component("ends"),
 	})
 	if b.authority == nil && !b.role.Replica() { // a static master is promoted by its start

@@ -226,6 +226,18 @@ func (l *Log) Holds(end int64) (holds bool, err error) {
 	return holds, err
 }
 
+// UnappliedTopics returns the topics whose deletion ends by a dispatched CommitLog offset and is still to be applied, with that end.
+func (l *Log) UnappliedTopics(limit int64) (map[string]int64, error) {
+	ends := map[string]int64{}
+	err := l.dispatched(l.applied.Load(), limit, func(s stored) (bool, error) {
+		for _, name := range s.Topics {
+			ends[name] = s.end
+		}
+		return true, nil
+	})
+	return ends, err
+}
+
 // Rewind precedes copying the metadata of a master that has applied the records up to an offset. That metadata undoes later
 // deletions, so they must be applied again.
 func (l *Log) Rewind(applied int64) error {

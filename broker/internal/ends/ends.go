@@ -34,10 +34,16 @@ type Group interface {
 	SyncTopics(ctx context.Context) error
 }
 
+// Deletions is the log of deletions (deletion.Log).
+type Deletions interface {
+	UnappliedTopics(limit int64) (map[string]int64, error)
+}
+
 // Deps are the parts of the broker that a Keeper uses.
 type Deps struct {
 	Store      *store.Store
 	Topics     *topic.Table
+	Deletions  Deletions
 	Offsets    *offset.Table
 	Writer     *write.Pipeline
 	Client     *remoting.Client

@@ -41,6 +41,10 @@ func (k *Keeper) page(at int64, from string, bytesMax int) (protocol.QueueEnds, 
 		at = dispatched
 	}
 	page := protocol.QueueEnds{At: max(at, s.Begin()), Topics: map[string]protocol.TopicEnds{}}
+	unapplied, err := k.deps.Deletions.UnappliedTopics(page.At)
+	if err != nil {
+		return page, err
+	}
 	// The marks are read first: old ends with a newer mark would pass for those of a recreated topic.
 	deleted := k.deps.Topics.Snapshot().Deleted
 	queues := s.Topics()
@@ -62,15 +66,9 @@ func (k *Keeper) page(at int64, from string, bytesMax int) (protocol.QueueEnds, 
 			page.Next = name
 			break
 		}
-		t := protocol.TopicEnds{DeletedAt: deleted[name], Ends: map[int32]int64{}}
-		for _, id := range queues[name] {
-			end, err := s.QueueEndAt(name, id, page.At)
-			if err != nil {
-				return page, err
-			}
-			if end > 0 {
-				t.Ends[id] = end
-			}
+		t := protocol.TopicEnds{DeletedAt: max(deleted[name], unapplied[name])}
+		if t.Ends, err = k.endsAt(name, queues[name], page.At, unapplied[name] > deleted[name], t.DeletedAt); err != nil {
+			return page, err
 		}
 		page.Topics[name] = t
 	}
@@ -78,6 +76,26 @@ func (k *Keeper) page(at int64, from string, bytesMax int) (protocol.QueueEnds, 
 		return page, protocol.Errorf(protocol.SystemBusy, "retention deleted CommitLog offset %d while queue ends were listed; retry", page.At)
 	}
 	return page, nil
+}
+
+// endsAt returns the nonzero ends of a topic's queues at a CommitLog offset. With unapplied, it omits the queues that the deletion at
+// deletedAt is about to remove: a replica would take their copies for queues of a recreated topic.
+func (k *Keeper) endsAt(name string, ids []int32, at int64, unapplied bool, deletedAt int64) (map[int32]int64, error) {
+	ends := map[int32]int64{}
+	for _, id := range ids {
+		end, err := k.deps.Store.QueueEndAt(name, id, at)
+		var removed int64
+		if err == nil && unapplied {
+			removed, err = k.deps.Store.QueueEndAt(name, id, deletedAt)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if end > removed {
+			ends[id] = end
+		}
+	}
+	return ends, nil
 }
 
 func (k *Keeper) offsetsAhead() (ahead []protocol.OffsetAhead) {
