@@ -305,7 +305,7 @@ func TestRequestsThatBreakARuleAreRefusedByName(t *testing.T) {
 		"MIXED":              topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "+message.type=MIXED" }),
 		"unknown attribute":  topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "+colour=red" }),
 		"must start with":    topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "colour=red" }),
-		"not supported":      topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "+queue.type=BatchCQ" }),
+		"not supported":      topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "+cleanup.policy=COMPACTION" }),
 		"removed from a new": topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "-message.type" }),
 		"must be an integer": topic(func(r *protocol.CreateTopicRequest) { r.Attributes = "+reserve.time=x" }),
 	} {

@@ -226,7 +226,6 @@ func TestMetadataRequestsRefuseMissingFeaturesAndBadNames(t *testing.T) {
 	for _, c := range [][4]string{
 		{"T", "+cleanup.policy", "COMPACTION", "compacted"},
 		{"N", "+message.type", "LITE", "lite"},
-		{"T", "+message.type", "PRIORITY", "priority"},
 		{"N", "+lite.topic.expiration", "5", "lite topics"},
 		{"%LMQ%a", "+message.type", "NORMAL", "(LMQ)"},
 	} {
@@ -240,9 +239,9 @@ func TestMetadataRequestsRefuseMissingFeaturesAndBadNames(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, string(static.Remark), "static topics")
 	for body, feature := range map[string]string{
-		`{"groupName":"g","attributes":{"+lite.bind.topic":"T"}}`: "lite topics",
-		`{"groupName":"g","attributes":{"+priority.factor":"5"}}`: "priority topics",
-		`{"groupName":"%LMQ%g"}`:                                  "(LMQ)",
+		`{"groupName":"g","attributes":{"+lite.bind.topic":"T"}}`:   "lite topics",
+		`{"groupName":"g","attributes":{"+priority.factor":"101"}}`: "from 0 to 100",
+		`{"groupName":"%LMQ%g"}`:                                    "(LMQ)",
 	} {
 		require.Contains(t, n.refused(&protocol.UpdateAndCreateSubscriptionGroupRequest{}, []byte(body), protocol.InvalidParameter), feature)
 	}

@@ -381,29 +381,3 @@ func save(files Files, s *Snapshot) error {
 	}
 	return nil
 }
-
-// alterAttributes applies the signed changes of a request (RocketMQ AttributeUtil). RocketMQ knows no group attribute that
-// this broker serves, so only removals and plain copies of what is there pass.
-func alterAttributes(have *Config, changes map[string]string) (map[string]string, error) {
-	next := map[string]string{}
-	if have != nil {
-		next = maps.Clone(have.Attributes)
-	}
-	for key, value := range changes {
-		switch {
-		case strings.HasPrefix(key, "-"):
-			delete(next, key[1:])
-		case next[strings.TrimPrefix(key, "+")] == value:
-		default:
-			return nil, unsupportedAttribute(strings.TrimPrefix(key, "+"))
-		}
-	}
-	return next, nil
-}
-
-func unsupportedAttribute(key string) error {
-	if feature, _, _ := strings.Cut(key, "."); feature == "lite" || feature == "priority" {
-		return protocol.Errorf(protocol.InvalidParameter, "group: attribute %.64q is refused: %s topics are not supported", key, feature)
-	}
-	return protocol.Errorf(protocol.InvalidParameter, "group: unknown attribute %.64q", key)
-}

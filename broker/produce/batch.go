@@ -30,6 +30,10 @@ func (o *op) submitBatch() {
 		o.refuse(protocol.Errorf(protocol.MessageIllegal, "%s", err.Error()))
 		return
 	}
+	if err := o.prioritizeBatch(); err != nil {
+		o.refuse(err)
+		return
+	}
 	h := o.h
 	sysFlag := message.SysFlag(o.view.SysFlag)
 	if o.topic.FilterType == topic.MultiTag {
@@ -81,8 +85,6 @@ func (o *op) checkBatch() error {
 		return protocol.Errorf(protocol.MessageIllegal, "a batch of delayed messages is not supported")
 	case message.SysFlag(o.view.SysFlag).Transaction() != message.TransactionNone || strings.EqualFold(string(value), "true"):
 		return protocol.Errorf(protocol.MessageIllegal, "a batch of transaction messages is not supported")
-	case o.topic.Attributes["queue.type"] == "BatchCQ":
-		return protocol.Errorf(protocol.MessageIllegal, "topic %q has queue.type=BatchCQ, which is not supported", o.topic.Name)
 	}
 	has := askedBy(p)
 	return checkFeatures(&message.Message{Topic: o.topic.Name, Properties: p}, &has)

@@ -1,7 +1,6 @@
 package produce
 
 import (
-	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/broker/topic"
@@ -14,7 +13,7 @@ import (
 func checkFeatures(m *message.Message, a *asked) error {
 	switch {
 	case a.innerBatch || m.SysFlag&message.FlagInnerBatch != 0:
-		return protocol.Errorf(protocol.MessageIllegal, "inner batches (INNER_NUM, queue.type=BatchCQ) are not supported; send an ordinary batch")
+		return protocol.Errorf(protocol.MessageIllegal, "inner batches (INNER_NUM) are not supported; send an ordinary batch")
 	case a.timed(m) && !a.timerAllowed:
 		// The code is that of RocketMQ's WHEEL_TIMER_NOT_ENABLE.
 		return protocol.Errorf(protocol.SystemError, "a message with %s enters the timer wheel only as a single send, not in a batch or a reply", a.timer)
@@ -22,8 +21,6 @@ func checkFeatures(m *message.Message, a *asked) error {
 		return nil
 	case a.lightQueue != "":
 		return protocol.Errorf(protocol.MessageIllegal, "LMQ and lite topics are not supported; remove the property %s", a.lightQueue)
-	case a.prioritized(m.Properties):
-		return protocol.Errorf(protocol.MessageIllegal, "priority messages are not supported; remove the property %s", priority)
 	}
 	return nil
 }
@@ -36,13 +33,4 @@ func (a *asked) timed(m *message.Message) bool {
 // redelivery reports whether a topic receives messages that consumers return, with all their original properties.
 func redelivery(name string) bool {
 	return strings.HasPrefix(name, topic.RetryPrefix) || strings.HasPrefix(name, topic.DeadLetterPrefix)
-}
-
-// prioritized reports whether RocketMQ would apply a priority. It ignores that of transactional, delayed and FIFO messages.
-func (a *asked) prioritized(p message.Properties) bool {
-	if a.priority == nil || a.transactional() || levelOf(a.delay) > 0 || a.timer != "" || p.Has(shardingKey) {
-		return false
-	}
-	n, err := strconv.ParseInt(string(a.priority), 10, 32)
-	return err == nil && n >= 0
 }

@@ -31,7 +31,7 @@ func TestUnsupportedPropertiesAreRefused(t *testing.T) {
 	}{
 		{[]string{"INNER_MULTI_DISPATCH", "%LMQ%a"}, illegal, illegal},
 		{[]string{"__LITE_TOPIC", "a"}, illegal, illegal},
-		{[]string{"_SYS_MSG_PRIORITY_", "0"}, illegal, illegal},
+		{[]string{"_SYS_MSG_PRIORITY_", "0"}, ok, illegal},
 		{[]string{"INNER_NUM", "2"}, illegal, illegal},
 		{[]string{"big", strings.Repeat("x", 32572)}, illegal, illegal},
 		{[]string{"TIMER_DELAY_SEC", "1"}, noTimers, noTimers},

@@ -162,6 +162,7 @@ func (o *op) admit(live *current, has *asked) error {
 	if err := checkFeatures(m, has); err != nil {
 		return err
 	}
+	o.prioritize(has)
 	if has.special() {
 		if err := o.divert(live, has); err != nil {
 			return err

@@ -30,14 +30,17 @@ type attribute struct {
 }
 
 var attributes = map[string]attribute{
-	attrQueueType:     {immutable: true, values: []string{"SimpleCQ"}, unserved: map[string]string{"BatchCQ": "batch consume queues"}},
+	attrQueueType:     {immutable: true, values: []string{"SimpleCQ", "BatchCQ"}}, // both are stored as SimpleCQ
 	attrCleanupPolicy: {immutable: true, values: []string{"DELETE"}, unserved: map[string]string{"COMPACTION": "compacted topics"}},
 	attrMessageType: {
-		values:   []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED"},
-		unserved: map[string]string{"LITE": "lite topics", "PRIORITY": "priority topics"},
+		values:   []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "MIXED"},
+		unserved: map[string]string{"LITE": "lite topics"},
 	},
 	attrReserveTime: {},
 }
+
+// Prioritized reports whether the topic's queues are priority levels.
+func (c *Config) Prioritized() bool { return c.Attributes[attrMessageType] == "PRIORITY" }
 
 // parseAttributes reads the list of a request: `+key=value,-key`. The sign stays part of the key.
 func parseAttributes(text string) (map[string]string, error) {

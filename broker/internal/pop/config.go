@@ -16,6 +16,9 @@ type Config struct {
 	RetryTopicV2        bool `conf:"enableRetryTopicV2"`
 	ReturnRetryTopic    bool `conf:"popResponseReturnActualRetryTopic"`
 
+	PriorityAscending         bool `conf:"priorityOrderAsc"`
+	PriorityRetryFirstPercent int  `conf:"popFromRetryProbabilityForPriority" bounds:"0..100"`
+
 	DefaultMode  string `conf:"defaultMessageRequestMode" enum:"PULL|POP"`
 	DefaultShare int32  `conf:"defaultPopShareQueueNum" bounds:"-2147483648..2147483647"`
 	Balance      bool   `conf:"serverLoadBalancerEnable"`
@@ -26,5 +29,6 @@ func DefaultConfig() Config {
 	return Config{
 		BrokerPermission: 6, PollsPerKeyMax: 1024, PollsMax: 100_000, InflightMax: 1_000_000, QueueInflightMax: 10_000,
 		StartAtZeroIfCached: true, RetryFirstPercent: 20, DefaultMode: modePull, DefaultShare: -1, Balance: true,
+		PriorityAscending: true,
 	}
 }

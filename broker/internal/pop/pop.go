@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -95,7 +94,7 @@ func (s *state) tryPop(p *popping) (bool, error) {
 	}
 	p.header.PopTime, p.header.RestNum = nowMillis(), 0
 	lists := [2][]queueKey{s.queuesOfAttempt(&p.request), p.retries}
-	if rand.IntN(100) < s.config.Load().RetryFirstPercent {
+	if s.retriesFirst(&p.request) {
 		slices.Reverse(lists[:])
 	}
 	var failed error
@@ -110,6 +109,7 @@ func (s *state) tryPop(p *popping) (bool, error) {
 				failed = err
 			}
 			failed = cmp.Or(failed, err)
+			p.keepPriority()
 		}
 	}
 	if p.count > 0 {

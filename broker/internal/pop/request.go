@@ -35,6 +35,8 @@ type request struct {
 	retries []queueKey // of the retry topics
 	absent  []queueKey // retry queues that have had no message yet
 	retryAt int64
+
+	byPriority bool // queues are sorted from the highest priority down
 }
 
 func errNoTopic(name string) error {
@@ -93,6 +95,7 @@ func (s *shared) resolve(r *request, createGroup bool) error {
 	} else {
 		r.queues = appendQueues(r.queues[:0], r.topic, r.group, c.ReadQueues)
 	}
+	s.prioritize(r, c, g)
 	return s.resolveRetries(r)
 }
 

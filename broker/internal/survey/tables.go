@@ -61,9 +61,7 @@ var topicAttributes = []struct {
 	feature    preflight.Feature
 }{
 	{"message.type", "LITE", preflight.Lite},
-	{"message.type", "PRIORITY", preflight.Priority},
 	{"cleanup.policy", "COMPACTION", preflight.Compaction},
-	{"queue.type", "BatchCQ", preflight.BatchQueues},
 }
 
 func (s *survey) topicKinds() error {

@@ -83,7 +83,6 @@ var brokerGroups = []group{
 	{"POP retries go to queue 0, and all queues of both retry topics are read", `retrieveMessageFromPopRetryTopicV1 useSeparateRetryQueue`},
 	{"POP has no separate log, and its metrics are always exported", `enablePopLog enablePopMetrics`},
 	{"the route is fetched for each assignment", `loadBalancePollNameServerInterval`},
-	{"priority topics are not implemented", `popFromRetryProbabilityForPriority priorityOrderAsc`},
 	{liteLater, `enableLiteEventMode enableLitePopLog liteEventCheckInterval liteEventFullDispatchDelayTime
 		liteEventFullDispatchDelayTimeForWildcardGroup liteLagCountMetricsEnable liteLagLatencyCollectEnable
 		liteLagLatencyMetricsEnable liteLagLatencyTopK liteSubscriptionCheckInterval liteSubscriptionCheckTimeoutMills

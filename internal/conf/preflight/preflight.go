@@ -18,7 +18,6 @@ const (
 	RocksDB     Feature = "RocksDB"
 	LMQ         Feature = "LMQ"
 	Lite        Feature = "lite topics"
-	Priority    Feature = "priority topics"
 	Compaction  Feature = "compacted topics"
 	Static      Feature = "static topics"
 	BatchQueues Feature = "batch ConsumeQueues"

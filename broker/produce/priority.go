@@ -1,0 +1,61 @@
+package produce
+
+import (
+	"strconv"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/protocol"
+)
+
+// noLevel is the level of a message to which no priority applies.
+const noLevel = -1
+
+// level returns the queue that a message's priority selects. As in RocketMQ, the topic's type does not matter, and transactional,
+// delayed and FIFO messages have no priority.
+func (o *op) level(a *asked, p message.Properties) int32 {
+	if a.priority == nil || a.transactional() || levelOf(a.delay) > 0 || a.timer != "" || p.Has(shardingKey) {
+		return noLevel
+	}
+	n, err := strconv.ParseInt(string(a.priority), 10, 32)
+	if err != nil || n < 0 {
+		return noLevel
+	}
+	return min(int32(n), max(o.topic.WriteQueues-1, 0))
+}
+
+// prioritize moves a single message to the queue of its priority, or removes a priority that does not apply.
+func (o *op) prioritize(has *asked) {
+	m := &o.msg
+	if has.priority == nil || redelivery(m.Topic) {
+		return
+	}
+	if level := o.level(has, m.Properties); level != noLevel {
+		o.queue, m.QueueID = level, level
+		return
+	}
+	m.Properties = m.Properties.Without(priority)
+	*has = askedBy(m.Properties)
+}
+
+// prioritizeBatch selects the queue of a batch, whose entries must agree on it. RocketMQ ignores their priorities.
+func (o *op) prioritizeBatch() error {
+	if redelivery(o.topic.Name) {
+		return nil
+	}
+	common := int32(noLevel)
+	for i := range o.entries {
+		p, level := o.entries[i].Properties, int32(noLevel)
+		if p.Has(priority) {
+			has := askedBy(p)
+			level = o.level(&has, p)
+		}
+		if i > 0 && level != common {
+			return protocol.Errorf(protocol.MessageIllegal, "batch entry %d has another priority than entry 0; send one batch per priority", i)
+		}
+		common = level
+	}
+	if common != noLevel {
+		o.queue = common
+	}
+	return nil
+}
