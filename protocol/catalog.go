@@ -12,7 +12,7 @@ type RequestType struct {
 
 // RequestTypes lists every request with a typed header, in the order of the codes. Its values are fresh.
 func RequestTypes() []RequestType {
-	return slices.Concat(messageTypes(), registryTypes(), adminTypes(), clusterTypes())
+	return slices.Concat(messageTypes(), registryTypes(), adminTypes(), clusterTypes(), liteTypes())
 }
 
 // messageTypes are those below 100: messages, offsets, topics.
@@ -205,6 +205,21 @@ func clusterTypes() []RequestType {
 		{Request: &ChangeInvisibleTimeRequest{}, Response: &ChangeInvisibleTimeResponse{}},
 		{Request: &NotificationRequest{}, Response: &NotificationResponse{}},
 		{Request: &PollingInfoRequest{}, Response: &PollingInfoResponse{}},
+	}
+}
+
+// liteTypes are those from 200070: lite topics, and the batch ack that follows them.
+func liteTypes() []RequestType {
+	return []RequestType{
+		{Request: &PopLiteMessageRequest{}, Response: &PopLiteMessageResponse{}},
+		{Request: &LiteSubscriptionCtlRequest{}, Body: &LiteSubscriptionCtlRequestBody{}},
+		{Request: &NotifyUnsubscribeLiteRequest{}},
+		{Request: &GetBrokerLiteInfoRequest{}, ResponseBody: &GetBrokerLiteInfoResponseBody{}},
+		{Request: &GetParentTopicInfoRequest{}, ResponseBody: &GetParentTopicInfoResponseBody{}},
+		{Request: &GetLiteTopicInfoRequest{}, ResponseBody: &GetLiteTopicInfoResponseBody{}},
+		{Request: &GetLiteClientInfoRequest{}, ResponseBody: &GetLiteClientInfoResponseBody{}},
+		{Request: &GetLiteGroupInfoRequest{}, ResponseBody: &GetLiteGroupInfoResponseBody{}},
+		{Request: &TriggerLiteDispatchRequest{}},
 		{Request: &BatchAckMessageRequest{}, Body: &BatchAckMessageRequestBody{}},
 	}
 }
