@@ -8,8 +8,9 @@ const (
 	ConsumePassively = "CONSUME_PASSIVELY"
 	ConsumePop       = "CONSUME_POP"
 
-	Broadcasting = "BROADCASTING"
-	Clustering   = "CLUSTERING"
+	Broadcasting  = "BROADCASTING"
+	Clustering    = "CLUSTERING"
+	LiteSelective = "LITE_SELECTIVE" // a consumer of lite topics
 
 	ConsumeFromLastOffset  = "CONSUME_FROM_LAST_OFFSET"
 	ConsumeFromFirstOffset = "CONSUME_FROM_FIRST_OFFSET"
@@ -37,7 +38,7 @@ type ProducerData struct {
 type ConsumerData struct {
 	GroupName           string             `json:"groupName"`
 	ConsumeType         string             `json:"consumeType" enum:"CONSUME_ACTIVELY,CONSUME_PASSIVELY,CONSUME_POP"`
-	MessageModel        string             `json:"messageModel" enum:"BROADCASTING,CLUSTERING"`
+	MessageModel        string             `json:"messageModel" enum:"BROADCASTING,CLUSTERING,LITE_SELECTIVE"`
 	ConsumeFromWhere    string             `json:"consumeFromWhere" enum:"CONSUME_FROM_LAST_OFFSET,CONSUME_FROM_LAST_OFFSET_AND_FROM_MIN_WHEN_BOOT_FIRST,CONSUME_FROM_MIN_OFFSET,CONSUME_FROM_MAX_OFFSET,CONSUME_FROM_FIRST_OFFSET,CONSUME_FROM_TIMESTAMP"`
 	SubscriptionDataSet []SubscriptionData `json:"subscriptionDataSet"`
 	UnitMode            bool               `json:"unitMode"`

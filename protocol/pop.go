@@ -48,6 +48,8 @@ type NotificationRequest struct {
 	AttemptID     string `ext:"attemptId"`
 	ExpType       string `ext:"expType"`
 	Exp           string `ext:"exp"`
+	Lite          *bool  `ext:"isLiteConsumer"` // wait for the lite topics of ClientID; Topic is their parent
+	ClientID      string `ext:"clientId"`
 	TopicRPC
 }
 

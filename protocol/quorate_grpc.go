@@ -25,8 +25,10 @@ func (*ResolveClientRequest) Code() RequestCode { return CodeResolveClient }
 // ResolvedClient is the response body of QUORATE_RESOLVE_CLIENT. An unknown consumer group has the default settings.
 type ResolvedClient struct {
 	BodyBytesMax  int          `json:"maxMessageSize"`
-	MessageType   string       `json:"messageType"` // the topic's attribute message.type
-	Now           int64        `json:"now"`         // the broker's clock, in ms since the epoch
+	LiteParent    string       `json:"liteBindTopic,omitempty"`      // the topic to which the group is bound
+	LiteQuota     int32        `json:"liteSubClientQuota,omitempty"` // lite topics per client
+	MessageType   string       `json:"messageType"`                  // the topic's attribute message.type
+	Now           int64        `json:"now"`                          // the broker's clock, in ms since the epoch
 	Orderly       bool         `json:"consumeMessageOrderly"`
 	Queues        *QueueData   `json:"queueData"` // nil if the broker lacks the topic
 	RetryMaxTimes int32        `json:"retryMaxTimes"`

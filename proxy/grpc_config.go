@@ -30,6 +30,8 @@ type GRPCConfig struct {
 	ReceivesMax int `conf:"proxyGrpcReceivesMax" bounds:"1..1000000"`   // ReceiveMessage streams in flight
 	RenewalsMax int `conf:"proxyGrpcRenewalsMax" bounds:"1..100000000"` // unacknowledged messages of push consumers
 
+	LiteRenewalsMax int `conf:"maxLiteRenewNumPerChannel" bounds:"0..2147483647"` // of one lite push consumer; 0 means no limit
+
 	// These refuse what RocketMQ refuses by default. Their zero values, which are the defaults, refuse nothing.
 	DelayMax            time.Duration `conf:"maxDelayTimeMills,ms" bounds:"0..3153600000000"`                      // of a delivery time
 	RecoveryMax         time.Duration `conf:"maxTransactionRecoverySecond,s" bounds:"0..2147483647"`               // before a transaction's first check
@@ -46,7 +48,7 @@ func DefaultGRPCConfig() GRPCConfig {
 		MessageGroupBytes: 64, CheckMessageType: true, SendAttempts: 3,
 		WaitMax: 20 * time.Second, ReceiveBatch: 32, Invisible: time.Minute, InvisibleMax: 12 * time.Hour, AutoRenew: true,
 		RenewMax: 3 * time.Hour, ClientExpiry: 2 * time.Minute,
-		ClientsMax: 10_000, CallsMax: 10_000, ReceivesMax: 20_000, RenewalsMax: 200_000,
+		ClientsMax: 10_000, CallsMax: 10_000, ReceivesMax: 20_000, RenewalsMax: 200_000, LiteRenewalsMax: 100,
 	}
 }
 
@@ -57,7 +59,7 @@ func (c GRPCConfig) Validate() error {
 	if min(sizes, counts) <= 0 || min(c.WaitMax, c.Invisible, c.InvisibleMax, c.RenewMax, c.ClientExpiry) < time.Millisecond {
 		return errors.New("every gRPC limit and duration must be positive; start from DefaultGRPCConfig")
 	}
-	if min(c.DelayMax, c.RecoveryMax, c.InvisibleMin, c.WaitMin) < 0 {
+	if min(c.DelayMax, c.RecoveryMax, c.InvisibleMin, c.WaitMin) < 0 || c.LiteRenewalsMax < 0 {
 		return errors.New("a gRPC limit is negative; use 0 for no limit")
 	}
 	return nil

@@ -73,6 +73,8 @@ func (g *gather) add(r forward.Result) {
 func (g *gather) merge(r forward.Result) {
 	success := r.Err == nil && r.Response.Code == int32(protocol.Success)
 	switch {
+	case g.call.code() == protocol.CodeLiteSubscriptionCtl:
+		g.mergeStrictly(r)
 	case g.grace != nil:
 		if success && g.result.Err == nil && g.call.code() == protocol.CodeGetConsumerListByGroup {
 			g.result.Response.Body, g.result.Err = uniteMembers(g.result.Response.Body, r.Response.Body)

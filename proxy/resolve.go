@@ -81,6 +81,8 @@ func (r resolver) addressed(ctx context.Context) ([]string, error) {
 		return r.ofLocks()
 	case protocol.CodeBatchAckMessage, protocol.CodeQueryAssignment, protocol.CodeSetMessageRequestMode:
 		return r.ofPopBody(ctx)
+	case protocol.CodeLiteSubscriptionCtl:
+		return r.ofLiteSubscriptions(ctx)
 	case protocol.CodeGetConsumerListByGroup:
 		return r.ofSubscriptions(ctx)
 	case protocol.CodeCheckClientConfig, protocol.CodeGetConsumerConnectionList, protocol.CodeGetProducerConnectionList, protocol.CodeGetConsumerRunningInfo:
@@ -121,7 +123,7 @@ func (r resolver) shared() []string {
 // ofTopic returns the candidates for a request. A producer sends to a new topic by the route of its default topic.
 func (r resolver) ofTopic(ctx context.Context) ([]string, error) {
 	cmd := &r.x.Command
-	topic := forward.Field(cmd, "b", "topic", "originTopic")
+	topic := forward.Field(cmd, "b", "topic", "originTopic", "parentTopic")
 	if topic == nil {
 		return slices.Sorted(maps.Keys(r.peer.server.watcher.Groups())), nil
 	}

@@ -144,7 +144,7 @@ func TestEveryRPCChecksEveryKindOfCaller(t *testing.T) {
 		})
 		want := pb.Code_OK
 		if method.Name() == "SyncLiteSubscription" {
-			want = pb.Code_NOT_IMPLEMENTED
+			want = pb.Code_ILLEGAL_TOPIC // the group is not bound
 		}
 		for _, name := range allowed {
 			require.Equal(t, want.String(), callers[name].try(method, req), "%s as %s", method.Name(), name)

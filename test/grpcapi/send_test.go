@@ -75,7 +75,8 @@ func TestInvalidSendsStoreNothing(t *testing.T) {
 		pb.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE: {{SystemProperties: &system{MessageType: pb.MessageType_TRANSACTION, DeliveryTimestamp: timestamppb.Now()}}},
 		pb.Code_MESSAGE_BODY_TOO_LARGE:              {{Body: make([]byte, 4<<20+1)}, gzipped(t, strings.Repeat("x", 4<<20+1))},
 		pb.Code_MESSAGE_CORRUPTED:                   {{Topic: named("other")}, {SystemProperties: &system{BodyEncoding: pb.Encoding_GZIP}}},
-		pb.Code_NOT_IMPLEMENTED:                     {{SystemProperties: &system{LiteTopic: new("l")}}, {SystemProperties: &system{Priority: new(int32(1))}}},
+		pb.Code_NOT_IMPLEMENTED:                     {{SystemProperties: &system{MessageType: 99}}},
+		pb.Code_ILLEGAL_LITE_TOPIC:                  {{SystemProperties: &system{LiteTopic: new("a$b")}}, {SystemProperties: &system{LiteTopic: new(strings.Repeat("l", 65))}}},
 	} {
 		for _, change := range changes {
 			m := newMessage("x")

@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -47,12 +50,25 @@ func (h *Handlers) resolve(ctx context.Context, call remoting.Call[protocol.Reso
 	out := protocol.ResolvedClient{
 		BodyBytesMax: h.BodyBytesMax, Now: time.Now().UnixMilli(),
 		Orderly: g.ConsumeMessageOrderly, RetryMaxTimes: g.RetryMaxTimes, RetryPolicy: g.RetryPolicy,
+		LiteParent: g.Attributes[names.LiteBindTopic], LiteQuota: liteQuota(g),
 	}
 	if t := h.Topics.Get(r.Topic); t != nil {
 		out.MessageType = t.Attributes["message.type"]
 		out.Queues = &protocol.QueueData{BrokerName: h.BrokerName, ReadQueueNums: t.ReadQueues, WriteQueueNums: t.WriteQueues, Perm: t.Perm}
 	}
 	return paging.Reply(out, nil)
+}
+
+// liteQuota gives a group without a limit the largest one, because clients compare their count with it.
+func liteQuota(g *group.Config) int32 {
+	n, err := strconv.ParseInt(g.Attributes[names.LiteClientQuota], 10, 64)
+	switch {
+	case err != nil:
+		return names.LiteClientQuotaDefault
+	case n < 0:
+		return math.MaxInt32
+	}
+	return int32(min(n, math.MaxInt32))
 }
 
 // create does nothing if automatic creation is off.

@@ -18,7 +18,8 @@ var proxyGroups = []group{
 		remotingWaitTimeMillsInSendQueue remotingWaitTimeMillsInPullQueue remotingWaitTimeMillsInHeartbeatQueue
 		remotingWaitTimeMillsInUpdateOffsetQueue remotingWaitTimeMillsInTopicRouteQueue remotingWaitTimeMillsInDefaultQueue`},
 	{netty, `grpcBossLoopNum grpcWorkerLoopNum enableGrpcEpoll`},
-	{liteLater, `maxLiteTopicSize maxLiteRenewNumPerChannel maxSyncLiteSubscriptionRate`},
+	{"the name of a lite topic has at most 64 bytes", `maxLiteTopicSize`},
+	{"proxyGrpcCallsMax bounds the calls in flight", `maxSyncLiteSubscriptionRate`},
 	{metrics, `metricCollectorMode metricCollectorAddress metricLoggingExporterIntervalInMills`},
 	{logOnly, `enablePrintJstack printJstackInMillis`},
 	{"a proxy serves every cluster of its NameServers and has no identity of its own", `rocketMQClusterName proxyClusterName proxyName

@@ -92,6 +92,9 @@ func (c *call) ack(ctx context.Context, h handle) error {
 	defer f.release()
 	f.text("consumerGroup", c.group).text("topic", h.storedTopic(c.subject)).text("extraInfo", h.extraInfo())
 	f.number("queueId", h.queue).number("offset", h.offset)
+	if h.lite != "" {
+		f.text("liteTopic", h.lite)
+	}
 	_, err := f.invoke(ctx, c, h.broker, f.command(protocol.CodeAckMessage, c))
 	return handleError(err)
 }
@@ -121,7 +124,7 @@ func (c *call) extend(ctx context.Context, h handle, d time.Duration) error {
 func (c *call) changeRequest(h handle, d time.Duration, suspend bool) *protocol.Command {
 	return c.request(&protocol.ChangeInvisibleTimeRequest{
 		ConsumerGroup: c.group, Topic: h.storedTopic(c.subject), QueueID: int32(h.queue), ExtraInfo: h.extraInfo(), Offset: h.offset,
-		InvisibleTime: d.Milliseconds(), Suspend: &suspend,
+		InvisibleTime: d.Milliseconds(), Suspend: &suspend, LiteTopic: h.lite,
 	}, nil)
 }
 

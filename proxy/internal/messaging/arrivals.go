@@ -23,9 +23,10 @@ type arrivals struct {
 
 type watchKey struct {
 	subject
-	filter  filter
-	orderly bool
-	broker  string
+	filter     filter
+	orderly    bool
+	broker     string
+	liteClient string // each has its own lite topics
 }
 
 type watch struct {
@@ -101,11 +102,14 @@ func (a *arrivals) arm(me *waiter, c *call) {
 		if armed {
 			continue
 		}
-		cmd := c.request(&protocol.NotificationRequest{
+		h := &protocol.NotificationRequest{
 			ConsumerGroup: c.group, Topic: c.topic, QueueID: anyQueue, PollTime: notificationPoll.Milliseconds(),
 			Order: &w.key.orderly, ExpType: w.key.filter.kind, Exp: w.key.filter.expression,
-		}, nil)
-		c.origin.session.Forward(w.key.broker, cmd, time.Now(), func(forward.Result) {
+		}
+		if w.key.liteClient != "" {
+			h.Lite, h.ClientID, h.ExpType, h.Exp = new(true), w.key.liteClient, "", ""
+		}
+		c.origin.session.Forward(w.key.broker, c.request(h, nil), time.Now(), func(forward.Result) {
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			w.armed = false

@@ -19,11 +19,13 @@ const (
 	retryV2
 )
 
-// handle is a receipt handle: POP's extra info followed by the CommitLog offset. Times are in ms on the broker's clock.
+// handle is a receipt handle: POP's extra info followed by the CommitLog offset and, for a lite message, by its lite topic.
+// Times are in ms on the broker's clock.
 type handle struct {
 	startOffset, popTime, invisible, reviveQueue, retry int64
 	broker                                              string
 	queue, offset, logOffset                            int64
+	lite                                                string
 }
 
 // numbers lists the fields in text order, with nil for the broker name.
@@ -42,13 +44,20 @@ func parseHandle(text string) (h handle, _ error) {
 		value, err := strconv.ParseUint(field, 10, 62) // sums cannot overflow
 		*n, valid = int64(value), valid && err == nil
 	}
-	if !valid || rest != "" || h.broker == "" || h.retry > retryV2 || max(h.queue, h.reviveQueue) > math.MaxInt32 {
+	if h.lite = rest; !valid || rest != "" && !names.ValidLite(rest) || h.broker == "" || h.retry > retryV2 || max(h.queue, h.reviveQueue) > math.MaxInt32 {
 		return handle{}, refuse(pb.Code_INVALID_RECEIPT_HANDLE, "receipt handle %.128q is malformed; pass it as received", text)
 	}
 	return h, nil
 }
 
 func (h *handle) String() string {
+	if h.lite != "" {
+		return h.withoutLite() + " " + h.lite
+	}
+	return h.withoutLite()
+}
+
+func (h *handle) withoutLite() string {
 	b := make([]byte, 0, 128)
 	for _, n := range h.numbers() {
 		if n == nil {
@@ -62,7 +71,7 @@ func (h *handle) String() string {
 }
 
 func (h *handle) extraInfo() string {
-	text := h.String()
+	text := h.withoutLite()
 	return text[:strings.LastIndexByte(text, ' ')]
 }
 

@@ -38,6 +38,7 @@ func (s *Service) toMessage(r *message.Record, topic string, mayGzip bool) *pb.M
 	for key, value := range r.Properties.All {
 		setProperty(m, key, value)
 	}
+	completeType(m)
 	if sys.MessageId == "" {
 		sys.MessageId = message.OffsetID(r.StoreHost, r.PhysicalOffset)
 	}
@@ -107,6 +108,12 @@ func setProperty(m *pb.Message, key, value []byte) {
 		if at, err := strconv.ParseInt(string(value), 10, 64); err == nil {
 			sys.DeliveryTimestamp, sys.MessageType = timestamp(at), max(sys.MessageType, pb.MessageType_DELAY)
 		}
+	case names.LiteTopicProperty:
+		sys.LiteTopic = new(text())
+	case propertyPriority:
+		if n, err := strconv.ParseInt(string(value), 10, 32); err == nil && n >= 0 {
+			sys.Priority = new(int32(n))
+		}
 	case message.TransactionPrepared:
 		if string(value) == "true" {
 			sys.MessageType = pb.MessageType_TRANSACTION
@@ -119,6 +126,22 @@ func setProperty(m *pb.Message, key, value []byte) {
 		m.UserProperties = map[string]string{}
 	}
 	m.UserProperties[validText(string(key))] = text()
+}
+
+// completeType applies the types that every other one precedes. It hides the LMQ of a lite message, into which a consumer that sends
+// its properties on would otherwise write.
+func completeType(m *pb.Message) {
+	sys := m.GetSystemProperties()
+	if sys.LiteTopic != nil {
+		delete(m.UserProperties, names.DispatchProperty)
+	}
+	switch {
+	case sys.MessageType != pb.MessageType_NORMAL:
+	case sys.Priority != nil:
+		sys.MessageType = pb.MessageType_PRIORITY
+	case sys.LiteTopic != nil:
+		sys.MessageType = pb.MessageType_LITE
+	}
 }
 
 // timestamp clamps a producer's value to the range that clients can decode.

@@ -11,6 +11,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"github.com/quorate/quorate/internal/inflate"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 )
 
@@ -19,7 +20,8 @@ const messageIDBytesMax = 255
 // outgoing is a validated message on its way to a broker.
 type outgoing struct {
 	kind       pb.MessageType
-	group      string // the message group
+	group      string // selects the queue and orders sends: the lite topic, or else the message group
+	lite       bool
 	bornMillis int64
 	body       []byte
 	properties message.Properties
@@ -38,7 +40,7 @@ func (c *call) prepare(m *pb.Message, set *settings) (_ *outgoing, err error) {
 		return nil, err
 	}
 	only, typed := c.service.topicType(set)
-	o := &outgoing{group: sys.GetMessageGroup()}
+	o := &outgoing{group: sys.GetMessageGroup(), lite: sys.GetLiteTopic() != ""}
 	// A consumer that sends a FIFO message on has its group among the user properties. That must not make a NORMAL topic refuse it.
 	if o.group == "" && (!typed || only != pb.MessageType_NORMAL) {
 		o.group = m.GetUserProperties()[propertyMessageGroup]
@@ -60,6 +62,7 @@ func (c *call) prepare(m *pb.Message, set *settings) (_ *outgoing, err error) {
 		o.bornMillis = time.Now().UnixMilli()
 	}
 	o.encodeProperties(m)
+	o.group = cmp.Or(sys.GetLiteTopic(), o.group)
 	if len(o.properties) > message.PropertiesBytesMax {
 		return nil, refuse(pb.Code_MESSAGE_PROPERTIES_TOO_LARGE, "tag, keys and properties exceed %d bytes; move data to the body", message.PropertiesBytesMax)
 	}
@@ -70,8 +73,12 @@ func (c *call) prepare(m *pb.Message, set *settings) (_ *outgoing, err error) {
 func typeOf(sys *pb.SystemProperties, messageGroup string) (pb.MessageType, error) {
 	declared, timed := sys.GetMessageType(), sys.GetDeliveryTimestamp() != nil
 	switch {
-	case declared > pb.MessageType_TRANSACTION || sys.GetLiteTopic() != "" || sys.GetPriority() > 0:
-		return 0, refuse(pb.Code_NOT_IMPLEMENTED, "lite and priority messages are not supported; send a normal, FIFO, delayed or transactional message")
+	case declared > pb.MessageType_PRIORITY:
+		return 0, refuse(pb.Code_NOT_IMPLEMENTED, "message type %d is unknown; upgrade the proxy or use another type", declared)
+	case sys.GetPriority() < 0:
+		return 0, refuse(pb.Code_BAD_REQUEST, "The priority must be greater than or equal to 0; got %d", sys.GetPriority())
+	case sys.GetLiteTopic() != "" && !names.ValidLite(sys.GetLiteTopic()):
+		return 0, illegalLite(sys.GetLiteTopic())
 	case declared == pb.MessageType_TRANSACTION && timed:
 		return 0, refuse(pb.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE, "a transactional message cannot be delayed; remove delivery_timestamp")
 	case declared == pb.MessageType_TRANSACTION:
@@ -80,6 +87,10 @@ func typeOf(sys *pb.SystemProperties, messageGroup string) (pb.MessageType, erro
 		return pb.MessageType_DELAY, nil
 	case messageGroup != "":
 		return pb.MessageType_FIFO, nil
+	case sys.GetPriority() > 0, sys.Priority != nil && declared != pb.MessageType_NORMAL: // a client may write the field's default
+		return pb.MessageType_PRIORITY, nil
+	case sys.GetLiteTopic() != "":
+		return pb.MessageType_LITE, nil
 	}
 	return pb.MessageType_NORMAL, nil
 }
@@ -116,6 +127,10 @@ func (o *outgoing) encodeProperties(m *pb.Message) {
 	add(propertyTraceContext, sys.GetTraceContext())
 	add(propertyBornHost, sys.GetBornHost())
 	add(propertyBornTimestamp, strconv.FormatInt(o.bornMillis, 10))
+	add(names.LiteTopicProperty, sys.GetLiteTopic())
+	if o.kind == pb.MessageType_PRIORITY {
+		add(propertyPriority, strconv.Itoa(int(sys.GetPriority())))
+	}
 	if o.kind == pb.MessageType_DELAY {
 		add(propertyDeliverMillis, strconv.FormatInt(max(sys.GetDeliveryTimestamp().AsTime().UnixMilli(), 0), 10))
 	}
@@ -143,7 +158,7 @@ func withoutOverridden(user map[string]string, set message.Properties) map[strin
 }
 
 func (o *outgoing) batchable() bool {
-	return o.kind == pb.MessageType_NORMAL || o.kind == pb.MessageType_FIFO
+	return !o.lite && (o.kind == pb.MessageType_NORMAL || o.kind == pb.MessageType_FIFO)
 }
 
 // size is the message's length in a batch body.

@@ -41,7 +41,7 @@ func TestHandlesAndTransactionIDsRoundTrip(t *testing.T) {
 	random := rand.New(rand.NewPCG(testseed.Get(t), 0))
 	number := func() int64 { return random.Int64N(1 << random.IntN(62)) }
 	for range 1000 {
-		h := handle{number(), number(), number(), random.Int64N(1000), random.Int64N(3), "a:b-1", int64(random.Int32()), number(), number()}
+		h := handle{number(), number(), number(), random.Int64N(1000), random.Int64N(3), "a:b-1", int64(random.Int32()), number(), number(), ""}
 		parsed, err := parseHandle(h.String())
 		require.NoError(t, err)
 		require.Equal(t, h, parsed)

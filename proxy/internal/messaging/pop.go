@@ -32,7 +32,7 @@ func (r *receive) pop(ctx context.Context, broker string) ([]delivery, error) {
 		ConsumerGroup: r.group, Topic: r.topic, QueueID: anyQueue, MaxMsgNums: int32(r.batch), InvisibleTime: r.invisible.Milliseconds(),
 		InitMode: initModeMax, ExpType: r.filter.kind, Exp: r.filter.expression, Order: &r.settings.Orderly,
 	}
-	if r.settings.Orderly { // a repeat after a failover then returns the same messages
+	if r.ordered() { // a repeat after a failover then returns the same messages
 		h.AttemptID = cmp.Or(r.attemptID, rand.Text())
 	}
 	if q := &r.service.renewals.quota; r.renew {
@@ -49,16 +49,20 @@ func (r *receive) pop(ctx context.Context, broker string) ([]delivery, error) {
 	} else if err := c.awaitBroker(ctx, broker); err != nil {
 		return nil, err
 	}
-	done := c.start(ctx, broker, c.request(h, nil))
+	request, decode := protocol.Request(h), decodePop
+	if r.lite() {
+		request, decode = r.litePop(h), decodeLitePop
+	}
+	done := c.start(ctx, broker, c.request(request, nil))
 	c.origin.session.Flush()
 	select {
 	case o := <-done:
-		return decodePop(o, broker, r.topic)
+		return decode(o, broker, r.topic)
 	case <-stalled:
 	case <-ctx.Done():
 	}
 	r.detach(ctx, func(context.Context, *call) {
-		if late, err := decodePop(<-done, broker, r.topic); err == nil {
+		if late, err := decode(<-done, broker, r.topic); err == nil {
 			r.release(ctx, late)
 		}
 	})

@@ -3,6 +3,7 @@ package messaging
 import (
 	"strings"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 )
 
@@ -14,6 +15,7 @@ const (
 	propertyTraceContext  = "TRACE_CONTEXT"
 	propertyBornHost      = "__BORNHOST"
 	propertyBornTimestamp = "BORN_TIMESTAMP"
+	propertyPriority      = "_SYS_MSG_PRIORITY_"
 	propertyOriginTopic   = "DLQ_ORIGIN_TOPIC"
 	propertyOriginID      = "DLQ_ORIGIN_MESSAGE_ID"
 )
@@ -34,7 +36,7 @@ func systemProperty(name string) bool {
 		"MAX_RECONSUME_TIMES", "CONSUME_START_TIME", "POP_CK_OFFSET", "1ST_POP_TIME", "DUP_INFO", "EXTEND_UNIQ_INFO", "INSTANCE_ID",
 		"ARRIVE_TIME", "INNER_MULTI_QUEUE_OFFSET", "TIMER_DELAY_MS", "TIMER_DELAY_SEC", "TIMER_ENQUEUE_MS", "TIMER_DEQUEUE_MS",
 		"TIMER_ROLL_TIMES", "TIMER_OUT_MS", "TIMER_DEL_UNIQKEY", "TIMER_DELAY_LEVEL", "__CRC32#", "ORIGIN_GROUP",
-		"_SYS_MSG_PRIORITY_", "__LITE_TOPIC", "POP_REVIVED":
+		propertyPriority, names.LiteTopicProperty, "POP_REVIVED":
 		return true
 	}
 	return strings.HasPrefix(name, "QUORATE_")

@@ -100,6 +100,9 @@ func (c *call) newReceive(ctx context.Context, req *pb.ReceiveMessageRequest) (*
 	if route, r.settings, err = c.lookup(ctx); err != nil {
 		return nil, err
 	}
+	if err := r.checkLite(); err != nil {
+		return nil, c.unlessDenied(ctx, err)
+	}
 	if r.brokers = route.brokers(protocol.PermRead); len(r.brokers) == 0 {
 		return nil, noQueue(c.topic, "readable")
 	}
@@ -146,7 +149,11 @@ func (r *receive) await(ctx context.Context) ([]delivery, error) {
 	if found, err := r.popAny(ctx, first); len(found) > 0 || err != nil {
 		return found, err
 	}
-	me := s.arrivals.join(watchKey{subject: r.subject, filter: r.filter, orderly: r.settings.Orderly}, r.brokers)
+	key := watchKey{subject: r.subject, filter: r.filter, orderly: r.settings.Orderly}
+	if r.lite() {
+		key.liteClient = r.client.id
+	}
+	me := s.arrivals.join(key, r.brokers)
 	defer s.arrivals.leave(me)
 	timeout := time.NewTimer(time.Until(r.until))
 	defer timeout.Stop()
@@ -254,7 +261,7 @@ func (r *receive) warnUnordered(record *message.Record) {
 	if strings.HasPrefix(r.topic, names.DeadLetterPrefix) {
 		return
 	}
-	if !r.settings.Orderly && (r.settings.MessageType == "FIFO" || record.Properties.Has(propertyMessageGroup)) && !r.client.warned.Swap(true) {
+	if !r.ordered() && (r.settings.MessageType == "FIFO" || record.Properties.Has(propertyMessageGroup)) && !r.client.warned.Swap(true) {
 		r.service.deps.Logger.Warn("FIFO messages are consumed without order because the consumer group is not orderly",
 			"topic", r.topic, "consumer_group", r.group, "remedy", "quorate group update "+r.group+" --orderly")
 	}
@@ -267,7 +274,7 @@ func (r *receive) release(ctx context.Context, found []delivery) {
 		handles[i] = found[i].handle.String()
 	}
 	// The client's repeat may already hold these messages, and releasing them would give the queue a second consumer.
-	repeated := r.settings.Orderly && r.attemptID != "" && ctx.Err() != nil
+	repeated := r.ordered() && r.attemptID != "" && ctx.Err() != nil
 	r.detach(ctx, func(ctx context.Context, c *call) {
 		if repeated {
 			c.service.renewals.disown(r.call)

@@ -36,16 +36,18 @@ func (s *Service) Heartbeat(ctx context.Context, req *pb.HeartbeatRequest) (*pb.
 	return &pb.HeartbeatResponse{Status: result}, nil
 }
 
-// NotifyClientTermination unregisters the client, ends its waiting receives and releases its renewed messages.
+// NotifyClientTermination unregisters the client, ends its waiting receives and lite subscriptions, and releases its renewed messages.
 func (s *Service) NotifyClientTermination(ctx context.Context, req *pb.NotifyClientTerminationRequest) (*pb.NotifyClientTerminationResponse, error) {
 	return &pb.NotifyClientTerminationResponse{Status: s.serve(ctx, subjectOf(nil, req.GetGroup()), func(c *call) error {
 		cl := c.client
 		cl.mu.Lock()
+		group := cmp.Or(c.group, cl.group)
 		close(cl.terminated)
 		cl.kind, cl.group, cl.terminated = 0, "", make(chan struct{})
 		clear(cl.subscriptions)
 		clear(cl.published)
 		cl.mu.Unlock()
+		c.unsubscribeLite(ctx, group)
 		c.releaseRenewed(ctx)
 		c.register()
 		return nil
@@ -104,6 +106,9 @@ func (c *client) heartbeat() *protocol.HeartbeatData {
 	if c.group != "" {
 		consumer := protocol.ConsumerData{
 			GroupName: c.group, ConsumeType: protocol.ConsumePop, MessageModel: protocol.Clustering, ConsumeFromWhere: protocol.ConsumeFromLastOffset,
+		}
+		if isLite(c.kind) {
+			consumer.MessageModel = protocol.LiteSelective
 		}
 		for topic, f := range c.subscriptions {
 			consumer.SubscriptionDataSet = append(consumer.SubscriptionDataSet, f.subscription(topic, c.version))

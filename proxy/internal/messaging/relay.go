@@ -22,11 +22,18 @@ type relay struct {
 	*origin
 }
 
-// Notify relays transaction checks. Rebalance and offset notices do not concern POP consumers.
+// Notify relays transaction checks and evictions from lite topics. Rebalance and offset notices do not concern POP consumers.
 func (r relay) Notify(broker string, cmd *protocol.Command) {
-	if protocol.RequestCode(cmd.Code) != protocol.CodeCheckTransactionState {
-		return
+	switch protocol.RequestCode(cmd.Code) {
+	case protocol.CodeCheckTransactionState:
+		r.checkTransaction(broker, cmd)
+	case protocol.CodeNotifyUnsubscribeLite:
+		r.evict(cmd.Ext.Get("liteTopic"))
+	default:
 	}
+}
+
+func (r relay) checkTransaction(broker string, cmd *protocol.Command) {
 	record, err := message.DecodeRecord(bytes.Clone(cmd.Body), false)
 	topic := string(record.Topic)
 	if err == nil {

@@ -31,12 +31,12 @@ type renewals struct {
 // position identifies a message within a consumer group.
 type position struct {
 	subject
-	broker               string
+	broker, lite         string
 	retry, queue, offset int64
 }
 
 func (h *handle) position(of subject) position {
-	return position{of, h.broker, h.retry, h.queue, h.offset}
+	return position{of, h.broker, h.lite, h.retry, h.queue, h.offset}
 }
 
 type renewal struct {

@@ -31,7 +31,7 @@ func (s *Service) QueryRoute(ctx context.Context, req *pb.QueryRouteRequest) (*p
 	return resp, nil
 }
 
-// QueryAssignment gives every consumer all brokers, or all queues if its group is orderly.
+// QueryAssignment gives every consumer all brokers, or all queues if its group is orderly and not a lite group.
 func (s *Service) QueryAssignment(ctx context.Context, req *pb.QueryAssignmentRequest) (*pb.QueryAssignmentResponse, error) {
 	resp := &pb.QueryAssignmentResponse{}
 	resp.Status = s.serve(ctx, subjectOf(req.GetTopic(), req.GetGroup()), func(c *call) error {
@@ -39,11 +39,12 @@ func (s *Service) QueryAssignment(ctx context.Context, req *pb.QueryAssignmentRe
 		if err != nil {
 			return err
 		}
+		byQueue := set.Orderly && set.LiteParent == ""
 		for _, q := range queues {
-			if p := q.GetPermission(); p != pb.Permission_READ && p != pb.Permission_READ_WRITE || !set.Orderly && q.GetId() > 0 {
+			if p := q.GetPermission(); p != pb.Permission_READ && p != pb.Permission_READ_WRITE || !byQueue && q.GetId() > 0 {
 				continue
 			}
-			if !set.Orderly {
+			if !byQueue {
 				q.Id = anyQueue
 			}
 			resp.Assignments = append(resp.Assignments, &pb.Assignment{MessageQueue: q})
@@ -138,11 +139,4 @@ func parseAuthority(authority string) *pb.Endpoints {
 		scheme = pb.AddressScheme_IPv6
 	}
 	return &pb.Endpoints{Scheme: scheme, Addresses: []*pb.Address{{Host: host, Port: int32(port)}}}
-}
-
-// SyncLiteSubscription refuses, because brokers have no lite topics.
-func (s *Service) SyncLiteSubscription(ctx context.Context, req *pb.SyncLiteSubscriptionRequest) (*pb.SyncLiteSubscriptionResponse, error) {
-	return &pb.SyncLiteSubscriptionResponse{Status: s.serve(ctx, subjectOf(req.GetTopic(), req.GetGroup()), func(*call) error {
-		return refuse(pb.Code_NOT_IMPLEMENTED, "lite topics are not supported; use an ordinary topic with tags or message groups")
-	})}, nil
 }

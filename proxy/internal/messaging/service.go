@@ -42,6 +42,8 @@ type Config struct {
 
 	ClientsMax, CallsMax, ReceivesMax, RenewalsMax int
 
+	LiteRenewalsMax int
+
 	DelayMax, RecoveryMax, InvisibleMin, WaitMin time.Duration
 	CountTagAndKeys, RefuseUnknownTopics         bool
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -34,6 +35,11 @@ func (c *call) applySettings(ctx context.Context, in *pb.Settings, t *telemetry)
 	set, err := c.authorizeAll(ctx, slices.Sorted(maps.Keys(topics)))
 	if err != nil {
 		return err
+	}
+	if sub != nil {
+		if err := c.checkLiteSettings(in.GetClientType(), set, topics); err != nil {
+			return err
+		}
 	}
 	cl := c.client
 	cl.mu.Lock()
@@ -108,6 +114,7 @@ func (s *Service) completeSettings(out *pb.Settings, set *settings) {
 	}
 	sub := out.GetSubscription()
 	sub.Fifo, sub.ReceiveBatchSize = new(set.Orderly), new(int32(min(s.cfg.ReceiveBatch, receiveBatchMax)))
+	sub.LiteSubscriptionQuota, sub.MaxLiteTopicSize = new(set.LiteQuota), new(int32(names.LiteBytesMax))
 	sub.LongPollingTimeout = durationpb.New(s.cfg.WaitMax)
 
 	var policy struct {

@@ -31,20 +31,22 @@ func refuse(code pb.Code, format string, args ...any) error {
 
 // brokerCodes maps the response codes that mean the same for every request, and adds a remedy to the broker's remark.
 var brokerCodes = map[protocol.ResponseCode]refusal{
-	protocol.SystemBusy:                {pb.Code_TOO_MANY_REQUESTS, ""},
-	protocol.PollingFull:               {pb.Code_TOO_MANY_REQUESTS, ""},
-	protocol.FlowControl:               {pb.Code_TOO_MANY_REQUESTS, ""},
-	protocol.RequestCodeNotSupported:   {pb.Code_NOT_IMPLEMENTED, "; upgrade the broker to the proxy's release"},
-	protocol.FlushDiskTimeout:          {pb.Code_MASTER_PERSISTENCE_TIMEOUT, ""},
-	protocol.FlushSlaveTimeout:         {pb.Code_SLAVE_PERSISTENCE_TIMEOUT, ""},
-	protocol.SlaveNotAvailable:         {pb.Code_HA_NOT_AVAILABLE, ""},
-	protocol.NoPermission:              {pb.Code_FORBIDDEN, ""},
-	protocol.TopicNotExist:             {pb.Code_TOPIC_NOT_FOUND, "; run `quorate topic create TOPIC`"},
-	protocol.SubscriptionGroupNotExist: {pb.Code_CONSUMER_GROUP_NOT_FOUND, "; run `quorate group create GROUP`"},
-	protocol.SubscriptionParseFailed:   {pb.Code_ILLEGAL_FILTER_EXPRESSION, ""},
-	protocol.MessageIllegal:            {pb.Code_BAD_REQUEST, ""},
-	protocol.InvalidParameter:          {pb.Code_BAD_REQUEST, ""},
-	protocol.IllegalOperation:          {pb.Code_PRECONDITION_FAILED, ""},
+	protocol.SystemBusy:                    {pb.Code_TOO_MANY_REQUESTS, ""},
+	protocol.PollingFull:                   {pb.Code_TOO_MANY_REQUESTS, ""},
+	protocol.FlowControl:                   {pb.Code_TOO_MANY_REQUESTS, ""},
+	protocol.LMQQuotaExceeded:              {pb.Code_LITE_TOPIC_QUOTA_EXCEEDED, ""},
+	protocol.LiteSubscriptionQuotaExceeded: {pb.Code_LITE_SUBSCRIPTION_QUOTA_EXCEEDED, ""},
+	protocol.RequestCodeNotSupported:       {pb.Code_NOT_IMPLEMENTED, "; upgrade the broker to the proxy's release"},
+	protocol.FlushDiskTimeout:              {pb.Code_MASTER_PERSISTENCE_TIMEOUT, ""},
+	protocol.FlushSlaveTimeout:             {pb.Code_SLAVE_PERSISTENCE_TIMEOUT, ""},
+	protocol.SlaveNotAvailable:             {pb.Code_HA_NOT_AVAILABLE, ""},
+	protocol.NoPermission:                  {pb.Code_FORBIDDEN, ""},
+	protocol.TopicNotExist:                 {pb.Code_TOPIC_NOT_FOUND, "; run `quorate topic create TOPIC`"},
+	protocol.SubscriptionGroupNotExist:     {pb.Code_CONSUMER_GROUP_NOT_FOUND, "; run `quorate group create GROUP`"},
+	protocol.SubscriptionParseFailed:       {pb.Code_ILLEGAL_FILTER_EXPRESSION, ""},
+	protocol.MessageIllegal:                {pb.Code_BAD_REQUEST, ""},
+	protocol.InvalidParameter:              {pb.Code_BAD_REQUEST, ""},
+	protocol.IllegalOperation:              {pb.Code_PRECONDITION_FAILED, ""},
 }
 
 // responseError returns nil for a success.

@@ -111,7 +111,7 @@ func (c *call) closeTelemetry(t *telemetry) {
 	if i >= 0 {
 		c.client.streams, c.client.streamConn = slices.Delete(c.client.streams, i, i+1), c.conn
 	}
-	pushed := c.client.kind == pb.ClientType_PUSH_CONSUMER
+	pushed := c.client.kind == pb.ClientType_PUSH_CONSUMER || c.client.kind == pb.ClientType_LITE_PUSH_CONSUMER
 	c.client.mu.Unlock()
 	if i >= 0 {
 		if pushed {
