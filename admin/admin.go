@@ -27,6 +27,7 @@ type Client struct {
 	nameServers []string
 	proxies     []string
 	onlyGiven   bool                    // see OnlyGivenNameServers
+	lmqParent   string                  // see WithLMQParent
 	responder   *atomic.Pointer[string] // the NameServer that lookups try first
 }
 

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 )
@@ -110,6 +111,9 @@ func (c *Client) Masters(ctx context.Context, cluster string) ([]string, error) 
 
 // Route asks a NameServer for a topic's route.
 func (c *Client) Route(ctx context.Context, topic string) (protocol.TopicRouteData, error) {
+	if parent := names.RouteOf(topic, c.lmqParent); parent != topic {
+		return c.lmqRoute(ctx, parent)
+	}
 	r, err := lookUp[protocol.TopicRouteData](ctx, c, &protocol.GetRouteInfoRequest{Topic: topic})
 	if Is(err, protocol.TopicNotExist) {
 		return r, fmt.Errorf("topic %q does not exist, or no broker that has it is registered: %w", topic, err)

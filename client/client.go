@@ -25,6 +25,7 @@ type Config struct {
 	Dial              remoting.Dialer
 	TLS               *remoting.ClientTLS
 	Credentials       *remoting.Credentials // nil: anonymous
+	LMQParent         string                // the topic on whose brokers LMQs are found; lite topics name their own
 	ID                string                // default: host@pid#number, unique in the process
 	RequestTimeout    time.Duration         // of one attempt, 3 s
 	HeartbeatInterval time.Duration         // 30 s

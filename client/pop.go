@@ -78,7 +78,7 @@ func addReceipts(messages []*Received, r *protocol.PopMessageResponse) error {
 	return nil
 }
 
-// Ack acknowledges a message that the group received from Pop.
+// Ack acknowledges a message that the group received from Pop or PopLite.
 func (c *Client) Ack(ctx context.Context, group string, m *Received) error {
 	const retryField = 4
 	receipt := m.Properties[message.PopCheckpoint]
@@ -86,13 +86,14 @@ func (c *Client) Ack(ctx context.Context, group string, m *Received) error {
 	if len(fields) <= retryField {
 		return fmt.Errorf("message %s has no receipt handle; only popped messages can be acknowledged", m.UniqueKey)
 	}
-	addr, err := c.queueAddr(ctx, m.Queue)
+	addr, err := c.queueAddr(ctx, Queue{Topic: m.Topic, BrokerName: m.Queue.BrokerName})
 	if err != nil {
 		return err
 	}
 	header := &protocol.AckMessageRequest{
 		ConsumerGroup: group, Topic: m.Topic, QueueID: m.Queue.QueueID, Offset: m.Offset, ExtraInfo: receipt, TopicRPC: addressedTo(m.Queue),
 	}
+	_, header.LiteTopic, _ = names.SplitLiteQueue(m.Queue.Topic)
 	switch fields[retryField] {
 	case "1":
 		header.Topic = names.RetryPrefix + group + "_" + m.Topic

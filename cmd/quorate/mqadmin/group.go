@@ -22,7 +22,7 @@ func groupCommands() []command {
 			arg("d", "consumeBroadcastEnable", "true or false"), arg("o", "consumeMessageOrderly", "true or false"),
 			arg("q", "retryQueueNums", "queues of the retry topic"), arg("r", "retryMaxTimes", "deliveries"),
 			arg("p", "groupRetryPolicy", "JSON"), arg("i", "brokerId", "broker id"), arg("w", "whichBrokerWhenConsumeSlowly", "broker id"),
-			arg("a", "notifyConsumerIdsChanged", "true or false")), updateSubGroup},
+			arg("a", "notifyConsumerIdsChanged", "true or false"), arg("", "attributes", "+key=value,-key")), updateSubGroup},
 		{"updateSubGroupList", "Create or update consumer groups from a file", append(place("masters"), required("f", "filename", "JSON list of groups")), updateSubGroupList},
 		{"deleteSubGroup", "Delete a consumer group", append(place("masters"), required("g", "groupName", "consumer group"), arg("r", "removeOffset", "true or false")), deleteSubGroup},
 		{"setConsumeMode", "Switch a consumer group between pull and POP", append(place("masters"), required("t", "topicName", "topic name"),
@@ -37,7 +37,8 @@ func groupCommands() []command {
 		{"resetOffsetByTime", "Reset consumer offsets to a point in time", javaopt.Options{
 			group, topic, required("s", "timestamp", "now, milliseconds, or yyyy-MM-dd#HH:mm:ss:SSS"),
 			arg("f", "force", "true or false"),
-			{Short: "c", Long: "cplus", Text: "ignored"},
+			{Long: "cplus", Text: "ignored"},
+			{Short: "c", Long: "cluster", Arg: true, Optional: true, Text: "parent topic of an LMQ"},
 			arg("b", "broker", "broker address"), arg("q", "queue", "queue id"), arg("o", "offset", "offset"),
 		}, resetOffsetByTime},
 		{"skipAccumulatedMessage", "Skip a consumer group's backlog", javaopt.Options{group, topic, arg("f", "force", "true or false"), arg("c", "cluster", "cluster")}, skipAccumulated},
@@ -47,7 +48,7 @@ func groupCommands() []command {
 
 func updateSubGroup(ctx context.Context, c *call) error {
 	g := admin.NewGroup(c.v.Get("groupName", ""))
-	var errs [9]error
+	var errs [10]error
 	g.ConsumeEnable, errs[0] = c.flag("consumeEnable", g.ConsumeEnable)
 	g.ConsumeFromMinEnable, errs[1] = c.flag("consumeFromMinEnable", false) // the command's default, not the group's
 	g.ConsumeBroadcastEnable, errs[2] = c.flag("consumeBroadcastEnable", false)
@@ -57,6 +58,7 @@ func updateSubGroup(ctx context.Context, c *call) error {
 	g.BrokerID, errs[6] = number(c, "brokerId", g.BrokerID)
 	g.WhichBrokerWhenConsumeSlowly, errs[7] = number(c, "whichBrokerWhenConsumeSlowly", g.WhichBrokerWhenConsumeSlowly)
 	g.NotifyConsumerIDsChangedEnable, errs[8] = c.flag("notifyConsumerIdsChanged", g.NotifyConsumerIDsChangedEnable)
+	g.Attributes, errs[9] = groupAttributes(c.v.Get("attributes", ""))
 	if err := errors.Join(errs[:]...); err != nil {
 		return err
 	}

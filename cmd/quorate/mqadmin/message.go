@@ -40,13 +40,13 @@ func messageCommands() []command {
 			{Short: "a", Long: "showAll", Text: "show all matches"},
 			arg("c", "cluster", "cluster"),
 		}, queryMsgByUniqueKey},
-		{"queryMsgByOffset", "Show a message by queue offset", javaopt.Options{topic, required("b", "brokerName", "broker name"), required("i", "queueId", "queue id"), required("o", "offset", "offset"), arg("f", "bodyFormat", "print the body; UTF-8")}, queryMsgByOffset},
+		{"queryMsgByOffset", "Show a message by queue offset", javaopt.Options{topic, required("b", "brokerName", "broker name"), required("i", "queueId", "queue id"), required("o", "offset", "offset"), arg("f", "bodyFormat", "print the body; UTF-8"), arg("r", "routeTopic", "parent topic of an LMQ")}, queryMsgByOffset},
 		{"queryMsgTraceById", "Show a message's trace", javaopt.Options{
 			required("i", "msgId", "unique key"), arg("t", "traceTopic", "trace topic; default "+admin.TraceTopic),
 			arg("b", "beginTimestamp", "start time in milliseconds"), arg("e", "endTimestamp", "end time in milliseconds"),
 			arg("c", "maxNum", "maximum number of trace messages; default 64"),
 		}, queryMsgTraceByID},
-		{"printMsg", "Print the messages of a topic", append(javaopt.Options{topic, arg("c", "charsetName", "ignored: UTF-8"), arg("s", "subExpression", "tags"), arg("d", "printBody", "true or false")}, span...), printMsg},
+		{"printMsg", "Print the messages of a topic", append(javaopt.Options{topic, arg("c", "charsetName", "ignored: UTF-8"), arg("s", "subExpression", "tags"), arg("d", "printBody", "true or false"), arg("l", "lmqParentTopic", "parent topic of an LMQ")}, span...), printMsg},
 		{"printMsgByQueue", "Print the messages of a queue", append(javaopt.Options{
 			topic, required("a", "brokerName", "broker name"), required("i", "queueId", "queue id"), arg("c", "charsetName", "ignored: UTF-8"),
 			arg("s", "subExpression", "tags"), arg("p", "print", "true or false"), arg("d", "printBody", "true or false"), arg("f", "calculate", "count by tag: true or false"),

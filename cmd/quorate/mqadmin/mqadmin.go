@@ -112,7 +112,8 @@ func run(ctx context.Context, out io.Writer, logger *slog.Logger, words []string
 		return err
 	}
 	rc := remoting.NewClient(remoting.ClientConfig{TLS: to.TLS, Credentials: to.Credentials}, logger)
-	err = cmd.run(ctx, &call{Client: admin.New(rc, to.NameServers).OnlyGivenNameServers(), v: values, out: out, logger: logger, to: to})
+	a := admin.New(rc, to.NameServers).OnlyGivenNameServers().WithLMQParent(lmqParent(values))
+	err = cmd.run(ctx, &call{Client: a, v: values, out: out, logger: logger, to: to})
 	return errors.Join(err, rc.Close())
 }
 
@@ -124,7 +125,7 @@ var common = javaopt.Options{
 
 func commands() []command {
 	return slices.Concat(topicCommands(), groupCommands(), messageCommands(), brokerCommands(), haCommands(), controllerCommands(), namesrvCommands(),
-		exportCommands(), userCommands(), aclCommands())
+		exportCommands(), userCommands(), aclCommands(), liteCommands())
 }
 
 func find(name string) (command, error) {
@@ -151,7 +152,7 @@ func help(out io.Writer) {
 
 // withClient runs fn with a client for messages.
 func (c *call) withClient(fn func(*client.Client) error) error {
-	mc, err := client.New(client.Config{NameServers: c.to.NameServers, TLS: c.to.TLS, Credentials: c.to.Credentials}, c.logger)
+	mc, err := client.New(client.Config{LMQParent: lmqParent(c.v), NameServers: c.to.NameServers, TLS: c.to.TLS, Credentials: c.to.Credentials}, c.logger)
 	if err != nil {
 		return err
 	}

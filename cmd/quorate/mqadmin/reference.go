@@ -20,9 +20,13 @@ func Reference() []Usage {
 	for _, c := range commands() {
 		u := Usage{Name: c.name, Summary: c.text, Example: c.example(), ValueOptions: map[string]string{}}
 		for _, o := range slices.Concat(common, c.options) {
-			u.Options = append(u.Options, "-"+o.Short, "--"+o.Long)
-			if o.Arg {
-				u.ValueOptions["-"+o.Short], u.ValueOptions["--"+o.Long] = o.Long, o.Long
+			for _, name := range []string{"-" + o.Short, "--" + o.Long} {
+				if name == "-" {
+					continue
+				}
+				if u.Options = append(u.Options, name); o.Arg {
+					u.ValueOptions[name] = o.Long
+				}
 			}
 		}
 		all = append(all, u)
@@ -32,6 +36,7 @@ func Reference() []Usage {
 
 // exampleValues are sample values by long option name. Other options get their name in capitals.
 var exampleValues = map[string]string{
+	"parentTopic": "chat", "liteTopic": "session-1", "cluster": "DefaultCluster",
 	"topic": "orders", "group": "billing", "groupName": "billing", "consumerGroup": "billing", "brokerName": "broker-a",
 	"brokerAddr": "127.0.0.1:10911", "clusterName": "DefaultCluster", "controllerAddress": "127.0.0.1:9877",
 	"queueId": "0", "queue": "0", "offset": "0", "index": "0", "perm": "6", "timestamp": "now", "body": "hello", "brokerId": "2",

@@ -6,7 +6,6 @@ const (
 	noStaticTopics = "static topics are not supported"
 	noContainer    = "broker containers are not supported"
 	noRocksDB      = "Quorate does not use RocksDB"
-	noLiteTopics   = "lite topics are not supported"
 	noColdData     = "reads of old data never block other requests, so there is no cold-data control"
 )
 
@@ -23,6 +22,4 @@ var unserved = map[string]string{
 	"startMonitoring":   "watch `quorate group lag` instead",
 	"clusterRT":         "use `quorate bench produce`",
 	"switchTimerEngine": "there is one timer engine",
-	"getBrokerLiteInfo": noLiteTopics, "getLiteClientInfo": noLiteTopics, "getLiteGroupInfo": noLiteTopics,
-	"getLiteTopicInfo": noLiteTopics, "getParentTopicInfo": noLiteTopics, "triggerLiteDispatch": noLiteTopics,
 }

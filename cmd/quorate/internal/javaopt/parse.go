@@ -14,9 +14,17 @@ import (
 type Option struct {
 	Short, Long string
 	Arg         bool   // takes a value
+	Optional    bool   // the value may be left out
 	Required    bool   // must be given
 	Group       string // exactly one option of a required group must be given; "" is no group
 	Text        string // what it is for
+}
+
+func (o *Option) label() string {
+	if o.Short == "" {
+		return "--" + o.Long
+	}
+	return "-" + o.Short + " (--" + o.Long + ")"
 }
 
 // Options are the options of one command.
@@ -54,7 +62,11 @@ func (o Options) Parse(words []string) (values Values, rest []string, err error)
 			return i, nil
 		}
 		if i+1 >= len(words) || o.isOption(words[i+1]) && !negativeNumber.MatchString(words[i+1]) {
-			return i, fmt.Errorf("option -%s (--%s) needs a value", opt.Short, opt.Long)
+			if opt.Optional {
+				values[opt.Long] = ""
+				return i, nil
+			}
+			return i, fmt.Errorf("option %s needs a value", opt.label())
 		}
 		values[opt.Long] = unquote(words[i+1])
 		return i + 1, nil
@@ -192,7 +204,7 @@ func (o Options) complete(values Values) error {
 func (o Options) Help() string {
 	var b strings.Builder
 	for _, opt := range o {
-		flag := "-" + opt.Short + ", --" + opt.Long
+		flag := strings.TrimPrefix("-"+opt.Short+", --"+opt.Long, "-, ")
 		if opt.Arg {
 			flag += " <arg>"
 		}
