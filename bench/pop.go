@@ -20,6 +20,7 @@ type PopConfig struct {
 	ConsumeConfig
 	Invisible time.Duration
 	Redeliver bool // ignore first deliveries, and measure the lateness of redeliveries
+	Lite      bool // pop all lite topics of the topic, as the wildcard group GROUP-TOPIC, which the load creates
 }
 
 // DefaultPopConfig has the Java push consumer's batch size and invisible time.
@@ -35,6 +36,9 @@ func (c *PopConfig) Validate() error {
 	}
 	if c.Invisible < time.Millisecond {
 		errs = append(errs, fmt.Errorf("invisible time %v is less than 1ms", c.Invisible))
+	}
+	if c.Lite && (c.SQL != "" || c.FromEnd || c.Expression != "" && c.Expression != "*") {
+		errs = append(errs, errors.New("lite topics are popped from their start and without a filter"))
 	}
 	if len(c.Brokers) > 0 {
 		errs = append(errs, errors.New("receipt handles need broker names; give a NameServer instead of broker addresses"))
@@ -99,13 +103,20 @@ func (p *popper) run(ctx context.Context) (err error) {
 		return fmt.Errorf("topic %s: %w", request.Topic, client.ErrNoRoute)
 	}
 	request.BrokerName = route.BrokerDatas[p.index/p.cfg.Topics%len(route.BrokerDatas)].BrokerName
+	pop := c.Pop
+	if p.cfg.Lite {
+		request.Group += "-" + request.Topic
+		if pop, err = popWildcard(ctx, c, route, request); err != nil {
+			return err
+		}
+	}
 	for ctx.Err() == nil && !p.load.limitReached() {
 		began := time.Now()
-		messages, err := c.Pop(ctx, request)
+		messages, err := pop(ctx, request)
 		if err != nil {
 			return err
 		}
-		p.acknowledge(context.WithoutCancel(ctx), c, messages)
+		p.acknowledge(context.WithoutCancel(ctx), c, request.Group, messages)
 		if len(messages) > 0 && p.load.counters.measuring.Load() {
 			p.recorder.add(time.Since(began))
 			p.load.counters.requests.Add(1)
@@ -115,7 +126,7 @@ func (p *popper) run(ctx context.Context) (err error) {
 	return nil
 }
 
-func (p *popper) acknowledge(ctx context.Context, c *client.Client, messages []*client.Received) {
+func (p *popper) acknowledge(ctx context.Context, c *client.Client, group string, messages []*client.Received) {
 	counters, received := &p.load.counters, time.Now()
 	measuring := counters.measuring.Load()
 	var acks sync.WaitGroup
@@ -127,7 +138,7 @@ func (p *popper) acknowledge(ctx context.Context, c *client.Client, messages []*
 			p.late.add(received.Sub(first) - p.cfg.Invisible)
 		}
 		acks.Go(func() {
-			if err := c.Ack(ctx, p.cfg.Group, m); err != nil {
+			if err := c.Ack(ctx, group, m); err != nil {
 				counters.fail(err.Error())
 				return
 			}

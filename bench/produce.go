@@ -35,6 +35,9 @@ type ProduceConfig struct {
 	NoWait        bool // answers do not wait for disk and replicas, whatever flushDiskType says
 
 	Timer time.Duration // each message is a timer that is due this long after its send
+
+	LiteTopics int // so many lite topics in turn; 0: none. A missing topic is created as their parent.
+	Priorities int // so many priorities in turn; 0: none. A missing topic is created with a queue for each.
 }
 
 // deliverAt is the property with a timer's due time.
@@ -69,7 +72,7 @@ func (c *ProduceConfig) Validate() error {
 	if c.Batch > 1 && (c.DelayLevel > 0 || c.Timer > 0) {
 		errs = append(errs, errors.New("a batch cannot be delayed"))
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, c.validateType())...)
 }
 
 // Produce runs the load until its duration is over, its messages are sent, or ctx ends. progress may be nil; it is called
@@ -79,7 +82,8 @@ func Produce(ctx context.Context, cfg ProduceConfig, progress func(Progress)) (R
 	if err := cfg.Validate(); err != nil {
 		return result, nil, err
 	}
-	brokers, flushMode, err := prepare(ctx, &cfg.Config, true)
+	cfg.Queues = max(cfg.Queues, cfg.Priorities)
+	brokers, flushMode, err := prepare(ctx, &cfg.Config, true, cfg.topicAttributes()...)
 	if err != nil {
 		return result, nil, err
 	}
@@ -118,12 +122,13 @@ type sender struct {
 	body     []byte
 	batch    []byte
 	turn     int
+	liteTurn int // connections take turns, so that together they use every lite topic
 }
 
 func newSender(w *wire, cfg *ProduceConfig, r *run, index int) *sender {
 	s := &sender{
 		wire: w, cfg: cfg, load: r, recorder: newRecorder(), slots: make(chan int32, cfg.InFlight), due: make([]atomic.Int64, cfg.InFlight),
-		start: time.Now(), turn: index,
+		start: time.Now(), turn: index, liteTurn: index,
 	}
 	for i := range cfg.InFlight {
 		s.slots <- int32(i)
@@ -233,6 +238,9 @@ func (s *sender) frame(dst []byte, slot int32, due time.Time) []byte {
 	queue.Value = strconv.AppendInt(queue.Value[:0], int64(s.turn/s.cfg.Topics%s.cfg.Queues), 10)
 	born.Value = strconv.AppendInt(born.Value[:0], due.UnixMilli(), 10)
 	s.props = s.appendProperties(s.props[:0])
+	if s.cfg.Batch > 1 && s.cfg.LiteTopics > 0 { // it belongs to each entry, and not to the batch
+		s.props, s.liteTurn = s.props.Without(names.LiteTopicProperty), s.liteTurn-s.cfg.Connections
+	}
 	properties.Value = s.props
 	stamp(s.body, due)
 	cmd.Body = s.body
@@ -280,6 +288,13 @@ func (s *sender) appendProperties(p message.Properties) message.Properties {
 	}
 	if s.cfg.Timer > 0 {
 		p = p.Append(deliverAt, strconv.FormatInt(time.Now().Add(s.cfg.Timer).UnixMilli(), 10))
+	}
+	if s.cfg.LiteTopics > 0 {
+		s.liteTurn += s.cfg.Connections
+		p = p.Append(names.LiteTopicProperty, "lite-"+strconv.Itoa(s.liteTurn%s.cfg.LiteTopics))
+	}
+	if s.cfg.Priorities > 0 {
+		p = p.Append(names.PriorityProperty, strconv.Itoa(s.turn/s.cfg.Topics%s.cfg.Priorities))
 	}
 	if s.cfg.PropertyBytes > 0 {
 		p = p.Append("hello", strings.Repeat("x", s.cfg.PropertyBytes))

@@ -119,7 +119,7 @@ func (r *run) limitReached() bool {
 }
 
 // prepare returns the addresses of the brokers that serve the topics, creating topics that none has.
-func prepare(ctx context.Context, cfg *Config, create bool) (brokers []string, flushMode string, err error) {
+func prepare(ctx context.Context, cfg *Config, create bool, attributes ...string) (brokers []string, flushMode string, err error) {
 	if len(cfg.Brokers) > 0 {
 		return cfg.Brokers, "", nil
 	}
@@ -132,7 +132,7 @@ func prepare(ctx context.Context, cfg *Config, create bool) (brokers []string, f
 	for i := range cfg.Topics {
 		route, err := c.Route(ctx, cfg.topic(i))
 		if errors.Is(err, client.ErrNoRoute) && create {
-			route, err = createTopic(ctx, c, cfg, cfg.topic(i))
+			route, err = createTopic(ctx, c, cfg, cfg.topic(i), strings.Join(attributes, ","))
 		}
 		if err != nil {
 			return nil, "", fmt.Errorf("bench: topic %s: %w", cfg.topic(i), err)
@@ -157,7 +157,7 @@ func prepare(ctx context.Context, cfg *Config, create bool) (brokers []string, f
 }
 
 // createTopic creates a topic at every broker that new topics may be created at.
-func createTopic(ctx context.Context, c *client.Client, cfg *Config, topic string) (*client.Route, error) {
+func createTopic(ctx context.Context, c *client.Client, cfg *Config, topic, attributes string) (*client.Route, error) {
 	template, err := c.Route(ctx, names.Template)
 	if err != nil {
 		return nil, fmt.Errorf("topic does not exist and cannot be created: %w", err)
@@ -165,7 +165,7 @@ func createTopic(ctx context.Context, c *client.Client, cfg *Config, topic strin
 	for _, b := range template.BrokerDatas {
 		req := &protocol.CreateTopicRequest{
 			Topic: topic, DefaultTopic: names.Template, ReadQueueNums: int32(cfg.Queues), WriteQueueNums: int32(cfg.Queues), Perm: 6,
-			TopicFilterType: "SINGLE_TAG",
+			TopicFilterType: "SINGLE_TAG", Attributes: attributes,
 		}
 		if _, err := c.Invoke(ctx, b.BrokerAddrs[0], req, nil, nil); err != nil {
 			return nil, fmt.Errorf("create topic on %s: %w", b.BrokerName, err)

@@ -49,6 +49,9 @@ func (c *call) prepare(m *pb.Message, set *settings) (_ *outgoing, err error) {
 	if o.kind, err = typeOf(sys, o.group); err != nil {
 		return nil, err
 	}
+	if only == pb.MessageType_PRIORITY && o.kind == pb.MessageType_NORMAL && sys.Priority != nil { // Node.js declares priority 0 as NORMAL
+		o.kind = only
+	}
 	if typed && only != o.kind {
 		return nil, refuse(pb.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE, "TopicMessageType validate failed, the expected type is %[2]s, "+
 			"but actual type is %[3]s; use another topic or run `quorate topic update %[1]s --attributes +message.type=%[3]s`", c.topic, only, o.kind)

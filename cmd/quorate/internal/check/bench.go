@@ -16,6 +16,8 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
+const benchLiteTopic = "BenchmarkLite"
+
 // benchOutput says how a result is shown.
 type benchOutput struct {
 	json, csv, quiet bool
@@ -138,6 +140,9 @@ func newBenchProduce() *cobra.Command {
 		Use: "produce", Aliases: []string{"send"}, Short: "Measure sending", Args: cli.Args(0, ""),
 		Example: "  quorate bench produce --topic load --size 1024 --duration 30s\n  quorate bench produce --grpc 127.0.0.1:8081",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !cmd.Flags().Changed("topic") { // the usual default has another type
+				c.Topic = cmp.Or(cli.Only(c.LiteTopics > 0, benchLiteTopic), cli.Only(c.Priorities > 0, "BenchmarkPriority"), c.Topic)
+			}
 			if delay {
 				c.DelayLevel = level
 			} else if cmd.Flags().Changed("delay-level") && !cmd.Flags().Changed("delay") {
@@ -168,6 +173,8 @@ func newBenchProduce() *cobra.Command {
 	takesValue(f, "delay")
 	f.IntVarP(&level, "delay-level", "e", 1, "delay level of --delay")
 	f.DurationVar(&c.Timer, "timer", 0, "send timer messages with this delay; a concurrent bench consume reports their lateness")
+	f.IntVar(&c.LiteTopics, "lite-topics", 0, "send to this many lite topics in turn; the default topic is then "+benchLiteTopic)
+	f.IntVar(&c.Priorities, "priorities", 0, "send this many priorities in turn; the default topic is then BenchmarkPriority")
 	f.BoolVar(&c.Oneway, "oneway", c.Oneway, "send one-way requests, without responses")
 	f.BoolVar(&c.NoWait, "no-wait", c.NoWait, "do not wait for disk or replicas, even with flushDiskType=SYNC_FLUSH")
 	f.StringVarP(&c.Group, "group", "g", c.Group, "producer group")
@@ -217,6 +224,9 @@ func newBenchPop() *cobra.Command {
 		Use: "pop", Short: "Measure POP consumption, with one acknowledgement per message", Args: cli.Args(0, ""),
 		Example: "  quorate bench pop --topic load -w 4\n  quorate bench pop --topic load --group late --redeliver --invisible 2s",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if c.Lite && !cmd.Flags().Changed("topic") {
+				c.Topic = benchLiteTopic
+			}
 			if cmd.Flags().Changed("serialization") && o.serialization != "json" {
 				return cli.Usagef("bench pop always sends JSON headers; omit --serialization")
 			}
@@ -231,6 +241,7 @@ func newBenchPop() *cobra.Command {
 	f.Lookup("serialization").Hidden, f.Lookup("broker").Hidden = true, true
 	f.IntVarP(&c.Connections, "connections", "w", c.Connections, "connections, each with one pop at a time; at least one per topic and broker")
 	f.DurationVar(&c.Invisible, "invisible", c.Invisible, "invisible time")
+	f.BoolVar(&c.Lite, "lite", false, "pop all lite topics of the topic (default "+benchLiteTopic+"), as the wildcard group GROUP-TOPIC")
 	f.BoolVar(&c.Redeliver, "redeliver", false, "acknowledge only redeliveries, and report their lateness")
 	addConsumerFlags(f, &c.ConsumeConfig)
 	return cmd

@@ -11,7 +11,7 @@ import (
 )
 
 // remotingBenchFlags have no effect on a gRPC load.
-const remotingBenchFlags = "broker queues serialization oneway no-wait delay delay-level timer sql from-end repeat"
+const remotingBenchFlags = "broker queues serialization oneway no-wait delay delay-level timer sql from-end repeat lite-topics priorities"
 
 // benchGRPC runs a load at the endpoint of --grpc.
 func benchGRPC[C any](ctx context.Context, cmd *cobra.Command, cfg C, progress func(bench.Progress),

@@ -35,7 +35,7 @@ const (
 
 func NewTryCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "try", Short: "Run a smoke test of ordering, delays, transactions, timers, SQL92, POP and gRPC", Args: cli.Args(0, ""),
+		Use: "try", Short: "Run a smoke test of ordering, delays, transactions, timers, SQL92, POP, priorities, lite topics and gRPC", Args: cli.Args(0, ""),
 		Example: "  quorate try -n 127.0.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			t, err := cli.TargetOf(cmd)
@@ -98,7 +98,7 @@ func (t *trial) all(ctx context.Context, to cli.Target) error {
 	done := make(chan error, 1)
 	go func() { done <- consumer.Run(consumerCtx) }()
 	producer := t.client.NewProducer(client.ProducerConfig{Group: tryGroup})
-	for _, step := range []func(context.Context, *client.Producer, []client.Queue) error{t.order, t.delay, t.transaction, t.timer, t.sql, t.pop} {
+	for _, step := range []func(context.Context, *client.Producer, []client.Queue) error{t.order, t.delay, t.transaction, t.timer, t.sql, t.pop, t.priority} {
 		if err = step(ctx, producer, queues); err != nil {
 			break
 		}
@@ -128,7 +128,7 @@ Connect a program:
 }
 
 // createTopic creates a topic on every master and waits for its route.
-func (t *trial) createTopic(ctx context.Context, name string) error {
+func (t *trial) createTopic(ctx context.Context, name string, attributes ...string) error {
 	err := cli.WithAdmin(t.cmd, func(ctx context.Context, a *admin.Client) error {
 		addrs, err := a.Masters(ctx, "")
 		if err != nil {
@@ -137,7 +137,7 @@ func (t *trial) createTopic(ctx context.Context, name string) error {
 		topic := admin.NewTopic(name)
 		topic.ReadQueueNums, topic.WriteQueueNums = tryQueues, tryQueues
 		for _, addr := range addrs {
-			if err := a.PutTopic(ctx, addr, topic, ""); err != nil {
+			if err := a.PutTopic(ctx, addr, topic, strings.Join(attributes, ",")); err != nil {
 				return err
 			}
 		}

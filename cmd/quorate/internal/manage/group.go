@@ -35,9 +35,11 @@ func newGroupList() *cobra.Command {
 				}
 				t := cli.NewTable("group", "members", "topics", "lag")
 				var incomplete []string
+				parents, err := liteParents(ctx, a)
+				cli.Warn(cmd, "the lag of lite groups may be missing", err)
 				var causes []error
 				for _, name := range names {
-					if err := addGroupRow(ctx, a, t, name); err != nil {
+					if err := addGroupRow(ctx, a, t, name, parents[name]); err != nil {
 						incomplete, causes = append(incomplete, name), append(causes, err)
 					}
 				}
@@ -51,10 +53,15 @@ func newGroupList() *cobra.Command {
 }
 
 // addGroupRow always adds a row. A group without members or offsets is not an error.
-func addGroupRow(ctx context.Context, a *admin.Client, t *cli.Table, name string) error {
+func addGroupRow(ctx context.Context, a *admin.Client, t *cli.Table, name, parent string) error {
 	connected, membersErr := a.ConsumerConnections(ctx, "", name)
 	if admin.Is(membersErr, protocol.TopicNotExist, protocol.ConsumerNotOnline) {
 		membersErr = nil
+	}
+	if parent != "" {
+		backlog, err := a.LiteLag(ctx, name, parent, 1)
+		t.Add(name, len(connected.ConnectionSet), 1, backlog.Lag).With(cli.Fields{"lag_messages": backlog.Lag})
+		return errors.Join(membersErr, err)
 	}
 	stats, err := a.ConsumeStats(ctx, name, "")
 	if err != nil {
@@ -88,13 +95,14 @@ type groupChange struct {
 	enable, fromMin, broadcast, orderly bool
 	retryMax, retryQueues               int32
 	yes                                 bool
+	lite                                liteGroupChange
 }
 
 func newGroupPut(verb string) *cobra.Command {
 	var change groupChange
 	cmd := &cobra.Command{
 		Use: verb + " GROUP", Short: map[string]string{"create": "Create a consumer group", "update": "Update a consumer group"}[verb], Args: cli.Args(1, "GROUP"),
-		Example: "  quorate group " + verb + " billing --retry-max 5",
+		Example: "  quorate group " + verb + " billing --retry-max 5\n  quorate group " + verb + " agents --lite chat --exclusive",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
 				return change.put(ctx, r, a, verb, args[0])
@@ -108,6 +116,7 @@ func newGroupPut(verb string) *cobra.Command {
 	f.BoolVar(&change.orderly, "orderly", false, "the group consumes in order")
 	f.Int32Var(&change.retryMax, "retry-max", 16, "retries before a message goes to the dead-letter queue")
 	f.Int32Var(&change.retryQueues, "retry-queues", 1, "queues of the group's retry topic")
+	change.lite.addFlags(cmd)
 	if verb == "create" {
 		f.BoolVarP(&change.yes, "yes", "y", false, "do not ask before replacing the settings of an existing group")
 	}
@@ -116,6 +125,10 @@ func newGroupPut(verb string) *cobra.Command {
 }
 
 func (c *groupChange) put(ctx context.Context, r *cli.Results, a *admin.Client, verb, group string) error {
+	attributes, err := c.lite.changes(r.Cmd)
+	if err != nil {
+		return err
+	}
 	if verb == "create" {
 		if err := c.confirmReplacement(ctx, r.Cmd, a, group); err != nil {
 			return err
@@ -129,6 +142,10 @@ func (c *groupChange) put(ctx context.Context, r *cli.Results, a *admin.Client, 
 			}
 		}
 		c.apply(r.Cmd, &g)
+		if err := c.lite.check(ctx, r.Cmd, a, addr, g, attributes); err != nil {
+			return err
+		}
+		g.Attributes = attributes
 		if err := a.PutGroup(ctx, addr, g); err != nil {
 			return err
 		}
@@ -164,6 +181,7 @@ func groupFlags(g protocol.SubscriptionGroupConfig) string {
 
 // apply sets what was given on the command line.
 func (c *groupChange) apply(cmd *cobra.Command, g *protocol.SubscriptionGroupConfig) {
+	g.ConsumeMessageOrderly = g.ConsumeMessageOrderly || c.lite.parent != ""
 	for flag, set := range map[string]func(){
 		"enable":       func() { g.ConsumeEnable = c.enable },
 		"from-min":     func() { g.ConsumeFromMinEnable = c.fromMin },
@@ -253,7 +271,7 @@ func newGroupConfig() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				t := cli.NewTable("broker", "enable", "from min", "broadcast", "orderly", "retry queues", "retry max")
+				t := cli.NewTable("broker", "enable", "from min", "broadcast", "orderly", "retry queues", "retry max", "attributes")
 				var lacking []string
 				for _, addr := range addrs {
 					g, err := a.GroupConfig(ctx, addr, args[0])
@@ -265,7 +283,8 @@ func newGroupConfig() *cobra.Command {
 					if err != nil {
 						return err
 					}
-					t.Add(addr, g.ConsumeEnable, g.ConsumeFromMinEnable, g.ConsumeBroadcastEnable, g.ConsumeMessageOrderly, g.RetryQueueNums, g.RetryMaxTimes)
+					t.Add(addr, g.ConsumeEnable, g.ConsumeFromMinEnable, g.ConsumeBroadcastEnable, g.ConsumeMessageOrderly, g.RetryQueueNums, g.RetryMaxTimes,
+						cli.OrDash(cli.JoinPairs(g.Attributes)))
 				}
 				if len(lacking) > 0 {
 					cli.Note(cmd, "the group is not at %s; quorate cluster sync copies it there", strings.Join(lacking, ", "))

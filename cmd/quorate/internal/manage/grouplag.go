@@ -14,7 +14,7 @@ import (
 func newGroupLag() *cobra.Command {
 	var topic string
 	cmd := &cobra.Command{
-		Use: "lag GROUP", Short: "Show a consumer group's offset, lag and client per queue", Args: cli.Args(1, "GROUP"),
+		Use: "lag GROUP", Short: "Show a consumer group's offset, lag and client per queue, or a lite group's largest lags", Args: cli.Args(1, "GROUP"),
 		Example: "  quorate group lag billing --topic orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error { return showLag(ctx, cmd, a, args[0], topic) })
@@ -25,6 +25,9 @@ func newGroupLag() *cobra.Command {
 }
 
 func showLag(ctx context.Context, cmd *cobra.Command, a *admin.Client, group, topic string) error {
+	if parent := liteParentOf(ctx, a, group); parent != "" && (topic == "" || topic == parent) {
+		return showLiteLag(ctx, cmd, a, group, parent)
+	}
 	stats, err := a.ConsumeStats(ctx, group, topic)
 	if err != nil && topic != "" {
 		if _, missing := a.Route(ctx, topic); admin.Is(missing, protocol.TopicNotExist) {

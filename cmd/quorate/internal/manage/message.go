@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 )
 
@@ -64,6 +65,12 @@ func printReceived(cmd *cobra.Command, m *client.Received) error {
 	var more string
 	if m.Tags != "" {
 		more += " tag=" + m.Tags
+	}
+	if name := m.Properties[names.LiteTopicProperty]; name != "" {
+		more += " lite=" + name
+	}
+	if priority := m.Properties[names.PriorityProperty]; priority != "" {
+		more += " priority=" + priority
 	}
 	if len(m.Keys) > 0 {
 		more += " keys=" + strings.Join(m.Keys, ",")

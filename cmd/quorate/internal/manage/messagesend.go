@@ -23,6 +23,8 @@ type messageSend struct {
 	properties               []string
 	queue                    int32
 	broker, at, messageGroup string
+	lite                     string
+	priority                 int32
 	count                    int
 	lines                    bool
 
@@ -35,6 +37,7 @@ func newMessageSend() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "send TOPIC BODY|-", Short: "Send a message; - reads the body from standard input (exit 1 unless SEND_OK)",
 		Example: "  quorate msg send orders hello --tag paid --key order-1042\n  quorate msg send orders reminder --delay 90s\n" +
+			"  quorate msg send chat hello --lite session-1\n  quorate msg send jobs urgent --priority 3\n" +
 			"  cat orders.jsonl | quorate msg send orders --lines",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if !s.lines {
@@ -55,6 +58,8 @@ func newMessageSend() *cobra.Command {
 	f.StringVar(&s.at, "at", "", "deliver at this local date and time, RFC 3339 time or epoch millisecond")
 	f.StringArrayVarP(&s.properties, "property", "p", nil, "key=value, may be repeated")
 	f.StringVar(&s.messageGroup, "message-group", "", "FIFO message group; chooses the same queue as for gRPC producers")
+	f.StringVar(&s.lite, "lite", "", "send to this lite topic of TOPIC")
+	f.Int32Var(&s.priority, "priority", 0, "priority, from 0 (lowest) to the topic's queues - 1")
 	f.StringVarP(&s.broker, "broker", "b", "", "send to this broker name")
 	f.Int32VarP(&s.queue, "queue", "q", 0, "queue id on --broker")
 	f.IntVarP(&s.count, "count", "c", 1, "number of times to send")
@@ -76,7 +81,14 @@ func (s *messageSend) run(cmd *cobra.Command, args []string) (err error) {
 	if s.message.Properties, err = parsePairs(s.properties); err != nil {
 		return err
 	}
+	kind, err := s.applyType(cmd)
+	if err != nil {
+		return err
+	}
 	return cli.WithClient(cmd, client.Config{}, func(ctx context.Context, c *client.Client) error {
+		if err := requireType(ctx, c, args[0], kind); err != nil {
+			return err
+		}
 		p := c.NewProducer(client.ProducerConfig{Group: toolsProducer, Retries: 2})
 		err := s.eachBody(cmd.InOrStdin(), args, func(body []byte) error { return s.send(ctx, cmd, c, p, body) })
 		if err == nil && len(s.unconfirmed) > 0 {

@@ -15,12 +15,14 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/filter/sql92"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
 // messageReader prints a topic's messages, for tail and consume.
 type messageReader struct {
 	broker, tags, sql string
+	lite              string
 	queue             int32
 	count             int64
 	follow            bool
@@ -42,6 +44,7 @@ func (r *messageReader) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.Int32VarP(&r.queue, "queue", "q", 0, "only the queue with this id, on each replica group unless --broker names one")
 	f.StringVarP(&r.broker, "broker", "b", "", "only the queues of this broker name")
+	f.StringVar(&r.lite, "lite", "", "only this lite topic of TOPIC, with its own offsets")
 	f.Int64VarP(&r.count, "count", "c", math.MaxInt64, "stop after this many messages")
 	f.BoolVarP(&r.follow, "follow", "f", true, "wait for more (--follow=false stops at the end)")
 }
@@ -53,7 +56,8 @@ func newMessageTail() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "tail TOPIC", Short: "Print a topic's messages without changing consumer offsets", Args: cli.Args(1, "TOPIC"),
 		Example: "  quorate msg tail orders\n  quorate msg tail orders --from start --follow=false -o json\n" +
-			"  quorate msg tail orders --queue 3 --offset 1500 --count 1\n" + `  quorate msg tail orders --sql "region = 'eu' AND amount > 100"`,
+			"  quorate msg tail orders --queue 3 --offset 1500 --count 1\n  quorate msg tail chat --lite session-1 --from start\n" +
+			`  quorate msg tail orders --sql "region = 'eu' AND amount > 100"`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if cmd.Flags().Changed("sql") {
 				if r.tags != "" {
@@ -137,6 +141,12 @@ func requireStopped(ctx context.Context, cmd *cobra.Command, a *admin.Client, gr
 }
 
 func (r *messageReader) run(cmd *cobra.Command, topic string) error {
+	if cmd.Flags().Changed("lite") {
+		if err := checkLiteName(r.lite); err != nil {
+			return err
+		}
+		topic = names.LiteQueue(topic, r.lite)
+	}
 	return cli.WithClient(cmd, client.Config{}, func(ctx context.Context, c *client.Client) error {
 		all, err := c.Queues(ctx, topic)
 		if err != nil {

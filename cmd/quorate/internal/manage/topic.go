@@ -94,7 +94,7 @@ func parsePerm(text string) (int32, error) {
 type topicChange struct {
 	queues, read, write               int32
 	perm, cluster, broker, attributes string
-	retention                         string
+	retention, kind, liteExpiry       string
 	order, yes                        bool
 }
 
@@ -102,7 +102,8 @@ func newTopicPut(verb string) *cobra.Command {
 	var change topicChange
 	cmd := &cobra.Command{
 		Use: verb + " TOPIC", Short: map[string]string{"create": "Create a topic", "update": "Update a topic"}[verb], Args: cli.Args(1, "TOPIC"),
-		Example: "  quorate topic " + verb + " orders --queues 16\n  quorate topic " + verb + " orders --retention 30d",
+		Example: "  quorate topic " + verb + " orders --queues 16\n  quorate topic " + verb + " orders --retention 30d\n" +
+			"  quorate topic " + verb + " jobs --type priority --queues 4\n  quorate topic " + verb + " chat --type lite --lite-expiry 7d",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if _, err := parsePerm(change.perm); err != nil {
 				return err
@@ -114,6 +115,9 @@ func newTopicPut(verb string) *cobra.Command {
 				if change.attributes, err = withRetention(change.attributes, change.retention, verb == "create"); err != nil {
 					return err
 				}
+			}
+			if err := change.addTypeAttributes(verb == "create"); err != nil {
+				return err
 			}
 			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
 				return change.put(ctx, r, a, verb, args[0])
@@ -127,6 +131,8 @@ func newTopicPut(verb string) *cobra.Command {
 	f.StringVar(&change.perm, "perm", "rw", "rw, r or w")
 	f.BoolVar(&change.order, "order", false, "mark the topic as ordered")
 	f.StringVar(&change.attributes, "attributes", "", "+key=value,-key")
+	f.StringVar(&change.kind, "type", "", "message type: "+strings.Join(messageTypes, ", ")+"; a priority topic has one level per queue")
+	f.StringVar(&change.liteExpiry, "lite-expiry", "", "delete a lite topic this long after its last message, such as 2h or 7d, or never")
 	f.StringVar(&change.retention, "retention", "", "how long the archive keeps messages, in days or hours (30d, 36h), or default; needs tieredStoreUrl")
 	f.BoolVarP(&change.yes, "yes", "y", false, "do not ask before hiding or reordering messages")
 	addPlaceFlags(cmd, &change.cluster, &change.broker)

@@ -1,0 +1,35 @@
+package manage
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/embed/quoratetest"
+)
+
+func TestPriorityCommands(t *testing.T) {
+	c := newSession(t, quoratetest.Start(t))
+	c.OK("topic create jobs --type priority -q 4")
+	c.OK("topic create plain")
+	c.Await(cli.ExitOK, "topic show jobs", "message.type=PRIORITY")
+	require.EqualValues(t, 3, c.Object("msg send jobs urgent --priority 9")["queue"])
+	require.EqualValues(t, 0, c.Object("msg send jobs later --priority 0")["queue"])
+	require.Contains(t, c.OK("msg tail jobs --from start -q 3 -c 1"), "priority=9")
+	c.Await(cli.ExitFailed, "msg send plain x --priority 1", "topic update plain --type priority")
+	c.OK("group create workers --attributes +priority.factor=80")
+	c.OK("group update workers --retry-max 3")
+	require.Contains(t, c.OK("group config workers"), "priority.factor=80")
+}
+
+func TestSenselessTypeFlagsAreRefused(t *testing.T) {
+	c := newSession(t, quoratetest.Start(t))
+	for _, words := range []string{
+		"topic create t --type urgent", "topic create t --lite-expiry 1h", "topic create t --type lite --lite-expiry 31d",
+		"topic create t --type lite --attributes +message.type=FIFO", "group create g --exclusive", "group create g --attributes a=b",
+		"msg send t x --priority -1", "msg send t x --priority 1 --delay 1s", "msg send t x --lite a/b", "msg tail t --lite a/b",
+	} {
+		require.Equal(t, "usage", c.Failure(words)["kind"], words)
+	}
+}

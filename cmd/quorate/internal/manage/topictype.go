@@ -1,0 +1,53 @@
+package manage
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/names"
+)
+
+const (
+	messageTypeAttribute = "message.type"
+	liteExpiryMax        = 30 * 24 * time.Hour // as in RocketMQ
+)
+
+var messageTypes = []string{"normal", "fifo", "delay", "transaction", "priority", "lite", "mixed"}
+
+// addTypeAttributes adds --type and --lite-expiry to the changes of --attributes.
+func (c *topicChange) addTypeAttributes(create bool) error {
+	if c.kind != "" {
+		if !slices.Contains(messageTypes, strings.ToLower(c.kind)) {
+			return cli.Usagef("invalid --type %q: use %s", c.kind, strings.Join(messageTypes, ", "))
+		}
+		if err := c.setAttribute("--type", messageTypeAttribute, strings.ToUpper(c.kind)); err != nil {
+			return err
+		}
+	}
+	if c.liteExpiry == "" {
+		return nil
+	}
+	if (create || c.kind != "") && !strings.Contains(c.attributes, messageTypeAttribute+"="+names.LiteMessageType) {
+		return cli.Usagef("--lite-expiry applies to the lite topics of a parent; add --type lite")
+	}
+	minutes := int64(-1)
+	if c.liteExpiry != "never" {
+		d, err := cli.ParseDuration(c.liteExpiry)
+		if err != nil || d < time.Minute || d%time.Minute != 0 || d > liteExpiryMax {
+			return cli.Usagef("invalid --lite-expiry %q: use whole minutes up to 30d, such as 90m or 7d; or never", c.liteExpiry)
+		}
+		minutes = int64(d / time.Minute)
+	}
+	return c.setAttribute("--lite-expiry", names.LiteExpiry, strconv.FormatInt(minutes, 10))
+}
+
+func (c *topicChange) setAttribute(flag, key, value string) error {
+	if strings.Contains(c.attributes, key) {
+		return cli.Usagef("%s and --attributes both change %s; give only one", flag, key)
+	}
+	c.attributes = strings.TrimPrefix(c.attributes+",+"+key+"="+value, ",")
+	return nil
+}
