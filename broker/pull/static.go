@@ -1,0 +1,228 @@
+package pull
+
+import (
+	"context"
+	"encoding/binary"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/broker/internal/logical"
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/static"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/store"
+)
+
+// movePause is how long a long poll waits at the end of an item whose successor cannot be read yet.
+const movePause = 200 * time.Millisecond
+
+var keyDelta = []byte("offsetDelta")
+
+// place is the state of a pull from a static topic. Once it is located, op.view names a physical queue.
+type place struct {
+	physical bool // as requested
+	unsealed bool // the physical queue may grow
+
+	queue  static.Queue // nil: nothing is translated
+	index  int          // of the item that is read
+	offset int64        // logical, as requested
+}
+
+func (p *place) item() static.Item { return p.queue[p.index] }
+
+// earlier reports whether the item's queue has moved on.
+func (p *place) earlier() bool { return p.index < len(p.queue)-1 }
+
+// locate translates the request, once. It returns the number of queues that its queue id must be below.
+func (o *op) locate() (queues int32, err error) {
+	p, v := &o.place, &o.view
+	switch {
+	case p.queue != nil:
+		return v.QueueID + 1, nil
+	case o.topic.Mapping == nil || o.h.deps.Logical == nil:
+		return o.topic.ReadQueues, nil
+	case p.physical:
+		p.unsealed = p.unsealed || !o.sealed()
+		return o.topic.ReadQueues, nil
+	}
+	if p.queue, err = logical.Owned(o.topic, v.QueueID); err != nil {
+		return 0, err
+	}
+	p.offset, p.index = v.QueueOffset, p.queue.Find(v.QueueOffset)
+	it := p.item()
+	if v.CommitOffset < it.LogicOffset || p.queue.Find(v.CommitOffset) != p.index {
+		v.SysFlag &^= flagCommit // it belongs to another item, and clients also commit by request 15
+	}
+	v.QueueID, v.QueueOffset, v.CommitOffset = it.QueueID, it.Physical(p.offset), it.Physical(v.CommitOffset)
+	if p.earlier() && it.Broker == o.topic.Mapping.Broker {
+		p.unsealed = !o.sealed()
+		v.SysFlag &^= flagSuspend
+	}
+	return v.QueueID + 1, nil
+}
+
+func (o *op) sealed() bool {
+	d := &o.h.deps
+	return d.Logical.Sealed(o.topic, o.view.QueueID) && (d.Leads == nil || d.Leads())
+}
+
+// runStatic reports whether it has taken over a pull that this broker's queue alone cannot serve.
+func (o *op) runStatic() bool {
+	h, p := o.h, &o.place
+	if p.queue == nil {
+		return false
+	}
+	it := p.item()
+	switch {
+	case p.offset < 0:
+		o.away(o.resume)
+	case it.Broker != o.topic.Mapping.Broker:
+		o.away(o.forward)
+	case p.index > 0 && h.live.Load().ServerSideReset && !h.replica():
+		target, reset := h.deps.Progress.TakeReset(o.group.Name, o.topic.Name, it.QueueID)
+		if !reset {
+			return false
+		}
+		if target > it.StartOffset {
+			o.moved(target, store.OffsetReset)
+		} else { // the target may be in an earlier item
+			o.away(o.resume)
+		}
+	default:
+		return false
+	}
+	return true
+}
+
+// away finishes the pull off the connection's reader.
+func (o *op) away(fill func(context.Context) error) {
+	if !o.park() {
+		o.fail(protocol.Errorf(protocol.SystemBusy, "too many pulls are waiting; retry later"))
+		return
+	}
+	o.h.holds.Go(func() {
+		err := fill(o.x.Conn.Context())
+		o.x.Resume()
+		if err != nil {
+			o.fail(err)
+			return
+		}
+		o.reply.Ext = o.header()
+		o.x.Respond(&o.reply)
+	})
+}
+
+// resume sends the consumer to its committed offset, or to the start of the queue.
+func (o *op) resume(ctx context.Context) error {
+	d, p := &o.h.deps, &o.place
+	next, err := d.Logical.Committed(ctx, o.group.Name, o.topic.Name, p.queue, func(queueID int32) int64 {
+		return d.Progress.Query(o.group.Name, o.topic.Name, queueID)
+	})
+	o.result.NextBegin, o.result.MinOffset = max(next, p.queue[0].LogicOffset), p.queue[0].LogicOffset
+	o.result.MaxOffset = max(next, p.queue.Readable().Last().LogicOffset)
+	o.reply.Code, o.reply.Remark = protocol.PullOffsetMoved, statusNames[store.OffsetReset]
+	return err
+}
+
+// forward reads an item that another replica group holds, within the caller's quotas.
+func (o *op) forward(ctx context.Context) error {
+	req := o.forwarded()
+	for o.quota != nil {
+		if allowed := o.quota.Allow(int(req.MaxMsgNums)); allowed > 0 {
+			req.MaxMsgNums = int32(allowed)
+			break
+		}
+		if o.quota.Wait(ctx, suspendMax) {
+			continue
+		}
+		if !o.longPoll() {
+			return o.quota.Refuse()
+		}
+		o.reply.Code, o.result.NextBegin, o.result.MaxOffset = protocol.PullNotFound, req.QueueOffset, req.QueueOffset+1
+		o.translate()
+		return nil
+	}
+	it := o.place.item()
+	response, err := o.h.deps.Logical.Forward(ctx, o.topic.Name, it, req)
+	if err != nil {
+		return err
+	}
+	code := protocol.ResponseCode(response.Code)
+	if code != protocol.Success && code != protocol.PullNotFound && code != protocol.PullRetryImmediately && code != protocol.PullOffsetMoved {
+		return protocol.Errorf(code, "replica group %s, which holds this part of static topic %s: %s", it.Broker, o.topic.Name, response.Remark)
+	}
+	var header protocol.PullMessageResponse
+	if err := protocol.DecodeHeader(response.Ext, &header); err != nil {
+		return err
+	}
+	if o.quota != nil {
+		o.quota.Settle(countRecords(response.Body), len(response.Body))
+	}
+	_, o.place.unsealed = response.Ext.Lookup(logical.FieldUnsealed)
+	o.result.NextBegin, o.result.MinOffset, o.result.MaxOffset = header.NextBeginOffset, header.MinOffset, header.MaxOffset
+	o.parts = append(o.parts, response.Body)
+	o.reply.Code, o.reply.Remark, o.reply.Parts = code, string(response.Remark), o.parts
+	if o.translate(); o.reply.Code == protocol.PullNotFound && o.longPoll() {
+		lifecycle.Sleep(ctx, min(movePause, o.waitMax()))
+	}
+	return nil
+}
+
+// forwarded carries the subscription, since the consumer may not be registered with the other replica group.
+func (o *op) forwarded() *protocol.PullMessageRequest {
+	v := &o.view
+	req := &protocol.PullMessageRequest{
+		ConsumerGroup: o.group.Name, Topic: o.topic.Name, QueueID: v.QueueID, QueueOffset: v.QueueOffset,
+		MaxMsgNums: min(max(v.MaxMsgNums, countMinimum), countMax), SysFlag: v.SysFlag&flagCommit | flagSubscription, CommitOffset: v.CommitOffset,
+		Subscription: string(v.Subscription), ExpressionType: string(v.ExpressionType), TopicRPC: logical.Address(o.place.item()),
+	}
+	if v.HasMaxMsgBytes {
+		req.MaxMsgBytes = new(v.MaxMsgBytes)
+	}
+	if s := o.h.deps.Clients.Subscription(v.ConsumerGroup, v.Topic); v.SysFlag&flagSubscription == 0 && s != nil {
+		req.Subscription, req.ExpressionType = s.SubString, s.ExpressionType
+	}
+	if strings.TrimSpace(req.Subscription) == "" {
+		req.Subscription = "*"
+	}
+	if req.ExpressionType == "" {
+		req.ExpressionType = protocol.ExpressionTag
+	}
+	return req
+}
+
+// translate makes the offsets of the result logical. At the final end of an item, it sends the consumer on to the next.
+func (o *op) translate() {
+	p, r := &o.place, &o.result
+	if p.queue == nil {
+		return
+	}
+	it, readable := p.item(), p.queue.Readable()
+	ended := p.earlier() && o.reply.Code != protocol.Success && o.reply.Remark != statusNames[store.OffsetReset] && o.view.QueueOffset >= r.MaxOffset
+	r.NextBegin, r.MinOffset, r.MaxOffset = it.Logical(r.NextBegin), it.Logical(r.MinOffset), max(it.Logical(r.MaxOffset), readable.Last().LogicOffset)
+	switch {
+	case !ended:
+	case p.unsealed || p.index == len(readable)-1:
+		o.reply.Code, r.NextBegin = protocol.PullNotFound, p.offset
+	default:
+		o.reply.Code, r.NextBegin = protocol.PullRetryImmediately, readable[p.index+1].LogicOffset
+	}
+}
+
+// staticFields adds to the header of a response.
+func (o *op) staticFields() {
+	switch p := &o.place; {
+	case p.queue != nil:
+		o.number(keyDelta, p.item().Delta())
+	case p.unsealed:
+		o.ext = o.ext.Add(logical.FieldUnsealed, "true")
+	}
+}
+
+// countRecords counts the records of a response, each of which begins with its size.
+func countRecords(body []byte) (n int) {
+	for ; len(body) >= 4; n++ {
+		body = body[min(max(int64(binary.BigEndian.Uint32(body)), 4), int64(len(body))):]
+	}
+	return n
+}

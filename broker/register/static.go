@@ -1,0 +1,29 @@
+package register
+
+import (
+	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/static"
+)
+
+// summaries returns what routes carry of the static topics among topics.
+func summaries(topics map[string]*topic.Config) map[string]static.Summary {
+	out := map[string]static.Summary{}
+	for name, c := range topics {
+		if c.Mapping != nil {
+			out[name] = c.Mapping.Summary()
+		}
+	}
+	return out
+}
+
+// withoutMappings leaves out the items, which NameServers do not need.
+func withoutMappings(topics map[string]*topic.Config) map[string]*topic.Config {
+	out := make(map[string]*topic.Config, len(topics))
+	for name, c := range topics {
+		if out[name] = c; c.Mapping != nil {
+			plain := *c
+			plain.Mapping, out[name] = nil, &plain
+		}
+	}
+	return out
+}
