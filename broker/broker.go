@@ -25,6 +25,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/deletion"
 	"github.com/quorate/quorate/broker/internal/ends"
 	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/logical"
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/broker/internal/loglevel"
 	"github.com/quorate/quorate/broker/internal/parked"
@@ -138,6 +139,7 @@ type Broker struct {
 	started      time.Time
 
 	scaling         *scaling.Keeper
+	logical         *logical.Queues
 	sendGate        sendgate.Gate
 	replicaFeatures feature.Replicas
 	lost            losses
@@ -388,6 +390,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 		return err
 	}
 	b.openPop(host)
+	b.openStatic()
 	if err := b.openScaling(); err != nil {
 		return err
 	}
@@ -396,7 +399,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 	p.BatchBytesMax = b.cfg.Store.MaxMessageSize
 	b.producing = produce.New(p, b.cfg.Live.Produce, produce.Deps{
 		Topics: b.topics, Groups: b.groups, Clients: b.clients, Writer: b.pipeline, Records: b.messages, Meter: b.meter, Replica: b.role.Replica, NoReplica: b.role.NoReplica,
-		Parked: b.parked, Gate: &b.sendGate, Dedup: b.dedup, Timers: b.timers, Tombstones: b.topics.Tombstones(), Logger: b.component("produce"),
+		Parked: b.parked, Gate: &b.sendGate, Logical: b.logical, Dedup: b.dedup, Timers: b.timers, Tombstones: b.topics.Tombstones(), Logger: b.component("produce"),
 		Throttle: produce.Throttle{Table: b.quotas, Trusted: b.access.Trusted, Writable: b.pipeline.Writable},
 	})
 	var missing func(context.Context, string)
@@ -418,7 +421,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 		Topics: b.topics, Groups: b.groups, Clients: client.ForPulls{Registry: b.clients},
 		Progress: b.offsets, Queues: b.messages, Log: b.messages, Meter: b.meter,
 		Replica: b.role.Replica, MasterAlive: b.role.MasterAlive, Missing: missing, Whole: whole, Leads: leads, StillLeads: b.stillLeads(),
-		Quotas: b.quotas, Logger: b.component("pull"),
+		Quotas: b.quotas, Logical: b.logical, Logger: b.component("pull"),
 	})
 	return nil
 }
@@ -455,7 +458,7 @@ func (b *Broker) openAnnouncing() error {
 // Routes is the full request table of a broker.
 func (b *Broker) Routes() [][]remoting.Route {
 	name := b.cfg.Identity.Name
-	return b.passOn(b.guardCopies([][]remoting.Route{
+	return b.passOn(b.guardCopies(b.logical.Intercept([][]remoting.Route{
 		b.producing.Routes(),
 		b.pulling.Routes(),
 		b.popRoutes(),
@@ -469,6 +472,7 @@ func (b *Broker) Routes() [][]remoting.Route {
 		b.delays.Routes(),
 		b.timers.Routes(),
 		b.scaling.Routes(),
+		b.logical.Routes(),
 		b.ends.Routes(),
 		b.parked.Routes(b.store),
 		(&offset.Handlers{
@@ -498,7 +502,7 @@ func (b *Broker) Routes() [][]remoting.Route {
 			Store: b.statistics(), Topics: b.topics, Groups: b.groups, Progress: b.lag(), Clients: b.clients, Schedule: b.delays, Meter: b.meter,
 			Settings: b.settings, Duties: b.withGRPCPort(b.duties), GroupsOf: b.offsets.Groups,
 		}).Routes(),
-	}))
+	})))
 }
 
 // Addr is the address that clients are told.

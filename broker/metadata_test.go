@@ -235,9 +235,6 @@ func TestMetadataRequestsRefuseMissingFeaturesAndBadNames(t *testing.T) {
 		require.Contains(t, n.refused(&protocol.CreateTopicListRequest{}, list, protocol.InvalidParameter), c[3])
 	}
 	require.NotContains(t, n.table().TopicConfigTable, "Good")
-	static, err := n.client.Invoke(t.Context(), mainAddr, &protocol.Command{Code: int32(protocol.CodeUpdateAndCreateStaticTopic)})
-	require.NoError(t, err)
-	require.Contains(t, string(static.Remark), "static topics")
 	for body, feature := range map[string]string{
 		`{"groupName":"g","attributes":{"+lite.bind.topic":"T"}}`:   "lite topics",
 		`{"groupName":"g","attributes":{"+priority.factor":"101"}}`: "from 0 to 100",

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -203,7 +204,7 @@ func (co *Consumer) share(ctx context.Context, topic string) ([]Queue, error) {
 	if len(queues) == 0 {
 		return nil, fmt.Errorf("topic %s has no readable queue", topic)
 	}
-	members, err := co.client.members(ctx, co.cfg.Group, r.addr(queues[0].BrokerName, true))
+	members, err := co.client.members(ctx, co.cfg.Group, r.queueAddr(queues[0], true))
 	if err != nil {
 		return nil, err
 	}
@@ -335,6 +336,9 @@ func (co *Consumer) consume(ctx context.Context, q Queue, messages []*Received) 
 
 // giveBack returns messages to the broker, which delivers them again later.
 func (co *Consumer) giveBack(ctx context.Context, q Queue, messages []*Received) error {
+	if static.IsLogical(q.BrokerName) {
+		return co.resend(ctx, q, messages)
+	}
 	addr, err := co.client.queueAddr(ctx, q)
 	if err != nil {
 		return err

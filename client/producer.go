@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -71,7 +72,7 @@ var statusOf = map[protocol.ResponseCode]Status{
 // retryable are the codes after which another broker is tried (RocketMQ DefaultMQProducer.retryResponseCodes).
 var retryable = []protocol.ResponseCode{
 	protocol.TopicNotExist, protocol.ServiceNotAvailable, protocol.SystemError, protocol.SystemBusy, protocol.NoPermission,
-	protocol.NoBuyerID, protocol.NotInCurrentUnit, protocol.GoAway,
+	protocol.NoBuyerID, protocol.NotInCurrentUnit, protocol.GoAway, protocol.NotLeaderForQueue,
 }
 
 // NewProducer registers a producer; its group is announced to brokers by Client.Run.
@@ -95,7 +96,7 @@ func (p *Producer) Send(ctx context.Context, m *Message) (SendResult, error) {
 // SendTo sends to one queue; it is not tried elsewhere.
 func (p *Producer) SendTo(ctx context.Context, q Queue, m *Message) (SendResult, error) {
 	out := p.single(m)
-	return p.attempt(ctx, q, out)
+	return following(ctx, p.client, q, func() (SendResult, error) { return p.attempt(ctx, q, out) })
 }
 
 // SendAsync sends in a goroutine of its own and calls done with the outcome.
@@ -116,7 +117,7 @@ func (p *Producer) SendOneway(ctx context.Context, m *Message) error {
 	out := p.single(m)
 	cmd := out.command(p, q)
 	cmd.Flag |= protocol.FlagOneway
-	return p.client.remoting.InvokeOneway(ctx, r.addr(q.BrokerName, false), cmd)
+	return p.client.remoting.InvokeOneway(ctx, r.queueAddr(q, false), cmd)
 }
 
 // SendBatch sends messages of one topic as one request: all are stored one behind the other, or none.
@@ -215,7 +216,7 @@ func (p *Producer) choose(ctx context.Context, topic, avoid string) (Queue, stri
 		p.client.forgetRoute(topic)
 		return Queue{}, "", fmt.Errorf("topic %s: %w", topic, err)
 	}
-	return q, r.addr(q.BrokerName, false), nil
+	return q, r.queueAddr(q, false), nil
 }
 
 func (p *Producer) attempt(ctx context.Context, q Queue, out outgoing) (SendResult, error) {
@@ -223,7 +224,11 @@ func (p *Producer) attempt(ctx context.Context, q Queue, out outgoing) (SendResu
 	if err != nil {
 		return SendResult{}, err
 	}
-	return p.attemptAt(ctx, r.addr(q.BrokerName, false), q, out)
+	addr := r.queueAddr(q, false)
+	if addr == "" && static.IsLogical(q.BrokerName) {
+		return SendResult{}, fmt.Errorf("send to %s: %w", q, errNoOwner)
+	}
+	return p.attemptAt(ctx, addr, q, out)
 }
 
 func (p *Producer) attemptAt(ctx context.Context, addr string, q Queue, out outgoing) (SendResult, error) {

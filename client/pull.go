@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -41,6 +42,10 @@ type PullResult struct {
 
 // Pull reads messages of one queue.
 func (c *Client) Pull(ctx context.Context, r PullRequest) (PullResult, error) {
+	return following(ctx, c, r.Queue, func() (PullResult, error) { return c.pull(ctx, r) })
+}
+
+func (c *Client) pull(ctx context.Context, r PullRequest) (PullResult, error) {
 	addr, err := c.queueAddr(ctx, r.Queue)
 	if err != nil {
 		return PullResult{}, err
@@ -82,6 +87,7 @@ func (c *Client) Pull(ctx context.Context, r PullRequest) (PullResult, error) {
 	if err != nil {
 		return PullResult{}, fmt.Errorf("pull %s: %w", r.Queue, err)
 	}
+	placeLogically(messages, r.Queue, response.OffsetDelta)
 	// Brokers filter by hash; two tags may share one.
 	if tags := tagsOf(r.Expression); tags != nil && r.SQL == "" {
 		messages = slices.DeleteFunc(messages, func(m *Received) bool { return !slices.Contains(tags, m.Tags) })
@@ -103,7 +109,10 @@ func (c *Client) queueAddr(ctx context.Context, q Queue) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	addr := r.addr(q.BrokerName, true)
+	addr := r.queueAddr(q, true)
+	if addr == "" && static.IsLogical(q.BrokerName) {
+		return "", fmt.Errorf("queue %s: %w", q, errNoOwner)
+	}
 	if addr == "" {
 		c.forgetRoute(q.Topic)
 		return "", fmt.Errorf("queue %s: no broker of that name is registered", q)
@@ -122,16 +131,12 @@ func (c *Client) Queues(ctx context.Context, topic string) ([]Queue, error) {
 
 // Bounds returns the first offset of a queue and the one behind its last.
 func (c *Client) Bounds(ctx context.Context, q Queue) (first, end int64, err error) {
-	addr, err := c.queueAddr(ctx, q)
-	if err != nil {
-		return 0, 0, err
-	}
 	var low protocol.GetMinOffsetResponse
-	if _, err := c.Invoke(ctx, addr, &protocol.GetMinOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q)}, nil, &low); err != nil {
+	if _, err := c.invokeQueue(ctx, q, &protocol.GetMinOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q)}, nil, &low); err != nil {
 		return 0, 0, fmt.Errorf("min offset of %s: %w", q, err)
 	}
 	var high protocol.GetMaxOffsetResponse
-	if _, err := c.Invoke(ctx, addr, &protocol.GetMaxOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q)}, nil, &high); err != nil {
+	if _, err := c.invokeQueue(ctx, q, &protocol.GetMaxOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q)}, nil, &high); err != nil {
 		return 0, 0, fmt.Errorf("max offset of %s: %w", q, err)
 	}
 	return low.Offset, high.Offset, nil
@@ -139,12 +144,8 @@ func (c *Client) Bounds(ctx context.Context, q Queue) (first, end int64, err err
 
 // OffsetAt finds the first offset stored at or after a time.
 func (c *Client) OffsetAt(ctx context.Context, q Queue, at time.Time) (int64, error) {
-	addr, err := c.queueAddr(ctx, q)
-	if err != nil {
-		return 0, err
-	}
 	var found protocol.SearchOffsetResponse
-	_, err = c.Invoke(ctx, addr, &protocol.SearchOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q), Timestamp: at.UnixMilli()}, nil, &found)
+	_, err := c.invokeQueue(ctx, q, &protocol.SearchOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q), Timestamp: at.UnixMilli()}, nil, &found)
 	if err != nil {
 		return 0, fmt.Errorf("offset of %s at %s: %w", q, at.Format(time.RFC3339), err)
 	}
@@ -153,12 +154,8 @@ func (c *Client) OffsetAt(ctx context.Context, q Queue, at time.Time) (int64, er
 
 // Committed returns the group's progress on a queue; ok is false when there is none.
 func (c *Client) Committed(ctx context.Context, group string, q Queue) (offset int64, ok bool, err error) {
-	addr, err := c.queueAddr(ctx, q)
-	if err != nil {
-		return 0, false, err
-	}
 	var found protocol.QueryConsumerOffsetResponse
-	_, err = c.Invoke(ctx, addr, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q)}, nil, &found)
+	_, err = c.invokeQueue(ctx, q, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q)}, nil, &found)
 	var answered *protocol.Error
 	if errors.As(err, &answered) && answered.Code == protocol.QueryNotFound {
 		return 0, false, nil
@@ -171,11 +168,7 @@ func (c *Client) Committed(ctx context.Context, group string, q Queue) (offset i
 
 // Commit stores the group's progress on a queue: the next offset to consume.
 func (c *Client) Commit(ctx context.Context, group string, q Queue, offset int64) error {
-	addr, err := c.queueAddr(ctx, q)
-	if err != nil {
-		return err
-	}
-	_, err = c.Invoke(ctx, addr, &protocol.UpdateConsumerOffsetRequest{
+	_, err := c.invokeQueue(ctx, q, &protocol.UpdateConsumerOffsetRequest{
 		ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q), CommitOffset: offset,
 	}, nil, nil)
 	if err != nil {

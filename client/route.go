@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -23,6 +24,7 @@ type Route struct {
 
 	writable []Queue
 	masters  map[string]string // address by broker name
+	static   *static.Route     // nil for an ordinary topic
 }
 
 // masterID is the key of a group's master among its addresses.
@@ -44,6 +46,14 @@ func parseRoute(topic string, body []byte) (*Route, error) {
 			r.masters[b.BrokerName] = addr
 		}
 	}
+	var err error
+	if r.static, err = static.ParseRoute(r.TopicQueueMappingByBroker); err != nil {
+		return nil, fmt.Errorf("route of %s: %w", topic, err)
+	}
+	if r.static != nil {
+		r.writable = slices.DeleteFunc(r.logicalQueues(topic), func(q Queue) bool { return r.queueAddr(q, false) == "" })
+		return r, nil
+	}
 	for _, q := range r.QueueDatas {
 		if q.Perm&protocol.PermWrite == 0 || r.masters[q.BrokerName] == "" {
 			continue
@@ -57,6 +67,9 @@ func parseRoute(topic string, body []byte) (*Route, error) {
 
 // readable lists the queues that may be consumed, sorted as every member of a group sorts them.
 func (r *Route) readable(topic string) []Queue {
+	if r.static != nil {
+		return r.logicalQueues(topic)
+	}
 	var all []Queue
 	for _, q := range r.QueueDatas {
 		for id := range q.ReadQueueNums {

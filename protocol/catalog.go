@@ -124,6 +124,7 @@ func adminTypes() []RequestType {
 		{Request: &QueryAssignmentRequest{}, Body: &QueryAssignmentRequestBody{}, ResponseBody: &QueryAssignmentResponseBody{}},
 		{Request: &SetMessageRequestModeRequest{}, Body: &SetMessageRequestModeRequestBody{}},
 		{Request: &GetAllMessageRequestModeRequest{}, ResponseBody: &MessageRequestModeSerializeWrapper{}},
+		{Request: &CreateStaticTopicRequest{}},
 	}
 }
 

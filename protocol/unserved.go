@@ -45,8 +45,6 @@ var Unserved = map[RequestCode]string{
 	CodeAddBroker:    "BrokerContainer is not supported",
 	CodeRemoveBroker: "BrokerContainer is not supported",
 
-	CodeUpdateAndCreateStaticTopic: "static topics are not supported",
-
 	CodeCheckRocksDBCQWriteProgress: "there is no RocksDB store",
 	CodeExportRocksDBConfigToJSON:   "there is no RocksDB store",
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/forward"
 	"github.com/quorate/quorate/proxy/internal/routes"
@@ -74,11 +75,14 @@ func (r resolver) addressed(ctx context.Context) ([]string, error) {
 		return r.shared(), nil
 	}
 	if name := forward.Field(cmd, "n", "bname"); name != nil {
+		if static.IsLogical(string(name)) {
+			return r.ofLogical(ctx)
+		}
 		return []string{string(name)}, nil
 	}
 	switch r.code() {
 	case protocol.CodeLockBatchMQ, protocol.CodeUnlockBatchMQ:
-		return r.ofLocks()
+		return r.ofLocks(ctx)
 	case protocol.CodeBatchAckMessage, protocol.CodeQueryAssignment, protocol.CodeSetMessageRequestMode:
 		return r.ofPopBody(ctx)
 	case protocol.CodeLiteSubscriptionCtl:
@@ -156,7 +160,7 @@ func (r resolver) holders(ctx context.Context, topic []byte) ([]string, error) {
 	return w.Holders(ctx, topic)
 }
 
-func (r resolver) ofLocks() ([]string, error) {
+func (r resolver) ofLocks(ctx context.Context) ([]string, error) {
 	var body protocol.LockBatchRequestBody
 	if err := r.decodeBody("lock request", &body); err != nil {
 		return nil, err
@@ -167,6 +171,9 @@ func (r resolver) ofLocks() ([]string, error) {
 	name := body.MQSet[0].BrokerName
 	if name == "" || slices.ContainsFunc(body.MQSet, func(q protocol.MessageQueue) bool { return q.BrokerName != name }) {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "proxy: all queues of a lock request must have the same brokerName; send one request per broker")
+	}
+	if static.IsLogical(name) { // clients send one request per owner
+		return r.owner(ctx, []byte(body.MQSet[0].Topic), body.MQSet[0].QueueID)
 	}
 	return []string{name}, nil
 }

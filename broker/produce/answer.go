@@ -41,8 +41,9 @@ func (o *op) header(r *write.Result) protocol.ExtFields {
 	at := &r.Appended
 	o.ext, o.scratch = o.ext[:0], o.ids(o.scratch[:0], at)
 	o.add(keyMsgID, 0)
-	o.number(keyQueueID, int64(o.queue))
-	o.number(keyQueueOffset, at.QueueOffset)
+	queueID, queueOffset := o.position(at.QueueOffset)
+	o.number(keyQueueID, queueID)
+	o.number(keyQueueOffset, queueOffset)
 	if o.unique != nil {
 		o.ext = append(o.ext, protocol.ExtField{Key: keyTransactionID, Value: o.unique})
 	}
@@ -68,9 +69,10 @@ func (o *op) headerJSON(r *write.Result) []byte {
 	b := append(o.scratch[:0], `"msgId":"`...)
 	b = o.ids(b, at)
 	b = append(b, `","queueId":"`...)
-	b = strconv.AppendInt(b, int64(o.queue), 10)
+	queueID, queueOffset := o.position(at.QueueOffset)
+	b = strconv.AppendInt(b, queueID, 10)
 	b = append(b, `","queueOffset":"`...)
-	b = strconv.AppendInt(b, at.QueueOffset, 10)
+	b = strconv.AppendInt(b, queueOffset, 10)
 	b = append(b, '"')
 	if o.unique != nil {
 		b = append(b, `,"transactionId":`...)

@@ -60,7 +60,9 @@ func (o *op) prepare() error {
 			return err
 		}
 	}
-	o.topic = c
+	if o.topic = c; c.Mapping != nil {
+		return o.locate()
+	}
 	if v.QueueID >= max(c.ReadQueues, c.WriteQueues) {
 		return protocol.Errorf(protocol.InvalidParameter, "queueId %d of topic %q is illegal: it has %d read and %d write queues",
 			v.QueueID, c.Name, c.ReadQueues, c.WriteQueues)

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/dedup"
+	"github.com/quorate/quorate/broker/internal/logical"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/internal/timer"
@@ -121,6 +122,8 @@ type Deps struct {
 	Throttle   Throttle
 	// Gate refuses the sends to a retiring replica group or a paused topic; nil: none.
 	Gate *sendgate.Gate
+	// Logical orders the sends to static topics against the changes of their mappings; nil: those never change.
+	Logical *logical.Queues
 }
 
 // Handlers serves the requests that write messages. Safe for concurrent use.

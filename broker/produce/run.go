@@ -58,7 +58,7 @@ func (o *op) runTopic() *topic.Config {
 
 // stage submits a single send on the reader goroutine, as part of a run where that is possible.
 func (r *reading) stage(o *op, noWait bool, guard write.Guard) {
-	ordinary := !noWait && guard == nil && !o.account.InDebt()
+	ordinary := !noWait && guard == nil && !o.account.InDebt() && o.topic.Mapping == nil
 	if ordinary && r.run.Open() && r.first.topic == o.topic {
 		r.follow(o)
 		return

@@ -38,6 +38,7 @@ type op struct {
 	result  write.Result // while it waits to be answered
 	dedup   dedup.Send
 	account account
+	place   place // only for a static topic
 
 	followers []follower // the later sends of the run that this one began
 	sizes     []int64    // of the followers
@@ -78,6 +79,8 @@ func (o *op) run() {
 		o.detach()
 	case err != nil:
 		o.refuse(err)
+	case o.topic.Mapping != nil:
+		o.submitStatic()
 	case o.view.Batch:
 		o.submitBatch()
 	default:

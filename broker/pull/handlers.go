@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/limit"
+	"github.com/quorate/quorate/broker/internal/logical"
 	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/filter"
@@ -127,7 +128,8 @@ type Deps struct {
 	// StillLeads blocks until it is proved that no successor existed when it was called, and reports whether it was. Under early
 	// election a lease is no such proof. nil: Leads is enough.
 	StillLeads func(ctx context.Context) bool
-	Quotas     *quota.Table // nil: no limits
+	Quotas     *quota.Table    // nil: no limits
+	Logical    *logical.Queues // nil: every topic is read as an ordinary one
 	Logger     *slog.Logger
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/limit"
+	"github.com/quorate/quorate/broker/internal/logical"
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/topic"
@@ -59,6 +60,7 @@ type op struct {
 	proof  proof
 	result store.GetResult
 	quota  *quota.Receive // nil: no limit applies
+	place  place
 
 	reply   remoting.Reply
 	parts   [][]byte
@@ -82,6 +84,7 @@ func (h *Handlers) start(x *remoting.Exchange, lite bool) {
 		o.fail(err)
 		return
 	}
+	o.place.physical = logical.Physical(x.Command.Ext)
 	if h.deps.Quotas.LimitsReceives() {
 		o.openQuota()
 	}
@@ -219,7 +222,9 @@ func (o *op) check() error {
 	if o.topic.Perm&topic.PermRead == 0 {
 		return refuse(protocol.NoPermission, forbiddenTopic, "topic %q has no read permission", v.Topic)
 	}
-	if v.QueueID < 0 || v.QueueID >= o.topic.ReadQueues {
+	if queues, err := o.locate(); err != nil {
+		return err
+	} else if v.QueueID < 0 || v.QueueID >= queues {
 		return refuse(protocol.InvalidParameter, 0, "queueId %d of topic %q is illegal: it has %d read queues", v.QueueID, v.Topic, o.topic.ReadQueues)
 	}
 	o.sql = ""
@@ -300,6 +305,9 @@ func (o *op) subscription() error {
 func (o *op) run() {
 	h, v := o.h, &o.view
 	o.offset = v.QueueOffset
+	if o.runStatic() {
+		return
+	}
 	if h.live.Load().ServerSideReset && !h.replica() {
 		if target, ok := h.deps.Progress.TakeReset(o.group.Name, o.topic.Name, v.QueueID); ok {
 			o.moved(target, store.OffsetReset)
@@ -472,6 +480,7 @@ func (o *op) respond() {
 		o.parts = append(o.parts, r.Views[i].Bytes)
 	}
 	o.reply.Code, o.reply.Remark, o.reply.Parts = code, statusNames[r.Status], o.parts
+	o.translate()
 	o.reply.Ext = o.header()
 	x := o.x
 	x.Respond(&o.reply) // calls written, now or later
@@ -542,6 +551,7 @@ func (o *op) header() protocol.ExtFields {
 		o.number(keyTopicFlag, int64(o.topic.SysFlag))
 		o.number(keyGroupFlag, int64(o.group.SysFlag))
 	}
+	o.staticFields()
 	return o.ext
 }
 

@@ -2,13 +2,13 @@ package pull
 
 import (
 	"context"
-	"encoding/binary"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/logical"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/static"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 )
@@ -221,8 +221,10 @@ func (o *op) staticFields() {
 
 // countRecords counts the records of a response, each of which begins with its size.
 func countRecords(body []byte) (n int) {
-	for ; len(body) >= 4; n++ {
-		body = body[min(max(int64(binary.BigEndian.Uint32(body)), 4), int64(len(body))):]
+	const headBytes = 8
+	for ; len(body) >= headBytes; n++ {
+		size, _ := message.RecordHead(body)
+		body = body[min(max(int(size), headBytes), len(body)):]
 	}
 	return n
 }

@@ -37,7 +37,7 @@ func (r *Registrar) refresh(ctx context.Context, t *target) (change int64, err e
 		return s.Change, nil
 	case !partial, r.cfg.SingleTopic && !master && r.self.Acting: // request 217 would make an acting master writable
 		return r.full(ctx, t, false)
-	case r.cfg.SingleTopic && master:
+	case r.cfg.SingleTopic && master && len(summaries(s.Topics)) == 0: // request 217 carries no mapping
 		return s.Change, r.registerTopics(ctx, t, s.Topics)
 	}
 	for _, part := range r.split(s.Topics) {

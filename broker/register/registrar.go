@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 )
@@ -291,11 +292,11 @@ type registerBody struct {
 }
 
 type tableBody struct {
-	DataVersion    protocol.DataVersion     `json:"dataVersion"`
-	MappingVersion protocol.DataVersion     `json:"mappingDataVersion"`
-	Topics         map[string]*topic.Config `json:"topicConfigTable"`
-	MappingDetails map[string]string        `json:"topicQueueMappingDetailMap"`
-	MappingInfos   map[string]string        `json:"topicQueueMappingInfoMap"`
+	DataVersion    protocol.DataVersion      `json:"dataVersion"`
+	MappingVersion protocol.DataVersion      `json:"mappingDataVersion"`
+	Topics         map[string]*topic.Config  `json:"topicConfigTable"`
+	MappingDetails map[string]string         `json:"topicQueueMappingDetailMap"`
+	MappingInfos   map[string]static.Summary `json:"topicQueueMappingInfoMap"`
 }
 
 // register sends one REGISTER_BROKER. part is protocol.ExtRegisterPart, or empty for the whole table.
@@ -303,7 +304,7 @@ func (r *Registrar) register(ctx context.Context, t *target, version protocol.Da
 	t.sent, t.version = true, version
 	version.StateVersion = r.rank.Load().epoch
 	body, err := fastjson.Marshal(registerBody{FilterServers: []string{}, Wrapper: tableBody{
-		DataVersion: version, Topics: r.permitted(topics), MappingDetails: map[string]string{}, MappingInfos: map[string]string{},
+		DataVersion: version, Topics: withoutMappings(r.permitted(topics)), MappingDetails: map[string]string{}, MappingInfos: summaries(topics),
 	}})
 	if err != nil {
 		return fmt.Errorf("register: %w", err)

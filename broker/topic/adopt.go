@@ -15,6 +15,7 @@ type told struct {
 	Topics      map[string]fastjson.Raw `json:"topicConfigTable"`
 	Deleted     map[string]int64        `json:"deletedTopics"`
 	Span        *changelog.Span         `json:"quorateSpan"` // nil: the whole table
+	Mappings    map[string]fastjson.Raw `json:"topicQueueMappingDetailMap"`
 }
 
 // Adopt takes the topics of a master's answer to GET_ALL_TOPIC_CONFIG, and its version. A topic that the answer does not
@@ -39,6 +40,9 @@ func (t *Table) adopt(d *told) (leftOut map[string]error, err error) {
 	e.adopted, leftOut = true, map[string]error{}
 	for name, text := range d.Topics {
 		c, err := existing(name, text)
+		if c != nil {
+			c, err = e.completeMapping(c, d.Mappings[name])
+		}
 		switch {
 		case err != nil:
 			leftOut[name] = err

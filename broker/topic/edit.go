@@ -107,6 +107,9 @@ func (t *Table) commit(e *edit) error {
 	if err := t.recordRecreations(e); err != nil {
 		return err
 	}
+	if err := t.exportMappings(e); err != nil {
+		return err
+	}
 	err := journal.Commit(t.files, journal.Change{
 		Version: e.version, Sections: []journal.Section{e.topics, e.deleted},
 		Save: func(files journal.Files) error { return save(files, e.apply(t.Snapshot().clone())) },

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -169,11 +170,17 @@ func (t *Table) wish(cs []Config) error {
 			if have != nil {
 				current = have.Attributes
 			}
+			if c.Mapping = nil; have != nil { // only request 513 changes it
+				c.Mapping = have.Mapping
+			}
 			attributes, err := alterAttributes(have == nil, current, c.Attributes)
 			if err != nil {
 				return protocol.Errorf(protocol.InvalidParameter, "%v", err)
 			}
 			c.Attributes = attributes
+			if err := c.checkStatic(); err != nil {
+				return err
+			}
 			e.put(normal(c))
 		}
 		return nil
@@ -269,13 +276,13 @@ func (h *Handlers) remove(ctx context.Context, call remoting.Call[protocol.Delet
 }
 
 type tableBody struct {
-	DataVersion    protocol.DataVersion `json:"dataVersion"`
-	MappingVersion protocol.DataVersion `json:"mappingDataVersion"`
-	Topics         map[string]*Config   `json:"topicConfigTable"`
-	MappingDetails map[string]string    `json:"topicQueueMappingDetailMap"` // static topics, which are not served
-	MappingInfos   map[string]string    `json:"topicQueueMappingInfoMap"`
-	Deleted        map[string]int64     `json:"deletedTopics,omitempty"` // ours: see Table.Delete
-	Span           *changelog.Span      `json:"quorateSpan"`
+	DataVersion    protocol.DataVersion       `json:"dataVersion"`
+	MappingVersion protocol.DataVersion       `json:"mappingDataVersion"`
+	Topics         map[string]*Config         `json:"topicConfigTable"`
+	MappingDetails map[string]*static.Mapping `json:"topicQueueMappingDetailMap"`
+	MappingInfos   map[string]string          `json:"topicQueueMappingInfoMap"`
+	Deleted        map[string]int64           `json:"deletedTopics,omitempty"` // ours: see Table.Delete
+	Span           *changelog.Span            `json:"quorateSpan"`
 }
 
 // all is GET_ALL_TOPIC_CONFIG, in pages by name when the caller asks for them.
@@ -293,9 +300,11 @@ func (h *Handlers) all(_ context.Context, call remoting.Call[protocol.GetAllTopi
 		}
 	}
 	total := int32(len(s.Topics))
-	return paging.Reply(tableBody{
-		DataVersion: s.Version, Topics: topics, MappingDetails: map[string]string{}, MappingInfos: map[string]string{}, Deleted: s.Deleted,
-	}, &protocol.GetAllTopicConfigResponse{TotalTopicNum: &total})
+	body := tableBody{DataVersion: s.Version, Topics: topics, MappingDetails: mappingsOf(topics), MappingInfos: map[string]string{}, Deleted: s.Deleted}
+	if len(body.MappingDetails) > 0 {
+		body.MappingVersion = s.Version
+	}
+	return paging.Reply(body, &protocol.GetAllTopicConfigResponse{TotalTopicNum: &total})
 }
 
 // page responds to a replica.
@@ -318,6 +327,9 @@ func (h *Handlers) one(_ context.Context, call remoting.Call[protocol.GetTopicCo
 	c := h.Table.Get(call.Header.Topic)
 	if c == nil {
 		return nil, protocol.Errorf(protocol.TopicNotExist, "no topic in this broker. topic: %s", call.Header.Topic)
+	}
+	if logical := call.Header.Logical; logical == nil || !*logical {
+		c = c.withoutMapping()
 	}
 	return paging.Reply(c, nil)
 }

@@ -36,6 +36,11 @@ func load(files Files) (*Snapshot, error) {
 		if err := fastjson.Unmarshal(text, &c); err != nil {
 			return nil, fmt.Errorf("read %s: topic %q (line 1 is the start of this entry): %w", fileName, name, err)
 		}
+		if c.Mapping != nil {
+			if err := c.Mapping.Validate(); err != nil {
+				return nil, fmt.Errorf("read %s: static topic %q: %w", fileName, name, err)
+			}
+		}
 		c.Name = name
 		s.Topics[name] = normal(c)
 	}

@@ -39,7 +39,7 @@ func (h *Handlers) PutStatic(ctx context.Context, c Config, force bool) error {
 				return protocol.Errorf(protocol.SystemError, "mapping of static topic %s refused: %v; read the current mapping and repeat the change", c.Name, err)
 			}
 		}
-		if err := c.checkPhysicalQueues(); err != nil {
+		if err := c.checkStatic(); err != nil {
 			return err
 		}
 		e.put(normal(c))
@@ -47,9 +47,12 @@ func (h *Handlers) PutStatic(ctx context.Context, c Config, force bool) error {
 	})
 }
 
-func (c *Config) checkPhysicalQueues() error {
+func (c *Config) checkStatic() error {
 	if c.Mapping == nil {
 		return nil
+	}
+	if kind := c.Attributes[attrMessageType]; kind == "PRIORITY" || kind == "LITE" {
+		return protocol.Errorf(protocol.InvalidParameter, "static topic %s cannot have message.type=%s; use an ordinary topic", c.Name, kind)
 	}
 	if n := c.Mapping.PhysicalQueues(); min(c.ReadQueues, c.WriteQueues) < n {
 		return protocol.Errorf(protocol.InvalidParameter, "static topic %s needs at least %d read and write queues in this replica group; "+

@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/broker/internal/tombstone"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 )
@@ -30,6 +31,8 @@ type Config struct {
 	SysFlag     int32             `json:"topicSysFlag"`
 	Order       bool              `json:"order"`
 	Attributes  map[string]string `json:"attributes"`
+
+	Mapping *static.Mapping `json:"mappingDetail,omitempty"` // nil unless the topic is static
 }
 
 // Filter types of a topic (RocketMQ TopicFilterType).
@@ -149,6 +152,9 @@ func Open(settings Settings, live Reloadable, files Files, now func() time.Time)
 	t.state, t.log, t.cursor = s, changelog.New(s.mentions), changelog.Start
 	t.log.Add(0, slices.AppendSeq(slices.Collect(maps.Keys(s.Deleted)), maps.Keys(s.Topics)))
 	t.publishDeleted()
+	if err := t.openMappings(); err != nil {
+		return nil, err
+	}
 	return t, nil
 }
 
@@ -296,5 +302,6 @@ func normal(c Config) *Config {
 
 func equal(a, b *Config) bool {
 	return a.Name == b.Name && a.ReadQueues == b.ReadQueues && a.WriteQueues == b.WriteQueues && a.Perm == b.Perm &&
-		a.FilterType == b.FilterType && a.SysFlag == b.SysFlag && a.Order == b.Order && maps.Equal(a.Attributes, b.Attributes)
+		a.FilterType == b.FilterType && a.SysFlag == b.SysFlag && a.Order == b.Order && maps.Equal(a.Attributes, b.Attributes) &&
+		a.Mapping.Equal(b.Mapping)
 }

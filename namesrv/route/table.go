@@ -265,7 +265,7 @@ func (t *Table) leave(g *group) {
 // takeTopics makes the topics of a registration those of the group; wipe takes their write bit away, since producers may
 // not use an acting master. It returns how many were left out.
 func (t *Table) takeTopics(g *group, r Registration, changed, wipe bool) (leftOut int) {
-	if t.cfg.DeleteAbsentTopics && len(r.Mappings) == 0 && !r.Partial {
+	if t.cfg.DeleteAbsentTopics && !r.Partial {
 		dropAbsent(t, g, r.Topics)
 	}
 	for topic, c := range r.Topics {
@@ -286,6 +286,13 @@ func (t *Table) takeTopics(g *group, r Registration, changed, wipe bool) (leftOu
 	}
 	if !changed {
 		return leftOut
+	}
+	for topic, byBroker := range t.mappings { // a topic that was deleted and created again may be ordinary now
+		if _, listed := r.Topics[topic]; listed && r.Mappings[topic] == nil && !wipe {
+			if delete(byBroker, g.name); len(byBroker) == 0 {
+				delete(t.mappings, topic)
+			}
+		}
 	}
 	for topic, mapping := range r.Mappings {
 		if t.topics[topic] == nil {

@@ -74,13 +74,14 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeQuorateMarkResent: query(topic("topic", acl.Sub|acl.Update), group("consumerGroup", acl.Sub|acl.Update)),
 
 	// Topics.
-	protocol.CodeUpdateAndCreateTopic:     change(topic("topic", acl.Create)),
-	protocol.CodeUpdateAndCreateTopicList: change(body(newTopics)),
-	protocol.CodeDeleteTopicInBroker:      change(topic("topic", acl.Delete)),
-	protocol.CodeGetTopicConfig:           query(topic("topic", acl.Get)),
-	protocol.CodeGetTopicStatsInfo:        query(topic("topic", acl.Get)),
-	protocol.CodeQueryTopicConsumeByWho:   query(topic("topic", acl.Get)),
-	protocol.CodeQueryConsumeQueue:        query(topic("topic", acl.Get), optional(acl.Group, "consumerGroup", acl.Get)),
+	protocol.CodeUpdateAndCreateTopic:       change(topic("topic", acl.Create)),
+	protocol.CodeUpdateAndCreateTopicList:   change(body(newTopics)),
+	protocol.CodeUpdateAndCreateStaticTopic: change(topic("topic", acl.Create)),
+	protocol.CodeDeleteTopicInBroker:        change(topic("topic", acl.Delete)),
+	protocol.CodeGetTopicConfig:             query(topic("topic", acl.Get)),
+	protocol.CodeGetTopicStatsInfo:          query(topic("topic", acl.Get)),
+	protocol.CodeQueryTopicConsumeByWho:     query(topic("topic", acl.Get)),
+	protocol.CodeQueryConsumeQueue:          query(topic("topic", acl.Get), optional(acl.Group, "consumerGroup", acl.Get)),
 
 	// Consumer groups.
 	protocol.CodeUpdateAndCreateSubscriptionGroup:     change(body(newGroup)),

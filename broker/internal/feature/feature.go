@@ -25,10 +25,11 @@ const (
 	Scaling Name = "scaling"
 	Quotas  Name = "quotas"
 	Tier    Name = "tier"
+	Static  Name = "static"
 )
 
 // Supported is the list that this release sends to its master.
-const Supported = string(Timers + "," + POP + "," + ACL + "," + Scaling + "," + Quotas + "," + Tier)
+const Supported = string(Timers + "," + POP + "," + ACL + "," + Scaling + "," + Quotas + "," + Tier + "," + Static)
 
 // connectTime covers the interval between a replica's announcement and its HA connection.
 const connectTime = 5 * time.Second

@@ -82,7 +82,9 @@ func New(deps Deps) *Queues {
 }
 
 // Routes has the request that changes a mapping.
-func (q *Queues) Routes() []remoting.Route { return []remoting.Route{remoting.Handle(remoting.Admin, q.update)} }
+func (q *Queues) Routes() []remoting.Route {
+	return []remoting.Route{remoting.Handle(remoting.Admin, q.update)}
+}
 
 // Physical reports whether a request addresses a physical queue, as those between brokers do.
 func Physical(ext protocol.ExtFields) bool {

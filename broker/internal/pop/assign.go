@@ -55,7 +55,7 @@ func (a *Assigner) setMode(ctx context.Context, c remoting.Call[protocol.SetMess
 	case e.Groups.Find(mode.ConsumerGroup) == nil:
 		return nil, lookup.MissingGroup(e.Groups, mode.ConsumerGroup)
 	}
-	if err := e.Supported(); err != nil && mode.Mode == modePop {
+	if err := cmp.Or(e.refuseStatic(mode.Topic), e.Supported()); err != nil && mode.Mode == modePop {
 		return nil, err
 	}
 	if err := a.Modes.set(mode); err != nil {
@@ -141,6 +141,9 @@ func assign(queues []protocol.MessageQueue, index, consumers int, strategy strin
 
 // readableQueues lists the topic's queues on all brokers, sorted.
 func (a *Assigner) readableQueues(ctx context.Context, name string) (queues []protocol.MessageQueue, err error) {
+	if err := a.Engine.refuseStatic(name); err != nil {
+		return nil, err
+	}
 	brokers, err := a.route(ctx, name)
 	slices.SortFunc(brokers, func(x, y protocol.QueueData) int { return cmp.Compare(x.BrokerName, y.BrokerName) })
 	for _, b := range brokers {

@@ -69,6 +69,8 @@ func (s *shared) resolve(r *request, createGroup bool) error {
 		return protocol.Errorf(protocol.NoPermission, "brokerPermission=%d: consuming is forbidden", permission)
 	case c == nil:
 		return errNoTopic(r.topic)
+	case c.Mapping != nil:
+		return errStatic(r.topic)
 	case c.Perm&topic.PermRead == 0:
 		return protocol.Errorf(protocol.NoPermission, "topic %q has no read permission", r.topic)
 	case strings.HasPrefix(r.topic, topic.RevivePrefix):

@@ -3,7 +3,6 @@ package survey
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -85,15 +84,12 @@ func (s *survey) topicKinds() error {
 	return err
 }
 
+// staticTopics refuses a damaged file of mappings, without which logical queues would be taken for physical ones.
 func (s *survey) staticTopics() error {
 	var file struct {
 		Topics map[string]struct{} `json:"topicQueueMappingInfoMap"`
 	}
-	err := s.table("topicQueueMapping.json", &file)
-	if len(file.Topics) > 0 {
-		s.report(preflight.Static, "config/topicQueueMapping.json maps "+examples(slices.Collect(maps.Keys(file.Topics))), replaceTopics)
-	}
-	return err
+	return s.table("topicQueueMapping.json", &file)
 }
 
 // tieredFiles reads only RocketMQ's list of the files in its tiered storage, never the files.

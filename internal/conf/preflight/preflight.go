@@ -19,7 +19,6 @@ const (
 	LMQ         Feature = "LMQ"
 	Lite        Feature = "lite topics"
 	Compaction  Feature = "compacted topics"
-	Static      Feature = "static topics"
 	BatchQueues Feature = "batch ConsumeQueues"
 	DLedger     Feature = "DLedger"
 	JRaft       Feature = "JRaft"

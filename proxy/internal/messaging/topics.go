@@ -83,6 +83,9 @@ func (s *Service) queryRoute(ctx context.Context, topic string, old *topicRoute)
 	if err != nil {
 		return nil, err
 	}
+	if len(data.TopicQueueMappingByBroker) > 0 {
+		return nil, refuse(pb.Code_UNSUPPORTED, "topic %s is a static topic, which the gRPC protocol cannot address; use a remoting client", topic)
+	}
 	led := map[string]bool{}
 	for _, b := range data.BrokerDatas { // a route also lists an acting master under id 0
 		g, known := s.deps.Watcher.Groups()[b.BrokerName]

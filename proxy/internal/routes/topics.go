@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -23,6 +24,7 @@ type topic struct {
 	fetched time.Time
 	seen    map[string]time.Time
 	groups  []string
+	static  *static.Route // nil for an ordinary topic
 }
 
 // Route sends a GET_ROUTEINFO_BY_TOPIC request. A NameServer's refusal is a *protocol.Error.
@@ -87,6 +89,11 @@ func (w *Watcher) remember(name string, data *protocol.TopicRouteData, partial b
 	for _, b := range data.BrokerDatas {
 		t.seen[b.BrokerName] = now
 	}
+	if partial && old != nil {
+		t.static = old.static
+	} else if parsed, err := static.ParseRoute(data.TopicQueueMappingByBroker); err == nil { // otherwise its queues have no owner
+		t.static = parsed
+	}
 	t.groups = slices.Sorted(maps.Keys(t.seen))
 	if old != nil || len(w.topics) < topicsMax {
 		w.topics[name] = t
@@ -101,4 +108,14 @@ func (w *Watcher) expireTopics() {
 	w.topicsMu.Lock()
 	defer w.topicsMu.Unlock()
 	maps.DeleteFunc(w.topics, func(_ string, t *topic) bool { return time.Since(t.fetched) > retention })
+}
+
+// Owner returns the replica group that serves a queue of a static topic, by the route that Holders last saw; or "".
+func (w *Watcher) Owner(name []byte, queueID int32) string {
+	w.topicsMu.RLock()
+	defer w.topicsMu.RUnlock()
+	if t := w.topics[string(name)]; t != nil {
+		return t.static.Owner(queueID)
+	}
+	return ""
 }
