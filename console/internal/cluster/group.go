@@ -28,6 +28,7 @@ type GroupDetail struct {
 	PendingDeadLetters int64              `json:"pendingDeadLetters" doc:"Those that have not been resent"`
 	Settings           *GroupSettings     `json:"settings,omitempty" doc:"Absent if no reachable broker has the group"`
 	SettingsDiffer     bool               `json:"settingsDiffer" doc:"Another replica group has other settings"`
+	Lite               *LiteGroup         `json:"lite,omitempty" doc:"Present for a consumer group of lite topics"`
 	Queues             List[Position]     `json:"queues" doc:"Largest lag first"`
 	Clients            List[Consumer]     `json:"clients"`
 	Subscriptions      List[Subscription] `json:"subscriptions"`
@@ -93,6 +94,7 @@ func (v *View) Group(ctx context.Context, in *GroupRef) (GroupDetail, error) {
 				return d, fmt.Errorf("consumer group %q %w", in.Group, admin.ErrNotFound)
 			}
 		}
+		v.addLiteLag(ctx, &d)
 		if !admin.Is(all.first, protocol.NoPermission) {
 			d.LagHistory = v.lagHistory(in.Group)
 		}

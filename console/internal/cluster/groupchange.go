@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -32,6 +33,8 @@ type GroupCreation struct {
 		GroupSettings
 
 		Name string `json:"name" maxLength:"255" pattern:"^[%|a-zA-Z0-9_-]+$" patternDescription:"letters, digits and - _ % |"`
+
+		LiteParent string `json:"liteParent,omitempty" maxLength:"127" doc:"The group consumes the lite topics of this topic"`
 	}
 }
 
@@ -98,7 +101,7 @@ func (v *View) addSettings(ctx context.Context, d *GroupDetail, brokers []broker
 		switch {
 		case config == nil:
 		case d.Settings == nil:
-			d.Settings = new(settingsOf(*config))
+			d.Settings, d.Lite = new(settingsOf(*config)), liteGroupOf(config)
 		case *d.Settings != settingsOf(*config):
 			d.SettingsDiffer = true
 		}
@@ -113,7 +116,7 @@ func (v *View) CreateGroup(ctx context.Context, in *GroupCreation) (Done, error)
 		return Done{}, err
 	}
 	for _, config := range configs {
-		if config != nil && (found == len(configs) || settingsOf(*config) != in.Body.GroupSettings) {
+		if config != nil && (found == len(configs) || settingsOf(*config) != in.Body.GroupSettings || config.Attributes[names.LiteBindTopic] != in.Body.LiteParent) {
 			return Done{}, fmt.Errorf("consumer group %q %w", in.Body.Name, ErrExists)
 		}
 	}
@@ -121,7 +124,11 @@ func (v *View) CreateGroup(ctx context.Context, in *GroupCreation) (Done, error)
 		if configs[addr] != nil {
 			return nil
 		}
-		return v.admin.PutGroup(ctx, addr, in.Body.applyTo(admin.NewGroup(in.Body.Name)))
+		g := in.Body.applyTo(admin.NewGroup(in.Body.Name))
+		if in.Body.LiteParent != "" {
+			g.Attributes["+"+names.LiteBindTopic] = in.Body.LiteParent
+		}
+		return v.admin.PutGroup(ctx, addr, g)
 	})
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -24,6 +26,8 @@ type Send struct {
 		Tag          string            `json:"tag,omitempty"`
 		Keys         string            `json:"keys,omitempty" doc:"Separated by spaces"`
 		MessageGroup string            `json:"messageGroup,omitempty" doc:"For FIFO topics"`
+		LiteTopic    string            `json:"liteTopic,omitempty" maxLength:"64" pattern:"^[a-zA-Z0-9_-]*$" patternDescription:"letters, digits and - _" doc:"For LITE topics"`
+		Priority     *int32            `json:"priority,omitempty" minimum:"0" doc:"For PRIORITY topics"`
 		DelaySeconds int64             `json:"delaySeconds,omitempty" minimum:"0"`
 		Properties   map[string]string `json:"properties,omitempty"`
 	}
@@ -47,7 +51,7 @@ func (v *View) Send(ctx context.Context, in *Send) (Sent, error) {
 	if err != nil {
 		return Sent{}, err
 	}
-	queue, err := chooseQueue(route, in.Topic, properties[admin.MessageGroupProperty])
+	queue, err := chooseQueue(route, in.Topic, cmp.Or(properties[names.LiteTopicProperty], properties[admin.MessageGroupProperty]))
 	if err != nil {
 		return Sent{}, err
 	}
@@ -68,6 +72,10 @@ func chooseQueue(route protocol.TopicRouteData, topic, messageGroup string) (pro
 
 func (s *Send) properties() (map[string]string, error) {
 	all := map[string]string{message.Tags: s.Body.Tag, message.Keys: s.Body.Keys, admin.MessageGroupProperty: s.Body.MessageGroup}
+	all[names.LiteTopicProperty] = s.Body.LiteTopic
+	if s.Body.Priority != nil {
+		all[names.PriorityProperty] = strconv.Itoa(int(*s.Body.Priority))
+	}
 	maps.Copy(all, s.Body.Properties)
 	all[message.UniqueKey], all[message.WaitStoreMsgOK] = message.NewUniqueKey(), "true"
 	if s.Body.DelaySeconds > 0 {
@@ -110,5 +118,5 @@ func (v *View) send(ctx context.Context, route protocol.TopicRouteData, m *clien
 	if admin.Is(err, protocol.FlushDiskTimeout, protocol.FlushSlaveTimeout, protocol.SlaveNotAvailable) {
 		err = fmt.Errorf("the message was stored but not acknowledged, so sending it again may duplicate it: %w", err)
 	}
-	return Sent{QueueRef: QueueRef{m.Queue.BrokerName, m.Queue.QueueID}, ID: m.Properties[message.UniqueKey], OffsetID: response.MsgID}, err
+	return Sent{QueueRef: QueueRef{m.Queue.BrokerName, response.QueueID}, ID: m.Properties[message.UniqueKey], OffsetID: response.MsgID}, err
 }

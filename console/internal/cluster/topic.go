@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -26,6 +27,8 @@ type TopicDetail struct {
 	Queues   List[Queue]    `json:"queues"`
 	Route    List[Route]    `json:"route"`
 	Groups   List[GroupLag] `json:"groups"`
+
+	LiteTopics int64 `json:"liteTopics" doc:"How many a topic of type LITE has"`
 }
 
 // Route is a topic's settings at one replica group.
@@ -58,8 +61,19 @@ func (v *View) Topic(ctx context.Context, in *TopicRef) (TopicDetail, error) {
 				Readable: c.Perm&protocol.PermRead != 0, Writable: c.Perm&protocol.PermWrite != 0, Attributes: pairs(c.Attributes),
 				RetentionHours: admin.RetentionHours(c.Attributes),
 			})
+			var lite map[string]int64
+			if c.Attributes[messageTypeAttribute] == names.LiteMessageType {
+				var count int64
+				count, lite = v.liteBacklogs(ctx, &d.Partial, b, in.Topic)
+				d.LiteTopics += count
+			}
+			for group, lag := range lite {
+				groups[group] = Backlog{Lag: groups[group].Lag + lag}
+			}
 			for group, stats := range v.consumersOf(ctx, &d.Partial, b, in.Topic) {
-				groups[group] = groups[group].plus(stats)
+				if _, bound := lite[group]; !bound {
+					groups[group] = groups[group].plus(stats)
+				}
 			}
 		}
 		for _, name := range sortedKeys(groups) {

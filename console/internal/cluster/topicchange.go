@@ -28,7 +28,7 @@ type TopicCreation struct {
 	Body struct {
 		Name    string `json:"name" maxLength:"127" pattern:"^[%|a-zA-Z0-9_-]+$" patternDescription:"letters, digits and - _ % |"`
 		Queues  int32  `json:"queues,omitempty" minimum:"1" maximum:"1024" default:"8" doc:"Per replica group"`
-		Type    string `json:"type,omitempty" enum:"NORMAL,FIFO,DELAY,TRANSACTION"`
+		Type    string `json:"type,omitempty" enum:"NORMAL,FIFO,DELAY,TRANSACTION,PRIORITY,LITE"`
 		Cluster string `json:"cluster,omitempty" doc:"Every cluster of the NameServer by default"`
 
 		RetentionHours int64 `json:"retentionHours,omitempty" minimum:"0" maximum:"2000000" doc:"Needs tieredStoreUrl; 0 for the broker's default"`

@@ -994,6 +994,8 @@ export interface components {
             broadcast: boolean;
             /** @description The group may consume */
             enabled: boolean;
+            /** @description The group consumes the lite topics of this topic */
+            liteParent?: string;
             name: string;
             /** @description The group consumes in order, as FIFO gRPC consumers require */
             orderly: boolean;
@@ -1011,6 +1013,8 @@ export interface components {
             /** Format: int64 */
             lag: number;
             lagHistory: components["schemas"]["Point"][];
+            /** @description Present for a consumer group of lite topics */
+            lite?: components["schemas"]["LiteGroup"];
             model: string;
             name: string;
             /** @description Empty if the result is complete */
@@ -1077,6 +1081,26 @@ export interface components {
             sendBytes?: number;
             /** Format: int64 */
             sendRate?: number;
+        };
+        LiteGroup: {
+            /** @description A lite topic belongs to the client that subscribed last */
+            exclusive: boolean;
+            /** @description At most 50 lite topics, largest lag first */
+            largest: components["schemas"]["LiteLag"][];
+            parent: string;
+            /** @description Clients receive all lite topics */
+            wildcard: boolean;
+        };
+        LiteLag: {
+            broker: string;
+            /** Format: int64 */
+            lag: number;
+            name: string;
+            /**
+             * Format: int64
+             * @description Store time of the first unconsumed message; 0 if unknown
+             */
+            oldest: number;
         };
         LogLevelChangeBody: {
             /** @enum {string} */
@@ -1790,8 +1814,15 @@ export interface components {
             delaySeconds?: number;
             /** @description Separated by spaces */
             keys?: string;
+            /** @description For LITE topics */
+            liteTopic?: string;
             /** @description For FIFO topics */
             messageGroup?: string;
+            /**
+             * Format: int32
+             * @description For PRIORITY topics
+             */
+            priority?: number;
             properties?: {
                 [key: string]: string;
             };
@@ -1959,10 +1990,15 @@ export interface components {
              */
             retentionHours?: number;
             /** @enum {string} */
-            type?: "NORMAL" | "FIFO" | "DELAY" | "TRANSACTION";
+            type?: "NORMAL" | "FIFO" | "DELAY" | "TRANSACTION" | "PRIORITY" | "LITE";
         };
         TopicDetail: {
             groups: components["schemas"]["GroupLag"][];
+            /**
+             * Format: int64
+             * @description How many a topic of type LITE has
+             */
+            liteTopics: number;
             /** Format: int64 */
             messages: number;
             name: string;

@@ -46,7 +46,7 @@ function SettingsFields({ settings }: { settings: Settings }) {
 export function CreateGroup() {
   const create = async (field: Fields) => {
     const name = field('name').trim();
-    await change('post', '/groups', {}, { name, ...settingsOf(field) });
+    await change('post', '/groups', {}, { name, liteParent: field('liteParent').trim(), ...settingsOf(field) });
     navigate(links.group(name));
     return t('Created group {0}.', name);
   };
@@ -54,6 +54,12 @@ export function CreateGroup() {
     <Action label="Create group" icon={PlusIcon} look="primary">
       <ActionForm confirm="Create" run={create}>
         <Input label="Name" name="name" hint="Letters, digits, hyphens and underscores." maxLength={255} required />
+        <Input
+          label="Parent topic"
+          name="liteParent"
+          hint="Only for a group that consumes lite topics."
+          maxLength={127}
+        />
         <SettingsFields settings={DEFAULTS} />
       </ActionForm>
     </Action>

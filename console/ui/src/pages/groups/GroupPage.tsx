@@ -28,7 +28,7 @@ export function GroupPage({ group }: { group: string }) {
       actions={
         query.data && (
           <>
-            <ResetOffsets detail={query.data} />
+            {!query.data.lite && <ResetOffsets detail={query.data} />}
             <EditGroup detail={query.data} />
             <DeleteGroup detail={query.data} />
           </>
@@ -57,7 +57,7 @@ export function GroupPage({ group }: { group: string }) {
             <Chart title="Lag history" unit="count" lines={[{ name: t('Messages'), points: d.lagHistory }]} />
             <Tabs
               panels={{
-                queues: ['Queues', <Positions detail={d} />],
+                queues: d.lite ? ['Lite topics', <LiteTopics lite={d.lite} />] : ['Queues', <Positions detail={d} />],
                 clients: ['Clients', <Consumers detail={d} />],
                 subscriptions: [
                   'Subscriptions',
@@ -71,6 +71,30 @@ export function GroupPage({ group }: { group: string }) {
         )}
       </Loaded>
     </Page>
+  );
+}
+
+function LiteTopics({ lite }: { lite: Schemas['LiteGroup'] }) {
+  return (
+    <Card title="The 50 lite topics with the largest lag">
+      <Facts
+        items={[
+          ['Parent topic', <TopicLink name={lite.parent} />],
+          ['Mode', lite.wildcard ? t('Wildcard') : lite.exclusive ? t('Exclusive') : t('Shared subscriptions')],
+        ]}
+      />
+      <Table
+        label="Lite topics"
+        rows={lite.largest}
+        empty="No lite topic has a backlog"
+        columns={[
+          ['Lite topic', (l) => l.name, 'wide'],
+          ['Replica group', (l) => l.broker],
+          ['Oldest unconsumed', (l) => <RelativeTime at={l.oldest} />],
+          lagColumn(lite.largest),
+        ]}
+      />
+    </Card>
   );
 }
 

@@ -4,7 +4,7 @@ import { Action, ActionForm } from '../../components/Action';
 import { Field, type Fields, Input } from '../../components/Form';
 import { t } from '../../i18n/translate';
 
-export function SendMessage({ topic }: { topic: string }) {
+export function SendMessage({ topic, type }: { topic: string; type?: string }) {
   const send = async (field: Fields) => {
     const sent = await change(
       'post',
@@ -15,6 +15,8 @@ export function SendMessage({ topic }: { topic: string }) {
         tag: field('tag').trim(),
         keys: field('keys').trim(),
         messageGroup: field('group'),
+        liteTopic: type === 'LITE' ? field('lite').trim() : undefined,
+        priority: type === 'PRIORITY' ? Number(field('priority')) : undefined,
         delaySeconds: Number(field('delay')),
         properties: parseProperties(field('properties')),
       },
@@ -27,6 +29,10 @@ export function SendMessage({ topic }: { topic: string }) {
         <Field label="Body">
           <textarea name="body" rows={5} required spellCheck={false} />
         </Field>
+        {type === 'LITE' && <Input label="Lite topic" name="lite" maxLength={64} required />}
+        {type === 'PRIORITY' && (
+          <Input label="Priority" name="priority" type="number" min={0} defaultValue={0} required />
+        )}
         <div className="fields">
           <Input label="Tag" name="tag" />
           <Input label="Keys" name="keys" placeholder={t('Separated by spaces')} />

@@ -8,7 +8,7 @@ import { Banner } from '../../components/Status';
 import { t } from '../../i18n/translate';
 import { links, withQuery } from '../../lib/links';
 
-const TYPES = ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION'] as const;
+const TYPES = ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION', 'PRIORITY', 'LITE'] as const;
 const QUEUE_COUNT = { type: 'number', min: 1, max: 1024, required: true };
 
 function RetentionInput({ hours }: { hours?: number }) {

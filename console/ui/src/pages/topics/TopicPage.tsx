@@ -27,7 +27,7 @@ export function TopicPage({ topic }: { topic: string }) {
         <RadioIcon />
         {t('Live tail')}
       </Link>
-      <SendMessage topic={topic} />
+      <SendMessage topic={topic} type={query.data.type} />
     </>
   );
   return (
@@ -41,7 +41,7 @@ export function TopicPage({ topic }: { topic: string }) {
                 ['Messages', format.count(d.messages)],
                 ['Messages in', format.rate(d.rateIn)],
                 ['Backlog', format.count(d.groups.reduce((sum, g) => sum + g.lag, 0))],
-                ['Queues', d.queues.length],
+                d.type === 'LITE' ? ['Lite topics', format.count(d.liteTopics)] : ['Queues', d.queues.length],
                 ['Type', d.type || t('Untyped')],
               ]}
             />
