@@ -85,6 +85,7 @@ func (p *popper) consumer(addr, topic string) poptest.Consumer {
 // pop receives messages, checks that none was hidden, and holds them.
 func (p *popper) pop(addr, topic string, count int32, invisible time.Duration) (popped []delivery, err error) {
 	messages, err := p.consumer(addr, topic).Pop(count, invisible, 0)
+	p.checkPriorities(topic, messages)
 	var ids []string
 	for _, m := range messages {
 		e := p.ledger.receive(p.group, &m.Record)
