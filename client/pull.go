@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
@@ -92,6 +93,9 @@ func (c *Client) pull(ctx context.Context, r PullRequest) (PullResult, error) {
 	if tags := tagsOf(r.Expression); tags != nil && r.SQL == "" {
 		messages = slices.DeleteFunc(messages, func(m *Received) bool { return !slices.Contains(tags, m.Tags) })
 	}
+	for _, m := range messages {
+		m.moveTo(r.Queue.Topic)
+	}
 	result.Messages = messages
 	return result, nil
 }
@@ -105,7 +109,8 @@ func subscriptionOf(tags, sql string) (kind, expression string) {
 }
 
 func (c *Client) queueAddr(ctx context.Context, q Queue) (string, error) {
-	r, err := c.Route(ctx, q.Topic)
+	topic := names.RouteOf(q.Topic, c.cfg.LMQParent)
+	r, err := c.Route(ctx, topic)
 	if err != nil {
 		return "", err
 	}
@@ -114,7 +119,7 @@ func (c *Client) queueAddr(ctx context.Context, q Queue) (string, error) {
 		return "", fmt.Errorf("queue %s: %w", q, errNoOwner)
 	}
 	if addr == "" {
-		c.forgetRoute(q.Topic)
+		c.forgetRoute(topic)
 		return "", fmt.Errorf("queue %s: no broker of that name is registered", q)
 	}
 	return addr, nil
@@ -122,9 +127,13 @@ func (c *Client) queueAddr(ctx context.Context, q Queue) (string, error) {
 
 // Queues lists the queues of a topic that may be consumed.
 func (c *Client) Queues(ctx context.Context, topic string) ([]Queue, error) {
-	r, err := c.fetchRoute(ctx, topic)
+	parent := names.RouteOf(topic, c.cfg.LMQParent)
+	r, err := c.fetchRoute(ctx, parent)
 	if err != nil {
 		return nil, err
+	}
+	if parent != topic {
+		return lmqQueues(r.readable(parent), topic), nil
 	}
 	return r.readable(topic), nil
 }
