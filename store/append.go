@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"
@@ -36,7 +37,15 @@ func (s *Store) Stage(m *message.Message, allowed func() error) (Appended, error
 	if err := s.admit(m.Topic); err != nil && (!m.Relocation || !errors.Is(err, ErrDiskFull)) {
 		return Appended{}, err
 	}
-	at, err := s.log.Append(m, allowed, s.counter(m.Topic, m.QueueID))
+	var at commitlog.Appended
+	var err error
+	if lightqueue.Concerns(m.Topic, m.Properties) {
+		at, err = s.appendLight([]message.Message{*m}, func(ms []message.Message) (commitlog.Appended, error) {
+			return s.log.Append(&ms[0], allowed, s.counter(m.Topic, m.QueueID))
+		})
+	} else {
+		at, err = s.log.Append(m, allowed, s.counter(m.Topic, m.QueueID))
+	}
 	if err != nil {
 		return Appended{}, appendError(err)
 	}
@@ -53,7 +62,17 @@ func (s *Store) AppendBatch(ms []message.Message, allowed func() error) (Appende
 		return Appended{}, err
 	}
 	offsets := make([]int64, 0, len(ms))
-	at, offsets, err := s.log.AppendBatch(ms, allowed, s.counter(ms[0].Topic, ms[0].QueueID), offsets)
+	write := func(ms []message.Message) (at commitlog.Appended, err error) {
+		at, offsets, err = s.log.AppendBatch(ms, allowed, s.counter(ms[0].Topic, ms[0].QueueID), offsets)
+		return at, err
+	}
+	var at commitlog.Appended
+	var err error
+	if concernsLight(ms) {
+		at, err = s.appendLight(ms, write)
+	} else {
+		at, err = write(ms)
+	}
 	if err != nil {
 		return Appended{}, appendError(err)
 	}
@@ -116,6 +135,8 @@ var causes = []struct {
 }{
 	{commitlog.ErrDiskFull, []error{ErrNotWritable, ErrDiskFull}},
 	{commitlog.ErrBusy, []error{ErrNotWritable, ErrBusy}},
+	{lightqueue.ErrBehind, []error{ErrNotWritable, ErrBusy}},
+	{lightqueue.ErrCorrupt, []error{ErrNotWritable, ErrBusy}},
 	{commitlog.ErrWriteFailed, []error{ErrNotWritable}},
 	{commitlog.ErrClosed, []error{ErrNotWritable}},
 	{commitlog.ErrTooLarge, []error{ErrMessageIllegal}},

@@ -45,6 +45,11 @@ type Config struct {
 	IndexTags    bool  // tags are keys, too, as since RocketMQ 5.5
 	QueryMax     int   // the most that one query returns, whatever is asked; the broker's own limit is lower and may change
 
+	// ImportLMQs moves RocketMQ's queue files of LMQs into the LMQ index when the store opens. LMQsMax bounds the LMQs that
+	// sends create; 0 means no limit.
+	ImportLMQs bool  `conf:"-"`
+	LMQsMax    int64 `conf:"-"`
+
 	// DelayLevels are the delays of messageDelayLevel, level 1 first: the tags code of a delayed message is its time.
 	DelayLevels []time.Duration
 

@@ -109,6 +109,9 @@ func (s *Store) tagsCode(r *message.Record, names index.Names) int64 {
 
 func (s *Store) dispatchRecord(r *message.Record) error {
 	s.dispatchedRecords.Add(1)
+	if err := s.dispatchLight(r); err != nil {
+		return err
+	}
 	if string(r.Topic) == names.QueueEnds {
 		if err := s.dispatchRepairs(s.repairsIn(r), r.PhysicalOffset); err != nil {
 			return err
@@ -210,6 +213,7 @@ func (s *Store) dispatchFrom(ctx context.Context, at, limit int64) (next int64, 
 	if next > at {
 		s.queues.Announce()
 		s.dispatched.Advance(next)
+		s.announceLight(next)
 		s.submit(ctx, next)
 		signal(s.kick)
 		if next-s.checkpointed() >= s.cfg.CheckpointBytes {
@@ -238,6 +242,7 @@ func (s *Store) dispatchLarge(ctx context.Context, at, limit int64, need int) (n
 	if next > at {
 		s.queues.Announce()
 		s.dispatched.Advance(next)
+		s.announceLight(next)
 		s.submit(ctx, next)
 		signal(s.kick)
 	}

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"
@@ -98,9 +98,6 @@ type pick struct {
 	next   int64 // queue offset behind it
 }
 
-// lightPrefix begins the names of light queues (MixAll.LMQ_PREFIX), which a store that RocketMQ wrote may have.
-const lightPrefix = names.LMQPrefix
-
 // getter is the scratch of one Get.
 type getter struct {
 	topic string
@@ -117,8 +114,11 @@ var getters = sync.Pool{New: func() any { return new(getter) }}
 // must be released before. With an error into holds nothing.
 func (s *Store) Get(topic string, queueID int32, offset int64, maxCount, maxBytes int, f Filter, into *GetResult) error {
 	*into = GetResult{Views: into.Views[:0], NextBegin: offset}
-	q := s.queues.Lookup(topic, queueID)
-	if q == nil || !q.Exists() {
+	q, err := s.reader(topic, queueID)
+	if err != nil {
+		return err
+	}
+	if q == nil {
 		into.Status, into.NextBegin = NoMatchedLogicQueue, 0
 		return nil
 	}
@@ -145,7 +145,7 @@ func (s *Store) Get(topic string, queueID int32, offset int64, maxCount, maxByte
 	return nil
 }
 
-func (s *Store) get(q *consumequeue.Queue, offset int64, maxCount, maxBytes int, f Filter, into *GetResult, g *getter) error {
+func (s *Store) get(q consumequeue.Reader, offset int64, maxCount, maxBytes int, f Filter, into *GetResult, g *getter) error {
 	scan := min(max(s.reading.Load().ScanBytesMax/consumequeue.UnitSize, maxCount), scanEntriesMax)
 	n := scan
 	if f == nil {
@@ -157,7 +157,9 @@ func (s *Store) get(q *consumequeue.Queue, offset int64, maxCount, maxBytes int,
 	into.Status = NoMatchedMessage
 	if g.units.Len() == 0 { // retention took it between the two looks
 		into.Status, into.Expired = OffsetFoundNull, true
-		into.NextBegin = s.rollQueue(offset)
+		if !s.isLight(g.topic, g.queue) { // the next Get knows where an LMQ begins
+			into.NextBegin = s.rollQueue(offset)
+		}
 		return nil
 	}
 	if !g.units.At(0).Valid() {
@@ -327,7 +329,8 @@ func (s *Store) intact(record []byte, p pick, g *getter) error {
 	if err == nil && (r.Size != p.size || r.PhysicalOffset != p.offset) {
 		err = fmt.Errorf("record header has size %d and offset %d, but its ConsumeQueue entry has size %d", r.Size, r.PhysicalOffset, p.size)
 	}
-	if err == nil && (r.QueueOffset != p.next-1 || r.QueueID != g.queue || string(r.Topic) != g.topic) && !strings.HasPrefix(g.topic, lightPrefix) {
+	if err == nil && (r.QueueOffset != p.next-1 || r.QueueID != g.queue || string(r.Topic) != g.topic) &&
+		(!names.IsLMQ(g.topic) || lightqueue.OffsetIn(r.Properties, g.topic) != p.next-1) {
 		err = fmt.Errorf("record header has topic %q queue %d queue offset %d", r.Topic, r.QueueID, r.QueueOffset)
 	}
 	if err == nil {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/checkpoint"
@@ -39,7 +40,7 @@ func Open(cfg Config, logger *slog.Logger) (*Store, error) {
 	s := &Store{
 		cfg: cfg, logger: logger.With(slog.String("component", "store")), fsys: cfg.FS, held: semaphore.NewWeighted(cfg.heldBytesMax()),
 		kick: make(chan struct{}, 1), soon: make(chan struct{}, 1), manual: make(chan struct{}, 1), retained: make(chan struct{}, 1),
-		buf: make([]byte, dispatchChunk),
+		buf: make([]byte, dispatchChunk), lightSaved: make(chan struct{}, 1),
 	}
 	s.retention.Store(&cfg.Retention)
 	s.Limit(cfg.Read)
@@ -74,7 +75,7 @@ func (s *Store) open(lock bool) error {
 	if err != nil {
 		return fmt.Errorf("check abort marker: %w", err)
 	}
-	r := recovery{s: s, aborted: aborted}
+	r := recovery{s: s, aborted: aborted, firstLight: math.MaxInt64}
 	if err := r.findLog(); err != nil {
 		return fmt.Errorf("open store %s: %w", s.cfg.RootDir, err)
 	}
@@ -143,6 +144,8 @@ type recovery struct {
 	queues int64 // records from here on are dispatched to queues: what lies before they hold, or had deleted
 	held   int64 // records that end above are not dispatched
 	found  commitlog.Recovered
+
+	firstLight int64 // the first scanned record that concerns the LMQ index
 }
 
 func (r *recovery) run() error {
@@ -389,6 +392,9 @@ const progressEvery = 3 * time.Second
 
 func (r *recovery) take(record *message.Record) error {
 	s := r.s
+	if lightqueue.Concerns(record.Topic, record.Properties) {
+		r.firstLight = min(r.firstLight, record.PhysicalOffset)
+	}
 	if r.isDeleted(record.Topic, record.PhysicalOffset) {
 		s.last = lastRecord{record.PhysicalOffset, record.StoreTimestamp}
 		return nil
@@ -447,7 +453,10 @@ func (r *recovery) finish() error {
 	s.queues.Announce()
 	s.dispatched.Advance(confirmed)
 	s.confirmed.Advance(confirmed)
-	return errors.Join(s.lowerDeletions(r.deleted, end), s.saveLogBegin())
+	if err := errors.Join(s.lowerDeletions(r.deleted, end), s.saveLogBegin()); err != nil {
+		return err
+	}
+	return r.openLight()
 }
 
 // closeFiles gives back whatever is open.
@@ -455,6 +464,9 @@ func (s *Store) closeFiles() error {
 	var errs []error
 	if s.index != nil {
 		errs = append(errs, s.index.Close())
+	}
+	if s.light != nil {
+		errs = append(errs, s.light.Close())
 	}
 	if s.queues != nil {
 		errs = append(errs, s.queues.Close())

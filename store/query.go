@@ -24,12 +24,12 @@ func (s *Store) OffsetByTime(topic string, queueID int32, timestamp int64, upper
 // ReadOffsetByTime finds the queue offset for a store time; upper picks the last record at or before it, else the first at
 // or after (RocketMQ BoundaryType). It returns 0 for an unknown queue.
 func (s *Store) ReadOffsetByTime(topic string, queueID int32, timestamp int64, upper bool) (int64, error) {
-	q := s.queues.Lookup(topic, queueID)
+	q, err := s.reader(topic, queueID)
 	if q == nil {
-		return 0, nil
+		return 0, err
 	}
 	var readErr error
-	offset, err := q.OffsetByTime(timestamp, upper, func(u consumequeue.Unit) int64 {
+	offset, err := consumequeue.SearchByTime(q, timestamp, upper, func(u consumequeue.Unit) int64 {
 		ms, err := s.recordTime(u.PhysicalOffset)
 		readErr = cmp.Or(readErr, err)
 		return ms
@@ -131,9 +131,9 @@ func (s *Store) unit(topic string, queueID int32, offset int64) (QueueEntry, boo
 // QueueEntries reads up to len(into) entries from offset and returns how many. Fillers, which stand for no record, are
 // among them. ErrQueueNotFound for an unknown queue.
 func (s *Store) QueueEntries(topic string, queueID int32, offset int64, into []QueueEntry) (int, error) {
-	q := s.queues.Lookup(topic, queueID)
-	if q == nil || !q.Exists() {
-		return 0, fmt.Errorf("%w: %s/%d", ErrQueueNotFound, topic, queueID)
+	q, err := s.reader(topic, queueID)
+	if q == nil {
+		return 0, cmp.Or(err, fmt.Errorf("%w: %s/%d", ErrQueueNotFound, topic, queueID))
 	}
 	if first, _ := q.Bounds(); offset < first {
 		return 0, nil

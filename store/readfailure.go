@@ -5,6 +5,8 @@ import (
 	"io"
 	"syscall"
 	"time"
+
+	"github.com/quorate/quorate/internal/lightqueue"
 )
 
 // readFailureShown is how long a failed read is reported. A later success does not end it, because that read may have been
@@ -18,7 +20,7 @@ type readFailure struct {
 
 // noteRead returns err, and remembers it if it is an I/O error or a file that is too short.
 func (s *Store) noteRead(err error) error {
-	if _, system := errors.AsType[syscall.Errno](err); system || errors.Is(err, io.ErrUnexpectedEOF) {
+	if _, system := errors.AsType[syscall.Errno](err); system || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, lightqueue.ErrCorrupt) {
 		s.readFailure.Store(&readFailure{err, s.cfg.Now()})
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path"
 
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/consumequeue"
 )
@@ -31,6 +32,8 @@ func (s *Store) AppendRaw(p []byte, offset int64, allowed func() error) error {
 
 // StartAt makes an empty log begin at offset, a multiple of the file size. Nobody may append meanwhile.
 func (s *Store) StartAt(offset int64) error {
+	s.checkpointMu.Lock()
+	defer s.checkpointMu.Unlock()
 	s.dispatchMu.Lock()
 	defer s.dispatchMu.Unlock()
 	s.advanceLogBegin(max(offset, s.log.Begin()))
@@ -40,7 +43,10 @@ func (s *Store) StartAt(offset int64) error {
 	s.rewind(0)
 	s.dispatched.Advance(offset)
 	s.confirmed.Advance(offset)
-	return nil
+	if _, err := s.light.Cut(0); err != nil { // the master's log states all that is still true
+		return fmt.Errorf("clear the LMQ index: %w", err)
+	}
+	return s.recountLight()
 }
 
 // ReadyToAppend makes this store, which followed another broker's log, fit to take messages of its own: a record that was
@@ -63,6 +69,9 @@ func (s *Store) countWhole() (whole int64, err error) {
 // recount sets the counters from the queues and from the records that are not dispatched yet, and returns where the last
 // whole record ends. dispatchMu is held.
 func (s *Store) recount() (whole int64, err error) {
+	if err := s.recountLight(); err != nil {
+		return 0, err
+	}
 	s.counters.reset()
 	s.queues.Each(func(q *consumequeue.Queue) {
 		_, end := q.Bounds()
@@ -156,6 +165,11 @@ func (s *Store) QueueEndsAt(offset int64) (map[consumequeue.Key]int64, error) {
 		if _, known := ends[queue]; !known && indexed(r) {
 			ends[queue] = r.QueueOffset
 		}
+		for name, offset := range lightqueue.Places(r) {
+			if _, known := ends[consumequeue.Key{Topic: name}]; !known {
+				ends[consumequeue.Key{Topic: name}] = offset
+			}
+		}
 		return nil
 	})
 	if errors.Is(err, errUnreadable) { // consumers never received bytes that are not records
@@ -205,6 +219,9 @@ func (s *Store) lowerCheckpoint(offset int64) error {
 
 func (s *Store) truncateDerived(offset int64) error {
 	if err := s.truncateQueues(offset); err != nil {
+		return err
+	}
+	if err := s.cutLight(offset); err != nil {
 		return err
 	}
 	if s.index == nil {

@@ -226,6 +226,7 @@ func (s *Store) removeFile(ctx context.Context, begin int64, attrs ...slog.Attr)
 		s.expiring = end
 		s.cfg.Expiring(begin, end)
 	}
+	s.releaseLight(end)
 	s.advanceFloors(end)
 	s.advanceLogBegin(end)
 	if removed, err = s.log.RemoveFirst(s.dispatched.Load()); err != nil {

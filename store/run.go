@@ -91,6 +91,7 @@ func (s *Store) runAround(ctx context.Context) error {
 	wg.Go(func() { s.runKeeper(ctx) })
 	wg.Go(func() { s.runDiskCheck(ctx) })
 	wg.Go(func() { s.runCleaner(ctx) })
+	wg.Go(func() { s.runLight(ctx) })
 	wg.Wait()
 	return nil
 }
@@ -114,6 +115,7 @@ func (s *Store) runKeeper(ctx context.Context) {
 			case <-timer.C:
 			case <-s.soon:
 				due = s.dispatched.Load()-s.checkpointed() >= s.cfg.CheckpointBytes // the signal may predate the last checkpoint
+				due = due || s.light.Due(s.dispatched.Load())
 			case <-ctx.Done():
 				timer.Stop()
 				return
@@ -194,6 +196,7 @@ func (s *Store) checkpointLocked(all bool) error {
 		dispatched = 0 // an empty log may have no file by which a later start finds where it begins
 	}
 	ends, due := s.queueEnds(dispatched, all)
+	light := s.freezeLight(dispatched, all)
 	s.dispatchMu.Unlock()
 
 	if s.log.Durable().Load() < dispatched {
@@ -202,6 +205,9 @@ func (s *Store) checkpointLocked(all bool) error {
 		}
 	}
 	if err := s.queues.Sync(); err != nil {
+		return err
+	}
+	if err := s.saveLight(light); err != nil {
 		return err
 	}
 	c := s.written

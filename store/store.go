@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"
@@ -55,6 +56,8 @@ type Store struct {
 	queues     *consumequeue.Table
 	index      *index.Index // nil with messageIndexEnable=false
 	counters   counters
+	light      *lightqueue.Index
+	lightSaved chan struct{} // its files may be due for a merge
 	epochs     *checkpoint.Epochs
 	raw        atomic.Bool // bytes of another broker's log were appended: its end may lie within a record
 
@@ -109,6 +112,8 @@ type Store struct {
 	readFailure atomic.Pointer[readFailure]
 
 	earliest atomic.Pointer[earliest]
+	// prefixedTopics are ordinary topics whose names begin like an LMQ's. It does not change after Open.
+	prefixedTopics map[string]bool
 	// clockBehind says that the store opened with a clock before the times in its log.
 	clockBehind bool
 
@@ -234,6 +239,9 @@ func (s *Store) Stats() Stats {
 // QueueArrived is the watermark of one queue's max offset: a held pull waits on it. It closes when the queue is deleted.
 // A queue that does not exist yet has one too, for as long as the store is open: the caller has checked the name.
 func (s *Store) QueueArrived(topic string, queueID int32) *watermark.Watermark {
+	if s.isLight(topic, queueID) {
+		return s.light.Arrived(topic)
+	}
 	return s.queues.Queue(topic, queueID).Arrived()
 }
 
@@ -248,7 +256,7 @@ func (s *Store) QueueFrom(topic string, queueID int32, physical int64) (int64, e
 
 // QueueBounds returns min and max (exclusive) offset; 0, 0 for an unknown queue.
 func (s *Store) QueueBounds(topic string, queueID int32) (minOffset, maxOffset int64) {
-	if q := s.queues.Lookup(topic, queueID); q != nil {
+	if q, _ := s.reader(topic, queueID); q != nil { // ReadFailed reports the error
 		return q.Bounds()
 	}
 	return 0, 0

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/checkpoint"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -236,7 +236,7 @@ func (w *verifier) checkUnit(q *queueFiles, offset int64, u consumequeue.Unit) (
 	if r.Size != u.Size {
 		return fmt.Sprintf("the record at offset %d has %d bytes, not %d", u.PhysicalOffset, r.Size, u.Size), nil
 	}
-	if !strings.HasPrefix(q.Topic, lightPrefix) { // a light queue points at records of others
+	if !names.IsLMQ(q.Topic) { // a light queue points at records of others
 		if string(r.Topic) != q.Topic || r.QueueID != q.ID || r.QueueOffset != offset {
 			return fmt.Sprintf("the record at offset %d has queue offset %d in %s queue %d", u.PhysicalOffset, r.QueueOffset, r.Topic, r.QueueID), nil
 		}

@@ -22,6 +22,7 @@ const (
 	Users         = SystemPrefix + "acl"
 	Deletions     = SystemPrefix + "deletions"
 	Tier          = SystemPrefix + "tier"
+	LightQueues   = SystemPrefix + "lmq"
 )
 
 // Prefixes and suffixes.
@@ -89,6 +90,7 @@ var table = [...]struct {
 	{Users, false, system | BrokerOnly | Internal},
 	{Deletions, false, system | BrokerOnly | Internal},
 	{Tier, false, system | BrokerOnly | Internal},
+	{LightQueues, false, system | BrokerOnly | Internal},
 	{RevivePrefix, true, system | closed | Internal},
 	{SystemPrefix + "TRACE_DATA_", true, system}, // clients write their traces here
 	{SystemPrefix, true, system | Internal},

@@ -165,6 +165,17 @@ func (q *Queue) unitAt(offset int64, into *Units) (u Unit, ok bool, err error) {
 // OffsetByTime finds an offset by store time (RocketMQ BoundaryType): lower, the first one at or after timestamp, or the
 // end; upper, the last one at or before it, or 0. storeTime answers for a unit, negative when its record is gone.
 func (q *Queue) OffsetByTime(timestamp int64, upper bool, storeTime func(Unit) int64) (int64, error) {
+	return SearchByTime(q, timestamp, upper, storeTime)
+}
+
+// Reader is a Queue, or an LMQ.
+type Reader interface {
+	Bounds() (minOffset, maxOffset int64)
+	Read(offset int64, n int, into *Units) error
+}
+
+// SearchByTime is Queue.OffsetByTime for any Reader.
+func SearchByTime(q Reader, timestamp int64, upper bool, storeTime func(Unit) int64) (int64, error) {
 	low, high := q.Bounds()
 	if low >= high {
 		return 0, nil
@@ -174,13 +185,12 @@ func (q *Queue) OffsetByTime(timestamp int64, upper bool, storeTime func(Unit) i
 	// low ends as the first offset whose time is above (upper) or not below (lower) the timestamp.
 	for low < high {
 		mid := low + (high-low)/2
-		u, ok, err := q.unitAt(mid, &units)
-		if err != nil {
+		if err := q.Read(mid, 1, &units); err != nil {
 			return 0, err
 		}
 		t := int64(-1)
-		if ok && !u.Filler() {
-			t = storeTime(u)
+		if units.Len() > 0 && !units.At(0).Filler() {
+			t = storeTime(units.At(0))
 		}
 		if t < timestamp || (upper && t == timestamp) {
 			low = mid + 1

@@ -1,0 +1,93 @@
+package lightqueue
+
+import (
+	"bytes"
+	"iter"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/message"
+)
+
+const (
+	// Topic holds the changes of positions, subscriptions and heads, in queue 0.
+	Topic = names.LightQueues
+	// NameBytesMax is what a file system accepts as the name of RocketMQ's queue directory.
+	NameBytesMax = 255
+)
+
+// propertyPrefix begins the names of both dispatch properties.
+var propertyPrefix = []byte("INNER_MULTI_")
+
+// ValidName reports whether a name can be that of an LMQ.
+func ValidName(name string) bool {
+	return names.IsLMQ(name) && len(name) > len(names.LMQPrefix) && len(name) <= NameBytesMax &&
+		!hasZero(name) && strings.IndexByte(name, '/') < 0 && strings.IndexByte(name, ',') < 0
+}
+
+func hasZero(s string) bool { return strings.IndexByte(s, 0) >= 0 }
+
+// Concerns reports whether the index must see a record. It is cheap, and may be true for one that changes nothing.
+func Concerns[T ~string | ~[]byte](topic T, p message.Properties) bool {
+	return bytes.Contains(p, propertyPrefix) || string(topic) == Topic || string(topic) == names.Deletions
+}
+
+// dispatches is false for topics whose messages wait for delivery or were delivered before. A dead letter would otherwise return to
+// the queue in which it failed.
+func dispatches(topic string) bool {
+	return !strings.HasPrefix(topic, names.RetryPrefix) && !strings.HasPrefix(topic, names.DeadLetterPrefix) && !names.Is(topic, names.Internal)
+}
+
+// committed is false for half messages and rollbacks, which enter no queue.
+func committed(flag message.SysFlag) bool {
+	return flag.Transaction() != message.TransactionPreparedFlag && flag.Transaction() != message.TransactionRollback
+}
+
+// Places yields the LMQs of a record, with its offset in each.
+func Places(r *message.Record) iter.Seq2[string, int64] {
+	return func(yield func(string, int64) bool) {
+		if bytes.Contains(r.Properties, propertyPrefix) && dispatches(string(r.Topic)) && committed(r.SysFlag) {
+			eachPlace(r.Properties, yield)
+		}
+	}
+}
+
+func eachPlace(p message.Properties, yield func(string, int64) bool) {
+	var queues, offsets string
+	for key, value := range p.All {
+		switch string(key) {
+		case names.DispatchProperty:
+			queues = string(value)
+		case names.DispatchOffsetsProperty:
+			offsets = string(value)
+		}
+	}
+	for offsets != "" {
+		var queue, number string
+		queue, queues, _ = strings.Cut(queues, ",")
+		number, offsets, _ = strings.Cut(offsets, ",")
+		// RocketMQ also stores the names that it does not dispatch.
+		if offset, err := strconv.ParseUint(number, 10, 61); err == nil && ValidName(queue) && !yield(queue, int64(offset)) {
+			return
+		}
+	}
+}
+
+// OffsetIn returns the offset of a stored message in an LMQ, or -1.
+func OffsetIn(p message.Properties, queue string) int64 {
+	found := int64(-1)
+	eachPlace(p, func(name string, offset int64) bool {
+		if name == queue {
+			found = offset
+		}
+		return found < 0
+	})
+	return found
+}
+
+// parentOf is empty for a plain LMQ.
+func parentOf(queue string) string {
+	parent, _, _ := names.SplitLiteQueue(queue)
+	return parent
+}
