@@ -133,7 +133,7 @@ func (n *Node) unled(ctx context.Context, rc *remoting.Client, groups map[string
 			}
 			master = body.BrokerMemberGroup.BrokerAddrs[0]
 		}
-		s, err := a.HAState(ctx, master)
+		s, err := n.haState(ctx, a, master)
 		switch {
 		case err != nil:
 			return err.Error()
@@ -144,4 +144,14 @@ func (n *Node) unled(ctx context.Context, rc *remoting.Client, groups map[string
 		}
 	}
 	return ""
+}
+
+// haState reads this node's own brokers directly, because access control refuses the anonymous request.
+func (n *Node) haState(ctx context.Context, a *admin.Client, addr string) (protocol.HAState, error) {
+	for _, b := range n.brokers {
+		if b.Addr() == addr {
+			return b.HAState(), nil
+		}
+	}
+	return a.HAState(ctx, addr)
 }
