@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/jumphash"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -16,6 +17,14 @@ const MessageGroupProperty = "__SHARDINGKEY"
 // MessageGroupQueue returns the queue to which gRPC endpoints send a message group. A replica group that the route lists without
 // a master keeps its queues, because moving a message group would break its order.
 func MessageGroupQueue(route protocol.TopicRouteData, topic, messageGroup string) (protocol.MessageQueue, error) {
+	mapped, err := static.ParseRoute(route.TopicQueueMappingByBroker)
+	if err != nil {
+		return protocol.MessageQueue{}, fmt.Errorf("route of %s: %w", topic, err)
+	}
+	if mapped != nil && len(mapped.Owners) > 0 {
+		id := jumphash.Bucket(int64(message.JavaHash(messageGroup)), int64(len(mapped.Owners)))
+		return protocol.MessageQueue{Topic: topic, BrokerName: mapped.Broker, QueueID: int32(id)}, nil
+	}
 	var queues []protocol.MessageQueue
 	for _, q := range route.QueueDatas {
 		if q.Perm&protocol.PermWrite != 0 {

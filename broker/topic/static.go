@@ -56,7 +56,7 @@ func (c *Config) checkStatic() error {
 	}
 	if n := c.Mapping.PhysicalQueues(); min(c.ReadQueues, c.WriteQueues) < n {
 		return protocol.Errorf(protocol.InvalidParameter, "static topic %s needs at least %d read and write queues in this replica group; "+
-			"change its queues with `quorate topic move` or `quorate topic update --static`", c.Name, n)
+			"change its queues with `quorate topic move` or `quorate topic update --queues`", c.Name, n)
 	}
 	return nil
 }

@@ -37,6 +37,7 @@ var cases = map[string]func(*testing.T, world){
 	"messages are found by id, unique key and key":             query,
 	"progress can be moved":                                    reset,
 	"a topic can be changed and deleted":                       topicAdmin,
+	"a static topic has logical queues":                        staticTopic,
 	"refusals name their reason":                               refusals,
 	"a running broker takes a new configuration":               reconfigure,
 }

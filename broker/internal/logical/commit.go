@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/static"
@@ -31,6 +32,7 @@ type reader struct {
 
 type alignment struct {
 	epoch      int64 // tells a topic from a deleted one of the same name
+	minute     int64 // an alignment is repeated, because a failover of the other group may lose it
 	generation int32
 }
 
@@ -111,7 +113,7 @@ func (v *visit) commit(ctx context.Context) error {
 			return err
 		}
 	}
-	key, at := reader{v.Group, v.Topic, v.QueueID}, alignment{v.epoch, v.queue[i].Generation}
+	key, at := reader{v.Group, v.Topic, v.QueueID}, alignment{v.epoch, time.Now().Unix() / 60, v.queue[i].Generation}
 	if v.aligned.get(key) == at {
 		return nil
 	}

@@ -7,7 +7,7 @@ import (
 
 // staticWaits holds up a retirement while other replica groups depend on this one for a static topic.
 func (k *Keeper) staticWaits(c *topic.Config) []protocol.ScalingWait {
-	if c.Mapping == nil || c.Mapping.PhysicalQueues() == 0 {
+	if c.Mapping.PhysicalQueues() == 0 {
 		return nil
 	}
 	w := k.wait(protocol.WaitRoutes, 0, "static topic %s to leave; once its consumers have caught up, run `quorate topic move %[1]s --forget %s`", c.Name, k.Broker)

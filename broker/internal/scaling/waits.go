@@ -115,7 +115,10 @@ func (k *Keeper) unfinished(s *protocol.ScalingState) (waits, left []protocol.Sc
 	}
 	stored := k.Store.Topics()
 	for _, c := range k.Topics.All() {
-		waits = append(waits, k.staticWaits(c)...)
+		if c.Mapping != nil {
+			waits = append(waits, k.staticWaits(c)...)
+			continue
+		}
 		if len(stored[c.Name]) == 0 || names.Is(c.Name, names.Internal) || k.Topics.System(c.Name) && strings.HasSuffix(c.Name, names.ReplySuffix) {
 			continue
 		}

@@ -124,7 +124,7 @@ var common = javaopt.Options{
 }
 
 func commands() []command {
-	return slices.Concat(topicCommands(), groupCommands(), messageCommands(), brokerCommands(), haCommands(), controllerCommands(), namesrvCommands(),
+	return slices.Concat(topicCommands(), staticCommands(), groupCommands(), messageCommands(), brokerCommands(), haCommands(), controllerCommands(), namesrvCommands(),
 		exportCommands(), userCommands(), aclCommands(), liteCommands())
 }
 

@@ -41,6 +41,7 @@ var exampleValues = map[string]string{
 	"brokerAddr": "127.0.0.1:10911", "clusterName": "DefaultCluster", "controllerAddress": "127.0.0.1:9877",
 	"queueId": "0", "queue": "0", "offset": "0", "index": "0", "perm": "6", "timestamp": "now", "body": "hello", "brokerId": "2",
 	"username": "billing", "subject": "User:billing", "resources": "Topic:orders", "actions": "Sub", "decision": "Allow",
+	"clusters": "DefaultCluster", "totalQueueNum": "8",
 	"fromBroker": "127.0.0.1:10911", "toBroker": "127.0.0.1:10921",
 }
 

@@ -61,16 +61,13 @@ func newMessageSend() *cobra.Command {
 	f.StringVar(&s.lite, "lite", "", "send to this lite topic of TOPIC")
 	f.Int32Var(&s.priority, "priority", 0, "priority, from 0 (lowest) to the topic's queues - 1")
 	f.StringVarP(&s.broker, "broker", "b", "", "send to this broker name")
-	f.Int32VarP(&s.queue, "queue", "q", 0, "queue id on --broker")
+	f.Int32VarP(&s.queue, "queue", "q", 0, "queue id on --broker, or in a static topic")
 	f.IntVarP(&s.count, "count", "c", 1, "number of times to send")
 	f.BoolVar(&s.lines, "lines", false, "send each line of standard input that is not empty as a message")
 	return cmd
 }
 
 func (s *messageSend) run(cmd *cobra.Command, args []string) (err error) {
-	if s.broker == "" && cmd.Flags().Changed("queue") {
-		return cli.Usagef("--queue %d needs --broker: queue ids are per broker", s.queue)
-	}
 	if s.broker != "" && s.messageGroup != "" {
 		return cli.Usagef("--message-group chooses the broker and queue; omit --broker")
 	}
@@ -87,6 +84,9 @@ func (s *messageSend) run(cmd *cobra.Command, args []string) (err error) {
 	}
 	return cli.WithClient(cmd, client.Config{}, func(ctx context.Context, c *client.Client) error {
 		if err := requireType(ctx, c, args[0], kind); err != nil {
+			return err
+		}
+		if err := s.resolveQueue(ctx, cmd, c); err != nil {
 			return err
 		}
 		p := c.NewProducer(client.ProducerConfig{Group: toolsProducer, Retries: 2})

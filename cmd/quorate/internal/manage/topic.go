@@ -15,7 +15,7 @@ import (
 func NewTopicCommand() *cobra.Command {
 	cmd := cli.Noun("topic", "Manage topics",
 		newTopicList(), newTopicShow(), newTopicPut("create"), newTopicPut("update"), newTopicDelete(), newTopicRoute(),
-		newTopicStatus(), newTopicPerm(), newTopicSpread(), newTopicGroups())
+		newTopicStatus(), newTopicPerm(), newTopicSpread(), newTopicMove(), newTopicMapping(), newTopicGroups())
 	cli.AddTargetFlag(cmd)
 	return cmd
 }
@@ -47,7 +47,10 @@ func newTopicShow() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				t := cli.NewTable("broker", "read queues", "write queues", "perm", "order", "attributes", "retention")
+				t, cells, err := newShowTable(r, "broker", "read queues", "write queues", "perm", "order", "attributes", "retention")
+				if err != nil {
+					return err
+				}
 				for _, b := range r.BrokerDatas {
 					if admin.Master(b) == "" {
 						cli.Note(cmd, "warning: %s has no master and is not shown", b.BrokerName)
@@ -58,7 +61,7 @@ func newTopicShow() *cobra.Command {
 						return err
 					}
 					hours := admin.RetentionHours(c.Attributes)
-					t.Add(b.BrokerName, c.ReadQueueNums, c.WriteQueueNums, permText(c.Perm), c.Order, cli.OrDash(cli.JoinPairs(c.Attributes)), retentionText(hours)).
+					t.Add(cells(b.BrokerName, c.ReadQueueNums, c.WriteQueueNums, permText(c.Perm), c.Order, cli.OrDash(cli.JoinPairs(c.Attributes)), retentionText(hours))...).
 						With(cli.Fields{"perm_bits": c.Perm, "attribute_map": c.Attributes, "retention_hours": cli.OrNull(hours)})
 				}
 				return t.Print(cmd)
@@ -95,7 +98,7 @@ type topicChange struct {
 	queues, read, write               int32
 	perm, cluster, broker, attributes string
 	retention, kind, liteExpiry       string
-	order, yes                        bool
+	order, yes, static                bool
 }
 
 func newTopicPut(verb string) *cobra.Command {
@@ -120,6 +123,9 @@ func newTopicPut(verb string) *cobra.Command {
 				return err
 			}
 			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
+				if change.isStatic(ctx, cmd, a, verb, args[0]) {
+					return change.putStatic(ctx, r, a, verb, args[0])
+				}
 				return change.put(ctx, r, a, verb, args[0])
 			})
 		},
@@ -135,6 +141,9 @@ func newTopicPut(verb string) *cobra.Command {
 	f.StringVar(&change.liteExpiry, "lite-expiry", "", "delete a lite topic this long after its last message, such as 2h or 7d, or never")
 	f.StringVar(&change.retention, "retention", "", "how long the archive keeps messages, in days or hours (30d, 36h), or default; needs tieredStoreUrl")
 	f.BoolVarP(&change.yes, "yes", "y", false, "do not ask before hiding or reordering messages")
+	if verb == "create" {
+		f.BoolVar(&change.static, "static", false, "a static topic: --queues in all, which can move between replica groups")
+	}
 	addPlaceFlags(cmd, &change.cluster, &change.broker)
 	return cmd
 }
