@@ -137,7 +137,7 @@ var adminLeftOut = map[string]string{
 	"clusterRT":                        "never ends: it sends and prints until killed; checkMsgSendRT makes the same requests",
 	"startMonitoring":                  "never ends: it watches until killed",
 	"queryMsgTraceById":                "needs a tracing client; TestJavaTraceAndDeadLetterResend runs it",
-	"updateStaticTopic":                "static topics are not offered", "remappingStaticTopic": "static topics are not offered",
+	"updateStaticTopic":                "run by TestStaticTopicMovesUnderJavaClients", "remappingStaticTopic": "run by TestStaticTopicMovesUnderJavaClients",
 	"switchTimerEngine": "no RocksDB here",
 	"getBrokerLiteInfo": later("lite topics"), "getParentTopicInfo": later("lite topics"), "getLiteTopicInfo": later("lite topics"),
 	"getLiteClientInfo": later("lite topics"), "getLiteGroupInfo": later("lite topics"), "triggerLiteDispatch": later("lite topics"),

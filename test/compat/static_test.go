@@ -1,0 +1,66 @@
+package compat
+
+import (
+	"context"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/test/javapeer"
+	"github.com/quorate/quorate/test/process"
+)
+
+func TestStaticTopicMovesUnderJavaClients(t *testing.T) {
+	needsProduct(t)
+	t.Parallel()
+	ns := startNameServer(t)
+	for _, name := range []string{"broker-a", "broker-b"} {
+		startOurBroker(t, ns.nameServer, filepath.Join(t.TempDir(), name), map[string]string{"brokerName": name})
+	}
+	for topic, entry := range map[string]*cluster{"Direct": ns, "Proxied": throughProxy(t, ns, map[string]string{"proxyHoldMillis": "60000"})} {
+		t.Run(topic, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			out, err := javaProgram(t, javapeer.V5, "Moved").Run(t.Context(), dir, "Moved", []string{
+				"-Djava.io.tmpdir=" + dir, "-Drocketmq.home.dir=" + dir, "-Drocketmq.client.rebalance.waitInterval=1000",
+				"-Drocketmq.client.rebalance.lockInterval=1000", "-Dcom.rocketmq.remoting.client.connect.timeout=60000",
+			}, "", ns.nameServer, entry.nameServer, topic)
+			require.NoError(t, err, out)
+			require.Contains(t, out, "in order")
+		})
+	}
+}
+
+// TestStreamsCountsByKey runs streams/WordCount.java. The job creates static topics for its shuffle and its state.
+func TestStreamsCountsByKey(t *testing.T) {
+	t.Parallel()
+	jars := installSDK(t, []string{"streams/pom.xml"}, "mvn", "-q", "-B", "dependency:copy-dependencies") + "/target/dependency/*"
+	home := t.TempDir()
+	_, err := process.Run(exec.CommandContext(t.Context(), "javac", "-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "-proc:none",
+		"-cp", jars, "-d", home, "streams/WordCount.java"))
+	require.NoError(t, err)
+	c := startCluster(t, nil)
+	createTopic(t, c, "Lines", 2)
+	producer := newProducer(t, c)
+	for _, line := range []string{"tea cake tea", "cake tea"} {
+		send(t, producer, newMessage("Lines", line))
+	}
+	p, err := process.Start(process.Spec{Name: "WordCount", Path: "java", Args: []string{
+		"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Duser.home=" + home, "-Djava.io.tmpdir=" + home,
+		"-Dcom.rocketmq.remoting.client.closeSocketIfTimeout=false", "-Dcom.rocketmq.remoting.client.connect.timeout=60000",
+		"-Drocketmq.client.rebalance.waitInterval=1000", "-cp", home + ":" + jars, "WordCount", c.nameServer, "Lines", "300",
+	}})
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		logOnFailure(t, p)
+		p.Kill()
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	for _, count := range []string{"(key=tea, value=3)", "(key=cake, value=2)"} {
+		require.NoError(t, p.WaitOutput(ctx, count))
+	}
+	require.NotContains(t, p.Output(), "value=4")
+}

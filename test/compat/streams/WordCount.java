@@ -1,0 +1,26 @@
+import java.nio.charset.StandardCharsets;
+import java.util.*;
+import org.apache.rocketmq.streams.core.RocketMQStream;
+import org.apache.rocketmq.streams.core.function.ValueMapperAction;
+import org.apache.rocketmq.streams.core.metadata.StreamConfig;
+import org.apache.rocketmq.streams.core.rstream.StreamBuilder;
+import org.apache.rocketmq.streams.core.util.Pair;
+
+/** Counts the words of a topic with rocketmq-streams, and prints each new count. Arguments: NameServer, topic, seconds to live. */
+public class WordCount {
+    public static void main(String[] args) throws Exception {
+        StreamConfig.STREAMS_PARALLEL_THREAD_NUM = 1;
+        StreamBuilder builder = new StreamBuilder("count");
+        builder.<String>source(args[1], body -> new Pair<>(null, new String(body, StandardCharsets.UTF_8)))
+            .flatMap((ValueMapperAction<String, List<String>>) line -> Arrays.asList(line.split(" ")))
+            .keyBy(word -> word)
+            .count()
+            .toRStream()
+            .print();
+        Properties properties = new Properties();
+        properties.put("rocketmq.namesrv.addr", args[0]);
+        new RocketMQStream(builder.build(), properties).start();
+        Thread.sleep(1000L * Integer.parseInt(args[2]));
+        Runtime.getRuntime().halt(1);
+    }
+}
