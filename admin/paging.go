@@ -67,6 +67,7 @@ func (c *Client) TopicTable(ctx context.Context, addr string) (all protocol.Topi
 			all = body
 		} else {
 			all.TopicConfigTable = merged(all.TopicConfigTable, body.TopicConfigTable)
+			all.TopicQueueMappingDetailMap = merged(all.TopicQueueMappingDetailMap, body.TopicQueueMappingDetailMap)
 		}
 		return page{body.DataVersion, len(body.TopicConfigTable), int(totals.Topics)}, err
 	})

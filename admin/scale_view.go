@@ -72,6 +72,9 @@ func (c *Client) readScaleGroup(ctx context.Context, g *scaleGroup) error {
 	if err != nil {
 		return err
 	}
+	for name := range table.TopicQueueMappingDetailMap { // MoveStaticTopic places these, and a copy would be an ordinary topic
+		delete(table.TopicConfigTable, name)
+	}
 	var usage protocol.TopicUsage
 	err = c.call(ctx, g.addr, &protocol.ListTopicUsageRequest{}, nil, nil, &usage)
 	g.state, g.topics, g.usage = status.State, table.TopicConfigTable, usage.Topics

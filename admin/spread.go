@@ -49,7 +49,8 @@ func (c *Client) planSpread(ctx context.Context, topics []string, o ScaleOptions
 	for _, topic := range topics {
 		holders := s.view.holders(topic)
 		if len(holders) == 0 {
-			return nil, fmt.Errorf("topic %q is a system, retry or dead-letter topic, or was deleted; brokers create those that they need", topic)
+			return nil, fmt.Errorf("topic %q is a system, retry or dead-letter topic, or was deleted; brokers create those that they need. "+
+				"For a static topic, use quorate topic move", topic)
 		}
 		targets := s.view.where(func(g *scaleGroup) bool {
 			return g.open() && slices.ContainsFunc(holders, func(h *scaleGroup) bool { return h.cluster == g.cluster })

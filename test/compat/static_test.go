@@ -4,6 +4,7 @@ import (
 	"context"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -42,11 +43,7 @@ func TestStreamsCountsByKey(t *testing.T) {
 		"-cp", jars, "-d", home, "streams/WordCount.java"))
 	require.NoError(t, err)
 	c := startCluster(t, nil)
-	createTopic(t, c, "Lines", 2)
-	producer := newProducer(t, c)
-	for _, line := range []string{"tea cake tea", "cake tea"} {
-		send(t, producer, newMessage("Lines", line))
-	}
+	createTopic(t, c, "Lines", 1)
 	p, err := process.Start(process.Spec{Name: "WordCount", Path: "java", Args: []string{
 		"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Duser.home=" + home, "-Djava.io.tmpdir=" + home,
 		"-Dcom.rocketmq.remoting.client.closeSocketIfTimeout=false", "-Dcom.rocketmq.remoting.client.connect.timeout=60000",
@@ -57,10 +54,18 @@ func TestStreamsCountsByKey(t *testing.T) {
 		logOnFailure(t, p)
 		p.Kill()
 	})
+	producer := newProducer(t, c)
+	eventually(t, "the job, which starts at the end of its source, counts", func() bool {
+		send(t, producer, newMessage("Lines", "probe"))
+		return strings.Contains(p.Output(), "(key=probe")
+	})
+	for _, line := range []string{"tea cake tea", "cake tea"} {
+		send(t, producer, newMessage("Lines", line))
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	for _, count := range []string{"(key=tea, value=3)", "(key=cake, value=2)"} {
 		require.NoError(t, p.WaitOutput(ctx, count))
 	}
-	require.NotContains(t, p.Output(), "value=4")
+	require.NotContains(t, p.Output(), "(key=tea, value=4)")
 }

@@ -36,6 +36,7 @@ var mutants = map[string]edit{
 	"open orderly message":    {"broker/internal/pop/orderly.go", "}); count <= 0 {", "}); count <= batchMax {"},
 	"refused orderly pop":     {"broker/internal/pop/orderly.go", "d.VisibleAt, d.Suspend = popTime, true", "d.Suspend = false"},
 
+	"copy of static mappings":   {"broker/topic/static.go", "return c, c.Mapping.Validate()", "return c.withoutMapping(), nil"},
 	"copy of quotas":            {"broker/tables.go", `{Name: "quotas", Request: &protocol.ListQuotasRequest{}, Optional: true, Table: b.quotas},`, ""},
 	"replicated quota change":   {"broker/internal/quota/handlers.go", "return old, changed, h.Group.Tell(ctx)", "return old, changed, nil"},
 	"copy of the scaling state": {"broker/internal/scaling/keeper.go", "return nil, k.commit(&status.State)", "return nil, nil"},

@@ -63,6 +63,8 @@ type site struct {
 	operator *remoting.Client // its links never fail
 	admin    *admin.Client
 
+	static *staticTopic
+
 	began  time.Time
 	agenda []repair
 
