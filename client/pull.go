@@ -141,11 +141,11 @@ func (c *Client) Queues(ctx context.Context, topic string) ([]Queue, error) {
 // Bounds returns the first offset of a queue and the one behind its last.
 func (c *Client) Bounds(ctx context.Context, q Queue) (first, end int64, err error) {
 	var low protocol.GetMinOffsetResponse
-	if _, err := c.invokeQueue(ctx, q, &protocol.GetMinOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q)}, nil, &low); err != nil {
+	if err := c.invokeQueue(ctx, q, &protocol.GetMinOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q)}, &low); err != nil {
 		return 0, 0, fmt.Errorf("min offset of %s: %w", q, err)
 	}
 	var high protocol.GetMaxOffsetResponse
-	if _, err := c.invokeQueue(ctx, q, &protocol.GetMaxOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q)}, nil, &high); err != nil {
+	if err := c.invokeQueue(ctx, q, &protocol.GetMaxOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q)}, &high); err != nil {
 		return 0, 0, fmt.Errorf("max offset of %s: %w", q, err)
 	}
 	return low.Offset, high.Offset, nil
@@ -154,7 +154,7 @@ func (c *Client) Bounds(ctx context.Context, q Queue) (first, end int64, err err
 // OffsetAt finds the first offset stored at or after a time.
 func (c *Client) OffsetAt(ctx context.Context, q Queue, at time.Time) (int64, error) {
 	var found protocol.SearchOffsetResponse
-	_, err := c.invokeQueue(ctx, q, &protocol.SearchOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q), Timestamp: at.UnixMilli()}, nil, &found)
+	err := c.invokeQueue(ctx, q, &protocol.SearchOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q), Timestamp: at.UnixMilli()}, &found)
 	if err != nil {
 		return 0, fmt.Errorf("offset of %s at %s: %w", q, at.Format(time.RFC3339), err)
 	}
@@ -164,7 +164,7 @@ func (c *Client) OffsetAt(ctx context.Context, q Queue, at time.Time) (int64, er
 // Committed returns the group's progress on a queue; ok is false when there is none.
 func (c *Client) Committed(ctx context.Context, group string, q Queue) (offset int64, ok bool, err error) {
 	var found protocol.QueryConsumerOffsetResponse
-	_, err = c.invokeQueue(ctx, q, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q)}, nil, &found)
+	err = c.invokeQueue(ctx, q, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q)}, &found)
 	var answered *protocol.Error
 	if errors.As(err, &answered) && answered.Code == protocol.QueryNotFound {
 		return 0, false, nil
@@ -177,9 +177,9 @@ func (c *Client) Committed(ctx context.Context, group string, q Queue) (offset i
 
 // Commit stores the group's progress on a queue: the next offset to consume.
 func (c *Client) Commit(ctx context.Context, group string, q Queue, offset int64) error {
-	_, err := c.invokeQueue(ctx, q, &protocol.UpdateConsumerOffsetRequest{
+	err := c.invokeQueue(ctx, q, &protocol.UpdateConsumerOffsetRequest{
 		ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressedTo(q), CommitOffset: offset,
-	}, nil, nil)
+	}, nil)
 	if err != nil {
 		return fmt.Errorf("commit %s on %s: %w", group, q, err)
 	}

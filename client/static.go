@@ -58,14 +58,15 @@ func following[T any](ctx context.Context, c *Client, q Queue, request func() (T
 }
 
 // invokeQueue sends a request to the replica group that serves a queue.
-func (c *Client) invokeQueue(ctx context.Context, q Queue, req protocol.Request, body []byte, out any) ([]byte, error) {
-	return following(ctx, c, q, func() ([]byte, error) {
+func (c *Client) invokeQueue(ctx context.Context, q Queue, req protocol.Request, out any) error {
+	_, err := following(ctx, c, q, func() ([]byte, error) {
 		addr, err := c.queueAddr(ctx, q)
 		if err != nil {
 			return nil, err
 		}
-		return c.Invoke(ctx, addr, req, body, out)
+		return c.Invoke(ctx, addr, req, nil, out)
 	})
+	return err
 }
 
 // placeLogically gives pulled messages their logical queue and offset.

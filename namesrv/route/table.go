@@ -287,12 +287,8 @@ func (t *Table) takeTopics(g *group, r Registration, changed, wipe bool) (leftOu
 	if !changed {
 		return leftOut
 	}
-	for topic, byBroker := range t.mappings { // a topic that was deleted and created again may be ordinary now
-		if _, listed := r.Topics[topic]; listed && r.Mappings[topic] == nil && !wipe {
-			if delete(byBroker, g.name); len(byBroker) == 0 {
-				delete(t.mappings, topic)
-			}
-		}
+	if !wipe { // a RocketMQ replica has no mappings
+		t.dropAbsentMappings(g, r)
 	}
 	for topic, mapping := range r.Mappings {
 		if t.topics[topic] == nil {
@@ -308,6 +304,17 @@ func (t *Table) takeTopics(g *group, r Registration, changed, wipe bool) (leftOu
 		t.mappings[topic][g.name] = mapping
 	}
 	return leftOut
+}
+
+// dropAbsentMappings covers a static topic that was deleted and created again as an ordinary one.
+func (t *Table) dropAbsentMappings(g *group, r Registration) {
+	for topic, byBroker := range t.mappings {
+		if _, listed := r.Topics[topic]; listed && r.Mappings[topic] == nil {
+			if delete(byBroker, g.name); len(byBroker) == 0 {
+				delete(t.mappings, topic)
+			}
+		}
+	}
 }
 
 // collectPart notes the topics of a split registration, and deletes the absent ones once all parts have arrived in order.
