@@ -76,3 +76,22 @@ func (s *Store) WriteConfigFile(name string, content []byte) error {
 	s.damagedFiles.Delete(file)
 	return nil
 }
+
+// RemoveConfigFile removes config/name and its backup, durably.
+func (s *Store) RemoveConfigFile(name string) error {
+	if !validName(name) {
+		return fmt.Errorf("config file: %q is not a valid file name", name)
+	}
+	s.filesMu.Lock()
+	defer s.filesMu.Unlock()
+	dir := s.cfg.path(configDir)
+	for _, file := range []string{name + ".bak", name} { // in this order, a crash never brings the backup into use
+		if err := s.fsys.Remove(dir + "/" + file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if err := s.fsys.SyncDir(dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}

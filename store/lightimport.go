@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -55,7 +56,12 @@ func (r *recovery) importLight() error {
 		return err
 	}
 	mark := s.light.Stats().Mark
-	if !mark.Importing {
+	_, err = s.fsys.Stat(s.cfg.path(exportingName))
+	interrupted := err == nil
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if !mark.Importing && !interrupted {
 		if len(queues) == 0 {
 			return nil
 		}
@@ -85,6 +91,9 @@ func (r *recovery) importLight() error {
 		if err := s.queues.DeleteTopic(q.Topic()); err != nil {
 			return err
 		}
+	}
+	if interrupted {
+		return cmp.Or(s.fsys.Remove(s.cfg.path(exportingName)), s.fsys.SyncDir(s.cfg.RootDir))
 	}
 	mark.Importing = false
 	return s.saveLight(&mark)
@@ -120,3 +129,6 @@ func (s *Store) importQueue(q *consumequeue.Queue) error {
 	}
 	return s.spillLight(0)
 }
+
+// WasForeign reports whether RocketMQ, or nothing, had run on the store last when it was opened.
+func (s *Store) WasForeign() bool { return s.wasForeign }

@@ -155,7 +155,7 @@ func (r *recovery) run() error {
 		return err
 	}
 	s.checkpoint, r.saved, r.source = file, saved, source
-	if source == checkpoint.Ours {
+	if s.wasForeign = source != checkpoint.Ours && source != checkpoint.Damaged; source == checkpoint.Ours {
 		s.written = saved
 		s.checkpointOffset.Store(saved.Dispatched)
 	}

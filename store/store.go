@@ -114,6 +114,7 @@ type Store struct {
 	earliest atomic.Pointer[earliest]
 	// prefixedTopics are ordinary topics whose names begin like an LMQ's. It does not change after Open.
 	prefixedTopics map[string]bool
+	wasForeign     bool
 	// clockBehind says that the store opened with a clock before the times in its log.
 	clockBehind bool
 

@@ -1,6 +1,7 @@
 package lightqueue
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -90,6 +91,18 @@ type Change struct {
 	Position             Position
 	// If, unless 0, is the mention that the changed entry must have when the record is appended. Otherwise the change is left out.
 	If int64
+}
+
+// SizeMax bounds the length of the encoded change.
+func (c *Change) SizeMax() int {
+	const fixed, perDelivery = 48, 32
+	return fixed + len(c.Queue) + len(c.Group) + len(c.Client) + len(c.Position.Attempt) + perDelivery*len(c.Position.InFlight)
+}
+
+// Clone returns a head that outlives a scan.
+func (h Head) Clone() Head {
+	h.tail = bytes.Clone(h.tail)
+	return h
 }
 
 // mark says when a parent topic or a group was last deleted, and how many queues the parent has.

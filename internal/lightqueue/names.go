@@ -86,6 +86,13 @@ func OffsetIn(p message.Properties, queue string) int64 {
 	return found
 }
 
+// Renumber makes a record that was read from an LMQ have its place there. It leaves the records of other queues alone.
+func Renumber(r *message.Record, queue string) {
+	if names.IsLMQ(queue) && string(r.Topic) != queue {
+		r.QueueID, r.QueueOffset = 0, OffsetIn(r.Properties, queue)
+	}
+}
+
 // parentOf is empty for a plain LMQ.
 func parentOf(queue string) string {
 	parent, _, _ := names.SplitLiteQueue(queue)

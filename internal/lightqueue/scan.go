@@ -76,7 +76,7 @@ func (v view) snapshot(prefix, from string) *sorted.Snapshot {
 
 // Visitor receives the live entries of a scan, until a function returns false. Each queue's head precedes its positions.
 type Visitor struct {
-	// Head must not keep h, unless it only reads its exported fields.
+	// Head must clone h to keep it.
 	Head     func(queue string, h Head) bool
 	Position func(queue, group string, p Position, mention int64) bool
 }
@@ -136,7 +136,7 @@ func (x *Index) Oldest() int64 {
 }
 
 // Expiring visits, as changes that restate them, the entries whose last record lies before a CommitLog offset. It brings Oldest up to
-// date, unless visit returns an error.
+// date, unless visit returns an error. With end 0, it does only that.
 func (x *Index) Expiring(ctx context.Context, end int64, visit func(Change) error) (failed error) {
 	x.refreshing.Lock()
 	defer x.refreshing.Unlock()

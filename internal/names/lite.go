@@ -65,3 +65,15 @@ func ValidLite(name string) bool {
 	}
 	return name != "" && len(name) <= LiteBytesMax
 }
+
+// Summary returns the name under which statistics count a topic or consumer group: the parent of a lite topic, LMQPrefix for any
+// other name with that prefix, and otherwise the name itself.
+func Summary[T ~string | ~[]byte](name T) T {
+	if !IsLMQ(name) {
+		return name
+	}
+	if parent, _, ok := SplitLiteQueue(string(name)); ok {
+		return name[len(LitePrefix):][:len(parent)]
+	}
+	return name[:len(LMQPrefix)]
+}

@@ -21,7 +21,7 @@ import (
 const storeDirHelp = "DIR is storePathRootDir. For standalone it is --data, or with --nodes its subdirectory cluster/broker-N."
 
 func NewStoreCommand() *cobra.Command {
-	return cli.Noun("store", "Inspect, verify and repair a broker's files", newStoreInspect(), newStoreVerify(), newStoreDump(), newStoreRepair())
+	return cli.Noun("store", "Inspect, verify and repair a broker's files", newStoreInspect(), newStoreVerify(), newStoreDump(), newStoreRepair(), newStoreExport())
 }
 
 // newStoreRepair shows what a start refused, and takes an operator's word for giving it up.
