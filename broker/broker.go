@@ -25,6 +25,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/deletion"
 	"github.com/quorate/quorate/broker/internal/ends"
 	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/logical"
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/broker/internal/loglevel"
@@ -128,6 +129,7 @@ type Broker struct {
 	producing    *produce.Handlers
 	popping      *pop.Engine
 	modes        *pop.Modes
+	light        *light.Engine
 	quotas       *quota.Table
 	pulling      *pull.Handlers
 	outgoing     *remoting.Client
@@ -216,9 +218,18 @@ func (b *Broker) openTables() (err error) {
 	if b.groups, err = group.Open(b.cfg.Live.Group, b.journals.groups, now, b.component("group")); err != nil {
 		return b.search().Remedy(err)
 	}
+	if b.cfg.Light.Enabled {
+		b.topics.ServeLMQs()
+		b.groups.ServeLMQs()
+	}
 	b.offsets = offset.NewTable(offsetFiles{b}, b.cfg.Offset.VersionStep, now)
 	if err = b.offsets.Load(); err != nil {
 		return b.search().Remedy(err)
+	}
+	if b.cfg.Light.Enabled {
+		if err = b.importLMQOffsets(); err != nil {
+			return fmt.Errorf("import RocketMQ's consumer offsets: %w", err)
+		}
 	}
 	if b.modes, err = pop.OpenModes(b.store); err != nil {
 		return err
@@ -335,7 +346,7 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 	b.pipeline.Reload(b.cfg.Live.Write)
 	b.bridge = escape.New(b.cfg.Escape, escape.Deps{
 		Broker: b.cfg.Identity.Name, ID: b.cfg.Identity.ID, NameServerList: b.nameServers, Invoker: b.outgoing, Logger: b.component("escape"),
-		Tombstones: b.topics.Tombstones(),
+		Tombstones: b.topics.Tombstones(), LMQs: b.cfg.Light.Enabled,
 	})
 	if err = b.openDeletions(host); err != nil {
 		return err
@@ -389,6 +400,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 	if err := b.openDedup(); err != nil {
 		return err
 	}
+	b.openLight(host)
 	b.openPop(host)
 	b.openStatic()
 	if err := b.openScaling(); err != nil {
@@ -400,7 +412,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 	b.producing = produce.New(p, b.cfg.Live.Produce, produce.Deps{
 		Topics: b.topics, Groups: b.groups, Clients: b.clients, Writer: b.pipeline, Records: b.messages, Meter: b.meter, Replica: b.role.Replica, NoReplica: b.role.NoReplica,
 		Parked: b.parked, Gate: &b.sendGate, Logical: b.logical, Dedup: b.dedup, Timers: b.timers, Tombstones: b.topics.Tombstones(), Logger: b.component("produce"),
-		Throttle: produce.Throttle{Table: b.quotas, Trusted: b.access.Trusted, Writable: b.pipeline.Writable},
+		Light: b.light, Throttle: produce.Throttle{Table: b.quotas, Trusted: b.access.Trusted, Writable: b.pipeline.Writable},
 	})
 	var missing func(context.Context, string)
 	if b.authority != nil || b.role.Replica() {
@@ -418,8 +430,8 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 		}
 	}
 	b.pulling = pull.New(b.cfg.Live.Pull, pull.Deps{
-		Topics: b.topics, Groups: b.groups, Clients: client.ForPulls{Registry: b.clients},
-		Progress: b.offsets, Queues: b.messages, Log: b.messages, Meter: b.meter,
+		Topics: readableTopics{b.topics}, Groups: b.groups, Clients: client.ForPulls{Registry: b.clients},
+		Progress: pulledOffsets{b.offsets, b}, Queues: b.messages, Log: b.messages, Meter: b.meter,
 		Replica: b.role.Replica, MasterAlive: b.role.MasterAlive, Missing: missing, Whole: whole, Leads: leads, StillLeads: b.stillLeads(),
 		Quotas: b.quotas, Logical: b.logical, Logger: b.component("pull"),
 	})
@@ -462,6 +474,7 @@ func (b *Broker) Routes() [][]remoting.Route {
 		b.producing.Routes(),
 		b.pulling.Routes(),
 		b.popRoutes(),
+		b.light.Routes(),
 		b.quotaRoutes(),
 		b.tierRoutes(),
 		b.role.Routes(),
@@ -478,7 +491,7 @@ func (b *Broker) Routes() [][]remoting.Route {
 		(&offset.Handlers{
 			Table: b.offsets, Queues: b.statistics(), Names: names{b.topics, b.groups}, Online: b.consumers,
 			ServerSideReset: b.pulling.ServerSideReset, BrokerName: name, Logger: b.component("offset"),
-			Replicate: tables{b}.tellOffsets, Replica: b.role.Replica, Cursors: b.popping,
+			Replicate: tables{b}.tellOffsets, Replica: b.role.Replica, Cursors: cursors{b}, LMQs: b.light,
 		}).Routes(),
 		(&topic.Handlers{
 			Table: b.topics, Queues: topicQueues{b.statistics(), b}, Progress: b.offsets, Announcer: b.registrar, Replicas: tables{b}, Meter: b.meter, BrokerName: name,
@@ -499,8 +512,8 @@ func (b *Broker) Routes() [][]remoting.Route {
 				Cluster: b.cfg.Identity.Cluster, Broker: name, Addr: b.addr, Version: protocol.VersionName(protocol.ServerVersion),
 				Levels: b.delays.LastLevel(), Started: b.started, AcceptFrom: b.cfg.Live.Produce.AcceptFrom,
 			},
-			Store: b.statistics(), Topics: b.topics, Groups: b.groups, Progress: b.lag(), Clients: b.clients, Schedule: b.delays, Meter: b.meter,
-			Settings: b.settings, Duties: b.withGRPCPort(b.duties), GroupsOf: b.offsets.Groups,
+			Store: b.statistics(), Topics: b.topics, Groups: b.groups, Progress: reportedOffsets{b.lag(), b}, Clients: b.clients, Schedule: b.delays, Meter: b.meter,
+			Settings: b.settings, Duties: b.withGRPCPort(b.duties), GroupsOf: b.offsets.Groups, LiteLags: b.lightBacklogs,
 		}).Routes(),
 	})))
 }
@@ -560,7 +573,7 @@ type names struct {
 
 // Queues returns a topic's read queues.
 func (n names) Queues(name string) (int32, bool) {
-	if c := n.topics.Get(name); c != nil {
+	if c := n.topics.Readable(name); c != nil {
 		return c.ReadQueues, true
 	}
 	return 0, false

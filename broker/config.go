@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/escape"
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/internal/tier"
@@ -52,6 +53,7 @@ type Config struct {
 	Timer       timer.Config
 	Transaction transaction.Config
 	Tier        tier.Config
+	Light       light.Config
 	Escape      escape.Config
 	Register    register.Config
 	Produce     produce.Config
@@ -124,6 +126,7 @@ type Reloadable struct {
 	Write   write.Reloadable
 	Quota   quota.Config
 	Tier    tier.Reloadable
+	Light   light.Reloadable
 
 	Read        store.ReadConfig
 	Retention   store.RetentionConfig
@@ -150,6 +153,7 @@ func DefaultConfig() Config {
 		Timer:       timer.DefaultConfig(),
 		Transaction: transaction.DefaultConfig(),
 		Tier:        tier.DefaultConfig(),
+		Light:       light.DefaultConfig(),
 		Register:    register.DefaultConfig(),
 		Metrics:     exporter.DefaultConfig(),
 		Lag:         metrics.DefaultLagConfig(),
@@ -158,7 +162,7 @@ func DefaultConfig() Config {
 			Produce: produce.DefaultReloadable(), Pull: pull.DefaultReloadable(), Topic: topic.DefaultReloadable(), Group: group.DefaultReloadable(),
 			Quorum: role.DefaultPolicy(), Write: write.DefaultReloadable(), Read: d.Read, Retention: d.Retention,
 			Transaction: transaction.DefaultReloadable(), Pop: pop.DefaultConfig(), Timer: timer.DefaultReloadable(), Quota: quota.DefaultConfig(),
-			Tier: tier.DefaultReloadable(),
+			Tier: tier.DefaultReloadable(), Light: light.DefaultReloadable(),
 		},
 		ConfigBlackList: []string{"configBlackList", "brokerConfigPath"},
 	}
@@ -251,6 +255,7 @@ func (c Config) stored(openFiles int) store.Config {
 		s.OpenFilesMax = min(s.OpenFilesMax, openFiles)
 	}
 	s.SyncFlush, s.Retention, s.Read = c.SyncFlush, c.Live.Retention, c.Live.Read
+	s.ImportLMQs, s.LMQsMax = c.Light.Enabled, c.Light.Limit()
 	if !c.SyncFlush {
 		s.CheckpointBytes *= asyncCheckpointFactor
 	}

@@ -137,6 +137,9 @@ func (b *Broker) groupDeletions() group.DeletionLog {
 
 // DeleteTopic implements topic.DeletionLog.
 func (b deletions) DeleteTopic(ctx context.Context, name string) error {
+	if err := b.light.FlushCommits(); err != nil && b.store.DiskFull() == nil {
+		return err
+	}
 	groups := b.offsets.Groups(name)
 	retries := func() (topics []string) {
 		for _, group := range groups {
@@ -164,6 +167,9 @@ func (b deletions) DeleteGroup(ctx context.Context, name string, offsets bool) e
 			return nil
 		}
 		return b.groups.Delete(name, false) // from a file edited by hand; replicas never copy such a name
+	}
+	if err := b.light.FlushCommits(); err != nil && b.store.DiskFull() == nil {
+		return err
 	}
 	r := deletion.Record{Group: name, Offsets: offsets}
 	if offsets {
@@ -214,6 +220,9 @@ func (b deletions) Apply(ctx context.Context, r deletion.Record, end int64) erro
 	}
 	if r.Group == "" {
 		return nil
+	}
+	if r.Offsets {
+		b.light.Reconsider(r.Group)
 	}
 	groups := b.groupCopy()
 	groups.Progress = pop.OffsetRemover{Engine: b.popping, End: end}

@@ -52,6 +52,7 @@ func (b *Broker) derivedStates() []derived {
 		b.timerState(),
 		b.offsetState(),
 		b.popState(),
+		b.lightState(),
 		b.delayState(),
 		b.transactionState(),
 		b.dedupState(),

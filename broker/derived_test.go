@@ -43,9 +43,13 @@ const (
 
 func derivedRows() map[string]derivedRow {
 	return map[string]derivedRow{
-		"timers":        {open: openScheduled("TIMER_DELAY_MS", fmt.Sprint(pendingTime.Milliseconds())), needed: true},
-		"offsets":       {open: openOffset},
-		"POP":           {open: openPopped, prepare: func(g *replicaGroup) { g.fill(0, popBodies(4)...) }, retention: holdsFile, needed: true},
+		"timers":  {open: openScheduled("TIMER_DELAY_MS", fmt.Sprint(pendingTime.Milliseconds())), needed: true},
+		"offsets": {open: openOffset},
+		"POP":     {open: openPopped, prepare: func(g *replicaGroup) { g.fill(0, popBodies(4)...) }, retention: holdsFile, needed: true},
+		"LMQs": {
+			open: openLite, needed: true, configure: func() func(*broker.Config) { return withLMQs },
+			prepare: func(g *replicaGroup) { g.createParent(""); g.bind("lite") },
+		},
 		"delays":        {open: openScheduled(message.DelayTimeLevel, "1"), retention: holdsFile, needed: true},
 		"transactions":  {open: openTransaction, retention: holdsFile, needed: true},
 		"deduplication": {open: openDeduplicated, retention: expiresWithFile},

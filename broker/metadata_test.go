@@ -225,9 +225,8 @@ func TestMetadataRequestsRefuseMissingFeaturesAndBadNames(t *testing.T) {
 	n.createTopic("T", 1)
 	for _, c := range [][4]string{
 		{"T", "+cleanup.policy", "COMPACTION", "compacted"},
-		{"N", "+message.type", "LITE", "lite"},
-		{"N", "+lite.topic.expiration", "5", "lite topics"},
-		{"%LMQ%a", "+message.type", "NORMAL", "(LMQ)"},
+		{"N", "+lite.topic.expiration", "43201", "from -1 to 43200"},
+		{"%LMQ%a", "+message.type", "NORMAL", "reserved for LMQs"},
 	} {
 		one := &protocol.CreateTopicRequest{Topic: c[0], DefaultTopic: "TBW102", TopicFilterType: "SINGLE_TAG", Attributes: c[1] + "=" + c[2]}
 		require.Contains(t, n.refused(one, nil, protocol.InvalidParameter), c[3])
@@ -236,9 +235,9 @@ func TestMetadataRequestsRefuseMissingFeaturesAndBadNames(t *testing.T) {
 	}
 	require.NotContains(t, n.table().TopicConfigTable, "Good")
 	for body, feature := range map[string]string{
-		`{"groupName":"g","attributes":{"+lite.bind.topic":"T"}}`:   "lite topics",
+		`{"groupName":"g","attributes":{"+lite.sub.model":"T"}}`:    "one of Shared",
 		`{"groupName":"g","attributes":{"+priority.factor":"101"}}`: "from 0 to 100",
-		`{"groupName":"%LMQ%g"}`:                                    "(LMQ)",
+		`{"groupName":"%LMQ%g"}`:                                    "groups of LMQs",
 	} {
 		require.Contains(t, n.refused(&protocol.UpdateAndCreateSubscriptionGroupRequest{}, []byte(body), protocol.InvalidParameter), feature)
 	}

@@ -23,6 +23,7 @@ func (b *Broker) openMetrics() (err error) {
 		Access:    b.access,
 		Dedup:     b.dedup,
 		Pop:       b.popping,
+		Light:     b.light,
 		Timers:    b.timers,
 		Quotas:    b.quotas,
 		Retention: b.retentionMetrics,

@@ -113,7 +113,7 @@ func (b *Broker) masterHasCopies(ctx context.Context, end int64) bool {
 
 // retentionRuntime adds to GET_BROKER_RUNTIME_INFO.
 func (b *Broker) retentionRuntime(table map[string]string) {
-	table[copiedKey] = strconv.FormatInt(min(b.timers.Needed(), b.locksNeeded(), b.tier.Needed()), 10)
+	table[copiedKey] = strconv.FormatInt(min(b.timers.Needed(), b.locksNeeded(), b.light.Needed(), b.tier.Needed()), 10)
 	if since, err := b.store.RetentionBlocked(); err != nil {
 		table["retentionBlockedReason"] = err.Error()
 		table["retentionBlockedSeconds"] = strconv.Itoa(int(time.Since(since).Seconds()))

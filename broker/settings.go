@@ -41,6 +41,7 @@ func newSettings(b *Broker) *settings {
 			b.producing.Reload(r.Produce)
 			b.pulling.Reload(r.Pull)
 			b.popping.Reload(r.Pop)
+			b.light.Reload(r.Light)
 			b.quotas.Reload(r.Quota)
 			b.topics.Reload(r.Topic)
 			b.groups.Reload(r.Group)

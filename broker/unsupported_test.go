@@ -2,6 +2,8 @@ package broker_test
 
 import (
 	"archive/zip"
+	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -16,6 +18,7 @@ import (
 	"github.com/quorate/quorate/internal/conf/preflight"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/store"
 )
 
 // javaStore is a copy of a store that RocketMQ 5.5.0 wrote; internal/survey/testdata/README.md describes each.
@@ -107,7 +110,7 @@ func TestUnsupportedStateIsRefusedWithoutChanges(t *testing.T) {
 		"rocksdb-single": {"config/metadata", "consumequeue/"},
 		"rocksdb-v2":     {"configManagerVersion=v2"},
 		"rocksdb-state":  {"kvStore", "rocksdbstore"},
-		"topics":         {`"%LMQ%a"`, "lmqConsumerOffset.json", `"Lite"`, `"Compacted"`},
+		"topics":         {`"%LMQ%a"`, "lmqConsumerOffset.json", `"Compacted"`},
 		"dledger":        {"dledger-n0"},
 	} {
 		t.Run(name, func(t *testing.T) { copyJavaStore(t, name).requireFindings(want...) })
@@ -122,7 +125,7 @@ func TestStoreWithoutPendingStateOpens(t *testing.T) {
 	for _, name := range []string{"unused", "finished", "timers", "pop", "acl-unused"} {
 		t.Run(name, func(t *testing.T) {
 			s := copyJavaStore(t, name)
-			s.cfg.Unbound = map[string]string{"storeType": "default", "enableLmq": "false", "configManagerVersion": "v1"}
+			s.cfg.Unbound = map[string]string{"storeType": "default", "configManagerVersion": "v1"}
 			require.Empty(t, s.run())
 			require.Empty(t, s.run())
 		})
@@ -131,9 +134,9 @@ func TestStoreWithoutPendingStateOpens(t *testing.T) {
 
 func TestFeatureKeysFollowTheRuleForState(t *testing.T) {
 	s := copyJavaStore(t, "unused")
-	keys := map[string]string{"storeType": "defaultrocksdb", "enableLmq": "true"}
+	keys := map[string]string{"storeType": "defaultrocksdb", "timerRocksDBEnable": "true"}
 	s.cfg.Unbound = keys
-	s.requireFindings("storeType", "enableLmq")
+	s.requireFindings("storeType", "timerRocksDBEnable")
 	s.cfg.Unbound = nil
 	require.Empty(t, s.run())
 	s.cfg.Unbound = keys
@@ -167,21 +170,21 @@ func TestTieredStoreIsRefusedUnlessQuorateRanOnIt(t *testing.T) {
 
 func TestIgnoredStateWarnsUntilRocketMQRunsAgain(t *testing.T) {
 	s := copyJavaStore(t, "unused")
-	s.cfg.Unbound = map[string]string{"enableLmq": "true"}
+	s.cfg.Unbound = map[string]string{"timerRocksDBEnable": "true"}
 	rocketMQs := s.contents()["checkpoint"]
 	s.cfg.IgnoreUnsupportedState = true
 	require.Len(t, s.run(), 1)
 	s.cfg.IgnoreUnsupportedState = false
 	require.Len(t, s.run(), 1)
 	s.write("checkpoint", rocketMQs)
-	s.requireFindings("enableLmq")
+	s.requireFindings("timerRocksDBEnable")
 }
 
 func TestStoreThatTheFirstReleaseRanOnOpens(t *testing.T) {
 	rocketMQs := copyJavaStore(t, "timers").contents()["checkpoint"]
 	for _, name := range []string{"timers-release-stopped", "timers-release-killed"} {
 		s := copyJavaStore(t, name)
-		s.cfg.Unbound = map[string]string{"enableLmq": "true"}
+		s.cfg.Unbound = map[string]string{"timerRocksDBEnable": "true"}
 		require.Len(t, s.run(), 1, name)
 		s.write("checkpoint", rocketMQs)
 		require.Len(t, s.run(), 1, name)
@@ -192,12 +195,38 @@ func TestRemediesKeepConsumerOffsets(t *testing.T) {
 	s := copyJavaStore(t, "rocksdb-exported")
 	s.remove("config/topics", "config/subscriptionGroups", "config/consumerOffsets", "consumequeue")
 	require.Empty(t, s.run())
+}
 
-	s = copyJavaStore(t, "topics")
-	require.NoError(t, os.Rename(s.path("config/lmqConsumerOffset.json"), s.path("config/consumerOffset.json")))
-	s.remove("config/lmqConsumerOffset.json.bak", "consumequeue/%LMQ%a", "consumequeue/%LMQ%$Lite$x")
+func TestLMQsOfRocketMQAreImportedAndExported(t *testing.T) {
+	const lite = "%LMQ%$Lite$x"
+	s := copyJavaStore(t, "topics")
+	withLMQs(&s.cfg)
 	s.cfg.IgnoreUnsupportedState = true // for its other topics
-	require.NotContains(t, strings.Join(s.run(), ""), "LMQ")
+	for round := range int64(3) {
+		require.NotContains(t, strings.Join(s.run(), ""), "LMQ")
+		require.NoFileExists(t, s.path("config/lmqConsumerOffset.json"))
+		require.NoDirExists(t, s.path("consumequeue/"+lite))
+		n := start(t, s.cfg)
+		require.Len(t, n.pullNow("%LMQ%g", "%LMQ%a", 0), 1)
+		require.Len(t, n.pullNow("g", lite, 0), int(1+round))
+		if round > 0 {
+			require.Equal(t, fmt.Sprint(round), n.must(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: "%LMQ%g", Topic: lite}, nil, nil).Ext.Get("offset"))
+		}
+		n.send("Lite", "more", map[string]string{"__LITE_TOPIC": "x"})
+		n.awaitDispatch()
+		n.must(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "%LMQ%g", Topic: lite, CommitOffset: round + 1}, nil, nil)
+		n.stop()
+
+		files, err := store.OpenFiles(vfs.OS(), s.cfg.Store.RootDir, "")
+		require.NoError(t, err)
+		done, err := files.ExportLMQs(t.Context(), func(_, _ int64) {})
+		require.NoError(t, errors.Join(err, files.Close()))
+		require.Equal(t, store.Exported{Queues: 2, Offsets: 1}, done)
+		if round == 1 { // as if it had been interrupted
+			s.remove("consumequeue/%LMQ%a")
+			s.write("quorate-lmq-exporting", "")
+		}
+	}
 }
 
 func TestRelocatedEpochFileMustBeCopied(t *testing.T) {

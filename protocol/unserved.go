@@ -53,15 +53,7 @@ var Unserved = map[RequestCode]string{
 	CodeGetColdDataFlowCtrInfo:      "there is no cold-data flow control: reads never map the log",
 	CodeSetCommitLogReadMode:        "the log is read by position, not mapped: there is no read mode to set",
 
-	CodePopLiteMessage:      noLiteTopics,
-	CodeLiteSubscriptionCtl: noLiteTopics,
-	CodeAckLiteMessage:      noLiteTopics,
-	CodeGetBrokerLiteInfo:   noLiteTopics,
-	CodeGetParentTopicInfo:  noLiteTopics,
-	CodeGetLiteTopicInfo:    noLiteTopics,
-	CodeGetLiteClientInfo:   noLiteTopics,
-	CodeGetLiteGroupInfo:    noLiteTopics,
-	CodeTriggerLiteDispatch: noLiteTopics,
+	CodeAckLiteMessage: unusedInProduct,
 }
 
 const (
@@ -71,5 +63,4 @@ const (
 	oneTimerEngine  = "there is one timer engine"
 	noMasterFlush   = "Quorate does not use masterFlushedOffset"
 	insideJRaft     = "internal to RocketMQ's JRaft Controller"
-	noLiteTopics    = "lite topics are not supported"
 )

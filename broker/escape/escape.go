@@ -57,6 +57,7 @@ type Deps struct {
 	Invoker     Invoker
 	Logger      *slog.Logger
 	Tombstones  *tombstone.Set // the messages of these topics go nowhere; nil: none
+	LMQs        bool           // messages keep their LMQs and lite topic, which the other group must then serve
 
 	NameServerList *nameservers.List // replaces NameServers if set
 }
@@ -120,8 +121,13 @@ var delivered = []string{
 	message.DelayTimeLevel, "TIMER_DELAY_SEC", "TIMER_DELAY_MS", "TIMER_DELIVER_MS", message.TransactionPrepared, message.PreparedQueueOffset,
 }
 
-// ignored are properties that a stored message may have, that local delivery ignores, and that the other broker would refuse.
-var ignored = []string{"INNER_MULTI_DISPATCH", "__LITE_TOPIC", "_SYS_MSG_PRIORITY_"}
+// ignored returns the properties that a stored message may have, that local delivery ignores, and that the other broker would refuse.
+func (b *Bridge) ignored() []string {
+	if b.deps.LMQs {
+		return []string{"_SYS_MSG_PRIORITY_"}
+	}
+	return []string{names.DispatchProperty, names.LiteTopicProperty, "_SYS_MSG_PRIORITY_"}
+}
 
 // Send gives m to a queue of its topic at another group, and returns nil once that group has acknowledged it: a message that
 // only might be there counts as not sent, and may arrive twice.
@@ -170,7 +176,7 @@ func (b *Bridge) sendTo(ctx context.Context, q queue, m *message.Message) error 
 	}
 	h := &protocol.SendMessageRequestV2{
 		ProducerGroup: group, Topic: m.Topic, DefaultTopic: names.Template, DefaultTopicQueueNums: defaultQueues, QueueID: q.id,
-		SysFlag: int32(m.SysFlag), BornTimestamp: m.BornTimestamp, Flag: m.Flag, Properties: string(slices.Clone(m.Properties).Without(ignored...)),
+		SysFlag: int32(m.SysFlag), BornTimestamp: m.BornTimestamp, Flag: m.Flag, Properties: string(slices.Clone(m.Properties).Without(b.ignored()...)),
 		ReconsumeTimes: &m.ReconsumeTimes, TargetBroker: q.broker,
 	}
 	if strings.HasPrefix(m.Topic, names.RetryPrefix) { // it was judged when it was given back: the dead-letter queue is not for it

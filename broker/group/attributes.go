@@ -1,11 +1,15 @@
 package group
 
 import (
+	"errors"
 	"fmt"
 	"maps"
+	"math"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -15,6 +19,14 @@ const attrPriorityFactor = "priority.factor"
 // attributes holds the check of each attribute's value (RocketMQ SubscriptionGroupAttributes).
 var attributes = map[string]func(value string) error{
 	attrPriorityFactor: between(0, 100),
+
+	names.LiteBindTopic:             topicName,
+	names.LiteModel:                 oneOf(names.LiteShared, names.LiteExclusive),
+	names.LiteWildcard:              short,
+	names.LiteResetOnEviction:       oneOf("true", "false"),
+	names.LiteResetOnUnsubscribe:    oneOf("true", "false"),
+	names.LiteClientQuota:           between(-1, math.MaxInt64),
+	"lite.sub.client.max.event.cnt": between(10, math.MaxInt64), // without effect: no ready lite topic is ever dropped
 }
 
 // PriorityPercent returns the share of the group's pops that read a priority topic from its highest level down.
@@ -23,6 +35,29 @@ func (c *Config) PriorityPercent() int {
 		return n
 	}
 	return 100
+}
+
+func oneOf(values ...string) func(string) error {
+	return func(value string) error {
+		if !slices.Contains(values, value) {
+			return fmt.Errorf("must be one of %s", strings.Join(values, ", "))
+		}
+		return nil
+	}
+}
+
+func topicName(value string) error {
+	if CheckName(value) != nil { // the same characters are allowed
+		return errors.New("must be the name of a topic")
+	}
+	return nil
+}
+
+func short(value string) error {
+	if len(value) > NameBytesMax {
+		return fmt.Errorf("must have at most %d bytes", NameBytesMax)
+	}
+	return nil
 }
 
 func between(low, high int64) func(string) error {
@@ -51,15 +86,8 @@ func alterAttributes(have *Config, changes map[string]string) (map[string]string
 			}
 			next[key] = value
 		case next[key] != value:
-			return nil, unsupportedAttribute(key)
+			return nil, protocol.Errorf(protocol.InvalidParameter, "group: unknown attribute %.64q", key)
 		}
 	}
 	return next, nil
-}
-
-func unsupportedAttribute(key string) error {
-	if strings.HasPrefix(key, "lite.") {
-		return protocol.Errorf(protocol.InvalidParameter, "group: attribute %.64q is refused: lite topics are not supported", key)
-	}
-	return protocol.Errorf(protocol.InvalidParameter, "group: unknown attribute %.64q", key)
 }

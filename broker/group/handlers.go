@@ -98,8 +98,8 @@ func (h *Handlers) updateList(
 
 func (h *Handlers) put(ctx context.Context, cs []Config) (*remoting.Reply, error) {
 	for i := range cs {
-		if strings.HasPrefix(cs[i].Name, names.LMQPrefix) && h.Table.get(cs[i].Name) == nil {
-			return nil, protocol.Errorf(protocol.InvalidParameter, "light message queues (LMQ) are not supported; use a group name without the prefix %%LMQ%%")
+		if strings.HasPrefix(cs[i].Name, names.LMQPrefix) && h.Table.Snapshot().Groups[cs[i].Name] == nil {
+			return nil, protocol.Errorf(protocol.InvalidParameter, "the prefix %%LMQ%% is reserved for the groups of LMQs, which need no entry; use another name")
 		}
 		if err := check(&cs[i]); err != nil {
 			return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)

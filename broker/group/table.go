@@ -106,6 +106,7 @@ type Table struct {
 	logger  *slog.Logger
 	turn    chan struct{} // held by the one change being made
 	missing bool
+	lmqs    bool   // see ServeLMQs
 	cursor  string // position in the master's change log; guarded by turn
 
 	mu       sync.RWMutex // modifying state or log takes turn and mu; reading takes either
@@ -150,13 +151,29 @@ func (t *Table) Reload(r Reloadable) { t.live.Store(&r) }
 func (t *Table) Lookup(name []byte) *Config {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.state.Groups[string(name)]
+	if c := t.state.Groups[string(name)]; c != nil || !names.IsLMQ(name) {
+		return c
+	}
+	return t.implied(string(name))
+}
+
+// ServeLMQs makes every group with the prefix of LMQs exist without an entry. It must precede the first request.
+func (t *Table) ServeLMQs() { t.lmqs = true }
+
+func (t *Table) implied(name string) *Config {
+	if !t.lmqs || !names.IsLMQ(name) || len(name) > NameBytesMax || strings.ContainsAny(name, "\x00@") {
+		return nil
+	}
+	return normal(Default(name))
 }
 
 func (t *Table) get(name string) *Config {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.state.Groups[name]
+	if c := t.state.Groups[name]; c != nil {
+		return c
+	}
+	return t.implied(name)
 }
 
 // Find returns a group, and creates it when autoCreateSubscriptionGroup allows or it is one of the broker's own; nil when

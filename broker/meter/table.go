@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/names"
 )
 
 // Topic are the counters of one topic.
@@ -131,7 +133,7 @@ func (t *Table) Refused() { t.PutFailures.Add(1) }
 
 // Pulled counts a pull answered with count messages and size bytes.
 func (t *Table) Pulled(group, topic []byte, count, size int64, took time.Duration) {
-	g := t.Topic(topic).Group(group)
+	g := t.Topic(names.Summary(topic)).Group(names.Summary(group))
 	g.GetNums.Add(count, 1)
 	g.GetSize.Add(size, 1)
 	g.GetLatency.Add(took.Milliseconds(), 1)
@@ -145,7 +147,9 @@ func (t *Table) Pulled(group, topic []byte, count, size int64, took time.Duratio
 func (t *Table) Missed() { t.GetMisses.Add(1) }
 
 // SentBack counts a message that a consumer gave back.
-func (t *Table) SentBack(group, topic []byte) { t.Topic(topic).Group(group).SendBack.Add(1, 1) }
+func (t *Table) SentBack(group, topic []byte) {
+	t.Topic(topic).Group(names.Summary(group)).SendBack.Add(1, 1)
+}
 
 // ForgetTopic and ForgetGroup drop the counters of what was deleted.
 func (t *Table) ForgetTopic(topic string) { t.topics.drop(topic) }

@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/access"
 	"github.com/quorate/quorate/broker/internal/dedup"
+	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/internal/timer"
@@ -69,6 +70,7 @@ type Sources struct {
 	InSync          func() error               // why this broker is not an in-sync copy, or nil; optional
 	Refused         func() map[string]int64    // sends by why they were refused
 	Pop             *pop.Engine                // optional
+	Light           *light.Engine              // optional
 	Access          *access.Control            // optional
 	Dedup           *dedup.Window              // optional
 	Timers          *timer.Timers              // optional
@@ -125,6 +127,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	c.connections(p)
 	c.lag(p)
 	c.pop(p)
+	c.light(p)
 	c.storage(p)
 	c.deduplication(p)
 	c.access(p)

@@ -50,6 +50,8 @@ type Handlers struct {
 	Replica func() bool
 	// Cursors takes part in resets and clones; optional.
 	Cursors Cursors
+	// LMQs has the offsets of LMQs; optional.
+	LMQs LMQs
 }
 
 // Consumer is one online member of a consumer group.
@@ -80,7 +82,11 @@ func (h *Handlers) Routes() []remoting.Route {
 // starts at 0; otherwise the client's own consumeFromWhere decides, which QUERY_NOT_FOUND asks it to apply.
 func (h *Handlers) query(_ context.Context, c remoting.Call[protocol.QueryConsumerOffsetRequest]) (*remoting.Reply, error) {
 	r := c.Header
-	if offset := h.Table.Query(r.ConsumerGroup, r.Topic, r.QueueID); offset >= 0 {
+	offset, err := h.committed(r.ConsumerGroup, r.Topic, r.QueueID)
+	if err != nil {
+		return nil, err
+	}
+	if offset >= 0 {
 		return &remoting.Reply{Header: &protocol.QueryConsumerOffsetResponse{Offset: offset}}, nil
 	}
 	minOffset, _ := h.Queues.QueueBounds(r.Topic, r.QueueID)
@@ -125,6 +131,9 @@ func (h *Handlers) update(_ context.Context, c remoting.Call[protocol.UpdateCons
 	if h.Table.PendingReset(r.ConsumerGroup, r.Topic, r.QueueID) && !h.replica() {
 		return &remoting.Reply{Remark: "Offset has been previously reset"}, nil
 	}
+	if h.isLMQ(r.Topic) && r.QueueID == 0 {
+		return &remoting.Reply{}, h.LMQs.Commit(r.ConsumerGroup, r.Topic, r.CommitOffset)
+	}
 	if back := h.Table.Commit(r.ConsumerGroup, r.Topic, r.QueueID, r.CommitOffset); back > 0 {
 		h.Logger.Warn("consumer group committed a far lower offset than before", "consumer_group", r.ConsumerGroup,
 			"topic", r.Topic, "queue_id", r.QueueID, "moved_back", back, "offset", r.CommitOffset)
@@ -133,10 +142,13 @@ func (h *Handlers) update(_ context.Context, c remoting.Call[protocol.UpdateCons
 }
 
 // all is GET_ALL_CONSUMER_OFFSET.
-func (h *Handlers) all(_ context.Context, call remoting.Call[protocol.GetAllConsumerOffsetRequest]) (*remoting.Reply, error) {
+func (h *Handlers) all(ctx context.Context, call remoting.Call[protocol.GetAllConsumerOffsetRequest]) (*remoting.Reply, error) {
 	c := h.Table.Content()
 	cursor := call.Command.Ext.Get(changelog.ExtCursor)
 	if cursor == "" {
+		if err := h.addLMQs(ctx, &c); err != nil {
+			return nil, err
+		}
 		return paging.Reply(c, nil)
 	}
 	keys := slices.Sorted(maps.Keys(c.OffsetTable))

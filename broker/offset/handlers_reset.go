@@ -96,7 +96,11 @@ func (h *Handlers) targets(r *protocol.ResetOffsetRequest, rewindOnly bool) (map
 		if err != nil {
 			return nil, err
 		}
-		if have := h.Table.Query(r.Group, r.Topic, id); rewindOnly && have >= 0 {
+		have, err := h.committed(r.Group, r.Topic, id)
+		if err != nil {
+			return nil, err
+		}
+		if rewindOnly && have >= 0 {
 			target = min(target, have)
 		}
 		targets[id] = target

@@ -4,13 +4,14 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
 
 // backlogs is QUORATE_LIST_BACKLOGS. Unlike GET_BROKER_CONSUME_STATS it reads no record and has no entry per queue, so it is
 // cheap enough to poll.
-func (h *Handlers) backlogs(context.Context, remoting.Call[protocol.ListBacklogsRequest]) (*remoting.Reply, error) {
+func (h *Handlers) backlogs(ctx context.Context, _ remoting.Call[protocol.ListBacklogsRequest]) (*remoting.Reply, error) {
 	if h.GroupsOf == nil {
 		return nil, protocol.Errorf(protocol.RequestCodeNotSupported, "this broker does not list backlogs")
 	}
@@ -25,7 +26,23 @@ func (h *Handlers) backlogs(context.Context, remoting.Call[protocol.ListBacklogs
 			}
 		}
 	}
+	if err := h.addLite(ctx, groups); err != nil {
+		return nil, err
+	}
 	return jsonReply(protocol.BacklogList{Groups: groups})
+}
+
+func (h *Handlers) addLite(ctx context.Context, groups map[string][]protocol.TopicBacklog) error {
+	if h.LiteLags == nil {
+		return nil
+	}
+	lags, err := h.LiteLags(ctx)
+	for _, l := range lags {
+		if list, exists := groups[l.Group]; exists && l.Topic != names.LMQPrefix {
+			groups[l.Group] = append(list, protocol.TopicBacklog{Topic: l.Topic, Lag: l.Messages, Rate: h.Meter.GetRate(l.Group, l.Topic)})
+		}
+	}
+	return err
 }
 
 func (h *Handlers) backlog(group string, c *topic.Config) protocol.TopicBacklog {

@@ -41,7 +41,7 @@ func (h *Handlers) consumeStats(_ context.Context, call remoting.Call[protocol.G
 // add puts the figures of a group on one topic into b. A topic that is gone, or that an online group does not subscribe any
 // more, is left out.
 func (h *Handlers) add(b *protocol.ConsumeStats, group, name string) error {
-	c := h.Topics.Get(name)
+	c := h.Topics.Readable(name)
 	if c == nil || !h.consumes(group, name) {
 		return nil
 	}

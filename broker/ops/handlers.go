@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/topic"
@@ -77,6 +78,8 @@ type Handlers struct {
 	Schedule Schedule
 	Meter    *meter.Table
 	Settings Settings
+	// LiteLags returns the lag of lite groups by parent topic; optional.
+	LiteLags func(context.Context) ([]light.Lag, error)
 	// Duties are figures of a group whose replicas stand in for its master.
 	Duties func() map[string]string
 	// GroupsOf lists the groups that have offsets on a topic. If it is nil, QUORATE_LIST_BACKLOGS is not supported.

@@ -48,7 +48,7 @@ func (o *op) submitBatch() {
 			BornTimestamp: o.view.BornTimestamp, BornHost: o.born, StoreHost: h.cfg.StoreHost,
 			ReconsumeTimes: o.view.ReconsumeTimes,
 		})
-		if err := checkEntry(&o.batch[i]); err != nil {
+		if err := o.checkEntry(&o.batch[i]); err != nil {
 			code, text := wire(err)
 			o.refuse(protocol.Errorf(code, "batch entry %d: %s", i, text))
 			return
@@ -91,8 +91,11 @@ func (o *op) checkBatch() error {
 }
 
 // checkEntry refuses a batch entry that would be delivered differently if it were sent alone.
-func checkEntry(m *message.Message) error {
+func (o *op) checkEntry(m *message.Message) error {
 	has := askedBy(m.Properties)
+	if err := o.admitLight(m, &has, true); err != nil {
+		return err
+	}
 	// A consumed message keeps DELAY and TRAN_MSG. REAL_TOPIC shows that they were already applied.
 	if (levelOf(has.delay) > 0 || has.transactional()) && !m.Properties.Has(message.RealTopic) {
 		return protocol.Errorf(protocol.MessageIllegal, "delayed and transactional messages cannot be batched; send them individually")

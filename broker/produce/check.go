@@ -84,7 +84,7 @@ func (o *op) create() (*topic.Config, error) {
 	}
 	v := &o.view
 	if strings.HasPrefix(string(v.Topic), names.LMQPrefix) {
-		return nil, protocol.Errorf(protocol.MessageIllegal, "cannot create topic %q: LMQ is not supported; use an ordinary topic name", v.Topic)
+		return nil, protocol.Errorf(protocol.MessageIllegal, "cannot create topic %q: send to an ordinary topic, and name the LMQ in the property %s", v.Topic, names.DispatchProperty)
 	}
 	sysFlag := int32(0)
 	if v.UnitMode {

@@ -1,6 +1,7 @@
 package produce
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/broker/topic"
@@ -20,8 +21,25 @@ func checkFeatures(m *message.Message, a *asked) error {
 	case redelivery(m.Topic):
 		return nil
 	case a.lightQueue != "":
-		return protocol.Errorf(protocol.MessageIllegal, "LMQ and lite topics are not supported; remove the property %s", a.lightQueue)
+		return protocol.Errorf(protocol.MessageIllegal, "only a single message or a batch entry can enter an LMQ or a lite topic; remove the property %s", a.lightQueue)
 	}
+	return nil
+}
+
+// admitLight prepares a message for its LMQs, after which checkFeatures passes it. borrowed says that its properties are the request's.
+func (o *op) admitLight(m *message.Message, a *asked, borrowed bool) error {
+	if a.lightQueue == "" || o.h.deps.Light == nil || redelivery(m.Topic) {
+		return nil
+	}
+	if borrowed {
+		m.Properties = slices.Clone(m.Properties)
+	}
+	p, err := o.h.deps.Light.Admit(o.topic, m.Properties)
+	if err != nil {
+		return err
+	}
+	m.Properties, *a = p, askedBy(p)
+	a.lightQueue = ""
 	return nil
 }
 

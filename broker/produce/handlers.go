@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/dedup"
+	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/logical"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/sendgate"
@@ -23,6 +24,7 @@ import (
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -122,6 +124,8 @@ type Deps struct {
 	Throttle   Throttle
 	// Gate refuses the sends to a retiring replica group or a paused topic; nil: none.
 	Gate *sendgate.Gate
+	// Light checks the messages for LMQs and lite topics; nil: they are refused.
+	Light *light.Engine
 	// Logical orders the sends to static topics against the changes of their mappings; nil: those never change.
 	Logical *logical.Queues
 }
@@ -207,6 +211,8 @@ func CodeOf(e *write.Error) protocol.ResponseCode {
 		return protocol.SlaveNotAvailable
 	case errors.Is(e, store.ErrMessageIllegal), errors.Is(e, store.ErrPropertiesTooLong):
 		return protocol.MessageIllegal
+	case errors.Is(e, lightqueue.ErrTooManyQueues):
+		return protocol.LMQQuotaExceeded
 	case errors.Is(e, replication.ErrWaitsFull), errors.Is(e, store.ErrBusy):
 		return protocol.SystemBusy
 	case errors.Is(e, tombstone.ErrDeleted):

@@ -161,6 +161,9 @@ func (o *op) submit() {
 // admit checks the features and the size of a single message, and diverts it if it has to wait.
 func (o *op) admit(live *current, has *asked) error {
 	m := &o.msg
+	if err := o.admitLight(m, has, false); err != nil {
+		return err
+	}
 	has.timerAllowed = o.h.deps.Timers != nil
 	if err := checkFeatures(m, has); err != nil {
 		return err

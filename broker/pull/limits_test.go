@@ -34,7 +34,7 @@ func TestFailedPullDoesNotAdvanceOffset(t *testing.T) {
 	}
 }
 
-func TestPullRefusesLiteTopicsAndOversizedFields(t *testing.T) {
+func TestPullRefusesUnknownLiteTopicsAndOversizedFields(t *testing.T) {
 	r := rig.New(t, rig.Options{})
 	long := strings.Repeat("x", 10<<10)
 	for code, request := range map[protocol.ResponseCode]*protocol.PullMessageRequest{

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/limit"
 	"github.com/quorate/quorate/broker/internal/logical"
 	"github.com/quorate/quorate/broker/internal/lookup"
@@ -49,6 +50,8 @@ type op struct {
 	group *group.Config
 	makes bool // the group, if it is new
 	own   []byte
+
+	liteQueue string // the LMQ that is read in place of the topic, which is its parent
 
 	passedOn bool // by a drained broker, to this one, which is no master yet
 
@@ -102,13 +105,17 @@ func (h *Handlers) start(x *remoting.Exchange, lite bool) {
 	o.judged(err)
 }
 
-// checkRequest refuses unsupported features, and oversized names before they are copied or quoted.
+// checkRequest refuses oversized names before they are copied or quoted.
 func (o *op) checkRequest() error {
 	v := &o.view
 	lite, _ := o.x.Command.Ext.Lookup("liteTopic")
+	if len(lite) > 0 {
+		var err error
+		if o.liteQueue, err = light.QueueOf(string(v.Topic), string(lite)); err != nil {
+			return err
+		}
+	}
 	switch {
-	case len(lite) > 0:
-		return refuse(protocol.InvalidParameter, 0, "lite topics are not supported; pull the parent topic without liteTopic")
 	case len(v.ConsumerGroup) > group.NameBytesMax:
 		return refuse(protocol.SubscriptionGroupNotExist, 0, "consumer group name exceeds %d bytes", group.NameBytesMax)
 	case len(v.Topic) > topic.RetryNameBytesMax:
@@ -226,6 +233,11 @@ func (o *op) check() error {
 		return err
 	} else if v.QueueID < 0 || v.QueueID >= queues {
 		return refuse(protocol.InvalidParameter, 0, "queueId %d of topic %q is illegal: it has %d read queues", v.QueueID, v.Topic, o.topic.ReadQueues)
+	}
+	if o.liteQueue != "" {
+		if o.topic, v.QueueID = h.deps.Topics.Lookup([]byte(o.liteQueue)), 0; o.topic == nil {
+			return refuse(protocol.InvalidParameter, 0, "lite topics are off on this broker; set enableLmq=true and restart it")
+		}
 	}
 	o.sql = ""
 	if v.SysFlag&flagSubscription != 0 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/extension"
+	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/filter"
@@ -184,7 +185,11 @@ func (h *Handlers) entry(e store.QueueEntry, f *filter.Filter) protocol.ConsumeQ
 func (h *Handlers) searchOffset(_ context.Context, c remoting.Call[protocol.SearchOffsetRequest]) (*remoting.Reply, error) {
 	r := c.Header
 	if r.LiteTopic != "" {
-		return nil, protocol.Errorf(protocol.InvalidParameter, "lite topics are not supported")
+		queue, err := light.QueueOf(r.Topic, r.LiteTopic)
+		if err != nil {
+			return nil, err
+		}
+		r.Topic, r.QueueID = queue, 0
 	}
 	offset, err := lookup.OffsetByTime(h.deps.Log, r.Topic, r.QueueID, r.Timestamp, r.BoundaryType == "UPPER" || r.BoundaryType == "upper")
 	if err != nil {

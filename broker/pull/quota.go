@@ -6,12 +6,13 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/quota"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/store"
 )
 
 // openQuota runs while the request's bytes are still valid.
 func (o *op) openQuota() {
-	caller := quota.Caller{Topic: o.view.Topic, Group: o.view.ConsumerGroup, User: quota.User(&o.x.Command)}
+	caller := quota.Caller{Topic: names.Summary(o.view.Topic), Group: o.view.ConsumerGroup, User: quota.User(&o.x.Command)}
 	o.quota = o.h.deps.Quotas.Receive(caller, o.x.Received.Add(o.waitMax()))
 }
 

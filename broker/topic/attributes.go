@@ -26,17 +26,16 @@ const (
 type attribute struct {
 	immutable bool
 	values    []string          // allowed values; empty: a whole number
+	most      int64             // unless 0, the number is from -1 to this
 	unserved  map[string]string // by value, the unsupported feature that it needs
 }
 
 var attributes = map[string]attribute{
 	attrQueueType:     {immutable: true, values: []string{"SimpleCQ", "BatchCQ"}}, // both are stored as SimpleCQ
 	attrCleanupPolicy: {immutable: true, values: []string{"DELETE"}, unserved: map[string]string{"COMPACTION": "compacted topics"}},
-	attrMessageType: {
-		values:   []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "MIXED"},
-		unserved: map[string]string{"LITE": "lite topics"},
-	},
-	attrReserveTime: {},
+	attrMessageType:   {values: []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "LITE", "MIXED"}},
+	attrReserveTime:   {},
+	names.LiteExpiry:  {most: liteExpiryMax},
 }
 
 // Prioritized reports whether the topic's queues are priority levels.
@@ -75,7 +74,7 @@ func alterAttributes(create bool, current, changes map[string]string) (map[strin
 		key, value := signed[1:], changes[signed]
 		rule, known := attributes[key]
 		if _, stored := current[key]; !known && (!stored || signed[0] != '-') {
-			return nil, unknownAttribute(key)
+			return nil, fmt.Errorf("topic: unknown attribute %.64q", key)
 		}
 		if signed[0] == '-' {
 			if create {
@@ -107,16 +106,13 @@ func (a attribute) check(key, value string) error {
 	case len(a.values) > 0 && !slices.Contains(a.values, value):
 		return fmt.Errorf("topic: attribute %s must be one of %s, not %q", key, strings.Join(a.values, ", "), value)
 	case len(a.values) == 0:
-		if _, err := strconv.ParseInt(value, 10, 64); err != nil {
+		n, err := strconv.ParseInt(value, 10, 64)
+		if err != nil {
 			return fmt.Errorf("topic: attribute %s must be an integer, not %q", key, value)
+		}
+		if a.most != 0 && (n < -1 || n > a.most) {
+			return fmt.Errorf("topic: attribute %s must be from -1 to %d, not %d", key, a.most, n)
 		}
 	}
 	return nil
-}
-
-func unknownAttribute(key string) error {
-	if strings.HasPrefix(key, "lite.") {
-		return fmt.Errorf("topic: attribute %.64q is refused: lite topics are not supported", key)
-	}
-	return fmt.Errorf("topic: unknown attribute %.64q", key)
 }

@@ -178,7 +178,7 @@ func (t *Table) wish(cs []Config) error {
 				return protocol.Errorf(protocol.InvalidParameter, "%v", err)
 			}
 			c.Attributes = attributes
-			if err := c.checkStatic(); err != nil {
+			if err := cmp.Or(c.checkStatic(), c.checkLite()); err != nil {
 				return err
 			}
 			e.put(normal(c))
@@ -196,7 +196,7 @@ func (t *Table) check(c *Config) error {
 		return fmt.Errorf("the topic[%s] is conflict with system topic", c.Name)
 	}
 	if strings.HasPrefix(c.Name, lmqPrefix) && t.Get(c.Name) == nil {
-		return fmt.Errorf("light message queues (LMQ) are not supported; use a topic name without the prefix %s", lmqPrefix)
+		return fmt.Errorf("the prefix %s is reserved for LMQs, which need no topic; use another name", lmqPrefix)
 	}
 	if c.FilterType != "" && c.FilterType != SingleTag && c.FilterType != MultiTag {
 		return fmt.Errorf("topicFilterType must be %s or %s, not %q", SingleTag, MultiTag, c.FilterType)
@@ -259,7 +259,7 @@ func (h *Handlers) remove(ctx context.Context, call remoting.Call[protocol.Delet
 	if h.Table.live.Load().GuardSystem && h.Table.System(name) {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "the topic[%s] is conflict with system topic", name)
 	}
-	if err := CheckName(name); err != nil && h.Table.Get(name) == nil {
+	if err := CheckName(name); err != nil && h.Table.Readable(name) == nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
 	var err error
@@ -336,7 +336,7 @@ func (h *Handlers) one(_ context.Context, call remoting.Call[protocol.GetTopicCo
 
 func (h *Handlers) stats(_ context.Context, call remoting.Call[protocol.GetTopicStatsInfoRequest]) (*remoting.Reply, error) {
 	name := call.Header.Topic
-	c := h.Table.Get(name)
+	c := h.Table.Readable(name)
 	if c == nil {
 		return nil, protocol.Errorf(protocol.TopicNotExist, "topic[%s] not exist", name)
 	}

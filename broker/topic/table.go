@@ -114,6 +114,8 @@ type Snapshot struct {
 // Table is safe for concurrent use. A *Config handed out is immutable: changes replace it. Lookups never wait for I/O; changes
 // are made one at a time, and each is on disk before it can be seen.
 type Table struct {
+	lmqs bool // see ServeLMQs
+
 	settings Settings
 	live     atomic.Pointer[Reloadable]
 	files    Files

@@ -43,6 +43,8 @@ var rules = map[protocol.RequestCode]Rule{
 	protocol.CodePullMessage:                {Pull, forwarded},
 	protocol.CodeLitePullMessage:            {Pull, forwarded},
 	protocol.CodePopMessage:                 {Pull, forwarded},
+	protocol.CodePopLiteMessage:             {Pull, forwarded},
+	protocol.CodeLiteSubscriptionCtl:        {Idempotent, forwarded},
 	protocol.CodeNotification:               {Pull, forwarded},
 	protocol.CodePeekMessage:                {Other, forwarded},
 	protocol.CodePollingInfo:                {Other, forwarded},

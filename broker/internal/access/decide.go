@@ -31,8 +31,14 @@ func (v verdict) String() string {
 	return v.reason
 }
 
-// normalized turns a retry topic into its consumer group. Consumers write to that topic, so Pub becomes Sub.
+// normalized turns a retry topic into its consumer group. Consumers write to that topic, so Pub becomes Sub. A lite topic
+// has the rights of its parent.
 func (n need) normalized() need {
+	if n.kind == acl.Topic && names.IsLMQ(n.name) {
+		if parent, _, lite := names.SplitLiteQueue(string(n.name)); lite {
+			n.name = []byte(parent)
+		}
+	}
 	const prefix = names.RetryPrefix
 	if n.kind == acl.Topic && len(n.name) >= len(prefix) && string(n.name[:len(prefix)]) == prefix {
 		n.kind, n.name = acl.Group, n.name[len(prefix):]

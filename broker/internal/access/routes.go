@@ -30,11 +30,11 @@ type declaration struct {
 // declared has one entry for every route of a broker. A second action is a fallback; see need.
 var declared = map[protocol.RequestCode]declaration{
 	// Producers.
-	protocol.CodeSendMessage:        messaging(topic("topic", acl.Pub)),
+	protocol.CodeSendMessage:        messaging(topic("topic", acl.Pub), lmqs("properties")),
 	protocol.CodeSendReplyMessage:   messaging(topic("topic", acl.Pub)),
 	protocol.CodeRecallMessage:      messaging(topic("topic", acl.Pub)),
-	protocol.CodeSendMessageV2:      messaging(topic("b", acl.Pub)),
-	protocol.CodeSendBatchMessage:   messaging(topic("b", acl.Pub)),
+	protocol.CodeSendMessageV2:      messaging(topic("b", acl.Pub), lmqs("i")),
+	protocol.CodeSendBatchMessage:   messaging(topic("b", acl.Pub), lmqs("i")),
 	protocol.CodeSendReplyMessageV2: messaging(topic("b", acl.Pub)),
 	protocol.CodeEndTransaction:     messaging().onRecord("commitLogOffset", acl.Pub),
 
@@ -62,6 +62,16 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeGetMaxOffset:               messaging(topic("topic", acl.Get, acl.Sub)),
 	protocol.CodeGetMinOffset:               messaging(topic("topic", acl.Get, acl.Sub)),
 	protocol.CodeGetEarliestMsgStoreTime:    messaging(topic("topic", acl.Get, acl.Sub)),
+
+	// Lite topics.
+	protocol.CodePopLiteMessage:      messaging(topic("topic", acl.Sub), group("consumerGroup", acl.Sub)).longPoll(),
+	protocol.CodeLiteSubscriptionCtl: messaging(body(liteSubscriptions)),
+	protocol.CodeGetBrokerLiteInfo:   query(cluster(acl.Get)),
+	protocol.CodeGetParentTopicInfo:  query(topic("topic", acl.Get)),
+	protocol.CodeGetLiteTopicInfo:    query(topic("parentTopic", acl.Get)),
+	protocol.CodeGetLiteClientInfo:   query(topic("parentTopic", acl.Get), group("group", acl.Get)),
+	protocol.CodeGetLiteGroupInfo:    query(group("group", acl.Get)),
+	protocol.CodeTriggerLiteDispatch: query(group("group", acl.Get)),
 
 	// Stored messages.
 	protocol.CodeQueryMessage:           query(topic("topic", acl.Sub|acl.Get)),

@@ -26,10 +26,11 @@ const (
 	Quotas  Name = "quotas"
 	Tier    Name = "tier"
 	Static  Name = "static"
+	Light   Name = "lmq"
 )
 
 // Supported is the list that this release sends to its master.
-const Supported = string(Timers + "," + POP + "," + ACL + "," + Scaling + "," + Quotas + "," + Tier + "," + Static)
+const Supported = string(Timers + "," + POP + "," + ACL + "," + Scaling + "," + Quotas + "," + Tier + "," + Static + "," + Light)
 
 // connectTime covers the interval between a replica's announcement and its HA connection.
 const connectTime = 5 * time.Second

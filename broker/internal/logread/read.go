@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -44,7 +46,8 @@ func Read(log Log, from Source, e store.QueueEntry) (r message.Record, release f
 		return r, nil, err
 	}
 	r, err = message.DecodeRecord(view.Bytes, true)
-	if err == nil && (string(r.Topic) != from.Topic || r.QueueID != from.QueueID || r.QueueOffset != from.Offset) {
+	lightqueue.Renumber(&r, from.Topic)
+	if err == nil && (string(r.Topic) != from.Topic && !names.IsLMQ(from.Topic) || r.QueueID != from.QueueID || r.QueueOffset != from.Offset) {
 		err = errors.New("its ConsumeQueue entry points to another record")
 	}
 	if err != nil {

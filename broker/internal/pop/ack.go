@@ -7,6 +7,7 @@ import (
 	"math/bits"
 
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -42,7 +43,7 @@ func (s *shared) checkQueue(key queueKey) error {
 	if _, high := s.Store.QueueBounds(key.Topic, key.ID); high > 0 { // also after readQueueNums was lowered
 		return nil
 	}
-	switch c := s.Topics.Get(key.Topic); {
+	switch c := s.Topics.Readable(key.Topic); {
 	case c == nil:
 		return errNoTopic(key.Topic)
 	case key.ID < 0 || key.ID >= c.ReadQueues:
@@ -62,8 +63,8 @@ func (s *shared) checkAck(a *ack) error {
 	return s.checkQueue(a.key)
 }
 
-func parseAck(key queueKey, extraInfo, liteTopic string, offset int64) (ack, error) {
-	if liteTopic != "" {
+func (s *shared) parseAck(key queueKey, extraInfo, liteTopic string, offset int64) (ack, error) {
+	if liteTopic != "" && s.Light == nil {
 		return ack{}, protocol.Errorf(protocol.InvalidParameter, "lite topics are not supported")
 	}
 	h, err := parseHandle(extraInfo)
@@ -77,9 +78,13 @@ func (e *Engine) collectAck(x *remoting.Exchange) {
 		x.RespondError(err)
 		return
 	}
-	a, err := parseAck(queueKey{h.Topic, h.ConsumerGroup, h.QueueID}, h.ExtraInfo, h.LiteTopic, h.Offset)
+	a, err := e.parseAck(queueKey{h.Topic, h.ConsumerGroup, h.QueueID}, h.ExtraInfo, h.LiteTopic, h.Offset)
 	if err != nil {
 		x.RespondError(err)
+		return
+	}
+	if h.LiteTopic != "" {
+		e.Light.Acknowledge(x, &h, a.PopTime)
 		return
 	}
 	_, high := e.Store.QueueBounds(h.Topic, h.QueueID)
@@ -140,7 +145,7 @@ func (acks ackBatch) respond(claim remoting.Claim, failed error) {
 	for i := range acks {
 		reply, err := success, cmp.Or(acks[i].err, failed)
 		if err != nil {
-			reply = cmp.Or(notMaster(failed), notMaster(err))
+			reply = cmp.Or(staged.NotMaster(failed), staged.NotMaster(err))
 		}
 		for _, x := range acks[i].requests {
 			if reply != nil {
@@ -197,7 +202,7 @@ func (s *state) batchAck(ctx context.Context, c remoting.Call[protocol.BatchAckM
 		failed = cmp.Or(failed, err)
 	}
 	claim, err := s.await(ctx, since)
-	if failed != nil && notMaster(err) == nil {
+	if failed != nil && staged.NotMaster(err) == nil {
 		err = failed
 	}
 	return &remoting.Reply{Claim: claim}, err
@@ -229,7 +234,10 @@ func (s *shared) expand(b *protocol.BatchAck) (*ack, error) {
 
 func (s *state) changeInvisibleTime(ctx context.Context, c remoting.Call[protocol.ChangeInvisibleTimeRequest]) (*remoting.Reply, error) {
 	h := c.Header
-	a, err := parseAck(queueKey{h.Topic, h.ConsumerGroup, h.QueueID}, h.ExtraInfo, h.LiteTopic, h.Offset)
+	a, err := s.parseAck(queueKey{h.Topic, h.ConsumerGroup, h.QueueID}, h.ExtraInfo, h.LiteTopic, h.Offset)
+	if err == nil && h.LiteTopic != "" {
+		return s.Light.ChangeInvisibleTime(ctx, c, a.PopTime)
+	}
 	if err = cmp.Or(err, s.checkAck(&a), s.checkInvisible(h.InvisibleTime)); err != nil {
 		return nil, s.finalRefusal(ctx, err)
 	}

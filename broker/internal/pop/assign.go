@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -50,7 +51,7 @@ func (a *Assigner) setMode(ctx context.Context, c remoting.Call[protocol.SetMess
 		return nil, protocol.Errorf(protocol.InvalidParameter, "mode %.64q is neither PULL nor POP", mode.Mode)
 	case isRetry(mode.Topic):
 		return nil, protocol.Errorf(protocol.NoPermission, "retry topic is not allowed to set mode")
-	case e.Topics.Get(mode.Topic) == nil:
+	case e.Topics.Readable(mode.Topic) == nil:
 		return nil, errNoTopic(mode.Topic)
 	case e.Groups.Find(mode.ConsumerGroup) == nil:
 		return nil, lookup.MissingGroup(e.Groups, mode.ConsumerGroup)
@@ -156,8 +157,8 @@ func (a *Assigner) readableQueues(ctx context.Context, name string) (queues []pr
 
 // route returns no queues if every NameServer lacks the topic. A broker without NameServers knows only its own queues.
 func (a *Assigner) route(ctx context.Context, name string) ([]protocol.QueueData, error) {
-	if !a.NameServers.Configured() {
-		if c := a.Engine.Topics.Get(name); c != nil {
+	if !a.NameServers.Configured() || names.IsLMQ(name) && a.Engine.Topics.Get(name) == nil { // an LMQ has no route
+		if c := a.Engine.Topics.Readable(name); c != nil {
 			return []protocol.QueueData{{BrokerName: a.Engine.Broker, ReadQueueNums: c.ReadQueues, Perm: c.Perm}}, nil
 		}
 		return nil, nil

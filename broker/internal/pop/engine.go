@@ -19,8 +19,10 @@ import (
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/quota"
+	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"
@@ -64,7 +66,8 @@ type Deps struct {
 	Meter   *meter.Table
 	Parked  *parked.Lot
 	Wheel   Wheel
-	Quotas  *quota.Table // nil: no limits
+	Quotas  *quota.Table  // nil: no limits
+	Light   *light.Engine // takes the requests about lite topics; nil: they are refused
 	// Supported fails while a broker of the replica group could not take over POP state.
 	Supported func() error
 	Logger    *slog.Logger
@@ -162,29 +165,16 @@ func onMaster[H any](
 		if err == nil {
 			reply, err = serve(s, ctx, c)
 		}
-		if refusal := notMaster(err); refusal != nil {
+		if refusal := staged.NotMaster(err); refusal != nil {
 			return refusal, nil
 		}
 		return reply, err
 	}
 }
 
-// notMaster returns the response that makes proxies and forwarding brokers try the next master, or nil for any other error.
-// Repeating a POP request never loses a message.
-func notMaster(err error) *remoting.Reply {
-	var refused *write.Error
-	if !errors.As(err, &refused) || refused.Stage != write.Authority {
-		return nil
-	}
-	return &remoting.Reply{
-		Code: protocol.ServiceNotAvailable, Remark: refused.Error(),
-		Ext: protocol.ExtFields{}.Add(protocol.FieldPassedOn, protocol.PassedOnUnstored),
-	}
-}
-
 // warn logs the failure of background work, unless the end of the term explains it.
 func (s *shared) warn(ctx context.Context, text string, err error) {
-	if err != nil && ctx.Err() == nil && notMaster(err) == nil {
+	if err != nil && ctx.Err() == nil && staged.NotMaster(err) == nil {
 		s.Logger.Warn(text, "error", err) //nolint:sloglint // every caller passes a literal
 	}
 }

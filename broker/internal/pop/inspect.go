@@ -13,6 +13,9 @@ import (
 // notification waits until a pop would find a message.
 func (s *state) notification(ctx context.Context, c remoting.Call[protocol.NotificationRequest]) (*remoting.Reply, error) {
 	h := c.Header
+	if isTrue(h.Lite) && s.Light != nil {
+		return s.Light.Notify(ctx, c)
+	}
 	r := &request{
 		subscription: subscription{h.Topic, h.ConsumerGroup}, attempt: h.AttemptID,
 		pollKind: pollKind{queueID: h.QueueID, notification: true, orderly: isTrue(h.Order), expression: h.Exp},

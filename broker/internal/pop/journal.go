@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/remoting"
@@ -120,28 +121,11 @@ func (s *state) encode(r *record, deliverAt int64) (*message.Message, error) {
 
 // stage appends m without waiting for anything.
 func (s *state) stage(m *message.Message) (store.Appended, error) {
-	var result staged
-	s.Writer.Submit(write.Request{Message: m, NoWait: true, Background: true, Staged: true, Guard: &result}, &result)
-	if result.refused != nil {
-		return store.Appended{}, result.refused
+	at, err := staged.Append(s.Writer, m)
+	if err == nil {
+		s.logEnd.Store(at.End)
 	}
-	s.logEnd.Store(result.at.End)
-	return result.at, nil
-}
-
-// staged receives the outcome of an append. Both fields are set before Submit returns.
-type staged struct {
-	at      store.Appended
-	refused *write.Error
-}
-
-func (*staged) Find() (store.Appended, bool, error) { return store.Appended{}, false, nil }
-func (a *staged) Appended(at store.Appended)        { a.at = at }
-
-func (a *staged) Written(r *write.Result, _ *replication.Group) {
-	if !r.Stored() {
-		a.refused = r.Err
-	}
+	return at, err
 }
 
 // barrier is a write without a record. It is acknowledged when everything that the table reflects is, so it also covers a

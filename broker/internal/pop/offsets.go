@@ -98,7 +98,7 @@ func (s *state) open(key queueKey, fromEnd bool) (*queue, error) {
 
 // exists also accepts a retry topic whose messages were replicated before its configuration.
 func (s *shared) exists(key queueKey) bool {
-	if s.Topics.Get(key.Topic) != nil {
+	if s.Topics.Readable(key.Topic) != nil {
 		return true
 	}
 	_, high := s.Store.QueueBounds(key.Topic, key.ID)

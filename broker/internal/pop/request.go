@@ -10,6 +10,8 @@ import (
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/filter"
+	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
@@ -63,12 +65,14 @@ func (s *shared) prepare(r *request, expressionType string) (err error) {
 
 // resolve checks permissions and lists the queues to read. A waiting poll repeats it, but must not recreate a deleted group.
 func (s *shared) resolve(r *request, createGroup bool) error {
-	c, permission := s.Topics.Get(r.topic), s.config.Load().BrokerPermission
+	c, permission := s.Topics.Readable(r.topic), s.config.Load().BrokerPermission
 	switch {
 	case permission&topic.PermRead == 0:
 		return protocol.Errorf(protocol.NoPermission, "brokerPermission=%d: consuming is forbidden", permission)
 	case c == nil:
 		return errNoTopic(r.topic)
+	case strings.HasPrefix(r.topic, names.LitePrefix):
+		return protocol.Errorf(protocol.InvalidParameter, "%q is a lite topic; receive it with a lite consumer", r.topic)
 	case c.Mapping != nil:
 		return errStatic(r.topic)
 	case c.Perm&topic.PermRead == 0:
@@ -135,13 +139,14 @@ func appendQueues(keys []queueKey, name, group string, count int32) []queueKey {
 // view is a queue's state at one moment, and the store.Filter for the messages that a request may receive from it.
 type view struct {
 	filter  *filter.Filter
+	topic   string
 	retryOf string // the group, in a retry queue
 	next    int64
 	ordered []delivery
 }
 
 func (r *request) view(key queueKey, next int64, ordered []delivery) view {
-	v := view{filter: r.filter, next: next, ordered: ordered}
+	v := view{filter: r.filter, topic: key.Topic, next: next, ordered: ordered}
 	if key.Topic != r.topic {
 		v.retryOf = r.group
 	}
@@ -153,6 +158,7 @@ func (v view) MatchTagsCode(code int64) bool { return v.filter.MatchTagsCode(cod
 func (v view) MatchRecord(b []byte) bool {
 	if v.retryOf != "" || len(v.ordered) > 0 {
 		r, err := message.DecodeRecord(b, false)
+		lightqueue.Renumber(&r, v.topic)
 		acknowledged := r.QueueOffset < v.next && indexOf(v.ordered, r.QueueOffset) < 0
 		if err == nil && (acknowledged || v.retryOf != "" && !belongsTo(&r, v.retryOf)) {
 			return false
@@ -215,6 +221,7 @@ func (b *batch) decode() error {
 				b.Release()
 				return err
 			}
+			lightqueue.Renumber(&r, b.key.Topic)
 			b.records, rest = append(b.records, r), rest[r.Size:]
 		}
 	}

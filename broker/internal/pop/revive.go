@@ -138,7 +138,7 @@ func (s *state) retry(c *checkpoint, source logread.Source) error {
 func (s *state) retryMessage(c *checkpoint, stored *message.Record) (message.Message, error) {
 	m, names := stored.Message(), RetryTopics(c.queue.Group, c.queue.Topic)
 	m.Topic, m.QueueID, m.BornHost, m.StoreHost, m.Rewrite = names[0], 0, s.Host, s.Host, true
-	if s.config.Load().RetryTopicV2 {
+	if s.config.Load().RetryTopicV2 || strings.Contains(c.queue.Topic, "+") { // handles take a name with a plus, which an LMQ may have, for V2
 		m.Topic = names[1]
 	}
 	p := slices.Clone(m.Properties).Set(propertyRevived, stamp(c, stored.QueueOffset)).Set(propertyOriginGroup, c.queue.Group)

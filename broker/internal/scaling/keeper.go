@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/internal/timer"
@@ -58,6 +59,7 @@ type Deps struct {
 	Timers       *timer.Timers
 	Transactions *transaction.Transactions
 	Pop          *pop.Engine
+	Light        *light.Engine
 	Registrar    *register.Registrar
 	NameServers  *nameservers.List
 	Peers        *remoting.Client

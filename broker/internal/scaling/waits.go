@@ -1,12 +1,14 @@
 package scaling
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/broker/delay"
+	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/names"
@@ -48,6 +50,9 @@ func (k *Keeper) consumers(s *protocol.ScalingState, name string) []string {
 	groups = append(groups, k.Clients.GroupsOfTopic(name)...)
 	slices.Sort(groups)
 	return slices.DeleteFunc(slices.Compact(groups), func(g string) bool {
+		if c := k.Groups.Lookup([]byte(g)); c != nil && c.Attributes[names.LiteBindTopic] == name { // it reads the lite topics instead
+			return true
+		}
 		return strings.HasPrefix(g, names.SystemGroupPrefix) || g == names.ResentGroup && strings.HasPrefix(name, names.DeadLetterPrefix)
 	})
 }
@@ -102,7 +107,7 @@ func (k *Keeper) wait(kind string, count int64, format string, args ...any) prot
 
 // settled reports whether the queues show the CommitLog up to end, and the master has loaded what it tracks of consumers.
 func (k *Keeper) settled(end int64) bool {
-	return k.leading.Load() && k.Pop.Loaded() && k.Store.Dispatched().Load() >= end
+	return k.leading.Load() && k.Pop.Loaded() && k.Light.Loaded() && k.Store.Dispatched().Load() >= end
 }
 
 // unfinished returns what a retirement waits for and what it leaves behind. A message moves from one wait to another only by an
@@ -124,12 +129,41 @@ func (k *Keeper) unfinished(s *protocol.ScalingState) (waits, left []protocol.Sc
 		}
 		groups := k.consumers(s, c.Name)
 		waits = append(waits, k.lagWaits(groups, c.Name, k.ends(c))...)
-		left = append(left, k.unread(c, stored[c.Name], groups)...)
+		if !c.Lite() {
+			left = append(left, k.unread(c, stored[c.Name], groups)...)
+		}
 	}
+	lags, err := k.Light.Lags(context.Background())
+	if err != nil {
+		return nil, nil, err
+	}
+	waits, left = k.addLMQs(waits, left, lags)
 	if len(waits) == 0 && (!settled || k.Store.Appended().Load() != end) {
 		waits = append(waits, k.wait(protocol.WaitReplication, 0, "the latest writes to be replicated and counted"))
 	}
 	return k.bounded(waits), k.bounded(left), nil
+}
+
+// addLMQs adds the backlogs of LMQs and lite topics.
+func (k *Keeper) addLMQs(waits, left []protocol.ScalingWait, lags []light.Lag) (_, _ []protocol.ScalingWait) {
+	for _, l := range lags {
+		queues := "the lite topics of " + l.Topic
+		if l.Topic == names.LMQPrefix {
+			queues = "LMQs"
+		}
+		switch {
+		case l.Messages == 0:
+		case l.Group == "":
+			w := k.wait(protocol.LeftUnread, l.Messages, "%d messages in %s that no consumer group reads", l.Messages, queues)
+			w.Topic = l.Topic
+			left = append(left, w)
+		default:
+			w := k.wait(protocol.WaitLag, l.Messages, "consumer group %s to consume %d messages in %s", l.Group, l.Messages, queues)
+			w.Topic, w.ConsumerGroup = l.Topic, l.Group
+			waits = append(waits, w)
+		}
+	}
+	return waits, left
 }
 
 // undelivered lists the messages that are not in their queue yet, or may return to one.

@@ -14,6 +14,8 @@ import (
 
 const replaceTopics = "on RocketMQ, move their clients to ordinary topics and delete them with `mqadmin deleteTopic`"
 
+const enableLMQs = "set enableLmq=true and enableMultiDispatch=true"
+
 // offsetTable holds committed offsets by "topic@group" and queue.
 type offsetTable map[string]map[int32]int64
 
@@ -40,18 +42,17 @@ func (s *survey) lightQueueOffsets() error {
 		Offsets offsetTable `json:"offsetTable"`
 	}
 	err := errors.Join(s.table("consumerOffset.json", &plain), s.table("lmqConsumerOffset.json", &lmq))
-	if len(lmq.Offsets) > 0 {
+	if len(lmq.Offsets) > 0 && !s.ImportLMQs {
 		s.report(preflight.LMQ, "config/lmqConsumerOffset.json holds the offsets of all consumer groups (enableLmq)",
-			"rename it to consumerOffset.json (or remove it, if RocketMQ last ran without enableLmq), and remove lmqConsumerOffset.json.bak")
+			enableLMQs+", or remove it and its .bak file if RocketMQ last ran without enableLmq")
 	}
 	return err
 }
 
 func (s *survey) lightQueues() {
 	names := slices.DeleteFunc(slices.Clone(s.queued), func(topic string) bool { return !strings.HasPrefix(topic, "%LMQ%") })
-	if len(names) > 0 {
-		s.report(preflight.LMQ, "light message queues "+examples(names),
-			"let their consumers finish on RocketMQ, then move consumequeue/%LMQ%* out of the store")
+	if len(names) > 0 && !s.ImportLMQs {
+		s.report(preflight.LMQ, "light message queues "+examples(names), enableLMQs+", or move consumequeue/%LMQ%* out of the store")
 	}
 }
 
@@ -59,7 +60,6 @@ var topicAttributes = []struct {
 	key, value string
 	feature    preflight.Feature
 }{
-	{"message.type", "LITE", preflight.Lite},
 	{"cleanup.policy", "COMPACTION", preflight.Compaction},
 }
 

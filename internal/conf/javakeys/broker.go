@@ -12,7 +12,6 @@ const (
 	threads   = "there are no thread pools; concurrency is limited per request class"
 	noMmap    = "files use positioned reads and writes, not memory mapping"
 	netty     = "a setting of the Netty library, which is not used"
-	liteLater = "lite topics are not implemented"
 	rocksdb   = "RocksDB is not used; metadata is stored in RocketMQ's JSON files"
 	timerKey  = "tunes RocketMQ's timer wheel; timers use a different index here"
 	metrics   = "only the exporters PROM and OTLP_GRPC are implemented (metricsExporterType), and they export all metrics"
@@ -83,11 +82,10 @@ var brokerGroups = []group{
 	{"POP retries go to queue 0, and all queues of both retry topics are read", `retrieveMessageFromPopRetryTopicV1 useSeparateRetryQueue`},
 	{"POP has no separate log, and its metrics are always exported", `enablePopLog enablePopMetrics`},
 	{"the route is fetched for each assignment", `loadBalancePollNameServerInterval`},
-	{liteLater, `enableLiteEventMode enableLitePopLog liteEventCheckInterval liteEventFullDispatchDelayTime
-		liteEventFullDispatchDelayTimeForWildcardGroup liteLagCountMetricsEnable liteLagLatencyCollectEnable
-		liteLagLatencyMetricsEnable liteLagLatencyTopK liteSubscriptionCheckInterval liteSubscriptionCheckTimeoutMills
-		liteTtlCheckInterval maxLiteSubscriptionCount minLiteTTl maxClientEventCount`},
-	{"light message queues (LMQ) are not implemented", `enableLmq enableMultiDispatch maxLmqConsumeQueueNum enableLmqStats enableLmqQuota`},
+	{"lite topics are not assigned to clients in advance, so no event is dropped or repeated", `enableLiteEventMode liteEventCheckInterval
+		liteEventFullDispatchDelayTime liteEventFullDispatchDelayTimeForWildcardGroup maxClientEventCount`},
+	{"lag is always exported by parent topic, and no metric or log has an entry per LMQ", `enableLitePopLog liteLagCountMetricsEnable
+		liteLagLatencyCollectEnable liteLagLatencyMetricsEnable liteLagLatencyTopK enableLmqStats`},
 	{"access control is built in, has no cache and loads no Java classes", `authenticationProvider authenticationMetadataProvider
 		authenticationStrategy authorizationProvider authorizationMetadataProvider authorizationStrategy
 		aclCacheExpiredSecond aclCacheMaxNum aclCacheRefreshSecond userCacheExpiredSecond userCacheMaxNum userCacheRefreshSecond

@@ -24,7 +24,6 @@ var stateKeys = []struct {
 	{"popConsumerKVServiceEnable", "true", POP, "unacknowledged messages in RocksDB", ExportPOP},
 	{"timerRocksDBEnable", "true", RocksDB, "timers in RocksDB", DrainRocksDB},
 	{"transRocksDBEnable", "true", RocksDB, "open transactions in RocksDB", DrainRocksDB},
-	{"enableLmq", "true", LMQ, "light message queues, and every group's offsets in lmqConsumerOffset.json", "move LMQ clients to ordinary topics"},
 	{"messageStorePlugIn", "org.apache.rocketmq.tieredstore.TieredMessageStore", Tiered, "old messages outside the store", DrainTier},
 }
 

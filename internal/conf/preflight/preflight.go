@@ -17,7 +17,6 @@ const (
 	ACL         Feature = "ACL"
 	RocksDB     Feature = "RocksDB"
 	LMQ         Feature = "LMQ"
-	Lite        Feature = "lite topics"
 	Compaction  Feature = "compacted topics"
 	BatchQueues Feature = "batch ConsumeQueues"
 	DLedger     Feature = "DLedger"

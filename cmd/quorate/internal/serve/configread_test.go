@@ -282,9 +282,9 @@ func TestMissingProtectionStopsTheStartBeforeAnyFile(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, created, line)
 	}
-	code, r := lintFile(t, clitest.TextFile(t, "broker.conf", "aclEnable=false\nauthenticationEnabled=False\nenableLmq=false\n"))
+	code, r := lintFile(t, clitest.TextFile(t, "broker.conf", "aclEnable=false\nauthenticationEnabled=False\ntimerRocksDBEnable=false\n"))
 	require.Equal(t, cli.ExitOK, code, r.Problems)
-	code, stdout, _ := command(t, "upgrade", "advise", clitest.TextFile(t, "broker.conf", "enableDLegerCommitLog=true\nenableLmq=true # mqtt\n"))
+	code, stdout, _ := command(t, "upgrade", "advise", clitest.TextFile(t, "broker.conf", "enableDLegerCommitLog=true\ntimerRocksDBEnable=true # timers\n"))
 	require.Equal(t, cli.ExitFailed, code)
-	require.Regexp(t, `(?s)enableLmq=false.*enableDLegerCommitLog=false`, stdout)
+	require.Regexp(t, `(?s)timerRocksDBEnable=false.*enableDLegerCommitLog=false`, stdout)
 }

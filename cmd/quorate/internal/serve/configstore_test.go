@@ -100,7 +100,7 @@ func TestLintWarnsAboutAuthenticationWithoutUsers(t *testing.T) {
 func TestLintAgreesWithTheStartOnUnsupportedKeys(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	for _, line := range []string{"storeType=defaultRocksDB", "enableLmq=true # mqtt"} {
+	for _, line := range []string{"storeType=defaultRocksDB", "timerRocksDBEnable=true # timers"} {
 		lines := line + "\nbindAddress=127.0.0.1\nbrokerIP1=127.0.0.1\nlistenPort=0\nstorePathRootDir="
 		plain, released := filepath.ToSlash(t.TempDir()), filepath.ToSlash(storeWith(t, map[string]int64{"quorate-queue-ends": 0}))
 		for text, want := range map[string]int{

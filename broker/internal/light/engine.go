@@ -1,0 +1,191 @@
+// Package light serves LMQs and lite topics. Their state is in the store's index (internal/lightqueue), which the master changes by
+// appending records. In memory it keeps only who subscribes to what, and where a pop should look. See docs/adr/0036-lite-topics.md.
+package light
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/quota"
+	"github.com/quorate/quorate/broker/internal/staged"
+	"github.com/quorate/quorate/broker/meter"
+	"github.com/quorate/quorate/broker/offset"
+	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+	"github.com/quorate/quorate/store"
+)
+
+const (
+	// loadWaitMax is how long a request waits for a new master to load the subscriptions.
+	loadWaitMax = 10 * time.Second
+	loadPoll    = 2 * time.Millisecond
+	// upkeepPeriod is the interval of background work, and so the age of the offset commits that a crash loses.
+	upkeepPeriod = time.Second
+)
+
+var (
+	errLoading  = &write.Error{Stage: write.Authority, Err: errors.New("the master is still loading its lite subscriptions; retry")}
+	errEnded    = &write.Error{Stage: write.Authority, Err: errors.New("this broker is no longer master")}
+	errDisabled = protocol.Errorf(protocol.MessageIllegal,
+		"LMQs and lite topics are off on this broker; set enableLmq=true and enableMultiDispatch=true, and restart it")
+)
+
+// Deps are the parts of the broker that LMQs use.
+type Deps struct {
+	Host         netip.AddrPort
+	InvisibleMax time.Duration
+	Now          func() time.Time // the clock of store times
+
+	Store   *store.Store
+	Writer  *write.Pipeline
+	Role    write.Masterships
+	Topics  *topic.Table
+	Groups  *group.Table
+	Offsets *offset.Table
+	Meter   *meter.Table
+	Quotas  *quota.Table
+	// Pops reports whether POP keeps a group's position in a queue.
+	Pops func(group, topic string, queueID int32) bool
+	// Supported fails while a broker of the replica group could not take over LMQs.
+	Supported func() error
+	Logger    *slog.Logger
+}
+
+// Engine handles the LMQs of one broker. Safe for concurrent use.
+type Engine struct {
+	Deps
+
+	cfg     Config
+	live    atomic.Pointer[Reloadable]
+	index   *lightqueue.Index
+	started time.Time
+	current atomic.Pointer[term] // nil unless this broker is master and has loaded the subscriptions
+
+	acksMu sync.Mutex
+	acks   []ack // collected until the end of a connection's read
+
+	hold  hold
+	usage usageCache
+}
+
+// New starts nothing.
+func New(cfg Config, live Reloadable, deps Deps) *Engine {
+	e := &Engine{Deps: deps, cfg: cfg, index: deps.Store.LightQueues(), started: time.Now()}
+	e.Reload(live)
+	return e
+}
+
+// Reload replaces the keys that may change at run time.
+func (e *Engine) Reload(r Reloadable) { e.live.Store(&r) }
+
+// Routes lists the requests about lite topics. POP passes on those that it shares with them.
+func (e *Engine) Routes() []remoting.Route {
+	return []remoting.Route{
+		remoting.Handle(remoting.Data, onMaster(e, (*term).pop)),
+		remoting.Handle(remoting.Data, onMaster(e, (*term).control)),
+		remoting.Handle(remoting.Admin, onMaster(e, (*term).brokerInfo)),
+		remoting.Handle(remoting.Admin, onMaster(e, (*term).parentInfo)),
+		remoting.Handle(remoting.Admin, onMaster(e, (*term).topicInfo)),
+		remoting.Handle(remoting.Admin, onMaster(e, (*term).clientInfo)),
+		remoting.Handle(remoting.Admin, onMaster(e, (*term).groupInfo)),
+		remoting.Handle(remoting.Admin, onMaster(e, (*term).triggerDispatch)),
+	}
+}
+
+// Lead serves a term as master until ctx ends. It also runs while LMQs are off, because retention waits for its copies.
+func (e *Engine) Lead(ctx context.Context) error {
+	t := newTerm(e)
+	e.index.Listen(t.roster.arrived)
+	defer e.index.Listen(nil)
+	subscriptions, err := e.index.Subscriptions()
+	if err != nil {
+		return fmt.Errorf("load lite subscriptions: %w", err)
+	}
+	for i := range subscriptions {
+		t.roster.apply(&subscriptions[i])
+	}
+	t.warn(ctx, "cannot move RocketMQ's offsets of lite topics into the LMQ index; retrying", t.importOffsets())
+	e.current.Store(t)
+	var wg sync.WaitGroup
+	wg.Go(func() { t.runScans(ctx) })
+	for lapsed := time.Now(); lifecycle.Sleep(ctx, upkeepPeriod); {
+		t.warn(ctx, "cannot record consumer offsets of LMQs; retrying", t.flushCommits())
+		if time.Since(lapsed) >= e.live.Load().SubscriptionCheck {
+			lapsed = time.Now()
+			t.warn(ctx, "cannot remove the subscriptions of silent lite consumers; retrying", t.lapse())
+		}
+	}
+	wg.Wait()
+	e.current.Store(nil)
+	if err := t.flushCommits(); err != nil && staged.NotMaster(err) == nil {
+		e.Logger.Warn("cannot record the last consumer offsets of LMQs; their messages will be delivered again", "error", err)
+	}
+	t.close()
+	return nil
+}
+
+// loaded returns the master's term, waiting for it at its start.
+func (e *Engine) loaded(ctx context.Context) (*term, error) {
+	for waited := time.Duration(0); ; waited += loadPoll {
+		if _, err := e.Role.Current(); err != nil {
+			return nil, &write.Error{Stage: write.Authority, Err: err}
+		}
+		if t := e.current.Load(); t != nil {
+			return t, nil
+		}
+		if waited >= loadWaitMax || !lifecycle.Sleep(ctx, loadPoll) {
+			return nil, errLoading
+		}
+	}
+}
+
+func onMaster[H any](
+	e *Engine, serve func(*term, context.Context, remoting.Call[H]) (*remoting.Reply, error),
+) func(context.Context, remoting.Call[H]) (*remoting.Reply, error) {
+	return func(ctx context.Context, c remoting.Call[H]) (reply *remoting.Reply, err error) {
+		t, err := e.loaded(ctx)
+		if err == nil {
+			reply, err = serve(t, ctx, c)
+		}
+		if refusal := staged.NotMaster(err); refusal != nil {
+			return refusal, nil
+		}
+		return reply, busy(err)
+	}
+}
+
+// busy makes clients retry what a later read can serve.
+func busy(err error) error {
+	if errors.Is(err, lightqueue.ErrBehind) || errors.Is(err, lightqueue.ErrCorrupt) {
+		return protocol.Errorf(protocol.SystemBusy, "%v", lightqueue.ErrBehind)
+	}
+	return err
+}
+
+// warn logs the failure of background work, unless the end of the term explains it.
+func (e *Engine) warn(ctx context.Context, text string, err error) {
+	if err != nil && ctx.Err() == nil && staged.NotMaster(err) == nil {
+		e.Logger.Warn(text, "error", err) //nolint:sloglint // every caller passes a literal
+	}
+}
+
+// Usable returns why clients cannot use LMQs now, or nil.
+func (e *Engine) Usable() error {
+	if !e.cfg.Enabled || !e.cfg.MultiDispatch {
+		return errDisabled
+	}
+	return e.Supported()
+}
+
+func nowMillis() int64 { return time.Now().UnixMilli() }

@@ -1,0 +1,204 @@
+package light
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/broker/offset"
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/protocol"
+)
+
+const (
+	// commitsMax bounds the offset commits that wait for their record.
+	commitsMax = 200_000
+	// tidyPeriod is how often the table of consumer offsets is searched for LMQs.
+	tidyPeriod = 10 * time.Second
+)
+
+var errCommitsFull = protocol.Errorf(protocol.SystemBusy, "too many offset commits of LMQs wait to be stored; check that the broker can write")
+
+// commits are the offsets of pull consumers that are not appended yet.
+type commits struct {
+	mu      sync.Mutex
+	offsets map[place]int64
+}
+
+// Serves reports whether a name is that of an LMQ, rather than of a topic.
+func (e *Engine) Serves(name string) bool {
+	return names.IsLMQ(name) && e.cfg.Enabled && lightqueue.ValidName(name) && e.Topics.Get(name) == nil
+}
+
+// Committed returns a group's offset in an LMQ, or -1. The table of consumer offsets has those of POP, and those that RocketMQ stored.
+func (e *Engine) Committed(group, queue string) (int64, error) {
+	if t := e.current.Load(); t != nil {
+		t.commits.mu.Lock()
+		committed, waits := t.commits.offsets[place{queue, group}]
+		t.commits.mu.Unlock()
+		if waits {
+			return committed, nil
+		}
+	}
+	now, err := e.index.Progress(queue, group)
+	if err != nil || now.Mention > 0 && !e.Pops(group, queue, 0) {
+		return now.Position.Committed(), busy(err)
+	}
+	return e.Offsets.Query(group, queue, 0), nil
+}
+
+// Commit stores a pull consumer's offset within a second. It does no I/O.
+func (e *Engine) Commit(group, queue string, committed int64) error {
+	t := e.current.Load()
+	if t == nil {
+		return protocol.Errorf(protocol.ServiceNotAvailable, "only the master stores the offsets of LMQs; commit there")
+	}
+	if err := e.Supported(); err != nil || committed < 0 {
+		return err
+	}
+	t.commits.mu.Lock()
+	defer t.commits.mu.Unlock()
+	if len(t.commits.offsets) >= commitsMax {
+		return errCommitsFull
+	}
+	if t.commits.offsets == nil {
+		t.commits.offsets = map[place]int64{}
+	}
+	t.commits.offsets[place{queue, group}] = committed
+	return nil
+}
+
+// FlushCommits appends the offset commits that wait. It precedes a deletion, which they would otherwise outlive.
+func (e *Engine) FlushCommits() error {
+	if t := e.current.Load(); t != nil {
+		return t.flushCommits()
+	}
+	return nil
+}
+
+func (t *term) flushCommits() error {
+	defer t.flush()
+	return t.locked(func() error {
+		t.commits.mu.Lock()
+		waiting := maps.Clone(t.commits.offsets)
+		t.commits.mu.Unlock()
+		var changes []lightqueue.Change
+		for at, committed := range waiting {
+			now, err := t.index.Progress(at.queue, at.group)
+			if err != nil {
+				return err
+			}
+			// An offset beyond the end is that of a deleted queue, and the store leaves it out.
+			if now.Queue.End > 0 && (now.Mention == 0 || now.Position.Committed() != committed) {
+				changes = append(changes, setPosition(at.queue, at.group, lightqueue.Position{Next: committed}))
+			}
+		}
+		if err := t.write(changes); err != nil {
+			return err
+		}
+		t.commits.mu.Lock()
+		defer t.commits.mu.Unlock()
+		maps.DeleteFunc(t.commits.offsets, func(at place, committed int64) bool {
+			written, ok := waiting[at]
+			return ok && written == committed
+		})
+		if len(t.commits.offsets) == 0 { // a map never shrinks
+			t.commits.offsets = nil
+		}
+		return nil
+	})
+}
+
+// Move applies an operator's change of a group's offset in an LMQ. It reports whether the table of consumer offsets needs it too, for POP
+// or for the next pull.
+func (e *Engine) Move(ctx context.Context, m offset.Move) (table bool, err error) {
+	target, ok := m.Targets[0]
+	if !ok || e.Pops(m.Group, m.Topic, 0) {
+		return true, nil
+	}
+	t, err := e.loaded(ctx)
+	if err == nil {
+		err = e.Supported()
+	}
+	if err != nil {
+		return false, err
+	}
+	_, err = t.update(ctx, func() error {
+		t.commits.mu.Lock()
+		delete(t.commits.offsets, place{m.Topic, m.Group})
+		t.commits.mu.Unlock()
+		return t.write([]lightqueue.Change{setPosition(m.Topic, m.Group, lightqueue.Position{Next: target})})
+	})
+	_, unbound := e.bound(m.Group, "")
+	return unbound != nil, busy(err)
+}
+
+// EachOffset visits the offsets of the index until visit returns false.
+func (e *Engine) EachOffset(ctx context.Context, visit func(group, queue string, offset int64) bool) error {
+	if e.index.Stats().Entries == 0 {
+		return nil
+	}
+	return e.index.Scan(ctx, "", "", lightqueue.Visitor{
+		Head: func(string, lightqueue.Head) bool { return true },
+		Position: func(queue, group string, p lightqueue.Position, _ int64) bool {
+			return visit(group, queue, p.Committed())
+		},
+	})
+}
+
+// eachInTable visits the offsets of LMQs in the table of consumer offsets, except those that POP or a reset keeps there.
+func (e *Engine) eachInTable(visit func(group, queue string, committed int64, now *lightqueue.Progress)) (failed error) {
+	if e.index.Stats().Entries == 0 {
+		return nil
+	}
+	e.Offsets.Each(func(group, queue string, _ int32, committed int64) {
+		if !e.Serves(queue) || e.Pops(group, queue, 0) || e.Offsets.PendingReset(group, queue, 0) {
+			return
+		}
+		now, err := e.index.Progress(queue, group)
+		if err == nil {
+			visit(group, queue, committed, &now)
+		} else if !errors.Is(err, lightqueue.ErrBehind) {
+			failed = err
+		}
+	})
+	return failed
+}
+
+// importOffsets appends the offsets of lite topics that RocketMQ has stored, here or as this broker's master. That of a plain LMQ may be
+// a POP group's, and moves with its next commit.
+func (t *term) importOffsets() error {
+	defer t.flush()
+	return t.locked(func() error {
+		var changes []lightqueue.Change
+		err := t.eachInTable(func(group, queue string, committed int64, now *lightqueue.Progress) {
+			if _, _, lite := names.SplitLiteQueue(queue); lite && committed <= now.Queue.End && committed > now.Position.Next {
+				changes = append(changes, setPosition(queue, group, lightqueue.Position{Next: committed}))
+			}
+		})
+		return errors.Join(err, t.write(changes))
+	})
+}
+
+// Run removes from the table of consumer offsets what the index has taken over, in every role.
+func (e *Engine) Run(ctx context.Context) error {
+	for lifecycle.Sleep(ctx, tidyPeriod) {
+		var failed error
+		if t := e.current.Load(); t != nil {
+			failed = t.importOffsets()
+		}
+		durable := min(e.Store.Durable().Load(), e.Store.Confirmed().Load())
+		err := e.eachInTable(func(group, queue string, committed int64, now *lightqueue.Progress) {
+			_, _, lite := names.SplitLiteQueue(queue)
+			if taken := now.Mention > 0 && now.Position.Next >= committed || lite && committed == 0; taken && now.Mention <= durable {
+				e.Offsets.Remove(group, queue)
+			}
+		})
+		e.warn(ctx, "cannot move offsets of LMQs into the LMQ index; retrying", errors.Join(failed, err))
+	}
+	return nil
+}

@@ -1,0 +1,152 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"net/netip"
+
+	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/light"
+	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/offset"
+	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lightqueue/lmqoffsets"
+)
+
+// openLight precedes openPop.
+func (b *Broker) openLight(host netip.AddrPort) {
+	b.light = light.New(b.cfg.Light, b.cfg.Live.Light, light.Deps{
+		Host: host, InvisibleMax: b.cfg.Timer.DelayMax, Now: b.cfg.Store.Now, Store: b.store, Writer: b.pipeline, Role: b.role,
+		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Meter: b.meter, Quotas: b.quotas, Logger: b.component("lmq"),
+		Pops:      func(group, name string, id int32) bool { return b.popping.Pops(group, name, id) },
+		Supported: func() error { return b.groupSupports(feature.Light) },
+	})
+}
+
+// lightState needs no truncate: the store's index follows the log.
+func (b *Broker) lightState() derived {
+	d := derived{name: "LMQs"}
+	if l := b.light; l != nil {
+		d.run, d.lead, d.needed, d.reserve = l.Run, l.Lead, l.Needed, l.Reservation
+		d.release = func(ctx context.Context, end int64, forced bool) (int64, error) {
+			return 0, l.Release(ctx, end, forced)
+		}
+	}
+	return d
+}
+
+// readableTopics is the topic table as pulls see it, with LMQs.
+type readableTopics struct{ *topic.Table }
+
+func (t readableTopics) Lookup(name []byte) *topic.Config {
+	if c := t.Table.Lookup(name); c != nil {
+		return c
+	}
+	return t.Readable(string(name))
+}
+
+// pulledOffsets is the consumer offsets as pulls see them. Those of LMQs stay out of the table.
+type pulledOffsets struct {
+	*offset.Table
+	broker *Broker
+}
+
+func (p pulledOffsets) Query(group, name string, id int32) int64 {
+	if !p.broker.light.Serves(name) {
+		return p.Table.Query(group, name, id)
+	}
+	return p.broker.lightOffset(group, name)
+}
+
+func (p pulledOffsets) Commit(group, name string, id int32, committed int64) (movedBack int64) {
+	if !p.broker.light.Serves(name) {
+		return p.Table.Commit(group, name, id, committed)
+	}
+	if err := p.broker.light.Commit(group, name, committed); err != nil {
+		p.broker.logger.Warn("cannot store the offset that came with a pull of an LMQ", "consumer_group", group, "error", err)
+	}
+	return 0
+}
+
+func (p pulledOffsets) CommitPull(group, name string, id int32, next int64) {
+	if !p.broker.light.Serves(name) {
+		p.Table.CommitPull(group, name, id, next)
+	}
+}
+
+// lightOffset is for callers that cannot handle an error.
+func (b *Broker) lightOffset(group, name string) int64 {
+	committed, err := b.light.Committed(group, name)
+	if err != nil {
+		b.logger.Warn("cannot read a consumer offset of an LMQ", "consumer_group", group, "error", err)
+		return -1
+	}
+	return committed
+}
+
+// reportedOffsets is the consumer offsets as mqadmin sees them.
+type reportedOffsets struct {
+	pop.Lag
+	broker *Broker
+}
+
+func (p reportedOffsets) Query(group, name string, id int32) int64 {
+	if !p.broker.light.Serves(name) || p.Engine.Pops(group, name, id) {
+		return p.Lag.Query(group, name, id)
+	}
+	return p.broker.lightOffset(group, name)
+}
+
+// cursors implements offset.Cursors.
+type cursors struct{ *Broker }
+
+func (b cursors) Move(ctx context.Context, m offset.Move) error {
+	if b.light.Serves(m.Topic) {
+		if table, err := b.light.Move(ctx, m); !table || err != nil {
+			return err
+		}
+	}
+	return b.popping.Move(ctx, m)
+}
+
+// importLMQOffsets moves lmqConsumerOffset.json into the consumer offsets. If RocketMQ ran last, it ignored consumerOffset.json. Otherwise
+// the file is an export or was ignored, and moves no group back.
+func (b *Broker) importLMQOffsets() error {
+	content, err := b.store.ReadConfigFile(lmqoffsets.Name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	file, err := lmqoffsets.Parse(lmqoffsets.Name, content)
+	if err != nil {
+		return err
+	}
+	if b.store.WasForeign() {
+		b.offsets.Each(func(group, name string, _ int32, _ int64) { b.offsets.Remove(group, name) })
+	}
+	if content, err = fastjson.Marshal(offset.Content{OffsetTable: file.All()}); err != nil {
+		return err
+	}
+	leftOut, err := b.offsets.Adopt(content, true)
+	for key, cause := range leftOut {
+		b.logger.Warn("skipping a consumer offset of "+lmqoffsets.Name, "key", key, "error", cause)
+	}
+	if err = cmp.Or(err, b.offsets.Begin()); err != nil {
+		return err
+	}
+	if err := b.offsets.Load(); err != nil { // the file is no longer missing
+		return err
+	}
+	return b.store.RemoveConfigFile(lmqoffsets.Name)
+}
+
+// lightBacklogs is ops.Handlers.LiteLags.
+func (b *Broker) lightBacklogs(ctx context.Context) ([]light.Lag, error) {
+	usage, err := b.light.Usage(ctx)
+	return usage.Lags, err
+}

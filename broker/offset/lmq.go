@@ -1,0 +1,53 @@
+package offset
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/broker/internal/paging"
+)
+
+// LMQs keeps the consumer offsets of LMQs, which are too many for the table.
+type LMQs interface {
+	// Serves reports whether a name is that of an LMQ.
+	Serves(name string) bool
+	// Committed returns -1 if the group has no offset.
+	Committed(group, queue string) (int64, error)
+	Commit(group, queue string, offset int64) error
+	EachOffset(ctx context.Context, visit func(group, queue string, offset int64) bool) error
+}
+
+func (h *Handlers) isLMQ(name string) bool { return h.LMQs != nil && h.LMQs.Serves(name) }
+
+func (h *Handlers) committed(group, topic string, queueID int32) (int64, error) {
+	if h.isLMQ(topic) && queueID == 0 {
+		return h.LMQs.Committed(group, topic)
+	}
+	return h.Table.Query(group, topic, queueID), nil
+}
+
+// addLMQs gives a RocketMQ replica as many offsets of LMQs as fit in a page. Ours derive them from the CommitLog.
+func (h *Handlers) addLMQs(ctx context.Context, c *Content) error {
+	if h.LMQs == nil {
+		return nil
+	}
+	const entryBytes = 32
+	size := 0
+	return h.LMQs.EachOffset(ctx, func(group, queue string, offset int64) bool {
+		key := queue + "@" + group
+		if _, popped := c.OffsetTable[key]; !popped {
+			c.OffsetTable[key] = map[int32]int64{0: offset}
+		}
+		size += len(key) + entryBytes
+		return size < paging.PageBytesMax
+	})
+}
+
+// Remove forgets a group's offsets on a topic.
+func (t *Table) Remove(group, topic string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if delete(t.progress[topic], group); len(t.progress[topic]) == 0 {
+		delete(t.progress, topic)
+	}
+	t.changes.Add(1)
+}
