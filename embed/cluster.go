@@ -61,6 +61,7 @@ func Cluster(dir string, brokers int) Config {
 				"totalReplicas": strconv.Itoa(brokers), "slaveReadEnable": "true",
 				"haMaxTimeSlaveNotCatchup": "3000", "haSendHeartbeatInterval": "1000", "slaveTimeout": "1500", "haHousekeepingInterval": "3000",
 				"checkSyncStateSetPeriod": "1000", "enablePropertyFilter": "true", "recallMessageEnable": "true",
+				"enableLmq": "true", "enableMultiDispatch": "true",
 			},
 		})
 	}

@@ -102,6 +102,7 @@ type Broker struct {
 func Standalone(dir string) Config {
 	b := Broker{Name: "broker-a", Port: 10911, Dir: dir, Memory: dir == "", MetricsPort: 5557, Settings: map[string]string{
 		"flushDiskType": "SYNC_FLUSH", "enablePropertyFilter": "true", "recallMessageEnable": "true",
+		"enableLmq": "true", "enableMultiDispatch": "true",
 	}}
 	b.GRPC.Enabled = true
 	return Config{NameServers: []NameServer{{Port: 9876, Dir: dir}}, Brokers: []Broker{b}}

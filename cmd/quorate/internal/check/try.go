@@ -98,7 +98,7 @@ func (t *trial) all(ctx context.Context, to cli.Target) error {
 	done := make(chan error, 1)
 	go func() { done <- consumer.Run(consumerCtx) }()
 	producer := t.client.NewProducer(client.ProducerConfig{Group: tryGroup})
-	for _, step := range []func(context.Context, *client.Producer, []client.Queue) error{t.order, t.delay, t.transaction, t.timer, t.sql, t.pop, t.priority} {
+	for _, step := range []func(context.Context, *client.Producer, []client.Queue) error{t.order, t.delay, t.transaction, t.timer, t.sql, t.pop, t.priority, t.lite} {
 		if err = step(ctx, producer, queues); err != nil {
 			break
 		}

@@ -125,7 +125,7 @@ func (t *trial) lite(ctx context.Context, p *client.Producer, queues []client.Qu
 
 // prepareLite creates the parent and its group, unless a broker has LMQ disabled. RocketMQ would then accept sends and deliver none.
 func (t *trial) prepareLite(ctx context.Context) error {
-	return cli.WithAdmin(t.cmd, func(ctx context.Context, a *admin.Client) error {
+	err := cli.WithAdmin(t.cmd, func(ctx context.Context, a *admin.Client) error {
 		addrs, err := a.Masters(ctx, "")
 		if err != nil {
 			return err
@@ -139,11 +139,12 @@ func (t *trial) prepareLite(ctx context.Context) error {
 				return protocol.Errorf(protocol.RequestCodeNotSupported, "brokers need enableLmq=true and enableMultiDispatch=true")
 			}
 		}
-		if err := t.createTopic(ctx, tryLite, "+message.type="+names.LiteMessageType, "+"+names.LiteExpiry+"=60"); err != nil {
-			return err
-		}
 		g := admin.NewGroup(tryLite)
 		g.Attributes["+"+names.LiteBindTopic] = tryLite
 		return a.EachMaster(ctx, "", func(addr string) error { return a.PutGroup(ctx, addr, g) })
 	})
+	if err != nil {
+		return err
+	}
+	return t.createTopic(ctx, tryLite, "+message.type="+names.LiteMessageType, "+"+names.LiteExpiry+"=60")
 }

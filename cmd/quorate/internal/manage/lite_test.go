@@ -33,3 +33,25 @@ func TestSenselessTypeFlagsAreRefused(t *testing.T) {
 		require.Equal(t, "usage", c.Failure(words)["kind"], words)
 	}
 }
+
+func TestLiteCommands(t *testing.T) {
+	c := newSession(t, quoratetest.Start(t))
+	_, _, warnings := c.Run("group create early --lite chat --exclusive --wildcard")
+	require.Contains(t, warnings, "quorate topic create chat --type lite")
+	require.Contains(t, warnings, "only one of --wildcard and --exclusive")
+	c.OK("topic create chat --type lite --lite-expiry 2h")
+	c.OK("group create agents --lite chat --wildcard")
+	c.Await(cli.ExitOK, "topic show chat", "lite.topic.expiration=120")
+	for _, words := range []string{"other --lite bob", "one --lite ann", "two --lite ann"} {
+		c.OK("msg send chat " + words)
+	}
+	c.OK("msg tail chat --lite ann --from start -c 2")
+	second := c.Object("msg tail chat --lite ann --offset 1 -c 1")
+	require.Subset(t, second, cli.Fields{"body_text": "two", "offset": 1.0, "topic": "chat"})
+
+	require.Contains(t, c.OK("msg consume chat --lite ann --group agents -c 1"), "lite=ann  one")
+	c.Await(cli.ExitOK, "group lag agents -o json", `"ann"`)
+	require.Contains(t, c.OK("msg consume chat --lite ann --group agents -c 1"), "lite=ann  two")
+	c.OK("group update agents --wildcard=false")
+	require.NotContains(t, c.OK("group config agents"), "wildcard")
+}
