@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -54,22 +55,27 @@ runpy.run_path(sys.argv[0], run_name="__main__")`
 
 // quickstart is the gRPC example of a language. It takes the endpoint as a further argument.
 func quickstart(t *testing.T, language string) process.Spec {
+	return grpcExample(t, language, "quickstart")
+}
+
+// grpcExample is quickstart for the example with a name.
+func grpcExample(t *testing.T, language, name string) process.Spec {
 	home, source := t.TempDir(), "../../examples/"+language
 	spec := process.Spec{Name: language, Env: map[string]string{"HOME": home}}
 	switch language {
 	case "go":
 		spec.Path = filepath.Join(home, "grpc")
-		_, err := process.Run(exec.CommandContext(t.Context(), "go", "build", "-C", source, "-ldflags=-s", "-o", spec.Path, "./grpc"))
+		_, err := process.Run(exec.CommandContext(t.Context(), "go", "build", "-C", source, "-ldflags=-s", "-o", spec.Path, "./"+strings.Replace(name, "quickstart", "grpc", 1)))
 		require.NoError(t, err)
 	case "java":
-		return javaSDK(t, source+"/grpc/Quickstart.java")
+		return javaSDK(t, source+"/grpc/"+strings.ToUpper(name[:1])+name[1:]+".java")
 	case "node":
 		dir := installSDK(t, []string{source + "/package.json", source + "/package-lock.json"}, "npm", "ci", "--ignore-scripts", "--no-audit")
-		spec.Path, spec.Args, spec.Env["NODE_PATH"] = "node", []string{source + "/quickstart.js"}, dir+"/node_modules"
+		spec.Path, spec.Args, spec.Env["NODE_PATH"] = "node", []string{source + "/" + name + ".js"}, dir+"/node_modules"
 	case "python":
 		dir := installSDK(t, []string{source + "/requirements.txt", "testdata/python-constraints.txt"}, "python3", "-m", "pip", "install",
 			"-q", "--no-compile", "--disable-pip-version-check", "--target", "lib", "-r", "requirements.txt", "-c", "python-constraints.txt")
-		spec.Path, spec.Args, spec.Env["PYTHONPATH"] = "python3", []string{"-u", "-c", offlinePython, source + "/quickstart.py"}, dir+"/lib"
+		spec.Path, spec.Args, spec.Env["PYTHONPATH"] = "python3", []string{"-u", "-c", offlinePython, source + "/" + name + ".py"}, dir+"/lib"
 	}
 	return spec
 }

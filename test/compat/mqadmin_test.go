@@ -139,15 +139,15 @@ var adminLeftOut = map[string]string{
 	"queryMsgTraceById":                "needs a tracing client; TestJavaTraceAndDeadLetterResend runs it",
 	"updateStaticTopic":                "run by TestStaticTopicMovesUnderJavaClients", "remappingStaticTopic": "run by TestStaticTopicMovesUnderJavaClients",
 	"switchTimerEngine": "no RocksDB here",
-	"getBrokerLiteInfo": later("lite topics"), "getParentTopicInfo": later("lite topics"), "getLiteTopicInfo": later("lite topics"),
-	"getLiteClientInfo": later("lite topics"), "getLiteGroupInfo": later("lite topics"), "triggerLiteDispatch": later("lite topics"),
+	"getBrokerLiteInfo": withLite, "getParentTopicInfo": withLite, "getLiteTopicInfo": withLite,
+	"getLiteClientInfo": withLite, "getLiteGroupInfo": withLite, "triggerLiteDispatch": withLite,
 }
 
 const underControllers = "run by TestJavaBrokersUnderOurControllers"
 
 const withCredentials = "run in TestSecuredClusterServesUnchangedClients"
 
-func later(what string) string { return "comes with " + what }
+const withLite = "run by TestMQAdminLiteCommands"
 
 // adminScene is what the commands meet: a topic with ten messages of known ids, a group that has consumed them and is
 // connected, a group that is not, and a producer.
