@@ -75,6 +75,8 @@ broker:
     flushDiskType: SYNC_FLUSH
     enablePropertyFilter: true
     recallMessageEnable: true
+    enableLmq: true
+    enableMultiDispatch: true
 
 proxy:
   # Stateless proxies behind one Service, which hide failovers from clients. 0 deploys none.
