@@ -80,6 +80,9 @@ func (a *Assigner) query(ctx context.Context, c remoting.Call[protocol.QueryAssi
 	if !set && !isRetry(r.Topic) {
 		mode.Mode, mode.PopShareQueueNum = cfg.DefaultMode, cfg.DefaultShare
 	}
+	if err := a.Engine.refuseStatic(r.Topic); err != nil {
+		return nil, err
+	}
 	queues, err := a.readableQueues(ctx, r.Topic)
 	if err != nil {
 		return nil, err
@@ -142,9 +145,6 @@ func assign(queues []protocol.MessageQueue, index, consumers int, strategy strin
 
 // readableQueues lists the topic's queues on all brokers, sorted.
 func (a *Assigner) readableQueues(ctx context.Context, name string) (queues []protocol.MessageQueue, err error) {
-	if err := a.Engine.refuseStatic(name); err != nil {
-		return nil, err
-	}
 	brokers, err := a.route(ctx, name)
 	slices.SortFunc(brokers, func(x, y protocol.QueueData) int { return cmp.Compare(x.BrokerName, y.BrokerName) })
 	for _, b := range brokers {
