@@ -20,9 +20,9 @@ type Content struct {
 	OffsetTable map[string]map[int32]int64 `json:"offsetTable"`
 	// PendingResets, a Quorate extension, are server-side resets that no consumer has pulled yet. Without them a consumer
 	// that outlives a restart or failover would commit over the reset.
-	PendingResets map[string]map[int32]int64 `json:"pendingResets,omitempty"`
+	PendingResets map[string]map[int32]int64 `json:"pendingResets,omitempty" keys:"quoted"`
 	// Resent, a Quorate extension, are the dead letters that were resent after the offset with the same key.
-	Resent map[string]map[int32][]protocol.OffsetRange `json:"resent,omitempty"`
+	Resent map[string]map[int32][]protocol.OffsetRange `json:"resent,omitempty" keys:"quoted"`
 }
 
 // Content returns a snapshot of all committed offsets.

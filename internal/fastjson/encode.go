@@ -142,7 +142,10 @@ func (e *encoder) structValue(v reflect.Value, depth int) error {
 		l.element()
 		e.str(f.name)
 		e.out = append(e.out, ':')
-		if err := e.value(x, depth+1); err != nil {
+		quoted := e.quoteInts
+		e.quoteInts = quoted || f.quoteKeys
+		err := e.value(x, depth+1)
+		if e.quoteInts = quoted; err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@
 // are), a key met twice holds what came last, and scalars convert as fastjson converts them: "5" is an integer where one
 // is wanted, 5 a string. Unknown fields are skipped; null leaves the Go value as it is.
 // A string field with the tag `enum:"A,B"` stands for a Java enum: its ordinals, and its names in any case, are read as the names.
+// The integer keys in a field with the tag `keys:"quoted"` are always quoted: RocketMQ 5.5.0 cannot skip an unknown field that has others.
 package fastjson
 
 import (

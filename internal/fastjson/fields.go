@@ -13,6 +13,7 @@ type field struct {
 	name      string
 	index     []int
 	omitEmpty bool
+	quoteKeys bool
 	enum      []string // the constants of a Java enum, by ordinal
 }
 
@@ -93,7 +94,7 @@ func (f *structFields) collect(t reflect.Type, path []int) {
 		if name == "" {
 			name = sf.Name
 		}
-		x := field{name: name, index: index, omitEmpty: options == "omitempty"}
+		x := field{name: name, index: index, omitEmpty: options == "omitempty", quoteKeys: sf.Tag.Get("keys") == "quoted"}
 		if constants, ok := sf.Tag.Lookup("enum"); ok && sf.Type.Kind() == reflect.String {
 			x.enum = strings.Split(constants, ",")
 		}
