@@ -110,7 +110,7 @@ func TestUnsupportedStateIsRefusedWithoutChanges(t *testing.T) {
 		"rocksdb-single": {"config/metadata", "consumequeue/"},
 		"rocksdb-v2":     {"configManagerVersion=v2"},
 		"rocksdb-state":  {"kvStore", "rocksdbstore"},
-		"topics":         {`"%LMQ%a"`, "lmqConsumerOffset.json", `"Compacted"`},
+		"topics":         {`"%LMQ%a"`, "lmqConsumerOffset.json", `"Compacted"`, `"Batched"`},
 		"dledger":        {"dledger-n0"},
 	} {
 		t.Run(name, func(t *testing.T) { copyJavaStore(t, name).requireFindings(want...) })

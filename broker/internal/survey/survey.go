@@ -110,7 +110,7 @@ func (s *survey) inspect() error {
 	}
 	s.lightQueues()
 	return errors.Join(err, s.lightQueueOffsets(), s.databases(), s.dledger(), s.topicKinds(), s.staticTopics(), s.tieredFiles(),
-		s.relocated("storePathEpochFile", "epochFileCheckpoint"), s.relocated("storePathBrokerIdentity", "brokerIdentity"))
+		s.batchQueues(), s.relocated("storePathEpochFile", "epochFileCheckpoint"), s.relocated("storePathBrokerIdentity", "brokerIdentity"))
 }
 
 func (s *survey) report(feature preflight.Feature, found, remedy string) {

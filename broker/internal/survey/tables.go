@@ -84,6 +84,21 @@ func (s *survey) topicKinds() error {
 	return err
 }
 
+// batchQueues refuses RocketMQ's BatchCQ topics that have messages: their records hold inner batches, which Quorate cannot index.
+func (s *survey) batchQueues() error {
+	entries, err := s.list("batchconsumequeue")
+	var topics []string
+	for _, e := range entries {
+		if e.Dir {
+			topics = append(topics, e.Name)
+		}
+	}
+	if len(topics) > 0 {
+		s.report(preflight.BatchQueues, "batchconsumequeue/ holds queues of "+examples(topics), replaceTopics)
+	}
+	return err
+}
+
 // staticTopics refuses a damaged file of mappings, without which logical queues would be taken for physical ones.
 func (s *survey) staticTopics() error {
 	var file struct {
