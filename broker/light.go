@@ -134,7 +134,7 @@ func (b *Broker) importLMQOffsets() error {
 	}
 	leftOut, err := b.offsets.Adopt(content, true)
 	for key, cause := range leftOut {
-		b.logger.Warn("skipping a consumer offset of "+lmqoffsets.Name, "key", key, "error", cause)
+		b.logger.Warn("skipping a consumer offset", "file", lmqoffsets.Name, "key", key, "error", cause)
 	}
 	if err = cmp.Or(err, b.offsets.Begin()); err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/internal/lightqueue/sorted"
 )
@@ -175,7 +176,7 @@ func decodeHead(value []byte) (Head, error) {
 	}
 	d := decoder{rest: value}
 	h := Head{Mention: d.number(), End: d.number(), StoredAt: d.number(), DeletedAt: d.number(), first: d.number(), firstAt: d.number()}
-	h.tail = d.rest[:len(d.rest):len(d.rest)]
+	h.tail = slices.Clip(d.rest)
 	d.bad = d.bad || h.first > h.End || int64(len(h.tail)) != (h.End-h.tailFrom())*EntrySize
 	return h, d.err("queue head")
 }

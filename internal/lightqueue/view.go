@@ -110,8 +110,8 @@ func (v view) count(at int64, parent string, more int64) error {
 // apply carries out a record. What is invalid in it is reported to skipped, and changes nothing.
 func (v view) apply(r *message.Record, tagsCode int64, skipped func(error)) (err error) {
 	at := r.PhysicalOffset + int64(r.Size)
-	switch topic := string(r.Topic); {
-	case topic == Topic:
+	switch topic := string(r.Topic); topic {
+	case Topic:
 		if v.changes, err = decodeChanges(v.changes[:0], r.Body); err != nil {
 			skipped(err)
 			return nil
@@ -120,7 +120,7 @@ func (v view) apply(r *message.Record, tagsCode int64, skipped func(error)) (err
 			return v.count(at, "", 0)
 		}
 		return v.applyChanges(at, v.changes)
-	case topic == names.Deletions:
+	case names.Deletions:
 		var d deletion
 		if err := json.Unmarshal(r.Body, &d); err != nil {
 			skipped(fmt.Errorf("deletion record is invalid: %w", err))

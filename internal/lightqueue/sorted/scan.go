@@ -128,11 +128,11 @@ func (t *Table) Merge(ctx context.Context, newSieve func() Sieve) error {
 // due returns the oldest run of the next merge, which takes all later ones. It is the first that its successors outweigh.
 func due(runs []*run) int {
 	first, later := len(runs), int64(0)
-	for i := len(runs) - 1; i >= 0; i-- {
-		if len(runs)-i >= mergeWidth && runs[i].size <= later/(mergeWidth-2) {
+	for i, run := range slices.Backward(runs) {
+		if len(runs)-i >= mergeWidth && run.size <= later/(mergeWidth-2) {
 			first = i
 		}
-		later += runs[i].size
+		later += run.size
 	}
 	if len(runs) > runsMax {
 		return min(first, runsMax/2)
