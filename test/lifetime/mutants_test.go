@@ -36,7 +36,10 @@ var mutants = map[string]edit{
 	"open orderly message":    {"broker/internal/pop/orderly.go", "}); count <= 0 {", "}); count <= batchMax {"},
 	"refused orderly pop":     {"broker/internal/pop/orderly.go", "d.VisibleAt, d.Suspend = popTime, true", "d.Suspend = false"},
 
-	"copy of static mappings":   {"broker/topic/static.go", "return c, c.Mapping.Validate()", "return c.withoutMapping(), nil"},
+	"copy of static mappings": {"broker/topic/static.go", "return c, c.Mapping.Validate()", "return c.withoutMapping(), nil"},
+	"copy of lite positions":  {lightScanFile, "return take(Change{Kind: SetPosition,", "return true || take(Change{Kind: SetPosition,"},
+	"copy of lite heads":      {lightScanFile, "return take(Change{Kind: SetEnd,", "return true || take(Change{Kind: SetEnd,"},
+
 	"copy of quotas":            {"broker/tables.go", `{Name: "quotas", Request: &protocol.ListQuotasRequest{}, Optional: true, Table: b.quotas},`, ""},
 	"replicated quota change":   {"broker/internal/quota/handlers.go", "return old, changed, h.Group.Tell(ctx)", "return old, changed, nil"},
 	"copy of the scaling state": {"broker/internal/scaling/keeper.go", "return nil, k.commit(&status.State)", "return nil, nil"},
@@ -57,8 +60,9 @@ var growingMutants = map[string]edit{
 }
 
 const (
-	catalogFile = "broker/internal/tier/catalog.go"
-	sweepFile   = "broker/internal/tier/sweep.go"
+	lightScanFile = "internal/lightqueue/scan.go"
+	catalogFile   = "broker/internal/tier/catalog.go"
+	sweepFile     = "broker/internal/tier/sweep.go"
 )
 
 // bucketMutants need a bucket. Some undo several safeguards that stand in for each other.
