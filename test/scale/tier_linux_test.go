@@ -22,7 +22,7 @@ import (
 
 // The benchmarks of backup and archive drive real processes. Give each a -benchtime in passes; docs/benchmarks.md has the commands.
 
-var baseline = flag.String("baseline", "", "another quorate `binary`, for BenchmarkTierOff")
+var baseline = flag.String("baseline", "", "another quorate `binary`, for BenchmarkTierOff and BenchmarkLiteUnused")
 
 // eager keeps the wait for the last upload short.
 var eager = settings{"tieredStoreBackupIntervalMillis": "200"}

@@ -194,12 +194,14 @@ func (m *measured) usage() process.Usage {
 }
 
 // peakRSS is the most resident memory since the start, in MiB.
-func (m *measured) peakRSS() (peak float64) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", m.PID()))
-	require.NoError(m.b, err)
+func (m *measured) peakRSS() float64 { return peakRSSOf(m.b, m.PID()) }
+
+func peakRSSOf(b *testing.B, pid int) (peak float64) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	require.NoError(b, err)
 	_, rest, _ := strings.Cut(string(status), "VmHWM:")
 	_, err = fmt.Sscan(rest, &peak)
-	require.NoError(m.b, err)
+	require.NoError(b, err)
 	return peak / 1024
 }
 
