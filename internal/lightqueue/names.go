@@ -30,7 +30,9 @@ func hasZero(s string) bool { return strings.IndexByte(s, 0) >= 0 }
 
 // Concerns reports whether the index must see a record. It is cheap, and may be true for one that changes nothing.
 func Concerns[T ~string | ~[]byte](topic T, p message.Properties) bool {
-	return bytes.Contains(p, propertyPrefix) || string(topic) == Topic || string(topic) == names.Deletions
+	// The search is fastest for a first byte that does not occur. Most messages have an I in UNIQ_KEY and WAIT, but no M.
+	named := bytes.Contains(p, propertyPrefix[len("INNER_"):]) && bytes.Contains(p, propertyPrefix)
+	return named || string(topic) == Topic || string(topic) == names.Deletions
 }
 
 // dispatches is false for topics whose messages wait for delivery or were delivered before. A dead letter would otherwise return to
