@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -129,25 +130,28 @@ func BenchmarkLiteIdle(b *testing.B) {
 }
 
 // BenchmarkLiteUnused compares the CPU of ordinary sends and pulls with that of another build. Without -baseline, it shows the noise.
+// Two processes of one build differ by several percent for as long as they run, so each pass starts new ones.
 func BenchmarkLiteUnused(b *testing.B) {
 	binary := build(b)
-	brokers := []*measured{startMeasured(b, cmp.Or(*baseline, binary)), startMeasured(b, binary)}
+	binaries := []string{cmp.Or(*baseline, binary), binary}
 	l := load{topic: "T", queues: 4, messages: 30_000}
-	var sends, pulls [2]time.Duration
-	for pass := -1; pass < b.N; pass++ {
+	var sendRatios, pullRatios []float64
+	for pass := range b.N {
+		var sends, pulls [2]float64
 		for _, i := range []int{pass & 1, 1 - pass&1} {
-			m := brokers[i]
+			m := startMeasured(b, binaries[i])
 			before := m.usage().CPU
 			m.produce(l)
 			sent := m.usage().CPU
-			for range 4 {
+			for range 8 {
 				m.read(l)
 			}
-			if pass >= 0 {
-				sends[i], pulls[i] = sends[i]+sent-before, pulls[i]+m.usage().CPU-sent
-			}
+			sends[i], pulls[i] = float64(sent-before), float64(m.usage().CPU-sent)
+			m.Kill()
+			require.NoError(b, os.RemoveAll(m.Data))
 		}
+		sendRatios, pullRatios = append(sendRatios, sends[1]/sends[0]), append(pullRatios, pulls[1]/pulls[0])
 	}
-	b.ReportMetric(float64(sends[1])/float64(sends[0]), "send-ratio")
-	b.ReportMetric(float64(pulls[1])/float64(pulls[0]), "pull-ratio")
+	b.ReportMetric(median(sendRatios), "send-ratio")
+	b.ReportMetric(median(pullRatios), "pull-ratio")
 }
