@@ -1,11 +1,13 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
+	"sort"
 
 	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/lightqueue/sorted"
@@ -52,6 +54,21 @@ func (q *lightReader) Read(offset int64, n int, into *consumequeue.Units) error 
 	entries, err := q.AppendEntries(nil, offset, n)
 	*into = consumequeue.UnitsOf(entries)
 	return err
+}
+
+// lightFrom is QueueFrom for an LMQ.
+func (s *Store) lightFrom(topic string, physical int64) (int64, error) {
+	q, err := s.reader(topic, 0)
+	if q == nil {
+		return 0, err
+	}
+	var units consumequeue.Units
+	low, high := q.Bounds()
+	before := sort.Search(int(high-low), func(i int) bool {
+		err = cmp.Or(err, q.Read(low+int64(i), 1, &units))
+		return units.Len() > 0 && units.At(0).PhysicalOffset >= physical
+	})
+	return low + int64(before), err
 }
 
 // appendLight is an append of messages that concern the LMQ index. write appends the copies that it is given.

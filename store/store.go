@@ -248,6 +248,9 @@ func (s *Store) QueueArrived(topic string, queueID int32) *watermark.Watermark {
 
 // QueueFrom is the first offset of a queue whose message lies at physical or behind it, or the queue's end.
 func (s *Store) QueueFrom(topic string, queueID int32, physical int64) (int64, error) {
+	if s.isLight(topic, queueID) {
+		return s.lightFrom(topic, physical)
+	}
 	q := s.queues.Lookup(topic, queueID)
 	if q == nil {
 		return 0, nil

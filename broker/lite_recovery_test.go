@@ -1,0 +1,67 @@
+package broker_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/testkit/poptest"
+	"github.com/quorate/quorate/protocol"
+)
+
+const poppedLMQ = "%LMQ%popped"
+
+func (n *node) sendLMQ(queue string, bodies ...string) {
+	n.Helper()
+	for _, body := range bodies {
+		n.send("T", body, map[string]string{names.DispatchProperty: queue})
+	}
+	n.awaitDispatch()
+}
+
+// popLMQ requires one pop of poppedLMQ to deliver these bodies, and returns them with the handles that RocketMQ's client builds.
+func (n *node) popLMQ(invisible time.Duration, want ...string) (popper, []poptest.Message) {
+	n.Helper()
+	p := n.popper("g")
+	p.Topic = poppedLMQ
+	popped, err := p.Pop(32, invisible, 0)
+	require.NoError(n, err)
+	require.Equal(n, want, poptest.Bodies(popped))
+	for i := range popped {
+		popped[i].RealTopic = poppedLMQ
+	}
+	return p, popped
+}
+
+func TestPoppedLMQMessageSurvivesARestart(t *testing.T) {
+	onLite(t, func(n *node) {
+		n.createTopic("T", 1)
+		n.sendLMQ(poppedLMQ, "m0", "m1")
+		p, popped := n.popLMQ(time.Minute, "m0", "m1")
+		p.ack(popped[1])
+		time.Sleep(20 * time.Second) // the consumer offset is saved
+		n.restart()
+		p.none()
+		time.Sleep(time.Minute)
+		p.ack(p.take("m0")...)
+		p.none()
+	})
+}
+
+func TestPoppedLMQRestartsAfterItsDeletion(t *testing.T) {
+	onLite(t, func(n *node) {
+		n.createTopic("T", 1)
+		n.sendLMQ(poppedLMQ, "m0", "m1")
+		p, _ := n.popLMQ(time.Minute, "m0", "m1")
+		n.must(&protocol.DeleteTopicRequest{Topic: poppedLMQ}, nil, nil)
+		n.sendLMQ(poppedLMQ, "n0", "n1", "n2")
+		n.restart()
+		n.popLMQ(time.Minute, "n0", "n1", "n2")
+		n.restart()
+		time.Sleep(2 * time.Minute)
+		p.ack(p.take("n0", "n1", "n2")...)
+		p.none()
+	})
+}
