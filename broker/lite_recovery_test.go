@@ -1,6 +1,8 @@
 package broker_test
 
 import (
+	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -64,4 +66,37 @@ func TestPoppedLMQRestartsAfterItsDeletion(t *testing.T) {
 		p.ack(p.take("n0", "n1", "n2")...)
 		p.none()
 	})
+}
+
+// It runs on real time, because the rebuild holds mutexes.
+func TestPoppedLMQMessageSurvivesARebuildOfTheIndex(t *testing.T) {
+	cfg, disk := onCrashable(t)
+	withLMQs(&cfg)
+	n := start(t, cfg)
+	n.createTopic("T", 1)
+	n.sendLMQ("%LMQ%other", "x")
+	n.restart()
+	n.sendLMQ(poppedLMQ, "m0")
+	p, _ := n.popLMQ(time.Second, "m0")
+
+	dir := cfg.Store.RootDir + "/lmq"
+	runs, err := disk.ReadDir(dir)
+	require.NoError(t, err)
+	for _, r := range runs {
+		f, err := disk.Open(dir + "/" + r.Name)
+		require.NoError(t, err)
+		_, err = f.WriteAt([]byte("damage"), 0)
+		require.NoError(t, errors.Join(err, f.Close()))
+	}
+	rebuilding := make(chan struct{})
+	disk.SetStall(func(kind, name string) <-chan struct{} {
+		if kind == "read" && strings.Contains(name, "commitlog") {
+			return rebuilding
+		}
+		return nil
+	})
+	n.maxOffset("%LMQ%other") // finds the damage
+	time.Sleep(2 * time.Second) // the message becomes visible meanwhile
+	close(rebuilding)
+	p.take("m0")
 }

@@ -260,10 +260,17 @@ func (s *Store) QueueFrom(topic string, queueID int32, physical int64) (int64, e
 
 // QueueBounds returns min and max (exclusive) offset; 0, 0 for an unknown queue.
 func (s *Store) QueueBounds(topic string, queueID int32) (minOffset, maxOffset int64) {
-	if q, _ := s.reader(topic, queueID); q != nil { // ReadFailed reports the error
-		return q.Bounds()
+	minOffset, maxOffset, _ = s.ReadQueueBounds(topic, queueID) // ReadFailed reports the error
+	return minOffset, maxOffset
+}
+
+// ReadQueueBounds is QueueBounds for callers that must not take an unreadable LMQ for a deleted one.
+func (s *Store) ReadQueueBounds(topic string, queueID int32) (minOffset, maxOffset int64, err error) {
+	q, err := s.reader(topic, queueID)
+	if q != nil {
+		minOffset, maxOffset = q.Bounds()
 	}
-	return 0, 0
+	return minOffset, maxOffset, err
 }
 
 // Flush writes out and syncs everything appended so far, in the caller's goroutine.

@@ -68,7 +68,11 @@ func (s *state) nextDue() (*checkpoint, []int64, time.Duration) {
 // revive retries one message, or reports why that will never be possible.
 func (s *state) revive(ctx context.Context, c *checkpoint, offset int64) error {
 	source := logread.Source{Topic: c.queue.Topic, QueueID: c.queue.ID, Offset: offset}
-	if _, high := s.Store.QueueBounds(source.Topic, source.QueueID); offset < high { // otherwise the topic was deleted
+	_, high, err := s.Store.ReadQueueBounds(source.Topic, source.QueueID)
+	if err != nil {
+		return err
+	}
+	if offset < high { // otherwise the topic was deleted
 		switch err := s.retry(c, source); {
 		case errors.Is(err, store.ErrRecordExpired):
 			s.Parked.Report(1, fmt.Sprintf("retention deleted message %s before group %s acknowledged it", source, c.queue.Group), err)
