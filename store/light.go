@@ -272,7 +272,8 @@ func (r *recovery) lightResumes() (int64, error) {
 		}
 		return min(r.firstLight, end), nil
 	}
-	if stats.ProofTime > 0 && stats.ProofOffset >= s.log.Begin() && stats.ProofOffset < end {
+	// A log that ends before the proof may have been truncated further and written again, by a release without the index.
+	if stats.ProofTime > 0 && stats.ProofOffset >= s.log.Begin() {
 		stored, err := s.recordTime(stats.ProofOffset)
 		if err != nil && !errors.Is(err, ErrCorrupt) {
 			return 0, err

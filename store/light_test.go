@@ -258,3 +258,51 @@ func TestLMQLimitSparesExistingQueuesAndRedeliveries(t *testing.T) {
 	require.Equal(t, []string{"1", "3"}, bodies(t, s.Store, "%LMQ%a"))
 	require.Equal(t, []string{"4"}, bodies(t, s.Store, "%LMQ%c"))
 }
+
+// keepLightIndex returns a function that puts the index's present files back, as a release without LMQs would have left them.
+func keepLightIndex(t *testing.T, fsys vfs.FS) (restore func()) {
+	t.Helper()
+	files, err := fsys.ReadDir(root + "/lmq")
+	require.NoError(t, err)
+	contents := map[string][]byte{root + "/quorate-lmq": nil}
+	for _, f := range files {
+		contents[root+"/lmq/"+f.Name] = nil
+	}
+	for name := range contents {
+		contents[name], err = vfs.ReadFile(fsys, name)
+		require.NoError(t, err)
+	}
+	return func() {
+		for name, content := range contents {
+			require.NoError(t, vfs.Replace(fsys, name, content))
+		}
+	}
+}
+
+func TestLMQIndexNoticesATruncationByAnOlderRelease(t *testing.T) {
+	const queue = "%LMQ%a"
+	for _, regrown := range []int{0, 5, 40} { // the log had 20 further messages
+		cfg := config(crashable(t))
+		s := run(t, cfg)
+		cut := appendOne(t, s.Store, lightMessage("t", "kept", queue)).End
+		appendOne(t, s.Store, lightMessage("t", "truncated", queue))
+		fill := func(count int) {
+			for i := range count {
+				appendOne(t, s.Store, testMessage("t", 0, i))
+			}
+			s.settled(t)
+			s.close(t)
+		}
+		fill(20)
+		restore := keepLightIndex(t, cfg.FS)
+		s = run(t, cfg)
+		require.NoError(t, s.TruncateTo(cut))
+		fill(regrown)
+		restore()
+
+		s = run(t, cfg)
+		appendOne(t, s.Store, lightMessage("t", "later", queue))
+		s.settled(t)
+		require.Equal(t, []string{"kept", "later"}, bodies(t, s.Store, queue), regrown)
+	}
+}
