@@ -12,6 +12,8 @@ import (
 	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/lightqueue/sorted"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/sys/oserr"
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -194,14 +196,22 @@ func (s *Store) cutLight(at int64) error {
 	return s.replayLight(from, s.dispatched.Load())
 }
 
-// replayLight dispatches a range of the log to the index alone, in bounded memory.
+// replayLight dispatches a range of the log to the index alone, in bounded memory unless the disk is full.
 func (s *Store) replayLight(from, to int64) error {
+	full := false
 	_, err := s.eachRecord(max(from, s.log.Begin()), to, func(r *message.Record) error {
 		if err := s.dispatchLight(r); err != nil {
 			return err
 		}
-		s.light.Announce()
-		return s.spillLight(r.PhysicalOffset + int64(r.Size))
+		if s.light.Announce(); full {
+			return nil
+		}
+		err := s.spillLight(r.PhysicalOffset + int64(r.Size))
+		if full = oserr.DiskFull(err) && !errors.Is(err, vfs.ErrSyncFailed); !full {
+			return err
+		}
+		s.logger.Warn("disk is full; the LMQ index stays in memory until retention frees space", slog.Any("error", err))
+		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("rebuild the LMQ index: %w", err)

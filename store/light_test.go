@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -304,5 +305,42 @@ func TestLMQIndexNoticesATruncationByAnOlderRelease(t *testing.T) {
 		appendOne(t, s.Store, lightMessage("t", "later", queue))
 		s.settled(t)
 		require.Equal(t, []string{"kept", "later"}, bodies(t, s.Store, queue), regrown)
+	}
+}
+
+// Retention can free the disk only after the store has opened.
+func TestStoreOpensWithoutRoomForItsLMQIndex(t *testing.T) {
+	const records, perRecord = 100, 200 // more than the index holds in memory
+	full := func(kind, name string) error {
+		if kind == "write" && strings.Contains(name, "/lmq/") {
+			return syscall.ENOSPC
+		}
+		return nil
+	}
+	fsys := crashable(t)
+	cfg := config(fsys)
+	cfg.CommitLogFileSize, cfg.MaxMessageSize, cfg.FlushQueueInterval = 1<<20, 64<<10, time.Hour
+	s := run(t, cfg)
+	fsys.SetFault(full)
+	for i := range records {
+		list := make([]lightqueue.Change, perRecord)
+		for j := range list {
+			list[j] = lightqueue.Change{Kind: lightqueue.SetEnd, Queue: fmt.Sprintf("%%LMQ%%%0200d", i*perRecord+j), End: 1}
+		}
+		appendOne(t, s.Store, changes(list...))
+	}
+	s.settled(t)
+	s.stop()
+	fsys = fsys.Kill()
+	fsys.SetFault(full)
+	cfg.FS = fsys
+	s = run(t, cfg)
+	for range 2 { // the second time from its files
+		total, _, err := s.LightQueues().Count("")
+		require.NoError(t, err)
+		require.EqualValues(t, records*perRecord, total)
+		fsys.SetFault(nil)
+		s.close(t)
+		s = run(t, cfg)
 	}
 }
