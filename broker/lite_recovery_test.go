@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -65,6 +66,22 @@ func TestPoppedLMQRestartsAfterItsDeletion(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		p.ack(p.take("n0", "n1", "n2")...)
 		p.none()
+	})
+}
+
+// Retention deletes the last message on one broker, and a truncation then takes that broker's copy of the queue's head.
+func TestLitePositionOutlivesItsHead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := startGroup(t, withLMQs)
+		g.createParent("")
+		g.bind("g")
+		g.sendLite("a0", "a1")
+		g.roll()
+		g.lite("g", "c", "a").consume("a0", "a1")
+		g.truncate(g.runRetention, func() {})
+		require.Positive(t, g.b.Store().Begin())
+		g.sendLite("a2")
+		require.EqualValues(t, 2, g.lite("g", "c").take("a2")[0].QueueOffset)
 	})
 }
 

@@ -119,7 +119,7 @@ func (v view) apply(r *message.Record, tagsCode int64, skipped func(error)) (err
 		if len(v.changes) == 0 { // it says that LMQs are in use, so the index gets its files
 			return v.count(at, "", 0)
 		}
-		return v.applyChanges(at, v.changes)
+		return v.applyChanges(at, r.StoreTimestamp, v.changes)
 	case names.Deletions:
 		var d deletion
 		if err := json.Unmarshal(r.Body, &d); err != nil {
@@ -168,7 +168,7 @@ func (v view) add(queue string, offset int64, e Entry, storedAt int64) error {
 	return nil
 }
 
-func (v view) applyChanges(at int64, changes []Change) (err error) {
+func (v view) applyChanges(at, storedAt int64, changes []Change) (err error) {
 	for i := 0; i < len(changes) && err == nil; i++ {
 		switch c := &changes[i]; c.Kind {
 		case SetEnd:
@@ -176,7 +176,7 @@ func (v view) applyChanges(at int64, changes []Change) (err error) {
 		case Expire:
 			err = v.deleteQueue(at, c.Queue)
 		case SetPosition:
-			v.set(at, appendPosition(appendNumbers(make([]byte, 0, 16), at), &c.Position), headPrefix, c.Queue, c.Group)
+			err = v.setPosition(at, storedAt, c)
 		case Subscribe:
 			v.set(at, appendNumbers(nil, at), subscriptionPrefix, c.Queue, c.Group, c.Client)
 		case Unsubscribe:
@@ -184,6 +184,20 @@ func (v view) applyChanges(at int64, changes []Change) (err error) {
 		}
 	}
 	return err
+}
+
+// setPosition also raises the queue's end to the position. A broker that lacks the records of the head would otherwise number new
+// messages from 0, and the group would skip them.
+func (v view) setPosition(at, storedAt int64, c *Change) error {
+	h, err := v.head(c.Queue)
+	if err == nil && h.End < c.Position.Next {
+		err = v.setEnd(at, c.Queue, c.Position.Next, max(storedAt, 0))
+	}
+	if err != nil {
+		return err
+	}
+	v.set(at, appendPosition(appendNumbers(make([]byte, 0, 16), at), &c.Position), headPrefix, c.Queue, c.Group)
+	return nil
 }
 
 func (v view) setEnd(at int64, queue string, end, storedAt int64) error {
