@@ -7,12 +7,16 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
 
 // ErrFIFOGroup means that a dead letter was not resent, because its group would never receive it.
 var ErrFIFOGroup = errors.New("FIFO consumer groups do not read retry topics; resend to the original topic instead (--to-topic)")
+
+// errLiteGroup is ErrFIFOGroup for a lite group that is not orderly.
+var errLiteGroup = errors.New("lite groups do not read retry topics; resend to the lite topic instead (--to-topic)")
 
 // originGroup is the property that names the consumer group of a POP retry.
 const originGroup = "ORIGIN_GROUP"
@@ -49,6 +53,8 @@ func (c *Client) retryTopic(ctx context.Context, d DeadLetter) (string, error) {
 		return "", fmt.Errorf("cannot read the settings of group %s: %w", group, err)
 	case config.ConsumeMessageOrderly:
 		return "", ErrFIFOGroup
+	case config.Attributes[names.LiteBindTopic] != "":
+		return "", errLiteGroup
 	case recorded != d.OriginalTopic():
 		return recorded, nil
 	case pops && recorded == "":

@@ -76,3 +76,17 @@ func TestToolsAndEndpointsAgreeOnAMessageGroupsQueue(t *testing.T) {
 		})
 	}
 }
+
+func TestDeadLetterOfALiteGroupIsResentOnlyToItsTopic(t *testing.T) {
+	t.Parallel()
+	for _, fifo := range []bool{true, false} {
+		s := startLite(t, nil)
+		s.putGroup(func(g *protocol.SubscriptionGroupConfig) { g.ConsumeMessageOrderly = fifo })
+		s.subscribe("ann")
+		s.send(lite("ann", "tea"))
+		dead := s.reject(s.next("tea", 1))
+		require.Error(t, s.admin.ResendToGroup(t.Context(), dead))
+		require.NoError(t, s.admin.ResendToTopic(t.Context(), dead))
+		s.next("tea", 1)
+	}
+}
