@@ -42,6 +42,15 @@ func TestMappingsAreImportedFromRocketMQsFile(t *testing.T) {
 	require.Contains(t, mappingFile(t, files), `"hostedQueues"`)
 }
 
+// RocketMQ 5.5.0 cannot skip a field with unquoted keys. It then fails to start, and overwrites the file.
+func TestMappingInTopicsFileHasQuotedKeys(t *testing.T) {
+	files := memlog.New()
+	require.NoError(t, putStatic(t, open(t, files, DefaultReloadable())))
+	content, err := files.ReadConfigFile(fileName)
+	require.NoError(t, err)
+	require.Contains(t, string(content), `"1":[`)
+}
+
 func TestDeletionRemovesTheMappingForGood(t *testing.T) {
 	files := memlog.New()
 	table := open(t, files, DefaultReloadable())

@@ -32,7 +32,7 @@ type Config struct {
 	Order       bool              `json:"order"`
 	Attributes  map[string]string `json:"attributes"`
 
-	Mapping *static.Mapping `json:"mappingDetail,omitempty"` // nil unless the topic is static
+	Mapping *static.Mapping `json:"mappingDetail,omitempty" keys:"quoted"` // nil unless the topic is static
 }
 
 // Filter types of a topic (RocketMQ TopicFilterType).

@@ -34,6 +34,49 @@ func TestStaticTopicMovesUnderJavaClients(t *testing.T) {
 	}
 }
 
+func TestStoreRoundTripKeepsStaticAndLiteTopics(t *testing.T) {
+	needsProduct(t)
+	t.Parallel()
+	peer, ns, dir := openJava(t, javapeer.V5), startNameServer(t), filepath.Join(t.TempDir(), "broker")
+	keys := map[string]string{"enableLmq": "true", "enableMultiDispatch": "true"}
+	c := startOurBroker(t, ns.nameServer, dir, keys)
+	run := func(line string) string { return string(c.quorate(t, strings.Fields(line)...)) }
+	awaitRoutes := func() {
+		for _, topic := range []string{"shuffle", "chat"} {
+			eventually(t, topic+" has a route to this broker", func() bool {
+				_, body, err := exchange(t.Context(), ns.nameServer, 105, map[string]string{"topic": topic}, nil)
+				return err == nil && strings.Contains(string(body), c.broker)
+			})
+		}
+	}
+	// step sends one message to each topic, and consumes the one that the previous step sent.
+	step := func(send, want string) {
+		awaitRoutes()
+		run("msg send shuffle --queue 1 " + send)
+		run("msg send chat --lite ann " + send)
+		if want != "" {
+			require.Contains(t, run("msg consume shuffle --group audit --count 1"), want)
+			require.Contains(t, run("msg consume chat --lite ann --group agents --count 1"), want)
+		}
+	}
+	waitRegistered(t, ns.nameServer, c.broker)
+	run("topic create shuffle --static --queues 2")
+	run("topic create chat --type lite")
+	run("group create agents --lite chat")
+	step("first", "")
+	step("second", "first")
+	c.stop()
+	_, err := process.Run(exec.CommandContext(t.Context(), quorateBinary, "store", "export-rocketmq", c.store))
+	require.NoError(t, err)
+
+	c = startJavaBroker(t, peer, ns.nameServer, dir, keys)
+	step("third", "second")
+	c.stop()
+
+	c = startOurBroker(t, ns.nameServer, dir, keys)
+	step("fourth", "third")
+}
+
 // TestStreamsCountsByKey runs streams/WordCount.java. The job creates static topics for its shuffle and its state.
 func TestStreamsCountsByKey(t *testing.T) {
 	t.Parallel()
