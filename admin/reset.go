@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -127,6 +128,10 @@ func (c *Client) previewAt(ctx context.Context, addr string, r Reset, queues []p
 	if err := c.requireGroupAt(ctx, addr, r.Group); err != nil {
 		return nil, err
 	}
+	if c.boundTo(ctx, addr, r.Group, r.Topic) {
+		return nil, invalidReset("lite group %s has a position in each lite topic, and none in their parent %s; reset one at a time, as the topic '%s'",
+			r.Group, r.Topic, names.LiteQueue(r.Topic, "NAME"))
+	}
 	progress, err := c.BrokerConsumeStats(ctx, addr, r.Group, r.Topic)
 	if err != nil {
 		return nil, err
@@ -151,6 +156,15 @@ func (c *Client) previewAt(ctx context.Context, addr string, r Reset, queues []p
 		moves = append(moves, OffsetMove{Queue: q, Committed: o.ConsumerOffset, From: min(max(o.ConsumerOffset, bounds.MinOffset), bounds.MaxOffset), To: to})
 	}
 	return moves, nil
+}
+
+// boundTo reports whether group is a lite group of topic. It is false if the group cannot be read, which a reset does not require.
+func (c *Client) boundTo(ctx context.Context, addr, group, topic string) bool {
+	if has, err := c.HasGroup(ctx, addr, group); err != nil || !has { // RocketMQ creates a group whose config is read
+		return false
+	}
+	g, err := c.GroupConfig(ctx, addr, group)
+	return err == nil && g.Attributes[names.LiteBindTopic] == topic
 }
 
 // committedOffset returns 0 for a queue that the group has not consumed.

@@ -55,3 +55,19 @@ func TestLiteCommands(t *testing.T) {
 	c.OK("group update agents --wildcard=false")
 	require.NotContains(t, c.OK("group config agents"), "wildcard")
 }
+
+func TestLiteGroupIsResetPerLiteTopic(t *testing.T) {
+	c := newSession(t, quoratetest.Start(t))
+	c.OK("topic create chat --type lite")
+	c.OK("group create agents --lite chat")
+	c.Await(cli.ExitOK, "topic show chat", "message.type=LITE")
+	for _, body := range []string{"one", "two"} {
+		c.OK("msg send chat --lite ann " + body)
+	}
+	c.OK("msg tail chat --lite ann --from start -c 2")
+	for _, words := range []string{"group skip agents -t chat -y", "group reset agents -t chat --to start -y"} {
+		require.Contains(t, c.Failure(words)["error"], "%LMQ%$chat$NAME", words)
+	}
+	c.OK("group reset agents -t %LMQ%$chat$ann --offset 1 -y")
+	require.Contains(t, c.OK("msg consume chat --lite ann --group agents -c 1"), "lite=ann  two")
+}
