@@ -51,11 +51,11 @@ func (e *Engine) Committed(group, queue string) (int64, error) {
 	return e.Offsets.Query(group, queue, 0), nil
 }
 
-// Commit stores a pull consumer's offset within a second. It does no I/O.
+// Commit stores a pull consumer's offset within a second. It does no I/O, but waits for a new master to load.
 func (e *Engine) Commit(group, queue string, committed int64) error {
-	t := e.current.Load()
-	if t == nil {
-		return protocol.Errorf(protocol.ServiceNotAvailable, "only the master stores the offsets of LMQs; commit there")
+	t, err := e.loaded(context.Background())
+	if err != nil {
+		return protocol.Errorf(protocol.ServiceNotAvailable, "only a ready master stores the offsets of LMQs; commit there: %v", err)
 	}
 	if err := e.Supported(); err != nil || committed < 0 {
 		return err
