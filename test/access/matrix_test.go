@@ -20,6 +20,7 @@ const everyBody = `{"clientID":"c","clientId":"c","group":"G","groupName":"G","c
 "consumerDataSet":[{"groupName":"G","subscriptionDataSet":[{"topic":"T","subString":"*"}]}],"subscriptionData":{"topic":"T"},
 "mqSet":[{"topic":"T","brokerName":"b"}],"acks":[{"c":"G","t":"T"}],"groupConfigList":[{"groupName":"G"}],
 "topicConfigList":[{"topicName":"T","readQueueNums":3,"writeQueueNums":3,"perm":6}],"password":"changed",
+"subscriptionSet":[{"action":"PARTIAL_ADD","clientId":"c","group":"G","topic":"T","liteTopicSet":["a"]}],
 "policies":[{"entries":[{"resource":"*","actions":["All"],"decision":"Allow"}]}]}`
 
 // superuserOnly are the requests that no rule grants.
@@ -46,7 +47,7 @@ func sampleRequests(id string, offset int64) func(protocol.RequestCode) protocol
 	fields := strings.Fields(fmt.Sprintf(`topic=T b=T group=G groupName=G consumerGroup=G srcGroup=G destGroup=G compareGroup=G producerGroup=P a=P
 		bname=b clientID=c offset=%d commitLogOffset=%[1]d msgId=%s commitOrRollback=8 commitOffset=1 readQueueNums=2 writeQueueNums=2 perm=6
 		topicFilterType=SINGLE_TAG maxMsgNums=1 invisibleTime=600000 readable=false resume=true username=target subject=User:target
-		action=Pub resource=Topic:T`, offset, id))
+		parentTopic=T action=Pub resource=Topic:T`, offset, id))
 	headers := map[protocol.RequestCode]any{}
 	for _, t := range protocol.RequestTypes() {
 		headers[t.Request.Code()] = t.Request
