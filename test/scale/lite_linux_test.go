@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/bench"
+	"github.com/quorate/quorate/internal/testkit/lacking"
 	"github.com/quorate/quorate/test/javapeer"
 	"github.com/quorate/quorate/test/process"
 )
@@ -60,7 +61,7 @@ func (m *measured) lite() liteTarget {
 
 func startLiteRocketMQ(b *testing.B) (liteTarget, *javapeer.Server) {
 	if missing := javapeer.Missing(); missing != "" {
-		b.Skip(missing)
+		lacking.Skip(b, missing)
 	}
 	peer, err := javapeer.Open(b.Context(), javapeer.V5)
 	require.NoError(b, err)
