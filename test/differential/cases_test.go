@@ -38,6 +38,11 @@ const (
 	policy       = `"policies":[{"policyType":"Custom","entries":[{"resource":"Topic:$topic","actions":["Pub"],"sourceIps":["127.0.0.1"],"decision":"Allow"}]}]}`
 	dataVersion  = `{"counter":1,"stateVersion":0,"timestamp":1}`
 
+	popLite    = "topic=$parent; clientId=$client; maxMsgNum=1; invisibleTime=600000; pollTime=0; bornTime=$now; "
+	liteClient = `"clientId":"$client","group":"$liteGroup"`
+	mapping    = `{"topic":"$static","scope":"__global__","totalQueues":1,"bname":"broker-b","epoch":1,"dirty":false,"hostedQueues":{"0":[` +
+		`{"gen":0,"queueId":0,"bname":"broker-b","logicOffset":0,"startOffset":0,"endOffset":-1,"timeOfStart":-1,"timeOfEnd":-1}]}}`
+
 	member       = "clusterName=$cluster; brokerName=$broker; "
 	registration = member + "haServerAddr=$peer; compressed=false; "
 	topics       = `{"filterServerList":[],"topicConfigSerializeWrapper":{"dataVersion":` + dataVersion + `,"topicConfigTable":{` +
@@ -293,6 +298,30 @@ var controlledCases = []request{
 	{"INVOKE_BROKER_TO_RESET_OFFSET/by clients", "topic=$reset; group=$group; timestamp=0; isForce=true", "", ""},
 	{"UPDATE_CONSUMER_OFFSET/no client", popper + "topic=$reset; queueId=0; commitOffset=0", "", ""},
 	{"INVOKE_BROKER_TO_RESET_OFFSET/no client", "topic=$reset; group=$popGroup; timestamp=0; isForce=true", "", ""},
+
+	// Lite topics.
+	{"UPDATE_AND_CREATE_TOPIC/lite", "attributes=+message.type=LITE,+lite.topic.expiration=60; topic=$parent" + topicSettings + "6", "", ""},
+	{"UPDATE_AND_CREATE_SUBSCRIPTIONGROUP/lite", "", `{"groupName":"$liteGroup","attributes":{"+lite.bind.topic":"$parent"}}`, ""},
+	{"LITE_SUBSCRIPTION_CTL", "", `{"subscriptionSet":[{"action":"PARTIAL_ADD","liteTopicSet":["a"],"topic":"$parent",` + liteClient + `}]}`, ""},
+	{"LITE_SUBSCRIPTION_CTL/empty", "", `{"subscriptionSet":[]}`, ""},
+	{"POP_LITE_MESSAGE/no message", popLite + "consumerGroup=$liteGroup", "", ""},
+	{"SEND_MESSAGE/lite", send + "topic=$parent; queueId=0; properties=UNIQ_KEY:$unique,__LITE_TOPIC:a", "body", ""},
+	{"POP_LITE_MESSAGE", popLite + "consumerGroup=$liteGroup", "", success},
+	{"POP_LITE_MESSAGE/other group", popLite + "consumerGroup=$group", "", ""},
+	{"GET_BROKER_LITE_INFO", "", "", ""},
+	{"GET_PARENT_TOPIC_INFO", "topic=$parent", "", ""},
+	{"GET_PARENT_TOPIC_INFO/unknown topic", "topic=unknown", "", ""},
+	{"GET_LITE_TOPIC_INFO", "parentTopic=$parent; liteTopic=a", "", ""},
+	{"GET_LITE_CLIENT_INFO", "parentTopic=$parent; group=$liteGroup; clientId=$client; maxCount=10", "", ""},
+	{"GET_LITE_GROUP_INFO", "group=$liteGroup; liteTopic=a; topK=1", "", ""},
+	{"TRIGGER_LITE_DISPATCH", "group=$liteGroup; clientId=$client", "", ""},
+
+	// Static topics.
+	{"UPDATE_AND_CREATE_STATIC_TOPIC", "force=false; topic=$static" + topicSettings + "6", mapping, ""},
+	{"GET_TOPIC_CONFIG/static", "topic=$static; lo=true", "", ""},
+	{"SEND_MESSAGE/static", send + "topic=$static; queueId=0", "body", ""},
+	{"PULL_MESSAGE/static", pull + consumer + "topic=$static; queueId=0", "", success},
+
 	{"NOTIFY_BROKER_ROLE_CHANGED", "masterAddress=$server; masterEpoch=1; syncStateSetEpoch=1; masterBrokerId=1", `{"syncStateSet":[1],"syncStateSetEpoch":1}`, ""},
 }
 

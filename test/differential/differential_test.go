@@ -93,9 +93,12 @@ func brokerSettings() map[string]string {
 	}
 }
 
-// controlledSettings leave automatic creation on, and make the broker reset offsets through its clients.
+// controlledSettings leave automatic creation on, enable lite topics, and make the broker reset offsets through its clients.
 func controlledSettings() map[string]string {
-	return map[string]string{"brokerName": "broker-b", "enableControllerMode": "true", "useServerSideResetOffset": "false"}
+	return map[string]string{
+		"brokerName": "broker-b", "enableControllerMode": "true", "useServerSideResetOffset": "false",
+		"enableLmq": "true", "enableMultiDispatch": "true",
+	}
 }
 
 func startQuorate(t *testing.T) servers {
