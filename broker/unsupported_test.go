@@ -264,3 +264,20 @@ func TestUnreadableStateIsNotTakenForNone(t *testing.T) {
 	s.write("config/topicQueueMapping.json", "")
 	require.Empty(t, s.run())
 }
+
+// RocketMQ keeps such an offset when a crash takes the end of its log.
+func TestImportedOffsetBeyondALiteTopicSkipsNothing(t *testing.T) {
+	const lite = "%LMQ%$Lite$x"
+	s := copyJavaStore(t, "topics")
+	withLMQs(&s.cfg)
+	s.cfg.IgnoreUnsupportedState = true // for its other topics
+	s.write("config/lmqConsumerOffset.json", `{"lmqOffsetTable":{"`+lite+`@%LMQ%g":3},"offsetTable":{}}`)
+	n := start(t, s.cfg)
+	n.must(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "%LMQ%other", Topic: lite}, nil, nil) // waits for the import
+	for range 3 {
+		n.send("Lite", "more", map[string]string{"__LITE_TOPIC": "x"})
+	}
+	n.awaitDispatch()
+	n.restart()
+	require.NotEqual(t, "3", n.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: "%LMQ%g", Topic: lite}, nil).Ext.Get("offset"))
+}

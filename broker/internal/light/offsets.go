@@ -176,7 +176,12 @@ func (t *term) importOffsets() error {
 	return t.locked(func() error {
 		var changes []lightqueue.Change
 		err := t.eachInTable(func(group, queue string, committed int64, now *lightqueue.Progress) {
-			if _, _, lite := names.SplitLiteQueue(queue); lite && committed <= now.Queue.End && committed > now.Position.Next {
+			switch _, _, lite := names.SplitLiteQueue(queue); {
+			case lite && committed > now.Queue.End: // it would skip messages once the queue has grown that far
+				t.Logger.Warn("dropping an imported consumer offset beyond the end of its lite topic; the group may receive messages again",
+					"consumer_group", group, "topic", queue, "offset", committed)
+				t.Offsets.Remove(group, queue)
+			case lite && committed > now.Position.Next:
 				changes = append(changes, setPosition(queue, group, lightqueue.Position{Next: committed}))
 			}
 		})
