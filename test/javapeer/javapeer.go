@@ -4,6 +4,7 @@
 package javapeer
 
 import (
+	"cmp"
 	"context"
 	"embed"
 	"fmt"
@@ -154,7 +155,7 @@ func (p *Peer) StartNameServerWith(ctx context.Context, dir string, set map[stri
 	if err != nil {
 		return nil, err
 	}
-	keys := map[string]string{"listenPort": strconv.Itoa(port)}
+	keys := map[string]string{"listenPort": strconv.Itoa(port), "bindAddress": "127.0.0.1"}
 	maps.Copy(keys, set)
 	conf, err := writeConf(dir, "namesrv.conf", keys)
 	if err != nil {
@@ -237,6 +238,7 @@ func SmallBroker(store, nameServer string, port int) map[string]string {
 // WriteBrokerConf writes dir/broker.conf: SmallBroker's keys with set on top, and the store in dir/store.
 func WriteBrokerConf(dir, nameServer string, port int, set map[string]string) (string, error) {
 	keys := SmallBroker(dir+"/store", nameServer, port)
+	keys["bindAddress"] = cmp.Or(set["brokerIP1"], keys["brokerIP1"])
 	maps.Copy(keys, set)
 	return writeConf(dir, "broker.conf", keys)
 }
