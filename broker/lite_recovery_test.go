@@ -85,6 +85,22 @@ func TestLitePositionOutlivesItsHead(t *testing.T) {
 	})
 }
 
+func TestPoppedLMQSkipsNothingAfterLosingItsHead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := startGroup(t, withLMQs)
+		g.createTopic("T", 1)
+		g.sendLMQ(poppedLMQ, "m0", "m1")
+		g.roll()
+		p, popped := g.popLMQ(time.Minute, "m0", "m1")
+		p.ack(popped...)
+		time.Sleep(15 * time.Second)
+		g.truncate(g.runRetention, func() {})
+		require.Positive(t, g.b.Store().Begin())
+		g.sendLMQ(poppedLMQ, "m2", "m3", "m4")
+		g.popLMQ(time.Minute, "m2", "m3", "m4")
+	})
+}
+
 // It runs on real time, because the rebuild holds mutexes.
 func TestPoppedLMQMessageSurvivesARebuildOfTheIndex(t *testing.T) {
 	cfg, disk := onCrashable(t)

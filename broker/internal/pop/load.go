@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -178,6 +179,13 @@ func (s *state) reconcile(q *queue, found *replayed) error {
 		return err
 	}
 	topicDeleted := q.next > before || before == 0 && !s.exists(q.queueKey)
+	if topicDeleted && names.IsLMQ(q.Topic) && s.Offsets.Query(q.Group, q.Topic, q.ID) > 0 {
+		// A deletion would have removed the offset. A truncation has taken the LMQ's head instead, so it counts from 0 again.
+		s.Offsets.Set(q.Group, q.Topic, q.ID, 0)
+		if err := s.Offsets.Persist(); err != nil {
+			s.Logger.Warn("cannot save the consumer offset of a restarted LMQ; retrying later", "consumer_group", q.Group, "error", err)
+		}
+	}
 	if topicDeleted || s.groupDeleted(q, found) {
 		s.drop(q)
 		return nil
