@@ -128,7 +128,7 @@ func TestPoppedLMQMessageSurvivesARebuildOfTheIndex(t *testing.T) {
 		}
 		return nil
 	})
-	n.maxOffset("%LMQ%other") // finds the damage
+	n.maxOffset("%LMQ%other")   // finds the damage
 	time.Sleep(2 * time.Second) // the message becomes visible meanwhile
 	close(rebuilding)
 	p.take("m0")
