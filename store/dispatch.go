@@ -212,8 +212,9 @@ func (s *Store) dispatchFrom(ctx context.Context, at, limit int64) (next int64, 
 	next, need, err := s.dispatchBytes(s.buf[:n], at)
 	if next > at {
 		s.queues.Announce()
+		s.light.Announce()
 		s.dispatched.Advance(next)
-		s.announceLight(next)
+		s.scheduleLight(next)
 		s.submit(ctx, next)
 		signal(s.kick)
 		if next-s.checkpointed() >= s.cfg.CheckpointBytes {
@@ -241,8 +242,9 @@ func (s *Store) dispatchLarge(ctx context.Context, at, limit int64, need int) (n
 	next, _, err = s.dispatchBytes(s.buf[:n], at)
 	if next > at {
 		s.queues.Announce()
+		s.light.Announce()
 		s.dispatched.Advance(next)
-		s.announceLight(next)
+		s.scheduleLight(next)
 		s.submit(ctx, next)
 		signal(s.kick)
 	}

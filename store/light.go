@@ -99,9 +99,9 @@ func (s *Store) dispatchLight(r *message.Record) error {
 	return s.light.Dispatch(r, s.tagsCode(r, index.NamesOf(r.Properties)))
 }
 
-// announceLight follows a piece of dispatched records.
-func (s *Store) announceLight(next int64) {
-	if s.light.Announce(); s.light.Due(next) {
+// scheduleLight asks for a checkpoint once the index is due to be saved.
+func (s *Store) scheduleLight(next int64) {
+	if s.light.Due(next) {
 		signal(s.soon)
 	}
 }
