@@ -11,9 +11,9 @@ import (
 const noLevel = -1
 
 // level returns the queue that a message's priority selects. As in RocketMQ, the topic's type does not matter, and transactional,
-// delayed and FIFO messages have no priority.
+// delayed and FIFO messages have no priority. In a static topic, the mapping alone selects the queue.
 func (o *op) level(a *asked, p message.Properties) int32 {
-	if a.priority == nil || a.transactional() || levelOf(a.delay) > 0 || a.timer != "" || p.Has(shardingKey) {
+	if a.priority == nil || o.topic.Mapping != nil || a.transactional() || levelOf(a.delay) > 0 || a.timer != "" || p.Has(shardingKey) {
 		return noLevel
 	}
 	n, err := strconv.ParseInt(string(a.priority), 10, 32)

@@ -325,3 +325,15 @@ func TestStaticTopicRefusesWhatItCannotKeep(t *testing.T) {
 		require.True(t, admin.Is(r.Admin().PutTopic(t.Context(), r.a.Addr(0), config, ""), protocol.InvalidParameter))
 	})
 }
+
+func TestPriorityDoesNotSelectAClosedQueue(t *testing.T) {
+	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+		r.move("b")
+		r.move("a") // its physical queue 0 is closed
+		last := r.send(1)
+		urgent := &client.Message{Topic: "S", Body: []byte("urgent"), Properties: map[string]string{"_SYS_MSG_PRIORITY_": "0"}}
+		result, err := r.producer.SendTo(t.Context(), logicalQueue, urgent)
+		require.NoError(t, err)
+		require.Equal(t, last+1, result.Offset)
+	})
+}
