@@ -49,23 +49,19 @@ func (e *Engine) BatchEnd() {
 	if len(acks) == 0 {
 		return
 	}
-	if t := e.current.Load(); t != nil {
-		t.storeAcks(acks)
-		return
-	}
-	go func() { // ends with its requests, which the server waits for
-		if t, err := e.loaded(context.Background()); err != nil {
+	e.current.Then(func(t *term, err error) {
+		if err != nil {
 			respond(acks, remoting.Claim{}, err)
 		} else {
 			t.storeAcks(acks)
 		}
-	}()
+	})
 }
 
 func (t *term) storeAcks(acks []ack) {
-	since := t.arrival()
+	since := t.Arrival()
 	slices.SortStableFunc(acks, func(a, b ack) int { return cmp.Or(cmp.Compare(a.queue, b.queue), cmp.Compare(a.group, b.group)) })
-	err := t.locked(func() error {
+	err := t.Locked(func() error {
 		var changes []lightqueue.Change
 		for rest := acks; len(rest) > 0; {
 			n := 1
@@ -80,11 +76,11 @@ func (t *term) storeAcks(acks []ack) {
 		return t.write(changes)
 	})
 	if err != nil {
-		t.flush()
+		t.Flush()
 		respond(acks, remoting.Claim{}, err)
 		return
 	}
-	t.whenAcknowledged(since, func(claim remoting.Claim, err error) { respond(acks, claim, err) })
+	t.WhenAcknowledged(since, func(claim remoting.Claim, err error) { respond(acks, claim, err) })
 }
 
 // acknowledge applies the acks of one place. As in RocketMQ, a stale or repeated handle succeeds without any effect.
@@ -137,7 +133,7 @@ func (e *Engine) ChangeInvisibleTime(ctx context.Context, c remoting.Call[protoc
 		}
 		var visibleAt int64
 		_, renew := c.Command.Ext.Lookup(protocol.FieldKeepHandle)
-		claim, err := t.update(ctx, func() (err error) {
+		claim, err := t.Update(ctx, func() (err error) {
 			visibleAt, err = t.hide(queue, c.Header, popTime, renew)
 			return err
 		})

@@ -26,20 +26,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-const (
-	// loadWaitMax is how long a request waits for a new master to load the subscriptions.
-	loadWaitMax = 10 * time.Second
-	loadPoll    = 2 * time.Millisecond
-	// upkeepPeriod is the interval of background work, and so the age of the offset commits that a crash loses.
-	upkeepPeriod = time.Second
-)
+// upkeepPeriod is the interval of background work, and so the age of the offset commits that a crash loses.
+const upkeepPeriod = time.Second
 
-var (
-	errLoading  = &write.Error{Stage: write.Authority, Err: errors.New("the master is still loading its lite subscriptions; retry")}
-	errEnded    = &write.Error{Stage: write.Authority, Err: errors.New("this broker is no longer master")}
-	errDisabled = protocol.Errorf(protocol.MessageIllegal,
-		"LMQs and lite topics are off on this broker; set enableLmq=true and enableMultiDispatch=true, and restart it")
-)
+var errDisabled = protocol.Errorf(protocol.MessageIllegal,
+	"LMQs and lite topics are off on this broker; set enableLmq=true and enableMultiDispatch=true, and restart it")
 
 // Deps are the parts of the broker that LMQs use.
 type Deps struct {
@@ -70,7 +61,7 @@ type Engine struct {
 	live    atomic.Pointer[Reloadable]
 	index   *lightqueue.Index
 	started time.Time
-	current atomic.Pointer[term] // nil unless this broker is master and has loaded the subscriptions
+	current staged.Current[term]
 
 	acksMu sync.Mutex
 	acks   []ack // collected until the end of a connection's read
@@ -82,6 +73,7 @@ type Engine struct {
 // New starts nothing.
 func New(cfg Config, live Reloadable, deps Deps) *Engine {
 	e := &Engine{Deps: deps, cfg: cfg, index: deps.Store.LightQueues(), started: time.Now()}
+	e.current.Role, e.current.Name = deps.Role, "lite subscriptions"
 	e.Reload(live)
 	return e
 }
@@ -115,15 +107,15 @@ func (e *Engine) Lead(ctx context.Context) error {
 	for i := range subscriptions {
 		t.roster.apply(&subscriptions[i])
 	}
-	t.warn(ctx, "cannot move RocketMQ's offsets of lite topics into the LMQ index; retrying", t.importOffsets())
+	staged.Warn(ctx, t.Logger, "cannot move RocketMQ's offsets of lite topics into the LMQ index; retrying", t.importOffsets())
 	e.current.Store(t)
 	var wg sync.WaitGroup
 	wg.Go(func() { t.runScans(ctx) })
 	for lapsed := time.Now(); lifecycle.Sleep(ctx, upkeepPeriod); {
-		t.warn(ctx, "cannot record consumer offsets of LMQs; retrying", t.flushCommits())
+		staged.Warn(ctx, t.Logger, "cannot record consumer offsets of LMQs; retrying", t.flushCommits())
 		if time.Since(lapsed) >= e.live.Load().SubscriptionCheck {
 			lapsed = time.Now()
-			t.warn(ctx, "cannot remove the subscriptions of silent lite consumers; retrying", t.lapse())
+			staged.Warn(ctx, t.Logger, "cannot remove the subscriptions of silent lite consumers; retrying", t.lapse())
 		}
 	}
 	wg.Wait()
@@ -131,36 +123,18 @@ func (e *Engine) Lead(ctx context.Context) error {
 	if err := t.flushCommits(); err != nil && staged.NotMaster(err) == nil {
 		e.Logger.Warn("cannot record the last consumer offsets of LMQs; their messages will be delivered again", "error", err)
 	}
-	t.close()
+	t.End()
+	t.roster.stopTimers()
 	return nil
 }
 
-// loaded returns the master's term, waiting for it at its start.
-func (e *Engine) loaded(ctx context.Context) (*term, error) {
-	for waited := time.Duration(0); ; waited += loadPoll {
-		if _, err := e.Role.Current(); err != nil {
-			return nil, &write.Error{Stage: write.Authority, Err: err}
-		}
-		if t := e.current.Load(); t != nil {
-			return t, nil
-		}
-		if waited >= loadWaitMax || !lifecycle.Sleep(ctx, loadPoll) {
-			return nil, errLoading
-		}
-	}
-}
-
+// onMaster is staged.OnMaster with the errors of the index translated.
 func onMaster[H any](
 	e *Engine, serve func(*term, context.Context, remoting.Call[H]) (*remoting.Reply, error),
 ) func(context.Context, remoting.Call[H]) (*remoting.Reply, error) {
-	return func(ctx context.Context, c remoting.Call[H]) (reply *remoting.Reply, err error) {
-		t, err := e.loaded(ctx)
-		if err == nil {
-			reply, err = serve(t, ctx, c)
-		}
-		if refusal := staged.NotMaster(err); refusal != nil {
-			return refusal, nil
-		}
+	handle := staged.OnMaster(&e.current, serve)
+	return func(ctx context.Context, c remoting.Call[H]) (*remoting.Reply, error) {
+		reply, err := handle(ctx, c)
 		return reply, busy(err)
 	}
 }
@@ -171,13 +145,6 @@ func busy(err error) error {
 		return protocol.Errorf(protocol.SystemBusy, "%v", lightqueue.ErrBehind)
 	}
 	return err
-}
-
-// warn logs the failure of background work, unless the end of the term explains it.
-func (e *Engine) warn(ctx context.Context, text string, err error) {
-	if err != nil && ctx.Err() == nil && staged.NotMaster(err) == nil {
-		e.Logger.Warn(text, "error", err) //nolint:sloglint // every caller passes a literal
-	}
 }
 
 // Usable returns why clients cannot use LMQs now, or nil.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/lightqueue"
@@ -53,7 +54,7 @@ func (e *Engine) Committed(group, queue string) (int64, error) {
 
 // Commit stores a pull consumer's offset within a second. It does no I/O, but waits for a new master to load.
 func (e *Engine) Commit(group, queue string, committed int64) error {
-	t, err := e.loaded(context.Background())
+	t, err := e.current.Wait(context.Background())
 	if err != nil {
 		return protocol.Errorf(protocol.ServiceNotAvailable, "only a ready master stores the offsets of LMQs; commit there: %v", err)
 	}
@@ -81,8 +82,8 @@ func (e *Engine) FlushCommits() error {
 }
 
 func (t *term) flushCommits() error {
-	defer t.flush()
-	return t.locked(func() error {
+	defer t.Flush()
+	return t.Locked(func() error {
 		t.commits.mu.Lock()
 		waiting := maps.Clone(t.commits.offsets)
 		t.commits.mu.Unlock()
@@ -120,14 +121,14 @@ func (e *Engine) Move(ctx context.Context, m offset.Move) (table bool, err error
 	if !ok || e.Pops(m.Group, m.Topic, 0) {
 		return true, nil
 	}
-	t, err := e.loaded(ctx)
+	t, err := e.current.Wait(ctx)
 	if err == nil {
 		err = e.Supported()
 	}
 	if err != nil {
 		return false, err
 	}
-	_, err = t.update(ctx, func() error {
+	_, err = t.Update(ctx, func() error {
 		t.commits.mu.Lock()
 		delete(t.commits.offsets, place{m.Topic, m.Group})
 		t.commits.mu.Unlock()
@@ -172,8 +173,8 @@ func (e *Engine) eachInTable(visit func(group, queue string, committed int64, no
 // importOffsets appends the offsets of lite topics that RocketMQ has stored, here or as this broker's master. That of a plain LMQ may be
 // a POP group's, and moves with its next commit.
 func (t *term) importOffsets() error {
-	defer t.flush()
-	return t.locked(func() error {
+	defer t.Flush()
+	return t.Locked(func() error {
 		var changes []lightqueue.Change
 		err := t.eachInTable(func(group, queue string, committed int64, now *lightqueue.Progress) {
 			switch _, _, lite := names.SplitLiteQueue(queue); {
@@ -203,7 +204,7 @@ func (e *Engine) Run(ctx context.Context) error {
 				e.Offsets.Remove(group, queue)
 			}
 		})
-		e.warn(ctx, "cannot move offsets of LMQs into the LMQ index; retrying", errors.Join(failed, err))
+		staged.Warn(ctx, e.Logger, "cannot move offsets of LMQs into the LMQ index; retrying", errors.Join(failed, err))
 	}
 	return nil
 }

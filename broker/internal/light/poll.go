@@ -64,7 +64,7 @@ func (t *term) wait(ctx context.Context, r *reader, deadline time.Time) bool {
 	case <-wake:
 		return true
 	case <-timer.C:
-	case <-t.ended:
+	case <-t.Ended():
 	case <-ctx.Done():
 	}
 	t.roster.with(func() {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/quota"
+	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -57,7 +58,7 @@ func (t *term) pop(ctx context.Context, c remoting.Call[protocol.PopLiteMessageR
 	}
 	p := &popping{PopLiteMessageRequest: h, wanted: int(h.MaxMsgNum)}
 	p.header = protocol.PopLiteMessageResponse{PopTime: nowMillis(), InvisibleTime: h.InvisibleTime, ReviveQueueID: orderlyQueue}
-	since := t.arrival()
+	since := t.Arrival()
 	err := t.pollWithinQuota(ctx, c, p)
 	if err == nil && p.count == 0 {
 		t.Meter.Missed()
@@ -65,10 +66,10 @@ func (t *term) pop(ctx context.Context, c remoting.Call[protocol.PopLiteMessageR
 	}
 	var claim remoting.Claim
 	if err == nil {
-		claim, err = t.await(ctx, since)
+		claim, err = t.Await(ctx, since)
 	}
 	if err != nil {
-		t.warn(ctx, "cannot record that a failed pop delivered nothing; its messages return after their invisible time", t.withdraw(p))
+		staged.Warn(ctx, t.Logger, "cannot record that a failed pop delivered nothing; its messages return after their invisible time", t.withdraw(p))
 		return nil, err
 	}
 	t.Meter.Pulled([]byte(h.ConsumerGroup), []byte(h.Topic), int64(p.count), int64(p.bytes), time.Since(time.UnixMilli(p.header.PopTime)))
@@ -133,7 +134,7 @@ func (t *term) pollWithinQuota(ctx context.Context, c remoting.Call[protocol.Pop
 		switch {
 		case !waited && p.PollTime <= 0:
 			return account.Refuse()
-		case !waited || t.closed():
+		case !waited || t.Closed():
 			return nil
 		}
 	}
@@ -162,7 +163,7 @@ func (t *term) tryPop(ctx context.Context, p *popping, r *reader) (bool, error) 
 		if len(p.batches) == 0 {
 			return false, failed
 		}
-		if err := t.locked(func() error { return t.deliver(p, r) }); err != nil || p.count > 0 {
+		if err := t.Locked(func() error { return t.deliver(p, r) }); err != nil || p.count > 0 {
 			return true, err
 		}
 	}
@@ -289,8 +290,8 @@ func (t *term) withdraw(p *popping) error {
 	if p.release(); len(p.batches) == 0 {
 		return nil
 	}
-	defer t.flush()
-	return t.locked(func() error {
+	defer t.Flush()
+	return t.Locked(func() error {
 		var changes []lightqueue.Change
 		for _, b := range p.batches {
 			now, err := t.index.Progress(b.before.Queue.Name, p.ConsumerGroup)

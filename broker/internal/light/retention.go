@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
@@ -90,12 +91,12 @@ func (t *term) runScans(ctx context.Context) {
 	for expired, failing := time.Now(), false; ; {
 		err := errors.Join(t.copyForward(ctx), t.declare())
 		if !failing {
-			t.warn(ctx, "cannot copy the state of LMQs to the end of the CommitLog; retrying", err)
+			staged.Warn(ctx, t.Logger, "cannot copy the state of LMQs to the end of the CommitLog; retrying", err)
 		}
 		failing = err != nil
 		// As in RocketMQ, consumers get the minimum lifetime to come back after the broker was down.
 		if live := t.live.Load(); time.Since(expired) >= live.ExpiryCheck && time.Since(t.started) >= live.ExpiryMin {
-			t.warn(ctx, "cannot delete expired lite topics; retrying", t.expire(ctx))
+			staged.Warn(ctx, t.Logger, "cannot delete expired lite topics; retrying", t.expire(ctx))
 			expired = time.Now()
 		}
 		select {
@@ -110,13 +111,13 @@ func (t *term) runScans(ctx context.Context) {
 // declare keeps a record in the log that says that it has LMQs. A replica that stored them without an index finds it after its upgrade.
 func (t *term) declare() error {
 	low, high := t.Store.QueueBounds(lightqueue.Topic, 0)
-	if low < high || t.Store.Dispatched().Load() < t.logEnd.Load() || t.index.Stats().Entries == 0 {
+	if low < high || t.Store.Dispatched().Load() < t.LogEnd() || t.index.Stats().Entries == 0 {
 		return nil
 	}
 	if queues, _, err := t.index.Count(""); queues == 0 || err != nil {
 		return err
 	}
-	defer t.flush()
+	defer t.Flush()
 	_, err := t.stage(nil, true)
 	return err
 }
@@ -132,13 +133,13 @@ func (t *term) copyForward(ctx context.Context) error {
 	}
 	var changes []lightqueue.Change
 	copied, appendAll := false, func() error {
-		defer t.flush()
+		defer t.Flush()
 		_, err := t.stage(changes, true)
 		changes = changes[:0]
 		return err
 	}
 	// Records that are on their way would make the scan find their entries again.
-	err := t.Store.Dispatched().Wait(ctx, t.logEnd.Load())
+	err := t.Store.Dispatched().Wait(ctx, t.LogEnd())
 	if err == nil {
 		err = t.index.Expiring(ctx, end, func(c lightqueue.Change) error {
 			if changes, copied = append(changes, c), true; len(changes) < batchChanges {
@@ -151,7 +152,7 @@ func (t *term) copyForward(ctx context.Context) error {
 		err = appendAll()
 	}
 	if err == nil && copied {
-		if err = t.Store.Dispatched().Wait(ctx, t.logEnd.Load()); err == nil {
+		if err = t.Store.Dispatched().Wait(ctx, t.LogEnd()); err == nil {
 			err = t.index.Expiring(ctx, 0, nil)
 		}
 	}
@@ -178,8 +179,8 @@ func (t *term) expire(ctx context.Context) error {
 func (t *term) expireBefore(ctx context.Context, parent string, before int64) (failed error) {
 	var changes []lightqueue.Change
 	appendAll := func() bool {
-		defer t.flush()
-		failed = t.locked(func() error { return t.write(changes) })
+		defer t.Flush()
+		failed = t.Locked(func() error { return t.write(changes) })
 		changes = changes[:0]
 		return failed == nil
 	}

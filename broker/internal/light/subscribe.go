@@ -38,7 +38,7 @@ func (t *term) control(ctx context.Context, c remoting.Call[protocol.LiteSubscri
 		return nil, protocol.Errorf(protocol.IllegalOperation, "the request has no subscriptionSet")
 	}
 	var evictions []eviction
-	claim, err := t.update(ctx, func() error {
+	claim, err := t.Update(ctx, func() error {
 		for i := range body.SubscriptionSet {
 			p, err := t.change(&body.SubscriptionSet[i], c.Conn)
 			if err != nil {
@@ -248,8 +248,8 @@ func (t *term) dismiss(r *reader) error {
 
 // lapse dismisses the readers that have been silent for too long.
 func (t *term) lapse() error {
-	defer t.flush()
-	return t.locked(func() error {
+	defer t.Flush()
+	return t.Locked(func() error {
 		for _, r := range t.roster.silent(time.Now().Add(-t.live.Load().SubscriptionTimeout)) {
 			if err := t.dismiss(r); err != nil {
 				return err

@@ -111,22 +111,18 @@ func (e *Engine) BatchEnd() {
 	if len(acks) == 0 {
 		return
 	}
-	if s := e.current.Load(); s != nil {
-		s.storeAcks(acks)
-		return
-	}
-	go func() { // ends with its requests, which the server waits for
-		if s, err := e.loaded(context.Background()); err != nil {
+	e.current.Then(func(s *state, err error) {
+		if err != nil {
 			acks.respond(remoting.Claim{}, err)
 		} else {
 			s.storeAcks(acks)
 		}
-	}()
+	})
 }
 
 func (s *state) storeAcks(acks ackBatch) {
-	since := s.arrived()
-	err := s.locked(func() error {
+	since := s.Arrival()
+	err := s.Locked(func() error {
 		for i := range acks {
 			acks[i].err = s.acknowledge(&acks[i])
 		}
@@ -136,7 +132,7 @@ func (s *state) storeAcks(acks ackBatch) {
 		acks.respond(remoting.Claim{}, err)
 		return
 	}
-	s.whenAcknowledged(since, acks.respond)
+	s.WhenAcknowledged(since, acks.respond)
 }
 
 func (acks ackBatch) respond(claim remoting.Claim, failed error) {
@@ -193,15 +189,15 @@ func (s *state) batchAck(ctx context.Context, c remoting.Call[protocol.BatchAckM
 		return nil, protocol.Errorf(protocol.NoMessage, "the batch has no acks")
 	}
 	var failed error
-	since := s.arrived()
+	since := s.Arrival()
 	for i := range body.Acks {
 		a, err := s.expand(&body.Acks[i])
 		if err == nil && len(a.offsets) > 0 {
-			err = s.locked(func() error { return s.acknowledge(a) })
+			err = s.Locked(func() error { return s.acknowledge(a) })
 		}
 		failed = cmp.Or(failed, err)
 	}
-	claim, err := s.await(ctx, since)
+	claim, err := s.Await(ctx, since)
 	if failed != nil && staged.NotMaster(err) == nil {
 		err = failed
 	}
@@ -242,7 +238,7 @@ func (s *state) changeInvisibleTime(ctx context.Context, c remoting.Call[protoco
 		return nil, s.finalRefusal(ctx, err)
 	}
 	var next handle
-	claim, err := s.update(ctx, func() (err error) {
+	claim, err := s.Update(ctx, func() (err error) {
 		switch _, keep := c.Command.Ext.Lookup(protocol.FieldKeepHandle); {
 		case keep && a.reviveQueue == orderlyQueue:
 			next, err = s.renewInOrder(&a, h.InvisibleTime)

@@ -14,7 +14,7 @@ import (
 func (e *Engine) Unflushed() bool {
 	durable, appended := e.Store.Durable().Load(), e.Store.Appended().Load()
 	if s := e.current.Load(); s != nil {
-		return durable < s.logEnd.Load()
+		return durable < s.LogEnd()
 	}
 	return durable < appended && (e.Store.Dispatched().Load() < appended || e.used())
 }
@@ -32,7 +32,7 @@ func (e *Engine) administered(ctx context.Context) (*state, error) {
 	}
 	_, journalEnd := e.Store.QueueBounds(e.findReviveTopic(), journalQueue) // a replica may have records that have expired here
 	if _, err := e.Role.Current(); err == nil && journalEnd > 0 {
-		return e.loaded(ctx)
+		return e.current.Wait(ctx)
 	}
 	return nil, nil //nolint:nilnil // having no state is not an error
 }
@@ -47,13 +47,13 @@ func (e *Engine) Move(ctx context.Context, m offset.Move) error {
 		m.Apply()
 		return nil
 	}
-	defer s.flush()
+	defer s.Flush()
 	retries, err := s.retryTargets(m)
 	if err != nil {
 		return err
 	}
-	changed, since := false, s.arrived()
-	err = s.locked(func() error {
+	changed, since := false, s.Arrival()
+	err = s.Locked(func() error {
 		before := s.journalEnd
 		err := s.reset(m, retries)
 		changed = s.journalEnd != before
@@ -61,7 +61,7 @@ func (e *Engine) Move(ctx context.Context, m offset.Move) error {
 	})
 	if err == nil && changed {
 		s.polls.sweep()
-		_, err = s.await(ctx, since)
+		_, err = s.Await(ctx, since)
 	}
 	return err
 }
@@ -135,7 +135,7 @@ func (e *Engine) ForgetGroup(ctx context.Context, name string, end int64) error 
 	if s == nil || !s.forget(func(q *queue) bool { return q.Group == name && q.after < end }) {
 		return err
 	}
-	_, err = s.update(ctx, s.payOwed)
+	_, err = s.Update(ctx, s.payOwed)
 	return err
 }
 

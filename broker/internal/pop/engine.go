@@ -8,7 +8,6 @@ package pop
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -33,13 +32,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-const (
-	// loadWaitMax is how long a request waits for a new master to load its state.
-	loadWaitMax = 10 * time.Second
-	loadPoll    = 2 * time.Millisecond
-	// upkeepPeriod is the interval of background checks, and the pause after one fails.
-	upkeepPeriod = time.Second
-)
+// upkeepPeriod is the interval of background checks, and the pause after one fails.
+const upkeepPeriod = time.Second
 
 // Wheel is the timer wheel, where RocketMQ keeps checkpoints and acks until they are due.
 type Wheel interface {
@@ -84,7 +78,7 @@ type shared struct {
 type Engine struct {
 	*shared
 
-	current atomic.Pointer[state] // nil unless this broker is master and has loaded its state
+	current staged.Current[state]
 
 	hold atomic.Pointer[hold] // the last result of Holds
 
@@ -97,7 +91,7 @@ func New(cfg Config, deps Deps) *Engine {
 	if deps.Archive == nil {
 		deps.Archive = archive.Local(deps.Store)
 	}
-	e := &Engine{shared: &shared{Deps: deps}}
+	e := &Engine{shared: &shared{Deps: deps}, current: staged.Current[state]{Role: deps.Role, Name: "POP state"}}
 	e.Reload(cfg)
 	return e
 }
@@ -108,13 +102,13 @@ func (e *Engine) Reload(cfg Config) { e.config.Store(&cfg) }
 // Routes lists the requests of POP consumers.
 func (e *Engine) Routes() []remoting.Route {
 	return []remoting.Route{
-		remoting.Handle(remoting.Data, onMaster(e, (*state).pop)),
+		remoting.Handle(remoting.Data, staged.OnMaster(&e.current, (*state).pop)),
 		remoting.Inline(protocol.CodeAckMessage, remoting.Data, e.collectAck),
-		remoting.Handle(remoting.Data, onMaster(e, (*state).batchAck)),
-		remoting.Handle(remoting.Data, onMaster(e, (*state).changeInvisibleTime)),
-		remoting.Handle(remoting.Data, onMaster(e, (*state).notification)),
-		remoting.Handle(remoting.Query, onMaster(e, (*state).peek)),
-		remoting.Handle(remoting.Query, onMaster(e, (*state).pollingInfo)),
+		remoting.Handle(remoting.Data, staged.OnMaster(&e.current, (*state).batchAck)),
+		remoting.Handle(remoting.Data, staged.OnMaster(&e.current, (*state).changeInvisibleTime)),
+		remoting.Handle(remoting.Data, staged.OnMaster(&e.current, (*state).notification)),
+		remoting.Handle(remoting.Query, staged.OnMaster(&e.current, (*state).peek)),
+		remoting.Handle(remoting.Query, staged.OnMaster(&e.current, (*state).pollingInfo)),
 	}
 }
 
@@ -130,53 +124,11 @@ func (e *Engine) Lead(ctx context.Context) error {
 	wg.Go(func() { s.runImport(ctx) })
 	for pause(ctx, upkeepPeriod, nil) {
 		s.polls.sweep()
-		s.warn(ctx, "cannot record POP consumer offsets; retrying", s.upkeep())
+		staged.Warn(ctx, s.Logger, "cannot record POP consumer offsets; retrying", s.upkeep())
 	}
 	wg.Wait()
 	e.current.Store(nil)
 	return s.close(context.WithoutCancel(ctx))
-}
-
-var (
-	errLoading = &write.Error{Stage: write.Authority, Err: errors.New("the master is still loading its POP state; retry")}
-	errEnded   = &write.Error{Stage: write.Authority, Err: errors.New("this broker is no longer master")}
-)
-
-// loaded returns the master's state, waiting for it at the start of a term.
-func (e *Engine) loaded(ctx context.Context) (*state, error) {
-	for waited := time.Duration(0); ; waited += loadPoll {
-		if _, err := e.Role.Current(); err != nil {
-			return nil, &write.Error{Stage: write.Authority, Err: err}
-		}
-		if s := e.current.Load(); s != nil {
-			return s, nil
-		}
-		if waited >= loadWaitMax || !pause(ctx, loadPoll, nil) {
-			return nil, errLoading
-		}
-	}
-}
-
-func onMaster[H any](
-	e *Engine, serve func(*state, context.Context, remoting.Call[H]) (*remoting.Reply, error),
-) func(context.Context, remoting.Call[H]) (*remoting.Reply, error) {
-	return func(ctx context.Context, c remoting.Call[H]) (reply *remoting.Reply, err error) {
-		s, err := e.loaded(ctx)
-		if err == nil {
-			reply, err = serve(s, ctx, c)
-		}
-		if refusal := staged.NotMaster(err); refusal != nil {
-			return refusal, nil
-		}
-		return reply, err
-	}
-}
-
-// warn logs the failure of background work, unless the end of the term explains it.
-func (s *shared) warn(ctx context.Context, text string, err error) {
-	if err != nil && ctx.Err() == nil && staged.NotMaster(err) == nil {
-		s.Logger.Warn(text, "error", err) //nolint:sloglint // every caller passes a literal
-	}
 }
 
 // pause waits for d or a signal, and returns false when ctx has ended.

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/message"
 )
 
@@ -20,7 +21,7 @@ const (
 
 // firstImport lets the first requests tell stale handles from RocketMQ's. A large backlog is left to runImport.
 func (s *state) firstImport(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, loadWaitMax/2)
+	ctx, cancel := context.WithTimeout(ctx, staged.LoadWaitMax/2)
 	defer cancel()
 	s.importRound(ctx)
 }
@@ -41,7 +42,7 @@ func (s *state) importRound(ctx context.Context) time.Duration {
 	if err == nil {
 		err = s.importThrough(ctx, through)
 	}
-	s.warn(ctx, "cannot import RocketMQ's POP records; retrying", err)
+	staged.Warn(ctx, s.Logger, "cannot import RocketMQ's POP records; retrying", err)
 	if pending > 0 && err == nil {
 		return importPoll
 	}
@@ -49,7 +50,7 @@ func (s *state) importRound(ctx context.Context) time.Duration {
 }
 
 func (s *state) importThrough(ctx context.Context, through int64) error {
-	defer s.flush()
+	defer s.Flush()
 	if err := s.Store.Dispatched().Wait(ctx, s.Store.Appended().Load()); err != nil {
 		return err
 	}
@@ -72,9 +73,9 @@ func (s *state) importThrough(ctx context.Context, through int64) error {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			defer s.flush()
+			defer s.Flush()
 			r.Imported = map[int32]int64{id: stored.QueueOffset + 1}
-			return s.locked(func() error { return s.importRecord(r) })
+			return s.Locked(func() error { return s.importRecord(r) })
 		})
 		if err != nil {
 			return err
@@ -127,6 +128,6 @@ func (s *state) ackThroughWheel(a *ack) error {
 	}
 	m.QueueID = a.reviveQueue
 	s.Wheel.Divert(m)
-	_, err = s.stage(m)
+	_, err = s.Stage(m)
 	return err
 }

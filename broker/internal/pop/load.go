@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/internal/logread"
+	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
@@ -31,8 +32,7 @@ type replayed struct {
 
 // load rebuilds the state from the journal. It succeeds even if the broker cannot write.
 func load(ctx context.Context, base *shared) (*state, error) {
-	logEnd := base.Store.Appended().Load()
-	if err := base.Store.Dispatched().Wait(ctx, logEnd); err != nil {
+	if err := base.Store.Dispatched().Wait(ctx, base.Store.Appended().Load()); err != nil {
 		return nil, err
 	}
 	s, found, err := replay(ctx, base)
@@ -42,14 +42,13 @@ func load(ctx context.Context, base *shared) (*state, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.logEnd.Store(logEnd)
 	for _, q := range s.allQueues() {
 		if err := s.reconcile(q, found); err != nil {
 			return nil, err
 		}
 	}
 	found.restore(s)
-	s.warn(ctx, "cannot read "+orderFileName+"; orderly batches that RocketMQ left are redelivered at once", s.importOrderFile(found.last))
+	staged.Warn(ctx, s.Logger, "cannot read "+orderFileName+"; orderly batches that RocketMQ left are redelivered at once", s.importOrderFile(found.last))
 	s.firstImport(ctx)
 	if s.offsetWrong {
 		s.Logger.Warn("ignoring the offset of "+ReviveGroup+": it was raised past unacknowledged POP messages", "topic", s.reviveTopic)
@@ -73,6 +72,7 @@ func replayAfter(ctx context.Context, base *shared, afterOffset bool) (*state, *
 		sooner: make(chan struct{}, 1), counts: map[subscription]*Counts{},
 		publisher: publisher{offsets: base.Offsets}, polls: polls{store: base.Store, watches: map[subscription]*watch{}},
 	}
+	s.Journal = staged.NewJournal(base.Store, base.Writer, &s.mu, s.publisher.publish)
 	if err := s.findReplayStart(ctx, afterOffset); err != nil {
 		return nil, nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
@@ -74,7 +75,7 @@ func (s *state) poll(ctx context.Context, slot holder, r *request, received time
 		return errPollingFull
 	}
 	defer slot.Resume()
-	for !s.closed.Load() {
+	for !s.Closed() {
 		if err := s.resolve(r, false); err != nil {
 			return err
 		}
@@ -105,7 +106,7 @@ func (p *polls) join(r *request, wake chan struct{}, cfg *Config) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.watches == nil {
-		return errEnded
+		return staged.ErrEnded
 	}
 	w := p.watches[r.subscription]
 	if w == nil {

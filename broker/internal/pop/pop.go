@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -45,7 +46,7 @@ func (s *state) pop(ctx context.Context, c remoting.Call[protocol.PopMessageRequ
 	if err := s.prepare(&p.request, h.ExpType); err != nil {
 		return nil, err
 	}
-	since := s.arrived()
+	since := s.Arrival()
 	if err := s.pollWithinQuota(ctx, c, p); err != nil {
 		return nil, err
 	}
@@ -53,9 +54,9 @@ func (s *state) pop(ctx context.Context, c remoting.Call[protocol.PopMessageRequ
 		s.Meter.Missed()
 		return &remoting.Reply{Code: protocol.PollingTimeout, Remark: "NO_MESSAGE_IN_QUEUE", Header: &p.header}, nil
 	}
-	claim, err := s.await(ctx, since)
+	claim, err := s.Await(ctx, since)
 	if err != nil {
-		s.warn(ctx, "cannot record that a failed pop delivered nothing; retrying", s.abandon(p))
+		staged.Warn(ctx, s.Logger, "cannot record that a failed pop delivered nothing; retrying", s.abandon(p))
 		return nil, err
 	}
 	for _, b := range p.batches {
@@ -115,7 +116,7 @@ func (s *state) tryPop(p *popping) (bool, error) {
 	if p.count > 0 {
 		return true, nil
 	}
-	s.flush()
+	s.Flush()
 	return false, failed
 }
 
@@ -126,7 +127,7 @@ func (s *state) take(p *popping, key queueKey) error {
 	var q *queue
 	var backlog int64
 	_, high := s.Store.QueueBounds(key.Topic, key.ID)
-	err := s.locked(func() (err error) {
+	err := s.Locked(func() (err error) {
 		if q, err = s.open(key, p.fromEnd); err == nil {
 			backlog = max(high-q.committed(), 0)
 		}
@@ -161,7 +162,7 @@ func (s *state) take(p *popping, key queueKey) error {
 		b.Release()
 		return nil
 	}
-	err = s.locked(func() error {
+	err = s.Locked(func() error {
 		if q.version != version || s.queues[key] != q {
 			return errChanged
 		}
@@ -236,7 +237,7 @@ func (s *state) deliver(p *popping, q *queue, b *batch) error {
 	if err := s.commit(r); err != nil {
 		return err
 	}
-	q.checkpoints[r.batchID].logEnd = s.logEnd.Load()
+	q.checkpoints[r.batchID].logEnd = s.LogEnd()
 	s.countsOf(q.queueKey).Checkpoints++
 	return nil
 }
@@ -251,8 +252,8 @@ func (b *batch) conclude(p *popping) bool {
 // because the pop's own record may still be replicated.
 func (s *state) abandon(p *popping) error {
 	p.release()
-	defer s.flush()
-	return s.locked(func() error {
+	defer s.Flush()
+	return s.Locked(func() error {
 		for _, b := range p.batches {
 			if b.conclude(p) && s.queues[b.key] == b.blocks {
 				s.owe(b.blocks.withdrawn(p.header.PopTime))

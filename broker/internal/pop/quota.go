@@ -36,14 +36,14 @@ func (s *state) pollWithinQuota(ctx context.Context, c remoting.Call[protocol.Po
 			return account.Refuse()
 		}
 		waited := account.Wait(ctx, termPoll)
-		for waited && !s.closed.Load() && account.Allow(int(c.Header.MaxMsgNums)) == 0 {
+		for waited && !s.Closed() && account.Allow(int(c.Header.MaxMsgNums)) == 0 {
 			waited = account.Wait(ctx, termPoll)
 		}
 		c.Resume()
 		switch {
 		case !waited && c.Header.PollTime <= 0:
 			return account.Refuse()
-		case !waited || s.closed.Load():
+		case !waited || s.Closed():
 			return nil
 		}
 		if err := s.resolve(&p.request, false); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/limit"
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -32,9 +33,9 @@ func (s *state) runRevival(ctx context.Context) {
 				failed = err
 			}
 		}
-		s.flush()
+		s.Flush()
 		if failed != nil {
-			s.warn(ctx, "cannot redeliver an unacknowledged POP message; retrying", failed)
+			staged.Warn(ctx, s.Logger, "cannot redeliver an unacknowledged POP message; retrying", failed)
 			s.mu.Lock()
 			s.postpone(c, nowMillis()+upkeepPeriod.Milliseconds())
 			s.mu.Unlock()
@@ -84,7 +85,7 @@ func (s *state) revive(ctx context.Context, c *checkpoint, offset int64) error {
 			return err
 		}
 	}
-	return s.locked(func() error {
+	return s.Locked(func() error {
 		s.owe(c.ack(offset))
 		return s.payOwed()
 	})
@@ -117,7 +118,7 @@ func (s *state) retry(c *checkpoint, source logread.Source) error {
 	if _, err := s.Topics.Ensure(topic.Config{Name: m.Topic, ReadQueues: 1, WriteQueues: 1, Perm: topic.PermRead | topic.PermWrite}); err != nil {
 		return err
 	}
-	return s.locked(func() error {
+	return s.Locked(func() error {
 		if c.mask(source.Offset) == 0 {
 			return nil
 		}
@@ -130,7 +131,7 @@ func (s *state) retry(c *checkpoint, source logread.Source) error {
 		if !c.suspend {
 			m.ReconsumeTimes++
 		}
-		if _, err := s.stage(&m); err != nil {
+		if _, err := s.Stage(&m); err != nil {
 			return err
 		}
 		s.countsOf(c.queue.queueKey).Retries++

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -23,7 +24,7 @@ const (
 
 // upkeep records cursors that moved without a pop, and takes a snapshot when one is due.
 func (s *state) upkeep() error {
-	defer s.flush()
+	defer s.Flush()
 	s.publisher.publish(s.Store.Confirmed().Load())
 	if err := s.recordCursors(false); err != nil {
 		return err
@@ -75,7 +76,7 @@ func (s *state) recordCursors(all bool) error {
 		}
 		return s.commit(q.cursor())
 	})
-	return cmp.Or(err, s.locked(s.payOwed))
+	return cmp.Or(err, s.Locked(s.payOwed))
 }
 
 // snapshot appends the whole table again, so that older records are not needed. Requests go on meanwhile: each entry is
@@ -112,8 +113,8 @@ func (s *state) snapshot() error {
 // completeSnapshot appends the end marker, and advances the revive group's offsets when that is acknowledged.
 func (s *state) completeSnapshot(from int64) error {
 	var needed map[int32]int64
-	since := s.arrived()
-	err := s.locked(func() error {
+	since := s.Arrival()
+	err := s.Locked(func() error {
 		s.skipOwnRecords()
 		needed = maps.Clone(s.imported)
 		if err := s.commit(&record{tag: tagSnapshot, From: from, Previous: s.replayFrom, Imported: needed}); err != nil {
@@ -126,7 +127,7 @@ func (s *state) completeSnapshot(from int64) error {
 		return err
 	}
 	needed[journalQueue] = min(needed[journalQueue], from)
-	s.whenAcknowledged(since, func(_ remoting.Claim, err error) {
+	s.WhenAcknowledged(since, func(_ remoting.Claim, err error) {
 		if err != nil { // the old offsets stay valid, and only make replay longer
 			return
 		}
@@ -139,7 +140,7 @@ func (s *state) completeSnapshot(from int64) error {
 
 func inChunks[T any](s *state, all []T, visit func(T) error) error {
 	for chunk := range slices.Chunk(all, chunkMax) {
-		err := s.locked(func() error {
+		err := s.Locked(func() error {
 			for _, item := range chunk {
 				if err := visit(item); err != nil {
 					return err
@@ -147,10 +148,10 @@ func inChunks[T any](s *state, all []T, visit func(T) error) error {
 			}
 			return nil
 		})
-		if s.Store.Written().Load() < s.logEnd.Load() {
+		if s.Store.Written().Load() < s.LogEnd() {
 			s.Store.WriteOut() // paces a large table by the disk
 		}
-		s.flush()
+		s.Flush()
 		if err != nil {
 			return err
 		}
@@ -164,18 +165,16 @@ func (s *state) close(ctx context.Context) error {
 	changed := s.records > 0 || len(s.owed) > 0 || s.offsetWrong
 	s.mu.Unlock()
 	if changed && s.Writer.Writable() == nil {
-		since := s.arrived()
+		since := s.Arrival()
 		err := s.snapshot()
 		if err == nil {
 			limited, cancel := context.WithTimeout(ctx, confirmWaitMax)
-			_, err = s.await(limited, since)
+			_, err = s.Await(limited, since)
 			cancel()
 		}
-		s.warn(ctx, "cannot write a final POP snapshot; the next start replays more records", err)
+		staged.Warn(ctx, s.Logger, "cannot write a final POP snapshot; the next start replays more records", err)
 	}
-	s.mu.Lock()
-	s.closed.Store(true)
-	s.mu.Unlock()
+	s.End()
 	s.publisher.publish(s.Store.Confirmed().Load())
 	s.markPublished()
 	s.polls.close()
