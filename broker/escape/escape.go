@@ -124,9 +124,9 @@ var delivered = []string{
 // ignored returns the properties that a stored message may have, that local delivery ignores, and that the other broker would refuse.
 func (b *Bridge) ignored() []string {
 	if b.deps.LMQs {
-		return []string{"_SYS_MSG_PRIORITY_"}
+		return []string{names.PriorityProperty}
 	}
-	return []string{names.DispatchProperty, names.LiteTopicProperty, "_SYS_MSG_PRIORITY_"}
+	return []string{names.DispatchProperty, names.LiteTopicProperty, names.PriorityProperty}
 }
 
 // Send gives m to a queue of its topic at another group, and returns nil once that group has acknowledged it: a message that

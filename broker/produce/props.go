@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/quorate/quorate/broker/internal/dedup"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 )
 
@@ -31,7 +32,7 @@ const (
 	timerOutMS    = "TIMER_OUT_MS"
 	multiDispatch = "INNER_MULTI_DISPATCH"
 	liteTopic     = "__LITE_TOPIC"
-	priority      = "_SYS_MSG_PRIORITY_"
+	priority      = names.PriorityProperty
 	shardingKey   = "__SHARDINGKEY"
 )
 

@@ -15,7 +15,7 @@ const (
 	propertyTraceContext  = "TRACE_CONTEXT"
 	propertyBornHost      = "__BORNHOST"
 	propertyBornTimestamp = "BORN_TIMESTAMP"
-	propertyPriority      = "_SYS_MSG_PRIORITY_"
+	propertyPriority      = names.PriorityProperty
 	propertyOriginTopic   = "DLQ_ORIGIN_TOPIC"
 	propertyOriginID      = "DLQ_ORIGIN_MESSAGE_ID"
 )
