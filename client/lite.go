@@ -85,10 +85,10 @@ func (m *Received) moveTo(lmq string) {
 	if !names.IsLMQ(lmq) {
 		return
 	}
-	offsets := strings.Split(m.Properties[names.DispatchOffsetsProperty], ",")
-	if i := slices.Index(strings.Split(m.Properties[names.DispatchProperty], ","), lmq); i >= 0 && i < len(offsets) {
-		if offset, err := strconv.ParseInt(offsets[i], 10, 64); err == nil {
+	for name, offset := range names.LMQOffsets(m.Properties[names.DispatchProperty], m.Properties[names.DispatchOffsetsProperty]) {
+		if name == lmq {
 			m.Queue.Topic, m.Queue.QueueID, m.Offset = lmq, 0, offset
+			return
 		}
 	}
 }

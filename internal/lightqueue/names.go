@@ -3,7 +3,6 @@ package lightqueue
 import (
 	"bytes"
 	"iter"
-	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/internal/names"
@@ -65,12 +64,9 @@ func eachPlace(p message.Properties, yield func(string, int64) bool) {
 			offsets = string(value)
 		}
 	}
-	for offsets != "" {
-		var queue, number string
-		queue, queues, _ = strings.Cut(queues, ",")
-		number, offsets, _ = strings.Cut(offsets, ",")
+	for queue, offset := range names.LMQOffsets(queues, offsets) {
 		// RocketMQ also stores the names that it does not dispatch.
-		if offset, err := strconv.ParseUint(number, 10, 61); err == nil && ValidName(queue) && !yield(queue, int64(offset)) {
+		if ValidName(queue) && !yield(queue, offset) {
 			return
 		}
 	}

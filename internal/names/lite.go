@@ -1,6 +1,10 @@
 package names
 
-import "strings"
+import (
+	"iter"
+	"strconv"
+	"strings"
+)
 
 // LitePrefix begins the LMQ of a lite topic: %LMQ%$PARENT$NAME.
 const LitePrefix = LMQPrefix + liteSeparator
@@ -76,4 +80,18 @@ func Summary[T ~string | ~[]byte](name T) T {
 		return name[len(LitePrefix):][:len(parent)]
 	}
 	return name[:len(LMQPrefix)]
+}
+
+// LMQOffsets pairs the values of DispatchProperty and DispatchOffsetsProperty. It skips a name without a valid offset.
+func LMQOffsets(queues, offsets string) iter.Seq2[string, int64] {
+	return func(yield func(string, int64) bool) {
+		for queues, offsets := queues, offsets; offsets != ""; {
+			var queue, number string
+			queue, queues, _ = strings.Cut(queues, ",")
+			number, offsets, _ = strings.Cut(offsets, ",")
+			if offset, err := strconv.ParseUint(number, 10, 61); err == nil && !yield(queue, int64(offset)) {
+				return
+			}
+		}
+	}
 }

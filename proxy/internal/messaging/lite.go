@@ -254,11 +254,9 @@ func decodeLitePop(o outcome, broker, topic string) ([]delivery, error) {
 
 // litePosition finds the parent's lite topic among the LMQs of a record.
 func litePosition(p message.Properties, parent string) (name string, offset int64, ok bool) {
-	offsets := strings.Split(p.Get(names.DispatchOffsetsProperty), ",")
-	for i, lmq := range strings.Split(p.Get(names.DispatchProperty), ",") {
-		if of, name, ok := names.SplitLiteQueue(lmq); ok && of == parent && i < len(offsets) {
-			offset, err := strconv.ParseInt(offsets[i], 10, 64)
-			return name, offset, err == nil
+	for lmq, offset := range names.LMQOffsets(p.Get(names.DispatchProperty), p.Get(names.DispatchOffsetsProperty)) {
+		if of, name, ok := names.SplitLiteQueue(lmq); ok && of == parent {
+			return name, offset, true
 		}
 	}
 	return "", 0, false
