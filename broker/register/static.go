@@ -1,6 +1,8 @@
 package register
 
 import (
+	"maps"
+
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/static"
 )
@@ -18,12 +20,16 @@ func summaries(topics map[string]*topic.Config) map[string]static.Summary {
 
 // withoutMappings leaves out the items, which NameServers do not need.
 func withoutMappings(topics map[string]*topic.Config) map[string]*topic.Config {
-	out := make(map[string]*topic.Config, len(topics))
+	out, copied := topics, false
 	for name, c := range topics {
-		if out[name] = c; c.Mapping != nil {
-			plain := *c
-			plain.Mapping, out[name] = nil, &plain
+		if c.Mapping == nil {
+			continue
 		}
+		if !copied {
+			out, copied = maps.Clone(topics), true
+		}
+		plain := *c
+		plain.Mapping, out[name] = nil, &plain
 	}
 	return out
 }
