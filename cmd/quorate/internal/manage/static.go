@@ -86,7 +86,10 @@ func (c *topicChange) isStatic(ctx context.Context, cmd *cobra.Command, a *admin
 
 // putStatic creates a static topic, or adds queues to one.
 func (c *topicChange) putStatic(ctx context.Context, r *cli.Results, a *admin.Client, verb, topic string) error {
-	for _, flag := range []string{"read-queues", "write-queues", "perm", "order", "attributes", "type", "lite-expiry", "retention"} {
+	if kind := strings.ToLower(c.kind); c.liteExpiry != "" || slices.Contains([]string{"lite", "priority", "delay", "transaction"}, kind) {
+		return cli.Usagef("a static topic takes no lite, priority, delayed or transactional messages; use an ordinary topic for them")
+	}
+	for _, flag := range []string{"read-queues", "write-queues", "perm", "order", "attributes", "type", "retention"} {
 		if r.Cmd.Flags().Changed(flag) {
 			return cli.Usagef("--%s cannot be combined with the queues of a static topic; set it afterwards with quorate topic update", flag)
 		}

@@ -138,7 +138,7 @@ func newTopicPut(verb string) *cobra.Command {
 	f.BoolVar(&change.order, "order", false, "mark the topic as ordered")
 	f.StringVar(&change.attributes, "attributes", "", "+key=value,-key")
 	f.StringVar(&change.kind, "type", "", "message type: "+strings.Join(messageTypes, ", ")+"; a priority topic has one level per queue")
-	f.StringVar(&change.liteExpiry, "lite-expiry", "", "delete a lite topic this long after its last message, such as 2h or 7d, or never")
+	f.StringVar(&change.liteExpiry, "lite-expiry", "", "delete a lite topic this long after its last message, such as 2h or 7d, or never; brokers wait at least minLiteTTl (15m)")
 	f.StringVar(&change.retention, "retention", "", "how long the archive keeps messages, in days or hours (30d, 36h), or default; needs tieredStoreUrl")
 	f.BoolVarP(&change.yes, "yes", "y", false, "do not ask before hiding or reordering messages")
 	if verb == "create" {
