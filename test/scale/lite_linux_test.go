@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/quorate/quorate/bench"
 	"github.com/quorate/quorate/internal/testkit/lacking"
@@ -141,13 +142,13 @@ func BenchmarkLiteUnused(b *testing.B) {
 		var sends, pulls [2]float64
 		for _, i := range []int{pass & 1, 1 - pass&1} {
 			m := startMeasured(b, binaries[i])
-			before := m.usage().CPU
+			before := m.exactCPU()
 			m.produce(l)
-			sent := m.usage().CPU
+			sent := m.exactCPU()
 			for range 8 {
 				m.read(l)
 			}
-			sends[i], pulls[i] = float64(sent-before), float64(m.usage().CPU-sent)
+			sends[i], pulls[i] = float64(sent-before), float64(m.exactCPU()-sent)
 			m.Kill()
 			require.NoError(b, os.RemoveAll(m.Data))
 		}
@@ -155,4 +156,12 @@ func BenchmarkLiteUnused(b *testing.B) {
 	}
 	b.ReportMetric(median(sendRatios), "send-ratio")
 	b.ReportMetric(median(pullRatios), "pull-ratio")
+}
+
+// exactCPU reads the CPU clock of the broker's process. /proc counts in steps of 10 ms, which hides a difference of a few percent.
+func (m *measured) exactCPU() time.Duration {
+	const schedulerClock = 2 // as clock_getcpuclockid(3) encodes it
+	var used unix.Timespec
+	require.NoError(m.b, unix.ClockGettime(int32(^m.PID()<<3|schedulerClock), &used))
+	return time.Duration(used.Nano())
 }
