@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/names"
 )
 
 var (
@@ -24,6 +25,8 @@ func (t *Table) Adopt(content []byte, onlyAhead bool) (leftOut map[string]error,
 		return nil, fmt.Errorf("parse the peer's consumer offsets: %w", err)
 	}
 	leftOut = map[string]error{}
+	// The local mark would make a lower offset look like a reset, although this master may only lag behind the POP cursor.
+	staleMark := !onlyAhead && c.OffsetTable[names.PopPublished+"@"+names.ReviveGroup] == nil && t.Query(names.ReviveGroup, names.PopPublished, 0) > 0
 	for key, offsets := range c.OffsetTable {
 		topic, group, ok := strings.Cut(key, "@")
 		if !ok {
@@ -34,6 +37,9 @@ func (t *Table) Adopt(content []byte, onlyAhead bool) (leftOut map[string]error,
 			if id < 0 || id >= queueIDMax {
 				leftOut[key] = fmt.Errorf("queue id %d is outside the range 0 to %d", id, queueIDMax-1)
 				continue
+			}
+			if staleMark && offset >= 0 && offset < t.Query(group, topic, id) {
+				t.set(names.ReviveGroup, names.PopPublished, 0, 0)
 			}
 			t.adoptOffset(group, topic, id, offset, onlyAhead)
 		}

@@ -10,7 +10,7 @@ import (
 // A consumer offset below its cursor is usually just older than the journal, after a crash or a failover. The published mark
 // tells that from a change which another release made: it is a journal offset up to which the consumer offsets have followed the
 // cursors. Being a consumer offset itself, it is persisted and replicated with the others, also by releases without POP.
-const publishedTopic = names.SystemPrefix + "POP_PUBLISHED"
+const publishedTopic = names.PopPublished
 
 // publishedMark is 0 or less if there is none.
 func (s *shared) publishedMark() int64 {

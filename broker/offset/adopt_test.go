@@ -1,0 +1,34 @@
+package offset
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/names"
+)
+
+// A former master may copy the offsets of a successor that has not loaded its POP state yet.
+func TestLowerOffsetsWithoutAPublishedMarkClearTheLocalOne(t *testing.T) {
+	const mark = `"` + names.PopPublished + "@" + names.ReviveGroup + `":{0:9}`
+	for name, c := range map[string]struct {
+		offsets   string
+		onlyAhead bool
+		want      int64
+	}{
+		"lower":             {`"T@g":{0:0}`, false, 0},
+		"lower with a mark": {`"T@g":{0:0},` + mark, false, 9},
+		"equal":             {`"T@g":{0:3}`, false, 16},
+		"higher":            {`"T@g":{0:4}`, false, 16},
+		"lower but ignored": {`"T@g":{0:0}`, true, 16},
+	} {
+		t.Run(name, func(t *testing.T) {
+			table, _ := newTable(t)
+			table.Set("g", "T", 0, 3)
+			table.Set(names.ReviveGroup, names.PopPublished, 0, 16)
+			_, err := table.Adopt([]byte(`{"offsetTable":{`+c.offsets+`}}`), c.onlyAhead)
+			require.NoError(t, err)
+			require.Equal(t, c.want, table.Query(names.ReviveGroup, names.PopPublished, 0))
+		})
+	}
+}
