@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/watermark"
 )
 
 // Topic are the counters of one topic.
@@ -75,7 +76,7 @@ func (t *Table) Stored(topic []byte, count, size int64, took time.Duration) {
 
 func (t *Table) timePuts(took time.Duration, sends int64) {
 	ms := took.Milliseconds()
-	raise(&t.putSlowest, ms)
+	watermark.Raise(&t.putSlowest, ms)
 	class := 0
 	for class < len(putBounds) && ms > putBounds[class] {
 		class++
@@ -140,7 +141,7 @@ func (t *Table) Pulled(group, topic []byte, count, size int64, took time.Duratio
 	t.Get.Add(count, 1)
 	t.GetBytes.Add(size)
 	t.GetFounds.Add(1)
-	raise(&t.getSlowest, took.Milliseconds())
+	watermark.Raise(&t.getSlowest, took.Milliseconds())
 }
 
 // Missed counts a pull answered with nothing.
@@ -285,12 +286,6 @@ func (t *Table) sample(now time.Time, items bool) {
 				i.take(now)
 			}
 		}
-	}
-}
-
-// raise lifts a to at least v.
-func raise(a *atomic.Int64, v int64) {
-	for old := a.Load(); v > old && !a.CompareAndSwap(old, v); old = a.Load() {
 	}
 }
 

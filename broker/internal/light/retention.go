@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/store"
 )
 
@@ -49,7 +50,7 @@ func (e *Engine) Release(ctx context.Context, end int64, forced bool) error {
 	}
 	t := e.current.Load()
 	if t != nil {
-		raise(&t.copyEnd, end)
+		watermark.Raise(&t.copyEnd, end)
 		signal(t.copyDue)
 		for waited := time.Duration(0); e.index.Oldest() < end && waited < releaseWait && lifecycle.Sleep(ctx, releasePoll); {
 			waited += releasePoll

@@ -86,9 +86,3 @@ func blockedUntil(p *lightqueue.Position) (until int64) {
 	}
 	return until
 }
-
-func raise(v *atomic.Int64, to int64) {
-	for old := v.Load(); old < to && !v.CompareAndSwap(old, to); {
-		old = v.Load()
-	}
-}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/replication"
@@ -44,9 +45,7 @@ func (j *Journal) Arrival() int64 { return j.store.Appended().Load() }
 // Stage appends m without waiting for anything. The caller later calls Await or Flush.
 func (j *Journal) Stage(m *message.Message) (store.Appended, error) {
 	at, err := Append(j.writer, m)
-	for old := j.end.Load(); old < at.End && !j.end.CompareAndSwap(old, at.End); {
-		old = j.end.Load()
-	}
+	watermark.Raise(&j.end, at.End)
 	return at, err
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/replication"
 	"github.com/quorate/quorate/store"
@@ -241,7 +242,7 @@ func (*deliverer) Find() (at store.Appended, found bool, err error) { return at,
 
 func (d *deliverer) Appended(at store.Appended) {
 	d.result.Appended, d.unread = at, true
-	raise(&d.written, at.End)
+	watermark.Raise(&d.written, at.End)
 }
 
 func (d *deliverer) Written(r *write.Result, _ *replication.Group) {

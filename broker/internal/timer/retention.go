@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/timer/dueindex"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/watermark"
 )
 
 // releaseWait bounds the wait of retention for the relocation of one file's timers.
@@ -36,7 +37,7 @@ func (t *Timers) Release(ctx context.Context, end int64) error {
 }
 
 func (t *Timers) requestRelocation(end int64) {
-	raise(&t.relocateBefore, end)
+	watermark.Raise(&t.relocateBefore, end)
 	t.wake.raise()
 }
 

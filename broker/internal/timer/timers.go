@@ -214,9 +214,3 @@ func (t *Timers) queueEnd() int64 {
 }
 
 func (t *Timers) now() int64 { return t.deps.Now().UnixMilli() }
-
-func raise(v *atomic.Int64, to int64) {
-	for old := v.Load(); old < to && !v.CompareAndSwap(old, to); {
-		old = v.Load()
-	}
-}
