@@ -44,9 +44,13 @@ func (j *Journal) Arrival() int64 { return j.store.Appended().Load() }
 
 // Stage appends m without waiting for anything. The caller later calls Await or Flush.
 func (j *Journal) Stage(m *message.Message) (store.Appended, error) {
-	at, err := Append(j.writer, m)
-	watermark.Raise(&j.end, at.End)
-	return at, err
+	var result outcome
+	j.writer.Submit(write.Request{Message: m, NoWait: true, Background: true, Staged: true, Guard: &result}, &result)
+	if result.refused != nil {
+		return store.Appended{}, result.refused
+	}
+	watermark.Raise(&j.end, result.at.End)
+	return result.at, nil
 }
 
 // Flush has staged records written out, and flushed if the policy requires that.

@@ -6,22 +6,11 @@ import (
 	"errors"
 
 	"github.com/quorate/quorate/broker/write"
-	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/replication"
 	"github.com/quorate/quorate/store"
 )
-
-// Append stores m in memory. The caller later has the log written out.
-func Append(w *write.Pipeline, m *message.Message) (store.Appended, error) {
-	var result outcome
-	w.Submit(write.Request{Message: m, NoWait: true, Background: true, Staged: true, Guard: &result}, &result)
-	if result.refused != nil {
-		return store.Appended{}, result.refused
-	}
-	return result.at, nil
-}
 
 // outcome receives the result of an append. Both fields are set before Submit returns.
 type outcome struct {
