@@ -30,8 +30,8 @@ const (
 // Other properties that change delivery in RocketMQ.
 const (
 	timerOutMS    = "TIMER_OUT_MS"
-	multiDispatch = "INNER_MULTI_DISPATCH"
-	liteTopic     = "__LITE_TOPIC"
+	multiDispatch = names.DispatchProperty
+	liteTopic     = names.LiteTopicProperty
 	priority      = names.PriorityProperty
 	shardingKey   = "__SHARDINGKEY"
 )
