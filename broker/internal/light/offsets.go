@@ -56,7 +56,7 @@ func (e *Engine) Committed(group, queue string) (int64, error) {
 func (e *Engine) Commit(group, queue string, committed int64) error {
 	t, err := e.current.Wait(context.Background())
 	if err != nil {
-		return protocol.Errorf(protocol.ServiceNotAvailable, "only a ready master stores the offsets of LMQs; commit there: %v", err)
+		return protocol.Errorf(protocol.ServiceNotAvailable, "cannot store the consumer offset of an LMQ: %v; commit it to the master", err)
 	}
 	if err := e.Supported(); err != nil || committed < 0 {
 		return err

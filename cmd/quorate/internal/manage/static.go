@@ -87,7 +87,7 @@ func (c *topicChange) isStatic(ctx context.Context, cmd *cobra.Command, a *admin
 // putStatic creates a static topic, or adds queues to one.
 func (c *topicChange) putStatic(ctx context.Context, r *cli.Results, a *admin.Client, verb, topic string) error {
 	if kind := strings.ToLower(c.kind); c.liteExpiry != "" || slices.Contains([]string{"lite", "priority", "delay", "transaction"}, kind) {
-		return cli.Usagef("a static topic takes no lite, priority, delayed or transactional messages; use an ordinary topic for them")
+		return cli.Usagef("a static topic does not accept lite, priority, delayed or transactional messages; use an ordinary topic for them")
 	}
 	for _, flag := range []string{"read-queues", "write-queues", "perm", "order", "attributes", "type", "retention"} {
 		if r.Cmd.Flags().Changed(flag) {
