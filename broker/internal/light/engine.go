@@ -120,7 +120,7 @@ func (e *Engine) Lead(ctx context.Context) error {
 	}
 	wg.Wait()
 	e.current.Store(nil)
-	if err := t.flushCommits(); err != nil && staged.NotMaster(err) == nil {
+	if err := t.lastCommits(ctx); err != nil && staged.NotMaster(err) == nil {
 		e.Logger.Warn("cannot record the last consumer offsets of LMQs; their messages will be delivered again", "error", err)
 	}
 	t.End()

@@ -20,6 +20,8 @@ const (
 	commitsMax = 200_000
 	// tidyPeriod is how often the table of consumer offsets is searched for LMQs.
 	tidyPeriod = 10 * time.Second
+	// lastCommitsWait bounds how long a replica that does not respond delays the end of a term.
+	lastCommitsWait = time.Second
 )
 
 var errCommitsFull = protocol.Errorf(protocol.SystemBusy, "too many offset commits of LMQs wait to be stored; check that the broker can write")
@@ -112,6 +114,17 @@ func (t *term) flushCommits() error {
 		}
 		return nil
 	})
+}
+
+// lastCommits ends a term. A stopping store leaves unconfirmed records out of its index, and so out of an export.
+func (t *term) lastCommits(ctx context.Context) error {
+	if err := t.flushCommits(); err != nil || t.LogEnd() <= max(t.begin, t.Store.Confirmed().Load()) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastCommitsWait)
+	defer cancel()
+	_, err := t.Await(ctx, t.begin)
+	return err
 }
 
 // Move applies an operator's change of a group's offset in an LMQ. It reports whether the table of consumer offsets needs it too, for POP

@@ -17,6 +17,7 @@ type term struct {
 	*Engine
 	*staged.Journal
 
+	begin   int64 // the end of the CommitLog when the term began
 	roster  roster
 	commits commits
 	copyDue chan struct{} // retention waits for the entries before copyEnd
@@ -29,6 +30,7 @@ type term struct {
 func newTerm(e *Engine) *term {
 	t := &term{Engine: e, roster: newRoster(), copyDue: make(chan struct{}, 1)}
 	t.Journal = staged.NewJournal(e.Store, e.Writer, &t.writing, func(int64) {})
+	t.begin = t.LogEnd()
 	return t
 }
 
