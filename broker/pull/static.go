@@ -158,6 +158,9 @@ func (o *op) forward(ctx context.Context) error {
 	if o.quota != nil {
 		o.quota.Settle(countRecords(response.Body), len(response.Body))
 	}
+	if string(response.Remark) == statusNames[store.OffsetReset] && o.place.index > 0 && header.NextBeginOffset <= it.StartOffset {
+		return o.resume(ctx) // the target may be in an earlier item
+	}
 	_, o.place.unsealed = response.Ext.Lookup(logical.FieldUnsealed)
 	o.result.NextBegin, o.result.MinOffset, o.result.MaxOffset = header.NextBeginOffset, header.MinOffset, header.MaxOffset
 	o.parts = append(o.parts, response.Body)
