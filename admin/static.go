@@ -76,6 +76,11 @@ func (c *Client) MoveStaticTopic(ctx context.Context, topic string, to, forget [
 	if err != nil {
 		return nil, err
 	}
+	if len(forget) > 0 { // RocketMQ's tool may have made the last move
+		if err := t.carryOffsets(ctx); err != nil {
+			return nil, err
+		}
+	}
 	for _, group := range forget { // before the move, so that it cannot drop the messages that were just written
 		if err := t.Forget(group); err != nil {
 			return nil, err
@@ -86,7 +91,9 @@ func (c *Client) MoveStaticTopic(ctx context.Context, topic string, to, forget [
 			return nil, err
 		}
 	}
-	err = t.apply(ctx, t.owners())
+	if err = t.apply(ctx, t.owners()); err == nil {
+		err = t.carryOffsets(ctx)
+	}
 	return t.segments(), err
 }
 

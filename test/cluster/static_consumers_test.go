@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/protocol"
 )
 
 // Clients drop their prefetched messages and commit the new offset when a pull is out of line.
@@ -23,5 +24,28 @@ func TestResetOfStaticQueueSkipsNoItem(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, reset.OffsetOutOfLine)
 		require.Zero(t, reset.Next)
+	})
+}
+
+func TestOfflineConsumerKeepsItsPlaceWhenItsItemIsForgotten(t *testing.T) {
+	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+		r.send(3)
+		require.NoError(t, r.client.Commit(t.Context(), "g", logicalQueue, 3))
+		r.move("b")
+		r.send(2)
+		require.Equal(t, int64(3), r.committed("g"))
+		stats, err := r.Admin().ConsumeStats(t.Context(), "g", "")
+		require.NoError(t, err)
+		unread := stats.OffsetTable[protocol.MessageQueue{Topic: "S", BrokerName: "b"}]
+		require.Equal(t, int64(2), unread.BrokerOffset-unread.ConsumerOffset)
+
+		r.OK(r.a.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "late", Topic: "S", CommitOffset: 3}, nil, "lo", "false"))
+		_, err = r.Admin().MoveStaticTopic(t.Context(), "S", nil, []string{"a"})
+		require.NoError(t, err)
+		for _, group := range []string{"g", "late"} {
+			// Only a young queue is read from its start by a group without an offset.
+			found := r.OK(r.b.Ask(0, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: "S", SetZeroIfNotFound: new(false)}, nil))
+			require.Equal(t, "10000", found.Ext.Get("offset"))
+		}
 	})
 }
