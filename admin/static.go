@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/fastjson"
@@ -192,13 +193,17 @@ func (t *staticTopic) write(ctx context.Context, group string) error {
 		return err
 	}
 	c, ok := t.configs[group]
+	var attributes []string // a group that has the topic keeps its own
 	if !ok {
 		c = t.model
+		for _, key := range slices.Sorted(maps.Keys(c.Attributes)) {
+			attributes = append(attributes, "+"+key+"="+c.Attributes[key])
+		}
 	}
 	t.configs[group] = c
 	return t.client.call(ctx, t.masters[group], &protocol.CreateStaticTopicRequest{CreateTopicRequest: protocol.CreateTopicRequest{
 		Topic: t.Topic, DefaultTopic: names.Template, ReadQueueNums: t.Physical[group], WriteQueueNums: t.Physical[group], Perm: c.Perm,
-		TopicFilterType: c.TopicFilterType, TopicSysFlag: &c.TopicSysFlag,
+		TopicFilterType: c.TopicFilterType, TopicSysFlag: &c.TopicSysFlag, Order: c.Order, Attributes: strings.Join(attributes, ","),
 	}}, body, nil, nil)
 }
 

@@ -29,8 +29,8 @@ func (b staticMaster) Admit(ctx context.Context) error {
 	return b.groupSupports(feature.Static)
 }
 
-func (b staticMaster) Put(ctx context.Context, c topic.Config, force bool) error {
-	return (&topic.Handlers{Table: b.topics, Log: b.topicDeletions()}).PutStatic(ctx, c, force)
+func (b staticMaster) Put(ctx context.Context, c topic.Config, attributes string, force bool) error {
+	return (&topic.Handlers{Table: b.topics, Log: b.topicDeletions()}).PutStatic(ctx, c, attributes, force)
 }
 
 func (b staticMaster) Publish(ctx context.Context) error {

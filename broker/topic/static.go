@@ -22,8 +22,13 @@ type mappingDocument[M any] struct {
 	Mappings    map[string]M         `json:"topicQueueMappingInfoMap"`
 }
 
-// PutStatic creates or updates a static topic, keeping its attributes. It waits for neither NameServers nor replicas.
-func (h *Handlers) PutStatic(ctx context.Context, c Config, force bool) error {
+// PutStatic creates a static topic with the attributes of a request, or updates one, which keeps its own and its order flag. It waits
+// for neither NameServers nor replicas.
+func (h *Handlers) PutStatic(ctx context.Context, c Config, attributes string, force bool) error {
+	changes, err := parseAttributes(attributes)
+	if err != nil {
+		return protocol.Errorf(protocol.InvalidParameter, "%v", err)
+	}
 	if h.Log != nil {
 		if err := h.Log.AwaitTopic(ctx, c.Name); err != nil {
 			return err
@@ -34,10 +39,12 @@ func (h *Handlers) PutStatic(ctx context.Context, c Config, force bool) error {
 			return protocol.Errorf(protocol.InvalidParameter, "%v", err)
 		}
 		if have := e.topics.Get(c.Name); have != nil {
-			c.Attributes = have.Attributes
+			c.Attributes, c.Order = have.Attributes, have.Order
 			if c.Mapping, err = static.Merge(have.Mapping, c.Mapping, force); err != nil {
 				return protocol.Errorf(protocol.SystemError, "mapping of static topic %s refused: %v; read the current mapping and repeat the change", c.Name, err)
 			}
+		} else if c.Attributes, err = alterAttributes(true, nil, changes); err != nil {
+			return protocol.Errorf(protocol.InvalidParameter, "%v", err)
 		}
 		if err := c.checkStatic(); err != nil {
 			return err

@@ -19,7 +19,7 @@ func putStatic(t *testing.T, table *Table) error {
 	require.NoError(t, err)
 	c := queues("S", 1, PermRead|PermWrite)
 	c.Mapping = m
-	return (&Handlers{Table: table}).PutStatic(t.Context(), c, false)
+	return (&Handlers{Table: table}).PutStatic(t.Context(), c, "", false)
 }
 
 func mappingFile(t *testing.T, files Files) string {

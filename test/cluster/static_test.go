@@ -337,3 +337,19 @@ func TestPriorityDoesNotSelectAClosedQueue(t *testing.T) {
 		require.Equal(t, last+1, result.Offset)
 	})
 }
+
+func TestMoveKeepsRetentionAndOrder(t *testing.T) {
+	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+		want, err := r.Admin().TopicConfig(t.Context(), r.a.Addr(0), "S")
+		require.NoError(t, err)
+		want.Order = true
+		require.NoError(t, r.Admin().PutTopic(t.Context(), r.a.Addr(0), want, admin.RetentionChange(720)))
+		want.Attributes = map[string]string{admin.RetentionAttribute: "720"}
+		r.move("b")
+		for _, g := range []*cluster.Group{r.a, r.b} {
+			got, err := r.Admin().TopicConfig(t.Context(), g.Addr(0), "S")
+			require.NoError(t, err)
+			require.Equal(t, want, got)
+		}
+	})
+}

@@ -41,7 +41,7 @@ type Log interface {
 type Master interface {
 	// Admit returns why mappings cannot be changed here, or nil.
 	Admit(ctx context.Context) error
-	Put(ctx context.Context, c topic.Config, force bool) error
+	Put(ctx context.Context, c topic.Config, attributes string, force bool) error
 	// Publish waits until the NameServers and every possible successor have the topic table.
 	Publish(ctx context.Context) error
 	// Leads reports whether this broker is the master, and has dispatched the log that it took over.
@@ -136,12 +136,13 @@ func (q *Queues) update(ctx context.Context, call remoting.Call[protocol.CreateS
 		return nil, err
 	}
 	c := topic.Config{
-		Name: r.Topic, ReadQueues: r.ReadQueueNums, WriteQueues: r.WriteQueueNums, Perm: r.Perm, FilterType: r.TopicFilterType, Mapping: m,
+		Name: r.Topic, ReadQueues: r.ReadQueueNums, WriteQueues: r.WriteQueueNums, Perm: r.Perm, FilterType: r.TopicFilterType,
+		Order: r.Order, Mapping: m,
 	}
 	if r.TopicSysFlag != nil {
 		c.SysFlag = *r.TopicSysFlag
 	}
-	end, err := q.put(ctx, c, r.Force != nil && *r.Force)
+	end, err := q.put(ctx, c, r.Attributes, r.Force != nil && *r.Force)
 	if err != nil {
 		return nil, err
 	}
@@ -156,10 +157,10 @@ func (q *Queues) update(ctx context.Context, call remoting.Call[protocol.CreateS
 }
 
 // put returns a CommitLog offset after every append under the previous mapping.
-func (q *Queues) put(ctx context.Context, c topic.Config, force bool) (end int64, err error) {
+func (q *Queues) put(ctx context.Context, c topic.Config, attributes string, force bool) (end int64, err error) {
 	q.changing.Add(1)
 	defer q.changing.Add(-1)
-	if err := q.deps.Master.Put(ctx, c, force); err != nil {
+	if err := q.deps.Master.Put(ctx, c, attributes, force); err != nil {
 		return 0, err
 	}
 	q.appends.Lock()

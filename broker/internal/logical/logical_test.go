@@ -30,7 +30,7 @@ func (b *fakeBroker) Admit(context.Context) error      { return b.refusal }
 func (b *fakeBroker) Publish(context.Context) error    { return nil }
 func (b *fakeBroker) Leads() bool                      { return true }
 
-func (b *fakeBroker) Put(_ context.Context, c topic.Config, _ bool) error {
+func (b *fakeBroker) Put(_ context.Context, c topic.Config, _ string, _ bool) error {
 	b.config = &c
 	return nil
 }
