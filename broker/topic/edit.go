@@ -117,6 +117,7 @@ func (t *Table) commit(e *edit) error {
 	if err != nil {
 		return err
 	}
+	t.mappingsStale = false
 	if !e.adopted && slices.ContainsFunc(names, t.state.mentions) {
 		t.cursor = changelog.Start // the master's next changes would not restore this entry
 	}

@@ -142,7 +142,8 @@ func (t *Table) openMappings() error {
 	if err != nil {
 		return err
 	}
-	return t.writeMappings(t.state)
+	t.mappingsStale = t.writeMappings(t.state) != nil // a broker must start on a full disk
+	return nil
 }
 
 // exportMappings precedes the commit of an edit. In the other order, a crash could leave the mapping of a deleted topic in the file,
@@ -154,9 +155,11 @@ func (t *Table) exportMappings(e *edit) error {
 		}
 		return c.Mapping
 	}
-	if !slices.ContainsFunc(e.topics.Keys(), func(name string) bool { return !mapping(e.topics.Get(name)).Equal(mapping(t.state.Topics[name])) }) {
+	changed := func(name string) bool { return !mapping(e.topics.Get(name)).Equal(mapping(t.state.Topics[name])) }
+	if !t.mappingsStale && !slices.ContainsFunc(e.topics.Keys(), changed) {
 		return nil
 	}
+	t.mappingsStale = true // until the edit is committed
 	return t.writeMappings(e.apply(t.Snapshot().clone()))
 }
 

@@ -65,6 +65,37 @@ func TestDeletionRemovesTheMappingForGood(t *testing.T) {
 	require.Nil(t, open(t, files, DefaultReloadable()).Get("S").Mapping)
 }
 
+// fullAfterMappings is a disk that has room for nothing but the file of mappings.
+type fullAfterMappings struct {
+	*memlog.Log
+
+	fills bool
+}
+
+func (f *fullAfterMappings) WriteConfigFile(name string, content []byte) error {
+	err := f.Log.WriteConfigFile(name, content)
+	if f.fills && name == mappingFileName {
+		f.Refuse(errors.New("disk full"))
+	}
+	return err
+}
+
+func TestMappingOfARefusedChangeHasNoEffect(t *testing.T) {
+	for _, restart := range []bool{true, false} {
+		files := &fullAfterMappings{Log: memlog.New()}
+		table := open(t, files, DefaultReloadable())
+		files.fills = true
+		require.ErrorContains(t, putStatic(t, table), "disk full")
+		if restart {
+			table = open(t, files, DefaultReloadable())
+		}
+		files.fills = false
+		files.Refuse(nil)
+		require.NoError(t, table.Put(queues("S", 1, PermRead)))
+		require.Nil(t, open(t, files, DefaultReloadable()).Get("S").Mapping)
+	}
+}
+
 func TestReplicaKeepsAMappingThatItsMasterLacks(t *testing.T) {
 	table := open(t, memlog.New(), DefaultReloadable())
 	adopt := func(counter, perm, rest string) map[string]error {

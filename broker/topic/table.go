@@ -127,6 +127,8 @@ type Table struct {
 	cursor   string // position in the master's change log; guarded by turn
 	behind   atomic.Bool
 
+	mappingsStale bool // RocketMQ's file may differ from the entries, so the next change writes it; guarded by turn
+
 	tombstones  tombstone.Set
 	recreations Recreations // nil: they are not recorded
 
