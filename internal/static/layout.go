@@ -40,6 +40,7 @@ func Gather(topic string, held map[string]Held) (*Layout, error) {
 		return nil, fmt.Errorf("topic %s exists and is not static; delete it or choose another name", topic)
 	}
 	slices.SortStableFunc(copies, func(a, b *Mapping) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	source := map[int32]string{} // the group whose version of a queue counts
 	for _, m := range copies {
 		if err := m.Validate(); err != nil {
 			return nil, fmt.Errorf("mapping of topic %s in %s: %w", topic, m.Broker, err)
@@ -47,8 +48,12 @@ func Gather(topic string, held map[string]Held) (*Layout, error) {
 		l.Scope, l.Epoch = m.Scope, m.Epoch
 		l.Queues = append(l.Queues, make([]Queue, max(int(m.TotalQueues)-len(l.Queues), 0))...)
 		for id, q := range m.Queues {
+			if conflicting(l.Queues[id], q) {
+				return nil, fmt.Errorf("replica groups %s and %s have conflicting mappings for queue %d of static topic %s; "+
+					"if %[1]s missed the deletion of an earlier topic of that name, delete the topic in that group only", source[id], m.Broker, id, topic)
+			}
 			if l.Queues[id] == nil || progress(q) >= progress(l.Queues[id]) {
-				l.Queues[id] = slices.Clone(q)
+				l.Queues[id], source[id] = slices.Clone(q), m.Broker
 			}
 		}
 	}
@@ -62,6 +67,15 @@ func Gather(topic string, held map[string]Held) (*Layout, error) {
 		}
 	}
 	return l, nil
+}
+
+// conflicting reports whether two queues cannot be versions of one. a may be nil.
+func conflicting(a, b Queue) bool {
+	if a == nil {
+		return false
+	}
+	_, changed := changedItem(a.Readable(), b.Readable())
+	return changed
 }
 
 // progress orders the versions of a queue.

@@ -173,3 +173,18 @@ func FuzzParseRoute(f *testing.F) {
 		}
 	})
 }
+
+func TestCopyOfADeletedTopicIsNotGathered(t *testing.T) {
+	create := func(group string, epoch int64) *static.Layout {
+		l, err := static.Gather("S", nil)
+		require.NoError(t, err)
+		require.NoError(t, l.Grow(1, []string{group}))
+		l.NextEpoch(epoch)
+		return l
+	}
+	deleted, current := create("a", 1000), create("b", 2000)
+	require.NoError(t, deleted.Move([]string{"c"}))
+	deleted.Decide(0, 0)
+	_, err := static.Gather("S", map[string]static.Held{"b": {Mapping: current.MappingOf("b")}, "c": {Mapping: deleted.MappingOf("c")}})
+	require.ErrorContains(t, err, "if c missed")
+}
