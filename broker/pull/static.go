@@ -205,6 +205,10 @@ func (o *op) translate() {
 	r.NextBegin, r.MinOffset, r.MaxOffset = it.Logical(r.NextBegin), it.Logical(r.MinOffset), max(it.Logical(r.MaxOffset), readable.Last().LogicOffset)
 	switch {
 	case !ended:
+		// A consumer that is out of line drops its prefetched messages, and those of the item before have not expired.
+		if p.index > 0 && p.offset == it.LogicOffset && o.reply.Code == protocol.PullOffsetMoved && o.reply.Remark == statusNames[store.OffsetTooSmall] {
+			o.reply.Code = protocol.PullRetryImmediately
+		}
 	case p.unsealed || p.index == len(readable)-1:
 		o.reply.Code, r.NextBegin = protocol.PullNotFound, p.offset
 	default:

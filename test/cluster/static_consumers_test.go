@@ -1,12 +1,15 @@
 package cluster_test
 
 import (
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
 )
 
 // Clients drop their prefetched messages and commit the new offset when a pull is out of line.
@@ -47,5 +50,24 @@ func TestOfflineConsumerKeepsItsPlaceWhenItsItemIsForgotten(t *testing.T) {
 			found := r.OK(r.b.Ask(0, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: "S", SetZeroIfNotFound: new(false)}, nil))
 			require.Equal(t, "10000", found.Ext.Get("offset"))
 		}
+	})
+}
+
+func TestExpiredStartOfALaterItemIsNotOutOfLine(t *testing.T) {
+	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+		r.send(2)
+		r.move("b")
+		r.b.Set(0, "fileReservedTime=0")
+		var got client.PullResult
+		cluster.Wait(t, func() bool {
+			r.OK(r.b.SendTo(0, "S", strings.Repeat("x", 10_000), ""))
+			r.OK(r.b.Ask(0, &protocol.DeleteExpiredCommitLogRequest{}, nil))
+			time.Sleep(100 * time.Millisecond)
+			var err error
+			got, err = r.client.Pull(t.Context(), client.PullRequest{Group: "g", Queue: logicalQueue, Offset: 10000})
+			return err == nil && got.Min > 10000
+		})
+		require.False(t, got.OffsetOutOfLine, "the consumer would drop the messages that it has prefetched from a")
+		require.Equal(t, got.Min, got.Next)
 	})
 }
