@@ -16,9 +16,6 @@ const (
 	NameBytesMax = 255
 )
 
-// propertyPrefix begins the names of both dispatch properties.
-var propertyPrefix = []byte("INNER_MULTI_")
-
 // ValidName reports whether a name can be that of an LMQ.
 func ValidName(name string) bool {
 	return names.IsLMQ(name) && len(name) > len(names.LMQPrefix) && len(name) <= NameBytesMax &&
@@ -29,9 +26,12 @@ func hasZero(s string) bool { return strings.IndexByte(s, 0) >= 0 }
 
 // Concerns reports whether the index must see a record. It is cheap, and may be true for one that changes nothing.
 func Concerns[T ~string | ~[]byte](topic T, p message.Properties) bool {
-	// The search is fastest for a first byte that does not occur. Most messages have an I in UNIQ_KEY and WAIT, but no M.
-	named := bytes.Contains(p, propertyPrefix[len("INNER_"):]) && bytes.Contains(p, propertyPrefix)
-	return named || string(topic) == Topic || string(topic) == names.Deletions
+	return namesQueues(p) || string(topic) == Topic || string(topic) == names.Deletions
+}
+
+// namesQueues runs twice for every message, so it first looks for a letter of the property that the usual ones lack.
+func namesQueues(p message.Properties) bool {
+	return bytes.IndexByte(p, 'H') >= 0 && bytes.Contains(p, []byte(names.DispatchProperty))
 }
 
 // dispatches is false for topics whose messages wait for delivery or were delivered before. A dead letter would otherwise return to
@@ -48,7 +48,7 @@ func committed(flag message.SysFlag) bool {
 // Places yields the LMQs of a record, with its offset in each.
 func Places(r *message.Record) iter.Seq2[string, int64] {
 	return func(yield func(string, int64) bool) {
-		if bytes.Contains(r.Properties, propertyPrefix) && dispatches(string(r.Topic)) && committed(r.SysFlag) {
+		if namesQueues(r.Properties) && dispatches(string(r.Topic)) && committed(r.SysFlag) {
 			eachPlace(r.Properties, yield)
 		}
 	}
