@@ -11,8 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/store"
 )
 
 // fillDisk takes all free space, as another program would.
@@ -207,8 +209,15 @@ func TestUnsavedUsersHoldOnlyTheirOwnFile(t *testing.T) {
 // where that checkpoint ends.
 func (g *replicaGroup) rollBetweenCheckpoints() int64 {
 	g.roll()
-	rolled := g.logEnd()
-	g.await("the locks are checkpointed", func() bool { return g.logEnd() > rolled })
+	s := g.b.Store()
+	file := g.logEnd() / s.FileSize()
+	g.await("the locks are checkpointed", func() bool { // perhaps already while the last send waited for its acknowledgement
+		var last [1]store.QueueEntry
+		_, high := s.QueueBounds(topic.QueueLocks, 0)
+		_, err := s.QueueEntries(topic.QueueLocks, 0, high-1, last[:])
+		require.NoError(g, err)
+		return last[0].PhysicalOffset/s.FileSize() == file
+	})
 	synctest.Wait()
 	end := g.logEnd()
 	g.roll()
