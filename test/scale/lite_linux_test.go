@@ -136,7 +136,7 @@ func BenchmarkLiteIdle(b *testing.B) {
 func BenchmarkLiteUnused(b *testing.B) {
 	binary := build(b)
 	binaries := []string{cmp.Or(*baseline, binary), binary}
-	l := load{topic: "T", queues: 4, messages: 30_000}
+	l := load{topic: "T", queues: 4, messages: 150_000} // enough to outweigh the warm-up of a new process
 	var sendRatios, pullRatios []float64
 	for pass := range b.N {
 		var sends, pulls [2]float64
@@ -145,7 +145,7 @@ func BenchmarkLiteUnused(b *testing.B) {
 			before := m.exactCPU()
 			m.produce(l)
 			sent := m.exactCPU()
-			for range 8 {
+			for range 2 {
 				m.read(l)
 			}
 			sends[i], pulls[i] = float64(sent-before), float64(m.exactCPU()-sent)
