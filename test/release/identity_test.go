@@ -113,6 +113,13 @@ func (c *cluster) makeMaster(t *testing.T, s *server, brokers []*server) {
 			return b == s
 		}
 	})
+	// The master comes last. A successor that is drained at once may give up its epochs before s has rejoined the SyncStateSet.
+	c.onMaster(func(addr string) error {
+		if i := slices.IndexFunc(others, func(b *server) bool { return b.addr == addr }); i >= 0 {
+			others[i], others[len(others)-1] = others[len(others)-1], others[i]
+		}
+		return nil
+	})
 	for _, b := range others {
 		eventually(t, func() error { _, err := c.admin.Drain(t.Context(), b.addr); return err })
 	}
