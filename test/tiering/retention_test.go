@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/internal/vfs"
@@ -191,6 +192,26 @@ func TestLostObjectsAreUploadedAgain(t *testing.T) {
 
 		require.NoError(t, s.objects.Delete(t.Context(), s.dataObjects()[0]))
 		s.awaitError("the bucket has lost objects")
+	})
+}
+
+func TestALostPieceIsNotReplacedByItsPredecessor(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		lastPiece := func(prefix string) bucket.Object {
+			s.sendMany("T", prefix, 1)
+			s.age(0)
+			pieces := s.objects.Objects(tiered.LogDir)
+			return pieces[len(pieces)-1]
+		}
+		short := lastPiece("a")
+		content := make([]byte, short.Size)
+		require.NoError(t, s.objects.Get(t.Context(), short.Name, 0, content))
+		require.NoError(t, s.objects.Delete(t.Context(), lastPiece("b").Name))
+		require.NoError(t, s.objects.Put(t.Context(), short.Name, content)) // its deletion is late
+		s.age(0)
+		require.NoError(t, s.objects.Delete(t.Context(), short.Name))
+		s.requireIntact()
 	})
 }
 

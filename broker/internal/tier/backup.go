@@ -69,7 +69,7 @@ func (m *term) keepPieces(ctx context.Context, last *tiered.Manifest, end int64)
 		file := r.Offset / size * size
 		spans = slices.Concat(tiered.Clip(spans, 0, file), tiered.Clip(spans, file+size, end))
 	}
-	chain, err := tiered.Chain(ctx, m.bucket, spans)
+	chain, err := m.lastingChain(ctx, spans)
 	if err != nil {
 		return err
 	}
@@ -78,6 +78,18 @@ func (m *term) keepPieces(ctx context.Context, last *tiered.Manifest, end int64)
 	m.backup.spans, m.backup.records = tiered.Covered(chain), tiered.NewRecordCheck(size, end)
 	m.pieces.Store(int64(len(chain)))
 	return nil
+}
+
+// lastingChain leaves out a small piece that a missing one follows. The missing one may have replaced it, and its deletion may be in flight.
+func (m *term) lastingChain(ctx context.Context, spans []tiered.Span) (lasting []tiered.Link, err error) {
+	chain, err := tiered.Chain(ctx, m.bucket, spans)
+	for i, l := range chain {
+		continues := func(s tiered.Span) bool { return s.Writer == l.Piece.Writer && s.From < l.To && l.To < s.To }
+		if l.Piece.Size() >= smallPiece || l.To%m.deps.Store.FileSize() == 0 || i+1 < len(chain) && chain[i+1].From == l.To || !slices.ContainsFunc(spans, continues) {
+			lasting = append(lasting, l)
+		}
+	}
+	return lasting, err
 }
 
 // backUp is one round. An idle broker writes nothing.

@@ -173,7 +173,7 @@ func (s *sweeper) sweepArchive(ctx context.Context) (found map[int64]int64, err 
 
 // repairLog has the next backup upload the pieces that the bucket has lost.
 func (s *sweeper) repairLog(ctx context.Context) error {
-	chain, err := tiered.Chain(ctx, s.bucket, s.base.Spans)
+	chain, err := s.lastingChain(ctx, s.base.Spans)
 	if err != nil {
 		return err
 	}
