@@ -31,6 +31,8 @@ type Message struct {
 	Rewrite bool
 	// Relocation marks a write that lets retention delete a file, so diskSpaceWarningLevelRatio does not refuse it. Not encoded.
 	Relocation bool
+	// StoredAt, if positive, replaces the store time of a single append. A mirror keeps that of its source.
+	StoredAt int64
 }
 
 // Record is one decoded CommitLog record. Its byte slices and Topic alias the decoded buffer.

@@ -113,7 +113,7 @@ func (s *Store) dispatchRecord(r *message.Record) error {
 		return err
 	}
 	if string(r.Topic) == names.QueueEnds {
-		if err := s.dispatchRepairs(s.repairsIn(r), r.PhysicalOffset); err != nil {
+		if err := s.dispatchRepairs(s.repairsIn(r), r); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"
@@ -198,13 +199,17 @@ func (s *Store) query(topic, key string, byTag bool, maxNum int, begin, end int6
 		return result, nil
 	}
 	maxNum = min(max(maxNum, 0), s.cfg.QueryMax)
-	found, err := s.index.Query(topic, key, byTag, maxNum+collisionsMax, begin, end)
+	from, to, unordered := begin, end, s.mirrored()
+	if unordered { // the index relies on times that rise with the CommitLog offset
+		from, to = 0, math.MaxInt64
+	}
+	found, err := s.index.Query(topic, key, byTag, maxNum+collisionsMax, from, to)
 	if err != nil {
 		return result, s.noteRead(fmt.Errorf("query index: %w", err))
 	}
 	result.LastUpdateTime, result.LastUpdateOffset = found.LastTime, found.LastOffset
 	result.Views, err = s.readMatches(found.Offsets, maxNum, func(r *message.Record) bool {
-		return string(r.Topic) == topic && r.StoreTimestamp >= begin && hasKey(r, key, byTag)
+		return string(r.Topic) == topic && r.StoreTimestamp >= begin && (!unordered || r.StoreTimestamp <= end) && hasKey(r, key, byTag)
 	})
 	if err != nil {
 		result.Release()

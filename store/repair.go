@@ -37,7 +37,9 @@ func (s *Store) repairsIn(r *message.Record) []QueueEnd {
 	if err != nil {
 		s.complain(r, "queue repair record is corrupt")
 	}
-	return slices.DeleteFunc(ends, func(e QueueEnd) bool { return !e.possibleAt(r.PhysicalOffset) })
+	return slices.DeleteFunc(ends, func(e QueueEnd) bool {
+		return !e.possibleAt(r.PhysicalOffset) && (r.Flag != skipFlag || !e.valid())
+	})
 }
 
 // countRepairs raises the next offsets of repaired queues. Nothing is appended meanwhile.
@@ -47,15 +49,20 @@ func (s *Store) countRepairs(ends []QueueEnd) {
 	}
 }
 
-// dispatchRepairs applies the record at offset. A replica with a longer retention than its master may still have earlier
+// dispatchRepairs applies the ends of a record. A replica with a longer retention than its master may still have earlier
 // records of such a queue. They leave the queue, as they have on the master, so that both agree on the next offset.
-func (s *Store) dispatchRepairs(ends []QueueEnd, offset int64) error {
+func (s *Store) dispatchRepairs(ends []QueueEnd, r *message.Record) (err error) {
 	for _, e := range ends {
 		q := s.queues.Queue(e.Topic, e.ID)
-		if _, end := q.Bounds(); end >= e.End || q.MaxPhysical() > offset {
+		switch low, end := q.Bounds(); {
+		case end >= e.End || q.MaxPhysical() > r.PhysicalOffset+1: // FillTo may have been interrupted
 			continue
+		case r.Flag == skipFlag && low < end && e.End-end <= SkipMax:
+			err = s.queues.FillTo(e.Key, e.End, r.PhysicalOffset+1, r.StoreTimestamp)
+		default:
+			err = s.queues.SkipTo(e.Key, e.End, s.log.Begin())
 		}
-		if err := s.queues.SkipTo(e.Key, e.End, s.log.Begin()); err != nil {
+		if err != nil {
 			return fmt.Errorf("repair the end of queue %s/%d: %w", e.Topic, e.ID, err)
 		}
 	}
@@ -69,5 +76,5 @@ func (r *recovery) takeRepairs(record *message.Record) error {
 	if record.PhysicalOffset+int64(record.Size) > r.held {
 		return nil
 	}
-	return r.s.dispatchRepairs(ends, record.PhysicalOffset)
+	return r.s.dispatchRepairs(ends, record)
 }

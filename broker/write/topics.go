@@ -20,7 +20,7 @@ func (p *Pipeline) route(r *Request) string {
 		return r.Batch[0].Topic
 	case m == nil:
 		return ""
-	case m.Rewrite && p.topics != nil:
+	case m.Rewrite && m.StoredAt == 0 && p.topics != nil: // a mirrored message keeps its queue
 		if p.cfg.RestoreTopic != nil {
 			p.cfg.RestoreTopic(m.Topic, m.QueueID)
 		}

@@ -23,6 +23,8 @@ const (
 	Deletions     = SystemPrefix + "deletions"
 	Tier          = SystemPrefix + "tier"
 	LightQueues   = SystemPrefix + "lmq"
+	Mirror        = SystemPrefix + "mirror"
+	MirrorPending = SystemPrefix + "mirror_pending"
 )
 
 // Prefixes and suffixes.
@@ -91,6 +93,8 @@ var table = [...]struct {
 	{Deletions, false, system | BrokerOnly | Internal},
 	{Tier, false, system | BrokerOnly | Internal},
 	{LightQueues, false, system | BrokerOnly | Internal},
+	{Mirror, false, system | BrokerOnly | Internal},
+	{MirrorPending, false, system | BrokerOnly | Internal | Holding},
 	{RevivePrefix, true, system | closed | Internal},
 	{SystemPrefix + "TRACE_DATA_", true, system}, // clients write their traces here
 	{SystemPrefix, true, system | Internal},

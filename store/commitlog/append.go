@@ -73,7 +73,12 @@ func (l *Log) Append(m *message.Message, allowed func() error, queue *QueueCount
 		l.mu.Unlock()
 		return Appended{}, err
 	}
-	at := Appended{Begin: l.next, End: l.next + int64(size), StoreTimestamp: queue.stamp(l.cfg.Now().UnixMilli()), Count: 1}
+	at := Appended{Begin: l.next, End: l.next + int64(size), StoreTimestamp: m.StoredAt, Count: 1}
+	if m.StoredAt > 0 {
+		queue.SetLast(m.StoredAt)
+	} else {
+		at.StoreTimestamp = queue.stamp(l.cfg.Now().UnixMilli())
+	}
 	at.QueueOffset = queue.take(m)
 	l.encode(m, at.Begin, at.QueueOffset, at.StoreTimestamp, int64(size))
 	l.next = at.End

@@ -191,6 +191,8 @@ func SearchByTime(q Reader, timestamp int64, upper bool, storeTime func(Unit) in
 		t := int64(-1)
 		if units.Len() > 0 && !units.At(0).Filler() {
 			t = storeTime(units.At(0))
+		} else if units.Len() > 0 && units.At(0).TagsCode > 0 { // see FillTo
+			t = units.At(0).TagsCode
 		}
 		if t < timestamp || (upper && t == timestamp) {
 			low = mid + 1

@@ -61,3 +61,29 @@ func (q *Queue) EndAt(physical int64) (int64, error) {
 	}
 	return q.From(physical)
 }
+
+// FillTo extends a queue to end with fillers, and keeps its entries. physical lies inside the record that orders it, and
+// storeTime is that of the queue's last record, which keeps a search by time correct. Like Append, it may be repeated.
+func (t *Table) FillTo(k Key, end, physical, storeTime int64) error {
+	q := t.Queue(k.Topic, k.ID)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for q.end < end {
+		if t.pending.Load() >= t.cfg.PendingBytesMax {
+			q.mu.Unlock()
+			err := t.WriteBack()
+			if q.mu.Lock(); err != nil {
+				return err
+			}
+		}
+		if err := t.push(q, Unit{PhysicalOffset: physical, Size: fillerSize, TagsCode: storeTime}); err != nil {
+			return err
+		}
+		q.maxPhysical = physical
+	}
+	if !q.touched && q.arrived != nil {
+		q.touched = true
+		t.touched = append(t.touched, q)
+	}
+	return nil
+}

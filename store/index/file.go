@@ -148,7 +148,7 @@ func (x *file) put(k pendingKey) error {
 		x.head.beginOffset, x.head.beginTime = k.physical, k.storeTime
 	}
 	x.head.next++
-	x.head.endOffset, x.head.endTime = k.physical, k.storeTime
+	x.head.endOffset, x.head.endTime = k.physical, max(x.head.endTime, k.storeTime) // a mirror's records are not ordered by time
 	x.changed = true
 	return nil
 }
