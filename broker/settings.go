@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -11,9 +12,11 @@ import (
 	"github.com/quorate/quorate/broker/advice"
 	"github.com/quorate/quorate/broker/role"
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/addresses"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/conf/javaconf"
 	"github.com/quorate/quorate/internal/conf/javakeys"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -32,11 +35,13 @@ type reloader struct {
 	save   func(changed map[string]string) error
 	warn   func([]advice.Finding) []string
 	unused map[string]string
+
+	nameServers *nameservers.List
 }
 
 func newSettings(b *Broker) *settings {
 	return &settings{cfg: b.cfg, b: &reloader{
-		save: b.deps.SaveConfig, warn: b.warn, unused: b.deps.Unused,
+		save: b.deps.SaveConfig, warn: b.warn, unused: b.deps.Unused, nameServers: b.nameServers,
 		apply: func(before, r Reloadable) error {
 			b.producing.Reload(r.Produce)
 			b.pulling.Reload(r.Pull)
@@ -79,7 +84,7 @@ func (s *settings) Version() protocol.DataVersion {
 	return s.version
 }
 
-// Update takes all keys of a properties text or none of them. Only keys of Reloadable may change; any other is refused by
+// Update takes all keys of a properties text or none of them. Only namesrvAddr and the keys of Reloadable may change; any other is refused by
 // name, so that nobody believes in a change that did not happen. What a start would refuse of the whole is refused; what it
 // would warn of is logged and returned, where the change is about replication.
 func (s *settings) Update(text []byte) (warnings []string, err error) {
@@ -96,7 +101,13 @@ func (s *settings) Update(text []byte) (warnings []string, err error) {
 	for _, w := range (javaconf.Reader{Fields: conf.Fields(&next.Live), Java: javakeys.BrokerDefaults()}).Clamp(values) {
 		warnings = append(warnings, w.String())
 	}
-	if _, err := conf.Bind(values, nil, &next.Live); err != nil {
+	moves, err := s.bindNameServers(values, &next)
+	if err != nil {
+		return nil, err
+	}
+	live := maps.Clone(values)
+	delete(live, addresses.NameServers)
+	if _, err := conf.Bind(live, nil, &next.Live); err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
 	if err := next.validateRest(); err != nil {
@@ -110,12 +121,29 @@ func (s *settings) Update(text []byte) (warnings []string, err error) {
 	if err := s.b.apply(s.cfg.Live, next.Live); err != nil { // Validate has passed
 		return nil, fmt.Errorf("apply changed configuration: %w", err)
 	}
-	s.cfg = next
+	if s.cfg = next; moves {
+		s.b.nameServers.Replace(next.Register.NameServers)
+	}
 	s.version = s.version.Next(s.cfg.Store.Now())
 	if aboutReplication(values) {
 		warnings = append(warnings, s.b.warn(next.Advice())...)
 	}
 	return warnings, nil
+}
+
+// bindNameServers reports whether an update changes namesrvAddr. Like RocketMQ, the broker then registers with the new list.
+func (s *settings) bindNameServers(values conf.Values, next *Config) (changed bool, err error) {
+	list, given := values[addresses.NameServers]
+	if !given {
+		return false, nil
+	}
+	if s.b.nameServers.Discovered() {
+		return false, protocol.Errorf(protocol.InvalidParameter, "%v", nameservers.ErrDiscovered)
+	}
+	present := map[string]string{addresses.NameServers: strings.Join(next.Register.NameServers, ";")}
+	changes, err := addresses.Changes(&protocol.SetAddressesRequest{NameServers: cmp.Or(list.Text, ";")}, present, nil) // an empty list is refused
+	next.Register.NameServers = addresses.Split(list.Text)
+	return len(changes) > 0, err
 }
 
 func aboutReplication(changed conf.Values) bool {
@@ -137,7 +165,6 @@ var fixedBecause = map[string]string{
 	"messageIndexEnable":     "queries would miss messages",
 	"messageDelayLevel":      "pending delayed messages depend on it",
 	"listenPort":             "it is advertised to clients",
-	"namesrvAddr":            "the broker unregisters from its current NameServers at shutdown",
 	"flushIntervalCommitLog": "it bounds the data that a power loss can destroy",
 }
 
@@ -162,7 +189,7 @@ func (s *settings) allowed(values conf.Values, cfg *Config) error {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		reason, unused := s.b.unused[key]
 		switch {
-		case live[key]:
+		case live[key], key == addresses.NameServers:
 		case known[key]:
 			why := fixedBecause[key]
 			if why == "" {

@@ -216,7 +216,9 @@ func keysOfRole(role string) keysOf {
 	case "broker":
 		b := broker.DefaultConfig()
 		grpc.Port = 0
-		return keysOf{role, "broker", conf.Fields(&b, &tls, &grpc), javakeys.Broker(), javakeys.BrokerDefaults(), cli.KeySet(&b.Live)}
+		live := cli.KeySet(&b.Live)
+		live["namesrvAddr"] = true
+		return keysOf{role, "broker", conf.Fields(&b, &tls, &grpc), javakeys.Broker(), javakeys.BrokerDefaults(), live}
 	case "namesrv":
 		n := namesrv.DefaultConfig()
 		return keysOf{role, "NameServer", conf.Fields(&n, &tls), namesrv.UnusedKeys, javakeys.NamesrvDefaults(), cli.KeySet(&n.Reloadable)}
