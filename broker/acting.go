@@ -145,6 +145,7 @@ func (b *Broker) duties() map[string]string {
 	b.scaling.Runtime(table)
 	b.retentionRuntime(table)
 	b.certificateRuntime(table)
+	b.mirrorRuntime(table)
 	deletions{b}.runtime(table)
 	return table
 }

@@ -29,6 +29,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/logical"
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/broker/internal/loglevel"
+	"github.com/quorate/quorate/broker/internal/mirror"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/internal/quota"
@@ -141,6 +142,7 @@ type Broker struct {
 	started      time.Time
 
 	scaling         *scaling.Keeper
+	mirror          *mirror.Keeper
 	logical         *logical.Queues
 	sendGate        sendgate.Gate
 	replicaFeatures feature.Replicas
@@ -400,6 +402,9 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 	if err := b.openDedup(); err != nil {
 		return err
 	}
+	if err := b.openMirror(host); err != nil {
+		return err
+	}
 	b.openLight(host)
 	b.openPop(host)
 	b.openStatic()
@@ -485,6 +490,7 @@ func (b *Broker) Routes() [][]remoting.Route {
 		b.delays.Routes(),
 		b.timers.Routes(),
 		b.scaling.Routes(),
+		b.mirror.Routes(),
 		b.logical.Routes(),
 		b.ends.Routes(),
 		b.parked.Routes(b.store),

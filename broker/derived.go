@@ -60,6 +60,7 @@ func (b *Broker) derivedStates() []derived {
 		b.lockState(),
 		b.endState(),
 		b.tierState(),
+		b.mirrorState(),
 	}
 }
 

@@ -20,8 +20,9 @@ const pendingTime = 20 * time.Second
 
 // derivedRow exercises one derived state through its items: a timer, a lock, a popped message.
 type derivedRow struct {
-	configure func() func(*broker.Config) // optional; called once per group
-	prepare   func(g *replicaGroup)       // optional
+	configure  func() func(*broker.Config) // optional; called once per group
+	whileEmpty func(g *replicaGroup)       // optional
+	prepare    func(g *replicaGroup)       // optional
 	// open requires that exactly n items were finished and none is open, and opens the next. The returned function requires
 	// that the item is still in force at the current master, and finishes it.
 	open    func(g *replicaGroup, n int64) (finish func())
@@ -58,6 +59,7 @@ func derivedRows() map[string]derivedRow {
 		"queue locks":   {open: openLock, needed: true},
 		"queue ends":    {open: openQueueEnd},
 		"archive":       {open: openArchived, configure: withBucket, finally: requireArchiveEqualsLog},
+		"mirror":        {open: openMirrored, whileEmpty: beginMirror, retention: holdsFile, needed: true},
 	}
 }
 
@@ -92,6 +94,9 @@ func TestDerivedStates(t *testing.T) {
 					}
 					g := startGroup(t, changes...)
 					g.createTopic("T", 1)
+					if row.whileEmpty != nil {
+						row.whileEmpty(g)
+					}
 					g.roll() // the log does not begin at 0
 					g.runRetention()
 					if row.prepare != nil {

@@ -28,6 +28,7 @@ func (b *Broker) openMetrics() (err error) {
 		Quotas:    b.quotas,
 		Retention: b.retentionMetrics,
 		Tier:      b.tierStatus,
+		Mirror:    b.mirror.Status,
 		Lag:       b.cfg.Lag, QueueEntries: b.store.QueueEntries,
 		Permission: func() int32 { return b.settings.current().Live.Produce.BrokerPermission },
 	}, b.component("metrics"))

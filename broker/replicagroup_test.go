@@ -38,6 +38,8 @@ type replicaGroup struct {
 	began   time.Time
 	running sync.WaitGroup
 	changes []func(*broker.Config)
+
+	mirrored bool // see beginMirror
 }
 
 type member struct {

@@ -279,6 +279,14 @@ func TestStaleLocksDoNotHoldRetentionForEver(t *testing.T) {
 	})
 }
 
+func (row derivedRow) setUp(g *replicaGroup) {
+	for _, step := range []func(*replicaGroup){row.whileEmpty, row.prepare} {
+		if step != nil {
+			step(g)
+		}
+	}
+}
+
 func TestForcedRetentionCountsWhatItLoses(t *testing.T) {
 	for name, row := range derivedRows() {
 		if row.retention != holdsFile {
@@ -288,9 +296,7 @@ func TestForcedRetentionCountsWhatItLoses(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				g := startGroup(t)
 				g.createTopic("T", 1)
-				if row.prepare != nil {
-					row.prepare(g)
-				}
+				row.setUp(g)
 				row.open(g, 0)()
 				time.Sleep(time.Minute) // the replica learns that the first item is finished
 				row.open(g, 1)
@@ -319,9 +325,7 @@ func TestFinishedItemsReleaseTheirFile(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				g := startGroup(t)
 				g.createTopic("T", 1)
-				if row.prepare != nil {
-					row.prepare(g)
-				}
+				row.setUp(g)
 				finish := row.open(g, 0)
 				g.roll()
 				finish()

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/ha"
@@ -115,7 +116,7 @@ func (b tierBroker) QuorumNeeds(ids []int64) bool {
 	return needed > others
 }
 
-func (b tierBroker) HoldSends(err error) { b.sendGate.Hold(err) }
+func (b tierBroker) HoldSends(err error) { b.sendGate.Hold(sendgate.Tier, err) }
 
 func (b tierBroker) Writer() *write.Pipeline { return b.pipeline }
 

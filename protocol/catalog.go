@@ -12,7 +12,7 @@ type RequestType struct {
 
 // RequestTypes lists every request with a typed header, in the order of the codes. Its values are fresh.
 func RequestTypes() []RequestType {
-	return slices.Concat(messageTypes(), registryTypes(), adminTypes(), clusterTypes(), liteTypes())
+	return slices.Concat(messageTypes(), registryTypes(), adminTypes(), clusterTypes(), popTypes(), liteTypes())
 }
 
 // messageTypes are those below 100: messages, offsets, topics.
@@ -128,7 +128,7 @@ func adminTypes() []RequestType {
 	}
 }
 
-// clusterTypes are those from 900: replication, Controller, access control, POP.
+// clusterTypes are those from 900: replication, Controller, access control, and Quorate's own.
 func clusterTypes() []RequestType {
 	return []RequestType{
 		{Request: &GetBrokerMemberGroupRequest{}, ResponseBody: &GetBrokerMemberGroupResponseBody{}},
@@ -200,6 +200,17 @@ func clusterTypes() []RequestType {
 		{Request: &MarkResentRequest{}},
 		{Request: &TierStatusRequest{}, ResponseBody: &TierStatus{}},
 		{Request: &SyncTierRequest{}},
+		{Request: &MirrorStatusRequest{}, ResponseBody: &MirrorStatus{}},
+		{Request: &ChangeMirrorRequest{}, Body: &MirrorCutover{}, ResponseBody: &MirrorStatus{}},
+		{Request: &MirrorEndsRequest{}, ResponseBody: &MirrorEnds{}},
+		{Request: &MirrorAppendRequest{}},
+		{Request: &MirrorRoundRequest{}, Body: &MirrorRound{}},
+	}
+}
+
+// popTypes are those from 200050.
+func popTypes() []RequestType {
+	return []RequestType{
 		{Request: &PopMessageRequest{}, Response: &PopMessageResponse{}},
 		{Request: &AckMessageRequest{}},
 		{Request: &PeekMessageRequest{}},

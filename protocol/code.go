@@ -231,6 +231,12 @@ const (
 
 	CodeQuorateTierStatus RequestCode = 29160
 	CodeQuorateSyncTier   RequestCode = 29161
+
+	CodeQuorateMirrorStatus RequestCode = 29170
+	CodeQuorateChangeMirror RequestCode = 29171
+	CodeQuorateMirrorEnds   RequestCode = 29172
+	CodeQuorateMirrorAppend RequestCode = 29173
+	CodeQuorateMirrorRound  RequestCode = 29174
 )
 
 // Response codes (RocketMQ ResponseCode and RemotingSysResponseCode of 5.5.0). Never renumber.

@@ -234,6 +234,12 @@ var requestNames = map[RequestCode]string{
 	CodeQuorateTierStatus: "QUORATE_TIER_STATUS",
 	CodeQuorateSyncTier:   "QUORATE_SYNC_TIER",
 
+	CodeQuorateMirrorStatus: "QUORATE_MIRROR_STATUS",
+	CodeQuorateChangeMirror: "QUORATE_CHANGE_MIRROR",
+	CodeQuorateMirrorEnds:   "QUORATE_MIRROR_ENDS",
+	CodeQuorateMirrorAppend: "QUORATE_MIRROR_APPEND",
+	CodeQuorateMirrorRound:  "QUORATE_MIRROR_ROUND",
+
 	CodeQuorateServerState:    "QUORATE_SERVER_STATE",
 	CodeQuorateListKVEntries:  "QUORATE_LIST_KV_ENTRIES",
 	CodeQuorateMergeKVEntries: "QUORATE_MERGE_KV_ENTRIES",

@@ -64,19 +64,20 @@ type Sources struct {
 	Half            func() map[string]int64 // undecided messages by topic
 	Duties          func() Duties
 	Permission      func() int32
-	AtWork          func() map[string]int64    // requests at work by processor
-	Ready           func() error               // why clients do not find this broker, or nil
-	Writable        func() error               // why a send would be refused now, or nil
-	InSync          func() error               // why this broker is not an in-sync copy, or nil; optional
-	Refused         func() map[string]int64    // sends by why they were refused
-	Pop             *pop.Engine                // optional
-	Light           *light.Engine              // optional
-	Access          *access.Control            // optional
-	Dedup           *dedup.Window              // optional
-	Timers          *timer.Timers              // optional
-	Quotas          *quota.Table               // optional
-	Retention       func() Retention           // optional
-	Tier            func() protocol.TierStatus // optional
+	AtWork          func() map[string]int64      // requests at work by processor
+	Ready           func() error                 // why clients do not find this broker, or nil
+	Writable        func() error                 // why a send would be refused now, or nil
+	InSync          func() error                 // why this broker is not an in-sync copy, or nil; optional
+	Refused         func() map[string]int64      // sends by why they were refused
+	Pop             *pop.Engine                  // optional
+	Light           *light.Engine                // optional
+	Access          *access.Control              // optional
+	Dedup           *dedup.Window                // optional
+	Timers          *timer.Timers                // optional
+	Quotas          *quota.Table                 // optional
+	Retention       func() Retention             // optional
+	Tier            func() protocol.TierStatus   // optional
+	Mirror          func() protocol.MirrorStatus // optional
 
 	Lag LagConfig
 	// QueueEntries is store.Store.QueueEntries. Lag.Estimate needs it.
@@ -135,6 +136,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	c.quotas(p)
 	c.retention(p)
 	c.tier(p)
+	c.mirror(p)
 	c.replication(p)
 	p.Counter("rmq_metrics_dropped_series_total", "Series dropped because a metric exceeded metricsOtelCardinalityLimit",
 		float64(c.dropped.Add(p.Dropped())), nil)

@@ -176,6 +176,12 @@ func checkLayer(t *testing.T, s source) {
 	if strings.HasPrefix(s.rel, "internal/tiered/") { // restores a store, for brokers and commands
 		allowed = []string{"store", "message", "ha"}
 	}
+	if strings.HasPrefix(s.rel, "internal/mirror/") { // a client, for commands and the console
+		allowed = []string{"admin", "remoting", "protocol", "message"}
+	}
+	if strings.HasPrefix(s.rel, "internal/mirror/mirrored/") { // shared with the broker
+		allowed = []string{"protocol", "message"}
+	}
 	if slices.ContainsFunc(aboveProtocol, func(p string) bool { return strings.HasPrefix(s.rel, p) }) {
 		allowed = []string{"protocol"}
 	}

@@ -155,6 +155,13 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeQuorateSetQuota:    change(cluster(acl.Update)),
 	protocol.CodeQuorateDeleteQuota: change(cluster(acl.Update)),
 
+	// Mirrors. Their appends bypass the checks of a send.
+	protocol.CodeQuorateMirrorStatus: query(cluster(acl.Get)),
+	protocol.CodeQuorateChangeMirror: {class: classSuper, audited: true},
+	protocol.CodeQuorateMirrorEnds:   {class: classSuper},
+	protocol.CodeQuorateMirrorAppend: {class: classSuper},
+	protocol.CodeQuorateMirrorRound:  {class: classSuper},
+
 	// Drains, retirements and pauses.
 	protocol.CodeQuorateGetScaling:     query(cluster(acl.Get)),
 	protocol.CodeQuorateListTopicUsage: query(cluster(acl.Get)),

@@ -27,10 +27,11 @@ const (
 	Tier    Name = "tier"
 	Static  Name = "static"
 	Light   Name = "lmq"
+	Mirror  Name = "mirror"
 )
 
 // Supported is the list that this release sends to its master.
-const Supported = string(Timers + "," + POP + "," + ACL + "," + Scaling + "," + Quotas + "," + Tier + "," + Static + "," + Light)
+const Supported = string(Timers + "," + POP + "," + ACL + "," + Scaling + "," + Quotas + "," + Tier + "," + Static + "," + Light + "," + Mirror)
 
 // connectTime covers the interval between a replica's announcement and its HA connection.
 const connectTime = 5 * time.Second

@@ -64,6 +64,8 @@ type Deps struct {
 	Light   *light.Engine // takes the requests about lite topics; nil: they are refused
 	// Supported fails while a broker of the replica group could not take over POP state.
 	Supported func() error
+	// Refusal returns why no message may be popped here, or nil.
+	Refusal func() error
 	Logger    *slog.Logger
 }
 

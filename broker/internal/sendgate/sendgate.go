@@ -1,5 +1,5 @@
 // Package sendgate refuses the sends to a retiring replica group and to paused topics. Package scaling controls it, and the
-// tier can hold all sends.
+// tier and a mirror can hold all sends.
 package sendgate
 
 import (
@@ -14,15 +14,25 @@ import (
 // are open.
 type Gate struct {
 	rules atomic.Pointer[rules] // nil: nothing is refused
-	held  atomic.Pointer[error]
+	held  [holders]atomic.Pointer[error]
 }
 
+// Holder is a part of the broker that can refuse all sends.
+type Holder int
+
+// The holders.
+const (
+	Tier Holder = iota
+	Mirror
+	holders
+)
+
 // Hold refuses every send with err, whatever the rules say. nil ends that.
-func (g *Gate) Hold(err error) {
+func (g *Gate) Hold(by Holder, err error) {
 	if err == nil {
-		g.held.Store(nil)
+		g.held[by].Store(nil)
 	} else {
-		g.held.Store(&err)
+		g.held[by].Store(&err)
 	}
 }
 
@@ -37,8 +47,10 @@ func (g *Gate) Send(topic []byte) error {
 	if g == nil {
 		return nil
 	}
-	if err := g.held.Load(); err != nil {
-		return *err
+	for i := range g.held {
+		if err := g.held[i].Load(); err != nil {
+			return *err
+		}
 	}
 	if r := g.rules.Load(); r != nil {
 		return r.refusal(string(topic))

@@ -1,0 +1,48 @@
+package broker
+
+import (
+	"context"
+	"net/netip"
+
+	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/mirror"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
+)
+
+func (b *Broker) openMirror(host netip.AddrPort) (err error) {
+	b.mirror, err = mirror.Open(mirror.Deps{
+		Broker: b.cfg.Identity.Name, Host: host, Store: b.store, Writer: b.pipeline, Role: b.role, Group: mirrorGroup{b},
+		Topics: b.topics, Offsets: b.offsets, Timers: b.timers, Gate: &b.sendGate, Logger: b.component("mirror"),
+	})
+	return err
+}
+
+// mirrorRuntime adds to GET_BROKER_RUNTIME_INFO.
+func (b *Broker) mirrorRuntime(table map[string]string) { mirrored.AddStatus(table, b.mirror.Status()) }
+
+// mirrorGroup implements mirror.Group.
+type mirrorGroup struct{ *Broker }
+
+func (b mirrorGroup) Supported() error { return b.groupSupports(feature.Mirror) }
+
+func (b mirrorGroup) ReplicateOffsets(ctx context.Context) error { return tables(b).tellOffsets(ctx) }
+
+// mirrorState keeps its own record whatever the disk's usage: without it, the group would accept sends.
+func (b *Broker) mirrorState() derived {
+	m := b.mirror
+	if m == nil {
+		return derived{name: "mirror"}
+	}
+	d := derived{name: "mirror", run: m.Run, lead: m.Lead, truncate: m.Truncate, promote: m.CatchUp, needed: m.Needed}
+	d = b.holdUnlessForced(d, "pending messages of the mirror's source", func(ctx context.Context, end int64, _ bool) (int64, error) {
+		return m.PendingBefore(ctx, end)
+	})
+	releasePending := d.release
+	d.release = func(ctx context.Context, end int64, forced bool) (int64, error) {
+		if err := m.Release(end); err != nil {
+			return 0, err
+		}
+		return releasePending(ctx, end, forced)
+	}
+	return d
+}

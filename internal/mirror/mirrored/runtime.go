@@ -1,0 +1,29 @@
+package mirrored
+
+import (
+	"encoding/json"
+
+	"github.com/quorate/quorate/protocol"
+)
+
+// runtimeKey holds a protocol.MirrorStatus in the response to GET_BROKER_RUNTIME_INFO.
+const runtimeKey = "mirrorStatus"
+
+// AddStatus adds nothing for a broker that never was a mirror's target or closed source.
+func AddStatus(runtime map[string]string, s protocol.MirrorStatus) {
+	if s.State == protocol.MirrorNone && !s.Closed {
+		return
+	}
+	if s.Cutover != nil {
+		s.Cutover = &protocol.MirrorCutover{} // its list of groups has no bound
+	}
+	if text, err := json.Marshal(s); err == nil { // numbers and strings always encode
+		runtime[runtimeKey] = string(text)
+	}
+}
+
+// StatusIn reverses AddStatus.
+func StatusIn(runtime map[string]string) (s protocol.MirrorStatus, found bool) {
+	err := json.Unmarshal([]byte(runtime[runtimeKey]), &s)
+	return s, err == nil
+}
