@@ -40,7 +40,7 @@ func newRoot() *cobra.Command {
 	addHelpGroup(root, "Run servers", serve.NewStandaloneCommand(), serve.NewNamesrvCommand(), serve.NewBrokerCommand(), serve.NewControllerCommand(), serve.NewProxyCommand(), serve.NewConsoleCommand())
 	addHelpGroup(root, "Topics and messages", manage.NewTopicCommand(), manage.NewGroupCommand(), manage.NewMessageCommand())
 	addHelpGroup(root, "Cluster administration", manage.NewContextCommand(), manage.NewClusterCommand(), manage.NewNodeCommand(), manage.NewACLCommand(), manage.NewQuotaCommand(), manage.NewKVCommand(), newAdminCommand())
-	addHelpGroup(root, "Replication and failover", manage.NewHACommand(), controllers, manage.NewDrainCommand(), manage.NewAckCommand(), manage.NewEventCommand())
+	addHelpGroup(root, "Replication and failover", manage.NewHACommand(), controllers, manage.NewMirrorCommand(), manage.NewDrainCommand(), manage.NewAckCommand(), manage.NewEventCommand())
 	addHelpGroup(root, "Configuration and storage", serve.NewConfigCommand(), serve.NewGenerateCommand(), serve.NewUpgradeCommand(), manage.NewStoreCommand(), tier)
 	addHelpGroup(root, "Testing and diagnosis", check.NewTryCommand(), check.NewDoctorCommand(), check.NewBenchCommand(), check.NewDrillCommand(), check.NewErrorsCommand())
 	root.AddCommand(newReferenceCommand(), newVersion())

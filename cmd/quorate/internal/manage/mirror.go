@@ -1,0 +1,288 @@
+package manage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/mirror"
+	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// sourceAliveWithin is the age of the last round below which a promotion warns that the source still runs.
+const sourceAliveWithin = 10 * time.Second
+
+// NewMirrorCommand returns `quorate mirror`.
+func NewMirrorCommand() *cobra.Command {
+	cmd := cli.Noun("mirror", "Copy a RocketMQ or Quorate cluster with its offsets, for a migration or a second site",
+		newMirrorRun(), newMirrorStatus(), newMirrorCutover(), newMirrorPromote())
+	cli.AddTargetFlag(cmd)
+	cmd.PersistentFlags().String("to", "", "NameServer addresses of the target, separated by ';' (default: as for -n)")
+	cmd.PersistentFlags().StringP("broker", "b", "", "only this replica group")
+	return cmd
+}
+
+// withMirrorTarget runs fn with the cluster of --to, which the usual flags for credentials and TLS apply to.
+func withMirrorTarget(cmd *cobra.Command, fn func(ctx context.Context, to mirror.Cluster, broker string) error) error {
+	if to := cli.OptionalFlag(cmd, "to"); to != "" {
+		if cmd.Flags().Changed("namesrv") {
+			return cli.Usagef("--to and -n both name the target; give only one")
+		}
+		if err := cmd.Flags().Set("namesrv", to); err != nil {
+			return cli.Usage(err)
+		}
+	}
+	target, err := cli.TargetOf(cmd)
+	if err != nil {
+		return err
+	}
+	connection, err := cli.ConnectionOf(cmd)
+	if err != nil {
+		return err
+	}
+	rc := remoting.NewClient(connection, cli.ClientLogger(cmd))
+	err = fn(cmd.Context(), mirror.NewCluster(rc, target.Addrs), cli.OptionalFlag(cmd, "broker"))
+	return errors.Join(err, rc.Close())
+}
+
+func addMirrorSourceFlags(cmd *cobra.Command) {
+	cmd.Flags().String("from", "", "NameServer addresses of the source, separated by ';'")
+	cmd.Flags().String("from-credentials", "", "file with the accessKey and secretKey for the source, like tools.yml (default: none)")
+	cmd.Flags().String("from-tls-config", "", "connect to the source with TLS, using this file of tls.client.* keys (default: plaintext)")
+}
+
+// withMirror runs fn with both clusters, until a signal ends its context. The target's credentials never reach the source.
+func withMirror(cmd *cobra.Command, fn func(ctx context.Context, cfg mirror.Config) error) error {
+	from := cli.OptionalFlag(cmd, "from")
+	if from == "" {
+		return cli.Usagef("name the source's NameServers with --from")
+	}
+	source, err := cli.NewTarget(from)
+	if err != nil {
+		return err
+	}
+	var connection remoting.ClientConfig
+	if file := cli.OptionalFlag(cmd, "from-credentials"); file != "" {
+		credentials, err := cli.LoadCredentials(file)
+		if err != nil {
+			return err
+		}
+		connection.Credentials = credentials.Signer()
+	}
+	if file := cli.OptionalFlag(cmd, "from-tls-config"); file != "" {
+		if connection.TLS, err = cli.ClientTLS(file); err != nil {
+			return err
+		}
+	}
+	return withMirrorTarget(cmd, func(ctx context.Context, to mirror.Cluster, broker string) error {
+		ctx, stop := cli.UntilSignal(ctx, func(text string) { cli.Note(cmd, "%s", text) })
+		defer stop()
+		rc := remoting.NewClient(connection, cli.ClientLogger(cmd))
+		var handler slog.Handler = slog.NewTextHandler(cmd.ErrOrStderr(), nil)
+		if cli.WantsJSON(cmd) {
+			handler = slog.NewJSONHandler(cmd.ErrOrStderr(), nil)
+		}
+		err := fn(ctx, mirror.Config{
+			From: mirror.NewCluster(rc, source.Addrs), To: to, Broker: broker,
+			Logger: ratelog.New(slog.New(handler)), Progress: cli.NewProgress(cmd, "first copy", "messages"),
+		})
+		return errors.Join(err, rc.Close())
+	})
+}
+
+func newMirrorRun() *cobra.Command {
+	var topics, groups []string
+	cmd := &cobra.Command{
+		Use: "run --from NAMESERVERS --to NAMESERVERS", Short: "Copy messages, topics, consumer groups and offsets until stopped", Args: cobra.NoArgs,
+		Long: "Copy messages, topics, consumer groups and consumer offsets until it is stopped or the target is promoted.\n\n" +
+			"The target needs empty stores, NameServers of its own and the source's broker names. It serves pulls and refuses sends.\n" +
+			"The command only reads the source and keeps no state, so you can restart it or run it twice.",
+		Example: "  quorate mirror run --from 10.0.0.1:9876 --to 10.1.0.1:9876\n" +
+			"  quorate mirror run --from rmq.example.com:8080 --from-credentials hosted.yml --topics orders --groups billing --to 10.1.0.1:9876",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if len(groups) > 0 && len(topics) == 0 {
+				return cli.Usagef("--groups needs --topics")
+			}
+			return withMirror(cmd, func(ctx context.Context, cfg mirror.Config) error {
+				if cfg.Topics, cfg.Groups = topics, groups; len(topics) > 0 {
+					cli.Note(cmd, "warning: with --topics, pending delayed messages, timers, consumer retries and open transactions are not copied")
+				}
+				return mirror.Run(ctx, cfg)
+			})
+		},
+	}
+	addMirrorSourceFlags(cmd)
+	cmd.Flags().StringSliceVar(&topics, "topics", nil, "copy only these topics, from a source that does not list its own")
+	cmd.Flags().StringSliceVar(&groups, "groups", nil, "with --topics: the consumer groups whose offsets, retries and dead letters are copied")
+	return cmd
+}
+
+func mirrorFields(s mirror.GroupStatus) cli.Fields {
+	return cli.Fields{
+		"brokerName": s.BrokerName, "state": s.State, "lagMessages": s.LagMessages, "roundTime": s.RoundTime, "skipped": s.Skipped, "pending": s.Pending,
+		"problems": append([]string{}, s.Problems...), "cutover": s.Cutover != nil,
+	}
+}
+
+func newMirrorStatus() *cobra.Command {
+	return &cobra.Command{
+		Use: "status --to NAMESERVERS", Short: "Show how far each replica group of the target has copied", Args: cobra.NoArgs,
+		Long: "Show how far each replica group of the target has copied. It has every message that the source had at the time of the last round.\n" +
+			"SKIPPED counts messages that expired at the source first. PENDING counts delayed messages, timers and open transactions.",
+		Example: "  quorate mirror status --to 10.1.0.1:9876",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return withMirrorTarget(cmd, func(ctx context.Context, to mirror.Cluster, broker string) error {
+				groups, err := mirror.Status(ctx, to, broker)
+				if len(groups) == 0 {
+					return err
+				}
+				t, list := cli.NewTable("broker", "state", "lag", "last round", "skipped", "pending"), []cli.Fields{}
+				for _, s := range groups {
+					t.Add(s.BrokerName, s.State, s.LagMessages, cli.TimeCell(s.RoundTime), s.Skipped, s.Pending)
+					list = append(list, mirrorFields(s))
+				}
+				if cli.WantsJSON(cmd) {
+					return errors.Join(cli.PrintJSON(cmd.OutOrStdout(), list), err)
+				}
+				err = errors.Join(t.Print(cmd), err)
+				for _, s := range groups {
+					noteMirrorProblems(cmd, s)
+				}
+				return err
+			})
+		},
+	}
+}
+
+func noteMirrorProblems(cmd *cobra.Command, s mirror.GroupStatus) {
+	for _, problem := range s.Problems {
+		cli.Note(cmd, "warning: %s: %s", s.BrokerName, problem)
+	}
+	if s.Cutover != nil {
+		cli.Note(cmd, "warning: %s: a cut-over has not finished; if none is running, repeat quorate mirror cutover", s.BrokerName)
+	}
+}
+
+func newMirrorCutover() *cobra.Command {
+	var o mirror.CutoverOptions
+	var yes, undo bool
+	cmd := &cobra.Command{
+		Use: "cutover --from NAMESERVERS --to NAMESERVERS", Short: "Move to the target without losing a message", Args: cobra.NoArgs,
+		Long: "Stop the source's producers and consumers, copy the rest, promote the target, and forward what still reaches the source.\n\n" +
+			"Producers pause until they use the target's NameServers. A failure or Ctrl-C before the promotion restores the source.\n" +
+			"After any other interruption, repeat the command, or restore the source with --undo.",
+		Example: "  quorate mirror cutover --from 10.0.0.1:9876 --to 10.1.0.1:9876",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if o.QuietFor < 0 || o.Linger < 0 {
+				return cli.Usagef("--quiet-for and --linger must not be negative")
+			}
+			o.Confirm = func(warnings []string) error { return cli.ConfirmOnTerminal(cmd, yes, warnings...) }
+			o.Step = func(text string) { cli.Note(cmd, "%s", text) }
+			return withMirror(cmd, func(ctx context.Context, cfg mirror.Config) error {
+				if undo {
+					return undoCutover(ctx, cmd, cfg)
+				}
+				moved, err := mirror.Cutover(ctx, cfg, o)
+				return errors.Join(err, cli.WithResults(cmd, func(r *cli.Results) (err error) {
+					for _, m := range moved {
+						fields := mirrorFields(m.GroupStatus)
+						fields["forwarded"] = m.Forwarded
+						err = errors.Join(err, r.Add(fields, "%s is promoted, and %d late messages were forwarded; stop its source now", m.BrokerName, m.Forwarded))
+					}
+					return err
+				}))
+			})
+		},
+	}
+	addMirrorSourceFlags(cmd)
+	cmd.Flags().DurationVar(&o.QuietFor, "quiet-for", 35*time.Second, "promote once no producer has sent for this long")
+	cmd.Flags().DurationVar(&o.Linger, "linger", 2*time.Minute, "forward late sends and POP retries for this long after the promotion")
+	cmd.Flags().BoolVar(&undo, "undo", false, "restore the source after an interrupted cut-over")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	return cmd
+}
+
+func undoCutover(ctx context.Context, cmd *cobra.Command, cfg mirror.Config) error {
+	restored, err := mirror.Undo(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	if len(restored) == 0 {
+		cli.Note(cmd, "no cut-over is in progress")
+	}
+	return cli.WithResults(cmd, func(r *cli.Results) (err error) {
+		for _, name := range restored {
+			err = errors.Join(err, r.Add(cli.Fields{"brokerName": name, "undone": true}, "the source's %s serves its clients again", name))
+		}
+		return err
+	})
+}
+
+func newMirrorPromote() *cobra.Command {
+	var rewind time.Duration
+	var yes bool
+	cmd := &cobra.Command{
+		Use: "promote --to NAMESERVERS", Short: "Take over without the source", Args: cobra.NoArgs,
+		Long: "Make the target accept sends without its source, for good. What the source stored after the last round may be missing.\n\n" +
+			"Consumer offsets go back by --rewind, so that POP messages in flight are delivered again. Those in flight for longer are skipped.",
+		Example: "  quorate mirror promote --to 10.1.0.1:9876",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if rewind < 0 {
+				return cli.Usagef("--rewind must not be negative")
+			}
+			return withMirrorTarget(cmd, func(ctx context.Context, to mirror.Cluster, broker string) error {
+				groups, _ := mirror.Status(ctx, to, broker) // the promotion waits for the other groups, or reports them
+				if err := cli.ConfirmOnTerminal(cmd, yes, promotionWarnings(groups)...); err != nil {
+					return err
+				}
+				return cli.WithResults(cmd, func(r *cli.Results) error {
+					promoted, err := mirror.Promote(ctx, to, broker, rewind)
+					for _, s := range promoted {
+						err = errors.Join(err, r.Add(mirrorFields(s), "%s is promoted; %s", s.BrokerName, mayBeMissing(s)))
+					}
+					if len(promoted) > 0 {
+						cli.Note(cmd, "POP messages that were in flight for more than %s are not delivered again", rewind)
+					}
+					return err
+				})
+			})
+		},
+	}
+	cmd.Flags().DurationVar(&rewind, "rewind", 2*time.Minute, "use the consumer offsets of this long before the last round")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	return cmd
+}
+
+func promotionWarnings(groups []mirror.GroupStatus) (warnings []string) {
+	for _, s := range groups {
+		switch age := time.Duration(s.Now-s.RoundTime) * time.Millisecond; {
+		case s.State != protocol.MirrorFollowing && s.State != protocol.MirrorDiverged:
+		case age < sourceAliveWithin:
+			warnings = append(warnings, fmt.Sprintf("the source of %s responded %s ago; if it still runs, quorate mirror cutover loses nothing", s.BrokerName, age))
+		default:
+			warnings = append(warnings, fmt.Sprintf("the promotion of %s cannot be undone; %s", s.BrokerName, mayBeMissing(s)))
+		}
+	}
+	return warnings
+}
+
+func mayBeMissing(s mirror.GroupStatus) string {
+	text := fmt.Sprintf("it has the source's messages up to %s, and later ones may be missing", cli.Millis(s.RoundTime))
+	if s.RoundTime == 0 {
+		text = "its first copy was not complete, so messages of any age may be missing"
+	}
+	if s.LagMessages > 0 {
+		text += fmt.Sprintf(" (at least %d)", s.LagMessages)
+	}
+	if s.Skipped > 0 {
+		text += fmt.Sprintf("; %d earlier ones expired before they were copied", s.Skipped)
+	}
+	return text
+}

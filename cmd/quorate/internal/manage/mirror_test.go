@@ -1,0 +1,61 @@
+package manage
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
+	"github.com/quorate/quorate/embed"
+)
+
+func TestMirrorCommands(t *testing.T) {
+	t.Parallel()
+	start := func() clitest.Session {
+		node, err := embed.Start(t.Context(), embed.Config{NameServers: []embed.NameServer{{}}, Brokers: []embed.Broker{{Dir: t.TempDir(), Settings: map[string]string{
+			"brokerName": "a", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1", "mappedFileSizeCommitLog": "1048576",
+		}}}})
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, node.Stop()) })
+		return clitest.NewProgram(NewMirrorCommand, NewMessageCommand, NewClusterCommand).NewSession(t, node)
+	}
+	from, to := start(), start()
+	from.OK("msg send orders first")
+	for _, words := range []string{"run", "run --groups g --from " + from.Namesrv, "promote --rewind -1s", "cutover --linger -1s --from " + from.Namesrv} {
+		code, _, stderr := to.Run("mirror " + words)
+		require.Equal(t, cli.ExitUsage, code, "%s: %s", words, stderr)
+	}
+	require.Equal(t, "none", to.Rows("mirror status")[0]["state"])
+	require.Contains(t, to.Failure("mirror promote")["error"], "is not a mirror")
+	require.Contains(t, to.Failure("mirror run -b b --from " + from.Namesrv)["error"], "no replica group b (they list a)")
+
+	run := NewMirrorCommand()
+	cli.SetUpRoot(run)
+	run.SetArgs([]string{"run", "--from", from.Namesrv, "--to", to.Namesrv})
+	run.SetErr(t.Output())
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() { ended <- run.ExecuteContext(ctx) }()
+	for to.Rows("mirror status")[0]["roundTime"] == 0.0 {
+		require.NoError(t, ctx.Err())
+		time.Sleep(50 * time.Millisecond)
+	}
+	status := to.Rows("mirror status")[0]
+	delete(status, "roundTime")
+	require.Equal(t, map[string]any{
+		"brokerName": "a", "state": "following", "lagMessages": 0.0, "skipped": 0.0, "pending": 0.0, "problems": []any{}, "cutover": false,
+	}, map[string]any(status))
+	require.Contains(t, to.Failure("msg send orders own")["error"], "is a mirror")
+
+	require.Contains(t, to.OK("mirror cutover --quiet-for 0s --linger 0s --from "+from.Namesrv), "a is promoted")
+	require.NoError(t, <-ended)
+	require.NoError(t, ctx.Err(), "the mirror ends by itself")
+	require.Contains(t, to.OK("mirror promote"), "it has the source's messages up to")
+	to.OK("msg send orders second")
+	_, stdout, stderr := from.Run("cluster health")
+	require.Contains(t, stdout+stderr, "a cut-over has closed the replica group")
+}

@@ -1,0 +1,162 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/protocol"
+)
+
+// watch reads what reaches the source during a cut-over.
+type watch struct {
+	*move
+
+	next map[queueKey]int64
+	// first returns the offset at which the watch of a queue begins.
+	first func(ctx context.Context, key queueKey, b protocol.TopicOffset) (int64, error)
+	// visit receives the records of one pull.
+	visit func(ctx context.Context, key queueKey, topics catalog, p pulled) error
+}
+
+// pass reads every queue up to its current end.
+func (w *watch) pass(ctx context.Context) (err error) {
+	if w.config == nil {
+		if w.config, err = w.from.config(ctx); err != nil {
+			w.config = nil
+			return err
+		}
+	}
+	catalog, err := w.from.catalog(ctx)
+	if err != nil {
+		return err
+	}
+	bounds, err := w.from.bounds(ctx, catalog, w.queueCounts(catalog))
+	if err != nil {
+		return err
+	}
+	for key, b := range bounds {
+		if _, known := w.next[key]; !known && b.MaxOffset > 0 {
+			first, err := w.first(ctx, key, b)
+			if err != nil {
+				return err
+			}
+			w.next[key] = first
+		}
+		for offset := max(w.next[key], b.MinOffset); offset < b.MaxOffset; offset = w.next[key] {
+			p, err := w.from.pull(ctx, key, offset, pullCount, 0)
+			if err != nil {
+				return err
+			}
+			if p.NextBeginOffset <= offset {
+				return fmt.Errorf("the source returns no message at offset %d of queue %s", offset, key)
+			}
+			if err := w.visit(ctx, key, catalog, p); err != nil {
+				return err
+			}
+			w.next[key] = p.NextBeginOffset
+		}
+	}
+	return nil
+}
+
+// awaitQuiet returns once no producer has sent for a period. It fails if one still sends after every client has refreshed its route.
+func (m *move) awaitQuiet(ctx context.Context, period time.Duration) error {
+	began, lastSend, topic, passes := time.Now(), time.Now(), "", 0
+	w := &watch{move: m, next: map[queueKey]int64{}}
+	w.first = func(_ context.Context, _ queueKey, b protocol.TopicOffset) (int64, error) {
+		if passes > 0 { // the queue's first messages
+			return 0, nil
+		}
+		return b.MaxOffset, nil
+	}
+	w.visit = func(_ context.Context, _ queueKey, _ catalog, p pulled) error {
+		for i := range p.records {
+			if r := &p.records[i]; mirrored.IsNew(r) && !mirrored.Redelivery(mirrored.Destination(r)) {
+				lastSend, topic = time.Now(), mirrored.Destination(r)
+			}
+		}
+		return nil
+	}
+	for ; ; passes++ {
+		read := time.Now()
+		if err := m.persist(ctx, electionWait, func() error { return w.pass(ctx) }); err != nil {
+			return err
+		}
+		switch {
+		case read.Sub(lastSend) >= period || period <= 0:
+			return nil
+		case lastSend.Sub(began) > routeRefresh:
+			return fmt.Errorf("%s: a producer still sends to topic %s, %s after the source left its route; stop it, and repeat the command",
+				m.name, topic, routeRefresh)
+		case !lifecycle.Sleep(ctx, min(roundPeriod, period)):
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// linger forwards what has reached the source since the promotion, and ends the cut-over. A repetition forwards it again.
+func (m *move) linger(ctx context.Context, period time.Duration) error {
+	if m.status.Cutover == nil { // an earlier command has finished it
+		return nil
+	}
+	w := &watch{move: m, next: map[queueKey]int64{}, visit: m.forward}
+	w.first = func(ctx context.Context, key queueKey, _ protocol.TopicOffset) (int64, error) {
+		ends, err := m.to.ends(ctx, key.topic, key.id+1)
+		if err != nil {
+			return 0, err
+		}
+		return ends[key.id].End, nil
+	}
+	for deadline := time.Now().Add(period); ; {
+		last := !time.Now().Before(deadline)
+		if err := m.persist(ctx, electionWait, func() error { return w.pass(ctx) }); err != nil {
+			return err
+		}
+		if last {
+			break
+		}
+		if !lifecycle.Sleep(ctx, min(roundPeriod, time.Until(deadline))) {
+			return context.Cause(ctx)
+		}
+	}
+	return m.persist(ctx, electionWait, func() (err error) {
+		m.status, err = m.to.change(ctx, protocol.ChangeMirrorRequest{Action: protocol.MirrorEndCutover}, nil)
+		return err
+	})
+}
+
+// forward leaves out the deliveries of pending messages, which the target makes itself.
+func (m *move) forward(ctx context.Context, key queueKey, topics catalog, p pulled) error {
+	var body []byte
+	count, destinations := int64(0), map[string]bool{}
+	for i := range p.records {
+		r := &p.records[i]
+		if mirrored.IsNew(r) {
+			body, count, destinations[mirrored.Destination(r)] = append(body, p.body[:r.Size]...), count+1, true
+		}
+		p.body = p.body[r.Size:]
+	}
+	if count == 0 {
+		return nil
+	}
+	for name := range destinations {
+		_, err := m.to.admin.TopicConfig(ctx, m.to.master(), name)
+		if t, exists := topics.topics[name]; admin.Is(err, protocol.TopicNotExist) && exists { // such as the first retry of a POP group
+			t.Attributes = signed(t.Attributes, nil)
+			err = m.to.admin.PutTopics(ctx, m.to.master(), []protocol.TopicConfig{t})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	req := &protocol.MirrorAppendRequest{Topic: key.topic, QueueID: key.id, To: p.NextBeginOffset, Late: new(true)}
+	err := m.to.call(ctx, m.to.master(), req, body, nil, nil)
+	if err == nil {
+		m.forwarded += count
+	}
+	return err
+}

@@ -1,0 +1,189 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/protocol"
+)
+
+const (
+	// topicsAtOnce bounds one request that creates topics.
+	topicsAtOnce = 500
+	// orderNamespace holds the queue order of ordered topics in the NameServers.
+	orderNamespace = "ORDER_TOPIC_CONFIG"
+)
+
+// metadata is what a source defines besides messages and offsets.
+type metadata struct {
+	topics map[string]protocol.TopicConfig
+	groups map[string]protocol.SubscriptionGroupConfig
+	modes  map[[2]string]admin.ConsumeMode
+	orders map[string]string
+}
+
+func newMetadata() metadata {
+	return metadata{
+		map[string]protocol.TopicConfig{}, map[string]protocol.SubscriptionGroupConfig{}, map[[2]string]admin.ConsumeMode{}, map[string]string{},
+	}
+}
+
+func (s *source) metadata(ctx context.Context, c catalog) (metadata, error) {
+	m := newMetadata()
+	m.topics = c.topics
+	table, err := s.admin.UserGroupTable(ctx, s.master())
+	if named := len(s.routes) > 0; named && (err == nil || permanent(err)) {
+		for _, name := range s.groups {
+			if m.groups[name] = admin.NewGroup(name); table.SubscriptionGroupTable[name].GroupName != "" {
+				m.groups[name] = table.SubscriptionGroupTable[name]
+			}
+		}
+		return m, nil
+	}
+	if err != nil {
+		return m, err
+	}
+	m.groups = table.SubscriptionGroupTable
+	var modes protocol.MessageRequestModeSerializeWrapper
+	if err := s.call(ctx, s.master(), &protocol.GetAllMessageRequestModeRequest{}, nil, nil, &modes); err != nil && !absent(err) {
+		return m, err
+	}
+	for topic, byGroup := range modes.MessageRequestModeMap {
+		for group, mode := range byGroup {
+			if _, copied := c.topics[topic]; copied {
+				m.modes[[2]string{topic, group}] = mode
+			}
+		}
+	}
+	orders, err := s.admin.KVs(ctx, orderNamespace)
+	if err != nil && !admin.Is(err, protocol.QueryNotFound) {
+		return m, err
+	}
+	for topic, order := range orders {
+		if _, copied := c.topics[topic]; copied {
+			m.orders[topic] = order
+		}
+	}
+	return m, nil
+}
+
+// changed returns the keys whose values differ from those that were sent.
+func changed[K comparable, V any](want, sent map[K]V) (keys []K) {
+	for key, value := range want {
+		if have, ok := sent[key]; !ok || !reflect.DeepEqual(value, have) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// signed returns the attribute changes that turn have into want.
+func signed(want, have map[string]string) map[string]string {
+	changes := map[string]string{}
+	for key := range have {
+		if _, kept := want[key]; !kept && key != "queue.type" && key != "cleanup.policy" { // those cannot change
+			changes["-"+key] = ""
+		}
+	}
+	for key, value := range want {
+		changes["+"+key] = value
+	}
+	return changes
+}
+
+// putMetadata creates and updates, but never deletes. It returns what the target refuses.
+func (c *copier) putMetadata(ctx context.Context, m metadata) (problems []string, err error) {
+	topics, groups := changed(m.topics, c.sent.topics), changed(m.groups, c.sent.groups)
+	modes, orders := changed(m.modes, c.sent.modes), changed(m.orders, c.sent.orders)
+	if len(topics)+len(groups)+len(modes)+len(orders) == 0 {
+		return nil, nil
+	}
+	// Read after the source's tables, so it shows a cut-over that has disabled their groups.
+	status, err := c.to.status(ctx, false)
+	if err != nil || !following(status) {
+		return nil, err
+	}
+	sent := func(what string, failed error) bool {
+		if permanent(failed) {
+			problems = append(problems, fmt.Sprintf("the target refuses %s: %v", what, failed))
+		} else if failed != nil && err == nil {
+			err = failed
+		}
+		return failed == nil
+	}
+	if !sent("the topics", c.putTopics(ctx, topics, m.topics, sent)) {
+		return problems, err
+	}
+	for _, name := range groups {
+		g := m.groups[name]
+		if g.Attributes = signed(g.Attributes, c.sent.groups[name].Attributes); status.Cutover != nil {
+			g.ConsumeEnable = !slices.Contains(status.Cutover.DisabledGroups, name)
+		}
+		if err == nil && sent("consumer group "+name, c.to.admin.PutGroup(ctx, c.to.master(), g)) {
+			c.sent.groups[name] = m.groups[name]
+		}
+	}
+	for _, key := range modes {
+		if err == nil && sent("the consume mode of group "+key[1], c.to.admin.SetConsumeMode(ctx, c.to.master(), m.modes[key])) {
+			c.sent.modes[key] = m.modes[key]
+		}
+	}
+	for _, topic := range orders {
+		if err == nil && sent("the queue order of topic "+topic, c.to.admin.PutKV(ctx, orderNamespace, topic, m.orders[topic])) {
+			c.sent.orders[topic] = m.orders[topic]
+		}
+	}
+	return problems, err
+}
+
+// putTopics passes the result for a single topic to sent.
+func (c *copier) putTopics(ctx context.Context, names []string, want map[string]protocol.TopicConfig, sent func(string, error) bool) error {
+	if len(names) == 0 {
+		return nil
+	}
+	table, err := c.to.admin.TopicTable(ctx, c.to.master())
+	if err != nil {
+		return err
+	}
+	put := func(names []string) error {
+		var list []protocol.TopicConfig
+		for _, name := range names {
+			t, have := want[name], table.TopicConfigTable[name]
+			t.ReadQueueNums, t.Attributes = max(t.ReadQueueNums, have.ReadQueueNums), signed(t.Attributes, have.Attributes) // copies stay readable
+			list = append(list, t)
+		}
+		return c.to.admin.PutTopics(ctx, c.to.master(), list)
+	}
+	for chunk := range slices.Chunk(names, topicsAtOnce) {
+		err := put(chunk)
+		if err != nil && !permanent(err) {
+			return err
+		}
+		for _, name := range chunk {
+			if err == nil || sent("topic "+name, put([]string{name})) {
+				c.sent.topics[name] = want[name]
+			}
+		}
+	}
+	return nil
+}
+
+// forgetDeleted has the topics that an operator has deleted at the target copied again.
+func (c *copier) forgetDeleted(ctx context.Context) error {
+	table, err := c.to.admin.TopicTable(ctx, c.to.master())
+	if err != nil {
+		return err
+	}
+	for name := range c.sent.topics {
+		if _, exists := table.TopicConfigTable[name]; !exists {
+			delete(c.sent.topics, name)
+			maps.DeleteFunc(c.sentOffsets, func(key offsetKey, _ int64) bool { return key.topic == name })
+			c.queues.forget(func(key queueKey) bool { return key.topic == name })
+		}
+	}
+	return nil
+}

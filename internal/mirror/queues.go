@@ -1,0 +1,199 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/protocol"
+)
+
+const (
+	// copiesAtOnce bounds the queues that catch up at once. Each holds two pulls in memory.
+	copiesAtOnce = 16
+	// pollsAtOnce bounds the active queues that have a long poll. The others wait for the next round.
+	pollsAtOnce = 256
+)
+
+// queues runs the goroutines that copy messages: one for each queue that is behind or active. Safe for concurrent use.
+type queues struct {
+	from *source
+	to   *group
+
+	copying, polling chan struct{}
+	changed          chan struct{} // wakes await
+	workers          sync.WaitGroup
+
+	mu  sync.Mutex
+	all map[queueKey]*queue
+}
+
+// queue is guarded by queues.mu.
+type queue struct {
+	key      queueKey
+	last     protocol.MirrorEnd   // at the target
+	checked  protocol.TopicOffset // the source's bounds when the last worker began
+	verified bool                 // last has been compared with the source since then
+	suspect  bool                 // the target has reported a divergence, so a comparison is required
+	short    time.Time            // since when the source's queue has been shorter than the copy
+	problem  error
+	cancel   context.CancelFunc // nil without a worker
+}
+
+func newQueues(from *source, to *group) *queues {
+	return &queues{
+		from: from, to: to, all: map[queueKey]*queue{},
+		copying: make(chan struct{}, copiesAtOnce), polling: make(chan struct{}, pollsAtOnce), changed: make(chan struct{}, 1),
+	}
+}
+
+// start returns the context for update, and a function that ends the workers.
+func (qs *queues) start(ctx context.Context) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	return ctx, func() {
+		cancel()
+		qs.workers.Wait()
+	}
+}
+
+// forget drops queues. Their ends are read from the target again.
+func (qs *queues) forget(match func(queueKey) bool) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	for key, q := range qs.all {
+		if match(key) {
+			if delete(qs.all, key); q.cancel != nil {
+				q.cancel()
+			}
+		}
+	}
+}
+
+// ends returns those of the first queues of a topic at the target.
+func (g *group) ends(ctx context.Context, topic string, count int32) ([]protocol.MirrorEnd, error) {
+	var ends protocol.MirrorEnds
+	err := g.call(ctx, g.master(), &protocol.MirrorEndsRequest{Topic: topic, Queues: count}, nil, nil, &ends)
+	if err == nil && len(ends.Queues) != int(count) {
+		err = fmt.Errorf("the target reports %d of %d queues of topic %s", len(ends.Queues), count, topic)
+	}
+	return ends.Queues, err
+}
+
+// update starts a worker for each queue that has changed at the source or failed.
+func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.TopicOffset, counts map[string]int32, suspect bool) error {
+	qs.forget(func(key queueKey) bool { _, exists := bounds[key]; return !exists })
+	loaded := map[string][]protocol.MirrorEnd{}
+	for key, b := range bounds {
+		qs.mu.Lock()
+		q := qs.all[key]
+		qs.mu.Unlock()
+		if q == nil {
+			if loaded[key.topic] == nil {
+				ends, err := qs.to.ends(ctx, key.topic, counts[key.topic])
+				if err != nil {
+					return err
+				}
+				loaded[key.topic] = ends
+			}
+			last := loaded[key.topic][key.id]
+			q = &queue{key: key, last: last, verified: last.End == 0, suspect: suspect && last.StoredAt > 0}
+		}
+		qs.mu.Lock()
+		if qs.all[key] = q; q.cancel == nil && (q.checked != b || !q.verified || q.problem != nil) {
+			qs.launch(ctx, q, b)
+		}
+		qs.mu.Unlock()
+	}
+	return nil
+}
+
+// launch requires mu.
+func (qs *queues) launch(ctx context.Context, q *queue, b protocol.TopicOffset) {
+	ctx, cancel := context.WithCancel(ctx)
+	q.checked, q.verified, q.cancel = b, false, cancel
+	w := &worker{queues: qs, q: q, last: q.last, suspect: q.suspect, short: q.short}
+	qs.workers.Go(func() {
+		defer cancel()
+		err := w.run(ctx, b.MaxOffset)
+		qs.edit(func() {
+			if q.cancel, q.last, q.short = nil, w.last, w.short; err == nil {
+				return
+			}
+			if _, diverged := errors.AsType[*divergedError](q.problem); !diverged { // only a successful comparison ends that
+				q.problem = err
+			}
+			if _, diverged := errors.AsType[*divergedError](err); diverged {
+				q.suspect = true
+			}
+		})
+	})
+}
+
+func (qs *queues) edit(change func()) {
+	qs.mu.Lock()
+	change()
+	qs.mu.Unlock()
+	select {
+	case qs.changed <- struct{}{}:
+	default:
+	}
+}
+
+func (q *queue) reached(b protocol.TopicOffset) bool {
+	return q.problem == nil && q.verified && q.last.End >= b.MaxOffset
+}
+
+// await reports whether every queue has reached its bounds or failed before the deadline.
+func (qs *queues) await(ctx context.Context, bounds map[queueKey]protocol.TopicOffset, deadline time.Time) bool {
+	timer := time.NewTimer(time.Until(deadline))
+	defer timer.Stop()
+	for key, b := range bounds {
+		for !qs.settled(key, b) {
+			select {
+			case <-qs.changed:
+			case <-timer.C:
+				return false
+			case <-ctx.Done():
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func (qs *queues) settled(key queueKey, b protocol.TopicOffset) bool {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	q := qs.all[key]
+	return q == nil || q.reached(b) || q.problem != nil || q.cancel == nil
+}
+
+// summary describes all queues.
+type summary struct {
+	lag, total int64 // messages
+	diverged   bool
+	problems   []string
+}
+
+// survey also returns the queues that have reached their bounds.
+func (qs *queues) survey(bounds map[queueKey]protocol.TopicOffset) (reached map[queueKey]bool, s summary) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	reached = make(map[queueKey]bool, len(bounds))
+	for key, b := range bounds {
+		q := qs.all[key]
+		if q == nil {
+			continue
+		}
+		s.lag, s.total = s.lag+max(b.MaxOffset-max(q.last.End, b.MinOffset), 0), s.total+b.MaxOffset-b.MinOffset
+		if q.reached(b) {
+			reached[key] = true
+		} else if q.problem != nil {
+			s.problems = append(s.problems, fmt.Sprintf("queue %s: %v", key, q.problem))
+		}
+		s.diverged = s.diverged || q.suspect
+	}
+	return reached, s
+}

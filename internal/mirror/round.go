@@ -1,0 +1,300 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/protocol"
+)
+
+// refreshRounds is how often the source's configuration and the target's topics are read again.
+const refreshRounds = 10
+
+var errPromoted = errors.New("the target is promoted")
+
+// copier mirrors one replica group. Its methods belong to one goroutine.
+type copier struct {
+	name     string
+	from     *source
+	to       *group
+	queues   *queues
+	progress *firstCopy
+	logger   *slog.Logger
+
+	rounds      int
+	term        int64 // of the target's master, for which sent, sentOffsets and the queues' ends hold
+	config      map[string]string
+	sent        metadata
+	sentOffsets map[offsetKey]int64
+	earlier     *protocol.MirrorProgress // of the previous round
+	open        *round                   // the oldest whose messages are not all copied
+	completed   int64                    // the time of the last round that this copier has completed
+	problems    []string                 // of the last report
+}
+
+// round is what the source had at one time.
+type round struct {
+	time     int64
+	offsets  map[offsetKey]int64
+	progress *protocol.MirrorProgress
+	bounds   map[queueKey]protocol.TopicOffset
+	problems []string
+}
+
+func newCopier(cfg *Config, name string, progress *firstCopy) *copier {
+	c := &copier{name: name, progress: progress, logger: cfg.Logger.With("broker", name), sent: newMetadata(), sentOffsets: map[offsetKey]int64{}}
+	c.from = &source{group: group{Cluster: cfg.From, name: name, side: "source", routes: cfg.Topics}, groups: cfg.Groups}
+	c.to = &group{Cluster: cfg.To, name: name, side: "target"}
+	c.queues = newQueues(c.from, c.to)
+	return c
+}
+
+func following(s protocol.MirrorStatus) bool {
+	return s.State == protocol.MirrorFollowing || s.State == protocol.MirrorDiverged
+}
+
+func (c *copier) locate(ctx context.Context) error {
+	if err := errors.Join(c.to.locate(ctx), c.from.locate(ctx)); err != nil {
+		return err
+	}
+	if c.from.master() == c.to.master() {
+		return refusef("source and target are the same broker, %s; give the target NameServers of its own", c.to.master())
+	}
+	return nil
+}
+
+// check names what cannot be mirrored.
+func (c *copier) check(ctx context.Context) error {
+	if _, err := c.to.status(ctx, false); err != nil {
+		return err
+	}
+	catalog, err := c.from.catalog(ctx)
+	if err != nil {
+		return err
+	}
+	var lite protocol.GetBrokerLiteInfoResponseBody
+	if len(c.from.routes) == 0 {
+		if lite, err = c.from.admin.BrokerLiteInfo(ctx, c.from.master()); err != nil && !absent(err) {
+			return err
+		}
+	}
+	if lite.CurrentLMQNum > 0 && len(lite.TopicMeta) == 0 {
+		catalog.refused = append(catalog.refused, fmt.Sprintf("%d LMQs", lite.CurrentLMQNum))
+	}
+	if len(catalog.refused) > 0 {
+		return refusef("cannot mirror %s; delete them at the source, or name the other topics with --topics", strings.Join(catalog.refused, ", "))
+	}
+	return nil
+}
+
+func (c *copier) begin(ctx context.Context) error {
+	_, err := c.to.change(ctx, protocol.ChangeMirrorRequest{Action: protocol.MirrorBegin}, nil)
+	return err
+}
+
+// run repeats rounds until ctx ends or the target is promoted.
+func (c *copier) run(ctx context.Context) {
+	ctx, stop := c.queues.start(ctx)
+	defer stop()
+	for last := ""; ctx.Err() == nil; {
+		err := c.step(ctx)
+		switch {
+		case errors.Is(err, errPromoted):
+			c.logger.Info("the target is promoted; no longer copying")
+			return
+		case err != nil && err.Error() != last && ctx.Err() == nil:
+			c.logger.Warn("round failed; retrying", "error", err)
+			last = err.Error()
+		case err == nil && last != "":
+			c.logger.Info("rounds succeed again")
+			last = ""
+		}
+	}
+}
+
+// step takes roundPeriod: it begins a round, and reports on the open one.
+func (c *copier) step(ctx context.Context) error {
+	next := time.Now().Add(roundPeriod)
+	defer func() { lifecycle.Sleep(ctx, time.Until(next)) }()
+	if err := c.to.locate(ctx); err != nil {
+		return err
+	}
+	status, err := c.attach(ctx)
+	if err != nil {
+		return err
+	}
+	r, err := c.read(ctx, status)
+	if err != nil {
+		c.open = nil // its source may be gone
+		report := protocol.MirrorRound{Time: status.Now, LagMessages: status.LagMessages, Diverged: status.State == protocol.MirrorDiverged}
+		return errors.Join(err, c.report(ctx, report, []string{err.Error()}))
+	}
+	if c.open == nil {
+		c.open = r
+	}
+	return c.finish(ctx, r, c.queues.await(ctx, c.open.bounds, next))
+}
+
+// attach returns the target's state, and forgets what was true only for its last master.
+func (c *copier) attach(ctx context.Context) (protocol.MirrorStatus, error) {
+	status, err := c.to.status(ctx, false)
+	switch {
+	case err != nil:
+		return status, err
+	case status.State == protocol.MirrorNone: // a new replica group, or one that has lost its stores
+		if err := c.check(ctx); err != nil {
+			return status, err
+		}
+		if err := c.begin(ctx); err != nil {
+			return status, err
+		}
+	case !following(status):
+		return status, errPromoted
+	}
+	if status.Term != c.term {
+		c.term, c.sent, c.sentOffsets, c.open, c.earlier = status.Term, newMetadata(), map[offsetKey]int64{}, nil, nil
+		c.queues.forget(func(queueKey) bool { return true })
+	}
+	return status, nil
+}
+
+// read copies the metadata and starts to copy the messages. It reads offsets before queue ends, so that none refers to a later message.
+func (c *copier) read(ctx context.Context, status protocol.MirrorStatus) (*round, error) {
+	if err := c.locate(ctx); err != nil {
+		return nil, err
+	}
+	if err := c.refresh(ctx); err != nil {
+		return nil, err
+	}
+	r := &round{time: status.Now, progress: c.earlier}
+	catalog, err := c.from.catalog(ctx)
+	if err != nil {
+		return nil, err
+	}
+	m, err := c.from.metadata(ctx, catalog)
+	if err != nil {
+		return nil, err
+	}
+	if r.problems, err = c.putMetadata(ctx, m); err != nil {
+		return nil, err
+	}
+	for _, what := range catalog.refused {
+		r.problems = append(r.problems, "cannot mirror "+what+"; delete it at the source")
+	}
+	if r.offsets, err = c.from.offsets(ctx, catalog); err != nil {
+		return nil, err
+	}
+	var progress *protocol.MirrorProgress
+	if len(c.from.routes) == 0 {
+		if progress, err = c.from.progress(ctx, catalog, c.config["messageDelayLevel"]); err != nil {
+			return nil, err
+		}
+	}
+	counts := c.queueCounts(catalog)
+	if r.bounds, err = c.from.bounds(ctx, catalog, counts); err != nil {
+		return nil, err
+	}
+	// The next round reports this progress. A delivery that it counts may not be in the queue ends that were read just now.
+	if c.earlier = progress; progress != nil {
+		progress.HalfOffset = r.offsets[offsetKey{transactionGroup, queueKey{topic: names.Half}}]
+		progress.OpEnd, progress.RocksDBOpEnd = r.bounds[queueKey{topic: names.OpHalf}].MaxOffset, r.bounds[queueKey{topic: mirrored.RocksDBOp}].MaxOffset
+	}
+	return r, c.queues.update(ctx, r.bounds, counts, status.State == protocol.MirrorDiverged)
+}
+
+func (c *copier) queueCounts(catalog catalog) map[string]int32 {
+	return c.from.queueCounts(catalog, len(strings.Fields(c.config["messageDelayLevel"])))
+}
+
+func (c *copier) refresh(ctx context.Context) (err error) {
+	if c.rounds%refreshRounds == 0 {
+		if len(c.from.routes) == 0 {
+			c.config, err = c.from.config(ctx)
+		}
+		if err = errors.Join(err, c.forgetDeleted(ctx)); err != nil {
+			return err
+		}
+	}
+	c.rounds++
+	return nil
+}
+
+// finish reports the open round, or only the lag while its messages are being copied.
+func (c *copier) finish(ctx context.Context, latest *round, settled bool) error {
+	r := c.open
+	copied, _ := c.queues.survey(r.bounds)
+	_, now := c.queues.survey(latest.bounds)
+	report := protocol.MirrorRound{Time: latest.time, LagMessages: now.lag, Diverged: now.diverged}
+	problems := slices.Concat(latest.problems, now.problems)
+	if c.completed == 0 {
+		c.progress.set(c.name, now.total-now.lag, now.total)
+	}
+	if !settled {
+		return c.report(ctx, report, problems)
+	}
+	c.open, report.Time = nil, r.time
+	var offsets []protocol.MirrorOffset
+	for key, offset := range r.offsets {
+		if sent, ok := c.sentOffsets[key]; copied[key.queueKey] && mirrored.Ordinary(key.topic) && (!ok || sent != offset) {
+			offsets = append(offsets, protocol.MirrorOffset{Group: key.group, Topic: key.topic, QueueID: key.id, Offset: offset})
+		}
+	}
+	complete := len(r.problems) == 0 && len(copied) == len(r.bounds)
+	for last := false; !last; offsets = offsets[len(report.Offsets):] {
+		report.Offsets, last = offsets[:min(len(offsets), mirrored.OffsetsMax)], len(offsets) <= mirrored.OffsetsMax
+		if last && complete {
+			report.Complete, report.Progress = true, r.progress
+		}
+		if err := c.report(ctx, report, problems); err != nil {
+			return err
+		}
+	}
+	if complete {
+		if c.completed == 0 {
+			c.logger.Info("caught up with the source", "queues", len(r.bounds))
+		}
+		c.completed = r.time
+	}
+	return nil
+}
+
+func (c *copier) report(ctx context.Context, r protocol.MirrorRound, problems []string) error {
+	slices.Sort(problems)
+	if more := len(problems) - (mirrored.ProblemsMax - 1); more > 1 {
+		problems = append(problems[:mirrored.ProblemsMax-1], fmt.Sprintf("and %d more", more))
+	}
+	for _, p := range problems {
+		if !slices.Contains(c.problems, p) {
+			c.logger.Warn("the mirror is incomplete", "problem", p)
+		}
+		r.Problems = append(r.Problems, strings.ToValidUTF8(p[:min(len(p), mirrored.ProblemBytesMax)], ""))
+	}
+	c.problems, r.Term = problems, c.term
+	body, err := fastjson.Marshal(r)
+	if err != nil {
+		return err
+	}
+	err = c.to.call(ctx, c.to.master(), &protocol.MirrorRoundRequest{}, body, nil, nil)
+	if admin.Is(err, protocol.PullOffsetMoved) { // another mirror or master is ahead, and may have other offsets
+		clear(c.sentOffsets)
+		return nil
+	}
+	for _, o := range r.Offsets {
+		if key := (offsetKey{o.Group, queueKey{o.Topic, o.QueueID}}); err == nil {
+			c.sentOffsets[key] = o.Offset
+		} else {
+			delete(c.sentOffsets, key)
+		}
+	}
+	return err
+}

@@ -1,0 +1,192 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/protocol"
+)
+
+const (
+	// pollWait is the length of a long poll. A queue without a message in that time is idle.
+	pollWait = 10 * time.Second
+	// shortWait is how long a queue may be shorter than its copy: a master that has just started does not show all its messages.
+	shortWait = 5 * time.Second
+	// A record above overlapBytes is pulled again for a comparison only after a pause of overlapPause, in which the source may have restarted.
+	overlapBytes = 16 << 10
+	overlapPause = 200 * time.Millisecond
+)
+
+const divergedText = "diverged: "
+
+// divergedError means that the source has other messages at offsets that were copied.
+type divergedError struct{ cause string }
+
+func (e *divergedError) Error() string {
+	return divergedText + e.cause + "; to copy the source's messages instead, delete the topic at the target"
+}
+
+// worker copies one queue. Each pull begins with the last copied record, which must not have changed.
+type worker struct {
+	*queues
+
+	q       *queue
+	last    protocol.MirrorEnd
+	suspect bool
+	short   time.Time
+
+	pulledAt time.Time // of the last pull that continued the copy
+	skipNext bool      // the next pull need not repeat the last record
+}
+
+// batch is the records that move a queue's end from one offset to another.
+type batch struct {
+	from int64
+	to   protocol.MirrorEnd
+	body []byte
+}
+
+// run copies up to end, and then follows the queue while it is active.
+func (w *worker) run(ctx context.Context, end int64) error {
+	before := w.last.End
+	if err := w.catchUp(ctx, end); err != nil || w.last.End == before {
+		return err
+	}
+	select {
+	case w.polling <- struct{}{}:
+		defer func() { <-w.polling }()
+	default:
+		return nil
+	}
+	for {
+		p, err := w.from.pull(ctx, w.q.key, w.last.End, 1, pollWait)
+		if err != nil || p.code == protocol.PullNotFound {
+			return err
+		}
+		before, w.skipNext = w.last.End, false
+		if err := w.catchUp(ctx, p.MaxOffset); err != nil || w.last.End == before {
+			return err
+		}
+	}
+}
+
+// catchUp pulls each batch while the one before it is stored.
+func (w *worker) catchUp(ctx context.Context, end int64) error {
+	select {
+	case w.copying <- struct{}{}:
+		defer func() { <-w.copying }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	b, err := w.next(ctx, w.last)
+	for err == nil && b.to.End > b.from {
+		stored := make(chan error, 1)
+		go func(b batch) { stored <- w.store(ctx, b) }(b)
+		var next batch
+		if b.to.End < end {
+			next, err = w.next(ctx, b.to)
+		}
+		switch failed := <-stored; {
+		case admin.Is(failed, protocol.PullOffsetMoved): // another mirror was faster, or a failover has shortened the queue
+			if err := w.reload(ctx); err != nil || w.last.End == b.from {
+				return cmp.Or(err, failed)
+			}
+			if next, err = w.next(ctx, w.last); w.last.End >= end {
+				next = batch{}
+			}
+		case failed != nil:
+			return failed
+		default:
+			w.last = b.to
+		}
+		if b = next; err == nil {
+			w.publish()
+		}
+	}
+	if err == nil {
+		w.publish()
+	}
+	return err
+}
+
+func (w *worker) publish() {
+	w.edit(func() { w.q.last, w.q.verified, w.q.suspect, w.q.problem = w.last, true, false, nil })
+}
+
+func (w *worker) reload(ctx context.Context) error {
+	ends, err := w.to.ends(ctx, w.q.key.topic, w.q.key.id+1)
+	if err == nil {
+		w.last, w.skipNext = ends[w.q.key.id], false
+	}
+	return err
+}
+
+func (w *worker) store(ctx context.Context, b batch) error {
+	req := &protocol.MirrorAppendRequest{Topic: w.q.key.topic, QueueID: w.q.key.id, From: b.from, To: b.to.End}
+	return w.to.call(ctx, w.to.master(), req, b.body, nil, nil)
+}
+
+// next returns the batch after last. It is empty at the end of the source's queue.
+func (w *worker) next(ctx context.Context, last protocol.MirrorEnd) (batch, error) {
+	compare := last.StoredAt > 0 && (!w.skipNext || time.Since(w.pulledAt) > overlapPause)
+	for {
+		offset := last.End
+		if compare {
+			offset--
+		}
+		p, err := w.from.pull(ctx, w.q.key, offset, pullCount, 0)
+		if err == nil {
+			err = w.verify(p, last, compare)
+		}
+		if err != nil {
+			return batch{}, err
+		}
+		if len(p.records) > 0 && p.records[0].QueueOffset < last.End {
+			p.body, p.records = p.body[p.records[0].Size:], p.records[1:]
+		}
+		b := batch{from: last.End, to: last, body: p.body}
+		w.pulledAt = time.Now()
+		switch n := len(p.records); {
+		case n > 0:
+			b.to, w.skipNext = mirrored.EndAfter(&p.records[n-1]), p.records[n-1].Size > overlapBytes
+		case p.MinOffset > last.End: // expired
+			b.to = protocol.MirrorEnd{End: p.MinOffset}
+		case p.MaxOffset <= last.End:
+		case compare: // the next record did not fit into the response
+			compare = false
+			continue
+		case p.code == protocol.PullRetryImmediately && p.NextBeginOffset > last.End: // a gap, as in a promoted mirror
+			b.to = protocol.MirrorEnd{End: p.NextBeginOffset}
+		default:
+			return b, fmt.Errorf("the source returns no message at offset %d, although its queue ends at %d", last.End, p.MaxOffset)
+		}
+		return b, nil
+	}
+}
+
+// verify checks that a pull continues the copy that ends with last.
+func (w *worker) verify(p pulled, last protocol.MirrorEnd, compare bool) error {
+	if p.MaxOffset < last.End {
+		if w.short.IsZero() {
+			w.short = time.Now()
+		}
+		cause := fmt.Sprintf("the source's queue ends at offset %d, but %d were copied", p.MaxOffset, last.End)
+		if time.Since(w.short) < shortWait {
+			return fmt.Errorf("%s; waiting for it", cause)
+		}
+		return &divergedError{cause}
+	}
+	compared := compare && len(p.records) > 0 && p.records[0].QueueOffset < last.End
+	switch {
+	case compared && mirrored.EndAfter(&p.records[0]) != last:
+		return &divergedError{fmt.Sprintf("the source has another message at offset %d", last.End-1)}
+	case !compared && (w.suspect && last.StoredAt > 0 || !w.short.IsZero()):
+		return &divergedError{fmt.Sprintf("the message at offset %d has expired, so the queues cannot be compared", last.End-1)}
+	}
+	w.suspect, w.short = false, time.Time{}
+	return nil
+}
