@@ -57,10 +57,13 @@ func (m *Member) String() string {
 	return fmt.Sprintf("%s (id %d)", m.Addr, m.ID)
 }
 
-// Role is "master" or "replica", as registered with the NameServer.
+// Role is "master" or "replica", as registered with the NameServer, or "learner" for a replica that is never elected.
 func (m *Member) Role() string {
 	if m.RouteID == MasterID || m.ID == MasterID {
 		return "master"
+	}
+	if m.Config["asyncLearner"] == "true" && m.Config["enableControllerMode"] == "true" {
+		return "learner"
 	}
 	return "replica"
 }
