@@ -125,6 +125,7 @@ func (t *Topology) Warnings() (all []Problem) {
 	for _, g := range t.Groups {
 		all = append(all, t.failoverWarnings(g)...)
 		all = append(all, g.permissionWarnings()...)
+		all = append(all, g.mirrorWarnings()...)
 		for _, m := range g.Members {
 			where := g.Name + " " + m.Addr
 			all = append(all, m.diskWarnings(where)...)

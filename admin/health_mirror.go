@@ -1,0 +1,32 @@
+package admin
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/protocol"
+)
+
+// mirrorLagMax is the age of a mirror's last round from which it is reported, as by the alert QuorateMirrorBehind.
+const mirrorLagMax = time.Minute
+
+// mirrorWarnings reports a mirror that would lose messages at a promotion, and the source of a cut-over.
+func (g *ReplicaGroup) mirrorWarnings() []Problem {
+	if !g.hasMaster() {
+		return nil
+	}
+	s, _ := mirrored.StatusIn(g.Members[0].Runtime)
+	const remedy = "check that quorate mirror run is running, and see quorate mirror status"
+	switch age := time.Duration(s.Now-s.RoundTime) * time.Millisecond; {
+	case s.Closed:
+		return []Problem{{g.Name, "a cut-over has closed the replica group to sends", "stop it once quorate mirror cutover has finished, or repeat that command", false}}
+	case s.State == protocol.MirrorDiverged:
+		return []Problem{{g.Name, "the mirror has diverged: its source has other messages at copied offsets", "quorate mirror status names the queues", false}}
+	case s.State == protocol.MirrorFollowing && s.RoundTime == 0:
+		return []Problem{{g.Name, "the mirror's first copy is not complete", remedy, false}}
+	case s.State == protocol.MirrorFollowing && age > mirrorLagMax:
+		return []Problem{{g.Name, fmt.Sprintf("the mirror is %s behind its source", age.Round(time.Second)), remedy, false}}
+	}
+	return nil
+}
