@@ -191,4 +191,12 @@ func backupAndRetention(p page) {
 	p.reviewInChinese("nodes-backup", "th", "^备份时间点$")
 	p.amend("/tiers", tiers)
 	p.sees(".banner", "archive of broker-b is failing")
+
+	p.visit("/nodes")
+	p.amend("/mirrors", `{ items: [
+		{ broker: "broker-a", state: "following", roundTime: 0, lagMessages: 120, skipped: 0, pending: 7, problems: [] },
+		{ broker: "broker-b", state: "diverged", roundTime: Date.now() - 900000, lagMessages: 3, skipped: 0, pending: 0, problems: ["queue <b>T</b>/0"] }] }`)
+	p.sees("tr", "^broker-a Copying First copy 120 0 7")
+	p.sees("tr", "^broker-b Diverged 15 minutes ago 3 0 0 queue <b>T</b>/0$")
+	p.review("nodes-mirror")
 }

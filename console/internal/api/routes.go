@@ -17,6 +17,7 @@ func (s *server) nodeRoutes() {
 	handle(s, "GET /ha", "Describe a replica group", view.Replication)
 	handle(s, "GET /retirements", "List drains, retirements and paused topics", view.Retirements)
 	handle(s, "GET /tiers", "List the backup and archive of each replica group", view.Tiers)
+	handle(s, "GET /mirrors", "List the replica groups that mirror another cluster", view.Mirrors)
 	handle(s, "GET /clients", "List connected clients", view.Clients)
 }
 

@@ -15,7 +15,7 @@ type Node struct {
 	Name      string   `json:"name" doc:"Broker name or Controller id"`
 	ID        int64    `json:"id" doc:"Broker id"`
 	Address   string   `json:"address" doc:"Empty for a broker that is down and not recorded anywhere"`
-	Role      string   `json:"role,omitempty" enum:"master,replica,leader,follower"`
+	Role      string   `json:"role,omitempty" enum:"master,replica,learner,leader,follower"`
 	State     string   `json:"state" enum:"up,down,drained,unknown"`
 	Term      int64    `json:"term" doc:"Master epoch or Raft term; 0 if there is none"`
 	Version   string   `json:"version"`
@@ -55,6 +55,9 @@ func (t *topology) brokerNode(g *admin.ReplicaGroup, m *admin.Member) Node {
 		return n
 	}
 	n.Role, n.DiskRatio = "replica", new(max(metric(m.Runtime, "commitLogDiskRatio"), 0))
+	if m.Role() == "learner" {
+		n.Role = m.Role()
+	}
 	if m == currentMaster(g) {
 		n.Role = "master"
 	} else if lag, known := t.lag[m.Addr]; known {

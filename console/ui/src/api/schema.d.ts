@@ -314,6 +314,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/mirrors": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the replica groups that mirror another cluster */
+        get: operations["get-mirrors"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/nodes": {
         parameters: {
             query?: never;
@@ -1190,6 +1207,30 @@ export interface components {
              */
             staleMillis?: number;
         };
+        Mirror: {
+            broker: string;
+            /** Format: int64 */
+            lagMessages: number;
+            /**
+             * Format: int64
+             * @description Delayed messages, timers and open transactions that a promotion would take over
+             */
+            pending: number;
+            /** @description In English */
+            problems: string[];
+            /**
+             * Format: int64
+             * @description It has every message that the source had at this time; 0 during the first copy
+             */
+            roundTime: number;
+            /**
+             * Format: int64
+             * @description Messages that expired at the source before they were copied
+             */
+            skipped: number;
+            /** @enum {string} */
+            state: "following" | "diverged" | "promoting" | "promoted";
+        };
         Move: {
             /** Format: int64 */
             from: number;
@@ -1214,7 +1255,7 @@ export interface components {
             /** @description Broker name or Controller id */
             name: string;
             /** @enum {string} */
-            role?: "master" | "replica" | "leader" | "follower";
+            role?: "master" | "replica" | "learner" | "leader" | "follower";
             /** @enum {string} */
             state: "up" | "down" | "drained" | "unknown";
             /**
@@ -1344,6 +1385,21 @@ export interface components {
         };
         PageGroup: {
             items: components["schemas"]["Group"][];
+            /** @description Empty if the result is complete */
+            notices: components["schemas"]["Notice"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
+            /**
+             * Format: int64
+             * @description Matching items on all pages
+             */
+            total: number;
+        };
+        PageMirror: {
+            items: components["schemas"]["Mirror"][];
             /** @description Empty if the result is complete */
             notices: components["schemas"]["Notice"][];
             /**
@@ -1667,7 +1723,7 @@ export interface components {
             /** @description Why it is not in sync */
             problem: string;
             /** @enum {string} */
-            role?: "master" | "replica" | "leader" | "follower";
+            role?: "master" | "replica" | "learner" | "leader" | "follower";
             /** @enum {string} */
             state: "up" | "down" | "drained" | "unknown";
             /**
@@ -2843,6 +2899,35 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Sent"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "get-mirrors": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PageMirror"];
                 };
             };
             /** @description Error */

@@ -3,6 +3,7 @@ import { Page } from '../../components/Page';
 import { PAGED, PagedList } from '../../components/PagedList';
 import { t } from '../../i18n/translate';
 import { usePaging } from '../../lib/location';
+import { Mirrors } from './Mirrors';
 import { Retirements } from './Retirements';
 import { Tiers } from './Tiers';
 import { NODE_COLUMNS } from './columns';
@@ -13,6 +14,7 @@ export function NodesPage() {
     <Page title={t('Nodes')} description="Brokers, Controllers, NameServers and proxies.">
       <Retirements finished />
       <PagedList label="Nodes" query={query} columns={NODE_COLUMNS} />
+      <Mirrors />
       <Tiers />
     </Page>
   );

@@ -13,6 +13,7 @@ const DISK_WARNING_RATIO = 0.75;
 export const NODE_ROLES = {
   master: ['Master', 'info'],
   replica: ['Replica', 'plain'],
+  learner: ['Learner', 'plain'],
   leader: ['Leader', 'info'],
   follower: ['Follower', 'plain'],
 } as const;
