@@ -130,6 +130,21 @@ groups:
         annotations:
           summary: "The backup of {{ $labels.node_id }} is over 5 minutes late."
           description: A restore would lose everything since the backup time. Run quorate tier status.
+      - alert: QuorateMirrorBehind
+        # The master has the newest round. The series is absent during the first copy and after the promotion.
+        expr: min by (cluster, node_id) (rmq_mirror_lag_seconds) > 60
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The mirror of {{ $labels.node_id }} is over a minute behind its source."
+          description: A promotion would lose the messages since its last round. Run quorate mirror status.
+      - alert: QuorateMirrorDiverged
+        expr: max by (cluster, node_id) (rmq_mirror_diverged) == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The source of the mirror {{ $labels.node_id }} has reused offsets."
+          description: Some queues are no longer copied. quorate mirror status names them.
       - alert: QuorateTierFailing
         expr: rmq_tier_failing == 1
         for: 5m

@@ -179,3 +179,18 @@ tests:
           - { labels: '{alertname="QuorateBackupOverdue",node_id="late"}', value: 1 }
           - { labels: '{alertname="QuorateTierFailing",node_id="late"}', value: 1 }
           - { labels: '{alertname="QuorateArchiveBehind",node_id="late"}', value: 1 }
+
+  - name: mirrors
+    interval: 1m
+    input_series:
+      - { series: 'rmq_mirror_lag_seconds{cluster="c",node_id="stopped",instance="1"}', values: 0+60x10 }
+      - { series: 'rmq_mirror_diverged{cluster="c",node_id="stopped",instance="1"}', values: 0x2 1x8 }
+      - { series: 'rmq_mirror_lag_seconds{cluster="c",node_id="slow replica",instance="2"}', values: 1x10 }
+      - { series: 'rmq_mirror_lag_seconds{cluster="c",node_id="slow replica",instance="3"}', values: 0+60x10 }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 2m, exp_samples: [] }
+      - expr: count by (alertname, node_id) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="QuorateMirrorBehind",node_id="stopped"}', value: 1 }
+          - { labels: '{alertname="QuorateMirrorDiverged",node_id="stopped"}', value: 1 }

@@ -4,7 +4,7 @@ set -e
 case $1 in
 remove | 0)
 	if [ -d /run/systemd/system ]; then
-		systemctl disable --now quorate-vip quorate-console quorate-standalone quorate-proxy quorate-broker quorate-controller quorate-namesrv
+		systemctl disable --now quorate-vip quorate-mirror quorate-console quorate-standalone quorate-proxy quorate-broker quorate-controller quorate-namesrv
 	fi
 	;;
 esac

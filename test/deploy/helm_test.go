@@ -198,6 +198,8 @@ func TestHelmValuesAreAppliedAndValidated(t *testing.T) {
 	require.Contains(t, objects["ConfigMap/mq-proxy"].Data["proxy.conf"], "grpcServerPort=0")
 	require.NotContains(t, objects, "Secret/mine")
 	require.NotContains(t, objects, "Deployment/mq-console")
+	require.NotContains(t, objects, "Deployment/mq-mirror")
+	require.Contains(t, render(t, "--set", "mirror.from=10.0.0.1:9876,mirror.sourceSecret=source"), "Deployment/mq-mirror")
 	require.Contains(t, render(t, "--set", "console.enabled=true,broker.config.authenticationEnabled=true"), "Deployment/mq-console")
 	version := regexp.MustCompile(`sourceVersion = "(.*)"`).FindStringSubmatch(read(t, repo(t, "internal/buildinfo/buildinfo.go")))[1]
 	require.Contains(t, read(t, repo(t, chart+"/Chart.yaml")), "\nversion: "+version+"\n")

@@ -101,6 +101,16 @@ proxy:
     requests: { cpu: 500m, memory: 256Mi }
   config: {}
 
+mirror:
+  # The NameServers of a cluster to copy into this one, separated by ';'. Remove it after the promotion. See docs/operations/mirror.md.
+  from: ""
+  # A Secret with the source's credentials and TLS files. It is mounted at /etc/quorate-source.
+  sourceSecret: ""
+  # Further arguments of `quorate mirror run`, such as [--from-credentials, /etc/quorate-source/tools.yml].
+  args: []
+  resources:
+    requests: { cpu: 250m, memory: 128Mi }
+
 console:
   # The web console, behind the Service RELEASE-console, port 8082.
   enabled: false
