@@ -63,8 +63,7 @@ func (s *survey) dledger() error {
 	entries, err := s.list("")
 	for _, e := range entries {
 		if e.Dir && strings.HasPrefix(e.Name, "dledger-") {
-			s.report(preflight.DLedger, fmt.Sprintf("%q holds a DLedger CommitLog (enableDLegerCommitLog)", e.Name),
-				"start Quorate as a new broker on an empty store, and let consumers drain this one on RocketMQ")
+			s.report(preflight.DLedger, fmt.Sprintf("%q holds a DLedger CommitLog (enableDLegerCommitLog)", e.Name), preflight.Mirror)
 		}
 	}
 	return err

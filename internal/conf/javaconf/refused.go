@@ -12,8 +12,8 @@ type Refusal struct{ Key, Reason string }
 // Refusals lists all such keys.
 func Refusals() []Refusal {
 	return []Refusal{
-		{"enableDLegerCommitLog", "DLedger's log format and protocol are not supported. Let consumers drain the old group, then start with an " +
-			"empty store in Controller mode (enableControllerMode=true) and without this key"},
+		{"enableDLegerCommitLog", "DLedger's log format and protocol are not supported. Start with an empty store in Controller mode " +
+			"(enableControllerMode=true) and without this key, and copy the DLedger cluster with `quorate mirror run`"},
 	}
 }
 

@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// Mirror is the way to move a store that Quorate cannot read.
+const Mirror = "keep RocketMQ running, start Quorate with an empty store and NameServers of its own, and copy the cluster with `quorate mirror run`"
+
 // Remedies that apply to a key and to the state that it leaves in a store.
 const (
 	ExportTables   = "export the metadata with `mqadmin rocksDBConfigToJson -b BROKER` while RocketMQ runs and consumers are stopped"

@@ -5,6 +5,7 @@ package preflight
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 )
 
@@ -47,6 +48,9 @@ func (e *Error) Error() string {
 	fmt.Fprintf(&b, "cannot start on %s: its data or configuration needs RocketMQ features that Quorate does not support (no file was changed)", e.Dir)
 	for _, f := range e.Findings {
 		fmt.Fprintf(&b, "\n  - %s", f)
+	}
+	if slices.ContainsFunc(e.Findings, func(f Finding) bool { return f.Feature == RocksDB || f.Feature == Tiered || f.Feature == POP }) {
+		b.WriteString("\nAlternatively, " + Mirror)
 	}
 	return b.String()
 }
