@@ -108,6 +108,7 @@ var rules = map[string]rule{
 	"cleanFileForciblyEnable":       {safer: strongest("false")},
 	"syncFromLastFile":              {safer: strongest("false")},
 	"transactionCheckMax":           {safer: larger},
+	"minLiteTTl":                    {safer: larger},
 	"diskMaxUsedSpaceRatio":         {safer: larger, percent: true, clamp: &[2]int64{10, 95}},
 	"diskSpaceCleanForciblyRatio":   {safer: larger, percent: true, clamp: &[2]int64{30, 85}},
 	"diskSpaceWarningLevelRatio":    {safer: larger, percent: true, clamp: &[2]int64{35, 90}},
