@@ -94,8 +94,9 @@ func moveByMirror(t *testing.T, version string, startSource func(nameServer stri
 	stopSource := startSource(from.nameServer)
 	for _, topic := range []string{"Numbers", "Later"} {
 		eventually(t, "the source has a master and topic "+topic, func() bool {
-			_, err := process.Run(exec.CommandContext(ctx, quorateBinary, "topic", "create", topic, "--queues", "2", "-n", from.nameServer))
-			return err == nil
+			out, err := process.Run(exec.CommandContext(ctx, quorateBinary,
+				"admin", "updateTopic", "-c", "DefaultCluster", "-t", topic, "-r", "2", "-w", "2", "-n", from.nameServer))
+			return err == nil && strings.Contains(string(out), "success")
 		})
 	}
 	to := startOurBroker(t, startNameServer(t).nameServer, t.TempDir(), map[string]string{"timerWheelEnable": "true", "mappedFileSizeCommitLog": "1048576"})
