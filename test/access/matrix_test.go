@@ -27,6 +27,7 @@ const everyBody = `{"clientID":"c","clientId":"c","group":"G","groupName":"G","c
 var superuserOnly = []protocol.RequestCode{
 	protocol.CodeNotifyMinBrokerIDChange, protocol.CodeExchangeBrokerHAInfo, protocol.CodeNotifyBrokerRoleChanged,
 	protocol.CodeQuorateSyncTables, protocol.CodeQuorateSyncUsers, protocol.CodeQuorateExportUsers, protocol.CodeQuorateLogChecksums,
+	protocol.CodeQuorateChangeMirror, protocol.CodeQuorateMirrorEnds, protocol.CodeQuorateMirrorAppend, protocol.CodeQuorateMirrorRound,
 	protocol.CodeQuorateSyncTier,
 	protocol.CodeQuorateSetAddresses,
 }
