@@ -190,7 +190,7 @@ func (c *Client) plannerAround(ctx context.Context, info Cluster, b protocol.Bro
 			groups = append(groups, route.BrokerDatas...)
 		}
 	}
-	return c.newPlanner(ctx, groups, ScaleOptions{AllowReorder: o.AllowReorder})
+	return c.newPlanner(ctx, groups, b.BrokerName, ScaleOptions{AllowReorder: o.AllowReorder})
 }
 
 // waitsFor selects the pauses that cannot end without a replica group.

@@ -42,7 +42,7 @@ func (c *Client) planSpread(ctx context.Context, topics []string, o ScaleOptions
 			groups = append(groups, info.Of(b.Cluster)...)
 		}
 	}
-	s, err := c.newPlanner(ctx, groups, o)
+	s, err := c.newPlanner(ctx, groups, "", o)
 	if err != nil {
 		return nil, err
 	}
@@ -68,20 +68,23 @@ func (c *Client) planSpread(ctx context.Context, topics []string, o ScaleOptions
 type planner struct {
 	*ScalePlan
 
-	view    scaleView
-	options ScaleOptions
-	order   map[string]string // ORDER_TOPIC_CONFIG
+	view      scaleView
+	responded scaleView // with the retired replica groups
+	options   ScaleOptions
+	order     map[string]string // ORDER_TOPIC_CONFIG
 
 	everyGroup bool // the result would be partial without a replica group that is down
 }
 
-func (c *Client) newPlanner(ctx context.Context, groups []protocol.BrokerData, o ScaleOptions) (*planner, error) {
+// newPlanner leaves out retired replica groups other than subject. One may be registered for a moment, and a pause would wait for it for ever.
+func (c *Client) newPlanner(ctx context.Context, groups []protocol.BrokerData, subject string, o ScaleOptions) (*planner, error) {
 	view, err := c.viewOf(ctx, groups)
 	if err != nil {
 		return nil, err
 	}
+	active := view.where(func(g *scaleGroup) bool { return g.state.Mode != protocol.ScalingRetired || g.name == subject })
 	order, err := c.orderTable(ctx)
-	return &planner{ScalePlan: newScalePlan(), view: view, options: o, order: order}, err
+	return &planner{ScalePlan: newScalePlan(), view: active, responded: view, options: o, order: order}, err
 }
 
 func (s *planner) finish(ctx context.Context, c *Client) (*ScalePlan, error) {
@@ -89,7 +92,7 @@ func (s *planner) finish(ctx context.Context, c *Client) (*ScalePlan, error) {
 		s.forgetRetired(g.name)
 	}
 	if len(s.Paused) > 0 || s.everyGroup {
-		if err := c.requireAllGroups(ctx, s.view); err != nil {
+		if err := c.requireAllGroups(ctx, s.responded); err != nil {
 			return nil, err
 		}
 	}

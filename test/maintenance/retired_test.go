@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -22,6 +23,32 @@ func TestClusterWideChangesSkipARetiredGroup(t *testing.T) {
 		require.NoError(r, r.admin.EachBroker(r.Context(), "", visit))
 		require.Contains(r, reached, r.master("h"))
 		require.NotContains(r, reached, r.g.Addr(0))
+	})
+}
+
+// A broker that is added to a retired group registers until it has learned that.
+func TestPauseDoesNotWaitForARetiredGroup(t *testing.T) {
+	scaleTest(t, false, func(r *scaleRig) {
+		r.put("g", "Ordered", true)
+		r.put("h", "Ordered", true)
+		for _, mode := range []string{protocol.ScalingRetiring, protocol.ScalingRetired} {
+			cluster.Wait(r, func() bool {
+				response := r.g.Ask(0, &protocol.ChangeScalingRequest{}, []byte(`{"mode":"`+mode+`"}`))
+				return response.Code == int32(protocol.Success) && r.g.Runtime(0)["scalingMode"] == mode
+			})
+		}
+		masters, err := r.admin.Masters(r.Context(), "")
+		require.NoError(r, err)
+		require.Contains(r, masters, r.g.Addr(0))
+		plan, err := r.admin.PlanSpread(r.Context(), []string{"Ordered"}, admin.ScaleOptions{Queues: 7})
+		require.NoError(r, err)
+		require.Equal(r, []string{"Ordered"}, plan.Paused)
+		require.NoError(r, r.admin.ApplyScale(r.Context(), plan))
+		r.g.Stop(0)
+		cluster.Wait(r, func() bool {
+			waits, err := r.admin.PauseWaits(r.Context(), plan.Paused)
+			return err == nil && len(waits) == 0
+		})
 	})
 }
 
