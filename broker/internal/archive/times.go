@@ -53,26 +53,37 @@ func (s *Store) ReadOffsetByTime(topic string, queueID int32, timestamp int64, u
 
 // firstAtOrAfter returns the queue offset of the first message that was stored at a time or later, and at most local.
 func (s *Store) firstAtOrAfter(ctx context.Context, v view, key consumequeue.Key, timestamp, local int64) (int64, error) {
-	i := slices.IndexFunc(v.files, func(f tiered.File) bool { return f.LastTime >= timestamp })
-	switch {
-	case i < 0 && !v.complete:
+	for i := range v.files {
+		f := &v.files[i]
+		if f.LastTime < timestamp {
+			continue
+		}
+		dir, err := s.Directory(ctx, f)
+		if err != nil {
+			return 0, err
+		}
+		q, blocks := dir.Find(key.Topic, key.ID)
+		if at := slices.IndexFunc(blocks, func(b tiered.Block) bool { return b.LastTime >= timestamp }); at >= 0 {
+			offset, err := s.firstInBlock(ctx, f, key, blocks[at], timestamp)
+			return min(offset, local), err
+		}
+		// The files of a mirror are not ordered by time, so a later one may have earlier messages of this queue.
+		if !slices.ContainsFunc(v.files[i+1:], func(f tiered.File) bool { return f.FirstTime < timestamp }) {
+			return min(q.End, local), nil
+		}
+	}
+	if !v.complete {
 		return 0, errIncomplete
-	case i < 0:
-		return local, nil
 	}
-	dir, err := s.Directory(ctx, &v.files[i])
-	if err != nil {
-		return 0, err
+	return local, nil
+}
+
+// firstInBlock is firstAtOrAfter for a block that has such a message.
+func (s *Store) firstInBlock(ctx context.Context, f *tiered.File, key consumequeue.Key, block tiered.Block, timestamp int64) (int64, error) {
+	if block.FirstTime >= timestamp {
+		return block.Start, nil
 	}
-	q, blocks := dir.Find(key.Topic, key.ID)
-	at := slices.IndexFunc(blocks, func(b tiered.Block) bool { return b.LastTime >= timestamp })
-	switch {
-	case at < 0:
-		return min(q.End, local), nil
-	case blocks[at].FirstTime >= timestamp:
-		return min(blocks[at].Start, local), nil
-	}
-	r, err := s.readRun(ctx, &v.files[i], key, blocks[at:at+1], false)
+	r, err := s.readRun(ctx, f, key, []tiered.Block{block}, false)
 	if err != nil {
 		return 0, err
 	}
@@ -80,7 +91,7 @@ func (s *Store) firstAtOrAfter(ctx context.Context, v view, key consumequeue.Key
 	if at := slices.IndexFunc(r.records, func(ref recordRef) bool { return ref.storeTime >= timestamp }); at >= 0 {
 		offset = r.records[at].queueOffset
 	}
-	return min(offset, local), nil
+	return offset, nil
 }
 
 // ReadStoreTime includes the archive, for which it may block.
