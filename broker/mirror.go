@@ -12,7 +12,7 @@ import (
 func (b *Broker) openMirror(host netip.AddrPort) (err error) {
 	b.mirror, err = mirror.Open(mirror.Deps{
 		Broker: b.cfg.Identity.Name, Host: host, Store: b.store, Writer: b.pipeline, Role: b.role, Group: mirrorGroup{b},
-		Topics: b.topics, Offsets: b.offsets, Timers: b.timers, Gate: &b.sendGate, Logger: b.component("mirror"),
+		Topics: b.topics, Deletions: deletions{b}, Offsets: b.offsets, Timers: b.timers, Gate: &b.sendGate, Logger: b.component("mirror"),
 	})
 	return err
 }

@@ -23,7 +23,7 @@ const (
 type MirrorStatus struct {
 	State       string         `json:"state"`
 	Now         int64          `json:"now"`
-	Term        int64          `json:"term"`      // random; a new master may have shorter queues
+	Term        int64          `json:"term"`      // random; changes with the master and with each deletion, which may shorten queues
 	RoundTime   int64          `json:"roundTime"` // the start of the last complete round; 0 before the first
 	LagMessages int64          `json:"lagMessages"`
 	Skipped     int64          `json:"skipped"` // messages that expired at the source before they were copied

@@ -3,7 +3,6 @@ package mirror
 import (
 	"context"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 
@@ -167,22 +166,6 @@ func (c *copier) putTopics(ctx context.Context, names []string, want map[string]
 			if err == nil || sent("topic "+name, put([]string{name})) {
 				c.sent.topics[name] = want[name]
 			}
-		}
-	}
-	return nil
-}
-
-// forgetDeleted has the topics that an operator has deleted at the target copied again.
-func (c *copier) forgetDeleted(ctx context.Context) error {
-	table, err := c.to.admin.TopicTable(ctx, c.to.master())
-	if err != nil {
-		return err
-	}
-	for name := range c.sent.topics {
-		if _, exists := table.TopicConfigTable[name]; !exists {
-			delete(c.sent.topics, name)
-			maps.DeleteFunc(c.sentOffsets, func(key offsetKey, _ int64) bool { return key.topic == name })
-			c.queues.forget(func(key queueKey) bool { return key.topic == name })
 		}
 	}
 	return nil

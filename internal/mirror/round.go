@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-// refreshRounds is how often the source's configuration and the target's topics are read again.
+// refreshRounds is how often the source's configuration is read again.
 const refreshRounds = 10
 
 var errPromoted = errors.New("the target is promoted")
@@ -145,7 +145,7 @@ func (c *copier) step(ctx context.Context) error {
 	return c.finish(ctx, r, c.queues.await(ctx, c.open.bounds, next))
 }
 
-// attach returns the target's state, and forgets what was true only for its last master.
+// attach returns the target's state, and forgets what was true only for its last master, or before a deletion there.
 func (c *copier) attach(ctx context.Context) (protocol.MirrorStatus, error) {
 	status, err := c.to.status(ctx, false)
 	switch {
@@ -217,11 +217,8 @@ func (c *copier) queueCounts(catalog catalog) map[string]int32 {
 }
 
 func (c *copier) refresh(ctx context.Context) (err error) {
-	if c.rounds%refreshRounds == 0 {
-		if len(c.from.routes) == 0 {
-			c.config, err = c.from.config(ctx)
-		}
-		if err = errors.Join(err, c.forgetDeleted(ctx)); err != nil {
+	if c.rounds%refreshRounds == 0 && len(c.from.routes) == 0 {
+		if c.config, err = c.from.config(ctx); err != nil {
 			return err
 		}
 	}

@@ -61,9 +61,23 @@ func (t *term) status(ctx context.Context, c remoting.Call[protocol.MirrorStatus
 	return t.reply(remoting.Claim{})
 }
 
+// currentID changes with the master and with each deletion of a topic or consumer group. Both can remove what a mirror has copied.
+func (t *term) currentID() (int64, error) {
+	applied, err := t.Deletions.Applied()
+	if err != nil {
+		return 0, err
+	}
+	deletions, err := t.Store.QueueFrom(names.Deletions, 0, applied)
+	return t.id + deletions, err
+}
+
 func (t *term) reply(claim remoting.Claim) (*remoting.Reply, error) {
+	id, err := t.currentID()
+	if err != nil {
+		return nil, err
+	}
 	status := t.Status()
-	status.Term = t.id
+	status.Term = id
 	reply, err := paging.Reply(status, nil)
 	if err == nil {
 		reply.Claim = claim
@@ -177,8 +191,12 @@ func (t *term) round(ctx context.Context, c remoting.Call[protocol.MirrorRoundRe
 		if err := t.requireFollowing(s); err != nil {
 			return false, err
 		}
-		if r.Term != t.id || r.Time < s.OffsetsTime && s.OffsetsTime <= time.Now().UnixMilli() { // the clock may have been set back
-			return false, protocol.Errorf(protocol.PullOffsetMoved, "the master has changed, or another mirror has stored a later round")
+		id, err := t.currentID()
+		if err != nil {
+			return false, err
+		}
+		if r.Term != id || r.Time < s.OffsetsTime && s.OffsetsTime <= time.Now().UnixMilli() { // the clock may have been set back
+			return false, protocol.Errorf(protocol.PullOffsetMoved, "the term has changed, or another mirror has stored a later round")
 		}
 		if len(r.Offsets) > 0 || r.Complete {
 			s.OffsetsTime = r.Time

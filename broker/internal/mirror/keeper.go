@@ -37,19 +37,26 @@ type Group interface {
 	ReplicateOffsets(ctx context.Context) error
 }
 
+// Deletions is the log of deletions (deletion.Log).
+type Deletions interface {
+	// Applied returns a CommitLog offset up to which the metadata reflects every deletion.
+	Applied() (int64, error)
+}
+
 // Deps are the parts of a broker that a Keeper uses.
 type Deps struct {
-	Broker  string
-	Host    netip.AddrPort
-	Store   *store.Store
-	Writer  *write.Pipeline
-	Role    write.Masterships
-	Group   Group
-	Topics  *topic.Table
-	Offsets *offset.Table
-	Timers  *timer.Timers
-	Gate    *sendgate.Gate
-	Logger  *slog.Logger
+	Broker    string
+	Host      netip.AddrPort
+	Store     *store.Store
+	Writer    *write.Pipeline
+	Role      write.Masterships
+	Group     Group
+	Topics    *topic.Table
+	Deletions Deletions
+	Offsets   *offset.Table
+	Timers    *timer.Timers
+	Gate      *sendgate.Gate
+	Logger    *slog.Logger
 }
 
 // state is the body of a record in names.Mirror. The last record alone decides.

@@ -76,7 +76,7 @@ func (k *Keeper) Lead(ctx context.Context) error {
 	if err := k.CatchUp(); err != nil {
 		return err
 	}
-	t := &term{Keeper: k, id: rand.Int64N(1<<53) + 1, promoting: make(chan struct{}, 1), written: make(chan struct{}, 1)}
+	t := &term{Keeper: k, id: rand.Int64N(1<<52) + 1, promoting: make(chan struct{}, 1), written: make(chan struct{}, 1)}
 	t.Journal = staged.NewJournal(k.Store, k.Writer, &t.writing, func(int64) {})
 	k.current.Store(t)
 	defer t.End()
