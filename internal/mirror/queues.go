@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -82,7 +85,7 @@ func (g *group) ends(ctx context.Context, topic string, count int32) ([]protocol
 }
 
 // update starts a worker for each queue that has changed at the source or failed.
-func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.TopicOffset, counts map[string]int32, suspect bool) error {
+func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.TopicOffset, counts map[string]int32, status protocol.MirrorStatus) error {
 	qs.forget(func(key queueKey) bool { _, exists := bounds[key]; return !exists })
 	loaded := map[string][]protocol.MirrorEnd{}
 	for key, b := range bounds {
@@ -98,7 +101,7 @@ func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.Topic
 				loaded[key.topic] = ends
 			}
 			last := loaded[key.topic][key.id]
-			q = &queue{key: key, last: last, verified: last.End == 0, suspect: suspect && last.StoredAt > 0}
+			q = &queue{key: key, last: last, verified: last.End == 0, suspect: last.StoredAt > 0 && mayHaveDiverged(status, key)}
 		}
 		qs.mu.Lock()
 		if qs.all[key] = q; q.cancel == nil && (q.checked != b || !q.verified || q.problem != nil) {
@@ -107,6 +110,18 @@ func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.Topic
 		qs.mu.Unlock()
 	}
 	return nil
+}
+
+// queueProblem begins the problem of a queue, and is followed by its key.
+const queueProblem = "queue "
+
+// mayHaveDiverged reports whether a queue may be the reason for the target's state. The problems name all such queues, unless they
+// were cut short or are those of a failed round.
+func mayHaveDiverged(s protocol.MirrorStatus, key queueKey) bool {
+	listed := func(prefix string) bool {
+		return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.HasPrefix(p, prefix) })
+	}
+	return s.State == protocol.MirrorDiverged && (len(s.Problems) >= mirrored.ProblemsMax || !listed(queueProblem) || listed(queueProblem+key.String()+":"))
 }
 
 // launch requires mu.
@@ -191,7 +206,9 @@ func (qs *queues) survey(bounds map[queueKey]protocol.TopicOffset) (reached map[
 		if q.reached(b) {
 			reached[key] = true
 		} else if q.problem != nil {
-			s.problems = append(s.problems, fmt.Sprintf("queue %s: %v", key, q.problem))
+			s.problems = append(s.problems, fmt.Sprintf("%s%s: %v", queueProblem, key, q.problem))
+		} else if q.suspect {
+			s.problems = append(s.problems, fmt.Sprintf("%s%s: not compared with the source yet", queueProblem, key))
 		}
 		s.diverged = s.diverged || q.suspect
 	}

@@ -209,7 +209,7 @@ func (c *copier) read(ctx context.Context, status protocol.MirrorStatus) (*round
 		progress.HalfOffset = r.offsets[offsetKey{transactionGroup, queueKey{topic: names.Half}}]
 		progress.OpEnd, progress.RocksDBOpEnd = r.bounds[queueKey{topic: names.OpHalf}].MaxOffset, r.bounds[queueKey{topic: mirrored.RocksDBOp}].MaxOffset
 	}
-	return r, c.queues.update(ctx, r.bounds, counts, status.State == protocol.MirrorDiverged)
+	return r, c.queues.update(ctx, r.bounds, counts, status)
 }
 
 func (c *copier) queueCounts(catalog catalog) map[string]int32 {

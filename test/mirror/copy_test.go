@@ -245,3 +245,29 @@ func TestMessagesAboveTheTargetsLimits(t *testing.T) {
 		require.Len(t, r.to.bodies("T"), 2)
 	})
 }
+
+func TestDivergenceOfOneQueueLeavesExpiredOnesAlone(t *testing.T) {
+	onMirror(t, setup{source: expiring}, func(t *testing.T, r *rig) {
+		r.OK(r.from.SendTo(0, "Idle", "kept", ""))
+		stop := r.run()
+		r.caughtUp()
+		r.fill()
+		r.send("old")
+		r.caughtUp()
+		stop()
+		r.from.expire(func() bool { return r.from.bounds("Idle").MinOffset == 1 })
+		require.NoError(t, r.from.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
+		r.from.createTopic("T", 2)
+		r.send("new")
+		stop = r.run()
+		r.awaitStatus(func(s protocol.MirrorStatus) bool { return s.State == protocol.MirrorDiverged })
+		stop()
+		r.run()
+		time.Sleep(3 * time.Second)
+		s := r.awaitStatus(func(s protocol.MirrorStatus) bool { return s.State == protocol.MirrorDiverged })
+		require.Len(t, s.Problems, 1)
+		require.NoError(t, r.to.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
+		require.Equal(t, protocol.MirrorFollowing, r.caughtUp().State)
+		require.Equal(t, []string{"kept"}, r.to.bodies("Idle"))
+	})
+}
