@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/mirror"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
@@ -164,5 +165,29 @@ func TestRetentionKeepsPendingMessagesAndTheState(t *testing.T) {
 		r.to.Kill(0)
 		r.to.Start(0)
 		r.awaitStatus(func(s protocol.MirrorStatus) bool { return s.State == protocol.MirrorPromoted })
+	})
+}
+
+func TestPromotionPassesPendingMessagesThatAFullDiskHasDeleted(t *testing.T) {
+	onMirror(t, setup{target: expiring}, func(t *testing.T, r *rig) {
+		disk := vfs.NewCrashable()
+		r.to.Stop(0)
+		r.to.Nodes[0].Disk = disk
+		r.to.Start(0)
+		r.run()
+		r.send("lost timer", timerDelay, "3600")
+		r.send("lost half", message.TransactionPrepared, "true")
+		r.caughtUp()
+		r.fill()
+		require.EqualValues(t, 2, r.caughtUp().Pending)
+		disk.SetUsage(vfs.Usage{Total: 100 << 30, Free: 13 << 30})
+		r.to.expireFiles()
+		disk.SetUsage(vfs.Usage{Total: 100 << 30, Free: 90 << 30})
+		r.send("timer", timerDelay, "10")
+		require.EqualValues(t, 1, r.caughtUp().Pending)
+		r.from.Kill(0)
+		r.promote(0)
+		time.Sleep(10 * time.Second)
+		require.Equal(t, []string{"timer"}, r.to.bodies("T"))
 	})
 }

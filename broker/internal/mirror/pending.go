@@ -217,11 +217,12 @@ func fired(progress *protocol.MirrorProgress, it *item) bool {
 }
 
 func (p *pending) prune(s *state) {
+	begin := p.Store.Begin() // a nearly full disk deletes unfinished items
 	done := func(it *item) bool {
 		if it.queue == mirrored.Timers && p.recalls[it.timer.Target] != nil {
 			it.finished = true
 		}
-		return it.finished || passed(s, it)
+		return it.finished || it.physical < begin || passed(s, it)
 	}
 	for _, set := range p.sets {
 		maps.DeleteFunc(set.byOffset, func(_ int64, it *item) bool { return done(it) })
