@@ -24,10 +24,14 @@ const (
 const divergedText = "diverged: "
 
 // divergedError means that the source has other messages at offsets that were copied.
-type divergedError struct{ cause string }
+type divergedError struct{ topic, cause string }
 
 func (e *divergedError) Error() string {
-	return divergedText + e.cause + "; to copy the source's messages instead, delete the topic at the target"
+	remedy := "delete the topic at the target"
+	if !mirrored.Ordinary(e.topic) { // a system topic cannot be deleted
+		remedy = "restart this replica group of the target with empty stores"
+	}
+	return divergedText + e.cause + "; to copy the source's messages instead, " + remedy
 }
 
 // worker copies one queue. Each pull begins with the last copied record, which must not have changed.
@@ -178,14 +182,14 @@ func (w *worker) verify(p pulled, last protocol.MirrorEnd, compare bool) error {
 		if time.Since(w.short) < shortWait {
 			return fmt.Errorf("%s; waiting for it", cause)
 		}
-		return &divergedError{cause}
+		return &divergedError{w.q.key.topic, cause}
 	}
 	compared := compare && len(p.records) > 0 && p.records[0].QueueOffset < last.End
 	switch {
 	case compared && mirrored.EndAfter(&p.records[0]) != last:
-		return &divergedError{fmt.Sprintf("the source has another message at offset %d", last.End-1)}
+		return &divergedError{w.q.key.topic, fmt.Sprintf("the source has another message at offset %d", last.End-1)}
 	case !compared && (w.suspect && last.StoredAt > 0 || !w.short.IsZero()):
-		return &divergedError{fmt.Sprintf("the message at offset %d has expired, so the queues cannot be compared", last.End-1)}
+		return &divergedError{w.q.key.topic, fmt.Sprintf("the message at offset %d has expired, so the queues cannot be compared", last.End-1)}
 	}
 	w.suspect, w.short = false, time.Time{}
 	return nil

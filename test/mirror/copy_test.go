@@ -271,3 +271,21 @@ func TestDivergenceOfOneQueueLeavesExpiredOnesAlone(t *testing.T) {
 		require.Equal(t, []string{"kept"}, r.to.bodies("Idle"))
 	})
 }
+
+func TestDivergedDelaysNeedAnEmptyTarget(t *testing.T) {
+	onMirror(t, setup{}, func(t *testing.T, r *rig) {
+		empty := func(s site) {
+			s.Kill(0)
+			s.Nodes[0] = r.NewBroker("a", s.Nodes[0].Keys)
+			s.Start(0)
+		}
+		r.send("delay", message.DelayTimeLevel, "18")
+		r.run()
+		r.caughtUp()
+		empty(r.from)
+		s := r.awaitStatus(func(s protocol.MirrorStatus) bool { return s.State == protocol.MirrorDiverged })
+		require.Contains(t, s.Problems[0], "restart this replica group of the target with empty stores")
+		empty(r.to)
+		require.Equal(t, protocol.MirrorFollowing, r.caughtUp().State)
+	})
+}
