@@ -1,8 +1,11 @@
 package mirror_test
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"path"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -189,5 +192,27 @@ func TestPromotionPassesPendingMessagesThatAFullDiskHasDeleted(t *testing.T) {
 		r.promote(0)
 		time.Sleep(10 * time.Second)
 		require.Equal(t, []string{"timer"}, r.to.bodies("T"))
+	})
+}
+
+func TestPromotionPassesADamagedPendingMessage(t *testing.T) {
+	onMirror(t, setup{}, func(t *testing.T, r *rig) {
+		r.run()
+		r.send("damaged", timerDelay, "10")
+		r.send("intact", timerDelay, "10")
+		require.EqualValues(t, 2, r.caughtUp().Pending)
+		r.from.Kill(0)
+		r.to.Stop(0) // so that the records are read from the disk
+		r.to.Start(0)
+		r.awaitStatus(func(s protocol.MirrorStatus) bool { return s.Pending == 2 })
+		n := r.to.Nodes[0]
+		file, err := n.Disk.Open(path.Join(n.Dir, "commitlog", "00000000000000000000"))
+		require.NoError(t, err)
+		_, err = file.WriteAt([]byte("D"), int64(bytes.Index(r.to.CommitLog(0), []byte("damaged"))))
+		require.NoError(t, errors.Join(err, file.Close()))
+		r.promote(0)
+		time.Sleep(10 * time.Second)
+		require.Equal(t, []string{"intact"}, r.to.bodies("T"))
+		require.Contains(t, n.Log(), "skipping a damaged record of the mirror")
 	})
 }

@@ -54,7 +54,7 @@ func (t *term) finishPromotion(ctx context.Context) error {
 		return fmt.Errorf("find the pending messages: %w", err)
 	}
 	for batch := range slices.Chunk(items, promotionBatch) {
-		if _, err := t.Update(ctx, func() error { return t.takeOver(batch) }); err != nil {
+		if _, err := t.Update(ctx, func() error { return t.takeOver(ctx, batch) }); err != nil {
 			return err
 		}
 	}
@@ -147,17 +147,16 @@ func (k *Keeper) searchQueue(ctx context.Context, queue consumequeue.Key, copied
 	return err
 }
 
-// takeOver stores items as this broker's timers and half messages. The caller holds writing.
-func (t *term) takeOver(items []*item) error {
+// takeOver stores items as this broker's timers and half messages, apart from damaged ones. The caller holds writing.
+func (t *term) takeOver(ctx context.Context, items []*item) error {
 	for _, it := range items {
-		r, release, err := logread.ReadAt(t.Store, it.source())
-		if err != nil {
-			return fmt.Errorf("read %s: %w", it.source(), err)
-		}
-		m := t.revive(&r, it)
-		m.Properties = m.Properties.Append(itemProperty, it.source().String())
-		_, err = t.Stage(&m)
-		release()
+		at := logread.Range{Topic: names.MirrorPending, QueueID: it.queue, From: it.offset, End: it.offset + 1}
+		err := t.records(ctx, at, func(r *message.Record) error {
+			m := t.revive(r, it)
+			m.Properties = m.Properties.Append(itemProperty, it.source().String())
+			_, err := t.Stage(&m)
+			return err
+		})
 		if err != nil {
 			return err
 		}
