@@ -165,9 +165,7 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	for _, step := range []func(*copier, context.Context) error{(*copier).check, (*copier).begin} {
 		for _, c := range copiers {
-			if err := c.persist(ctx, 0, func() error { return step(c, ctx) }); ctx.Err() != nil {
-				return nil
-			} else if err != nil {
+			if err := c.persist(ctx, 0, func() error { return step(c, ctx) }); err != nil {
 				return err
 			}
 		}
