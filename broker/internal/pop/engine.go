@@ -66,7 +66,7 @@ type Deps struct {
 	Supported func() error
 	// Refusal returns why no message may be popped here, or nil.
 	Refusal func() error
-	Logger    *slog.Logger
+	Logger  *slog.Logger
 }
 
 // shared is what outlives a term.
