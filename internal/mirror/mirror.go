@@ -159,19 +159,29 @@ func (cfg *Config) copiers(ctx context.Context) ([]*copier, error) {
 
 // Run copies until ctx ends or every replica group is promoted. It changes nothing before it has checked them all.
 func Run(ctx context.Context, cfg Config) error {
+	copiers, err := cfg.start(ctx)
+	if err == nil {
+		cfg.follow(ctx, copiers)
+	} else if errors.Is(ctx.Err(), context.Canceled) { // a stop during the start is no failure
+		err = nil
+	}
+	return err
+}
+
+// start checks every replica group, and then makes each a mirror.
+func (cfg *Config) start(ctx context.Context) ([]*copier, error) {
 	copiers, err := cfg.copiers(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, step := range []func(*copier, context.Context) error{(*copier).check, (*copier).begin} {
 		for _, c := range copiers {
 			if err := c.persist(ctx, 0, func() error { return step(c, ctx) }); err != nil {
-				return err
+				return nil, err
 			}
 		}
 	}
-	cfg.follow(ctx, copiers)
-	return nil
+	return copiers, nil
 }
 
 // follow runs the copiers, and those of replica groups that appear later.
