@@ -14,8 +14,8 @@ import (
 const (
 	// pollWait is the length of a long poll. A queue without a message in that time is idle.
 	pollWait = 10 * time.Second
-	// shortWait is how long a queue may be shorter than its copy: a master that has just started does not show all its messages.
-	shortWait = 5 * time.Second
+	// shortWait is how long a queue may be shorter than its copy. A new master hides its last messages until it has a lease.
+	shortWait = 30 * time.Second
 	// A record above overlapBytes is pulled again for a comparison only after a pause of overlapPause, in which the source may have restarted.
 	overlapBytes = 16 << 10
 	overlapPause = 200 * time.Millisecond
