@@ -117,4 +117,9 @@ func (w *world) finalAudit() {
 		w.ledger.subscribe(awayGroup)
 		w.audit()
 	}
+	for _, hook := range w.onLast {
+		if !w.failed() {
+			hook()
+		}
+	}
 }

@@ -59,6 +59,9 @@ type heldLite struct {
 }
 
 var _ = registerOnce(func(w *world) []action {
+	if w.mirrored {
+		return nil
+	}
 	l := &liteWorld{world: w, slots: map[liteSlot]*entry{}, ends: map[string]int64{}}
 	w.keys["enableLmq"], w.keys["enableMultiDispatch"], w.keys["liteSubscriptionCheckTimeoutMills"] = "true", "true", "2000000000"
 	w.keys["minLiteTTl"], w.keys["liteTtlCheckInterval"] = "0", "5000"

@@ -59,6 +59,11 @@ var growingMutants = map[string]edit{
 	"pause awaits other groups":  {"broker/internal/scaling/pause.go", "!paused || p.Ready && peer.status.Replicated {", "!paused || p.Ready || true {"},
 }
 
+// mirrorMutants need a second site.
+var mirrorMutants = map[string]edit{
+	"append at the queue's end": {"broker/internal/mirror/append.go", "if next != h.From {", "if next < 0 {"},
+}
+
 const (
 	lightScanFile = "internal/lightqueue/scan.go"
 	catalogFile   = "broker/internal/tier/catalog.go"
@@ -95,6 +100,9 @@ func TestUndoneFixesAreCaught(t *testing.T) {
 	}
 	for name, e := range growingMutants {
 		t.Run(name, func(t *testing.T) { requireCaught(t, []edit{e}, "-seeds", growingMutantSeeds, "-growing") })
+	}
+	for name, e := range mirrorMutants {
+		t.Run(name, func(t *testing.T) { requireCaught(t, []edit{e}, "-seeds", mutantSeeds, "-mirror") })
 	}
 	for name, edits := range bucketMutants {
 		t.Run(name, func(t *testing.T) { requireCaught(t, edits, "-seeds", mutantSeeds, "-bucket") })

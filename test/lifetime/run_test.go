@@ -29,6 +29,7 @@ var (
 	favorFlag    = flag.String("favor", "", "comma-separated names of actions that take every third step")
 	growingFlag  = flag.Bool("growing", false, "skip the seeds that have only one replica group")
 	bucketFlag   = flag.Bool("bucket", false, "skip the seeds that have no bucket")
+	mirrorFlag   = flag.Bool("mirror", false, "skip the seeds that have no mirror")
 	effectsFlag  = flag.Bool("effects", true, "add seeds until every kind of step has taken effect")
 	hangFlag     = flag.Duration("hang", 5*time.Minute, "real time after which a run counts as hung: a goroutine spins or waits for a mutex")
 	failuresFlag = flag.Int64("failures", 1, "after how many failed seeds no further one starts")
@@ -40,6 +41,8 @@ const (
 	scheduleSteps = 120
 	// extraSeedsMax bounds the seeds that are added until every kind of action has taken effect.
 	extraSeedsMax = 60
+	// variants is the period in which seeds repeat whether they grow, have a bucket and have a mirror.
+	variants = 8
 )
 
 // schedule selects steps of a seed. Each step draws from a generator of its own, so leaving one out does not change the others.
@@ -115,10 +118,10 @@ func TestLifetime(t *testing.T) {
 	var mu sync.Mutex
 	var failures atomic.Int64
 	effects := map[string]int{}
-	withoutBucket, withoutGrowth := map[string]bool{}, map[string]bool{} // the kinds of steps that such runs have
+	declared := map[uint64]map[string]int{} // the kinds of steps that each variant of a run has
 	run := func(t *testing.T, s schedule) {
 		t.Helper()
-		if failures.Load() >= *failuresFlag || *growingFlag && !grows(s.seed) || *bucketFlag && !hasBucket(s.seed) {
+		if failures.Load() >= *failuresFlag || *growingFlag && !grows(s.seed) || *bucketFlag && !hasBucket(s.seed) || *mirrorFlag && !hasMirror(s.seed) {
 			return
 		}
 		o := check(t, s)
@@ -129,9 +132,8 @@ func TestLifetime(t *testing.T) {
 		defer mu.Unlock()
 		for kind, count := range o.effects {
 			effects[kind] += count
-			withoutBucket[kind] = withoutBucket[kind] || !hasBucket(s.seed)
-			withoutGrowth[kind] = withoutGrowth[kind] || !grows(s.seed)
 		}
+		declared[s.seed%variants] = o.effects
 	}
 	first := testseed.Get(t)
 	t.Run("seed", func(t *testing.T) {
@@ -153,14 +155,13 @@ func TestLifetime(t *testing.T) {
 			break
 		}
 		t.Logf("adding a seed for %q", missing)
-		all := func(in map[string]bool) bool {
-			return !slices.ContainsFunc(missing, func(kind string) bool { return !in[kind] })
-		}
-		for grows(seed) == all(withoutGrowth) || !hasBucket(seed) && !all(withoutBucket) {
+		has := func(kind string) bool { _, ok := declared[seed%variants][kind]; return ok }
+		for !has(missing[0]) {
 			seed++
 		}
 		s := wholeSchedule(seed)
-		s.favor, s.until = strings.Join(missing, ","), missing
+		s.until = slices.DeleteFunc(missing, func(kind string) bool { return !has(kind) })
+		s.favor = strings.Join(s.until, ",")
 		run(t, s)
 		seed++
 	}

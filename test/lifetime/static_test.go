@@ -44,6 +44,9 @@ type staticTopic struct {
 }
 
 var _ = register(func(w *world) []action {
+	if w.mirrored {
+		return nil
+	}
 	if w.name == firstGroup {
 		w.static = &staticTopic{world: w, last: map[int32]int64{}, sent: map[string]staticMessage{}, seen: map[*entry]bool{}}
 	}

@@ -51,9 +51,10 @@ type site struct {
 	*cluster.Cluster
 
 	// setup decides what differs between runs.
-	setup  *rand.Rand
-	grows  bool // a second replica group joins
-	tiered bool // the replica groups have a bucket
+	setup    *rand.Rand
+	grows    bool // a second replica group joins
+	tiered   bool // the replica groups have a bucket
+	mirrored bool // a second site mirrors the replica group
 
 	nameServers []*cluster.Node
 	controllers []*cluster.Node // including spares
@@ -84,8 +85,8 @@ type world struct {
 
 	// onStart runs when the group first accepts writes. An audit calls onDrain until nothing is owed, and then onAudit.
 	onStart, onDrain, onAudit []func()
-	// onStep runs after each step, and onEnd after the last.
-	onStep, onEnd []func()
+	// onStep runs after each step, onEnd after the last, and onLast after the last audit has passed.
+	onStep, onEnd, onLast []func()
 	// onMember runs before a new member's first start.
 	onMember []func(*cluster.Node)
 	// onRestored runs when the group continues from a shorter log, as after a restore from the bucket.
@@ -119,7 +120,7 @@ type repair struct {
 // live runs a schedule until its end or the first violation.
 func live(rig *cluster.Cluster, s schedule) outcome {
 	shared := &site{Cluster: rig, setup: rand.New(rand.NewPCG(s.seed, 0)), began: time.Now(), outcome: outcome{effects: map[string]int{}}}
-	shared.grows, shared.tiered = grows(s.seed), hasBucket(s.seed)
+	shared.grows, shared.tiered, shared.mirrored = grows(s.seed), hasBucket(s.seed), hasMirror(s.seed)
 	shared.start()
 	w := shared.addGroup(firstGroup, "m")
 	reached := 0

@@ -1,0 +1,337 @@
+package lifetime
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/mirror"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+const (
+	copyRule     = "a mirror has the source's messages at their offsets"
+	catchUpRule  = "a mirror catches up"
+	divergedRule = "only reused offsets make a mirror diverge"
+)
+
+// hasMirror selects the seeds with a second site. They have no lite or static topics, which a mirror refuses.
+func hasMirror(seed uint64) bool { return seed%4 == 2 }
+
+// secondSite is a cluster that mirrors the replica group, and its operator.
+type secondSite struct {
+	*world // the source
+
+	target      *world // has no clients, and is not among the site's groups
+	targetAdmin *admin.Client
+	controller  *cluster.Node
+	mirrors     []func() // each kills one
+
+	reused    bool // the source has continued from a shorter log
+	unchecked bool // it has done so since the last comparison
+	promoted  bool
+
+	copied    map[string]bool // the ids that comparisons have found at the target
+	cancelled []*entry        // at the last comparison
+
+	// The target may have lost what was readable before expired, and also what was pending before emptied.
+	expired, emptied time.Time
+	targetBegin      int64 // of its log, at expired
+}
+
+var _ = registerOnce(func(w *world) []action {
+	if !w.mirrored {
+		return nil
+	}
+	s := &secondSite{world: w, copied: map[string]bool{}}
+	s.start()
+	w.effect(skippedEffect)
+	w.effect(divergedEffect)
+	w.onStart, w.onStep, w.onAudit = append(w.onStart, s.begin), append(w.onStep, s.observeTarget), append(w.onAudit, s.compare)
+	w.onRestored = append(w.onRestored, func() { s.reused, s.unchecked = true, true })
+	s.planTakeover()
+	t := s.target
+	return []action{
+		{name: "start a mirror", weight: 4, steady: true, run: func(*rand.Rand) bool { return len(s.mirrors) < 2 && s.runMirror() }},
+		{name: "kill a mirror", weight: 3, run: func(r *rand.Rand) bool { return len(s.mirrors) > 0 && s.killMirror(r.IntN(len(s.mirrors))) }},
+		{name: "end a broker of the target", weight: 5, run: func(r *rand.Rand) bool { return s.strike(r, t) }},
+		{name: "replace a disk of the target", weight: 1, run: func(r *rand.Rand) bool {
+			return s.settleBoth() && t.replaceDisk(r, newDisk()) && s.settleBoth()
+		}},
+		{name: "fill a disk of the target", weight: 1, run: t.fillDisk},
+		{name: "expire files of the target", weight: 2, run: func(r *rand.Rand) bool {
+			addr := t.someMember(r).Addr()
+			return w.operate("expire at "+addr, func(ctx context.Context) error { return w.admin.Clean(ctx, addr, admin.ExpiredCommitLog) }) == nil
+		}},
+	}
+})
+
+const skippedEffect, divergedEffect = "source outruns the mirror", "divergence of a mirror"
+
+// start starts the target's NameServer and Controller, and keeps the source's servers away from them.
+func (s *secondSite) start() {
+	source := strings.Join(s.admin.NameServers(), ";")
+	s.keys["namesrvAddr"] = source
+	if i := slices.IndexFunc(s.servers, func(n *cluster.Node) bool { return n.Addr() == s.proxy }); i >= 0 {
+		s.servers[i].Keys["namesrvAddr"] = source
+	}
+	nameServer := s.StartNameServer(nil)
+	s.controller, s.targetAdmin = s.StartControllers(1, nil)[0], admin.New(s.operator, []string{nameServer.Addr()})
+	s.servers = append(s.servers, nameServer, s.controller)
+	s.target = &world{site: s.site, name: s.name, ledger: newLedger("t", s.violate)}
+	s.target.onStuck = []func(){s.target.emptyOutdatedStores}
+}
+
+// begin starts the target's brokers, which accept smaller messages than the source sends, and the first mirror.
+func (s *secondSite) begin() {
+	t := s.target
+	t.keys = maps.Clone(s.keys)
+	maps.DeleteFunc(t.keys, func(key, _ string) bool { return strings.HasPrefix(key, "tiered") })
+	maps.Copy(t.keys, cluster.Keys{
+		"namesrvAddr": s.targetAdmin.NameServers()[0], "controllerAddr": s.controller.Addr(), "minInSyncReplicas": "2",
+		"maxMessageSize": fmt.Sprint(fillerBytes / 2),
+	})
+	t.addMember(newDisk())
+	t.addMember(newDisk())
+	if t.awaitGroup() {
+		s.runMirror()
+	}
+}
+
+// observeTarget notes when the target's retention has deleted a file.
+func (s *secondSite) observeTarget() {
+	l := s.target.ledger
+	s.target.observeRetention()
+	if l.retained > s.targetBegin {
+		if s.targetBegin, s.expired = l.retained, time.Now(); l.forced {
+			s.emptied = s.expired
+		}
+	}
+}
+
+func (s *secondSite) settleBoth() bool {
+	s.target.destroyed = false
+	return s.settle() && s.target.awaitGroup()
+}
+
+// strike ends or isolates a member of one side.
+func (s *secondSite) strike(r *rand.Rand, side *world) bool {
+	side.findMaster()
+	n := side.someMember(r)
+	if r.IntN(4) == 0 {
+		return s.partition(r, n, append(s.hosts(), clientHost), s.Net.Cut)
+	}
+	return s.end(r, n, pick(r, (*cluster.Node).Kill, s.collect, func(n *cluster.Node) { n.PowerCut(func() bool { return r.IntN(2) == 0 }) }))
+}
+
+// command runs a mirror command in the background. kill closes its connections first, so it cannot clean up.
+func (s *secondSite) command(run func(context.Context, mirror.Config) error) (done <-chan error, kill func()) {
+	discard := slog.New(slog.DiscardHandler)
+	rpc := remoting.NewClient(remoting.ClientConfig{Dial: s.Dial}, discard)
+	cfg := mirror.Config{From: mirror.NewCluster(rpc, s.admin.NameServers()), To: mirror.NewCluster(rpc, s.targetAdmin.NameServers()), Logger: discard}
+	ctx, cancel := context.WithCancel(s.Context())
+	result, ended := make(chan error, 1), make(chan struct{})
+	go func() {
+		defer close(ended)
+		result <- run(ctx, cfg)
+	}()
+	s.Cleanup(func() { <-ended; require.NoError(s, rpc.Close()) })
+	return result, func() {
+		require.NoError(s, rpc.Close())
+		cancel()
+	}
+}
+
+func (s *secondSite) runMirror() bool {
+	_, kill := s.command(func(ctx context.Context, cfg mirror.Config) error {
+		for { // it does not start without a source, and a service manager tries again
+			err := mirror.Run(ctx, cfg)
+			if err == nil || !lifecycle.Sleep(ctx, stuckTime) {
+				return err
+			}
+			s.notef("the mirror has ended: %v", err)
+		}
+	})
+	s.mirrors = append(s.mirrors, kill)
+	s.notef("%d mirrors run", len(s.mirrors))
+	return true
+}
+
+func (s *secondSite) killMirror(i int) bool {
+	s.mirrors[i]()
+	s.mirrors = slices.Delete(s.mirrors, i, i+1)
+	return true
+}
+
+func (s *secondSite) status() (status protocol.MirrorStatus, err error) {
+	s.target.findMaster()
+	body, err := s.call(s.target.master(), &protocol.MirrorStatusRequest{}, nil, nil)
+	if err == nil {
+		err = fastjson.Unmarshal(body, &status)
+	}
+	return status, err
+}
+
+// catchUp requires that the source has settled. It waits for a round, and follows the manual if a queue has diverged.
+func (s *secondSite) catchUp() bool {
+	if !s.target.awaitGroup() {
+		return false
+	}
+	if len(s.mirrors) == 0 {
+		s.runMirror()
+	}
+	since := time.Now().Add(time.Second + s.ledger.skew)
+	var status protocol.MirrorStatus
+	var err error
+	var resolved time.Time // the status has the problems until a later round
+	if !poll(recoveryTime, func() bool {
+		if status, err = s.status(); err == nil && status.State == protocol.MirrorDiverged && time.Since(resolved) > stuckTime {
+			s.resolve(status.Problems)
+			resolved = time.Now()
+		}
+		return s.failed() || err == nil && status.RoundTime > since.UnixMilli()
+	}) {
+		s.violate(catchUpRule, "%+v: %s", status, result(err))
+	}
+	if status.Skipped > 0 {
+		s.count(skippedEffect)
+	}
+	return !s.failed()
+}
+
+// mayReuse reports whether the source may have given the offsets of a topic to other messages.
+func (s *secondSite) mayReuse(topic string) bool {
+	return s.reused || topic == churnTopic || mirrored.Redelivery(topic)
+}
+
+func (s *secondSite) resolve(problems []string) {
+	for _, problem := range problems {
+		topic, _, _ := strings.Cut(strings.TrimPrefix(problem, "queue "), "/")
+		if !strings.Contains(problem, "diverged: ") {
+			continue
+		}
+		s.notef("%s", problem)
+		s.count(divergedEffect)
+		switch {
+		case !s.mayReuse(topic):
+			s.violate(divergedRule, "%s", problem)
+		case mirrored.Ordinary(topic):
+			_ = s.operate("delete "+topic+" at the target", func(ctx context.Context) error { return s.targetAdmin.DeleteTopic(ctx, clusterName, topic) }) // the problem stays
+			if topic == busyTopic || topic == idleTopic {
+				s.expired, s.emptied = time.Now(), time.Now()
+			}
+		default:
+			s.emptyTarget()
+			return
+		}
+	}
+}
+
+func (s *secondSite) emptyTarget() {
+	for _, n := range s.target.members {
+		s.halt(n)
+		n.Disk = newDisk()
+	}
+	s.expired, s.emptied, s.targetBegin, s.target.ledger.retained = time.Now(), time.Now(), 0, 0
+	s.persist("forget the target's brokers", func() error { return s.targetAdmin.ForgetBrokers(s.Context(), []string{s.controller.Addr()}, s.name) })
+	s.settleBoth()
+}
+
+// read returns a queue of one side by offset, and its end.
+func read(side *world, topic string, queue int32) (all map[int64]message.Record, end int64) {
+	p, all := &puller{world: side, group: "TOOLS_CONSUMER"}, map[int64]message.Record{}
+	for {
+		records, next := p.pull(side.master(), topic, queue, end)
+		for _, r := range records {
+			all[r.QueueOffset] = r
+		}
+		if next <= end {
+			return all, end
+		}
+		end = next
+	}
+}
+
+func entryID(r message.Record) string {
+	id, _, _ := strings.Cut(string(r.Body), " ")
+	return id
+}
+
+// compare follows each audit, when the consumers stand still.
+func (s *secondSite) compare() {
+	if s.promoted {
+		return
+	}
+	s.ledger.update(func() {
+		s.cancelled = slices.DeleteFunc(slices.Clone(s.ledger.entries), func(e *entry) bool { return e.void == "" })
+	})
+	queues, ends := maps.Clone(consumedTopics), map[slot]int64{}
+	queues[admin.RetryPrefix+runningGroup] = 1
+	for topic, count := range queues {
+		for queue := range count {
+			_, ends[slot{topic: topic, queue: queue}] = read(s.world, topic, queue)
+		}
+	}
+	if !s.catchUp() {
+		return
+	}
+	for at, end := range ends {
+		s.compareQueue(at.topic, at.queue, end)
+	}
+	s.compareOffsets()
+	s.unchecked = false
+}
+
+// compareQueue checks the offsets before end.
+func (s *secondSite) compareQueue(topic string, queue int32, end int64) {
+	copies, copiedEnd := read(s.target, topic, queue)
+	originals, _ := read(s.world, topic, queue)
+	if s.mayReuse(topic) && int64(len(copies)) < copiedEnd { // without the last copy, reuse goes unnoticed
+		return
+	}
+	first := copiedEnd
+	for offset, r := range copies {
+		first, s.copied[entryID(r)] = min(first, offset), !s.mayReuse(topic)
+	}
+	s.observeTarget()
+	for offset, want := range originals {
+		have, found := copies[offset]
+		if offset >= end || !found && offset < first && !s.expired.IsZero() {
+			continue
+		}
+		have.PhysicalOffset, have.StoreHost, have.PreparedTransactionOffset = want.PhysicalOffset, want.StoreHost, want.PreparedTransactionOffset
+		if !reflect.DeepEqual(have, want) {
+			s.violate(copyRule, "offset %d of %s/%d has %q, not %q", offset, topic, queue, entryID(have), entryID(want))
+		}
+	}
+}
+
+func (s *secondSite) compareOffsets() {
+	for _, topic := range []string{busyTopic, idleTopic} {
+		for queue := range consumedTopics[topic] {
+			var want, have protocol.QueryConsumerOffsetResponse
+			query := &protocol.QueryConsumerOffsetRequest{ConsumerGroup: restartingGroup, Topic: topic, QueueID: queue, SetZeroIfNotFound: new(false)}
+			if _, err := s.call(s.master(), query, nil, &want); err != nil { // it may have been deleted
+				continue
+			}
+			if _, err := s.call(s.target.master(), query, nil, &have); err != nil || have != want {
+				s.violate("a mirror has the source's consumer offsets", "%s/%d is at %d, not %d: %s", topic, queue, have.Offset, want.Offset, result(err))
+			}
+		}
+	}
+}

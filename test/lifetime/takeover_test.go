@@ -1,0 +1,195 @@
+package lifetime
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/mirror"
+	"github.com/quorate/quorate/protocol"
+)
+
+const takeoverRule = "a promotion or a cut-over ends"
+
+// planTakeover ends the run with a promotion amid its faults, or with a cut-over after the last audit.
+func (s *secondSite) planTakeover() {
+	r := rand.New(rand.NewPCG(s.setup.Uint64(), 0))
+	promoted, moved := s.effect("promotion of a mirror"), s.effect("cut-over to a mirror")
+	if r.IntN(2) == 0 {
+		s.onLast = append(s.onLast, func() {
+			if s.cutOver(r) {
+				moved()
+			}
+		})
+		return
+	}
+	var completeTo, returned time.Time
+	s.onEnd = append(s.onEnd, func() {
+		if s.unchecked && !s.audit() || s.failed() {
+			return
+		}
+		completeTo, returned = s.promote(r), time.Now()
+		s.runMirror()
+		_ = s.send(s.master(), s.ledger.add(busyTopic)) // the ledger has the result
+		promoted()
+	})
+	s.onLast = append(s.onLast, func() { s.checkTakeover(completeTo, returned) })
+}
+
+// interrupt runs a command, and kills it or strikes one of the sides at some time within most.
+func (s *secondSite) interrupt(r *rand.Rand, most time.Duration, run func(context.Context, mirror.Config) error) {
+	done, kill := s.command(run)
+	time.Sleep(upTo(r, most))
+	if r.IntN(2) == 0 {
+		s.strike(r, pick(r, s.world, s.target))
+		time.Sleep(upTo(r, most))
+	}
+	kill()
+	s.notef("killed the command: %s", result(<-done))
+	s.repairUntil(forever)
+	for _, n := range s.servers {
+		require.NoError(s, s.revive(n))
+	}
+	s.awaitGroup()
+	s.target.awaitGroup()
+}
+
+// complete repeats a command until it succeeds. The NameServers may not know a restarted broker yet.
+func (s *secondSite) complete(what string, run func(context.Context, mirror.Config) error) bool {
+	var err error
+	if !poll(recoveryTime, func() bool {
+		done, kill := s.command(run)
+		defer kill()
+		err = <-done
+		s.notef("%s: %s", what, result(err))
+		return err == nil
+	}) {
+		s.violate(takeoverRule, "%s: %v", what, err)
+	}
+	return !s.failed()
+}
+
+// promote returns the time that the command reports.
+func (s *secondSite) promote(r *rand.Rand) (completeTo time.Time) {
+	s.promoted = true
+	promote := func(ctx context.Context, cfg mirror.Config) error {
+		groups, err := mirror.Promote(ctx, cfg.To, "", 0)
+		if err == nil {
+			completeTo = time.UnixMilli(groups[0].RoundTime)
+		}
+		return err
+	}
+	s.interrupt(r, pick(r, 20*time.Millisecond, time.Second), promote)
+	s.complete("promote", promote)
+	return completeTo
+}
+
+// cutOver moves with pending messages, after an attempt that is killed and, if possible, undone.
+func (s *secondSite) cutOver(r *rand.Rand) bool {
+	for _, name := range []string{"send", "send timers", "leave a transaction open", "send delayed messages"} {
+		s.meanwhile(r, name)
+		s.awaitClients()
+	}
+	cutOver := func(ctx context.Context, cfg mirror.Config) error {
+		_, err := mirror.Cutover(ctx, cfg, mirror.CutoverOptions{
+			QuietFor: 2 * time.Second, Linger: 3 * time.Second,
+			Confirm: func([]string) error { return nil }, Step: func(text string) { s.notef("cut-over: %s", text) },
+		})
+		return err
+	}
+	s.interrupt(r, 18*time.Second, cutOver)
+	if status, err := s.status(); err == nil && status.State == protocol.MirrorFollowing && r.IntN(2) == 0 {
+		undo := func(ctx context.Context, cfg mirror.Config) error { _, err := mirror.Undo(ctx, cfg); return err }
+		if !s.complete("undo", undo) || s.send(s.master(), s.ledger.add(busyTopic)) == nil && !s.audit() || !s.settle() {
+			return false
+		}
+	}
+	if !s.complete("cut-over", cutOver) {
+		return false
+	}
+	s.target.findMaster()
+	s.compareOffsets()
+	s.checkTakeover(forever, forever)
+	return true
+}
+
+// answerChecks connects the transactions' producer to the target.
+func (s *secondSite) answerChecks() *client.Client {
+	c := s.Connect(client.Config{NameServers: s.targetAdmin.NameServers(), RequestTimeout: requestTime, HeartbeatInterval: time.Second})
+	c.NewProducer(client.ProducerConfig{Group: "transactions", Check: func(_ context.Context, m *client.Received) (state client.TransactionState) {
+		s.ledger.update(func() {
+			if state = client.Commit; s.ledger.byID[string(m.Body)].void != "" {
+				state = client.Rollback
+			}
+		})
+		return state
+	}})
+	var running sync.WaitGroup
+	running.Go(func() { require.NoError(s, c.Run(s.Context())) })
+	s.Cleanup(running.Wait)
+	return c
+}
+
+// checkTakeover requires the messages from before completeTo at the target, and none that the source has accepted after returned.
+func (s *secondSite) checkTakeover(completeTo, returned time.Time) {
+	c := s.answerChecks()
+	time.Sleep(time.Until(s.ledger.lastDue().Add(s.ledger.skew + time.Second)))
+	s.observeRetention()
+	s.observeTarget()
+	var missing *entry
+	stored := map[string]int{}
+	poll(recoveryTime, func() bool {
+		if _, err := c.Route(s.Context(), busyTopic); err != nil {
+			s.notef("no route at the target: %v", err)
+		}
+		s.target.findMaster()
+		clear(stored)
+		for _, topic := range []string{busyTopic, idleTopic} {
+			for queue := range consumedTopics[topic] {
+				records, _ := read(s.target, topic, queue)
+				for _, r := range records {
+					stored[entryID(r)]++
+				}
+			}
+		}
+		missing = nil
+		s.ledger.update(func() {
+			if i := slices.IndexFunc(s.ledger.entries, func(e *entry) bool { return stored[e.id] == 0 && s.moves(e, completeTo) }); i >= 0 {
+				missing = s.ledger.entries[i]
+			}
+		})
+		return missing == nil
+	})
+	if missing != nil {
+		s.violate("a promoted mirror has everything up to its time", "%s is missing; the last round began at %s", missing, clock(completeTo))
+	}
+	s.ledger.update(func() {
+		for id, count := range stored {
+			e := s.ledger.byID[id]
+			switch detail := fmt.Sprintf("the target has %d of %s", count, e); {
+			case e.sent.After(returned):
+				s.violate("a promoted mirror copies no more", "%s", detail)
+			case s.reused: // unnoticed if the last copy has expired
+			case count > 1 && e.copies == once:
+				s.violate("a message is stored once", "%s", detail)
+			case e.void != "" && slices.Contains(s.cancelled, e):
+				s.violate("a cancelled or refused message is never delivered", "%s, which was %s", detail, e.void)
+			}
+		}
+	})
+}
+
+// moves reports whether the target must have a message. It requires the ledger's mutex.
+func (s *secondSite) moves(e *entry, completeTo time.Time) bool {
+	l := s.ledger
+	owed := (e.topic == busyTopic || e.topic == idleTopic) && !e.acked.IsZero() && e.void == "" && !e.excused
+	copied := e.acked.Add(l.skew).Before(completeTo) && (s.copied[e.id] || l.lowestOffset(e) >= l.retained)
+	kept := e.sent.After(s.emptied) && (e.sent.After(s.expired) || l.keepsTime(e) && e.due.Add(-l.skew).After(s.expired))
+	return owed && copied && kept
+}
