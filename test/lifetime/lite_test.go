@@ -126,7 +126,9 @@ func (l *liteWorld) sendSome(r *rand.Rand) (succeeded bool) {
 		if l.notef("sent %s to %s/%s: %s", e.id, e.topic, name, result(err)); err != nil {
 			break
 		}
-		succeeded = true
+		if succeeded = true; e.topic == lastingParent { // no position shows this end if the message expires unconsumed
+			l.ends[name]++
+		}
 	}
 	return succeeded
 }
