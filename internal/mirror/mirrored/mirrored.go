@@ -60,12 +60,18 @@ func EndAfter(r *message.Record) protocol.MirrorEnd {
 	return protocol.MirrorEnd{End: r.QueueOffset + 1, StoredAt: r.StoreTimestamp, BornAt: r.BornTimestamp, BodyCRC: r.BodyCRC}
 }
 
+// guessedRecordsMax bounds the room that Decode reserves.
+const guessedRecordsMax = 1024
+
 // Decode splits the body of a pull response. The records alias it.
 func Decode(body []byte, checkCRC bool) (records []message.Record, err error) {
 	for len(body) > 0 {
 		r, err := message.DecodeRecord(body, checkCRC)
 		if err != nil {
 			return nil, fmt.Errorf("record %d is damaged: %w", len(records)+1, err)
+		}
+		if records == nil { // the others usually have the same size
+			records = make([]message.Record, 0, min(len(body)/int(r.Size)+1, guessedRecordsMax))
 		}
 		records, body = append(records, r), body[r.Size:]
 	}

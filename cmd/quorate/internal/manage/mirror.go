@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/mirror"
 	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/sys/trim"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -114,6 +115,7 @@ func newMirrorRun() *cobra.Command {
 				if cfg.Topics, cfg.Groups = topics, groups; len(topics) > 0 {
 					cli.Note(cmd, "warning: with --topics, pending delayed messages, timers, consumer retries and open transactions are not copied")
 				}
+				trim.TuneForCopying()
 				return mirror.Run(ctx, cfg)
 			})
 		},
