@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/admin"
@@ -19,6 +20,8 @@ const (
 	// A record above overlapBytes is pulled again for a comparison only after a pause of overlapPause, in which the source may have restarted.
 	overlapBytes = 16 << 10
 	overlapPause = 200 * time.Millisecond
+	// gatherBytes is the size from which the target's cost per append no longer matters.
+	gatherBytes = 256 << 10
 )
 
 const divergedText = "diverged: "
@@ -92,7 +95,7 @@ func (w *worker) catchUp(ctx context.Context, end int64) error {
 		go func(b batch) { stored <- w.store(ctx, b) }(b)
 		var next batch
 		if b.to.End < end {
-			next, err = w.next(ctx, b.to)
+			next, err = w.gather(ctx, b.to, end)
 		}
 		switch failed := <-stored; {
 		case admin.Is(failed, protocol.PullOffsetMoved): // another mirror was faster, or a failover has shortened the queue
@@ -132,6 +135,19 @@ func (w *worker) reload(ctx context.Context) error {
 func (w *worker) store(ctx context.Context, b batch) error {
 	req := &protocol.MirrorAppendRequest{Topic: w.q.key.topic, QueueID: w.q.key.id, From: b.from, To: b.to.End}
 	return w.to.call(ctx, w.to.master(), req, b.body, nil, nil)
+}
+
+// gather joins the batches of a backlog, because most sources return only 32 records for a pull.
+func (w *worker) gather(ctx context.Context, last protocol.MirrorEnd, end int64) (batch, error) {
+	b, err := w.next(ctx, last)
+	for err == nil && b.from < b.to.End && b.to.End < end && len(b.body) < gatherBytes {
+		more, err := w.next(ctx, b.to)
+		if err != nil || more.to.End == more.from || len(more.body) > gatherBytes { // the next batch begins with the same pull
+			break
+		}
+		b.body, b.to = append(slices.Grow(b.body, gatherBytes+len(more.body)-len(b.body)), more.body...), more.to
+	}
+	return b, err
 }
 
 // next returns the batch after last. It is empty at the end of the source's queue.

@@ -187,6 +187,17 @@ func TestReusedOffsetsAreReportedAndNeverMerged(t *testing.T) {
 	}
 }
 
+func TestBacklogOfMixedSizesIsCopied(t *testing.T) {
+	onMirror(t, setup{}, func(_ *testing.T, r *rig) {
+		for _, size := range []int{3000, 300_000, 3000} {
+			r.sendMany(strings.Repeat("x", size), 450_000/size)
+		}
+		r.run()
+		r.caughtUp()
+		r.requireEqual("T", 0)
+	})
+}
+
 func TestExpiredMessagesLeaveAGap(t *testing.T) {
 	onMirror(t, setup{source: expiring, targets: 2}, func(t *testing.T, r *rig) {
 		outrun := func() {
