@@ -172,6 +172,9 @@ func TestReusedOffsetsAreReportedAndNeverMerged(t *testing.T) {
 				r.run()
 				s := r.awaitStatus(func(s protocol.MirrorStatus) bool { return s.State == protocol.MirrorDiverged })
 				require.Contains(t, s.Problems[0], "queue T/0: diverged")
+				if name == "shorter" { // so is the queue of a new master, until it has a lease
+					require.Greater(t, time.Since(time.UnixMilli(changed)), 20*time.Second)
+				}
 				r.sendMany("more", 9)
 				time.Sleep(15 * time.Second)
 				s = r.awaitStatus(func(s protocol.MirrorStatus) bool { return s.State == protocol.MirrorDiverged })
