@@ -36,7 +36,8 @@ var _ = registerOnce(func(w *world) []action {
 	users := presence{"alice": false, "bob": false}
 	late := map[string]bool{} // a former master may still forward a request that timed out, after a later one has succeeded
 	w.onAudit = append(w.onAudit, func() {
-		maps.DeleteFunc(users, func(name string, _ bool) bool { return late[name] })
+		// A user is deleted only at this replica group, so a spread may copy it back from the other.
+		maps.DeleteFunc(users, func(name string, exists bool) bool { return late[name] || !exists && len(w.groups) > 1 })
 		clear(late)
 		for _, name := range names {
 			_, err := w.admin.User(w.Context(), w.master(), name)
