@@ -31,6 +31,13 @@ type MirrorStatus struct {
 	Problems    []string       `json:"problems,omitempty"`
 	Cutover     *MirrorCutover `json:"cutover,omitempty"`
 	Closed      bool           `json:"closed,omitempty"`
+	Source      MirrorSource   `json:"source,omitzero"`
+}
+
+// MirrorSource describes the replica group that the last round has read.
+type MirrorSource struct {
+	Addrs        []string `json:"addrs"`
+	TopicVersion int64    `json:"topicVersion"` // the counter of its topic table
 }
 
 // MirrorCutover is the configuration of the source before a cut-over changed it.
@@ -106,6 +113,7 @@ type MirrorRound struct {
 	LagMessages int64           `json:"lagMessages"`
 	Diverged    bool            `json:"diverged,omitempty"`
 	Problems    []string        `json:"problems,omitempty"`
+	Source      MirrorSource    `json:"source,omitzero"` // absent if it did not respond
 }
 
 // MirrorOffset is a consumer offset.

@@ -198,6 +198,9 @@ func (m *move) inspect(ctx context.Context) (err error) {
 	if m.status.State == protocol.MirrorNone {
 		return refusef("the target is not a mirror; start quorate mirror run first")
 	}
+	if err := m.recognizeClosed(ctx); err != nil {
+		return err
+	}
 	_, err = m.from.status(ctx, false)
 	if m.quorate = err == nil; admin.Is(err, protocol.RequestCodeNotSupported) {
 		return nil

@@ -45,6 +45,7 @@ type copier struct {
 // round is what the source had at one time.
 type round struct {
 	time     int64
+	source   protocol.MirrorSource
 	offsets  map[offsetKey]int64
 	progress *protocol.MirrorProgress
 	bounds   map[queueKey]protocol.TopicOffset
@@ -75,11 +76,15 @@ func (c *copier) locate(ctx context.Context) error {
 
 // check names what cannot be mirrored.
 func (c *copier) check(ctx context.Context) error {
-	if _, err := c.to.status(ctx, false); err != nil {
+	status, err := c.to.status(ctx, false)
+	if err != nil {
 		return err
 	}
 	catalog, err := c.from.catalog(ctx)
 	if err != nil {
+		return err
+	}
+	if err := c.recognize(ctx, status.Source, catalog); err != nil {
 		return err
 	}
 	var lite protocol.GetBrokerLiteInfoResponseBody
@@ -176,11 +181,14 @@ func (c *copier) read(ctx context.Context, status protocol.MirrorStatus) (*round
 	if err := c.refresh(ctx); err != nil {
 		return nil, err
 	}
-	r := &round{time: status.Now, progress: c.earlier}
 	catalog, err := c.from.catalog(ctx)
 	if err != nil {
 		return nil, err
 	}
+	if err := c.recognize(ctx, status.Source, catalog); err != nil {
+		return nil, err
+	}
+	r := &round{time: status.Now, progress: c.earlier, source: protocol.MirrorSource{Addrs: c.from.addrs(), TopicVersion: catalog.version}}
 	m, err := c.from.metadata(ctx, catalog)
 	if err != nil {
 		return nil, err
@@ -231,7 +239,7 @@ func (c *copier) finish(ctx context.Context, latest *round, settled bool) error 
 	r := c.open
 	copied, _ := c.queues.survey(r.bounds)
 	_, now := c.queues.survey(latest.bounds)
-	report := protocol.MirrorRound{Time: latest.time, LagMessages: now.lag, Diverged: now.diverged}
+	report := protocol.MirrorRound{Time: latest.time, LagMessages: now.lag, Diverged: now.diverged, Source: latest.source}
 	problems := slices.Concat(latest.problems, now.problems)
 	if c.completed == 0 {
 		c.progress.set(c.name, now.total-now.lag, now.total)

@@ -50,6 +50,7 @@ type catalog struct {
 	topics  map[string]protocol.TopicConfig // that are copied under their own names
 	pending map[string]protocol.TopicConfig // of delays, timers and transactions
 	refused []string                        // each names a topic and why it cannot be mirrored
+	version int64
 }
 
 func (s *source) catalog(ctx context.Context) (catalog, error) {
@@ -59,6 +60,7 @@ func (s *source) catalog(ctx context.Context) (catalog, error) {
 		return c, err
 	}
 	cluster := s.data.Load().Cluster
+	c.version = table.DataVersion.Counter
 	for name, t := range table.TopicConfigTable {
 		kind := ""
 		switch {

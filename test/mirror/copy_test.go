@@ -29,7 +29,8 @@ func TestMessagesMetadataAndOffsetsAreCopied(t *testing.T) {
 		time.Sleep(time.Second) // so that a new store time would differ
 		r.run()
 		s := r.caughtUp()
-		require.Equal(t, protocol.MirrorStatus{State: protocol.MirrorFollowing, Now: s.Now, Term: s.Term, RoundTime: s.RoundTime}, s)
+		require.Equal(t, protocol.MirrorStatus{State: protocol.MirrorFollowing, Now: s.Now, Term: s.Term, RoundTime: s.RoundTime, Source: s.Source}, s)
+		require.Equal(t, []string{r.from.master()}, s.Source.Addrs)
 		r.requireEqual("T", 0)
 		require.EqualValues(t, 40, r.to.committed("g"))
 		modes, err := r.to.admin.ConsumeModes(t.Context(), r.to.master(), "g")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/broker/delay"
@@ -39,7 +40,7 @@ func (k *Keeper) Status() protocol.MirrorStatus {
 	s := k.state.Load()
 	status := protocol.MirrorStatus{
 		State: cmp.Or(s.Phase, protocol.MirrorNone), Now: time.Now().UnixMilli(), RoundTime: s.RoundTime, LagMessages: s.Lag, Skipped: s.Skipped,
-		Problems: s.Problems, Cutover: s.Cutover, Closed: s.Closed,
+		Problems: s.Problems, Cutover: s.Cutover, Closed: s.Closed, Source: s.Source,
 	}
 	if s.holds() {
 		status.Pending = k.pending.count.Load()
@@ -164,11 +165,17 @@ func (t *term) requireFollowing(s *state) error {
 	return protocol.Errorf(protocol.IllegalOperation, "replica group %s is promoted and mirrors no more; mirror into a cluster with empty stores", t.Broker)
 }
 
+// sourceBytesMax bounds the addresses that every state record repeats.
+const sourceBytesMax = 4096
+
 func checkRound(r *protocol.MirrorRound) error {
 	if len(r.Offsets) > mirrored.OffsetsMax || len(r.Problems) > mirrored.ProblemsMax ||
 		slices.ContainsFunc(r.Problems, func(p string) bool { return len(p) > mirrored.ProblemBytesMax }) {
 		return protocol.Errorf(protocol.InvalidParameter, "a round has at most %d offsets, and %d problems of %d bytes",
 			mirrored.OffsetsMax, mirrored.ProblemsMax, mirrored.ProblemBytesMax)
+	}
+	if len(strings.Join(r.Source.Addrs, ";")) > sourceBytesMax {
+		return protocol.Errorf(protocol.InvalidParameter, "the addresses of a source have at most %d bytes", sourceBytesMax)
 	}
 	if r.Progress == nil {
 		return nil
@@ -208,6 +215,9 @@ func (t *term) round(ctx context.Context, c remoting.Call[protocol.MirrorRoundRe
 		}
 		if s.Lag, s.Diverged, s.Problems = r.LagMessages, r.Diverged, r.Problems; r.Complete {
 			s.RoundTime = r.Time
+		}
+		if len(r.Source.Addrs) > 0 {
+			s.Source = r.Source
 		}
 		if r.Complete && r.Progress != nil {
 			s.Progress = *r.Progress

@@ -65,6 +65,7 @@ type state struct {
 	Closed   bool                    `json:"closed,omitempty"`
 	Cutover  *protocol.MirrorCutover `json:"cutover,omitempty"`
 	Progress protocol.MirrorProgress `json:"progress"`
+	Source   protocol.MirrorSource   `json:"source,omitzero"`
 
 	RoundTime   int64    `json:"roundTime"`
 	OffsetsTime int64    `json:"offsetsTime"` // of the last round that stored consumer offsets

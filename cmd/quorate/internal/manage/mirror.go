@@ -129,7 +129,7 @@ func newMirrorRun() *cobra.Command {
 func mirrorFields(s mirror.GroupStatus) cli.Fields {
 	return cli.Fields{
 		"brokerName": s.BrokerName, "state": s.State, "lagMessages": s.LagMessages, "roundTime": s.RoundTime, "skipped": s.Skipped, "pending": s.Pending,
-		"problems": append([]string{}, s.Problems...), "cutover": s.Cutover != nil,
+		"problems": append([]string{}, s.Problems...), "cutover": s.Cutover != nil, "source": append([]string{}, s.Source.Addrs...),
 	}
 }
 

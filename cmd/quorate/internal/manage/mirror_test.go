@@ -45,7 +45,9 @@ func TestMirrorCommands(t *testing.T) {
 		time.Sleep(50 * time.Millisecond)
 	}
 	status := to.Rows("mirror status")[0]
+	require.Len(t, status["source"], 1)
 	delete(status, "roundTime")
+	delete(status, "source")
 	require.Equal(t, map[string]any{
 		"brokerName": "a", "state": "following", "lagMessages": 0.0, "skipped": 0.0, "pending": 0.0, "problems": []any{}, "cutover": false,
 	}, map[string]any(status))
