@@ -21,6 +21,8 @@ func (g *ReplicaGroup) mirrorWarnings() []Problem {
 	switch age := time.Duration(s.Now-s.RoundTime) * time.Millisecond; {
 	case s.Closed:
 		return []Problem{{g.Name, "a cut-over has closed the replica group to sends", "stop it once quorate mirror cutover has finished, or repeat that command", false}}
+	case s.Cutover != nil:
+		return []Problem{{g.Name, "a cut-over to this mirror has not finished", "if none is running, repeat quorate mirror cutover, or add --undo", false}}
 	case s.State == protocol.MirrorDiverged:
 		return []Problem{{g.Name, "the mirror has diverged: its source has other messages at copied offsets", "quorate mirror status names the queues", false}}
 	case s.State == protocol.MirrorFollowing && s.RoundTime == 0:

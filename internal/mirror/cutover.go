@@ -161,7 +161,7 @@ func (all moves) prepare(ctx context.Context, o CutoverOptions, undoable bool) e
 		if failed := all.undo(context.WithoutCancel(ctx)); failed != nil {
 			return errors.Join(err, fmt.Errorf("the source is not restored; repeat the command with --undo: %w", failed))
 		}
-		return fmt.Errorf("the cut-over is undone, and the source serves its clients again: %w", err)
+		return fmt.Errorf("the cut-over is undone, and the source serves its clients again; the cause was: %w", err)
 	}
 	return nil
 }
@@ -226,6 +226,13 @@ func (m *move) examine(ctx context.Context) error {
 		m.warnings = append(m.warnings, fmt.Sprintf("unacknowledged POP messages, as of group %s, move only if their invisible time ends within --linger",
 			strings.Join(slices.Sorted(maps.Keys(popping)), ", ")))
 	}
+	groups, err := m.from.admin.UserGroupTable(ctx, m.from.master())
+	if err != nil {
+		return err
+	}
+	for _, name := range cmp.Or(m.status.Cutover, &protocol.MirrorCutover{DisabledGroups: disabled(groups)}).DisabledGroups {
+		m.warnings = append(m.warnings, "consumer group "+name+" is disabled at the source, and stays disabled at the target")
+	}
 	if m.status.Skipped > 0 {
 		m.warnings = append(m.warnings, fmt.Sprintf("%d messages expired at %s before they were copied", m.status.Skipped, m.name))
 	}
@@ -263,6 +270,15 @@ func (m *move) diverged() bool {
 	return slices.ContainsFunc(m.problems, func(p string) bool { return strings.Contains(p, divergedText) })
 }
 
+func disabled(groups protocol.SubscriptionGroupWrapper) (names []string) {
+	for name, g := range groups.SubscriptionGroupTable {
+		if !g.ConsumeEnable {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // closeSource first records the source's configuration at the target, where a later command finds it.
 func (m *move) closeSource(ctx context.Context) error {
 	config, err := m.from.config(ctx)
@@ -273,12 +289,7 @@ func (m *move) closeSource(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	before := &protocol.MirrorCutover{Permission: cmp.Or(config["brokerPermission"], "6")}
-	for name, g := range groups.SubscriptionGroupTable {
-		if !g.ConsumeEnable {
-			before.DisabledGroups = append(before.DisabledGroups, name)
-		}
-	}
+	before := &protocol.MirrorCutover{Permission: cmp.Or(config["brokerPermission"], "6"), DisabledGroups: disabled(groups)}
 	if m.status, err = m.to.change(ctx, protocol.ChangeMirrorRequest{Action: protocol.MirrorBeginCutover}, before); err != nil {
 		return err
 	}

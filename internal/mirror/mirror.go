@@ -66,7 +66,7 @@ func requestError(err error, req protocol.Request, addr string) error {
 	}
 	cause := err.Error()
 	if refusal, ok := errors.AsType[*protocol.Error](err); ok && refusal.Remark != "" {
-		cause = refusal.Remark
+		cause = strings.TrimSpace(refusal.Remark)
 	}
 	return &failedRequestError{fmt.Sprintf("%s (%s at %s)", cause, req.Code(), addr), err}
 }
@@ -78,6 +78,21 @@ func (e refusedError) Unwrap() error { return e.error }
 
 func refusef(format string, args ...any) error { return refusedError{fmt.Errorf(format, args...)} }
 
+// SourceError is a failure of one of the first requests to the source, which has an address and credentials of its own.
+type SourceError struct{ Err error }
+
+func (e SourceError) Error() string { return "source: " + e.Err.Error() }
+
+func (e SourceError) Unwrap() error { return e.Err }
+
+// notQuorate explains the response to a request that only a mirror's target serves.
+func notQuorate(err error, side string) error {
+	if admin.Is(err, protocol.RequestCodeNotSupported) {
+		return fmt.Errorf("the %s does not run a Quorate release with mirrors; check that --from and --to are not swapped: %w", side, err)
+	}
+	return err
+}
+
 func permanent(err error) bool {
 	_, refused := errors.AsType[refusedError](err)
 	return refused || admin.Is(err, protocol.NoPermission, protocol.IllegalOperation, protocol.RequestCodeNotSupported, protocol.InvalidParameter)
@@ -87,6 +102,9 @@ func permanent(err error) bool {
 func (c Cluster) replicaGroups(ctx context.Context, topics []string) (map[string]protocol.BrokerData, error) {
 	if len(topics) == 0 {
 		info, err := c.admin.Cluster(ctx)
+		if admin.Is(err, protocol.RequestCodeNotSupported) {
+			err = fmt.Errorf("this is not a NameServer; give a NameServer's address, or run the mirror with --topics if the source is a proxy: %w", err)
+		}
 		return info.BrokerAddrTable, err
 	}
 	groups := map[string]protocol.BrokerData{}
@@ -117,7 +135,7 @@ type Config struct {
 func (cfg *Config) selected(ctx context.Context) ([]string, error) {
 	sources, err := cfg.From.replicaGroups(ctx, cfg.Topics)
 	if err != nil {
-		return nil, fmt.Errorf("source: %w", err)
+		return nil, SourceError{err}
 	}
 	if _, found := sources[cfg.Broker]; found {
 		return []string{cfg.Broker}, nil

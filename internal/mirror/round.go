@@ -39,6 +39,7 @@ type copier struct {
 	earlier     *protocol.MirrorProgress // of the previous round
 	open        *round                   // the oldest whose messages are not all copied
 	completed   int64                    // the time of the last round that this copier has completed
+	first       bool                     // the target has no complete round
 	problems    []string                 // of the last report
 }
 
@@ -82,7 +83,7 @@ func (c *copier) check(ctx context.Context) error {
 	}
 	catalog, err := c.from.catalog(ctx)
 	if err != nil {
-		return err
+		return SourceError{err}
 	}
 	if err := c.recognize(ctx, status.Source, catalog); err != nil {
 		return err
@@ -104,6 +105,9 @@ func (c *copier) check(ctx context.Context) error {
 
 func (c *copier) begin(ctx context.Context) error {
 	_, err := c.to.change(ctx, protocol.ChangeMirrorRequest{Action: protocol.MirrorBegin}, nil)
+	if err == nil {
+		c.logger.Info("the target is a mirror, and refuses sends until quorate mirror cutover or quorate mirror promote", "target", c.to.master())
+	}
 	return err
 }
 
@@ -166,6 +170,7 @@ func (c *copier) attach(ctx context.Context) (protocol.MirrorStatus, error) {
 	case !following(status):
 		return status, errPromoted
 	}
+	c.first = status.RoundTime == 0
 	if status.Term != c.term {
 		c.term, c.sent, c.sentOffsets, c.open, c.earlier = status.Term, newMetadata(), map[offsetKey]int64{}, nil, nil
 		c.queues.forget(func(queueKey) bool { return true })
@@ -202,6 +207,9 @@ func (c *copier) read(ctx context.Context, status protocol.MirrorStatus) (*round
 	if r.offsets, err = c.from.offsets(ctx, catalog); err != nil {
 		return nil, err
 	}
+	if c.completed == 0 && c.open == nil {
+		c.warnOfUnknownGroups(r.offsets)
+	}
 	var progress *protocol.MirrorProgress
 	if len(c.from.routes) == 0 {
 		if progress, err = c.from.progress(ctx, catalog, c.config["messageDelayLevel"]); err != nil {
@@ -218,6 +226,17 @@ func (c *copier) read(ctx context.Context, status protocol.MirrorStatus) (*round
 		progress.OpEnd, progress.RocksDBOpEnd = r.bounds[queueKey{topic: names.OpHalf}].MaxOffset, r.bounds[queueKey{topic: mirrored.RocksDBOp}].MaxOffset
 	}
 	return r, c.queues.update(ctx, r.bounds, counts, status)
+}
+
+// warnOfUnknownGroups is for --groups, whose names a proxy cannot confirm.
+func (c *copier) warnOfUnknownGroups(offsets map[offsetKey]int64) {
+	unknown := slices.Clone(c.from.groups)
+	for key := range offsets {
+		unknown = slices.DeleteFunc(unknown, func(group string) bool { return group == key.group })
+	}
+	for _, group := range unknown {
+		c.logger.Warn("a consumer group has no offset in the named topics; check its name in --groups", "group", group)
+	}
 }
 
 func (c *copier) queueCounts(catalog catalog) map[string]int32 {
@@ -241,7 +260,7 @@ func (c *copier) finish(ctx context.Context, latest *round, settled bool) error 
 	_, now := c.queues.survey(latest.bounds)
 	report := protocol.MirrorRound{Time: latest.time, LagMessages: now.lag, Diverged: now.diverged, Source: latest.source}
 	problems := slices.Concat(latest.problems, now.problems)
-	if c.completed == 0 {
+	if c.first {
 		c.progress.set(c.name, now.total-now.lag, now.total)
 	}
 	if !settled {

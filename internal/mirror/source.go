@@ -247,7 +247,7 @@ func (s *source) pull(ctx context.Context, q queueKey, offset int64, count int32
 			p.records, err = mirrored.Decode(p.body, false) // the target verifies the checksums
 		}
 	case protocol.NoPermission, protocol.InvalidParameter:
-		err = protocol.Errorf(p.code, "%s; the source's topic needs read permission, and as many read queues as write queues", response.Remark)
+		err = protocol.Errorf(p.code, "%s; the mirror must be able to read every write queue of the topic, as the group %s", response.Remark, pullGroup)
 	default:
 		err = protocol.Errorf(p.code, "%s", cmp.Or(string(response.Remark), p.code.String()))
 	}

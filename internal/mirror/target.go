@@ -47,10 +47,7 @@ func (g *group) master() string { return admin.Master(*g.data.Load()) }
 
 func (g *group) status(ctx context.Context, recount bool) (s protocol.MirrorStatus, err error) {
 	err = g.call(ctx, g.master(), &protocol.MirrorStatusRequest{Recount: &recount}, nil, nil, &s)
-	if admin.Is(err, protocol.RequestCodeNotSupported) {
-		err = fmt.Errorf("the %s does not run a Quorate release with mirrors: %w", g.side, err)
-	}
-	return s, err
+	return s, notQuorate(err, g.side)
 }
 
 func (g *group) change(ctx context.Context, req protocol.ChangeMirrorRequest, before *protocol.MirrorCutover) (s protocol.MirrorStatus, err error) {
@@ -61,7 +58,7 @@ func (g *group) change(ctx context.Context, req protocol.ChangeMirrorRequest, be
 		}
 	}
 	err = g.call(ctx, g.master(), &req, body, nil, &s)
-	return s, err
+	return s, notQuorate(err, g.side)
 }
 
 // promote waits for as long as the group reports that it is at work.

@@ -89,7 +89,7 @@ func TestMirrorRefusesSendsAndPopsUntilItIsPromoted(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		stop()
 		require.Equal(t, []string{"m", "own"}, r.to.bodies("T"))
-		require.ErrorContains(t, mirror.Run(t.Context(), r.cfg), "is promoted and mirrors no more")
+		require.ErrorContains(t, mirror.Run(t.Context(), r.cfg), "can no longer be a mirror")
 	})
 }
 

@@ -148,7 +148,7 @@ func (t *term) begin(s *state) (bool, error) {
 		used := func(id int32) bool { return t.Store.NextOffset(consumequeue.Key{Topic: name, ID: id}) > 0 }
 		if (mirrored.Ordinary(name) || names.Is(name, names.Holding)) && slices.ContainsFunc(ids, used) {
 			return false, protocol.Errorf(protocol.IllegalOperation, "replica group %s has messages of its own, in topic %s; "+
-				"mirror into a cluster with empty stores", t.Broker, name)
+				"check that --from and --to are not swapped, because a target needs empty stores", t.Broker, name)
 		}
 	}
 	s.Phase = protocol.MirrorFollowing
@@ -162,7 +162,7 @@ func (t *term) requireFollowing(s *state) error {
 	case "":
 		return protocol.Errorf(protocol.IllegalOperation, "replica group %s is not a mirror; start quorate mirror run first", t.Broker)
 	}
-	return protocol.Errorf(protocol.IllegalOperation, "replica group %s is promoted and mirrors no more; mirror into a cluster with empty stores", t.Broker)
+	return protocol.Errorf(protocol.IllegalOperation, "replica group %s is promoted and can no longer be a mirror; mirror into a cluster with empty stores", t.Broker)
 }
 
 // sourceBytesMax bounds the addresses that every state record repeats.

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -42,6 +43,22 @@ func adviceFor(err error, t Target) string {
 		return TLSHint
 	}
 	return ""
+}
+
+// ExplainSource is Explain for the cluster that --from names.
+func ExplainSource(err error) error {
+	advice := ""
+	switch {
+	case oserr.Is(err, syscall.ECONNREFUSED):
+		advice = "Nothing is listening at the address that refused the connection. Check --from"
+	case deniedWith(err, authorizationRemarks), deniedWith(err, authenticationRemarks):
+		advice = "Give the credentials of a superuser of the source with --from-credentials FILE"
+	case errors.Is(err, remoting.ErrPeerClosed):
+		advice = "A server with tls.server.mode=enforcing closes plain connections. Set --from-tls-config to a file of tls.client.* keys"
+	default:
+		return Explained(err)
+	}
+	return Explained(fmt.Errorf("%w\n  %s", err, advice))
 }
 
 func deniedWith(err error, parts []string) bool {

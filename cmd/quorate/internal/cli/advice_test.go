@@ -3,11 +3,13 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
 )
 
 func TestFoldKeepsEveryCauseAndPlace(t *testing.T) {
@@ -34,5 +36,15 @@ func TestAdviceFitsTheRefusal(t *testing.T) {
 		advice := adviceFor(protocol.Errorf(protocol.NoPermission, "%s", remark), Target{})
 		require.Contains(t, advice, want, remark)
 		require.Equal(t, want == "", advice == "", remark)
+	}
+}
+
+func TestSourceOfAMirrorHasItsOwnFlags(t *testing.T) {
+	for want, err := range map[string]error{
+		"Check --from":       syscall.ECONNREFUSED,
+		"--from-tls-config":  remoting.ErrPeerClosed,
+		"--from-credentials": protocol.Errorf(protocol.NoPermission, "the request is not signed"),
+	} {
+		require.ErrorContains(t, Explain(ExplainSource(err), Target{}), want)
 	}
 }

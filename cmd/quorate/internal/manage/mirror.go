@@ -50,7 +50,10 @@ func withMirrorTarget(cmd *cobra.Command, fn func(ctx context.Context, to mirror
 	}
 	rc := remoting.NewClient(connection, cli.ClientLogger(cmd))
 	err = fn(cmd.Context(), mirror.NewCluster(rc, target.Addrs), cli.OptionalFlag(cmd, "broker"))
-	return errors.Join(err, rc.Close())
+	if _, atSource := errors.AsType[mirror.SourceError](err); atSource {
+		err = cli.ExplainSource(err)
+	}
+	return errors.Join(cli.Explain(err, target), rc.Close())
 }
 
 func addMirrorSourceFlags(cmd *cobra.Command) {
@@ -114,6 +117,7 @@ func newMirrorRun() *cobra.Command {
 			return withMirror(cmd, func(ctx context.Context, cfg mirror.Config) error {
 				if cfg.Topics, cfg.Groups = topics, groups; len(topics) > 0 {
 					cli.Note(cmd, "warning: with --topics, pending delayed messages, timers, consumer retries and open transactions are not copied")
+					cli.Note(cmd, "warning: a proxy shows neither topic types nor group settings; if the source is one, set them after the promotion")
 				}
 				trim.TuneForCopying()
 				return mirror.Run(ctx, cfg)
@@ -165,10 +169,12 @@ func newMirrorStatus() *cobra.Command {
 
 func noteMirrorProblems(cmd *cobra.Command, s mirror.GroupStatus) {
 	for _, problem := range s.Problems {
-		cli.Note(cmd, "warning: %s: %s", s.BrokerName, problem)
+		if s.State != protocol.MirrorPromoted {
+			cli.Note(cmd, "warning: %s: %s", s.BrokerName, problem)
+		}
 	}
 	if s.Cutover != nil {
-		cli.Note(cmd, "warning: %s: a cut-over has not finished; if none is running, repeat quorate mirror cutover", s.BrokerName)
+		cli.Note(cmd, "warning: %s: a cut-over has not finished; if none is running, repeat quorate mirror cutover, or add --undo", s.BrokerName)
 	}
 }
 
@@ -178,7 +184,7 @@ func newMirrorCutover() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "cutover --from NAMESERVERS --to NAMESERVERS", Short: "Move to the target without losing a message", Args: cobra.NoArgs,
 		Long: "Stop the source's producers and consumers, copy the rest, promote the target, and forward what still reaches the source.\n\n" +
-			"Producers pause until they use the target's NameServers. A failure or Ctrl-C before the promotion restores the source.\n" +
+			"Sends fail until the producers use the target's NameServers. A failure or Ctrl-C before the promotion restores the source.\n" +
 			"After any other interruption, repeat the command, or restore the source with --undo.",
 		Example: "  quorate mirror cutover --from 10.0.0.1:9876 --to 10.1.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -232,7 +238,7 @@ func newMirrorPromote() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "promote --to NAMESERVERS", Short: "Take over without the source", Args: cobra.NoArgs,
-		Long: "Make the target accept sends without its source, for good. What the source stored after the last round may be missing.\n\n" +
+		Long: "Make the target accept sends without its source. This cannot be undone. What the source stored after the last round may be missing.\n\n" +
 			"Consumer offsets go back by --rewind, so that POP messages in flight are delivered again. Those in flight for longer are skipped.",
 		Example: "  quorate mirror promote --to 10.1.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -250,7 +256,7 @@ func newMirrorPromote() *cobra.Command {
 						err = errors.Join(err, r.Add(mirrorFields(s), "%s is promoted; %s", s.BrokerName, mayBeMissing(s)))
 					}
 					if len(promoted) > 0 {
-						cli.Note(cmd, "POP messages that were in flight for more than %s are not delivered again", rewind)
+						cli.Note(cmd, "unacknowledged POP messages are delivered again only if they were received within --rewind (%s) of that time", rewind)
 					}
 					return err
 				})
@@ -276,7 +282,7 @@ func promotionWarnings(groups []mirror.GroupStatus) (warnings []string) {
 }
 
 func mayBeMissing(s mirror.GroupStatus) string {
-	text := fmt.Sprintf("it has the source's messages up to %s, and later ones may be missing", cli.Millis(s.RoundTime))
+	text := fmt.Sprintf("it has the source's messages up to %s, and later ones may be missing", cli.Millis(s.RoundTime)+time.UnixMilli(s.RoundTime).Format(" -0700"))
 	if s.RoundTime == 0 {
 		text = "its first copy was not complete, so messages of any age may be missing"
 	}

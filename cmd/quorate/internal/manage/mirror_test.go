@@ -2,6 +2,7 @@ package manage
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
@@ -32,6 +33,8 @@ func TestMirrorCommands(t *testing.T) {
 	require.Contains(t, to.Failure("mirror promote")["error"], "is not a mirror")
 	require.Contains(t, to.Failure("mirror run -b b --from " + from.Namesrv)["error"], "no replica group b (they list a)")
 
+	require.Contains(t, from.Failure("mirror run --from " + to.Namesrv)["error"], "--from and --to are not swapped")
+
 	run := NewMirrorCommand()
 	cli.SetUpRoot(run)
 	run.SetArgs([]string{"run", "--from", from.Namesrv, "--to", to.Namesrv})
@@ -51,6 +54,8 @@ func TestMirrorCommands(t *testing.T) {
 	require.Equal(t, map[string]any{
 		"brokerName": "a", "state": "following", "lagMessages": 0.0, "skipped": 0.0, "pending": 0.0, "problems": []any{}, "cutover": false,
 	}, map[string]any(status))
+	source, _ := to.Rows("mirror status")[0]["source"].([]any)
+	require.Contains(t, to.Failure(fmt.Sprint("mirror run --from ", source[0]))["error"], "not a NameServer")
 	require.Contains(t, to.Failure("msg send orders own")["error"], "is a mirror")
 
 	require.Contains(t, to.OK("mirror cutover --quiet-for 0s --linger 0s --from "+from.Namesrv), "a is promoted")
