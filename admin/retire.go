@@ -154,7 +154,7 @@ func (c *Client) planRetire(ctx context.Context, name string, o ScaleOptions) (*
 		return nil, err
 	}
 	g := s.view.named(name)
-	if err := s.retire(g); err != nil {
+	if err := errors.Join(s.view.checkStaticMoves(g), s.retire(g)); err != nil {
 		return nil, err
 	}
 	left, err := c.leftBehind(ctx, g)

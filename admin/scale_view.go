@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -18,6 +19,7 @@ type scaleGroup struct {
 	name, cluster, addr string
 	state               protocol.ScalingState
 	topics              map[string]protocol.TopicConfig // those of users
+	mappings            map[string]fastjson.Raw         // of static topics
 	usage               map[string][]protocol.TopicConsumer
 	err                 error
 }
@@ -77,6 +79,7 @@ func (c *Client) readScaleGroup(ctx context.Context, g *scaleGroup) error {
 	}
 	var usage protocol.TopicUsage
 	err = c.call(ctx, g.addr, &protocol.ListTopicUsageRequest{}, nil, nil, &usage)
+	g.mappings = table.TopicQueueMappingDetailMap
 	g.state, g.topics, g.usage = status.State, table.TopicConfigTable, usage.Topics
 	return err
 }

@@ -35,6 +35,7 @@ type staticTopic struct {
 	*static.Layout
 
 	client  *Client
+	cluster Cluster
 	masters map[string]string // of all replica groups that have one
 	configs map[string]protocol.TopicConfig
 	model   protocol.TopicConfig // for groups that lack the topic
@@ -103,7 +104,7 @@ func (c *Client) readStatic(ctx context.Context, topic string, mustExist bool) (
 	if err != nil {
 		return nil, err
 	}
-	t := &staticTopic{client: c, masters: map[string]string{}, configs: map[string]protocol.TopicConfig{}, model: NewTopic(topic)}
+	t := &staticTopic{client: c, cluster: info, masters: map[string]string{}, configs: map[string]protocol.TopicConfig{}, model: NewTopic(topic)}
 	held := map[string]static.Held{}
 	for _, b := range info.All() {
 		if Master(b) == "" {
@@ -135,10 +136,43 @@ func (t *staticTopic) prepare(ctx context.Context, targets []string) error {
 			return fmt.Errorf("replica group %s has no registered master, so static topic %s cannot be changed; see quorate cluster health", group, t.Topic)
 		}
 	}
-	if len(t.Pending()) == 0 {
-		return nil
+	if len(t.Pending()) > 0 {
+		if err := t.apply(ctx, nil); err != nil {
+			return err
+		}
 	}
-	return t.apply(ctx, nil)
+	groups := slices.DeleteFunc(t.cluster.All(), func(b protocol.BrokerData) bool { return !slices.Contains(targets, b.BrokerName) })
+	for _, g := range t.client.scalingStates(ctx, groups) {
+		if g.err != nil {
+			return fmt.Errorf("replica group %s: %w", g.name, g.err)
+		}
+		if mode := g.state.Mode; mode == protocol.ScalingRetiring || mode == protocol.ScalingRetired {
+			return fmt.Errorf("replica group %s is %s, so it cannot get queues of static topic %s; name other groups", g.name, mode, t.Topic)
+		}
+	}
+	return nil
+}
+
+// checkStaticMoves refuses to retire a group that an interrupted change has given queues without its knowledge. It would not wait for them.
+func (v scaleView) checkStaticMoves(g *scaleGroup) error {
+	known := map[string]bool{} // by topic that names g
+	for _, other := range v {
+		for topic, text := range other.mappings {
+			m, err := static.Parse(text)
+			if err != nil {
+				return fmt.Errorf("static topic %s at %s: %w", topic, other.name, err)
+			}
+			if m.Broker = g.name; m.PhysicalQueues() > 0 {
+				known[topic] = known[topic] || other == g
+			}
+		}
+	}
+	for _, topic := range slices.Sorted(maps.Keys(known)) {
+		if !known[topic] {
+			return fmt.Errorf("a change of static topic %s is not finished; run `quorate topic move %[1]s`, and repeat this command", topic)
+		}
+	}
+	return nil
 }
 
 // apply writes the layout under a new epoch, to the groups in first before the others. A moving queue is closed at its former

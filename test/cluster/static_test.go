@@ -353,3 +353,23 @@ func TestMoveKeepsRetentionAndOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestStaticMoveAndRetirementExcludeEachOther(t *testing.T) {
+	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+		c := r.Admin()
+		closed := &static.Mapping{Broker: "a", Epoch: time.Now().UnixMilli() + 5000, Scope: static.GlobalScope, Topic: "S", TotalQueues: 1}
+		closed.Queues = map[int32]static.Queue{0: {{Broker: "a", EndOffset: -1}, {Broker: "b", EndOffset: -1, Generation: 1, LogicOffset: static.Undecided}}}
+		r.OK(r.put(r.a, closed)) // the first step of a move
+		_, err := c.PlanRetire(t.Context(), "b", admin.ScaleOptions{})
+		require.ErrorContains(t, err, "run `quorate topic move S`")
+
+		_, err = c.MoveStaticTopic(t.Context(), "S", nil, nil)
+		require.NoError(t, err)
+		plan, err := c.PlanRetire(t.Context(), "b", admin.ScaleOptions{})
+		require.NoError(t, err)
+		require.NoError(t, c.ApplyScale(t.Context(), plan))
+		r.move("a")
+		_, err = c.MoveStaticTopic(t.Context(), "S", []string{"b"}, nil)
+		require.ErrorContains(t, err, "replica group b is retiring")
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/admin"
@@ -260,6 +261,9 @@ func (s *scaler) beginRetirement() error {
 	err := s.apply("retire "+s.name, func(ctx context.Context) (*admin.ScalePlan, error) {
 		return s.admin.PlanRetire(ctx, s.name, admin.ScaleOptions{})
 	}, func() { s.mode.attempt(protocol.ScalingRetiring) })
+	if err != nil && strings.Contains(err.Error(), "quorate topic move") {
+		_, _ = s.static.moveTo(nil, nil) // noted, and the next retirement repeats it
+	}
 	if err == nil && !s.mode.modes.allows(protocol.ScalingRetired) { // the plan for a retired group is empty
 		s.mode.confirm(protocol.ScalingRetiring)
 	}
