@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -95,6 +96,9 @@ func (c *Cluster) startGroup(name string, size int, options []Option, keysOf fun
 		}
 		g.Nodes = append(g.Nodes, n)
 		n.Start()
+		if id == 0 && c.mode == FakeTime { // so that it wins the first election
+			synctest.Wait()
+		}
 	}
 	return g
 }
