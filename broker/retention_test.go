@@ -153,6 +153,7 @@ func TestFullReplicaDeletesTimersThatItsMasterHasCopied(t *testing.T) {
 		g.await("the replica deletes the timers' file", func() bool { return replica.b.Store().Begin() > end })
 		g.dispatched()
 		g.settle()
+		time.Sleep(11 * time.Second) // catching up has filled its disk again, until the next retention
 		g.leaveTo(replica)
 		finish()
 	})
