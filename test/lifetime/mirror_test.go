@@ -308,10 +308,12 @@ func (s *secondSite) compareQueue(topic string, queue int32, end int64) {
 	for offset, r := range copies {
 		first, s.copied[entryID(r)] = min(first, offset), !s.mayReuse(topic)
 	}
+	s.observeRetention()
 	s.observeTarget()
 	for offset, want := range originals {
 		have, found := copies[offset]
-		if offset >= end || !found && offset < first && !s.expired.IsZero() {
+		expired := want.PhysicalOffset < s.ledger.retained || offset < first && !s.expired.IsZero() // at a former master, or at the target
+		if offset >= end || !found && expired {
 			continue
 		}
 		have.PhysicalOffset, have.StoreHost, have.PreparedTransactionOffset = want.PhysicalOffset, want.StoreHost, want.PreparedTransactionOffset
