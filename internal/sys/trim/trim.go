@@ -18,6 +18,8 @@ const (
 	keptBytes = 48 << 20
 	// quietBytes is what it may allocate within a round and still count as quiet.
 	quietBytes = 8 << 20
+	// firstPause is the rounds before a release is repeated for the first time.
+	firstPause = 4
 )
 
 // usage is what the runtime holds.
@@ -30,14 +32,29 @@ type usage struct {
 type policy struct {
 	last    usage  // of the round before
 	settled uint64 // resident after the last release
+	rounds  uint64 // since the last release
+	pause   uint64 // the rounds after which it is repeated
 }
 
 // release reports whether memory should go back now: the process holds more than it may, half as much again as after the
-// last release, and has been quiet for a round. A process that is quiet and large without garbage is looked at once.
+// last release, and has been quiet for a round. What a release has left may become garbage later, so it is repeated after
+// pauses that double.
 func (p *policy) release(now usage) bool {
 	quiet := now.allocated-p.last.allocated <= quietBytes
 	p.last = now
-	return quiet && now.resident > max(keptBytes, p.settled+p.settled/2)
+	p.rounds++
+	switch {
+	case !quiet || now.resident <= keptBytes:
+		return false
+	case now.resident > p.settled+p.settled/2:
+		p.pause = firstPause
+	case p.rounds >= p.pause:
+		p.pause *= 2
+	default:
+		return false
+	}
+	p.rounds = 0
+	return true
 }
 
 // Run releases memory as the policy says, until ctx ends.

@@ -34,6 +34,17 @@ func TestReleasesOnceItIsQuietAndOnlyWhenMuchIsHeld(t *testing.T) {
 	}
 }
 
+func TestMemoryThatWasInUseIsReleasedLater(t *testing.T) {
+	p, held := policy{}, usage{resident: 400 << 20}
+	var rounds []int
+	for round := range 100 {
+		if p.release(held) {
+			p.settled, rounds = held.resident, append(rounds, round)
+		}
+	}
+	require.Equal(t, []int{0, 4, 12, 28, 60}, rounds)
+}
+
 func TestReadKnowsTheHeap(t *testing.T) {
 	before := read()
 	held := make([]byte, 32<<20)
