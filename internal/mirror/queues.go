@@ -84,7 +84,7 @@ func (g *group) ends(ctx context.Context, topic string, count int32) ([]protocol
 	return ends.Queues, err
 }
 
-// update starts a worker for each queue that has changed at the source or failed.
+// update starts a worker for each queue that has changed at the source, or is not copied up to its bounds.
 func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.TopicOffset, counts map[string]int32, status protocol.MirrorStatus) error {
 	qs.forget(func(key queueKey) bool { _, exists := bounds[key]; return !exists })
 	loaded := map[string][]protocol.MirrorEnd{}
@@ -104,7 +104,7 @@ func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.Topic
 			q = &queue{key: key, last: last, verified: last.End == 0, suspect: last.StoredAt > 0 && mayHaveDiverged(status, key)}
 		}
 		qs.mu.Lock()
-		if qs.all[key] = q; q.cancel == nil && (q.checked != b || !q.verified || q.problem != nil) {
+		if qs.all[key] = q; q.cancel == nil && (q.checked != b || !q.reached(b)) {
 			qs.launch(ctx, q, b)
 		}
 		qs.mu.Unlock()
