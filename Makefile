@@ -152,7 +152,7 @@ browser: build deps $(UI)/node_modules/.package-lock.json
 # QUORATE_COMPAT=full adds slow variants.
 compat: build deps-full
 	@sh .ci/skipped java
-	cd $(COMPAT) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -count=1 -parallel 5 -timeout 20m .
+	cd $(COMPAT) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -count=1 -parallel 5 -timeout 30m .
 
 # kill -9, SIGSTOP, full disks and failing writes against the binary; needs root. Tests that call t.Parallel wait more than they work.
 # Its end says for how long each fault kept producers waiting: go test shows that of tests that pass only in their own directory.

@@ -6,6 +6,7 @@ import org.apache.rocketmq.client.consumer.listener.*;
 import org.apache.rocketmq.client.producer.*;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.*;
+import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
 import org.apache.rocketmq.tools.command.MQAdminStartup;
 
 /**
@@ -39,6 +40,7 @@ public class Moved {
     }
 
     static void run() throws Exception {
+        loadClasses();
         admin("updateStaticTopic", "-qn", "" + QUEUES, "-b", "broker-a");
         AtomicIntegerArray running = consume("running");
         DefaultMQProducer p = new DefaultMQProducer(topic);
@@ -62,6 +64,15 @@ public class Moved {
         producer.join();
         AtomicIntegerArray late = consume("late");
         await("all of " + sent, () -> running.toString().equals(sent.toString()) && late.toString().equals(sent.toString()));
+    }
+
+    /** mqadmin's fixed timeout would otherwise include the start of Netty, which takes seconds on a busy machine. */
+    static void loadClasses() throws Exception {
+        DefaultMQAdminExt admin = new DefaultMQAdminExt(TIMEOUT);
+        admin.setNamesrvAddr(nameServer);
+        admin.start();
+        admin.examineBrokerClusterInfo();
+        admin.shutdown();
     }
 
     static void admin(String command, String... options) {
