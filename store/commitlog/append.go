@@ -69,7 +69,7 @@ func (l *Log) Append(m *message.Message, allowed func() error, queue *QueueCount
 		return Appended{}, err
 	}
 	l.mu.Lock()
-	if err := l.take(int64(size), allowed); err != nil {
+	if err := l.take(int64(size), l.spared(m.Relocation), allowed); err != nil {
 		l.mu.Unlock()
 		return Appended{}, err
 	}
@@ -112,7 +112,7 @@ func (l *Log) AppendBatch(ms []message.Message, allowed func() error, queue *Que
 		}
 	}
 	l.mu.Lock()
-	if err := l.take(int64(total), allowed); err != nil {
+	if err := l.take(int64(total), l.spared(false), allowed); err != nil {
 		l.mu.Unlock()
 		return Appended{}, offsets, err
 	}
@@ -144,7 +144,7 @@ func (l *Log) AppendRaw(p []byte, offset int64, allowed func() error) error {
 			return fmt.Errorf("%w: %d, the log ends at %d", ErrNotNext, offset, at)
 		}
 		// Room first: what was checked before a wait may not hold after it.
-		if err := l.makeRoom(offset + int64(len(piece))); err != nil {
+		if err := l.makeRoom(offset+int64(len(piece)), 0); err != nil {
 			l.mu.Unlock()
 			return err
 		}
@@ -204,7 +204,7 @@ func (q *QueueCounter) take(m *message.Message) int64 {
 
 // take makes room for size bytes in one file, asks allowed, and puts the filler when the file has no room left. With nil
 // the caller owns [l.next, l.next+size). mu is held.
-func (l *Log) take(size int64, allowed func() error) error {
+func (l *Log) take(size, spared int64, allowed func() error) error {
 	if need := 2*(size+message.BlankSize) + l.cfg.step(); need > l.ahead.Load() {
 		l.ahead.Store(need)
 	}
@@ -216,7 +216,7 @@ func (l *Log) take(size int64, allowed func() error) error {
 		if split {
 			need = filler
 		}
-		if err := l.makeRoom(at + need); err != nil {
+		if err := l.makeRoom(at+need, spared); err != nil {
 			return err
 		}
 		if l.next != at {
@@ -252,16 +252,16 @@ func (l *Log) filler(size int64) int64 {
 }
 
 // makeRoom waits until the log may grow to end: files prepared, memory free, the disk not too far behind. mu is held; it
-// is given up while waiting.
-func (l *Log) makeRoom(end int64) error {
-	if l.refusal() == nil && l.fits(end) {
+// is given up while waiting. spared bytes must stay prepared after end.
+func (l *Log) makeRoom(end, spared int64) error {
+	if l.refusal() == nil && l.fits(end, spared) {
 		return nil
 	}
-	return l.waitForRoom(end)
+	return l.waitForRoom(end, spared)
 }
 
-func (l *Log) fits(end int64) bool {
-	return end <= l.zeroed.Load() && end <= l.durable.Load()+UnsyncedBytesMax && l.tail.reserve(l.next, end, l.written.Load())
+func (l *Log) fits(end, spared int64) bool {
+	return end+spared <= l.zeroed.Load() && end <= l.durable.Load()+UnsyncedBytesMax && l.tail.reserve(l.next, end, l.written.Load())
 }
 
 func (l *Log) refusal() error {
@@ -274,7 +274,7 @@ func (l *Log) refusal() error {
 	return nil
 }
 
-func (l *Log) waitForRoom(end int64) error {
+func (l *Log) waitForRoom(end, spared int64) error {
 	deadline := time.Now().Add(AppendWaitMax)
 	timer := time.AfterFunc(AppendWaitMax, func() {
 		l.mu.Lock()
@@ -289,9 +289,9 @@ func (l *Log) waitForRoom(end int64) error {
 		switch {
 		case l.refusal() != nil:
 			return l.refusal()
-		case l.next != begin || l.fits(begin+end):
+		case l.next != begin || l.fits(begin+end, spared):
 			return nil
-		case begin+end > l.zeroed.Load() && l.scarce.Load() != nil:
+		case begin+end+spared > l.zeroed.Load() && l.scarce.Load() != nil:
 			return *l.scarce.Load()
 		case !time.Now().Before(deadline):
 			return fmt.Errorf("%w: no buffer or preallocated space for %d bytes within %s", ErrBusy, end, AppendWaitMax)

@@ -189,8 +189,9 @@ func (l *Log) prepareStep() (done bool, err error) {
 	l.prepareMu.Lock()
 	defer l.prepareMu.Unlock()
 	at := l.zeroed.Load()
-	target := l.appended.Load() + l.lead()
-	if at >= target {
+	reserved := l.reserved.Load()
+	if at >= l.appended.Load()+l.ahead.Load()+reserved {
+		l.secured.Store(reserved)
 		return true, nil
 	}
 	if l.paused.Load() {

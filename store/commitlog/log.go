@@ -141,6 +141,7 @@ type Log struct {
 	failed  atomic.Pointer[error]
 
 	reserved atomic.Int64 // prepared beyond ahead, for relocations
+	secured  atomic.Int64 // reserved, when all of it was last prepared
 	paused   atomic.Bool  // nothing more is prepared
 
 	ioMu      sync.Mutex // one at a time writes out

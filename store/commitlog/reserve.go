@@ -27,6 +27,14 @@ func (l *Log) PausePreallocation() (resume func()) {
 // lead is how far beyond the end of the log the files are prepared.
 func (l *Log) lead() int64 { return l.ahead.Load() + l.reserved.Load() }
 
+// spared is the prepared space that an append leaves alone. Appends could otherwise use the reserve before preallocation has failed.
+func (l *Log) spared(relocation bool) int64 {
+	if relocation {
+		return 0
+	}
+	return min(l.secured.Load(), l.reserved.Load())
+}
+
 // guardReserve refuses an append that could use up the reserve.
 func (l *Log) guardReserve() error {
 	if l.scarce.Load() == nil || l.reserved.Load() == 0 {

@@ -20,7 +20,7 @@ func TestOnlyRelocationsUseTheReserve(t *testing.T) {
 		fsys.SetCapacity(fsys.Used())
 		var q commitlog.QueueCounter
 		fill := func(relocation bool) int64 {
-			for from := l.Appended().Load(); ; synctest.Wait() {
+			for from := l.Appended().Load(); ; { // it may outrun the preallocation
 				m := msg("T", make([]byte, 1<<10))
 				m.Relocation = relocation
 				if _, err := l.Append(&m, nil, &q); err != nil {
