@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 
-	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/protocol"
 )
@@ -25,10 +24,8 @@ func (v *View) Mirrors(ctx context.Context, _ *None) (all Page[Mirror], _ error)
 	if err != nil {
 		return all, err
 	}
+	all.noteDenied(t.Groups)
 	for _, g := range t.Groups {
-		if len(g.Members) > 0 && admin.Is(g.Members[0].Err, protocol.NoPermission) {
-			all.ok(g.Name, g.Members[0].Err)
-		}
 		master := currentMaster(g)
 		if master == nil {
 			continue

@@ -62,6 +62,15 @@ func (p *Partial) ok(source string, err error) bool {
 	return false
 }
 
+// noteDenied records the replica groups that the user may not inspect.
+func (p *Partial) noteDenied(groups []*admin.ReplicaGroup) {
+	for _, g := range groups {
+		if len(g.Members) > 0 && admin.Is(g.Members[0].Err, protocol.NoPermission) {
+			p.ok(g.Name, g.Members[0].Err)
+		}
+	}
+}
+
 // note keeps one notice per kind and source. It never writes to an array that a cached copy of p shares.
 func (p *Partial) note(kind, source, message string) {
 	if !slices.ContainsFunc(p.Notices, func(n Notice) bool { return n.Kind == kind && n.Source == source }) {

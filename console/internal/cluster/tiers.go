@@ -1,11 +1,6 @@
 package cluster
 
-import (
-	"context"
-
-	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/protocol"
-)
+import "context"
 
 // Tier is the backup and archive of one replica group.
 type Tier struct {
@@ -27,11 +22,7 @@ func (v *View) Tiers(ctx context.Context, _ *None) (Page[Tier], error) {
 		if err != nil {
 			return all, err
 		}
-		for _, g := range t.Groups {
-			if len(g.Members) > 0 && admin.Is(g.Members[0].Err, protocol.NoPermission) {
-				all.ok(g.Name, g.Members[0].Err)
-			}
-		}
+		all.noteDenied(t.Groups)
 		for _, g := range v.admin.Tiers(ctx, t.Groups) {
 			all.Items = append(all.Items, Tier{
 				Broker: g.BrokerName, State: string(g.State), URL: g.URL, Backup: g.BackupIntervalMillis > 0, BackupTime: g.BackupTime,
