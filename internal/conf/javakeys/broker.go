@@ -146,7 +146,7 @@ var brokerGroups = []group{
 		checkCommitLogOffsetOnRecover commitLogRecoverMaxNum`},
 	{"compaction topics are not implemented", `enableCompaction compactionMappedFileSize compactionCqMappedFileSize compactionScheduleInternal
 		compactionThreadNum maxOffsetMapSize`},
-	{"batch consume queues are not implemented", `mapperFileSizeBatchConsumeQueue searchBcqByCacheEnable maxChecksumRange
+	{"BatchCQ topics are stored in ordinary ConsumeQueues, without these options", `mapperFileSizeBatchConsumeQueue searchBcqByCacheEnable maxChecksumRange
 		sampleSteps pullBatchMaxMessageCount travelCqFileNumWhenGetMessage`},
 	{"only maxConsumeQueueScan limits the sample for a lag estimate", `sampleCountThreshold`},
 	{"logical disk quotas are not implemented; the disk ratios apply to each disk", `replicasPerDiskPartition logicalDiskSpaceCleanForciblyThreshold`},
@@ -154,7 +154,8 @@ var brokerGroups = []group{
 		scheduleAsyncDeliverMaxResendNum2Blocked`},
 	{"registrations are not compressed; one that exceeds the frame limit is sent in parts", `compressedRegister`},
 	{"BrokerContainer is not implemented", `cleanOfflineBrokerInterval isInBrokerContainer isBrokerContainer inBrokerContainer`},
-	{"proxies and remote brokers are not implemented", `forwardTimeout enableNetWorkFlowControl`},
+	{"a forwarded static topic request has a fixed timeout of 2.5 s", `forwardTimeout`},
+	{"the unsent responses of a connection are always limited", `enableNetWorkFlowControl`},
 	{logOnly, `isolateLogEnable printChannelGroups printChannelGroupsMinNum recordGetMessageResult`},
 	{"Java store plug-ins cannot be loaded", `messageStorePlugIn`},
 	{"tieredStoreUrl selects the back end and its location", `tieredBackendServiceProvider tieredStoreFilePath objectStoreBucket`},
