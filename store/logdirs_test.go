@@ -239,6 +239,23 @@ func TestPowerLossWithSeveralDirectories(t *testing.T) {
 	}
 }
 
+func TestRetentionIsNoMissingDiskWithoutCheckpoint(t *testing.T) {
+	fsys := crashable(t)
+	cfg := config(fsys)
+	cfg.CommitLogDir, cfg.Retention.DeleteInterval = "/a,/b,/c", 0
+	fsys.SetNow(cfg.Now().AddDate(-1, 0, 0))
+	extend(t, cfg, 0, 80)
+	s := open(t, cfg)
+	require.NoError(t, s.DeleteExpired())
+	begin := s.Begin()
+	require.Positive(t, begin)
+	require.NoError(t, s.Close())
+	require.NoError(t, fsys.Remove(cfg.RootDir+"/checkpoint"))
+	s = open(t, cfg)
+	require.Equal(t, begin, s.Begin())
+	require.NoError(t, s.Close())
+}
+
 func verifiedIn(t *testing.T, cfg store.Config) (store.Verified, store.Inspection) {
 	t.Helper()
 	files, err := store.OpenFiles(vfs.ReadOnly(), cfg.RootDir, cfg.CommitLogDir)

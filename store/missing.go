@@ -40,10 +40,14 @@ func (r *recovery) findLog() (err error) {
 	if err != nil {
 		return err
 	}
-	if source == checkpoint.Ours {
-		return r.checkAgainstCheckpoint(saved)
+	recorded, err := vfs.ReadFile(s.fsys, s.cfg.path(logBeginName))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
-	return r.checkAgainstQueues()
+	if source == checkpoint.Ours {
+		return r.checkAgainstCheckpoint(saved, string(recorded), err == nil)
+	}
+	return r.checkAgainstQueues(string(recorded))
 }
 
 // missingError is the refusal of a store that lacks CommitLog files.
@@ -100,19 +104,15 @@ func (f *Files) missingFiles() (*FileDamage, error) {
 // dropQueues is the way to start without the end of the log.
 const dropQueues = "move consumequeue, index and checkpoint out of storePathRootDir to start without their messages"
 
-func (r *recovery) checkAgainstCheckpoint(saved checkpoint.Checkpoint) error {
+// checkAgainstCheckpoint takes the content of the file logBeginName, and whether that file exists.
+func (r *recovery) checkAgainstCheckpoint(saved checkpoint.Checkpoint, recorded string, spread bool) error {
 	s := r.s
 	name := s.cfg.path(logBeginName)
-	content, err := vfs.ReadFile(s.fsys, name)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	spread := err == nil
 	// In a single directory, files missing at the end are damage and no wrong path: recovery records a refusal.
 	if saved.Dispatched > r.files && (spread || s.dirs.listed || len(r.list) == 0) {
 		return r.endsBefore(saved)
 	}
-	begin, ok := segment.ParseName(string(content))
+	begin, ok := segment.ParseName(recorded)
 	if spread && !ok {
 		s.logger.Warn("file is corrupt; cannot check whether the oldest CommitLog files are missing", slog.String("file", name))
 	}
@@ -122,7 +122,8 @@ func (r *recovery) checkAgainstCheckpoint(saved checkpoint.Checkpoint) error {
 	return nil
 }
 
-func (r *recovery) checkAgainstQueues() error {
+// checkAgainstQueues takes the content of the file logBeginName, which is outdated if RocketMQ has deleted files since.
+func (r *recovery) checkAgainstQueues(recorded string) error {
 	s := r.s
 	if r.aborted && !s.dirs.listed && len(r.list) > 0 {
 		return nil // after a power loss the queues may be ahead of the log
@@ -134,7 +135,7 @@ func (r *recovery) checkAgainstQueues() error {
 	if newest >= r.files {
 		return r.missing(r.files, fmt.Sprintf("a ConsumeQueue refers to offset %d, but the files end at %d", newest, r.files), dropQueues)
 	}
-	if oldest >= r.begin {
+	if begin, ok := segment.ParseName(recorded); oldest >= r.begin || ok && begin >= r.begin {
 		return nil
 	}
 	// Retention leaves such entries too. Suspect a directory only if it is absent, or if it is empty and the log is too
