@@ -39,10 +39,10 @@ func (s *Server) registerBroker(_ context.Context, c remoting.Call[protocol.Regi
 		r.Timeout = time.Duration(min(*h.HeartbeatTimeoutMillis, time.Hour.Milliseconds())) * time.Millisecond
 	}
 	s.mu.Lock()
+	repeated := s.registeredAs(&r)
 	out, err := s.table.Register(time.Now(), r)
-	if err == nil && out.New {
-		close(s.arrived)
-		s.arrived = make(chan struct{})
+	if err == nil && !out.Stale && !repeated {
+		s.brokersChanged()
 	}
 	s.mu.Unlock()
 	who := s.logger.With("cluster", clip(r.Cluster), "broker", clip(r.Name), "broker_id", r.ID, "addr", clip(r.Addr))
@@ -87,10 +87,9 @@ func (s *Server) orderTopics(r *route.Registration) ([]byte, error) {
 }
 
 func (s *Server) unregisterBroker(_ context.Context, c remoting.Call[protocol.UnRegisterBrokerRequest]) (*remoting.Reply, error) {
-	s.mu.Lock()
-	removed := s.table.Unregister(c.Header.ClusterName, c.Header.BrokerName, c.Header.BrokerAddr, c.Conn.ID())
-	s.mu.Unlock()
-	s.report(removed, "unregistered")
+	s.remove("unregistered", func(t *route.Table) route.Removed {
+		return t.Unregister(c.Header.ClusterName, c.Header.BrokerName, c.Header.BrokerAddr, c.Conn.ID())
+	})
 	return &remoting.Reply{}, nil
 }
 

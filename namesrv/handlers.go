@@ -136,9 +136,10 @@ func keepZone(data *protocol.TopicRouteData, zone string) {
 	data.QueueDatas = slices.DeleteFunc(data.QueueDatas, func(q protocol.QueueData) bool { return !kept[q.BrokerName] })
 }
 
-func (s *Server) getClusterInfo(_ context.Context, c remoting.Call[protocol.GetBrokerClusterInfoRequest]) (*remoting.Reply, error) {
+func (s *Server) getClusterInfo(ctx context.Context, c remoting.Call[protocol.GetBrokerClusterInfoRequest]) (*remoting.Reply, error) {
 	s.noteAnnouncement(c.Conn, c.Command)
 	if _, wanted := c.Command.Ext.Lookup(protocol.FieldMasterEpochs); wanted {
+		s.awaitChange(ctx, c)
 		return s.clusterInfoWithEpochs()
 	}
 	s.mu.RLock()

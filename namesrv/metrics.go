@@ -2,6 +2,7 @@ package namesrv
 
 import (
 	"errors"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,7 +26,7 @@ type figures struct {
 // call is what requests have in common that are counted together.
 type call struct {
 	request, response int32
-	oneway            bool
+	oneway, waited    bool
 }
 
 func newFigures() *figures {
@@ -36,7 +37,7 @@ func newFigures() *figures {
 
 // answered counts a request.
 func (f *figures) answered(a remoting.Answer) {
-	k := call{a.Request, a.Response, a.Oneway}
+	k := call{a.Request, a.Response, a.Oneway, a.Waited}
 	if !protocol.RequestCode(k.request).Known() {
 		k.request = -1 // strangers must not make series
 	}
@@ -49,7 +50,8 @@ func (f *figures) answered(a remoting.Answer) {
 		if k.oneway {
 			result = "oneway"
 		}
-		o, _ = f.known.LoadOrStore(k, f.calls.WithLabelValues("remoting", request, strings.ToLower(protocol.ResponseCode(k.response).String()), "false", result))
+		response := strings.ToLower(protocol.ResponseCode(k.response).String())
+		o, _ = f.known.LoadOrStore(k, f.calls.WithLabelValues("remoting", request, response, strconv.FormatBool(k.waited), result))
 	}
 	if o, ok := o.(prometheus.Observer); ok {
 		o.Observe(float64(a.Took.Microseconds()) / 1000)

@@ -44,7 +44,8 @@ type Server struct {
 
 	mu      sync.RWMutex
 	table   *route.Table
-	arrived chan struct{} // closed and replaced when a broker is new
+	changes int64         // of the registered brokers, their ids and their epochs
+	changed chan struct{} // closed and replaced at each of those changes
 }
 
 // New reads the key-value settings and starts nothing.
@@ -70,7 +71,7 @@ func New(cfg Config, logger *slog.Logger) (*Server, error) {
 	s := &Server{
 		settings: newSettings(cfg), kv: kv, announced: newAnnouncements(), fs: cfg.FS, logger: logger,
 		notices: make(chan route.Notice, cfg.NoticesQueueMax), rescan: make(chan struct{}, 1), figures: newFigures(), gate: &gate,
-		table: route.New(tableConfig(cfg, cfg.Reloadable)), arrived: make(chan struct{}),
+		table: route.New(tableConfig(cfg, cfg.Reloadable)), changed: make(chan struct{}),
 	}
 	if s.router, err = remoting.NewRouter(s.Routes()); err != nil {
 		return nil, fmt.Errorf("namesrv routes: %w", err)
@@ -112,13 +113,13 @@ func (s *Server) WaitRegistered(ctx context.Context, brokerName string) error {
 		for _, m := range s.table.Members() {
 			found = found || m.Name == brokerName
 		}
-		arrived := s.arrived
+		changed := s.changed
 		s.mu.RUnlock()
 		if found {
 			return nil
 		}
 		select {
-		case <-arrived:
+		case <-changed:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -135,23 +136,24 @@ func (s *Server) expire(ctx context.Context) error {
 			continue // with the new interval
 		case <-time.After(s.settings.live.Load().ScanInterval):
 		}
-		s.mu.Lock()
-		removed := s.table.Expire(time.Now())
-		s.mu.Unlock()
-		s.report(removed, "heartbeat timeout")
+		s.remove("heartbeat timeout", func(t *route.Table) route.Removed { return t.Expire(time.Now()) })
 	}
 }
 
 // closed removes the brokers of a connection. The connection's goroutine calls it after it has served its last request in
 // order, so no registration of that connection can follow.
 func (s *Server) closed(c *remoting.Conn) {
-	s.mu.Lock()
-	removed := s.table.Closed(c.ID())
-	s.mu.Unlock()
-	s.report(removed, "connection closed")
+	s.remove("connection closed", func(t *route.Table) route.Removed { return t.Closed(c.ID()) })
 }
 
-func (s *Server) report(removed route.Removed, reason string) {
+// remove applies a removal of brokers to the table, and reports it.
+func (s *Server) remove(reason string, apply func(*route.Table) route.Removed) {
+	s.mu.Lock()
+	removed := apply(s.table)
+	if len(removed.Members) > 0 {
+		s.brokersChanged()
+	}
+	s.mu.Unlock()
 	for _, m := range removed.Members {
 		s.logger.Info("broker removed", "cluster", m.Cluster, "broker", m.Name, "broker_id", m.ID, "addr", m.Addr, "reason", reason)
 	}

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -117,17 +118,44 @@ type fakeNameServer struct {
 	mu      sync.Mutex
 	masters map[string]string
 	epochs  map[string]int64
+
+	holds bool // polls that have the current version
+	held  []*remoting.Exchange
+	polls int
 }
 
 func (ns *fakeNameServer) set(addr string, epoch int64) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	ns.masters["a"], ns.epochs["a"] = addr, epoch
+	for _, x := range ns.held {
+		ns.respond(x, "")
+	}
+	ns.held = nil
+}
+
+func (ns *fakeNameServer) version() string {
+	if !ns.holds {
+		return ""
+	}
+	return fmt.Sprint(ns.masters, ns.epochs)
 }
 
 func (ns *fakeNameServer) handle(x *remoting.Exchange) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
+	topic := x.Command.Ext.Get("topic")
+	if topic == "" {
+		ns.polls++
+	}
+	if ns.holds && x.Command.Ext.Get(protocol.FieldBrokersVersion) == ns.version() {
+		ns.held = append(ns.held, x)
+		return
+	}
+	ns.respond(x, topic)
+}
+
+func (ns *fakeNameServer) respond(x *remoting.Exchange, topic string) {
 	groups := map[string]protocol.BrokerData{}
 	for name, addr := range ns.masters {
 		groups[name] = protocol.BrokerData{BrokerName: name, BrokerAddrs: map[int64]string{0: addr}}
@@ -135,9 +163,10 @@ func (ns *fakeNameServer) handle(x *remoting.Exchange) {
 			groups[name] = protocol.BrokerData{BrokerName: name, BrokerAddrs: map[int64]string{2: a2}}
 		}
 	}
-	switch x.Command.Ext.Get("topic") {
+	switch topic {
 	case "":
-		x.Respond(&remoting.Reply{Body: []byte(text(protocol.ClusterInfo{BrokerAddrTable: groups})), Ext: fields(protocol.FieldMasterEpochs, text(ns.epochs))})
+		ext := fields(protocol.FieldMasterEpochs, text(ns.epochs), protocol.FieldBrokersVersion, ns.version())
+		x.Respond(&remoting.Reply{Body: []byte(text(protocol.ClusterInfo{BrokerAddrTable: groups})), Ext: ext})
 	case "Both":
 		x.Respond(&remoting.Reply{Body: []byte(text(protocol.TopicRouteData{BrokerDatas: []protocol.BrokerData{groups["a"], groups["b"]}}))})
 	case "OnlyB":

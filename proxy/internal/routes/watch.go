@@ -46,9 +46,11 @@ type Group struct {
 	Changed time.Time
 }
 
-// Watcher polls every NameServer independently, so that a stalled one delays nothing. Safe for concurrent use.
+// Watcher polls every NameServer independently, so that a stalled one delays nothing. A NameServer that supports it holds each
+// poll until its brokers change. Safe for concurrent use.
 type Watcher struct {
-	// Idle, if set before Run, reports that no client is connected. Known groups are then polled every idleInterval only.
+	// Idle, if set before Run, reports that no client is connected. A NameServer without long polls is then polled every
+	// idleInterval only, once it has listed a group.
 	Idle func() bool
 	// Self, if set before Run, is announced to the NameServers.
 	Self *Self
@@ -76,6 +78,7 @@ type view struct {
 	failing   bool
 	body      []byte
 	epochs    string
+	version   string // protocol.FieldBrokersVersion; "" if the NameServer has no long polls
 	groups    map[string]listing
 }
 
@@ -114,7 +117,7 @@ func (w *Watcher) watch(ctx context.Context, v *view, changed func()) {
 	w.views[v.addr] = v
 	w.mu.Unlock()
 	every(ctx, w.interval, func() {
-		if w.Idle != nil && w.Idle() && len(v.groups) > 0 && time.Since(v.heard) < idleInterval {
+		if v.version == "" && w.Idle != nil && w.Idle() && len(v.groups) > 0 && time.Since(v.heard) < idleInterval {
 			return
 		}
 		if err := w.poll(ctx, v); ctx.Err() == nil && w.record(v, err) {
@@ -163,6 +166,9 @@ func (w *Watcher) poll(ctx context.Context, v *view) error {
 	defer cancel()
 	cmd := protocol.NewRequest(&protocol.GetBrokerClusterInfoRequest{}, nil)
 	cmd.Ext = cmd.Ext.Add(protocol.FieldMasterEpochs, "true")
+	if v.version != "" && !v.failing { // recovery from a failure is noted at once
+		cmd.Ext = cmd.Ext.Add(protocol.FieldBrokersVersion, v.version)
+	}
 	resp, err := w.sendPoll(ctx, v, cmd)
 	if err != nil {
 		return err
@@ -170,6 +176,7 @@ func (w *Watcher) poll(ctx context.Context, v *view) error {
 	if resp.Code != int32(protocol.Success) {
 		return protocol.Errorf(protocol.ResponseCode(resp.Code), "%s", resp.Remark)
 	}
+	v.version = resp.Ext.Get(protocol.FieldBrokersVersion)
 	epochs := resp.Ext.Get(protocol.FieldMasterEpochs)
 	if v.groups != nil && bytes.Equal(resp.Body, v.body) && epochs == v.epochs {
 		return nil
