@@ -24,6 +24,7 @@ func FuzzRecord(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := message.DecodeRecord(b, true)
+		require.Equal(t, err == nil && int(r.Size) == len(b), message.IsRecordAt(b, r.PhysicalOffset, string(r.Topic), r.QueueID, r.QueueOffset))
 		if err != nil {
 			return
 		}

@@ -192,7 +192,7 @@ func IsRecordMagic(magic uint32) bool { return magic == MagicV1 || magic == Magi
 
 // DecodeRecord decodes the first record of b. Every length is checked against b; it never panics. With checkCRC the body
 // checksum is verified. The result aliases b. A filler gives ErrBlank, and Record.Size then holds the filler's size.
-func DecodeRecord(b []byte, checkCRC bool) (Record, error) {
+func DecodeRecord(b []byte, checkCRC bool) (r Record, err error) {
 	size, magic := RecordHead(b)
 	switch {
 	case len(b) < BlankSize:
@@ -206,36 +206,91 @@ func DecodeRecord(b []byte, checkCRC bool) (Record, error) {
 	case int(size) > len(b):
 		return Record{Size: size}, ErrIncomplete
 	}
-	r := Record{
-		Size:           size,
-		BodyCRC:        binary.BigEndian.Uint32(b[atBodyCRC:]),
-		QueueID:        int32(binary.BigEndian.Uint32(b[atQueueID:])),
-		Flag:           int32(binary.BigEndian.Uint32(b[atFlag:])),
-		QueueOffset:    int64(binary.BigEndian.Uint64(b[atQueueOffset:])),
-		PhysicalOffset: int64(binary.BigEndian.Uint64(b[atPhysicalOffset:])),
-		SysFlag:        SysFlag(binary.BigEndian.Uint32(b[atSysFlag:])),
-		BornTimestamp:  int64(binary.BigEndian.Uint64(b[atBornTimestamp:])),
+	b, r.Size = b[:size:size], size
+	at, ok := layoutOf(b)
+	if !ok {
+		return r, ErrMalformed
 	}
-	c := cursor{rest: b[atBornHost:size:size]}
-	r.BornHost = c.host(r.SysFlag&FlagBornHostV6 != 0)
-	r.StoreTimestamp = int64(c.u64())
-	r.StoreHost = c.host(r.SysFlag&FlagStoreHostV6 != 0)
-	r.ReconsumeTimes = int32(c.u32())
-	r.PreparedTransactionOffset = int64(c.u64())
-	r.Body = c.take(int(int32(c.u32())))
-	if magic == MagicV2 {
-		r.Topic = c.take(int(int16(c.u16())))
-	} else {
-		r.Topic = c.take(int(int8(c.u8())))
-	}
-	r.Properties = c.take(int(int16(c.u16())))
-	if c.bad || len(c.rest) != 0 {
-		return Record{Size: size}, ErrMalformed
-	}
-	if checkCRC && len(r.Body) > 0 && BodyChecksum(r.Body) != r.BodyCRC {
+	r.BodyCRC = binary.BigEndian.Uint32(b[atBodyCRC:])
+	r.QueueID = int32(binary.BigEndian.Uint32(b[atQueueID:]))
+	r.Flag = int32(binary.BigEndian.Uint32(b[atFlag:]))
+	r.QueueOffset = int64(binary.BigEndian.Uint64(b[atQueueOffset:]))
+	r.PhysicalOffset = int64(binary.BigEndian.Uint64(b[atPhysicalOffset:]))
+	r.SysFlag = SysFlag(binary.BigEndian.Uint32(b[atSysFlag:]))
+	r.BornTimestamp = int64(binary.BigEndian.Uint64(b[atBornTimestamp:]))
+	storeTime := atBornHost + hostSize(r.SysFlag&FlagBornHostV6)
+	r.BornHost = decodeHost(b[atBornHost:storeTime])
+	r.StoreTimestamp = int64(binary.BigEndian.Uint64(b[storeTime:]))
+	r.StoreHost = decodeHost(b[storeTime+8 : at.body-bodyPrefixSize])
+	r.ReconsumeTimes = int32(binary.BigEndian.Uint32(b[at.body-bodyPrefixSize:]))
+	r.PreparedTransactionOffset = int64(binary.BigEndian.Uint64(b[at.body-bodyPrefixSize+4:]))
+	r.Body, r.Topic, r.Properties = b[at.body:at.bodyEnd:at.bodyEnd], b[at.topic:at.topicEnd:at.topicEnd], b[at.topicEnd+2:]
+	if checkCRC && !bodyIntact(r.Body, r.BodyCRC) {
 		return r, ErrChecksum
 	}
 	return r, nil
+}
+
+// IsRecordAt reports whether b is exactly one record with an intact body, and has these positions. It is faster than
+// DecodeRecord, which says what is wrong.
+func IsRecordAt(b []byte, physicalOffset int64, topic string, queueID int32, queueOffset int64) bool {
+	if size, magic := RecordHead(b); int(size) != len(b) || size < RecordSizeMin || !IsRecordMagic(magic) {
+		return false
+	}
+	at, ok := layoutOf(b)
+	return ok && RecordOffset(b) == physicalOffset && string(b[at.topic:at.topicEnd]) == topic &&
+		int32(binary.BigEndian.Uint32(b[atQueueID:])) == queueID && int64(binary.BigEndian.Uint64(b[atQueueOffset:])) == queueOffset &&
+		bodyIntact(b[at.body:at.bodyEnd], binary.BigEndian.Uint32(b[atBodyCRC:]))
+}
+
+func bodyIntact(body []byte, crc uint32) bool { return len(body) == 0 || BodyChecksum(body) == crc }
+
+// layout has the positions of a record's fields of variable length. The properties follow the topic and their own length.
+type layout struct{ body, bodyEnd, topic, topicEnd int }
+
+// bodyPrefixSize covers the fields between the store host and the body: reconsume times, prepared offset and body length.
+const bodyPrefixSize = 4 + 8 + 4
+
+// layoutOf takes a record of at least RecordSizeMin bytes, and reports whether its lengths add up to len(b).
+func layoutOf(b []byte) (at layout, ok bool) {
+	flag := SysFlag(binary.BigEndian.Uint32(b[atSysFlag:]))
+	at.body = atBornHost + hostSize(flag&FlagBornHostV6) + 8 + hostSize(flag&FlagStoreHostV6) + bodyPrefixSize
+	if at.body > len(b) {
+		return at, false
+	}
+	const lengthsMin = 1 + 2 // of topic and properties
+	n := int(int32(binary.BigEndian.Uint32(b[at.body-4:])))
+	if n < 0 || n > len(b)-at.body-lengthsMin {
+		return at, false
+	}
+	at.bodyEnd = at.body + n
+	if binary.BigEndian.Uint32(b[atMagic:]) == MagicV2 {
+		at.topic, n = at.bodyEnd+2, int(int16(binary.BigEndian.Uint16(b[at.bodyEnd:])))
+	} else {
+		at.topic, n = at.bodyEnd+1, int(int8(b[at.bodyEnd]))
+	}
+	if n < 0 || n > len(b)-at.topic-2 {
+		return at, false
+	}
+	at.topicEnd = at.topic + n
+	return at, int(int16(binary.BigEndian.Uint16(b[at.topicEnd:]))) == len(b)-at.topicEnd-2
+}
+
+// hostSize is the size of an address and its port, given the host's IPv6 bit.
+func hostSize(v6 SysFlag) int {
+	if v6 != 0 {
+		return 16 + 4
+	}
+	return 4 + 4
+}
+
+// decodeHost reads an address and its port. RocketMQ writes the port as i32; the upper half is always zero.
+func decodeHost(b []byte) netip.AddrPort {
+	port := binary.BigEndian.Uint16(b[len(b)-2:])
+	if len(b) > hostSize(0) {
+		return netip.AddrPortFrom(netip.AddrFrom16([16]byte(b)), port)
+	}
+	return netip.AddrPortFrom(netip.AddrFrom4([4]byte(b)), port)
 }
 
 // Message returns the message that encodes to r again, given r's positions and store time. It aliases r's bytes.
@@ -263,13 +318,6 @@ func (c *cursor) take(n int) []byte {
 	return b
 }
 
-func (c *cursor) u8() byte {
-	if b := c.take(1); b != nil {
-		return b[0]
-	}
-	return 0
-}
-
 func (c *cursor) u16() uint16 {
 	if b := c.take(2); b != nil {
 		return binary.BigEndian.Uint16(b)
@@ -282,28 +330,4 @@ func (c *cursor) u32() uint32 {
 		return binary.BigEndian.Uint32(b)
 	}
 	return 0
-}
-
-func (c *cursor) u64() uint64 {
-	if b := c.take(8); b != nil {
-		return binary.BigEndian.Uint64(b)
-	}
-	return 0
-}
-
-// host reads an address and its port. RocketMQ writes the port as i32; the upper half is always zero.
-func (c *cursor) host(v6 bool) netip.AddrPort {
-	n := 4
-	if v6 {
-		n = 16
-	}
-	raw := c.take(n)
-	port := uint16(c.u32())
-	if c.bad {
-		return netip.AddrPort{}
-	}
-	if v6 {
-		return netip.AddrPortFrom(netip.AddrFrom16([16]byte(raw)), port)
-	}
-	return netip.AddrPortFrom(netip.AddrFrom4([4]byte(raw)), port)
 }

@@ -139,6 +139,27 @@ func TestRecordShapesRoundTrip(t *testing.T) {
 	}
 }
 
+func TestIsRecordAtAgreesWithDecodeRecordOnEveryChangedByte(t *testing.T) {
+	wide := goldenMessage()
+	wide.Topic, wide.BornHost = strings.Repeat("t", 128), netip.MustParseAddrPort("[2001:db8::1]:1")
+	for _, m := range []message.Message{goldenMessage(), wide, {Topic: "t"}} {
+		b := message.AppendRecord(nil, &m, 5, 6, 7)
+		require.True(t, message.IsRecordAt(b, 5, m.Topic, m.QueueID, 6))
+		require.False(t, message.IsRecordAt(append(b, 0), 5, m.Topic, m.QueueID, 6))
+		for at := range b {
+			require.False(t, message.IsRecordAt(b[:at], 5, m.Topic, m.QueueID, 6))
+			for range 256 { // ends at the original value
+				b[at]++
+				r, err := message.DecodeRecord(b, true)
+				want := err == nil && int(r.Size) == len(b) && r.PhysicalOffset == 5 && string(r.Topic) == m.Topic && r.QueueID == m.QueueID && r.QueueOffset == 6
+				if message.IsRecordAt(b, 5, m.Topic, m.QueueID, 6) != want {
+					t.Fatalf("byte %d = %#x: want %v", at, b[at], want)
+				}
+			}
+		}
+	}
+}
+
 func TestRecordSizeRefusesWhatTheFormatCannotHold(t *testing.T) {
 	_, err := message.RecordSize(&message.Message{})
 	require.ErrorIs(t, err, message.ErrTopicIllegal)

@@ -216,9 +216,10 @@ func (s *Store) memory() int64 {
 func (s *Store) choose(offset int64, maxCount, maxBytes int, f Filter, end int64, into *GetResult, g *getter) (lastPhysical, next int64) {
 	g.picks = g.picks[:0]
 	next, bytes := into.NextBegin, into.Bytes
+	limits, memoryBegin := s.reading.Load(), end-s.memory()
 	for i := int(next - offset); i < g.units.Len(); i++ {
 		u := g.units.At(i)
-		if count := into.Count + len(g.picks); count > 0 && s.full(count, bytes, int(u.Size), maxCount, maxBytes, end-u.PhysicalOffset <= s.memory()) {
+		if count := into.Count + len(g.picks); count > 0 && limits.full(count, bytes, int(u.Size), maxCount, maxBytes, u.PhysicalOffset >= memoryBegin) {
 			break
 		}
 		if bytes >= maxBytes || !u.Valid() { // the next Get reports an invalid entry
@@ -239,8 +240,7 @@ func (s *Store) choose(offset int64, maxCount, maxBytes int, f Filter, end int64
 }
 
 // full is DefaultMessageStore.isTheBatchFull: count records of bytes are taken, one of size more is asked for.
-func (s *Store) full(count, bytes, size, maxCount, maxBytes int, inMemory bool) bool {
-	r := s.reading.Load()
+func (r *ReadConfig) full(count, bytes, size, maxCount, maxBytes int, inMemory bool) bool {
 	bytesMax, countMax := r.DiskBytesMax, r.DiskCountMax
 	if inMemory {
 		bytesMax, countMax = r.MemoryBytesMax, r.MemoryCountMax
@@ -287,17 +287,19 @@ func (s *Store) collect(f Filter, into *GetResult, g *getter) (removing bool, er
 			return removing, into.stop(view, used, p, err)
 		}
 		// With a filter, what does not match is taken out again.
-		from := used
+		from, inMemory := used, s.log.InMemory(p.offset) // if the first record still is, so were all
 		for _, p := range g.picks[i : i+n] {
 			record := view.Bytes[from : from+int(p.size)]
 			from += int(p.size)
-			if err := s.intact(record, p, g); err != nil {
+			if err := s.intact(record, p, g, inMemory); err != nil {
 				return removing, into.stop(view, used, p, err)
 			}
 			if f != nil && !f.MatchRecord(record) {
 				continue
 			}
-			used += copy(view.Bytes[used:], record)
+			if used += len(record); used < from {
+				copy(view.Bytes[used-len(record):], record)
+			}
 			into.Count++
 		}
 		i += n
@@ -320,11 +322,16 @@ func viewSize(picks []pick) (size int) {
 // intact checks that a record is what its queue entry says. What comes from a file is checked to the last byte of its body:
 // clients do not look, and a wrong size would make them misread all that follows. No checksum covers its place in the queue,
 // which clients commit as their progress; light queues (%LMQ%) alone point at records of others.
-func (s *Store) intact(record []byte, p pick, g *getter) error {
+func (s *Store) intact(record []byte, p pick, g *getter, inMemory bool) error {
 	size, magic := message.RecordHead(record)
-	if size == p.size && message.IsRecordMagic(magic) && s.log.InMemory(p.offset) {
+	if inMemory && size == p.size && message.IsRecordMagic(magic) || message.IsRecordAt(record, p.offset, g.topic, g.queue, p.next-1) {
 		return nil
 	}
+	return s.examine(record, p, g)
+}
+
+// examine accepts the record of a light queue, and otherwise says what is wrong.
+func (s *Store) examine(record []byte, p pick, g *getter) error {
 	r, err := message.DecodeRecord(record, true)
 	if err == nil && (r.Size != p.size || r.PhysicalOffset != p.offset) {
 		err = fmt.Errorf("record header has size %d and offset %d, but its ConsumeQueue entry has size %d", r.Size, r.PhysicalOffset, p.size)
@@ -369,7 +376,7 @@ func (s *Store) begins(p pick, g *getter) error {
 	if size, magic := message.RecordHead(head[:]); size == p.size && message.IsRecordMagic(magic) {
 		return nil
 	}
-	return s.intact(head[:], p, g)
+	return s.examine(head[:], p, g)
 }
 
 // stop ends a Get before p, which is damaged. What lies before it is good: the next Get says what is wrong.
@@ -400,11 +407,11 @@ func (s *Store) readRun(g *getter, i int, b []byte) (n int, err error) {
 	// In memory each record is copied out by itself; in files, neighbours come with one read.
 	inMemory := s.log.InMemory(first.offset)
 	whole := true // no bytes between them
-	file := first.offset / s.cfg.CommitLogFileSize
+	fileEnd := (first.offset/s.cfg.CommitLogFileSize + 1) * s.cfg.CommitLogFileSize
 	for ; last < len(g.picks); last++ {
 		p := g.picks[last]
 		reach := p.offset + int64(p.size)
-		if size+int(p.size) > len(b) || p.offset < end || p.offset/s.cfg.CommitLogFileSize != file {
+		if size+int(p.size) > len(b) || p.offset < end || p.offset >= fileEnd {
 			break
 		}
 		apart := !whole || p.offset != end // once there is a gap, all goes through the span
