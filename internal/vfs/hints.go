@@ -29,6 +29,18 @@ func StartWriteback(f File, at, n int64) {
 	}
 }
 
+// preloader is a File with a page cache.
+type preloader interface {
+	preload(at, n int64)
+}
+
+// Preload brings n bytes from at into the page cache. It is a hint, like StartWriteback.
+func Preload(f File, at, n int64) {
+	if p, ok := f.(preloader); ok {
+		p.preload(at, n)
+	}
+}
+
 // allocator is a File that can take space without writing to it.
 type allocator interface {
 	allocate(at, n int64) error

@@ -29,6 +29,16 @@ func (o osFile) startWriteback(at, n int64) {
 	})
 }
 
+// preload reads sequentially, because that readahead allocates large folios, unlike POSIX_FADV_WILLNEED.
+func (o osFile) preload(at, n int64) {
+	var scratch [64 << 10]byte
+	for end := at + n; at < end; at += int64(len(scratch)) {
+		if _, err := o.f.ReadAt(scratch[:min(end-at, int64(len(scratch)))], at); err != nil {
+			return // whoever needs these bytes gets the error too
+		}
+	}
+}
+
 func (o osFile) allocate(at, n int64) error {
 	for {
 		err := control(o.f, func(fd int) error { return unix.Fallocate(fd, 0, at, n) })

@@ -142,12 +142,14 @@ func (l *Log) flushAll() {
 
 // runPreparer keeps files ready ahead of the end: made, of full length, and filled with zeros.
 func (l *Log) runPreparer(ctx context.Context) {
+	var preloaded int64
 	for ctx.Err() == nil {
 		err := l.prepare(ctx)
 		switch {
 		case l.WriteFailed() != nil:
 			<-ctx.Done() // nothing will be appended any more
 		case err == nil:
+			preloaded = l.preload(preloaded)
 			// Looked at anew when falling asleep: a truncation may have moved it back after prepare was done.
 			due := func() int64 { return l.zeroed.Load() - l.lead() + l.cfg.step() }
 			l.prepareAt.Store(due())
@@ -165,6 +167,25 @@ func (l *Log) runPreparer(ctx context.Context) {
 			<-ctx.Done()
 		}
 	}
+}
+
+// preloadAhead is several steps, so that the writer does not overtake preload.
+const preloadAhead = 4 * segment.ZeroStep
+
+// preload caches the space just after the end of the log, beginning at from, and returns how far it got. That reads no disk.
+// The writer then allocates no pages, and where the kernel has large folios, consumers read faster. Zero filling has the same effect.
+func (l *Log) preload(from int64) int64 {
+	if l.zeroFill {
+		return from
+	}
+	end := l.appended.Load()
+	from = max(from, end)
+	to := min(end+preloadAhead, l.zeroed.Load())
+	for s := l.files.Find(from); s != nil && from < to; s = l.files.Find(from) {
+		s.Preload(from, min(to, s.End()))
+		from = s.End()
+	}
+	return to
 }
 
 // prepare fills with zeros up to ZeroAhead in front of the end, step by step.

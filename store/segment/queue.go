@@ -174,6 +174,15 @@ func (s *Segment) Reserve(from, to int64) error {
 	})
 }
 
+// Preload brings [from, to) into the page cache, if the file is open.
+func (s *Segment) Preload(from, to int64) {
+	s.inUse.RLock()
+	defer s.inUse.RUnlock()
+	if s.file != nil {
+		vfs.Preload(s.file, from-s.begin, to-from)
+	}
+}
+
 // NextData returns the first offset at or behind offset that may hold something else than zeros, End when there is none.
 func (s *Segment) NextData(offset int64) (int64, error) {
 	file, err := s.hold()
