@@ -228,6 +228,11 @@ func (b *outBatch) add(cmd *protocol.Command, r *Reply, owned bool) {
 		r, size = &Reply{Done: r.Done}, 0
 	}
 	switch {
+	case r.Body == nil && size <= outCopyBytesMax: // one piece takes a cheaper system call, and one TLS record
+		for _, p := range r.Parts {
+			b.buf = append(b.buf, p...)
+		}
+		size = 0
 	case r.Body == nil:
 		for _, p := range r.Parts {
 			b.parts = append(b.parts, outPart{len(b.buf), p})

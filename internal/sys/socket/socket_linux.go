@@ -26,7 +26,7 @@ func Raw(nc net.Conn) syscall.RawConn {
 func Read(fd uintptr, b []byte) (n int, again bool, err error) {
 	for {
 		n, err = read(int(fd), b)
-		if !errors.Is(err, syscall.EINTR) {
+		if err != syscall.EINTR { //nolint:errorlint // a bare errno, on every read
 			return outcome(n, err)
 		}
 	}
@@ -37,7 +37,7 @@ func outcome(n int, err error) (int, bool, error) {
 	if err == nil {
 		return n, false, nil
 	}
-	if errors.Is(err, syscall.EAGAIN) {
+	if err == syscall.EAGAIN { //nolint:errorlint // a bare errno, on every read
 		return 0, true, nil
 	}
 	return 0, false, err
