@@ -1,5 +1,5 @@
 // Package pull answers the requests that read messages and offsets: pull with its hold, view, query, and the offset
-// searches. A held pull is one goroutine that waits for its queue's watermark.
+// searches. A held pull waits for its queue's watermark: in its connection's poller, or in a goroutine of its own.
 package pull
 
 import (
@@ -141,6 +141,7 @@ type Handlers struct {
 	holds sync.WaitGroup
 	held  atomic.Int64
 
+	pollers sync.Map // *remoting.Conn → *poller
 	filters filter.Cache
 
 	releases atomic.Pointer[chan struct{}] // closed by Release

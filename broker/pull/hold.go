@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/quorate/quorate/store"
 )
@@ -17,7 +18,10 @@ func (o *op) hold() bool {
 	}
 	// What was read may have been stale by a hair; the watermark is looked at first, so no arrival is missed.
 	o.h.held.Add(1)
-	o.h.holds.Go(o.await)
+	o.poll.until = time.Now().Add(o.waitMax())
+	if !o.share() {
+		o.h.holds.Go(o.await)
+	}
 	return true
 }
 
@@ -36,7 +40,7 @@ func (o *op) park() bool {
 
 func (o *op) await() {
 	h := o.h
-	ctx, cancel := context.WithTimeout(o.x.Conn.Context(), o.waitMax())
+	ctx, cancel := context.WithDeadline(o.x.Conn.Context(), o.poll.until)
 	defer cancel()
 	if h.replica() {
 		defer o.untilReleased(ctx, cancel)()
@@ -45,7 +49,11 @@ func (o *op) await() {
 	if err == nil && o.quota.Throttled() && !o.longPoll() {
 		err = o.quota.Refuse()
 	}
-	h.held.Add(-1)
+	o.endHold(err)
+}
+
+func (o *op) endHold(err error) {
+	o.h.held.Add(-1)
 	o.x.Resume()
 	if err != nil {
 		o.fail(err)
@@ -73,6 +81,9 @@ func (o *op) untilReleased(ctx context.Context, cancel context.CancelFunc) (done
 // nothing is looked at twice.
 func (o *op) watch(ctx context.Context) error {
 	h, v := o.h, &o.view
+	if o.poll.failure != nil {
+		return o.again() // the queue was deleted
+	}
 	for {
 		arrived := h.deps.Queues.QueueArrived(o.topic.Name, v.QueueID)
 		if h.deps.Topics.Lookup(v.Topic) == nil {

@@ -64,7 +64,9 @@ type op struct {
 	result store.GetResult
 	quota  *quota.Receive // nil: no limit applies
 	place  place
+	poll   poll
 
+	batch   *remoting.Batch // nil: the response is written at once
 	reply   remoting.Reply
 	parts   [][]byte
 	ext     protocol.ExtFields
@@ -494,8 +496,11 @@ func (o *op) respond() {
 	o.reply.Code, o.reply.Remark, o.reply.Parts = code, statusNames[r.Status], o.parts
 	o.translate()
 	o.reply.Ext = o.header()
-	x := o.x
-	x.Respond(&o.reply) // calls written, now or later
+	if o.batch != nil { // both call written, now or later
+		o.batch.Respond(o.x, &o.reply)
+	} else {
+		o.x.Respond(&o.reply)
+	}
 }
 
 // fail answers an error; the header's four offsets are always there, since the Java client does not decode without.

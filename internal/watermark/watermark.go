@@ -22,18 +22,42 @@ type Watermark struct {
 	mu          sync.Mutex
 	closed      error
 	waiters     waiterHeap
+	woken       *waiter       // nil unless mu is held
 	subscribers []*subscriber // replaced, never changed in place, so that Advance may call out of the lock
 }
 
 type subscriber struct{ fn func(offset int64) }
 
-// waiter is one goroutine in Wait. Whoever takes it out of the heap to wake it sends on its channel, under mu; err
-// is set before.
+// waiter is one goroutine in Wait, or a Watch. Whoever takes it out of the heap sets err and calls Watermark.wake, under mu.
 type waiter struct {
 	offset int64
 	index  int // position in the heap, -1 once taken out
 	err    error
-	wake   chan struct{} // capacity 1
+	wake   chan struct{} // of Wait; capacity 1
+
+	watcher Watcher // of a Watch
+	next    *waiter // in Watermark.woken
+}
+
+// wake ends the wait of v. A Watcher is called by unlock.
+func (w *Watermark) wake(v *waiter) {
+	if v.watcher == nil {
+		v.wake <- struct{}{}
+		return
+	}
+	v.next, w.woken = w.woken, v
+}
+
+// unlock releases mu after wake.
+func (w *Watermark) unlock() {
+	next := w.woken
+	w.woken = nil
+	w.mu.Unlock()
+	for next != nil {
+		v := next
+		next = v.next // the Watcher may reuse v
+		v.watcher.Waited(v.err)
+	}
 }
 
 // newWaiter returns a waiter: the last one that was given back, or a new one. One is kept because a stage that follows
@@ -72,10 +96,10 @@ func (w *Watermark) Advance(offset int64) {
 	}
 	w.offset.Store(offset)
 	for len(w.waiters) > 0 && w.waiters[0].offset <= offset {
-		heap.Pop(&w.waiters).(*waiter).wake <- struct{}{}
+		w.wake(heap.Pop(&w.waiters).(*waiter))
 	}
 	subscribers := w.subscribers
-	w.mu.Unlock()
+	w.unlock()
 	for _, s := range subscribers {
 		s.fn(offset)
 	}
@@ -84,7 +108,7 @@ func (w *Watermark) Advance(offset int64) {
 // Close fails current and future waiters above the watermark with ErrClosed and cause. Later calls change nothing.
 func (w *Watermark) Close(cause error) {
 	w.mu.Lock()
-	defer w.mu.Unlock()
+	defer w.unlock()
 	if w.closed != nil {
 		return
 	}
@@ -94,7 +118,7 @@ func (w *Watermark) Close(cause error) {
 	}
 	for _, v := range w.waiters {
 		v.index, v.err = -1, w.closed
-		v.wake <- struct{}{}
+		w.wake(v)
 	}
 	w.waiters = nil
 }
@@ -185,7 +209,7 @@ func (h *waiterHeap) Pop() any {
 // they wait for is gone; it may come again with other content. Subscribers are not called. After Close it has no effect.
 func (w *Watermark) Rewind(offset int64, cause error) {
 	w.mu.Lock()
-	defer w.mu.Unlock()
+	defer w.unlock()
 	if offset >= w.offset.Load() || w.closed != nil {
 		return
 	}
@@ -193,6 +217,6 @@ func (w *Watermark) Rewind(offset int64, cause error) {
 	for len(w.waiters) > 0 {
 		v := heap.Pop(&w.waiters).(*waiter)
 		v.err = cause
-		v.wake <- struct{}{}
+		w.wake(v)
 	}
 }

@@ -1,0 +1,65 @@
+package pull_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/broker/internal/rig"
+	"github.com/quorate/quorate/protocol"
+)
+
+// A poller passes its long polls on after 500 ms. Events come before, at and after that moment.
+func TestLongPollsOfOneConnectionEndAlikeAtAnyAge(t *testing.T) {
+	const timeout = 2 * time.Second
+	for _, age := range []time.Duration{0, 499 * time.Millisecond, 500 * time.Millisecond, 501 * time.Millisecond} {
+		for _, event := range []string{"send", "delete"} {
+			t.Run(event+" after "+age.String(), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					r := start(t, rig.Options{})
+					fill(t, r, "a")
+					began := time.Now()
+					type result struct {
+						code   protocol.ResponseCode
+						bodies int
+						took   time.Duration
+					}
+					results := make(chan result)
+					polls := []*protocol.PullMessageRequest{
+						from(1), from(1, tagged("b")), from(1, tagged("other")), from(0, func(q *protocol.PullMessageRequest) { q.QueueID = 1 }),
+					}
+					const each = 25
+					for i := range each * len(polls) {
+						q := *polls[i%len(polls)]
+						q.SysFlag, q.SuspendTimeoutMillis = inRequest|suspend, timeout.Milliseconds()
+						go func() {
+							a := r.Invoke(t, &q, nil)
+							results <- result{protocol.ResponseCode(a.Code), len(bodies(t, a)), time.Since(began)}
+						}()
+					}
+					synctest.Wait()
+					require.EqualValues(t, each*len(polls), r.Pull.Held())
+					time.Sleep(age)
+					want := map[result]int{{protocol.TopicNotExist, 0, age}: each * len(polls)}
+					if event == "send" {
+						fill(t, r, "b")
+						want = map[result]int{
+							{protocol.Success, 1, age}: 2 * each, {protocol.PullRetryImmediately, 0, timeout}: each, {protocol.PullNotFound, 0, timeout}: each,
+						}
+					} else {
+						require.NoError(t, r.Topics.Delete("T", 0))
+						require.NoError(t, r.Store.DeleteTopic("T"))
+					}
+					got := map[result]int{}
+					for range each * len(polls) {
+						got[<-results]++
+					}
+					require.Equal(t, want, got)
+					require.Zero(t, r.Pull.Held())
+				})
+			})
+		}
+	}
+}
