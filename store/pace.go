@@ -2,10 +2,10 @@ package store
 
 import "time"
 
-// Above paceRecords records per paceWindow (10,000 a second), dispatch runs once per pacePause instead of after every write.
-// Waking the dispatcher, the indexer and consumers costs more than dispatching a few records.
+// Above paceRecords records per paceWindow (1,000 a second), dispatch runs once per pacePause instead of after every write.
+// Waking the dispatcher, the indexer and consumers costs more than dispatching a few records. RocketMQ always pauses that long.
 const (
-	paceRecords = 1000
+	paceRecords = 100
 	paceWindow  = 100 * time.Millisecond
 	pacePause   = time.Millisecond
 )
