@@ -29,6 +29,9 @@ type figure struct {
 var figures = []figure{
 	{"idle", "idle CPU with 100 connections (aim 0.2 % of a core)", idleCPU},
 	{"idle-pair", "idle broker and replica, 100 connections (least 1 % of a core, aim 0.2 %, no wake-up faster than 100 ms)", idleGroup},
+	{"idle-hosts", "idle generated cluster of three hosts with 100 topics", idleHosts},
+	{"mixed", "official Java clients, 2,000 messages a second and two consumer groups; one broker, async flush", mixedLoad},
+	{"cluster", "official Java clients and two consumer groups; three copies, sync flush, proxy, TLS and ACL", recommendedCluster},
 	{"memory", "anonymous memory, standalone, idle and under load (least 60 / 250 MB, aim 30 / 120)", memory},
 	{"memory-pair", "anonymous memory of a pair under load (least 250 MB, aim 120)", memoryGroup},
 	{"memory-per-object", "memory per idle connection, queue and consumer group (least 64 / 8 / 8 KB, aim 24 / 3 / 4)", memoryPer},

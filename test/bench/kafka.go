@@ -4,6 +4,7 @@ import (
 	"context"
 	_ "embed"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -30,6 +31,7 @@ type kafkaCluster struct {
 	dir   string
 	addrs []string
 	nodes []*process.Process
+	more  map[string]string // keys of every broker
 }
 
 // kafkaClassPath resolves the jars into the user's cache on first use.
@@ -88,7 +90,10 @@ func (k *kafkaCluster) start(ctx context.Context, classPath string, brokers int)
 		}
 		addr, data := process.Loopback(port), filepath.Join(k.dir, strconv.Itoa(id))
 		conf := data + ".properties"
-		if err := os.WriteFile(conf, []byte(javapeer.Properties(kafkaKeys(id, addr, process.Loopback(controller), data))), 0o600); err != nil {
+		keys := kafkaKeys(id, addr, process.Loopback(controller), data)
+		keys["offsets.topic.replication.factor"] = strconv.Itoa(brokers)
+		maps.Copy(keys, k.more)
+		if err := os.WriteFile(conf, []byte(javapeer.Properties(keys)), 0o600); err != nil {
 			return err
 		}
 		format := exec.CommandContext(ctx, "java", "-XX:TieredStopAtLevel=1", "-cp", classPath,
@@ -114,9 +119,9 @@ func (k *kafkaCluster) start(ctx context.Context, classPath string, brokers int)
 func kafkaKeys(id int, addr, controller, data string) map[string]string {
 	keys := map[string]string{
 		"node.id": strconv.Itoa(id), "process.roles": "broker", "log.dirs": data,
-		"listeners": "PLAINTEXT://" + addr, "advertised.listeners": "PLAINTEXT://" + addr,
+		"listeners": "BROKER://" + addr, "advertised.listeners": "BROKER://" + addr, "inter.broker.listener.name": "BROKER",
 		"controller.listener.names": "CONTROLLER", "controller.quorum.voters": "0@" + controller,
-		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+		"listener.security.protocol.map": "BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT",
 		// The kernel sizes the socket buffers, as it does for the other systems.
 		"socket.send.buffer.bytes": "-1", "socket.receive.buffer.bytes": "-1", "replica.socket.receive.buffer.bytes": "-1",
 		"socket.listen.backlog.size": "1024",

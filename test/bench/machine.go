@@ -12,18 +12,30 @@ import (
 
 // machineBusy reports whether other programs use more than a quarter of the processors.
 func machineBusy() (bool, error) {
-	var uptime, idle [2]float64
-	for i := range uptime {
-		time.Sleep(time.Duration(i) * time.Second / 2)
-		text, err := os.ReadFile("/proc/uptime")
-		if err == nil {
-			_, err = fmt.Sscan(string(text), &uptime[i], &idle[i])
-		}
-		if err != nil {
-			return false, fmt.Errorf("read idle time: %w", err)
-		}
+	idle, err := idleShare(func() error {
+		time.Sleep(time.Second / 2)
+		return nil
+	})
+	return idle < 0.75, err
+}
+
+// idleShare returns the share of all processors that was idle while f ran.
+func idleShare(f func() error) (float64, error) {
+	began, idleBefore, errBefore := uptime()
+	err := f()
+	ended, idleAfter, errAfter := uptime()
+	return (idleAfter - idleBefore) / (ended - began) / float64(runtime.NumCPU()), errors.Join(err, errBefore, errAfter)
+}
+
+func uptime() (total, idle float64, err error) {
+	text, err := os.ReadFile("/proc/uptime")
+	if err == nil {
+		_, err = fmt.Sscan(string(text), &total, &idle)
 	}
-	return idle[1]-idle[0] < 0.75*(uptime[1]-uptime[0])*float64(runtime.NumCPU()), nil
+	if err != nil {
+		return 0, 0, fmt.Errorf("read idle time: %w", err)
+	}
+	return total, idle, nil
 }
 
 // cpuWhenIdle waits, for at most 2 s, until the processes use less than half a core, and returns their CPU time.

@@ -80,9 +80,12 @@ func Open(ctx context.Context, version string) (*Peer, error) {
 	return &Peer{Version: version, lib: filepath.Join(root, "lib"), home: filepath.Join(root, "home")}, nil
 }
 
+// ClassPath names the jars.
+func (p *Peer) ClassPath() string { return p.lib + "/*" }
+
 // Compile compiles Java sources against the jars, into dir, for Run.
 func (p *Peer) Compile(ctx context.Context, dir string, sources ...string) error {
-	args := append([]string{"-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "-proc:none", "-nowarn", "-encoding", "UTF-8", "-cp", p.lib + "/*", "-d", dir}, sources...)
+	args := append([]string{"-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "-proc:none", "-nowarn", "-encoding", "UTF-8", "-cp", p.ClassPath(), "-d", dir}, sources...)
 	cmd := exec.CommandContext(ctx, "javac", args...)
 	if _, err := process.Run(cmd); err != nil {
 		return fmt.Errorf("java peer: %w", err)
@@ -93,7 +96,7 @@ func (p *Peer) Compile(ctx context.Context, dir string, sources ...string) error
 
 // Spec runs a main class of the jars or of what Compile made. options are JVM options; dir is its user.home.
 func (p *Peer) Spec(dir, class string, options []string, args ...string) process.Spec {
-	path := p.lib + "/*"
+	path := p.ClassPath()
 	if p.classes != "" {
 		path = p.classes + ":" + path
 	}

@@ -1,0 +1,85 @@
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Properties;
+import java.util.function.Consumer;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.acl.AccessControlEntry;
+import org.apache.kafka.common.acl.AclBinding;
+import org.apache.kafka.common.acl.AclOperation;
+import org.apache.kafka.common.acl.AclPermissionType;
+import org.apache.kafka.common.resource.PatternType;
+import org.apache.kafka.common.resource.ResourcePattern;
+import org.apache.kafka.common.resource.ResourceType;
+import org.apache.kafka.common.serialization.ByteArrayDeserializer;
+import org.apache.kafka.common.serialization.ByteArraySerializer;
+
+/** The load with Kafka's client, which also creates the topic. With a user, -Dtrust names the CA's certificate. */
+public class KafkaLoad extends Load {
+    private final KafkaProducer<byte[], byte[]> producer;
+
+    public static void main(String[] args) {
+        serve(KafkaLoad::new);
+    }
+
+    KafkaLoad(String brokers) throws Exception {
+        createTopic(brokers);
+        for (int i = 0; i < GROUPS; i++) {
+            int group = i;
+            Properties settings = settings(brokers, USER);
+            settings.put("group.id", "group" + group);
+            settings.put("auto.offset.reset", "earliest");
+            KafkaConsumer<byte[], byte[]> consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+            new Thread(() -> {
+                consumer.subscribe(List.of(TOPIC));
+                while (true) {
+                    consumer.poll(Duration.ofSeconds(1)).forEach(record -> received(group, record.value()));
+                }
+            }).start();
+        }
+        Properties settings = settings(brokers, USER);
+        if (LINGER_MILLIS != null) {
+            settings.put("linger.ms", LINGER_MILLIS);
+            settings.put("batch.size", BATCH_BYTES);
+        }
+        producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
+    }
+
+    private static void createTopic(String brokers) throws Exception {
+        try (Admin admin = Admin.create(settings(brokers, USER == null ? null : "admin"))) {
+            int copies = brokers.split(",").length;
+            NewTopic topic = new NewTopic(TOPIC, QUEUES, (short) copies).configs(Map.of("min.insync.replicas", "" + (copies / 2 + 1)));
+            admin.createTopics(List.of(topic)).all().get();
+            if (USER != null) {
+                AccessControlEntry all = new AccessControlEntry("User:" + USER, "*", AclOperation.ALL, AclPermissionType.ALLOW);
+                admin.createAcls(List.of(
+                        new AclBinding(new ResourcePattern(ResourceType.TOPIC, TOPIC, PatternType.LITERAL), all),
+                        new AclBinding(new ResourcePattern(ResourceType.GROUP, "group", PatternType.PREFIXED), all))).all().get();
+                Thread.sleep(3000); // a client gives up at a broker that has not applied the rules yet
+            }
+        }
+    }
+
+    private static Properties settings(String brokers, String user) {
+        Properties settings = new Properties();
+        settings.put("bootstrap.servers", brokers);
+        if (user != null) {
+            settings.put("security.protocol", "SASL_SSL");
+            settings.put("ssl.truststore.type", "PEM");
+            settings.put("ssl.truststore.location", System.getProperty("trust"));
+            settings.put("sasl.mechanism", "PLAIN");
+            settings.put("sasl.jaas.config", "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"" + user
+                    + "\" password=\"" + PASSWORD + "\";");
+        }
+        return settings;
+    }
+
+    @Override
+    void send(byte[] body, Consumer<Throwable> done) {
+        producer.send(new ProducerRecord<>(TOPIC, body), (metadata, failure) -> done.accept(failure));
+    }
+}

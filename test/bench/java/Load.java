@@ -1,0 +1,123 @@
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.nio.ByteBuffer;
+import java.util.Arrays;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicIntegerArray;
+import java.util.concurrent.locks.LockSupport;
+import java.util.function.Consumer;
+
+/**
+ * One asynchronous producer and two consumer groups. Each line of standard input, "ADDRESS RATE MILLISECONDS", runs a pass; a rate of
+ * 0 sends as fast as both groups consume. It prints "result MESSAGES NANOSECONDS P50 P99", with the latency from the scheduled send
+ * time to the consumer in nanoseconds.
+ */
+public abstract class Load {
+    static final String TOPIC = "Mixed";
+    static final int GROUPS = 2, QUEUES = 8, BODY_BYTES = 1024;
+    /** How long a producer may wait for more messages; null keeps the client's defaults. */
+    static final Integer LINGER_MILLIS = Integer.getInteger("linger");
+    static final int BATCH_BYTES = 128 << 10;
+    /** Null without access control. */
+    static final String USER = System.getProperty("user"), PASSWORD = System.getProperty("password");
+
+    /** The most messages that an unthrottled pass has sent and a group has not received. */
+    private static final int WINDOW = 8192;
+    private static final long STALL_NANOS = 120_000_000_000L;
+
+    private static final class Pass {
+        final long began = System.nanoTime();
+        final AtomicInteger acknowledged = new AtomicInteger(), samples = new AtomicInteger();
+        final AtomicIntegerArray received = new AtomicIntegerArray(GROUPS);
+        final long[] latencies = new long[1 << 20];
+        volatile Throwable failure;
+
+        int completed() {
+            int least = acknowledged.get();
+            for (int group = 0; group < GROUPS; group++) {
+                least = Math.min(least, received.get(group));
+            }
+            return least;
+        }
+
+        void await(int count) {
+            for (long since = System.nanoTime(); completed() < count; LockSupport.parkNanos(500_000)) {
+                if (failure != null || System.nanoTime() - since > STALL_NANOS) {
+                    throw new IllegalStateException(
+                            "awaited " + count + " messages; acknowledged " + acknowledged + ", received " + received, failure);
+                }
+            }
+        }
+    }
+
+    private volatile Pass pass;
+
+    /** Sends a message, and calls done with the failure or null. */
+    abstract void send(byte[] body, Consumer<Throwable> done) throws Exception;
+
+    final void received(int group, byte[] body) {
+        Pass p = pass;
+        long scheduled = ByteBuffer.wrap(body).getLong();
+        if (p == null || scheduled < p.began) {
+            return; // repeated from an earlier pass
+        }
+        int sample = p.samples.getAndIncrement();
+        if (sample < p.latencies.length) {
+            p.latencies[sample] = System.nanoTime() - scheduled;
+        }
+        p.received.incrementAndGet(group);
+    }
+
+    private String run(long rate, long nanos) throws Exception {
+        Pass p = pass = new Pass();
+        Consumer<Throwable> done = failure -> {
+            if (failure == null) {
+                p.acknowledged.incrementAndGet();
+            } else {
+                p.failure = failure;
+            }
+        };
+        int sent = 0;
+        for (long began = System.nanoTime(); ; sent++) {
+            p.await(sent - WINDOW);
+            long scheduled = rate == 0 ? System.nanoTime() : began + sent * 1_000_000_000L / rate;
+            if (scheduled - began >= nanos) {
+                break;
+            }
+            for (long wait; (wait = scheduled - System.nanoTime()) > 0; ) {
+                LockSupport.parkNanos(wait);
+            }
+            send(ByteBuffer.allocate(BODY_BYTES).putLong(scheduled).array(), done);
+        }
+        p.await(sent);
+        long took = System.nanoTime() - p.began;
+        long[] sorted = Arrays.copyOf(p.latencies, Math.min(p.samples.get(), p.latencies.length));
+        Arrays.sort(sorted);
+        return "result " + sent + " " + took + " " + sorted[sorted.length / 2] + " " + sorted[(int) (sorted.length * 0.99)];
+    }
+
+    interface Connector {
+        Load connect(String address) throws Exception;
+    }
+
+    /** Runs passes until standard input closes, and then ends the JVM. */
+    static void serve(Connector connector) {
+        Map<String, Load> loads = new HashMap<>();
+        int status = 0;
+        try (BufferedReader in = new BufferedReader(new InputStreamReader(System.in))) {
+            for (String line; (line = in.readLine()) != null; ) {
+                String[] words = line.split(" ");
+                if (!loads.containsKey(words[0])) {
+                    loads.put(words[0], connector.connect(words[0]));
+                }
+                System.out.println(loads.get(words[0]).run(Long.parseLong(words[1]), Long.parseLong(words[2]) * 1_000_000));
+            }
+        } catch (Throwable e) {
+            e.printStackTrace();
+            status = 1;
+        }
+        Runtime.getRuntime().halt(status);
+    }
+}

@@ -1,0 +1,187 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"embed"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/test/bench/results"
+	"github.com/quorate/quorate/test/process"
+)
+
+// The topic of java/Load.java.
+const (
+	officialTopic  = "Mixed"
+	officialQueues = "8"
+)
+
+// officialPassMin keeps the error of CPU times, which count in steps of 10 ms, near 1%.
+const officialPassMin = 5 * time.Second
+
+//go:embed java
+var javaSources embed.FS
+
+// javaClient is a JVM that runs java/Load.java. It ends when its standard input closes.
+type javaClient struct {
+	cmd *exec.Cmd
+	in  io.WriteCloser
+	out *bufio.Scanner
+}
+
+// startClient compiles and starts a subclass of Load.
+func startClient(ctx context.Context, parent, classPath, class string, options ...string) (*javaClient, error) {
+	dir, err := os.MkdirTemp(parent, class)
+	if err == nil {
+		err = os.CopyFS(dir, javaSources)
+	}
+	if err != nil {
+		return nil, err
+	}
+	sources := filepath.Join(dir, "java")
+	compile := exec.CommandContext(ctx, "javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", classPath, "-sourcepath", sources, "-d", dir,
+		filepath.Join(sources, class+".java"))
+	if _, err := process.Run(compile); err != nil {
+		return nil, err
+	}
+	common := []string{"-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-Duser.home=" + dir, "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"}
+	c := &javaClient{cmd: exec.CommandContext(ctx, "java", slices.Concat(common, steadyJVM, options, []string{"-cp", dir + ":" + classPath, class})...)}
+	c.cmd.Stderr = os.Stderr
+	if c.in, err = c.cmd.StdinPipe(); err != nil {
+		return nil, err
+	}
+	out, err := c.cmd.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
+	c.out = bufio.NewScanner(out)
+	return c, c.cmd.Start()
+}
+
+func (c *javaClient) stop() error { return errors.Join(c.in.Close(), c.cmd.Wait()) }
+
+// run makes one pass at rate messages per second or, with 0, as fast as the consumers keep up. The sample has no CPU time.
+func (c *javaClient) run(addr string, rate int, d time.Duration) (s sample, messages int64, err error) {
+	if _, err := fmt.Fprintln(c.in, addr, rate, d.Milliseconds()); err != nil {
+		return s, 0, err
+	}
+	for c.out.Scan() {
+		if line, ok := strings.CutPrefix(c.out.Text(), "result "); ok {
+			var took, p50, p99 time.Duration
+			_, err := fmt.Sscan(line, &messages, &took, &p50, &p99)
+			return sample{rate: float64(messages) / took.Seconds(), p50: us(p50), p99: us(p99)}, messages, err
+		}
+	}
+	return s, 0, errors.Join(errors.New("the Java client ended"), c.out.Err())
+}
+
+// deployment is a system under the load of its own Java client.
+type deployment struct {
+	name   string
+	addr   string
+	pids   []int
+	client *javaClient
+}
+
+// pass counts the CPU time of all servers, without their JIT compilers.
+func (d *deployment) pass(rate int, length time.Duration) (sample, error) {
+	before, errBefore := cpuOf(d.pids)
+	jitBefore, errJITBefore := compilerCPU(d.pids)
+	s, messages, err := d.client.run(d.addr, rate, length)
+	after, errAfter := cpuWhenIdle(d.pids)
+	jitAfter, errJITAfter := compilerCPU(d.pids)
+	s.cpu = us(after-before-(jitAfter-jitBefore)) / float64(messages)
+	if err := errors.Join(err, errBefore, errAfter, errJITBefore, errJITAfter); err != nil {
+		return s, fmt.Errorf("%s: %w", d.name, err)
+	}
+	return s, nil
+}
+
+// warmOfficial alternates unthrottled and paced passes until the JIT compilers of client and servers use less than a tenth of a core.
+func (c *comparison) warmOfficial(d *deployment, rate int) error {
+	pids := append([]int{d.client.cmd.Process.Pid}, d.pids...)
+	for began := time.Now(); ; {
+		round := time.Now()
+		before, errBefore := compilerCPU(pids)
+		_, errFast := d.pass(0, 2*time.Second)
+		if err := errors.Join(errBefore, errFast); err != nil {
+			return err
+		}
+		_, errPaced := d.pass(rate, time.Second)
+		after, errAfter := compilerCPU(pids)
+		if err := errors.Join(errPaced, errAfter); err != nil {
+			return err
+		}
+		if settled := after-before < time.Since(round)/10; settled || time.Since(began) >= c.warmLimit {
+			c.say("%s warmed up for %.0f s, settled: %v", d.name, time.Since(began).Seconds(), settled)
+			return syncDisk(c.dir)
+		}
+	}
+}
+
+// compareOfficial runs interleaved passes at one rate, and prints and returns their summaries.
+func (c *comparison) compareOfficial(all []*deployment, rate int) ([]results.System, error) {
+	samples := make([][]sample, len(all))
+	for pass := range c.passes {
+		for turn := range all {
+			i := (pass + turn) % len(all)
+			s, err := all[i].pass(rate, max(c.length, officialPassMin))
+			if err = errors.Join(err, syncDisk(c.dir)); err != nil {
+				return nil, err
+			}
+			samples[i] = append(samples[i], s)
+		}
+	}
+	var sums []results.System
+	for i, d := range all {
+		sum := summarize(samples[i], samples[0])
+		c.say("%-18s %6.0f msg/s [%.0f..%.0f]  %.1f µs CPU [%.1f..%.1f]  p50 %.2f ms  p99 %.2f ms  first ÷ this: CPU %v",
+			d.name, sum.Rate.Median, sum.Rate.Low, sum.Rate.High, sum.CPU.Median, sum.CPU.Low, sum.CPU.High, sum.P50/1e3, sum.P99/1e3, sum.CPURatio)
+		sums = append(sums, sum)
+	}
+	return sums, nil
+}
+
+// cleanup collects what a measurement must stop or delete.
+type cleanup []func() error
+
+func (u *cleanup) add(f func() error) { *u = append(*u, f) }
+
+func (u *cleanup) kill(p *process.Process) {
+	u.add(func() error {
+		p.Kill()
+		return nil
+	})
+}
+
+// withCleanup runs f in a new directory, and then its cleanups in reverse order.
+func (c *comparison) withCleanup(f func(dir string, undo *cleanup) error) error {
+	dir, err := os.MkdirTemp(c.dir, "figure-")
+	if err != nil {
+		return err
+	}
+	var undo cleanup
+	err = f(dir, &undo)
+	for _, step := range slices.Backward(undo) {
+		err = errors.Join(err, step())
+	}
+	return errors.Join(err, os.RemoveAll(dir))
+}
+
+// command repeats a quorate command until it succeeds, since servers that have just started refuse it.
+func command(ctx context.Context, binary string, args ...string) error {
+	for began := time.Now(); ; time.Sleep(time.Second / 4) {
+		_, err := process.Run(exec.CommandContext(ctx, binary, args...))
+		if err == nil || ctx.Err() != nil || time.Since(began) > bootTimeout {
+			return err
+		}
+	}
+}
