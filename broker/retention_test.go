@@ -18,7 +18,10 @@ import (
 )
 
 // fillDisk takes all free space, as another program would.
-func fillDisk(disk *vfs.Crashable) { disk.SetCapacity(disk.Used()) }
+func fillDisk(disk *vfs.Crashable) {
+	disk.SetCapacity(disk.Used())
+	disk.SetCapacity(disk.Used()) // a write between the first two calls would leave the disk more than full
+}
 
 func (n *node) blockedReason() string {
 	var runtime protocol.KVTable
