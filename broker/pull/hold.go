@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/store"
 )
 
@@ -77,6 +78,12 @@ func (o *op) untilReleased(ctx context.Context, cancel context.CancelFunc) (done
 	return func() { stop(); wg.Wait() }
 }
 
+// arrivals returns the queue's watermark, and then checks that its topic exists: an earlier deletion would never close it.
+func (o *op) arrivals() (arrived *watermark.Watermark, exists bool) {
+	arrived = o.h.deps.Queues.QueueArrived(o.topic.Name, o.view.QueueID)
+	return arrived, o.h.deps.Topics.Lookup(o.view.Topic) != nil
+}
+
 // watch reads again whenever the queue has grown beyond what was looked at. Arrivals that do not match move the offset, so
 // nothing is looked at twice.
 func (o *op) watch(ctx context.Context) error {
@@ -85,9 +92,9 @@ func (o *op) watch(ctx context.Context) error {
 		return o.again() // the queue was deleted
 	}
 	for {
-		arrived := h.deps.Queues.QueueArrived(o.topic.Name, v.QueueID)
-		if h.deps.Topics.Lookup(v.Topic) == nil {
-			return o.again() // deleted before there was anything to wait for: nobody would say so any more
+		arrived, exists := o.arrivals()
+		if !exists {
+			return o.again()
 		}
 		err := arrived.Wait(ctx, o.offset+1)
 		if err != nil && ctx.Err() == nil {

@@ -42,8 +42,8 @@ func (o *op) share() bool {
 	if o.quota != nil || h.replica() || o.waitMax() <= pollerLife {
 		return false
 	}
-	arrived := h.deps.Queues.QueueArrived(o.topic.Name, o.view.QueueID)
-	if h.deps.Topics.Lookup(o.view.Topic) == nil { // nothing would close the watermark of a deleted topic
+	arrived, exists := o.arrivals()
+	if !exists {
 		return false
 	}
 	p := h.pollerOf(o.x.Conn)
