@@ -120,17 +120,32 @@ func supports(s system, w workload) bool {
 	return w.batch == 1 || s.Name() != results.Ceiling && s.Name() != results.NATS
 }
 
-func (c *comparison) compare(ctx context.Context, w workload, systems []contender) error {
-	samples := make([][]sample, len(systems))
+// interleave runs the passes of n systems in rotating order, and returns the samples by system.
+func (c *comparison) interleave(n int, run func(system int) (sample, error)) ([][]sample, error) {
+	samples := make([][]sample, n)
 	for pass := range c.passes {
-		for turn := range systems {
-			i := (pass + turn) % len(systems)
-			got, err := measure(ctx, systems[i].system, w, c.length)
+		for turn := range n {
+			i := (pass + turn) % n
+			got, err := run(i)
 			if err = errors.Join(err, syncDisk(c.dir)); err != nil {
-				return fmt.Errorf("%s: %w", systems[i].Name(), err)
+				return nil, err
 			}
 			samples[i] = append(samples[i], got)
 		}
+	}
+	return samples, nil
+}
+
+func (c *comparison) compare(ctx context.Context, w workload, systems []contender) error {
+	samples, err := c.interleave(len(systems), func(i int) (sample, error) {
+		got, err := measure(ctx, systems[i].system, w, c.length)
+		if err != nil {
+			return got, fmt.Errorf("%s: %w", systems[i].Name(), err)
+		}
+		return got, nil
+	})
+	if err != nil {
+		return err
 	}
 	machine, err := probe.Take(c.dir, 200*time.Millisecond)
 	if err != nil {

@@ -129,16 +129,9 @@ func (c *comparison) warmOfficial(d *deployment, rate int) error {
 
 // compareOfficial runs interleaved passes at one rate, and prints and returns their summaries.
 func (c *comparison) compareOfficial(all []*deployment, rate int) ([]results.System, error) {
-	samples := make([][]sample, len(all))
-	for pass := range c.passes {
-		for turn := range all {
-			i := (pass + turn) % len(all)
-			s, err := all[i].pass(rate, max(c.length, officialPassMin))
-			if err = errors.Join(err, syncDisk(c.dir)); err != nil {
-				return nil, err
-			}
-			samples[i] = append(samples[i], s)
-		}
+	samples, err := c.interleave(len(all), func(i int) (sample, error) { return all[i].pass(rate, max(c.length, officialPassMin)) })
+	if err != nil {
+		return nil, err
 	}
 	var sums []results.System
 	for i, d := range all {
