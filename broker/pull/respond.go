@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// code is the response code of the result (PROTOCOL §3.7).
+// code maps the store's status to a response code, as RocketMQ's PullMessageProcessor does.
 func (o *op) code() protocol.ResponseCode {
 	if o.result.Status != store.Found && !o.result.SuggestFromReplica && o.h.follows() {
 		return protocol.PullRetryImmediately // at the master
