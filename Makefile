@@ -50,7 +50,8 @@ test:
 
 # The packages that own goroutines, and the rig's cluster scenarios. Heavy tests shrink themselves under -short.
 RACE_PACKAGES = ./broker/... ./store/... ./test/cluster ./replication ./controller ./controller/consensus ./remoting ./proxy/... ./namesrv ./client \
-	./admin ./bench ./console/... ./internal/exporter ./internal/journal ./internal/lifecycle ./internal/nameservers ./internal/watermark
+	./admin ./bench ./console/... ./internal/exporter ./internal/journal ./internal/lifecycle ./internal/nameservers ./internal/watermark \
+	./internal/testkit/synctest
 RACE_SIZE ?= -short
 race race-full:
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test $(TESTFLAGS) -race $(RACE_SIZE) -vet=off -p 3 -parallel 4 -timeout 30m $(RACE_PACKAGES)

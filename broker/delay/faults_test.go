@@ -4,7 +4,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -12,6 +11,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/limit"
 	"github.com/quorate/quorate/broker/internal/memlog"
 	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestReadErrorNeverSkipsDelayedMessage(t *testing.T) {

@@ -9,13 +9,13 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker/internal/memlog"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func open(t testing.TB, files Files, live Reloadable) *Table {

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -20,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quorate/quorate/internal/testkit/memnet"
+	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -14,7 +14,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -25,6 +24,7 @@ import (
 
 	"github.com/quorate/quorate/internal/sys/ports"
 	"github.com/quorate/quorate/internal/testkit/memnet"
+	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestParsePeersNamesWhatIsThereTwice(t *testing.T) {

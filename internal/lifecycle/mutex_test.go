@@ -3,12 +3,12 @@ package lifecycle_test
 import (
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestSlowMutexAdmitsOneAtATimeOnFakeTime(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -13,6 +12,7 @@ import (
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/sys/sandbox"
 	"github.com/quorate/quorate/internal/testkit/membucket"
+	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 // uptime is what the lease clock shows when a test on FakeTime begins. No real machine shows zero.

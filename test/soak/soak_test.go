@@ -2,10 +2,11 @@ package soak
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestLedgerReportsViolations(t *testing.T) {

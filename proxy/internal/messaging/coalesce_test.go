@@ -3,10 +3,11 @@ package messaging
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 type flushCounter struct{ atomic.Int32 }

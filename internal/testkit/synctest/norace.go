@@ -1,0 +1,5 @@
+//go:build !race
+
+package synctest
+
+func enterBubble() (leave func()) { return func() {} }
