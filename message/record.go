@@ -4,8 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"net/netip"
+
+	"github.com/quorate/quorate/internal/crc"
 )
 
 // Magic numbers of a CommitLog record (PROTOCOL §4.2, RocketMQ MessageVersion and CommitLog.BLANK_MAGIC_CODE).
@@ -141,7 +142,7 @@ func AppendBlank(dst []byte, size int32) []byte {
 }
 
 // BodyChecksum is the checksum a record carries for its body as stored.
-func BodyChecksum(body []byte) uint32 { return crc32.ChecksumIEEE(body) & crcMask }
+func BodyChecksum(body []byte) uint32 { return crc.IEEE(body) & crcMask }
 
 func hostFlags(m *Message) SysFlag {
 	f := m.SysFlag &^ (FlagBornHostV6 | FlagStoreHostV6)
@@ -243,7 +244,7 @@ func IsRecordAt(b []byte, physicalOffset int64, topic string, queueID int32, que
 		bodyIntact(b[at.body:at.bodyEnd], binary.BigEndian.Uint32(b[atBodyCRC:]))
 }
 
-func bodyIntact(body []byte, crc uint32) bool { return len(body) == 0 || BodyChecksum(body) == crc }
+func bodyIntact(body []byte, sum uint32) bool { return len(body) == 0 || BodyChecksum(body) == sum }
 
 // layout has the positions of a record's fields of variable length. The properties follow the topic and their own length.
 type layout struct{ body, bodyEnd, topic, topicEnd int }
