@@ -32,6 +32,7 @@ var figures = []figure{
 	{"idle-hosts", "idle generated cluster of three hosts with 100 topics", idleHosts},
 	{"mixed", "official Java clients, 2,000 messages a second and two consumer groups; one broker, async flush", mixedLoad},
 	{"cluster", "official Java clients and two consumer groups; three copies, sync flush, proxy, TLS and ACL", recommendedCluster},
+	{"serial", "CPU per message in each serial stage of a broker, and the rate that this allows on 16 cores", serialStages},
 	{"memory", "anonymous memory, standalone, idle and under load (least 60 / 250 MB, aim 30 / 120)", memory},
 	{"memory-pair", "anonymous memory of a pair under load (least 250 MB, aim 120)", memoryGroup},
 	{"memory-per-object", "memory per idle connection, queue and consumer group (least 64 / 8 / 8 KB, aim 24 / 3 / 4)", memoryPer},

@@ -6,6 +6,7 @@ replace github.com/quorate/quorate => ../..
 
 require (
 	github.com/HdrHistogram/hdrhistogram-go v1.4.0
+	github.com/google/pprof v0.0.0-20261207092506-5fc685c84086
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
 	github.com/quorate/quorate v0.0.0

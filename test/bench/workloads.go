@@ -71,6 +71,9 @@ func (w workload) published(peers bool) bool {
 	return w.mode != trioSafe && (single || w.consume || w.traffic == batched && w.mode.copies != 2)
 }
 
+// peerFigures are part of the default comparison with the peers.
+var peerFigures = []string{"cluster", "serial"}
+
 // choose resolves command-line arguments. Without any, it returns the published workloads.
 func choose(args []string, peers bool) (chosen []workload, others []figure, err error) {
 	if len(args) == 0 {
@@ -88,7 +91,7 @@ func choose(args []string, peers bool) (chosen []workload, others []figure, err 
 			}
 		}
 		for _, f := range figures {
-			if arg == f.id || arg == "all" {
+			if arg == f.id || arg == "all" || arg == "" && peers && slices.Contains(peerFigures, f.id) {
 				others, known = append(others, f), true
 			}
 		}

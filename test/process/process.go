@@ -223,16 +223,24 @@ func Build(ctx context.Context, dir string, flags ...string) (string, error) {
 	if path := os.Getenv("QUORATE_BIN"); path != "" {
 		return path, nil
 	}
-	root, err := ModuleRoot()
-	if err != nil {
+	path := filepath.Join(dir, "quorate")
+	if err := BuildPackage(ctx, "./cmd/quorate", path, flags...); err != nil {
 		return "", err
 	}
-	path := filepath.Join(dir, "quorate")
+	return path, nil
+}
+
+// BuildPackage compiles a program of the main module, such as ./cmd/quorate, to the absolute path.
+func BuildPackage(ctx context.Context, pkg, path string, flags ...string) error {
+	root, err := ModuleRoot()
+	if err != nil {
+		return err
+	}
 	args := append([]string{"build", "-o", path}, flags...)
-	cmd := exec.CommandContext(ctx, "go", append(args, "./cmd/quorate")...)
+	cmd := exec.CommandContext(ctx, "go", append(args, pkg)...)
 	cmd.Dir = root
 	if _, err := Run(cmd); err != nil {
-		return "", fmt.Errorf("build cmd/quorate: %w", err)
+		return fmt.Errorf("build %s: %w", pkg, err)
 	}
-	return path, nil
+	return nil
 }
