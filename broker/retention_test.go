@@ -17,12 +17,6 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// fillDisk takes all free space, as another program would.
-func fillDisk(disk *vfs.Crashable) {
-	disk.SetCapacity(disk.Used())
-	disk.SetCapacity(disk.Used()) // a write between the first two calls would leave the disk more than full
-}
-
 func (n *node) blockedReason() string {
 	var runtime protocol.KVTable
 	n.must(&protocol.GetBrokerRuntimeInfoRequest{}, nil, &runtime)
@@ -52,10 +46,10 @@ func TestTimersDoNotKeepAFullDiskFull(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			if restart {
 				n.stop()
-				fillDisk(n.disk)
+				n.disk.Fill()
 				n.start()
 			} else {
-				fillDisk(n.disk)
+				n.disk.Fill()
 			}
 			time.Sleep(2 * time.Second)
 			require.False(t, n.accepts(1))
@@ -125,7 +119,7 @@ func TestRetentionFreesTheFullDisksOfAGroup(t *testing.T) {
 		g := startRetainingGroup(t)
 		end, finish := g.openEverything()
 		for _, m := range g.up() {
-			fillDisk(m.disk)
+			m.disk.Fill()
 		}
 		for g.accepts(1000) { // before the disk check notices, sends use up what is preallocated for them
 			synctest.Wait()
@@ -147,7 +141,7 @@ func TestFullReplicaDeletesTimersThatItsMasterHasCopied(t *testing.T) {
 		g := startRetainingGroup(t)
 		end, finish := g.openEverything()
 		replica := g.members[1]
-		fillDisk(replica.disk)
+		replica.disk.Fill()
 		for far := g.logEnd() + 8*g.b.Store().FileSize(); g.logEnd() < far; {
 			if !g.accepts(12 << 10) {
 				time.Sleep(100 * time.Millisecond)
@@ -181,7 +175,7 @@ func TestUnsavedUsersDoNotKeepAFullDiskFull(t *testing.T) {
 			g.roll()
 		}
 		for _, m := range g.up() {
-			fillDisk(m.disk)
+			m.disk.Fill()
 			m.disk.SetFault(nil)
 		}
 		for _, m := range g.up() {

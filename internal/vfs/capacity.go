@@ -11,6 +11,9 @@ import (
 // write that needs a page beyond it fails with ENOSPC and has no effect. Usage then reports the bound instead of SetUsage's value.
 func (c *Crashable) SetCapacity(bytes int64) { c.mu.Lock(); c.capacity = bytes; c.mu.Unlock() }
 
+// Fill is SetCapacity with no page left. Unlike SetCapacity(Used()), it admits no write in between, which would overfill the disk.
+func (c *Crashable) Fill() { c.mu.Lock(); c.capacity = max(c.used(), 1); c.mu.Unlock() }
+
 // Used is the space of all files: the pages that were written. Holes and names take none.
 func (c *Crashable) Used() int64 { c.mu.Lock(); defer c.mu.Unlock(); return c.used() }
 

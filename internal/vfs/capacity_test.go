@@ -18,7 +18,7 @@ func TestCrashableRefusesOnlyNewPagesWhenFull(t *testing.T) {
 	require.NoError(t, sparse.Truncate(100*page))
 	_, err = sparse.WriteAt([]byte("x"), 50*page)
 	require.NoError(t, err)
-	disk.SetCapacity(disk.Used())
+	disk.Fill()
 
 	disk = disk.Kill().Kill() // holes and the bound survive
 	usage, err := disk.Usage("/")

@@ -17,7 +17,7 @@ func TestOnlyRelocationsUseTheReserve(t *testing.T) {
 		reserved := 5 * cfg.FileSize
 		l.Reserve(reserved)
 		synctest.Wait()
-		fsys.SetCapacity(fsys.Used())
+		fsys.Fill()
 		var q commitlog.QueueCounter
 		fill := func(relocation bool) int64 {
 			for from := l.Appended().Load(); ; { // it may outrun the preallocation

@@ -80,7 +80,7 @@ func (w *world) expire(r *rand.Rand) (deleted bool) {
 
 func (w *world) takeFreeSpace(n *cluster.Node) {
 	w.ledger.update(func() { w.ledger.forced = true })
-	diskOf(n).SetCapacity(diskOf(n).Used() + 1) // 0 would lift the bound
+	diskOf(n).Fill()
 }
 
 // fillDisk lets another program take a disk's free space for a while.

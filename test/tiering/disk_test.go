@@ -17,7 +17,7 @@ import (
 func (s *site) fill(n *cluster.Node) {
 	time.Sleep(30 * time.Second) // the ConsumeQueues are written, and the reserve is allocated
 	disk := n.Disk.(*vfs.Crashable)
-	disk.SetCapacity(disk.Used() + 1)
+	disk.Fill()
 	s.Cleanup(func() { disk.SetCapacity(0) })
 }
 

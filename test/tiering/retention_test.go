@@ -158,7 +158,7 @@ func TestNothingIsDeletedWhileTheBucketIsDown(t *testing.T) {
 		require.Positive(t, s.status().UnarchivedBytes)
 		for _, n := range s.Nodes { // another program takes the rest of each disk
 			disk := n.Disk.(*vfs.Crashable)
-			disk.SetCapacity(disk.Used() + 1)
+			disk.Fill()
 			defer disk.SetCapacity(0)
 		}
 		cluster.Wait(t, func() bool { return s.try(filler, 0, strings.Repeat("f", 1000)).Code != 0 })
