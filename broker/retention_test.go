@@ -186,6 +186,44 @@ func TestUnsavedUsersDoNotKeepAFullDiskFull(t *testing.T) {
 	})
 }
 
+// Each of many ConsumeQueues waits for a block of the full disk, and emptying the reserve takes longer than their retry.
+func TestConsumeQueuesDoNotTakeTheReserveOfRetention(t *testing.T) {
+	const queues = 40
+	synctest.Test(t, func(t *testing.T) {
+		g := startRetainingGroup(t)
+		replica := g.members[1]
+		g.createTopic("Wide", queues)
+		time.Sleep(2 * time.Second)
+		replica.disk.SetFault(func(kind, name string) error {
+			if kind == "write" && strings.Contains(name, "consumequeue/Wide") {
+				return syscall.ENOSPC
+			}
+			return failUserSnapshots(kind, name)
+		})
+		openUser(g, 0)
+		end := g.logEnd()
+		for range 15 {
+			g.roll()
+		}
+		for id := range int32(queues) {
+			g.must(&protocol.SendMessageRequest{ProducerGroup: "pg", Topic: "Wide", QueueID: id}, []byte("x"), nil)
+		}
+		synctest.Wait()
+		replica.disk.Fill()
+		replica.disk.SetStall(func(kind, name string) <-chan struct{} {
+			if kind != "sync" || !strings.HasSuffix(name, "quorate-reserve") {
+				return nil
+			}
+			synced := make(chan struct{})
+			time.AfterFunc(1100*time.Millisecond, func() { close(synced) })
+			return synced
+		})
+		defer replica.disk.SetStall(nil)
+		replica.disk.SetFault(nil)
+		g.await("retention deletes the user's record", func() bool { return replica.b.Store().Begin() > end })
+	})
+}
+
 func TestUnsavedUsersHoldOnlyTheirOwnFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startGroup(t)

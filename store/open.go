@@ -40,7 +40,7 @@ func Open(cfg Config, logger *slog.Logger) (*Store, error) {
 	s := &Store{
 		cfg: cfg, logger: logger.With(slog.String("component", "store")), fsys: cfg.FS, held: semaphore.NewWeighted(cfg.heldBytesMax()),
 		kick: make(chan struct{}, 1), soon: make(chan struct{}, 1), manual: make(chan struct{}, 1), retained: make(chan struct{}, 1),
-		buf: make([]byte, dispatchChunk), lightSaved: make(chan struct{}, 1),
+		buf: make([]byte, dispatchChunk), lightSaved: make(chan struct{}, 1), ballast: ballast{turn: make(chan struct{}, 1)},
 	}
 	s.retention.Store(&cfg.Retention)
 	s.Limit(cfg.Read)

@@ -41,7 +41,11 @@ type Reservation struct {
 type ballast struct {
 	mu         sync.Mutex // held while the file is resized or lent
 	want, have int64
+	// turn, of capacity 1, is held during a loan, and while runKeeper writes. It is taken before mu.
+	turn chan struct{}
 }
+
+func (b *ballast) endTurn() { <-b.turn }
 
 // Reserve keeps space for retention, so that it can delete files on a disk that is completely full. A disk without that much
 // room is no error: the store reserves what is free, and the next call tries again.
@@ -100,21 +104,25 @@ func (b *ballast) resize(f vfs.File) error {
 	return f.Truncate(b.want)
 }
 
-// lendBallast frees the ballast if the disk has less room than it holds, until restore is called. The CommitLog preallocates
-// nothing meanwhile, or it would take the space. Lending it for longer would leave it to whatever has filled the disk.
+// lendBallast frees the ballast if the disk has less room than it holds, until restore is called. Preallocation, ConsumeQueue
+// write-back and checkpoints pause meanwhile, or they would take the space. Lending it for longer would leave it to whatever has
+// filled the disk.
 func (s *Store) lendBallast() (restore func()) {
+	s.ballast.turn <- struct{}{}
 	s.ballast.mu.Lock()
-	return s.lendLockedBallast()
+	return s.lendLockedBallast(s.ballast.endTurn)
 }
 
-// lendLockedBallast requires ballast.mu, which restore unlocks.
-func (s *Store) lendLockedBallast() (restore func()) {
+// lendLockedBallast requires ballast.mu, which restore unlocks. It calls endTurn as soon as nothing is lent.
+func (s *Store) lendLockedBallast(endTurn func()) (restore func()) {
 	if !s.lacksRoom(s.ballast.want) {
+		endTurn()
 		return s.ballast.mu.Unlock
 	}
 	resume := s.log.PausePreallocation()
 	s.emptyBallast()
 	return func() {
+		defer endTurn()
 		defer s.ballast.mu.Unlock()
 		defer resume()
 		if err := s.fillBallast(); err != nil {

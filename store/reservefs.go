@@ -15,7 +15,13 @@ func (s *Store) withBallast(write func() error) error {
 	if !oserr.DiskFull(err) || !s.ballast.mu.TryLock() { // it is lent already
 		return err
 	}
-	defer s.lendLockedBallast()()
+	endTurn := s.ballast.endTurn
+	select {
+	case s.ballast.turn <- struct{}{}:
+	default: // runKeeper may be waiting for checkpointMu, under which a truncation writes the epochs
+		endTurn = func() {}
+	}
+	defer s.lendLockedBallast(endTurn)()
 	return write()
 }
 

@@ -125,11 +125,17 @@ func (s *Store) runKeeper(ctx context.Context) {
 			if s.dispatched.Load() != s.checkpointed() || s.queues.Pending() > 0 {
 				idle = 0
 			}
+			select {
+			case s.ballast.turn <- struct{}{}:
+			case <-ctx.Done():
+				return
+			}
 			s.writeBack(s.dispatched.Load() != before)
 			if due || idle > 0 || time.Since(last) >= s.cfg.CheckpointInterval {
 				last = time.Now()
 				s.keep()
 			}
+			s.ballast.endTurn()
 		}
 	}
 }

@@ -20,6 +20,8 @@ func (l *Log) Reserve(bytes int64) {
 
 // PausePreallocation makes the log take no more space, as if the disk were full, until resume is called.
 func (l *Log) PausePreallocation() (resume func()) {
+	l.prepareMu.Lock() // waits for a step that has begun
+	defer l.prepareMu.Unlock()
 	l.paused.Store(true)
 	return func() { l.paused.Store(false) }
 }
