@@ -53,7 +53,7 @@ type Client struct {
 	nextNS   atomic.Uint32
 
 	mu        sync.Mutex
-	routes    map[string]*Route
+	routes    map[string]*Route // nil after forgetRoute
 	producers map[string]*Producer
 	consumers map[string]*Consumer
 	changed   chan struct{} // tells Run that a heartbeat is due

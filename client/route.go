@@ -128,7 +128,7 @@ func (c *Client) fetchRoute(ctx context.Context, topic string) (*Route, error) {
 		return nil, err
 	}
 	c.mu.Lock()
-	_, known := c.routes[topic]
+	known := c.routes[topic] != nil
 	c.routes[topic] = r
 	c.mu.Unlock()
 	if !known {
@@ -173,10 +173,14 @@ func (c *Client) refreshRoutes(ctx context.Context) {
 	}
 }
 
+// forgetRoute makes the next use fetch the route. The topic is still refreshed: without a route, an idle producer would send no
+// heartbeats, and get no transaction checks.
 func (c *Client) forgetRoute(topic string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.routes, topic)
+	if c.routes[topic] != nil {
+		c.routes[topic] = nil
+	}
 }
 
 // brokerAddrs lists every broker that a cached route names; masters only unless replicas are wanted too.
@@ -185,6 +189,9 @@ func (c *Client) brokerAddrs(replicas bool) []string {
 	defer c.mu.Unlock()
 	set := map[string]bool{}
 	for _, r := range c.routes {
+		if r == nil {
+			continue
+		}
 		for _, b := range r.BrokerDatas {
 			for id, addr := range b.BrokerAddrs {
 				if replicas || id == masterID {

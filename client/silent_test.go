@@ -59,6 +59,22 @@ func TestRouteWithASilentNameServer(t *testing.T) {
 	})
 }
 
+func TestBrokersOfAForgottenRouteGetHeartbeatsAfterARefresh(t *testing.T) {
+	route := remoting.Inline(protocol.CodeGetRouteInfoByTopic, remoting.Data, func(x *remoting.Exchange) {
+		x.Respond(&remoting.Reply{Body: []byte(routeBody)})
+	})
+	withSilentServer(t, route, func(t *testing.T, c *Client) {
+		_, err := c.Route(t.Context(), "t")
+		require.NoError(t, err)
+		masters := c.brokerAddrs(false)
+		require.NotEmpty(t, masters)
+		c.forgetRoute("t")
+		require.Empty(t, c.brokerAddrs(false))
+		c.refreshRoutes(t.Context())
+		require.Equal(t, masters, c.brokerAddrs(false))
+	})
+}
+
 func TestUnregisterWithASilentBroker(t *testing.T) {
 	var unregistered atomic.Int64
 	route := remoting.Inline(protocol.CodeUnregisterClient, remoting.Data, func(x *remoting.Exchange) {

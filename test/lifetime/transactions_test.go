@@ -36,11 +36,6 @@ var _ = register(func(w *world) []action {
 		var running sync.WaitGroup
 		running.Go(func() { require.NoError(w, c.Run(w.Context())) })
 		w.Cleanup(running.Wait)
-		w.onDrain = append(w.onDrain, func() { // after a failed send the client has no route, and so no broker to get checks from
-			if _, err := c.Route(w.Context(), busyTopic); err != nil {
-				w.notef("no route: %v", err)
-			}
-		})
 	})
 	return []action{
 		{name: "commit a transaction", weight: 6, client: "transactions", run: func(r *rand.Rand) bool { return x.run(r, client.Commit, 0) }},
