@@ -295,7 +295,9 @@ func (w *Watcher) merge(before map[string]Group, now time.Time) map[string]Group
 		}
 		if old, known := before[name]; known && old.Addr != g.Addr {
 			g.Changed = now
-			w.changes.Add(1)
+			if old.Addr != "" { // a group's first election replaces no master
+				w.changes.Add(1)
+			}
 		}
 		after[name] = g
 	}
