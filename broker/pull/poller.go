@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
@@ -36,10 +37,11 @@ type poll struct {
 	failure error // of the watch
 }
 
-// share passes a long poll to its connection's poller, unless it needs a goroutine of its own.
+// share passes a long poll to its connection's poller, unless it needs a goroutine of its own. SQL92 filters and the LMQ index
+// can be slow, and would delay the connection's other long polls.
 func (o *op) share() bool {
 	h := o.h
-	if o.quota != nil || h.replica() || o.waitMax() <= pollerLife {
+	if o.quota != nil || o.sql != "" || names.IsLMQ(o.topic.Name) || h.replica() || o.waitMax() <= pollerLife {
 		return false
 	}
 	arrived, exists := o.arrivals()
@@ -130,9 +132,15 @@ func (p *poller) end() {
 	}
 }
 
-// deliver responds if the arrival has brought messages. It does not block.
+// deliver responds if the arrival has brought messages. They are normally read from memory.
 func (o *op) deliver(batch *remoting.Batch) bool {
-	if o.poll.failure != nil || o.get() != nil || o.result.Status != store.Found {
+	if o.poll.failure != nil || o.get() != nil {
+		return false
+	}
+	if o.result.Status == store.NoMatchedMessage {
+		o.offset = o.result.NextBegin
+	}
+	if o.result.Status != store.Found {
 		return false
 	}
 	o.h.deps.Progress.CommitPull(o.group.Name, o.topic.Name, o.view.QueueID, o.result.NextBegin)

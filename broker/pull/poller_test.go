@@ -1,14 +1,17 @@
 package pull_test
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker/internal/rig"
+	"github.com/quorate/quorate/broker/pull"
 	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/store"
 )
 
 // A poller passes its long polls on after 500 ms. Events come before, at and after that moment.
@@ -62,4 +65,50 @@ func TestLongPollsOfOneConnectionEndAlikeAtAnyAge(t *testing.T) {
 			})
 		}
 	}
+}
+
+// observedQueues calls before ahead of each read.
+type observedQueues struct {
+	pull.Queues
+	before func(store.Filter)
+}
+
+func (q observedQueues) Get(name string, id int32, offset int64, count, size int, f store.Filter, into *store.GetResult) error {
+	q.before(f)
+	return q.Queues.Get(name, id, offset, count, size, f, into)
+}
+
+func TestLongPollReadsAnUnmatchedMessageOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var reads atomic.Int32
+		r := start(t, rig.Options{Queues: func(q pull.Queues) pull.Queues { return observedQueues{q, func(store.Filter) { reads.Add(1) }} }})
+		response := hold(t, r, r.Client, from(0, flags(inRequest|suspend), tagged("other")))
+		synctest.Wait()
+		reads.Store(0)
+		fill(t, r, "a")
+		require.EqualValues(t, protocol.PullRetryImmediately, (<-response).Code)
+		require.EqualValues(t, 1, reads.Load())
+	})
+}
+
+func TestSlowSQLFilterDelaysNoOtherLongPoll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var slow atomic.Bool
+		r := start(t, rig.Options{Pull: func(r *pull.Reloadable) { r.PropertyFilter = true }, Queues: func(q pull.Queues) pull.Queues {
+			return observedQueues{q, func(f store.Filter) {
+				if f != nil && slow.Load() {
+					time.Sleep(time.Second)
+				}
+			}}
+		}})
+		filtered := hold(t, r, r.Client, from(0, flags(inRequest|suspend), where("TAGS = 'a'")))
+		plain := hold(t, r, r.Client, from(0, flags(inRequest|suspend)))
+		synctest.Wait()
+		slow.Store(true)
+		began := time.Now()
+		fill(t, r, "a")
+		require.Len(t, bodies(t, <-plain), 1)
+		require.Less(t, time.Since(began), time.Second)
+		require.Len(t, bodies(t, <-filtered), 1)
+	})
 }
