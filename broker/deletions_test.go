@@ -49,6 +49,25 @@ func TestTruncatedDeletionIsUndone(t *testing.T) {
 	})
 }
 
+// The master fails before its replica has copied the group that a pop created.
+func TestGroupThatAPopCreatedAgainSurvivesAFailover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := startGroup(t)
+		g.createTopic("T", 1)
+		g.send("T", "a", nil)
+		g.must(&protocol.DeleteSubscriptionGroupRequest{GroupName: "g", CleanOffset: true}, nil, nil)
+		time.Sleep(10 * time.Second) // the replica has the deletion
+		p := g.popper("g")
+		p.ack(p.take("a")...)
+		g.leaveTo(g.members[1])
+		time.Sleep(2 * g.cfg.Offset.PersistInterval)
+		g.roll()
+		g.runRetention() // only the consumer offset is left of the acknowledgement
+		g.powerCut()
+		require.EqualValues(t, 1, g.committed("g"))
+	})
+}
+
 // Wherever the power fails, the topic is either whole or gone with its queues and offsets.
 func TestInterruptedDeletionIsCompletedOrHasNoEffect(t *testing.T) {
 	cfg, fsys := onCrashable(t)

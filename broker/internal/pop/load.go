@@ -190,6 +190,10 @@ func (s *state) reconcile(q *queue, found *replayed) error {
 		s.drop(q)
 		return nil
 	}
+	// A pop has created the deleted group again. If that was not replicated, a restart would remove the group's offsets.
+	if q.after > 0 && q.after >= s.Groups.DeletedAt(q.Group) {
+		s.Groups.Find(q.Group)
+	}
 	_, high := s.Store.QueueBounds(q.Topic, q.ID)
 	switch committed := min(s.Offsets.Query(q.Group, q.Topic, q.ID), high); {
 	case committed > max(q.committed(), q.high): // RocketMQ or a pull consumer went on
