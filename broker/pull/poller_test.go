@@ -82,7 +82,9 @@ func TestLongPollReadsAnUnmatchedMessageOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var reads atomic.Int32
 		r := start(t, rig.Options{Queues: func(q pull.Queues) pull.Queues { return observedQueues{q, func(store.Filter) { reads.Add(1) }} }})
-		response := hold(t, r, r.Client, from(0, flags(inRequest|suspend), tagged("other")))
+		q := from(0, flags(inRequest|suspend), tagged("other"))
+		q.SuspendTimeoutMillis = 2000
+		response := hold(t, r, r.Client, q)
 		synctest.Wait()
 		reads.Store(0)
 		fill(t, r, "a")
