@@ -64,7 +64,7 @@ func (o *op) respond() {
 	for i := range r.Views {
 		o.parts = append(o.parts, r.Views[i].Bytes)
 	}
-	o.reply.Code, o.reply.Remark, o.reply.Parts = code, statusNames[r.Status], o.parts
+	o.reply.Code, o.reply.Remark, o.reply.Parts = code, r.Status.String(), o.parts
 	o.translate()
 	o.reply.Ext = o.header()
 	if o.batch != nil { // both call written, now or later
@@ -110,15 +110,6 @@ var (
 	keyGroupFlag = []byte("groupSysFlag")
 	keyForbidden = []byte("forbiddenType")
 )
-
-// statusNames are the remarks of answers (RocketMQ GetMessageStatus).
-var statusNames = [...]string{
-	store.Found: "FOUND", store.NoMatchedMessage: "NO_MATCHED_MESSAGE", store.MessageWasRemoving: "MESSAGE_WAS_REMOVING",
-	store.OffsetFoundNull: "OFFSET_FOUND_NULL", store.OffsetOverflowBadly: "OFFSET_OVERFLOW_BADLY",
-	store.OffsetOverflowOne: "OFFSET_OVERFLOW_ONE", store.OffsetTooSmall: "OFFSET_TOO_SMALL",
-	store.NoMatchedLogicQueue: "NO_MATCHED_LOGIC_QUEUE", store.NoMessageInQueue: "NO_MESSAGE_IN_QUEUE",
-	store.OffsetReset: "OFFSET_RESET",
-}
 
 func (o *op) header() protocol.ExtFields {
 	o.ext, o.used = o.ext[:0], 0

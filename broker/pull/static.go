@@ -120,7 +120,7 @@ func (o *op) resume(ctx context.Context) error {
 	})
 	o.result.NextBegin, o.result.MinOffset = max(next, p.queue[0].LogicOffset), p.queue[0].LogicOffset
 	o.result.MaxOffset = max(next, p.queue.Readable().Last().LogicOffset)
-	o.reply.Code, o.reply.Remark = protocol.PullOffsetMoved, statusNames[store.OffsetReset]
+	o.reply.Code, o.reply.Remark = protocol.PullOffsetMoved, store.OffsetReset.String()
 	return err
 }
 
@@ -158,7 +158,7 @@ func (o *op) forward(ctx context.Context) error {
 	if o.quota != nil {
 		o.quota.Settle(countRecords(response.Body), len(response.Body))
 	}
-	if string(response.Remark) == statusNames[store.OffsetReset] && o.place.index > 0 && header.NextBeginOffset <= it.StartOffset {
+	if string(response.Remark) == store.OffsetReset.String() && o.place.index > 0 && header.NextBeginOffset <= it.StartOffset {
 		return o.resume(ctx) // the target may be in an earlier item
 	}
 	_, o.place.unsealed = response.Ext.Lookup(logical.FieldUnsealed)
@@ -201,12 +201,12 @@ func (o *op) translate() {
 		return
 	}
 	it, readable := p.item(), p.queue.Readable()
-	ended := p.earlier() && o.reply.Code != protocol.Success && o.reply.Remark != statusNames[store.OffsetReset] && o.view.QueueOffset >= r.MaxOffset
+	ended := p.earlier() && o.reply.Code != protocol.Success && o.reply.Remark != store.OffsetReset.String() && o.view.QueueOffset >= r.MaxOffset
 	r.NextBegin, r.MinOffset, r.MaxOffset = it.Logical(r.NextBegin), it.Logical(r.MinOffset), max(it.Logical(r.MaxOffset), readable.Last().LogicOffset)
 	switch {
 	case !ended:
 		// A consumer that is out of line drops its prefetched messages, and those of the item before have not expired.
-		if p.index > 0 && p.offset == it.LogicOffset && o.reply.Code == protocol.PullOffsetMoved && o.reply.Remark == statusNames[store.OffsetTooSmall] {
+		if p.index > 0 && p.offset == it.LogicOffset && o.reply.Code == protocol.PullOffsetMoved && o.reply.Remark == store.OffsetTooSmall.String() {
 			o.reply.Code = protocol.PullRetryImmediately
 		}
 	case p.unsealed || p.index == len(readable)-1:
