@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/pprof/profile"
 
+	"github.com/quorate/quorate/test/bench/load"
 	"github.com/quorate/quorate/test/process"
 )
 
@@ -76,10 +77,7 @@ func serialStages(ctx context.Context, c *comparison) error {
 
 func saturatingSends(ctx context.Context, s *remotingSystem) (sent int64, err error) {
 	for sent < serialMessages {
-		r, err := s.Send(ctx, wide, bodyBytes, 1, time.Second)
-		if err == nil && r.Refused > 0 {
-			err = fmt.Errorf("%d sends refused: %s", r.Refused, r.Refusal)
-		}
+		r, _, err := measured(s, func() (load.Result, error) { return s.Send(ctx, wide, bodyBytes, 1, time.Second) })
 		if err != nil {
 			return 0, err
 		}
@@ -95,7 +93,7 @@ func (pass featurePass) saturate(ctx context.Context, s *remotingSystem) (int64,
 }
 
 // profile runs a load against a new broker of test/profiled.
-func (c *comparison) profile(ctx context.Context, binary string, load serialLoad) (p *profile.Profile, messages int64, err error) {
+func (c *comparison) profile(ctx context.Context, binary string, run serialLoad) (p *profile.Profile, messages int64, err error) {
 	err = c.withCleanup(func(dir string, undo *cleanup) error {
 		path := filepath.Join(dir, "cpu.prof")
 		server, err := process.Start(process.Spec{Name: "profiled", Path: binary, Args: []string{"-data", filepath.Join(dir, "store"), "-profile", path}})
@@ -110,7 +108,7 @@ func (c *comparison) profile(ctx context.Context, binary string, load serialLoad
 		if _, err := fmt.Sscan(server.Output(), &s.nameServer, &s.broker); err != nil {
 			return err
 		}
-		messages, err = load(ctx, s)
+		messages, err = run(ctx, s)
 		if err := errors.Join(err, s.Stop()); err != nil {
 			return err
 		}
