@@ -20,7 +20,7 @@ const (
 	// ballastBaseMax covers directory blocks, manifests and the metadata that other tasks write while the ballast is lent.
 	// Stores with small CommitLog files, and therefore small disks, reserve an eighth of a file.
 	ballastBaseMax = 4 << 20
-	// ballastStep is the unit of allocation. A ballast that does not fit whole keeps the steps that do.
+	// ballastStep is the unit of the wanted size, so that the file is seldom resized.
 	ballastStep = 64 << 10
 	// queueEndBytes covers a queue's entries in the lists of all queues, with a long topic name.
 	queueEndBytes = 256
@@ -88,17 +88,22 @@ func (s *Store) fillBallast() error {
 	return nil
 }
 
+// resize keeps every block that fits, so that a loan costs the ballast only the blocks that were used.
 func (b *ballast) resize(f vfs.File) error {
-	for b.have < b.want {
-		n := max(min((b.want-b.have)/2/ballastStep*ballastStep, segment.ZeroStep), ballastStep)
+	for n := int64(segment.ZeroStep); b.have < b.want; {
+		n = min(n, b.want-b.have)
 		err := vfs.Allocate(f, b.have, n, func(at, n int64) error {
 			_, err := f.WriteAt(make([]byte, n), at)
 			return err
 		})
-		if err != nil {
+		switch {
+		case err == nil:
+			b.have += n
+		case oserr.DiskFull(err) && n > blockBytes:
+			n = n / 2 / blockBytes * blockBytes
+		default:
 			return err
 		}
-		b.have += n
 	}
 	b.have = b.want
 	return f.Truncate(b.want)
