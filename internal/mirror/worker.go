@@ -102,7 +102,8 @@ func (w *worker) catchUp(ctx context.Context, end int64) error {
 			if err := w.reload(ctx); err != nil || w.last.End == b.from {
 				return cmp.Or(err, failed)
 			}
-			if next, err = w.next(ctx, w.last); w.last.End >= end {
+			// A small batch would be ready first, and make the other mirror discard its large one.
+			if next, err = w.gather(ctx, w.last, end); w.last.End >= end {
 				next = batch{}
 			}
 		case failed != nil:

@@ -156,6 +156,22 @@ func TestRestartsSecondMirrorsAndFailoversCopyOnce(t *testing.T) {
 	})
 }
 
+// Under a quota, fake time counts the messages that the mirrors pull.
+func TestTwoMirrorsDoNotDiscardEachOthersBatches(t *testing.T) {
+	onMirror(t, setup{}, func(t *testing.T, r *rig) {
+		const messages, rate, pullsPerMessage = 300, 50, 6
+		r.sendMany(strings.Repeat("x", 4<<10), messages)
+		require.NoError(t, r.from.admin.SetQuota(t.Context(), r.from.master(), admin.Quota{Resource: "Group:*", ReceiveRate: rate}))
+		began := time.Now()
+		r.run()
+		time.Sleep(time.Second)
+		r.run()
+		r.caughtUp()
+		require.Less(t, time.Since(began), pullsPerMessage*messages*time.Second/rate)
+		r.requireEqual("T", 0)
+	})
+}
+
 func TestReusedOffsetsAreReportedAndNeverMerged(t *testing.T) {
 	for name, refill := range map[string]int{"shorter": 3, "as long": 5, "longer": 9} {
 		t.Run(name, func(t *testing.T) {
