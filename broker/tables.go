@@ -172,7 +172,10 @@ func (b *Broker) syncTables(ctx context.Context, c remoting.Call[protocol.SyncTa
 	take := b.metadata.Topics
 	if c.Header.Progress != nil && *c.Header.Progress {
 		take = func(ctx context.Context) error {
-			return errors.Join(b.metadata.All(ctx), b.access.Sync(ctx), b.ends.Sync(ctx), b.tier.Sync(ctx))
+			// Retention may be unable to free a full disk until this replica is in the SyncStateSet and confirms the log.
+			return b.store.WithReserve(func() error {
+				return errors.Join(b.metadata.All(ctx), b.access.Sync(ctx), b.ends.Sync(ctx), b.tier.Sync(ctx))
+			})
 		}
 	}
 	if err := take(ctx); err != nil {

@@ -9,6 +9,26 @@ import (
 // writes use the reserved space, because retention may need that role to free any.
 func (s *Store) ReservedFS() vfs.FS { return reservedFS{s.fsys, s} }
 
+// WithReserve calls write again, with the reserved space freed, if it found the disk full. Retention and checkpoints pause for that
+// whole call, so write may wait for the network. If one of them is running, WithReserve returns the first error; try again later.
+func (s *Store) WithReserve(write func() error) error {
+	err := write()
+	if !oserr.DiskFull(err) {
+		return err
+	}
+	select {
+	case s.ballast.turn <- struct{}{}:
+		defer s.ballast.endTurn()
+	default:
+		return err
+	}
+	if !s.ballast.mu.TryLock() {
+		return err
+	}
+	defer s.lendLockedBallast(func() {})()
+	return write()
+}
+
 // withBallast repeats a write that found the disk full, with the ballast lent.
 func (s *Store) withBallast(write func() error) error {
 	err := write()

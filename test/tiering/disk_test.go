@@ -3,12 +3,14 @@ package tiering
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -171,4 +173,41 @@ func TestAGroupFailsOverOnDisksThatAnOutageHasFilled(t *testing.T) {
 		s.awaitSend()
 		require.Equal(t, ids, s.read("T", 0))
 	})
+}
+
+// A replica must store its master's metadata to join the SyncStateSet. Archiving, which would free its disk, may be waiting for that.
+func TestAReplicaRejoinsOnAFullDisk(t *testing.T) {
+	for name, change := range map[string]func(s *site){
+		"topic": func(s *site) { s.putTopic("new", 1, "") },
+		"group": func(s *site) {
+			require.NoError(s, s.admin.PutGroup(s.Context(), s.master.Addr(), admin.NewGroup("new")))
+		},
+		"drain": func(s *site) { require.NoError(s, s.admin.SetDrained(s.Context(), "g", true, false)) },
+		"quota": func(s *site) {
+			_, err := s.admin.SetClusterQuota(s.Context(), "DefaultCluster", "", admin.QuotaChange{Resource: "Topic:T", SendRate: new(int64(10))})
+			require.NoError(s, err)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := controlled(rig, nil)
+				s.newBroker().Start() // so that a replica can leave the SyncStateSet
+				s.findMaster()
+				s.awaitBackup()
+				s.inject(refuse)
+				ids := s.sendMany("T", "a", 400)
+				replica := s.replica()
+				rig.Net.Cut(s.master.Host(), replica.Host())
+				s.fill(replica)
+				cluster.Wait(t, func() bool { return s.State(slices.Index(s.Nodes, s.master)).Required.SyncStateSet == 2 })
+				change(s)
+
+				rig.Net.Heal(s.master.Host(), replica.Host())
+				s.findMaster() // waits for all three to be in the SyncStateSet
+				s.inject(nil)
+				cluster.Wait(t, func() bool { return s.logBegin(replica) > 0 }, "retention on the full disk")
+				require.Equal(t, ids, s.read("T", 0))
+			})
+		})
+	}
 }

@@ -148,7 +148,8 @@ func (k *Keeper) commit(next *protocol.ScalingState) error {
 		err = k.Store.WriteConfigFile(fileName, content)
 	}
 	if err != nil {
-		return protocol.Errorf(protocol.SystemError, "cannot write config/%s: %v; check the broker's disk", fileName, err)
+		// A client gets the first error. A replica needs the second to recognize a full disk.
+		return errors.Join(protocol.Errorf(protocol.SystemError, "cannot write config/%s: %v; check the broker's disk", fileName, err), err)
 	}
 	k.publish(next)
 	if old.Mode != next.Mode {
