@@ -174,6 +174,13 @@ func offsetsSurvive(t *testing.T, c *cluster) {
 	var one inbox
 	pc := startConsumer(t, c, "Offsets", "*", collect(&one), consumer.WithGroupName(group))
 	eventually(t, "the first ten come", func() bool { return one.len() >= len(first) })
+	// Shutdown waits neither for the results of listeners nor for its own commits.
+	for queue := range 2 {
+		eventually(t, "the broker has the offset", func() bool {
+			a, err := invoke(t.Context(), c.broker, 14, map[string]string{"consumerGroup": group, "topic": "Offsets", "queueId": fmt.Sprint(queue)}, nil)
+			return err == nil && a.Ext["offset"] == fmt.Sprint(len(first)/2)
+		})
+	}
 	require.NoError(t, pc.Shutdown())
 	p := newProducer(t, c)
 	var second []string
