@@ -107,3 +107,25 @@ func TestShutdownAnswersEveryRequest(t *testing.T) {
 		require.Error(r, r.proxy.Ready())
 	})
 }
+
+func TestUnflaggedOnewayRequestsOfTheGoClientOutliveItsConnection(t *testing.T) {
+	for _, code := range []protocol.RequestCode{
+		protocol.CodeUpdateConsumerOffset, protocol.CodeEndTransaction, protocol.CodeUnlockBatchMQ, protocol.CodeSendMessage,
+	} {
+		t.Run(code.String(), func(t *testing.T) {
+			withRig(t, func(r *rig) {
+				c := r.consumer()
+				c.template.Language, c.template.Version = protocol.Go, 317
+				c.request(protocol.CodeHeartBeat, heartbeat)
+				c.send("probe")
+				probe := r.expect(a1, heartbeat, "probe")[1]
+				c.pull()
+				c.request(code, "last", "bname", "a") // it waits for the response to the heartbeat or the probe
+				r.expect(a1)
+				c.close()
+				accept(probe)
+				accept(r.expect(a1, "last")...)
+			})
+		})
+	}
+}

@@ -73,7 +73,7 @@ func (p *peer) drainBacklog() {
 		c, closed := p.backlog[0], p.closed
 		p.mu.Unlock()
 		p.server.forwarder.Release(c.bytes())
-		if closed && c.oneway == 0 {
+		if closed && !forward.OutlivesClient(&c.x.Command) {
 			c.finish(forward.Result{Err: forward.ErrUnavailable})
 		} else {
 			ctx, cancel := context.WithDeadline(context.Background(), c.x.Received.Add(p.server.cfg.Hold))
@@ -188,8 +188,7 @@ func (c *call) fail(err error) {
 	reply := c.peer.server.replyFor(err)
 	// rocketmq-client-go ignores the code of this response. It would take an error for an empty consumer group and drop its
 	// queues. It handles a timeout correctly.
-	cmd := &c.x.Command
-	if cmd.Language == protocol.Go && cmd.Version < protocol.Version4_9_4 && c.code() == protocol.CodeGetConsumerListByGroup {
+	if forward.FromGoClient(&c.x.Command) && c.code() == protocol.CodeGetConsumerListByGroup {
 		reply = remoting.NoReply
 	}
 	c.x.Respond(reply)

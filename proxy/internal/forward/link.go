@@ -180,7 +180,7 @@ func (l *link) sweep(now time.Time) {
 // hopeless reports whether r must fail now.
 func (l *link) hopeless(r *request, now time.Time) bool {
 	switch {
-	case l.closed && !r.oneway, r.kind == requests.Pull && l.forwarder.draining.Load() && (r.suspend > 0 || !r.inFlight):
+	case l.closed && !r.outlives, r.kind == requests.Pull && l.forwarder.draining.Load() && (r.suspend > 0 || !r.inFlight):
 		return true
 	case r.inFlight:
 		return !now.Before(r.answerBy)
