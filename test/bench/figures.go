@@ -173,51 +173,49 @@ func mb(n int64) float64 { return float64(n) / 1e6 }
 // settling is how long a server needs to give back what it does not keep.
 const settling = 5 * time.Second
 
+// memoryPer starts a broker for each kind of object: one that is still giving back the memory of the kind before hides the growth.
 func memoryPer(ctx context.Context, c *comparison) error {
-	return c.with(ctx, false, nil, func(p *remotingSystem) error {
-		const conns, topics, queues, groups = 1000, 2000, 8, 20000
-		before, err := process.ReadUsage(p.main.PID())
+	const conns, topics, queues, groups = 1000, 2000, 8, 20000
+	var held []net.Conn
+	defer func() { closeAll(held) }()
+	for _, kind := range []struct {
+		name   string
+		count  int
+		create func(broker string) error
+	}{
+		{"idle connection", conns, func(broker string) (err error) {
+			held, err = connect(broker, conns)
+			return err
+		}},
+		{"queue with one message", topics * queues, func(broker string) error { return fillTopics(ctx, broker, topics, queues) }},
+		{fmt.Sprintf("consumer group with progress in %d queues", queues), groups, func(broker string) error {
+			if err := fillTopics(ctx, broker, 1, queues); err != nil {
+				return err
+			}
+			return fillGroups(ctx, broker, groups, queues)
+		}},
+	} {
+		err := c.with(ctx, false, nil, func(p *remotingSystem) error {
+			before, err := process.ReadUsage(p.main.PID())
+			if err != nil {
+				return err
+			}
+			if err := kind.create(p.broker); err != nil {
+				return err
+			}
+			time.Sleep(settling)
+			after, err := process.ReadUsage(p.main.PID())
+			if err != nil {
+				return err
+			}
+			c.say("%.1f KB per %s (%d of them)", float64(after.AnonymousRSS-before.AnonymousRSS)/float64(kind.count)/1e3, kind.name, kind.count)
+			return nil
+		})
 		if err != nil {
 			return err
 		}
-		held, err := connect(p.broker, conns)
-		if err != nil {
-			return err
-		}
-		time.Sleep(time.Second)
-		after, err := process.ReadUsage(p.main.PID())
-		closeAll(held)
-		if err != nil {
-			return err
-		}
-		c.say("%.1f KB per idle connection (%d of them)", float64(after.AnonymousRSS-before.AnonymousRSS)/conns/1e3, conns)
-		time.Sleep(time.Second)
-		before, err = process.ReadUsage(p.main.PID())
-		if err != nil {
-			return err
-		}
-		if err := fillTopics(ctx, p.broker, topics, queues); err != nil {
-			return err
-		}
-		time.Sleep(time.Second)
-		if after, err = process.ReadUsage(p.main.PID()); err != nil {
-			return err
-		}
-		c.say("%.1f KB per queue with one message (%d of them)", float64(after.AnonymousRSS-before.AnonymousRSS)/topics/queues/1e3, topics*queues)
-		time.Sleep(settling)
-		if before, err = process.ReadUsage(p.main.PID()); err != nil {
-			return err
-		}
-		if err := fillGroups(ctx, p.broker, groups, queues); err != nil {
-			return err
-		}
-		time.Sleep(settling)
-		if after, err = process.ReadUsage(p.main.PID()); err != nil {
-			return err
-		}
-		c.say("%.1f KB per consumer group with progress in %d queues (%d of them)", float64(after.AnonymousRSS-before.AnonymousRSS)/groups/1e3, queues, groups)
-		return nil
-	})
+	}
+	return nil
 }
 
 // fillTopics sends one message to each queue of topics Grow-0, Grow-1, …, which creates them.
