@@ -141,6 +141,7 @@ func (b *Broker) duties() map[string]string {
 		"pendingDelayedMessages": strconv.FormatInt(d.OverdueDelays, 10),
 		"pendingHalfMessages":    strconv.FormatInt(d.PendingHalf, 10),
 	}
+	b.conditions.Runtime(table)
 	b.timers.Runtime(table)
 	b.scaling.Runtime(table)
 	b.retentionRuntime(table)

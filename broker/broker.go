@@ -52,6 +52,7 @@ import (
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/clusterauth"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/internal/nameservers"
@@ -109,6 +110,7 @@ type Broker struct {
 	figures      *exporter.Server
 	servers      []*remoting.Server // of requests; filled before any part runs
 	events       *event.Log
+	conditions   *condition.Set
 	logGuard     *logid.Guard
 	role         *role.Keeper
 	authority    *authority.Keeper // nil: the role is configured
@@ -182,6 +184,7 @@ func New(cfg Config, deps Deps) (_ *Broker, err error) {
 		}
 	}()
 	b.events = event.Open(b.store, time.Now, b.component("event"))
+	b.conditions = condition.NewSet(b.conditionChanged)
 	if err := b.openTables(); err != nil {
 		return nil, err
 	}

@@ -42,8 +42,10 @@ const (
 	PolicyChanged   = "policy-changed"
 	WritesStopped   = "writes-stopped" // disk full, write error
 	WritesContinued = "writes-continued"
-	UnreadRemoved   = "unread-removed" // retention takes what groups have not consumed
-	Undeliverable   = "undeliverable"  // a stored message was parked, dead-lettered without retries, or lost to retention
+	UnreadRemoved   = "unread-removed"  // retention takes what groups have not consumed
+	Undeliverable   = "undeliverable"   // a stored message was parked, dead-lettered without retries, or lost to retention
+	ConditionBegan  = "condition-began" // this broker became unhealthy; Reason begins with the condition's name
+	ConditionEnded  = "condition-ended"
 )
 
 // NoReplica is the Replica of an event that is about none.

@@ -1,0 +1,101 @@
+// Package condition names the ways in which a broker that still runs can be unhealthy. The part that detects a condition raises it
+// on the broker that is at fault. Heartbeats, cluster health, metrics and the event log all read it from there.
+package condition
+
+import "slices"
+
+// Kind identifies a condition. It is a metric label and part of a runtime key, so none may be renamed.
+type Kind string
+
+// The kinds. Each has a row in the table below.
+const (
+	WriteFailed            Kind = "write-failed"
+	DiskFull               Kind = "disk-full"
+	DiskStalled            Kind = "disk-stalled"
+	ReplicasUnreachable    Kind = "replicas-unreachable"
+	NameServersUnreachable Kind = "nameservers-unreachable"
+	SlowFsync              Kind = "slow-fsync"
+	ReadErrors             Kind = "read-errors"
+	ClockSkew              Kind = "clock-skew"
+	ForcedDeletion         Kind = "forced-deletion"
+	LogIncomplete          Kind = "log-incomplete"
+	NoGoodCopy             Kind = "no-good-copy"
+	Damaged                Kind = "damaged"
+	MetadataDamaged        Kind = "metadata-damaged"
+	RejoinRefused          Kind = "rejoin-refused"
+	ClocksDisagree         Kind = "clocks-disagree"
+	StoreSetAside          Kind = "store-set-aside"
+)
+
+// Traits are the consequences of a Kind.
+type Traits struct {
+	Kind Kind
+	// Summary states the fault, and Remedy what an operator should do about it.
+	Summary, Remedy string
+	// HandsOver makes a master hand over to a healthier member, and a replica lose ties in an election.
+	HandsOver bool
+	// Stops says that sends or reads fail while a master has the condition.
+	Stops bool
+	// Notice leaves the exit code of cluster health at 0.
+	Notice bool
+}
+
+// table lists the most severe kinds first.
+var table = []Traits{
+	{
+		Kind: WriteFailed, HandsOver: true, Stops: true, Summary: "a write or fsync failed, so the broker stores nothing more",
+		Remedy: "repair or replace the disk, then restart the broker",
+	},
+	{Kind: DiskFull, HandsOver: true, Stops: true, Summary: "the disk is full", Remedy: "free or add disk space"},
+	{Kind: DiskStalled, HandsOver: true, Stops: true, Summary: "the disk is stalled", Remedy: "check the disk and the kernel log"},
+	{
+		Kind: ReplicasUnreachable, HandsOver: true, Stops: true, Summary: "the broker cannot reach the other members of its replica group",
+		Remedy: "check this host's network, and the firewall for haListenPort",
+	},
+	{
+		Kind: NameServersUnreachable, HandsOver: true, Stops: true, Summary: "the broker cannot reach any NameServer",
+		Remedy: "check this host's network, and namesrvAddr",
+	},
+	{Kind: SlowFsync, HandsOver: true, Summary: "fsync is slow", Remedy: "check the disk, and other programs that use it"},
+	{Kind: ReadErrors, HandsOver: true, Stops: true, Summary: "reads from the disk fail", Remedy: "check the kernel log, and replace the disk"},
+	{
+		Kind: ClockSkew, HandsOver: true, Summary: "the clock differs from the majority's, so the broker expires and fires nothing",
+		Remedy: "correct this host's clock, and check NTP",
+	},
+	{Kind: ForcedDeletion, HandsOver: true, Summary: "the disk is so full that unexpired messages are deleted", Remedy: "free or add disk space"},
+	{
+		Kind: LogIncomplete, HandsOver: true, Summary: "the CommitLog lacks unexpired messages that another member has",
+		Remedy: "make room on the disk; with enableAutoRepair=true the broker then fetches them",
+	},
+	{
+		Kind: NoGoodCopy, Stops: true, Summary: "messages are damaged and no reachable broker has a good copy",
+		Remedy: "start any stopped member of the replica group; see docs/operations/repair.md",
+	},
+	{
+		Kind: Damaged, HandsOver: true, Summary: "stored messages are damaged",
+		Remedy: "check the disk; with enableAutoRepair=true the broker repairs them from another member",
+	},
+	{Kind: MetadataDamaged, HandsOver: true, Summary: "a metadata file is damaged", Remedy: "check the disk and the broker's log"},
+	{Kind: RejoinRefused, Summary: "the broker cannot rejoin its replica group by itself", Remedy: "resolve the cause; the broker keeps trying"},
+	{Kind: ClocksDisagree, Summary: "the clocks of the replica group disagree, and none has a majority", Remedy: "compare the hosts' clocks, and check NTP"},
+	{Kind: StoreSetAside, Notice: true, Summary: "the broker rejoined with an empty store, and kept its former one", Remedy: "delete the former store"},
+}
+
+// All returns the traits of every kind, the most severe first.
+func All() []Traits { return slices.Clone(table) }
+
+// Traits returns the row of k. A kind that only a later release knows is reported as a plain fault.
+func (k Kind) Traits() Traits {
+	if i := k.rank(); i < len(table) {
+		return table[i]
+	}
+	return Traits{Kind: k, Summary: string(k), Remedy: "check the broker's log"}
+}
+
+// rank is the position of k in the table, or the table's length if it has no row.
+func (k Kind) rank() int {
+	if i := slices.IndexFunc(table, func(t Traits) bool { return t.Kind == k }); i >= 0 {
+		return i
+	}
+	return len(table)
+}
