@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
@@ -41,6 +42,7 @@ func Open(cfg Config, logger *slog.Logger) (*Store, error) {
 		cfg: cfg, logger: logger.With(slog.String("component", "store")), fsys: cfg.FS, held: semaphore.NewWeighted(cfg.heldBytesMax()),
 		kick: make(chan struct{}, 1), soon: make(chan struct{}, 1), manual: make(chan struct{}, 1), retained: make(chan struct{}, 1),
 		buf: make([]byte, dispatchChunk), lightSaved: make(chan struct{}, 1), ballast: ballast{turn: make(chan struct{}, 1)},
+		damage: damage.NewList(),
 	}
 	s.retention.Store(&cfg.Retention)
 	s.Limit(cfg.Read)

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/vfs"
@@ -110,6 +111,7 @@ type Store struct {
 	reading   atomic.Pointer[ReadConfig]
 
 	readFailure atomic.Pointer[readFailure]
+	damage      *damage.List
 
 	earliest atomic.Pointer[earliest]
 	// prefixedTopics are ordinary topics whose names begin like an LMQ's. It does not change after Open.
@@ -147,6 +149,9 @@ func (s *Store) Dispatched() *watermark.Watermark { return &s.dispatched }
 
 // Begin is the offset of the first byte that the log keeps.
 func (s *Store) Begin() int64 { return s.log.Begin() }
+
+// Damage lists the places in the CommitLog and the ConsumeQueues that are known to be damaged.
+func (s *Store) Damage() *damage.List { return s.damage }
 
 // WriteFailed returns the reason why writes are latched off, or nil. The latch ends only by a reopen.
 func (s *Store) WriteFailed() error {

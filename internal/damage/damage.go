@@ -1,0 +1,70 @@
+// Package damage lists the places in a store that are known to be damaged. Reads, replication and the scrub add to the list,
+// and the repair removes from it.
+package damage
+
+import (
+	"slices"
+	"sync"
+)
+
+// SpotsMax bounds the list. A place that does not fit is noted again by the next read that meets it.
+const SpotsMax = 1024
+
+// Spot is a damaged range. Begin and End (exclusive) are CommitLog offsets, or, if Topic is set, offsets in that ConsumeQueue.
+type Spot struct {
+	Begin, End int64
+	Topic      string
+	QueueID    int32
+}
+
+// InLog reports whether the spot is in the CommitLog.
+func (s Spot) InLog() bool { return s.Topic == "" }
+
+// Entry is a spot with the error that revealed it.
+type Entry struct {
+	Spot
+	Cause error
+}
+
+// List is safe for concurrent use.
+type List struct {
+	noted chan struct{}
+
+	mu      sync.Mutex
+	entries []Entry
+}
+
+// NewList returns an empty list.
+func NewList() *List { return &List{noted: make(chan struct{}, 1)} }
+
+// Note adds a spot, and reports whether it is new to the list. It never blocks.
+func (l *List) Note(spot Spot, cause error) (added bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.entries) == SpotsMax || slices.ContainsFunc(l.entries, func(e Entry) bool { return e.Spot == spot }) {
+		return false
+	}
+	l.entries = append(l.entries, Entry{Spot: spot, Cause: cause})
+	select {
+	case l.noted <- struct{}{}:
+	default:
+	}
+	return true
+}
+
+// Noted receives a value after a spot was added. It has one receiver, the repair.
+func (l *List) Noted() <-chan struct{} { return l.noted }
+
+// Entries returns the list, the oldest entry first.
+func (l *List) Entries() []Entry {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.entries)
+}
+
+// Clear removes a spot that was repaired or no longer exists.
+func (l *List) Clear(spot Spot) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.entries = slices.DeleteFunc(l.entries, func(e Entry) bool { return e.Spot == spot })
+}
