@@ -62,6 +62,8 @@ type Config struct {
 	Lag         metrics.LagConfig
 	Live        Reloadable
 
+	// AutoRepair lets the broker repair damage, fetch missing files and rejoin its replica group without an operator.
+	AutoRepair bool `conf:"enableAutoRepair"`
 	// ConfigBlackList names keys that requests may not change.
 	ConfigBlackList []string `conf:"configBlackList"`
 	// IgnoreUnsupportedState starts the broker on a store that uses RocketMQ features which it lacks.
@@ -164,6 +166,7 @@ func DefaultConfig() Config {
 			Transaction: transaction.DefaultReloadable(), Pop: pop.DefaultConfig(), Timer: timer.DefaultReloadable(), Quota: quota.DefaultConfig(),
 			Tier: tier.DefaultReloadable(), Light: light.DefaultReloadable(),
 		},
+		AutoRepair:      true,
 		ConfigBlackList: []string{"configBlackList", "brokerConfigPath"},
 	}
 }
