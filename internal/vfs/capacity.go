@@ -9,10 +9,23 @@ import (
 
 // SetCapacity bounds the space of all files, as when another program has taken the rest of the disk; 0 removes the bound. A
 // write that needs a page beyond it fails with ENOSPC and has no effect. Usage then reports the bound instead of SetUsage's value.
-func (c *Crashable) SetCapacity(bytes int64) { c.mu.Lock(); c.capacity = bytes; c.mu.Unlock() }
+// It ends the effect of FillTo.
+func (c *Crashable) SetCapacity(bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.capacity, c.foreign = bytes, 0
+}
+
+// FillTo makes this a disk of total bytes, on which another program takes so much that Usage reports the ratio as used. Later
+// writes and deletions move the ratio. If the files alone exceed it, the other program takes nothing.
+func (c *Crashable) FillTo(ratio float64, total int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.capacity, c.foreign = total, max(int64(ratio*float64(total))-c.used(), 0)
+}
 
 // Fill is SetCapacity with no page left. Unlike SetCapacity(Used()), it admits no write in between, which would overfill the disk.
-func (c *Crashable) Fill() { c.mu.Lock(); c.capacity = max(c.used(), 1); c.mu.Unlock() }
+func (c *Crashable) Fill() { c.mu.Lock(); c.capacity = max(c.used()+c.foreign, 1); c.mu.Unlock() }
 
 // Used is the space of all files: the pages that were written. Holes and names take none.
 func (c *Crashable) Used() int64 { c.mu.Lock(); defer c.mu.Unlock(); return c.used() }
@@ -34,7 +47,7 @@ func (c *Crashable) checkSpace(n *inode, name string, at, size int64) error {
 			needed += pageSize
 		}
 	}
-	if needed > 0 && c.used()+needed > c.capacity {
+	if needed > 0 && c.used()+c.foreign+needed > c.capacity {
 		return &fs.PathError{Op: "write", Path: name, Err: syscall.ENOSPC}
 	}
 	return nil

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"math/rand/v2"
 	"path"
 	"slices"
 	"sort"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -25,13 +27,14 @@ type Crashable struct {
 	mu     sync.Mutex
 	inodes map[string]*inode // by clean path
 	ops    []op
-	now    time.Time
+	clock  func() time.Time // gives the modification time of a change
 
 	fault func(kind, name string) error
 	stall func(kind, name string) <-chan struct{}
 	usage Usage
 
 	capacity int64 // see SetCapacity
+	foreign  int64 // the part of capacity that another program uses
 }
 
 type inode struct {
@@ -41,6 +44,7 @@ type inode struct {
 	born time.Time // survives a crash, and is no other file's
 
 	pages map[int64]struct{} // the numbers of those that were written, and so take space
+	bad   map[int64]struct{} // the numbers of the sectors that cannot be read
 }
 
 type opKind uint8
@@ -56,6 +60,7 @@ const (
 	opSyncDir
 	opSyncAll
 	opSyncFailed
+	opDamage
 )
 
 type op struct {
@@ -71,13 +76,16 @@ type op struct {
 func NewCrashable() *Crashable {
 	return &Crashable{
 		inodes: map[string]*inode{"/": {dir: true}, ".": {dir: true}},
-		now:    time.Unix(1_700_000_000, 0),
+		clock:  func() time.Time { return time.Unix(1_700_000_000, 0) },
 		usage:  Usage{Total: 1 << 40, Free: 1 << 39},
 	}
 }
 
 // SetNow sets the modification time of later changes.
-func (c *Crashable) SetNow(now time.Time) { c.mu.Lock(); c.now = now; c.mu.Unlock() }
+func (c *Crashable) SetNow(now time.Time) { c.SetClock(func() time.Time { return now }) }
+
+// SetClock makes later changes take their modification time from clock. With time.Now, files age as on a real disk.
+func (c *Crashable) SetClock(clock func() time.Time) { c.mu.Lock(); c.clock = clock; c.mu.Unlock() }
 
 // SetUsage sets what Usage answers.
 func (c *Crashable) SetUsage(u Usage) { c.mu.Lock(); c.usage = u; c.mu.Unlock() }
@@ -123,9 +131,11 @@ func (n *inode) apply(o op) {
 	if o.kind == opTruncate {
 		n.resize(o.at)
 		n.freeFrom(o.at)
+		n.remap(o.at, math.MaxInt64)
 		return
 	}
 	n.occupy(o.at, int64(len(o.data)))
+	n.remap(o.at, o.at+int64(len(o.data)))
 	if end := o.at + int64(len(o.data)); end > int64(len(n.data)) {
 		n.resize(end)
 	}
@@ -196,7 +206,7 @@ func (c *Crashable) Create(name string) (File, error) {
 	if p := c.inodes[path.Dir(name)]; p == nil || !p.dir {
 		return nil, &fs.PathError{Op: "create", Path: name, Err: fs.ErrNotExist}
 	}
-	n := &inode{mod: c.now, born: time.Unix(0, 1+rand.Int64N(1<<62))}
+	n := &inode{mod: c.clock(), born: time.Unix(0, 1+rand.Int64N(1<<62))}
 	c.inodes[name] = n
 	c.ops = append(c.ops, op{kind: opCreate, node: n, name: name})
 	return &memFile{c: c, n: n, name: name}, nil
@@ -215,7 +225,7 @@ func (c *Crashable) MkdirAll(dir string) error {
 		missing = append(missing, d)
 	}
 	for _, m := range slices.Backward(missing) {
-		c.inodes[m] = &inode{dir: true, mod: c.now}
+		c.inodes[m] = &inode{dir: true, mod: c.clock()}
 		c.ops = append(c.ops, op{kind: opMkdir, name: m})
 	}
 	return nil
@@ -340,7 +350,7 @@ func (c *Crashable) Usage(string) (Usage, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.capacity > 0 {
-		return Usage{Total: uint64(c.capacity), Free: uint64(max(c.capacity-c.used(), 0))}, nil
+		return Usage{Total: uint64(c.capacity), Free: uint64(max(c.capacity-c.foreign-c.used(), 0))}, nil
 	}
 	return c.usage, nil
 }
@@ -360,6 +370,9 @@ func (f *memFile) ReadAt(b []byte, at int64) (int, error) {
 	if at >= int64(len(f.n.data)) {
 		return 0, io.EOF
 	}
+	if good := f.n.readable(at, int64(len(b))); good < int64(len(b)) {
+		return copy(b[:good], f.n.data[at:]), &fs.PathError{Op: "read", Path: f.name, Err: syscall.EIO}
+	}
 	n := copy(b, f.n.data[at:])
 	if n < len(b) {
 		return n, io.EOF
@@ -378,7 +391,7 @@ func (f *memFile) WriteAt(b []byte, at int64) (int, error) {
 	}
 	o := op{kind: opWrite, node: f.n, name: f.name, at: at, data: append([]byte(nil), b...)}
 	f.n.apply(o)
-	f.n.mod = f.c.now
+	f.n.mod = f.c.clock()
 	f.c.ops = append(f.c.ops, o)
 	return len(b), nil
 }
@@ -391,7 +404,7 @@ func (f *memFile) Truncate(size int64) error {
 	}
 	o := op{kind: opTruncate, node: f.n, name: f.name, at: size}
 	f.n.apply(o)
-	f.n.mod = f.c.now
+	f.n.mod = f.c.clock()
 	f.c.ops = append(f.c.ops, o)
 	return nil
 }

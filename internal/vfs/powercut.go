@@ -25,7 +25,7 @@ func (c *Crashable) Crash(at int, keep func() bool) *Crashable {
 	ops := c.ops[:at]
 	durable := durableOps(ops)
 	twin := NewCrashable()
-	twin.now, twin.usage, twin.capacity = c.now, c.usage, c.capacity
+	twin.clock, twin.usage, twin.capacity, twin.foreign = c.clock, c.usage, c.capacity, c.foreign
 	nodes := map[*inode]*inode{}
 	lost := map[string]bool{} // directories that lost a change of a name
 	for i, o := range ops {
@@ -39,6 +39,10 @@ func (c *Crashable) Crash(at int, keep func() bool) *Crashable {
 				n.apply(o)
 			default:
 				n.applyPart(o, keep)
+			}
+		case opDamage:
+			if n := nodes[o.node]; n != nil {
+				n.damage(o)
 			}
 		case opTruncate:
 			if n := nodes[o.node]; n != nil && (durable[i] || keep()) {
@@ -55,6 +59,9 @@ func (c *Crashable) Crash(at int, keep func() bool) *Crashable {
 			}
 			twin.replay(o, nodes)
 		}
+	}
+	for live, n := range nodes {
+		n.mod, n.bad = live.mod, maps.Clone(live.bad)
 	}
 	twin.rebase()
 	return twin
@@ -144,12 +151,12 @@ func (c *Crashable) replay(o op, nodes map[*inode]*inode) {
 	switch o.kind {
 	case opMkdir:
 		if c.inodes[o.name] == nil {
-			c.inodes[o.name] = &inode{dir: true, mod: c.now}
+			c.inodes[o.name] = &inode{dir: true, mod: c.clock()}
 		}
 	case opCreate:
 		n := nodes[o.node]
 		if n == nil {
-			n = &inode{mod: c.now, born: o.node.born}
+			n = &inode{born: o.node.born}
 			nodes[o.node] = n
 		}
 		c.inodes[o.name] = n
