@@ -1,0 +1,21 @@
+package damage
+
+import "encoding/binary"
+
+// LostMark is the prepared transaction offset of a placeholder: a valid record that stands where an operator has accepted the loss
+// of a damaged one (docs/formats/repair.md). A placeholder has the size, topic, queue and queue offset of the lost record, but no
+// properties. No client can set that field, and no broker puts this value there for another reason.
+const LostMark int64 = -0x4C4F5354 // "LOST"
+
+// Positions in a record whose hosts are IPv4, as those of a placeholder are.
+const (
+	atSysFlag        = 36
+	atPreparedOffset = 76
+	hostsV6          = 1<<4 | 1<<5
+)
+
+// IsPlaceholder reports whether the record at the start of b has the LostMark, without decoding it.
+func IsPlaceholder(b []byte) bool {
+	return len(b) >= atPreparedOffset+8 && int64(binary.BigEndian.Uint64(b[atPreparedOffset:])) == LostMark &&
+		binary.BigEndian.Uint32(b[atSysFlag:])&hostsV6 == 0
+}
