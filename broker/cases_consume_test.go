@@ -122,7 +122,7 @@ func TestCase98WhereANewGroupBegins(t *testing.T) {
 		topic string
 		zero  *bool
 		want  string
-	}{{"Empty", nil, "decide"}, {"One", nil, "0"}, {"Young", nil, "0"}, {"Young", &no, "decide"}} {
+	}{{"Empty", nil, "0"}, {"Empty", &no, "decide"}, {"One", nil, "0"}, {"Young", nil, "0"}, {"Young", &no, "decide"}} {
 		answer := n.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: "new", Topic: c.topic, SetZeroIfNotFound: c.zero}, nil)
 		got := answer.Ext.Get("offset")
 		if protocol.ResponseCode(answer.Code) == protocol.QueryNotFound {

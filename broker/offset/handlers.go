@@ -78,8 +78,9 @@ func (h *Handlers) Routes() []remoting.Route {
 	}
 }
 
-// query is QUERY_CONSUMER_OFFSET. A group without progress on a young topic, whose first message is still in memory,
-// starts at 0; otherwise the client's own consumeFromWhere decides, which QUERY_NOT_FOUND asks it to apply.
+// query is QUERY_CONSUMER_OFFSET. A group without an offset starts at 0 in a queue that never had a message, or whose first message
+// is still in memory. Otherwise the client's own consumeFromWhere decides, which QUERY_NOT_FOUND asks it to apply. RocketMQ also does
+// that for an unused queue, and its client then skips a message that arrives before it has requested the queue's end.
 func (h *Handlers) query(_ context.Context, c remoting.Call[protocol.QueryConsumerOffsetRequest]) (*remoting.Reply, error) {
 	r := c.Header
 	offset, err := h.committed(r.ConsumerGroup, r.Topic, r.QueueID)
@@ -89,14 +90,14 @@ func (h *Handlers) query(_ context.Context, c remoting.Call[protocol.QueryConsum
 	if offset >= 0 {
 		return &remoting.Reply{Header: &protocol.QueryConsumerOffsetResponse{Offset: offset}}, nil
 	}
-	minOffset, _ := h.Queues.QueueBounds(r.Topic, r.QueueID)
+	minOffset, maxOffset := h.Queues.QueueBounds(r.Topic, r.QueueID)
 	zeroAllowed := r.SetZeroIfNotFound == nil || *r.SetZeroIfNotFound
 	if zeroAllowed && minOffset <= 0 {
 		young, err := lookup.InMemory(h.Queues, r.Topic, r.QueueID, 0)
 		if err != nil {
 			return nil, err
 		}
-		if young {
+		if queues, _ := h.Names.Queues(r.Topic); young || maxOffset == 0 && r.QueueID >= 0 && r.QueueID < queues {
 			return &remoting.Reply{Header: &protocol.QueryConsumerOffsetResponse{}}, nil
 		}
 	}

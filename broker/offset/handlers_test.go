@@ -46,10 +46,10 @@ func query(t *testing.T, r *rig.Rig, name string, zero *bool) (protocol.Response
 func TestWhereANewGroupStarts(t *testing.T) {
 	r := start(t)
 	no := false
-	code, _ := query(t, r, "new", nil)
-	require.Equal(t, protocol.QueryNotFound, code, "an empty topic")
-	fill(t, r, 0, 1)
 	code, at := query(t, r, "new", nil)
+	require.Equal(t, []any{protocol.Success, "0"}, []any{code, at}, "a queue that never had a message")
+	fill(t, r, 0, 1)
+	code, at = query(t, r, "new", nil)
 	require.Equal(t, []any{protocol.Success, "0"}, []any{code, at}, "a young topic: its first message is in memory")
 	code, _ = query(t, r, "new", &no)
 	require.Equal(t, protocol.QueryNotFound, code)

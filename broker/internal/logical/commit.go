@@ -83,13 +83,29 @@ func (v *visit) committed(ctx context.Context) (int64, error) {
 	if position >= 0 {
 		return position, nil
 	}
-	if v.ZeroIfAbsent == nil || *v.ZeroIfAbsent { // a new group reads a young topic from its start
-		if offset, err := v.stored(ctx, v.queue[0], true); err != nil || offset >= 0 {
-			return v.queue[0].Logical(offset), err
+	if v.ZeroIfAbsent == nil || *v.ZeroIfAbsent {
+		if young, err := v.young(ctx); err != nil || young {
+			return v.queue[0].LogicOffset, err
 		}
 	}
 	return 0, protocol.Errorf(protocol.QueryNotFound,
 		"group %.255q has no committed offset for topic %q queue %d; the client's consumeFromWhere applies", v.Group, v.Topic, v.QueueID)
+}
+
+// young reports whether a new group reads the queue from its start. The first item that ever had a message decides, because a queue
+// may have moved before its first send.
+func (v *visit) young(ctx context.Context) (bool, error) {
+	for _, it := range v.queue {
+		end, err := v.end(ctx, it)
+		if err != nil {
+			return false, err
+		}
+		if end > it.StartOffset {
+			offset, err := v.stored(ctx, it, true)
+			return offset >= 0, err
+		}
+	}
+	return true, nil
 }
 
 func (v *visit) commit(ctx context.Context) error {
