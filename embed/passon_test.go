@@ -83,7 +83,7 @@ func TestADrainedBrokerAsksTheMaster(t *testing.T) {
 	})
 }
 
-// A master that is drained where nobody can take over goes on, and so do the sends that waited for another.
+// A master whose drain ends without an election is eligible again, and the sends that waited for another master get a response.
 func TestADrainThatFailsLosesNoSend(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
@@ -93,9 +93,8 @@ func TestADrainThatFailsLosesNoSend(t *testing.T) {
 		master := g.Settled()
 		a := rig.Admin()
 		for id := range g.Nodes {
-			if id != master { // they are not elected
-				_, err := a.Drain(t.Context(), g.Addr(id))
-				require.NoError(t, err)
+			if id != master { // the master cannot know that they will miss the election
+				rig.Net.Cut(g.Nodes[id].Host(), rig.Controllers()[0].Host())
 			}
 		}
 		codes := make(chan int32, 1)
@@ -108,8 +107,12 @@ func TestADrainThatFailsLosesNoSend(t *testing.T) {
 		go func() { codes <- g.SendTo(master, "T", "meanwhile", "").Code }()
 		require.ErrorContains(t, <-failed, "no other broker was elected")
 		require.Contains(t, []int32{int32(protocol.ServiceNotAvailable), int32(protocol.Success)}, <-codes, "refused, to be sent again")
+		require.False(t, g.State(master).Drained)
+		for _, n := range g.Nodes {
+			rig.Net.Heal(n.Host(), rig.Controllers()[0].Host())
+		}
 		g.SendSomewhere("after")
-		require.Equal(t, master, g.Settled())
+		g.KeepsAll(g.Settled())
 	})
 }
 

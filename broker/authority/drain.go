@@ -102,6 +102,10 @@ func (k *Keeper) handOn(ctx context.Context) (closed time.Duration, err error) {
 		waits, _ := k.successorMissing()
 		return !waits && !k.turning()
 	})
+	unelectable, err := k.checkSuccessors(ctx)
+	if err != nil {
+		return 0, err
+	}
 	term, err := k.beginDrain()
 	if err != nil {
 		return 0, err
@@ -121,10 +125,10 @@ func (k *Keeper) handOn(ctx context.Context) (closed time.Duration, err error) {
 	}
 	began := k.deps.Clock()
 	a := term.Authority()
-	if !k.awaitSuccessor(within, term, began) {
+	if !k.awaitSuccessor(ctx, term, began, unelectable) {
 		k.away.Store(false)
 		term.Open()
-		return 0, fmt.Errorf("no replica caught up within %s; this broker remains master", drainMax)
+		return 0, fmt.Errorf("no electable replica caught up within %s; this broker remains master", drainMax)
 	}
 	k.mu.Lock()
 	k.drained = true
@@ -246,9 +250,9 @@ func (k *Keeper) isTurning() bool {
 	return k.member != nil && k.term == nil && k.member.View().Master == k.id
 }
 
-// awaitSuccessor waits until nobody waits for an answer and a replica has everything.
-func (k *Keeper) awaitSuccessor(ctx context.Context, term *replication.Term, began time.Duration) bool {
-	return await(ctx, drainMax, func() bool { return term.Waits() == 0 && k.succeeded(began, 1) })
+// awaitSuccessor waits until nobody waits for an answer and a replica that can be elected has everything.
+func (k *Keeper) awaitSuccessor(ctx context.Context, term *replication.Term, began time.Duration, unelectable obstacles) bool {
+	return await(ctx, drainMax, func() bool { return term.Waits() == 0 && k.succeeded(began, 1) && k.electableCaughtUp(unelectable) })
 }
 
 // awaitElection waits until another broker is master under a later epoch.

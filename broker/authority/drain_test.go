@@ -62,7 +62,7 @@ func TestADrainNeedsSomebodyWhoTakesOver(t *testing.T) {
 			Log: log, Clock: func() time.Duration { return time.Since(began) },
 			Server: replication.NewServer(replication.ServerConfig{}, log, log, nil, nil, nil, slog.New(slog.DiscardHandler)),
 		}}
-		require.False(t, k.awaitSuccessor(t.Context(), term, 0))
+		require.False(t, k.awaitSuccessor(t.Context(), term, 0, nil))
 		require.Equal(t, drainMax, time.Since(began))
 		began = time.Now()
 		require.True(t, await(context.Background(), handOverMax, func() bool { return k.succeeded(0, 0) }))

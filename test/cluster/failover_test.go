@@ -112,8 +112,10 @@ func TestADrainedMasterHandsOverAndNoSendFails(t *testing.T) {
 		g.KeepsAll(master)
 
 		// The two that were drained are not elected in place of the third, which goes on in the end.
+		epoch := g.State(master).Epoch
 		_, err := a.Drain(t.Context(), g.Addr(master))
-		require.ErrorContains(t, err, "no other broker was elected")
+		require.ErrorContains(t, err, "quorate drain --resume "+g.Addr((master+1)%3))
+		require.Equal(t, epoch, g.State(master).Epoch, "the refused drain gave up the epoch")
 		g.SendSomewhere("still")
 		require.Equal(t, master, g.Settled())
 		other := (master + 1) % 3
