@@ -5,6 +5,7 @@ package damage
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // SpotsMax bounds the list. A place that does not fit is noted again by the next read that meets it.
@@ -24,11 +25,16 @@ func (s Spot) InLog() bool { return s.Topic == "" }
 type Entry struct {
 	Spot
 	Cause error
+	// NoGoodCopy says that no reachable member of the replica group could supply the range, so replication should pass it.
+	NoGoodCopy bool
+	// Final says that every member was asked and has no good copy, so waiting for a repair is pointless.
+	Final bool
 }
 
 // List is safe for concurrent use.
 type List struct {
-	noted chan struct{}
+	noted    chan struct{}
+	repaired atomic.Bool // a repair reads the list
 
 	mu      sync.Mutex
 	entries []Entry
@@ -67,4 +73,26 @@ func (l *List) Clear(spot Spot) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.entries = slices.DeleteFunc(l.entries, func(e Entry) bool { return e.Spot == spot })
+}
+
+// SetVerdict records the outcome of the search for a good copy of a listed spot. See Entry.
+func (l *List) SetVerdict(spot Spot, noGoodCopy, final bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i := slices.IndexFunc(l.entries, func(e Entry) bool { return e.Spot == spot }); i >= 0 {
+		l.entries[i].NoGoodCopy, l.entries[i].Final = noGoodCopy, final
+	}
+}
+
+// ExpectRepair announces that a repair will work through the list from now on.
+func (l *List) ExpectRepair() { l.repaired.Store(true) }
+
+// AwaitsRepair reports whether a reader that found the record at a CommitLog offset damaged should try again later, instead of
+// giving the record up. That includes a record that is not listed: it did not fit, or it has just been repaired.
+func (l *List) AwaitsRepair(offset int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.repaired.Load() && !slices.ContainsFunc(l.entries, func(e Entry) bool {
+		return e.Final && e.InLog() && e.Begin <= offset && offset < e.End
+	})
 }

@@ -22,3 +22,20 @@ func TestListKeepsEachSpotOnceUpToItsLimit(t *testing.T) {
 		t.Errorf("after Clear: %d entries, beginning with %v", len(got), got[0])
 	}
 }
+
+func TestReadersWaitForARepairUntilTheVerdictIsFinal(t *testing.T) {
+	l, spot := NewList(), Spot{Begin: 100, End: 200}
+	l.Note(spot, io.EOF)
+	if l.AwaitsRepair(100) {
+		t.Error("a reader waits although nothing repairs")
+	}
+	l.ExpectRepair()
+	l.SetVerdict(spot, true, false)
+	if !l.AwaitsRepair(100) || !l.Entries()[0].NoGoodCopy {
+		t.Errorf("while a member is absent: %v", l.Entries())
+	}
+	l.SetVerdict(spot, true, true)
+	if l.AwaitsRepair(199) || !l.AwaitsRepair(200) {
+		t.Errorf("after the final verdict: %v", l.Entries())
+	}
+}

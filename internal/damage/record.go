@@ -19,3 +19,12 @@ func IsPlaceholder(b []byte) bool {
 	return len(b) >= atPreparedOffset+8 && int64(binary.BigEndian.Uint64(b[atPreparedOffset:])) == LostMark &&
 		binary.BigEndian.Uint32(b[atSysFlag:])&hostsV6 == 0
 }
+
+// Record is a record as its ConsumeQueue entry describes it.
+type Record struct {
+	Topic       string
+	QueueID     int32
+	QueueOffset int64
+	Offset      int64 // in the CommitLog
+	Size        int32
+}
