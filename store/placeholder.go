@@ -1,0 +1,143 @@
+package store
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/internal/damage"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store/consumequeue"
+)
+
+const (
+	// placeholderBytesMax bounds the body of a placeholder for records that no queue refers to, so that any reader can load it.
+	placeholderBytesMax = 1 << 20
+	// unqueuedTopic is the topic of such a placeholder. With one byte it fits wherever a record did, and no queue is created for it.
+	unqueuedTopic = "-"
+)
+
+// QueuedRecords lists the records in a CommitLog range that a ConsumeQueue refers to, in the order of the log. It reads only the
+// queues, so it can name records that are damaged.
+func (s *Store) QueuedRecords(begin, end int64) ([]damage.Record, error) {
+	var queues []*consumequeue.Queue
+	s.queues.Each(func(q *consumequeue.Queue) { queues = append(queues, q) })
+	var records []damage.Record
+	for _, q := range queues {
+		if q.MaxPhysical() <= begin {
+			continue
+		}
+		var err error
+		if records, err = appendQueued(records, q, begin, end); err != nil {
+			return nil, fmt.Errorf("read ConsumeQueue %s/%d: %w", q.Topic(), q.ID(), err)
+		}
+	}
+	slices.SortFunc(records, func(a, b damage.Record) int { return cmp.Compare(a.Offset, b.Offset) })
+	return records, nil
+}
+
+func appendQueued(records []damage.Record, q *consumequeue.Queue, begin, end int64) ([]damage.Record, error) {
+	const pageEntries = 64
+	at, err := q.From(begin)
+	if err != nil {
+		return nil, err
+	}
+	var units consumequeue.Units
+	for _, high := q.Bounds(); at < high; {
+		if err := q.Read(at, pageEntries, &units); err != nil || units.Len() == 0 {
+			return records, err
+		}
+		for i := range units.Len() {
+			u := units.At(i)
+			if u.PhysicalOffset >= end {
+				return records, nil
+			}
+			if !u.Filler() {
+				records = append(records, damage.Record{Topic: q.Topic(), QueueID: q.ID(), QueueOffset: at, Offset: u.PhysicalOffset, Size: u.Size})
+			}
+			at++
+		}
+	}
+	return records, nil
+}
+
+// placeholders returns valid records that fill the range [begin, end) of one CommitLog file, whose bounds are those of records. Each
+// record that a ConsumeQueue refers to gets a placeholder with its position and size, so the queues stay valid and can be rebuilt.
+// The bytes between them become rolled back messages, which no release dispatches, or the filler that ends the file.
+func (s *Store) placeholders(begin, end int64) ([]byte, error) {
+	if size := s.FileSize(); begin >= end || begin/size != (end-1)/size {
+		return nil, fmt.Errorf("[%d, %d) is not a range of one CommitLog file", begin, end)
+	}
+	records, err := s.QueuedRecords(begin, end)
+	if err != nil {
+		return nil, err
+	}
+	w := placeholderWriter{bytes: make([]byte, 0, end-begin), begin: begin, storeTime: s.storeTimeFrom(end)}
+	for _, r := range records {
+		if err := errors.Join(w.fillTo(r.Offset), w.add(r, 0)); err != nil {
+			return nil, err
+		}
+	}
+	if rest := end - w.end(); end%s.FileSize() == 0 && rest >= message.BlankSize {
+		w.bytes = append(message.AppendBlank(w.bytes, int32(rest)), make([]byte, rest-message.BlankSize)...)
+	}
+	if err := w.fillTo(end); err != nil {
+		return nil, err
+	}
+	return w.bytes, nil
+}
+
+// storeTimeFrom returns the store time of the first record from a boundary on, or else the current time. A placeholder with that
+// time keeps the log in order for searches by time.
+func (s *Store) storeTimeFrom(offset int64) int64 {
+	for _, at := range []int64{offset, (offset/s.FileSize() + 1) * s.FileSize()} { // a filler may come first
+		if size, err := s.log.RecordSize(at); err == nil && size <= s.resultBytesMax() {
+			b := make([]byte, size)
+			if s.readWhole(b, at) != nil {
+				continue
+			}
+			if r, err := message.DecodeRecord(b, true); err == nil {
+				return r.StoreTimestamp
+			}
+		}
+	}
+	return s.cfg.Now().UnixMilli()
+}
+
+type placeholderWriter struct {
+	bytes            []byte
+	begin, storeTime int64
+}
+
+func (w *placeholderWriter) end() int64 { return w.begin + int64(len(w.bytes)) }
+
+// fillTo covers the bytes up to offset, to which no queue refers.
+func (w *placeholderWriter) fillTo(offset int64) error {
+	for w.end() != offset {
+		size := offset - w.end()
+		if size > 2*placeholderBytesMax {
+			size = placeholderBytesMax
+		}
+		if err := w.add(damage.Record{Topic: unqueuedTopic, Size: int32(size)}, message.TransactionRollback); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *placeholderWriter) add(r damage.Record, flag message.SysFlag) error {
+	m := message.Message{Topic: r.Topic, QueueID: r.QueueID, SysFlag: flag, BornTimestamp: w.storeTime, PreparedTransactionOffset: damage.LostMark}
+	empty, err := message.RecordSize(&m)
+	if err != nil || int(r.Size) < empty {
+		return fmt.Errorf("%w: the ConsumeQueues leave %d bytes at CommitLog offset %d, which cannot have been a record; %s", ErrCorrupt, r.Size, w.end(), rebuildAdvice)
+	}
+	m.Body = make([]byte, int(r.Size)-empty)
+	w.bytes = message.AppendRecord(w.bytes, &m, w.end(), r.QueueOffset, w.storeTime)
+	return nil
+}
+
+// Placeholders returns what ReplaceLog writes over a damaged CommitLog range whose loss an operator has accepted.
+func (s *Store) Placeholders(spot damage.Spot) ([]byte, error) {
+	return s.placeholders(spot.Begin, spot.End)
+}
