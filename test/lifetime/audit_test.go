@@ -98,6 +98,7 @@ func (w *world) audit() bool {
 	for _, text := range owed {
 		w.violate("every acknowledged message reaches every group", "%s", text)
 	}
+	w.tallyAudit()
 	w.ledger.endAudit()
 	for _, check := range w.onAudit {
 		check()

@@ -33,9 +33,12 @@ type entry struct {
 	timer bool      // retention must not take it while it is pending
 	held  bool      // the same, unless deletion is forced
 
+	skew time.Duration // the most that two clocks differed by while it was pending
+
 	void    string // why it must never be delivered
 	deleted bool   // with its topic; a deposed master may still serve it
-	excused bool   // an operation may have removed it
+	excuse  string // the operation that may have removed it
+	tallied bool   // an audit has counted it
 
 	// The archive's retention may have ended for it, or for its copy in a retry topic.
 	expirable, retryExpirable bool
@@ -60,6 +63,7 @@ type slot struct {
 type suspicion struct {
 	offset int64
 	entry  *entry // if not nil, the archive must not have this message either
+	forced bool   // only forced deletion excuses it
 	violation
 }
 
@@ -68,20 +72,23 @@ type ledger struct {
 	idPrefix string
 	violate  func(rule, format string, args ...any)
 
-	mu         sync.Mutex
-	entries    []*entry
-	byID       map[string]*entry
-	slots      map[slot]*entry
-	consumed   map[string]map[*entry]bool // by consumer group; false after a rewind
-	subscribed []string                   // the groups that an audit waits for
-	rewinding  []string                   // the groups with an unconfirmed rewind, which may take effect until the next audit ends
-	suspicions []suspicion
-	retained   int64         // the highest CommitLog offset at which any member's log has begun
-	archived   bool          // whether messages outlast the local log
-	expiring   int           // how many brokers may have a default retention of 0
-	forced     bool          // whether a disk was ever full
-	skew       time.Duration // the most that two clocks have differed by
-	auditing   time.Time     // when the current audit began; zero between audits
+	mu          sync.Mutex
+	entries     []*entry
+	byID        map[string]*entry
+	slots       map[slot]*entry
+	consumed    map[string]map[*entry]bool // by consumer group; false after a rewind
+	subscribed  []string                   // the groups that an audit waits for
+	rewinding   []string                   // the groups with an unconfirmed rewind, which may take effect until the next audit ends
+	suspicions  []suspicion
+	retained    int64         // the highest CommitLog offset at which any member's log has begun
+	archived    bool          // whether messages outlast the local log
+	expiring    int           // how many brokers may have a default retention of 0
+	forcedEnd   int64         // the highest CommitLog offset up to which a member has deleted its log while its disk was full
+	fullDisks   int           // how many members may be raising forcedEnd now
+	skew        time.Duration // the most that two clocks have ever differed by
+	wrongClocks int           // how many clock steps are in effect
+	skewEnds    time.Time     // when the timestamps of the last wrong clock have passed
+	auditing    time.Time     // when the current audit began; zero between audits
 }
 
 func newLedger(idPrefix string, violate func(rule, format string, args ...any)) *ledger {
@@ -100,8 +107,24 @@ func (l *ledger) add(topic string) *entry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e := &entry{id: fmt.Sprint(l.idPrefix, len(l.entries)), topic: topic, sent: time.Now(), stored: map[int64]bool{}, rewound: slices.Clone(l.rewinding)}
+	if l.wrongClocks > 0 || e.sent.Before(l.skewEnds) {
+		e.skew = l.skew
+	}
 	l.entries, l.byID[e.id] = append(l.entries, e), e
 	return e
+}
+
+// beginSkew marks the messages that are pending, and those that are sent until end is called, as exposed to clocks that differ.
+func (l *ledger) beginSkew(skew time.Duration) (end func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.skew, l.wrongClocks = max(l.skew, skew), l.wrongClocks+1
+	for _, e := range l.entries {
+		if len(e.stored) == 0 && (e.timer || e.held || e.acked.IsZero()) || time.Since(e.dueBy) < skew {
+			e.skew = l.skew
+		}
+	}
+	return func() { l.update(func() { l.wrongClocks, l.skewEnds = l.wrongClocks-1, time.Now().Add(skew) }) }
 }
 
 // subscribe makes audits wait until a group has consumed every message.
@@ -150,7 +173,7 @@ func (l *ledger) receive(group string, r *message.Record) *entry {
 		l.violate("a cancelled or refused message is never delivered", "%s received %s, which was %s", group, e, e.void)
 	case e.deleted && !l.auditing.IsZero():
 		l.violate("a deletion stays in effect", "%s received %s", group, e)
-	case l.keepsTime(e) && time.Now().Add(l.skew).Before(e.due):
+	case l.keepsTime(e) && time.Now().Add(e.skew).Before(e.due):
 		l.violate("a scheduled message is never early", "%s received %s, due at %s", group, e, clock(e.due))
 	}
 	if string(r.Topic) != e.topic || r.ReconsumeTimes > 0 || r.Properties.Get(message.PopCheckpoint) != "" { // a retry
@@ -162,8 +185,8 @@ func (l *ledger) receive(group string, r *message.Record) *entry {
 		detail := fmt.Sprintf("%s is at %d and at %v", e, r.PhysicalOffset, e.stored)
 		if e.copies == once {
 			l.violate(rule, "%s", detail)
-		} else if e.copies == onceUnlessExpired && l.skew == 0 {
-			l.suspicions = append(l.suspicions, suspicion{l.guardOffset(e), nil, violation{rule, detail}})
+		} else if e.copies == onceUnlessExpired && e.skew == 0 {
+			l.suspicions = append(l.suspicions, suspicion{offset: l.guardOffset(e), violation: violation{rule, detail}})
 		}
 	}
 	e.stored[r.PhysicalOffset] = true
@@ -223,23 +246,33 @@ func (l *ledger) deliveredOnce(group string, e *entry) bool {
 
 // suspect reports a violation at the next audit, unless retention has deleted the message by then.
 func (l *ledger) suspect(e *entry, rule, detail string) {
-	l.update(func() { l.suspicions = append(l.suspicions, suspicion{l.lowestOffset(e), e, violation{rule, detail}}) })
+	l.update(func() {
+		l.suspicions = append(l.suspicions, suspicion{offset: l.lowestOffset(e), entry: e, violation: violation{rule, detail}})
+	})
 }
 
 // violateUnlessForced excuses a message that forced deletion has taken from one member, with its POP state, while another kept it.
 func (l *ledger) violateUnlessForced(e *entry, rule, detail string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.forced {
-		l.suspicions = append(l.suspicions, suspicion{l.lowestOffset(e), nil, violation{rule, detail}})
+	if l.mayBeForced(e.logOffset) {
+		l.suspicions = append(l.suspicions, suspicion{offset: e.logOffset, forced: true, violation: violation{rule, detail}})
 	} else {
 		l.violate(rule, "%s", detail)
 	}
 }
 
-// keepsTime is false for a delay level once clocks differ: as in RocketMQ, a message that has more time left than its level's delay
+// mayBeForced reports whether forced deletion has taken the record at an offset from a member, or may have since the test last looked.
+func (l *ledger) mayBeForced(offset int64) bool { return offset < l.forcedEnd || l.fullDisks > 0 }
+
+// forcedOut reports whether forced deletion may have taken a message from a system topic before its delivery.
+func (l *ledger) forcedOut(e *entry) bool {
+	return e.held && e.logOffset < l.forcedEnd && len(e.stored) == 0
+}
+
+// keepsTime is false for a delay level while clocks differ: as in RocketMQ, a message that has more time left than its level's delay
 // is delivered at once.
-func (l *ledger) keepsTime(e *entry) bool { return e.timer || l.skew == 0 }
+func (l *ledger) keepsTime(e *entry) bool { return e.timer || e.skew == 0 }
 
 // endAt is a CommitLog offset that the log had reached at t.
 func (l *ledger) endAt(t time.Time) (offset int64) {
@@ -254,8 +287,10 @@ func (l *ledger) endAt(t time.Time) (offset int64) {
 // guardOffset bounds the records whose deletion allows a second copy. For a delay level, they include the messages that waited
 // before it: a successor that still has one of them resumes there.
 func (l *ledger) guardOffset(e *entry) int64 {
-	if e.held && l.forced && !e.due.IsZero() {
-		return l.endAt(e.sent.Add(-e.due.Sub(e.sent)))
+	if e.held && !e.due.IsZero() {
+		if earlier := l.endAt(e.sent.Add(-e.due.Sub(e.sent))); l.mayBeForced(earlier) {
+			return earlier
+		}
 	}
 	return l.endAt(e.sent)
 }
@@ -264,24 +299,24 @@ func (l *ledger) guardOffset(e *entry) int64 {
 // delivery, which comes after everything that was acknowledged before it was due or decided.
 func (l *ledger) lowestOffset(e *entry) int64 {
 	switch {
-	case !e.timer && (!e.held || l.forced):
+	case !e.timer && !e.held || l.forcedOut(e):
 		return e.logOffset
 	case e.due.IsZero():
 		return max(e.logOffset, l.endAt(e.acked))
 	case !l.keepsTime(e):
 		return e.logOffset
 	}
-	return max(e.logOffset, l.endAt(e.due.Add(-l.skew)))
+	return max(e.logOffset, l.endAt(e.due.Add(-e.skew)))
 }
 
 // inArchive reports whether a message outlasts the local log. Forced deletion may take it from a system topic, which is not archived.
 func (l *ledger) inArchive(e *entry) bool {
-	return l.archived && l.expiring == 0 && !e.expirable && (!e.held || !l.forced)
+	return l.archived && l.expiring == 0 && !e.expirable && !l.forcedOut(e)
 }
 
 // mayLoseRetry reports whether a group may lose a message that its topic still has, because it waits for a copy.
 func (l *ledger) mayLoseRetry(group string, e *entry) bool {
-	return group == runningGroup && e.sentBack && (e.retryExpirable || l.forced) || group == popGroup && e.retryExpirable
+	return group == runningGroup && e.sentBack && (e.retryExpirable || e.logOffset < l.forcedEnd) || group == popGroup && e.retryExpirable
 }
 
 // firstKept returns a selected message that must be readable, or nil. selected runs under the ledger's mutex.
@@ -289,7 +324,7 @@ func (l *ledger) firstKept(selected func(*entry) bool) *entry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range l.entries {
-		if !e.acked.IsZero() && !e.excused && selected(e) && (l.lowestOffset(e) >= l.retained || l.inArchive(e)) {
+		if !e.acked.IsZero() && e.excuse == "" && selected(e) && (l.lowestOffset(e) >= l.retained || l.inArchive(e)) {
 			return e
 		}
 	}
@@ -310,10 +345,41 @@ func (l *ledger) truncate(end int64) {
 
 // owed describes the messages that were due when the audit began and that a group has not consumed.
 func (l *ledger) owed() []string {
-	return l.unconsumed(func(e *entry) bool {
-		// The consumer of keyedTopic stays behind until the last audit, so that pauses have a backlog to wait for.
-		return !e.dueBy.After(l.auditing) && (e.topic != keyedTopic || slices.Contains(l.subscribed, awayGroup))
-	})
+	return l.unconsumed(l.isDue)
+}
+
+// isDue selects the messages of the current audit. The consumer of keyedTopic stays behind until the last one, so that pauses have
+// a backlog to wait for.
+func (l *ledger) isDue(e *entry) bool {
+	return !e.dueBy.After(l.auditing) && (e.topic != keyedTopic || slices.Contains(l.subscribed, awayGroup))
+}
+
+// groupsOwed lists the consumer groups that must receive a message, unless it is excused.
+func (l *ledger) groupsOwed(e *entry) []string {
+	switch {
+	case e.acked.IsZero() || e.topic == fillerTopic || e.void != "" || e.excuse == ownRules:
+		return nil
+	case e.topic == keyedTopic:
+		return []string{keyedGroup}
+	}
+	return l.subscribed
+}
+
+// excuseFor returns why a group may miss a message, or "".
+func (l *ledger) excuseFor(group string, e *entry) string {
+	switch {
+	case e.excuse != "":
+		return e.excuse
+	case l.lowestOffset(e) >= l.retained || l.inArchive(e) && !l.mayLoseRetry(group, e):
+		return ""
+	case l.inArchive(e):
+		return retryExpired
+	case l.forcedOut(e):
+		return forcedWhilePending
+	case l.archived:
+		return archiveExpired
+	}
+	return logExpired
 }
 
 // unconsumed describes the selected messages that a group has yet to consume. selected runs under the ledger's mutex.
@@ -321,15 +387,8 @@ func (l *ledger) unconsumed(selected func(*entry) bool) (owed []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range l.entries {
-		if e.acked.IsZero() || e.topic == fillerTopic || e.void != "" || e.excused || !selected(e) {
-			continue
-		}
-		groups := l.subscribed
-		if e.topic == keyedTopic {
-			groups = []string{keyedGroup}
-		}
-		for _, group := range groups {
-			if !l.consumed[group][e] && (l.lowestOffset(e) >= l.retained || l.inArchive(e) && !l.mayLoseRetry(group, e)) {
+		for _, group := range l.groupsOwed(e) {
+			if !l.consumed[group][e] && selected(e) && l.excuseFor(group, e) == "" {
 				owed = append(owed, fmt.Sprintf("%s never reached %s; the log begins at %d", e, group, l.retained))
 			}
 		}
@@ -366,7 +425,7 @@ func (l *ledger) endAudit() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.suspicions {
-		if s.offset >= l.retained || s.entry != nil && l.inArchive(s.entry) {
+		if s.offset >= l.retained || s.forced && s.offset >= l.forcedEnd || s.entry != nil && l.inArchive(s.entry) {
 			l.violate(s.rule, "%s", s.detail)
 		}
 	}

@@ -120,7 +120,7 @@ func (l *liteWorld) create() {
 func (l *liteWorld) sendSome(r *rand.Rand) (succeeded bool) {
 	for range 1 + r.IntN(4) {
 		e, name := l.ledger.add(pick(r, lastingParent, lastingParent, briefParent)), pick(r, liteTopics...)
-		l.ledger.update(func() { e.excused = true })
+		l.ledger.update(func() { e.excuse = ownRules })
 		l.sent = append(l.sent, e)
 		err := l.attempt(l.someEntry(r), &request{entries: []*entry{e}, properties: map[string]string{names.LiteTopicProperty: name}})
 		if l.notef("sent %s to %s/%s: %s", e.id, e.topic, name, result(err)); err != nil {

@@ -100,7 +100,7 @@ func (m *metadata) recordDeletion(began time.Time, err error) (deleted bool) {
 	m.ledger.update(func() {
 		for _, e := range m.ledger.entries {
 			if e.topic == churnTopic {
-				e.excused = true
+				e.excuse = topicDeleted
 				e.deleted = e.deleted || err == nil && e.copies == once && e.due.IsZero() && !e.acked.IsZero() && e.acked.Before(began)
 			}
 		}
@@ -143,7 +143,7 @@ func (m *metadata) check() {
 	m.ledger.update(func() {
 		for _, e := range m.ledger.entries {
 			if e.topic == churnTopic && !e.due.IsZero() && !e.acked.IsZero() && e.copies != atLeastOnce {
-				e.deleted = e.deleted || e.due.Add(e.acked.Sub(e.sent)+m.ledger.skew).Before(now)
+				e.deleted = e.deleted || e.due.Add(e.acked.Sub(e.sent)+e.skew).Before(now)
 			}
 		}
 	})

@@ -117,8 +117,8 @@ func (s *secondSite) begin() {
 func (s *secondSite) observeTarget() {
 	l := s.target.ledger
 	s.target.observeRetention()
-	if l.retained > s.targetBegin {
-		if s.targetBegin, s.expired = l.retained, time.Now(); l.forced {
+	if before := s.targetBegin; l.retained > s.targetBegin {
+		if s.targetBegin, s.expired = l.retained, time.Now(); l.forcedEnd > before {
 			s.emptied = s.expired
 		}
 	}

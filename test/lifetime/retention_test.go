@@ -3,6 +3,7 @@ package lifetime
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
@@ -10,8 +11,12 @@ import (
 	"github.com/quorate/quorate/test/cluster"
 )
 
-// fillerBytes is the size of a large message. Four fill a CommitLog file.
-const fillerBytes = logFileBytes/4 - 1024
+const (
+	// fillerBytes is the size of a large message. Four fill a CommitLog file.
+	fillerBytes = logFileBytes/4 - 1024
+	// forcedLinger is how long a deletion that began on a full disk may go on: a replica may first wait 3 s for its master.
+	forcedLinger = 5 * time.Second
+)
 
 var _ = register(func(w *world) []action {
 	w.keys["deleteWhen"], w.keys["cleanResourceInterval"] = "never", "2000"
@@ -40,6 +45,15 @@ func (w *world) observeRetention() {
 		begin := logBegin(n)
 		w.ledger.update(func() { w.ledger.retained = max(w.ledger.retained, begin) })
 	}
+	w.ledger.update(func() {
+		w.fullDisks = slices.DeleteFunc(w.fullDisks, func(d *fullDisk) bool {
+			if begin := logBegin(d.member); begin > d.begin {
+				w.ledger.forcedEnd = max(w.ledger.forcedEnd, begin)
+			}
+			return !d.freed.IsZero() && time.Since(d.freed) > forcedLinger
+		})
+		w.ledger.fullDisks = len(w.fullDisks)
+	})
 }
 
 // fill sends large messages until the log has grown by some files. prepare may be nil.
@@ -78,17 +92,29 @@ func (w *world) expire(r *rand.Rand) (deleted bool) {
 	return deleted
 }
 
-func (w *world) takeFreeSpace(n *cluster.Node) {
-	w.ledger.update(func() { w.ledger.forced = true })
+// fullDisk is a period in which a member may delete files that hold pending messages.
+type fullDisk struct {
+	member *cluster.Node
+	begin  int64     // of its log before that
+	freed  time.Time // zero while the disk is full
+}
+
+func (w *world) takeFreeSpace(n *cluster.Node) (free func()) {
+	d := &fullDisk{member: n, begin: logBegin(n)}
+	w.fullDisks = append(w.fullDisks, d)
+	w.observeRetention()
 	diskOf(n).Fill()
+	return func() {
+		diskOf(n).SetCapacity(0)
+		d.freed = time.Now()
+	}
 }
 
 // fillDisk lets another program take a disk's free space for a while.
 func (w *world) fillDisk(r *rand.Rand) bool {
 	n := w.someMember(r)
 	w.notef("filling the disk of %s", n)
-	w.takeFreeSpace(n)
-	w.later(faultTime(r), func() { diskOf(n).SetCapacity(0) })
+	w.later(faultTime(r), w.takeFreeSpace(n))
 	return n.Running()
 }
 
@@ -101,8 +127,7 @@ func (w *world) forceDeletion(r *rand.Rand) bool {
 	}
 	time.Sleep(time.Second)
 	for _, n := range w.members {
-		w.takeFreeSpace(n)
-		defer diskOf(n).SetCapacity(0)
+		defer w.takeFreeSpace(n)()
 	}
 	w.notef("all disks are full")
 	w.fill(pick(r, 0, 16), fillerTopic, nil) // sends may use up what is preallocated
@@ -114,7 +139,12 @@ func (w *world) stepClock(r *rand.Rand) bool {
 	const most = 5 * time.Second
 	n, skew := w.someMember(r), upTo(r, 2*most)-most
 	w.notef("the clock of %s is off by %s", n, skew)
-	w.ledger.update(func() { w.ledger.skew = 2 * most })
+	end := w.ledger.beginSkew(2 * most)
 	n.SetSkew(skew)
+	w.later(2*faultTime(r), func() {
+		w.notef("the clock of %s is right", n)
+		n.SetSkew(0)
+		end()
+	})
 	return true
 }

@@ -102,6 +102,7 @@ type outcome struct {
 	violations []violation
 	trace      []string
 	effects    map[string]int
+	tally      tally
 	reached    int               // how many steps ran
 	logs       map[string]string // by server, of a failed run
 }
@@ -117,7 +118,7 @@ func TestLifetime(t *testing.T) {
 	}
 	var mu sync.Mutex
 	var failures atomic.Int64
-	effects := map[string]int{}
+	effects, total := map[string]int{}, tally{}
 	declared := map[uint64]map[string]int{} // the kinds of steps that each variant of a run has
 	run := func(t *testing.T, s schedule) {
 		t.Helper()
@@ -134,6 +135,10 @@ func TestLifetime(t *testing.T) {
 			effects[kind] += count
 		}
 		declared[s.seed%variants] = o.effects
+		if len(s.until) == 0 { // a run that favors some steps is no measure
+			t.Log(o.tally)
+			total.add(o.tally)
+		}
 	}
 	first := testseed.Get(t)
 	t.Run("seed", func(t *testing.T) {
@@ -144,6 +149,7 @@ func TestLifetime(t *testing.T) {
 			})
 		}
 	})
+	total.check(t)
 	if !*effectsFlag {
 		return
 	}

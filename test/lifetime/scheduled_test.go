@@ -1,11 +1,13 @@
 package lifetime
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"time"
 
-	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -46,6 +48,15 @@ func (w *world) makeTimer(q *request, delay time.Duration) {
 	w.ledger.update(func() { q.entries[0].timer = true })
 }
 
+// recallRefused reports whether a recall was refused before the append. No code says that, so it reads the remark: the checks of a
+// recall name it, and the write path names its stage.
+func recallRefused(err error) bool {
+	refusal, ok := errors.AsType[*protocol.Error](err)
+	return ok && slices.ContainsFunc([]string{"recall ", "admission: ", "authority: ", "append: "}, func(prefix string) bool {
+		return strings.HasPrefix(refusal.Remark, prefix) || refusal.Code == protocol.IllegalOperation
+	})
+}
+
 // recall sends a timer and recalls it. Sometimes it then sends the same message again.
 func (w *world) recall(r *rand.Rand) bool {
 	e, delay := w.ledger.add(busyTopic), 2*time.Second+upTo(r, 20*time.Second)
@@ -59,13 +70,19 @@ func (w *world) recall(r *rand.Rand) bool {
 	_, err := w.call(w.someBroker(r), &protocol.RecallMessageRequest{ProducerGroup: "producers", Topic: e.topic, RecallHandle: q.response.RecallHandle}, nil, nil)
 	w.notef("recall of %s: %s", e.id, result(err))
 	if err != nil {
-		w.ledger.update(func() { e.excused = !admin.Is(err, protocol.IllegalOperation) }) // that code says that it was too late
+		if !recallRefused(err) {
+			w.ledger.update(func() { e.excuse = recallUnknown })
+		}
 		return false
 	}
 	w.ledger.forbid(e, "recalled")
 	if r.IntN(2) == 0 {
 		time.Sleep(1500 * time.Millisecond) // a recall cancels the timers of one second
-		w.ledger.update(func() { e.acked, e.excused = time.Time{}, w.ledger.skew > 0 })
+		w.ledger.update(func() {
+			if e.acked = (time.Time{}); e.skew > 0 {
+				e.excuse = recalledUnderSkew
+			}
+		})
 		w.schedule(e, delay)
 		w.notef("sent %s again: %s", e.id, result(w.attempt(w.master(), q)))
 	}

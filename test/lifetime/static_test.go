@@ -172,7 +172,7 @@ func (s *staticTopic) sendSome(r *rand.Rand) (succeeded bool) {
 			break
 		}
 		e := g.ledger.add(staticName)
-		g.ledger.update(func() { e.excused = true })
+		g.ledger.update(func() { e.excuse = ownRules })
 		s.locked(func() { s.sent[e.id] = staticMessage{e, g} })
 		q, addr := &request{entries: []*entry{e}, queue: queue}, g.someEntry(r)
 		if err := g.attempt(addr, q); err != nil {

@@ -188,8 +188,8 @@ func (s *secondSite) checkTakeover(completeTo, returned time.Time) {
 // moves reports whether the target must have a message. It requires the ledger's mutex.
 func (s *secondSite) moves(e *entry, completeTo time.Time) bool {
 	l := s.ledger
-	owed := (e.topic == busyTopic || e.topic == idleTopic) && !e.acked.IsZero() && e.void == "" && !e.excused
+	owed := (e.topic == busyTopic || e.topic == idleTopic) && !e.acked.IsZero() && e.void == "" && e.excuse == ""
 	copied := e.acked.Add(l.skew).Before(completeTo) && (s.copied[e.id] || l.lowestOffset(e) >= l.retained)
-	kept := e.sent.After(s.emptied) && (e.sent.After(s.expired) || l.keepsTime(e) && e.due.Add(-l.skew).After(s.expired))
+	kept := e.sent.After(s.emptied) && (e.sent.After(s.expired) || l.keepsTime(e) && e.due.Add(-e.skew).After(s.expired))
 	return owed && copied && kept
 }

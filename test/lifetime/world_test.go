@@ -106,6 +106,7 @@ type world struct {
 	members []*cluster.Node
 	// destroyed is whether a store was destroyed since the group last had all its copies.
 	destroyed bool
+	fullDisks []*fullDisk
 
 	clients map[string]chan struct{} // holds a token while that client is busy
 	route   route                    // guarded by mu
@@ -119,7 +120,7 @@ type repair struct {
 
 // live runs a schedule until its end or the first violation.
 func live(rig *cluster.Cluster, s schedule) outcome {
-	shared := &site{Cluster: rig, setup: rand.New(rand.NewPCG(s.seed, 0)), began: time.Now(), outcome: outcome{effects: map[string]int{}}}
+	shared := &site{Cluster: rig, setup: rand.New(rand.NewPCG(s.seed, 0)), began: time.Now(), outcome: outcome{effects: map[string]int{}, tally: tally{}}}
 	shared.grows, shared.tiered, shared.mirrored = grows(s.seed), hasBucket(s.seed), hasMirror(s.seed)
 	shared.start()
 	w := shared.addGroup(firstGroup, "m")
