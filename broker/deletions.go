@@ -13,6 +13,8 @@ import (
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
 )
 
 // deletions connects the deletion records of the CommitLog with the metadata that they change.
@@ -135,6 +137,23 @@ func (b *Broker) groupDeletions() group.DeletionLog {
 	return deletions{b}
 }
 
+// forwardAtReplica makes a replica in Controller mode forward deletions of topics to its master. Java's MQAdminExt.deleteTopic, which
+// `mqadmin deleteSubGroup -c` uses, sends one to every broker in any order, and stops at the first refusal.
+func (b deletions) forwardAtReplica(routes []remoting.Route) []remoting.Route {
+	forward := func(ctx context.Context, x *remoting.Exchange) (*remoting.Reply, error) {
+		if b.authority.JustDeposed() { // the request may have waited through a pause, while its sender gave up and reused the name
+			return nil, protocol.Errorf(protocol.ServiceNotAvailable, "deletion refused, nothing was changed: this broker is no longer the master; retry")
+		}
+		return b.access.Forward(ctx, x)
+	}
+	for i, r := range routes {
+		if r.Code == protocol.CodeDeleteTopicInBroker {
+			routes[i] = r.Unless(b.role.Replica, forward)
+		}
+	}
+	return routes
+}
+
 // DeleteTopic implements topic.DeletionLog.
 func (b deletions) DeleteTopic(ctx context.Context, name string) error {
 	if err := b.light.FlushCommits(); err != nil && b.store.DiskFull() == nil {
@@ -165,6 +184,10 @@ func (b deletions) DeleteGroup(ctx context.Context, name string, offsets bool) e
 	if err := topic.CheckExisting(name); err != nil {
 		if b.groups.Lookup([]byte(name)) == nil {
 			return nil
+		}
+		if offsets && b.groups.Snapshot().Groups[name] == nil { // it is implied by the prefix of LMQs, and a record cannot name it
+			return protocol.Errorf(protocol.InvalidParameter, "deletion refused: the offsets of consumer group %q cannot be deleted by that name; "+
+				"reset them, or delete their LMQs", name)
 		}
 		return b.groups.Delete(name, false) // from a file edited by hand; replicas never copy such a name
 	}

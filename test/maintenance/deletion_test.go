@@ -149,19 +149,37 @@ func TestDeletionThatTimedOutTakesEffectAtItsPlace(t *testing.T) {
 	})
 }
 
+// Java's tools send a topic's deletion to every broker, and a replica may get it first.
+func TestReplicaForwardsTheDeletionOfATopic(t *testing.T) {
+	deletionScenario(t, 3, nil, func(g deletionGroup, master int) {
+		g.OK(g.putTopic(master, "T", 1))
+		g.OK(g.SendTo(master, "T", "deleted", ""))
+		for _, id := range []int{(master + 1) % 3, master, (master + 2) % 3} {
+			g.OK(g.deleteTopic(id, "T"))
+			for member := range g.Nodes {
+				require.False(g, g.hasTopic(member, "T"))
+			}
+		}
+		g.OK(g.putTopic(master, "T", 1))
+		g.Kill(master)
+		require.NotZero(g, g.deleteTopic((master+1)%3, "T").Code, "no master has deleted it")
+		require.True(g, g.hasTopic((master+1)%3, "T"))
+	})
+}
+
 func TestDeletionThatIsRefusedHasNoEffect(t *testing.T) {
 	deletionScenario(t, 2, cluster.Keys{"minInSyncReplicas": "2"}, func(g deletionGroup, master int) {
 		g.OK(g.putTopic(master, "T", 1))
 		g.OK(g.SendTo(master, "T", "kept", ""))
 		g.commit(master, "cg", 1)
 		refused := func(id int) {
-			require.Contains(g, string(g.deleteTopic(id, "T").Remark), "deletion refused")
 			require.Contains(g, string(g.Ask(id, &protocol.DeleteSubscriptionGroupRequest{GroupName: "cg", CleanOffset: true}, nil).Remark), "deletion refused")
 		}
 		refused(1 - master)
 		g.Kill(1 - master)
 		cluster.Wait(g, func() bool { return g.State(master).Lacks == protocol.LacksReplicas })
 		refused(master)
+		require.Contains(g, string(g.deleteTopic(master, "T").Remark), "deletion refused")
 		g.Start(1 - master)
 		g.Settled()
 		g.OK(g.SendTo(master, "T", "later", ""))

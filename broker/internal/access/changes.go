@@ -38,6 +38,11 @@ func (c *Control) Routes() []remoting.Route {
 	)
 }
 
+// Forward has the master decide a change that this replica received, with the rights of the user who signed it.
+func (c *Control) Forward(ctx context.Context, x *remoting.Exchange) (*remoting.Reply, error) {
+	return c.forward(ctx, x)
+}
+
 // apply runs edit on a user. Only a superuser may create, change or delete a superuser.
 func apply[H any](ctx context.Context, c *Control, call remoting.Call[H], name string, edit users.Edit) (*remoting.Reply, error) {
 	if err := acl.CheckName(name); err != nil {
@@ -154,9 +159,24 @@ func (c *Control) putRules(ctx context.Context, call remoting.Call[protocol.Crea
 		return nil, protocol.Errorf(protocol.InvalidParameter, "the policies have no entry")
 	}
 	note(call.Caller(), "username=%s rules=%d %q", name, len(rules), rules[:min(len(rules), auditedItemsMax)])
-	return apply(ctx, c, call, name, modify(name, func(old *acl.User, account *protocol.Account) {
+	reply, err := apply(ctx, c, call, name, modify(name, func(old *acl.User, account *protocol.Account) {
 		account.Policies = acl.Policies(append(acl.Without(old.Rules, rules...), rules...))
 	}))
+	if err == nil {
+		c.warnOfIneffective(name, rules)
+	}
+	return reply, err
+}
+
+// warnOfIneffective logs the rules that match no request, because mqadmin reports only their success.
+func (c *Control) warnOfIneffective(user string, rules []acl.Rule) {
+	logged := 0
+	for _, rule := range rules {
+		if advice := rule.Resource.Advice(); advice != "" && logged < auditedItemsMax {
+			logged++
+			c.deps.Logger.Warn("an access rule has no effect", "user", user, "resource", rule.Resource.String(), "reason", advice)
+		}
+	}
 }
 
 // deleteRules deletes all rules of a user if no resource is given.
