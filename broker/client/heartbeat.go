@@ -109,7 +109,7 @@ func (r *Registry) groupsOf(b *protocol.HeartbeatData, proxied bool) (taken []*p
 			continue
 		}
 		taken = append(taken, c)
-		if g.RetryQueueNums <= 0 || len(topic.RetryPrefix)+len(c.GroupName) > topic.RetryNameBytesMax || proxied && !r.holdsAny(c.SubscriptionDataSet) {
+		if g.RetryQueueNums <= 0 || topic.CheckExisting(topic.Retry(c.GroupName)) != nil || proxied && !r.holdsAny(c.SubscriptionDataSet) {
 			continue
 		}
 		t := topic.Config{

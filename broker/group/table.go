@@ -160,8 +160,9 @@ func (t *Table) Lookup(name []byte) *Config {
 // ServeLMQs makes every group with the prefix of LMQs exist without an entry. It must precede the first request.
 func (t *Table) ServeLMQs() { t.lmqs = true }
 
+// implied allows "@", which MQTT client ids have. Keys of the form topic@group are split at their first "@".
 func (t *Table) implied(name string) *Config {
-	if !t.lmqs || !names.IsLMQ(name) || len(name) > NameBytesMax || strings.ContainsAny(name, "\x00@") {
+	if !t.lmqs || !names.IsLMQ(name) || len(name) > NameBytesMax || strings.Contains(name, "\x00") {
 		return nil
 	}
 	return normal(Default(name))

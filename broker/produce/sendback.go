@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/lookup"
@@ -38,6 +39,9 @@ func (h *Handlers) sendBack(ctx context.Context, c remoting.Call[protocol.Consum
 	}
 	if g.RetryQueueNums <= 0 {
 		return &remoting.Reply{}, nil
+	}
+	if strings.Contains(r.Group, "@") {
+		return nil, protocol.Errorf(protocol.InvalidParameter, "consumer group %q cannot have a retry topic; use a name without @", r.Group)
 	}
 	retry, err := h.deps.Topics.Ensure(topic.Config{
 		Name: topic.Retry(r.Group), ReadQueues: g.RetryQueueNums, WriteQueues: g.RetryQueueNums,

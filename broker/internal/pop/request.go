@@ -91,6 +91,8 @@ func (s *shared) resolve(r *request, createGroup bool) error {
 		return lookup.MissingGroup(s.Groups, r.group)
 	case g == nil:
 		return protocol.Errorf(protocol.SubscriptionGroupNotExist, "subscription group %q was deleted", r.group)
+	case strings.Contains(r.group, "@"):
+		return protocol.Errorf(protocol.InvalidParameter, "consumer group %q cannot have the retry topic that POP needs; use a name without @", r.group)
 	case !g.ConsumeEnable:
 		return protocol.Errorf(protocol.NoPermission, "consumption is disabled for subscription group %q (consumeEnable=false)", r.group)
 	case s.Groups.ReadForbidden([]byte(r.group), []byte(r.topic)):
