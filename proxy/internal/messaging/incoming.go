@@ -24,11 +24,24 @@ const (
 	inflatedBytesMax = 64 << 20
 	// responseBytesMax is gRPC's default receive limit, which the C#, Node.js and Rust clients keep, less room for the digest, the
 	// receipt handle and the envelope.
-	responseBytesMax = 4<<20 - 2*handleBytesMax
+	responseBytesMax = defaultReceiveBytes - 2*handleBytesMax
+	// defaultReceiveBytes is also the default of maxMessageSize, so the largest bodies fit only when they are compressed.
+	defaultReceiveBytes = 4 << 20
 )
 
-// toMessage converts a stored record. The result may alias its body. mayGzip is the result of readsGzip.
-func (s *Service) toMessage(r *message.Record, topic string, mayGzip bool) *pb.Message {
+// gzipUse says which bodies a client gets as gzip if their response exceeds responseBytesMax.
+type gzipUse uint8
+
+const (
+	gzipNever gzipUse = iota
+	// gzipCheap is for SDKs without a receive limit. Compressing every large body for them would slow their consumers down, so it
+	// covers only bodies that were stored compressed, or that the default maxMessageSize admits.
+	gzipCheap
+	gzipAlways
+)
+
+// toMessage converts a stored record. The result may alias its body.
+func (s *Service) toMessage(r *message.Record, topic string, use gzipUse) *pb.Message {
 	sys := &pb.SystemProperties{
 		BodyEncoding: pb.Encoding_IDENTITY, MessageType: pb.MessageType_NORMAL,
 		BornTimestamp: timestamp(r.BornTimestamp), StoreTimestamp: timestamp(r.StoreTimestamp), StoreHost: r.StoreHost.String(),
@@ -52,22 +65,44 @@ func (s *Service) toMessage(r *message.Record, topic string, mayGzip bool) *pb.M
 	}
 	if r.SysFlag&message.FlagCompressed != 0 {
 		if body, err := inflate.Body(int32(r.SysFlag), r.Body, inflatedBytesMax); err == nil {
-			if m.Body = body; mayGzip && proto.Size(m) > responseBytesMax {
+			if m.Body = body; use != gzipNever && proto.Size(m) > responseBytesMax {
 				m.Body, sys.BodyEncoding = gzipped(body), pb.Encoding_GZIP
 			}
 		} else { // the client reports it as corrupted, and retries lead to the dead-letter queue
 			sys.BodyEncoding = pb.Encoding_GZIP
 			s.deps.Logger.Warn("cannot decompress a message; delivering it as stored", "topic", topic, "message_id", sys.MessageId, "error", err)
 		}
+	} else if len(r.Body) > responseBytesMax/2 && (use == gzipAlways || use == gzipCheap && len(r.Body) <= defaultReceiveBytes) {
+		shrink(m) // the first condition spares small messages the computation of their size
+	}
+	if use == gzipAlways && len(m.Body) > responseBytesMax/2 && proto.Size(m) > defaultReceiveBytes {
+		s.deps.Logger.Warn("a message exceeds 4 MiB even as gzip, so the consumer's SDK may fail to receive it; lower maxMessageSize or use another SDK",
+			"topic", topic, "message_id", sys.MessageId, "bytes", len(m.Body))
 	}
 	sys.BodyDigest = &pb.Digest{Type: pb.DigestType_MD5, Checksum: digestOf(m.Body)}
 	return m
 }
 
-// readsGzip is false for the clients that read GZIP as zlib: C++, and Java before 5.0.8. Neither limits the size of a response.
-func readsGzip(language protocol.Language, version string) bool {
+// gzipUseOf is gzipNever for the clients that read GZIP as zlib: C++, and Java before 5.0.8. Neither limits the size of a response.
+func gzipUseOf(language protocol.Language, version string) gzipUse {
 	early := len(version) == len("5.0.7") && version >= "5.0.0" && version <= "5.0.7"
-	return language != protocol.CPP && (language != protocol.Java || !early)
+	switch {
+	case language == protocol.CPP || language == protocol.Java && early:
+		return gzipNever
+	case language == protocol.Java || language == protocol.Go || language == protocol.Python:
+		return gzipCheap
+	}
+	return gzipAlways
+}
+
+// shrink compresses the body of a message that is too large for a response, unless that would not make it smaller.
+func shrink(m *pb.Message) {
+	if proto.Size(m) <= responseBytesMax {
+		return
+	}
+	if packed := gzipped(m.Body); len(packed) < len(m.Body) {
+		m.Body, m.SystemProperties.BodyEncoding = packed, pb.Encoding_GZIP
+	}
 }
 
 func gzipped(body []byte) []byte {

@@ -103,7 +103,7 @@ func FuzzPoppedRecords(f *testing.F) {
 		ext := protocol.AppendHeader(nil, &protocol.PopMessageResponse{StartOffsetInfo: info, OrderCountInfo: info})
 		found, _ := decodePop(outcome{resp: &protocol.Command{Ext: ext, Body: body}}, "a", "T") // an error yields no message
 		for i := range found {
-			_, err := proto.Marshal(s.toMessage(&found[i].record, "%DLQ%g", true))
+			_, err := proto.Marshal(s.toMessage(&found[i].record, "%DLQ%g", gzipAlways))
 			require.NoError(t, err)
 		}
 	})
@@ -129,7 +129,7 @@ func FuzzSentMessages(f *testing.F) {
 		if err != nil {
 			return
 		}
-		out := c.service.toMessage(&message.Record{Properties: o.properties, Body: o.body}, "T", true)
+		out := c.service.toMessage(&message.Record{Properties: o.properties, Body: o.body}, "T", gzipAlways)
 		require.True(t, bytes.Equal(o.body, out.GetBody()))
 		require.Equal(t, o.kind, out.GetSystemProperties().GetMessageType())
 		require.Equal(t, in.GetSystemProperties().GetTag(), out.GetSystemProperties().GetTag())

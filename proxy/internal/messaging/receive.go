@@ -240,7 +240,7 @@ func (r *receive) deliver(ctx context.Context, stream pb.MessagingService_Receiv
 	err := out.add(&pb.ReceiveMessageResponse{Content: &pb.ReceiveMessageResponse_Status{Status: statusOK}})
 	content := &pb.ReceiveMessageResponse_Message{}
 	response := &pb.ReceiveMessageResponse{Content: content}
-	gzip := readsGzip(r.client.language, header(ctx, "x-mq-client-version"))
+	gzip := gzipUseOf(r.client.language, header(ctx, "x-mq-client-version"))
 	for i := 0; i < len(found) && err == nil; i++ {
 		m := r.service.toMessage(&found[i].record, r.topic, gzip)
 		m.SystemProperties.ReceiptHandle = new(found[i].handle.String())
