@@ -39,6 +39,8 @@ type client struct {
 	origins  int                        // guarded by registry.mu
 	seen     atomic.Int64               // the last admitted call, as a duration since created
 	conn     atomic.Pointer[connection] // of that call; nil before the first
+	moved    atomic.Pointer[move]       // when conn last changed
+	loss     atomic.Pointer[loss]       // the latest
 	warned   atomic.Bool                // about FIFO messages in an unordered group
 
 	mu                   sync.Mutex
@@ -54,6 +56,12 @@ type client struct {
 
 	registering sync.Mutex // orders heartbeats; taken before mu
 	registered  registration
+}
+
+// move is a client's first call on a connection after one on another.
+type move struct {
+	to *connection
+	at time.Time
 }
 
 // address is what access rules can tell about a connection.
@@ -121,6 +129,8 @@ func (c *call) admitted() {
 	at := max(1, int64(c.arrived.Sub(c.client.created)))
 	if raise(&c.origin.seen, at) && raise(&c.client.seen, at) && c.client.conn.Load() != c.conn {
 		c.client.conn.Store(c.conn)
+		c.client.moved.Store(&move{c.conn, c.arrived})
+		c.client.loss.Load().noteCall(c.conn, c.arrived)
 	}
 }
 

@@ -77,3 +77,23 @@ func TestOnlyTheLastDeliveryOfABrokenConnectionCountsAsLost(t *testing.T) {
 	require.True(t, followed.renewable(now, &s.cfg))
 	require.True(t, elsewhere.renewable(now, &s.cfg))
 }
+
+func TestOnlyAReturnNearTheEndOfTheConnectionKeepsTheLastDelivery(t *testing.T) {
+	s := &Service{cfg: Config{RenewMax: time.Hour, ClientExpiry: time.Hour}}
+	for after, want := range map[time.Duration]bool{-returnWindow: false, -time.Millisecond: true, time.Second: true, returnWindow: false} {
+		delivered := time.Now()
+		ended := delivered.Add(time.Minute)
+		cl, table := &client{created: delivered}, renewals{all: map[position]*renewal{}}
+		old := &call{service: s, client: cl, origin: &origin{client: cl}, conn: &connection{}, arrived: delivered}
+		next := &call{service: s, client: cl, origin: old.origin, conn: &connection{}, arrived: ended.Add(after)}
+		old.admitted()
+		table.add(old, handle{}, delivered)
+		if after < 0 {
+			next.admitted()
+		}
+		old.conn.closed.Store(true)
+		table.doubt(cl, old.conn, ended)
+		next.admitted()
+		require.Equal(t, want, table.all[position{}].renewable(ended.Add(returnWindow), &s.cfg), after)
+	}
+}

@@ -17,7 +17,24 @@ const (
 	lossWindow = 3 * time.Minute
 	// doubtedRenewMax replaces renewMaxTimeMillis for a message that may not have reached its consumer.
 	doubtedRenewMax = 10 * time.Minute
+	// returnWindow is how close to the end of its connection a client must appear on another one to keep its messages. A connection
+	// that silently drops responses ends a minute or more later, when a ping times out, so its client reconnects outside this window.
+	returnWindow = 10 * time.Second
 )
+
+// loss is the end of a push consumer's Telemetry stream.
+type loss struct {
+	conn     *connection
+	at       time.Time
+	returned atomic.Bool // the client made a call on another connection within returnWindow
+}
+
+// noteCall records a return if a call that arrived on conn is one.
+func (l *loss) noteCall(conn *connection, arrived time.Time) {
+	if l != nil && conn != l.conn && arrived.Sub(l.at).Abs() < returnWindow {
+		l.returned.Store(true)
+	}
+}
 
 // renewals tracks the unacknowledged messages of push consumers. Renewal keeps a handle valid, so any proxy can settle them.
 type renewals struct {
@@ -48,15 +65,15 @@ type renewal struct {
 
 	// Guarded by renewals.mu.
 	expires time.Time
-	queued  bool // for renewal
-	tried   bool // a renewal has been sent
-	doubted bool // see doubt
-	lost    bool // see doubt; it applies once the owner's connection has closed
+	queued  bool  // for renewal
+	tried   bool  // a renewal has been sent
+	doubted bool  // see doubt
+	lost    *loss // see doubt; it applies once the owner's connection has closed
 }
 
 // renewable expects renewals.mu to be held.
 func (r *renewal) renewable(now time.Time, cfg *Config) bool {
-	if r.lost && r.owner.conn.closed.Load() {
+	if r.lost != nil && !r.lost.returned.Load() && r.owner.conn.closed.Load() {
 		return false
 	}
 	age := now.Sub(r.delivered)
@@ -65,14 +82,23 @@ func (r *renewal) renewable(now time.Time, cfg *Config) bool {
 
 // doubt limits the renewal of a client's recent messages after its stream on conn has ended. They may have been lost with that
 // connection, and the client would stay online without ever settling them. A push consumer follows a response with its next
-// receive, so a delivery on conn that no receive has followed counts as lost.
+// receive, so a delivery on conn that no receive has followed counts as lost, unless the client reconnects at once: its listener may
+// still be running, and a redelivery would break the order of a FIFO message group.
 func (t *renewals) doubt(c *client, conn *connection, now time.Time) {
+	l := &loss{conn: conn, at: now}
+	c.loss.Store(l)
+	moved := c.moved.Load() // the new connection may have been faster than the end of the old one
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, r := range t.all {
 		if r.owner.client == c && now.Sub(r.delivered) < lossWindow {
 			r.doubted = true
-			r.lost = r.lost || r.owner.conn == conn && r.receives == conn.receives.Load()
+			if r.owner.conn == conn && r.receives == conn.receives.Load() {
+				r.lost = l
+				if moved != nil && moved.at.After(r.delivered) {
+					l.noteCall(moved.to, moved.at)
+				}
+			}
 		}
 	}
 }
