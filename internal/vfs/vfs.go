@@ -66,6 +66,8 @@ type FS interface {
 	Stat(name string) (Entry, error)
 	// Born is when a file was made, by the word of the file system, which no copy takes along; zero where it does not say.
 	Born(name string) (time.Time, error)
+	// SetModTime sets the modification time of a file, from which retention counts its age.
+	SetModTime(name string, at time.Time) error
 	// SyncDir makes creations, renames and removals of names in dir durable.
 	SyncDir(dir string) error
 	// SyncAll makes everything on the file system that holds dir durable (syncfs); on macOS and Windows, everything under dir.
