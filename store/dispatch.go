@@ -292,7 +292,7 @@ func (s *Store) submit(ctx context.Context, end int64) {
 		return
 	}
 	s.batch.Cover(end)
-	if s.indexOff.Load() {
+	if s.indexOff.Load() || s.refill.rebuildingKeys {
 		s.batch.Drop()
 		return
 	}

@@ -81,6 +81,9 @@ func (s *Store) open(lock bool) error {
 	if err := r.findLog(); err != nil {
 		return fmt.Errorf("open store %s: %w", s.cfg.RootDir, err)
 	}
+	if err := s.openRefill(); err != nil {
+		return err
+	}
 	if r.deleted, err = s.deletions(); err != nil {
 		return err
 	}

@@ -92,6 +92,7 @@ func (s *Store) runAround(ctx context.Context) error {
 	wg.Go(func() { s.runDiskCheck(ctx) })
 	wg.Go(func() { s.runCleaner(ctx) })
 	wg.Go(func() { s.runLight(ctx) })
+	wg.Go(func() { s.runKeys(ctx) })
 	wg.Wait()
 	return nil
 }

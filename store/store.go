@@ -113,6 +113,7 @@ type Store struct {
 	readFailure atomic.Pointer[readFailure]
 	damage      *damage.List
 
+	refill   refilling
 	earliest atomic.Pointer[earliest]
 	// prefixedTopics are ordinary topics whose names begin like an LMQ's. It does not change after Open.
 	prefixedTopics map[string]bool
