@@ -43,7 +43,7 @@ func (c *Client) problems(ctx context.Context, inv Inventory) []Problem {
 	all = append(all, c.syncWarnings(ctx, t.Groups)...)
 	all = append(all, t.controllerListProblems()...)
 	expired, _ := inv.certificateProblems(time.Now())
-	return slices.Concat(all, c.NameServerProblems(ctx, inv), expired)
+	return slices.Concat(inv.proxyProblems(), all, c.NameServerProblems(ctx, inv), expired)
 }
 
 // Problems lists outages and lost redundancy among brokers and Controllers, outages first.
@@ -57,6 +57,7 @@ func (t *Topology) Problems() []Problem {
 		})
 	}
 	for _, g := range t.Groups {
+		all = append(all, g.conditions(severityOutage)...)
 		all = append(all, g.problems()...)
 	}
 	for _, s := range t.Controllers {
@@ -88,7 +89,7 @@ func (g *ReplicaGroup) problems() (all []Problem) {
 		switch {
 		case m.Err == nil:
 			if !m.checkIdentity(add) {
-				m.checkReplication(add)
+				g.checkReplication(m, add)
 			}
 			if reason := m.Runtime["readFailedReason"]; reason != "" {
 				add(true, "a read failed within the last minute: "+reason, "check the disk and the broker's log")
@@ -123,6 +124,7 @@ func (t *Topology) Warnings() (all []Problem) {
 		}
 	}
 	for _, g := range t.Groups {
+		all = append(all, g.conditions(severityWarning)...)
 		all = append(all, t.failoverWarnings(g)...)
 		all = append(all, g.permissionWarnings()...)
 		all = append(all, g.mirrorWarnings()...)
@@ -178,7 +180,7 @@ func (m *Member) diskWarnings(where string) (all []Problem) {
 	return all
 }
 
-func (m *Member) checkReplication(add func(stops bool, what, remedy string)) {
+func (g *ReplicaGroup) checkReplication(m *Member, add func(stops bool, what, remedy string)) {
 	state, master, status := cmp.Or(m.HA, &protocol.HAState{}), m.RouteID == MasterID, "quorate ha status "+m.Addr
 	switch {
 	case master && state.Refused != "":
@@ -189,13 +191,13 @@ func (m *Member) checkReplication(add func(stops bool, what, remedy string)) {
 	case master && state.Required.Degraded:
 		add(false, "the write quorum is degraded: "+state.Required.Why, status)
 	case state.Follows != nil && !state.Follows.Connected:
-		remedy := status
+		remedy := g.catchUpRemedy(m, status)
 		if strings.Contains(state.Follows.Why, group.ErrBelow.Error()) {
 			remedy = "it cannot catch up: stop it, move its store away and start it empty"
 		}
 		add(false, fmt.Sprintf("broker %d is not replicating: %s", m.ID, state.Follows.Why), remedy)
 	case m.outOfSync && m.Config["asyncLearner"] != "true":
-		add(false, fmt.Sprintf("broker %d is not in the SyncStateSet, so it cannot become master", m.ID), "wait for it to catch up; see "+status)
+		add(false, fmt.Sprintf("broker %d is not in the SyncStateSet, so it cannot become master", m.ID), g.catchUpRemedy(m, "wait for it to catch up; see "+status))
 	case m.RouteID < 0 && !state.Drained:
 		add(false, fmt.Sprintf("broker %d is running but %v", m.ID, errNotRegistered), "check its namesrvAddr and its log")
 	}

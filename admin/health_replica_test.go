@@ -12,7 +12,7 @@ import (
 func TestHealthAdvisesAnEmptyStoreOnlyBeyondRetention(t *testing.T) {
 	remedy := func(why string) (found string) {
 		m := &Member{ID: 2, RouteID: 2, Addr: "b:1", HA: &protocol.HAState{Follows: &protocol.HAFollows{Why: why}}}
-		m.checkReplication(func(_ bool, _, remedy string) { found = remedy })
+		(&ReplicaGroup{Members: []*Member{m}}).checkReplication(m, func(_ bool, _, remedy string) { found = remedy })
 		return found
 	}
 	require.Contains(t, remedy(group.ErrBelow.Error()+": the replica's log ends at 1"), "start it empty")

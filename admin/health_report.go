@@ -18,8 +18,12 @@ func (c *Client) CheckHealth(ctx context.Context) (HealthReport, error) {
 		return HealthReport{}, err
 	}
 	tier := c.tierHealth(ctx, inv.Groups)
+	var conditions []Problem
+	for _, g := range inv.Groups {
+		conditions = append(conditions, g.conditions(severityNotice)...)
+	}
 	return HealthReport{
 		Problems: append(c.problems(ctx, inv), tier.Problems...),
-		Notices:  slices.Concat(inv.Notices(), tier.Notices, c.consumerWarnings(ctx, inv.Groups)),
+		Notices:  slices.Concat(conditions, inv.Notices(), tier.Notices, c.consumerWarnings(ctx, inv.Groups)),
 	}, nil
 }

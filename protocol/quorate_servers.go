@@ -41,6 +41,11 @@ type ServerState struct {
 
 	// CertificateExpiry is when the TLS server certificate expires, in Unix seconds; 0 if none is configured.
 	CertificateExpiry int64 `json:"tlsCertificateExpiry,omitempty"`
+
+	// ReachedMasters has the addresses of the masters that respond to a proxy, while that proxy is ready.
+	ReachedMasters []string `json:"reachedMasters,omitempty"`
+	// UnreachableMasters has the addresses of registered masters that have not responded to a proxy for several seconds.
+	UnreachableMasters []string `json:"unreachableMasters,omitempty"`
 }
 
 // ListKVEntriesRequest is QUORATE_LIST_KV_ENTRIES: one page of a NameServer's entries and deletions.

@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
@@ -75,6 +76,7 @@ type Sources struct {
 	Dedup           *dedup.Window                // optional
 	Timers          *timer.Timers                // optional
 	Quotas          *quota.Table                 // optional
+	Conditions      *condition.Set               // optional
 	Retention       func() Retention             // optional
 	Tier            func() protocol.TierStatus   // optional
 	Mirror          func() protocol.MirrorStatus // optional
@@ -134,6 +136,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	c.access(p)
 	c.timers(p)
 	c.quotas(p)
+	c.conditions(p)
 	c.retention(p)
 	c.tier(p)
 	c.mirror(p)

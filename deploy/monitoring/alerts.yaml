@@ -122,6 +122,26 @@ groups:
         annotations:
           summary: "The CommitLog disk of {{ $labels.instance }} is over 80% full."
           description: Add space. By default, unexpired messages are deleted from 85% and sends fail from 90%.
+      - alert: QuorateBrokerUnhealthy
+        expr: rmq_broker_condition{condition!~"no-good-copy|store-set-aside"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Broker {{ $labels.instance }} is unhealthy: {{ $labels.condition }}."
+          description: Run quorate cluster health for the details and the remedy.
+      - alert: QuorateMessagesDamaged
+        expr: rmq_broker_condition{condition="no-good-copy"} == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has damaged messages, and no reachable broker has a good copy."
+          description: Their consumers wait. Start every member of the replica group, then run quorate cluster health.
+      - alert: QuorateMessagesUndeliverable
+        expr: increase(rmq_undeliverable_messages_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} parked or dropped messages that it could not deliver."
+          description: Run quorate event list --kind undeliverable for this broker.
       - alert: QuorateBackupOverdue
         # The bound of quorate cluster health. Only a master whose backup is on has these series.
         expr: max by (cluster, node_id) (rmq_tier_backup_age_seconds - 2 * rmq_tier_backup_interval_seconds) > 300
@@ -188,3 +208,10 @@ groups:
         annotations:
           summary: "Proxy {{ $labels.instance }} keeps failing requests ({{ $labels.reason }})."
           description: For ambiguous, set proxyGroupPorts. Otherwise run quorate cluster health.
+      - alert: QuorateProxyCutOff
+        expr: rmq_proxy_master_unreachable == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Proxy {{ $labels.instance }} cannot reach the master of {{ $labels.broker_set }}."
+          description: Check the network between the two hosts. Clients of this proxy fail until they move to another.

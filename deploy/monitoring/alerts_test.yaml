@@ -41,6 +41,24 @@ tests:
           - { labels: '{alertname="QuorateFileDescriptorsLow"}', value: 1 }
           - { labels: '{alertname="QuorateProxyFailingRequests"}', value: 1 }
 
+  - name: each unhealthy host is named
+    interval: 1m
+    input_series:
+      - { series: 'rmq_broker_condition{instance="slow",condition="slow-fsync"}', values: 0x10 1x10 }
+      - { series: 'rmq_broker_condition{instance="damaged",condition="no-good-copy"}', values: 0x10 1x10 }
+      - { series: 'rmq_broker_condition{instance="rejoined",condition="store-set-aside"}', values: 1x21 }
+      - { series: 'rmq_undeliverable_messages_total{instance="parking"}', values: 0x10 1x10 }
+      - { series: 'rmq_proxy_master_unreachable{instance="cut"}', values: 0x10 1x10 }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 10m, exp_samples: [] }
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="QuorateBrokerUnhealthy",instance="slow"}', value: 1 }
+          - { labels: '{alertname="QuorateMessagesDamaged",instance="damaged"}', value: 1 }
+          - { labels: '{alertname="QuorateMessagesUndeliverable",instance="parking"}', value: 1 }
+          - { labels: '{alertname="QuorateProxyCutOff",instance="cut"}', value: 1 }
+
   - name: one certificate reaches its last 30 days after 20.5 minutes, and an expired one is renewed
     interval: 1m
     input_series:
