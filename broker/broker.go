@@ -38,6 +38,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/broker/internal/timer"
+	"github.com/quorate/quorate/broker/internal/wallclock"
 	"github.com/quorate/quorate/broker/lost"
 	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/broker/meter"
@@ -111,6 +112,7 @@ type Broker struct {
 	servers      []*remoting.Server // of requests; filled before any part runs
 	events       *event.Log
 	conditions   *condition.Set
+	clock        *wallclock.Clock
 	logGuard     *logid.Guard
 	role         *role.Keeper
 	authority    *authority.Keeper // nil: the role is configured
@@ -172,8 +174,9 @@ func New(cfg Config, deps Deps) (_ *Broker, err error) {
 	numeric, _ := netip.AddrFromSlice(ip)
 	host := netip.AddrPortFrom(numeric.Unmap(), uint16(cfg.Network.ListenPort))
 
-	stored := cfg.stored(deps.OpenFiles)
-	stored.Expiring, stored.Release, stored.Keep = b.reportLosses, b.release, b.awaitsArchive
+	b.openClock()
+	stored := b.cfg.stored(deps.OpenFiles)
+	stored.Expiring, stored.Release, stored.Keep = b.reportLosses, b.release, b.keepFile
 	stored.ResultBytesMax, stored.ResultsBytesMax = readLimits()
 	if b.store, err = b.openStore(stored); err != nil {
 		return nil, err
@@ -307,7 +310,7 @@ func (b *Broker) openRole() (err error) {
 	}, role.Deps{
 		Log: followedLog{b.store, b}, Dial: b.haDial(), Invoker: b.outgoing, Announced: b.registrar, NameServerList: b.nameServers,
 		Events: b.events, Logger: b.component("replication"), Lacks: b.lacks, ReplicaFeatures: b.replicaAnnounced, LogGuard: b.logGuard,
-		Cluster: b.deps.TLS.Cluster(), MasterBack: func() { b.metadata.Soon(); b.pulling.Release() },
+		Now: b.clock.Own, Cluster: b.deps.TLS.Cluster(), MasterBack: func() { b.metadata.Soon(); b.pulling.Release() },
 	})
 	if err != nil || !b.cfg.Replication.Controller.Enabled {
 		return err
@@ -362,7 +365,7 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 	}
 	b.delays, err = delay.New(b.cfg.Delay, delay.Deps{
 		Log: b.store, Durability: b.store, Files: b.store, Parked: b.parked, Confirmed: b.confirmed(), Logger: b.component("delay"),
-		Writer: escape.Outlet{Local: b.pipeline, Bridge: b.bridge, Replica: b.role.Replica}, Topics: b.topics,
+		Writer: escape.Outlet{Local: b.pipeline, Bridge: b.bridge, Replica: b.role.Replica}, Topics: b.topics, Clock: b.clock,
 	})
 	if err != nil {
 		return b.search().Remedy(err)
@@ -386,7 +389,7 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 	b.transactions = transaction.New(b.cfg.transactions(), transaction.Deps{
 		Log: b.store, Durability: b.store, Files: b.store, Writer: b.pipeline, Progress: b.offsets, Producers: b.clients, Topics: b.topics, Meter: b.meter,
 		Levels: b.delays.Levels(), Host: host, Replica: b.role.Replica, Parked: b.parked, Confirmed: b.confirmed(), Logger: b.component("transaction"),
-		CommitGuard: b.commitGuard, Timers: b.timers, Prove: b.pipeline.Prove,
+		CommitGuard: b.commitGuard, Timers: b.timers, Prove: b.pipeline.Prove, Clock: b.clock,
 	})
 	if b.authority != nil && b.cfg.Client.ReplicateLocks {
 		b.locks = &client.LockLog{Registry: b.clients, Store: b.store, Writer: b.pipeline, Role: b.role, Host: host}

@@ -21,6 +21,7 @@ func (b *Broker) groupSupports(name feature.Name) error {
 }
 
 func (b *Broker) replicaAnnounced(id ha.BrokerID, features string) {
+	b.clock.Recheck()
 	if lacks := b.replicaFeatures.Announce(id, features); len(lacks) > 0 {
 		b.logger.Warn("replica runs an older release; some features are unavailable until it is upgraded", "replica", int64(id), "features", lacks)
 	}

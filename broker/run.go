@@ -106,6 +106,7 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 	if l.HA != nil || b.role.Replica() {
 		g.Add("members", b.role.Watch)
 	}
+	g.Add("clock", b.compareClocks)
 	g.Add("following", b.role.Follow)
 	if b.authority == nil {
 		g.Add("coming online", b.comeOnline)

@@ -22,11 +22,13 @@ type roleTask struct {
 }
 
 func (b *Broker) runMasterTasks(ctx context.Context) error {
+	b.clock.Recheck()
 	tasks := b.derivedTasks(func(d derived) func(context.Context) error { return d.lead })
 	return runTasks(ctx, b.logger, append(tasks, roleTask{name: "topic pauses", run: b.scaling.Lead}))
 }
 
 func (b *Broker) runActingTasks(ctx context.Context) error {
+	b.clock.Recheck()
 	return runTasks(ctx, b.logger, b.derivedTasks(func(d derived) func(context.Context) error { return d.act }))
 }
 

@@ -25,7 +25,7 @@ func (b *Broker) openTier(host netip.AddrPort) (err error) {
 	static := !b.cfg.Replication.Controller.Enabled
 	b.tier, err = tier.Open(b.cfg.Tier, b.cfg.Live.Tier, tier.Deps{
 		Name: b.cfg.Identity.Name, Broker: tierBroker{b}, Store: b.store, Limits: b.cfg.Live.Read, Topics: b.topics, Client: b.outgoing, Host: host,
-		Static: static, Ignore: b.cfg.IgnoreUnsupportedState, Now: b.cfg.Store.Now, Logger: b.component("tier"),
+		Static: static, Ignore: b.cfg.IgnoreUnsupportedState, Now: b.cfg.Store.Now, Clock: b.clock, Logger: b.component("tier"),
 	})
 	if err != nil {
 		return err

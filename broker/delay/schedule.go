@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/tombstone"
+	"github.com/quorate/quorate/broker/internal/wallclock"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/watermark"
@@ -86,6 +87,8 @@ type Deps struct {
 	Confirmed *watermark.Watermark
 	// Topics is optional.
 	Topics Topics
+	// Clock suspends deliveries while the wall clock is in doubt. It may be nil.
+	Clock *wallclock.Clock
 }
 
 // Topics knows what became of a message's destination while it waited (topic.Table).
@@ -249,6 +252,10 @@ func (s *Schedule) deliver(ctx context.Context, level int) { //nolint:gocognit /
 		if !sleepUntil(ctx, s.due(level, entries[0].TagsCode)) {
 			return
 		}
+		if s.deps.Clock.Doubt() != nil {
+			pause(ctx, retryPauseMin)
+			continue
+		}
 		next, err := s.deliverDue(ctx, level, offset, entries[:n])
 		if next > offset {
 			offset, failures = next, 0
@@ -268,7 +275,7 @@ func (s *Schedule) deliverDue(ctx context.Context, level int, offset int64, entr
 	var lastEnd int64
 	next = offset
 	for _, e := range entries {
-		if ctx.Err() != nil || s.due(level, e.TagsCode).After(time.Now()) {
+		if ctx.Err() != nil || s.due(level, e.TagsCode).After(time.Now()) || s.deps.Clock.Doubt() != nil {
 			break
 		}
 		var logEnd int64

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/internal/logid"
@@ -84,6 +85,8 @@ type Deps struct {
 	LogGuard *logid.Guard
 	// NameServerList replaces NameServers if it is set.
 	NameServerList *nameservers.List
+	// Now is the wall clock that this broker reports to other members; nil: time.Now.
+	Now func() time.Time
 }
 
 // Keeper holds the role of a broker. Safe for concurrent use.
@@ -122,6 +125,9 @@ func New(cfg Config, policy Policy, self Identity, deps Deps) (*Keeper, error) {
 	}
 	if deps.NameServerList == nil {
 		deps.NameServerList = nameservers.Fixed(deps.NameServers)
+	}
+	if deps.Now == nil {
+		deps.Now = time.Now
 	}
 	k := &Keeper{cfg: cfg, self: self, deps: deps, began: deps.Log.Appended().Load(), instance: rand.Text()}
 	k.policy.Store(&policy)

@@ -27,7 +27,7 @@ func (k *Keeper) haState(context.Context, remoting.Call[protocol.GetHAStateReque
 // State is everything an acknowledgement depends on, as this broker sees it now.
 func (k *Keeper) State() protocol.HAState {
 	s := protocol.HAState{
-		Broker: k.self.Broker, BrokerID: int64(k.id()), Addr: k.self.Addr, Role: k.roleName(), Now: time.Now().UnixMilli(),
+		Broker: k.self.Broker, BrokerID: int64(k.id()), Addr: k.self.Addr, Role: k.roleName(), Now: k.deps.Now().UnixMilli(),
 		Appended: k.deps.Log.Appended().Load(), Written: k.deps.Log.Written().Load(), Durable: k.deps.Log.Durable().Load(),
 		Confirmed: k.deps.Log.Confirmed().Load(), Dispatched: k.deps.Log.Dispatched().Load(), SyncFlush: k.self.SyncFlush, ReplicaAck: k.cfg.ReplicaAck,
 		Policy: k.policyState(), Replicas: []protocol.HAReplica{}, Counts: k.counted.list(), Epochs: []protocol.HAEpoch{},

@@ -184,6 +184,9 @@ func (t *Transactions) consider(ctx context.Context, e store.QueueEntry, offset 
 		return err
 	}
 	waiting[name]++
+	if t.deps.Clock.Doubt() != nil {
+		return nil //nolint:nilerr // the message stays undecided, and the clock is reported as a condition
+	}
 	live := t.live.Load()
 	checks, _ := strconv.Atoi(record.Properties.Get(message.TransactionCheckTime)) // absent or broken: not checked yet
 	checks += t.checkDelta[offset]

@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/timer"
+	"github.com/quorate/quorate/broker/internal/wallclock"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/watermark"
@@ -134,7 +135,8 @@ type Deps struct {
 	// Prove is write.Pipeline.Prove; nil: this broker never has a successor.
 	Prove func(ctx context.Context) error
 
-	Timers *timer.Timers // optional
+	Timers *timer.Timers    // optional
+	Clock  *wallclock.Clock // suspends checks while the wall clock is in doubt; optional
 }
 
 // decision about a half message.

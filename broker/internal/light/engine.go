@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/internal/staged"
+	"github.com/quorate/quorate/broker/internal/wallclock"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"
@@ -37,6 +38,7 @@ type Deps struct {
 	Host         netip.AddrPort
 	InvisibleMax time.Duration
 	Now          func() time.Time // the clock of store times
+	Clock        *wallclock.Clock // no lite topic expires while it is in doubt
 
 	Store   *store.Store
 	Writer  *write.Pipeline

@@ -170,6 +170,9 @@ func (m *term) raiseFloors(c *tiered.Catalog) []tiered.Change {
 		}
 	}
 	now, byHours, floors := m.deps.Now().UnixMilli(), map[int64]int64{}, map[string]int64{}
+	if m.deps.Clock.Doubt() != nil {
+		return nil
+	}
 	for _, name := range names {
 		hours := m.retention(c, name)
 		floor, known := byHours[hours]

@@ -51,7 +51,7 @@ func (m *term) sweep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.keep = m.deps.Now().UnixMilli() < s.base.Catalog.KeepUntil
+	s.keep = m.deps.Now().UnixMilli() < s.base.Catalog.KeepUntil || m.deps.Clock.Doubt() != nil
 	if err := s.sweepLog(ctx); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/wallclock"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"
@@ -59,6 +60,7 @@ type Deps struct {
 	// Ignore is ignoreUnsupportedState.
 	Ignore bool
 	Now    func() time.Time
+	Clock  *wallclock.Clock // nothing expires while it is in doubt
 	Logger *slog.Logger
 }
 

@@ -127,7 +127,7 @@ func (d *deliverer) publish(ctx context.Context) error {
 
 func (d *deliverer) deliverDue(ctx context.Context) (more bool, err error) {
 	now, indexed, err := d.settle(ctx)
-	if err != nil {
+	if err != nil || d.deps.Clock.Doubt() != nil {
 		return false, err
 	}
 	d.following.Lock() // the batch and seen must describe the same state

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/timer/dueindex"
+	"github.com/quorate/quorate/broker/internal/wallclock"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/conf/javakeys"
@@ -60,6 +61,7 @@ type Deps struct {
 	Region     func() string // regionId
 	Live       func() Reloadable
 	Now        func() time.Time
+	Clock      *wallclock.Clock // nothing is delivered while it is in doubt
 	Logger     *slog.Logger
 }
 

@@ -1,0 +1,50 @@
+package broker
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/quorate/quorate/broker/internal/wallclock"
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// openClock precedes everything that reads the store's clock.
+func (b *Broker) openClock() {
+	findsMembers := len(b.cfg.Register.NameServers) > 0 || b.cfg.Register.Discovery.AddressServer() != ""
+	b.clock = wallclock.New(b.cfg.Store.Now, !findsMembers || !b.cfg.ListensForReplicas())
+	b.cfg.Store.Now = b.clock.Now
+}
+
+// compareClocks runs until ctx ends.
+func (b *Broker) compareClocks(ctx context.Context) error {
+	b.clock.Run(ctx, memberClocks{b}, b.conditions, b.component("clock"))
+	return nil
+}
+
+// keepFile is store.Config.Keep. A full disk is no matter of time, so forced deletion does not depend on the clock.
+func (b *Broker) keepFile(ctx context.Context, end int64) error {
+	if err := b.clock.Doubt(); err != nil && !b.deletionForced() {
+		return err
+	}
+	return b.awaitsArchive(ctx, end)
+}
+
+// memberClocks is wallclock.Members. Every Quorate release reports its time; RocketMQ brokers do not, and have no vote.
+type memberClocks struct{ b *Broker }
+
+func (m memberClocks) Addrs(ctx context.Context) []string {
+	return slices.DeleteFunc(slices.Collect(maps.Values(m.b.role.Others(ctx))), func(addr string) bool { return addr == m.b.addr })
+}
+
+func (m memberClocks) Time(ctx context.Context, addr string) (int64, error) {
+	body, err := remoting.InvokeTyped(ctx, m.b.outgoing, addr, &protocol.GetHAStateRequest{}, nil, nil)
+	if err != nil {
+		return 0, err
+	}
+	var state protocol.HAState
+	err = fastjson.Unmarshal(body, &state)
+	return state.Now, err
+}
