@@ -22,7 +22,12 @@ func (s *Server) announceAt(l net.Listener) error {
 }
 
 func (s *Server) serverState(context.Context, remoting.Call[protocol.GetServerStateRequest]) (*remoting.Reply, error) {
+	masters := s.prober.Status()
+	if s.Ready() != nil {
+		masters.Reached = nil
+	}
 	body, err := fastjson.Marshal(protocol.ServerState{
+		ReachedMasters: masters.Reached, UnreachableMasters: masters.Unreachable,
 		Role: protocol.RoleProxy, Instance: s.instance, NameServers: s.nameServers.Addrs(), CertificateExpiry: certexpiry.Unix(s.cfg.TLS),
 	})
 	return &remoting.Reply{Body: body}, err

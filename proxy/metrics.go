@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"errors"
+	"slices"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -29,6 +30,7 @@ func (s *Server) Collector(constant prometheus.Labels, seriesMax int) prometheus
 }
 
 // Ready stays nil through a failover or a NameServer outage; otherwise a load balancer would remove all proxies at once.
+// For the same reason, a proxy that cannot reach a master is unready only while another one reaches them all.
 func (s *Server) Ready() error {
 	switch {
 	case s.stopping.Load():
@@ -38,7 +40,7 @@ func (s *Server) Ready() error {
 	case len(s.servers) == 0 && len(s.watcher.Groups()) == 0:
 		return errors.New("no broker is registered")
 	}
-	return nil
+	return s.prober.Status().Err()
 }
 
 type collector struct {
@@ -75,7 +77,10 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	} {
 		p.Counter("rmq_proxy_failures_total", "Requests that the proxy failed itself", float64(n.Load()), exporter.Labels{"reason", reason})
 	}
+	unreachable := s.prober.Status().Unreachable
 	for name, g := range s.watcher.Groups() {
+		p.Gauge("rmq_proxy_master_unreachable", "1 while the registered master of the replica group does not respond to this proxy",
+			exporter.OneIf(slices.Contains(unreachable, g.Addr)), exporter.Labels{"broker_set", name})
 		value := 0.0
 		if g.HasMaster {
 			value = 1

@@ -199,6 +199,10 @@ type fakeBroker struct {
 func (r *rig) startBroker(addr string) {
 	b := &fakeBroker{requests: make(chan *remoting.Exchange, 1024)}
 	b.kill = r.serve(addr, func(x *remoting.Exchange) {
+		if x.Command.Code == int32(protocol.CodeQuorateWhoAmI) && len(x.Command.Ext) == 0 { // the probe of reachability is made for no client
+			x.Respond(&remoting.Reply{})
+			return
+		}
 		x.Command = remoting.Clone(&x.Command)
 		b.requests <- x
 	})

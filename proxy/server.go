@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/forward"
 	"github.com/quorate/quorate/proxy/internal/messaging"
+	"github.com/quorate/quorate/proxy/internal/reach"
 	"github.com/quorate/quorate/proxy/internal/routes"
 	"github.com/quorate/quorate/remoting"
 )
@@ -39,6 +40,7 @@ type Server struct {
 	addressesMu  sync.Mutex // held by a change of nameServers, also while it writes the file
 	instance     string     // see protocol.ServerState
 	watcher      *routes.Watcher
+	prober       *reach.Prober
 	forwarder    *forward.Forwarder
 	transactions transactions
 	counters     counters
@@ -80,6 +82,7 @@ func newServer(cfg Config, listeners map[string]net.Listener, logger *slog.Logge
 	s.relay = remoting.NewClient(remoting.ClientConfig{Dial: cfg.Dial, TLS: cfg.ClientTLS.Relaying()}, logger)
 	s.nameServers, s.instance = nameservers.NewList(cfg.NameServers, cfg.Discovery, cfg.Dial, logger), rand.Text()
 	s.watcher = routes.New(s.nameServers, cfg.PollInterval, nameServerInvoker{s.client, s.relay}, logger)
+	s.prober = &reach.Prober{Watcher: s.watcher, NameServers: s.nameServers, Invoker: s.client, Instance: s.instance, Logger: logger}
 	callers, _ := cfg.Auth.parse() // validated above
 	s.forwarder = forward.New(forward.Config{Hold: cfg.Hold, BytesMax: cfg.HeldBytesMax, Callers: callers}, s.watcher, s.client, logger)
 	for group, l := range listeners {
@@ -111,6 +114,9 @@ func (s *Server) Run(ctx context.Context) error {
 	watching, stopWatching := context.WithCancel(context.WithoutCancel(ctx))
 	var watcher sync.WaitGroup
 	watcher.Go(func() { s.watcher.Run(watching, s.reroute) })
+	if s.main != nil { // a broker's own gRPC endpoint has no other proxy to yield to
+		watcher.Go(func() { s.prober.Run(watching) })
+	}
 	group, ctx := errgroup.WithContext(ctx)
 	for l, server := range s.servers {
 		group.Go(func() error { return server.Serve(ctx, l) })

@@ -1,0 +1,143 @@
+// Package reach finds out which masters a proxy cannot reach, and whether another proxy would serve its clients better.
+package reach
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/proxy/internal/routes"
+)
+
+const (
+	// period is the pause between probes of a master that responds, and retryPeriod that for one that does not.
+	period      = 3 * time.Second
+	retryPeriod = time.Second
+	// foreignPeriod spaces the probes of a RocketMQ broker, which logs an error for each.
+	foreignPeriod = 30 * time.Second
+	timeout       = 2 * time.Second
+	// patience is how long a master must be silent before it counts as unreachable. It exceeds period plus timeout, so when a
+	// master dies, every other proxy has noticed by then and none is taken for a better one.
+	patience = 6 * time.Second
+)
+
+// Status is what a proxy knows about the registered masters, by their addresses. A master that has only just stopped
+// responding is in neither list.
+type Status struct {
+	Reached, Unreachable []string
+	// Better is another proxy that reaches every master, if this one does not.
+	Better string
+}
+
+// Err returns why this proxy should give its clients up, or nil. A proxy stays ready while no other one is better, because
+// otherwise a load balancer would remove all of them at once.
+func (s Status) Err() error {
+	if s.Better == "" {
+		return nil
+	}
+	return fmt.Errorf("cannot reach the master at %s, while proxy %s can; check this host's network", strings.Join(s.Unreachable, ", "), s.Better)
+}
+
+// master is the result of the probes of one address.
+type master struct {
+	silentSince time.Time // zero while it responds
+	next        time.Time
+}
+
+// Prober probes the masters of one proxy. Status is safe for concurrent use.
+type Prober struct {
+	Watcher     *routes.Watcher
+	NameServers *nameservers.List
+	Invoker     nameservers.Invoker
+	Instance    string // of this proxy, see protocol.ServerState
+	Logger      *slog.Logger
+
+	status atomic.Pointer[Status]
+}
+
+// Status returns the result of the last round. The caller must not change its lists.
+func (p *Prober) Status() Status {
+	if s := p.status.Load(); s != nil {
+		return *s
+	}
+	return Status{}
+}
+
+// Run probes until ctx ends.
+func (p *Prober) Run(ctx context.Context) {
+	var masters map[string]*master
+	for pause := retryPeriod; lifecycle.Sleep(ctx, pause); {
+		masters = p.probeAll(ctx, masters)
+		var s Status
+		for addr, m := range masters {
+			if m.silentSince.IsZero() {
+				s.Reached = append(s.Reached, addr)
+			} else if time.Since(m.silentSince) >= patience {
+				s.Unreachable = append(s.Unreachable, addr)
+			}
+		}
+		slices.Sort(s.Reached)
+		slices.Sort(s.Unreachable)
+		if len(s.Unreachable) > 0 {
+			s.Better = p.findBetter(ctx, slices.Concat(s.Reached, s.Unreachable))
+		}
+		if ctx.Err() == nil {
+			p.publish(s)
+		}
+		if pause = period; len(s.Reached) < len(masters) {
+			pause = retryPeriod
+		}
+	}
+}
+
+func (p *Prober) publish(s Status) {
+	before := p.Status()
+	p.status.Store(&s)
+	switch {
+	case slices.Equal(before.Unreachable, s.Unreachable) && before.Better == s.Better:
+	case len(s.Unreachable) > 0:
+		p.Logger.Warn("cannot reach a registered master", "masters", s.Unreachable, "ready", s.Better == "", "better_proxy", s.Better)
+	default:
+		p.Logger.Info("no registered master is unreachable any more")
+	}
+}
+
+// probeAll returns the state of the masters that are registered now. Any response shows that a master is reachable.
+func (p *Prober) probeAll(ctx context.Context, before map[string]*master) map[string]*master {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	masters, began := map[string]*master{}, time.Now()
+	var wg sync.WaitGroup
+	for _, g := range p.Watcher.Groups() {
+		if !g.HasMaster || masters[g.Addr] != nil {
+			continue
+		}
+		m := before[g.Addr]
+		if m == nil {
+			m = &master{}
+		}
+		if masters[g.Addr] = m; began.Before(m.next) {
+			continue
+		}
+		wg.Go(func() {
+			switch response, err := p.Invoker.Invoke(ctx, g.Addr, protocol.NewRequest(&protocol.WhoAmIRequest{}, nil)); {
+			case err == nil && protocol.ResponseCode(response.Code) == protocol.RequestCodeNotSupported:
+				*m = master{next: began.Add(foreignPeriod)}
+			case err == nil:
+				*m = master{}
+			case m.silentSince.IsZero():
+				m.silentSince = began
+			}
+		})
+	}
+	wg.Wait()
+	return masters
+}
