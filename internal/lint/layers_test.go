@@ -173,6 +173,9 @@ func checkLayer(t *testing.T, s source) {
 	if strings.HasPrefix(s.rel, "internal/lightqueue/") { // indexes records, for the store and the broker
 		allowed = []string{"message"}
 	}
+	if strings.HasPrefix(s.rel, "internal/logsum/") { // verifies records, for the store and replication
+		allowed = []string{"message"}
+	}
 	if strings.HasPrefix(s.rel, "internal/tiered/") { // restores a store, for brokers and commands
 		allowed = []string{"store", "message", "ha"}
 	}

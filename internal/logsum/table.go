@@ -1,0 +1,220 @@
+package logsum
+
+import (
+	"errors"
+	"io/fs"
+	"log/slog"
+	"math"
+	"sort"
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/vfs"
+)
+
+const (
+	// pendingPagesMax bounds the checksums that wait in memory for Flush: 16 MiB, or two million records. Units that are added
+	// beyond it get no checksum.
+	pendingPagesMax = 4096
+	// cachePages is how many pages stay in memory after a read: 4 MiB, or half a million records.
+	cachePages = 1024
+)
+
+// Table holds the checksums of a CommitLog, in one side file per CommitLog file. It is safe for concurrent use, except that
+// Add must not run together with Cut.
+//
+// A checksum that is present is right, and any checksum may be absent. That is why hardly any operation fails: whatever cannot be
+// read, written or trusted is left out, and its units are then checked only by what they say about themselves.
+type Table struct {
+	fsys     vfs.FS
+	dir      string
+	fileSize int64
+	logger   *slog.Logger
+
+	cache      [cachePages]atomic.Pointer[page]
+	generation atomic.Int64 // advances when pages on disk change, which invalidates the cache
+	warned     atomic.Bool  // a problem was logged, and no Flush has synced since
+
+	changing lifecycle.SlowMutex // one change of the side files at a time; it guards unsynced
+	unsynced map[int64]bool      // side files that were written since their last sync; true if the name is new
+
+	mu      sync.Mutex
+	pages   map[int64]int // by side file: how many of its pages are complete and on disk
+	pending []page        // the pages after those, in order; only the last one grows
+	dirty   bool          // pending has entries that are not on disk
+	off     bool          // the side files may be out of date, so they are neither read nor written
+}
+
+// Open lists the side files in dir, which need not exist, and changes nothing. With an empty dir the table holds nothing.
+func Open(fsys vfs.FS, dir string, fileSize int64, logger *slog.Logger) *Table {
+	t := &Table{fsys: fsys, dir: dir, fileSize: fileSize, logger: logger, pages: map[int64]int{}, unsynced: map[int64]bool{}, off: dir == ""}
+	if t.off {
+		return t
+	}
+	entries, err := fsys.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		t.disable(err)
+	}
+	for _, e := range entries {
+		if file, ok := parseName(e.Name); ok {
+			t.pages[file] = int(e.Size / pageBytes)
+		}
+	}
+	return t
+}
+
+// Add records the checksum of a unit, given its parts before and after the Body. Offsets rise from call to call. It does no I/O.
+func (t *Table) Add(offset, size int64, head, trailer []byte) {
+	checksum := uint32(0)
+	if !Marked(head) { // the record that later replaces a stand-in has other bytes
+		checksum = SumOfParts(head, trailer)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.pageFor(offset, size)
+	if p == nil {
+		return
+	}
+	p.entries = append(p.entries, entry{end: uint32(offset + size - p.first), sum: checksum})
+	if id := identity(head); id != 0 {
+		p.identity = id
+	}
+	t.dirty = true
+}
+
+// pageFor returns the page to which a unit is added, or nil. The caller holds mu.
+func (t *Table) pageFor(offset, size int64) *page {
+	var last *page
+	if n := len(t.pending); n > 0 {
+		last = &t.pending[n-1]
+		if last.end() == offset && offset < last.file+t.fileSize && len(last.entries) < pageEntries && offset+size-last.first <= math.MaxUint32 {
+			return last
+		}
+	}
+	if t.off || len(t.pending) >= pendingPagesMax {
+		return nil
+	}
+	file := t.fileOf(offset)
+	number := t.pages[file]
+	if last != nil && last.file == file {
+		number = last.number + 1
+	}
+	t.pending = append(t.pending, page{first: offset, entries: make([]entry, 0, pageEntries), file: file, number: number})
+	return &t.pending[len(t.pending)-1]
+}
+
+// Crowded reports whether Flush is due because many checksums wait in memory.
+func (t *Table) Crowded() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.pending) == pendingPagesMax/2 && len(t.pending[len(t.pending)-1].entries) == 1
+}
+
+// Unit is the place and the checksum of a unit.
+type Unit struct {
+	Begin, End int64
+	Sum        uint32
+}
+
+// Cursor looks up checksums, fastest in rising order. It remembers a page, so it is meant for one read of the log.
+type Cursor struct {
+	table *Table
+	page  page
+	index int // of the last result
+}
+
+// Cursor returns a new Cursor.
+func (t *Table) Cursor() Cursor { return Cursor{table: t} }
+
+// Find returns the unit that contains offset, if it has a checksum.
+func (c *Cursor) Find(offset int64) (Unit, bool) {
+	p := &c.page
+	if !p.covers(offset) {
+		if c.page, c.index = c.table.find(offset), 0; !p.covers(offset) {
+			return Unit{}, false
+		}
+	}
+	const near = 16 // entries that are faster to step through than to search
+	at, i := uint32(offset-p.first), c.index
+	if offset < p.begin(i) || p.entries[min(i+near, len(p.entries)-1)].end <= at {
+		i = sort.Search(len(p.entries), func(i int) bool { return p.entries[i].end > at })
+	}
+	for p.entries[i].end <= at {
+		i++
+	}
+	c.index = i
+	return Unit{Begin: p.begin(i), End: p.begin(i + 1), Sum: p.entries[i].sum}, p.entries[i].sum != 0
+}
+
+// Matches reports whether a unit at offset agrees with its checksum, or has none.
+func (c *Cursor) Matches(unit []byte, offset int64) bool {
+	u, ok := c.Find(offset)
+	return !ok || u.Begin == offset && u.End == offset+int64(len(unit)) && u.Sum == Sum(unit)
+}
+
+// find returns the page that covers offset, or else any page that does not.
+func (t *Table) find(offset int64) page {
+	file := t.fileOf(offset)
+	t.mu.Lock()
+	if i := sort.Search(len(t.pending), func(i int) bool { return t.pending[i].first > offset }); i > 0 {
+		defer t.mu.Unlock()
+		return t.pending[i-1]
+	}
+	high := t.pages[file]
+	t.mu.Unlock()
+
+	const skippedMax = 8 // damaged pages in a row; after more, the search gives up the pages that follow them
+	for low := 0; low < high; {
+		middle := (low + high) / 2
+		p := t.load(file, middle)
+		for next := middle + 1; len(p.entries) == 0 && next < min(high, middle+skippedMax); next++ {
+			p = t.load(file, next)
+		}
+		switch {
+		case len(p.entries) == 0 || offset < p.first:
+			high = middle
+		case offset >= p.end():
+			low = p.number + 1
+		default:
+			return *p
+		}
+	}
+	return page{}
+}
+
+func (t *Table) load(file int64, number int) *page {
+	const spread = 131 // keeps the first pages of different files apart
+	slot, generation := &t.cache[(file/t.fileSize*spread+int64(number))%cachePages], t.generation.Load()
+	if p := slot.Load(); p != nil && p.file == file && p.number == number && p.generation == generation {
+		return p
+	}
+	p, err := t.readPage(file, number)
+	p.generation = generation
+	switch {
+	case err == nil:
+		slot.Store(&p)
+	case !errors.Is(err, fs.ErrNotExist): // retention may just have deleted it
+		t.warn("read", err)
+	}
+	return &p
+}
+
+func (t *Table) fileOf(offset int64) int64 { return offset - offset%t.fileSize }
+
+func (t *Table) warn(operation string, err error) {
+	if !t.warned.Swap(true) {
+		t.logger.Warn("cannot use a file of CommitLog checksums; damage to the topics and properties of its records may go unnoticed",
+			slog.String("operation", operation), slog.Any("error", err))
+	}
+}
+
+// disable gives up the side files until the next start. Nothing is added to them meanwhile, so Current then finds the checksums
+// that are out of date at their end.
+func (t *Table) disable(err error) {
+	t.logger.Error("CommitLog checksums are off until the broker restarts; check the disk and the directory's permissions",
+		slog.String("dir", t.dir), slog.Any("error", err))
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.off, t.pending, t.pages = true, nil, map[int64]int{}
+}
