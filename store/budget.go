@@ -49,10 +49,11 @@ func (s *Store) HoldRecord(ctx context.Context, offset int64) (record []byte, re
 			return nil, nil, fmt.Errorf("wait for memory: %w", err)
 		}
 	}
-	v, err := s.log.View(offset, size)
-	if err != nil {
+	v := commitlog.NewView(size)
+	if err := s.readRecord(v.Bytes, offset); err != nil {
+		v.Release()
 		s.held.Release(weight)
-		return nil, nil, s.recordError(offset, err)
+		return nil, nil, err
 	}
 	return v.Bytes, func() {
 		v.Release()

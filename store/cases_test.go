@@ -98,10 +98,6 @@ func TestCase66FlippedBitsInOldFiles(t *testing.T) {
 				require.Greater(t, g.NextBegin, next)
 				next = g.NextBegin
 			}
-			if name == "last byte" { // of the properties, which no checksum covers: the format is RocketMQ's
-				require.Equal(t, n, read)
-				return
-			}
 			require.Equal(t, []int{n - 1, 1}, []int{read, refused})
 		})
 	}
@@ -189,13 +185,14 @@ func TestCase72CorruptionNeverDeletesQueues(t *testing.T) {
 	}
 }
 
-// Case 66, what checksums do not cover: the format is RocketMQ's, whose body alone has one. Whatever byte of a record is
+// Case 66, in a log without side files, such as RocketMQ writes: only the body has a checksum. Whatever byte of a record is
 // flipped, the record either is refused by its bounds or comes with its own body from its own place, its neighbours are read,
 // and nothing reads beyond it.
 func TestCase66NoFlippedByteReachesBeyondItsRecord(t *testing.T) {
 	const n, bad = 9, 4
 	fsys, cfg, at := stored(t, n, bad)
 	left := fsys.Kill()
+	require.NoError(t, vfs.RemoveTree(left, checksumsDir))
 	c := cfg
 	c.FS = left
 	again, err := store.Open(c, slog.New(slog.DiscardHandler))

@@ -148,9 +148,7 @@ func (s *Store) runDispatch(ctx context.Context) error {
 			}
 		case ctx.Err() != nil:
 			return nil
-		case errors.Is(err, errUnreadable):
-			return err
-		default:
+		default: // damage too is waited out: it is repaired while the store runs, and a restart would only meet it again
 			if !standing {
 				s.logger.Warn("ConsumeQueue dispatch is stalled; retrying", slog.Any("error", err))
 				standing = true
@@ -173,7 +171,7 @@ func (s *Store) untilCut(ctx context.Context) (context.Context, context.CancelFu
 func (s *Store) rewind(offset int64) {
 	s.dispatched.Rewind(offset, commitlog.ErrCut)
 	s.confirmed.Rewind(offset, commitlog.ErrCut)
-	s.last = lastRecord{}
+	s.last, s.dispatchReader = lastRecord{}, nil
 	if s.recut != nil {
 		s.recut()
 	}
@@ -201,11 +199,14 @@ func (s *Store) dispatchPiece(ctx context.Context) (moved bool, err error) {
 		return false, nil
 	}
 	next, err := s.dispatchFrom(ctx, at, limit)
+	if errors.Is(err, errUnreadable) { // the bytes came from memory, unverified
+		err = s.blame(next, err)
+	}
 	return next > at, err
 }
 
 func (s *Store) dispatchFrom(ctx context.Context, at, limit int64) (next int64, err error) {
-	n, err := s.log.Read(s.buf[:min(int64(len(s.buf)), limit-at)], at)
+	n, err := s.readToDispatch(s.buf[:min(int64(len(s.buf)), limit-at)], at)
 	if err != nil {
 		return at, err
 	}
@@ -235,7 +236,7 @@ func (s *Store) dispatchLarge(ctx context.Context, at, limit int64, need int) (n
 	if limit-at < int64(need) {
 		return at, nil
 	}
-	n, err := s.log.Read(s.buf[:need], at)
+	n, err := s.readToDispatch(s.buf[:need], at)
 	if err != nil {
 		return at, err
 	}

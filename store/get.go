@@ -6,7 +6,9 @@ import (
 	"log/slog"
 	"sync"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"
@@ -105,6 +107,7 @@ type getter struct {
 	units consumequeue.Units
 	picks []pick
 	span  []byte
+	sums  logsum.Cursor
 }
 
 var getters = sync.Pool{New: func() any { return new(getter) }}
@@ -134,7 +137,7 @@ func (s *Store) Get(topic string, queueID int32, offset int64, maxCount, maxByte
 		into.Status, into.NextBegin = OffsetOverflowBadly, into.MaxOffset
 	default:
 		g := getters.Get().(*getter)
-		g.topic, g.queue = topic, queueID
+		g.topic, g.queue, g.sums = topic, queueID, s.log.Checksums().Cursor()
 		err := s.get(q, offset, maxCount, min(max(maxBytes, getBytesMin), getBytesMax, s.resultBytesMax()), f, into, g)
 		getters.Put(g)
 		if err != nil {
@@ -217,6 +220,10 @@ func (s *Store) choose(offset int64, maxCount, maxBytes int, f Filter, end int64
 	g.picks = g.picks[:0]
 	next, bytes := into.NextBegin, into.Bytes
 	limits, memoryBegin := s.reading.Load(), end-s.memory()
+	var spots []damage.Entry // the tags code of a damaged record may have been computed from the damage
+	if f != nil {
+		spots = s.damage.Entries()
+	}
 	for i := int(next - offset); i < g.units.Len(); i++ {
 		u := g.units.At(i)
 		if count := into.Count + len(g.picks); count > 0 && limits.full(count, bytes, int(u.Size), maxCount, maxBytes, u.PhysicalOffset >= memoryBegin) {
@@ -230,7 +237,7 @@ func (s *Store) choose(offset int64, maxCount, maxBytes int, f Filter, end int64
 			continue
 		}
 		lastPhysical = u.PhysicalOffset
-		if f != nil && !f.MatchTagsCode(u.TagsCode) {
+		if f != nil && !f.MatchTagsCode(u.TagsCode) && !inLogSpot(spots, u.PhysicalOffset) {
 			continue
 		}
 		g.picks = append(g.picks, pick{u.PhysicalOffset, u.Size, next})
@@ -274,7 +281,7 @@ func (s *Store) collect(f Filter, into *GetResult, g *getter) (removing bool, er
 				return removing, into.stop(view, used, p, err)
 			}
 		}
-		n, err := s.readRun(g, i, view.Bytes[used:])
+		n, err := s.readPicks(g, i, view.Bytes[used:])
 		if errors.Is(err, commitlog.ErrNotFound) {
 			if err := s.gone(p); err != nil {
 				return removing, into.stop(view, used, p, err)
@@ -294,7 +301,7 @@ func (s *Store) collect(f Filter, into *GetResult, g *getter) (removing bool, er
 			if err := s.intact(record, p, g, inMemory); err != nil {
 				return removing, into.stop(view, used, p, err)
 			}
-			if f != nil && !f.MatchRecord(record) {
+			if damage.IsPlaceholder(record) || f != nil && !f.MatchRecord(record) {
 				continue
 			}
 			if used += len(record); used < from {
@@ -319,12 +326,13 @@ func viewSize(picks []pick) (size int) {
 	return size
 }
 
-// intact checks that a record is what its queue entry says. What comes from a file is checked to the last byte of its body:
-// clients do not look, and a wrong size would make them misread all that follows. No checksum covers its place in the queue,
-// which clients commit as their progress; light queues (%LMQ%) alone point at records of others.
+// intact checks that a record is what its queue entry says. What comes from a file is checked to the last byte:
+// clients do not look, and a wrong size would make them misread all that follows. Its place in the queue, which clients commit
+// as their progress, is compared too; light queues (%LMQ%) alone point at records of others.
 func (s *Store) intact(record []byte, p pick, g *getter, inMemory bool) error {
 	size, magic := message.RecordHead(record)
-	if inMemory && size == p.size && message.IsRecordMagic(magic) || message.IsRecordAt(record, p.offset, g.topic, g.queue, p.next-1) {
+	if !logsum.Marked(record) && (inMemory && size == p.size && message.IsRecordMagic(magic) ||
+		message.IsRecordAt(record, p.offset, g.topic, g.queue, p.next-1) && g.sums.Matches(record, p.offset)) {
 		return nil
 	}
 	return s.examine(record, p, g)
@@ -332,6 +340,26 @@ func (s *Store) intact(record []byte, p pick, g *getter, inMemory bool) error {
 
 // examine accepts the record of a light queue, and otherwise says what is wrong.
 func (s *Store) examine(record []byte, p pick, g *getter) error {
+	err := g.misfit(record, p)
+	if err == nil {
+		return nil
+	}
+	switch found := s.log.Examine(p.offset); {
+	case errors.Is(found, logsum.ErrDamaged):
+		return s.logError(p.offset, found)
+	case found == nil && s.readWhole(record, p.offset) == nil: // a repair may have finished since the first read
+		g.sums = s.log.Checksums().Cursor()
+		if err = g.misfit(record, p); err == nil {
+			return nil
+		}
+	}
+	file := p.offset / s.cfg.CommitLogFileSize * s.cfg.CommitLogFileSize
+	return s.damaged(p, fmt.Errorf("%w: record at offset %d of the log, byte %d of file %s, queue offset %d: %w",
+		ErrCorrupt, p.offset, p.offset-file, segment.Name(file), p.next-1, err))
+}
+
+// misfit returns why record is not the intact record of p, or nil.
+func (g *getter) misfit(record []byte, p pick) error {
 	r, err := message.DecodeRecord(record, true)
 	if err == nil && (r.Size != p.size || r.PhysicalOffset != p.offset) {
 		err = fmt.Errorf("record header has size %d and offset %d, but its ConsumeQueue entry has size %d", r.Size, r.PhysicalOffset, p.size)
@@ -340,12 +368,10 @@ func (s *Store) examine(record []byte, p pick, g *getter) error {
 		(!names.IsLMQ(g.topic) || lightqueue.OffsetIn(r.Properties, g.topic) != p.next-1) {
 		err = fmt.Errorf("record header has topic %q queue %d queue offset %d", r.Topic, r.QueueID, r.QueueOffset)
 	}
-	if err == nil {
-		return nil
+	if err == nil && (logsum.Marked(record) || !g.sums.Matches(record, p.offset)) {
+		err = logsum.ErrMismatch
 	}
-	file := p.offset / s.cfg.CommitLogFileSize * s.cfg.CommitLogFileSize
-	return s.damaged(p, fmt.Errorf("%w: record at offset %d of the log, byte %d of file %s, queue offset %d: %w",
-		ErrCorrupt, p.offset, p.offset-file, segment.Name(file), p.next-1, err))
+	return err
 }
 
 // gone tells a record that retention took from the front of the log, which is no error, from a queue entry that was damaged
@@ -398,6 +424,19 @@ func (g *GetResult) add(view View, used int) {
 	view.Bytes = view.Bytes[:used]
 	g.Views = append(g.Views, view)
 	g.Bytes += used
+}
+
+// readPicks is readRun, except that an unreadable place fails only the records that lie in it.
+func (s *Store) readPicks(g *getter, i int, b []byte) (int, error) {
+	n, err := s.readRun(g, i, b)
+	if err == nil || errors.Is(err, commitlog.ErrNotFound) {
+		return n, err
+	}
+	p := g.picks[i]
+	if n != 1 {
+		err = s.readWhole(b[:p.size], p.offset)
+	}
+	return 1, s.blame(p.offset, err)
 }
 
 // readRun reads the picks from i on that fit into b and can be had at once, back to back, and returns how many.

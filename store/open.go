@@ -194,6 +194,7 @@ func (s *Store) openLog() (err error) {
 	}
 	cfg := s.cfg.logConfig()
 	cfg.Dirs = placement{fsys: s.fsys, dirs: s.dirs, fileSize: cfg.FileSize, retention: &s.retention}
+	cfg.ChecksumDir, cfg.Damage = s.cfg.path(logChecksumsDir), s.damage
 	s.log, err = commitlog.Open(cfg, s.fsys, s.logger)
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -48,8 +49,11 @@ func (s *Store) recordTime(offset int64) (int64, error) {
 	if errors.Is(err, commitlog.ErrNotFound) {
 		return -1, nil
 	}
+	if err == nil && n == len(head) {
+		err = s.verifyEnvelope(offset)
+	}
 	if err != nil || n < len(head) {
-		return -1, err
+		return -1, s.blame(offset, err)
 	}
 	if ms, ok := storeTimeOf(head[:n]); ok {
 		return ms, nil
@@ -61,14 +65,19 @@ func (s *Store) recordTime(offset int64) (int64, error) {
 const verifyAdvice = "stop the broker and run `quorate store verify`"
 
 // RecordAt returns the record that starts at a physical offset below Confirmed. ErrRecordNotFound means that there is no
-// such record. Any other error is a failed read, which says nothing about the record and may succeed later.
+// such record, and ErrCorrupt that it is damaged. Any other error is a failed read, which says nothing about the record and
+// may succeed later.
 func (s *Store) RecordAt(offset int64) (View, error) {
 	size, err := s.recordSize(offset)
 	if err != nil {
 		return View{}, err
 	}
-	v, err := s.log.View(offset, size)
-	return v, s.recordError(offset, err)
+	v := commitlog.NewView(size)
+	if err := s.readRecord(v.Bytes, offset); err != nil {
+		v.Release()
+		return View{}, err
+	}
+	return v, nil
 }
 
 // QueryRecord is RecordAt for a record that is sent to a client. It counts against ResultsBytesMax like the result of a
@@ -86,7 +95,7 @@ func (s *Store) recordSize(offset int64) (int, error) {
 	if begin, confirmed := s.log.Begin(), s.confirmed.Load(); offset < begin || offset >= confirmed {
 		return 0, s.recordError(offset, fmt.Errorf("%w: %d is outside %d..%d", commitlog.ErrNotFound, offset, begin, confirmed))
 	}
-	size, err := s.log.RecordSize(offset)
+	size, err := s.verifiedSize(offset)
 	if size/2 > s.resultBytesMax() { // no request can have carried it: these bytes only look like a record
 		err = fmt.Errorf("%w: implausible record size %d at %d", commitlog.ErrNotFound, size, offset)
 	}
@@ -232,7 +241,7 @@ func (s *Store) readMatches(offsets []int64, maxNum int, match func(*message.Rec
 			continue // expired or truncated
 		case errors.Is(err, errResultFull) && have > 0:
 			return views, nil
-		case errors.Is(err, errResultFull):
+		case errors.Is(err, errResultFull), errors.Is(err, ErrCorrupt):
 			skipped = err
 			continue
 		case err != nil:
@@ -274,9 +283,13 @@ func (s *Store) readCounted(offset int64, size, have int) (View, error) {
 	if err != nil {
 		return View{}, err
 	}
-	if err := s.readWhole(v.Bytes, offset); err != nil {
+	err = s.readRecord(v.Bytes, offset)
+	if err == nil && damage.IsPlaceholder(v.Bytes) {
+		err = fmt.Errorf("%w: the message at offset %d was damaged, and its loss was accepted", ErrRecordNotFound, offset)
+	}
+	if err != nil {
 		v.Release()
-		return View{}, s.recordError(offset, err)
+		return View{}, err
 	}
 	return v, nil
 }

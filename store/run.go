@@ -17,7 +17,7 @@ import (
 )
 
 // Run flushes, dispatches, indexes, checkpoints and cleans until ctx ends; it then takes no more appends, flushes what is
-// appended, dispatches what is confirmed, and checkpoints. It returns early only when confirmed bytes cannot be read.
+// appended, dispatches what is confirmed, and checkpoints.
 func (s *Store) Run(ctx context.Context) error {
 	if s.ran.Swap(true) {
 		return errors.New("store: Run may be called only once")
@@ -132,6 +132,7 @@ func (s *Store) runKeeper(ctx context.Context) {
 				return
 			}
 			s.writeBack(s.dispatched.Load() != before)
+			s.flushChecksums(false)
 			if due || idle > 0 || time.Since(last) >= s.cfg.CheckpointInterval {
 				last = time.Now()
 				s.keep()
@@ -217,6 +218,7 @@ func (s *Store) checkpointLocked(all bool) error {
 	if err := s.saveLight(light); err != nil {
 		return err
 	}
+	s.flushChecksums(true) // before the checkpoint, after which no recovery would compute the missing ones
 	c := s.written
 	c.Dispatched, c.Durable, c.Boot = dispatched, s.log.Durable().Load(), s.cfg.Boot
 	if s.raw.Load() {

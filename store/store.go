@@ -84,6 +84,7 @@ type Store struct {
 	recut      func() // tells runDispatch of a cut; nil before it runs
 	// dispatchOne is dispatchRecord, bound once: a method value made per piece would be an allocation.
 	dispatchOne       func(r *message.Record) error
+	dispatchReader    *commitlog.Reader // nil before the first read, and after a truncation
 	complaints        atomic.Int64
 	dispatchedRecords atomic.Uint64
 	corruptAt         atomic.Int64 // the offset behind the damaged record that was last complained about

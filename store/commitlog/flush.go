@@ -51,6 +51,7 @@ func (l *Log) writePending() {
 		at += int64(len(p))
 	}
 	if to > from {
+		l.sumWritten(to)
 		l.written.Advance(to)
 		if l.waiting.Load() > 0 {
 			l.roomMade()

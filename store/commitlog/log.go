@@ -14,7 +14,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/internal/watermark"
@@ -71,6 +74,10 @@ type Config struct {
 	Now          func() time.Time
 	// Dirs, if set, spreads the files over several directories. Dir then only names them in errors.
 	Dirs segment.Dirs
+	// ChecksumDir holds the checksums of headers, topics and properties. If it is empty, none are kept.
+	ChecksumDir string
+	// Damage receives the damaged places that the log finds. If it is nil, the log keeps a list of its own.
+	Damage *damage.List
 }
 
 // DefaultConfig is RocketMQ's where it has the key. Dir is left to the caller.
@@ -118,7 +125,7 @@ func (c Config) step() int64 { return min(segment.ZeroStep, c.FileSize) }
 
 // Log is safe for concurrent use, except that Recover, StartAt and TruncateTo say more.
 //
-// Locks, in the order in which they may be taken together: ioMu, syncMu, prepareMu, mu.
+// Locks, in the order in which they may be taken together: ioMu, syncMu, prepareMu, examining, mu.
 type Log struct {
 	cfg    Config
 	logger *slog.Logger
@@ -157,6 +164,11 @@ type Log struct {
 	syncNow, syncIdle atomic.Bool // RequestFlush was called; the syncer waits for something to do
 
 	flushes, records atomic.Uint64
+
+	sums        *logsum.Table
+	whole       atomic.Int64              // the end of the last record or filler that is completely written
+	headScratch [logsum.HeadBytesMax]byte // under ioMu
+	examining   lifecycle.SlowMutex       // held to declare bytes damaged, and to change stored bytes
 }
 
 const maxOffset = math.MaxInt64
@@ -183,7 +195,11 @@ func Open(cfg Config, fsys vfs.FS, logger *slog.Logger) (*Log, error) {
 		return nil, errors.Join(err, files.Close())
 	}
 	cfg.ZeroAhead = max(cfg.ZeroAhead, 2*cfg.unitMax()+cfg.step())
+	if cfg.Damage == nil {
+		cfg.Damage = damage.NewList()
+	}
 	l := &Log{cfg: cfg, logger: logger, fsys: fsys, files: files, tail: newTail(cfg.TailBytes, 2*cfg.unitMax())}
+	l.sums = logsum.Open(fsys, cfg.ChecksumDir, cfg.FileSize, logger)
 	l.ahead.Store(cfg.ZeroAhead)
 	l.zeroFill = cfg.SyncFlush
 	l.room = sync.NewCond(&l.mu)

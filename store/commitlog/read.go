@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/segment"
 )
@@ -217,5 +218,8 @@ func (l *Log) RemoveFirst(limit int64) (bool, error) {
 	if err := l.files.RemoveFirst(); err != nil {
 		return false, fmt.Errorf("remove oldest file of CommitLog: %w", err)
 	}
+	begin := files[0].End()
+	l.sums.Trim(begin)
+	l.clearSpots(func(s damage.Spot) bool { return s.End <= begin })
 	return true, nil
 }

@@ -65,6 +65,7 @@ func (l *Log) Recover(r Recovery, each func(offset int64, record *message.Record
 	}
 	found := Recovered{From: from}
 	scan := scanner{log: l, at: from, durable: r.Durable, checkCRC: r.CheckCRC}
+	summed, sums := l.resumeChecksums(), l.sums.Cursor()
 	for {
 		record, err := scan.next()
 		if err != nil {
@@ -73,6 +74,7 @@ func (l *Log) Recover(r Recovery, each func(offset int64, record *message.Record
 		if record == nil {
 			break
 		}
+		l.sumRecovered(scan.bytes, record.PhysicalOffset, summed, &sums)
 		found.Records++
 		found.LastStoreTimestamp = record.StoreTimestamp
 		if each != nil {
@@ -89,6 +91,9 @@ func (l *Log) Recover(r Recovery, each func(offset int64, record *message.Record
 	found.Torn = torn
 	if torn != "" {
 		l.logger.Warn("truncating torn CommitLog tail", slog.Int64("offset", found.End), slog.String("reason", torn))
+	}
+	if summed > found.End {
+		l.cutChecksums(found.End)
 	}
 	if err := l.cut(found.End); err != nil {
 		return found, fmt.Errorf("truncate CommitLog at %d: %w", found.End, err)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/segment"
 )
@@ -19,6 +20,7 @@ type scanner struct {
 	buf    []byte
 	bufAt  int64
 	record message.Record
+	bytes  []byte // of record
 	bad    string // why the walk ended at at
 }
 
@@ -75,14 +77,14 @@ func (sc *scanner) decode(s *segment.Segment, size int) (*message.Record, error)
 	if sc.bad != "" {
 		return nil, nil
 	}
-	sc.at += int64(size)
+	sc.at, sc.bytes = sc.at+int64(size), b[:size]
 	return &sc.record, nil
 }
 
 // fault decodes b into sc.record, and says what is wrong with it.
 func (sc *scanner) fault(b []byte, unproved bool) string {
 	var err error
-	sc.record, err = message.DecodeRecord(b, sc.checkCRC || unproved)
+	sc.record, err = message.DecodeRecord(b, (sc.checkCRC || unproved) && !logsum.IsStandIn(b))
 	switch {
 	case err != nil:
 		return err.Error()

@@ -73,6 +73,7 @@ func (l *Log) truncate(offset int64) error {
 	if offset == end {
 		return nil
 	}
+	l.cutChecksums(offset)
 	if err := l.cut(offset); err != nil {
 		return err
 	}
@@ -105,6 +106,7 @@ func (l *Log) StartAt(offset int64) error {
 	if end := l.appended.Load(); end != l.Begin() {
 		return fmt.Errorf("commitlog: start at %d: the log has bytes up to %d", offset, end)
 	}
+	l.cutChecksums(0)
 	for len(l.files.Segments()) > 0 {
 		if err := l.files.RemoveLast(); err != nil {
 			return fmt.Errorf("start CommitLog at %d: %w", offset, err)
@@ -126,6 +128,7 @@ func (l *Log) continueAt(offset int64) {
 	l.files.Settle(offset)
 	l.zeroed.Store(offset)
 	l.tail.reset(offset)
+	l.whole.Store(offset)
 	l.appended.Advance(offset)
 	l.written.Advance(offset)
 	l.durable.Advance(offset)
