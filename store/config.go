@@ -221,6 +221,7 @@ func (c Config) logConfig() commitlog.Config {
 func (c Config) queueConfig(fsys vfs.FS) consumequeue.Config {
 	queues := consumequeue.DefaultConfig()
 	queues.FS, queues.Dir, queues.OpenFilesMax = fsys, c.path("consumequeue"), c.OpenFilesMax-c.OpenFilesMax/3
+	queues.SumsDir = c.path(queueSumsDir)
 	// Whole units, as RocketMQ rounds it.
 	queues.FileSize = (c.ConsumeQueueFileSize + consumequeue.UnitSize - 1) / consumequeue.UnitSize * consumequeue.UnitSize
 	return queues

@@ -106,6 +106,7 @@ func (s *Store) open(lock bool) error {
 		}
 		return fmt.Errorf("recover store %s: %w", s.cfg.RootDir, err)
 	}
+	s.queues.VerifyWith(entryJudge{s})
 	if err := s.settleRefusal(refusal); err != nil {
 		return err
 	}
@@ -273,6 +274,7 @@ func (r *recovery) openQueues(trusted int64) error {
 	bounds := consumequeue.Bounds{LogMin: r.begin, Trusted: trusted}
 	if r.source == checkpoint.Ours {
 		bounds.Known, bounds.Trimmed, bounds.Complete = r.queueEnds()
+		bounds.Dispatched = r.saved.Dispatched
 	}
 	table, damages, err := consumequeue.Open(s.cfg.queueConfig(s.fsys), bounds, s.logger)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"math"
 	"os"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -43,11 +44,12 @@ func TestReadErrorIsNeverAResult(t *testing.T) {
 	}
 }
 
-// failRead fails the n-th read from now. The returned function ends the fault and reports whether it happened.
+// failRead fails the n-th read from now. The returned function ends the fault and reports whether it happened. An
+// unreadable checksum file is no error, so those reads do not count.
 func failRead(fsys *vfs.Crashable, n int64) func() bool {
 	var reads atomic.Int64
-	fsys.SetFault(func(kind, _ string) error {
-		if kind == "read" && reads.Add(1) == n {
+	fsys.SetFault(func(kind, name string) error {
+		if kind == "read" && !strings.Contains(name, "quorate-checksums/") && reads.Add(1) == n {
 			return syscall.EIO
 		}
 		return nil

@@ -120,6 +120,7 @@ func (s *Store) TruncateTo(offset int64) error {
 	defer s.checkpointMu.Unlock()
 	s.dispatchMu.Lock()
 	defer s.dispatchMu.Unlock()
+	s.rebuildAround(offset)
 	shown, end := s.shownFrom(offset), s.log.Appended().Load()
 	s.rewind(offset)
 	if err := s.lowerCheckpoint(offset); err != nil {

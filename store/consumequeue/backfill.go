@@ -10,8 +10,9 @@ import (
 // When the CommitLog gains a file at its start, the entries of that file's records are written below each queue's minimum, where no
 // reader looks and where a start after a crash takes them for expired. LowerMin then shows them. Nobody may call RaiseMin meanwhile.
 
-// Gap returns the entry for an offset without a record, which follows the record that begins at physical.
-func Gap(physical int64) Unit { return Unit{PhysicalOffset: physical + 1, Size: fillerSize} }
+// Gap returns the entry for an offset without a record, which follows the record that begins at physical. A filler that points
+// into a record has a time, and the lowest one keeps it out of a search's way.
+func Gap(physical int64) Unit { return NewFiller(physical+1, 1) }
 
 // ExtendDown creates the files that q lacks from offset on, full of fillers. Its present files must be durable. A start accepts only
 // an unbroken run of full files, so each appears complete, the last one first.
@@ -50,6 +51,7 @@ func (t *Table) Backfill(q *Queue, from int64, units []Unit) error {
 		if err := t.writeUnits(q, at, b[(at-from)*UnitSize:(next-from)*UnitSize]); err != nil {
 			return err
 		}
+		t.forgetSums(q, at, next)
 		at = next
 	}
 	q.mu.Lock()

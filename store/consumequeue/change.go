@@ -23,6 +23,9 @@ func (t *Table) DeleteTopic(topic string) error {
 	if e != nil {
 		e.each(func(q *Queue) { t.forget(q) })
 	}
+	if t.cfg.SumsDir != "" {
+		t.sumsFailed(vfs.RemoveTree(t.cfg.FS, t.cfg.SumsDir+"/"+topic))
+	}
 	if err := vfs.RemoveTree(t.cfg.FS, t.cfg.Dir+"/"+topic); err != nil {
 		return fmt.Errorf("remove queues of topic %s: %w", topic, err)
 	}
@@ -60,6 +63,7 @@ func (t *Table) DeleteBefore(topic string, physical int64) (kept []*Queue, err e
 func (t *Table) forget(q *Queue) {
 	q.mu.Lock()
 	q.deleted = true
+	q.changes++
 	first, end, arrived := q.first, q.end, q.arrived
 	t.pending.Add(-(q.end - q.written) * UnitSize)
 	q.tail, q.first, q.min, q.end, q.written, q.tailBegin = nil, 0, 0, 0, 0, 0
@@ -131,6 +135,9 @@ func (t *Table) cutAt(q *Queue, end, maxPhysical int64) error {
 	} else {
 		q.tail, q.tailBegin = nil, end
 	}
+	if q.changes++; end < q.written {
+		q.open = sum{}
+	}
 	q.end, q.written, q.min, q.maxPhysical = end, min(q.written, end), min(q.min, end), maxPhysical
 	if end == 0 {
 		q.first, q.min, q.tail, q.tailBegin, q.maxPhysical = 0, 0, nil, 0, 0
@@ -188,6 +195,7 @@ func (t *Table) zeroBehind(k fileKey, at int64) error {
 }
 
 func (t *Table) removeFile(k fileKey) error {
+	t.removeSums(k)
 	err := t.cfg.FS.Remove(t.files.name(k))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -204,6 +212,9 @@ func (t *Table) removeFile(k fileKey) error {
 // RaiseMin tells every queue that the log now begins at physical: units of records before it are no longer served, and
 // files that hold nothing else are removed, except the last of each queue. It returns how many were removed.
 func (t *Table) RaiseMin(physical int64) (removed int, err error) {
+	if !t.pruned.Swap(true) {
+		defer t.pruneSums()
+	}
 	for _, q := range t.all() {
 		n, qerr := t.raiseMin(q, physical)
 		removed += n
@@ -243,37 +254,4 @@ func (t *Table) raiseMin(q *Queue, physical int64) (removed int, err error) {
 		removed++
 	}
 	return removed, nil
-}
-
-// From is the first offset whose record begins at or behind physical, or the end.
-func (q *Queue) From(physical int64) (int64, error) {
-	low, high := q.Bounds()
-	var units Units
-	return firstNotBefore(q, low, high, physical, &units)
-}
-
-// firstNotBefore is the first offset in [low, high) whose record begins at or behind physical, or high.
-func firstNotBefore(q *Queue, low, high, physical int64, units *Units) (int64, error) {
-	if low < high { // mostly nothing has changed
-		u, ok, err := q.unitAt(low, units)
-		if err != nil {
-			return 0, err
-		}
-		if ok && !u.Filler() && u.PhysicalOffset >= physical {
-			return low, nil
-		}
-	}
-	for low < high {
-		mid := low + (high-low)/2
-		u, ok, err := q.unitAt(mid, units)
-		if err != nil {
-			return 0, err
-		}
-		if !ok || u.PhysicalOffset < physical || (u.Filler() && u.PhysicalOffset == 0) {
-			low = mid + 1
-		} else {
-			high = mid
-		}
-	}
-	return low, nil
 }

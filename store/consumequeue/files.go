@@ -19,10 +19,11 @@ import (
 // files opens queue files when they are needed and keeps the most recently used open, at most max of them. A file in use
 // beyond that stays open until it is given back. Safe for concurrent use.
 type files struct {
-	fsys vfs.FS
-	dir  string
-	size int64
-	max  int
+	fsys    vfs.FS
+	dir     string
+	sumsDir string
+	size    int64
+	max     int
 
 	mu     sync.Mutex
 	open   map[fileKey]*list.Element // of *openFile
@@ -35,7 +36,7 @@ type files struct {
 
 type fileKey struct {
 	q     *Queue
-	begin int64 // byte of the queue
+	begin int64 // byte of the queue; negative for a checksum file, see sums
 }
 
 type openFile struct {
@@ -45,9 +46,9 @@ type openFile struct {
 	gone  bool // dropped from the cache: closed with its last user
 }
 
-func newFiles(fsys vfs.FS, dir string, size int64, maxOpen int) *files {
+func newFiles(fsys vfs.FS, dir, sumsDir string, size int64, maxOpen int) *files {
 	return &files{
-		fsys: fsys, dir: dir, size: size, max: maxOpen,
+		fsys: fsys, dir: dir, sumsDir: sumsDir, size: size, max: maxOpen,
 		open: map[fileKey]*list.Element{}, recent: list.New(),
 		unsynced: map[fileKey]struct{}{}, unsyncedDirs: map[string]struct{}{},
 	}
@@ -57,7 +58,12 @@ func (c *files) queueDir(q *Queue) string {
 	return c.dir + "/" + q.topic + "/" + strconv.Itoa(int(q.id))
 }
 
-func (c *files) name(k fileKey) string { return c.queueDir(k.q) + "/" + segment.Name(k.begin) }
+func (c *files) name(k fileKey) string {
+	if k.isSums() {
+		return c.sumsName(k)
+	}
+	return c.queueDir(k.q) + "/" + segment.Name(k.begin)
+}
 
 // acquire returns the open file; with create, a missing one is made at its full length. Give it back with release.
 func (c *files) acquire(k fileKey, create bool) (*openFile, error) {
@@ -118,13 +124,13 @@ func (c *files) evict() []vfs.File {
 }
 
 func (c *files) create(k fileKey) (vfs.File, error) {
-	dir := c.queueDir(k.q)
+	dir := path.Dir(c.name(k))
 	if err := c.fsys.MkdirAll(dir); err != nil {
 		return nil, err
 	}
 	f, err := c.fsys.Create(c.name(k))
-	if err != nil {
-		return nil, err
+	if err != nil || k.isSums() {
+		return f, err
 	}
 	if err := f.Truncate(c.size); err != nil {
 		_ = f.Close()                // the first error counts
@@ -132,7 +138,7 @@ func (c *files) create(k fileKey) (vfs.File, error) {
 		return nil, err
 	}
 	c.mu.Lock()
-	c.unsyncedDirs[dir] = struct{}{}
+	c.unsyncedDirs[c.queueDir(k.q)] = struct{}{}
 	c.unsyncedDirs[c.dir+"/"+k.q.topic] = struct{}{}
 	c.unsyncedDirs[c.dir] = struct{}{}
 	c.unsyncedDirs[path.Dir(c.dir)] = struct{}{}
@@ -162,18 +168,19 @@ func (c *files) drop(q *Queue, begin, end int64) {
 	c.mu.Lock()
 	var idle []vfs.File
 	for at := begin; at < end; at += c.size {
-		k := fileKey{q, at}
-		delete(c.unsynced, k)
-		e := c.open[k]
-		if e == nil {
-			continue
-		}
-		o := e.Value.(*openFile)
-		c.recent.Remove(e)
-		delete(c.open, k)
-		o.gone = true
-		if o.users == 0 {
-			idle = append(idle, o.f)
+		for _, k := range [...]fileKey{{q, at}, fileKey{q, at}.sums()} {
+			delete(c.unsynced, k)
+			e := c.open[k]
+			if e == nil {
+				continue
+			}
+			o := e.Value.(*openFile)
+			c.recent.Remove(e)
+			delete(c.open, k)
+			o.gone = true
+			if o.users == 0 {
+				idle = append(idle, o.f)
+			}
 		}
 	}
 	c.mu.Unlock()

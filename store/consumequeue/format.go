@@ -26,6 +26,11 @@ type Unit struct {
 	TagsCode       int64
 }
 
+// NewFiller returns a unit that stands for no record. See Table.FillTo for the arguments; both are 0 before a queue's first record.
+func NewFiller(physical, storeTime int64) Unit {
+	return Unit{PhysicalOffset: physical, Size: fillerSize, TagsCode: storeTime}
+}
+
 // Filler reports whether the unit stands for no record.
 func (u Unit) Filler() bool { return u.Size == fillerSize }
 

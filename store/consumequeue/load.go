@@ -1,6 +1,7 @@
 package consumequeue
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -29,6 +30,8 @@ type Bounds struct {
 	Trimmed int64
 	// Complete: after a clean stop Known has every queue, and each is exactly like that. Directories are not listed.
 	Complete bool
+	// Dispatched is the offset after which no trusted unit's record ends, 0 if that is not known.
+	Dispatched int64
 }
 
 // Known is what a queue was like: the first offset in its files, the first whose record the log had, and its end.
@@ -190,8 +193,13 @@ func (l *loader) load(k Key, scratch *block) error {
 			reason = whole
 		}
 	}
+	dropped, implausible, err := l.settleEnd(q)
+	if err != nil {
+		return err
+	}
+	reason = cmp.Or(reason, implausible)
 	q.written, q.tailBegin = q.end, q.end
-	if l.bounds.Trusted != TrustAll || reason != "" {
+	if l.bounds.Trusted != TrustAll || dropped || reason != "" {
 		if err := l.dropBehind(q); err != nil {
 			return err
 		}
@@ -200,8 +208,7 @@ func (l *loader) load(k Key, scratch *block) error {
 		q.first, q.end, q.written, q.tailBegin = 0, 0, 0, 0
 	}
 	if q.end > 0 {
-		var units Units
-		if q.min, err = firstNotBefore(q, q.first, q.end, l.bounds.LogMin, &units); err != nil {
+		if err := l.settleMin(q); err != nil {
 			return err
 		}
 	}
@@ -213,10 +220,10 @@ func (l *loader) load(k Key, scratch *block) error {
 	return nil
 }
 
-// unchanged takes a queue of one file as it was known, after a look at its last unit and the place behind: most queues of a
+// unchanged takes a queue of one file as it was known, after a look at its last units and the place behind: most queues of a
 // store with very many are like that.
 func (l *loader) unchanged(q *Queue, known Known, scratch *block) bool {
-	if known.First%l.t.units != 0 || known.End <= known.First || known.End > known.First+l.t.units {
+	if known.First%l.t.units != 0 || known.End <= known.First || known.End > known.First+l.t.units || l.bounds.Trimmed != l.bounds.LogMin {
 		return false
 	}
 	f, err := l.t.cfg.FS.Open(l.t.files.name(fileKey{q, known.First * UnitSize}))
@@ -224,12 +231,16 @@ func (l *loader) unchanged(q *Queue, known Known, scratch *block) bool {
 		return false // the long way tells why
 	}
 	defer func() { _ = f.Close() }() // nothing was written
-	units := min(2, known.First+l.t.units-known.End+1)
-	if n, _ := f.ReadAt(scratch.b[:units*UnitSize], (known.End-1-known.First)*UnitSize); int64(n) < units*UnitSize {
+	from, to := max(known.End-2, known.First), min(known.End+1, known.First+l.t.units)
+	b := scratch.b[:(to-from)*UnitSize]
+	if n, _ := f.ReadAt(b, (from-known.First)*UnitSize); n < len(b) {
 		return false
 	}
-	last := decodeUnit(scratch.b[:])
-	if !last.Valid() || units == 2 && decodeUnit(scratch.b[UnitSize:]).Valid() {
+	previous, last := Unit{Size: fillerSize}, decodeUnit(b[(known.End-1-from)*UnitSize:])
+	if from < known.End-1 {
+		previous = decodeUnit(b)
+	}
+	if !l.mayEndWith(previous, last) || to > known.End && decodeUnit(b[len(b)-UnitSize:]).Valid() {
 		return false
 	}
 	q.first, q.min, q.end = known.First, min(max(known.Min, known.First), known.End), known.End

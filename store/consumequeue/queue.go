@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"sync"
 
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/internal/watermark"
 )
 
@@ -14,7 +15,7 @@ import (
 type Queue struct {
 	topic string
 	id    int32
-	files *files
+	table *Table
 
 	mu sync.Mutex
 	// Units, not bytes. Files hold [first, written), memory holds [tailBegin, end); written >= tailBegin, so that
@@ -25,6 +26,10 @@ type Queue struct {
 	maxPhysical        int64 // physical end of the last record
 	arrived            *watermark.Watermark
 	deleted            bool
+	// open is the sum of the incomplete block that ends at written. It is not saved: after a start, a read compares these few
+	// entries with their records. changes counts the events that remove or replace entries. Both change under Table.writeMu.
+	open    sum
+	changes uint32
 
 	// Owned by the Table's dispatcher and writer, under Table.dirtyMu.
 	dirty, touched bool
@@ -80,7 +85,10 @@ func (q *Queue) Arrived() *watermark.Watermark {
 }
 
 // Units is a run of encoded units; a caller keeps one and reads into it again and again.
-type Units struct{ b []byte }
+type Units struct {
+	b    []byte
+	span span
+}
 
 // UnitsOf are the units in bytes of a queue's file, which begin with one.
 func UnitsOf(b []byte) Units { return Units{b: b} }
@@ -91,17 +99,19 @@ func (u *Units) Len() int { return len(u.b) / UnitSize }
 // At returns the i-th unit.
 func (u *Units) At(i int) Unit { return decodeUnit(u.b[i*UnitSize:]) }
 
-// Read fills into with up to n units from offset on, as many as there are. It does not allocate when into has room. An
-// offset outside [first, end) reads nothing.
+// Read fills into with up to n units from offset on. It does not allocate when into has room. An offset outside [first, end)
+// reads nothing. After VerifyWith, it fails if the first unit is damaged, and may stop early: before a damaged unit, or after
+// it has compared many units with their records.
 func (q *Queue) Read(offset int64, n int, into *Units) error {
-	into.b = into.b[:0]
-	for n > 0 {
-		got, err := q.read(offset, n, into)
-		if err != nil {
+	return q.readAll(offset, n, into, q.table.records != nil)
+}
+
+func (q *Queue) readAll(offset int64, n int, into *Units, verified bool) error {
+	into.b, into.span.compared = into.b[:0], 0
+	for n > 0 && into.span.compared < comparedBytesMax {
+		got, err := q.read(offset, n, into, verified)
+		if !errors.Is(err, ErrChanged) && (err != nil || got == 0) {
 			return err
-		}
-		if got == 0 {
-			return nil
 		}
 		offset += int64(got)
 		n -= got
@@ -110,7 +120,7 @@ func (q *Queue) Read(offset int64, n int, into *Units) error {
 }
 
 // read appends units from one place: the tail, or one file.
-func (q *Queue) read(offset int64, n int, into *Units) (int, error) {
+func (q *Queue) read(offset int64, n int, into *Units, verified bool) (int, error) {
 	q.mu.Lock()
 	if offset < q.first || offset >= q.end || q.deleted {
 		q.mu.Unlock()
@@ -123,23 +133,37 @@ func (q *Queue) read(offset int64, n int, into *Units) (int, error) {
 		q.mu.Unlock()
 		return n, nil
 	}
-	n = int(min(int64(n), q.tailBegin-offset))
+	n = int(min(int64(n), q.tailBegin-offset, q.table.units-offset%q.table.units))
+	s := q.snapshot()
 	q.mu.Unlock()
-
-	begin := offset * UnitSize / q.files.size * q.files.size
-	n = int(min(int64(n), (begin+q.files.size)/UnitSize-offset))
-	o, err := q.files.acquire(fileKey{q, begin}, false)
-	if err != nil {
-		return 0, q.readError(offset, err)
+	if verified {
+		return s.readVerified(offset, offset+int64(n), into)
 	}
-	defer q.files.release(o)
 	had := len(into.b)
 	into.b = append(into.b, make([]byte, n*UnitSize)...)
-	if got, err := o.f.ReadAt(into.b[had:], offset*UnitSize-begin); got < n*UnitSize {
+	if err := q.readFile(offset, into.b[had:], false); err != nil {
 		into.b = into.b[:had]
 		return 0, q.readError(offset, err)
 	}
 	return n, nil
+}
+
+// readFile fills b with the units from offset on, which lie in one file.
+func (q *Queue) readFile(offset int64, b []byte, uncached bool) error {
+	t := q.table
+	o, err := t.files.acquire(fileKey{q, offset / t.units * t.cfg.FileSize}, false)
+	if err != nil {
+		return err
+	}
+	defer t.files.release(o)
+	read := vfs.File.ReadAt
+	if uncached {
+		read = vfs.ReadUncached
+	}
+	if n, err := read(o.f, b, offset%t.units*UnitSize); n < len(b) {
+		return err
+	}
+	return nil
 }
 
 // readError explains a failed read of the entry at offset. It returns nil if the entry was deleted during the read.
@@ -150,13 +174,13 @@ func (q *Queue) readError(offset int64, err error) error {
 	if k := q.Known(); offset < k.First || offset >= k.End {
 		return nil
 	}
-	return fmt.Errorf("read ConsumeQueue %s/%d at offset %d: a file is missing or too short; restart the broker to rebuild it: %w",
+	return fmt.Errorf("read ConsumeQueue %s/%d at offset %d: a file is missing or too short; the broker rebuilds it from the CommitLog: %w",
 		q.topic, q.id, offset, err)
 }
 
-// unitAt reads one unit; ok is false outside the queue.
+// unitAt reads one unit without verifying it; ok is false outside the queue.
 func (q *Queue) unitAt(offset int64, into *Units) (u Unit, ok bool, err error) {
-	if err := q.Read(offset, 1, into); err != nil || into.Len() == 0 {
+	if err := q.readAll(offset, 1, into, false); err != nil || into.Len() == 0 {
 		return Unit{}, false, err
 	}
 	return into.At(0), true, nil

@@ -59,7 +59,8 @@ func (q *Queue) EndAt(physical int64) (int64, error) {
 	if idle {
 		return end, nil
 	}
-	return q.From(physical)
+	low, high := q.Bounds()
+	return firstNotBefore(q, low, high, physical, &Units{})
 }
 
 // FillTo extends a queue to end with fillers, and keeps its entries. physical lies inside the record that orders it, and

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -24,6 +25,8 @@ var (
 type Config struct {
 	FS  vfs.FS
 	Dir string
+	// SumsDir holds the checksums of the entries. If it is empty, they are not saved.
+	SumsDir string
 	// FileSize is the length of a queue file in bytes, a multiple of UnitSize.
 	FileSize int64
 	// OpenFilesMax bounds the files kept open.
@@ -64,6 +67,10 @@ type Table struct {
 	files  *files
 	units  int64 // per file
 
+	records    Records // nil until VerifyWith
+	sumsLogger *slog.Logger
+	pruned     atomic.Bool // pruneSums runs with the first RaiseMin, so that it does not delay the start
+
 	mu     sync.RWMutex
 	topics map[string]*topicQueues
 	count  int // of queues
@@ -73,8 +80,9 @@ type Table struct {
 	writeBackMu sync.Mutex
 
 	// writeMu is held by whoever changes files: write back, cut, delete. It is never taken under a queue's lock.
-	writeMu sync.Mutex
-	scratch []byte
+	writeMu    sync.Mutex
+	scratch    []byte
+	sumScratch []byte
 
 	dirtyMu sync.Mutex
 	dirty   []*Queue // hold units that are not in their files
@@ -127,8 +135,8 @@ func (t *topicQueues) each(do func(*Queue)) {
 
 func newTable(cfg Config, logger *slog.Logger) *Table {
 	return &Table{
-		cfg: cfg, logger: logger,
-		files:  newFiles(cfg.FS, cfg.Dir, cfg.FileSize, cfg.OpenFilesMax),
+		cfg: cfg, logger: logger, sumsLogger: ratelog.New(logger),
+		files:  newFiles(cfg.FS, cfg.Dir, cfg.SumsDir, cfg.FileSize, cfg.OpenFilesMax),
 		units:  cfg.FileSize / UnitSize,
 		topics: map[string]*topicQueues{},
 	}
@@ -162,7 +170,7 @@ func (t *Table) queueLocked(topic string, id int32) *Queue {
 	}
 	q := e.get(id)
 	if q == nil {
-		q = &Queue{topic: e.name, id: id, files: t.files}
+		q = &Queue{topic: e.name, id: id, table: t}
 		e.put(q)
 		t.count++
 	}
@@ -435,14 +443,15 @@ func (t *Table) write(q *Queue) error {
 			q.mu.Unlock()
 			return nil
 		}
-		at := (from - q.tailBegin) * UnitSize
+		at, open := (from-q.tailBegin)*UnitSize, q.open
 		t.scratch = append(t.scratch[:0], q.tail[at:at+n*UnitSize]...)
 		q.mu.Unlock()
 		if err := t.writeUnits(q, from, t.scratch); err != nil {
 			return err
 		}
+		open = t.sumWritten(q, open, from, t.scratch)
 		q.mu.Lock()
-		q.written = from + n
+		q.written, q.open = from+n, open
 		q.mu.Unlock()
 		t.pending.Add(-n * UnitSize)
 	}
