@@ -105,6 +105,7 @@ func (s *Server) heartbeat(ctx context.Context, c remoting.Call[protocol.Control
 	if value(h.ReleaseLease) {
 		return reply, s.release(ctx, h.BrokerName, authority)
 	}
+	s.judge(&g, authority, header)
 	if h.StoreReady != nil && !*h.StoreReady {
 		return reply, nil
 	}
@@ -114,6 +115,25 @@ func (s *Server) heartbeat(ctx context.Context, c remoting.Call[protocol.Control
 		return reply, err
 	}
 	return reply, nil
+}
+
+// judge tells a master how its health compares with that of the other members.
+func (s *Server) judge(g *replicas.Group, sender ha.Authority, into *protocol.ControllerHeartbeatResponse) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.lead == nil || g.Authority() != sender {
+		return
+	}
+	now := s.now()
+	if s.heard.Isolated(g, sender.BrokerID, now) {
+		into.Isolated = new(true)
+	}
+	if s.heard.HasSuccessor(g, now) {
+		into.Successor = new(true)
+	}
+	if s.lead.StepsDown(g, sender) {
+		into.StepDown = new(true)
+	}
 }
 
 func beatOf(c remoting.Call[protocol.ControllerHeartbeatRequest], now time.Duration) lead.Beat {
@@ -133,6 +153,8 @@ func beatOf(c remoting.Call[protocol.ControllerHeartbeatRequest], now time.Durat
 		if ms := value(h.EarlyElectionMillis); ms > 0 && ms <= heartbeatTimeoutMax.Milliseconds() {
 			b.Silence = time.Duration(ms) * time.Millisecond
 		}
+		b.Severity, b.LogBegin, b.CopiesWanted = ha.Severity(max(value(h.Severity), 0)), value(h.LogBegin), int(value(h.CopiesWanted))
+		b.Fsync = time.Duration(min(max(value(h.FsyncMillis), 0), heartbeatTimeoutMax.Milliseconds())) * time.Millisecond
 		b.Gone = c.Conn.Context().Err() != nil // the close may have been handled first
 		b.Report = ha.ElectionReport{
 			BrokerID: ha.BrokerID(*h.BrokerID), Fence: ha.MasterEpoch(value(h.Fence)), Epoch: ha.MasterEpoch(value(h.FlushedEpoch)),

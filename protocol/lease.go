@@ -67,7 +67,7 @@ type ControllerHeartbeatRequest struct {
 	BrokerHeartbeatRequest
 	Quorate       *int32 `ext:"quorate"`
 	StoreReady    *bool  `ext:"storeReady"`    // could serve as master; absent is ready
-	StoreAils     string `ext:"storeAils"`     // its disk is full or takes nothing: others are better masters
+	StoreAils     string `ext:"storeAils"`     // its worst condition, in words: healthier members are better masters
 	Drained       *bool  `ext:"drained"`       // an operator wants another master: it is a member as before, and not elected
 	Fence         *int32 `ext:"fence"`         // persisted: it takes nothing of a lower epoch, writes under none, and its disk has what it acknowledged
 	FlushedEpoch  *int32 `ext:"flushedEpoch"`  // of the last record of its log, 0 for none; read after the fence was persisted
@@ -77,6 +77,12 @@ type ControllerHeartbeatRequest struct {
 	// EarlyElectionMillis is the silence after which this broker, as master, may be replaced before its lease expires. By sending
 	// it, the process promises that it never acknowledges on its lease alone while the write quorum exceeds one.
 	EarlyElectionMillis *int64 `ext:"earlyElectionMillis"`
+
+	// The Controller compares the members of a group by these fields (ADR 0039).
+	Severity     *int32 `ext:"severity"`     // of StoreAils, an ha.Severity; absent means the worst
+	FsyncMillis  *int64 `ext:"fsyncMillis"`  // the longest of its recent fsyncs
+	LogBegin     *int64 `ext:"logBegin"`     // the first CommitLog offset that it retains
+	CopiesWanted *int32 `ext:"copiesWanted"` // what a send needs, from a master that has too few replicas for it
 }
 
 // ControllerHeartbeatResponse is the answer; its body is a LeaseGrant, or nothing.
@@ -85,6 +91,11 @@ type ControllerHeartbeatResponse struct {
 	IsLeader       *bool  `ext:"isLeader"`
 	MasterBrokerID *int64 `ext:"masterBrokerId"`
 	MasterEpoch    *int32 `ext:"masterEpoch"`
+
+	// The leader sends these fields to the master, and only if they are true.
+	Isolated  *bool `ext:"isolated"`  // the replicas that it lacks are running, and could acknowledge sends without it
+	Successor *bool `ext:"successor"` // a healthier member will take over
+	StepDown  *bool `ext:"stepDown"`  // it should stop writing, let the replicas catch up and end its term
 }
 
 // LeaseGrant is the body of an answer to BROKER_HEARTBEAT that grants a write lease. The broker counts it from just before

@@ -1,7 +1,6 @@
 package lead
 
 import (
-	"slices"
 	"time"
 
 	"github.com/quorate/quorate/controller/replicas"
@@ -23,13 +22,18 @@ type Beat struct {
 	Confirmed int64 // the end of what it counts as acknowledged
 	Priority  int32
 	Ready     bool
-	Ails      string // what its disk suffers from: it serves, and others are better masters
+	Ails      string // its worst condition, in words; empty if it is healthy
 	Drained   bool   // a member as before, and not to be elected
 
 	Fenced bool // it speaks our extension
 	Report ha.ElectionReport
 
 	Silence time.Duration // after which it may be replaced early as master; 0: it does not support early election
+
+	Severity     ha.Severity   // of Ails; earlier releases send none
+	Fsync        time.Duration // the longest of its recent fsyncs
+	LogBegin     int64         // the first CommitLog offset that it retains
+	CopiesWanted int           // what a send needs, from a master that has too few replicas for it; otherwise 0
 }
 
 // Alive reports whether it was heard in time.
@@ -43,10 +47,13 @@ type Key struct {
 
 // Heard is what a Controller heard of brokers. Every Controller hears them all, so that a new leader knows who is alive.
 // It is bounded by the brokers that are registered: others are not kept.
-type Heard struct{ beats map[Key]Beat }
+type Heard struct {
+	beats    map[Key]Beat
+	relieved map[Key]relieved
+}
 
 // NewHeard has heard nobody.
-func NewHeard() *Heard { return &Heard{beats: map[Key]Beat{}} }
+func NewHeard() *Heard { return &Heard{beats: map[Key]Beat{}, relieved: map[Key]relieved{}} }
 
 // Hear keeps a heartbeat, and says whether it tells something new. Epoch and offset of RocketMQ's brokers only move forward,
 // as theirs do.
@@ -71,6 +78,7 @@ func (h *Heard) Forget(registered func(Key) bool) {
 	for key := range h.beats {
 		if !registered(key) {
 			delete(h.beats, key)
+			delete(h.relieved, key)
 		}
 	}
 }
@@ -147,49 +155,4 @@ func (h *Heard) Live(g *replicas.Group, now time.Duration, masterLives bool) (al
 		all = append(all, replicas.Live{ID: b.ID, Epoch: last.Epoch, MaxOffset: last.MaxOffset, Priority: last.Priority, Ready: last.Ready && !last.Drained})
 	}
 	return all
-}
-
-// Reports are what the brokers of a group said since they were fenced, of those heard within the last time. A broker whose
-// disk ails is told as one that cannot be elected, unless nobody else can be, now or once it has reported.
-func (h *Heard) Reports(g *replicas.Group, now, within time.Duration) (all []ha.ElectionReport) {
-	var fit []ha.ElectionReport
-	ails, due := false, false
-	for _, b := range g.Brokers {
-		last, ok := h.Get(g.Name, b.ID)
-		if !ok || !last.Fenced || now-last.At > within {
-			continue
-		}
-		r := last.Report
-		due = due || last.Ails == "" && r.Promotable && r.Fence < g.Ballot.Epoch && slices.Contains(g.Set, b.ID)
-		if r.Fence == 0 {
-			continue
-		}
-		all = append(all, r)
-		ails = ails || last.Ails != ""
-		r.Promotable = r.Promotable && last.Ails == ""
-		fit = append(fit, r)
-	}
-	if ails && (due || ha.ElectMaster(g.BallotOf(fit)).Winner != 0) {
-		return fit
-	}
-	return all
-}
-
-// Better names a broker that could take over from a master whose disk ails: a member of the set that is well, and whose disk
-// has all that the master's has. 0: there is none.
-func (h *Heard) Better(g *replicas.Group, now time.Duration) ha.BrokerID {
-	master, ok := h.Get(g.Name, g.Master)
-	if !ok || !master.Alive(now) || master.Ails == "" {
-		return 0
-	}
-	for _, id := range g.Set {
-		b, ok := h.Get(g.Name, id)
-		if !ok || !b.Alive(now) || !b.Fenced || !b.Report.Promotable || b.Ails != "" {
-			continue
-		}
-		if b.Report.Epoch == master.Report.Epoch && b.Report.FlushedEnd >= master.Report.FlushedEnd {
-			return id
-		}
-	}
-	return 0
 }

@@ -5,7 +5,6 @@
 package lead
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/quorate/quorate/controller/replicas"
@@ -25,8 +24,7 @@ type tenure struct {
 	gate      ha.GrantGate // of Lease.Authority, the one that may have one
 	authority ha.Authority // whose liveness seen counts
 	seen      time.Duration
-	ails      time.Duration // since when authority's disk has ailed while another's is well; 0: it does not
-	ceiling   uint64        // generations reserved in this term; 0: none
+	ceiling   uint64 // generations reserved in this term; 0: none
 	next      uint64
 	opening   bool           // a command that reserves generations is under way
 	electing  bool           // an election is being proposed
@@ -36,6 +34,7 @@ type tenure struct {
 	preferred ha.BrokerID // whom an operator wants in it, and since when this leader knows of that
 	wanted    time.Duration
 	early     early
+	relief    relief
 }
 
 // Begin takes up a leadership at now, once everything committed before it is applied.
@@ -59,8 +58,8 @@ func ReportAge(terms ha.LeaseTerms) time.Duration { return min(HeartbeatTimeout,
 // Bounds of an election's patience.
 const (
 	preferredWait = time.Second     // for the broker that an operator named
+	healthierWait = 4 * time.Second // for the report of a member that is healthier than those who have reported
 	uncleanAfter  = 5 * time.Second // a clean election is tried for so long before an unclean one, where that is allowed
-	ailingMax     = time.Second     // for a master's disk that is full or takes nothing, while another's is well
 )
 
 // Election is the command that a group needs now, or nil: its master is gone, or its election is decided. at is Unix ms, for
@@ -76,7 +75,7 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 	if t.electing || t.held > 0 {
 		return nil
 	}
-	reports := h.Reports(g, now, ReportAge(l.terms))
+	reports := h.reports(g, now, ReportAge(l.terms), now-t.since < healthierWait)
 	c := &replicas.Elect{At: at, Name: g.Name, Requester: replicas.Controller, Live: h.Live(g, now, false), Reports: reports, Confirmed: h.Confirmed(g)}
 	switch {
 	case g.Ballot.Epoch != 0 && g.Fenced():
@@ -89,11 +88,11 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 	case g.Master == 0:
 		return nil // brokers ask for an election themselves
 	case g.Lease.Authority == g.Authority() && g.Lease.Released:
-		c.Reason = "the master released its lease"
+		c.Reason = t.relief.explain(g, "the master released its lease")
 	case gaveUp(g.Name, h, g.Authority()):
-		c.Reason = "the master renounced its epoch"
+		c.Reason = t.relief.explain(g, "the master renounced its epoch")
 	case l.MasterLives(g, h, now):
-		if c.Reason = l.relief(g, h, now); c.Reason == "" {
+		if c.Reason = t.relief.decide(g, h, now); c.Reason == "" {
 			c.Reason = t.early.hint(g, h, now)
 		}
 		if c.Reason == "" {
@@ -107,27 +106,6 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 	}
 	t.electing = true
 	return c
-}
-
-// relief says why a master that lives has to go, "" while it may stay: for a while its disk has taken no more, and another
-// member could go on at once. Where nobody could it stays: then it is as good as any.
-func (l *Leadership) relief(g *replicas.Group, h *Heard, now time.Duration) string {
-	t := l.tenure(g.Name)
-	better := ha.BrokerID(0)
-	if g.Fenced() {
-		better = h.Better(g, now)
-	}
-	switch {
-	case better == 0:
-		t.ails = 0
-	case t.ails == 0:
-		t.ails = now
-	case now-t.ails >= ailingMax:
-		t.ails = 0
-		last, _ := h.Get(g.Name, g.Master)
-		return fmt.Sprintf("master is unhealthy: %s; broker %d is caught up", last.Ails, better)
-	}
-	return ""
 }
 
 // Elected ends the proposal of an election, whatever became of it.

@@ -71,7 +71,7 @@ func TestAMasterThatGaveItsEpochUpHasNoLeaseAndNoMastership(t *testing.T) {
 // ail has a broker say that its disk is full, with so much on it.
 func ail(h *Heard, id ha.BrokerID, at time.Duration, fence ha.MasterEpoch, end int64) {
 	h.Hear(Key{"g", id}, Beat{
-		At: at, Timeout: HeartbeatTimeout, Epoch: 1, Ready: true, Fenced: true, Ails: "its disk is full",
+		At: at, Timeout: HeartbeatTimeout, Epoch: 1, Ready: true, Fenced: true, Ails: "its disk is full", Confirmed: end,
 		Report: ha.ElectionReport{BrokerID: id, Fence: fence, Epoch: 1, FlushedEnd: end, Promotable: true},
 	})
 }
@@ -90,7 +90,7 @@ func TestAMasterWhoseDiskAilsGoesOnceAnotherIsWell(t *testing.T) {
 		"all are full":    {func(h *Heard, at time.Duration) { ail(h, 2, at, 1, 100); ail(h, 3, at, 1, 100) }, false},
 		"nobody is there": {func(*Heard, time.Duration) {}, false},
 	} {
-		for _, end := range []int64{100, 101} { // what the master has, and then no other
+		for _, end := range []int64{100, 101} { // what the master has confirmed, and then no other
 			h, l := NewHeard(), Begin(1, 0, terms)
 			var at, went time.Duration
 			for at = 100 * time.Millisecond; at < terms.Duration && went == 0; at += 100 * time.Millisecond {
