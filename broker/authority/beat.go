@@ -33,8 +33,8 @@ func (k *Keeper) beat(ctx context.Context) error {
 
 // beatOnce returns how long until the next one, or why there must be none.
 func (k *Keeper) beatOnce(ctx context.Context) (again time.Duration, err error) {
+	sent := k.deps.Clock() // first, so that the heartbeat covers every condition raised before this time
 	h := k.heartbeat()
-	sent := k.deps.Clock()
 	period, timeout := k.beatTiming()
 	beat, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -44,6 +44,7 @@ func (k *Keeper) beatOnce(ctx context.Context) (again time.Duration, err error) 
 		err = k.unanswered(ctx, err)
 		return max(0, period-(k.deps.Clock()-sent)), err
 	}
+	k.judged(h, a, sent)
 	k.answered(ctx, a, sent)
 	k.drainTold(h, a)
 	period, _ = k.beatTiming() // a first lease may have shortened it
@@ -109,16 +110,10 @@ func (k *Keeper) heartbeat() Heartbeat {
 	flushed, failed := log.Durable().Load(), log.WriteFailed() != nil
 	h := Heartbeat{
 		ID: k.id, Epoch: log.History().Last(), MaxOffset: log.Appended().Load(),
-		Confirmed: log.Confirmed().Load(), Ready: !failed && !k.cfg.AsyncLearner, Drained: k.drained,
+		Confirmed: log.Confirmed().Load(), Ready: !failed && !k.cfg.AsyncLearner, Drained: k.drained, LogBegin: log.Begin(),
 	}
 	h.Fence = k.member.Settle(flushed, h.MaxOffset, failed)
-	stands := k.disk.Stands(k.deps.Clock(), flushed, h.MaxOffset)
-	switch limit := k.timing.Stall; {
-	case log.DiskFull() != nil:
-		h.Ails = "its disk is full"
-	case limit > 0 && stands > limit && !k.irreplaceable():
-		h.Ails = "its disk is stalled"
-	}
+	k.addHealth(&h, flushed)
 	h.FlushedEpoch, h.FlushedEnd = group.Stands(log.History(), flushed)
 	k.withhold(&h)
 	return h

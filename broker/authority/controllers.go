@@ -56,11 +56,16 @@ type Heartbeat struct {
 	// memory is on its disk, unless the disk failed.
 	Fence   ha.MasterEpoch
 	Ready   bool   // the store is recovered and takes writes
-	Ails    string // what its disk suffers from, so that others are better masters; "": nothing
+	Ails    string // its worst condition, in words; empty if it is healthy
 	Drained bool   // it is not to be elected
 	// What its disk holds for good (group.Stands).
 	FlushedEpoch ha.MasterEpoch
 	FlushedEnd   int64
+
+	Severity     ha.Severity   // of Ails
+	Fsync        time.Duration // the longest of its recent fsyncs
+	LogBegin     int64         // the first CommitLog offset that it retains
+	CopiesWanted int           // what a send needs, if this master has too few replicas for it; otherwise 0
 }
 
 // Answer is what the leading Controller says to a Heartbeat.
@@ -72,6 +77,9 @@ type Answer struct {
 	// Unleased is the address of a leader that knows no leases, as RocketMQ's; "" for one of ours.
 	Unleased string
 	Unfenced bool // the group has brokers without leases and fences
+
+	// The leader's view of a master's health: see protocol.ControllerHeartbeatResponse.
+	Isolated, Successor, StepDown bool
 }
 
 // Granted reports whether a lease came with the answer.

@@ -92,6 +92,8 @@ type Deps struct {
 	MayLead func() error
 	// Draining is called when a switchover has stopped the writes, while the lease still holds. It may be nil.
 	Draining func()
+	// Health supplies the conditions that make a master hand over. If it is nil, only a full or stalled disk does.
+	Health Health
 }
 
 // Keeper holds the role that a Controller gives to this broker. Safe for concurrent use.
@@ -112,6 +114,7 @@ type Keeper struct {
 	hurry chan struct{} // capacity 1: heartbeat now
 	owing chan struct{} // capacity 1: a mastership ended before the disk had what it acknowledged
 
+	relieved chan struct{}       // capacity 1: the Controllers have asked this master to step down
 	elected  chan struct{}       // capacity 1: a drained broker has become master
 	draining lifecycle.SlowMutex // one drain at a time; taken before all others
 	away     atomic.Bool         // it is drained, or about to be: what clients ask goes to the master
@@ -141,6 +144,7 @@ type Keeper struct {
 	mismatch     [2]int        // own and committed write quorum at the last comparison
 	follower     *replication.Follower
 	contact      contact
+	outlook      outlook
 	notTaken     error // why the last attempt to become master failed
 	masterships  int64
 	othersHold   bool           // the SyncStateSet had another member when the Controllers were last asked
@@ -161,7 +165,7 @@ func New(cfg Config, policy Policy, timing group.Timing, cluster, broker, addr s
 		identity:    identityFile{fsys: deps.Files, name: deps.Identity, cluster: cluster, broker: broker},
 		incarnation: incarnation{fsys: deps.Files, name: deps.Incarnation},
 		turn:        make(chan struct{}, 1), soon: make(chan struct{}, 1), check: make(chan struct{}, 1),
-		hurry: make(chan struct{}, 1), owing: make(chan struct{}, 1), elected: make(chan struct{}, 1),
+		hurry: make(chan struct{}, 1), owing: make(chan struct{}, 1), elected: make(chan struct{}, 1), relieved: make(chan struct{}, 1),
 	}
 	var err error
 	if k.promise, err = openPromise(deps.Files, deps.Promise); err != nil {
@@ -275,6 +279,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	g.Add("group", k.watch)
 	g.Add("SyncStateSet", k.keepSet)
 	g.Add("drain", k.keepDrained)
+	g.Add("hand-over", k.keepRelieved)
 	g.Add("settled", k.settle)
 	g.Add("incarnation", k.renew)
 	if err := g.Run(ctx); err != nil {

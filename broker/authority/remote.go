@@ -317,6 +317,7 @@ func (r *Remote) heartbeat(hb Heartbeat) *protocol.ControllerHeartbeatRequest {
 		},
 		Quorate: r.quorate, StoreReady: new(hb.Ready), StoreAils: hb.Ails, Drained: new(hb.Drained), Fence: new(int32(hb.Fence)),
 		FlushedEpoch: new(int32(hb.FlushedEpoch)), FlushedOffset: new(hb.FlushedEnd), EarlyElectionMillis: r.earlyMillis,
+		Severity: new(int32(hb.Severity)), FsyncMillis: new(hb.Fsync.Milliseconds()), LogBegin: new(hb.LogBegin), CopiesWanted: new(int32(hb.CopiesWanted)),
 	}
 }
 
@@ -381,6 +382,8 @@ func (r *Remote) beatOne(ctx context.Context, addr string, h *protocol.Controlle
 		return Answer{Unleased: addr}, nil // every Controller of RocketMQ answers so, whether it leads or not
 	}
 	a := Answer{Leader: said.IsLeader != nil && *said.IsLeader, Unfenced: said.Unfenced != nil && *said.Unfenced}
+	a.Isolated, a.Successor = said.Isolated != nil && *said.Isolated, said.Successor != nil && *said.Successor
+	a.StepDown = said.StepDown != nil && *said.StepDown
 	if said.FenceEpoch != nil {
 		a.Ballot = ha.MasterEpoch(*said.FenceEpoch)
 	}
