@@ -89,6 +89,7 @@ func (s *Server) heartbeat(ctx context.Context, c remoting.Call[protocol.Control
 		if heard.Hear(lead.Key{Group: h.BrokerName, ID: id}, beatOf(c, now)) {
 			s.poke()
 		}
+		heard.NoteKept(&g, id)
 	})
 	if c.Command.Oneway() || !fenced(h.Quorate) {
 		return reply, nil
@@ -155,6 +156,7 @@ func beatOf(c remoting.Call[protocol.ControllerHeartbeatRequest], now time.Durat
 		}
 		b.Severity, b.LogBegin, b.CopiesWanted = ha.Severity(max(value(h.Severity), 0)), value(h.LogBegin), int(value(h.CopiesWanted))
 		b.Fsync = time.Duration(min(max(value(h.FsyncMillis), 0), heartbeatTimeoutMax.Milliseconds())) * time.Millisecond
+		b.Kept = min(value(h.KeptOffset), value(h.FlushedOffset))
 		b.Gone = c.Conn.Context().Err() != nil // the close may have been handled first
 		b.Report = ha.ElectionReport{
 			BrokerID: ha.BrokerID(*h.BrokerID), Fence: ha.MasterEpoch(value(h.Fence)), Epoch: ha.MasterEpoch(value(h.FlushedEpoch)),

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/quorate/quorate/controller/consensus"
+	"github.com/quorate/quorate/controller/lead"
 	"github.com/quorate/quorate/controller/replicas"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/fastjson"
@@ -30,11 +32,24 @@ func (s *Server) state(ctx context.Context, _ remoting.Call[protocol.GetControll
 	}
 	for _, g := range s.machine.groups() {
 		group := groupView(&g, s.reports(&g))
+		if group.WaitsFor != "" {
+			group.WaitsFor += s.uncounted(&g)
+		}
 		group.Elections = s.machine.electionsOf(g.Name)
 		view.Groups = append(view.Groups, group)
 	}
 	text, err := fastjson.Marshal(view)
 	return &remoting.Reply{Body: text}, err
+}
+
+// uncounted explains why an election waits for brokers that are running, or returns "".
+func (s *Server) uncounted(g *replicas.Group) (text string) {
+	s.listen(func(h *lead.Heard, _ time.Duration) {
+		if ids := h.Shortened(g); len(ids) > 0 {
+			text = fmt.Sprintf("; brokers %v do not count, because their logs are shorter than they last reported: start the other members", ids)
+		}
+	})
+	return text
 }
 
 func memberList(list []consensus.Member) []protocol.ControllerMember {

@@ -83,6 +83,10 @@ type ControllerHeartbeatRequest struct {
 	FsyncMillis  *int64 `ext:"fsyncMillis"`  // the longest of its recent fsyncs
 	LogBegin     *int64 `ext:"logBegin"`     // the first CommitLog offset that it retains
 	CopiesWanted *int32 `ext:"copiesWanted"` // what a send needs, from a master that has too few replicas for it
+
+	// KeptOffset is the end of whole records that are both confirmed and flushed. Neither a restart nor the current master removes
+	// them, so a member of the SyncStateSet that later reports a shorter log has lost data.
+	KeptOffset *int64 `ext:"keptOffset"`
 }
 
 // ControllerHeartbeatResponse is the answer; its body is a LeaseGrant, or nothing.

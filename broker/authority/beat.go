@@ -110,11 +110,12 @@ func (k *Keeper) heartbeat() Heartbeat {
 	flushed, failed := log.Durable().Load(), log.WriteFailed() != nil
 	h := Heartbeat{
 		ID: k.id, Epoch: log.History().Last(), MaxOffset: log.Appended().Load(),
-		Confirmed: log.Confirmed().Load(), Ready: !failed && !k.cfg.AsyncLearner, Drained: k.drained, LogBegin: log.Begin(),
+		Confirmed: log.Confirmed().Load(), Ready: !failed && !k.cfg.AsyncLearner, Drained: k.drained,
 	}
 	h.Fence = k.member.Settle(flushed, h.MaxOffset, failed)
 	k.addHealth(&h, flushed)
 	h.FlushedEpoch, h.FlushedEnd = group.Stands(log.History(), flushed)
+	h.Kept = k.kept(flushed)
 	k.withhold(&h)
 	return h
 }

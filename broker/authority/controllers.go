@@ -66,6 +66,7 @@ type Heartbeat struct {
 	Fsync        time.Duration // the longest of its recent fsyncs
 	LogBegin     int64         // the first CommitLog offset that it retains
 	CopiesWanted int           // what a send needs, if this master has too few replicas for it; otherwise 0
+	Kept         int64         // the end of whole records that are both confirmed and flushed
 }
 
 // Answer is what the leading Controller says to a Heartbeat.

@@ -21,6 +21,8 @@ type Health interface {
 	Conditions(master bool) []condition.Condition
 	// Fsync returns the longest of the CommitLog's recent fsyncs.
 	Fsync() time.Duration
+	// Dispatched returns the end of the last confirmed record that is in the ConsumeQueues.
+	Dispatched() int64
 	Raise(kind condition.Kind, detail string)
 	Clear(kind condition.Kind)
 }
@@ -63,7 +65,7 @@ func (k *Keeper) addHealth(h *Heartbeat, flushed int64) {
 	stalled := k.timing.Stall > 0 && stands > k.timing.Stall
 	h.CopiesWanted = k.copiesWanted()
 	if k.deps.Health != nil {
-		h.Fsync = k.deps.Health.Fsync()
+		h.Fsync, h.LogBegin = k.deps.Health.Fsync(), k.deps.Log.Begin()
 	}
 	if stands > time.Second { // a write can hang as well as an fsync; below this, ASYNC_FLUSH may just not be due
 		h.Fsync = max(h.Fsync, stands)
@@ -86,6 +88,25 @@ func (k *Keeper) addHealth(h *Heartbeat, flushed int64) {
 			h.Ails, h.Severity = c.Kind.Traits().Summary, s
 		}
 	}
+}
+
+// kept returns the end of whole records that are confirmed and flushed, or 0 if it knows none. The flushed offset itself would not
+// do: a replica's may lie inside a record, which a restart truncates. mu is held.
+func (k *Keeper) kept(flushed int64) (end int64) {
+	if k.deps.Health == nil {
+		return 0
+	}
+	now := k.deps.Health.Dispatched()
+	switch {
+	case now <= flushed:
+		end = now
+	case k.dispatched <= flushed: // with ASYNC_FLUSH, dispatch stays ahead of the disk
+		end = k.dispatched
+	case k.dispatched <= now:
+		return 0 // the earlier sample waits for the disk
+	}
+	k.dispatched = now
+	return end
 }
 
 // copiesWanted returns how many copies a send needs if this master has too few replicas for that, and otherwise 0. mu is held.
@@ -191,7 +212,7 @@ func (k *Keeper) stepDown(ctx context.Context) {
 		k.deps.Draining()
 	}
 	a := term.Authority()
-	if !k.awaitSuccessor(ctx, term, k.deps.Clock()) {
+	if !k.awaitSuccessor(ctx, term, k.deps.Clock(), obstacles{}) {
 		k.deps.Logger.Warn("no replica caught up; this unhealthy master steps down all the same", "within", drainMax)
 	}
 	if err := k.fence(ctx, a.Epoch+1); err != nil { // the term is over all the same, and its lease released

@@ -145,6 +145,7 @@ type Keeper struct {
 	follower     *replication.Follower
 	contact      contact
 	outlook      outlook
+	dispatched   int64 // an earlier value of Health.Dispatched; see kept
 	notTaken     error // why the last attempt to become master failed
 	masterships  int64
 	othersHold   bool           // the SyncStateSet had another member when the Controllers were last asked

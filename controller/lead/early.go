@@ -84,7 +84,7 @@ func recent(b Beat, now time.Duration) bool { return !b.Gone && now-b.At < b.Sil
 func replaceable(g *replicas.Group, h *Heard, now time.Duration) bool {
 	voters, candidate := 0, false
 	for _, id := range g.Set {
-		if b, _ := h.Get(g.Name, id); id != g.Master && recent(b, now) {
+		if b, _ := h.Get(g.Name, id); id != g.Master && recent(b, now) && !h.shortened(g, id) {
 			voters++
 			candidate = candidate || b.Report.Promotable && b.severity().AcceptsSends()
 		}

@@ -62,7 +62,7 @@ func (h *Heard) better(g *replicas.Group, now time.Duration, end int64) (id ha.B
 	voters := 1
 	for _, member := range g.Set {
 		b, _ := h.Get(g.Name, member)
-		if member == g.Master || !b.present(now) {
+		if member == g.Master || !b.present(now) || h.shortened(g, member) {
 			continue
 		}
 		voters++
@@ -114,7 +114,10 @@ func (h *Heard) Reports(g *replicas.Group, now, within time.Duration) []ha.Elect
 
 // reports is Reports. Unless patient, it waits for no healthier member.
 func (h *Heard) reports(g *replicas.Group, now, within time.Duration, patient bool) []ha.ElectionReport {
-	all := h.candidates(g, now, within)
+	all, complete := h.countable(g, h.candidates(g, now, within))
+	if complete {
+		return fencedReports(all, len(all))
+	}
 	for i, limit := range all {
 		if i+1 == len(all) || all[i+1].severity == limit.severity {
 			continue

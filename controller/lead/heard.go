@@ -33,6 +33,7 @@ type Beat struct {
 	Severity     ha.Severity   // of Ails; earlier releases send none
 	Fsync        time.Duration // the longest of its recent fsyncs
 	LogBegin     int64         // the first CommitLog offset that it retains
+	Kept         int64         // the end of whole records that it has both confirmed and flushed; earlier releases send none
 	CopiesWanted int           // what a send needs, from a master that has too few replicas for it; otherwise 0
 }
 
@@ -50,10 +51,13 @@ type Key struct {
 type Heard struct {
 	beats    map[Key]Beat
 	relieved map[Key]relieved
+	kept     map[Key]kept
 }
 
 // NewHeard has heard nobody.
-func NewHeard() *Heard { return &Heard{beats: map[Key]Beat{}, relieved: map[Key]relieved{}} }
+func NewHeard() *Heard {
+	return &Heard{beats: map[Key]Beat{}, relieved: map[Key]relieved{}, kept: map[Key]kept{}}
+}
 
 // Hear keeps a heartbeat, and says whether it tells something new. Epoch and offset of RocketMQ's brokers only move forward,
 // as theirs do.
@@ -79,6 +83,7 @@ func (h *Heard) Forget(registered func(Key) bool) {
 		if !registered(key) {
 			delete(h.beats, key)
 			delete(h.relieved, key)
+			delete(h.kept, key)
 		}
 	}
 }

@@ -81,7 +81,11 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 	case g.Ballot.Epoch != 0 && g.Fenced():
 		t.early.observe(g, h, reports)
 		c.Reason = g.Ballot.Reason
-		c.Unclean = unclean && len(reports) > 0 && now-t.since > uncleanAfter
+		if unclean = unclean && now-t.since > uncleanAfter; unclean && len(reports) == 0 { // only shortened members are left
+			all := h.candidates(g, now, ReportAge(l.terms))
+			c.Reports = fencedReports(all, len(all))
+		}
+		c.Unclean = unclean && len(c.Reports) > 0
 		if !decides(g, reports, now-max(t.since, t.wanted)) && !c.Unclean {
 			return nil
 		}
@@ -91,6 +95,8 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 		c.Reason = t.relief.explain(g, "the master released its lease")
 	case gaveUp(g.Name, h, g.Authority()):
 		c.Reason = t.relief.explain(g, "the master renounced its epoch")
+	case g.Fenced() && h.shortened(g, g.Master):
+		c.Reason = "the master's log is shorter than it last reported"
 	case l.MasterLives(g, h, now):
 		if c.Reason = t.relief.decide(g, h, now); c.Reason == "" {
 			c.Reason = t.early.hint(g, h, now)

@@ -23,7 +23,7 @@ func (l *Leadership) Grant(g *replicas.Group, h *Heard, authority ha.Authority, 
 	if authority.Epoch <= 0 || g.Authority() != authority {
 		return ha.LeaseGrant{}, false
 	}
-	if b, _ := g.Broker(authority.BrokerID); !b.Fenced || gaveUp(g.Name, h, authority) {
+	if b, _ := g.Broker(authority.BrokerID); !b.Fenced || gaveUp(g.Name, h, authority) || h.shortened(g, authority.BrokerID) {
 		return ha.LeaseGrant{}, false
 	}
 	t, held := l.tenure(g.Name), g.Lease.Authority
