@@ -17,6 +17,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/synctime"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -129,8 +130,11 @@ func (s *Segment) Sync() error {
 		return err
 	}
 	defer s.inUse.RUnlock()
-	return file.Sync()
+	return s.queue.fsyncs.Measure(file.Sync)
 }
+
+// FsyncTimes returns how long the recent calls of Segment.Sync took.
+func (q *Queue) FsyncTimes() synctime.Times { return q.fsyncs.Times() }
 
 // zeros is what Zero writes; never changed.
 var zeros [ZeroStep]byte
@@ -231,6 +235,8 @@ type Queue struct {
 	parking sync.Mutex   // one at a time parks
 
 	stuck *Segment // out of the run, and its file could not be removed yet; of whoever removes
+
+	fsyncs synctime.Window
 }
 
 // OpenQueue opens the segments in dir, which is made when it is missing. Foreign names are left alone and logged. A last

@@ -1,0 +1,31 @@
+package store
+
+import "github.com/quorate/quorate/internal/synctime"
+
+// The margin of DiskPressure.Near is a percentage point and two CommitLog files, up to nearPercentMax. Forced deletion stops within
+// one file of the limit, so a disk that it keeps in check stays inside the margin.
+const nearPercentMax = 10
+
+// DiskPressure says how close retention is to deleting unexpired CommitLog files.
+type DiskPressure struct {
+	UsedPercent  float64
+	LimitPercent int
+	Due          bool // the disk is above the limit, and has a file that retention may delete whatever its age
+	Near         bool // the disk is above the limit or just below it
+}
+
+// DiskPressure does no I/O: it uses the last measurement of the disk, which is at most a second old.
+func (s *Store) DiskPressure() DiskPressure {
+	r, use := s.retention.Load(), s.disk.Load()
+	if use == nil || !r.CleanForcibly || r.ReservedHours == 0 {
+		return DiskPressure{}
+	}
+	p := DiskPressure{UsedPercent: 100 * use.most(), LimitPercent: min(r.ForceRatio, max(r.WarnRatio, warnRatioMin))}
+	margin := min(1+100*2*float64(s.cfg.CommitLogFileSize)/float64(max(use.logDisk.Total, 1)), nearPercentMax)
+	p.Near = p.UsedPercent > float64(p.LimitPercent)-margin
+	p.Due = p.UsedPercent > float64(p.LimitPercent) && s.log.Begin()+s.cfg.CommitLogFileSize < s.log.Appended().Load()
+	return p
+}
+
+// FsyncTimes returns how long the recent fsyncs of the CommitLog took.
+func (s *Store) FsyncTimes() synctime.Times { return s.log.FsyncTimes() }
