@@ -112,6 +112,7 @@ type Broker struct {
 	servers      []*remoting.Server // of requests; filled before any part runs
 	events       *event.Log
 	conditions   *condition.Set
+	health       health
 	clock        *wallclock.Clock
 	logGuard     *logid.Guard
 	role         *role.Keeper

@@ -112,6 +112,7 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 		g.Add("coming online", b.comeOnline)
 	}
 	g.Add("meter", b.meter.Run)
+	g.Add("health", b.watchHealth)
 	b.addDerived(&g, func(d derived) func(context.Context) error { return d.runReplicated })
 	b.addDuties(&g)
 	if b.cfg.Metrics.Pushes() {

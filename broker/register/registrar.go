@@ -133,7 +133,8 @@ type target struct {
 	outdated   bool                 // stale was set, and no full registration has succeeded since
 	fullAt     time.Time
 	failing    atomic.Bool
-	kvVersion  atomic.Pointer[string] // see protocol.FieldKVVersion; nil or empty if unknown
+	waiting    atomic.Pointer[time.Time] // the first attempt since the last success; nil between attempts that succeed
+	kvVersion  atomic.Pointer[string]    // see protocol.FieldKVVersion; nil or empty if unknown
 }
 
 // New starts nothing.
@@ -174,6 +175,21 @@ func (r *Registrar) Registered() (now, of int) {
 		}
 	}
 	return now, len(r.list.Addrs())
+}
+
+// Unanswered returns for how long the broker has tried in vain to register with every NameServer. It is 0 while one accepts
+// the registration, and while the broker does not try. A NameServer that accepts it is contacted again within five seconds.
+func (r *Registrar) Unanswered() (shortest time.Duration) {
+	for i, t := range r.served() {
+		since := t.waiting.Load()
+		if since == nil {
+			return 0
+		}
+		if d := time.Since(*since); i == 0 || d < shortest {
+			shortest = d
+		}
+	}
+	return shortest
 }
 
 // Await waits until each NameServer that knows the broker has a change of the topic table, at most 3 s.
@@ -243,7 +259,9 @@ func (r *Registrar) Run(ctx context.Context) error {
 
 func (r *Registrar) serve(ctx context.Context, t *target) {
 	pause := retryPauseMin
+	defer t.waiting.Store(nil)
 	for ctx.Err() == nil {
+		t.waiting.CompareAndSwap(nil, new(time.Now()))
 		change, err := r.refresh(ctx, t)
 		if err != nil {
 			if ctx.Err() != nil {
@@ -277,6 +295,7 @@ func (r *Registrar) serve(ctx context.Context, t *target) {
 func (r *Registrar) succeeded(t *target, change int64) {
 	t.known.Advance(change)
 	t.failing.Store(false)
+	t.waiting.Store(nil)
 	if !t.registered.Swap(true) {
 		r.logger.Info("broker registered", "namesrv", t.addr, "broker", r.self.Broker, "address", r.self.Addr)
 	}

@@ -1,0 +1,129 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/lifecycle"
+)
+
+const (
+	// healthPeriod is how often the broker checks its disk and its NameServers. A check does no I/O.
+	healthPeriod = 500 * time.Millisecond
+	// fsyncSlow is a third of the time after which clients give up on a send, and far more than a busy disk sustains.
+	fsyncSlow = time.Second
+
+	// Brokers contact a NameServer every five seconds, so they notice its loss up to five seconds apart. A replica therefore stops
+	// offering itself as the better master that much sooner than a master asks to be replaced, and offers itself again only a
+	// while after the NameServers return. A hand-over while all of them are down would leave clients with a stale route.
+	nameServersDoubtAfter = 2500 * time.Millisecond
+	nameServersLostAfter  = nameServersDoubtAfter + 5*time.Second
+	nameServersDoubtFor   = 3 * time.Second
+
+	// handOverWaitMax bounds how long a master delays forced deletion for a hand-over that does not happen.
+	handOverWaitMax = 30 * time.Second
+)
+
+// health is the state behind the conditions that every broker detects on its own disk and network.
+type health struct {
+	doubtsNameServers atomic.Bool
+
+	mu          sync.Mutex // orders the checks of forced deletion by the poll and by retention
+	forcedSince time.Time  // when forced deletion became due; zero while it is not
+}
+
+// watchHealth raises and clears those conditions until ctx ends.
+func (b *Broker) watchHealth(ctx context.Context) error {
+	var disk group.Progress
+	var doubted time.Time
+	for ; ctx.Err() == nil; lifecycle.Sleep(ctx, healthPeriod) {
+		b.checkDisk(disk.Stands(time.Since(b.started), b.store.Durable().Load(), b.store.Appended().Load()))
+		b.checkForcedDeletion()
+		unanswered := b.registrar.Unanswered()
+		b.setCondition(condition.NameServersUnreachable, unanswered >= nameServersLostAfter, "no registration for %s", unanswered.Round(time.Second))
+		if unanswered >= nameServersDoubtAfter {
+			doubted = time.Now()
+		}
+		b.health.doubtsNameServers.Store(time.Since(doubted) < nameServersDoubtFor)
+	}
+	return nil
+}
+
+func (b *Broker) setCondition(kind condition.Kind, active bool, detail string, args ...any) {
+	if active {
+		b.conditions.Raise(kind, fmt.Sprintf(detail, args...))
+	} else {
+		b.conditions.Clear(kind)
+	}
+}
+
+// checkDisk takes how long the CommitLog has had unflushed data without any progress.
+func (b *Broker) checkDisk(stands time.Duration) {
+	failed, full := b.store.WriteFailed(), b.store.DiskFull()
+	b.setCondition(condition.WriteFailed, failed != nil, "%v", failed)
+	b.setCondition(condition.DiskFull, full != nil, "%v", full)
+	fsync := b.store.FsyncTimes().Sustained
+	b.setCondition(condition.SlowFsync, fsync >= fsyncSlow && failed == nil, "the last three took at least %s each", fsync.Round(100*time.Millisecond))
+	limit := b.cfg.Replication.HA.Stall
+	if !b.cfg.SyncFlush {
+		stands -= b.cfg.Store.FlushInterval
+	}
+	// A disk that is known to be slow is not reported as stalled anew during each fsync.
+	stalled := limit > 0 && stands > max(limit, 2*fsync) && failed == nil
+	b.setCondition(condition.DiskStalled, stalled, "nothing was flushed for %s", stands.Round(time.Second))
+}
+
+// checkForcedDeletion returns for how long forced deletion has been due, and whether it is. The condition lasts until the disk has
+// real room again. Otherwise members whose disks are all full would take turns at looking healthy, each time one deletes a file.
+func (b *Broker) checkForcedDeletion() (since time.Duration, due bool) {
+	b.health.mu.Lock()
+	defer b.health.mu.Unlock()
+	p := b.store.DiskPressure()
+	active := p.Due || p.Near && b.conditions.Has(condition.ForcedDeletion)
+	b.setCondition(condition.ForcedDeletion, active, "%.1f %% used, and the limit is %d %%", p.UsedPercent, p.LimitPercent)
+	if !p.Due {
+		b.health.forcedSince = time.Time{}
+		return 0, false
+	}
+	if b.health.forcedSince.IsZero() {
+		b.health.forcedSince = time.Now()
+	}
+	return time.Since(b.health.forcedSince), true
+}
+
+// awaitsHandOver makes a master leave its files alone while a member with room is about to take over, so that no
+// consumer is moved past messages that the group still has.
+func (b *Broker) awaitsHandOver(ctx context.Context) error {
+	if since, due := b.checkForcedDeletion(); due && since < handOverWaitMax && b.authority != nil && b.authority.HandsOver(ctx) {
+		return errors.New("the disk is nearly full, and this master first hands over to a member that has room")
+	}
+	return nil
+}
+
+// fitness implements authority.Health.
+type fitness struct {
+	*condition.Set
+
+	broker *Broker
+}
+
+// Conditions adds a replica's early doubt about the NameServers, which is not reported to operators.
+func (f fitness) Conditions(master bool) []condition.Condition {
+	all := f.Active()
+	if !master && f.broker.health.doubtsNameServers.Load() {
+		all = append(all, condition.Condition{Kind: condition.NameServersUnreachable})
+	}
+	return all
+}
+
+// Fsync returns the longest of the recent fsyncs.
+func (f fitness) Fsync() time.Duration { return f.broker.store.FsyncTimes().Longest }
+
+// Dispatched returns the end of what the ConsumeQueues cover.
+func (f fitness) Dispatched() int64 { return f.broker.store.Dispatched().Load() }

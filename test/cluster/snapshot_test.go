@@ -1,0 +1,63 @@
+package cluster_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+func TestMasterRestoredFromASnapshotRejoins(t *testing.T) {
+	onWard(t, nil, func(_ *testing.T, w *ward) {
+		snapshot := w.disks[w.master].Kill()
+		for i := range 20 {
+			w.SendSomewhere(fmt.Sprintf("after-%d.", i))
+		}
+		time.Sleep(time.Second)
+		w.Kill(w.master)
+		w.Nodes[w.master].Disk = snapshot
+		w.Start(w.master)
+		w.KeepsAll(w.awaitSuccessor())
+		w.Settled()
+		w.AwaitEqualLogs()
+	})
+}
+
+func TestSnapshotDoesNotOutvoteTheOnlyWholeReplica(t *testing.T) {
+	onWard(t, nil, func(t *testing.T, w *ward) {
+		master, lagging, whole := w.Nodes[w.master], w.Nodes[w.replicas()[0]], w.Nodes[w.replicas()[1]]
+		controller := w.Controllers()[0]
+		snapshot := w.disks[w.master].Kill()
+		w.Net.Cut(master.Host(), lagging.Host())
+		for i := range 20 {
+			body := fmt.Sprintf("after-%d.", i)
+			w.OK(w.SendTo(w.master, "T", body, ""))
+			w.Acked[body] = true
+		}
+		time.Sleep(time.Second) // the Controller learns of them from a heartbeat
+		w.Net.Cut(whole.Host(), controller.Host())
+		master.Kill()
+		master.Disk = snapshot
+		w.Net.Heal(master.Host(), lagging.Host())
+		require.NoError(t, master.Launch())
+
+		waitsFor := func() string {
+			var state protocol.ControllerState
+			require.NoError(t, fastjson.Unmarshal(w.OK(w.Invoke(controller.Addr(), &protocol.GetControllerStateRequest{}, nil)).Body, &state))
+			return state.Groups[0].WaitsFor
+		}
+		cluster.Wait(t, func() bool { return strings.Contains(waitsFor(), "1 of 2 reports") && strings.Contains(waitsFor(), "shorter") })
+		time.Sleep(12 * time.Second)
+		require.Contains(t, waitsFor(), "shorter")
+		w.Net.Heal(whole.Host(), controller.Host())
+		w.KeepsAll(w.awaitSuccessor())
+		w.Settled()
+		w.AwaitEqualLogs()
+	})
+}
