@@ -101,31 +101,33 @@ type candidate struct {
 	severity ha.Severity
 	relieved int // 1 if it was recently replaced for its health
 	logBegin int64
+	due      bool // it could be elected, and its report for the ballot is expected
 }
 
 // Reports returns what the brokers of a group reported since they were fenced, of those heard within the given time.
 //
 // Health enters an election only through these reports, so Controllers of every release apply the command alike. The less healthy
-// members are presented as not promotable, as long as that leaves a winner or a healthier member has yet to report. ha.ElectMaster
+// members are presented as not promotable, as long as that leaves a winner or a better member has yet to report. ha.ElectMaster
 // passes over such a member only if that loses nothing acknowledged. Priorities are replaced by ranks, which break ties.
 func (h *Heard) Reports(g *replicas.Group, now, within time.Duration) []ha.ElectionReport {
 	return h.reports(g, now, within, true)
 }
 
-// reports is Reports. Unless patient, it waits for no healthier member.
+// reports is Reports. Unless patient, it waits for no better member.
 func (h *Heard) reports(g *replicas.Group, now, within time.Duration, patient bool) []ha.ElectionReport {
 	all, complete := h.countable(g, h.candidates(g, now, within))
 	if complete {
 		return fencedReports(all, len(all))
 	}
-	for i, limit := range all {
-		if i+1 == len(all) || all[i+1].severity == limit.severity {
+	due := false
+	for i := 1; i < len(all); i++ {
+		better, worse := all[i-1], all[i]
+		due = due || patient && better.due
+		healthier := better.severity != worse.severity
+		if !healthier && better.relieved == worse.relieved && better.logBegin >= worse.logBegin {
 			continue
 		}
-		due := slices.ContainsFunc(all[:i+1], func(c candidate) bool {
-			return c.report.Promotable && c.report.Fence < g.Ballot.Epoch && slices.Contains(g.Set, c.report.BrokerID)
-		})
-		if fit := fencedReports(all, i+1); patient && due || ha.ElectMaster(g.BallotOf(fit)).Winner != 0 {
+		if fit := fencedReports(all, i); due || healthier && ha.ElectMaster(g.BallotOf(fit)).Winner != 0 {
 			return fit
 		}
 	}
@@ -140,6 +142,8 @@ func (h *Heard) candidates(g *replicas.Group, now, within time.Duration) (all []
 			continue
 		}
 		c := candidate{report: last.Report, severity: last.severity(), logBegin: last.LogBegin}
+		c.due = c.report.Promotable && c.report.Fence < g.Ballot.Epoch && slices.Contains(g.Set, b.ID) &&
+			last.present(now) && (last.Silence <= 0 || recent(last, now))
 		if past, ok := h.relieved[Key{g.Name, b.ID}]; ok && now-past.at < relievedFor {
 			c.relieved = 1
 			if past.epoch == g.Epoch { // the ballot that replaces it: its symptoms may have ended with its term

@@ -100,6 +100,8 @@ func TestHealthOnlyBreaksTies(t *testing.T) {
 	require.EqualValues(t, 1, winner(voter(ha.Stopped, flushed(200)), voter(ha.Healthy)), "it alone may have acknowledged records")
 	require.EqualValues(t, 3, winner(voter(ha.Healthy, begins), voter(ha.Healthy, begins), voter(ha.Healthy)))
 	require.EqualValues(t, 1, winner(voter(ha.Healthy, begins), voter(ha.Healthy, begins), voter(ha.Healthy, unwanted)))
+	require.Zero(t, winner(voter(ha.Healthy, begins), voter(ha.Healthy, begins), member(ha.Healthy)), "the longer log is about to report")
+	require.EqualValues(t, 1, winner(voter(ha.Flawed), voter(ha.Flawed), member(ha.Healthy, gone)), "nobody waits for a crashed member")
 	require.EqualValues(t, 1, winner(voter(ha.Healthy, begins, flushed(101)), voter(ha.Healthy), voter(ha.Healthy)))
 }
 
