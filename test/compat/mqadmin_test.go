@@ -127,7 +127,7 @@ var adminLeftOut = map[string]string{
 	"getAcl": withCredentials, "listAcl": withCredentials, "copyAcl": withCredentials,
 	"getControllerMetaData": underControllers, "getControllerConfig": underControllers, "updateControllerConfig": underControllers,
 	"electMaster": underControllers, "cleanBrokerMetadata": underControllers, "getSyncStateSet": underControllers,
-	"getBrokerEpoch": "needs brokers under Controllers, which this cluster has not", "resetMasterFlushOffset": "needs a replica, which this cluster has not",
+	"getBrokerEpoch": withReplicas, "resetMasterFlushOffset": withReplicas,
 	"addBroker": "the broker container is not offered", "removeBroker": "the broker container is not offered",
 	"exportMetadataInRocksDB": "no RocksDB here", "rocksDBConfigToJson": "no RocksDB here", "checkRocksdbCqWriteProgress": "no RocksDB here",
 	"exportPopRecord": "no RocksDB here", "dumpCompactionLog": "compaction topics are not offered",
@@ -146,6 +146,8 @@ var adminLeftOut = map[string]string{
 const underControllers = "run by TestJavaBrokersUnderOurControllers"
 
 const withCredentials = "run in TestSecuredClusterServesUnchangedClients"
+
+const withReplicas = "run by TestMQAdminAgainstAGroupWithReplicas"
 
 const withLite = "run by TestMQAdminLiteCommands"
 
@@ -213,7 +215,16 @@ func TestMQAdminAgainstTheBroker(t *testing.T) {
 	t.Parallel()
 	peer := javaProgram(t, javapeer.V5, "Admin")
 	c := startCluster(t, map[string]string{"timerWheelEnable": "true"}) // without its timer the original cannot delete a topic
-	values := adminScene(t, c)
+	fill, printed := runAdmin(t, peer, adminScene(t, c), adminCommands)
+	if *peerFlag == "quorate" {
+		compareAdmin(t, fill, printed)
+		compareExports(t, fill("{export}", false))
+	}
+}
+
+// runAdmin runs commands in one JVM and checks what they print. It returns the function that fills in placeholders, and the output.
+func runAdmin(t *testing.T, peer *javapeer.Peer, values map[string]string, commands []adminCommand) (func(string, bool) string, map[int]string) {
+	t.Helper()
 	fill := func(s string, quote bool) string {
 		for k, v := range values {
 			if quote {
@@ -226,7 +237,7 @@ func TestMQAdminAgainstTheBroker(t *testing.T) {
 	var stdin strings.Builder
 	// The first requests of a JVM wait for class loading, and mqadmin gives up after 3 s: these are not looked at.
 	stdin.WriteString(strings.Repeat(fill("topicList\t-n\t{ns}\n", false), adminWarmUp))
-	for _, cmd := range adminCommands {
+	for _, cmd := range commands {
 		line := strings.ReplaceAll(fill(cmd.line, false), " ", "\t")
 		stdin.WriteString(strings.ReplaceAll(line, "{{_}}", " ") + "\n")
 	}
@@ -235,7 +246,7 @@ func TestMQAdminAgainstTheBroker(t *testing.T) {
 	out, err := peer.Run(ctx, t.TempDir(), "Admin", []string{"-Djava.security.manager=allow"}, stdin.String())
 	require.NoError(t, err)
 	printed := splitAdmin(out)
-	for i, cmd := range adminCommands {
+	for i, cmd := range commands {
 		t.Run(fmt.Sprintf("%02d %s", i, cmd.line), func(t *testing.T) {
 			got, ran := printed[i+adminWarmUp]
 			require.True(t, ran, "the command was not run")
@@ -248,10 +259,7 @@ func TestMQAdminAgainstTheBroker(t *testing.T) {
 			}
 		})
 	}
-	if *peerFlag == "quorate" {
-		compareAdmin(t, fill, printed)
-		compareExports(t, fill("{export}", false))
-	}
+	return fill, printed
 }
 
 const adminWarmUp = 2
