@@ -137,8 +137,12 @@ func (d dataset) record(t *testing.T, b build) {
 		}), "no broker left a metadata journal")
 	}
 
-	require.NoError(t, os.MkdirAll(filepath.Join("testdata", *record), 0o755))
-	file, err := os.Create(filepath.Join("testdata", *record, d.name+".zip"))
+	writeZip(t, filepath.Join("testdata", *record, d.name+".zip"), dir)
+}
+
+func writeZip(t *testing.T, name, dir string) {
+	require.NoError(t, os.MkdirAll(filepath.Dir(name), 0o755))
+	file, err := os.Create(name)
 	require.NoError(t, err)
 	archive := zip.NewWriter(file)
 	require.NoError(t, errors.Join(archive.AddFS(os.DirFS(dir)), archive.Close(), file.Close()))

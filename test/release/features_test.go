@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/client"
+	system "github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -39,4 +40,42 @@ func (c *cluster) useFormat2(t *testing.T, topic string) {
 func (c *cluster) checkFormat2(t *testing.T, topic string) {
 	c.onMaster(func(addr string) error { _, err := c.admin.User(t.Context(), addr, topic); return err })
 	require.Equal(t, topic, string(c.pop(topic, time.Hour).Body))
+}
+
+func staticQueueOf(step string) client.Queue {
+	return client.Queue{Topic: "Static" + step, BrokerName: shuffleQueue.BrokerName}
+}
+
+// useFormat3 sets a quota, and sends a message to a new static topic and to a new LMQ. All are named after the step.
+func (c *cluster) useFormat3(t *testing.T, step string) {
+	q := staticQueueOf(step)
+	eventually(t, func() error {
+		_, err := c.admin.PutStaticTopic(t.Context(), q.Topic, 1, []string{"broker-a"})
+		return err
+	})
+	c.onMaster(func(addr string) error {
+		return c.admin.SetQuota(t.Context(), addr, protocol.Quota{Resource: "Topic:" + q.Topic, SendRate: 1000})
+	})
+	eventually(t, func() error {
+		_, err := c.producer.SendTo(t.Context(), q, &client.Message{Topic: q.Topic, Body: []byte(step)})
+		return err
+	})
+	eventually(t, func() error {
+		return c.send(&client.Message{Topic: "Orders", Body: []byte("light " + step), Properties: map[string]string{system.DispatchProperty: "%LMQ%" + step}})
+	})
+}
+
+func (c *cluster) checkFormat3(t *testing.T, step string) {
+	q := staticQueueOf(step)
+	require.Equal(t, step, c.bodiesOf(q, step)[0])
+	var quotas protocol.QuotaList
+	var pulled []byte
+	c.onMaster(func(addr string) (err error) {
+		if quotas, err = c.admin.Quotas(t.Context(), addr); err == nil {
+			pulled, err = c.client.Invoke(t.Context(), addr, pullAt("%LMQ%"+step, 0), nil, nil)
+		}
+		return err
+	})
+	require.Contains(t, quotas.Quotas, protocol.Quota{Resource: "Topic:" + q.Topic, SendRate: 1000})
+	require.Contains(t, string(pulled), "light "+step)
 }

@@ -24,9 +24,11 @@ func TestSmokeReleasedGoAPIRemains(t *testing.T) {
 	const module = "github.com/quorate/quorate"
 	apidiff := strings.TrimSpace(run(t, current.source, "go", "tool", "-modfile=tools/apidiff/go.mod", "-n", "apidiff"))
 	for _, commit := range releases(t) {
-		released := filepath.Join(t.TempDir(), "api")
-		run(t, checkout(t, commit), apidiff, "-m", "-w", released, module)
-		require.Empty(t, run(t, current.source, apidiff, "-m", "-incompatible", released, module), "incompatible with release %s", commit)
+		t.Run(commit, func(t *testing.T) {
+			released := filepath.Join(t.TempDir(), "api")
+			run(t, checkout(t, commit), apidiff, "-m", "-w", released, module)
+			require.Empty(t, run(t, current.source, apidiff, "-m", "-incompatible", released, module), "incompatible with release %s", commit)
+		})
 	}
 }
 
@@ -36,7 +38,11 @@ func TestRollingUpgradeAndRollbackLoseNothing(t *testing.T) {
 	for _, commit := range releases(t) {
 		t.Run(commit, func(t *testing.T) {
 			released := buildRelease(t, commit)
-			c := startCluster(t, released)
+			var settings []string
+			if !beforeFormat3(commit) {
+				settings = []string{"enableLmq=true", "enableMultiDispatch=true"}
+			}
+			c := startCluster(t, released, settings...)
 			c.createTopic("Orders")
 
 			var acknowledged []string
@@ -64,6 +70,9 @@ func TestRollingUpgradeAndRollbackLoseNothing(t *testing.T) {
 				if commit != firstRelease {
 					c.useFormat2(t, topics[len(topics)-1])
 				}
+				if !beforeFormat3(commit) {
+					c.useFormat3(t, topics[len(topics)-1])
+				}
 				before := count.Load()
 				require.Eventually(t, func() bool { return count.Load() > before+10 }, time.Minute, 20*time.Millisecond, "sends after %s restarted", s.Name())
 			}
@@ -88,6 +97,9 @@ func TestRollingUpgradeAndRollbackLoseNothing(t *testing.T) {
 				c.onMaster(func(addr string) error { _, err := c.admin.TopicConfig(t.Context(), addr, topic); return err })
 				if commit != firstRelease {
 					c.checkFormat2(t, topic)
+				}
+				if !beforeFormat3(commit) {
+					c.checkFormat3(t, topic)
 				}
 			}
 		})

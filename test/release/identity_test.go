@@ -20,6 +20,9 @@ import (
 func TestGroupAcquiresOneLogIdentity(t *testing.T) {
 	t.Parallel()
 	for _, commit := range releases(t) {
+		if !beforeFormat3(commit) { // a later release creates the identity itself
+			continue
+		}
 		t.Run(commit, func(t *testing.T) {
 			released := buildRelease(t, commit)
 			c := startCluster(t, released)

@@ -91,7 +91,10 @@ func startUsedCluster(t *testing.T, b build) *cluster {
 		}
 		return err
 	})
-	for _, command := range []string{"acl user create billing", "acl rule set billing Sub Topic:Orders", "group set-mode reader Orders pop"} {
+	for _, command := range []string{
+		"acl user create billing", "acl rule set billing Sub Topic:Orders", "group set-mode reader Orders pop",
+		"quota set Topic:Orders --send-rate 1000", "topic create Shuffle --static -q 1",
+	} {
 		run(t, "", b.binary, append(strings.Fields(command), "-n", c.servers[0].addr)...)
 	}
 	port := freePort(t)
@@ -185,7 +188,7 @@ func jsonFields(t *testing.T, b build, c *cluster) names {
 	for _, command := range []string{
 		"cluster ls", "node ls", "topic ls", "topic show Orders", "topic status Orders", "topic route Orders", "topic groups Orders",
 		"group ls", "group config reader", "group lag reader", "group modes reader", "msg delayed broker-a --timers", "msg query Orders --key first",
-		"acl user ls", "acl rule ls", "acl check billing Sub Topic:Orders",
+		"acl user ls", "acl rule ls", "acl check billing Sub Topic:Orders", "quota ls", "topic mapping Shuffle",
 	} {
 		var value any
 		out := run(t, "", b.binary, append(strings.Fields(command), "-n", c.servers[0].addr, "-o", "json")...)

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -23,6 +24,9 @@ var record = flag.String("record", "", "first write testdata for this `commit`, 
 
 // firstRelease is Quorate 0.1, with format version 1. It has no timers, POP, stored queue locks, users, proxy or early election.
 const firstRelease = "256fd4d"
+
+// beforeFormat3 is true for 0.1 and 0.2. They have no LMQs, static topics, quotas, retirements, mirrors, log identities or tier.
+func beforeFormat3(commit string) bool { return commit == firstRelease || commit == "71b02f6" }
 
 // current is the build under test.
 var current build
@@ -139,7 +143,8 @@ type cluster struct {
 	servers []*server // in upgrade order
 }
 
-func startCluster(t *testing.T, b build) *cluster {
+// startCluster gives the brokers further settings, each as a line.
+func startCluster(t *testing.T, b build, settings ...string) *cluster {
 	ns := newServer(t, "namesrv", freePort(t), func(string) string { return "" })
 	c := &cluster{servers: []*server{ns}, session: connect(t, ns.addr, nil)}
 	controllerPorts := []int{freePort(t), freePort(t), freePort(t)}
@@ -159,7 +164,8 @@ func startCluster(t *testing.T, b build) *cluster {
 		c.servers = append(c.servers, newServer(t, "broker", freePort(t), func(dir string) string {
 			return "brokerName=broker-a\nbrokerIP1=127.0.0.1\nbrokerIP2=127.0.0.1\nenableControllerMode=true\nflushDiskType=SYNC_FLUSH\n" +
 				"inSyncReplicas=2\ntotalReplicas=3\nmappedFileSizeCommitLog=8388608\ncheckSyncStateSetPeriod=500\nregisterNameServerPeriod=10000\n" +
-				"passOnMillis=500\ncontrollerAddr=" + addrs + "\nnamesrvAddr=" + ns.addr + "\nstorePathRootDir=" + filepath.Join(dir, "store")
+				"passOnMillis=500\ncontrollerAddr=" + addrs + "\nnamesrvAddr=" + ns.addr + "\nstorePathRootDir=" + filepath.Join(dir, "store") +
+				"\n" + strings.Join(settings, "\n")
 		}))
 	}
 	for _, s := range c.servers {

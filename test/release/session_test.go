@@ -89,15 +89,22 @@ func (s session) send(m *client.Message) error {
 // bodiesThrough reads a topic from its start until last is among the bodies.
 func (s session) bodiesThrough(topic, last string) []string {
 	s.t.Helper()
+	return s.bodiesOf(queue(topic), last)
+}
+
+func (s session) bodiesOf(q client.Queue, last string) []string {
+	s.t.Helper()
 	var bodies []string
 	var next int64
 	eventually(s.t, func() error {
 		for found := false; !found; {
-			result, err := s.client.Pull(s.t.Context(), client.PullRequest{Group: "reader", Queue: queue(topic), Offset: next})
-			if err != nil || len(result.Messages) == 0 {
-				return errors.Join(fmt.Errorf("%.40q is not among the %d messages of %s", last, len(bodies), topic), err)
+			result, err := s.client.Pull(s.t.Context(), client.PullRequest{Group: "reader", Queue: q, Offset: next})
+			if err == nil && !result.OffsetOutOfLine { // an empty result leads from one item of a static queue to the next
+				next = result.Next
 			}
-			next = result.Next
+			if err != nil || len(result.Messages) == 0 {
+				return errors.Join(fmt.Errorf("%.40q is not among the %d messages of %s", last, len(bodies), q.Topic), err)
+			}
 			for _, m := range result.Messages {
 				bodies = append(bodies, string(m.Body))
 				found = found || string(m.Body) == last

@@ -22,12 +22,13 @@ import (
 
 const tierFileBytes = 65536
 
-// tieredPair is a static master and its replica. Only the current build gets the tier's keys.
+// tieredPair is a static master and its replica. Only builds that have a tier get its keys.
 type tieredPair struct {
 	session
 	ns, master, replica *server
 	bucket              string
 	sent                []string
+	releaseHasTier      bool
 }
 
 func (p *tieredPair) newBroker(role string) *server {
@@ -49,7 +50,7 @@ func (p *tieredPair) run(s *server, b build) {
 	text, err := os.ReadFile(name)
 	require.NoError(p.t, err)
 	conf := strings.TrimSuffix(string(text), keys)
-	if b == current {
+	if b == current || p.releaseHasTier {
 		conf += keys
 	}
 	require.NoError(p.t, os.WriteFile(name, []byte(conf), 0o600))
@@ -147,7 +148,11 @@ func TestTierWaitsForReleasedReplicasAndSurvivesARollback(t *testing.T) {
 			t.Parallel()
 			released, ns := buildRelease(t, commit), newServer(t, "namesrv", freePort(t), func(string) string { return "" })
 			ns.start(t, current)
-			p := &tieredPair{session: connect(t, ns.addr, nil), ns: ns, bucket: t.TempDir()}
+			p := &tieredPair{session: connect(t, ns.addr, nil), ns: ns, bucket: t.TempDir(), releaseHasTier: !beforeFormat3(commit)}
+			requireMixed := p.requireWithheld
+			if p.releaseHasTier {
+				requireMixed = p.requireArchived
+			}
 			p.master, p.replica = p.newBroker("brokerId=0\n"), p.newBroker("brokerId=1\nbrokerRole=SLAVE\n")
 			p.run(p.master, released)
 			p.run(p.replica, released)
@@ -155,14 +160,17 @@ func TestTierWaitsForReleasedReplicasAndSurvivesARollback(t *testing.T) {
 			p.fill()
 
 			p.run(p.master, current)
-			p.requireWithheld()
+			requireMixed()
 			p.run(p.replica, current)
 			p.requireArchived()
 
 			p.run(p.replica, released)
-			p.requireWithheld()
+			requireMixed()
 			p.run(p.master, released)
 			p.fill()
+			if p.releaseHasTier {
+				p.requireArchived()
+			}
 
 			p.run(p.replica, current)
 			p.run(p.master, current)
