@@ -61,6 +61,9 @@ type Config struct {
 	// HoldConfirmed leaves Confirmed at what the checkpoint covers when the store opens: a rule from outside (replication)
 	// decides about the rest. Otherwise everything in the recovered log counts as confirmed, for one broker is alone.
 	HoldConfirmed bool
+	// RepairHoles makes Open accept missing or short CommitLog files before the last one, and list them in Damage. A peer must then
+	// supply their records.
+	RepairHoles bool
 
 	// CheckpointInterval and CheckpointBytes bound what a start after a kill reads again.
 	CheckpointInterval time.Duration

@@ -47,6 +47,8 @@ type refilling struct {
 	staleLight, staleKeys atomic.Bool // the index lacks entries of a refilled file; see staleLightName
 	rebuildingKeys        bool        // guarded by dispatchMu
 	keysDue               chan struct{}
+
+	holes []int64 // the files in holesName; used by Open, then by FinishRefill
 }
 
 // LacksUnexpired returns the start of the CommitLog, and whether the file before it is younger than fileReservedTime. That file was

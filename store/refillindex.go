@@ -32,7 +32,10 @@ func (s *Store) openRefill() error {
 	}
 	s.refill.staleLight.Store(lightErr == nil)
 	s.refill.staleKeys.Store(keysErr == nil)
-	return s.removeStaged()
+	if err := s.removeStaged(); err != nil {
+		return err
+	}
+	return s.openHoles()
 }
 
 // markStale durably notes the indexes that lack entries of the file that is about to be added.
@@ -77,7 +80,7 @@ func (s *Store) FinishRefill() error {
 		}
 		s.refill.staleKeys.Store(false)
 	}
-	return nil
+	return s.forgetHoles()
 }
 
 // clearStale removes a marker after a checkpoint, from which a start continues with whatever is left to index.
