@@ -26,7 +26,7 @@ var ErrUnavailable = errors.New("cannot read the archive")
 
 // Remark describes an ErrUnavailable to a client, without the names of the bucket and its objects.
 func Remark(err error) string {
-	if errors.Is(err, errSlow) || errors.Is(err, errLongSearch) || Missed(err) {
+	if errors.Is(err, ErrAwaited) || errors.Is(err, errSlow) || errors.Is(err, errLongSearch) || Missed(err) {
 		return err.Error()
 	}
 	return ErrUnavailable.Error() + "; retry, and see quorate tier status for the cause"
@@ -140,10 +140,11 @@ func (s *Store) MayKeep(topic string) bool {
 	return c == nil || c.ID != ""
 }
 
-// QueueBounds includes the archive, and does no I/O. Until the first archived offset is known, it returns a lower one.
+// QueueBounds includes the archive, and does no I/O. Until the first archived or awaited offset is known, it returns a lower one.
 func (s *Store) QueueBounds(topic string, queueID int32) (minOffset, maxOffset int64) {
+	awaited := s.awaits(topic) // also before the read, during which a refill may end
 	local, maxOffset := s.Store.QueueBounds(topic, queueID)
-	if local == 0 {
+	if local == 0 || awaited || s.awaits(topic) {
 		return 0, maxOffset
 	}
 	return s.first(s.view(topic), consumequeue.Key{Topic: topic, ID: queueID}, local), maxOffset
@@ -151,7 +152,7 @@ func (s *Store) QueueBounds(topic string, queueID int32) (minOffset, maxOffset i
 
 // Get is store.Store.Get, and never waits for the bucket. If the records are archived and not cached, it fails with a *Miss.
 func (s *Store) Get(topic string, queueID int32, offset int64, maxCount, maxBytes int, f store.Filter, into *store.GetResult) error {
-	err := s.Store.Get(topic, queueID, offset, maxCount, maxBytes, f, into)
+	err := s.getLocal(topic, queueID, offset, maxCount, maxBytes, f, into)
 	if err != nil || into.MinOffset == 0 && !into.Expired {
 		return err
 	}
@@ -234,8 +235,17 @@ var filler = store.QueueEntry{Size: math.MaxInt32}
 
 // QueueEntries includes the archive, for which it may block. It then stops at the end of a block.
 func (s *Store) QueueEntries(topic string, queueID int32, offset int64, into []store.QueueEntry) (int, error) {
+	awaited := s.awaits(topic) // also before the read, during which a refill may end
 	n, err := s.Store.QueueEntries(topic, queueID, offset, into)
-	if local, _ := s.Store.QueueBounds(topic, queueID); offset >= local || offset < 0 || len(into) == 0 {
+	local, _ := s.Store.QueueBounds(topic, queueID)
+	switch {
+	case offset < 0 || len(into) == 0:
+		return n, err
+	case offset < local && (awaited || s.awaits(topic)):
+		return 0, ErrAwaited
+	case offset >= local && n == 0 && awaited: // the entry may have been restored since
+		return s.Store.QueueEntries(topic, queueID, offset, into)
+	case offset >= local:
 		return n, err
 	}
 	r, err := s.await(context.Background(), consumequeue.Key{Topic: topic, ID: queueID}, offset)

@@ -30,6 +30,9 @@ func (s *Store) OffsetByTime(topic string, queueID int32, timestamp int64, upper
 // ReadOffsetByTime includes the archive, for which it may block.
 func (s *Store) ReadOffsetByTime(topic string, queueID int32, timestamp int64, upper bool) (int64, error) {
 	offset, err := s.Store.ReadOffsetByTime(topic, queueID, timestamp, upper)
+	if err == nil {
+		err = s.checkTime(topic, queueID, timestamp, offset)
+	}
 	local, _ := s.Store.QueueBounds(topic, queueID)
 	v, key := s.view(topic), consumequeue.Key{Topic: topic, ID: queueID}
 	if err != nil || s.first(v, key, local) == local || offset > local || upper && offset == local {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/internal/lightqueue"
@@ -207,11 +208,15 @@ func (t *term) gather(ctx context.Context, p *popping, r *reader) (failed error)
 
 // look returns the messages that a lite topic may deliver now, without reading them, or nil. Unacknowledged ones come first, and alone.
 func (t *term) look(queue, group, attempt string, wanted int) (*batch, error) {
+	awaited := t.Store.AwaitsRefill() // also before the read, during which a refill may end
 	before, err := t.index.Progress(queue, group)
 	if err != nil {
 		return nil, err
 	}
 	q, position := &before.Queue, &before.Position
+	if position.Committed() < q.First && (awaited || t.Store.AwaitsRefill()) {
+		return nil, archive.ErrAwaited
+	}
 	repeated := attempt != "" && attempt == position.Attempt
 	if until := blockedUntil(position); !repeated && len(position.InFlight) > 0 && until >= nowMillis() {
 		t.roster.block(group, queue, until)
