@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
@@ -42,6 +43,7 @@ const (
 	DifferentLog      = "log"
 	DifferentQueueEnd = "queue_end"
 	ForeignLog        = "foreign_log"
+	IncompleteLog     = "incomplete_log" // it lacks unexpired messages that another member has
 )
 
 // ReplicaDifference is one way in which the broker at Addr differs from the one at Reference, which is the master if that
@@ -49,8 +51,9 @@ const (
 type ReplicaDifference struct {
 	Kind      string `json:"kind"`
 	Addr      string `json:"address"`
-	Reference string `json:"reference"` // empty for ForeignLog
-	// Offset is in the CommitLog: the first byte that differs, or where the queue ends were taken. It is -1 for ForeignLog.
+	Reference string `json:"reference"` // empty for ForeignLog and IncompleteLog
+	// Offset is in the CommitLog: the first byte that differs, or where the queue ends were taken. It is -1 for ForeignLog
+	// and IncompleteLog.
 	Offset int64           `json:"offset"`
 	Queue  *QueueEndsApart `json:"queue,omitempty"` // for DifferentQueueEnd
 }
@@ -69,6 +72,9 @@ func (d ReplicaDifference) String() string {
 	}
 	if d.Kind == ForeignLog {
 		return d.Addr + " has a foreign log; see quorate cluster health"
+	}
+	if d.Kind == IncompleteLog {
+		return d.Addr + " lacks unexpired messages that another member has; see quorate cluster health"
 	}
 	return fmt.Sprintf("the CommitLog of %s first differs from that of %s at offset %d", d.Addr, d.Reference, d.Offset)
 }
@@ -154,6 +160,9 @@ func (v *verification) candidates(ctx context.Context, members []*Member) (logs 
 		case m.HA.ForeignLog != "":
 			v.result.Differences = append(v.result.Differences, ReplicaDifference{Kind: ForeignLog, Addr: m.Addr, Offset: -1})
 			continue
+		}
+		if slices.ContainsFunc(condition.FromRuntime(m.Runtime), func(c condition.Condition) bool { return c.Kind == condition.LogIncomplete }) {
+			v.result.Differences = append(v.result.Differences, ReplicaDifference{Kind: IncompleteLog, Addr: m.Addr, Offset: -1})
 		}
 		l := &replicaLog{addr: m.Addr}
 		switch v.read(ctx, l, 0, 0, 0); {
