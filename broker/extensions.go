@@ -15,7 +15,10 @@ import (
 // The types that this package passes to parts which look for more methods by a type assertion. When another type is passed
 // in one of these places, such as a wrapper, add it here.
 var (
-	_ replication.NeededSource = followedLog{} // role.Deps.Log
+	_ replication.NeededSource   = followedLog{} // role.Deps.Log
+	_ replication.VerifiedSource = followedLog{} // role.Deps.Log
+	_ replication.RecordSink     = followedLog{} // role.Deps.Log
+	_ extension.HeadChecker      = followedLog{} // role.Deps.Log
 
 	_ extension.DiskRatios  = (*store.Store)(nil) // ops.Handlers.Store
 	_ extension.ReadHealth  = (*store.Store)(nil) // ops.Handlers.Store

@@ -94,6 +94,8 @@ type Follower struct {
 	soon   chan struct{} // capacity 1: connect now
 	drop   chan struct{} // capacity 1: end the connection
 
+	refused refusal // used by the reader of one connection at a time
+
 	mu       sync.Mutex
 	origin   time.Time
 	received meter
@@ -210,12 +212,16 @@ func (f *Follower) once(ctx context.Context) (stage string, err error) {
 	if err != nil {
 		return "lookup", fmt.Errorf("find the master: %w", err)
 	}
+	in, err := f.prepare()
+	if err != nil {
+		return "handshake", err
+	}
 	conn, err := f.cfg.Dial(ctx, up.Addr)
 	if err != nil {
 		return "connect", fmt.Errorf("connect to the master's HA port %s: %w", up.Addr, err)
 	}
 	s := &following{
-		conn: conn, sink: f.sink, origin: time.Now(), owner: f,
+		conn: conn, sink: f.sink, origin: time.Now(), owner: f, intake: in,
 		wake: make(chan struct{}, 1), dialect: up.dialect(), masterBegin: up.Begin, verifier: up.Verifier,
 	}
 	s.reader = bufio.NewReaderSize(ear{s}, 64<<10)

@@ -28,6 +28,7 @@ type following struct {
 	masterBegin int64        // the master's first byte, as far as it was told
 	verifier    Verifier     // may be nil
 	begun       int32        // the epoch that pushed bytes belong to, of this connection; used by the reader only
+	intake      intake       // used by the reader only
 	epoch       atomic.Int32 // of the newest bytes taken
 	confirm     atomic.Int64 // what the master's consumers may see
 
@@ -154,14 +155,13 @@ func (s *following) lastShow(ctx context.Context) {
 // lastShowMax bounds what a slow disk may hold up the next connection.
 const lastShowMax = time.Second
 
-// read appends what the master pushes. Bytes enter the log only when header and body are complete.
+// read appends what the master pushes. Bytes enter the log only as whole records that the intake has checked.
 func (s *following) read(ctx context.Context) error {
 	size := pushHeaderSize
 	if s.dialect != group.Plain {
 		size = autoPushSize
 	}
 	header := make([]byte, size)
-	var body []byte
 	allowed := func() error { return context.Cause(ctx) }
 	for came := 0; ; {
 		if s.reader.Buffered() < size { // nothing more is at hand: what came goes to the file, and is reported, in one go
@@ -177,8 +177,12 @@ func (s *following) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		start, err := s.intake.start(p.Offset)
+		if err != nil {
+			return err
+		}
 		s.mu.Lock()
-		err = s.state.Push(s.now(), p.Offset, int(p.BodySize))
+		err = s.state.Push(s.now(), start, int(p.BodySize))
 		s.mu.Unlock()
 		if err != nil {
 			return err
@@ -187,18 +191,28 @@ func (s *following) read(ctx context.Context) error {
 		if p.BodySize == 0 {
 			continue
 		}
-		if cap(body) < int(p.BodySize) {
-			body = make([]byte, p.BodySize)
-		}
-		body = body[:p.BodySize]
-		if _, err := io.ReadFull(s.reader, body); err != nil {
-			return fmt.Errorf("read from the master: %w", err)
-		}
-		if err := s.append(body, p, allowed); err != nil {
+		n, err := s.receive(p, allowed)
+		if err != nil {
 			return err
 		}
-		came += len(body)
+		came += n
 	}
+}
+
+// receive reads the body of a transfer, appends the records that it completes, and returns their size.
+func (s *following) receive(p AutoPush, allowed func() error) (int, error) {
+	if _, err := io.ReadFull(s.reader, s.intake.grow(p.Offset, int(p.BodySize))); err != nil {
+		return 0, fmt.Errorf("read from the master: %w", err)
+	}
+	records, damage := s.intake.intact()
+	if len(records) > 0 {
+		p.Offset = s.intake.offset
+		if err := s.append(records, p, allowed); err != nil {
+			return 0, err
+		}
+		s.intake.drop(len(records))
+	}
+	return len(records), damage
 }
 
 // settle has what came written out, flushed where that is what counts, and reported, and only then consumers served. The reader

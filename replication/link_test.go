@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/replication"
 )
 
@@ -108,9 +109,9 @@ func TestAVanishedMasterIsGivenUp(t *testing.T) {
 		if _, err := conn.Write(said); err != nil {
 			return err
 		}
-		for range body {
+		for _, b := range message.AppendRecord(nil, &message.Message{Topic: "t"}, 0, 0, 1)[:body] {
 			time.Sleep(220 * time.Millisecond)
-			if _, err := conn.Write([]byte{0}); err != nil {
+			if _, err := conn.Write([]byte{b}); err != nil {
 				return err
 			}
 		}

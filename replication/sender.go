@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/internal/sys/socket"
 	"github.com/quorate/quorate/internal/watermark"
 )
@@ -37,6 +38,16 @@ type NeededSource interface {
 	// Needed returns the offset after which an empty replica must not start.
 	Needed() int64
 }
+
+// VerifiedSource is an optional extension of Source, with which a master sends no damaged record.
+type VerifiedSource interface {
+	// VerifiedReader returns a Read for one connection that fails at damage, and has the damage repaired.
+	VerifiedReader() func(p []byte, offset int64) (int, error)
+}
+
+// damageRetry is how often a sender that waits at a damaged record reads it again. The connection stays, since the replica is
+// not at fault.
+const damageRetry = 200 * time.Millisecond
 
 // Epochs is the epoch history of the log (store.Store).
 type Epochs interface{ History() ha.History }
@@ -70,6 +81,8 @@ type Sender struct {
 	fromLastFile bool // the handshake's isSyncFromLastFile
 
 	turn      sync.Mutex // held by who sends, and guards what follows
+	readLog   func(p []byte, offset int64) (int, error)
+	retryAt   time.Duration // when to read a damaged record again
 	frame     []byte
 	rest      []byte    // of a frame that the socket did not take at once
 	confirmed int64     // told to the replica
@@ -401,6 +414,9 @@ func (s *Sender) sendAvailable() (all bool, wait time.Duration, err error) {
 			return wait == 0, wait, nil
 		}
 		n, err := s.load(next, allowed)
+		if errors.Is(err, logsum.ErrDamaged) {
+			return false, damageRetry, nil
+		}
 		if err != nil {
 			return false, 0, err
 		}
@@ -424,6 +440,9 @@ func (s *Sender) allowed() (next, bytes int64, wait time.Duration) {
 
 // load puts up to so many bytes of the log behind the place of the header, as many as one transfer takes.
 func (s *Sender) load(next, bytes int64) (n int, err error) {
+	if s.retryAt > 0 && s.now() < s.retryAt {
+		return 0, logsum.ErrDamaged
+	}
 	header := s.headerSize()
 	body := s.frame[header : header+int(min(bytes, int64(s.batch)))]
 	if s.session.Dialect != group.Plain { // a body lies in one epoch
@@ -431,7 +450,10 @@ func (s *Sender) load(next, bytes int64) (n int, err error) {
 			body = body[:min(int64(len(body)), end-next)]
 		}
 	}
-	if n, err = s.source.Read(body, next); err != nil {
+	if n, err = s.readLog(body, next); err != nil {
+		if errors.Is(err, logsum.ErrDamaged) {
+			s.retryAt = s.now() + damageRetry
+		}
 		return 0, fmt.Errorf("read log at %d for replica: %w", next, err)
 	}
 	return n, nil

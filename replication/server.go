@@ -364,6 +364,10 @@ func (s *Server) run(ctx context.Context, conn net.Conn, reader *bufio.Reader, p
 	if p.dialect == group.Ours {
 		sender.batch = max(sender.batch, ourBatchBytes)
 	}
+	sender.readLog = s.source.Read
+	if source, ok := s.source.(VerifiedSource); ok {
+		sender.readLog = source.VerifiedReader()
+	}
 	sender.frame = make([]byte, autoPushSize+sender.batch)
 	sender.raw, sender.ready, sender.patience = socket.Raw(conn), sender.writeReady, s.cfg.Timing.Heartbeat
 	if p.dialect != group.Plain {

@@ -61,6 +61,12 @@ func (s *Store) ReplaceLog(from int64, records []byte, force bool) error {
 	return err
 }
 
+// WholeEnd returns the end of the last record that the log has completely (commitlog.Log.WholeEnd).
+func (s *Store) WholeEnd() (int64, error) { return s.log.WholeEnd() }
+
+// CheckHead verifies all of the record at offset but its body, if it has a checksum, and notes damage in Damage.
+func (s *Store) CheckHead(offset int64) error { return s.blame(offset, s.verifyEnvelope(offset)) }
+
 // VerifiedReader returns a function like Read that verifies what it reads from disk, for one goroutine that reads in order and
 // not across a truncation. It may return fewer bytes than Read. It fails at damage, which it notes in Damage, until that is
 // repaired. Where no good copy exists it returns stand-ins, so that the records after them still reach replicas and queues.

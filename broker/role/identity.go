@@ -11,9 +11,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -80,6 +82,8 @@ func (m masterLog) Holds(ctx context.Context, offset int64, sample []byte) (equa
 	switch {
 	case !m.quorate:
 		return false, false, nil
+	case logsum.Marked(sample): // a stand-in differs from the damaged record that the master has
+		return true, true, nil
 	case m.master.Epoch == 0:
 		return m.holdsRecord(ctx, offset, sample)
 	}
@@ -122,6 +126,12 @@ func (k *Keeper) checksums(_ context.Context, c remoting.Call[protocol.LogChecks
 	}
 	var body protocol.LogChecksums
 	held := func() bool { return h.From >= log.Begin() && h.To <= log.Appended().Load() }
+	if heads, ok := log.(extension.HeadChecker); ok && size == h.BlockBytes && size > 1 && size <= logsum.HeadBytesMax && held() {
+		// A replica compares the head of its last record. If that is damaged here, it must wait, and not take its log for foreign.
+		if err := heads.CheckHead(h.From); err != nil {
+			return nil, protocol.Errorf(protocol.SystemError, "the master's copy of this replica's last record needs a repair: %v", err)
+		}
+	}
 	if size > 0 && held() {
 		// Retention or a truncation may take the range meanwhile.
 		if body.Checksums, err = logid.Checksums(log, h.From, h.To, h.BlockBytes); err != nil && held() {

@@ -133,16 +133,16 @@ func identity(head []byte) uint32 {
 	return max(binary.BigEndian.Uint32(head[atBodyCRC:])^binary.BigEndian.Uint32(head[at+4:])^uint32(message.RecordOffset(head)), 1)
 }
 
-// MarkStandIns complements the body checksum of each record in units. No release serves such a record from disk, and no
-// accident produces one, so a replica can tell it both from a good record and from damage in transit.
+// MarkStandIns gives each record in units the complement of its body's checksum. No release serves such a record from disk,
+// and no accident produces one, so a replica can tell it both from a good record and from damage in transit.
 func MarkStandIns(units []byte) {
 	for len(units) >= message.RecordSizeMin {
-		size, magic := message.RecordHead(units)
-		if !message.IsRecordMagic(magic) || size < message.RecordSizeMin || int(size) > len(units) {
+		r, err := message.DecodeRecord(units, false)
+		if err != nil { // the filler that ends the file
 			return
 		}
-		binary.BigEndian.PutUint32(units[atBodyCRC:], ^binary.BigEndian.Uint32(units[atBodyCRC:]))
-		units = units[size:]
+		binary.BigEndian.PutUint32(units[atBodyCRC:], ^message.BodyChecksum(r.Body))
+		units = units[r.Size:]
 	}
 }
 

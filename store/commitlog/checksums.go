@@ -12,20 +12,15 @@ import (
 // Checksums returns the checksums of the log's records.
 func (l *Log) Checksums() *logsum.Table { return l.sums }
 
-// Unfinished returns the bytes of the record or filler that the log has only in part, if AppendRaw left one. Nobody may
-// append meanwhile.
-func (l *Log) Unfinished() ([]byte, error) {
+// WholeEnd returns the end of the last record or filler that the log has completely, which only AppendRaw can leave
+// before its end. Nobody may append meanwhile.
+func (l *Log) WholeEnd() (int64, error) {
 	if l.written.Load() < l.appended.Load() {
 		l.ioMu.Lock()
 		l.writePending()
 		l.ioMu.Unlock()
 	}
-	if err := l.WriteFailed(); err != nil {
-		return nil, err
-	}
-	whole := l.whole.Load()
-	part := make([]byte, max(l.appended.Load()-whole, 0))
-	return part, l.readAll(part, whole)
+	return l.whole.Load(), l.WriteFailed()
 }
 
 // sumWritten computes the checksums of the units that end at or before to, and advances whole. It runs before Written

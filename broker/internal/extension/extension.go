@@ -21,6 +21,11 @@ type ReadHealth interface {
 	ReadFailed() error
 }
 
+// HeadChecker is a store that can verify the header of a record.
+type HeadChecker interface {
+	CheckHead(offset int64) error
+}
+
 // CountedLog is a store that charges single records to its memory budget.
 type CountedLog interface {
 	QueryRecord(offset int64) (store.View, error)
