@@ -74,6 +74,7 @@ func OpenFilesOf(fsys vfs.FS, cfg Config) (*Files, error) {
 	if err := f.log.list(cfg); err != nil && !errors.As(err, &f.gap) {
 		return nil, err
 	}
+	f.log.openChecksums(cfg.path(logChecksumsDir))
 	var err error
 	if f.aborted, err = checkpoint.Aborted(fsys, cfg.path(abortName)); err != nil {
 		return nil, err

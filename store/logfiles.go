@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"path"
 
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"
@@ -22,6 +24,45 @@ type logFiles struct {
 	opened     map[int64]vfs.File
 	begin, end int64 // of the files; equal without one
 	fileSize   int64
+
+	sums   logsum.Cursor
+	summed int64 // the checksums after it are out of date
+}
+
+// openChecksums makes read verify headers, topics and properties too. It changes no file.
+func (l *logFiles) openChecksums(dir string) {
+	if l.fileSize == 0 {
+		return
+	}
+	table := logsum.Open(l.fsys, dir, l.fileSize, slog.New(slog.DiscardHandler))
+	l.sums, l.summed = table.Cursor(), table.Current(func(p []byte, offset int64) bool {
+		if offset < l.begin || offset >= l.end {
+			return false
+		}
+		b, err := l.bytes(offset, int64(len(p)))
+		return err == nil && copy(p, b) == len(p)
+	})
+}
+
+// checksummed reports whether the record at an offset has a checksum in a side file.
+func (l *logFiles) checksummed(at int64) bool {
+	if at >= l.summed {
+		return false
+	}
+	_, ok := l.sums.Find(at)
+	return ok
+}
+
+// verified is recordOf that also compares the record with its checksum.
+func (l *logFiles) verified(b []byte, at, left int64) (record *logRecord, bad string) {
+	record, bad = recordOf(b, at, left)
+	switch {
+	case logsum.IsStandIn(b):
+		return nil, logsum.ErrStandIn.Error()
+	case bad == "" && at < l.summed && !l.sums.Matches(b, at):
+		return nil, logsum.ErrMismatch.Error()
+	}
+	return record, bad
 }
 
 // list finds the files. A *commitlog.CorruptError names the first one that is missing; begin and end are then of those before.
@@ -126,7 +167,7 @@ func (l *logFiles) read(at int64) (record *logRecord, bad string, err error) {
 	if err != nil {
 		return nil, "", err
 	}
-	record, bad = recordOf(b, at, left)
+	record, bad = l.verified(b, at, left)
 	return record, bad, nil
 }
 

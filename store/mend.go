@@ -34,7 +34,7 @@ var ErrNotMended = errors.New("store: corruption not repaired")
 const mendBytesMax = 256 << 20
 
 // Mend puts records of a peer in place of damaged ones in the log under root (logDir "": its commitlog), up to the log's end.
-// all compares the others with the peer's, too: no checksum covers their properties. A stretch is written only when the
+// all also compares those that have no checksum of their properties with the peer's. A stretch is written only when the
 // record before it, the one behind it and the epoch it lies in are the peer's, and is on disk before the next one is looked
 // for. No broker may run on root meanwhile. each is called for every record that was put in place.
 func Mend(ctx context.Context, fsys vfs.FS, root, logDir string, all bool, peer Peer, each func(Mended)) (err error) {
@@ -98,7 +98,7 @@ func (m *mender) step(ctx context.Context, at int64) (next int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if bad == "" && m.all && record != nil {
+	if bad == "" && m.all && record != nil && !m.checksummed(at) {
 		if bad, err = m.differs(ctx, at, record); err != nil {
 			return 0, err
 		}
@@ -145,7 +145,7 @@ func (m *mender) take(ctx context.Context, at int64, bad string) (next int64, er
 				ErrNotMended, at, segment.Name(file), bad)
 		}
 		theirs, next = message.AppendBlank(nil, int32(left)), file+m.fileSize
-	} else if _, worse := recordOf(theirs, at, left); worse != "" {
+	} else if _, worse := m.verified(theirs, at, left); worse != "" {
 		return 0, fmt.Errorf("%w: at offset %d the peer has no valid record either: %s", ErrNotMended, at, worse)
 	}
 	m.damage = append(m.damage, Mended{Offset: at, Bytes: int64(len(theirs)), File: segment.Name(file), Reason: bad})

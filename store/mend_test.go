@@ -145,11 +145,17 @@ func TestMendPutsBackWhatAPeerHas(t *testing.T) {
 	}
 }
 
-// Properties have no checksum: only a comparison finds what was flipped there.
+// Without side files, properties have no checksum: only a comparison finds what was flipped there.
 func TestMendComparesWhatNoChecksumCovers(t *testing.T) {
 	m := newMendable(t)
 	m.write(m.at[50].End-3, []byte{'?'})
 	mended, err := m.mend(false)
+	require.NoError(t, err)
+	require.Len(t, mended, 1)
+
+	require.NoError(t, vfs.RemoveTree(m.fsys, checksumsDir))
+	m.write(m.at[50].End-3, []byte{'?'})
+	mended, err = m.mend(false)
 	require.NoError(t, err)
 	require.Empty(t, mended)
 	mended, err = m.mend(true)

@@ -66,8 +66,8 @@ type verifier struct {
 	logProgress, queueProgress func(done, total int64)
 }
 
-// Verify reads every record of the log, checks its form, checksum and position, and every queue entry against its record. No
-// checksum covers properties, and the key index is not looked at. No broker may run meanwhile.
+// Verify reads every record of the log, checks its form, checksums and position, and every queue entry against its record.
+// The key index is not looked at. No broker may run meanwhile.
 func (f *Files) Verify(ctx context.Context) (Verified, error) {
 	return f.VerifyWithProgress(ctx, func(int64, int64) {}, func(int64, int64) {})
 }

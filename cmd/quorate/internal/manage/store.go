@@ -34,7 +34,7 @@ func newStoreRepair() *cobra.Command {
 		Long: "Show or repair damage that blocks startup. Without --from or --cut nothing is changed.\n" + storeDirHelp + "\n\n" +
 			"--from replaces damaged records with those of another broker in the replica group (Quorate or\nRocketMQ), " +
 			"provided that the neighbouring records and the epoch match. --all also compares\n" +
-			"intact-looking records, because no checksum covers their properties.\n\n" +
+			"intact-looking records whose properties have no checksum, such as those that RocketMQ wrote.\n\n" +
 			"--cut truncates the CommitLog at the next start. All later messages are lost, even acknowledged ones.",
 		Example: "  quorate store repair ./data\n  quorate store repair ./data --from 127.0.0.1:10921",
 		RunE: func(cmd *cobra.Command, args []string) error {
