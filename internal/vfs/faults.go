@@ -70,6 +70,15 @@ func (c *Crashable) SlowSyncs(part string, d time.Duration) {
 	})
 }
 
+// TouchAll gives every file the present time of the disk's clock.
+func (c *Crashable) TouchAll() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, n := range c.inodes {
+		n.mod = c.clock()
+	}
+}
+
 func (c *Crashable) fileWithRange(name string, at, size int64) (*inode, error) {
 	n := c.inodes[clean(name)]
 	switch {

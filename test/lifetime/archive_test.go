@@ -76,6 +76,7 @@ func (a *retentions) writeHistory() {
 		for _, n := range a.members {
 			n.SetSkew(-append(historyAges[i+1:], 0)[0])
 		}
+		time.Sleep(11 * time.Second) // a broker keeps the majority's former time until it has compared clocks again
 	}
 	if a.setup.IntN(3) > 0 {
 		_ = a.set(busyTopic, 720) // noted

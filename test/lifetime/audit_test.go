@@ -1,6 +1,7 @@
 package lifetime
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -42,7 +43,6 @@ func (w *world) settle() bool {
 }
 
 func (w *world) awaitGroup() bool {
-	var s protocol.HAState
 	var err error
 	began := time.Now()
 	whole := poll(recoveryTime, func() bool {
@@ -51,15 +51,24 @@ func (w *world) awaitGroup() bool {
 				remedy()
 			}
 		}
-		w.findMaster()
-		s, err = w.haState(w.master())
-		inSync := slices.DeleteFunc(slices.Clone(s.Replicas), func(r protocol.HAReplica) bool { return !r.InSet || !r.InSync || !r.Connected })
-		return err == nil && s.Lacks == "" && s.Required.SyncStateSet == len(w.members) && len(inSync) == len(w.members)-1
+		_, err = w.wholeGroup()
+		return err == nil
 	})
 	if !whole {
-		w.violate("the replica group recovers", "last master %s: %s, %q, %+v, %+v", w.master(), result(err), s.Refused, s.Required, s.Replicas)
+		w.violate("the replica group recovers", "%v", err)
 	}
 	return whole
+}
+
+// wholeGroup returns the master's state, or an error unless it accepts writes and every member is in sync.
+func (w *world) wholeGroup() (protocol.HAState, error) {
+	w.findMaster()
+	s, err := w.haState(w.master())
+	inSync := slices.DeleteFunc(slices.Clone(s.Replicas), func(r protocol.HAReplica) bool { return !r.InSet || !r.InSync || !r.Connected })
+	if err != nil || s.Lacks != "" || s.Required.SyncStateSet != len(w.members) || len(inSync) != len(w.members)-1 {
+		return s, fmt.Errorf("last master %s: %s, %q, %+v, %+v", w.master(), result(err), s.Refused, s.Required, s.Replicas)
+	}
+	return s, nil
 }
 
 func (w *world) awaitWrites() bool {

@@ -1,6 +1,7 @@
 package lifetime
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"strings"
 
@@ -19,6 +20,7 @@ const (
 type puller struct {
 	*world
 	group     string
+	tag       string         // "" subscribes to all
 	positions map[slot]int64 // nil unless it remembers them
 	sentBack  func()
 	keyed     *keyed // nil unless it consumes keyedTopic
@@ -103,7 +105,7 @@ func (p *puller) pull(addr, topic string, queue int32, offset int64) (records []
 	const withSubscription = 4
 	response, err := p.invoke(addr, protocol.NewRequest(&protocol.PullMessageRequest{
 		ConsumerGroup: p.group, Topic: topic, QueueID: queue, QueueOffset: offset, MaxMsgNums: 32, SysFlag: withSubscription,
-		Subscription: "*", ExpressionType: "TAG",
+		Subscription: cmp.Or(p.tag, "*"), ExpressionType: "TAG",
 	}, nil))
 	var header protocol.PullMessageResponse
 	if err != nil || protocol.DecodeHeader(response.Ext, &header) != nil {

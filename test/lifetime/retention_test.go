@@ -39,8 +39,12 @@ func logBegin(n *cluster.Node) int64 {
 	return 0
 }
 
-// observeRetention tells the ledger what retention has deleted. It reads the disks instead of trusting a response.
+// observeRetention tells the ledger what retention has deleted. It reads the disks instead of trusting a response. The deletion
+// of a young file excuses nothing.
 func (w *world) observeRetention() {
+	if w.young {
+		return
+	}
 	for _, n := range w.members {
 		begin := logBegin(n)
 		w.ledger.update(func() { w.ledger.retained = max(w.ledger.retained, begin) })

@@ -33,6 +33,7 @@ var (
 	effectsFlag  = flag.Bool("effects", true, "add seeds until every kind of step has taken effect")
 	hangFlag     = flag.Duration("hang", 5*time.Minute, "real time after which a run counts as hung: a goroutine spins or waits for a mutex")
 	failuresFlag = flag.Int64("failures", 1, "after how many failed seeds no further one starts")
+	traceFlag    = flag.Bool("trace", false, "print the steps of runs that pass")
 	logsFlag     = flag.String("logs", "", "directory for the servers' logs of failed runs")
 )
 
@@ -49,8 +50,9 @@ const (
 type schedule struct {
 	seed  uint64
 	steps []int
-	favor string   // see -favor
-	until []string // if not empty, the run ends once these kinds of steps have taken effect
+	favor string    // see -favor
+	until []string  // if not empty, the run ends once these kinds of steps have taken effect
+	last  *sickness // if not nil, it follows the steps
 }
 
 func wholeSchedule(seed uint64) schedule {
@@ -70,10 +72,17 @@ func (s schedule) String() string {
 
 // flags repeat the schedule.
 func (s schedule) flags() string {
-	if s.favor == "" {
-		return "-replay " + s.String()
+	flags := "-run TestLifetime -replay " + s.String()
+	if s.last != nil {
+		return fmt.Sprintf("%s -then %s", flags, s.last.name)
 	}
-	return fmt.Sprintf("-replay %s -favor '%s'", s, s.favor)
+	if s.favor != "" {
+		flags += fmt.Sprintf(" -favor '%s'", s.favor)
+	}
+	if *sickFlag != "" {
+		flags += " -sick " + *sickFlag
+	}
+	return flags
 }
 
 func parseSchedule(t *testing.T, text string) schedule {
@@ -113,7 +122,11 @@ func (o outcome) breaks(rule string) bool {
 
 func TestLifetime(t *testing.T) {
 	if *replayFlag != "" {
-		check(t, parseSchedule(t, *replayFlag))
+		s := parseSchedule(t, *replayFlag)
+		if *thenFlag != "" {
+			s.last = sicknessNamed(t, *thenFlag)
+		}
+		check(t, s)
 		return
 	}
 	var mu sync.Mutex
@@ -184,12 +197,18 @@ func check(t *testing.T, s schedule) outcome {
 	t.Helper()
 	whole := play(t, s)
 	if len(whole.violations) == 0 {
+		if *traceFlag {
+			t.Log(strings.Join(whole.trace, "\n"))
+		}
 		return whole
 	}
 	o := reduce(whole, *reduceFlag, func(s schedule) outcome { return play(t, s) })
 	t.Errorf("%s\n%s\nrepeat with: go test ./test/lifetime %s -logs DIR", o.violations[0].rule, strings.Join(o.trace, "\n"), o.schedule.flags())
 	if *logsFlag != "" {
 		dir := filepath.Join(*logsFlag, strconv.FormatUint(s.seed, 10))
+		if s.last != nil {
+			dir += "-" + s.last.name
+		}
 		require.NoError(t, os.RemoveAll(dir))
 		require.NoError(t, os.MkdirAll(dir, 0o700))
 		for server, log := range o.logs {
@@ -206,7 +225,9 @@ func reduce(failed outcome, budget int, play func(schedule) outcome) outcome {
 	for size := (failed.reached + 1) / 2; size > 0; size /= 2 {
 		for at := 0; at < len(failed.schedule.steps) && budget > 0; budget-- {
 			steps := failed.schedule.steps
-			o := play(schedule{seed: failed.schedule.seed, steps: slices.Concat(steps[:at], steps[min(at+size, len(steps)):]), favor: failed.schedule.favor})
+			shorter := failed.schedule
+			shorter.steps, shorter.until = slices.Concat(steps[:at], steps[min(at+size, len(steps)):]), nil
+			o := play(shorter)
 			if !o.breaks(rule) {
 				at += size
 				continue

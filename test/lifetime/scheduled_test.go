@@ -25,9 +25,7 @@ var _ = register(func(w *world) []action {
 		{name: "send delayed messages", weight: 4, client: "timer producer", run: func(r *rand.Rand) bool {
 			return w.burst(r, func(q *request) {
 				level := r.IntN(3)
-				q.properties = map[string]string{message.DelayTimeLevel: fmt.Sprint(1 + level)}
-				w.schedule(q.entries[0], []time.Duration{time.Second, 5 * time.Second, time.Duration(longest) * time.Second}[level])
-				w.ledger.update(func() { q.entries[0].copies, q.entries[0].held = onceUnlessExpired, true })
+				w.makeDelayed(q, 1+level, []time.Duration{time.Second, 5 * time.Second, time.Duration(longest) * time.Second}[level])
 			})
 		}},
 		{name: "recall a timer", weight: 3, client: "recaller", run: w.recall},
@@ -46,6 +44,12 @@ func (w *world) makeTimer(q *request, delay time.Duration) {
 	q.properties = map[string]string{"TIMER_DELAY_MS": fmt.Sprint(delay.Milliseconds())}
 	w.schedule(q.entries[0], delay)
 	w.ledger.update(func() { q.entries[0].timer = true })
+}
+
+func (w *world) makeDelayed(q *request, level int, delay time.Duration) {
+	q.properties = map[string]string{message.DelayTimeLevel: fmt.Sprint(level)}
+	w.schedule(q.entries[0], delay)
+	w.ledger.update(func() { q.entries[0].copies, q.entries[0].held = onceUnlessExpired, true })
 }
 
 // recallRefused reports whether a recall was refused before the append. No code says that, so it reads the remark: the checks of a

@@ -122,9 +122,11 @@ func (w *world) stop() {
 // newDisk returns an empty disk on which every file counts as expired, so that retention deletes whatever it may when it runs.
 func newDisk() *vfs.Crashable {
 	disk := vfs.NewCrashable()
-	disk.SetNow(time.Now().Add(-1000 * time.Hour))
+	disk.SetNow(longAgo())
 	return disk
 }
+
+func longAgo() time.Time { return time.Now().Add(-1000 * time.Hour) }
 
 func diskOf(n *cluster.Node) *vfs.Crashable {
 	disk, _ := n.Disk.(*vfs.Crashable) // nil unless n is a broker
@@ -161,11 +163,11 @@ func (w *world) halt(n *cluster.Node) {
 	}
 }
 
-// collect notes why a node has ended. Only a full disk is a reason for a broker to fail.
+// collect notes why a node has ended. Only a full disk or an episode's fault is a reason for a broker to fail.
 func (w *world) collect(n *cluster.Node) {
 	if err := n.Shutdown(); err != nil {
 		w.notef("%s ended with: %v", n, err)
-		if diskOf(n) != nil && !strings.Contains(err.Error(), "no space left") {
+		if diskOf(n) != nil && n != w.sick && !strings.Contains(err.Error(), "no space left") {
 			w.violate("a broker keeps running", "%s: %v", n, err)
 		}
 	}

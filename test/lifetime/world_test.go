@@ -107,6 +107,9 @@ type world struct {
 	// destroyed is whether a store was destroyed since the group last had all its copies.
 	destroyed bool
 	fullDisks []*fullDisk
+	// During an episode, no file has expired, and one member may fail.
+	young bool
+	sick  *cluster.Node
 
 	clients map[string]chan struct{} // holds a token while that client is busy
 	route   route                    // guarded by mu
@@ -122,6 +125,9 @@ type repair struct {
 func live(rig *cluster.Cluster, s schedule) outcome {
 	shared := &site{Cluster: rig, setup: rand.New(rand.NewPCG(s.seed, 0)), began: time.Now(), outcome: outcome{effects: map[string]int{}, tally: tally{}}}
 	shared.grows, shared.tiered, shared.mirrored = grows(s.seed), hasBucket(s.seed), hasMirror(s.seed)
+	if s.last != nil { // too short for a second group or site
+		shared.grows, shared.mirrored = false, false
+	}
 	shared.start()
 	w := shared.addGroup(firstGroup, "m")
 	reached := 0
@@ -143,6 +149,9 @@ func live(rig *cluster.Cluster, s schedule) outcome {
 		if !leftOut(a) {
 			g.step(s.steps[reached], a, r)
 		}
+	}
+	if s.last != nil && !w.failed() {
+		w.sicken(rand.New(rand.NewPCG(s.seed, scheduleSteps+1)), *s.last)
 	}
 	for _, g := range slices.Backward(w.groups) {
 		g.finalAudit()
