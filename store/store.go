@@ -65,7 +65,7 @@ type Store struct {
 	confirmed, dispatched watermark.Watermark
 
 	// checkpointMu is held while a checkpoint is taken.
-	checkpointMu sync.Mutex
+	checkpointMu lifecycle.SlowMutex
 	written      checkpoint.Checkpoint // the last one
 	trimmed      atomic.Int64          // up to where retention is done with the queues: what they are like later may be its work
 	endsWritten  int64                 // dispatched of the last queue ends, and when
@@ -77,7 +77,7 @@ type Store struct {
 
 	// dispatchMu is held while a piece of the log is dispatched, so that who takes it finds queues, index batch and
 	// Dispatched in agreement.
-	dispatchMu sync.Mutex
+	dispatchMu lifecycle.SlowMutex
 	batch      index.Batch
 	buf        []byte
 	last       lastRecord

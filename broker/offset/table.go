@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -38,7 +39,7 @@ type Table struct {
 	removals  atomic.Int64
 	farBack   atomic.Int64 // commits that moved a group back by more than movedBackMax
 	version   atomic.Pointer[protocol.DataVersion]
-	saving    sync.Mutex                 // one Persist at a time
+	saving    lifecycle.SlowMutex        // one Persist at a time
 	missing   bool                       // written by Load alone
 	foreign   map[string]map[int32]int64 // entries of the file whose key is not topic@group; kept as RocketMQ does
 }

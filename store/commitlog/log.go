@@ -151,9 +151,9 @@ type Log struct {
 	secured  atomic.Int64 // reserved, when all of it was last prepared
 	paused   atomic.Bool  // nothing more is prepared
 
-	ioMu      sync.Mutex // one at a time writes out
-	syncMu    sync.Mutex // one at a time syncs
-	prepareMu sync.Mutex // one step of preparing
+	ioMu      lifecycle.SlowMutex // one at a time writes out
+	syncMu    lifecycle.SlowMutex // one at a time syncs
+	prepareMu lifecycle.SlowMutex // one step of preparing
 
 	writer, syncer, preparer parker
 	prepareAt                atomic.Int64 // an end of log at or above this wakes the preparer

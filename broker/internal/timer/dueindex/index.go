@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -24,8 +25,8 @@ type Index struct {
 	fsys vfs.FS
 	dir  string
 
-	saving   sync.Mutex   // serializes Save and Reset, and guards lastName
-	files    sync.RWMutex // held for reading while cloned runs are in use, and for writing to close files
+	saving   lifecycle.SlowMutex // serializes Save and Reset, and guards lastName
+	files    sync.RWMutex        // held for reading while cloned runs are in use, and for writing to close files
 	lastName int64
 
 	mu      sync.Mutex
