@@ -44,6 +44,7 @@ func (b offsetFiles) WriteConfigFile(name string, content []byte) error {
 			return fmt.Errorf("flush POP checkpoints: %w", err)
 		}
 	}
+	defer b.offsetFileWritten()
 	return b.store.WriteConfigFile(name, content)
 }
 

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
+	"syscall"
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/vfs"
@@ -30,6 +32,9 @@ func (s *Store) ReadConfigFile(name string) ([]byte, error) {
 	file := s.cfg.path(configDir) + "/" + name
 	content, fromBackup, err := checkpoint.Read(s.fsys, file)
 	switch field := tableFields[name]; {
+	case fromBackup && slices.Contains(checkpoint.OffsetFiles(), name):
+		s.reportDamaged(file, "the file is incomplete or does not match its checksum; the broker is using its .copy or .bak file, and accepts "+
+			"only lowered offsets from a manual edit unless the line with "+checkpoint.ChecksumField+" is deleted")
 	case fromBackup:
 		s.reportDamaged(file, "the file is empty or not valid JSON; the broker is using its .bak file, which may lack the last changes")
 	case err == nil && field != "" && lacksField(content, field):
@@ -45,10 +50,18 @@ func lacksField(content []byte, field string) bool {
 
 // reportDamaged logs a file whose content is not used, and makes the next write keep a copy: it may be a manual edit with a typo.
 func (s *Store) reportDamaged(file, problem string) {
-	s.damagedFiles.Store(file, true)
+	if _, reported := s.damagedFiles.Swap(file, true); reported {
+		return
+	}
 	s.logger.Error("metadata file is damaged", "file", file, "problem", problem, "remedy",
 		"stop the broker; if the broker has already replaced the file, restore the file from "+file+damagedSuffix+"; "+
 			"correct the error that `quorate config lint FILE` shows, and restart")
+}
+
+// ConfigFileDamaged reports whether ReadConfigFile has found config/name damaged, and it has not been written since.
+func (s *Store) ConfigFileDamaged(name string) bool {
+	_, damaged := s.damagedFiles.Load(s.cfg.path(configDir) + "/" + name)
+	return damaged
 }
 
 // WriteConfigFile replaces config/name as RocketMQ's ConfigManager does, keeping the old one as .bak, durably: a crash
@@ -60,6 +73,17 @@ func (s *Store) WriteConfigFile(name string, content []byte) error {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
 	file := s.cfg.path(configDir) + "/" + name
+	content = checkpoint.Seal(file, content)
+	if err := s.replaceConfigFile(file, content); err != nil {
+		return err
+	}
+	if err := checkpoint.SaveCopy(s.fsys, file, content); err != nil {
+		s.logger.Warn("cannot save the copy of an offset file; its .bak file serves instead", "file", file, "error", err)
+	}
+	return nil
+}
+
+func (s *Store) replaceConfigFile(file string, content []byte) error {
 	if _, damaged := s.damagedFiles.Load(file); !damaged {
 		return checkpoint.Replace(s.fsys, file, content)
 	}
@@ -67,7 +91,7 @@ func (s *Store) WriteConfigFile(name string, content []byte) error {
 	if err == nil {
 		err = checkpoint.ReplaceOnly(s.fsys, file+damagedSuffix, old)
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.EIO) {
 		return fmt.Errorf("keep a copy of %s: %w", file, err)
 	}
 	if err := checkpoint.ReplaceOnly(s.fsys, file, content); err != nil {

@@ -211,8 +211,11 @@ var ErrUnusable = errors.New("the file is empty or corrupt and has no usable bac
 // Read returns the content of name, or of its backup when name is missing, empty or no whole document. fromBackup tells
 // that the backup was used although name is there: somebody should look. Without either it fails with fs.ErrNotExist; when
 // something is there and nothing of it is usable, with ErrUnusable: what was lost must not be taken for what never was.
-// The content includes the changes in the file's journal, if it has one.
+// The content includes the changes in the file's journal, if it has one. An offset file must also match its checksum.
 func Read(fsys vfs.FS, name string) (content []byte, fromBackup bool, err error) {
+	if holdsOffsets(name) {
+		return readOffsets(fsys, name)
+	}
 	if content, fromBackup, err = readWhole(fsys, name); err != nil {
 		return nil, false, err
 	}

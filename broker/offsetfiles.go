@@ -1,0 +1,35 @@
+package broker
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/store/checkpoint"
+)
+
+// repairOffsetFiles reports the offset files that are damaged, and replaces them with what the store has recovered. It runs before
+// their owners load them, which report a file that cannot be recovered.
+func (b *Broker) repairOffsetFiles() {
+	var failed error
+	for _, name := range checkpoint.OffsetFiles() {
+		content, err := b.store.ReadConfigFile(name)
+		if err != nil || !b.store.ConfigFileDamaged(name) {
+			continue
+		}
+		b.conditions.Raise(condition.MetadataDamaged, "config/"+name+" is damaged; its offsets come from a good copy, which may redeliver messages")
+		if failed = errors.Join(failed, b.store.WriteConfigFile(name, content)); failed == nil {
+			b.conditions.Clear(condition.MetadataDamaged)
+		}
+	}
+	if failed != nil {
+		b.logger.Error("cannot replace a damaged offset file; the next change of offsets retries", "error", failed)
+	}
+}
+
+// offsetFileWritten ends the report that repairOffsetFiles had to leave.
+func (b *Broker) offsetFileWritten() {
+	if !slices.ContainsFunc(checkpoint.OffsetFiles(), b.store.ConfigFileDamaged) {
+		b.conditions.Clear(condition.MetadataDamaged)
+	}
+}

@@ -1,0 +1,188 @@
+package checkpoint
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"path"
+	"regexp"
+	"slices"
+	"syscall"
+
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/vfs"
+)
+
+// An offset file has a checksum as its first field, because a changed digit would skip messages. RocketMQ and earlier releases
+// ignore the field and drop it when they write the file, which is then unverified. An editor keeps it, and cannot be told from
+// damage with certainty, so such a change takes effect only where it redelivers.
+
+// OffsetFiles returns the names of the files in config/ that have a checksum.
+func OffsetFiles() []string { return []string{consumerOffsets, delayOffsets} }
+
+const (
+	consumerOffsets = "consumerOffset.json"
+	delayOffsets    = "delayOffset.json"
+
+	// ChecksumField is the name of the field.
+	ChecksumField = "quorateChecksum"
+	// copySuffix marks an exact copy. The backup is one version older, and lacks the groups that have appeared since.
+	copySuffix = ".copy"
+)
+
+var checksumLine = regexp.MustCompile(`^\s*\{(\s*"` + ChecksumField + `"\s*:\s*"([^"]*)"\s*,)`)
+
+func holdsOffsets(name string) bool {
+	return path.Base(name) == consumerOffsets || path.Base(name) == delayOffsets
+}
+
+// checksum leaves white space out, which an editor may change.
+func checksum(content []byte) string {
+	text := make([]byte, 0, len(content))
+	for _, c := range content {
+		if c != ' ' && c != '\t' && c != '\r' && c != '\n' {
+			text = append(text, c)
+		}
+	}
+	return fmt.Sprintf("%08x", crc32.ChecksumIEEE(text))
+}
+
+// Seal returns what to write for the content of a file: for an offset file with at least one field, that includes its checksum.
+func Seal(name string, content []byte) []byte {
+	fields, isObject := bytes.CutPrefix(content, []byte("{"))
+	if !holdsOffsets(name) || !isObject || !bytes.HasPrefix(bytes.TrimSpace(fields), []byte(`"`)) {
+		return content
+	}
+	return fmt.Appendf(nil, "{\n\t%q:%q,%s", ChecksumField, checksum(content), fields)
+}
+
+// SaveCopy follows the replacement of an offset file with what Seal returned. The copy is not synced, because it proves itself,
+// and the backup serves without it.
+func SaveCopy(fsys vfs.FS, name string, sealed []byte) error {
+	if !holdsOffsets(name) {
+		return nil
+	}
+	if err := fsys.Remove(name + copySuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	f, err := fsys.Create(name + copySuffix)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(sealed, 0)
+	return errors.Join(err, f.Close())
+}
+
+// Unseal returns the content of a file without its checksum, and that checksum, which is empty if it has none. matches is true
+// unless they disagree.
+func Unseal(sealed []byte) (content []byte, stated string, matches bool) {
+	at := checksumLine.FindSubmatchIndex(sealed)
+	if at == nil {
+		return sealed, "", true
+	}
+	content, stated = slices.Concat(sealed[:at[2]], sealed[at[3]:]), string(sealed[at[4]:at[5]])
+	return content, stated, stated == checksum(content)
+}
+
+// version is one of the three files that hold the same offsets.
+type version struct {
+	content  []byte // without the checksum
+	stated   string
+	modified int64
+	exists   bool
+	// good means complete, and either matching its checksum or without one.
+	good bool
+}
+
+func readVersion(fsys vfs.FS, name, suffix string) (v version, err error) {
+	entry, err := fsys.Stat(name + suffix)
+	if err == nil {
+		v.content, err = vfs.ReadFile(fsys, name+suffix)
+	}
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return version{}, nil
+	case err != nil:
+		return version{exists: true}, fmt.Errorf("read %s: %w", name+suffix, err)
+	}
+	v.content, v.stated, v.good = Unseal(v.content)
+	v.exists, v.modified = true, entry.ModTime.UnixNano()
+	v.good = v.good && whole(name, v.content)
+	return v, nil
+}
+
+// readOffsets is readWhole for an offset file.
+func readOffsets(fsys vfs.FS, name string) (content []byte, damaged bool, err error) {
+	file, fileErr := readVersion(fsys, name, "")
+	if file.good || fileErr != nil && !errors.Is(fileErr, syscall.EIO) {
+		return file.content, false, fileErr
+	}
+	reference, backupErr := readVersion(fsys, name, backupSuffix)
+	// The copy is obsolete if other software has written the file since, which makes the backup newer.
+	twin, _ := readVersion(fsys, name, copySuffix) // an unreadable one is not good
+	twin.good = twin.good && twin.stated != "" && file.exists
+	exact := twin.good && (twin.stated == file.stated || twin.stated == checksum(file.content))
+	if exact || twin.good && reference.exists && twin.modified >= reference.modified {
+		reference = twin
+	}
+	switch {
+	case !file.exists && !reference.exists:
+		return nil, false, &fs.PathError{Op: "read", Path: name, Err: fs.ErrNotExist}
+	case !reference.good && (fileErr != nil || backupErr != nil):
+		return nil, false, errors.Join(fileErr, backupErr)
+	case !reference.good && file.stated != "":
+		return nil, false, fmt.Errorf("read %s: %w (to accept a manual edit, delete the line with %s)", name, ErrUnusable, ChecksumField)
+	case !reference.good:
+		return nil, false, fmt.Errorf("read %s: %w", name, ErrUnusable)
+	case exact && file.modified <= twin.modified: // no editor has saved it
+		return reference.content, true, nil
+	}
+	content, err = lowerOffsets(name, reference.content, file.content, exact)
+	return content, file.exists, err
+}
+
+// lowerOffsets returns the content of reference with the lower of its own and the doubtful offsets. If reference is an older
+// version, a queue that it lacks begins at 0, since a group without an offset would begin at the end.
+func lowerOffsets(name string, reference, doubtful []byte, exact bool) ([]byte, error) {
+	if path.Base(name) == delayOffsets {
+		return mergeTables(reference, doubtful, func(good, other map[int32]int64) { lowerQueues(good, other, exact) })
+	}
+	return mergeTables(reference, doubtful, func(good, other map[string]map[int32]int64) {
+		for key, queues := range other {
+			if good[key] == nil && !exact {
+				good[key] = map[int32]int64{}
+			}
+			lowerQueues(good[key], queues, exact)
+		}
+	})
+}
+
+func lowerQueues(good, other map[int32]int64, exact bool) {
+	for id, offset := range other {
+		if have, ok := good[id]; ok || !exact {
+			good[id] = min(have, max(offset, 0))
+		}
+	}
+}
+
+// mergeTables changes the offsetTable of reference. If either table cannot be decoded, it returns reference as it is.
+func mergeTables[K comparable, V any](reference, doubtful []byte, merge func(good, other map[K]V)) ([]byte, error) {
+	var good, other struct {
+		Table map[K]V `json:"offsetTable"`
+	}
+	var fields map[string]fastjson.Raw
+	decoded := fastjson.Unmarshal(doubtful, &other) == nil && fastjson.Unmarshal(reference, &good) == nil &&
+		fastjson.Unmarshal(reference, &fields) == nil
+	if !decoded || good.Table == nil || other.Table == nil {
+		return reference, nil
+	}
+	merge(good.Table, other.Table)
+	table, err := fastjson.MarshalDialect(good.Table)
+	if err != nil {
+		return nil, fmt.Errorf("encode offsets: %w", err)
+	}
+	fields["offsetTable"] = table
+	return fastjson.MarshalIndent(fields)
+}
