@@ -189,6 +189,7 @@ func New(cfg Config, deps Deps) (_ *Broker, err error) {
 	}()
 	b.events = event.Open(b.store, time.Now, b.component("event"))
 	b.conditions = condition.NewSet(b.conditionChanged)
+	b.store.RebuildQueuesUntilRun()
 	b.repairOffsetFiles()
 	if err := b.openTables(); err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -73,6 +74,25 @@ func (s entryJudge) Damaged(q *consumequeue.Queue, begin, end int64, cause error
 		s.logger.Error("ConsumeQueue is damaged; reads of these entries fail until they are rebuilt", slog.Any("error", err))
 	}
 	return err
+}
+
+// RebuildQueuesUntilRun makes a read that meets a damaged ConsumeQueue entry rebuild it, until Run is called. A broker reads queues
+// while it starts, before anything repairs what Damage lists, and would fail at the same entry every time. No read may be in flight.
+func (s *Store) RebuildQueuesUntilRun() { s.queues.VerifyWith(startupJudge{entryJudge{s}}) }
+
+type startupJudge struct{ entryJudge }
+
+// Damaged implements consumequeue.Records.
+func (s startupJudge) Damaged(q *consumequeue.Queue, begin, end int64, cause error) error {
+	if !s.ran.Load() {
+		files := q.Snapshot()
+		_, err := s.RebuildQueue(context.Background(), damage.Spot{Begin: begin, End: end, Topic: q.Topic(), QueueID: q.ID()})
+		if err == nil && files.Changed() {
+			return consumequeue.ErrChanged
+		}
+		cause = errors.Join(cause, err)
+	}
+	return s.entryJudge.Damaged(q, begin, end, cause)
 }
 
 // witnessOf returns the offset of the record that justifies an entry. A filler with a time points into the record that

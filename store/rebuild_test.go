@@ -436,3 +436,26 @@ func TestDamagedRecordDoesNotSpoilItsEntry(t *testing.T) {
 	require.ErrorIs(t, err, store.ErrCorrupt, "the record must be repaired first")
 	require.NoError(t, s.Close())
 }
+
+func TestBadSectorInAQueueDoesNotPreventAStart(t *testing.T) {
+	good := newQueued(t)
+	for _, offset := range []int64{0, 299, queuedCount - 1} {
+		k := good.clone()
+		name, at := entryAt(offset)
+		require.NoError(t, k.fsys.FailReads(name, at, entryBytes))
+		s := open(t, k.cfg)
+		require.Zero(t, consume(t, s, 0, queuedCount))
+		require.NoError(t, s.Close())
+		require.Equal(t, good.entries(t), k.entries(t))
+	}
+}
+
+func TestReadsDuringAStartRebuildDamagedEntries(t *testing.T) {
+	k := newQueued(t)
+	k.change(t, 20, 1, flipTagsCode)
+	s := open(t, k.cfg)
+	s.RebuildQueuesUntilRun()
+	require.Zero(t, consume(t, s, 0, queuedCount))
+	require.Empty(t, s.Damage().Entries())
+	require.NoError(t, s.Close())
+}

@@ -1,6 +1,36 @@
 package consumequeue
 
-import "log/slog"
+import (
+	"errors"
+	"log/slog"
+	"syscall"
+
+	"github.com/quorate/quorate/internal/vfs"
+)
+
+// loadOrDiscard gives up a queue whose files fail to be read twice, so that it is rebuilt from the log. A bad sector would otherwise
+// fail every start.
+func (l *loader) loadOrDiscard(k Key, scratch *block) (err error) {
+	q := l.t.Queue(k.Topic, k.ID)
+	for range 2 {
+		if err = l.load(k, scratch); !errors.Is(err, syscall.EIO) {
+			return err
+		}
+		l.t.files.drop(q, q.first*UnitSize, q.end*UnitSize+l.t.cfg.FileSize)
+		q.first, q.min, q.end, q.written, q.tailBegin, q.maxPhysical = 0, 0, 0, 0, 0, 0
+	}
+	// Unless the end of the queue is on record, a crash during the rebuild would leave nothing that tells of the queue.
+	if _, known := l.bounds.Known[k]; !known {
+		return err
+	}
+	if failed := vfs.RemoveTree(l.t.cfg.FS, l.t.files.queueDir(q)); failed != nil {
+		return errors.Join(err, failed)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.damage = append(l.damage, Damage{k, err.Error(), l.bounds.LogMin})
+	return nil
+}
 
 // settleEnd corrects the end that a search of the files found. Everything that is appended later relies on the last entry: a
 // stray bit after it would displace the next record, and one in it could make new records look as if they were dispatched

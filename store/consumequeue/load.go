@@ -154,7 +154,7 @@ func (l *loader) run(keys []Key) error {
 				if failed || i >= len(keys) {
 					return
 				}
-				if err := l.load(keys[i], &scratch); err != nil {
+				if err := l.loadOrDiscard(keys[i], &scratch); err != nil {
 					l.mu.Lock()
 					l.err = errors.Join(l.err, fmt.Errorf("load ConsumeQueue %s/%d: %w", keys[i].Topic, keys[i].ID, err))
 					l.mu.Unlock()

@@ -20,7 +20,8 @@ type Records interface {
 	// Compare checks a valid entry against its record, and fails with ErrMismatch if the entry is wrong. An entry that is
 	// plausible but cannot be proven, like that of an expired record, is wrong if it is suspect: its checksum does not match.
 	Compare(q *Queue, offset int64, u Unit, suspect bool) (proven bool, err error)
-	// Damaged is notified of entries that are wrong or unreadable, and returns the error for their reader.
+	// Damaged is notified of entries that are wrong or unreadable, and returns the error for their reader, or ErrChanged
+	// if it has repaired them.
 	Damaged(q *Queue, begin, end int64, cause error) error
 }
 
@@ -195,6 +196,9 @@ func (s *Snapshot) readVerified(offset, end int64, into *Units) (int, error) {
 		err = s.failed(offset, min(end, p.end), err, true)
 	default:
 		err = s.failed(good, good+1, err, false)
+	}
+	if errors.Is(err, ErrChanged) {
+		return int(good - offset), err
 	}
 	if len(into.b) > 0 {
 		return 0, nil
