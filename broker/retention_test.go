@@ -341,6 +341,9 @@ func TestForcedRetentionCountsWhatItLoses(t *testing.T) {
 				for _, m := range g.up() {
 					require.Contains(t, m.blockedReason(), name+": it holds ")
 					m.disk.SetUsage(vfs.Usage{Total: 100 << 30, Free: 13 << 30})
+				}
+				time.Sleep(3 * time.Second) // until the Controller knows that no member has room, the master waits for a hand-over
+				for _, m := range g.up() {
 					require.NoError(t, m.b.Store().DeleteExpired())
 					require.Positive(t, m.b.Store().Begin())
 					require.Empty(t, m.blockedReason())
