@@ -174,6 +174,7 @@ var brokerCases = []request{
 	{"UPDATE_CONSUMER_OFFSET/unknown topic", consumer + unknownQueue + "; commitOffset=1", "", ""},
 	{"QUERY_CONSUMER_OFFSET", consumer + queue, "", ""},
 	{"QUERY_CONSUMER_OFFSET/unknown topic", consumer + "topic=absent; queueId=0", "", ""},
+	{"QUERY_CONSUMER_OFFSET/unused queue", consumer + "topic=$empty; queueId=0", "", ""},
 	{"QUERY_CONSUMER_OFFSET/unknown group", unknownGroup + queue, "", ""},
 	{"GET_ALL_CONSUMER_OFFSET", "", "", ""},
 	{"GET_ALL_DELAY_OFFSET", "", "", `"offsetTable":{"?\d`},
