@@ -47,7 +47,7 @@ type Clock struct {
 
 	mu       sync.Mutex
 	readings map[string]reading // by address
-	requests int                // counts the calls of Recheck that need a comparison
+	requests int                // counts the calls of compareSoon
 }
 
 // New wraps the host's clock. Unless the broker can have no other members, it is in doubt until Run has asked them.
@@ -92,13 +92,14 @@ func (c *Clock) Recheck() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.alone && !c.last.Load().seconded {
-		c.requests++
-		c.compared.Store(false)
 		c.compareSoon()
 	}
 }
 
+// compareSoon requests a comparison, before which a clock that no member seconds is in doubt. The caller holds mu.
 func (c *Clock) compareSoon() {
+	c.requests++
+	c.compared.Store(false)
 	select {
 	case c.soon <- struct{}{}:
 	default:
@@ -114,11 +115,7 @@ func (c *Clock) current(now time.Time) *judgement {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	j := c.judge(now)
-	if (j.correction-last.correction).Abs() > Tolerance || (j.split == 0) != (last.split == 0) {
-		c.compareSoon() // the other clocks may have been stepped too
-	}
-	return j
+	return c.judge(now)
 }
 
 // judge compares the host's time now with the readings. The caller holds mu.
@@ -132,7 +129,10 @@ func (c *Clock) judge(now time.Time) *judgement {
 		}
 		offsets = append(offsets, time.UnixMilli(r.millis).Add(age).Sub(now))
 	}
-	j := &judgement{decide(offsets), now.UnixMilli()}
+	j, last := &judgement{decide(offsets), now.UnixMilli()}, c.last.Load()
+	if (j.correction-last.correction).Abs() > Tolerance || (j.split-last.split).Abs() > Tolerance {
+		c.compareSoon() // the other clocks may have been stepped too, and a member that has just joined may decide a split
+	}
 	c.last.Store(j)
 	return j
 }

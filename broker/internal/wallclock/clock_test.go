@@ -142,6 +142,20 @@ func TestANewMasterThatStartedAloneComparesAgain(t *testing.T) {
 	})
 }
 
+func TestAStepAfterAMemberJoinedWaitsForItsVote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup()
+		g.hangs.Store("c", true)
+		g.start(t)
+		time.Sleep(askTimeout)
+		g.hangs.Clear()
+		g.own.Store(int64(day))
+		require.Error(t, g.Doubt())
+		time.Sleep(time.Second)
+		require.ErrorIs(t, g.Doubt(), ErrSkewed)
+	})
+}
+
 func TestAMemberThatHangsDelaysNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup()
