@@ -54,8 +54,10 @@ type State struct {
 	// Unverified is true in Controller mode from the moment a store with data requests a broker id, or is refused, until a
 	// master accepts its log. It survives restarts, as does Refused.
 	Unverified, Refused bool
-	// Refusal wraps ErrForeign. It is nil unless this process found the log to be foreign.
+	// Refusal wraps ErrForeign or ErrDamagedCopy. It is nil unless this process found the log to differ from the master's.
 	Refusal error
+	// Stranded is why a log that is not foreign cannot continue the master's: it is too old, or its tail differs.
+	Stranded error
 }
 
 // Accepted reports whether the broker may serve its log to clients.
@@ -206,8 +208,17 @@ func (g *Guard) refuse(master Master, evidence string) error {
 	err := fmt.Errorf("%w: the CommitLog in %s (identity %s) is not a copy of that of the master %s (identity %s): %s. Nothing was truncated. "+
 		"To join the replica group, stop this broker, move that directory away and start it empty. To keep this store's messages instead, "+
 		"start it first, as the master of a replica group whose other brokers are empty", ErrForeign, g.root, s.ID, master.Addr, master.ID, evidence)
-	g.update(func(s *State) { s.Unverified, s.Refused, s.Refusal, g.refuser = g.controlled, true, err, master })
-	g.logger.Error("refusing to replicate into a foreign log", "error", err)
+	var stranded error
+	if g.isDamagedCopy(master) {
+		err = g.damagedCopy(master, evidence)
+		stranded = err
+		g.logger.Error("refusing to replicate into a log whose tail differs from the master's", "error", err)
+	} else {
+		g.logger.Error("refusing to replicate into a foreign log", "error", err)
+	}
+	g.update(func(s *State) {
+		s.Unverified, s.Refused, s.Refusal, s.Stranded, g.refuser = g.controlled, true, err, stranded, master
+	})
 	if g.controlled && !s.Refused {
 		if err := g.writeMark(true); err != nil {
 			g.logger.Warn("cannot save the refusal; do not restart this broker while its replica group has no master", "error", err)

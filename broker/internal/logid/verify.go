@@ -54,6 +54,9 @@ func (v *verifier) Verify(ctx context.Context, m replication.Match) error {
 	switch end := g.log.Appended().Load(); {
 	case evidence != "":
 		return g.refuse(v.master, evidence)
+	case errors.Is(m.Err, group.ErrBelow), errors.Is(m.Err, group.ErrDiverged):
+		g.update(func(s *State) { s.Stranded = m.Err })
+		return m.Err
 	case m.Err != nil:
 		return m.Err
 	case m.Keep < end && v.masterWentBack(end):

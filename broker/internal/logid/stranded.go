@@ -1,0 +1,60 @@
+package logid
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"github.com/quorate/quorate/internal/vfs"
+)
+
+// ErrDamagedCopy refuses a copy of the master's log whose last records are not the master's.
+// It is refused like a foreign log, and matches ErrForeign too.
+var ErrDamagedCopy error = damagedCopyError{}
+
+type damagedCopyError struct{}
+
+func (damagedCopyError) Error() string { return "damaged log" }
+func (damagedCopyError) Unwrap() error { return ErrForeign }
+
+// ReadID returns the identity of the log in a store that is not open, or "" if it has none or the file is damaged.
+func ReadID(fsys vfs.FS, root string) (ID, error) {
+	content, _, err := (&Guard{fsys: fsys, root: root}).read(identityName)
+	if id, decodeErr := decodeIdentity(content); decodeErr == nil {
+		return id, nil
+	}
+	return "", err
+}
+
+// LostTail returns the offset from which the log has zeros instead of its last records, or -1. Recovery does not notice this when
+// a checkpoint covers those records. Bytes that cannot be read are not known to be lost.
+func LostTail(log Log) int64 {
+	begin, end := log.Begin(), log.Appended().Load()
+	if end <= begin {
+		return -1
+	}
+	start, next, err := lastRecord(log, begin, end)
+	if next == end+1 { // there is no record
+		next = start
+	}
+	head := make([]byte, fillerBytes)
+	if err != nil || next+fillerBytes > end || readFull(log, head, next) != nil || len(bytes.Trim(head, "\x00")) > 0 {
+		return -1
+	}
+	return next
+}
+
+// isDamagedCopy reports whether a log that differs from the master's is known to have been a copy of it. A store that an operator
+// brought in may have the same identity and a history of its own, so it needs zeros as proof.
+func (g *Guard) isDamagedCopy(master Master) bool {
+	s := g.State()
+	if s.ID == "" || s.ID != master.ID {
+		return false
+	}
+	return g.controlled && (!s.Unverified || errors.Is(s.Stranded, ErrDamagedCopy)) || LostTail(g.log) >= 0
+}
+
+func (g *Guard) damagedCopy(master Master, evidence string) error {
+	return fmt.Errorf("%w: the CommitLog in %s was a copy of that of the master %s, but one of them has lost its tail or is damaged there: %s. "+
+		"Nothing was truncated", ErrDamagedCopy, g.root, master.Addr, evidence)
+}
