@@ -61,7 +61,7 @@ func parseLife(text string) (l life, err error) {
 	var sum uint32
 	_, err = fmt.Sscanf(text, "%d %d %d %d %d %d %d %08x", &version, &l.id, &l.known, &l.asked, &l.born, &l.end, &l.promised, &sum)
 	if err != nil || version != lifeVersion || l.String() != strings.TrimSpace(text) {
-		return life{}, fmt.Errorf("invalid content %.200q", text)
+		return life{}, fmt.Errorf("%w %.200q", ErrIncarnation, text)
 	}
 	return l, nil
 }

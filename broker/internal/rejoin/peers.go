@@ -1,0 +1,202 @@
+package rejoin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/broker/authority"
+	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// askTimeout bounds each step of a survey, so that a silent host only delays the decision.
+const askTimeout = 2 * time.Second
+
+var errSilent = errors.New("the Controllers do not hear its heartbeats")
+
+// Peers is the link of the broker at Addr to its Controllers and to the other members.
+type Peers struct {
+	Cluster, Broker, Addr string
+	Controllers           *authority.Remote
+	Client                *remoting.Client
+}
+
+// Survey asks the Controllers, then the master, then the other members. In this order a member that keeps up has reached the offset
+// that the master reported.
+func (p Peers) Survey(ctx context.Context) (Group, error) {
+	g, err := p.listed(ctx)
+	if err != nil {
+		return g, err
+	}
+	p.queryAll(ctx, g)
+	return g, nil
+}
+
+func (p Peers) queryAll(ctx context.Context, g Group) {
+	for _, master := range []bool{true, false} {
+		var wg sync.WaitGroup
+		for i := range g.Members {
+			if m := &g.Members[i]; (m.ID == g.Master) == master && m.Alive && m.Addr != p.Addr {
+				wg.Go(func() { m.Err = p.query(ctx, m) })
+			}
+		}
+		wg.Wait()
+	}
+}
+
+// Reserve takes a new broker id if Decide allows the store to be set aside. The id is read before the survey and taken after it, and the
+// Controllers give it to one broker only. Of two members that decide at the same time, one therefore fails here, and next time sees the other.
+func (p Peers) Reserve(ctx context.Context, cause Cause, store Holdings) (Plan, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*askTimeout)
+	defer cancel()
+	id, err := p.nextID(ctx)
+	if err != nil {
+		return Plan{}, err
+	}
+	g, err := p.Survey(ctx)
+	if err != nil {
+		return Plan{}, err
+	}
+	if err := Decide(p.Addr, cause, store, g); err != nil {
+		return Plan{}, err
+	}
+	// Ids from attempts that got no further must not pile up. The oldest stays, because it shows the others that this member is rejoining.
+	if own := g.unusedIDsAt(p.Addr); len(own) > 2 {
+		if err := p.forget(ctx, own[1:]); err != nil {
+			return Plan{}, err
+		}
+	}
+	plan := Plan{NewID: id, CheckCode: fmt.Sprintf("%s;%d", p.Addr, time.Now().UnixMilli()), Reason: oneLine(cause.Err)}
+	if !cause.Borrowed {
+		plan.OldID = store.ID
+	}
+	err = p.Controllers.ApplyBrokerID(ctx, id, plan.CheckCode)
+	if errors.Is(err, authority.ErrIDTaken) {
+		if next, nextErr := p.nextID(ctx); nextErr == nil && next == id { // nobody was faster, so the configuration is refused
+			return Plan{}, fmt.Errorf("%w: %w", ErrManual, err)
+		}
+	}
+	if err != nil {
+		return Plan{}, fmt.Errorf("request broker id %d: %w", id, err)
+	}
+	return plan, nil
+}
+
+// ForgetFormer has the Controllers forget the ids that this broker had before current. They refuse while they take one for alive.
+func (p Peers) ForgetFormer(ctx context.Context, plan Plan, current ha.BrokerID) error {
+	g, err := p.listed(ctx)
+	if err != nil {
+		return err
+	}
+	var former []ha.BrokerID
+	for _, m := range g.Members {
+		if m.ID != current && !m.InSet && (m.Addr == p.Addr || m.ID == plan.OldID && !m.Alive) {
+			former = append(former, m.ID)
+		}
+	}
+	return p.forget(ctx, former)
+}
+
+func (p Peers) nextID(ctx context.Context) (ha.BrokerID, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	id, err := p.Controllers.NextBrokerID(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("ask the Controllers: %w", err)
+	}
+	return id, nil
+}
+
+func (p Peers) forget(ctx context.Context, ids []ha.BrokerID) error {
+	if len(ids) == 0 { // an empty list would name the whole replica group
+		return nil
+	}
+	var list []string
+	for _, id := range ids {
+		list = append(list, strconv.FormatInt(int64(id), 10))
+	}
+	_, err := p.ask(ctx, &protocol.CleanControllerBrokerDataRequest{
+		ClusterName: p.Cluster, BrokerName: p.Broker, BrokerControllerIDsToClean: strings.Join(list, ";"), InvokeTime: time.Now().UnixMilli(),
+	}, nil)
+	if err != nil {
+		return fmt.Errorf("forget broker ids %v: %w", ids, err)
+	}
+	return nil
+}
+
+func (p Peers) ask(ctx context.Context, request protocol.Request, body []byte) (*protocol.Command, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	return p.Controllers.Ask(ctx, protocol.NewRequest(request, body))
+}
+
+// listed returns the group without the members' own reports. A group that the Controllers do not know has no members.
+func (p Peers) listed(ctx context.Context) (g Group, err error) {
+	names, err := fastjson.Marshal([]string{p.Broker})
+	if err != nil {
+		return g, err
+	}
+	response, err := p.ask(ctx, &protocol.ControllerGetSyncStateDataRequest{}, names)
+	var all protocol.BrokerReplicasInfo
+	if err == nil {
+		err = fastjson.Unmarshal(response.Body, &all)
+	}
+	if err != nil {
+		return g, fmt.Errorf("ask the Controllers: %w", err)
+	}
+	info := all.ReplicasInfoTable[p.Broker]
+	if info.MasterBrokerID != nil && info.MasterEpoch != nil {
+		g.Master, g.Epoch = ha.BrokerID(*info.MasterBrokerID), ha.MasterEpoch(*info.MasterEpoch)
+	}
+	for i, r := range slices.Concat(info.InSyncReplicas, info.NotInSyncReplicas) {
+		g.Members = append(g.Members, Member{
+			ID: ha.BrokerID(r.BrokerID), Addr: r.BrokerAddress, InSet: i < len(info.InSyncReplicas), Alive: r.Alive != nil && *r.Alive, Err: errSilent,
+		})
+	}
+	slices.SortFunc(g.Members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+	return g, nil
+}
+
+func (p Peers) query(ctx context.Context, m *Member) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	get := func(request protocol.Request, into any) error {
+		body, err := remoting.InvokeTyped(ctx, p.Client, m.Addr, request, nil, nil)
+		if err != nil {
+			return err
+		}
+		return fastjson.Unmarshal(body, into)
+	}
+	var runtime protocol.KVTable
+	if err := get(&protocol.GetHAStateRequest{}, &m.State); err != nil {
+		return err
+	}
+	if err := get(&protocol.GetBrokerRuntimeInfoRequest{}, &runtime); err != nil {
+		return err
+	}
+	begin, err := strconv.ParseInt(runtime.Table["commitLogMinOffset"], 10, 64)
+	if err != nil {
+		return fmt.Errorf("commitLogMinOffset: %w", err)
+	}
+	m.Begin, m.Conditions = begin, condition.FromRuntime(runtime.Table)
+	return nil
+}
+
+func (g Group) unusedIDsAt(addr string) (ids []ha.BrokerID) {
+	for _, m := range g.Members {
+		if m.Addr == addr && !m.Alive {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
