@@ -97,7 +97,10 @@ func (w *crawl) fill(members []*Member) {
 	w.wait()
 	for _, m := range members {
 		probed := w.brokers[m.Addr]
-		if m.Err, m.Runtime, m.Config, m.HA = probed.Err, probed.Runtime, probed.Config, probed.HA; m.HA != nil {
+		if m.Err, m.Runtime, m.Config, m.HA = probed.Err, probed.Runtime, probed.Config, probed.HA; m.HA == nil {
+			continue
+		}
+		if m.HA.BrokerID != 0 || !m.HA.Controlled { // else it has not registered with the Controllers since its start
 			m.ID = m.HA.BrokerID
 		}
 	}

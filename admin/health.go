@@ -88,7 +88,7 @@ func (g *ReplicaGroup) problems() (all []Problem) {
 		}
 		switch {
 		case m.Err == nil:
-			if !m.checkIdentity(add) {
+			if !m.awaitsRepair() && !m.checkIdentity(add) {
 				g.checkReplication(m, add)
 			}
 			if reason := m.Runtime["readFailedReason"]; reason != "" {
@@ -104,7 +104,8 @@ func (g *ReplicaGroup) problems() (all []Problem) {
 				"start it, or check its log; if it advertises the wrong address, set brokerIP1 (standalone: --host)")
 		case m.Addr != "":
 			add(false, fmt.Sprintf("broker %d is down: %v", m.ID, m.Err),
-				fmt.Sprintf("start it; if its host is lost, see quorate cluster replace; if it was retired, run quorate node forget %s --id %d", g.Name, m.ID))
+				fmt.Sprintf("start it, or read its log if it keeps exiting; if its host is lost, see quorate cluster replace; "+
+					"if it was retired, run quorate node forget %s --id %d", g.Name, m.ID))
 		default:
 			add(false, fmt.Sprintf("broker %d is missing: %v", m.ID, m.Err), "start it; a retired replica is forgotten when the master restarts")
 		}
@@ -193,7 +194,7 @@ func (g *ReplicaGroup) checkReplication(m *Member, add func(stops bool, what, re
 	case state.Follows != nil && !state.Follows.Connected:
 		remedy := g.catchUpRemedy(m, status)
 		if strings.Contains(state.Follows.Why, group.ErrBelow.Error()) {
-			remedy = "it cannot catch up: stop it, move its store away and start it empty"
+			remedy = m.replaceStoreRemedy("it cannot catch up: stop it, move its store away and start it empty")
 		}
 		add(false, fmt.Sprintf("broker %d is not replicating: %s", m.ID, state.Follows.Why), remedy)
 	case m.outOfSync && m.Config["asyncLearner"] != "true":
@@ -233,7 +234,8 @@ func (s *ControllerSet) missingMembers() (all []Problem) {
 		}
 		all = append(all, Problem{
 			"Controller " + m.ID + " " + addr, fmt.Sprintf("Controller is down or partitioned: %s cannot reach its Raft address %s", s.State.ID, m.Address),
-			"start it; if its host is lost, see quorate cluster replace; if it was retired, run quorate controllers remove " + m.ID, false,
+			"start it, or read its log if it keeps exiting; if its host is lost, see quorate cluster replace; " +
+				"if it was retired, run quorate controllers remove " + m.ID, false,
 		})
 	}
 	return all

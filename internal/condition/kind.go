@@ -76,9 +76,15 @@ var table = []Traits{
 		Remedy: "check the disk; with enableAutoRepair=true the broker repairs them from another member",
 	},
 	{Kind: MetadataDamaged, HandsOver: true, Summary: "a metadata file is damaged", Remedy: "check the disk and the broker's log"},
-	{Kind: RejoinRefused, Summary: "the broker cannot rejoin its replica group by itself", Remedy: "resolve the cause; the broker keeps trying"},
+	{
+		Kind: RejoinRefused, Summary: "the broker needs an empty store, and may not set its own aside yet",
+		Remedy: "the broker keeps trying; see docs/operations/rejoin.md",
+	},
 	{Kind: ClocksDisagree, Summary: "the clocks of the replica group disagree, and none has a majority", Remedy: "compare the hosts' clocks, and check NTP"},
-	{Kind: StoreSetAside, Notice: true, Summary: "the broker rejoined with an empty store, and kept its former one", Remedy: "delete the former store"},
+	{
+		Kind: StoreSetAside, Notice: true, Summary: "the broker has set its store aside, and is rejoining under a new id",
+		Remedy: "check the disk if the store was damaged; see docs/operations/rejoin.md",
+	},
 }
 
 // All returns the traits of every kind, the most severe first.
