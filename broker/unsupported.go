@@ -11,6 +11,9 @@ import (
 
 // openStore opens the store, unless it holds RocketMQ state that this broker would ignore.
 func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
+	if err := b.cfg.resumeSettingAside(); err != nil {
+		return nil, err
+	}
 	files := b.cfg.survey(cfg)
 	files.Logger = b.deps.Logger.With("component", "store") // not rate-limited: every finding is logged
 	if err := tiered.CheckRestored(files.FS, cfg.RootDir); err != nil {

@@ -113,11 +113,11 @@ func TestAStoreThatStoppedMayBeMovedOnce(t *testing.T) {
 }
 
 // Row 59: an election would take a log without its epochs for older than any other, and what was acknowledged on the word of that
-// disk would count for nothing. Such a broker does not start before its file is back.
+// disk would count for nothing. Unless it may rejoin, such a broker does not start before its file is back.
 func TestABrokerWhoseEpochFileIsGoneDoesNotStart(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
-		g := rig.ControlledGroup("g", 3, nil, onRealDisk)
+		g := rig.ControlledGroup("g", 3, cluster.Keys{"enableAutoRepair": "false"}, onRealDisk)
 		g.SendSomewhere("before")
 		master := g.Settled()
 		replica := (master + 1) % 3

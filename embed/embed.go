@@ -113,7 +113,7 @@ type Node struct {
 	nameServers []string
 	controllers []string
 	proxies     []string
-	brokers     []*broker.Broker
+	brokers     []*member
 	metrics     metricsPorts
 	openPorts   openports.List
 	network     sandbox.Network     // the in-process network; nil: TCP
@@ -219,12 +219,8 @@ func (n *Node) shareDescriptors(stores int) error {
 // Registered waits until every broker is known to a NameServer.
 func (n *Node) Registered(ctx context.Context) error {
 	for _, b := range n.brokers {
-		select {
-		case <-b.Ready():
-		case <-n.done:
-			return fmt.Errorf("stopped before broker %s was registered", b.Addr())
-		case <-ctx.Done():
-			return fmt.Errorf("broker %s is not registered: %w", b.Addr(), context.Cause(ctx))
+		if err := n.awaitRegistered(ctx, b); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -409,10 +405,11 @@ func (n *Node) openBroker(ctx context.Context, cfg Config, b Broker) error {
 		n.metrics.brokers = append(n.metrics.brokers, listeners.Metrics.Addr().String())
 	}
 	n.opened = append(n.opened, func() error { return ignoreClosed(listeners.Close()) })
-	node, err := n.recoverBroker(ctx, c, deps, listeners.Metrics)
+	first, err := n.recoverBroker(ctx, c, deps, listeners.Metrics)
 	if err != nil {
 		return err
 	}
+	node := newMember(first)
 	n.opened = append(n.opened, node.Close)
 	n.brokers = append(n.brokers, node)
 	if !c.Auth.Enabled() {
@@ -420,7 +417,7 @@ func (n *Node) openBroker(ctx context.Context, cfg Config, b Broker) error {
 	}
 	n.reportHAPort(ctx, deps.TLS, listeners.HA)
 	n.watchCertificate("broker "+node.Addr(), deps.TLS)
-	n.group.Add("broker "+node.Addr(), func(ctx context.Context) error { return node.Run(ctx, listeners) })
+	n.group.Add("broker "+node.Addr(), func(ctx context.Context) error { return n.runMember(ctx, node, listeners) })
 	n.planBrokerGRPC(b, node, deps)
 	return nil
 }

@@ -52,7 +52,7 @@ func (n *Node) reportMetricsPort(ctx context.Context, l net.Listener) {
 
 // recoverBroker opens a broker's store, which after a crash takes as long as the log is to be read again, and says on its port
 // for health how far it is.
-func (n *Node) recoverBroker(ctx context.Context, c broker.Config, deps broker.Deps, health net.Listener) (*broker.Broker, error) {
+func (n *Node) recoverBroker(ctx context.Context, c broker.Config, deps broker.Deps, health net.Listener) (*broker.Member, error) {
 	c.Store.Recovering = n.recovering
 	if l, ok := health.(*net.TCPListener); ok {
 		var done, most atomic.Int64
@@ -67,7 +67,7 @@ func (n *Node) recoverBroker(ctx context.Context, c broker.Config, deps broker.D
 			return fmt.Errorf("recovering: scanned %d of at most %d CommitLog bytes", done.Load(), most.Load())
 		}, n.logger)()
 	}
-	return broker.New(c, deps)
+	return broker.Open(ctx, c, deps)
 }
 
 // addExporter serves and pushes the metrics of the server on port as cfg says, and records the HTTP address.

@@ -103,7 +103,7 @@ func (n *Node) openGRPC(ctx context.Context) error {
 }
 
 // planBrokerGRPC plans a proxy that runs beside a broker, speaks only gRPC and stops before the broker does.
-func (n *Node) planBrokerGRPC(b Broker, node *broker.Broker, deps broker.Deps) {
+func (n *Node) planBrokerGRPC(b Broker, node *member, deps broker.Deps) {
 	own, c, settings := node.Config(), proxy.DefaultConfig(), values(b.Settings, b.Origins)
 	c.NameServers, c.TLS, c.ClientTLS, c.Slots, c.Dial = own.Register.NameServers, deps.TLS, deps.ClientTLS, n.slots, n.dialOwn
 	c.Discovery = own.Register.Discovery
@@ -116,15 +116,19 @@ func (n *Node) planBrokerGRPC(b Broker, node *broker.Broker, deps broker.Deps) {
 			if _, err := conf.Bind(settings, nil, &c.Auth); err != nil {
 				return fmt.Errorf("%w: %w", ErrConfig, err)
 			}
-			c.Auth.InnerCredentials = node.VoucherCredentials()
+			c.Auth.InnerCredentials = node.broker().VoucherCredentials()
 			s, err := proxy.NewGRPC(c, g, l, n.logger)
 			n.local.endpoint = cmp.Or(n.local.endpoint, s)
 			if err != nil {
 				return fmt.Errorf("%w: %w", ErrConfig, err)
 			}
-			node.NameServerList().Link(s.NameServerList())
 			n.group.Add("gRPC endpoint "+l.Addr().String(), n.starting.after(s.Run))
-			return node.AttachGRPC(g.Port, s.Collector)
+			attach := func(b *broker.Broker) error {
+				b.NameServerList().Link(s.NameServerList())
+				return b.AttachGRPC(g.Port, s.Collector)
+			}
+			node.attach = append(node.attach, attach)
+			return attach(node.broker())
 		},
 	})
 }

@@ -176,11 +176,11 @@ func TestMastersStay(t *testing.T) {
 			require.NoError(t, replica(m).Stop(patience))
 			require.NoError(t, os.RemoveAll(replica(m).data))
 			copyDir(t, backup, replica(m).data)
-			old := g.run(replica(m).spec)
-			g.eventually("it is taken for what it was", func() bool { return strings.Contains(old.Output(), "belongs to another store") })
-			require.NotZero(t, old.ExitCode())
-			require.NoError(t, os.Remove(filepath.Join(replica(m).data, "brokerIdentity"))) // as it says
+			was := replica(m).identity(t)
 			again(m)
+			g.eventually("it is taken for what it was", func() bool { return strings.Contains(replica(m).Output(), "belongs to another store") })
+			g.eventually("it does not rejoin", func() bool { return strings.Contains(replica(m).Output(), "rejoined the replica group") })
+			require.NotEqual(t, was, replica(m).identity(t), "it is another broker now")
 		}, g.goesOn, nil},
 	)
 }

@@ -82,16 +82,26 @@ func TestStoresThatAreCopiedOrTooOld(t *testing.T) {
 		}, func(m int, at time.Time) {
 			id := replica(m)
 			g.says(id, "replica requests an offset that the master no longer retains")
+			g.says(id, "rejoined the replica group")
 			g.goesOn(m, at)
-			g.setIs(m, len(g.members)-1)
-			_, has := logOf(t, g.members[id].data)
-			require.Equal(t, end, has, "what it has is kept")
-		}, func(m int) { // as docs/operations/replication.md says
-			id := replica(m)
-			require.NoError(t, g.members[id].Stop(patience))
-			require.NoError(t, os.RemoveAll(g.members[id].data))
-			g.start(id)
-		}},
+			_, has := logOf(t, filepath.Join(g.members[id].data, "set-aside"))
+			require.Equal(t, end, has, "what it had is kept")
+		}, nil},
+		fault{"a replica's topics and promised epoch are garbled", func(m int) {
+			member := g.members[replica(m)]
+			member.Kill()
+			for _, name := range []string{"config/topics.json", "config/topics.json.bak", "promisedEpoch"} {
+				require.NoError(t, os.WriteFile(filepath.Join(member.data, name), []byte("garbled"), 0o600))
+			}
+			g.start(replica(m))
+		}, func(m int, at time.Time) {
+			g.eventually("its store is not set aside", func() bool {
+				kept, err := os.ReadFile(filepath.Join(g.members[replica(m)].data, "set-aside", "promisedEpoch"))
+				return err == nil && string(kept) == "garbled"
+			})
+			g.setIs(m, len(g.members))
+			g.goesOn(m, at)
+		}, nil},
 	)
 }
 

@@ -41,8 +41,10 @@ func openKeyring(fsys vfs.FS, path string, configured [][]byte) (*keyring, error
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return nil, err
-	case json.Unmarshal(content, &stored) != nil:
-		return nil, fmt.Errorf("%s is damaged; restore it from a backup, or remove it if the configured key encrypts all passwords", path)
+	default:
+		if err := json.Unmarshal(content, &stored); err != nil {
+			return nil, fmt.Errorf("%s is damaged; restore it from a backup, or remove it if the configured key encrypts all passwords%w", path, unsaid{err})
+		}
 	}
 	var keys [][]byte
 	for _, key := range slices.Concat(configured, stored) {
@@ -115,3 +117,9 @@ func writeJSON(fsys vfs.FS, path string, value any) error {
 	}
 	return nil
 }
+
+// unsaid keeps the text of an error out of a message, because it may quote a key.
+type unsaid struct{ error }
+
+func (unsaid) Error() string   { return "" }
+func (u unsaid) Unwrap() error { return u.error }

@@ -1,0 +1,161 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"time"
+
+	"github.com/quorate/quorate/broker/authority"
+	"github.com/quorate/quorate/broker/internal/logid"
+	"github.com/quorate/quorate/broker/internal/rejoin"
+	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/store/checkpoint"
+	"github.com/quorate/quorate/store/segment"
+)
+
+// rejoins reports whether the broker may set its store aside. With ignoreUnsupportedState the store may hold what no other member has.
+func (c Config) rejoins() bool {
+	controller := c.Replication.Controller
+	return c.AutoRepair && controller.Enabled && controller.Keeper.Leased() && !c.IgnoreUnsupportedState
+}
+
+// checkTail closes a broker whose log ends in zeros. Its report in an election would count for records that it does not have.
+func (m *Member) checkTail() error {
+	at := logid.LostTail(m.store)
+	if at < 0 {
+		return nil
+	}
+	return errors.Join(fmt.Errorf("%w: the CommitLog in %s has lost its tail: it has zeros from offset %d to its end at %d; "+
+		"to start with it all the same, set enableAutoRepair=false", store.ErrCorrupt, m.given.Store.RootDir, at, m.store.Appended().Load()), m.Close())
+}
+
+// causeOf reports whether an error is damage that an empty store cures. A wrong setting, a missing disk, an I/O error and state that
+// this release does not support are not.
+func (c Config) causeOf(err error) (cause rejoin.Cause, ok bool) {
+	cause = rejoin.Cause{Err: err, Borrowed: isAny(err, authority.ErrCopied, authority.ErrIdentity)}
+	if isAny(err, store.ErrLogMissing, segment.ErrLayout) {
+		s, listErr := c.storeFiles()
+		misplaced := false
+		if listErr == nil {
+			misplaced, listErr = s.MayBeMisplaced(c.Store.CommitLogFileSize)
+		}
+		return cause, listErr == nil && !misplaced
+	}
+	return cause, cause.Borrowed || isMetadataError(err) ||
+		isAny(err, store.ErrCorrupt, store.ErrBadEpochs, authority.ErrHistoryLost, authority.ErrPromise, authority.ErrIncarnation, checkpoint.ErrDamaged)
+}
+
+// mayEverRejoin lets a start fail at once where the Controllers already rule a rejoin out.
+func (m *Member) mayEverRejoin(ctx context.Context) error {
+	in, err := m.inspectStore()
+	if err != nil {
+		return err
+	}
+	if g, surveyErr := m.groupPeers().Survey(ctx); surveyErr == nil {
+		if err := rejoin.Decide(m.addr, *m.refused, in.Holdings(m.expiry()), g); errors.Is(err, rejoin.ErrManual) {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitRejoin ends the run once the store has to be set aside and may be. Until then it reports why not.
+func (m *Member) awaitRejoin(ctx context.Context) error {
+	var inspected *rejoin.Inspection // a stranded store does not grow
+	for ok := true; ok; ok = lifecycle.Sleep(ctx, memberInterval) {
+		cause, stranded := m.stranded()
+		if !stranded {
+			inspected = nil
+			m.conditions.Clear(condition.RejoinRefused)
+			continue
+		}
+		var plan rejoin.Plan
+		var err error
+		if inspected == nil {
+			var in rejoin.Inspection
+			if in, err = m.inspectStore(); err == nil {
+				inspected = &in
+			}
+		}
+		if err == nil {
+			plan, err = m.groupPeers().Reserve(ctx, cause, inspected.Holdings(m.expiry()))
+		}
+		switch {
+		case err == nil:
+			m.logger.Warn("setting the store aside to rejoin the replica group under a new broker id", "broker_id", int64(plan.NewID), "reason", plan.Reason)
+			m.repair = func(context.Context) error {
+				return m.given.withLockedStore("set the store aside", func(s rejoin.Store) error { return s.SetAside(plan) })
+			}
+			return errReplace
+		case ctx.Err() != nil:
+		case m.refused != nil && errors.Is(err, rejoin.ErrManual):
+			return errors.Join(cause.Err, err)
+		default:
+			m.conditions.Raise(condition.RejoinRefused, obstacle(err, cause.Err))
+		}
+	}
+	return nil
+}
+
+// stranded returns why this broker cannot become a replica with its store, if that is so.
+func (m *Member) stranded() (rejoin.Cause, bool) {
+	if m.refused != nil {
+		return *m.refused, true
+	}
+	if err := m.logGuard.State().Stranded; err != nil {
+		return rejoin.Cause{Err: err, Disputed: errors.Is(err, logid.ErrDamagedCopy)}, true
+	}
+	err := m.authority.Unknown() // as after a rollback to a snapshot from before an earlier rejoin
+	return rejoin.Cause{Err: err, Borrowed: true}, err != nil
+}
+
+func (m *Member) inspectStore() (rejoin.Inspection, error) {
+	s, err := m.given.storeFiles()
+	if err != nil {
+		return rejoin.Inspection{}, err
+	}
+	return s.Inspect()
+}
+
+// expiry is the store time before which messages have expired.
+func (b *Broker) expiry() time.Time {
+	return b.cfg.Store.Now().Add(-time.Duration(b.Config().Live.Retention.ReservedHours) * time.Hour)
+}
+
+func (c Config) storeFiles() (rejoin.Store, error) {
+	dirs, err := store.LogDirs(c.Store)
+	return rejoin.Store{FS: cmp.Or(c.Store.FS, vfs.OS()), Root: c.Store.RootDir, LogDirs: dirs, Cluster: c.Identity.Cluster, Broker: c.Identity.Name}, err
+}
+
+// withLockedStore calls change while no other process can open the store.
+func (c Config) withLockedStore(operation string, change func(rejoin.Store) error) (err error) {
+	if c.Store.FS == nil {
+		lock, lockErr := checkpoint.Acquire(path.Join(c.Store.RootDir, "lock"))
+		if lockErr != nil {
+			return fmt.Errorf("%s in %s: %w", operation, c.Store.RootDir, lockErr)
+		}
+		defer func() { err = errors.Join(err, lock.Release()) }()
+	}
+	s, err := c.storeFiles()
+	if err == nil {
+		err = change(s)
+	}
+	if err != nil {
+		return fmt.Errorf("%s in %s: %w; resolve that and restart the broker", operation, c.Store.RootDir, err)
+	}
+	return nil
+}
+
+// resumeSettingAside completes a move that a crash interrupted, whatever the settings are now: the rest is not a store.
+func (c Config) resumeSettingAside() error {
+	if interrupted, err := rejoin.Interrupted(cmp.Or(c.Store.FS, vfs.OS()), c.Store.RootDir); !interrupted {
+		return err
+	}
+	return c.withLockedStore("finish setting the store aside", rejoin.Store.Resume)
+}

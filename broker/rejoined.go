@@ -1,0 +1,127 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/quorate/quorate/broker/internal/rejoin"
+	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/lifecycle"
+)
+
+// formerStore is what is left to do after a store was set aside.
+type formerStore struct {
+	rejoin.Store
+	plan    rejoin.Plan
+	joining bool     // the broker is not in sync yet, or its old id is not forgotten
+	dirs    []string // that hold the former store
+}
+
+// finishRejoin reports a rejoin until the broker is in sync and its old id is forgotten, and deletes the former store when its
+// space is needed.
+func (m *Member) finishRejoin(ctx context.Context) error {
+	var former *formerStore
+	for ok := true; ok; ok = lifecycle.Sleep(ctx, memberInterval) {
+		var err error
+		if former == nil {
+			former, err = m.findFormerStore()
+		}
+		if err == nil {
+			err = m.makeRoom(ctx, former)
+		}
+		if err != nil && ctx.Err() == nil {
+			m.logger.Warn("cannot clean up the store that was set aside", "error", err)
+		}
+		if former == nil {
+			continue
+		}
+		if err := m.endRejoin(ctx, former); err != nil && ctx.Err() == nil {
+			m.logger.Info("the rejoin is not finished yet", "error", err)
+		}
+		if !former.joining && len(former.dirs) == 0 {
+			break
+		}
+	}
+	<-ctx.Done()
+	return nil
+}
+
+func (m *Member) findFormerStore() (_ *formerStore, err error) {
+	f := &formerStore{}
+	if f.Store, err = m.given.storeFiles(); err != nil {
+		return nil, err
+	}
+	if f.plan, f.joining, err = f.Joining(); err != nil {
+		return nil, err
+	}
+	if f.dirs, err = f.Aside(); err != nil {
+		return nil, err
+	}
+	if f.joining {
+		m.conditions.Raise(condition.StoreSetAside, f.plan.Reason)
+	}
+	return f, nil
+}
+
+func (b *Broker) endRejoin(ctx context.Context, f *formerStore) error {
+	if !f.joining || !b.caughtUp() {
+		return nil
+	}
+	if err := b.groupPeers().ForgetFormer(ctx, f.plan, b.authority.ID()); err != nil {
+		return err
+	}
+	if err := f.Joined(); err != nil {
+		return err
+	}
+	f.joining = false
+	b.conditions.Clear(condition.StoreSetAside)
+	b.logger.Info("rejoined the replica group", "broker_id", int64(b.authority.ID()), "former_store", strings.Join(f.dirs, ","))
+	return nil
+}
+
+// caughtUp reports whether the broker counts as a copy. A learner never enters the SyncStateSet.
+func (b *Broker) caughtUp() bool {
+	if !b.cfg.Replication.Controller.Keeper.AsyncLearner {
+		return b.authority.InSyncStateSet()
+	}
+	s := b.role.State()
+	return s.Follows != nil && s.Follows.Connected && s.Follows.MasterEnd-s.Appended <= s.Policy.MaxGapNotInSync
+}
+
+// makeRoom deletes the former store before it makes retention delete unexpired messages or stop writes. While the new copy is incomplete,
+// the former one goes only if a write quorum still has everything.
+func (b *Broker) makeRoom(ctx context.Context, f *formerStore) error {
+	r, full := b.Config().Live.Retention, ""
+	for _, dir := range f.dirs {
+		use, err := f.FS.Usage(dir)
+		if err != nil { // an operator may have deleted it
+			if f.dirs, err = f.Aside(); err != nil {
+				return err
+			}
+			return nil
+		}
+		if 100*use.UsedRatio() > float64(min(r.DiskMaxUsedRatio, r.ForceRatio, r.WarnRatio)) {
+			full = fmt.Sprintf("%.0f %% of the disk of %s is used", 100*use.UsedRatio(), dir)
+		}
+	}
+	if full == "" {
+		return nil
+	}
+	if f.joining && !b.caughtUp() {
+		g, err := b.groupPeers().Survey(ctx)
+		if err == nil {
+			err = rejoin.Covered(b.addr, rejoin.Holdings{Identity: b.logGuard.State().ID, Unexpired: math.MaxInt64}, g)
+		}
+		if err != nil {
+			return fmt.Errorf("%s, but it is kept: %w", full, err)
+		}
+	}
+	b.logger.Warn("deleting the store that was set aside, because its space is needed", "reason", full)
+	if err := f.DeleteAside(); err != nil {
+		return err
+	}
+	f.dirs = nil
+	return nil
+}

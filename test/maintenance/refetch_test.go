@@ -1,0 +1,132 @@
+package maintenance_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+var metadataFiles = []string{
+	"config/topics.json", "config/topics.json.bak", "config/subscriptionGroup.json", "config/subscriptionGroup.json.bak",
+	"config/consumerOffset.json", "config/consumerOffset.json.bak",
+}
+
+// giveMetadata creates a topic without messages, which nothing but the metadata tells of, and a consumer offset.
+func (g rejoinGroup) giveMetadata() {
+	g.t.Helper()
+	g.OK(g.Ask(0, &protocol.CreateTopicRequest{Topic: "quiet", ReadQueueNums: 5, WriteQueueNums: 5, Perm: 6, TopicFilterType: "SINGLE_TAG"}, nil))
+	g.AwaitOffsetSync(1)
+	time.Sleep(10 * time.Second) // of fake time, in which every member copies and saves it
+}
+
+func (g rejoinGroup) hasMetadata(id int) {
+	g.t.Helper()
+	require.Contains(g.t, string(g.OK(g.Ask(id, &protocol.GetAllTopicConfigRequest{}, nil)).Body), `"quiet"`)
+	require.Contains(g.t, string(g.Nodes[id].ReadFile("config/consumerOffset.json")), "T@marker")
+	require.False(g.t, g.exists(id, "set-aside"))
+	require.False(g.t, g.exists(id, "config/topics.json.awaited"))
+}
+
+func TestUnreadableMetadataIsCopiedInControllerMode(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := newRejoinGroup(t, rig, 3, nil)
+		g.giveMetadata()
+		g.Kill(0)
+		g.garble(0, metadataFiles...)
+		g.Start(0)
+		g.Settled()
+		g.hasMetadata(0)
+		require.EqualValues(t, 1, g.State(0).BrokerID, "it keeps its id and its log")
+		require.Equal(t, "\x01garbled\x02", string(g.Nodes[0].ReadFile("config/topics.json.unreadable")))
+	})
+}
+
+// With one copy per message an election needs both members, so there is no master to copy from.
+func TestUnreadableMetadataIsCopiedWithoutAMaster(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := rejoinGroup{rig.ControlledGroup("g", 2, cluster.Keys{"inSyncReplicas": "1"}, crashableDisk), t}
+		g.OK(g.SendTo(g.Settled(), "T", "m", ""))
+		g.giveMetadata()
+		g.Kill(0)
+		g.garble(0, metadataFiles...)
+		g.Start(0)
+		g.Settled()
+		g.hasMetadata(0)
+	})
+}
+
+func TestUnreadableMetadataIsCopiedInAStaticGroup(t *testing.T) {
+	t.Parallel()
+	for name, id := range map[string]int{"master": 0, "replica": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+				g := rejoinGroup{rig.StaticGroup("g", 2, cluster.Keys{"inSyncReplicas": "2"}, crashableDisk), t}
+				g.AwaitReplicas()
+				g.giveMetadata()
+				g.Stop(1)
+				g.Stop(0)
+				g.garble(id, metadataFiles...)
+				require.NoError(t, g.Nodes[id].Launch())
+				cluster.Wait(t, func() bool { _, active := g.condition(id, condition.MetadataDamaged); return active })
+				require.EqualValues(t, protocol.ServiceNotAvailable, g.SendTo(id, "T", "x", "").Code)
+				require.EqualValues(t, protocol.ServiceNotAvailable, g.Ask(id, &protocol.GetAllTopicConfigRequest{}, nil).Code, "nobody copies its empty tables")
+
+				g.Start(1 - id)
+				cluster.Wait(t, func() bool {
+					return g.exists(id, "config/topics.json.unreadable") && !g.exists(id, "config/topics.json.awaited")
+				})
+				time.Sleep(time.Second) // of fake time: it listens again
+				g.AwaitReplicas()
+				g.hasMetadata(id)
+				g.hasMetadata(1 - id)
+			})
+		})
+	}
+}
+
+func TestCrashWhileMetadataIsCopiedNeverLeavesItEmpty(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := rejoinGroup{rig.StaticGroup("g", 2, cluster.Keys{"inSyncReplicas": "2"}, crashableDisk), t}
+		g.AwaitReplicas()
+		g.giveMetadata()
+		g.Stop(0)
+		g.garble(0, metadataFiles...)
+		disk := g.disk(0).Kill() // all that it has so far is durable
+		g.Nodes[0].Disk = disk
+		begun := disk.Ops()
+		g.Start(0)
+		ended := disk.Ops()
+		for at := begun; at <= ended; at += 7 {
+			g.Stop(0)
+			g.Nodes[0].Disk = disk.Crash(at, func() bool { return at%2 == 0 })
+			g.Start(0)
+			g.hasMetadata(0)
+		}
+	})
+}
+
+func TestUnreadableMetadataStopsALoneBroker(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		for _, group := range []*cluster.Group{
+			rig.StaticGroup("static", 1, nil, crashableDisk), rig.ControlledGroup("controlled", 1, cluster.Keys{"inSyncReplicas": "1"}, crashableDisk),
+		} {
+			g := rejoinGroup{group, t}
+			g.Stop(0)
+			g.garble(0, metadataFiles...)
+			err := g.Nodes[0].Launch()
+			require.ErrorContains(t, err, "topics.json")
+			require.ErrorContains(t, err, "no other member")
+			require.Equal(t, "\x01garbled\x02", string(g.Nodes[0].ReadFile("config/topics.json")))
+		}
+	})
+}
