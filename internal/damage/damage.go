@@ -3,6 +3,7 @@
 package damage
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,7 +22,7 @@ type Spot struct {
 // InLog reports whether the spot is in the CommitLog.
 func (s Spot) InLog() bool { return s.Topic == "" }
 
-// Entry is a spot with the error that revealed it.
+// Entry is a spot with the latest error that revealed it.
 type Entry struct {
 	Spot
 	Cause error
@@ -47,15 +48,24 @@ func NewList() *List { return &List{noted: make(chan struct{}, 1)} }
 func (l *List) Note(spot Spot, cause error) (added bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.entries) == SpotsMax || slices.ContainsFunc(l.entries, func(e Entry) bool { return e.Spot == spot }) {
+	if i := slices.IndexFunc(l.entries, func(e Entry) bool { return e.Spot == spot }); i >= 0 {
+		l.entries[i].Cause = cause
+		return false
+	}
+	if len(l.entries) == SpotsMax {
 		return false
 	}
 	l.entries = append(l.entries, Entry{Spot: spot, Cause: cause})
+	l.Wake()
+	return true
+}
+
+// Wake makes Noted receive a value. It never blocks.
+func (l *List) Wake() {
 	select {
 	case l.noted <- struct{}{}:
 	default:
 	}
-	return true
 }
 
 // Noted receives a value after a spot was added. It has one receiver, the repair.
@@ -95,4 +105,28 @@ func (l *List) AwaitsRepair(offset int64) bool {
 	return l.repaired.Load() && !slices.ContainsFunc(l.entries, func(e Entry) bool {
 		return e.Final && e.InLog() && e.Begin <= offset && offset < e.End
 	})
+}
+
+// EndOf returns the end of the shortest listed CommitLog spot that covers offset, or 0 if none does.
+func (l *List) EndOf(offset int64) (end int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range l.entries {
+		if e.InLog() && e.Begin <= offset && offset < e.End && (end == 0 || e.End < end) {
+			end = e.End
+		}
+	}
+	return end
+}
+
+// Merge sorts CommitLog spots, and joins those that overlap or touch within one file.
+func Merge(spots []Spot, fileSize int64) (merged []Spot) {
+	for _, s := range slices.SortedFunc(slices.Values(spots), func(a, b Spot) int { return cmp.Compare(a.Begin, b.Begin) }) {
+		if last := len(merged) - 1; last >= 0 && s.Begin <= merged[last].End && s.Begin/fileSize == merged[last].Begin/fileSize {
+			merged[last].End = max(merged[last].End, s.End)
+		} else {
+			merged = append(merged, s)
+		}
+	}
+	return merged
 }

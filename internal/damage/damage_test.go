@@ -2,6 +2,7 @@ package damage
 
 import (
 	"io"
+	"slices"
 	"testing"
 )
 
@@ -37,5 +38,20 @@ func TestReadersWaitForARepairUntilTheVerdictIsFinal(t *testing.T) {
 	l.SetVerdict(spot, true, true)
 	if l.AwaitsRepair(199) || !l.AwaitsRepair(200) {
 		t.Errorf("after the final verdict: %v", l.Entries())
+	}
+}
+
+func TestOverlappingSpots(t *testing.T) {
+	spots, l := []Spot{{Begin: 100, End: 120}, {Begin: 10, End: 50}, {Begin: 20, End: 30}, {Begin: 50, End: 60}, {Begin: 90, End: 100}}, NewList()
+	if got, want := Merge(spots, 100), []Spot{{Begin: 10, End: 60}, {Begin: 90, End: 100}, {Begin: 100, End: 120}}; !slices.Equal(got, want) {
+		t.Errorf("merged to %v, not %v", got, want)
+	}
+	for _, spot := range spots {
+		l.Note(spot, io.EOF)
+	}
+	for offset, want := range map[int64]int64{9: 0, 10: 50, 20: 30, 30: 50, 60: 0} {
+		if got := l.EndOf(offset); got != want {
+			t.Errorf("the damage at %d ends at %d, not %d", offset, got, want)
+		}
 	}
 }
