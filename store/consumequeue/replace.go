@@ -25,6 +25,9 @@ func (s *Snapshot) Replace(offset int64, units []Unit, minOffset int64) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.changes++
+	if from := max(offset, q.tailBegin); from < offset+int64(len(units)) { // readers find the newest entries in memory
+		copy(q.tail[(from-q.tailBegin)*UnitSize:], b[(from-offset)*UnitSize:])
+	}
 	q.min = max(q.min, minOffset)
 	if offset+int64(len(units)) == q.end {
 		q.maxPhysical = units[len(units)-1].End()
