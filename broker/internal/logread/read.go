@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
@@ -22,6 +23,26 @@ type Log interface {
 	RecordAt(offset int64) (store.View, error)
 }
 
+// Repairs is a Log whose damage a repair may work through.
+type Repairs interface {
+	Damage() *damage.List
+	ReadVerified(from int64, bytesMax int) ([]byte, error)
+}
+
+var _ Repairs = (*store.Store)(nil)
+
+// Corrupt classifies cause, which says that the record at a CommitLog offset is damaged. The result matches ErrDamaged only once no
+// good copy can exist. Until then callers retry, as after an I/O error, and neither park nor skip the record.
+func Corrupt(log Log, offset int64, cause error) error {
+	if r, ok := log.(Repairs); ok && r.Damage().AwaitsRepair(offset) {
+		return fmt.Errorf("waiting for a repair: %w", cause)
+	}
+	return fmt.Errorf("%w: %w", ErrDamaged, cause)
+}
+
+// ErrLost is ErrDamaged for the placeholder of a lost record.
+var ErrLost = fmt.Errorf("%w, and its loss was accepted", ErrDamaged)
+
 // Source is the position of a record in a system queue. It is the same on all replicas.
 type Source struct {
 	Topic   string `json:"topic"`
@@ -33,17 +54,24 @@ type Source struct {
 func (s Source) String() string { return fmt.Sprintf("%s:%d:%d", s.Topic, s.QueueID, s.Offset) }
 
 // Read returns the record of e, the queue entry at from. It verifies the checksum, because a rewrite would give a damaged body
-// a valid one. The error matches store.ErrRecordExpired or ErrDamaged, or else is an I/O error.
+// a valid one. The error matches store.ErrRecordExpired or ErrDamaged, or else the read may succeed later.
 func Read(log Log, from Source, e store.QueueEntry) (r message.Record, release func(), err error) {
 	if e.Filler() {
 		return r, nil, store.ErrRecordExpired
 	}
-	view, err := log.RecordAt(e.PhysicalOffset)
-	if errors.Is(err, store.ErrRecordNotFound) && !errors.Is(err, store.ErrRecordExpired) || errors.Is(err, store.ErrCorrupt) {
+	view, err := recordAt(log, e.PhysicalOffset)
+	if errors.Is(err, store.ErrCorrupt) {
+		return r, nil, Corrupt(log, e.PhysicalOffset, err)
+	}
+	if errors.Is(err, store.ErrRecordNotFound) && !errors.Is(err, store.ErrRecordExpired) {
 		return r, nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if err != nil {
 		return r, nil, err
+	}
+	if damage.IsPlaceholder(view.Bytes) {
+		view.Release()
+		return r, nil, ErrLost
 	}
 	r, err = message.DecodeRecord(view.Bytes, true)
 	lightqueue.Renumber(&r, from.Topic)
@@ -55,6 +83,20 @@ func Read(log Log, from Source, e store.QueueEntry) (r message.Record, release f
 		return message.Record{}, nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	return r, view.Release, nil
+}
+
+// recordAt is RecordAt for an offset at which a record must start. Without a checksum of the whole record, RecordAt takes a damaged
+// header for a wrong offset, and no repair would learn of it.
+func recordAt(log Log, offset int64) (store.View, error) {
+	view, err := log.RecordAt(offset)
+	r, repairs := log.(Repairs)
+	if !repairs || !errors.Is(err, store.ErrRecordNotFound) || errors.Is(err, store.ErrRecordExpired) {
+		return view, err
+	}
+	if _, err := r.ReadVerified(offset, 0); err != nil {
+		return store.View{}, err
+	}
+	return log.RecordAt(offset) // a repair may have finished meanwhile
 }
 
 // ReadAt is Read for a caller that does not have the queue entry.

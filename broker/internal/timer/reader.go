@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/timer/dueindex"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -41,12 +42,12 @@ func (r *reader) shrink() {
 	}
 }
 
-// record reads the record of an entry. The error is store.ErrRecordExpired, logread.ErrDamaged or an I/O error.
+// record reads the record of an entry. The error is store.ErrRecordExpired, logread.ErrDamaged or one that a retry may resolve.
 func (r *reader) record(e dueindex.Entry, verify bool) (message.Record, error) {
 	if e.Size < message.RecordSizeMin || e.Size > 2*limit.RecordBytes || e.Offset >= r.log.Appended().Load() {
 		return message.Record{}, fmt.Errorf("%w: its ConsumeQueue entry has offset %d and size %d", logread.ErrDamaged, e.Offset, e.Size)
 	}
-	b, err := r.bytes(e.Offset, int(e.Size))
+	b, err := r.verified(e)
 	if err != nil {
 		return message.Record{}, err
 	}
@@ -58,6 +59,21 @@ func (r *reader) record(e dueindex.Entry, verify bool) (message.Record, error) {
 		return message.Record{}, fmt.Errorf("%w: %w", logread.ErrDamaged, err)
 	}
 	return record, nil
+}
+
+// verified returns the bytes of an entry. It checks the whole record, because a timer's due time and destination are properties.
+func (r *reader) verified(e dueindex.Entry) ([]byte, error) {
+	b, err := r.log.ReadVerified(e.Offset, int(e.Size))
+	switch {
+	case errors.Is(err, store.ErrCorrupt):
+		return nil, logread.Corrupt(r.log, e.Offset, err)
+	case errors.Is(err, store.ErrRecordNotFound): // it has expired, or the entry is wrong
+		b, err = r.bytes(e.Offset, int(e.Size))
+	}
+	if err == nil && damage.IsPlaceholder(b) {
+		return nil, logread.ErrLost
+	}
+	return b, err
 }
 
 // queued is a record of the timer queue.
