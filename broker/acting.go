@@ -145,6 +145,7 @@ func (b *Broker) duties() map[string]string {
 	b.timers.Runtime(table)
 	b.scaling.Runtime(table)
 	b.retentionRuntime(table)
+	b.repairRuntime(table)
 	b.certificateRuntime(table)
 	b.mirrorRuntime(table)
 	deletions{b}.runtime(table)

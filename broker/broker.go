@@ -31,8 +31,10 @@ import (
 	"github.com/quorate/quorate/broker/internal/loglevel"
 	"github.com/quorate/quorate/broker/internal/mirror"
 	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/peerlog"
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/internal/quota"
+	"github.com/quorate/quorate/broker/internal/repair"
 	"github.com/quorate/quorate/broker/internal/resolve"
 	"github.com/quorate/quorate/broker/internal/scaling"
 	"github.com/quorate/quorate/broker/internal/sendgate"
@@ -127,6 +129,8 @@ type Broker struct {
 	transactions *transaction.Transactions
 	parked       *parked.Lot
 	ends         *ends.Keeper
+	peers        *peerlog.Client
+	repair       *repair.Repairer
 	access       *access.Control
 	dedup        *dedup.Window   // nil: off
 	locks        *client.LockLog // nil: queue locks are held in memory only
@@ -207,6 +211,8 @@ func New(cfg Config, deps Deps) (_ *Broker, err error) {
 		return nil, err
 	}
 	b.settings = newSettings(b)
+	b.openPeers()
+	b.openRepair()
 	if err := b.openMetrics(); err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
@@ -502,6 +508,8 @@ func (b *Broker) Routes() [][]remoting.Route {
 		b.mirror.Routes(),
 		b.logical.Routes(),
 		b.ends.Routes(),
+		b.peers.Routes(),
+		b.repair.Routes(),
 		b.parked.Routes(b.store),
 		(&offset.Handlers{
 			Table: b.offsets, Queues: b.statistics(), Names: names{b.topics, b.groups}, Online: b.consumers,

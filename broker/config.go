@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/internal/quota"
+	"github.com/quorate/quorate/broker/internal/repair"
 	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/metrics"
@@ -64,6 +65,8 @@ type Config struct {
 
 	// AutoRepair lets the broker repair damage, fetch missing files and rejoin its replica group without an operator.
 	AutoRepair bool `conf:"enableAutoRepair"`
+	// ScrubRate is how many bytes of its store the broker verifies per second; 0 turns the scrub off.
+	ScrubRate int64 `conf:"scrubBytesPerSecond" bounds:"0..9223372036854775807"`
 	// ConfigBlackList names keys that requests may not change.
 	ConfigBlackList []string `conf:"configBlackList"`
 	// IgnoreUnsupportedState starts the broker on a store that uses RocketMQ features which it lacks.
@@ -167,6 +170,7 @@ func DefaultConfig() Config {
 			Tier: tier.DefaultReloadable(), Light: light.DefaultReloadable(),
 		},
 		AutoRepair:      true,
+		ScrubRate:       repair.DefaultScrubRate,
 		ConfigBlackList: []string{"configBlackList", "brokerConfigPath"},
 	}
 }

@@ -28,6 +28,7 @@ func (b *Broker) openMetrics() (err error) {
 		Quotas:     b.quotas,
 		Retention:  b.retentionMetrics,
 		Conditions: b.conditions,
+		Repairs:    b.repairMetrics,
 		Tier:       b.tierStatus,
 		Mirror:     b.mirror.Status,
 		Lag:        b.cfg.Lag, QueueEntries: b.store.QueueEntries,

@@ -185,6 +185,8 @@ func clusterTypes() []RequestType {
 		{Request: &ListOpenPortsRequest{}, ResponseBody: &OpenPortList{}},
 		{Request: &LogChecksumsRequest{}, ResponseBody: &LogChecksums{}},
 		{Request: &GetQueueEndsRequest{}, ResponseBody: &QueueEnds{}},
+		{Request: &ReadLogRequest{}, Response: &ReadLogResponse{}},
+		{Request: &AcceptLossRequest{}, Body: &AcceptedRanges{}, ResponseBody: &LossReport{}},
 		{Request: &GetScalingRequest{}, ResponseBody: &ScalingStatus{}},
 		{Request: &ChangeScalingRequest{}, Body: &ScalingChange{}, ResponseBody: &ScalingStatus{}},
 		{Request: &ListTopicUsageRequest{}, ResponseBody: &TopicUsage{}},

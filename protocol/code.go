@@ -215,6 +215,8 @@ const (
 
 	CodeQuorateLogChecksums RequestCode = 29080
 	CodeQuorateQueueEnds    RequestCode = 29082
+	CodeQuorateReadLog      RequestCode = 29083
+	CodeQuorateAcceptLoss   RequestCode = 29084
 
 	CodeQuorateGetScaling     RequestCode = 29100
 	CodeQuorateChangeScaling  RequestCode = 29101

@@ -221,6 +221,8 @@ var requestNames = map[RequestCode]string{
 	CodeQuorateListOpenPorts: "QUORATE_LIST_OPEN_PORTS",
 
 	CodeQuorateLogChecksums: "QUORATE_LOG_CHECKSUMS",
+	CodeQuorateReadLog:      "QUORATE_READ_LOG",
+	CodeQuorateAcceptLoss:   "QUORATE_ACCEPT_LOSS",
 	CodeQuorateQueueEnds:    "QUORATE_QUEUE_ENDS",
 
 	CodeQuorateGetScaling:     "QUORATE_GET_SCALING",

@@ -44,6 +44,8 @@ const (
 	WritesContinued = "writes-continued"
 	UnreadRemoved   = "unread-removed"  // retention takes what groups have not consumed
 	Undeliverable   = "undeliverable"   // a stored message was parked, dead-lettered without retries, or lost to retention
+	Repaired        = "repaired"        // the damage in Reason, with the copy of the member at Addr
+	LossAccepted    = "loss-accepted"   // an operator gave up the damaged messages in Reason
 	ConditionBegan  = "condition-began" // this broker became unhealthy; Reason begins with the condition's name
 	ConditionEnded  = "condition-ended"
 )

@@ -78,6 +78,7 @@ type Sources struct {
 	Quotas          *quota.Table                 // optional
 	Conditions      *condition.Set               // optional
 	Retention       func() Retention             // optional
+	Repairs         func() Repairs               // optional
 	Tier            func() protocol.TierStatus   // optional
 	Mirror          func() protocol.MirrorStatus // optional
 
@@ -138,6 +139,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	c.quotas(p)
 	c.conditions(p)
 	c.retention(p)
+	c.repairs(p)
 	c.tier(p)
 	c.mirror(p)
 	c.replication(p)

@@ -185,6 +185,9 @@ var declared = map[protocol.RequestCode]declaration{
 	// The checksum of a single byte reveals it, whatever its topic.
 	protocol.CodeQuorateLogChecksums: {class: classSuper},
 
+	// It destroys messages of any topic.
+	protocol.CodeQuorateAcceptLoss: {class: classSuper, audited: true},
+
 	// Between servers.
 	protocol.CodeNotifyMinBrokerIDChange: {class: classInternal, quiet: true},
 	protocol.CodeNotifyBrokerRoleChanged: {class: classInternal, quiet: true},
@@ -192,6 +195,7 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeQuorateSyncTables:       {class: classInternal},
 	protocol.CodeQuorateSetAddresses:     {class: classInternal, audited: true},
 	protocol.CodeQuorateSyncUsers:        {class: classInternal},
+	protocol.CodeQuorateReadLog:          {class: classInternal},
 	protocol.CodeQuorateSyncTier:         {class: classInternal},
 	protocol.CodeQuorateClusterKeys:      {class: classInternal},
 }

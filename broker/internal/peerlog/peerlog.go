@@ -1,0 +1,129 @@
+// Package peerlog lets the members of a replica group read ranges of each other's CommitLogs, to replace what one of them has lost.
+// It returns bytes only from a log that is provably a copy of the local one (docs/formats/repair.md).
+package peerlog
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+	"github.com/quorate/quorate/store"
+)
+
+// readTimeout bounds a request whose caller has set no earlier deadline. It allows for 4 MiB from a busy disk.
+const readTimeout = 15 * time.Second
+
+// Reasons why a member that responded returned no bytes. Match with errors.Is.
+var (
+	ErrUnsupported = errors.New("it runs RocketMQ or Quorate 0.3 or older, which cannot serve ranges of its CommitLog")
+	ErrForeign     = errors.New("its CommitLog is not known to be a copy of this one")
+	ErrNotHeld     = errors.New("it does not have the range")
+	ErrUnconfirmed = errors.New("it has not confirmed the range yet")
+	ErrDamaged     = errors.New("its copy is damaged")
+)
+
+// Deps are the parts of the broker that a Client uses.
+type Deps struct {
+	Log *store.Store
+	// Identity returns the identity of the log, or "" while it has none or its replica group has not accepted it.
+	Identity func() string
+	Remoting *remoting.Client
+	Group    Group
+}
+
+// Client reads the logs of the other members, and serves the local one to them. It is safe for concurrent use.
+type Client struct {
+	deps    Deps
+	members members
+}
+
+// Range is a member's response.
+type Range struct {
+	// Bytes are whole records from one file, starting at the requested offset. They may end with the file's filler.
+	Bytes []byte
+	// Begin, Confirmed and End describe the member's log. They are also set with ErrNotHeld, ErrUnconfirmed and ErrDamaged.
+	Begin, Confirmed, End int64
+	History               ha.History
+	// DamageEnd is set with ErrDamaged: where the member's next record that may be good begins.
+	DamageEnd int64
+}
+
+// New returns a Client. It starts nothing.
+func New(deps Deps) *Client { return &Client{deps: deps} }
+
+// Read returns at most bytesMax bytes of the log of the member at addr, or one record if that is larger. from is the offset of a
+// record or a filler. With a bytesMax of 0 it returns only the bounds and epochs of a log that has this one's identity.
+func (c *Client) Read(ctx context.Context, addr string, from int64, bytesMax int) (Range, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	var header protocol.ReadLogResponse
+	request := protocol.ReadLogRequest{From: from, BytesMax: int32(min(bytesMax, protocol.ReadLogBytesMax))}
+	body, err := remoting.InvokeTyped(ctx, c.deps.Remoting, addr, &request, nil, &header)
+	var r Range
+	switch {
+	case nameservers.Refused(err, protocol.RequestCodeNotSupported):
+		err = ErrUnsupported
+	case err == nil:
+		r, err = c.accept(request, header, body)
+	}
+	if err != nil {
+		return r, fmt.Errorf("broker %s: %w", addr, err)
+	}
+	return r, nil
+}
+
+// accept checks that a response comes from a copy of the local log.
+func (c *Client) accept(request protocol.ReadLogRequest, h protocol.ReadLogResponse, body []byte) (Range, error) {
+	log := c.deps.Log
+	if own := c.deps.Identity(); own == "" || h.LogID != own {
+		if h.Begin == h.End { // a new member gets the identity only from its master
+			return Range{}, fmt.Errorf("%w: %w: its log is empty", ErrForeign, ErrNotHeld)
+		}
+		return Range{}, fmt.Errorf("%w: its log identity is %.64q, and this one's is %q", ErrForeign, h.LogID, own)
+	}
+	if h.FileBytes != log.FileSize() {
+		return Range{}, fmt.Errorf("%w: its mappedFileSizeCommitLog is %d, and this one's is %d", ErrForeign, h.FileBytes, log.FileSize())
+	}
+	history, err := decodeEpochs(h.Epochs)
+	if err != nil {
+		return Range{}, fmt.Errorf("invalid epochs in the response: %w", err)
+	}
+	r, from := Range{Begin: h.Begin, Confirmed: h.Confirmed, End: h.End, History: history}, request.From
+	if request.BytesMax == 0 {
+		return r, nil
+	}
+	if from < h.Begin || from >= h.End {
+		return r, fmt.Errorf("%w: offset %d is outside its log [%d, %d)", ErrNotHeld, from, h.Begin, h.End)
+	}
+	// One identity is not enough: a former master may still have records that the group has replaced. The logs are equal up to
+	// the end of the newest epoch that both began at the same offset. An epoch has one writer, so its length here does not matter.
+	shared, related := log.History().ConsistentPoint(math.MaxInt64, history, h.End)
+	switch {
+	case !related:
+		return r, fmt.Errorf("%w: the logs have no epoch in common", ErrForeign)
+	case from >= shared:
+		return r, fmt.Errorf("%w: the logs diverge at offset %d", ErrNotHeld, shared)
+	case h.Damage != "":
+		r.DamageEnd = h.DamageEnd
+		return r, fmt.Errorf("%w: %.300s", ErrDamaged, h.Damage)
+	case len(body) == 0:
+		return r, fmt.Errorf("%w: it has confirmed its log up to offset %d", ErrUnconfirmed, h.Confirmed)
+	}
+	r.Bytes = body[:min(int64(len(body)), shared-from)] // an epoch begins at a record
+	return r, nil
+}
+
+func decodeEpochs(text string) (ha.History, error) {
+	var entries []ha.EpochEntry
+	if err := json.Unmarshal([]byte(text), &entries); err != nil {
+		return ha.History{}, err
+	}
+	return ha.NewHistory(entries)
+}
