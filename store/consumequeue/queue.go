@@ -30,6 +30,7 @@ type Queue struct {
 	// entries with their records. changes counts the events that remove or replace entries. Both change under Table.writeMu.
 	open    sum
 	changes uint32
+	ahead   *sumsAhead // nil until a complete block is read from a file
 
 	// Owned by the Table's dispatcher and writer, under Table.dirtyMu.
 	dirty, touched bool

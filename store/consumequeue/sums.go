@@ -117,6 +117,11 @@ func (t *Table) writeSums(q *Queue, offset int64, b []byte) {
 		t.files.release(o)
 	}
 	t.sumsFailed(err)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if a := q.ahead; a != nil && offset < a.begin+int64(a.size/sumSize)*blockUnits {
+		a.size = 0
+	}
 }
 
 // forgetSums follows a change of the entries from begin to end, which lie in one file. t.writeMu is held.
@@ -143,6 +148,36 @@ func (t *Table) readSums(q *Queue, offset int64, b []byte) []byte {
 	defer t.files.release(o)
 	n, _ := o.f.ReadAt(b, at) // so are those whose sums were not read
 	return b[:n]
+}
+
+// sumsAhead holds the sums of a queue that were read last. A consumer reads on from there, so most of its reads need no second
+// file, which would double their cost once there are more queues than descriptors. An obsolete sum only causes a comparison.
+type sumsAhead struct {
+	begin int64 // of the first block
+	size  int
+	b     [2 * spanBlocksMax * sumSize]byte
+}
+
+// readSumsAhead is readSums for the block that begins at begin, and for at most spanBlocksMax sums. b has the capacity of a
+// sumsAhead.
+func (t *Table) readSumsAhead(q *Queue, begin int64, b []byte) []byte {
+	q.mu.Lock()
+	if q.ahead == nil {
+		q.ahead = new(sumsAhead)
+	}
+	a := q.ahead
+	at := (begin - a.begin) / blockUnits * sumSize
+	if begin >= a.begin && begin/t.units == a.begin/t.units && at+int64(len(b)) <= int64(a.size) {
+		copy(b, a.b[at:])
+		q.mu.Unlock()
+		return b
+	}
+	q.mu.Unlock()
+	all := t.readSums(q, begin, b[:len(a.b)])
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	a.begin, a.size = begin, copy(a.b[:], all)
+	return b[:min(len(b), len(all))]
 }
 
 func (t *Table) removeSums(k fileKey) {

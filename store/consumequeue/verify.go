@@ -92,12 +92,16 @@ func (s *Snapshot) load(p *span, offset, end int64) error {
 		p.end, complete = s.Written, complete-1
 	}
 	size := int(p.end-p.begin) * UnitSize
-	p.units, p.sums = slices.Grow(p.units[:0], size)[:size], slices.Grow(p.sums[:0], spanBlocksMax*sumSize)
+	p.units, p.sums = slices.Grow(p.units[:0], size)[:size], slices.Grow(p.sums[:0], len(sumsAhead{}.b))
 	if err := s.q.readFile(p.begin, p.units, p.uncached); err != nil {
 		return err
 	}
-	if complete > 0 {
-		p.sums = p.sums[:len(t.readSums(s.q, p.begin, p.sums[:complete*sumSize]))]
+	switch {
+	case complete == 0:
+	case p.uncached:
+		p.sums = t.readSums(s.q, p.begin, p.sums[:complete*sumSize])
+	default:
+		p.sums = t.readSumsAhead(s.q, p.begin, p.sums[:complete*sumSize])
 	}
 	return nil
 }
