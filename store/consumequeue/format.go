@@ -59,3 +59,20 @@ func decodeUnit(b []byte) Unit {
 		TagsCode:       int64(binary.BigEndian.Uint64(b[atTagsCode:])),
 	}
 }
+
+// sumSize is the length of an encoded sum: crc u32 | count u32 | last u32, big-endian.
+const sumSize = 12
+
+func appendSum(dst []byte, s sum) []byte {
+	dst = binary.BigEndian.AppendUint32(dst, s.crc)
+	dst = binary.BigEndian.AppendUint32(dst, s.count)
+	return binary.BigEndian.AppendUint32(dst, s.last)
+}
+
+// decodeSum reads the sum at the front of b. If b is too short, that is the zero sum.
+func decodeSum(b []byte) sum {
+	if len(b) < sumSize {
+		return sum{}
+	}
+	return sum{binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:]), binary.BigEndian.Uint32(b[8:])}
+}

@@ -1,7 +1,6 @@
 package consumequeue
 
 import (
-	"encoding/binary"
 	"errors"
 	"hash/crc32"
 	"io/fs"
@@ -19,9 +18,6 @@ import (
 // blockUnits is the number of entries per checksum. A read loads whole blocks, and a queue writes to its checksum file once per
 // block, so a queue with fewer entries has none.
 const blockUnits = 128
-
-// sumSize is the length of an encoded sum: crc u32 | count u32 | last u32, big-endian.
-const sumSize = 12
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -51,20 +47,6 @@ func (s sum) covers(block []byte) (count int64, suspect bool) {
 		return 0, found.last == s.last
 	}
 	return int64(s.count), false
-}
-
-func appendSum(dst []byte, s sum) []byte {
-	dst = binary.BigEndian.AppendUint32(dst, s.crc)
-	dst = binary.BigEndian.AppendUint32(dst, s.count)
-	return binary.BigEndian.AppendUint32(dst, s.last)
-}
-
-// decodeSum reads the sum at the front of b. If b is too short, that is the zero sum.
-func decodeSum(b []byte) sum {
-	if len(b) < sumSize {
-		return sum{}
-	}
-	return sum{binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:]), binary.BigEndian.Uint32(b[8:])}
 }
 
 // sums returns the key of a queue file's checksum file. Both kinds share one cache, and so one limit of descriptors.
