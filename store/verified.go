@@ -67,6 +67,17 @@ func (s *Store) WholeEnd() (int64, error) { return s.log.WholeEnd() }
 // CheckHead verifies all of the record at offset but its body, if it has a checksum, and notes damage in Damage.
 func (s *Store) CheckHead(offset int64) error { return s.blame(offset, s.verifyEnvelope(offset)) }
 
+// CheckRecord is CheckHead for a record that Read has returned. If the record has been repaired since, it is read again in place.
+func (s *Store) CheckRecord(record []byte, offset int64) (repaired bool, err error) {
+	if !logsum.Marked(record) {
+		if sums := s.log.Checksums().Cursor(); s.log.InMemory(offset) || sums.Matches(record, offset) {
+			return false, nil
+		}
+	}
+	err = s.readRecord(record, offset)
+	return err == nil, err
+}
+
 // VerifiedReader returns a function like Read that verifies what it reads from disk, for one goroutine that reads in order and
 // not across a truncation. It may return fewer bytes than Read. It fails at damage, which it notes in Damage, until that is
 // repaired. Where no good copy exists it returns stand-ins, so that the records after them still reach replicas and queues.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/limit"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
 )
 
 // recordBytesMax exceeds any record that fits a frame. It bounds what a damaged size field can allocate.
@@ -16,6 +17,13 @@ type CommitLog interface {
 	FileSize() int64
 	Read(p []byte, offset int64) (int, error)
 }
+
+// Checksums is a CommitLog with checksums of whole records.
+type Checksums interface {
+	CheckRecord(record []byte, offset int64) (repaired bool, err error)
+}
+
+var _ Checksums = (*store.Store)(nil)
 
 // Policy is how a Scanner passes damage: bytes that are neither a well-formed record with its own offset nor the blank at the end
 // of a file.
@@ -32,8 +40,8 @@ const (
 	FollowSizes
 )
 
-// Scanner reads CommitLog records in order, including unconfirmed ones, which store.RecordAt hides. It does not verify the
-// checksums of bodies.
+// Scanner reads CommitLog records in order, including unconfirmed ones, which store.RecordAt hides. It passes a record whose header,
+// topic or properties are damaged, whatever the Policy, but does not verify the checksums of bodies.
 type Scanner struct {
 	Log    CommitLog
 	Policy Policy
@@ -59,8 +67,9 @@ func (s *Scanner) Next(r *message.Record) (found bool, err error) {
 		partial := errors.Is(err, message.ErrIncomplete) && size <= min(inFile, recordBytesMax) && !s.misplaced()
 		switch crossesEnd := s.Offset+size > s.End; {
 		case err == nil && r.PhysicalOffset == s.Offset:
-			s.skip(size)
-			return true, nil
+			if found, err := s.accept(r, size); found || err != nil {
+				return found, err
+			}
 		case blank && !crossesEnd:
 			s.skip(size)
 		case partial && !crossesEnd:
@@ -72,6 +81,22 @@ func (s *Scanner) Next(r *message.Record) (found bool, err error) {
 		}
 	}
 	return false, nil
+}
+
+// accept steps over the record at Offset, and reports whether it is intact. The store has noted the damage otherwise.
+func (s *Scanner) accept(r *message.Record, size int64) (intact bool, err error) {
+	if log, ok := s.Log.(Checksums); ok {
+		var repaired bool
+		if repaired, err = log.CheckRecord(s.unread[:size], s.Offset); repaired {
+			*r, err = message.DecodeRecord(s.unread, false)
+		}
+	}
+	if err != nil && !errors.Is(err, store.ErrCorrupt) {
+		s.unread = nil
+		return false, fmt.Errorf("check CommitLog offset %d: %w", s.Offset, err)
+	}
+	s.skip(size)
+	return err == nil, nil
 }
 
 // misplaced reports whether the header at Offset names another offset, which saves reading the rest of a false record.
