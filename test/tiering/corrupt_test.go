@@ -66,14 +66,13 @@ func TestABackupWithACorruptRecordIsReportedAndRestored(t *testing.T) {
 		report, err := tiered.Restore(t.Context(), s.objects, storeOf(s.master), tiered.Options{})
 		require.NoError(t, err)
 		require.Len(t, report.Damage, 1)
-		require.ErrorContains(t, s.master.Launch(), "corrupt")
-		s.master.Keys["checkCRCOnRecover"] = "false"
 		s.master.Start()
+		require.Contains(t, s.master.Log(), "no good copy of this record")
 		require.Equal(t, ids[4:], s.read("T", 4))
 	})
 }
 
-func TestASwitchOfTheMasterRepairsACorruptRecordInTheBackup(t *testing.T) {
+func TestABackupWaitsForTheRepairOfACorruptRecord(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := controlled(rig, cluster.Keys{"tieredStoreUrl": ""})
 		s.sendMany("T", "a", 400)
@@ -87,13 +86,8 @@ func TestASwitchOfTheMasterRepairsACorruptRecordInTheBackup(t *testing.T) {
 		s.findMaster()
 		s.corrupt(s.master, "a3")
 		s.inject(nil)
-		s.awaitError("backup: it has a corrupt record")
-
-		s.master.Kill()
-		s.Leader()
-		s.newBroker().Start()
-		s.findMaster()
 		s.awaitBackup()
+		require.Contains(t, s.master.Log(), "damaged CommitLog records")
 		s.age(0)
 		require.Empty(t, s.status().Error)
 		s.requireIntact()

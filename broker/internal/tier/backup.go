@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/bucket"
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/store/checkpoint"
@@ -250,13 +251,14 @@ func (m *term) upload(ctx context.Context, gaps []tiered.Span) error {
 	for _, gap := range gaps {
 		for at := gap.From; at < gap.To; at = b.tail.To {
 			p, before := tiered.Piece{Writer: m.writer, From: at}, b.tail
-			extends := before.To == at && at%log.FileSize() != 0 && before.To-before.From < smallPiece
+			extends := before.To == at && at%log.FileSize() != 0 && before.To-before.From < smallPiece &&
+				!m.damaged(before.From, at) // the bucket has a good copy of that
 			if extends {
 				p.From = before.From
 			}
 			p.To = min(gap.To, p.From+tiered.ObjectBytes, (at/log.FileSize()+1)*log.FileSize())
 			buffer = slices.Grow(buffer[:0], int(p.Size()))[:p.To-p.From]
-			if err := m.readLog(ctx, buffer, p.From); err != nil {
+			if err := m.readLog(ctx, log.VerifiedReader(), buffer, p.From); err != nil {
 				return err
 			}
 			if err := m.checkUpTo(ctx, at); err != nil {
@@ -287,7 +289,7 @@ func (m *term) checkUpTo(ctx context.Context, offset int64) error {
 	buffer := make([]byte, min(offset%size, smallPiece))
 	for at := b.records.End(); at < offset; at = b.records.End() {
 		part := buffer[:min(offset-at, smallPiece)]
-		if err := m.readLog(ctx, part, at); err != nil {
+		if err := m.readLog(ctx, m.deps.Store.Read, part, at); err != nil {
 			return err
 		}
 		b.records.Take(at, part) // these bytes are not uploaded
@@ -306,13 +308,21 @@ func (m *term) checkRecords(from int64, data []byte) {
 
 const repairAdvice = "switch the master, or run quorate store repair --from"
 
-func (m *term) readLog(ctx context.Context, into []byte, offset int64) error {
-	n, err := m.deps.Store.Read(into, offset)
+// damaged reports whether a part of [from, to) of the CommitLog is known to be damaged.
+func (m *term) damaged(from, to int64) bool {
+	return slices.ContainsFunc(m.deps.Store.Damage().Entries(), func(e damage.Entry) bool { return e.InLog() && e.Begin < to && e.End > from })
+}
+
+// readLog fills into. With a verified read it fails at damage, so a round is retried until that is repaired or has no good copy.
+func (m *term) readLog(ctx context.Context, read func([]byte, int64) (int, error), into []byte, offset int64) (err error) {
+	for done, n := 0, 0; done < len(into) && err == nil; done += n {
+		if n, err = read(into[done:], offset+int64(done)); n == 0 && err == nil {
+			err = io.ErrUnexpectedEOF
+		}
+	}
 	switch {
 	case offset < m.deps.Store.Begin():
 		return errExpired
-	case err == nil && n < len(into):
-		err = io.ErrUnexpectedEOF
 	case err == nil:
 		return context.Cause(ctx)
 	}
