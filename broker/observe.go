@@ -31,7 +31,7 @@ func (b *Broker) openMetrics() (err error) {
 		Repairs:    b.repairMetrics,
 		Tier:       b.tierStatus,
 		Mirror:     b.mirror.Status,
-		Lag:        b.cfg.Lag, QueueEntries: b.store.QueueEntries,
+		Lag:        b.cfg.Lag, QueueEntries: b.store.SampleQueueEntries,
 		Permission: func() int32 { return b.settings.current().Live.Produce.BrokerPermission },
 	}, b.component("metrics"))
 	if err != nil {

@@ -139,8 +139,18 @@ func (s *Store) unit(topic string, queueID int32, offset int64) (QueueEntry, boo
 }
 
 // QueueEntries reads up to len(into) entries from offset and returns how many. Fillers, which stand for no record, are
-// among them. ErrQueueNotFound for an unknown queue.
+// among them. It may stop before the end of the queue, as it does before a damaged entry. ErrQueueNotFound for an unknown queue.
 func (s *Store) QueueEntries(topic string, queueID int32, offset int64, into []QueueEntry) (int, error) {
+	return s.queueEntries(topic, queueID, offset, into, true)
+}
+
+// SampleQueueEntries is QueueEntries for an estimate, which may include damaged entries. Verifying a large sample of entries that have
+// no checksums yet would read as many records.
+func (s *Store) SampleQueueEntries(topic string, queueID int32, offset int64, into []QueueEntry) (int, error) {
+	return s.queueEntries(topic, queueID, offset, into, false)
+}
+
+func (s *Store) queueEntries(topic string, queueID int32, offset int64, into []QueueEntry, verified bool) (int, error) {
 	q, err := s.reader(topic, queueID)
 	if q == nil {
 		return 0, cmp.Or(err, fmt.Errorf("%w: %s/%d", ErrQueueNotFound, topic, queueID))
@@ -150,7 +160,12 @@ func (s *Store) QueueEntries(topic string, queueID int32, offset int64, into []Q
 	}
 	g := getters.Get().(*getter)
 	defer getters.Put(g)
-	if err := q.Read(offset, len(into), &g.units); err != nil {
+	if files, ok := q.(*consumequeue.Queue); ok && !verified {
+		err = files.ReadUnverified(offset, len(into), &g.units)
+	} else {
+		err = q.Read(offset, len(into), &g.units)
+	}
+	if err != nil {
 		return 0, s.noteRead(err)
 	}
 	n := g.units.Len()

@@ -459,3 +459,20 @@ func TestReadsDuringAStartRebuildDamagedEntries(t *testing.T) {
 	require.Empty(t, s.Damage().Entries())
 	require.NoError(t, s.Close())
 }
+
+func TestSampleOfEntriesWithoutChecksumsReadsNoRecord(t *testing.T) {
+	k := newQueued(t)
+	removeAll(t, k.fsys, queueSums)
+	s := open(t, k.cfg)
+	k.fsys.SetFault(func(kind, name string) error {
+		if kind == "read" && strings.Contains(name, "/commitlog/") {
+			return syscall.EIO
+		}
+		return nil
+	})
+	n, err := s.SampleQueueEntries("T", 0, 0, make([]store.QueueEntry, queuedCount))
+	require.NoError(t, err)
+	require.Equal(t, queuedCount, n)
+	require.Empty(t, s.Damage().Entries())
+	require.NoError(t, s.Close())
+}

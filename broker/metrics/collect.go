@@ -83,7 +83,7 @@ type Sources struct {
 	Mirror          func() protocol.MirrorStatus // optional
 
 	Lag LagConfig
-	// QueueEntries is store.Store.QueueEntries. Lag.Estimate needs it.
+	// QueueEntries is store.Store.SampleQueueEntries. Lag.Estimate needs it.
 	QueueEntries func(topic string, queueID int32, offset int64, into []store.QueueEntry) (int, error)
 }
 

@@ -107,6 +107,11 @@ func (q *Queue) Read(offset int64, n int, into *Units) error {
 	return q.readAll(offset, n, into, q.table.records != nil)
 }
 
+// ReadUnverified is Read that believes the files, and so never reads a record.
+func (q *Queue) ReadUnverified(offset int64, n int, into *Units) error {
+	return q.readAll(offset, n, into, false)
+}
+
 func (q *Queue) readAll(offset int64, n int, into *Units, verified bool) error {
 	into.b, into.span.compared = into.b[:0], 0
 	for n > 0 && into.span.compared < comparedBytesMax {
@@ -181,7 +186,7 @@ func (q *Queue) readError(offset int64, err error) error {
 
 // unitAt reads one unit without verifying it; ok is false outside the queue.
 func (q *Queue) unitAt(offset int64, into *Units) (u Unit, ok bool, err error) {
-	if err := q.readAll(offset, 1, into, false); err != nil || into.Len() == 0 {
+	if err := q.ReadUnverified(offset, 1, into); err != nil || into.Len() == 0 {
 		return Unit{}, false, err
 	}
 	return into.At(0), true, nil
