@@ -110,6 +110,9 @@ func (s Store) CopyMetadata(to vfs.FS, files []string) error {
 		if err == nil {
 			err = vfs.WriteFile(to, name, content)
 		}
+		if err == nil { // the reader of an offset file chooses between its versions by their age
+			err = to.SetModTime(name, e.ModTime)
+		}
 		if err != nil {
 			return err
 		}
