@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/message"
 )
 
 // ErrDamagedCopy refuses a copy of the master's log whose last records are not the master's.
@@ -37,9 +38,26 @@ func LostTail(log Log) int64 {
 	if next == end+1 { // there is no record
 		next = start
 	}
-	head := make([]byte, fillerBytes)
-	if err != nil || next+fillerBytes > end || readFull(log, head, next) != nil || len(bytes.Trim(head, "\x00")) > 0 {
+	if err != nil || next+fillerBytes > end {
 		return -1
+	}
+	head := make([]byte, fillerBytes)
+	if readFull(log, head, next) != nil {
+		return -1
+	}
+	if _, magic := message.RecordHead(head); magic == message.MagicBlank {
+		next += log.FileSize() - next%log.FileSize()
+	}
+	if next >= end {
+		return -1
+	}
+	// A body may imitate a record that zeros follow. They never reach the end of the log, because the topic comes after the body.
+	buf := make([]byte, min(chunkBytes, end-next))
+	for at := next; at < end; at += chunkBytes {
+		chunk := buf[:min(chunkBytes, end-at)]
+		if readFull(log, chunk, at) != nil || len(bytes.TrimLeft(chunk, "\x00")) > 0 {
+			return -1
+		}
 	}
 	return next
 }
