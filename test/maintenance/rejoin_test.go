@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -262,6 +263,37 @@ func TestRejoinAfterDamageToTheLastRecord(t *testing.T) {
 		g.rejoined(2, 3)
 		require.NotContains(t, g.Nodes[2].Log(), "foreign log")
 	})
+}
+
+// The power fails at the first change of each of these files, which belong to the successive steps of a rejoin.
+func TestRejoinGoesOnAfterAPowerCut(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"quorate-setting-aside", rejoinLogFile(2), "brokerIdentity-temp", "logIdentity.tmp", "quorate-rejoining"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+				g := newRejoinGroup(t, rig, 3, nil)
+				g.Stop(2)
+				g.garble(2, "promisedEpoch")
+				g.Nodes[2].Disk = g.disk(2).Kill()
+				var reached atomic.Bool
+				off := make(chan struct{})
+				g.disk(2).SetStall(func(kind, file string) <-chan struct{} {
+					if strings.HasPrefix(file, g.file(2, name)) && (kind == "rename" || kind == "remove" && name == "quorate-rejoining") {
+						reached.Store(true)
+						return off
+					}
+					return nil
+				})
+				require.NoError(t, g.Nodes[2].Launch())
+				cluster.Wait(t, reached.Load)
+				g.Nodes[2].PowerCut(func() bool { return false })
+				close(off)
+				g.Start(2)
+				g.rejoined(2, 3)
+			})
+		})
+	}
 }
 
 func TestRejoinWaitsForAWriteQuorum(t *testing.T) {

@@ -37,8 +37,8 @@ var (
 	rootFiles = []string{
 		identityName, identityName + "-temp", incarnationName, incarnationName + "-moved", "promisedEpoch", epochsName, "logIdentity",
 		"logUnverified", "abort", "checkpoint", "timerwheel", "quorate-checked", "quorate-commitlog-begin", "quorate-deletion-offsets",
-		"quorate-lmq", "quorate-lmq-exporting", "quorate-missing-files", "quorate-queue-ends", "quorate-queue-floors", "quorate-rebuild-index", "quorate-rebuild-lmq",
-		"quorate-refused",
+		"quorate-lmq", "quorate-lmq-exporting", "quorate-missing-files", "quorate-queue-ends", "quorate-queue-floors",
+		"quorate-rebuild-index", "quorate-rebuild-lmq", "quorate-refused",
 	}
 	configFiles = []string{
 		"aclKeys.json", "aclUsers.json", "consumerOffset.json", "consumerOrderInfo.json", "delayOffset.json", "deletions.json", "events.json",

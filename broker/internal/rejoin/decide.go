@@ -36,6 +36,7 @@ type Cause struct {
 type Holdings struct {
 	ID       ha.BrokerID // 0: unknown
 	Identity logid.ID
+	Empty    bool           // it has neither an identity nor a record, so it fits any log
 	Epoch    ha.MasterEpoch // the last one of the log; 0: unknown
 	End      int64          // the log has reached at least this offset
 	// Unexpired is where the first CommitLog file that has not expired begins; math.MaxInt64 without one.
@@ -71,12 +72,15 @@ func Decide(addr string, cause Cause, store Holdings, g Group) error {
 		return fmt.Errorf("%w: the Controllers know no other member of its replica group", ErrManual)
 	case cause.Borrowed && len(others) == len(g.Members):
 		return fmt.Errorf("%w: the Controllers know no member at %s", ErrManual, addr)
-	case store.Identity == "":
+	case store.Identity == "" && !store.Empty:
 		return fmt.Errorf("%w: the store has no log identity, so it may not be a copy of the replica group's", ErrManual)
 	}
 	master, err := g.master(others)
 	if err != nil {
 		return err
+	}
+	if store.Empty {
+		store.Identity = logid.ID(master.State.LogIdentity)
 	}
 	if err := checkLineage(store, g.Epoch, master); err != nil {
 		return err

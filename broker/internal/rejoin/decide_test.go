@@ -37,6 +37,7 @@ func TestDecide(t *testing.T) {
 		"its address has changed":     {func(s *situation) { s.Members[2].Addr = "old" }, nil},
 		"its own earlier attempt":     {func(s *situation) { s.Members = append(s.Members, Member{ID: 4, Addr: "c"}) }, nil},
 		"a slow disk still counts":    {sick(condition.SlowFsync), nil},
+		"nothing was stored":          {func(s *situation) { s.store.Identity, s.store.Empty = "", true }, nil},
 		"a quorum of one":             {func(s *situation) { s.Members[0].State.Policy.InSyncReplicas, s.Members[1].InSet = 1, false }, nil},
 		"a replaced disk elsewhere":   {func(s *situation) { s.Members = append(s.Members, Member{ID: 4, Addr: "b"}) }, nil},
 

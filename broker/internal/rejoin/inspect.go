@@ -63,8 +63,23 @@ func (s Store) Inspect() (in Inspection, err error) {
 		saved = checkpoint.Checkpoint{}
 	}
 	h.End = saved.Durable
-	in.files, err = s.dateFiles(saved.PhysicTime)
-	return in, errors.Join(err, file.Close())
+	if err := file.Close(); err != nil {
+		return in, err
+	}
+	found, err := segment.List(s.FS, s.LogDirs...)
+	if err != nil {
+		return in, err
+	}
+	h.Empty = h.Identity == "" && h.End == 0
+	for i := 0; i < len(found.Files) && h.Empty; i++ {
+		if h.Empty, err = found.Files[i].Blank(s.FS); err != nil {
+			return in, err
+		}
+	}
+	if !h.Empty {
+		in.files, err = s.dateFiles(found.Files, saved.PhysicTime)
+	}
+	return in, err
 }
 
 // Holdings returns what the store holds, if messages that were stored before expiry have expired.
@@ -79,14 +94,10 @@ func (in Inspection) Holdings(expiry time.Time) Holdings {
 
 // dateFiles dates each file by its records as well as its modification time, which on a replica may be much later. checkpointed is the
 // store time of the last record that the checkpoint knows, or 0.
-func (s Store) dateFiles(checkpointed int64) ([]datedFile, error) {
-	found, err := segment.List(s.FS, s.LogDirs...)
-	if err != nil {
-		return nil, err
-	}
-	dated := make([]datedFile, len(found.Files))
+func (s Store) dateFiles(files []segment.File, checkpointed int64) ([]datedFile, error) {
+	dated := make([]datedFile, len(files))
 	later := int64(0) // store time of the first record of a later file
-	for i, f := range slices.Backward(found.Files) {
+	for i, f := range slices.Backward(files) {
 		first, err := s.firstStoreTime(f)
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", f.Path, err)
