@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"strings"
 	"sync"
 	"testing"
@@ -37,9 +38,7 @@ func onWard(t *testing.T, keys cluster.Keys, test func(t *testing.T, w *ward)) {
 			"brokerHeartbeatInterval": "1000", "earlyElectionSilenceMillis": "2000", "checkSyncStateSetPeriod": "5000",
 			"haMaxTimeSlaveNotCatchup": "15000", "syncBrokerMetadataPeriod": "5000", "slaveTimeout": "3000", "syncFlushTimeout": "5000",
 		}
-		for key, value := range keys {
-			timing[key] = value
-		}
+		maps.Copy(timing, keys)
 		w.Group = rig.ControlledGroup("g", 3, timing, func(_ int, n *cluster.Node) {
 			disk := vfs.NewCrashable()
 			disk.SetClock(time.Now)

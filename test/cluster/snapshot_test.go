@@ -52,7 +52,9 @@ func TestSnapshotDoesNotOutvoteTheOnlyWholeReplica(t *testing.T) {
 			require.NoError(t, fastjson.Unmarshal(w.OK(w.Invoke(controller.Addr(), &protocol.GetControllerStateRequest{}, nil)).Body, &state))
 			return state.Groups[0].WaitsFor
 		}
-		cluster.Wait(t, func() bool { return strings.Contains(waitsFor(), "1 of 2 reports") && strings.Contains(waitsFor(), "shorter") })
+		cluster.Wait(t, func() bool {
+			return strings.Contains(waitsFor(), "1 of 2 reports") && strings.Contains(waitsFor(), "shorter")
+		})
 		time.Sleep(12 * time.Second)
 		require.Contains(t, waitsFor(), "shorter")
 		w.Net.Heal(whole.Host(), controller.Host())
