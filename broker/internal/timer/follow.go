@@ -121,10 +121,10 @@ func (t *Timers) offsetOf(seq int64) (int64, error) {
 	return min(unit[0].PhysicalOffset, logEnd), err
 }
 
-// scan applies the marks in one piece of the CommitLog. A damaged delivery is repeated, unless a later mark implies it.
+// scan applies the marks in one piece of the CommitLog. A delivery that is damaged for good is repeated, unless a later mark implies it.
 func (t *Timers) scan(p dueindex.Position, logEnd int64) error {
 	s := logread.Scanner{
-		Log: t.deps.Log, Policy: logread.SearchToEnd, Offset: p.Scanned, End: logEnd, Limit: p.Scanned + scanBytes, Buffer: t.reader.sized(scanBytes),
+		Log: logread.Verified(t.deps.Log), Policy: logread.SearchToEnd, Offset: p.Scanned, End: logEnd, Limit: p.Scanned + scanBytes, Buffer: t.reader.sized(scanBytes),
 	}
 	var r message.Record
 	for {
