@@ -21,7 +21,8 @@ func NewClusterCommand() *cobra.Command {
 		Example: "  quorate cluster ls",
 		RunE:    listBrokers,
 	}
-	cmd := cli.Noun("cluster", "List brokers and check cluster health", ls, newClusterHealth(), newClusterVerify(), newClusterReplace(), newClusterSync(), newClusterRoll(), newClusterRotateKey())
+	cmd := cli.Noun("cluster", "List brokers and check cluster health", ls, newClusterHealth(), newClusterVerify(), newClusterAcceptLoss(),
+		newClusterReplace(), newClusterSync(), newClusterRoll(), newClusterRotateKey())
 	cli.AddTargetFlag(cmd)
 	return cmd
 }

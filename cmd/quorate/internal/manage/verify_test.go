@@ -17,7 +17,7 @@ import (
 
 func TestClusterVerify(t *testing.T) {
 	cluster.Run(t, cluster.Sockets, func(t *testing.T, rig *cluster.Cluster) {
-		g := rig.StaticGroup("g", 2, cluster.Keys{"inSyncReplicas": "2"})
+		g := rig.StaticGroup("g", 2, cluster.Keys{"inSyncReplicas": "2", "enableAutoRepair": "false"})
 		g.AwaitReplicas()
 		g.OK(g.SendTo(0, "T", "last", ""))
 		verify := func(args ...string) (int, string) {
