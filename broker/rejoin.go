@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
+	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/broker/authority"
@@ -13,6 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/rejoin"
 	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/checkpoint"
@@ -35,7 +38,7 @@ func (m *Member) checkTail() error {
 		"to start with it all the same, set enableAutoRepair=false", store.ErrCorrupt, m.given.Store.RootDir, at, m.store.Appended().Load()), m.Close())
 }
 
-// causeOf reports whether an error is damage that an empty store cures. A wrong setting, a missing disk, an I/O error and state that
+// causeOf reports whether an error is damage that an empty store cures. A wrong setting, a missing disk, a failed write and state that
 // this release does not support are not.
 func (c Config) causeOf(err error) (cause rejoin.Cause, ok bool) {
 	cause = rejoin.Cause{Err: err, Borrowed: isAny(err, authority.ErrCopied, authority.ErrIdentity)}
@@ -47,8 +50,37 @@ func (c Config) causeOf(err error) (cause rejoin.Cause, ok bool) {
 		}
 		return cause, listErr == nil && !misplaced
 	}
-	return cause, cause.Borrowed || isMetadataError(err) ||
+	return cause, cause.Borrowed || isMetadataError(err) || c.badSector(err) != "" ||
 		isAny(err, store.ErrCorrupt, store.ErrBadEpochs, authority.ErrHistoryLost, authority.ErrPromise, authority.ErrIncarnation, checkpoint.ErrDamaged)
+}
+
+// badSector returns the file in the store root or config/ that an error says the disk cannot read, or "".
+func (c Config) badSector(err error) string {
+	failed, ok := errors.AsType[*fs.PathError](err)
+	if !ok || failed.Op != "read" || !oserr.Is(failed, syscall.EIO) {
+		return ""
+	}
+	if dir := vfs.Parent(failed.Path); dir != path.Clean(c.Store.RootDir) && dir != path.Join(c.Store.RootDir, "config") {
+		return ""
+	}
+	return failed.Path
+}
+
+// readsAgain ends the wait of a broker whose read error has passed. The group may need its store to get a quorum.
+func (m *Member) readsAgain() bool {
+	if m.refused == nil {
+		return false
+	}
+	name := m.given.badSector(m.refused.Err)
+	if name == "" {
+		return false
+	}
+	if _, err := vfs.ReadFile(m.given.metadataFiles().FS, name); err != nil {
+		return false
+	}
+	m.logger.Info("the file can be read again", "file", name)
+	m.repair = func(context.Context) error { return nil }
+	return true
 }
 
 // mayEverRejoin lets a start fail at once where the Controllers already rule a rejoin out.
@@ -69,6 +101,9 @@ func (m *Member) mayEverRejoin(ctx context.Context) error {
 func (m *Member) awaitRejoin(ctx context.Context) error {
 	var inspected *rejoin.Inspection // a stranded store does not grow
 	for ok := true; ok; ok = lifecycle.Sleep(ctx, memberInterval) {
+		if m.readsAgain() {
+			return errReplace
+		}
 		cause, stranded := m.stranded()
 		if !stranded {
 			inspected = nil

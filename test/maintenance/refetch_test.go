@@ -47,6 +47,19 @@ func TestUnreadableMetadataIsCopiedInControllerMode(t *testing.T) {
 	})
 }
 
+func TestUnreadableMetadataIsCopiedFromUnderABadSector(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := newRejoinGroup(t, rig, 3, nil)
+		g.giveMetadata()
+		g.Stop(2)
+		require.NoError(t, g.disk(2).FailReads(g.file(2, "config/topics.json"), 0, 1))
+		g.Start(2)
+		g.Settled()
+		g.hasMetadata(2)
+	})
+}
+
 // With one copy per message an election needs both members, so there is no master to copy from.
 func TestUnreadableMetadataIsCopiedWithoutAMaster(t *testing.T) {
 	t.Parallel()

@@ -171,6 +171,7 @@ func TestRejoinAfterDamageThatRefusesTheStart(t *testing.T) {
 		"a bit in the id": func(g rejoinGroup) {
 			require.NoError(g.t, g.disk(2).FlipBit(g.file(2, "brokerIdentity"), int64(len("DefaultCluster#g#")), 2))
 		},
+		"a bad sector":    func(g rejoinGroup) { require.NoError(g.t, g.disk(2).FailReads(g.file(2, "promisedEpoch"), 0, 1)) },
 		"middle log file": func(g rejoinGroup) { require.NoError(g.t, g.disk(2).Remove(g.file(2, rejoinLogFile(1)))) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -317,6 +318,22 @@ func TestRejoinWaitsForAWriteQuorum(t *testing.T) {
 
 		g.Start(1)
 		g.rejoined(2, 3)
+	})
+}
+
+func TestRejoinIsCalledOffWhenAReadErrorPasses(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := newRejoinGroup(t, rig, 3, nil)
+		g.Stop(2)
+		g.write(1)
+		g.Stop(1)
+		require.NoError(t, g.disk(2).FailReads(g.file(2, "promisedEpoch"), 0, 1))
+		require.NoError(t, g.Nodes[2].Launch())
+		g.staysOut(2, "2 other members are needed")
+		g.disk(2).HealReads()
+		g.SendSomewhere("it needs the member")
+		require.EqualValues(t, 3, g.State(2).BrokerID)
 	})
 }
 

@@ -236,7 +236,7 @@ func (s Store) incarnation() (sum uint32, found bool, err error) {
 	return checksum(content), found, err
 }
 
-// readSmall returns an oversized file as empty.
+// readSmall returns an oversized file, or one on a bad sector, as empty.
 func (s Store) readSmall(name string) (content []byte, found bool, err error) {
 	info, err := s.FS.Stat(s.path(name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -244,6 +244,9 @@ func (s Store) readSmall(name string) (content []byte, found bool, err error) {
 	}
 	if err == nil && info.Size <= planBytesMax {
 		content, err = vfs.ReadFile(s.FS, s.path(name))
+	}
+	if oserr.Is(err, syscall.EIO) {
+		return nil, true, nil
 	}
 	return content, err == nil, err
 }

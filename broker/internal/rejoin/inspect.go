@@ -9,10 +9,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/checkpoint"
 	"github.com/quorate/quorate/store/segment"
@@ -52,20 +54,18 @@ func (s Store) Inspect() (in Inspection, err error) {
 	epochs, err := checkpoint.OpenEpochs(s.FS, s.path(epochsName))
 	if err == nil {
 		h.Epoch = epochs.History().Last()
-	} else if !errors.Is(err, checkpoint.ErrBadEpochs) {
+	} else if !errors.Is(err, checkpoint.ErrBadEpochs) && !oserr.Is(err, syscall.EIO) {
 		return in, err
 	}
-	file, saved, source, err := checkpoint.Open(s.FS, s.path("checkpoint"))
+	content, _, err := s.readSmall("checkpoint")
 	if err != nil {
 		return in, err
 	}
+	saved, source := checkpoint.Decode(content)
 	if source != checkpoint.Ours {
 		saved = checkpoint.Checkpoint{}
 	}
 	h.End = saved.Durable
-	if err := file.Close(); err != nil {
-		return in, err
-	}
 	found, err := segment.List(s.FS, s.LogDirs...)
 	if err != nil {
 		return in, err
