@@ -45,6 +45,10 @@ const KINDS: Record<string, readonly [Phrase, Tone]> = {
   'policy-changed': ['Replication settings changed', 'plain'],
   'unread-removed': ['Unread messages expired', 'warn'],
   undeliverable: ['Message undeliverable', 'warn'],
+  'condition-began': ['Broker unhealthy', 'bad'],
+  'condition-ended': ['Fault ended', 'good'],
+  repaired: ['Damage repaired', 'warn'],
+  'loss-accepted': ['Loss accepted', 'bad'],
 };
 
 function Kind({ row }: { row: Row }) {
