@@ -3,12 +3,14 @@ package admin
 import (
 	"context"
 	"slices"
+	"time"
 )
 
 // HealthReport is the result of all checks.
 type HealthReport struct {
 	Problems []Problem // as Health returns them
 	Notices  []Problem // they need attention, but the servers work
+	Scrubs   []Scrub
 }
 
 // CheckHealth is Health with the notices: consumer groups that are stuck, retentions without a tier, and Inventory.Notices.
@@ -18,12 +20,13 @@ func (c *Client) CheckHealth(ctx context.Context) (HealthReport, error) {
 		return HealthReport{}, err
 	}
 	tier := c.tierHealth(ctx, inv.Groups)
-	var conditions []Problem
+	scrubs, notices := inv.scrubs(time.Now())
 	for _, g := range inv.Groups {
-		conditions = append(conditions, g.conditions(severityNotice)...)
+		notices = append(notices, g.conditions(severityNotice)...)
 	}
 	return HealthReport{
 		Problems: append(c.problems(ctx, inv), tier.Problems...),
-		Notices:  slices.Concat(conditions, inv.Notices(), tier.Notices, c.consumerWarnings(ctx, inv.Groups)),
+		Notices:  slices.Concat(notices, inv.Notices(), tier.Notices, c.consumerWarnings(ctx, inv.Groups)),
+		Scrubs:   scrubs,
 	}, nil
 }

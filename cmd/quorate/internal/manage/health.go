@@ -14,7 +14,8 @@ func newClusterHealth() *cobra.Command {
 		Use: "health", Short: "Report missing or unhealthy servers (exit 1 if any), and stuck consumers", Args: cli.Args(0, ""),
 		Long: "Check all brokers and Controllers, and compare the NameServers. If those differ, the command waits 12 s for changes to spread.\n" +
 			"A backup that fails or is overdue is a problem. Stuck consumer groups, outdated address lists, certificates that expire within\n" +
-			"30 days, retentions without tieredStoreUrl and checks that were denied are warnings that leave the exit code at 0.",
+			"30 days, retentions without tieredStoreUrl and checks that were denied are warnings that leave the exit code at 0.\n" +
+			"The text output begins with the time at which each broker last finished its scrub.",
 		Example: "  quorate cluster health -n 127.0.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
@@ -29,6 +30,9 @@ func newClusterHealth() *cobra.Command {
 }
 
 func printHealth(cmd *cobra.Command, report admin.HealthReport) error {
+	if err := printScrubs(cmd, report.Scrubs); err != nil {
+		return err
+	}
 	t, all := cli.NewTable("severity", "where", "what", "remedy"), append(report.Problems, report.Notices...)
 	for i, p := range all {
 		severity := "warning"
@@ -49,4 +53,23 @@ func printHealth(cmd *cobra.Command, report admin.HealthReport) error {
 		return nil
 	}
 	return cli.Say(cmd, "the cluster is healthy%s", cli.Only(len(all) > 0, ", apart from these warnings"))
+}
+
+// printScrubs prints nothing as JSON, where an empty array means that there is nothing to report.
+func printScrubs(cmd *cobra.Command, scrubs []admin.Scrub) error {
+	if len(scrubs) == 0 || cli.WantsJSON(cmd) {
+		return nil
+	}
+	t := cli.NewTable("broker", "address", "last scrub")
+	for _, s := range scrubs {
+		finished := "none yet"
+		if !s.Finished.IsZero() {
+			finished = cli.Millis(s.Finished.UnixMilli())
+		}
+		t.Add(s.BrokerName, s.Addr, finished+cli.Only(s.Off, " (turned off)"))
+	}
+	if err := t.Print(cmd); err != nil {
+		return err
+	}
+	return cli.Say(cmd, "")
 }
