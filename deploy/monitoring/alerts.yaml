@@ -136,6 +136,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has damaged messages, and no reachable broker has a good copy."
           description: Their consumers wait. Start every member of the replica group, then run quorate cluster health.
+      - alert: QuorateDamageRepaired
+        expr: increase(rmq_repairs_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} repaired damage in its store."
+          description: Nothing was lost. Check the disk, and replace it if this repeats.
+      - alert: QuorateScrubOverdue
+        expr: time() - rmq_scrub_finished_timestamp_seconds > 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has finished no scrub for 14 days."
+          description: Damage may go unnoticed. Raise scrubBytesPerSecond.
       - alert: QuorateMessagesUndeliverable
         expr: increase(rmq_undeliverable_messages_total[1h]) > 0
         labels: { severity: warning }

@@ -48,6 +48,8 @@ tests:
       - { series: 'rmq_broker_condition{instance="damaged",condition="no-good-copy"}', values: 0x10 1x10 }
       - { series: 'rmq_broker_condition{instance="rejoined",condition="store-set-aside"}', values: 1x21 }
       - { series: 'rmq_undeliverable_messages_total{instance="parking"}', values: 0x10 1x10 }
+      - { series: 'rmq_repairs_total{instance="repaired"}', values: 0x10 1x10 }
+      - { series: 'rmq_scrub_finished_timestamp_seconds{instance="unscrubbed"}', values: -1208880x21 } # 14 days old after 12 minutes
       - { series: 'rmq_proxy_master_unreachable{instance="cut"}', values: 0x10 1x10 }
     promql_expr_test:
       - { expr: ALERTS, eval_time: 10m, exp_samples: [] }
@@ -57,6 +59,8 @@ tests:
           - { labels: '{alertname="QuorateBrokerUnhealthy",instance="slow"}', value: 1 }
           - { labels: '{alertname="QuorateMessagesDamaged",instance="damaged"}', value: 1 }
           - { labels: '{alertname="QuorateMessagesUndeliverable",instance="parking"}', value: 1 }
+          - { labels: '{alertname="QuorateDamageRepaired",instance="repaired"}', value: 1 }
+          - { labels: '{alertname="QuorateScrubOverdue",instance="unscrubbed"}', value: 1 }
           - { labels: '{alertname="QuorateProxyCutOff",instance="cut"}', value: 1 }
 
   - name: one certificate reaches its last 30 days after 20.5 minutes, and an expired one is renewed

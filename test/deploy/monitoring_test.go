@@ -67,9 +67,9 @@ func checkQueriedMetricsExist(t *testing.T, h *host) {
 		quorate msg tail orders --from start --count 1`)
 	recorded := []string{"cluster", "node_id", "source"}
 	labelsOf := map[string][]string{"up": nil, "quorate:group_reported": recorded, "quorate:group_known": recorded, "quorate:group_retired": recorded}
-	// This cluster has no tieredStoreUrl and is no mirror, so the names of those metrics come from their source.
-	unscraped := read(t, repo(t, "broker/metrics/tier.go")) + read(t, repo(t, "broker/metrics/mirror.go"))
-	for _, name := range regexp.MustCompile(`rmq_(tier|mirror)_\w+`).FindAllString(unscraped, -1) {
+	// This cluster has no tieredStoreUrl, is no mirror and may not have finished a scrub, so the names of those metrics come from their source.
+	unscraped := read(t, repo(t, "broker/metrics/tier.go")) + read(t, repo(t, "broker/metrics/mirror.go")) + read(t, repo(t, "broker/metrics/repair.go"))
+	for _, name := range regexp.MustCompile(`rmq_(tier|mirror|scrub)_\w+`).FindAllString(unscraped, -1) {
 		labelsOf[name] = []string{"cluster", "node_id"}
 	}
 	for _, target := range regexp.MustCompile(`mq\d:\d+`).FindAllString(read(t, repo(t, monitoring+"prometheus.yaml")), -1) {
