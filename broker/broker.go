@@ -34,6 +34,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/peerlog"
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/internal/quota"
+	"github.com/quorate/quorate/broker/internal/refill"
 	"github.com/quorate/quorate/broker/internal/repair"
 	"github.com/quorate/quorate/broker/internal/resolve"
 	"github.com/quorate/quorate/broker/internal/scaling"
@@ -130,6 +131,7 @@ type Broker struct {
 	parked       *parked.Lot
 	ends         *ends.Keeper
 	peers        *peerlog.Client
+	refill       *refill.Keeper
 	repair       *repair.Repairer
 	access       *access.Control
 	dedup        *dedup.Window   // nil: off
@@ -212,6 +214,7 @@ func New(cfg Config, deps Deps) (_ *Broker, err error) {
 	}
 	b.settings = newSettings(b)
 	b.openPeers()
+	b.openRefill()
 	b.openRepair()
 	if err := b.openMetrics(); err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
@@ -373,7 +376,7 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 		return err
 	}
 	b.delays, err = delay.New(b.cfg.Delay, delay.Deps{
-		Log: b.store, Durability: b.store, Files: b.store, Parked: b.parked, Confirmed: b.confirmed(), Logger: b.component("delay"),
+		Log: archive.Local(b.store), Durability: b.store, Files: b.store, Parked: b.parked, Confirmed: b.confirmed(), Logger: b.component("delay"),
 		Writer: escape.Outlet{Local: b.pipeline, Bridge: b.bridge, Replica: b.role.Replica}, Topics: b.topics, Clock: b.clock,
 	})
 	if err != nil {
@@ -396,7 +399,7 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 		},
 	})
 	b.transactions = transaction.New(b.cfg.transactions(), transaction.Deps{
-		Log: b.store, Durability: b.store, Files: b.store, Writer: b.pipeline, Progress: b.offsets, Producers: b.clients, Topics: b.topics, Meter: b.meter,
+		Log: archive.Local(b.store), Durability: b.store, Files: b.store, Writer: b.pipeline, Progress: b.offsets, Producers: b.clients, Topics: b.topics, Meter: b.meter,
 		Levels: b.delays.Levels(), Host: host, Replica: b.role.Replica, Parked: b.parked, Confirmed: b.confirmed(), Logger: b.component("transaction"),
 		CommitGuard: b.commitGuard, Timers: b.timers, Prove: b.pipeline.Prove, Clock: b.clock,
 	})

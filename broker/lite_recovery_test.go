@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/testkit/poptest"
 	"github.com/quorate/quorate/internal/testkit/synctest"
@@ -69,10 +70,16 @@ func TestPoppedLMQRestartsAfterItsDeletion(t *testing.T) {
 	})
 }
 
+// withLMQsAndNoRefill makes every file count as expired, so that a broker does not fetch those that a test has made it delete.
+func withLMQsAndNoRefill(cfg *broker.Config) {
+	withLMQs(cfg)
+	cfg.Live.Retention.ReservedHours = 0
+}
+
 // Retention deletes the last message on one broker, and a truncation then takes that broker's copy of the queue's head.
 func TestLitePositionOutlivesItsHead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := startGroup(t, withLMQs)
+		g := startGroup(t, withLMQsAndNoRefill)
 		g.createParent("")
 		g.bind("g")
 		g.sendLite("a0", "a1")
@@ -87,7 +94,7 @@ func TestLitePositionOutlivesItsHead(t *testing.T) {
 
 func TestPoppedLMQSkipsNothingAfterLosingItsHead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := startGroup(t, withLMQs)
+		g := startGroup(t, withLMQsAndNoRefill)
 		g.createTopic("T", 1)
 		g.sendLMQ(poppedLMQ, "m0", "m1")
 		g.roll()

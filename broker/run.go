@@ -100,6 +100,7 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 	g.Add("events", b.events.Run)
 	g.Add("repair", b.repair.Run)
 	g.Add("scrub", b.repair.Scrub)
+	g.Add("refill", b.refill.Run)
 	g.Add("NameServer discovery", func(ctx context.Context) error { b.nameServers.Run(ctx); return nil })
 	g.Add("term", b.role.Hold)
 	if l.HA != nil {

@@ -60,7 +60,7 @@ type Store struct {
 	starts  starts
 }
 
-// Local returns a Store without an archive.
+// Local returns a Store without an archive. Unlike local itself, it makes readers wait for messages that a peer may have.
 func Local(local *store.Store) *Store { return &Store{Store: local} }
 
 // New returns a Store that uses about cacheBytes of memory. It fetches nothing until Run is called.

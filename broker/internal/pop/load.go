@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/broker/topic"
@@ -35,7 +36,14 @@ func load(ctx context.Context, base *shared) (*state, error) {
 	if err := base.Store.Dispatched().Wait(ctx, base.Store.Appended().Load()); err != nil {
 		return nil, err
 	}
+	// Both precede the replay, during which a refill may end.
+	awaited := base.Store.AwaitsRefill()
+	low, _ := base.Store.QueueBounds(base.findReviveTopic(), journalQueue)
 	s, found, err := replay(ctx, base)
+	if err == nil && awaited && max(found.snapshotFrom, s.Offsets.Query(ReviveGroup, s.reviveTopic, journalQueue)+1) < low {
+		// The missing records may list messages in flight. The next snapshot would forget them, on every member.
+		err = archive.ErrAwaited
+	}
 	if err == nil {
 		err = s.clampReviveOffsets()
 	}

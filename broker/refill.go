@@ -1,0 +1,18 @@
+package broker
+
+import "github.com/quorate/quorate/broker/internal/refill"
+
+// openRefill precedes the first request, because consumers must wait for messages that a peer may have.
+func (b *Broker) openRefill() {
+	b.refill = refill.New(refill.Deps{
+		Store: b.store, Peers: b.peers, Topics: b.topics, Conditions: b.conditions,
+		Static: b.authority == nil, Fetch: b.cfg.AutoRepair, Logger: b.component("refill"),
+	})
+}
+
+// repairsHoles reports whether a missing CommitLog file is fetched from a peer. In Controller mode the broker rejoins instead.
+func (c Config) repairsHoles() bool {
+	q := c.Live.Quorum
+	grouped := c.Replication.Role == Slave || c.Replication.Role == SyncMaster || max(q.TotalReplicas, q.InSyncReplicas) > 1
+	return c.AutoRepair && grouped && !c.Replication.Controller.Enabled
+}
