@@ -276,7 +276,7 @@ func (s *Snapshot) firstUnreadable(p *span, cause error) (int64, error) {
 		if err := s.q.readFile(at, p.bytes(at, at+1), p.uncached); descriptors.Exhausted(err) {
 			cause = err
 		} else if err != nil {
-			return at, nil
+			return at, nil //nolint:nilerr // the unreadable entry is the result
 		}
 	}
 	return 0, fmt.Errorf("read ConsumeQueue %s/%d: %w", s.q.topic, s.q.id, cause)
