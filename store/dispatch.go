@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
@@ -95,6 +96,9 @@ func (s *Store) complain(r *message.Record, what string) {
 
 // tagsCode is what the queue unit says about the tags: their hash, or the delivery time of a delayed message.
 func (s *Store) tagsCode(r *message.Record, names index.Names) int64 {
+	if r.PreparedTransactionOffset == damage.LostMark && r.BodyCRC != message.BodyChecksum(r.Body) {
+		return standInTagsCode
+	}
 	if len(names.Delay) > 0 && len(s.cfg.DelayLevels) > 0 && string(r.Topic) == scheduleTopic {
 		if level, err := strconv.Atoi(string(names.Delay)); err == nil && level > 0 {
 			level = min(level, len(s.cfg.DelayLevels))

@@ -237,7 +237,7 @@ func (s *Store) choose(offset int64, maxCount, maxBytes int, f Filter, end int64
 			continue
 		}
 		lastPhysical = u.PhysicalOffset
-		if f != nil && !f.MatchTagsCode(u.TagsCode) && !inLogSpot(spots, u.PhysicalOffset) {
+		if f != nil && !f.MatchTagsCode(u.TagsCode) && u.TagsCode != standInTagsCode && !inLogSpot(spots, u.PhysicalOffset) {
 			continue
 		}
 		g.picks = append(g.picks, pick{u.PhysicalOffset, u.Size, next})

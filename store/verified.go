@@ -16,6 +16,10 @@ import (
 // logChecksumsDir is ours; RocketMQ does not look at it.
 const logChecksumsDir = "quorate-checksums/log"
 
+// standInTagsCode is the tags code of a stand-in, whose tags are unknown. Every filter reads such a record, also before a
+// restarted broker has listed it as damaged. No tag has that hash, and as a delivery time it is long past.
+const standInTagsCode = 1 << 32
+
 // ReadVerified returns whole confirmed records from one CommitLog file, starting with the one at from: about bytesMax bytes,
 // but at least one. The filler that ends a file counts as a record, with its padding. The result ends before damage, and is
 // empty at the confirmed offset. Damage at from is noted in Damage and gives ErrCorrupt, or the error of the disk.
