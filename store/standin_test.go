@@ -44,12 +44,15 @@ func TestARecordWithoutAGoodCopyReachesAReplicaAsDamage(t *testing.T) {
 	require.ErrorIs(t, replica.Get("T", 0, 7, 32, 1<<20, hashedTag("Tag1"), &store.GetResult{}), store.ErrCorrupt)
 
 	restarted := open(t, config(fsys.Kill()))
+	restarted.Damage().Clear(spot) // as after a checkpoint, when no recovery reads it
+	require.ErrorIs(t, restarted.Get("T", 0, 7, 32, 1<<20, hashedTag("Tag1"), &store.GetResult{}), store.ErrCorrupt)
 	require.Equal(t, []damage.Spot{spot}, scrubLog(t, restarted))
 	require.NoError(t, restarted.Close())
 
-	l.repair(t, replica.Store) // a member with a good copy has returned
+	require.NoError(t, replica.RefreshEntries(l.bytes[spot.Begin:spot.End])) // a member with a good copy has returned
+	l.repair(t, replica.Store)
 	var g store.GetResult
-	require.NoError(t, replica.Get("T", 0, 7, 1, 1<<20, exactTag("Tag1"), &g))
+	require.NoError(t, replica.Get("T", 0, 7, 1, 1<<20, hashedTag("Tag1"), &g))
 	require.EqualValues(t, 7, records(t, &g)[0].QueueOffset)
 	replica.close(t)
 }
@@ -120,6 +123,21 @@ func TestUpgradeRollbackAndUpgradeCondemnNoRecord(t *testing.T) {
 	l.flip(t, l.tag(95), 0)
 	require.Equal(t, []int64{l.at[49].Begin, l.at[95].Begin}, l.offlineDamage(t))
 	require.Equal(t, []damage.Spot{l.spot(49), l.spot(95)}, scrubLog(t, l.open(t)))
+}
+
+func TestRecoveryPutsNoDamagedRecordIntoAnotherQueue(t *testing.T) {
+	l := newStoredLog(t, 60)
+	require.NoError(t, vfs.RemoveTree(l.fsys, root+"/consumequeue"))
+	l.flip(t, l.tag(7), 0)
+	const queueID = 15
+	l.flip(t, l.at[50].Begin+queueID, 0)
+	require.ErrorIs(t, openError(l.cfg), store.ErrCorrupt)
+	require.NoError(t, store.Accept(l.fsys, root, l.at[50].Begin))
+
+	s := l.open(t)
+	require.Equal(t, l.at[50].Begin, s.Appended().Load())
+	require.Equal(t, []damage.Spot{l.spot(7)}, spotsOf(s), "a damaged tag is repaired while the store runs")
+	require.ErrorIs(t, s.Get("T", 0, 7, 32, 1<<20, hashedTag("Tag1"), &store.GetResult{}), store.ErrCorrupt)
 }
 
 func TestRecordsWhoseChecksumsACrashLostGetNewOnes(t *testing.T) {

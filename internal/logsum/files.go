@@ -313,7 +313,7 @@ func (t *Table) Current(read func(p []byte, offset int64) bool) int64 {
 	for _, file := range slices.Backward(t.files()) {
 		for number := t.count(file) - 1; number >= 0; number-- {
 			p := t.load(file, number)
-			for i := len(p.entries) - 1; i >= 0; i-- {
+			for i := range slices.Backward(p.entries) {
 				if p.recognizes(i, read) {
 					return p.begin(i + 1)
 				}

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 
 	"github.com/quorate/quorate/message"
 )
@@ -118,6 +119,25 @@ func Sum(unit []byte) uint32 {
 // SumOfParts is Sum for the bytes before and after the Body. It is never 0, which stands for a unit without a checksum.
 func SumOfParts(head, trailer []byte) uint32 {
 	return max(crc32.Update(crc32.Update(0, castagnoli, head), castagnoli, trailer), 1)
+}
+
+// OnePropertyBitDiffers reports whether one flipped bit in its properties explains why a record does not have the Sum want.
+// Its topic, queue and offsets are then intact.
+func OnePropertyBitDiffers(record []byte, want uint32) bool {
+	r, err := message.DecodeRecord(slices.Clone(record), false)
+	if err != nil {
+		return false
+	}
+	from, to := Body(record, int64(len(record)))
+	before := crc32.Update(crc32.Checksum(record[:from], castagnoli), castagnoli, record[to:len(record)-len(r.Properties)])
+	for bit := range 8 * len(r.Properties) {
+		r.Properties[bit/8] ^= 1 << (bit % 8)
+		if max(crc32.Update(before, castagnoli, r.Properties), 1) == want {
+			return true
+		}
+		r.Properties[bit/8] ^= 1 << (bit % 8)
+	}
+	return false
 }
 
 // identity tells a record from another that was later written at the same offset, even if most of it is damaged. It is 0 for

@@ -55,7 +55,7 @@ func (l *Log) sumWritten(to int64) {
 // sumUnit adds the checksum of a unit, of which b has at least the head.
 func (l *Log) sumUnit(b []byte, at, size int64) {
 	if logsum.Marked(b) {
-		l.note(damage.Spot{Begin: at, End: at + size}, logsum.ErrStandIn)
+		l.noteUnit(at, size, logsum.ErrStandIn)
 	}
 	from, to := logsum.Body(b, size)
 	if int64(len(b)) >= size {
@@ -79,20 +79,23 @@ func (l *Log) resumeChecksums() int64 {
 }
 
 // sumRecovered checks a record that recovery has read. One that ends after the last checksum gets a checksum now: its own was
-// lost in a crash, or another release wrote it.
-func (l *Log) sumRecovered(record []byte, at, summed int64, sums *logsum.Cursor) {
+// lost in a crash, or another release wrote it. It returns false if damage may have changed the record's queue or position.
+func (l *Log) sumRecovered(record []byte, at, summed int64, sums *logsum.Cursor) (placeable bool) {
 	size := int64(len(record))
 	switch {
 	case logsum.IsStandIn(record):
-		l.note(damage.Spot{Begin: at, End: at + size}, logsum.ErrStandIn)
+		l.noteUnit(at, size, logsum.ErrStandIn)
 	case at >= summed:
 		from, to := logsum.Body(record, size)
 		if l.sums.Add(at, size, record[:from], record[to:]); l.sums.Crowded() {
 			l.sums.Flush(false)
 		}
 	case !sums.Matches(record, at):
-		l.note(damage.Spot{Begin: at, End: at + size}, logsum.ErrMismatch)
+		l.noteUnit(at, size, logsum.ErrMismatch)
+		u, _ := sums.Find(at)
+		return logsum.OnePropertyBitDiffers(record, u.Sum)
 	}
+	return true
 }
 
 // cutChecksums prepares a truncation at offset. From here on, no read takes the bytes after it for damage.
@@ -102,6 +105,11 @@ func (l *Log) cutChecksums(offset int64) {
 	l.whole.Store(min(offset, l.whole.Load()))
 	l.sums.Cut(offset)
 	l.clearSpots(func(s damage.Spot) bool { return s.End > offset })
+}
+
+// noteUnit lists damage that fails no operation now.
+func (l *Log) noteUnit(at, size int64, cause error) {
+	_ = l.note(damage.Spot{Begin: at, End: at + size}, cause) // note has logged it
 }
 
 // spots lists the known damaged places of the log.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/segment"
 )
@@ -74,7 +75,14 @@ func (l *Log) Recover(r Recovery, each func(offset int64, record *message.Record
 		if record == nil {
 			break
 		}
-		l.sumRecovered(scan.bytes, record.PhysicalOffset, summed, &sums)
+		// Dispatching such a record could hide it from its queue for good. It is no torn tail either, so it is never cut unasked.
+		if at := record.PhysicalOffset; !l.sumRecovered(scan.bytes, at, summed, &sums) && r.CheckCRC {
+			if r.GivenUp == nil || *r.GivenUp != at {
+				return found, &CorruptError{Offset: at, File: l.fileOf(at), Reason: logsum.ErrMismatch.Error()}
+			}
+			scan.at, scan.bad = at, logsum.ErrMismatch.Error()
+			break
+		}
 		found.Records++
 		found.LastStoreTimestamp = record.StoreTimestamp
 		if each != nil {
