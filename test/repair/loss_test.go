@@ -148,3 +148,21 @@ func TestLMQConsumerContinuesAfterAnAcceptedLoss(t *testing.T) {
 		require.Equal(g, "third", string(r.Body))
 	})
 }
+
+// The listed damage is as wide as the unreadable sectors were, but only its first record stays damaged.
+func TestOnlyWhatIsStillDamagedIsGivenUp(t *testing.T) {
+	runStatic(t, 1, cluster.Keys{"brokerRole": "ASYNC_MASTER"}, func(g *group) {
+		g.fill()
+		g.flipBody(0, g.sent[10])
+		require.NoError(g, g.disk(0).FailReads(g.logFile(0, 0), g.offsets[g.sent[10]]+512, 4096))
+		require.Len(g, g.consume(0), 10)
+		g.awaitConditions(0, condition.ReadErrors, condition.NoGoodCopy)
+		g.disk(0).HealReads()
+		lost := g.losses(0, []protocol.Loss{{LogRange: protocol.LogRange{End: 1 << 40}}})
+		require.Len(g, lost, 1)
+		require.Equal(g, []protocol.LostMessages{{Topic: "T", First: 10, Last: 10}}, lost[0].Queues)
+		g.sent = slices.Delete(g.sent, 10, 11)
+		g.requireDelivery(0)
+		g.awaitConditions(0)
+	})
+}

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -57,6 +58,7 @@ func (r *Repairer) acceptLoss(ctx context.Context, call remoting.Call[protocol.A
 // survey returns the CommitLog ranges of which no member has a good copy, in order. It fails while that is unknown for any damage.
 func (r *Repairer) survey(ctx context.Context, write bool) (lost []damage.Spot, err error) {
 	search, tried := newSearch(r.deps.Peers), map[damage.Spot]bool{}
+	search.thorough = true
 	for range surveyRoundsMax {
 		for _, e := range r.damage.Entries() {
 			if e.InLog() && !tried[e.Spot] {
@@ -75,6 +77,8 @@ func (r *Repairer) survey(ctx context.Context, write bool) (lost []damage.Spot, 
 			return nil, protocol.Errorf(protocol.SystemBusy, "more damage is being found; retry")
 		case e.Final:
 			lost = append(lost, a.lost...)
+		case len(a.lost) == 0 && !errors.Is(a.err, errManual):
+			return nil, protocol.Errorf(protocol.SystemError, "cannot tell whether %s are lost: %v", describe(e.Spot), a.err)
 		case len(a.lost) > 0:
 			return nil, protocol.Errorf(protocol.SystemError, "a good copy of %s may still exist (%v); start or upgrade that member, "+
 				"or remove it from the replica group if it is gone for good", describe(e.Spot), a.err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/broker/internal/peerlog"
 	"github.com/quorate/quorate/internal/damage"
@@ -29,6 +30,8 @@ type logRepair struct {
 	at     int64  // the next record to replace
 	source string // the member whose copy was used last
 	found  bool   // a good copy of some record exists
+
+	starts []int64 // of the spot's queued records, in order; only for a thorough search
 }
 
 // repairLog replaces a spot record by record, so different members may supply different parts. It then reads the range back from the
@@ -40,6 +43,15 @@ func (r *Repairer) repairLog(ctx context.Context, search *search, e damage.Entry
 		return outcome{}
 	}
 	l := logRepair{store: s, spot: e.Spot, write: write, at: e.Begin}
+	if search.thorough {
+		records, err := s.QueuedRecords(e.Begin, e.End)
+		if err != nil {
+			return outcome{err: err}
+		}
+		for _, record := range records {
+			l.starts = append(l.starts, record.Offset)
+		}
+	}
 	if err := l.run(ctx, search); err != nil {
 		return outcome{err: err}
 	}
@@ -108,6 +120,9 @@ func (l *logRepair) salvage(m *miss) error {
 	next := m.next
 	if end := l.store.Damage().EndOf(l.at); end != 0 {
 		next = min(next, end)
+	}
+	if i, _ := slices.BinarySearch(l.starts, l.at+1); i < len(l.starts) {
+		next = min(next, l.starts[i])
 	}
 	if l.err == nil || m.uncertain && !l.uncertain {
 		l.err, l.uncertain = m, m.uncertain

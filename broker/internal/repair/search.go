@@ -21,6 +21,9 @@ const (
 // search looks for good copies during one round. It lists the members once, and waits for a silent one only once.
 type search struct {
 	peers Peers
+	// thorough looks for each message of a spot by itself. Otherwise the search trusts the extent of the damage that each member has
+	// listed, although parts of it may have become readable since.
+	thorough bool
 
 	listed  bool
 	members []string
