@@ -20,7 +20,7 @@ import (
 
 // verifyFilled starts a static group of three whose log spans several files, with one message in topic "solo" first.
 func verifyFilled(rig *cluster.Cluster) *cluster.Group {
-	g := rig.StaticGroup("g", 3, cluster.Keys{"inSyncReplicas": "2", "mappedFileSizeCommitLog": "131072"})
+	g := rig.StaticGroup("g", 3, cluster.Keys{"inSyncReplicas": "2", "mappedFileSizeCommitLog": "131072", "enableAutoRepair": "false"})
 	g.AwaitReplicas()
 	g.OK(g.SendTo(0, "solo", "x", ""))
 	for range 40 {
