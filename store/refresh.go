@@ -14,8 +14,8 @@ import (
 func (s *Store) RefreshEntries(records []byte) error {
 	for len(records) > 0 {
 		r, err := message.DecodeRecord(records, true)
-		if err != nil { // a filler, or bytes that ReplaceLog rejects
-			return nil
+		if err != nil {
+			return nil //nolint:nilerr // a filler, or bytes that ReplaceLog rejects
 		}
 		if err := s.refreshEntry(&r); err != nil {
 			return fmt.Errorf("correct entry %d of ConsumeQueue %s/%d: %w", r.QueueOffset, r.Topic, r.QueueID, err)

@@ -28,8 +28,8 @@ func (l verifiedLog) Read(p []byte, offset int64) (n int, err error) {
 		if err != nil && n == 0 {
 			return 0, err
 		}
-		if err != nil || k == 0 { // the next read starts there, and reports it
-			break
+		if err != nil || k == 0 {
+			return n, nil //nolint:nilerr // the next read starts there, and reports it
 		}
 		n += k
 	}
