@@ -45,6 +45,8 @@ func TestDamageOnAMasterDoesNotReachAReplica(t *testing.T) {
 					rig.StartControllers(1, nil)
 					g = rig.ControlledGroup("g", 3, keys)
 					master = g.Settled()
+					_, err := g.Admin().Drain(t.Context(), g.Addr((master+2)%3)) // or the damaged master would hand over to it
+					require.NoError(t, err)
 				} else {
 					g = rig.StaticGroup("g", 3, keys)
 					g.AwaitReplicas()
