@@ -28,7 +28,8 @@ type Entry struct {
 	Cause error
 	// NoGoodCopy says that no reachable member of the replica group could supply the range, so replication should pass it.
 	NoGoodCopy bool
-	// Final says that every member was asked and has no good copy, so waiting for a repair is pointless.
+	// Final says that every member was asked and has no good copy, so waiting for a repair is pointless. It can hold without
+	// NoGoodCopy, for a range that must not be passed before an operator accepts its loss.
 	Final bool
 }
 

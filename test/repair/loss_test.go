@@ -3,6 +3,7 @@ package repair
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -164,5 +165,31 @@ func TestOnlyWhatIsStillDamagedIsGivenUp(t *testing.T) {
 		g.sent = slices.Delete(g.sent, 10, 11)
 		g.requireDelivery(0)
 		g.awaitConditions(0)
+	})
+}
+
+// The only copy of a record is unreadable for a while, before it is replicated or has a ConsumeQueue entry.
+func TestAPassingReadErrorSkipsNothing(t *testing.T) {
+	runStatic(t, 2, nil, func(g *group) {
+		g.send(3)
+		g.awaitEqual()
+		g.Net.Cut(g.Nodes[0].Host(), g.Nodes[1].Host())
+		at, body := g.State(0).Appended, "unconfirmed "+strings.Repeat(".", 2000)
+		g.SendTo(0, "T", body, string(message.MakeProperties(map[string]string{message.Tags: "paid"})))
+		g.sent = append(g.sent, body)
+		g.Stop(0)
+		g.Start(0)
+		require.Equal(g, at, g.State(0).Dispatched)
+		require.Greater(g, g.State(0).Appended, at)
+
+		require.NoError(g, g.disk(0).FailReads(g.logFile(0, at), at+1024, 1))
+		g.Net.Heal(g.Nodes[0].Host(), g.Nodes[1].Host())
+		g.awaitConditions(0, condition.ReadErrors, condition.NoGoodCopy)
+		g.disk(0).HealReads()
+		g.awaitEqual()
+		for id := range 2 {
+			g.requireDelivery(id)
+			g.awaitConditions(id)
+		}
 	})
 }

@@ -203,10 +203,22 @@ func (r *Repairer) try(ctx context.Context, search *search, e damage.Entry, writ
 	}
 	a.pause = min(max(2*a.pause, retryMin), retryMax)
 	a.next, a.err, a.lost = time.Now().Add(a.pause), result.err, result.lost
-	// Placeholders for records that are not dispatched yet cannot have their queue positions, so a later repair would come too late.
 	final := len(result.lost) > 0 && !result.uncertain
-	waited := result.uncertain && time.Since(a.first) >= absenceMax && e.End <= r.deps.Store.Dispatched().Load()
-	r.damage.SetVerdict(e.Spot, final || waited, final)
+	pass := final || result.uncertain && time.Since(a.first) >= absenceMax
+	// Stand-ins for records that are not dispatched yet have no queue positions, so consumers would never get the records if they
+	// became readable later. They may, while a member is absent or the disk only refuses to read them.
+	if e.End > r.deps.Store.Dispatched().Load() {
+		pass = final && !r.unreadable(e.Spot)
+	}
+	r.damage.SetVerdict(e.Spot, pass, final)
+}
+
+// unreadable reports whether the latest read of a spot failed with an error of the disk, rather than returning wrong bytes.
+func (r *Repairer) unreadable(spot damage.Spot) bool {
+	return slices.ContainsFunc(r.damage.Entries(), func(e damage.Entry) bool {
+		_, failed := errors.AsType[syscall.Errno](e.Cause)
+		return failed && e.Spot == spot
+	})
 }
 
 var errManual = errors.New("enableAutoRepair is false")
@@ -242,7 +254,7 @@ func (r *Repairer) report(entries []damage.Entry) {
 			continue
 		}
 		detail := fmt.Sprintf("%s: %v", describe(e.Spot), a.err)
-		if e.NoGoodCopy {
+		if e.NoGoodCopy || e.Final {
 			details[condition.NoGoodCopy] = append(details[condition.NoGoodCopy], detail)
 		}
 		if !e.Final { // another member may serve the records, so it should be master
