@@ -41,10 +41,10 @@ const copyMax = time.Minute
 // errCopyInterrupted refuses a store whose unreadable tables were removed and are not copied yet.
 var errCopyInterrupted = errors.New("unreadable metadata was removed and has not been copied from another member yet")
 
-// otherDamage is why a store does not open even without its unreadable tables.
-type otherDamage struct{ error }
+// otherDamageError is why a store does not open even without its unreadable tables.
+type otherDamageError struct{ error }
 
-func (e otherDamage) Unwrap() error { return e.error }
+func (e otherDamageError) Unwrap() error { return e.error }
 
 // metadataTable is metadata that every member of a replica group has. The name is its metasync.Source's, if it has one.
 type metadataTable struct {
@@ -188,7 +188,7 @@ func (m *Member) copyMetadata(ctx context.Context, source string) error {
 	}
 	b, err := New(m.given.asReplica(), m.givenDeps)
 	if err != nil {
-		return otherDamage{err}
+		return otherDamageError{err}
 	}
 	if err := b.takeTables(ctx, source, m.unreadable); err != nil {
 		b.logger.Warn("cannot copy metadata from another member; retrying", "source", source, "error", err)

@@ -458,7 +458,7 @@ func TestAnyGarbledFileHeals(t *testing.T) {
 		}
 		slices.Sort(names)
 		names = append(names, "quorate-refused", "quorate-queue-floors", "quorate-deletion-offsets")
-		for _, name := range strings.Fields("aclKeys aclUsers deletions messageRequestMode quotas scaling tier topicQueueMapping consumerOrderInfo repair") {
+		for name := range strings.FieldsSeq("aclKeys aclUsers deletions messageRequestMode quotas scaling tier topicQueueMapping consumerOrderInfo repair") {
 			names = append(names, "config/"+name+".json")
 		}
 		master := g.Settled()

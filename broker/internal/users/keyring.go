@@ -43,7 +43,7 @@ func openKeyring(fsys vfs.FS, path string, configured [][]byte) (*keyring, error
 		return nil, err
 	default:
 		if err := json.Unmarshal(content, &stored); err != nil {
-			return nil, fmt.Errorf("%s is damaged; restore it from a backup, or remove it if the configured key encrypts all passwords%w", path, unsaid{err})
+			return nil, fmt.Errorf("%s is damaged; restore it from a backup, or remove it if the configured key encrypts all passwords%w", path, unsaidError{err})
 		}
 	}
 	var keys [][]byte
@@ -118,8 +118,8 @@ func writeJSON(fsys vfs.FS, path string, value any) error {
 	return nil
 }
 
-// unsaid keeps the text of an error out of a message, because it may quote a key.
-type unsaid struct{ error }
+// unsaidError keeps the text of an error out of a message, because it may quote a key.
+type unsaidError struct{ error }
 
-func (unsaid) Error() string   { return "" }
-func (u unsaid) Unwrap() error { return u.error }
+func (unsaidError) Error() string   { return "" }
+func (u unsaidError) Unwrap() error { return u.error }
