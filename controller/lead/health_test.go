@@ -18,7 +18,7 @@ var endlessLease = ha.LeaseTerms{Duration: 24 * time.Hour, Margin: 3 * time.Hour
 // member is the heartbeat of a broker that has flushed and confirmed 100 bytes of epoch 1.
 func member(s ha.Severity, changes ...func(*Beat)) Beat {
 	b := Beat{
-		Timeout: HeartbeatTimeout, Epoch: 1, Ready: true, Fenced: true, Confirmed: 100, Severity: s,
+		Timeout: HeartbeatTimeout, Epoch: 1, Ready: true, Fenced: true, Confirmed: 100, Severity: s, Conn: 2,
 		Report: ha.ElectionReport{Fence: 1, Epoch: 1, FlushedEnd: 100, Promotable: true},
 	}
 	if s != ha.Healthy {

@@ -14,6 +14,7 @@ type kept struct {
 	during ha.MasterEpoch // the group's epoch; a later master may truncate the log
 	end    int64          // of whole records that were both confirmed and flushed
 	epoch  ha.MasterEpoch // equal to during if the flushed log had reached that epoch, and otherwise 0
+	conn   uint64         // the newest connection on which it reported that much
 }
 
 // NoteKept remembers what the last heartbeat of a broker said that it holds. Every Controller calls it, so that a new leader knows.
@@ -26,7 +27,9 @@ func (h *Heard) NoteKept(g *replicas.Group, id ha.BrokerID) {
 	if k.during != g.Epoch {
 		k = kept{during: g.Epoch}
 	}
-	k.end = max(k.end, b.Kept)
+	if b.Kept >= k.end {
+		k.end, k.conn = b.Kept, max(k.conn, b.Conn)
+	}
 	if b.Report.Epoch == g.Epoch && b.Report.FlushedEnd == b.Kept {
 		k.epoch = g.Epoch
 	}
@@ -35,10 +38,14 @@ func (h *Heard) NoteKept(g *replicas.Group, id ha.BrokerID) {
 
 // shortened reports whether a broker's log is shorter than it has been under the group's current epoch. A snapshot may also have
 // a longer log, with a tail from an earlier epoch. A heartbeat without a fence is no report.
+//
+// Heartbeats are handled concurrently, so an old one may be heard last. Losing data takes a restart, and therefore only a heartbeat
+// on a newer connection is evidence.
 func (h *Heard) shortened(g *replicas.Group, id ha.BrokerID) bool {
 	key := Key{g.Name, id}
-	r, k := h.beats[key].Report, h.kept[key]
-	return k.during == g.Epoch && r.Fence != 0 && (r.FlushedEnd < k.end || r.Epoch < k.epoch)
+	b, k := h.beats[key], h.kept[key]
+	r := b.Report
+	return k.during == g.Epoch && b.Conn > k.conn && r.Fence != 0 && (r.FlushedEnd < k.end || r.Epoch < k.epoch)
 }
 
 // Shortened returns the members of the SyncStateSet whose logs are shorter than they were.

@@ -10,9 +10,9 @@ import (
 	"github.com/quorate/quorate/ha"
 )
 
-// allKept is a Controller that has heard all three members hold 100 bytes.
+// allKept is a Controller that has heard all three members hold 100 bytes, on earlier connections than those of member.
 func allKept(g *replicas.Group) *Heard {
-	b := member(ha.Healthy, func(b *Beat) { b.Kept = 100 })
+	b := member(ha.Healthy, func(b *Beat) { b.Kept, b.Conn = 100, 1 })
 	h := hear(NewHeard(), 0, b, b, b)
 	for _, id := range g.Set {
 		h.NoteKept(g, id)
@@ -63,4 +63,14 @@ func TestShortenedMasterGetsNoLease(t *testing.T) {
 	require.Zero(t, grant)
 	require.False(t, open)
 	require.Contains(t, l.Election(&g, h, tick, 0, false).Reason, "shorter")
+}
+
+func TestHeartbeatThatWasOvertakenIsNoLoss(t *testing.T) {
+	s, _ := trio(t)
+	g, _ := s.Group("g")
+	h := hear(allKept(&g), tick, member(ha.Healthy, flushed(50), func(b *Beat) { b.Kept, b.Conn = 50, 1 }))
+	h.NoteKept(&g, 1)
+	require.Empty(t, h.Shortened(&g))
+	hear(h, tick, member(ha.Healthy, flushed(50), func(b *Beat) { b.Kept = 50 })).NoteKept(&g, 1)
+	require.Equal(t, []ha.BrokerID{1}, h.Shortened(&g), "the same report after a restart")
 }
