@@ -98,6 +98,8 @@ func (s *Store) open(lock bool) error {
 	if err := r.run(); err != nil {
 		if errors.Is(err, commitlog.ErrCorrupt) {
 			err = errors.Join(ErrCorrupt, err, s.refuse(err))
+		} else if errors.Is(err, errUnreadable) { // an index was rebuilt from a part of the log that the scan had trusted
+			err = fmt.Errorf("%w: %w", ErrCorrupt, err)
 		}
 		if !aborted && (errors.Is(err, ErrCorrupt) || errors.Is(err, commitlog.ErrFileSize)) {
 			// Nothing was cut or appended. With the marker left, the next start would take damage for a tail that a power loss
