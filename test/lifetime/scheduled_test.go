@@ -53,10 +53,10 @@ func (w *world) makeDelayed(q *request, level int, delay time.Duration) {
 }
 
 // recallRefused reports whether a recall was refused before the append. No code says that, so it reads the remark: the checks of a
-// recall name it, and the write path names its stage.
+// recall name it, and the write path names its stage. A loss of authority may also follow the append.
 func recallRefused(err error) bool {
 	refusal, ok := errors.AsType[*protocol.Error](err)
-	return ok && slices.ContainsFunc([]string{"recall ", "admission: ", "authority: ", "append: "}, func(prefix string) bool {
+	return ok && slices.ContainsFunc([]string{"recall ", "admission: ", "append: "}, func(prefix string) bool {
 		return strings.HasPrefix(refusal.Remark, prefix) || refusal.Code == protocol.IllegalOperation
 	})
 }
