@@ -39,6 +39,7 @@ func (w *world) settle() bool {
 		return false
 	}
 	w.destroyed = false
+	w.forgetRemovedMembers()
 	return true
 }
 

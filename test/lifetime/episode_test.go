@@ -48,6 +48,7 @@ type episode struct {
 
 	snapshot *vfs.Crashable // of the victim's disk, for a rollback
 	lagging  *cluster.Node  // a healthy member that is stopped while the backlog is sent
+	onWhole  func()         // if not nil, it runs once the logs are whole
 }
 
 // reader follows one queue of busyTopic without committing.
@@ -70,6 +71,10 @@ func (w *world) sicken(r *rand.Rand, s sickness) bool {
 	w.notef("%s: %s, master %t", s.name, e.victim, e.victim.Addr() == w.master())
 	e.rejuvenate()
 	defer e.age()
+	// Earlier steps may have left old files at one member only. It would rightly refuse to set those aside until the others have them.
+	poll(recoveryTime/4, func() bool {
+		return !slices.ContainsFunc(e.members, func(n *cluster.Node) bool { return logBegin(n) != logBegin(e.victim) })
+	})
 	if !poll(recoveryTime, e.sendByRoute) { // a restarted NameServer may not know the group yet
 		w.violate("writes resume", "no send succeeds at the master in the NameServers' route")
 		return false
@@ -93,6 +98,9 @@ func (w *world) sicken(r *rand.Rand, s sickness) bool {
 		end()
 	}
 	if !w.failed() && e.awaitWholeLogs() {
+		if e.onWhole != nil {
+			e.onWhole()
+		}
 		e.electVictim() // damage to derived files shows only when the member serves
 		w.audit()
 	}
@@ -173,7 +181,7 @@ func (e *episode) sendBacklog() bool {
 	e.notef("sent a backlog, the timer %s: %s, and the delayed %s: %s", timer.entries[0].id, result(e.attempt(e.master(), timer)),
 		delayed.entries[0].id, result(e.attempt(e.master(), delayed)))
 	e.fill(pick(e.r, 2, 5, 5), fillerTopic, nil) // recovery reads only the last files
-	time.Sleep(2 * time.Second) // every member flushes
+	time.Sleep(2 * time.Second)                  // every member flushes
 	return len(e.backlog) > 0
 }
 

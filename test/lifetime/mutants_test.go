@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -20,6 +21,7 @@ var mutantsFlag = flag.Bool("mutants", false, "build the product with each fix u
 const (
 	mutantSeeds        = "200"
 	growingMutantSeeds = "400"
+	sickMutantSeeds    = 200
 )
 
 // edit replaces text in a file of the product.
@@ -93,6 +95,19 @@ var bucketMutants = map[string][]edit{
 	"retention of a topic":         {{"broker/internal/tier/retention.go", "hours := m.retention(c, name)\n", "hours := m.live.Load().ReservedHours\n"}},
 }
 
+// sickMutants undo a mechanism that withstands one faulty host. TestSickHost must catch each with the faults named here.
+var sickMutants = map[string]struct {
+	faults string
+	edits  []edit
+}{
+	"hand-over":            {"cut-replicas,slow-disk", []edit{{"controller/lead/relief.go", "if h.better(g, now, 0) == 0 {", "if h.better(g, now, 0) >= 0 {"}}},
+	"checksums of records": {"log-bit,log-rot", []edit{{"internal/logsum/table.go", "return !ok || u.Begin == offset", "return true || !ok || u.Begin == offset"}}},
+	"checksums of offsets": {"offsets", []edit{{"store/checkpoint/offsets.go", "return content, stated, stated == checksum(content)", "return content, stated, true"}}},
+	"repair from a peer":   {"log-rot,queue", []edit{{"broker/repair.go", "Automatic: b.cfg.AutoRepair,", "Automatic: false,"}}},
+	"refill":               {"shared-disk", []edit{{"broker/refill.go", "Fetch: b.cfg.AutoRepair,", "Fetch: false,"}}},
+	"rejoin":               {"absence,log-tail", []edit{{"broker/rejoin.go", "return c.AutoRepair && controller.Enabled", "return false && controller.Enabled"}}},
+}
+
 // Without -mutants, this only checks that the edits still apply.
 func TestUndoneFixesAreCaught(t *testing.T) {
 	for name, e := range mutants {
@@ -107,6 +122,12 @@ func TestUndoneFixesAreCaught(t *testing.T) {
 	for name, edits := range bucketMutants {
 		t.Run(name, func(t *testing.T) { requireCaught(t, edits, "-seeds", mutantSeeds, "-bucket") })
 	}
+	for name, m := range sickMutants {
+		t.Run(name, func(t *testing.T) {
+			seeds := strconv.Itoa(sickMutantSeeds / (1 + strings.Count(m.faults, ",")))
+			requireCaught(t, m.edits, "-run=^TestSickHost$", "-sick", m.faults, "-sickseeds", seeds)
+		})
+	}
 }
 
 func requireCaught(t *testing.T, edits []edit, flags ...string) {
@@ -115,7 +136,7 @@ func requireCaught(t *testing.T, edits []edit, flags ...string) {
 	if !*mutantsFlag {
 		return
 	}
-	args := append([]string{"test", "-overlay", overlay, "-vet=off", "-count=1", "-timeout=1h", "-run=^TestLifetime$", ".", "-reduce", "0"}, flags...)
+	args := append([]string{"test", "-overlay", overlay, "-vet=off", "-count=1", "-timeout=1h", "-run=^TestLifetime$", ".", "-reduce", "0"}, flags...) // a later -run wins
 	output, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput()
 	require.Error(t, err, "%s passes", flags)
 	caught := regexp.MustCompile(`(?s)VIOLATION of (".*?").*?-replay (\d+)`).FindSubmatch(output)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -153,6 +154,27 @@ func (w *world) emptyOutdatedStores() {
 			w.halt(n)
 			n.Disk = newDisk()
 			require.NoError(w, w.revive(n))
+		}
+	}
+}
+
+// forgetRemovedMembers follows the manual for a broker that is gone for good. Until then it might have the files that the others
+// lack, so they move no consumer past the start of their logs.
+func (w *world) forgetRemovedMembers() {
+	leader, _ := w.leadingController()
+	if leader == nil {
+		return
+	}
+	info, err := w.admin.SyncStateSets(w.Context(), leader.Addr(), []string{w.name})
+	if err != nil {
+		w.notef("cannot list the members: %v", err)
+		return
+	}
+	for _, r := range info.ReplicasInfoTable[w.name].NotInSyncReplicas {
+		if w.member(r.BrokerAddress) == nil {
+			_ = w.operate("forget "+r.BrokerAddress, func(ctx context.Context) error { // noted; the next call tries again
+				return w.admin.CleanBrokerData(ctx, leader.Addr(), clusterName, w.name, strconv.FormatInt(r.BrokerID, 10), true)
+			})
 		}
 	}
 }

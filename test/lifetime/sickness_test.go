@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -27,6 +28,7 @@ var (
 )
 
 const (
+	sickenAction = "sicken a host"
 	// preludeSteps is how many ordinary steps TestSickHost runs before the fault.
 	preludeSteps = 4
 	// routeExpiry is how long a NameServer lists a broker that it does not hear from, with its scan period.
@@ -36,7 +38,7 @@ const (
 // sickness is a fault of one host that keeps running, or comes back changed.
 type sickness struct {
 	name      string
-	scheduled bool          // otherwise only -sick selects it, because the product does not withstand it
+	onRequest bool          // only -sick selects it, because the product does not always withstand it
 	master    bool          // it always strikes the master; otherwise two times in three
 	lasts     time.Duration // if longer than episodeTime
 	// prepare runs before the backlog is sent, and may be nil.
@@ -48,7 +50,7 @@ type sickness struct {
 var sicknesses = []sickness{
 	{name: "log-bit", inject: whileStopped(flipLogBit)},
 	{name: "log-block", inject: whileStopped(zeroLogBlock)},
-	{name: "log-sector", inject: whileStopped(failLogSector)},
+	{name: "log-sector", inject: badSector},
 	{name: "log-rot", inject: func(e *episode) func() { pick(e.r, flipLogBit, zeroLogBlock)(e); return nil }},
 	{name: "log-source", master: true, prepare: stopReplica, inject: damageSource},
 	{name: "log-tail", inject: whileStopped(zeroLogTail)},
@@ -57,20 +59,20 @@ var sicknesses = []sickness{
 	{name: "offsets", master: true, prepare: commitOffsets, inject: raiseOffset},
 	{name: "metadata", inject: whileStopped(garbleMetadata)},
 	{name: "any-file", inject: whileStopped(garbleAnyFile)},
-	{name: "any-bit", inject: whileStopped(flipAnyBit)},
+	{name: "any-bit", onRequest: true, inject: whileStopped(flipAnyBit)},
 	{name: "read-errors", inject: failReads},
-	{name: "write-errors", scheduled: true, inject: failWrites},
+	{name: "write-errors", inject: failWrites},
 	{name: "slow-disk", inject: slowDisk},
 	{name: "shared-disk", inject: shareDisk},
 	{name: "cut-replicas", master: true, inject: func(e *episode) func() { return e.cut(e.others()...) }},
 	{name: "cut-nameservers", master: true, lasts: routeExpiry + episodeTime, inject: func(e *episode) func() { return e.cut(e.nameServers...) }},
-	{name: "cut-controllers", scheduled: true, inject: func(e *episode) func() { return e.cut(e.controllers...) }},
-	{name: "cut-pair", scheduled: true, inject: func(e *episode) func() {
+	{name: "cut-controllers", inject: func(e *episode) func() { return e.cut(e.controllers...) }},
+	{name: "cut-pair", inject: func(e *episode) func() {
 		return e.cut(pick(e.r, slices.DeleteFunc(slices.Clone(e.servers), func(n *cluster.Node) bool { return n == e.victim })...))
 	}},
-	{name: "clock", scheduled: true, inject: bootWithWrongClock},
+	{name: "clock", inject: bootWithWrongClock},
 	{name: "clock-jump", master: true, inject: func(e *episode) func() { return e.setWrongClock() }},
-	{name: "snapshot", scheduled: true, prepare: func(e *episode) { e.snapshot = diskOf(e.victim).Kill() }, inject: rollBack},
+	{name: "snapshot", prepare: func(e *episode) { e.snapshot = diskOf(e.victim).Kill() }, inject: rollBack},
 	{name: "absence", prepare: outliveRetention, inject: func(*episode) func() { return nil }},
 }
 
@@ -85,14 +87,15 @@ func sicknessNamed(t *testing.T, name string) *sickness {
 func selectedSicknesses() []sickness {
 	return slices.DeleteFunc(slices.Clone(sicknesses), func(s sickness) bool {
 		if *sickFlag == "" {
-			return !s.scheduled
+			return s.onRequest
 		}
 		return *sickFlag != "all" && !slices.Contains(strings.Split(*sickFlag, ","), s.name)
 	})
 }
 
 var _ = registerOnce(func(w *world) []action {
-	return []action{{name: "sicken a host", weight: 3, run: func(r *rand.Rand) bool { return w.sicken(r, pick(r, selectedSicknesses()...)) }}}
+	w.keys["scrubBytesPerSecond"] = "8589934592" // a pass begins every 32 s
+	return []action{{name: sickenAction, weight: 3, run: func(r *rand.Rand) bool { return w.sicken(r, pick(r, selectedSicknesses()...)) }}}
 })
 
 // TestSickHost gives each fault a short run of its own, because a schedule has only a few of them.
@@ -102,15 +105,21 @@ func TestSickHost(t *testing.T) {
 			sicknessNamed(t, name)
 		}
 	}
+	var failures atomic.Int64
 	first := testseed.Get(t)
-	for _, fault := range selectedSicknesses() {
-		for round := range *sickSeedsFlag {
+	for round := range *sickSeedsFlag {
+		for _, fault := range selectedSicknesses() {
 			seed := 1000*(first+round) + uint64(crc32.ChecksumIEEE([]byte(fault.name))%1000) // each fault meets other configurations
 			t.Run(fault.name+"/"+strconv.FormatUint(seed, 10), func(t *testing.T) {
 				t.Parallel()
+				if failures.Load() >= *failuresFlag {
+					t.Skip("too many seeds have failed")
+				}
 				s := wholeSchedule(seed)
 				s.steps, s.last = s.steps[:preludeSteps], &fault
-				if o := check(t, s); !t.Failed() {
+				if o := check(t, s); t.Failed() {
+					failures.Add(1)
+				} else {
 					require.Positive(t, o.effects[fault.name], "the fault was not injected")
 				}
 			})
@@ -144,6 +153,17 @@ func whileStopped(damage func(e *episode)) func(e *episode) func() {
 		damage(e)
 		e.restart()
 		return nil
+	}
+}
+
+// badSector leaves the sector to the product, unless it keeps the victim from starting. No empty store cures an I/O error in general,
+// so the broker then waits for the disk's repair.
+func badSector(e *episode) func() {
+	whileStopped(failLogSector)(e)
+	return func() {
+		if !e.victim.Running() {
+			diskOf(e.victim).HealReads()
+		}
 	}
 }
 
@@ -238,9 +258,24 @@ func rollBack(e *episode) func() {
 	return nil
 }
 
-// outliveRetention keeps the victim away until the others have expired everything that it has.
+func (e *episode) retainFor(hours string) {
+	for _, n := range e.members {
+		_ = e.operate("fileReservedTime="+hours+" at "+n.Addr(), func(ctx context.Context) error { // noted
+			_, err := e.admin.SetBrokerConfig(ctx, n.Addr(), "fileReservedTime", hours)
+			return err
+		})
+	}
+}
+
+// outliveRetention keeps the victim away until the others have expired everything that it has. Members judge by store times whether
+// another's messages have expired, and no run lasts an hour, so the retention is 0 meanwhile.
 func outliveRetention(e *episode) {
-	e.away = true
+	e.away, e.victim.Keys["fileReservedTime"] = true, "0"
+	e.retainFor("0")
+	e.onWhole = func() {
+		delete(e.victim.Keys, "fileReservedTime")
+		e.retainFor(defaultHours)
+	}
 	e.collect(e.victim)
 	e.age()
 	if e.awaitWrites() && e.fill(2, fillerTopic, nil) {

@@ -146,7 +146,7 @@ func live(rig *cluster.Cluster, s schedule) outcome {
 				a = favored
 			}
 		}
-		if !leftOut(a) {
+		if !leftOut(a) && (s.last == nil || a.name != sickenAction) { // a failure then names the right fault
 			g.step(s.steps[reached], a, r)
 		}
 	}
