@@ -48,7 +48,8 @@ type refilling struct {
 	rebuildingKeys        bool        // guarded by dispatchMu
 	keysDue               chan struct{}
 
-	holes []int64 // the files in holesName; used by Open, then by FinishRefill
+	lightScanned time.Time // by FinishRefill
+	holes        []int64   // the files in holesName; used by Open, then by FinishRefill
 }
 
 // LacksUnexpired returns the start of the CommitLog, and whether the file before it is younger than fileReservedTime. That file was

@@ -175,6 +175,33 @@ func TestRefillUndoesAForcedDeletion(t *testing.T) {
 	})
 }
 
+func TestAPartialRefillKeepsLMQEndsThatOnlyMissingFilesState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const idleLMQ = "%LMQ%idle"
+		w := &wholeCopy{running: run(t, refillConfig(t).cfg)}
+		appendOne(t, w.Store, lightMessage("Parent", "only", idleLMQ))
+		for i := range 100 {
+			appendOne(t, w.Store, lightMessage("Parent", "busy", refillLMQ))
+			fill(t, w.running, i, 1)
+		}
+		k := refillConfig(t)
+		s := run(t, k.cfg)
+		copyLog(t, w.running, s)
+		k.fsys.SetUsage(vfs.Usage{Total: 100 << 20, Free: 13 << 20})
+		require.NoError(t, s.DeleteExpired())
+		k.fsys.SetUsage(vfs.Usage{Total: 100 << 20, Free: 50 << 20})
+
+		require.NoError(t, s.Refill(t.Context(), w))
+		require.Positive(t, s.Begin())
+		require.NoError(t, s.FinishRefill())
+		_, end := s.QueueBounds(idleLMQ, 0)
+		require.EqualValues(t, 1, end)
+		require.True(t, s.AwaitsRefill())
+		refillAll(t, s, w)
+		require.Equal(t, []string{"only"}, bodies(t, s.Store, idleLMQ))
+	})
+}
+
 func TestRefillCompletesAReplicaThatStartedLate(t *testing.T) {
 	for _, adopted := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"time"
 
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/vfs"
@@ -19,6 +20,9 @@ const (
 	staleLightName = "quorate-rebuild-lmq"
 	staleKeysName  = "quorate-rebuild-index"
 )
+
+// lightScanPause separates the scans of a whole LMQ index whose rebuild has to wait.
+const lightScanPause = 30 * time.Second
 
 // openRefill removes what an interrupted refill has left, and notes the indexes that it has not rebuilt.
 func (s *Store) openRefill() error {
@@ -56,18 +60,13 @@ func (s *Store) markStale(light, keys bool) error {
 }
 
 // FinishRefill rebuilds the indexes that lack entries of refilled files, also of those from before a restart. Dispatch waits for the
-// LMQ index. The key index is rebuilt in the background, oldest keys first. It must not be called during a Refill.
+// LMQ index. The key index is rebuilt in the background, oldest keys first. It is called
+// periodically, but not during a Refill.
 func (s *Store) FinishRefill() error {
 	if s.refill.staleLight.Load() {
-		s.logger.Info("rebuilding the LMQ index for refilled CommitLog files; consumers wait until then")
-		if err := s.rebuildLight(); err != nil {
-			s.fail("rebuild the LMQ index", err)
+		if err := s.finishLight(); err != nil {
 			return err
 		}
-		if err := s.clearStale(staleLightName); err != nil {
-			return err
-		}
-		s.refill.staleLight.Store(false)
 	}
 	if s.refill.staleKeys.Load() && s.index != nil {
 		s.logger.Info("rebuilding the key index for refilled CommitLog files; queries by key are incomplete until then")
@@ -81,6 +80,32 @@ func (s *Store) FinishRefill() error {
 		s.refill.staleKeys.Store(false)
 	}
 	return s.forgetHoles()
+}
+
+// finishLight rebuilds the LMQ index, unless that would lose queue ends or positions which only files that are still missing state. It
+// then waits for those files, or for the master to copy that state forward, as it does before it deletes them itself.
+func (s *Store) finishLight() error {
+	s.expired.Lock()
+	defer s.expired.Unlock()
+	if s.light.Oldest() < s.log.Begin() && time.Since(s.refill.lightScanned) >= lightScanPause {
+		s.refill.lightScanned = time.Now()
+		if err := s.light.Expiring(context.Background(), 0, nil); err != nil { // brings Oldest up to date
+			return fmt.Errorf("scan the LMQ index: %w", err)
+		}
+	}
+	if s.light.Oldest() < s.log.Begin() {
+		return nil
+	}
+	s.logger.Info("rebuilding the LMQ index for refilled CommitLog files; consumers wait until then")
+	if err := s.rebuildLight(); err != nil {
+		s.fail("rebuild the LMQ index", err)
+		return err
+	}
+	if err := s.clearStale(staleLightName); err != nil {
+		return err
+	}
+	s.refill.staleLight.Store(false)
+	return nil
 }
 
 // clearStale removes a marker after a checkpoint, from which a start continues with whatever is left to index.

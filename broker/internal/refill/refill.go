@@ -90,7 +90,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		failing = err != nil
 		k.report()
 	}
-	return nil
+	return nil //nolint:nilerr // a stop is no failure
 }
 
 // survey decides whether messages before the start of the log are still awaited, also for files that retention deletes before the
@@ -136,12 +136,15 @@ func (k *Keeper) survey(ctx context.Context) {
 
 // report raises the condition while a member is known to have what this broker lacks.
 func (k *Keeper) report() {
+	awaits := k.deps.Store.AwaitsRefill()
 	begin, lacks := k.deps.Store.LacksUnexpired()
 	holders := k.members.holders(begin)
-	if !lacks || len(holders) == 0 {
-		if !k.deps.Store.AwaitsRefill() || lacks { // otherwise the LMQ index still lacks them
-			k.deps.Conditions.Clear(condition.LogIncomplete)
-		}
+	switch {
+	case awaits && !lacks:
+		k.deps.Conditions.Raise(condition.LogIncomplete, "the files are fetched, and the LMQ index is rebuilt by the master's next retention run at the latest")
+		return
+	case !lacks || len(holders) == 0:
+		k.deps.Conditions.Clear(condition.LogIncomplete)
 		return
 	}
 	detail := fmt.Sprintf("it starts at offset %d, and earlier files are on %s", begin, strings.Join(holders, ", "))
