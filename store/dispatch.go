@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
@@ -96,7 +95,7 @@ func (s *Store) complain(r *message.Record, what string) {
 
 // tagsCode is what the queue unit says about the tags: their hash, or the delivery time of a delayed message.
 func (s *Store) tagsCode(r *message.Record, names index.Names) int64 {
-	if r.PreparedTransactionOffset == damage.LostMark && r.BodyCRC != message.BodyChecksum(r.Body) {
+	if isStandIn(r) {
 		return standInTagsCode
 	}
 	if len(names.Delay) > 0 && len(s.cfg.DelayLevels) > 0 && string(r.Topic) == scheduleTopic {
@@ -112,6 +111,10 @@ func (s *Store) tagsCode(r *message.Record, names index.Names) int64 {
 }
 
 func (s *Store) dispatchRecord(r *message.Record) error {
+	if blocksDispatch(r) {
+		s.dispatchReader = nil // it would keep returning the stand-in
+		return fmt.Errorf("%w: no good copy of the record at offset %d was found; restore one, or run `quorate cluster accept-loss`", ErrCorrupt, r.PhysicalOffset)
+	}
 	s.dispatchedRecords.Add(1)
 	if err := s.dispatchLight(r); err != nil {
 		return err

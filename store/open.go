@@ -415,6 +415,9 @@ func (r *recovery) take(record *message.Record) error {
 			return err
 		}
 	}
+	if record.PhysicalOffset >= r.queues && blocksDispatch(record) {
+		r.held = min(r.held, record.PhysicalOffset)
+	}
 	if record.PhysicalOffset+int64(record.Size) > r.held {
 		return nil
 	}

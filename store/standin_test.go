@@ -57,6 +57,34 @@ func TestARecordWithoutAGoodCopyReachesAReplicaAsDamage(t *testing.T) {
 	replica.close(t)
 }
 
+// The master could not read a record before it had dispatched it, so the stand-in names no queue.
+func TestDispatchNeverPassesARecordWhoseQueueIsUnknown(t *testing.T) {
+	l := newStoredLog(t, 60)
+	spot, end := l.spot(7), int64(len(l.bytes))
+	standIn := message.AppendRecord(nil, &message.Message{
+		Topic: "-", SysFlag: message.TransactionRollback, PreparedTransactionOffset: damage.LostMark, Body: make([]byte, spot.End-spot.Begin-message.RecordSizeMin-1),
+	}, spot.Begin, 0, 1)
+	logsum.MarkStandIns(standIn)
+	sent := bytes.Clone(l.bytes)
+	copy(sent[spot.Begin:], standIn)
+
+	fsys := crashable(t)
+	replica := run(t, config(fsys))
+	require.NoError(t, replica.AppendRaw(sent, 0, nil))
+	replica.Kick(false)
+	require.NoError(t, replica.Confirmed().Wait(t.Context(), end))
+	replica.stop() // it dispatches all that it can
+	require.Equal(t, spot.Begin, replica.Dispatched().Load())
+	restarted := run(t, config(fsys.Kill()))
+	require.NoError(t, replica.Close())
+	require.Equal(t, spot.Begin, restarted.Dispatched().Load())
+	restarted.Confirmed().Advance(end)
+	l.repair(t, restarted.Store)
+	restarted.settled(t)
+	require.Len(t, readAll(t, restarted.Store, "T", 0), 60)
+	restarted.close(t)
+}
+
 func TestDispatchWaitsAtABadHeaderUntilItIsRepaired(t *testing.T) {
 	l := newStoredLog(t, 60)
 	damaged := bytes.Clone(l.bytes)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/logsum"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"
 )
 
@@ -84,7 +85,7 @@ func (s *Store) CheckRecord(record []byte, offset int64) (repaired bool, err err
 
 // VerifiedReader returns a function like Read that verifies what it reads from disk, for one goroutine that reads in order and
 // not across a truncation. It may return fewer bytes than Read. It fails at damage, which it notes in Damage, until that is
-// repaired. Where no good copy exists it returns stand-ins, so that the records after them still reach replicas and queues.
+// repaired. Where no good copy exists it returns stand-ins, so that the records after them still reach replicas.
 func (s *Store) VerifiedReader() func(p []byte, offset int64) (int, error) {
 	return s.log.NewReader(s.standIns).Read
 }
@@ -111,13 +112,23 @@ func (s *Store) flushChecksums(sync bool) {
 	}
 }
 
-// readToDispatch is a VerifiedReader. dispatchMu is held.
+// readToDispatch is a VerifiedReader that never passes damage. No queue has an entry for such a record yet, so consumers would
+// skip it even if the disk recovered. dispatchMu is held.
 func (s *Store) readToDispatch(p []byte, offset int64) (int, error) {
 	if s.dispatchReader == nil {
-		s.dispatchReader = s.log.NewReader(s.standIns)
+		s.dispatchReader = s.log.NewReader(func(damage.Spot) []byte { return nil })
 	}
 	return s.dispatchReader.Read(p, offset)
 }
+
+// isStandIn reports whether r is a placeholder whose loss nobody has accepted.
+func isStandIn(r *message.Record) bool {
+	return r.PreparedTransactionOffset == damage.LostMark && r.BodyCRC == ^message.BodyChecksum(r.Body)
+}
+
+// blocksDispatch reports whether r stands in for records whose queues the master did not know. Dispatch waits until it is
+// replaced, for the reason that readToDispatch gives.
+func blocksDispatch(r *message.Record) bool { return isStandIn(r) && !indexed(r) }
 
 func inLogSpot(spots []damage.Entry, offset int64) bool {
 	return slices.ContainsFunc(spots, func(e damage.Entry) bool { return e.InLog() && e.Begin <= offset && offset < e.End })
