@@ -200,6 +200,11 @@ func (s *Store) cutLight(at int64) error {
 func (s *Store) replayLight(from, to int64) error {
 	full := false
 	_, err := s.eachRecord(max(from, s.log.Begin()), to, func(r *message.Record) error {
+		if lightqueue.Concerns(r.Topic, r.Properties) { // a damaged name or offset would hide the message from its LMQ
+			if err := s.CheckHead(r.PhysicalOffset); err != nil {
+				return err
+			}
+		}
 		if err := s.dispatchLight(r); err != nil {
 			return err
 		}

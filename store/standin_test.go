@@ -180,3 +180,19 @@ func TestRecordsWhoseChecksumsACrashLostGetNewOnes(t *testing.T) {
 	l.flip(t, l.tag(30), 0)
 	require.Equal(t, []damage.Spot{l.spot(30)}, scrubLog(t, again))
 }
+
+func TestTheLMQIndexIsNotRebuiltFromADamagedName(t *testing.T) {
+	l := &storedLog{fsys: crashable(t)}
+	l.cfg = config(l.fsys)
+	s := run(t, l.cfg)
+	end := appendOne(t, s.Store, lightMessage("T", "body", "%LMQ%a")).End
+	s.settled(t)
+	require.Equal(t, []string{"body"}, bodies(t, s.Store, "%LMQ%a"))
+	name := int64(bytes.Index(readLogWith(t, s.Read, 0, end, 1000), []byte("%LMQ%a")) + 5)
+	s.close(t)
+	require.NoError(t, vfs.RemoveTree(l.fsys, root+"/lmq"))
+	l.flip(t, name, 1)
+	require.ErrorIs(t, openError(l.cfg), store.ErrCorrupt)
+	l.flip(t, name, 1)
+	require.Equal(t, []string{"body"}, bodies(t, l.open(t), "%LMQ%a"))
+}
