@@ -31,12 +31,12 @@ const (
 )
 
 // The root and config/ may also hold an operator's keys and settings, or a NameServer's or Controller's files. Only the names below are
-// the store's, each also with suffixes such as .bak. The broker id is moved before the log, so that a release which knows nothing of an
+// the store's, each also with ownSuffixes. The broker id is moved before the log, so that a release which knows nothing of an
 // interrupted move cannot take the rest for that broker's whole store.
 var (
 	rootFiles = []string{
 		identityName, identityName + "-temp", incarnationName, incarnationName + "-moved", "promisedEpoch", epochsName, "logIdentity",
-		"logUnverified", "abort", "checkpoint", "timerwheel", "quorate-checked", "quorate-commitlog-begin", "quorate-deletion-offsets",
+		"logUnverified", "logDamaged", "abort", "checkpoint", "timerwheel", "quorate-checked", "quorate-commitlog-begin", "quorate-deletion-offsets",
 		"quorate-lmq", "quorate-lmq-exporting", "quorate-missing-files", "quorate-queue-ends", "quorate-queue-floors",
 		"quorate-rebuild-index", "quorate-rebuild-lmq", "quorate-refused",
 	}
@@ -45,6 +45,7 @@ var (
 		"lmqConsumerOffset.json", "messageRequestMode.json", "quotas.json", "refill.json", "repair.json", "scaling.json", "subscriptionGroup.json",
 		"tier.json", "timercheck", "timermetrics", "topicQueueMapping.json", "topics.json", "transactionMetrics",
 	}
+	ownSuffixes = []string{".bak", ".copy", ".damaged", ".journal", ".stale", ".tmp", awaitedSuffix, unreadableSuffix}
 	// derivedDirs hold only what can be rebuilt from the CommitLog.
 	derivedDirs = []string{"consumequeue", "index", "lmq", "quorate-checksums", "quorate-timers", "timerlog"}
 )
@@ -169,8 +170,12 @@ func (s Store) moveNamed(dir, to string, names []string) error {
 	return s.moveEntries(dir, to, func(entry string) bool { return belongsTo(entry, names) }, false)
 }
 
+// belongsTo reports whether entry is one of names, perhaps with suffixes that a broker adds. Any other suffix marks an operator's copy.
 func belongsTo(entry string, names []string) bool {
-	return slices.ContainsFunc(names, func(name string) bool { return entry == name || strings.HasPrefix(entry, name+".") })
+	for slices.Contains(ownSuffixes, path.Ext(entry)) {
+		entry = strings.TrimSuffix(entry, path.Ext(entry))
+	}
+	return slices.Contains(names, entry)
 }
 
 // moveEntries moves the chosen entries of dir into the directory to, in the order of their names. Nothing is copied between file

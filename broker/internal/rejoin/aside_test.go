@@ -69,8 +69,11 @@ func filesOf(t *testing.T, disk vfs.FS, dir string) map[string]string {
 var (
 	log0, log1 = segment.Name(0), segment.Name(4096)
 	testPlan   = Plan{OldID: 3, NewID: 4, CheckCode: "h:1;5", Reason: "damaged"}
-	operators  = map[string]string{"/store/broker.conf": "1", "/store/config/cluster.key": "2", "/store/kvConfig.json": "3", "/disk2/notes": "4"}
-	damaged    = map[string]string{
+	operators  = map[string]string{
+		"/store/broker.conf": "1", "/store/config/cluster.key": "2", "/store/kvConfig.json": "3", "/disk2/notes": "4",
+		"/store/config/topics.json.orig": "5", "/store/checkpoint.tar": "6",
+	}
+	damaged = map[string]string{
 		"/store/brokerIdentity": "c#b#3", "/store/brokerIncarnation": "i", "/store/promisedEpoch": "p", "/store/commitlog/" + log0: "a", "/disk2/" + log1: "b",
 		"/store/config/topics.json": "t", "/store/config/topics.json.bak": "u", "/store/consumequeue/T/0/" + log0: "q", "/store/index/1": "x",
 	}
