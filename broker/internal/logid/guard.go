@@ -10,8 +10,10 @@ import (
 	"log/slog"
 	"path"
 	"sync"
+	"syscall"
 
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/store/checkpoint"
@@ -39,6 +41,7 @@ type Guard struct {
 	logger     *slog.Logger
 
 	writing sync.Mutex // orders changes of the files; taken before mu
+	wasCopy bool       // the log had been accepted before it was refused; guarded by writing
 
 	mu      sync.Mutex
 	state   State
@@ -89,12 +92,14 @@ func Open(fsys vfs.FS, root string, log Log, controlled bool, logger *slog.Logge
 		logger.Warn("damaged file; the log counts as unverified until a master accepts it", "file", g.path(markName), "error", err)
 	}
 	g.state.Unverified, g.state.Refused = true, m.refused
-	return g, nil
+	_, found, err = g.read(damagedName)
+	g.wasCopy = found && m.refused
+	return g, err
 }
 
 func (g *Guard) path(name string) string { return path.Join(g.root, name) }
 
-// read returns an oversized file as empty, which no decoder accepts.
+// read returns an oversized file, or one on a bad sector, as empty, which no decoder accepts.
 func (g *Guard) read(name string) (content string, found bool, err error) {
 	info, err := g.fsys.Stat(g.path(name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -103,6 +108,9 @@ func (g *Guard) read(name string) (content string, found bool, err error) {
 	var b []byte
 	if err == nil && info.Size <= fileBytesMax {
 		b, err = vfs.ReadFile(g.fsys, g.path(name))
+	}
+	if oserr.Is(err, syscall.EIO) {
+		return "", true, nil
 	}
 	if err != nil {
 		return "", false, fmt.Errorf("read %s: %w", g.path(name), err)
@@ -119,6 +127,9 @@ func (g *Guard) writeMark(refused bool) error {
 }
 
 func (g *Guard) removeMark() error {
+	if err := g.forgetCopy(); err != nil {
+		return err
+	}
 	if err := g.fsys.Remove(g.path(markName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove %s: %w", g.path(markName), err)
 	}
@@ -157,6 +168,9 @@ func (g *Guard) Enroll() error {
 	}
 	g.writing.Lock()
 	defer g.writing.Unlock()
+	if err := g.forgetCopy(); err != nil {
+		return err
+	}
 	if err := g.writeMark(false); err != nil {
 		return err
 	}
@@ -212,6 +226,7 @@ func (g *Guard) refuse(master Master, evidence string) error {
 	if g.isDamagedCopy(master) {
 		err = g.damagedCopy(master, evidence)
 		stranded = err
+		g.rememberCopy()
 		g.logger.Error("refusing to replicate into a log whose tail differs from the master's", "error", err)
 	} else {
 		g.logger.Error("refusing to replicate into a foreign log", "error", err)

@@ -4,10 +4,15 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store/checkpoint"
 )
+
+// damagedName is an empty file beside the mark of a refused log that is a damaged copy of the master's.
+const damagedName = "logDamaged"
 
 // ErrDamagedCopy refuses a copy of the master's log whose last records are not the master's.
 // It is refused like a foreign log, and matches ErrForeign too.
@@ -69,7 +74,27 @@ func (g *Guard) isDamagedCopy(master Master) bool {
 	if s.ID == "" || s.ID != master.ID {
 		return false
 	}
-	return g.controlled && (!s.Unverified || errors.Is(s.Stranded, ErrDamagedCopy)) || LostTail(g.log) >= 0
+	return g.controlled && (!s.Unverified || g.wasCopy) || LostTail(g.log) >= 0
+}
+
+// rememberCopy precedes the mark of a refusal, after which the log would look like one that no master has ever accepted. writing is held.
+func (g *Guard) rememberCopy() {
+	if !g.controlled || g.wasCopy {
+		return
+	}
+	g.wasCopy = true
+	if err := checkpoint.ReplaceOnly(g.fsys, g.path(damagedName), nil); err != nil {
+		g.logger.Warn("cannot save that the log is a damaged copy; after a restart it counts as foreign", "error", err)
+	}
+}
+
+// forgetCopy precedes a change of the mark, which syncs the directory.
+func (g *Guard) forgetCopy() error {
+	g.wasCopy = false
+	if err := g.fsys.Remove(g.path(damagedName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove %s: %w", g.path(damagedName), err)
+	}
+	return nil
 }
 
 func (g *Guard) damagedCopy(master Master, evidence string) error {
