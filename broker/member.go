@@ -114,7 +114,7 @@ func (m *Member) run(ctx context.Context, l Listeners) error {
 func openWaiting(ctx context.Context, cfg Config, deps Deps, refusal error) (_ *Member, err error) {
 	cause, damage := cfg.causeOf(refusal)
 	m := &Member{given: cfg, givenDeps: deps, refused: &cause}
-	if _, other := errors.AsType[otherDamageError](refusal); !other && (!damage || isMetadataError(refusal) || cfg.badSector(refusal) != "") {
+	if _, other := errors.AsType[otherDamageError](refusal); !other && (!damage || isMetadataError(refusal) || cfg.badSector(refusal)) {
 		m.unreadable = cfg.unreadableTables(deps, refusal)
 	}
 	possible := m.mayEverCopy

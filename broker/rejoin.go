@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -50,35 +52,30 @@ func (c Config) causeOf(err error) (cause rejoin.Cause, ok bool) {
 		}
 		return cause, listErr == nil && !misplaced
 	}
-	return cause, cause.Borrowed || isMetadataError(err) || c.badSector(err) != "" ||
+	return cause, cause.Borrowed || isMetadataError(err) || c.badSector(err) ||
 		isAny(err, store.ErrCorrupt, store.ErrBadEpochs, authority.ErrHistoryLost, authority.ErrPromise, authority.ErrIncarnation, checkpoint.ErrDamaged)
 }
 
-// badSector returns the file in the store root or config/ that an error says the disk cannot read, or "".
-func (c Config) badSector(err error) string {
+// reopenInterval is how long a broker waits before it tries again to open a store that had a read error. Each attempt repeats the recovery.
+const reopenInterval = 15 * time.Second
+
+// badSector reports whether an error says that the disk cannot read a file of the store.
+func (c Config) badSector(err error) bool {
 	failed, ok := errors.AsType[*fs.PathError](err)
 	if !ok || failed.Op != "read" || !oserr.Is(failed, syscall.EIO) {
-		return ""
+		return false
 	}
-	if dir := vfs.Parent(failed.Path); dir != path.Clean(c.Store.RootDir) && dir != path.Join(c.Store.RootDir, "config") {
-		return ""
-	}
-	return failed.Path
+	s, listErr := c.storeFiles()
+	return listErr == nil && slices.ContainsFunc(append(s.LogDirs, s.Root), func(dir string) bool {
+		return strings.HasPrefix(path.Clean(failed.Path), path.Clean(dir)+"/")
+	})
 }
 
-// readsAgain ends the wait of a broker whose read error has passed. The group may need its store to get a quorum.
-func (m *Member) readsAgain() bool {
-	if m.refused == nil {
+// reopens ends the wait of a broker whose read error may have passed. The group may need its store to get a quorum.
+func (m *Member) reopens() bool {
+	if m.refused == nil || time.Since(m.started) < reopenInterval || !m.given.badSector(m.refused.Err) {
 		return false
 	}
-	name := m.given.badSector(m.refused.Err)
-	if name == "" {
-		return false
-	}
-	if _, err := vfs.ReadFile(m.given.metadataFiles().FS, name); err != nil {
-		return false
-	}
-	m.logger.Info("the file can be read again", "file", name)
 	m.repair = func(context.Context) error { return nil }
 	return true
 }
@@ -101,7 +98,7 @@ func (m *Member) mayEverRejoin(ctx context.Context) error {
 func (m *Member) awaitRejoin(ctx context.Context) error {
 	var inspected *rejoin.Inspection // a stranded store does not grow
 	for ok := true; ok; ok = lifecycle.Sleep(ctx, memberInterval) {
-		if m.readsAgain() {
+		if m.reopens() {
 			return errReplace
 		}
 		cause, stranded := m.stranded()

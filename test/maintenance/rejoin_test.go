@@ -145,7 +145,7 @@ func (g rejoinGroup) rejoined(id int, oldID int64) {
 	}
 }
 
-// expire has the running members delete every file but the last, whether its messages have expired or not.
+// expire lets messages expire at once on the running members, and has them delete every file but the last.
 func (g rejoinGroup) expire() {
 	g.t.Helper()
 	for id, n := range g.Nodes {
@@ -155,7 +155,6 @@ func (g rejoinGroup) expire() {
 				g.OK(g.Ask(id, &protocol.DeleteExpiredCommitLogRequest{}, nil))
 				return g.Runtime(id)["commitLogMinOffset"] == fmt.Sprint((g.State(id).Appended-1)/rejoinFileBytes*rejoinFileBytes)
 			})
-			g.Set(id, "fileReservedTime=72")
 		}
 	}
 }
@@ -171,7 +170,12 @@ func TestRejoinAfterDamageThatRefusesTheStart(t *testing.T) {
 		"a bit in the id": func(g rejoinGroup) {
 			require.NoError(g.t, g.disk(2).FlipBit(g.file(2, "brokerIdentity"), int64(len("DefaultCluster#g#")), 2))
 		},
-		"a bad sector":    func(g rejoinGroup) { require.NoError(g.t, g.disk(2).FailReads(g.file(2, "promisedEpoch"), 0, 1)) },
+		"a bad sector": func(g rejoinGroup) { require.NoError(g.t, g.disk(2).FailReads(g.file(2, "promisedEpoch"), 0, 1)) },
+		"a bad sector that recovery reads": func(g rejoinGroup) {
+			require.NoError(g.t, vfs.WriteFile(g.disk(2), g.file(2, "abort"), nil))
+			g.garble(2, "checkpoint")
+			require.NoError(g.t, g.disk(2).FailReads(g.file(2, rejoinLogFile(3)), 0, 1))
+		},
 		"middle log file": func(g rejoinGroup) { require.NoError(g.t, g.disk(2).Remove(g.file(2, rejoinLogFile(1)))) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -260,6 +264,13 @@ func TestRejoinAfterDamageToTheLastRecord(t *testing.T) {
 		const bornTimestamp = 47
 		require.NoError(t, g.disk(2).FlipBit(g.file(2, rejoinLogFile(last/rejoinFileBytes)), last%rejoinFileBytes+bornTimestamp, 0))
 		require.NoError(t, vfs.RemoveTree(g.disk(2), g.file(2, "quorate-checksums"))) // as in a store that an earlier release wrote
+		g.Stop(1)
+		for range 2 { // a restart does not make it foreign
+			require.NoError(t, g.Nodes[2].Launch())
+			g.staysOut(2, "damaged log")
+			g.Stop(2)
+		}
+		g.Start(1)
 		require.NoError(t, g.Nodes[2].Launch())
 		g.rejoined(2, 3)
 		require.NotContains(t, g.Nodes[2].Log(), "foreign log")
@@ -332,8 +343,22 @@ func TestRejoinIsCalledOffWhenAReadErrorPasses(t *testing.T) {
 		require.NoError(t, g.Nodes[2].Launch())
 		g.staysOut(2, "2 other members are needed")
 		g.disk(2).HealReads()
+		time.Sleep(20 * time.Second) // of fake time, in which it opens its store again
 		g.SendSomewhere("it needs the member")
 		require.EqualValues(t, 3, g.State(2).BrokerID)
+	})
+}
+
+func TestUnreadableLogIdentityIsReplaced(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := newRejoinGroup(t, rig, 3, nil)
+		g.Stop(2)
+		require.NoError(t, g.disk(2).FailReads(g.file(2, "logIdentity"), 0, 1))
+		g.Start(2)
+		master := g.Settled()
+		cluster.Wait(t, func() bool { return g.State(2).LogIdentity == g.State(master).LogIdentity })
+		require.False(t, g.exists(2, "set-aside"))
 	})
 }
 

@@ -99,7 +99,7 @@ func (s Store) dateFiles(files []segment.File, checkpointed int64) ([]datedFile,
 	later := int64(0) // store time of the first record of a later file
 	for i, f := range slices.Backward(files) {
 		first, err := s.firstStoreTime(f)
-		if err != nil {
+		if err != nil && !oserr.Is(err, syscall.EIO) { // a file on a bad sector is dated by a later one
 			return nil, fmt.Errorf("read %s: %w", f.Path, err)
 		}
 		newest := later
