@@ -2,27 +2,74 @@ package store
 
 import (
 	"fmt"
+	"iter"
 
+	"github.com/quorate/quorate/internal/damage"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/consumequeue"
 	"github.com/quorate/quorate/store/index"
 )
 
-// RefreshEntries gives the ConsumeQueue entries of good records their tags codes, durably. It precedes ReplaceLog with the same
-// records. An entry that was dispatched from damaged bytes or from a stand-in has a valid checksum but the wrong code. Filters
-// ignore that code only while the record is listed as damaged, and would skip the message once it is repaired.
-func (s *Store) RefreshEntries(records []byte) error {
-	for len(records) > 0 {
-		r, err := message.DecodeRecord(records, true)
-		if err != nil {
-			return nil //nolint:nilerr // a filler, or bytes that ReplaceLog rejects
+// RepairLog is ReplaceLog that also corrects what was dispatched from the damaged bytes or from their stand-ins.
+func (s *Store) RepairLog(from int64, records []byte, force bool) error {
+	if err := s.RefreshEntries(records); err != nil {
+		return err
+	}
+	lightFrom := int64(-1)
+	for r := range leadingRecords(records) {
+		var head [message.RecordSizeMin]byte
+		if lightFrom < 0 && !force && lightqueue.Concerns(r.Topic, r.Properties) && s.readWhole(head[:], r.PhysicalOffset) == nil && damage.IsPlaceholder(head[:]) {
+			lightFrom = r.PhysicalOffset
 		}
-		if err := s.refreshEntry(&r); err != nil {
-			return fmt.Errorf("correct entry %d of ConsumeQueue %s/%d: %w", r.QueueOffset, r.Topic, r.QueueID, err)
-		}
-		records = records[r.Size:]
+	}
+	if err := s.ReplaceLog(from, records, force); err != nil || lightFrom < 0 {
+		return err
+	}
+	if err := s.redispatchLight(lightFrom); err != nil {
+		s.fail("rebuild the LMQ index", err)
+		return err
 	}
 	return nil
+}
+
+// redispatchLight indexes the records from an offset on again, because a stand-in there did not name its LMQs.
+func (s *Store) redispatchLight(from int64) error {
+	s.checkpointMu.Lock()
+	defer s.checkpointMu.Unlock()
+	s.dispatchMu.Lock()
+	defer s.dispatchMu.Unlock()
+	if from >= s.dispatched.Load() {
+		return nil
+	}
+	if err := s.cutLight(from); err != nil {
+		return err
+	}
+	return s.recountLight()
+}
+
+// RefreshEntries gives the ConsumeQueue entries of good records their tags codes, durably. A wrong code has a valid checksum, and filters
+// ignore it only while the record is listed as damaged, so this must precede ReplaceLog.
+func (s *Store) RefreshEntries(records []byte) error {
+	for r := range leadingRecords(records) {
+		if err := s.refreshEntry(r); err != nil {
+			return fmt.Errorf("correct entry %d of ConsumeQueue %s/%d: %w", r.QueueOffset, r.Topic, r.QueueID, err)
+		}
+	}
+	return nil
+}
+
+// leadingRecords ends at a filler, or at bytes that ReplaceLog rejects.
+func leadingRecords(b []byte) iter.Seq[*message.Record] {
+	return func(yield func(*message.Record) bool) {
+		for rest := b; ; {
+			r, err := message.DecodeRecord(rest, true)
+			if err != nil || !yield(&r) {
+				return
+			}
+			rest = rest[r.Size:]
+		}
+	}
 }
 
 func (s *Store) refreshEntry(r *message.Record) error {

@@ -3,6 +3,7 @@ package lightqueue
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
@@ -136,6 +137,13 @@ func (v view) apply(r *message.Record, tagsCode int64, skipped func(error)) (err
 	return nil
 }
 
+const (
+	// fillerSize marks an entry without a record, as in a ConsumeQueue.
+	fillerSize = 0x7FFFFFFF
+	// gapMax bounds the fillers that one record adds. It exceeds the number of records in a megabyte of damage.
+	gapMax = 16 << 10
+)
+
 // add appends a message to a queue. Its offset is the truth: a replica that started late has missed the earlier ones, and RocketMQ
 // deletes a queue without a record.
 func (v view) add(queue string, offset int64, e Entry, storedAt int64) error {
@@ -152,13 +160,21 @@ func (v view) add(queue string, offset int64, e Entry, storedAt int64) error {
 	if offset < h.End {
 		h.DeletedAt = at - 1
 	}
-	switch {
-	case offset != h.End || h.first == h.End:
+	closeChunk := func() {
+		if h.End%chunkEntries == 0 {
+			v.key = appendChunkKey(v.key[:0], queue, h.End-1)
+			v.put(at, h.tail)
+			h.tail = nil
+		}
+	}
+	if offset < h.End || offset-h.End > gapMax || h.first == h.End {
 		h.first, h.firstAt, h.tail = offset, e.PhysicalOffset, nil
-	case offset%chunkEntries == 0:
-		v.key = appendChunkKey(v.key[:0], queue, offset-1)
-		v.put(at, h.tail)
-		h.tail = nil
+	} else {
+		// The placeholder of a damaged record does not name its queues. Fillers keep the messages before it readable.
+		for closeChunk(); h.End < offset; closeChunk() {
+			h.tail = AppendEntry(slices.Clip(h.tail), Entry{PhysicalOffset: e.PhysicalOffset, Size: fillerSize})
+			h.End++
+		}
 	}
 	h.End, h.StoredAt, h.Mention = offset+1, max(storedAt, 0), at
 	v.set(at, AppendEntry(h.encode(), e), headPrefix, queue)

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -115,19 +116,32 @@ func TestReplicationPassesDamageThatHasNoGoodCopy(t *testing.T) {
 
 // A replica that had to pass the damage gets the real records when a member that has them returns.
 func TestReplicaRepairsWhatItHadToPass(t *testing.T) {
-	runStatic(t, 3, cluster.Keys{"inSyncReplicas": "1"}, func(g *group) {
+	runStatic(t, 3, cluster.Keys{"inSyncReplicas": "1", "enableLmq": "true", "enableMultiDispatch": "true"}, func(g *group) {
 		g.send(1)
 		g.awaitEqual()
 		g.Stop(1)
+		var light []string
+		for i := range 70 {
+			light = append(light, fmt.Sprintf("light %02d", i))
+			g.store("Parent", light[i], string(message.MakeProperties(map[string]string{"INNER_MULTI_DISPATCH": "%LMQ%a"})))
+		}
 		g.fill()
 		g.Stop(2)
+		for _, body := range light[62:66] { // across the end of a chunk of the LMQ index
+			g.flipBody(0, body)
+		}
 		g.zero(0, 10, 12)
 		g.Start(1)
 		cluster.Wait(g, func() bool { return g.State(1).Confirmed == g.State(0).Appended }, "the replica is stuck")
 		cluster.Wait(g, func() bool { return len(g.consume(1)) == 10 })
+		require.Equal(g, light[:62], g.Bodies(1, "%LMQ%a")[:62], "the messages before the gap stay readable")
 		g.Start(2)
 		g.requireDelivery(1)
 		g.awaitEqual()
+		cluster.Wait(g, func() bool {
+			got := g.Bodies(1, "%LMQ%a")
+			return len(got) >= len(light) && slices.Equal(light, got[:len(light)])
+		})
 	})
 }
 

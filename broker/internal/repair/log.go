@@ -153,12 +153,9 @@ func (l *logRepair) use(addr string, units []byte) error {
 		return nil
 	}
 	if l.write {
-		if err := l.store.RefreshEntries(units[:size]); err != nil {
-			return err
-		}
-		err := l.store.ReplaceLog(l.at, units[:size], placeholders)
+		err := l.store.RepairLog(l.at, units[:size], placeholders)
 		if first := unitSize(units); errors.Is(err, store.ErrCorrupt) && first < size { // a later record may be the bad one
-			size, err = first, l.store.ReplaceLog(l.at, units[:first], placeholders)
+			size, err = first, l.store.RepairLog(l.at, units[:first], placeholders)
 		}
 		if errors.Is(err, store.ErrCorrupt) {
 			return fmt.Errorf("%w: %w", peerlog.ErrDamaged, err)
