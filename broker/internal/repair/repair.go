@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -63,6 +63,9 @@ type Repairer struct {
 	turn     chan struct{} // held during a round, across network calls; guards attempts
 	attempts map[damage.Spot]*attempt
 
+	rebuild  chan struct{} // wakes rebuildQueues
+	failures sync.Map      // of its latest attempt at each spot
+
 	logRepairs, queueRepairs atomic.Int64
 }
 
@@ -84,7 +87,7 @@ type Stats struct {
 func Open(deps Deps) *Repairer {
 	r := &Repairer{
 		deps: deps, damage: deps.Store.Damage(), state: openState(deps.Store, deps.Logger),
-		turn: make(chan struct{}, 1), attempts: map[damage.Spot]*attempt{},
+		turn: make(chan struct{}, 1), attempts: map[damage.Spot]*attempt{}, rebuild: make(chan struct{}, 1),
 	}
 	for _, spot := range r.state.get().Damage {
 		r.damage.Note(damage.Spot(spot), errors.New("found before the last restart"))
@@ -105,6 +108,9 @@ func (r *Repairer) Stats() Stats {
 // Run repairs until ctx ends. It needs no timer while nothing is damaged.
 func (r *Repairer) Run(ctx context.Context) error {
 	defer r.saveDamage()
+	var rebuilding sync.WaitGroup
+	defer rebuilding.Wait()
+	rebuilding.Go(func() { r.rebuildQueues(ctx) })
 	var retry <-chan time.Time
 	for {
 		select {
@@ -160,7 +166,12 @@ func (r *Repairer) round(ctx context.Context) {
 // conclude forgets the spots that are gone, and reports and saves the others.
 func (r *Repairer) conclude() {
 	entries := r.damage.Entries()
-	maps.DeleteFunc(r.attempts, func(spot damage.Spot, _ *attempt) bool { return !contains(entries, spot) })
+	for spot := range r.attempts {
+		if !contains(entries, spot) {
+			delete(r.attempts, spot)
+			r.failures.Delete(spot)
+		}
+	}
 	r.report(entries)
 	r.saveDamage()
 }
@@ -190,7 +201,7 @@ func (r *Repairer) try(ctx context.Context, search *search, e damage.Entry, writ
 	if e.InLog() {
 		result = r.repairLog(ctx, search, e, write)
 	} else {
-		result.err = r.repairQueue(ctx, e, write)
+		result.err = r.requestRebuild(e.Spot, write)
 	}
 	if result.err == nil || ctx.Err() != nil {
 		return
@@ -199,6 +210,8 @@ func (r *Repairer) try(ctx context.Context, search *search, e damage.Entry, writ
 	if a == nil {
 		a = &attempt{first: began}
 		r.attempts[e.Spot] = a
+	}
+	if (a.err == nil || errors.Is(a.err, errRebuilding)) && !errors.Is(result.err, errRebuilding) {
 		r.deps.Logger.Warn("cannot repair damage yet; retrying", "place", describe(e.Spot), "cause", e.Cause, "error", result.err)
 	}
 	a.pause = min(max(2*a.pause, retryMin), retryMax)
@@ -222,22 +235,6 @@ func (r *Repairer) unreadable(spot damage.Spot) bool {
 }
 
 var errManual = errors.New("enableAutoRepair is false")
-
-func (r *Repairer) repairQueue(ctx context.Context, e damage.Entry, write bool) error {
-	if !write {
-		return errManual
-	}
-	rewritten, err := r.deps.Store.RebuildQueue(ctx, e.Spot)
-	if err != nil {
-		return fmt.Errorf("rebuild it from the CommitLog: %w", err)
-	}
-	r.damage.Clear(e.Spot)
-	if rewritten > 0 {
-		r.queueRepairs.Add(1)
-		r.repaired(e, "")
-	}
-	return nil
-}
 
 // repaired logs a repair as a warning, because the disk may be failing. source is the member that had the copy.
 func (r *Repairer) repaired(e damage.Entry, source string) {
