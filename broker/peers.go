@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 
 	"github.com/quorate/quorate/broker/internal/peerlog"
 )
@@ -20,17 +21,24 @@ func (b *Broker) openPeers() {
 	}})
 }
 
-func (b *Broker) liveMembers(ctx context.Context) map[int64]string {
+func (b *Broker) liveMembers(ctx context.Context) (map[int64]string, error) {
+	if !b.cfg.ListensForReplicas() || !b.nameServers.Configured() { // nothing asks the NameServers
+		return map[int64]string{}, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, membersWait)
 	defer cancel()
-	return b.role.Others(ctx)
+	others := b.role.Others(ctx)
+	if others == nil && ctx.Err() != nil {
+		return nil, errors.New("no NameServer has listed the members of the replica group yet")
+	}
+	return others, nil
 }
 
 // groupSizeMin is the number of brokers that the keys of a static replica group imply.
 func (b *Broker) groupSizeMin() int {
 	q := b.settings.current().Live.Quorum
 	size := max(q.TotalReplicas, q.InSyncReplicas, 1)
-	if b.role.Replica() {
+	if b.cfg.Replication.Role != AsyncMaster {
 		return max(size, 2)
 	}
 	return size

@@ -18,8 +18,8 @@ const listTimeout = time.Second
 // Group is what the broker knows about its replica group.
 type Group struct {
 	Self string // this broker's address
-	// Live returns the other members that the NameServers list, by broker id, or nil if no NameServer has responded yet.
-	Live func(context.Context) map[int64]string
+	// Live returns the other members that the NameServers list, by broker id. It fails if none has responded yet.
+	Live func(context.Context) (map[int64]string, error)
 	// Master returns the master's address, or "".
 	Master func() string
 	// Enrolled returns the members that the Controllers know, including stopped ones. It is nil in a static group.
@@ -45,14 +45,14 @@ func (c *Client) Census(ctx context.Context) (addrs []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	g := c.deps.Group
+	live, err := g.Live(ctx)
 	if g.Enrolled == nil {
-		addrs = c.others(c.members.add(g.Live(ctx)))
+		addrs = c.others(c.members.add(live))
 		if size := g.SizeMin(); len(addrs)+1 < size {
-			err = fmt.Errorf("the configuration implies a replica group of %d brokers, but only %d are known", size, len(addrs)+1)
+			err = fmt.Errorf("brokerRole, totalReplicas or inSyncReplicas imply a replica group of %d brokers, but only %d are known", size, len(addrs)+1)
 		}
 		return addrs, err
 	}
-	live := g.Live(ctx)
 	enrolled, err := g.Enrolled(ctx)
 	if err == nil && len(enrolled) == 0 {
 		err = errors.New("they do not know the replica group")

@@ -98,9 +98,10 @@ func TestReadOverTheWire(t *testing.T) {
 
 func TestCensusKnowsMembersThatAreDown(t *testing.T) {
 	live, size := map[int64]string{1: "b", 2: "c"}, 3
+	var unlisted error
 	group := Group{
 		Self: "a", Master: func() string { return "a" }, SizeMin: func() int { return size },
-		Live: func(context.Context) map[int64]string { return live },
+		Live: func(context.Context) (map[int64]string, error) { return live, unlisted },
 	}
 	expect := func(c *Client, complete bool, want ...string) {
 		t.Helper()
@@ -113,6 +114,8 @@ func TestCensusKnowsMembersThatAreDown(t *testing.T) {
 	live = map[int64]string{1: "b"}
 	expect(static, true, "b", "c")
 	expect(New(Deps{Group: group}), false, "b")
+	unlisted = context.DeadlineExceeded
+	expect(static, false, "b", "c")
 
 	enrolled, failure := map[ha.BrokerID]string{1: "a", 2: "b", 3: "c"}, error(nil)
 	group.Enrolled = func(context.Context) (map[ha.BrokerID]string, error) { return enrolled, failure }

@@ -21,7 +21,7 @@ import (
 const lossTimeout = 2 * time.Minute
 
 const absentMemberRemedy = "start it. If it is gone for good, remove it with quorate node forget, " +
-	"or in a static group lower totalReplicas and restart the other members"
+	"or in a static group correct totalReplicas and brokerRole, and restart the other members"
 
 func newClusterAcceptLoss() *cobra.Command {
 	var dryRun, yes bool
@@ -127,11 +127,13 @@ func (g lossGroup) acceptLoss(cmd *cobra.Command, dryRun, yes bool) error {
 	}
 	// A good copy may have turned up since the listing, so only the brokers can say what was given up.
 	given := slices.DeleteFunc(slices.Clone(outcomes), func(l protocol.Loss) bool { return !l.Accepted })
-	if len(given) > 0 {
-		ranges, text, count = describeLosses(given)
+	ranges, text, count = describeLosses(given)
+	result["lost"], result["accepted"] = ranges, len(given) > 0
+	summary := "gave up " + count + "; consumers continue after them:\n" + text
+	if len(given) == 0 {
+		summary = "this run gave up nothing: the brokers have replaced the listed records from another member"
 	}
-	result["lost"], result["accepted"] = ranges, true
-	if err := cli.Emit(cmd, result, "%s: gave up %s; consumers continue after them:\n%s", g.name, count, text); err != nil || len(given) == len(outcomes) {
+	if err := cli.Emit(cmd, result, "%s: %s", g.name, summary); err != nil || len(given) == len(outcomes) {
 		return err
 	}
 	return cli.Explained(errors.New("more damage without a good copy was found meanwhile, and was not given up; run the command again"))
