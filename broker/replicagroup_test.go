@@ -134,7 +134,8 @@ func (g *replicaGroup) configOf(m *member) broker.Config {
 	cfg.Store.CommitLogFileSize, cfg.Store.ConsumeQueueFileSize, cfg.Store.MaxMessageSize = 32<<10, 2000, 16<<10
 	cfg.Store.IndexSlots, cfg.Store.IndexEntries = 100, 400
 	cfg.Live.Retention.Interval, cfg.Live.Retention.DeleteInterval = time.Hour, 0
-	cfg.Produce.NoDisk = true // skips the export of timers for RocketMQ, whose sparse files would be allocated in full
+	cfg.Live.Retention.ReservedHours = 0 // a member would fetch deleted files again, because their records are young
+	cfg.Produce.NoDisk = true            // skips the export of timers for RocketMQ, whose sparse files would be allocated in full
 	cfg.Produce.DedupWindow, cfg.Produce.DedupBytesMax = time.Hour, 1<<10
 	cfg.Delay.Levels, cfg.Live.Transaction.Timeout = fmt.Sprintf("%.0fs", pendingTime.Seconds()), time.Hour
 	cfg.Auth.Authentication, cfg.Auth.InnerCredentials = true, `{"accessKey":"inner","secretKey":"inner-secret"}`
