@@ -72,7 +72,8 @@ func TestVerifyFindsTheFirstDifferingByteAndQueueEnds(t *testing.T) {
 		g.Stop(1)
 		n, log := g.Nodes[1], g.CommitLog(1)
 		at := bytes.Index(log, []byte("solo")) + 3
-		log[at] = 'a' // no checksum covers the topic
+		log[at] = 'a'
+		require.NoError(t, vfs.RemoveTree(n.Disk, path.Join(n.Dir, "quorate-checksums"))) // as in a log that RocketMQ wrote, none covers the topic
 		require.NoError(t, vfs.Replace(n.Disk, path.Join(n.Dir, fmt.Sprintf("commitlog/%020d", 0)), log))
 		require.NoError(t, vfs.RemoveTree(n.Disk, path.Join(n.Dir, "consumequeue")))
 		g.Start(1)
