@@ -52,7 +52,8 @@ func TestOnlyAScrubThatIsOnCanBeOverdue(t *testing.T) {
 	const finished, booted, long = "scrubFinishedTimestamp", "bootTimestamp", scrubOverdue + time.Hour
 	all, notices := (&Topology{Groups: []*ReplicaGroup{{Name: "g", Members: []*Member{
 		member("recent", "1", finished, time.Hour), member("old", "1", finished, long), member("new", "1", booted, time.Hour),
-		member("never", "1", booted, long), member("off", "0", finished, long), {Addr: "rocketmq"},
+		member("never", "1", booted, long), member("off", "0", finished, long),
+		{Addr: "rocketmq"},
 	}}}}).scrubs(now)
 	require.Len(t, all, 5)
 	require.Equal(t, Scrub{BrokerName: "g", Addr: "recent", Finished: now.Add(-time.Hour)}, all[0])

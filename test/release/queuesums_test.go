@@ -52,9 +52,10 @@ func TestQueuesAndOffsetsChangedDuringARollbackAreNotDamaged(t *testing.T) {
 		}
 		s.createTopic("Orders")
 		tag = "round" + strconv.Itoa(round)
-		for sent = 0; sent < count; sent++ {
+		sent = count
+		for i := range count {
 			eventually(t, func() error {
-				return s.send(&client.Message{Topic: "Orders", Tags: tag, Body: []byte(strconv.Itoa(sent))})
+				return s.send(&client.Message{Topic: "Orders", Tags: tag, Body: []byte(strconv.Itoa(i))})
 			})
 		}
 		eventually(t, func() error { return s.send(&client.Message{Topic: "Kept", Body: []byte(tag)}) })
