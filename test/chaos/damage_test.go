@@ -332,7 +332,9 @@ func (g *group) forge(master int, said map[string][]byte) {
 func TestDamagedLogOfAReplica(t *testing.T) {
 	for _, old := range []bool{true, false} {
 		t.Run(map[bool]string{true: "in an old file", false: "in the newest file"}[old], func(t *testing.T) {
-			g := newGroup(t, 2, 2, acting())
+			keys := acting()
+			keys["enableAutoRepair"] = "false" // these are the operator's remedies
+			g := newGroup(t, 2, 2, keys)
 			g.copiesBecome(2, time.Now())
 			if old {
 				g.grown()
