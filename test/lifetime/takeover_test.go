@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/mirror"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -60,7 +62,11 @@ func (s *secondSite) interrupt(r *rand.Rand, most time.Duration, run func(contex
 	s.target.awaitGroup()
 }
 
-// complete repeats a command until it succeeds. The NameServers may not know a restarted broker yet.
+// reusedQueue matches a cut-over's refusal of a queue whose offsets the source has given to other messages.
+var reusedQueue = regexp.MustCompile(`queue (\S+)/\d+: (?:diverged: )?(the source(?:'s queue ends| has another message).*)`)
+
+// complete repeats a command until it succeeds. The NameServers may not know a restarted broker yet. The retry topic of a deleted
+// consumer group may also come back after the last audit, and the manual then has it deleted at the target.
 func (s *secondSite) complete(what string, run func(context.Context, mirror.Config) error) bool {
 	var err error
 	if !poll(recoveryTime, func() bool {
@@ -68,6 +74,9 @@ func (s *secondSite) complete(what string, run func(context.Context, mirror.Conf
 		defer kill()
 		err = <-done
 		s.notef("%s: %s", what, result(err))
+		if m := reusedQueue.FindStringSubmatch(result(err)); m != nil && mirrored.Redelivery(m[1]) {
+			s.resolve([]string{"queue " + m[1] + "/0: diverged: " + m[2]})
+		}
 		return err == nil
 	}) {
 		s.violate(takeoverRule, "%s: %v", what, err)
