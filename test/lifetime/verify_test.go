@@ -1,6 +1,8 @@
 package lifetime
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/admin"
 )
 
@@ -8,7 +10,13 @@ import (
 var _ = register(func(w *world) []action {
 	compared := w.effect("comparison of replicas")
 	w.onAudit = append(w.onAudit, func() {
-		groups, err := w.admin.VerifyReplicas(w.Context(), admin.VerifyOptions{Groups: []string{w.name}})
+		var groups []admin.GroupVerification
+		var err error
+		incomplete := func(d admin.ReplicaDifference) bool { return d.Kind == admin.IncompleteLog }
+		poll(recoveryTime, func() bool { // a member whose disk was full needs some time to fetch its files again
+			groups, err = w.admin.VerifyReplicas(w.Context(), admin.VerifyOptions{Groups: []string{w.name}})
+			return !slices.ContainsFunc(groups, func(g admin.GroupVerification) bool { return slices.ContainsFunc(g.Differences, incomplete) })
+		})
 		if err != nil { // a restarted NameServer may not know the group yet
 			w.notef("cannot verify: %v", err)
 		}
