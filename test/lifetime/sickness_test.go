@@ -61,6 +61,7 @@ var sicknesses = []sickness{
 	{name: "any-file", inject: whileStopped(garbleAnyFile)},
 	{name: "any-bit", onRequest: true, inject: whileStopped(flipAnyBit)},
 	{name: "read-errors", inject: failReads},
+	{name: "read-errors-elected", onRequest: true, inject: failReadsBeforeElection},
 	{name: "write-errors", inject: failWrites},
 	{name: "slow-disk", inject: slowDisk},
 	{name: "shared-disk", inject: shareDisk},
@@ -193,7 +194,20 @@ func (e *episode) failOperations(err error, kinds ...string) (end func()) {
 func failReads(e *episode) func() {
 	e.collect(e.victim)
 	e.restart() // the backlog is no longer in memory
+	poll(5*time.Second, func() bool { e.findMaster(); _, err := e.wholeGroup(); return err == nil })
 	return e.failOperations(syscall.EIO, "read")
+}
+
+// failReadsBeforeElection lets a replica win an election although it cannot read what its promotion needs.
+func failReadsBeforeElection(e *episode) func() {
+	e.collect(e.victim)
+	if e.revive(e.victim) != nil {
+		return nil
+	}
+	poll(5*time.Second, func() bool { e.findMaster(); _, err := e.wholeGroup(); return err == nil })
+	end := e.failOperations(syscall.EIO, "read")
+	e.electVictim()
+	return end
 }
 
 func failWrites(e *episode) func() {
