@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/segment"
@@ -102,8 +103,10 @@ func (s *Store) Refill(ctx context.Context, source RefillSource) (err error) {
 	if f.file, err = s.fsys.Create(f.name); err != nil {
 		return fmt.Errorf("refill CommitLog: %w", err)
 	}
+	f.sums = s.log.Checksums().Earlier(f.begin)
 	defer func() {
 		if err != nil {
+			f.sums.Discard()
 			err = fmt.Errorf("refill CommitLog file %s: %w", segment.Name(f.begin), errors.Join(err, f.close(), s.removeStaged()))
 		}
 	}()
@@ -156,6 +159,7 @@ type stagedFile struct {
 	begin, end int64
 	pieces     []int // the lengths of its parts, each of whole records
 	history    ha.History
+	sums       *logsum.Earlier
 }
 
 func (f *stagedFile) close() error {
@@ -190,6 +194,7 @@ func (s *Store) stageFile(ctx context.Context, f *stagedFile, source RefillSourc
 		if err := f.file.Sync(); err != nil {
 			return err
 		}
+		f.sums.Add(b, at)
 		f.pieces, f.history, at = append(f.pieces, len(b)), history, next
 	}
 	return nil
@@ -244,6 +249,7 @@ func (s *Store) install(f *stagedFile, plan *backfill) error {
 	if err := s.log.Prepend(f.name, f.begin); err != nil {
 		return err
 	}
+	f.sums.Adopt()
 	plan.show()
 	s.advanceLogBegin(f.begin)
 	s.trimmed.Store(f.begin)

@@ -291,3 +291,32 @@ func TestAFailedRefillChangesNothing(t *testing.T) {
 		requireWhole(t, s, w)
 	})
 }
+
+func TestRefilledRecordsHaveChecksums(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		at, w := newWholeCopy(t)
+		k, s := lateCopy(t, at, w)
+		refillAll(t, s, w)
+		scrub := func() {
+			for from, next := int64(-1), int64(0); next > from; {
+				var err error
+				from = next
+				next, err = s.CheckLog(from, 1<<20)
+				require.NoError(t, err)
+			}
+		}
+		scrub()
+		require.Empty(t, s.Damage().Entries())
+
+		record := readAll(t, s.Store, "T", 0)[0]
+		end := record.PhysicalOffset + int64(record.Size)
+		f, err := k.cfg.FS.Open(k.cfg.RootDir + "/commitlog/" + segment.Name(0))
+		require.NoError(t, err)
+		_, err = f.WriteAt([]byte{'~'}, end-2) // in the last property's value, which only the side file covers
+		require.NoError(t, err)
+		require.NoError(t, f.Close())
+		scrub()
+		require.Len(t, s.Damage().Entries(), 1)
+		require.Equal(t, end, s.Damage().Entries()[0].End)
+	})
+}
