@@ -256,7 +256,11 @@ func TestConsumersMoveOnIfNoMemberCanOfferTheMessages(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
-				b := staticBacklog(rig, c.size, cluster.Keys{"syncBrokerMemberGroupPeriod": "1000"})
+				keys := cluster.Keys{"syncBrokerMemberGroupPeriod": "1000"}
+				if c.size == 1 {
+					keys["brokerRole"] = "ASYNC_MASTER" // a SYNC_MASTER expects a replica
+				}
+				b := staticBacklog(rig, c.size, keys)
 				b.send(0)
 				b.fillDisk(0, 87)
 				c.lose(b)

@@ -195,8 +195,9 @@ func TestPromotionPassesPendingMessagesThatAFullDiskHasDeleted(t *testing.T) {
 	})
 }
 
+// A SYNC_MASTER would wait for a replica with a good copy.
 func TestPromotionPassesADamagedPendingMessage(t *testing.T) {
-	onMirror(t, setup{}, func(t *testing.T, r *rig) {
+	onMirror(t, setup{target: cluster.Keys{"brokerRole": "ASYNC_MASTER"}}, func(t *testing.T, r *rig) {
 		r.run()
 		r.send("damaged", timerDelay, "10")
 		r.send("intact", timerDelay, "10")
