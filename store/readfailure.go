@@ -20,10 +20,15 @@ type readFailure struct {
 
 // noteRead returns err, and remembers it if it is an I/O error or a file that is too short.
 func (s *Store) noteRead(err error) error {
-	if _, system := errors.AsType[syscall.Errno](err); system || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, lightqueue.ErrCorrupt) {
+	if isIOError(err) || errors.Is(err, lightqueue.ErrCorrupt) {
 		s.readFailure.Store(&readFailure{err, s.cfg.Now()})
 	}
 	return err
+}
+
+func isIOError(err error) bool {
+	_, system := errors.AsType[syscall.Errno](err)
+	return system || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // ReadFailed returns the latest I/O error or corrupt message that a read met within the last minute, or nil.

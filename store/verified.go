@@ -3,10 +3,8 @@ package store
 import (
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"slices"
-	"syscall"
 
 	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/logsum"
@@ -230,9 +228,4 @@ func (s *Store) logError(offset int64, err error) error {
 		s.readFailure.Store(&readFailure{err, s.cfg.Now()})
 	}
 	return s.recordError(offset, err)
-}
-
-func isIOError(err error) bool {
-	_, system := errors.AsType[syscall.Errno](err)
-	return system || errors.Is(err, io.ErrUnexpectedEOF)
 }
