@@ -24,7 +24,7 @@ func (c *Control) Routes() []remoting.Route {
 		remoting.Handle(remoting.Admin, c.deleteRules),
 	}
 	for i := range routes {
-		routes[i] = routes[i].Unless(c.deps.Replica, c.forward)
+		routes[i] = routes[i].Unless(c.deps.Replica, c.Forward)
 	}
 	return append(routes,
 		remoting.Handle(remoting.Admin, c.getUser),
@@ -36,11 +36,6 @@ func (c *Control) Routes() []remoting.Route {
 		remoting.Handle(remoting.Query, c.whoAmI),
 		remoting.Handle(remoting.Query, c.checkAccess),
 	)
-}
-
-// Forward has the master decide a change that this replica received, with the rights of the user who signed it.
-func (c *Control) Forward(ctx context.Context, x *remoting.Exchange) (*remoting.Reply, error) {
-	return c.forward(ctx, x)
 }
 
 // apply runs edit on a user. Only a superuser may create, change or delete a superuser.

@@ -89,7 +89,8 @@ func (c *Control) snapshot(_ context.Context, call remoting.Call[protocol.SyncUs
 	return &remoting.Reply{Body: body}, err
 }
 
-func (c *Control) forward(ctx context.Context, x *remoting.Exchange) (*remoting.Reply, error) {
+// Forward has the master decide a change that this replica received, with the rights of the user who signed it.
+func (c *Control) Forward(ctx context.Context, x *remoting.Exchange) (*remoting.Reply, error) {
 	master, cmd := c.deps.Master(), x.Command
 	if master == "" || forwarded(&cmd) {
 		return nil, protocol.Errorf(protocol.ServiceNotAvailable, "this broker is a replica and cannot forward the change; repeat it on the master")
