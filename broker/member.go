@@ -186,7 +186,7 @@ func (b *Broker) groupPeers() rejoin.Peers {
 
 // obstacle is the detail of a condition: what keeps a repair from happening, and what it is needed for.
 func obstacle(err, cause error) string {
-	return strings.ReplaceAll(err.Error()+". Its own fault: "+cause.Error(), "\n", "; ")
+	return strings.ReplaceAll(err.Error()+". The store needs repair because: "+cause.Error(), "\n", "; ")
 }
 
 func isAny(err error, targets ...error) bool {

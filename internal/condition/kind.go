@@ -59,7 +59,7 @@ var table = []Traits{
 	{Kind: SlowFsync, HandsOver: true, Summary: "fsync is slow", Remedy: "check the disk, and other programs that use it"},
 	{Kind: ReadErrors, HandsOver: true, Stops: true, Summary: "reads from the disk fail", Remedy: "check the kernel log, and replace the disk"},
 	{
-		Kind: ClockSkew, HandsOver: true, Summary: "the clock differs from the majority's, so the broker expires and fires nothing",
+		Kind: ClockSkew, HandsOver: true, Summary: "the clock differs from the other members' clocks, so retention and timers are paused",
 		Remedy: "correct this host's clock, and check NTP",
 	},
 	{Kind: ForcedDeletion, HandsOver: true, Summary: "the disk is so full that unexpired messages are deleted", Remedy: "free or add disk space"},
