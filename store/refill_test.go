@@ -247,7 +247,21 @@ func TestRefillSurvivesACrashAtAnyPoint(t *testing.T) {
 			left := k.fsys.Crash(ops, func() bool { return rng.IntN(2) == 0 })
 			cfg.FS = left
 			again := run(t, cfg)
-			requireServes(t, again.Store, w)
+			for _, topic := range []string{"T", "Idle", "Again", "Parent"} { // the minimum may err low, but never hides a message
+				want := slices.DeleteFunc(offsetsOf(t, w.Store, topic), func(at int64) bool { return at < again.Begin() })
+				low, high := again.QueueBounds(topic, 0)
+				require.GreaterOrEqual(t, high-low, int64(len(want)), topic)
+				got := make([]store.QueueEntry, len(want))
+				for i := range want {
+					_, err := again.QueueEntries(topic, 0, high-int64(len(want)-i), got[i:i+1])
+					require.NoError(t, err)
+					require.Equal(t, want[i], got[i].PhysicalOffset, topic)
+				}
+			}
+			_, end := again.QueueBounds("Gone", 0)
+			require.Zero(t, end, "a deleted topic stays deleted")
+			_, _, covered := again.History().At(again.Begin())
+			require.True(t, covered, "a new replica can be told the epoch of the first byte")
 			entries, err := left.ReadDir(root + "/commitlog")
 			require.NoError(t, err)
 			for _, e := range entries {

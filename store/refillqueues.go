@@ -125,6 +125,9 @@ func (b *backfill) match(key consumequeue.Key, run *earlierRun) error {
 		s.queues.Announce()
 	}
 	q := s.queues.Queue(key.Topic, key.ID)
+	if err := q.HideExpired(run.end, s.log.Begin()); err != nil {
+		return err
+	}
 	if low, _ := q.Bounds(); low >= run.end && low-run.end <= SkipMax {
 		run.queue, run.joins = q, low
 	}

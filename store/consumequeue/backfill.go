@@ -92,3 +92,20 @@ func (q *Queue) LowerMin(offset int64) {
 	defer q.mu.Unlock()
 	q.min = min(q.min, max(offset, q.first))
 }
+
+// HideExpired raises the minimum to offset, if the entry before it refers to a record before logBegin. A crash in a Backfill leaves
+// entries out of order, and the next start then keeps the minimum too low, because it cannot tell them from damaged ones.
+func (q *Queue) HideExpired(offset, logBegin int64) error {
+	if low, high := q.Bounds(); offset <= low || offset > high {
+		return nil
+	}
+	var units Units
+	u, ok, err := q.unitAt(offset-1, &units)
+	if err != nil || !ok || u.PhysicalOffset >= logBegin {
+		return err
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.min = max(q.min, offset)
+	return nil
+}
