@@ -112,16 +112,34 @@ func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.Topic
 	return nil
 }
 
-// queueProblem begins the problem of a queue, and is followed by its key.
-const queueProblem = "queue "
+const (
+	// queueProblem begins the problem of a queue, and is followed by its key.
+	queueProblem = "queue "
+	// uncomparedText marks a queue that may have diverged, until a comparison decides.
+	uncomparedText = "not compared with the source yet"
+)
 
-// mayHaveDiverged reports whether a queue may be the reason for the target's state. The problems name all such queues, unless they
-// were cut short or are those of a failed round.
-func mayHaveDiverged(s protocol.MirrorStatus, key queueKey) bool {
-	listed := func(prefix string) bool {
-		return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.HasPrefix(p, prefix) })
+// isDivergence reports whether a problem is that of a queue that has diverged, or may have.
+func isDivergence(problem string) bool {
+	queue, text, _ := strings.Cut(problem, ": ")
+	return strings.HasPrefix(queue, queueProblem) && (strings.HasPrefix(text, divergedText) || strings.HasPrefix(text, uncomparedText))
+}
+
+// divergences returns the problems that are the reason for the target's state. It returns none if they did not all fit
+// into the list, because any queue may then be a reason.
+func divergences(s protocol.MirrorStatus) []string {
+	reasons := slices.DeleteFunc(slices.Clone(s.Problems), func(p string) bool { return !isDivergence(p) })
+	if s.State != protocol.MirrorDiverged || len(reasons) >= mirrored.ProblemsMax-1 {
+		return nil
 	}
-	return s.State == protocol.MirrorDiverged && (len(s.Problems) >= mirrored.ProblemsMax || !listed(queueProblem) || listed(queueProblem+key.String()+":"))
+	return reasons
+}
+
+// mayHaveDiverged reports whether a queue may be the reason for the target's state. Another problem, such as a failed pull, is no reason.
+func mayHaveDiverged(s protocol.MirrorStatus, key queueKey) bool {
+	reasons := divergences(s)
+	names := func(p string) bool { return strings.HasPrefix(p, queueProblem+key.String()+":") }
+	return s.State == protocol.MirrorDiverged && (len(reasons) == 0 || slices.ContainsFunc(reasons, names))
 }
 
 // launch requires mu.
@@ -205,12 +223,24 @@ func (qs *queues) survey(bounds map[queueKey]protocol.TopicOffset) (reached map[
 		s.lag, s.total = s.lag+max(b.MaxOffset-max(q.last.End, b.MinOffset), 0), s.total+b.MaxOffset-b.MinOffset
 		if q.reached(b) {
 			reached[key] = true
-		} else if q.problem != nil {
-			s.problems = append(s.problems, fmt.Sprintf("%s%s: %v", queueProblem, key, q.problem))
-		} else if q.suspect {
-			s.problems = append(s.problems, fmt.Sprintf("%s%s: not compared with the source yet", queueProblem, key))
+		} else if text := q.describe(); text != "" {
+			s.problems = append(s.problems, fmt.Sprintf("%s%s: %s", queueProblem, key, text))
 		}
 		s.diverged = s.diverged || q.suspect
 	}
 	return reached, s
+}
+
+// describe returns the queue's problem, if it has one. The next mirror learns from this text whether the queue needs a comparison.
+func (q *queue) describe() string {
+	_, diverged := errors.AsType[*divergedError](q.problem)
+	switch {
+	case q.suspect && q.problem == nil:
+		return uncomparedText
+	case q.suspect && !diverged:
+		return fmt.Sprintf("%s: %v", uncomparedText, q.problem)
+	case q.problem != nil:
+		return q.problem.Error()
+	}
+	return ""
 }

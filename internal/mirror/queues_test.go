@@ -2,10 +2,13 @@ package mirror
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -24,4 +27,39 @@ func TestQueueThatEndedShortIsCopiedAgain(t *testing.T) {
 			require.NoError(t, q.problem)
 		}
 	}
+}
+
+// A queue whose last copied message has expired cannot be compared, so a needless suspicion would end as a divergence.
+func TestOnlyDivergedQueuesStaySuspectInTheNextTerm(t *testing.T) {
+	qs, bounds := newQueues(nil, nil), map[queueKey]protocol.TopicOffset{}
+	refused := errors.New("the source refuses the pull")
+	for topic, q := range map[string]*queue{
+		"diverged":         {suspect: true, problem: &divergedError{"diverged", "it is short"}},
+		"waiting":          {suspect: true},
+		"waiting, refused": {suspect: true, problem: refused},
+		"refused":          {problem: refused},
+		"whole":            {verified: true},
+	} {
+		qs.all[queueKey{topic: topic}], bounds[queueKey{topic: topic}] = q, protocol.TopicOffset{}
+	}
+	suspects := func(problems []string) (topics []string) {
+		for key := range bounds {
+			if mayHaveDiverged(protocol.MirrorStatus{State: protocol.MirrorDiverged, Problems: shorten(slices.Clone(problems))}, key) {
+				topics = append(topics, key.topic)
+			}
+		}
+		return topics
+	}
+	_, s := qs.survey(bounds)
+	want := []string{"diverged", "waiting", "waiting, refused"}
+	require.ElementsMatch(t, want, suspects(s.problems))
+
+	failedRound := append(divergences(protocol.MirrorStatus{State: protocol.MirrorDiverged, Problems: s.problems}), "the source has no master")
+	require.ElementsMatch(t, want, suspects(failedRound))
+
+	crowded := append(slices.Repeat([]string{"queue a/0: refused"}, mirrored.ProblemsMax), s.problems...)
+	require.ElementsMatch(t, want, suspects(crowded))
+
+	require.Len(t, suspects([]string{"the source has no master"}), len(bounds), "no queue is named")
+	require.Len(t, suspects(slices.Repeat(s.problems, mirrored.ProblemsMax)), len(bounds), "not all divergences fit")
 }

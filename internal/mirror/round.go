@@ -146,7 +146,7 @@ func (c *copier) step(ctx context.Context) error {
 	if err != nil {
 		c.open = nil // its source may be gone
 		report := protocol.MirrorRound{Time: status.Now, LagMessages: status.LagMessages, Diverged: status.State == protocol.MirrorDiverged}
-		return errors.Join(err, c.report(ctx, report, []string{err.Error()}))
+		return errors.Join(err, c.report(ctx, report, append(divergences(status), err.Error())))
 	}
 	if c.open == nil {
 		c.open = r
@@ -293,10 +293,7 @@ func (c *copier) finish(ctx context.Context, latest *round, settled bool) error 
 }
 
 func (c *copier) report(ctx context.Context, r protocol.MirrorRound, problems []string) error {
-	slices.Sort(problems)
-	if more := len(problems) - (mirrored.ProblemsMax - 1); more > 1 {
-		problems = append(problems[:mirrored.ProblemsMax-1], fmt.Sprintf("and %d more", more))
-	}
+	problems = shorten(problems)
 	for _, p := range problems {
 		if !slices.Contains(c.problems, p) {
 			c.logger.Warn("the mirror is incomplete", "problem", p)
@@ -321,4 +318,17 @@ func (c *copier) report(ctx context.Context, r protocol.MirrorRound, problems []
 		}
 	}
 	return err
+}
+
+// shorten sorts problems and cuts them to the length of a status. Divergences come first, so that they are the last to be cut.
+func shorten(problems []string) []string {
+	slices.Sort(problems)
+	problems = slices.Concat(
+		slices.DeleteFunc(slices.Clone(problems), func(p string) bool { return !isDivergence(p) }),
+		slices.DeleteFunc(problems, isDivergence),
+	)
+	if more := len(problems) - (mirrored.ProblemsMax - 1); more > 1 {
+		problems = append(problems[:mirrored.ProblemsMax-1], fmt.Sprintf("and %d more", more))
+	}
+	return problems
 }
