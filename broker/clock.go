@@ -38,8 +38,12 @@ func (b *Broker) keepFile(ctx context.Context, end int64) error {
 // memberClocks is wallclock.Members. Every Quorate release reports its time; RocketMQ brokers do not, and have no vote.
 type memberClocks struct{ b *Broker }
 
+// Addrs includes the members that only the Controllers list: during a switchover, the NameServers miss the former master, and
+// without its vote a wrong clock would meet no majority.
 func (m memberClocks) Addrs(ctx context.Context) []string {
-	return slices.DeleteFunc(slices.Collect(maps.Values(m.b.role.Others(ctx))), func(addr string) bool { return addr == m.b.addr })
+	addrs := slices.AppendSeq(m.b.peers.Members(ctx), maps.Values(m.b.role.Others(ctx)))
+	slices.Sort(addrs)
+	return slices.DeleteFunc(slices.Compact(addrs), func(addr string) bool { return addr == m.b.addr })
 }
 
 func (m memberClocks) Time(ctx context.Context, addr string) (int64, error) {

@@ -78,3 +78,18 @@ func TestMasterThatStartsWithAWrongClockFiresNothing(t *testing.T) {
 		require.Equal(t, []string{"marker"}, g.Bodies(0, "Later"))
 	})
 }
+
+func TestClockIsComparedWithMembersThatNoNameServerLists(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := rig.ControlledGroup("g", 3, nil)
+		wrong := g.SendSomewhere("before")
+		g.Stop(wrong)
+		for _, nameServer := range rig.NameServers() {
+			rig.Net.Cut(g.Nodes[wrong].Host(), nameServer.Host())
+		}
+		g.Nodes[wrong].SetSkew(48 * time.Hour)
+		require.NoError(t, g.Nodes[wrong].Launch())
+		cluster.Wait(t, func() bool { return strings.Contains(g.Nodes[wrong].Log(), "condition=clock-skew") })
+	})
+}
