@@ -34,6 +34,9 @@ const (
 type backup struct {
 	turn lifecycle.SlowMutex // guards the rest, and is held during a round
 
+	// begin never falls, although a refill lowers the start of the log: the pieces before it may be deleted at any later time,
+	// and a second upload would have their names.
+	begin  int64
 	spans  []tiered.Span
 	tail   tiered.Piece // the last one uploaded
 	serial int64
@@ -178,7 +181,8 @@ func (m *term) checkLocation(ctx context.Context) error {
 // metadata stands in, as after a crash, so that what was acknowledged before the stall is backed up. unconfirmed then says why.
 func (m *term) capture(ctx context.Context) (next *tiered.Manifest, unconfirmed, err error) {
 	log, last := m.deps.Store, m.backup.last
-	next = &tiered.Manifest{Begin: log.Begin(), FileSize: log.FileSize(), ReservedHours: m.live.Load().ReservedHours}
+	m.backup.begin = max(m.backup.begin, log.Begin())
+	next = &tiered.Manifest{Begin: m.backup.begin, FileSize: log.FileSize(), ReservedHours: m.live.Load().ReservedHours}
 	if m.live.Load().BackupInterval > 0 {
 		next.Time = m.deps.Now().UnixMilli()
 		if next.Files, err = m.metadata(next.Begin); err != nil {
@@ -232,7 +236,7 @@ func (m *term) metadata(begin int64) (map[string][]byte, error) {
 				}
 			}
 		}
-		if log.Begin() != begin {
+		if log.Begin() > begin {
 			return nil, errExpired
 		}
 		slices.SortFunc(ends, func(a, b checkpoint.QueueEnd) int {
