@@ -110,7 +110,7 @@ func (w *world) sicken(r *rand.Rand, s sickness) bool {
 // becomeThree ends all faults and quotas, and adds or removes a member if the group does not have three.
 func (w *world) becomeThree() bool {
 	w.awaitClients()
-	if !w.settle() || w.mode.mayBeClosed() {
+	if !w.settle() || w.mode.mayBeClosed() || len(w.groups) > 1 && paused(w.send(w.master(), w.ledger.add(busyTopic))) {
 		return false
 	}
 	for resource, quota := range w.quotas.table {

@@ -324,6 +324,7 @@ func (s *secondSite) compareQueue(topic string, queue int32, end int64) {
 }
 
 func (s *secondSite) compareOffsets() {
+	s.findMaster() // a master that has handed over meanwhile may have commits that its successor lacks
 	for _, topic := range []string{busyTopic, idleTopic} {
 		for queue := range consumedTopics[topic] {
 			var want, have protocol.QueryConsumerOffsetResponse
