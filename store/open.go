@@ -164,8 +164,7 @@ func (r *recovery) run() error {
 	}
 	s.checkpoint, r.saved, r.source = file, saved, source
 	if s.wasForeign = source != checkpoint.Ours && source != checkpoint.Damaged; source == checkpoint.Ours {
-		s.written = saved
-		s.checkpointOffset.Store(saved.Dispatched)
+		s.setWritten(saved)
 	}
 	if err := s.openLog(); err != nil {
 		return err

@@ -213,8 +213,7 @@ func (s *Store) lowerCheckpoint(offset int64) error {
 	if err := s.checkpoint.Write(c); err != nil {
 		return err
 	}
-	s.written = c
-	s.checkpointOffset.Store(c.Dispatched)
+	s.setWritten(c)
 	return nil
 }
 

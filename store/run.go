@@ -182,6 +182,13 @@ func (s *Store) storageError(op string, err error) {
 // checkpointed is where the last checkpoint stands.
 func (s *Store) checkpointed() int64 { return s.checkpointOffset.Load() }
 
+// setWritten requires checkpointMu. It keeps copies for readers that must not wait for a slow disk.
+func (s *Store) setWritten(c checkpoint.Checkpoint) {
+	s.written = c
+	s.checkpointOffset.Store(c.Dispatched)
+	s.checkpointIndexed.Store(c.Indexed)
+}
+
 // Queue ends of many queues are written less often.
 const (
 	endsQueuesMax = 2000
@@ -241,8 +248,7 @@ func (s *Store) checkpointLocked(all bool) error {
 		if err := s.checkpoint.Write(c); err != nil {
 			return err
 		}
-		s.written = c
-		s.checkpointOffset.Store(dispatched)
+		s.setWritten(c)
 	}
 	if !due {
 		return nil

@@ -72,8 +72,9 @@ type Store struct {
 	endsAt       time.Time
 	floors       floorsFile
 
-	checkpointOffset atomic.Int64 // written.Dispatched
-	removals         atomic.Int64 // see QueueRemovals; raised before a queue is removed or truncated
+	checkpointOffset  atomic.Int64 // written.Dispatched
+	checkpointIndexed atomic.Int64 // written.Indexed
+	removals          atomic.Int64 // see QueueRemovals; raised before a queue is removed or truncated
 
 	// dispatchMu is held while a piece of the log is dispatched, so that who takes it finds queues, index batch and
 	// Dispatched in agreement.
@@ -225,15 +226,9 @@ func (s *Store) Stats() Stats {
 		Flushes: log.Flushes, FlushedRecords: log.Records, AppendedRecords: log.Records, AppendedBytes: s.appendedBytes.Load(),
 		CutBytes: s.cutBytes.Load(), CutShown: s.cutShown.Load(), WrittenOffset: written,
 	}
-	if s.index != nil {
-		st.IndexedOffset = s.index.Covered()
+	if st.CheckpointOffset = s.checkpointed(); s.index != nil {
+		st.IndexedOffset, st.CheckpointOffset = s.index.Covered(), min(st.CheckpointOffset, s.checkpointIndexed.Load())
 	}
-	s.checkpointMu.Lock()
-	st.CheckpointOffset = s.written.Dispatched
-	if s.index != nil {
-		st.CheckpointOffset = min(st.CheckpointOffset, s.written.Indexed)
-	}
-	s.checkpointMu.Unlock()
 	if use := s.disk.Load(); use != nil {
 		st.CommitLogDiskRatio, st.ConsumeQueueDiskRatio = use.log, use.queues
 		st.CommitLogDiskBytes, st.CommitLogFreeBytes = use.logDisk.Total, use.logDisk.Free
