@@ -16,6 +16,8 @@ import (
 const (
 	// healthPeriod is how often the broker checks its disk and its NameServers. A check does no I/O.
 	healthPeriod = 500 * time.Millisecond
+	// filesPeriod is how often the broker checks that its CommitLog files exist.
+	filesPeriod = 30 * time.Second
 	// fsyncSlow is a third of the time after which clients give up on a send, and far more than a busy disk sustains.
 	fsyncSlow = time.Second
 
@@ -42,6 +44,9 @@ type health struct {
 func (b *Broker) watchHealth(ctx context.Context) error {
 	var disk group.Progress
 	var doubted time.Time
+	var files sync.WaitGroup
+	defer files.Wait()
+	files.Go(func() { b.watchFiles(ctx) }) // by itself, because a stalled disk may block it
 	for ; ctx.Err() == nil; lifecycle.Sleep(ctx, healthPeriod) {
 		b.checkDisk(disk.Stands(time.Since(b.started), b.store.Durable().Load(), b.store.Appended().Load()))
 		b.checkForcedDeletion()
@@ -53,6 +58,17 @@ func (b *Broker) watchHealth(ctx context.Context) error {
 		b.health.doubtsNameServers.Store(time.Since(doubted) < nameServersDoubtFor)
 	}
 	return nil
+}
+
+// watchFiles reports CommitLog files that have lost their names. Reads and the scrub do not notice that while a file is open.
+func (b *Broker) watchFiles(ctx context.Context) {
+	for lifecycle.Sleep(ctx, filesPeriod) {
+		if deleted := b.store.DeletedFiles(); len(deleted) > 0 {
+			b.conditions.Raise(condition.FileDeleted, fmt.Sprintf("%d missing, the first of them %s", len(deleted), deleted[0]))
+		} else {
+			b.conditions.Clear(condition.FileDeleted)
+		}
+	}
 }
 
 func (b *Broker) setCondition(kind condition.Kind, active bool, detail string, args ...any) {

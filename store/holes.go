@@ -93,6 +93,9 @@ func (s *Store) findHoles() (holes []segment.File, err error) {
 	return holes, nil
 }
 
+// DeletedFiles returns the paths of the CommitLog files that another program has deleted since the store was opened.
+func (s *Store) DeletedFiles() []string { return s.log.Deleted() }
+
 func (s *Store) pad(hole segment.File) error {
 	f, err := s.fsys.Open(hole.Path)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -21,6 +21,7 @@ const (
 	LogIncomplete          Kind = "log-incomplete"
 	NoGoodCopy             Kind = "no-good-copy"
 	Damaged                Kind = "damaged"
+	FileDeleted            Kind = "file-deleted"
 	MetadataDamaged        Kind = "metadata-damaged"
 	RejoinRefused          Kind = "rejoin-refused"
 	ClocksDisagree         Kind = "clocks-disagree"
@@ -74,6 +75,10 @@ var table = []Traits{
 	{
 		Kind: Damaged, HandsOver: true, Summary: "stored messages are damaged",
 		Remedy: "check the disk; with enableAutoRepair=true the broker repairs them from another member",
+	},
+	{
+		Kind: FileDeleted, HandsOver: true, Summary: "another program has deleted a CommitLog file",
+		Remedy: "restart the broker, which then fetches it from another member; without one, see docs/operations/repair.md first",
 	},
 	{Kind: MetadataDamaged, HandsOver: true, Summary: "a metadata file is damaged", Remedy: "check the disk and the broker's log"},
 	{

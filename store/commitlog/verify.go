@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"slices"
 
@@ -70,6 +71,17 @@ func (l *Log) CheckFiles(offset, limit int64, bytesMax int) (next int64, err err
 	defer l.examining.Unlock()
 	l.clearIntact(offset, next)
 	return next, err
+}
+
+// Deleted returns the paths of the log's files that no longer exist. One that is still open can be read and written meanwhile.
+func (l *Log) Deleted() (paths []string) {
+	for _, s := range l.files.Segments() {
+		// Retention and truncation take a file out of the log before they delete it.
+		if _, err := l.fsys.Stat(s.Path()); errors.Is(err, fs.ErrNotExist) && l.files.Find(s.Begin()) == s {
+			paths = append(paths, s.Path())
+		}
+	}
+	return paths
 }
 
 func (l *Log) readUnits(buf []byte, r unitRead) ([]byte, error) {

@@ -189,6 +189,7 @@ func (m Member) lack(store Holdings, acknowledged int64) string {
 	}
 	for _, kind := range []condition.Kind{
 		condition.LogIncomplete, condition.Damaged, condition.NoGoodCopy, condition.MetadataDamaged, condition.ReadErrors, condition.WriteFailed,
+		condition.FileDeleted,
 	} {
 		if m.has(kind) {
 			return "is unhealthy: " + kind.Traits().Summary
