@@ -76,7 +76,10 @@ func (s *Store) AwaitRefill(above int64) {
 
 // AwaitsRefill reports whether messages below the minimum offsets of the queues may still be delivered, here or by another broker.
 // Consumers must not be moved past them. The result can change during a read, so callers check before and after it.
-func (s *Store) AwaitsRefill() bool {
+func (s *Store) AwaitsRefill() bool { return s.AwaitsFiles() || s.refill.staleLight.Load() }
+
+// AwaitsFiles is AwaitsRefill for a reader that does not use the LMQ index, which is rebuilt after the files have arrived.
+func (s *Store) AwaitsFiles() bool {
 	r := &s.refill
 	// The start is checked first, because a refill sets both flags before it lowers the start.
 	if r.awaited.Load() && s.log.Begin() > r.awaitedAbove.Load() {
@@ -84,7 +87,7 @@ func (s *Store) AwaitsRefill() bool {
 			return true
 		}
 	}
-	return r.installing.Load() || r.staleLight.Load()
+	return r.installing.Load()
 }
 
 // Refill fetches the file before the first one of the CommitLog, and serves its messages. The file gets its original age. After an error

@@ -175,6 +175,8 @@ func (d *deliverer) finish(ctx context.Context, batch []dueindex.Entry, markOf f
 // setAside resolves an entry that can never be written. It returns every other error.
 func (d *deliverer) setAside(ctx context.Context, e dueindex.Entry, err error) error {
 	switch {
+	case errors.Is(err, store.ErrRecordExpired) && (d.deps.Log.AwaitsFiles() || e.Offset >= d.deps.Log.Begin()): // a refill may just have ended
+		return errAwaited
 	case errors.Is(err, store.ErrRecordExpired):
 		d.deps.Parked.Report(1, "timer lost: its CommitLog file was deleted by hand, by RocketMQ or by an older release", err)
 		return nil

@@ -54,6 +54,9 @@ func (t *Timers) step(logEnd, queueEnd int64, noMarks bool) (done bool, err erro
 		return false, err
 	}
 	p := t.index.Position()
+	if t.awaitsFilesAt(p.Next) {
+		return false, errAwaited
+	}
 	if !pending && len(t.index.Adopted()) == 0 { // a mark matters only after the record of a pending timer
 		if p.Next >= queueEnd {
 			return true, nil
@@ -83,6 +86,15 @@ func (t *Timers) step(logEnd, queueEnd int64, noMarks bool) (done bool, err erro
 	p.Next = next
 	t.index.Advance(p)
 	return false, err
+}
+
+var errAwaited = errors.New("pending timers may be in CommitLog files that only another member has; see quorate cluster health")
+
+// awaitsFilesAt reports whether the timer at an offset of the timer queue may come back with a refill. The index must not pass it,
+// because later marks would cover it. Retention cannot wait for that: it runs during a refill only if the disk is nearly full.
+func (t *Timers) awaitsFilesAt(seq int64) bool {
+	low, _ := t.deps.Log.QueueBounds(topic.WheelTimer, 0)
+	return seq < low && t.deps.Log.AwaitsFiles() && t.relocateBefore.Load() <= t.deps.Log.Begin()
 }
 
 // checkNumbering resets the index when the offsets of the timer queue start again. They do under a master whose copy of the

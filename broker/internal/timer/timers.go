@@ -147,7 +147,7 @@ func (t *Timers) Run(ctx context.Context) error {
 		t.stats.sample(time.Now())
 		pause := pollPeriod
 		if !t.delivering.Load() {
-			if err := t.catchUp(ctx, false); err != nil {
+			if err := t.catchUp(ctx, false); err != nil && !errors.Is(err, errAwaited) { // the refill has its own report
 				t.failed(ctx, "cannot index timer messages; retrying", err)
 			} else if _, dirty := t.index.Unsaved(); dirty {
 				pause = followPeriod
