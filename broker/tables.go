@@ -124,9 +124,13 @@ func (b tables) tell(ctx context.Context, req protocol.SyncTablesRequest) error 
 
 // tellAll tells the members that the set has now.
 func (b tables) tellAll(ctx context.Context, req protocol.SyncTablesRequest) error {
+	provisional := b.authority.Provisional() // first, so that a replica which ends this state is in the set below
 	v, self, set := b.authority.View(), b.authority.ID(), b.authority.Awaited()
 	if !set.Has(self) { // the set ends with the term
 		return errors.New("this broker is no longer the master")
+	}
+	if provisional {
+		return errors.New("no replica has joined this master since its election")
 	}
 	req.MasterEpoch = int32(v.Epoch)
 	others := b.role.Others(ctx)

@@ -664,7 +664,7 @@ func TestAnOperatorsElectionWaitsForTheLeadersOwn(t *testing.T) {
 		go func() { elected <- all[1].elect(true) }()
 		time.Sleep(2 * time.Second)
 		require.Zero(t, w.group().Ballot.Preferred, "it waits")
-		leads.elect(t.Context(), l, own)
+		leads.elect(t.Context(), l, nil, own)
 		err := <-elected
 		require.Equal(t, protocol.ControllerElectMasterFailed, w.code(err))
 		require.ErrorContains(t, err, "not in the SyncStateSet", "what was decided before is what it is told")

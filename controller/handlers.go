@@ -98,6 +98,9 @@ func (s *Server) heartbeat(ctx context.Context, c remoting.Call[protocol.Control
 	if g.Master != 0 {
 		header.MasterBrokerID, header.MasterEpoch = new(int64(g.Master)), new(int32(g.Epoch))
 	}
+	if id == g.Master && (len(g.Set) > 1 || g.Fallback() != nil) {
+		header.Replaceable = new(true)
+	}
 	reply.Header = header
 	authority := ha.Authority{BrokerID: id, Epoch: ha.MasterEpoch(value(h.Epoch))}
 	if !leads || authority.Epoch <= 0 {
@@ -157,6 +160,7 @@ func beatOf(c remoting.Call[protocol.ControllerHeartbeatRequest], now time.Durat
 		b.Severity, b.LogBegin, b.CopiesWanted = ha.Severity(max(value(h.Severity), 0)), value(h.LogBegin), int(value(h.CopiesWanted))
 		b.Fsync = time.Duration(min(max(value(h.FsyncMillis), 0), heartbeatTimeoutMax.Milliseconds())) * time.Millisecond
 		b.Kept = min(value(h.KeptOffset), value(h.FlushedOffset))
+		b.PledgedCopies = value(h.PledgedCopies)
 		b.Gone = c.Conn.Context().Err() != nil // the close may have been handled first
 		b.Report = ha.ElectionReport{
 			BrokerID: ha.BrokerID(*h.BrokerID), Fence: ha.MasterEpoch(value(h.Fence)), Epoch: ha.MasterEpoch(value(h.FlushedEpoch)),

@@ -105,21 +105,23 @@ func (s *Server) look(ctx context.Context) {
 		for _, b := range g.Brokers {
 			registered[lead.Key{Group: g.Name, ID: b.ID}] = true
 		}
-		if l, c := s.election(&g); c != nil && ctx.Err() == nil { // connections that a shutdown closes are no hint
-			s.elect(ctx, l, c)
+		if l, first, c := s.election(&g); c != nil && ctx.Err() == nil { // connections that a shutdown closes are no hint
+			s.elect(ctx, l, first, c)
 		}
 	}
 	s.listen(func(h *lead.Heard, _ time.Duration) { h.Forget(func(k lead.Key) bool { return registered[k] }) })
 }
 
-// election is the command that a group needs now, or nil, and the leadership that knows so.
-func (s *Server) election(g *replicas.Group) (*lead.Leadership, *replicas.Elect) {
+// election is the command that a group needs now, or nil, and the leadership that knows so. first, if not nil, precedes it.
+func (s *Server) election(g *replicas.Group) (l *lead.Leadership, first *replicas.AlterSet, c *replicas.Elect) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.lead == nil {
-		return nil, nil
+		return nil, nil, nil
 	}
-	return s.lead, s.lead.Election(g, s.heard, s.now(), time.Now().UnixMilli(), s.settings.live.Load().EnableElectUncleanMaster)
+	now := s.now()
+	c = s.lead.Election(g, s.heard, now, time.Now().UnixMilli(), s.settings.live.Load().EnableElectUncleanMaster)
+	return s.lead, s.heard.BeforeElection(g, now), c
 }
 
 // listen lets fn look at what was heard of brokers.
@@ -143,9 +145,17 @@ func (s *Server) alive(g *replicas.Group) (ids []ha.BrokerID) {
 }
 
 // elect proposes an election without holding up the others.
-func (s *Server) elect(ctx context.Context, l *lead.Leadership, c *replicas.Elect) {
+func (s *Server) elect(ctx context.Context, l *lead.Leadership, first *replicas.AlterSet, c *replicas.Elect) {
 	s.work.Go(func() {
-		r, err := s.propose(ctx, c)
+		var r replicas.Result
+		var err error
+		if first != nil {
+			s.logger.Info("no replica has joined the master; restoring the SyncStateSet that elected it", "group", c.Name, "set", first.Set)
+			r, err = s.propose(ctx, first)
+		}
+		if err == nil && r.Code == protocol.Success { // otherwise the group may have changed, and the next poll decides again
+			r, err = s.propose(ctx, c)
+		}
 		s.mu.Lock()
 		l.Elected(c.Name)
 		s.mu.Unlock()

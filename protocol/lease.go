@@ -87,6 +87,10 @@ type ControllerHeartbeatRequest struct {
 	// KeptOffset is the end of whole records that are both confirmed and flushed. Neither a restart nor the current master removes
 	// them, so a member of the SyncStateSet that later reports a shorter log has lost data.
 	KeptOffset *int64 `ext:"keptOffset"`
+
+	// PledgedCopies is a promise for the epoch in Fence. As its master, this broker needs at least so many copies until the
+	// Controllers commit another count, and gives the epoch up if they add members to its SyncStateSet that it did not propose.
+	PledgedCopies *int32 `ext:"pledgedCopies"`
 }
 
 // ControllerHeartbeatResponse is the answer; its body is a LeaseGrant, or nothing.
@@ -100,6 +104,9 @@ type ControllerHeartbeatResponse struct {
 	Isolated  *bool `ext:"isolated"`  // the replicas that it lacks are running, and could acknowledge sends without it
 	Successor *bool `ext:"successor"` // a healthier member will take over
 	StepDown  *bool `ext:"stepDown"`  // it should stop writing, let the replicas catch up and end its term
+
+	// Replaceable tells a master that other members could be elected, even if it is alone in the SyncStateSet that it knows.
+	Replaceable *bool `ext:"replaceable"`
 }
 
 // LeaseGrant is the body of an answer to BROKER_HEARTBEAT that grants a write lease. The broker counts it from just before

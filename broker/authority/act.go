@@ -255,7 +255,7 @@ func (k *Keeper) enter(term *replication.Term, set *group.SyncState, policy Poli
 	k.masterships++
 	k.began = k.deps.Clock()
 	k.mistaken.Store(0)
-	k.term, k.count = term, group.NewAckCount(policy.copies())
+	k.term, k.count = term, group.NewAckCount(k.firstCopies(v.Epoch, policy))
 	k.obey()
 	if k.drained {
 		kick(k.elected)

@@ -101,6 +101,9 @@ func (k *Keeper) heard(a Answer, err error) {
 	if a.Unleased == "" {
 		k.contact.unfenced = a.Unfenced
 	}
+	if a.Leader && !a.Replaceable {
+		k.established = a.Epoch
+	}
 }
 
 func (k *Keeper) heartbeat() Heartbeat {
@@ -116,6 +119,7 @@ func (k *Keeper) heartbeat() Heartbeat {
 	k.addHealth(&h, flushed)
 	h.FlushedEpoch, h.FlushedEnd = group.Stands(log.History(), flushed)
 	h.Kept = k.kept(flushed)
+	h.PledgedCopies = k.pledgeFor(h.Fence)
 	k.withhold(&h)
 	return h
 }

@@ -67,6 +67,8 @@ type Heartbeat struct {
 	LogBegin     int64         // the first CommitLog offset that it retains
 	CopiesWanted int           // what a send needs, if this master has too few replicas for it; otherwise 0
 	Kept         int64         // the end of whole records that are both confirmed and flushed
+
+	PledgedCopies int // what it needs at first as master of the epoch Fence; 0: all members
 }
 
 // Answer is what the leading Controller says to a Heartbeat.
@@ -80,7 +82,7 @@ type Answer struct {
 	Unfenced bool // the group has brokers without leases and fences
 
 	// The leader's view of a master's health: see protocol.ControllerHeartbeatResponse.
-	Isolated, Successor, StepDown bool
+	Isolated, Successor, StepDown, Replaceable bool
 }
 
 // Granted reports whether a lease came with the answer.

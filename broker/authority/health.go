@@ -74,6 +74,9 @@ func (k *Keeper) addHealth(h *Heartbeat, flushed int64) {
 	case k.deps.Log.DiskFull() != nil:
 		h.Ails, h.Severity = "its disk is full", ha.Stopped
 		return
+	case k.notTaken != nil && k.member.View().Master == k.id:
+		h.Ails, h.Severity = "it cannot take up the master's role", ha.Stopped
+		return
 	case stalled && k.irreplaceable():
 		return
 	case stalled:

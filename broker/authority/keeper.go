@@ -147,6 +147,8 @@ type Keeper struct {
 	outlook      outlook
 	dispatched   int64 // an earlier value of Health.Dispatched; see kept
 	notTaken     error // why the last attempt to become master failed
+	pledge       pledge
+	established  ha.MasterEpoch // the Controllers cannot replace this epoch's master while it is alone; see Provisional
 	masterships  int64
 	othersHold   bool           // the SyncStateSet had another member when the Controllers were last asked
 	drained      bool           // it is not to be elected
@@ -330,6 +332,9 @@ func (k *Keeper) learn(v group.View) error {
 	step, err := k.member.Learn(v)
 	if err != nil {
 		return err
+	}
+	if k.recalled() {
+		return k.take(k.member.Fence(k.member.View().Epoch+1), errRecalled)
 	}
 	if step.Adopt {
 		kick(k.check)

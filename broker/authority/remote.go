@@ -318,7 +318,7 @@ func (r *Remote) heartbeat(hb Heartbeat) *protocol.ControllerHeartbeatRequest {
 		Quorate: r.quorate, StoreReady: new(hb.Ready), StoreAils: hb.Ails, Drained: new(hb.Drained), Fence: new(int32(hb.Fence)),
 		FlushedEpoch: new(int32(hb.FlushedEpoch)), FlushedOffset: new(hb.FlushedEnd), EarlyElectionMillis: r.earlyMillis,
 		Severity: new(int32(hb.Severity)), FsyncMillis: new(hb.Fsync.Milliseconds()), LogBegin: new(hb.LogBegin), CopiesWanted: new(int32(hb.CopiesWanted)),
-		KeptOffset: new(hb.Kept),
+		KeptOffset: new(hb.Kept), PledgedCopies: new(int32(hb.PledgedCopies)),
 	}
 }
 
@@ -384,7 +384,7 @@ func (r *Remote) beatOne(ctx context.Context, addr string, h *protocol.Controlle
 	}
 	a := Answer{Leader: said.IsLeader != nil && *said.IsLeader, Unfenced: said.Unfenced != nil && *said.Unfenced}
 	a.Isolated, a.Successor = said.Isolated != nil && *said.Isolated, said.Successor != nil && *said.Successor
-	a.StepDown = said.StepDown != nil && *said.StepDown
+	a.StepDown, a.Replaceable = said.StepDown != nil && *said.StepDown, said.Replaceable != nil && *said.Replaceable
 	if said.FenceEpoch != nil {
 		a.Ballot = ha.MasterEpoch(*said.FenceEpoch)
 	}

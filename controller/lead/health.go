@@ -49,7 +49,7 @@ func (b Beat) acknowledged() int64 { return min(b.Confirmed, b.Report.FlushedEnd
 // what the master has confirmed. It returns 0 if there is none.
 func (h *Heard) Better(g *replicas.Group, now time.Duration) ha.BrokerID {
 	master, _ := h.Get(g.Name, g.Master)
-	return h.better(g, now, master.acknowledged())
+	return h.better(h.electing(g, now), now, master.acknowledged())
 }
 
 // better is Better for a member that has flushed up to end.
@@ -84,6 +84,7 @@ func (h *Heard) Isolated(g *replicas.Group, id ha.BrokerID, now time.Duration) b
 	if id != g.Master || master.CopiesWanted < 2 {
 		return false
 	}
+	g = h.electing(g, now)
 	others, electable := 0, false
 	for _, member := range g.Brokers {
 		b, _ := h.Get(g.Name, member.ID)

@@ -35,6 +35,8 @@ type Beat struct {
 	LogBegin     int64         // the first CommitLog offset that it retains
 	Kept         int64         // the end of whole records that it has both confirmed and flushed; earlier releases send none
 	CopiesWanted int           // what a send needs, from a master that has too few replicas for it; otherwise 0
+
+	PledgedCopies int32 // what it needs at first as master of the epoch Report.Fence; 0: it promises nothing
 }
 
 // Alive reports whether it was heard in time.
@@ -52,11 +54,12 @@ type Heard struct {
 	beats    map[Key]Beat
 	relieved map[Key]relieved
 	kept     map[Key]kept
+	pledges  map[Key]pledges
 }
 
 // NewHeard has heard nobody.
 func NewHeard() *Heard {
-	return &Heard{beats: map[Key]Beat{}, relieved: map[Key]relieved{}, kept: map[Key]kept{}}
+	return &Heard{beats: map[Key]Beat{}, relieved: map[Key]relieved{}, kept: map[Key]kept{}, pledges: map[Key]pledges{}}
 }
 
 // Hear keeps a heartbeat, and says whether it tells something new. Epoch and offset of RocketMQ's brokers only move forward,
@@ -74,6 +77,7 @@ func (h *Heard) Hear(key Key, b Beat) (news bool) {
 		b.Confirmed = max(b.Confirmed, old.Confirmed)
 	}
 	h.beats[key] = b
+	h.notePledge(key, b)
 	return !known || !old.Alive(b.At) || old.Report != b.Report || old.Ails != b.Ails
 }
 
@@ -84,6 +88,7 @@ func (h *Heard) Forget(registered func(Key) bool) {
 			delete(h.beats, key)
 			delete(h.relieved, key)
 			delete(h.kept, key)
+			delete(h.pledges, key)
 		}
 	}
 }

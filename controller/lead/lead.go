@@ -63,7 +63,7 @@ const (
 )
 
 // Election is the command that a group needs now, or nil: its master is gone, or its election is decided. at is Unix ms, for
-// the audit; unclean is enableElectUncleanMaster. None is returned again before Elected.
+// the audit; unclean is enableElectUncleanMaster. None is returned again before Elected. Heard.BeforeElection says what precedes it.
 func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at int64, unclean bool) *replicas.Elect {
 	t := l.tenure(g.Name)
 	if t.ballot != g.Ballot.Epoch {
@@ -75,6 +75,7 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 	if t.electing || t.held > 0 {
 		return nil
 	}
+	g = h.electing(g, now)
 	reports := h.reports(g, now, ReportAge(l.terms), now-t.since < healthierWait)
 	c := &replicas.Elect{At: at, Name: g.Name, Requester: replicas.Controller, Live: h.Live(g, now, false), Reports: reports, Confirmed: h.Confirmed(g)}
 	switch {

@@ -95,5 +95,5 @@ func (l *Leadership) StepsDown(g *replicas.Group, master ha.Authority) bool {
 
 // HasSuccessor reports whether a member is healthier than the master, so that a hand-over will follow once it has caught up.
 func (h *Heard) HasSuccessor(g *replicas.Group, now time.Duration) bool {
-	return h.better(g, now, 0) != 0
+	return h.better(h.electing(g, now), now, 0) != 0
 }

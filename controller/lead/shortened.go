@@ -19,6 +19,9 @@ type kept struct {
 
 // NoteKept remembers what the last heartbeat of a broker said that it holds. Every Controller calls it, so that a new leader knows.
 func (h *Heard) NoteKept(g *replicas.Group, id ha.BrokerID) {
+	if f := g.Fallback(); f != nil {
+		h.carryKept(g, f)
+	}
 	key := Key{g.Name, id}
 	b, k := h.beats[key], h.kept[key]
 	if b.Kept <= 0 || !slices.Contains(g.Set, id) { // a broker outside the set may still have to truncate

@@ -129,7 +129,9 @@ func (c *Elect) count(g *Group) Result {
 	}
 	e := ha.ElectMaster(g.BallotOf(c.Reports))
 	if e.Winner != 0 {
+		before := *g
 		r := c.install(g, e.Winner, g.Ballot.Epoch, Elected)
+		g.rememberElectorate(&before)
 		r.Election = e
 		return r
 	}

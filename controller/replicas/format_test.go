@@ -5,11 +5,15 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/controller/internal/compact"
 	"github.com/quorate/quorate/ha"
 )
+
+// replicated compares what snapshots hold of a group.
+var replicated = cmpopts.IgnoreUnexported(Group{})
 
 func someCommands() []Command {
 	return []Command{
@@ -74,7 +78,7 @@ func TestSnapshotsComeBackAndDamageIsRefused(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, r.s.Hash(), got.Hash())
 	require.Equal(t, r.s.Index(), got.Index())
-	require.Empty(t, cmp.Diff(r.s.Groups(), got.Groups()))
+	require.Empty(t, cmp.Diff(r.s.Groups(), got.Groups(), replicated))
 	for n := range b {
 		_, err := Restore(b[:n])
 		require.ErrorIs(t, err, compact.ErrFormat, "cut at %d", n)

@@ -36,6 +36,7 @@ type modelState struct {
 	CM    uint8 // Controller: master, epoch, set
 	CE    uint8
 	CS    uint8
+	CF    uint8               // the set that elected CM, while it can be restored
 	HB    [modelBrokers]uint8 // log end by the last heartbeat
 	Acked [modelLog]uint8     // per index, bit mask of epochs
 	Dirty uint8               // lost a suffix in a crash and is not yet caught up
@@ -55,6 +56,7 @@ type modelRules struct {
 	ackOnLease   bool  // a WAIT=false send needs no replica
 	unclean      bool  // one report decides a ballot
 	unfenced     uint8 // mask of brokers that report without fencing
+	fallback     bool  // the set that elected a master can be restored while that is alone
 	epochs       uint8
 	log          uint8
 }
@@ -221,7 +223,7 @@ func (s modelState) setSteps(m int, e uint8, r modelRules, emit emitter) {
 	if s.Pend[m] != 0 {
 		if int(s.CM) == m && s.CE == e && s.CS == s.View[m] {
 			t := s
-			t.CS = s.Pend[m]
+			t.CS, t.CF = s.Pend[m], 0
 			emit(fmt.Sprintf("commit set %03b", t.CS), t)
 		}
 		if int(s.CM) == m && s.CE == e && s.CS == s.Pend[m] {
@@ -306,10 +308,18 @@ func (s modelState) brokerSteps(j int, r modelRules, emit emitter) {
 func (s modelState) electionSteps(r modelRules, emit emitter) {
 	install := func(t modelState, winner int, why string) {
 		t.CE++
+		if t.CF = 0; r.fallback && size(s.CS) == modelBrokers {
+			t.CF = s.CS
+		}
 		t.CM, t.CS = uint8(winner), 1<<winner
 		t.Known[winner], t.Mast[winner], t.View[winner], t.Pend[winner] = t.CE, t.CE, t.CS, 0
 		t.Match[winner] = [modelBrokers]uint8{}
 		emit(fmt.Sprintf("elect %d, epoch %d, %s", winner, t.CE, why), t)
+	}
+	if s.CF != 0 { // the master runs on, and counts these members only if it has proposed them itself
+		t := s
+		t.CS, t.CF = s.CF, 0
+		emit(fmt.Sprintf("restore set %03b", t.CS), t)
 	}
 	eligible := s.CS & s.Alive
 	switch r.elect {
@@ -422,6 +432,7 @@ func TestModelFindsEachUnsafeRule(t *testing.T) {
 		"count, ack on receipt, power loss, dirty one leaves": {copies: 2, elect: "fence", ackOnReceipt: true, powerLoss: true, evict: true},
 		"early, one broker does not fence":                    {copies: 2, elect: "fence", floor: true, unfenced: 0b100},
 		"early, one copy is enough":                           {copies: 2, locally: 1, elect: "fence", floor: true},
+		"all, a winner that acknowledges alone is replaced":   {elect: "fence", fallback: true},
 		"early, unclean":                                      {copies: 2, elect: "fence", floor: true, unclean: true},
 		"early, WAIT=false on the lease alone":                {copies: 2, elect: "fence", floor: true, ackOnLease: true},
 	} {
@@ -441,17 +452,19 @@ const modelFull = "QUORATE_MODEL"
 
 func TestModelExhaustsOurRules(t *testing.T) {
 	epochs, records := uint8(2), uint8(modelLog)
+	fallbackRecords := uint8(1) // a fallback needs three epochs
 	if os.Getenv(modelFull) == "full" {
-		epochs = 3
+		epochs, fallbackRecords = 3, modelLog
 	}
 	if testing.Short() {
 		records = 1
 	}
 	for name, r := range map[string]modelRules{
-		"count":              {copies: 2, elect: "fence", powerLoss: true, epochs: epochs, log: records},
-		"count with a floor": {copies: 2, elect: "fence", powerLoss: true, floor: true, epochs: epochs, log: records},
-		"all with a floor":   {elect: "fence", powerLoss: true, floor: true, epochs: epochs, log: records},
-		"all":                {elect: "fence", powerLoss: true, epochs: epochs, log: records},
+		"count":                 {copies: 2, elect: "fence", powerLoss: true, epochs: epochs, log: records},
+		"count with a floor":    {copies: 2, elect: "fence", powerLoss: true, floor: true, epochs: epochs, log: records},
+		"count with a fallback": {copies: 2, elect: "fence", powerLoss: true, floor: true, fallback: true, epochs: 3, log: fallbackRecords},
+		"all with a floor":      {elect: "fence", powerLoss: true, floor: true, epochs: epochs, log: records},
+		"all":                   {elect: "fence", powerLoss: true, epochs: epochs, log: records},
 	} {
 		t.Run(name, func(t *testing.T) {
 			const statesMax = 60_000_000

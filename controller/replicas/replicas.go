@@ -96,6 +96,8 @@ type Group struct {
 	Ballot  BallotState
 	Lease   Lease
 	Unclean []Unclean // newest last
+
+	electorate *electorate // nil without a Fallback; never changed in place
 }
 
 // Broker returns a member.
@@ -257,6 +259,7 @@ func (s *State) Apply(index uint64, c Command) Result {
 		r.Changed = true
 	}
 	if g := s.known(name); g != nil {
+		g.reviewElectorate()
 		r.Group = g.clone()
 	}
 	return r

@@ -447,7 +447,7 @@ func TestTheLossOfAnUncleanElectionIsEstimatedByWhatWasConfirmed(t *testing.T) {
 		require.Equal(t, lost, res.Group.Unclean[0].Lost)
 		back, err := ReadGroup(AppendGroup(nil, &res.Group))
 		require.NoError(t, err)
-		require.Empty(t, cmp.Diff(res.Group, back))
+		require.Empty(t, cmp.Diff(res.Group, back, replicated))
 
 		java := trio(t, false, 2)
 		java.ok(&AlterSet{Name: testName, Master: 1, Epoch: 1, SetEpoch: int32(java.group().SetEpoch), Set: []int64{1}, Alive: ids(1, 2, 3)})
@@ -474,7 +474,7 @@ func TestTheFirstVersionIsRead(t *testing.T) {
 	text = AppendGroup(nil, &g)
 	back, err := ReadGroup(append([]byte{1}, text[1:len(text)-1]...))
 	require.NoError(t, err)
-	require.Empty(t, cmp.Diff(g, back))
+	require.Empty(t, cmp.Diff(g, back, replicated))
 	_, err = DecodeCommand(append([]byte{lossVersion + 1}, text[1:]...))
 	require.ErrorIs(t, err, compact.ErrFormat)
 }

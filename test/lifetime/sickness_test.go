@@ -61,11 +61,12 @@ var sicknesses = []sickness{
 	{name: "any-file", inject: whileStopped(garbleAnyFile)},
 	{name: "any-bit", onRequest: true, inject: whileStopped(flipAnyBit)},
 	{name: "read-errors", inject: failReads},
-	{name: "read-errors-elected", onRequest: true, inject: failReadsBeforeElection},
+	{name: "read-errors-elected", inject: failReadsBeforeElection},
 	{name: "write-errors", inject: failWrites},
 	{name: "slow-disk", inject: slowDisk},
 	{name: "shared-disk", inject: shareDisk},
 	{name: "cut-replicas", master: true, inject: func(e *episode) func() { return e.cut(e.others()...) }},
+	{name: "cut-replicas-elected", prepare: strikeReplica, inject: cutBeforeElection},
 	{name: "cut-nameservers", master: true, lasts: routeExpiry + episodeTime, inject: func(e *episode) func() { return e.cut(e.nameServers...) }},
 	{name: "cut-controllers", inject: func(e *episode) func() { return e.cut(e.controllers...) }},
 	{name: "cut-pair", inject: func(e *episode) func() {
@@ -208,6 +209,22 @@ func failReadsBeforeElection(e *episode) func() {
 	end := e.failOperations(syscall.EIO, "read")
 	e.electVictim()
 	return end
+}
+
+// strikeReplica moves the fault to a replica if it was meant for the master.
+func strikeReplica(e *episode) {
+	if e.victim.Addr() == e.master() {
+		e.victim = pick(e.r, e.others()...)
+		e.sick = e.victim
+		e.notef("the fault strikes %s instead", e.victim)
+	}
+}
+
+// cutBeforeElection lets a replica win an election although it reaches no other member.
+func cutBeforeElection(e *episode) func() {
+	heal := e.cut(e.others()...)
+	e.electVictim()
+	return heal
 }
 
 func failWrites(e *episode) func() {

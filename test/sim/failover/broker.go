@@ -269,6 +269,7 @@ func (b *broker) beat() {
 func (b *broker) heartbeat() heartbeat {
 	d := &b.disk
 	h := heartbeat{id: b.id, epoch: d.history.Last(), end: d.End(), ready: !d.Latched && !b.draining, silence: b.silence}
+	h.pledged = int32(max(b.w.Policy, 0))
 	flushed := d.Durable
 	if b.w.Mutant == UnflushedReport {
 		flushed = d.End()
@@ -342,6 +343,10 @@ func (b *broker) learn(v group.View) {
 	if err != nil {
 		b.w.broken("broker %d: what a Controller tells is not obeyed: %v", b.id, err)
 		return
+	}
+	if b.member.Recalled(b.set) {
+		b.w.seen["a master is recalled"]++
+		step = b.member.Fence(b.member.View().Epoch + 1)
 	}
 	if step.Adopt {
 		b.adopt(v)

@@ -155,11 +155,24 @@ func (c *controller) lookNow() {
 		return
 	}
 	c.mutate(&g, elect)
-	c.propose(elect, func(r replicas.Result, ok bool) {
+	done := func(r replicas.Result, ok bool) {
 		l.Elected(groupName)
 		if ok {
 			c.announce(r)
 		}
+	}
+	first := c.heard.BeforeElection(&g, c.mono())
+	if first == nil {
+		c.propose(elect, done)
+		return
+	}
+	c.propose(first, func(r replicas.Result, ok bool) {
+		if !ok || r.Code != protocol.Success {
+			done(r, false)
+			return
+		}
+		c.w.seen["the electing set is restored"]++
+		c.propose(elect, done)
 	})
 }
 
@@ -237,6 +250,7 @@ type heartbeat struct {
 	report  ha.ElectionReport
 	release bool
 	silence time.Duration
+	pledged int32
 }
 
 func (c *controller) heartbeat(h heartbeat, reply func(beatAnswer)) {
@@ -250,7 +264,7 @@ func (c *controller) heartbeat(h heartbeat, reply func(beatAnswer)) {
 	}
 	if c.heard.Hear(lead.Key{Group: groupName, ID: h.id}, lead.Beat{
 		At: c.mono(), Timeout: lead.HeartbeatTimeout, Epoch: h.epoch, MaxOffset: h.end, Ready: h.ready, Fenced: true, Report: h.report,
-		Conn: uint64(h.id), Silence: h.silence,
+		Conn: uint64(h.id), Silence: h.silence, PledgedCopies: h.pledged,
 	}) {
 		c.poke()
 	}
