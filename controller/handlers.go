@@ -160,7 +160,7 @@ func beatOf(c remoting.Call[protocol.ControllerHeartbeatRequest], now time.Durat
 		b.Severity, b.LogBegin, b.CopiesWanted = ha.Severity(max(value(h.Severity), 0)), value(h.LogBegin), int(value(h.CopiesWanted))
 		b.Fsync = time.Duration(min(max(value(h.FsyncMillis), 0), heartbeatTimeoutMax.Milliseconds())) * time.Millisecond
 		b.Kept = min(value(h.KeptOffset), value(h.FlushedOffset))
-		b.PledgedCopies = value(h.PledgedCopies)
+		b.PledgedCopies, b.Crashed = value(h.PledgedCopies), value(h.Crashed)
 		b.Gone = c.Conn.Context().Err() != nil // the close may have been handled first
 		b.Report = ha.ElectionReport{
 			BrokerID: ha.BrokerID(*h.BrokerID), Fence: ha.MasterEpoch(value(h.Fence)), Epoch: ha.MasterEpoch(value(h.FlushedEpoch)),

@@ -47,6 +47,8 @@ func (s *Server) uncounted(g *replicas.Group) (text string) {
 	s.listen(func(h *lead.Heard, _ time.Duration) {
 		if ids := h.Shortened(g); len(ids) > 0 {
 			text = fmt.Sprintf("; brokers %v do not count, because their logs are shorter than they last reported: start the other members", ids)
+		} else if ids := h.Crashed(g); len(ids) > 0 {
+			text = fmt.Sprintf("; brokers %v have crashed, so they count only once all members have reported or two lease durations have passed", ids)
 		}
 	})
 	return text

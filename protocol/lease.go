@@ -91,6 +91,10 @@ type ControllerHeartbeatRequest struct {
 	// PledgedCopies is a promise for the epoch in Fence. As its master, this broker needs at least so many copies until the
 	// Controllers commit another count, and gives the epoch up if they add members to its SyncStateSet that it did not propose.
 	PledgedCopies *int32 `ext:"pledgedCopies"`
+
+	// Crashed says that this broker started after an unclean stop and has not caught up with a master since. A disk that was rolled
+	// back to a snapshot looks the same.
+	Crashed *bool `ext:"crashed"`
 }
 
 // ControllerHeartbeatResponse is the answer; its body is a LeaseGrant, or nothing.

@@ -119,7 +119,7 @@ func (k *Keeper) heartbeat() Heartbeat {
 	k.addHealth(&h, flushed)
 	h.FlushedEpoch, h.FlushedEnd = group.Stands(log.History(), flushed)
 	h.Kept = k.kept(flushed)
-	h.PledgedCopies = k.pledgeFor(h.Fence)
+	h.PledgedCopies, h.Crashed = k.pledgeFor(h.Fence), k.crashed(flushed)
 	k.withhold(&h)
 	return h
 }

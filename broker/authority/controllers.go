@@ -68,7 +68,8 @@ type Heartbeat struct {
 	CopiesWanted int           // what a send needs, if this master has too few replicas for it; otherwise 0
 	Kept         int64         // the end of whole records that are both confirmed and flushed
 
-	PledgedCopies int // what it needs at first as master of the epoch Fence; 0: all members
+	PledgedCopies int  // what it needs at first as master of the epoch Fence; 0: all members
+	Crashed       bool // it started after an unclean stop, and has not caught up with a master since
 }
 
 // Answer is what the leading Controller says to a Heartbeat.

@@ -147,6 +147,7 @@ type Keeper struct {
 	outlook      outlook
 	dispatched   int64 // an earlier value of Health.Dispatched; see kept
 	notTaken     error // why the last attempt to become master failed
+	crash        crash
 	pledge       pledge
 	established  ha.MasterEpoch // the Controllers cannot replace this epoch's master while it is alone; see Provisional
 	masterships  int64
@@ -186,6 +187,7 @@ func New(cfg Config, policy Policy, timing group.Timing, cluster, broker, addr s
 	}
 	if who.state == registered {
 		k.mayBeMistaken()
+		k.crash.pending = k.incarnation.last.end != deps.Log.Appended().Load()
 	}
 	// A store that was written under an epoch has accepted it, whatever became of the promise's file.
 	if err := k.promise.raise(deps.Log.History().Last()); err != nil {

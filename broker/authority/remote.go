@@ -318,7 +318,7 @@ func (r *Remote) heartbeat(hb Heartbeat) *protocol.ControllerHeartbeatRequest {
 		Quorate: r.quorate, StoreReady: new(hb.Ready), StoreAils: hb.Ails, Drained: new(hb.Drained), Fence: new(int32(hb.Fence)),
 		FlushedEpoch: new(int32(hb.FlushedEpoch)), FlushedOffset: new(hb.FlushedEnd), EarlyElectionMillis: r.earlyMillis,
 		Severity: new(int32(hb.Severity)), FsyncMillis: new(hb.Fsync.Milliseconds()), LogBegin: new(hb.LogBegin), CopiesWanted: new(int32(hb.CopiesWanted)),
-		KeptOffset: new(hb.Kept), PledgedCopies: new(int32(hb.PledgedCopies)),
+		KeptOffset: new(hb.Kept), PledgedCopies: new(int32(hb.PledgedCopies)), Crashed: new(hb.Crashed),
 	}
 }
 

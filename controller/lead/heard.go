@@ -37,6 +37,7 @@ type Beat struct {
 	CopiesWanted int           // what a send needs, from a master that has too few replicas for it; otherwise 0
 
 	PledgedCopies int32 // what it needs at first as master of the epoch Report.Fence; 0: it promises nothing
+	Crashed       bool  // it started after an unclean stop, and has not caught up with a master since
 }
 
 // Alive reports whether it was heard in time.

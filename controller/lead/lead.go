@@ -77,6 +77,9 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 	}
 	g = h.electing(g, now)
 	reports := h.reports(g, now, ReportAge(l.terms), now-t.since < healthierWait)
+	if !unclean && (g.Ballot.Epoch == 0 || now-t.since < crashedWaitLeases*l.terms.Duration) {
+		reports = h.withoutCrashed(g, reports, now, ReportAge(l.terms))
+	}
 	c := &replicas.Elect{At: at, Name: g.Name, Requester: replicas.Controller, Live: h.Live(g, now, false), Reports: reports, Confirmed: h.Confirmed(g)}
 	switch {
 	case g.Ballot.Epoch != 0 && g.Fenced():
