@@ -157,6 +157,7 @@ func (n *Node) openController(ctx context.Context, cfg Config, c Controller, ser
 		return err
 	}
 	settings.Dial, settings.OpenPorts, settings.Origins = n.dialer(), &n.openPorts, c.Origins
+	settings.FS = n.host.ControllerDisk
 	if settings.TLS, err = tls.Server(cfg.Logger); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}

@@ -6,11 +6,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/sys/filelock"
 	"github.com/quorate/quorate/internal/vfs"
 )
@@ -32,7 +32,7 @@ type journal struct {
 	node string
 	lock *os.File // nil where the files are no real ones
 
-	mu     sync.Mutex
+	mu     lifecycle.SlowMutex // held across fsyncs
 	file   vfs.File
 	end    int64 // of the last whole record
 	dead   int64 // bytes of records that no longer count

@@ -38,7 +38,7 @@ func launchEmbedded(n *Node) (run, error) {
 	if c.mode == FakeTime {
 		r.fence = &fence{network: c.Net, host: n.Host()}
 		ctx = sandbox.With(ctx, sandbox.Host{
-			Network: r.fence, Boot: 1 + n.powerCuts,
+			Network: r.fence, Boot: 1 + n.powerCuts, ControllerDisk: n.Disk,
 			LeaseClock: func() time.Duration { return uptime + time.Since(c.began) },
 			StoreClock: func() time.Time { return time.Now().Add(time.Duration(n.skew.Load())) },
 		})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/sys/boottime"
+	"github.com/quorate/quorate/internal/vfs"
 )
 
 // Network opens connections without the operating system. Addresses are "host:port".
@@ -24,6 +25,8 @@ type Host struct {
 	StoreClock func() time.Time
 	// Boot is the boot id, by which a store tells a power loss from a kill; 0 stands for the machine's.
 	Boot uint64
+	// ControllerDisk holds the Raft journal of a Controller with controllerStorageBackend=file.
+	ControllerDisk vfs.FS
 }
 
 type hostKey struct{}
