@@ -1,4 +1,4 @@
-// Package crc computes the CRC-32 of message bodies. It differs from hash/crc32 only in speed.
+// Package crc computes the checksums of records. It differs from hash/crc32 only in speed.
 package crc
 
 import "hash/crc32"

@@ -11,6 +11,7 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"github.com/quorate/quorate/internal/crc"
 	"github.com/quorate/quorate/message"
 )
 
@@ -118,7 +119,7 @@ func Sum(unit []byte) uint32 {
 
 // SumOfParts is Sum for the bytes before and after the Body. It is never 0, which stands for a unit without a checksum.
 func SumOfParts(head, trailer []byte) uint32 {
-	return max(crc32.Update(crc32.Update(0, castagnoli, head), castagnoli, trailer), 1)
+	return max(crc.Castagnoli(head, trailer), 1)
 }
 
 // OnePropertyBitDiffers reports whether one flipped bit in its properties explains why a record does not have the Sum want.
