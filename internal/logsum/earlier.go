@@ -53,7 +53,7 @@ func (e *Earlier) Adopt() {
 	count, t := e.staged.count(e.file), e.owner
 	t.changing.Lock()
 	defer t.changing.Unlock()
-	defer t.generation.Add(1)
+	defer t.invalidate()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if count > 0 && !t.off {

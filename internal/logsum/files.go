@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/quorate/quorate/internal/vfs"
 )
@@ -41,7 +42,7 @@ func (t *Table) count(file int64) int {
 	return t.pages[file]
 }
 
-// with opens a side file for one operation, so that checksums keep no descriptors open.
+// with opens a side file for one operation.
 func (t *Table) with(file int64, use func(vfs.File) error) error {
 	f, err := t.fsys.Open(t.name(file))
 	if err != nil {
@@ -51,20 +52,27 @@ func (t *Table) with(file int64, use func(vfs.File) error) error {
 }
 
 // readPage returns a page without entries if it is damaged, and also after an error.
-func (t *Table) readPage(file int64, number int) (p page, err error) {
-	err = t.with(file, func(f vfs.File) error {
-		b := make([]byte, pageBytes)
-		n, err := f.ReadAt(b, int64(number)*pageBytes)
-		if err != nil && !errors.Is(err, io.EOF) {
-			return err
-		}
-		if p = decodePage(b[:n], file, t.fileSize); len(p.entries) == 0 {
-			t.warn("read", fmt.Errorf("%s: %w", t.name(file), errBadPage))
-		}
-		return nil
-	})
-	p.file, p.number = file, number
+func (t *Table) readPage(file int64, number int) (page, error) {
+	p := page{file: file, number: number}
+	err := t.with(file, func(f vfs.File) error { return t.fill(&p, f) })
 	return p, err
+}
+
+var pageBuffers = sync.Pool{New: func() any { return new([pageBytes]byte) }}
+
+// fill reads the page that p names from its side file f.
+func (t *Table) fill(p *page, f vfs.File) error {
+	b := pageBuffers.Get().(*[pageBytes]byte)
+	defer pageBuffers.Put(b)
+	n, err := f.ReadAt(b[:], int64(p.number)*pageBytes)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	found := decodePage(b[:n], p.file, t.fileSize)
+	if p.first, p.identity, p.entries = found.first, found.identity, found.entries; len(p.entries) == 0 {
+		t.warn("read", fmt.Errorf("%s: %w", t.name(p.file), errBadPage))
+	}
+	return nil
 }
 
 // Flush writes the checksums that are only in memory, and with sync makes all of them durable. What cannot be written stays
@@ -123,6 +131,9 @@ func (t *Table) writePages(pages []page) error {
 	created := errors.Is(err, fs.ErrNotExist)
 	if created {
 		f, err = t.create(file)
+		if pages[0].number > 0 { // someone deleted the file, and a handle may still refer to it
+			t.invalidate()
+		}
 	}
 	if err != nil {
 		return err
@@ -182,7 +193,7 @@ func (t *Table) seal() {
 func (t *Table) Cut(offset int64) {
 	t.changing.Lock()
 	defer t.changing.Unlock()
-	defer t.generation.Add(1)
+	defer t.invalidate()
 	t.seal()
 	for _, file := range slices.Backward(t.files()) {
 		if file+t.fileSize <= offset {
@@ -240,6 +251,8 @@ func (t *Table) remove(file int64) error {
 	t.pending = slices.DeleteFunc(t.pending, func(p page) bool { return p.file == file })
 	t.mu.Unlock()
 	delete(t.unsynced, file)
+	t.invalidate()       // Windows deletes no open file
+	defer t.invalidate() // a look-up may have opened it again
 	if err := t.fsys.Remove(t.name(file)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -265,7 +278,7 @@ func (t *Table) Trim(begin int64) {
 func (t *Table) Forget(begin, end int64) error {
 	t.changing.Lock()
 	defer t.changing.Unlock()
-	defer t.generation.Add(1)
+	defer t.invalidate()
 	t.mu.Lock()
 	for i := range t.pending {
 		t.dirty = t.pending[i].forget(begin, end) || t.dirty

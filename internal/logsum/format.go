@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"math"
+	"sort"
 )
 
 /*
@@ -45,6 +46,34 @@ func (p *page) end() int64 { return p.begin(len(p.entries)) }
 
 func (p *page) covers(offset int64) bool { return offset >= p.first && offset < p.end() }
 
+// guess returns the number of the page that would cover offset if all pages of the side file covered as much as p.
+func (p *page) guess(offset int64) int64 {
+	span := p.end() - p.first
+	if offset < p.first {
+		offset -= span - 1 // division rounds towards zero
+	}
+	return int64(p.number) + (offset-p.first)/span
+}
+
+// search returns the index of the unit that contains offset, which the page covers. It tries the units after hint, and then where
+// the unit would be if all had one size, because a binary search of a page that no processor cache holds is slow.
+func (p *page) search(offset int64, hint int) int {
+	const near = 16 // entries that are faster to step through than to search
+	at, last := uint32(offset-p.first), len(p.entries)-1
+	isNear := func(i int) bool { return p.begin(i) <= offset && at < p.entries[min(i+near, last)].end }
+	i := hint
+	if !isNear(i) {
+		i = max(int(uint64(at)*uint64(len(p.entries))/uint64(p.entries[last].end))-near/4, 0)
+		if !isNear(i) {
+			return sort.Search(last, func(i int) bool { return p.entries[i].end > at })
+		}
+	}
+	for p.entries[i].end <= at {
+		i++
+	}
+	return i
+}
+
 func (p *page) encode(dst []byte) []byte {
 	dst = append(dst, make([]byte, pageBytes)...)
 	b := dst[len(dst)-pageBytes:]
@@ -69,17 +98,17 @@ func decodePage(b []byte, file, fileSize int64) page {
 	if count > pageEntries || p.first < file || p.first-file >= fileSize || p.first > math.MaxInt64-math.MaxUint32 {
 		return page{}
 	}
-	p.entries = make([]entry, count)
-	last := uint32(0)
-	for i := range p.entries {
-		word := binary.BigEndian.Uint64(b[pageHead+i*entryBytes:])
+	entries, last := make([]entry, count), uint32(0)
+	for i := range entries {
+		at := pageHead + i*entryBytes
+		word := binary.BigEndian.Uint64(b[at : at+entryBytes])
 		e := entry{end: uint32(word >> 32), sum: uint32(word)}
 		if e.end <= last {
 			return page{}
 		}
-		p.entries[i], last = e, e.end
+		entries[i], last = e, e.end
 	}
-	if p.end()-file > fileSize {
+	if p.entries = entries; p.end()-file > fileSize {
 		return page{}
 	}
 	return p

@@ -41,6 +41,7 @@ func newModel(t *testing.T, stream uint64) *model {
 
 func (m *model) restart(fsys *vfs.Crashable) {
 	m.fsys, m.Table = fsys, Open(fsys, testDir, testFileSize, slog.New(slog.DiscardHandler))
+	m.KeepOpen(2)
 	m.Cut(m.Current(func(p []byte, offset int64) bool {
 		return offset+int64(len(p)) <= int64(len(m.log)) && copy(p, m.log[offset:]) == len(p)
 	}))

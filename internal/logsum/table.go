@@ -35,6 +35,7 @@ type Table struct {
 	cache      [cachePages]atomic.Pointer[page]
 	generation atomic.Int64 // advances when pages on disk change, which invalidates the cache
 	warned     atomic.Bool  // a problem was logged, and no Flush has synced since
+	handles    handles
 
 	changing lifecycle.SlowMutex // one change of the side files at a time; it guards unsynced
 	unsynced map[int64]bool      // side files that were written since their last sync; true if the name is new
@@ -131,30 +132,28 @@ func (t *Table) Cursor() Cursor { return Cursor{table: t} }
 func (c *Cursor) Find(offset int64) (Unit, bool) {
 	p := &c.page
 	if !p.covers(offset) {
-		if c.page, c.index = c.table.find(offset), 0; !p.covers(offset) {
+		if c.page, c.index = c.table.find(offset, p), 0; !p.covers(offset) {
 			return Unit{}, false
 		}
 	}
-	const near = 16 // entries that are faster to step through than to search
-	at, i := uint32(offset-p.first), c.index
-	if offset < p.begin(i) || p.entries[min(i+near, len(p.entries)-1)].end <= at {
-		i = sort.Search(len(p.entries), func(i int) bool { return p.entries[i].end > at })
-	}
-	for p.entries[i].end <= at {
-		i++
-	}
+	i := p.search(offset, c.index)
 	c.index = i
 	return Unit{Begin: p.begin(i), End: p.begin(i + 1), Sum: p.entries[i].sum}, p.entries[i].sum != 0
 }
 
 // Matches reports whether a unit at offset agrees with its checksum, or has none.
 func (c *Cursor) Matches(unit []byte, offset int64) bool {
+	if p, i := &c.page, c.index+1; i < len(p.entries) && p.first+int64(p.entries[i-1].end) == offset { // it follows the last one
+		c.index = i
+		e := p.entries[i]
+		return e.sum == 0 || p.first+int64(e.end) == offset+int64(len(unit)) && e.sum == Sum(unit)
+	}
 	u, ok := c.Find(offset)
 	return !ok || u.Begin == offset && u.End == offset+int64(len(unit)) && u.Sum == Sum(unit)
 }
 
-// find returns the page that covers offset, or else any page that does not.
-func (t *Table) find(offset int64) page {
+// find returns the page that covers offset, or else any page that does not. known is any page, the closer the better.
+func (t *Table) find(offset int64, known *page) page {
 	file := t.fileOf(offset)
 	t.mu.Lock()
 	if i := sort.Search(len(t.pending), func(i int) bool { return t.pending[i].first > offset }); i > 0 {
@@ -165,13 +164,19 @@ func (t *Table) find(offset int64) page {
 	t.mu.Unlock()
 
 	const skippedMax = 8 // damaged pages in a row; after more, the search gives up the pages that follow them
-	for low := 0; low < high; {
+	// Each step may read the side file, so the first ones extrapolate from the last page seen. That is exact if records have
+	// one size. The later steps bisect, which bounds the search if they do not.
+	const guessesMax = 4
+	for low, step := 0, 0; low < high; step++ {
 		middle := (low + high) / 2
+		if step < guessesMax && len(known.entries) > 0 && known.file == file {
+			middle = int(min(max(known.guess(offset), int64(low)), int64(high-1)))
+		}
 		p := t.load(file, middle)
 		for next := middle + 1; len(p.entries) == 0 && next < min(high, middle+skippedMax); next++ {
 			p = t.load(file, next)
 		}
-		switch {
+		switch known = p; {
 		case len(p.entries) == 0 || offset < p.first:
 			high = middle
 		case offset >= p.end():
@@ -189,8 +194,8 @@ func (t *Table) load(file int64, number int) *page {
 	if p := slot.Load(); p != nil && p.file == file && p.number == number && p.generation == generation {
 		return p
 	}
-	p, err := t.readPage(file, number)
-	p.generation = generation
+	p := page{file: file, number: number, generation: generation}
+	err := t.withHandle(file, func(f vfs.File) error { return t.fill(&p, f) })
 	switch {
 	case err == nil:
 		slot.Store(&p)

@@ -200,6 +200,7 @@ func Open(cfg Config, fsys vfs.FS, logger *slog.Logger) (*Log, error) {
 	}
 	l := &Log{cfg: cfg, logger: logger, fsys: fsys, files: files, tail: newTail(cfg.TailBytes, 2*cfg.unitMax())}
 	l.sums = logsum.Open(fsys, cfg.ChecksumDir, cfg.FileSize, logger)
+	l.sums.KeepOpen(cfg.checksumFilesMax())
 	l.ahead.Store(cfg.ZeroAhead)
 	l.zeroFill = cfg.SyncFlush
 	l.room = sync.NewCond(&l.mu)
@@ -207,11 +208,15 @@ func Open(cfg Config, fsys vfs.FS, logger *slog.Logger) (*Log, error) {
 	return l, nil
 }
 
+// checksumFilesMax is the share of OpenFilesMax for checksum files: 8 by default, for as many consumers that read different files.
+func (c Config) checksumFilesMax() int { return c.OpenFilesMax / 32 }
+
 func (c Config) openFiles(fsys vfs.FS, logger *slog.Logger) (*segment.Queue, error) {
+	limit := c.OpenFilesMax - c.checksumFilesMax()
 	if c.Dirs != nil {
-		return segment.OpenDirs(fsys, c.Dirs, c.FileSize, c.OpenFilesMax, logger)
+		return segment.OpenDirs(fsys, c.Dirs, c.FileSize, limit, logger)
 	}
-	return segment.OpenQueue(fsys, c.Dir, c.FileSize, c.OpenFilesMax, logger)
+	return segment.OpenQueue(fsys, c.Dir, c.FileSize, limit, logger)
 }
 
 // Run writes out, flushes and prepares files until ctx ends; then it refuses appends, flushes what is appended and
@@ -256,6 +261,7 @@ func (l *Log) Close() error {
 	l.appended.Close(ErrClosed)
 	l.written.Close(ErrClosed)
 	l.durable.Close(ErrClosed)
+	l.sums.Close()
 	return errors.Join(err, l.files.Close())
 }
 
