@@ -2,8 +2,10 @@ package store
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/quorate/quorate/internal/damage"
@@ -62,20 +64,61 @@ func appendQueued(records []damage.Record, q *consumequeue.Queue, begin, end int
 	return records, nil
 }
 
+// lostRecord is what the ConsumeQueues and the LMQ index know about a damaged record.
+type lostRecord struct {
+	damage.Record
+
+	flag       message.SysFlag
+	properties message.Properties
+}
+
+func unqueued(offset int64, size int32) lostRecord {
+	return lostRecord{Record: damage.Record{Topic: unqueuedTopic, Offset: offset, Size: size}, flag: message.TransactionRollback}
+}
+
+// lostRecords is QueuedRecords with the places of the records in LMQs. Without those, an index that is built from the placeholders
+// would hand out the offset of an LMQ's last message again, and the other members would take that for a deletion of the LMQ.
+func (s *Store) lostRecords(begin, end int64) ([]lostRecord, error) {
+	queued, err := s.QueuedRecords(begin, end)
+	if err != nil {
+		return nil, err
+	}
+	light, err := s.light.RecordsIn(context.Background(), begin, end)
+	if err != nil {
+		return nil, fmt.Errorf("read the LMQ index: %w", err)
+	}
+	byOffset := map[int64]lostRecord{}
+	for _, r := range queued {
+		if _, taken := byOffset[r.Offset]; taken {
+			return nil, fmt.Errorf("%w: two ConsumeQueue entries refer to CommitLog offset %d; %s", ErrCorrupt, r.Offset, rebuildAdvice)
+		}
+		byOffset[r.Offset] = lostRecord{Record: r}
+	}
+	for _, l := range light {
+		r, found := byOffset[l.Offset]
+		if !found { // a plain LMQ outlives the topic of its messages
+			r = unqueued(l.Offset, l.Size)
+		}
+		r.properties = l.Properties
+		byOffset[l.Offset] = r
+	}
+	return slices.SortedFunc(maps.Values(byOffset), func(a, b lostRecord) int { return cmp.Compare(a.Offset, b.Offset) }), nil
+}
+
 // placeholders returns valid records that fill the range [begin, end) of one CommitLog file, whose bounds are those of records. Each
-// record that a ConsumeQueue refers to gets a placeholder with its position and size, so the queues stay valid and can be rebuilt.
+// record that a ConsumeQueue or LMQ refers to gets a placeholder with its position and size, so the queues stay valid and can be rebuilt.
 // The bytes between them become rolled back messages, which no release dispatches, or the filler that ends the file.
 func (s *Store) placeholders(begin, end int64) ([]byte, error) {
 	if size := s.FileSize(); begin >= end || begin/size != (end-1)/size {
 		return nil, fmt.Errorf("[%d, %d) is not a range of one CommitLog file", begin, end)
 	}
-	records, err := s.QueuedRecords(begin, end)
+	records, err := s.lostRecords(begin, end)
 	if err != nil {
 		return nil, err
 	}
 	w := placeholderWriter{bytes: make([]byte, 0, end-begin), begin: begin, storeTime: s.storeTimeFrom(end)}
 	for _, r := range records {
-		if err := errors.Join(w.fillTo(r.Offset), w.add(r, 0)); err != nil {
+		if err := errors.Join(w.fillTo(r.Offset), w.add(r)); err != nil {
 			return nil, err
 		}
 	}
@@ -119,15 +162,17 @@ func (w *placeholderWriter) fillTo(offset int64) error {
 		if size > 2*placeholderBytesMax {
 			size = placeholderBytesMax
 		}
-		if err := w.add(damage.Record{Topic: unqueuedTopic, Size: int32(size)}, message.TransactionRollback); err != nil {
+		if err := w.add(unqueued(w.end(), int32(size))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (w *placeholderWriter) add(r damage.Record, flag message.SysFlag) error {
-	m := message.Message{Topic: r.Topic, QueueID: r.QueueID, SysFlag: flag, BornTimestamp: w.storeTime, PreparedTransactionOffset: damage.LostMark}
+func (w *placeholderWriter) add(r lostRecord) error {
+	m := message.Message{
+		Topic: r.Topic, QueueID: r.QueueID, SysFlag: r.flag, Properties: r.properties, BornTimestamp: w.storeTime, PreparedTransactionOffset: damage.LostMark,
+	}
 	empty, err := message.RecordSize(&m)
 	if err != nil || int(r.Size) < empty {
 		return fmt.Errorf("%w: the ConsumeQueues leave %d bytes at CommitLog offset %d, which cannot have been a record; %s", ErrCorrupt, r.Size, w.end(), rebuildAdvice)

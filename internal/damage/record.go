@@ -3,8 +3,8 @@ package damage
 import "encoding/binary"
 
 // LostMark is the prepared transaction offset of a placeholder: a valid record that stands where an operator has accepted the loss
-// of a damaged one (docs/formats/repair.md). A placeholder has the size, topic, queue and queue offset of the lost record, but no
-// properties. No client can set that field, and no broker puts this value there for another reason.
+// of a damaged one (docs/formats/repair.md). A placeholder has the size, topic, queue and queue offset of the lost record, and its
+// places in LMQs. No client can set that field, and no broker puts this value there for another reason.
 const LostMark int64 = -0x4C4F5354 // "LOST"
 
 // Positions in a record whose hosts are IPv4, as those of a placeholder are.

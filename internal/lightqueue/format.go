@@ -298,6 +298,10 @@ func AppendEntry(b []byte, e Entry) []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(e.TagsCode))
 }
 
+func decodeEntry(b []byte) Entry {
+	return Entry{int64(binary.BigEndian.Uint64(b)), int32(binary.BigEndian.Uint32(b[8:])), int64(binary.BigEndian.Uint64(b[12:]))}
+}
+
 // lastBegin returns where the record of the last of some encoded entries begins, or -1.
 func lastBegin(entries []byte) int64 {
 	if len(entries) < EntrySize {

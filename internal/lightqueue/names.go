@@ -5,6 +5,7 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 )
@@ -45,10 +46,11 @@ func committed(flag message.SysFlag) bool {
 	return flag.Transaction() != message.TransactionPreparedFlag && flag.Transaction() != message.TransactionRollback
 }
 
-// Places yields the LMQs of a record, with its offset in each.
+// Places yields the LMQs of a record, with its offset in each. A placeholder whose parent topic was deleted is marked as rolled back,
+// so that it creates no ConsumeQueue, and still has its places here.
 func Places(r *message.Record) iter.Seq2[string, int64] {
 	return func(yield func(string, int64) bool) {
-		if namesQueues(r.Properties) && dispatches(string(r.Topic)) && committed(r.SysFlag) {
+		if namesQueues(r.Properties) && dispatches(string(r.Topic)) && (committed(r.SysFlag) || r.PreparedTransactionOffset == damage.LostMark) {
 			eachPlace(r.Properties, yield)
 		}
 	}

@@ -170,7 +170,7 @@ func (v view) add(queue string, offset int64, e Entry, storedAt int64) error {
 	if offset < h.End || offset-h.End > gapMax || h.first == h.End {
 		h.first, h.firstAt, h.tail = offset, e.PhysicalOffset, nil
 	} else {
-		// The placeholder of a damaged record does not name its queues. Fillers keep the messages before it readable.
+		// The placeholder of a record that was never dispatched does not name its queues. Fillers keep the messages before it readable.
 		for closeChunk(); h.End < offset; closeChunk() {
 			h.tail = AppendEntry(slices.Clip(h.tail), Entry{PhysicalOffset: e.PhysicalOffset, Size: fillerSize})
 			h.End++
