@@ -75,10 +75,6 @@ func (s *Service) toMessage(r *message.Record, topic string, use gzipUse) *pb.Me
 	} else if len(r.Body) > responseBytesMax/2 && (use == gzipAlways || use == gzipCheap && len(r.Body) <= defaultReceiveBytes) {
 		shrink(m) // the first condition spares small messages the computation of their size
 	}
-	if use == gzipAlways && len(m.Body) > responseBytesMax/2 && proto.Size(m) > defaultReceiveBytes {
-		s.deps.Logger.Warn("a message exceeds 4 MiB even as gzip, so the consumer's SDK may fail to receive it; lower maxMessageSize or use another SDK",
-			"topic", topic, "message_id", sys.MessageId, "bytes", len(m.Body))
-	}
 	sys.BodyDigest = &pb.Digest{Type: pb.DigestType_MD5, Checksum: digestOf(m.Body)}
 	return m
 }

@@ -244,7 +244,7 @@ func decodeLitePop(o outcome, broker, topic string) ([]delivery, error) {
 				record.ReconsumeTimes = int32(n)
 			}
 		}
-		found = append(found, delivery{record, handle{
+		found = append(found, delivery{record: record, handle: handle{
 			popTime: h.PopTime, invisible: h.InvisibleTime, reviveQueue: int64(h.ReviveQueueID), broker: broker,
 			offset: offset, logOffset: record.PhysicalOffset, lite: name,
 		}})

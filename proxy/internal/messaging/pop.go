@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -22,8 +24,9 @@ const initModeMax = 1
 
 // delivery is a popped message.
 type delivery struct {
-	record message.Record
-	handle handle
+	record    message.Record
+	handle    handle
+	converted *pb.Message // set by convert
 }
 
 // pop takes the messages that a replica group has now.
@@ -94,7 +97,7 @@ func decodePop(o outcome, broker, topic string) ([]delivery, error) {
 		if string(record.Topic) == topic {
 			retry = retryNone
 		}
-		d := delivery{record, handle{
+		d := delivery{record: record, handle: handle{
 			startOffset: starts[mark+" "+queue], popTime: h.PopTime, invisible: h.InvisibleTime, reviveQueue: int64(h.ReviveQueueID),
 			retry: retry, broker: broker, queue: int64(record.QueueID), offset: record.QueueOffset,
 		}}

@@ -198,7 +198,7 @@ func (r *receive) popAny(ctx context.Context, brokers []string) ([]delivery, err
 		case err == nil:
 			r.responded = true
 			r.noteSubscribed(r.filter)
-			if found = r.sift(ctx, found); len(found) > 0 {
+			if found = r.withhold(ctx, r.sift(ctx, found)); len(found) > 0 {
 				return found, nil
 			}
 		case unreachable(err):
@@ -242,9 +242,9 @@ func (r *receive) deliver(ctx context.Context, stream pb.MessagingService_Receiv
 	response := &pb.ReceiveMessageResponse{Content: content}
 	gzip := gzipUseOf(r.client.language, header(ctx, "x-mq-client-version"))
 	for i := 0; i < len(found) && err == nil; i++ {
-		m := r.service.toMessage(&found[i].record, r.topic, gzip)
-		m.SystemProperties.ReceiptHandle = new(found[i].handle.String())
-		content.Message = m
+		content.Message = r.convert(&found[i], gzip)
+		found[i].converted = nil // a decompressed body need not outlive its encoding
+		r.service.warnOversized(content.Message, gzip)
 		err = out.add(response)
 	}
 	if err == nil {

@@ -48,7 +48,10 @@ func (r relay) checkTransaction(broker string, cmd *protocol.Command) {
 }
 
 func (r relay) toMessage(record *message.Record) *pb.Message {
-	return r.service.toMessage(record, string(record.Topic), gzipUseOf(r.client.language, ""))
+	use := gzipUseOf(r.client.language, "")
+	m := r.service.toMessage(record, string(record.Topic), use)
+	r.service.warnOversized(m, use)
+	return m
 }
 
 // checker returns the stream for a transaction check, or nil. An untyped topic can have producers without a checker, so one of
