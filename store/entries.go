@@ -69,7 +69,7 @@ func (s *Store) recordDamaged(u QueueEntry) bool {
 func (s entryJudge) Damaged(q *consumequeue.Queue, begin, end int64, cause error) error {
 	err := fmt.Errorf("%w: entry %d of ConsumeQueue %s/%d: %w; the broker rebuilds it from the CommitLog unless enableAutoRepair is false",
 		ErrCorrupt, begin, q.Topic(), q.ID(), cause)
-	s.readFailure.Store(&readFailure{err, s.cfg.Now()})
+	s.readFailure.Store(&readFailure{fmt.Errorf("%w%w", err, hidden{errEntryListed}), s.cfg.Now()})
 	if s.damage.Note(damage.Spot{Begin: begin, End: end, Topic: q.Topic(), QueueID: q.ID()}, err) {
 		s.logger.Error("ConsumeQueue is damaged; reads of these entries fail until they are rebuilt", slog.Any("error", err))
 	}

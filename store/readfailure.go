@@ -7,11 +7,15 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/logsum"
 )
 
 // readFailureShown is how long a failed read is reported. A later success does not end it, because that read may have been
 // served from memory or from another file.
 const readFailureShown = time.Minute
+
+// errEntryListed marks the failure of a read at a ConsumeQueue entry that Damage lists.
+var errEntryListed = errors.New("the entry is listed as damaged")
 
 type readFailure struct {
 	err error
@@ -31,10 +35,15 @@ func isIOError(err error) bool {
 	return system || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// ReadFailed returns the latest I/O error or corrupt message that a read met within the last minute, or nil.
+// ReadFailed returns the latest I/O error or corrupt message that a read met within the last minute, or nil. A failure at a place
+// that Damage listed ends once all damage is repaired, because the repair has read that place back from the disk.
 func (s *Store) ReadFailed() error {
-	if f := s.readFailure.Load(); f != nil && s.cfg.Now().Sub(f.at) < readFailureShown {
-		return f.err
+	f := s.readFailure.Load()
+	if f == nil || s.cfg.Now().Sub(f.at) >= readFailureShown {
+		return nil
 	}
-	return nil
+	if listed := errors.Is(f.err, logsum.ErrDamaged) || errors.Is(f.err, errEntryListed); listed && len(s.damage.Entries()) == 0 {
+		return nil
+	}
+	return f.err
 }
