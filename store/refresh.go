@@ -13,7 +13,7 @@ import (
 
 // RepairLog is ReplaceLog that also corrects what was dispatched from the damaged bytes or from their stand-ins.
 func (s *Store) RepairLog(from int64, records []byte, force bool) error {
-	if err := s.RefreshEntries(records); err != nil {
+	if err := s.refreshEntries(records); err != nil {
 		return err
 	}
 	lightFrom := int64(-1)
@@ -48,9 +48,9 @@ func (s *Store) redispatchLight(from int64) error {
 	return s.recountLight()
 }
 
-// RefreshEntries gives the ConsumeQueue entries of good records their tags codes, durably. A wrong code has a valid checksum, and filters
+// refreshEntries gives the ConsumeQueue entries of good records their tags codes, durably. A wrong code has a valid checksum, and filters
 // ignore it only while the record is listed as damaged, so this must precede ReplaceLog.
-func (s *Store) RefreshEntries(records []byte) error {
+func (s *Store) refreshEntries(records []byte) error {
 	for r := range leadingRecords(records) {
 		if err := s.refreshEntry(r); err != nil {
 			return fmt.Errorf("correct entry %d of ConsumeQueue %s/%d: %w", r.QueueOffset, r.Topic, r.QueueID, err)

@@ -49,8 +49,9 @@ func TestARecordWithoutAGoodCopyReachesAReplicaAsDamage(t *testing.T) {
 	require.Equal(t, []damage.Spot{spot}, scrubLog(t, restarted))
 	require.NoError(t, restarted.Close())
 
-	require.NoError(t, replica.RefreshEntries(l.bytes[spot.Begin:spot.End])) // a member with a good copy has returned
-	l.repair(t, replica.Store)
+	require.NoError(t, replica.RepairLog(spot.Begin, l.bytes[spot.Begin:spot.End], false)) // a member with a good copy has returned
+	require.Empty(t, spotsOf(replica.Store))
+	require.NoError(t, replica.ReadFailed())
 	var g store.GetResult
 	require.NoError(t, replica.Get("T", 0, 7, 1, 1<<20, hashedTag("Tag1"), &g))
 	require.EqualValues(t, 7, records(t, &g)[0].QueueOffset)
