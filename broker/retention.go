@@ -81,9 +81,7 @@ func (b *Broker) release(ctx context.Context, end int64) error {
 // deletionForced reports whether the disk is so full that files of any age are deleted, or that no delivery, decision or ack
 // can be stored. Waiting for those would then block retention for ever.
 func (b *Broker) deletionForced() bool {
-	limits, stats := b.settings.current().Live.Retention, b.store.Stats()
-	usedPercent := 100 * max(stats.CommitLogDiskRatio, stats.ConsumeQueueDiskRatio)
-	return b.store.DiskFull() != nil || limits.CleanForcibly && usedPercent > float64(limits.ForceRatio)
+	return b.store.DiskFull() != nil || b.store.DiskPressure().Forced
 }
 
 // masterHasCopies lets a replica without space delete records whose copies it has no room to receive. The copies are

@@ -10,20 +10,25 @@ const nearPercentMax = 10
 type DiskPressure struct {
 	UsedPercent  float64
 	LimitPercent int
-	Due          bool // the disk is above the limit, and has a file that retention may delete whatever its age
+	Forced       bool // the disk is above the limit, so retention deletes files of any age
+	Due          bool // Forced, and there is an unexpired file that retention may delete
 	Near         bool // the disk is above the limit or just below it
 }
 
 // DiskPressure does no I/O: it uses the last measurement of the disk, which is at most a second old.
 func (s *Store) DiskPressure() DiskPressure {
 	r, use := s.retention.Load(), s.disk.Load()
-	if use == nil || !r.CleanForcibly || r.ReservedHours == 0 {
+	if use == nil || !r.CleanForcibly {
 		return DiskPressure{}
 	}
 	p := DiskPressure{UsedPercent: 100 * use.most(), LimitPercent: min(r.ForceRatio, max(r.WarnRatio, warnRatioMin))}
+	p.Forced = p.UsedPercent > float64(p.LimitPercent)
+	if r.ReservedHours == 0 { // every file has expired
+		return p
+	}
 	margin := min(1+100*2*float64(s.cfg.CommitLogFileSize)/float64(max(use.logDisk.Total, 1)), nearPercentMax)
 	p.Near = p.UsedPercent > float64(p.LimitPercent)-margin
-	p.Due = p.UsedPercent > float64(p.LimitPercent) && s.log.Begin()+s.cfg.CommitLogFileSize < s.log.Appended().Load()
+	p.Due = p.Forced && s.log.Begin()+s.cfg.CommitLogFileSize < s.log.Appended().Load()
 	return p
 }
 
