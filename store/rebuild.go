@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/consumequeue"
 	"github.com/quorate/quorate/store/index"
@@ -40,7 +41,7 @@ func (s *Store) RebuildQueue(ctx context.Context, spot damage.Spot) (rewritten i
 		default:
 			err = errStillDamaged
 		}
-		if !discarded && (errors.Is(err, errStillDamaged) || b.writeFailed && errors.Is(err, syscall.EIO)) {
+		if !discarded && (errors.Is(err, errStillDamaged) || b.writeFailed && oserr.Is(err, syscall.EIO)) {
 			// A disk remaps a bad sector only if all of it is written, which the end of a queue does not allow.
 			last, discarded, err = -1, true, b.files.Discard(bad)
 		} else if err == nil {

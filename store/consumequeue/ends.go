@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"syscall"
 
+	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -13,7 +14,7 @@ import (
 func (l *loader) loadOrDiscard(k Key, scratch *block) (err error) {
 	q := l.t.Queue(k.Topic, k.ID)
 	for range 2 {
-		if err = l.load(k, scratch); !errors.Is(err, syscall.EIO) {
+		if err = l.load(k, scratch); !oserr.Is(err, syscall.EIO) {
 			return err
 		}
 		l.t.files.drop(q, q.first*UnitSize, q.end*UnitSize+l.t.cfg.FileSize)
