@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/checkpoint"
@@ -240,7 +241,8 @@ func (w *verifier) checkUnit(q *queueFiles, offset int64, u consumequeue.Unit) (
 		if string(r.Topic) != q.Topic || r.QueueID != q.ID || r.QueueOffset != offset {
 			return fmt.Sprintf("the record at offset %d has queue offset %d in %s queue %d", u.PhysicalOffset, r.QueueOffset, r.Topic, r.QueueID), nil
 		}
-		if code := int64(message.JavaHash(index.NamesOf(r.Properties).Tags)); u.TagsCode != code && q.Topic != scheduleTopic && u.TagsCode == int64(int32(u.TagsCode)) {
+		tagged := q.Topic != scheduleTopic && r.PreparedTransactionOffset != damage.LostMark // a placeholder has lost its tag
+		if code := int64(message.JavaHash(index.NamesOf(r.Properties).Tags)); u.TagsCode != code && tagged && u.TagsCode == int64(int32(u.TagsCode)) {
 			return fmt.Sprintf("entry's tags code is %d, but the record's tag hashes to %d", u.TagsCode, code), nil
 		}
 	}
