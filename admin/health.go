@@ -77,7 +77,11 @@ func (t *Topology) Problems() []Problem {
 
 func (g *ReplicaGroup) problems() (all []Problem) {
 	if !g.hasMaster() {
-		all = append(all, Problem{g.Name, "no master is registered, so sends fail", "start the master, or run quorate ha why-not-writable ADDRESS", true})
+		remedy := "start the master, or run quorate ha why-not-writable ADDRESS"
+		if len(g.Members) > 0 && g.Members[0].ID == MasterID && !g.Members[0].controlled() && g.Members[0].awaitsRepair() {
+			remedy = "it runs, and waits to repair its store; see the condition of " + g.Members[0].Addr
+		}
+		all = append(all, Problem{g.Name, "no master is registered, so sends fail", remedy, true})
 	}
 	if n := g.Unaccounted(); n > 0 {
 		all = append(all, Problem{g.Name, fmt.Sprintf("%d of %d brokers are missing", n, n+len(g.Members)), "start the replicas, or lower totalReplicas", false})
@@ -107,7 +111,7 @@ func (g *ReplicaGroup) problems() (all []Problem) {
 				fmt.Sprintf("start it, or read its log if it keeps exiting; if its host is lost, see quorate cluster replace; "+
 					"if it was retired, run quorate node forget %s --id %d", g.Name, m.ID))
 		default:
-			add(false, fmt.Sprintf("broker %d is missing: %v", m.ID, m.Err), "start it; a retired replica is forgotten when the master restarts")
+			add(false, fmt.Sprintf("broker %d is missing: %v", m.ID, m.Err), g.missingRemedy(m))
 		}
 	}
 	return all
@@ -129,6 +133,7 @@ func (t *Topology) Warnings() (all []Problem) {
 		all = append(all, t.failoverWarnings(g)...)
 		all = append(all, g.permissionWarnings()...)
 		all = append(all, g.mirrorWarnings()...)
+		all = append(all, g.refillWarnings()...)
 		for _, m := range g.Members {
 			where := g.Name + " " + m.Addr
 			all = append(all, m.diskWarnings(where)...)

@@ -176,6 +176,7 @@ func (w *crawl) survey(registered []protocol.BrokerData) Topology {
 		g.addRefused()
 	}
 	w.fill(t.members())
+	w.addRemembered(t.Groups)
 	for _, g := range t.Groups {
 		g.addMissing()
 	}
@@ -259,11 +260,15 @@ func (g *ReplicaGroup) addMissing() {
 		return
 	}
 	switch first := g.Members[0]; {
-	case first.Err != nil, first.controlled():
+	case first.Err != nil, first.controlled(), first.RouteID < 0 && first.ID == MasterID:
 	case first.RouteID != MasterID:
 		g.Members = slices.Insert(g.Members, 0, &Member{ID: MasterID, RouteID: -1, Err: errNotRegistered})
 	case first.HA != nil:
+		remembered := g.remembered()
 		for _, r := range first.HA.Replicas {
+			if addr, listed := remembered[r.ID]; listed && addr == "" && !r.Connected { // an operator has removed it
+				continue
+			}
 			if r.ID > MasterID && !slices.ContainsFunc(g.Members, func(m *Member) bool { return m.ID == r.ID }) {
 				g.Members = append(g.Members, &Member{ID: r.ID, RouteID: -1, Err: errNotRegistered})
 			}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 
 	"github.com/quorate/quorate/broker/internal/peerlog"
@@ -9,16 +10,27 @@ import (
 
 // openPeers lets this broker and the other members of its replica group read each other's CommitLogs.
 func (b *Broker) openPeers() {
-	group := peerlog.Group{Self: b.addr, Live: b.liveMembers, Master: b.role.MasterAddr, SizeMin: b.groupSizeMin}
+	group := peerlog.Group{Self: b.addr, ID: int64(b.cfg.Identity.ID), Live: b.liveMembers, Master: b.role.MasterAddr, SizeMin: b.groupSizeMin}
 	if controllers := b.authority.Remote(); controllers != nil {
 		group.Enrolled = controllers.Addresses
 	}
-	b.peers = peerlog.New(peerlog.Deps{Log: b.store, Remoting: b.outgoing, Group: group, Identity: func() string {
+	b.peers = peerlog.New(peerlog.Deps{Log: b.store, Remoting: b.outgoing, Group: group, Logger: b.component("repair"), Identity: func() string {
 		if s := b.logGuard.State(); s.Accepted() {
 			return string(s.ID)
 		}
 		return ""
 	}})
+}
+
+// peersRuntime adds to GET_BROKER_RUNTIME_INFO.
+func (b *Broker) peersRuntime(table map[string]string) {
+	if members := b.peers.Remembered(); len(members) > 0 {
+		encoded, _ := json.Marshal(members) // a map of strings always encodes
+		table["staticMembers"] = string(encoded)
+	}
+	if awaited := b.refill.Awaited(); awaited != "" {
+		table["refillAwaitedMembers"] = awaited
+	}
 }
 
 func (b *Broker) liveMembers(ctx context.Context) (map[int64]string, error) {

@@ -187,6 +187,7 @@ func clusterTypes() []RequestType {
 		{Request: &GetQueueEndsRequest{}, ResponseBody: &QueueEnds{}},
 		{Request: &ReadLogRequest{}, Response: &ReadLogResponse{}},
 		{Request: &AcceptLossRequest{}, Body: &AcceptedRanges{}, ResponseBody: &LossReport{}},
+		{Request: &ForgetMemberRequest{}},
 		{Request: &GetScalingRequest{}, ResponseBody: &ScalingStatus{}},
 		{Request: &ChangeScalingRequest{}, Body: &ScalingChange{}, ResponseBody: &ScalingStatus{}},
 		{Request: &ListTopicUsageRequest{}, ResponseBody: &TopicUsage{}},

@@ -217,6 +217,7 @@ const (
 	CodeQuorateQueueEnds    RequestCode = 29082
 	CodeQuorateReadLog      RequestCode = 29083
 	CodeQuorateAcceptLoss   RequestCode = 29084
+	CodeQuorateForgetMember RequestCode = 29085
 
 	CodeQuorateGetScaling     RequestCode = 29100
 	CodeQuorateChangeScaling  RequestCode = 29101

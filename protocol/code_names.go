@@ -223,6 +223,7 @@ var requestNames = map[RequestCode]string{
 	CodeQuorateLogChecksums: "QUORATE_LOG_CHECKSUMS",
 	CodeQuorateReadLog:      "QUORATE_READ_LOG",
 	CodeQuorateAcceptLoss:   "QUORATE_ACCEPT_LOSS",
+	CodeQuorateForgetMember: "QUORATE_FORGET_MEMBER",
 	CodeQuorateQueueEnds:    "QUORATE_QUEUE_ENDS",
 
 	CodeQuorateGetScaling:     "QUORATE_GET_SCALING",

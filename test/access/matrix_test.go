@@ -28,7 +28,7 @@ var superuserOnly = []protocol.RequestCode{
 	protocol.CodeNotifyMinBrokerIDChange, protocol.CodeExchangeBrokerHAInfo, protocol.CodeNotifyBrokerRoleChanged,
 	protocol.CodeQuorateSyncTables, protocol.CodeQuorateSyncUsers, protocol.CodeQuorateExportUsers, protocol.CodeQuorateLogChecksums,
 	protocol.CodeQuorateChangeMirror, protocol.CodeQuorateMirrorEnds, protocol.CodeQuorateMirrorAppend, protocol.CodeQuorateMirrorRound,
-	protocol.CodeQuorateSyncTier, protocol.CodeQuorateReadLog, protocol.CodeQuorateAcceptLoss,
+	protocol.CodeQuorateSyncTier, protocol.CodeQuorateReadLog, protocol.CodeQuorateAcceptLoss, protocol.CodeQuorateForgetMember,
 	protocol.CodeQuorateSetAddresses,
 }
 

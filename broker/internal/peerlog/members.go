@@ -18,6 +18,7 @@ const listTimeout = time.Second
 // Group is what the broker knows about its replica group.
 type Group struct {
 	Self string // this broker's address
+	ID   int64  // its broker id in a static group
 	// Live returns the other members that the NameServers list, by broker id. It fails if none has responded yet.
 	Live func(context.Context) (map[int64]string, error)
 	// Master returns the master's address, or "".
@@ -30,8 +31,9 @@ type Group struct {
 
 // members remembers addresses by broker id, so that a member stays known while it or the server that listed it is down.
 type members struct {
-	mu    sync.Mutex
-	addrs map[int64]string
+	mu        sync.Mutex
+	addrs     map[int64]string
+	forgotten []int64 // by an operator, since this broker started
 }
 
 // Members returns the addresses of the other members of the replica group, sorted. Some of them may be down.
@@ -48,6 +50,7 @@ func (c *Client) Census(ctx context.Context) (addrs []string, err error) {
 	live, err := g.Live(ctx)
 	if g.Enrolled == nil {
 		addrs = c.others(c.members.add(live))
+		c.saveSoon()
 		if size := g.SizeMin(); len(addrs)+1 < size {
 			err = fmt.Errorf("brokerRole, totalReplicas or inSyncReplicas imply a replica group of %d brokers, but only %d are known", size, len(addrs)+1)
 		}
@@ -78,6 +81,8 @@ func (m *members) add(addrs map[int64]string) []string {
 	if m.addrs == nil {
 		m.addrs = map[int64]string{}
 	}
+	listed := slices.Collect(maps.Values(addrs))
+	maps.DeleteFunc(m.addrs, func(_ int64, addr string) bool { return slices.Contains(listed, addr) }) // it may have another id now
 	maps.Copy(m.addrs, addrs)
 	return slices.Collect(maps.Values(m.addrs))
 }

@@ -7,10 +7,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"time"
 
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -36,12 +38,17 @@ type Deps struct {
 	Identity func() string
 	Remoting *remoting.Client
 	Group    Group
+	Logger   *slog.Logger
 }
 
 // Client reads the logs of the other members, and serves the local one to them. It is safe for concurrent use.
 type Client struct {
 	deps    Deps
 	members members
+
+	saving     lifecycle.SlowMutex // guards the fields below
+	saved      map[int64]string    // the content of registryName
+	saveFailed bool
 }
 
 // Range is a member's response.
@@ -55,8 +62,14 @@ type Range struct {
 	DamageEnd int64
 }
 
-// New returns a Client. It starts nothing.
-func New(deps Deps) *Client { return &Client{deps: deps} }
+// New returns a Client that knows the members that a static group had before. It starts nothing.
+func New(deps Deps) *Client {
+	c := &Client{deps: deps}
+	if deps.Group.Enrolled == nil {
+		c.restore()
+	}
+	return c
+}
 
 // Read returns at most bytesMax bytes of the log of the member at addr, or one record if that is larger. from is the offset of a
 // record or a filler. With a bytesMax of 0 it returns only the bounds and epochs of a log that has this one's identity.

@@ -109,13 +109,23 @@ func TestCensusKnowsMembersThatAreDown(t *testing.T) {
 		require.Equal(t, want, addrs)
 		require.Equal(t, complete, err == nil, "%v", err)
 	}
-	static := New(Deps{Group: group})
+	log := newClient(t).deps.Log
+	static := New(Deps{Group: group, Log: log})
 	expect(static, true, "b", "c")
 	live = map[int64]string{1: "b"}
 	expect(static, true, "b", "c")
-	expect(New(Deps{Group: group}), false, "b")
+	expect(New(Deps{Group: group, Log: newClient(t).deps.Log}), false, "b")
+	expect(New(Deps{Group: group, Log: log}), true, "b", "c")
 	unlisted = context.DeadlineExceeded
 	expect(static, false, "b", "c")
+
+	// The master is gone, and an operator has given this store its id. Then "c" gets another id.
+	promoted := group
+	promoted.Self, promoted.Master, promoted.SizeMin, unlisted, live = "b", func() string { return "b" }, func() int { return 1 }, nil, map[int64]string{3: "c"}
+	master := New(Deps{Group: promoted, Log: log})
+	expect(master, true, "c")
+	require.Equal(t, live, master.Remembered())
+	live = map[int64]string{1: "b"}
 
 	enrolled, failure := map[ha.BrokerID]string{1: "a", 2: "b", 3: "c"}, error(nil)
 	group.Enrolled = func(context.Context) (map[ha.BrokerID]string, error) { return enrolled, failure }

@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/remoting"
 )
 
-// Routes serves QUORATE_READ_LOG, in every role.
+// Routes serves QUORATE_READ_LOG and QUORATE_FORGET_MEMBER, in every role.
 func (c *Client) Routes() []remoting.Route {
-	return []remoting.Route{remoting.Handle(remoting.Admin, c.serve)}
+	return []remoting.Route{remoting.Handle(remoting.Admin, c.serve), remoting.Handle(remoting.Admin, c.forget)}
 }
 
 func (c *Client) serve(_ context.Context, call remoting.Call[protocol.ReadLogRequest]) (*remoting.Reply, error) {

@@ -1,12 +1,14 @@
 package refill
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -56,6 +58,18 @@ func (m *members) holders(before int64) (addrs []string) {
 }
 
 func (m *members) silent(addr string) bool { return !m.byAddr[addr].silentSince.IsZero() }
+
+// awaited describes the members that have been silent for less than silenceMax.
+func (m *members) awaited() string {
+	var all []string
+	for addr, known := range m.byAddr {
+		if m.silent(addr) && time.Since(known.silentSince) < silenceMax {
+			all = append(all, cmp.Or(addr, "members whose addresses are unknown"))
+		}
+	}
+	slices.Sort(all)
+	return strings.Join(all, ", ")
+}
 
 func (m *members) forget() { m.byAddr = nil }
 

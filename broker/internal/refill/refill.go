@@ -10,6 +10,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/peerlog"
@@ -59,6 +60,8 @@ type Keeper struct {
 	nextFetch  time.Time
 	backoff    time.Duration
 	obstacle   error // why the last fetch failed
+
+	awaited atomic.Pointer[string]
 }
 
 // New restores what the broker knew before it stopped, so that it moves no consumer before Run has asked the other members.
@@ -73,6 +76,9 @@ func New(deps Deps) *Keeper {
 	k.report()
 	return k
 }
+
+// Awaited names the silent members that consumers behind the start of the log wait for, or is empty. It is safe for concurrent use.
+func (k *Keeper) Awaited() string { return *k.awaited.Load() }
 
 // Run detects and fetches missing files until ctx ends.
 func (k *Keeper) Run(ctx context.Context) error {
@@ -110,7 +116,7 @@ func (k *Keeper) survey(ctx context.Context) {
 		}
 	}
 	addrs, err := k.deps.Peers.Census(ctx)
-	if k.deps.Static || err != nil { // a member that is down may be missing from the list
+	if err != nil { // a member that is down may be missing from the list
 		addrs = append(addrs, k.members.holders(math.MaxInt64)...)
 	}
 	switch {
@@ -139,6 +145,7 @@ func (k *Keeper) report() {
 	awaits := k.deps.Store.AwaitsRefill()
 	begin, lacks := k.deps.Store.LacksUnexpired()
 	holders := k.members.holders(begin)
+	k.awaited.Store(new(k.members.awaited()))
 	switch {
 	case awaits && !lacks:
 		k.deps.Conditions.Raise(condition.LogIncomplete, "the files are fetched, and the LMQ index is rebuilt by the master's next retention run at the latest")

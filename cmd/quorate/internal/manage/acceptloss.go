@@ -20,8 +20,8 @@ import (
 // lossTimeout bounds one broker's search for good copies of all its damage.
 const lossTimeout = 2 * time.Minute
 
-const absentMemberRemedy = "start it. If it is gone for good, remove it with quorate node forget, " +
-	"or in a static group correct totalReplicas and brokerRole, and restart the other members"
+const absentMemberRemedy = "start it. If it is gone for good, remove it with quorate node forget NAME --id ID; " +
+	"in a static group, also correct totalReplicas and brokerRole if they count it"
 
 func newClusterAcceptLoss() *cobra.Command {
 	var dryRun, yes bool
@@ -108,7 +108,10 @@ func (g lossGroup) acceptLoss(cmd *cobra.Command, dryRun, yes bool) error {
 	case dryRun:
 		return cli.Emit(cmd, result, "%s: no broker has a good copy of %s:\n%s\nnothing was given up (--dry-run)", g.name, count, text)
 	case !yes:
-		cli.Note(cmd, "%s: no broker has a good copy of %s:\n%s", g.name, count, text)
+		cli.Note(cmd, "%s: no broker has a good copy of %s:", g.name, count)
+		for line := range strings.SplitSeq(text, "\n") { // a note is one line
+			cli.Note(cmd, "%s", line)
+		}
 	}
 	if err := cli.Confirm(cmd, yes, "give up "+count+" of "+g.name+" for good"); err != nil {
 		return err

@@ -49,6 +49,7 @@ func TestClusterAcceptLoss(t *testing.T) {
 		expect(cli.ExitOK, named, "g", "--dry-run")
 		expect(cli.ExitOK, `"first_offset":1`, "g", "--dry-run", "-o", "json")
 		expect(cli.ExitUsage, "not confirmed", "g")
+		expect(cli.ExitUsage, named, "g")
 		require.Equal(t, []string{"before"}, g.Bodies(0, "Orders"))
 
 		expect(cli.ExitOK, named, "g", "--yes")

@@ -18,12 +18,18 @@ func newNodeForget() *cobra.Command {
 	var controllers string
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "forget NAME", Short: "Remove a stopped broker, or a whole stopped replica group, from the Controllers", Args: cli.Args(1, "NAME"),
+		Use: "forget NAME", Short: "Remove a stopped broker from its replica group, or a whole stopped group from the Controllers", Args: cli.Args(1, "NAME"),
 		Long: "Remove brokers that will not return from the Controllers' records, so that \"quorate cluster health\" no longer misses them.\n" +
+			"In a static group, --id removes a replica from the list that each running member keeps.\n" +
 			"The brokers must be stopped. No message is deleted.",
 		Example: "  quorate node forget broker-a --id 3\n  quorate node forget broker-b",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				if controllers == "" && len(ids) > 0 {
+					if g := staticGroup(ctx, a, args[0]); g != nil {
+						return forgetStatic(ctx, cmd, g, ids, yes)
+					}
+				}
 				plan, err := a.PlanForget(ctx, admin.SplitAddresses(controllers), args[0], ids...)
 				if errors.Is(err, admin.ErrNotFound) {
 					return fmt.Errorf("%w; name them with --controller", err)
@@ -54,7 +60,7 @@ func newNodeForget() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().Int64SliceVar(&ids, "id", nil, "broker id, as quorate controllers status lists it; repeatable (default: the whole group)")
+	cmd.Flags().Int64SliceVar(&ids, "id", nil, "broker id, as quorate cluster health names it; repeatable (default: the whole group)")
 	cmd.Flags().StringVarP(&controllers, "controller", "a", "", "Controller addresses, separated by ';' (default: those of the running brokers)")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd

@@ -1,0 +1,98 @@
+package repair
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+// runAsyncPair starts a master and a replica whose keys do not say how many members the group has.
+func runAsyncPair(t *testing.T, test func(g *group)) {
+	runStatic(t, 2, cluster.Keys{"totalReplicas": "1", "inSyncReplicas": "1"}, func(g *group) {
+		g.fill()
+		g.Nodes[0].Keys["brokerRole"] = "ASYNC_MASTER" // from its next start on
+		for id := range 2 {
+			cluster.Wait(g, func() bool { return strings.Contains(g.Runtime(id)["staticMembers"], g.Addr(1-id)) })
+		}
+		test(g)
+	})
+}
+
+func (g *group) health() (lines []string) {
+	g.Helper()
+	problems, err := g.Admin().Health(g.Context())
+	require.NoError(g, err)
+	for _, p := range problems {
+		lines = append(lines, p.Where+": "+p.What+"; "+p.Remedy)
+	}
+	return lines
+}
+
+func TestARestartedMasterRemembersItsReplica(t *testing.T) {
+	runAsyncPair(t, func(g *group) {
+		forget := func(id int64) int32 { return g.Ask(0, &protocol.ForgetMemberRequest{BrokerID: id}, nil).Code }
+		require.EqualValues(g, protocol.SystemBusy, forget(1), "it is running")
+		require.EqualValues(g, protocol.InvalidParameter, forget(0))
+		restartAlone := func() {
+			g.Stop(0)
+			g.Start(0)
+		}
+		g.Stop(1)
+		restartAlone()
+		g.flipBody(0, g.sent[10])
+		require.Len(g, g.consume(0), 10)
+		everything := []protocol.Loss{{LogRange: protocol.LogRange{End: 1 << 40}}}
+		refusal := g.askLosses(0, everything)
+		require.EqualValues(g, protocol.SystemError, refusal.Code)
+		require.Contains(g, string(refusal.Remark), g.Addr(1))
+		require.Contains(g, strings.Join(g.health(), "\n"), "quorate node forget g --id 1")
+
+		g.Start(1)
+		g.requireDelivery(0)
+		g.awaitConditions(0)
+		require.Empty(g, g.Runtime(0)["readFailedReason"], "a repair ends the report of the failed read")
+
+		g.Stop(1)
+		cluster.Wait(g, func() bool { return forget(1) == int32(protocol.Success) })
+		require.Empty(g, g.health())
+		restartAlone()
+		g.flipBody(0, g.sent[20])
+		require.Len(g, g.consume(0), 20)
+		require.True(g, g.losses(0, everything)[0].Accepted)
+	})
+}
+
+func TestHealthSaysWhatAStaticMemberWaitsFor(t *testing.T) {
+	for name, id := range map[string]int{"master": 0, "replica": 1} {
+		t.Run(name, func(t *testing.T) {
+			runStatic(t, 2, nil, func(g *group) {
+				g.send(1)
+				cluster.Wait(g, func() bool { return strings.Contains(g.Runtime(1 - id)["staticMembers"], g.Addr(id)) })
+				g.Stop(id)
+				for _, file := range []string{"topics.json", "topics.json.bak"} {
+					require.NoError(g, vfs.Replace(g.disk(id), g.Nodes[id].Dir+"/config/"+file, []byte("garbled")))
+				}
+				g.Net.Cut(g.Nodes[0].Host(), g.Nodes[1].Host())
+				require.NoError(g, g.Nodes[id].Launch())
+				g.awaitConditions(id, condition.MetadataDamaged)
+
+				waiting, err := g.Admin().ReplicaGroup(g.Context(), "g")
+				require.NoError(g, err)
+				require.Len(g, waiting.Members, 2)
+				require.True(g, slices.ContainsFunc(waiting.Members, func(m *admin.Member) bool { return m.ID == int64(id) && m.Err == nil }))
+				report := strings.Join(g.health(), "\n")
+				require.Contains(g, report, g.Addr(id)+": "+condition.MetadataDamaged.Traits().Summary)
+				require.NotContains(g, report, "start it")
+				require.NotContains(g, report, "start the master")
+			})
+		})
+	}
+}
