@@ -22,7 +22,7 @@ const rebuildEntriesMax = 1 << 20
 
 // RebuildQueue rebuilds the damaged entries of a spot in a ConsumeQueue, and those next to them, from the CommitLog. It returns how
 // many were wrong. Without an error, the spot is good or gone. It holds no lock while it reads, and starts over if the queue is
-// truncated or deleted meanwhile. If the CommitLog is damaged there, it fails.
+// truncated or deleted meanwhile. It fails if one of the entries may belong to a record whose header is damaged.
 func (s *Store) RebuildQueue(ctx context.Context, spot damage.Spot) (rewritten int, err error) {
 	// last is where the latest rebuild began: finding damage there again means that it did not help.
 	for last, discarded := int64(-1), false; ctx.Err() == nil; {
@@ -102,6 +102,7 @@ type rebuild struct {
 	units       []QueueEntry // what the log says, parallel to old
 	wrong       int
 	writeFailed bool
+	passed      error // why a part of the log was left out, if one was
 }
 
 func (b *rebuild) run(ctx context.Context, bad int64) error {
@@ -192,7 +193,10 @@ func (b *rebuild) collect(ctx context.Context) error {
 		}
 	}
 	end := int64(0) // of the queue, as dispatch saw it
-	err := b.eachVerified(ctx, b.from, b.to, func(r *message.Record) error {
+	err := b.eachKnown(ctx, func(r *message.Record) error {
+		if place := b.placeIn(b.q, r); b.passed != nil && place >= 0 && place < end {
+			return b.passed // the topic was deleted, and its successor's first record may be among the damaged ones
+		}
 		end = b.take(r, end)
 		if b.before && end >= b.begin+int64(len(b.units)) {
 			return errCollected
@@ -202,10 +206,13 @@ func (b *rebuild) collect(ctx context.Context) error {
 	if b.q.MaxPhysical() > b.log.Appended().Load() {
 		return errors.New("the CommitLog is being truncated") // the pass may have ended early
 	}
-	if errors.Is(err, errCollected) {
-		return nil
+	if err != nil && !errors.Is(err, errCollected) {
+		return err
 	}
-	return err
+	if slices.ContainsFunc(b.units, func(u QueueEntry) bool { return !u.Valid() }) {
+		return b.passed // a filler would hide a message that is only damaged
+	}
+	return nil
 }
 
 // take does to b.units what dispatch did with a record when the queue ended at end, and returns the new end.
@@ -282,14 +289,18 @@ func (b *rebuild) pointsAtRecord(u QueueEntry) bool {
 	return err == nil && size == int(u.Size)
 }
 
-// eachVerified calls visit for the records that begin from offset from up to offset to.
-func (s *Store) eachVerified(ctx context.Context, from, to int64, visit func(*message.Record) error) error {
-	for from < to {
-		records, err := s.ReadVerified(from, int(min(to-from, dispatchChunk)))
+// eachKnown calls visit for the records that begin from b.from up to b.to. It goes on after damage, because a loss cannot be accepted
+// until the queues name its messages.
+func (b *rebuild) eachKnown(ctx context.Context, visit func(*message.Record) error) error {
+	for from := b.from; from < b.to; {
+		records, err := b.ReadVerified(from, int(min(b.to-from, dispatchChunk)))
 		if err != nil {
-			return err
+			if from, err = b.passDamage(from, err, visit); err != nil {
+				return err
+			}
+			continue
 		}
-		next, _, err := s.walk(records, from, func(r *message.Record) error {
+		next, _, err := b.walk(records, from, func(r *message.Record) error {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
@@ -304,4 +315,23 @@ func (s *Store) eachVerified(ctx context.Context, from, to int64, visit func(*me
 		from = next
 	}
 	return nil
+}
+
+// passDamage returns where to continue after a read at an offset has failed with cause. If only the body of the record there is
+// damaged, its checksum still proves all that an entry needs, so it is visited.
+func (b *rebuild) passDamage(at int64, cause error, visit func(*message.Record) error) (next int64, err error) {
+	if next = b.damage.EndOf(at); next == 0 {
+		return at, cause
+	}
+	sums := b.log.Checksums().Cursor()
+	if u, known := sums.Find(at); known && u.Begin == at {
+		next = u.End
+		if record := make([]byte, u.End-at); b.readWhole(record, at) == nil && sums.Matches(record, at) {
+			if r, err := message.DecodeRecord(record, false); err == nil && string(r.Topic) != names.QueueEnds { // those need their bodies
+				return next, visit(&r)
+			}
+		}
+	}
+	b.passed = cause
+	return next, nil
 }
