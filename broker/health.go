@@ -64,7 +64,7 @@ func (b *Broker) watchHealth(ctx context.Context) error {
 func (b *Broker) watchFiles(ctx context.Context) {
 	for lifecycle.Sleep(ctx, filesPeriod) {
 		if deleted := b.store.DeletedFiles(); len(deleted) > 0 {
-			b.conditions.Raise(condition.FileDeleted, fmt.Sprintf("%d missing, the first of them %s", len(deleted), deleted[0]))
+			b.conditions.Raise(condition.FileDeleted, fmt.Sprintf("%d in all, the first of them %s", len(deleted), deleted[0]))
 		} else {
 			b.conditions.Clear(condition.FileDeleted)
 		}

@@ -93,7 +93,7 @@ func (s *Store) findHoles() (holes []segment.File, err error) {
 	return holes, nil
 }
 
-// DeletedFiles returns the paths of the CommitLog files that another program has deleted since the store was opened.
+// DeletedFiles returns the paths of the CommitLog files that another program has deleted or shortened since the store was opened.
 func (s *Store) DeletedFiles() []string { return s.log.Deleted() }
 
 func (s *Store) pad(hole segment.File) error {

@@ -82,7 +82,7 @@ func (l *Log) overwrite(s *segment.Segment, p []byte, offset int64) error {
 	if before, err := l.fsys.Stat(s.Path()); err == nil && s.End() <= l.durable.Load() {
 		defer func() { _ = l.fsys.SetModTime(s.Path(), before.ModTime) }() // if it fails, retention only keeps the file longer
 	}
-	err := s.WriteAt(p, offset)
+	err := errors.Join(s.Lengthen(), s.WriteAt(p, offset))
 	if err == nil {
 		if err = s.Sync(); blamesDisk(err) && !errors.Is(err, segment.ErrNotFound) {
 			l.fail("fdatasync", err) // the file may also have had new records that were not yet durable

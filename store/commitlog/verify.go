@@ -73,11 +73,22 @@ func (l *Log) CheckFiles(offset, limit int64, bytesMax int) (next int64, err err
 	return next, err
 }
 
-// Deleted returns the paths of the log's files that no longer exist. One that is still open can be read and written meanwhile.
+// Deleted returns the paths of the log's files that no longer exist, or are too short. One that is still open can be read and
+// written meanwhile.
 func (l *Log) Deleted() (paths []string) {
-	for _, s := range l.files.Segments() {
-		// Retention and truncation take a file out of the log before they delete it.
-		if _, err := l.fsys.Stat(s.Path()); errors.Is(err, fs.ErrNotExist) && l.files.Find(s.Begin()) == s {
+	lost := func(s *segment.Segment) bool {
+		e, err := l.fsys.Stat(s.Path())
+		// Retention takes a file out of the log before it deletes it.
+		return (errors.Is(err, fs.ErrNotExist) || err == nil && e.Size < l.cfg.FileSize) && l.files.Find(s.Begin()) == s
+	}
+	suspects := slices.DeleteFunc(slices.Clone(l.files.Segments()), func(s *segment.Segment) bool { return !lost(s) })
+	if len(suspects) == 0 {
+		return nil
+	}
+	l.syncMu.Lock() // a truncation shortens a file for a moment
+	defer l.syncMu.Unlock()
+	for _, s := range suspects {
+		if lost(s) {
 			paths = append(paths, s.Path())
 		}
 	}

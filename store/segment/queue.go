@@ -219,6 +219,20 @@ func (s *Segment) Cut(offset int64) error {
 	return file.Sync()
 }
 
+// Lengthen gives a file that another program has shortened its length again, without which the next start would refuse it. What
+// it had lost reads as zeros. It must not run during a Cut.
+func (s *Segment) Lengthen() error {
+	file, err := s.hold()
+	if err != nil {
+		return err
+	}
+	defer s.inUse.RUnlock()
+	if size, err := file.Size(); err != nil || size >= s.end-s.begin {
+		return err
+	}
+	return file.Truncate(s.end - s.begin)
+}
+
 // Queue is an unbroken run of segments. Lookups are lock-free; changes of the run are serialized by the Queue.
 type Queue struct {
 	fsys     vfs.FS
