@@ -44,6 +44,7 @@ const (
 	DifferentQueueEnd = "queue_end"
 	ForeignLog        = "foreign_log"
 	IncompleteLog     = "incomplete_log" // it lacks unexpired messages that another member has
+	DamagedLog        = "damaged_log"    // it reports damage, which all members may share
 )
 
 // ReplicaDifference is one way in which the broker at Addr differs from the one at Reference, which is the master if that
@@ -51,9 +52,9 @@ const (
 type ReplicaDifference struct {
 	Kind      string `json:"kind"`
 	Addr      string `json:"address"`
-	Reference string `json:"reference"` // empty for ForeignLog and IncompleteLog
-	// Offset is in the CommitLog: the first byte that differs, or where the queue ends were taken. It is -1 for ForeignLog
-	// and IncompleteLog.
+	Reference string `json:"reference"` // empty for ForeignLog, IncompleteLog and DamagedLog
+	// Offset is in the CommitLog: the first byte that differs, or where the queue ends were taken. It is -1 for the
+	// kinds without a Reference.
 	Offset int64           `json:"offset"`
 	Queue  *QueueEndsApart `json:"queue,omitempty"` // for DifferentQueueEnd
 }
@@ -75,6 +76,9 @@ func (d ReplicaDifference) String() string {
 	}
 	if d.Kind == IncompleteLog {
 		return d.Addr + " lacks unexpired messages that another member has; see quorate cluster health"
+	}
+	if d.Kind == DamagedLog {
+		return d.Addr + " has damaged or deleted messages; see quorate cluster health"
 	}
 	return fmt.Sprintf("the CommitLog of %s first differs from that of %s at offset %d", d.Addr, d.Reference, d.Offset)
 }
@@ -147,6 +151,13 @@ func (v *verification) skip(addr string, failed bool, format string, args ...any
 	v.result.Skipped = append(v.result.Skipped, SkippedMember{Addr: addr, Reason: fmt.Sprintf(format, args...), Failed: failed})
 }
 
+// addReported adds a difference if a member has one of the conditions, which a comparison of bytes may miss.
+func (v *verification) addReported(m *Member, kind string, conditions ...condition.Kind) {
+	if slices.ContainsFunc(condition.FromRuntime(m.Runtime), func(c condition.Condition) bool { return slices.Contains(conditions, c.Kind) }) {
+		v.result.Differences = append(v.result.Differences, ReplicaDifference{Kind: kind, Addr: m.Addr, Offset: -1})
+	}
+}
+
 // candidates returns the members that can be compared, the master first, and records why the others cannot.
 func (v *verification) candidates(ctx context.Context, members []*Member) (logs []*replicaLog) {
 	for _, m := range members {
@@ -161,9 +172,8 @@ func (v *verification) candidates(ctx context.Context, members []*Member) (logs 
 			v.result.Differences = append(v.result.Differences, ReplicaDifference{Kind: ForeignLog, Addr: m.Addr, Offset: -1})
 			continue
 		}
-		if slices.ContainsFunc(condition.FromRuntime(m.Runtime), func(c condition.Condition) bool { return c.Kind == condition.LogIncomplete }) {
-			v.result.Differences = append(v.result.Differences, ReplicaDifference{Kind: IncompleteLog, Addr: m.Addr, Offset: -1})
-		}
+		v.addReported(m, IncompleteLog, condition.LogIncomplete)
+		v.addReported(m, DamagedLog, condition.NoGoodCopy, condition.Damaged, condition.FileDeleted)
 		l := &replicaLog{addr: m.Addr}
 		switch v.read(ctx, l, 0, 0, 0); {
 		case Is(l.err, protocol.RequestCodeNotSupported):

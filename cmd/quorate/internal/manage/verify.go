@@ -72,6 +72,8 @@ func verificationFailed(g admin.GroupVerification) bool {
 func verificationLines(g admin.GroupVerification) []string {
 	verdict := fmt.Sprintf("%d brokers agree on CommitLog offsets %d to %d and on the ends of %d queues", len(g.Compared), g.From, g.To, g.Queues)
 	switch {
+	case len(g.Differences) > 0 && !slices.ContainsFunc(g.Differences, func(d admin.ReplicaDifference) bool { return d.Kind != admin.DamagedLog }):
+		verdict = "messages are damaged"
 	case len(g.Differences) > 0:
 		verdict = "the replicas differ"
 	case len(g.Compared) == 0:
