@@ -109,6 +109,9 @@ func (b *Broker) makeRoom(ctx context.Context, f *formerStore) error {
 	if full == "" {
 		return nil
 	}
+	if b.conditions.Has(condition.NoGoodCopy) {
+		return fmt.Errorf("%s, but it is kept: it may have the only good copy of damaged messages", full)
+	}
 	if f.joining && !b.caughtUp() {
 		g, err := b.groupPeers().Survey(ctx)
 		if err == nil {
@@ -124,4 +127,21 @@ func (b *Broker) makeRoom(ctx context.Context, f *formerStore) error {
 	}
 	f.dirs = nil
 	return nil
+}
+
+// formerStoreRuntime adds to GET_BROKER_RUNTIME_INFO where a store that was set aside is, while damaged messages lack a good copy.
+func (b *Broker) formerStoreRuntime(table map[string]string) {
+	if !b.conditions.Has(condition.NoGoodCopy) {
+		return
+	}
+	files, err := b.cfg.storeFiles()
+	var dirs []string
+	if err == nil {
+		dirs, err = files.Aside()
+	}
+	if err != nil {
+		b.logger.Warn("cannot look for a store that was set aside", "error", err)
+	} else if len(dirs) > 0 {
+		table["setAsideDirs"] = strings.Join(dirs, ",")
+	}
 }

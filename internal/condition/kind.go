@@ -70,14 +70,14 @@ var table = []Traits{
 	},
 	{
 		Kind: NoGoodCopy, Stops: true, Summary: "messages are damaged and no reachable broker has a good copy",
-		Remedy: "start any stopped member of the replica group; see docs/operations/repair.md",
+		Remedy: "start any stopped member; if none has a copy, restore one or run quorate cluster accept-loss (docs/operations/repair.md)",
 	},
 	{
 		Kind: Damaged, HandsOver: true, Summary: "stored messages are damaged",
 		Remedy: "check the disk; with enableAutoRepair=true the broker repairs them from another member",
 	},
 	{
-		Kind: FileDeleted, HandsOver: true, Summary: "another program has deleted a CommitLog file",
+		Kind: FileDeleted, HandsOver: true, Summary: "another program has deleted or shortened a CommitLog file",
 		Remedy: "restart the broker, which then fetches it from another member; without one, see docs/operations/repair.md first",
 	},
 	{Kind: MetadataDamaged, HandsOver: true, Summary: "a metadata file is damaged", Remedy: "check the disk and the broker's log"},

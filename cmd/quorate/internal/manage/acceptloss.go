@@ -52,8 +52,8 @@ func newClusterAcceptLoss() *cobra.Command {
 	return cmd
 }
 
-// allMembers returns the addresses of a replica group, the master's first. It fails unless every member responds.
-func allMembers(ctx context.Context, a *admin.Client, name string) (addrs []string, err error) {
+// allMembers returns the members of a replica group, the master first. It fails unless every member responds.
+func allMembers(ctx context.Context, a *admin.Client, name string) ([]*admin.Member, error) {
 	topology, err := a.Topology(ctx)
 	if err != nil {
 		return nil, err
@@ -63,20 +63,22 @@ func allMembers(ctx context.Context, a *admin.Client, name string) (addrs []stri
 		return nil, fmt.Errorf("unknown replica group %q; quorate cluster ls lists them", name)
 	}
 	for _, m := range topology.Groups[i].Members {
+		if admin.Is(m.Err, protocol.NoPermission) {
+			return nil, cli.Explained(fmt.Errorf("broker %s: %w; use the credentials of a superuser, or the cluster key", m, m.Err))
+		}
 		if m.Err != nil {
 			return nil, cli.Explained(fmt.Errorf("broker %s may have a good copy, but does not respond (%w); %s", m, m.Err, absentMemberRemedy))
 		}
-		addrs = append(addrs, m.Addr)
 	}
 	if topology.Groups[i].Unaccounted() > 0 {
 		return nil, cli.Explained(fmt.Errorf("a broker of %s that may have a good copy is missing; %s", name, absentMemberRemedy))
 	}
-	return addrs, nil
+	return topology.Groups[i].Members, nil
 }
 
 type lossGroup struct {
 	name    string
-	members []string
+	members []*admin.Member
 	client  *remoting.Client
 }
 
@@ -101,6 +103,11 @@ func (g lossGroup) acceptLoss(cmd *cobra.Command, dryRun, yes bool) error {
 		return err
 	}
 	ranges, text, count := describeLosses(losses)
+	for _, m := range g.members {
+		if dirs := m.Runtime["setAsideDirs"]; dirs != "" && len(losses) > 0 {
+			cli.Note(cmd, "the store that broker %s has set aside in %s may have a good copy; see docs/operations/repair.md", m.Addr, dirs)
+		}
+	}
 	result := cli.Fields{"broker": g.name, "lost": ranges, "accepted": false}
 	switch {
 	case len(losses) == 0:
@@ -145,7 +152,8 @@ func (g lossGroup) acceptLoss(cmd *cobra.Command, dryRun, yes bool) error {
 // request sends QUORATE_ACCEPT_LOSS to one member after the other, so that the later ones copy the first one's placeholders.
 // It returns each loss once.
 func (g lossGroup) request(ctx context.Context, body []byte) (losses []protocol.Loss, err error) {
-	for _, addr := range g.members {
+	for _, m := range g.members {
+		addr := m.Addr
 		limited, cancel := context.WithTimeout(ctx, lossTimeout)
 		content, err := remoting.InvokeTyped(limited, g.client, addr, &protocol.AcceptLossRequest{}, body, nil)
 		cancel()

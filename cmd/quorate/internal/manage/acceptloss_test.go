@@ -47,6 +47,13 @@ func TestClusterAcceptLoss(t *testing.T) {
 		require.Equal(t, []string{"before"}, g.Bodies(0, "Orders"))
 		const named = "topic Orders, queue 0, offset 1\n"
 		expect(cli.ExitOK, named, "g", "--dry-run")
+		aside := filepath.Join(g.Nodes[1].Dir, "set-aside")
+		require.NoError(t, os.Mkdir(aside, 0o700))
+		cluster.Wait(t, func() bool { return g.Runtime(1)["setAsideDirs"] != "" })
+		expect(cli.ExitOK, aside+" may have a good copy", "g", "--dry-run")
+		code, stdout, _ := command(t, "cluster", "verify", "-n", rig.NameServers()[0].Addr())
+		require.Equal(t, cli.ExitFailed, code)
+		require.Contains(t, stdout, "messages are damaged")
 		expect(cli.ExitOK, `"first_offset":1`, "g", "--dry-run", "-o", "json")
 		expect(cli.ExitUsage, "not confirmed", "g")
 		expect(cli.ExitUsage, named, "g")
