@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -116,7 +117,7 @@ func readVersion(fsys vfs.FS, name, suffix string) (v version, err error) {
 // readOffsets is readWhole for an offset file.
 func readOffsets(fsys vfs.FS, name string) (content []byte, damaged bool, err error) {
 	file, fileErr := readVersion(fsys, name, "")
-	if file.good || fileErr != nil && !errors.Is(fileErr, syscall.EIO) {
+	if file.good || fileErr != nil && !oserr.Is(fileErr, syscall.EIO) {
 		return file.content, false, fileErr
 	}
 	reference, backupErr := readVersion(fsys, name, backupSuffix)
