@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"math"
+	"math/bits"
 
 	"github.com/quorate/quorate/broker/internal/timer/dueindex"
 )
@@ -38,7 +39,10 @@ func decodeCheckpoint(b []byte) (c checkpoint, ok bool) {
 		return c, false
 	}
 	field := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[8*i:])) }
-	c = checkpoint{readTime: field(0), logEnd: field(1), queueOffset: field(2), exported: len(b) >= 64 && field(7) == field(0)}
+	c = checkpoint{readTime: field(0), logEnd: field(1), queueOffset: field(2)}
+	// The export repeats readTime. RocketMQ advances it by multiples of 100 ms, so a difference of one bit is damage, which must not
+	// pass for progress: that would skip pending timers.
+	c.exported = len(b) >= 64 && bits.OnesCount64(uint64(field(7)^field(0))) <= 1
 	return c, c.readTime >= 0 && c.readTime <= dueMax && c.queueOffset >= 0
 }
 
