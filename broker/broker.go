@@ -158,6 +158,7 @@ type Broker struct {
 	sendGate        sendgate.Gate
 	replicaFeatures feature.Replicas
 	lost            losses
+	fileUnrepaired  bool // protectFiles had to leave a damaged file
 }
 
 // New opens the store, recovers and builds everything; it starts nothing. cfg.Network.ListenPort is the port that clients
@@ -197,6 +198,7 @@ func New(cfg Config, deps Deps) (_ *Broker, err error) {
 	b.conditions = condition.NewSet(b.conditionChanged)
 	b.store.RebuildQueuesUntilRun()
 	b.repairOffsetFiles()
+	b.protectFiles()
 	if err := b.openTables(); err != nil {
 		return nil, err
 	}

@@ -29,7 +29,7 @@ func (b *Broker) repairOffsetFiles() {
 
 // offsetFileWritten ends the report that repairOffsetFiles had to leave.
 func (b *Broker) offsetFileWritten() {
-	if !slices.ContainsFunc(checkpoint.OffsetFiles(), b.store.ConfigFileDamaged) {
+	if !b.fileUnrepaired && !slices.ContainsFunc(checkpoint.OffsetFiles(), b.store.ConfigFileDamaged) {
 		b.conditions.Clear(condition.MetadataDamaged)
 	}
 }

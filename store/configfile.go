@@ -8,12 +8,14 @@ import (
 	"syscall"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/checkpoint"
 )
 
 // damagedSuffix marks the copy of a metadata file whose content was not used. The store never reads it.
-const damagedSuffix = ".damaged"
+const damagedSuffix = filesum.DamagedSuffix
 
 // tableFields names the JSON field that holds the table of each of RocketMQ's main metadata files.
 var tableFields = map[string]string{
@@ -36,7 +38,7 @@ func (s *Store) ReadConfigFile(name string) ([]byte, error) {
 		s.reportDamaged(file, "the file is incomplete or does not match its checksum; the broker is using its .copy or .bak file, and accepts "+
 			"only lowered offsets from a manual edit unless the line with "+checkpoint.ChecksumField+" is deleted")
 	case fromBackup:
-		s.reportDamaged(file, "the file is empty or not valid JSON; the broker is using its .bak file, which may lack the last changes")
+		s.reportDamaged(file, "the file is empty or not valid JSON, or fails its checksum; the broker is using its .bak file, which may lack the last changes")
 	case err == nil && field != "" && lacksField(content, field):
 		s.reportDamaged(file, "the file has no "+field+" field; the broker starts with an empty table")
 	}
@@ -73,6 +75,9 @@ func (s *Store) WriteConfigFile(name string, content []byte) error {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
 	file := s.cfg.path(configDir) + "/" + name
+	if !slices.Contains(checkpoint.OffsetFiles(), name) {
+		return s.writeSummed(file, content, func() error { return s.replaceConfigFile(file, content) })
+	}
 	content = checkpoint.Seal(file, content)
 	if err := s.replaceConfigFile(file, content); err != nil {
 		return err
@@ -83,6 +88,15 @@ func (s *Store) WriteConfigFile(name string, content []byte) error {
 	return nil
 }
 
+// writeSummed replaces a file whose checksum is in a side file.
+func (s *Store) writeSummed(file string, content []byte, replace func() error) error {
+	unprotected, err := filesum.Write(s.fsys, file, content, replace)
+	if unprotected != nil {
+		s.logger.Warn("cannot save the checksum of a metadata file; damage to it would go unnoticed", "file", file, "error", unprotected)
+	}
+	return err
+}
+
 func (s *Store) replaceConfigFile(file string, content []byte) error {
 	if _, damaged := s.damagedFiles.Load(file); !damaged {
 		return checkpoint.Replace(s.fsys, file, content)
@@ -91,7 +105,7 @@ func (s *Store) replaceConfigFile(file string, content []byte) error {
 	if err == nil {
 		err = checkpoint.ReplaceOnly(s.fsys, file+damagedSuffix, old)
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.EIO) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !oserr.Is(err, syscall.EIO) {
 		return fmt.Errorf("keep a copy of %s: %w", file, err)
 	}
 	if err := checkpoint.ReplaceOnly(s.fsys, file, content); err != nil {
@@ -117,5 +131,5 @@ func (s *Store) RemoveConfigFile(name string) error {
 			return err
 		}
 	}
-	return nil
+	return filesum.Remove(s.fsys, dir+"/"+name)
 }

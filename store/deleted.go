@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/checkpoint"
 )
@@ -44,7 +45,7 @@ func (s *Store) deletions() (map[string]deletion, error) {
 	}
 	var lowered map[string]deletion
 	name := s.cfg.path(deletionsName)
-	if content, err = vfs.ReadFile(s.fsys, name); err == nil {
+	if content, err = filesum.Read(s.fsys, name); err == nil {
 		err = fastjson.Unmarshal(content, &lowered)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -85,7 +86,8 @@ func (s *Store) lowerDeletions(all map[string]deletion, logEnd int64) error {
 	if err != nil {
 		return err
 	}
-	return checkpoint.ReplaceOnly(s.fsys, s.cfg.path(deletionsName), content)
+	name := s.cfg.path(deletionsName)
+	return s.writeSummed(name, content, func() error { return checkpoint.ReplaceOnly(s.fsys, name, content) })
 }
 
 // isDeleted reports whether the record at offset was deleted with its topic. A deletion ends with a checkpoint, so later

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/internal/journal"
 	"github.com/quorate/quorate/internal/vfs"
 )
@@ -211,7 +212,8 @@ var ErrUnusable = errors.New("the file is empty or corrupt and has no usable bac
 // Read returns the content of name, or of its backup when name is missing, empty or no whole document. fromBackup tells
 // that the backup was used although name is there: somebody should look. Without either it fails with fs.ErrNotExist; when
 // something is there and nothing of it is usable, with ErrUnusable: what was lost must not be taken for what never was.
-// The content includes the changes in the file's journal, if it has one. An offset file must also match its checksum.
+// The content includes the changes in the file's journal, if it has one. A file must also match its checksum, if it has one;
+// otherwise its exact copy is preferred to the backup.
 func Read(fsys vfs.FS, name string) (content []byte, fromBackup bool, err error) {
 	if holdsOffsets(name) {
 		return readOffsets(fsys, name)
@@ -224,14 +226,14 @@ func Read(fsys vfs.FS, name string) (content []byte, fromBackup bool, err error)
 }
 
 func readWhole(fsys vfs.FS, name string) (content []byte, fromBackup bool, err error) {
-	content, err = vfs.ReadFile(fsys, name)
+	content, err = filesum.Read(fsys, name)
 	if err == nil && whole(name, content) {
 		return content, false, nil
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	missing := errors.Is(err, fs.ErrNotExist)
+	if err != nil && !missing && !errors.Is(err, filesum.ErrDamaged) {
 		return nil, false, fmt.Errorf("read %s: %w", name, err)
 	}
-	missing := err != nil
 	backup, err := vfs.ReadFile(fsys, name+backupSuffix)
 	switch {
 	case err == nil && whole(name, backup):

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/checkpoint"
@@ -42,10 +43,10 @@ var (
 	}
 	configFiles = []string{
 		"aclKeys.json", "aclUsers.json", "consumerOffset.json", "consumerOrderInfo.json", "delayOffset.json", "deletions.json", "events.json",
-		"lmqConsumerOffset.json", "messageRequestMode.json", "quotas.json", "refill.json", "repair.json", "scaling.json", "subscriptionGroup.json",
-		"tier.json", "timercheck", "timermetrics", "topicQueueMapping.json", "topics.json", "transactionMetrics",
+		"lmqConsumerOffset.json", "members.json", "messageRequestMode.json", "quotas.json", "refill.json", "repair.json", "scaling.json",
+		"subscriptionGroup.json", "tier.json", "timercheck", "timermetrics", "topicQueueMapping.json", "topics.json", "transactionMetrics",
 	}
-	ownSuffixes = []string{".bak", ".copy", ".damaged", ".journal", ".stale", ".tmp", awaitedSuffix, unreadableSuffix}
+	ownSuffixes = []string{".bak", ".copy", ".damaged", ".journal", ".stale", ".tmp", filesum.Suffix, awaitedSuffix, unreadableSuffix}
 	// derivedDirs hold only what can be rebuilt from the CommitLog.
 	derivedDirs = []string{"consumequeue", "index", "lmq", "quorate-checksums", "quorate-timers", "timerlog"}
 )

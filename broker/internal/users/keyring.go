@@ -11,8 +11,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"slices"
 
+	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -25,9 +27,10 @@ const (
 // keyring encrypts passwords with its first key. Its file remembers every key that the broker was ever configured with, so
 // replacing one loses no user.
 type keyring struct {
-	fsys vfs.FS
-	path string
-	keys [][]byte
+	fsys   vfs.FS
+	logger *slog.Logger
+	path   string
+	keys   [][]byte
 }
 
 // DeriveKey turns inner credentials into an encryption key.
@@ -35,12 +38,12 @@ func DeriveKey(accessKey, secretKey string) ([]byte, error) {
 	return pbkdf2.Key(sha256.New, secretKey, []byte("quorate acl users "+accessKey), keyIterations, keyBytes)
 }
 
-func openKeyring(fsys vfs.FS, path string, configured [][]byte) (*keyring, error) {
+func openKeyring(fsys vfs.FS, logger *slog.Logger, path string, configured [][]byte) (*keyring, error) {
 	var stored [][]byte
-	switch content, err := vfs.ReadFile(fsys, path); {
+	switch content, err := filesum.Read(fsys, path); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		return nil, err
+		return nil, fmt.Errorf("read %s: %w; restore it from a backup, or remove it if the configured key encrypts all passwords", path, err)
 	default:
 		if err := json.Unmarshal(content, &stored); err != nil {
 			return nil, fmt.Errorf("%s is damaged; restore it from a backup, or remove it if the configured key encrypts all passwords%w", path, unsaidError{err})
@@ -52,7 +55,7 @@ func openKeyring(fsys vfs.FS, path string, configured [][]byte) (*keyring, error
 			keys = append(keys, key)
 		}
 	}
-	k := &keyring{fsys: fsys, path: path, keys: stored}
+	k := &keyring{fsys: fsys, logger: logger, path: path, keys: stored}
 	if slices.EqualFunc(keys, stored, bytes.Equal) {
 		return k, nil
 	}
@@ -60,7 +63,7 @@ func openKeyring(fsys vfs.FS, path string, configured [][]byte) (*keyring, error
 }
 
 func (k *keyring) replace(keys [][]byte) error {
-	if err := writeJSON(k.fsys, k.path, keys); err != nil {
+	if err := writeJSON(k.fsys, k.logger, k.path, keys); err != nil {
 		return err
 	}
 	k.keys = keys
@@ -104,13 +107,17 @@ func newAEAD(key []byte) (cipher.AEAD, error) {
 }
 
 // writeJSON keeps no backup: falling back to an older user table would undo revocations.
-func writeJSON(fsys vfs.FS, path string, value any) error {
+func writeJSON(fsys vfs.FS, logger *slog.Logger, path string, value any) error {
 	content, err := json.Marshal(value)
 	if err == nil {
 		err = vfs.MakeDir(fsys, vfs.Parent(path))
 	}
+	var unprotected error
 	if err == nil {
-		err = vfs.Replace(fsys, path, content)
+		unprotected, err = filesum.Write(fsys, path, content, func() error { return vfs.Replace(fsys, path, content) })
+	}
+	if unprotected != nil {
+		logger.Warn("cannot save the checksum of a metadata file; damage to it would go unnoticed", "file", path, "error", unprotected)
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)

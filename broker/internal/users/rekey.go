@@ -16,7 +16,7 @@ func (t *Table) rekey() error {
 	if slices.EqualFunc(keys, t.deps.Keys, bytes.Equal) {
 		return nil
 	}
-	keyring, err := openKeyring(t.keyring.fsys, t.keyring.path, slices.Concat(keys, t.keyring.keys))
+	keyring, err := openKeyring(t.keyring.fsys, t.deps.Logger, t.keyring.path, slices.Concat(keys, t.keyring.keys))
 	if err != nil {
 		return err
 	}

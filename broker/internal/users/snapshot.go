@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"path"
 
+	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -117,17 +118,17 @@ func Absent(fsys vfs.FS, root string) bool {
 
 func (t *Table) load() error {
 	name := path.Join(t.deps.Dir, snapshotName)
-	content, err := vfs.ReadFile(t.deps.Files, name)
+	content, err := filesum.Read(t.deps.Files, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		if low, _ := t.deps.Store.QueueBounds(Topic, 0); low > 0 {
 			t.deps.Logger.Error("the user table is missing and older records have expired; on a master, restore it from a replica or a backup", "file", name)
 		}
 		return nil
 	}
-	if err != nil {
-		return err
+	var s snapshot[json.RawMessage]
+	if err == nil {
+		s, err = parseSnapshot(content)
 	}
-	s, err := parseSnapshot(content)
 	if err == nil {
 		err = t.adopt(s)
 	}
@@ -142,7 +143,7 @@ func (t *Table) save() error {
 	if !t.unsaved {
 		return nil
 	}
-	err := writeJSON(t.deps.Files, path.Join(t.deps.Dir, snapshotName), t.snapshot())
+	err := writeJSON(t.deps.Files, t.deps.Logger, path.Join(t.deps.Dir, snapshotName), t.snapshot())
 	if t.unsaved = err != nil; !t.unsaved {
 		t.saved = t.through
 	}

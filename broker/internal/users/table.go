@@ -80,7 +80,7 @@ type Table struct {
 func Open(deps Deps) (t *Table, err error) {
 	t = &Table{deps: deps, changing: make(chan struct{}, 1), syncing: make(chan struct{}, 1), entries: map[string]*entry{}, unpublished: true}
 	t.rekeyed = make(chan struct{}, 1)
-	if t.keyring, err = openKeyring(deps.Files, path.Join(deps.Dir, keysName), deps.Keys); err != nil {
+	if t.keyring, err = openKeyring(deps.Files, deps.Logger, path.Join(deps.Dir, keysName), deps.Keys); err != nil {
 		return nil, err
 	}
 	if err := t.load(); err != nil {

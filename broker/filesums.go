@@ -1,0 +1,39 @@
+package broker
+
+import (
+	"cmp"
+	"path"
+
+	"github.com/quorate/quorate/broker/event"
+	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/internal/vfs"
+)
+
+// summedFiles are the files under the store's root whose checksum is in a side file.
+var summedFiles = []string{
+	"config/aclKeys.json", "config/aclUsers.json", "config/consumerOrderInfo.json", "config/deletions.json", "config/events.json",
+	"config/members.json", "config/messageRequestMode.json", "config/quotas.json", "config/refill.json", "config/repair.json", "config/scaling.json",
+	"config/subscriptionGroup.json", "config/tier.json", "config/topicQueueMapping.json", "config/topics.json", "config/transactionMetrics",
+	"quorate-deletion-offsets",
+}
+
+// protectFiles repairs the damaged ones of summedFiles, and adopts those that another program wrote. It runs before their owners write
+// them. A failure stops nothing, because readers use the copy of a damaged file.
+func (b *Broker) protectFiles() {
+	for _, name := range summedFiles {
+		file := path.Join(b.cfg.Store.RootDir, name)
+		switch damaged, err := filesum.Protect(cmp.Or(b.cfg.Store.FS, vfs.OS()), file); {
+		case damaged && err != nil:
+			b.fileUnrepaired = true
+			b.logger.Error("metadata file is damaged and cannot be replaced; using its copy", "file", file, "error", err)
+			b.conditions.Raise(condition.MetadataDamaged, name+" is damaged and cannot be replaced, so its copy is in use; "+
+				"free space or repair the disk, and restart the broker: "+err.Error())
+		case damaged:
+			b.logger.Warn("damaged metadata file restored from its copy; check the disk if this recurs", "file", file)
+			b.events.Add(event.Event{Kind: event.Repaired, Replica: event.NoReplica, Reason: name})
+		case err != nil:
+			b.logger.Warn("cannot save the checksum of a metadata file; damage to it would go unnoticed", "file", file, "error", err)
+		}
+	}
+}

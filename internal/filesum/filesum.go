@@ -1,0 +1,164 @@
+// Package filesum protects a small file whose format has no room for a checksum, and which other programs may write. A side file
+// holds its checksum and an exact copy (docs/formats/config.md).
+//
+// The side file applies only while the file has the size and the modification time that it states. An editor, RocketMQ or an earlier
+// release changes that time, and leaves the file unverified. A failing disk changes the content alone, which is damage.
+//
+// A file has one writer at a time.
+package filesum
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"syscall"
+
+	"github.com/quorate/quorate/internal/sys/oserr"
+	"github.com/quorate/quorate/internal/vfs"
+)
+
+const (
+	// Suffix is appended to the name of a file to name its side file.
+	Suffix = ".sum"
+	// DamagedSuffix marks what a file held before it was replaced because of damage. Nothing reads it.
+	DamagedSuffix = ".damaged"
+)
+
+// ErrDamaged says that neither a file nor its copy matches the checksum.
+var ErrDamaged = errors.New("the file does not match the checksum in its " + Suffix + " file")
+
+type state int
+
+const (
+	unprotected state = iota // the file is unverified, or only its copy is damaged
+	intact
+	damaged // the content comes from the copy
+)
+
+// Read returns the content of a file, or that of its copy if the file is damaged. It writes nothing.
+func Read(fsys vfs.FS, name string) ([]byte, error) {
+	content, _, err := read(fsys, name)
+	return content, err
+}
+
+func read(fsys vfs.FS, name string) ([]byte, state, error) {
+	content, err := vfs.ReadFile(fsys, name)
+	if err != nil && !oserr.Is(err, syscall.EIO) {
+		return nil, unprotected, err
+	}
+	h, duplicate, ok := readSide(fsys, name)
+	// The time is taken last, so a file that somebody replaces meanwhile is unverified.
+	file, statErr := fsys.Stat(name)
+	switch good := err == nil && h.matches(content); {
+	case !ok || statErr != nil || !h.describes(file), good && !h.matches(duplicate):
+		return content, unprotected, err
+	case good:
+		return content, intact, nil
+	case h.matches(duplicate):
+		return duplicate, damaged, nil
+	case err != nil:
+		return nil, unprotected, err
+	}
+	return nil, unprotected, ErrDamaged
+}
+
+// readSide takes a side file that cannot be read for a missing one.
+func readSide(fsys vfs.FS, name string) (h header, duplicate []byte, ok bool) {
+	side, err := vfs.ReadFile(fsys, name+Suffix)
+	if err != nil {
+		return header{}, nil, false
+	}
+	return decode(side)
+}
+
+// Write calls replace, which must durably make content the content of the file, and then updates the side file. If only that fails,
+// the file is saved but unverified, and sideErr says why.
+func Write(fsys vfs.FS, name string, content []byte, replace func() error) (sideErr, err error) {
+	if err := withdraw(fsys, name, int64(len(content))); err != nil {
+		return nil, fmt.Errorf("replace %s: %w", name, err)
+	}
+	if err := replace(); err != nil {
+		return nil, err
+	}
+	return writeSide(fsys, name, content), nil
+}
+
+// withdraw removes a side file that might describe the next version too: two writes can get the same time from a coarse clock, and a
+// crash before the side file is updated would then look like damage. Another size rules that out, and saves the fsync.
+func withdraw(fsys vfs.FS, name string, size int64) error {
+	f, err := fsys.Open(name + Suffix)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		line := make([]byte, headerBytesMax)
+		n, _ := f.ReadAt(line, 0) // a short or failed read gives no header
+		h, _, ok := decode(line[:n])
+		if f.Close() == nil && ok && h.size != size {
+			return nil
+		}
+	}
+	return Remove(fsys, name)
+}
+
+// writeSide overwrites the side file in place. Whatever a crash leaves of it either is right or fails its checksums.
+func writeSide(fsys vfs.FS, name string, content []byte) error {
+	file, err := fsys.Stat(name)
+	if err != nil {
+		return err
+	}
+	f, err := fsys.Open(name + Suffix)
+	created := errors.Is(err, fs.ErrNotExist)
+	if created {
+		f, err = fsys.Create(name + Suffix)
+	}
+	if err != nil {
+		return err
+	}
+	side := append(header{crc32.ChecksumIEEE(content), int64(len(content)), file.ModTime.UnixNano()}.encode(), content...)
+	if _, err = f.WriteAt(side, 0); err != nil { // a part of the copy must not keep the last space of a full disk
+		return errors.Join(err, f.Close(), Remove(fsys, name))
+	}
+	if err := errors.Join(f.Truncate(int64(len(side))), f.Sync(), f.Close()); err != nil || !created {
+		return err
+	}
+	return fsys.SyncDir(vfs.Parent(name))
+}
+
+// Remove durably removes the side file of name, if there is one.
+func Remove(fsys vfs.FS, name string) error {
+	switch err := fsys.Remove(name + Suffix); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	}
+	return fsys.SyncDir(vfs.Parent(name))
+}
+
+// Protect replaces a damaged file with its copy, and gives an unverified one a side file. It leaves a file that Read fails on to its
+// owner. An unverified file is rewritten too, because the tool that installed it may give its next version the same time.
+func Protect(fsys vfs.FS, name string) (wasDamaged bool, err error) {
+	content, found, err := read(fsys, name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		if _, err := fsys.Stat(name + Suffix); errors.Is(err, fs.ErrNotExist) {
+			return false, nil
+		}
+		return false, Remove(fsys, name)
+	case err != nil || found == intact || len(content) == 0:
+		return false, nil //nolint:nilerr // the owner reads the file next, and knows the remedy
+	case found == damaged:
+		if old, err := vfs.ReadFile(fsys, name); err == nil { // a bad sector leaves nothing to keep
+			if err := vfs.Replace(fsys, name+DamagedSuffix, old); err != nil {
+				return true, err
+			}
+		}
+	}
+	// The side file is not withdrawn: it may hold the only good copy, and the content stays the same.
+	if err = vfs.Replace(fsys, name, content); err == nil {
+		err = writeSide(fsys, name, content)
+	}
+	return found == damaged, err
+}

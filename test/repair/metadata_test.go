@@ -1,0 +1,62 @@
+package repair
+
+import (
+	"bytes"
+	"path"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/broker/event"
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+func (g *group) createTopic(name string) {
+	g.Helper()
+	g.OK(g.Ask(g.master, &protocol.CreateTopicRequest{Topic: name, ReadQueueNums: 5, WriteQueueNums: 5, Perm: 6, TopicFilterType: "SINGLE_TAG"}, nil))
+}
+
+func (g *group) topics(id int) string {
+	return string(g.OK(g.Ask(id, &protocol.GetAllTopicConfigRequest{}, nil)).Body)
+}
+
+// The topic is the last change, so the backup file lacks it.
+func TestFlippedBitInMetadataIsRepairedAndDoesNotSpread(t *testing.T) {
+	runStatic(t, 2, nil, func(g *group) {
+		g.createTopic("quiet")
+		g.Stop(0)
+		file := path.Join(g.Nodes[0].Dir, "config/topics.json")
+		good := g.Nodes[0].ReadFile("config/topics.json")
+		require.NoError(g, g.disk(0).FlipBit(file, int64(bytes.Index(good, []byte("quiet"))), 0))
+		g.Start(0)
+		g.settle()
+		require.Equal(g, []string{"config/topics.json"}, g.events(0, event.Repaired))
+		require.Empty(g, g.conditions(0))
+		require.Contains(g, string(g.Nodes[0].ReadFile("config/topics.json.damaged")), "puiet")
+		for id := range g.Nodes {
+			cluster.Wait(g, func() bool { return strings.Contains(g.topics(id), `"quiet"`) })
+			require.NotContains(g, g.topics(id), "puiet")
+		}
+	})
+}
+
+func TestManualEditOfOneBitIsKept(t *testing.T) {
+	runStatic(t, 1, cluster.Keys{"brokerRole": "ASYNC_MASTER"}, func(g *group) {
+		g.createTopic("quiet")
+		g.Stop(0)
+		time.Sleep(time.Second) // of fake time, which an editor takes
+		edited := bytes.ReplaceAll(g.Nodes[0].ReadFile("config/topics.json"), []byte("quiet"), []byte("puiet"))
+		require.NoError(g, vfs.Replace(g.disk(0), path.Join(g.Nodes[0].Dir, "config/topics.json"), edited))
+		for range 2 {
+			g.Start(0)
+			require.Contains(g, g.topics(0), `"puiet"`)
+			require.Empty(g, g.events(0, event.Repaired))
+			g.Stop(0)
+		}
+		require.NotContains(g, g.Nodes[0].Log(), "damaged")
+	})
+}
