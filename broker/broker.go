@@ -197,6 +197,7 @@ func New(cfg Config, deps Deps) (_ *Broker, err error) {
 	b.events = event.Open(b.store, time.Now, b.component("event"))
 	b.conditions = condition.NewSet(b.conditionChanged)
 	b.store.RebuildQueuesUntilRun()
+	b.store.Damage().ExpectRepair() // a state that meets a damaged record below starts without it, and catches up after the repair
 	b.repairOffsetFiles()
 	b.protectFiles()
 	if err := b.openTables(); err != nil {

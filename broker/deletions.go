@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/deletion"
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/broker/topic"
@@ -72,7 +73,13 @@ func (b *Broker) resumeDeletions() error {
 	if b.role.Replica() {
 		return nil
 	}
-	return deletions{b}.prepare()
+	err := deletions{b}.prepare()
+	if !errors.Is(err, logread.ErrAwaitsRepair) {
+		return err
+	}
+	b.logger.Error("a pending deletion cannot be read; the broker accepts no writes until the record is repaired", "error", err)
+	b.deleting.CloseAll()
+	return nil
 }
 
 // deletionState comes first, so that the other states see the queues that a truncation restores.
@@ -88,7 +95,10 @@ func (b *Broker) deletionState() derived {
 // prepare precedes a master's first append.
 func (b deletions) prepare() error {
 	b.metadata.Fence()
-	if err := errors.Join(b.groups.LowerMarks(b.store.Appended().Load()), b.deleting.Prepare()); err != nil {
+	if err := b.groups.LowerMarks(b.store.Appended().Load()); err != nil {
+		return err
+	}
+	if err := b.deleting.Prepare(); err != nil {
 		return err
 	}
 	if b.popping.HasRecords() { // removing POP state takes a term as master

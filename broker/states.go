@@ -112,7 +112,7 @@ func (b *Broker) userState() derived {
 	d := derived{name: "users"}
 	if b.access != nil {
 		u := b.access.Users
-		d.run, d.lead, d.truncate, d.save, d.promote = u.Run, u.Lead, u.Truncate, u.Release, u.CatchUp
+		d.run, d.lead, d.truncate, d.save, d.promote = u.Run, u.Lead, u.Truncate, u.Release, u.Promote
 		d.reserve = func() (store.Reservation, error) { return store.Reservation{FileBytes: u.SnapshotBytes()}, nil }
 	}
 	return d

@@ -191,7 +191,7 @@ func (o *op) valid() error {
 	if o.refused = err != nil; o.refused {
 		return err
 	}
-	return o.pipeline.tombstones.Check(o.topic)
+	return o.pipeline.tombstones.CheckAppend(o.topic)
 }
 
 // appendStage is the stage of a failed append.

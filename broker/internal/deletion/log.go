@@ -129,6 +129,9 @@ func (l *Log) inTurn(f func() error) error {
 
 // Lead applies records as they are confirmed, until ctx ends. An acting master runs it too.
 func (l *Log) Lead(ctx context.Context) error {
+	if err := l.reopen(ctx); err != nil {
+		return err
+	}
 	log := l.deps.Store
 	for ctx.Err() == nil {
 		_, seen := log.QueueBounds(Topic, 0)

@@ -7,9 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/tombstone"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
@@ -20,6 +22,8 @@ const (
 	applyMax = 30 * time.Second
 	// settleMax is below the 3 s after which RocketMQ's clients give up.
 	settleMax = 2 * time.Second
+	// reopenPause is the time between two reads of a record that waits for its repair.
+	reopenPause = 250 * time.Millisecond
 )
 
 var errLost = errors.New("its record was removed from the CommitLog")
@@ -30,6 +34,7 @@ type pending struct {
 	log        *Log
 	closes     []string
 	group      string
+	unread     bool // it stands for all records from begin on, which wait for a repair
 	since      time.Time
 	begin, end int64 // guarded by log.mu; until the append, a lower bound and 0
 	done       chan struct{}
@@ -66,6 +71,7 @@ func (l *Log) publish() {
 		}
 	}
 	l.deps.Tombstones.SetPending(closed)
+	l.deps.Tombstones.SetUnknown(slices.ContainsFunc(l.pending, isUnread))
 }
 
 // remove ends the matching records with an outcome.
@@ -112,8 +118,38 @@ func (l *Log) Prepare() error {
 			}
 			l.add(closes, s.Group, s.begin, s.end)
 		}
+		l.remove(nil, isUnread)
 		return nil
 	})
+}
+
+// CloseAll replaces a Prepare that has met a damaged record at a master that must run to get it repaired. No topic accepts writes or
+// changes until Lead has prepared.
+func (l *Log) CloseAll() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.pending = append(l.pending, &pending{log: l, unread: true, since: time.Now(), begin: l.applied.Load(), done: make(chan struct{})})
+	l.publish()
+}
+
+func isUnread(p *pending) bool { return p.unread }
+
+// reopen ends CloseAll once the records can be read. It polls, because the restarts of a failing task are too far apart for held sends.
+func (l *Log) reopen(ctx context.Context) error {
+	l.mu.Lock()
+	closed := slices.ContainsFunc(l.pending, isUnread)
+	l.mu.Unlock()
+	if !closed {
+		return nil
+	}
+	for {
+		if err := l.Prepare(); !errors.Is(err, logread.ErrAwaitsRepair) {
+			return err
+		}
+		if !lifecycle.Sleep(ctx, reopenPause) {
+			return context.Cause(ctx)
+		}
+	}
 }
 
 // Delete appends a deletion and waits until it is applied. The error says whether it may still take effect.
@@ -204,7 +240,7 @@ func (l *Log) AwaitGroup(ctx context.Context, name string) error {
 
 func (l *Log) await(ctx context.Context, name string, match func(*pending) bool) error {
 	l.mu.Lock()
-	waits := slices.DeleteFunc(slices.Clone(l.pending), func(p *pending) bool { return !match(p) })
+	waits := slices.DeleteFunc(slices.Clone(l.pending), func(p *pending) bool { return !match(p) && !p.unread })
 	l.mu.Unlock()
 	if len(waits) == 0 {
 		return nil
@@ -214,6 +250,9 @@ func (l *Log) await(ctx context.Context, name string, match func(*pending) bool)
 	for _, p := range waits {
 		select {
 		case <-p.done:
+			if p.unread { // the records that it stood for are pending now
+				return l.await(ctx, name, match)
+			}
 		case <-ctx.Done():
 			return protocol.Errorf(protocol.ServiceNotAvailable, "a deletion of %s is in progress; retry once the replicas have confirmed it", name)
 		}

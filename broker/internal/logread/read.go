@@ -16,6 +16,9 @@ import (
 // ErrDamaged is an error of a stored record that no retry resolves.
 var ErrDamaged = errors.New("record is damaged")
 
+// ErrAwaitsRepair is an error of a damaged record that another member may have.
+var ErrAwaitsRepair = errors.New("waiting for a repair")
+
 // Log reads queues and records (store.Store).
 type Log interface {
 	QueueBounds(topic string, queueID int32) (minOffset, maxOffset int64)
@@ -35,7 +38,7 @@ var _ Repairs = (*store.Store)(nil)
 // good copy can exist. Until then callers retry, as after an I/O error, and neither park nor skip the record.
 func Corrupt(log Log, offset int64, cause error) error {
 	if r, ok := log.(Repairs); ok && r.Damage().AwaitsRepair(offset) {
-		return fmt.Errorf("waiting for a repair: %w", cause)
+		return fmt.Errorf("%w: %w", ErrAwaitsRepair, cause)
 	}
 	return fmt.Errorf("%w: %w", ErrDamaged, cause)
 }

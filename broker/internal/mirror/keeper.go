@@ -101,6 +101,7 @@ type Keeper struct {
 	mu      sync.Mutex // held from reading a record to applying it, and across a truncation
 	state   atomic.Pointer[state]
 	changed chan struct{} // wakes Run
+	unread  atomic.Bool   // the last record has waited for its repair since the start, so the state is unknown
 }
 
 // Open reads the state from the CommitLog, and closes the gate if that requires it.
@@ -108,11 +109,22 @@ func Open(deps Deps) (*Keeper, error) {
 	k := &Keeper{Deps: deps, changed: make(chan struct{}, 1)}
 	k.current.Role, k.current.Name, k.pending = deps.Role, "mirror state", newPending(k)
 	k.state.Store(&state{})
-	return k, k.CatchUp()
+	err := k.CatchUp()
+	if !errors.Is(err, logread.ErrAwaitsRepair) {
+		return k, err
+	}
+	k.Logger.Error("the state of the mirror cannot be read; the broker accepts no sends until the record is repaired", "error", err)
+	k.unread.Store(true)
+	k.Gate.Hold(sendgate.Mirror, k.Refusal())
+	return k, nil
 }
 
 // Refusal returns why clients cannot send or pop here, or nil.
 func (k *Keeper) Refusal() error {
+	if k.unread.Load() {
+		return protocol.Errorf(protocol.ServiceNotAvailable, "the record that says whether replica group %s is a mirror is damaged and awaits "+
+			"its repair; retry, and see quorate cluster health", k.Broker)
+	}
 	if k.state.Load().holds() {
 		return protocol.Errorf(protocol.NoPermission, "replica group %s is a mirror and serves only pulls; use its source, or promote it with "+
 			"quorate mirror cutover or quorate mirror promote", k.Broker)
@@ -180,7 +192,15 @@ func (k *Keeper) eachState(visit func(*state) bool) error {
 func (k *Keeper) follow() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.eachState(func(s *state) bool { k.adopt(s); return false })
+	dispatched := k.Store.Dispatched().Load()
+	err := k.eachState(func(s *state) bool { k.adopt(s); return false })
+	if err == nil && k.unread.Load() { // the gate must not open on a state that an unconfirmed record replaces
+		err = k.adoptUnconfirmed(dispatched)
+	}
+	if err == nil && k.unread.Swap(false) {
+		k.replace(k.state.Load())
+	}
+	return err
 }
 
 // CatchUp also applies unconfirmed records: a replica that is promoted may never have learned that its master acknowledged them.
@@ -191,6 +211,11 @@ func (k *Keeper) CatchUp() error {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	return k.adoptUnconfirmed(dispatched)
+}
+
+// adoptUnconfirmed requires mu.
+func (k *Keeper) adoptUnconfirmed(dispatched int64) error {
 	return k.scan(dispatched, func(r *message.Record) {
 		if string(r.Topic) != names.Mirror || message.BodyChecksum(r.Body) != r.BodyCRC {
 			return
@@ -239,6 +264,8 @@ func (k *Keeper) Truncate(at int64, truncate func(int64) error) error {
 // Needed returns the CommitLog offset after which an empty replica must not start.
 func (k *Keeper) Needed() int64 {
 	switch s := k.state.Load(); {
+	case k.unread.Load():
+		return k.Store.Begin()
 	case s.holds():
 		return min(s.end-1, k.pending.needed.Load())
 	case s.Closed:

@@ -42,7 +42,11 @@ func (t *Tier) load() error {
 			return err
 		}
 	}
-	return t.CatchUp()
+	if err := t.CatchUp(); !errors.Is(err, logread.ErrAwaitsRepair) {
+		return err
+	}
+	t.unread.Store(true) // replay reports it, and continues after the repair
+	return nil
 }
 
 // replay applies the records as they are confirmed, until ctx ends.
@@ -101,7 +105,8 @@ func (t *Tier) advance(c *tiered.Catalog) error {
 			return fmt.Errorf("read %s: %w", Topic, err)
 		}
 	}
-	if t.catalog.Swap(c) != c {
+	changed := t.catalog.Swap(c) != c
+	if t.unread.Swap(false) || changed {
 		t.Archive.Changed()
 	}
 	return nil

@@ -78,6 +78,7 @@ type Tier struct {
 
 	catalog  atomic.Pointer[tiered.Catalog]
 	compared atomic.Bool // with the master's
+	unread   atomic.Bool // a record has waited for its repair since the start
 
 	applying lifecycle.SlowMutex // held while the catalog changes or is saved
 	saved    *tiered.Catalog     // guarded by applying
@@ -169,7 +170,7 @@ func (t source) Catalog() *tiered.Catalog {
 	switch c := t.catalog.Load(); {
 	case t.ignored || !t.cfg.On() && len(c.Files) == 0 && !c.Incomplete:
 		return noCatalog
-	case c.Incomplete || c.ID == "" && !t.compared.Load() && t.deps.Broker.Replica():
+	case c.Incomplete || t.unread.Load() || c.ID == "" && !t.compared.Load() && t.deps.Broker.Replica():
 		return nil
 	default:
 		return c

@@ -3,6 +3,7 @@ package tombstone
 
 import (
 	"errors"
+	"fmt"
 	"sync/atomic"
 )
 
@@ -17,6 +18,7 @@ var (
 // Set is read under the append lock, so Check takes no lock. The zero value and nil are empty.
 type Set struct {
 	pending, deleted atomic.Pointer[map[string]bool] // immutable; nil when empty
+	unknown          atomic.Bool
 }
 
 // Check returns why a topic accepts no writes, or nil.
@@ -33,6 +35,20 @@ func (s *Set) Check(topic string) error {
 	}
 	return nil
 }
+
+// errUnknown is ErrPending for every topic.
+var errUnknown = fmt.Errorf("a deletion record is damaged and awaits its repair, so it may be that %w", ErrPending)
+
+// CheckAppend is Check for a record that is about to be appended. While a deletion is unknown, it would be deleted with its topic later.
+func (s *Set) CheckAppend(topic string) error {
+	if s != nil && s.unknown.Load() {
+		return errUnknown
+	}
+	return s.Check(topic)
+}
+
+// SetUnknown says whether the CommitLog has an unapplied deletion whose topics cannot be read.
+func (s *Set) SetUnknown(unknown bool) { s.unknown.Store(unknown) }
 
 // SetPending replaces the topics whose deletion is in the CommitLog but not applied. It keeps the map.
 func (s *Set) SetPending(names map[string]bool) { replace(&s.pending, names) }

@@ -33,7 +33,7 @@ func (t *Table) Run(ctx context.Context) error {
 		var err error
 		select {
 		case <-ctx.Done():
-			return t.Save()
+			return t.saveAtStop()
 		case <-arrived:
 			err = t.CatchUp()
 		case <-tick.C:
@@ -51,6 +51,25 @@ func (t *Table) CatchUp() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.replay(t.enforced())
+}
+
+// Promote is CatchUp for a new master. A group needs a master even if no member has a good copy of a record.
+func (t *Table) Promote() error {
+	if err := t.CatchUp(); !errors.Is(err, logread.ErrDamaged) {
+		return err
+	}
+	return nil
+}
+
+// saveAtStop leaves a damaged record to the next start, which meets it again.
+func (t *Table) saveAtStop() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	err := t.replay(t.enforced())
+	if errors.Is(err, store.ErrCorrupt) {
+		err = nil
+	}
+	return errors.Join(err, t.save())
 }
 
 // enforced reports whether a request may be checked against the table. A proxy can require that of any broker that has users.
@@ -88,6 +107,13 @@ func (t *Table) replay(unconfirmed bool) error {
 	}
 	dispatched := t.deps.Store.Dispatched().Load() // read first, so that the queue covers it
 	err := t.replayQueue()
+	if blocked := errors.Is(err, store.ErrCorrupt); blocked != t.blocked && (blocked || err == nil) {
+		t.blocked, t.unpublished = blocked, true
+	}
+	if t.blocked {
+		t.publish()
+		return fmt.Errorf("read %s: %w; only the users of the configuration are accepted until the record is repaired or its loss is accepted", Topic, err)
+	}
 	if err == nil && unconfirmed {
 		err = t.replayTail(max(dispatched, t.scanned, t.deps.Store.Begin()))
 	}
@@ -105,12 +131,22 @@ func (t *Table) replayQueue() error {
 	if err != nil {
 		return err
 	}
-	return logread.Range{Topic: Topic, From: max(first, low), End: high}.Records(log, func(r *message.Record) error {
-		t.apply(r)
-		return nil
-	}, func(at logread.Source, _ store.QueueEntry, err error) {
-		t.deps.Logger.Error("skipping an unreadable user record; repeat the latest ACL changes", "queue_offset", at.Offset, "error", err)
+	_, err = logread.Range{Topic: Topic, From: max(first, low), End: high}.Entries(log, func(at logread.Source, e store.QueueEntry) (bool, error) {
+		r, release, err := logread.Read(log, at, e)
+		switch {
+		case err == nil:
+			t.apply(&r)
+			release()
+		case errors.Is(err, store.ErrCorrupt): // it may be a revocation, so only an operator gives it up, even if it has no good copy
+			return false, err
+		case errors.Is(err, logread.ErrDamaged), errors.Is(err, store.ErrRecordExpired):
+			t.deps.Logger.Error("skipping an unreadable user record; repeat the latest ACL changes", "queue_offset", at.Offset, "error", err)
+		default:
+			return false, err
+		}
+		return true, nil
 	})
+	return err
 }
 
 // replayTail scans the CommitLog from a record boundary up to the last whole record. It leaves damage for replayQueue to report.

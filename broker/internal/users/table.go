@@ -74,6 +74,7 @@ type Table struct {
 	saved       int64    // through, as the snapshot on disk has it
 	unsaved     bool
 	unpublished bool
+	blocked     bool // the next record is damaged
 }
 
 // Open loads the snapshot and applies the records after it.
@@ -86,7 +87,10 @@ func Open(deps Deps) (t *Table, err error) {
 	if err := t.load(); err != nil {
 		return nil, err
 	}
-	return t, t.CatchUp()
+	if err := t.CatchUp(); !errors.Is(err, store.ErrCorrupt) { // Run reports that, and continues after the repair
+		return t, err
+	}
+	return t, nil
 }
 
 // Lookup returns nil for an unknown user.
@@ -130,6 +134,9 @@ func (t *Table) publish() {
 		if view[name] = e.user; e.Deleted {
 			delete(view, name)
 		}
+	}
+	if t.blocked { // any user may have been revoked, but an operator needs one to accept a loss
+		maps.DeleteFunc(view, func(name string, _ *acl.User) bool { return t.deps.Seeds[name] == nil })
 	}
 	t.view.Store(&view)
 	t.unpublished = false
