@@ -37,6 +37,8 @@ type Member struct {
 	refused *rejoin.Cause
 	// unreadable are the tables to copy, if that is the remedy for refused.
 	unreadable []metadataTable
+	// missing says that their files do not exist, so the broker can also start without them.
+	missing bool
 	// repair is set by the task that ends the run with errReplace. It is called once the store is closed.
 	repair func(context.Context) error
 }
@@ -44,10 +46,23 @@ type Member struct {
 // Open is New for a broker that repairs its store if enableAutoRepair is set. Where New fails and the other members may be able to
 // help, it returns a Member that waits for them.
 func Open(ctx context.Context, cfg Config, deps Deps) (*Member, error) {
+	if cfg.checkMetadataCopied() == nil {
+		if m := openForMissing(ctx, cfg, deps); m != nil {
+			return m, nil
+		}
+	}
+	return openAsItIs(ctx, cfg, deps)
+}
+
+// openAsItIs is Open without the wait for missing tables, which a process has only once.
+func openAsItIs(ctx context.Context, cfg Config, deps Deps) (*Member, error) {
 	m := &Member{given: cfg, givenDeps: deps}
 	err := cfg.checkMetadataCopied()
 	if err == nil {
 		m.Broker, err = New(cfg, deps)
+	}
+	if cfg.mendsAtStart(err) {
+		m.Broker, err = newMended(ctx, cfg, deps, err)
 	}
 	if err == nil && cfg.rejoins() {
 		err = m.checkTail()
@@ -78,7 +93,7 @@ func (m *Member) Run(ctx context.Context, l Listeners) (next *Member, err error)
 	if rolledBack && m.repair == nil {
 		next, err = openWaiting(ctx, cfg, m.givenDeps, ended)
 	} else if err = m.repair(ctx); err == nil && ctx.Err() == nil {
-		next, err = Open(ctx, cfg, m.givenDeps)
+		next, err = openAsItIs(ctx, cfg, m.givenDeps)
 	}
 	if _, other := errors.AsType[otherDamageError](err); other && ctx.Err() == nil {
 		next, err = openWaiting(ctx, cfg, m.givenDeps, err)

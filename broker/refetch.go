@@ -165,7 +165,7 @@ func (m *Member) metadataSource(ctx context.Context) (addr string, err error) {
 func (m *Member) awaitMetadata(ctx context.Context) error {
 	m.conditions.Raise(condition.MetadataDamaged, obstacle(errors.New("it is about to be copied from another member"), m.refused.Err))
 	for lifecycle.Sleep(ctx, memberInterval) { // the pause comes first, because a copy that failed leads back here
-		if m.reopens() {
+		if m.reopens() || m.givesUpMissing() {
 			return errReplace
 		}
 		source, err := m.metadataSource(ctx)

@@ -37,7 +37,12 @@ const mendBytesMax = 256 << 20
 // all also compares those that have no checksum of their properties with the peer's. A stretch is written only when the
 // record before it, the one behind it and the epoch it lies in are the peer's, and is on disk before the next one is looked
 // for. No broker may run on root meanwhile. each is called for every record that was put in place.
-func Mend(ctx context.Context, fsys vfs.FS, root, logDir string, all bool, peer Peer, each func(Mended)) (err error) {
+func Mend(ctx context.Context, fsys vfs.FS, root, logDir string, all bool, peer Peer, each func(Mended)) error {
+	return MendFrom(ctx, fsys, root, logDir, 0, all, peer, each)
+}
+
+// MendFrom is Mend that leaves out the files before the one that holds an offset.
+func MendFrom(ctx context.Context, fsys vfs.FS, root, logDir string, offset int64, all bool, peer Peer, each func(Mended)) (err error) {
 	f, err := OpenFiles(fsys, root, logDir)
 	if err != nil {
 		return err
@@ -58,7 +63,7 @@ func Mend(ctx context.Context, fsys vfs.FS, root, logDir string, all bool, peer 
 		return err
 	}
 	m := &mender{logFiles: &f.log, all: all, peer: peer, mine: mine, each: each, before: -1, durable: f.durable()}
-	return m.run(ctx)
+	return m.run(ctx, m.fileOf(max(offset, m.begin)))
 }
 
 // mender walks over a log, record by record.
@@ -75,8 +80,8 @@ type mender struct {
 	replacement []byte // of damage, which is contiguous but for fillers
 }
 
-func (m *mender) run(ctx context.Context) error {
-	for at := m.begin; at < m.end; {
+func (m *mender) run(ctx context.Context, from int64) error {
+	for at := from; at < m.end; {
 		if err := ctx.Err(); err != nil {
 			return context.Cause(ctx)
 		}

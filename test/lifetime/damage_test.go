@@ -164,11 +164,11 @@ func raiseOffset(e *episode) func() {
 	return nil
 }
 
-// garble destroys the first sector of a file and of its backup.
+// garble destroys the first sector of a file, of its backup and of its side file.
 func (e *episode) garble(name string) {
 	value := pick[byte](e.r, 0, 0xa5)
 	for _, other := range e.files(path.Dir(name)) {
-		if other == name || other == name+".bak" {
+		if other == name || other == name+".bak" || other == name+".sum" {
 			e.overwrite(other, 0, sectorBytes, value)
 		}
 	}

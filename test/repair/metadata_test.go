@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker/event"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
@@ -58,5 +59,39 @@ func TestManualEditOfOneBitIsKept(t *testing.T) {
 			g.Stop(0)
 		}
 		require.NotContains(g, g.Nodes[0].Log(), "damaged")
+	})
+}
+
+func (g *group) removeTopicFiles(id int) {
+	g.Helper()
+	for _, name := range []string{"config/topics.json", "config/topics.json.bak"} {
+		require.NoError(g, g.disk(id).Remove(path.Join(g.Nodes[id].Dir, name)))
+	}
+}
+
+func TestMissingMetadataIsCopiedFromAReplica(t *testing.T) {
+	runStatic(t, 2, nil, func(g *group) {
+		g.createTopic("quiet")
+		g.send(1)
+		cluster.Wait(g, func() bool { return strings.Contains(g.topics(1), `"quiet"`) })
+		g.Stop(0)
+		g.removeTopicFiles(0)
+		g.Start(0)
+		cluster.Wait(g, func() bool { return strings.Contains(g.topics(0), `"quiet"`) })
+		g.settle()
+		g.send(1) // a rebuilt topic would be read-only
+	})
+}
+
+func TestMetadataMissingEverywhereIsRebuiltAfterAWait(t *testing.T) {
+	runStatic(t, 2, nil, func(g *group) {
+		g.send(1)
+		g.Stop(1)
+		g.Stop(0)
+		g.removeTopicFiles(0)
+		require.NoError(g, g.Nodes[0].Launch())
+		g.awaitConditions(0, condition.MetadataDamaged)
+		time.Sleep(65 * time.Second) // of fake time
+		require.Contains(g, g.topics(0), `"topicName":"T"`)
 	})
 }

@@ -1,0 +1,81 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/store/checkpoint"
+)
+
+// missingWait is how long a member waits for another one that has its missing tables. The wait must end, because an operator may
+// have removed the files from every member.
+const missingWait = time.Minute
+
+// missingTables returns the tables that a member of a replica group once had, and of which no file is left. New would rebuild them with
+// read-only topics and without offsets, and the other members would copy that.
+func (c Config) missingTables() (tables []metadataTable) {
+	if !c.AutoRepair || !c.ListensForReplicas() {
+		return nil
+	}
+	s := c.metadataFiles()
+	content, err := vfs.ReadFile(s.FS, path.Join(s.Root, "checkpoint"))
+	if saved, source := checkpoint.Decode(content); err != nil || source != checkpoint.Ours || saved.Durable == 0 {
+		return nil
+	}
+	lacks := func(name string) bool {
+		_, err := s.FS.Stat(path.Join(s.Root, "config", name))
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	return slices.DeleteFunc(metadataTables(), func(t metadataTable) bool {
+		name, existed := t.files[0], false
+		switch name { // removing any other table is a documented way to reset it
+		case "topics.json", "consumerOffset.json":
+			existed = true
+		case "subscriptionGroup.json":
+			existed = !lacks(name + filesum.Suffix)
+		case "delayOffset.json":
+			existed = !lacks(name + ".copy")
+		}
+		return !existed || !lacks(name) || !lacks(name+".bak")
+	})
+}
+
+// openForMissing returns a Member that waits to copy the missing tables, or nil if there are none or nobody could have them.
+func openForMissing(ctx context.Context, cfg Config, deps Deps) *Member {
+	tables := cfg.missingTables()
+	if len(tables) == 0 {
+		return nil
+	}
+	cause, _ := cfg.causeOf(fmt.Errorf("config/%s and its backup are missing; without another member, the broker rebuilds what it can after %s",
+		tables[0].files[0], missingWait))
+	m := &Member{given: cfg, givenDeps: deps, refused: &cause, unreadable: tables, missing: true}
+	deps.Logger = deps.Logger.With("store", "temporary, in memory")
+	var err error
+	if m.Broker, err = New(cfg.asReplica().onScratchStore(), deps); err != nil {
+		return nil // the real start reports a wrong setting
+	}
+	if err := m.mayEverCopy(ctx); err != nil {
+		m.logger.Warn("cannot copy missing metadata from another member", slog.Any("error", errors.Join(err, m.Close())))
+		return nil
+	}
+	m.logger.Error("metadata is missing; waiting to copy it from another member of the replica group", "error", cause.Err)
+	return m
+}
+
+// givesUpMissing ends the wait for missing tables once missingWait has passed.
+func (m *Member) givesUpMissing() bool {
+	if !m.missing || time.Since(m.started) < missingWait {
+		return false
+	}
+	m.logger.Error("no member has provided the missing metadata; starting without it", "files", filesOf(m.unreadable))
+	m.repair = func(context.Context) error { return nil }
+	return true
+}
