@@ -149,6 +149,14 @@ func (m *mender) take(ctx context.Context, at int64, bad string) (next int64, er
 			return 0, fmt.Errorf("%w: at offset %d (file %s): %s, and the peer has no record there; if the log ends here, the next startup truncates the torn tail",
 				ErrNotMended, at, segment.Name(file), bad)
 		}
+		// A peer whose copy is damaged too has no record there either. A filler would then hide the rest of the file.
+		switch good, err := m.resume(at); {
+		case err != nil:
+			return 0, err
+		case good < file+m.fileSize:
+			return 0, fmt.Errorf("%w: at offset %d (file %s): %s, and the peer has no valid record there either; try another member",
+				ErrNotMended, at, segment.Name(file), bad)
+		}
 		theirs, next = message.AppendBlank(nil, int32(left)), file+m.fileSize
 	} else if _, worse := m.verified(theirs, at, left); worse != "" {
 		return 0, fmt.Errorf("%w: at offset %d the peer has no valid record either: %s", ErrNotMended, at, worse)

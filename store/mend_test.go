@@ -204,3 +204,21 @@ func TestMendTakesNothingFromAnotherLog(t *testing.T) {
 		m.same()
 	})
 }
+
+func TestMendTakesNoRecordThatThePeerLacksForAFiller(t *testing.T) {
+	for _, place := range []func(m *mendable, a store.Appended) bool{
+		func(m *mendable, a store.Appended) bool { return a == m.at[3] },
+		func(m *mendable, a store.Appended) bool { return a.End == m.filler() },
+	} {
+		m := newMendable(t)
+		for _, a := range m.at {
+			if place(m, a) {
+				m.write(a.Begin+90, []byte("damage"))
+				delete(m.peer.records, a.Begin)
+			}
+		}
+		mended, err := m.mend(false)
+		require.ErrorIs(t, err, store.ErrNotMended)
+		require.Empty(t, mended)
+	}
+}
