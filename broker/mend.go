@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/broker/internal/rejoin"
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
@@ -124,12 +124,24 @@ type mendSource struct {
 
 func (s mendSource) History() ha.History { return s.history }
 
+// Record returns nil only for a filler and beyond the member's log. Mend would take any other record that the member lacks for a filler.
 func (s mendSource) Record(ctx context.Context, offset int64) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, mendReadTimeout)
 	defer cancel()
-	record, err := remoting.InvokeTyped(ctx, s.client, s.addr, &protocol.ViewMessageRequest{Offset: offset}, nil, nil)
-	if nameservers.Refused(err, protocol.SystemError) { // it has no record there
+	var h protocol.ReadLogResponse
+	units, err := remoting.InvokeTyped(ctx, s.client, s.addr, &protocol.ReadLogRequest{From: offset, BytesMax: 1}, nil, &h)
+	switch {
+	case err != nil:
+		return nil, err
+	case offset >= h.Confirmed:
+		return nil, nil
+	case h.Damage != "":
+		return nil, fmt.Errorf("its copy of offset %d is damaged too: %.300s", offset, h.Damage)
+	case len(units) < message.BlankSize:
+		return nil, fmt.Errorf("it does not have offset %d; its log begins at %d", offset, h.Begin)
+	}
+	if _, magic := message.RecordHead(units); magic == message.MagicBlank {
 		return nil, nil
 	}
-	return record, err
+	return units, nil
 }
