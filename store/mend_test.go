@@ -207,7 +207,7 @@ func TestMendTakesNothingFromAnotherLog(t *testing.T) {
 
 func TestMendTakesNoRecordThatThePeerLacksForAFiller(t *testing.T) {
 	for _, place := range []func(m *mendable, a store.Appended) bool{
-		func(m *mendable, a store.Appended) bool { return a == m.at[3] },
+		func(m *mendable, a store.Appended) bool { return a.Begin == m.at[3].Begin },
 		func(m *mendable, a store.Appended) bool { return a.End == m.filler() },
 	} {
 		m := newMendable(t)

@@ -49,7 +49,7 @@ func TestManualEditOfOneBitIsKept(t *testing.T) {
 	runStatic(t, 1, cluster.Keys{"brokerRole": "ASYNC_MASTER"}, func(g *group) {
 		g.createTopic("quiet")
 		g.Stop(0)
-		time.Sleep(time.Second) // of fake time, which an editor takes
+		g.disk(0).SetNow(time.Now()) // the clock of this disk stands still otherwise
 		edited := bytes.ReplaceAll(g.Nodes[0].ReadFile("config/topics.json"), []byte("quiet"), []byte("puiet"))
 		require.NoError(g, vfs.Replace(g.disk(0), path.Join(g.Nodes[0].Dir, "config/topics.json"), edited))
 		for range 2 {
