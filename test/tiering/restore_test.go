@@ -119,7 +119,7 @@ func restoresEveryState(t *testing.T, rig *cluster.Cluster, newControllers bool)
 }
 
 // A new file in config/ must join the backup or this list.
-var notBackedUp = regexp.MustCompile(`\.(bak|copy|journal)$|^(aclKeys|events|consumerOrderInfo|` + strings.TrimSuffix(tiered.CatalogName, ".json") +
+var notBackedUp = regexp.MustCompile(`\.(bak|copy|journal|sum)$|^(aclKeys|events|consumerOrderInfo|` + strings.TrimSuffix(tiered.CatalogName, ".json") +
 	`)\.json$|^(timercheck|timermetrics|transactionMetrics)$`)
 
 func (s *site) requireEveryFileIsClassified() {
