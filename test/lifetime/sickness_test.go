@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	sickFlag      = flag.String("sick", "", "comma-separated faults of one host, or all, instead of the scheduled ones")
+	sickFlag      = flag.String("sick", "", "comma-separated faults of one host, instead of all")
 	thenFlag      = flag.String("then", "", "with -replay, the fault of one host that follows the steps")
 	sickSeedsFlag = flag.Uint64("sickseeds", 1, "how many seeds TestSickHost runs for each fault")
 )
@@ -37,10 +37,9 @@ const (
 
 // sickness is a fault of one host that keeps running, or comes back changed.
 type sickness struct {
-	name      string
-	onRequest bool          // only -sick selects it, because the product does not always withstand it
-	master    bool          // it always strikes the master; otherwise two times in three
-	lasts     time.Duration // if longer than episodeTime
+	name   string
+	master bool          // it always strikes the master; otherwise two times in three
+	lasts  time.Duration // if longer than episodeTime
 	// prepare runs before the backlog is sent, and may be nil.
 	prepare func(e *episode)
 	// inject returns what ends the fault. That is nil for damage, which stays until the product repairs it.
@@ -59,7 +58,7 @@ var sicknesses = []sickness{
 	{name: "offsets", master: true, prepare: commitOffsets, inject: raiseOffset},
 	{name: "metadata", inject: whileStopped(garbleMetadata)},
 	{name: "any-file", inject: whileStopped(garbleAnyFile)},
-	{name: "any-bit", onRequest: true, inject: whileStopped(flipAnyBit)},
+	{name: "any-bit", inject: whileStopped(flipAnyBit)},
 	{name: "read-errors", inject: failReads},
 	{name: "read-errors-elected", inject: failReadsBeforeElection},
 	{name: "write-errors", inject: failWrites},
@@ -88,10 +87,7 @@ func sicknessNamed(t *testing.T, name string) *sickness {
 // selectedSicknesses applies -sick.
 func selectedSicknesses() []sickness {
 	return slices.DeleteFunc(slices.Clone(sicknesses), func(s sickness) bool {
-		if *sickFlag == "" {
-			return s.onRequest
-		}
-		return *sickFlag != "all" && !slices.Contains(strings.Split(*sickFlag, ","), s.name)
+		return *sickFlag != "" && *sickFlag != "all" && !slices.Contains(strings.Split(*sickFlag, ","), s.name)
 	})
 }
 
