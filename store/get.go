@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 
 	"github.com/quorate/quorate/internal/damage"
@@ -217,16 +218,18 @@ func (s *Store) memory() int64 {
 
 // choose goes over the units from into.NextBegin on and picks records until a limit is reached. next is the offset behind the last one looked at.
 func (s *Store) choose(offset int64, maxCount, maxBytes int, f Filter, end int64, into *GetResult, g *getter) (lastPhysical, next int64) {
-	g.picks = g.picks[:0]
-	next, bytes := into.NextBegin, into.Bytes
+	next, bytes, count := into.NextBegin, into.Bytes, into.Count
 	limits, memoryBegin := s.reading.Load(), end-s.memory()
 	var spots []damage.Entry // the tags code of a damaged record may have been computed from the damage
 	if f != nil {
 		spots = s.damage.Entries()
 	}
-	for i := int(next - offset); i < g.units.Len(); i++ {
+	first, units := int(next-offset), g.units.Len()
+	picks, n := slices.Grow(g.picks[:0], min(max(units-first, 0), max(maxCount, 1))), 0
+	picks = picks[:cap(picks)] // filled in place, which is several times faster than appending
+	for i := first; i < units; i++ {
 		u := g.units.At(i)
-		if count := into.Count + len(g.picks); count > 0 && limits.full(count, bytes, int(u.Size), maxCount, maxBytes, u.PhysicalOffset >= memoryBegin) {
+		if count+n > 0 && limits.full(count+n, bytes, int(u.Size), maxCount, maxBytes, u.PhysicalOffset >= memoryBegin) {
 			break
 		}
 		if bytes >= maxBytes || !u.Valid() { // the next Get reports an invalid entry
@@ -240,9 +243,10 @@ func (s *Store) choose(offset int64, maxCount, maxBytes int, f Filter, end int64
 		if f != nil && !f.MatchTagsCode(u.TagsCode) && u.TagsCode != standInTagsCode && !inLogSpot(spots, u.PhysicalOffset) {
 			continue
 		}
-		g.picks = append(g.picks, pick{u.PhysicalOffset, u.Size, next})
-		bytes += int(u.Size)
+		picks[n] = pick{u.PhysicalOffset, u.Size, next}
+		n, bytes = n+1, bytes+int(u.Size)
 	}
+	g.picks = picks[:n]
 	return lastPhysical, next
 }
 
@@ -332,7 +336,7 @@ func viewSize(picks []pick) (size int) {
 func (s *Store) intact(record []byte, p pick, g *getter, inMemory bool) error {
 	size, magic := message.RecordHead(record)
 	if !logsum.Marked(record) && (inMemory && size == p.size && message.IsRecordMagic(magic) ||
-		message.IsRecordAt(record, p.offset, g.topic, g.queue, p.next-1) && g.sums.Matches(record, p.offset)) {
+		g.sums.IsRecordAt(record, p.offset, g.topic, g.queue, p.next-1)) {
 		return nil
 	}
 	return s.examine(record, p, g)

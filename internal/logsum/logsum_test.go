@@ -232,3 +232,34 @@ func FuzzPage(f *testing.F) {
 		}
 	})
 }
+
+func TestIsRecordAtRefusesEveryFlippedBitAndAnotherPlace(t *testing.T) {
+	for _, record := range sampleRecords() {
+		r, err := message.DecodeRecord(record, true)
+		require.NoError(t, err)
+		topic, size := string(r.Topic), int64(len(record))
+		table := Open(vfs.NewCrashable(), testDir, 1<<20, slog.New(slog.DiscardHandler))
+		is := func(b []byte, topic string, queueID int32, queueOffset int64) bool {
+			c := table.Cursor()
+			return c.IsRecordAt(b, 0, topic, queueID, queueOffset)
+		}
+		for _, summed := range []bool{false, true} {
+			if from, to := Body(record, size); summed {
+				table.Add(0, size, record[:from], record[to:])
+			}
+			require.True(t, is(record, topic, r.QueueID, r.QueueOffset))
+			require.False(t, is(record, topic+"x", r.QueueID, r.QueueOffset))
+			require.False(t, is(record, "x"+topic[1:], r.QueueID, r.QueueOffset))
+			require.False(t, is(record, topic, r.QueueID+1, r.QueueOffset))
+			require.False(t, is(record, topic, r.QueueID, r.QueueOffset+1))
+			for cut := range len(record) {
+				require.False(t, is(record[:cut], topic, r.QueueID, r.QueueOffset))
+			}
+		}
+		for bit := range 8 * len(record) {
+			b := bytes.Clone(record)
+			b[bit/8] ^= 1 << (bit % 8)
+			require.False(t, is(b, topic, r.QueueID, r.QueueOffset), "bit %d", bit)
+		}
+	}
+}

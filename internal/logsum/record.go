@@ -26,11 +26,13 @@ var (
 
 // Positions in a record with IPv4 hosts (docs/formats/commitlog.md).
 const (
-	atBodyCRC   = 8
-	atSysFlag   = 36
-	atStoreTime = 56
-	atBody      = 88
-	ipv6Extra   = 12
+	atBodyCRC     = 8
+	atQueueID     = 12
+	atQueueOffset = 20
+	atSysFlag     = 36
+	atStoreTime   = 56
+	atBody        = 88
+	ipv6Extra     = 12
 
 	// HeadBytesMax is the most that precedes a body. Size needs no more of a unit.
 	HeadBytesMax = atBody + 2*ipv6Extra

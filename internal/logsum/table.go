@@ -1,6 +1,7 @@
 package logsum
 
 import (
+	"encoding/binary"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/message"
 )
 
 const (
@@ -143,13 +145,33 @@ func (c *Cursor) Find(offset int64) (Unit, bool) {
 
 // Matches reports whether a unit at offset agrees with its checksum, or has none.
 func (c *Cursor) Matches(unit []byte, offset int64) bool {
+	sum, fits := c.sumOf(offset, len(unit))
+	return sum == 0 || fits && sum == Sum(unit)
+}
+
+// IsRecordAt is message.IsRecordAt and Matches in one pass over a record, which is what every pull needs. A record that agrees with its
+// checksum has the lengths and the offset with which it was stored, so those are not parsed again.
+func (c *Cursor) IsRecordAt(record []byte, offset int64, topic string, queueID int32, queueOffset int64) bool {
+	sum, fits := c.sumOf(offset, len(record))
+	if _, magic := message.RecordHead(record); sum == 0 || magic != message.MagicV1 {
+		return message.IsRecordAt(record, offset, topic, queueID, queueOffset) && (sum == 0 || fits && sum == Sum(record))
+	}
+	from, to := Body(record, int64(len(record)))
+	head, body, trailer := record[:from], record[from:to], record[to:]
+	return fits && len(trailer) > len(topic) && sum == SumOfParts(head, trailer) &&
+		int(trailer[0]) == len(topic) && string(trailer[1:1+len(topic)]) == topic &&
+		int32(binary.BigEndian.Uint32(head[atQueueID:])) == queueID && int64(binary.BigEndian.Uint64(head[atQueueOffset:])) == queueOffset &&
+		(len(body) == 0 || message.BodyChecksum(body) == binary.BigEndian.Uint32(head[atBodyCRC:]))
+}
+
+// sumOf returns the checksum of the unit that contains offset, or 0, and whether that unit begins there and has the size.
+func (c *Cursor) sumOf(offset int64, size int) (sum uint32, fits bool) {
 	if p, i := &c.page, c.index+1; i < len(p.entries) && p.first+int64(p.entries[i-1].end) == offset { // it follows the last one
 		c.index = i
-		e := p.entries[i]
-		return e.sum == 0 || p.first+int64(e.end) == offset+int64(len(unit)) && e.sum == Sum(unit)
+		return p.entries[i].sum, p.first+int64(p.entries[i].end) == offset+int64(size)
 	}
-	u, ok := c.Find(offset)
-	return !ok || u.Begin == offset && u.End == offset+int64(len(unit)) && u.Sum == Sum(unit)
+	u, _ := c.Find(offset)
+	return u.Sum, u.Begin == offset && u.End == offset+int64(size)
 }
 
 // find returns the page that covers offset, or else any page that does not. known is any page, the closer the better.
