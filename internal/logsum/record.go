@@ -124,6 +124,21 @@ func SumOfParts(head, trailer []byte) uint32 {
 	return max(crc.Castagnoli(head, trailer), 1)
 }
 
+// IsRecordAt is message.IsRecordAt and Matches in one pass over a record, which is what every pull needs. A record that agrees with its
+// checksum has the lengths and the offset with which it was stored, so those are not parsed again.
+func (c *Cursor) IsRecordAt(record []byte, offset int64, topic string, queueID int32, queueOffset int64) bool {
+	sum, fits := c.sumOf(offset, len(record))
+	if _, magic := message.RecordHead(record); sum == 0 || magic != message.MagicV1 {
+		return message.IsRecordAt(record, offset, topic, queueID, queueOffset) && (sum == 0 || fits && sum == Sum(record))
+	}
+	from, to := Body(record, int64(len(record)))
+	head, body, trailer := record[:from], record[from:to], record[to:]
+	return fits && len(trailer) > len(topic) && sum == SumOfParts(head, trailer) &&
+		int(trailer[0]) == len(topic) && string(trailer[1:1+len(topic)]) == topic &&
+		int32(binary.BigEndian.Uint32(head[atQueueID:])) == queueID && int64(binary.BigEndian.Uint64(head[atQueueOffset:])) == queueOffset &&
+		(len(body) == 0 || message.BodyChecksum(body) == binary.BigEndian.Uint32(head[atBodyCRC:]))
+}
+
 // OnePropertyBitDiffers reports whether one flipped bit in its properties explains why a record does not have the Sum want.
 // Its topic, queue and offsets are then intact.
 func OnePropertyBitDiffers(record []byte, want uint32) bool {

@@ -1,7 +1,6 @@
 package logsum
 
 import (
-	"encoding/binary"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/vfs"
-	"github.com/quorate/quorate/message"
 )
 
 const (
@@ -147,21 +145,6 @@ func (c *Cursor) Find(offset int64) (Unit, bool) {
 func (c *Cursor) Matches(unit []byte, offset int64) bool {
 	sum, fits := c.sumOf(offset, len(unit))
 	return sum == 0 || fits && sum == Sum(unit)
-}
-
-// IsRecordAt is message.IsRecordAt and Matches in one pass over a record, which is what every pull needs. A record that agrees with its
-// checksum has the lengths and the offset with which it was stored, so those are not parsed again.
-func (c *Cursor) IsRecordAt(record []byte, offset int64, topic string, queueID int32, queueOffset int64) bool {
-	sum, fits := c.sumOf(offset, len(record))
-	if _, magic := message.RecordHead(record); sum == 0 || magic != message.MagicV1 {
-		return message.IsRecordAt(record, offset, topic, queueID, queueOffset) && (sum == 0 || fits && sum == Sum(record))
-	}
-	from, to := Body(record, int64(len(record)))
-	head, body, trailer := record[:from], record[from:to], record[to:]
-	return fits && len(trailer) > len(topic) && sum == SumOfParts(head, trailer) &&
-		int(trailer[0]) == len(topic) && string(trailer[1:1+len(topic)]) == topic &&
-		int32(binary.BigEndian.Uint32(head[atQueueID:])) == queueID && int64(binary.BigEndian.Uint64(head[atQueueOffset:])) == queueOffset &&
-		(len(body) == 0 || message.BodyChecksum(body) == binary.BigEndian.Uint32(head[atBodyCRC:]))
 }
 
 // sumOf returns the checksum of the unit that contains offset, or 0, and whether that unit begins there and has the size.
