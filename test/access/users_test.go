@@ -77,7 +77,7 @@ func TestSecretsAppearInNoLogDumpOrFile(t *testing.T) {
 		found += strings.Count(string(content), `"username":"u"`)
 		return err
 	}))
-	require.Equal(t, 2, found, "in the CommitLog and the snapshot")
+	require.Equal(t, 3, found, "in the CommitLog, the snapshot and its side file")
 }
 
 func TestUnsafeSettingsStopTheStart(t *testing.T) {
