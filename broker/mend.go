@@ -72,7 +72,7 @@ func (b *Broker) membersWithLogOf(ctx context.Context, cfg Config) (members []re
 	if err != nil {
 		return nil, err
 	}
-	g, err := b.groupPeers().SurveyStatic(ctx, b.nameServers.Addrs())
+	g, err := b.groupPeers().SurveyStatic(ctx, b.nameServers.Addrs(), nil)
 	if err != nil {
 		return nil, err
 	}

@@ -10,13 +10,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/rejoin"
 	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/checkpoint"
 )
 
-// missingWait is how long a member waits for another one that has its missing tables. The wait must end, because an operator may
-// have removed the files from every member.
+// missingWait is the least that a member waits for another one that has its missing tables. The wait must end, because an operator
+// may have removed the files from every member.
 const missingWait = time.Minute
 
 // missingTables returns the tables that a member of a replica group once had, and of which no file is left. New would rebuild them with
@@ -54,8 +55,8 @@ func openForMissing(ctx context.Context, cfg Config, deps Deps) *Member {
 	if len(tables) == 0 {
 		return nil
 	}
-	cause, _ := cfg.causeOf(fmt.Errorf("config/%s and its backup are missing; without another member, the broker rebuilds what it can after %s",
-		tables[0].files[0], missingWait))
+	cause, _ := cfg.causeOf(fmt.Errorf("config/%s and its backup are missing; to rebuild what is possible without another member, "+
+		"start once with enableAutoRepair=false", tables[0].files[0]))
 	m := &Member{given: cfg, givenDeps: deps, refused: &cause, unreadable: tables, missing: true}
 	deps.Logger = deps.Logger.With("store", "temporary, in memory")
 	var err error
@@ -70,9 +71,10 @@ func openForMissing(ctx context.Context, cfg Config, deps Deps) *Member {
 	return m
 }
 
-// givesUpMissing ends the wait for missing tables once missingWait has passed.
-func (m *Member) givesUpMissing() bool {
-	if !m.missing || time.Since(m.started) < missingWait {
+// givesUpMissing ends the wait for missing tables once missingWait has passed, unless a member that may have them is silent. why is
+// the error of the last search for a source.
+func (m *Member) givesUpMissing(why error) bool {
+	if !m.missing || time.Since(m.started) < missingWait || !isAny(why, rejoin.ErrNoneHas, rejoin.ErrAlone) {
 		return false
 	}
 	m.logger.Error("no member has provided the missing metadata; starting without it", "files", filesOf(m.unreadable))

@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/broker/internal/logid"
+	"github.com/quorate/quorate/broker/internal/peerlog"
 	"github.com/quorate/quorate/broker/internal/rejoin"
 	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/broker/topic"
@@ -135,8 +136,9 @@ func (c Config) opensWith(deps Deps, files []string) error {
 // mayEverCopy lets the start of a broker without other members fail at once.
 func (m *Member) mayEverCopy(ctx context.Context) error {
 	_, err := m.metadataSource(ctx)
-	c := m.given
-	expected := c.Replication.Role == Slave || c.Live.Quorum.TotalReplicas > 1 || c.Live.Quorum.InSyncReplicas > 1
+	c, s := m.given, m.given.metadataFiles()
+	expected := c.Replication.Role == Slave || c.Live.Quorum.TotalReplicas > 1 || c.Live.Quorum.InSyncReplicas > 1 ||
+		len(peerlog.ReadRemembered(s.FS, s.Root)) > 0
 	if c.Replication.Controller.Enabled && errors.Is(err, rejoin.ErrAlone) || !c.Replication.Controller.Enabled && !expected {
 		return err
 	}
@@ -151,9 +153,9 @@ func (m *Member) metadataSource(ctx context.Context) (addr string, err error) {
 	}
 	var g rejoin.Group
 	if m.authority != nil {
-		g, err = peers.Survey(ctx)
+		g, err = peers.SurveyAll(ctx)
 	} else {
-		g, err = peers.SurveyStatic(ctx, m.nameServers.Addrs())
+		g, err = peers.SurveyStatic(ctx, m.nameServers.Addrs(), peerlog.ReadRemembered(s.FS, s.Root))
 	}
 	if err != nil {
 		return "", err
@@ -165,12 +167,15 @@ func (m *Member) metadataSource(ctx context.Context) (addr string, err error) {
 func (m *Member) awaitMetadata(ctx context.Context) error {
 	m.conditions.Raise(condition.MetadataDamaged, obstacle(errors.New("it is about to be copied from another member"), m.refused.Err))
 	for lifecycle.Sleep(ctx, memberInterval) { // the pause comes first, because a copy that failed leads back here
-		if m.reopens() || m.givesUpMissing() {
+		if m.reopens() {
 			return errReplace
 		}
 		source, err := m.metadataSource(ctx)
 		if err == nil {
 			m.repair = func(ctx context.Context) error { return m.copyMetadata(ctx, source) }
+			return errReplace
+		}
+		if m.givesUpMissing(err) {
 			return errReplace
 		}
 		if ctx.Err() == nil {

@@ -83,15 +83,27 @@ func TestMissingMetadataIsCopiedFromAReplica(t *testing.T) {
 	})
 }
 
-func TestMetadataMissingEverywhereIsRebuiltAfterAWait(t *testing.T) {
-	runStatic(t, 2, nil, func(g *group) {
+func TestMissingMetadataIsRebuiltOnlyOnceEveryMemberLacksIt(t *testing.T) {
+	test := func(g *group) {
 		g.send(1)
-		g.Stop(1)
-		g.Stop(0)
-		g.removeTopicFiles(0)
+		time.Sleep(5 * time.Second) // of fake time, in which the members learn of each other
+		for id := range g.Nodes {
+			g.Nodes[id].Kill()
+		}
+		for id := range g.Nodes {
+			g.removeTopicFiles(id)
+		}
 		require.NoError(g, g.Nodes[0].Launch())
-		g.awaitConditions(0, condition.MetadataDamaged)
-		time.Sleep(65 * time.Second) // of fake time
-		require.Contains(g, g.topics(0), `"topicName":"T"`)
-	})
+		time.Sleep(2 * time.Minute)
+		require.Equal(g, []condition.Kind{condition.MetadataDamaged}, g.conditions(0))
+
+		for _, n := range g.Nodes[1:] {
+			require.NoError(g, n.Launch())
+		}
+		time.Sleep(10 * time.Second)
+		g.settle()
+		require.Contains(g, g.topics(g.master), `"topicName":"T"`)
+	}
+	t.Run("static", func(t *testing.T) { runStatic(t, 2, nil, test) })
+	t.Run("Controller mode", func(t *testing.T) { runControlled(t, nil, test) })
 }

@@ -6,8 +6,11 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"path"
 	"slices"
 
+	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -18,6 +21,15 @@ const registryName = "members.json"
 
 type registry struct {
 	Members map[int64]string `json:"members"` // addresses by broker id
+}
+
+// ReadRemembered is Client.Remembered for a store that is not open. It returns none if the file is missing or unusable.
+func ReadRemembered(fsys vfs.FS, root string) map[int64]string {
+	var saved registry
+	if content, err := filesum.Read(fsys, path.Join(root, "config", registryName)); err != nil || json.Unmarshal(content, &saved) != nil {
+		return nil
+	}
+	return saved.Members
 }
 
 // restore loads the members of a static group.

@@ -31,11 +31,15 @@ const metadataBytesMax = 128 << 20
 // ErrAlone says that there is no member to copy metadata from.
 var ErrAlone = errors.New("no other member of the replica group is known, so the metadata cannot be copied")
 
+// ErrNoneHas says that every member that might provide the metadata has responded, and none can.
+var ErrNoneHas = errors.New("no member can provide the metadata")
+
 // MetadataSource returns the address of the member that the broker at addr should copy metadata from: the master, or else the member of
 // the SyncStateSet with the longest log. A member with another log, such as an empty store after a disk replacement, never is one.
 func MetadataSource(addr string, identity logid.ID, g Group) (string, error) {
 	var best *Member
 	var reasons []string
+	verdict := ErrNoneHas
 	for i, m := range g.Members {
 		reason := ""
 		switch {
@@ -44,7 +48,7 @@ func MetadataSource(addr string, identity logid.ID, g Group) (string, error) {
 		case !m.InSet:
 			reason = "is not in the SyncStateSet"
 		case m.Err != nil:
-			reason = "does not report: " + m.Err.Error()
+			reason, verdict = "does not report: "+m.Err.Error(), errors.New("no member can provide the metadata yet")
 		case identity != "" && m.State.LogIdentity != string(identity), m.State.ForeignLog != "":
 			reason = "has another log"
 		case m.has(condition.MetadataDamaged):
@@ -64,12 +68,25 @@ func MetadataSource(addr string, identity logid.ID, g Group) (string, error) {
 	case len(reasons) == 0:
 		return "", ErrAlone
 	}
-	return "", fmt.Errorf("no member can provide the metadata: %s", strings.Join(reasons, "; "))
+	return "", fmt.Errorf("%w: %s", verdict, strings.Join(reasons, "; "))
 }
 
-// SurveyStatic is Survey for a group without Controllers. Its members are those that the first responding NameServer lists, and its
-// master has the id 0.
-func (p Peers) SurveyStatic(ctx context.Context, nameServers []string) (g Group, err error) {
+// SurveyAll is Survey that also asks the members that send no heartbeats, because one that waits for metadata itself sends none.
+func (p Peers) SurveyAll(ctx context.Context) (Group, error) {
+	g, err := p.listed(ctx)
+	if err != nil {
+		return g, err
+	}
+	for i := range g.Members {
+		g.Members[i].Alive = true
+	}
+	p.queryAll(ctx, g)
+	return g, nil
+}
+
+// SurveyStatic is Survey for a group without Controllers. Its members are those that the first responding NameServer lists, and the
+// remembered ones. Its master has the id 0.
+func (p Peers) SurveyStatic(ctx context.Context, nameServers []string, remembered map[int64]string) (g Group, err error) {
 	for _, ns := range nameServers {
 		ask, cancel := context.WithTimeout(ctx, askTimeout)
 		body, askErr := nameservers.Get[protocol.GetBrokerMemberGroupResponseBody](ask, p.Client, ns,
@@ -79,10 +96,10 @@ func (p Peers) SurveyStatic(ctx context.Context, nameServers []string) (g Group,
 			err = errors.Join(err, fmt.Errorf("ask the NameServer %s: %w", ns, askErr))
 			continue
 		}
-		if body.BrokerMemberGroup == nil {
-			return g, nil
+		addrs := map[int64]string{}
+		if maps.Copy(addrs, remembered); body.BrokerMemberGroup != nil {
+			maps.Copy(addrs, body.BrokerMemberGroup.BrokerAddrs)
 		}
-		addrs := body.BrokerMemberGroup.BrokerAddrs
 		for _, id := range slices.Sorted(maps.Keys(addrs)) {
 			g.Members = append(g.Members, Member{ID: ha.BrokerID(id), Addr: addrs[id], InSet: true, Alive: true})
 		}
