@@ -52,7 +52,8 @@ func TestQueueEndsComeFromAReleasedMasterAndSurviveARollback(t *testing.T) {
 				if end := ends.Topics["Idle"].Ends[0]; err == nil && end != 20 {
 					err = fmt.Errorf("the replica's queue ends at %d", end)
 				}
-				return err
+				_, uncopied := s.admin.TopicConfig(t.Context(), replica.addr, "Idle")
+				return errors.Join(err, uncopied)
 			})
 			require.NoError(t, errors.Join(replica.Stop(time.Minute), master.Stop(time.Minute)))
 
