@@ -62,7 +62,7 @@ func newMended(ctx context.Context, cfg Config, deps Deps, refusal error) (*Brok
 	if failed == nil {
 		return nil, refusal
 	}
-	return nil, fmt.Errorf("%w\nautomatic repair failed, and the next start tries again: %v", refusal, failed)
+	return nil, fmt.Errorf("%w\nautomatic repair failed, and the next start tries again: %v", refusal, failed) //nolint:errorlint // callers classify only the refusal
 }
 
 // membersWithLogOf returns the other members whose log has the identity of the store of cfg, and why any other is left out.

@@ -10,7 +10,7 @@ import (
 
 // openPeers lets this broker and the other members of its replica group read each other's CommitLogs.
 func (b *Broker) openPeers() {
-	group := peerlog.Group{Self: b.addr, ID: int64(b.cfg.Identity.ID), Live: b.liveMembers, Master: b.role.MasterAddr, SizeMin: b.groupSizeMin}
+	group := peerlog.Group{Self: b.addr, ID: b.cfg.Identity.ID, Live: b.liveMembers, Master: b.role.MasterAddr, SizeMin: b.groupSizeMin}
 	if controllers := b.authority.Remote(); controllers != nil {
 		group.Enrolled = controllers.Addresses
 	}

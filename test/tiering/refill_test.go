@@ -14,6 +14,8 @@ import (
 	"github.com/quorate/quorate/test/cluster"
 )
 
+const remove = "delete"
+
 func TestRefillDoesNotRevivePiecesThatAreBeingDeleted(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := newSite(rig, cluster.Keys{"inSyncReplicas": "2"})
@@ -28,7 +30,7 @@ func TestRefillDoesNotRevivePiecesThatAreBeingDeleted(t *testing.T) {
 		var mu sync.Mutex
 		var late []membucket.Call
 		s.inject(func(_ context.Context, c membucket.Call) error {
-			if c.Method != "delete" || !strings.HasPrefix(c.Name, tiered.LogDir) {
+			if c.Method != remove || !strings.HasPrefix(c.Name, tiered.LogDir) {
 				return c.Do()
 			}
 			mu.Lock()

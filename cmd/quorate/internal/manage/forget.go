@@ -30,33 +30,7 @@ func newNodeForget() *cobra.Command {
 						return forgetStatic(ctx, cmd, g, ids, yes)
 					}
 				}
-				plan, err := a.PlanForget(ctx, admin.SplitAddresses(controllers), args[0], ids...)
-				if errors.Is(err, admin.ErrNotFound) {
-					return fmt.Errorf("%w; name them with --controller", err)
-				}
-				if err != nil {
-					return err
-				}
-				result := cli.Fields{"broker": args[0], "forgotten": plan.IDs}
-				if len(plan.IDs) == 0 {
-					cli.Note(cmd, "warning: the Controllers know no such broker; see quorate controllers status")
-					if err := a.ForgetBrokers(ctx, admin.SplitAddresses(controllers), args[0], ids...); err != nil { // finishes an interrupted call
-						return err
-					}
-					return cli.Emit(cmd, result, "nothing to forget")
-				}
-				brokers := cli.Only(len(plan.IDs) > 1, "s") + " " + strings.Trim(fmt.Sprint(plan.IDs), "[]") + " of " + args[0]
-				warning := "the Controllers will forget broker" + brokers
-				if !plan.Retired && slices.ContainsFunc(plan.IDs, func(id int64) bool { return slices.Contains(plan.InSync, id) }) {
-					warning += fmt.Sprintf("; the SyncStateSet is %v, and acknowledged messages that only forgotten members have can be lost", plan.InSync)
-				}
-				if err := cli.ConfirmOnTerminal(cmd, yes, warning); err != nil {
-					return err
-				}
-				if err := a.ForgetBrokers(ctx, plan.Controllers, args[0], ids...); err != nil {
-					return err
-				}
-				return cli.Emit(cmd, result, "forgot broker%s", brokers)
+				return forgetEnrolled(ctx, cmd, a, admin.SplitAddresses(controllers), args[0], ids, yes)
 			})
 		},
 	}
@@ -64,4 +38,35 @@ func newNodeForget() *cobra.Command {
 	cmd.Flags().StringVarP(&controllers, "controller", "a", "", "Controller addresses, separated by ';' (default: those of the running brokers)")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
+}
+
+// forgetEnrolled removes brokers from the records of the Controllers.
+func forgetEnrolled(ctx context.Context, cmd *cobra.Command, a *admin.Client, controllers []string, name string, ids []int64, yes bool) error {
+	plan, err := a.PlanForget(ctx, controllers, name, ids...)
+	if errors.Is(err, admin.ErrNotFound) {
+		return fmt.Errorf("%w; name them with --controller", err)
+	}
+	if err != nil {
+		return err
+	}
+	result := cli.Fields{"broker": name, "forgotten": plan.IDs}
+	if len(plan.IDs) == 0 {
+		cli.Note(cmd, "warning: the Controllers know no such broker; see quorate controllers status")
+		if err := a.ForgetBrokers(ctx, controllers, name, ids...); err != nil { // finishes an interrupted call
+			return err
+		}
+		return cli.Emit(cmd, result, "nothing to forget")
+	}
+	brokers := cli.Only(len(plan.IDs) > 1, "s") + " " + strings.Trim(fmt.Sprint(plan.IDs), "[]") + " of " + name
+	warning := "the Controllers will forget broker" + brokers
+	if !plan.Retired && slices.ContainsFunc(plan.IDs, func(id int64) bool { return slices.Contains(plan.InSync, id) }) {
+		warning += fmt.Sprintf("; the SyncStateSet is %v, and acknowledged messages that only forgotten members have can be lost", plan.InSync)
+	}
+	if err := cli.ConfirmOnTerminal(cmd, yes, warning); err != nil {
+		return err
+	}
+	if err := a.ForgetBrokers(ctx, plan.Controllers, name, ids...); err != nil {
+		return err
+	}
+	return cli.Emit(cmd, result, "forgot broker%s", brokers)
 }
