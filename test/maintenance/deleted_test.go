@@ -60,6 +60,30 @@ func TestTimersInADeletedFirstFileWaitForItsRefill(t *testing.T) {
 	}
 }
 
+func TestForcedDeletionKeepsTheTimersOfAMissingFile(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		b := staticBacklog(rig, 2, nil)
+		due, master := time.Now().Add(time.Minute), b.Nodes[0]
+		b.sendTimer(0, "first", due)
+		b.send(0)
+		b.sendTimer(0, "second", due.Add(time.Second))
+		for range 8 {
+			b.OK(b.SendTo(0, "Filler", strings.Repeat("x", 200<<10), ""))
+		}
+		time.Sleep(2 * time.Second)
+		b.Stop(0)
+		require.NoError(t, master.Disk.Remove(master.Dir+firstLogFile))
+		b.disks[0].percent.Store(87)
+		b.Start(0)
+		time.Sleep(45 * time.Second)
+
+		b.disks[0].percent.Store(10)
+		cluster.Wait(t, func() bool { return slices.Contains(b.Bodies(0, "Later"), "second") })
+		require.Equal(t, []string{"first", "second"}, b.Bodies(0, "Later"))
+	})
+}
+
 func TestAFileDeletedUnderARunningBrokerIsReportedUntilARestartFetchesIt(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {

@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/timer/dueindex"
+	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/watermark"
+	"github.com/quorate/quorate/store"
 )
 
 // releaseWait bounds the wait of retention for the relocation of one file's timers.
@@ -65,6 +67,9 @@ func (t *Timers) pendingBefore(end int64, limit int) (batch []dueindex.Entry, do
 	if err := t.checkNumbering(); err != nil {
 		return nil, false, err
 	}
+	if err := t.checkMissing(); err != nil {
+		return nil, false, err
+	}
 	from, size := max(t.finished.Load(), t.index.OldestSeq()), 0
 	next, err := t.reader.walk(from, min(from+batchEntries, t.index.Position().Next), func(q queued) (bool, error) {
 		if q.Offset >= end || len(batch) == limit || size >= batchBytes {
@@ -82,6 +87,31 @@ func (t *Timers) pendingBefore(end int64, limit int) (batch []dueindex.Entry, do
 	t.finished.Store(next)
 	offset, failed := t.offsetOf(next)
 	return batch, offset >= end, errors.Join(err, failed)
+}
+
+// checkMissing fails while timers are pending in files that only another member has, because the mark of a later timer's copy would
+// finish them on every member. Only a full disk does not wait for them. The caller holds following.
+func (t *Timers) checkMissing() error {
+	low, _ := t.deps.Log.QueueBounds(topic.WheelTimer, 0)
+	if max(t.finished.Load(), t.index.OldestSeq()) >= low || !t.deps.Log.AwaitsFiles() {
+		return nil
+	}
+	var missing int64
+	err := t.index.Scan(dueindex.Key{}, func(e dueindex.Entry) (bool, error) {
+		if e.Seq < low && e.Flags&dueindex.Recall == 0 {
+			missing++
+		}
+		return true, nil
+	})
+	switch {
+	case err != nil || missing == 0:
+		return err
+	case t.deps.Log.DiskFull() == nil:
+		return errAwaited
+	case t.delivering.Load():
+		t.deps.Parked.Report(missing, "timers may be lost: their CommitLog file is missing, and the disk is too full to wait for it", store.ErrRecordExpired)
+	}
+	return nil
 }
 
 // relocate copies one batch of the timers that retention is waiting for. On a full disk it copies all: nothing can be
