@@ -60,6 +60,9 @@ func (r *receive) withhold(ctx context.Context, found []delivery) []delivery {
 			"message_id", m.GetSystemProperties().GetMessageId(), "bytes", size, "attempt", d.record.ReconsumeTimes+1,
 			"remedy", "consume it with the Java, Go, Python or C++ SDK; set maxMessageSize=4128768 to refuse such sends")
 	}
+	if len(withheld) > 0 { // another pop of the same attempt would return only that message again, and none of other queues
+		r.attemptID = ""
+	}
 	if len(later) > 0 { // they must not use up their attempts while they wait
 		r.release(ctx, later)
 	}
