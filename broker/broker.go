@@ -286,9 +286,7 @@ func (b *Broker) restore() error {
 	}
 	if b.offsets.Missing() {
 		search.Progress(b.topics.System, b.groups.All(), b.topics.All())
-		if b.unused() {
-			return b.offsets.Begin()
-		}
+		return b.offsets.Begin() // otherwise every start would take the file for newly lost
 	}
 	return nil
 }

@@ -87,7 +87,7 @@ func (t *Table) Load() error {
 	return nil
 }
 
-// Begin writes the empty table of a store that is new.
+// Begin writes the empty table of a store that is new, or has lost it.
 func (t *Table) Begin() error {
 	t.changes.Add(1)
 	return t.Persist()
