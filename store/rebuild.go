@@ -289,10 +289,13 @@ func (b *rebuild) pointsAtRecord(u QueueEntry) bool {
 	return err == nil && size == int(u.Size)
 }
 
-// eachKnown calls visit for the records that begin from b.from up to b.to. It goes on after damage, because a loss cannot be accepted
-// until the queues name its messages.
+// eachKnown calls visit for the records that begin from b.from up to b.to. It goes on after damage without a good copy, because
+// a loss cannot be accepted until the queues name its messages.
 func (b *rebuild) eachKnown(ctx context.Context, visit func(*message.Record) error) error {
 	for from := b.from; from < b.to; {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
 		records, err := b.ReadVerified(from, int(min(b.to-from, dispatchChunk)))
 		if err != nil {
 			if from, err = b.passDamage(from, err, visit); err != nil {
@@ -320,7 +323,8 @@ func (b *rebuild) eachKnown(ctx context.Context, visit func(*message.Record) err
 // passDamage returns where to continue after a read at an offset has failed with cause. If only the body of the record there is
 // damaged, its checksum still proves all that an entry needs, so it is visited.
 func (b *rebuild) passDamage(at int64, cause error, visit func(*message.Record) error) (next int64, err error) {
-	if next = b.damage.EndOf(at); next == 0 {
+	// While a repair may succeed, going on would only cost time: on a failing disk, one error for each record and queue.
+	if next = b.damage.EndOf(at); next == 0 || b.damage.AwaitsRepair(at) {
 		return at, cause
 	}
 	sums := b.log.Checksums().Cursor()
