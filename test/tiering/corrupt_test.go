@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -91,5 +92,26 @@ func TestABackupWaitsForTheRepairOfACorruptRecord(t *testing.T) {
 		s.age(0)
 		require.Empty(t, s.status().Error)
 		s.requireIntact()
+	})
+}
+
+func TestTheArchiveResumesOnceACorruptRecordIsRepaired(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := controlled(rig, cluster.Keys{"tieredStoreUrl": "", "tieredStoreBackupIntervalMillis": "0"}) // only the archive reads the record
+		s.sendMany("T", "a", 400)
+		for _, n := range s.Nodes {
+			n.Stop()
+			n.Keys["tieredStoreUrl"] = "file:///bucket"
+		}
+		s.inject(refuse)
+		s.Nodes[0].Start()
+		s.Nodes[1].Start()
+		s.findMaster()
+		s.corrupt(s.master, "a3")
+		s.inject(nil)
+		s.awaitError("corrupt")
+		time.Sleep(30 * time.Second) // of fake time; the pause at lasting damage is ten minutes
+		require.Empty(t, s.status().Error)
+		require.Zero(t, s.status().UnarchivedBytes)
 	})
 }

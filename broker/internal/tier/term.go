@@ -90,16 +90,17 @@ func (t *Tier) termOf(epoch ha.MasterEpoch) *term {
 // repeat runs a job after first, and then once per interval. A job that failed is repeated sooner or later, as its error suggests.
 func (m *term) repeat(ctx context.Context, job int, first time.Duration, interval func() time.Duration, run func(context.Context) error) {
 	pause(ctx, time.Now(), func() time.Duration { return min(first, interval()) })
-	for backoff := backoffMin; ctx.Err() == nil; {
+	for backoff, corrupt := backoffMin, false; ctx.Err() == nil; {
 		began := time.Now()
 		err := run(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		m.report(job, err)
-		switch {
-		case errors.Is(err, store.ErrCorrupt):
-			m.pauseUnlessForced(ctx)
+		again := corrupt
+		switch corrupt = errors.Is(err, store.ErrCorrupt); {
+		case corrupt:
+			m.pauseAtDamage(ctx, again)
 		case err != nil && job != deletionJob: // a deletion round lists the whole bucket
 			lifecycle.Sleep(ctx, backoff)
 			backoff = min(2*backoff, backoffMax)
@@ -119,10 +120,13 @@ func pause(ctx context.Context, began time.Time, interval func() time.Duration) 
 	}
 }
 
-// pauseUnlessForced waits for corruptPause, or until the archive may leave corrupt records out.
-func (m *term) pauseUnlessForced(ctx context.Context) {
+// pauseAtDamage waits for corruptPause, until the archive may leave corrupt records out, or until the damage is repaired. again says
+// that the attempt before failed too, so a repair that had ended before this pause did not help.
+func (m *term) pauseAtDamage(ctx context.Context, again bool) {
+	listed := func() bool { return len(m.deps.Store.Damage().Entries()) > 0 }
+	repairHelps := !again || listed()
 	for waited := time.Duration(0); waited < corruptPause && lifecycle.Sleep(ctx, backoffMax); waited += backoffMax {
-		if m.deps.Broker.DeletionForced() {
+		if m.deps.Broker.DeletionForced() || repairHelps && !listed() {
 			return
 		}
 	}
