@@ -28,8 +28,11 @@ func (h *Heard) notePledge(key Key, b Beat) {
 // fallback returns nil unless the master is alone in its SyncStateSet, cannot have acknowledged anything, and the other members that
 // elected it could finish a ballot without it. While they cannot, a ballot of the master alone is the quicker one.
 func (h *Heard) fallback(g *replicas.Group, now time.Duration) *replicas.Fallback {
-	f := h.pledgedFallback(g)
+	f := g.Fallback()
 	if f == nil {
+		return nil
+	}
+	if p := h.pledges[Key{g.Name, g.Master}][g.Epoch%2]; p.epoch != g.Epoch || p.copies < g.Policy {
 		return nil
 	}
 	h.carryKept(g, f)
@@ -44,21 +47,6 @@ func (h *Heard) fallback(g *replicas.Group, now time.Duration) *replicas.Fallbac
 		return nil
 	}
 	return f
-}
-
-// pledgedFallback is the group's fallback, if its master has pledged the copies that make it safe.
-func (h *Heard) pledgedFallback(g *replicas.Group) *replicas.Fallback {
-	if p := h.pledges[Key{g.Name, g.Master}][g.Epoch%2]; p.epoch != g.Epoch || p.copies < g.Policy {
-		return nil
-	}
-	return g.Fallback()
-}
-
-// awaitsElectors reports whether a silent master could be replaced once more of the members that elected it are back. A ballot of
-// that master alone could not finish either, and would end the fallback.
-func (h *Heard) awaitsElectors(g *replicas.Group, now time.Duration) bool {
-	master, _ := h.Get(g.Name, g.Master)
-	return !master.present(now) && h.pledgedFallback(g) != nil && h.fallback(g, now) == nil
 }
 
 // carryKept extends what the other members had kept into the new master's epoch, so that a member which was left out of one ballot

@@ -94,13 +94,3 @@ func TestShortenedMemberDoesNotCountInAFallback(t *testing.T) {
 	require.NotNil(t, hear(allKept(&before), time.Second, winner, other, other).BeforeElection(group(), time.Second))
 	require.Nil(t, hear(allKept(&before), time.Second, winner, other, member(ha.Healthy, fenced(2), flushed(99))).BeforeElection(group(), time.Second))
 }
-
-func TestASilentWinnerIsKeptUntilItsElectorsCanReplaceIt(t *testing.T) {
-	group, _ := afterBallot(t)
-	l, h := Begin(1, 0, terms), hear(NewHeard(), 0, member(ha.Healthy, fenced(2), pledged(2)))
-	require.Nil(t, l.Election(group(), h, 0, 0, false))
-	dead, other, late := member(ha.Healthy, fenced(2), pledged(2), gone), member(ha.Healthy, fenced(2)), 3*terms.Duration
-	require.Nil(t, l.Election(group(), hear(h, late, dead, other), late, 0, false), "a ballot of the winner alone would end the fallback")
-	require.NotNil(t, l.Election(group(), hear(h, late, dead, other, other), late, 0, false))
-	require.NotNil(t, h.BeforeElection(group(), late))
-}

@@ -72,7 +72,7 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 	if t.preferred != g.Ballot.Preferred {
 		t.preferred, t.wanted = g.Ballot.Preferred, now
 	}
-	if t.electing || t.held > 0 || !unclean && h.awaitsElectors(g, now) {
+	if t.electing || t.held > 0 {
 		return nil
 	}
 	g = h.electing(g, now)
