@@ -64,17 +64,16 @@ func (w *world) sicken(r *rand.Rand, s sickness) bool {
 	if !w.becomeThree() {
 		return false
 	}
-	e := &episode{world: w, r: r, victim: w.member(w.master())}
-	if !s.master && r.IntN(3) == 0 {
+	e := &episode{world: w, r: r}
+	e.rejuvenate()
+	defer e.age()
+	if !e.awaitRefills() {
+		return false
+	}
+	if e.victim = w.member(w.master()); !s.master && r.IntN(3) == 0 {
 		e.victim = pick(r, e.others()...)
 	}
 	w.notef("%s: %s, master %t", s.name, e.victim, e.victim.Addr() == w.master())
-	e.rejuvenate()
-	defer e.age()
-	// Earlier steps may have left old files at one member only. It would rightly refuse to set those aside until the others have them.
-	poll(recoveryTime/4, func() bool {
-		return !slices.ContainsFunc(e.members, func(n *cluster.Node) bool { return logBegin(n) != logBegin(e.victim) })
-	})
 	if !poll(recoveryTime, e.sendByRoute) { // a restarted NameServer may not know the group yet
 		w.violate("writes resume", "no send succeeds at the master in the NameServers' route")
 		return false
@@ -145,6 +144,20 @@ func (e *episode) rejuvenate() {
 		diskOf(n).SetClock(time.Now)
 		diskOf(n).TouchAll()
 	}
+}
+
+// awaitRefills lets the members fetch the files that earlier steps have left at some of them only, and that are young again. A member
+// would rightly refuse to set such files aside, and a master that lacks them hands over.
+func (e *episode) awaitRefills() bool {
+	equal := func() bool {
+		return !slices.ContainsFunc(e.members, func(n *cluster.Node) bool { return logBegin(n) != logBegin(e.members[0]) })
+	}
+	if equal() {
+		return true
+	}
+	poll(recoveryTime/4, equal)
+	time.Sleep(3 * time.Second) // the Controllers act on the last heartbeat that named the lack
+	return e.awaitGroup()
 }
 
 // age makes every file count as expired again.
