@@ -187,7 +187,7 @@ func New(cfg Config, policy Policy, timing group.Timing, cluster, broker, addr s
 	}
 	if who.state == registered {
 		k.mayBeMistaken()
-		k.crash.pending = k.incarnation.last.end != deps.Log.Appended().Load()
+		k.recallCrash()
 	}
 	// A store that was written under an epoch has accepted it, whatever became of the promise's file.
 	if err := k.promise.raise(deps.Log.History().Last()); err != nil {
@@ -302,6 +302,9 @@ func (k *Keeper) leaveOff() error {
 	err := log.WriteFailed()
 	if err == nil {
 		err = log.ReadyToAppend() // the next start would cut a part of a record, too
+	}
+	if err == nil {
+		err = k.persistCrash()
 	}
 	if err != nil {
 		return err

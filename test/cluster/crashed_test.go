@@ -28,8 +28,11 @@ func TestSnapshotThatNoControllerNoticesWaitsForTheWholeReplica(t *testing.T) {
 		w.Net.Heal(master.Host(), lagging.Host())
 		require.NoError(t, master.Launch())
 		controller.Start()
+		time.Sleep(4 * time.Second)
+		master.Stop() // a clean stop does not bring the records back
+		master.Start()
 
-		time.Sleep(18 * time.Second)
+		time.Sleep(14 * time.Second)
 		require.Equal(t, protocol.LacksMaster, w.State(w.replicas()[0]).Lacks)
 		w.Net.Heal(whole.Host(), controller.Host())
 		w.KeepsAll(w.awaitSuccessor())
