@@ -98,7 +98,7 @@ func (s *Server) heartbeat(ctx context.Context, c remoting.Call[protocol.Control
 	if g.Master != 0 {
 		header.MasterBrokerID, header.MasterEpoch = new(int64(g.Master)), new(int32(g.Epoch))
 	}
-	if id == g.Master && (len(g.Set) > 1 || g.Fallback() != nil) {
+	if id == g.Master && (len(g.Set) > 1 || g.MayFallBack()) {
 		header.Replaceable = new(true)
 	}
 	reply.Header = header

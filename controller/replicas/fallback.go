@@ -39,6 +39,12 @@ func (g *Group) reviewElectorate() {
 	}
 }
 
+// MayFallBack reports whether any Controller may have a Fallback for the group. It does not depend on the electorate, which a
+// Controller that has restarted from a snapshot lacks while a later leader still has it.
+func (g *Group) MayFallBack() bool {
+	return g.Policy >= 2 && len(g.Brokers) > int(g.Policy) && g.Fenced()
+}
+
 // Fallback is a way to replace a master that no replica has joined since its election.
 type Fallback struct {
 	// Command restores the SyncStateSet that elected the master. It may be proposed only if the master has pledged to need
