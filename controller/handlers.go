@@ -85,16 +85,21 @@ func (s *Server) heartbeat(ctx context.Context, c remoting.Call[protocol.Control
 		}
 		return reply, nil
 	}
+	var shortfall string
 	s.listen(func(heard *lead.Heard, now time.Duration) {
 		if heard.Hear(lead.Key{Group: h.BrokerName, ID: id}, beatOf(c, now)) {
 			s.poke()
 		}
+		if h.Shortfall != "" {
+			heard.NoteShortfall(&g, id, h.Shortfall)
+		}
 		heard.NoteKept(&g, id)
+		shortfall = heard.Shortfall(&g, id)
 	})
 	if c.Command.Oneway() || !fenced(h.Quorate) {
 		return reply, nil
 	}
-	header := &protocol.ControllerHeartbeatResponse{GroupExtension: extensionOf(&g), IsLeader: new(leads)}
+	header := &protocol.ControllerHeartbeatResponse{GroupExtension: extensionOf(&g), IsLeader: new(leads), Shortfall: shortfall}
 	if g.Master != 0 {
 		header.MasterBrokerID, header.MasterEpoch = new(int64(g.Master)), new(int32(g.Epoch))
 	}

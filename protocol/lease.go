@@ -95,6 +95,9 @@ type ControllerHeartbeatRequest struct {
 	// Crashed says that this broker started after an unclean stop and has not caught up with a master since. A disk that was rolled
 	// back to a snapshot looks the same.
 	Crashed *bool `ext:"crashed"`
+
+	// Shortfall repeats what any Controller last responded in that field, so that a leader which has restarted learns it too.
+	Shortfall string `ext:"shortfall"`
 }
 
 // ControllerHeartbeatResponse is the answer; its body is a LeaseGrant, or nothing.
@@ -111,6 +114,10 @@ type ControllerHeartbeatResponse struct {
 
 	// Replaceable tells a master that other members could be elected, even if it is alone in the SyncStateSet that it knows.
 	Replaceable *bool `ext:"replaceable"`
+
+	// Shortfall is sent by any Controller to a member whose log is shorter than it has been. It says what the member had, in a
+	// form that only Controllers read.
+	Shortfall string `ext:"shortfall"`
 }
 
 // LeaseGrant is the body of an answer to BROKER_HEARTBEAT that grants a write lease. The broker counts it from just before

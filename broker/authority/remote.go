@@ -34,6 +34,8 @@ type Remote struct {
 	mu     sync.Mutex
 	addrs  []string // replaced, never changed in place
 	leader string   // "" until one is found
+	// shortfall is the last one that a Controller sent; see protocol.ControllerHeartbeatResponse.
+	shortfall string
 }
 
 // NewRemote asks the Controllers at addrs for the broker that clients reach at addr.
@@ -309,6 +311,8 @@ func (r *Remote) Release(ctx context.Context, a ha.Authority) error {
 }
 
 func (r *Remote) heartbeat(hb Heartbeat) *protocol.ControllerHeartbeatRequest {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	return &protocol.ControllerHeartbeatRequest{
 		BrokerHeartbeatRequest: protocol.BrokerHeartbeatRequest{
 			ClusterName: r.cluster, BrokerAddr: r.addr, BrokerName: r.broker, BrokerID: new(int64(hb.ID)), Epoch: new(int32(hb.Epoch)),
@@ -318,7 +322,7 @@ func (r *Remote) heartbeat(hb Heartbeat) *protocol.ControllerHeartbeatRequest {
 		Quorate: r.quorate, StoreReady: new(hb.Ready), StoreAils: hb.Ails, Drained: new(hb.Drained), Fence: new(int32(hb.Fence)),
 		FlushedEpoch: new(int32(hb.FlushedEpoch)), FlushedOffset: new(hb.FlushedEnd), EarlyElectionMillis: r.earlyMillis,
 		Severity: new(int32(hb.Severity)), FsyncMillis: new(hb.Fsync.Milliseconds()), LogBegin: new(hb.LogBegin), CopiesWanted: new(int32(hb.CopiesWanted)),
-		KeptOffset: new(hb.Kept), PledgedCopies: new(int32(hb.PledgedCopies)), Crashed: new(hb.Crashed),
+		KeptOffset: new(hb.Kept), PledgedCopies: new(int32(hb.PledgedCopies)), Crashed: new(hb.Crashed), Shortfall: r.shortfall,
 	}
 }
 
@@ -381,6 +385,11 @@ func (r *Remote) beatOne(ctx context.Context, addr string, h *protocol.Controlle
 	}
 	if said.Quorate == nil {
 		return Answer{Unleased: addr}, nil // every Controller of RocketMQ answers so, whether it leads or not
+	}
+	if said.Shortfall != "" {
+		r.mu.Lock()
+		r.shortfall = said.Shortfall
+		r.mu.Unlock()
 	}
 	a := Answer{Leader: said.IsLeader != nil && *said.IsLeader, Unfenced: said.Unfenced != nil && *said.Unfenced}
 	a.Isolated, a.Successor = said.Isolated != nil && *said.Isolated, said.Successor != nil && *said.Successor

@@ -1,6 +1,7 @@
 package lead
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/quorate/quorate/controller/replicas"
@@ -49,6 +50,32 @@ func (h *Heard) shortened(g *replicas.Group, id ha.BrokerID) bool {
 	b, k := h.beats[key], h.kept[key]
 	r := b.Report
 	return k.during == g.Epoch && b.Conn > k.conn && r.Fence != 0 && (r.FlushedEnd < k.end || r.Epoch < k.epoch)
+}
+
+// shortfallFormat has the fields during, end and epoch of kept.
+const shortfallFormat = "%d:%d:%d"
+
+// Shortfall returns what a shortened member had, or "". The member repeats it to all Controllers. A rollback of a whole host restarts
+// that host's Controller too, which knows nothing of the lost records and may become the leader.
+func (h *Heard) Shortfall(g *replicas.Group, id ha.BrokerID) string {
+	if !h.shortened(g, id) {
+		return ""
+	}
+	k := h.kept[Key{g.Name, id}]
+	return fmt.Sprintf(shortfallFormat, k.during, k.end, k.epoch)
+}
+
+// NoteShortfall adopts what the last heartbeat of a broker repeated, unless that is malformed or outdated.
+func (h *Heard) NoteShortfall(g *replicas.Group, id ha.BrokerID, shortfall string) {
+	var told kept
+	if _, err := fmt.Sscanf(shortfall, shortfallFormat, &told.during, &told.end, &told.epoch); err != nil || told.during != g.Epoch {
+		return
+	}
+	key := Key{g.Name, id}
+	if k := h.kept[key]; k.during != g.Epoch || k.end < told.end {
+		told.conn = max(h.beats[key].Conn, 1) - 1 // this heartbeat is newer than the loss
+		h.kept[key] = told
+	}
 }
 
 // Shortened returns the members of the SyncStateSet whose logs are shorter than they were.

@@ -74,3 +74,24 @@ func TestHeartbeatThatWasOvertakenIsNoLoss(t *testing.T) {
 	hear(h, tick, member(ha.Healthy, flushed(50), func(b *Beat) { b.Kept = 50 })).NoteKept(&g, 1)
 	require.Equal(t, []ha.BrokerID{1}, h.Shortened(&g), "the same report after a restart")
 }
+
+func TestShortfallReachesAControllerThatNeverHeardTheLongerLog(t *testing.T) {
+	s, _ := trio(t)
+	g, _ := s.Group("g")
+	short := member(ha.Healthy, flushed(50), func(b *Beat) { b.Kept = 50 })
+	witness := hear(allKept(&g), tick, short)
+	require.Empty(t, witness.Shortfall(&g, 2))
+	told := func(g replicas.Group, shortfall string) *Heard {
+		h := hear(NewHeard(), tick, short)
+		h.NoteKept(&g, 1)
+		h.NoteShortfall(&g, 1, shortfall)
+		return h
+	}
+	h := told(g, witness.Shortfall(&g, 1))
+	require.Equal(t, []ha.BrokerID{1}, h.Shortened(&g))
+	require.Empty(t, hear(h, 2*tick, member(ha.Healthy)).Shortened(&g), "it has caught up")
+	require.Empty(t, told(g, "1:x").Shortened(&g))
+	later := g
+	later.Epoch++
+	require.Empty(t, told(later, witness.Shortfall(&g, 1)).Shortened(&later), "a later master may have truncated the log")
+}

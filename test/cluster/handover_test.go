@@ -31,9 +31,15 @@ type ward struct {
 
 func onWard(t *testing.T, keys cluster.Keys, test func(t *testing.T, w *ward)) {
 	t.Helper()
+	onWardWith(t, 1, keys, test)
+}
+
+func onWardWith(t *testing.T, controllers int, keys cluster.Keys, test func(t *testing.T, w *ward)) {
+	t.Helper()
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
 		w := &ward{}
+		rig.StartControllers(controllers, nil)
 		timing := cluster.Keys{
 			"brokerHeartbeatInterval": "1000", "earlyElectionSilenceMillis": "2000", "checkSyncStateSetPeriod": "5000",
 			"haMaxTimeSlaveNotCatchup": "15000", "syncBrokerMetadataPeriod": "5000", "slaveTimeout": "3000", "syncFlushTimeout": "5000",

@@ -63,3 +63,39 @@ func TestSnapshotDoesNotOutvoteTheOnlyWholeReplica(t *testing.T) {
 		w.AwaitEqualLogs()
 	})
 }
+
+func TestRestartedLeaderLearnsOfARollbackFromAnotherController(t *testing.T) {
+	onWardWith(t, 3, nil, func(t *testing.T, w *ward) {
+		master, lagging, whole := w.Nodes[w.master], w.Nodes[w.replicas()[0]], w.Nodes[w.replicas()[1]]
+		snapshot := w.disks[w.master].Kill()
+		w.Net.Cut(master.Host(), lagging.Host())
+		for i := range 20 {
+			body := fmt.Sprintf("after-%d.", i)
+			w.OK(w.SendTo(w.master, "T", body, ""))
+			w.Acked[body] = true
+		}
+		time.Sleep(time.Second) // the Controllers learn of them from a heartbeat
+		witness, restarted := w.Controllers()[0], w.Controllers()[1:]
+		for _, n := range w.Controllers() {
+			w.Net.Cut(whole.Host(), n.Host())
+		}
+		master.Kill()
+		for _, n := range restarted {
+			n.Kill()
+			w.Net.Cut(witness.Host(), n.Host()) // so the witness cannot lead
+			n.Start()
+		}
+		master.Disk = snapshot
+		w.Net.Heal(master.Host(), lagging.Host())
+		require.NoError(t, master.Launch())
+
+		time.Sleep(time.Minute) // longer than the wait for a member that has crashed
+		require.Equal(t, protocol.LacksMaster, w.State(w.replicas()[0]).Lacks)
+		for _, n := range restarted {
+			w.Net.Heal(whole.Host(), n.Host())
+		}
+		w.KeepsAll(w.awaitSuccessor())
+		w.Settled()
+		w.AwaitEqualLogs()
+	})
+}
