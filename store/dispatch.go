@@ -53,9 +53,10 @@ func (s *Store) dispatchUnit(r *message.Record, names index.Names) error {
 		s.complain(r, "topic is not a valid directory name")
 		return nil
 	}
-	outcome, err := s.queues.Append(r.Topic, r.QueueID, r.QueueOffset, consumequeue.Unit{
+	// The checksum is copied and not computed, because recovery also dispatches records that it has found damaged.
+	outcome, err := s.queues.AppendWithSum(r.Topic, r.QueueID, r.QueueOffset, consumequeue.Unit{
 		PhysicalOffset: r.PhysicalOffset, Size: r.Size, TagsCode: s.tagsCode(r, names),
-	})
+	}, s.dispatchSums.SumAt(r.PhysicalOffset, int(r.Size)))
 	if err != nil {
 		return err
 	}
@@ -261,6 +262,7 @@ func (s *Store) dispatchLarge(ctx context.Context, at, limit int64, need int) (n
 
 // dispatchBytes dispatches the whole records in b, which was read at offset at.
 func (s *Store) dispatchBytes(b []byte, at int64) (next int64, need int, err error) {
+	s.dispatchSums = s.log.Checksums().Cursor() // an older one may be from before a truncation
 	return s.walk(b, at, s.dispatchOne)
 }
 

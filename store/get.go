@@ -109,6 +109,8 @@ type getter struct {
 	picks []pick
 	span  []byte
 	sums  logsum.Cursor
+	// copies has the same checksums in the order of the queue. An LMQ has none.
+	copies consumequeue.RecordSums
 }
 
 var getters = sync.Pool{New: func() any { return new(getter) }}
@@ -139,7 +141,9 @@ func (s *Store) Get(topic string, queueID int32, offset int64, maxCount, maxByte
 	default:
 		g := getters.Get().(*getter)
 		g.topic, g.queue, g.sums = topic, queueID, s.log.Checksums().Cursor()
+		g.copies.Reset(q)
 		err := s.get(q, offset, maxCount, min(max(maxBytes, getBytesMin), getBytesMax, s.resultBytesMax()), f, into, g)
+		g.copies.Reset(nil)
 		getters.Put(g)
 		if err != nil {
 			into.Release()
@@ -302,8 +306,11 @@ func (s *Store) collect(f Filter, into *GetResult, g *getter) (removing bool, er
 		for _, p := range g.picks[i : i+n] {
 			record := view.Bytes[from : from+int(p.size)]
 			from += int(p.size)
-			if err := s.intact(record, p, g, inMemory); err != nil {
-				return removing, into.stop(view, used, p, err)
+			// The copy was made of the record that has this place in the queue, so a match also proves the topic and the queue offset.
+			if inMemory || !logsum.Proves(record, p.offset, g.copies.Of(p.next-1)) {
+				if err := s.intact(record, p, g, inMemory); err != nil {
+					return removing, into.stop(view, used, p, err)
+				}
 			}
 			if damage.IsPlaceholder(record) || f != nil && !f.MatchRecord(record) {
 				continue

@@ -380,6 +380,7 @@ func (r *recovery) scan() error {
 			how.GivenUp, how.Durable = &r.refusal.Offset, min(how.Durable, r.refusal.Offset)
 		}
 	}
+	s.dispatchSums = s.log.Checksums().Cursor()
 	found, err := s.log.Recover(how, func(offset int64, record *message.Record) error {
 		if s.cfg.Recovering != nil {
 			s.cfg.Recovering(offset-r.from, r.files-r.from)

@@ -240,7 +240,7 @@ func TestEntriesWithoutAGoodChecksumAreNotDamaged(t *testing.T) {
 	sums := fmt.Sprintf("%s/%s/T/0.%020d", root, queueSums, 0)
 	for name, prepare := range map[string]func(*testing.T, queueDisk){
 		"missing": func(t *testing.T, k queueDisk) { removeAll(t, k.fsys, queueSums) },
-		"flipped": func(t *testing.T, k queueDisk) { require.NoError(t, k.fsys.FlipBit(sums, 13, 1)) },
+		"flipped": func(t *testing.T, k queueDisk) { require.NoError(t, k.fsys.FlipBit(sums, 513, 1)) },
 		"obsolete": func(t *testing.T, k queueDisk) {
 			old, err := vfs.ReadFile(k.fsys, sums)
 			require.NoError(t, err)

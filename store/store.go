@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"
@@ -86,6 +87,7 @@ type Store struct {
 	// dispatchOne is dispatchRecord, bound once: a method value made per piece would be an allocation.
 	dispatchOne       func(r *message.Record) error
 	dispatchReader    *commitlog.Reader // nil before the first read, and after a truncation
+	dispatchSums      logsum.Cursor     // finds the checksums that dispatch copies to the ConsumeQueues
 	complaints        atomic.Int64
 	dispatchedRecords atomic.Uint64
 	corruptAt         atomic.Int64 // the offset behind the damaged record that was last complained about

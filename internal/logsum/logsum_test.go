@@ -260,6 +260,10 @@ func TestIsRecordAtRefusesEveryFlippedBitAndAnotherPlace(t *testing.T) {
 			b := bytes.Clone(record)
 			b[bit/8] ^= 1 << (bit % 8)
 			require.False(t, is(b, topic, r.QueueID, r.QueueOffset), "bit %d", bit)
+			require.False(t, Proves(b, 0, Sum(record)), "bit %d", bit)
+			require.False(t, Proves(record[:bit/8], 0, Sum(record)))
 		}
+		require.True(t, Proves(record, 0, Sum(record)))
+		require.False(t, Proves(record, 1, Sum(record)))
 	}
 }

@@ -124,7 +124,25 @@ func SumOfParts(head, trailer []byte) uint32 {
 	return max(crc.Castagnoli(head, trailer), 1)
 }
 
-// IsRecordAt is message.IsRecordAt and Matches in one pass over a record, which is what every pull needs. A record that agrees with its
+// Proves reports whether record is, in every byte, the record at offset that had the Sum sum. Every pull from a file runs it for
+// each message, so it parses only what the checksums need.
+func Proves(record []byte, offset int64, sum uint32) bool {
+	if sum == 0 || len(record) < atBody || message.RecordOffset(record) != offset {
+		return false
+	}
+	from := bodyAt(record)
+	if from > len(record) {
+		return false
+	}
+	size := uint64(binary.BigEndian.Uint32(record[from-4 : from]))
+	if size > uint64(len(record)-from) {
+		return false
+	}
+	to := from + int(size)
+	return SumOfParts(record[:from], record[to:]) == sum && message.BodyChecksum(record[from:to]) == binary.BigEndian.Uint32(record[atBodyCRC:])
+}
+
+// IsRecordAt is message.IsRecordAt and Matches in one pass over a record. A record that agrees with its
 // checksum has the lengths and the offset with which it was stored, so those are not parsed again.
 func (c *Cursor) IsRecordAt(record []byte, offset int64, topic string, queueID int32, queueOffset int64) bool {
 	sum, fits := c.sumOf(offset, len(record))

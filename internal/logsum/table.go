@@ -147,6 +147,14 @@ func (c *Cursor) Matches(unit []byte, offset int64) bool {
 	return sum == 0 || fits && sum == Sum(unit)
 }
 
+// SumAt returns the checksum of the unit of size bytes at offset, or 0.
+func (c *Cursor) SumAt(offset int64, size int) uint32 {
+	if sum, fits := c.sumOf(offset, size); fits {
+		return sum
+	}
+	return 0
+}
+
 // sumOf returns the checksum of the unit that contains offset, or 0, and whether that unit begins there and has the size.
 func (c *Cursor) sumOf(offset int64, size int) (sum uint32, fits bool) {
 	if p, i := &c.page, c.index+1; i < len(p.entries) && p.first+int64(p.entries[i-1].end) == offset { // it follows the last one

@@ -67,6 +67,7 @@ func (t *Table) forget(q *Queue) {
 	first, end, arrived := q.first, q.end, q.arrived
 	t.pending.Add(-(q.end - q.written) * UnitSize)
 	q.tail, q.first, q.min, q.end, q.written, q.tailBegin = nil, 0, 0, 0, 0, 0
+	q.recordSums = nil
 	q.mu.Unlock()
 	t.files.drop(q, first*UnitSize, end*UnitSize+t.cfg.FileSize)
 	if arrived != nil {
@@ -138,6 +139,7 @@ func (t *Table) cutAt(q *Queue, end, maxPhysical int64) error {
 	if q.changes++; end < q.written {
 		q.open = sum{}
 	}
+	q.recordSums = q.recordSums[:max(int64(len(q.recordSums))-max(q.end-end, 0)*recordSumSize, 0)]
 	q.end, q.written, q.min, q.maxPhysical = end, min(q.written, end), min(q.min, end), maxPhysical
 	if end == 0 {
 		q.first, q.min, q.tail, q.tailBegin, q.maxPhysical = 0, 0, nil, 0, 0

@@ -63,6 +63,15 @@ func decodeUnit(b []byte) Unit {
 // sumSize is the length of an encoded sum: crc u32 | count u32 | last u32, big-endian.
 const sumSize = 12
 
+// A checksum file has blockSumsSize bytes per block: a u32 for the record of each entry, and then the sum of the entries.
+const (
+	recordSumSize = 4
+	atSum         = blockUnits * recordSumSize
+	blockSumsSize = atSum + sumSize
+)
+
+func appendRecordSum(dst []byte, s uint32) []byte { return binary.BigEndian.AppendUint32(dst, s) }
+
 func appendSum(dst []byte, s sum) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, s.crc)
 	dst = binary.BigEndian.AppendUint32(dst, s.count)

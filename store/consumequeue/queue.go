@@ -15,7 +15,9 @@ import (
 type Queue struct {
 	topic string
 	id    int32
-	table *Table
+	// serial counts the queues in the order of their creation, which spreads them over Table.sumsCache.
+	serial uint32
+	table  *Table
 
 	mu sync.Mutex
 	// Units, not bytes. Files hold [first, written), memory holds [tailBegin, end); written >= tailBegin, so that
@@ -30,7 +32,8 @@ type Queue struct {
 	// entries with their records. changes counts the events that remove or replace entries. Both change under Table.writeMu.
 	open    sum
 	changes uint32
-	ahead   *sumsAhead // nil until a complete block is read from a file
+	// recordSums belong to the last entries before end. They stay here until their block is completely written.
+	recordSums []byte
 
 	// Owned by the Table's dispatcher and writer, under Table.dirtyMu.
 	dirty, touched bool

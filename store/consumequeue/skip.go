@@ -38,7 +38,7 @@ func (t *Table) SkipTo(k Key, end, logBegin int64) error {
 			u = Unit{PhysicalOffset: logBegin - 1, Size: 1}
 		}
 		q.min = q.end
-		if err := t.push(q, u); err != nil {
+		if err := t.push(q, u, 0); err != nil {
 			return err
 		}
 		q.maxPhysical = u.End()
@@ -77,7 +77,7 @@ func (t *Table) FillTo(k Key, end, physical, storeTime int64) error {
 				return err
 			}
 		}
-		if err := t.push(q, Unit{PhysicalOffset: physical, Size: fillerSize, TagsCode: storeTime}); err != nil {
+		if err := t.push(q, Unit{PhysicalOffset: physical, Size: fillerSize, TagsCode: storeTime}, 0); err != nil {
 			return err
 		}
 		q.maxPhysical = physical

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/store/segment"
 )
@@ -66,9 +67,9 @@ func (t *Table) blockOf(offset int64) (begin, end int64) {
 	return begin, min(begin+blockUnits, file+t.units)
 }
 
-// sumAt locates the sum of the block that holds offset.
+// sumAt locates the sums of the block that holds offset.
 func (t *Table) sumAt(q *Queue, offset int64) (k fileKey, at int64) {
-	return fileKey{q, offset / t.units * t.cfg.FileSize}.sums(), offset % t.units / blockUnits * sumSize
+	return fileKey{q, offset / t.units * t.cfg.FileSize}.sums(), offset % t.units / blockUnits * blockSumsSize
 }
 
 // sumWritten takes the entries b that were written to one file at offset from, and the sum of those before them. It saves the
@@ -76,40 +77,48 @@ func (t *Table) sumAt(q *Queue, offset int64) (k fileKey, at int64) {
 func (t *Table) sumWritten(q *Queue, open sum, from int64, b []byte) sum {
 	t.sumScratch = t.sumScratch[:0]
 	for at := from; len(b) > 0; {
-		_, end := t.blockOf(at)
+		begin, end := t.blockOf(at)
 		n := min(end-at, int64(len(b)/UnitSize))
 		open, at, b = open.extend(b[:n*UnitSize]), at+n, b[n*UnitSize:]
 		if at == end {
+			t.sumScratch = append(t.sumScratch, make([]byte, atSum)...)
+			q.mu.Lock()
+			q.unsavedRecordSums(t.sumScratch[len(t.sumScratch)-atSum:][:(end-begin)*recordSumSize], begin)
+			q.mu.Unlock()
 			t.sumScratch, open = appendSum(t.sumScratch, open), sum{}
 		}
 	}
-	t.writeSums(q, from, t.sumScratch)
+	t.writeSums(q, from, 0, t.sumScratch)
 	return open
 }
 
-// writeSums saves encoded sums, the first of which is of the block that holds offset. t.writeMu is held.
-func (t *Table) writeSums(q *Queue, offset int64, b []byte) {
+// writeSums writes b to a checksum file, skip bytes into the sums of the block that holds offset. t.writeMu is held.
+func (t *Table) writeSums(q *Queue, offset, skip int64, b []byte) {
 	if len(b) == 0 || t.cfg.SumsDir == "" {
 		return
 	}
 	k, at := t.sumAt(q, offset)
 	o, err := t.files.acquire(k, true)
 	if err == nil {
-		_, err = o.f.WriteAt(b, at)
+		_, err = o.f.WriteAt(b, at+skip)
 		t.files.release(o)
 	}
 	t.sumsFailed(err)
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if a := q.ahead; a != nil && offset < a.begin+int64(a.size/sumSize)*blockUnits {
-		a.size = 0
+	for chunk := at / chunkSize; chunk*chunkSize < at+skip+int64(len(b)); chunk++ {
+		slot := t.slotOf(q, chunk)
+		if c := slot.Swap(nil); c != nil {
+			if c.file == k && c.number == chunk {
+				c.size = 0
+			}
+			slot.Store(c)
+		}
 	}
 }
 
 // forgetSums follows a change of the entries from begin to end, which lie in one file. t.writeMu is held.
 func (t *Table) forgetSums(q *Queue, begin, end int64) {
 	begin, _ = t.blockOf(begin)
-	t.writeSums(q, begin, make([]byte, (end-begin+blockUnits-1)/blockUnits*sumSize))
+	t.writeSums(q, begin, 0, make([]byte, (end-begin+blockUnits-1)/blockUnits*blockSumsSize))
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.changes++; end > q.written-int64(q.open.count) {
@@ -117,49 +126,75 @@ func (t *Table) forgetSums(q *Queue, begin, end int64) {
 	}
 }
 
-// readSums reads sums into b like writeSums, and returns the part of b that it filled.
-func (t *Table) readSums(q *Queue, offset int64, b []byte) []byte {
+// readSums reads from a checksum file into b, and returns how many bytes it got.
+func (t *Table) readSums(k fileKey, at int64, b []byte) int {
 	if t.cfg.SumsDir == "" {
-		return nil
+		return 0
 	}
-	k, at := t.sumAt(q, offset)
 	o, err := t.files.acquire(k, false)
 	if err != nil {
-		return nil // the entries are compared with their records
+		return 0 // the entries are compared with their records
 	}
 	defer t.files.release(o)
 	n, _ := o.f.ReadAt(b, at) // so are those whose sums were not read
-	return b[:n]
+	return n
 }
 
-// sumsAhead holds the sums of a queue that were read last. A consumer reads on from there, so most of its reads need no second
+// Checksum files are read in chunks, which are cached. A consumer reads on from where it was, so most of its reads need no second
 // file, which would double their cost once there are more queues than descriptors. An obsolete sum only causes a comparison.
-type sumsAhead struct {
-	begin int64 // of the first block
-	size  int
-	b     [2 * spanBlocksMax * sumSize]byte
+const (
+	chunkSize = 4 * blockSumsSize
+	// queueChunks consecutive chunks of a queue have different slots. That is enough for a pull of 1,024 messages.
+	queueChunks = 4
+	// sumsCacheSlots bounds the cache to 9 MiB, in which 1,024 queues do not displace each other.
+	sumsCacheSlots = 1024 * queueChunks
+)
+
+// sumsChunk is a part of a checksum file. Its user takes it out of its slot meanwhile, so it needs no lock.
+type sumsChunk struct {
+	file   fileKey
+	number int64
+	size   int // less than chunkSize where the file ended or failed
+	b      [chunkSize]byte
 }
 
-// readSumsAhead is readSums for the block that begins at begin, and for at most spanBlocksMax sums. b has the capacity of a
-// sumsAhead.
-func (t *Table) readSumsAhead(q *Queue, begin int64, b []byte) []byte {
-	q.mu.Lock()
-	if q.ahead == nil {
-		q.ahead = new(sumsAhead)
+func (t *Table) slotOf(q *Queue, chunk int64) *atomic.Pointer[sumsChunk] {
+	return &t.sumsCache[(int64(q.serial)+chunk*(sumsCacheSlots/queueChunks))%sumsCacheSlots]
+}
+
+// readCachedSums fills b from skip bytes into the sums of the block that holds offset, or with zeros.
+func (t *Table) readCachedSums(q *Queue, offset, skip int64, b []byte) {
+	k, at := t.sumAt(q, offset)
+	number, from := at/chunkSize, int(at%chunkSize+skip)
+	slot := t.slotOf(q, number)
+	c := slot.Swap(nil)
+	if c == nil {
+		c = new(sumsChunk)
 	}
-	a := q.ahead
-	at := (begin - a.begin) / blockUnits * sumSize
-	if begin >= a.begin && begin/t.units == a.begin/t.units && at+int64(len(b)) <= int64(a.size) {
-		copy(b, a.b[at:])
-		q.mu.Unlock()
-		return b
+	if c.file != k || c.number != number || c.size < from+len(b) {
+		c.file, c.number, c.size = k, number, t.readSums(k, number*chunkSize, c.b[:])
 	}
-	q.mu.Unlock()
-	all := t.readSums(q, begin, b[:len(a.b)])
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	a.begin, a.size = begin, copy(a.b[:], all)
-	return b[:min(len(b), len(all))]
+	clear(b[copy(b, c.b[min(from, c.size):c.size]):])
+	slot.Store(c)
+}
+
+// appendSums appends the sums of count blocks of one file from begin on. A missing one is zero.
+func (t *Table) appendSums(dst []sum, q *Queue, begin, count int64, uncached bool) []sum {
+	if uncached && count > 0 {
+		k, at := t.sumAt(q, begin)
+		b := make([]byte, count*blockSumsSize)
+		b = b[:t.readSums(k, at, b)]
+		for i := range int(count) {
+			dst = append(dst, decodeSum(b[min(i*blockSumsSize+atSum, len(b)):]))
+		}
+		return dst
+	}
+	for i := range count {
+		var b [sumSize]byte
+		t.readCachedSums(q, begin+i*blockUnits, atSum, b[:])
+		dst = append(dst, decodeSum(b[:]))
+	}
+	return dst
 }
 
 func (t *Table) removeSums(k fileKey) {

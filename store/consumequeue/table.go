@@ -70,10 +70,12 @@ type Table struct {
 	records    Records // nil until VerifyWith
 	sumsLogger *slog.Logger
 	pruned     atomic.Bool // pruneSums runs with the first RaiseMin, so that it does not delay the start
+	sumsCache  [sumsCacheSlots]atomic.Pointer[sumsChunk]
 
 	mu     sync.RWMutex
 	topics map[string]*topicQueues
-	count  int // of queues
+	count  int    // of queues
+	serial uint32 // of the newest queue
 
 	// writeBackMu is held for a whole WriteBack, so that a second one, and with it Sync, waits for the queues that the first
 	// has taken from dirty. It is taken before writeMu.
@@ -170,7 +172,8 @@ func (t *Table) queueLocked(topic string, id int32) *Queue {
 	}
 	q := e.get(id)
 	if q == nil {
-		q = &Queue{topic: e.name, id: id, table: t}
+		t.serial++
+		q = &Queue{topic: e.name, id: id, serial: t.serial, table: t}
 		e.put(q)
 		t.count++
 	}
@@ -228,6 +231,11 @@ const (
 // that dispatch may be repeated from any earlier point. On an error nothing was added and the call may be repeated. The
 // topic is a checked name. It does not allocate for a known queue whose tail has room.
 func (t *Table) Append(topic []byte, id int32, queueOffset int64, u Unit) (Outcome, error) {
+	return t.AppendWithSum(topic, id, queueOffset, u, 0)
+}
+
+// AppendWithSum is Append that also stores a checksum of the record, for RecordSums. 0 stands for none.
+func (t *Table) AppendWithSum(topic []byte, id int32, queueOffset int64, u Unit, recordSum uint32) (Outcome, error) {
 	q := t.lookupBytes(topic, id)
 	if t.pending.Load() >= t.cfg.PendingBytesMax {
 		if err := t.WriteBack(); err != nil {
@@ -254,12 +262,12 @@ func (t *Table) Append(topic []byte, id int32, queueOffset int64, u Unit) (Outco
 		_, fill = q.place(queueOffset, u, t.units)
 	}
 	for q.end < queueOffset {
-		if err := t.push(q, fill); err != nil {
+		if err := t.push(q, fill, 0); err != nil {
 			q.mu.Unlock()
 			return Repeated, err
 		}
 	}
-	if err := t.push(q, u); err != nil {
+	if err := t.push(q, u, recordSum); err != nil {
 		q.mu.Unlock()
 		return Repeated, err
 	}
@@ -319,13 +327,14 @@ func (q *Queue) place(queueOffset int64, u Unit, unitsPerFile int64) (outcome Ou
 }
 
 // push appends a unit to the tail. q.mu is held, and let go for a moment when the tail is full of unwritten units.
-func (t *Table) push(q *Queue, u Unit) error {
+func (t *Table) push(q *Queue, u Unit, recordSum uint32) error {
 	if len(q.tail)+UnitSize > cap(q.tail) {
 		if err := t.makeRoom(q); err != nil {
 			return err
 		}
 	}
 	q.tail = appendUnit(q.tail, u)
+	q.recordSums = appendRecordSum(q.recordSums, recordSum)
 	q.end++
 	t.pending.Add(UnitSize)
 	if !q.dirty {
@@ -391,6 +400,7 @@ func (t *Table) WriteBack() error {
 		q.mu.Lock()
 		if !q.dirty && q.written == q.end {
 			q.tail, q.tailBegin = nil, q.end
+			q.shrinkRecordSums()
 		}
 		q.mu.Unlock()
 	}
@@ -452,6 +462,7 @@ func (t *Table) write(q *Queue) error {
 		open = t.sumWritten(q, open, from, t.scratch)
 		q.mu.Lock()
 		q.written, q.open = from+n, open
+		q.dropSavedRecordSums()
 		q.mu.Unlock()
 		t.pending.Add(-n * UnitSize)
 	}

@@ -72,8 +72,9 @@ func (q *Queue) stored(offset int64) (Unit, error) {
 
 // span is a run of blocks of one file, with the sums of the complete ones.
 type span struct {
-	begin, end  int64
-	units, sums []byte
+	begin, end int64
+	units      []byte
+	sums       []sum
 	// compared is the size of the records that were read to verify entries.
 	compared int64
 	// patient makes a new sum wait for the writer of the files. A consumer's read does not, and leaves that to the next.
@@ -92,17 +93,11 @@ func (s *Snapshot) load(p *span, offset, end int64) error {
 		p.end, complete = s.Written, complete-1
 	}
 	size := int(p.end-p.begin) * UnitSize
-	p.units, p.sums = slices.Grow(p.units[:0], size)[:size], slices.Grow(p.sums[:0], len(sumsAhead{}.b))
+	p.units = slices.Grow(p.units[:0], size)[:size]
 	if err := s.q.readFile(p.begin, p.units, p.uncached); err != nil {
 		return err
 	}
-	switch {
-	case complete == 0:
-	case p.uncached:
-		p.sums = t.readSums(s.q, p.begin, p.sums[:complete*sumSize])
-	default:
-		p.sums = t.readSumsAhead(s.q, p.begin, p.sums[:complete*sumSize])
-	}
+	p.sums = t.appendSums(p.sums[:0], s.q, p.begin, complete, p.uncached)
 	return nil
 }
 
@@ -115,7 +110,7 @@ func (s *Snapshot) proof(p *span, offset int64) (proven, end int64, suspect bool
 	begin, end := s.q.table.blockOf(offset)
 	known := s.open
 	if end <= s.Written {
-		known = decodeSum(p.sums[min(int(begin-p.begin)/blockUnits*sumSize, len(p.sums)):])
+		known = p.sums[(begin-p.begin)/blockUnits]
 	}
 	end = min(end, s.Written)
 	count, suspect := known.covers(p.bytes(begin, end))
@@ -177,7 +172,7 @@ func (s *Snapshot) seal(offset int64, b []byte, patient bool) {
 	}
 	q.mu.Unlock()
 	if current && end <= s.Written {
-		t.writeSums(q, offset, appendSum(nil, sealed))
+		t.writeSums(q, offset, atSum, appendSum(nil, sealed))
 	}
 }
 
