@@ -46,7 +46,7 @@ func (t *Timers) step(logEnd, queueEnd int64, noMarks bool) (done bool, err erro
 	defer t.following.Unlock()
 	defer t.reader.shrink()
 	logEnd, queueEnd = min(logEnd, t.deps.Log.Dispatched().Load()), min(queueEnd, t.queueEnd()) // in case of a truncation
-	if err := t.checkNumbering(); err != nil {
+	if err := errors.Join(t.checkNumbering(), t.checkRefilled()); err != nil {
 		return false, err
 	}
 	_, pending, err := t.index.Head()
@@ -54,8 +54,8 @@ func (t *Timers) step(logEnd, queueEnd int64, noMarks bool) (done bool, err erro
 		return false, err
 	}
 	p := t.index.Position()
-	if t.awaitsFilesAt(p.Next) {
-		return false, errAwaited
+	if err := t.passMissing(p.Next); err != nil {
+		return false, err
 	}
 	if !pending && len(t.index.Adopted()) == 0 { // a mark matters only after the record of a pending timer
 		if p.Next >= queueEnd {
@@ -88,15 +88,6 @@ func (t *Timers) step(logEnd, queueEnd int64, noMarks bool) (done bool, err erro
 	return false, err
 }
 
-var errAwaited = errors.New("pending timers may be in CommitLog files that only another member has; see quorate cluster health")
-
-// awaitsFilesAt reports whether the timer at an offset of the timer queue may come back with a refill. The index must not pass it,
-// because later marks would cover it. Retention cannot wait for that: it runs during a refill only if the disk is nearly full.
-func (t *Timers) awaitsFilesAt(seq int64) bool {
-	low, _ := t.deps.Log.QueueBounds(topic.WheelTimer, 0)
-	return seq < low && t.deps.Log.AwaitsFiles() && t.relocateBefore.Load() <= t.deps.Log.Begin()
-}
-
 // checkNumbering resets the index when the offsets of the timer queue start again. They do under a master whose copy of the
 // CommitLog starts after the last timer record. The old marks would hide the new timers.
 func (t *Timers) checkNumbering() error {
@@ -107,6 +98,7 @@ func (t *Timers) checkNumbering() error {
 			return err
 		}
 		t.finished.Store(0)
+		t.settled.Store(0)
 		return t.index.Reset(false)
 	}
 	return nil
@@ -173,6 +165,7 @@ func (t *Timers) Truncate(at int64, truncate func(int64) error) error {
 	t.written.Store(0)
 	t.finished.Store(0)
 	t.needed.Store(0)
+	t.settled.Store(0)
 	t.relocateBefore.Store(0)
 	t.recalling.Lock()
 	t.recallEnd = 0

@@ -21,6 +21,7 @@ import (
 const (
 	fieldRelocate = "quorateRelocateBefore" // request: the CommitLog offset that the replica's retention is waiting for, or 0
 	fieldMarks    = "quorateMarks"          // response: the marks that are not in the CommitLog, each followed by a space
+	fieldOldest   = "quorateOldest"         // response: the timer queue offset below which no timer is pending
 )
 
 const peerTimeout = 5 * time.Second
@@ -51,7 +52,11 @@ func (t *Timers) serveCheckpoint(_ context.Context, c remoting.Call[protocol.Get
 	for _, m := range append(t.index.Adopted(), dueindex.Mark{}) { // the zero mark keeps the field from being empty
 		marks = append(appendMark(marks, m), ' ')
 	}
-	return &remoting.Reply{Body: progress.encode()[:checkpointBytes], Ext: protocol.ExtFields{}.Add(fieldMarks, string(marks))}, nil
+	ext := protocol.ExtFields{}.Add(fieldMarks, string(marks))
+	if !t.deps.Replica() {
+		ext = ext.Add(fieldOldest, strconv.FormatInt(t.oldest(), 10))
+	}
+	return &remoting.Reply{Body: progress.encode()[:checkpointBytes], Ext: ext}, nil
 }
 
 // relocateFor copies the timers that a replica is about to lose. RocketMQ, which sends no offset, forgets a timer unless its
@@ -98,11 +103,11 @@ func (t *Timers) TakeBack(ctx context.Context, addr string) error {
 	return err
 }
 
-// runPeer polls the master while this broker is a replica with pending timers.
+// runPeer polls the master while this broker is a replica with pending timers, or with missing ones that may be.
 func (t *Timers) runPeer(ctx context.Context) {
 	for failing := false; ctx.Err() == nil; lifecycle.Sleep(ctx, pollPeriod) {
 		_, pending, err := t.index.Head()
-		if pending && t.deps.Replica() {
+		if low, _ := t.deps.Log.QueueBounds(topic.WheelTimer, 0); (pending || t.index.Position().Next < low) && t.deps.Replica() {
 			err = t.pollMaster(ctx, t.deps.Master())
 		}
 		if err != nil && !failing && ctx.Err() == nil {
@@ -161,6 +166,9 @@ func (t *Timers) fetchMarks(ctx context.Context, addr string) (marks dueindex.Ma
 		return nil, false, nil
 	default:
 		return nil, false, &protocol.Error{Code: code, Remark: string(response.Remark)}
+	}
+	if oldest := response.Ext.Get(fieldOldest); oldest != "" {
+		t.settled.Store(number([]byte(oldest)))
 	}
 	for text := range bytes.FieldsSeq([]byte(response.Ext.Get(fieldMarks))) {
 		m, ok := parseMark(text)

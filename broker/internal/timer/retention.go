@@ -6,10 +6,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/timer/dueindex"
-	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/watermark"
-	"github.com/quorate/quorate/store"
 )
 
 // releaseWait bounds the wait of retention for the relocation of one file's timers.
@@ -64,13 +62,13 @@ func (t *Timers) awaitRelocation(ctx context.Context, end int64) error {
 // pendingBefore returns the first pending entries below a CommitLog offset, in queue order. It reads a bounded number of records;
 // done means that there is no such entry. The caller holds following.
 func (t *Timers) pendingBefore(end int64, limit int) (batch []dueindex.Entry, done bool, err error) {
-	if err := t.checkNumbering(); err != nil {
+	if err := errors.Join(t.checkNumbering(), t.checkRefilled()); err != nil {
 		return nil, false, err
 	}
 	if err := t.checkMissing(); err != nil {
 		return nil, false, err
 	}
-	from, size := max(t.finished.Load(), t.index.OldestSeq()), 0
+	from, size := t.oldest(), 0
 	next, err := t.reader.walk(from, min(from+batchEntries, t.index.Position().Next), func(q queued) (bool, error) {
 		if q.Offset >= end || len(batch) == limit || size >= batchBytes {
 			return false, nil
@@ -87,31 +85,6 @@ func (t *Timers) pendingBefore(end int64, limit int) (batch []dueindex.Entry, do
 	t.finished.Store(next)
 	offset, failed := t.offsetOf(next)
 	return batch, offset >= end, errors.Join(err, failed)
-}
-
-// checkMissing fails while timers are pending in files that only another member has, because the mark of a later timer's copy would
-// finish them on every member. Only a full disk does not wait for them. The caller holds following.
-func (t *Timers) checkMissing() error {
-	low, _ := t.deps.Log.QueueBounds(topic.WheelTimer, 0)
-	if max(t.finished.Load(), t.index.OldestSeq()) >= low || !t.deps.Log.AwaitsFiles() {
-		return nil
-	}
-	var missing int64
-	err := t.index.Scan(dueindex.Key{}, func(e dueindex.Entry) (bool, error) {
-		if e.Seq < low && e.Flags&dueindex.Recall == 0 {
-			missing++
-		}
-		return true, nil
-	})
-	switch {
-	case err != nil || missing == 0:
-		return err
-	case t.deps.Log.DiskFull() == nil:
-		return errAwaited
-	case t.delivering.Load():
-		t.deps.Parked.Report(missing, "timers may be lost: their CommitLog file is missing, and the disk is too full to wait for it", store.ErrRecordExpired)
-	}
-	return nil
 }
 
 // relocate copies one batch of the timers that retention is waiting for. On a full disk it copies all: nothing can be
@@ -170,10 +143,13 @@ func (t *Timers) Needed() int64 {
 	return t.needed.Load()
 }
 
+// oldest returns a timer queue offset below which no timer is pending.
+func (t *Timers) oldest() int64 { return max(t.finished.Load(), t.index.OldestSeq()) }
+
 func (t *Timers) updateNeeded() error {
 	t.following.Lock()
 	defer t.following.Unlock()
-	offset, err := t.offsetOf(max(t.finished.Load(), t.index.OldestSeq()))
+	offset, err := t.offsetOf(t.oldest())
 	if err == nil {
 		t.needed.Store(offset)
 	}

@@ -76,6 +76,7 @@ type Timers struct {
 	following   sync.Mutex
 	reader      reader
 	truncations atomic.Int64
+	passed      int64 // timer queue offsets below it may have been passed while their records were missing
 
 	recalling sync.Mutex
 	recallEnd int64 // CommitLog offset after the last recall
@@ -83,6 +84,7 @@ type Timers struct {
 	delivering     atomic.Bool  // Lead or Act runs, and keeps the index current
 	written        atomic.Int64 // CommitLog offset after this broker's last mark
 	finished       atomic.Int64 // no timer queue offset below it is pending
+	settled        atomic.Int64 // the same by the word of a master, which also covers what is not indexed here
 	needed         atomic.Int64 // no CommitLog offset below it is pending
 	relocateBefore atomic.Int64 // retention is waiting to delete the CommitLog below it
 	wake, save     signal
@@ -117,6 +119,7 @@ func Open(cfg Config, deps Deps) (*Timers, error) {
 	index, err := dueindex.Open(deps.FS, path.Join(deps.RootDir, indexDir))
 	t := &Timers{cfg: cfg, deps: deps, index: index, reader: reader{log: deps.Log}, wake: make(signal, 1), save: make(signal, 1)}
 	if err == nil {
+		t.passed, _ = deps.Log.QueueBounds(topic.WheelTimer, 0) // the index does not say what an earlier run has passed
 		err = t.verify()
 	}
 	if errors.Is(err, dueindex.ErrCorrupt) {

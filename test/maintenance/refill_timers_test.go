@@ -1,0 +1,68 @@
+package maintenance_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+// runWithUnindexedTimer restarts a member on a nearly full disk, without its timer index and without the file that has the first of
+// two pending timers.
+func runWithUnindexedTimer(t *testing.T, id int, test func(b *backlog)) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) {
+		b := staticBacklog(rig, 2, nil)
+		for _, body := range []string{"missing", "retained"} {
+			b.OK(b.SendTo(0, "Later", body, "TIMER_DELAY_MS\x01180000"))
+			for range 6 {
+				b.OK(b.SendTo(0, "Filler", strings.Repeat("x", 200<<10), ""))
+			}
+		}
+		b.AwaitTimers(1, 2)
+		n := b.Nodes[id]
+		b.Stop(id)
+		require.NoError(b, n.Disk.Remove(n.Dir+"/commitlog/00000000000000000000"))
+		require.NoError(b, vfs.RemoveTree(n.Disk, n.Dir+"/quorate-timers"))
+		b.disks[id].percent.Store(87)
+		b.Start(id)
+		test(b)
+	})
+}
+
+func (b *backlog) awaitBothTimers() {
+	b.Helper()
+	time.Sleep(2 * time.Minute)
+	cluster.Wait(b, func() bool { return slices.Contains(b.Bodies(0, "Later"), "retained") })
+	require.ElementsMatch(b, []string{"missing", "retained"}, b.Bodies(0, "Later"))
+}
+
+func TestForcedDeletionWaitsForTimersThatWereNeverIndexed(t *testing.T) {
+	runWithUnindexedTimer(t, 0, func(b *backlog) {
+		time.Sleep(40 * time.Second)
+		b.disks[0].percent.Store(10)
+		b.awaitWhole(0)
+		b.awaitBothTimers()
+	})
+}
+
+func TestAFullMasterReportsTheUnindexedTimersThatItGivesUp(t *testing.T) {
+	runWithUnindexedTimer(t, 0, func(b *backlog) {
+		b.disks[0].percent.Store(95)
+		cluster.Wait(b, func() bool { return b.begin(0) >= 2<<20 }, "no forced deletion")
+		require.Contains(b, b.Nodes[0].Log(), "up to 1 timers may be lost")
+	})
+}
+
+func TestAReplicaPassesUnindexedTimersOnceItsMasterHasCopiedThem(t *testing.T) {
+	runWithUnindexedTimer(t, 1, func(b *backlog) {
+		cluster.Wait(b, func() bool { return b.begin(1) >= 2<<20 }, "no forced deletion")
+		b.AwaitTimers(1, 2)
+		b.awaitBothTimers()
+	})
+}
