@@ -146,7 +146,7 @@ func (f *File) restore(s *summary) error {
 	if err := f.fsys.Rename(f.name+Suffix, stale); err != nil {
 		return err
 	}
-	return f.fsys.SyncDir(path.Dir(f.name))
+	return f.removeJournal()
 }
 
 func (f *File) commit(c Change) (err error) {
@@ -176,6 +176,9 @@ func (f *File) commit(c Change) (err error) {
 		f.base = nil // a journal is never trusted after a failed write or fsync
 		return err
 	}
+	if err := f.saveEnd(); err != nil {
+		f.logger.Warn("cannot save the length of the metadata journal; damage to its last line may go unnoticed", "file", f.name+endSuffix, "error", err)
+	}
 	f.last = c
 	if len(r.Ops) == 0 || slices.ContainsFunc(r.Ops, func(o op) bool { return o.Was != "" }) {
 		f.garbage += len(line)
@@ -203,6 +206,23 @@ func (f *File) appendLine(line []byte) error {
 	return errors.Join(err, file.Close())
 }
 
+// saveEnd lets a later start tell a zeroed sector from one that an interrupted append did not write.
+func (f *File) saveEnd() error {
+	line, err := encodeLine(end{f.base.Digest, f.bytes})
+	if err != nil {
+		return err
+	}
+	file, err := f.fsys.Open(f.name + endSuffix)
+	if errors.Is(err, fs.ErrNotExist) {
+		file, err = f.fsys.Create(f.name + endSuffix)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteAt(line, 0)
+	return errors.Join(err, file.Close())
+}
+
 // rewrite writes the table as of c, the given number of changes ahead of the file, and removes the journal.
 func (f *File) rewrite(c Change, changes int) error {
 	version, err := fastjson.Marshal(c.Version)
@@ -225,8 +245,10 @@ func (f *File) rewrite(c Change, changes int) error {
 }
 
 func (f *File) removeJournal() error {
-	if err := f.fsys.Remove(f.name + Suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+	for _, suffix := range []string{endSuffix, Suffix} {
+		if err := f.fsys.Remove(f.name + suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
 	}
 	return f.fsys.SyncDir(path.Dir(f.name))
 }

@@ -20,6 +20,8 @@ const Suffix = ".journal"
 const (
 	formatVersion = 1
 	versionField  = "dataVersion"
+	// endSuffix is appended to a table's file name to name the file that holds the end of its journal.
+	endSuffix = Suffix + ".end"
 )
 
 // ErrCorrupt reports damage that an interrupted append cannot explain.
@@ -30,6 +32,13 @@ type header struct {
 	Format  int          `json:"format"`
 	Digest  string       `json:"digest"`
 	Version fastjson.Raw `json:"dataVersion"`
+}
+
+// end says how much of the journal that extends the JSON file with Digest is durable. It is written after the journal's fsync and has
+// none of its own, so it may be missing or too low, but never too high.
+type end struct {
+	Digest string `json:"digest"`
+	Bytes  int    `json:"bytes"`
 }
 
 // record is one atomic change and the table's version after it.
@@ -74,8 +83,14 @@ type summary struct {
 	torn    bool             // the last line is incomplete
 }
 
-// decode tolerates an invalid last line. The first two lines are written atomically, so they cannot be torn.
-func decode(content []byte) (*summary, error) {
+// mayBeTorn reports whether an interrupted append can have left an invalid last line. What it has not written is absent or zero.
+func mayBeTorn(line []byte) bool {
+	last := len(line) - 1
+	return bytes.IndexByte(line, 0) >= 0 || line[last] != '\n' && !decodeLine(line[:last], &record{})
+}
+
+// decode tolerates a torn last line. The first two lines are written atomically, so they cannot be torn.
+func decode(content []byte, durable end) (*summary, error) {
 	first, rest, _ := bytes.Cut(content, []byte("\n"))
 	s := &summary{ops: map[[2]string]op{}}
 	if !decodeLine(first, &s.base) || len(rest) == 0 {
@@ -89,7 +104,9 @@ func decode(content []byte) (*summary, error) {
 		number, left = number+1, left-len(line)
 		var r record
 		if !decodeLine(line, &r) {
-			if left > 0 || number == 2 {
+			// A journal that is shorter than its end was copied during an append.
+			acknowledged := durable.Digest == s.base.Digest && len(content)-len(line) < durable.Bytes && durable.Bytes <= len(content)
+			if left > 0 || number == 2 || acknowledged || !mayBeTorn(line) {
 				return nil, fmt.Errorf("%w at line %d", ErrCorrupt, number)
 			}
 			s.torn = true

@@ -144,11 +144,23 @@ func TestLaterWritesToTheFileWinOverTheJournal(t *testing.T) {
 func TestDamageAndReadErrorsAreReported(t *testing.T) {
 	x := journaled(t)
 	good := x.bytes(t, Suffix)
-	for at := range bytes.LastIndexByte(good[:len(good)-1], '\n') {
+	replay := func(journal []byte) error {
+		require.NoError(t, vfs.Replace(x, tablePath+Suffix, journal))
+		_, err := Replay(x, tablePath, []byte("{}"), false)
+		return err
+	}
+	last := bytes.LastIndexByte(good[:len(good)-1], '\n') + 1
+	for at := range good {
+		require.ErrorIs(t, replay(append(slices.Clone(good[:at]), make([]byte, len(good)-at)...)), ErrCorrupt, "zeros from %d on", at)
+		if at >= last {
+			require.NoError(t, replay(good[:at]), "a copy of the file that was made during the append")
+		}
+	}
+	require.NoError(t, x.Remove(tablePath+endSuffix), "as after a power loss")
+	for at := range good {
 		bad := slices.Clone(good)
 		bad[at] ^= 1
-		_, err := decode(bad)
-		require.ErrorIs(t, err, ErrCorrupt, at)
+		require.ErrorIs(t, replay(bad), ErrCorrupt, at)
 	}
 	x.SetFault(func(string, string) error { return syscall.EIO })
 	_, err := Replay(x, tablePath, []byte("{}"), false)
@@ -189,7 +201,7 @@ func FuzzReplay(f *testing.F) {
 	x := journaled(f)
 	f.Add(x.bytes(f, ""), x.bytes(f, Suffix))
 	f.Fuzz(func(t *testing.T, content, journal []byte) {
-		s, err := decode(journal)
+		s, err := decode(journal, end{})
 		if err != nil {
 			require.ErrorIs(t, err, ErrCorrupt)
 			return

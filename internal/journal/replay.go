@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -30,6 +31,7 @@ func Replay(fsys vfs.FS, name string, content []byte, fromBackup bool) ([]byte, 
 
 // read returns nil if the table has no journal.
 func read(fsys vfs.FS, name string) (*summary, error) {
+	durable := readEnd(fsys, name) // first, because a running broker may append meanwhile
 	content, err := vfs.ReadFile(fsys, name+Suffix)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -37,11 +39,20 @@ func read(fsys vfs.FS, name string) (*summary, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", name+Suffix, err)
 	}
-	s, err := decode(content)
+	s, err := decode(content, durable)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w; restore it from a backup, or move it away to start without the changes it lists", name+Suffix, err)
 	}
 	return s, nil
+}
+
+// readEnd takes a file that cannot be used for a missing one.
+func readEnd(fsys vfs.FS, name string) (durable end) {
+	content, err := vfs.ReadFile(fsys, name+endSuffix)
+	if line, _, _ := bytes.Cut(content, []byte("\n")); err != nil || !decodeLine(line, &durable) {
+		return end{}
+	}
+	return durable
 }
 
 // object is a JSON object with unparsed values.

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"bytes"
+	"fmt"
 	"path"
 	"strings"
 	"testing"
@@ -42,6 +43,23 @@ func TestFlippedBitInMetadataIsRepairedAndDoesNotSpread(t *testing.T) {
 			cluster.Wait(g, func() bool { return strings.Contains(g.topics(id), `"quiet"`) })
 			require.NotContains(g, g.topics(id), "puiet")
 		}
+	})
+}
+
+func TestDamageToTheLastChangeInAJournalIsRepaired(t *testing.T) {
+	runStatic(t, 2, nil, func(g *group) {
+		for i := range 100 { // a small table has no journal
+			g.createTopic(fmt.Sprint("filler", i))
+		}
+		g.createTopic("earlier")
+		g.createTopic("latest")
+		cluster.Wait(g, func() bool { return strings.Contains(g.topics(1), `"latest"`) })
+		g.Kill(0)
+		const name = "config/topics.json.journal"
+		at := bytes.LastIndex(g.Nodes[0].ReadFile(name), []byte("latest"))
+		require.NoError(g, g.disk(0).FlipBit(path.Join(g.Nodes[0].Dir, name), int64(at), 0))
+		g.Start(0)
+		cluster.Wait(g, func() bool { return len(g.conditions(0)) == 0 && strings.Contains(g.topics(0), `"latest"`) })
 	})
 }
 

@@ -46,7 +46,7 @@ var (
 		"lmqConsumerOffset.json", "members.json", "messageRequestMode.json", "quotas.json", "refill.json", "repair.json", "scaling.json",
 		"subscriptionGroup.json", "tier.json", "timercheck", "timermetrics", "topicQueueMapping.json", "topics.json", "transactionMetrics",
 	}
-	ownSuffixes = []string{".bak", ".copy", ".damaged", ".journal", ".stale", ".tmp", filesum.Suffix, awaitedSuffix, unreadableSuffix}
+	ownSuffixes = []string{".bak", ".copy", ".damaged", ".end", ".journal", ".stale", ".tmp", filesum.Suffix, awaitedSuffix, unreadableSuffix}
 	// derivedDirs hold only what can be rebuilt from the CommitLog.
 	derivedDirs = []string{"consumequeue", "index", "lmq", "quorate-checksums", "quorate-timers", "timerlog"}
 )
