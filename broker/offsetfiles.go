@@ -27,9 +27,10 @@ func (b *Broker) repairOffsetFiles() {
 	}
 }
 
-// offsetFileWritten ends the report that repairOffsetFiles had to leave.
-func (b *Broker) offsetFileWritten() {
-	if !b.fileUnrepaired && !slices.ContainsFunc(checkpoint.OffsetFiles(), b.store.ConfigFileDamaged) {
+// metadataRepaired ends the report that repairOffsetFiles or openPeers had to leave, unless another file is still damaged.
+func (b *Broker) metadataRepaired() {
+	membersKnown := b.peers == nil || b.peers.Unreadable() == nil
+	if membersKnown && !b.fileUnrepaired && !slices.ContainsFunc(checkpoint.OffsetFiles(), b.store.ConfigFileDamaged) {
 		b.conditions.Clear(condition.MetadataDamaged)
 	}
 }

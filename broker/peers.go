@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/quorate/quorate/broker/internal/peerlog"
+	"github.com/quorate/quorate/internal/condition"
 )
 
 // openPeers lets this broker and the other members of its replica group read each other's CommitLogs.
@@ -14,19 +15,25 @@ func (b *Broker) openPeers() {
 	if controllers := b.authority.Remote(); controllers != nil {
 		group.Enrolled = controllers.Addresses
 	}
-	b.peers = peerlog.New(peerlog.Deps{Log: b.store, Remoting: b.outgoing, Group: group, Logger: b.component("repair"), Identity: func() string {
+	identity := func() string {
 		if s := b.logGuard.State(); s.Accepted() {
 			return string(s.ID)
 		}
 		return ""
-	}})
+	}
+	b.peers = peerlog.New(peerlog.Deps{
+		Log: b.store, Remoting: b.outgoing, Group: group, Logger: b.component("repair"), Identity: identity, Relearned: b.metadataRepaired,
+	})
+	if err := b.peers.Unreadable(); err != nil {
+		b.conditions.Raise(condition.MetadataDamaged, err.Error())
+	}
 }
 
 // peersRuntime adds to GET_BROKER_RUNTIME_INFO.
 func (b *Broker) peersRuntime(table map[string]string) {
 	if members := b.peers.Remembered(); len(members) > 0 {
 		encoded, _ := json.Marshal(members) // a map of strings always encodes
-		table["staticMembers"] = string(encoded)
+		table[peerlog.MembersKey] = string(encoded)
 	}
 	if awaited := b.refill.Awaited(); awaited != "" {
 		table["refillAwaitedMembers"] = awaited

@@ -44,7 +44,7 @@ func (b offsetFiles) WriteConfigFile(name string, content []byte) error {
 			return fmt.Errorf("flush POP checkpoints: %w", err)
 		}
 	}
-	defer b.offsetFileWritten()
+	defer b.metadataRepaired()
 	return b.store.WriteConfigFile(name, content)
 }
 

@@ -8,7 +8,7 @@ func (b *Broker) openRefill() {
 		Store: b.store, Peers: b.peers, Topics: b.topics, Conditions: b.conditions,
 		Static: b.authority == nil, Fetch: b.cfg.AutoRepair, Logger: b.component("refill"),
 	})
-	if b.groupSizeMin() > 1 || len(b.peers.Remembered()) > 0 { // also in a static group, nothing is skipped before the other members have been asked
+	if b.groupSizeMin() > 1 || len(b.peers.Remembered()) > 0 || b.peers.Unreadable() != nil { // also in a static group, nothing is skipped before the other members have been asked
 		b.store.AwaitRefill(0)
 	}
 }

@@ -70,6 +70,29 @@ func TestARestartedMasterRemembersItsReplica(t *testing.T) {
 	})
 }
 
+func TestAnUnreadableListOfMembersIsReportedAndCopied(t *testing.T) {
+	runStatic(t, 3, cluster.Keys{"totalReplicas": "2", "inSyncReplicas": "1"}, func(g *group) {
+		g.fill()
+		cluster.Wait(g, func() bool { return strings.Contains(g.Runtime(1)["staticMembers"], g.Addr(2)) })
+		for id := 2; id >= 0; id-- {
+			g.Stop(id)
+		}
+		for _, file := range []string{"members.json", "members.json.bak"} {
+			g.writeFile(0, "config/"+file, []byte("garbled"))
+		}
+		g.Start(0)
+		g.awaitConditions(0, condition.MetadataDamaged)
+		g.flipBody(0, g.sent[10])
+		require.Len(g, g.consume(0), 10)
+		require.Contains(g, string(g.askLosses(0, nil).Remark), "members.json", "the members that are down have good copies")
+
+		g.Start(1)
+		g.requireDelivery(0)
+		g.awaitConditions(0)
+		require.Contains(g, string(g.Nodes[0].ReadFile("config/members.json")), g.Addr(2))
+	})
+}
+
 func TestHealthSaysWhatAStaticMemberWaitsFor(t *testing.T) {
 	for name, id := range map[string]int{"master": 0, "replica": 1} {
 		t.Run(name, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package peerlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,12 +50,15 @@ func (c *Client) Census(ctx context.Context) (addrs []string, err error) {
 	g := c.deps.Group
 	live, err := g.Live(ctx)
 	if g.Enrolled == nil {
+		if c.Unreadable() != nil {
+			c.relearn(ctx, live)
+		}
 		addrs = c.others(c.members.add(live))
 		c.saveSoon()
 		if size := g.SizeMin(); len(addrs)+1 < size {
 			err = fmt.Errorf("brokerRole, totalReplicas or inSyncReplicas imply a replica group of %d brokers, but only %d are known", size, len(addrs)+1)
 		}
-		return addrs, err
+		return addrs, cmp.Or(c.Unreadable(), err)
 	}
 	enrolled, err := g.Enrolled(ctx)
 	if err == nil && len(enrolled) == 0 {

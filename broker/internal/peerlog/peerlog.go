@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/ha"
@@ -39,12 +40,16 @@ type Deps struct {
 	Remoting *remoting.Client
 	Group    Group
 	Logger   *slog.Logger
+	// Relearned is called when Client.Unreadable has become nil.
+	Relearned func()
 }
 
 // Client reads the logs of the other members, and serves the local one to them. It is safe for concurrent use.
 type Client struct {
 	deps    Deps
 	members members
+
+	unreadable atomic.Pointer[error] // see Unreadable
 
 	saving     lifecycle.SlowMutex // guards the fields below
 	saved      map[int64]string    // the content of registryName

@@ -4,11 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"path"
 	"slices"
 
+	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
@@ -23,32 +25,77 @@ type registry struct {
 	Members map[int64]string `json:"members"` // addresses by broker id
 }
 
+// MembersKey is the runtime statistic that has Remembered as JSON.
+const MembersKey = "staticMembers"
+
 // ReadRemembered is Client.Remembered for a store that is not open. It returns none if the file is missing or unusable.
 func ReadRemembered(fsys vfs.FS, root string) map[int64]string {
-	var saved registry
-	if content, err := filesum.Read(fsys, path.Join(root, "config", registryName)); err != nil || json.Unmarshal(content, &saved) != nil {
-		return nil
-	}
-	return saved.Members
+	members, _ := decodeRegistry(filesum.Read(fsys, path.Join(root, "config", registryName))) // the running broker reports the error
+	return members
 }
 
-// restore loads the members of a static group.
-func (c *Client) restore() {
+func decodeRegistry(content []byte, err error) (map[int64]string, error) {
 	var saved registry
-	content, err := c.deps.Log.ReadConfigFile(registryName)
 	if err == nil {
 		err = json.Unmarshal(content, &saved)
 	}
 	if err != nil {
-		if !errors.Is(err, fs.ErrNotExist) {
-			c.deps.Logger.Warn("cannot read the members of the replica group; those that are down are unknown until they return", "file", registryName, "error", err)
+		return nil, err
+	}
+	return saved.Members, nil
+}
+
+// restore loads the members of a static group.
+func (c *Client) restore() {
+	saved, err := decodeRegistry(c.deps.Log.ReadConfigFile(registryName))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("config/%s is unreadable, so members that are down are unknown (%w); start another member, which has the list, "+
+			"or, if this broker is alone for good, delete the file and its .bak and restart", registryName, err)
+		c.unreadable.Store(&err)
+		c.saved = map[int64]string{-1: ""} // differs from every list, so save replaces the file
+		return
+	}
+	c.members.add(c.withoutSelf(saved))
+	c.saved = saved
+}
+
+// withoutSelf also checks the id, because an operator may have given this store another address, as when a replica is made the master.
+func (c *Client) withoutSelf(members map[int64]string) map[int64]string {
+	g, others := c.deps.Group, maps.Clone(members)
+	maps.DeleteFunc(others, func(id int64, addr string) bool { return id == g.ID || addr == g.Self || addr == "" })
+	return others
+}
+
+// Unreadable returns why the members of a static group are unknown, or nil.
+func (c *Client) Unreadable() error {
+	if err := c.unreadable.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// relearn replaces an unreadable list with that of a running member. One that runs RocketMQ or an earlier release has none.
+func (c *Client) relearn(ctx context.Context, live map[int64]string) {
+	for _, addr := range c.withoutSelf(live) {
+		var runtime protocol.KVTable
+		var theirs map[int64]string
+		body, err := remoting.InvokeTyped(ctx, c.deps.Remoting, addr, &protocol.GetBrokerRuntimeInfoRequest{}, nil, nil)
+		if err == nil {
+			err = fastjson.Unmarshal(body, &runtime)
+		}
+		if text := runtime.Table[MembersKey]; err == nil && text != "" {
+			err = json.Unmarshal([]byte(text), &theirs)
+		}
+		if err != nil {
+			continue // the next census asks again
+		}
+		c.members.add(c.withoutSelf(theirs))
+		if c.unreadable.Swap(nil) != nil {
+			c.deps.Logger.Warn("replaced the unreadable list of members by another member's", "file", registryName, "source", addr)
+			c.deps.Relearned()
 		}
 		return
 	}
-	// An operator may have given this store another id or address, as when a replica is made the master.
-	g := c.deps.Group
-	c.members.addrs, c.saved = maps.Clone(saved.Members), saved.Members
-	maps.DeleteFunc(c.members.addrs, func(id int64, addr string) bool { return id == g.ID || addr == g.Self || addr == "" })
 }
 
 // saveSoon writes a changed list unless a write is in flight, because a census must not queue behind a slow disk. The next census
@@ -68,7 +115,7 @@ func (c *Client) saveSoon() {
 // save requires c.saving.
 func (c *Client) save() error {
 	current := c.members.list(false)
-	if maps.Equal(current, c.saved) {
+	if maps.Equal(current, c.saved) || c.unreadable.Load() != nil { // a restart must not take a part of the list for all of it
 		return nil
 	}
 	content, err := json.Marshal(registry{current})
