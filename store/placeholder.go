@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/damage"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/consumequeue"
 )
@@ -20,26 +21,31 @@ const (
 	unqueuedTopic = "-"
 )
 
-// QueuedRecords lists the records in a CommitLog range that a ConsumeQueue refers to, in the order of the log. It reads only the
-// queues, so it can name records that are damaged.
-func (s *Store) QueuedRecords(begin, end int64) ([]damage.Record, error) {
+// queuedRecords lists the records in a CommitLog range that a ConsumeQueue refers to, in the order of the log. It reads only the
+// queues, so it can name records that are damaged. For a queue with a damaged entry there, it takes the result of damaged instead.
+func (s *Store) queuedRecords(begin, end int64, damaged func(*consumequeue.Queue, error) ([]damage.Record, error)) (all []damage.Record, _ error) {
 	var queues []*consumequeue.Queue
 	s.queues.Each(func(q *consumequeue.Queue) { queues = append(queues, q) })
-	var records []damage.Record
 	for _, q := range queues {
 		if q.MaxPhysical() <= begin {
 			continue
 		}
-		var err error
-		if records, err = appendQueued(records, q, begin, end); err != nil {
+		records, err := recordsIn(q, begin, end)
+		if err != nil {
+			records, err = damaged(q, err)
+		}
+		if err != nil {
 			return nil, fmt.Errorf("read ConsumeQueue %s/%d: %w", q.Topic(), q.ID(), err)
 		}
+		all = append(all, records...)
 	}
-	slices.SortFunc(records, func(a, b damage.Record) int { return cmp.Compare(a.Offset, b.Offset) })
-	return records, nil
+	slices.SortFunc(all, byOffset)
+	return all, nil
 }
 
-func appendQueued(records []damage.Record, q *consumequeue.Queue, begin, end int64) ([]damage.Record, error) {
+func byOffset(a, b damage.Record) int { return cmp.Compare(a.Offset, b.Offset) }
+
+func recordsIn(q *consumequeue.Queue, begin, end int64) (records []damage.Record, _ error) {
 	const pageEntries = 64
 	at, err := q.From(begin)
 	if err != nil {
@@ -70,49 +76,52 @@ type lostRecord struct {
 
 	flag       message.SysFlag
 	properties message.Properties
+	changes    []lightqueue.Change // those of a record in lightqueue.Topic that still apply
 }
 
 func unqueued(offset int64, size int32) lostRecord {
 	return lostRecord{Record: damage.Record{Topic: unqueuedTopic, Offset: offset, Size: size}, flag: message.TransactionRollback}
 }
 
-// lostRecords is QueuedRecords with the places of the records in LMQs. Without those, an index that is built from the placeholders
+// lostRecords adds the places in LMQs to the queued records of a range. Without those, an index that is built from the placeholders
 // would hand out the offset of an LMQ's last message again, and the other members would take that for a deletion of the LMQ.
-func (s *Store) lostRecords(begin, end int64) ([]lostRecord, error) {
-	queued, err := s.QueuedRecords(begin, end)
-	if err != nil {
-		return nil, err
-	}
+func (s *Store) lostRecords(queued []damage.Record, begin, end int64) ([]lostRecord, error) {
 	light, err := s.light.RecordsIn(context.Background(), begin, end)
 	if err != nil {
 		return nil, fmt.Errorf("read the LMQ index: %w", err)
 	}
-	byOffset := map[int64]lostRecord{}
+	var changes map[int64][]lightqueue.Change
+	if slices.ContainsFunc(queued, func(r damage.Record) bool { return r.Topic == lightqueue.Topic }) {
+		if changes, err = s.light.StatedIn(context.Background(), begin, end); err != nil {
+			return nil, fmt.Errorf("read the LMQ index: %w", err)
+		}
+	}
+	lost := map[int64]lostRecord{}
 	for _, r := range queued {
-		if _, taken := byOffset[r.Offset]; taken {
+		if _, taken := lost[r.Offset]; taken {
 			return nil, fmt.Errorf("%w: two ConsumeQueue entries refer to CommitLog offset %d; %s", ErrCorrupt, r.Offset, rebuildAdvice)
 		}
-		byOffset[r.Offset] = lostRecord{Record: r}
+		lost[r.Offset] = lostRecord{Record: r, changes: changes[r.Offset+int64(r.Size)]}
 	}
 	for _, l := range light {
-		r, found := byOffset[l.Offset]
+		r, found := lost[l.Offset]
 		if !found { // a plain LMQ outlives the topic of its messages
 			r = unqueued(l.Offset, l.Size)
 		}
 		r.properties = l.Properties
-		byOffset[l.Offset] = r
+		lost[l.Offset] = r
 	}
-	return slices.SortedFunc(maps.Values(byOffset), func(a, b lostRecord) int { return cmp.Compare(a.Offset, b.Offset) }), nil
+	return slices.SortedFunc(maps.Values(lost), func(a, b lostRecord) int { return byOffset(a.Record, b.Record) }), nil
 }
 
 // placeholders returns valid records that fill the range [begin, end) of one CommitLog file, whose bounds are those of records. Each
 // record that a ConsumeQueue or LMQ refers to gets a placeholder with its position and size, so the queues stay valid and can be rebuilt.
 // The bytes between them become rolled back messages, which no release dispatches, or the filler that ends the file.
-func (s *Store) placeholders(begin, end int64) ([]byte, error) {
+func (s *Store) placeholders(queued []damage.Record, begin, end int64) ([]byte, error) {
 	if size := s.FileSize(); begin >= end || begin/size != (end-1)/size {
 		return nil, fmt.Errorf("[%d, %d) is not a range of one CommitLog file", begin, end)
 	}
-	records, err := s.lostRecords(begin, end)
+	records, err := s.lostRecords(queued, begin, end)
 	if err != nil {
 		return nil, err
 	}
@@ -177,12 +186,27 @@ func (w *placeholderWriter) add(r lostRecord) error {
 	if err != nil || int(r.Size) < empty {
 		return fmt.Errorf("%w: the ConsumeQueues leave %d bytes at CommitLog offset %d, which cannot have been a record; %s", ErrCorrupt, r.Size, w.end(), rebuildAdvice)
 	}
-	m.Body = make([]byte, int(r.Size)-empty)
+	if m.Body = make([]byte, int(r.Size)-empty); r.Topic == lightqueue.Topic {
+		lightqueue.Restate(m.Body, r.changes)
+	}
 	w.bytes = message.AppendRecord(w.bytes, &m, w.end(), r.QueueOffset, w.storeTime)
 	return nil
 }
 
 // Placeholders returns what ReplaceLog writes over a damaged CommitLog range whose loss an operator has accepted.
 func (s *Store) Placeholders(spot damage.Spot) ([]byte, error) {
-	return s.placeholders(spot.Begin, spot.End)
+	queued, err := s.LostRecords(context.Background(), spot)
+	if err != nil {
+		return nil, err
+	}
+	return s.placeholders(queued, spot.Begin, spot.End)
+}
+
+// knownPlaceholders is Placeholders for records that may yet be repaired, so it guesses no place.
+func (s *Store) knownPlaceholders(spot damage.Spot) ([]byte, error) {
+	queued, err := s.queuedRecords(spot.Begin, spot.End, func(_ *consumequeue.Queue, err error) ([]damage.Record, error) { return nil, err })
+	if err != nil {
+		return nil, err
+	}
+	return s.placeholders(queued, spot.Begin, spot.End)
 }

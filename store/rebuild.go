@@ -209,8 +209,8 @@ func (b *rebuild) collect(ctx context.Context) error {
 	if err != nil && !errors.Is(err, errCollected) {
 		return err
 	}
-	if slices.ContainsFunc(b.units, func(u QueueEntry) bool { return !u.Valid() }) {
-		return b.passed // a filler would hide a message that is only damaged
+	if b.passed != nil && slices.ContainsFunc(b.units, func(u QueueEntry) bool { return !u.Valid() }) {
+		return fmt.Errorf("%w%w", b.passed, hidden{errOrphans}) // a filler would hide a message that is only damaged
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package store
 import (
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lightqueue"
@@ -72,6 +73,28 @@ func leadingRecords(b []byte) iter.Seq[*message.Record] {
 	}
 }
 
+// movesLost reports whether r is the placeholder for u, an entry whose record is damaged. A placeholder before the queue's first record
+// may be that of a deleted topic of the same name.
+func (s *Store) movesLost(q *consumequeue.Queue, u QueueEntry, r *message.Record) bool {
+	spots, files := s.damage.Entries(), q.Snapshot()
+	if r.PreparedTransactionOffset != damage.LostMark || u.Filler() || !inLogSpot(spots, u.PhysicalOffset) {
+		return false
+	}
+	first, err := files.Unit(files.Min)
+	return err == nil && first.PhysicalOffset <= r.PhysicalOffset || slices.ContainsFunc(damage.Merge(spotsInLog(spots), s.FileSize()), func(spot damage.Spot) bool {
+		return spot.Begin <= r.PhysicalOffset && u.PhysicalOffset < spot.End
+	})
+}
+
+func spotsInLog(entries []damage.Entry) (spots []damage.Spot) {
+	for _, e := range entries {
+		if e.InLog() {
+			spots = append(spots, e.Spot)
+		}
+	}
+	return spots
+}
+
 func (s *Store) refreshEntry(r *message.Record) error {
 	q := s.queues.Lookup(string(r.Topic), r.QueueID)
 	if q == nil || !indexed(r) {
@@ -81,7 +104,9 @@ func (s *Store) refreshEntry(r *message.Record) error {
 	if low, high := q.Bounds(); r.QueueOffset < low || r.QueueOffset >= high || q.Read(r.QueueOffset, 1, &units) != nil || units.Len() == 0 {
 		return nil //nolint:nilerr // an entry that cannot be read is listed as damaged, and its rebuild needs the repaired record
 	}
-	if u := units.At(0); u.PhysicalOffset != r.PhysicalOffset || u.Size != r.Size || s.acceptsTagsCode(r, u.TagsCode, false) {
+	// A member that had lost the entry too may have put the placeholder elsewhere in the lost range (LostRecords).
+	u := units.At(0)
+	if moved := u.PhysicalOffset != r.PhysicalOffset || u.Size != r.Size; moved && !s.movesLost(q, u, r) || !moved && s.acceptsTagsCode(r, u.TagsCode, false) {
 		return nil
 	}
 	if err := s.queues.WriteBack(); err != nil {

@@ -92,7 +92,7 @@ func (s *Store) standIns(spot damage.Spot) []byte {
 	if !slices.ContainsFunc(s.damage.Entries(), func(e damage.Entry) bool { return e.Spot == spot && e.NoGoodCopy }) {
 		return nil
 	}
-	records, err := s.placeholders(spot.Begin, spot.End)
+	records, err := s.knownPlaceholders(spot)
 	if err != nil {
 		if s.corruptAt.Swap(spot.Begin+1) != spot.Begin+1 { // readers ask again and again
 			s.logger.Error("cannot pass damaged CommitLog records; replication waits there", slog.Int64("offset", spot.Begin), slog.Any("error", err))

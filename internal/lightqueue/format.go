@@ -242,13 +242,13 @@ func EncodeChanges(changes []Change) []byte {
 	return b
 }
 
-// decodeChanges appends to changes.
+// decodeChanges appends to changes. The body may end with zeros, as that of a placeholder does.
 func decodeChanges(changes []Change, body []byte) ([]Change, error) {
 	d := decoder{rest: body}
 	if d.number() != changesVersion {
 		return nil, errChanges
 	}
-	for len(d.rest) > 0 {
+	for len(bytes.TrimLeft(d.rest, "\x00")) > 0 {
 		kind := d.number()
 		c := Change{Kind: Kind(kind), If: d.number(), Queue: d.text()}
 		switch c.Kind {

@@ -93,3 +93,38 @@ func (x *Index) entriesIn(queue string, h Head, begin, end int64, visit func(off
 	}
 	return failed
 }
+
+// StatedIn returns the changes that restate the entries whose last record lies in a CommitLog range, by the end of that record. Heads come
+// first: a lost position only repeats messages, but a lost end hands out offsets again that consumers have passed.
+func (x *Index) StatedIn(ctx context.Context, begin, end int64) (map[int64][]Change, error) {
+	cuts, _ := x.version()
+	stated := map[int64][]Change{}
+	err := x.eachStated(ctx, func(c Change) bool {
+		if at := c.If; begin < at && at <= end {
+			c.If = 0
+			stated[at] = append(stated[at], c)
+		}
+		return true
+	})
+	if now, complete := x.version(); err == nil && (!complete || now != cuts) {
+		err = ErrBehind
+	}
+	for _, changes := range stated {
+		slices.SortStableFunc(changes, func(a, b Change) int { return cmp.Compare(a.Kind, b.Kind) })
+	}
+	return stated, err
+}
+
+// Restate writes the changes that fit into body, the zeroed body of a placeholder in Topic. All fit that the lost record had.
+func Restate(body []byte, changes []Change) {
+	if len(body) == 0 {
+		return
+	}
+	body[0] = changesVersion
+	rest := body[1:]
+	for i := range changes {
+		if encoded := EncodeChanges(changes[i : i+1])[1:]; len(encoded) <= len(rest) {
+			rest = rest[copy(rest, encoded):]
+		}
+	}
+}

@@ -150,14 +150,27 @@ func (x *Index) Expiring(ctx context.Context, end int64, visit func(Change) erro
 		}
 		return failed == nil
 	}
+	err := x.eachStated(ctx, take)
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if err = cmp.Or(failed, err); err == nil && x.cuts == cuts {
+		x.oldest = min(oldest, x.oldestNew)
+	}
+	return err
+}
+
+// eachStated visits every live entry as the change that restates it, until take returns false. The change's If is the entry's mention.
+func (x *Index) eachStated(ctx context.Context, take func(Change) bool) error {
 	subscriptions, err := x.subscriptions(false)
 	if err != nil {
 		return err
 	}
 	for _, c := range subscriptions {
-		take(c)
+		if !take(c) {
+			return nil
+		}
 	}
-	err = x.Scan(ctx, names.LMQPrefix, "", Visitor{
+	return x.Scan(ctx, names.LMQPrefix, "", Visitor{
 		Head: func(queue string, h Head) bool {
 			return take(Change{Kind: SetEnd, Queue: queue, End: h.End, StoredAt: h.StoredAt, If: h.Mention})
 		},
@@ -165,10 +178,4 @@ func (x *Index) Expiring(ctx context.Context, end int64, visit func(Change) erro
 			return take(Change{Kind: SetPosition, Queue: queue, Group: group, Position: p, If: mention})
 		},
 	})
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if err = cmp.Or(failed, err); err == nil && x.cuts == cuts {
-		x.oldest = min(oldest, x.oldestNew)
-	}
-	return err
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -53,5 +55,91 @@ func TestAQueueIsRebuiltAcrossTheLostRecordsOfAnother(t *testing.T) {
 		g.sent = slices.Delete(g.sent, 6, 9)
 		g.requireDelivery(0)
 		g.awaitConditions(0)
+	})
+}
+
+func TestALossIsAcceptedWithoutItsHeadersAndQueueEntries(t *testing.T) {
+	for name, c := range map[string]struct {
+		size         int
+		first, count int64 // of the entries that member 0 loses
+		noChecksums  bool
+	}{
+		"one entry":             {1, 11, 1, false},
+		"neighbours too":        {1, 8, 8, false},
+		"without checksums":     {1, 11, 1, true},
+		"a replica has entries": {2, 9, 3, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			keys := cluster.Keys{}
+			if c.size == 1 {
+				keys["brokerRole"] = "ASYNC_MASTER"
+			}
+			runStatic(t, c.size, keys, func(g *group) {
+				g.fill()
+				if c.noChecksums {
+					g.Stop(0)
+					require.NoError(g, vfs.RemoveTree(g.disk(0), g.Nodes[0].Dir+"/quorate-checksums"))
+					g.Start(0)
+				}
+				for id := range c.size {
+					g.zero(id, 10, 12)
+				}
+				g.zeroEntries(0, "T", c.first, c.count)
+				require.LessOrEqual(g, len(g.consume(0)), 10)
+				cluster.Wait(g, func() bool { return slices.Contains(g.conditions(0), condition.NoGoodCopy) })
+				g.acceptEverywhere([]protocol.LostMessages{{Topic: "T", First: 10, Last: 12}})
+				g.sent = slices.Delete(g.sent, 10, 13)
+				g.send(1)
+				for id := range c.size {
+					g.requireDelivery(id)
+					g.awaitConditions(id)
+				}
+				g.awaitEqual()
+			})
+		})
+	}
+}
+
+// acceptEverywhere does what the command does, and requires that member 0 names the messages.
+func (g *group) acceptEverywhere(want []protocol.LostMessages) {
+	g.Helper()
+	lost := g.losses(0, nil)
+	require.Len(g, lost, 1)
+	require.Equal(g, want, lost[0].Queues)
+	for id := range g.Nodes {
+		g.losses(id, lost)
+	}
+}
+
+// Member 0 cannot know which of two lost records belongs to which queue, and member 1 can.
+func TestMembersAgreeOnThePlacesOfLostMessages(t *testing.T) {
+	runStatic(t, 2, nil, func(g *group) {
+		for _, round := range []string{"before", "doomed", "after"} {
+			for _, topic := range []string{"U", "V"} {
+				if round == "doomed" { // the other order, so that neighbours mislead
+					topic = map[string]string{"U": "V", "V": "U"}[topic]
+				}
+				g.store(topic, round+" "+topic, "")
+			}
+		}
+		g.fill()
+		for id := range 2 {
+			from, to := g.offsets["doomed V"], g.offsets["after U"]
+			require.NoError(g, g.disk(id).Corrupt(g.logFile(id, from), from, to-from, func(b []byte) { clear(b) }))
+		}
+		for _, topic := range []string{"U", "V"} {
+			g.zeroEntries(0, topic, 1, 1)
+			g.Bodies(0, topic)
+		}
+		cluster.Wait(g, func() bool { return slices.Contains(g.conditions(0), condition.NoGoodCopy) })
+		g.acceptEverywhere([]protocol.LostMessages{{Topic: "U", First: 1, Last: 1}, {Topic: "V", First: 1, Last: 1}})
+		g.Bodies(1, "U")
+		g.awaitEqual()
+		for id := range 2 {
+			for _, topic := range []string{"U", "V"} {
+				cluster.Wait(g, func() bool { return slices.Equal([]string{"before " + topic, "after " + topic}, g.Bodies(id, topic)) })
+			}
+			g.awaitConditions(id)
+		}
 	})
 }

@@ -1,12 +1,18 @@
 package repair
 
 import (
+	"bytes"
 	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/testkit/poptest"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -79,4 +85,106 @@ func TestAnLMQKeepsItsEndAfterTheLossOfItsLastMessage(t *testing.T) {
 			})
 		})
 	}
+}
+
+var loneWithLMQs = cluster.Keys{"brokerRole": "ASYNC_MASTER", "enableLmq": "true", "enableMultiDispatch": "true"}
+
+func (g *group) consumer(group, topic string) poptest.Consumer {
+	return poptest.Consumer{Group: group, Topic: topic, Broker: "g", Invoke: func(cmd *protocol.Command) (*protocol.Command, error) {
+		return g.Client.Invoke(g.Context(), g.Addr(0), cmd)
+	}}
+}
+
+// acceptWhatTheScrubFinds gives up all damage of a lone broker.
+func (g *group) acceptWhatTheScrubFinds() {
+	g.Helper()
+	g.Nodes[0].Keys["scrubBytesPerSecond"] = fastScrub
+	g.Stop(0)
+	g.Start(0)
+	g.awaitConditions(0, condition.NoGoodCopy)
+	time.Sleep(5 * time.Second) // of fake time, for a whole pass
+	g.losses(0, g.losses(0, nil))
+	g.awaitConditions(0)
+}
+
+// After retention, one record of rmq_sys_lmq is all that states the end of the queue and the consumer's offset.
+func TestAnLMQKeepsItsStateAfterTheLossOfTheRecordThatRestatesIt(t *testing.T) {
+	runStatic(t, 1, loneWithLMQs, func(g *group) {
+		send := func(body string) {
+			g.store("Parent", body, string(message.MakeProperties(map[string]string{"INNER_MULTI_DISPATCH": "%LMQ%a"})))
+		}
+		committed := func() string {
+			return g.Ask(0, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: "reader", Topic: "%LMQ%a"}, nil).Ext.Get("offset")
+		}
+		for i := range 3 {
+			send(fmt.Sprint("consumed ", i))
+		}
+		cluster.Wait(g, func() bool { return len(g.pullLMQ(0, "%LMQ%a")) == 3 })
+		g.OK(g.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "reader", Topic: "%LMQ%a", CommitOffset: 3}, nil))
+		g.fill()
+		for file := range int64(2) {
+			require.NoError(g, g.disk(0).SetModTime(g.logFile(0, file*fileBytes), time.Now().AddDate(0, -1, 0)))
+		}
+		cluster.Wait(g, func() bool {
+			g.OK(g.Ask(0, &protocol.DeleteExpiredCommitLogRequest{}, nil))
+			return g.Runtime(0)["commitLogMinOffset"] == fmt.Sprint(2*fileBytes)
+		})
+		g.send(150)
+		g.Stop(0)
+		g.Start(0)
+		file := g.logFile(0, 2*fileBytes)
+		content, err := vfs.ReadFile(g.disk(0), file)
+		require.NoError(g, err)
+		at := bytes.LastIndex(content, []byte("%LMQ%a"))
+		require.NoError(g, g.disk(0).FlipBit(file, int64(at), 0))
+		g.acceptWhatTheScrubFinds()
+
+		g.Stop(0)
+		require.NoError(g, vfs.RemoveTree(g.disk(0), g.Nodes[0].Dir+"/lmq"))
+		g.Start(0)
+		send("next")
+		cluster.Wait(g, func() bool {
+			return g.Ask(0, &protocol.GetMaxOffsetRequest{Topic: "%LMQ%a"}, nil).Ext.Get("offset") == "4"
+		},
+			"a consumer at offset 3 skips the message")
+		require.Equal(g, "3", committed())
+	})
+}
+
+func TestALiteConsumerContinuesAfterAcceptedLosses(t *testing.T) {
+	runStatic(t, 1, loneWithLMQs, func(g *group) {
+		require.NoError(g, g.Admin().PutTopic(g.Context(), g.Addr(0), admin.NewTopic("Parent"), "+message.type=LITE"))
+		g.OK(g.Ask(0, &protocol.UpdateAndCreateSubscriptionGroupRequest{}, []byte(`{"groupName":"lite","attributes":{"+`+names.LiteBindTopic+`":"Parent"}}`)))
+		lite := poptest.Lite{Client: "one", Consumer: g.consumer("lite", "Parent")}
+		subscribe := func() {
+			require.NoError(g, lite.Subscribe(protocol.LitePartialAdd, nil, "session"))
+		}
+		subscribe()
+		for _, body := range []string{"in flight", "first", "middle", "second", "last one"} {
+			g.store("Parent", body, names.LiteTopicProperty+"\x01session")
+		}
+		popped, err := lite.Pop(1, time.Second, time.Second)
+		require.NoError(g, err)
+		require.Len(g, popped, 1)
+		g.fill()
+		for _, body := range []string{"in flight", "middle", "last one"} {
+			g.flipBody(0, body)
+		}
+		g.acceptWhatTheScrubFinds()
+
+		subscribe()
+		var got []string
+		cluster.Wait(g, func() bool {
+			popped, err := lite.Pop(8, time.Minute, time.Second)
+			require.NoError(g, err)
+			for _, m := range popped {
+				got = append(got, string(m.Body))
+			}
+			require.NoError(g, lite.Ack(popped...))
+			return slices.Contains(got, "second") && len(popped) == 0
+		}, "the consumer is stuck")
+		require.Equal(g, []string{"first", "second"}, got)
+		query := &protocol.QueryConsumerOffsetRequest{ConsumerGroup: "lite", Topic: names.LiteQueue("Parent", "session")}
+		require.Equal(g, "5", g.OK(g.Ask(0, query, nil)).Ext.Get("offset"), "a lost message is no lag")
+	})
 }

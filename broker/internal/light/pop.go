@@ -182,7 +182,7 @@ func (t *term) gather(ctx context.Context, p *popping, r *reader) (failed error)
 		}
 		b, err := t.look(queue, r.group, p.AttemptID, p.wanted-p.count)
 		if b != nil {
-			err = t.Store.Get(queue, 0, b.from, b.most, responseBytesMax, nil, &b.GetResult)
+			err = t.read(b)
 		}
 		switch {
 		case errors.Is(err, store.ErrBusy):
@@ -192,6 +192,13 @@ func (t *term) gather(ctx context.Context, p *popping, r *reader) (failed error)
 			t.roster.block(r.group, queue, time.Now().Add(retryPause).UnixMilli())
 			failed = cmp.Or(failed, err)
 		case b == nil:
+		case b.Count == 0 && b.NextBegin > b.from && b.Status == store.NoMatchedMessage:
+			b.Release()
+			err := t.Locked(func() error { return t.passLost(b, r) })
+			if t.Flush(); err != nil {
+				t.roster.block(r.group, queue, time.Now().Add(retryPause).UnixMilli())
+				failed = cmp.Or(failed, err)
+			}
 		case b.Count == 0 || b.NextBegin != b.from+int64(b.Count): // retention or a deletion came between
 			b.Release()
 			t.roster.block(r.group, queue, nowMillis())
@@ -204,6 +211,41 @@ func (t *term) gather(ctx context.Context, p *popping, r *reader) (failed error)
 		}
 	}
 	return failed
+}
+
+// read fills a batch with consecutive messages. It stays empty if the first offsets are those of lost messages.
+func (t *term) read(b *batch) error {
+	queue := b.before.Queue.Name
+	err := t.Store.Get(queue, 0, b.from, b.most, responseBytesMax, nil, &b.GetResult)
+	if err == nil && b.Count > 0 && b.NextBegin != b.from+int64(b.Count) {
+		b.Release()
+		b.GetResult = store.GetResult{}
+		err = t.Store.Get(queue, 0, b.from, 1, responseBytesMax, nil, &b.GetResult)
+	}
+	return err
+}
+
+// passLost moves the reader's group past the offsets of an empty batch, whose loss an operator has accepted. The caller holds writing.
+func (t *term) passLost(b *batch, r *reader) error {
+	queue := b.before.Queue.Name
+	now, err := t.index.Progress(queue, r.group)
+	if err == nil && b.current(&now) {
+		p := now.Position
+		p.Next = max(p.Next, b.NextBegin)
+		if p.InFlight = slices.DeleteFunc(p.InFlight, func(d lightqueue.Delivery) bool { return d.Offset < b.NextBegin }); len(p.InFlight) == 0 {
+			p.Attempt = ""
+		}
+		err = t.write([]lightqueue.Change{setPosition(queue, r.group, p)})
+	}
+	if err == nil {
+		t.roster.with(func() { r.add(queue) })
+	}
+	return err
+}
+
+// current reports whether the position and the queue are still those from which the batch was read.
+func (b *batch) current(now *lightqueue.Progress) bool {
+	return now.Mention == b.before.Mention && now.Queue.DeletedAt == b.before.Queue.DeletedAt && now.Queue.End >= b.NextBegin
 }
 
 // look returns the messages that a lite topic may deliver now, without reading them, or nil. Unacknowledged ones come first, and alone.
@@ -244,8 +286,7 @@ func (t *term) deliver(p *popping, r *reader) error {
 		queue, valid := b.before.Queue.Name, false
 		now, err := t.index.Progress(queue, r.group) // the next look reports an error
 		t.roster.with(func() {
-			unchanged := err == nil && now.Mention == b.before.Mention && now.Queue.DeletedAt == b.before.Queue.DeletedAt && now.Queue.End >= b.NextBegin
-			if valid = unchanged && r.reads(queue); !valid {
+			if valid = err == nil && b.current(&now) && r.reads(queue); !valid {
 				r.add(queue)
 			}
 		})

@@ -43,7 +43,7 @@ func (r *Repairer) acceptLoss(ctx context.Context, call remoting.Call[protocol.A
 	}
 	report := protocol.LossReport{Losses: []protocol.Loss{}}
 	for _, spot := range lost {
-		loss, err := r.name(spot)
+		loss, err := r.name(ctx, spot)
 		if err == nil && covers(accepted.Ranges, spot) {
 			loss.Accepted, err = true, r.giveUp(spot, loss)
 		}
@@ -100,9 +100,9 @@ func covers(accepted []protocol.LogRange, spot damage.Spot) bool {
 }
 
 // name lists the messages in a spot, queue by queue.
-func (r *Repairer) name(spot damage.Spot) (protocol.Loss, error) {
+func (r *Repairer) name(ctx context.Context, spot damage.Spot) (protocol.Loss, error) {
 	loss := protocol.Loss{LogRange: protocol.LogRange{Begin: spot.Begin, End: spot.End}, Queues: []protocol.LostMessages{}, OtherBytes: spot.End - spot.Begin}
-	records, err := r.deps.Store.QueuedRecords(spot.Begin, spot.End)
+	records, err := r.deps.Store.LostRecords(ctx, spot)
 	index := map[damage.Spot]int{}
 	for _, record := range records {
 		queue := damage.Spot{Topic: record.Topic, QueueID: record.QueueID}
@@ -126,6 +126,7 @@ func (r *Repairer) giveUp(spot damage.Spot, loss protocol.Loss) error {
 	if err != nil {
 		return err
 	}
+	r.wakeRebuild() // entries that were damaged too have records again
 	queues := make([]string, len(loss.Queues))
 	for i, q := range loss.Queues {
 		queues[i] = fmt.Sprintf("%s/%d offsets %d to %d", q.Topic, q.QueueID, q.First, q.Last)

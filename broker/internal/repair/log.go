@@ -31,7 +31,7 @@ type logRepair struct {
 	source string // the member whose copy was used last
 	found  bool   // a good copy of some record exists
 
-	starts []int64 // of the spot's queued records, in order; only for a thorough search
+	starts []int64 // of the spot's records, in order; only for a thorough search
 }
 
 // repairLog replaces a spot record by record, so different members may supply different parts. It then reads the range back from the
@@ -44,12 +44,9 @@ func (r *Repairer) repairLog(ctx context.Context, search *search, e damage.Entry
 	}
 	l := logRepair{store: s, spot: e.Spot, write: write, at: e.Begin}
 	if search.thorough {
-		records, err := s.QueuedRecords(e.Begin, e.End)
-		if err != nil {
+		var err error
+		if l.starts, err = s.RecordStarts(e.Spot); err != nil {
 			return outcome{err: err}
-		}
-		for _, record := range records {
-			l.starts = append(l.starts, record.Offset)
 		}
 	}
 	if err := l.run(ctx, search); err != nil {

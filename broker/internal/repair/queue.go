@@ -15,15 +15,19 @@ func (r *Repairer) requestRebuild(spot damage.Spot, write bool) error {
 	if !write {
 		return errManual
 	}
-	select {
-	case r.rebuild <- struct{}{}:
-	default:
-	}
+	r.wakeRebuild()
 	failure, _ := r.failures.Load(spot)
 	if err, failed := failure.(error); failed {
 		return err
 	}
 	return errRebuilding
+}
+
+func (r *Repairer) wakeRebuild() {
+	select {
+	case r.rebuild <- struct{}{}:
+	default:
+	}
 }
 
 // rebuildQueues has a goroutine of its own, because the records of a quiet queue may be spread over the whole log. Repairs of the
