@@ -157,6 +157,48 @@ func TestOrderlyGroupBlocksItsQueue(t *testing.T) {
 	require.Zero(t, s.metric("grpc_renewed_messages"))
 }
 
+func TestOrderlyGroupHasNoLagAfterItsLastMessageBecameADeadLetter(t *testing.T) {
+	t.Parallel()
+	for name, giveUp := range map[string]func(s *stub, m *pb.Message){
+		"forwarded": func(s *stub, m *pb.Message) {
+			expect(s, pb.Code_OK, s.ForwardMessageToDeadLetterQueue, forwardRequest(m))
+		},
+		"out of attempts": func(s *stub, m *pb.Message) {
+			s.nack(m)
+			s.nack(s.next("last", 2))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := start(t, nil)
+			s.putGroup(func(g *protocol.SubscriptionGroupConfig) { g.ConsumeMessageOrderly, g.RetryMaxTimes = true, 1 })
+			s.send(fifo("g", "last"))
+			giveUp(s, s.next("last", 1))
+			s.eventually(func() bool {
+				s.nothing()
+				stats, err := s.admin.ConsumeStats(t.Context(), group, "")
+				require.NoError(t, err)
+				w := stats.OffsetTable[protocol.MessageQueue{Topic: topic, BrokerName: "a"}]
+				return w.BrokerOffset == 1 && w.ConsumerOffset == 1
+			})
+		})
+	}
+}
+
+func TestForwardingAMessageThatTheBrokerLacksEndsWithoutAnAck(t *testing.T) {
+	t.Parallel()
+	s := start(t, nil)
+	s.putGroup(orderly)
+	s.send(fifo("g", "last"))
+	m := s.next("last", 1, push)
+	req := forwardRequest(m)
+	req.ReceiptHandle = req.ReceiptHandle[:strings.LastIndexByte(req.ReceiptHandle, ' ')] + " 1000000" // beyond the CommitLog
+	expect(s, pb.Code_OK, s.ForwardMessageToDeadLetterQueue, req)
+	require.Zero(t, s.metric("grpc_renewed_messages"))
+	s.nack(m)
+	s.next("last", 2)
+}
+
 func TestMessagesThatCannotBeWrittenReappear(t *testing.T) {
 	t.Parallel()
 	s := start(t, nil)

@@ -2,7 +2,9 @@ package messaging
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
@@ -12,6 +14,9 @@ import (
 
 // releaseDelay is when a message reappears that its consumer did not get, or gave up by terminating.
 const releaseDelay = time.Second
+
+// noMessageRemark is how a broker refuses to send back a message that its CommitLog does not have. The code is only SYSTEM_ERROR.
+const noMessageRemark = "no message at offset"
 
 var errExpired = refuse(pb.Code_INVALID_RECEIPT_HANDLE,
 	"receipt handle is expired, and an unacknowledged message is delivered again; use a longer invisible duration")
@@ -131,7 +136,13 @@ func (c *call) changeRequest(h handle, d time.Duration, suspend bool) *protocol.
 // deadLetter acknowledges the message only after its copy is stored.
 func (c *call) deadLetter(ctx context.Context, h handle) error {
 	back := &protocol.ConsumerSendMsgBackRequest{Offset: h.logOffset, Group: c.group, DelayLevel: -1, OriginTopic: c.topic}
-	if _, err := c.invoke(ctx, h.broker, c.request(back, nil)); err != nil {
+	_, err := c.invoke(ctx, h.broker, c.request(back, nil))
+	if refusal, ok := errors.AsType[*protocol.Error](err); ok && strings.Contains(refusal.Remark, noMessageRemark) {
+		// A push consumer would repeat the call for ever, and hold up its queue. Without an ack the broker decides at the next pop: it
+		// passes a message that has expired or whose loss was accepted, and delivers any other again.
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 	if err := c.ack(ctx, h); codeOf(err) != pb.Code_INVALID_RECEIPT_HANDLE {
