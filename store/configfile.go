@@ -76,7 +76,7 @@ func (s *Store) WriteConfigFile(name string, content []byte) error {
 	defer s.filesMu.Unlock()
 	file := s.cfg.path(configDir) + "/" + name
 	if !slices.Contains(checkpoint.OffsetFiles(), name) {
-		return s.writeSummed(file, content, func() error { return s.replaceConfigFile(file, content) })
+		return filesum.Write(s.fsys, s.logger, file, content, func() error { return s.replaceConfigFile(file, content) })
 	}
 	content = checkpoint.Seal(file, content)
 	if err := s.replaceConfigFile(file, content); err != nil {
@@ -86,15 +86,6 @@ func (s *Store) WriteConfigFile(name string, content []byte) error {
 		s.logger.Warn("cannot save the copy of an offset file; its .bak file serves instead", "file", file, "error", err)
 	}
 	return nil
-}
-
-// writeSummed replaces a file whose checksum is in a side file.
-func (s *Store) writeSummed(file string, content []byte, replace func() error) error {
-	unprotected, err := filesum.Write(s.fsys, file, content, replace)
-	if unprotected != nil {
-		s.logger.Warn("cannot save the checksum of a metadata file; damage to it would go unnoticed", "file", file, "error", unprotected)
-	}
-	return err
 }
 
 func (s *Store) replaceConfigFile(file string, content []byte) error {

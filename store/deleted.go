@@ -87,7 +87,7 @@ func (s *Store) lowerDeletions(all map[string]deletion, logEnd int64) error {
 		return err
 	}
 	name := s.cfg.path(deletionsName)
-	return s.writeSummed(name, content, func() error { return checkpoint.ReplaceOnly(s.fsys, name, content) })
+	return filesum.Write(s.fsys, s.logger, name, content, func() error { return checkpoint.ReplaceOnly(s.fsys, name, content) })
 }
 
 // isDeleted reports whether the record at offset was deleted with its topic. A deletion ends with a checkpoint, so later

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"log/slog"
 	"syscall"
 
 	"github.com/quorate/quorate/internal/sys/oserr"
@@ -73,15 +74,18 @@ func readSide(fsys vfs.FS, name string) (h header, duplicate []byte, ok bool) {
 }
 
 // Write calls replace, which must durably make content the content of the file, and then updates the side file. If only that fails,
-// the file is saved but unverified, and sideErr says why.
-func Write(fsys vfs.FS, name string, content []byte, replace func() error) (sideErr, err error) {
+// the file is saved but unverified, and Write logs a warning.
+func Write(fsys vfs.FS, logger *slog.Logger, name string, content []byte, replace func() error) error {
 	if err := withdraw(fsys, name, int64(len(content))); err != nil {
-		return nil, fmt.Errorf("replace %s: %w", name, err)
+		return fmt.Errorf("replace %s: %w", name, err)
 	}
 	if err := replace(); err != nil {
-		return nil, err
+		return err
 	}
-	return writeSide(fsys, name, content), nil
+	if err := writeSide(fsys, name, content); err != nil {
+		logger.Warn("cannot save the checksum of a metadata file; damage to it would go unnoticed", "file", name, "error", err)
+	}
+	return nil
 }
 
 // withdraw removes a side file that might describe the next version too: two writes can get the same time from a coarse clock, and a

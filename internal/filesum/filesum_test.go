@@ -3,9 +3,11 @@ package filesum
 import (
 	"bytes"
 	"io/fs"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -35,9 +37,16 @@ func disk(t *testing.T) *vfs.Crashable {
 
 func save(t *testing.T, fsys vfs.FS, name, content string) {
 	t.Helper()
-	sideErr, err := Write(fsys, name, []byte(content), func() error { return vfs.Replace(fsys, name, []byte(content)) })
-	require.NoError(t, err)
-	require.NoError(t, sideErr)
+	require.Empty(t, writeLogged(t, fsys, name, content))
+}
+
+// writeLogged returns what Write has logged.
+func writeLogged(t testing.TB, fsys vfs.FS, name, content string) string {
+	t.Helper()
+	var log strings.Builder
+	replace := func() error { return vfs.Replace(fsys, name, []byte(content)) }
+	require.NoError(t, Write(fsys, slog.New(slog.NewTextHandler(&log, nil)), name, []byte(content), replace))
+	return log.String()
 }
 
 func requireRead(t *testing.T, fsys vfs.FS, name, want string, wantState state) {
@@ -165,9 +174,7 @@ func TestFullDiskLeavesTheFileUnverified(t *testing.T) {
 		}
 		return nil
 	})
-	sideErr, err := Write(fsys, name, []byte(five), func() error { return vfs.Replace(fsys, name, []byte(five)) })
-	require.NoError(t, err)
-	require.ErrorIs(t, sideErr, syscall.ENOSPC)
+	require.Contains(t, writeLogged(t, fsys, name, five), syscall.ENOSPC.Error())
 	requireRead(t, fsys, name, five, unprotected)
 }
 

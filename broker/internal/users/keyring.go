@@ -112,12 +112,8 @@ func writeJSON(fsys vfs.FS, logger *slog.Logger, path string, value any) error {
 	if err == nil {
 		err = vfs.MakeDir(fsys, vfs.Parent(path))
 	}
-	var unprotected error
 	if err == nil {
-		unprotected, err = filesum.Write(fsys, path, content, func() error { return vfs.Replace(fsys, path, content) })
-	}
-	if unprotected != nil {
-		logger.Warn("cannot save the checksum of a metadata file; damage to it would go unnoticed", "file", path, "error", unprotected)
+		err = filesum.Write(fsys, logger, path, content, func() error { return vfs.Replace(fsys, path, content) })
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
