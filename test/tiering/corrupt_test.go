@@ -8,8 +8,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store/segment"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -113,5 +115,41 @@ func TestTheArchiveResumesOnceACorruptRecordIsRepaired(t *testing.T) {
 		time.Sleep(30 * time.Second) // of fake time; the pause at lasting damage is ten minutes
 		require.Empty(t, s.status().Error)
 		require.Zero(t, s.status().UnarchivedBytes)
+	})
+}
+
+// The master's files are as after a crash: its snapshot of the catalog is older than a record, which is damaged.
+func TestReadsOfTheArchiveWaitForTheRepairOfACatalogRecord(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := newSite(rig, cluster.Keys{"inSyncReplicas": "1", "totalReplicas": "2"})
+		s.Group = rig.StaticGroup("g", 2, s.keys, s.equip)
+		s.master = s.Nodes[0]
+		cluster.Wait(t, func() bool { return s.Status(0).InSyncSlaveNums == 1 })
+		ids := s.sendMany("T", "a", 10)
+		s.expire()
+		const snapshot = "config/" + tiered.CatalogName
+		older := s.master.ReadFile(snapshot)
+		name := "commitlog/" + segment.Name(s.roll())
+		cluster.Wait(t, func() bool { return bytes.Contains(s.master.ReadFile(name), []byte(names.Tier)) })
+		s.send(filler, 0, "last")
+		cluster.Wait(t, func() bool { return s.State(1).Confirmed == s.State(0).Appended })
+		s.Stop(1)
+		s.Stop(0)
+		require.NoError(t, vfs.Replace(s.master.Disk, storeDir+"/"+snapshot, older))
+		at := bytes.LastIndex(s.master.ReadFile(name), []byte(names.Tier))
+		require.NoError(t, s.master.Disk.(*vfs.Crashable).FlipBit(storeDir+"/"+name, int64(at-3), 0)) // in the body
+
+		s.Start(0)
+		time.Sleep(30 * time.Second) // of fake time
+		response, _ := s.pullAt(s.master, "T", 0, 0, "*")
+		require.EqualValues(t, protocol.SystemError, response.Code, "%s", response.Remark)
+		s.Start(1)
+		cluster.Wait(t, func() bool {
+			response, _ := s.pullAt(s.master, "T", 0, 0, "*")
+			require.NotEqualValues(t, protocol.PullOffsetMoved, response.Code)
+			return response.Code == int32(protocol.Success)
+		})
+		require.Equal(t, ids, s.read("T", 0))
+		cluster.Wait(t, func() bool { return s.status().Error == "" })
 	})
 }
