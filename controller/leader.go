@@ -120,8 +120,10 @@ func (s *Server) election(g *replicas.Group) (l *lead.Leadership, first *replica
 		return nil, nil, nil
 	}
 	now := s.now()
-	c = s.lead.Election(g, s.heard, now, time.Now().UnixMilli(), s.settings.live.Load().EnableElectUncleanMaster)
-	return s.lead, s.heard.BeforeElection(g, now), c
+	if c = s.lead.Election(g, s.heard, now, time.Now().UnixMilli(), s.settings.live.Load().EnableElectUncleanMaster); c != nil {
+		first = s.heard.BeforeElection(g, now)
+	}
+	return s.lead, first, c
 }
 
 // listen lets fn look at what was heard of brokers.
