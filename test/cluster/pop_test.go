@@ -93,6 +93,24 @@ func TestPopSurvivesASwitchoverThroughProxyAndFormerMaster(t *testing.T) {
 	})
 }
 
+func TestRedeliveryDuringASlowDeletionLeavesNoRetryTopic(t *testing.T) {
+	onWard(t, cluster.Keys{"minInSyncReplicas": "2"}, func(t *testing.T, w *ward) {
+		got, err := popConsumer(t, w.Client, w.Addr(w.master)).Pop(1, 2*time.Second, time.Minute)
+		require.NoError(t, err)
+		require.Len(t, got, 1)
+		time.Sleep(time.Second) // the replicas receive the checkpoint
+		for _, id := range w.replicas() {
+			w.Net.Cut(w.Nodes[w.master].Host(), w.Nodes[id].Host())
+		}
+		require.Contains(t, string(w.Ask(w.master, &protocol.DeleteTopicRequest{Topic: "T"}, nil).Remark), "may still take effect")
+		w.healMaster()
+		topics := func() string { return string(w.OK(w.Ask(w.master, &protocol.GetAllTopicConfigRequest{}, nil)).Body) }
+		cluster.Wait(t, func() bool { return !strings.Contains(topics(), `"topicName":"T"`) })
+		time.Sleep(time.Minute) // a postponed redelivery is tried again
+		require.NotContains(t, topics(), `"topicName":"%RETRY%cg`)
+	})
+}
+
 func TestTruncatedPopSkipsNoMessage(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {

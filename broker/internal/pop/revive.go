@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/staged"
+	"github.com/quorate/quorate/broker/internal/tombstone"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -113,6 +114,10 @@ func (s *state) retry(c *checkpoint, source logread.Source) error {
 	defer release()
 	m, err := s.retryMessage(c, &stored)
 	if err != nil {
+		return err
+	}
+	// The record of a deletion names the retry topics that exist when it is appended. A later one would outlive its topic.
+	if err := s.Topics.Tombstones().Check(source.Topic); errors.Is(err, tombstone.ErrPending) {
 		return err
 	}
 	if _, err := s.Topics.Ensure(topic.Config{Name: m.Topic, ReadQueues: 1, WriteQueues: 1, Perm: topic.PermRead | topic.PermWrite}); err != nil {
