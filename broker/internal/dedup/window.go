@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/timer"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -59,7 +60,7 @@ type Window struct {
 	duplicates atomic.Int64
 	stripes    [256]sync.Mutex // by hash; held from lookup to append, so concurrent duplicates are stored once
 
-	mu      sync.Mutex
+	mu      lifecycle.SlowMutex
 	index   index
 	indexed int64 // every record before this CommitLog offset has been considered
 	buffer  []byte

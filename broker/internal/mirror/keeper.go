@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"math"
 	"net/netip"
-	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker/internal/logread"
@@ -20,6 +19,7 @@ import (
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -98,7 +98,7 @@ type Keeper struct {
 	current staged.Current[term]
 	pending *pending
 
-	mu      sync.Mutex // held from reading a record to applying it, and across a truncation
+	mu      lifecycle.SlowMutex // held from reading a record to applying it, and across a truncation
 	state   atomic.Pointer[state]
 	changed chan struct{} // wakes Run
 	unread  atomic.Bool   // the last record has waited for its repair since the start, so the state is unknown

@@ -73,7 +73,7 @@ type Timers struct {
 	stats topicStats
 
 	// following is held, across reads, while the index follows the CommitLog or the CommitLog is truncated.
-	following   sync.Mutex
+	following   lifecycle.SlowMutex
 	reader      reader
 	truncations atomic.Int64
 	passed      int64 // timer queue offsets below it may have been passed while their records were missing

@@ -10,11 +10,11 @@ import (
 	"maps"
 	"net/netip"
 	"path"
-	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/internal/acl"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
@@ -65,7 +65,7 @@ type Table struct {
 	rekeyed  chan struct{} // signals that the encryption keys have changed
 	syncing  chan struct{} // held from fetching a snapshot to adopting it
 
-	mu          sync.Mutex // held across disk I/O; Lookup does not take it
+	mu          lifecycle.SlowMutex // held across disk I/O; Lookup does not take it
 	keyring     *keyring
 	entries     map[string]*entry
 	deleted     []string // names, oldest first
