@@ -2,6 +2,8 @@ package broker
 
 import (
 	"cmp"
+	"errors"
+	"io/fs"
 	"path"
 
 	"github.com/quorate/quorate/broker/event"
@@ -22,8 +24,13 @@ var summedFiles = []string{
 // them. A failure stops nothing, because readers use the copy of a damaged file.
 func (b *Broker) protectFiles() {
 	for _, name := range summedFiles {
-		file := path.Join(b.cfg.Store.RootDir, name)
-		switch damaged, err := filesum.Protect(cmp.Or(b.cfg.Store.FS, vfs.OS()), file); {
+		fsys, file := cmp.Or(b.cfg.Store.FS, vfs.OS()), path.Join(b.cfg.Store.RootDir, name)
+		if name == "config/members.json" {
+			if _, err := fsys.Stat(file); errors.Is(err, fs.ErrNotExist) {
+				continue // its side file must stay, because it tells a lost list from one that never existed
+			}
+		}
+		switch damaged, err := filesum.Protect(fsys, file); {
 		case damaged && err != nil:
 			b.fileUnrepaired = true
 			b.logger.Error("metadata file is damaged and cannot be replaced; using its copy", "file", file, "error", err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"strconv"
 
 	"github.com/quorate/quorate/broker/internal/peerlog"
 	"github.com/quorate/quorate/internal/condition"
@@ -31,9 +32,10 @@ func (b *Broker) openPeers() {
 
 // peersRuntime adds to GET_BROKER_RUNTIME_INFO.
 func (b *Broker) peersRuntime(table map[string]string) {
+	complete := b.peers.Complete() // first, because the list grows before it becomes complete
 	if members := b.peers.Remembered(); len(members) > 0 {
 		encoded, _ := json.Marshal(members) // a map of strings always encodes
-		table[peerlog.MembersKey] = string(encoded)
+		table[peerlog.MembersKey], table[peerlog.CompleteKey] = string(encoded), strconv.FormatBool(complete)
 	}
 	if awaited := b.refill.Awaited(); awaited != "" {
 		table["refillAwaitedMembers"] = awaited

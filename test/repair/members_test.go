@@ -119,3 +119,64 @@ func TestHealthSaysWhatAStaticMemberWaitsFor(t *testing.T) {
 		})
 	}
 }
+
+// Member 2 is down and has the only good copy. No list that the master can get proves that there is no such member.
+func TestAnIncompleteListOfMembersGivesNothingUp(t *testing.T) {
+	const file = "config/members.json"
+	garble := func(g *group, id int, suffixes ...string) {
+		for _, suffix := range suffixes {
+			g.writeFile(id, file+suffix, []byte("garbled"))
+		}
+	}
+	remove := func(g *group, id int, suffixes ...string) {
+		for _, suffix := range suffixes {
+			require.NoError(g, g.disk(id).Remove(g.Nodes[id].Dir+"/"+file+suffix))
+		}
+	}
+	for name, spoil := range map[string]func(*group){
+		"unreadable on both": func(g *group) { garble(g, 0, "", ".bak", ".sum"); garble(g, 1, "", ".bak", ".sum") },
+		"a new peer":         func(g *group) { garble(g, 0, "", ".bak", ".sum"); remove(g, 1, "", ".bak", ".sum") },
+		"missing":            func(g *group) { remove(g, 0, "", ".bak"); remove(g, 1, "", ".bak", ".sum") },
+		"only the backup":    func(g *group) { garble(g, 0, "", ".sum"); remove(g, 1, "", ".bak", ".sum") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runStatic(t, 3, cluster.Keys{"totalReplicas": "2", "inSyncReplicas": "1"}, func(g *group) {
+				knows := func(id, other int) {
+					cluster.Wait(g, func() bool { return strings.Contains(g.Runtime(id)["staticMembers"], g.Addr(other)) })
+				}
+				g.fill()
+				// Member 2 joins last, so the list's previous version lacks it.
+				g.Stop(2)
+				for id := range 2 {
+					cluster.Wait(g, func() bool { return g.Ask(id, &protocol.ForgetMemberRequest{BrokerID: 2}, nil).Code == 0 })
+				}
+				g.Start(2)
+				knows(0, 2)
+				for id := 2; id >= 0; id-- {
+					g.Stop(id)
+				}
+				spoil(g)
+				for range 2 { // a restart does not make a list complete
+					for _, id := range g.running() {
+						g.Stop(id)
+					}
+					g.Start(0)
+					g.Start(1)
+					knows(0, 1)
+					knows(1, 0)
+				}
+				for id := range 2 {
+					g.flipBody(id, g.sent[10])
+				}
+				cluster.Wait(g, func() bool { return len(g.consume(0)) == 10 })
+				require.EqualValues(g, protocol.SystemError, g.askLosses(0, []protocol.Loss{{LogRange: protocol.LogRange{End: 1 << 40}}}).Code)
+
+				g.Start(2)
+				for id := range 2 {
+					cluster.Wait(g, func() bool { return slices.Equal(g.sent, g.consume(id)) })
+					g.awaitConditions(id)
+				}
+			})
+		})
+	}
+}

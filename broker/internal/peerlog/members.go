@@ -50,8 +50,8 @@ func (c *Client) Census(ctx context.Context) (addrs []string, err error) {
 	g := c.deps.Group
 	live, err := g.Live(ctx)
 	if g.Enrolled == nil {
-		if c.Unreadable() != nil {
-			c.relearn(ctx, live)
+		if c.learnIsDue(live) {
+			c.learn(ctx, live)
 		}
 		addrs = c.others(c.members.add(live))
 		c.saveSoon()

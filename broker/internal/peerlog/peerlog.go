@@ -50,9 +50,11 @@ type Client struct {
 	members members
 
 	unreadable atomic.Pointer[error] // see Unreadable
+	partial    atomic.Bool           // see registry.Partial
+	nextLearn  atomic.Pointer[time.Time]
 
 	saving     lifecycle.SlowMutex // guards the fields below
-	saved      map[int64]string    // the content of registryName
+	saved      registry            // the content of registryName
 	saveFailed bool
 }
 

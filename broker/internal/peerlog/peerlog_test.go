@@ -109,20 +109,22 @@ func TestCensusKnowsMembersThatAreDown(t *testing.T) {
 		require.Equal(t, want, addrs)
 		require.Equal(t, complete, err == nil, "%v", err)
 	}
+	unreachable := remoting.NewClient(remoting.ClientConfig{Dial: memnet.New().Dialer("10.0.0.3")}, slog.New(slog.DiscardHandler))
+	defer func() { require.NoError(t, unreachable.Close()) }()
 	log := newClient(t).deps.Log
-	static := New(Deps{Group: group, Log: log})
+	static := New(Deps{Group: group, Log: log, Remoting: unreachable})
 	expect(static, true, "b", "c")
 	live = map[int64]string{1: "b"}
 	expect(static, true, "b", "c")
-	expect(New(Deps{Group: group, Log: newClient(t).deps.Log}), false, "b")
-	expect(New(Deps{Group: group, Log: log}), true, "b", "c")
+	expect(New(Deps{Group: group, Log: newClient(t).deps.Log, Remoting: unreachable}), false, "b")
+	expect(New(Deps{Group: group, Log: log, Remoting: unreachable}), true, "b", "c")
 	unlisted = context.DeadlineExceeded
 	expect(static, false, "b", "c")
 
 	// The master is gone, and an operator has given this store its id. Then "c" gets another id.
 	promoted := group
 	promoted.Self, promoted.Master, promoted.SizeMin, unlisted, live = "b", func() string { return "b" }, func() int { return 1 }, nil, map[int64]string{3: "c"}
-	master := New(Deps{Group: promoted, Log: log})
+	master := New(Deps{Group: promoted, Log: log, Remoting: unreachable})
 	expect(master, true, "c")
 	require.Equal(t, live, master.Remembered())
 	live = map[int64]string{1: "b"}

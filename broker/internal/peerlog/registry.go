@@ -9,6 +9,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/filesum"
@@ -23,39 +24,51 @@ const registryName = "members.json"
 
 type registry struct {
 	Members map[int64]string `json:"members"` // addresses by broker id
+	// Partial says that the list began empty, and has not been merged with a complete one.
+	Partial bool `json:"partial,omitempty"`
 }
 
-// MembersKey is the runtime statistic that has Remembered as JSON.
-const MembersKey = "staticMembers"
+// learnPause separates the attempts to complete a partial list, which never succeed next to RocketMQ or an earlier release.
+const learnPause = 5 * time.Second
+
+// The runtime statistics that have Remembered as JSON, and Complete.
+const (
+	MembersKey  = "staticMembers"
+	CompleteKey = "staticMembersComplete"
+)
 
 // ReadRemembered is Client.Remembered for a store that is not open. It returns none if the file is missing or unusable.
 func ReadRemembered(fsys vfs.FS, root string) map[int64]string {
-	members, _ := decodeRegistry(filesum.Read(fsys, path.Join(root, "config", registryName))) // the running broker reports the error
-	return members
+	saved, _ := decodeRegistry(filesum.Read(fsys, path.Join(root, "config", registryName))) // the running broker reports the error
+	return saved.Members
 }
 
-func decodeRegistry(content []byte, err error) (map[int64]string, error) {
+func decodeRegistry(content []byte, err error) (registry, error) {
 	var saved registry
 	if err == nil {
 		err = json.Unmarshal(content, &saved)
 	}
 	if err != nil {
-		return nil, err
+		return registry{}, err
 	}
-	return saved.Members, nil
+	return saved, nil
 }
 
 // restore loads the members of a static group.
 func (c *Client) restore() {
 	saved, err := decodeRegistry(c.deps.Log.ReadConfigFile(registryName))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("config/%s is unreadable, so members that are down are unknown (%w); start another member, which has the list, "+
-			"or, if this broker is alone for good, delete the file and its .bak and restart", registryName, err)
+	if _, sideErr := c.deps.Log.ReadConfigFile(registryName + filesum.Suffix); errors.Is(err, fs.ErrNotExist) && errors.Is(sideErr, fs.ErrNotExist) {
+		saved, err = registry{Partial: true}, nil // without a side file, there never was a list
+	}
+	if err != nil {
+		err = fmt.Errorf("config/%s is unreadable, so members that are down are unknown (%w); start a member that has the list. "+
+			"If none has it, start every member, then delete config/%[1]s* here and restart", registryName, err)
 		c.unreadable.Store(&err)
-		c.saved = map[int64]string{-1: ""} // differs from every list, so save replaces the file
+		c.saved.Members = map[int64]string{-1: ""} // differs from every list, so save replaces the file
 		return
 	}
-	c.members.add(c.withoutSelf(saved))
+	c.members.add(c.withoutSelf(saved.Members))
+	c.partial.Store(saved.Partial)
 	c.saved = saved
 }
 
@@ -74,8 +87,27 @@ func (c *Client) Unreadable() error {
 	return nil
 }
 
-// relearn replaces an unreadable list with that of a running member. One that runs RocketMQ or an earlier release has none.
-func (c *Client) relearn(ctx context.Context, live map[int64]string) {
+// Complete reports whether Remembered can replace another member's list. A replica that began without a list knows only the members
+// that have run since, until it has copied a complete one. The master's list is where a group's lists begin.
+func (c *Client) Complete() bool {
+	return c.deps.Group.Enrolled == nil && c.Unreadable() == nil && (c.deps.Group.ID == 0 || !c.partial.Load())
+}
+
+// learnIsDue reports whether this census should try to complete the list.
+func (c *Client) learnIsDue(live map[int64]string) bool {
+	if c.Unreadable() != nil {
+		return true
+	}
+	now := time.Now()
+	if next := c.nextLearn.Load(); !c.partial.Load() || len(live) == 0 || next != nil && now.Before(*next) {
+		return false
+	}
+	c.nextLearn.Store(new(now.Add(learnPause)))
+	return true
+}
+
+// learn adds the complete list of a running member to a partial or unreadable one. RocketMQ and earlier releases have none.
+func (c *Client) learn(ctx context.Context, live map[int64]string) {
 	for _, addr := range c.withoutSelf(live) {
 		var runtime protocol.KVTable
 		var theirs map[int64]string
@@ -86,10 +118,13 @@ func (c *Client) relearn(ctx context.Context, live map[int64]string) {
 		if text := runtime.Table[MembersKey]; err == nil && text != "" {
 			err = json.Unmarshal([]byte(text), &theirs)
 		}
-		if err != nil {
-			continue // the next census asks again
+		if err != nil || runtime.Table[CompleteKey] != "true" {
+			continue // a later census asks again
 		}
+		own := c.members.list(true)
+		maps.DeleteFunc(theirs, func(id int64, _ string) bool { _, known := own[id]; return known }) // also if it is forgotten here
 		c.members.add(c.withoutSelf(theirs))
+		c.partial.Store(false)
 		if c.unreadable.Swap(nil) != nil {
 			c.deps.Logger.Warn("replaced the unreadable list of members by another member's", "file", registryName, "source", addr)
 			c.deps.Relearned()
@@ -114,13 +149,19 @@ func (c *Client) saveSoon() {
 
 // save requires c.saving.
 func (c *Client) save() error {
-	current := c.members.list(false)
-	if maps.Equal(current, c.saved) || c.unreadable.Load() != nil { // a restart must not take a part of the list for all of it
+	if c.Unreadable() != nil { // a restart must not take a part of the list for all of it
 		return nil
 	}
-	content, err := json.Marshal(registry{current})
-	if err == nil {
-		err = c.deps.Log.WriteConfigFile(registryName, content)
+	current := registry{Partial: c.partial.Load()} // first, because learn clears it last
+	current.Members = c.members.list(false)
+	if maps.Equal(current.Members, c.saved.Members) && current.Partial == c.saved.Partial {
+		return nil
+	}
+	content, err := json.Marshal(current)
+	for range 2 { // the second write makes the backup equal, because an older one would pass for the whole list
+		if err == nil {
+			err = c.deps.Log.WriteConfigFile(registryName, content)
+		}
 	}
 	if err == nil {
 		c.saved = current
