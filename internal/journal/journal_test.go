@@ -167,6 +167,24 @@ func TestDamageAndReadErrorsAreReported(t *testing.T) {
 	require.ErrorIs(t, err, syscall.EIO)
 }
 
+func TestMissingJournalIsDamageUnlessItWasCompacted(t *testing.T) {
+	x := journaled(t)
+	compacted, err := x.ReadConfigFile("")
+	require.NoError(t, err)
+	require.NoError(t, x.Remove(tablePath+Suffix))
+	_, err = x.ReadConfigFile("")
+	require.ErrorIs(t, err, ErrCorrupt)
+
+	accepted := x.Kill()
+	require.NoError(t, accepted.Remove(tablePath+endSuffix), "the error's remedy")
+	require.Equal(t, 1, open(t, accepted).doc.Version)
+
+	require.NoError(t, x.WriteConfigFile("", compacted), "an earlier release compacts, and leaves the end file")
+	content, err := x.ReadConfigFile("")
+	require.NoError(t, err)
+	require.Equal(t, compacted, content)
+}
+
 func TestFailedAppendDoesNotHideLaterChanges(t *testing.T) {
 	for _, failing := range []string{"write", "sync"} {
 		x := journaled(t)

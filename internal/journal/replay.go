@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path"
 	"slices"
 
 	"github.com/quorate/quorate/internal/fastjson"
@@ -20,6 +21,10 @@ func Replay(fsys vfs.FS, name string, content []byte, fromBackup bool) ([]byte, 
 		return nil, err
 	}
 	if s == nil {
+		if isLost(fsys, name, content) {
+			return nil, fmt.Errorf("%w: %s is missing, and had changes that %s lacks; restore it from a backup, "+
+				"or delete %s to start without them", ErrCorrupt, name+Suffix, path.Base(name), name+endSuffix)
+		}
 		return content, nil
 	}
 	merged, err := s.apply(content, fromBackup)
@@ -27,6 +32,17 @@ func Replay(fsys vfs.FS, name string, content []byte, fromBackup bool) ([]byte, 
 		return nil, fmt.Errorf("replay %s: %w", name+Suffix, err)
 	}
 	return merged, nil
+}
+
+// isLost reports whether the end file describes a journal for content that no longer exists. A release that leaves the end file changes
+// the table when it compacts. The end file is read before and after, because a running broker creates it last and removes it first.
+func isLost(fsys vfs.FS, name string, content []byte) bool {
+	durable := readEnd(fsys, name)
+	if durable.Bytes == 0 || durable.Digest != digest(content) {
+		return false
+	}
+	_, err := fsys.Stat(name + Suffix)
+	return errors.Is(err, fs.ErrNotExist) && readEnd(fsys, name) == durable
 }
 
 // read returns nil if the table has no journal.
@@ -41,7 +57,8 @@ func read(fsys vfs.FS, name string) (*summary, error) {
 	}
 	s, err := decode(content, durable)
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w; restore it from a backup, or move it away to start without the changes it lists", name+Suffix, err)
+		return nil, fmt.Errorf("read %s: %w; restore it from a backup, or move it away with its .end file to start without the changes it lists",
+			name+Suffix, err)
 	}
 	return s, nil
 }

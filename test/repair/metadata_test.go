@@ -46,21 +46,29 @@ func TestFlippedBitInMetadataIsRepairedAndDoesNotSpread(t *testing.T) {
 	})
 }
 
-func TestDamageToTheLastChangeInAJournalIsRepaired(t *testing.T) {
-	runStatic(t, 2, nil, func(g *group) {
-		for i := range 100 { // a small table has no journal
-			g.createTopic(fmt.Sprint("filler", i))
-		}
-		g.createTopic("earlier")
-		g.createTopic("latest")
-		cluster.Wait(g, func() bool { return strings.Contains(g.topics(1), `"latest"`) })
-		g.Kill(0)
-		const name = "config/topics.json.journal"
-		at := bytes.LastIndex(g.Nodes[0].ReadFile(name), []byte("latest"))
-		require.NoError(g, g.disk(0).FlipBit(path.Join(g.Nodes[0].Dir, name), int64(at), 0))
-		g.Start(0)
-		cluster.Wait(g, func() bool { return len(g.conditions(0)) == 0 && strings.Contains(g.topics(0), `"latest"`) })
-	})
+func TestDamageToAJournalIsRepaired(t *testing.T) {
+	const name = "config/topics.json.journal"
+	for kind, spoil := range map[string]func(*group) error{
+		"last change": func(g *group) error {
+			return g.disk(0).FlipBit(path.Join(g.Nodes[0].Dir, name), int64(bytes.LastIndex(g.Nodes[0].ReadFile(name), []byte("latest"))), 0)
+		},
+		"missing": func(g *group) error { return g.disk(0).Remove(path.Join(g.Nodes[0].Dir, name)) },
+	} {
+		t.Run(kind, func(t *testing.T) {
+			runStatic(t, 2, nil, func(g *group) {
+				for i := range 100 { // a small table has no journal
+					g.createTopic(fmt.Sprint("filler", i))
+				}
+				g.createTopic("earlier")
+				g.createTopic("latest")
+				cluster.Wait(g, func() bool { return strings.Contains(g.topics(1), `"latest"`) })
+				g.Kill(0)
+				require.NoError(g, spoil(g))
+				g.Start(0)
+				cluster.Wait(g, func() bool { return len(g.conditions(0)) == 0 && strings.Contains(g.topics(0), `"latest"`) })
+			})
+		})
+	}
 }
 
 func TestManualEditOfOneBitIsKept(t *testing.T) {
