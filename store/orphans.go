@@ -189,7 +189,7 @@ func (b *rebuild) entry(i int) (u QueueEntry, after, before int64) {
 	if u = b.units[i]; u.Valid() {
 		return u, u.PhysicalOffset, u.PhysicalOffset + 1
 	}
-	after, before = b.from, b.to
+	after, before = max(b.from, b.deleted), b.to
 	for _, earlier := range slices.Backward(b.units[:i]) {
 		if earlier.Valid() {
 			after = earlier.PhysicalOffset

@@ -96,6 +96,7 @@ type rebuild struct {
 	begin    int64
 	old      []QueueEntry
 	from, to int64
+	deleted  int64      // the queue's records before this offset are those of a deleted topic of the same name
 	before   bool       // a good entry precedes the run
 	after    QueueEntry // the good entry that follows it, if there is one
 
@@ -152,7 +153,21 @@ func (b *rebuild) enclose(bad int64) error {
 		}
 		b.old = append(b.old, u)
 	}
-	return nil
+	if b.before {
+		return nil
+	}
+	var err error
+	b.deleted, err = b.deletedBefore(b.q)
+	return err
+}
+
+// deletedBefore returns the CommitLog offset of the deletion after which a queue was created again, or 0.
+func (s *Store) deletedBefore(q *consumequeue.Queue) (int64, error) {
+	all, err := s.deletions()
+	if at := all[q.Topic()].Effective; at < q.MaxPhysical() { // otherwise the deletion has yet to remove the queue
+		return at, err
+	}
+	return 0, err
 }
 
 // inspect reads an entry, and reports whether its record proves it.
@@ -194,8 +209,11 @@ func (b *rebuild) collect(ctx context.Context) error {
 	}
 	end := int64(0) // of the queue, as dispatch saw it
 	err := b.eachKnown(ctx, func(r *message.Record) error {
+		if r.PhysicalOffset < b.deleted {
+			return nil
+		}
 		if place := b.placeIn(b.q, r); b.passed != nil && place >= 0 && place < end {
-			return b.passed // the topic was deleted, and its successor's first record may be among the damaged ones
+			return b.passed // the topic was deleted at an unknown offset, and its successor's first record may be among the damaged ones
 		}
 		end = b.take(r, end)
 		if b.before && end >= b.begin+int64(len(b.units)) {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -73,17 +74,26 @@ func leadingRecords(b []byte) iter.Seq[*message.Record] {
 	}
 }
 
-// movesLost reports whether r is the placeholder for u, an entry whose record is damaged. A placeholder before the queue's first record
-// may be that of a deleted topic of the same name.
-func (s *Store) movesLost(q *consumequeue.Queue, u QueueEntry, r *message.Record) bool {
+// movesLost reports whether r is the placeholder for u, an entry whose record is damaged or has given way to another placeholder. A
+// placeholder before the queue's first record may be that of a deleted topic of the same name.
+func (s *Store) movesLost(q *consumequeue.Queue, u QueueEntry, r *message.Record) (bool, error) {
+	if r.PreparedTransactionOffset != damage.LostMark || u.Filler() {
+		return false, nil
+	}
+	// This also lists the damage at u, if no read has met it yet.
+	_, err := entryJudge{s}.Compare(q, r.QueueOffset, u, false)
 	spots, files := s.damage.Entries(), q.Snapshot()
-	if r.PreparedTransactionOffset != damage.LostMark || u.Filler() || !inLogSpot(spots, u.PhysicalOffset) {
-		return false
+	if !inLogSpot(spots, u.PhysicalOffset) && !errors.Is(err, consumequeue.ErrMismatch) {
+		return false, err
+	}
+	if r.QueueOffset == files.Min {
+		deleted, err := s.deletedBefore(q)
+		return deleted <= r.PhysicalOffset, err
 	}
 	first, err := files.Unit(files.Min)
 	return err == nil && first.PhysicalOffset <= r.PhysicalOffset || slices.ContainsFunc(damage.Merge(spotsInLog(spots), s.FileSize()), func(spot damage.Spot) bool {
 		return spot.Begin <= r.PhysicalOffset && u.PhysicalOffset < spot.End
-	})
+	}), nil
 }
 
 func spotsInLog(entries []damage.Entry) (spots []damage.Spot) {
@@ -104,9 +114,13 @@ func (s *Store) refreshEntry(r *message.Record) error {
 	if low, high := q.Bounds(); r.QueueOffset < low || r.QueueOffset >= high || q.Read(r.QueueOffset, 1, &units) != nil || units.Len() == 0 {
 		return nil //nolint:nilerr // an entry that cannot be read is listed as damaged, and its rebuild needs the repaired record
 	}
-	// A member that had lost the entry too may have put the placeholder elsewhere in the lost range (LostRecords).
+	// A member that had lost the entry too may have put the placeholder elsewhere, even in another lost range (LostRecords).
 	u := units.At(0)
-	if moved := u.PhysicalOffset != r.PhysicalOffset || u.Size != r.Size; moved && !s.movesLost(q, u, r) || !moved && s.acceptsTagsCode(r, u.TagsCode, false) {
+	if u.PhysicalOffset != r.PhysicalOffset || u.Size != r.Size {
+		if moves, err := s.movesLost(q, u, r); err != nil || !moves {
+			return err
+		}
+	} else if s.acceptsTagsCode(r, u.TagsCode, false) {
 		return nil
 	}
 	if err := s.queues.WriteBack(); err != nil {

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"encoding/json"
 	"fmt"
 	"path"
 	"slices"
@@ -142,4 +143,81 @@ func TestMembersAgreeOnThePlacesOfLostMessages(t *testing.T) {
 			g.awaitConditions(id)
 		}
 	})
+}
+
+// Member 0 puts each of two messages in the other's range. Member 1 has their entries, in blocks whose checksums are valid.
+func TestMembersAgreeOnLostMessagesInSeparateRanges(t *testing.T) {
+	for name, before := range map[string]int64{"first of their queues": 0, "later": 1} {
+		t.Run(name, func(t *testing.T) {
+			runStatic(t, 2, nil, func(g *group) {
+				want := map[string][]string{}
+				keep := func(count int64) {
+					for range count {
+						for _, topic := range []string{"U", "V"} {
+							body := fmt.Sprintf("kept %s %d", topic, len(want[topic]))
+							g.store(topic, body, "")
+							want[topic] = append(want[topic], body)
+						}
+					}
+				}
+				keep(before)
+				for _, topic := range []string{"V", "U"} {
+					g.store(topic, "doomed "+topic, "")
+					g.send(2)
+				}
+				keep(130)
+				g.fill()
+				for topic := range want {
+					for id := range 2 {
+						require.NoError(g, g.disk(id).Corrupt(g.logFile(id, 0), g.offsets["doomed "+topic], 88, func(b []byte) { clear(b) }))
+					}
+					g.zeroEntries(0, topic, before, 1)
+				}
+				cluster.Wait(g, func() bool {
+					g.bodies(0, "U")
+					g.bodies(0, "V")
+					var report protocol.LossReport
+					return json.Unmarshal(g.askLosses(0, nil).Body, &report) == nil && len(report.Losses) == 2
+				})
+				lost := g.losses(0, nil)
+				require.Equal(g, "U", lost[0].Queues[0].Topic)
+				for id := range 2 {
+					g.losses(id, lost)
+				}
+				for id := range 2 {
+					for topic := range want {
+						cluster.Wait(g, func() bool { return slices.Equal(want[topic], g.bodies(id, topic)) }, "%s at member %d", topic, id)
+					}
+					g.awaitConditions(id)
+				}
+				g.awaitEqual()
+			})
+		})
+	}
+}
+
+func TestTheFirstMessageOfARecreatedTopicCanBeGivenUp(t *testing.T) {
+	for _, deleted := range []int{1, 6} {
+		t.Run(fmt.Sprint(deleted, " deleted messages"), func(t *testing.T) {
+			runStatic(t, 1, cluster.Keys{"brokerRole": "ASYNC_MASTER"}, func(g *group) {
+				for i := range deleted {
+					g.store("U", fmt.Sprint("deleted ", i), "")
+				}
+				g.OK(g.Ask(0, &protocol.DeleteTopicRequest{Topic: "U"}, nil))
+				g.createTopic("U")
+				bodies := []string{"doomed", "second", "third", "fourth"}
+				for _, body := range bodies {
+					g.store("U", body, "")
+				}
+				g.fill()
+				require.NoError(g, g.disk(0).Corrupt(g.logFile(0, 0), g.offsets["doomed"], 88, func(b []byte) { clear(b) }))
+				g.zeroEntries(0, "U", 0, 2)
+				require.Empty(g, g.bodies(0, "U"))
+				cluster.Wait(g, func() bool { return slices.Contains(g.conditions(0), condition.NoGoodCopy) })
+				g.acceptEverywhere([]protocol.LostMessages{{Topic: "U"}})
+				cluster.Wait(g, func() bool { return slices.Equal(bodies[1:], g.bodies(0, "U")) })
+				g.awaitConditions(0)
+			})
+		})
+	}
 }

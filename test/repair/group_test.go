@@ -171,11 +171,16 @@ func (g *group) awaitEqual() {
 }
 
 // consume pulls queue 0 of topic T from a member as a client does, up to a failure or the end.
-func (g *group) consume(id int) (bodies []string) {
+func (g *group) consume(id int) []string { return g.pull(id, "T", "paid") }
+
+// bodies is consume for every message of another topic.
+func (g *group) bodies(id int, topic string) []string { return g.pull(id, topic, "*") }
+
+func (g *group) pull(id int, topic, tag string) (bodies []string) {
 	g.Helper()
 	for next := int64(0); ; {
 		response := g.Ask(id, &protocol.PullMessageRequest{
-			ConsumerGroup: "reader", Topic: "T", QueueOffset: next, MaxMsgNums: 32, SysFlag: 4, Subscription: "paid", ExpressionType: "TAG",
+			ConsumerGroup: "reader", Topic: topic, QueueOffset: next, MaxMsgNums: 32, SysFlag: 4, Subscription: tag, ExpressionType: "TAG",
 		}, nil)
 		if code := protocol.ResponseCode(response.Code); code != protocol.Success && code != protocol.PullRetryImmediately {
 			return bodies
