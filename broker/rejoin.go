@@ -116,11 +116,12 @@ func (m *Member) awaitRejoin(ctx context.Context) error {
 			}
 		}
 		if err == nil {
-			plan, err = m.groupPeers().Reserve(ctx, cause, inspected.Holdings(m.expiry()))
+			plan, err = m.groupPeers().Reserve(ctx, m.withoutRemedy(cause), inspected.Holdings(m.expiry()))
 		}
 		switch {
 		case err == nil:
-			m.logger.Warn("setting the store aside to rejoin the replica group under a new broker id", "broker_id", int64(plan.NewID), "reason", plan.Reason)
+			m.logger.Warn("setting the store aside to rejoin the replica group under a new broker id", "broker_id", int64(plan.NewID),
+				"reason", plan.Reason, "error", cause.Err)
 			m.repair = func(context.Context) error {
 				return m.given.withLockedStore("set the store aside", func(s rejoin.Store) error { return s.SetAside(plan) })
 			}
@@ -133,6 +134,22 @@ func (m *Member) awaitRejoin(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// withoutRemedy words a cause for the time after the store is set aside. Its own error tells an operator to remove or restore files,
+// which by then are those of the new store.
+func (m *Member) withoutRemedy(cause rejoin.Cause) rejoin.Cause {
+	reason := "the former store was damaged"
+	switch {
+	case errors.Is(cause.Err, authority.ErrIdentity):
+		reason = "the former store had an invalid brokerIdentity"
+	case cause.Borrowed:
+		reason = "the former store was a copy, or had been rolled back to a snapshot or backup"
+	case m.refused == nil:
+		reason = "the former CommitLog was too far behind the master's, or differed from it"
+	}
+	cause.Err = errors.New(reason + "; the broker's log has the error")
+	return cause
 }
 
 // stranded returns why this broker cannot become a replica with its store, if that is so.

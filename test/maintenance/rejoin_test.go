@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -248,6 +249,11 @@ func TestRejoinAfterARollbackToASnapshot(t *testing.T) {
 			g.Nodes[2].Disk = snapshot.Kill()
 			g.Start(2)
 			g.rejoined(2, oldID)
+		}
+		reports := regexp.MustCompile(condition.StoreSetAside.Traits().Summary+".*").FindAllString(g.Nodes[2].Log(), -1)
+		require.NotEmpty(t, reports)
+		for _, report := range reports {
+			require.NotContains(t, report, "brokerIdentity", "that file has the new id, so an operator must leave it alone")
 		}
 	})
 }
