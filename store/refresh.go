@@ -35,6 +35,13 @@ func (s *Store) RepairLog(from int64, records []byte, force bool) error {
 	return nil
 }
 
+// ExamineNeighbors lists the records just before and after a CommitLog spot if they are damaged. One spot covers only a part of a long gap.
+func (s *Store) ExamineNeighbors(spot damage.Spot) {
+	for _, offset := range []int64{spot.Begin - 1, spot.End} {
+		_ = s.log.Examine(offset) // it lists damage itself, and also fails for an offset within an intact record
+	}
+}
+
 // redispatchLight indexes the records from an offset on again, because a stand-in there did not name its LMQs.
 func (s *Store) redispatchLight(from int64) error {
 	s.checkpointMu.Lock()

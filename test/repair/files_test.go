@@ -1,8 +1,12 @@
 package repair
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -55,5 +59,30 @@ func TestRecordsThatAnOperatorRestoresAtOneMemberReachAll(t *testing.T) {
 			g.awaitConditions(id)
 		}
 		g.awaitEqual()
+	})
+}
+
+// A read lists only a part of a long gap, and the repair of that part gives the file its length again.
+func TestOneReadRepairsAllOfAShortenedFile(t *testing.T) {
+	const size = 8 << 20
+	runStatic(t, 2, cluster.Keys{"mappedFileSizeCommitLog": fmt.Sprint(size), "maxMessageSize": "524288"}, func(g *group) {
+		for i := range 24 {
+			g.store("U", fmt.Sprint(i, strings.Repeat(".", 400_000)), "")
+			if i == 10 {
+				g.send(1)
+			}
+		}
+		for id := range 2 {
+			g.Stop(id)
+			g.Start(id)
+			g.settle()
+		}
+		f, err := g.disk(0).Open(g.logFile(0, 0))
+		require.NoError(g, err)
+		require.NoError(g, errors.Join(f.Truncate(1000), f.Close()))
+		g.requireDelivery(0)
+		name := fmt.Sprintf("commitlog/%020d", 0)
+		good := g.Nodes[1].ReadFile(name)
+		require.Eventually(g, func() bool { return bytes.Equal(good, g.Nodes[0].ReadFile(name)) }, consumerWaitMax, time.Second)
 	})
 }

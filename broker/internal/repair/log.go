@@ -55,6 +55,9 @@ func (r *Repairer) repairLog(ctx context.Context, search *search, e damage.Entry
 	if err := r.check(e.Spot); err != nil {
 		return outcome{err: err}
 	}
+	if l.found && write {
+		s.ExamineNeighbors(e.Spot)
+	}
 	listed := contains(r.damage.Entries(), e.Spot)
 	switch wrote := l.found && write; {
 	case wrote && len(l.lost) > 0: // the lost parts take its place
