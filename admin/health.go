@@ -53,7 +53,8 @@ func (t *Topology) Problems() []Problem {
 		all = append(all, Problem{
 			"cluster", "no broker is registered",
 			"check that a broker runs with this NameServer in namesrvAddr. In Controller mode it registers only once the Controllers have a leader: " +
-				"see quorate controllers status; new Controllers need controllerAutoInit=true", true,
+				"see quorate controllers status; new Controllers need controllerAutoInit=true. " +
+				"A broker that waits to repair its store does not register: read its log", true,
 		})
 	}
 	for _, g := range t.Groups {

@@ -78,7 +78,8 @@ var table = []Traits{
 	},
 	{
 		Kind: FileDeleted, HandsOver: true, Summary: "another program has deleted or shortened a CommitLog file",
-		Remedy: "restart the broker, which then fetches it from another member; without one, see docs/operations/repair.md first",
+		Remedy: "if another member still has the file, restart this broker, which then fetches it. Otherwise do not restart: " +
+			"the running broker may hold the last copy; see docs/operations/repair.md",
 	},
 	{Kind: MetadataDamaged, HandsOver: true, Summary: "a metadata file is damaged", Remedy: "check the disk and the broker's log"},
 	{
