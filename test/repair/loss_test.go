@@ -207,3 +207,22 @@ func TestAPassingReadErrorSkipsNothing(t *testing.T) {
 		}
 	})
 }
+
+// The consumer stops at the first damaged record, so no read has met the others.
+func TestDamageThatFollowsALossIsListedWithIt(t *testing.T) {
+	runStatic(t, 1, cluster.Keys{"brokerRole": "ASYNC_MASTER"}, func(g *group) {
+		g.fill()
+		doomed := []int{140, 80, 10}
+		for _, i := range doomed {
+			g.flipBody(0, g.sent[i])
+		}
+		require.Len(g, g.consume(0), 10)
+		lost := g.losses(0, nil)
+		require.Len(g, lost, len(doomed))
+		require.Len(g, g.losses(0, lost), len(doomed))
+		for _, i := range doomed {
+			g.sent = slices.Delete(g.sent, i, i+1)
+		}
+		require.Equal(g, g.sent, g.consume(0))
+	})
+}

@@ -18,6 +18,10 @@ import (
 // surveyRoundsMax bounds the attempts of one request. Each can split a spot, and the next one judges the parts.
 const surveyRoundsMax = 4
 
+// aheadBytes is how much of the log after each damaged range a request reads. Damage comes in clusters, and a consumer meets only the
+// first record of one. A disk reads this much within a second.
+const aheadBytes = 32 << 20
+
 // Routes serves QUORATE_ACCEPT_LOSS, in every role.
 func (r *Repairer) Routes() []remoting.Route {
 	return []remoting.Route{remoting.Handle(remoting.Admin, r.acceptLoss)}
@@ -57,6 +61,9 @@ func (r *Repairer) acceptLoss(ctx context.Context, call remoting.Call[protocol.A
 
 // survey returns the CommitLog ranges of which no member has a good copy, in order. It fails while that is unknown for any damage.
 func (r *Repairer) survey(ctx context.Context, write bool) (lost []damage.Spot, err error) {
+	if err := r.checkAhead(ctx); err != nil {
+		return nil, protocol.Errorf(protocol.SystemError, "%v; retry", err)
+	}
 	search, tried := newSearch(r.deps.Peers), map[damage.Spot]bool{}
 	search.thorough = true
 	for range surveyRoundsMax {
@@ -85,6 +92,35 @@ func (r *Repairer) survey(ctx context.Context, write bool) (lost []damage.Spot, 
 		}
 	}
 	return damage.Merge(lost, r.deps.Store.FileSize()), nil
+}
+
+// checkAhead reads on from each damaged range until aheadBytes have been intact. The store lists the damage that it meets.
+func (r *Repairer) checkAhead(ctx context.Context) error {
+	var spots []damage.Spot
+	for _, e := range r.damage.Entries() {
+		if e.InLog() {
+			spots = append(spots, e.Spot)
+		}
+	}
+	log, at := r.deps.Store, int64(0)
+	for _, spot := range damage.Merge(spots, log.FileSize()) {
+		at = max(at, spot.End)
+		// The list must keep room for the parts into which the survey splits its spots.
+		for end := spot.End + aheadBytes; at < end && ctx.Err() == nil && len(r.damage.Entries()) < damage.SpotsMax/2; {
+			next, err := log.CheckLog(at, stepBytes)
+			if err != nil {
+				return fmt.Errorf("check the CommitLog at offset %d: %w", at, err)
+			}
+			if next <= at { // the rest is not confirmed or flushed yet
+				return nil
+			}
+			if r.damage.EndOf(at) != 0 {
+				end = next + aheadBytes
+			}
+			at = next
+		}
+	}
+	return nil
 }
 
 // covers reports whether the accepted ranges together include all of a spot.

@@ -23,11 +23,16 @@ const lossTimeout = 2 * time.Minute
 const absentMemberRemedy = "start it. If it is gone for good, remove it with quorate node forget NAME --id ID; " +
 	"in a static group, also correct totalReplicas and brokerRole if they count it"
 
+// knownDamageOnly qualifies every result. A search of the whole CommitLog would take hours.
+const knownDamageOnly = "this covers only damage that reads or the scrub have found, or that closely follows it; " +
+	"if a consumer stops again or quorate cluster health reports damage, repeat with --dry-run"
+
 func newClusterAcceptLoss() *cobra.Command {
 	var dryRun, yes bool
 	cmd := &cobra.Command{
 		Use: "accept-loss NAME", Short: "Give up damaged messages that no broker of a replica group has a good copy of", Args: cli.Args(1, "NAME"),
 		Long: "List the messages that are damaged on every broker that stores them, and give them up, so that consumers continue after them.\n" +
+			"It covers only damage that reads or the scrub have found, or that closely follows it, so a consumer may stop again later.\n" +
 			"This cannot be undone: the records are overwritten on all brokers of the replica group.\n" +
 			"It refuses while a member that may have a good copy is down or runs an older release. With ACL, it needs a superuser.",
 		Example: "  quorate cluster accept-loss broker-a --dry-run\n  quorate cluster accept-loss broker-a --yes",
@@ -48,7 +53,7 @@ func newClusterAcceptLoss() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "list the messages, and give up nothing")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "give up all that is known now without asking, even if no dry run has listed it")
 	return cmd
 }
 
@@ -108,6 +113,7 @@ func (g lossGroup) acceptLoss(cmd *cobra.Command, dryRun, yes bool) error {
 			cli.Note(cmd, "the store that broker %s has set aside in %s may have a good copy; see docs/operations/repair.md", m.Addr, dirs)
 		}
 	}
+	cli.Note(cmd, "%s", knownDamageOnly)
 	result := cli.Fields{"broker": g.name, "lost": ranges, "accepted": false}
 	switch {
 	case len(losses) == 0:
@@ -139,7 +145,7 @@ func (g lossGroup) acceptLoss(cmd *cobra.Command, dryRun, yes bool) error {
 	given := slices.DeleteFunc(slices.Clone(outcomes), func(l protocol.Loss) bool { return !l.Accepted })
 	ranges, text, count = describeLosses(given)
 	result["lost"], result["accepted"] = ranges, len(given) > 0
-	summary := "gave up " + count + "; consumers continue after them:\n" + text
+	summary := "gave up " + count + "; consumers skip them:\n" + text
 	if len(given) == 0 {
 		summary = "this run gave up nothing: the brokers have replaced the listed records from another member"
 	}

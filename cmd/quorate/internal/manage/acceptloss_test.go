@@ -28,6 +28,7 @@ func TestClusterAcceptLoss(t *testing.T) {
 			require.Contains(t, stdout+stderr, text)
 		}
 		expect(cli.ExitOK, "nothing to give up", "g")
+		expect(cli.ExitOK, "only damage that reads or the scrub have found", "g")
 		expect(cli.ExitFailed, "unknown replica group", "other")
 
 		// A restarted broker reads from its files. It repairs nothing, so the order of the damage does not matter.
