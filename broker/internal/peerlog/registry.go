@@ -149,7 +149,7 @@ func (c *Client) saveSoon() {
 
 // save requires c.saving.
 func (c *Client) save() error {
-	if c.Unreadable() != nil { // a restart must not take a part of the list for all of it
+	if c.unreadable.Load() != nil { // a restart must not take a part of the list for all of it
 		return nil
 	}
 	current := registry{Partial: c.partial.Load()} // first, because learn clears it last
