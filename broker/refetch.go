@@ -199,6 +199,9 @@ func (m *Member) copyMetadata(ctx context.Context, source string) error {
 		b.logger.Warn("cannot copy metadata from another member; retrying", "source", source, "error", err)
 		return b.Close()
 	}
+	// The broker that raised the condition had its event log in memory.
+	began := fmt.Sprintf("%s: %s could not be used", condition.MetadataDamaged, strings.Join(files, ", "))
+	b.events.Add(event.Event{Kind: event.ConditionBegan, Replica: event.NoReplica, Addr: b.addr, Reason: began})
 	what := fmt.Sprintf("%s: copied %s from %s", condition.MetadataDamaged, strings.Join(files, ", "), source)
 	b.events.Add(event.Event{Kind: event.ConditionEnded, Replica: event.NoReplica, Addr: b.addr, Reason: what})
 	b.logger.Warn("replaced unreadable metadata by another member's; changes that had not reached it are lost", "source", source, "files", files)

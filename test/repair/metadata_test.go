@@ -66,6 +66,9 @@ func TestDamageToAJournalIsRepaired(t *testing.T) {
 				require.NoError(g, spoil(g))
 				g.Start(0)
 				cluster.Wait(g, func() bool { return len(g.conditions(0)) == 0 && strings.Contains(g.topics(0), `"latest"`) })
+				for _, kind := range []string{event.ConditionBegan, event.ConditionEnded} {
+					require.Contains(g, strings.Join(g.events(0, kind), "\n"), "topics.json", kind)
+				}
 			})
 		})
 	}
