@@ -19,6 +19,7 @@ import (
 
 const (
 	storeDir    = "/store"
+	setAsideDir = storeDir + "/set-aside"
 	clusterName = "DefaultCluster"
 )
 
@@ -81,10 +82,11 @@ func (w *world) replaceDisk(r *rand.Rand, disk *vfs.Crashable) bool {
 	return true
 }
 
-// copyOf copies a store as the manual says: all files but brokerIdentity.
+// copyOf copies a store as the manual says: all files but brokerIdentity. from is a snapshot, which it may change.
 func (w *world) copyOf(from *vfs.Crashable) *vfs.Crashable {
 	to := newDisk()
 	if _, err := from.Stat(storeDir); err == nil { // a new disk may not have been used yet
+		require.NoError(w, vfs.RemoveTree(from, setAsideDir)) // it may have a bad sector
 		fstest.CopyTree(w, from, to, storeDir)
 		files, err := to.ReadDir(storeDir)
 		require.NoError(w, err)

@@ -7,7 +7,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -131,6 +134,8 @@ func (w *world) forceDeletion(r *rand.Rand) bool {
 	}
 	time.Sleep(time.Second)
 	for _, n := range w.members {
+		// A master that could free more than its replica would write ahead of it. The replica then rightly keeps its timers, and stays full.
+		require.NoError(w, vfs.RemoveTree(n.Disk, setAsideDir))
 		defer w.takeFreeSpace(n)()
 	}
 	w.notef("all disks are full")
