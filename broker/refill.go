@@ -13,9 +13,10 @@ func (b *Broker) openRefill() {
 	}
 }
 
-// repairsHoles reports whether a missing CommitLog file is fetched from a peer. In Controller mode the broker rejoins instead.
+// repairsHoles reports whether a missing CommitLog file is fetched from a peer. A rejoin would wait for good if every member has
+// lost a file. In Controller mode the configured role does not say whether there is a peer.
 func (c Config) repairsHoles() bool {
-	q := c.Live.Quorum
-	grouped := c.Replication.Role == Slave || c.Replication.Role == SyncMaster || max(q.TotalReplicas, q.InSyncReplicas) > 1
-	return c.AutoRepair && grouped && !c.Replication.Controller.Enabled
+	q, role := c.Live.Quorum, c.Replication.Role
+	paired := !c.Replication.Controller.Enabled && (role == Slave || role == SyncMaster)
+	return c.AutoRepair && (paired || max(q.TotalReplicas, q.InSyncReplicas) > 1)
 }

@@ -177,7 +177,10 @@ func TestRejoinAfterDamageThatRefusesTheStart(t *testing.T) {
 			g.garble(2, "checkpoint")
 			require.NoError(g.t, g.disk(2).FailReads(g.file(2, rejoinLogFile(3)), 0, 1))
 		},
-		"middle log file": func(g rejoinGroup) { require.NoError(g.t, g.disk(2).Remove(g.file(2, rejoinLogFile(1)))) },
+		"a middle log file that recovery reads": func(g rejoinGroup) {
+			g.garble(2, "checkpoint")
+			require.NoError(g.t, g.disk(2).Remove(g.file(2, rejoinLogFile(1))))
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
