@@ -306,7 +306,7 @@ func (s *Store) collect(f Filter, into *GetResult, g *getter) (removing bool, er
 		for _, p := range g.picks[i : i+n] {
 			record := view.Bytes[from : from+int(p.size)]
 			from += int(p.size)
-			// The copy was made of the record that has this place in the queue, so a match also proves the topic and the queue offset.
+			// The copy is tied to this place in this queue, so a match also proves the topic and the queue offset.
 			if inMemory || !logsum.Proves(record, p.offset, g.copies.Of(p.next-1)) {
 				if err := s.intact(record, p, g, inMemory); err != nil {
 					return removing, into.stop(view, used, p, err)

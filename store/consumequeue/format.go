@@ -1,6 +1,9 @@
 package consumequeue
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"hash/crc32"
+)
 
 // UnitSize is the length of one unit in bytes.
 const UnitSize = 20
@@ -69,6 +72,10 @@ const (
 	atSum         = blockUnits * recordSumSize
 	blockSumsSize = atSum + sumSize
 )
+
+func identityOf(topic string, id int32) uint32 {
+	return crc32.Checksum(binary.BigEndian.AppendUint32([]byte(topic), uint32(id)), castagnoli)
+}
 
 func appendRecordSum(dst []byte, s uint32) []byte { return binary.BigEndian.AppendUint32(dst, s) }
 

@@ -18,6 +18,8 @@ type Queue struct {
 	// serial counts the queues in the order of their creation, which spreads them over Table.sumsCache.
 	serial uint32
 	table  *Table
+	// identity is a checksum of topic and id, for salt.
+	identity uint32
 
 	mu sync.Mutex
 	// Units, not bytes. Files hold [first, written), memory holds [tailBegin, end); written >= tailBegin, so that

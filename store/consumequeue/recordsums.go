@@ -30,7 +30,15 @@ func (r *RecordSums) Of(offset int64) uint32 {
 		return 0
 	}
 	at := (offset - r.begin) * recordSumSize
-	return binary.BigEndian.Uint32(r.b[at : at+recordSumSize])
+	return r.q.saltRecordSum(binary.BigEndian.Uint32(r.b[at:at+recordSumSize]), offset)
+}
+
+// saltRecordSum converts the checksum of an entry's record to its stored form, and back. 0 stands for none in both.
+func (q *Queue) saltRecordSum(s uint32, offset int64) uint32 {
+	if s == 0 {
+		return 0
+	}
+	return s ^ q.salt(offset)
 }
 
 func (r *RecordSums) load(offset int64) bool {

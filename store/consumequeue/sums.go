@@ -50,6 +50,20 @@ func (s sum) covers(block []byte) (count int64, suspect bool) {
 	return int64(s.count), false
 }
 
+// salt ties a stored checksum to its place. Otherwise entries that a misdirected write or a wrong restore had moved together with their
+// checksums would pass for those of another queue or offset.
+func (q *Queue) salt(offset int64) uint32 {
+	const spread = 0x9E3779B1 // odd, so that 2³² consecutive offsets have different salts
+	return q.identity + uint32(offset)*spread
+}
+
+// saltSum converts the sum of the block that holds offset to its stored form, and back.
+func (q *Queue) saltSum(s sum, offset int64) sum {
+	begin, _ := q.table.blockOf(offset)
+	salt := q.salt(begin)
+	return sum{crc: s.crc ^ salt, count: s.count, last: s.last ^ salt}
+}
+
 // sums returns the key of a queue file's checksum file. Both kinds share one cache, and so one limit of descriptors.
 func (k fileKey) sums() fileKey { return fileKey{k.q, ^k.begin} }
 
@@ -85,7 +99,7 @@ func (t *Table) sumWritten(q *Queue, open sum, from int64, b []byte) sum {
 			q.mu.Lock()
 			q.unsavedRecordSums(t.sumScratch[len(t.sumScratch)-atSum:][:(end-begin)*recordSumSize], begin)
 			q.mu.Unlock()
-			t.sumScratch, open = appendSum(t.sumScratch, open), sum{}
+			t.sumScratch, open = appendSum(t.sumScratch, q.saltSum(open, begin)), sum{}
 		}
 	}
 	t.writeSums(q, from, 0, t.sumScratch)
@@ -185,14 +199,14 @@ func (t *Table) appendSums(dst []sum, q *Queue, begin, count int64, uncached boo
 		b := make([]byte, count*blockSumsSize)
 		b = b[:t.readSums(k, at, b)]
 		for i := range int(count) {
-			dst = append(dst, decodeSum(b[min(i*blockSumsSize+atSum, len(b)):]))
+			dst = append(dst, q.saltSum(decodeSum(b[min(i*blockSumsSize+atSum, len(b)):]), begin+int64(i)*blockUnits))
 		}
 		return dst
 	}
 	for i := range count {
 		var b [sumSize]byte
 		t.readCachedSums(q, begin+i*blockUnits, atSum, b[:])
-		dst = append(dst, decodeSum(b[:]))
+		dst = append(dst, q.saltSum(decodeSum(b[:]), begin+i*blockUnits))
 	}
 	return dst
 }

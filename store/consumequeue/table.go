@@ -173,7 +173,7 @@ func (t *Table) queueLocked(topic string, id int32) *Queue {
 	q := e.get(id)
 	if q == nil {
 		t.serial++
-		q = &Queue{topic: e.name, id: id, serial: t.serial, table: t}
+		q = &Queue{topic: e.name, id: id, serial: t.serial, table: t, identity: identityOf(e.name, id)}
 		e.put(q)
 		t.count++
 	}
@@ -334,7 +334,7 @@ func (t *Table) push(q *Queue, u Unit, recordSum uint32) error {
 		}
 	}
 	q.tail = appendUnit(q.tail, u)
-	q.recordSums = appendRecordSum(q.recordSums, recordSum)
+	q.recordSums = appendRecordSum(q.recordSums, q.saltRecordSum(recordSum, q.end))
 	q.end++
 	t.pending.Add(UnitSize)
 	if !q.dirty {

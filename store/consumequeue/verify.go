@@ -172,7 +172,7 @@ func (s *Snapshot) seal(offset int64, b []byte, patient bool) {
 	}
 	q.mu.Unlock()
 	if current && end <= s.Written {
-		t.writeSums(q, offset, atSum, appendSum(nil, sealed))
+		t.writeSums(q, offset, atSum, appendSum(nil, q.saltSum(sealed, offset)))
 	}
 }
 
