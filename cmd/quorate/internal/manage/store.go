@@ -27,20 +27,27 @@ func NewStoreCommand() *cobra.Command {
 // newStoreRepair shows what a start refused, and takes an operator's word for giving it up.
 func newStoreRepair() *cobra.Command {
 	var logDir, from string
-	var all bool
+	var all, discard, yes, dryRun bool
 	cut := int64(-1)
 	cmd := &cobra.Command{
 		Use: "repair DIR", Short: "Show damage that blocks startup; repair it from a replica or truncate the log", Args: cli.Args(1, "DIR"),
-		Long: "Show or repair damage that blocks startup. Without --from or --cut nothing is changed.\n" + storeDirHelp + "\n\n" +
+		Long: "Show or repair damage that blocks startup. Without --from, --discard or --cut nothing is changed.\n" + storeDirHelp + "\n\n" +
 			"--from replaces damaged records with those of another broker in the replica group (Quorate or\nRocketMQ), " +
 			"provided that the neighbouring records and the epoch match. --all also compares\n" +
 			"intact-looking records whose properties have no checksum, such as those that RocketMQ wrote.\n\n" +
+			"--discard gives up only the damaged records, if no copy of them exists. The next start\nrebuilds the ConsumeQueues from the whole CommitLog. This cannot be undone.\n\n" +
 			"--cut truncates the CommitLog at the next start. All later messages are lost, even acknowledged ones.",
 		Example: "  quorate store repair ./data\n  quorate store repair ./data --from 127.0.0.1:10921",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case from != "" && cut >= 0:
 				return cli.Usagef("--from and --cut are mutually exclusive")
+			case discard && (from != "" || cut >= 0 || all):
+				return cli.Usagef("--discard excludes --from, --all and --cut")
+			case discard:
+				return discardDamage(cmd, args[0], logDir, yes, dryRun)
+			case yes || dryRun:
+				return cli.Usagef("--yes and --dry-run require --discard")
 			case from != "":
 				if err := hasLog(args[0], logDir); err != nil {
 					return err
@@ -75,7 +82,8 @@ func newStoreRepair() *cobra.Command {
 				return cli.Emit(cmd, result, "startup refused: %s\nrestore the missing files from a replica or a backup; truncation is not possible", r.Reason)
 			}
 			return cli.Emit(cmd, result, "startup refused at offset %d (file %s): %s\n%s follow\nrepair it from another broker of the replica group: "+
-				"quorate store repair %s --from HOST:PORT\nor restore the file from a backup, or discard those bytes: quorate store repair %s --cut %d",
+				"quorate store repair %s --from HOST:PORT\nor restore the file from a backup, or discard those bytes: quorate store repair %s --cut %d\n"+
+				"or give up only the damaged records: quorate store repair %[5]s --discard",
 				r.Offset, r.File, r.Reason, tailText(lost), storeArgs(cmd, args[0]), storeArgs(cmd, args[0]), r.Offset)
 		},
 	}
@@ -84,6 +92,9 @@ func newStoreRepair() *cobra.Command {
 	cli.AddContextFlag(cmd)
 	cmd.Flags().StringVar(&from, "from", "", "address of a running broker of the same replica group to copy records from")
 	cmd.Flags().BoolVar(&all, "all", false, "with --from: also compare intact-looking records")
+	cmd.Flags().BoolVar(&discard, "discard", false, "give up the damaged records and keep all others")
+	cmd.Flags().BoolVar(&yes, "yes", false, "with --discard: do not ask for confirmation")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with --discard: only list the damaged ranges")
 	cmd.Flags().Int64Var(&cut, "cut", -1, "truncate the log at this offset, which the failed start reported")
 	cmd.Flags().StringVar(&logDir, "commitlog", "", "CommitLog directories, comma-separated, including read-only ones (default DIR/commitlog)")
 	return cmd
@@ -169,6 +180,39 @@ func mendFrom(cmd *cobra.Command, root, logDir, from string, all bool) (err erro
 		return cli.Emit(cmd, result, "nothing is damaged")
 	}
 	return cli.Emit(cmd, result, "repaired %d records (%d bytes) from %s", records, size, from)
+}
+
+// discardDamage keeps a running broker out meanwhile.
+func discardDamage(cmd *cobra.Command, root, logDir string, yes, dryRun bool) (err error) {
+	if err := hasLog(root, logDir); err != nil {
+		return err
+	}
+	lock, err := checkpoint.Acquire(root + "/lock")
+	if err != nil {
+		return fmt.Errorf("cannot lock %s; stop the broker first: %w", root, err)
+	}
+	defer func() { err = errors.Join(err, lock.Release()) }()
+	ranges, size, text := []cli.Fields{}, int64(0), ""
+	err = store.DiscardDamage(cmd.Context(), vfs.OS(), root, logDir, func(found []store.Discarded) (bool, error) {
+		for _, d := range found {
+			ranges, size = append(ranges, cli.Fields{"begin": d.Begin, "end": d.End, "reason": d.Reason}), size+d.End-d.Begin
+			text += fmt.Sprintf("CommitLog offsets %d to %d: %s\n", d.Begin, d.End, d.Reason)
+		}
+		if dryRun || len(found) == 0 {
+			return false, nil
+		}
+		return true, cli.Confirm(cmd, yes, fmt.Sprintf("give up the messages in %d damaged bytes of %s for good", size, root))
+	})
+	result := cli.Fields{"discarded": !dryRun && size > 0, "ranges": ranges, "bytes": size}
+	switch {
+	case err != nil:
+		return err
+	case size == 0:
+		return cli.Emit(cmd, result, "no damaged record is followed by an intact one; damage at the end of the log needs --cut")
+	case dryRun:
+		return cli.Emit(cmd, result, "%snothing was given up (--dry-run)", text)
+	}
+	return cli.Emit(cmd, result, "%sgave up %d bytes; the next start rebuilds the ConsumeQueues", text, size)
 }
 
 // acceptCut keeps a running broker out meanwhile.

@@ -57,6 +57,26 @@ func javaFixture(t *testing.T) string {
 	return dir
 }
 
+func TestStoreRepairDiscardsDamageOnlyOnceConfirmed(t *testing.T) {
+	dir := javaFixture(t)
+	says := func(code int, want string, words ...string) {
+		t.Helper()
+		got, stdout, stderr := command(t, append([]string{"store", "repair", dir}, words...)...)
+		require.Equal(t, code, got, stdout+stderr)
+		require.Contains(t, stdout+stderr, want)
+	}
+	file := filepath.Join(dir, "commitlog", "00000000000000000000")
+	content, err := os.ReadFile(file)
+	require.NoError(t, err)
+	content[5] ^= 1
+	require.NoError(t, os.WriteFile(file, content, 0o600))
+	says(cli.ExitUsage, "require --discard", "--cut", "0", "--dry-run")
+	says(cli.ExitOK, "CommitLog offsets 0 to ", "--discard", "--dry-run")
+	says(cli.ExitUsage, "not confirmed", "--discard")
+	says(cli.ExitOK, "gave up ", "--discard", "--yes")
+	says(cli.ExitOK, "no damaged record", "--discard")
+}
+
 func TestStoreIsInspectedDumpedAndVerified(t *testing.T) {
 	dir := javaFixture(t)
 	says := func(want int, words ...string) string {
