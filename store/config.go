@@ -64,6 +64,9 @@ type Config struct {
 	// RepairHoles makes Open accept missing or short CommitLog files before the last one, and list them in Damage. A peer must then
 	// supply their records.
 	RepairHoles bool
+	// KeepTornTail makes Open fail with commitlog.ErrTornTail where it would truncate the log after a crash, so that the caller can
+	// first get the records from a peer.
+	KeepTornTail bool
 
 	// CheckpointInterval and CheckpointBytes bound what a start after a kill reads again.
 	CheckpointInterval time.Duration

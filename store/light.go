@@ -199,12 +199,7 @@ func (s *Store) cutLight(at int64) error {
 // replayLight dispatches a range of the log to the index alone, in bounded memory unless the disk is full.
 func (s *Store) replayLight(from, to int64) error {
 	full := false
-	_, err := s.eachRecord(max(from, s.log.Begin()), to, func(r *message.Record) error {
-		if lightqueue.Concerns(r.Topic, r.Properties) { // a damaged name or offset would hide the message from its LMQ
-			if err := s.CheckHead(r.PhysicalOffset); err != nil {
-				return err
-			}
-		}
+	_, err := s.eachVerified(max(from, s.log.Begin()), to, func(r *message.Record) error {
 		if err := s.dispatchLight(r); err != nil {
 			return err
 		}
@@ -240,7 +235,7 @@ func (s *Store) spillLight(covered int64) error {
 // recountLight tells the index of the records that are not dispatched yet. dispatchMu is held.
 func (s *Store) recountLight() error {
 	return s.light.Recount(func(visit func(*message.Record)) error {
-		_, err := s.eachRecord(s.dispatched.Load(), s.log.Appended().Load(), func(r *message.Record) error {
+		_, err := s.eachVerified(s.dispatched.Load(), s.log.Appended().Load(), func(r *message.Record) error {
 			visit(r)
 			return nil
 		})

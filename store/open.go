@@ -96,7 +96,7 @@ func (s *Store) open(lock bool) error {
 	}
 	r.refusal = refusal
 	if err := r.run(); err != nil {
-		if errors.Is(err, commitlog.ErrCorrupt) {
+		if errors.Is(err, commitlog.ErrCorrupt) && !errors.Is(err, commitlog.ErrTornTail) {
 			err = errors.Join(ErrCorrupt, err, s.refuse(err))
 		} else if errors.Is(err, errUnreadable) { // an index was rebuilt from a part of the log that the scan had trusted
 			err = fmt.Errorf("%w: %w", ErrCorrupt, err)
@@ -373,6 +373,7 @@ func (r *recovery) scan() error {
 	progress := time.Now()
 	how := commitlog.Recovery{
 		From: r.from, Durable: min(r.saved.Durable, r.files), PowerLoss: r.aborted && !sameBoot, CheckCRC: s.cfg.CheckCRC,
+		ZeroFilled: r.source == checkpoint.Ours, KeepTorn: s.cfg.KeepTornTail && r.aborted && (r.refusal == nil || !r.refusal.Accepted),
 	}
 	if r.refusal != nil { // nothing was written since: whatever happened to the machine, it tore nothing
 		how.PowerLoss = false

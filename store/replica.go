@@ -8,6 +8,7 @@ import (
 	"path"
 
 	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/consumequeue"
 )
@@ -77,7 +78,7 @@ func (s *Store) recount() (whole int64, err error) {
 		_, end := q.Bounds()
 		s.counters.raise([]byte(q.Topic()), q.ID(), end)
 	})
-	return s.eachRecord(s.dispatched.Load(), s.log.Appended().Load(), func(r *message.Record) error {
+	return s.eachVerified(s.dispatched.Load(), s.log.Appended().Load(), func(r *message.Record) error {
 		if indexed(r) {
 			s.counters.raise(r.Topic, r.QueueID, r.QueueOffset+1)
 			s.countRepairs(s.repairsIn(r))
@@ -88,13 +89,44 @@ func (s *Store) recount() (whole int64, err error) {
 
 // eachRecord calls fn for the records from at on that begin before end, and returns where the last whole one ends.
 func (s *Store) eachRecord(at, end int64, fn func(r *message.Record) error) (whole int64, err error) {
+	return s.eachStored(at, end, func(r *message.Record, _ []byte, _ int64) error { return fn(r) })
+}
+
+// eachVerified is eachRecord for callers that derive state from headers, topics and properties. It notes a record that fails its
+// checksum in Damage. If one flipped bit explains that, fn gets the record as it was written; other damage gives ErrCorrupt.
+func (s *Store) eachVerified(at, end int64, fn func(r *message.Record) error) (whole int64, err error) {
+	sums := s.log.Checksums().Cursor()
+	return s.eachStored(at, end, func(r *message.Record, stored []byte, offset int64) error {
+		if sums.Matches(stored, offset) {
+			return fn(r)
+		}
+		if _, damaged := s.CheckRecord(stored, offset); damaged != nil {
+			if stored = logsum.Corrected(stored, sums.SumAt(offset, len(stored))); stored == nil {
+				return damaged
+			}
+		}
+		written, err := message.DecodeRecord(stored, false)
+		if err != nil {
+			return fmt.Errorf("%w: offset %d: %w", errUnreadable, offset, err)
+		}
+		return fn(&written)
+	})
+}
+
+// eachStored is eachRecord that also passes the bytes of each record, and the offset at which they lie.
+func (s *Store) eachStored(at, end int64, fn func(r *message.Record, stored []byte, offset int64) error) (whole int64, err error) {
 	buf := make([]byte, dispatchChunk)
 	for at < end {
 		n, err := s.log.Read(buf, at)
 		if err != nil {
 			return at, fmt.Errorf("read the log at %d: %w", at, err)
 		}
-		next, need, err := s.walk(buf[:min(int64(n), end-at)], at, fn)
+		used := int64(0)
+		next, need, err := s.walk(buf[:min(int64(n), end-at)], at, func(r *message.Record) error {
+			from := used
+			used += int64(r.Size)
+			return fn(r, buf[from:used], at+from)
+		})
 		if err != nil {
 			return at, err
 		}

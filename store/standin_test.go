@@ -192,8 +192,12 @@ func TestTheLMQIndexIsNotRebuiltFromADamagedName(t *testing.T) {
 	name := int64(bytes.Index(readLogWith(t, s.Read, 0, end, 1000), []byte("%LMQ%a")) + 5)
 	s.close(t)
 	require.NoError(t, vfs.RemoveTree(l.fsys, root+"/lmq"))
-	l.flip(t, name, 1)
+	flipTwo := func() { // one bit would be corrected
+		l.flip(t, name, 1)
+		l.flip(t, name, 2)
+	}
+	flipTwo()
 	require.ErrorIs(t, openError(l.cfg), store.ErrCorrupt)
-	l.flip(t, name, 1)
+	flipTwo()
 	require.Equal(t, []string{"body"}, bodies(t, l.open(t), "%LMQ%a"))
 }

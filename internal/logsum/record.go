@@ -157,23 +157,26 @@ func (c *Cursor) IsRecordAt(record []byte, offset int64, topic string, queueID i
 		(len(body) == 0 || message.BodyChecksum(body) == binary.BigEndian.Uint32(head[atBodyCRC:]))
 }
 
-// OnePropertyBitDiffers reports whether one flipped bit in its properties explains why a record does not have the Sum want.
-// Its topic, queue and offsets are then intact.
-func OnePropertyBitDiffers(record []byte, want uint32) bool {
-	r, err := message.DecodeRecord(slices.Clone(record), false)
-	if err != nil {
-		return false
-	}
+// Corrected returns a copy of a well-formed record that has the Sum want, if one flipped bit explains why the record has not.
+// Otherwise it returns nil. The body is neither checked nor changed.
+func Corrected(record []byte, want uint32) []byte {
 	from, to := Body(record, int64(len(record)))
-	before := crc32.Update(crc32.Checksum(record[:from], castagnoli), castagnoli, record[to:len(record)-len(r.Properties)])
-	for bit := range 8 * len(r.Properties) {
-		r.Properties[bit/8] ^= 1 << (bit % 8)
-		if max(crc32.Update(before, castagnoli, r.Properties), 1) == want {
-			return true
-		}
-		r.Properties[bit/8] ^= 1 << (bit % 8)
+	if from == int64(len(record)) {
+		return nil
 	}
-	return false
+	summed := slices.Concat(record[:from], record[to:])
+	var before uint32
+	for i := range summed {
+		for bit := range 8 {
+			summed[i] ^= 1 << bit
+			if max(crc32.Update(before, castagnoli, summed[i:]), 1) == want {
+				return slices.Concat(summed[:from], record[from:to], summed[from:])
+			}
+			summed[i] ^= 1 << bit
+		}
+		before = crc32.Update(before, castagnoli, summed[i:i+1])
+	}
+	return nil
 }
 
 // identity tells a record from another that was later written at the same offset, even if most of it is damaged. It is 0 for

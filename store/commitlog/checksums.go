@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 
@@ -79,9 +80,10 @@ func (l *Log) resumeChecksums() int64 {
 }
 
 // sumRecovered checks a record that recovery has read. One that ends after the last checksum gets a checksum now: its own was
-// lost in a crash, or another release wrote it. It returns false if damage may have changed the record's queue or position.
-func (l *Log) sumRecovered(record []byte, at, summed int64, sums *logsum.Cursor) (placeable bool) {
-	size := int64(len(record))
+// lost in a crash, or another release wrote it. It returns the record as it was written, which is a corrected copy if one
+// bit of its properties has flipped, or nil for other damage.
+func (l *Log) sumRecovered(read *message.Record, record []byte, summed int64, sums *logsum.Cursor) *message.Record {
+	at, size := read.PhysicalOffset, int64(len(record))
 	switch {
 	case logsum.IsStandIn(record):
 		l.noteUnit(at, size, logsum.ErrStandIn)
@@ -93,9 +95,14 @@ func (l *Log) sumRecovered(record []byte, at, summed int64, sums *logsum.Cursor)
 	case !sums.Matches(record, at):
 		l.noteUnit(at, size, logsum.ErrMismatch)
 		u, _ := sums.Find(at)
-		return logsum.OnePropertyBitDiffers(record, u.Sum)
+		corrected := logsum.Corrected(record, u.Sum)
+		written, err := message.DecodeRecord(corrected, false)
+		if err != nil || !bytes.HasPrefix(corrected, record[:len(record)-len(read.Properties)]) {
+			return nil
+		}
+		return &written
 	}
-	return true
+	return read
 }
 
 // cutChecksums prepares a truncation at offset. From here on, no read takes the bytes after it for damage.

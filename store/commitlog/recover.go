@@ -24,6 +24,11 @@ type Recovery struct {
 	GivenUp *int64
 	// CheckCRC verifies body checksums (checkCRCOnRecover).
 	CheckCRC bool
+	// ZeroFilled tells that the files held nothing but zeros after the end of the log, which RocketMQ does not ensure. A crash can
+	// then leave only zeros in place of what was written, so a bad record without such a gap is corruption.
+	ZeroFilled bool
+	// KeepTorn makes Recover fail with ErrTornTail instead of truncating a torn tail.
+	KeepTorn bool
 }
 
 // Recovered is what Recover found.
@@ -76,7 +81,8 @@ func (l *Log) Recover(r Recovery, each func(offset int64, record *message.Record
 			break
 		}
 		// Dispatching such a record could hide it from its queue for good. It is no torn tail either, so it is never cut unasked.
-		if at := record.PhysicalOffset; !l.sumRecovered(scan.bytes, at, summed, &sums) && r.CheckCRC {
+		at := record.PhysicalOffset
+		if record = l.sumRecovered(record, scan.bytes, summed, &sums); record == nil {
 			if r.GivenUp == nil || *r.GivenUp != at {
 				return found, &CorruptError{Offset: at, File: l.fileOf(at), Reason: logsum.ErrMismatch.Error()}
 			}
@@ -95,6 +101,9 @@ func (l *Log) Recover(r Recovery, each func(offset int64, record *message.Record
 	torn, err := l.judge(found.End, scan.bad, r)
 	if err != nil {
 		return found, err
+	}
+	if torn != "" && r.KeepTorn {
+		return found, fmt.Errorf("%w: %w", ErrTornTail, &CorruptError{Offset: found.End, File: l.fileOf(found.End), Reason: torn})
 	}
 	found.Torn = torn
 	if torn != "" {
@@ -155,10 +164,19 @@ func (l *Log) judge(at int64, bad string, r Recovery) (torn string, err error) {
 	if valid >= 0 {
 		return "", &CorruptError{Offset: at, File: l.fileOf(at), Reason: fmt.Sprintf("%s, but a valid record follows at %d", bad, valid)}
 	}
-	if dirty {
-		return bad, nil
+	if !dirty {
+		return "", nil
 	}
-	return "", nil
+	if r.ZeroFilled {
+		whole, err := l.wasWhole(at)
+		if err != nil {
+			return "", err
+		}
+		if whole {
+			return "", &CorruptError{Offset: at, File: l.fileOf(at), Reason: bad + ", but the record was written completely"}
+		}
+	}
+	return bad, nil
 }
 
 // fileOf names the file that holds offset, "" without one.
