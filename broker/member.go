@@ -59,7 +59,7 @@ func openAsItIs(ctx context.Context, cfg Config, deps Deps) (*Member, error) {
 	m := &Member{given: cfg, givenDeps: deps}
 	err := cfg.checkMetadataCopied()
 	if err == nil {
-		m.Broker, err = New(cfg, deps)
+		m.Broker, err = newWithTail(ctx, cfg, deps)
 	}
 	if cfg.mendsAtStart(err) {
 		m.Broker, err = newMended(ctx, cfg, deps, err)

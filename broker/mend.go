@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/internal/logid"
+	"github.com/quorate/quorate/broker/internal/peerlog"
 	"github.com/quorate/quorate/broker/internal/rejoin"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/message"
@@ -25,8 +26,30 @@ const mendReadTimeout = 15 * time.Second
 
 // mendsAtStart reports whether a refused start may be cured with another member's records. Under Controllers the broker rejoins instead.
 func (c Config) mendsAtStart(refusal error) bool {
-	return errors.Is(refusal, store.ErrCorrupt) && !errors.Is(refusal, store.ErrLogMissing) &&
-		c.AutoRepair && c.ListensForReplicas() && !c.Replication.Controller.Enabled
+	return errors.Is(refusal, store.ErrCorrupt) && !errors.Is(refusal, store.ErrLogMissing) && c.mends()
+}
+
+func (c Config) mends() bool {
+	return c.AutoRepair && c.ListensForReplicas() && !c.Replication.Controller.Enabled
+}
+
+// newWithTail is New, except that a static master asks its replicas for the records of a torn tail before it truncates that. Damage to
+// acknowledged records can look like a torn tail, and the replicas would follow the truncation.
+func newWithTail(ctx context.Context, cfg Config, deps Deps) (*Broker, error) {
+	keeping := cfg
+	keeping.Store.KeepTornTail = cfg.mends() && cfg.Replication.Role != Slave
+	b, err := New(keeping, deps)
+	if !errors.Is(err, commitlog.ErrTornTail) {
+		return b, err
+	}
+	if b, err = newMended(ctx, cfg, deps, err); err == nil {
+		return b, nil
+	}
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	deps.Logger.Info("no other member supplied the torn CommitLog tail", "component", "repair", "error", err)
+	return New(cfg, deps)
 }
 
 // newMended does what `quorate store repair --from` does, with each member that runs now, until the store opens. It does not wait for
@@ -72,7 +95,7 @@ func (b *Broker) membersWithLogOf(ctx context.Context, cfg Config) (members []re
 	if err != nil {
 		return nil, err
 	}
-	g, err := b.groupPeers().SurveyStatic(ctx, b.nameServers.Addrs(), nil)
+	g, err := b.groupPeers().SurveyStatic(ctx, b.nameServers.Addrs(), peerlog.ReadRemembered(files.FS, files.Root))
 	if err != nil {
 		return nil, err
 	}

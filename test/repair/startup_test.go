@@ -92,7 +92,7 @@ func TestStaticMemberWithoutAGoodCopyNamesTheCause(t *testing.T) {
 		g.Stop(1)
 		g.Stop(0)
 		g.damageWhatRecoveryScans(1, g.sent[70])
-		require.ErrorContains(g, g.Nodes[1].Launch(), "no other member")
+		require.ErrorContains(g, g.Nodes[1].Launch(), g.Addr(0)+" does not report")
 
 		g.flipBody(0, g.sent[70])
 		g.Start(0)
