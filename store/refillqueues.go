@@ -21,7 +21,7 @@ type backfill struct {
 	runs     map[consumequeue.Key]*earlierRun
 	removals int64 // QueueRemovals when the runs were matched with their queues
 
-	light    bool  // the file has LMQ messages
+	light    bool  // the file has LMQ messages, positions or subscriptions
 	firstKey int64 // the CommitLog offset of its first record with a key
 	keys     index.Batch
 }
@@ -44,6 +44,7 @@ func newBackfill(s *Store) *backfill {
 
 // note is the first pass.
 func (b *backfill) note(r *message.Record) {
+	b.light = b.light || string(r.Topic) == lightqueue.Topic
 	for range lightqueue.Places(r) {
 		b.light = true
 	}

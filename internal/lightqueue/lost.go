@@ -61,6 +61,12 @@ func (x *Index) RecordsIn(ctx context.Context, begin, end int64) ([]Indexed, err
 	return records, nil
 }
 
+// Cuts counts the truncations and rebuilds of the index.
+func (x *Index) Cuts() int64 {
+	cuts, _ := x.version()
+	return cuts
+}
+
 // version returns how often entries were truncated, and false while the index is being rebuilt.
 func (x *Index) version() (cuts int64, complete bool) {
 	x.mu.Lock()

@@ -188,3 +188,23 @@ func TestALiteConsumerContinuesAfterAcceptedLosses(t *testing.T) {
 		require.Equal(g, "5", g.OK(g.Ask(0, query, nil)).Ext.Get("offset"), "a lost message is no lag")
 	})
 }
+
+func TestALiteSubscriptionReturnsWithItsRefilledFile(t *testing.T) {
+	runStatic(t, 2, cluster.Keys{"enableLmq": "true", "enableMultiDispatch": "true", "liteSubscriptionCheckTimeoutMills": "2000000000"}, func(g *group) {
+		require.NoError(g, g.Admin().PutTopic(g.Context(), g.Addr(0), admin.NewTopic("Parent"), "+message.type=LITE"))
+		g.OK(g.Ask(0, &protocol.UpdateAndCreateSubscriptionGroupRequest{}, []byte(`{"groupName":"lite","attributes":{"+`+names.LiteBindTopic+`":"Parent"}}`)))
+		lite := poptest.Lite{Client: "one", Consumer: g.consumer("lite", "Parent")}
+		require.NoError(g, lite.Subscribe(protocol.LitePartialAdd, nil, "session"))
+		g.send(150)
+		g.awaitEqual()
+		g.Kill(0) // before it has saved the LMQ index
+		require.NoError(g, g.disk(0).Remove(g.logFile(0, 0)))
+		g.Start(0)
+		g.settle()
+		g.store("Parent", "next", names.LiteTopicProperty+"\x01session")
+		cluster.Wait(g, func() bool {
+			popped, err := lite.Pop(1, time.Minute, time.Second)
+			return err == nil && len(popped) == 1
+		}, "the subscription is lost")
+	})
+}

@@ -102,12 +102,8 @@ func (e *Engine) Lead(ctx context.Context) error {
 	t := newTerm(e)
 	e.index.Listen(t.roster.arrived)
 	defer e.index.Listen(nil)
-	subscriptions, err := e.index.Subscriptions()
-	if err != nil {
+	if err := t.loadSubscriptions(); err != nil {
 		return fmt.Errorf("load lite subscriptions: %w", err)
-	}
-	for i := range subscriptions {
-		t.roster.apply(&subscriptions[i])
 	}
 	staged.Warn(ctx, t.Logger, "cannot move RocketMQ's offsets of lite topics into the LMQ index; retrying", t.importOffsets())
 	e.current.Store(t)
@@ -115,6 +111,9 @@ func (e *Engine) Lead(ctx context.Context) error {
 	wg.Go(func() { t.runScans(ctx) })
 	for lapsed := time.Now(); lifecycle.Sleep(ctx, upkeepPeriod); {
 		staged.Warn(ctx, t.Logger, "cannot record consumer offsets of LMQs; retrying", t.flushCommits())
+		if t.loaded != e.index.Cuts() {
+			staged.Warn(ctx, t.Logger, "cannot load lite subscriptions from the rebuilt LMQ index; retrying", t.loadSubscriptions())
+		}
 		if time.Since(lapsed) >= e.live.Load().SubscriptionCheck {
 			lapsed = time.Now()
 			staged.Warn(ctx, t.Logger, "cannot remove the subscriptions of silent lite consumers; retrying", t.lapse())

@@ -19,6 +19,7 @@ type term struct {
 
 	begin   int64 // the end of the CommitLog when the term began
 	roster  roster
+	loaded  int64 // the index's Cuts when the roster last took its subscriptions
 	commits commits
 	copyDue chan struct{} // retention waits for the entries before copyEnd
 	copyEnd atomic.Int64
@@ -32,6 +33,22 @@ func newTerm(e *Engine) *term {
 	t.Journal = staged.NewJournal(e.Store, e.Writer, &t.writing, func(int64) {})
 	t.begin = t.LogEnd()
 	return t
+}
+
+// loadSubscriptions adds the index's subscriptions to the roster. A rebuild finds more of them if a refill has brought their records back.
+func (t *term) loadSubscriptions() error {
+	t.writing.Lock()
+	defer t.writing.Unlock()
+	cuts := t.index.Cuts()
+	subscriptions, err := t.index.Subscriptions()
+	if err != nil {
+		return err
+	}
+	for i := range subscriptions {
+		t.roster.apply(&subscriptions[i])
+	}
+	t.loaded = cuts
+	return nil
 }
 
 // stage appends changes, in several records if they are many, and returns how many of them it has appended.
