@@ -3,6 +3,7 @@ package vfs
 import (
 	"fmt"
 	"io/fs"
+	"path"
 	"maps"
 	"slices"
 	"strings"
@@ -70,12 +71,14 @@ func (c *Crashable) SlowSyncs(part string, d time.Duration) {
 	})
 }
 
-// TouchAll gives every file the present time of the disk's clock.
-func (c *Crashable) TouchAll() {
+// TouchAll gives every file in a directory the present time of the disk's clock.
+func (c *Crashable) TouchAll(dir string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, n := range c.inodes {
-		n.mod = c.clock()
+	for name, n := range c.inodes {
+		if path.Dir(name) == clean(dir) {
+			n.mod = c.clock()
+		}
 	}
 }
 

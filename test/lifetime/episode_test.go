@@ -135,14 +135,14 @@ func (e *episode) others() []*cluster.Node {
 	return slices.DeleteFunc(slices.Clone(e.members), func(n *cluster.Node) bool { return n == e.victim })
 }
 
-// rejuvenate makes every file young.
+// rejuvenate makes every CommitLog file young. Another time on a metadata file would pass for an edit, and end the use of its checksum.
 func (e *episode) rejuvenate() {
 	e.observeRetention()
 	e.young = true
 	for _, n := range e.members {
 		e.begin = max(e.begin, logBegin(n))
 		diskOf(n).SetClock(time.Now)
-		diskOf(n).TouchAll()
+		diskOf(n).TouchAll(storeDir + "/commitlog")
 	}
 }
 
@@ -165,7 +165,7 @@ func (e *episode) age() {
 	e.young = false
 	for _, n := range e.members {
 		diskOf(n).SetNow(longAgo())
-		diskOf(n).TouchAll()
+		diskOf(n).TouchAll(storeDir + "/commitlog")
 	}
 }
 
