@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -80,7 +81,8 @@ func isMetadataError(err error) bool {
 	_, ours := errors.AsType[*fastjson.SyntaxError](err)
 	_, syntax := errors.AsType[*json.SyntaxError](err)
 	_, types := errors.AsType[*json.UnmarshalTypeError](err)
-	return ours || syntax || types || isAny(err, checkpoint.ErrUnusable, journal.ErrCorrupt, errCopyInterrupted)
+	_, encoded := errors.AsType[base64.CorruptInputError](err) // keys and encrypted passwords
+	return ours || syntax || types || encoded || isAny(err, checkpoint.ErrUnusable, journal.ErrCorrupt, errCopyInterrupted)
 }
 
 func (c Config) metadataFiles() rejoin.Store {

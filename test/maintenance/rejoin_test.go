@@ -171,6 +171,9 @@ func TestRejoinAfterDamageThatRefusesTheStart(t *testing.T) {
 		"a bit in the id": func(g rejoinGroup) {
 			require.NoError(g.t, g.disk(2).FlipBit(g.file(2, "brokerIdentity"), int64(len("DefaultCluster#g#")), 2))
 		},
+		"a bit in an unverified key": func(g rejoinGroup) {
+			require.NoError(g.t, vfs.WriteFile(g.disk(2), g.file(2, "config/aclKeys.json"), []byte(`["AA*A"]`)))
+		},
 		"a bad sector": func(g rejoinGroup) { require.NoError(g.t, g.disk(2).FailReads(g.file(2, "promisedEpoch"), 0, 1)) },
 		"a bad sector that recovery reads": func(g rejoinGroup) {
 			require.NoError(g.t, vfs.WriteFile(g.disk(2), g.file(2, "abort"), nil))
