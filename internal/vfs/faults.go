@@ -3,8 +3,8 @@ package vfs
 import (
 	"fmt"
 	"io/fs"
-	"path"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
