@@ -87,6 +87,17 @@ func (h History) At(offset int64) (e EpochEntry, end int64, ok bool) {
 	return EpochEntry{}, 0, false
 }
 
+// NextStart returns the first offset after the given one at which an epoch begins, or math.MaxInt64. The offset may precede all epochs:
+// a restored log can have older files than the broker whose history was backed up.
+func (h History) NextStart(offset int64) int64 {
+	for _, e := range h.entries {
+		if e.Start > offset {
+			return e.Start
+		}
+	}
+	return math.MaxInt64
+}
+
 // ConsistentPoint returns the exclusive end up to which the log (h, end) surely equals the master's (master, masterEnd):
 // the smaller of the two ends of the newest epoch that both began at the same offset (RocketMQ
 // EpochFileCache.findConsistentPoint, KIP-101). ok is false when they have no epoch in common: then nothing may be guessed.

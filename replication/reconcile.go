@@ -83,8 +83,7 @@ func (s *following) adoptable(master ha.History, end int64) error {
 	if end < s.masterBegin {
 		return fmt.Errorf("%w: the replica's log ends at %d, the master's starts at %d", group.ErrBelow, end, s.masterBegin)
 	}
-	first, until, ok := master.At(0)
-	if !ok || first.Start != 0 || end > until {
+	if until := master.NextStart(0); master.Last() == 0 || end > until {
 		return fmt.Errorf("%w: this replica has no epoch history and its log ends at %d, the master's first epoch at %d; "+
 			"remove the replica's store to replicate it from the start", group.ErrDiverged, end, until)
 	}

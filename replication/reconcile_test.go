@@ -142,6 +142,24 @@ func TestReplicaWithoutHistory(t *testing.T) {
 	}
 }
 
+func TestALogThatIsOlderThanItsHistoryIsReplicated(t *testing.T) {
+	for _, resumes := range []bool{false, true} {
+		m := startMaster(t, true, true, 2, 1)
+		part := m.write(t, 5)
+		require.NoError(t, m.Durable().Wait(t.Context(), part))
+		replica := openLog(t, true)
+		if resumes {
+			replica = copyOf(t, m.node, part)
+			require.NoError(t, replica.SetHistory(ha.History{}))
+		}
+		require.NoError(t, m.SetHistory(mustHistory(t, ha.EpochEntry{Epoch: 1, Start: m.write(t, 5)})))
+		end := m.write(t, 10)
+		m.followedBy(t, replica, 1, true)
+		require.NoError(t, m.await(t, end, 2, true).Err)
+		require.Equal(t, m.History(), replica.History())
+	}
+}
+
 func mustHistory(t *testing.T, entries ...ha.EpochEntry) ha.History {
 	t.Helper()
 	h, err := ha.NewHistory(entries)

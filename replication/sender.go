@@ -446,9 +446,7 @@ func (s *Sender) load(next, bytes int64) (n int, err error) {
 	header := s.headerSize()
 	body := s.frame[header : header+int(min(bytes, int64(s.batch)))]
 	if s.session.Dialect != group.Plain { // a body lies in one epoch
-		if _, end, ok := s.epochs.History().At(next); ok {
-			body = body[:min(int64(len(body)), end-next)]
-		}
+		body = body[:min(int64(len(body)), s.epochs.History().NextStart(next)-next)]
 	}
 	if n, err = s.readLog(body, next); err != nil {
 		if errors.Is(err, logsum.ErrDamaged) {
