@@ -50,6 +50,11 @@ func (b *Broker) watchHealth(ctx context.Context) error {
 	for ; ctx.Err() == nil; lifecycle.Sleep(ctx, healthPeriod) {
 		b.checkDisk(disk.Stands(time.Since(b.started), b.store.Durable().Load(), b.store.Appended().Load()))
 		b.checkForcedDeletion()
+		if dirs := b.logGuard.Lost(); len(dirs) > 0 {
+			b.conditions.Raise(condition.MessagesTruncated, fmt.Sprintf("see %s (%d in all)", dirs[0], len(dirs)))
+		} else {
+			b.conditions.Clear(condition.MessagesTruncated)
+		}
 		unanswered := b.registrar.Unanswered()
 		b.setCondition(condition.NameServersUnreachable, unanswered >= nameServersLostAfter, "no registration for %s", unanswered.Round(time.Second))
 		if unanswered >= nameServersDoubtAfter {
@@ -61,8 +66,10 @@ func (b *Broker) watchHealth(ctx context.Context) error {
 }
 
 // watchFiles reports CommitLog files that have lost their names. Reads and the scrub do not notice that while a file is open.
+// It also notices that an operator has removed truncated messages.
 func (b *Broker) watchFiles(ctx context.Context) {
 	for lifecycle.Sleep(ctx, filesPeriod) {
+		b.logGuard.FindLost()
 		if deleted := b.store.DeletedFiles(); len(deleted) > 0 {
 			b.conditions.Raise(condition.FileDeleted, fmt.Sprintf("%d in all, the first of them %s", len(deleted), deleted[0]))
 		} else {

@@ -23,6 +23,7 @@ const (
 	Damaged                Kind = "damaged"
 	FileDeleted            Kind = "file-deleted"
 	MetadataDamaged        Kind = "metadata-damaged"
+	MessagesTruncated      Kind = "messages-truncated"
 	RejoinRefused          Kind = "rejoin-refused"
 	ClocksDisagree         Kind = "clocks-disagree"
 	StoreSetAside          Kind = "store-set-aside"
@@ -82,6 +83,10 @@ var table = []Traits{
 			"the running broker may hold the last copy; see docs/operations/repair.md",
 	},
 	{Kind: MetadataDamaged, HandsOver: true, Summary: "a metadata file is damaged", Remedy: "check the disk and the broker's log"},
+	{
+		Kind: MessagesTruncated, Summary: "the master has lost confirmed messages, which this replica has saved and no consumer will get",
+		Remedy: "read each directory with quorate store dump, send its messages again, then delete it; see docs/operations/replication.md",
+	},
 	{
 		Kind: RejoinRefused, Summary: "the broker needs an empty store, and may not set its own aside yet",
 		Remedy: "the broker keeps trying; see docs/operations/rejoin.md",

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"path"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/quorate/quorate/ha"
@@ -27,6 +28,7 @@ type Log interface {
 	Begin() int64
 	FileSize() int64
 	Appended() *watermark.Watermark
+	Confirmed() *watermark.Watermark
 	Read(p []byte, offset int64) (int, error)
 	History() ha.History
 }
@@ -42,6 +44,9 @@ type Guard struct {
 
 	writing sync.Mutex // orders changes of the files; taken before mu
 	wasCopy bool       // the log had been accepted before it was refused; guarded by writing
+
+	saving sync.Mutex               // orders changes and listings of truncatedName
+	lost   atomic.Pointer[[]string] // see Lost
 
 	mu      sync.Mutex
 	state   State
@@ -69,6 +74,7 @@ func (s State) Accepted() bool { return !s.Unverified && !s.Refused }
 // Open reads the files in the store root. controlled is true in Controller mode.
 func Open(fsys vfs.FS, root string, log Log, controlled bool, logger *slog.Logger) (*Guard, error) {
 	g := &Guard{fsys: fsys, root: root, log: log, controlled: controlled, logger: logger, changed: make(chan struct{})}
+	g.FindLost()
 	content, found, err := g.read(identityName)
 	if err != nil {
 		return nil, err

@@ -66,6 +66,8 @@ func (l memoryLog) Appended() *watermark.Watermark {
 	return w
 }
 
+func (l memoryLog) Confirmed() *watermark.Watermark { return l.Appended() }
+
 func (l memoryLog) Read(p []byte, offset int64) (int, error) {
 	return copy(p, l.data[offset:min(l.end(), offset-offset%fileSize+fileSize)]), nil
 }
