@@ -41,6 +41,8 @@ type Member struct {
 	missing bool
 	// repair is set by the task that ends the run with errReplace. It is called once the store is closed.
 	repair func(context.Context) error
+	// mending is the state of the attempts to repair a refused CommitLog during the wait. A successor inherits it.
+	mending mending
 }
 
 // Open is New for a broker that repairs its store if enableAutoRepair is set. Where New fails and the other members may be able to
@@ -59,10 +61,7 @@ func openAsItIs(ctx context.Context, cfg Config, deps Deps) (*Member, error) {
 	m := &Member{given: cfg, givenDeps: deps}
 	err := cfg.checkMetadataCopied()
 	if err == nil {
-		m.Broker, err = newWithTail(ctx, cfg, deps)
-	}
-	if cfg.mendsAtStart(err) {
-		m.Broker, err = newMended(ctx, cfg, deps, err)
+		m.Broker, err = newRepaired(ctx, cfg, deps)
 	}
 	if err == nil && cfg.rejoins() {
 		err = m.checkTail()
@@ -100,6 +99,7 @@ func (m *Member) Run(ctx context.Context, l Listeners) (next *Member, err error)
 	}
 	if next != nil {
 		next.access.Inherit(m.access)
+		next.inheritMending(m.mending)
 	}
 	return next, err
 }

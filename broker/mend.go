@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -13,51 +14,56 @@ import (
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/broker/internal/peerlog"
 	"github.com/quorate/quorate/broker/internal/rejoin"
-	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/message"
-	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/commitlog"
 )
 
-// mendReadTimeout bounds the request for one record, so that a member that hangs cannot hold the start.
-const mendReadTimeout = 15 * time.Second
-
-// mendsAtStart reports whether a refused start may be cured with another member's records. Under Controllers the broker rejoins instead.
+// mendsAtStart reports whether a refused start may be cured with another member's records.
 func (c Config) mendsAtStart(refusal error) bool {
 	return errors.Is(refusal, store.ErrCorrupt) && !errors.Is(refusal, store.ErrLogMissing) && c.mends()
 }
 
-func (c Config) mends() bool {
-	return c.AutoRepair && c.ListensForReplicas() && !c.Replication.Controller.Enabled
+func (c Config) mends() bool { return c.AutoRepair && c.ListensForReplicas() }
+
+// newRepaired is New with the help of the members that run now.
+func newRepaired(ctx context.Context, cfg Config, deps Deps) (*Broker, error) {
+	tail := &tailFetcher{cfg: cfg, deps: deps}
+	defer tail.close()
+	if cfg.mends() && !cfg.Replication.Controller.Enabled && cfg.Replication.Role != Slave {
+		cfg.Store.ContinueLog = func(end store.LogEnd) ([]byte, error) { return tail.fetch(ctx, end) }
+	}
+	b, err := New(cfg, deps)
+	if cfg.mendsAtStart(err) {
+		b, err = newMended(ctx, cfg, deps, err)
+	}
+	if err == nil {
+		tail.report(b)
+	}
+	return b, err
 }
 
-// newWithTail is New, except that a static master asks its replicas for the records of a torn tail before it truncates that. Damage to
-// acknowledged records can look like a torn tail, and the replicas would follow the truncation.
-func newWithTail(ctx context.Context, cfg Config, deps Deps) (*Broker, error) {
-	keeping := cfg
-	keeping.Store.KeepTornTail = cfg.mends() && cfg.Replication.Role != Slave
-	b, err := New(keeping, deps)
-	if !errors.Is(err, commitlog.ErrTornTail) {
-		return b, err
-	}
-	if b, err = newMended(ctx, cfg, deps, err); err == nil {
-		return b, nil
-	}
-	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
-	}
-	deps.Logger.Info("no other member supplied the torn CommitLog tail", "component", "repair", "error", err)
-	return New(cfg, deps)
+// newScratch returns a broker that never runs, for its credentials, NameServers and Controllers.
+func newScratch(cfg Config, deps Deps) (*Broker, error) {
+	deps.Logger = slog.New(slog.DiscardHandler)
+	return New(cfg.asReplica().onScratchStore(), deps)
+}
+
+// logRepaired logs a repair before the start, and returns its event.
+func logRepaired(logger *slog.Logger, source, what, cause string) event.Event {
+	logger.Warn("damage repaired; check the disk if this recurs", "component", "repair", "place", what, "source", source, "cause", cause)
+	return event.Event{Kind: event.Repaired, Replica: event.NoReplica, Addr: source, Reason: what}
+}
+
+func logMended(logger *slog.Logger, source string, records []store.Mended) event.Event {
+	what := fmt.Sprintf("%d records that stopped recovery, from CommitLog offset %d on", len(records), records[0].Offset)
+	return logRepaired(logger, source, what, records[0].Reason)
 }
 
 // newMended does what `quorate store repair --from` does, with each member that runs now, until the store opens. It does not wait for
 // one: the damaged record may never have been replicated, and then only an operator can decide.
 func newMended(ctx context.Context, cfg Config, deps Deps, refusal error) (*Broker, error) {
-	logger, quiet := deps.Logger.With("component", "repair"), deps
-	quiet.Logger = slog.New(slog.DiscardHandler)
-	scratch, err := New(cfg.asReplica().onScratchStore(), quiet) // for its credentials and NameServers
+	scratch, err := newScratch(cfg, deps)
 	if err != nil {
 		return nil, errors.Join(refusal, err)
 	}
@@ -71,11 +77,10 @@ func newMended(ctx context.Context, cfg Config, deps Deps, refusal error) (*Brok
 		if len(records) == 0 {
 			continue
 		}
-		what := fmt.Sprintf("%d records that stopped recovery, from CommitLog offset %d on", len(records), records[0].Offset)
-		logger.Warn("damage repaired; check the disk if this recurs", "place", what, "source", member.Addr, "cause", records[0].Reason)
+		repaired := logMended(deps.Logger, member.Addr, records)
 		var b *Broker
 		if b, refusal = New(cfg, deps); refusal == nil { // what Mend failed on may be a torn tail, which recovery truncates
-			b.events.Add(event.Event{Kind: event.Repaired, Replica: event.NoReplica, Addr: member.Addr, Reason: what})
+			b.events.Add(repaired)
 			return b, nil
 		}
 		if !cfg.mendsAtStart(refusal) {
@@ -88,6 +93,52 @@ func newMended(ctx context.Context, cfg Config, deps Deps, refusal error) (*Brok
 	return nil, fmt.Errorf("%w\nautomatic repair failed, and the next start tries again: %v", refusal, failed) //nolint:errorlint // callers classify only the refusal
 }
 
+// mending is what a broker that waits to rejoin has done to repair its CommitLog instead.
+type mending struct {
+	tried    map[string]time.Time // by a member's address and epochs
+	repaired []event.Event        // for the event log of the real store
+}
+
+// mendsWhileWaiting ends the wait for a rejoin once a member that was down at the start has supplied damaged records. An attempt reads
+// up to a CommitLog file, so it is repeated only after a pause.
+func (m *Member) mendsWhileWaiting(ctx context.Context) bool {
+	if m.refused == nil || !m.given.mendsAtStart(m.refused.Err) || !errors.Is(m.refused.Err, commitlog.ErrCorrupt) {
+		return false
+	}
+	if m.mending.tried == nil {
+		m.mending.tried = map[string]time.Time{}
+	}
+	maps.DeleteFunc(m.mending.tried, func(_ string, at time.Time) bool { return time.Since(at) >= reopenInterval })
+	members, _ := m.membersWithLogOf(ctx, m.given) // the condition of the rejoin names those that do not report
+	for _, member := range members {
+		key := fmt.Sprint(member.Addr, member.State.Epochs)
+		if _, recently := m.mending.tried[key]; recently {
+			continue
+		}
+		records, err := m.given.mendFrom(ctx, m.outgoing, member, m.refused.Err)
+		m.mending.tried[key] = time.Now()
+		if len(records) > 0 {
+			m.mending.repaired = append(m.mending.repaired, logMended(m.givenDeps.Logger, member.Addr, records))
+			m.repair = func(context.Context) error { return nil }
+			return true
+		}
+		if err != nil && ctx.Err() == nil {
+			m.logger.Info("cannot repair the CommitLog from another member", "source", member.Addr, "error", err)
+		}
+	}
+	return false
+}
+
+func (m *Member) inheritMending(earlier mending) {
+	if m.refused != nil {
+		m.mending = earlier
+		return
+	}
+	for _, e := range earlier.repaired {
+		m.events.Add(e)
+	}
+}
+
 // membersWithLogOf returns the other members whose log has the identity of the store of cfg, and why any other is left out.
 func (b *Broker) membersWithLogOf(ctx context.Context, cfg Config) (members []rejoin.Member, leftOut error) {
 	files := cfg.metadataFiles()
@@ -95,13 +146,15 @@ func (b *Broker) membersWithLogOf(ctx context.Context, cfg Config) (members []re
 	if err != nil {
 		return nil, err
 	}
-	g, err := b.groupPeers().SurveyStatic(ctx, b.nameServers.Addrs(), peerlog.ReadRemembered(files.FS, files.Root))
-	if err != nil {
-		return nil, err
+	var g rejoin.Group
+	if b.authority != nil {
+		g, leftOut = b.groupPeers().SurveyAll(ctx)
+	} else {
+		g, leftOut = b.groupPeers().SurveyStatic(ctx, b.nameServers.Addrs(), peerlog.ReadRemembered(files.FS, files.Root))
 	}
 	others := slices.DeleteFunc(g.Members, func(m rejoin.Member) bool { return m.Addr == b.addr })
-	if len(others) == 0 {
-		return nil, errors.New("no other member of the replica group is registered at a NameServer")
+	if len(others) == 0 && leftOut == nil {
+		return nil, errors.New("no other member of the replica group is registered")
 	}
 	for _, m := range others {
 		switch {
@@ -118,12 +171,8 @@ func (b *Broker) membersWithLogOf(ctx context.Context, cfg Config) (members []re
 
 // mendFrom returns the records that it replaced, also with an error. Damage before the refused place is left to the running broker.
 func (c Config) mendFrom(ctx context.Context, client *remoting.Client, member rejoin.Member, refusal error) (records []store.Mended, err error) {
-	var entries []ha.EpochEntry
-	for _, e := range member.State.Epochs {
-		entries = append(entries, ha.EpochEntry{Epoch: ha.MasterEpoch(e.Epoch), Start: e.Start})
-	}
-	source := mendSource{client: client, addr: member.Addr}
-	if source.history, err = ha.NewHistory(entries); err != nil {
+	source, err := peerlog.OpenSource(ctx, client, member.Addr, member.State.LogIdentity, c.Store.CommitLogFileSize)
+	if err != nil {
 		return nil, err
 	}
 	var from int64
@@ -132,39 +181,9 @@ func (c Config) mendFrom(ctx context.Context, client *remoting.Client, member re
 	}
 	var failed error
 	err = c.withLockedStore("repair the CommitLog", func(s rejoin.Store) error {
-		failed = store.MendFrom(ctx, s.FS, s.Root, strings.Join(s.LogDirs, ","), from, false, source, func(m store.Mended) { records = append(records, m) })
+		failed = store.MendFrom(ctx, s.FS, s.Root, strings.Join(s.LogDirs, ","), from, c.Replication.Controller.Enabled, source,
+			func(m store.Mended) { records = append(records, m) })
 		return nil
 	})
 	return records, errors.Join(failed, err)
-}
-
-// mendSource implements store.Peer.
-type mendSource struct {
-	client  *remoting.Client
-	addr    string
-	history ha.History
-}
-
-func (s mendSource) History() ha.History { return s.history }
-
-// Record returns nil only for a filler and beyond the member's log. Mend would take any other record that the member lacks for a filler.
-func (s mendSource) Record(ctx context.Context, offset int64) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, mendReadTimeout)
-	defer cancel()
-	var h protocol.ReadLogResponse
-	units, err := remoting.InvokeTyped(ctx, s.client, s.addr, &protocol.ReadLogRequest{From: offset, BytesMax: 1}, nil, &h)
-	switch {
-	case err != nil:
-		return nil, err
-	case offset >= h.Confirmed:
-		return nil, nil
-	case h.Damage != "":
-		return nil, fmt.Errorf("its copy of offset %d is damaged too: %.300s", offset, h.Damage)
-	case len(units) < message.BlankSize:
-		return nil, fmt.Errorf("it does not have offset %d; its log begins at %d", offset, h.Begin)
-	}
-	if _, magic := message.RecordHead(units); magic == message.MagicBlank {
-		return nil, nil
-	}
-	return units, nil
 }

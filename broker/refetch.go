@@ -159,10 +159,11 @@ func (m *Member) metadataSource(ctx context.Context) (addr string, err error) {
 	} else {
 		g, err = peers.SurveyStatic(ctx, m.nameServers.Addrs(), peerlog.ReadRemembered(s.FS, s.Root))
 	}
-	if err != nil {
+	addr, why := rejoin.MetadataSource(m.addr, identity, g)
+	if why != nil && err != nil { // the list of members may be incomplete
 		return "", err
 	}
-	return rejoin.MetadataSource(m.addr, identity, g)
+	return addr, why
 }
 
 // awaitMetadata ends the run once another member can provide the unreadable tables. Until then it reports why none can.

@@ -98,7 +98,7 @@ func (m *Member) mayEverRejoin(ctx context.Context) error {
 func (m *Member) awaitRejoin(ctx context.Context) error {
 	var inspected *rejoin.Inspection // a stranded store does not grow
 	for ok := true; ok; ok = lifecycle.Sleep(ctx, memberInterval) {
-		if m.reopens() {
+		if m.reopens() || m.mendsWhileWaiting(ctx) {
 			return errReplace
 		}
 		cause, stranded := m.stranded()

@@ -8,6 +8,8 @@ const ReadLogBytesMax = 4 << 20
 type ReadLogRequest struct {
 	From     int64 `ext:"from"`     // the offset of a record, or of the filler that ends a file
 	BytesMax int32 `ext:"bytesMax"` // 0 requests only the header
+	// Unconfirmed also requests the records after the confirmed offset, which a restarted member holds at its checkpoint.
+	Unconfirmed *bool `ext:"unconfirmed"`
 }
 
 // Code returns 29083.
@@ -21,7 +23,7 @@ type ReadLogResponse struct {
 	Begin     int64  `ext:"begin"`
 	Confirmed int64  `ext:"confirmed"`
 	End       int64  `ext:"end"`
-	// Damage says why the record at From cannot be read. The body is then empty, as it is outside [Begin, Confirmed).
+	// Damage says why the record at From cannot be read. The body is then empty, as it is outside the range that is served.
 	Damage    string `ext:"damage"`
 	DamageEnd int64  `ext:"damageEnd"` // where the next record that may be good begins
 }

@@ -64,9 +64,9 @@ type Config struct {
 	// RepairHoles makes Open accept missing or short CommitLog files before the last one, and list them in Damage. A peer must then
 	// supply their records.
 	RepairHoles bool
-	// KeepTornTail makes Open fail with commitlog.ErrTornTail where it would truncate the log after a crash, so that the caller can
-	// first get the records from a peer.
-	KeepTornTail bool
+	// ContinueLog, unless nil, lets Open take from a peer what a crash may have cost the log. It returns the records and fillers of one
+	// file that belong at the end, or none. Its error fails Open before anything is truncated.
+	ContinueLog func(LogEnd) ([]byte, error)
 
 	// CheckpointInterval and CheckpointBytes bound what a start after a kill reads again.
 	CheckpointInterval time.Duration

@@ -38,11 +38,16 @@ const mendBytesMax = 256 << 20
 // record before it, the one behind it and the epoch it lies in are the peer's, and is on disk before the next one is looked
 // for. No broker may run on root meanwhile. each is called for every record that was put in place.
 func Mend(ctx context.Context, fsys vfs.FS, root, logDir string, all bool, peer Peer, each func(Mended)) error {
-	return MendFrom(ctx, fsys, root, logDir, 0, all, peer, each)
+	return mend(ctx, fsys, root, logDir, 0, &mender{all: all, peer: peer, each: each})
 }
 
-// MendFrom is Mend that leaves out the files before the one that holds an offset.
-func MendFrom(ctx context.Context, fsys vfs.FS, root, logDir string, offset int64, all bool, peer Peer, each func(Mended)) (err error) {
+// MendFrom is Mend that leaves out the files before the one that holds an offset. With exact it refuses a stretch that ends the log in
+// zeros, because the log may have been longer. A member that votes in elections must not pass for intact with fewer records than it had.
+func MendFrom(ctx context.Context, fsys vfs.FS, root, logDir string, offset int64, exact bool, peer Peer, each func(Mended)) error {
+	return mend(ctx, fsys, root, logDir, offset, &mender{exact: exact, peer: peer, each: each})
+}
+
+func mend(ctx context.Context, fsys vfs.FS, root, logDir string, offset int64, m *mender) (err error) {
 	f, err := OpenFiles(fsys, root, logDir)
 	if err != nil {
 		return err
@@ -62,7 +67,7 @@ func MendFrom(ctx context.Context, fsys vfs.FS, root, logDir string, offset int6
 	if err != nil {
 		return err
 	}
-	m := &mender{logFiles: &f.log, all: all, peer: peer, mine: mine, each: each, before: -1, durable: f.durable()}
+	m.logFiles, m.mine, m.before, m.durable = &f.log, mine, -1, f.durable()
 	return m.run(ctx, m.fileOf(max(offset, m.begin)))
 }
 
@@ -70,7 +75,7 @@ func MendFrom(ctx context.Context, fsys vfs.FS, root, logDir string, offset int6
 type mender struct {
 	*logFiles
 
-	all         bool
+	all, exact  bool
 	peer        Peer
 	mine        ha.History
 	each        func(Mended)
@@ -90,11 +95,27 @@ func (m *mender) run(ctx context.Context, from int64) error {
 			return err
 		}
 		if next == at { // the log ends
-			return m.settle(ctx, at, nil)
+			return m.settleEnd(ctx, at)
 		}
 		at = next
 	}
-	return m.settle(ctx, m.end, nil)
+	return m.settleEnd(ctx, m.end)
+}
+
+// settleEnd is settle at the end of the log.
+func (m *mender) settleEnd(ctx context.Context, end int64) error {
+	if m.exact && len(m.damage) > 0 {
+		last := m.damage[len(m.damage)-1]
+		own, err := m.bytes(last.Offset, last.Bytes)
+		if err != nil {
+			return err
+		}
+		theirs := m.replacement[len(m.replacement)-len(own):]
+		if len(bytes.TrimRight(own, "\x00")) < len(bytes.TrimRight(theirs, "\x00")) {
+			return fmt.Errorf("%w: the damage from offset %d on ends the log in zeros, so its former length is unknown", ErrNotMended, m.damage[0].Offset)
+		}
+	}
+	return m.settle(ctx, end, nil)
 }
 
 // step passes what lies at an offset and returns where that ends, the offset itself at the end of the log.
@@ -233,6 +254,9 @@ func (m *mender) prove(ctx context.Context, at int64, record *logRecord) error {
 		same, err := m.peer.Record(ctx, n.at)
 		if err != nil {
 			return err
+		}
+		if same == nil && told && neighbours > 0 { // the peer's log may end with the stretch
+			continue
 		}
 		if n.record != nil && !bytes.Equal(same, n.record.bytes) {
 			return fmt.Errorf("%w: the valid record at offset %d differs from the peer's copy: the peer has another log, or the record's properties are corrupt (repair them with --all)", ErrNotMended, n.at)

@@ -96,9 +96,12 @@ func (s *Store) open(lock bool) error {
 	}
 	r.refusal = refusal
 	if err := r.run(); err != nil {
-		if errors.Is(err, commitlog.ErrCorrupt) && !errors.Is(err, commitlog.ErrTornTail) {
+		if bad, ok := errors.AsType[*badRecordError](err); ok { // an index was rebuilt from a part of the log that the scan had trusted
+			err = &commitlog.CorruptError{Offset: bad.offset, File: segment.Name(bad.offset - bad.offset%s.cfg.CommitLogFileSize), Reason: err.Error()}
+		}
+		if errors.Is(err, commitlog.ErrCorrupt) {
 			err = errors.Join(ErrCorrupt, err, s.refuse(err))
-		} else if errors.Is(err, errUnreadable) { // an index was rebuilt from a part of the log that the scan had trusted
+		} else if errors.Is(err, errUnreadable) {
 			err = fmt.Errorf("%w: %w", ErrCorrupt, err)
 		}
 		if !aborted && (errors.Is(err, ErrCorrupt) || errors.Is(err, commitlog.ErrFileSize)) {
@@ -373,7 +376,7 @@ func (r *recovery) scan() error {
 	progress := time.Now()
 	how := commitlog.Recovery{
 		From: r.from, Durable: min(r.saved.Durable, r.files), PowerLoss: r.aborted && !sameBoot, CheckCRC: s.cfg.CheckCRC,
-		ZeroFilled: r.source == checkpoint.Ours, KeepTorn: s.cfg.KeepTornTail && r.aborted && (r.refusal == nil || !r.refusal.Accepted),
+		ZeroFilled: r.source == checkpoint.Ours, Continue: r.continuation(sameBoot),
 	}
 	if r.refusal != nil { // nothing was written since: whatever happened to the machine, it tore nothing
 		how.PowerLoss = false
@@ -384,7 +387,7 @@ func (r *recovery) scan() error {
 	s.dispatchSums = s.log.Checksums().Cursor()
 	found, err := s.log.Recover(how, func(offset int64, record *message.Record) error {
 		if s.cfg.Recovering != nil {
-			s.cfg.Recovering(offset-r.from, r.files-r.from)
+			s.cfg.Recovering(offset-r.from, max(r.files, offset)-r.from)
 		}
 		if time.Since(progress) > progressEvery {
 			progress = time.Now()

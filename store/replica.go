@@ -113,6 +113,15 @@ func (s *Store) eachVerified(at, end int64, fn func(r *message.Record) error) (w
 	})
 }
 
+// badRecordError names the damaged record at which a walk over the log has stopped.
+type badRecordError struct {
+	offset int64
+	cause  error
+}
+
+func (e *badRecordError) Error() string { return e.cause.Error() }
+func (e *badRecordError) Unwrap() error { return e.cause }
+
 // eachStored is eachRecord that also passes the bytes of each record, and the offset at which they lie.
 func (s *Store) eachStored(at, end int64, fn func(r *message.Record, stored []byte, offset int64) error) (whole int64, err error) {
 	buf := make([]byte, dispatchChunk)
@@ -127,6 +136,9 @@ func (s *Store) eachStored(at, end int64, fn func(r *message.Record, stored []by
 			used += int64(r.Size)
 			return fn(r, buf[from:used], at+from)
 		})
+		if errors.Is(err, ErrCorrupt) || errors.Is(err, errUnreadable) {
+			err = &badRecordError{offset: next, cause: err}
+		}
 		if err != nil {
 			return at, err
 		}

@@ -24,11 +24,19 @@ const standInTagsCode = 1 << 32
 // empty at the confirmed offset. Damage at from is noted in Damage and gives ErrCorrupt, or the error of the disk.
 // ErrRecordNotFound means that no confirmed record starts there.
 func (s *Store) ReadVerified(from int64, bytesMax int) ([]byte, error) {
-	confirmed := s.confirmed.Load()
-	if from < s.log.Begin() || from > confirmed {
-		return nil, s.logError(from, fmt.Errorf("%w: %d is outside %d..%d", commitlog.ErrNotFound, from, s.log.Begin(), confirmed))
+	return s.readUnits(from, s.confirmed.Load(), bytesMax)
+}
+
+// ReadWritten is ReadVerified up to the end of what is written, confirmed or not.
+func (s *Store) ReadWritten(from int64, bytesMax int) ([]byte, error) {
+	return s.readUnits(from, max(s.confirmed.Load(), s.log.Written().Load()), bytesMax)
+}
+
+func (s *Store) readUnits(from, limit int64, bytesMax int) ([]byte, error) {
+	if from < s.log.Begin() || from > limit {
+		return nil, s.logError(from, fmt.Errorf("%w: %d is outside %d..%d", commitlog.ErrNotFound, from, s.log.Begin(), limit))
 	}
-	units, err := s.log.ReadUnits(nil, from, confirmed, bytesMax)
+	units, err := s.log.ReadUnits(nil, from, limit, bytesMax)
 	return units, s.logError(from, err)
 }
 

@@ -27,8 +27,9 @@ type Recovery struct {
 	// ZeroFilled tells that the files held nothing but zeros after the end of the log, which RocketMQ does not ensure. A crash can
 	// then leave only zeros in place of what was written, so a bad record without such a gap is corruption.
 	ZeroFilled bool
-	// KeepTorn makes Recover fail with ErrTornTail instead of truncating a torn tail.
-	KeepTorn bool
+	// Continue, unless nil, is asked where the scan ends, at or after Durable. It returns the records and fillers of one file that
+	// belong there, or none. lost tells that records are known to be missing. An error ends the recovery before any truncation.
+	Continue func(offset int64, lost bool) ([]byte, error)
 }
 
 // Recovered is what Recover found.
@@ -73,7 +74,7 @@ func (l *Log) Recover(r Recovery, each func(offset int64, record *message.Record
 	scan := scanner{log: l, at: from, durable: r.Durable, checkCRC: r.CheckCRC}
 	summed, sums := l.resumeChecksums(), l.sums.Cursor()
 	for {
-		record, err := scan.next()
+		record, err := scan.nextOrExtend(r)
 		if err != nil {
 			return found, err
 		}
@@ -101,9 +102,6 @@ func (l *Log) Recover(r Recovery, each func(offset int64, record *message.Record
 	torn, err := l.judge(found.End, scan.bad, r)
 	if err != nil {
 		return found, err
-	}
-	if torn != "" && r.KeepTorn {
-		return found, fmt.Errorf("%w: %w", ErrTornTail, &CorruptError{Offset: found.End, File: l.fileOf(found.End), Reason: torn})
 	}
 	found.Torn = torn
 	if torn != "" {

@@ -22,6 +22,8 @@ type scanner struct {
 	record message.Record
 	bytes  []byte // of record
 	bad    string // why the walk ended at at
+
+	extended int64 // the end of what extend has written
 }
 
 const scanWindow = 1 << 20

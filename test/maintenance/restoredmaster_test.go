@@ -56,7 +56,9 @@ func TestStaticReplicaFollowsAMasterThatLostItsTail(t *testing.T) {
 		g.AwaitReplicas()
 		for range 3 {
 			g.Nodes[0].PowerCut(func() bool { return false })
+			g.Stop(1) // or the master would take the tail from it
 			g.Start(0)
+			g.Start(1)
 			g.AwaitReplicas()
 		}
 		require.Contains(t, g.Nodes[1].Log(), "truncating CommitLog data")

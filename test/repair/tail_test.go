@@ -1,11 +1,15 @@
 package repair
 
 import (
+	"io/fs"
 	"path"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/test/cluster"
@@ -15,6 +19,10 @@ import (
 func (g *group) crashAfterSends() {
 	g.Helper()
 	g.send(5)
+	cluster.Wait(g, func() bool {
+		_, err := g.disk(0).Stat(path.Join(g.Nodes[0].Dir, "config/members.json"))
+		return err == nil
+	})
 	g.restart()
 	checkpoint := g.Nodes[0].ReadFile("checkpoint")
 	g.send(10)
@@ -23,17 +31,110 @@ func (g *group) crashAfterSends() {
 	g.writeFile(0, "checkpoint", checkpoint)
 }
 
+// loseFrom wipes the rest of a CommitLog file.
+func (g *group) loseFrom(id int, offset int64) {
+	g.Helper()
+	require.NoError(g, g.disk(id).Corrupt(g.logFile(id, offset), offset%fileBytes, fileBytes-offset%fileBytes, func(b []byte) { clear(b) }))
+}
+
+// cutAllAfter cuts every member's power after count messages that no checkpoint covers.
+func (g *group) cutAllAfter(count int) {
+	g.Helper()
+	g.send(5)
+	g.restart()
+	var checkpoints [][]byte
+	for _, n := range g.Nodes {
+		checkpoints = append(checkpoints, n.ReadFile("checkpoint"))
+	}
+	g.send(count)
+	g.awaitEqual()
+	for id, n := range g.Nodes {
+		n.PowerCut(func() bool { return true })
+		g.writeFile(id, "checkpoint", checkpoints[id])
+	}
+}
+
+func TestStaticMasterTakesLostFilesFromARestartedReplica(t *testing.T) {
+	runStatic(t, 2, nil, func(g *group) {
+		g.cutAllAfter(170)
+		g.loseFrom(0, g.offsets[g.sent[8]])
+		for at := int64(fileBytes); g.disk(0).Remove(g.logFile(0, at)) == nil; {
+			at += fileBytes
+		}
+		g.Start(1)
+		g.Start(0)
+		g.settle()
+		g.awaitEqual()
+		g.requireDelivery(0)
+		require.Empty(g, g.conditions(1))
+	})
+}
+
+func TestMemberRepairsItsStartFromARestartedPeer(t *testing.T) {
+	for name, c := range map[string]struct {
+		controlled, peerFirst bool
+		damaged, record       int
+	}{
+		"static master":                {false, true, 0, 8},
+		"static replica":               {false, true, 1, 14},
+		"controlled":                   {true, true, 1, 14},
+		"controlled, before its peers": {true, false, 0, 8},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, c.controlled, 2, nil, func(g *group) {
+				g.cutAllAfter(10)
+				g.flipBody(c.damaged, g.sent[c.record])
+				order := []int{c.damaged, 1 - c.damaged}
+				if c.peerFirst {
+					slices.Reverse(order)
+				}
+				require.NoError(g, g.Nodes[order[0]].Launch())
+				g.Start(order[1])
+				g.settle()
+				g.awaitEqual()
+				g.requireDelivery(g.master)
+				require.Len(g, g.events(c.damaged, "repaired"), 1)
+				_, err := g.disk(c.damaged).Stat(path.Join(g.Nodes[c.damaged].Dir, "set-aside"))
+				require.ErrorIs(g, err, fs.ErrNotExist)
+			})
+		})
+	}
+}
+
+func TestControlledMemberDoesNotGuessWhereItsLogEnded(t *testing.T) {
+	run(t, true, 2, nil, func(g *group) {
+		g.cutAllAfter(10)
+		g.loseFrom(1, g.offsets[g.sent[4]]+500) // from before the checkpoint on
+		g.flipBody(1, g.sent[3])
+		require.NoError(g, vfs.RemoveTree(g.disk(1), path.Join(g.Nodes[1].Dir, "consumequeue")))
+		g.Start(0)
+		require.NoError(g, g.Nodes[1].Launch())
+		g.awaitConditions(1, condition.RejoinRefused)
+		require.Contains(g, g.Nodes[1].Log(), "its former length is unknown")
+	})
+}
+
 func TestStaticMasterTakesItsDamagedTailFromAReplica(t *testing.T) {
 	for name, spoil := range map[string]func(g *group){
 		"bit":             func(g *group) { g.flipBody(0, g.sent[8]) },
 		"bit in the last": func(g *group) { g.flipBody(0, g.sent[14]) },
 		"zeros":           func(g *group) { g.zero(0, 8, 10) },
+		"torn suffix":     func(g *group) { g.loseFrom(0, g.offsets[g.sent[8]]+500) },
+		"whole records":   func(g *group) { g.loseFrom(0, g.offsets[g.sent[8]]) },
+		"no NameServer": func(g *group) {
+			g.loseFrom(0, g.offsets[g.sent[8]])
+			g.NameServers()[0].Stop()
+			require.NoError(g, g.Nodes[0].Launch())
+			g.NameServers()[0].Start()
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runStatic(t, 2, nil, func(g *group) {
 				g.crashAfterSends()
 				spoil(g)
-				g.Start(0)
+				if !g.Nodes[0].Running() {
+					g.Start(0)
+				}
 				g.settle()
 				g.awaitEqual()
 				g.requireDelivery(0)
@@ -68,5 +169,12 @@ func TestStaticReplicaSavesWhatItsMasterLost(t *testing.T) {
 		require.Empty(g, bad)
 		require.Equal(g, g.sent[8:], bodies)
 		require.NoError(g, files.Close())
+
+		g.awaitConditions(1, condition.MessagesTruncated)
+		g.Stop(1)
+		g.Start(1)
+		g.awaitConditions(1, condition.MessagesTruncated)
+		require.NoError(g, vfs.RemoveTree(g.disk(1), dir))
+		g.awaitConditions(1)
 	})
 }

@@ -20,12 +20,16 @@ func (c *Client) serve(_ context.Context, call remoting.Call[protocol.ReadLogReq
 		return nil, protocol.Errorf(protocol.InvalidParameter, "invalid range of %d bytes at offset %d: request at most %d bytes", bytesMax, from, protocol.ReadLogBytesMax)
 	}
 	epochs := log.History().Entries()
-	held := func() bool { return from >= log.Begin() && from < log.Confirmed().Load() }
+	limit, read := log.Confirmed(), log.ReadVerified
+	if all := call.Header.Unconfirmed; all != nil && *all {
+		limit, read = log.Written(), log.ReadWritten
+	}
+	held := func() bool { return from >= log.Begin() && from < limit.Load() }
 	header := protocol.ReadLogResponse{LogID: c.deps.Identity(), FileBytes: log.FileSize()}
 	var body []byte
 	if bytesMax > 0 && held() {
 		var err error
-		if body, err = log.ReadVerified(from, bytesMax); err != nil && held() { // retention or a truncation may take the range meanwhile
+		if body, err = read(from, bytesMax); err != nil && held() { // retention or a truncation may take the range meanwhile
 			// Only damage that the store has established tells the caller that there is no good copy here.
 			if header.DamageEnd = log.Damage().EndOf(from); header.DamageEnd == 0 {
 				return nil, protocol.Errorf(protocol.SystemError, "cannot read the CommitLog at offset %d: %v", from, err)

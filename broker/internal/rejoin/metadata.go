@@ -85,8 +85,10 @@ func (p Peers) SurveyAll(ctx context.Context) (Group, error) {
 }
 
 // SurveyStatic is Survey for a group without Controllers. Its members are those that the first responding NameServer lists, and the
-// remembered ones. Its master has the id 0.
+// remembered ones. Its master has the id 0. If no NameServer responds, it returns the remembered members together with the error.
 func (p Peers) SurveyStatic(ctx context.Context, nameServers []string, remembered map[int64]string) (g Group, err error) {
+	addrs := map[int64]string{}
+	maps.Copy(addrs, remembered)
 	for _, ns := range nameServers {
 		ask, cancel := context.WithTimeout(ctx, askTimeout)
 		body, askErr := nameservers.Get[protocol.GetBrokerMemberGroupResponseBody](ask, p.Client, ns,
@@ -96,16 +98,15 @@ func (p Peers) SurveyStatic(ctx context.Context, nameServers []string, remembere
 			err = errors.Join(err, fmt.Errorf("ask the NameServer %s: %w", ns, askErr))
 			continue
 		}
-		addrs := map[int64]string{}
-		if maps.Copy(addrs, remembered); body.BrokerMemberGroup != nil {
+		if err = nil; body.BrokerMemberGroup != nil {
 			maps.Copy(addrs, body.BrokerMemberGroup.BrokerAddrs)
 		}
-		for _, id := range slices.Sorted(maps.Keys(addrs)) {
-			g.Members = append(g.Members, Member{ID: ha.BrokerID(id), Addr: addrs[id], InSet: true, Alive: true})
-		}
-		p.queryAll(ctx, g)
-		return g, nil
+		break
 	}
+	for _, id := range slices.Sorted(maps.Keys(addrs)) {
+		g.Members = append(g.Members, Member{ID: ha.BrokerID(id), Addr: addrs[id], InSet: true, Alive: true})
+	}
+	p.queryAll(ctx, g)
 	return g, err
 }
 

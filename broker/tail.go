@@ -1,0 +1,90 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/quorate/quorate/broker/internal/peerlog"
+	"github.com/quorate/quorate/store"
+)
+
+// tailFetcher gets what a crash has taken from a static master's log from the replicas that run now. No election has chosen that
+// master for its log, so they would otherwise truncate acknowledged records. It waits for no replica, because none may ever return.
+type tailFetcher struct {
+	cfg  Config
+	deps Deps
+
+	scratch *Broker // nil until the members are asked
+	sources []*peerlog.Source
+
+	source      string // of the first records
+	from, bytes int64
+}
+
+// fetch implements store.Config.ContinueLog.
+func (t *tailFetcher) fetch(ctx context.Context, end store.LogEnd) ([]byte, error) {
+	var failed error
+	if t.scratch == nil {
+		if !end.Lost && !t.cfg.expectsReplicas() {
+			return nil, nil
+		}
+		failed = t.findSources(ctx)
+	}
+	for ; len(t.sources) > 0; t.sources = t.sources[1:] {
+		s := t.sources[0]
+		units, err := s.Continuation(ctx, end.History, end.Offset)
+		if err != nil {
+			failed = errors.Join(failed, fmt.Errorf("broker %s: %w", s.Addr, err))
+		}
+		if len(units) == 0 {
+			continue
+		}
+		if t.bytes == 0 {
+			t.source, t.from = s.Addr, end.Offset
+		}
+		t.bytes += int64(len(units))
+		return units, nil
+	}
+	if failed != nil && ctx.Err() == nil {
+		t.deps.Logger.Info("not every member could be asked for records after the end of the CommitLog", "component", "repair", "offset", end.Offset, "error", failed)
+	}
+	return nil, context.Cause(ctx)
+}
+
+// expectsReplicas spares a lone broker the search for members.
+func (c Config) expectsReplicas() bool {
+	files, q := c.metadataFiles(), c.Live.Quorum
+	return c.Replication.Role != AsyncMaster || q.TotalReplicas > 1 || q.InSyncReplicas > 1 || len(peerlog.ReadRemembered(files.FS, files.Root)) > 0
+}
+
+// findSources returns why any member is left out.
+func (t *tailFetcher) findSources(ctx context.Context) (leftOut error) {
+	if t.scratch, leftOut = newScratch(t.cfg, t.deps); leftOut != nil {
+		return leftOut
+	}
+	members, leftOut := t.scratch.membersWithLogOf(ctx, t.cfg)
+	for _, m := range members {
+		s, err := peerlog.OpenSource(ctx, t.scratch.outgoing, m.Addr, m.State.LogIdentity, t.cfg.Store.CommitLogFileSize)
+		if err != nil {
+			leftOut = errors.Join(leftOut, fmt.Errorf("broker %s: %w", m.Addr, err))
+			continue
+		}
+		t.sources = append(t.sources, s)
+	}
+	return leftOut
+}
+
+// report records what the opened store has received.
+func (t *tailFetcher) report(b *Broker) {
+	if t.bytes > 0 && b.store.Appended().Load() > t.from {
+		what := fmt.Sprintf("%d bytes of the CommitLog's tail, from offset %d on", t.bytes, t.from)
+		b.events.Add(logRepaired(t.deps.Logger, t.source, what, "missing or damaged after a crash"))
+	}
+}
+
+func (t *tailFetcher) close() {
+	if t.scratch != nil {
+		_ = t.scratch.Close() // its store is in memory
+	}
+}

@@ -1,0 +1,60 @@
+package commitlog
+
+import (
+	"fmt"
+	"log/slog"
+
+	"github.com/quorate/quorate/message"
+)
+
+// nextOrExtend is next for a log that Recovery.Continue may extend.
+func (sc *scanner) nextOrExtend(r Recovery) (*message.Record, error) {
+	for {
+		if record, err := sc.next(); record != nil || err != nil {
+			return record, err
+		}
+		if again, err := sc.extend(r); !again {
+			return nil, err
+		}
+	}
+}
+
+// extend writes what Recovery.Continue has for the place where the scan has ended, and reports whether to scan on.
+func (sc *scanner) extend(r Recovery) (again bool, err error) {
+	if r.Continue == nil || sc.at < max(r.Durable, sc.extended) {
+		return false, nil
+	}
+	l, lost := sc.log, sc.extended > 0
+	if !lost {
+		if _, lost, err = l.look(sc.at, maxOffset); err != nil {
+			return false, err
+		}
+	}
+	units, err := r.Continue(sc.at, lost)
+	if err != nil || len(units) == 0 {
+		return false, err
+	}
+	sc.buf, sc.extended = sc.buf[:0], sc.at+int64(len(units))
+	if err := l.writeDurably(units, sc.at); err != nil { // a full disk must not prevent the start, which may be what frees it
+		l.logger.Warn("cannot store the CommitLog tail that another member has supplied", slog.Int64("offset", sc.at), slog.Any("error", err))
+		sc.extended = maxOffset
+	}
+	return true, nil
+}
+
+// writeDurably writes to one file during recovery, and creates it if it is the next one.
+func (l *Log) writeDurably(b []byte, at int64) (err error) {
+	if int64(len(b)) > l.left(at) {
+		return fmt.Errorf("%d bytes do not fit into the %d that are left in the file", len(b), l.left(at))
+	}
+	s := l.files.Find(at)
+	if s == nil {
+		if s, err = l.files.Grow(at); err != nil {
+			return err
+		}
+	}
+	if err := s.WriteAt(b, at); err != nil {
+		return err
+	}
+	return s.Sync()
+}
