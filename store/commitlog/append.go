@@ -137,6 +137,9 @@ func (l *Log) AppendBatch(ms []message.Message, allowed func() error, queue *Que
 func (l *Log) AppendRaw(p []byte, offset int64, allowed func() error) error {
 	for len(p) > 0 {
 		piece := p[:min(int64(len(p)), l.cfg.unitMax())]
+		if over := int((offset + int64(len(piece))) % l.cfg.FileSize % sectorSize); len(piece) < len(p) && over < len(piece) {
+			piece = piece[:len(piece)-over] // a write may end here; see wasWhole
+		}
 		l.mu.Lock()
 		if offset != l.next {
 			at := l.next
