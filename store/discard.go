@@ -79,6 +79,29 @@ func DiscardDamage(ctx context.Context, fsys vfs.FS, root, logDir string, confir
 	return nil
 }
 
+// Discardable reports whether an intact record follows the damage at an offset. Otherwise DiscardDamage leaves that damage as it is.
+func Discardable(fsys vfs.FS, root, logDir string, offset int64) (_ bool, err error) {
+	f, err := OpenFiles(fsys, root, logDir)
+	if err != nil {
+		return false, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	for l, at := &f.log, offset; at >= l.begin && at < l.end; {
+		r, bad, err := l.read(at)
+		switch {
+		case err != nil, r != nil:
+			return err == nil && at > offset, err
+		case bad == "": // a filler
+			at = l.fileOf(at) + l.fileSize
+		default:
+			if at, err = l.resume(at); err != nil {
+				return false, err
+			}
+		}
+	}
+	return false, nil
+}
+
 // placeLastMessages finds the queues that the checkpoint knows to end after their last intact record, and gives each a place in the first
 // later range that has room.
 func (f *Files) placeLastMessages(ranges []Discarded, intact map[consumequeue.Key]damage.Record) error {

@@ -84,6 +84,42 @@ func TestAFlippedBitAfterTheCheckpointIsNoTornTail(t *testing.T) {
 	}
 }
 
+func TestARecordsOwnZerosAreNoLostSector(t *testing.T) {
+	for _, checksums := range []bool{true, false} {
+		messages := testMessages("T", 10)
+		for _, m := range messages {
+			m.Body = bytes.Repeat([]byte("\x00\x00\x00\x00\x00\x00\x00x"), 100)
+		}
+		for bad := range messages {
+			l := storedWith(t, true, messages...)
+			if l.cfg.Boot++; !checksums {
+				require.NoError(t, vfs.RemoveTree(l.fsys, checksumsDir))
+			}
+			l.flip(t, l.at[bad].Begin+95, 0)
+			l.requireRefused(t, bad)
+		}
+	}
+}
+
+func TestDamageThatStopsTheLMQReplayIsRecorded(t *testing.T) {
+	l := storedWith(t, false, lightMessage("P", "first", "%LMQ%a"), lightMessage("P", "bad", "%LMQ%a"), lightMessage("P", "last", "%LMQ%a"))
+	l.flipIn(t, 1, "%LMQ%a")
+	l.flipIn(t, 1, "%LMQ")
+	require.NoError(t, vfs.RemoveTree(l.fsys, root+"/lmq"))
+	l.requireRefused(t, 1)
+	refusal, _, err := store.Refused(l.fsys, root, "")
+	require.NoError(t, err)
+	require.Equal(t, l.at[1].Begin, refusal.Offset)
+	require.NotEmpty(t, refusal.File)
+
+	for _, want := range []bool{true, false} {
+		helps, err := store.Discardable(l.fsys, root, "", refusal.Offset)
+		require.NoError(t, err)
+		require.Equal(t, want, helps)
+		l.flip(t, l.at[2].Begin+5, 0)
+	}
+}
+
 func TestALostSectorBeforeIntactRecordsIsATornTail(t *testing.T) {
 	l := storedWith(t, true, testMessages("T", 10)...)
 	l.cfg.Boot++

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
@@ -81,10 +84,8 @@ func newStoreRepair() *cobra.Command {
 			if r.File == "" {
 				return cli.Emit(cmd, result, "startup refused: %s\nrestore the missing files from a replica or a backup; truncation is not possible", r.Reason)
 			}
-			return cli.Emit(cmd, result, "startup refused at offset %d (file %s): %s\n%s follow\nrepair it from another broker of the replica group: "+
-				"quorate store repair %s --from HOST:PORT\nor restore the file from a backup, or discard those bytes: quorate store repair %s --cut %d\n"+
-				"or give up only the damaged records: quorate store repair %[5]s --discard",
-				r.Offset, r.File, r.Reason, tailText(lost), storeArgs(cmd, args[0]), storeArgs(cmd, args[0]), r.Offset)
+			return cli.Emit(cmd, result, "startup refused at offset %d (file %s): %s\n%s follow\n%s",
+				r.Offset, r.File, r.Reason, tailText(lost), remedies(cmd, args[0], logDir, r.Offset))
 		},
 	}
 	cli.AddTLSFlag(cmd)
@@ -98,6 +99,17 @@ func newStoreRepair() *cobra.Command {
 	cmd.Flags().Int64Var(&cut, "cut", -1, "truncate the log at this offset, which the failed start reported")
 	cmd.Flags().StringVar(&logDir, "commitlog", "", "CommitLog directories, comma-separated, including read-only ones (default DIR/commitlog)")
 	return cmd
+}
+
+// remedies lists the commands that can cure the damage at an offset.
+func remedies(cmd *cobra.Command, root, logDir string, offset int64) string {
+	repair := "quorate store repair " + storeArgs(cmd, root)
+	text := fmt.Sprintf("repair it from another broker of the replica group: %s --from HOST:PORT\n"+
+		"or restore the file from a backup, or discard those bytes: %[1]s --cut %d", repair, offset)
+	if helps, err := store.Discardable(vfs.ReadOnly(), root, logDir, offset); helps || err != nil { // --discard reports the error
+		text += "\nor give up only the damaged records: " + repair + " --discard"
+	}
+	return text
 }
 
 // tailText describes how much a truncation discards. bytes is nil if the CommitLog files were not found.
@@ -120,16 +132,37 @@ func hasLog(root, logDir string) error {
 	return files.Close()
 }
 
+// peerReadTimeout bounds the request for one record.
+const peerReadTimeout = 15 * time.Second
+
 // peer is a broker that is asked for records of its log (store.Peer).
 type peer struct {
 	admin   *admin.Client
+	client  *remoting.Client
 	addr    string
 	history ha.History
 }
 
+// Record also asks for an unconfirmed record, because a restarted peer confirms nothing after its checkpoint while its group is incomplete.
 func (p *peer) Record(ctx context.Context, offset int64) ([]byte, error) {
-	return p.admin.RecordAt(ctx, p.addr, offset)
+	if record, err := p.admin.RecordAt(ctx, p.addr, offset); err != nil || record != nil {
+		return record, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, peerReadTimeout)
+	defer cancel()
+	units, err := remoting.InvokeTyped(ctx, p.client, p.addr, &protocol.ReadLogRequest{From: offset, BytesMax: 1, Unconfirmed: new(true)}, nil, nil)
+	switch size, magic := message.RecordHead(units); {
+	case admin.Is(err, protocol.RequestCodeNotSupported), admin.Is(err, protocol.NoPermission), admin.Is(err, protocol.SystemError):
+		return nil, nil // RocketMQ, an earlier release, a request that needs the cluster key, or an offset inside a record
+	case err != nil:
+		return nil, fmt.Errorf("read offset %d from %s: %w", offset, p.addr, err)
+	case !message.IsRecordMagic(magic) || size < 0 || int(size) > len(units):
+		return nil, nil
+	default:
+		return units[:size], nil
+	}
 }
+
 func (p *peer) History() ha.History { return p.history }
 
 // readHistory asks for the epochs; RocketMQ tells none.
@@ -162,7 +195,7 @@ func mendFrom(cmd *cobra.Command, root, logDir, from string, all bool) (err erro
 	}
 	rc := remoting.NewClient(connection, cli.ClientLogger(cmd))
 	defer func() { err = errors.Join(err, rc.Close()) }()
-	p := &peer{admin: admin.New(rc, nil), addr: from}
+	p := &peer{admin: admin.New(rc, nil), client: rc, addr: from}
 	if err := p.readHistory(cmd.Context()); err != nil {
 		return err
 	}
@@ -200,6 +233,12 @@ func discardDamage(cmd *cobra.Command, root, logDir string, yes, dryRun bool) (e
 		}
 		if dryRun || len(found) == 0 {
 			return false, nil
+		}
+		if !yes {
+			for line := range strings.Lines(text) {
+				cli.Note(cmd, "%s", strings.TrimSpace(line))
+			}
+			text = ""
 		}
 		return true, cli.Confirm(cmd, yes, fmt.Sprintf("give up the messages in %d damaged bytes of %s for good", size, root))
 	})

@@ -73,6 +73,7 @@ func TestStoreRepairDiscardsDamageOnlyOnceConfirmed(t *testing.T) {
 	says(cli.ExitUsage, "require --discard", "--cut", "0", "--dry-run")
 	says(cli.ExitOK, "CommitLog offsets 0 to ", "--discard", "--dry-run")
 	says(cli.ExitUsage, "not confirmed", "--discard")
+	says(cli.ExitUsage, "CommitLog offsets 0 to ", "--discard")
 	says(cli.ExitOK, "gave up ", "--discard", "--yes")
 	says(cli.ExitOK, "no damaged record", "--discard")
 }
