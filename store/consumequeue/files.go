@@ -87,6 +87,9 @@ func (c *files) acquire(k fileKey, create bool) (*openFile, error) {
 	}
 	o := &openFile{key: k, f: f, users: 1}
 	c.open[k] = c.recent.PushFront(o)
+	if k.isSums() { // it is needed once in many entries, and must not displace the queue files, which each write-back needs
+		c.recent.MoveToBack(c.open[k])
+	}
 	victims := c.evict()
 	c.mu.Unlock()
 	for _, v := range victims {
@@ -102,7 +105,9 @@ func (c *files) cached(k fileKey) *openFile {
 	if e == nil {
 		return nil
 	}
-	c.recent.MoveToFront(e)
+	if !k.isSums() {
+		c.recent.MoveToFront(e)
+	}
 	o := e.Value.(*openFile)
 	o.users++
 	return o

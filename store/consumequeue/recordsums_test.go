@@ -2,6 +2,7 @@ package consumequeue_test
 
 import (
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -54,5 +55,28 @@ func TestRecordSumsFollowTheirEntries(t *testing.T) {
 			}
 		}
 	}
+	require.NoError(t, table.Close())
+}
+
+func TestChecksumFilesDisplaceNoQueueFile(t *testing.T) {
+	const queues, blockUnits = 8, 128
+	disk := crashable(t)
+	cfg := config(disk)
+	cfg.SumsDir, cfg.FileSize, cfg.OpenFilesMax = "/store/sums", 4*blockUnits*consumequeue.UnitSize, queues+1
+	table, _ := open(t, cfg, clean())
+	opened := 0
+	disk.SetFault(func(kind, name string) error {
+		if kind == "open" && strings.HasPrefix(name, cfg.Dir) {
+			opened++
+		}
+		return nil
+	})
+	for offset := range int64(3 * blockUnits) {
+		for id := range int32(queues) {
+			add(t, table, "T", id, offset, unit(offset*queues+int64(id)))
+		}
+		require.NoError(t, table.WriteBack())
+	}
+	require.Equal(t, queues, opened)
 	require.NoError(t, table.Close())
 }
