@@ -3,6 +3,7 @@ package store
 import (
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/store/checkpoint"
+	"github.com/quorate/quorate/store/commitlog"
 )
 
 // LogEnd is where recovery finds no further record.
@@ -13,20 +14,28 @@ type LogEnd struct {
 	Lost bool
 }
 
-// continuation returns commitlog.Recovery.Continue. A killed process loses nothing that it has written, and a replica is sent only that.
-func (r *recovery) continuation(sameBoot bool) func(int64, bool) ([]byte, error) {
-	s := r.s
-	if s.cfg.ContinueLog == nil || !r.aborted || r.refusal != nil && r.refusal.Accepted {
+// continuer implements commitlog.Continuer with Config.ContinueLog.
+type continuer struct {
+	store    *Store
+	sameBoot bool
+}
+
+// continuer returns nil unless the log may be continued.
+func (r *recovery) continuer(sameBoot bool) commitlog.Continuer {
+	if r.s.cfg.ContinueLog == nil || !r.aborted || r.refusal != nil && r.refusal.Accepted {
 		return nil
 	}
-	return func(offset int64, lost bool) ([]byte, error) {
-		if sameBoot && !lost {
-			return nil, nil
-		}
-		epochs, err := checkpoint.OpenEpochs(s.fsys, s.cfg.path(epochsName))
-		if err != nil {
-			return nil, err
-		}
-		return s.cfg.ContinueLog(LogEnd{Offset: offset, History: epochs.History(), Lost: lost})
+	return continuer{store: r.s, sameBoot: sameBoot}
+}
+
+func (c continuer) Continue(offset int64, lost bool) ([]byte, error) {
+	if c.sameBoot && !lost { // a killed process loses nothing that it has written, and a replica is sent only that
+		return nil, nil
 	}
+	s := c.store
+	epochs, err := checkpoint.OpenEpochs(s.fsys, s.cfg.path(epochsName))
+	if err != nil {
+		return nil, err
+	}
+	return s.cfg.ContinueLog(LogEnd{Offset: offset, History: epochs.History(), Lost: lost})
 }

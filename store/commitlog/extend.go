@@ -7,7 +7,14 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// nextOrExtend is next for a log that Recovery.Continue may extend.
+// Continuer supplies what a crash has taken from the end of a log.
+type Continuer interface {
+	// Continue returns the records and fillers of one file that belong at offset, or none. lost tells that records are known to be
+	// missing. An error ends the recovery before any truncation.
+	Continue(offset int64, lost bool) ([]byte, error)
+}
+
+// nextOrExtend is next for a log that Recovery.Continuer may extend.
 func (sc *scanner) nextOrExtend(r Recovery) (*message.Record, error) {
 	for {
 		if record, err := sc.next(); record != nil || err != nil {
@@ -19,9 +26,9 @@ func (sc *scanner) nextOrExtend(r Recovery) (*message.Record, error) {
 	}
 }
 
-// extend writes what Recovery.Continue has for the place where the scan has ended, and reports whether to scan on.
+// extend writes what Recovery.Continuer has for the place where the scan has ended, and reports whether to scan on.
 func (sc *scanner) extend(r Recovery) (again bool, err error) {
-	if r.Continue == nil || sc.at < max(r.Durable, sc.extended) {
+	if r.Continuer == nil || sc.at < max(r.Durable, sc.extended) {
 		return false, nil
 	}
 	l, lost := sc.log, sc.extended > 0
@@ -30,7 +37,7 @@ func (sc *scanner) extend(r Recovery) (again bool, err error) {
 			return false, err
 		}
 	}
-	units, err := r.Continue(sc.at, lost)
+	units, err := r.Continuer.Continue(sc.at, lost)
 	if err != nil || len(units) == 0 {
 		return false, err
 	}

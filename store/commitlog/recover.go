@@ -27,9 +27,8 @@ type Recovery struct {
 	// ZeroFilled tells that the files held nothing but zeros after the end of the log, which RocketMQ does not ensure. A crash can
 	// then leave only zeros in place of what was written, so a bad record without such a gap is corruption.
 	ZeroFilled bool
-	// Continue, unless nil, is asked where the scan ends, at or after Durable. It returns the records and fillers of one file that
-	// belong there, or none. lost tells that records are known to be missing. An error ends the recovery before any truncation.
-	Continue func(offset int64, lost bool) ([]byte, error)
+	// Continuer, unless nil, is asked where the scan ends, at or after Durable.
+	Continuer Continuer
 }
 
 // Recovered is what Recover found.
