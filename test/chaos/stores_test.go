@@ -22,7 +22,8 @@ import (
 func TestStoresThatAreCopiedOrTooOld(t *testing.T) {
 	t.Parallel()
 	never := strconv.Itoa((time.Now().Hour() + 12) % 24)
-	g := newPatientGroup(t, map[string]string{"fileReservedTime": "0", "deleteWhen": never}) // old files go when that is asked for
+	// Old files go when that is asked for, and a store that was set aside stays although the machine's disk is well filled.
+	g := newPatientGroup(t, map[string]string{"fileReservedTime": "0", "deleteWhen": never, "diskMaxUsedSpaceRatio": "95"})
 	g.forgets = true
 	a := admin.New(g.raw, []string{g.nameServer})
 	ctx := t.Context()
