@@ -108,6 +108,7 @@ func TestStrayBitAfterAReplicasQueueDisplacesNoMessage(t *testing.T) {
 		g.OK(g.SendTo(master, paidTopic, strconv.Itoa(count), "TAGS\x01paid\x02"))
 		g.AwaitEqualLogs()
 		g.Stop(master)
+		g.Leader() // a master that returns during the election can win it
 		g.Start(master)
 		require.NotEqual(t, master, g.Settled())
 		consumePaid(t, g, count+1)

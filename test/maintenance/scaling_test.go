@@ -151,6 +151,7 @@ func (r *scaleRig) awaitResumed() time.Duration {
 func (r *scaleRig) failOver() {
 	old := r.g.Settled()
 	r.g.Stop(old)
+	r.g.Leader() // a master that returns during the election can win it
 	r.g.Start(old)
 	now := r.g.Settled()
 	require.NotEqual(r, old, now)
