@@ -88,6 +88,9 @@ func (w *world) expire(r *rand.Rand) (deleted bool) {
 	for _, n := range members {
 		before = append(before, logBegin(n))
 		_ = w.operate("expire at "+n.Addr(), func(ctx context.Context) error { return w.admin.Clean(ctx, n.Addr(), admin.ExpiredCommitLog) }) // noted
+
+		// The member may fetch the files again before this step ends.
+		w.observeRetention()
 	}
 	time.Sleep(500 * time.Millisecond)
 	for i, n := range members {
