@@ -98,18 +98,9 @@ func (s *Store) movesLost(q *consumequeue.Queue, u QueueEntry, r *message.Record
 		return deleted <= r.PhysicalOffset, err
 	}
 	first, err := files.Unit(files.Min)
-	return err == nil && first.PhysicalOffset <= r.PhysicalOffset || slices.ContainsFunc(damage.Merge(spotsInLog(spots), s.FileSize()), func(spot damage.Spot) bool {
+	return err == nil && first.PhysicalOffset <= r.PhysicalOffset || slices.ContainsFunc(damage.LogRanges(spots, s.FileSize()), func(spot damage.Spot) bool {
 		return spot.Begin <= r.PhysicalOffset && u.PhysicalOffset < spot.End
 	}), nil
-}
-
-func spotsInLog(entries []damage.Entry) (spots []damage.Spot) {
-	for _, e := range entries {
-		if e.InLog() {
-			spots = append(spots, e.Spot)
-		}
-	}
-	return spots
 }
 
 func (s *Store) refreshEntry(r *message.Record) error {

@@ -120,6 +120,17 @@ func (l *List) EndOf(offset int64) (end int64) {
 	return end
 }
 
+// LogRanges is Merge for the entries that lie in the CommitLog.
+func LogRanges(entries []Entry, fileSize int64) []Spot {
+	var spots []Spot
+	for _, e := range entries {
+		if e.InLog() {
+			spots = append(spots, e.Spot)
+		}
+	}
+	return Merge(spots, fileSize)
+}
+
 // Merge sorts CommitLog spots, and joins those that overlap or touch within one file.
 func Merge(spots []Spot, fileSize int64) (merged []Spot) {
 	for _, s := range slices.SortedFunc(slices.Values(spots), func(a, b Spot) int { return cmp.Compare(a.Begin, b.Begin) }) {

@@ -96,14 +96,8 @@ func (r *Repairer) survey(ctx context.Context, write bool) (lost []damage.Spot, 
 
 // checkAhead reads on from each damaged range until aheadBytes have been intact. The store lists the damage that it meets.
 func (r *Repairer) checkAhead(ctx context.Context) error {
-	var spots []damage.Spot
-	for _, e := range r.damage.Entries() {
-		if e.InLog() {
-			spots = append(spots, e.Spot)
-		}
-	}
 	log, at := r.deps.Store, int64(0)
-	for _, spot := range damage.Merge(spots, log.FileSize()) {
+	for _, spot := range damage.LogRanges(r.damage.Entries(), log.FileSize()) {
 		at = max(at, spot.End)
 		// The list must keep room for the parts into which the survey splits its spots.
 		for end := spot.End + aheadBytes; at < end && ctx.Err() == nil && len(r.damage.Entries()) < damage.SpotsMax/2; {
