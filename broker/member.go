@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/authority"
+	"github.com/quorate/quorate/broker/internal/peerlog"
 	"github.com/quorate/quorate/broker/internal/rejoin"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/vfs"
@@ -197,6 +198,14 @@ func (m *Member) addReporting(g *lifecycle.Group, l Listeners) (err error) {
 
 func (b *Broker) groupPeers() rejoin.Peers {
 	return rejoin.Peers{Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, Addr: b.addr, Controllers: b.authority.Remote(), Client: b.outgoing}
+}
+
+// surveyGroup asks every member for its state. A static group includes the members that the store s remembers.
+func (b *Broker) surveyGroup(ctx context.Context, s rejoin.Store) (rejoin.Group, error) {
+	if b.authority != nil {
+		return b.groupPeers().SurveyAll(ctx)
+	}
+	return b.groupPeers().SurveyStatic(ctx, b.nameServers.Addrs(), peerlog.ReadRemembered(s.FS, s.Root))
 }
 
 // obstacle is the detail of a condition: what keeps a repair from happening, and what it is needed for.

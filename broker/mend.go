@@ -146,12 +146,7 @@ func (b *Broker) membersWithLogOf(ctx context.Context, cfg Config) (members []re
 	if err != nil {
 		return nil, err
 	}
-	var g rejoin.Group
-	if b.authority != nil {
-		g, leftOut = b.groupPeers().SurveyAll(ctx)
-	} else {
-		g, leftOut = b.groupPeers().SurveyStatic(ctx, b.nameServers.Addrs(), peerlog.ReadRemembered(files.FS, files.Root))
-	}
+	g, leftOut := b.surveyGroup(ctx, files)
 	others := slices.DeleteFunc(g.Members, func(m rejoin.Member) bool { return m.Addr == b.addr })
 	if len(others) == 0 && leftOut == nil {
 		return nil, errors.New("no other member of the replica group is registered")

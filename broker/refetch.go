@@ -148,17 +148,12 @@ func (m *Member) mayEverCopy(ctx context.Context) error {
 }
 
 func (m *Member) metadataSource(ctx context.Context) (addr string, err error) {
-	s, peers := m.given.metadataFiles(), m.groupPeers()
+	s := m.given.metadataFiles()
 	identity, err := logid.ReadID(s.FS, s.Root)
 	if err != nil {
 		return "", err
 	}
-	var g rejoin.Group
-	if m.authority != nil {
-		g, err = peers.SurveyAll(ctx)
-	} else {
-		g, err = peers.SurveyStatic(ctx, m.nameServers.Addrs(), peerlog.ReadRemembered(s.FS, s.Root))
-	}
+	g, err := m.surveyGroup(ctx, s)
 	addr, why := rejoin.MetadataSource(m.addr, identity, g)
 	if why != nil && err != nil { // the list of members may be incomplete
 		return "", err
