@@ -182,11 +182,19 @@ func (p *peer) readHistory(ctx context.Context) error {
 	return err
 }
 
-// mendFrom keeps a running broker out meanwhile.
-func mendFrom(cmd *cobra.Command, root, logDir, from string, all bool) (err error) {
+func lockStore(root string) (*checkpoint.Lock, error) {
 	lock, err := checkpoint.Acquire(root + "/lock")
 	if err != nil {
-		return fmt.Errorf("cannot lock %s; stop the broker first: %w", root, err)
+		return nil, fmt.Errorf("cannot lock %s; stop the broker first: %w", root, err)
+	}
+	return lock, nil
+}
+
+// mendFrom keeps a running broker out meanwhile.
+func mendFrom(cmd *cobra.Command, root, logDir, from string, all bool) (err error) {
+	lock, err := lockStore(root)
+	if err != nil {
+		return err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
 	connection, err := cli.ConnectionOf(cmd)
@@ -220,9 +228,9 @@ func discardDamage(cmd *cobra.Command, root, logDir string, yes, dryRun bool) (e
 	if err := hasLog(root, logDir); err != nil {
 		return err
 	}
-	lock, err := checkpoint.Acquire(root + "/lock")
+	lock, err := lockStore(root)
 	if err != nil {
-		return fmt.Errorf("cannot lock %s; stop the broker first: %w", root, err)
+		return err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
 	ranges, size, text := []cli.Fields{}, int64(0), ""
@@ -256,9 +264,9 @@ func discardDamage(cmd *cobra.Command, root, logDir string, yes, dryRun bool) (e
 
 // acceptCut keeps a running broker out meanwhile.
 func acceptCut(cmd *cobra.Command, root string, offset int64, lost *int64) (err error) {
-	lock, err := checkpoint.Acquire(root + "/lock")
+	lock, err := lockStore(root)
 	if err != nil {
-		return fmt.Errorf("cannot lock %s; stop the broker first: %w", root, err)
+		return err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
 	if err := store.Accept(vfs.OS(), root, offset); err != nil {
