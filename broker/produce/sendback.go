@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/request"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -101,7 +102,7 @@ func (h *Handlers) sendBack(ctx context.Context, c remoting.Call[protocol.Consum
 // unreadable is the response to a send-back whose record could not be read.
 func (h *Handlers) unreadable(offset int64, err error) error {
 	if errors.Is(err, store.ErrRecordNotFound) {
-		return protocol.Errorf(protocol.SystemError, "no message at offset %d", offset)
+		return protocol.Errorf(protocol.SystemError, "%s %d", request.NoMessageRemark, offset)
 	}
 	h.deps.Logger.Error("cannot read the message that a consumer sent back", "offset", offset, "error", err)
 	return protocol.Errorf(protocol.SystemError, "cannot read the message at offset %d: %v", offset, err)

@@ -4,6 +4,10 @@ package request
 
 import "github.com/quorate/quorate/protocol"
 
+// NoMessageRemark begins a broker's refusal of a CommitLog offset that holds no message. The code is only SYSTEM_ERROR, so the proxy
+// recognizes this text, and it must not change.
+const NoMessageRemark = "no message at offset"
+
 // Kind selects the proxy's rules for holding and repeating a request.
 type Kind uint8
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/request"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -38,7 +39,7 @@ func (k *check) recordCheck(n *recordNeed) func(context.Context) *remoting.Reply
 		}
 		name, err := k.realTopic(ctx, offset)
 		if errors.Is(err, store.ErrRecordNotFound) || errors.Is(err, store.ErrQueueNotFound) {
-			return replyOf(fmt.Errorf("no message at offset %d", offset))
+			return replyOf(fmt.Errorf("%s %d", request.NoMessageRemark, offset))
 		}
 		if err != nil {
 			k.deps.Logger.Warn("cannot read a message to check access to it", "offset", offset, "error", err)

@@ -9,14 +9,12 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
+	"github.com/quorate/quorate/internal/request"
 	"github.com/quorate/quorate/protocol"
 )
 
 // releaseDelay is when a message reappears that its consumer did not get, or gave up by terminating.
 const releaseDelay = time.Second
-
-// noMessageRemark is how a broker refuses to send back a message that its CommitLog does not have. The code is only SYSTEM_ERROR.
-const noMessageRemark = "no message at offset"
 
 var errExpired = refuse(pb.Code_INVALID_RECEIPT_HANDLE,
 	"receipt handle is expired, and an unacknowledged message is delivered again; use a longer invisible duration")
@@ -137,7 +135,7 @@ func (c *call) changeRequest(h handle, d time.Duration, suspend bool) *protocol.
 func (c *call) deadLetter(ctx context.Context, h handle) error {
 	back := &protocol.ConsumerSendMsgBackRequest{Offset: h.logOffset, Group: c.group, DelayLevel: -1, OriginTopic: c.topic}
 	_, err := c.invoke(ctx, h.broker, c.request(back, nil))
-	if refusal, ok := errors.AsType[*protocol.Error](err); ok && strings.Contains(refusal.Remark, noMessageRemark) {
+	if refusal, ok := errors.AsType[*protocol.Error](err); ok && strings.Contains(refusal.Remark, request.NoMessageRemark) {
 		// A push consumer would repeat the call for ever, and hold up its queue. Without an ack the broker decides at the next pop: it
 		// passes a message that has expired or whose loss was accepted, and delivers any other again.
 		return nil
