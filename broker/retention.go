@@ -10,13 +10,11 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/delay"
+	"github.com/quorate/quorate/broker/internal/peerlog"
 	"github.com/quorate/quorate/broker/metrics"
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/sys/oserr"
-	"github.com/quorate/quorate/protocol"
-	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
 )
 
@@ -93,16 +91,12 @@ func (b *Broker) masterHasCopies(ctx context.Context, end int64) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, masterQueryTimeout)
 	defer cancel()
-	var runtime protocol.KVTable
-	body, err := remoting.InvokeTyped(ctx, b.outgoing, master, &protocol.GetBrokerRuntimeInfoRequest{}, nil, nil)
-	if err == nil {
-		err = fastjson.Unmarshal(body, &runtime)
-	}
+	runtime, err := peerlog.Runtime(ctx, b.outgoing, master)
 	if err != nil {
 		b.logger.Warn("cannot ask the master whether retention may proceed", "master", master, "error", err)
 		return false
 	}
-	if copied, err := strconv.ParseInt(runtime.Table[copiedKey], 10, 64); err != nil || copied < end { // older masters do not send it
+	if copied, err := strconv.ParseInt(runtime[copiedKey], 10, 64); err != nil || copied < end { // older masters do not send it
 		return false
 	}
 	b.logger.Warn("disk is full; deleting a CommitLog file before the records that release it arrive from the master", "end_offset", end)

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
@@ -109,16 +108,12 @@ func (c *Client) learnIsDue(live map[int64]string) bool {
 // learn adds the complete list of a running member to a partial or unreadable one. RocketMQ and earlier releases have none.
 func (c *Client) learn(ctx context.Context, live map[int64]string) {
 	for _, addr := range c.withoutSelf(live) {
-		var runtime protocol.KVTable
 		var theirs map[int64]string
-		body, err := remoting.InvokeTyped(ctx, c.deps.Remoting, addr, &protocol.GetBrokerRuntimeInfoRequest{}, nil, nil)
-		if err == nil {
-			err = fastjson.Unmarshal(body, &runtime)
-		}
-		if text := runtime.Table[MembersKey]; err == nil && text != "" {
+		runtime, err := Runtime(ctx, c.deps.Remoting, addr)
+		if text := runtime[MembersKey]; err == nil && text != "" {
 			err = json.Unmarshal([]byte(text), &theirs)
 		}
-		if err != nil || runtime.Table[CompleteKey] != "true" {
+		if err != nil || runtime[CompleteKey] != "true" {
 			continue // a later census asks again
 		}
 		own := c.members.list(true)
