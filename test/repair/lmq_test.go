@@ -95,6 +95,14 @@ func (g *group) consumer(group, topic string) poptest.Consumer {
 	}}
 }
 
+// liteConsumer creates the lite topics' parent and a consumer group that is bound to it.
+func (g *group) liteConsumer() poptest.Lite {
+	g.Helper()
+	require.NoError(g, g.Admin().PutTopic(g.Context(), g.Addr(0), admin.NewTopic("Parent"), "+message.type=LITE"))
+	g.OK(g.Ask(0, &protocol.UpdateAndCreateSubscriptionGroupRequest{}, []byte(`{"groupName":"lite","attributes":{"+`+names.LiteBindTopic+`":"Parent"}}`)))
+	return poptest.Lite{Client: "one", Consumer: g.consumer("lite", "Parent")}
+}
+
 // acceptWhatTheScrubFinds gives up all damage of a lone broker.
 func (g *group) acceptWhatTheScrubFinds() {
 	g.Helper()
@@ -153,9 +161,7 @@ func TestAnLMQKeepsItsStateAfterTheLossOfTheRecordThatRestatesIt(t *testing.T) {
 
 func TestALiteConsumerContinuesAfterAcceptedLosses(t *testing.T) {
 	runStatic(t, 1, loneWithLMQs, func(g *group) {
-		require.NoError(g, g.Admin().PutTopic(g.Context(), g.Addr(0), admin.NewTopic("Parent"), "+message.type=LITE"))
-		g.OK(g.Ask(0, &protocol.UpdateAndCreateSubscriptionGroupRequest{}, []byte(`{"groupName":"lite","attributes":{"+`+names.LiteBindTopic+`":"Parent"}}`)))
-		lite := poptest.Lite{Client: "one", Consumer: g.consumer("lite", "Parent")}
+		lite := g.liteConsumer()
 		subscribe := func() {
 			require.NoError(g, lite.Subscribe(protocol.LitePartialAdd, nil, "session"))
 		}
@@ -191,9 +197,7 @@ func TestALiteConsumerContinuesAfterAcceptedLosses(t *testing.T) {
 
 func TestALiteSubscriptionReturnsWithItsRefilledFile(t *testing.T) {
 	runStatic(t, 2, cluster.Keys{"enableLmq": "true", "enableMultiDispatch": "true", "liteSubscriptionCheckTimeoutMills": "2000000000"}, func(g *group) {
-		require.NoError(g, g.Admin().PutTopic(g.Context(), g.Addr(0), admin.NewTopic("Parent"), "+message.type=LITE"))
-		g.OK(g.Ask(0, &protocol.UpdateAndCreateSubscriptionGroupRequest{}, []byte(`{"groupName":"lite","attributes":{"+`+names.LiteBindTopic+`":"Parent"}}`)))
-		lite := poptest.Lite{Client: "one", Consumer: g.consumer("lite", "Parent")}
+		lite := g.liteConsumer()
 		require.NoError(g, lite.Subscribe(protocol.LitePartialAdd, nil, "session"))
 		g.send(150)
 		g.awaitEqual()
