@@ -263,6 +263,9 @@ func (b *Broker) openTables() (err error) {
 	if err = b.dropDeletedOffsets(); err != nil {
 		return err
 	}
+	if err = b.lowerLostOffsets(); err != nil {
+		return err
+	}
 	if err = b.restore(); err != nil {
 		return err
 	}

@@ -94,7 +94,7 @@ func (s *Store) open(lock bool) error {
 	if err != nil {
 		return err
 	}
-	r.refusal = refusal
+	r.refusal, s.recovered = refusal, aborted || refusal != nil
 	if err := r.run(); err != nil {
 		if bad, ok := errors.AsType[*badRecordError](err); ok { // an index was rebuilt from a part of the log that the scan had trusted
 			err = &commitlog.CorruptError{Offset: bad.offset, File: segment.Name(bad.offset - bad.offset%s.cfg.CommitLogFileSize), Reason: err.Error()}

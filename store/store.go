@@ -124,6 +124,7 @@ type Store struct {
 	wasForeign     bool
 	// clockBehind says that the store opened with a clock before the times in its log.
 	clockBehind bool
+	recovered   bool // see Recovered
 
 	appendedBytes atomic.Uint64
 	lent          atomic.Int64        // bytes that count against ResultsBytesMax
@@ -154,6 +155,9 @@ func (s *Store) Dispatched() *watermark.Watermark { return &s.dispatched }
 
 // Begin is the offset of the first byte that the log keeps.
 func (s *Store) Begin() int64 { return s.log.Begin() }
+
+// Recovered reports whether the store opened after a crash or a refused start. Its queues may then end earlier than they did.
+func (s *Store) Recovered() bool { return s.recovered }
 
 // Damage lists the places in the CommitLog and the ConsumeQueues that are known to be damaged.
 func (s *Store) Damage() *damage.List { return s.damage }

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -176,5 +177,33 @@ func TestStaticReplicaSavesWhatItsMasterLost(t *testing.T) {
 		g.awaitConditions(1, condition.MessagesTruncated)
 		require.NoError(g, vfs.RemoveTree(g.disk(1), dir))
 		g.awaitConditions(1)
+	})
+}
+
+func TestAConsumerOffsetBeyondALostTailIsLowered(t *testing.T) {
+	runStatic(t, 1, cluster.Keys{"brokerRole": "ASYNC_MASTER"}, func(g *group) {
+		stored := func(group string) string {
+			return g.OK(g.Ask(0, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: "T"}, nil)).Ext.Get("offset")
+		}
+		g.send(5)
+		g.Stop(0)
+		checkpoint := g.Nodes[0].ReadFile("checkpoint")
+		ends := g.Nodes[0].ReadFile("quorate-queue-ends")
+		g.Start(0)
+		g.send(10)
+		for group, offset := range map[string]int64{"ahead": 15, "behind": 7} {
+			g.requireDelivery(0)
+			g.OK(g.Ask(0, &protocol.PullMessageRequest{ConsumerGroup: group, Topic: "T", MaxMsgNums: 1, SysFlag: 4, Subscription: "*", ExpressionType: "TAG"}, nil))
+			g.OK(g.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: group, Topic: "T", CommitOffset: offset}, nil))
+		}
+		g.Stop(0)
+		g.writeFile(0, "checkpoint", checkpoint)
+		g.writeFile(0, "quorate-queue-ends", ends)
+		g.writeFile(0, "abort", nil)
+		g.loseFrom(0, g.offsets[g.sent[8]])
+		g.Start(0)
+		g.send(10)
+		require.Equal(g, "8", stored("ahead"))
+		require.Equal(g, "7", stored("behind"))
 	})
 }
