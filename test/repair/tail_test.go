@@ -16,8 +16,9 @@ import (
 	"github.com/quorate/quorate/test/cluster"
 )
 
-// crashAfterSends cuts the master's power after ten acknowledged messages that its checkpoint does not cover.
-func (g *group) crashAfterSends() {
+// crashAfterSends cuts the master's power after ten acknowledged messages that its checkpoint does not cover. It returns each member's
+// checkpoint from before them.
+func (g *group) crashAfterSends() (checkpoints [][]byte) {
 	g.Helper()
 	g.send(5)
 	cluster.Wait(g, func() bool {
@@ -25,11 +26,14 @@ func (g *group) crashAfterSends() {
 		return err == nil
 	})
 	g.restart()
-	checkpoint := g.Nodes[0].ReadFile("checkpoint")
+	for _, n := range g.Nodes {
+		checkpoints = append(checkpoints, n.ReadFile("checkpoint"))
+	}
 	g.send(10)
 	g.awaitEqual()
 	g.Nodes[0].PowerCut(func() bool { return true })
-	g.writeFile(0, "checkpoint", checkpoint)
+	g.writeFile(0, "checkpoint", checkpoints[0])
+	return checkpoints
 }
 
 // loseFrom wipes the rest of a CommitLog file.
@@ -147,8 +151,10 @@ func TestStaticMasterTakesItsDamagedTailFromAReplica(t *testing.T) {
 
 func TestStaticReplicaSavesWhatItsMasterLost(t *testing.T) {
 	runStatic(t, 2, nil, func(g *group) {
-		g.crashAfterSends()
+		checkpoint := g.crashAfterSends()[1]
 		g.Stop(1)
+		g.writeFile(1, "checkpoint", checkpoint) // the replica no longer knows what was confirmed
+		g.writeFile(1, "abort", nil)
 		g.zero(0, 8, 10)
 		g.Start(0)
 		g.Start(1)

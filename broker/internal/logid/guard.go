@@ -45,6 +45,8 @@ type Guard struct {
 	writing sync.Mutex // orders changes of the files; taken before mu
 	wasCopy bool       // the log had been accepted before it was refused; guarded by writing
 
+	inherited int64 // the log's end when this process opened it, until the first truncation; guarded by saving
+
 	saving sync.Mutex               // orders changes and listings of truncatedName
 	lost   atomic.Pointer[[]string] // see Lost
 
@@ -74,6 +76,7 @@ func (s State) Accepted() bool { return !s.Unverified && !s.Refused }
 // Open reads the files in the store root. controlled is true in Controller mode.
 func Open(fsys vfs.FS, root string, log Log, controlled bool, logger *slog.Logger) (*Guard, error) {
 	g := &Guard{fsys: fsys, root: root, log: log, controlled: controlled, logger: logger, changed: make(chan struct{})}
+	g.inherited = log.Appended().Load()
 	g.FindLost()
 	content, found, err := g.read(identityName)
 	if err != nil {

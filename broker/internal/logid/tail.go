@@ -15,7 +15,7 @@ import (
 const (
 	// truncatedName is the directory of the records that a static replica has truncated; see docs/operations/replication.md.
 	truncatedName = "quorate-truncated"
-	// confirmedName is an empty file in the directory of records that the master had confirmed.
+	// confirmedName is an empty file in the directory of records that the master had confirmed, or may have.
 	confirmedName = "confirmed"
 	// truncatedBytesMax bounds truncatedName. It is four times what a power cut can take from a log.
 	truncatedBytesMax = 1 << 30
@@ -28,7 +28,9 @@ func (g *Guard) saveTail(from, end int64) error {
 	defer g.FindLost()
 	g.saving.Lock()
 	defer g.saving.Unlock()
-	epoch, size, confirmed := g.log.History().TruncateTo(end).Last(), g.log.FileSize(), g.log.Confirmed().Load()
+	epoch, size := g.log.History().TruncateTo(end).Last(), g.log.FileSize()
+	// A restart forgets what the master confirmed after the checkpoint, so any record from before it may have been acknowledged.
+	confirmed := max(g.log.Confirmed().Load(), g.inherited)
 	from = max(from, g.log.Begin())
 	dirOf := func(at int64) string { return g.path(path.Join(truncatedName, fmt.Sprintf("%d-%d", epoch, at))) }
 	var replaced []string
@@ -52,6 +54,7 @@ func (g *Guard) saveTail(from, end int64) error {
 			"dir", store, "from", at, "to", next, "confirmed", at < confirmed)
 		at = next
 	}
+	g.inherited = min(g.inherited, from)
 	return nil
 }
 
