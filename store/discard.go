@@ -5,16 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
-	"slices"
 
 	"github.com/quorate/quorate/internal/damage"
-	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
-	"github.com/quorate/quorate/store/checkpoint"
 	"github.com/quorate/quorate/store/commitlog"
 	"github.com/quorate/quorate/store/consumequeue"
 )
@@ -25,9 +21,9 @@ type Discarded struct {
 	Reason     string
 
 	storeTime int64 // of a neighbour, which keeps the log in order for searches by time
-	// last are the last messages of queues, which the range is taken to have held. Their placeholders keep the queues from reusing
-	// offsets that consumers have passed.
-	last []damage.Record
+	// held are the messages that the range is taken to have held, packed from its beginning. Their placeholders keep the queues from
+	// reusing offsets that consumers have passed.
+	held []lostRecord
 }
 
 // DiscardDamage gives up the damaged records that intact ones follow, for a store that does not start and has no good copy. It replaces
@@ -102,44 +98,8 @@ func Discardable(fsys vfs.FS, root, logDir string, offset int64) (_ bool, err er
 	return false, nil
 }
 
-// placeLastMessages finds the queues that the checkpoint knows to end after their last intact record, and gives each a place in the first
-// later range that has room.
-func (f *Files) placeLastMessages(ranges []Discarded, intact map[consumequeue.Key]damage.Record) error {
-	content, err := vfs.ReadFile(f.fsys, f.cfg.path(queueEndsName))
-	if errors.Is(err, fs.ErrNotExist) || f.source != checkpoint.Ours {
-		return nil
-	}
-	var ends []checkpoint.QueueEnd
-	if err == nil {
-		_, _, ends, err = checkpoint.DecodeEnds(content)
-	}
-	if err != nil {
-		return fmt.Errorf("read %s: %w; delete the file to continue without the ends of the queues", queueEndsName, err)
-	}
-	slices.SortFunc(ends, func(a, b checkpoint.QueueEnd) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.ID, b.ID))
-	})
-	used := make([]int64, len(ranges))
-	for _, e := range ends {
-		before, some := intact[consumequeue.Key{Topic: e.Topic, ID: e.ID}]
-		if e.Min >= e.End || some && before.QueueOffset+1 >= e.End || e.Topic == lightqueue.Topic {
-			continue
-		}
-		size := emptySize(e.Topic)
-		for i := range ranges {
-			d := &ranges[i]
-			if at := d.Begin + used[i]; d.Begin >= before.Offset && at+size <= min(d.End, f.log.fileOf(at)+f.log.fileSize-message.BlankSize) {
-				d.last = append(d.last, damage.Record{Topic: e.Topic, QueueID: e.ID, QueueOffset: e.End - 1, Offset: at, Size: int32(size)})
-				used[i] += size
-				break
-			}
-		}
-	}
-	return nil
-}
-
-// damagedRanges leaves out damage at the end of the log, which a truncation removes at no further cost. It puts the last intact record of
-// each queue into intact.
+// damagedRanges leaves out damage at the end of the log, which a truncation removes at no further cost. It puts the last record of
+// each queue that is intact, or whose header can be believed, into intact.
 func (l *logFiles) damagedRanges(ctx context.Context, intact map[consumequeue.Key]damage.Record) (ranges []Discarded, _ error) {
 	followed, storeTime := 0, int64(0)
 	for at := l.begin; at < l.end; {
@@ -153,6 +113,9 @@ func (l *logFiles) damagedRanges(ctx context.Context, intact map[consumequeue.Ke
 		case bad != "":
 			d := Discarded{Begin: at, Reason: bad, storeTime: storeTime}
 			if d.End, err = l.resume(at); err != nil {
+				return nil, err
+			}
+			if err := l.readHeaders(&d, intact); err != nil {
 				return nil, err
 			}
 			ranges, at = append(ranges, d), d.End
@@ -178,7 +141,7 @@ func (l *logFiles) discard(d Discarded) error {
 		return err
 	}
 	endsFile := d.End == l.fileOf(d.Begin)+l.fileSize
-	for at, last := d.Begin, d.last; at < d.End; {
+	for at, last := d.Begin, d.held; at < d.End; {
 		w, rest := placeholderWriter{begin: at, storeTime: d.storeTime}, d.End-at
 		switch {
 		case len(last) > 0:
@@ -186,7 +149,7 @@ func (l *logFiles) discard(d Discarded) error {
 			if last = last[1:]; len(last) == 0 && !endsFile && rest-int64(r.Size) < emptySize(unqueuedTopic) {
 				r.Size = int32(rest)
 			}
-			err = w.add(lostRecord{Record: r})
+			err = w.add(r)
 		case endsFile:
 			_, err := f.WriteAt(message.AppendBlank(nil, int32(rest)), start+at-d.Begin)
 			return errors.Join(err, f.Sync())

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -212,12 +213,35 @@ func TestDiscardingDamageKeepsAllOtherMessages(t *testing.T) {
 }
 
 func TestAQueueKeepsItsEndWhenItsLastMessageIsDiscarded(t *testing.T) {
-	l := storedWith(t, false, append(testMessages("U", 5), testMessages("T", 5)...)...)
-	l.flip(t, l.at[4].Begin+5, 0)
-	require.NoError(t, store.DiscardDamage(t.Context(), l.fsys, root, "", func([]store.Discarded) (bool, error) { return true, nil }))
-	s := l.open(t)
-	_, end := s.QueueBounds("U", 0)
-	require.EqualValues(t, 5, end, "a consumer at offset 5 would skip the next message")
-	require.Len(t, readAll(t, s, "T", 0), 5)
-	require.Empty(t, scrubLog(t, s))
+	const magic, bornTime, body = 5, 45, 88
+	for name, c := range map[string]struct {
+		at      int64
+		removed []string
+		queues  []string
+	}{
+		"checkpoint":            {magic, []string{"consumequeue"}, []string{"U"}},
+		"ConsumeQueue":          {magic, []string{"quorate-queue-ends"}, []string{"U"}},
+		"header that continues": {bornTime, []string{"consumequeue", "quorate-queue-ends"}, []string{"U"}},
+		"damaged body":          {body, []string{"consumequeue", "quorate-queue-ends"}, []string{"U", "%LMQ%a"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			messages := slices.Repeat([]*message.Message{lightMessage("U", "light", "%LMQ%a")}, 5)
+			l := storedWith(t, false, append(messages, testMessages("T", 5)...)...)
+			l.flip(t, l.at[4].Begin+c.at, 0)
+			for _, name := range c.removed {
+				require.NoError(t, vfs.RemoveTree(l.fsys, root+"/"+name))
+			}
+			require.NoError(t, store.DiscardDamage(t.Context(), l.fsys, root, "", func(found []store.Discarded) (bool, error) {
+				require.Len(t, found, 1)
+				return true, nil
+			}))
+			s := l.open(t)
+			for _, queue := range c.queues {
+				_, end := s.QueueBounds(queue, 0)
+				require.EqualValues(t, 5, end, "a consumer of %s at offset 5 would skip the next message", queue)
+			}
+			require.Len(t, readAll(t, s, "T", 0), 5)
+			require.Empty(t, scrubLog(t, s))
+		})
+	}
 }

@@ -1,0 +1,133 @@
+package store
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/quorate/quorate/internal/damage"
+	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store/checkpoint"
+	"github.com/quorate/quorate/store/consumequeue"
+)
+
+// A queue whose last message is discarded must not hand out that offset again, or a consumer that has passed it skips the next message.
+// Three witnesses may know the offset: the damaged record's header, the ConsumeQueue files and the checkpoint.
+
+// hold adds a placeholder of the least size, and reports whether the range had room for it.
+func (d *Discarded) hold(r lostRecord, fileSize int64) bool {
+	size, err := message.RecordSize(&message.Message{Topic: r.Topic, Properties: r.properties})
+	if r.Offset, r.Size = d.Begin, int32(size); len(d.held) > 0 {
+		last := d.held[len(d.held)-1]
+		r.Offset = last.Offset + int64(last.Size)
+	}
+	if err != nil || r.Offset+int64(r.Size) > min(d.End, d.Begin-d.Begin%fileSize+fileSize-message.BlankSize) {
+		return false
+	}
+	d.held = append(d.held, r)
+	return true
+}
+
+// readHeaders holds the records at the beginning of a range whose headers can be believed, and adds them to last. If the body is what is
+// damaged, the header and the properties are believed. Otherwise the header must continue its queue.
+func (l *logFiles) readHeaders(d *Discarded, last map[consumequeue.Key]damage.Record) error {
+	for at := d.Begin; d.End-at >= message.RecordSizeMin; {
+		head, err := l.bytes(at, message.BlankSize)
+		size, magic := message.RecordHead(head)
+		if err != nil || !message.IsRecordMagic(magic) || size < message.RecordSizeMin || int64(size) > d.End-at {
+			return err
+		}
+		b, err := l.bytes(at, int64(size))
+		if err != nil {
+			return err
+		}
+		r, damaged := message.DecodeRecord(b, true)
+		inBody := errors.Is(damaged, message.ErrChecksum) && r.PhysicalOffset == at
+		key := consumequeue.Key{Topic: string(r.Topic), ID: r.QueueID}
+		before, some := last[key]
+		at += int64(size)
+		if continues := some && r.QueueOffset == before.QueueOffset+1; !inBody && !continues || !indexed(&r) || key.Topic == lightqueue.Topic {
+			continue
+		}
+		lost := lostRecord{Record: damage.Record{Topic: key.Topic, QueueID: key.ID, QueueOffset: r.QueueOffset}}
+		for name, value := range r.Properties.All {
+			if name := string(name); inBody && (name == names.DispatchProperty || name == names.DispatchOffsetsProperty) {
+				lost.properties = lost.properties.Append(name, string(value))
+			}
+		}
+		if d.hold(lost, l.fileSize) {
+			last[key] = damage.Record{QueueOffset: r.QueueOffset, Offset: d.Begin}
+		}
+	}
+	return nil
+}
+
+// placeLastMessages finds the queues that are known to end after their last record in intact, and gives each a place in the first later
+// range that has room.
+func (f *Files) placeLastMessages(ranges []Discarded, intact map[consumequeue.Key]damage.Record) error {
+	ends, err := f.savedEnds()
+	if err != nil {
+		return err
+	}
+	written, err := f.endsWithin(ranges)
+	if err != nil {
+		return err
+	}
+	ends = append(ends, written...)
+	slices.SortFunc(ends, func(a, b checkpoint.QueueEnd) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.ID, b.ID), cmp.Compare(b.End, a.End))
+	})
+	for _, e := range slices.CompactFunc(ends, func(a, b checkpoint.QueueEnd) bool { return a.Topic == b.Topic && a.ID == b.ID }) {
+		before, some := intact[consumequeue.Key{Topic: e.Topic, ID: e.ID}]
+		if e.Min >= e.End || some && before.QueueOffset+1 >= e.End || e.Topic == lightqueue.Topic {
+			continue
+		}
+		lost := lostRecord{Record: damage.Record{Topic: e.Topic, QueueID: e.ID, QueueOffset: e.End - 1}}
+		for i := range ranges {
+			if ranges[i].Begin >= before.Offset && ranges[i].hold(lost, f.log.fileSize) {
+				break
+			}
+		}
+	}
+	return nil
+}
+
+// savedEnds returns the ends of the queues at the checkpoint.
+func (f *Files) savedEnds() (ends []checkpoint.QueueEnd, _ error) {
+	content, err := vfs.ReadFile(f.fsys, f.cfg.path(queueEndsName))
+	if errors.Is(err, fs.ErrNotExist) || f.source != checkpoint.Ours {
+		return nil, nil
+	}
+	if err == nil {
+		_, _, ends, err = checkpoint.DecodeEnds(content)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w; delete the file to continue without the ends of the queues", queueEndsName, err)
+	}
+	return ends, nil
+}
+
+// endsWithin returns the ends of the queues whose last entry refers to one of the ranges.
+func (f *Files) endsWithin(ranges []Discarded) (ends []checkpoint.QueueEnd, _ error) {
+	err := f.eachQueue(func(q *queueFiles) error {
+		end, err := q.end()
+		if err != nil {
+			return err
+		}
+		u, err := q.unit(end - 1)
+		within := func(d Discarded) bool { return d.Begin <= u.PhysicalOffset && u.End() <= d.End }
+		if u.Valid() && !u.Filler() && slices.ContainsFunc(ranges, within) {
+			ends = append(ends, checkpoint.QueueEnd{Topic: q.Topic, ID: q.ID, End: end})
+		}
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("%w; delete that queue's directory to continue without its end", err)
+	}
+	return ends, nil
+}
