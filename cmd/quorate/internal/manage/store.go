@@ -141,6 +141,8 @@ type peer struct {
 	client  *remoting.Client
 	addr    string
 	history ha.History
+	// refusal is the peer's last refusal to read. It ends no repair, because a filler causes the same request as an unconfirmed record.
+	refusal error
 }
 
 // Record also asks for an unconfirmed record, because a restarted peer confirms nothing after its checkpoint while its group is incomplete.
@@ -152,8 +154,14 @@ func (p *peer) Record(ctx context.Context, offset int64) ([]byte, error) {
 	defer cancel()
 	units, err := remoting.InvokeTyped(ctx, p.client, p.addr, &protocol.ReadLogRequest{From: offset, BytesMax: 1, Unconfirmed: new(true)}, nil, nil)
 	switch size, magic := message.RecordHead(units); {
-	case admin.Is(err, protocol.RequestCodeNotSupported), admin.Is(err, protocol.NoPermission), admin.Is(err, protocol.SystemError):
-		return nil, nil // RocketMQ, an earlier release, a request that needs the cluster key, or an offset inside a record
+	case admin.Is(err, protocol.RequestCodeNotSupported): // RocketMQ, or an earlier release
+		return nil, nil
+	case admin.Is(err, protocol.NoPermission):
+		p.refusal = fmt.Errorf("%s gives unconfirmed records only with --cluster-key-file: %w", p.addr, err)
+		return nil, nil
+	case admin.Is(err, protocol.SystemError): // also for an offset inside a record
+		p.refusal = fmt.Errorf("%s could not read offset %d: %w", p.addr, offset, err)
+		return nil, nil
 	case err != nil:
 		return nil, fmt.Errorf("read offset %d from %s: %w", offset, p.addr, err)
 	case !message.IsRecordMagic(magic) || size < 0 || int(size) > len(units):
@@ -214,9 +222,12 @@ func mendFrom(cmd *cobra.Command, root, logDir, from string, all bool) (err erro
 			"offset %d (file %s), %d bytes copied from %s: %s", m.Offset, m.File, m.Bytes, from, m.Reason) // who reads it is gone
 	})
 	result := cli.Fields{"repaired_records": records, "repaired_bytes": size, "from": from}
+	if err == nil && all && p.refusal != nil {
+		cli.Note(cmd, "warning: some records may not have been compared: %v", p.refusal)
+	}
 	switch {
 	case err != nil:
-		return fmt.Errorf("repair stopped after %d records: %w", records, err)
+		return fmt.Errorf("repair stopped after %d records: %w", records, errors.Join(err, p.refusal))
 	case records == 0:
 		return cli.Emit(cmd, result, "nothing is damaged")
 	}
