@@ -143,7 +143,7 @@ func DefaultConfig() Config {
 			DeleteWhen: "04", ReservedHours: 72, Interval: 10 * time.Second, DeleteInterval: 100 * time.Millisecond,
 			DeleteBatchMax: 10, DiskMaxUsedRatio: 75, CleanForcibly: true, ForceRatio: 85, WarnRatio: 90,
 		},
-		CheckpointInterval: 5 * time.Second, CheckpointBytes: 48 << 20, OpenFilesMax: queues.OpenFilesMax + log.OpenFilesMax,
+		CheckpointInterval: 5 * time.Second, CheckpointBytes: 48 << 20, OpenFilesMax: queues.OpenFilesMax * 3 / 2,
 		Now: time.Now, Boot: machineBoot(),
 	}
 }

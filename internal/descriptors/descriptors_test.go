@@ -21,7 +21,8 @@ func TestSharesLeaveRoomForEverybody(t *testing.T) {
 		{1024, 1, 488, 488},
 		{1024, 3, 162, 490},
 		{4096, 1, 896, 3152},
-		{1 << 20, 1, 896, 1<<20 - 48 - 896},
+		{8192, 1, 1018, 7126},
+		{1 << 20, 1, 1792, 1<<20 - 48 - 1792},
 		{1024, 0, 0, 976},
 	} {
 		s, err := descriptors.Share(test.limit, test.stores)
@@ -30,7 +31,7 @@ func TestSharesLeaveRoomForEverybody(t *testing.T) {
 		require.LessOrEqual(t, descriptors.Base+test.stores*s.Store+s.Connections, test.limit)
 		require.LessOrEqual(t, s.OpenFiles(), s.Store)
 	}
-	require.Equal(t, 768, descriptors.Shares{Store: descriptors.StoreMax}.OpenFiles())
+	require.Equal(t, 1536, descriptors.Shares{Store: descriptors.StoreMax}.OpenFiles())
 }
 
 func TestATooLowLimitIsRefusedWithItsRemedy(t *testing.T) {

@@ -17,8 +17,10 @@ const (
 	// to other brokers, small files that are being replaced, directories that are being synced, SpareMax, and connections
 	// between being accepted and being turned away.
 	Base = 48
-	// StoreMax is the most that one store gets: 768 queue and log files, the rest for the files of its index.
-	StoreMax = 896
+	// StoreMax is the most that one store gets: 1,536 queue, checksum and log files, the rest for the files of its index.
+	StoreMax = 1792
+	// storeUsual is enough for 512 busy queues if their checksum files are opened for each write.
+	storeUsual = StoreMax / 2
 	// StoreMin is the least that a store can work with.
 	StoreMin = 24
 	// ConnectionsMin is the least that is left for connections.
@@ -41,15 +43,15 @@ type Shares struct {
 	Connections int // of all listeners together, SpareMax not counted
 }
 
-// Share divides limit among stores and connections: the stores get up to half of what Base leaves. It gives ErrLimit when
-// somebody would have too few.
+// Share divides limit among stores and connections: the stores get up to half of what Base leaves, and more than storeUsual
+// only out of an eighth. It gives ErrLimit when somebody would have too few.
 func Share(limit, stores int) (Shares, error) {
 	if least := Base + stores*StoreMin + ConnectionsMin; limit < least {
 		return Shares{}, fmt.Errorf("%w: %d, at least %d are needed; %s", ErrLimit, limit, least, Remedy)
 	}
 	s := Shares{Limit: limit, Connections: limit - Base}
 	if stores > 0 {
-		s.Store = min(StoreMax, max(s.Connections/2/stores, StoreMin))
+		s.Store = max(StoreMin, min(storeUsual, s.Connections/2/stores), min(StoreMax, s.Connections/8/stores))
 		s.Connections -= stores * s.Store
 	}
 	return s, nil

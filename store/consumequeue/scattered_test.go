@@ -10,7 +10,7 @@ import (
 
 func TestScatteredNeedsManyQueuesAndFreeBuffer(t *testing.T) {
 	cfg := config(crashable(t))
-	cfg.OpenFilesMax, cfg.PendingBytesMax = 2, 16*consumequeue.UnitSize
+	cfg.OpenFilesMax, cfg.PendingBytesMax = 4, 16*consumequeue.UnitSize
 	table, _ := open(t, cfg, clean())
 	for queues := int32(1); queues <= 9; queues++ {
 		add(t, table, "T", queues, 0, unit(int64(queues)))

@@ -41,7 +41,7 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		FileSize:        300_000 * UnitSize,
-		OpenFilesMax:    512,
+		OpenFilesMax:    1024, // 512 busy queues with their checksum files
 		TailBytesMax:    1024 * UnitSize,
 		PendingBytesMax: 8 << 20,
 	}
@@ -430,12 +430,12 @@ func (t *Table) Sync() error {
 // Pending is how many bytes of units are not in their files.
 func (t *Table) Pending() int64 { return t.pending.Load() }
 
-// Scattered reports whether a WriteBack is better postponed: it would write to more files than can stay open, and at least
-// half of PendingBytesMax is still free.
+// Scattered reports whether a WriteBack is better postponed: it would write to more queue and checksum files than can stay open,
+// and at least half of PendingBytesMax is still free.
 func (t *Table) Scattered() bool {
 	t.dirtyMu.Lock()
 	defer t.dirtyMu.Unlock()
-	return len(t.dirty) > t.cfg.OpenFilesMax && t.pending.Load() <= t.cfg.PendingBytesMax/2
+	return 2*len(t.dirty) > t.cfg.OpenFilesMax && t.pending.Load() <= t.cfg.PendingBytesMax/2
 }
 
 // Close closes the files; units that were not written back are lost to them.
