@@ -2,6 +2,8 @@ package message
 
 import (
 	"bytes"
+	"encoding/binary"
+	"math/bits"
 	"slices"
 	"sort"
 )
@@ -30,7 +32,15 @@ type pair struct {
 func (p Properties) next(i int) (at pair, ok bool) {
 	at.begin, at.value = i, i
 	end := i
-	for end < len(p) && p[end]-propertyNameEnd > 1 { // names are too short for IndexByte to pay
+	// Names are too short for IndexByte to pay. Both separators are below 3, and one subtraction finds the first such byte in a word.
+	for ; end+8 <= len(p); end += 8 {
+		word := binary.LittleEndian.Uint64(p[end:])
+		if low := (word - 0x0303030303030303) &^ word & 0x8080808080808080; low != 0 {
+			end += bits.TrailingZeros64(low) / 8
+			break
+		}
+	}
+	for end < len(p) && p[end]-propertyNameEnd > 1 {
 		end++
 	}
 	if end < len(p) && p[end] == propertyNameEnd {

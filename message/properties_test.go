@@ -156,3 +156,12 @@ func ExampleOffsetID() {
 	fmt.Println(message.OffsetID(netip.MustParseAddrPort("192.168.1.2:10911"), 1024))
 	// Output: C0A8010200002A9F0000000000000400
 }
+
+func TestLookupFindsNamesOfAnyLength(t *testing.T) {
+	for length := 1; length < 26; length++ {
+		for _, letter := range []string{"k", "\x00", "\x03", "\x81", "\xff"} {
+			key := strings.Repeat(letter, length)
+			require.Equal(t, "value", encoded(key+";"+key+"=value;other=1;").Get(key), "%q", key)
+		}
+	}
+}
