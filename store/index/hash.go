@@ -12,6 +12,9 @@ const tagType = "T"
 
 // extend continues Java's String.hashCode, which counts UTF-16 code units, over UTF-8 text.
 func extend[T string | []byte](h int32, s T) int32 {
+	for ; len(s) >= 4 && s[0]|s[1]|s[2]|s[3] < utf8.RuneSelf; s = s[4:] { // four steps that do not wait for each other
+		h = 31*31*31*31*h + (31*31*31*int32(s[0]) + 31*31*int32(s[1]) + 31*int32(s[2]) + int32(s[3]))
+	}
 	for i := 0; i < len(s); i++ {
 		if c := s[i]; c < utf8.RuneSelf {
 			h = 31*h + int32(c)
