@@ -33,6 +33,8 @@ type Message struct {
 	Relocation bool
 	// StoredAt, if positive, replaces the store time of a single append. A mirror keeps that of its source.
 	StoredAt int64
+	// Follows marks a message that arrived together with the one just appended, so the store does not read its clock again. Not encoded.
+	Follows bool
 }
 
 // Record is one decoded CommitLog record. Its byte slices and Topic alias the decoded buffer.

@@ -20,8 +20,9 @@ func (r *Run) Open() bool { return r.first != nil }
 // Stage appends m like a staged Request. After an error, m is not stored and the Run is closed.
 func (r *Run) Stage(m *message.Message) (store.Appended, *Error) {
 	o := r.first
-	o.topic = m.Topic
+	o.topic, m.Follows = m.Topic, true
 	at, err := o.pipeline.log.Stage(m, o.allowed)
+	m.Follows = false
 	if err != nil {
 		refusal := &Error{Stage: o.appendStage(), Err: err}
 		o.pipeline.refused[refusal.refusal()].Add(1)

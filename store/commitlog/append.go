@@ -77,7 +77,7 @@ func (l *Log) Append(m *message.Message, allowed func() error, queue *QueueCount
 	if m.StoredAt > 0 {
 		queue.SetLast(m.StoredAt)
 	} else {
-		at.StoreTimestamp = queue.stamp(l.cfg.Now().UnixMilli())
+		at.StoreTimestamp = queue.stamp(l.clock(m.Follows))
 	}
 	at.QueueOffset = queue.take(m)
 	l.encode(m, at.Begin, at.QueueOffset, at.StoreTimestamp, int64(size))
@@ -85,6 +85,14 @@ func (l *Log) Append(m *message.Message, allowed func() error, queue *QueueCount
 	l.mu.Unlock()
 	l.publish(at.End, 1)
 	return at, nil
+}
+
+// clock returns the store time of an append in ms. Reading the clock takes 2% of a small send. l.mu is held.
+func (l *Log) clock(follows bool) int64 {
+	if !follows || l.now == 0 {
+		l.now = l.cfg.Now().UnixMilli()
+	}
+	return l.now
 }
 
 // AppendBatch appends all messages of one queue back to back, in one file, all or none. The physical offset of each record
@@ -116,7 +124,7 @@ func (l *Log) AppendBatch(ms []message.Message, allowed func() error, queue *Que
 		l.mu.Unlock()
 		return Appended{}, offsets, err
 	}
-	at := Appended{Begin: l.next, End: l.next + int64(total), StoreTimestamp: queue.stamp(l.cfg.Now().UnixMilli()), Count: len(ms)}
+	at := Appended{Begin: l.next, End: l.next + int64(total), StoreTimestamp: queue.stamp(l.clock(false)), Count: len(ms)}
 	for i := range ms {
 		queueOffset := queue.take(&ms[i])
 		if i == 0 {

@@ -137,6 +137,7 @@ type Log struct {
 
 	mu   sync.Mutex // the append lock: offsets, bytes and authority are decided under it
 	next int64      // end of the log: what the next append gets
+	now  int64      // the clock at the last append that read it, in ms
 	open bool       // appends are taken: recovered and not shutting down. Without Run they find no room
 	room *sync.Cond // on mu: room in memory or on disk was made, or there will be none
 

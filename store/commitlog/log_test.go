@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -168,4 +169,19 @@ func TestReadAcrossTheRecoveredEnd(t *testing.T) {
 	cancel()
 	require.NoError(t, <-done)
 	require.NoError(t, l.Close())
+}
+
+func TestAFollowingMessageHasTheLatestStoreTime(t *testing.T) {
+	cfg, now := testConfig("/log"), atomic.Int64{}
+	cfg.Now = func() time.Time { return time.UnixMilli(now.Load()) }
+	l := start(t, cfg, vfs.NewCrashable(), commitlog.Recovery{})
+	for i, c := range []struct {
+		follows bool
+		want    int64
+	}{{true, 1}, {true, 1}, {false, 3}, {true, 3}} {
+		now.Add(1)
+		m := msg("T", body(i))
+		m.Follows = c.follows
+		require.Equal(t, c.want, l.append(t, &commitlog.QueueCounter{}, m).StoreTimestamp, "message %d", i)
+	}
 }
