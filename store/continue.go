@@ -10,28 +10,22 @@ import (
 type LogEnd struct {
 	Offset  int64
 	History ha.History
-	// Lost says that records are known to be missing, as in a torn tail. Otherwise a power cut may have taken some without a trace.
+	// Lost says that records are known to be missing, as in a torn tail. Otherwise a power cut or a faulty disk may have taken some without a trace.
 	Lost bool
 }
 
 // continuer implements commitlog.Continuer with Config.ContinueLog.
-type continuer struct {
-	store    *Store
-	sameBoot bool
-}
+type continuer struct{ store *Store }
 
 // continuer returns nil unless the log may be continued.
-func (r *recovery) continuer(sameBoot bool) commitlog.Continuer {
+func (r *recovery) continuer() commitlog.Continuer {
 	if r.s.cfg.ContinueLog == nil || !r.aborted || r.refusal != nil && r.refusal.Accepted {
 		return nil
 	}
-	return continuer{store: r.s, sameBoot: sameBoot}
+	return continuer{r.s}
 }
 
 func (c continuer) Continue(offset int64, lost bool) ([]byte, error) {
-	if c.sameBoot && !lost { // a killed process loses nothing that it has written, and a replica is sent only that
-		return nil, nil
-	}
 	s := c.store
 	epochs, err := checkpoint.OpenEpochs(s.fsys, s.cfg.path(epochsName))
 	if err != nil {

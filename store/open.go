@@ -376,7 +376,7 @@ func (r *recovery) scan() error {
 	progress := time.Now()
 	how := commitlog.Recovery{
 		From: r.from, Durable: min(r.saved.Durable, r.files), PowerLoss: r.aborted && !sameBoot, CheckCRC: s.cfg.CheckCRC,
-		ZeroFilled: r.source == checkpoint.Ours, Continuer: r.continuer(sameBoot),
+		ZeroFilled: r.source == checkpoint.Ours, Continuer: r.continuer(),
 	}
 	if r.refusal != nil { // nothing was written since: whatever happened to the machine, it tore nothing
 		how.PowerLoss = false

@@ -213,3 +213,20 @@ func TestAConsumerOffsetBeyondALostTailIsLowered(t *testing.T) {
 		require.Equal(g, "7", stored("behind"))
 	})
 }
+
+func TestStaticMasterTakesALostTailWithoutAReboot(t *testing.T) {
+	runStatic(t, 2, nil, func(g *group) {
+		g.send(5)
+		g.restart()
+		checkpoint := g.Nodes[0].ReadFile("checkpoint")
+		g.send(10)
+		g.awaitEqual()
+		g.Stop(0)
+		g.writeFile(0, "checkpoint", checkpoint)
+		g.writeFile(0, "abort", nil)
+		g.loseFrom(0, g.offsets[g.sent[8]])
+		g.Start(0)
+		g.settle()
+		g.requireDelivery(0)
+	})
+}
