@@ -31,8 +31,7 @@ func (t *tailFetcher) fetch(ctx context.Context, end store.LogEnd) ([]byte, erro
 		}
 		failed = t.findSources(ctx)
 	}
-	for ; len(t.sources) > 0; t.sources = t.sources[1:] {
-		s := t.sources[0]
+	for i, s := range t.sources { // one that lacks this record may have later ones
 		units, err := s.Continuation(ctx, end.History, end.Offset)
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("broker %s: %w", s.Addr, err))
@@ -40,6 +39,7 @@ func (t *tailFetcher) fetch(ctx context.Context, end store.LogEnd) ([]byte, erro
 		if len(units) == 0 {
 			continue
 		}
+		t.sources[0], t.sources[i] = s, t.sources[0]
 		if t.bytes == 0 {
 			t.source, t.from = s.Addr, end.Offset
 		}

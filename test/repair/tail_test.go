@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -229,4 +230,30 @@ func TestStaticMasterTakesALostTailWithoutAReboot(t *testing.T) {
 		g.settle()
 		g.requireDelivery(0)
 	})
+}
+
+func TestStaticMasterReturnsToAReplicaWithOneBadRecord(t *testing.T) {
+	for _, bad := range []int{1, 2} {
+		t.Run(strconv.Itoa(bad), func(t *testing.T) {
+			runStatic(t, 3, nil, func(g *group) {
+				checkpoint := g.crashAfterSends()[0]
+				g.Start(0)
+				g.settle()
+				g.Stop(3 - bad)
+				g.send(10)
+				g.awaitEqual()
+				g.Stop(0)
+				g.writeFile(0, "checkpoint", checkpoint)
+				g.writeFile(0, "abort", nil)
+				g.loseFrom(0, g.offsets[g.sent[8]])
+				g.Stop(bad)
+				g.flipBody(bad, g.sent[10])
+				g.Start(1)
+				g.Start(2)
+				g.Start(0)
+				g.settle()
+				g.requireDelivery(0)
+			})
+		})
+	}
 }
