@@ -2,7 +2,6 @@ package commitlog
 
 import (
 	"fmt"
-	"log/slog"
 
 	"github.com/quorate/quorate/message"
 )
@@ -42,9 +41,9 @@ func (sc *scanner) extend(r Recovery) (again bool, err error) {
 		return false, err
 	}
 	sc.buf, sc.extended = sc.buf[:0], sc.at+int64(len(units))
-	if err := l.writeDurably(units, sc.at); err != nil { // a full disk must not prevent the start, which may be what frees it
-		l.logger.Warn("cannot store the CommitLog tail that another member has supplied", slog.Int64("offset", sc.at), slog.Any("error", err))
-		sc.extended = maxOffset
+	if err := l.writeDurably(units, sc.at); err != nil {
+		return false, fmt.Errorf("store the lost CommitLog tail from offset %d on, which another member has supplied: %w; "+
+			"free space or repair the disk, or set enableAutoRepair=false to give those messages up", sc.at, err)
 	}
 	return true, nil
 }

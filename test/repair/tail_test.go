@@ -5,6 +5,7 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -256,4 +257,22 @@ func TestStaticMasterReturnsToAReplicaWithOneBadRecord(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStaticMasterDoesNotStartWithoutATailThatItCannotStore(t *testing.T) {
+	runStatic(t, 2, nil, func(g *group) {
+		g.crashAfterSends()
+		g.loseFrom(0, g.offsets[g.sent[8]])
+		g.disk(0).SetFault(func(kind, name string) error {
+			if kind == "write" && name == g.logFile(0, 0) {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+		require.ErrorContains(g, g.Nodes[0].Launch(), "store the lost CommitLog tail")
+		g.disk(0).SetFault(nil)
+		g.Start(0)
+		g.settle()
+		g.requireDelivery(0)
+	})
 }
