@@ -100,7 +100,7 @@ func (s *Store) open(lock bool) error {
 			err = &commitlog.CorruptError{Offset: bad.offset, File: segment.Name(bad.offset - bad.offset%s.cfg.CommitLogFileSize), Reason: err.Error()}
 		}
 		if errors.Is(err, commitlog.ErrCorrupt) {
-			err = errors.Join(ErrCorrupt, err, s.refuse(err))
+			err = errors.Join(ErrCorrupt, err, s.refuse(err, r.powerLoss()))
 		} else if errors.Is(err, errUnreadable) {
 			err = fmt.Errorf("%w: %w", ErrCorrupt, err)
 		}
@@ -372,17 +372,13 @@ func (r *recovery) scan() error {
 		_, end := q.Bounds()
 		s.counters.raise([]byte(q.Topic()), q.ID(), end)
 	})
-	sameBoot := r.source == checkpoint.Ours && s.cfg.Boot != 0 && r.saved.Boot == s.cfg.Boot
 	progress := time.Now()
 	how := commitlog.Recovery{
-		From: r.from, Durable: min(r.saved.Durable, r.files), PowerLoss: r.aborted && !sameBoot, CheckCRC: s.cfg.CheckCRC,
+		From: r.from, Durable: min(r.saved.Durable, r.files), PowerLoss: r.powerLoss(), CheckCRC: s.cfg.CheckCRC,
 		ZeroFilled: r.source == checkpoint.Ours, Continuer: r.continuer(),
 	}
-	if r.refusal != nil { // nothing was written since: whatever happened to the machine, it tore nothing
-		how.PowerLoss = false
-		if r.refusal.Accepted {
-			how.GivenUp, how.Durable = &r.refusal.Offset, min(how.Durable, r.refusal.Offset)
-		}
+	if r.refusal != nil && r.refusal.Accepted {
+		how.GivenUp, how.Durable = &r.refusal.Offset, min(how.Durable, r.refusal.Offset)
 	}
 	s.dispatchSums = s.log.Checksums().Cursor()
 	found, err := s.log.Recover(how, func(offset int64, record *message.Record) error {
@@ -400,6 +396,15 @@ func (r *recovery) scan() error {
 		return err
 	}
 	return r.submit()
+}
+
+// powerLoss reports whether the machine may have lost power since the log was last written.
+func (r *recovery) powerLoss() bool {
+	if r.refusal != nil { // nothing was written since: whatever happened to the machine later, it tore nothing
+		return r.refusal.PowerLoss
+	}
+	sameBoot := r.source == checkpoint.Ours && r.s.cfg.Boot != 0 && r.saved.Boot == r.s.cfg.Boot
+	return r.aborted && !sameBoot
 }
 
 const progressEvery = 3 * time.Second

@@ -129,6 +129,18 @@ func TestALostSectorBeforeIntactRecordsIsATornTail(t *testing.T) {
 	require.LessOrEqual(t, l.open(t).Appended().Load(), int64(1024))
 }
 
+func TestATornTailIsTruncatedOnceAnEarlierRecordIsRepaired(t *testing.T) {
+	l := storedWith(t, true, testMessages("T", 10)...)
+	l.cfg.Boot++
+	name, _ := l.place(0)
+	require.NoError(t, l.fsys.Corrupt(name, 1024, 512, func(b []byte) { clear(b) }))
+	l.flip(t, l.at[0].Begin+95, 0)
+	l.requireRefused(t, 0)
+	l.requireRefused(t, 0)
+	l.flip(t, l.at[0].Begin+95, 0)
+	require.LessOrEqual(t, l.open(t).Appended().Load(), int64(1024))
+}
+
 func TestRecoveryDispatchesNoDamagedTopicWithoutCheckCRC(t *testing.T) {
 	l := storedWith(t, true, testMessages("T", 10)...)
 	l.cfg.CheckCRC = false

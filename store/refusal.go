@@ -22,11 +22,12 @@ type Refusal = checkpoint.Refusal
 var ErrNoRefusal = errors.New("store: no corruption was recorded at startup")
 
 // refuse keeps what a start found. It stays until a start finds nothing wrong, or cuts what an operator has given up.
-func (s *Store) refuse(found error) error {
+func (s *Store) refuse(found error, powerLoss bool) error {
 	r := Refusal{Offset: -1, Reason: found.Error()}
 	if corrupt, ok := errors.AsType[*commitlog.CorruptError](found); ok {
 		r = Refusal{Offset: corrupt.Offset, File: corrupt.File, Reason: corrupt.Reason}
 	}
+	r.PowerLoss = powerLoss
 	return checkpoint.WriteRefusal(s.fsys, s.cfg.path(refusalName), r)
 }
 

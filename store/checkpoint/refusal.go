@@ -18,6 +18,8 @@ type Refusal struct {
 	Reason string `json:"reason"`
 	// Accepted says that an operator gives up everything from Offset on.
 	Accepted bool `json:"accepted"`
+	// PowerLoss says that the refused start followed a power cut, which may have torn a later part of the log.
+	PowerLoss bool `json:"powerLoss,omitempty"`
 }
 
 // ReadRefusal returns the refusal that stands, or nil. A file that cannot be read is a refusal whose offset is not known.
