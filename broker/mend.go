@@ -173,6 +173,8 @@ func (c Config) mendFrom(ctx context.Context, client *remoting.Client, member re
 	var from int64
 	if corrupt, ok := errors.AsType[*commitlog.CorruptError](refusal); ok {
 		from = corrupt.Offset
+	} else if lost, ok := errors.AsType[lostTailError](refusal); ok {
+		from = lost.offset
 	}
 	var failed error
 	err = c.withLockedStore("repair the CommitLog", func(s rejoin.Store) error {

@@ -32,12 +32,10 @@ func (c Config) rejoins() bool {
 
 // checkTail closes a broker whose log ends in zeros. Its report in an election would count for records that it does not have.
 func (m *Member) checkTail() error {
-	at := logid.LostTail(m.store)
-	if at < 0 {
-		return nil
+	if err := m.given.lostTail(m.store); err != nil {
+		return errors.Join(err, m.Close())
 	}
-	return errors.Join(fmt.Errorf("%w: the CommitLog in %s has lost its tail: it has zeros from offset %d to its end at %d; "+
-		"to start with it all the same, set enableAutoRepair=false", store.ErrCorrupt, m.given.Store.RootDir, at, m.store.Appended().Load()), m.Close())
+	return nil
 }
 
 // causeOf reports whether an error is damage that an empty store cures. A wrong setting, a missing disk, a failed write and state that

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/broker/internal/peerlog"
 	"github.com/quorate/quorate/store"
 )
@@ -51,6 +52,24 @@ func (t *tailFetcher) fetch(ctx context.Context, end store.LogEnd) ([]byte, erro
 	}
 	return nil, context.Cause(ctx)
 }
+
+// lostTail refuses a log that has zeros in place of its last records, which recovery does not read if the checkpoint covers them.
+func (c Config) lostTail(s *store.Store) error {
+	at := logid.LostTail(s)
+	if at < 0 {
+		return nil
+	}
+	return lostTailError{at, fmt.Errorf("%w: the CommitLog in %s has lost its tail: it has zeros from offset %d to its end at %d; "+
+		"to start with it all the same, set enableAutoRepair=false", store.ErrCorrupt, c.Store.RootDir, at, s.Appended().Load())}
+}
+
+// lostTailError tells a repair where to begin.
+type lostTailError struct {
+	offset int64
+	error
+}
+
+func (e lostTailError) Unwrap() error { return e.error }
 
 // expectsReplicas spares a lone broker the search for members.
 func (c Config) expectsReplicas() bool {

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"cmp"
+	"errors"
 
 	"github.com/quorate/quorate/broker/internal/survey"
 	"github.com/quorate/quorate/internal/tiered"
@@ -24,10 +25,18 @@ func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
 		return nil, err
 	}
 	s, err := store.Open(cfg, b.deps.Logger)
-	if err == nil && first {
+	if err != nil {
+		return nil, err
+	}
+	if first {
 		files.Mark()
 	}
-	return s, err
+	if c := b.cfg; !c.Replication.Controller.Enabled && c.mends() && c.expectsReplicas() { // before a master begins an epoch
+		if err := c.lostTail(s); err != nil {
+			return nil, errors.Join(err, s.Close())
+		}
+	}
+	return s, nil
 }
 
 // survey returns the check for unsupported state that a start runs on a store.

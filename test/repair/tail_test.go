@@ -276,3 +276,24 @@ func TestStaticMasterDoesNotStartWithoutATailThatItCannotStore(t *testing.T) {
 		g.requireDelivery(0)
 	})
 }
+
+func TestStaticMemberRepairsZerosThatItsCheckpointCovers(t *testing.T) {
+	for name, id := range map[string]int{"master": 0, "replica": 1} {
+		t.Run(name, func(t *testing.T) {
+			runStatic(t, 2, nil, func(g *group) {
+				g.send(90)
+				g.restart()
+				g.Stop(0)
+				g.Stop(1)
+				g.loseFrom(id, g.offsets[g.sent[86]]+500)
+				require.ErrorIs(g, g.Nodes[id].Launch(), store.ErrCorrupt, "the other member is down")
+				g.Start(1 - id)
+				g.Start(id)
+				g.settle()
+				g.send(1)
+				g.awaitEqual()
+				g.requireDelivery(0)
+			})
+		})
+	}
+}
