@@ -33,6 +33,9 @@ func newRepaired(ctx context.Context, cfg Config, deps Deps) (*Broker, error) {
 	if cfg.mends() && !cfg.Replication.Controller.Enabled && cfg.Replication.Role != Slave {
 		cfg.Store.ContinueLog = func(end store.LogEnd) ([]byte, error) { return tail.fetch(ctx, end) }
 	}
+	if cfg.mends() {
+		cfg.Store.ProvenLog = func(from store.LogEnd) ([]byte, error) { return tail.proven(ctx, from) }
+	}
 	b, err := New(cfg, deps)
 	if cfg.mendsAtStart(err) {
 		b, err = newMended(ctx, cfg, deps, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/broker/internal/peerlog"
@@ -12,12 +13,14 @@ import (
 
 // tailFetcher gets what a crash has taken from a static master's log from the replicas that run now. No election has chosen that
 // master for its log, so they would otherwise truncate acknowledged records. It waits for no replica, because none may ever return.
+// Any member that has crashed also uses it to compare its last records, whose checksums were not written yet.
 type tailFetcher struct {
 	cfg  Config
 	deps Deps
 
 	scratch *Broker // nil until the members are asked
 	sources []*peerlog.Source
+	leftOut error // why any member is not among them
 
 	source      string // of the first records
 	from, bytes int64
@@ -25,13 +28,13 @@ type tailFetcher struct {
 
 // fetch implements store.Config.ContinueLog.
 func (t *tailFetcher) fetch(ctx context.Context, end store.LogEnd) ([]byte, error) {
-	var failed error
 	if t.scratch == nil {
 		if !end.Lost && !t.cfg.expectsReplicas() {
 			return nil, nil
 		}
-		failed = t.findSources(ctx)
+		t.leftOut = t.findSources(ctx)
 	}
+	failed := t.leftOut
 	for i, s := range t.sources { // one that lacks this record may have later ones
 		units, err := s.Continuation(ctx, end.History, end.Offset)
 		if err != nil {
@@ -49,6 +52,38 @@ func (t *tailFetcher) fetch(ctx context.Context, end store.LogEnd) ([]byte, erro
 	}
 	if failed != nil && ctx.Err() == nil {
 		t.deps.Logger.Info("not every member could be asked for records after the end of the CommitLog", "component", "repair", "offset", end.Offset, "error", failed)
+	}
+	return nil, context.Cause(ctx)
+}
+
+// compareTimeout bounds the search for members that can vouch for records, and each read. It allows for one silent host, and delays
+// only a start after a crash.
+const compareTimeout = 5 * time.Second
+
+// proven implements store.Config.ProvenLog. Records that no member vouches for stay as they are.
+func (t *tailFetcher) proven(ctx context.Context, from store.LogEnd) ([]byte, error) {
+	if t.scratch == nil {
+		if !t.cfg.Replication.Controller.Enabled && !t.cfg.expectsReplicas() {
+			return nil, nil
+		}
+		search, cancel := ctx, func() {}
+		if t.cfg.Replication.Controller.Enabled { // the Controllers may be down; a static master needs its sources for its tail too
+			search, cancel = context.WithTimeout(ctx, compareTimeout)
+		}
+		t.leftOut = t.findSources(search)
+		cancel()
+	}
+	failed := t.leftOut
+	for _, s := range t.sources {
+		read, cancel := context.WithTimeout(ctx, compareTimeout)
+		units, err := s.Proven(read, from.History, from.Offset)
+		if cancel(); len(units) > 0 {
+			return units, nil
+		}
+		failed = errors.Join(failed, err)
+	}
+	if failed != nil && ctx.Err() == nil {
+		t.deps.Logger.Info("the last records of the CommitLog were not compared with another member's", "component", "repair", "offset", from.Offset, "error", failed)
 	}
 	return nil, context.Cause(ctx)
 }

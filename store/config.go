@@ -67,6 +67,8 @@ type Config struct {
 	// ContinueLog, unless nil, lets Open take from a peer what a crash may have cost the log. It returns the records and fillers of one
 	// file that belong at the end, or none. Its error fails Open before anything is truncated.
 	ContinueLog func(LogEnd) ([]byte, error)
+	// ProvenLog, unless nil, lets Open compare the records whose checksums a crash has taken with a peer's; see commitlog.Witness.
+	ProvenLog func(LogEnd) ([]byte, error)
 
 	// CheckpointInterval and CheckpointBytes bound what a start after a kill reads again.
 	CheckpointInterval time.Duration

@@ -375,7 +375,7 @@ func (r *recovery) scan() error {
 	progress := time.Now()
 	how := commitlog.Recovery{
 		From: r.from, Durable: min(r.saved.Durable, r.files), PowerLoss: r.powerLoss(), CheckCRC: s.cfg.CheckCRC,
-		ZeroFilled: r.source == checkpoint.Ours, Continuer: r.continuer(),
+		ZeroFilled: r.source == checkpoint.Ours, Continuer: r.continuer(), Witness: r.witness(),
 	}
 	if r.refusal != nil && r.refusal.Accepted {
 		how.GivenUp, how.Durable = &r.refusal.Offset, min(how.Durable, r.refusal.Offset)

@@ -167,6 +167,7 @@ type Log struct {
 	flushes, records atomic.Uint64
 
 	sums        *logsum.Table
+	unproven    int64                     // see Unproven; set by Recover
 	whole       atomic.Int64              // the end of the last record or filler that is completely written
 	headScratch [logsum.HeadBytesMax]byte // under ioMu
 	examining   lifecycle.SlowMutex       // held to declare bytes damaged, and to change stored bytes

@@ -29,6 +29,8 @@ type Recovery struct {
 	ZeroFilled bool
 	// Continuer, unless nil, is asked where the scan ends, at or after Durable.
 	Continuer Continuer
+	// Witness, unless nil, is asked for the records that have no checksum.
+	Witness Witness
 }
 
 // Recovered is what Recover found.
@@ -72,6 +74,7 @@ func (l *Log) Recover(r Recovery, each func(offset int64, record *message.Record
 	found := Recovered{From: from}
 	scan := scanner{log: l, at: from, durable: r.Durable, checkCRC: r.CheckCRC}
 	summed, sums := l.resumeChecksums(), l.sums.Cursor()
+	compared := comparison{witness: r.Witness}
 	for {
 		record, err := scan.nextOrExtend(r)
 		if err != nil {
@@ -80,8 +83,15 @@ func (l *Log) Recover(r Recovery, each func(offset int64, record *message.Record
 		if record == nil {
 			break
 		}
-		// Dispatching such a record could hide it from its queue for good. It is no torn tail either, so it is never cut unasked.
 		at := record.PhysicalOffset
+		if at >= max(summed, scan.extended) {
+			if again, err := compared.correct(&scan); err != nil {
+				return found, err
+			} else if again {
+				continue
+			}
+		}
+		// Dispatching such a record could hide it from its queue for good. It is no torn tail either, so it is never cut unasked.
 		if record = l.sumRecovered(record, scan.bytes, summed, &sums); record == nil {
 			if r.GivenUp == nil || *r.GivenUp != at {
 				return found, &CorruptError{Offset: at, File: l.fileOf(at), Reason: logsum.ErrMismatch.Error()}
@@ -108,6 +118,8 @@ func (l *Log) Recover(r Recovery, each func(offset int64, record *message.Record
 	}
 	if summed > found.End {
 		l.cutChecksums(found.End)
+	} else if summed < found.End {
+		l.unproven = found.End
 	}
 	if err := l.cut(found.End); err != nil {
 		return found, fmt.Errorf("truncate CommitLog at %d: %w", found.End, err)

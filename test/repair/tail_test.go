@@ -1,6 +1,8 @@
 package repair
 
 import (
+	"bytes"
+	"fmt"
 	"io/fs"
 	"path"
 	"slices"
@@ -296,4 +298,56 @@ func TestStaticMemberRepairsZerosThatItsCheckpointCovers(t *testing.T) {
 			})
 		})
 	}
+}
+
+// crashWithoutChecksums leaves a member as a kill does just after its last appends.
+func (g *group) crashWithoutChecksums(id int, checkpoint []byte) {
+	g.Helper()
+	g.Stop(id)
+	g.writeFile(id, "checkpoint", checkpoint)
+	g.writeFile(id, "abort", nil)
+	require.NoError(g, vfs.RemoveTree(g.disk(id), path.Join(g.Nodes[id].Dir, "quorate-checksums")))
+}
+
+func TestRecordsWithoutChecksumsAreComparedAfterACrash(t *testing.T) {
+	for _, controlled := range []bool{true, false} {
+		for _, text := range []string{"\x01T", "paid"} {
+			t.Run(fmt.Sprintf("controlled=%t %q", controlled, text), func(t *testing.T) {
+				run(t, controlled, 3, nil, func(g *group) {
+					g.send(1)
+					g.restart()
+					id := g.master
+					checkpoint := g.Nodes[id].ReadFile("checkpoint")
+					g.send(90)
+					g.awaitEqual()
+					intact := g.log(id)
+					g.crashWithoutChecksums(id, checkpoint)
+					at := g.offsets[g.sent[80]]
+					at += int64(bytes.LastIndex(intact[at:g.offsets[g.sent[81]]], []byte(text)) + len(text) - 1)
+					require.NoError(g, g.disk(id).FlipBit(g.logFile(id, at), at%fileBytes, 0))
+					g.Start(id)
+					g.settle()
+					require.Equal(g, intact, g.log(id)[:len(intact)])
+					g.requireDelivery(id)
+				})
+			})
+		}
+	}
+}
+
+func TestAMemberThatCrashedTooVouchesForNothing(t *testing.T) {
+	runStatic(t, 2, nil, func(g *group) {
+		g.send(1)
+		g.restart()
+		checkpoints := [][]byte{g.Nodes[0].ReadFile("checkpoint"), g.Nodes[1].ReadFile("checkpoint")}
+		g.send(10)
+		g.awaitEqual()
+		g.crashWithoutChecksums(1, checkpoints[1])
+		g.crashWithoutChecksums(0, checkpoints[0])
+		g.flip(1, g.sent[5], "paid")
+		g.Start(1)
+		g.Start(0)
+		g.settle()
+		g.requireDelivery(0)
+	})
 }

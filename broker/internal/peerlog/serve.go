@@ -25,7 +25,7 @@ func (c *Client) serve(_ context.Context, call remoting.Call[protocol.ReadLogReq
 		limit, read = log.Written(), log.ReadWritten
 	}
 	held := func() bool { return from >= log.Begin() && from < limit.Load() }
-	header := protocol.ReadLogResponse{LogID: c.deps.Identity(), FileBytes: log.FileSize()}
+	header := protocol.ReadLogResponse{LogID: c.deps.Identity(), FileBytes: log.FileSize(), Unproven: log.Unproven()}
 	var body []byte
 	if bytesMax > 0 && held() {
 		var err error

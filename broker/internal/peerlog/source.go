@@ -18,9 +18,10 @@ import (
 type Source struct {
 	Addr string
 
-	client  *remoting.Client
-	epochs  string // as the member reports them
-	history ha.History
+	client   *remoting.Client
+	epochs   string // as the member reports them
+	history  ha.History
+	unproven int64 // see protocol.ReadLogResponse
 }
 
 // OpenSource reads the epochs of the member at addr, which must have this log identity and file size.
@@ -36,7 +37,7 @@ func OpenSource(ctx context.Context, client *remoting.Client, addr, identity str
 	if s.history, err = decodeEpochs(h.Epochs); err != nil {
 		return nil, fmt.Errorf("invalid epochs in the response: %w", err)
 	}
-	s.epochs = h.Epochs
+	s.epochs, s.unproven = h.Epochs, h.Unproven
 	return s, nil
 }
 
@@ -79,8 +80,25 @@ func (s *Source) Record(ctx context.Context, offset int64) ([]byte, error) {
 // Continuation returns the next records of the log that has the epochs own and ends at offset, or none. A member that has seen a later
 // epoch has none: another master has taken over, and this log's next epoch could otherwise begin where that one's did.
 func (s *Source) Continuation(ctx context.Context, own ha.History, offset int64) ([]byte, error) {
+	if s.history.Last() > own.Last() {
+		return nil, nil
+	}
+	return s.shared(ctx, own, offset)
+}
+
+// Proven returns the records from offset on of the log that has the epochs own, or none. A member that has recovered them from a
+// crash itself has none, because its damage would otherwise spread.
+func (s *Source) Proven(ctx context.Context, own ha.History, offset int64) ([]byte, error) {
+	if offset < s.unproven {
+		return nil, nil
+	}
+	return s.shared(ctx, own, offset)
+}
+
+// shared reads the part of the member's log that belongs to the epochs own too.
+func (s *Source) shared(ctx context.Context, own ha.History, offset int64) ([]byte, error) {
 	shared, related := own.ConsistentPoint(math.MaxInt64, s.history, math.MaxInt64)
-	if !related || offset >= shared || s.history.Last() > own.Last() {
+	if !related || offset >= shared {
 		return nil, nil
 	}
 	units, err := s.read(ctx, offset, protocol.ReadLogBytesMax)
