@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/message"
 )
 
 const (
@@ -73,6 +74,33 @@ func (t *Table) Add(offset, size int64, head, trailer []byte) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.add(offset, size, head, checksum)
+}
+
+// AddRecords is Add for the ordinary whole records with which b begins, and returns their size. b lies in one file, at offset. Every send
+// passes here, so it takes the lock once and parses each header once.
+func (t *Table) AddRecords(offset int64, b []byte) int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	at := offset
+	for len(b) >= message.RecordSizeMin {
+		stated, magic := message.RecordHead(b)
+		size := int64(stated)
+		if !message.IsRecordMagic(magic) || size < message.RecordSizeMin || size > int64(len(b)) || message.RecordOffset(b) != at || Marked(b) {
+			break
+		}
+		from, to := Body(b, size)
+		if from == size || size-to > trailerBytesMax {
+			break
+		}
+		t.add(at, size, b, SumOfParts(b[:from], b[to:size]))
+		at, b = at+size, b[size:]
+	}
+	return at - offset
+}
+
+// add appends an entry. The caller holds mu.
+func (t *Table) add(offset, size int64, head []byte, checksum uint32) {
 	p := t.pageFor(offset, size)
 	if p == nil {
 		return

@@ -31,7 +31,11 @@ func (l *Log) sumWritten(to int64) {
 	for at < to {
 		var b []byte
 		if at >= written {
-			b = l.tail.unwritten(at, to)
+			b = l.tail.unwritten(at, min(to, at+l.left(at)))
+		}
+		if size := l.sums.AddRecords(at, b); size > 0 {
+			at += size
+			continue
 		}
 		size, err := logsum.Size(b, at, l.cfg.FileSize)
 		if errors.Is(err, message.ErrIncomplete) { // the unit crosses blocks of the tail, or began in an earlier write
