@@ -81,11 +81,22 @@ type span struct {
 	patient bool
 	// uncached reads the disk, whose damage the page cache may hide.
 	uncached bool
+	// proven is the part of the last verified block that its sum proves.
+	proven struct{ begin, end int64 }
+	// rest identifies the read that would continue the last one. It can take the rest of proven without loading the block again.
+	rest continuation
+}
+
+type continuation struct {
+	q       *Queue
+	changes uint32
+	offset  int64
 }
 
 // load reads the blocks that hold the entries from offset to end, or as many as a span and the file have.
 func (s *Snapshot) load(p *span, offset, end int64) error {
 	t := s.q.table
+	p.rest, p.proven.end = continuation{}, 0
 	p.begin, _ = t.blockOf(offset)
 	_, p.end = t.blockOf(min(end, p.begin+spanBlocksMax*blockUnits, (offset/t.units+1)*t.units) - 1)
 	complete := (p.end - p.begin + blockUnits - 1) / blockUnits
@@ -132,6 +143,7 @@ func (s *Snapshot) verify(p *span, offset, end int64) (good int64, err error) {
 // sum proves, it extends the sum, so each entry is usually compared once.
 func (s *Snapshot) verifyBlock(p *span, offset, end int64) (good int64, err error) {
 	proven, blockEnd, suspect := s.proof(p, offset)
+	p.proven.begin, p.proven.end = proven, blockEnd
 	first := max(offset, s.Min)
 	for at := first; at < min(end, proven); at++ {
 		u := decodeUnit(p.bytes(at, at+1))
@@ -180,6 +192,11 @@ func (s *Snapshot) seal(offset int64, b []byte, patient bool) {
 // that is the first of the whole Read.
 func (s *Snapshot) readVerified(offset, end int64, into *Units) (int, error) {
 	p, good := &into.span, offset
+	if p.rest == (continuation{s.q, s.changes, offset}) && p.proven.begin <= offset && offset < p.proven.end {
+		p.rest.offset = min(end, p.proven.end)
+		into.b = append(into.b, p.bytes(offset, p.rest.offset)...)
+		return int(p.rest.offset - offset), nil
+	}
 	err := s.load(p, offset, end)
 	unreadable := err != nil
 	if !unreadable {
@@ -188,6 +205,7 @@ func (s *Snapshot) readVerified(offset, end int64, into *Units) (int, error) {
 	}
 	switch {
 	case err == nil:
+		p.rest = continuation{s.q, s.changes, good}
 		return int(good - offset), nil
 	case s.Changed():
 		return int(good - offset), ErrChanged
