@@ -8,15 +8,6 @@ import (
 	"github.com/quorate/quorate/store/consumequeue"
 )
 
-// noRecords fails every entry that its checksum does not prove.
-type noRecords struct{}
-
-func (noRecords) Compare(*consumequeue.Queue, int64, consumequeue.Unit, bool) (bool, error) {
-	return false, consumequeue.ErrMismatch
-}
-
-func (noRecords) Damaged(_ *consumequeue.Queue, _, _ int64, cause error) error { return cause }
-
 func TestAContinuedReadReusesItsBlockUntilTheQueueChanges(t *testing.T) {
 	const blockUnits = 128
 	disk := crashable(t)
