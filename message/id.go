@@ -2,7 +2,6 @@ package message
 
 import (
 	"crypto/rand"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -39,20 +38,10 @@ func AppendOffsetID(dst []byte, storeHost netip.AddrPort, physicalOffset int64) 
 			dst = append(dst, upperHex[b>>4], upperHex[b&0xF])
 		}
 	} else {
-		ip := as4(addr)
-		dst = appendHexWord(dst, binary.BigEndian.Uint32(ip[:]))
+		dst = appendHexAddr(dst, as4(addr))
 	}
 	dst = appendHexWord(dst, uint32(storeHost.Port()))
 	return appendHexWord(appendHexWord(dst, uint32(physicalOffset>>32)), uint32(physicalOffset))
-}
-
-// appendHexWord spreads the eight digits of v over the bytes of a word, and converts them all at once.
-func appendHexWord(dst []byte, v uint32) []byte {
-	digits := (uint64(v) | uint64(v)<<16) & 0x0000FFFF0000FFFF
-	digits = (digits | digits<<8) & 0x00FF00FF00FF00FF
-	digits = (digits | digits<<4) & 0x0F0F0F0F0F0F0F0F
-	letters := (digits + 0x0606060606060606) >> 4 & 0x0101010101010101 // 1 for each digit above 9
-	return binary.BigEndian.AppendUint64(dst, digits+0x3030303030303030+letters*('A'-'9'-1))
 }
 
 // ParseOffsetID is the inverse of OffsetID. It takes lower-case digits as well.

@@ -2,8 +2,6 @@ package message
 
 import (
 	"bytes"
-	"encoding/binary"
-	"math/bits"
 	"slices"
 	"sort"
 )
@@ -31,16 +29,8 @@ type pair struct {
 // next returns the piece that starts at i. ok tells whether it is a pair; i < len(p).
 func (p Properties) next(i int) (at pair, ok bool) {
 	at.begin, at.value = i, i
-	end := i
-	// Names are too short for IndexByte to pay. Both separators are below 3, and one subtraction finds the first such byte in a word.
-	for ; end+8 <= len(p); end += 8 {
-		word := binary.LittleEndian.Uint64(p[end:])
-		if low := (word - 0x0303030303030303) &^ word & 0x8080808080808080; low != 0 {
-			end += bits.TrailingZeros64(low) / 8
-			break
-		}
-	}
-	for end < len(p) && p[end]-propertyNameEnd > 1 {
+	end := skipWords(p, i)
+	for end < len(p) && p[end]-propertyNameEnd > 1 { // names are too short for IndexByte to pay
 		end++
 	}
 	if end < len(p) && p[end] == propertyNameEnd {
