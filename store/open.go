@@ -94,7 +94,7 @@ func (s *Store) open(lock bool) error {
 	if err != nil {
 		return err
 	}
-	r.refusal, s.recovered = refusal, aborted || refusal != nil
+	r.refusal = refusal
 	if err := r.run(); err != nil {
 		if bad, ok := errors.AsType[*badRecordError](err); ok { // an index was rebuilt from a part of the log that the scan had trusted
 			err = &commitlog.CorruptError{Offset: bad.offset, File: segment.Name(bad.offset - bad.offset%s.cfg.CommitLogFileSize), Reason: err.Error()}
@@ -456,6 +456,7 @@ func (r *recovery) submit() error {
 func (r *recovery) finish() error {
 	s := r.s
 	end := r.found.End
+	s.recovered = r.aborted || r.refusal != nil
 	if err := s.queues.CutAbove(end); err != nil {
 		return err
 	}

@@ -74,24 +74,17 @@ func (l *Log) Recover(r Recovery, each func(offset int64, record *message.Record
 	found := Recovered{From: from}
 	scan := scanner{log: l, at: from, durable: r.Durable, checkCRC: r.CheckCRC}
 	summed, sums := l.resumeChecksums(), l.sums.Cursor()
-	compared := comparison{witness: r.Witness}
+	compared := comparison{witness: r.Witness, from: summed}
 	for {
-		record, err := scan.nextOrExtend(r)
+		record, err := compared.next(&scan, r)
 		if err != nil {
 			return found, err
 		}
 		if record == nil {
 			break
 		}
-		at := record.PhysicalOffset
-		if at >= max(summed, scan.extended) {
-			if again, err := compared.correct(&scan); err != nil {
-				return found, err
-			} else if again {
-				continue
-			}
-		}
 		// Dispatching such a record could hide it from its queue for good. It is no torn tail either, so it is never cut unasked.
+		at := record.PhysicalOffset
 		if record = l.sumRecovered(record, scan.bytes, summed, &sums); record == nil {
 			if r.GivenUp == nil || *r.GivenUp != at {
 				return found, &CorruptError{Offset: at, File: l.fileOf(at), Reason: logsum.ErrMismatch.Error()}

@@ -19,10 +19,26 @@ type Witness interface {
 // comparison is the state of a scan's comparison with Recovery.Witness.
 type comparison struct {
 	witness Witness // nil once it has nothing
-	begin   int64
-	units   []byte
-	// corrected is past the offset of the last replaced record, so that a disk which drops the write cannot hold the scan.
-	corrected int64
+	// from is the first offset to compare. It passes each replaced record, so that a disk which drops the write cannot hold the scan.
+	from  int64
+	begin int64 // of units
+	units []byte
+}
+
+// next is scanner.nextOrExtend with the witness's corrections.
+func (c *comparison) next(sc *scanner, r Recovery) (*message.Record, error) {
+	for {
+		record, err := sc.nextOrExtend(r)
+		if record == nil || record.PhysicalOffset < max(c.from, sc.extended) {
+			return record, err
+		}
+		switch replaced, err := c.correct(sc); {
+		case err != nil:
+			return nil, err
+		case !replaced:
+			return record, nil
+		}
+	}
 }
 
 // correct replaces the record that the scan has just read with the witness's, if that is the same message with other bytes. It reports
@@ -35,7 +51,7 @@ func (c *comparison) correct(sc *scanner) (replaced bool, err error) {
 		}
 		c.begin = at
 	}
-	if err != nil || c.witness == nil || at < c.corrected {
+	if err != nil || c.witness == nil {
 		return false, err
 	}
 	theirs := c.units[at-c.begin:]
@@ -51,7 +67,7 @@ func (c *comparison) correct(sc *scanner) (replaced bool, err error) {
 		return false, fmt.Errorf("replace the damaged record at offset %d with another member's: %w", at, err)
 	}
 	sc.log.logger.Warn("replaced a record that differed from another member's; check the disk if this recurs", slog.Int64("offset", at))
-	sc.at, sc.buf, c.corrected = at, sc.buf[:0], at+1
+	sc.at, sc.buf, c.from = at, sc.buf[:0], at+1
 	return true, nil
 }
 
