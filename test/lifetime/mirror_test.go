@@ -198,11 +198,19 @@ func (s *secondSite) catchUp() bool {
 	since := time.Now().Add(time.Second + s.ledger.skew)
 	var status protocol.MirrorStatus
 	var err error
-	var resolved time.Time // the status has the problems until a later round
+	// The status keeps its problems until a later round. Deleting a topic and recreating it each void a round, and the round after them
+	// copies all metadata again, so an operator who repeats the deletion too soon never lets one finish.
+	var resolved []string
+	var resolvedAt time.Time
 	if !poll(recoveryTime, func() bool {
-		if status, err = s.status(); err == nil && status.State == protocol.MirrorDiverged && time.Since(resolved) > stuckTime {
+		status, err = s.status()
+		patience := stuckTime
+		if slices.Equal(status.Problems, resolved) {
+			patience *= 3
+		}
+		if err == nil && status.State == protocol.MirrorDiverged && time.Since(resolvedAt) > patience {
 			s.resolve(status.Problems)
-			resolved = time.Now()
+			resolved, resolvedAt = status.Problems, time.Now()
 		}
 		return s.failed() || err == nil && status.RoundTime > since.UnixMilli()
 	}) {
