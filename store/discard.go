@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store/checkpoint"
 	"github.com/quorate/quorate/store/commitlog"
 	"github.com/quorate/quorate/store/consumequeue"
 )
@@ -24,6 +25,8 @@ type Discarded struct {
 	// held are the messages that the range is taken to have held, packed from its beginning. Their placeholders keep the queues from
 	// reusing offsets that consumers have passed.
 	held []lostRecord
+	// claimed are the ends of queues according to headers in the range that may be damaged.
+	claimed []checkpoint.QueueEnd
 }
 
 // DiscardDamage gives up the damaged records that intact ones follow, for a store that does not start and has no good copy. It replaces

@@ -33,8 +33,8 @@ func (d *Discarded) hold(r lostRecord, fileSize int64) bool {
 	return true
 }
 
-// readHeaders holds the records at the beginning of a range whose headers can be believed, and adds them to last. If the body is what is
-// damaged, the header and the properties are believed. Otherwise the header must continue its queue.
+// readHeaders holds the records at the beginning of a range whose damage is in the body, and adds them to last. Any other header may name
+// the wrong queue, and would then displace an intact record. If it continues its queue, it is only a claim about that queue's end.
 func (l *logFiles) readHeaders(d *Discarded, last map[consumequeue.Key]damage.Record) error {
 	for at := d.Begin; d.End-at >= message.RecordSizeMin; {
 		head, err := l.bytes(at, message.BlankSize)
@@ -47,24 +47,30 @@ func (l *logFiles) readHeaders(d *Discarded, last map[consumequeue.Key]damage.Re
 			return err
 		}
 		r, damaged := message.DecodeRecord(b, true)
-		inBody := errors.Is(damaged, message.ErrChecksum) && r.PhysicalOffset == at
 		key := consumequeue.Key{Topic: string(r.Topic), ID: r.QueueID}
-		before, some := last[key]
-		at += int64(size)
-		if continues := some && r.QueueOffset == before.QueueOffset+1; !inBody && !continues || !indexed(&r) || key.Topic == lightqueue.Topic {
-			continue
-		}
-		lost := lostRecord{Record: damage.Record{Topic: key.Topic, QueueID: key.ID, QueueOffset: r.QueueOffset}}
-		for name, value := range r.Properties.All {
-			if name := string(name); inBody && (name == names.DispatchProperty || name == names.DispatchOffsetsProperty) {
-				lost.properties = lost.properties.Append(name, string(value))
+		switch before, some := last[key]; {
+		case !indexed(&r) || key.Topic == lightqueue.Topic:
+		case errors.Is(damaged, message.ErrChecksum) && r.PhysicalOffset == at:
+			if d.hold(placesOf(&r), l.fileSize) {
+				last[key] = damage.Record{QueueOffset: r.QueueOffset, Offset: d.Begin}
 			}
+		case some && r.QueueOffset == before.QueueOffset+1:
+			d.claimed = append(d.claimed, checkpoint.QueueEnd{Topic: key.Topic, ID: key.ID, End: r.QueueOffset + 1})
 		}
-		if d.hold(lost, l.fileSize) {
-			last[key] = damage.Record{QueueOffset: r.QueueOffset, Offset: d.Begin}
-		}
+		at += int64(size)
 	}
 	return nil
+}
+
+// placesOf returns a record's offsets in its queue and its LMQs.
+func placesOf(r *message.Record) lostRecord {
+	lost := lostRecord{Record: damage.Record{Topic: string(r.Topic), QueueID: r.QueueID, QueueOffset: r.QueueOffset}}
+	for name, value := range r.Properties.All {
+		if name := string(name); name == names.DispatchProperty || name == names.DispatchOffsetsProperty {
+			lost.properties = lost.properties.Append(name, string(value))
+		}
+	}
+	return lost
 }
 
 // placeLastMessages finds the queues that are known to end after their last record in intact, and gives each a place in the first later
@@ -79,6 +85,9 @@ func (f *Files) placeLastMessages(ranges []Discarded, intact map[consumequeue.Ke
 		return err
 	}
 	ends = append(ends, written...)
+	for _, d := range ranges {
+		ends = append(ends, d.claimed...)
+	}
 	slices.SortFunc(ends, func(a, b checkpoint.QueueEnd) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.ID, b.ID), cmp.Compare(b.End, a.End))
 	})

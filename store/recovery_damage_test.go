@@ -257,3 +257,17 @@ func TestAQueueKeepsItsEndWhenItsLastMessageIsDiscarded(t *testing.T) {
 		})
 	}
 }
+
+func TestADiscardedHeaderWithAWrongQueueDisplacesNoMessage(t *testing.T) {
+	const queueIDEnd = 15
+	var messages []*message.Message
+	for i := range 8 {
+		messages = append(messages, testMessage("T", int32(i%2), i))
+	}
+	l := storedWith(t, false, messages...)
+	l.flip(t, l.at[4].Begin+queueIDEnd, 0)
+	require.NoError(t, store.DiscardDamage(t.Context(), l.fsys, root, "", func([]store.Discarded) (bool, error) { return true, nil }))
+	var got store.GetResult
+	require.NoError(t, l.open(t).Get("T", 1, 0, 32, 1<<20, nil, &got))
+	require.Len(t, records(t, &got), 4)
+}
