@@ -40,6 +40,14 @@ func (g *group) crashAfterSends() (checkpoints [][]byte) {
 	return checkpoints
 }
 
+// killAt leaves a member as if it had been killed before it could replace an earlier checkpoint.
+func (g *group) killAt(id int, checkpoint []byte) {
+	g.Helper()
+	g.Stop(id)
+	g.writeFile(id, "checkpoint", checkpoint)
+	g.writeFile(id, "abort", nil)
+}
+
 // loseFrom wipes the rest of a CommitLog file.
 func (g *group) loseFrom(id int, offset int64) {
 	g.Helper()
@@ -156,9 +164,7 @@ func TestStaticMasterTakesItsDamagedTailFromAReplica(t *testing.T) {
 func TestStaticReplicaSavesWhatItsMasterLost(t *testing.T) {
 	runStatic(t, 2, nil, func(g *group) {
 		checkpoint := g.crashAfterSends()[1]
-		g.Stop(1)
-		g.writeFile(1, "checkpoint", checkpoint) // the replica no longer knows what was confirmed
-		g.writeFile(1, "abort", nil)
+		g.killAt(1, checkpoint)
 		g.zero(0, 8, 10)
 		g.Start(0)
 		g.Start(1)
@@ -225,9 +231,7 @@ func TestStaticMasterTakesALostTailWithoutAReboot(t *testing.T) {
 		checkpoint := g.Nodes[0].ReadFile("checkpoint")
 		g.send(10)
 		g.awaitEqual()
-		g.Stop(0)
-		g.writeFile(0, "checkpoint", checkpoint)
-		g.writeFile(0, "abort", nil)
+		g.killAt(0, checkpoint)
 		g.loseFrom(0, g.offsets[g.sent[8]])
 		g.Start(0)
 		g.settle()
@@ -245,9 +249,7 @@ func TestStaticMasterReturnsToAReplicaWithOneBadRecord(t *testing.T) {
 				g.Stop(3 - bad)
 				g.send(10)
 				g.awaitEqual()
-				g.Stop(0)
-				g.writeFile(0, "checkpoint", checkpoint)
-				g.writeFile(0, "abort", nil)
+				g.killAt(0, checkpoint)
 				g.loseFrom(0, g.offsets[g.sent[8]])
 				g.Stop(bad)
 				g.flipBody(bad, g.sent[10])
@@ -303,9 +305,7 @@ func TestStaticMemberRepairsZerosThatItsCheckpointCovers(t *testing.T) {
 // crashWithoutChecksums leaves a member as a kill does just after its last appends.
 func (g *group) crashWithoutChecksums(id int, checkpoint []byte) {
 	g.Helper()
-	g.Stop(id)
-	g.writeFile(id, "checkpoint", checkpoint)
-	g.writeFile(id, "abort", nil)
+	g.killAt(id, checkpoint)
 	require.NoError(g, vfs.RemoveTree(g.disk(id), path.Join(g.Nodes[id].Dir, "quorate-checksums")))
 }
 
