@@ -27,14 +27,17 @@ func (e *episode) content(name string) []byte {
 	return content
 }
 
-// files lists the victim's files below dir that have content.
+// files lists the victim's files below dir that have content. It leaves out a store that was set aside, in which no broker repairs
+// the unreadable sectors of earlier faults.
 func (e *episode) files(dir string) (names []string) {
 	entries, err := e.victim.Disk.ReadDir(dir)
 	require.NoError(e, err)
 	for _, entry := range entries {
-		if name := path.Join(dir, entry.Name); entry.Dir {
+		switch name := path.Join(dir, entry.Name); {
+		case name == setAsideDir:
+		case entry.Dir:
 			names = append(names, e.files(name)...)
-		} else if len(bytes.TrimRight(e.content(name), "\x00")) > 0 {
+		case len(bytes.TrimRight(e.content(name), "\x00")) > 0:
 			names = append(names, name)
 		}
 	}
