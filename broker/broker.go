@@ -100,7 +100,8 @@ type Broker struct {
 	haAddr string // that replicas are told
 	closed sync.Once
 
-	grpcPort int // 0: no gRPC endpoint
+	grpcPort  int   // 0: no gRPC endpoint
+	openedEnd int64 // of the CommitLog after a recovery
 
 	store        *store.Store
 	messages     *archive.Store // store, continued into the archive

@@ -29,6 +29,7 @@ func (b *Broker) offsetState() derived {
 			return b.offsets.Run(ctx, b.cfg.Offset.PersistInterval, b.component("offset"))
 		},
 		truncate: b.truncateOffsets,
+		promote:  b.rewindAfterElection,
 		lower: func(queue consumequeue.Key, end int64) error {
 			b.offsets.Cut(queue.Topic, queue.ID, end)
 			return nil
@@ -55,29 +56,6 @@ func (b *Broker) truncateOffsets(at int64, next func(int64) error) error {
 		return err
 	}
 	return next(at)
-}
-
-// lowerLostOffsets does for a tail that a crash or a repair has taken what truncateOffsets does before a truncation. The offset file
-// can be newer than the last flush of the log. Static topics have logical offsets, and the end of an expired queue is raised instead.
-func (b *Broker) lowerLostOffsets() error {
-	if !b.store.Recovered() {
-		return nil
-	}
-	b.offsets.Each(func(group, topic string, id int32, offset int64) {
-		c, queue := b.topics.Get(topic), consumequeue.Key{Topic: topic, ID: id}
-		if c == nil || c.Mapping != nil || b.topics.System(topic) {
-			return
-		}
-		if indexed, expired := b.store.ExpiredQueueEnd(queue); expired || offset <= indexed {
-			return
-		}
-		if end := b.store.NextOffset(queue); offset > end {
-			b.component("offset").Warn("lowering a consumer offset to the end of its queue, which has lost its last messages",
-				"consumer_group", group, "topic", topic, "queue", id, "offset", offset, "end", end)
-			b.offsets.Cut(topic, id, end)
-		}
-	})
-	return b.offsets.Persist()
 }
 
 // popState has no act: an acting master has no log for checkpoints.

@@ -456,7 +456,7 @@ func (r *recovery) submit() error {
 func (r *recovery) finish() error {
 	s := r.s
 	end := r.found.End
-	s.recovered = r.aborted || r.refusal != nil
+	s.recovered = Recovery{Crash: r.aborted, PowerLoss: r.powerLoss(), Refusal: r.refusal != nil}
 	if err := s.queues.CutAbove(end); err != nil {
 		return err
 	}

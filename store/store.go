@@ -124,7 +124,7 @@ type Store struct {
 	wasForeign     bool
 	// clockBehind says that the store opened with a clock before the times in its log.
 	clockBehind bool
-	recovered   bool // see Recovered
+	recovered   Recovery
 
 	appendedBytes atomic.Uint64
 	lent          atomic.Int64        // bytes that count against ResultsBytesMax
@@ -156,8 +156,15 @@ func (s *Store) Dispatched() *watermark.Watermark { return &s.dispatched }
 // Begin is the offset of the first byte that the log keeps.
 func (s *Store) Begin() int64 { return s.log.Begin() }
 
-// Recovered reports whether the store opened after a crash or a refused start. Its queues may then end earlier than they did.
-func (s *Store) Recovered() bool { return s.recovered }
+// Recovery says what preceded a start. After any of these events, queues may end earlier than they did.
+type Recovery struct {
+	Crash     bool // the broker did not stop cleanly
+	PowerLoss bool // the machine may have lost unflushed writes
+	Refusal   bool // a start refused the store, which was then repaired or truncated
+}
+
+// Recovered returns the zero value after a clean stop.
+func (s *Store) Recovered() Recovery { return s.recovered }
 
 // Damage lists the places in the CommitLog and the ConsumeQueues that are known to be damaged.
 func (s *Store) Damage() *damage.List { return s.damage }

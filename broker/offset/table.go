@@ -32,6 +32,10 @@ type Table struct {
 	progress map[string]map[string]*progress // topic → group
 	resets   map[resetKey]int64
 
+	rewinds       map[resetKey]int64 // see ExpectRewinds
+	rewindsExpire time.Time
+	rewinding     atomic.Bool // false if rewinds is empty
+
 	resent resentRanges
 
 	changes   atomic.Int64 // commits since start; every step-th one bumps the data version
@@ -230,6 +234,7 @@ func (t *Table) SetReset(group, topic string, queueID int32, offset int64) {
 	t.mu.Lock()
 	t.resets[resetKey{group, topic, queueID}] = offset // first: it holds off commits
 	t.mu.Unlock()
+	t.forgetRewind(group, topic, queueID)
 	t.set(group, topic, queueID, offset)
 }
 
@@ -337,6 +342,7 @@ func (t *Table) RemoveTopic(topic string) {
 	}
 	delete(t.progress, topic)
 	maps.DeleteFunc(t.resets, func(k resetKey, _ int64) bool { return k.topic == topic })
+	maps.DeleteFunc(t.rewinds, func(k resetKey, _ int64) bool { return k.topic == topic })
 	t.changes.Add(1)
 }
 
@@ -349,6 +355,7 @@ func (t *Table) RemoveGroup(group string) {
 		delete(groups, group)
 	}
 	maps.DeleteFunc(t.resets, func(k resetKey, _ int64) bool { return k.group == group })
+	maps.DeleteFunc(t.rewinds, func(k resetKey, _ int64) bool { return k.group == group })
 	t.changes.Add(1)
 }
 
@@ -363,5 +370,6 @@ func (t *Table) bumpVersion() {
 // overwrite stores an offset that supersedes a pending reset.
 func (t *Table) overwrite(group, topic string, queueID int32, offset int64) {
 	t.TakeReset(group, topic, queueID)
+	t.forgetRewind(group, topic, queueID)
 	t.set(group, topic, queueID, offset)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/internal/limit"
 	"github.com/quorate/quorate/broker/internal/logical"
 	"github.com/quorate/quorate/broker/internal/quota"
@@ -135,11 +136,12 @@ type Deps struct {
 
 // Handlers serves the requests that read. Safe for concurrent use.
 type Handlers struct {
-	deps  Deps
-	live  atomic.Pointer[Reloadable]
-	ops   sync.Pool
-	holds sync.WaitGroup
-	held  atomic.Int64
+	deps     Deps
+	rewinder extension.Rewinder // deps.Progress, if it is one
+	live     atomic.Pointer[Reloadable]
+	ops      sync.Pool
+	holds    sync.WaitGroup
+	held     atomic.Int64
 
 	pollers sync.Map // *remoting.Conn → *poller
 	filters filter.Cache
@@ -150,6 +152,7 @@ type Handlers struct {
 // New starts nothing.
 func New(live Reloadable, deps Deps) *Handlers {
 	h := &Handlers{deps: deps}
+	h.rewinder, _ = deps.Progress.(extension.Rewinder)
 	h.live.Store(&live)
 	first := make(chan struct{})
 	h.releases.Store(&first)

@@ -327,6 +327,14 @@ func (o *op) run() {
 			return
 		}
 	}
+	if h.rewinder != nil && !h.replica() {
+		if end, ok := h.rewinder.Rewind(o.group.Name, o.topic.Name, v.QueueID, v.QueueOffset); ok {
+			h.deps.Logger.Warn("moving a consumer back to the end that its queue had after losing its last messages",
+				"consumer_group", o.group.Name, "topic", o.topic.Name, "queue_id", v.QueueID, "offset", v.QueueOffset, "end", end)
+			o.moved(end, store.OffsetReset)
+			return
+		}
+	}
 	if v.QueueOffset < 0 && !h.replica() {
 		// A client whose query for its offset failed pulls from −1; answering with the queue's begin would make it repeat
 		// everything and overwrite the good offset (CASES 94).

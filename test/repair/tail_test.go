@@ -351,3 +351,72 @@ func TestAMemberThatCrashedTooVouchesForNothing(t *testing.T) {
 		g.requireDelivery(0)
 	})
 }
+
+// pullFrom returns the response code and the next offset.
+func (g *group) pullFrom(id int, consumers string, offset int64) (protocol.ResponseCode, string) {
+	r := g.Ask(id, &protocol.PullMessageRequest{
+		ConsumerGroup: consumers, Topic: "T", QueueOffset: offset, MaxMsgNums: 1, SysFlag: 4, Subscription: "*", ExpressionType: "TAG",
+	}, nil)
+	return protocol.ResponseCode(r.Code), r.Ext.Get("nextBeginOffset")
+}
+
+// requireRewound checks a consumer that has read 15 messages of a queue that has kept only end of them.
+func (g *group) requireRewound(id int, end int64) {
+	g.Helper()
+	code, next := g.pullFrom(id, "running", 15)
+	require.Equal(g, protocol.PullOffsetMoved, code)
+	require.Equal(g, fmt.Sprint(end), next)
+	for _, offset := range []int64{end, 15} {
+		code, _ = g.pullFrom(id, "running", offset)
+		require.Equal(g, protocol.Success, code, "offset %d", offset)
+	}
+}
+
+func TestARunningConsumerSkipsNothingAfterAPowerCut(t *testing.T) {
+	runStatic(t, 1, cluster.Keys{"brokerRole": "ASYNC_MASTER"}, func(g *group) {
+		g.send(5)
+		g.OK(g.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "running", Topic: "T", CommitOffset: 3}, nil))
+		g.restart()
+		checkpoint, ends := g.Nodes[0].ReadFile("checkpoint"), g.Nodes[0].ReadFile("quorate-queue-ends")
+		g.send(10)
+		g.Nodes[0].PowerCut(func() bool { return true })
+		g.writeFile(0, "checkpoint", checkpoint)
+		g.writeFile(0, "quorate-queue-ends", ends)
+		g.loseFrom(0, g.offsets[g.sent[8]])
+		g.Start(0)
+		g.send(10)
+		cluster.Wait(g, func() bool { return len(g.Bodies(0, "T")) == 18 })
+
+		g.requireRewound(0, 8)
+		code, _ := g.pullFrom(0, "new", 15)
+		require.Equal(g, protocol.Success, code, "a group without an offset starts where it likes")
+	})
+}
+
+func TestAnElectionRewindsConsumersOnlyIfOneCopyWasRequired(t *testing.T) {
+	for _, copies := range []string{"1", "2"} {
+		t.Run(copies, func(t *testing.T) {
+			runControlled(t, cluster.Keys{"inSyncReplicas": copies}, func(g *group) {
+				g.send(8)
+				g.awaitEqual()
+				old := g.Leader()
+				g.OK(g.Ask(old, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "running", Topic: "T", CommitOffset: 3}, nil))
+				for id := range g.Nodes {
+					g.AwaitOffsetSync(id)
+				}
+				g.Stop(old)
+				g.Start(old)
+				g.settle()
+				master := g.Leader()
+				g.send(10)
+				cluster.Wait(g, func() bool { return len(g.Bodies(master, "T")) == 18 })
+				if copies == "1" {
+					g.requireRewound(master, 8)
+					return
+				}
+				code, _ := g.pullFrom(master, "running", 15)
+				require.Equal(g, protocol.Success, code)
+			})
+		})
+	}
+}

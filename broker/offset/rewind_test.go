@@ -1,0 +1,41 @@
+package offset
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestRewindEndsWithAPullAResetOrItsPeriod(t *testing.T) {
+	for name, c := range map[string]struct {
+		event   func(table *Table, now *time.Time)
+		rewinds bool
+	}{
+		"a stale commit":     {func(table *Table, _ *time.Time) { table.Commit("g", "t", 0, 30) }, true},
+		"a lost response":    {func(table *Table, _ *time.Time) { table.Rewind("g", "t", 0, 30) }, true},
+		"a pull from -1":     {func(table *Table, _ *time.Time) { table.Rewind("g", "t", 0, -1) }, true},
+		"another group":      {func(table *Table, _ *time.Time) { table.Rewind("other", "t", 0, 20) }, true},
+		"a pull at the end":  {func(table *Table, _ *time.Time) { table.Rewind("g", "t", 0, 20) }, false},
+		"a reset":            {func(table *Table, _ *time.Time) { table.SetReset("g", "t", 0, 30) }, false},
+		"a clone":            {func(table *Table, _ *time.Time) { table.overwrite("g", "t", 0, 30) }, false},
+		"POP":                {func(table *Table, _ *time.Time) { table.Set("g", "t", 0, 30) }, false},
+		"a deleted topic":    {func(table *Table, _ *time.Time) { table.RemoveTopic("t") }, false},
+		"a deleted group":    {func(table *Table, _ *time.Time) { table.RemoveGroup("g") }, false},
+		"the period is over": {func(_ *Table, now *time.Time) { *now = now.Add(rewindPeriod + time.Second) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			now := time.UnixMilli(1_700_000_000_000)
+			table := NewTable(&memFiles{}, 1, func() time.Time { return now })
+			table.Commit("g", "t", 0, 10)
+			table.Commit("other", "t", 0, 10)
+			table.ExpectRewinds(func(string, int32) (int64, bool) { return 20, true })
+			c.event(table, &now)
+			end, ok := table.Rewind("g", "t", 0, 30)
+			require.Equal(t, c.rewinds, ok)
+			if ok {
+				require.Equal(t, int64(20), end)
+			}
+		})
+	}
+}
