@@ -33,8 +33,9 @@ func (d *Discarded) hold(r lostRecord, fileSize int64) bool {
 	return true
 }
 
-// readHeaders holds the records at the beginning of a range whose damage is in the body, and adds them to last. Any other header may name
-// the wrong queue, and would then displace an intact record. If it continues its queue, it is only a claim about that queue's end.
+// readHeaders holds the records at the beginning of a range whose side checksum proves that only the body is damaged, and adds them to
+// last. Any other header may name the wrong queue or offset, and would then displace an intact record. If it continues its queue, it is
+// only a claim about that queue's end.
 func (l *logFiles) readHeaders(d *Discarded, last map[consumequeue.Key]damage.Record) error {
 	for at := d.Begin; d.End-at >= message.RecordSizeMin; {
 		head, err := l.bytes(at, message.BlankSize)
@@ -50,7 +51,7 @@ func (l *logFiles) readHeaders(d *Discarded, last map[consumequeue.Key]damage.Re
 		key := consumequeue.Key{Topic: string(r.Topic), ID: r.QueueID}
 		switch before, some := last[key]; {
 		case !indexed(&r) || key.Topic == lightqueue.Topic:
-		case errors.Is(damaged, message.ErrChecksum) && r.PhysicalOffset == at:
+		case errors.Is(damaged, message.ErrChecksum) && l.checksummed(at) && l.sums.Matches(b, at):
 			if d.hold(placesOf(&r), l.fileSize) {
 				last[key] = damage.Record{QueueOffset: r.QueueOffset, Offset: d.Begin}
 			}

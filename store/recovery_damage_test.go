@@ -258,16 +258,43 @@ func TestAQueueKeepsItsEndWhenItsLastMessageIsDiscarded(t *testing.T) {
 	}
 }
 
-func TestADiscardedHeaderWithAWrongQueueDisplacesNoMessage(t *testing.T) {
-	const queueIDEnd = 15
-	var messages []*message.Message
-	for i := range 8 {
-		messages = append(messages, testMessage("T", int32(i%2), i))
+func TestADiscardedHeaderDisplacesNoMessage(t *testing.T) {
+	const bodyCRC, queueIDEnd, queueOffsetEnd, body = 8, 15, 27, 88
+	for name, flipped := range map[string][]int64{
+		"queue id":                  {queueIDEnd},
+		"queue id and body":         {queueIDEnd, body},
+		"queue offset and body":     {queueOffsetEnd, body},
+		"queue offset and body CRC": {queueOffsetEnd, bodyCRC},
+	} {
+		for _, checksums := range []bool{true, false} {
+			if !checksums && len(flipped) == 1 { // only a checksum reveals this damage
+				continue
+			}
+			t.Run(fmt.Sprint(name, " checksums=", checksums), func(t *testing.T) {
+				var messages []*message.Message
+				for i := range 10 {
+					messages = append(messages, testMessage("T", int32(i%2), i))
+				}
+				l := storedWith(t, false, messages...)
+				for _, at := range flipped {
+					l.flip(t, l.at[4].Begin+at, 0)
+				}
+				if !checksums {
+					require.NoError(t, vfs.RemoveTree(l.fsys, checksumsDir))
+				}
+				require.NoError(t, store.DiscardDamage(t.Context(), l.fsys, root, "", func([]store.Discarded) (bool, error) { return true, nil }))
+				s := l.open(t)
+				for id, want := range []int{4, 5} {
+					found := 0
+					for next, end := s.QueueBounds("T", int32(id)); next < end; {
+						var got store.GetResult
+						require.NoError(t, s.Get("T", int32(id), next, 32, 1<<20, nil, &got))
+						require.Greater(t, got.NextBegin, next)
+						found, next = found+len(records(t, &got)), got.NextBegin
+					}
+					require.Equal(t, want, found, "queue %d", id)
+				}
+			})
+		}
 	}
-	l := storedWith(t, false, messages...)
-	l.flip(t, l.at[4].Begin+queueIDEnd, 0)
-	require.NoError(t, store.DiscardDamage(t.Context(), l.fsys, root, "", func([]store.Discarded) (bool, error) { return true, nil }))
-	var got store.GetResult
-	require.NoError(t, l.open(t).Get("T", 1, 0, 32, 1<<20, nil, &got))
-	require.Len(t, records(t, &got), 4)
 }
