@@ -264,10 +264,10 @@ func (b *Broker) openTables() (err error) {
 	if err = b.dropDeletedOffsets(); err != nil {
 		return err
 	}
-	if err = b.lowerLostOffsets(); err != nil {
+	if err = b.restore(); err != nil {
 		return err
 	}
-	if err = b.restore(); err != nil {
+	if err = b.lowerLostOffsets(); err != nil { // also of the topics that were just restored
 		return err
 	}
 	b.clients = client.New(b.cfg.Client, b.groups, b.topics, b.component("client"))

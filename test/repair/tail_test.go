@@ -196,7 +196,24 @@ func TestStaticReplicaSavesWhatItsMasterLost(t *testing.T) {
 	})
 }
 
-func TestAConsumerOffsetBeyondALostTailIsLowered(t *testing.T) {
+// removeAll deletes the files below dir whose names have a prefix.
+func (g *group) removeAll(id int, dir, prefix string) {
+	entries, err := g.disk(id).ReadDir(dir)
+	require.NoError(g, err)
+	for _, e := range entries {
+		if name := path.Join(dir, e.Name); e.Dir {
+			g.removeAll(id, name, prefix)
+		} else if strings.HasPrefix(e.Name, prefix) {
+			require.NoError(g, g.disk(id).Remove(name))
+		}
+	}
+}
+
+func TestAConsumerOffsetBeyondALostTailIsLowered(t *testing.T) { testLoweredOffset(t, false) }
+
+func TestAConsumerOffsetOfARestoredTopicIsLowered(t *testing.T) { testLoweredOffset(t, true) }
+
+func testLoweredOffset(t *testing.T, loseTopics bool) {
 	runStatic(t, 1, cluster.Keys{"brokerRole": "ASYNC_MASTER"}, func(g *group) {
 		stored := func(group string) string {
 			return g.OK(g.Ask(0, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: "T"}, nil)).Ext.Get("offset")
@@ -217,6 +234,9 @@ func TestAConsumerOffsetBeyondALostTailIsLowered(t *testing.T) {
 		g.writeFile(0, "quorate-queue-ends", ends)
 		g.writeFile(0, "abort", nil)
 		g.loseFrom(0, g.offsets[g.sent[8]])
+		if loseTopics {
+			g.removeAll(0, g.Nodes[0].Dir, "topics.")
+		}
 		g.Start(0)
 		g.send(10)
 		require.Equal(g, "8", stored("ahead"))
