@@ -192,6 +192,7 @@ func New(cfg Config, deps Deps) (_ *Broker, err error) {
 	}
 	defer func() {
 		if err != nil {
+			b.store.Abandon()
 			err = errors.Join(err, b.Close())
 		}
 	}()

@@ -33,6 +33,7 @@ func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
 	}
 	if c := b.cfg; !c.Replication.Controller.Enabled && c.mends() && c.expectsReplicas() { // before a master begins an epoch
 		if err := c.lostTail(s); err != nil {
+			s.Abandon()
 			return nil, errors.Join(err, s.Close())
 		}
 	}

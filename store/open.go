@@ -506,10 +506,19 @@ func (s *Store) closeFiles() error {
 	return errors.Join(errs...)
 }
 
+// Abandon is for a broker whose start fails after Open. If Open followed a crash or a refusal, Close then leaves the store as a crash
+// does, so that the next start still looks for a lost tail and for consumer offsets beyond it.
+func (s *Store) Abandon() { s.abandoned = s.recovered != Recovery{} }
+
+var errAbandoned = errors.New("the startup after a crash or a repair has failed")
+
 // Close gives the files back. After a clean Run, or without one, it first checkpoints, and removes the abort marker: the
 // next start has nothing to recover.
 func (s *Store) Close() error {
 	err := s.WriteFailed()
+	if s.abandoned {
+		err = errAbandoned
+	}
 	if err == nil {
 		err = s.takeCheckpoint(true)
 	}

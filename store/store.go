@@ -125,6 +125,8 @@ type Store struct {
 	// clockBehind says that the store opened with a clock before the times in its log.
 	clockBehind bool
 	recovered   Recovery
+	abandoned   bool  // see Abandon
+	unproven    int64 // see Unproven
 
 	appendedBytes atomic.Uint64
 	lent          atomic.Int64        // bytes that count against ResultsBytesMax

@@ -372,6 +372,21 @@ func TestAMemberThatCrashedTooVouchesForNothing(t *testing.T) {
 	})
 }
 
+func TestARefusedStartDoesNotForgetTheCrash(t *testing.T) {
+	runStatic(t, 2, nil, func(g *group) {
+		g.crashAfterSends()
+		g.loseFrom(0, g.offsets[g.sent[2]])
+		g.Stop(1)
+		require.ErrorIs(g, g.Nodes[0].Launch(), store.ErrCorrupt, "the replica is down")
+		g.Start(1)
+		g.Start(0)
+		g.settle()
+		g.requireDelivery(0)
+		g.awaitEqual()
+		require.Empty(g, g.conditions(1))
+	})
+}
+
 // pullFrom returns the response code and the next offset.
 func (g *group) pullFrom(id int, consumers string, offset int64) (protocol.ResponseCode, string) {
 	r := g.Ask(id, &protocol.PullMessageRequest{
