@@ -23,7 +23,7 @@ type ReadLogResponse struct {
 	Begin     int64  `ext:"begin"`
 	Confirmed int64  `ext:"confirmed"`
 	End       int64  `ext:"end"`
-	// Unproven is the end of the records whose checksums were computed at the broker's start instead of at their append, or 0.
+	// Unproven is the end of the records whose checksums were computed at a start of the broker instead of at their append, or 0.
 	Unproven int64 `ext:"unproven"`
 	// Damage says why the record at From cannot be read. The body is then empty, as it is outside the range that is served.
 	Damage    string `ext:"damage"`

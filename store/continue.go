@@ -1,7 +1,14 @@
 package store
 
 import (
+	"errors"
+	"io/fs"
+	"log/slog"
+	"path"
+	"strconv"
+
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/checkpoint"
 	"github.com/quorate/quorate/store/commitlog"
 )
@@ -50,5 +57,28 @@ func (p peerLog) read(from func(LogEnd) ([]byte, error), at LogEnd) ([]byte, err
 	return from(at)
 }
 
-// Unproven returns the end of the records that got their checksums at this start instead of at their append, or 0.
-func (s *Store) Unproven() int64 { return s.log.Unproven() }
+// unprovenName holds Unproven in decimal. It is lost only together with the checksums, whose computation sets it again.
+const unprovenName = "quorate-checksums/unproven"
+
+// Unproven returns the end of the records that got their checksums at a start instead of at their append, or 0.
+func (s *Store) Unproven() int64 { return s.unproven }
+
+// recallUnproven carries Unproven across restarts, which prove nothing about those records.
+func (s *Store) recallUnproven(end int64) {
+	name, saved := s.cfg.path(unprovenName), int64(0)
+	if content, err := vfs.ReadFile(s.fsys, name); !errors.Is(err, fs.ErrNotExist) {
+		if saved, err = strconv.ParseInt(string(content), 10, 64); err != nil {
+			saved = end
+		}
+	}
+	if s.unproven = max(saved, s.log.Unproven()); s.log.Unproven() <= saved {
+		return
+	}
+	err := vfs.MakeDir(s.fsys, path.Dir(name))
+	if err == nil {
+		err = vfs.Replace(s.fsys, name, strconv.AppendInt(nil, s.unproven, 10))
+	}
+	if err != nil {
+		s.logger.Warn("cannot record which checksums were computed at startup; after a restart they pass for proven", slog.Any("error", err))
+	}
+}

@@ -457,6 +457,7 @@ func (r *recovery) finish() error {
 	s := r.s
 	end := r.found.End
 	s.recovered = Recovery{Crash: r.aborted, PowerLoss: r.powerLoss(), Refusal: r.refusal != nil}
+	s.recallUnproven(end)
 	if err := s.queues.CutAbove(end); err != nil {
 		return err
 	}

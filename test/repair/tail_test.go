@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -365,6 +366,8 @@ func TestAMemberThatCrashedTooVouchesForNothing(t *testing.T) {
 		g.crashWithoutChecksums(1, checkpoints[1])
 		g.crashWithoutChecksums(0, checkpoints[0])
 		g.flip(1, g.sent[5], "paid")
+		g.Start(1)
+		g.Stop(1) // a clean restart proves nothing
 		g.Start(1)
 		g.Start(0)
 		g.settle()
