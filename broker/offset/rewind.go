@@ -25,33 +25,45 @@ func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool
 	t.rewinding.Store(len(ends) > 0)
 }
 
-// Rewind returns the offset at which a pull from offset must continue instead, if offset comes from a lost tail.
+// Rewind returns the offset at which a pull from offset must continue instead, if offset comes from a lost tail. That is at most the
+// committed offset, because a client that is moved discards the messages that it has pulled but not consumed.
 func (t *Table) Rewind(group, topic string, queueID int32, offset int64) (int64, bool) {
 	if !t.rewinding.Load() {
 		return 0, false
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.now().After(t.rewindsExpire) {
-		t.rewinds = nil
-	}
-	key := resetKey{group, topic, queueID}
-	end, ok := t.rewinds[key]
-	if ok && offset > end { // the entry stays, because the response may be lost
+	t.mu.RLock()
+	end, ok := t.rewinds[resetKey{group, topic, queueID}]
+	expired := t.now().After(t.rewindsExpire)
+	t.mu.RUnlock()
+	switch {
+	case expired:
+		t.expireRewinds()
+	case ok && offset > end: // the entry stays, because the response may be lost
+		if committed := t.Query(group, topic, queueID); committed >= 0 {
+			end = min(end, committed)
+		}
 		return end, true
+	case ok && offset >= 0:
+		t.forgetRewind(group, topic, queueID)
 	}
-	if offset >= 0 {
-		delete(t.rewinds, key)
-	}
-	t.rewinding.Store(len(t.rewinds) > 0)
 	return 0, false
 }
 
-// forgetRewind lets a position stand that an operator or the broker has chosen.
+// forgetRewind accepts every later position of the group in that queue.
 func (t *Table) forgetRewind(group, topic string, queueID int32) {
 	if t.rewinding.Load() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		delete(t.rewinds, resetKey{group, topic, queueID})
+		t.rewinding.Store(len(t.rewinds) > 0)
+	}
+}
+
+func (t *Table) expireRewinds() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.now().After(t.rewindsExpire) { // unless ExpectRewinds has been called again
+		t.rewinds = nil
+		t.rewinding.Store(false)
 	}
 }

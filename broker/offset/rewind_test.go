@@ -34,7 +34,7 @@ func TestRewindEndsWithAPullAResetOrItsPeriod(t *testing.T) {
 			end, ok := table.Rewind("g", "t", 0, 30)
 			require.Equal(t, c.rewinds, ok)
 			if ok {
-				require.Equal(t, int64(20), end)
+				require.Equal(t, min(20, table.Query("g", "t", 0)), end, "the client discards what it has not consumed")
 			}
 		})
 	}

@@ -328,10 +328,10 @@ func (o *op) run() {
 		}
 	}
 	if h.rewinder != nil && !h.replica() {
-		if end, ok := h.rewinder.Rewind(o.group.Name, o.topic.Name, v.QueueID, v.QueueOffset); ok {
-			h.deps.Logger.Warn("moving a consumer back to the end that its queue had after losing its last messages",
-				"consumer_group", o.group.Name, "topic", o.topic.Name, "queue_id", v.QueueID, "offset", v.QueueOffset, "end", end)
-			o.moved(end, store.OffsetReset)
+		if next, ok := h.rewinder.Rewind(o.group.Name, o.topic.Name, v.QueueID, v.QueueOffset); ok {
+			h.deps.Logger.Warn("moving a consumer back, because its queue has lost messages that it had pulled",
+				"consumer_group", o.group.Name, "topic", o.topic.Name, "queue_id", v.QueueID, "offset", v.QueueOffset, "next_offset", next)
+			o.moved(next, store.OffsetReset)
 			return
 		}
 	}

@@ -398,13 +398,13 @@ func (g *group) pullFrom(id int, consumers string, offset int64) (protocol.Respo
 	return protocol.ResponseCode(r.Code), r.Ext.Get("nextBeginOffset")
 }
 
-// requireRewound checks a consumer that has read 15 messages of a queue that has kept only end of them.
-func (g *group) requireRewound(id int, end int64) {
+// requireRewound checks a consumer that has pulled 15 messages and committed 3, of a queue that has kept 8.
+func (g *group) requireRewound(id int) {
 	g.Helper()
 	code, next := g.pullFrom(id, "running", 15)
 	require.Equal(g, protocol.PullOffsetMoved, code)
-	require.Equal(g, fmt.Sprint(end), next)
-	for _, offset := range []int64{end, 15} {
+	require.Equal(g, "3", next)
+	for _, offset := range []int64{3, 15} {
 		code, _ = g.pullFrom(id, "running", offset)
 		require.Equal(g, protocol.Success, code, "offset %d", offset)
 	}
@@ -425,7 +425,7 @@ func TestARunningConsumerSkipsNothingAfterAPowerCut(t *testing.T) {
 		g.send(10)
 		cluster.Wait(g, func() bool { return len(g.Bodies(0, "T")) == 18 })
 
-		g.requireRewound(0, 8)
+		g.requireRewound(0)
 		code, _ := g.pullFrom(0, "new", 15)
 		require.Equal(g, protocol.Success, code, "a group without an offset starts where it likes")
 	})
@@ -449,7 +449,7 @@ func TestAnElectionRewindsConsumersOnlyIfOneCopyWasRequired(t *testing.T) {
 				g.send(10)
 				cluster.Wait(g, func() bool { return len(g.Bodies(master, "T")) == 18 })
 				if copies == "1" {
-					g.requireRewound(master, 8)
+					g.requireRewound(master)
 					return
 				}
 				code, _ := g.pullFrom(master, "running", 15)
