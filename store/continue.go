@@ -71,7 +71,7 @@ func (s *Store) recallUnproven(end int64) {
 			saved = end
 		}
 	}
-	if s.unproven = max(saved, s.log.Unproven()); s.log.Unproven() <= saved {
+	if s.unproven = max(min(saved, end), s.log.Unproven()); s.unproven == saved {
 		return
 	}
 	err := vfs.MakeDir(s.fsys, path.Dir(name))
