@@ -511,7 +511,7 @@ func (s *Store) closeFiles() error {
 // does, so that the next start still looks for a lost tail and for consumer offsets beyond it.
 func (s *Store) Abandon() { s.abandoned = s.recovered != Recovery{} }
 
-var errAbandoned = errors.New("the startup after a crash or a repair has failed")
+var errAbandoned = errors.New("the startup after a crash or a repair has failed outside the CommitLog")
 
 // Close gives the files back. After a clean Run, or without one, it first checkpoints, and removes the abort marker: the
 // next start has nothing to recover.
@@ -519,6 +519,9 @@ func (s *Store) Close() error {
 	err := s.WriteFailed()
 	if s.abandoned {
 		err = errAbandoned
+		if s.recovered.Refusal { // Open has removed it
+			err = errors.Join(err, s.refuse(errAbandoned, false))
+		}
 	}
 	if err == nil {
 		err = s.takeCheckpoint(true)

@@ -181,3 +181,20 @@ func FuzzRefusal(f *testing.F) {
 		require.GreaterOrEqual(t, r.Offset, int64(-1))
 	})
 }
+
+func TestAnAbandonedStartKeepsWhatPrecededIt(t *testing.T) {
+	l := storedWith(t, true, testMessages("T", 10)...)
+	l.flip(t, l.at[4].Begin+95, 0)
+	l.requireRefused(t, 4)
+	require.NoError(t, store.Accept(l.fsys, root, l.at[4].Begin))
+	for _, abandon := range []bool{true, false} {
+		s, err := store.Open(l.cfg, slog.New(slog.DiscardHandler))
+		require.NoError(t, err)
+		require.Equal(t, store.Recovery{Crash: true, Refusal: true}, s.Recovered())
+		if abandon {
+			s.Abandon()
+		}
+		require.NoError(t, s.Close())
+	}
+	require.Zero(t, l.open(t).Recovered())
+}
