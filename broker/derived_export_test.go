@@ -1,9 +1,24 @@
 package broker
 
-// DerivedStateNames returns the names in derivedStates.
+import "slices"
+
+// DerivedStateNames returns the names in derivedStates and copiedTables.
 func DerivedStateNames() (names []string) {
 	for _, d := range new(Broker).derivedStates() {
 		names = append(names, d.name)
+	}
+	for _, t := range new(Broker).copiedTables() {
+		if !slices.Contains(names, t.Name) {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
+// BackedUpFileNames returns the files in config/ that a backup has.
+func BackedUpFileNames() (names []string) {
+	for _, f := range new(Broker).backedUpFiles() {
+		names = append(names, f.name)
 	}
 	return names
 }

@@ -60,6 +60,11 @@ func derivedRows() map[string]derivedRow {
 		"queue ends":    {open: openQueueEnd},
 		"archive":       {open: openArchived, configure: withBucket, finally: requireArchiveEqualsLog},
 		"mirror":        {open: openMirrored, whileEmpty: beginMirror, retention: holdsFile, needed: true},
+		"topics":        topicsRow(),
+		"groups":        groupsRow(),
+		"scaling":       scalingRow(),
+		"request modes": requestModesRow(),
+		"quotas":        quotasRow(),
 	}
 }
 
@@ -76,6 +81,7 @@ func TestDerivedStates(t *testing.T) {
 		{"truncation of the finish", throughTruncatedFinish},
 		{"truncation of items", throughTruncatedItems(false)},
 		{"truncation and overwrite", throughTruncatedItems(true)},
+		{"restore", throughRestore},
 	}
 	rows, names := derivedRows(), broker.DerivedStateNames()
 	require.Len(t, rows, len(names), "one row for each of %q", names)
@@ -91,6 +97,9 @@ func TestDerivedStates(t *testing.T) {
 					var changes []func(*broker.Config)
 					if row.configure != nil {
 						changes = append(changes, row.configure())
+					}
+					if event.name == "restore" {
+						changes = append(changes, withBucket(), func(c *broker.Config) { c.Live.Tier.BackupInterval = time.Second })
 					}
 					g := startGroup(t, changes...)
 					g.createTopic("T", 1)

@@ -116,12 +116,18 @@ func (g *replicaGroup) listen(alive context.Context, addr string) net.Listener {
 	return severed{l, closeWith(alive)}
 }
 
-// join adds a member with an empty disk and waits until it is in sync.
-func (g *replicaGroup) join() *member {
+// addMember returns a member with an empty disk that has not started.
+func (g *replicaGroup) addMember() *member {
 	m := &member{host: fmt.Sprint("127.0.0.", 2+len(g.members)), disk: vfs.NewCrashable()}
 	m.disk.SetNow(g.began.Add(-100 * time.Hour)) // every file is old enough for retention
 	require.NoError(g, errors.Join(m.disk.MkdirAll("/data"), m.disk.SyncDir("/")))
 	g.members = append(g.members, m)
+	return m
+}
+
+// join adds a member with an empty disk and waits until it is in sync.
+func (g *replicaGroup) join() *member {
+	m := g.addMember()
 	g.boot(m)
 	g.settle()
 	return m
