@@ -108,6 +108,14 @@ var sickMutants = map[string]struct {
 	"rejoin":               {"absence,log-tail", []edit{{"broker/rejoin.go", "return c.AutoRepair && controller.Enabled", "return false && controller.Enabled"}}},
 }
 
+// joinMutants let a replica into the SyncStateSet without its copy of one state. The periodic copy follows so soon that only a test
+// which elects the replica at once can notice.
+var joinMutants = map[string]edit{
+	"users":      {"broker/tables.go", "b.access.Sync(ctx), ", ""},
+	"queue ends": {"broker/tables.go", "b.ends.Sync(ctx), ", ""},
+	"archive":    {"broker/tables.go", ", b.tier.Sync(ctx)", ""},
+}
+
 // Without -mutants, this only checks that the edits still apply.
 func TestUndoneFixesAreCaught(t *testing.T) {
 	for name, e := range mutants {
@@ -121,6 +129,9 @@ func TestUndoneFixesAreCaught(t *testing.T) {
 	}
 	for name, edits := range bucketMutants {
 		t.Run(name, func(t *testing.T) { requireCaught(t, edits, "-seeds", mutantSeeds, "-bucket") })
+	}
+	for state, e := range joinMutants {
+		t.Run("join copies "+state, func(t *testing.T) { requireLateReplicaFails(t, state, e) })
 	}
 	for name, m := range sickMutants {
 		t.Run(name, func(t *testing.T) {
@@ -142,6 +153,18 @@ func requireCaught(t *testing.T, edits []edit, flags ...string) {
 	caught := regexp.MustCompile(`(?s)VIOLATION of (".*?").*?-replay (\d+)`).FindSubmatch(output)
 	require.NotNil(t, caught, "%s", output)
 	t.Logf("seed %s breaks %s", caught[2], caught[1])
+}
+
+func requireLateReplicaFails(t *testing.T, state string, e edit) {
+	t.Helper()
+	overlay := writeOverlay(t, []edit{e})
+	if !*mutantsFlag {
+		return
+	}
+	name := "TestDerivedStates/" + strings.ReplaceAll(state, " ", "_") + "/late_replica"
+	output, err := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-run", name, "../../broker").CombinedOutput()
+	require.Error(t, err, "%s passes", name)
+	require.Contains(t, string(output), "--- FAIL: "+name)
 }
 
 // writeOverlay returns a file for go test -overlay.
