@@ -4,25 +4,17 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
 
-// ReplicaGroup is the broker's view of the brokers that share its table.
-type ReplicaGroup interface {
-	// Master reports whether this broker may change the table.
-	Master() bool
-	// Supported fails while a replica runs a release without quotas.
-	Supported() error
-	// Tell waits until every broker that could be the next master has the table.
-	Tell(ctx context.Context) error
-}
-
 // Handlers serves the requests that list and change quotas.
 type Handlers struct {
 	Table  *Table
-	Group  ReplicaGroup
+	Master replicagroup.Master
 	Logger *slog.Logger
 }
 
@@ -43,7 +35,7 @@ func (h *Handlers) list(context.Context, remoting.Call[protocol.ListQuotasReques
 
 func (h *Handlers) set(ctx context.Context, c remoting.Call[protocol.SetQuotaRequest]) (*remoting.Reply, error) {
 	if !c.Header.Apply(protocol.Quota{}).Unlimited() { // removing a limit is always safe
-		if err := h.Group.Supported(); err != nil {
+		if err := h.Master.Supports(feature.Quotas); err != nil {
 			return nil, err
 		}
 	}
@@ -68,7 +60,7 @@ func (h *Handlers) delete(ctx context.Context, c remoting.Call[protocol.DeleteQu
 
 // change also replicates a change without effect, which may be the repetition of one that was not replicated.
 func (h *Handlers) change(ctx context.Context, resource string, dryRun *bool, edit func(protocol.Quota) protocol.Quota) (old, changed protocol.Quota, err error) {
-	if !h.Group.Master() {
+	if !h.Master.MayChange() {
 		return old, changed, errReplica
 	}
 	dry := dryRun != nil && *dryRun
@@ -79,5 +71,5 @@ func (h *Handlers) change(ctx context.Context, resource string, dryRun *bool, ed
 		h.Logger.Info("quota changed", "resource", resource, "send_rate", changed.SendRate, "send_bytes", changed.SendBytes,
 			"receive_rate", changed.ReceiveRate, "receive_bytes", changed.ReceiveBytes)
 	}
-	return old, changed, h.Group.Tell(ctx)
+	return old, changed, h.Master.Replicate(ctx, false)
 }

@@ -1,0 +1,23 @@
+// Package replicagroup is a replicated state's view of its replica group: what a master needs to change the state, and how a replica
+// copies it.
+package replicagroup
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/broker/internal/feature"
+)
+
+// Master is what a change of a replicated state needs. Package broker implements it once, and its methods may be called in every role.
+type Master interface {
+	// Leads reports whether this broker is the master, and has dispatched the log of its predecessors.
+	Leads() bool
+	// MayChange reports whether a change of metadata here would reach the other members. Unlike Prove, it contacts nobody.
+	MayChange() bool
+	// Prove fails unless this broker is the master and had no successor when it was called.
+	Prove(ctx context.Context) error
+	// Supports fails while a replica runs a release without a feature.
+	Supports(name feature.Name) error
+	// Replicate waits until every broker that can be elected has the metadata, and with withOffsets the consumer offsets too.
+	Replicate(ctx context.Context, withOffsets bool) error
+}
