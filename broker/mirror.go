@@ -4,14 +4,13 @@ import (
 	"context"
 	"net/netip"
 
-	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/broker/internal/mirror"
 	"github.com/quorate/quorate/internal/mirror/mirrored"
 )
 
 func (b *Broker) openMirror(host netip.AddrPort) (err error) {
 	b.mirror, err = mirror.Open(mirror.Deps{
-		Broker: b.cfg.Identity.Name, Host: host, Store: b.store, Writer: b.pipeline, Role: b.role, Group: mirrorGroup{b},
+		Broker: b.cfg.Identity.Name, Host: host, Store: b.store, Writer: b.pipeline, Role: b.role, Master: asMaster{b},
 		Topics: b.topics, Deletions: deletions{b}, Offsets: b.offsets, Timers: b.timers, Gate: &b.sendGate, Logger: b.component("mirror"),
 	})
 	return err
@@ -19,13 +18,6 @@ func (b *Broker) openMirror(host netip.AddrPort) (err error) {
 
 // mirrorRuntime adds to GET_BROKER_RUNTIME_INFO.
 func (b *Broker) mirrorRuntime(table map[string]string) { mirrored.AddStatus(table, b.mirror.Status()) }
-
-// mirrorGroup implements mirror.Group.
-type mirrorGroup struct{ *Broker }
-
-func (b mirrorGroup) Supported() error { return b.groupSupports(feature.Mirror) }
-
-func (b mirrorGroup) ReplicateOffsets(ctx context.Context) error { return tables(b).tellOffsets(ctx) }
 
 // mirrorState keeps its own record whatever the disk's usage: without it, the group would accept sends.
 func (b *Broker) mirrorState() derived {

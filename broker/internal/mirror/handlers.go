@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/delay"
+	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/internal/mirror/mirrored"
@@ -111,7 +112,7 @@ func (t *term) change(ctx context.Context, c remoting.Call[protocol.ChangeMirror
 	case protocol.MirrorCloseSource:
 		change = func(s *state) (changed bool, _ error) {
 			changed, s.Closed = !s.Closed, true
-			return changed, t.Group.Supported()
+			return changed, t.Master.Supports(feature.Mirror)
 		}
 	case protocol.MirrorOpenSource:
 		change = func(s *state) (changed bool, _ error) {
@@ -152,13 +153,13 @@ func (t *term) begin(s *state) (bool, error) {
 		}
 	}
 	s.Phase = protocol.MirrorFollowing
-	return true, t.Group.Supported()
+	return true, t.Master.Supports(feature.Mirror)
 }
 
 func (t *term) requireFollowing(s *state) error {
 	switch s.Phase {
 	case protocol.MirrorFollowing:
-		return t.Group.Supported()
+		return t.Master.Supports(feature.Mirror)
 	case "":
 		return protocol.Errorf(protocol.IllegalOperation, "replica group %s is not a mirror; start quorate mirror run first", t.Broker)
 	}

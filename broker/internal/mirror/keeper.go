@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker/internal/logread"
+	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/broker/internal/timer"
@@ -29,14 +30,6 @@ import (
 // scanBytes is the size of sequential CommitLog reads.
 const scanBytes = 64 << 10
 
-// Group is the broker's view of its replica group.
-type Group interface {
-	// Supported fails while a replica runs a release without mirrors.
-	Supported() error
-	// ReplicateOffsets waits until every possible successor has the consumer offsets.
-	ReplicateOffsets(ctx context.Context) error
-}
-
 // Deletions is the log of deletions (deletion.Log).
 type Deletions interface {
 	// Applied returns a CommitLog offset up to which the metadata reflects every deletion.
@@ -50,7 +43,7 @@ type Deps struct {
 	Store     *store.Store
 	Writer    *write.Pipeline
 	Role      write.Masterships
-	Group     Group
+	Master    replicagroup.Master
 	Topics    *topic.Table
 	Deletions Deletions
 	Offsets   *offset.Table

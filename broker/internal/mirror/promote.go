@@ -193,5 +193,5 @@ func (t *term) rewind(ctx context.Context) error {
 	if err := t.Offsets.Persist(); err != nil {
 		return err
 	}
-	return t.Group.ReplicateOffsets(ctx)
+	return t.Master.Replicate(ctx, true)
 }

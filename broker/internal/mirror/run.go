@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
@@ -101,7 +102,7 @@ func (t *term) carryState() error {
 	defer t.Flush()
 	return t.Locked(func() error {
 		s, size := t.next(), t.Store.FileSize()
-		if (s.end-1)/size == (t.Arrival()-1)/size || t.Group.Supported() != nil && !s.binding() {
+		if (s.end-1)/size == (t.Arrival()-1)/size || t.Master.Supports(feature.Mirror) != nil && !s.binding() {
 			return nil
 		}
 		return t.put(s, true)
