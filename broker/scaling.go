@@ -3,14 +3,13 @@ package broker
 import (
 	"context"
 
-	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/broker/internal/scaling"
 	"github.com/quorate/quorate/broker/topic"
 )
 
 func (b *Broker) openScaling() (err error) {
 	b.scaling, err = scaling.Open(scaling.Deps{
-		Broker: b.cfg.Identity.Name, Master: scalingMaster{b}, Store: b.messages, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
+		Broker: b.cfg.Identity.Name, Master: scalingMaster{asMaster{b}}, Store: b.messages, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
 		Clients: b.clients, Delays: b.delays, Timers: b.timers, Transactions: b.transactions, Pop: b.popping, Light: b.light, Registrar: b.registrar,
 		NameServers: b.nameServers, Peers: b.outgoing, Logger: b.component("scaling"),
 	}, &b.sendGate)
@@ -18,16 +17,10 @@ func (b *Broker) openScaling() (err error) {
 }
 
 // scalingMaster implements scaling.Master.
-type scalingMaster struct{ *Broker }
-
-func (b scalingMaster) Prove(ctx context.Context) error { return b.pipeline.Prove(ctx) }
-
-func (b scalingMaster) Supported() error { return b.groupSupports(feature.Scaling) }
-
-func (b scalingMaster) Replicate(ctx context.Context) error { return tables(b).tellOffsets(ctx) }
+type scalingMaster struct{ asMaster }
 
 func (b scalingMaster) PutTopics(ctx context.Context, topics []topic.Config) error {
-	h := topic.Handlers{Table: b.topics, Announcer: b.registrar, Log: b.topicDeletions(), Shrinks: shrinks(b)}
+	h := topic.Handlers{Table: b.topics, Announcer: b.registrar, Log: b.topicDeletions(), Shrinks: shrinks(b.asMaster)}
 	return h.Put(ctx, topics)
 }
 

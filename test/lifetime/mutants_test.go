@@ -45,7 +45,7 @@ var mutants = map[string]edit{
 	"copy of quotas":            {"broker/tables.go", `{Name: "quotas", Request: &protocol.ListQuotasRequest{}, Optional: true, Table: b.quotas},`, ""},
 	"replicated quota change":   {"broker/internal/quota/handlers.go", "return old, changed, h.Master.Replicate(ctx, false)", "return old, changed, nil"},
 	"copy of the scaling state": {"broker/internal/scaling/keeper.go", "return nil, k.commit(&status.State)", "return nil, nil"},
-	"replicated scaling change": {"broker/internal/scaling/keeper.go", "k.Master.Replicate(ctx); err != nil", "ctx.Err(); err != nil"},
+	"replicated scaling change": {"broker/internal/scaling/keeper.go", "k.Master.Replicate(ctx, true); err != nil", "ctx.Err(); err != nil"},
 }
 
 // growingMutants need a second replica group.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/lifecycle"
@@ -95,7 +96,7 @@ func (k *Keeper) admit(ctx context.Context, c *protocol.ScalingChange) (*protoco
 	if err := k.Master.Prove(ctx); err != nil {
 		return nil, err
 	}
-	if err := k.Master.Supported(); err != nil && !onlyOpens(c) {
+	if err := k.Master.Supports(feature.Scaling); err != nil && !onlyOpens(c) {
 		return nil, protocol.Errorf(protocol.VersionNotSupported, "%v", err)
 	}
 	next, err := apply(k.state.Load(), c)

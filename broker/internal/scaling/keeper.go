@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/offset"
@@ -36,12 +37,7 @@ const fileName = "scaling.json"
 
 // Master is what the Keeper needs of the broker's role.
 type Master interface {
-	// Prove fails unless this broker is the master and has no successor.
-	Prove(ctx context.Context) error
-	// Supported fails while a replica would ignore the state.
-	Supported() error
-	// Replicate waits until every broker that can be elected has the metadata and the consumer offsets.
-	Replicate(ctx context.Context) error
+	replicagroup.Master
 	// PutTopics creates or updates topics as an operator's request does.
 	PutTopics(ctx context.Context, topics []topic.Config) error
 }
@@ -173,7 +169,7 @@ func (k *Keeper) publish(s *protocol.ScalingState) {
 
 // replicate requires the turn.
 func (k *Keeper) replicate(ctx context.Context) error {
-	if err := k.Master.Replicate(ctx); err != nil {
+	if err := k.Master.Replicate(ctx, true); err != nil {
 		return err
 	}
 	if err := k.Master.Prove(ctx); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/broker/internal/memlog"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/protocol"
@@ -20,7 +21,7 @@ type leader struct{ Master }
 
 func (leader) Prove(context.Context) error { return nil }
 
-func (leader) Supported() error { return nil }
+func (leader) Supports(feature.Name) error { return nil }
 
 // A spread gives every consumer group offsets, but does not copy one whose settings differ between the other replica groups.
 func TestWaitsIncludeEveryConsumerGroupOfOtherReplicaGroups(t *testing.T) {
