@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/deletion"
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/protocol"
@@ -216,7 +217,7 @@ func (b deletions) DeleteGroup(ctx context.Context, name string, offsets bool) e
 // AwaitTopic precedes each update of a topic.
 func (b deletions) AwaitTopic(ctx context.Context, name string) error {
 	if tables(b).atReplica() {
-		return errChangeAtReplica
+		return replicagroup.ErrNotMaster
 	}
 	return b.deleting.AwaitTopic(ctx, name)
 }
@@ -224,7 +225,7 @@ func (b deletions) AwaitTopic(ctx context.Context, name string) error {
 // AwaitGroup precedes each update of a consumer group.
 func (b deletions) AwaitGroup(ctx context.Context, name string) error {
 	if tables(b).atReplica() {
-		return errChangeAtReplica
+		return replicagroup.ErrNotMaster
 	}
 	return b.deleting.AwaitGroup(ctx, name)
 }

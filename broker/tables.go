@@ -78,8 +78,6 @@ func (b tables) tellOffsets(ctx context.Context) error {
 	return b.tell(ctx, protocol.SyncTablesRequest{Progress: new(true)})
 }
 
-var errChangeAtReplica = protocol.Errorf(protocol.SystemError, "change refused: this broker is not the master; repeat it at the master")
-
 func (b tables) leased() bool {
 	if b.authority == nil {
 		return false

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/nameservers"
@@ -39,13 +41,10 @@ type Log interface {
 
 // Master is this broker's part in its replica group.
 type Master interface {
-	// Admit returns why mappings cannot be changed here, or nil.
-	Admit(ctx context.Context) error
+	replicagroup.Master
 	Put(ctx context.Context, c topic.Config, attributes string, force bool) error
-	// Publish waits until the NameServers and every possible successor have the topic table.
-	Publish(ctx context.Context) error
-	// Leads reports whether this broker is the master, and has dispatched the log that it took over.
-	Leads() bool
+	// Register waits until the NameServers have the topic table.
+	Register(ctx context.Context)
 }
 
 // Deps are what Queues work with.
@@ -132,7 +131,7 @@ func (q *Queues) update(ctx context.Context, call remoting.Call[protocol.CreateS
 	case strings.HasPrefix(r.Topic, "%") || names.Is(r.Topic, names.Internal):
 		return nil, protocol.Errorf(protocol.InvalidParameter, "brokers write to topic %.255q, so it cannot be static; choose another name", r.Topic)
 	}
-	if err := q.deps.Master.Admit(ctx); err != nil {
+	if err := q.admit(ctx); err != nil {
 		return nil, err
 	}
 	c := topic.Config{
@@ -153,7 +152,19 @@ func (q *Queues) update(ctx context.Context, call remoting.Call[protocol.CreateS
 		return nil, protocol.Errorf(protocol.SystemError, "the mapping of static topic %s is stored, but earlier messages are not replicated yet; "+
 			"see `quorate ha status`, and repeat the command", c.Name)
 	}
-	return &remoting.Reply{}, q.deps.Master.Publish(ctx)
+	q.deps.Master.Register(ctx)
+	return &remoting.Reply{}, q.deps.Master.Replicate(ctx, false)
+}
+
+// admit returns why mappings cannot be changed here, or nil.
+func (q *Queues) admit(ctx context.Context) error {
+	if !q.deps.Master.MayChange() {
+		return replicagroup.ErrNotMaster
+	}
+	if err := q.deps.Master.Prove(ctx); err != nil {
+		return protocol.Errorf(protocol.SystemError, "change refused: %v", err)
+	}
+	return q.deps.Master.Supports(feature.Static)
 }
 
 // put returns a CommitLog offset after every append under the previous mapping.

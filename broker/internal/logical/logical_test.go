@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/static"
@@ -23,12 +24,15 @@ type fakeBroker struct {
 	appended, dispatched watermark.Watermark
 }
 
-func (b *fakeBroker) Lookup([]byte) *topic.Config      { return b.config }
-func (b *fakeBroker) Appended() *watermark.Watermark   { return &b.appended }
-func (b *fakeBroker) Dispatched() *watermark.Watermark { return &b.dispatched }
-func (b *fakeBroker) Admit(context.Context) error      { return b.refusal }
-func (b *fakeBroker) Publish(context.Context) error    { return nil }
-func (b *fakeBroker) Leads() bool                      { return true }
+func (b *fakeBroker) Lookup([]byte) *topic.Config           { return b.config }
+func (b *fakeBroker) Appended() *watermark.Watermark        { return &b.appended }
+func (b *fakeBroker) Dispatched() *watermark.Watermark      { return &b.dispatched }
+func (b *fakeBroker) MayChange() bool                       { return true }
+func (b *fakeBroker) Prove(context.Context) error           { return nil }
+func (b *fakeBroker) Supports(feature.Name) error           { return b.refusal }
+func (b *fakeBroker) Replicate(context.Context, bool) error { return nil }
+func (b *fakeBroker) Register(context.Context)              {}
+func (b *fakeBroker) Leads() bool                           { return true }
 
 func (b *fakeBroker) Put(_ context.Context, c topic.Config, _ string, _ bool) error {
 	b.config = &c

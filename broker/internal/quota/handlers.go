@@ -27,8 +27,6 @@ func (h *Handlers) Routes() []remoting.Route {
 	}
 }
 
-var errReplica = protocol.Errorf(protocol.SystemError, "change refused: this broker is not the master; repeat it at the master")
-
 func (h *Handlers) list(context.Context, remoting.Call[protocol.ListQuotasRequest]) (*remoting.Reply, error) {
 	return paging.Reply(h.Table.List(), nil)
 }
@@ -61,7 +59,7 @@ func (h *Handlers) delete(ctx context.Context, c remoting.Call[protocol.DeleteQu
 // change also replicates a change without effect, which may be the repetition of one that was not replicated.
 func (h *Handlers) change(ctx context.Context, resource string, dryRun *bool, edit func(protocol.Quota) protocol.Quota) (old, changed protocol.Quota, err error) {
 	if !h.Master.MayChange() {
-		return old, changed, errReplica
+		return old, changed, replicagroup.ErrNotMaster
 	}
 	dry := dryRun != nil && *dryRun
 	if old, changed, err = h.Table.change(resource, dry, edit); err != nil || dry {

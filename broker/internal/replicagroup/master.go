@@ -6,7 +6,11 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/protocol"
 )
+
+// ErrNotMaster refuses a change where Master.MayChange is false.
+var ErrNotMaster = protocol.Errorf(protocol.SystemError, "change refused: this broker is not the master; repeat it at the master")
 
 // Master is what a change of a replicated state needs. Package broker implements it once, and its methods may be called in every role.
 type Master interface {
