@@ -13,7 +13,7 @@ const membersWait = 100 * time.Millisecond
 
 func (b *Broker) openEnds(host netip.AddrPort) error {
 	b.ends = ends.New(ends.Deps{
-		Store: b.store, Topics: b.topics, Deletions: b.deleting, Offsets: b.offsets, Writer: b.pipeline, Client: b.outgoing, Group: endsGroup{b},
+		Store: b.store, Topics: b.topics, Deletions: b.deleting, Offsets: b.offsets, Writer: b.pipeline, Client: b.outgoing, Group: endsGroup{asMaster{b}},
 		Replicated: b.cfg.ListensForReplicas(), Host: host, Logger: b.component("ends"),
 	})
 	if b.authority == nil && !b.role.Replica() { // a static master is promoted by its start
@@ -29,26 +29,26 @@ func (l followedLog) StartAt(offset int64) error {
 }
 
 // endsGroup is ends.Group.
-type endsGroup struct{ b *Broker }
+type endsGroup struct{ asMaster }
 
 func (g endsGroup) Master() string {
-	if !g.b.role.Replica() {
+	if !g.role.Replica() {
 		return ""
 	}
-	if follows := g.b.role.State().Follows; follows == nil || !follows.Connected {
+	if follows := g.role.State().Follows; follows == nil || !follows.Connected {
 		return ""
 	}
-	return g.b.role.TrustedMaster()
+	return g.role.TrustedMaster()
 }
 
 func (g endsGroup) Replicas(ctx context.Context) (addrs []string) {
-	connected := g.b.role.Server().Status()
+	connected := g.role.Server().Status()
 	if len(connected) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, membersWait)
 	defer cancel()
-	members := g.b.role.Others(ctx)
+	members := g.role.Others(ctx)
 	for _, s := range connected {
 		if addr := members[int64(s.ID)]; addr != "" && s.Received > 0 {
 			addrs = append(addrs, addr)
@@ -57,15 +57,11 @@ func (g endsGroup) Replicas(ctx context.Context) (addrs []string) {
 	return addrs
 }
 
-func (g endsGroup) Leads() bool {
-	return !g.b.role.Replica() && (g.b.authority == nil || g.b.whole.Load())
-}
-
 func (g endsGroup) SyncTopics(ctx context.Context) error {
-	if !g.b.role.Replica() {
+	if !g.role.Replica() {
 		return nil
 	}
-	return g.b.metadata.Topics(ctx)
+	return g.metadata.Topics(ctx)
 }
 
 // endState has no part in retention: the store keeps the ends of the queues whose records it deletes.

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
@@ -24,12 +25,11 @@ const pollInterval = time.Second
 
 // Group is the broker's view of its replica group.
 type Group interface {
+	replicagroup.Master
 	// Master returns the address of the master that this broker replicates from, or "" if it is not connected to one.
 	Master() string
 	// Replicas returns the addresses of the replicas that are connected to this broker.
 	Replicas(ctx context.Context) []string
-	// Leads reports whether this broker is the master, and has dispatched the log of its predecessors.
-	Leads() bool
 	// SyncTopics copies the master's topics, and does nothing on a master.
 	SyncTopics(ctx context.Context) error
 }
