@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker/internal/archive"
-	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/internal/tier"
@@ -24,7 +23,7 @@ import (
 func (b *Broker) openTier(host netip.AddrPort) (err error) {
 	static := !b.cfg.Replication.Controller.Enabled
 	b.tier, err = tier.Open(b.cfg.Tier, b.cfg.Live.Tier, tier.Deps{
-		Name: b.cfg.Identity.Name, Broker: tierBroker{b}, Store: b.store, Limits: b.cfg.Live.Read, Topics: b.topics, Client: b.outgoing, Host: host,
+		Name: b.cfg.Identity.Name, Broker: tierBroker{asMaster{b}}, Store: b.store, Limits: b.cfg.Live.Read, Topics: b.topics, Client: b.outgoing, Host: host,
 		Static: static, Ignore: b.cfg.IgnoreUnsupportedState, Now: b.cfg.Store.Now, Clock: b.clock, Logger: b.component("tier"),
 	})
 	if err != nil {
@@ -86,15 +85,13 @@ func (b *Broker) tierRoutes() []remoting.Route {
 }
 
 // tierBroker implements tier.Broker.
-type tierBroker struct{ *Broker }
+type tierBroker struct{ asMaster }
 
 func (b tierBroker) ID() int64 { return b.role.State().BrokerID }
 
 func (b tierBroker) Replica() bool { return b.role.Replica() }
 
 func (b tierBroker) Master() string { return b.role.TrustedMaster() }
-
-func (b tierBroker) Supported() error { return b.groupSupports(feature.Tier) }
 
 func (b tierBroker) DeletionsApplied() (int64, error) { return b.deleting.Applied() }
 

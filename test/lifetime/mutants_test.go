@@ -82,7 +82,7 @@ var bucketMutants = map[string][]edit{
 			early.Apply(change, end)
 			t.catalog.Store(early)
 			t.applying.Unlock()`},
-		{sweepFile, "s.deps.Broker.Writer().Prove(ctx); err != nil", "ctx.Err(); err != nil"},
+		{sweepFile, "s.deps.Broker.Prove(ctx); err != nil", "ctx.Err(); err != nil"},
 	},
 	"retention awaits the archive": {
 		{"broker/tier.go", "b.tier.Needed() < end && ", "false && "},

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/message"
@@ -151,7 +152,7 @@ func classesOf(hours []int64) []int64 {
 
 // mayCommit fails for the lasting reasons for which a change of the catalog would fail.
 func (m *term) mayCommit(ctx context.Context) error {
-	if err := m.deps.Broker.Supported(); err != nil {
+	if err := m.deps.Broker.Supports(feature.Tier); err != nil {
 		return err
 	}
 	return m.commit(ctx, func(*tiered.Catalog) []tiered.Change { return nil })

@@ -9,6 +9,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"
@@ -219,7 +220,7 @@ func (t *Tier) commit(ctx context.Context, plan func(c *tiered.Catalog) []tiered
 	if len(changes) == 0 {
 		return nil
 	}
-	if err := t.deps.Broker.Supported(); err != nil {
+	if err := t.deps.Broker.Supports(feature.Tier); err != nil {
 		return err
 	}
 	var end int64

@@ -94,7 +94,7 @@ func (s *sweeper) fence(ctx context.Context) error {
 	if err := s.checkOwner(ctx); err != nil {
 		return err
 	}
-	if err := s.deps.Broker.Writer().Prove(ctx); err != nil {
+	if err := s.deps.Broker.Prove(ctx); err != nil {
 		return err
 	}
 	s.fenced = true

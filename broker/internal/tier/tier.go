@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/broker/internal/wallclock"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
@@ -24,12 +25,11 @@ import (
 
 // Broker is what the tier needs of the rest of its broker.
 type Broker interface {
+	replicagroup.Master
 	ID() int64
 	Replica() bool
 	// Master returns the address from which a replica may copy state, or "".
 	Master() string
-	// Supported fails while a replica runs a release without the catalog.
-	Supported() error
 	// Metadata returns the files in config/ that a restore needs, by name.
 	Metadata() (map[string][]byte, error)
 	// DeletionsApplied returns a CommitLog offset up to which the store and the topics reflect every deletion.
