@@ -95,7 +95,6 @@ func (b *Broker) deletionState() derived {
 
 // prepare precedes a master's first append.
 func (b deletions) prepare() error {
-	b.metadata.Fence()
 	if err := b.groups.LowerMarks(b.store.Appended().Load()); err != nil {
 		return err
 	}

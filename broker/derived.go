@@ -122,6 +122,8 @@ func (l followedLog) Needed() int64 {
 
 // ReadyToAppend precedes a promotion.
 func (l followedLog) ReadyToAppend() error {
+	l.broker.metadata.Fence()
+	l.broker.access.Copier.Fence()
 	if err := l.Store.ReadyToAppend(); err != nil {
 		return err
 	}

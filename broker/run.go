@@ -94,7 +94,7 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 	g.Add("store", b.store.Run)
 	b.addDerived(&g, func(d derived) func(context.Context) error { return d.run })
 	g.Add("reserved space", b.runReserve)
-	g.Add("user sync", b.access.Follow)
+	g.Add("user sync", b.access.Copier.Run)
 	g.Add("ACL file", b.access.WatchFile)
 	g.Add("journals", b.journals.run)
 	g.Add("events", b.events.Run)

@@ -111,7 +111,7 @@ var sickMutants = map[string]struct {
 // joinMutants let a replica into the SyncStateSet without its copy of one state. The periodic copy follows so soon that only a test
 // which elects the replica at once can notice.
 var joinMutants = map[string]edit{
-	"users":      {"broker/tables.go", "b.access.Sync(ctx), ", ""},
+	"users":      {"broker/tables.go", "b.access.Copier.Sync(ctx), ", ""},
 	"queue ends": {"broker/tables.go", "b.ends.Sync(ctx), ", ""},
 	"archive":    {"broker/tables.go", ", b.tier.Sync(ctx)", ""},
 }

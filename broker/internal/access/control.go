@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/broker/internal/users"
 	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/acl/audit"
@@ -48,6 +49,8 @@ type Control struct {
 	parsed
 	// Users holds the accounts of ACL 2.0.
 	Users *users.Table
+	// Copier keeps a replica's Users like the master's.
+	Copier *replicagroup.Copier
 
 	cfg     Config
 	own     level       // what cfg requires of every request
@@ -69,7 +72,7 @@ type Control struct {
 // Open loads the users. cfg must be valid.
 func Open(cfg Config, deps Deps) (c *Control, err error) {
 	c = &Control{cfg: cfg, own: cfg.level(), deps: deps, cluster: []byte(deps.Cluster), checks: sync.Pool{New: func() any { return new(check) }}}
-	c.localSecret = rand.Text()
+	c.Copier, c.localSecret = c.newCopier(), rand.Text()
 	c.localKey = signature.NewKey(c.localSecret)
 	if c.parsed, err = cfg.parse(); err != nil {
 		deps.Logger.Warn("an access control setting is invalid and ignored", "error", err)

@@ -5,10 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -18,67 +17,30 @@ const (
 	syncPeriod = 3 * time.Second
 	// masterTimeout bounds one request to the master.
 	masterTimeout = 15 * time.Second
-	// masterPoll is how soon a sync notices that its master was replaced.
-	masterPoll = 10 * time.Millisecond
 )
 
-// Follow calls Sync while the broker is a replica, until ctx ends.
-func (c *Control) Follow(ctx context.Context) error {
-	for failing := false; ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(syncPeriod):
-		}
-		if !c.deps.Replica() || c.deps.Master() == "" {
-			continue
-		}
-		err := c.Sync(ctx)
-		if errors.Is(err, errMasterChanged) {
-			continue
-		}
-		if err != nil && !failing && ctx.Err() == nil && c.cfg.Authentication {
-			c.deps.Logger.Warn("cannot compare users with the master; keeping the local copy", "error", err)
-		}
-		failing = err != nil
-	}
+func (c *Control) newCopier() *replicagroup.Copier {
+	return replicagroup.NewCopier(replicagroup.Copy{
+		Name: "user sync", Period: syncPeriod, Master: c.deps.Master, Fetch: c.fetch, Due: c.deps.Replica,
+		Failed: func(err error) {
+			if c.cfg.Authentication {
+				c.deps.Logger.Warn("cannot compare users with the master; keeping the local copy", "error", err)
+			}
+		},
+	})
 }
 
-// Sync fetches the users whose records are not in this replica's CommitLog. RocketMQ and older releases have none to give.
-func (c *Control) Sync(ctx context.Context) error {
-	master := c.deps.Master()
-	ctx, stop := c.whileMaster(ctx, master)
-	defer stop()
+// fetch copies the users whose records are not in this replica's CommitLog. RocketMQ and older releases have none to give.
+func (c *Control) fetch(ctx context.Context, master string, adopt replicagroup.Adopt) error {
 	err := c.Users.Sync(ctx, func(digest int64) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, masterTimeout)
 		defer cancel()
 		return remoting.InvokeTyped(ctx, c.deps.Client, master, &protocol.SyncUsersRequest{Digest: digest}, nil, nil)
-	})
+	}, adopt)
 	if wire, ok := errors.AsType[*protocol.Error](err); err == nil || ok && wire.Code == protocol.RequestCodeNotSupported {
 		return nil
 	}
 	return fmt.Errorf("sync users: %w", err)
-}
-
-var errMasterChanged = errors.New("the master changed")
-
-// whileMaster ends ctx once master is replaced. Syncs run one at a time and a replica needs one to join the SyncStateSet, so
-// a sync that waits for an unreachable former master would stall the failover.
-func (c *Control) whileMaster(ctx context.Context, master string) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	var watcher sync.WaitGroup
-	watcher.Go(func() {
-		for c.deps.Master() == master {
-			if !lifecycle.Sleep(ctx, masterPoll) {
-				return
-			}
-		}
-		cancel(errMasterChanged)
-	})
-	return ctx, func() {
-		cancel(nil)
-		watcher.Wait()
-	}
 }
 
 func (c *Control) snapshot(_ context.Context, call remoting.Call[protocol.SyncUsersRequest]) (*remoting.Reply, error) {

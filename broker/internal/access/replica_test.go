@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -22,5 +23,5 @@ func TestSyncStopsWaitingForAReplacedMaster(t *testing.T) {
 	}}, nil)
 	defer func() { require.NoError(t, partitioned.Close()) }()
 	c := openControl(t, Config{}, Deps{Master: func() string { return *master.Load() }, Client: partitioned})
-	require.ErrorIs(t, c.Sync(t.Context()), errMasterChanged)
+	require.ErrorIs(t, c.Copier.Sync(t.Context()), replicagroup.ErrMasterChanged)
 }

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"path"
 
+	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/internal/vfs"
 )
@@ -45,14 +46,8 @@ func (t *Table) Snapshot(digest int64) ([]byte, error) {
 	return json.Marshal(t.snapshot())
 }
 
-// Sync adopts the master's Snapshot. A replica needs it if its CommitLog lacks old records or was truncated.
-func (t *Table) Sync(ctx context.Context, fetch func(digest int64) ([]byte, error)) error {
-	select {
-	case t.syncing <- struct{}{}:
-		defer func() { <-t.syncing }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+// Sync adopts the master's Snapshot. A replica needs it if its CommitLog lacks old records or was truncated. Calls must not overlap.
+func (t *Table) Sync(ctx context.Context, fetch func(digest int64) ([]byte, error), adopt replicagroup.Adopt) error {
 	t.mu.Lock()
 	digest, end := t.digest(), t.deps.Store.Appended().Load()
 	t.mu.Unlock()
@@ -76,13 +71,15 @@ func (t *Table) Sync(ctx context.Context, fetch func(digest int64) ([]byte, erro
 	if err := t.deps.Store.Appended().Wait(ctx, s.Through); err != nil {
 		return fmt.Errorf("wait for the CommitLog to reach offset %d: %w", s.Through, err)
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if err := t.adopt(s); err != nil {
-		return err
-	}
-	t.unsaved = true
-	return errors.Join(t.replay(t.enforced()), t.save())
+	return adopt(func() error {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if err := t.adopt(s); err != nil {
+			return err
+		}
+		t.unsaved = true
+		return errors.Join(t.replay(t.enforced()), t.save())
+	})
 }
 
 func parseSnapshot(content []byte) (s snapshot[json.RawMessage], err error) {

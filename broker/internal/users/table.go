@@ -63,7 +63,6 @@ type Table struct {
 	view     atomic.Pointer[map[string]*acl.User]
 	changing chan struct{} // held from reading a user to applying its record
 	rekeyed  chan struct{} // signals that the encryption keys have changed
-	syncing  chan struct{} // held from fetching a snapshot to adopting it
 
 	mu          lifecycle.SlowMutex // held across disk I/O; Lookup does not take it
 	keyring     *keyring
@@ -79,7 +78,7 @@ type Table struct {
 
 // Open loads the snapshot and applies the records after it.
 func Open(deps Deps) (t *Table, err error) {
-	t = &Table{deps: deps, changing: make(chan struct{}, 1), syncing: make(chan struct{}, 1), entries: map[string]*entry{}, unpublished: true}
+	t = &Table{deps: deps, changing: make(chan struct{}, 1), entries: map[string]*entry{}, unpublished: true}
 	t.rekeyed = make(chan struct{}, 1)
 	if t.keyring, err = openKeyring(deps.Files, deps.Logger, path.Join(deps.Dir, keysName), deps.Keys); err != nil {
 		return nil, err

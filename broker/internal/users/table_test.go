@@ -134,7 +134,7 @@ func TestTruncatedChangesAreReplacedByTheNewMasters(t *testing.T) {
 	former.follow(master)
 	former.reopen()
 	former.has("unacknowledged:2")
-	require.NoError(t, former.Sync(t.Context(), master.Snapshot))
+	require.NoError(t, former.Sync(t.Context(), master.Snapshot, unfenced))
 	former.has()
 }
 
@@ -146,8 +146,8 @@ func TestStaleOrEmptyMasterUndoesNothing(t *testing.T) {
 		defer replica.follow(master)
 		defer master.set("a", "")
 		return master.Snapshot(digest)
-	}))
-	require.Error(t, replica.Sync(t.Context(), newNode(t).Snapshot))
+	}, unfenced))
+	require.Error(t, replica.Sync(t.Context(), newNode(t).Snapshot, unfenced))
 	replica.has("b:2")
 }
 
@@ -213,9 +213,11 @@ func TestRepeatedSyncWritesAfterAFailedWrite(t *testing.T) {
 	clear(replica.entries) // as if the log no longer had the record
 	replica.deps.Files = disk
 	disk.SetFault(func(string, string) error { return syscall.ENOSPC })
-	require.ErrorIs(t, replica.Sync(t.Context(), master.Snapshot), syscall.ENOSPC)
+	require.ErrorIs(t, replica.Sync(t.Context(), master.Snapshot, unfenced), syscall.ENOSPC)
 	disk.SetFault(nil)
-	require.NoError(t, replica.Sync(t.Context(), master.Snapshot))
+	require.NoError(t, replica.Sync(t.Context(), master.Snapshot, unfenced))
 	_, err := disk.Stat(replica.deps.Dir + "/" + snapshotName)
 	require.NoError(t, err)
 }
+
+func unfenced(change func() error) error { return change() }
