@@ -176,7 +176,7 @@ func (b *Broker) syncTables(ctx context.Context, c remoting.Call[protocol.SyncTa
 		take = func(ctx context.Context) error {
 			// Retention may be unable to free a full disk until this replica is in the SyncStateSet and confirms the log.
 			return b.store.WithReserve(func() error {
-				return errors.Join(b.metadata.All(ctx), b.access.Copier.Sync(ctx), b.ends.Sync(ctx), b.tier.Sync(ctx))
+				return errors.Join(b.metadata.All(ctx), b.access.Copier.Sync(ctx), b.ends.Sync(ctx), b.tier.Copier.Sync(ctx))
 			})
 		}
 	}

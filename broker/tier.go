@@ -57,7 +57,7 @@ func (b *Broker) tierState() derived {
 		d.run, d.lead, d.truncate, d.promote = t.Run, t.Lead, t.Truncate, t.CatchUp
 		d.save, d.reserve, d.needed = t.Save, t.Reservation, t.Needed
 		if b.authority != nil || b.cfg.Replication.Role == Slave {
-			d.runReplicated = t.Follow
+			d.runReplicated = t.Copier.Run
 		}
 	}
 	return d

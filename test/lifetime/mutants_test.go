@@ -113,7 +113,7 @@ var sickMutants = map[string]struct {
 var joinMutants = map[string]edit{
 	"users":      {"broker/tables.go", "b.access.Copier.Sync(ctx), ", ""},
 	"queue ends": {"broker/tables.go", "b.ends.Sync(ctx), ", ""},
-	"archive":    {"broker/tables.go", ", b.tier.Sync(ctx)", ""},
+	"archive":    {"broker/tables.go", ", b.tier.Copier.Sync(ctx)", ""},
 }
 
 // Without -mutants, this only checks that the edits still apply.

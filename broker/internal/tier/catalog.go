@@ -159,7 +159,7 @@ func (t *Tier) adopt(c *tiered.Catalog) error {
 	return t.save(t.catalog.Load())
 }
 
-// Truncate calls next once the catalog no longer claims the CommitLog from an offset on. Other changes from there remain until Sync.
+// Truncate calls next once the catalog no longer claims the CommitLog from an offset on. Other changes from there remain until the next copy.
 func (t *Tier) Truncate(at int64, next func(int64) error) error {
 	t.applying.Lock()
 	defer t.applying.Unlock()

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -20,27 +20,26 @@ const (
 	syncTimeout = 5 * time.Second
 )
 
-// Follow keeps a replica's catalog like the master's, until ctx ends. Records alone do not, if the log lacks old ones or was truncated.
-func (t *Tier) Follow(ctx context.Context) error {
-	for failing := false; lifecycle.Sleep(ctx, syncPeriod); {
-		unused := !t.cfg.On() && t.compared.Load() && t.catalog.Load().Through == 0
-		if unused || !t.deps.Broker.Replica() || t.deps.Broker.Master() == "" {
-			continue
-		}
-		err := t.Sync(ctx)
-		if err != nil && !failing && ctx.Err() == nil && t.cfg.On() {
-			t.deps.Logger.Warn("cannot compare the archive's catalog with the master's; retrying", "error", err)
-		}
-		failing = err != nil
-	}
-	return nil
+func (t *Tier) newCopier() *replicagroup.Copier {
+	return replicagroup.NewCopier(replicagroup.Copy{
+		Name: "catalog sync", Period: syncPeriod, Master: t.deps.Broker.Master, Fetch: t.fetch,
+		Due: func() bool {
+			unused := !t.cfg.On() && t.compared.Load() && t.catalog.Load().Through == 0
+			return !unused && t.deps.Broker.Replica()
+		},
+		Failed: func(err error) {
+			if t.cfg.On() {
+				t.deps.Logger.Warn("cannot compare the archive's catalog with the master's; retrying", "error", err)
+			}
+		},
+	})
 }
 
-// Sync adopts the master's catalog if it differs. RocketMQ and older releases have none.
-func (t *Tier) Sync(ctx context.Context) error {
+// fetch adopts the master's catalog if it differs. RocketMQ and older releases have none.
+func (t *Tier) fetch(ctx context.Context, master string, adopt replicagroup.Adopt) error {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
-	master, own := t.deps.Broker.Master(), t.catalog.Load()
+	own := t.catalog.Load()
 	request := &protocol.SyncTierRequest{Generation: own.Generation, Seq: own.Seq, Through: own.Through}
 	if log := t.deps.Store; log.DiskFull() != nil && t.Needed() < log.Begin()+log.FileSize() {
 		request.Full = t.deps.Broker.ID()
@@ -52,35 +51,43 @@ func (t *Tier) Sync(ctx context.Context) error {
 	if refused, ok := errors.AsType[*protocol.Error](err); ok && refused.Code == protocol.RequestCodeNotSupported {
 		err = nil
 	}
+	var c *tiered.Catalog // nil if the master's is the same
 	if err == nil && len(body) > 0 {
-		err = t.adoptFrom(ctx, master, body)
+		c, err = t.awaitCatalog(ctx, body)
+	}
+	if err == nil {
+		err = adopt(func() error { return t.adoptCompared(c) })
 	}
 	if err != nil {
 		return fmt.Errorf("sync the archive's catalog: %w", err)
 	}
-	t.compared.Store(true)
 	return nil
 }
 
-func (t *Tier) adoptFrom(ctx context.Context, master string, body []byte) error {
+// awaitCatalog decodes the master's catalog, and returns once the CommitLog has the records that it reflects.
+func (t *Tier) awaitCatalog(ctx context.Context, body []byte) (*tiered.Catalog, error) {
 	content, err := tiered.Decompress(body)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	c, err := tiered.DecodeCatalog(content)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := t.deps.Store.Appended().Wait(ctx, c.Through); err != nil {
-		return fmt.Errorf("wait for the CommitLog to reach offset %d: %w", c.Through, err)
+		return nil, fmt.Errorf("wait for the CommitLog to reach offset %d: %w", c.Through, err)
 	}
-	if t.deps.Broker.Master() != master {
-		return errors.New("the master changed")
+	return c, nil
+}
+
+func (t *Tier) adoptCompared(c *tiered.Catalog) error {
+	if c != nil && (!c.Incomplete || t.catalog.Load().ID == "") { // an incomplete catalog is only better than none
+		if err := t.adopt(c); err != nil {
+			return err
+		}
 	}
-	if c.Incomplete && t.catalog.Load().ID != "" { // the master's is no better
-		return nil
-	}
-	return t.adopt(c)
+	t.compared.Store(true)
+	return nil
 }
 
 // snapshot is QUORATE_SYNC_TIER.

@@ -68,6 +68,8 @@ type Deps struct {
 type Tier struct {
 	// Archive reads messages, also those that are no longer local.
 	Archive *archive.Store
+	// Copier keeps a replica's catalog like the master's. Records alone do not, if the log lacks old ones or was truncated.
+	Copier *replicagroup.Copier
 
 	cfg    Config
 	live   atomic.Pointer[Reloadable]
@@ -97,6 +99,7 @@ var errNoURL = errors.New("the replica group has an archive, but this broker has
 // Open loads the catalog. It does not contact the bucket.
 func Open(cfg Config, live Reloadable, deps Deps) (*Tier, error) {
 	t := &Tier{cfg: cfg, deps: deps, bucket: &meter{}, ignored: !cfg.On() && deps.Ignore, committing: make(chan struct{}, 1)}
+	t.Copier = t.newCopier()
 	t.live.Store(&live)
 	if cfg.On() {
 		objects, err := cfg.Bucket.Open(deps.Name)
