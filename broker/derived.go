@@ -124,6 +124,7 @@ func (l followedLog) Needed() int64 {
 func (l followedLog) ReadyToAppend() error {
 	l.broker.metadata.Fence()
 	l.broker.access.Copier.Fence()
+	l.broker.ends.Copier.Fence()
 	l.broker.tier.Copier.Fence()
 	if err := l.Store.ReadyToAppend(); err != nil {
 		return err

@@ -70,7 +70,7 @@ func (b *Broker) endState() derived {
 	if e := b.ends; e != nil {
 		d.lead, d.promote, d.truncate = e.Lead, e.Promote, e.Truncate
 		if b.authority != nil || b.role.Replica() {
-			d.runReplicated = e.Follow
+			d.runReplicated = e.Copier.Run
 		}
 	}
 	return d

@@ -55,11 +55,12 @@ type Deps struct {
 
 // Keeper lists, copies and repairs queue ends. It is safe for concurrent use.
 type Keeper struct {
+	// Copier copies the ends of each master that this broker replicates from.
+	Copier *replicagroup.Copier
+
 	deps Deps
 
-	soon    chan struct{} // capacity 1: Follow checks now
-	copying chan struct{} // held while the master's ends are copied
-	source  string        // the master of the last complete copy; guarded by copying
+	source string // the master of the last complete copy; guarded by the Copier's turn
 	// generation rises with each Invalidate. copied is its value at the last complete copy, and 0 before that.
 	generation, copied atomic.Int64
 
@@ -70,7 +71,8 @@ type Keeper struct {
 
 // New starts nothing.
 func New(deps Deps) *Keeper {
-	k := &Keeper{deps: deps, soon: make(chan struct{}, 1), copying: make(chan struct{}, 1), moved: map[consumequeue.Key]int64{}}
+	k := &Keeper{deps: deps, moved: map[consumequeue.Key]int64{}}
+	k.Copier = k.newCopier()
 	k.generation.Store(1)
 	return k
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/nameservers"
@@ -23,8 +24,6 @@ const (
 	// maxOffsetsPerPage is the number of queues that an older peer is asked for before their ends are used.
 	maxOffsetsPerPage = 2000
 )
-
-var errPeerBehind = errors.New("the peer is behind")
 
 // pageUser receives a page whose At this broker has dispatched. removals is Store.QueueRemovals from before the request.
 type pageUser func(page protocol.QueueEnds, removals int64) error
@@ -55,7 +54,7 @@ func (k *Keeper) fetch(ctx context.Context, addr string, use pageUser) error {
 // await waits until the records before at are dispatched here, so that they need not be numbered by a peer's ends.
 func (k *Keeper) await(ctx context.Context, at, begin int64) error {
 	if at < begin {
-		return fmt.Errorf("%w: it has dispatched its CommitLog up to %d, and this one starts at %d", errPeerBehind, at, begin)
+		return fmt.Errorf("%w: it has dispatched its CommitLog up to %d, and this one starts at %d", replicagroup.ErrPeerBehind, at, begin)
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
+	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"
 )
-
-var errNoMaster = errors.New("cannot copy queue ends: not connected to the master")
 
 // Truncate calls next, which truncates the log. That may undo the deletion of a topic, whose ends are then missing.
 func (k *Keeper) Truncate(at int64, next func(int64) error) error {
@@ -22,72 +20,46 @@ func (k *Keeper) Truncate(at int64, next func(int64) error) error {
 // Invalidate makes this replica copy the ends again, before it joins the SyncStateSet.
 func (k *Keeper) Invalidate() {
 	k.generation.Add(1)
-	select {
-	case k.soon <- struct{}{}:
-	default:
-	}
+	k.Copier.Soon()
 }
 
-// Follow copies the ends of each master that this broker replicates from, until ctx ends.
-func (k *Keeper) Follow(ctx context.Context) error {
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for failing := false; ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-k.soon:
-		case <-tick.C:
-		}
-		err := k.copyFromMaster(ctx)
-		if errors.Is(err, errNoMaster) || errors.Is(err, errPeerBehind) || ctx.Err() != nil {
-			continue
-		}
-		if err != nil && !failing {
+func (k *Keeper) newCopier() *replicagroup.Copier {
+	return replicagroup.NewCopier(replicagroup.Copy{
+		Name: "queue end sync", Period: pollInterval, Master: k.deps.Group.Master, Fetch: k.copyFrom, Due: k.mayLack,
+		Failed: func(err error) {
 			k.deps.Logger.Warn("cannot copy queue ends from the master; as master, this broker could restart the offsets of idle queues", "error", err)
-		}
-		failing = err != nil
-	}
+		},
+	})
 }
+
+// mayLack is false if the log has every record, or is empty and will be invalidated.
+func (k *Keeper) mayLack() bool { return k.deps.Store.Begin() > 0 }
 
 // Sync returns once this replica has durably copied a master's ends, which it needs before it can be elected. The exception is
-// a restarted master that cannot list them yet, because it confirms its log only when this replica has joined. Follow copies them then.
+// a restarted master that cannot list them yet, because it confirms its log only when this replica has joined. The Copier copies them then.
 func (k *Keeper) Sync(ctx context.Context) error {
-	if k.copied.Load() == k.generation.Load() {
+	if k.copied.Load() == k.generation.Load() || !k.mayLack() {
 		return nil
 	}
-	if err := k.copyFromMaster(ctx); !errors.Is(err, errPeerBehind) {
+	if err := k.Copier.Sync(ctx); !errors.Is(err, replicagroup.ErrPeerBehind) {
 		return err
 	}
 	return nil
 }
 
-func (k *Keeper) copyFromMaster(ctx context.Context) error {
-	select {
-	case k.copying <- struct{}{}:
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	defer func() { <-k.copying }()
+// copyFrom copies the ends once per master and generation.
+func (k *Keeper) copyFrom(ctx context.Context, master string, adopt replicagroup.Adopt) error {
 	generation := k.generation.Load()
-	if k.deps.Store.Begin() == 0 { // the log has every record, or is empty and will be invalidated
-		return nil
-	}
-	master := k.deps.Group.Master()
-	if master == "" {
-		return errNoMaster
-	}
 	if master == k.source && k.copied.Load() == generation {
 		return nil
 	}
 	raised := 0
 	err := k.fetch(ctx, master, func(page protocol.QueueEnds, removals int64) error {
-		if k.deps.Group.Master() != master { // a promoted broker changes its ends only through the log
-			return errNoMaster
-		}
-		n, err := k.deps.Store.AdoptQueueEnds(k.adoptable(page), removals)
-		raised += n
-		return err
+		return adopt(func() error { // a promoted broker changes its ends only through the log
+			n, err := k.deps.Store.AdoptQueueEnds(k.adoptable(page), removals)
+			raised += n
+			return err
+		})
 	})
 	if err == nil {
 		err = k.deps.Store.SaveQueueFloors()

@@ -50,7 +50,7 @@ func TestQueuesOfAnUnappliedDeletionAreNotListed(t *testing.T) {
 	s.Confirmed().Advance(end)
 	require.NoError(t, s.Dispatched().Wait(t.Context(), end))
 
-	page, err := New(Deps{Store: s, Topics: topics, Deletions: unapplied{"T": deletedAt}}).page(end, "", 1000)
+	page, err := New(Deps{Store: s, Topics: topics, Group: struct{ Group }{}, Deletions: unapplied{"T": deletedAt}}).page(end, "", 1000)
 	require.NoError(t, err)
 	require.Equal(t, protocol.TopicEnds{DeletedAt: deletedAt, Ends: map[int32]int64{1: 1}}, page.Topics["T"])
 }
@@ -74,7 +74,7 @@ func TestPagesAreBoundedAndListEveryQueueAsOfOneOffset(t *testing.T) {
 	require.NoError(t, s.Dispatched().Wait(t.Context(), end))
 
 	const bytesMax = 500
-	k, got := New(Deps{Store: s, Topics: topics, Deletions: unapplied{}}), map[string]protocol.TopicEnds{}
+	k, got := New(Deps{Store: s, Topics: topics, Group: struct{ Group }{}, Deletions: unapplied{}}), map[string]protocol.TopicEnds{}
 	for from := ""; ; {
 		page, err := k.page(at, from, bytesMax)
 		require.NoError(t, err)
