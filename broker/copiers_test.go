@@ -1,0 +1,90 @@
+package broker_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/broker/internal/replicagroup"
+	"github.com/quorate/quorate/internal/testkit/synctest"
+)
+
+// withLackingReplica passes the copy of each state to test, at a replica that has the master's log but must fetch that state. The replica
+// is open and does not run, so that only the test copies.
+func withLackingReplica(t *testing.T, test func(g *replicaGroup, replica *member, c replicagroup.Copy)) {
+	for _, state := range []string{"users", "queue ends", "archive"} {
+		t.Run(state, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g := startGroup(t, withBucket())
+				g.createTopic("T", 1)
+				openUser(g, 0)
+				g.send("T", "x", nil)
+				g.roll()
+				g.runRetention()
+				time.Sleep(time.Minute) // the replica's checkpoint then covers its log
+				m := g.members[1]
+				g.crash(m)
+				cfg := g.configOf(m)
+				for _, suffix := range []string{"", ".bak", ".sum"} {
+					_ = m.disk.Remove(cfg.Store.RootDir + "/config/aclUsers.json" + suffix) // not all of them exist
+				}
+				b, err := broker.New(cfg, broker.Deps{Logger: g.logger, Dial: g.network.Dialer(m.host), LeaseClock: func() time.Duration { return time.Hour }})
+				require.NoError(t, err)
+				defer func() { require.NoError(t, b.Close()) }()
+				test(g, m, b.Copies()[state])
+			})
+		})
+	}
+}
+
+func TestACopyThatArrivesAfterAPromotionIsDropped(t *testing.T) {
+	withLackingReplica(t, func(g *replicaGroup, replica *member, c replicagroup.Copy) {
+		var copier *replicagroup.Copier
+		promoted := true
+		copier = replicagroup.NewCopier(replicagroup.Copy{
+			Master: g.b.Addr,
+			Fetch: func(ctx context.Context, master string, adopt replicagroup.Adopt) error {
+				if promoted {
+					copier.Fence()
+				}
+				return c.Fetch(ctx, master, adopt)
+			},
+		})
+		writes := replica.disk.Ops()
+		require.ErrorIs(g, copier.Sync(g.Context()), replicagroup.ErrMasterChanged)
+		require.Equal(g, writes, replica.disk.Ops())
+
+		promoted = false
+		require.NoError(g, copier.Sync(g.Context()))
+	})
+}
+
+func TestACopyStopsWaitingForAFormerMaster(t *testing.T) {
+	withLackingReplica(t, func(g *replicaGroup, _ *member, c replicagroup.Copy) {
+		const silent = "127.0.0.9:10911"
+		l, err := g.network.Listen(silent)
+		require.NoError(g, err)
+		defer l.Close()
+		var replaced atomic.Bool
+		c.Master = func() string {
+			if replaced.Load() {
+				return g.b.Addr()
+			}
+			return silent
+		}
+		copier := replicagroup.NewCopier(c)
+		stale := make(chan error, 1)
+		go func() { stale <- copier.Sync(g.Context()) }()
+		synctest.Wait()
+		replaced.Store(true)
+
+		ctx, cancel := context.WithTimeout(g.Context(), time.Second) // in fake time, and below every state's timeout
+		defer cancel()
+		require.NoError(g, copier.Sync(ctx))
+		require.ErrorIs(g, <-stale, replicagroup.ErrMasterChanged)
+	})
+}
