@@ -142,12 +142,9 @@ func (b *Broker) duties() map[string]string {
 		"pendingHalfMessages":    strconv.FormatInt(d.PendingHalf, 10),
 	}
 	b.conditions.Runtime(table)
-	b.timers.Runtime(table)
-	b.scaling.Runtime(table)
+	b.derivedRuntime(table)
 	b.retentionRuntime(table)
 	b.repairRuntime(table)
 	b.certificateRuntime(table)
-	b.mirrorRuntime(table)
-	deletions{b}.runtime(table)
 	return table
 }

@@ -6,13 +6,14 @@ import (
 	"math"
 	"slices"
 
+	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"
 )
 
-// derived is a state that is built from the CommitLog or refers to positions in it, with its response to each event in the
-// life of the log. A nil function means that the event does not concern the state.
+// derived is a state that every member of a replica group needs, with its response to each event in the life of the log. Most are built
+// from the CommitLog or refer to positions in it. A nil function means that the event does not concern the state.
 type derived struct {
 	name string
 
@@ -40,15 +41,43 @@ type derived struct {
 	// promote runs when the log is complete, before an elected master's first append.
 	promote func() error
 	close   func() error
+
+	// A replica fetches from its master what its log cannot provide, periodically and before it joins the SyncStateSet. table is for
+	// metadata that one request returns, and copier for anything else.
+	table  *metasync.Source
+	copier copier
+	// files are those in config/ that a backup has. They are named one by one, because others there hold keys or are the operator's.
+	files []backedUpFile
+	// runtime adds to GET_BROKER_RUNTIME_INFO.
+	runtime func(table map[string]string)
+}
+
+// copier is a replicagroup.Copier, or a state that refines one.
+type copier interface {
+	Run(ctx context.Context) error
+	Sync(ctx context.Context) error
+	Fence()
+}
+
+type backedUpFile struct {
+	name string
+	// encode returns the content from memory. It is nil for a file that is current on disk, or completed by the CommitLog.
+	encode func() ([]byte, error)
 }
 
 // derivedStates lists every derived state; one that is off or not open has only its name. Each needs a row in
 // TestDerivedStates.
 //
-// The order is that of every event. Truncation nests the states' locks in it, the first outermost.
+// The order is that of every event. Truncation nests the states' locks in it, the first outermost. A backup reads deletions before
+// topics, groups and offsets, so that a deletion which is applied meanwhile is applied again after a restore.
 func (b *Broker) derivedStates() []derived {
 	return []derived{
 		b.deletionState(),
+		b.topicState(),
+		b.groupState(),
+		b.scalingState(),
+		b.modeState(),
+		b.quotaState(),
 		b.timerState(),
 		b.offsetState(),
 		b.popState(),
@@ -81,6 +110,62 @@ func (b *Broker) derivedTasks(kind func(derived) func(context.Context) error) (t
 		}
 	}
 	return tasks
+}
+
+// copiedTables lists the metadata that a replica copies from its master, besides consumer and delay offsets.
+func (b *Broker) copiedTables() (sources []metasync.Source) {
+	for _, d := range b.derivedStates() {
+		if d.table != nil {
+			d.table.Name = d.name
+			sources = append(sources, *d.table)
+		}
+	}
+	return sources
+}
+
+// addCopiers adds the periodic copies to g, unless this broker can never be a replica.
+func (b *Broker) addCopiers(g *lifecycle.Group) {
+	for _, d := range b.derivedStates() {
+		if d.copier != nil && (b.authority != nil || b.role.Replica()) {
+			g.Add("copy of "+d.name, d.copier.Run)
+		}
+	}
+}
+
+// copyAll fetches every state from the master. One that fails does not keep the others from being copied.
+func (b *Broker) copyAll(ctx context.Context) error {
+	err := b.metadata.All(ctx)
+	for _, d := range b.derivedStates() {
+		if d.copier != nil {
+			err = errors.Join(err, d.copier.Sync(ctx))
+		}
+	}
+	return err
+}
+
+// fenceCopies keeps a former master's responses from changing any state.
+func (b *Broker) fenceCopies() {
+	b.metadata.Fence()
+	for _, d := range b.derivedStates() {
+		if d.copier != nil {
+			d.copier.Fence()
+		}
+	}
+}
+
+func (b *Broker) backedUpFiles() (files []backedUpFile) {
+	for _, d := range b.derivedStates() {
+		files = append(files, d.files...)
+	}
+	return files
+}
+
+func (b *Broker) derivedRuntime(table map[string]string) {
+	for _, d := range b.derivedStates() {
+		if d.runtime != nil {
+			d.runtime(table)
+		}
+	}
 }
 
 func (b *Broker) closeDerived() (err error) {
@@ -122,10 +207,7 @@ func (l followedLog) Needed() int64 {
 
 // ReadyToAppend precedes a promotion.
 func (l followedLog) ReadyToAppend() error {
-	l.broker.metadata.Fence()
-	l.broker.access.Copier.Fence()
-	l.broker.ends.Copier.Fence()
-	l.broker.tier.Copier.Fence()
+	l.broker.fenceCopies()
 	if err := l.Store.ReadyToAppend(); err != nil {
 		return err
 	}

@@ -68,10 +68,7 @@ func (g endsGroup) SyncTopics(ctx context.Context) error {
 func (b *Broker) endState() derived {
 	d := derived{name: "queue ends"}
 	if e := b.ends; e != nil {
-		d.lead, d.promote, d.truncate = e.Lead, e.Promote, e.Truncate
-		if b.authority != nil || b.role.Replica() {
-			d.runReplicated = e.Copier.Run
-		}
+		d.lead, d.promote, d.truncate, d.copier = e.Lead, e.Promote, e.Truncate, e
 	}
 	return d
 }

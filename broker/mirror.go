@@ -25,7 +25,7 @@ func (b *Broker) mirrorState() derived {
 	if m == nil {
 		return derived{name: "mirror"}
 	}
-	d := derived{name: "mirror", run: m.Run, lead: m.Lead, truncate: m.Truncate, promote: m.CatchUp, needed: m.Needed}
+	d := derived{name: "mirror", run: m.Run, lead: m.Lead, truncate: m.Truncate, promote: m.CatchUp, needed: m.Needed, runtime: b.mirrorRuntime}
 	d = b.holdUnlessForced(d, "pending messages of the mirror's source", func(ctx context.Context, end int64, _ bool) (int64, error) {
 		return m.PendingBefore(ctx, end)
 	})

@@ -94,7 +94,6 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 	g.Add("store", b.store.Run)
 	b.addDerived(&g, func(d derived) func(context.Context) error { return d.run })
 	g.Add("reserved space", b.runReserve)
-	g.Add("user sync", b.access.Copier.Run)
 	g.Add("ACL file", b.access.WatchFile)
 	g.Add("journals", b.journals.run)
 	g.Add("events", b.events.Run)
@@ -117,6 +116,7 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 	g.Add("meter", b.meter.Run)
 	g.Add("health", b.watchHealth)
 	b.addDerived(&g, func(d derived) func(context.Context) error { return d.runReplicated })
+	b.addCopiers(&g)
 	b.addDuties(&g)
 	if b.cfg.Metrics.Pushes() {
 		g.Add("OTLP metrics", func(ctx context.Context) error { return b.figures.Push(ctx, b.cfg.Network.ListenPort) })

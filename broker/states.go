@@ -6,16 +6,55 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/broker/delay"
+	"github.com/quorate/quorate/broker/metasync"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"
 )
 
 // The entries of derivedStates, in its order. Close also asks for them after New has failed halfway.
 
+func (b *Broker) topicState() derived {
+	return derived{
+		name: "topics", files: []backedUpFile{{"topics.json", b.topics.Encoded}},
+		table: &metasync.Source{Request: &protocol.GetAllTopicConfigRequest{}, Paged: true, Table: b.topicCopy()},
+	}
+}
+
+func (b *Broker) groupState() derived {
+	return derived{
+		name: "groups", files: []backedUpFile{{"subscriptionGroup.json", b.groups.Encoded}},
+		table: &metasync.Source{Request: &protocol.GetAllSubscriptionGroupRequest{}, Paged: true, Table: b.groupCopy()},
+	}
+}
+
+func (b *Broker) scalingState() derived {
+	return derived{
+		name: "scaling", files: []backedUpFile{{name: "scaling.json"}}, lead: b.scaling.Lead, runtime: b.scaling.Runtime,
+		table: &metasync.Source{Request: &protocol.GetScalingRequest{}, Optional: true, Table: scalingCopy{b}},
+	}
+}
+
+// modeState is optional, because RocketMQ 4 and older Quorate releases have no request modes.
+func (b *Broker) modeState() derived {
+	return derived{
+		name: "request modes", files: []backedUpFile{{name: "messageRequestMode.json"}},
+		table: &metasync.Source{Request: &protocol.GetAllMessageRequestModeRequest{}, WithOffsets: true, Optional: true, Table: b.modes},
+	}
+}
+
+// quotaState has no run: Broker.Run starts that goroutine later, so that it stops while the ports are open.
+func (b *Broker) quotaState() derived {
+	return derived{
+		name: "quotas", files: []backedUpFile{{name: "quotas.json"}},
+		table: &metasync.Source{Request: &protocol.ListQuotasRequest{}, Optional: true, Table: b.quotas},
+	}
+}
+
 func (b *Broker) timerState() derived {
 	d := derived{name: "timers"}
 	if t := b.timers; t != nil {
-		d.runReplicated, d.lead, d.act = t.Run, t.Lead, t.Act
+		d.runReplicated, d.lead, d.act, d.runtime = t.Run, t.Lead, t.Act, t.Runtime
 		d.truncate, d.needed, d.reserve, d.close = t.Truncate, t.Needed, t.Reservation, t.Close
 		d.release = func(ctx context.Context, end int64, _ bool) (int64, error) { return 0, t.Release(ctx, end) }
 	}
@@ -24,7 +63,8 @@ func (b *Broker) timerState() derived {
 
 func (b *Broker) offsetState() derived {
 	return derived{
-		name: "offsets",
+		name:  "offsets",
+		files: []backedUpFile{{"consumerOffset.json", b.offsets.Encoded}},
 		run: func(ctx context.Context) error {
 			return b.offsets.Run(ctx, b.cfg.Offset.PersistInterval, b.component("offset"))
 		},
@@ -71,9 +111,10 @@ func (b *Broker) popState() derived {
 
 func (b *Broker) delayState() derived {
 	return b.holdUnlessForced(derived{
-		name: "delays",
-		lead: b.delays.Lead,
-		act:  b.delays.Run,
+		name:  "delays",
+		files: []backedUpFile{{"delayOffset.json", b.delays.Encoded}},
+		lead:  b.delays.Lead,
+		act:   b.delays.Run,
 		lower: func(queue consumequeue.Key, end int64) error {
 			if queue.Topic != delay.Topic {
 				return nil
@@ -110,9 +151,10 @@ func (b *Broker) dedupState() derived {
 
 // userState catches up at a promotion, so every revocation in the log is in force before the first request.
 func (b *Broker) userState() derived {
-	d := derived{name: "users"}
+	d := derived{name: "users", files: []backedUpFile{{name: "aclUsers.json"}}}
 	if b.access != nil {
 		u := b.access.Users
+		d.copier = b.access.Copier
 		d.run, d.lead, d.truncate, d.save, d.promote = u.Run, u.Lead, u.Truncate, u.Release, u.Promote
 		d.reserve = func() (store.Reservation, error) { return store.Reservation{FileBytes: u.SnapshotBytes()}, nil }
 	}

@@ -8,29 +8,10 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/changelog"
-	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
-
-// copiedTables lists the metadata that a replica copies from its master, besides consumer and delay offsets.
-func (b *Broker) copiedTables() []metasync.Source {
-	return []metasync.Source{
-		{
-			Name: "topics", Request: &protocol.GetAllTopicConfigRequest{}, Paged: true,
-			Table: b.topicCopy(),
-		},
-		{
-			Name: "groups", Request: &protocol.GetAllSubscriptionGroupRequest{}, Paged: true,
-			Table: b.groupCopy(),
-		},
-		{Name: "scaling", Request: &protocol.GetScalingRequest{}, Optional: true, Table: scalingCopy{b}},
-		// RocketMQ 4 and older Quorate releases have no request modes.
-		{Name: "request modes", Request: &protocol.GetAllMessageRequestModeRequest{}, WithOffsets: true, Optional: true, Table: b.modes},
-		{Name: "quotas", Request: &protocol.ListQuotasRequest{}, Optional: true, Table: b.quotas},
-	}
-}
 
 // guardCopies keeps replicas from copying the tables of a broker that has not led since its start. After a disk replacement, such a
 // broker listens at the master's address before they notice.
@@ -175,9 +156,7 @@ func (b *Broker) syncTables(ctx context.Context, c remoting.Call[protocol.SyncTa
 	if c.Header.Progress != nil && *c.Header.Progress {
 		take = func(ctx context.Context) error {
 			// Retention may be unable to free a full disk until this replica is in the SyncStateSet and confirms the log.
-			return b.store.WithReserve(func() error {
-				return errors.Join(b.metadata.All(ctx), b.access.Copier.Sync(ctx), b.ends.Sync(ctx), b.tier.Copier.Sync(ctx))
-			})
+			return b.store.WithReserve(func() error { return b.copyAll(ctx) })
 		}
 	}
 	if err := take(ctx); err != nil {

@@ -23,8 +23,7 @@ type roleTask struct {
 
 func (b *Broker) runMasterTasks(ctx context.Context) error {
 	b.clock.Recheck()
-	tasks := b.derivedTasks(func(d derived) func(context.Context) error { return d.lead })
-	return runTasks(ctx, b.logger, append(tasks, roleTask{name: "topic pauses", run: b.scaling.Lead}))
+	return runTasks(ctx, b.logger, b.derivedTasks(func(d derived) func(context.Context) error { return d.lead }))
 }
 
 func (b *Broker) runActingTasks(ctx context.Context) error {

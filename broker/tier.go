@@ -55,10 +55,7 @@ func (b *Broker) tierState() derived {
 	d := derived{name: "archive"}
 	if t := b.tier; t != nil {
 		d.run, d.lead, d.truncate, d.promote = t.Run, t.Lead, t.Truncate, t.CatchUp
-		d.save, d.reserve, d.needed = t.Save, t.Reservation, t.Needed
-		if b.authority != nil || b.cfg.Replication.Role == Slave {
-			d.runReplicated = t.Copier.Run
-		}
+		d.save, d.reserve, d.needed, d.copier = t.Save, t.Reservation, t.Needed, t.Copier
 	}
 	return d
 }
@@ -116,28 +113,6 @@ func (b tierBroker) QuorumNeeds(ids []int64) bool {
 func (b tierBroker) HoldSends(err error) { b.sendGate.Hold(sendgate.Tier, err) }
 
 func (b tierBroker) Writer() *write.Pipeline { return b.pipeline }
-
-// backedUpFiles lists the files in config/ that a backup has. It names each, because others there hold keys or are the operator's.
-// They are read in this order: a deletion that is applied meanwhile is then applied again after a restore.
-func (b *Broker) backedUpFiles() []backedUpFile {
-	return []backedUpFile{
-		{"deletions.json", b.deleting.Encoded},
-		{"topics.json", b.topics.Encoded},
-		{"subscriptionGroup.json", b.groups.Encoded},
-		{"consumerOffset.json", b.offsets.Encoded},
-		{"delayOffset.json", b.delays.Encoded},
-		{name: "aclUsers.json"},
-		{name: "messageRequestMode.json"},
-		{name: "quotas.json"},
-		{name: "scaling.json"},
-	}
-}
-
-type backedUpFile struct {
-	name string
-	// encode returns the content from memory. It is nil for a file that is current on disk, or completed by the CommitLog.
-	encode func() ([]byte, error)
-}
 
 func (b tierBroker) Metadata() (map[string][]byte, error) {
 	files := map[string][]byte{}

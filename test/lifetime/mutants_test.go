@@ -42,7 +42,7 @@ var mutants = map[string]edit{
 	"copy of lite positions":  {lightScanFile, "return take(Change{Kind: SetPosition,", "return true || take(Change{Kind: SetPosition,"},
 	"copy of lite heads":      {lightScanFile, "return take(Change{Kind: SetEnd,", "return true || take(Change{Kind: SetEnd,"},
 
-	"copy of quotas":            {"broker/tables.go", `{Name: "quotas", Request: &protocol.ListQuotasRequest{}, Optional: true, Table: b.quotas},`, ""},
+	"copy of quotas":            {"broker/states.go", "table: &metasync.Source{Request: &protocol.ListQuotasRequest{}, Optional: true, Table: b.quotas},", ""},
 	"replicated quota change":   {"broker/internal/quota/handlers.go", "return old, changed, h.Master.Replicate(ctx, false)", "return old, changed, nil"},
 	"copy of the scaling state": {"broker/internal/scaling/keeper.go", "return nil, k.commit(&status.State)", "return nil, nil"},
 	"replicated scaling change": {"broker/internal/scaling/keeper.go", "k.Master.Replicate(ctx, true); err != nil", "ctx.Err(); err != nil"},
@@ -108,13 +108,9 @@ var sickMutants = map[string]struct {
 	"rejoin":               {"absence,log-tail", []edit{{"broker/rejoin.go", "return c.AutoRepair && controller.Enabled", "return false && controller.Enabled"}}},
 }
 
-// joinMutants let a replica into the SyncStateSet without its copy of one state. The periodic copy follows so soon that only a test
-// which elects the replica at once can notice.
-var joinMutants = map[string]edit{
-	"users":      {"broker/tables.go", "b.access.Copier.Sync(ctx), ", ""},
-	"queue ends": {"broker/tables.go", "b.ends.Sync(ctx), ", ""},
-	"archive":    {"broker/tables.go", ", b.tier.Copier.Sync(ctx)", ""},
-}
+// copiedAtJoin has the states that a replica fetches before it enters the SyncStateSet. The mutants skip one each. The periodic copy
+// follows so soon that only a test which elects the replica at once can notice.
+var copiedAtJoin = []string{"users", "queue ends", "archive"}
 
 // Without -mutants, this only checks that the edits still apply.
 func TestUndoneFixesAreCaught(t *testing.T) {
@@ -130,8 +126,8 @@ func TestUndoneFixesAreCaught(t *testing.T) {
 	for name, edits := range bucketMutants {
 		t.Run(name, func(t *testing.T) { requireCaught(t, edits, "-seeds", mutantSeeds, "-bucket") })
 	}
-	for state, e := range joinMutants {
-		t.Run("join copies "+state, func(t *testing.T) { requireLateReplicaFails(t, state, e) })
+	for _, state := range copiedAtJoin {
+		t.Run("join copies "+state, func(t *testing.T) { requireLateReplicaFails(t, state) })
 	}
 	for name, m := range sickMutants {
 		t.Run(name, func(t *testing.T) {
@@ -155,9 +151,10 @@ func requireCaught(t *testing.T, edits []edit, flags ...string) {
 	t.Logf("seed %s breaks %s", caught[2], caught[1])
 }
 
-func requireLateReplicaFails(t *testing.T, state string, e edit) {
+func requireLateReplicaFails(t *testing.T, state string) {
 	t.Helper()
-	overlay := writeOverlay(t, []edit{e})
+	const join = "err = errors.Join(err, d.copier.Sync(ctx))"
+	overlay := writeOverlay(t, []edit{{"broker/derived.go", join, "if d.name != " + strconv.Quote(state) + " { " + join + " }"}})
 	if !*mutantsFlag {
 		return
 	}

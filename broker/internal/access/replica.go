@@ -21,7 +21,7 @@ const (
 
 func (c *Control) newCopier() *replicagroup.Copier {
 	return replicagroup.NewCopier(replicagroup.Copy{
-		Name: "user sync", Period: syncPeriod, Master: c.deps.Master, Fetch: c.fetch, Due: c.deps.Replica,
+		Period: syncPeriod, Master: c.deps.Master, Fetch: c.fetch, Due: c.deps.Replica,
 		Failed: func(err error) {
 			if c.cfg.Authentication {
 				c.deps.Logger.Warn("cannot compare users with the master; keeping the local copy", "error", err)

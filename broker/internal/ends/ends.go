@@ -56,7 +56,7 @@ type Deps struct {
 // Keeper lists, copies and repairs queue ends. It is safe for concurrent use.
 type Keeper struct {
 	// Copier copies the ends of each master that this broker replicates from.
-	Copier *replicagroup.Copier
+	*replicagroup.Copier
 
 	deps Deps
 

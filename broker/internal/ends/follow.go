@@ -20,12 +20,12 @@ func (k *Keeper) Truncate(at int64, next func(int64) error) error {
 // Invalidate makes this replica copy the ends again, before it joins the SyncStateSet.
 func (k *Keeper) Invalidate() {
 	k.generation.Add(1)
-	k.Copier.Soon()
+	k.Soon()
 }
 
 func (k *Keeper) newCopier() *replicagroup.Copier {
 	return replicagroup.NewCopier(replicagroup.Copy{
-		Name: "queue end sync", Period: pollInterval, Master: k.deps.Group.Master, Fetch: k.copyFrom, Due: k.mayLack,
+		Period: pollInterval, Master: k.deps.Group.Master, Fetch: k.copyFrom, Due: k.mayLack,
 		Failed: func(err error) {
 			k.deps.Logger.Warn("cannot copy queue ends from the master; as master, this broker could restart the offsets of idle queues", "error", err)
 		},

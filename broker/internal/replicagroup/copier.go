@@ -30,7 +30,6 @@ type Adopt func(change func() error) error
 
 // Copy is a state that a replica fetches from its master.
 type Copy struct {
-	Name   string
 	Period time.Duration
 	// Master returns the address to copy from, or "" while there is none.
 	Master func() string

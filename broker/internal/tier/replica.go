@@ -22,7 +22,7 @@ const (
 
 func (t *Tier) newCopier() *replicagroup.Copier {
 	return replicagroup.NewCopier(replicagroup.Copy{
-		Name: "catalog sync", Period: syncPeriod, Master: t.deps.Broker.Master, Fetch: t.fetch,
+		Period: syncPeriod, Master: t.deps.Broker.Master, Fetch: t.fetch,
 		Due: func() bool {
 			unused := !t.cfg.On() && t.compared.Load() && t.catalog.Load().Through == 0
 			return !unused && t.deps.Broker.Replica()
