@@ -115,6 +115,7 @@ func (w *world) takeFreeSpace(n *cluster.Node) (free func()) {
 	w.observeRetention()
 	diskOf(n).Fill()
 	return func() {
+		w.observeRetention() // with room again, the member may fetch the deleted files before the step ends
 		diskOf(n).SetCapacity(0)
 		d.freed = time.Now()
 	}
