@@ -2,7 +2,9 @@ package broker_test
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/internal/testkit/synctest"
+	"github.com/quorate/quorate/protocol"
 )
 
 // withLackingReplica passes the copy of each state to test, at a replica that has the master's log but must fetch that state. The replica
@@ -86,5 +89,33 @@ func TestACopyStopsWaitingForAFormerMaster(t *testing.T) {
 		defer cancel()
 		require.NoError(g, copier.Sync(ctx))
 		require.ErrorIs(g, <-stale, replicagroup.ErrMasterChanged)
+	})
+}
+
+// The start of an empty log triggers this copy too, so only its failure shows that the join waits for it.
+func TestAReplicaDoesNotJoinWithoutTheQueueEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := startGroup(t)
+		g.createTopic("T", 1)
+		g.send("T", "x", nil)
+		g.roll()
+		g.runRetention()
+		m := g.addMember()
+		var refused atomic.Int64
+		m.disk.SetFault(func(_, name string) error {
+			if !strings.HasSuffix(name, "quorate-queue-floors.tmp") {
+				return nil
+			}
+			refused.Add(1)
+			return syscall.EIO
+		})
+		g.boot(m)
+		g.await("the copy has failed repeatedly", func() bool { return refused.Load() >= 10 })
+		var s protocol.HAState
+		g.must(&protocol.GetHAStateRequest{}, nil, &s)
+		require.Equal(t, 2, s.Required.SyncStateSet)
+
+		m.disk.SetFault(nil)
+		g.settle()
 	})
 }

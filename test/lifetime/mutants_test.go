@@ -108,9 +108,13 @@ var sickMutants = map[string]struct {
 	"rejoin":               {"absence,log-tail", []edit{{"broker/rejoin.go", "return c.AutoRepair && controller.Enabled", "return false && controller.Enabled"}}},
 }
 
-// copiedAtJoin has the states that a replica fetches before it enters the SyncStateSet. The mutants skip one each. The periodic copy
-// follows so soon that only a test which elects the replica at once can notice.
-var copiedAtJoin = []string{"users", "queue ends", "archive"}
+// joinMutants let a replica into the SyncStateSet without its copy of one state. The periodic copy follows too soon for TestLifetime,
+// so each names the test of package broker that must fail.
+var joinMutants = map[string]string{
+	"users":      "TestDerivedStates/users/late_replica",
+	"queue ends": "TestAReplicaDoesNotJoinWithoutTheQueueEnds",
+	"archive":    "TestDerivedStates/archive/late_replica",
+}
 
 // Without -mutants, this only checks that the edits still apply.
 func TestUndoneFixesAreCaught(t *testing.T) {
@@ -126,8 +130,8 @@ func TestUndoneFixesAreCaught(t *testing.T) {
 	for name, edits := range bucketMutants {
 		t.Run(name, func(t *testing.T) { requireCaught(t, edits, "-seeds", mutantSeeds, "-bucket") })
 	}
-	for _, state := range copiedAtJoin {
-		t.Run("join copies "+state, func(t *testing.T) { requireLateReplicaFails(t, state) })
+	for state, test := range joinMutants {
+		t.Run("join copies "+state, func(t *testing.T) { requireJoinCaught(t, state, test) })
 	}
 	for name, m := range sickMutants {
 		t.Run(name, func(t *testing.T) {
@@ -151,14 +155,13 @@ func requireCaught(t *testing.T, edits []edit, flags ...string) {
 	t.Logf("seed %s breaks %s", caught[2], caught[1])
 }
 
-func requireLateReplicaFails(t *testing.T, state string) {
+func requireJoinCaught(t *testing.T, state, name string) {
 	t.Helper()
 	const join = "err = errors.Join(err, d.copier.Sync(ctx))"
 	overlay := writeOverlay(t, []edit{{"broker/derived.go", join, "if d.name != " + strconv.Quote(state) + " { " + join + " }"}})
 	if !*mutantsFlag {
 		return
 	}
-	name := "TestDerivedStates/" + strings.ReplaceAll(state, " ", "_") + "/late_replica"
 	output, err := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-run", name, "../../broker").CombinedOutput()
 	require.Error(t, err, "%s passes", name)
 	require.Contains(t, string(output), "--- FAIL: "+name)
