@@ -8,7 +8,12 @@ type SlowMutex struct {
 	mu       sync.Mutex
 	released sync.Cond
 	held     bool
+	starving int // waiters that have been overtaken overtakesMax times; newcomers queue behind them
 }
+
+// overtakesMax bounds how often a waiter loses the mutex to a newcomer, such as a holder that locks it again at once. Overtaking is
+// allowed at all because it saves a goroutine switch on busy mutexes.
+const overtakesMax = 2
 
 // Lock waits until the mutex is free, and takes it.
 func (m *SlowMutex) Lock() {
@@ -17,8 +22,18 @@ func (m *SlowMutex) Lock() {
 	if m.released.L == nil {
 		m.released.L = &m.mu
 	}
-	for m.held {
+	if m.held || m.starving > 0 {
 		m.released.Wait()
+	}
+	overtaken := 0
+	for m.held {
+		if overtaken++; overtaken == overtakesMax {
+			m.starving++
+		}
+		m.released.Wait()
+	}
+	if overtaken >= overtakesMax {
+		m.starving--
 	}
 	m.held = true
 }

@@ -29,3 +29,28 @@ func TestSlowMutexAdmitsOneAtATimeOnFakeTime(t *testing.T) {
 		require.False(t, mu.TryLock())
 	})
 }
+
+func TestAHolderThatLocksAgainAtOnceStarvesNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const waiters, roundsMax = 3, 100
+		var mu lifecycle.SlowMutex
+		var all sync.WaitGroup
+		served, rounds := 0, 0
+		mu.Lock()
+		for range waiters {
+			all.Go(func() {
+				mu.Lock()
+				defer mu.Unlock()
+				served++
+			})
+		}
+		for ; served < waiters && rounds < roundsMax; rounds++ {
+			time.Sleep(time.Second)
+			mu.Unlock()
+			mu.Lock()
+		}
+		mu.Unlock()
+		all.Wait()
+		require.Less(t, rounds, 4*waiters)
+	})
+}
