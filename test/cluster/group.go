@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,8 +11,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
 )
 
 // Group is a replica group. Its methods take a member's index in Nodes.
@@ -128,8 +131,8 @@ func (g *Group) Kill(id int) {
 func (g *Group) Settled() int {
 	g.Helper()
 	return g.awaitMember("no master with every member in its SyncStateSet", func(id int) bool {
-		s := g.State(id)
-		return s.Lacks == "" && s.Required.SyncStateSet == len(g.running())
+		s, ok := g.pollState(id)
+		return ok && s.Lacks == "" && s.Required.SyncStateSet == len(g.running())
 	})
 }
 
@@ -137,8 +140,21 @@ func (g *Group) Settled() int {
 func (g *Group) Leader() int {
 	g.Helper()
 	return g.awaitMember("no master", func(id int) bool {
-		return slices.Contains([]string{"", protocol.LacksReplicas, protocol.LacksLease}, g.State(id).Lacks)
+		s, ok := g.pollState(id)
+		return ok && slices.Contains([]string{"", protocol.LacksReplicas, protocol.LacksLease}, s.Lacks)
 	})
+}
+
+// pollState is State for a member that may not respond yet: one that repairs its store closes its ports meanwhile.
+func (g *Group) pollState(id int) (s protocol.HAState, ok bool) {
+	g.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	body, err := remoting.InvokeTyped(ctx, g.Client, g.Addr(id), &protocol.GetHAStateRequest{}, nil, nil)
+	if err == nil {
+		require.NoError(g, fastjson.Unmarshal(body, &s))
+	}
+	return s, err == nil
 }
 
 // SendSomewhere sends to topic T at one member after another until a send succeeds, which must be replicated. It adds the body to
