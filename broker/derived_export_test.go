@@ -1,16 +1,9 @@
 package broker
 
-import "slices"
-
-// DerivedStateNames returns the names in derivedStates and copiedTables.
+// DerivedStateNames returns the names in derivedStates.
 func DerivedStateNames() (names []string) {
 	for _, d := range new(Broker).derivedStates() {
 		names = append(names, d.name)
-	}
-	for _, t := range new(Broker).copiedTables() {
-		if !slices.Contains(names, t.Name) {
-			names = append(names, t.Name)
-		}
 	}
 	return names
 }
