@@ -79,6 +79,6 @@ func (s *Store) recallUnproven(end int64) {
 		err = vfs.Replace(s.fsys, name, strconv.AppendInt(nil, s.unproven, 10))
 	}
 	if err != nil {
-		s.logger.Warn("cannot record which checksums were computed at startup; after a restart they pass for proven", slog.Any("error", err))
+		s.logger.Warn("cannot record which checksums were computed at startup; after a restart, other members may treat those records as verified", slog.Any("error", err))
 	}
 }
