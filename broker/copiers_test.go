@@ -28,8 +28,12 @@ func withLackingReplica(t *testing.T, test func(g *replicaGroup, replica *member
 				g.send("T", "x", nil)
 				g.roll()
 				g.runRetention()
-				time.Sleep(time.Minute) // the replica's checkpoint then covers its log
 				m := g.members[1]
+				g.await("the replica has deleted the user's record", func() bool { // it must first learn that the file is archived
+					require.NoError(t, m.b.Store().DeleteExpired())
+					return m.b.Store().Begin() > 0
+				})
+				time.Sleep(time.Minute) // the replica's checkpoint then covers its log
 				g.crash(m)
 				cfg := g.configOf(m)
 				for _, suffix := range []string{"", ".bak", ".sum"} {
