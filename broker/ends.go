@@ -17,6 +17,7 @@ func (b *Broker) openEnds(host netip.AddrPort) error {
 		Replicated: b.cfg.ListensForReplicas(), Host: host, Logger: b.component("ends"),
 	})
 	if b.authority == nil && !b.role.Replica() { // a static master is promoted by its start
+		b.rewindAtStart(host)
 		return b.ends.Promote()
 	}
 	return nil

@@ -1,6 +1,9 @@
 package broker
 
 import (
+	"net/netip"
+
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"
 )
@@ -26,10 +29,40 @@ func (b *Broker) lowerLostOffsets() error {
 		}
 	})
 	b.openedEnd = b.store.Appended().Load()
-	if !b.cfg.Replication.Controller.Enabled && (recovered.PowerLoss || recovered.Refusal) {
-		b.offsets.ExpectRewinds(b.resumedEnd)
-	}
 	return b.offsets.Persist()
+}
+
+func (b *Broker) expectRewinds() { b.offsets.ExpectRewinds(b.resumedEnd) }
+
+// rewindAtStart prepares a static master for consumers that have read more than it has now.
+func (b *Broker) rewindAtStart(host netip.AddrPort) {
+	if r := b.store.Recovered(); r.PowerLoss || r.Refusal || b.store.HistoryKept() && !b.storedNewest(host) {
+		b.expectRewinds()
+	}
+}
+
+// storedNewest reports whether this broker has itself stored the newest message of the queues that have consumer offsets. If it has
+// not, it may be a replica that was promoted by hand. It reports false if it cannot tell.
+func (b *Broker) storedNewest(host netip.AddrPort) bool {
+	newest := int64(-1)
+	b.offsets.Each(func(_, topic string, id int32, _ int64) {
+		var last [1]store.QueueEntry
+		if low, end := b.store.QueueBounds(topic, id); low < end {
+			if n, err := b.store.QueueEntries(topic, id, end-1, last[:]); err == nil && n == 1 {
+				newest = max(newest, last[0].PhysicalOffset)
+			}
+		}
+	})
+	if newest < b.store.Begin() {
+		return false
+	}
+	view, err := b.store.RecordAt(newest)
+	if err != nil {
+		return false
+	}
+	defer view.Release()
+	record, err := message.DecodeRecord(view.Bytes, false)
+	return err == nil && record.StoreHost == host
 }
 
 // rewindAfterElection prepares for consumers that have read more at the previous master than this one has. With two required
@@ -37,18 +70,18 @@ func (b *Broker) lowerLostOffsets() error {
 func (b *Broker) rewindAfterElection() error {
 	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.current().Live.Quorum.InSyncReplicas < 2
 	if oneCopy || b.store.Recovered().Refusal && b.store.Appended().Load() == b.openedEnd {
-		b.offsets.ExpectRewinds(b.resumedEnd)
+		b.expectRewinds()
 	}
 	return nil
 }
 
-// resumedEnd returns the offset of a queue's next message, and whether consumers belong at or before it. Static topics have logical
-// offsets, and the end of an expired queue is raised to its consumers instead.
+// resumedEnd returns the offset of a queue's next message, and whether consumers belong at or before it. The end of an expired
+// queue is raised to its consumers instead.
 func (b *Broker) resumedEnd(topic string, id int32) (int64, bool) {
-	c, queue := b.topics.Get(topic), consumequeue.Key{Topic: topic, ID: id}
-	if c == nil || c.Mapping != nil || b.topics.System(topic) {
+	if b.topics.Get(topic) == nil || b.topics.System(topic) {
 		return 0, false
 	}
+	queue := consumequeue.Key{Topic: topic, ID: id}
 	if _, expired := b.store.ExpiredQueueEnd(queue); expired {
 		return 0, false
 	}

@@ -32,6 +32,7 @@ type GroupExtension struct {
 	AckPolicy  *int32 `ext:"committedAckPolicy"` // a smaller one must not be used before it is this
 	FenceEpoch *int32 `ext:"fenceEpoch"`         // of the election under way: persist it, take nothing older, then report
 	Unfenced   *bool  `ext:"unfenced"`           // the group has brokers without the extension
+	Unclean    *bool  `ext:"uncleanElection"`    // an unclean election has chosen the current master
 }
 
 // RegisterBrokerToControllerExtResponse is the answer to CONTROLLER_REGISTER_BROKER.

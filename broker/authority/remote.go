@@ -226,6 +226,7 @@ func (r *Remote) Register(ctx context.Context, reg Registration) (v group.View, 
 	if h.AckPolicy != nil {
 		v.Copies = int(*h.AckPolicy)
 	}
+	v.Lossy = lossy(h.GroupExtension)
 	return v, h.Incarnation != nil && *h.Incarnation == reg.Incarnation, err
 }
 
@@ -243,6 +244,7 @@ func (r *Remote) ReplicaInfo(ctx context.Context) (group.View, error) {
 	if h.AckPolicy != nil {
 		v.Copies = int(*h.AckPolicy)
 	}
+	v.Lossy = lossy(h.GroupExtension)
 	return v, err
 }
 
@@ -462,4 +464,9 @@ func joinIDs(ids []ha.BrokerID) string {
 		parts[i] = strconv.FormatInt(int64(id), 10)
 	}
 	return strings.Join(parts, ";")
+}
+
+// lossy is View.Lossy. RocketMQ's Controllers send no extension, and fence nothing.
+func lossy(x protocol.GroupExtension) bool {
+	return x.Unfenced == nil || *x.Unfenced || x.Unclean != nil && *x.Unclean
 }

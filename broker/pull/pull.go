@@ -321,19 +321,9 @@ func (o *op) run() {
 	if o.runStatic() {
 		return
 	}
-	if h.live.Load().ServerSideReset && !h.replica() {
-		if target, ok := h.deps.Progress.TakeReset(o.group.Name, o.topic.Name, v.QueueID); ok {
-			o.moved(target, store.OffsetReset)
-			return
-		}
-	}
-	if h.rewinder != nil && !h.replica() {
-		if next, ok := h.rewinder.Rewind(o.group.Name, o.topic.Name, v.QueueID, v.QueueOffset); ok {
-			h.deps.Logger.Warn("moving a consumer back, because its queue has lost messages that it had pulled",
-				"consumer_group", o.group.Name, "topic", o.topic.Name, "queue_id", v.QueueID, "offset", v.QueueOffset, "next_offset", next)
-			o.moved(next, store.OffsetReset)
-			return
-		}
+	if target, ok := o.redirection(); ok {
+		o.moved(target, store.OffsetReset)
+		return
 	}
 	if v.QueueOffset < 0 && !h.replica() {
 		// A client whose query for its offset failed pulls from −1; answering with the queue's begin would make it repeat
@@ -346,6 +336,28 @@ func (o *op) run() {
 	if err := o.get(); !archive.Missed(err) || !o.fetch(err) {
 		o.conclude(err)
 	}
+}
+
+// redirection returns the offset at which a master makes the consumer continue: after a reset, or back from a lost tail.
+func (o *op) redirection() (int64, bool) {
+	h, v := o.h, &o.view
+	if h.replica() {
+		return 0, false
+	}
+	if h.live.Load().ServerSideReset {
+		if target, ok := h.deps.Progress.TakeReset(o.group.Name, o.topic.Name, v.QueueID); ok {
+			return target, true
+		}
+	}
+	if h.rewinder == nil {
+		return 0, false
+	}
+	next, ok := h.rewinder.Rewind(o.group.Name, o.topic.Name, v.QueueID, v.QueueOffset)
+	if ok {
+		h.deps.Logger.Warn("moving a consumer back, because its queue has lost messages that it had pulled",
+			"consumer_group", o.group.Name, "topic", o.topic.Name, "queue_id", v.QueueID, "offset", v.QueueOffset, "next_offset", next)
+	}
+	return next, ok
 }
 
 // fetch has the pull wait for archived messages, away from the connection's reader.

@@ -68,7 +68,7 @@ func (o *op) sealed() bool {
 
 // runStatic reports whether it has taken over a pull that this broker's queue alone cannot serve.
 func (o *op) runStatic() bool {
-	h, p := o.h, &o.place
+	p := &o.place
 	if p.queue == nil {
 		return false
 	}
@@ -78,9 +78,9 @@ func (o *op) runStatic() bool {
 		o.away(o.resume)
 	case it.Broker != o.topic.Mapping.Broker:
 		o.away(o.forward)
-	case p.index > 0 && h.live.Load().ServerSideReset && !h.replica():
-		target, reset := h.deps.Progress.TakeReset(o.group.Name, o.topic.Name, it.QueueID)
-		if !reset {
+	case p.index > 0:
+		target, ok := o.redirection()
+		if !ok {
 			return false
 		}
 		if target > it.StartOffset {

@@ -21,7 +21,8 @@ type View struct {
 	Epoch      ha.MasterEpoch
 	Set        ha.SyncStateSet
 	SetEpoch   ha.SyncStateSetEpoch
-	Copies     int // committed ack policy of the master (ha.AckPolicyFromCount); 0: not told
+	Copies     int  // committed ack policy of the master (ha.AckPolicyFromCount); 0: not told
+	Lossy      bool // the master may lack acknowledged messages: its election was unclean, or the group is unfenced
 }
 
 // NoMaster is the Master of a group that waits for an election; ids of a Controller begin at 1.

@@ -71,3 +71,29 @@ func TestExpiredStartOfALaterItemIsNotOutOfLine(t *testing.T) {
 		require.Equal(t, got.Min, got.Next)
 	})
 }
+
+// With one required copy, every election may have lost a tail. The consumer's offset is beyond what group b had at its restart.
+func TestConsumerOfAStaticQueueIsMovedBackFromALostTail(t *testing.T) {
+	for name, committed := range map[string]int64{"in this item": 10001, "in an earlier item": 1} {
+		t.Run(name, func(t *testing.T) {
+			onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+				r.send(3)
+				r.move("b")
+				r.send(2)
+				for _, offset := range []int64{10002, committed} { // the first gives the group an offset in b
+					require.NoError(t, r.client.Commit(t.Context(), "g", logicalQueue, offset))
+				}
+				r.b.Stop(0)
+				r.b.Start(0)
+				r.b.Settled()
+				r.connect(client.Config{})
+				require.Equal(t, int64(10006), r.send(5))
+
+				got, err := r.client.Pull(t.Context(), client.PullRequest{Group: "g", Queue: logicalQueue, Offset: 10005})
+				require.NoError(t, err)
+				require.Empty(t, got.Messages)
+				require.Equal(t, committed, got.Next)
+			})
+		})
+	}
+}

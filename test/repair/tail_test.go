@@ -458,3 +458,58 @@ func TestAnElectionRewindsConsumersOnlyIfOneCopyWasRequired(t *testing.T) {
 		})
 	}
 }
+
+// outrun leaves a replica stopped with 8 messages, and then stops the master with 18. The consumer group has committed 3.
+func (g *group) outrun(replica int) {
+	g.Helper()
+	g.send(8)
+	g.OK(g.Ask(g.master, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "running", Topic: "T", CommitOffset: 3}, nil))
+	g.awaitEqual()
+	g.AwaitOffsetSync(replica)
+	g.Stop(replica)
+	g.send(10)
+	for _, id := range g.running() {
+		g.Stop(id)
+	}
+	g.master = replica
+}
+
+func TestARunningConsumerSkipsNothingAfterAPromotionByHand(t *testing.T) {
+	runStatic(t, 2, cluster.Keys{"inSyncReplicas": "1"}, func(g *group) {
+		g.outrun(1)
+		g.Nodes[1].Keys["brokerRole"], g.Nodes[1].Keys["brokerId"] = "ASYNC_MASTER", "0"
+		g.Start(1)
+		g.send(10)
+		cluster.Wait(g, func() bool { return len(g.Bodies(1, "T")) == 18 })
+		g.requireRewound(1)
+
+		g.Stop(1)
+		g.Start(1)
+		g.send(5)
+		cluster.Wait(g, func() bool { return len(g.Bodies(1, "T")) == 23 })
+		code, _ := g.pullFrom(1, "running", 20)
+		require.Equal(g, protocol.Success, code, "a clean restart undoes no seek")
+	})
+}
+
+func TestARunningConsumerSkipsNothingAfterAnUncleanElection(t *testing.T) {
+	runControlled(t, nil, func(g *group) {
+		stale := g.replica(1)
+		g.outrun(stale)
+		for _, c := range g.Controllers() {
+			g.OK(g.Invoke(c.Addr(), &protocol.UpdateControllerConfigRequest{}, []byte("enableElectUncleanMaster=true")))
+		}
+		g.Start(stale)
+		require.Equal(g, stale, g.Leader())
+		for id := range g.Nodes {
+			if id != stale {
+				g.Start(id)
+			}
+		}
+		g.settle()
+		require.Equal(g, stale, g.master)
+		g.send(10)
+		cluster.Wait(g, func() bool { return len(g.Bodies(stale, "T")) == 18 })
+		g.requireRewound(stale)
+	})
+}
