@@ -2,6 +2,7 @@ package pull
 
 import (
 	"context"
+	"math"
 	"strings"
 	"time"
 
@@ -75,7 +76,7 @@ func (o *op) runStatic() bool {
 	it := p.item()
 	switch {
 	case p.offset < 0:
-		o.away(o.resume)
+		o.away(func(ctx context.Context) error { return o.resume(ctx, math.MaxInt64) })
 	case it.Broker != o.topic.Mapping.Broker:
 		o.away(o.forward)
 	case p.index > 0:
@@ -86,7 +87,7 @@ func (o *op) runStatic() bool {
 		if target > it.StartOffset {
 			o.moved(target, store.OffsetReset)
 		} else { // the target may be in an earlier item
-			o.away(o.resume)
+			o.away(func(ctx context.Context) error { return o.resume(ctx, it.LogicOffset) })
 		}
 	default:
 		return false
@@ -112,13 +113,14 @@ func (o *op) away(fill func(context.Context) error) {
 	})
 }
 
-// resume sends the consumer to its committed offset, or to the start of the queue.
-func (o *op) resume(ctx context.Context) error {
+// resume sends the consumer to its committed offset, or to the start of the queue, but not beyond limit. A consumer may have
+// committed an offset of a lost tail.
+func (o *op) resume(ctx context.Context, limit int64) error {
 	d, p := &o.h.deps, &o.place
 	next, err := d.Logical.Committed(ctx, o.group.Name, o.topic.Name, p.queue, func(queueID int32) int64 {
 		return d.Progress.Query(o.group.Name, o.topic.Name, queueID)
 	})
-	o.result.NextBegin, o.result.MinOffset = max(next, p.queue[0].LogicOffset), p.queue[0].LogicOffset
+	o.result.NextBegin, o.result.MinOffset = max(min(next, limit), p.queue[0].LogicOffset), p.queue[0].LogicOffset
 	o.result.MaxOffset = max(next, p.queue.Readable().Last().LogicOffset)
 	o.reply.Code, o.reply.Remark = protocol.PullOffsetMoved, store.OffsetReset.String()
 	return err
@@ -159,7 +161,7 @@ func (o *op) forward(ctx context.Context) error {
 		o.quota.Settle(countRecords(response.Body), len(response.Body))
 	}
 	if string(response.Remark) == store.OffsetReset.String() && o.place.index > 0 && header.NextBeginOffset <= it.StartOffset {
-		return o.resume(ctx) // the target may be in an earlier item
+		return o.resume(ctx, it.LogicOffset) // the target may be in an earlier item
 	}
 	_, o.place.unsealed = response.Ext.Lookup(logical.FieldUnsealed)
 	o.result.NextBegin, o.result.MinOffset, o.result.MaxOffset = header.NextBeginOffset, header.MinOffset, header.MaxOffset

@@ -74,25 +74,38 @@ func TestExpiredStartOfALaterItemIsNotOutOfLine(t *testing.T) {
 
 // With one required copy, every election may have lost a tail. The consumer's offset is beyond what group b had at its restart.
 func TestConsumerOfAStaticQueueIsMovedBackFromALostTail(t *testing.T) {
-	for name, committed := range map[string]int64{"in this item": 10001, "in an earlier item": 1} {
+	for name, c := range map[string]struct {
+		kept            int
+		committed, want int64
+		forwarded       bool
+	}{
+		"into this item":                 {kept: 2, committed: 10001, want: 10001},
+		"into an earlier item":           {kept: 2, committed: 1, want: 1},
+		"past a stale commit":            {kept: 2, committed: 10004, want: 10002},
+		"to the start of the item":       {committed: 10004, want: 10000},
+		"to the start of another's item": {committed: 10004, want: 10000, forwarded: true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
 				r.send(3)
 				r.move("b")
-				r.send(2)
-				for _, offset := range []int64{10002, committed} { // the first gives the group an offset in b
-					require.NoError(t, r.client.Commit(t.Context(), "g", logicalQueue, offset))
-				}
+				r.send(c.kept)
+				require.NoError(t, r.client.Commit(t.Context(), "g", logicalQueue, 10000+int64(c.kept)))
 				r.b.Stop(0)
 				r.b.Start(0)
 				r.b.Settled()
 				r.connect(client.Config{})
-				require.Equal(t, int64(10006), r.send(5))
+				r.send(7)
+				if c.forwarded {
+					r.move("a")
+					r.connect(client.Config{})
+				}
+				require.NoError(t, r.client.Commit(t.Context(), "g", logicalQueue, c.committed))
 
-				got, err := r.client.Pull(t.Context(), client.PullRequest{Group: "g", Queue: logicalQueue, Offset: 10005})
+				got, err := r.client.Pull(t.Context(), client.PullRequest{Group: "g", Queue: logicalQueue, Offset: 10004})
 				require.NoError(t, err)
 				require.Empty(t, got.Messages)
-				require.Equal(t, committed, got.Next)
+				require.Equal(t, c.want, got.Next)
 			})
 		})
 	}
