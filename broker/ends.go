@@ -17,8 +17,7 @@ func (b *Broker) openEnds(host netip.AddrPort) error {
 		Replicated: b.cfg.ListensForReplicas(), Host: host, Logger: b.component("ends"),
 	})
 	if b.authority == nil && !b.role.Replica() { // a static master is promoted by its start
-		b.rewindAtStart(host)
-		return b.ends.Promote()
+		return b.resumeQueues()
 	}
 	return nil
 }
@@ -69,7 +68,7 @@ func (g endsGroup) SyncTopics(ctx context.Context) error {
 func (b *Broker) endState() derived {
 	d := derived{name: "queue ends"}
 	if e := b.ends; e != nil {
-		d.lead, d.promote, d.truncate, d.copier = e.Lead, e.Promote, e.Truncate, e
+		d.lead, d.promote, d.truncate, d.copier = e.Lead, b.resumeQueues, e.Truncate, e
 	}
 	return d
 }

@@ -1,9 +1,6 @@
 package broker
 
 import (
-	"net/netip"
-
-	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"
 )
@@ -14,12 +11,18 @@ import (
 // lowerLostOffsets does for a tail that a crash or a repair has taken what truncateOffsets does before a truncation. The offset file
 // can be newer than the last flush of the log.
 func (b *Broker) lowerLostOffsets() error {
-	recovered := b.store.Recovered()
-	if recovered == (store.Recovery{}) {
+	b.openedEnd = b.store.Appended().Load()
+	if b.store.Recovered() == (store.Recovery{}) {
 		return nil
 	}
+	b.lowerOffsetsToEnds()
+	return b.offsets.Persist()
+}
+
+// lowerOffsetsToEnds leaves out expired queues, whose ends are raised to their consumers instead.
+func (b *Broker) lowerOffsetsToEnds() {
 	b.offsets.Each(func(group, topic string, id int32, offset int64) {
-		if indexed, _ := b.store.ExpiredQueueEnd(consumequeue.Key{Topic: topic, ID: id}); offset <= indexed {
+		if indexed, expired := b.store.ExpiredQueueEnd(consumequeue.Key{Topic: topic, ID: id}); expired || offset <= indexed {
 			return
 		}
 		if end, ok := b.resumedEnd(topic, id); ok && offset > end {
@@ -28,62 +31,40 @@ func (b *Broker) lowerLostOffsets() error {
 			b.offsets.Cut(topic, id, end)
 		}
 	})
-	b.openedEnd = b.store.Appended().Load()
-	return b.offsets.Persist()
 }
 
-func (b *Broker) expectRewinds() { b.offsets.ExpectRewinds(b.resumedEnd) }
-
-// rewindAtStart prepares a static master for consumers that have read more than it has now.
-func (b *Broker) rewindAtStart(host netip.AddrPort) {
-	if r := b.store.Recovered(); r.PowerLoss || r.Refusal || b.store.HistoryKept() && !b.storedNewest(host) {
-		b.expectRewinds()
+// resumeQueues settles the ends of the queues before a master's first append, and prepares for consumers that are beyond them.
+func (b *Broker) resumeQueues() error {
+	if err := b.ends.Promote(); err != nil || !b.mayLackTail() {
+		return err
 	}
-}
-
-// storedNewest reports whether this broker has itself stored the newest message of the queues that have consumer offsets. If it has
-// not, it may be a replica that was promoted by hand. It reports false if it cannot tell.
-func (b *Broker) storedNewest(host netip.AddrPort) bool {
-	newest := int64(-1)
-	b.offsets.Each(func(_, topic string, id int32, _ int64) {
-		var last [1]store.QueueEntry
-		if low, end := b.store.QueueBounds(topic, id); low < end {
-			if n, err := b.store.QueueEntries(topic, id, end-1, last[:]); err == nil && n == 1 {
-				newest = max(newest, last[0].PhysicalOffset)
-			}
-		}
-	})
-	if newest < b.store.Begin() {
-		return false
-	}
-	view, err := b.store.RecordAt(newest)
-	if err != nil {
-		return false
-	}
-	defer view.Release()
-	record, err := message.DecodeRecord(view.Bytes, false)
-	return err == nil && record.StoreHost == host
-}
-
-// rewindAfterElection prepares for consumers that have read more at the previous master than this one has. With two required
-// copies that takes a truncation by an operator, after which this broker has received nothing.
-func (b *Broker) rewindAfterElection() error {
-	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.current().Live.Quorum.InSyncReplicas < 2
-	if oneCopy || b.store.Recovered().Refusal && b.store.Appended().Load() == b.openedEnd {
-		b.expectRewinds()
+	b.lowerOffsetsToEnds()
+	b.offsets.ExpectRewinds(b.resumedEnd)
+	if err := b.offsets.Persist(); err != nil { // a full disk must not prevent a promotion
+		b.component("offset").Error("cannot store the ends of the queues for consumers beyond a lost tail; retrying", "error", err)
 	}
 	return nil
 }
 
-// resumedEnd returns the offset of a queue's next message, and whether consumers belong at or before it. The end of an expired
-// queue is raised to its consumers instead.
+// mayLackTail reports whether this broker is becoming master, and consumers may have read more than it has.
+func (b *Broker) mayLackTail() bool {
+	recovered := b.store.Recovered()
+	if b.authority == nil {
+		return recovered.PowerLoss || recovered.Refusal || b.offsets.Copied()
+	}
+	v, begun := b.authority.View(), b.store.History().Last()
+	if v.Master != b.authority.ID() || begun >= v.Epoch { // it is stopping
+		return false
+	}
+	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.current().Live.Quorum.InSyncReplicas < 2
+	truncated := recovered.Refusal && b.store.Appended().Load() == b.openedEnd // by an operator, and nothing was received since
+	return oneCopy || truncated || begun < v.LossyEpoch
+}
+
+// resumedEnd returns the offset of a queue's next message, and whether consumers belong at or before it.
 func (b *Broker) resumedEnd(topic string, id int32) (int64, bool) {
 	if b.topics.Get(topic) == nil || b.topics.System(topic) {
 		return 0, false
 	}
-	queue := consumequeue.Key{Topic: topic, ID: id}
-	if _, expired := b.store.ExpiredQueueEnd(queue); expired {
-		return 0, false
-	}
-	return b.store.NextOffset(queue), true
+	return b.store.NextOffset(consumequeue.Key{Topic: topic, ID: id}), true
 }

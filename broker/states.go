@@ -69,7 +69,6 @@ func (b *Broker) offsetState() derived {
 			return b.offsets.Run(ctx, b.cfg.Offset.PersistInterval, b.component("offset"))
 		},
 		truncate: b.truncateOffsets,
-		promote:  b.rewindAfterElection,
 		lower: func(queue consumequeue.Key, end int64) error {
 			b.offsets.Cut(queue.Topic, queue.ID, end)
 			return nil

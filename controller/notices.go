@@ -145,8 +145,8 @@ func extensionOf(g *replicas.Group) protocol.GroupExtension {
 	if g.Ballot.Epoch != 0 {
 		x.FenceEpoch = new(int32(g.Ballot.Epoch))
 	}
-	if n := len(g.Unclean); n > 0 && g.Unclean[n-1].Epoch == g.Epoch {
-		x.Unclean = new(true)
+	if n := len(g.Unclean); n > 0 {
+		x.UncleanEpoch = new(int32(g.Unclean[n-1].Epoch))
 	}
 	return x
 }

@@ -32,7 +32,8 @@ type GroupExtension struct {
 	AckPolicy  *int32 `ext:"committedAckPolicy"` // a smaller one must not be used before it is this
 	FenceEpoch *int32 `ext:"fenceEpoch"`         // of the election under way: persist it, take nothing older, then report
 	Unfenced   *bool  `ext:"unfenced"`           // the group has brokers without the extension
-	Unclean    *bool  `ext:"uncleanElection"`    // an unclean election has chosen the current master
+	// UncleanEpoch is the master epoch of the group's latest unclean election.
+	UncleanEpoch *int32 `ext:"uncleanEpoch"`
 }
 
 // RegisterBrokerToControllerExtResponse is the answer to CONTROLLER_REGISTER_BROKER.

@@ -213,9 +213,6 @@ func (k *Keeper) lead(ctx context.Context, v group.View) (stop func(), err error
 	if err := log.ReadyToAppend(); err != nil {
 		return nil, fmt.Errorf("prepare the CommitLog for writes: %w", err)
 	}
-	if v.Lossy && k.deps.LossyElection != nil {
-		k.deps.LossyElection()
-	}
 	start := log.Appended().Load()
 	if log.History().Last() < v.Epoch {
 		if err := log.BeginEpoch(ha.EpochEntry{Epoch: v.Epoch, Start: start}); err != nil {

@@ -57,7 +57,7 @@ func (k *Keeper) noticed(_ context.Context, c remoting.Call[protocol.NotifyRoleC
 	if h.SyncStateSetEpoch != nil {
 		v.SetEpoch = max(v.SetEpoch, ha.SyncStateSetEpoch(*h.SyncStateSetEpoch))
 	}
-	v.Lossy = lossy(h.GroupExtension)
+	v.LossyEpoch = lossyEpoch(h.GroupExtension, v.Epoch)
 	k.Noticed(v)
 	return &remoting.Reply{}, nil
 }

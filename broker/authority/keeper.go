@@ -90,8 +90,6 @@ type Deps struct {
 	LogGuard  *logid.Guard // nil: every log counts as the group's
 	// MayLead can refuse a promotion, which is then tried again. It may block briefly, and may be nil.
 	MayLead func() error
-	// LossyElection is called before the first append of a master that may lack acknowledged messages. It may be nil.
-	LossyElection func()
 	// Draining is called when a switchover has stopped the writes, while the lease still holds. It may be nil.
 	Draining func()
 	// Health supplies the conditions that make a master hand over. If it is nil, only a full or stalled disk does.

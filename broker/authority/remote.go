@@ -226,7 +226,7 @@ func (r *Remote) Register(ctx context.Context, reg Registration) (v group.View, 
 	if h.AckPolicy != nil {
 		v.Copies = int(*h.AckPolicy)
 	}
-	v.Lossy = lossy(h.GroupExtension)
+	v.LossyEpoch = lossyEpoch(h.GroupExtension, v.Epoch)
 	return v, h.Incarnation != nil && *h.Incarnation == reg.Incarnation, err
 }
 
@@ -244,7 +244,7 @@ func (r *Remote) ReplicaInfo(ctx context.Context) (group.View, error) {
 	if h.AckPolicy != nil {
 		v.Copies = int(*h.AckPolicy)
 	}
-	v.Lossy = lossy(h.GroupExtension)
+	v.LossyEpoch = lossyEpoch(h.GroupExtension, v.Epoch)
 	return v, err
 }
 
@@ -466,7 +466,13 @@ func joinIDs(ids []ha.BrokerID) string {
 	return strings.Join(parts, ";")
 }
 
-// lossy is View.Lossy. RocketMQ's Controllers send no extension, and fence nothing.
-func lossy(x protocol.GroupExtension) bool {
-	return x.Unfenced == nil || *x.Unfenced || x.Unclean != nil && *x.Unclean
+// lossyEpoch is View.LossyEpoch. RocketMQ's Controllers send no extension, and fence nothing.
+func lossyEpoch(x protocol.GroupExtension, current ha.MasterEpoch) ha.MasterEpoch {
+	switch {
+	case x.Unfenced == nil || *x.Unfenced:
+		return current
+	case x.UncleanEpoch != nil:
+		return ha.MasterEpoch(*x.UncleanEpoch)
+	}
+	return 0
 }

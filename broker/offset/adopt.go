@@ -44,13 +44,21 @@ func (t *Table) Adopt(content []byte, onlyAhead bool) (leftOut map[string]error,
 			t.adoptOffset(group, topic, id, offset, onlyAhead)
 		}
 	}
-	if !onlyAhead && t.adoptResets(&c) {
-		t.changes.Add(1)
+	if !onlyAhead {
+		t.followMaster(&c)
 	}
 	for _, key := range t.adoptResent(&c) {
 		leftOut[key] = errResent
 	}
 	return leftOut, t.Persist() // also when nothing is new: the last write may have failed
+}
+
+// followMaster takes what a master keeps beside its offsets.
+func (t *Table) followMaster(c *Content) {
+	resets, rewinds, first := t.adoptResets(c), t.adoptRewinds(c), !t.copied.Swap(true)
+	if resets || rewinds || first {
+		t.changes.Add(1)
+	}
 }
 
 func (t *Table) adoptOffset(group, topic string, id int32, offset int64, onlyAhead bool) {

@@ -158,9 +158,13 @@ func (h *Handlers) all(ctx context.Context, call remoting.Call[protocol.GetAllCo
 		keys = keys[first:]
 	}
 	n := paging.Fit(keys, paging.PageBytesMax, func(key string) int {
-		return paging.Size(key, c.OffsetTable[key]) + resentRangeBytes*countRanges(c.Resent[key])
+		size := paging.Size(key, c.OffsetTable[key]) + resentRangeBytes*countRanges(c.Resent[key])
+		if ends := c.PendingRewinds[key]; ends != nil {
+			size += paging.Size(key, ends)
+		}
+		return size
 	})
-	c.Resent = paging.Pick(c.Resent, keys[:n])
+	c.Resent, c.PendingRewinds = paging.Pick(c.Resent, keys[:n]), paging.Pick(c.PendingRewinds, keys[:n])
 	c.OffsetTable, c.PendingResets = paging.Pick(c.OffsetTable, keys[:n]), paging.Pick(c.PendingResets, keys[:n])
 	var span changelog.Span
 	if n < len(keys) {

@@ -23,6 +23,12 @@ type Content struct {
 	PendingResets map[string]map[int32]int64 `json:"pendingResets,omitempty" keys:"quoted"`
 	// Resent, a Quorate extension, are the dead letters that were resent after the offset with the same key.
 	Resent map[string]map[int32][]protocol.OffsetRange `json:"resent,omitempty" keys:"quoted"`
+	// PendingRewinds, a Quorate extension, are the ends of queues that may have lost their tails. See Table.ExpectRewinds.
+	PendingRewinds map[string]map[int32]int64 `json:"pendingRewinds,omitempty" keys:"quoted"`
+	// RewindsExpire is when PendingRewinds are forgotten, in Unix milliseconds.
+	RewindsExpire int64 `json:"rewindsExpire,omitempty"`
+	// Copied, a Quorate extension, is Table.Copied. Only the file has it.
+	Copied bool `json:"copiedFromMaster,omitempty"`
 }
 
 // Content returns a snapshot of all committed offsets.
@@ -38,17 +44,26 @@ func (t *Table) Content() Content {
 			}
 		}
 	}
-	for k, offset := range t.resets {
-		key := k.topic + "@" + k.group
-		if c.PendingResets == nil {
-			c.PendingResets = map[string]map[int32]int64{}
-		}
-		if c.PendingResets[key] == nil {
-			c.PendingResets[key] = map[int32]int64{}
-		}
-		c.PendingResets[key][k.queueID] = offset
+	c.PendingResets = byKey(t.resets)
+	if len(t.rewinds) > 0 && !t.now().After(t.rewindsExpire) {
+		c.PendingRewinds, c.RewindsExpire = byKey(t.rewinds), t.rewindsExpire.UnixMilli()
 	}
 	return c
+}
+
+// byKey arranges offsets like Content.OffsetTable. It returns nil if there are none.
+func byKey(offsets map[resetKey]int64) (table map[string]map[int32]int64) {
+	for k, offset := range offsets {
+		key := k.topic + "@" + k.group
+		if table == nil {
+			table = map[string]map[int32]int64{}
+		}
+		if table[key] == nil {
+			table[key] = map[int32]int64{}
+		}
+		table[key][k.queueID] = offset
+	}
+	return table
 }
 
 // Missing reports whether there was no file at Load.
@@ -81,6 +96,8 @@ func (t *Table) Load() error {
 		}
 	}
 	t.adoptResets(&c)
+	t.adoptRewinds(&c)
+	t.copied.Store(c.Copied)
 	if leftOut := t.adoptResent(&c); len(leftOut) > 0 {
 		return fmt.Errorf("load consumer offsets: %s: %s: %w", fileName, leftOut[0], errResent)
 	}
@@ -101,7 +118,9 @@ func (t *Table) Persist() error {
 	if changes == t.persisted.Load() {
 		return nil
 	}
+	copied := t.copied.Load() // first: ExpectRewinds clears it after it has set the ends
 	c := t.Content()
+	c.Copied = copied
 	maps.Copy(c.OffsetTable, t.foreign)
 	b, err := fastjson.MarshalIndent(c)
 	if err != nil {

@@ -1,17 +1,26 @@
 package offset
 
-import "time"
+import (
+	"maps"
+	"strings"
+	"time"
+)
 
 // A running consumer keeps its position in memory. If its queue has lost its last messages, new ones get their offsets, and the
 // consumer would skip those. The table therefore remembers where each queue ended when the broker resumed, until the group has
 // pulled from there or earlier. A pull that continues from a later offset without having done so has its position from the lost tail.
+// The ends are stored and replicated with the offsets, so they outlast a restart and a failover.
 
 // rewindPeriod is how long the ends are remembered. It exceeds RocketMQ's consumeTimeout of 15 minutes, after which a consumer with
 // a full buffer pulls again. A group that starts later and seeks forward is not moved back.
 const rewindPeriod = 30 * time.Minute
 
+// Copied reports whether the table has taken a master's offsets since the last ExpectRewinds, also before a restart. A static master
+// with such a table is a replica that was promoted by hand.
+func (t *Table) Copied() bool { return t.copied.Load() }
+
 // ExpectRewinds remembers the end of every queue in which a group has an offset. end reports false for a queue that is exempt.
-// It must be called before the first append.
+// It must be called before the first append. An earlier end that a group has not pulled from stays.
 func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool)) {
 	ends := map[resetKey]int64{}
 	t.Each(func(group, topic string, id int32, _ int64) {
@@ -19,10 +28,45 @@ func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool
 			ends[resetKey{group, topic, id}] = at
 		}
 	})
+	t.expireRewinds()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	for key, at := range ends {
+		if earlier, ok := t.rewinds[key]; ok {
+			ends[key] = min(at, earlier)
+		}
+	}
 	t.rewinds, t.rewindsExpire = ends, t.now().Add(rewindPeriod)
 	t.rewinding.Store(len(ends) > 0)
+	if t.copied.Swap(false) || len(ends) > 0 {
+		t.changes.Add(1)
+	}
+}
+
+// adoptRewinds replaces the remembered ends of the groups and topics that c lists.
+func (t *Table) adoptRewinds(c *Content) (changed bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	rewinds := map[resetKey]int64{}
+	for k, end := range t.rewinds {
+		if c.OffsetTable[k.topic+"@"+k.group] == nil {
+			rewinds[k] = end
+		}
+	}
+	for key, ends := range c.PendingRewinds {
+		topic, group, _ := strings.Cut(key, "@")
+		for id, end := range ends {
+			if _, ok := c.OffsetTable[key][id]; ok && end >= 0 {
+				rewinds[resetKey{group, topic, id}] = end
+			}
+		}
+	}
+	if c.RewindsExpire > 0 {
+		t.rewindsExpire = time.UnixMilli(min(c.RewindsExpire, t.now().Add(rewindPeriod).UnixMilli())) // the writer's clock may be ahead
+	}
+	changed, t.rewinds = !maps.Equal(rewinds, t.rewinds), rewinds
+	t.rewinding.Store(len(rewinds) > 0)
+	return changed
 }
 
 // Rewind returns the offset at which a pull from offset must continue instead, if offset comes from a lost tail. That is at most the
@@ -54,7 +98,11 @@ func (t *Table) forgetRewind(group, topic string, queueID int32) {
 	if t.rewinding.Load() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		delete(t.rewinds, resetKey{group, topic, queueID})
+		key := resetKey{group, topic, queueID}
+		if _, ok := t.rewinds[key]; ok {
+			delete(t.rewinds, key)
+			t.changes.Add(1)
+		}
 		t.rewinding.Store(len(t.rewinds) > 0)
 	}
 }

@@ -39,3 +39,49 @@ func TestRewindEndsWithAPullAResetOrItsPeriod(t *testing.T) {
 		})
 	}
 }
+
+func TestRewindsAreStoredAndCopiedWithTheOffsets(t *testing.T) {
+	now := time.UnixMilli(1_700_000_000_000)
+	clock := func() time.Time { return now }
+	reopen := func(files *memFiles) *Table {
+		table := NewTable(files, 1, clock)
+		require.NoError(t, table.Load())
+		return table
+	}
+	rewinds := func(table *Table, group string) bool {
+		_, ok := table.Rewind(group, "t", 0, 25)
+		return ok
+	}
+	masterFiles, replicaFiles := &memFiles{content: map[string][]byte{}}, &memFiles{content: map[string][]byte{}}
+	master, replica := NewTable(masterFiles, 1, clock), NewTable(replicaFiles, 1, clock)
+	copyOffsets := func() {
+		content, err := master.Encoded()
+		require.NoError(t, err)
+		_, err = replica.Adopt(content, false)
+		require.NoError(t, err)
+	}
+	master.Commit("g", "t", 0, 10)
+	master.Commit("other", "t", 0, 10)
+	master.ExpectRewinds(func(string, int32) (int64, bool) { return 20, true })
+	copyOffsets()
+	master.Rewind("other", "t", 0, 20)
+	copyOffsets()
+	require.NoError(t, master.Persist())
+	for _, table := range []*Table{reopen(masterFiles), reopen(replicaFiles)} {
+		require.True(t, rewinds(table, "g"))
+		require.False(t, rewinds(table, "other"))
+	}
+	require.False(t, reopen(masterFiles).Copied())
+
+	promoted := reopen(replicaFiles)
+	require.True(t, promoted.Copied())
+	promoted.ExpectRewinds(func(string, int32) (int64, bool) { return 30, true })
+	require.NoError(t, promoted.Persist())
+	promoted = reopen(replicaFiles)
+	require.False(t, promoted.Copied())
+	require.True(t, rewinds(promoted, "g"), "the earlier end stays")
+	require.False(t, rewinds(promoted, "other"))
+
+	now = now.Add(rewindPeriod + time.Second)
+	require.False(t, rewinds(reopen(replicaFiles), "g"))
+}

@@ -35,6 +35,7 @@ type Table struct {
 	rewinds       map[resetKey]int64 // see ExpectRewinds
 	rewindsExpire time.Time
 	rewinding     atomic.Bool // false if rewinds is empty
+	copied        atomic.Bool // see Copied
 
 	resent resentRanges
 
@@ -212,8 +213,13 @@ func (t *Table) Cut(topic string, queueID int32, end int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for group, p := range t.progress[topic] {
-		if key := (resetKey{group, topic, queueID}); t.resets[key] > end {
+		key := resetKey{group, topic, queueID}
+		if t.resets[key] > end {
 			t.resets[key] = end
+		}
+		if t.rewinds[key] > end {
+			t.rewinds[key] = end
+			t.changes.Add(1)
 		}
 		q := p.at(queueID)
 		if q == nil {

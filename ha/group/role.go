@@ -21,8 +21,9 @@ type View struct {
 	Epoch      ha.MasterEpoch
 	Set        ha.SyncStateSet
 	SetEpoch   ha.SyncStateSetEpoch
-	Copies     int  // committed ack policy of the master (ha.AckPolicyFromCount); 0: not told
-	Lossy      bool // the master may lack acknowledged messages: its election was unclean, or the group is unfenced
+	Copies     int // committed ack policy of the master (ha.AckPolicyFromCount); 0: not told
+	// LossyEpoch is the latest epoch whose election may have lost acknowledged messages, because it was unclean or unfenced.
+	LossyEpoch ha.MasterEpoch
 }
 
 // NoMaster is the Master of a group that waits for an election; ids of a Controller begin at 1.

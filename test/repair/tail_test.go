@@ -474,12 +474,18 @@ func (g *group) outrun(replica int) {
 	g.master = replica
 }
 
+func (g *group) promoteByHand(id int) {
+	g.Nodes[id].Keys["brokerRole"], g.Nodes[id].Keys["brokerId"] = "ASYNC_MASTER", "0"
+	g.Start(id)
+}
+
 func TestARunningConsumerSkipsNothingAfterAPromotionByHand(t *testing.T) {
 	runStatic(t, 2, cluster.Keys{"inSyncReplicas": "1"}, func(g *group) {
 		g.outrun(1)
-		g.Nodes[1].Keys["brokerRole"], g.Nodes[1].Keys["brokerId"] = "ASYNC_MASTER", "0"
-		g.Start(1)
+		g.promoteByHand(1)
 		g.send(10)
+		g.Stop(1) // before the consumer's first pull
+		g.Start(1)
 		cluster.Wait(g, func() bool { return len(g.Bodies(1, "T")) == 18 })
 		g.requireRewound(1)
 
@@ -492,24 +498,41 @@ func TestARunningConsumerSkipsNothingAfterAPromotionByHand(t *testing.T) {
 	})
 }
 
-func TestARunningConsumerSkipsNothingAfterAnUncleanElection(t *testing.T) {
-	runControlled(t, nil, func(g *group) {
-		stale := g.replica(1)
-		g.outrun(stale)
-		for _, c := range g.Controllers() {
-			g.OK(g.Invoke(c.Addr(), &protocol.UpdateControllerConfigRequest{}, []byte("enableElectUncleanMaster=true")))
-		}
-		g.Start(stale)
-		require.Equal(g, stale, g.Leader())
-		for id := range g.Nodes {
-			if id != stale {
-				g.Start(id)
-			}
-		}
-		g.settle()
-		require.Equal(g, stale, g.master)
-		g.send(10)
-		cluster.Wait(g, func() bool { return len(g.Bodies(stale, "T")) == 18 })
-		g.requireRewound(stale)
+func TestAPromotionByHandLowersAnOffsetThatWasCommittedAtTheReplica(t *testing.T) {
+	runStatic(t, 2, cluster.Keys{"inSyncReplicas": "1"}, func(g *group) {
+		g.outrun(1)
+		g.Start(1)
+		g.OK(g.Ask(1, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "running", Topic: "T", CommitOffset: 18}, nil))
+		g.Stop(1)
+		g.promoteByHand(1)
+		response := g.OK(g.Ask(1, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: "running", Topic: "T"}, nil))
+		require.Equal(g, "8", response.Ext.Get("offset"))
 	})
+}
+
+func TestARunningConsumerSkipsNothingAfterAnUncleanElection(t *testing.T) {
+	for name, failover := range map[string]bool{"at once": false, "after another failover": true} {
+		t.Run(name, func(t *testing.T) {
+			runControlled(t, nil, func(g *group) {
+				stale := g.replica(1)
+				g.outrun(stale)
+				for _, c := range g.Controllers() {
+					g.OK(g.Invoke(c.Addr(), &protocol.UpdateControllerConfigRequest{}, []byte("enableElectUncleanMaster=true")))
+				}
+				g.Start(stale)
+				require.Equal(g, stale, g.Leader())
+				g.Start(g.replica(1))
+				g.Start(g.replica(2))
+				g.settle()
+				require.Equal(g, stale, g.master)
+				g.send(10)
+				if failover {
+					g.Stop(stale)
+					g.settle()
+				}
+				cluster.Wait(g, func() bool { return len(g.Bodies(g.master, "T")) == 18 })
+				g.requireRewound(g.master)
+			})
+		})
+	}
 }
