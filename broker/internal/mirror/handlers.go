@@ -242,7 +242,7 @@ func (t *term) storeOffsets(s state, offsets []protocol.MirrorOffset) error {
 		}
 	}
 	for _, o := range offsets {
-		t.Offsets.Commit(o.Group, o.Topic, o.QueueID, o.Offset)
+		t.Offsets.Set(o.Group, o.Topic, o.QueueID, o.Offset)
 	}
 	return nil
 }
