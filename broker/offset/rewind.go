@@ -70,7 +70,8 @@ func (t *Table) adoptRewinds(c *Content) (changed bool) {
 }
 
 // Rewind returns the offset at which a pull from offset must continue instead, if offset comes from a lost tail. That is at most the
-// committed offset, because a client that is moved discards the messages that it has pulled but not consumed.
+// committed offset, because a client that is moved discards the messages that it has pulled but not consumed. A committed offset
+// from the lost tail is lowered too.
 func (t *Table) Rewind(group, topic string, queueID int32, offset int64) (int64, bool) {
 	if !t.rewinding.Load() {
 		return 0, false
@@ -83,8 +84,11 @@ func (t *Table) Rewind(group, topic string, queueID int32, offset int64) (int64,
 	case expired:
 		t.expireRewinds()
 	case ok && offset > end: // the entry stays, because the response may be lost
-		if committed := t.Query(group, topic, queueID); committed >= 0 {
-			end = min(end, committed)
+		switch committed := t.Query(group, topic, queueID); {
+		case committed > end:
+			t.Replace(group, topic, queueID, committed, end)
+		case committed >= 0:
+			end = committed
 		}
 		return end, true
 	case ok && offset >= 0:

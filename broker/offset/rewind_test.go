@@ -31,10 +31,12 @@ func TestRewindEndsWithAPullAResetOrItsPeriod(t *testing.T) {
 			table.Commit("other", "t", 0, 10)
 			table.ExpectRewinds(func(string, int32) (int64, bool) { return 20, true })
 			c.event(table, &now)
+			committed := table.Query("g", "t", 0)
 			end, ok := table.Rewind("g", "t", 0, 30)
 			require.Equal(t, c.rewinds, ok)
 			if ok {
-				require.Equal(t, min(20, table.Query("g", "t", 0)), end, "the client discards what it has not consumed")
+				require.Equal(t, min(20, committed), end, "the client discards what it has not consumed")
+				require.Equal(t, end, table.Query("g", "t", 0))
 			}
 		})
 	}
