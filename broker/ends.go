@@ -16,9 +16,13 @@ func (b *Broker) openEnds(host netip.AddrPort) error {
 		Store: b.store, Topics: b.topics, Deletions: b.deleting, Offsets: b.offsets, Writer: b.pipeline, Client: b.outgoing, Group: endsGroup{asMaster{b}},
 		Replicated: b.cfg.ListensForReplicas(), Host: host, Logger: b.component("ends"),
 	})
-	if b.authority == nil && !b.role.Replica() { // a static master is promoted by its start
-		return b.resumeQueues()
+	if b.authority != nil || b.role.Replica() {
+		return nil
 	}
+	if err := b.ends.Promote(); err != nil { // a static master is promoted by its start
+		return err
+	}
+	b.rewindAtStart()
 	return nil
 }
 
@@ -68,7 +72,7 @@ func (g endsGroup) SyncTopics(ctx context.Context) error {
 func (b *Broker) endState() derived {
 	d := derived{name: "queue ends"}
 	if e := b.ends; e != nil {
-		d.lead, d.promote, d.truncate, d.copier = e.Lead, b.resumeQueues, e.Truncate, e
+		d.lead, d.promote, d.truncate, d.copier = e.Lead, e.Promote, e.Truncate, e
 	}
 	return d
 }

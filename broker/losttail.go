@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"
 )
@@ -21,44 +22,42 @@ func (b *Broker) lowerLostOffsets() error {
 
 // lowerOffsetsToEnds leaves out expired queues, whose ends are raised to their consumers instead.
 func (b *Broker) lowerOffsetsToEnds() {
-	b.offsets.Each(func(group, topic string, id int32, offset int64) {
+	b.offsets.Each(func(consumers, topic string, id int32, offset int64) {
 		if indexed, expired := b.store.ExpiredQueueEnd(consumequeue.Key{Topic: topic, ID: id}); expired || offset <= indexed {
 			return
 		}
 		if end, ok := b.resumedEnd(topic, id); ok && offset > end {
 			b.component("offset").Warn("lowering a consumer offset to the end of its queue, which has lost its last messages",
-				"consumer_group", group, "topic", topic, "queue", id, "offset", offset, "end", end)
+				"consumer_group", consumers, "topic", topic, "queue", id, "offset", offset, "end", end)
 			b.offsets.Cut(topic, id, end)
 		}
 	})
 }
 
-// resumeQueues settles the ends of the queues before a master's first append, and prepares for consumers that are beyond them.
-func (b *Broker) resumeQueues() error {
-	if err := b.ends.Promote(); err != nil || !b.mayLackTail() {
-		return err
+// rewindAtStart prepares a static master for consumers that have read more than it has.
+func (b *Broker) rewindAtStart() {
+	if recovered := b.store.Recovered(); recovered.PowerLoss || recovered.Refusal || b.offsets.Copied() {
+		b.expectRewinds()
 	}
+}
+
+// rewindAfterElection prepares an elected master for consumers that have read more than it has.
+func (b *Broker) rewindAfterElection(v group.View) {
+	recovered, begun := b.store.Recovered(), b.store.History().Last()
+	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.current().Live.Quorum.InSyncReplicas < 2
+	shortened := recovered.Refusal || recovered.PowerLoss && begun == v.Epoch // an unfenced master can resume without an election
+	if oneCopy || begun < v.LossyEpoch || shortened && b.store.Appended().Load() == b.openedEnd {
+		b.expectRewinds()
+	}
+}
+
+// expectRewinds runs before a master's first append, once the ends of expired queues are raised.
+func (b *Broker) expectRewinds() {
 	b.lowerOffsetsToEnds()
 	b.offsets.ExpectRewinds(b.resumedEnd)
 	if err := b.offsets.Persist(); err != nil { // a full disk must not prevent a promotion
 		b.component("offset").Error("cannot store the ends of the queues for consumers beyond a lost tail; retrying", "error", err)
 	}
-	return nil
-}
-
-// mayLackTail reports whether this broker is becoming master, and consumers may have read more than it has.
-func (b *Broker) mayLackTail() bool {
-	recovered := b.store.Recovered()
-	if b.authority == nil {
-		return recovered.PowerLoss || recovered.Refusal || b.offsets.Copied()
-	}
-	v, begun := b.authority.View(), b.store.History().Last()
-	if v.Master != b.authority.ID() || begun >= v.Epoch { // it is stopping
-		return false
-	}
-	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.current().Live.Quorum.InSyncReplicas < 2
-	truncated := recovered.Refusal && b.store.Appended().Load() == b.openedEnd // by an operator, and nothing was received since
-	return oneCopy || truncated || begun < v.LossyEpoch
 }
 
 // resumedEnd returns the offset of a queue's next message, and whether consumers belong at or before it.

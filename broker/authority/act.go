@@ -213,6 +213,9 @@ func (k *Keeper) lead(ctx context.Context, v group.View) (stop func(), err error
 	if err := log.ReadyToAppend(); err != nil {
 		return nil, fmt.Errorf("prepare the CommitLog for writes: %w", err)
 	}
+	if k.deps.Promoting != nil {
+		k.deps.Promoting(v)
+	}
 	start := log.Appended().Load()
 	if log.History().Last() < v.Epoch {
 		if err := log.BeginEpoch(ha.EpochEntry{Epoch: v.Epoch, Start: start}); err != nil {

@@ -536,3 +536,21 @@ func TestARunningConsumerSkipsNothingAfterAnUncleanElection(t *testing.T) {
 		})
 	}
 }
+
+func TestARunningConsumerSkipsNothingAfterAnUnfencedMasterResumes(t *testing.T) {
+	run(t, true, 1, cluster.Keys{"controllerLease": "compat"}, func(g *group) {
+		g.send(8)
+		g.OK(g.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "running", Topic: "T", CommitOffset: 3}, nil))
+		epoch := g.store("Other", "before", "").Ext.Get("masterEpoch")
+		controller := g.Controllers()[0]
+		controller.Stop()
+		g.Stop(0)
+		require.NoError(g, g.Nodes[0].Launch())
+		controller.Start()
+		g.settle()
+		require.Equal(g, epoch, g.store("Other", "after", "").Ext.Get("masterEpoch"))
+		g.send(10)
+		cluster.Wait(g, func() bool { return len(g.Bodies(0, "T")) == 18 })
+		g.requireRewound(0)
+	})
+}
