@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -105,6 +106,9 @@ func (d *directory) Put(ctx context.Context, name string, content []byte) error 
 		}
 		if err != nil {
 			_ = d.fsys.Remove(temp) // otherwise a later sweep removes it
+			if oserr.DiskFull(err) {
+				return fmt.Errorf("%w: %w; give the directory of tieredStoreUrl more free space", ErrFull, err)
+			}
 			return fmt.Errorf("%w; check that the directory of tieredStoreUrl is mounted and writable, and has free space", err)
 		}
 		return nil

@@ -95,10 +95,13 @@ func parseDirectory(text string) (location, error) {
 	return location{dir: filepath.Clean(text)}, nil
 }
 
+// globalHost stands for the AWS host of objectStoreRegion.
+const globalHost = "s3.amazonaws.com"
+
 // parseEndpoint returns a URL with only a scheme and a host.
 func parseEndpoint(text string) (*url.URL, error) {
 	if text = strings.TrimSpace(text); text == "" {
-		return &url.URL{Scheme: "https", Host: "s3.amazonaws.com"}, nil // the SDK substitutes the region's host
+		return &url.URL{Scheme: "https", Host: globalHost}, nil
 	}
 	if strings.Contains(text, "@") {
 		return nil, credentialsIn("objectStoreEndpoint")
@@ -166,5 +169,5 @@ func checkRange(name string, offset int64, length int) error {
 }
 
 func endsBefore(end int64) error {
-	return fmt.Errorf("the object ends before byte %d, so it was truncated or replaced; run `quorate tier verify`", end)
+	return fmt.Errorf("%w: it ends before byte %d, so it was truncated or replaced", ErrShort, end)
 }

@@ -10,9 +10,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -28,29 +30,61 @@ type s3 struct {
 	keys   *keys
 	bucket string
 	prefix string // ends with "/"
+
+	listsV1 atomic.Bool // the server cannot page through ListObjectsV2
 }
 
 func newS3(c Config, bucket, prefix string) (*s3, error) {
-	endpoint, err := parseEndpoint(c.Endpoint)
-	if err != nil {
-		return nil, err
-	}
-	secure := endpoint.Scheme == "https"
-	transport, err := minio.DefaultTransport(secure)
+	transport, err := minio.DefaultTransport(!strings.HasPrefix(strings.ToLower(strings.TrimSpace(c.Endpoint)), "http:"))
 	if err != nil {
 		return nil, err
 	}
 	transport.ResponseHeaderTimeout = 0 // the caller's deadline applies
+	return newS3Over(transport, c, bucket, prefix)
+}
+
+func newS3Over(transport http.RoundTripper, c Config, bucket, prefix string) (*s3, error) {
+	endpoint, region, err := c.endpoint()
+	if err != nil {
+		return nil, err
+	}
 	s := &s3{keys: newKeys(c, transport), bucket: bucket, prefix: prefix}
 	lookup := minio.BucketLookupDNS
 	if c.PathStyle || !fitsHostName(bucket, endpoint) {
 		lookup = minio.BucketLookupPath
 	}
 	s.client, err = minio.NewCore(endpoint.Host, &minio.Options{
-		Creds: credentials.New(s.keys), Secure: secure, Transport: listingCheck{transport},
-		Region: cmp.Or(c.Region, defaultRegion), BucketLookup: lookup, MaxRetries: attempts,
+		Creds: credentials.New(s.keys), Secure: endpoint.Scheme == "https", Transport: listingCheck{transport},
+		Region: region, BucketLookup: lookup, MaxRetries: attempts,
 	})
-	return s, err
+	if err != nil {
+		return nil, err
+	}
+	// The SDK replaces the host of an AWS endpoint with the dual-stack name in its own table of regions, which bypasses private
+	// endpoints. It keeps only a host that is given for transfer acceleration, and refuses that for a bucket with dots.
+	s.client.SetS3EnableDualstack(strings.Contains(endpoint.Host, ".dualstack."))
+	if !strings.Contains(bucket, ".") {
+		s.client.SetS3TransferAccelerate(endpoint.Host)
+	}
+	return s, nil
+}
+
+// endpoint returns the server and the region to sign requests for. An AWS host's own region replaces the default one.
+func (c Config) endpoint() (*url.URL, string, error) {
+	endpoint, err := parseEndpoint(c.Endpoint)
+	if err != nil {
+		return nil, "", err
+	}
+	region := cmp.Or(c.Region, defaultRegion)
+	switch {
+	case endpoint.Host == globalHost && strings.HasPrefix(region, "cn-"):
+		endpoint.Host = "s3." + region + ".amazonaws.com.cn"
+	case endpoint.Host == globalHost:
+		endpoint.Host = "s3." + region + ".amazonaws.com"
+	case region == defaultRegion:
+		region = cmp.Or(s3utils.GetRegionFromURL(*endpoint), region)
+	}
+	return endpoint, region, nil
 }
 
 // fitsHostName reports whether BUCKET.HOST can resolve, and match a wildcard certificate.
@@ -159,8 +193,7 @@ func (s *s3) List(ctx context.Context, dir string, visit func(Object) error) err
 	var visitErr error
 	err = s.call(ctx, "list", dir, func(prefix string) error {
 		previous := ""
-		options := minio.ListObjectsOptions{Prefix: prefix, Recursive: true, FetchOwner: new(false)}
-		for object := range s.client.ListObjectsIter(ctx, s.bucket, options) {
+		for object := range s.objects(ctx, prefix) {
 			switch {
 			case object.Err != nil, ctx.Err() != nil:
 				return s.explain(ctx, cmp.Or(object.Err, ctx.Err()))
@@ -181,6 +214,26 @@ func (s *s3) List(ctx context.Context, dir string, visit func(Object) error) err
 	return cmp.Or(visitErr, err)
 }
 
+// objects falls back on version 1 of ListObjects for a server that lacks version 2, or sends no continuation token with it.
+func (s *s3) objects(ctx context.Context, prefix string) iter.Seq[minio.ObjectInfo] {
+	return func(yield func(minio.ObjectInfo) bool) {
+		options := minio.ListObjectsOptions{Prefix: prefix, Recursive: true, FetchOwner: new(false), UseV1: s.listsV1.Load()}
+		for again := true; again; options.UseV1 = true {
+			again = false
+			for object := range s.client.ListObjectsIter(ctx, s.bucket, options) {
+				if again = !options.UseV1 && minio.ToErrorResponse(object.Err).Code == minio.NotImplemented; again {
+					s.listsV1.Store(true)
+					break
+				}
+				if !yield(object) {
+					return
+				}
+				options.StartAfter = object.Key
+			}
+		}
+	}
+}
+
 func (s *s3) Delete(ctx context.Context, name string) error {
 	if err := checkName(name); err != nil {
 		return err
@@ -199,7 +252,7 @@ type listingCheck struct{ next http.RoundTripper }
 
 func (c listingCheck) RoundTrip(request *http.Request) (*http.Response, error) {
 	response, err := c.next.RoundTrip(request)
-	if err != nil || response.StatusCode != http.StatusOK || !request.URL.Query().Has("list-type") {
+	if err != nil || response.StatusCode != http.StatusOK || !request.URL.Query().Has("prefix") {
 		return response, err
 	}
 	body := bufio.NewReader(response.Body)

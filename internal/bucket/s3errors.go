@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 
 	"github.com/minio/minio-go/v7"
 )
@@ -24,6 +25,14 @@ func noSuchKey(err error) bool {
 	return response.Code == minio.NoSuchKey && response.XMLName.Local != ""
 }
 
+// fullCode matches the error codes of Ceph, MinIO and the cloud providers for a bucket without space. S3 defines none.
+var fullCode = regexp.MustCompile(`(?i)quota|storagefull|bucketfull|insufficient(storage|capacity|space)|nospace`)
+
+// isFull leaves out limits on the rate of requests, which some providers call a quota too.
+func isFull(response minio.ErrorResponse) bool {
+	return response.StatusCode == http.StatusInsufficientStorage || response.StatusCode != http.StatusTooManyRequests && fullCode.MatchString(response.Code)
+}
+
 // explain adds a remedy to an error of the SDK. It does not wrap that error, whose text may repeat credentials.
 func (s *s3) explain(ctx context.Context, err error) error {
 	response := minio.ToErrorResponse(err)
@@ -34,6 +43,8 @@ func (s *s3) explain(ctx context.Context, err error) error {
 		return ctx.Err()
 	case errors.Is(err, errNotS3):
 		return errNotS3
+	case isFull(response):
+		return fmt.Errorf("%w: %s (HTTP %d); raise its quota or add space", ErrFull, s.keys.redact(response.Code+": "+response.Message), response.StatusCode)
 	case response.XMLName.Local != "":
 		return fmt.Errorf("%s (HTTP %d); %s", s.keys.redact(response.Code+": "+response.Message), response.StatusCode, remedy(response))
 	case response.StatusCode != 0:

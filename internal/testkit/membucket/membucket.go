@@ -19,14 +19,18 @@ import (
 type Bucket struct {
 	mu      sync.Mutex
 	objects map[string][]byte
+	quota   int64 // 0: none
 }
 
-// Put fails if the object exists with another content, which no writer may cause.
+// Put panics if the object exists with another content, which no writer may cause. It may complete one that Shorten has cut.
 func (b *Bucket) Put(_ context.Context, name string, content []byte) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if old, exists := b.objects[name]; exists && !bytes.Equal(old, content) {
+	if old, exists := b.objects[name]; exists && !bytes.HasPrefix(content, old) {
 		panic("a second content for " + name) //nolint:forbidigo // an error would only be retried
+	}
+	if b.quota > 0 && b.size()-int64(len(b.objects[name]))+int64(len(content)) > b.quota {
+		return fmt.Errorf("%s: %w", name, bucket.ErrFull)
 	}
 	if b.objects == nil {
 		b.objects = map[string][]byte{}
@@ -44,7 +48,7 @@ func (b *Bucket) Get(_ context.Context, name string, offset int64, into []byte) 
 	case !exists:
 		return fmt.Errorf("%s: %w", name, bucket.ErrNotFound)
 	case offset+int64(len(into)) > int64(len(content)):
-		return fmt.Errorf("%s: %w", name, io.ErrUnexpectedEOF)
+		return fmt.Errorf("%s: %w", name, bucket.ErrShort)
 	}
 	copy(into, content[offset:])
 	return nil
@@ -97,6 +101,36 @@ func (b *Bucket) FlipBit(name string, at int64) {
 		content[at] ^= 1
 		b.objects[name] = content
 	}
+}
+
+// Shorten cuts the second half off an object.
+func (b *Bucket) Shorten(name string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.objects[name] = b.objects[name][:len(b.objects[name])/2]
+}
+
+// Empty deletes the objects whose names have a prefix.
+func (b *Bucket) Empty(prefix string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	maps.DeleteFunc(b.objects, func(name string, _ []byte) bool { return strings.HasPrefix(name, prefix) })
+}
+
+// Limit refuses the puts that would make the bucket larger than it is now by more than room bytes. A negative room ends that.
+func (b *Bucket) Limit(room int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.quota = 0; room >= 0 {
+		b.quota = max(b.size()+room, 1)
+	}
+}
+
+func (b *Bucket) size() (total int64) {
+	for _, content := range b.objects {
+		total += int64(len(content))
+	}
+	return total
 }
 
 // Clone returns a copy of the bucket as it is now.
