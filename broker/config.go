@@ -29,6 +29,7 @@ import (
 	"github.com/quorate/quorate/broker/transaction"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/exporter"
+	system "github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/store"
 )
 
@@ -202,13 +203,7 @@ func (n Network) validate() error {
 
 // validateRest checks all but the ports, which may be open already.
 func (c Config) validateRest() error {
-	var errs []error
-	if c.Identity.Cluster == "" {
-		errs = append(errs, errors.New("brokerClusterName is empty"))
-	}
-	if c.Identity.Name == "" {
-		errs = append(errs, errors.New("brokerName is empty"))
-	}
+	errs := []error{checkRoutable("brokerClusterName", c.Identity.Cluster), checkRoutable("brokerName", c.Identity.Name)}
 	switch r := c.Replication; {
 	case r.Controller.Enabled:
 		errs = append(errs, c.validateControlled())
@@ -222,6 +217,18 @@ func (c Config) validateRest() error {
 	errs = append(errs, c.Replication.HA.Validate(), c.stored(0).Validate(), c.Auth.Validate(), c.Tier.Bucket.Validate())
 	errs = append(errs, c.Topic.Validate(), c.Delay.Validate(), c.Register.Validate(), c.Metrics.Validate(), c.Live.Validate())
 	return errors.Join(errs...)
+}
+
+// checkRoutable refuses a name with which the broker would run and never register.
+func checkRoutable(key, name string) error {
+	switch {
+	case name == "":
+		return fmt.Errorf("%s is empty", key)
+	case !system.Routable(name):
+		return fmt.Errorf("%s=%.300q: NameServers refuse a name with spaces, quotes, backslashes or control characters, or of over %d bytes; "+
+			"a comment must be on a line of its own", key, name, system.RoutableBytesMax)
+	}
+	return nil
 }
 
 // Validate checks what may change while the broker runs.

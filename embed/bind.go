@@ -55,11 +55,15 @@ func bind(v conf.Values, unused map[string]string, logger *slog.Logger, into ...
 		}
 		logger.Warn("unknown configuration key", about...)
 	}
-	for _, f := range report.Unused {
-		logger.Warn("configuration key has no effect", "key", f.Key, "origin", f.Origin, "reason", f.Hint)
-	}
+	logUnused(logger, report.Unused)
 	javaconf.Log(logger, report.clamped)
 	return nil
+}
+
+func logUnused(logger *slog.Logger, unused []conf.Finding) {
+	for _, f := range unused {
+		logger.Warn("configuration key has no effect", "key", f.Key, "origin", f.Origin, "reason", f.Hint)
+	}
 }
 
 // bindKnown binds settings and refuses those that ask for missing protection. A key of another server is reported as unused,

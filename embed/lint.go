@@ -208,6 +208,7 @@ func (b Broker) keys() (advice.Keys, bindReport, error) {
 		return advice.Keys{}, report, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	report.addDiscovery(c.Register.Discovery, c.Register.NameServers, b.Origins)
+	report.Unused = append(report.Unused, b.idleTierKeys(c)...)
 	keys := c.ReplicationKeys()
 	keys.HaSlaveFallbehindMax = b.Settings["haSlaveFallbehindMax"]
 	if need, _ := keys.Copies(); need == 1 && !keys.AllAckInSyncStateSet && javakeys.Generated(b.Settings) {

@@ -125,6 +125,7 @@ func (b Broker) config(host string, nameServers []string, logger *slog.Logger) (
 	if err := bind(v, brokerUnused(), logger, &c, &tls, b.GRPC.defaults()); err != nil {
 		return c, tls, err
 	}
+	logUnused(logger, b.idleTierKeys(c))
 	c.Unbound = b.unbound()
 	unbracket(&c.Network.BindAddress, &c.Metrics.Host)
 	if b.Memory {

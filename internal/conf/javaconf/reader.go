@@ -75,7 +75,13 @@ func (r Reader) Interpret(v conf.Values) ([]Warning, error) {
 	for _, key := range slices.Sorted(maps.Keys(v)) {
 		value := v[key]
 		s, bound := r.setting(key, value)
-		if !bound || value.Source == nil || s.field.Secret {
+		if !bound || value.Source == nil {
+			continue
+		}
+		if s.field.Secret { // it is used as written
+			if reason := suspiciousText(s.Text); reason != "" {
+				warnings = append(warnings, Warning{Key: key, Origin: s.Origin, Line: s.Source.Line, Reason: reason, Value: "******"})
+			}
 			continue
 		}
 		read, err := s.read()

@@ -31,6 +31,8 @@ type rule struct {
 
 	// form normalizes text with an inner syntax, where a comment cannot be part of the value.
 	form func(string) string
+	// literal: an invalid value is refused instead of corrected, because routes and stored data depend on it.
+	literal bool
 	// path: the value names files or directories. input: they must already exist.
 	path, input bool
 	// dirs: the value is a comma-separated list of directories.
@@ -123,6 +125,8 @@ var rules = map[string]rule{
 	"tieredStoreFileReservedTime": {safer: larger, unit: time.Hour, negative: "876000"},
 	"tieredStoreCacheBytes":       size,
 
+	"tieredStoreRestorePointHours": {unit: time.Hour},
+
 	"mappedFileSizeCommitLog":           fileSize,
 	"mappedFileSizeConsumeQueue":        fileSize,
 	"mappedFileSizeTimerLog":            fileSize,
@@ -137,6 +141,9 @@ var rules = map[string]rule{
 	"haMaxGapNotInSync":                 size,
 	"maxHaTransferByteInSecond":         size,
 	"transactionOpMsgMaxSize":           size,
+
+	"brokerName":        {literal: true},
+	"brokerClusterName": {literal: true},
 
 	"listenPort":              {exact: true},
 	"haListenPort":            {exact: true, negative: "0"},

@@ -17,6 +17,11 @@ func (s setting) readText() (reading, error) {
 		}
 	}
 	text := s.Text
+	if s.literal && text != "" {
+		if err := s.validate(text); err != nil {
+			return reading{}, err
+		}
+	}
 	if s.form != nil {
 		text = s.form(text)
 	} else if s.validate(text) != nil {
@@ -48,8 +53,8 @@ func (s setting) validate(text string) error {
 	return s.check(s.field.Key, text)
 }
 
-// suspicious explains why a literal value is probably not what its author meant.
-func (s setting) suspicious(text string) string {
+// suspiciousText explains why a literal value is probably not what its author meant, without repeating it.
+func suspiciousText(text string) string {
 	switch {
 	case textComment.MatchString(text):
 		return "the inline comment is part of the value"
@@ -57,6 +62,15 @@ func (s setting) suspicious(text string) string {
 		return "variables are not expanded"
 	case strings.HasPrefix(text, `"`), strings.HasPrefix(text, "'"):
 		return "the quotes are part of the value"
+	}
+	return ""
+}
+
+// suspicious is suspiciousText with the rules of paths and encodings.
+func (s setting) suspicious(text string) string {
+	switch reason := suspiciousText(text); {
+	case reason != "":
+		return reason
 	case s.dirs && spacedComma.MatchString(text):
 		return `RocketMQ keeps spaces around a comma in the directory's name, and puts " /b" under its working directory; ` +
 			"remove the spaces, and move any files from such a directory to the intended one while the broker is stopped"

@@ -36,9 +36,13 @@ func Keys(settings map[string]string) []Finding {
 	for _, k := range stateKeys {
 		matches := func(item string) bool { return strings.EqualFold(strings.TrimSpace(item), k.value) }
 		if slices.ContainsFunc(strings.Split(settings[k.key], ","), matches) { // messageStorePlugIn is a list
+			remedy := "remove the key"
+			if k.feature == Tiered {
+				remedy += " and set tieredStoreUrl instead, or messages are kept only for fileReservedTime"
+			}
 			found = append(found, Finding{
 				Feature: k.feature, Found: k.key + "=" + k.value + " keeps " + k.keeps,
-				Remedy: "remove the key; if the store has been used, first " + k.remedy,
+				Remedy: remedy + "; if the store has been used, first " + k.remedy,
 			})
 		}
 	}
