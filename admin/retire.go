@@ -262,7 +262,7 @@ func (c *Client) planUnretire(ctx context.Context, name string, o ScaleOptions) 
 	}
 	b, registered := info.BrokerAddrTable[name]
 	if !registered || Master(b) == "" {
-		if b, err = c.findRetired(ctx, info, name); err != nil {
+		if b, err = c.findRetired(ctx, info, name, o.Addr); err != nil {
 			return nil, err
 		}
 	}
@@ -300,11 +300,14 @@ func (s *planner) warnOfMissedChanges(g *scaleGroup) {
 	}
 }
 
-// findRetired finds the master of a replica group that does not register.
-func (c *Client) findRetired(ctx context.Context, info Cluster, name string) (b protocol.BrokerData, err error) {
+// findRetired finds the master of a replica group that does not register. moved replaces its recorded addresses, unless it is "".
+func (c *Client) findRetired(ctx context.Context, info Cluster, name, moved string) (b protocol.BrokerData, err error) {
 	addrs, cluster, err := c.retiredRecord(ctx, info, name)
 	if err != nil {
 		return b, err
+	}
+	if moved != "" {
+		addrs = []string{moved}
 	}
 	for _, addr := range addrs {
 		config, failed := c.BrokerConfig(ctx, addr)
@@ -319,7 +322,7 @@ func (c *Client) findRetired(ctx context.Context, info Cluster, name string) (b 
 		}
 		err = errors.Join(err, failed)
 	}
-	return b, fmt.Errorf("replica group %s has no running master; start its brokers first: %w", name, cmp.Or(err, errNoMaster))
+	return b, fmt.Errorf("replica group %s has no running master; start its brokers first, and add --address HOST:PORT if its master has moved: %w", name, cmp.Or(err, errNoMaster))
 }
 
 // FinishRetirement removes a retiring replica group if nothing is left to wait for, and returns its progress. Call it until State is

@@ -28,6 +28,8 @@ type ScaleOptions struct {
 	AllowReorder bool
 	// Queues is the number of write queues on each replica group, for PlanSpread; 0 keeps it.
 	Queues int32
+	// Addr is the master of a retired replica group that now runs at another address, for PlanUnretire.
+	Addr string
 }
 
 // Placement is a topic that a plan creates or changes on a replica group.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -142,5 +143,36 @@ func TestHealthReportsAGroupThatReusesARetiredName(t *testing.T) {
 		require.Contains(r, r.health(), "g no master is registered")
 		_, err := r.admin.FinishRetirement(r.Context(), "g")
 		require.ErrorIs(r, err, admin.ErrNotFound)
+	})
+}
+
+func TestRetirementDoesNotWaitForWhatWasDeleted(t *testing.T) {
+	scaleTest(t, false, func(r *scaleRig) {
+		r.put("g", "Deleted", false)
+		r.OK(r.send("g", "Deleted", "TIMER_DELAY_SEC", "172800"))
+		r.OK(r.send("g", "T"))
+		popExactly(r.T, popAt(r.g, 0, "popper", false), 1, "body")
+		r.retire()
+		r.awaitWaits(protocol.WaitTimers, protocol.WaitPop, protocol.WaitLag)
+		require.NoError(r, r.admin.DeleteTopic(r.Context(), "DefaultCluster", "Deleted"))
+		require.NoError(r, r.admin.DeleteGroup(r.Context(), r.master("g"), "popper", false))
+		began := time.Now() // on the fake clock
+		r.awaitWaits()
+		require.Less(r, time.Since(began), 20*time.Second, "the message has returned from its invisible time")
+	})
+}
+
+func TestARetiredGroupReturnsAtAnotherAddress(t *testing.T) {
+	scaleTest(t, false, func(r *scaleRig) {
+		r.retire()
+		r.awaitWaits()
+		moved := r.g.Nodes[0]
+		moved.Stop()
+		moved.Move()
+		moved.Start()
+		_, err := r.admin.PlanUnretire(r.Context(), "g", admin.ScaleOptions{})
+		require.ErrorContains(r, err, "--address")
+		r.apply(r.admin.PlanUnretire(r.Context(), "g", admin.ScaleOptions{Addr: moved.Addr()}))
+		r.awaitWritable("T", "g", "h")
 	})
 }

@@ -1,6 +1,8 @@
 package pop
 
 import (
+	"maps"
+
 	"github.com/quorate/quorate/broker/offset"
 )
 
@@ -87,4 +89,21 @@ func (l Lag) of(key queueKey, pulling func(group, topic string, queueID int32) i
 		}
 	}
 	return pulling(key.Group, key.Topic, key.ID)
+}
+
+// Unacknowledged counts the messages in flight of the consumer groups that exist. Those of a deleted group stay with its offsets.
+func (e *Engine) Unacknowledged() (n int64) {
+	s := e.current.Load()
+	if s == nil {
+		return 0
+	}
+	s.mu.Lock()
+	byGroup := maps.Clone(s.byGroup)
+	s.mu.Unlock()
+	for group, inflight := range byGroup {
+		if e.Groups.Lookup([]byte(group)) != nil || e.Groups.DeletedAt(group) == 0 {
+			n += int64(inflight)
+		}
+	}
+	return n
 }

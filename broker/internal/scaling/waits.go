@@ -194,7 +194,7 @@ func (k *Keeper) undelivered() (waits []protocol.ScalingWait, err error) {
 	if delayed > 0 {
 		waits = append(waits, k.wait(protocol.WaitDelays, delayed, "%d delayed messages and consumer retries", delayed))
 	}
-	if n := int64(k.Pop.Stats().Inflight); n > 0 {
+	if n := k.Pop.Unacknowledged(); n > 0 {
 		waits = append(waits, k.wait(protocol.WaitPop, n, "%d unacknowledged POP messages", n))
 	}
 	return waits, nil

@@ -152,6 +152,9 @@ Topics that only this group has are created on the others. Ordered topics are pa
 Dead letters, parked messages and topics without a consumer group are named beforehand, and stay on the group's disks.`,
 		Example: "  quorate node retire broker-a --timeout 1h\n  quorate node retire broker-a --undo",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if f.Addr != "" && !undo {
+				return cli.Usagef("--address needs --undo")
+			}
 			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
 				if undo {
 					return f.unretire(ctx, cmd, a, r, args[0])
@@ -162,6 +165,7 @@ Dead letters, parked messages and topics without a consumer group are named befo
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&undo, "undo", false, "return the replica group to service; its brokers must be running")
+	cmd.Flags().StringVar(&f.Addr, "address", "", "with --undo: `HOST:PORT` of a master that was restored at another address")
 	return cmd
 }
 
