@@ -39,7 +39,7 @@ func (f *File) Lookup(ctx context.Context, b bucket.Bucket, tables []Table, h Ha
 		for end < len(t.Fences) && t.Fences[end] == h {
 			end++
 		}
-		if end == 0 {
+		if end == 0 || f.gaveUp(f.keysName(n)) {
 			continue
 		}
 		from := max(first-1, 0) * pageBytes // the hash may begin within the page before

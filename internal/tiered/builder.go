@@ -2,14 +2,17 @@ package tiered
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"slices"
 
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/index"
 )
 
-// Builder writes the archive of one CommitLog file. Besides the directory, it holds one object and the entries of one key table in memory.
+// Builder writes the archive of one CommitLog file. Besides the directory, it holds one object, the entries of one key table and 24 bytes
+// for each message of an LMQ in memory.
 type Builder struct {
 	file File
 	dir  *Directory
@@ -19,6 +22,7 @@ type Builder struct {
 	open    bool   // the last block accepts more records
 	entries []entry
 	tables  []Table
+	lmqs    []LMQEntry
 }
 
 // NewBuilder begins the file with a name and a range of the CommitLog. dir has the topics and queues, and receives the blocks.
@@ -57,6 +61,9 @@ func (b *Builder) Add(queue int, r *message.Record, encoded []byte) error {
 	b.data = append(b.data, encoded...)
 	block.Size, block.End, block.LastTime = block.Size+uint32(len(encoded)), r.QueueOffset+1, r.StoreTimestamp
 	b.file.FirstTime, b.file.LastTime = min(b.file.FirstTime, r.StoreTimestamp), max(b.file.LastTime, r.StoreTimestamp)
+	for name, offset := range lightqueue.Places(r) {
+		b.lmqs = append(b.lmqs, LMQEntry{lmqHash(name), offset, uint32(r.PhysicalOffset - b.file.Begin), uint32(len(b.dir.Blocks) - 1)})
+	}
 	return b.addKeys(r)
 }
 
@@ -120,10 +127,7 @@ func (b *Builder) addKeys(r *message.Record) error {
 }
 
 func (b *Builder) flushKeys() error {
-	if len(b.entries) == 0 {
-		return nil
-	}
-	if err := b.flushData(); err != nil { // the table takes its buffer
+	if err := b.flushData(); err != nil || len(b.entries) == 0 { // the table takes its buffer
 		return err
 	}
 	slices.Sort(b.entries)
@@ -134,9 +138,26 @@ func (b *Builder) flushKeys() error {
 	return b.put(name, content)
 }
 
+// flushLMQs follows the last key table. It divides the entries in the order of their hashes, so that most LMQs are in one table.
+func (b *Builder) flushLMQs() error {
+	slices.SortFunc(b.lmqs, func(a, b LMQEntry) int { return cmp.Compare(a.Hash, b.Hash) })
+	for entries := range slices.Chunk(b.lmqs, lmqTableEntries) {
+		name := b.file.keysName(b.file.KeyObjects)
+		content := appendLMQTable(name, b.data[:0], entries)
+		b.file.KeyObjects, b.file.KeyBytes = b.file.KeyObjects+1, b.file.KeyBytes+int64(len(content))
+		if err := b.put(name, content); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Finish writes the last objects, and returns the file's entry for the catalog.
 func (b *Builder) Finish() (File, error) {
 	if err := b.flushKeys(); err != nil {
+		return File{}, err
+	}
+	if err := b.flushLMQs(); err != nil {
 		return File{}, err
 	}
 	name := b.file.indexName()

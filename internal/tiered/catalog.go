@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,6 +35,12 @@ type Catalog struct {
 	Generation int64 `json:"generation"`
 	// RestoredFrom names the manifest of the last restore.
 	RestoredFrom string `json:"restoredFrom,omitempty"`
+	// RestoredEnd is the CommitLog offset up to which that restore has brought the log back.
+	RestoredEnd int64 `json:"restoredEnd,omitempty"`
+	// Drill marks a store that was restored for a drill. No broker writes to the bucket from it.
+	Drill bool `json:"drill,omitempty"`
+	// Broker is the brokerName below which the objects were written, if a master has recorded it.
+	Broker string `json:"broker,omitempty"`
 	// KeepUntil, in Unix milliseconds, protects the objects of earlier writers, which may hold messages that this log lacks.
 	KeepUntil int64 `json:"keepUntil,omitempty"`
 
@@ -72,11 +79,13 @@ type File struct {
 	// The index object holds the fences, then the directory.
 	FenceBytes     int64 `json:"fenceBytes"`
 	DirectoryBytes int64 `json:"directoryBytes"`
-	// KeyObjects counts the key tables, and KeyBytes is their size.
+	// KeyObjects counts the key tables and the LMQ tables after them, and KeyBytes is their size.
 	KeyObjects int   `json:"keyObjects"`
 	KeyBytes   int64 `json:"keyBytes"`
 	// Classes are those that are not dropped yet.
 	Classes []Class `json:"classes"`
+	// Lost has the last part of the name of each object that an operator has given up. The sizes above leave those out.
+	Lost []string `json:"lost,omitempty"`
 }
 
 // Class is the data objects of the topics that had a similar retention when their file was archived.
@@ -98,6 +107,7 @@ type Change struct {
 	KeepUntil int64            `json:"keepUntil,omitempty"`
 	Floors    map[string]int64 `json:"floors,omitempty"`
 	Hours     map[string]int64 `json:"hours,omitempty"`
+	Broker    string           `json:"broker,omitempty"`
 	// File replaces the one with its Begin. Without classes, it only removes that.
 	File *File `json:"file,omitempty"`
 }
@@ -116,7 +126,7 @@ func (c *Catalog) Apply(change Change, end int64) {
 		*c = Catalog{Version: catalogVersion, ID: change.ID, Generation: 1, Topics: map[string]Topic{}}
 	}
 	c.Incomplete = c.Incomplete || change.Seq > c.Seq+1
-	c.Seq, c.Through = change.Seq, end
+	c.Seq, c.Through, c.Broker = change.Seq, end, cmp.Or(change.Broker, c.Broker)
 	c.Archived, c.KeepUntil = max(c.Archived, change.Archived), max(c.KeepUntil, change.KeepUntil)
 	for name, floor := range change.Floors {
 		t := c.Topics[name]
@@ -187,6 +197,13 @@ func (f *File) Has(class uint8) bool {
 	return slices.ContainsFunc(f.Classes, func(c Class) bool { return c.ID == class })
 }
 
+// Holds reports whether a block is neither dropped nor given up.
+func (f *File) Holds(b Block) bool {
+	return f.Has(b.Class) && (len(f.Lost) == 0 || !f.gaveUp(f.dataName(b.Class, int(b.Object))))
+}
+
+func (f *File) gaveUp(object string) bool { return slices.Contains(f.Lost, path.Base(object)) }
+
 func (f *File) indexName() string { return ArchiveDir + f.Name + "/index" }
 
 func (f *File) keysName(n int) string { return ArchiveDir + f.Name + "/keys-" + strconv.Itoa(n) }
@@ -206,7 +223,7 @@ func (f *File) Objects() []string {
 			names = append(names, f.dataName(c.ID, n))
 		}
 	}
-	return names
+	return slices.DeleteFunc(names, f.gaveUp)
 }
 
 // Size returns the number and size of the file's objects.
@@ -214,6 +231,9 @@ func (f *File) Size() (objects, bytes int64) {
 	objects, bytes = 1+int64(f.KeyObjects), f.FenceBytes+f.DirectoryBytes+f.KeyBytes
 	for _, c := range f.Classes {
 		objects, bytes = objects+int64(c.Objects), bytes+c.Bytes
+	}
+	if len(f.Lost) > 0 {
+		objects = int64(len(f.Objects()))
 	}
 	return objects, bytes
 }

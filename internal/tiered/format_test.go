@@ -186,7 +186,7 @@ func TestRecordsAreCheckedHoweverTheLogIsCut(t *testing.T) {
 func TestAChainTakesTheLongestPiecesAndShowsWhatIsMissing(t *testing.T) {
 	objects, other := &membucket.Bucket{}, NewWriter(1, 3)
 	for _, p := range []Piece{{testWriter, 0, 10}, {testWriter, 0, 30}, {testWriter, 30, 60}, {other, 50, 70}, {other, 80, 120}} {
-		require.NoError(t, objects.Put(t.Context(), p.Name(), nil))
+		require.NoError(t, objects.Put(t.Context(), p.Name(), make([]byte, p.Size())))
 	}
 	require.NoError(t, objects.Put(t.Context(), LogDir+string(other)+"/notes", nil))
 	chain, err := Chain(t.Context(), objects, []Span{{testWriter, 5, 50}, {other, 50, 100}})

@@ -53,6 +53,8 @@ type Manifest struct {
 	Epochs   []ha.EpochEntry `json:"epochs"`
 	// Spans cover the log from Begin to End, in order.
 	Spans []Span `json:"spans"`
+	// Last identifies the log by the head of its last record. An empty log and release 0.3 have none.
+	Last *Sample `json:"last,omitempty"`
 	// Invalid has the first invalid record of each file that was uploaded with one.
 	Invalid []InvalidRecord `json:"invalid,omitempty"`
 
@@ -61,6 +63,15 @@ type Manifest struct {
 	// Files are the store's metadata files, by their path below its root.
 	Files map[string][]byte `json:"-"`
 }
+
+// Sample is the CRC-32C of a range of the CommitLog.
+type Sample struct {
+	Offset   int64  `json:"offset"`
+	Checksum uint32 `json:"checksum"`
+}
+
+// NewSample describes the bytes at an offset.
+func NewSample(offset int64, data []byte) Sample { return Sample{offset, checksum("", data)} }
 
 // Encode returns a gzip-compressed tar file.
 func (m Manifest) Encode() ([]byte, error) {

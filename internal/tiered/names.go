@@ -10,11 +10,13 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/bucket"
 )
 
 // The directories of a replica group's prefix.
 const (
 	ManifestDir = "manifests/"
+	PointDir    = "points/"
 	LogDir      = "log/"
 	ArchiveDir  = "archive/"
 )
@@ -27,6 +29,11 @@ var ErrDamaged = errors.New("object is damaged")
 
 func damaged(name, format string, args ...any) error {
 	return fmt.Errorf("%s: %w: %s", name, ErrDamaged, fmt.Sprintf(format, args...))
+}
+
+// IsLost reports whether a read has failed because of the object, and not of the way to it.
+func IsLost(err error) bool {
+	return errors.Is(err, bucket.ErrNotFound) || errors.Is(err, bucket.ErrShort) || errors.Is(err, ErrDamaged)
 }
 
 // Writer names one term of one master. Every object's name has it, so two masters never write the same name. Writers sort by
@@ -87,6 +94,11 @@ func (w Writer) Before(other Writer) bool { return w[:rankBytes] < other[:rankBy
 // ManifestName names a writer's manifest with a serial number.
 func (w Writer) ManifestName(serial int64) string {
 	return fmt.Sprintf("%s%s-%012d.tar.gz", ManifestDir, w, serial)
+}
+
+// PointName names a restore point with a serial number and its time.
+func (w Writer) PointName(serial, time int64) string {
+	return fmt.Sprintf("%s%s-%012d-%d.tar.gz", PointDir, w, serial, time)
 }
 
 // FileName names the objects of one attempt to archive the CommitLog file at begin.

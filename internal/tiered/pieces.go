@@ -18,7 +18,7 @@ type Span struct {
 	To     int64  `json:"to"`
 }
 
-// Piece is a span that is one object, within one CommitLog file. A longer piece with the same Writer and From supersedes it.
+// Piece is a span that is one object, within one CommitLog file. A longer piece of the same Writer that covers it supersedes it.
 type Piece Span
 
 // Name names the object.
@@ -111,13 +111,13 @@ func Chain(ctx context.Context, b bucket.Bucket, spans []Span) (chain []Link, er
 	return chain, nil
 }
 
-// listPieces returns a writer's pieces in order, without the superseded ones.
+// listPieces returns a writer's pieces in order, and only the longest from each offset. One with a wrong size counts as missing.
 func listPieces(ctx context.Context, b bucket.Bucket, w Writer) (pieces []Piece, err error) {
 	err = b.List(ctx, LogDir+string(w)+"/", func(o bucket.Object) error {
 		p, ok := ParsePiece(o.Name)
 		p.Writer = w // shares one string
 		switch last := len(pieces) - 1; {
-		case !ok:
+		case !ok || o.Size != p.Size():
 		case last >= 0 && pieces[last].From == p.From:
 			pieces[last] = p
 		default:
@@ -134,4 +134,27 @@ func Covered(chain []Link) (spans []Span) {
 		spans = Insert(spans, Span{l.Piece.Writer, l.From, l.To})
 	}
 	return spans
+}
+
+// ReadRange fills into with the CommitLog's bytes from an offset on, without verifying them. It fails with bucket.ErrNotFound unless
+// spans have them all.
+func ReadRange(ctx context.Context, b bucket.Bucket, spans []Span, offset int64, into []byte) error {
+	end := offset + int64(len(into))
+	chain, err := Chain(ctx, b, Clip(spans, offset, end))
+	if err != nil {
+		return err
+	}
+	if len(Gaps(Covered(chain), offset, end)) > 0 {
+		return missingPiece(Span{From: offset, To: end})
+	}
+	for _, l := range chain {
+		if err := b.Get(ctx, l.Piece.Name(), l.From-l.Piece.From, into[l.From-offset:l.To-offset]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func missingPiece(gap Span) error {
+	return fmt.Errorf("%s: the piece of the CommitLog from offset %d to %d: %w", LogDir, gap.From, gap.To, bucket.ErrNotFound)
 }

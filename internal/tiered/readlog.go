@@ -3,7 +3,6 @@ package tiered
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 
 	"github.com/quorate/quorate/internal/bucket"
@@ -12,13 +11,10 @@ import (
 // readAhead is how many pieces are fetched at once.
 const readAhead = 4
 
-// readLog passes the backup's log to write, in order. It continues after a failed read if failed returns nil.
-func (j *job) readLog(ctx context.Context, write func(offset int64, data []byte) error, failed func(finding) error) error {
+// readLog passes what is intact of the backup's log to write, in order, and notes the rest.
+func (j *job) readLog(ctx context.Context, read func(context.Context, Link) ([]byte, error), write func(offset int64, data []byte) error) error {
 	for _, gap := range Gaps(Covered(j.chain), j.LogBegin, j.LogEnd) {
-		err := fmt.Errorf("%s: the piece of the CommitLog from offset %d to %d: %w", LogDir, gap.From, gap.To, bucket.ErrNotFound)
-		if err := failed(finding{err: err, logEnd: gap.To}); err != nil {
-			return err
-		}
+		j.found = append(j.found, finding{err: missingPiece(gap), log: gap})
 	}
 	var fetching sync.WaitGroup
 	defer fetching.Wait()
@@ -35,14 +31,14 @@ func (j *job) readLog(ctx context.Context, write func(offset int64, data []byte)
 			done := make(chan fetched, 1)
 			ahead = append(ahead, done)
 			fetching.Go(func() {
-				data, err := j.readLink(ctx, next)
+				data, err := read(ctx, next)
 				done <- fetched{data, err}
 			})
 		}
 		got := <-ahead[0]
 		var err error
 		if ahead = ahead[1:]; got.err != nil {
-			err = failed(finding{err: got.err, logEnd: l.To})
+			err = j.note(finding{err: got.err, log: Span{From: l.From, To: l.To}})
 		} else {
 			j.noteInvalid(l, records.Take(l.From, got.data))
 			err = write(l.From, got.data)
@@ -59,6 +55,7 @@ func (j *job) readLog(ctx context.Context, write func(offset int64, data []byte)
 // noteInvalid reports a record, if there is one. A restore keeps it, because the broker ran with those bytes.
 func (j *job) noteInvalid(l Link, r *InvalidRecord) {
 	if r != nil {
+		j.InvalidRecords++
 		j.Damage = append(j.Damage,
 			damaged(l.Piece.Name(), "the record at CommitLog offset %d was invalid when it was uploaded: %s", r.Offset, r.Reason).Error())
 	}
@@ -67,7 +64,7 @@ func (j *job) noteInvalid(l Link, r *InvalidRecord) {
 // readLink returns a link's bytes. A running master may have replaced its piece with a longer one.
 func (j *job) readLink(ctx context.Context, l Link) (data []byte, err error) {
 	for range attempts {
-		if data, err = l.Piece.Read(ctx, j.bucket, nil); err == nil {
+		if data, err = reread(func() ([]byte, error) { return l.Piece.Read(ctx, j.bucket, nil) }); err == nil {
 			return data[l.From-l.Piece.From : l.To-l.Piece.From], nil
 		}
 		if !errors.Is(err, bucket.ErrNotFound) {

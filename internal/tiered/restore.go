@@ -40,18 +40,22 @@ func CheckRestored(fsys vfs.FS, root string) error {
 	if _, err := fsys.Stat(path.Join(root, markerName)); err != nil {
 		return nil //nolint:nilerr // the store reports a root that it cannot read
 	}
-	return fmt.Errorf("the restore into %s is unfinished; repeat quorate tier restore, or empty the directory", root)
+	return fmt.Errorf("the restore into %s is unfinished; repeat quorate backup restore, or empty the directory", root)
 }
 
-// Restore fills the store that cfg locates with a backup. That store must have no record, or an unfinished restore, which is started
-// over. Restore writes nothing to the bucket. The broker's first start builds the ConsumeQueues and the index.
+// ErrLogIncomplete ends a restore without Options.Partial. The report says what is lost.
+var ErrLogIncomplete = errors.New("pieces of the backup's log are lost")
+
+// Restore fills the store that cfg locates with a backup. That store must have no record, or an unfinished restore, which is resumed.
+// Restore writes nothing to the bucket. The broker's first start builds the ConsumeQueues and the index. What the bucket lacks of the
+// archive is in the report, and is no error.
 func Restore(ctx context.Context, b bucket.Bucket, cfg store.Config, o Options) (Report, error) {
 	j, err := begin(ctx, b, o)
 	switch {
 	case err != nil:
 		return j.Report, err
 	case j.manifest.Time == 0:
-		return j.Report, errors.New("the bucket has no backup, because the replica group ran with tieredStoreBackupIntervalMillis=0")
+		return j.Report, errBackupOff
 	case j.manifest.FileSize != cfg.CommitLogFileSize:
 		return j.Report, fmt.Errorf("the backup has CommitLog files of %d bytes; set mappedFileSizeCommitLog=%[1]d", j.manifest.FileSize)
 	}
@@ -66,7 +70,7 @@ func Restore(ctx context.Context, b bucket.Bucket, cfg store.Config, o Options) 
 		}
 		defer lock.Release() //nolint:errcheck // the end of the process releases it too
 	}
-	for _, step := range []func(context.Context) error{r.checkEmpty, r.clear, r.writeLog, r.writeFiles} {
+	for _, step := range []func(context.Context) error{r.checkEmpty, r.clear, r.writeLog, r.checkArchive, r.salvage, r.writeFiles} {
 		if err := step(ctx); err != nil {
 			return j.Report, err
 		}
@@ -81,6 +85,8 @@ type restore struct {
 	*job
 	cfg  store.Config
 	fsys vfs.FS
+	// holes are the ranges of the log that the bucket has lost, in order.
+	holes []Span
 }
 
 func (r *restore) path(name string) string { return path.Join(r.cfg.RootDir, name) }
@@ -123,7 +129,8 @@ func (r *restore) checkEmpty(ctx context.Context) error {
 	return nil
 }
 
-// clear marks the store, and removes only what a broker writes: the operator's files may be in the same directories.
+// clear marks the store, and removes only what a broker writes: the operator's files may be in the same directories. CommitLog files
+// that the backup has stay for writeLog, which checks them.
 func (r *restore) clear(context.Context) error {
 	if err := vfs.Replace(r.fsys, r.path(markerName), nil); err != nil {
 		return err
@@ -138,7 +145,8 @@ func (r *restore) clear(context.Context) error {
 			return err
 		}
 		for _, e := range entries {
-			if isLogFile(e.Name) || r.isMetadata(e.Name) {
+			begin, isLog := segment.ParseName(e.Name)
+			if isLog && (begin < r.LogBegin || begin >= r.LogEnd || r.logFile(begin) != path.Join(dir, e.Name)) || r.isMetadata(e.Name) {
 				names = append(names, path.Join(dir, e.Name))
 			}
 		}
@@ -149,10 +157,6 @@ func (r *restore) clear(context.Context) error {
 		}
 	}
 	return nil
-}
-
-func isLogFile(name string) bool {
-	return len(name) == len(segment.Name(0)) && strings.Trim(name, "0123456789") == ""
 }
 
 // isMetadata matches the backup's files in config/, with their journals and previous versions.
@@ -174,40 +178,20 @@ func (r *restore) remove(name string) error {
 	return r.fsys.Remove(name)
 }
 
-func (r *restore) writeLog(ctx context.Context) (err error) {
-	dirs, size := r.logDirs(), r.manifest.FileSize
-	var file vfs.File
-	finish := func() error {
-		if file == nil {
-			return nil
-		}
-		defer func() { file = nil }()
-		return errors.Join(file.Truncate(size), file.Sync(), file.Close())
-	}
-	write := func(offset int64, data []byte) (err error) {
-		if offset%size == 0 {
-			if err := finish(); err != nil {
-				return err
-			}
-			if file, err = r.fsys.Create(path.Join(dirs[offset/size%int64(len(dirs))], segment.Name(offset))); err != nil {
-				return err
-			}
-		}
-		if _, err = file.WriteAt(data, offset%size); err == nil {
-			vfs.StartWriteback(file, offset%size, int64(len(data)))
-		}
+// checkArchive finds the archived objects that are missing or short, with one listing.
+func (r *restore) checkArchive(ctx context.Context) error {
+	losses, err := r.manifest.Catalog.Losses(ctx, r.bucket)
+	if err != nil {
 		return err
 	}
-	err = errors.Join(r.readLog(ctx, write, func(f finding) error {
-		return fmt.Errorf("cannot read the backup: %w; quorate tier verify lists all damage", f.err)
-	}), finish())
-	for _, dir := range dirs {
-		err = errors.Join(err, r.fsys.SyncDir(dir))
+	for _, l := range losses {
+		r.Damage, r.LostFiles = append(r.Damage, l.Reason), r.LostFiles+1
 	}
-	return err
+	return nil
 }
 
-// writeFiles gives the catalog a new generation, with which the restored broker takes the bucket over from the old replica group.
+// writeFiles gives the catalog a new generation, with which the restored broker takes the bucket over from the old replica group. A
+// drill gets generation 0, so that no release takes it for the owner.
 func (r *restore) writeFiles(ctx context.Context) error {
 	all, err := Manifests(ctx, r.bucket)
 	if err != nil {
@@ -220,14 +204,20 @@ func (r *restore) writeFiles(ctx context.Context) error {
 		w, _ := WriterOf(o.Name)
 		c.Generation = max(c.Generation, w.Generation()+1)
 	}
+	if c.RestoredEnd, c.Drill = r.LogEnd, r.Drill; r.Drill {
+		c.Generation = 0
+	}
 	history, err := ha.NewHistory(m.Epochs)
 	if err != nil {
 		return err
 	}
+	if len(r.holes) > 0 { // the log is no longer the manifest's, so the master uploads all of it
+		c.RestoredFrom, history = "", history.TruncateTo(r.LogEnd)
+	}
 	files := maps.Clone(m.Files)
 	files[epochsName] = checkpoint.EncodeEpochs(history)
 	// Recovery then neither writes the log again nor takes a corrupt last record for a torn one.
-	files["checkpoint"] = checkpoint.Encode(checkpoint.Checkpoint{Java: checkpoint.Java{Confirm: m.End}, Durable: m.End})
+	files["checkpoint"] = checkpoint.Encode(checkpoint.Checkpoint{Java: checkpoint.Java{Confirm: r.LogEnd}, Durable: r.LogEnd})
 	if files["config/"+CatalogName], err = json.Marshal(c); err != nil {
 		return err
 	}
