@@ -377,7 +377,6 @@ func TestInvalidLMQsAreRefused(t *testing.T) {
 		n.refused(send(parentTopic, names.LiteTopicProperty, "a,b"), []byte("x"), protocol.MessageIllegal)
 		n.sendLite("a0")
 		n.refused(send(parentTopic, names.LiteTopicProperty, "b"), []byte("x"), protocol.LMQQuotaExceeded)
-		require.Contains(n, n.refused(parentRequest("+reserve.time=100"), nil, protocol.InvalidParameter), "not archived")
 		_, err := n.lite("TOOLS_CONSUMER", "c").Pop(1, time.Second, 0)
 		requireCode(n, protocol.InvalidParameter, err)
 	}, func(cfg *broker.Config) { cfg.Light.Limited, cfg.Light.QueuesMax = true, 1 })

@@ -178,7 +178,7 @@ func (t *Table) wish(cs []Config) error {
 				return protocol.Errorf(protocol.InvalidParameter, "%v", err)
 			}
 			c.Attributes = attributes
-			if err := cmp.Or(c.checkStatic(), c.checkLite()); err != nil {
+			if err := c.checkStatic(); err != nil {
 				return err
 			}
 			e.put(normal(c))

@@ -3,7 +3,6 @@ package topic
 import (
 	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/protocol"
 )
 
 // liteExpiryMax is 30 days, in minutes.
@@ -29,13 +28,4 @@ func (t *Table) Readable(name string) *Config {
 		c.Perm = parent.Perm
 	}
 	return c
-}
-
-// checkLite refuses a promise that the archive cannot keep.
-func (c *Config) checkLite() error {
-	if hours, set := c.Attributes[attrReserveTime]; c.Lite() && set && hours != "-1" {
-		return protocol.Errorf(protocol.InvalidParameter, "topic %q cannot have both message.type=LITE and %s: lite topics are not archived, "+
-			"and keep their messages for fileReservedTime", c.Name, attrReserveTime)
-	}
-	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/message"
@@ -19,8 +20,10 @@ type run struct {
 	// It has the queue's records from start up to end.
 	start, end int64
 	ahead      bool // it was fetched for a reader of the run before
-	data       []byte
-	records    []recordRef
+	// stale is when the run of an LMQ may no longer be used, and zero for that of a queue. See lmqRunTime.
+	stale   time.Time
+	data    []byte
+	records []recordRef
 }
 
 type recordRef struct {
@@ -114,7 +117,7 @@ func (c *cache) run(at position) *run {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range slices.Backward(c.runs[at.Key]) {
-		if r := entryOf(e).run; r.start <= at.offset && at.offset < r.end && r.fileEnd > at.floor {
+		if r := entryOf(e).run; r.start <= at.offset && at.offset < r.end && r.fileEnd > at.floor && (r.stale.IsZero() || time.Now().Before(r.stale)) {
 			c.recency.MoveToFront(e)
 			return r
 		}
@@ -127,7 +130,7 @@ func (c *cache) record(fileEnd, physical int64) *run {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for e := c.recency.Front(); e != nil; e = e.Next() {
-		if r := entryOf(e).run; r != nil && r.fileEnd == fileEnd && r.at(physical) != nil {
+		if r := entryOf(e).run; r != nil && r.stale.IsZero() && r.fileEnd == fileEnd && r.at(physical) != nil {
 			c.recency.MoveToFront(e)
 			return r
 		}

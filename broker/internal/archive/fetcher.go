@@ -224,3 +224,10 @@ func Retry(ctx context.Context, err error, read func() error) error {
 		err = read()
 	}
 }
+
+// ForgetFailure follows the end of a failure's cause.
+func (s *Store) ForgetFailure() {
+	s.fetcher.mu.Lock()
+	defer s.fetcher.mu.Unlock()
+	s.fetcher.failure = nil
+}

@@ -3,10 +3,10 @@ package archive
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/quorate/quorate/internal/bucket"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/store/consumequeue"
 )
@@ -68,6 +68,9 @@ func (s *Store) loadRun(at position, ahead int64) load {
 		if r := s.cache.run(at); r != nil { // it arrived while this fetch waited for a slot
 			return r, false, nil
 		}
+		if names.IsLMQ(at.Topic) {
+			return s.loadLMQ(ctx, at)
+		}
 		local, _ := s.Store.QueueBounds(at.Topic, at.ID) // before the view, which then covers all that precedes it
 		f, dir, err := s.locate(ctx, s.view(at.Topic), at)
 		if err != nil {
@@ -83,6 +86,8 @@ func (s *Store) loadRun(at position, ahead int64) load {
 			return gap(q.End), true, nil
 		case blocks[i].Start > at.offset:
 			return gap(blocks[i].Start), true, nil
+		case !f.Holds(blocks[i]):
+			return gap(blocks[i].End), true, nil
 		}
 		r, err := s.readRun(ctx, f, at.Key, tiered.Run(blocks[i:], ahead), ahead > 0)
 		return r, false, err
@@ -110,7 +115,7 @@ func (s *Store) locate(ctx context.Context, v view, at position) (found *tiered.
 	for files := v.files; len(files) > 0; {
 		middle := len(files) / 2
 		d, err := s.Directory(ctx, &files[middle])
-		if errors.Is(err, tiered.ErrDamaged) || errors.Is(err, bucket.ErrNotFound) {
+		if tiered.IsLost(err) {
 			unreadable, files = err, slices.Concat(files[:middle], files[middle+1:])
 			continue
 		}

@@ -98,7 +98,7 @@ func (s *Store) eachBlock(ctx context.Context, f *tiered.File, h tiered.Hash, to
 	}
 	var blocks []tiered.Block
 	for _, n := range numbers {
-		if n < len(dir.Blocks) && f.Has(dir.Blocks[n].Class) && (topic == "" || topic == dir.TopicOf(dir.Blocks[n])) {
+		if n < len(dir.Blocks) && f.Holds(dir.Blocks[n]) && (topic == "" || topic == dir.TopicOf(dir.Blocks[n])) {
 			blocks = append(blocks, dir.Blocks[n])
 		}
 	}

@@ -46,6 +46,8 @@ func (s *Store) first(v view, key consumequeue.Key, local int64) int64 {
 		return 0
 	case len(v.files) == 0 || v.files[0].Begin >= s.Begin():
 		return local
+	case v.lmq: // finding it would take a search of the files
+		return 0
 	}
 	start, known := s.starts.of(key.Topic)
 	if !known || start.file != v.files[0].Begin || start.deleted != v.deleted {
@@ -89,7 +91,7 @@ func (s *Store) refreshStarts(ctx context.Context) (failed error) {
 	next, stale := map[string]topicStart{}, map[*tiered.File][]waiting{}
 	for topic, queues := range s.Topics() {
 		v := s.view(topic)
-		if len(v.files) == 0 {
+		if len(v.files) == 0 || v.lmq {
 			continue
 		}
 		start, known := s.starts.of(topic)

@@ -29,10 +29,10 @@ func Remark(err error) string {
 	if errors.Is(err, ErrAwaited) || errors.Is(err, errSlow) || errors.Is(err, errLongSearch) || Missed(err) {
 		return err.Error()
 	}
-	return ErrUnavailable.Error() + "; retry, and see quorate tier status for the cause"
+	return ErrUnavailable.Error() + "; retry, and see quorate backup status for the cause"
 }
 
-// Covers reports whether a topic's messages can be archived.
+// Covers reports whether a topic's messages can be archived. Those of an LMQ are archived with their parent topics.
 func Covers(topic string) bool {
 	return !names.Is(topic, names.System) && !strings.HasPrefix(topic, names.LMQPrefix)
 }
@@ -99,9 +99,10 @@ type view struct {
 	floor, deleted int64
 	// complete means that files reach the start of the local log. Otherwise a message that is not found may still exist.
 	complete bool
+	lmq      bool
 }
 
-var errIncomplete = errors.New("this broker does not have the whole catalog yet; see quorate tier status")
+var errIncomplete = errors.New("this broker does not have the whole catalog yet; see quorate backup status")
 
 func (s *Store) view(topic string) view {
 	if s.source == nil {
@@ -109,10 +110,13 @@ func (s *Store) view(topic string) view {
 	}
 	begin := s.Begin() // first: a file is in the catalog before retention deletes it
 	c := s.source.Catalog()
-	if c != nil && c.ID == "" || !Covers(topic) {
+	lmq := names.IsLMQ(topic)
+	switch {
+	case c != nil && c.ID == "" || !lmq && !Covers(topic):
 		return view{complete: true}
-	}
-	if c == nil {
+	case lmq:
+		return s.lmqView(c, topic, begin)
+	case c == nil:
 		return view{}
 	}
 	deleted := s.source.DeletedAt(topic)
@@ -124,6 +128,9 @@ func (v view) empty() bool { return v.complete && len(v.files) == 0 }
 
 // Has reports whether the archive keeps a topic's messages of the CommitLog file that ends at an offset.
 func (s *Store) Has(topic string, end int64) bool {
+	if !Covers(topic) { // the parents of an LMQ are not known without its messages
+		return false
+	}
 	files := s.view(topic).files
 	return len(files) > 0 && files[0].End <= end && end <= files[len(files)-1].End
 }
@@ -133,7 +140,7 @@ func (s *Store) Keeps(topic string) bool { return !s.view(topic).empty() }
 
 // MayKeep is Keeps for now or later.
 func (s *Store) MayKeep(topic string) bool {
-	if s.source == nil || !Covers(topic) {
+	if s.source == nil || !Covers(topic) && !names.IsLMQ(topic) {
 		return false
 	}
 	c := s.source.Catalog()

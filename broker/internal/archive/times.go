@@ -43,6 +43,9 @@ func (s *Store) ReadOffsetByTime(topic string, queueID int32, timestamp int64, u
 	}
 	type byTime position
 	offset, err = lookUp(context.Background(), s, byTime{key, timestamp, v.floor}, func(ctx context.Context) (int64, error) {
+		if v.lmq {
+			return s.firstInLMQ(ctx, position{key, 0, v.floor}, timestamp, local)
+		}
 		return s.firstAtOrAfter(ctx, v, key, timestamp, local)
 	})
 	switch {
@@ -83,7 +86,7 @@ func (s *Store) firstAtOrAfter(ctx context.Context, v view, key consumequeue.Key
 
 // firstInBlock is firstAtOrAfter for a block that has such a message.
 func (s *Store) firstInBlock(ctx context.Context, f *tiered.File, key consumequeue.Key, block tiered.Block, timestamp int64) (int64, error) {
-	if block.FirstTime >= timestamp {
+	if block.FirstTime >= timestamp || !f.Holds(block) {
 		return block.Start, nil
 	}
 	r, err := s.readRun(ctx, f, key, []tiered.Block{block}, false)
@@ -121,7 +124,11 @@ func (s *Store) ReadStoreTime(topic string, queueID int32, offset int64) (int64,
 
 // timeInDirectory returns -1 unless the position begins or ends a block, as the first and last message of a queue do.
 func (s *Store) timeInDirectory(ctx context.Context, at position) (int64, error) {
-	f, dir, err := s.locate(ctx, s.view(at.Topic), at)
+	v := s.view(at.Topic)
+	if v.lmq {
+		return -1, nil
+	}
+	f, dir, err := s.locate(ctx, v, at)
 	if f == nil || err != nil {
 		return -1, err
 	}

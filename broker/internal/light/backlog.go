@@ -107,18 +107,26 @@ func (e *Engine) backlogsOf(queue string, h lightqueue.Head, positions map[strin
 		if err != nil {
 			return err
 		}
-		b := backlog{queue: queue, group: group, from: max(p.Committed(), q.First)}
+		first := q.First
+		if p.Committed() < first {
+			first = e.first(&q)
+		}
+		b := backlog{queue: queue, group: group, from: max(p.Committed(), first)}
 		for _, d := range p.InFlight {
-			if d.Offset >= q.First {
+			if d.Offset >= first {
 				b.inFlight++
 			}
 		}
-		b.count = q.End - max(p.Next, q.First) + b.inFlight
-		entry, err := q.AppendEntries(nil, b.from, 1)
+		b.count = q.End - max(p.Next, first) + b.inFlight
+		entry, err := q.AppendEntries(nil, max(b.from, q.First), 1)
 		if err != nil {
 			return err
 		}
-		if units := consumequeue.UnitsOf(entry); units.Len() > 0 && b.count > 0 {
+		switch units := consumequeue.UnitsOf(entry); {
+		case b.count <= 0:
+		case b.from < q.First: // it begins in the archive, before every local message
+			visit(b)
+		case units.Len() > 0:
 			b.firstAt = units.At(0).PhysicalOffset
 			visit(b)
 		}
@@ -162,7 +170,7 @@ func (e *Engine) Lags(ctx context.Context) ([]Lag, error) {
 	var lags []Lag
 	for l := range maps.Values(sums) {
 		if l.Messages > 0 {
-			l.OldestStoredAt = max(e.Store.StoreTime(l.oldest.queue, 0, l.oldest.from), 0)
+			l.OldestStoredAt = max(e.Archive.StoreTime(l.oldest.queue, 0, l.oldest.from), 0)
 		}
 		lags = append(lags, *l)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/broker/internal/wallclock"
@@ -41,6 +42,7 @@ type Deps struct {
 	Clock        *wallclock.Clock // no lite topic expires while it is in doubt
 
 	Store   *store.Store
+	Archive *archive.Store // reads the messages
 	Writer  *write.Pipeline
 	Role    write.Masterships
 	Topics  *topic.Table
@@ -78,6 +80,15 @@ func New(cfg Config, live Reloadable, deps Deps) *Engine {
 	e.current.Role, e.current.Name = deps.Role, "lite subscriptions"
 	e.Reload(live)
 	return e
+}
+
+// first returns an LMQ's first offset, or a lower one if the archive may have some of its messages.
+func (e *Engine) first(q *lightqueue.Queue) int64 {
+	if q.First > 0 && e.Archive.Keeps(q.Name) {
+		low, _ := e.Archive.QueueBounds(q.Name, 0)
+		return min(low, q.First)
+	}
+	return q.First
 }
 
 // Reload replaces the keys that may change at run time.

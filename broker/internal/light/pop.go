@@ -26,6 +26,8 @@ const (
 	termPoll = 100 * time.Millisecond
 	// retryPause is how long a lite topic that cannot be read is left alone.
 	retryPause = time.Second
+	// fetchPause is how soon one is read again whose messages are being fetched from the archive.
+	fetchPause = 20 * time.Millisecond
 )
 
 // popping is one POP_LITE_MESSAGE request.
@@ -184,7 +186,10 @@ func (t *term) gather(ctx context.Context, p *popping, r *reader) (failed error)
 		if b != nil {
 			err = t.read(b)
 		}
-		switch {
+		switch miss, missed := errors.AsType[*archive.Miss](err); {
+		case missed:
+			miss.Start()
+			t.roster.block(r.group, queue, time.Now().Add(fetchPause).UnixMilli())
 		case errors.Is(err, store.ErrBusy):
 			t.roster.with(func() { r.add(queue) })
 			return protocol.Errorf(protocol.SystemBusy, "[OVERLOAD]system busy, not enough memory for reads; retry later")
@@ -192,7 +197,7 @@ func (t *term) gather(ctx context.Context, p *popping, r *reader) (failed error)
 			t.roster.block(r.group, queue, time.Now().Add(retryPause).UnixMilli())
 			failed = cmp.Or(failed, err)
 		case b == nil:
-		case b.Count == 0 && b.NextBegin > b.from && b.Status == store.NoMatchedMessage:
+		case b.Count == 0 && b.NextBegin > b.from && (b.Status == store.NoMatchedMessage || b.Status == store.OffsetTooSmall && t.Archive.Keeps(queue)):
 			b.Release()
 			err := t.Locked(func() error { return t.passLost(b, r) })
 			if t.Flush(); err != nil {
@@ -216,16 +221,17 @@ func (t *term) gather(ctx context.Context, p *popping, r *reader) (failed error)
 // read fills a batch with consecutive messages. It stays empty if the first offsets are those of lost messages.
 func (t *term) read(b *batch) error {
 	queue := b.before.Queue.Name
-	err := t.Store.Get(queue, 0, b.from, b.most, responseBytesMax, nil, &b.GetResult)
+	err := t.Archive.Get(queue, 0, b.from, b.most, responseBytesMax, nil, &b.GetResult)
 	if err == nil && b.Count > 0 && b.NextBegin != b.from+int64(b.Count) {
 		b.Release()
 		b.GetResult = store.GetResult{}
-		err = t.Store.Get(queue, 0, b.from, 1, responseBytesMax, nil, &b.GetResult)
+		err = t.Archive.Get(queue, 0, b.from, 1, responseBytesMax, nil, &b.GetResult)
 	}
 	return err
 }
 
-// passLost moves the reader's group past the offsets of an empty batch, whose loss an operator has accepted. The caller holds writing.
+// passLost moves the reader's group past the offsets of an empty batch, which have expired in the archive or whose loss an operator has
+// accepted. The caller holds writing.
 func (t *term) passLost(b *batch, r *reader) error {
 	queue := b.before.Queue.Name
 	now, err := t.index.Progress(queue, r.group)
@@ -256,7 +262,11 @@ func (t *term) look(queue, group, attempt string, wanted int) (*batch, error) {
 		return nil, err
 	}
 	q, position := &before.Queue, &before.Position
-	if position.Committed() < q.First && (awaited || t.Store.AwaitsRefill()) {
+	first := q.First
+	if position.Committed() < first {
+		first = t.first(q)
+	}
+	if position.Committed() < first && (awaited || t.Store.AwaitsRefill()) {
 		return nil, archive.ErrAwaited
 	}
 	repeated := attempt != "" && attempt == position.Attempt
@@ -264,8 +274,8 @@ func (t *term) look(queue, group, attempt string, wanted int) (*batch, error) {
 		t.roster.block(group, queue, until)
 		return nil, nil
 	}
-	position.InFlight = slices.DeleteFunc(position.InFlight, func(d lightqueue.Delivery) bool { return d.Offset < q.First })
-	from, most := max(position.Committed(), q.First), wanted
+	position.InFlight = slices.DeleteFunc(position.InFlight, func(d lightqueue.Delivery) bool { return d.Offset < first })
+	from, most := max(position.Committed(), first), wanted
 	if open := position.InFlight; len(open) > 0 {
 		for most = 1; most < min(len(open), wanted) && open[most].Offset == from+int64(most) && open[most].PopTime == open[0].PopTime; {
 			most++

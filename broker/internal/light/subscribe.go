@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
@@ -225,7 +224,7 @@ func (t *term) target(now *lightqueue.Progress, option *protocol.OffsetOption) (
 	case option.Type == protocol.OffsetByTail:
 		target = now.Position.Committed() - option.Value
 	case option.Type == protocol.OffsetByTimestamp:
-		target, err = archive.Local(t.Store).ReadOffsetByTime(now.Queue.Name, 0, option.Value, false)
+		target, err = t.Archive.ReadOffsetByTime(now.Queue.Name, 0, option.Value, false)
 	default:
 		return 0, protocol.Errorf(protocol.IllegalOperation, "unknown offset option %.32q", option.Type)
 	}
