@@ -72,6 +72,9 @@ type Handlers struct {
 	Shrinks Shrinks
 	// Retentions is optional.
 	Retentions Retentions
+	// MasterDeletes reports whether this replica follows a master whose deletions reach it through the CommitLog. A deletion here then
+	// takes only the topic's configuration, which the master restores if it keeps the topic. nil means false.
+	MasterDeletes func() bool
 }
 
 // Retentions learns of an operator's updates, whose attributes are signed changes. Its error fails a request that has taken effect.
@@ -263,9 +266,15 @@ func (h *Handlers) remove(ctx context.Context, call remoting.Call[protocol.Delet
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
 	var err error
-	if h.Log != nil {
+	switch {
+	case h.Log != nil:
 		err = h.Log.DeleteTopic(ctx, name)
-	} else {
+	case h.MasterDeletes != nil && h.MasterDeletes():
+		err = h.Table.change(func(e *edit) error {
+			e.topics.Delete(name)
+			return nil
+		})
+	default:
 		err = h.Delete(name)
 	}
 	if err != nil {
