@@ -72,6 +72,8 @@ func (b *Broker) ready() error {
 	switch now, of := b.registrar.Registered(); {
 	case now > 0 || !b.nameServers.Configured():
 		return nil
+	case b.registrar.Replaced():
+		return errors.New("the replica group was restored elsewhere")
 	case b.registrar.Withdrawn():
 		return errors.New("the replica group is retired")
 	case of == 0:

@@ -139,6 +139,7 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 	if b.authority != nil {
 		g.Add("graceful switchover", b.authority.Farewell)
 	}
+	g.Add("notice of the stop", b.tier.NoteStop)
 	return g.Run(ctx)
 }
 

@@ -154,6 +154,12 @@ func (b *Broker) userState() derived {
 	if b.access != nil {
 		u := b.access.Users
 		d.copier = b.access.Copier
+		d.files[0].encode = func() ([]byte, error) { // a restore checks its key against this file, so that must have every user
+			if err := u.Save(); err != nil {
+				b.logger.Warn("cannot save the user table; the backup takes its last changes from the CommitLog", "error", err)
+			}
+			return b.store.ReadConfigFile("aclUsers.json")
+		}
 		d.run, d.lead, d.truncate, d.save, d.promote = u.Run, u.Lead, u.Truncate, u.Release, u.Promote
 		d.reserve = func() (store.Reservation, error) { return store.Reservation{FileBytes: u.SnapshotBytes()}, nil }
 	}

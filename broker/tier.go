@@ -32,6 +32,7 @@ func (b *Broker) openTier(host netip.AddrPort) (err error) {
 	if b.messages = b.tier.Archive; !static || b.cfg.Replication.Role == Slave || !b.cfg.Tier.On() {
 		return nil
 	}
+	b.tier.CheckReplaced()
 	if err := b.tier.MayLead(); err != nil || b.store.History().Last() > 0 {
 		return err
 	}
@@ -56,14 +57,15 @@ func (b *Broker) tierState() derived {
 	if t := b.tier; t != nil {
 		d.run, d.lead, d.truncate, d.promote = t.Run, t.Lead, t.Truncate, t.CatchUp
 		d.save, d.reserve, d.needed, d.copier = t.Save, t.Reservation, t.Needed, t.Copier
+		d.runReplicated = t.BackUpAtStop
 	}
 	return d
 }
 
-// awaitsArchive is store.Config.Keep. It keeps a file until it is archived, also when the disk is full.
+// awaitsArchive keeps a file until the bucket has its archive, also when the disk is full.
 func (b *Broker) awaitsArchive(ctx context.Context, end int64) error {
-	if b.tier.Needed() < end && !b.masterHasCopies(ctx, end) {
-		return errors.New("it is not archived yet; see quorate tier status")
+	if err := b.tier.MayDelete(ctx, end); err != nil && !b.masterHasCopies(ctx, end) {
+		return err
 	}
 	return nil
 }
@@ -72,12 +74,22 @@ func (b *Broker) awaitsArchive(ctx context.Context, end int64) error {
 func (b *Broker) tierStatus() protocol.TierStatus {
 	s := b.tier.Status()
 	s.LocalHours = int64(b.settings.current().Live.Retention.ReservedHours)
+	if s.URL != "" && s.BackupIntervalMillis > 0 && !s.ReadOnly && b.access.KeyGenerated() {
+		s.Warnings = append(s.Warnings, "the passwords in the backup are encrypted with a key that only config/aclKeys.json has, so a restore "+
+			"locks every user out; set clusterKeyFile or innerClientAuthenticationCredentials, and keep a copy of it elsewhere")
+	}
 	return s
 }
 
 func (b *Broker) tierRoutes() []remoting.Route {
-	return append(b.tier.Routes(), remoting.Handle(remoting.Admin, func(context.Context, remoting.Call[protocol.TierStatusRequest]) (*remoting.Reply, error) {
-		return paging.Reply(b.tierStatus(), nil)
+	return append(b.tier.Routes(), remoting.Handle(remoting.Admin, func(ctx context.Context, call remoting.Call[protocol.TierStatusRequest]) (*remoting.Reply, error) {
+		s := b.tierStatus()
+		if call.Header.Probe && s.URL != "" {
+			if err := b.tier.Probe(ctx); err != nil {
+				s.ProbeError = err.Error()
+			}
+		}
+		return paging.Reply(s, nil)
 	}))
 }
 
@@ -111,6 +123,11 @@ func (b tierBroker) QuorumNeeds(ids []int64) bool {
 }
 
 func (b tierBroker) HoldSends(err error) { b.sendGate.Hold(sendgate.Tier, err) }
+
+func (b tierBroker) Withdraw(err error) {
+	b.sendGate.Hold(sendgate.Replaced, err)
+	b.registrar.SetReplaced(err != nil)
+}
 
 func (b tierBroker) Writer() *write.Pipeline { return b.pipeline }
 

@@ -203,6 +203,8 @@ func clusterTypes() []RequestType {
 		{Request: &MarkResentRequest{}},
 		{Request: &TierStatusRequest{}, ResponseBody: &TierStatus{}},
 		{Request: &SyncTierRequest{}},
+		{Request: &BackupNowRequest{}, ResponseBody: &BackupOutcome{}},
+		{Request: &AcceptArchiveLossRequest{}, ResponseBody: &ArchiveLoss{}},
 		{Request: &MirrorStatusRequest{}, ResponseBody: &MirrorStatus{}},
 		{Request: &ChangeMirrorRequest{}, Body: &MirrorCutover{}, ResponseBody: &MirrorStatus{}},
 		{Request: &MirrorEndsRequest{}, ResponseBody: &MirrorEnds{}},

@@ -235,6 +235,9 @@ const (
 	CodeQuorateTierStatus RequestCode = 29160
 	CodeQuorateSyncTier   RequestCode = 29161
 
+	CodeQuorateBackupNow         RequestCode = 29162
+	CodeQuorateAcceptArchiveLoss RequestCode = 29163
+
 	CodeQuorateMirrorStatus RequestCode = 29170
 	CodeQuorateChangeMirror RequestCode = 29171
 	CodeQuorateMirrorEnds   RequestCode = 29172

@@ -237,6 +237,9 @@ var requestNames = map[RequestCode]string{
 	CodeQuorateTierStatus: "QUORATE_TIER_STATUS",
 	CodeQuorateSyncTier:   "QUORATE_SYNC_TIER",
 
+	CodeQuorateBackupNow:         "QUORATE_BACKUP_NOW",
+	CodeQuorateAcceptArchiveLoss: "QUORATE_ACCEPT_ARCHIVE_LOSS",
+
 	CodeQuorateMirrorStatus: "QUORATE_MIRROR_STATUS",
 	CodeQuorateChangeMirror: "QUORATE_CHANGE_MIRROR",
 	CodeQuorateMirrorEnds:   "QUORATE_MIRROR_ENDS",

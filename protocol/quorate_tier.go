@@ -1,7 +1,10 @@
 package protocol
 
 // TierStatusRequest is QUORATE_TIER_STATUS. The response body is a TierStatus.
-type TierStatusRequest struct{}
+type TierStatusRequest struct {
+	// Probe has the broker look for the backup in the bucket, and report the outcome in ProbeError.
+	Probe bool `ext:"probe"`
+}
 
 // Code returns 29160.
 func (*TierStatusRequest) Code() RequestCode { return CodeQuorateTierStatus }
@@ -27,6 +30,13 @@ type TierStatus struct {
 	Bytes   int64 `json:"bytes"`
 	// Error says why the backup, the archive, deletion or cold reads fail now.
 	Error string `json:"error"`
+	// Warnings need an operator's attention, although nothing fails.
+	Warnings []string `json:"warnings,omitempty"`
+	// ProbeError says why this broker could not continue the backup as master. See TierStatusRequest.Probe.
+	ProbeError string `json:"probeError,omitempty"`
+	// RestorePoints counts them, and OldestRestorePoint is in Unix milliseconds. Both are known only at the master.
+	RestorePoints      int   `json:"restorePoints,omitempty"`
+	OldestRestorePoint int64 `json:"oldestRestorePoint,omitempty"`
 
 	// ReservedHours is tieredStoreFileReservedTime, and LocalHours is fileReservedTime.
 	ReservedHours int64 `json:"reservedHours"`
@@ -54,3 +64,45 @@ type SyncTierRequest struct {
 
 // Code returns 29161.
 func (*SyncTierRequest) Code() RequestCode { return CodeQuorateSyncTier }
+
+// BackupNowRequest is QUORATE_BACKUP_NOW: the master makes a backup and a restore point. The response body is a BackupOutcome.
+type BackupNowRequest struct {
+	// Since is 0 at first, and then that of the last response.
+	Since int64 `ext:"since"`
+}
+
+// Code returns 29162.
+func (*BackupNowRequest) Code() RequestCode { return CodeQuorateBackupNow }
+
+// BackupOutcome is the progress of a requested backup. The request is repeated until it is Done.
+type BackupOutcome struct {
+	// Since is when it was requested, in Unix milliseconds on the master's clock.
+	Since int64 `json:"since"`
+	Done  bool  `json:"done"`
+	// Time is the backup time, unless Error says why there is none.
+	Time         int64  `json:"time"`
+	RestorePoint bool   `json:"restorePoint"`
+	Error        string `json:"error"`
+}
+
+// AcceptArchiveLossRequest is QUORATE_ACCEPT_ARCHIVE_LOSS: the master lists the archived objects that the bucket has lost and that it
+// cannot upload again. The response body is an ArchiveLoss.
+type AcceptArchiveLossRequest struct {
+	// Digest is that of an earlier response. If the loss is still the same, the master gives those objects up.
+	Digest string `ext:"digest"`
+}
+
+// Code returns 29163.
+func (*AcceptArchiveLossRequest) Code() RequestCode { return CodeQuorateAcceptArchiveLoss }
+
+// ArchiveLoss is what the archive has lost.
+type ArchiveLoss struct {
+	// Files counts the archived CommitLog files concerned, and Cause names one lost object.
+	Files  int            `json:"files"`
+	Cause  string         `json:"cause"`
+	Queues []LostMessages `json:"queues"`
+	// Omitted counts the ranges that did not fit in Queues.
+	Omitted  int    `json:"omitted"`
+	Digest   string `json:"digest"`
+	Accepted bool   `json:"accepted"` // by this request
+}

@@ -110,7 +110,9 @@ type Registrar struct {
 	targets map[string]*target // of the listed NameServers, from their first registration attempt on
 
 	readOnly   atomic.Bool   // see Restrict
-	withdrawn  bool          // guarded by mu
+	retired    bool          // guarded by mu
+	replaced   bool          // guarded by mu
+	withdrawn  bool          // either of them; guarded by mu
 	withdrawal chan struct{} // closed when withdrawn changes; guarded by mu
 }
 

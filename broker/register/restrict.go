@@ -16,10 +16,24 @@ func (r *Registrar) Restrict(readOnly, withdrawn bool) {
 	if r.readOnly.Swap(readOnly) != readOnly {
 		r.registerAgain()
 	}
+	r.withdraw(&r.retired, withdrawn)
+}
+
+// SetReplaced keeps the broker unregistered while a restored replica group has its name.
+func (r *Registrar) SetReplaced(replaced bool) { r.withdraw(&r.replaced, replaced) }
+
+// Replaced returns what SetReplaced has set.
+func (r *Registrar) Replaced() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.withdrawn != withdrawn {
-		r.withdrawn = withdrawn
+	return r.replaced
+}
+
+func (r *Registrar) withdraw(reason *bool, applies bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if *reason = applies; r.withdrawn != (r.retired || r.replaced) {
+		r.withdrawn = !r.withdrawn
 		if r.withdrawal != nil {
 			close(r.withdrawal)
 			r.withdrawal = nil
@@ -47,7 +61,7 @@ func (r *Registrar) RunUnlessWithdrawn(ctx context.Context) error {
 	for ctx.Err() == nil {
 		withdrawn, changed := r.watchWithdrawal()
 		if withdrawn {
-			r.logger.Warn("the replica group is retired, so this broker does not register; stop it, or run quorate node retire --undo", "broker", r.self.Broker)
+			r.warnOfWithdrawal()
 			if r.list.Configured() { // otherwise New has closed them
 				r.once.Do(func() { close(r.any) })
 				r.allOnce.Do(func() { close(r.all) })
@@ -71,6 +85,14 @@ func (r *Registrar) RunUnlessWithdrawn(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (r *Registrar) warnOfWithdrawal() {
+	if r.Replaced() {
+		r.logger.Error("the replica group was restored elsewhere, so this broker does not register; stop it", "broker", r.self.Broker)
+	} else {
+		r.logger.Warn("the replica group is retired, so this broker does not register; stop it, or run quorate node retire --undo", "broker", r.self.Broker)
+	}
 }
 
 // awaitWithdrawal returns once the broker has been withdrawn for withdrawDelay, or ctx has ended.

@@ -29,6 +29,7 @@ var superuserOnly = []protocol.RequestCode{
 	protocol.CodeQuorateSyncTables, protocol.CodeQuorateSyncUsers, protocol.CodeQuorateExportUsers, protocol.CodeQuorateLogChecksums,
 	protocol.CodeQuorateChangeMirror, protocol.CodeQuorateMirrorEnds, protocol.CodeQuorateMirrorAppend, protocol.CodeQuorateMirrorRound,
 	protocol.CodeQuorateSyncTier, protocol.CodeQuorateReadLog, protocol.CodeQuorateAcceptLoss, protocol.CodeQuorateForgetMember,
+	protocol.CodeQuorateBackupNow, protocol.CodeQuorateAcceptArchiveLoss,
 	protocol.CodeQuorateSetAddresses,
 }
 

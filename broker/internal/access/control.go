@@ -130,13 +130,9 @@ const keyPurpose = "acl users"
 
 // encryptionKeys prefers the cluster key once every broker has it.
 func (c *Control) encryptionKeys() (func() [][]byte, error) {
-	var keys [][]byte
-	for _, u := range c.inner {
-		key, err := users.DeriveKey(u.Name, u.Account().User.Password)
-		if err != nil {
-			return nil, fmt.Errorf("derive a key from the inner credentials: %w", err)
-		}
-		keys = append(keys, key)
+	keys, err := innerKeys(c.inner)
+	if err != nil {
+		return nil, err
 	}
 	return func() [][]byte {
 		if c.deps.Members.Connects() {

@@ -188,6 +188,9 @@ var declared = map[protocol.RequestCode]declaration{
 	// It destroys messages of any topic.
 	protocol.CodeQuorateAcceptLoss: {class: classSuper, audited: true},
 
+	protocol.CodeQuorateBackupNow:         {class: classSuper, audited: true},
+	protocol.CodeQuorateAcceptArchiveLoss: {class: classSuper, audited: true},
+
 	// It lets the broker give up messages that the forgotten member may have.
 	protocol.CodeQuorateForgetMember: {class: classSuper, audited: true},
 

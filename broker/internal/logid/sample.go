@@ -99,3 +99,16 @@ func Checksums(log Log, from, to, blockBytes int64) ([]uint32, error) {
 	}
 	return sums, nil
 }
+
+// LastHead returns the offset of the last record whose head lies in [from, to), or -1. Logs that diverge never agree again, so two that
+// have the same HeadBytes there are equal up to it.
+func LastHead(log Log, from, to int64) (int64, error) {
+	if to-from < headBytes {
+		return -1, nil
+	}
+	start, _, err := lastRecord(log, from, to)
+	return start, err
+}
+
+// HeadBytes is the size of a record's head.
+const HeadBytes = headBytes

@@ -24,6 +24,7 @@ type Holder int
 const (
 	Tier Holder = iota
 	Mirror
+	Replaced // by a restored replica group
 	holders
 )
 

@@ -19,6 +19,9 @@ import (
 // readBytes is what one read of a queue asks for.
 const readBytes = 1 << 20
 
+// archiveAttempts is how often one object is tried, over about 13 s. A file has over a hundred, and starts again if one of them fails.
+const archiveAttempts = 8
+
 // archiver is the state of a term's uploads to the archive.
 type archiver struct {
 	turn lifecycle.SlowMutex // held during an attempt
@@ -36,6 +39,9 @@ func (m *term) archiveFiles(ctx context.Context) error {
 	}
 	for {
 		if err := m.recordTopics(ctx); err != nil {
+			return err
+		}
+		if err := m.archiveMissing(ctx); err != nil {
 			return err
 		}
 		begin, next := log.Begin(), m.catalog.Load().Archived
@@ -97,6 +103,9 @@ func (m *term) archiveFile(ctx context.Context, begin int64) error {
 		}
 	}
 	return m.commit(ctx, func(c *tiered.Catalog) []tiered.Change {
+		if added.File == nil && c.At(begin) != nil { // all of an earlier copy has expired
+			added.File = &tiered.File{Begin: begin}
+		}
 		if added.File == nil && len(c.Files) == 0 {
 			return []tiered.Change{added}
 		}
@@ -169,7 +178,7 @@ func (m *term) uploadFile(ctx context.Context, p *plan, classes []int64, attempt
 		return nil, err
 	}
 	b := tiered.NewBuilder(m.writer.FileName(p.begin, attempt), p.begin, p.end, &p.dir, func(name string, content []byte) error {
-		return m.bucket.Put(ctx, name, content)
+		return m.put(ctx, archiveAttempts, name, content)
 	})
 	shorter := int64(0)
 	for _, longest := range classes {

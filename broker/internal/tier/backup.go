@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/tiered"
@@ -22,12 +21,16 @@ import (
 const (
 	// manifestsKept leaves two to fall back on if the newest is damaged.
 	manifestsKept = 3
-	// smallPiece is the size below which a piece is replaced by a longer one, so that a quiet log does not become many objects.
-	smallPiece = 1 << 20
+	// Consecutive pieces below smallPiece are replaced by one as soon as they reach that size together, or smallPiecesMax in number.
+	// A quiet log then does not become many objects, and most of its bytes are uploaded twice.
+	smallPiece     = 1 << 20
+	smallPiecesMax = 128
 	// catalogInterval is how often a changed catalog is stored while the backup is off.
 	catalogInterval = 10 * time.Second
 	// metadataWait bounds the wait for the confirmation of the records that the metadata may refer to.
 	metadataWait = 3 * time.Second
+	// backupAttempts is how often a round tries one object. The next round continues there.
+	backupAttempts = 3
 )
 
 // backup is what a term has stored of the log and the metadata.
@@ -35,10 +38,11 @@ type backup struct {
 	turn lifecycle.SlowMutex // guards the rest, and is held during a round
 
 	// begin never falls, although a refill lowers the start of the log: the pieces before it may be deleted at any later time,
-	// and a second upload would have their names.
+	// and a second upload would have their names. See term.run.
 	begin  int64
 	spans  []tiered.Span
-	tail   tiered.Piece // the last one uploaded
+	small  []tiered.Piece // the last ones uploaded, if they are small and consecutive
+	stale  []string       // pieces and manifests to delete after the next manifest
 	serial int64
 	last   *tiered.Manifest
 	kept   []stored // this writer's manifests, the oldest first
@@ -84,26 +88,42 @@ func (m *term) keepPieces(ctx context.Context, last *tiered.Manifest, end int64)
 	return nil
 }
 
-// lastingChain leaves out a small piece that a missing one follows. The missing one may have replaced it, and its deletion may be in flight.
+// lastingChain leaves out the small pieces that a missing one follows. The missing one may have replaced them, and their deletion may be
+// in flight.
 func (m *term) lastingChain(ctx context.Context, spans []tiered.Span) (lasting []tiered.Link, err error) {
 	chain, err := tiered.Chain(ctx, m.bucket, spans)
-	for i, l := range chain {
+	next := int64(-1) // where the last link that stays begins
+	for _, l := range slices.Backward(chain) {
 		continues := func(s tiered.Span) bool { return s.Writer == l.Piece.Writer && s.From < l.To && l.To < s.To }
-		if l.Piece.Size() >= smallPiece || l.To%m.deps.Store.FileSize() == 0 || i+1 < len(chain) && chain[i+1].From == l.To || !slices.ContainsFunc(spans, continues) {
-			lasting = append(lasting, l)
+		if l.Piece.Size() >= smallPiece || l.To%m.deps.Store.FileSize() == 0 || next == l.To || !slices.ContainsFunc(spans, continues) {
+			lasting, next = append(lasting, l), l.From
 		}
 	}
+	slices.Reverse(lasting)
 	return lasting, err
 }
 
 // backUp is one round. An idle broker writes nothing.
-func (m *term) backUp(ctx context.Context) error {
+func (m *term) backUp(ctx context.Context) (err error) {
+	outcome, requested := m.requests.take()
+	defer func() { m.requests.finish(ctx, outcome, err) }()
 	if err := m.claim(ctx); err != nil {
 		return err
 	}
 	m.backup.turn.Lock()
 	defer m.backup.turn.Unlock()
-	return m.round(ctx, false)
+	if err := m.round(ctx, requested); err != nil {
+		return err
+	}
+	outcome.Time = m.backupTime.Load()
+	var failed error
+	if outcome.RestorePoint, failed = m.putPoint(ctx, requested); failed != nil {
+		outcome.Error = "the backup is stored, but not its restore point: " + failed.Error()
+	}
+	if ctx.Err() == nil {
+		m.report(pointJob, failed)
+	}
+	return nil
 }
 
 // round requires the turn. With always, it writes a manifest even if nothing has changed.
@@ -125,13 +145,13 @@ func (m *term) round(ctx context.Context, always bool) error {
 			return err
 		}
 		if emptied && b.last != nil && next.Time != 0 { // the pieces may be gone too
-			b.spans, b.tail, gaps = nil, tiered.Piece{}, tiered.Gaps(nil, next.Begin, next.End)
+			b.spans, b.small, gaps = nil, nil, tiered.Gaps(nil, next.Begin, next.End)
 			m.pieces.Store(0)
 		}
-		if err := m.upload(ctx, gaps); err != nil {
-			return err
+		if err = m.upload(ctx, gaps); err == nil {
+			err = m.putManifest(ctx, next)
 		}
-		if err := m.putManifest(ctx, next); err != nil {
+		if m.deleteStale(ctx); err != nil {
 			return err
 		}
 	}
@@ -139,42 +159,24 @@ func (m *term) round(ctx context.Context, always bool) error {
 	return unconfirmed
 }
 
+// deleteStale gives up at the first failure, and leaves the rest to the next deletion round.
+func (m *term) deleteStale(ctx context.Context) {
+	stale := m.backup.stale
+	if m.backup.stale = nil; len(stale) == 0 {
+		return
+	}
+	var err error
+	for i := 0; i < len(stale) && err == nil; i++ {
+		err = m.bucket.Delete(ctx, stale[i])
+	}
+	if ctx.Err() == nil {
+		m.report(cleanupJob, err)
+	}
+}
+
 func same(last, next *tiered.Manifest) bool {
 	return last != nil && last.Catalog == next.Catalog && (last.Time == 0) == (next.Time == 0) && last.Begin == next.Begin &&
 		last.ReservedHours == next.ReservedHours && maps.EqualFunc(last.Files, next.Files, bytes.Equal)
-}
-
-// checkOwner fails if a later master, or a restored replica group, has taken the bucket over.
-func (m *term) checkOwner(ctx context.Context) error {
-	_, err := m.inspect(ctx)
-	return err
-}
-
-// inspect is checkOwner, and also reports whether the bucket has no manifest.
-func (m *term) inspect(ctx context.Context) (empty bool, err error) {
-	all, err := tiered.Manifests(ctx, m.bucket)
-	if err != nil {
-		return false, err
-	}
-	if len(all) == 0 {
-		return true, m.checkLocation(ctx)
-	}
-	return false, checkWriter(m.writer, all[len(all)-1].Name)
-}
-
-// checkLocation fails if a prefix without manifests has none of the archive either, as with a typo or an empty mount point.
-// What is archived there would be lost once the mistake is corrected.
-func (m *term) checkLocation(ctx context.Context) error {
-	c, found := m.catalog.Load(), false
-	if len(c.Files) == 0 || m.deps.Ignore {
-		return nil
-	}
-	err := m.bucket.List(ctx, tiered.ArchiveDir, func(bucket.Object) error { found = true; return nil })
-	if err != nil || found {
-		return err
-	}
-	return fmt.Errorf("tieredStoreUrl has none of the %d archived CommitLog files of this replica group; mount its disk or correct the URL, "+
-		"or set ignoreUnsupportedState=true if they are lost", len(c.Files))
 }
 
 // capture returns the confirmed state, without spans. If the log cannot be confirmed as far as the metadata may need it, the last
@@ -188,7 +190,11 @@ func (m *term) capture(ctx context.Context) (next *tiered.Manifest, unconfirmed,
 		if next.Files, err = m.metadata(next.Begin); err != nil {
 			return nil, nil, err
 		}
-		limited, cancel := context.WithTimeout(ctx, metadataWait)
+		wait := metadataWait
+		if m.stopping.Load() {
+			wait = lastMetadataWait
+		}
+		limited, cancel := context.WithTimeout(ctx, wait)
 		unconfirmed = m.settle(limited, log.Appended().Load())
 		cancel()
 	}
@@ -253,14 +259,8 @@ func (m *term) upload(ctx context.Context, gaps []tiered.Span) error {
 	b, log := &m.backup, m.deps.Store
 	var buffer []byte
 	for _, gap := range gaps {
-		for at := gap.From; at < gap.To; at = b.tail.To {
-			p, before := tiered.Piece{Writer: m.writer, From: at}, b.tail
-			extends := before.To == at && at%log.FileSize() != 0 && before.To-before.From < smallPiece &&
-				!m.damaged(before.From, at) // the bucket has a good copy of that
-			if extends {
-				p.From = before.From
-			}
-			p.To = min(gap.To, p.From+tiered.ObjectBytes, (at/log.FileSize()+1)*log.FileSize())
+		for at := gap.From; at < gap.To; {
+			p, replaced := m.nextPiece(at, gap.To)
 			buffer = slices.Grow(buffer[:0], int(p.Size()))[:p.To-p.From]
 			if err := m.readLog(ctx, log.VerifiedReader(), buffer, p.From); err != nil {
 				return err
@@ -268,19 +268,35 @@ func (m *term) upload(ctx context.Context, gaps []tiered.Span) error {
 			if err := m.checkUpTo(ctx, at); err != nil {
 				return err
 			}
-			if err := m.bucket.Put(ctx, p.Name(), p.Seal(buffer)); err != nil {
+			if err := m.put(ctx, backupAttempts, p.Name(), p.Seal(buffer)); err != nil {
 				return err
 			}
 			m.checkRecords(at, buffer[at-p.From:])
-			b.spans, b.tail = tiered.Insert(b.spans, tiered.Span{Writer: m.writer, From: at, To: p.To}), p
-			if !extends {
-				m.pieces.Add(1)
-			} else if err := m.bucket.Delete(ctx, before.Name()); err != nil { // whoever needs it takes the longer one
-				return err
+			b.spans, at = tiered.Insert(b.spans, tiered.Span{Writer: m.writer, From: at, To: p.To}), p.To
+			for _, old := range replaced { // whoever needs one takes the longer piece
+				b.stale = append(b.stale, old.Name())
+			}
+			m.pieces.Add(int64(1 - len(replaced)))
+			if b.small = append(b.small[len(replaced):], p); p.Size() >= smallPiece || p.To%log.FileSize() == 0 {
+				b.small = nil
 			}
 		}
 	}
 	return nil
+}
+
+// nextPiece returns the piece that continues at an offset, and the small ones that it replaces.
+func (m *term) nextPiece(at, end int64) (p tiered.Piece, replaced []tiered.Piece) {
+	b, fileEnd := &m.backup, (at/m.deps.Store.FileSize()+1)*m.deps.Store.FileSize()
+	if n := len(b.small); n > 0 && (b.small[n-1].To != at || m.damaged(b.small[0].From, at)) { // the bucket has a good copy of that
+		b.small = nil
+	}
+	p = tiered.Piece{Writer: m.writer, From: at, To: min(end, fileEnd)}
+	if len(b.small) > 0 && (len(b.small) >= smallPiecesMax || (tiered.Piece{From: b.small[0].From, To: p.To}).Size() >= smallPiece || p.To == fileEnd) {
+		p.From, replaced = b.small[0].From, b.small
+	}
+	p.To = min(p.To, p.From+tiered.ObjectBytes)
+	return p, replaced
 }
 
 // checkUpTo prepares the check of the records from an offset on, which may be within one.
@@ -338,11 +354,18 @@ func (m *term) putManifest(ctx context.Context, next *tiered.Manifest) error {
 	b.serial++
 	b.invalid = slices.DeleteFunc(b.invalid, func(r tiered.InvalidRecord) bool { return r.Offset < next.Begin || next.Time == 0 })
 	next.Name, next.Spans, next.Invalid = m.writer.ManifestName(b.serial), slices.Clone(b.spans), slices.Clone(b.invalid)
+	at, head, err := m.lastHead(ctx, m.deps.Store.Read, max(next.Begin, m.deps.Store.Begin()), next.End)
+	if err != nil {
+		return err
+	}
+	if head != nil {
+		next.Last = new(tiered.NewSample(at, head))
+	}
 	content, err := next.Encode()
 	if err != nil {
 		return err
 	}
-	if err := m.bucket.Put(ctx, next.Name, content); err != nil {
+	if err := m.put(ctx, backupAttempts, next.Name, content); err != nil {
 		return err
 	}
 	b.last, b.kept = next, append(b.kept, stored{next.Name, next.Begin, next.Catalog.Seq})
@@ -351,10 +374,7 @@ func (m *term) putManifest(ctx context.Context, next *tiered.Manifest) error {
 		m.spanBytes.Store(0)
 	}
 	for len(b.kept) > manifestsKept {
-		if err := m.bucket.Delete(ctx, b.kept[0].name); err != nil {
-			return err
-		}
-		b.kept = b.kept[1:]
+		b.stale, b.kept = append(b.stale, b.kept[0].name), b.kept[1:]
 	}
 	return nil
 }

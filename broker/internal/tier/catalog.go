@@ -163,6 +163,9 @@ func (t *Tier) adopt(c *tiered.Catalog) error {
 func (t *Tier) Truncate(at int64, next func(int64) error) error {
 	t.applying.Lock()
 	defer t.applying.Unlock()
+	if at < t.deps.Store.Dispatched().Load() { // the last term's pieces may be of the truncated records
+		t.owed.Store(nil)
+	}
 	if c := t.catalog.Load(); c.Through > at {
 		c = c.Clone()
 		c.Truncate(at, t.deps.Store.FileSize())
@@ -177,21 +180,9 @@ func (t *Tier) Truncate(at int64, next func(int64) error) error {
 	return next(at)
 }
 
-// Needed returns the CommitLog offset from which files wait for the archive, or math.MaxInt64 if retention need not wait.
-func (t *Tier) Needed() int64 {
-	switch c := (source{t}).Catalog(); {
-	case c == nil:
-		return 0
-	case c == noCatalog || c.ID == "" && (t.cfg.ReadOnly || t.deps.Broker.Replica()): // nobody archives
-		return math.MaxInt64
-	default:
-		return c.Archived
-	}
-}
-
 // Reservation returns the space for the records and the snapshot that let a file go when the disk is full.
 func (t *Tier) Reservation() (store.Reservation, error) {
-	if t.Needed() == math.MaxInt64 {
+	if t.unarchived() == math.MaxInt64 {
 		return store.Reservation{}, nil
 	}
 	snapshot := t.fileSize.Load()

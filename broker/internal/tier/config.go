@@ -18,6 +18,8 @@ type Reloadable struct {
 	ReservedHours  int64         `conf:"tieredStoreFileReservedTime" bounds:"0..2000000"`
 	DeleteInterval time.Duration `conf:"tieredStoreDeleteFileInterval,ms" bounds:"100..2147483647"`
 	BackupInterval time.Duration `conf:"tieredStoreBackupIntervalMillis,ms" bounds:"0..2147483647"`
+	PointHours     int64         `conf:"tieredStoreRestorePointHours" bounds:"0..8760"`
+	PointInterval  time.Duration `conf:"tieredStoreRestorePointIntervalMillis,ms" bounds:"1000..2147483647"`
 }
 
 // DefaultConfig leaves the tier off.
@@ -25,7 +27,7 @@ func DefaultConfig() Config { return Config{Bucket: bucket.DefaultConfig(), Cach
 
 // DefaultReloadable has RocketMQ's defaults where it has the key.
 func DefaultReloadable() Reloadable {
-	return Reloadable{ReservedHours: 72, DeleteInterval: time.Hour, BackupInterval: 10 * time.Second}
+	return Reloadable{ReservedHours: 72, DeleteInterval: time.Hour, BackupInterval: 10 * time.Second, PointHours: 24, PointInterval: time.Hour}
 }
 
 // On reports whether a bucket is configured.

@@ -19,7 +19,7 @@ const (
 )
 
 var errReplicaFull = protocol.Errorf(protocol.ServiceNotAvailable,
-	"a replica's disk is full of CommitLog files that wait for the archive; see quorate tier status")
+	"a replica's disk is full of CommitLog files that wait for the archive; see quorate backup status")
 
 // fullReplicas are those whose disks are nearly full while retention waits for the archive.
 type fullReplicas struct {

@@ -203,7 +203,7 @@ func (m *term) dropExpired(ctx context.Context) (failed error) {
 		}
 		classes, err := m.liveClasses(ctx, c, &f)
 		if err != nil {
-			if failed = err; !isLost(err) {
+			if failed = err; !tiered.IsLost(err) {
 				break
 			}
 			continue
@@ -214,7 +214,7 @@ func (m *term) dropExpired(ctx context.Context) (failed error) {
 	for files := range slices.Chunk(changed, dropsMax) {
 		err := m.commit(ctx, func(now *tiered.Catalog) (changes []tiered.Change) {
 			for i, f := range files {
-				if listed := now.At(f.Begin); listed != nil && listed.Name == f.Name {
+				if listed := now.At(f.Begin); listed != nil && listed.Name == f.Name && len(listed.Lost) == len(f.Lost) {
 					changes = append(changes, tiered.Change{File: &files[i]})
 				}
 			}
@@ -230,7 +230,7 @@ func (m *term) dropExpired(ctx context.Context) (failed error) {
 // liveClasses returns a file's classes that are still needed, each with the topic that needs it longest.
 func (m *term) liveClasses(ctx context.Context, c *tiered.Catalog, f *tiered.File) (live []tiered.Class, err error) {
 	dir, err := f.ReadDirectory(ctx, m.bucket)
-	if isLost(err) && m.allExpired(c, f) {
+	if tiered.IsLost(err) && m.allExpired(c, f) {
 		return nil, nil
 	}
 	if err != nil {

@@ -2,10 +2,14 @@ package tier
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -13,16 +17,16 @@ import (
 // namesMax bounds a list of topics in the status and the log.
 const namesMax = 10
 
-// Routes lists the requests between brokers.
+// Routes lists the requests, except that for the status.
 func (t *Tier) Routes() []remoting.Route {
-	return []remoting.Route{remoting.Handle(remoting.Admin, t.snapshot)}
+	return []remoting.Route{remoting.Handle(remoting.Admin, t.snapshot), remoting.Handle(remoting.Admin, t.backUpNow), remoting.Handle(remoting.Admin, t.acceptLoss)}
 }
 
 // Status does no I/O.
 func (t *Tier) Status() protocol.TierStatus {
 	live, log, c := t.live.Load(), t.deps.Store, t.catalog.Load()
 	s := protocol.TierStatus{
-		URL: t.cfg.Bucket.URL, ReadOnly: t.cfg.ReadOnly, Master: !t.deps.Broker.Replica(), ReservedHours: live.ReservedHours,
+		URL: t.cfg.Bucket.URL, ReadOnly: t.readOnly(), Master: !t.deps.Broker.Replica(), ReservedHours: live.ReservedHours,
 		BackupIntervalMillis: live.BackupInterval.Milliseconds(), CacheUseBytes: t.Archive.CacheUse(), FailedCalls: t.bucket.failed.Load(),
 		Writes: t.bucket.writes.Load(), WrittenBytes: t.bucket.written.Load(), Reads: t.bucket.reads.Load(), ReadBytes: t.bucket.read.Load(),
 	}
@@ -33,6 +37,11 @@ func (t *Tier) Status() protocol.TierStatus {
 		return s
 	}
 	s.UnarchivedBytes = max(log.Dispatched().Load()/log.FileSize()*log.FileSize()-max(c.Archived, log.Begin()), 0)
+	s.UnarchivedBytes += int64(len(t.missing.local(c, log.Begin()))) * log.FileSize()
+	if c.Drill && !t.cfg.ReadOnly {
+		s.Error = "this store was restored for a drill, so it never writes to the bucket; set tieredStoreReadOnly=true, or restore again without that key"
+		return s
+	}
 	for i := range c.Files {
 		objects, bytes := c.Files[i].Size()
 		s.Objects, s.Bytes = s.Objects+objects, s.Bytes+bytes
@@ -58,6 +67,10 @@ func (m *term) describe(s *protocol.TierStatus) (failures []string) {
 		s.BackupTime = m.backupTime.Load()
 		s.BackupAgeMillis = max(m.deps.Now().UnixMilli()-cmp.Or(s.BackupTime, m.began.UnixMilli()), 0)
 	}
+	s.RestorePoints, s.OldestRestorePoint = m.points.summary()
+	if notice := m.space.warning(time.Duration(m.live.Load().PointHours) * time.Hour); notice != "" {
+		s.Warnings = append(s.Warnings, notice+"; add space, or lower tieredStoreRestorePointHours")
+	}
 	if invalid := m.invalid.Load(); invalid != nil && len(*invalid) > 0 {
 		failures = append(failures, fmt.Sprintf("backup: it has a corrupt record at CommitLog offset %d; %s", (*invalid)[0].Offset, repairAdvice))
 	}
@@ -69,6 +82,26 @@ func (m *term) describe(s *protocol.TierStatus) (failures []string) {
 		}
 	}
 	return failures
+}
+
+// probeTimeout bounds Probe. It is below the time for which commands wait.
+const probeTimeout = 2 * time.Second
+
+// Probe fails if this broker does not find the backup, which its master has stored.
+func (t *Tier) Probe(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	all, err := tiered.Manifests(ctx, t.bucket)
+	if err == nil && len(all) == 0 {
+		err = errors.New("its tieredStoreUrl has no manifest")
+	}
+	return err
+}
+
+// Restored reports whether the store was restored from a backup, and has received no record since.
+func (t *Tier) Restored() bool {
+	c := t.catalog.Load()
+	return c.Generation > 1 && t.deps.Store.Appended().Load() <= c.RestoredEnd
 }
 
 // ignoredRetentions returns some of the topics that have a retention although there is no bucket.

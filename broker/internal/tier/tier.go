@@ -42,6 +42,8 @@ type Broker interface {
 	QuorumNeeds(ids []int64) bool
 	// HoldSends refuses clients' sends with an error. nil ends that.
 	HoldSends(err error)
+	// Withdraw refuses clients' sends with an error, and keeps the broker out of the NameServers. nil ends that.
+	Withdraw(err error)
 	// Writer is the write path, which opens after the tier.
 	Writer() *write.Pipeline
 }
@@ -88,7 +90,10 @@ type Tier struct {
 
 	committing chan struct{} // held from the planning of changes until they are applied
 
-	full fullReplicas
+	full     fullReplicas
+	missing  missingFiles
+	stopping atomic.Bool
+	owed     atomic.Pointer[term] // the term that has ended during the stop, and makes the last backup
 
 	mu   sync.Mutex
 	term *term // the last one
@@ -125,7 +130,9 @@ func (t *Tier) Reload(live Reloadable, limits store.ReadConfig) {
 	t.Archive.Reload(limits)
 }
 
-func (t *Tier) writes() bool { return t.cfg.On() && !t.cfg.ReadOnly }
+func (t *Tier) readOnly() bool { return t.cfg.ReadOnly || t.catalog.Load().Drill }
+
+func (t *Tier) writes() bool { return t.cfg.On() && !t.readOnly() }
 
 // Run follows the catalog and serves reads, in every role, until ctx ends.
 func (t *Tier) Run(ctx context.Context) error {
@@ -139,7 +146,7 @@ func (t *Tier) Run(ctx context.Context) error {
 const claimTimeout = 10 * time.Second
 
 var errUsedPrefix = errors.New("tieredStoreUrl has the backup of another log of this replica group; " +
-	"to bring that log back, run quorate tier restore with an empty store; to start a new one, use another prefix")
+	"to bring that log back, run quorate backup restore with an empty store; to start a new one, use another prefix")
 
 // MayLead keeps a store that is not the backup's from becoming master over it. In Controller mode it refuses only an empty store,
 // because a group that has messages must not lose its master to a setting.

@@ -1,0 +1,98 @@
+package tier
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/tiered"
+)
+
+// pointsMax bounds the restore points, all of which a deletion round reads. The oldest ones go first.
+const pointsMax = 1000
+
+// points is what a term knows of the restore points in the bucket.
+type points struct {
+	mu    sync.Mutex
+	times []int64          // ascending
+	from  *tiered.Manifest // that this term's last one is a copy of
+}
+
+func (p *points) list(all []tiered.Point) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.times = p.times[:0]
+	for _, point := range all {
+		p.times = append(p.times, point.Time)
+	}
+	if len(all) == 0 {
+		p.from = nil
+	}
+}
+
+func (p *points) add(time int64, from *tiered.Manifest) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i, _ := slices.BinarySearch(p.times, time)
+	p.times, p.from = slices.Insert(p.times, i, time), from
+}
+
+// due reports whether a state has no restore point, and an interval has passed since the last one. One from a wrong clock, far in the
+// future, holds up none.
+func (p *points) due(state *tiered.Manifest, now int64, interval time.Duration) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return state != p.from && !slices.ContainsFunc(p.times, func(t int64) bool { return max(now-t, t-now) < interval.Milliseconds() })
+}
+
+func (p *points) summary() (count int, oldest int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.times) == 0 {
+		return 0, 0
+	}
+	return len(p.times), p.times[0]
+}
+
+// putPoint follows a round, and requires its turn. It reports whether it has stored a restore point.
+func (m *term) putPoint(ctx context.Context, requested bool) (bool, error) {
+	b, live, now := &m.backup, m.live.Load(), m.backupTime.Load()
+	if live.PointHours == 0 || now == 0 || !requested && !m.points.due(b.last, now, live.PointInterval) {
+		return false, nil
+	}
+	if err := m.checkOwner(ctx); err != nil { // an idle round has not
+		return false, err
+	}
+	point := *b.last
+	b.serial++
+	point.Name, point.Time = m.writer.PointName(b.serial, now), now
+	content, err := point.Encode()
+	if err == nil {
+		err = m.put(ctx, backupAttempts, point.Name, content)
+	}
+	if err == nil {
+		m.points.add(now, b.last)
+	}
+	return err == nil, err
+}
+
+// expiredPoints returns how many of the oldest restore points are no longer needed. Each stands for the time until the next, so that a
+// replica group which was idle for days can still return to the state before a mistake.
+func (m *term) expiredPoints(all []tiered.Point) (n int) {
+	live := m.live.Load()
+	if live.PointHours == 0 {
+		return len(all)
+	}
+	if n = max(len(all)-pointsMax, 0); m.deps.Clock.Doubt() != nil {
+		return n
+	}
+	limit := m.deps.Now().Add(-time.Duration(live.PointHours) * time.Hour).UnixMilli()
+	for n+1 < len(all) && all[n+1].Time <= limit {
+		n++
+	}
+	if n == len(all)-1 && all[n].Time <= limit && live.BackupInterval == 0 { // it gets no successor
+		n++
+	}
+	return n
+}

@@ -1,0 +1,127 @@
+package tier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// Backups outside the interval: one that an operator requests, and the last one of a broker that stops.
+
+const (
+	// lastBackupTime bounds the last backup. With the rest of a stop it fits in the 30 s that Kubernetes allows by default.
+	lastBackupTime = 10 * time.Second
+	// lastMetadataWait replaces metadataWait then. A broker that has handed over receives no further confirmation.
+	lastMetadataWait = 500 * time.Millisecond
+)
+
+// requests are identified by their time, so that one can be repeated at a new master.
+type requests struct {
+	mu      sync.Mutex
+	asked   int64
+	outcome protocol.BackupOutcome // for those up to its Since
+}
+
+// ask returns the outcome of a round that began after a request, if there is one.
+func (r *requests) ask(since int64) (outcome protocol.BackupOutcome, fresh bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if since <= r.outcome.Since {
+		outcome = r.outcome
+	}
+	fresh, r.asked, outcome.Since = since > r.asked, max(r.asked, since), since
+	return outcome, fresh
+}
+
+// next returns a time that no request has had.
+func (r *requests) next(now int64) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return max(now, r.asked+1)
+}
+
+// take precedes a round.
+func (r *requests) take() (outcome *protocol.BackupOutcome, requested bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return &protocol.BackupOutcome{Since: r.asked, Done: true}, r.asked > r.outcome.Since
+}
+
+func (r *requests) finish(ctx context.Context, outcome *protocol.BackupOutcome, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err != nil {
+		outcome.Error = err.Error()
+	}
+	if outcome.Since > r.outcome.Since && ctx.Err() == nil {
+		r.outcome = *outcome
+	}
+}
+
+// leadingTerm refuses an operator's request unless this broker writes to the bucket.
+func (t *Tier) leadingTerm() (*term, error) {
+	t.mu.Lock()
+	m := t.term
+	t.mu.Unlock()
+	switch {
+	case !t.cfg.On():
+		return nil, protocol.Errorf(protocol.IllegalOperation, "tieredStoreUrl is not set")
+	case t.readOnly():
+		return nil, protocol.Errorf(protocol.IllegalOperation, "this broker only reads the bucket, because of tieredStoreReadOnly or a restore drill")
+	case m == nil || !m.leading.Load():
+		return nil, protocol.Errorf(protocol.ServiceNotAvailable, "this broker is not the master; retry")
+	}
+	return m, nil
+}
+
+// backUpNow is QUORATE_BACKUP_NOW.
+func (t *Tier) backUpNow(_ context.Context, call remoting.Call[protocol.BackupNowRequest]) (*remoting.Reply, error) {
+	m, err := t.leadingTerm()
+	if err != nil {
+		return nil, err
+	}
+	if t.live.Load().BackupInterval == 0 {
+		return nil, protocol.Errorf(protocol.IllegalOperation, "the backup is off; set tieredStoreBackupIntervalMillis above 0")
+	}
+	outcome, fresh := m.requests.ask(cmp.Or(max(call.Header.Since, 0), m.requests.next(t.deps.Now().UnixMilli())))
+	if fresh {
+		m.soon(backupJob)
+	}
+	return paging.Reply(outcome, nil)
+}
+
+// NoteStop returns when ctx ends, which must be before the broker gives up its role. A term that ends afterwards makes a last backup.
+func (t *Tier) NoteStop(ctx context.Context) error {
+	<-ctx.Done()
+	t.stopping.Store(true)
+	return nil
+}
+
+// BackUpAtStop makes that backup when ctx ends, which must be after the last send and after Lead. A master that has handed over makes
+// it too, because its successor may be stopping as well. It stores only confirmed records, and any manifest of the successor wins.
+func (t *Tier) BackUpAtStop(ctx context.Context) error {
+	<-ctx.Done()
+	m := t.owed.Swap(nil)
+	if m == nil || t.live.Load().BackupInterval == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastBackupTime)
+	defer cancel()
+	before := m.backup.last
+	switch err := m.backUp(ctx); {
+	case err == nil, m.backup.last != before:
+		t.deps.Logger.Info("last backup stored", "end_offset", m.backup.last.End)
+	case errors.Is(err, errSuperseded) && !t.deps.Static:
+	case t.deps.Store.History().Last() > m.epoch:
+		t.deps.Logger.Warn("cannot store a last backup; the new master continues it", "error", err)
+	default:
+		t.deps.Logger.Error("cannot store a last backup, so a restore lacks the latest messages; keep this store", "error", err)
+	}
+	return nil
+}

@@ -1,0 +1,202 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/bucket"
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/tiered"
+)
+
+// An ordinary deletion round first stores manifests without the objects that it deletes. A full bucket refuses those, so there deletion
+// goes first, and takes what only older states need.
+
+const (
+	// putPause is the first pause between attempts to store an object. It doubles.
+	putPause = 100 * time.Millisecond
+	// fullFor is how long a refusal counts. A job that keeps failing repeats it sooner.
+	fullFor = 2 * backoffMax
+)
+
+// space is what a term knows of a full bucket.
+type space struct {
+	mu        sync.Mutex
+	bytes     int64 // of the last object that was refused
+	refusedAt time.Time
+	// exhausted is the catalog with which makeRoom last found nothing to delete.
+	exhausted *tiered.Catalog
+
+	notice   string
+	noticeAt time.Time
+}
+
+// note records the outcome of a put, and reports whether a deletion round may help.
+func (s *space) note(bytes int64, err error, c *tiered.Catalog) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case errors.Is(err, bucket.ErrFull):
+		s.bytes, s.refusedAt = bytes, time.Now()
+		return s.exhausted != c
+	case err == nil && bytes >= s.bytes:
+		s.bytes, s.exhausted = 0, nil
+	}
+	return false
+}
+
+// wanted returns how much room the bucket is known to lack, once for each refusal.
+func (s *space) wanted() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	refusedAt := s.refusedAt
+	if s.refusedAt = (time.Time{}); time.Since(refusedAt) > fullFor {
+		return 0
+	}
+	return s.bytes
+}
+
+func (s *space) exhaust(c *tiered.Catalog) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.exhausted = c
+}
+
+func (s *space) warn(notice string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.notice, s.noticeAt = notice, time.Now()
+}
+
+// warning returns the last notice within a time, or "".
+func (s *space) warning(within time.Duration) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.noticeAt) > within {
+		return ""
+	}
+	return s.notice
+}
+
+// put stores an object in some attempts.
+func (m *term) put(ctx context.Context, attempts int, name string, content []byte) error {
+	for attempt := 1; ; attempt++ {
+		err := m.bucket.Put(ctx, name, content)
+		if m.space.note(int64(len(content)), err, m.catalog.Load()) {
+			m.soon(deletionJob)
+		}
+		if err == nil || attempt == attempts || errors.Is(err, tiered.ErrStalled) || !lifecycle.Sleep(ctx, putPause<<(attempt-1)) {
+			return err
+		}
+	}
+}
+
+// makeRoom deletes at least some bytes without writing anything. It takes what nothing needs, then the restore points from the oldest
+// on, then the older manifests, and last what only the newest manifest needs. It never takes what the confirmed state needs.
+func (m *term) makeRoom(ctx context.Context, wanted int64) error {
+	s, err := m.newSweeper(ctx)
+	if err != nil {
+		return err
+	}
+	holders, pending, err := s.intendBase(ctx)
+	if err == nil {
+		err = s.survey(ctx)
+	}
+	var held [][]bucket.Object
+	if err == nil {
+		held, err = s.divide(ctx, holders)
+	}
+	if err == nil {
+		err = m.prove(ctx)
+	}
+	if err == nil {
+		err = s.removeAll(ctx, slices.Concat(s.superseded, held[0]))
+	}
+	if err == nil {
+		err = s.dropHolders(ctx, holders, held[1:], wanted, pending)
+	}
+	switch {
+	case err != nil:
+		return err
+	case s.freed == 0:
+		m.space.exhaust(s.base.Catalog)
+		return errors.Join(s.refusal, fmt.Errorf("%w, and has nothing that may be deleted; add space, or shorten the retention of topics", bucket.ErrFull))
+	}
+	m.soon(backupJob)
+	return s.refusal
+}
+
+// intendBase makes the base the manifest that the next backup will store. It returns the restore points and the manifests, the oldest
+// first, and how much of the log that backup has yet to upload.
+func (s *sweeper) intendBase(ctx context.Context) (holders []bucket.Object, pending int64, err error) {
+	b, log := &s.backup, s.deps.Store
+	b.turn.Lock()
+	defer b.turn.Unlock()
+	b.begin = max(b.begin, log.Begin())
+	s.base = &tiered.Manifest{Begin: b.begin, End: log.Dispatched().Load(), Catalog: s.catalog.Load()}
+	s.base.Spans = tiered.Clip(b.spans, s.base.Begin, s.base.End)
+	for _, gap := range tiered.Gaps(s.base.Spans, s.base.Begin, s.base.End) {
+		pending += gap.To - gap.From
+	}
+	points, err := tiered.Points(ctx, s.bucket)
+	if err != nil {
+		return nil, 0, err
+	}
+	for _, p := range points {
+		holders = append(holders, p.Object)
+	}
+	manifests, err := tiered.Manifests(ctx, s.bucket)
+	return append(holders, manifests...), pending, err
+}
+
+func sizeOf(objects []bucket.Object) (bytes int64) {
+	for _, o := range objects {
+		bytes += o.Size
+	}
+	return bytes
+}
+
+// dropHolders deletes restore points and manifests with the objects that they hold, until there is room. The newest manifest stays. Its
+// old pieces of the log go only if the next backup then fits, because no restore is whole in between.
+func (s *sweeper) dropHolders(ctx context.Context, holders []bucket.Object, held [][]bucket.Object, wanted, pending int64) error {
+	newest := len(holders) - 1
+	if newest < 0 || !strings.HasPrefix(holders[newest].Name, tiered.ManifestDir) {
+		newest, held = len(holders), append(held, nil)
+	}
+	isPiece := func(o bucket.Object) bool { return strings.HasPrefix(o.Name, tiered.LogDir) }
+	if sizeOf(slices.Concat(held...)) < pending {
+		held[newest] = slices.DeleteFunc(held[newest], isPiece)
+	}
+	if len(slices.Concat(held...)) == 0 && sizeOf(holders[:newest]) < wanted { // dropping them would gain nothing
+		return nil
+	}
+	dropped := 0
+	for i := 0; i <= newest && s.freed < wanted; i++ {
+		if i < newest {
+			if err := s.bucket.Delete(ctx, holders[i].Name); err != nil {
+				return err
+			}
+			s.freed += holders[i].Size
+			if strings.HasPrefix(holders[i].Name, tiered.PointDir) {
+				dropped++
+				s.deps.Logger.Warn("the bucket is full; dropping the oldest restore point", "restore_point", holders[i].Name)
+			}
+		} else if len(held[i]) > 0 {
+			s.deps.Logger.Warn("the bucket is full; deleting expired objects before the next backup, so the last one lacks them", "objects", len(held[i]))
+		}
+		if err := s.removeAll(ctx, held[i]); err != nil {
+			return err
+		}
+	}
+	if dropped == 0 {
+		return nil
+	}
+	s.space.warn(fmt.Sprintf("the bucket was full at %s, so restore points were dropped before their time, the oldest first",
+		s.deps.Now().UTC().Format(time.RFC3339)))
+	return s.relistPoints(ctx)
+}
