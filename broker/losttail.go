@@ -36,7 +36,7 @@ func (b *Broker) lowerOffsetsToEnds() {
 
 // rewindAtStart prepares a static master for consumers that have read more than it has.
 func (b *Broker) rewindAtStart() {
-	if recovered := b.store.Recovered(); recovered.PowerLoss || recovered.Refusal || b.offsets.Copied() {
+	if recovered := b.store.Recovered(); recovered.PowerLoss || recovered.Refusal || b.offsets.Copied() || b.tier.Restored() {
 		b.expectRewinds()
 	}
 }
@@ -46,7 +46,7 @@ func (b *Broker) rewindAfterElection(v group.View) {
 	recovered, begun := b.store.Recovered(), b.store.History().Last()
 	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.current().Live.Quorum.InSyncReplicas < 2
 	shortened := recovered.Refusal || recovered.PowerLoss && begun == v.Epoch // an unfenced master can resume without an election
-	if oneCopy || begun < v.LossyEpoch || shortened && b.store.Appended().Load() == b.openedEnd {
+	if oneCopy || begun < v.LossyEpoch || shortened && b.store.Appended().Load() == b.openedEnd || b.tier.Restored() {
 		b.expectRewinds()
 	}
 }
@@ -55,6 +55,9 @@ func (b *Broker) rewindAfterElection(v group.View) {
 func (b *Broker) expectRewinds() {
 	b.lowerOffsetsToEnds()
 	b.offsets.ExpectRewinds(b.resumedEnd)
+	if end := b.store.Appended().Load(); b.tier.Restored() {
+		b.offsets.ExpectRestoredConsumers(func(topic string, id int32) (int64, bool) { return b.restoredEnd(topic, id, end) })
+	}
 	if err := b.offsets.Persist(); err != nil { // a full disk must not prevent a promotion
 		b.component("offset").Error("cannot store the ends of the queues for consumers beyond a lost tail; retrying", "error", err)
 	}
@@ -66,4 +69,16 @@ func (b *Broker) resumedEnd(topic string, id int32) (int64, bool) {
 		return 0, false
 	}
 	return b.store.NextOffset(consumequeue.Key{Topic: topic, ID: id}), true
+}
+
+// restoredEnd returns where a queue or an LMQ ended at a CommitLog offset, and whether consumers belong at or before it.
+func (b *Broker) restoredEnd(topic string, id int32, logEnd int64) (int64, bool) {
+	if b.topics.System(topic) {
+		return 0, false
+	}
+	end, err := b.store.QueueFrom(topic, id, logEnd)
+	if err != nil {
+		b.component("offset").Warn("cannot find the restored end of a queue; its consumer is not moved back", "topic", topic, "queue", id, "error", err)
+	}
+	return end, err == nil
 }

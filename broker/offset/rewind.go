@@ -84,21 +84,27 @@ func (t *Table) Rewind(group, topic string, queueID int32, offset int64) (int64,
 	case expired:
 		t.expireRewinds()
 	case ok && offset > end: // the entry stays, because the response may be lost
-		switch committed := t.Query(group, topic, queueID); {
-		case committed > end:
-			t.Replace(group, topic, queueID, committed, end)
-		case committed >= 0:
-			end = committed
-		}
-		return end, true
+		return t.rewindTo(group, topic, queueID, end), true
 	case ok && offset >= 0:
 		t.forgetRewind(group, topic, queueID)
 	}
 	return 0, false
 }
 
+// rewindTo lowers a committed offset to a queue's end, and returns where the group continues.
+func (t *Table) rewindTo(group, topic string, queueID int32, end int64) int64 {
+	switch committed := t.Query(group, topic, queueID); {
+	case committed > end:
+		t.Replace(group, topic, queueID, committed, end)
+	case committed >= 0:
+		return committed
+	}
+	return end
+}
+
 // forgetRewind accepts every later position of the group in that queue.
 func (t *Table) forgetRewind(group, topic string, queueID int32) {
+	t.passRestored(resetKey{group, topic, queueID})
 	if t.rewinding.Load() {
 		t.mu.Lock()
 		defer t.mu.Unlock()

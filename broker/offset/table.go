@@ -36,6 +36,7 @@ type Table struct {
 	rewindsExpire time.Time
 	rewinding     atomic.Bool // false if rewinds is empty
 	copied        atomic.Bool // see Copied
+	restored      atomic.Pointer[restored]
 
 	resent resentRanges
 

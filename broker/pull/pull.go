@@ -353,6 +353,9 @@ func (o *op) redirection() (int64, bool) {
 		return 0, false
 	}
 	next, ok := h.rewinder.Rewind(o.group.Name, o.topic.Name, v.QueueID, v.QueueOffset)
+	if !ok && o.group.Name != names.ResentGroup { // the group of tools, which read wherever they are told to
+		next, ok = h.rewinder.RewindRestored(o.group.Name, o.topic.Name, v.QueueID, v.QueueOffset, o.x.Conn.ID())
+	}
 	if ok {
 		h.deps.Logger.Warn("moving a consumer back, because its queue has lost messages that it had pulled",
 			"consumer_group", o.group.Name, "topic", o.topic.Name, "queue_id", v.QueueID, "offset", v.QueueOffset, "next_offset", next)

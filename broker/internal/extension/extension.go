@@ -49,6 +49,7 @@ type Persister interface {
 // Rewinder is a table of consumer offsets that recognizes a position in the lost tail of a queue.
 type Rewinder interface {
 	Rewind(group, topic string, queueID int32, offset int64) (int64, bool)
+	RewindRestored(group, topic string, queueID int32, offset int64, connection uint64) (int64, bool)
 }
 
 // RemovalCounter is a table of consumer offsets that counts the deletions of topics and groups.
