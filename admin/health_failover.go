@@ -28,41 +28,7 @@ func (t *Topology) failoverWarnings(g *ReplicaGroup) (all []Problem) {
 	case len(g.Members) == 1 && g.Unaccounted() == 0 && !t.membersUnknown():
 		all = append(all, Problem{g.Name, "the replica group cannot fail over: it has one broker", "add brokers with the same brokerName", false})
 	}
-	for _, m := range g.Members[1:] {
-		if m.HA == nil {
-			continue
-		}
-		own, masters := sharedSettings(m.HA), sharedSettings(master)
-		for i := range min(len(own), len(masters)) {
-			if own[i] != masters[i] {
-				all = append(all, Problem{
-					g.Name + " " + m.Addr,
-					fmt.Sprintf("broker %d has %s, but the master has %s: %s", m.ID, own[i].setting, masters[i].setting, own[i].risk),
-					"set the same value on all brokers of the replica group", false,
-				})
-			}
-		}
-	}
-	return all
-}
-
-// sharedSetting is a key=value that a replica group should agree on, and the consequence if it does not.
-type sharedSetting struct{ setting, risk string }
-
-// sharedSettings has a fixed order. Settings that older brokers do not report come last.
-func sharedSettings(s *protocol.HAState) []sharedSetting {
-	all := []sharedSetting{
-		{quorumSetting(s.Policy), "a failover would change the write quorum"},
-		{fmt.Sprintf("minInSyncReplicas=%d", s.Policy.MinInSync), "a failover would change when sends are refused"},
-	}
-	if f := s.Failover; f != nil {
-		all = append(all,
-			sharedSetting{fmt.Sprintf("dedupWindowMillis=%d", f.DedupWindowMillis), "a send retried across a failover may be stored twice"},
-			sharedSetting{fmt.Sprintf("enableEarlyElection=%t", f.EarlyElection), "a failover may wait for the lease to expire"},
-			sharedSetting{fmt.Sprintf("replicateQueueLocks=%t", f.ReplicateLocks), "a failover may lose queue locks"},
-		)
-	}
-	return all
+	return append(all, g.keyDifferences(failoverKeys)...)
 }
 
 // membersUnknown reports whether brokers that are down may be missing from t, because the Controllers could not be read.

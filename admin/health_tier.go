@@ -1,11 +1,9 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -34,6 +32,9 @@ type memberTier struct {
 	addr string
 }
 
+// hasBackup reports whether a master has stored a backup, which its replicas must then find.
+func hasBackup(m memberTier) bool { return m.Master && m.BackupTime > 0 && m.Error == "" }
+
 // tierHealth checks the backups and archives. Roll does not wait for its problems, because it is the way to change the tier's keys.
 func (c *Client) tierHealth(ctx context.Context, groups []*ReplicaGroup) (all HealthReport) {
 	for _, r := range gather(groups, func(g *ReplicaGroup) HealthReport { return c.groupTierHealth(ctx, g) }) {
@@ -55,13 +56,14 @@ func (c *Client) groupTierHealth(ctx context.Context, g *ReplicaGroup) HealthRep
 			unchecked = append(unchecked, Problem{
 				where, "the broker is RocketMQ or a release without tieredStoreUrl, so as master it would make no backup", "upgrade it", false,
 			})
-		} else if status, err := c.TierStatus(ctx, m.Addr); err != nil {
+		} else if status, err := c.tierStatus(ctx, m.Addr, slices.ContainsFunc(reported, hasBackup)); err != nil {
 			unchecked = append(unchecked, Problem{where, "its backup and archive were not checked: " + err.Error(), "repeat the check", false})
 		} else {
 			reported = append(reported, memberTier{status, m.Addr})
 		}
 	}
 	report := judgeTier(g.Name, reported)
+	report.Problems = append(report.Problems, g.keyDifferences(tierKeys)...)
 	if used {
 		report.Notices = append(report.Notices, unchecked...)
 	}
@@ -78,7 +80,7 @@ func judgeTier(group string, members []memberTier) (r HealthReport) {
 			if overdue != "" {
 				what += "; " + overdue
 			}
-			p := Problem{where, what, "check the bucket, its credentials and the broker's log, and find damage with quorate tier verify; " +
+			p := Problem{where, what, "check the bucket, its credentials and the broker's log, and find damage with quorate backup verify; " +
 				"the CommitLog grows while files cannot be archived", false}
 			if m.Master {
 				r.Problems = append(r.Problems, p)
@@ -86,7 +88,18 @@ func judgeTier(group string, members []memberTier) (r HealthReport) {
 				r.Notices = append(r.Notices, p)
 			}
 		case overdue != "":
-			r.Problems = append(r.Problems, Problem{where, overdue, "check that uploads keep up with sends; see quorate tier status", false})
+			r.Problems = append(r.Problems, Problem{where, overdue, "check that uploads keep up with sends; see quorate backup status", false})
+		}
+		if m.ProbeError != "" {
+			r.Problems = append(r.Problems, Problem{
+				where, "as master, this broker could not continue the backup: " + m.ProbeError,
+				"check its bucket keys, its credentials and its way to the bucket; until then it deletes no archived CommitLog file", false,
+			})
+		}
+		for _, warning := range m.Warnings {
+			if what, remedy, _ := strings.Cut(warning, "; "); m.Master {
+				r.Notices = append(r.Notices, Problem{where, what, remedy, false})
+			}
 		}
 		if m.URL != "" && m.ReadOnly {
 			r.Notices = append(r.Notices, Problem{
@@ -100,24 +113,5 @@ func judgeTier(group string, members []memberTier) (r HealthReport) {
 			})
 		}
 	}
-	r.Problems = append(r.Problems, tierDifference(group, "tieredStoreUrl", members, func(m memberTier) string { return strings.TrimRight(m.URL, "/") })...)
-	if slices.ContainsFunc(members, func(m memberTier) bool { return m.URL != "" }) {
-		hours := func(m memberTier) string { return strconv.FormatInt(m.ReservedHours, 10) }
-		r.Problems = append(r.Problems, tierDifference(group, "tieredStoreFileReservedTime", members, hours)...)
-	}
 	return r
-}
-
-func tierDifference(group, key string, members []memberTier, value func(memberTier) string) []Problem {
-	if !slices.ContainsFunc(members, func(m memberTier) bool { return value(m) != value(members[0]) }) {
-		return nil
-	}
-	var values []string
-	for _, m := range members {
-		values = append(values, cmp.Or(value(m), "none")+" at "+m.addr)
-	}
-	return []Problem{{
-		group, fmt.Sprintf("%s differs between the brokers, so a failover changes the backup or archive: %s", key, strings.Join(values, ", ")),
-		"give all brokers of the group the same value", false,
-	}}
 }

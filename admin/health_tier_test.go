@@ -24,9 +24,8 @@ func TestTierHealth(t *testing.T) {
 		"long interval": {edit: func(m, _ *status) { m.BackupAgeMillis, m.BackupIntervalMillis = 2*hour, hour }, state: TierOK},
 		"backup off":    {edit: func(m, _ *status) { m.BackupAgeMillis, m.BackupIntervalMillis = hour, 0 }, state: TierOK},
 		"read-only":     {edit: func(m, _ *status) { m.BackupAgeMillis, m.ReadOnly = hour, true }, notice: "tieredStoreReadOnly", state: TierReadOnly},
-		"other URL":     {edit: func(_, r *status) { r.URL = "" }, problem: "tieredStoreUrl differs", state: TierOK},
-		"same URL":      {edit: func(_, r *status) { r.URL += "/" }, state: TierOK},
-		"other hours":   {edit: func(_, r *status) { r.ReservedHours = 1 }, problem: "tieredStoreFileReservedTime differs", state: TierOK},
+		"probe":         {edit: func(_, r *status) { r.ProbeError = "denied" }, problem: "could not continue the backup: denied", state: TierOK},
+		"warning":       {edit: func(m, _ *status) { m.Warnings = []string{"full; add space"} }, notice: "full", state: TierOK},
 		"acting master": {edit: func(m, _ *status) { m.Master = false }, state: TierUnknown},
 		"unused hours":  {edit: func(m, r *status) { m.URL, r.URL, r.ReservedHours, m.BackupAgeMillis = "", "", 1, hour }},
 		"ignored retention": {
@@ -68,5 +67,31 @@ func TestTierOfGroupsThatCannotReport(t *testing.T) {
 	for _, row := range c.Tiers(t.Context(), groups) {
 		require.Equal(t, TierUnknown, row.State)
 		require.NotEmpty(t, row.Error)
+	}
+}
+
+func TestTierKeysAreCompared(t *testing.T) {
+	for _, c := range []struct {
+		master, replica map[string]string
+		want            string
+	}{
+		{map[string]string{"tieredStoreUrl": "s3://b/"}, map[string]string{"tieredStoreUrl": "s3://b"}, ""},
+		{map[string]string{"tieredStoreUrl": "s3://b"}, map[string]string{"tieredStoreUrl": ""}, "tieredStoreUrl=(none)"},
+		{map[string]string{"tieredStoreUrl": "s3://b"}, map[string]string{}, ""}, // RocketMQ gets a notice
+		{map[string]string{"tieredStoreUrl": "", "tieredStoreFileReservedTime": "1"}, map[string]string{"tieredStoreUrl": "", "tieredStoreFileReservedTime": "2"}, ""},
+		{map[string]string{"tieredStoreUrl": "u", "tieredStoreRestorePointHours": "24"}, map[string]string{"tieredStoreUrl": "u"}, ""}, // release 0.3
+		{
+			map[string]string{"tieredStoreUrl": "u", "tieredStoreRestorePointHours": "24"},
+			map[string]string{"tieredStoreUrl": "u", "tieredStoreRestorePointHours": "0"}, "tieredStoreRestorePointHours=0",
+		},
+	} {
+		g := &ReplicaGroup{Name: "g", Members: []*Member{{Config: c.master}, {ID: 1, RouteID: 1, Config: c.replica}}}
+		found := g.keyDifferences(tierKeys)
+		if require.Empty(t, g.keyDifferences(failoverKeys)); c.want == "" {
+			require.Empty(t, found)
+			continue
+		}
+		require.Len(t, found, 1)
+		require.Contains(t, found[0].What, c.want)
 	}
 }

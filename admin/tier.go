@@ -43,11 +43,19 @@ type GroupTier struct {
 	Bytes           int64 `json:"bytes"`
 	// Error explains every State but TierOK and TierReadOnly.
 	Error string `json:"error"`
+	// OldestRestorePoint is in Unix milliseconds. It and RestorePoints are left out if there is none.
+	RestorePoints      int      `json:"restorePoints,omitempty"`
+	OldestRestorePoint int64    `json:"oldestRestorePoint,omitempty"`
+	Warnings           []string `json:"warnings,omitempty"`
 }
 
 // TierStatus reads one broker's view of its backup and archive.
 func (c *Client) TierStatus(ctx context.Context, addr string) (status protocol.TierStatus, err error) {
-	err = c.call(ctx, addr, &protocol.TierStatusRequest{}, nil, nil, &status)
+	return c.tierStatus(ctx, addr, false)
+}
+
+func (c *Client) tierStatus(ctx context.Context, addr string, probe bool) (status protocol.TierStatus, err error) {
+	err = c.call(ctx, addr, &protocol.TierStatusRequest{Probe: probe}, nil, nil, &status)
 	return status, err
 }
 
@@ -80,6 +88,7 @@ func groupTier(name string, s protocol.TierStatus) GroupTier {
 	t := GroupTier{
 		BrokerName: name, State: TierOK, URL: s.URL, BackupIntervalMillis: s.BackupIntervalMillis, BackupTime: s.BackupTime,
 		UnarchivedBytes: s.UnarchivedBytes, Objects: s.Objects, Bytes: s.Bytes,
+		RestorePoints: s.RestorePoints, OldestRestorePoint: s.OldestRestorePoint, Warnings: s.Warnings,
 	}
 	switch overdue := overdueBackup(s); {
 	case s.Error != "":
