@@ -35,17 +35,23 @@ func newRoot() *cobra.Command {
 	root.Flags().BoolVar(&showVersion, "version", false, "print the version")
 	controllers := manage.NewControllersCommand()
 	controllers.AddCommand(serve.NewControllersRecover()) // reads a server's configuration
-	tier := manage.NewTierCommand()
-	tier.AddCommand(serve.NewTierVerify(), serve.NewTierRestore())
+	tier := newBackup()
+	tier.Use, tier.Hidden = "tier", true // its name in release 0.3
 	addHelpGroup(root, "Run servers", serve.NewStandaloneCommand(), serve.NewNamesrvCommand(), serve.NewBrokerCommand(), serve.NewControllerCommand(), serve.NewProxyCommand(), serve.NewConsoleCommand())
 	addHelpGroup(root, "Topics and messages", manage.NewTopicCommand(), manage.NewGroupCommand(), manage.NewMessageCommand())
 	addHelpGroup(root, "Cluster administration", manage.NewContextCommand(), manage.NewClusterCommand(), manage.NewNodeCommand(), manage.NewACLCommand(), manage.NewQuotaCommand(), manage.NewKVCommand(), newAdminCommand())
 	addHelpGroup(root, "Replication and failover", manage.NewHACommand(), controllers, manage.NewMirrorCommand(), manage.NewDrainCommand(), manage.NewAckCommand(), manage.NewEventCommand())
-	addHelpGroup(root, "Configuration and storage", serve.NewConfigCommand(), serve.NewGenerateCommand(), serve.NewUpgradeCommand(), manage.NewStoreCommand(), tier)
+	addHelpGroup(root, "Configuration and storage", serve.NewConfigCommand(), serve.NewGenerateCommand(), serve.NewUpgradeCommand(), manage.NewStoreCommand(), newBackup())
 	addHelpGroup(root, "Testing and diagnosis", check.NewTryCommand(), check.NewDoctorCommand(), check.NewBenchCommand(), check.NewDrillCommand(), check.NewErrorsCommand())
-	root.AddCommand(newReferenceCommand(), newVersion())
+	root.AddCommand(tier, newReferenceCommand(), newVersion())
 	cli.Unify(root)
 	return root
+}
+
+func newBackup() *cobra.Command {
+	backup := manage.NewBackupCommand()
+	backup.AddCommand(serve.NewBackupList(), serve.NewBackupVerify(), serve.NewBackupRestore(), serve.NewBackupDrill()) // read a server's configuration
+	return backup
 }
 
 // addHelpGroup adds commands that the help lists under one title.

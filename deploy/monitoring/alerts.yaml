@@ -161,7 +161,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The backup of {{ $labels.node_id }} is over 5 minutes late."
-          description: A restore would lose everything since the backup time. Run quorate tier status.
+          description: A restore would lose everything since the backup time. Run quorate backup status.
       - alert: QuorateMirrorBehind
         # The master has the newest round. The series is absent during the first copy and after the promotion.
         expr: min by (cluster, node_id) (rmq_mirror_lag_seconds) > 60
@@ -190,7 +190,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Over 4 GiB of the CommitLog of {{ $labels.node_id }} wait for the archive."
-          description: Unarchived files are never deleted, so sends fail once the disk is full. Run quorate tier status.
+          description: Unarchived files are never deleted, so sends fail once the disk is full. Run quorate backup status.
       - alert: QuorateConsumerLag
         expr: rocketmq_consumer_lag_latency_milliseconds > 600000 and on (instance) rmq_writable == 1
         for: 10m

@@ -182,6 +182,9 @@ func checkLayer(t *testing.T, s source) {
 	if strings.HasPrefix(s.rel, "internal/mirror/") { // a client, for commands and the console
 		allowed = []string{"admin", "remoting", "protocol", "message"}
 	}
+	if strings.HasPrefix(s.rel, "internal/recovery/") { // a client, for commands
+		allowed = []string{"admin", "client", "remoting", "protocol", "message"}
+	}
 	if strings.HasPrefix(s.rel, "internal/mirror/mirrored/") { // shared with the broker
 		allowed = []string{"protocol", "message"}
 	}

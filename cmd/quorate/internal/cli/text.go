@@ -43,3 +43,11 @@ func Size(bytes int64) string {
 	}
 	return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + unit
 }
+
+// QueueRange names the messages of a queue from first to last, inclusive.
+func QueueRange(topic string, queueID int32, first, last int64) string {
+	if first == last {
+		return fmt.Sprintf("topic %s, queue %d, offset %d", topic, queueID, first)
+	}
+	return fmt.Sprintf("topic %s, queue %d, offsets %d to %d", topic, queueID, first, last)
+}

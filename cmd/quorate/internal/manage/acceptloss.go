@@ -192,11 +192,7 @@ func describeLosses(losses []protocol.Loss) (ranges []lostRange, text, count str
 		lines = append(lines, fmt.Sprintf("  CommitLog offsets %d to %d", l.Begin, l.End))
 		for _, q := range l.Queues {
 			r.Queues, messages = append(r.Queues, lostQueue(q)), messages+q.Last-q.First+1
-			offsets := fmt.Sprintf("offsets %d to %d", q.First, q.Last)
-			if q.First == q.Last {
-				offsets = fmt.Sprintf("offset %d", q.First)
-			}
-			lines = append(lines, fmt.Sprintf("    topic %s, queue %d, %s", q.Topic, q.QueueID, offsets))
+			lines = append(lines, "    "+cli.QueueRange(q.Topic, q.QueueID, q.First, q.Last))
 		}
 		if l.OtherBytes > 0 {
 			lines = append(lines, fmt.Sprintf("    %d bytes that no queue refers to: padding, messages of deleted topics, or messages that were never dispatched", l.OtherBytes))

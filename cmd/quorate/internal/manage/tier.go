@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 )
 
-// NewTierCommand lacks the subcommands that read a broker's configuration; package serve has them.
-func NewTierCommand() *cobra.Command {
-	return cli.Noun("tier", "Manage backups and archives on object storage", newTierStatus())
+// NewBackupCommand lacks the subcommands that read a broker's configuration; package serve has them.
+func NewBackupCommand() *cobra.Command {
+	return cli.Noun("backup", "Check and restore backups and archives on object storage", newTierStatus(), newBackupNow(), newBackupAcceptLoss())
 }
 
 func newTierStatus() *cobra.Command {
@@ -20,7 +20,7 @@ func newTierStatus() *cobra.Command {
 		Long: "Show what each master reports. Everything that was confirmed before the backup time is in the bucket. UNARCHIVED is the size of\n" +
 			"the closed CommitLog files that wait for the archive. The exit code is 0 even if a row has an error; quorate cluster health is\n" +
 			"the check.",
-		Example: "  quorate tier status\n  quorate tier status -o json",
+		Example: "  quorate backup status\n  quorate backup status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				topology, err := a.Topology(ctx)
@@ -39,17 +39,21 @@ func printTiers(cmd *cobra.Command, tiers []admin.GroupTier) error {
 	if cli.WantsJSON(cmd) {
 		return cli.PrintJSON(cmd.OutOrStdout(), tiers)
 	}
-	t := cli.NewTable("broker", "state", "backup time", "unarchived", "objects", "size", "url", "error")
+	t := cli.NewTable("broker", "state", "backup time", "unarchived", "objects", "size", "url", "error", "oldest restore point")
 	for _, g := range tiers {
 		if g.URL == "" {
-			t.Add(g.BrokerName, g.State, nil, nil, nil, nil, nil, g.Error)
+			t.Add(g.BrokerName, g.State, nil, nil, nil, nil, nil, g.Error, nil)
 			continue
 		}
 		backup := cli.Millis(g.BackupTime)
 		if g.BackupIntervalMillis == 0 {
 			backup = "off"
 		}
-		t.Add(g.BrokerName, g.State, backup, cli.Size(g.UnarchivedBytes), g.Objects, cli.Size(g.Bytes), g.URL, cli.OrDash(g.Error))
+		t.Add(g.BrokerName, g.State, backup, cli.Size(g.UnarchivedBytes), g.Objects, cli.Size(g.Bytes), g.URL, cli.OrDash(g.Error),
+			cli.Millis(g.OldestRestorePoint))
+		for _, warning := range g.Warnings {
+			cli.Note(cmd, "warning: %s: %s", g.BrokerName, warning)
+		}
 	}
 	return t.Print(cmd)
 }

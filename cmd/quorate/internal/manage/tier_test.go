@@ -36,8 +36,8 @@ func TestRetentionWithoutATier(t *testing.T) {
 	require.Equal(t, []cli.Fields{{
 		"brokerName": "broker-a", "state": "off", "url": "", "backupIntervalMillis": 0.0, "backupTime": 0.0, "unarchivedBytes": 0.0,
 		"objects": 0.0, "bytes": 0.0, "error": "tieredStoreUrl is not set",
-	}}, c.Rows("tier status"))
-	c.Await(0, "tier status", "off", "tieredStoreUrl is not set")
+	}}, c.Rows("backup status"))
+	c.Await(0, "backup status", "off", "tieredStoreUrl is not set")
 }
 
 func TestRetentionBelowTheLocalOneWarns(t *testing.T) {
@@ -47,7 +47,7 @@ func TestRetentionBelowTheLocalOneWarns(t *testing.T) {
 	code, _, stderr := c.Run("topic update orders --retention 2d")
 	require.Zero(t, code, stderr)
 	require.Empty(t, stderr)
-	c.Await(0, "tier status", " ok ", url)
+	c.Await(0, "backup status", " ok ", url)
 
 	c.OK("topic update orders --retention 30d")
 	c.Await(0, "topic update orders --retention default", "warning", "for 3d instead of 30d")
@@ -61,7 +61,7 @@ func TestDifferentTierKeysFailHealthButNotARoll(t *testing.T) {
 		c.OK("topic create orders")
 		c.Await(cli.ExitOK, "cluster health")
 		c.OK(fmt.Sprint("node config set ", c.Rows("topic route orders")[0]["address"], " tieredStoreFileReservedTime=100"))
-		c.Await(cli.ExitFailed, "cluster health", "tieredStoreFileReservedTime differs")
+		c.Await(cli.ExitFailed, "cluster health", "tieredStoreFileReservedTime=100")
 		c.Await(cli.ExitOK, "cluster roll --dry-run --exec {port}")
 	})
 }
@@ -70,9 +70,9 @@ func TestFailingTierFailsHealthButNotStatus(t *testing.T) {
 	dir := t.TempDir()
 	c := newSession(t, quoratetest.Start(t, quoratetest.With(map[string]string{"tieredStoreUrl": "file://" + dir, "tieredStoreBackupIntervalMillis": "50"})))
 	c.OK("topic create orders")
-	require.Eventually(t, func() bool { return c.Rows("tier status")[0]["backupTime"] != 0.0 }, time.Minute, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return c.Rows("backup status")[0]["backupTime"] != 0.0 }, time.Minute, 20*time.Millisecond)
 	require.NoError(t, os.Rename(dir, dir+"-unmounted"))
 	c.OK("msg send orders x")
-	c.Await(cli.ExitOK, "tier status", "failing")
+	c.Await(cli.ExitOK, "backup status", "failing")
 	c.Await(cli.ExitFailed, "cluster health", "the backup or archive fails")
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"path"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -15,22 +16,40 @@ import (
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/protocol"
 )
 
-// tierJob is what tier verify and tier restore share: a broker's configuration and its bucket.
+// tierJob is what the backup commands that need no server share: a broker's configuration and its bucket.
 type tierJob struct {
-	flags    roleFlags
-	manifest string
+	flags            roleFlags
+	manifest, atText string
 
-	cfg     broker.Config
-	named   bool // brokerName is set
-	objects bucket.Bucket
+	at       time.Time
+	settings settings
+	cfg      broker.Config
+	objects  bucket.Bucket
+}
+
+func (j *tierJob) addConfigFlags(cmd *cobra.Command) {
+	j.flags = roleFlags{role: "broker", takesNamesrv: true, logLevel: slog.LevelWarn, cmd: cmd}
+	cmd.Flags().StringArrayVar(&j.flags.set, "set", nil, "override a setting with key=value; repeatable")
 }
 
 func (j *tierJob) addFlags(cmd *cobra.Command) {
-	j.flags = roleFlags{role: "broker", takesNamesrv: true, logLevel: slog.LevelWarn, cmd: cmd}
-	cmd.Flags().StringVar(&j.manifest, "manifest", "", "`name` of a manifest in the bucket (default the newest)")
-	cmd.Flags().StringArrayVar(&j.flags.set, "set", nil, "override a setting with key=value; repeatable")
+	j.addConfigFlags(cmd)
+	cmd.Flags().StringVar(&j.manifest, "manifest", "", "`name` of a manifest or restore point in the bucket (default the newest manifest)")
+	cmd.Flags().StringVar(&j.atText, "at", "", "use the last restore point up to this `time`: -2h, a date and time, or epoch milliseconds")
+}
+
+// parseChoice refuses an empty value, which an unset variable of a script would turn into the newest state.
+func (j *tierJob) parseChoice() (err error) {
+	switch flags := j.flags.cmd.Flags(); {
+	case flags.Changed("at") && j.manifest != "":
+		return cli.Usagef("give either --at or --manifest")
+	case flags.Changed("at"):
+		j.at, err = cli.ParseTime(j.atText)
+	}
+	return err
 }
 
 // open reads a file as quorate broker -c does. It does not contact the bucket.
@@ -38,12 +57,15 @@ func (j *tierJob) open(file string) error {
 	if j.flags.file = file; file == "" {
 		return cli.Usagef("CONF is empty; give the broker's configuration file")
 	}
+	if err := j.parseChoice(); err != nil {
+		return err
+	}
 	v, err := j.flags.read(nil)
 	if err != nil {
 		return err
 	}
 	s := newSettings(v)
-	j.named = s.values["brokerName"] != ""
+	j.settings = s
 	if j.cfg, err = (embed.Broker{Port: -1, Settings: s.values, Origins: s.origins}).Resolve(j.flags.logger(j.flags.cmd)); err != nil {
 		return configError(err)
 	}
@@ -55,17 +77,38 @@ func (j *tierJob) open(file string) error {
 }
 
 func (j *tierJob) options(operation string) tiered.Options {
-	return tiered.Options{Manifest: j.manifest, Progress: cli.NewProgress(j.flags.cmd, operation, "bytes")}
+	return tiered.Options{
+		Manifest: j.manifest, At: j.at, Progress: cli.NewProgress(j.flags.cmd, operation, "bytes"),
+		Retrying: func(err error) { cli.Note(j.flags.cmd, "warning: waiting for the bucket: %v", err) },
+	}
 }
 
 func (j *tierJob) failure(verb string, err error) error {
-	if errors.Is(err, tiered.ErrNoManifest) && !j.named {
+	if errors.Is(err, tiered.ErrNoManifest) && j.settings.values["brokerName"] == "" {
 		err = fmt.Errorf("%w: it is not set, so the host name was used; add --set brokerName=NAME, which is broker-a for quorate standalone", err)
 	}
 	return fmt.Errorf("cannot %s %s from %s: %w", verb, j.cfg.Identity.Name, j.cfg.Tier.Bucket.URL, err)
 }
 
-// fields has the camelCase keys of tier status.
+// checkPasswords adds to the damage if the configuration cannot decrypt the backup's passwords, and reports whether it has.
+func (j *tierJob) checkPasswords(r *tiered.Report) (locked bool) {
+	content := r.Files["config/aclUsers.json"]
+	if content == nil {
+		return false
+	}
+	switch users, err := j.cfg.Auth.LockedUsers(content, j.settings.values["clusterKeyFile"], j.cfg.Store.RootDir); {
+	case err != nil:
+		r.Damage = append(r.Damage, "cannot check the key of the passwords: "+err.Error())
+	case len(users) > 0:
+		r.Damage = append(r.Damage, fmt.Sprintf("no key of this configuration decrypts the passwords of %d users, such as %s, so they are locked out; "+
+			"use the group's clusterKeyFile or innerClientAuthenticationCredentials, or the config/aclKeys.json of its store", len(users), users[0]))
+	default:
+		return false
+	}
+	return true
+}
+
+// fields has the camelCase keys of backup status.
 func (j *tierJob) fields(r tiered.Report) cli.Fields {
 	return cli.Fields{
 		"brokerName": j.cfg.Identity.Name, "url": j.cfg.Tier.Bucket.URL, "manifest": r.Manifest, "backupTime": r.BackupTime,
@@ -94,26 +137,81 @@ func describeReport(r tiered.Report) []string {
 	for _, damage := range r.Damage {
 		lines = append(lines, "  damage       "+terminal.Line(damage))
 	}
+	for _, lost := range r.Lost {
+		lines = append(lines, "  lost         "+terminal.Line(cli.QueueRange(lost.Topic, lost.QueueID, lost.From, lost.To-1)))
+	}
 	return lines
 }
 
 // emitReport prints a result, and fails if the report has damage.
 func emitReport(cmd *cobra.Command, r tiered.Report, result cli.Fields, lines []string) error {
-	result["damage"] = append([]string{}, r.Damage...)
+	lost := []protocol.LostMessages{}
+	for _, l := range r.Lost {
+		lost = append(lost, protocol.LostMessages{Topic: l.Topic, QueueID: l.QueueID, First: l.From, Last: l.To - 1})
+	}
+	result["damage"], result["lost"] = append([]string{}, r.Damage...), lost
 	if err := cli.Emit(cmd, result, "%s", strings.Join(lines, "\n")); err != nil || len(r.Damage) == 0 {
 		return err
 	}
 	return cli.ErrReported
 }
 
-// NewTierVerify is tier verify.
-func NewTierVerify() *cobra.Command {
+// NewBackupList is backup ls.
+func NewBackupList() *cobra.Command {
+	var j tierJob
+	cmd := &cobra.Command{
+		Use: "ls CONF", Short: "List a replica group's restore points", Args: cli.Args(1, "CONF"),
+		Long: "List the states that restore --at can return to, the oldest first, and check that the bucket has their objects. CONF is the\n" +
+			"broker.conf of any broker of the group. The command needs no server. It exits with 1 if one of them lacks an object.",
+		Example: "  quorate backup ls /etc/quorate/broker.conf",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := j.open(args[0]); err != nil {
+				return err
+			}
+			all, err := tiered.List(cmd.Context(), j.objects)
+			if err != nil {
+				return j.failure("list the restore points of", err)
+			}
+			return printPoints(cmd, all)
+		},
+	}
+	j.addConfigFlags(cmd)
+	return cmd
+}
+
+func printPoints(cmd *cobra.Command, all []tiered.Listed) (err error) {
+	t, rows, damaged := cli.NewTable("time", "kind", "log size", "archived files", "name", "damage"), []cli.Fields{}, false
+	for _, p := range all {
+		kind := "manifest"
+		if damaged = damaged || p.Damage != ""; p.Point {
+			kind = "restore point"
+		}
+		t.Add(cli.RFC3339(p.Time), kind, cli.Size(p.LogEnd-p.LogBegin), p.ArchivedFiles, path.Base(p.Name), cli.OrDash(p.Damage))
+		rows = append(rows, cli.Fields{
+			"backupTime": p.Time, "restorePoint": p.Point, "manifest": p.Name, "logBegin": p.LogBegin, "logEnd": p.LogEnd,
+			"archivedFiles": p.ArchivedFiles, "damage": p.Damage,
+		})
+	}
+	if cli.WantsJSON(cmd) {
+		err = cli.PrintJSON(cmd.OutOrStdout(), rows)
+	} else {
+		err = t.Print(cmd)
+	}
+	if err == nil && damaged {
+		return cli.ErrReported
+	}
+	return err
+}
+
+// NewBackupVerify is backup verify.
+func NewBackupVerify() *cobra.Command {
 	var j tierJob
 	cmd := &cobra.Command{
 		Use: "verify CONF", Short: "Read and check a replica group's backup and archive (exit 1 on damage)", Args: cli.Args(1, "CONF"),
-		Long: "Read every object that the manifest lists, and check its checksums and the records of the log. CONF is the broker.conf of any\n" +
-			"broker of the group. The command changes nothing and needs no server; the group may be running. It downloads the whole archive.",
-		Example: "  quorate tier verify /etc/quorate/broker.conf",
+		Long: "Read every object that the manifest lists, and check its checksums, the records of the log, and that CONF has the key of the\n" +
+			"passwords. CONF is the broker.conf of any broker of the group. The command changes nothing and needs no server; the group may be\n" +
+			"running. It downloads the whole archive.",
+		Example: "  quorate backup verify /etc/quorate/broker.conf",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := j.open(args[0]); err != nil {
 				return err
@@ -126,94 +224,13 @@ func NewTierVerify() *cobra.Command {
 			if len(report.Damage) > 0 {
 				verdict = "objects are damaged or missing"
 			}
+			if j.checkPasswords(&report) && len(report.Damage) == 1 {
+				verdict = "the objects are intact, but the passwords cannot be restored"
+			}
 			lines := append([]string{fmt.Sprintf("%s at %s: %s", j.cfg.Identity.Name, j.cfg.Tier.Bucket.URL, verdict)}, describeReport(report)...)
 			return emitReport(cmd, report, j.fields(report), lines)
 		},
 	}
 	j.addFlags(cmd)
 	return cmd
-}
-
-// NewTierRestore is tier restore.
-func NewTierRestore() *cobra.Command {
-	var j tierJob
-	var yes bool
-	cmd := &cobra.Command{
-		Use: "restore CONF", Short: "Fill a stopped broker's empty store from the backup", Args: cli.Args(1, "CONF"),
-		Long: "Fill the empty store that the broker.conf CONF names with its replica group's backup. Run it for one broker of the group, as the\n" +
-			"user that runs the broker. It needs no server and writes nothing to the bucket. If it is interrupted, run it again.\n\n" +
-			"Once the restored broker is master, it takes the bucket over from any group that still runs. For a drill, set\n" +
-			"tieredStoreReadOnly=true in CONF, and use other NameServers and Controllers.",
-		Example: "  quorate tier restore /etc/quorate/broker.conf",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := j.open(args[0]); err != nil {
-				return err
-			}
-			if err := j.confirm(cmd, yes); err != nil {
-				return err
-			}
-			ctx, stop := cli.UntilSignal(cmd.Context(), func(string) {})
-			defer stop()
-			report, err := tiered.Restore(ctx, j.objects, j.cfg.Store, j.options("restoring"))
-			if err != nil && ctx.Err() != nil {
-				err = errors.New("interrupted; run the command again")
-			}
-			if err != nil {
-				return j.failure("restore", err)
-			}
-			result, steps := j.fields(report), append(j.precautions(report), j.nextSteps()...)
-			result["store"], result["nextSteps"] = j.cfg.Store.RootDir, steps
-			lines := append([]string{fmt.Sprintf("restored %s into %s", j.cfg.Identity.Name, j.cfg.Store.RootDir)}, describeReport(report)...)
-			lines = append(lines, "The store has everything that was confirmed before the backup time. Next:")
-			for i, step := range steps {
-				lines = append(lines, fmt.Sprintf("  %d. %s", i+1, step))
-			}
-			return emitReport(cmd, report, result, lines)
-		},
-	}
-	j.addFlags(cmd)
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before a restore that takes the bucket over")
-	return cmd
-}
-
-// confirm also asks in a script, where a drill with a misspelled key would take the bucket from the running group.
-func (j *tierJob) confirm(cmd *cobra.Command, yes bool) error {
-	if j.cfg.Tier.ReadOnly {
-		return nil
-	}
-	cli.Note(cmd, "warning: the restored broker takes %s over: any group %s that still runs stops backing up and archiving, "+
-		"and may lose its archive; for a drill, set tieredStoreReadOnly=true", j.cfg.Tier.Bucket.URL, j.cfg.Identity.Name)
-	return cli.Confirm(cmd, yes, "restore "+j.cfg.Identity.Name)
-}
-
-// precautions are the steps without which the restored broker would not start, or would lose messages.
-func (j *tierJob) precautions(r tiered.Report) (steps []string) {
-	if own := j.cfg.Live.Tier.ReservedHours; own < r.ReservedHours && !j.cfg.Tier.ReadOnly {
-		steps = append(steps, fmt.Sprintf("Set tieredStoreFileReservedTime=%d on all brokers, as the group had it. With %d, older archived messages are deleted.",
-			r.ReservedHours, own))
-	}
-	if len(r.Damage) > 0 {
-		steps = append(steps, "A corrupt record stops the first start. If only its body is damaged, set checkCRCOnRecover=false for that start; "+
-			"otherwise see quorate store repair.")
-	}
-	return steps
-}
-
-func (j *tierJob) nextSteps() (steps []string) {
-	name, start := j.cfg.Identity.Name, "quorate broker -c "+shellWord(j.flags.file)
-	for _, word := range j.flags.set {
-		if key, _, _ := strings.Cut(word, "="); strings.HasPrefix(strings.TrimSpace(key), "objectStore") {
-			word = key + "=..." // it may be a credential
-		}
-		start += " --set " + shellWord(word)
-	}
-	switch {
-	case j.cfg.Tier.ReadOnly:
-		steps = append(steps, "Check that namesrvAddr and controllerAddr do not name the servers of a running "+name+", and keep tieredStoreReadOnly=true.")
-	case j.cfg.Replication.Controller.Enabled:
-		steps = append(steps, "If the Controllers survived, stop all brokers of the group and run: quorate node forget "+name+" --controller ADDRESS")
-	case j.cfg.Replication.Role == broker.Slave:
-		steps = append(steps, "Make this broker the master: set brokerId=0 and a master's brokerRole.")
-	}
-	return append(steps, "Start this broker first: "+start, "Then start the group's other brokers, if any, with empty stores.")
 }

@@ -1,0 +1,73 @@
+package serve
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
+	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/tiered"
+)
+
+// restoreTopic is backup restore --topic.
+func (j *restoreJob) restoreTopic(cmd *cobra.Command) error {
+	return cli.WithGroup(cmd, j.cfg.Identity.Name, func(_ context.Context, g recovery.Group) error {
+		resend := &recovery.Resend{Group: g, Topic: j.topic, Target: cmp.Or(j.target, j.topic), Sent: j.skip, DryRun: j.dryRun}
+		var report tiered.Report
+		var refused error
+		began := false
+		interrupted, err := interruptible(cmd, func(ctx context.Context, ask func(func() error) error) (err error) {
+			resend.Confirm = func(r tiered.Report, master string, stored int64) error {
+				refused = ask(func() error { return j.confirmTopic(cmd, resend, r, master, stored) })
+				began = refused == nil && !j.dryRun
+				return refused
+			}
+			report, err = resend.Run(ctx, j.objects, j.options("reading"))
+			return err
+		})
+		if interrupted {
+			err = errors.New("interrupted")
+		}
+		switch {
+		case refused != nil:
+			return refused
+		case err != nil && began:
+			return j.failure("restore a topic of", fmt.Errorf("%w; to continue, replace --at with --manifest %s --skip %d",
+				err, path.Base(report.Manifest), max(resend.Done, j.skip)))
+		case err != nil:
+			return j.failure("restore a topic of", err)
+		}
+		return j.emitTopic(cmd, resend, report)
+	})
+}
+
+func (j *restoreJob) confirmTopic(cmd *cobra.Command, resend *recovery.Resend, r tiered.Report, master string, stored int64) error {
+	if stored > j.skip {
+		cli.Note(cmd, "warning: topic %s already has messages on %s; the restored ones follow them, and may repeat them; --as chooses another topic",
+			resend.Target, resend.Name)
+	}
+	return cli.Confirm(cmd, j.yes || j.dryRun,
+		fmt.Sprintf("send the messages that topic %s had at %v to topic %s at %s", j.topic, cli.RFC3339(r.BackupTime), resend.Target, master))
+}
+
+func (j *restoreJob) emitTopic(cmd *cobra.Command, resend *recovery.Resend, r tiered.Report) error {
+	verb, count := "sent", max(resend.Done-j.skip, 0)
+	if j.dryRun {
+		verb = "would send"
+	}
+	result := j.fields(r)
+	result["topic"], result["targetTopic"], result["messages"], result["restored"] = j.topic, resend.Target, count, !j.dryRun
+	lines := append([]string{terminal.Line(fmt.Sprintf("%s %d messages of topic %s to topic %s on %s", verb, count, j.topic, resend.Target, resend.Name))},
+		describeReport(r)...)
+	if len(r.Damage) > 0 {
+		lines = append(lines, "The damaged or missing objects may have held further messages of the topic.")
+	}
+	return emitReport(cmd, r, result, append(lines,
+		"That leaves out messages that were stored or became due after the backup time, and those of the topic on other replica groups."))
+}
