@@ -42,7 +42,7 @@ func startTieredGroup(t *testing.T) *tieredGroup {
 		"mappedFileSizeCommitLog": strconv.Itoa(tierFileBytes), "messageDelayLevel": "1s 1s 1s 1s", "tieredStoreBackupIntervalMillis": "1000",
 		// Only expire deletes local files, and only a topic's own retention archives it.
 		"fileReservedTime": "0", "deleteWhen": "never", "diskMaxUsedSpaceRatio": "95", "tieredStoreFileReservedTime": "0",
-		"deleteCommitLogFilesInterval": "0", "deleteFileBatchMax": "1000",
+		"deleteCommitLogFilesInterval": "0", "deleteFileBatchMax": "1000", "tieredStoreRestorePointIntervalMillis": "2000",
 	}
 	maps.Copy(g.keys, g.bucket)
 	g.controlledGroup = startControlledGroup(t, g.keys)
@@ -99,7 +99,7 @@ type tierStatus struct {
 
 func tierStatusOf(t *testing.T, c *cluster) tierStatus {
 	var rows []tierStatus
-	require.NoError(t, json.Unmarshal(c.quorate(t, "tier", "status", "-o", "json"), &rows))
+	require.NoError(t, json.Unmarshal(c.quorate(t, "backup", "status", "-o", "json"), &rows))
 	require.Len(t, rows, 1)
 	return rows[0]
 }
@@ -198,7 +198,7 @@ func (c *javaClient) awaitLines(verb string, count int) {
 
 // manualBlocks returns the code blocks of a language under a heading of the manual.
 func manualBlocks(t *testing.T, heading, language string, count int) (blocks []string) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "operations", "backup.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "operations", "restore.md"))
 	require.NoError(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")

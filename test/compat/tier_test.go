@@ -1,6 +1,8 @@
 package compat
 
 import (
+	"cmp"
+	"encoding/json"
 	"fmt"
 	"math"
 	"os"
@@ -15,9 +17,7 @@ import (
 	rmq "github.com/apache/rocketmq-clients/golang/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/sys/ports"
 	"github.com/quorate/quorate/test/javapeer"
-	"github.com/quorate/quorate/test/process"
 	"github.com/quorate/quorate/test/seaweed"
 )
 
@@ -51,9 +51,61 @@ func TestArchiveAndBackupOutliveEveryDisk(t *testing.T) {
 	g.awaitConsumed(g.startJava("consume restored", math.MaxInt32, "none"), slices.Concat(sent, backedUp))
 	g.runJava("send new-", 10)
 	awaitUploads(t, g.cluster)
-	g.sh("", "quorate tier verify "+confOf(g.members[1]))
+	g.sh("", "quorate backup verify "+confOf(g.members[1]))
 	step("restore")
 	g.requireSecretHidden()
+}
+
+func TestATopicThatWasDeletedByMistakeComesBack(t *testing.T) {
+	needsProduct(t)
+	t.Parallel()
+	g := startTieredGroup(t)
+	g.quorate(t, "topic", "create", "orders", "--queues", "4", "--retention", "30d")
+	sent := g.runJava("send old-", 300).lines("sent")
+	g.expire()
+	sent = append(sent, g.runJava("send new-", 20).lines("sent")...)
+	awaitUploads(t, g.cluster)
+	var before time.Time
+	laterPoints := func(since time.Time) (n int) {
+		var rows []struct {
+			BackupTime   int64
+			RestorePoint bool
+		}
+		require.NoError(t, json.Unmarshal([]byte(g.sh("", "quorate backup ls -o json "+confOf(g.members[0]))), &rows))
+		for _, p := range rows {
+			if p.RestorePoint && p.BackupTime > since.UnixMilli() {
+				n, before = n+1, cmp.Or(before, time.UnixMilli(p.BackupTime))
+			}
+		}
+		return n
+	}
+	others, since := 0, time.Now()
+	sendUntil := func(points int) {
+		eventually(t, "restore points are stored", func() bool {
+			require.Equal(t, ok, sendRaw(t, g.broker, fmt.Sprint("other-", others, "-")))
+			others++
+			return laterPoints(since) >= points
+		})
+	}
+	sendUntil(1)
+	g.quorate(t, "topic", "delete", "orders", "--yes")
+	g.expire()
+	since = time.Now()
+	sendUntil(2) // they stand for two hours
+
+	steps := manualBlocks(t, "Bring back a deleted topic", "sh", 3)
+	local := func(step string) string { return localize(t, step, "/etc/quorate/broker.conf", confOf(g.members[0])) }
+	require.Contains(t, g.sh("", local(steps[0])), before.Format(time.RFC3339))
+	at := strconv.FormatInt(before.UnixMilli(), 10)
+	require.Contains(t, g.sh("", localize(t, local(steps[1]), "-2h", at)), "would send 320 messages")
+	require.Contains(t, g.sh("", localize(t, local(steps[2]), "-2h", at)), "sent 320 messages")
+	g.awaitConsumed(g.startJava("consume restored", math.MaxInt32, "none"), sent)
+	g.find(sent[1], "key")
+	kept := g.sh("", "quorate msg tail Replicated --from start --follow=false")
+	for i := range others {
+		require.Contains(t, kept, fmt.Sprint("other-", i, "-"))
+	}
+	require.Regexp(t, `broker-a +ok`, g.sh("", "quorate backup status"))
 }
 
 func confOf(broker *cluster) string { return filepath.Join(filepath.Dir(broker.store), "broker.conf") }
@@ -125,25 +177,9 @@ func (g *tieredGroup) receiveOverGRPC(sent [][]string) {
 
 // drill follows the manual beside the running group, which keeps its bucket.
 func (g *tieredGroup) drill() {
-	const heading, exampleNameServer = "Run a restore drill", "127.0.0.1:9876"
-	t, dir, nameServer := g.t, g.t.TempDir(), startNameServer(g.t).nameServer
-	port, err := ports.ForBroker()
-	require.NoError(t, err)
-	conf := manualBlocks(t, heading, "properties", 1)[0]
-	conf = localize(t, localize(t, conf, exampleNameServer, nameServer), "/var/tmp/drill", filepath.Join(dir, "store"))
-	conf = localize(t, conf, "tieredStoreUrl=s3://backups/mq\n", javapeer.Properties(g.bucket))
-	conf += fmt.Sprintf("mappedFileSizeCommitLog=%d\nmaxMessageSize=8192\nbindAddress=127.0.0.1\nlistenPort=%d\n", tierFileBytes, port)
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "drill.conf"), []byte(conf), 0o600))
-
-	steps := manualBlocks(t, heading, "sh", 2)
-	require.Contains(t, g.sh(dir, steps[0]), "no damage found")
-	broker, err := process.StartBroker(t.Context(), quorateBinary, filepath.Join(dir, "drill.conf"), nameServer, process.Loopback(port))
-	require.NoError(t, err)
-	defer broker.Kill()
-	require.NoError(t, broker.WaitOutput(t.Context(), "boot success"))
-	require.Regexp(t, `\bold-[0-3]\b`, g.sh(dir, localize(t, steps[1], exampleNameServer, nameServer)))
-	require.NoError(t, broker.Stop(stopTimeout))
-	g.printed.WriteString(broker.Output())
+	t := g.t
+	step := localize(t, manualBlocks(t, "Run a restore drill", "sh", 1)[0], "/etc/quorate/broker.conf", confOf(g.members[0]))
+	require.Regexp(t, `(?s)nothing is missing.*orders +4 +600 `, g.sh("", localize(t, step, "/var/tmp", t.TempDir())))
 
 	require.Equal(t, ok, sendRaw(t, g.broker, "after the drill"))
 	awaitUploads(t, g.cluster)

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/internal/vfs"
@@ -27,15 +29,16 @@ const (
 )
 
 // What a store that is not the backup's logs.
-const usedPrefix, superseded = "quorate tier restore", "restored elsewhere"
+const usedPrefix, superseded = "quorate backup restore", "restored elsewhere"
 
 // jobError matches the errors in a status that are current. That of a read stays for a minute.
-var jobError = regexp.MustCompile(`(^|; )(backup|archive|deletion): `)
+var jobError = regexp.MustCompile(`(^|; )(backup|archive|deletion|cleanup|restore point): `)
 
 // backups is the operator who checks and restores the backup.
 type backups struct {
 	*world
 	former      *vfs.Crashable // a master's disk from before a restore
+	unfinished  *vfs.Crashable // has a part of an earlier restore
 	interrupted func()
 }
 
@@ -47,11 +50,15 @@ var _ = register(func(w *world) []action {
 	w.onAudit = append(w.onAudit, func() {
 		if b.await() {
 			w.storage.verify()
+			w.storage.checkPoints()
 			b.compareLog()
 		}
 	})
 	return []action{
 		{name: "bucket loses an object", weight: 2, run: b.loseObject},
+		{name: "bucket loses a file that retention is about to delete", weight: 2, run: b.loseExpiring},
+		{name: "bucket is emptied", weight: 1, run: b.empty},
+		{name: "start a drill's store as master", weight: 1, run: b.startDrill},
 		{name: "restore from the bucket", weight: 2, run: b.restore},
 		{name: "start the group from before a restore", weight: 1, run: func(r *rand.Rand) bool {
 			return (b.former != nil || b.restore(r)) && b.startOutsider(w.copyOf(b.former), superseded)
@@ -129,11 +136,102 @@ func (b *backups) loseObject(r *rand.Rand) bool {
 		if local := m.Catalog.After(begin); len(local) > 0 && r.IntN(2) == 0 {
 			lost = pick(r, local[r.IntN(len(local))].Objects()...)
 		}
-		s.damaged = true
-		require.NoError(b, s.objects.Delete(b.Context(), lost))
+		s.lose(lost)
 	})
 	b.notef("lost %s", lost)
-	missing := ""
+	return b.awaitRepair(lost)
+}
+
+// loseExpiring has retention run on every member before a deletion round can notice the loss.
+func (b *backups) loseExpiring(r *rand.Rand) bool {
+	if !b.settle() || !b.fill(1, fillerTopic, nil) || !b.await() {
+		return false
+	}
+	s, begin, lost := b.storage, logBegin(b.member(b.master())), ""
+	s.locked(func() {
+		if local := s.newestManifest().Catalog.After(begin); len(local) > 0 {
+			lost = pick(r, local[0].Objects()...)
+			s.lose(lost)
+		}
+	})
+	if lost == "" {
+		return false
+	}
+	b.notef("lost %s", lost)
+	b.cleanAll()
+	return b.awaitRepair(lost)
+}
+
+func (b *backups) cleanAll() {
+	for _, n := range b.members {
+		_ = b.operate("expire at "+n.Addr(), func(ctx context.Context) error { return b.admin.Clean(ctx, n.Addr(), admin.ExpiredCommitLog) }) // noted
+		b.observeRetention()
+	}
+}
+
+// empty loses every object. The operator accepts the loss of the files that are no longer local, and of no others.
+func (b *backups) empty(*rand.Rand) bool {
+	b.awaitClients()
+	if !b.settle() || !b.await() {
+		return false
+	}
+	s, master := b.storage, b.member(b.master())
+	s.deliverLate(forever)
+	begin, gone := logBegin(master), 0
+	s.locked(func() {
+		c := s.newestManifest().Catalog
+		gone, s.newest = len(c.Files)-len(c.After(begin)), nil
+		s.lose("")
+	})
+	b.notef("emptied the bucket; %d archived files end by offset %d", gone, begin)
+	if gone > 0 {
+		b.ledger.update(func() {
+			for _, e := range b.ledger.entries {
+				e.expirable, e.retryExpirable = true, true
+			}
+		})
+	}
+	b.cleanAll()
+	loss, err := b.operator().ArchiveLoss(b.Context(), "")
+	if err == nil && loss.Files > 0 {
+		loss, err = b.operator().ArchiveLoss(b.Context(), loss.Digest)
+	}
+	if b.notef("accepted the loss of %d files: %s", loss.Files, result(err)); err != nil || loss.Files > gone {
+		b.violate("no file is deleted before its objects are seen", "%d files are lost instead of %d: %s", loss.Files, gone, result(err))
+	}
+	return b.awaitRepair(tiered.ManifestDir)
+}
+
+func (b *backups) operator() recovery.Group {
+	return recovery.Group{Name: b.name, Admin: b.admin, Client: b.Client}
+}
+
+// startDrill restores any state for a drill, and starts that store without tieredStoreReadOnly.
+func (b *backups) startDrill(r *rand.Rand) bool {
+	if !b.settle() || !b.await() {
+		return false
+	}
+	objects, disk := b.storage.objects.Clone(), newDisk()
+	all, err := tiered.List(b.Context(), objects)
+	require.NoError(b, err)
+	if all = slices.DeleteFunc(all, func(p tiered.Listed) bool { return p.Damage != "" }); len(all) == 0 {
+		return false
+	}
+	if _, err := tiered.Restore(b.Context(), objects, storeOn(disk), tiered.Options{Manifest: pick(r, all...).Name, Drill: true}); err != nil {
+		b.violate(restoreRule, "drill: %v", err)
+		return false
+	}
+	b.unfinished = disk.Crash(disk.Ops()*2/3, func() bool { return r.IntN(2) == 0 })
+	return b.startOutsider(disk, "restored for a drill")
+}
+
+func storeOn(disk vfs.FS) store.Config {
+	return store.Config{RootDir: storeDir, FS: disk, CommitLogFileSize: logFileBytes}
+}
+
+// awaitRepair waits until the newest manifest is whole again.
+func (b *backups) awaitRepair(lost string) bool {
+	s, missing := b.storage, ""
 	piece, isPiece := tiered.ParsePiece(lost) // until a manifest needs all of it, a shorter one may stand in
 	if !poll(recoveryTime, func() bool {
 		s.guard.Lock()
@@ -157,6 +255,14 @@ func (b *backups) restore(r *rand.Rand) bool {
 	if leader == nil || b.mode.mayBeClosed() || !b.await() {
 		return false
 	}
+	var o tiered.Options
+	if r.IntN(2) == 0 {
+		if outcome, err := b.operator().BackUpNow(b.Context()); err != nil {
+			b.violate(backupRule, "backup now: %v", err)
+		} else if outcome.RestorePoint {
+			o.At = time.UnixMilli(outcome.Time)
+		}
+	}
 	if r.IntN(2) == 0 {
 		b.sendUntilDisaster(r)
 	}
@@ -175,7 +281,7 @@ func (b *backups) restore(r *rand.Rand) bool {
 		b.violate(restoreRule, "node forget: %v", err)
 		return false
 	}
-	return b.restoreInto(r, pick(r, b.members...)) && b.audit()
+	return b.restoreInto(r, pick(r, b.members...), o) && b.audit()
 }
 
 // sendUntilDisaster gives the master work, so that its end finds it in any step of an upload or a deletion.
@@ -192,17 +298,29 @@ func (b *backups) sendUntilDisaster(r *rand.Rand) {
 	}
 }
 
-func (b *backups) restoreInto(r *rand.Rand, first *cluster.Node) bool {
+// restoreInto may find a stale store there: one that it must refuse, or a part of the restore of another state.
+func (b *backups) restoreInto(r *rand.Rand, first *cluster.Node, o tiered.Options) bool {
+	objects := b.storage.objects.Clone()
 	var m *tiered.Manifest
-	var objects *membucket.Bucket
-	b.storage.locked(func() { objects, m = b.storage.objects.Clone(), b.storage.newestManifest() })
+	o.Chosen = func(report tiered.Report) (err error) {
+		m, err = tiered.ReadManifest(b.Context(), objects, objects.Objects(report.Manifest)[0])
+		return err
+	}
+	if _, err := tiered.Restore(b.Context(), objects, storeOn(b.copyOf(b.former)), o); err == nil || m == nil {
+		b.violate(restoreRule, "over the old master's store: %s", result(err))
+		return false
+	}
 	b.checkCovers(m, time.UnixMilli(m.Time).Add(-b.ledger.skew/2))
+	stale := b.unfinished != nil && tiered.CheckRestored(b.unfinished, storeDir) != nil
+	if stale {
+		first.Disk, b.unfinished = b.copyOf(b.unfinished), nil
+	}
 	restore := func() error {
-		_, err := tiered.Restore(b.Context(), objects, store.Config{RootDir: storeDir, FS: first.Disk, CommitLogFileSize: logFileBytes}, tiered.Options{})
+		_, err := tiered.Restore(b.Context(), objects, storeOn(first.Disk), o)
 		return err
 	}
 	err := restore()
-	if err == nil && r.IntN(2) == 0 && b.interrupt(r, first) {
+	if err == nil && !stale && r.IntN(2) == 0 && b.interrupt(r, first) {
 		err = restore()
 	}
 	if b.notef("restored %s, from offset %d to %d, at %s: %s", m.Name, m.Begin, m.End, first, result(err)); err != nil {

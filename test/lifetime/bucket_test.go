@@ -77,6 +77,11 @@ type storage struct {
 	newest    *tiered.Manifest
 	damaged   bool // by the test, and not repaired yet
 	deletions int  // of archive objects
+	// full counts the quotas in force. Until the next whole manifest after one, short says that deletion may have gone first.
+	full  int
+	short bool
+	// doubtful are the restore points that may lack objects: their put was late, or the test has lost an object since.
+	doubtful map[string]bool
 }
 
 var _ = register(func(w *world) []action {
@@ -84,12 +89,14 @@ var _ = register(func(w *world) []action {
 		return nil
 	}
 	s := &storage{
-		world: w, url: bucketURL, objects: &membucket.Bucket{}, checksums: map[string]uint32{}, random: rand.New(rand.NewPCG(w.setup.Uint64(), 0)),
+		world: w, url: bucketURL, objects: &membucket.Bucket{}, checksums: map[string]uint32{}, doubtful: map[string]bool{},
+		random:  rand.New(rand.NewPCG(w.setup.Uint64(), 0)),
 		latency: pick(w.setup, time.Millisecond, 20*time.Millisecond, 150*time.Millisecond),
 	}
 	w.storage, w.ledger.archived = s, true
 	w.keys["tieredStoreBackupIntervalMillis"] = pick(w.setup, "1000", "3000")
 	w.keys["tieredStoreDeleteFileInterval"], w.keys["tieredStoreCacheBytes"] = "3000", "1048576"
+	w.keys["tieredStoreRestorePointHours"], w.keys["tieredStoreRestorePointIntervalMillis"] = pick(s.random, "0", "24"), "20000"
 	w.onMember = append(w.onMember, s.connect)
 	if enabled := w.effect("tier enabled on an existing store"); w.name == firstGroup && w.setup.IntN(4) == 0 {
 		s.url = ""
@@ -114,8 +121,37 @@ var _ = register(func(w *world) []action {
 		fault(lostAck, 2, writeMethods),
 		fault(flippedBit, 2, []string{"get"}),
 		fault(lateness, 4, writeMethods, []string{"delete"}),
+		{name: "bucket is full", weight: 2, run: s.fillUp},
 	}
 })
+
+// fillUp gives the bucket a quota for some time.
+func (s *storage) fillUp(r *rand.Rand) bool {
+	room, d := pick[int64](r, 0, 2000, logFileBytes), faultTime(r)
+	s.notef("bucket is full for %s: room for %d bytes", d, room)
+	s.locked(func() {
+		s.full, s.short = s.full+1, true
+		s.objects.Limit(room)
+	})
+	s.later(d, func() {
+		s.locked(func() {
+			s.full--
+			s.objects.Limit(-1)
+		})
+		s.notef("ended: bucket is full")
+	})
+	s.meanwhile(r, "expire files")
+	return true
+}
+
+// lose requires guard. It deletes the objects with a prefix behind the brokers' backs.
+func (s *storage) lose(prefix string) {
+	s.damaged = true
+	s.objects.Empty(prefix)
+	for _, o := range s.objects.Objects(tiered.PointDir) {
+		s.doubtful[o.Name] = true
+	}
+}
 
 // connect gives a broker the bucket. Only such a broker gets the URL, which would otherwise name a real directory.
 func (s *storage) connect(n *cluster.Node) {
@@ -193,6 +229,7 @@ func (s *storage) decide(host string, c membucket.Call) (_ *bucketFault, latency
 			continue
 		}
 		if f.struck = true; f.symptom == lateness && slices.Contains(writeMethods, c.Method) {
+			s.doubtful[c.Name] = true
 			s.late = append(s.late, lateCall{c, time.Now().Add(upTo(s.random, pick(s.random, 10*time.Second, 2*time.Minute)))})
 		}
 		return f, latency, at
@@ -235,6 +272,7 @@ func (b checkedBucket) Put(ctx context.Context, name string, content []byte) err
 		return errBucket
 	}
 	b.checksums[name] = sum
+	b.doubtful[name] = b.doubtful[name] || b.damaged || b.short
 	err := b.Bucket.Put(ctx, name, content)
 	if strings.HasPrefix(name, tiered.ManifestDir) {
 		b.checkListed("put of " + name)
@@ -273,8 +311,10 @@ func (s *storage) checkListed(after string) {
 	had := s.newest != nil
 	if m := s.newestManifest(); m == nil && had {
 		s.violate(intactRule, "no manifest is left after the %s", after)
-	} else if missing := s.missing(m); missing != "" && !s.damaged {
+	} else if missing := s.missing(m); missing != "" && !s.damaged && !s.short {
 		s.violate(intactRule, "%s lacks %s after the %s", m.Name, missing, after)
+	} else if missing == "" && s.full == 0 && len(s.late) == 0 && strings.HasPrefix(after, "put") {
+		s.short = false
 	}
 }
 
@@ -297,10 +337,31 @@ func (s *storage) missing(m *tiered.Manifest) string {
 	return ""
 }
 
-// verify is `quorate tier verify`.
+// verify is `quorate backup verify`.
 func (s *storage) verify() {
-	report, err := tiered.Verify(s.Context(), s.objects.Clone(), tiered.Options{})
-	if err != nil && !errors.Is(err, tiered.ErrNoManifest) || len(report.Damage) > 0 {
+	var objects *membucket.Bucket
+	var excused bool
+	s.locked(func() { objects, excused = s.objects.Clone(), s.short || s.damaged })
+	report, err := tiered.Verify(s.Context(), objects, tiered.Options{})
+	if err != nil && !errors.Is(err, tiered.ErrNoManifest) || len(report.Damage) > 0 && !excused {
 		s.violate(intactRule, "%s: %s, %q", report.Manifest, result(err), report.Damage)
+	}
+}
+
+// checkPoints is `quorate backup ls`.
+func (s *storage) checkPoints() {
+	if s.keys["tieredStoreRestorePointHours"] == "0" {
+		return
+	}
+	s.guard.Lock()
+	defer s.guard.Unlock()
+	all, err := tiered.List(s.Context(), s.objects)
+	for _, p := range all {
+		if p.Point && p.Damage != "" && !s.doubtful[p.Name] {
+			err = errors.Join(err, fmt.Errorf("%s: %s", p.Name, p.Damage))
+		}
+	}
+	if err != nil {
+		s.violate("a restore point keeps the objects that it needs", "%v", err)
 	}
 }

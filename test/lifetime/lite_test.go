@@ -254,7 +254,7 @@ func (l *liteWorld) check() {
 func (g *liteGroup) owed() (owed []string) {
 	g.ledger.update(func() {
 		for _, e := range g.sent {
-			expirable := e.logOffset < g.ledger.retained || g.parent == briefParent && time.Since(e.sent) > briefSafe
+			expirable := e.logOffset < g.ledger.retained && (!g.ledger.archived || e.expirable) || g.parent == briefParent && time.Since(e.sent) > briefSafe
 			if e.topic == g.parent && !e.acked.IsZero() && !g.consumed[e] && !expirable {
 				owed = append(owed, fmt.Sprintf("%s never reached %s", e, g.group))
 			}

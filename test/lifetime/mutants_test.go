@@ -82,15 +82,18 @@ var bucketMutants = map[string][]edit{
 			early.Apply(change, end)
 			t.catalog.Store(early)
 			t.applying.Unlock()`},
-		{sweepFile, "s.deps.Broker.Prove(ctx); err != nil", "ctx.Err(); err != nil"},
+		{sweepFile, "return m.deps.Broker.Prove(ctx)", "return nil"},
 	},
 	"retention awaits the archive": {
-		{"broker/tier.go", "b.tier.Needed() < end && ", "false && "},
+		{"broker/internal/tier/missing.go", "if t.unarchived() < end {", "if false {"},
 	},
-	"superseded piece goes last": {{"broker/internal/tier/backup.go", "\t\t\tif err := m.bucket.Put(ctx, p.Name(),", `if extends { _ = m.bucket.Delete(ctx, before.Name()) }
-			if err := m.bucket.Put(ctx, p.Name(),`}},
+	"check before a local deletion": {{"broker/internal/tier/missing.go", "if f == nil || !t.cfg.On() {", "if true {"}},
+	"restore points hold objects":   {{sweepFile, "needed := m == nil || lists(m, o.Name)", "needed := m == nil"}},
+	"mark of a drill":               {{"internal/tiered/restore.go", "r.LogEnd, r.Drill; r.Drill {", "r.LogEnd, false; false {"}},
+	"superseded piece goes last": {{"broker/internal/tier/backup.go", "\t\t\tif err := m.put(ctx, backupAttempts, p.Name(),", `for _, old := range replaced { _ = m.bucket.Delete(ctx, old.Name()) }
+			if err := m.put(ctx, backupAttempts, p.Name(),`}},
 	"repair of lost pieces":        {{sweepFile, "s.repairLog(ctx), ", ""}},
-	"generation of a restore":      {{"broker/internal/tier/term.go", "case other == w || other.Before(w):", "case other == w || other.Before(w) || other.Generation() > w.Generation():"}},
+	"generation of a restore":      {{"broker/internal/tier/claim.go", "case other == w || other.Before(w):", "case other == w || other.Before(w) || other.Generation() > w.Generation():"}},
 	"empty store on a used prefix": {{"broker/internal/tier/tier.go", "case len(all) > 0:", "case len(all) < 0:"}},
 	"retention of a topic":         {{"broker/internal/tier/retention.go", "hours := m.retention(c, name)\n", "hours := m.live.Load().ReservedHours\n"}},
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -23,19 +24,23 @@ func TestAnIdleMasterReplacesALostManifest(t *testing.T) {
 }
 
 func TestAnEmptiedPrefixIsFilledAgainOrReported(t *testing.T) {
-	for name, hours := range map[string]string{"backup": "0", "archive": "72"} {
+	for name, hours := range map[string]string{"backup": "0", "local archive": "72", "archive": "72"} {
 		t.Run(name, func(t *testing.T) {
 			fakeTime(t, func(_ *testing.T, rig *cluster.Cluster) {
 				s := lone(rig, cluster.Keys{"tieredStoreDeleteFileInterval": "3600000", "tieredStoreFileReservedTime": hours})
 				s.sendMany("T", "a", 100)
+				if name == "archive" {
+					s.expire()
+				}
 				time.Sleep(2 * time.Minute) // the first deletion round has passed
 				for _, o := range s.objects.Objects("") {
 					require.NoError(s, s.objects.Delete(s.Context(), o.Name))
 				}
 				if s.sendMany("T", "b", 1); name == "archive" {
-					s.awaitError("has none of the 1 archived")
+					s.awaitError("has none of the")
 					return
 				}
+				cluster.Wait(s, func() bool { return len(s.objects.Objects(tiered.ManifestDir)) > 0 && s.status().UnarchivedBytes == 0 })
 				s.awaitBackup()
 				s.requireIntact()
 			})

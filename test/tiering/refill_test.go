@@ -44,7 +44,7 @@ func TestRefillDoesNotRevivePiecesThatAreBeingDeleted(t *testing.T) {
 		_, err := s.admin.SetBrokerConfig(t.Context(), s.master.Addr(), "fileReservedTime", "72")
 		require.NoError(t, err)
 		cluster.Wait(t, func() bool { return s.logBegin(s.master) == 0 }, "the refill")
-		s.awaitBackup()
+		time.Sleep(12 * time.Second)
 
 		mu.Lock()
 		defer mu.Unlock()
@@ -52,7 +52,7 @@ func TestRefillDoesNotRevivePiecesThatAreBeingDeleted(t *testing.T) {
 		for _, c := range late {
 			require.NoError(t, c.Do())
 		}
-		s.requireIntact()
+		require.Zero(t, s.requireIntact().LogBegin, "the backup has the files that came back")
 		require.Equal(t, ids, s.read("orders", 0))
 	})
 }

@@ -181,9 +181,9 @@ func TestAnEmptyStoreDoesNotLeadOverABackup(t *testing.T) {
 				before := s.objects.Objects("")
 				s.master = s.newBroker()
 				if err := s.master.Launch(); name == "static" {
-					require.ErrorContains(t, err, "quorate tier restore")
+					require.ErrorContains(t, err, "quorate backup restore")
 				} else {
-					cluster.Wait(t, func() bool { return strings.Contains(s.master.Log(), "quorate tier restore") })
+					cluster.Wait(t, func() bool { return strings.Contains(s.master.Log(), "quorate backup restore") })
 					require.NotZero(t, s.try("T", 0, "refused").Code)
 					s.destroy()
 					s.master.Disk = s.master.Disk.(*vfs.Crashable).Kill()
@@ -219,7 +219,7 @@ func TestAnInterruptedRestoreDoesNotStart(t *testing.T) {
 			s.master.Keys["tieredStoreReadOnly"], s.master.Disk = "true", whole.Crash(at, func() bool { return random.IntN(2) == 0 })
 			unfinished := tiered.CheckRestored(s.master.Disk, storeDir) != nil
 			if unfinished {
-				require.ErrorContains(t, s.master.Launch(), "repeat quorate tier restore")
+				require.ErrorContains(t, s.master.Launch(), "repeat quorate backup restore")
 			}
 			if _, err := tiered.Restore(t.Context(), s.objects, storeOf(s.master), tiered.Options{}); unfinished || at < whole.Ops()/2 {
 				require.NoError(t, err, at)
@@ -267,7 +267,6 @@ func TestTheOldGroupStopsWritingAfterARestore(t *testing.T) {
 		before := s.objects.Objects("")
 		s.master = old
 		old.Start()
-		s.roll()
 		s.age(100 * day)
 		s.awaitError("restored elsewhere")
 		require.Equal(t, before, s.objects.Objects(""))

@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -198,19 +199,25 @@ func TestLostObjectsAreUploadedAgain(t *testing.T) {
 func TestALostPieceIsNotReplacedByItsPredecessor(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := lone(rig, nil)
-		lastPiece := func(prefix string) bucket.Object {
-			s.sendMany("T", prefix, 1)
+		var short []bucket.Object
+		for i := range 3 {
+			s.sendMany("T", fmt.Sprint(i), 1)
 			s.age(0)
-			pieces := s.objects.Objects(tiered.LogDir)
-			return pieces[len(pieces)-1]
+			short = s.objects.Objects(tiered.LogDir)
 		}
-		short := lastPiece("a")
-		content := make([]byte, short.Size)
-		require.NoError(t, s.objects.Get(t.Context(), short.Name, 0, content))
-		require.NoError(t, s.objects.Delete(t.Context(), lastPiece("b").Name))
-		require.NoError(t, s.objects.Put(t.Context(), short.Name, content)) // its deletion is late
+		before := s.objects.Clone()
+		s.roll()
 		s.age(0)
-		require.NoError(t, s.objects.Delete(t.Context(), short.Name))
+		require.NoError(t, s.objects.Delete(t.Context(), s.objects.Objects(tiered.LogDir)[0].Name)) // which has replaced them
+		for _, o := range short {                                                                   // their deletion is late
+			content := make([]byte, o.Size)
+			require.NoError(t, before.Get(t.Context(), o.Name, 0, content))
+			require.NoError(t, s.objects.Put(t.Context(), o.Name, content))
+		}
+		s.age(0)
+		for _, o := range short {
+			require.NoError(t, s.objects.Delete(t.Context(), o.Name))
+		}
 		s.requireIntact()
 	})
 }

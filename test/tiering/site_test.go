@@ -55,7 +55,8 @@ func newSite(rig *cluster.Cluster, keys cluster.Keys) *site {
 		"mappedFileSizeCommitLog": strconv.Itoa(fileBytes), "mappedFileSizeConsumeQueue": "2000", "maxHashSlotNum": "100", "maxIndexNum": "2000",
 		"mappedFileSizeTimerLog": "5200", "deleteWhen": "never", "deleteCommitLogFilesInterval": "0", "deleteFileBatchMax": "1000",
 		"cleanResourceInterval": "1000", "passOnMillis": "0", "slaveReadEnable": "true", "messageDelayLevel": "1s 1s 1s 60s",
-		"fileReservedTime": "0", // a member would fetch deleted files again, because their records are young
+		"tieredStoreRestorePointHours": "0", // they would hold what most tests expect to be deleted
+		"fileReservedTime":             "0", // a member would fetch deleted files again, because their records are young
 	}}
 	maps.Copy(s.keys, keys)
 	rig.StartNameServer(nil)

@@ -1,0 +1,180 @@
+package tiering
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+// listPoints requires that every one is whole.
+func (s *site) listPoints() []tiered.Listed {
+	all, err := tiered.List(s.Context(), s.objects.Clone())
+	require.NoError(s, err)
+	for _, p := range all {
+		require.Empty(s, p.Damage, p.Name)
+	}
+	return slices.DeleteFunc(all, func(p tiered.Listed) bool { return !p.Point })
+}
+
+// resend is quorate backup restore --topic. It returns the number of messages.
+func (s *site) resend(r recovery.Resend, at time.Time) int64 {
+	r.Group, r.Confirm = s.group("g"), func(tiered.Report, string, int64) error { return nil }
+	report, err := r.Run(s.Context(), s.objects, tiered.Options{At: at})
+	require.NoError(s, err)
+	require.Empty(s, report.Damage)
+	time.Sleep(time.Second)
+	return r.Done
+}
+
+func TestADeletedTopicComesBackFromARestorePoint(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		keys := points()
+		keys["dedupWindowMillis"] = "600000"
+		s := controlled(rig, keys)
+		s.sendMany("T", "former", 70)
+		require.NoError(t, s.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
+		s.putTopic("T", 2, "+reserve.time=720")
+		ids := s.sendMany("T", "archived", 100)
+		s.expire()
+		ids = append(ids, s.sendMany("T", "local", 10)...)
+		s.age(0)
+		before := time.Now()
+
+		time.Sleep(2 * time.Second)
+		require.NoError(t, s.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
+		other := s.sendMany("other", "o", 100)
+		s.expire()
+		s.failOverToNewReplica()
+		s.age(2 * time.Hour)
+
+		require.EqualValues(t, len(ids), s.resend(recovery.Resend{Topic: "T", Target: "T", DryRun: true}, before))
+		s.resend(recovery.Resend{Topic: "T", Target: "T"}, before)
+		records := s.readAt(s.master, "T", 0, "*")
+		require.Equal(t, ids, idsOf(records))
+		require.Equal(t, "Uarchived0", records[0].Properties.Get(message.UniqueKey))
+		config, err := s.admin.TopicConfig(t.Context(), s.master.Addr(), "T")
+		require.NoError(t, err)
+		require.Equal(t, "720", config.Attributes["reserve.time"])
+		require.Equal(t, other, s.read("other", 0))
+
+		s.resend(recovery.Resend{Topic: "T", Target: "copy", Sent: 100}, before)
+		require.Equal(t, ids[100:], s.read("copy", 0))
+	})
+}
+
+func TestAGroupReturnsToARestorePoint(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := controlled(rig, points())
+		ids := s.sendMany("T", "a", 100)
+		s.expire()
+		ids = append(ids, s.sendMany("T", "b", 70)...)
+		s.age(0)
+		before := time.Now()
+		time.Sleep(2 * time.Second)
+		require.NoError(t, s.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
+		s.sendMany("other", "o", 100)
+		s.expire()
+		s.age(0)
+		s.destroy()
+
+		s.restore(tiered.Options{At: before, Chosen: func(r tiered.Report) error {
+			require.Greater(t, r.NewerTime, r.BackupTime)
+			require.Positive(t, r.NewerBytes)
+			return nil
+		}}).Start()
+		s.newBroker().Start()
+		s.findMaster()
+		ids = append(ids, s.sendMany("T", "c", 70)...)
+		s.expire()
+		s.age(2 * day)
+		require.Equal(t, ids, s.read("T", 0))
+		require.Empty(t, s.status().Error)
+		s.requireIntact()
+	})
+}
+
+func TestARestorePointLastsForADayAfterItsStateHasEnded(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		s.putTopic("T", 1, "+reserve.time=720")
+		s.sendMany("T", "precious", 70)
+		s.expire()
+		time.Sleep(time.Minute) // each background task has recorded its first position
+		s.age(10 * day)
+		time.Sleep(time.Minute)
+		writes := s.status().Writes
+		time.Sleep(time.Minute)
+		require.Equal(t, writes, s.status().Writes, "an idle group gets no new one")
+
+		require.NoError(t, s.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
+		s.expire()
+		s.age(20 * day)
+		s.age(20*day + 23*time.Hour)
+		s.listPoints()
+		require.True(t, s.bucketHas("precious1 "))
+		s.age(20*day + 25*time.Hour)
+		require.False(t, s.bucketHas("precious1 "))
+	})
+}
+
+func TestABackupOnRequestIsARestorePoint(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, cluster.Keys{"tieredStoreBackupIntervalMillis": never, "tieredStoreDeleteFileInterval": never, "tieredStoreRestorePointHours": "24"})
+		time.Sleep(2 * time.Minute)
+		s.sendMany("T", "a", 3)
+		outcome, err := s.group("g").BackUpNow(t.Context())
+		require.NoError(t, err)
+		require.True(t, outcome.RestorePoint)
+		require.EqualValues(t, 3, s.resend(recovery.Resend{Topic: "T", Target: "T", DryRun: true}, time.UnixMilli(outcome.Time)))
+
+		s.inject(refuse)
+		_, err = s.group("g").BackUpNow(t.Context())
+		require.ErrorContains(t, err, errDown.Error())
+	})
+}
+
+func TestACleanStopMakesALastBackup(t *testing.T) {
+	for name, start := range map[string]func(*cluster.Cluster, cluster.Keys) *site{"static": lone, "elected": controlled} {
+		for _, order := range []string{"master first", "master last"} {
+			t.Run(name+", "+order, func(t *testing.T) {
+				fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+					s := start(rig, cluster.Keys{"tieredStoreBackupIntervalMillis": never, "tieredStoreDeleteFileInterval": never})
+					time.Sleep(2 * time.Minute)
+					s.sendMany("T", "a", 100)
+					if order == "master first" {
+						s.master.Stop()
+					}
+					for _, n := range slices.DeleteFunc(s.running(), func(n *cluster.Node) bool { return n == s.master }) {
+						n.Stop()
+					}
+					s.master.Stop()
+					drill := s.restore(tiered.Options{Drill: true})
+					drill.Keys = maps.Clone(s.keys)
+					drill.Start()
+					require.Len(t, s.readAt(drill, "T", 0, "*"), 100)
+				})
+			})
+		}
+	}
+}
+
+func TestTheLastBackupHasATimeLimit(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		s.awaitBackup()
+		s.inject(stall)
+		s.sendMany("T", "a", 1)
+		began := time.Now() // on the fake clock
+		s.master.Stop()
+		require.Less(t, time.Since(began), 15*time.Second)
+		require.Contains(t, s.master.Log(), "cannot store a last backup")
+	})
+}

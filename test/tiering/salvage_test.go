@@ -1,0 +1,146 @@
+package tiering
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/testkit/membucket"
+	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+func (s *site) tryRestore(n *cluster.Node, o tiered.Options) (tiered.Report, error) {
+	return tiered.Restore(s.Context(), membucket.Faulty{Bucket: s.objects, Fault: n.Bucket.(membucket.Faulty).Fault}, storeOf(n), o)
+}
+
+func TestARestoreOffersWhatIsIntactAfterALostPiece(t *testing.T) {
+	for _, hours := range []string{"72", "0"} {
+		for _, which := range []string{"first", "middle", "last"} {
+			t.Run(which+" piece, archive of "+hours+" hours", func(t *testing.T) {
+				fakeTime(t, func(t *testing.T, rig *cluster.Cluster) { restoresAroundALostPiece(t, rig, which, hours) })
+			})
+		}
+	}
+}
+
+func restoresAroundALostPiece(t *testing.T, rig *cluster.Cluster, which, hours string) {
+	s := lone(rig, cluster.Keys{"tieredStoreFileReservedTime": hours})
+	s.sendMany("T", "a", 200)
+	s.age(0)
+	s.sendMany("T", "b", 5)
+	s.awaitBackup()
+	s.master.Kill()
+	pieces := s.objects.Objects(tiered.LogDir)
+	s.objects.Empty(pieces[map[string]int{"first": 0, "middle": 1, "last": len(pieces) - 1}[which]].Name)
+
+	s.master = s.newBroker()
+	_, err := s.tryRestore(s.master, tiered.Options{})
+	require.ErrorIs(t, err, tiered.ErrLogIncomplete)
+	require.Error(t, s.master.Launch())
+	report, err := s.tryRestore(s.master, tiered.Options{Partial: true})
+	require.NoError(t, err)
+	require.Len(t, report.Damage, 1)
+	s.master.Start()
+
+	var want []int64
+	for offset := range map[bool]int64{false: 205, true: 200}[which == "last"] {
+		if !slices.ContainsFunc(report.Lost, func(r tiered.Range) bool { return r.Topic == "T" && r.From <= offset && offset < r.To }) {
+			want = append(want, offset)
+		}
+	}
+	require.Equal(t, hours == "0" && which != "last", len(want) < 200, "the archive replaces the messages that it has")
+	require.Equal(t, want, s.readSkipping("T"))
+	s.sendMany("T", "c", 70)
+	s.age(0)
+	require.Empty(t, s.status().Error)
+	s.requireIntact()
+}
+
+func TestARestoreReportsAMissingArchive(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		s.sendMany("T", "a", 150)
+		s.expire()
+		s.master.Stop()
+		s.objects.Empty(tiered.ArchiveDir)
+		report, err := s.tryRestore(s.newBroker(), tiered.Options{})
+		require.NoError(t, err)
+		require.Equal(t, report.ArchivedFiles, report.LostFiles)
+		require.NotEmpty(t, report.Damage)
+	})
+}
+
+func TestARestoreOutlastsAnOutageAndResumes(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		ids := s.sendMany("T", "a", 600)
+		s.master.Stop()
+		var fetched, downUntil atomic.Int64
+		outage := func(after int64, d time.Duration) {
+			fetched.Store(0)
+			downUntil.Store(0)
+			s.inject(func(_ context.Context, c membucket.Call) error {
+				if fetched.Load() > after {
+					downUntil.CompareAndSwap(0, time.Now().Add(d).UnixMilli())
+				}
+				if time.Now().UnixMilli() < downUntil.Load() {
+					return errDown
+				}
+				fetched.Add(int64(len(c.Into)))
+				return c.Do()
+			})
+		}
+		outage(8*fileBytes, time.Hour)
+		s.master = s.newBroker()
+		_, err := s.tryRestore(s.master, tiered.Options{})
+		require.ErrorIs(t, err, errDown)
+
+		outage(0, 30*time.Second)
+		report, err := s.tryRestore(s.master, tiered.Options{})
+		require.NoError(t, err)
+		require.Less(t, fetched.Load(), report.LogEnd-4*fileBytes)
+		s.master.Start()
+		require.Equal(t, ids, s.read("T", 0))
+	})
+}
+
+func TestRunningConsumersSkipNothingAfterARestore(t *testing.T) {
+	for name, start := range map[string]func(*cluster.Cluster, cluster.Keys) *site{"static": lone, "elected": controlled} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := start(rig, nil)
+				s.sendMany("T", "a", 20)
+				s.OK(s.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "known", Topic: "T", CommitOffset: 20}, nil))
+				s.awaitBackup()
+				s.destroy()
+				s.master = s.restore(tiered.Options{})
+				if s.master.Start(); name == "elected" {
+					s.newBroker().Start()
+					s.findMaster()
+				}
+				s.sendMany("T", "b", 15)
+				s.sendMany("later", "l", 35)
+				s.OK(s.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "committing", Topic: "T", CommitOffset: 30}, nil))
+				next := func(group, topic string, offset int64) int64 {
+					return s.number(s.ask(&protocol.PullMessageRequest{
+						ConsumerGroup: group, Topic: topic, QueueOffset: offset, MaxMsgNums: 1, SysFlag: 4, Subscription: "*", ExpressionType: "TAG",
+					}, nil), "nextBeginOffset")
+				}
+				for _, group := range []string{"known", "committing", "unknown"} {
+					require.EqualValues(t, 20, next(group, "T", 30), group)
+					require.EqualValues(t, 21, next(group, "T", 20), group)
+					require.EqualValues(t, 31, next(group, "T", 30), group)
+				}
+				require.Zero(t, next("known", "later", 30), "a topic that the backup lacks")
+				require.EqualValues(t, 31, next(names.ResentGroup, "T", 30), "a tool reads where it is told to")
+			})
+		})
+	}
+}
