@@ -82,7 +82,8 @@ func TestTierKeysAreCompared(t *testing.T) {
 		{map[string]string{"tieredStoreUrl": "u", "tieredStoreRestorePointHours": "24"}, map[string]string{"tieredStoreUrl": "u"}, ""}, // release 0.3
 		{
 			map[string]string{"tieredStoreUrl": "u", "tieredStoreRestorePointHours": "24"},
-			map[string]string{"tieredStoreUrl": "u", "tieredStoreRestorePointHours": "0"}, "tieredStoreRestorePointHours=0",
+			map[string]string{"tieredStoreUrl": "u", "tieredStoreRestorePointHours": "0"},
+			"tieredStoreRestorePointHours=0",
 		},
 	} {
 		g := &ReplicaGroup{Name: "g", Members: []*Member{{Config: c.master}, {ID: 1, RouteID: 1, Config: c.replica}}}

@@ -12,7 +12,7 @@ type RequestType struct {
 
 // RequestTypes lists every request with a typed header, in the order of the codes. Its values are fresh.
 func RequestTypes() []RequestType {
-	return slices.Concat(messageTypes(), registryTypes(), adminTypes(), clusterTypes(), popTypes(), liteTypes())
+	return slices.Concat(messageTypes(), registryTypes(), adminTypes(), clusterTypes(), copyTypes(), popTypes(), liteTypes())
 }
 
 // messageTypes are those below 100: messages, offsets, topics.
@@ -201,6 +201,12 @@ func clusterTypes() []RequestType {
 		{Request: &ClusterKeysRequest{}, ResponseBody: &ClusterKeys{}},
 		{Request: &ListResentRequest{}, ResponseBody: &ResentList{}},
 		{Request: &MarkResentRequest{}},
+	}
+}
+
+// copyTypes are those of the backup and the mirror.
+func copyTypes() []RequestType {
+	return []RequestType{
 		{Request: &TierStatusRequest{}, ResponseBody: &TierStatus{}},
 		{Request: &SyncTierRequest{}},
 		{Request: &BackupNowRequest{}, ResponseBody: &BackupOutcome{}},

@@ -172,7 +172,7 @@ func (b *backups) cleanAll() {
 // empty loses every object. The operator accepts the loss of the files that are no longer local, and of no others.
 func (b *backups) empty(*rand.Rand) bool {
 	b.awaitClients()
-	if !b.settle() || !b.await() {
+	if !b.settle() || b.mode.mayBeClosed() || !b.await() { // a retired group is not registered
 		return false
 	}
 	s, master := b.storage, b.member(b.master())

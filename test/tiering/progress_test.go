@@ -98,7 +98,7 @@ func TestRefusedDeletionsStopNeitherTheBackupNorOtherDeletions(t *testing.T) {
 		s.expire()
 		locked := s.dataObjects()[0]
 		s.inject(func(_ context.Context, c membucket.Call) error {
-			if c.Method == "delete" && (c.Name == locked || !strings.HasPrefix(c.Name, tiered.ArchiveDir)) {
+			if c.Method == remove && (c.Name == locked || !strings.HasPrefix(c.Name, tiered.ArchiveDir)) {
 				return errDown
 			}
 			return c.Do()
