@@ -64,7 +64,7 @@ func (b *Broker) tierState() derived {
 
 // awaitsArchive keeps a file until the bucket has its archive, also when the disk is full.
 func (b *Broker) awaitsArchive(ctx context.Context, end int64) error {
-	if err := b.tier.MayDelete(ctx, end); err != nil && !b.masterHasCopies(ctx, end) {
+	if err := b.tier.MayDelete(ctx, end); errors.Is(err, tier.ErrLost) || err != nil && !b.masterHasCopies(ctx, end) {
 		return err
 	}
 	return nil

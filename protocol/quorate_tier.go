@@ -101,6 +101,8 @@ type ArchiveLoss struct {
 	Files  int            `json:"files"`
 	Cause  string         `json:"cause"`
 	Queues []LostMessages `json:"queues"`
+	// LastFile is the CommitLog offset of the newest of those files.
+	LastFile int64 `json:"lastFile"`
 	// Omitted counts the ranges that did not fit in Queues.
 	Omitted  int    `json:"omitted"`
 	Digest   string `json:"digest"`

@@ -88,7 +88,7 @@ func TestATopicIsRestoredIntoTheRunningCluster(t *testing.T) {
 	require.Contains(t, b.backup(cli.ExitUsage, "restore", at), "loses every message and change")
 	require.Contains(t, b.backup(cli.ExitOK, "restore", at, "--dry-run"), "Nothing was changed")
 	require.Contains(t, b.backup(cli.ExitOK, "restore", at, "--yes"), "restored g into")
-	for _, words := range []string{"--at=", "--at=then", "--as=x", "--skip=1", "--topic=", "--topic=x --partial", "--at=now --manifest=m"} {
+	for _, words := range []string{"--at=", "--manifest=", "--at=then", "--as=x", "--skip=1", "--topic=", "--topic=x --partial", "--at=now --manifest=m"} {
 		b.backup(cli.ExitUsage, "restore", strings.Fields(words+" --yes")...)
 	}
 }

@@ -169,6 +169,10 @@ func (j *job) findAt(ctx context.Context, at time.Time) (all []bucket.Object, in
 		return nil, 0, errors.New("the bucket has no restore point and no readable backup")
 	}
 	limit := at.UnixMilli()
+	if len(j.Damage) > 0 && limit > choices[len(choices)-1].Time {
+		last := choices[len(choices)-1]
+		return nil, 0, fmt.Errorf("%s; to use the last state that can be read, replace --at with --manifest %s", j.Damage[0], path.Base(last.Name))
+	}
 	if at.Nanosecond() == 0 {
 		limit += time.Second.Milliseconds() - 1
 	}

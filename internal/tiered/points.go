@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,7 +37,7 @@ func Points(ctx context.Context, b bucket.Bucket) (all []Point, err error) {
 // Listed describes a state that can be restored.
 type Listed struct {
 	Name string
-	Time int64
+	Time int64 // 0 for a damaged manifest
 	// Point is false for the newest manifest, and for the last one of a log that a restore or an election has replaced.
 	Point            bool
 	LogBegin, LogEnd int64
@@ -77,6 +79,10 @@ func List(ctx context.Context, b bucket.Bucket) ([]Listed, error) {
 		}
 		all = append(all, l)
 	}
+	for _, damage := range j.Damage {
+		name, _, _ := strings.Cut(damage, ":")
+		all = append(all, Listed{Name: name, Damage: damage})
+	}
 	err = EachFile(ctx, j.bucket, func(objects []bucket.Object) error {
 		for _, c := range censuses {
 			c.Take(objects)
@@ -91,7 +97,8 @@ func List(ctx context.Context, b bucket.Bucket) ([]Listed, error) {
 	return all, err
 }
 
-// choices returns the restore points, and the last manifest of each writer that has a backup, by their time.
+// choices returns the restore points, and the last manifest of each writer that has a backup, by their time. It adds the newest
+// manifests to the damage if they cannot be read.
 func (j *job) choices(ctx context.Context) ([]Point, error) {
 	all, err := Points(ctx, j.bucket)
 	if err != nil {
@@ -111,7 +118,11 @@ func (j *job) choices(ctx context.Context) ([]Point, error) {
 			continue
 		}
 		switch m, err := j.read(ctx, o); {
+		case errors.Is(err, bucket.ErrNotFound):
 		case IsLost(err):
+			if taken == "" { // a restore would have used it
+				j.Damage = append(j.Damage, err.Error())
+			}
 		case err != nil:
 			return nil, err
 		default:
@@ -122,4 +133,24 @@ func (j *job) choices(ctx context.Context) ([]Point, error) {
 	}
 	slices.SortStableFunc(all, func(a, b Point) int { return cmp.Compare(a.Time, b.Time) })
 	return all, nil
+}
+
+// FindManifest reads the manifest or restore point with a full name. It fails with bucket.ErrNotFound if there is none.
+func FindManifest(ctx context.Context, b bucket.Bucket, name string) (*Manifest, error) {
+	var found *bucket.Object
+	if dir := path.Dir(name) + "/"; dir == ManifestDir || dir == PointDir {
+		err := b.List(ctx, dir, func(o bucket.Object) error {
+			if o.Name == name {
+				found = &o
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	if found == nil {
+		return nil, fmt.Errorf("%s: %w", name, bucket.ErrNotFound)
+	}
+	return ReadManifest(ctx, b, *found)
 }

@@ -178,3 +178,21 @@ func TestTheLastBackupHasATimeLimit(t *testing.T) {
 		require.Contains(t, s.master.Log(), "cannot store a last backup")
 	})
 }
+
+func TestADamagedNewestManifestIsListed(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		s.sendMany("T", "a", 3)
+		s.age(0)
+		s.sendMany("T", "b", 3)
+		s.master.Stop()
+		newest := s.requireIntact().Manifest
+		s.objects.FlipBit(newest, 20)
+		all, err := tiered.List(t.Context(), s.objects)
+		require.NoError(t, err)
+		require.Equal(t, newest, all[len(all)-1].Name)
+		require.NotEmpty(t, all[len(all)-1].Damage)
+		_, err = tiered.Verify(t.Context(), s.objects, tiered.Options{At: time.Now().Add(time.Minute)})
+		require.ErrorContains(t, err, "is damaged")
+	})
+}

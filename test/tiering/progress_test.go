@@ -216,3 +216,66 @@ func TestASlowLogIsUploadedAboutTwice(t *testing.T) {
 		s.requireIntact()
 	})
 }
+
+func TestAFullBucketFreesItselfPastALockedRestorePoint(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		s.sendMany("large", "l", 300)
+		s.expire()
+		s.age(0)
+		locked := s.listPoints()[0].Name
+		s.inject(func(_ context.Context, c membucket.Call) error {
+			if c.Method == remove && c.Name == locked {
+				return errDown
+			}
+			return c.Do()
+		})
+		s.objects.Limit(0)
+		require.NoError(t, s.admin.DeleteTopic(t.Context(), "DefaultCluster", "large"))
+		s.sendMany("T", "a", 70)
+		s.age(0)
+		s.awaitBackup()
+	})
+}
+
+func TestAFullBucketKeepsTheLogThatARestoreHasReplaced(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		s.sendMany("T", "a", 300)
+		s.age(0)
+		before := time.Now()
+		time.Sleep(2 * time.Second)
+		s.sendMany("T", "later", 100)
+		s.master.Stop()
+		replaced := s.requireIntact()
+		s.master = s.restore(tiered.Options{At: before})
+		s.objects.Limit(0)
+		s.master.Start()
+		s.age(0)
+		report, err := tiered.Verify(t.Context(), s.objects, tiered.Options{Manifest: replaced.Manifest})
+		require.NoError(t, err)
+		require.Empty(t, report.Damage)
+		s.objects.Limit(fileBytes) // less than a second copy of the log
+		s.awaitBackup()
+		s.requireIntact()
+	})
+}
+
+func TestAnEmptiedBucketIsFilledAlthoughEveryRoundFails(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, cluster.Keys{"tieredStoreFileReservedTime": "0"})
+		s.sendMany("T", "a", 300)
+		s.awaitBackup()
+		var puts atomic.Int64
+		s.inject(func(_ context.Context, c membucket.Call) error {
+			if c.Method == put && puts.Add(1)%6 > 1 {
+				return errDown
+			}
+			return c.Do()
+		})
+		s.objects.Empty("")
+		s.sendMany("T", "b", 1)
+		cluster.Wait(t, func() bool { return len(s.objects.Objects(tiered.ManifestDir)) > 0 })
+		s.requireIntact()
+	})
+}

@@ -47,6 +47,8 @@ type backup struct {
 	last   *tiered.Manifest
 	kept   []stored // this writer's manifests, the oldest first
 	floors floors
+	// emptiedAfter is the manifest after which the bucket was found empty. The new upload may take many rounds.
+	emptiedAfter *tiered.Manifest
 
 	records *tiered.RecordCheck // of what is uploaded; nil at first
 	invalid []tiered.InvalidRecord
@@ -144,7 +146,8 @@ func (m *term) round(ctx context.Context, always bool) error {
 		if err != nil {
 			return err
 		}
-		if emptied && b.last != nil && next.Time != 0 { // the pieces may be gone too
+		if emptied && b.last != nil && b.last != b.emptiedAfter && next.Time != 0 { // the pieces may be gone too
+			b.emptiedAfter = b.last
 			b.spans, b.small, gaps = nil, nil, tiered.Gaps(nil, next.Begin, next.End)
 			m.pieces.Store(0)
 		}

@@ -233,7 +233,10 @@ func (m *term) takeOver(ctx context.Context, last *tiered.Manifest) (whole bool,
 	}
 	sameLog := last.Catalog.Generation == c.Generation || last.Name == c.RestoredFrom
 	if !sameLog && !c.Incomplete {
-		return false, checkWriter(m.writerAfter(last, false), last.Name)
+		if err := checkWriter(m.writerAfter(last, false), last.Name); err != nil {
+			return false, err
+		}
+		return false, m.keepRestoredPieces(ctx, c.RestoredFrom)
 	}
 	shared, err := m.sharedWith(last)
 	if err == nil {
@@ -264,6 +267,26 @@ func (m *term) takeOver(ctx context.Context, last *tiered.Manifest) (whole bool,
 		}
 	}
 	return whole, m.keepPieces(ctx, last, shared)
+}
+
+// keepRestoredPieces spares a replica group that has returned to an earlier state a second copy of its log, if the bucket still has the
+// manifest or restore point of that state.
+func (m *term) keepRestoredPieces(ctx context.Context, name string) error {
+	from, err := tiered.FindManifest(ctx, m.bucket, name)
+	var shared int64
+	if err == nil {
+		shared, err = m.sharedWith(from)
+	}
+	if err == nil {
+		err = m.checkContents(ctx, from, shared)
+	}
+	switch {
+	case tiered.IsLost(err), errors.Is(err, errOtherLog):
+		return nil
+	case err != nil:
+		return err
+	}
+	return m.keepPieces(ctx, from, shared)
 }
 
 // diverge follows an election that lost confirmed records, of which the bucket has some. It protects those objects for a while, and

@@ -144,6 +144,9 @@ func (l *loss) report() (protocol.ArchiveLoss, error) {
 	for _, r := range joined[:len(joined)-report.Omitted] {
 		report.Queues = append(report.Queues, protocol.LostMessages{Topic: r.Topic, QueueID: r.QueueID, First: r.From, Last: r.To - 1})
 	}
+	if len(l.files) > 0 {
+		report.LastFile = l.files[len(l.files)-1].Begin
+	}
 	content, err := json.Marshal(l.files)
 	report.Digest = fmt.Sprintf("%x", sha256.Sum256(content))
 	return report, err

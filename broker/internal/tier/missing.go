@@ -71,6 +71,9 @@ func (t *Tier) Needed() int64 {
 	return t.unarchived()
 }
 
+// ErrLost means that a local file may be the only copy of its messages.
+var ErrLost = errors.New("the bucket has lost a part of its archive")
+
 // MayDelete fails unless the bucket has all that is to be kept of the CommitLog file that ends at an offset.
 func (t *Tier) MayDelete(ctx context.Context, end int64) error {
 	if t.unarchived() < end {
@@ -87,7 +90,7 @@ func (t *Tier) MayDelete(ctx context.Context, end int64) error {
 		return fmt.Errorf("cannot check that the bucket has its archive: %w", err)
 	case loss != nil:
 		t.missing.add(f)
-		return fmt.Errorf("the master must archive it again, because %s; see quorate backup status", loss.Reason)
+		return fmt.Errorf("%w: %s; see quorate backup status", ErrLost, loss.Reason)
 	}
 	t.missing.remove(f.Begin)
 	return nil

@@ -99,20 +99,30 @@ func (m *term) put(ctx context.Context, attempts int, name string, content []byt
 // makeRoom deletes at least some bytes without writing anything. It takes what nothing needs, then the restore points from the oldest
 // on, then the older manifests, and last what only the newest manifest needs. It never takes what the confirmed state needs.
 func (m *term) makeRoom(ctx context.Context, wanted int64) error {
+	c := m.catalog.Load()
 	s, err := m.newSweeper(ctx)
-	if err != nil {
-		return err
+	if err == nil {
+		err = s.free(ctx, wanted)
 	}
+	if s.freed > 0 {
+		m.soon(backupJob)
+	} else if m.space.exhaust(c); err == nil {
+		err = fmt.Errorf("%w, and has nothing that may be deleted; add space, or shorten the retention of topics", bucket.ErrFull)
+	}
+	return errors.Join(err, s.refusal)
+}
+
+func (s *sweeper) free(ctx context.Context, wanted int64) error {
 	holders, pending, err := s.intendBase(ctx)
 	if err == nil {
 		err = s.survey(ctx)
 	}
-	var held [][]bucket.Object
-	if err == nil {
-		held, err = s.divide(ctx, holders)
+	if err != nil {
+		return err
 	}
+	held, err := s.divide(ctx, holders)
 	if err == nil {
-		err = m.prove(ctx)
+		err = s.prove(ctx)
 	}
 	if err == nil {
 		err = s.removeAll(ctx, slices.Concat(s.superseded, held[0]))
@@ -120,15 +130,7 @@ func (m *term) makeRoom(ctx context.Context, wanted int64) error {
 	if err == nil {
 		err = s.dropHolders(ctx, holders, held[1:], wanted, pending)
 	}
-	switch {
-	case err != nil:
-		return err
-	case s.freed == 0:
-		m.space.exhaust(s.base.Catalog)
-		return errors.Join(s.refusal, fmt.Errorf("%w, and has nothing that may be deleted; add space, or shorten the retention of topics", bucket.ErrFull))
-	}
-	m.soon(backupJob)
-	return s.refusal
+	return errors.Join(err, s.repairArchive())
 }
 
 // intendBase makes the base the manifest that the next backup will store. It returns the restore points and the manifests, the oldest
@@ -161,42 +163,58 @@ func sizeOf(objects []bucket.Object) (bytes int64) {
 	return bytes
 }
 
-// dropHolders deletes restore points and manifests with the objects that they hold, until there is room. The newest manifest stays. Its
-// old pieces of the log go only if the next backup then fits, because no restore is whole in between.
+// dropHolders deletes restore points and manifests with the objects that they hold, until there is room. The newest manifest stays.
 func (s *sweeper) dropHolders(ctx context.Context, holders []bucket.Object, held [][]bucket.Object, wanted, pending int64) error {
-	newest := len(holders) - 1
-	if newest < 0 || !strings.HasPrefix(holders[newest].Name, tiered.ManifestDir) {
-		newest, held = len(holders), append(held, nil)
+	var last []bucket.Object // what only the newest manifest holds
+	if n := len(holders) - 1; n >= 0 && strings.HasPrefix(holders[n].Name, tiered.ManifestDir) {
+		last = s.expendable(holders[n].Name, held[n], pending-sizeOf(slices.Concat(held[:n]...)))
+		holders, held = holders[:n], held[:n]
 	}
-	isPiece := func(o bucket.Object) bool { return strings.HasPrefix(o.Name, tiered.LogDir) }
-	if sizeOf(slices.Concat(held...)) < pending {
-		held[newest] = slices.DeleteFunc(held[newest], isPiece)
-	}
-	if len(slices.Concat(held...)) == 0 && sizeOf(holders[:newest]) < wanted { // dropping them would gain nothing
+	if len(last)+len(slices.Concat(held...)) == 0 && sizeOf(holders) < wanted { // dropping them would gain nothing
 		return nil
 	}
-	dropped := 0
-	for i := 0; i <= newest && s.freed < wanted; i++ {
-		if i < newest {
-			if err := s.bucket.Delete(ctx, holders[i].Name); err != nil {
-				return err
-			}
-			s.freed += holders[i].Size
-			if strings.HasPrefix(holders[i].Name, tiered.PointDir) {
-				dropped++
-				s.deps.Logger.Warn("the bucket is full; dropping the oldest restore point", "restore_point", holders[i].Name)
-			}
-		} else if len(held[i]) > 0 {
-			s.deps.Logger.Warn("the bucket is full; deleting expired objects before the next backup, so the last one lacks them", "objects", len(held[i]))
+	dropped := false
+	for i := 0; i < len(holders) && s.freed < wanted; i++ {
+		refusals := s.refusals
+		if err := s.removeAll(ctx, holders[i:i+1]); err != nil {
+			return err
 		}
-		if err := s.removeAll(ctx, held[i]); err != nil {
+		if s.refusals == refusals && (strings.HasPrefix(holders[i].Name, tiered.PointDir) || s.promised(holders[i].Name)) {
+			dropped = true
+			s.deps.Logger.Warn("the bucket is full; dropping the oldest restore point", "restore_point", holders[i].Name)
+		}
+		if err := s.removeAll(ctx, held[i]); err != nil { // also for one that stays, which then lacks them
 			return err
 		}
 	}
-	if dropped == 0 {
+	if s.freed < wanted && len(last) > 0 {
+		s.deps.Logger.Warn("the bucket is full; deleting expired objects before the next backup, so the last one lacks them", "objects", len(last))
+		if err := s.removeAll(ctx, last); err != nil {
+			return err
+		}
+	}
+	if !dropped {
 		return nil
 	}
 	s.space.warn(fmt.Sprintf("the bucket was full at %s, so restore points were dropped before their time, the oldest first",
 		s.deps.Now().UTC().Format(time.RFC3339)))
 	return s.relistPoints(ctx)
+}
+
+// promised reports whether a manifest may be of a log that a restore or an election has replaced, and is still being kept for that reason.
+func (s *sweeper) promised(manifest string) bool {
+	w, _ := tiered.WriterOf(manifest)
+	return w != s.writer && s.deps.Now().UnixMilli() < s.base.Catalog.KeepUntil
+}
+
+// expendable returns those of the objects that only the newest manifest holds which may go before the next one is stored. No restore is
+// whole in between, so pieces of the log go only if that gives the next backup the room that it lacks.
+func (s *sweeper) expendable(newest string, held []bucket.Object, lacks int64) []bucket.Object {
+	switch {
+	case s.promised(newest): // they have not expired, and nothing else could be restored
+		return nil
+	case sizeOf(held) < lacks:
+		return slices.DeleteFunc(held, func(o bucket.Object) bool { return strings.HasPrefix(o.Name, tiered.LogDir) })
+	}
+	return held
 }

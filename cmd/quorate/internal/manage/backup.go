@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -89,6 +90,9 @@ func acceptArchiveLoss(ctx context.Context, cmd *cobra.Command, g recovery.Group
 	if err != nil {
 		return err
 	}
+	if loss.Files > 0 {
+		warnOfCopies(ctx, cmd, g, loss.LastFile)
+	}
 	lines, count := describeArchiveLoss(loss)
 	result := cli.Fields{"brokerName": g.Name, "files": loss.Files, "lost": loss.Queues, "omitted": loss.Omitted, "accepted": false}
 	switch {
@@ -113,6 +117,21 @@ func acceptArchiveLoss(ctx context.Context, cmd *cobra.Command, g recovery.Group
 	}
 	result["accepted"] = true
 	return cli.Emit(cmd, result, "%s: gave up %s; consumers skip them:\n%s", g.Name, count, strings.Join(lines, "\n"))
+}
+
+// warnOfCopies names the replicas whose CommitLog reaches back to a lost file.
+func warnOfCopies(ctx context.Context, cmd *cobra.Command, g recovery.Group, lastFile int64) {
+	topology, err := g.Admin.Topology(ctx)
+	if err != nil {
+		cli.Note(cmd, "warning: cannot check whether a replica still has these messages: %v", err)
+	}
+	for _, group := range topology.Groups {
+		for _, m := range group.Members {
+			if begin, err := strconv.ParseInt(m.Runtime["commitLogMinOffset"], 10, 64); group.Name == g.Name && err == nil && begin <= lastFile {
+				cli.Note(cmd, "warning: broker %s still has some of these messages, and archives them again if you make it the master", m.Addr)
+			}
+		}
+	}
 }
 
 func describeArchiveLoss(loss protocol.ArchiveLoss) (lines []string, count string) {

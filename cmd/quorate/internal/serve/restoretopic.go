@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -37,6 +38,9 @@ func (j *restoreJob) restoreTopic(cmd *cobra.Command) error {
 		switch {
 		case refused != nil:
 			return refused
+		case err != nil && began && !strings.HasPrefix(report.Manifest, tiered.PointDir): // a running master soon deletes that manifest
+			return j.failure("restore a topic of", fmt.Errorf("%w; another run sends at least the first %d messages again, so use another name with --as",
+				err, resend.Done))
 		case err != nil && began:
 			return j.failure("restore a topic of", fmt.Errorf("%w; to continue, replace --at with --manifest %s --skip %d",
 				err, path.Base(report.Manifest), max(resend.Done, j.skip)))

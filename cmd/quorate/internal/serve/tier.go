@@ -44,6 +44,8 @@ func (j *tierJob) addFlags(cmd *cobra.Command) {
 // parseChoice refuses an empty value, which an unset variable of a script would turn into the newest state.
 func (j *tierJob) parseChoice() (err error) {
 	switch flags := j.flags.cmd.Flags(); {
+	case flags.Changed("manifest") && j.manifest == "":
+		return cli.Usagef("--manifest is empty; give a name from quorate backup ls")
 	case flags.Changed("at") && j.manifest != "":
 		return cli.Usagef("give either --at or --manifest")
 	case flags.Changed("at"):
