@@ -7,7 +7,8 @@ import (
 
 // A restore can go back hours, to before a running consumer's group, topic or first commit. Such a consumer has no offset from which
 // ExpectRewinds could know it, and neither has a broadcasting one. So for rewindPeriod after a restore, the first pull of every other
-// consumer is compared with the restored end of its queue too. That is kept in memory, by the first master only.
+// consumer is compared with the restored end of its queue too. Which ones have been compared is kept in memory, so a restart or
+// failover in that time moves a consumer without an offset back again.
 
 // pullersMax bounds the consumers that are told apart. Further ones are not moved.
 const pullersMax = 1 << 20
@@ -28,9 +29,13 @@ type puller struct {
 	connection uint64
 }
 
-// ExpectRestoredConsumers follows ExpectRewinds after a restore. end returns where a queue ended then, and false for one that is exempt.
-func (t *Table) ExpectRestoredConsumers(end func(topic string, queueID int32) (int64, bool)) {
-	r := &restored{end: end, until: t.now().Add(rewindPeriod), checked: map[puller]bool{}}
+// ExpectRestoredConsumers precedes a master's first append. The log was resumed at a time after its restore. end returns where a queue
+// ended then, and false for one that is exempt.
+func (t *Table) ExpectRestoredConsumers(resumed time.Time, end func(topic string, queueID int32) (int64, bool)) {
+	r := &restored{end: end, until: resumed.Add(rewindPeriod), checked: map[puller]bool{}}
+	if t.now().After(r.until) {
+		return
+	}
 	t.Each(func(group, topic string, id int32, _ int64) {
 		r.checked[puller{resetKey: resetKey{group, topic, id}}] = true
 	})

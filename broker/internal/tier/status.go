@@ -98,10 +98,10 @@ func (t *Tier) Probe(ctx context.Context) error {
 	return err
 }
 
-// Restored reports whether the store was restored from a backup, and has received no record since.
-func (t *Tier) Restored() bool {
+// Restored returns the CommitLog offset up to which the store was restored from a backup, if it was.
+func (t *Tier) Restored() (end int64, restored bool) {
 	c := t.catalog.Load()
-	return c.Generation > 1 && t.deps.Store.Appended().Load() <= c.RestoredEnd
+	return c.RestoredEnd, c.Generation > 1 && c.RestoredEnd > 0
 }
 
 // ignoredRetentions returns some of the topics that have a retention although there is no bucket.
