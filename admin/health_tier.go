@@ -63,11 +63,25 @@ func (c *Client) groupTierHealth(ctx context.Context, g *ReplicaGroup) HealthRep
 		}
 	}
 	report := judgeTier(g.Name, reported)
+	report.Problems = append(report.Problems, g.lockedOutUsers()...)
 	report.Problems = append(report.Problems, g.keyDifferences(tierKeys)...)
 	if used {
 		report.Notices = append(report.Notices, unchecked...)
 	}
 	return report
+}
+
+// lockedOutUsers reports the passwords that a broker cannot decrypt, as after a restore with another key. A roll can bring the key back.
+func (g *ReplicaGroup) lockedOutUsers() (all []Problem) {
+	for _, m := range g.Members {
+		if users := m.Runtime["lockedOutUsers"]; users != "" {
+			all = append(all, Problem{
+				g.Name + " " + m.Addr, "the broker cannot decrypt the passwords of these users, so it denies them: " + users,
+				"give it the former clusterKeyFile or innerClientAuthenticationCredentials, or set each password again with quorate acl user update", false,
+			})
+		}
+	}
+	return all
 }
 
 // judgeTier applies the rules to the brokers of one replica group.
@@ -101,7 +115,7 @@ func judgeTier(group string, members []memberTier) (r HealthReport) {
 				r.Notices = append(r.Notices, Problem{where, what, remedy, false})
 			}
 		}
-		if m.URL != "" && m.ReadOnly {
+		if m.URL != "" && m.ReadOnly && m.Error == "" {
 			r.Notices = append(r.Notices, Problem{
 				where, "tieredStoreReadOnly is set, so this broker backs up and archives nothing", "unless this is a restore drill, remove the key and restart the broker", false,
 			})

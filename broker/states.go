@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/metasync"
@@ -154,6 +155,11 @@ func (b *Broker) userState() derived {
 	if b.access != nil {
 		u := b.access.Users
 		d.copier = b.access.Copier
+		d.runtime = func(table map[string]string) {
+			if locked := u.Undecrypted(); len(locked) > 0 {
+				table["lockedOutUsers"] = strings.Join(locked[:min(len(locked), overdueNamesMax)], ", ")
+			}
+		}
 		d.files[0].encode = func() ([]byte, error) { // a restore checks its key against this file, so that must have every user
 			if err := u.Save(); err != nil {
 				b.logger.Warn("cannot save the user table; the backup takes its last changes from the CommitLog", "error", err)

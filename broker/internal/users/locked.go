@@ -40,3 +40,14 @@ func Locked(content []byte, configured [][]byte, fsys vfs.FS, dir string) (names
 	slices.Sort(names)
 	return names, nil
 }
+
+// Undecrypted returns the users that cannot authenticate here, because no key decrypts their passwords.
+func (t *Table) Undecrypted() (names []string) {
+	for name, u := range t.All() {
+		if u.Key == nil && t.deps.Enforced {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
