@@ -21,6 +21,9 @@ const (
 	ArchiveDir  = "archive/"
 )
 
+// ProbeName is an empty object with which a master tests a full bucket.
+const ProbeName = "probe"
+
 // ObjectBytes is the usual size of the largest objects. Each is built in memory and stored with one request.
 const ObjectBytes = 8 << 20
 

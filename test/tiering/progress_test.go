@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/tiered"
@@ -276,6 +277,32 @@ func TestAnEmptiedBucketIsFilledAlthoughEveryRoundFails(t *testing.T) {
 		s.objects.Empty("")
 		s.sendMany("T", "b", 1)
 		cluster.Wait(t, func() bool { return len(s.objects.Objects(tiered.ManifestDir)) > 0 })
+		s.requireIntact()
+	})
+}
+
+func TestABucketThatRefusesEveryPutKeepsItsLastBackup(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		s.sendMany("T", "a", 300)
+		end := s.roll()
+		s.age(0)
+		s.inject(func(_ context.Context, c membucket.Call) error {
+			if c.Method == put {
+				return bucket.ErrFull
+			}
+			return c.Do()
+		})
+		cluster.Wait(t, func() bool { s.clean(s.master); return s.logBegin(s.master) >= end })
+		s.age(0)
+		s.awaitError("the bucket is full")
+		require.Zero(t, s.requireIntact().LogBegin)
+
+		s.inject(nil)
+		s.objects.Limit(0) // now deletions do make room
+		s.sendMany("T", "b", 20)
+		s.age(0)
+		s.awaitBackup()
 		s.requireIntact()
 	})
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/store/checkpoint"
 )
@@ -47,6 +48,8 @@ type backup struct {
 	last   *tiered.Manifest
 	kept   []stored // this writer's manifests, the oldest first
 	floors floors
+	// captured counts the deletion records from before the last confirmed metadata, and deletions those from before last's.
+	captured, deletions int64
 	// emptiedAfter is the manifest after which the bucket was found empty. The new upload may take many rounds.
 	emptiedAfter *tiered.Manifest
 
@@ -188,6 +191,7 @@ func (m *term) capture(ctx context.Context) (next *tiered.Manifest, unconfirmed,
 	log, last := m.deps.Store, m.backup.last
 	m.backup.begin = max(m.backup.begin, log.Begin())
 	next = &tiered.Manifest{Begin: m.backup.begin, FileSize: log.FileSize(), ReservedHours: m.live.Load().ReservedHours}
+	_, deletions := log.QueueBounds(names.Deletions, 0)
 	if m.live.Load().BackupInterval > 0 {
 		next.Time = m.deps.Now().UnixMilli()
 		if next.Files, err = m.metadata(next.Begin); err != nil {
@@ -205,7 +209,9 @@ func (m *term) capture(ctx context.Context) (next *tiered.Manifest, unconfirmed,
 		if last == nil || last.Time == 0 || last.Begin != next.Begin {
 			return nil, nil, unconfirmed
 		}
-		next.Time, next.Files = last.Time, last.Files
+		next.Time, next.Files, m.backup.captured = last.Time, m.standIn(last, next), m.backup.deletions
+	} else {
+		m.backup.captured = deletions
 	}
 	if err := m.CatchUp(); err != nil {
 		return nil, nil, err
@@ -217,6 +223,18 @@ func (m *term) capture(ctx context.Context) (next *tiered.Manifest, unconfirmed,
 		err = log.Flush(ctx)
 	}
 	return next, unconfirmed, cmp.Or(context.Cause(ctx), err)
+}
+
+// standIn returns the last manifest's files. The tables of topics and consumer groups refer to no records but deletions, so without a new
+// one of those they are current: acknowledged messages need their topic.
+func (m *term) standIn(last, next *tiered.Manifest) map[string][]byte {
+	files := maps.Clone(last.Files)
+	if _, deletions := m.deps.Store.QueueBounds(names.Deletions, 0); deletions == m.backup.deletions {
+		for _, name := range []string{"config/topics.json", "config/subscriptionGroup.json"} {
+			files[name] = next.Files[name]
+		}
+	}
+	return files
 }
 
 var errExpired = errors.New("retention deleted a CommitLog file during the backup")
@@ -372,6 +390,7 @@ func (m *term) putManifest(ctx context.Context, next *tiered.Manifest) error {
 		return err
 	}
 	b.last, b.kept = next, append(b.kept, stored{next.Name, next.Begin, next.Catalog.Seq})
+	b.deletions = b.captured
 	m.invalid.Store(&next.Invalid)
 	if m.spanBytes.Store(next.End - next.Begin); next.Time == 0 {
 		m.spanBytes.Store(0)

@@ -115,8 +115,10 @@ func (t *Tier) BackUpAtStop(ctx context.Context) error {
 	defer cancel()
 	before := m.backup.last
 	switch err := m.backUp(ctx); {
-	case err == nil, m.backup.last != before:
+	case err == nil:
 		t.deps.Logger.Info("last backup stored", "end_offset", m.backup.last.End)
+	case m.backup.last != before:
+		t.deps.Logger.Warn("last backup stored with every confirmed message, but with earlier consumer offsets", "end_offset", m.backup.last.End, "cause", err)
 	case errors.Is(err, errSuperseded) && !t.deps.Static:
 	case t.deps.Store.History().Last() > m.epoch:
 		t.deps.Logger.Warn("cannot store a last backup; the new master continues it", "error", err)

@@ -187,18 +187,35 @@ func (s *sweeper) dropHolders(ctx context.Context, holders []bucket.Object, held
 			return err
 		}
 	}
-	if s.freed < wanted && len(last) > 0 {
-		s.deps.Logger.Warn("the bucket is full; deleting expired objects before the next backup, so the last one lacks them", "objects", len(last))
-		if err := s.removeAll(ctx, last); err != nil {
+	if dropped {
+		s.space.warn(fmt.Sprintf("the bucket was full at %s, so restore points were dropped before their time, the oldest first",
+			s.deps.Now().UTC().Format(time.RFC3339)))
+		if err := s.relistPoints(ctx); err != nil {
 			return err
 		}
 	}
-	if !dropped {
+	if s.freed >= wanted || len(last) == 0 {
 		return nil
 	}
-	s.space.warn(fmt.Sprintf("the bucket was full at %s, so restore points were dropped before their time, the oldest first",
-		s.deps.Now().UTC().Format(time.RFC3339)))
-	return s.relistPoints(ctx)
+	if slices.ContainsFunc(last, isPiece) && !s.withinQuota(ctx) {
+		last = slices.DeleteFunc(last, isPiece)
+	}
+	if len(last) > 0 {
+		s.deps.Logger.Warn("the bucket is full; deleting expired objects before the next backup, so the last one lacks them", "objects", len(last))
+	}
+	return s.removeAll(ctx, last)
+}
+
+func isPiece(o bucket.Object) bool { return strings.HasPrefix(o.Name, tiered.LogDir) }
+
+// withinQuota reports whether the bucket accepts an empty object. If it does not, it is over its quota by an unknown amount, and what is
+// deleted need not become room.
+func (s *sweeper) withinQuota(ctx context.Context) bool {
+	if err := s.bucket.Put(ctx, tiered.ProbeName, nil); err != nil {
+		s.deps.Logger.Warn("the bucket refuses even an empty object, so the last backup keeps its expired pieces", "error", err)
+		return false
+	}
+	return s.removeAll(ctx, []bucket.Object{{Name: tiered.ProbeName}}) == nil
 }
 
 // promised reports whether a manifest may be of a log that a restore or an election has replaced, and is still being kept for that reason.
@@ -214,7 +231,7 @@ func (s *sweeper) expendable(newest string, held []bucket.Object, lacks int64) [
 	case s.promised(newest): // they have not expired, and nothing else could be restored
 		return nil
 	case sizeOf(held) < lacks:
-		return slices.DeleteFunc(held, func(o bucket.Object) bool { return strings.HasPrefix(o.Name, tiered.LogDir) })
+		return slices.DeleteFunc(held, isPiece)
 	}
 	return held
 }
