@@ -101,6 +101,8 @@ type ArchiveLoss struct {
 	Files  int            `json:"files"`
 	Cause  string         `json:"cause"`
 	Queues []LostMessages `json:"queues"`
+	// Tables counts the lost tables of keys and LMQs, which hold no message of a topic.
+	Tables int `json:"tables"`
 	// LastFile is the CommitLog offset of the newest of those files.
 	LastFile int64 `json:"lastFile"`
 	// Omitted counts the ranges that did not fit in Queues.

@@ -38,11 +38,15 @@ func startBackedUp(t *testing.T, more map[string]string) *backedUp {
 	}
 	maps.Copy(b.keys, more)
 	b.file = clitest.TextFile(t, "broker.conf", string(conf.Edit([]byte("brokerIP1=127.0.0.1\nstorePathRootDir="+filepath.ToSlash(t.TempDir())), b.keys)))
+	b.start()
+	return b
+}
+
+func (b *backedUp) start() {
 	n, err := embed.Start(b.t.Context(), embed.Config{NameServers: []embed.NameServer{{}}, Brokers: []embed.Broker{{Dir: b.store, Settings: b.keys}}})
 	require.NoError(b.t, err)
 	b.t.Cleanup(func() { require.NoError(b.t, n.Stop()) })
 	b.node, b.Session = n, quorate.NewSession(b.t, n)
-	return b
 }
 
 // backup runs a subcommand on the configuration file.
@@ -145,13 +149,20 @@ func TestRestoreAndVerifyCheckTheKeyOfThePasswords(t *testing.T) {
 	b.backup(cli.ExitOK, "verify")
 	require.NotContains(t, b.OK("cluster health"), "aclKeys.json")
 	other := "--set=" + key + `={"accessKey":"inner","secretKey":"another-secret"}`
-	require.Contains(t, b.backup(cli.ExitFailed, "verify", other), "such as alice")
+	require.Contains(t, b.backup(cli.ExitFailed, "verify", other), "locked out: alice")
 	require.Contains(t, b.backup(cli.ExitFailed, "restore", other, "--yes"), "set each password again")
+
+	require.NoError(t, b.node.Stop())
+	b.keys[key], b.keys["initAuthenticationUser"] = `{"accessKey":"inner","secretKey":"another-secret"}`, `{"username":"root","password":"root-password"}`
+	b.store = filepath.Join(t.TempDir(), "restored")
+	b.backup(cli.ExitFailed, "restore", other, "--yes", "--set=storePathRootDir="+b.store)
+	b.start()
+	b.Await(cli.ExitFailed, "cluster health", "so it denies them: alice")
 
 	generated := startBackedUp(t, nil)
 	addUser(generated)
 	generated.Await(cli.ExitOK, "cluster health", "only config/aclKeys.json has")
-	require.Contains(t, generated.backup(cli.ExitFailed, "verify"), "such as alice")
+	require.Contains(t, generated.backup(cli.ExitFailed, "verify"), "locked out: alice")
 }
 
 func TestLintNamesSettingsThatDoSomethingElse(t *testing.T) {

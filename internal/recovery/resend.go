@@ -2,19 +2,22 @@ package recovery
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/bucket"
-	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/message"
@@ -27,6 +30,8 @@ const (
 	batchMessages = 1024
 	batchBytes    = 16 << 20
 	queuesAtOnce  = 16
+	// pullRetryTime exceeds the 3 s after which clients repeat a failed pull. One that finds its queue empty starts at 0 by itself.
+	pullRetryTime = 5 * time.Second
 	// bodyFlags are the system flags that a resent message keeps: compressed, multiple tags, and the compression type.
 	bodyFlags message.SysFlag = 0x703
 )
@@ -40,8 +45,8 @@ type Resend struct {
 	// Sent is how many messages an interrupted run has sent. They are left out.
 	Sent   int64
 	DryRun bool
-	// Confirm precedes the first change. stored counts the messages that the target has had, and is -1 if it does not exist.
-	Confirm func(report tiered.Report, master string, stored int64) error
+	// Confirm precedes the first change. The warnings say how the result will differ from the topic in the backup.
+	Confirm func(report tiered.Report, master string, warnings []string) error
 
 	// Done counts the messages that are acknowledged, skipped or, in a dry run, read.
 	Done int64
@@ -57,6 +62,13 @@ type resending struct {
 
 	batch       map[int32][]outgoing
 	count, size int
+}
+
+// storedTopic is an entry of topics.json.
+type storedTopic struct {
+	protocol.TopicConfig
+
+	Mapping json.RawMessage `json:"mappingDetail"`
 }
 
 type outgoing struct {
@@ -76,10 +88,10 @@ func (r *Resend) Run(ctx context.Context, objects bucket.Bucket, o tiered.Option
 
 func (s *resending) Begin(report tiered.Report) (topic string, deletedAt int64, err error) {
 	var table struct {
-		Topics  map[string]protocol.TopicConfig `json:"topicConfigTable"`
-		Deleted map[string]int64                `json:"deletedTopics"`
+		Topics  map[string]storedTopic `json:"topicConfigTable"`
+		Deleted map[string]int64       `json:"deletedTopics"`
 	}
-	if err := fastjson.Unmarshal(report.Files["config/topics.json"], &table); err != nil {
+	if err := json.Unmarshal(report.Files["config/topics.json"], &table); err != nil {
 		return "", 0, fmt.Errorf("read the backup's topics: %w", err)
 	}
 	config, found := table.Topics[s.Topic]
@@ -92,32 +104,61 @@ func (s *resending) Begin(report tiered.Report) (topic string, deletedAt int64, 
 	if s.master, err = s.Master(s.ctx); err != nil {
 		return "", 0, err
 	}
-	stored, err := s.inspectTarget()
-	if err == nil {
-		err = s.Confirm(report, s.master, stored)
+	target, err := s.Admin.TopicConfig(s.ctx, s.master, s.Target)
+	exists, warnings := !admin.Is(err, protocol.TopicNotExist), []string(nil)
+	if exists {
+		if err == nil {
+			warnings, err = s.compare(config.TopicConfig, target)
+		}
+		if err != nil {
+			return "", 0, err
+		}
 	}
-	if err == nil && stored < 0 {
-		err = s.createTarget(config)
+	if config.Mapping != nil {
+		warnings = append(warnings, "topic "+s.Topic+" was a static topic; its messages go to the physical queues that they had, without its mapping")
+	}
+	switch err = s.Confirm(report, s.master, warnings); {
+	case err != nil || s.DryRun:
+	case exists:
+		err = s.keepRetention(config.TopicConfig, target)
+	default:
+		err = s.createTarget(config.TopicConfig)
 	}
 	return s.Topic, table.Deleted[s.Topic], err
 }
 
-func (s *resending) inspectTarget() (stored int64, err error) {
-	config, err := s.Admin.TopicConfig(s.ctx, s.master, s.Target)
-	if admin.Is(err, protocol.TopicNotExist) {
-		return -1, nil
+// compare returns the warnings about a target that exists.
+func (s *resending) compare(former, target protocol.TopicConfig) (warnings []string, err error) {
+	if s.queues = min(target.ReadQueueNums, target.WriteQueueNums); s.queues < 1 {
+		return nil, fmt.Errorf("topic %s has no queue that is both written and read; correct it, or choose another name with --as", s.Target)
 	}
-	if err != nil {
-		return 0, err
+	if s.queues < former.WriteQueueNums {
+		warnings = append(warnings, fmt.Sprintf("topic %s has %d queues instead of %d, so the messages of the others join those", s.Target, s.queues, former.WriteQueueNums))
 	}
-	if s.queues = min(config.ReadQueueNums, config.WriteQueueNums); s.queues < 1 {
-		return 0, fmt.Errorf("topic %s has no queue that is both written and read; correct it, or choose another name with --as", s.Target)
+	for _, key := range slices.Sorted(maps.Keys(former.Attributes)) {
+		if have, set := target.Attributes[key]; have != former.Attributes[key] && (set || key != admin.RetentionAttribute) {
+			warnings = append(warnings, fmt.Sprintf("topic %s keeps %s=%s, where the backup has %s", s.Target, key, cmp.Or(have, "(none)"), former.Attributes[key]))
+		}
 	}
 	stats, err := s.Admin.BrokerTopicStats(s.ctx, s.master, s.Target)
+	var stored int64
 	for _, q := range stats.OffsetTable {
 		stored += q.MaxOffset
 	}
-	return stored, err
+	if stored > 0 && s.Sent == 0 {
+		warnings = append(warnings, fmt.Sprintf("topic %s already has messages on %s; the restored ones follow them, and may repeat them; --as chooses another topic",
+			s.Target, s.Name))
+	}
+	return warnings, err
+}
+
+// keepRetention gives a target without a retention the former one. A producer's send creates a deleted topic again without it.
+func (s *resending) keepRetention(former, target protocol.TopicConfig) error {
+	hours := admin.RetentionHours(former.Attributes)
+	if _, set := target.Attributes[admin.RetentionAttribute]; set || hours == 0 {
+		return nil
+	}
+	return s.Admin.PutTopic(s.ctx, s.master, target, admin.RetentionChange(hours))
 }
 
 func (s *resending) createTarget(config protocol.TopicConfig) error {
@@ -127,10 +168,30 @@ func (s *resending) createTarget(config protocol.TopicConfig) error {
 	}
 	s.queues = max(config.ReadQueueNums, config.WriteQueueNums, 1)
 	config.TopicName, config.ReadQueueNums, config.WriteQueueNums = s.Target, s.queues, s.queues
-	if config.Perm |= protocol.PermRead | protocol.PermWrite; s.DryRun {
-		return nil
+	config.Perm |= protocol.PermRead | protocol.PermWrite
+	if err := s.Admin.PutTopic(s.ctx, s.master, config, strings.Join(attributes, ",")); err != nil {
+		return err
 	}
-	return s.Admin.PutTopic(s.ctx, s.master, config, strings.Join(attributes, ","))
+	return s.rewindConsumers()
+}
+
+// rewindConsumers moves the consumers of a new topic to its start. Running ones still have their offsets from before its deletion, and
+// would skip as many messages.
+func (s *resending) rewindConsumers() error {
+	var consumers protocol.GroupList
+	if err := s.call(s.ctx, s.master, requestTimeout, &protocol.QueryTopicConsumeByWhoRequest{Topic: s.Target}, &consumers); err != nil {
+		return err
+	}
+	for _, group := range consumers.GroupList {
+		_, err := s.Admin.ResetQueue(s.ctx, s.master, group, s.Target, -1, admin.Start, -1)
+		if err != nil && !admin.Is(err, protocol.SubscriptionGroupNotExist, protocol.ConsumerNotOnline) {
+			return fmt.Errorf("move consumer group %s to the start of topic %s: %w; reset it with quorate group reset, and repeat the command", group, s.Target, err)
+		}
+	}
+	if len(consumers.GroupList) > 0 && !lifecycle.Sleep(s.ctx, pullRetryTime) {
+		return context.Cause(s.ctx)
+	}
+	return nil
 }
 
 func (s *resending) Take(r *message.Record, _ []byte) error {
@@ -143,9 +204,10 @@ func (s *resending) Take(r *message.Record, _ []byte) error {
 	if id := original[message.UniqueKey]; id != "" {
 		properties[message.UniqueKey] = id
 	}
-	// The broker derives these again for a lite topic. A plain LMQ has kept its entries, or was deleted on purpose.
-	delete(properties, names.DispatchProperty)
 	delete(properties, names.DispatchOffsetsProperty)
+	if original[names.LiteTopicProperty] != "" || s.Target != s.Topic { // the broker names a lite topic's LMQ, and a copy enters no plain one
+		delete(properties, names.DispatchProperty)
+	}
 	queue := max(r.QueueID, 0) % s.queues
 	s.batch[queue] = append(s.batch[queue], outgoing{body: bytes.Clone(r.Body), request: &protocol.SendMessageRequest{
 		ProducerGroup: "CLIENT_INNER_PRODUCER", // which deduplication leaves alone

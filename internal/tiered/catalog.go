@@ -202,6 +202,16 @@ func (f *File) Holds(b Block) bool {
 	return f.Has(b.Class) && (len(f.Lost) == 0 || !f.gaveUp(f.dataName(b.Class, int(b.Object))))
 }
 
+// LostTables counts the tables of keys and LMQs that were given up.
+func (f *File) LostTables() (n int) {
+	for table := range f.KeyObjects {
+		if f.gaveUp(f.keysName(table)) {
+			n++
+		}
+	}
+	return n
+}
+
 func (f *File) gaveUp(object string) bool { return slices.Contains(f.Lost, path.Base(object)) }
 
 func (f *File) indexName() string { return ArchiveDir + f.Name + "/index" }

@@ -35,10 +35,11 @@ type Report struct {
 	Manifest string
 	// BackupTime is in Unix milliseconds. It is 0 if the backup is off, and the bucket has only the archive.
 	BackupTime int64
-	// NewerTime is the time of the newest manifest if that has another state, and NewerBytes is how much longer its log is.
+	// NewerTime is the time of the newest manifest if that has another state, and NewerBytes is how much of its log this one lacks.
 	NewerTime, NewerBytes int64
 	// LogBegin and LogEnd are CommitLog offsets, and Records counts the records between them.
 	LogBegin, LogEnd, Records int64
+	FileSize                  int64
 	ArchivedFiles             int
 	// ReservedHours is the default retention with which the archive was kept.
 	ReservedHours int64
@@ -84,7 +85,9 @@ func begin(ctx context.Context, b bucket.Bucket, o Options) (j *job, err error) 
 		return j, err
 	}
 	m := j.manifest
-	j.Report = Report{Manifest: m.Name, BackupTime: m.Time, ArchivedFiles: len(m.Catalog.Files), ReservedHours: m.ReservedHours, Files: m.Files}
+	j.Report = Report{
+		Manifest: m.Name, BackupTime: m.Time, FileSize: m.FileSize, ArchivedFiles: len(m.Catalog.Files), ReservedHours: m.ReservedHours, Files: m.Files,
+	}
 	if m.Time != 0 {
 		j.LogBegin, j.LogEnd = m.Begin, m.End
 	}
@@ -94,7 +97,7 @@ func begin(ctx context.Context, b bucket.Bucket, o Options) (j *job, err error) 
 		case err != nil:
 			return j, err
 		case newest.Time > m.Time:
-			j.NewerTime, j.NewerBytes = newest.Time, max(newest.End-m.End, 0)
+			j.NewerTime, j.NewerBytes = newest.Time, newest.End-sharedEnd(m, newest)
 		}
 	}
 	if o.Chosen != nil {
@@ -107,6 +110,20 @@ func begin(ctx context.Context, b bucket.Bucket, o Options) (j *job, err error) 
 		j.total += l.Piece.Size()
 	}
 	return j, err
+}
+
+// sharedEnd estimates the offset up to which an older and a newer manifest have the same log.
+func sharedEnd(older, newer *Manifest) int64 {
+	end := min(older.End, newer.End)
+	if newer.Catalog.Generation != older.Catalog.Generation && newer.Catalog.RestoredEnd > 0 {
+		end = min(end, newer.Catalog.RestoredEnd)
+	}
+	for _, e := range newer.Epochs {
+		if !slices.Contains(older.Epochs, e) && e.Start >= older.Begin {
+			return min(end, e.Start)
+		}
+	}
+	return end
 }
 
 var errBackupOff = errors.New("the bucket has no backup, because the replica group ran with tieredStoreBackupIntervalMillis=0; " +

@@ -2,6 +2,7 @@ package tiered
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/quorate/quorate/internal/bucket"
@@ -48,12 +49,18 @@ func ReadTopic(ctx context.Context, b bucket.Bucket, o Options, into TopicReader
 			err = j.readBlocks(ctx, f, blocks, func(records []byte) error { return eachRecord(records, take) })
 		}
 		if err != nil {
-			return j.Report, err
+			return j.failed(ctx, err)
 		}
 	}
 	scan := recordScan{fileSize: m.FileSize, visit: take}
 	if err := j.readLog(ctx, j.readLink, scan.take); err != nil {
-		return j.Report, err
+		return j.failed(ctx, err)
 	}
 	return j.report(ctx, false)
+}
+
+// failed returns an error with the damage that was found before it.
+func (j *job) failed(ctx context.Context, cause error) (Report, error) {
+	report, err := j.report(ctx, false)
+	return report, errors.Join(cause, err)
 }

@@ -50,14 +50,21 @@ var ErrLogIncomplete = errors.New("pieces of the backup's log are lost")
 // Restore writes nothing to the bucket. The broker's first start builds the ConsumeQueues and the index. What the bucket lacks of the
 // archive is in the report, and is no error.
 func Restore(ctx context.Context, b bucket.Bucket, cfg store.Config, o Options) (Report, error) {
+	chosen := o.Chosen
+	o.Chosen = func(r Report) error {
+		switch {
+		case r.BackupTime == 0:
+			return errBackupOff
+		case r.FileSize != cfg.CommitLogFileSize:
+			return fmt.Errorf("the backup has CommitLog files of %d bytes; set mappedFileSizeCommitLog=%[1]d", r.FileSize)
+		case chosen == nil:
+			return nil
+		}
+		return chosen(r)
+	}
 	j, err := begin(ctx, b, o)
-	switch {
-	case err != nil:
+	if err != nil {
 		return j.Report, err
-	case j.manifest.Time == 0:
-		return j.Report, errBackupOff
-	case j.manifest.FileSize != cfg.CommitLogFileSize:
-		return j.Report, fmt.Errorf("the backup has CommitLog files of %d bytes; set mappedFileSizeCommitLog=%[1]d", j.manifest.FileSize)
 	}
 	r := &restore{job: j, cfg: cfg, fsys: cmp.Or(cfg.FS, vfs.OS())}
 	if err := vfs.MakeDir(r.fsys, cfg.RootDir); err != nil {
@@ -178,7 +185,8 @@ func (r *restore) remove(name string) error {
 	return r.fsys.Remove(name)
 }
 
-// checkArchive finds the archived objects that are missing or short, with one listing.
+// checkArchive finds the archived objects that are missing or short, with one listing. For a drill, whose reads of topics would not
+// notice, it also verifies the tables of keys and LMQs.
 func (r *restore) checkArchive(ctx context.Context) error {
 	losses, err := r.manifest.Catalog.Losses(ctx, r.bucket)
 	if err != nil {
@@ -187,7 +195,16 @@ func (r *restore) checkArchive(ctx context.Context) error {
 	for _, l := range losses {
 		r.Damage, r.LostFiles = append(r.Damage, l.Reason), r.LostFiles+1
 	}
-	return nil
+	files := r.manifest.Catalog.Files
+	for i := 0; i < len(files) && r.Drill && err == nil; i++ {
+		if !slices.ContainsFunc(losses, func(l Loss) bool { return l.File == &files[i] }) {
+			_, err = r.verifyTables(ctx, &files[i])
+		}
+	}
+	if err == nil {
+		_, err = r.report(ctx, false)
+	}
+	return err
 }
 
 // writeFiles gives the catalog a new generation, with which the restored broker takes the bucket over from the old replica group. A
@@ -212,7 +229,7 @@ func (r *restore) writeFiles(ctx context.Context) error {
 		return err
 	}
 	if len(r.holes) > 0 { // the log is no longer the manifest's, so the master uploads all of it
-		c.RestoredFrom, history = "", history.TruncateTo(r.LogEnd)
+		c.RestoredFrom = ""
 	}
 	files := maps.Clone(m.Files)
 	files[epochsName] = checkpoint.EncodeEpochs(history)

@@ -10,6 +10,8 @@ import (
 	"path"
 	"slices"
 
+	"github.com/quorate/quorate/internal/damage"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -162,24 +164,34 @@ func (r *restore) salvage(ctx context.Context) error {
 	if err := r.changeLog(func(w *logWriter) error { return r.copyArchived(ctx, w) }); err != nil {
 		return err
 	}
-	if err := r.findLost(ctx); err != nil {
+	last, err := r.findLost(ctx)
+	switch {
+	case err != nil:
 		return err
-	}
-	if !r.Partial {
+	case !r.Partial:
 		return ErrLogIncomplete
+	case len(Clip(r.holes, last, r.LogEnd)) > 0:
+		if err := r.changeLog(r.closeLog); err != nil {
+			return err
+		}
 	}
-	err := store.DiscardDamage(ctx, r.fsys, r.cfg.RootDir, r.cfg.CommitLogDir, func([]store.Discarded) (bool, error) { return true, nil })
+	return store.DiscardDamage(ctx, r.fsys, r.cfg.RootDir, r.cfg.CommitLogDir, func([]store.Discarded) (bool, error) { return true, nil })
+}
+
+// closeLog appends a placeholder to a log that ends in a hole, which then gets placeholders like any other. The catalog and the metadata
+// refer to offsets up to that end, so a shorter log would lose archived files and deletions.
+func (r *restore) closeLog(w *logWriter) error {
+	m := message.Message{Topic: "-", SysFlag: message.TransactionRollback, BornTimestamp: r.BackupTime, PreparedTransactionOffset: damage.LostMark}
+	size, err := message.RecordSize(&m)
 	if err != nil {
 		return err
 	}
-	return r.changeLog(func(w *logWriter) error {
-		for at := r.manifest.End - 1; at >= r.LogBegin && at/r.manifest.FileSize*r.manifest.FileSize >= r.LogEnd; at -= r.manifest.FileSize {
-			if err := r.remove(r.logFile(at)); err != nil {
-				return err
-			}
-		}
-		return w.cut(r.LogEnd)
-	})
+	at := r.LogEnd
+	if left := r.manifest.FileSize - at%r.manifest.FileSize; left < int64(size)+message.BlankSize {
+		at += left
+	}
+	r.LogEnd = at + int64(size)
+	return w.write(at, message.AppendRecord(nil, &m, at, 0, r.BackupTime))
 }
 
 func (r *restore) copyArchived(ctx context.Context, w *logWriter) error {
@@ -212,25 +224,24 @@ func (r *restore) copyArchived(ctx context.Context, w *logWriter) error {
 	return nil
 }
 
-// findLost reads the restored log, and lists the offsets that its queues skip at the holes. It ends the log at its last intact record.
-func (r *restore) findLost(ctx context.Context) error {
+// findLost reads the restored log, and lists the offsets that its queues skip at the holes. It returns where the last intact record ends.
+func (r *restore) findLost(ctx context.Context) (end int64, err error) {
 	type position struct{ next, at int64 }
 	queues, size := map[consumequeue.Key]position{}, r.manifest.FileSize
 	_, _, floors, err := checkpoint.DecodeEnds(r.manifest.Files[FloorsName])
 	if err != nil {
-		return err
+		return 0, err
 	}
 	for _, e := range floors {
 		queues[consumequeue.Key{Topic: e.Topic, ID: e.ID}] = position{e.End, r.LogBegin}
 	}
-	end := r.LogBegin
-	r.Records = 0
+	end, r.Records = r.LogBegin, 0
 	scan := recordScan{fileSize: size, visit: func(record *message.Record, encoded []byte) error {
 		at, key := record.PhysicalOffset, consumequeue.Key{Topic: string(record.Topic), ID: record.QueueID}
 		if end, r.Records = at+int64(record.Size), r.Records+1; !queued(record, encoded) {
 			return nil
 		}
-		if before := queues[key]; record.QueueOffset > before.next && len(Clip(r.holes, before.at, at)) > 0 {
+		if before := queues[key]; record.QueueOffset > before.next && key.Topic != names.Tier && len(Clip(r.holes, before.at, at)) > 0 {
 			r.Lost = append(r.Lost, Range{key.Topic, key.ID, before.next, record.QueueOffset})
 		}
 		queues[key] = position{record.QueueOffset + 1, at}
@@ -244,9 +255,8 @@ func (r *restore) findLost(ctx context.Context) error {
 		}
 		at += int64(len(part))
 	}
-	r.LogEnd = end
 	slices.SortStableFunc(r.Lost, CompareRanges)
-	return err
+	return end, err
 }
 
 // CompareRanges orders by topic, queue and offset.

@@ -34,9 +34,18 @@ func Verify(ctx context.Context, b bucket.Bucket, o Options) (Report, error) {
 }
 
 func (j *job) verifyFile(ctx context.Context, f *File) error {
+	dir, err := j.verifyTables(ctx, f)
+	if dir == nil {
+		return err
+	}
+	return j.readBlocks(ctx, f, dir.Blocks, func([]byte) error { return nil })
+}
+
+// verifyTables returns the directory, unless that is lost.
+func (j *job) verifyTables(ctx context.Context, f *File) (*Directory, error) {
 	tables, dir, err := f.readIndex(ctx, j.bucket)
 	if err != nil {
-		return j.note(finding{err: err, object: f.indexName()})
+		return nil, j.note(finding{err: err, object: f.indexName()})
 	}
 	j.count(f.FenceBytes + f.DirectoryBytes)
 	for n := range f.KeyObjects {
@@ -54,11 +63,11 @@ func (j *job) verifyFile(ctx context.Context, f *File) error {
 			return int64(len(content)), eachEntry(f.keysName(n), content, func(Hash, int) {})
 		})
 		if err := j.note(finding{err: err, object: f.keysName(n)}); err != nil {
-			return err
+			return nil, err
 		}
 		j.count(size)
 	}
-	return j.readBlocks(ctx, f, dir.Blocks, func([]byte) error { return nil })
+	return dir, nil
 }
 
 // readBlocks passes the records of those blocks to visit that are intact, with one request for each run of them.

@@ -88,6 +88,8 @@ func TestATopicThatWasDeletedByMistakeComesBack(t *testing.T) {
 		})
 	}
 	sendUntil(1)
+	running := g.startJava("consume billing", math.MaxInt32, "none")
+	g.awaitConsumed(running, g.runJava("send late-", 100).lines("sent")) // its offsets are now beyond the restore point
 	g.quorate(t, "topic", "delete", "orders", "--yes")
 	g.expire()
 	since = time.Now()
@@ -100,6 +102,7 @@ func TestATopicThatWasDeletedByMistakeComesBack(t *testing.T) {
 	require.Contains(t, g.sh("", localize(t, local(steps[1]), "-2h", at)), "would send 320 messages")
 	require.Contains(t, g.sh("", localize(t, local(steps[2]), "-2h", at)), "sent 320 messages")
 	g.awaitConsumed(g.startJava("consume restored", math.MaxInt32, "none"), sent)
+	g.awaitConsumed(running, g.runJava("send after-", 40).lines("sent"))
 	g.find(sent[1], "key")
 	kept := g.sh("", "quorate msg tail Replicated --from start --follow=false")
 	for i := range others {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/message"
@@ -26,7 +27,7 @@ func (s *site) listPoints() []tiered.Listed {
 
 // resend is quorate backup restore --topic. It returns the number of messages.
 func (s *site) resend(r recovery.Resend, at time.Time) int64 {
-	r.Group, r.Confirm = s.group("g"), func(tiered.Report, string, int64) error { return nil }
+	r.Group, r.Confirm = s.group("g"), func(tiered.Report, string, []string) error { return nil }
 	report, err := r.Run(s.Context(), s.objects, tiered.Options{At: at})
 	require.NoError(s, err)
 	require.Empty(s, report.Damage)
@@ -194,5 +195,44 @@ func TestADamagedNewestManifestIsListed(t *testing.T) {
 		require.NotEmpty(t, all[len(all)-1].Damage)
 		_, err = tiered.Verify(t.Context(), s.objects, tiered.Options{At: time.Now().Add(time.Minute)})
 		require.ErrorContains(t, err, "is damaged")
+	})
+}
+
+func TestARestoredTopicKeepsItsRetentionAndItsLMQs(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		const lmq = names.LMQPrefix + "device"
+		keys := points()
+		maps.Copy(keys, lmqKeys())
+		s := lone(rig, keys)
+		s.putTopic("T", 2, "+reserve.time=720")
+		ids := s.sendToLMQ("T", "a", 30, names.DispatchProperty, lmq)
+		s.expire()
+		s.age(0)
+		before := time.Now()
+		time.Sleep(2 * time.Second)
+		require.NoError(t, s.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
+		s.send("T", 0, "creates it again")
+		s.resend(recovery.Resend{Topic: "T", Target: "T"}, before)
+		require.ElementsMatch(t, ids, s.read(lmq, int64(len(ids))))
+		config, err := s.admin.TopicConfig(t.Context(), s.master.Addr(), "T")
+		require.NoError(t, err)
+		require.Equal(t, "720", config.Attributes["reserve.time"])
+	})
+}
+
+func TestTheLastBackupHasItsTopicsAlthoughASendIsUnconfirmed(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := static(rig, cluster.Keys{"tieredStoreBackupIntervalMillis": never, "tieredStoreDeleteFileInterval": never, "slaveTimeout": "100"})
+		time.Sleep(2 * time.Minute)
+		ids := s.sendMany("T", "a", 50)
+		rig.Net.Cut(s.master.Host(), s.Nodes[1].Host())
+		require.NotZero(t, s.try("T", 0, "unconfirmed").Code)
+		s.master.Stop()
+		require.Contains(t, s.master.Log(), "with earlier consumer offsets")
+		drill := s.restore(tiered.Options{Drill: true})
+		drill.Keys = maps.Clone(s.keys)
+		drill.Keys["brokerRole"], drill.Keys["inSyncReplicas"] = "ASYNC_MASTER", "1"
+		drill.Start()
+		require.Equal(t, ids, idsOf(s.readAt(drill, "T", 0, "*")))
 	})
 }

@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"context"
+	"path"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -127,6 +128,10 @@ func TestRunningConsumersSkipNothingAfterARestore(t *testing.T) {
 				}
 				s.sendMany("T", "b", 15)
 				s.sendMany("later", "l", 35)
+				s.master.Stop() // the next master moves them too
+				if s.master.Start(); name == "elected" {
+					s.findMaster()
+				}
 				s.OK(s.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "committing", Topic: "T", CommitOffset: 30}, nil))
 				next := func(group, topic string, offset int64) int64 {
 					return s.number(s.ask(&protocol.PullMessageRequest{
@@ -143,4 +148,35 @@ func TestRunningConsumersSkipNothingAfterARestore(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestARestoreWithoutAnyPieceKeepsTheArchive(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		ids := s.sendMany("T", "a", 300)
+		s.expire()
+		s.master.Stop()
+		s.objects.Empty(tiered.LogDir)
+		s.master = s.restore(tiered.Options{Partial: true})
+		s.master.Start()
+		ids = append(ids, s.sendMany("T", "b", 70)...)
+		s.expire()
+		s.age(2 * day)
+		require.Equal(t, ids, s.read("T", 0))
+		s.requireIntact()
+	})
+}
+
+func TestADrillFindsADamagedTable(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, lmqKeys())
+		s.putTopic("T", 2, "")
+		s.sendToLMQ("T", "a", 30, names.DispatchProperty, names.LMQPrefix+"device")
+		s.expire()
+		s.master.Stop()
+		s.objects.FlipBit(path.Dir(s.dataObjects()[0])+"/keys-1", 10)
+		report, err := s.tryRestore(s.newBroker(), tiered.Options{Drill: true})
+		require.NoError(t, err)
+		require.Len(t, report.Damage, 1)
+	})
 }

@@ -25,6 +25,7 @@ type loss struct {
 	cause   string
 	files   []tiered.File // without those objects
 	ranges  []tiered.Range
+	tables  int
 }
 
 // acceptLoss is QUORATE_ACCEPT_ARCHIVE_LOSS.
@@ -70,6 +71,7 @@ func (m *term) findLoss(ctx context.Context) (*loss, error) {
 			return nil, err
 		}
 		l.cause, l.files, dropped[rest.Begin] = lost.Reason, append(l.files, rest), len(rest.Classes) == 0
+		l.tables += max(rest.LostTables()-lost.File.LostTables(), 0)
 		l.ranges = append(l.ranges, slices.DeleteFunc(ranges, func(r tiered.Range) bool { return m.floor(l.catalog, r.Topic) >= lost.File.End })...)
 	}
 	return l, m.addDropped(ctx, l, dropped)
@@ -140,7 +142,9 @@ func (l *loss) report() (protocol.ArchiveLoss, error) {
 	for _, r := range l.ranges {
 		joined = tiered.AppendRange(joined, r)
 	}
-	report := protocol.ArchiveLoss{Files: len(l.files), Cause: l.cause, Queues: []protocol.LostMessages{}, Omitted: max(len(joined)-rangesMax, 0)}
+	report := protocol.ArchiveLoss{
+		Files: len(l.files), Tables: l.tables, Cause: l.cause, Queues: []protocol.LostMessages{}, Omitted: max(len(joined)-rangesMax, 0),
+	}
 	for _, r := range joined[:len(joined)-report.Omitted] {
 		report.Queues = append(report.Queues, protocol.LostMessages{Topic: r.Topic, QueueID: r.QueueID, First: r.From, Last: r.To - 1})
 	}

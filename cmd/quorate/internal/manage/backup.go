@@ -94,10 +94,11 @@ func acceptArchiveLoss(ctx context.Context, cmd *cobra.Command, g recovery.Group
 		warnOfCopies(ctx, cmd, g, loss.LastFile)
 	}
 	lines, count := describeArchiveLoss(loss)
-	result := cli.Fields{"brokerName": g.Name, "files": loss.Files, "lost": loss.Queues, "omitted": loss.Omitted, "accepted": false}
+	result := cli.Fields{"brokerName": g.Name, "files": loss.Files, "tables": loss.Tables, "lost": loss.Queues, "omitted": loss.Omitted, "accepted": false}
 	switch {
 	case loss.Files == 0:
-		return cli.Emit(cmd, result, "%s: the archive lacks no object that the master cannot upload again; nothing to give up", g.Name)
+		return cli.Emit(cmd, result, "%s: the archive lacks no object that the master cannot upload again; nothing to give up. "+
+			"If quorate backup verify names a damaged one, delete it first.", g.Name)
 	case dryRun:
 		return cli.Emit(cmd, result, "%s: the archive has lost %s:\n%s\nnothing was given up (--dry-run)", g.Name, count, strings.Join(lines, "\n"))
 	case !yes:
@@ -143,5 +144,10 @@ func describeArchiveLoss(loss protocol.ArchiveLoss) (lines []string, count strin
 		lines = append(lines, fmt.Sprintf("  and %d further ranges, whose messages are not counted", loss.Omitted))
 	}
 	lines = append(lines, fmt.Sprintf("  in %d archived CommitLog files; for example, %s", loss.Files, loss.Cause))
-	return lines, fmt.Sprintf("up to %d message%s", messages, cli.Only(messages != 1, "s"))
+	count = fmt.Sprintf("%d message%s", messages, cli.Only(messages != 1, "s"))
+	if loss.Tables > 0 {
+		count += fmt.Sprintf(" and %d index table%s", loss.Tables, cli.Only(loss.Tables != 1, "s"))
+		lines = append(lines, "  Without a file's table, lookups by key or id miss that file, or LMQs and lite topics skip their messages in it.")
+	}
+	return lines, count
 }

@@ -150,7 +150,8 @@ func (j *restoreJob) restoreGroup(cmd *cobra.Command) error {
 }
 
 const lostPieces = "The archive replaces the messages of lost pieces where it has them. Besides those listed as lost, such a piece may have " +
-	"held the last messages of any queue, pending delayed and timer messages, and acknowledgements."
+	"held the last messages of any queue, pending delayed and timer messages, acknowledgements, and the state of LMQs and lite topics. " +
+	"One without its state starts again empty; its messages remain in the parent topic."
 
 // confirm also asks in a script, where a drill with a misspelled key would take the bucket from the running group.
 func (j *restoreJob) confirm(cmd *cobra.Command, r tiered.Report) error {
@@ -158,7 +159,7 @@ func (j *restoreJob) confirm(cmd *cobra.Command, r tiered.Report) error {
 		cli.Note(cmd, "warning: the restored broker takes %s over: any group %s that still runs refuses sends, stops backing up and archiving, "+
 			"and may lose its archive; for a drill, use quorate backup drill", j.cfg.Tier.Bucket.URL, j.cfg.Identity.Name)
 		if r.NewerTime > 0 {
-			cli.Note(cmd, "warning: this returns %s to %v, and loses every message and change from then until %v (%s of CommitLog), in all topics",
+			cli.Note(cmd, "warning: this returns %s to %v, and loses every message and change from then until %v (about %s of CommitLog), in all topics",
 				j.cfg.Identity.Name, cli.RFC3339(r.BackupTime), cli.RFC3339(r.NewerTime), cli.Size(r.NewerBytes))
 		}
 	}

@@ -24,8 +24,8 @@ func (j *restoreJob) restoreTopic(cmd *cobra.Command) error {
 		var refused error
 		began := false
 		interrupted, err := interruptible(cmd, func(ctx context.Context, ask func(func() error) error) (err error) {
-			resend.Confirm = func(r tiered.Report, master string, stored int64) error {
-				refused = ask(func() error { return j.confirmTopic(cmd, resend, r, master, stored) })
+			resend.Confirm = func(r tiered.Report, master string, warnings []string) error {
+				refused = ask(func() error { return j.confirmTopic(cmd, resend, r, master, warnings) })
 				began = refused == nil && !j.dryRun
 				return refused
 			}
@@ -38,6 +38,9 @@ func (j *restoreJob) restoreTopic(cmd *cobra.Command) error {
 		switch {
 		case refused != nil:
 			return refused
+		case err != nil && began && len(report.Damage) > 0: // a count of messages is no position then
+			return j.failure("restore a topic of", fmt.Errorf("%w; objects are also damaged or missing, so run quorate backup verify, "+
+				"and then start over under another name with --as", err))
 		case err != nil && began && !strings.HasPrefix(report.Manifest, tiered.PointDir): // a running master soon deletes that manifest
 			return j.failure("restore a topic of", fmt.Errorf("%w; another run sends at least the first %d messages again, so use another name with --as",
 				err, resend.Done))
@@ -51,10 +54,9 @@ func (j *restoreJob) restoreTopic(cmd *cobra.Command) error {
 	})
 }
 
-func (j *restoreJob) confirmTopic(cmd *cobra.Command, resend *recovery.Resend, r tiered.Report, master string, stored int64) error {
-	if stored > j.skip {
-		cli.Note(cmd, "warning: topic %s already has messages on %s; the restored ones follow them, and may repeat them; --as chooses another topic",
-			resend.Target, resend.Name)
+func (j *restoreJob) confirmTopic(cmd *cobra.Command, resend *recovery.Resend, r tiered.Report, master string, warnings []string) error {
+	for _, warning := range warnings {
+		cli.Note(cmd, "warning: %s", warning)
 	}
 	return cli.Confirm(cmd, j.yes || j.dryRun,
 		fmt.Sprintf("send the messages that topic %s had at %v to topic %s at %s", j.topic, cli.RFC3339(r.BackupTime), resend.Target, master))
@@ -70,7 +72,8 @@ func (j *restoreJob) emitTopic(cmd *cobra.Command, resend *recovery.Resend, r ti
 	lines := append([]string{terminal.Line(fmt.Sprintf("%s %d messages of topic %s to topic %s on %s", verb, count, j.topic, resend.Target, resend.Name))},
 		describeReport(r)...)
 	if len(r.Damage) > 0 {
-		lines = append(lines, "The damaged or missing objects may have held further messages of the topic.")
+		lines = append(lines, "The damaged or missing objects may have held further messages of the topic."+
+			cli.Only(j.skip > 0, " --skip has then left out others; start over under another name with --as."))
 	}
 	return emitReport(cmd, r, result, append(lines,
 		"That leaves out messages that were stored or became due after the backup time, and those of the topic on other replica groups."))

@@ -102,8 +102,8 @@ func (j *tierJob) checkPasswords(r *tiered.Report) (locked bool) {
 	case err != nil:
 		r.Damage = append(r.Damage, "cannot check the key of the passwords: "+err.Error())
 	case len(users) > 0:
-		r.Damage = append(r.Damage, fmt.Sprintf("no key of this configuration decrypts the passwords of %d users, such as %s, so they are locked out; "+
-			"use the group's clusterKeyFile or innerClientAuthenticationCredentials, or the config/aclKeys.json of its store", len(users), users[0]))
+		r.Damage = append(r.Damage, fmt.Sprintf("no key of this configuration decrypts the passwords of these users, so they are locked out: %s; "+
+			"use the group's clusterKeyFile or innerClientAuthenticationCredentials, or the config/aclKeys.json of its store", strings.Join(users, ", ")))
 	default:
 		return false
 	}
@@ -127,7 +127,7 @@ func describeBackup(r tiered.Report) []string {
 		lines = append(lines, "  backup time  none: the backup is off (tieredStoreBackupIntervalMillis=0), so nothing can be restored")
 	} else {
 		lines = append(lines, fmt.Sprint("  backup time  ", cli.RFC3339(r.BackupTime)),
-			fmt.Sprintf("  CommitLog    offsets %d to %d, %d records", r.LogBegin, r.LogEnd, r.Records))
+			fmt.Sprintf("  CommitLog    offsets %d to %d", r.LogBegin, r.LogEnd)+cli.Only(r.Objects > 0, fmt.Sprintf(", %d records", r.Records)))
 	}
 	return append(lines, fmt.Sprintf("  archive      %d CommitLog files", r.ArchivedFiles),
 		fmt.Sprintf("  read         %d objects, %s", r.Objects, cli.Size(r.Bytes)))
