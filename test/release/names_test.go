@@ -123,6 +123,7 @@ func commandsAndFlags(t *testing.T, b build, _ *cluster) names {
 		}
 	}
 	walk()
+	walk("tier") // Hidden from the list of commands.
 	mqadmin := names{}
 	served, _, _ := strings.Cut(run(t, "", b.binary, "admin"), "\n\n")
 	mqadmin.addMatches("", `(?m)^   (\w+) `, served)
