@@ -72,6 +72,38 @@ func (t *Table) RewindRestored(group, topic string, queueID int32, offset int64,
 	return 0, false
 }
 
+// rememberRestored stores the restored end for a group that commits before its first pull. The next master finds its offset, and would
+// otherwise take it as compared.
+func (t *Table) rememberRestored(key resetKey) {
+	r := t.restored.Load()
+	if r == nil || t.now().After(r.until) {
+		return
+	}
+	r.mu.Lock()
+	compared := r.checked[puller{resetKey: key}]
+	r.mu.Unlock()
+	if compared {
+		return
+	}
+	end, ok := r.end(key.topic, key.queueID)
+	if !ok {
+		return
+	}
+	t.expireRewinds()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if _, known := t.rewinds[key]; known || len(t.rewinds) >= pullersMax {
+		return
+	}
+	if t.rewinds == nil {
+		t.rewinds = map[resetKey]int64{}
+	}
+	if t.rewinds[key] = end; r.until.After(t.rewindsExpire) {
+		t.rewindsExpire = r.until
+	}
+	t.rewinding.Store(true)
+}
+
 // passRestored accepts every later position of a group in a queue.
 func (t *Table) passRestored(key resetKey) {
 	if r := t.restored.Load(); r != nil {

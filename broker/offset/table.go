@@ -155,6 +155,7 @@ func (t *Table) Pulled(group, topic string, queueID int32) int64 {
 // Commit stores what a client says it has consumed. An offset below 0 or a queue id out of bounds is ignored. When it takes
 // the group back by more messages than a rebalance explains, that is counted, and returned for a log line; else it is 0.
 func (t *Table) Commit(group, topic string, queueID int32, offset int64) (movedBack int64) {
+	t.rememberRestored(resetKey{group, topic, queueID})
 	if movedBack = t.set(group, topic, queueID, offset); movedBack <= movedBackMax {
 		return 0
 	}

@@ -128,6 +128,7 @@ func TestRunningConsumersSkipNothingAfterARestore(t *testing.T) {
 				}
 				s.sendMany("T", "b", 15)
 				s.sendMany("later", "l", 35)
+				s.OK(s.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "paused", Topic: "T", CommitOffset: 30}, nil))
 				s.master.Stop() // the next master moves them too
 				if s.master.Start(); name == "elected" {
 					s.findMaster()
@@ -138,7 +139,7 @@ func TestRunningConsumersSkipNothingAfterARestore(t *testing.T) {
 						ConsumerGroup: group, Topic: topic, QueueOffset: offset, MaxMsgNums: 1, SysFlag: 4, Subscription: "*", ExpressionType: "TAG",
 					}, nil), "nextBeginOffset")
 				}
-				for _, group := range []string{"known", "committing", "unknown"} {
+				for _, group := range []string{"known", "paused", "committing", "unknown"} {
 					require.EqualValues(t, 20, next(group, "T", 30), group)
 					require.EqualValues(t, 21, next(group, "T", 20), group)
 					require.EqualValues(t, 31, next(group, "T", 30), group)
