@@ -295,7 +295,7 @@ func TestABucketThatRefusesEveryPutKeepsItsLastBackup(t *testing.T) {
 		})
 		cluster.Wait(t, func() bool { s.clean(s.master); return s.logBegin(s.master) >= end })
 		s.age(0)
-		s.awaitError("the bucket is full")
+		s.awaitError("raise the bucket's quota")
 		require.Zero(t, s.requireIntact().LogBegin)
 
 		s.inject(nil)

@@ -50,6 +50,8 @@ type backup struct {
 	floors floors
 	// captured counts the deletion records from before the last confirmed metadata, and deletions those from before last's.
 	captured, deletions int64
+	// earlierTopics means that the last capture has the topics and consumer groups of an earlier one.
+	earlierTopics bool
 	// emptiedAfter is the manifest after which the bucket was found empty. The new upload may take many rounds.
 	emptiedAfter *tiered.Manifest
 
@@ -191,7 +193,10 @@ func (m *term) capture(ctx context.Context) (next *tiered.Manifest, unconfirmed,
 	log, last := m.deps.Store, m.backup.last
 	m.backup.begin = max(m.backup.begin, log.Begin())
 	next = &tiered.Manifest{Begin: m.backup.begin, FileSize: log.FileSize(), ReservedHours: m.live.Load().ReservedHours}
-	_, deletions := log.QueueBounds(names.Deletions, 0)
+	deletions, err := m.appliedDeletions()
+	if err != nil {
+		return nil, nil, err
+	}
 	if m.live.Load().BackupInterval > 0 {
 		next.Time = m.deps.Now().UnixMilli()
 		if next.Files, err = m.metadata(next.Begin); err != nil {
@@ -211,7 +216,7 @@ func (m *term) capture(ctx context.Context) (next *tiered.Manifest, unconfirmed,
 		}
 		next.Time, next.Files, m.backup.captured = last.Time, m.standIn(last, next), m.backup.deletions
 	} else {
-		m.backup.captured = deletions
+		m.backup.captured, m.backup.earlierTopics = deletions, false
 	}
 	if err := m.CatchUp(); err != nil {
 		return nil, nil, err
@@ -225,11 +230,21 @@ func (m *term) capture(ctx context.Context) (next *tiered.Manifest, unconfirmed,
 	return next, unconfirmed, cmp.Or(context.Cause(ctx), err)
 }
 
+// appliedDeletions counts the deletion records that the metadata reflects.
+func (m *term) appliedDeletions() (int64, error) {
+	applied, err := m.deps.Broker.DeletionsApplied()
+	if err != nil {
+		return 0, err
+	}
+	return m.deps.Store.QueueFrom(names.Deletions, 0, applied)
+}
+
 // standIn returns the last manifest's files. The tables of topics and consumer groups refer to no records but deletions, so without a new
 // one of those they are current: acknowledged messages need their topic.
 func (m *term) standIn(last, next *tiered.Manifest) map[string][]byte {
 	files := maps.Clone(last.Files)
-	if _, deletions := m.deps.Store.QueueBounds(names.Deletions, 0); deletions == m.backup.deletions {
+	_, deletions := m.deps.Store.QueueBounds(names.Deletions, 0)
+	if m.backup.earlierTopics = deletions != m.backup.deletions; !m.backup.earlierTopics {
 		for _, name := range []string{"config/topics.json", "config/subscriptionGroup.json"} {
 			files[name] = next.Files[name]
 		}

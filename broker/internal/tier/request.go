@@ -117,6 +117,9 @@ func (t *Tier) BackUpAtStop(ctx context.Context) error {
 	switch err := m.backUp(ctx); {
 	case err == nil:
 		t.deps.Logger.Info("last backup stored", "end_offset", m.backup.last.End)
+	case m.backup.last != before && m.backup.earlierTopics:
+		t.deps.Logger.Error("last backup stored with every confirmed message, but with earlier topics, consumer groups and offsets; "+
+			"keep this store, or create the latest topics again after a restore", "end_offset", m.backup.last.End, "cause", err)
 	case m.backup.last != before:
 		t.deps.Logger.Warn("last backup stored with every confirmed message, but with earlier consumer offsets", "end_offset", m.backup.last.End, "cause", err)
 	case errors.Is(err, errSuperseded) && !t.deps.Static:

@@ -175,16 +175,16 @@ func (s *sweeper) dropHolders(ctx context.Context, holders []bucket.Object, held
 	}
 	dropped := false
 	for i := 0; i < len(holders) && s.freed < wanted; i++ {
-		refusals := s.refusals
+		freed := s.freed
 		if err := s.removeAll(ctx, holders[i:i+1]); err != nil {
 			return err
 		}
-		if s.refusals == refusals && (strings.HasPrefix(holders[i].Name, tiered.PointDir) || s.promised(holders[i].Name)) {
-			dropped = true
-			s.deps.Logger.Warn("the bucket is full; dropping the oldest restore point", "restore_point", holders[i].Name)
-		}
 		if err := s.removeAll(ctx, held[i]); err != nil { // also for one that stays, which then lacks them
 			return err
+		}
+		if s.freed > freed && (strings.HasPrefix(holders[i].Name, tiered.PointDir) || s.promised(holders[i].Name)) {
+			dropped = true
+			s.deps.Logger.Warn("the bucket is full; dropped the oldest restore point", "restore_point", holders[i].Name)
 		}
 	}
 	if dropped {
@@ -197,25 +197,30 @@ func (s *sweeper) dropHolders(ctx context.Context, holders []bucket.Object, held
 	if s.freed >= wanted || len(last) == 0 {
 		return nil
 	}
-	if slices.ContainsFunc(last, isPiece) && !s.withinQuota(ctx) {
-		last = slices.DeleteFunc(last, isPiece)
+	var refused error
+	if slices.ContainsFunc(last, isPiece) {
+		if refused = s.probe(ctx); refused != nil {
+			all := sizeOf(last)
+			if last = slices.DeleteFunc(last, isPiece); errors.Is(refused, bucket.ErrFull) {
+				refused = fmt.Errorf("%w, and refuses even an empty object, so the last backup keeps %d expired bytes of log; raise the bucket's quota",
+					bucket.ErrFull, all-sizeOf(last))
+			}
+		}
 	}
 	if len(last) > 0 {
 		s.deps.Logger.Warn("the bucket is full; deleting expired objects before the next backup, so the last one lacks them", "objects", len(last))
 	}
-	return s.removeAll(ctx, last)
+	return errors.Join(refused, s.removeAll(ctx, last))
 }
 
 func isPiece(o bucket.Object) bool { return strings.HasPrefix(o.Name, tiered.LogDir) }
 
-// withinQuota reports whether the bucket accepts an empty object. If it does not, it is over its quota by an unknown amount, and what is
-// deleted need not become room.
-func (s *sweeper) withinQuota(ctx context.Context) bool {
+// probe stores an empty object. A bucket that refuses it is over its quota by an unknown amount, so what is deleted need not become room.
+func (s *sweeper) probe(ctx context.Context) error {
 	if err := s.bucket.Put(ctx, tiered.ProbeName, nil); err != nil {
-		s.deps.Logger.Warn("the bucket refuses even an empty object, so the last backup keeps its expired pieces", "error", err)
-		return false
+		return err
 	}
-	return s.removeAll(ctx, []bucket.Object{{Name: tiered.ProbeName}}) == nil
+	return s.removeAll(ctx, []bucket.Object{{Name: tiered.ProbeName}})
 }
 
 // promised reports whether a manifest may be of a log that a restore or an election has replaced, and is still being kept for that reason.
