@@ -59,6 +59,7 @@ type resending struct {
 	ctx    context.Context //nolint:containedctx // that of Run
 	master string
 	queues int32 // of the target
+	hours  int64 // the retention that an existing target gets, or 0
 
 	batch       map[int32][]outgoing
 	count, size int
@@ -119,10 +120,10 @@ func (s *resending) Begin(report tiered.Report) (topic string, deletedAt int64, 
 	}
 	switch err = s.Confirm(report, s.master, warnings); {
 	case err != nil || s.DryRun:
-	case exists:
-		err = s.keepRetention(config.TopicConfig, target)
-	default:
+	case !exists:
 		err = s.createTarget(config.TopicConfig)
+	case s.hours > 0:
+		err = s.Admin.PutTopic(s.ctx, s.master, target, admin.RetentionChange(s.hours))
 	}
 	return s.Topic, table.Deleted[s.Topic], err
 }
@@ -135,8 +136,14 @@ func (s *resending) compare(former, target protocol.TopicConfig) (warnings []str
 	if s.queues < former.WriteQueueNums {
 		warnings = append(warnings, fmt.Sprintf("topic %s has %d queues instead of %d, so the messages of the others join those", s.Target, s.queues, former.WriteQueueNums))
 	}
+	if s.hours, err = s.longerRetention(former, target); err != nil {
+		return nil, err
+	}
 	for _, key := range slices.Sorted(maps.Keys(former.Attributes)) {
-		if have, set := target.Attributes[key]; have != former.Attributes[key] && (set || key != admin.RetentionAttribute) {
+		switch have := target.Attributes[key]; {
+		case key == admin.RetentionAttribute && s.hours > 0:
+			warnings = append(warnings, fmt.Sprintf("topic %s gets the backup's longer retention of %s", s.Target, admin.FormatHours(s.hours)))
+		case have != former.Attributes[key]:
 			warnings = append(warnings, fmt.Sprintf("topic %s keeps %s=%s, where the backup has %s", s.Target, key, cmp.Or(have, "(none)"), former.Attributes[key]))
 		}
 	}
@@ -152,13 +159,18 @@ func (s *resending) compare(former, target protocol.TopicConfig) (warnings []str
 	return warnings, err
 }
 
-// keepRetention gives a target without a retention the former one. A producer's send creates a deleted topic again without it.
-func (s *resending) keepRetention(former, target protocol.TopicConfig) error {
+// longerRetention returns the former retention if the target has the default one, and that is shorter. A producer's send creates a deleted
+// topic again without it.
+func (s *resending) longerRetention(former, target protocol.TopicConfig) (int64, error) {
 	hours := admin.RetentionHours(former.Attributes)
 	if _, set := target.Attributes[admin.RetentionAttribute]; set || hours == 0 {
-		return nil
+		return 0, nil
 	}
-	return s.Admin.PutTopic(s.ctx, s.master, target, admin.RetentionChange(hours))
+	status, err := s.Admin.TierStatus(s.ctx, s.master)
+	if err != nil || hours <= status.ReservedHours {
+		return 0, err
+	}
+	return hours, nil
 }
 
 func (s *resending) createTarget(config protocol.TopicConfig) error {

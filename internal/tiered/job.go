@@ -96,8 +96,8 @@ func begin(ctx context.Context, b bucket.Bucket, o Options) (j *job, err error) 
 		case IsLost(err), errors.Is(err, ErrNoManifest):
 		case err != nil:
 			return j, err
-		case newest.Time > m.Time:
-			j.NewerTime, j.NewerBytes = newest.Time, newest.End-sharedEnd(m, newest)
+		case newest.Time > m.Time, newest.Time != 0 && newest.End > sharedEnd(m, newest): // an unconfirmed log leaves the time as it was
+			j.NewerTime, j.NewerBytes = max(newest.Time, m.Time), newest.End-sharedEnd(m, newest)
 		}
 	}
 	if o.Chosen != nil {

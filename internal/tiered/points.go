@@ -126,7 +126,8 @@ func (j *job) choices(ctx context.Context) ([]Point, error) {
 		case err != nil:
 			return nil, err
 		default:
-			if taken = w; m.Time != 0 && !slices.ContainsFunc(all, func(p Point) bool { return p.Time == m.Time }) {
+			copies := func(p Point) bool { return p.Time == m.Time && path.Base(p.Name) > path.Base(o.Name) } // a later manifest can keep the time
+			if taken = w; m.Time != 0 && !slices.ContainsFunc(all, copies) {
 				all = append(all, Point{o, m.Time})
 			}
 		}

@@ -236,3 +236,45 @@ func TestTheLastBackupHasItsTopicsAlthoughASendIsUnconfirmed(t *testing.T) {
 		require.Equal(t, ids, idsOf(s.readAt(drill, "T", 0, "*")))
 	})
 }
+
+func TestRestoringATopicShortensNoRetention(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		keys := points()
+		keys["tieredStoreFileReservedTime"] = "72"
+		s := lone(rig, keys)
+		s.putTopic("T", 2, "+reserve.time=6")
+		s.putTopic("other", 2, "")
+		s.sendMany("T", "a", 3)
+		s.awaitBackup()
+		require.EqualValues(t, 3, s.resend(recovery.Resend{Topic: "T", Target: "other"}, time.Time{}))
+		config, err := s.admin.TopicConfig(t.Context(), s.master.Addr(), "other")
+		require.NoError(t, err)
+		require.NotContains(t, config.Attributes, "reserve.time")
+	})
+}
+
+func TestTheLastBackupIsListedAlthoughItHasThePointsTime(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		keys := points()
+		maps.Copy(keys, cluster.Keys{"tieredStoreBackupIntervalMillis": never, "tieredStoreDeleteFileInterval": never, "slaveTimeout": "100"})
+		s := static(rig, keys)
+		s.sendMany("T", "a", 5)
+		s.putTopic("gone", 1, "")
+		_, err := s.group("g").BackUpNow(t.Context())
+		require.NoError(t, err)
+		point := s.listPoints()[len(s.listPoints())-1]
+		require.NoError(t, s.admin.DeleteTopic(t.Context(), "DefaultCluster", "gone"))
+		s.sendMany("T", "b", 5)
+		rig.Net.Cut(s.master.Host(), s.Nodes[1].Host())
+		require.NotZero(t, s.try("T", 0, "unconfirmed").Code)
+		s.master.Stop()
+		require.Contains(t, s.master.Log(), "with earlier topics")
+
+		last, err := tiered.Verify(t.Context(), s.objects, tiered.Options{At: time.Now()})
+		require.NoError(t, err)
+		require.Greater(t, last.LogEnd, point.LogEnd)
+		older, err := tiered.Verify(t.Context(), s.objects, tiered.Options{Manifest: point.Name})
+		require.NoError(t, err)
+		require.Equal(t, last.LogEnd-point.LogEnd, older.NewerBytes)
+	})
+}
