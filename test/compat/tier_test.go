@@ -61,6 +61,7 @@ func TestATopicThatWasDeletedByMistakeComesBack(t *testing.T) {
 	t.Parallel()
 	g := startTieredGroup(t)
 	g.quorate(t, "topic", "create", "orders", "--queues", "4", "--retention", "30d")
+	g.quorate(t, "topic", "create", "payments", "--queues", "2", "--retention", "30d")
 	sent := g.runJava("send old-", 300).lines("sent")
 	g.expire()
 	sent = append(sent, g.runJava("send new-", 20).lines("sent")...)
@@ -71,7 +72,7 @@ func TestATopicThatWasDeletedByMistakeComesBack(t *testing.T) {
 			BackupTime   int64
 			RestorePoint bool
 		}
-		require.NoError(t, json.Unmarshal([]byte(g.sh("", "quorate backup ls -o json "+confOf(g.members[0]))), &rows))
+		require.NoError(t, json.Unmarshal([]byte(g.sh("", "quorate backup ls -o json 2>/dev/null "+confOf(g.members[0]))), &rows))
 		for _, p := range rows {
 			if p.RestorePoint && p.BackupTime > since.UnixMilli() {
 				n, before = n+1, cmp.Or(before, time.UnixMilli(p.BackupTime))
@@ -82,7 +83,7 @@ func TestATopicThatWasDeletedByMistakeComesBack(t *testing.T) {
 	others, since := 0, time.Now()
 	sendUntil := func(points int) {
 		eventually(t, "restore points are stored", func() bool {
-			require.Equal(t, ok, sendRaw(t, g.broker, fmt.Sprint("other-", others, "-")))
+			g.quorate(t, "msg", "send", "payments", fmt.Sprint("other-", others, "-"))
 			others++
 			return laterPoints(since) >= points
 		})
@@ -97,14 +98,14 @@ func TestATopicThatWasDeletedByMistakeComesBack(t *testing.T) {
 
 	steps := manualBlocks(t, "Bring back a deleted topic", "sh", 3)
 	local := func(step string) string { return localize(t, step, "/etc/quorate/broker.conf", confOf(g.members[0])) }
-	require.Contains(t, g.sh("", local(steps[0])), before.Format(time.RFC3339))
+	require.Contains(t, g.sh("", local(steps[0])), before.Format("2006-01-02T15:04:05.000"))
 	at := strconv.FormatInt(before.UnixMilli(), 10)
 	require.Contains(t, g.sh("", localize(t, local(steps[1]), "-2h", at)), "would send 320 messages")
 	require.Contains(t, g.sh("", localize(t, local(steps[2]), "-2h", at)), "sent 320 messages")
 	g.awaitConsumed(g.startJava("consume restored", math.MaxInt32, "none"), sent)
 	g.awaitConsumed(running, g.runJava("send after-", 40).lines("sent"))
 	g.find(sent[1], "key")
-	kept := g.sh("", "quorate msg tail Replicated --from start --follow=false")
+	kept := g.sh("", "quorate msg tail payments --from start --follow=false")
 	for i := range others {
 		require.Contains(t, kept, fmt.Sprint("other-", i, "-"))
 	}

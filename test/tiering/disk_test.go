@@ -40,6 +40,7 @@ func TestALoneMasterRestartsOnADiskThatAnOutageHasFilled(t *testing.T) {
 		s.awaitBackup()
 		s.inject(refuse)
 		ids := s.sendMany("T", "a", 400)
+		require.Equal(t, ids, s.read("T", 0)) // a full disk has no room for the reader's consumer group
 		s.fill(s.master)
 		s.sendUntilRefused()
 		s.master.Kill()
