@@ -44,9 +44,10 @@ type GroupTier struct {
 	// Error explains every State but TierOK and TierReadOnly.
 	Error string `json:"error"`
 	// OldestRestorePoint is in Unix milliseconds. It and RestorePoints are left out if there is none.
-	RestorePoints      int      `json:"restorePoints,omitempty"`
-	OldestRestorePoint int64    `json:"oldestRestorePoint,omitempty"`
-	Warnings           []string `json:"warnings,omitempty"`
+	RestorePoints      int   `json:"restorePoints,omitempty"`
+	OldestRestorePoint int64 `json:"oldestRestorePoint,omitempty"`
+	// Warnings has one line for each thing that needs attention although nothing fails.
+	Warnings string `json:"warnings,omitempty"`
 }
 
 // TierStatus reads one broker's view of its backup and archive.
@@ -88,7 +89,7 @@ func groupTier(name string, s protocol.TierStatus) GroupTier {
 	t := GroupTier{
 		BrokerName: name, State: TierOK, URL: s.URL, BackupIntervalMillis: s.BackupIntervalMillis, BackupTime: s.BackupTime,
 		UnarchivedBytes: s.UnarchivedBytes, Objects: s.Objects, Bytes: s.Bytes,
-		RestorePoints: s.RestorePoints, OldestRestorePoint: s.OldestRestorePoint, Warnings: s.Warnings,
+		RestorePoints: s.RestorePoints, OldestRestorePoint: s.OldestRestorePoint, Warnings: strings.Join(s.Warnings, "\n"),
 	}
 	switch overdue := overdueBackup(s); {
 	case s.Error != "":

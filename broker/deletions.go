@@ -133,8 +133,8 @@ func (b *Broker) groupCopy() *group.Copy {
 // to which a RocketMQ master never passes a deletion.
 func (b *Broker) localDeletions() bool { return b.authority == nil && b.role.Replica() }
 
-// masterDeletes reports whether a Quorate master has led this log. Only such a master gives it an identity.
-func (b *Broker) masterDeletes() bool { return b.logGuard.State().ID != "" }
+// MasterDeletes reports whether a Quorate master has led this log. Only such a master gives it an identity.
+func (d deletions) MasterDeletes() bool { return d.logGuard.State().ID != "" }
 
 func (b *Broker) topicDeletions() topic.DeletionLog {
 	if b.localDeletions() {

@@ -72,9 +72,15 @@ type Handlers struct {
 	Shrinks Shrinks
 	// Retentions is optional.
 	Retentions Retentions
-	// MasterDeletes reports whether this replica follows a master whose deletions reach it through the CommitLog. A deletion here then
-	// takes only the topic's configuration, which the master restores if it keeps the topic. nil means false.
-	MasterDeletes func() bool
+	// Master is optional.
+	Master Master
+}
+
+// Master is what a replica knows about its master.
+type Master interface {
+	// MasterDeletes reports whether its deletions reach the replica through the CommitLog. A deletion at the replica then takes only the
+	// topic's configuration, which the master restores if it keeps the topic.
+	MasterDeletes() bool
 }
 
 // Retentions learns of an operator's updates, whose attributes are signed changes. Its error fails a request that has taken effect.
@@ -269,7 +275,7 @@ func (h *Handlers) remove(ctx context.Context, call remoting.Call[protocol.Delet
 	switch {
 	case h.Log != nil:
 		err = h.Log.DeleteTopic(ctx, name)
-	case h.MasterDeletes != nil && h.MasterDeletes():
+	case h.Master != nil && h.Master.MasterDeletes():
 		err = h.Table.change(func(e *edit) error {
 			e.topics.Delete(name)
 			return nil

@@ -2,6 +2,7 @@ package manage
 
 import (
 	"context"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -51,8 +52,8 @@ func printTiers(cmd *cobra.Command, tiers []admin.GroupTier) error {
 		}
 		t.Add(g.BrokerName, g.State, backup, cli.Size(g.UnarchivedBytes), g.Objects, cli.Size(g.Bytes), g.URL, cli.OrDash(g.Error),
 			cli.Millis(g.OldestRestorePoint))
-		for _, warning := range g.Warnings {
-			cli.Note(cmd, "warning: %s: %s", g.BrokerName, warning)
+		for warning := range strings.Lines(g.Warnings) {
+			cli.Note(cmd, "warning: %s: %s", g.BrokerName, strings.TrimSpace(warning))
 		}
 	}
 	return t.Print(cmd)
