@@ -134,7 +134,7 @@ func (b *Broker) groupCopy() *group.Copy {
 func (b *Broker) localDeletions() bool { return b.authority == nil && b.role.Replica() }
 
 // MasterDeletes reports whether a Quorate master has led this log. Only such a master gives it an identity.
-func (d deletions) MasterDeletes() bool { return d.logGuard.State().ID != "" }
+func (b deletions) MasterDeletes() bool { return b.logGuard.State().ID != "" }
 
 func (b *Broker) topicDeletions() topic.DeletionLog {
 	if b.localDeletions() {
