@@ -37,6 +37,10 @@ type Catalog struct {
 	RestoredFrom string `json:"restoredFrom,omitempty"`
 	// RestoredEnd is the CommitLog offset up to which that restore has brought the log back.
 	RestoredEnd int64 `json:"restoredEnd,omitempty"`
+	// RestoredDiverged is how many bytes before RestoredEnd the replaced log did not have.
+	RestoredDiverged int64 `json:"restoredDiverged,omitempty"`
+	// Unrecorded means that no Change has that restore yet.
+	Unrecorded bool `json:"unrecorded,omitempty"`
 	// Drill marks a store that was restored for a drill. No broker writes to the bucket from it.
 	Drill bool `json:"drill,omitempty"`
 	// Broker is the brokerName below which the objects were written, if a master has recorded it.
@@ -110,6 +114,21 @@ type Change struct {
 	Broker    string           `json:"broker,omitempty"`
 	// File replaces the one with its Begin. Without classes, it only removes that.
 	File *File `json:"file,omitempty"`
+	// Restore lets a replica that has only replayed the log continue a restored group's backup.
+	Restore *Restoration `json:"restore,omitempty"`
+}
+
+// Restoration has the fields of a Catalog that a restore sets.
+type Restoration struct {
+	Generation int64  `json:"generation"`
+	From       string `json:"from,omitempty"`
+	End        int64  `json:"end"`
+	Diverged   int64  `json:"diverged,omitempty"`
+}
+
+// Restoration describes the last restore.
+func (c *Catalog) Restoration() Restoration {
+	return Restoration{c.Generation, c.RestoredFrom, c.RestoredEnd, c.RestoredDiverged}
 }
 
 // Clone returns a copy that Apply may modify.
@@ -128,6 +147,9 @@ func (c *Catalog) Apply(change Change, end int64) {
 	c.Incomplete = c.Incomplete || change.Seq > c.Seq+1
 	c.Seq, c.Through, c.Broker = change.Seq, end, cmp.Or(change.Broker, c.Broker)
 	c.Archived, c.KeepUntil = max(c.Archived, change.Archived), max(c.KeepUntil, change.KeepUntil)
+	if r := change.Restore; r != nil && r.Generation >= c.Generation && !c.Drill {
+		c.Generation, c.RestoredFrom, c.RestoredEnd, c.RestoredDiverged, c.Unrecorded = r.Generation, r.From, r.End, r.Diverged, false
+	}
 	for name, floor := range change.Floors {
 		t := c.Topics[name]
 		t.Floor = max(t.Floor, floor)

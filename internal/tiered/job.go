@@ -64,6 +64,8 @@ type job struct {
 	manifest *Manifest
 	chain    []Link
 	total    int64
+	// diverged is how much of the end of the manifest's log the newest one lacks.
+	diverged int64
 	// found are the objects that could not be read.
 	found []finding
 }
@@ -98,6 +100,7 @@ func begin(ctx context.Context, b bucket.Bucket, o Options) (j *job, err error) 
 			return j, err
 		case newest.Time > m.Time, newest.Time != 0 && newest.End > sharedEnd(m, newest): // an unconfirmed log leaves the time as it was
 			j.NewerTime, j.NewerBytes = max(newest.Time, m.Time), newest.End-sharedEnd(m, newest)
+			j.diverged = m.End - sharedEnd(m, newest)
 		}
 	}
 	if o.Chosen != nil {

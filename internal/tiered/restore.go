@@ -118,6 +118,16 @@ func (r *restore) checkEmpty(ctx context.Context) error {
 			return err
 		}
 	}
+	return CheckEmpty(ctx, r.cfg)
+}
+
+// CheckEmpty fails if Restore would refuse a store for its records. It changes nothing.
+func CheckEmpty(ctx context.Context, cfg store.Config) error {
+	r := &restore{cfg: cfg, fsys: cmp.Or(cfg.FS, vfs.OS())}
+	exists := func(dir string) bool { _, err := r.fsys.Stat(dir); return !errors.Is(err, fs.ErrNotExist) }
+	if !slices.ContainsFunc(r.logDirs(), exists) {
+		return nil
+	}
 	if CheckRestored(r.fsys, r.cfg.RootDir) != nil {
 		return nil //nolint:nilerr // everything there is from the unfinished restore
 	}
@@ -221,6 +231,7 @@ func (r *restore) writeFiles(ctx context.Context) error {
 		w, _ := WriterOf(o.Name)
 		c.Generation = max(c.Generation, w.Generation()+1)
 	}
+	c.RestoredDiverged, c.Unrecorded = max(r.LogEnd-(m.End-r.diverged), 0), !r.Drill
 	if c.RestoredEnd, c.Drill = r.LogEnd, r.Drill; r.Drill {
 		c.Generation = 0
 	}

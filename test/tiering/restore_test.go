@@ -261,7 +261,9 @@ func TestTheOldGroupStopsWritingAfterARestore(t *testing.T) {
 		s.master = restored
 		restored.Start()
 		s.awaitBackup()
-		require.Len(t, s.objects.Objects(tiered.LogDir), written, "the restored log is not uploaded again")
+		pieces := s.objects.Objects(tiered.LogDir)
+		require.Len(t, pieces, written+1)
+		require.Less(t, pieces[written].Size, int64(1024), "only the record of the restore is uploaded")
 		restored.Stop()
 
 		before := s.objects.Objects("")

@@ -37,6 +37,9 @@ func (m *term) archiveFiles(ctx context.Context) error {
 	if err := m.startCatalog(ctx); err != nil {
 		return err
 	}
+	if err := m.recordRestore(ctx); err != nil {
+		return err
+	}
 	for {
 		if err := m.recordTopics(ctx); err != nil {
 			return err

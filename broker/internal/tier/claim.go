@@ -68,6 +68,9 @@ func (m *term) claim(ctx context.Context) error {
 	if m.catalog.Load().Incomplete {
 		return errIncomplete
 	}
+	if err := m.recordRestore(ctx); err != nil {
+		return err
+	}
 	points, err := tiered.Points(ctx, m.bucket)
 	if err != nil {
 		return err
@@ -76,6 +79,21 @@ func (m *term) claim(ctx context.Context) error {
 	m.writer = m.writerAfter(last, whole)
 	m.deps.Logger.Info("writing to tiered storage", "url", m.cfg.Bucket.URL, "writer", string(m.writer))
 	return nil
+}
+
+// recordRestore puts a restore into the log. A replica that is promoted before it has copied the catalog would otherwise take the new
+// manifests for another group's. Without a write quorum it does nothing, because an unconfirmed record would hold up the first manifest,
+// which stops the old master.
+func (m *term) recordRestore(ctx context.Context) error {
+	if !m.catalog.Load().Unrecorded || m.deps.Broker.QuorumNeeds(nil) {
+		return nil
+	}
+	return m.commit(ctx, func(c *tiered.Catalog) []tiered.Change {
+		if !c.Unrecorded {
+			return nil
+		}
+		return []tiered.Change{{Restore: new(c.Restoration()), KeepUntil: c.KeepUntil}}
+	})
 }
 
 // writerAfter returns a new name for this master. last may be nil. Two kinds of master follow a manifest without having a later epoch:
