@@ -54,6 +54,8 @@ type backup struct {
 	earlierTopics bool
 	// emptiedAfter is the manifest after which the bucket was found empty. The new upload may take many rounds.
 	emptiedAfter *tiered.Manifest
+	// lacksArchive means that lost files were being archived again during the last round. A restore point would name their lost objects.
+	lacksArchive bool
 
 	records *tiered.RecordCheck // of what is uploaded; nil at first
 	invalid []tiered.InvalidRecord
@@ -119,6 +121,11 @@ func (m *term) backUp(ctx context.Context) (err error) {
 	}
 	m.backup.turn.Lock()
 	defer m.backup.turn.Unlock()
+	if requested {
+		if err := m.checkPieces(ctx); err != nil {
+			return err
+		}
+	}
 	if err := m.round(ctx, requested); err != nil {
 		return err
 	}
@@ -129,6 +136,11 @@ func (m *term) backUp(ctx context.Context) (err error) {
 	}
 	if ctx.Err() == nil {
 		m.report(pointJob, failed)
+	}
+	if requested && failed == nil {
+		if err := m.checkArchive(ctx); err != nil {
+			outcome.Error = "the backup is stored, but " + err.Error()
+		}
 	}
 	return nil
 }
@@ -146,11 +158,12 @@ func (m *term) round(ctx context.Context, always bool) error {
 	} else {
 		gaps = tiered.Gaps(b.spans, next.Begin, next.End)
 	}
-	if always || len(gaps) > 0 || !same(b.last, next) || !slices.Equal(b.last.Spans, b.spans) {
-		emptied, err := m.inspect(ctx)
-		if err != nil {
-			return err
-		}
+	emptied, err := m.inspect(ctx) // also when idle: a master that was replaced must not keep its route
+	if err != nil {
+		return err
+	}
+	b.lacksArchive = len(m.missing.local(m.catalog.Load(), m.deps.Store.Begin())) > 0
+	if always || emptied || len(gaps) > 0 || !same(b.last, next) || !slices.Equal(b.last.Spans, b.spans) {
 		if emptied && b.last != nil && b.last != b.emptiedAfter && next.Time != 0 { // the pieces may be gone too
 			b.emptiedAfter = b.last
 			b.spans, b.small, gaps = nil, nil, tiered.Gaps(nil, next.Begin, next.End)

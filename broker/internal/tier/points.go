@@ -58,11 +58,8 @@ func (p *points) summary() (count int, oldest int64) {
 // putPoint follows a round, and requires its turn. It reports whether it has stored a restore point.
 func (m *term) putPoint(ctx context.Context, requested bool) (bool, error) {
 	b, live, now := &m.backup, m.live.Load(), m.backupTime.Load()
-	if live.PointHours == 0 || now == 0 || !requested && !m.points.due(b.last, now, live.PointInterval) {
+	if live.PointHours == 0 || now == 0 || !requested && (b.lacksArchive || !m.points.due(b.last, now, live.PointInterval)) {
 		return false, nil
-	}
-	if err := m.checkOwner(ctx); err != nil { // an idle round has not
-		return false, err
 	}
 	point := *b.last
 	b.serial++

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -19,6 +22,8 @@ const (
 	lastBackupTime = 10 * time.Second
 	// lastMetadataWait replaces metadataWait then. A broker that has handed over receives no further confirmation.
 	lastMetadataWait = 500 * time.Millisecond
+	// lastRetryTime is how long a last backup that fails is tried again. It outlasts a burst of errors, and keeps a stop short in an outage.
+	lastRetryTime = 3 * time.Second
 )
 
 // requests are identified by their time, so that one can be repeated at a new master.
@@ -96,6 +101,59 @@ func (t *Tier) backUpNow(_ context.Context, call remoting.Call[protocol.BackupNo
 	return paging.Reply(outcome, nil)
 }
 
+// checkPieces has the next round upload the pieces that the bucket has lost. Otherwise only a deletion round finds those, which is too
+// late for an operator who relies on this backup. It requires the turn.
+func (m *term) checkPieces(ctx context.Context) error {
+	last := m.backup.last
+	if last == nil || last.Time == 0 { // claim has just listed them
+		return nil
+	}
+	chain, err := m.lastingChain(ctx, last.Spans)
+	if err == nil {
+		m.forgetLost(last, chain)
+	}
+	return err
+}
+
+// checkArchive fails if the bucket lacks archived objects of the last manifest. It requires the turn.
+func (m *term) checkArchive(ctx context.Context) error {
+	losses, err := m.backup.last.Catalog.Losses(ctx, m.bucket)
+	switch {
+	case err != nil:
+		return fmt.Errorf("its archive cannot be listed: %w", err)
+	case len(losses) > 0:
+		m.soon(deletionJob) // it has local files archived again, and reports the others
+		return fmt.Errorf("%w: %s; repeat the command once quorate backup status shows no error", ErrLost, losses[0].Reason)
+	}
+	return nil
+}
+
+// backUpLast repeats a round that has stored nothing, unless another master owns the bucket or the log is not confirmed.
+func (m *term) backUpLast(ctx context.Context) error {
+	before, began := m.backup.last, time.Now()
+	err := m.backUp(ctx)
+	for err != nil && m.backup.last == before && !errors.Is(err, errSuperseded) && !errors.Is(err, errReplaced) &&
+		!errors.Is(err, context.DeadlineExceeded) && time.Since(began) < lastRetryTime && lifecycle.Sleep(ctx, backoffMin) {
+		err = m.backUp(ctx)
+	}
+	return err
+}
+
+// completeLast follows a last backup, and uploads the pieces again that the bucket has lost.
+func (m *term) completeLast(ctx context.Context) error {
+	b := &m.backup
+	b.turn.Lock()
+	defer b.turn.Unlock()
+	if err := m.checkPieces(ctx); err != nil || slices.Equal(b.spans, b.last.Spans) {
+		return err
+	}
+	before := b.last
+	if err := m.round(ctx, false); b.last == before {
+		return err
+	}
+	return nil
+}
+
 // NoteStop returns when ctx ends, which must be before the broker gives up its role. A term that ends afterwards makes a last backup.
 func (t *Tier) NoteStop(ctx context.Context) error {
 	<-ctx.Done()
@@ -114,7 +172,14 @@ func (t *Tier) BackUpAtStop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastBackupTime)
 	defer cancel()
 	before := m.backup.last
-	switch err := m.backUp(ctx); {
+	err := m.backUpLast(ctx)
+	if err == nil || m.backup.last != before { // the newest records go first, because listing a long log may take the rest of the time
+		if err := m.completeLast(ctx); err != nil {
+			t.deps.Logger.Error("cannot store a last backup that is known to be whole; keep this store, or run quorate backup verify", "error", err)
+			return nil
+		}
+	}
+	switch {
 	case err == nil:
 		t.deps.Logger.Info("last backup stored", "end_offset", m.backup.last.End)
 	case m.backup.last != before && m.backup.earlierTopics:

@@ -305,15 +305,20 @@ func (s *sweeper) repairLog(ctx context.Context) error {
 	if s.base.Time == 0 {
 		return nil
 	}
-	b := &s.backup
-	b.turn.Lock()
-	defer b.turn.Unlock()
-	for _, gap := range tiered.Gaps(tiered.Covered(chain), s.base.Begin, s.base.End) {
-		s.deps.Logger.Error("the bucket has lost a part of the backup; uploading it again", "from_offset", gap.From, "to_offset", gap.To)
-		b.spans, b.small = slices.Concat(tiered.Clip(b.spans, 0, gap.From), tiered.Clip(b.spans, gap.To, b.last.End)), nil
-		s.soon(backupJob)
-	}
+	s.backup.turn.Lock()
+	defer s.backup.turn.Unlock()
+	s.forgetLost(s.base, chain)
 	return nil
+}
+
+// forgetLost has the next backup upload what a chain lacks of a manifest's log. It requires the turn.
+func (m *term) forgetLost(of *tiered.Manifest, chain []tiered.Link) {
+	b := &m.backup
+	for _, gap := range tiered.Gaps(tiered.Covered(chain), of.Begin, of.End) {
+		m.deps.Logger.Error("the bucket has lost a part of the backup; uploading it again", "from_offset", gap.From, "to_offset", gap.To)
+		b.spans, b.small = slices.Concat(tiered.Clip(b.spans, 0, gap.From), tiered.Clip(b.spans, gap.To, b.last.End)), nil
+		m.soon(backupJob)
+	}
 }
 
 // repairArchive has a file archived again if the bucket has lost one of its objects, and reports it if the file is no longer local.
