@@ -306,3 +306,24 @@ func TestABucketThatRefusesEveryPutKeepsItsLastBackup(t *testing.T) {
 		s.requireIntact()
 	})
 }
+
+func TestABucketOverItsQuotaKeepsTheRestorePointsThatFreeNothing(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		for range 5 {
+			s.sendMany("T", "a", 2)
+			s.age(0)
+		}
+		s.inject(func(_ context.Context, c membucket.Call) error {
+			if c.Method == put {
+				return bucket.ErrFull
+			}
+			return c.Do()
+		})
+		before := s.listPoints()
+		s.sendMany("T", "b", 1)
+		s.awaitError("the bucket is full")
+		time.Sleep(time.Minute)
+		require.Subset(t, s.listPoints(), before)
+	})
+}

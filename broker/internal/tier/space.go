@@ -173,8 +173,34 @@ func (s *sweeper) dropHolders(ctx context.Context, holders []bucket.Object, held
 	if len(last)+len(slices.Concat(held...)) == 0 && sizeOf(holders) < wanted { // dropping them would gain nothing
 		return nil
 	}
+	n := s.droppable(ctx, holders, held, last)
+	if err := s.dropOldest(ctx, holders[:n], held, wanted); err != nil || s.freed >= wanted || len(last) == 0 {
+		return err
+	}
+	return s.dropLast(ctx, last, n == len(holders))
+}
+
+// droppable returns how many of the holders may go. A bucket that is over its quota by an unknown amount keeps the newest ones that
+// would free only their own few bytes.
+func (s *sweeper) droppable(ctx context.Context, holders []bucket.Object, held [][]bucket.Object, last []bucket.Object) int {
+	n := len(holders)
+	if !slices.ContainsFunc(last, func(o bucket.Object) bool { return !isPiece(o) }) && errors.Is(s.probe(ctx), bucket.ErrFull) {
+		for n > 0 && len(held[n-1]) == 0 {
+			n--
+		}
+	}
+	return n
+}
+
+func (s *sweeper) dropOldest(ctx context.Context, holders []bucket.Object, held [][]bucket.Object, wanted int64) error {
+	s.backup.turn.Lock()
+	unwritten := s.backup.last == nil
+	s.backup.turn.Unlock()
 	dropped := false
 	for i := 0; i < len(holders) && s.freed < wanted; i++ {
+		if unwritten && holders[i].Name == s.base.Catalog.RestoredFrom { // it may be the only backup of this log
+			continue
+		}
 		freed := s.freed
 		if err := s.removeAll(ctx, holders[i:i+1]); err != nil {
 			return err
@@ -190,13 +216,13 @@ func (s *sweeper) dropHolders(ctx context.Context, holders []bucket.Object, held
 	if dropped {
 		s.space.warn(fmt.Sprintf("the bucket was full at %s, so restore points were dropped before their time, the oldest first",
 			s.deps.Now().UTC().Format(time.RFC3339)))
-		if err := s.relistPoints(ctx); err != nil {
-			return err
-		}
+		return s.relistPoints(ctx)
 	}
-	if s.freed >= wanted || len(last) == 0 {
-		return nil
-	}
+	return nil
+}
+
+// dropLast deletes what only the newest manifest holds. Unless that is alone, it only reports why the bucket is still full.
+func (s *sweeper) dropLast(ctx context.Context, last []bucket.Object, alone bool) error {
 	var refused error
 	if slices.ContainsFunc(last, isPiece) {
 		if refused = s.probe(ctx); refused != nil {
@@ -207,9 +233,10 @@ func (s *sweeper) dropHolders(ctx context.Context, holders []bucket.Object, held
 			}
 		}
 	}
-	if len(last) > 0 {
-		s.deps.Logger.Warn("the bucket is full; deleting expired objects before the next backup, so the last one lacks them", "objects", len(last))
+	if len(last) == 0 || !alone {
+		return refused
 	}
+	s.deps.Logger.Warn("the bucket is full; deleting expired objects before the next backup, so the last one lacks them", "objects", len(last))
 	return errors.Join(refused, s.removeAll(ctx, last))
 }
 
