@@ -36,7 +36,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/internal/refill"
 	"github.com/quorate/quorate/broker/internal/repair"
-	"github.com/quorate/quorate/broker/internal/resolve"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/broker/internal/scaling"
 	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/internal/tier"
@@ -46,7 +46,6 @@ import (
 	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/offset"
-	"github.com/quorate/quorate/broker/ops"
 	"github.com/quorate/quorate/broker/produce"
 	"github.com/quorate/quorate/broker/pull"
 	"github.com/quorate/quorate/broker/register"
@@ -100,7 +99,8 @@ type Broker struct {
 	haAddr string // that replicas are told
 	closed sync.Once
 
-	grpcPort  int   // 0: no gRPC endpoint
+	grpcPort  int // 0: no gRPC endpoint
+	rewinds   *rewind.Guard
 	openedEnd int64 // of the CommitLog after a recovery
 
 	store        *store.Store
@@ -248,6 +248,7 @@ func (b *Broker) openTables() (err error) {
 		b.groups.ServeLMQs()
 	}
 	b.offsets = offset.NewTable(offsetFiles{b}, b.cfg.Offset.VersionStep, now)
+	b.rewinds = rewind.New(pulledOffsets{b.offsets, b}, rewindBroker{b})
 	if err = b.offsets.Load(); err != nil {
 		return b.search().Remedy(err)
 	}
@@ -462,7 +463,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 		Topics: readableTopics{b.topics}, Groups: b.groups, Clients: client.ForPulls{Registry: b.clients},
 		Progress: pulledOffsets{b.offsets, b}, Queues: b.messages, Log: b.messages, Meter: b.meter,
 		Replica: b.role.Replica, MasterAlive: b.role.MasterAlive, Missing: missing, Whole: whole, Leads: leads, StillLeads: b.stillLeads(),
-		Quotas: b.quotas, Logical: b.logical, Logger: b.component("pull"),
+		Quotas: b.quotas, Logical: b.logical, Rewinds: b.rewinds, Logger: b.component("pull"),
 	})
 	return nil
 }
@@ -494,60 +495,6 @@ func (b *Broker) openAnnouncing() error {
 		Permission: b.cfg.Live.Produce.BrokerPermission, Acting: b.cfg.Replication.HA.SlaveActing, AliveTimeout: b.cfg.Replication.HA.AliveTimeout,
 	}, b.topics, b.outgoing, b.component("register"))
 	return nil
-}
-
-// Routes is the full request table of a broker.
-func (b *Broker) Routes() [][]remoting.Route {
-	name := b.cfg.Identity.Name
-	return b.passOn(b.guardCopies(b.logical.Intercept([][]remoting.Route{
-		b.producing.Routes(),
-		b.pulling.Routes(),
-		b.popRoutes(),
-		b.light.Routes(),
-		b.quotaRoutes(),
-		b.tierRoutes(),
-		b.role.Routes(),
-		b.access.Routes(),
-		b.authorityRoutes(),
-		(&event.Handlers{Log: b.events, Broker: name}).Routes(),
-		b.transactions.Routes(),
-		b.delays.Routes(),
-		b.timers.Routes(),
-		b.scaling.Routes(),
-		b.mirror.Routes(),
-		b.logical.Routes(),
-		b.ends.Routes(),
-		b.peers.Routes(),
-		b.repair.Routes(),
-		b.parked.Routes(b.store),
-		(&offset.Handlers{
-			Table: b.offsets, Queues: b.statistics(), Names: names{b.topics, b.groups}, Online: b.consumers,
-			ServerSideReset: b.pulling.ServerSideReset, BrokerName: name, Logger: b.component("offset"),
-			Replicate: tables{b}.tellOffsets, Replica: b.role.Replica, Cursors: cursors{b}, LMQs: b.light,
-		}).Routes(),
-		(&topic.Handlers{
-			Table: b.topics, Queues: topicQueues{b.statistics(), b}, Progress: b.offsets, Announcer: b.registrar, Replicas: tables{b}, Meter: b.meter, BrokerName: name,
-			Dependents: popCleanup{b}, Log: b.topicDeletions(), Shrinks: shrinks{b}, Retentions: b.tier, Master: deletions{b},
-		}).Routes(),
-		(&group.Handlers{Table: b.groups, Progress: b.offsets, Replicas: tables{b}, Meter: b.meter, Dependents: popCleanup{b}, Log: b.groupDeletions()}).Routes(),
-		(&client.Handlers{
-			Registry: b.clients, Progress: b.offsets, Records: b.messages, BrokerName: name, BrokerAddr: b.addr,
-			Group: b.role, Locks: b.locks, Pulls: b.pulling,
-		}).Routes(),
-		b.inspectRoutes(),
-		(&resolve.Handlers{
-			Topics: b.topics, Groups: b.groups, Announcer: b.registrar, Replica: b.role.Replica, BrokerName: name,
-			BodyBytesMax: b.cfg.Store.MaxMessageSize,
-		}).Routes(),
-		(&ops.Handlers{
-			Self: ops.Identity{
-				Cluster: b.cfg.Identity.Cluster, Broker: name, Addr: b.addr, Version: protocol.VersionName(protocol.ServerVersion),
-				Levels: b.delays.LastLevel(), Started: b.started, AcceptFrom: b.cfg.Live.Produce.AcceptFrom,
-			},
-			Store: b.statistics(), Topics: b.topics, Groups: b.groups, Progress: reportedOffsets{b.lag(), b}, Clients: b.clients, Schedule: b.delays, Meter: b.meter,
-			Settings: b.settings, Duties: b.withGRPCPort(b.duties), GroupsOf: b.offsets.Groups, LiteLags: b.lightBacklogs,
-		}).Routes(),
-	})))
 }
 
 // Addr is the address that clients are told.

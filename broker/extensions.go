@@ -28,7 +28,6 @@ var (
 
 	_ extension.Persister      = (*offset.Table)(nil) // Progress in topic and group
 	_ extension.RemovalCounter = (*offset.Table)(nil) // metasync.Deps.Offsets
-	_ extension.Rewinder       = pulledOffsets{}      // pull.Deps.Progress
 	_ extension.OldestOffsets  = pop.Lag{}            // metrics.Sources.Progress
 
 	_ extension.Incremental  = (*topic.Copy)(nil)  // copiedTables

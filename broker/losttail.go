@@ -1,10 +1,9 @@
 package broker
 
 import (
-	"time"
-
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/ha/group"
-	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"
 )
@@ -40,26 +39,35 @@ func (b *Broker) lowerOffsetsToEnds() {
 // rewindAtStart prepares a static master for consumers that have read more than it has.
 func (b *Broker) rewindAtStart() {
 	if recovered := b.store.Recovered(); recovered.PowerLoss || recovered.Refusal || b.offsets.Copied() || b.justRestored() {
+		b.offsets.NoteLoss(rewind.Loss{LogEnd: b.store.Appended().Load()})
 		b.expectRewinds()
 	}
-	b.expectRestoredConsumers()
 }
 
-// rewindAfterElection prepares an elected master for consumers that have read more than it has.
+// rewindAfterElection prepares an elected master for consumers that have read more than it has. With one required copy, any election
+// may follow a power cut of the last master. Most are switchovers, though, so only the groups with an offset are checked then: moving
+// the others back would repeat all that they have read since.
 func (b *Broker) rewindAfterElection(v group.View) {
-	recovered, begun := b.store.Recovered(), b.store.History().Last()
+	b.rewinds.Reset()
+	recovered, begun, end := b.store.Recovered(), b.store.History().Last(), b.store.Appended().Load()
 	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.current().Live.Quorum.InSyncReplicas < 2
-	shortened := recovered.Refusal || recovered.PowerLoss && begun == v.Epoch // an unfenced master can resume without an election
-	if oneCopy || begun < v.LossyEpoch || shortened && b.store.Appended().Load() == b.openedEnd || b.justRestored() {
+	shortened := recovered.Refusal || recovered.PowerLoss && (oneCopy || begun == v.Epoch) // an unfenced master can resume without an election
+	lost := begun < v.LossyEpoch && v.Epoch > 1 || shortened && end == b.openedEnd || b.justRestored()
+	if lost {
+		b.offsets.NoteLoss(rewind.Loss{LogEnd: end})
+	}
+	if lost || oneCopy || begun < v.LossyEpoch {
 		b.expectRewinds()
 	}
-	b.expectRestoredConsumers()
 }
 
 // expectRewinds runs before a master's first append, once the ends of expired queues are raised.
 func (b *Broker) expectRewinds() {
 	b.lowerOffsetsToEnds()
 	b.offsets.ExpectRewinds(b.resumedEnd)
+	if b.justRestored() {
+		b.expectRestoredConsumers()
+	}
 	if err := b.offsets.Persist(); err != nil { // a full disk must not prevent a promotion
 		b.component("offset").Error("cannot store the ends of the queues for consumers beyond a lost tail; retrying", "error", err)
 	}
@@ -75,56 +83,43 @@ func (b *Broker) resumedEnd(topic string, id int32) (int64, bool) {
 
 // justRestored reports whether the store has received no record since it was restored from a backup.
 func (b *Broker) justRestored() bool {
-	end, restored := b.tier.Restored()
-	return restored && b.store.Appended().Load() <= end
+	r, restored := b.tier.Restored()
+	return restored && b.store.Appended().Load() <= r.End
 }
 
-// expectRestoredConsumers prepares every master of the time after a restore. That time begins with the first new record.
+// expectRestoredConsumers returns every group to its restored offset. A position before the queue's end proves nothing here: it may come
+// from the reset or the recreated topic that the restore undoes, or from the log of an earlier restore.
 func (b *Broker) expectRestoredConsumers() {
-	end, restored := b.tier.Restored()
-	if !restored || end < b.store.Begin() {
-		return
+	if r, _ := b.tier.Restored(); r.Diverged > 0 {
+		b.offsets.NoteLoss(rewind.Loss{LogEnd: r.End - r.Diverged, Diverged: true})
 	}
-	resumed := b.cfg.Store.Now()
-	if !b.justRestored() {
-		var err error
-		if resumed, err = b.firstStoreTime(end); err != nil {
-			b.component("offset").Warn("cannot tell when the restored log was resumed; consumers without an offset are not moved back", "error", err)
-			return
+	b.offsets.Each(func(consumers, topic string, id int32, offset int64) {
+		if _, ok := b.resumedEnd(topic, id); ok {
+			b.offsets.ExpectRewind(consumers, topic, id, offset)
 		}
-	}
-	b.offsets.ExpectRestoredConsumers(resumed, func(topic string, id int32) (int64, bool) { return b.restoredEnd(topic, id, end) })
+	})
 }
 
-// firstStoreTime returns that of the record at a CommitLog offset, or after the filler there.
-func (b *Broker) firstStoreTime(offset int64) (time.Time, error) {
-	head := make([]byte, message.BlankSize)
-	if _, err := b.store.Read(head, offset); err != nil {
-		return time.Time{}, err
-	}
-	if size, magic := message.RecordHead(head); magic == message.MagicBlank {
-		offset += int64(size)
-	}
-	if offset >= b.store.Dispatched().Load() { // it has only just been appended
-		return b.cfg.Store.Now(), nil
-	}
-	v, err := b.store.RecordAt(offset)
-	if err != nil {
-		return time.Time{}, err
-	}
-	defer v.Release()
-	r, err := message.DecodeRecord(v.Bytes, false)
-	return time.UnixMilli(r.StoreTimestamp), err
+// rewindBroker implements rewind.Broker.
+type rewindBroker struct{ *Broker }
+
+func (b rewindBroker) Exempt(topic string) bool { return b.topics.System(topic) }
+
+func (b rewindBroker) Broadcasts(consumers string) (broadcasts, known bool) {
+	g, _, known := b.clients.Consumers(consumers)
+	return g.MessageModel == protocol.Broadcasting, known
 }
 
-// restoredEnd returns where a queue or an LMQ ended at a CommitLog offset, and whether consumers belong at or before it.
-func (b *Broker) restoredEnd(topic string, id int32, logEnd int64) (int64, bool) {
-	if b.topics.System(topic) {
-		return 0, false
+func (b rewindBroker) QueueEnd(topic string, id int32, at rewind.Loss, mayBlock bool) (int64, error) {
+	end, err := b.store.QueueFrom(topic, id, at.LogEnd)
+	switch {
+	case err != nil || end == 0 || at.LogEnd >= b.store.Begin() || !b.messages.Keeps(topic):
+		return end, err
+	case !mayBlock:
+		return 0, rewind.ErrArchived
+	case at.Diverged:
+		at.Time = b.messages.TimeBefore(topic, at.LogEnd)
 	}
-	end, err := b.store.QueueFrom(topic, id, logEnd)
-	if err != nil {
-		b.component("offset").Warn("cannot find the restored end of a queue; its consumer is not moved back", "topic", topic, "queue", id, "error", err)
-	}
-	return end, err == nil
+	archived, err := b.messages.ReadOffsetByTime(topic, id, at.Time, false)
+	return min(end, archived), err
 }

@@ -62,5 +62,8 @@ func (t *Table) Replace(group, topic string, queueID int32, old, offset int64) b
 	if old != offset && t.changes.Add(1)%t.step == 0 {
 		t.bumpVersion()
 	}
+	if end, ok := t.PendingRewind(group, topic, queueID); ok && old <= end && end < offset { // POP has delivered the messages up to there
+		t.forgetRewind(group, topic, queueID)
+	}
 	return true
 }

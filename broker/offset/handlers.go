@@ -2,6 +2,7 @@ package offset
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
@@ -52,6 +54,8 @@ type Handlers struct {
 	Cursors Cursors
 	// LMQs has the offsets of LMQs; optional.
 	LMQs LMQs
+	// Rewinds lowers commits that come from a lost tail; optional.
+	Rewinds *rewind.Guard
 }
 
 // Consumer is one online member of a consumer group.
@@ -132,14 +136,28 @@ func (h *Handlers) update(_ context.Context, c remoting.Call[protocol.UpdateCons
 	if h.Table.PendingReset(r.ConsumerGroup, r.Topic, r.QueueID) && !h.replica() {
 		return &remoting.Reply{Remark: "Offset has been previously reset"}, nil
 	}
-	if h.isLMQ(r.Topic) && r.QueueID == 0 {
-		return &remoting.Reply{}, h.LMQs.Commit(r.ConsumerGroup, r.Topic, r.CommitOffset)
+	return h.commit(r.ConsumerGroup, r.Topic, r.QueueID, r.CommitOffset)
+}
+
+func (h *Handlers) commit(group, name string, queueID int32, offset int64) (*remoting.Reply, error) {
+	reply := &remoting.Reply{}
+	if h.Rewinds != nil && !h.replica() {
+		switch valid, err := h.Rewinds.Commit(group, rewind.Queue{Topic: name, ID: queueID}, offset); {
+		case err != nil:
+			return nil, err
+		case valid < offset:
+			offset, reply.Remark = valid, fmt.Sprintf("stored offset %d instead, because the queue may have lost its tail there; "+
+				"pull first, or use quorate group reset", valid)
+		}
 	}
-	if back := h.Table.Commit(r.ConsumerGroup, r.Topic, r.QueueID, r.CommitOffset); back > 0 {
-		h.Logger.Warn("consumer group committed a far lower offset than before", "consumer_group", r.ConsumerGroup,
-			"topic", r.Topic, "queue_id", r.QueueID, "moved_back", back, "offset", r.CommitOffset)
+	if h.isLMQ(name) && queueID == 0 {
+		return reply, h.LMQs.Commit(group, name, offset)
 	}
-	return &remoting.Reply{}, nil
+	if back := h.Table.Commit(group, name, queueID, offset); back > 0 {
+		h.Logger.Warn("consumer group committed a far lower offset than before", "consumer_group", group,
+			"topic", name, "queue_id", queueID, "moved_back", back, "offset", offset)
+	}
+	return reply, nil
 }
 
 // all is GET_ALL_CONSUMER_OFFSET.

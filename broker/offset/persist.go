@@ -7,6 +7,7 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 )
@@ -27,13 +28,15 @@ type Content struct {
 	PendingRewinds map[string]map[int32]int64 `json:"pendingRewinds,omitempty" keys:"quoted"`
 	// RewindsExpire is when PendingRewinds are forgotten, in Unix milliseconds.
 	RewindsExpire int64 `json:"rewindsExpire,omitempty"`
+	// LostTails, a Quorate extension, are the recent places at which the CommitLog may have lost its tail. See Table.NoteLoss.
+	LostTails []rewind.Loss `json:"lostTails,omitempty"`
 	// Copied, a Quorate extension, is Table.Copied. Only the file has it.
 	Copied bool `json:"copiedFromMaster,omitempty"`
 }
 
 // Content returns a snapshot of all committed offsets.
 func (t *Table) Content() Content {
-	c := Content{DataVersion: *t.version.Load(), OffsetTable: map[string]map[int32]int64{}}
+	c := Content{DataVersion: *t.version.Load(), OffsetTable: map[string]map[int32]int64{}, LostTails: t.recentLosses()}
 	c.Resent = t.resent.content() // first: a range that an offset absorbs meanwhile is then in both
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -97,6 +100,7 @@ func (t *Table) Load() error {
 	}
 	t.adoptResets(&c)
 	t.adoptRewinds(&c)
+	t.adoptLosses(c.LostTails)
 	t.copied.Store(c.Copied)
 	if leftOut := t.adoptResent(&c); len(leftOut) > 0 {
 		return fmt.Errorf("load consumer offsets: %s: %s: %w", fileName, leftOut[0], errResent)

@@ -43,6 +43,38 @@ func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool
 	}
 }
 
+// ExpectRewind remembers an end for one group, unless it has a lower one. It follows ExpectRewinds.
+func (t *Table) ExpectRewind(group, topic string, queueID int32, end int64) {
+	t.expireRewinds()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	key := resetKey{group, topic, queueID}
+	if earlier, ok := t.rewinds[key]; ok && earlier <= end {
+		return
+	}
+	if len(t.rewinds) == 0 {
+		t.rewinds, t.rewindsExpire = map[resetKey]int64{}, t.now().Add(rewindPeriod)
+	}
+	t.rewinds[key] = end
+	t.rewinding.Store(true)
+	t.changes.Add(1)
+}
+
+// PendingRewind returns the remembered end of a queue, if the group has not pulled from there yet.
+func (t *Table) PendingRewind(group, topic string, queueID int32) (end int64, ok bool) {
+	if !t.rewinding.Load() {
+		return 0, false
+	}
+	t.mu.RLock()
+	end, ok = t.rewinds[resetKey{group, topic, queueID}]
+	expired := t.now().After(t.rewindsExpire)
+	t.mu.RUnlock()
+	if expired {
+		t.expireRewinds()
+	}
+	return end, ok && !expired
+}
+
 // adoptRewinds replaces the remembered ends of the groups and topics that c lists.
 func (t *Table) adoptRewinds(c *Content) (changed bool) {
 	t.mu.Lock()
@@ -73,16 +105,7 @@ func (t *Table) adoptRewinds(c *Content) (changed bool) {
 // committed offset, because a client that is moved discards the messages that it has pulled but not consumed. A committed offset
 // from the lost tail is lowered too.
 func (t *Table) Rewind(group, topic string, queueID int32, offset int64) (int64, bool) {
-	if !t.rewinding.Load() {
-		return 0, false
-	}
-	t.mu.RLock()
-	end, ok := t.rewinds[resetKey{group, topic, queueID}]
-	expired := t.now().After(t.rewindsExpire)
-	t.mu.RUnlock()
-	switch {
-	case expired:
-		t.expireRewinds()
+	switch end, ok := t.PendingRewind(group, topic, queueID); {
 	case ok && offset > end: // the entry stays, because the response may be lost
 		return t.rewindTo(group, topic, queueID, end), true
 	case ok && offset >= 0:
@@ -104,7 +127,6 @@ func (t *Table) rewindTo(group, topic string, queueID int32, end int64) int64 {
 
 // forgetRewind accepts every later position of the group in that queue.
 func (t *Table) forgetRewind(group, topic string, queueID int32) {
-	t.passRestored(resetKey{group, topic, queueID})
 	if t.rewinding.Load() {
 		t.mu.Lock()
 		defer t.mu.Unlock()

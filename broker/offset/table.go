@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
@@ -34,9 +35,9 @@ type Table struct {
 
 	rewinds       map[resetKey]int64 // see ExpectRewinds
 	rewindsExpire time.Time
-	rewinding     atomic.Bool // false if rewinds is empty
-	copied        atomic.Bool // see Copied
-	restored      atomic.Pointer[restored]
+	rewinding     atomic.Bool                   // false if rewinds is empty
+	copied        atomic.Bool                   // see Copied
+	losses        atomic.Pointer[[]rewind.Loss] // see NoteLoss
 
 	resent resentRanges
 
@@ -155,7 +156,6 @@ func (t *Table) Pulled(group, topic string, queueID int32) int64 {
 // Commit stores what a client says it has consumed. An offset below 0 or a queue id out of bounds is ignored. When it takes
 // the group back by more messages than a rebalance explains, that is counted, and returned for a log line; else it is 0.
 func (t *Table) Commit(group, topic string, queueID int32, offset int64) (movedBack int64) {
-	t.rememberRestored(resetKey{group, topic, queueID})
 	if movedBack = t.set(group, topic, queueID, offset); movedBack <= movedBackMax {
 		return 0
 	}

@@ -11,10 +11,10 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/internal/limit"
 	"github.com/quorate/quorate/broker/internal/logical"
 	"github.com/quorate/quorate/broker/internal/quota"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/filter"
 	"github.com/quorate/quorate/internal/watermark"
@@ -131,17 +131,17 @@ type Deps struct {
 	StillLeads func(ctx context.Context) bool
 	Quotas     *quota.Table    // nil: no limits
 	Logical    *logical.Queues // nil: every topic is read as an ordinary one
+	Rewinds    *rewind.Guard   // nil: no consumer is moved back from a lost tail
 	Logger     *slog.Logger
 }
 
 // Handlers serves the requests that read. Safe for concurrent use.
 type Handlers struct {
-	deps     Deps
-	rewinder extension.Rewinder // deps.Progress, if it is one
-	live     atomic.Pointer[Reloadable]
-	ops      sync.Pool
-	holds    sync.WaitGroup
-	held     atomic.Int64
+	deps  Deps
+	live  atomic.Pointer[Reloadable]
+	ops   sync.Pool
+	holds sync.WaitGroup
+	held  atomic.Int64
 
 	pollers sync.Map // *remoting.Conn → *poller
 	filters filter.Cache
@@ -152,7 +152,6 @@ type Handlers struct {
 // New starts nothing.
 func New(live Reloadable, deps Deps) *Handlers {
 	h := &Handlers{deps: deps}
-	h.rewinder, _ = deps.Progress.(extension.Rewinder)
 	h.live.Store(&live)
 	first := make(chan struct{})
 	h.releases.Store(&first)

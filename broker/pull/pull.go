@@ -318,11 +318,7 @@ func (o *op) subscription() error {
 func (o *op) run() {
 	h, v := o.h, &o.view
 	o.offset = v.QueueOffset
-	if o.runStatic() {
-		return
-	}
-	if target, ok := o.redirection(); ok {
-		o.moved(target, store.OffsetReset)
+	if o.runStatic() || o.redirect() {
 		return
 	}
 	if v.QueueOffset < 0 && !h.replica() {
@@ -336,31 +332,6 @@ func (o *op) run() {
 	if err := o.get(); !archive.Missed(err) || !o.fetch(err) {
 		o.conclude(err)
 	}
-}
-
-// redirection returns the offset at which a master makes the consumer continue: after a reset, or back from a lost tail.
-func (o *op) redirection() (int64, bool) {
-	h, v := o.h, &o.view
-	if h.replica() {
-		return 0, false
-	}
-	if h.live.Load().ServerSideReset {
-		if target, ok := h.deps.Progress.TakeReset(o.group.Name, o.topic.Name, v.QueueID); ok {
-			return target, true
-		}
-	}
-	if h.rewinder == nil {
-		return 0, false
-	}
-	next, ok := h.rewinder.Rewind(o.group.Name, o.topic.Name, v.QueueID, v.QueueOffset)
-	if !ok && o.group.Name != names.ResentGroup { // the group of tools, which read wherever they are told to
-		next, ok = h.rewinder.RewindRestored(o.group.Name, o.topic.Name, v.QueueID, v.QueueOffset, o.x.Conn.ID())
-	}
-	if ok {
-		h.deps.Logger.Warn("moving a consumer back, because its queue has lost messages that it had pulled",
-			"consumer_group", o.group.Name, "topic", o.topic.Name, "queue_id", v.QueueID, "offset", v.QueueOffset, "next_offset", next)
-	}
-	return next, ok
 }
 
 // fetch has the pull wait for archived messages, away from the connection's reader.

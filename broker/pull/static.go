@@ -79,16 +79,6 @@ func (o *op) runStatic() bool {
 		o.away(func(ctx context.Context) error { return o.resume(ctx, math.MaxInt64) })
 	case it.Broker != o.topic.Mapping.Broker:
 		o.away(o.forward)
-	case p.index > 0:
-		target, ok := o.redirection()
-		if !ok {
-			return false
-		}
-		if target > it.StartOffset {
-			o.moved(target, store.OffsetReset)
-		} else { // the target may be in an earlier item
-			o.away(func(ctx context.Context) error { return o.resume(ctx, it.LogicOffset) })
-		}
 	default:
 		return false
 	}
@@ -120,6 +110,9 @@ func (o *op) resume(ctx context.Context, limit int64) error {
 	next, err := d.Logical.Committed(ctx, o.group.Name, o.topic.Name, p.queue, func(queueID int32) int64 {
 		return d.Progress.Query(o.group.Name, o.topic.Name, queueID)
 	})
+	if next < 0 && limit < math.MaxInt64 { // a consumer without an offset has not lost its place in the earlier items
+		next = limit
+	}
 	o.result.NextBegin, o.result.MinOffset = max(min(next, limit), p.queue[0].LogicOffset), p.queue[0].LogicOffset
 	o.result.MaxOffset = max(next, p.queue.Readable().Last().LogicOffset)
 	o.reply.Code, o.reply.Remark = protocol.PullOffsetMoved, store.OffsetReset.String()

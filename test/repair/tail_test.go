@@ -410,6 +410,14 @@ func (g *group) requireRewound(id int) {
 	}
 }
 
+// requireUnknownRewound is requireRewound for a consumer without a stored offset, such as a broadcasting one.
+func (g *group) requireUnknownRewound(id int) {
+	g.Helper()
+	code, next := g.pullFrom(id, "unknown", 15)
+	require.Equal(g, protocol.PullOffsetMoved, code)
+	require.Equal(g, "8", next)
+}
+
 func TestARunningConsumerSkipsNothingAfterAPowerCut(t *testing.T) {
 	runStatic(t, 1, cluster.Keys{"brokerRole": "ASYNC_MASTER"}, func(g *group) {
 		g.send(5)
@@ -426,8 +434,7 @@ func TestARunningConsumerSkipsNothingAfterAPowerCut(t *testing.T) {
 		cluster.Wait(g, func() bool { return len(g.Bodies(0, "T")) == 18 })
 
 		g.requireRewound(0)
-		code, _ := g.pullFrom(0, "new", 15)
-		require.Equal(g, protocol.Success, code, "a group without an offset starts where it likes")
+		g.requireUnknownRewound(0)
 	})
 }
 
@@ -488,6 +495,7 @@ func TestARunningConsumerSkipsNothingAfterAPromotionByHand(t *testing.T) {
 		g.Start(1)
 		cluster.Wait(g, func() bool { return len(g.Bodies(1, "T")) == 18 })
 		g.requireRewound(1)
+		g.requireUnknownRewound(1)
 
 		g.Stop(1)
 		g.Start(1)
@@ -532,6 +540,7 @@ func TestARunningConsumerSkipsNothingAfterAnUncleanElection(t *testing.T) {
 				}
 				cluster.Wait(g, func() bool { return len(g.Bodies(g.master, "T")) == 18 })
 				g.requireRewound(g.master)
+				g.requireUnknownRewound(g.master)
 			})
 		})
 	}

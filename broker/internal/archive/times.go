@@ -57,6 +57,17 @@ func (s *Store) ReadOffsetByTime(topic string, queueID int32, timestamp int64, u
 	return offset - 1, nil
 }
 
+// TimeBefore returns a store time that no archived message of a topic from a CommitLog offset on precedes. It does no I/O.
+func (s *Store) TimeBefore(topic string, offset int64) int64 {
+	files := s.view(topic).files
+	for i := range files {
+		if files[i].End > offset {
+			return files[i].FirstTime
+		}
+	}
+	return 0
+}
+
 // firstAtOrAfter returns the queue offset of the first message that was stored at a time or later, and at most local.
 func (s *Store) firstAtOrAfter(ctx context.Context, v view, key consumequeue.Key, timestamp, local int64) (int64, error) {
 	for i := range v.files {

@@ -46,12 +46,6 @@ type Persister interface {
 	Persist() error
 }
 
-// Rewinder is a table of consumer offsets that recognizes a position in the lost tail of a queue.
-type Rewinder interface {
-	Rewind(group, topic string, queueID int32, offset int64) (int64, bool)
-	RewindRestored(group, topic string, queueID int32, offset int64, connection uint64) (int64, bool)
-}
-
 // RemovalCounter is a table of consumer offsets that counts the deletions of topics and groups.
 type RemovalCounter interface {
 	Removals() int64

@@ -98,10 +98,10 @@ func (t *Tier) Probe(ctx context.Context) error {
 	return err
 }
 
-// Restored returns the CommitLog offset up to which the store was restored from a backup, if it was.
-func (t *Tier) Restored() (end int64, restored bool) {
-	c := t.catalog.Load()
-	return c.RestoredEnd, c.Generation > 1 && c.RestoredEnd > 0
+// Restored returns the last restore of this log, if there was one.
+func (t *Tier) Restored() (r tiered.Restoration, restored bool) {
+	r = t.catalog.Load().Restoration()
+	return r, r.Generation > 1 && r.End > 0
 }
 
 // ignoredRetentions returns some of the topics that have a retention although there is no bucket.

@@ -1,0 +1,221 @@
+// Package rewind keeps running consumers from skipping the messages that reuse the offsets of a lost tail.
+//
+// A pull does not say from which log its offset comes. So after a loss, a consumer is trusted only once it has pulled from a place that
+// both logs have. Until then its pulls are moved back, and its commits are lowered.
+//
+// The offset table stores that state for the consumer groups that have an offset in it. Everything else is compared with the end that its
+// queue had at the loss: broadcasting clients, groups without an offset, and readers of LMQs. Which of those are trusted is kept in
+// memory, so a restart or failover can move them back again.
+package rewind
+
+import (
+	"errors"
+	"sync"
+
+	"github.com/quorate/quorate/internal/names"
+)
+
+// entriesMax bounds each of a Guard's maps. Further consumers are trusted, because they could never be remembered.
+const entriesMax = 1 << 20
+
+// Loss is a place at which a master continued a CommitLog that may have been longer.
+type Loss struct {
+	// LogEnd is the CommitLog offset up to which both logs are the same.
+	LogEnd int64 `json:"logEnd"`
+	// Time is when the master continued, in Unix milliseconds.
+	Time int64 `json:"time"`
+	// Diverged means that the records after LogEnd may be older than Time, as when a restore has brought them back.
+	Diverged bool `json:"diverged,omitempty"`
+}
+
+// Offsets is the offset table.
+type Offsets interface {
+	// Query includes the offsets of LMQs. It returns −1 if there is none.
+	Query(group, topic string, queueID int32) int64
+	Pulled(group, topic string, queueID int32) int64
+	Rewind(group, topic string, queueID int32, offset int64) (int64, bool)
+	PendingRewind(group, topic string, queueID int32) (end int64, ok bool)
+	ExpectRewind(group, topic string, queueID int32, end int64)
+	RecentLoss() (Loss, bool)
+}
+
+// ErrArchived means that only the archive knows where a queue ended. Guard.LookUp reads it.
+var ErrArchived = errors.New("the end of the queue before its lost tail is archived")
+
+// Broker is the rest of what a Guard needs.
+type Broker interface {
+	// Exempt reports whether a topic is the broker's own.
+	Exempt(topic string) bool
+	// Broadcasts reports the message model of a consumer group, which is known once it has sent a heartbeat.
+	Broadcasts(group string) (broadcasts, known bool)
+	// QueueEnd returns where a queue ended at a loss. It fails with ErrArchived unless it may block.
+	QueueEnd(topic string, queueID int32, at Loss, mayBlock bool) (int64, error)
+}
+
+// Queue is a queue of a topic, or an LMQ.
+type Queue struct {
+	Topic string
+	ID    int32
+}
+
+// Consumer is one client of a consumer group in a queue.
+type Consumer struct {
+	Queue
+
+	Group      string
+	Connection uint64
+}
+
+// anyClient is the Connection that stands for a whole group.
+const anyClient = ^uint64(0)
+
+func (c Consumer) wholeGroup() Consumer { return Consumer{c.Queue, c.Group, anyClient} }
+
+// Guard checks a master's pulls and commits. It is safe for concurrent use.
+type Guard struct {
+	offsets Offsets
+	broker  Broker
+
+	mu      sync.Mutex
+	trusted map[Consumer]bool
+	ends    map[endKey]int64 // that LookUp has found
+}
+
+type endKey struct {
+	Queue
+	Loss
+}
+
+// New returns a Guard that trusts nobody yet.
+func New(offsets Offsets, broker Broker) *Guard {
+	g := &Guard{offsets: offsets, broker: broker}
+	g.Reset()
+	return g
+}
+
+// Reset precedes a master's first append, because consumers may have read another master's log since the last term.
+func (g *Guard) Reset() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.trusted, g.ends = map[Consumer]bool{}, map[endKey]int64{}
+}
+
+// Pull returns the offset at which a pull must continue instead of its own. consumed is the offset that the pull commits, or −1.
+// A client that is moved discards what it has not consumed, so next is never beyond that.
+func (g *Guard) Pull(c Consumer, offset, consumed int64) (next int64, moved bool, err error) {
+	if c.Group == names.ResentGroup { // tools read wherever they are told to, and a mirror compares contents
+		return 0, false, nil
+	}
+	if next, moved = g.offsets.Rewind(c.Group, c.Topic, c.ID, offset); moved {
+		broadcasts, _ := g.broker.Broadcasts(c.Group) // its stored offset is then only that of its last reset
+		moved = !broadcasts
+	}
+	if !moved {
+		next, moved, err = g.compare(c, offset)
+	}
+	if consumed >= 0 {
+		next = min(next, consumed)
+	}
+	return next, moved, err
+}
+
+// compare is Pull for the consumers that the offset table does not cover.
+func (g *Guard) compare(c Consumer, offset int64) (next int64, moved bool, err error) {
+	loss, ok := g.offsets.RecentLoss()
+	if !ok || offset < 0 || g.trusts(c) || g.broker.Exempt(c.Topic) {
+		return 0, false, nil
+	}
+	broadcasts, known := g.broker.Broadcasts(c.Group)
+	switch committed := g.offsets.Query(c.Group, c.Topic, c.ID); {
+	case broadcasts || committed < 0:
+		if end, err := g.end(c.Queue, loss); err != nil || offset > end {
+			return end, err == nil, err
+		}
+	case names.IsLMQ(c.Topic) && offset > committed && !g.trusts(c.wholeGroup()):
+		return committed, true, nil
+	case !known: // its heartbeat may yet say that it is broadcasting
+		c = c.wholeGroup()
+	}
+	g.Trust(c)
+	return 0, false, nil
+}
+
+// Active reports whether the log has recently lost its tail.
+func (g *Guard) Active() bool {
+	_, ok := g.offsets.RecentLoss()
+	return ok
+}
+
+// Trust accepts every later position of a consumer, such as one that an operator has reset.
+func (g *Guard) Trust(c Consumer) {
+	if !g.Active() {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(g.trusted) < entriesMax {
+		g.trusted[c], g.trusted[c.wholeGroup()] = true, true
+	}
+}
+
+// Commit returns the offset to store for one that a group commits. It may block.
+func (g *Guard) Commit(group string, q Queue, offset int64) (int64, error) {
+	loss, ok := g.offsets.RecentLoss()
+	if !ok || group == names.ResentGroup || g.broker.Exempt(q.Topic) {
+		return offset, nil
+	}
+	if end, ok := g.offsets.PendingRewind(group, q.Topic, q.ID); ok {
+		return min(offset, end), nil
+	}
+	committed, lmq := g.offsets.Query(group, q.Topic, q.ID), names.IsLMQ(q.Topic)
+	reached, trusted := committed, g.trusts(Consumer{q, group, anyClient})
+	if trusted { // the queue's former owner may still commit a position from the lost tail
+		reached = max(committed, g.offsets.Pulled(group, q.Topic, q.ID))
+	}
+	switch {
+	case offset <= reached, lmq && trusted: // the pulls of LMQs are not recorded
+		return offset, nil
+	case lmq && committed >= 0:
+		return committed, nil
+	}
+	end, err := g.broker.QueueEnd(q.Topic, q.ID, loss, true)
+	if err == nil && !lmq && !trusted && committed < 0 { // with an offset, the group's pulls would no longer be compared
+		g.offsets.ExpectRewind(group, q.Topic, q.ID, end)
+	}
+	return min(offset, max(end, reached)), err
+}
+
+// LookUp follows ErrArchived, and blocks. The next Pull of that queue has its result.
+func (g *Guard) LookUp(q Queue) error {
+	loss, ok := g.offsets.RecentLoss()
+	if !ok {
+		return nil
+	}
+	end, err := g.broker.QueueEnd(q.Topic, q.ID, loss, true)
+	if err != nil {
+		return err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(g.ends) >= entriesMax {
+		clear(g.ends)
+	}
+	g.ends[endKey{q, loss}] = end
+	return nil
+}
+
+func (g *Guard) end(q Queue, loss Loss) (int64, error) {
+	g.mu.Lock()
+	end, ok := g.ends[endKey{q, loss}]
+	g.mu.Unlock()
+	if ok {
+		return end, nil
+	}
+	return g.broker.QueueEnd(q.Topic, q.ID, loss, false)
+}
+
+func (g *Guard) trusts(c Consumer) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.trusted[c] || len(g.trusted) >= entriesMax
+}

@@ -1,0 +1,73 @@
+package pull
+
+import (
+	"context"
+	"errors"
+
+	"github.com/quorate/quorate/broker/internal/rewind"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/store"
+)
+
+// redirect reports whether it has taken over a pull that must continue elsewhere: after a reset, or back from a lost tail.
+func (o *op) redirect() bool {
+	target, ok, err := o.redirection()
+	switch p := &o.place; {
+	case err == nil && !ok:
+		return false
+	case errors.Is(err, rewind.ErrArchived):
+		o.lookUpLostTail()
+	case err != nil:
+		o.fail(o.h.readFailed(err))
+	case p.queue != nil && p.index > 0 && target <= p.item().StartOffset: // the target may be in an earlier item of a static queue
+		o.away(func(ctx context.Context) error { return o.resume(ctx, p.item().LogicOffset) })
+	default:
+		o.moved(target, store.OffsetReset)
+	}
+	return true
+}
+
+func (o *op) redirection() (target int64, ok bool, err error) {
+	h, v := o.h, &o.view
+	if h.replica() {
+		return 0, false, nil
+	}
+	if h.live.Load().ServerSideReset {
+		target, ok = h.deps.Progress.TakeReset(o.group.Name, o.topic.Name, v.QueueID)
+	}
+	c := rewind.Consumer{Queue: rewind.Queue{Topic: o.topic.Name, ID: v.QueueID}, Group: o.group.Name, Connection: o.x.Conn.ID()}
+	switch {
+	case h.deps.Rewinds == nil:
+		return target, ok, nil
+	case ok:
+		h.deps.Rewinds.Trust(c)
+		return target, true, nil
+	case v.CommitOffset > v.QueueOffset && h.deps.Rewinds.Active(): // a client that was moved back may still have its old commit
+		v.SysFlag &^= flagCommit
+	}
+	consumed := int64(-1)
+	if v.SysFlag&flagCommit != 0 {
+		consumed = v.CommitOffset
+	}
+	if target, ok, err = h.deps.Rewinds.Pull(c, v.QueueOffset, consumed); ok {
+		h.deps.Logger.Warn("moving a consumer back, because its queue may have lost messages that it had pulled",
+			"consumer_group", o.group.Name, "topic", o.topic.Name, "queue_id", v.QueueID, "offset", v.QueueOffset, "next_offset", target)
+	}
+	return target, ok, err
+}
+
+// lookUpLostTail reads the archive away from the connection's reader, and then runs the pull again.
+func (o *op) lookUpLostTail() {
+	if !o.park() {
+		o.fail(protocol.Errorf(protocol.SystemBusy, "too many pulls are waiting; retry later"))
+		return
+	}
+	o.h.holds.Go(func() {
+		err := o.h.deps.Rewinds.LookUp(rewind.Queue{Topic: o.topic.Name, ID: o.view.QueueID})
+		if o.x.Resume(); err != nil {
+			o.fail(o.h.readFailed(err))
+			return
+		}
+		o.run()
+	})
+}

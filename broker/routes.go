@@ -1,0 +1,67 @@
+package broker
+
+import (
+	"github.com/quorate/quorate/broker/client"
+	"github.com/quorate/quorate/broker/event"
+	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/resolve"
+	"github.com/quorate/quorate/broker/offset"
+	"github.com/quorate/quorate/broker/ops"
+	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// Routes is the full request table of a broker.
+func (b *Broker) Routes() [][]remoting.Route {
+	name := b.cfg.Identity.Name
+	return b.passOn(b.guardCopies(b.logical.Intercept([][]remoting.Route{
+		b.producing.Routes(),
+		b.pulling.Routes(),
+		b.popRoutes(),
+		b.light.Routes(),
+		b.quotaRoutes(),
+		b.tierRoutes(),
+		b.role.Routes(),
+		b.access.Routes(),
+		b.authorityRoutes(),
+		(&event.Handlers{Log: b.events, Broker: name}).Routes(),
+		b.transactions.Routes(),
+		b.delays.Routes(),
+		b.timers.Routes(),
+		b.scaling.Routes(),
+		b.mirror.Routes(),
+		b.logical.Routes(),
+		b.ends.Routes(),
+		b.peers.Routes(),
+		b.repair.Routes(),
+		b.parked.Routes(b.store),
+		(&offset.Handlers{
+			Table: b.offsets, Queues: b.statistics(), Names: names{b.topics, b.groups}, Online: b.consumers,
+			ServerSideReset: b.pulling.ServerSideReset, BrokerName: name, Logger: b.component("offset"),
+			Replicate: tables{b}.tellOffsets, Replica: b.role.Replica, Cursors: cursors{b}, LMQs: b.light, Rewinds: b.rewinds,
+		}).Routes(),
+		(&topic.Handlers{
+			Table: b.topics, Queues: topicQueues{b.statistics(), b}, Progress: b.offsets, Announcer: b.registrar, Replicas: tables{b}, Meter: b.meter, BrokerName: name,
+			Dependents: popCleanup{b}, Log: b.topicDeletions(), Shrinks: shrinks{b}, Retentions: b.tier, Master: deletions{b},
+		}).Routes(),
+		(&group.Handlers{Table: b.groups, Progress: b.offsets, Replicas: tables{b}, Meter: b.meter, Dependents: popCleanup{b}, Log: b.groupDeletions()}).Routes(),
+		(&client.Handlers{
+			Registry: b.clients, Progress: b.offsets, Records: b.messages, BrokerName: name, BrokerAddr: b.addr,
+			Group: b.role, Locks: b.locks, Pulls: b.pulling,
+		}).Routes(),
+		b.inspectRoutes(),
+		(&resolve.Handlers{
+			Topics: b.topics, Groups: b.groups, Announcer: b.registrar, Replica: b.role.Replica, BrokerName: name,
+			BodyBytesMax: b.cfg.Store.MaxMessageSize,
+		}).Routes(),
+		(&ops.Handlers{
+			Self: ops.Identity{
+				Cluster: b.cfg.Identity.Cluster, Broker: name, Addr: b.addr, Version: protocol.VersionName(protocol.ServerVersion),
+				Levels: b.delays.LastLevel(), Started: b.started, AcceptFrom: b.cfg.Live.Produce.AcceptFrom,
+			},
+			Store: b.statistics(), Topics: b.topics, Groups: b.groups, Progress: reportedOffsets{b.lag(), b}, Clients: b.clients, Schedule: b.delays, Meter: b.meter,
+			Settings: b.settings, Duties: b.withGRPCPort(b.duties), GroupsOf: b.offsets.Groups, LiteLags: b.lightBacklogs,
+		}).Routes(),
+	})))
+}
