@@ -60,6 +60,8 @@ type resending struct {
 	master string
 	queues int32 // of the target
 	hours  int64 // the retention that an existing target gets, or 0
+	// recreated means that the target was deleted and created again since the backup.
+	recreated bool
 
 	batch       map[int32][]outgoing
 	count, size int
@@ -77,12 +79,18 @@ type outgoing struct {
 	body    []byte
 }
 
+// ErrFewer means that nothing was sent, because Resend.Sent cannot be from this backup.
+var ErrFewer = errors.New("the backup has fewer messages of the topic")
+
 // Run reads the backup that o selects. Its report lists what could not be read.
 func (r *Resend) Run(ctx context.Context, objects bucket.Bucket, o tiered.Options) (tiered.Report, error) {
 	s := &resending{Resend: r, ctx: ctx, batch: map[int32][]outgoing{}}
 	report, err := tiered.ReadTopic(ctx, objects, o, s)
 	if err == nil {
 		err = s.flush()
+	}
+	if err == nil && s.Done < s.Sent {
+		err = fmt.Errorf("%w: it has %d, and --skip leaves out %d; check --topic, --manifest and --skip", ErrFewer, s.Done, s.Sent)
 	}
 	return report, err
 }
@@ -109,11 +117,14 @@ func (s *resending) Begin(report tiered.Report) (topic string, deletedAt int64, 
 	exists, warnings := !admin.Is(err, protocol.TopicNotExist), []string(nil)
 	if exists {
 		if err == nil {
-			warnings, err = s.compare(config.TopicConfig, target)
+			warnings, err = s.compare(config.TopicConfig, target, table.Deleted[s.Target])
 		}
 		if err != nil {
 			return "", 0, err
 		}
+	}
+	if !exists && s.Sent > 0 {
+		warnings = append(warnings, fmt.Sprintf("topic %s does not exist, so it will lack the %d messages that --skip leaves out", s.Target, s.Sent))
 	}
 	if config.Mapping != nil {
 		warnings = append(warnings, "topic "+s.Topic+" was a static topic; its messages go to the physical queues that they had, without its mapping")
@@ -122,19 +133,26 @@ func (s *resending) Begin(report tiered.Report) (topic string, deletedAt int64, 
 	case err != nil || s.DryRun:
 	case !exists:
 		err = s.createTarget(config.TopicConfig)
-	case s.hours > 0:
-		err = s.Admin.PutTopic(s.ctx, s.master, target, admin.RetentionChange(s.hours))
+	default:
+		err = s.prepareTarget(target)
 	}
 	return s.Topic, table.Deleted[s.Topic], err
 }
 
 // compare returns the warnings about a target that exists.
-func (s *resending) compare(former, target protocol.TopicConfig) (warnings []string, err error) {
+func (s *resending) compare(former, target protocol.TopicConfig, deletedAt int64) (warnings []string, err error) {
 	if s.queues = min(target.ReadQueueNums, target.WriteQueueNums); s.queues < 1 {
 		return nil, fmt.Errorf("topic %s has no queue that is both written and read; correct it, or choose another name with --as", s.Target)
 	}
 	if s.queues < former.WriteQueueNums {
-		warnings = append(warnings, fmt.Sprintf("topic %s has %d queues instead of %d, so the messages of the others join those", s.Target, s.queues, former.WriteQueueNums))
+		warnings = append(warnings, fmt.Sprintf("topic %s has %d queues instead of %d, so the messages of the others join those; "+
+			"to keep their queues, run quorate topic update first", s.Target, s.queues, former.WriteQueueNums))
+	}
+	if s.recreated, err = s.deletedSince(deletedAt); err != nil {
+		return nil, err
+	}
+	if s.recreated = s.recreated && s.Sent == 0; s.recreated {
+		warnings = append(warnings, "topic "+s.Target+" was created again, so its consumers are moved to its start, and may receive its new messages twice")
 	}
 	if s.hours, err = s.longerRetention(former, target); err != nil {
 		return nil, err
@@ -185,6 +203,27 @@ func (s *resending) createTarget(config protocol.TopicConfig) error {
 		return err
 	}
 	return s.rewindConsumers()
+}
+
+// prepareTarget is createTarget for one that exists.
+func (s *resending) prepareTarget(target protocol.TopicConfig) (err error) {
+	if s.hours > 0 {
+		err = s.Admin.PutTopic(s.ctx, s.master, target, admin.RetentionChange(s.hours))
+	}
+	if err != nil || !s.recreated {
+		return err
+	}
+	return s.rewindConsumers()
+}
+
+// deletedSince reports whether the target was deleted after a CommitLog offset.
+func (s *resending) deletedSince(deletedAt int64) (bool, error) {
+	var now struct {
+		Deleted map[string]int64 `json:"deletedTopics"`
+	}
+	firstPage := &protocol.GetAllTopicConfigRequest{TopicSeq: new(int32(0)), MaxTopicNum: new(int32(1))}
+	err := s.call(s.ctx, s.master, requestTimeout, firstPage, &now)
+	return now.Deleted[s.Target] > deletedAt, err
 }
 
 // rewindConsumers moves the consumers of a new topic to its start. Running ones still have their offsets from before its deletion, and

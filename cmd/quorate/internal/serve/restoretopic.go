@@ -35,6 +35,7 @@ func (j *restoreJob) restoreTopic(cmd *cobra.Command) error {
 		if interrupted {
 			err = errors.New("interrupted")
 		}
+		began = began && !errors.Is(err, recovery.ErrFewer)
 		switch {
 		case refused != nil:
 			return refused
@@ -45,8 +46,8 @@ func (j *restoreJob) restoreTopic(cmd *cobra.Command) error {
 			return j.failure("restore a topic of", fmt.Errorf("%w; another run sends at least the first %d messages again, so use another name with --as",
 				err, resend.Done))
 		case err != nil && began:
-			return j.failure("restore a topic of", fmt.Errorf("%w; to continue, replace --at with --manifest %s --skip %d",
-				err, path.Base(report.Manifest), max(resend.Done, j.skip)))
+			return j.failure("restore a topic of", fmt.Errorf("%w; to continue, %srepeat the command without --at and with --manifest %s --skip %d",
+				err, cli.Only(!interrupted, "correct that, then "), path.Base(report.Manifest), max(resend.Done, j.skip)))
 		case err != nil:
 			return j.failure("restore a topic of", err)
 		}
