@@ -113,6 +113,9 @@ func (g lossGroup) acceptLoss(cmd *cobra.Command, dryRun, yes bool) error {
 			cli.Note(cmd, "the store that broker %s has set aside in %s may have a good copy; see docs/operations/repair.md", m.Addr, dirs)
 		}
 	}
+	if len(losses) > 0 && slices.ContainsFunc(g.members, func(m *admin.Member) bool { return m.Config["tieredStoreUrl"] != "" }) {
+		cli.Note(cmd, "the backup may have a good copy; see \"Restore records by hand\" in docs/operations/repair.md")
+	}
 	cli.Note(cmd, "%s", knownDamageOnly)
 	result := cli.Fields{"broker": g.name, "lost": ranges, "accepted": false}
 	switch {

@@ -15,6 +15,8 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
+var errNoGroups = errors.New("no broker is registered; see quorate cluster health")
+
 func newBackupNow() *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
@@ -34,7 +36,7 @@ func newBackupNow() *cobra.Command {
 					}
 				}
 				if len(groups) == 0 {
-					return errors.New("no broker is registered; see quorate cluster health")
+					return errNoGroups
 				}
 				return backUpNow(ctx, cmd, g, groups, timeout)
 			})
@@ -92,6 +94,7 @@ func acceptArchiveLoss(ctx context.Context, cmd *cobra.Command, g recovery.Group
 	}
 	if loss.Files > 0 {
 		warnOfCopies(ctx, cmd, g, loss.LastFile)
+		cli.Note(cmd, "an older restore point may have these messages in its log; try quorate backup restore CONF --at TIME --topic T --as COPY first")
 	}
 	lines, count := describeArchiveLoss(loss)
 	result := cli.Fields{"brokerName": g.Name, "files": loss.Files, "tables": loss.Tables, "lost": loss.Queues, "omitted": loss.Omitted, "accepted": false}
@@ -143,7 +146,7 @@ func describeArchiveLoss(loss protocol.ArchiveLoss) (lines []string, count strin
 	if loss.Omitted > 0 {
 		lines = append(lines, fmt.Sprintf("  and %d further ranges, whose messages are not counted", loss.Omitted))
 	}
-	lines = append(lines, fmt.Sprintf("  in %d archived CommitLog files; for example, %s", loss.Files, loss.Cause))
+	lines = append(lines, fmt.Sprintf("  in %d archived CommitLog file%s; for example, %s", loss.Files, cli.Only(loss.Files != 1, "s"), loss.Cause))
 	count = fmt.Sprintf("%d message%s", messages, cli.Only(messages != 1, "s"))
 	if loss.Tables > 0 {
 		count += fmt.Sprintf(" and %d index table%s", loss.Tables, cli.Only(loss.Tables != 1, "s"))
