@@ -179,3 +179,21 @@ func TestLintNamesSettingsThatDoSomethingElse(t *testing.T) {
 	require.Contains(t, quoted, "the quotes are part of the value")
 	require.NotContains(t, quoted, "hunter2")
 }
+
+func TestADryRunRefusesAStoreThatTheRestoreWouldRefuse(t *testing.T) {
+	b := startBackedUp(t, nil)
+	b.OK("topic create orders -q 1")
+	b.OK("msg send orders one")
+	require.NoError(t, b.node.Stop())
+	require.Contains(t, b.backup(0, "restore", "--dry-run"), "would restore")
+	require.Contains(t, b.backup(1, "restore", "--dry-run", "--set", "storePathRootDir="+filepath.ToSlash(b.store)), "is not empty")
+}
+
+func TestBackupStatusFailsWithoutABroker(t *testing.T) {
+	n, err := embed.Start(t.Context(), embed.Config{NameServers: []embed.NameServer{{}}})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, n.Stop()) })
+	code, _, stderr := quorate.Command(t, "backup", "status", "-n", n.NameServers()[0])
+	require.Equal(t, 1, code)
+	require.Contains(t, stderr, "no broker is registered")
+}

@@ -28,7 +28,10 @@ func newTierStatus() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return printTiers(cmd, a.Tiers(ctx, topology.Groups))
+				if err := printTiers(cmd, a.Tiers(ctx, topology.Groups)); err != nil || len(topology.Groups) > 0 {
+					return err
+				}
+				return errNoGroups
 			})
 		},
 	}

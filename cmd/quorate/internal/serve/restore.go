@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -164,9 +165,9 @@ func (j *restoreJob) confirm(cmd *cobra.Command, r tiered.Report) error {
 		}
 	}
 	if j.dryRun {
-		return errDryRun
+		return cmp.Or(tiered.CheckEmpty(cmd.Context(), j.cfg.Store), errDryRun)
 	}
-	return cli.Confirm(cmd, j.yes || j.cfg.Tier.ReadOnly, "restore "+j.cfg.Identity.Name)
+	return cli.Confirm(cmd, j.yes || j.cfg.Tier.ReadOnly, "restore "+j.cfg.Identity.Name+" into "+j.cfg.Store.RootDir)
 }
 
 // precautions are the steps without which the restored broker would not start, or would lose messages or users.
@@ -195,10 +196,10 @@ func (j *tierJob) nextSteps() (steps []string) {
 	}
 	switch {
 	case j.cfg.Tier.ReadOnly:
-		steps = append(steps, "Check that namesrvAddr and controllerAddr do not name the servers of a running "+name+", and that bindAddress=127.0.0.1 "+
-			"or ACL protects the messages. This store never writes to the bucket.")
+		return append(steps, "Check that namesrvAddr and controllerAddr do not name the servers of a running "+name+", and that bindAddress=127.0.0.1 "+
+			"or ACL protects the messages. This store never writes to the bucket.", "To read it with clients, start a broker on it: "+start)
 	case j.cfg.Replication.Controller.Enabled:
-		steps = append(steps, "If the Controllers survived, stop all brokers of the group and run: quorate node forget "+name+" --controller ADDRESS")
+		steps = append(steps, "If the Controllers survived and still know the group, stop all brokers of the group and run: quorate node forget "+name+" --controller ADDRESS")
 	case j.cfg.Replication.Role == broker.Slave:
 		steps = append(steps, "Make this broker the master: set brokerId=0 and a master's brokerRole.")
 	}

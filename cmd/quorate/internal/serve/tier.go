@@ -38,7 +38,7 @@ func (j *tierJob) addConfigFlags(cmd *cobra.Command) {
 func (j *tierJob) addFlags(cmd *cobra.Command) {
 	j.addConfigFlags(cmd)
 	cmd.Flags().StringVar(&j.manifest, "manifest", "", "`name` of a manifest or restore point in the bucket (default the newest manifest)")
-	cmd.Flags().StringVar(&j.atText, "at", "", "use the last restore point up to this `time`: -2h, a date and time, or epoch milliseconds")
+	cmd.Flags().StringVar(&j.atText, "at", "", "use the last restore point or backup up to this `time`: -2h, a date and time, or epoch milliseconds")
 }
 
 // parseChoice refuses an empty value, which an unset variable of a script would turn into the newest state.
