@@ -278,3 +278,48 @@ func TestTheLastBackupIsListedAlthoughItHasThePointsTime(t *testing.T) {
 		require.Equal(t, last.LogEnd-point.LogEnd, older.NewerBytes)
 	})
 }
+
+func TestABackupOnRequestOrAtAStopChecksTheBucket(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, cluster.Keys{"tieredStoreDeleteFileInterval": never})
+		s.sendMany("T", "a", 100)
+		time.Sleep(2 * time.Minute)
+		s.objects.Empty(tiered.LogDir)
+		_, err := s.group("g").BackUpNow(t.Context())
+		require.NoError(t, err)
+		s.requireIntact()
+
+		s.objects.Empty(s.dataObjects()[0])
+		_, err = s.group("g").BackUpNow(t.Context())
+		require.ErrorContains(t, err, "has lost a part of its archive")
+		s.age(0)
+		s.requireIntact()
+
+		s.objects.Empty(tiered.LogDir)
+		s.master.Stop()
+		s.requireIntact()
+	})
+}
+
+func TestTheLastBackupOutlastsABurstOfErrors(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		s.awaitBackup()
+		s.inject(refuse)
+		ids := s.sendMany("T", "a", 5)
+		time.AfterFunc(2*time.Second, func() { s.inject(nil) })
+		s.returnTo(tiered.Options{})
+		require.Equal(t, ids, s.read("T", 0))
+	})
+}
+
+func TestAnEmptiedBucketGetsOnlyWholeRestorePoints(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		s.sendMany("T", "a", 150)
+		time.Sleep(2 * time.Minute)
+		s.objects.Empty("")
+		s.age(0)
+		require.NotEmpty(t, s.listPoints())
+	})
+}

@@ -3,6 +3,7 @@ package tiering
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -169,9 +170,9 @@ func TestAReplacedMasterRefusesSendsAndDoesNotRegister(t *testing.T) {
 	for _, old := range []string{"running", "restarted"} {
 		t.Run(old, func(t *testing.T) {
 			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
-				s := lone(rig, nil)
+				s := lone(rig, cluster.Keys{"tieredStoreDeleteFileInterval": never})
 				s.sendMany("T", "a", 3)
-				s.awaitBackup()
+				time.Sleep(2 * time.Minute) // it is idle, and its first deletion round is over
 				if old == "restarted" {
 					s.master.Stop()
 				}
@@ -233,4 +234,33 @@ func TestHealthChecksThatEachReplicaCouldContinueTheBackup(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAReplicaThatHasOnlyTheLogContinuesARestoredGroup(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s, replica := pair(rig)
+		ids := s.sendMany("T", "a", 20)
+		s.awaitBackup()
+		replica.Stop()
+		s.returnTo(tiered.Options{})
+		s.awaitBackup() // it takes the bucket over without a write quorum
+		s.equip(1, replica)
+		replica.Start()
+		s.awaitSend()
+		s.awaitReplica(replica)
+		s.master.Stop()
+		replica.Stop()
+		entries, err := replica.Disk.ReadDir(storeDir + "/config")
+		require.NoError(t, err)
+		for _, e := range entries { // as before its first copy of the catalog
+			if strings.HasPrefix(e.Name, tiered.CatalogName) {
+				require.NoError(t, replica.Disk.Remove(storeDir+"/config/"+e.Name))
+			}
+		}
+		s.promote(replica)
+		ids = append(ids, s.sendMany("T", "b", 5)...)
+		s.awaitBackup()
+		require.Equal(t, ids, s.read("T", 0))
+		s.requireIntact()
+	})
 }

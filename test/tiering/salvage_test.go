@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/tiered"
-	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -110,45 +109,6 @@ func TestARestoreOutlastsAnOutageAndResumes(t *testing.T) {
 		s.master.Start()
 		require.Equal(t, ids, s.read("T", 0))
 	})
-}
-
-func TestRunningConsumersSkipNothingAfterARestore(t *testing.T) {
-	for name, start := range map[string]func(*cluster.Cluster, cluster.Keys) *site{"static": lone, "elected": controlled} {
-		t.Run(name, func(t *testing.T) {
-			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
-				s := start(rig, nil)
-				s.sendMany("T", "a", 20)
-				s.OK(s.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "known", Topic: "T", CommitOffset: 20}, nil))
-				s.awaitBackup()
-				s.destroy()
-				s.master = s.restore(tiered.Options{})
-				if s.master.Start(); name == "elected" {
-					s.newBroker().Start()
-					s.findMaster()
-				}
-				s.sendMany("T", "b", 15)
-				s.sendMany("later", "l", 35)
-				s.OK(s.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "paused", Topic: "T", CommitOffset: 30}, nil))
-				s.master.Stop() // the next master moves them too
-				if s.master.Start(); name == "elected" {
-					s.findMaster()
-				}
-				s.OK(s.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "committing", Topic: "T", CommitOffset: 30}, nil))
-				next := func(group, topic string, offset int64) int64 {
-					return s.number(s.ask(&protocol.PullMessageRequest{
-						ConsumerGroup: group, Topic: topic, QueueOffset: offset, MaxMsgNums: 1, SysFlag: 4, Subscription: "*", ExpressionType: "TAG",
-					}, nil), "nextBeginOffset")
-				}
-				for _, group := range []string{"known", "paused", "committing", "unknown"} {
-					require.EqualValues(t, 20, next(group, "T", 30), group)
-					require.EqualValues(t, 21, next(group, "T", 20), group)
-					require.EqualValues(t, 31, next(group, "T", 30), group)
-				}
-				require.Zero(t, next("known", "later", 30), "a topic that the backup lacks")
-				require.EqualValues(t, 31, next(names.ResentGroup, "T", 30), "a tool reads where it is told to")
-			})
-		})
-	}
 }
 
 func TestARestoreWithoutAnyPieceKeepsTheArchive(t *testing.T) {

@@ -1,0 +1,220 @@
+package tiering
+
+import (
+	"encoding/json"
+	"maps"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+// consumer is one client of queue 0, which keeps its position through a restore.
+type consumer struct {
+	s            *site
+	client       *remoting.Client
+	group, topic string
+}
+
+func (s *site) consumer(client *remoting.Client, group, topic string) consumer {
+	return consumer{s, client, group, topic}
+}
+
+func (c consumer) ask(request protocol.Request, body []byte) *protocol.Command {
+	response, err := c.client.Invoke(c.s.Context(), c.s.master.Addr(), protocol.NewRequest(request, body))
+	require.NoError(c.s, err)
+	return response
+}
+
+// next pulls one message, and returns where the consumer continues.
+func (c consumer) next(offset int64, consumed ...int64) int64 {
+	request := &protocol.PullMessageRequest{
+		ConsumerGroup: c.group, Topic: c.topic, QueueOffset: offset, MaxMsgNums: 1, SysFlag: 4, Subscription: "*", ExpressionType: "TAG",
+	}
+	if len(consumed) > 0 {
+		request.SysFlag, request.CommitOffset = 5, consumed[0]
+	}
+	return c.s.number(c.ask(request, nil), "nextBeginOffset")
+}
+
+// commit returns the offset that the broker has stored.
+func (c consumer) commit(offset int64) int64 {
+	c.s.OK(c.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: c.group, Topic: c.topic, CommitOffset: offset}, nil))
+	return c.s.number(c.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: c.group, Topic: c.topic}, nil), "offset")
+}
+
+func (c consumer) join(id, model string) {
+	body, err := json.Marshal(protocol.HeartbeatData{ClientID: id, ConsumerDataSet: []protocol.ConsumerData{{
+		GroupName: c.group, ConsumeType: "CONSUME_PASSIVELY", MessageModel: model, ConsumeFromWhere: "CONSUME_FROM_LAST_OFFSET",
+		SubscriptionDataSet: []protocol.SubscriptionData{{Topic: c.topic, SubString: "*"}},
+	}}})
+	require.NoError(c.s, err)
+	c.s.OK(c.ask(&protocol.HeartbeatRequest{}, body))
+}
+
+// point stores a restore point, and returns the options that select it.
+func (s *site) point() tiered.Options {
+	_, err := s.group("g").BackUpNow(s.Context())
+	require.NoError(s, err)
+	all := s.listPoints()
+	return tiered.Options{Manifest: all[len(all)-1].Name}
+}
+
+// returnTo replaces a static master with a restored one.
+func (s *site) returnTo(o tiered.Options) {
+	s.master.Stop()
+	s.master = s.restore(o)
+	s.master.Start()
+}
+
+func TestRunningConsumersSkipNothingAfterARestore(t *testing.T) {
+	for name, start := range map[string]func(*cluster.Cluster, cluster.Keys) *site{"static": lone, "elected": controlled} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := start(rig, nil)
+				s.sendMany("T", "a", 20)
+				s.OK(s.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "known", Topic: "T", CommitOffset: 20}, nil))
+				s.awaitBackup()
+				s.destroy()
+				s.master = s.restore(tiered.Options{})
+				if s.master.Start(); name == "elected" {
+					s.newBroker().Start()
+					s.findMaster()
+				}
+				s.sendMany("T", "b", 15)
+				s.sendMany("later", "l", 35)
+				s.OK(s.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "paused", Topic: "T", CommitOffset: 30}, nil))
+				s.master.Stop() // the next master moves them too
+				if s.master.Start(); name == "elected" {
+					s.findMaster()
+				}
+				s.OK(s.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "committing", Topic: "T", CommitOffset: 30}, nil))
+				next := func(group, topic string, offset int64) int64 { return s.consumer(s.Client, group, topic).next(offset) }
+				for _, group := range []string{"known", "paused", "committing", "unknown"} {
+					require.EqualValues(t, 20, next(group, "T", 30), group)
+					require.EqualValues(t, 21, next(group, "T", 20), group)
+					require.EqualValues(t, 31, next(group, "T", 30), group)
+				}
+				require.Zero(t, next("known", "later", 30), "a topic that the backup lacks")
+				require.EqualValues(t, 31, next(names.ResentGroup, "T", 30), "a tool reads where it is told to")
+			})
+		})
+	}
+}
+
+func TestEveryKindOfConsumerIsMovedBackFromALostTail(t *testing.T) {
+	const lmq = names.LMQPrefix + "device"
+	for name, meanwhile := range map[string]func(*site){
+		"at once":               func(*site) {},
+		"after a restart":       func(s *site) { s.master.Stop(); s.master.Start() },
+		"after another restore": func(s *site) { s.returnTo(tiered.Options{}) },
+		"after retention":       (*site).expire,
+	} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				keys := points()
+				maps.Copy(keys, lmqKeys())
+				s := lone(rig, keys)
+				client := func(group, topic string) consumer { return s.consumer(rig.NewClient(), group, topic) }
+				send := func(count int) {
+					for range count {
+						s.send("T", 0, "m", names.DispatchProperty, lmq)
+					}
+					time.Sleep(2 * time.Second)
+				}
+				send(20)
+				client("known", "T").commit(10)
+				client("known", lmq).commit(10)
+				client(names.ResentGroup, "T").commit(10)
+				client("broadcast", "T").commit(2) // as a reset does
+				s.age(0)
+				before := s.point()
+				send(10)
+				s.returnTo(before)
+				send(15)
+				meanwhile(s)
+
+				known := client("known", "T")
+				require.EqualValues(t, 10, known.commit(30), "a stale commit")
+				require.EqualValues(t, 10, known.next(15), "a position before the restored end")
+				require.EqualValues(t, 11, known.next(10, 30))
+				require.EqualValues(t, 20, client("known", "T").commit(30), "the queue's former owner")
+				require.Equal(t, []int64{33, 33}, []int64{known.next(32), known.commit(33)})
+				require.EqualValues(t, 31, client(names.ResentGroup, "T").next(30))
+
+				require.EqualValues(t, 5, client("unknown", "T").next(30, 5), "messages that it has pulled but not consumed")
+				require.EqualValues(t, 20, client("late", "T").commit(30))
+				for _, id := range []string{"first", "second"} {
+					c := client("broadcast", "T")
+					c.join(id, protocol.Broadcasting)
+					require.Equal(t, []int64{20, 21, 31}, []int64{c.next(30), c.next(20), c.next(30)}, id)
+				}
+
+				require.EqualValues(t, 20, client("late", lmq).commit(30))
+				light := client("known", lmq)
+				require.Equal(t, []int64{10, 11, 30}, []int64{light.next(15), light.next(10), light.commit(30)})
+				require.EqualValues(t, 33, client("known", lmq).next(32), "a new connection repeats nothing")
+
+				s.age(31 * time.Minute)
+				require.EqualValues(t, 31, client("new", "T").next(30))
+			})
+		})
+	}
+}
+
+func TestUndoingAReturnMovesConsumersToWhereTheLogsPart(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		s.sendMany("T", "a", 20)
+		first := s.point()
+		s.sendMany("T", "x", 10)
+		second := s.point()
+		s.returnTo(first)
+		s.sendMany("T", "y", 6)
+		s.returnTo(second)
+		require.EqualValues(t, 20, s.consumer(s.Client, "unknown", "T").next(26))
+		s.expire()
+		require.LessOrEqual(t, s.consumer(s.Client, "unknown", "T").next(26), int64(20), "once that place is archived")
+	})
+}
+
+func TestRestoringATopicMovesItsConsumersOnlyIfItWasDeleted(t *testing.T) {
+	for name, want := range map[string]int64{"created again": 0, "never deleted": 11} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := lone(rig, points())
+				s.sendMany("T", "a", 20)
+				s.point()
+				before := time.Now()
+				if time.Sleep(2 * time.Second); name == "created again" {
+					require.NoError(t, s.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
+				}
+				s.sendMany("T", "b", 5)
+				c := s.consumer(s.Client, "running", "T")
+				c.join("client", "CLUSTERING")
+				s.resend(recovery.Resend{Topic: "T", Target: "T"}, before)
+				require.Equal(t, want, c.next(10))
+			})
+		})
+	}
+}
+
+func TestRestoringATopicRefusesToSkipMoreThanItHas(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		s.sendMany("T", "a", 20)
+		r := recovery.Resend{Group: s.group("g"), Topic: "T", Target: "copy", Sent: 21, Confirm: func(_ tiered.Report, _ string, warnings []string) error {
+			require.Len(t, warnings, 1, "no interrupted run has created the target")
+			return nil
+		}}
+		_, err := r.Run(t.Context(), s.objects, s.point())
+		require.ErrorIs(t, err, recovery.ErrFewer)
+	})
+}
