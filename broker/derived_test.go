@@ -286,6 +286,9 @@ func openOffset(g *replicaGroup, n int64) func() {
 	require.LessOrEqual(g, g.committed(group), n, "the group would skip the next message")
 	require.Equal(g, n, g.send("T", "x", nil).QueueOffset)
 	g.awaitDispatch()
+	for offset := range n + 1 { // after a lost tail, a commit of what the group has not pulled counts as stale
+		g.ask(&protocol.PullMessageRequest{ConsumerGroup: group, Topic: "T", QueueOffset: offset, MaxMsgNums: 1, SysFlag: 4, Subscription: "*"}, nil)
+	}
 	g.must(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: group, Topic: "T", CommitOffset: n + 1}, nil, nil)
 	time.Sleep(2 * g.cfg.Offset.PersistInterval) // a commit is copied and persisted periodically
 	return func() {
