@@ -176,11 +176,18 @@ func (r *restore) clear(context.Context) error {
 	return nil
 }
 
-// isMetadata matches the backup's files in config/, with their journals and previous versions.
+// MetadataFiles are the files of config/ that a backup can have. One that its manifest lacks stands for an empty table, so a restore
+// must not keep that of an earlier attempt.
+var MetadataFiles = []string{
+	"aclUsers.json", "consumerOffset.json", "delayOffset.json", "deletions.json", "messageRequestMode.json", "quotas.json", "scaling.json",
+	"subscriptionGroup.json", "topics.json",
+}
+
+// isMetadata matches the files of any backup in config/, with their journals and previous versions.
 func (r *restore) isMetadata(name string) bool {
 	base, _, _ := strings.Cut(name, ".")
 	_, restored := r.manifest.Files["config/"+base+".json"]
-	return restored || base+".json" == CatalogName
+	return restored || base+".json" == CatalogName || slices.Contains(MetadataFiles, base+".json")
 }
 
 func (r *restore) remove(name string) error {

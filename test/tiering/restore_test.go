@@ -131,6 +131,7 @@ func (s *site) requireEveryFileIsClassified() {
 	require.NoError(s, err)
 	for _, f := range files {
 		require.NotEqual(s, notBackedUp.MatchString(f.Name), m.Files["config/"+f.Name] != nil, f.Name)
+		require.NotEqual(s, notBackedUp.MatchString(f.Name), slices.Contains(tiered.MetadataFiles, f.Name), f.Name)
 	}
 }
 
@@ -228,6 +229,25 @@ func TestAnInterruptedRestoreDoesNotStart(t *testing.T) {
 			require.Equal(t, ids, s.read("T", 0), at)
 			s.master.Stop()
 		}
+	})
+}
+
+func TestARestoreKeepsNoMetadataOfAnInterruptedOne(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		s.sendMany("T", "a", 3)
+		before := s.point()
+		_, err := s.admin.SetClusterQuota(t.Context(), "DefaultCluster", "g", admin.QuotaChange{Resource: "Topic:T", SendRate: new(int64(1))})
+		require.NoError(t, err)
+		s.master.Stop()
+		s.master = s.restore(tiered.Options{})
+		require.NoError(t, vfs.Replace(s.master.Disk, storeDir+"/quorate-restoring", nil)) // as just before its end
+		_, err = s.tryRestore(s.master, before)
+		require.NoError(t, err)
+		s.master.Start()
+		quotas, err := s.admin.Quotas(t.Context(), s.master.Addr())
+		require.NoError(t, err)
+		require.Empty(t, quotas.Quotas)
 	})
 }
 
