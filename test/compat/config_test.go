@@ -146,7 +146,8 @@ func settingSamples(role string, defaults map[string]string) map[string]string {
 			}
 			written := strings.NewReplacer("@", value, "upper", strings.ToUpper(value), "lower", strings.ToLower(value)).Replace(style)
 			critical := slices.Contains(javaconf.CriticalKeys(), key) || strings.HasSuffix(key, "Port")
-			if value != "" && !slices.Contains(skipped, key) && (!critical || written != style) {
+			unroutable := (key == "brokerName" || key == "brokerClusterName") && strings.ContainsAny(strings.TrimSpace(written), ` "`) // it stops the start
+			if value != "" && !unroutable && !slices.Contains(skipped, key) && (!critical || written != style) {
 				text.WriteString(key + "=" + written + "\n")
 			}
 		}
