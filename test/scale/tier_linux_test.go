@@ -219,7 +219,7 @@ func BenchmarkTierRestore(b *testing.B) {
 // BenchmarkTierStart compares the start of a broker that has 10,000 archived files with that of one that has none.
 func BenchmarkTierStart(b *testing.B) {
 	const fileSize = 16 << 10
-	binary, small := build(b), settings{"maxMessageSize": "8192"}
+	binary, small := build(b), settings{"maxMessageSize": "8192", "deleteFileBatchMax": "100"} // one request must not wait for 1,000 deletions
 	var brokers []*measured
 	for _, files := range []int64{0, 10_000} {
 		m := startMeasured(b, binary, filesOf(fileSize), small, inDirectory(b))
