@@ -262,6 +262,35 @@ func TestAFullBucketKeepsTheLogThatARestoreHasReplaced(t *testing.T) {
 	})
 }
 
+func TestAFullBucketKeepsTheObjectsOfThePointJustRestored(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		keys := points()
+		keys["tieredStoreFileReservedTime"] = "0"
+		s := lone(rig, keys)
+		s.sendMany("T", "a", 300)
+		s.roll()
+		restored := s.point()
+		s.sendMany("T", "later", 1)
+		s.point() // it shares those objects
+		s.expire()
+		s.master.Stop()
+		s.master = s.restore(restored)
+		s.inject(func(_ context.Context, c membucket.Call) error {
+			if c.Method == put {
+				return bucket.ErrFull
+			}
+			return c.Do()
+		})
+		s.master.Start()
+		s.expire()
+		s.sendMany("T", "new", 1)
+		time.Sleep(10 * time.Minute)
+		report, err := tiered.Verify(t.Context(), s.objects, restored)
+		require.NoError(t, err)
+		require.Empty(t, report.Damage)
+	})
+}
+
 func TestAnEmptiedBucketIsFilledAlthoughEveryRoundFails(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := lone(rig, cluster.Keys{"tieredStoreFileReservedTime": "0"})

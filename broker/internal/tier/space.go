@@ -117,6 +117,9 @@ func (s *sweeper) free(ctx context.Context, wanted int64) error {
 	if err == nil {
 		err = s.survey(ctx)
 	}
+	if err == nil {
+		holders, err = s.spareRestored(ctx, holders)
+	}
 	if err != nil {
 		return err
 	}
@@ -131,6 +134,30 @@ func (s *sweeper) free(ctx context.Context, wanted int64) error {
 		err = s.dropHolders(ctx, holders, held[1:], wanted, pending)
 	}
 	return errors.Join(err, s.repairArchive())
+}
+
+// spareRestored keeps the backup from which this log was just restored, with its objects, because the log may have no other yet.
+// It returns the other holders, and the newest manifest in any case.
+func (s *sweeper) spareRestored(ctx context.Context, holders []bucket.Object) ([]bucket.Object, error) {
+	s.backup.turn.Lock()
+	written := s.backup.last != nil
+	s.backup.turn.Unlock()
+	c := s.base.Catalog
+	i := slices.IndexFunc(holders, func(o bucket.Object) bool { return o.Name == c.RestoredFrom })
+	if written || i < 0 {
+		return holders, nil
+	}
+	if s.deps.Now().UnixMilli() < c.KeepUntil { // later, its expired objects must not keep the bucket full
+		held, err := s.divide(ctx, holders[i:i+1])
+		if err != nil {
+			return nil, err
+		}
+		s.unlisted = held[0]
+	}
+	if i == len(holders)-1 && strings.HasPrefix(c.RestoredFrom, tiered.ManifestDir) {
+		return holders, nil
+	}
+	return slices.Delete(holders, i, i+1), nil
 }
 
 // intendBase makes the base the manifest that the next backup will store. It returns the restore points and the manifests, the oldest
@@ -193,14 +220,8 @@ func (s *sweeper) droppable(ctx context.Context, holders []bucket.Object, held [
 }
 
 func (s *sweeper) dropOldest(ctx context.Context, holders []bucket.Object, held [][]bucket.Object, wanted int64) error {
-	s.backup.turn.Lock()
-	unwritten := s.backup.last == nil
-	s.backup.turn.Unlock()
 	dropped := false
 	for i := 0; i < len(holders) && s.freed < wanted; i++ {
-		if unwritten && holders[i].Name == s.base.Catalog.RestoredFrom { // it may be the only backup of this log
-			continue
-		}
 		freed := s.freed
 		if err := s.removeAll(ctx, holders[i:i+1]); err != nil {
 			return err
