@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/internal/vfs"
@@ -33,9 +34,24 @@ type keyring struct {
 	keys   [][]byte
 }
 
+type derivedKey struct {
+	accessKey, secretKey string
+	key                  []byte
+}
+
+// lastDerived saves the iterations when a process opens a broker again.
+var lastDerived atomic.Pointer[derivedKey]
+
 // DeriveKey turns inner credentials into an encryption key.
 func DeriveKey(accessKey, secretKey string) ([]byte, error) {
-	return pbkdf2.Key(sha256.New, secretKey, []byte("quorate acl users "+accessKey), keyIterations, keyBytes)
+	if d := lastDerived.Load(); d != nil && d.accessKey == accessKey && d.secretKey == secretKey {
+		return slices.Clone(d.key), nil
+	}
+	key, err := pbkdf2.Key(sha256.New, secretKey, []byte("quorate acl users "+accessKey), keyIterations, keyBytes)
+	if err == nil {
+		lastDerived.Store(&derivedKey{accessKey, secretKey, slices.Clone(key)})
+	}
+	return key, err
 }
 
 func openKeyring(fsys vfs.FS, logger *slog.Logger, path string, configured [][]byte) (*keyring, error) {
