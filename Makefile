@@ -103,6 +103,14 @@ LIFETIMES ?= 2000
 lifetime:
 	$(GO) test -count=1 -timeout 6h ./test/lifetime -seeds $(LIFETIMES) -mutants
 
+# The same seeds at half the CPU time, in batches of 40 with one process and 1.6 GB per core. Failures leave logs in bin/seeds.
+.PHONY: seeds
+seeds:
+	$(GO) test -c -tags batch -ldflags=-checklinkname=0 -o bin/lifetime.test ./test/lifetime
+	cd test/lifetime && seq $(QUORATE_SEED) 40 $$(($(QUORATE_SEED) + $(LIFETIMES) - 1)) | xargs -P $$(getconf _NPROCESSORS_ONLN) -I FIRST \
+		env QUORATE_SEED=FIRST GOMAXPROCS=1 GODEBUG=madvdontneed=0,adaptivestackstart=0,gcshrinkstackoff=1 \
+		$(CURDIR)/bin/lifetime.test -test.run '^TestLifetime$$' -seeds 40 -failures 40 -effects=false -reduce 0 -logs $(CURDIR)/bin/seeds
+
 # The same cases against embed and against the binary over TCP: in test too, here against the binary as it is shipped.
 e2e: build
 	QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -timeout 10m ./test/e2e/...
