@@ -99,9 +99,10 @@ type Broker struct {
 	haAddr string // that replicas are told
 	closed sync.Once
 
-	grpcPort  int // 0: no gRPC endpoint
-	rewinds   *rewind.Guard
-	openedEnd int64 // of the CommitLog after a recovery
+	grpcPort    int // 0: no gRPC endpoint
+	rewinds     *rewind.Guard
+	openedEnd   int64 // of the CommitLog after a recovery
+	openedEpoch ha.MasterEpoch
 
 	store        *store.Store
 	messages     *archive.Store // store, continued into the archive
@@ -463,7 +464,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 		Topics: readableTopics{b.topics}, Groups: b.groups, Clients: client.ForPulls{Registry: b.clients},
 		Progress: pulledOffsets{b.offsets, b}, Queues: b.messages, Log: b.messages, Meter: b.meter,
 		Replica: b.role.Replica, MasterAlive: b.role.MasterAlive, Missing: missing, Whole: whole, Leads: leads, StillLeads: b.stillLeads(),
-		Quotas: b.quotas, Logical: b.logical, Rewinds: b.rewinds, Logger: b.component("pull"),
+		Quotas: b.quotas, Logical: b.logical, Rewinds: b.rewinds, BrokerName: b.cfg.Identity.Name, Logger: b.component("pull"),
 	})
 	return nil
 }

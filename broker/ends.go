@@ -16,7 +16,11 @@ func (b *Broker) openEnds(host netip.AddrPort) error {
 		Store: b.store, Topics: b.topics, Deletions: b.deleting, Offsets: b.offsets, Writer: b.pipeline, Client: b.outgoing, Group: endsGroup{asMaster{b}},
 		Replicated: b.cfg.ListensForReplicas(), Host: host, Logger: b.component("ends"),
 	})
-	if b.authority != nil || b.role.Replica() {
+	if b.authority != nil {
+		return nil
+	}
+	if b.role.Replica() {
+		b.markReplica()
 		return nil
 	}
 	if err := b.ends.Promote(); err != nil { // a static master is promoted by its start

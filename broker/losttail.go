@@ -1,6 +1,12 @@
 package broker
 
 import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/broker/internal/peerlog"
 	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/protocol"
@@ -11,10 +17,17 @@ import (
 // Consumers may have read messages that a queue loses afterwards, if only one copy was required or an operator has given them up.
 // New messages then get the same offsets. This file keeps consumers from skipping those.
 
+const (
+	// lostTailKey is the runtime statistic for mayHaveLostTail.
+	lostTailKey = "commitLogTailMayBeLost"
+	// lostTailWait bounds how long a promotion waits for the other members' statistics.
+	lostTailWait = 500 * time.Millisecond
+)
+
 // lowerLostOffsets does for a tail that a crash or a repair has taken what truncateOffsets does before a truncation. The offset file
 // can be newer than the last flush of the log.
 func (b *Broker) lowerLostOffsets() error {
-	b.openedEnd = b.store.Appended().Load()
+	b.openedEnd, b.openedEpoch = b.store.Appended().Load(), b.store.History().Last()
 	if b.store.Recovered() == (store.Recovery{}) {
 		return nil
 	}
@@ -36,6 +49,14 @@ func (b *Broker) lowerOffsetsToEnds() {
 	})
 }
 
+// markReplica lets rewindAtStart recognize the promotion of a static replica that never copies any offsets.
+func (b *Broker) markReplica() {
+	b.offsets.MarkCopied()
+	if err := b.offsets.Persist(); err != nil { // a full disk must not prevent a start
+		b.component("offset").Error("cannot store the consumer offsets; retrying", "error", err)
+	}
+}
+
 // rewindAtStart prepares a static master for consumers that have read more than it has.
 func (b *Broker) rewindAtStart() {
 	if recovered := b.store.Recovered(); recovered.PowerLoss || recovered.Refusal || b.offsets.Copied() || b.justRestored() {
@@ -45,20 +66,43 @@ func (b *Broker) rewindAtStart() {
 }
 
 // rewindAfterElection prepares an elected master for consumers that have read more than it has. With one required copy, any election
-// may follow a power cut of the last master. Most are switchovers, though, so only the groups with an offset are checked then: moving
-// the others back would repeat all that they have read since.
+// may follow a power cut of the last master. The groups with an offset are always checked then. The others are checked only if a member
+// reports a power cut, because moving them back repeats all that they have read since.
 func (b *Broker) rewindAfterElection(v group.View) {
 	b.rewinds.Reset()
 	recovered, begun, end := b.store.Recovered(), b.store.History().Last(), b.store.Appended().Load()
 	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.current().Live.Quorum.InSyncReplicas < 2
 	shortened := recovered.Refusal || recovered.PowerLoss && (oneCopy || begun == v.Epoch) // an unfenced master can resume without an election
 	lost := begun < v.LossyEpoch && v.Epoch > 1 || shortened && end == b.openedEnd || b.justRestored()
-	if lost {
+	if lost || oneCopy && begun > 0 && b.memberLostTail() {
 		b.offsets.NoteLoss(rewind.Loss{LogEnd: end})
 	}
 	if lost || oneCopy || begun < v.LossyEpoch {
 		b.expectRewinds()
 	}
+}
+
+// mayHaveLostTail reports whether a power cut or a repair may have shortened the CommitLog, and no master has continued it since.
+func (b *Broker) mayHaveLostTail() bool {
+	r := b.store.Recovered()
+	return (r.PowerLoss || r.Refusal) && b.store.Appended().Load() == b.openedEnd && b.store.History().Last() == b.openedEpoch
+}
+
+// memberLostTail asks the other members for mayHaveLostTail. A silent one counts as having lost it, and a stopped one does not.
+func (b *Broker) memberLostTail() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), lostTailWait)
+	defer cancel()
+	var lost atomic.Bool
+	var asked sync.WaitGroup
+	for _, addr := range b.peers.Members(ctx) {
+		asked.Go(func() {
+			if runtime, err := peerlog.Runtime(ctx, b.outgoing, addr); err == nil && runtime[lostTailKey] == "true" {
+				lost.Store(true)
+			}
+		})
+	}
+	asked.Wait()
+	return lost.Load() || ctx.Err() != nil
 }
 
 // expectRewinds runs before a master's first append, once the ends of expired queues are raised.

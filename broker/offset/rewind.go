@@ -19,6 +19,13 @@ const rewindPeriod = 30 * time.Minute
 // with such a table is a replica that was promoted by hand.
 func (t *Table) Copied() bool { return t.copied.Load() }
 
+// MarkCopied makes Copied true before the first copy.
+func (t *Table) MarkCopied() {
+	if !t.copied.Swap(true) {
+		t.changes.Add(1)
+	}
+}
+
 // ExpectRewinds remembers the end of every queue in which a group has an offset. end reports false for a queue that is exempt.
 // It must be called before the first append. An earlier end that a group has not pulled from stays.
 func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool)) {

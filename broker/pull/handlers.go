@@ -132,6 +132,7 @@ type Deps struct {
 	Quotas     *quota.Table    // nil: no limits
 	Logical    *logical.Queues // nil: every topic is read as an ordinary one
 	Rewinds    *rewind.Guard   // nil: no consumer is moved back from a lost tail
+	BrokerName string          // of this replica group; Rewinds needs it
 	Logger     *slog.Logger
 }
 

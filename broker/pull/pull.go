@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/limit"
-	"github.com/quorate/quorate/broker/internal/logical"
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/topic"
@@ -53,6 +52,7 @@ type op struct {
 	liteQueue string // the LMQ that is read in place of the topic, which is its parent
 
 	passedOn bool // by a drained broker, to this one, which is no master yet
+	rewound  bool // the response moves the consumer back, perhaps from a lost tail
 
 	filter filter.Tags
 	sql    string // replaces filter; kept as text, so that long polls do not retain syntax trees
@@ -88,7 +88,10 @@ func (h *Handlers) start(x *remoting.Exchange, lite bool) {
 		o.fail(err)
 		return
 	}
-	o.place.physical = logical.Physical(x.Command.Ext)
+	if err := o.place.parse(x.Command.Ext); err != nil {
+		o.fail(err)
+		return
+	}
 	if h.deps.Quotas.LimitsReceives() {
 		o.openQuota()
 	}

@@ -16,11 +16,19 @@ func (o *op) redirect() bool {
 	case err == nil && !ok:
 		return false
 	case errors.Is(err, rewind.ErrArchived):
-		o.lookUpLostTail()
+		o.block(o.lookUpLostTail, o.run)
 	case err != nil:
 		o.fail(o.h.readFailed(err))
 	case p.queue != nil && p.index > 0 && target <= p.item().StartOffset: // the target may be in an earlier item of a static queue
 		o.away(func(ctx context.Context) error { return o.resume(ctx, p.item().LogicOffset) })
+	case o.rewound:
+		o.away(func(context.Context) error {
+			r := &o.result
+			r.MinOffset, r.MaxOffset = o.h.deps.Queues.QueueBounds(o.topic.Name, o.view.QueueID)
+			r.NextBegin, o.reply.Code, o.reply.Remark = target, protocol.PullOffsetMoved, store.OffsetReset.String()
+			o.translate()
+			return nil
+		})
 	default:
 		o.moved(target, store.OffsetReset)
 	}
@@ -35,7 +43,9 @@ func (o *op) redirection() (target int64, ok bool, err error) {
 	if h.live.Load().ServerSideReset {
 		target, ok = h.deps.Progress.TakeReset(o.group.Name, o.topic.Name, v.QueueID)
 	}
-	c := rewind.Consumer{Queue: rewind.Queue{Topic: o.topic.Name, ID: v.QueueID}, Group: o.group.Name, Connection: o.x.Conn.ID()}
+	c := rewind.Consumer{
+		Queue: rewind.Queue{Topic: o.topic.Name, ID: v.QueueID}, Group: o.group.Name, Connection: o.x.Conn.ID(), Broadcaster: o.place.broadcaster,
+	}
 	switch {
 	case h.deps.Rewinds == nil:
 		return target, ok, nil
@@ -50,24 +60,17 @@ func (o *op) redirection() (target int64, ok bool, err error) {
 		consumed = v.CommitOffset
 	}
 	if target, ok, err = h.deps.Rewinds.Pull(c, v.QueueOffset, consumed); ok {
+		o.rewound = true
 		h.deps.Logger.Warn("moving a consumer back, because its queue may have lost messages that it had pulled",
 			"consumer_group", o.group.Name, "topic", o.topic.Name, "queue_id", v.QueueID, "offset", v.QueueOffset, "next_offset", target)
 	}
 	return target, ok, err
 }
 
-// lookUpLostTail reads the archive away from the connection's reader, and then runs the pull again.
-func (o *op) lookUpLostTail() {
-	if !o.park() {
-		o.fail(protocol.Errorf(protocol.SystemBusy, "too many pulls are waiting; retry later"))
-		return
+// lookUpLostTail reads the archive.
+func (o *op) lookUpLostTail(context.Context) error {
+	if err := o.h.deps.Rewinds.LookUp(rewind.Queue{Topic: o.topic.Name, ID: o.view.QueueID}); err != nil {
+		return o.h.readFailed(err)
 	}
-	o.h.holds.Go(func() {
-		err := o.h.deps.Rewinds.LookUp(rewind.Queue{Topic: o.topic.Name, ID: o.view.QueueID})
-		if o.x.Resume(); err != nil {
-			o.fail(o.h.readFailed(err))
-			return
-		}
-		o.run()
-	})
+	return nil
 }

@@ -3,6 +3,7 @@ package pull
 import (
 	"context"
 	"math"
+	"strconv"
 	"strings"
 	"time"
 
@@ -23,10 +24,34 @@ var keyDelta = []byte("offsetDelta")
 type place struct {
 	physical bool // as requested
 	unsealed bool // the physical queue may grow
+	// broadcaster is forwardedPull.Broadcaster, or 0.
+	broadcaster uint64
 
 	queue  static.Queue // nil: nothing is translated
+	id     int32        // of that logical queue
 	index  int          // of the item that is read
 	offset int64        // logical, as requested
+}
+
+// forwardedPull is a pull of an item that another replica group holds.
+type forwardedPull struct {
+	protocol.PullMessageRequest
+
+	// Broadcaster tells broadcasting clients apart, which all arrive there over one connection.
+	Broadcaster *int64 `ext:"quorateBroadcaster"`
+}
+
+// parse reads the fields of a forwarded pull.
+func (p *place) parse(ext protocol.ExtFields) (err error) {
+	if p.physical = logical.Physical(ext); !p.physical {
+		return nil
+	}
+	if id, ok := ext.Lookup("quorateBroadcaster"); ok {
+		if p.broadcaster, err = strconv.ParseUint(string(id), 10, 64); err != nil {
+			return protocol.Errorf(protocol.InvalidParameter, "quorateBroadcaster must be a number")
+		}
+	}
+	return nil
 }
 
 func (p *place) item() static.Item { return p.queue[p.index] }
@@ -49,7 +74,7 @@ func (o *op) locate() (queues int32, err error) {
 	if p.queue, err = logical.Owned(o.topic, v.QueueID); err != nil {
 		return 0, err
 	}
-	p.offset, p.index = v.QueueOffset, p.queue.Find(v.QueueOffset)
+	p.id, p.offset, p.index = v.QueueID, v.QueueOffset, p.queue.Find(v.QueueOffset)
 	it := p.item()
 	if v.CommitOffset < it.LogicOffset || p.queue.Find(v.CommitOffset) != p.index {
 		v.SysFlag &^= flagCommit // it belongs to another item, and clients also commit by request 15
@@ -87,19 +112,30 @@ func (o *op) runStatic() bool {
 
 // away finishes the pull off the connection's reader.
 func (o *op) away(fill func(context.Context) error) {
+	o.block(func(ctx context.Context) error {
+		if err := fill(ctx); err != nil {
+			return err
+		}
+		return o.includeBuffered(ctx)
+	}, func() {
+		o.reply.Ext = o.header()
+		o.x.Respond(&o.reply)
+	})
+}
+
+// block runs wait off the connection's reader, and after its success then.
+func (o *op) block(wait func(context.Context) error, then func()) {
 	if !o.park() {
 		o.fail(protocol.Errorf(protocol.SystemBusy, "too many pulls are waiting; retry later"))
 		return
 	}
 	o.h.holds.Go(func() {
-		err := fill(o.x.Conn.Context())
-		o.x.Resume()
-		if err != nil {
+		err := wait(o.x.Conn.Context())
+		if o.x.Resume(); err != nil {
 			o.fail(err)
 			return
 		}
-		o.reply.Ext = o.header()
-		o.x.Respond(&o.reply)
+		then()
 	})
 }
 
@@ -153,7 +189,9 @@ func (o *op) forward(ctx context.Context) error {
 	if o.quota != nil {
 		o.quota.Settle(countRecords(response.Body), len(response.Body))
 	}
-	if string(response.Remark) == store.OffsetReset.String() && o.place.index > 0 && header.NextBeginOffset <= it.StartOffset {
+	reset := string(response.Remark) == store.OffsetReset.String()
+	o.rewound = reset && header.NextBeginOffset < req.QueueOffset
+	if reset && o.place.index > 0 && header.NextBeginOffset <= it.StartOffset {
 		return o.resume(ctx, it.LogicOffset) // the target may be in an earlier item
 	}
 	_, o.place.unsealed = response.Ext.Lookup(logical.FieldUnsealed)
@@ -167,12 +205,15 @@ func (o *op) forward(ctx context.Context) error {
 }
 
 // forwarded carries the subscription, since the consumer may not be registered with the other replica group.
-func (o *op) forwarded() *protocol.PullMessageRequest {
+func (o *op) forwarded() *forwardedPull {
 	v := &o.view
-	req := &protocol.PullMessageRequest{
+	req := &forwardedPull{PullMessageRequest: protocol.PullMessageRequest{
 		ConsumerGroup: o.group.Name, Topic: o.topic.Name, QueueID: v.QueueID, QueueOffset: v.QueueOffset,
 		MaxMsgNums: min(max(v.MaxMsgNums, countMinimum), countMax), SysFlag: v.SysFlag&flagCommit | flagSubscription, CommitOffset: v.CommitOffset,
 		Subscription: string(v.Subscription), ExpressionType: string(v.ExpressionType), TopicRPC: logical.Address(o.place.item()),
+	}}
+	if g, _, _ := o.h.deps.Clients.Consumers(o.group.Name); g.MessageModel == protocol.Broadcasting {
+		req.Broadcaster = new(int64(o.x.Conn.ID()) + 1)
 	}
 	if v.HasMaxMsgBytes {
 		req.MaxMsgBytes = new(v.MaxMsgBytes)

@@ -1,13 +1,17 @@
 package tiering
 
 import (
+	"context"
 	"encoding/json"
+	"log/slog"
 	"maps"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/internal/tiered"
@@ -57,6 +61,21 @@ func (c consumer) join(id, model string) {
 	}}})
 	require.NoError(c.s, err)
 	c.s.OK(c.ask(&protocol.HeartbeatRequest{}, body))
+}
+
+// buffering returns a client that reports a buffer for queue 0 of topic T, and a fuller one at another replica group.
+func (s *site) buffering(buffer protocol.ProcessQueueInfo) *remoting.Client {
+	report := func(context.Context, remoting.Call[protocol.GetConsumerRunningInfoRequest]) (*remoting.Reply, error) {
+		body, err := fastjson.Marshal(protocol.ConsumerRunningInfo{MQTable: fastjson.Map[protocol.MessageQueue, protocol.ProcessQueueInfo]{
+			{Topic: "T", BrokerName: "g"}: buffer, {Topic: "T", BrokerName: "other"}: {CachedMsgCount: 99},
+		}})
+		return &remoting.Reply{Body: body}, err
+	}
+	router, err := remoting.NewRouter([]remoting.Route{remoting.Handle(remoting.Admin, report)})
+	require.NoError(s, err)
+	client := remoting.NewClient(remoting.ClientConfig{Dial: s.Dial, Router: router}, slog.New(slog.DiscardHandler))
+	s.Cleanup(func() { require.NoError(s, client.Close()) })
+	return client
 }
 
 // point stores a restore point, and returns the options that select it.
@@ -152,7 +171,7 @@ func TestEveryKindOfConsumerIsMovedBackFromALostTail(t *testing.T) {
 				require.EqualValues(t, 5, client("unknown", "T").next(30, 5), "messages that it has pulled but not consumed")
 				require.EqualValues(t, 20, client("late", "T").commit(30))
 				for _, id := range []string{"first", "second"} {
-					c := client("broadcast", "T")
+					c := s.consumer(s.buffering(protocol.ProcessQueueInfo{}), "broadcast", "T")
 					c.join(id, protocol.Broadcasting)
 					require.Equal(t, []int64{20, 21, 31}, []int64{c.next(30), c.next(20), c.next(30)}, id)
 				}
@@ -167,6 +186,47 @@ func TestEveryKindOfConsumerIsMovedBackFromALostTail(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAMovedClientGetsItsBufferedMessagesAgain(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		s.sendMany("T", "a", 20)
+		s.returnTo(s.point())
+		s.sendMany("T", "b", 15)
+		for want, client := range map[int64]*remoting.Client{
+			20: s.buffering(protocol.ProcessQueueInfo{CachedMsgCount: 5, CachedMsgMinOffset: 25}),
+			7:  s.buffering(protocol.ProcessQueueInfo{CachedMsgCount: 23, CachedMsgMinOffset: 7}),
+			6:  s.buffering(protocol.ProcessQueueInfo{TransactionMsgCount: 1, TransactionMsgMinOffset: 6}),
+			0:  rig.NewClient(), // it does not report
+		} {
+			for _, model := range []string{protocol.Broadcasting, "CLUSTERING"} {
+				c := s.consumer(client, model, "T")
+				c.join(strconv.FormatInt(want, 10), model)
+				require.Equal(t, want, c.next(30), model)
+			}
+		}
+	})
+}
+
+func TestEachForwardedBroadcasterIsMovedBack(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		s.sendMany("T", "a", 20)
+		s.returnTo(s.point())
+		s.sendMany("T", "b", 15)
+		for _, id := range []string{"1", "2"} {
+			for _, pull := range []struct{ offset, next int64 }{{30, 20}, {20, 21}, {30, 31}} {
+				request := protocol.NewRequest(&protocol.PullMessageRequest{
+					ConsumerGroup: "g", Topic: "T", QueueOffset: pull.offset, MaxMsgNums: 1, SysFlag: 4, Subscription: "*", ExpressionType: "TAG",
+				}, nil)
+				request.Ext = request.Ext.Add("lo", "false").Add("quorateBroadcaster", id)
+				response, err := s.Client.Invoke(t.Context(), s.master.Addr(), request)
+				require.NoError(t, err)
+				require.Equal(t, pull.next, s.number(response, "nextBeginOffset"), id)
+			}
+		}
+	})
 }
 
 func TestUndoingAReturnMovesConsumersToWhereTheLogsPart(t *testing.T) {

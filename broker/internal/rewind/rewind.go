@@ -64,12 +64,14 @@ type Consumer struct {
 
 	Group      string
 	Connection uint64
+	// Broadcaster identifies a broadcasting client whose pulls another replica group forwards over Connection, or is 0.
+	Broadcaster uint64
 }
 
 // anyClient is the Connection that stands for a whole group.
 const anyClient = ^uint64(0)
 
-func (c Consumer) wholeGroup() Consumer { return Consumer{c.Queue, c.Group, anyClient} }
+func (c Consumer) wholeGroup() Consumer { return Consumer{c.Queue, c.Group, anyClient, 0} }
 
 // Guard checks a master's pulls and commits. It is safe for concurrent use.
 type Guard struct {
@@ -107,7 +109,7 @@ func (g *Guard) Pull(c Consumer, offset, consumed int64) (next int64, moved bool
 		return 0, false, nil
 	}
 	if next, moved = g.offsets.Rewind(c.Group, c.Topic, c.ID, offset); moved {
-		broadcasts, _ := g.broker.Broadcasts(c.Group) // its stored offset is then only that of its last reset
+		broadcasts, _ := g.broadcasts(c) // its stored offset is then only that of its last reset
 		moved = !broadcasts
 	}
 	if !moved {
@@ -125,10 +127,10 @@ func (g *Guard) compare(c Consumer, offset int64) (next int64, moved bool, err e
 	if !ok || offset < 0 || g.trusts(c) || g.broker.Exempt(c.Topic) {
 		return 0, false, nil
 	}
-	broadcasts, known := g.broker.Broadcasts(c.Group)
+	broadcasts, known := g.broadcasts(c)
 	switch committed := g.offsets.Query(c.Group, c.Topic, c.ID); {
 	case broadcasts || committed < 0:
-		if end, err := g.end(c.Queue, loss); err != nil || offset > end {
+		if end, err := g.end(c.Queue, loss, false); err != nil || offset > end {
 			return end, err == nil, err
 		}
 	case names.IsLMQ(c.Topic) && offset > committed && !g.trusts(c.wholeGroup()):
@@ -138,6 +140,13 @@ func (g *Guard) compare(c Consumer, offset int64) (next int64, moved bool, err e
 	}
 	g.Trust(c)
 	return 0, false, nil
+}
+
+func (g *Guard) broadcasts(c Consumer) (broadcasts, known bool) {
+	if c.Broadcaster != 0 {
+		return true, true
+	}
+	return g.broker.Broadcasts(c.Group)
 }
 
 // Active reports whether the log has recently lost its tail.
@@ -168,7 +177,7 @@ func (g *Guard) Commit(group string, q Queue, offset int64) (int64, error) {
 		return min(offset, end), nil
 	}
 	committed, lmq := g.offsets.Query(group, q.Topic, q.ID), names.IsLMQ(q.Topic)
-	reached, trusted := committed, g.trusts(Consumer{q, group, anyClient})
+	reached, trusted := committed, g.trusts(Consumer{Queue: q, Group: group}.wholeGroup())
 	if trusted { // the queue's former owner may still commit a position from the lost tail
 		reached = max(committed, g.offsets.Pulled(group, q.Topic, q.ID))
 	}
@@ -178,7 +187,7 @@ func (g *Guard) Commit(group string, q Queue, offset int64) (int64, error) {
 	case lmq && committed >= 0:
 		return committed, nil
 	}
-	end, err := g.broker.QueueEnd(q.Topic, q.ID, loss, true)
+	end, err := g.end(q, loss, true)
 	if err == nil && !lmq && !trusted && committed < 0 { // with an offset, the group's pulls would no longer be compared
 		g.offsets.ExpectRewind(group, q.Topic, q.ID, end)
 	}
@@ -204,14 +213,14 @@ func (g *Guard) LookUp(q Queue) error {
 	return nil
 }
 
-func (g *Guard) end(q Queue, loss Loss) (int64, error) {
+func (g *Guard) end(q Queue, loss Loss, mayBlock bool) (int64, error) {
 	g.mu.Lock()
 	end, ok := g.ends[endKey{q, loss}]
 	g.mu.Unlock()
 	if ok {
 		return end, nil
 	}
-	return g.broker.QueueEnd(q.Topic, q.ID, loss, false)
+	return g.broker.QueueEnd(q.Topic, q.ID, loss, mayBlock)
 }
 
 func (g *Guard) trusts(c Consumer) bool {

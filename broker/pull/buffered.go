@@ -1,0 +1,87 @@
+package pull
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/broker/client"
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/protocol"
+)
+
+const (
+	bufferedTimeout = 5 * time.Second
+	// bufferSpan covers a client's default consumeConcurrentlyMaxSpan and one more pull.
+	bufferSpan = 2048
+)
+
+// includeBuffered moves a rewound client back to the first message in its buffer, because it discards the buffer when it is moved.
+// Only the client knows that message if its group is broadcasting or has no offset.
+func (o *op) includeBuffered(ctx context.Context) error {
+	d := &o.h.deps
+	if !o.rewound || o.place.physical {
+		return nil
+	}
+	g, members, _ := d.Clients.Consumers(o.group.Name)
+	if g.ConsumeType != protocol.ConsumePassively { // a pull consumer keeps what it has received
+		return nil
+	}
+	if g.MessageModel != protocol.Broadcasting && o.place.queue == nil && d.Progress.Query(o.group.Name, o.topic.Name, o.view.QueueID) >= 0 {
+		return nil
+	}
+	i := slices.IndexFunc(members, func(m client.Member) bool { return m.Conn.ID() == o.x.Conn.ID() })
+	if i < 0 && o.view.SysFlag&flagSubscription == 0 {
+		return protocol.Errorf(protocol.SubscriptionNotExist, "this client has sent no heartbeat yet; retry later")
+	}
+	ask := &protocol.GetConsumerRunningInfoRequest{ConsumerGroup: o.group.Name, ClientID: "unknown"} // Java ignores the id
+	if i >= 0 {
+		ask.ClientID = members[i].ClientID
+	}
+	return o.askBuffered(ctx, ask)
+}
+
+func (o *op) askBuffered(ctx context.Context, ask *protocol.GetConsumerRunningInfoRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, bufferedTimeout)
+	defer cancel()
+	var info struct {
+		MQTable fastjson.Map[protocol.MessageQueue, protocol.ProcessQueueInfo] `json:"mqTable"`
+	}
+	response, err := o.x.Conn.Invoke(ctx, protocol.NewRequest(ask, nil))
+	if err == nil && response.Code != int32(protocol.Success) {
+		err = protocol.Errorf(protocol.ResponseCode(response.Code), "%.200s", response.Remark)
+	}
+	if err == nil {
+		err = fastjson.UnmarshalWithin(response.Body, &info, o.x.Keep)
+	}
+	if errors.Is(err, fastjson.ErrMemory) {
+		return protocol.Errorf(protocol.SystemBusy, "too many consumers are being moved; retry later")
+	}
+	if err != nil {
+		o.h.deps.Logger.Warn("a consumer does not report its buffered messages; moving it back by the default size of its buffer",
+			"consumer_group", o.group.Name, "topic", o.topic.Name, "client", ask.ClientID, "error", err)
+		o.result.NextBegin = min(o.result.NextBegin, max(o.result.MinOffset, o.result.NextBegin-bufferSpan))
+		return nil
+	}
+	for q, buffer := range info.MQTable {
+		if !o.reads(q) {
+			continue
+		}
+		if buffer.CachedMsgCount > 0 {
+			o.result.NextBegin = min(o.result.NextBegin, buffer.CachedMsgMinOffset)
+		}
+		if buffer.TransactionMsgCount > 0 { // an orderly consumer's current batch
+			o.result.NextBegin = min(o.result.NextBegin, buffer.TransactionMsgMinOffset)
+		}
+	}
+	return nil
+}
+
+// reads reports whether a client's queue is the one of this pull. The queues of a static topic do not name a replica group.
+func (o *op) reads(q protocol.MessageQueue) bool {
+	if o.place.queue != nil {
+		return q.Topic == o.topic.Name && q.QueueID == o.place.id
+	}
+	return q == protocol.MessageQueue{Topic: o.topic.Name, BrokerName: o.h.deps.BrokerName, QueueID: o.view.QueueID}
+}

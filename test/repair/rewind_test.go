@@ -1,0 +1,61 @@
+package repair
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+func TestAnElectedReplicaLearnsOfItsMastersPowerCut(t *testing.T) {
+	runControlled(t, cluster.Keys{"inSyncReplicas": "1", "flushDiskType": "ASYNC_FLUSH"}, func(g *group) {
+		g.send(3)
+		g.restart()
+		old := g.Leader()
+		g.awaitEqual()
+		checkpoint, ends := g.Nodes[old].ReadFile("checkpoint"), g.Nodes[old].ReadFile("quorate-queue-ends")
+		g.send(5)
+		g.awaitEqual()
+		g.Nodes[old].PowerCut(func() bool { return true })
+		g.writeFile(old, "checkpoint", checkpoint)
+		g.writeFile(old, "quorate-queue-ends", ends)
+		g.loseFrom(old, g.offsets[g.sent[5]])
+		g.Start(old)
+		g.settle()
+		master := g.Leader()
+		require.NotEqual(g, old, master)
+		g.send(10)
+		cluster.Wait(g, func() bool { return len(g.Bodies(master, "T")) == 18 })
+		g.requireUnknownRewound(master)
+	})
+}
+
+func TestACleanStopMovesNoConsumerWithoutAnOffset(t *testing.T) {
+	runControlled(t, cluster.Keys{"inSyncReplicas": "1"}, func(g *group) {
+		g.send(8)
+		g.awaitEqual()
+		old := g.Leader()
+		g.Stop(old)
+		g.Start(old)
+		g.settle()
+		g.send(10)
+		g.awaitEqual()
+		code, _ := g.pullFrom(g.Leader(), "unknown", 15)
+		require.Equal(g, protocol.Success, code)
+	})
+}
+
+func TestAPromotionByHandIsRecognizedWithoutCopiedOffsets(t *testing.T) {
+	runStatic(t, 2, cluster.Keys{"inSyncReplicas": "1"}, func(g *group) {
+		g.outrun(1)
+		g.writeFile(1, "config/consumerOffset.json", []byte(`{"offsetTable":{}}`))
+		g.Start(1) // as a replica, without a master
+		g.Stop(1)
+		g.promoteByHand(1)
+		g.send(10)
+		cluster.Wait(g, func() bool { return len(g.Bodies(1, "T")) == 18 })
+		g.requireUnknownRewound(1)
+	})
+}
