@@ -20,10 +20,11 @@ func (t *Table) ExtendDown(q *Queue, offset int64) error {
 	t.writeMu.Lock()
 	defer t.writeMu.Unlock()
 	for first := q.Known().First; first > offset; first -= t.units {
-		name := t.files.name(fileKey{q, (first - t.units) * UnitSize})
-		if err := vfs.Replace(t.cfg.FS, name, bytes.Repeat(appendUnit(nil, Unit{Size: fillerSize}), int(t.units))); err != nil {
+		k := fileKey{q, (first - t.units) * UnitSize}
+		if err := vfs.Replace(t.cfg.FS, t.files.name(k), bytes.Repeat(appendUnit(nil, Unit{Size: fillerSize}), int(t.units))); err != nil {
 			return fmt.Errorf("extend ConsumeQueue %s/%d: %w", q.topic, q.id, err)
 		}
+		t.files.dropOne(k) // a failed removal may have left an open file of that name
 		q.mu.Lock()
 		q.first = first - t.units
 		q.mu.Unlock()

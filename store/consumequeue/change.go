@@ -197,6 +197,8 @@ func (t *Table) zeroBehind(k fileKey, at int64) error {
 }
 
 func (t *Table) removeFile(k fileKey) error {
+	t.files.dropOne(k)       // Windows removes no open file
+	defer t.files.dropOne(k) // a reader may have opened it again
 	t.removeSums(k)
 	err := t.cfg.FS.Remove(t.files.name(k))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -242,14 +244,13 @@ func (t *Table) raiseMin(q *Queue, physical int64) (removed int, err error) {
 		return 0, nil
 	}
 	q.min = max(q.min, low)
-	// The last file stays: it carries the end.
+	// The last file stays: it carries the end. So does one with unwritten entries, which the next write-back would create again.
 	oldFirst := q.first
-	lastFile := max(q.end-1, 0) / t.units * t.units
+	lastFile := min(max(q.end-1, 0), q.written) / t.units * t.units
 	q.first = max(q.first, min(q.min/t.units*t.units, lastFile))
 	newFirst := q.first
 	q.mu.Unlock()
 	for at := oldFirst; at < newFirst; at += t.units {
-		t.files.drop(q, at*UnitSize, (at+t.units)*UnitSize)
 		if err := t.removeFile(fileKey{q, at * UnitSize}); err != nil {
 			return removed, err
 		}

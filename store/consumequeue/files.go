@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/vfs"
@@ -24,6 +25,8 @@ type files struct {
 	sumsDir string
 	size    int64
 	max     int
+
+	drops atomic.Int64 // calls of drop
 
 	mu     sync.Mutex
 	open   map[fileKey]*list.Element // of *openFile
@@ -70,6 +73,7 @@ func (c *files) acquire(k fileKey, create bool) (*openFile, error) {
 	if o := c.cached(k); o != nil {
 		return o, nil
 	}
+	drops := c.drops.Load()
 	f, err := c.fsys.Open(c.name(k))
 	if create && errors.Is(err, fs.ErrNotExist) {
 		f, err = c.create(k)
@@ -86,6 +90,11 @@ func (c *files) acquire(k fileKey, create bool) (*openFile, error) {
 		return o, nil
 	}
 	o := &openFile{key: k, f: f, users: 1}
+	if c.drops.Load() != drops { // the file may have been removed, and the cache would give it to the writer of its successor
+		o.gone = true
+		c.mu.Unlock()
+		return o, nil
+	}
 	c.open[k] = c.recent.PushFront(o)
 	if k.isSums() { // it is needed once in many entries, and must not displace the queue files, which each write-back needs
 		c.recent.MoveToBack(c.open[k])
@@ -171,6 +180,7 @@ func (c *files) markUnsynced(k fileKey) {
 // drop forgets files of q from byte begin up to end; those in use are closed by their last user.
 func (c *files) drop(q *Queue, begin, end int64) {
 	c.mu.Lock()
+	c.drops.Add(1)
 	var idle []vfs.File
 	for at := begin; at < end; at += c.size {
 		for _, k := range [...]fileKey{{q, at}, fileKey{q, at}.sums()} {
@@ -193,6 +203,8 @@ func (c *files) drop(q *Queue, begin, end int64) {
 		_ = f.Close() // removed or about to be
 	}
 }
+
+func (c *files) dropOne(k fileKey) { c.drop(k.q, k.begin, k.begin+c.size) }
 
 // syncFilesMax is how many files are synced one by one; beyond, one syncfs is cheaper.
 const syncFilesMax = 64

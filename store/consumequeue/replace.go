@@ -48,6 +48,5 @@ func (s *Snapshot) Discard(offset int64) error {
 	if err := t.removeFile(k); err != nil {
 		return fmt.Errorf("remove ConsumeQueue file %s: %w", t.files.name(k), err)
 	}
-	t.files.drop(q, k.begin, k.begin+t.cfg.FileSize)
 	return nil
 }
