@@ -108,6 +108,9 @@ func (m *term) makeRoom(ctx context.Context, wanted int64) error {
 		m.soon(backupJob)
 	} else if m.space.exhaust(c); err == nil {
 		err = fmt.Errorf("%w, and has nothing that may be deleted; add space, or shorten the retention of topics", bucket.ErrFull)
+		if until := time.UnixMilli(c.KeepUntil); m.deps.Now().Before(until) {
+			err = fmt.Errorf("%w, and keeps the backups from before a restore until %s; add space", bucket.ErrFull, until.UTC().Format(time.RFC3339))
+		}
 	}
 	return errors.Join(err, s.refusal)
 }
