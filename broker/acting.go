@@ -140,12 +140,12 @@ func (b *Broker) duties() map[string]string {
 		"escapeFailures":         strconv.FormatInt(d.EscapeFailures, 10),
 		"pendingDelayedMessages": strconv.FormatInt(d.OverdueDelays, 10),
 		"pendingHalfMessages":    strconv.FormatInt(d.PendingHalf, 10),
-		lostTailKey:              strconv.FormatBool(b.mayHaveLostTail()),
 	}
 	b.conditions.Runtime(table)
 	b.derivedRuntime(table)
 	b.retentionRuntime(table)
 	b.repairRuntime(table)
+	b.lostTailRuntime(table)
 	b.certificateRuntime(table)
 	return table
 }

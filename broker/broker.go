@@ -99,10 +99,9 @@ type Broker struct {
 	haAddr string // that replicas are told
 	closed sync.Once
 
-	grpcPort    int // 0: no gRPC endpoint
-	rewinds     *rewind.Guard
-	openedEnd   int64 // of the CommitLog after a recovery
-	openedEpoch ha.MasterEpoch
+	grpcPort int // 0: no gRPC endpoint
+	rewinds  *rewind.Guard
+	ledEpoch atomic.Int32 // the last one in which this process was elected
 
 	store        *store.Store
 	messages     *archive.Store // store, continued into the archive

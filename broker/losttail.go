@@ -2,12 +2,14 @@ package broker
 
 import (
 	"context"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/peerlog"
 	"github.com/quorate/quorate/broker/internal/rewind"
+	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
@@ -18,8 +20,9 @@ import (
 // New messages then get the same offsets. This file keeps consumers from skipping those.
 
 const (
-	// lostTailKey is the runtime statistic for mayHaveLostTail.
+	// lostTailKey and ledEpochKey are the runtime statistics for memberLostTail.
 	lostTailKey = "commitLogTailMayBeLost"
+	ledEpochKey = "lastLedEpoch"
 	// lostTailWait bounds how long a promotion waits for the other members' statistics.
 	lostTailWait = 500 * time.Millisecond
 )
@@ -27,9 +30,15 @@ const (
 // lowerLostOffsets does for a tail that a crash or a repair has taken what truncateOffsets does before a truncation. The offset file
 // can be newer than the last flush of the log.
 func (b *Broker) lowerLostOffsets() error {
-	b.openedEnd, b.openedEpoch = b.store.Appended().Load(), b.store.History().Last()
-	if b.store.Recovered() == (store.Recovery{}) {
+	r := b.store.Recovered()
+	if r == (store.Recovery{}) {
 		return nil
+	}
+	if r.PowerLoss || r.Refusal {
+		earlier := b.doubtfulTail()
+		b.offsets.NoteRecoveredTail(rewind.Tail{
+			LogEnd: b.store.Appended().Load(), Epoch: int32(b.store.History().Last()), Repaired: r.Refusal || earlier != nil && earlier.Repaired,
+		})
 	}
 	b.lowerOffsetsToEnds()
 	return b.offsets.Persist()
@@ -67,42 +76,58 @@ func (b *Broker) rewindAtStart() {
 
 // rewindAfterElection prepares an elected master for consumers that have read more than it has. With one required copy, any election
 // may follow a power cut of the last master. The groups with an offset are always checked then. The others are checked only if a member
-// reports a power cut, because moving them back repeats all that they have read since.
+// may have had one, because moving them back repeats all that they have read since.
 func (b *Broker) rewindAfterElection(v group.View) {
 	b.rewinds.Reset()
-	recovered, begun, end := b.store.Recovered(), b.store.History().Last(), b.store.Appended().Load()
+	tail, begun, end := b.doubtfulTail(), b.store.History().Last(), b.store.Appended().Load()
 	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.current().Live.Quorum.InSyncReplicas < 2
-	shortened := recovered.Refusal || recovered.PowerLoss && (oneCopy || begun == v.Epoch) // an unfenced master can resume without an election
-	lost := begun < v.LossyEpoch && v.Epoch > 1 || shortened && end == b.openedEnd || b.justRestored()
-	if lost || oneCopy && begun > 0 && b.memberLostTail() {
+	shortened := tail != nil && (tail.Repaired || oneCopy || begun == v.Epoch) // an unfenced master can resume without an election
+	lost := begun < v.LossyEpoch && v.Epoch > 1 || shortened || b.justRestored()
+	if lost || oneCopy && b.ledEpoch.Load() < int32(begun) && b.memberLostTail(begun) {
 		b.offsets.NoteLoss(rewind.Loss{LogEnd: end})
 	}
+	b.ledEpoch.Store(int32(v.Epoch))
 	if lost || oneCopy || begun < v.LossyEpoch {
 		b.expectRewinds()
 	}
 }
 
-// mayHaveLostTail reports whether a power cut or a repair may have shortened the CommitLog, and no master has continued it since.
-func (b *Broker) mayHaveLostTail() bool {
-	r := b.store.Recovered()
-	return (r.PowerLoss || r.Refusal) && b.store.Appended().Load() == b.openedEnd && b.store.History().Last() == b.openedEpoch
+// doubtfulTail returns the CommitLog's end if a power cut or a repair has left it, and no master has continued it since. Otherwise it is nil.
+func (b *Broker) doubtfulTail() *rewind.Tail {
+	if t := b.offsets.RecoveredTail(); t != nil && b.store.Appended().Load() == t.LogEnd && int32(b.store.History().Last()) <= t.Epoch {
+		return t
+	}
+	return nil
 }
 
-// memberLostTail asks the other members for mayHaveLostTail. A silent one counts as having lost it, and a stopped one does not.
-func (b *Broker) memberLostTail() bool {
+// lostTailRuntime adds to GET_BROKER_RUNTIME_INFO.
+func (b *Broker) lostTailRuntime(table map[string]string) {
+	if b.authority != nil {
+		table[lostTailKey], table[ledEpochKey] = strconv.FormatBool(b.doubtfulTail() != nil), strconv.Itoa(int(b.ledEpoch.Load()))
+	}
+}
+
+// memberLostTail reports whether the master of an epoch may have lost its tail. It has not if its process still runs, or if all
+// members respond and none has a doubtful tail.
+func (b *Broker) memberLostTail(epoch ha.MasterEpoch) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), lostTailWait)
 	defer cancel()
-	var lost atomic.Bool
+	members, incomplete := b.peers.Census(ctx)
+	var doubted, running atomic.Bool
 	var asked sync.WaitGroup
-	for _, addr := range b.peers.Members(ctx) {
+	for _, addr := range members {
 		asked.Go(func() {
-			if runtime, err := peerlog.Runtime(ctx, b.outgoing, addr); err == nil && runtime[lostTailKey] == "true" {
-				lost.Store(true)
+			switch runtime, err := peerlog.Runtime(ctx, b.outgoing, addr); {
+			case runtime[ledEpochKey] == strconv.Itoa(int(epoch)):
+				running.Store(true)
+				cancel()
+			case err != nil, runtime[lostTailKey] == "true":
+				doubted.Store(true)
 			}
 		})
 	}
 	asked.Wait()
-	return lost.Load() || ctx.Err() != nil
+	return !running.Load() && (doubted.Load() || incomplete != nil)
 }
 
 // expectRewinds runs before a master's first append, once the ends of expired queues are raised.

@@ -18,6 +18,15 @@ func (t *Table) NoteLoss(l rewind.Loss) {
 	t.changes.Add(1)
 }
 
+// NoteRecoveredTail keeps a possible loss across restarts, because only the next election makes it one.
+func (t *Table) NoteRecoveredTail(tail rewind.Tail) {
+	t.tail.Store(&tail)
+	t.changes.Add(1)
+}
+
+// RecoveredTail returns what this broker has last noted, or nil.
+func (t *Table) RecoveredTail() *rewind.Tail { return t.tail.Load() }
+
 // RecentLoss returns the loss with the lowest CommitLog offset within rewindPeriod.
 func (t *Table) RecentLoss() (lowest rewind.Loss, found bool) {
 	all := t.losses.Load()

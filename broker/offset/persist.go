@@ -32,6 +32,8 @@ type Content struct {
 	LostTails []rewind.Loss `json:"lostTails,omitempty"`
 	// Copied, a Quorate extension, is Table.Copied. Only the file has it.
 	Copied bool `json:"copiedFromMaster,omitempty"`
+	// RecoveredTail, a Quorate extension, is Table.RecoveredTail. Only the file has it.
+	RecoveredTail *rewind.Tail `json:"recoveredTail,omitempty"`
 }
 
 // Content returns a snapshot of all committed offsets.
@@ -102,6 +104,7 @@ func (t *Table) Load() error {
 	t.adoptRewinds(&c)
 	t.adoptLosses(c.LostTails)
 	t.copied.Store(c.Copied)
+	t.tail.Store(c.RecoveredTail)
 	if leftOut := t.adoptResent(&c); len(leftOut) > 0 {
 		return fmt.Errorf("load consumer offsets: %s: %s: %w", fileName, leftOut[0], errResent)
 	}
@@ -124,7 +127,7 @@ func (t *Table) Persist() error {
 	}
 	copied := t.copied.Load() // first: ExpectRewinds clears it after it has set the ends
 	c := t.Content()
-	c.Copied = copied
+	c.Copied, c.RecoveredTail = copied, t.tail.Load()
 	maps.Copy(c.OffsetTable, t.foreign)
 	b, err := fastjson.MarshalIndent(c)
 	if err != nil {

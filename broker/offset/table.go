@@ -37,6 +37,7 @@ type Table struct {
 	rewindsExpire time.Time
 	rewinding     atomic.Bool                   // false if rewinds is empty
 	copied        atomic.Bool                   // see Copied
+	tail          atomic.Pointer[rewind.Tail]   // see RecoveredTail
 	losses        atomic.Pointer[[]rewind.Loss] // see NoteLoss
 
 	resent resentRanges

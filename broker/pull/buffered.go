@@ -24,8 +24,8 @@ func (o *op) includeBuffered(ctx context.Context) error {
 	if !o.rewound || o.place.physical {
 		return nil
 	}
-	g, members, _ := d.Clients.Consumers(o.group.Name)
-	if g.ConsumeType != protocol.ConsumePassively { // a pull consumer keeps what it has received
+	g, members, known := d.Clients.Consumers(o.group.Name)
+	if known && g.ConsumeType != protocol.ConsumePassively { // a pull consumer keeps what it has received
 		return nil
 	}
 	if g.MessageModel != protocol.Broadcasting && o.place.queue == nil && d.Progress.Query(o.group.Name, o.topic.Name, o.view.QueueID) >= 0 {
@@ -39,7 +39,24 @@ func (o *op) includeBuffered(ctx context.Context) error {
 	if i >= 0 {
 		ask.ClientID = members[i].ClientID
 	}
-	return o.askBuffered(ctx, ask)
+	switch err := o.askBuffered(ctx, ask); {
+	case errors.Is(err, fastjson.ErrMemory):
+		return protocol.Errorf(protocol.SystemBusy, "too many consumers are being moved; retry later")
+	case err != nil && known: // a client that neither sends heartbeats nor reports is no push consumer
+		d.Logger.Warn("a consumer does not report its buffered messages; moving it back by the default size of its buffer",
+			"consumer_group", o.group.Name, "topic", o.topic.Name, "client", ask.ClientID, "error", err)
+		o.assumeFullBuffer()
+	}
+	return nil
+}
+
+func (o *op) assumeFullBuffer() {
+	p, r := &o.place, &o.result
+	first := max(r.MinOffset, r.NextBegin-bufferSpan)
+	if p.index > 0 && first <= p.item().LogicOffset { // the end of the previous item is not known here
+		first = p.queue[p.index-1].LogicOffset
+	}
+	r.NextBegin = min(r.NextBegin, first)
 }
 
 func (o *op) askBuffered(ctx context.Context, ask *protocol.GetConsumerRunningInfoRequest) error {
@@ -49,20 +66,17 @@ func (o *op) askBuffered(ctx context.Context, ask *protocol.GetConsumerRunningIn
 		MQTable fastjson.Map[protocol.MessageQueue, protocol.ProcessQueueInfo] `json:"mqTable"`
 	}
 	response, err := o.x.Conn.Invoke(ctx, protocol.NewRequest(ask, nil))
-	if err == nil && response.Code != int32(protocol.Success) {
-		err = protocol.Errorf(protocol.ResponseCode(response.Code), "%.200s", response.Remark)
-	}
-	if err == nil {
-		err = fastjson.UnmarshalWithin(response.Body, &info, o.x.Keep)
-	}
-	if errors.Is(err, fastjson.ErrMemory) {
-		return protocol.Errorf(protocol.SystemBusy, "too many consumers are being moved; retry later")
-	}
 	if err != nil {
-		o.h.deps.Logger.Warn("a consumer does not report its buffered messages; moving it back by the default size of its buffer",
-			"consumer_group", o.group.Name, "topic", o.topic.Name, "client", ask.ClientID, "error", err)
-		o.result.NextBegin = min(o.result.NextBegin, max(o.result.MinOffset, o.result.NextBegin-bufferSpan))
-		return nil
+		return err
+	}
+	if response.Code != int32(protocol.Success) {
+		return protocol.Errorf(protocol.ResponseCode(response.Code), "%.200s", response.Remark)
+	}
+	if err := fastjson.UnmarshalWithin(response.Body, &info, o.x.Keep); err != nil {
+		return err
+	}
+	if info.MQTable == nil {
+		return errors.New("its report has no mqTable")
 	}
 	for q, buffer := range info.MQTable {
 		if !o.reads(q) {

@@ -11,8 +11,10 @@ import (
 	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/limit"
+	"github.com/quorate/quorate/broker/internal/logical"
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/quota"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/filter"
 	"github.com/quorate/quorate/internal/names"
@@ -52,7 +54,8 @@ type op struct {
 	liteQueue string // the LMQ that is read in place of the topic, which is its parent
 
 	passedOn bool // by a drained broker, to this one, which is no master yet
-	rewound  bool // the response moves the consumer back, perhaps from a lost tail
+	rewound  bool // the response moves the consumer back from a lost tail
+	origin   rewind.Forwarded
 
 	filter filter.Tags
 	sql    string // replaces filter; kept as text, so that long polls do not retain syntax trees
@@ -88,9 +91,9 @@ func (h *Handlers) start(x *remoting.Exchange, lite bool) {
 		o.fail(err)
 		return
 	}
-	if err := o.place.parse(x.Command.Ext); err != nil {
-		o.fail(err)
-		return
+	o.place.physical = logical.Physical(x.Command.Ext)
+	if h.deps.Rewinds != nil && h.deps.Rewinds.Active() {
+		o.origin = originOf(x.Command.Ext)
 	}
 	if h.deps.Quotas.LimitsReceives() {
 		o.openQuota()

@@ -44,7 +44,7 @@ func (o *op) redirection() (target int64, ok bool, err error) {
 		target, ok = h.deps.Progress.TakeReset(o.group.Name, o.topic.Name, v.QueueID)
 	}
 	c := rewind.Consumer{
-		Queue: rewind.Queue{Topic: o.topic.Name, ID: v.QueueID}, Group: o.group.Name, Connection: o.x.Conn.ID(), Broadcaster: o.place.broadcaster,
+		Queue: rewind.Queue{Topic: o.topic.Name, ID: v.QueueID}, Group: o.group.Name, Connection: o.x.Conn.ID(), Forwarded: o.origin,
 	}
 	switch {
 	case h.deps.Rewinds == nil:
@@ -73,4 +73,14 @@ func (o *op) lookUpLostTail(context.Context) error {
 		return o.h.readFailed(err)
 	}
 	return nil
+}
+
+// originOf reads the fields of a forwardedPull, or of a pull that a former master has passed on.
+func originOf(ext protocol.ExtFields) rewind.Forwarded {
+	const clientBytesMax = 64
+	client, ok := ext.Lookup("quorateClient")
+	if !ok {
+		client, _ = ext.Lookup(protocol.FieldBornHost)
+	}
+	return rewind.Forwarded{Client: string(client[:min(len(client), clientBytesMax)]), Broadcasts: ext.Get("quorateBroadcasts") == "true"}
 }

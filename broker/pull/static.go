@@ -18,14 +18,15 @@ import (
 // movePause is how long a long poll waits at the end of an item whose successor cannot be read yet.
 const movePause = 200 * time.Millisecond
 
+// fieldRewound marks the response to a physical pull that moves a consumer back from a lost tail.
+const fieldRewound = "quorateRewound"
+
 var keyDelta = []byte("offsetDelta")
 
 // place is the state of a pull from a static topic. Once it is located, op.view names a physical queue.
 type place struct {
 	physical bool // as requested
 	unsealed bool // the physical queue may grow
-	// broadcaster is forwardedPull.Broadcaster, or 0.
-	broadcaster uint64
 
 	queue  static.Queue // nil: nothing is translated
 	id     int32        // of that logical queue
@@ -37,21 +38,9 @@ type place struct {
 type forwardedPull struct {
 	protocol.PullMessageRequest
 
-	// Broadcaster tells broadcasting clients apart, which all arrive there over one connection.
-	Broadcaster *int64 `ext:"quorateBroadcaster"`
-}
-
-// parse reads the fields of a forwarded pull.
-func (p *place) parse(ext protocol.ExtFields) (err error) {
-	if p.physical = logical.Physical(ext); !p.physical {
-		return nil
-	}
-	if id, ok := ext.Lookup("quorateBroadcaster"); ok {
-		if p.broadcaster, err = strconv.ParseUint(string(id), 10, 64); err != nil {
-			return protocol.Errorf(protocol.InvalidParameter, "quorateBroadcaster must be a number")
-		}
-	}
-	return nil
+	// These are rewind.Forwarded.
+	Client     string `ext:"quorateClient"`
+	Broadcasts bool   `ext:"quorateBroadcasts"`
 }
 
 func (p *place) item() static.Item { return p.queue[p.index] }
@@ -189,9 +178,8 @@ func (o *op) forward(ctx context.Context) error {
 	if o.quota != nil {
 		o.quota.Settle(countRecords(response.Body), len(response.Body))
 	}
-	reset := string(response.Remark) == store.OffsetReset.String()
-	o.rewound = reset && header.NextBeginOffset < req.QueueOffset
-	if reset && o.place.index > 0 && header.NextBeginOffset <= it.StartOffset {
+	_, o.rewound = response.Ext.Lookup(fieldRewound)
+	if string(response.Remark) == store.OffsetReset.String() && o.place.index > 0 && header.NextBeginOffset <= it.StartOffset {
 		return o.resume(ctx, it.LogicOffset) // the target may be in an earlier item
 	}
 	_, o.place.unsealed = response.Ext.Lookup(logical.FieldUnsealed)
@@ -212,9 +200,8 @@ func (o *op) forwarded() *forwardedPull {
 		MaxMsgNums: min(max(v.MaxMsgNums, countMinimum), countMax), SysFlag: v.SysFlag&flagCommit | flagSubscription, CommitOffset: v.CommitOffset,
 		Subscription: string(v.Subscription), ExpressionType: string(v.ExpressionType), TopicRPC: logical.Address(o.place.item()),
 	}}
-	if g, _, _ := o.h.deps.Clients.Consumers(o.group.Name); g.MessageModel == protocol.Broadcasting {
-		req.Broadcaster = new(int64(o.x.Conn.ID()) + 1)
-	}
+	g, _, _ := o.h.deps.Clients.Consumers(o.group.Name)
+	req.Client, req.Broadcasts = strconv.FormatUint(o.x.Conn.ID(), 10), g.MessageModel == protocol.Broadcasting
 	if v.HasMaxMsgBytes {
 		req.MaxMsgBytes = new(v.MaxMsgBytes)
 	}
@@ -254,6 +241,9 @@ func (o *op) translate() {
 
 // staticFields adds to the header of a response.
 func (o *op) staticFields() {
+	if o.rewound && o.place.physical {
+		o.ext = o.ext.Add(fieldRewound, "true")
+	}
 	switch p := &o.place; {
 	case p.queue != nil:
 		o.number(keyDelta, p.item().Delta())

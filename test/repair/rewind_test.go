@@ -10,6 +10,24 @@ import (
 )
 
 func TestAnElectedReplicaLearnsOfItsMastersPowerCut(t *testing.T) {
+	t.Run("at once", func(t *testing.T) { testElectionAfterPowerCut(t, func(g *group, old int) { g.Start(old) }) })
+	t.Run("after another restart", func(t *testing.T) {
+		testElectionAfterPowerCut(t, func(g *group, old int) {
+			replicas := g.running()
+			for _, id := range replicas {
+				g.Stop(id)
+			}
+			g.Start(old)
+			g.Stop(old)
+			for _, id := range append(replicas, old) {
+				g.Start(id)
+			}
+		})
+	})
+}
+
+func testElectionAfterPowerCut(t *testing.T, start func(g *group, old int)) {
+	t.Helper()
 	runControlled(t, cluster.Keys{"inSyncReplicas": "1", "flushDiskType": "ASYNC_FLUSH"}, func(g *group) {
 		g.send(3)
 		g.restart()
@@ -22,7 +40,7 @@ func TestAnElectedReplicaLearnsOfItsMastersPowerCut(t *testing.T) {
 		g.writeFile(old, "checkpoint", checkpoint)
 		g.writeFile(old, "quorate-queue-ends", ends)
 		g.loseFrom(old, g.offsets[g.sent[5]])
-		g.Start(old)
+		start(g, old)
 		g.settle()
 		master := g.Leader()
 		require.NotEqual(g, old, master)

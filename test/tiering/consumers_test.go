@@ -220,7 +220,7 @@ func TestEachForwardedBroadcasterIsMovedBack(t *testing.T) {
 				request := protocol.NewRequest(&protocol.PullMessageRequest{
 					ConsumerGroup: "g", Topic: "T", QueueOffset: pull.offset, MaxMsgNums: 1, SysFlag: 4, Subscription: "*", ExpressionType: "TAG",
 				}, nil)
-				request.Ext = request.Ext.Add("lo", "false").Add("quorateBroadcaster", id)
+				request.Ext = request.Ext.Add("lo", "false").Add("quorateClient", id)
 				response, err := s.Client.Invoke(t.Context(), s.master.Addr(), request)
 				require.NoError(t, err)
 				require.Equal(t, pull.next, s.number(response, "nextBeginOffset"), id)

@@ -28,6 +28,13 @@ type Loss struct {
 	Diverged bool `json:"diverged,omitempty"`
 }
 
+// Tail is where a CommitLog ended after a power cut or a repair, which may have shortened it.
+type Tail struct {
+	LogEnd   int64 `json:"logEnd"`
+	Epoch    int32 `json:"epoch"`
+	Repaired bool  `json:"repaired,omitempty"`
+}
+
 // Offsets is the offset table.
 type Offsets interface {
 	// Query includes the offsets of LMQs. It returns −1 if there is none.
@@ -64,14 +71,19 @@ type Consumer struct {
 
 	Group      string
 	Connection uint64
-	// Broadcaster identifies a broadcasting client whose pulls another replica group forwards over Connection, or is 0.
-	Broadcaster uint64
+	Forwarded  Forwarded
+}
+
+// Forwarded describes a client whose pulls another broker forwards. All of those share that broker's connection.
+type Forwarded struct {
+	Client     string
+	Broadcasts bool
 }
 
 // anyClient is the Connection that stands for a whole group.
 const anyClient = ^uint64(0)
 
-func (c Consumer) wholeGroup() Consumer { return Consumer{c.Queue, c.Group, anyClient, 0} }
+func (c Consumer) wholeGroup() Consumer { return Consumer{c.Queue, c.Group, anyClient, Forwarded{}} }
 
 // Guard checks a master's pulls and commits. It is safe for concurrent use.
 type Guard struct {
@@ -143,7 +155,7 @@ func (g *Guard) compare(c Consumer, offset int64) (next int64, moved bool, err e
 }
 
 func (g *Guard) broadcasts(c Consumer) (broadcasts, known bool) {
-	if c.Broadcaster != 0 {
+	if c.Forwarded.Broadcasts {
 		return true, true
 	}
 	return g.broker.Broadcasts(c.Group)
