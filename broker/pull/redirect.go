@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/quorate/quorate/broker/internal/rewind"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 )
@@ -65,6 +66,14 @@ func (o *op) redirection() (target int64, ok bool, err error) {
 			"consumer_group", o.group.Name, "topic", o.topic.Name, "queue_id", v.QueueID, "offset", v.QueueOffset, "next_offset", target)
 	}
 	return target, ok, err
+}
+
+// beyondRecreated reports whether a pull beyond the end of its queue has its offset from a deleted topic of the same name. Moving it
+// to the end would skip the new topic's messages.
+func (o *op) beyondRecreated() bool {
+	deletedAt := o.h.deps.DeletedAt
+	return o.result.Status == store.OffsetOverflowBadly && o.result.MinOffset == 0 && o.topic.Mapping == nil &&
+		o.group.Name != names.ResentGroup && !o.h.replica() && deletedAt != nil && deletedAt(o.topic.Name) > 0
 }
 
 // lookUpLostTail reads the archive.

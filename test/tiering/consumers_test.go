@@ -266,6 +266,18 @@ func TestRestoringATopicMovesItsConsumersOnlyIfItWasDeleted(t *testing.T) {
 	}
 }
 
+func TestAConsumerBeyondARecreatedTopicIsMovedToItsStart(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		s.sendMany("T", "a", 20)
+		c := s.consumer(s.Client, "running", "T")
+		require.EqualValues(t, 20, c.next(25))
+		require.NoError(t, s.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
+		s.sendMany("T", "b", 5)
+		require.Zero(t, c.next(20))
+	})
+}
+
 func TestRestoringATopicRefusesToSkipMoreThanItHas(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := lone(rig, points())
