@@ -103,7 +103,7 @@ LIFETIMES ?= 2000
 lifetime:
 	$(GO) test -count=1 -timeout 6h ./test/lifetime -seeds $(LIFETIMES) -mutants
 
-# The same seeds at half the CPU time, in batches of 40 with one process and 1.6 GB per core. Failures leave logs in bin/seeds.
+# The same seeds with less CPU time, in batches of 40 with one process and 1.6 GB per core. Failures leave logs in bin/seeds.
 .PHONY: seeds
 seeds:
 	$(GO) test -c -tags batch -ldflags=-checklinkname=0 -o bin/lifetime.test ./test/lifetime

@@ -3,7 +3,8 @@
 package lifetime
 
 import (
-	"log"
+	"log/slog"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"syscall"
@@ -11,7 +12,7 @@ import (
 	_ "unsafe" // for go:linkname
 )
 
-// `make seeds` builds this file. Without it, half of a seed's CPU time goes to page faults and to growing the stacks of short goroutines.
+// `make seeds` builds this file. It saves the CPU time of page faults, and of growing the stacks of short goroutines.
 
 //go:linkname startingStackSize runtime.startingStackSize
 var startingStackSize uint32
@@ -22,7 +23,7 @@ func TestMain(m *testing.M) {
 	debug.SetGCPercent(-1)
 	debug.SetMemoryLimit(heapBytes + heapBytes/32)
 	if err := syscall.Madvise(make([]byte, heapBytes), syscall.MADV_HUGEPAGE); err != nil {
-		log.Printf("running without huge pages: %v", err)
+		slog.New(slog.NewTextHandler(os.Stderr, nil)).Warn("running without huge pages", "error", err)
 	}
 	runtime.GC() // later allocations reuse those pages
 	m.Run()
