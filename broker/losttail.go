@@ -77,13 +77,13 @@ func (b *Broker) rewindAtStart() {
 // rewindAfterElection prepares an elected master for consumers that have read more than it has. With one required copy, any election
 // may follow a power cut of the last master. The groups with an offset are always checked then. The others are checked only if a member
 // may have had one, because moving them back repeats all that they have read since.
-func (b *Broker) rewindAfterElection(v group.View) {
+func (b *Broker) rewindAfterElection(v group.View, led ha.MasterEpoch) {
 	b.rewinds.Reset()
 	tail, begun, end := b.doubtfulTail(), b.store.History().Last(), b.store.Appended().Load()
 	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.current().Live.Quorum.InSyncReplicas < 2
 	shortened := tail != nil && (tail.Repaired || oneCopy || begun == v.Epoch) // an unfenced master can resume without an election
 	lost := begun < v.LossyEpoch && v.Epoch > 1 || shortened || b.justRestored()
-	if lost || oneCopy && b.ledEpoch.Load() < int32(begun) && b.memberLostTail(begun) {
+	if lost || oneCopy && begun > 0 && led != begun && b.memberLostTail(begun) {
 		b.offsets.NoteLoss(rewind.Loss{LogEnd: end})
 	}
 	b.ledEpoch.Store(int32(v.Epoch))

@@ -207,6 +207,7 @@ func (k *Keeper) lead(ctx context.Context, v group.View) (stop func(), err error
 	if err := k.deps.LogGuard.Lead(); err != nil {
 		return nil, err
 	}
+	led := k.promise.led()
 	if err := k.promise.lead(v.Epoch); err != nil {
 		return nil, err
 	}
@@ -214,7 +215,7 @@ func (k *Keeper) lead(ctx context.Context, v group.View) (stop func(), err error
 		return nil, fmt.Errorf("prepare the CommitLog for writes: %w", err)
 	}
 	if k.deps.Promoting != nil {
-		k.deps.Promoting(v)
+		k.deps.Promoting(v, led)
 	}
 	start := log.Appended().Load()
 	if log.History().Last() < v.Epoch {

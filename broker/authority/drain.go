@@ -171,6 +171,9 @@ func (k *Keeper) Farewell(ctx context.Context) error {
 			k.deps.Logger.Warn("graceful switchover failed; clients may see errors during shutdown", "reason", err)
 			return nil
 		}
+		if neededForElection { // the successor assumes a power cut unless it can ask this broker before it leads
+			await(ctx, handOverMax, k.following)
+		}
 	}
 	k.mu.Lock()
 	left := k.handedOver + k.cfg.PassOn - k.deps.Clock()
@@ -181,6 +184,12 @@ func (k *Keeper) Farewell(ctx context.Context) error {
 	k.deps.Logger.Info("delaying shutdown until clients discover the new master", "clients", k.deps.Clients(), "within", left)
 	await(ctx, left, func() bool { return !relied() })
 	return nil
+}
+
+func (k *Keeper) following() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.follower != nil && k.follower.Status().Connected
 }
 
 // beginDrain lets no write in any more; it returns nil at a broker that is no master.

@@ -91,7 +91,8 @@ type Deps struct {
 	// MayLead can refuse a promotion, which is then tried again. It may block briefly, and may be nil.
 	MayLead func() error
 	// Promoting is called when the log is ready for the first append under a view, before its epoch is recorded. It may be nil.
-	Promoting func(group.View)
+	// led is the epoch in which this broker was last master.
+	Promoting func(v group.View, led ha.MasterEpoch)
 	// Draining is called when a switchover has stopped the writes, while the lease still holds. It may be nil.
 	Draining func()
 	// Health supplies the conditions that make a master hand over. If it is nil, only a full or stalled disk does.

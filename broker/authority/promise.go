@@ -80,6 +80,13 @@ func (p *promise) current() ha.MasterEpoch {
 	return p.given.Promised
 }
 
+// led is the last epoch under which this broker was going to write, or 0.
+func (p *promise) led() ha.MasterEpoch {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.given.Led
+}
+
 // raise promises e, durably; a lower or equal one changes nothing.
 func (p *promise) raise(e ha.MasterEpoch) error {
 	return p.change(func(g group.Promise) group.Promise { return g.Raise(e) })

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -51,15 +52,22 @@ func testElectionAfterPowerCut(t *testing.T, start func(g *group, old int)) {
 }
 
 func TestACleanStopMovesNoConsumerWithoutAnOffset(t *testing.T) {
-	runControlled(t, cluster.Keys{"inSyncReplicas": "1"}, func(g *group) {
+	runControlled(t, cluster.Keys{"inSyncReplicas": "1", "minInSyncReplicas": "1"}, func(g *group) {
 		g.send(8)
 		g.awaitEqual()
-		old := g.Leader()
-		g.Stop(old)
-		g.Start(old)
-		g.settle()
+		g.Stop(g.Leader()) // it stays away
+		g.master = g.Leader()
+		for _, id := range g.running() {
+			if id != g.master {
+				g.Stop(id)
+			}
+		}
+		time.Sleep(time.Minute) // the SyncStateSet shrinks
+		g.Stop(g.master)
+		g.Start(g.master)
+		g.master = g.Leader()
 		g.send(10)
-		g.awaitEqual()
+		cluster.Wait(g, func() bool { return len(g.Bodies(g.master, "T")) == 18 })
 		code, _ := g.pullFrom(g.Leader(), "unknown", 15)
 		require.Equal(g, protocol.Success, code)
 	})
