@@ -28,8 +28,11 @@ func (o *op) includeBuffered(ctx context.Context) error {
 	if known && g.ConsumeType != protocol.ConsumePassively { // a pull consumer keeps what it has received
 		return nil
 	}
-	if g.MessageModel != protocol.Broadcasting && o.place.queue == nil && d.Progress.Query(o.group.Name, o.topic.Name, o.view.QueueID) >= 0 {
-		return nil
+	if g.MessageModel != protocol.Broadcasting {
+		if committed, err := o.committed(ctx); err != nil || committed >= 0 {
+			o.result.NextBegin = min(o.result.NextBegin, committed)
+			return err
+		}
 	}
 	i := slices.IndexFunc(members, func(m client.Member) bool { return m.Conn.ID() == o.x.Conn.ID() })
 	if i < 0 && o.view.SysFlag&flagSubscription == 0 {
@@ -53,8 +56,8 @@ func (o *op) includeBuffered(ctx context.Context) error {
 func (o *op) assumeFullBuffer() {
 	p, r := &o.place, &o.result
 	first := max(r.MinOffset, r.NextBegin-bufferSpan)
-	if p.index > 0 && first <= p.item().LogicOffset { // the end of the previous item is not known here
-		first = p.queue[p.index-1].LogicOffset
+	if p.index > 0 && first <= p.item().LogicOffset { // the sizes of the earlier items are not known here
+		first = p.queue[0].LogicOffset
 	}
 	r.NextBegin = min(r.NextBegin, first)
 }

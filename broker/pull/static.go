@@ -38,7 +38,7 @@ type place struct {
 type forwardedPull struct {
 	protocol.PullMessageRequest
 
-	// These are rewind.Forwarded.
+	// Client identifies the consumer's connection to this broker, and Broadcasts is its message model.
 	Client     string `ext:"quorateClient"`
 	Broadcasts bool   `ext:"quorateBroadcasts"`
 }
@@ -112,7 +112,7 @@ func (o *op) away(fill func(context.Context) error) {
 	})
 }
 
-// block runs wait off the connection's reader, and after its success then.
+// block runs wait off the connection's reader, and calls then if it succeeds.
 func (o *op) block(wait func(context.Context) error, then func()) {
 	if !o.park() {
 		o.fail(protocol.Errorf(protocol.SystemBusy, "too many pulls are waiting; retry later"))
@@ -128,13 +128,21 @@ func (o *op) block(wait func(context.Context) error, then func()) {
 	})
 }
 
+// committed returns the consumer group's offset as its clients see it, or −1.
+func (o *op) committed(ctx context.Context) (int64, error) {
+	d := &o.h.deps
+	own := func(queueID int32) int64 { return d.Progress.Query(o.group.Name, o.topic.Name, queueID) }
+	if o.place.queue == nil {
+		return own(o.view.QueueID), nil
+	}
+	return d.Logical.Committed(ctx, o.group.Name, o.topic.Name, o.place.queue, own)
+}
+
 // resume sends the consumer to its committed offset, or to the start of the queue, but not beyond limit. A consumer may have
 // committed an offset of a lost tail.
 func (o *op) resume(ctx context.Context, limit int64) error {
-	d, p := &o.h.deps, &o.place
-	next, err := d.Logical.Committed(ctx, o.group.Name, o.topic.Name, p.queue, func(queueID int32) int64 {
-		return d.Progress.Query(o.group.Name, o.topic.Name, queueID)
-	})
+	p := &o.place
+	next, err := o.committed(ctx)
 	if next < 0 && limit < math.MaxInt64 { // a consumer without an offset has not lost its place in the earlier items
 		next = limit
 	}
