@@ -25,7 +25,8 @@ func (o *op) includeBuffered(ctx context.Context) error {
 		return nil
 	}
 	g, members, known := d.Clients.Consumers(o.group.Name)
-	if known && g.ConsumeType != protocol.ConsumePassively { // a pull consumer keeps what it has received
+	// Before its heartbeat, only a long poll suggests a push consumer. Other clients keep what they have received, and may expect no request.
+	if push := g.ConsumeType == protocol.ConsumePassively || !known && o.view.SuspendTimeoutMillis > 0; !push {
 		return nil
 	}
 	if g.MessageModel != protocol.Broadcasting {
