@@ -65,7 +65,7 @@ func TestACleanStopMovesNoConsumerWithoutAnOffset(t *testing.T) {
 		time.Sleep(time.Minute) // the SyncStateSet shrinks
 		g.Stop(g.master)
 		g.Start(g.master)
-		g.master = g.Leader()
+		g.settle()
 		g.send(10)
 		cluster.Wait(g, func() bool { return len(g.Bodies(g.master, "T")) == 18 })
 		code, _ := g.pullFrom(g.Leader(), "unknown", 15)
