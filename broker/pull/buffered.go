@@ -46,7 +46,7 @@ func (o *op) includeBuffered(ctx context.Context) error {
 	switch err := o.askBuffered(ctx, ask); {
 	case errors.Is(err, fastjson.ErrMemory):
 		return protocol.Errorf(protocol.SystemBusy, "too many consumers are being moved; retry later")
-	case err != nil && known: // a client that neither sends heartbeats nor reports is no push consumer
+	case err != nil:
 		d.Logger.Warn("a consumer does not report its buffered messages; moving it back by the default size of its buffer",
 			"consumer_group", o.group.Name, "topic", o.topic.Name, "client", ask.ClientID, "error", err)
 		o.assumeFullBuffer()
