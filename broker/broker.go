@@ -463,8 +463,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 		Topics: readableTopics{b.topics}, Groups: b.groups, Clients: client.ForPulls{Registry: b.clients},
 		Progress: pulledOffsets{b.offsets, b}, Queues: b.messages, Log: b.messages, Meter: b.meter,
 		Replica: b.role.Replica, MasterAlive: b.role.MasterAlive, Missing: missing, Whole: whole, Leads: leads, StillLeads: b.stillLeads(),
-		Quotas: b.quotas, Logical: b.logical, Rewinds: b.rewinds, BrokerName: b.cfg.Identity.Name, DeletedAt: b.topics.DeletedAt,
-		Logger: b.component("pull"),
+		Quotas: b.quotas, Logical: b.logical, Rewinds: b.rewinds, BrokerName: b.cfg.Identity.Name, Logger: b.component("pull"),
 	})
 	return nil
 }

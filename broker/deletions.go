@@ -172,6 +172,7 @@ func (b deletions) DeleteTopic(ctx context.Context, name string) error {
 	if err := b.light.FlushCommits(); err != nil && b.store.DiskFull() == nil {
 		return err
 	}
+	b.shareReaders(ctx, name)
 	groups := b.offsets.Groups(name)
 	retries := func() (topics []string) {
 		for _, group := range groups {

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -121,7 +122,7 @@ func (b *Broker) memberLostTail(epoch ha.MasterEpoch) bool {
 			case runtime[ledEpochKey] == strconv.Itoa(int(epoch)):
 				running.Store(true)
 				cancel()
-			case err != nil, runtime[lostTailKey] == "true":
+			case err != nil, runtime[lostTailKey] != "false": // release 0.3 does not report it
 				doubted.Store(true)
 			}
 		})
@@ -169,14 +170,58 @@ func (b *Broker) expectRestoredConsumers() {
 	})
 }
 
+// shareReaders precedes a topic's deletion, so that every member that applies it knows whom to move to the start of a recreated topic.
+// A failure does not stop the deletion, which may be needed to free a disk. The periodic copy then makes up for it.
+func (b *Broker) shareReaders(ctx context.Context, topic string) {
+	if !b.offsets.EnterReaders(topic) {
+		return
+	}
+	if err := errors.Join(b.offsets.Persist(), tables{b}.tellOffsets(ctx)); err != nil {
+		b.component("offset").Warn("cannot store or replicate the consumers of a topic before its deletion; retrying", "topic", topic, "error", err)
+	}
+}
+
 // rewindBroker implements rewind.Broker.
 type rewindBroker struct{ *Broker }
 
 func (b rewindBroker) Exempt(topic string) bool { return b.topics.System(topic) }
 
-func (b rewindBroker) Broadcasts(consumers string) (broadcasts, known bool) {
-	g, _, known := b.clients.Consumers(consumers)
-	return g.MessageModel == protocol.Broadcasting, known
+func (b rewindBroker) Serves() bool {
+	return !b.role.Replica() && (b.authority == nil || b.whole.Load())
+}
+
+func (b rewindBroker) Client(consumers string, connection uint64) (id string, broadcasts, known bool) {
+	g, id, known := b.clients.ConsumerAt(consumers, connection)
+	return id, g.MessageModel == protocol.Broadcasting, known
+}
+
+func (b rewindBroker) Online(topic string) (all []rewind.Online) {
+	if b.clients == nil { // a start completes deletions first
+		return nil
+	}
+	for _, name := range b.clients.ConsumerGroups() {
+		g, members, _ := b.clients.Consumers(name)
+		for _, s := range b.clients.Subscriptions(name) {
+			switch reader := (rewind.Reader{Topic: s.Topic, Group: name}); {
+			case topic != "" && s.Topic != topic, b.Exempt(s.Topic), g.ConsumeType == protocol.ConsumePop:
+			case g.MessageModel != protocol.Broadcasting:
+				all = append(all, rewind.Online{Reader: reader})
+			default:
+				for _, m := range members {
+					reader.Client = m.ClientID
+					all = append(all, rewind.Online{Reader: reader, Connection: m.Conn.ID()})
+				}
+			}
+		}
+	}
+	return all
+}
+
+func (b rewindBroker) Queues(topic string) int32 {
+	if c := b.topics.Get(topic); c != nil {
+		return max(c.ReadQueues, c.WriteQueues)
+	}
+	return 0
 }
 
 func (b rewindBroker) QueueEnd(topic string, id int32, at rewind.Loss, mayBlock bool) (int64, error) {

@@ -69,7 +69,8 @@ func (b *Broker) offsetState() derived {
 		run: func(ctx context.Context) error {
 			return b.offsets.Run(ctx, b.cfg.Offset.PersistInterval, b.component("offset"))
 		},
-		truncate: b.truncateOffsets,
+		runReplicated: func(ctx context.Context) error { return b.rewinds.Run(ctx, b.component("offset")) },
+		truncate:      b.truncateOffsets,
 		lower: func(queue consumequeue.Key, end int64) error {
 			b.offsets.Cut(queue.Topic, queue.ID, end)
 			return nil

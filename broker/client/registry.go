@@ -248,6 +248,20 @@ func (r *Registry) Consumers(group string) (ConsumerGroup, []Member, bool) {
 	return g.ConsumerGroup, out, true
 }
 
+// ConsumerAt is Consumers for one connection. clientID is empty if that connection is not a member.
+func (r *Registry) ConsumerAt(group string, connID uint64) (_ ConsumerGroup, clientID string, online bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	g := r.consumers[group]
+	if g == nil {
+		return ConsumerGroup{}, "", false
+	}
+	if m := g.members[connID]; m != nil {
+		clientID = m.ClientID
+	}
+	return g.ConsumerGroup, clientID, true
+}
+
 func byClient(a, b Member) int {
 	if c := strings.Compare(a.ClientID, b.ClientID); c != 0 {
 		return c

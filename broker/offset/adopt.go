@@ -56,7 +56,7 @@ func (t *Table) Adopt(content []byte, onlyAhead bool) (leftOut map[string]error,
 // followMaster takes what a master keeps beside its offsets.
 func (t *Table) followMaster(c *Content) {
 	resets, rewinds, first := t.adoptResets(c), t.adoptRewinds(c), !t.copied.Swap(true)
-	if t.adoptLosses(c.LostTails) || resets || rewinds || first {
+	if readers := t.roster.Adopt(c.Readers); t.adoptLosses(c.LostTails) || readers || resets || rewinds || first {
 		t.changes.Add(1)
 	}
 }

@@ -146,8 +146,12 @@ func (h *Handlers) commit(group, name string, queueID int32, offset int64) (*rem
 		case err != nil:
 			return nil, err
 		case valid < offset:
-			offset, reply.Remark = valid, fmt.Sprintf("stored offset %d instead, because the queue may have lost its tail there; "+
+			offset, reply.Remark = valid, fmt.Sprintf("stored offset %d instead, because the queue may have lost its tail there or was deleted; "+
 				"pull first, or use quorate group reset", valid)
+			// A consumer corrects its commit after its next pull. A tool, such as mqadmin cloneGroupOffset, must not report success.
+			if _, _, online := h.Rewinds.Client(rewind.Consumer{Group: group}); !online && h.Table.Pulled(group, name, queueID) < 0 {
+				reply.Code = protocol.SystemError
+			}
 		}
 	}
 	if h.isLMQ(name) && queueID == 0 {

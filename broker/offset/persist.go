@@ -28,6 +28,10 @@ type Content struct {
 	PendingRewinds map[string]map[int32]int64 `json:"pendingRewinds,omitempty" keys:"quoted"`
 	// RewindsExpire is when PendingRewinds are forgotten, in Unix milliseconds.
 	RewindsExpire int64 `json:"rewindsExpire,omitempty"`
+	// RewindsLast means that PendingRewinds do not expire.
+	RewindsLast bool `json:"rewindsLast,omitempty"`
+	// Readers, a Quorate extension, are the entries of Table.Roster.
+	Readers []rewind.Entry `json:"readers,omitempty"`
 	// LostTails, a Quorate extension, are the recent places at which the CommitLog may have lost its tail. See Table.NoteLoss.
 	LostTails []rewind.Loss `json:"lostTails,omitempty"`
 	// Copied, a Quorate extension, is Table.Copied. Only the file has it.
@@ -40,6 +44,7 @@ type Content struct {
 func (t *Table) Content() Content {
 	c := Content{DataVersion: *t.version.Load(), OffsetTable: map[string]map[int32]int64{}, LostTails: t.recentLosses()}
 	c.Resent = t.resent.content() // first: a range that an offset absorbs meanwhile is then in both
+	c.Readers = t.roster.Entries()
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	for topic, groups := range t.progress {
@@ -50,8 +55,8 @@ func (t *Table) Content() Content {
 		}
 	}
 	c.PendingResets = byKey(t.resets)
-	if len(t.rewinds) > 0 && !t.now().After(t.rewindsExpire) {
-		c.PendingRewinds, c.RewindsExpire = byKey(t.rewinds), t.rewindsExpire.UnixMilli()
+	if len(t.rewinds) > 0 && !t.rewindsExpired() {
+		c.PendingRewinds, c.RewindsExpire, c.RewindsLast = byKey(t.rewinds), t.rewindsExpire.UnixMilli(), t.lasting.Load()
 	}
 	return c
 }
@@ -103,6 +108,7 @@ func (t *Table) Load() error {
 	t.adoptResets(&c)
 	t.adoptRewinds(&c)
 	t.adoptLosses(c.LostTails)
+	t.roster.Adopt(c.Readers)
 	t.copied.Store(c.Copied)
 	t.tail.Store(c.RecoveredTail)
 	if leftOut := t.adoptResent(&c); len(leftOut) > 0 {

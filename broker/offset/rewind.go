@@ -2,8 +2,12 @@ package offset
 
 import (
 	"maps"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/broker/internal/rewind"
+	"github.com/quorate/quorate/internal/names"
 )
 
 // A running consumer keeps its position in memory. If its queue has lost its last messages, new ones get their offsets, and the
@@ -11,9 +15,33 @@ import (
 // pulled from there or earlier. A pull that continues from a later offset without having done so has its position from the lost tail.
 // The ends are stored and replicated with the offsets, so they outlast a restart and a failover.
 
-// rewindPeriod is how long the ends are remembered. It exceeds RocketMQ's consumeTimeout of 15 minutes, after which a consumer with
-// a full buffer pulls again. A group that starts later and seeks forward is not moved back.
+// rewindPeriod is how long a loss counts as recent, and how long the ends are remembered after an election without a known loss. It
+// exceeds RocketMQ's consumeTimeout of 15 minutes, after which a consumer with a full buffer pulls again.
 const rewindPeriod = 30 * time.Minute
+
+// Roster is stored and replicated with the offsets.
+func (t *Table) Roster() *rewind.Roster { return t.roster }
+
+// EnterReaders adds a topic's consumers to the Roster, and reports whether it has any.
+func (t *Table) EnterReaders(topic string) bool {
+	t.mu.RLock()
+	groups := slices.DeleteFunc(slices.Collect(maps.Keys(t.progress[topic])), func(group string) bool { return group == names.ResentGroup })
+	t.mu.RUnlock()
+	return t.roster.EnterReaders(topic, groups)
+}
+
+// RewindsLast reports whether some group has yet to pull after a loss. The ends then do not expire.
+func (t *Table) RewindsLast() bool { return t.rewinding.Load() && t.lasting.Load() }
+
+// rewindsExpired needs mu.
+func (t *Table) rewindsExpired() bool { return !t.lasting.Load() && t.now().After(t.rewindsExpire) }
+
+// replaceRewinds starts a new period. It needs mu.
+func (t *Table) replaceRewinds(ends map[resetKey]int64) {
+	_, lost := t.RecentLoss()
+	t.lasting.Store(lost || t.lasting.Load() && len(t.rewinds) > 0)
+	t.rewinds, t.rewindsExpire = ends, t.now().Add(rewindPeriod)
+}
 
 // Copied reports whether the table has taken a master's offsets since the last ExpectRewinds, also before a restart. A static master
 // with such a table is a replica that was promoted by hand.
@@ -43,7 +71,7 @@ func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool
 			ends[key] = min(at, earlier)
 		}
 	}
-	t.rewinds, t.rewindsExpire = ends, t.now().Add(rewindPeriod)
+	t.replaceRewinds(ends)
 	t.rewinding.Store(len(ends) > 0)
 	if t.copied.Swap(false) || len(ends) > 0 {
 		t.changes.Add(1)
@@ -60,7 +88,7 @@ func (t *Table) ExpectRewind(group, topic string, queueID int32, end int64) {
 		return
 	}
 	if len(t.rewinds) == 0 {
-		t.rewinds, t.rewindsExpire = map[resetKey]int64{}, t.now().Add(rewindPeriod)
+		t.replaceRewinds(map[resetKey]int64{})
 	}
 	t.rewinds[key] = end
 	t.rewinding.Store(true)
@@ -69,12 +97,20 @@ func (t *Table) ExpectRewind(group, topic string, queueID int32, end int64) {
 
 // PendingRewind returns the remembered end of a queue, if the group has not pulled from there yet.
 func (t *Table) PendingRewind(group, topic string, queueID int32) (end int64, ok bool) {
+	end, ok = t.storedEnd(group, topic, queueID)
+	if listed, pending := t.roster.Pending(rewind.Reader{Topic: topic, Group: group}, queueID); pending && (!ok || listed < end) {
+		return listed, true
+	}
+	return end, ok
+}
+
+func (t *Table) storedEnd(group, topic string, queueID int32) (end int64, ok bool) {
 	if !t.rewinding.Load() {
 		return 0, false
 	}
 	t.mu.RLock()
 	end, ok = t.rewinds[resetKey{group, topic, queueID}]
-	expired := t.now().After(t.rewindsExpire)
+	expired := t.rewindsExpired()
 	t.mu.RUnlock()
 	if expired {
 		t.expireRewinds()
@@ -101,9 +137,10 @@ func (t *Table) adoptRewinds(c *Content) (changed bool) {
 		}
 	}
 	if c.RewindsExpire > 0 {
+		changed = t.lasting.Swap(c.RewindsLast) != c.RewindsLast
 		t.rewindsExpire = time.UnixMilli(min(c.RewindsExpire, t.now().Add(rewindPeriod).UnixMilli())) // the writer's clock may be ahead
 	}
-	changed, t.rewinds = !maps.Equal(rewinds, t.rewinds), rewinds
+	changed, t.rewinds = changed || !maps.Equal(rewinds, t.rewinds), rewinds
 	t.rewinding.Store(len(rewinds) > 0)
 	return changed
 }
@@ -134,6 +171,7 @@ func (t *Table) rewindTo(group, topic string, queueID int32, end int64) int64 {
 
 // forgetRewind accepts every later position of the group in that queue.
 func (t *Table) forgetRewind(group, topic string, queueID int32) {
+	t.roster.Accept(rewind.Reader{Topic: topic, Group: group}, queueID)
 	if t.rewinding.Load() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -149,7 +187,7 @@ func (t *Table) forgetRewind(group, topic string, queueID int32) {
 func (t *Table) expireRewinds() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.now().After(t.rewindsExpire) { // unless ExpectRewinds has been called again
+	if t.rewindsExpired() { // unless ExpectRewinds has been called again
 		t.rewinds = nil
 		t.rewinding.Store(false)
 	}

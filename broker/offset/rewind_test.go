@@ -21,7 +21,6 @@ func TestRewindEndsWithAPullAResetOrItsPeriod(t *testing.T) {
 		"a clone":            {func(table *Table, _ *time.Time) { table.overwrite("g", "t", 0, 30) }, false},
 		"POP":                {func(table *Table, _ *time.Time) { table.Set("g", "t", 0, 30) }, false},
 		"POP advances":       {func(table *Table, _ *time.Time) { table.Replace("g", "t", 0, 10, 30) }, false},
-		"a deleted topic":    {func(table *Table, _ *time.Time) { table.RemoveTopic("t") }, false},
 		"a deleted group":    {func(table *Table, _ *time.Time) { table.RemoveGroup("g") }, false},
 		"the period is over": {func(_ *Table, now *time.Time) { *now = now.Add(rewindPeriod + time.Second) }, false},
 	} {

@@ -35,7 +35,9 @@ type Table struct {
 
 	rewinds       map[resetKey]int64 // see ExpectRewinds
 	rewindsExpire time.Time
-	rewinding     atomic.Bool                   // false if rewinds is empty
+	rewinding     atomic.Bool // false if rewinds is empty
+	lasting       atomic.Bool // see RewindsLast
+	roster        *rewind.Roster
 	copied        atomic.Bool                   // see Copied
 	tail          atomic.Pointer[rewind.Tail]   // see RecoveredTail
 	losses        atomic.Pointer[[]rewind.Loss] // see NoteLoss
@@ -77,6 +79,7 @@ func NewTable(files Files, versionStep int64, now func() time.Time) *Table {
 		files: files, now: now, step: max(versionStep, 1),
 		progress: map[string]map[string]*progress{}, resets: map[resetKey]int64{}, foreign: map[string]map[int32]int64{},
 	}
+	t.roster = rewind.NewRoster(now, func() { t.changes.Add(1) })
 	t.version.Store(&protocol.DataVersion{Timestamp: now().UnixMilli()})
 	return t
 }
@@ -340,10 +343,12 @@ func (p *progress) offsets() map[int32]int64 {
 	return found
 }
 
-// RemoveTopic forgets all progress on a topic, pending resets included.
+// RemoveTopic forgets all progress on a topic, pending resets included. Its consumers start at 0 if it is created again.
 func (t *Table) RemoveTopic(topic string) {
 	t.resent.removeTopic(topic)
 	t.removals.Add(1)
+	t.EnterReaders(topic)
+	t.roster.TopicDeleted(topic)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.progress[topic] == nil {

@@ -133,9 +133,7 @@ type Deps struct {
 	Logical    *logical.Queues // nil: every topic is read as an ordinary one
 	Rewinds    *rewind.Guard   // nil: no consumer is moved back from a lost tail
 	BrokerName string          // of this replica group; Rewinds needs it
-	// DeletedAt returns the CommitLog offset of a topic's last deletion, or 0. It may be nil.
-	DeletedAt func(topic string) int64
-	Logger    *slog.Logger
+	Logger     *slog.Logger
 }
 
 // Handlers serves the requests that read. Safe for concurrent use.

@@ -426,8 +426,6 @@ func (o *op) get() error {
 	}
 	if o.early {
 		o.result.NextBegin = o.offset
-	} else if o.beyondRecreated() {
-		o.result.NextBegin = 0
 	}
 	return nil
 }

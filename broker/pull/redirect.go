@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/quorate/quorate/broker/internal/rewind"
-	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 )
@@ -23,6 +22,7 @@ func (o *op) redirect() bool {
 	case p.queue != nil && p.index > 0 && target <= p.item().StartOffset: // the target may be in an earlier item of a static queue
 		o.away(func(ctx context.Context) error { return o.resume(ctx, p.item().LogicOffset) })
 	case o.rewound:
+		o.h.deps.Meter.Missed()
 		o.away(func(context.Context) error {
 			r := &o.result
 			r.MinOffset, r.MaxOffset = o.h.deps.Queues.QueueBounds(o.topic.Name, o.view.QueueID)
@@ -68,14 +68,6 @@ func (o *op) redirection() (target int64, ok bool, err error) {
 	return target, ok, err
 }
 
-// beyondRecreated reports whether a pull beyond the end of its queue has its offset from a deleted topic of the same name. Moving it
-// to the end would skip the new topic's messages.
-func (o *op) beyondRecreated() bool {
-	deletedAt := o.h.deps.DeletedAt
-	return o.result.Status == store.OffsetOverflowBadly && o.result.MinOffset == 0 && o.topic.Mapping == nil &&
-		o.group.Name != names.ResentGroup && !o.h.replica() && deletedAt != nil && deletedAt(o.topic.Name) > 0
-}
-
 // lookUpLostTail reads the archive.
 func (o *op) lookUpLostTail(context.Context) error {
 	if err := o.h.deps.Rewinds.LookUp(rewind.Queue{Topic: o.topic.Name, ID: o.view.QueueID}); err != nil {
@@ -86,10 +78,13 @@ func (o *op) lookUpLostTail(context.Context) error {
 
 // originOf reads the fields of a forwardedPull, or of a pull that a former master has passed on.
 func originOf(ext protocol.ExtFields) rewind.Forwarded {
-	const clientBytesMax = 64
+	const clientBytesMax, idBytesMax = 64, 255
 	client, ok := ext.Lookup("quorateClient")
 	if !ok {
 		client, _ = ext.Lookup(protocol.FieldBornHost)
 	}
-	return rewind.Forwarded{Client: string(client[:min(len(client), clientBytesMax)]), Broadcasts: ext.Get("quorateBroadcasts") == "true"}
+	id, _ := ext.Lookup("quorateClientId")
+	return rewind.Forwarded{
+		Client: string(client[:min(len(client), clientBytesMax)]), ID: string(id[:min(len(id), idBytesMax)]), Broadcasts: ext.Get("quorateBroadcasts") == "true",
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/logical"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/message"
@@ -38,8 +39,9 @@ type place struct {
 type forwardedPull struct {
 	protocol.PullMessageRequest
 
-	// Client identifies the consumer's connection to this broker, and Broadcasts is its message model.
+	// Client identifies the consumer's connection to this broker. ClientID and Broadcasts are from its heartbeat.
 	Client     string `ext:"quorateClient"`
+	ClientID   string `ext:"quorateClientId"`
 	Broadcasts bool   `ext:"quorateBroadcasts"`
 }
 
@@ -208,8 +210,10 @@ func (o *op) forwarded() *forwardedPull {
 		MaxMsgNums: min(max(v.MaxMsgNums, countMinimum), countMax), SysFlag: v.SysFlag&flagCommit | flagSubscription, CommitOffset: v.CommitOffset,
 		Subscription: string(v.Subscription), ExpressionType: string(v.ExpressionType), TopicRPC: logical.Address(o.place.item()),
 	}}
-	g, _, _ := o.h.deps.Clients.Consumers(o.group.Name)
-	req.Client, req.Broadcasts = strconv.FormatUint(o.x.Conn.ID(), 10), g.MessageModel == protocol.Broadcasting
+	req.Client = strconv.FormatUint(o.x.Conn.ID(), 10)
+	if guard := o.h.deps.Rewinds; guard != nil {
+		req.ClientID, req.Broadcasts, _ = guard.Client(rewind.Consumer{Group: o.group.Name, Connection: o.x.Conn.ID()})
+	}
 	if v.HasMaxMsgBytes {
 		req.MaxMsgBytes = new(v.MaxMsgBytes)
 	}

@@ -91,7 +91,7 @@ func (p *puller) consume(addr, topic string, queue int32, r *rand.Rand) (receive
 	if next == from && !known { // a running consumer repeats its commit, which a failover may have lost
 		return received
 	}
-	if p.positions != nil && topic != churnTopic { // a running consumer does not notice that its topic was recreated
+	if p.positions != nil {
 		p.positions[slot{topic: topic, queue: queue}] = next
 	}
 	if _, err := p.call(addr, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: p.group, Topic: topic, QueueID: queue, CommitOffset: next}, nil, nil); err != nil {

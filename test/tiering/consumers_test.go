@@ -50,7 +50,7 @@ func (c consumer) next(offset int64, consumed ...int64) int64 {
 
 // commit returns the offset that the broker has stored.
 func (c consumer) commit(offset int64) int64 {
-	c.s.OK(c.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: c.group, Topic: c.topic, CommitOffset: offset}, nil))
+	c.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: c.group, Topic: c.topic, CommitOffset: offset}, nil)
 	return c.s.number(c.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: c.group, Topic: c.topic}, nil), "offset")
 }
 
@@ -109,12 +109,12 @@ func TestRunningConsumersSkipNothingAfterARestore(t *testing.T) {
 				}
 				s.sendMany("T", "b", 15)
 				s.sendMany("later", "l", 35)
-				s.OK(s.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "paused", Topic: "T", CommitOffset: 30}, nil))
+				require.EqualValues(t, 20, s.consumer(s.Client, "paused", "T").commit(30))
 				s.master.Stop() // the next master moves them too
 				if s.master.Start(); name == "elected" {
 					s.findMaster()
 				}
-				s.OK(s.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "committing", Topic: "T", CommitOffset: 30}, nil))
+				require.EqualValues(t, 20, s.consumer(s.Client, "committing", "T").commit(30))
 				next := func(group, topic string, offset int64) int64 { return s.consumer(s.Client, group, topic).next(offset) }
 				for _, group := range []string{"known", "paused", "committing", "unknown"} {
 					require.EqualValues(t, 20, next(group, "T", 30), group)
@@ -171,8 +171,7 @@ func TestEveryKindOfConsumerIsMovedBackFromALostTail(t *testing.T) {
 				require.EqualValues(t, 5, client("unknown", "T").next(30, 5), "messages that it has pulled but not consumed")
 				require.EqualValues(t, 20, client("late", "T").commit(30))
 				for _, id := range []string{"first", "second"} {
-					c := s.consumer(s.buffering(protocol.ProcessQueueInfo{}), "broadcast", "T")
-					c.join(id, protocol.Broadcasting)
+					c := s.broadcaster(id)
 					require.Equal(t, []int64{20, 21, 31}, []int64{c.next(30), c.next(20), c.next(30)}, id)
 				}
 
@@ -266,15 +265,67 @@ func TestRestoringATopicMovesItsConsumersOnlyIfItWasDeleted(t *testing.T) {
 	}
 }
 
-func TestAConsumerBeyondARecreatedTopicIsMovedToItsStart(t *testing.T) {
+func TestConsumersOfARecreatedTopicAreMovedToItsStart(t *testing.T) {
+	for name, start := range map[string]func(*cluster.Cluster, cluster.Keys) *site{"static": lone, "elected": controlled} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := start(rig, nil)
+				s.sendMany("T", "a", 20)
+				running := s.consumer(s.Client, "running", "T")
+				require.EqualValues(t, 20, running.next(19))
+				s.broadcaster("first")
+				s.broadcaster("second")
+				require.NoError(t, s.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
+				s.sendMany("T", "b", 25)
+				s.master.Stop()
+				if s.master.Start(); name == "elected" {
+					s.findMaster()
+				}
+				require.Zero(t, running.commit(20))
+				for _, c := range []consumer{running, s.broadcaster("first"), s.broadcaster("second")} {
+					require.Equal(t, []int64{0, 0, 1, 21}, []int64{c.next(30), c.next(20), c.next(0), c.next(20)}, c.group)
+				}
+				for _, c := range []consumer{s.consumer(s.Client, "new", "T"), s.broadcaster("new"), s.broadcaster("first")} {
+					require.EqualValues(t, 21, c.next(20), c.group)
+				}
+			})
+		})
+	}
+}
+
+// broadcaster joins on a new connection.
+func (s *site) broadcaster(id string) consumer {
+	c := s.consumer(s.buffering(protocol.ProcessQueueInfo{}), "broadcast", "T")
+	c.join(id, protocol.Broadcasting)
+	return c
+}
+
+func TestKnownConsumersAreMovedBackHoweverLateTheyPull(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
-		s := lone(rig, nil)
+		s := lone(rig, points())
 		s.sendMany("T", "a", 20)
-		c := s.consumer(s.Client, "running", "T")
-		require.EqualValues(t, 20, c.next(25))
-		require.NoError(t, s.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
-		s.sendMany("T", "b", 5)
-		require.Zero(t, c.next(20))
+		stored, paused := s.consumer(s.Client, "stored", "T"), s.consumer(s.Client, "paused", "T")
+		stored.commit(20)
+		s.broadcaster("stopped")
+		time.Sleep(10 * time.Second)
+		s.returnTo(s.point())
+		s.sendMany("T", "b", 15)
+		paused.join("client", "CLUSTERING")
+		s.broadcaster("paused")
+		s.broadcaster("prompt").next(20)
+		time.Sleep(10 * time.Second)
+		s.age(31 * time.Minute)
+		s.master.Stop()
+		s.master.Start()
+
+		refused := s.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "stored", Topic: "T", CommitOffset: 30}, nil)
+		require.EqualValues(t, protocol.SystemError, refused.Code, "a tool learns that its offset was not stored")
+		for i, c := range []consumer{stored, paused, s.broadcaster("stopped"), s.broadcaster("paused")} {
+			require.Equal(t, []int64{20, 21, 31}, []int64{c.next(30), c.next(20), c.next(30)}, i)
+		}
+		for _, id := range []string{"prompt", "stopped", "new"} {
+			require.EqualValues(t, 31, s.broadcaster(id).next(30), id)
+		}
 	})
 }
 

@@ -1,11 +1,12 @@
-// Package rewind keeps running consumers from skipping the messages that reuse the offsets of a lost tail.
+// Package rewind keeps running consumers from skipping the messages that reuse the offsets of a lost tail or a deleted topic.
 //
 // A pull does not say from which log its offset comes. So after a loss, a consumer is trusted only once it has pulled from a place that
 // both logs have. Until then its pulls are moved back, and its commits are lowered.
 //
 // The offset table stores that state for the consumer groups that have an offset in it. Everything else is compared with the end that its
 // queue had at the loss: broadcasting clients, groups without an offset, and readers of LMQs. Which of those are trusted is kept in
-// memory, so a restart or failover can move them back again.
+// memory, so a restart or failover can move them back again. That comparison ends after 30 minutes, because it also affects new consumers.
+// The Roster then still covers each consumer that the broker has heard of.
 package rewind
 
 import (
@@ -44,6 +45,8 @@ type Offsets interface {
 	PendingRewind(group, topic string, queueID int32) (end int64, ok bool)
 	ExpectRewind(group, topic string, queueID int32, end int64)
 	RecentLoss() (Loss, bool)
+	Roster() *Roster
+	RewindsLast() bool
 }
 
 // ErrArchived means that only the archive knows where a queue ended. Guard.LookUp reads it.
@@ -53,8 +56,14 @@ var ErrArchived = errors.New("the end of the queue before its lost tail is archi
 type Broker interface {
 	// Exempt reports whether a topic is the broker's own.
 	Exempt(topic string) bool
-	// Broadcasts reports the message model of a consumer group, which is known once it has sent a heartbeat.
-	Broadcasts(group string) (broadcasts, known bool)
+	// Serves reports whether this broker is a master whose queues show its whole log.
+	Serves() bool
+	// Client returns the id of a connection's client, or "", and its group's message model, which is known after a heartbeat.
+	Client(group string, connection uint64) (id string, broadcasts, known bool)
+	// Online lists the readers of a topic, or with "" those of all topics that are not exempt.
+	Online(topic string) []Online
+	// Queues returns the number of a topic's queues, or 0.
+	Queues(topic string) int32
 	// QueueEnd returns where a queue ended at a loss. It fails with ErrArchived unless it may block.
 	QueueEnd(topic string, queueID int32, at Loss, mayBlock bool) (int64, error)
 }
@@ -76,12 +85,17 @@ type Consumer struct {
 
 // Forwarded describes a client whose pulls another broker forwards. All of those share that broker's connection.
 type Forwarded struct {
-	Client     string
+	Client     string // identifies its connection
+	ID         string // from its heartbeat
 	Broadcasts bool
 }
 
-// anyClient is the Connection that stands for a whole group.
-const anyClient = ^uint64(0)
+const (
+	// anyClient is the Connection that stands for a whole group.
+	anyClient = ^uint64(0)
+	// noConnection is the Connection of a client that is offline.
+	noConnection = anyClient - 1
+)
 
 func (c Consumer) wholeGroup() Consumer { return Consumer{c.Queue, c.Group, anyClient, Forwarded{}} }
 
@@ -89,6 +103,7 @@ func (c Consumer) wholeGroup() Consumer { return Consumer{c.Queue, c.Group, anyC
 type Guard struct {
 	offsets Offsets
 	broker  Broker
+	roster  *Roster
 
 	mu      sync.Mutex
 	trusted map[Consumer]bool
@@ -102,7 +117,8 @@ type endKey struct {
 
 // New returns a Guard that trusts nobody yet.
 func New(offsets Offsets, broker Broker) *Guard {
-	g := &Guard{offsets: offsets, broker: broker}
+	g := &Guard{offsets: offsets, broker: broker, roster: offsets.Roster()}
+	g.roster.online = broker.Online
 	g.Reset()
 	return g
 }
@@ -121,8 +137,11 @@ func (g *Guard) Pull(c Consumer, offset, consumed int64) (next int64, moved bool
 		return 0, false, nil
 	}
 	if next, moved = g.offsets.Rewind(c.Group, c.Topic, c.ID, offset); moved {
-		broadcasts, _ := g.broadcasts(c) // its stored offset is then only that of its last reset
+		_, broadcasts, _ := g.Client(c) // its stored offset is then only that of its last reset
 		moved = !broadcasts
+	}
+	if !moved && offset >= 0 && g.roster.doubting.Load() {
+		next, moved = g.checkBroadcaster(c, offset)
 	}
 	if !moved {
 		next, moved, err = g.compare(c, offset)
@@ -133,13 +152,27 @@ func (g *Guard) Pull(c Consumer, offset, consumed int64) (next int64, moved bool
 	return next, moved, err
 }
 
+// checkBroadcaster is Pull for a client of the Roster. The offset table checks the Roster's groups.
+func (g *Guard) checkBroadcaster(c Consumer, offset int64) (next int64, moved bool) {
+	id, broadcasts, _ := g.Client(c)
+	if !broadcasts || id == "" {
+		return 0, false
+	}
+	reader := Reader{c.Topic, c.Group, id}
+	end, ok := g.roster.Pending(reader, c.ID)
+	if ok && offset <= end {
+		g.roster.Accept(reader, c.ID)
+	}
+	return end, ok && offset > end
+}
+
 // compare is Pull for the consumers that the offset table does not cover.
 func (g *Guard) compare(c Consumer, offset int64) (next int64, moved bool, err error) {
 	loss, ok := g.offsets.RecentLoss()
 	if !ok || offset < 0 || g.trusts(c) || g.broker.Exempt(c.Topic) {
 		return 0, false, nil
 	}
-	broadcasts, known := g.broadcasts(c)
+	_, broadcasts, known := g.Client(c)
 	switch committed := g.offsets.Query(c.Group, c.Topic, c.ID); {
 	case broadcasts || committed < 0:
 		if end, err := g.end(c.Queue, loss, false); err != nil || offset > end {
@@ -154,22 +187,23 @@ func (g *Guard) compare(c Consumer, offset int64) (next int64, moved bool, err e
 	return 0, false, nil
 }
 
-func (g *Guard) broadcasts(c Consumer) (broadcasts, known bool) {
+// Client is Broker.Client, also for a forwarded pull.
+func (g *Guard) Client(c Consumer) (id string, broadcasts, known bool) {
 	if c.Forwarded.Broadcasts {
-		return true, true
+		return c.Forwarded.ID, true, true
 	}
-	return g.broker.Broadcasts(c.Group)
+	return g.broker.Client(c.Group, c.Connection)
 }
 
-// Active reports whether the log has recently lost its tail.
+// Active reports whether a lost tail or a deleted topic may still move a consumer.
 func (g *Guard) Active() bool {
 	_, ok := g.offsets.RecentLoss()
-	return ok
+	return ok || g.roster.doubting.Load() || g.offsets.RewindsLast()
 }
 
 // Trust accepts every later position of a consumer, such as one that an operator has reset.
 func (g *Guard) Trust(c Consumer) {
-	if !g.Active() {
+	if _, ok := g.offsets.RecentLoss(); !ok {
 		return
 	}
 	g.mu.Lock()
@@ -181,12 +215,15 @@ func (g *Guard) Trust(c Consumer) {
 
 // Commit returns the offset to store for one that a group commits. It may block.
 func (g *Guard) Commit(group string, q Queue, offset int64) (int64, error) {
-	loss, ok := g.offsets.RecentLoss()
-	if !ok || group == names.ResentGroup || g.broker.Exempt(q.Topic) {
+	if !g.Active() || group == names.ResentGroup || g.broker.Exempt(q.Topic) {
 		return offset, nil
 	}
 	if end, ok := g.offsets.PendingRewind(group, q.Topic, q.ID); ok {
 		return min(offset, end), nil
+	}
+	loss, ok := g.offsets.RecentLoss()
+	if !ok {
+		return offset, nil
 	}
 	committed, lmq := g.offsets.Query(group, q.Topic, q.ID), names.IsLMQ(q.Topic)
 	reached, trusted := committed, g.trusts(Consumer{Queue: q, Group: group}.wholeGroup())

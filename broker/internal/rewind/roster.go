@@ -1,0 +1,224 @@
+package rewind
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// absenceMax is how long a Roster keeps a reader that sends no heartbeat.
+	absenceMax = 30 * 24 * time.Hour
+	// seenStep is the precision of Entry.Seen, so that heartbeats seldom change the offset file.
+	seenStep = time.Hour
+	// rosterBytesMax bounds the stored form, which is part of every page of consumer offsets.
+	rosterBytesMax = 2 << 20
+	queueIDMax     = 1 << 16
+	// checked, in Entry.Ends, means that every position is accepted.
+	checked = -1
+)
+
+// Reader is whoever has one position in each queue of a topic: a broadcasting client, or with no Client a whole consumer group.
+type Reader struct {
+	Topic  string `json:"topic"`
+	Group  string `json:"group"`
+	Client string `json:"client,omitempty"`
+}
+
+// Entry is what a Roster stores for a Reader.
+type Entry struct {
+	Reader Reader `json:"reader"`
+	// Seen is about when the reader was last online, in Unix milliseconds.
+	Seen int64 `json:"seen"`
+	// Loss is the Time of the last Loss that Ends includes.
+	Loss int64 `json:"loss,omitempty"`
+	// Ends has, by queue id, the highest offset from which the next pull may start. Unless it is empty, that is 0 for further queues.
+	Ends []int64 `json:"ends,omitempty"`
+}
+
+func (e *Entry) end(queueID int) int64 {
+	switch {
+	case e == nil || len(e.Ends) == 0 || queueID < 0 || queueID >= queueIDMax:
+		return checked
+	case queueID < len(e.Ends):
+		return e.Ends[queueID]
+	}
+	return 0
+}
+
+func (e *Entry) storedBytes() int {
+	const fixed, perQueue = 160, 16
+	return fixed + len(e.Reader.Topic) + len(e.Reader.Group) + len(e.Reader.Client) + perQueue*len(e.Ends)
+}
+
+// Roster remembers readers whose positions the offset table does not have, so that they are moved back however late they pull.
+// It is stored and replicated with that table, and is safe for concurrent use.
+type Roster struct {
+	now     func() time.Time
+	changed func()
+	online  func(topic string) []Online // set by New
+
+	mu       sync.RWMutex
+	entries  map[Reader]*Entry
+	doubting atomic.Bool // false if no entry has Ends
+}
+
+// NewRoster returns an empty Roster, which calls changed when it must be stored again.
+func NewRoster(now func() time.Time, changed func()) *Roster {
+	return &Roster{now: now, changed: changed, online: func(string) []Online { return nil }, entries: map[Reader]*Entry{}}
+}
+
+// Pending returns the offset beyond which a reader's next pull of a queue must not start, if there is one.
+func (r *Roster) Pending(reader Reader, queueID int32) (end int64, ok bool) {
+	if !r.doubting.Load() {
+		return 0, false
+	}
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	end = r.entries[reader].end(int(queueID))
+	return end, end >= 0
+}
+
+// Accept ends Pending.
+func (r *Roster) Accept(reader Reader, queueID int32) {
+	if _, ok := r.Pending(reader, queueID); !ok {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if e := r.entries[reader]; e.end(int(queueID)) >= 0 {
+		e.Ends = append(e.Ends, make([]int64, max(0, int(queueID)+1-len(e.Ends)))...)
+		e.Ends[queueID] = checked
+		r.changed()
+	}
+}
+
+// EnterReaders enters the readers of a topic that are online, and the given groups. It reports whether there are any.
+func (r *Roster) EnterReaders(topic string, groups []string) bool {
+	online := r.online(topic)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, group := range groups {
+		r.enter(Reader{Topic: topic, Group: group}).Seen = r.now().UnixMilli()
+	}
+	for _, o := range online {
+		r.enter(o.Reader)
+	}
+	return len(groups)+len(online) > 0
+}
+
+// TopicDeleted makes a topic's entered readers start at 0 if it is created again.
+func (r *Roster) TopicDeleted(topic string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for reader, e := range r.entries {
+		if reader.Topic == topic {
+			e.Ends = []int64{0}
+			r.doubting.Store(true)
+			r.changed()
+		}
+	}
+}
+
+// enter needs mu.
+func (r *Roster) enter(reader Reader) *Entry {
+	if r.entries[reader] == nil {
+		r.entries[reader] = &Entry{Reader: reader, Seen: r.now().UnixMilli()}
+		r.changed()
+	}
+	return r.entries[reader]
+}
+
+// see notes that a reader is online. A consumer group is entered only when its position is in doubt.
+func (r *Roster) see(reader Reader) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if reader.Client == "" && r.entries[reader] == nil {
+		return
+	}
+	if e, now := r.enter(reader), r.now(); now.Sub(time.UnixMilli(e.Seen)).Abs() > seenStep {
+		e.Seen = now.UnixMilli()
+		r.changed()
+	}
+}
+
+// doubt records where a reader's queues ended at a loss. A lower end that the reader has not pulled from stays.
+func (r *Roster) doubt(reader Reader, loss Loss, ends []int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.entries[reader] == nil && slices.Max(ends) == checked {
+		return
+	}
+	e := r.enter(reader)
+	for id, end := range ends {
+		if earlier := e.end(id); earlier >= 0 && (end < 0 || earlier < end) {
+			ends[id] = earlier
+		}
+	}
+	e.Loss, e.Ends = loss.Time, ends
+	r.doubting.Store(true)
+	r.changed()
+}
+
+// Entries returns a copy of the entries within absenceMax and rosterBytesMax, the most recently seen first.
+func (r *Roster) Entries() []Entry {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.kept()
+}
+
+// kept needs mu.
+func (r *Roster) kept() (all []Entry) {
+	oldest := r.now().Add(-absenceMax).UnixMilli()
+	for _, e := range r.entries {
+		if e.Seen >= oldest {
+			all = append(all, Entry{e.Reader, e.Seen, e.Loss, slices.Clone(e.Ends)})
+		}
+	}
+	slices.SortFunc(all, func(a, b Entry) int {
+		x, y := a.Reader, b.Reader
+		return cmp.Or(cmp.Compare(b.Seen, a.Seen), cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Group, y.Group), cmp.Compare(x.Client, y.Client))
+	})
+	size := 0
+	for i := range all {
+		if size += all[i].storedBytes(); size > rosterBytesMax {
+			return all[:i]
+		}
+	}
+	return all
+}
+
+// prune forgets what Entries leaves out.
+func (r *Roster) prune() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if all := r.kept(); len(all) < len(r.entries) {
+		r.replace(all)
+		r.changed()
+	}
+}
+
+// Adopt replaces all entries with those of the offset file or the master.
+func (r *Roster) Adopt(all []Entry) (changed bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	changed = len(all) != len(r.entries) || slices.ContainsFunc(all, func(e Entry) bool {
+		own := r.entries[e.Reader]
+		return own == nil || own.Seen != e.Seen || own.Loss != e.Loss || !slices.Equal(own.Ends, e.Ends)
+	})
+	if changed {
+		r.replace(all)
+	}
+	return changed
+}
+
+// replace needs mu.
+func (r *Roster) replace(all []Entry) {
+	r.entries = make(map[Reader]*Entry, len(all))
+	for _, e := range all {
+		r.entries[e.Reader] = &e
+	}
+	r.doubting.Store(slices.ContainsFunc(all, func(e Entry) bool { return len(e.Ends) > 0 }))
+}

@@ -1,0 +1,48 @@
+package rewind
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/fastjson"
+)
+
+func TestASecondLossKeepsTheEndsThatWereNotPulled(t *testing.T) {
+	r, reader := NewRoster(time.Now, func() {}), Reader{"T", "g", "client"}
+	r.doubt(reader, Loss{Time: 1}, []int64{10, 10, 10, 10})
+	r.Accept(reader, 1)
+	r.doubt(reader, Loss{Time: 2}, []int64{20, 20, 5, checked})
+	replica := NewRoster(time.Now, func() {})
+	require.True(t, replica.Adopt(r.Entries()))
+	require.False(t, replica.Adopt(r.Entries()))
+	for id, want := range []int64{10, 20, 5, 10, 0} {
+		end, ok := replica.Pending(reader, int32(id))
+		require.True(t, ok)
+		require.Equal(t, want, end, id)
+	}
+}
+
+func TestARosterForgetsTheReadersThatWereAbsentLongest(t *testing.T) {
+	now := time.UnixMilli(1_700_000_000_000)
+	r, steady := NewRoster(func() time.Time { return now }, func() {}), Reader{"T", "g", "steady"}
+	for i := range 20_000 {
+		now = now.Add(time.Second)
+		r.see(steady)
+		r.see(Reader{"T", "g", strconv.Itoa(i)})
+	}
+	r.TopicDeleted("T")
+	r.prune()
+	stored, err := fastjson.MarshalIndent(r.Entries())
+	require.NoError(t, err)
+	require.LessOrEqual(t, len(stored), rosterBytesMax)
+	for client, want := range map[string]bool{"0": false, "19999": true, "steady": true} {
+		_, ok := r.Pending(Reader{"T", "g", client}, 0)
+		require.Equal(t, want, ok, client)
+	}
+	now = now.Add(absenceMax + time.Second)
+	r.see(steady)
+	require.Len(t, r.Entries(), 1)
+}

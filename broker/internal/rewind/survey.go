@@ -1,0 +1,89 @@
+package rewind
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/names"
+)
+
+const surveyInterval = 5 * time.Second
+
+// Online is a Reader that sends heartbeats. Only a broadcasting client has a Connection.
+type Online struct {
+	Reader
+
+	Connection uint64
+}
+
+// Run keeps the Roster current whenever this broker is master. It is not a task of that role, whose end must not wait for the archive.
+func (g *Guard) Run(ctx context.Context, logger *slog.Logger) error {
+	for {
+		if err := g.survey(ctx); err != nil {
+			logger.Warn("cannot find where a queue ended before its lost tail; retrying", "error", err)
+		}
+		if !lifecycle.Sleep(ctx, surveyInterval) {
+			return nil
+		}
+	}
+}
+
+// survey enters the readers that are online. After a loss, it records the queues from which they have yet to pull.
+func (g *Guard) survey(ctx context.Context) (failed error) {
+	if !g.broker.Serves() {
+		return nil
+	}
+	defer g.roster.prune()
+	loss, lost := g.offsets.RecentLoss()
+	connections := map[Reader]uint64{}
+	for _, o := range g.broker.Online("") {
+		if g.roster.see(o.Reader); lost {
+			connections[o.Reader] = o.Connection
+		}
+	}
+	if !lost {
+		return nil
+	}
+	for _, e := range g.roster.Entries() {
+		if _, online := connections[e.Reader]; e.Loss == loss.Time {
+			delete(connections, e.Reader)
+		} else if !online {
+			connections[e.Reader] = noConnection
+		}
+	}
+	for reader, connection := range connections {
+		if ctx.Err() != nil {
+			break
+		}
+		if ends, err := g.untrustedEnds(Online{reader, connection}, loss); err != nil {
+			failed = err
+		} else {
+			g.roster.doubt(reader, loss, ends)
+		}
+	}
+	return failed
+}
+
+// untrustedEnds returns Entry.Ends for a loss.
+func (g *Guard) untrustedEnds(o Online, loss Loss) ([]int64, error) {
+	ends := make([]int64, max(1, g.broker.Queues(o.Topic)))
+	for id := range ends {
+		c := Consumer{Queue: Queue{o.Topic, int32(id)}, Group: o.Group, Connection: o.Connection}
+		stored := false
+		if o.Client == "" {
+			c, stored = c.wholeGroup(), !names.IsLMQ(c.Topic) && g.offsets.Query(c.Group, c.Topic, c.ID) >= 0
+		}
+		if stored || g.trusts(c) {
+			ends[id] = checked
+			continue
+		}
+		end, err := g.end(c.Queue, loss, true)
+		if err != nil {
+			return nil, err
+		}
+		ends[id] = end
+	}
+	return ends, nil
+}
