@@ -1,10 +1,12 @@
 package broker
 
 import (
+	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/protocol"
+	"slices"
 )
 
 // names tells package offset what exists.
@@ -34,6 +36,9 @@ func (b *Broker) consumers(group string) []offset.Consumer {
 	g, members, _ := b.clients.Consumers(group)
 	out := make([]offset.Consumer, 0, len(members))
 	for _, m := range members {
+		if slices.ContainsFunc(members, func(other client.Member) bool { return other.Supersedes(m) }) {
+			continue // each further notice of a reset would start another pull loop in that client
+		}
 		out = append(out, offset.Consumer{
 			ClientID: m.ClientID, Language: m.Language, Oneway: m.Conn.InvokeOneway, Broadcasting: g.MessageModel == protocol.Broadcasting,
 		})

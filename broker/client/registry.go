@@ -66,6 +66,12 @@ type Member struct {
 // GRPC reports whether a proxy registered the member for a gRPC client.
 func (m Member) GRPC() bool { return m.grpc }
 
+// Supersedes reports whether both are one Go client, which registers through every proxy, and m has the later heartbeat.
+func (m Member) Supersedes(other Member) bool {
+	return m.proxied && other.proxied && m.Language == protocol.Go && m.ClientID == other.ClientID &&
+		cmp.Or(cmp.Compare(m.LastUpdate, other.LastUpdate), cmp.Compare(m.Conn.ID(), other.Conn.ID())) > 0
+}
+
 // Config of a registry.
 type Config struct {
 	Expiry            time.Duration `conf:"channelExpiredTimeout,ms" bounds:"1000..2147483647"`
