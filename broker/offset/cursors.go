@@ -48,7 +48,9 @@ func (h *Handlers) move(ctx context.Context, m Move) error {
 // Set stores an offset that the broker itself has decided. A negative one is ignored.
 func (t *Table) Set(group, topic string, queueID int32, offset int64) {
 	if t.Query(group, topic, queueID) != offset {
-		t.forgetRewind(group, topic, queueID)
+		if end, ok := t.PendingRewind(group, topic, queueID); ok && end < offset {
+			t.forgetRewind(group, topic, queueID)
+		}
 		t.set(group, topic, queueID, offset)
 	}
 }

@@ -142,14 +142,13 @@ func (h *Handlers) update(_ context.Context, c remoting.Call[protocol.UpdateCons
 func (h *Handlers) commit(group, name string, queueID int32, offset int64) (*remoting.Reply, error) {
 	reply := &remoting.Reply{}
 	if h.Rewinds != nil && !h.replica() {
-		switch valid, err := h.Rewinds.Commit(group, rewind.Queue{Topic: name, ID: queueID}, offset); {
+		switch valid, refused, err := h.Rewinds.Commit(group, rewind.Queue{Topic: name, ID: queueID}, offset); {
 		case err != nil:
 			return nil, err
 		case valid < offset:
 			offset, reply.Remark = valid, fmt.Sprintf("stored offset %d instead, because the queue may have lost its tail there or was deleted; "+
 				"pull first, or use quorate group reset", valid)
-			// A consumer corrects its commit after its next pull. A tool, such as mqadmin cloneGroupOffset, must not report success.
-			if _, _, online := h.Rewinds.Client(rewind.Consumer{Group: group}); !online && h.Table.Pulled(group, name, queueID) < 0 {
+			if refused {
 				reply.Code = protocol.SystemError
 			}
 		}

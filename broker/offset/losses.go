@@ -44,6 +44,14 @@ func (t *Table) RecentLoss() (lowest rewind.Loss, found bool) {
 	return lowest, found
 }
 
+// NewestLossTime returns the Time of the last loss within rewindPeriod, or 0.
+func (t *Table) NewestLossTime() int64 {
+	if all := t.recentLosses(); len(all) > 0 {
+		return all[len(all)-1].Time
+	}
+	return 0
+}
+
 // expired also holds for a loss far in the future, which a wrong clock has recorded.
 func (t *Table) expired(l rewind.Loss) bool {
 	age := t.now().UnixMilli() - l.Time

@@ -19,6 +19,7 @@ func TestRewindEndsWithAPullAResetOrItsPeriod(t *testing.T) {
 		"a pull at the end":  {func(table *Table, _ *time.Time) { table.Rewind("g", "t", 0, 20) }, false},
 		"a reset":            {func(table *Table, _ *time.Time) { table.SetReset("g", "t", 0, 30) }, false},
 		"a clone":            {func(table *Table, _ *time.Time) { table.overwrite("g", "t", 0, 30) }, false},
+		"a seeded offset":    {func(table *Table, _ *time.Time) { table.Set("g", "t", 0, 0) }, true},
 		"POP":                {func(table *Table, _ *time.Time) { table.Set("g", "t", 0, 30) }, false},
 		"POP advances":       {func(table *Table, _ *time.Time) { table.Replace("g", "t", 0, 10, 30) }, false},
 		"a deleted group":    {func(table *Table, _ *time.Time) { table.RemoveGroup("g") }, false},

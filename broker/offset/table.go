@@ -362,6 +362,7 @@ func (t *Table) RemoveTopic(topic string) {
 
 // RemoveGroup forgets all progress of a group, pending resets included.
 func (t *Table) RemoveGroup(group string) {
+	t.roster.GroupDeleted(group)
 	t.removals.Add(1)
 	t.mu.Lock()
 	defer t.mu.Unlock()

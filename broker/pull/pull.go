@@ -53,9 +53,10 @@ type op struct {
 
 	liteQueue string // the LMQ that is read in place of the topic, which is its parent
 
-	passedOn bool // by a drained broker, to this one, which is no master yet
-	rewound  bool // the response moves the consumer back from a lost tail
-	origin   rewind.Forwarded
+	passedOn  bool // by a drained broker, to this one, which is no master yet
+	rewound   bool // the response moves the consumer back from a lost tail
+	recreated bool // or from a deleted topic; rewound is then set too
+	origin    rewind.Forwarded
 
 	filter filter.Tags
 	sql    string // replaces filter; kept as text, so that long polls do not retain syntax trees

@@ -61,7 +61,7 @@ func (o *op) redirection() (target int64, ok bool, err error) {
 		consumed = v.CommitOffset
 	}
 	if target, ok, err = h.deps.Rewinds.Pull(c, v.QueueOffset, consumed); ok {
-		o.rewound = true
+		o.rewound, o.recreated = true, h.deps.Rewinds.Recreated(c)
 		h.deps.Logger.Warn("moving a consumer back, because its queue may have lost messages that it had pulled",
 			"consumer_group", o.group.Name, "topic", o.topic.Name, "queue_id", v.QueueID, "offset", v.QueueOffset, "next_offset", target)
 	}

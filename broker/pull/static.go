@@ -22,6 +22,9 @@ const movePause = 200 * time.Millisecond
 // fieldRewound marks the response to a physical pull that moves a consumer back from a lost tail.
 const fieldRewound = "quorateRewound"
 
+// fieldRecreated accompanies fieldRewound if the consumer's offset comes from a deleted topic.
+const fieldRecreated = "quorateRecreated"
+
 var keyDelta = []byte("offsetDelta")
 
 // place is the state of a pull from a static topic. Once it is located, op.view names a physical queue.
@@ -144,6 +147,9 @@ func (o *op) committed(ctx context.Context) (int64, error) {
 // committed an offset of a lost tail.
 func (o *op) resume(ctx context.Context, limit int64) error {
 	p := &o.place
+	if o.recreated {
+		limit = 0
+	}
 	next, err := o.committed(ctx)
 	if next < 0 && limit < math.MaxInt64 { // a consumer without an offset has not lost its place in the earlier items
 		next = limit
@@ -189,6 +195,7 @@ func (o *op) forward(ctx context.Context) error {
 		o.quota.Settle(countRecords(response.Body), len(response.Body))
 	}
 	_, o.rewound = response.Ext.Lookup(fieldRewound)
+	_, o.recreated = response.Ext.Lookup(fieldRecreated)
 	if string(response.Remark) == store.OffsetReset.String() && o.place.index > 0 && header.NextBeginOffset <= it.StartOffset {
 		return o.resume(ctx, it.LogicOffset) // the target may be in an earlier item
 	}
@@ -255,6 +262,9 @@ func (o *op) translate() {
 func (o *op) staticFields() {
 	if o.rewound && o.place.physical {
 		o.ext = o.ext.Add(fieldRewound, "true")
+	}
+	if o.recreated && o.place.physical {
+		o.ext = o.ext.Add(fieldRecreated, "true")
 	}
 	switch p := &o.place; {
 	case p.queue != nil:

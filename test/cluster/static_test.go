@@ -373,3 +373,23 @@ func TestStaticMoveAndRetirementExcludeEachOther(t *testing.T) {
 		require.ErrorContains(t, err, "replica group b is retiring")
 	})
 }
+
+func TestAConsumerOfARecreatedStaticTopicReturnsToItsFirstItem(t *testing.T) {
+	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+		fill := func() int64 {
+			r.send(2)
+			r.move("b")
+			return r.send(2)
+		}
+		last := fill()
+		r.read(4, "*")
+		require.NoError(t, r.Admin().DeleteTopic(t.Context(), "DefaultCluster", "S"))
+		_, err := r.Admin().PutStaticTopic(t.Context(), "S", 1, []string{"a"})
+		require.NoError(t, err)
+		r.connect(client.Config{})
+		fill()
+		got, err := r.client.Pull(t.Context(), client.PullRequest{Group: "g", Queue: logicalQueue, Offset: last})
+		require.NoError(t, err)
+		require.Zero(t, got.Next)
+	})
+}

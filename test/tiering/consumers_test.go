@@ -281,10 +281,13 @@ func TestConsumersOfARecreatedTopicAreMovedToItsStart(t *testing.T) {
 				if s.master.Start(); name == "elected" {
 					s.findMaster()
 				}
+				require.EqualValues(t, 5, running.commit(5), "a tool's commit")
+				running.join("client", "CLUSTERING")
 				require.Zero(t, running.commit(20))
 				for _, c := range []consumer{running, s.broadcaster("first"), s.broadcaster("second")} {
 					require.Equal(t, []int64{0, 0, 1, 21}, []int64{c.next(30), c.next(20), c.next(0), c.next(20)}, c.group)
 				}
+				require.EqualValues(t, 21, running.commit(24), "the queue's former owner")
 				for _, c := range []consumer{s.consumer(s.Client, "new", "T"), s.broadcaster("new"), s.broadcaster("first")} {
 					require.EqualValues(t, 21, c.next(20), c.group)
 				}

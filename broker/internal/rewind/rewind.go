@@ -12,12 +12,16 @@ package rewind
 import (
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/quorate/quorate/internal/names"
 )
 
 // entriesMax bounds each of a Guard's maps. Further consumers are trusted, because they could never be remembered.
 const entriesMax = 1 << 20
+
+// settlePeriod is how long a queue's former owner may commit its old position, after another member has been moved back.
+const settlePeriod = 5 * time.Minute
 
 // Loss is a place at which a master continued a CommitLog that may have been longer.
 type Loss struct {
@@ -45,6 +49,7 @@ type Offsets interface {
 	PendingRewind(group, topic string, queueID int32) (end int64, ok bool)
 	ExpectRewind(group, topic string, queueID int32, end int64)
 	RecentLoss() (Loss, bool)
+	NewestLossTime() int64
 	Roster() *Roster
 	RewindsLast() bool
 }
@@ -105,9 +110,10 @@ type Guard struct {
 	broker  Broker
 	roster  *Roster
 
-	mu      sync.Mutex
-	trusted map[Consumer]bool
-	ends    map[endKey]int64 // that LookUp has found
+	mu       sync.Mutex
+	trusted  map[Consumer]bool
+	ends     map[endKey]int64       // that LookUp has found
+	settling map[Consumer]time.Time // when a group last pulled with a pending rewind
 }
 
 type endKey struct {
@@ -117,7 +123,7 @@ type endKey struct {
 
 // New returns a Guard that trusts nobody yet.
 func New(offsets Offsets, broker Broker) *Guard {
-	g := &Guard{offsets: offsets, broker: broker, roster: offsets.Roster()}
+	g := &Guard{offsets: offsets, broker: broker, roster: offsets.Roster(), settling: map[Consumer]time.Time{}}
 	g.roster.online = broker.Online
 	g.Reset()
 	return g
@@ -135,6 +141,13 @@ func (g *Guard) Reset() {
 func (g *Guard) Pull(c Consumer, offset, consumed int64) (next int64, moved bool, err error) {
 	if c.Group == names.ResentGroup { // tools read wherever they are told to, and a mirror compares contents
 		return 0, false, nil
+	}
+	if _, pending := g.offsets.PendingRewind(c.Group, c.Topic, c.ID); pending && g.Active() && !names.IsLMQ(c.Topic) {
+		g.mu.Lock()
+		if len(g.settling) < entriesMax {
+			g.settling[c.wholeGroup()] = time.Now()
+		}
+		g.mu.Unlock()
 	}
 	if next, moved = g.offsets.Rewind(c.Group, c.Topic, c.ID, offset); moved {
 		_, broadcasts, _ := g.Client(c) // its stored offset is then only that of its last reset
@@ -195,6 +208,15 @@ func (g *Guard) Client(c Consumer) (id string, broadcasts, known bool) {
 	return g.broker.Client(c.Group, c.Connection)
 }
 
+// Recreated reports whether a consumer has yet to pull from the start of a queue whose topic was deleted.
+func (g *Guard) Recreated(c Consumer) bool {
+	reader := Reader{Topic: c.Topic, Group: c.Group}
+	if id, broadcasts, _ := g.Client(c); broadcasts {
+		reader.Client = id
+	}
+	return g.roster.recreated(reader, c.ID)
+}
+
 // Active reports whether a lost tail or a deleted topic may still move a consumer.
 func (g *Guard) Active() bool {
 	_, ok := g.offsets.RecentLoss()
@@ -213,14 +235,34 @@ func (g *Guard) Trust(c Consumer) {
 	}
 }
 
-// Commit returns the offset to store for one that a group commits. It may block.
-func (g *Guard) Commit(group string, q Queue, offset int64) (int64, error) {
-	if !g.Active() || group == names.ResentGroup || g.broker.Exempt(q.Topic) {
-		return offset, nil
+// Commit returns the offset to store for one that a group commits. It may block. A consumer corrects a lowered commit after its next
+// pull. A tool does not, so its commit is reported as refused.
+func (g *Guard) Commit(group string, q Queue, offset int64) (valid int64, refused bool, err error) {
+	c := Consumer{Queue: q, Group: group}.wholeGroup()
+	g.mu.Lock()
+	_, settling := g.settling[c]
+	g.mu.Unlock()
+	if !settling && !g.Active() || group == names.ResentGroup || g.broker.Exempt(q.Topic) {
+		return offset, false, nil
 	}
-	if end, ok := g.offsets.PendingRewind(group, q.Topic, q.ID); ok {
-		return min(offset, end), nil
+	_, _, online := g.Client(c)
+	pulled := g.offsets.Pulled(group, q.Topic, q.ID)
+	tool := !online && pulled < 0
+	switch end, pending := g.offsets.PendingRewind(group, q.Topic, q.ID); {
+	case tool && g.Recreated(c): // scripts set the offsets of a new topic; the group's first pull is still checked
+		valid = offset
+	case pending:
+		valid = min(offset, end)
+	case settling && online:
+		valid = min(offset, max(g.offsets.Query(group, q.Topic, q.ID), pulled, 0))
+	default:
+		valid, err = g.compareCommit(group, q, offset)
 	}
+	return valid, tool && valid < offset, err
+}
+
+// compareCommit is Commit for a group without a pending rewind.
+func (g *Guard) compareCommit(group string, q Queue, offset int64) (int64, error) {
 	loss, ok := g.offsets.RecentLoss()
 	if !ok {
 		return offset, nil

@@ -2,10 +2,13 @@ package rewind
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/names"
 )
 
 const (
@@ -15,7 +18,9 @@ const (
 	seenStep = time.Hour
 	// rosterBytesMax bounds the stored form, which is part of every page of consumer offsets.
 	rosterBytesMax = 2 << 20
-	queueIDMax     = 1 << 16
+	// lmqReadersMax is the size from which no further groups of LMQs are entered. There can be enough to displace all other readers.
+	lmqReadersMax = 4096
+	queueIDMax    = 1 << 16
 	// checked, in Entry.Ends, means that every position is accepted.
 	checked = -1
 )
@@ -34,6 +39,8 @@ type Entry struct {
 	Seen int64 `json:"seen"`
 	// Loss is the Time of the last Loss that Ends includes.
 	Loss int64 `json:"loss,omitempty"`
+	// Deleted means that the topic was deleted after the reader had been entered.
+	Deleted bool `json:"deleted,omitempty"`
 	// Ends has, by queue id, the highest offset from which the next pull may start. Unless it is empty, that is 0 for further queues.
 	Ends []int64 `json:"ends,omitempty"`
 }
@@ -115,11 +122,29 @@ func (r *Roster) TopicDeleted(topic string) {
 	defer r.mu.Unlock()
 	for reader, e := range r.entries {
 		if reader.Topic == topic {
-			e.Ends = []int64{0}
+			e.Ends, e.Deleted = []int64{0}, true
 			r.doubting.Store(true)
 			r.changed()
 		}
 	}
+}
+
+// GroupDeleted forgets a consumer group, unless it is still online.
+func (r *Roster) GroupDeleted(group string) {
+	if slices.ContainsFunc(r.online(""), func(o Online) bool { return o.Group == group }) {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.entries, func(reader Reader, _ *Entry) bool { return reader.Group == group })
+	r.changed()
+}
+
+func (r *Roster) recreated(reader Reader, queueID int32) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	e := r.entries[reader]
+	return e.end(int(queueID)) == 0 && e.Deleted
 }
 
 // enter needs mu.
@@ -131,11 +156,11 @@ func (r *Roster) enter(reader Reader) *Entry {
 	return r.entries[reader]
 }
 
-// see notes that a reader is online. A consumer group is entered only when its position is in doubt.
+// see notes that a reader is online. It enters a consumer group only for an LMQ, because the offset table lists the others.
 func (r *Roster) see(reader Reader) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if reader.Client == "" && r.entries[reader] == nil {
+	if reader.Client == "" && r.entries[reader] == nil && (!names.IsLMQ(reader.Topic) || len(r.entries) >= lmqReadersMax) {
 		return
 	}
 	if e, now := r.enter(reader), r.now(); now.Sub(time.UnixMilli(e.Seen)).Abs() > seenStep {
@@ -145,7 +170,7 @@ func (r *Roster) see(reader Reader) {
 }
 
 // doubt records where a reader's queues ended at a loss. A lower end that the reader has not pulled from stays.
-func (r *Roster) doubt(reader Reader, loss Loss, ends []int64) {
+func (r *Roster) doubt(reader Reader, lossTime int64, ends []int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.entries[reader] == nil && slices.Max(ends) == checked {
@@ -157,7 +182,7 @@ func (r *Roster) doubt(reader Reader, loss Loss, ends []int64) {
 			ends[id] = earlier
 		}
 	}
-	e.Loss, e.Ends = loss.Time, ends
+	e.Loss, e.Ends = lossTime, slices.Concat(ends, e.Ends[min(len(ends), len(e.Ends)):])
 	r.doubting.Store(true)
 	r.changed()
 }
@@ -174,7 +199,7 @@ func (r *Roster) kept() (all []Entry) {
 	oldest := r.now().Add(-absenceMax).UnixMilli()
 	for _, e := range r.entries {
 		if e.Seen >= oldest {
-			all = append(all, Entry{e.Reader, e.Seen, e.Loss, slices.Clone(e.Ends)})
+			all = append(all, Entry{e.Reader, e.Seen, e.Loss, e.Deleted, slices.Clone(e.Ends)})
 		}
 	}
 	slices.SortFunc(all, func(a, b Entry) int {
@@ -206,7 +231,7 @@ func (r *Roster) Adopt(all []Entry) (changed bool) {
 	defer r.mu.Unlock()
 	changed = len(all) != len(r.entries) || slices.ContainsFunc(all, func(e Entry) bool {
 		own := r.entries[e.Reader]
-		return own == nil || own.Seen != e.Seen || own.Loss != e.Loss || !slices.Equal(own.Ends, e.Ends)
+		return own == nil || own.Seen != e.Seen || own.Loss != e.Loss || own.Deleted != e.Deleted || !slices.Equal(own.Ends, e.Ends)
 	})
 	if changed {
 		r.replace(all)

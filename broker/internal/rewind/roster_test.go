@@ -8,17 +8,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/names"
 )
 
 func TestASecondLossKeepsTheEndsThatWereNotPulled(t *testing.T) {
 	r, reader := NewRoster(time.Now, func() {}), Reader{"T", "g", "client"}
-	r.doubt(reader, Loss{Time: 1}, []int64{10, 10, 10, 10})
+	r.doubt(reader, 1, []int64{10, 10, 10, 10, 10})
 	r.Accept(reader, 1)
-	r.doubt(reader, Loss{Time: 2}, []int64{20, 20, 5, checked})
+	r.doubt(reader, 2, []int64{20, 20, 5, checked})
 	replica := NewRoster(time.Now, func() {})
 	require.True(t, replica.Adopt(r.Entries()))
 	require.False(t, replica.Adopt(r.Entries()))
-	for id, want := range []int64{10, 20, 5, 10, 0} {
+	for id, want := range []int64{10, 20, 5, 10, 10, 0} {
 		end, ok := replica.Pending(reader, int32(id))
 		require.True(t, ok)
 		require.Equal(t, want, end, id)
@@ -45,4 +46,17 @@ func TestARosterForgetsTheReadersThatWereAbsentLongest(t *testing.T) {
 	now = now.Add(absenceMax + time.Second)
 	r.see(steady)
 	require.Len(t, r.Entries(), 1)
+}
+
+func TestADeletedGroupIsForgottenUnlessItIsOnline(t *testing.T) {
+	const lmq = names.LMQPrefix + "device"
+	r, running, stopped := NewRoster(time.Now, func() {}), Reader{Topic: lmq, Group: "running"}, Reader{Topic: lmq, Group: "stopped"}
+	r.online = func(string) []Online { return []Online{{Reader: running}} }
+	for _, reader := range []Reader{running, stopped} {
+		r.see(reader)
+		r.TopicDeleted(lmq)
+		require.True(t, r.recreated(reader, 0))
+		r.GroupDeleted(reader.Group)
+		require.Equal(t, reader == running, r.recreated(reader, 0))
+	}
 }

@@ -3,6 +3,7 @@ package rewind
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"time"
 
 	"github.com/quorate/quorate/internal/lifecycle"
@@ -35,7 +36,8 @@ func (g *Guard) survey(ctx context.Context) (failed error) {
 	if !g.broker.Serves() {
 		return nil
 	}
-	defer g.roster.prune()
+	defer g.prune()
+	newest := g.offsets.NewestLossTime()
 	loss, lost := g.offsets.RecentLoss()
 	connections := map[Reader]uint64{}
 	for _, o := range g.broker.Online("") {
@@ -47,7 +49,7 @@ func (g *Guard) survey(ctx context.Context) (failed error) {
 		return nil
 	}
 	for _, e := range g.roster.Entries() {
-		if _, online := connections[e.Reader]; e.Loss == loss.Time {
+		if _, online := connections[e.Reader]; e.Loss == newest {
 			delete(connections, e.Reader)
 		} else if !online {
 			connections[e.Reader] = noConnection
@@ -60,10 +62,17 @@ func (g *Guard) survey(ctx context.Context) (failed error) {
 		if ends, err := g.untrustedEnds(Online{reader, connection}, loss); err != nil {
 			failed = err
 		} else {
-			g.roster.doubt(reader, loss, ends)
+			g.roster.doubt(reader, newest, ends)
 		}
 	}
 	return failed
+}
+
+func (g *Guard) prune() {
+	g.roster.prune()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	maps.DeleteFunc(g.settling, func(_ Consumer, since time.Time) bool { return time.Since(since) > settlePeriod })
 }
 
 // untrustedEnds returns Entry.Ends for a loss.
