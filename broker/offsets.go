@@ -1,12 +1,13 @@
 package broker
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/protocol"
-	"slices"
 )
 
 // names tells package offset what exists.
