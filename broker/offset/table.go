@@ -362,7 +362,7 @@ func (t *Table) RemoveTopic(topic string) {
 
 // RemoveGroup forgets all progress of a group, pending resets included.
 func (t *Table) RemoveGroup(group string) {
-	t.roster.GroupDeleted(group)
+	online := t.roster.GroupDeleted(group)
 	t.removals.Add(1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -370,7 +370,7 @@ func (t *Table) RemoveGroup(group string) {
 		delete(groups, group)
 	}
 	maps.DeleteFunc(t.resets, func(k resetKey, _ int64) bool { return k.group == group })
-	maps.DeleteFunc(t.rewinds, func(k resetKey, _ int64) bool { return k.group == group })
+	maps.DeleteFunc(t.rewinds, func(k resetKey, _ int64) bool { return k.group == group && !online })
 	t.changes.Add(1)
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -497,6 +498,7 @@ func TestARunningConsumerSkipsNothingAfterAPromotionByHand(t *testing.T) {
 		g.requireRewound(1)
 		g.requireUnknownRewound(1)
 
+		time.Sleep(6 * time.Minute) // until then, a new connection counts as a former owner of the queue
 		g.Stop(1)
 		g.Start(1)
 		g.send(5)

@@ -164,7 +164,8 @@ func TestEveryKindOfConsumerIsMovedBackFromALostTail(t *testing.T) {
 				require.EqualValues(t, 10, known.commit(30), "a stale commit")
 				require.EqualValues(t, 10, known.next(15), "a position before the restored end")
 				require.EqualValues(t, 11, known.next(10, 30))
-				require.EqualValues(t, 20, client("known", "T").commit(30), "the queue's former owner")
+				require.EqualValues(t, 11, client("known", "T").commit(30), "the queue's former owner")
+				require.EqualValues(t, 11, client("known", "T").next(30, 30), "its pull")
 				require.Equal(t, []int64{33, 33}, []int64{known.next(32), known.commit(33)})
 				require.EqualValues(t, 31, client(names.ResentGroup, "T").next(30))
 
@@ -326,6 +327,11 @@ func TestKnownConsumersAreMovedBackHoweverLateTheyPull(t *testing.T) {
 		for i, c := range []consumer{stored, paused, s.broadcaster("stopped"), s.broadcaster("paused")} {
 			require.Equal(t, []int64{20, 21, 31}, []int64{c.next(30), c.next(20), c.next(30)}, i)
 		}
+		s.master.Stop()
+		s.master.Start()
+		require.EqualValues(t, 20, stored.commit(33), "a former owner, after a restart")
+		s.age(6 * time.Minute)
+		require.EqualValues(t, 33, stored.commit(33))
 		for _, id := range []string{"prompt", "stopped", "new"} {
 			require.EqualValues(t, 31, s.broadcaster(id).next(30), id)
 		}

@@ -20,9 +20,6 @@ import (
 // entriesMax bounds each of a Guard's maps. Further consumers are trusted, because they could never be remembered.
 const entriesMax = 1 << 20
 
-// settlePeriod is how long a queue's former owner may commit its old position, after another member has been moved back.
-const settlePeriod = 5 * time.Minute
-
 // Loss is a place at which a master continued a CommitLog that may have been longer.
 type Loss struct {
 	// LogEnd is the CommitLog offset up to which both logs are the same.
@@ -110,10 +107,10 @@ type Guard struct {
 	broker  Broker
 	roster  *Roster
 
-	mu       sync.Mutex
-	trusted  map[Consumer]bool
-	ends     map[endKey]int64       // that LookUp has found
-	settling map[Consumer]time.Time // when a group last pulled with a pending rewind
+	mu      sync.Mutex
+	trusted map[Consumer]bool
+	ends    map[endKey]int64       // that LookUp has found
+	settled map[Consumer]time.Time // when a connection passed checkMember
 }
 
 type endKey struct {
@@ -123,7 +120,7 @@ type endKey struct {
 
 // New returns a Guard that trusts nobody yet.
 func New(offsets Offsets, broker Broker) *Guard {
-	g := &Guard{offsets: offsets, broker: broker, roster: offsets.Roster(), settling: map[Consumer]time.Time{}}
+	g := &Guard{offsets: offsets, broker: broker, roster: offsets.Roster(), settled: map[Consumer]time.Time{}}
 	g.roster.online = broker.Online
 	g.Reset()
 	return g
@@ -142,19 +139,13 @@ func (g *Guard) Pull(c Consumer, offset, consumed int64) (next int64, moved bool
 	if c.Group == names.ResentGroup { // tools read wherever they are told to, and a mirror compares contents
 		return 0, false, nil
 	}
-	if _, pending := g.offsets.PendingRewind(c.Group, c.Topic, c.ID); pending && g.Active() && !names.IsLMQ(c.Topic) {
-		g.mu.Lock()
-		if len(g.settling) < entriesMax {
-			g.settling[c.wholeGroup()] = time.Now()
-		}
-		g.mu.Unlock()
-	}
+	first := g.notePull(c)
 	if next, moved = g.offsets.Rewind(c.Group, c.Topic, c.ID, offset); moved {
 		_, broadcasts, _ := g.Client(c) // its stored offset is then only that of its last reset
 		moved = !broadcasts
 	}
 	if !moved && offset >= 0 && g.roster.doubting.Load() {
-		next, moved = g.checkBroadcaster(c, offset)
+		next, moved = g.checkRoster(c, offset, first)
 	}
 	if !moved {
 		next, moved, err = g.compare(c, offset)
@@ -165,9 +156,12 @@ func (g *Guard) Pull(c Consumer, offset, consumed int64) (next int64, moved bool
 	return next, moved, err
 }
 
-// checkBroadcaster is Pull for a client of the Roster. The offset table checks the Roster's groups.
-func (g *Guard) checkBroadcaster(c Consumer, offset int64) (next int64, moved bool) {
+// checkRoster is Pull for a broadcasting client or a settling group. The offset table checks the ends of the Roster's groups.
+func (g *Guard) checkRoster(c Consumer, offset int64, first bool) (next int64, moved bool) {
 	id, broadcasts, _ := g.Client(c)
+	if !broadcasts && g.roster.settling(c.groupReader()) {
+		return g.checkMember(c, offset, first)
+	}
 	if !broadcasts || id == "" {
 		return 0, false
 	}
@@ -210,7 +204,7 @@ func (g *Guard) Client(c Consumer) (id string, broadcasts, known bool) {
 
 // Recreated reports whether a consumer has yet to pull from the start of a queue whose topic was deleted.
 func (g *Guard) Recreated(c Consumer) bool {
-	reader := Reader{Topic: c.Topic, Group: c.Group}
+	reader := c.groupReader()
 	if id, broadcasts, _ := g.Client(c); broadcasts {
 		reader.Client = id
 	}
@@ -239,10 +233,7 @@ func (g *Guard) Trust(c Consumer) {
 // pull. A tool does not, so its commit is reported as refused.
 func (g *Guard) Commit(group string, q Queue, offset int64) (valid int64, refused bool, err error) {
 	c := Consumer{Queue: q, Group: group}.wholeGroup()
-	g.mu.Lock()
-	_, settling := g.settling[c]
-	g.mu.Unlock()
-	if !settling && !g.Active() || group == names.ResentGroup || g.broker.Exempt(q.Topic) {
+	if !g.Active() || group == names.ResentGroup || g.broker.Exempt(q.Topic) {
 		return offset, false, nil
 	}
 	_, _, online := g.Client(c)
@@ -253,8 +244,8 @@ func (g *Guard) Commit(group string, q Queue, offset int64) (valid int64, refuse
 		valid = offset
 	case pending:
 		valid = min(offset, end)
-	case settling && online:
-		valid = min(offset, max(g.offsets.Query(group, q.Topic, q.ID), pulled, 0))
+	case g.roster.settling(c.groupReader()):
+		valid, tool = min(offset, max(g.offsets.Query(group, q.Topic, q.ID), pulled, 0)), !online
 	default:
 		valid, err = g.compareCommit(group, q, offset)
 	}

@@ -39,6 +39,8 @@ type Entry struct {
 	Seen int64 `json:"seen"`
 	// Loss is the Time of the last Loss that Ends includes.
 	Loss int64 `json:"loss,omitempty"`
+	// Moved is when the group last pulled with a pending rewind.
+	Moved int64 `json:"moved,omitempty"`
 	// Deleted means that the topic was deleted after the reader had been entered.
 	Deleted bool `json:"deleted,omitempty"`
 	// Ends has, by queue id, the highest offset from which the next pull may start. Unless it is empty, that is 0 for further queues.
@@ -55,8 +57,16 @@ func (e *Entry) end(queueID int) int64 {
 	return 0
 }
 
+// expires returns when the entry is forgotten. One that exists only to settle goes first.
+func (e *Entry) expires() int64 {
+	if e.Moved > 0 && len(e.Ends) == 0 {
+		return e.Moved + settlePeriod.Milliseconds()
+	}
+	return e.Seen + absenceMax.Milliseconds()
+}
+
 func (e *Entry) storedBytes() int {
-	const fixed, perQueue = 160, 16
+	const fixed, perQueue = 190, 16
 	return fixed + len(e.Reader.Topic) + len(e.Reader.Group) + len(e.Reader.Client) + perQueue*len(e.Ends)
 }
 
@@ -69,7 +79,7 @@ type Roster struct {
 
 	mu       sync.RWMutex
 	entries  map[Reader]*Entry
-	doubting atomic.Bool // false if no entry has Ends
+	doubting atomic.Bool // false if no entry has Ends or is settling
 }
 
 // NewRoster returns an empty Roster, which calls changed when it must be stored again.
@@ -130,14 +140,15 @@ func (r *Roster) TopicDeleted(topic string) {
 }
 
 // GroupDeleted forgets a consumer group, unless it is still online.
-func (r *Roster) GroupDeleted(group string) {
+func (r *Roster) GroupDeleted(group string) (online bool) {
 	if slices.ContainsFunc(r.online(""), func(o Online) bool { return o.Group == group }) {
-		return
+		return true
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.entries, func(reader Reader, _ *Entry) bool { return reader.Group == group })
 	r.changed()
+	return false
 }
 
 func (r *Roster) recreated(reader Reader, queueID int32) bool {
@@ -177,6 +188,7 @@ func (r *Roster) doubt(reader Reader, lossTime int64, ends []int64) {
 		return
 	}
 	e := r.enter(reader)
+	e.Deleted = e.Deleted && slices.Contains(e.Ends, 0)
 	for id, end := range ends {
 		if earlier := e.end(id); earlier >= 0 && (end < 0 || earlier < end) {
 			ends[id] = earlier
@@ -187,7 +199,7 @@ func (r *Roster) doubt(reader Reader, lossTime int64, ends []int64) {
 	r.changed()
 }
 
-// Entries returns a copy of the entries within absenceMax and rosterBytesMax, the most recently seen first.
+// Entries returns a copy of the unexpired entries within rosterBytesMax. Those that expire last come first.
 func (r *Roster) Entries() []Entry {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -196,15 +208,16 @@ func (r *Roster) Entries() []Entry {
 
 // kept needs mu.
 func (r *Roster) kept() (all []Entry) {
-	oldest := r.now().Add(-absenceMax).UnixMilli()
+	now := r.now().UnixMilli()
 	for _, e := range r.entries {
-		if e.Seen >= oldest {
-			all = append(all, Entry{e.Reader, e.Seen, e.Loss, e.Deleted, slices.Clone(e.Ends)})
+		if e.expires() >= now {
+			all = append(all, Entry{e.Reader, e.Seen, e.Loss, e.Moved, e.Deleted, slices.Clone(e.Ends)})
 		}
 	}
 	slices.SortFunc(all, func(a, b Entry) int {
 		x, y := a.Reader, b.Reader
-		return cmp.Or(cmp.Compare(b.Seen, a.Seen), cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Group, y.Group), cmp.Compare(x.Client, y.Client))
+		return cmp.Or(cmp.Compare(b.expires(), a.expires()),
+			cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Group, y.Group), cmp.Compare(x.Client, y.Client))
 	})
 	size := 0
 	for i := range all {
@@ -231,7 +244,7 @@ func (r *Roster) Adopt(all []Entry) (changed bool) {
 	defer r.mu.Unlock()
 	changed = len(all) != len(r.entries) || slices.ContainsFunc(all, func(e Entry) bool {
 		own := r.entries[e.Reader]
-		return own == nil || own.Seen != e.Seen || own.Loss != e.Loss || own.Deleted != e.Deleted || !slices.Equal(own.Ends, e.Ends)
+		return own == nil || own.Seen != e.Seen || own.Loss != e.Loss || own.Moved != e.Moved || own.Deleted != e.Deleted || !slices.Equal(own.Ends, e.Ends)
 	})
 	if changed {
 		r.replace(all)
@@ -245,5 +258,5 @@ func (r *Roster) replace(all []Entry) {
 	for _, e := range all {
 		r.entries[e.Reader] = &e
 	}
-	r.doubting.Store(slices.ContainsFunc(all, func(e Entry) bool { return len(e.Ends) > 0 }))
+	r.doubting.Store(slices.ContainsFunc(all, func(e Entry) bool { return len(e.Ends) > 0 || e.settling(r.now()) }))
 }

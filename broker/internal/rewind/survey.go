@@ -72,7 +72,7 @@ func (g *Guard) prune() {
 	g.roster.prune()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	maps.DeleteFunc(g.settling, func(_ Consumer, since time.Time) bool { return time.Since(since) > settlePeriod })
+	maps.DeleteFunc(g.settled, func(_ Consumer, since time.Time) bool { return time.Since(since) > settlePeriod })
 }
 
 // untrustedEnds returns Entry.Ends for a loss.
