@@ -50,8 +50,14 @@ func (c consumer) next(offset int64, consumed ...int64) int64 {
 
 // commit returns the offset that the broker has stored.
 func (c consumer) commit(offset int64) int64 {
-	c.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: c.group, Topic: c.topic, CommitOffset: offset}, nil)
-	return c.s.number(c.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: c.group, Topic: c.topic}, nil), "offset")
+	response := c.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: c.group, Topic: c.topic, CommitOffset: offset}, nil)
+	stored := c.s.number(c.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: c.group, Topic: c.topic}, nil), "offset")
+	if stored == offset {
+		c.s.OK(response)
+	} else {
+		require.Contains(c.s, string(response.Remark), "stored offset "+strconv.FormatInt(stored, 10)+" instead")
+	}
+	return stored
 }
 
 func (c consumer) join(id, model string) {
