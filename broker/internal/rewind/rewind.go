@@ -12,7 +12,6 @@ package rewind
 import (
 	"errors"
 	"sync"
-	"time"
 
 	"github.com/quorate/quorate/internal/names"
 )
@@ -109,8 +108,10 @@ type Guard struct {
 
 	mu      sync.Mutex
 	trusted map[Consumer]bool
-	ends    map[endKey]int64       // that LookUp has found
-	settled map[Consumer]time.Time // when a connection passed checkMember
+	ends    map[endKey]int64 // that LookUp has found
+	// settled orders two events: for a whole group, its last pull with a pending rewind, and for a connection, when it passed checkMember.
+	settled map[Consumer]uint64
+	rewinds uint64 // counts those pulls
 }
 
 type endKey struct {
@@ -120,7 +121,7 @@ type endKey struct {
 
 // New returns a Guard that trusts nobody yet.
 func New(offsets Offsets, broker Broker) *Guard {
-	g := &Guard{offsets: offsets, broker: broker, roster: offsets.Roster(), settled: map[Consumer]time.Time{}}
+	g := &Guard{offsets: offsets, broker: broker, roster: offsets.Roster()}
 	g.roster.online = broker.Online
 	g.Reset()
 	return g
@@ -130,7 +131,7 @@ func New(offsets Offsets, broker Broker) *Guard {
 func (g *Guard) Reset() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.trusted, g.ends = map[Consumer]bool{}, map[endKey]int64{}
+	g.trusted, g.ends, g.settled = map[Consumer]bool{}, map[endKey]int64{}, map[Consumer]uint64{}
 }
 
 // Pull returns the offset at which a pull must continue instead of its own. consumed is the offset that the pull commits, or −1.
@@ -139,13 +140,15 @@ func (g *Guard) Pull(c Consumer, offset, consumed int64) (next int64, moved bool
 	if c.Group == names.ResentGroup { // tools read wherever they are told to, and a mirror compares contents
 		return 0, false, nil
 	}
-	first := g.notePull(c)
-	if next, moved = g.offsets.Rewind(c.Group, c.Topic, c.ID, offset); moved {
-		_, broadcasts, _ := g.Client(c) // its stored offset is then only that of its last reset
-		moved = !broadcasts
+	if names.IsLMQ(c.Topic) {
+		g.roster.see(c.groupReader())
 	}
-	if !moved && offset >= 0 && g.roster.doubting.Load() {
-		next, moved = g.checkRoster(c, offset, first)
+	_, pending := g.offsets.PendingRewind(c.Group, c.Topic, c.ID)
+	if pending {
+		next, moved = g.rewindGroup(c, offset)
+	}
+	if !moved && offset >= 0 && g.roster.checksClients(c.groupReader()) {
+		next, moved = g.checkRoster(c, offset, pending)
 	}
 	if !moved {
 		next, moved, err = g.compare(c, offset)
@@ -154,6 +157,16 @@ func (g *Guard) Pull(c Consumer, offset, consumed int64) (next int64, moved bool
 		next = min(next, consumed)
 	}
 	return next, moved, err
+}
+
+// rewindGroup is Pull for a group with a pending rewind. A broadcasting group's stored offset is only that of its last reset.
+func (g *Guard) rewindGroup(c Consumer, offset int64) (next int64, moved bool) {
+	_, broadcasts, _ := g.Client(c)
+	if !broadcasts && !names.IsLMQ(c.Topic) && g.Active() { // the pulls of LMQs are not recorded
+		g.settle(c)
+	}
+	next, moved = g.offsets.Rewind(c.Group, c.Topic, c.ID, offset)
+	return next, moved && !broadcasts
 }
 
 // checkRoster is Pull for a broadcasting client or a settling group. The offset table checks the ends of the Roster's groups.

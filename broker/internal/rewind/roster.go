@@ -57,9 +57,11 @@ func (e *Entry) end(queueID int) int64 {
 	return 0
 }
 
+func (e *Entry) onlySettles() bool { return e.Moved > 0 && len(e.Ends) == 0 }
+
 // expires returns when the entry is forgotten. One that exists only to settle goes first.
 func (e *Entry) expires() int64 {
-	if e.Moved > 0 && len(e.Ends) == 0 {
+	if e.onlySettles() {
 		return e.Moved + settlePeriod.Milliseconds()
 	}
 	return e.Seen + absenceMax.Milliseconds()
@@ -80,11 +82,34 @@ type Roster struct {
 	mu       sync.RWMutex
 	entries  map[Reader]*Entry
 	doubting atomic.Bool // false if no entry has Ends or is settling
+	// broadcasting has the groups with a client whose entry has Ends.
+	broadcasting map[Reader]bool
 }
 
 // NewRoster returns an empty Roster, which calls changed when it must be stored again.
 func NewRoster(now func() time.Time, changed func()) *Roster {
-	return &Roster{now: now, changed: changed, online: func(string) []Online { return nil }, entries: map[Reader]*Entry{}}
+	r := &Roster{now: now, changed: changed, online: func(string) []Online { return nil }}
+	r.replace(nil)
+	return r
+}
+
+// checksClients reports whether a group's pulls depend on which of its clients sends them.
+func (r *Roster) checksClients(group Reader) bool {
+	if !r.doubting.Load() {
+		return false
+	}
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	e := r.entries[group]
+	return r.broadcasting[group] || e != nil && e.settling(r.now())
+}
+
+// noteEnds follows a change that gives a reader's entry Ends. It needs mu.
+func (r *Roster) noteEnds(reader Reader) {
+	r.doubting.Store(true)
+	if reader.Client != "" {
+		r.broadcasting[Reader{Topic: reader.Topic, Group: reader.Group}] = true
+	}
 }
 
 // Pending returns the offset beyond which a reader's next pull of a queue must not start, if there is one.
@@ -133,7 +158,7 @@ func (r *Roster) TopicDeleted(topic string) {
 	for reader, e := range r.entries {
 		if reader.Topic == topic {
 			e.Ends, e.Deleted = []int64{0}, true
-			r.doubting.Store(true)
+			r.noteEnds(reader)
 			r.changed()
 		}
 	}
@@ -184,7 +209,7 @@ func (r *Roster) see(reader Reader) {
 func (r *Roster) doubt(reader Reader, lossTime int64, ends []int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.entries[reader] == nil && slices.Max(ends) == checked {
+	if e := r.entries[reader]; (e == nil || e.onlySettles()) && slices.Max(ends) == checked {
 		return
 	}
 	e := r.enter(reader)
@@ -195,7 +220,7 @@ func (r *Roster) doubt(reader Reader, lossTime int64, ends []int64) {
 		}
 	}
 	e.Loss, e.Ends = lossTime, slices.Concat(ends, e.Ends[min(len(ends), len(e.Ends)):])
-	r.doubting.Store(true)
+	r.noteEnds(reader)
 	r.changed()
 }
 
@@ -232,9 +257,13 @@ func (r *Roster) kept() (all []Entry) {
 func (r *Roster) prune() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if all := r.kept(); len(all) < len(r.entries) {
-		r.replace(all)
-		r.changed()
+	now, size := r.now().UnixMilli(), 0
+	for _, e := range r.entries {
+		if size += e.storedBytes(); size > rosterBytesMax || e.expires() < now {
+			r.replace(r.kept())
+			r.changed()
+			return
+		}
 	}
 }
 
@@ -254,9 +283,11 @@ func (r *Roster) Adopt(all []Entry) (changed bool) {
 
 // replace needs mu.
 func (r *Roster) replace(all []Entry) {
-	r.entries = make(map[Reader]*Entry, len(all))
+	r.entries, r.broadcasting = make(map[Reader]*Entry, len(all)), map[Reader]bool{}
 	for _, e := range all {
-		r.entries[e.Reader] = &e
+		if r.entries[e.Reader] = &e; len(e.Ends) > 0 {
+			r.noteEnds(e.Reader)
+		}
 	}
 	r.doubting.Store(slices.ContainsFunc(all, func(e Entry) bool { return len(e.Ends) > 0 || e.settling(r.now()) }))
 }

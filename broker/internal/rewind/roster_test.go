@@ -60,3 +60,12 @@ func TestADeletedGroupIsForgottenUnlessItIsOnline(t *testing.T) {
 		require.Equal(t, reader == running, r.recreated(reader, 0))
 	}
 }
+
+func TestALossDoesNotProlongAnEntryThatOnlySettles(t *testing.T) {
+	now := time.UnixMilli(1_700_000_000_000)
+	r, reader := NewRoster(func() time.Time { return now }, func() {}), Reader{Topic: "T", Group: "g"}
+	r.settle(reader)
+	r.doubt(reader, 1, []int64{checked, checked})
+	now = now.Add(settlePeriod + time.Second)
+	require.Empty(t, r.Entries())
+}

@@ -1,10 +1,6 @@
 package rewind
 
-import (
-	"time"
-
-	"github.com/quorate/quorate/internal/names"
-)
+import "time"
 
 // One member's pull ends the rewind of its whole group, but a queue's former owner may still pull or commit its old position.
 // So for settlePeriod, the group cannot jump beyond what it has pulled.
@@ -33,18 +29,13 @@ func (e *Entry) settling(now time.Time) bool {
 	return now.Sub(time.UnixMilli(e.Moved)).Abs() < settlePeriod
 }
 
-// notePull precedes a pull's checks, and reports whether it has started the period. The pulls of LMQs are not recorded, so their
-// groups cannot settle.
-func (g *Guard) notePull(c Consumer) bool {
-	if names.IsLMQ(c.Topic) {
-		g.roster.see(c.groupReader())
-		return false
-	}
-	if _, pending := g.offsets.PendingRewind(c.Group, c.Topic, c.ID); !pending || !g.Active() {
-		return false
-	}
+// settle makes every connection of a group pass checkMember again in that queue.
+func (g *Guard) settle(c Consumer) {
 	g.roster.settle(c.groupReader())
-	return true
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.rewinds++
+	g.settled[c.wholeGroup()] = g.rewinds
 }
 
 // checkMember is Pull for a member of a settling group. first means that the pull has ended the rewind. A connection that has passed
@@ -54,10 +45,10 @@ func (g *Guard) checkMember(c Consumer, offset int64, first bool) (next int64, m
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch reached := max(committed, pulled); {
-	case !g.settled[c].IsZero() || len(g.settled) >= entriesMax:
+	case g.settled[c] > g.settled[c.wholeGroup()] || len(g.settled) >= entriesMax:
 		return 0, false
 	case first || reached < 0 || offset <= reached:
-		g.settled[c] = time.Now()
+		g.settled[c] = g.rewinds + 1
 		return 0, false
 	case committed >= 0:
 		return committed, true

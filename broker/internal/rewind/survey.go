@@ -72,7 +72,7 @@ func (g *Guard) prune() {
 	g.roster.prune()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	maps.DeleteFunc(g.settled, func(_ Consumer, since time.Time) bool { return time.Since(since) > settlePeriod })
+	maps.DeleteFunc(g.settled, func(c Consumer, _ uint64) bool { return !g.roster.settling(c.groupReader()) })
 }
 
 // untrustedEnds returns Entry.Ends for a loss.
