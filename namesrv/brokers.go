@@ -59,6 +59,9 @@ func (s *Server) registerBroker(_ context.Context, c remoting.Call[protocol.Regi
 	if out.LeftOut > 0 {
 		who.Warn("topics omitted from a registration: invalid name, oversized mapping, or namesrvTopicsMax reached", "topics", out.LeftOut)
 	}
+	if r.ID == 0 {
+		s.noteGroup(r.Name, r.Cluster)
+	}
 	s.notify(out.Notices)
 	reply := &remoting.Reply{Header: &protocol.RegisterBrokerResponse{HAServerAddr: out.MasterHA, MasterAddr: out.MasterAddr}}
 	s.withKVVersion(c.Conn, c.Command, reply)

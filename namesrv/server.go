@@ -40,6 +40,8 @@ type Server struct {
 	figures   *figures
 	rescan    chan struct{} // the scan interval changed
 
+	unrecorded chan protocol.KVEntry // see noteGroup
+
 	started time.Time // of Run
 
 	mu      sync.RWMutex
@@ -71,7 +73,7 @@ func New(cfg Config, logger *slog.Logger) (*Server, error) {
 	s := &Server{
 		settings: newSettings(cfg), kv: kv, announced: newAnnouncements(), fs: cfg.FS, logger: logger,
 		notices: make(chan route.Notice, cfg.NoticesQueueMax), rescan: make(chan struct{}, 1), figures: newFigures(), gate: &gate,
-		table: route.New(tableConfig(cfg, cfg.Reloadable)), changed: make(chan struct{}),
+		table: route.New(tableConfig(cfg, cfg.Reloadable)), changed: make(chan struct{}), unrecorded: make(chan protocol.KVEntry, unrecordedMax),
 	}
 	if s.router, err = remoting.NewRouter(s.Routes()); err != nil {
 		return nil, fmt.Errorf("namesrv routes: %w", err)
@@ -102,6 +104,7 @@ func (s *Server) Run(ctx context.Context, listeners ...net.Listener) error {
 	}
 	group.Go(func() error { return s.expire(ctx) })
 	group.Go(func() error { return s.sendNotices(ctx) })
+	group.Go(func() error { return s.recordGroups(ctx) })
 	return errors.Join(group.Wait(), s.client.Close())
 }
 

@@ -195,6 +195,9 @@ func checkLayer(t *testing.T, s source) {
 		strings.HasPrefix(s.rel, "internal/addresses/") || strings.HasPrefix(s.rel, "internal/acl/keyroute/") { // shared by servers
 		allowed = []string{"remoting", "protocol"}
 	}
+	if strings.HasPrefix(s.rel, "internal/inventory/") || strings.HasPrefix(s.rel, "internal/operation/") { // clients below admin
+		allowed = []string{"remoting", "protocol"}
+	}
 	if strings.HasPrefix(s.rel, "internal/testkit/poptest/") { // a consumer for the tests of several layers
 		allowed = []string{"protocol", "message"}
 	}
