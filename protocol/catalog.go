@@ -191,6 +191,7 @@ func clusterTypes() []RequestType {
 		{Request: &GetScalingRequest{}, ResponseBody: &ScalingStatus{}},
 		{Request: &ChangeScalingRequest{}, Body: &ScalingChange{}, ResponseBody: &ScalingStatus{}},
 		{Request: &ListTopicUsageRequest{}, ResponseBody: &TopicUsage{}},
+		{Request: &ClaimRequest{}, Body: &Operation{}, ResponseBody: &ScalingStatus{}},
 		{Request: &ListQuotasRequest{}, ResponseBody: &QuotaList{}},
 		{Request: &SetQuotaRequest{}, ResponseBody: &QuotaList{}},
 		{Request: &DeleteQuotaRequest{}, ResponseBody: &QuotaList{}},

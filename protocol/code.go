@@ -222,6 +222,7 @@ const (
 	CodeQuorateGetScaling     RequestCode = 29100
 	CodeQuorateChangeScaling  RequestCode = 29101
 	CodeQuorateListTopicUsage RequestCode = 29102
+	CodeQuorateClaim          RequestCode = 29103
 
 	CodeQuorateListQuotas  RequestCode = 29110
 	CodeQuorateSetQuota    RequestCode = 29111

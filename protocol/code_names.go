@@ -229,6 +229,7 @@ var requestNames = map[RequestCode]string{
 	CodeQuorateGetScaling:     "QUORATE_GET_SCALING",
 	CodeQuorateChangeScaling:  "QUORATE_CHANGE_SCALING",
 	CodeQuorateListTopicUsage: "QUORATE_LIST_TOPIC_USAGE",
+	CodeQuorateClaim:          "QUORATE_CLAIM",
 
 	CodeQuorateListQuotas:  "QUORATE_LIST_QUOTAS",
 	CodeQuorateSetQuota:    "QUORATE_SET_QUOTA",

@@ -33,10 +33,13 @@ const (
 
 // ScalingState is the replicated metadata of drains, retirements and pauses.
 type ScalingState struct {
+	// Claim is the operation that excludes others, until it expires.
+	Claim *Operation `json:"claim,omitempty"`
 	// Consumers lists, by topic, the consumer groups that have read it only at other replica groups. Waits include them.
-	Consumers map[string][]string   `json:"consumers,omitempty"`
-	Mode      string                `json:"mode"`
-	Pauses    map[string]TopicPause `json:"pauses,omitempty"` // by topic
+	Consumers  map[string][]string   `json:"consumers,omitempty"`
+	Mode       string                `json:"mode"`
+	Operations []Operation           `json:"operations,omitempty"` // that have begun and not finished
+	Pauses     map[string]TopicPause `json:"pauses,omitempty"`     // by topic
 	// Retired has the broker addresses of the other replica groups that were retired, by name.
 	Retired map[string][]string `json:"retired,omitempty"`
 	Since   int64               `json:"since"` // when Mode was set, in ms since the epoch; for display only
@@ -58,6 +61,8 @@ type TopicPause struct {
 
 // ScalingStatus is the response body of QUORATE_GET_SCALING and QUORATE_CHANGE_SCALING.
 type ScalingStatus struct {
+	// Claimed says that State.Claim has not expired.
+	Claimed bool `json:"claimed,omitempty"`
 	// LeftBehind lists the messages that no consumer group will read, and that a retirement does not wait for.
 	LeftBehind []ScalingWait `json:"leftBehind,omitempty"`
 	// Replicated says that every broker that can be elected has State.
@@ -96,6 +101,8 @@ type ScalingWait struct {
 
 // ScalingChange is the body of QUORATE_CHANGE_SCALING. Every change can be repeated.
 type ScalingChange struct {
+	// Abandon is the id of an interrupted operation whose record is deleted.
+	Abandon string `json:"abandon,omitempty"`
 	// Check changes nothing. It fails if the caller or a replica is unfit for a change, or a master in Groups is unreachable.
 	Check bool `json:"check,omitempty"`
 	// Consumers replaces entries of ScalingState.Consumers, and names the groups that start at the beginning of new queues.

@@ -165,6 +165,7 @@ var declared = map[protocol.RequestCode]declaration{
 	// Drains, retirements and pauses.
 	protocol.CodeQuorateGetScaling:     query(cluster(acl.Get)),
 	protocol.CodeQuorateListTopicUsage: query(cluster(acl.Get)),
+	protocol.CodeQuorateClaim:          query(cluster(acl.Update)), // the audit log has the changes under a claim, not its renewals
 	protocol.CodeQuorateChangeScaling:  change(cluster(acl.Update)),
 
 	// Users and policies.

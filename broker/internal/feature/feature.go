@@ -28,10 +28,13 @@ const (
 	Static  Name = "static"
 	Light   Name = "lmq"
 	Mirror  Name = "mirror"
+
+	Operations Name = "operations"
 )
 
 // Supported is the list that this release sends to its master.
-const Supported = string(Timers + "," + POP + "," + ACL + "," + Scaling + "," + Quotas + "," + Tier + "," + Static + "," + Light + "," + Mirror)
+const Supported = string(Timers + "," + POP + "," + ACL + "," + Scaling + "," + Quotas + "," + Tier + "," + Static + "," + Light + "," + Mirror +
+	"," + Operations)
 
 // connectTime covers the interval between a replica's announcement and its HA connection.
 const connectTime = 5 * time.Second

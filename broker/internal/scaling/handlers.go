@@ -22,6 +22,7 @@ const closingTime = 250 * time.Millisecond
 func (k *Keeper) Routes() []remoting.Route {
 	return []remoting.Route{
 		remoting.Handle(remoting.Admin, k.get), remoting.Handle(remoting.Admin, k.change), remoting.Handle(remoting.Admin, k.usage),
+		remoting.Handle(remoting.Admin, k.claim),
 	}
 }
 
@@ -48,7 +49,7 @@ func (k *Keeper) get(ctx context.Context, call remoting.Call[protocol.GetScaling
 
 func (k *Keeper) status() protocol.ScalingStatus {
 	s := k.state.Load()
-	return protocol.ScalingStatus{State: *s, Replicated: k.replicated.Load() == s}
+	return protocol.ScalingStatus{State: *s, Replicated: k.replicated.Load() == s, Claimed: s.Claim != nil && (!k.leading.Load() || k.tenure.live())}
 }
 
 func (k *Keeper) change(ctx context.Context, call remoting.Call[protocol.ChangeScalingRequest]) (*remoting.Reply, error) {
@@ -72,6 +73,11 @@ func (k *Keeper) change(ctx context.Context, call remoting.Call[protocol.ChangeS
 	next, err := k.admit(ctx, &c)
 	if err != nil {
 		return nil, err
+	}
+	if c.Abandon != "" {
+		if err := k.abandon(next, c.Abandon); err != nil {
+			return nil, err
+		}
 	}
 	if len(c.Topics) > 0 {
 		if err := k.putTopics(ctx, &c, next); err != nil {

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 
@@ -73,6 +74,7 @@ type Keeper struct {
 	leading    atomic.Bool                           // Lead runs
 	wake       chan struct{}                         // capacity 1: the state has changed
 	clocks     map[string]*clock                     // of the pauses, by topic; guarded by turn
+	tenure     tenure
 	peerWaits  atomic.Pointer[[]protocol.ScalingWait]
 }
 
@@ -108,6 +110,9 @@ func (k *Keeper) Adopt(content []byte) (leftOut map[string]error, err error) {
 // Runtime adds the state to the response to GET_BROKER_RUNTIME_INFO, unless it is empty.
 func (k *Keeper) Runtime(table map[string]string) {
 	s := k.state.Load()
+	if len(s.Operations) > 0 {
+		table["unfinishedOperations"] = strconv.Itoa(len(s.Operations))
+	}
 	for key, value := range map[string]string{
 		"scalingMode":   s.Mode,
 		"pausedTopics":  strings.Join(slices.Sorted(maps.Keys(s.Pauses)), ","),

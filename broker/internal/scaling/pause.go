@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -35,6 +36,7 @@ type clock struct {
 func (k *Keeper) Lead(ctx context.Context) error {
 	k.turn <- struct{}{}
 	clear(k.clocks)
+	k.tenure.start(operation.Holder(k.state.Load()).ID)
 	k.replicated.Store(nil)
 	k.peerWaits.Store(nil)
 	k.release()

@@ -22,7 +22,10 @@ const (
 func modeName(mode string) string { return cmp.Or(mode, "open") }
 
 func clone(s *protocol.ScalingState) *protocol.ScalingState {
-	return &protocol.ScalingState{Mode: s.Mode, Since: s.Since, Consumers: copyOf(s.Consumers), Pauses: copyOf(s.Pauses), Retired: copyOf(s.Retired)}
+	return &protocol.ScalingState{
+		Mode: s.Mode, Since: s.Since, Consumers: copyOf(s.Consumers), Pauses: copyOf(s.Pauses), Retired: copyOf(s.Retired),
+		Claim: s.Claim, Operations: slices.Clone(s.Operations),
+	}
 }
 
 func copyOf[V any](m map[string]V) map[string]V {
@@ -39,6 +42,9 @@ func tidy(s *protocol.ScalingState) {
 		return len(groups) == 0 || !paused && s.Mode != protocol.ScalingRetiring
 	})
 	s.Consumers, s.Pauses, s.Retired = orNil(s.Consumers), orNil(s.Pauses), orNil(s.Retired)
+	if len(s.Operations) == 0 {
+		s.Operations = nil
+	}
 }
 
 func orNil[V any](m map[string]V) map[string]V {
@@ -74,7 +80,7 @@ func validate(s *protocol.ScalingState) error {
 	if count > namesMax || longest > nameBytesMax {
 		return fmt.Errorf("the scaling state is limited to %d names of %d bytes each; change fewer topics at a time", namesMax, nameBytesMax)
 	}
-	return nil
+	return validateRecords(s)
 }
 
 // onlyOpens reports whether a change returns the replica group to service and needs nothing that an older replica would ignore.
