@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -43,7 +44,7 @@ func (c *Client) NameServers() []string { return slices.Clone(c.nameServers) }
 func (c *Client) call(ctx context.Context, addr string, req protocol.Request, send []byte, header, body any) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	answer, err := remoting.InvokeTyped(ctx, c.remoting, addr, req, send, header)
+	answer, err := operation.Invoke(ctx, c.remoting, addr, req, send, header)
 	if err != nil {
 		return requestError(err, req, addr)
 	}

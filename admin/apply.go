@@ -35,32 +35,32 @@ func (c *Client) EachMaster(ctx context.Context, cluster string, fn func(addr st
 	if err != nil {
 		return err
 	}
-	return c.eachGroup(ctx, groups, func(b protocol.BrokerData) error { return fn(Master(b)) })
+	return c.eachGroup(ctx, cluster, groups, func(b protocol.BrokerData) error { return fn(Master(b)) })
 }
 
 // eachGroup calls fn for each of the registered groups that has a master. The error also names the replica groups whose brokers are
-// all down, which would return without the change. The NameServers no longer list those, so they are found only if a Controller responds.
-func (c *Client) eachGroup(ctx context.Context, groups []protocol.BrokerData, fn func(protocol.BrokerData) error) error {
+// all down, which would return without the change.
+func (c *Client) eachGroup(ctx context.Context, cluster string, groups []protocol.BrokerData, fn func(protocol.BrokerData) error) error {
 	missed := missedGroups(groups, fn) // first, so that a stalled Controller cannot delay a revocation
-	return c.incompleteInCluster(ctx, groups, missed)
+	return c.incompleteInCluster(ctx, cluster, groups, missed)
 }
 
 // incompleteInCluster is incomplete for an operation on the registered groups, and also counts the replica groups that are down.
-func (c *Client) incompleteInCluster(ctx context.Context, groups []protocol.BrokerData, missed []error) error {
-	down := c.unregistered(ctx, groups)
+func (c *Client) incompleteInCluster(ctx context.Context, cluster string, groups []protocol.BrokerData, missed []error) error {
+	down, err := c.unregistered(ctx, cluster, groups)
 	for _, name := range down {
-		missed = append(missed, fmt.Errorf("%w (if the replica group is permanently lost, run quorate node forget %s); missed %[2]s", errNoMaster, name))
+		missed = append(missed, missedDown(name))
 	}
-	return incomplete(missed, len(groups)+len(down))
+	return errors.Join(incomplete(missed, len(groups)+len(down)), err)
 }
 
-// DownGroups names the replica groups whose brokers are all down, as far as a Controller knows them.
+// DownGroups names the replica groups whose brokers are all down, as far as a NameServer or Controller knows them.
 func (c *Client) DownGroups(ctx context.Context) ([]string, error) {
 	groups, err := c.groupsOf(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	return c.unregistered(ctx, groups), nil
+	return c.unregistered(ctx, "", groups)
 }
 
 // EachBroker is EachMaster for masters and replicas.
@@ -70,10 +70,21 @@ func (c *Client) EachBroker(ctx context.Context, cluster string, fn func(addr st
 		return err
 	}
 	var errs []error
-	for _, g := range c.survey(ctx, groups, clustersOf(groups)).Groups {
+	t := c.survey(ctx, groups, clustersOf(groups))
+	for _, g := range t.Groups {
 		errs = append(errs, g.Each(func(m *Member) error { return fn(m.Addr) }))
 	}
-	return errors.Join(errs...)
+	down, err := c.unregistered(ctx, cluster, groups)
+	for _, name := range down {
+		if !slices.Contains(t.names(), name) {
+			errs = append(errs, missedDown(name))
+		}
+	}
+	return errors.Join(append(errs, err)...)
+}
+
+func missedDown(name string) error {
+	return fmt.Errorf("%w (if the replica group is permanently lost, run quorate node forget %s); missed %[2]s", errNoMaster, name)
 }
 
 func eachMaster(groups []protocol.BrokerData, fn func(addr string) error) error {

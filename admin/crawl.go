@@ -30,6 +30,9 @@ type crawl struct {
 	registered      *Cluster          // set to query NameServers and proxies too
 	responded       func(*entryPoint) // called for each NameServer or proxy that responds
 
+	records    map[string]string // of inventory.Records, in a crawl of the whole cluster
+	recordsErr error
+
 	mu          sync.Mutex
 	brokers     map[string]*Member
 	controllers map[string]*ControllerNode

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -32,7 +33,7 @@ func (c *Client) Health(ctx context.Context) ([]Problem, error) {
 	if err != nil {
 		return nil, err
 	}
-	return append(c.problems(ctx, inv), c.tierHealth(ctx, inv.Groups).Problems...), nil
+	return slices.Concat(c.problems(ctx, inv), c.tierHealth(ctx, inv.Groups).Problems, c.operationHealth(ctx, inv.Groups).Problems), nil
 }
 
 func (c *Client) problems(ctx context.Context, inv Inventory) []Problem {
@@ -49,7 +50,10 @@ func (c *Client) problems(ctx context.Context, inv Inventory) []Problem {
 // Problems lists outages and lost redundancy among brokers and Controllers, outages first.
 func (t *Topology) Problems() []Problem {
 	var all []Problem
-	if len(t.Groups) == 0 {
+	if t.recordsErr != nil {
+		all = append(all, Problem{"NameServer", t.recordsErr.Error(), "repeat the check", false})
+	}
+	if len(t.members()) == 0 {
 		all = append(all, Problem{
 			"cluster", "no broker is registered",
 			"check that a broker runs with this NameServer in namesrvAddr. In Controller mode it registers only once the Controllers have a leader: " +
@@ -77,9 +81,15 @@ func (t *Topology) Problems() []Problem {
 }
 
 func (g *ReplicaGroup) problems() (all []Problem) {
+	if len(g.Members) == 0 {
+		return []Problem{{
+			g.Name, "the replica group is down: no master is registered, so its messages cannot be read",
+			"start its brokers; if it is retired or permanently lost, run " + operation.Command("node", "forget", g.Name), true,
+		}}
+	}
 	if !g.hasMaster() {
 		remedy := "start the master, or run quorate ha why-not-writable ADDRESS"
-		if len(g.Members) > 0 && g.Members[0].ID == MasterID && !g.Members[0].controlled() && g.Members[0].awaitsRepair() {
+		if g.Members[0].ID == MasterID && !g.Members[0].controlled() && g.Members[0].awaitsRepair() {
 			remedy = "it runs, and waits to repair its store; see the condition of " + g.Members[0].Addr
 		}
 		all = append(all, Problem{g.Name, "no master is registered, so sends fail", remedy, true})

@@ -19,14 +19,14 @@ func (c *Client) CheckHealth(ctx context.Context) (HealthReport, error) {
 	if err != nil {
 		return HealthReport{}, err
 	}
-	tier := c.tierHealth(ctx, inv.Groups)
+	tier, operations := c.tierHealth(ctx, inv.Groups), c.operationHealth(ctx, inv.Groups)
 	scrubs, notices := inv.scrubs(time.Now())
 	for _, g := range inv.Groups {
 		notices = append(notices, g.conditions(severityNotice)...)
 	}
 	return HealthReport{
-		Problems: append(c.problems(ctx, inv), tier.Problems...),
-		Notices:  slices.Concat(notices, inv.Notices(), tier.Notices, c.consumerWarnings(ctx, inv.Groups)),
+		Problems: slices.Concat(c.problems(ctx, inv), tier.Problems, operations.Problems),
+		Notices:  slices.Concat(notices, inv.Notices(), tier.Notices, operations.Notices, c.consumerWarnings(ctx, inv.Groups)),
 		Scrubs:   scrubs,
 	}, nil
 }

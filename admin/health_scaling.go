@@ -40,7 +40,7 @@ func (t *Topology) dropRetired() {
 		retired = append(retired, strings.Split(m.Runtime["retiredGroups"], ",")...)
 	}
 	t.Groups = slices.DeleteFunc(t.Groups, func(g *ReplicaGroup) bool {
-		return slices.Contains(retired, g.Name) && !slices.ContainsFunc(g.Members, func(m *Member) bool { return m.RouteID >= 0 })
+		return !g.recorded && slices.Contains(retired, g.Name) && !slices.ContainsFunc(g.Members, func(m *Member) bool { return m.RouteID >= 0 })
 	})
 }
 

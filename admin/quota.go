@@ -97,7 +97,7 @@ func (c *Client) changeQuota(ctx context.Context, cluster, broker string, check,
 	if broker != "" {
 		return rows, incomplete(missed, len(groups))
 	}
-	return rows, c.incompleteInCluster(ctx, groups, missed)
+	return rows, c.incompleteInCluster(ctx, cluster, groups, missed)
 }
 
 func (c *Client) quotaGroups(ctx context.Context, cluster, broker string) ([]protocol.BrokerData, error) {

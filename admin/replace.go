@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/addresses"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -47,7 +48,7 @@ func (c *Client) ReplaceHost(ctx context.Context, oldHost, newHost string, progr
 	if err := r.check(ctx); err != nil {
 		return r.Replacement, fmt.Errorf("nothing was changed: %w", err)
 	}
-	for _, step := range []func(context.Context) error{r.addToLists, r.swapControllers, r.awaitNameServers, r.swapBrokers, r.removeFromLists} {
+	for _, step := range []func(context.Context) error{operation.Begin, r.addToLists, r.swapControllers, r.awaitNameServers, r.swapBrokers, r.removeFromLists} {
 		if err := step(ctx); err != nil {
 			return r.Replacement, fmt.Errorf("%w\n%w: repeat the command to continue", err, ErrIncomplete)
 		}

@@ -436,5 +436,8 @@ func (c *Client) confirmRetired(ctx context.Context, info Cluster, name string) 
 	if _, _, err := c.retiredRecord(ctx, info, name); err != nil {
 		return Retirement{}, err
 	}
+	if err := c.deleteRecord(ctx, name); err != nil {
+		return Retirement{}, err
+	}
 	return retiredGroup(name), nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -43,6 +44,9 @@ func (c *Client) RotateKey(ctx context.Context, r KeyRotation) (keyID string, se
 		r.Progress("continuing the interrupted rotation")
 	}
 	if keyID, err = clusterauth.KeyID(key); err != nil {
+		return "", nil, err
+	}
+	if err := operation.Begin(ctx); err != nil {
 		return "", nil, err
 	}
 	// The local file gets the key first and loses the old one last, so that this client is never locked out.

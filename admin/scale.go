@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -174,11 +175,17 @@ func (c *Client) prepareScale(ctx context.Context, p *ScalePlan) error {
 		if err := check(false); err != nil {
 			return err
 		}
+		if err := operation.Begin(ctx); err != nil {
+			return err
+		}
 		if err := c.revive(ctx, p.revive, p.steps[p.revive].addr); err != nil {
 			return err
 		}
 	}
 	if err := check(true); err != nil {
+		return err
+	}
+	if err := operation.Begin(ctx); err != nil {
 		return err
 	}
 	return c.syncTargets(ctx, p)
@@ -262,8 +269,8 @@ func (c *Client) PauseWaits(ctx context.Context, topics []string) (waits []proto
 	for _, topic := range topics {
 		route, err := c.Route(ctx, topic)
 		if Is(err, protocol.TopicNotExist) { // it was deleted during its pause, unless its replica groups are down
-			if all, failed := c.groupsOf(ctx, ""); failed == nil && len(c.unregistered(ctx, all)) == 0 {
-				route.BrokerDatas, err = all, nil
+			if down, failed := c.DownGroups(ctx); failed == nil && len(down) == 0 {
+				route.BrokerDatas, err = c.groupsOf(ctx, "")
 			}
 		}
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -222,13 +223,13 @@ func orderValue(old string, queues map[string]int32) string {
 // requireAllGroups fails if a replica group of the view's clusters is down. It has no route then, but could hold a backlog of an
 // ordered topic and accept sends again later.
 func (c *Client) requireAllGroups(ctx context.Context, v scaleView) error {
-	t, err := c.Topology(ctx)
+	groups, err := inventory.Read(ctx, c.site())
 	if err != nil {
 		return err
 	}
-	for _, g := range t.Groups {
-		if v.named(g.Name) == nil && slices.ContainsFunc(v, func(known *scaleGroup) bool { return known.cluster == g.Cluster }) {
-			return fmt.Errorf("replica group %s is down, so the change would miss it; start it, or run quorate node forget %[1]s if it is permanently lost", g.Name)
+	for _, g := range groups.Sorted() {
+		if v.named(g.BrokerName) == nil && slices.ContainsFunc(v, func(known *scaleGroup) bool { return known.cluster == g.Cluster }) {
+			return inventory.DownError(g.BrokerName)
 		}
 	}
 	return nil

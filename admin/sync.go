@@ -77,11 +77,21 @@ func (c *Client) SyncGroups(ctx context.Context, o SyncOptions) ([]SyncItem, err
 			"or run quorate cluster sync --from GROUP --overwrite", ErrDiffers, kept)
 	}
 	if o.Target == "" && !o.DryRun {
-		if down := c.unregistered(ctx, groups); len(down) > 0 {
-			return items, fmt.Errorf("%w: %w; missed %v; repeat the command when they run", ErrIncomplete, errNoMaster, down)
-		}
+		return items, c.syncMissed(ctx, o, groups)
 	}
 	return items, nil
+}
+
+func (c *Client) syncMissed(ctx context.Context, o SyncOptions, groups []protocol.BrokerData) error {
+	cluster := ""
+	if len(o.From) > 0 {
+		cluster = groups[0].Cluster
+	}
+	down, err := c.unregistered(ctx, cluster, groups)
+	if len(down) > 0 {
+		return fmt.Errorf("%w: %w; missed %v; repeat the command when they run", ErrIncomplete, errNoMaster, down)
+	}
+	return err
 }
 
 // groupsToSync returns the replica groups that are read: without Overwrite, any group of the cluster may know of a revocation.

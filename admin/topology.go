@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
@@ -20,12 +21,13 @@ const probesMax = 32
 var errNotRegistered = errors.New("not registered with the NameServer")
 
 // Topology is every broker and Controller that should be running. A NameServer forgets a broker that is down, so its list is
-// completed from the Controllers and from the masters' replication state.
+// completed from its records, the Controllers and from the masters' replication state.
 type Topology struct {
 	Groups      []*ReplicaGroup // sorted by name
 	Controllers []ControllerSet
 
-	routeErr error // why the NameServer served no route
+	routeErr   error // why the NameServer served no route
+	recordsErr error // why stopped replica groups may be missing
 }
 
 // ReplicaGroup is the brokers that share a broker name.
@@ -34,6 +36,7 @@ type ReplicaGroup struct {
 	Members       []*Member // the master first
 
 	readOnlyRoute bool // the NameServer offers producers none of its queues
+	recorded      bool // a NameServer remembers it while it is stopped
 }
 
 // Member is one broker of a replica group.
@@ -105,6 +108,7 @@ func (c *Client) Topology(ctx context.Context) (Topology, error) {
 
 // topology finishes a crawl of all registered brokers.
 func (w *crawl) topology(info Cluster) Topology {
+	w.running.Go(func() { w.records, w.recordsErr = inventory.Records(w.ctx, w.client.site()) })
 	// Every broker registers this topic as writable, so its route shows which groups lost their write permission.
 	route, err := w.client.Route(w.ctx, names.SelfTest)
 	t := w.survey(info.All())
@@ -171,6 +175,8 @@ func (w *crawl) survey(registered []protocol.BrokerData) Topology {
 	for _, set := range t.Controllers {
 		t.addControlled(set, w.clusters)
 	}
+	t.recordsErr = w.recordsErr
+	t.addRecorded(w.records)
 	t.dropRetired()
 	for _, g := range t.Groups {
 		g.addRefused()

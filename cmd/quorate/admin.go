@@ -27,7 +27,7 @@ func newAdminCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			err = mqadmin.Run(cmd.Context(), cmd.OutOrStdout(), logger, args, func(flag string) (mqadmin.Target, error) {
+			err = mqadmin.Run(cli.WithWarnings(cmd), cmd.OutOrStdout(), logger, args, func(flag string) (mqadmin.Target, error) {
 				if err := cmd.Flags().Set("namesrv", flag); err != nil {
 					return mqadmin.Target{}, err
 				}

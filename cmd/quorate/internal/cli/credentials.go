@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/acl/credfile"
 	"github.com/quorate/quorate/internal/contexts"
+	"github.com/quorate/quorate/internal/sys/sandbox"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -133,5 +134,9 @@ func ConnectionWith(cmd *cobra.Command, saved contexts.Context) (remoting.Client
 		return remoting.ClientConfig{}, err
 	}
 	c, err := CredentialsWith(cmd, saved)
-	return remoting.ClientConfig{TLS: secure, Credentials: c.Signer()}, err
+	cfg := remoting.ClientConfig{TLS: secure, Credentials: c.Signer()}
+	if ctx := cmd.Context(); ctx != nil && sandbox.From(ctx).Network != nil {
+		cfg.Dial = sandbox.From(ctx).Network.Dial
+	}
+	return cfg, err
 }

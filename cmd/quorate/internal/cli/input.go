@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -28,8 +30,17 @@ func Confirm(cmd *cobra.Command, yes bool, what string) error {
 	} else if _, err := fmt.Fprintf(cmd.ErrOrStderr(), "About to %s. Type yes to continue: ", what); err != nil {
 		return err
 	}
-	var answer string
-	if _, err := fmt.Fscanln(cmd.InOrStdin(), &answer); err != nil || answer != "yes" {
+	confirmed := make(chan bool, 1)
+	go func() {
+		var answer string
+		_, err := fmt.Fscanln(cmd.InOrStdin(), &answer)
+		confirmed <- err == nil && answer == "yes"
+	}()
+	select {
+	case yes = <-confirmed:
+	case <-cmp.Or(cmd.Context(), context.Background()).Done(): // an Interruptible command outlives Ctrl-C
+	}
+	if !yes {
 		return Usagef("not confirmed (use --yes in scripts)")
 	}
 	return nil

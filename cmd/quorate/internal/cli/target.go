@@ -136,7 +136,7 @@ func WithGroup(cmd *cobra.Command, name string, fn func(ctx context.Context, g r
 		return err
 	}
 	rc := remoting.NewClient(connection, ClientLogger(cmd))
-	err = fn(cmd.Context(), recovery.Group{Name: name, Admin: admin.New(rc, t.Addrs).WithProxies(t.Proxies), Client: rc})
+	err = fn(WithWarnings(cmd), recovery.Group{Name: name, Admin: admin.New(rc, t.Addrs).WithProxies(t.Proxies), Client: rc})
 	if closeErr := rc.Close(); err == nil {
 		err = closeErr
 	}
@@ -154,6 +154,9 @@ func WithClient(cmd *cobra.Command, cfg client.Config, fn func(ctx context.Conte
 		return err
 	}
 	cfg.NameServers, cfg.TLS, cfg.Credentials = t.Addrs, connection.TLS, connection.Credentials
+	if cfg.Dial == nil {
+		cfg.Dial = connection.Dial
+	}
 	c, err := client.New(cfg, ClientLogger(cmd))
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ func NewClusterCommand() *cobra.Command {
 		RunE:    listBrokers,
 	}
 	cmd := cli.Noun("cluster", "List brokers and check cluster health", ls, newClusterHealth(), newClusterVerify(), newClusterAcceptLoss(),
-		newClusterReplace(), newClusterSync(), newClusterRoll(), newClusterRotateKey())
+		newClusterReplace(), newClusterSync(), newClusterRoll(), newClusterRotateKey(), newClusterGroups(), newClusterOperation())
 	cli.AddTargetFlag(cmd)
 	return cmd
 }
@@ -45,7 +45,9 @@ func listBrokers(cmd *cobra.Command, _ []string) error {
 		slices.SortStableFunc(topology.Groups, func(a, b *admin.ReplicaGroup) int { return cmp.Compare(a.Cluster, b.Cluster) })
 		t := cli.NewTable("cluster", "broker", "id", "address", "version", "in tps", "out tps", "disk", "role")
 		for _, g := range topology.Groups {
-			if len(g.Members) > 0 && g.Members[0].Runtime["scalingMode"] != "" {
+			if len(g.Members) == 0 {
+				cli.Note(cmd, "warning: replica group %s is down; see quorate cluster health", g.Name)
+			} else if g.Members[0].Runtime["scalingMode"] != "" {
 				cli.Note(cmd, "replica group %s is %s, so producers do not use it", g.Name, g.Members[0].Runtime["scalingMode"])
 			}
 			for _, m := range g.Members {

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/contexts"
 	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/operation"
 )
 
 func newClusterReplace() *cobra.Command {
@@ -38,10 +39,15 @@ func newClusterReplace() *cobra.Command {
 			if err := cli.ConfirmOnTerminal(cmd, yes, fmt.Sprintf("%s will be permanently removed from the cluster and replaced by %s", oldHost, newHost)); err != nil {
 				return err
 			}
-			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				ctx, cancel := context.WithTimeout(ctx, timeout)
-				defer cancel()
-				r, err := a.ReplaceHost(ctx, oldHost, newHost, func(step string) { cli.Note(cmd, "%s", step) })
+			return cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
+				var r admin.Replacement
+				spec := operation.Spec{Kind: operation.Replace, Subject: oldHost, Continue: commandLine(cmd), Partial: true}
+				err := c.Run(ctx, spec, func(ctx context.Context) (err error) {
+					ctx, cancel := context.WithTimeout(ctx, timeout)
+					defer cancel()
+					r, err = c.Admin.ReplaceHost(ctx, oldHost, newHost, func(step string) { cli.Note(cmd, "%s", step) })
+					return err
+				})
 				for _, warning := range r.Warnings {
 					cli.Note(cmd, "warning: %s", warning)
 				}

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
+	"github.com/quorate/quorate/internal/operation"
 )
 
 // plainWord means the same to every shell, also behind ssh, which removes one level of quoting. It cannot be an option.
@@ -44,8 +45,13 @@ broker name or Controller id, or the role again.`,
 			if strings.TrimSpace(o.template) == "" || o.timeout <= 0 {
 				return cli.Usagef("give a positive --timeout, and the command that restarts one server: --exec 'ssh {host} sudo systemctl restart quorate-{role}'")
 			}
-			return withProxies(cmd, o.proxies, func(ctx context.Context, a *admin.Client) error {
-				return cli.WithResults(cmd, func(r *cli.Results) error { return o.roll(ctx, a, r) })
+			return withProxies(cmd, o.proxies, func(ctx context.Context, c cli.Cluster) error {
+				return cli.WithResults(cmd, func(r *cli.Results) error {
+					if o.dryRun {
+						return o.roll(ctx, c.Admin, r)
+					}
+					return c.Run(ctx, operation.Spec{Kind: operation.Roll}, func(ctx context.Context) error { return o.roll(ctx, c.Admin, r) })
+				})
 			})
 		},
 	}

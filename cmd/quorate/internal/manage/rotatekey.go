@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
+	"github.com/quorate/quorate/internal/operation"
 )
 
 func newClusterRotateKey() *cobra.Command {
@@ -29,8 +30,13 @@ copies of the old key stop working. After an interruption, repeat it with the sa
 				return cli.Usagef("give the current key with --cluster-key-file, or use a context that has one")
 			}
 			r.Progress = func(text string) { cli.Note(cmd, "%s", text) }
-			return withProxies(cmd, proxies, func(ctx context.Context, a *admin.Client) error {
-				id, servers, err := a.RotateKey(ctx, r)
+			return withProxies(cmd, proxies, func(ctx context.Context, c cli.Cluster) error {
+				var id string
+				var servers []admin.Server
+				err := c.Run(ctx, operation.Spec{Kind: operation.RotateKey, Continue: commandLine(cmd, "proxy")}, func(ctx context.Context) (err error) {
+					id, servers, err = c.Admin.RotateKey(ctx, r)
+					return err
+				})
 				if err != nil {
 					return err
 				}
@@ -50,13 +56,14 @@ func addProxiesFlag(cmd *cobra.Command, proxies *string) {
 	cmd.Flags().StringVar(proxies, "proxy", "", "addresses of proxies that neither the context nor the NameServers list, separated by ';'")
 }
 
-// withProxies is cli.WithAdmin with the proxies of a flag and of the context in the inventory.
-func withProxies(cmd *cobra.Command, proxies string, fn func(context.Context, *admin.Client) error) error {
+// withProxies is cli.WithCluster with the proxies of a flag and of the context in the inventory.
+func withProxies(cmd *cobra.Command, proxies string, fn func(context.Context, cli.Cluster) error) error {
 	target, err := cli.TargetOf(cmd)
 	if err != nil {
 		return err
 	}
-	return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-		return fn(ctx, a.WithProxies(append(admin.SplitAddresses(proxies), target.Proxies...)))
+	return cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
+		c.Admin = c.Admin.WithProxies(append(admin.SplitAddresses(proxies), target.Proxies...))
+		return fn(ctx, c)
 	})
 }

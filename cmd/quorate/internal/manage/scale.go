@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -45,6 +47,20 @@ func (f *scaleFlags) add(cmd *cobra.Command) {
 		}
 		return nil
 	}
+}
+
+// change claims the cluster, and then makes and applies a plan. The waits that follow hold no claim.
+func (f *scaleFlags) change(
+	ctx context.Context, c cli.Cluster, r *cli.Results, spec operation.Spec, makePlan func(context.Context) (*admin.ScalePlan, error),
+) (plan *admin.ScalePlan, err error) {
+	spec.Continue, spec.Partial = commandLine(r.Cmd, "undo", "address", "queues", "allow-reorder"), spec.Partial || f.AllowReorder
+	err = c.Run(ctx, spec, func(ctx context.Context) (err error) {
+		if plan, err = makePlan(ctx); err != nil {
+			return err
+		}
+		return f.apply(ctx, r.Cmd, c.Admin, r, plan)
+	})
+	return plan, err
 }
 
 // apply shows the warnings of a plan, asks on a terminal, and carries it out.
@@ -120,15 +136,15 @@ A topic that is marked ordered, has the FIFO type or has an orderly consumer ref
 up and clients have the new route. That takes at least 40 s, and ends by itself even if this command is interrupted.`,
 		Example: "  quorate topic spread orders payments\n  quorate topic spread orders --queues 16",
 		RunE: func(cmd *cobra.Command, topics []string) error {
-			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
-				plan, err := a.PlanSpread(ctx, topics, f.ScaleOptions)
+			return withClusterResults(cmd, func(ctx context.Context, c cli.Cluster, r *cli.Results) error {
+				spec := operation.Spec{Kind: operation.Spread, Subject: strings.Join(slices.Compact(slices.Sorted(slices.Values(topics))), ",")}
+				_, err := f.change(ctx, c, r, spec, func(ctx context.Context) (*admin.ScalePlan, error) {
+					return c.Admin.PlanSpread(ctx, topics, f.ScaleOptions)
+				})
 				if err != nil {
 					return err
 				}
-				if err := f.apply(ctx, cmd, a, r, plan); err != nil {
-					return err
-				}
-				if err := f.awaitPauses(ctx, cmd, a, topics); err != nil {
+				if err := f.awaitPauses(ctx, cmd, c.Admin, topics); err != nil {
 					return err
 				}
 				return r.Add(cli.Fields{"topics": topics, "spread": true}, "%s: on every replica group that accepts sends", strings.Join(topics, ", "))
@@ -155,11 +171,11 @@ Dead letters, parked messages and topics without a consumer group are named befo
 			if f.Addr != "" && !undo {
 				return cli.Usagef("--address needs --undo")
 			}
-			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
+			return withClusterResults(cmd, func(ctx context.Context, c cli.Cluster, r *cli.Results) error {
 				if undo {
-					return f.unretire(ctx, cmd, a, r, args[0])
+					return f.unretire(ctx, cmd, c, r, args[0])
 				}
-				return f.retire(ctx, cmd, a, r, args[0])
+				return f.retire(ctx, cmd, c, r, args[0])
 			})
 		},
 	}
@@ -169,18 +185,17 @@ Dead letters, parked messages and topics without a consumer group are named befo
 	return cmd
 }
 
-func (f *scaleFlags) retire(ctx context.Context, cmd *cobra.Command, a *admin.Client, r *cli.Results, name string) error {
-	plan, err := a.PlanRetire(ctx, name, f.ScaleOptions)
+func (f *scaleFlags) retire(ctx context.Context, cmd *cobra.Command, c cli.Cluster, r *cli.Results, name string) error {
+	_, err := f.change(ctx, c, r, operation.Retirement(name), func(ctx context.Context) (*admin.ScalePlan, error) {
+		return c.Admin.PlanRetire(ctx, name, f.ScaleOptions)
+	})
 	if err != nil {
-		return err
-	}
-	if err := f.apply(ctx, cmd, a, r, plan); err != nil {
 		return err
 	}
 	deadline, leaving, left := time.Now().Add(f.timeout), false, []protocol.ScalingWait{}
 	remedy := name + " is still retiring; repeat the command to continue, or add --undo to reverse it"
 	err = await(ctx, cmd, &deadline, remedy, func() ([]protocol.ScalingWait, error) {
-		progress, err := a.FinishRetirement(ctx, name)
+		progress, err := c.Admin.FinishRetirement(ctx, name)
 		if progress.Leaving && !leaving {
 			leaving, left = true, progress.LeftBehind
 			deadline = time.Now().Add(max(unregisterMax, time.Until(deadline)))
@@ -196,15 +211,15 @@ func (f *scaleFlags) retire(ctx context.Context, cmd *cobra.Command, a *admin.Cl
 	return r.Add(cli.Fields{"broker": name, "state": protocol.ScalingRetired, "left_behind": left}, "replica group %s is retired; its brokers can be stopped", name)
 }
 
-func (f *scaleFlags) unretire(ctx context.Context, cmd *cobra.Command, a *admin.Client, r *cli.Results, name string) error {
-	plan, err := a.PlanUnretire(ctx, name, f.ScaleOptions)
+func (f *scaleFlags) unretire(ctx context.Context, cmd *cobra.Command, c cli.Cluster, r *cli.Results, name string) error {
+	spec := operation.Spec{Kind: operation.Retire, Subject: name, Partial: true}
+	plan, err := f.change(ctx, c, r, spec, func(ctx context.Context) (*admin.ScalePlan, error) {
+		return c.Admin.PlanUnretire(ctx, name, f.ScaleOptions)
+	})
 	if err != nil {
 		return err
 	}
-	if err := f.apply(ctx, cmd, a, r, plan); err != nil {
-		return err
-	}
-	if err := f.awaitPauses(ctx, cmd, a, plan.Paused); err != nil {
+	if err := f.awaitPauses(ctx, cmd, c.Admin, plan.Paused); err != nil {
 		return err
 	}
 	return r.Add(cli.Fields{"broker": name, "state": "open"}, "replica group %s accepts sends", name)

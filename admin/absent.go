@@ -1,0 +1,69 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/protocol"
+)
+
+func (c *Client) site() inventory.Cluster {
+	return inventory.Cluster{RPC: c.remoting, NameServers: c.nameServers}
+}
+
+// unregistered names the replica groups of a cluster ("" is every cluster) that are not among the registered ones. RocketMQ's mqadmin
+// does not know of a stopped static group, so its scripts only get a warning.
+func (c *Client) unregistered(ctx context.Context, cluster string, registered []protocol.BrokerData) (names []string, err error) {
+	groups := inventory.Groups{}
+	for _, b := range registered {
+		if len(b.BrokerAddrs) > 0 {
+			groups[b.BrokerName] = inventory.Group{BrokerData: b}
+		}
+	}
+	groups, err = inventory.Complete(ctx, c.site(), groups)
+	for _, g := range groups.Sorted() {
+		switch {
+		case g.State() != inventory.Down, cluster != "" && g.Cluster != cluster:
+		case c.onlyGiven && !g.Controlled:
+			operation.Warnf(ctx, "replica group %s is down, so the command missed it; repeat it when the group runs", g.BrokerName)
+		default:
+			names = append(names, g.BrokerName)
+		}
+	}
+	return names, err
+}
+
+// isRecorded reports whether a NameServer remembers a replica group.
+func (c *Client) isRecorded(ctx context.Context, name string) (bool, error) {
+	records, err := inventory.Records(ctx, c.site())
+	_, recorded := records[name]
+	return recorded, err
+}
+
+// deleteRecord makes the NameServers forget a replica group that no longer registers.
+func (c *Client) deleteRecord(ctx context.Context, name string) error {
+	recorded, err := c.isRecorded(ctx, name)
+	if recorded {
+		err = c.DeleteKV(ctx, inventory.Namespace, name)
+	}
+	if err != nil {
+		return fmt.Errorf("the NameServers still record replica group %s, so it counts as down; run quorate node forget %[1]s: %w", name, err)
+	}
+	return nil
+}
+
+// addRecorded adds the replica groups that only the NameServers' records name.
+func (t *Topology) addRecorded(records map[string]string) {
+	known := map[string]bool{}
+	for _, g := range t.Groups {
+		_, g.recorded = records[g.Name]
+		known[g.Name] = true
+	}
+	for name, cluster := range records {
+		if !known[name] {
+			t.Groups = append(t.Groups, &ReplicaGroup{Cluster: cluster, Name: name, recorded: true})
+		}
+	}
+}

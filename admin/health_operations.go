@@ -1,0 +1,33 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/protocol"
+)
+
+// operationHealth has a problem for each interrupted multi-step command, and a notice for each that holds its claim.
+func (c *Client) operationHealth(ctx context.Context, groups []*ReplicaGroup) (r HealthReport) {
+	states := map[string]protocol.ScalingStatus{}
+	for _, g := range groups {
+		if !g.hasMaster() || g.Members[0].Runtime["unfinishedOperations"] == "" {
+			continue
+		}
+		status, err := c.scalingStatus(ctx, g.Members[0].Addr, protocol.GetScalingRequest{})
+		if states[g.Name] = status; err != nil {
+			r.Problems = append(r.Problems, Problem{g.Name, "cannot read its unfinished operations: " + err.Error(), "repeat the check", false})
+		}
+	}
+	for _, o := range operation.Gather(states) {
+		what := fmt.Sprintf("%s, started by %s, is %s", operation.Describe(o.Operation), o.Owner, o.State)
+		switch o.State {
+		case operation.Interrupted:
+			r.Problems = append(r.Problems, Problem{"cluster", what, operation.Remedy(o.Operation), false})
+		case operation.Running:
+			r.Notices = append(r.Notices, Problem{"cluster", what, fmt.Sprintf("wait for it; if its command has died, it counts as interrupted within %s", operation.Period), false})
+		}
+	}
+	return r
+}

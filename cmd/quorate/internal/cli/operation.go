@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/sys/sandbox"
+)
+
+// Cluster is the target of a command that needs its inventory or claims it.
+type Cluster struct {
+	inventory.Cluster
+
+	Admin *admin.Client
+}
+
+// Run is operation.Run for this cluster.
+func (c Cluster) Run(ctx context.Context, s operation.Spec, fn func(context.Context) error) error {
+	return operation.Run(ctx, s, fn, c.Cluster)
+}
+
+// WithCluster is WithAdmin for an Interruptible command.
+func WithCluster(cmd *cobra.Command, fn func(ctx context.Context, c Cluster) error) error {
+	defer Interruptible(cmd)()
+	return WithGroup(cmd, "", func(ctx context.Context, g recovery.Group) error {
+		return fn(ctx, Cluster{inventory.Cluster{RPC: g.Client, NameServers: g.Admin.NameServers()}, g.Admin})
+	})
+}
+
+// Interruptible makes Ctrl-C end the command's context instead of the process, so that the command can say what state remains.
+// A second signal ends the process.
+func Interruptible(cmd *cobra.Command) (stop func()) {
+	if sandbox.From(cmd.Context()).Network != nil { // a simulated host gets no signals
+		return func() {}
+	}
+	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+	context.AfterFunc(ctx, func() { time.AfterFunc(echoTime, stop) })
+	cmd.SetContext(ctx)
+	return stop
+}
+
+// WithWarnings returns the command's context, with operation.Warnf writing to standard error.
+func WithWarnings(cmd *cobra.Command) context.Context {
+	return operation.WithWarnings(cmd.Context(), func(text string) { Note(cmd, "warning: %s", text) })
+}
