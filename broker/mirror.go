@@ -12,6 +12,7 @@ func (b *Broker) openMirror(host netip.AddrPort) (err error) {
 	b.mirror, err = mirror.Open(mirror.Deps{
 		Broker: b.cfg.Identity.Name, Host: host, Store: b.store, Writer: b.pipeline, Role: b.role, Master: asMaster{b},
 		Topics: b.topics, Deletions: deletions{b}, Offsets: b.offsets, Timers: b.timers, Gate: &b.sendGate, Logger: b.component("mirror"),
+		Registrar: b.registrar, Pop: func() mirror.Pop { return b.popping },
 	})
 	return err
 }

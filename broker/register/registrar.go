@@ -110,6 +110,7 @@ type Registrar struct {
 	targets map[string]*target // of the listed NameServers, from their first registration attempt on
 
 	readOnly   atomic.Bool   // see Restrict
+	closed     atomic.Bool   // see SetClosed
 	retired    bool          // guarded by mu
 	replaced   bool          // guarded by mu
 	withdrawn  bool          // either of them; guarded by mu
@@ -373,7 +374,7 @@ func (r *Registrar) register(ctx context.Context, t *target, version protocol.Da
 func (r *Registrar) permitted(topics map[string]*topic.Config) map[string]*topic.Config {
 	const rw = topic.PermRead | topic.PermWrite
 	allowed := r.allowed.Load()
-	if r.readOnly.Load() {
+	if r.readOnly.Load() || r.closed.Load() {
 		allowed &^= topic.PermWrite
 	}
 	if allowed&rw == rw {

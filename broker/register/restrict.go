@@ -19,6 +19,13 @@ func (r *Registrar) Restrict(readOnly, withdrawn bool) {
 	r.withdraw(&r.retired, withdrawn)
 }
 
+// SetClosed is the readOnly of Restrict for the source of a cut-over. It is separate, so that the end of a drain does not lift it.
+func (r *Registrar) SetClosed(closed bool) {
+	if r.closed.Swap(closed) != closed {
+		r.registerAgain()
+	}
+}
+
 // SetReplaced keeps the broker unregistered while a restored replica group has its name.
 func (r *Registrar) SetReplaced(replaced bool) { r.withdraw(&r.replaced, replaced) }
 

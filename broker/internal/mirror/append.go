@@ -42,7 +42,7 @@ func (k *Keeper) awaitDispatch(ctx context.Context, end int64) error {
 	ctx, cancel := context.WithTimeout(ctx, dispatchWait)
 	defer cancel()
 	if err := k.Store.Dispatched().Wait(ctx, end); err != nil {
-		return protocol.Errorf(protocol.SystemBusy, "the copied messages are not confirmed yet; check quorate ha status: %v", err)
+		return protocol.Errorf(protocol.SystemBusy, "the last records are not confirmed yet; check quorate ha status: %v", err)
 	}
 	return nil
 }
@@ -104,9 +104,6 @@ func checkRecords(h *protocol.MirrorAppendRequest, records []message.Record) err
 		case r.SysFlag&message.FlagInnerBatch != 0:
 			return protocol.Errorf(protocol.MessageIllegal, "offset %d is a batch of a BatchCQ topic, which cannot be mirrored", r.QueueOffset)
 		}
-		for queue := range lightqueue.Places(r) {
-			return protocol.Errorf(protocol.MessageIllegal, "offset %d is also in the LMQ %s, and LMQs cannot be mirrored", r.QueueOffset, queue)
-		}
 		next = r.QueueOffset + 1
 	}
 	return nil
@@ -140,6 +137,14 @@ func (t *term) append(ctx context.Context, c remoting.Call[protocol.MirrorAppend
 	return &remoting.Reply{Claim: claim}, err
 }
 
+// copiedProperties takes a message out of its LMQs, in which it would get other offsets here. The mirror reports the LMQs.
+func copiedProperties(r *message.Record) message.Properties {
+	for range lightqueue.Places(r) {
+		return slices.Clone(r.Properties).Without(names.DispatchProperty, names.DispatchOffsetsProperty)
+	}
+	return slices.Clip(r.Properties) // the next record follows them
+}
+
 // storeCopies may store only the first records. The queue's end says how many.
 func (t *term) storeCopies(queue consumequeue.Key, h *protocol.MirrorAppendRequest, records []message.Record) error {
 	if err := t.requireFollowing(t.state.Load()); err != nil {
@@ -156,7 +161,7 @@ func (t *term) storeCopies(queue consumequeue.Key, h *protocol.MirrorAppendReque
 		}
 		m := r.Message()
 		m.Topic, m.QueueID, m.StoreHost, m.StoredAt, m.Rewrite = queue.Topic, queue.ID, t.Host, r.StoreTimestamp, true
-		m.Properties = slices.Clip(m.Properties) // the next record follows them
+		m.Properties = copiedProperties(r)
 		timer.Unstamp(&m)
 		at, err := t.Stage(&m)
 		if err != nil {
@@ -199,7 +204,7 @@ func (t *term) storeLate(queue consumequeue.Key, records []message.Record) error
 	for i := range records {
 		r := &records[i]
 		m := r.Message()
-		m.StoreHost, m.PreparedTransactionOffset, m.Rewrite, m.Properties = t.Host, 0, true, slices.Clip(m.Properties)
+		m.StoreHost, m.PreparedTransactionOffset, m.Rewrite, m.Properties = t.Host, 0, true, copiedProperties(r)
 		if queue.Topic == names.MirrorPending {
 			item, ok := describe(r, queue.ID, levelsOf(s))
 			if !ok {

@@ -37,8 +37,9 @@ func (k *Keeper) Routes() []remoting.Route {
 }
 
 // Status returns the state as this broker knows it, with the last count of pending messages.
-func (k *Keeper) Status() protocol.MirrorStatus {
-	s := k.state.Load()
+func (k *Keeper) Status() protocol.MirrorStatus { return k.statusOf(k.state.Load()) }
+
+func (k *Keeper) statusOf(s *state) protocol.MirrorStatus {
 	status := protocol.MirrorStatus{
 		State: cmp.Or(s.Phase, protocol.MirrorNone), Now: time.Now().UnixMilli(), RoundTime: s.RoundTime, LagMessages: s.Lag, Skipped: s.Skipped,
 		Problems: s.Problems, Cutover: s.Cutover, Closed: s.Closed, Source: s.Source,
@@ -60,7 +61,11 @@ func (t *term) status(ctx context.Context, c remoting.Call[protocol.MirrorStatus
 			return nil, err
 		}
 	}
-	return t.reply(remoting.Claim{})
+	inflight, err := t.inflight(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	return t.reply(remoting.Claim{}, inflight)
 }
 
 // currentID changes with the master and with each deletion of a topic or consumer group. Both can remove what a mirror has copied.
@@ -73,12 +78,16 @@ func (t *term) currentID() (int64, error) {
 	return t.id + deletions, err
 }
 
-func (t *term) reply(claim remoting.Claim) (*remoting.Reply, error) {
+func (t *term) reply(claim remoting.Claim, inflight *mirrored.Inflight) (*remoting.Reply, error) {
 	id, err := t.currentID()
 	if err != nil {
 		return nil, err
 	}
-	status := t.Status()
+	s := t.state.Load()
+	status := mirrored.Status{
+		MirrorStatus: t.statusOf(s), Scope: s.Scope, DivergedTopics: s.DivergedTopics,
+		CanRecord: t.Master.Supports(feature.Operations) == nil, Closing: s.Closing, Inflight: inflight,
+	}
 	status.Term = id
 	reply, err := paging.Reply(status, nil)
 	if err == nil {
@@ -109,18 +118,12 @@ func (t *term) change(ctx context.Context, c remoting.Call[protocol.ChangeMirror
 			changed, s.Cutover = s.Cutover != nil, nil
 			return changed, nil
 		}
-	case protocol.MirrorCloseSource:
-		change = func(s *state) (changed bool, _ error) {
-			changed, s.Closed = !s.Closed, true
-			return changed, t.Master.Supports(feature.Mirror)
-		}
-	case protocol.MirrorOpenSource:
-		change = func(s *state) (changed bool, _ error) {
-			changed, s.Closed = s.Closed, false
-			return changed, nil
-		}
+	case protocol.MirrorCloseSource, protocol.MirrorOpenSource, mirrored.CommitSource:
+		change = func(s *state) (bool, error) { return t.changeSource(s, c) }
+	case mirrored.RetryInflight:
+		return t.retryInflight(ctx)
 	case protocol.MirrorPromote:
-		change = func(s *state) (bool, error) { return t.beginPromotion(s, c.Header.RewindMillis) }
+		change = func(s *state) (bool, error) { return t.beginPromotion(s, c.Header.RewindMillis, len(c.Body) > 0) }
 	default:
 		return nil, protocol.Errorf(protocol.InvalidParameter, "unknown mirror action %.64q", action)
 	}
@@ -134,7 +137,7 @@ func (t *term) change(ctx context.Context, c remoting.Call[protocol.ChangeMirror
 		}
 		claim = remoting.Claim{} // it has aged, and the promotion was acknowledged since
 	}
-	return t.reply(claim)
+	return t.reply(claim, nil)
 }
 
 // begin makes an empty group a mirror.
@@ -169,7 +172,7 @@ func (t *term) requireFollowing(s *state) error {
 // sourceBytesMax bounds the addresses that every state record repeats.
 const sourceBytesMax = 4096
 
-func checkRound(r *protocol.MirrorRound) error {
+func checkRound(r *mirrored.Round) error {
 	if len(r.Offsets) > mirrored.OffsetsMax || len(r.Problems) > mirrored.ProblemsMax ||
 		slices.ContainsFunc(r.Problems, func(p string) bool { return len(p) > mirrored.ProblemBytesMax }) {
 		return protocol.Errorf(protocol.InvalidParameter, "a round has at most %d offsets, and %d problems of %d bytes",
@@ -177,6 +180,9 @@ func checkRound(r *protocol.MirrorRound) error {
 	}
 	if len(strings.Join(r.Source.Addrs, ";")) > sourceBytesMax {
 		return protocol.Errorf(protocol.InvalidParameter, "the addresses of a source have at most %d bytes", sourceBytesMax)
+	}
+	if !mirrored.NamesFit(r.Scope.Excluded) || !mirrored.NamesFit(r.DivergedTopics) {
+		return protocol.Errorf(protocol.InvalidParameter, "the names of excluded or diverged topics have at most %d bytes", mirrored.NamesBytesMax)
 	}
 	if r.Progress == nil {
 		return nil
@@ -188,7 +194,7 @@ func checkRound(r *protocol.MirrorRound) error {
 }
 
 func (t *term) round(ctx context.Context, c remoting.Call[protocol.MirrorRoundRequest]) (*remoting.Reply, error) {
-	var r protocol.MirrorRound
+	var r mirrored.Round
 	if err := c.JSON("mirror round", protocol.InvalidParameter, &r); err != nil {
 		return nil, err
 	}
@@ -209,6 +215,7 @@ func (t *term) round(ctx context.Context, c remoting.Call[protocol.MirrorRoundRe
 		if len(r.Offsets) > 0 || r.Complete {
 			s.OffsetsTime = r.Time
 		}
+		s.Scope, s.DivergedTopics = r.Scope, r.DivergedTopics
 		for chunk := range slices.Chunk(r.Offsets, recordOffsetsMax) {
 			if err := t.storeOffsets(*s, chunk); err != nil {
 				return false, err
@@ -232,7 +239,11 @@ func (t *term) round(ctx context.Context, c remoting.Call[protocol.MirrorRoundRe
 func (t *term) storeOffsets(s state, offsets []protocol.MirrorOffset) error {
 	for i, o := range offsets {
 		offsets[i].Offset = min(o.Offset, t.Store.NextOffset(consumequeue.Key{Topic: o.Topic, ID: o.QueueID}))
-		if o.Offset = t.Offsets.Query(o.Group, o.Topic, o.QueueID); o.Offset >= 0 && o.Offset != offsets[i].Offset {
+		// A group's first offset may have passed POP messages in flight, unless the source lists those. The first copy has only old groups.
+		if o.Offset = t.Offsets.Query(o.Group, o.Topic, o.QueueID); o.Offset < 0 && s.RoundTime > 0 && !s.Scope.Inflight {
+			o.Offset, _ = t.Store.QueueBounds(o.Topic, o.QueueID)
+		}
+		if o.Offset >= 0 && o.Offset != offsets[i].Offset {
 			s.Replaced = append(s.Replaced, o)
 		}
 	}

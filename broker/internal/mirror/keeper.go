@@ -18,9 +18,11 @@ import (
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/offset"
+	"github.com/quorate/quorate/broker/register"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -49,6 +51,8 @@ type Deps struct {
 	Offsets   *offset.Table
 	Timers    *timer.Timers
 	Gate      *sendgate.Gate
+	Registrar *register.Registrar
+	Pop       func() Pop // POP is opened later, because it needs Refusal
 	Logger    *slog.Logger
 }
 
@@ -56,6 +60,7 @@ type Deps struct {
 type state struct {
 	Phase    string                  `json:"phase,omitempty"` // empty, or following, promoting or promoted
 	Closed   bool                    `json:"closed,omitempty"`
+	Closing  *mirrored.Closing       `json:"closing,omitempty"` // only with Closed
 	Cutover  *protocol.MirrorCutover `json:"cutover,omitempty"`
 	Progress protocol.MirrorProgress `json:"progress"`
 	Source   protocol.MirrorSource   `json:"source,omitzero"`
@@ -66,6 +71,9 @@ type state struct {
 	Skipped     int64    `json:"skipped"`
 	Diverged    bool     `json:"diverged,omitempty"`
 	Problems    []string `json:"problems,omitempty"`
+
+	Scope          mirrored.Scope `json:"scope,omitzero"`
+	DivergedTopics []string       `json:"divergedTopics,omitempty"`
 
 	// Replaced are the consumer offsets from before the round at OffsetsTime. No later record repeats them.
 	Replaced []protocol.MirrorOffset `json:"replaced,omitempty"`
@@ -141,6 +149,7 @@ func (k *Keeper) replace(s *state) {
 			"another cluster; use that cluster's NameServers", k.Broker)
 	}
 	k.Gate.Hold(sendgate.Mirror, refusal)
+	k.Registrar.SetClosed(s.Closed)
 	select {
 	case k.changed <- struct{}{}:
 	default:

@@ -22,9 +22,12 @@ const (
 	promotionBatch = 256
 )
 
-func (t *term) beginPromotion(s *state, rewindMillis int64) (bool, error) {
+func (t *term) beginPromotion(s *state, rewindMillis int64, byCutover bool) (bool, error) {
 	if s.CopiedEnd > 0 {
 		return false, nil
+	}
+	if byCutover && s.Cutover == nil {
+		return false, protocol.Errorf(protocol.IllegalOperation, "the cut-over to replica group %s was undone or abandoned; repeat quorate mirror cutover", t.Broker)
 	}
 	if rewindMillis < 0 {
 		return false, protocol.Errorf(protocol.InvalidParameter, "the rewind must not be negative")

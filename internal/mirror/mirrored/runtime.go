@@ -2,6 +2,8 @@ package mirrored
 
 import (
 	"encoding/json"
+	"fmt"
+	"strconv"
 
 	"github.com/quorate/quorate/protocol"
 )
@@ -26,4 +28,15 @@ func AddStatus(runtime map[string]string, s protocol.MirrorStatus) {
 func StatusIn(runtime map[string]string) (s protocol.MirrorStatus, found bool) {
 	err := json.Unmarshal([]byte(runtime[runtimeKey]), &s)
 	return s, err == nil
+}
+
+// ReadOnly returns the remedy if a broker's configuration keeps producers away, and otherwise "".
+func ReadOnly(config map[string]string) string {
+	if permission, err := strconv.ParseInt(config["brokerPermission"], 10, 32); err == nil && int32(permission)&protocol.PermWrite == 0 {
+		return fmt.Sprintf("change brokerPermission=%d to 6 on each of its brokers, with quorate node config set", permission)
+	}
+	if config["tieredStoreReadOnly"] == "true" {
+		return "restart its brokers without tieredStoreReadOnly"
+	}
+	return ""
 }
