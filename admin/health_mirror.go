@@ -17,12 +17,34 @@ func (g *ReplicaGroup) mirrorWarnings() []Problem {
 		return nil
 	}
 	s, _ := mirrored.StatusIn(g.Members[0].Runtime)
+	return append(g.mirrorProgressWarnings(s), g.standbyWarnings(s)...)
+}
+
+// standbyWarnings reports what a mirror does not copy, and brokers that would refuse sends after its promotion.
+func (g *ReplicaGroup) standbyWarnings(s protocol.MirrorStatus) (all []Problem) {
+	if s.State != protocol.MirrorFollowing {
+		return nil
+	}
+	for _, problem := range s.Problems {
+		all = append(all, Problem{g.Name, "the mirror is incomplete: " + problem, "see quorate mirror status", false})
+	}
+	for _, m := range g.Members {
+		if remedy := mirrored.ReadOnly(m.Config); remedy != "" {
+			all = append(all, Problem{g.Name + " " + m.Addr, "the mirror would accept no sends after a promotion", remedy, false})
+		}
+	}
+	return all
+}
+
+func (g *ReplicaGroup) mirrorProgressWarnings(s protocol.MirrorStatus) []Problem {
 	const remedy = "check that quorate mirror run is running, and see quorate mirror status"
 	switch age := time.Duration(s.Now-s.RoundTime) * time.Millisecond; {
 	case s.Closed:
-		return []Problem{{g.Name, "a cut-over has closed the replica group to sends", "stop it once quorate mirror cutover has finished, or repeat that command", false}}
+		return []Problem{{g.Name, "a cut-over has closed the replica group to sends", "stop it if quorate mirror cutover has finished; otherwise repeat that command, " +
+			"or add --undo", false}}
 	case s.Cutover != nil:
-		return []Problem{{g.Name, "a cut-over to this mirror has not finished", "if none is running, repeat quorate mirror cutover, or add --undo", false}}
+		return []Problem{{g.Name, "a cut-over to this mirror has not finished", "if none is running, repeat quorate mirror cutover, or add --undo; " +
+			"if the source is lost, use quorate cluster operation ls and abandon", false}}
 	case s.State == protocol.MirrorDiverged:
 		return []Problem{{g.Name, "the mirror has diverged: its source has other messages at copied offsets", "quorate mirror status names the queues", false}}
 	case s.State == protocol.MirrorFollowing && s.RoundTime == 0:

@@ -177,6 +177,13 @@ groups:
         annotations:
           summary: "The source of the mirror {{ $labels.node_id }} has reused offsets."
           description: Some queues are no longer copied. quorate mirror status names them.
+      - alert: QuorateMirrorIncomplete
+        expr: max by (cluster, node_id) (rmq_mirror_problems) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The mirror {{ $labels.node_id }} does not copy everything."
+          description: A promotion would lack a topic, a replica group or users. quorate mirror status names them.
       - alert: QuorateTierFailing
         expr: rmq_tier_failing == 1
         for: 5m

@@ -206,6 +206,7 @@ tests:
     interval: 1m
     input_series:
       - { series: 'rmq_mirror_lag_seconds{cluster="c",node_id="stopped",instance="1"}', values: 0+60x10 }
+      - { series: 'rmq_mirror_problems{cluster="c",node_id="lacks a group",instance="4"}', values: 1x10 }
       - { series: 'rmq_mirror_diverged{cluster="c",node_id="stopped",instance="1"}', values: 0x2 1x8 }
       - { series: 'rmq_mirror_lag_seconds{cluster="c",node_id="slow replica",instance="2"}', values: 1x10 }
       - { series: 'rmq_mirror_lag_seconds{cluster="c",node_id="slow replica",instance="3"}', values: 0+60x10 }
@@ -215,4 +216,5 @@ tests:
         eval_time: 8m
         exp_samples:
           - { labels: '{alertname="QuorateMirrorBehind",node_id="stopped"}', value: 1 }
+          - { labels: '{alertname="QuorateMirrorIncomplete",node_id="lacks a group"}', value: 1 }
           - { labels: '{alertname="QuorateMirrorDiverged",node_id="stopped"}', value: 1 }

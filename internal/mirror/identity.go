@@ -12,11 +12,13 @@ import (
 
 // RocketMQ's stores have no identity, and addresses may change. These checks therefore refuse a source only on two signs together.
 
-func (s *source) addrs() []string { return slices.Sorted(maps.Values(s.data.Load().BrokerAddrs)) }
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(addr string) bool { return slices.Contains(b, addr) })
+}
 
 // moved reports whether the source has none of its earlier addresses.
 func (s *source) moved(before protocol.MirrorSource) bool {
-	return len(before.Addrs) > 0 && !slices.ContainsFunc(s.addrs(), func(addr string) bool { return slices.Contains(before.Addrs, addr) })
+	return len(before.Addrs) > 0 && !overlap(s.addrs(), before.Addrs)
 }
 
 // recognize refuses a source that has moved or has an older topic table, if it also lacks every topic whose messages were copied.
@@ -40,7 +42,7 @@ func (c *copier) recognize(ctx context.Context, before protocol.MirrorSource, ca
 			return err
 		}
 		if slices.ContainsFunc(ends, func(e protocol.MirrorEnd) bool { return e.End > 0 }) {
-			if _, found := catalog.topics[name]; found {
+			if catalog.has(name) {
 				return nil
 			}
 			lacking = name
@@ -54,14 +56,20 @@ func (c *copier) recognize(ctx context.Context, before protocol.MirrorSource, ca
 }
 
 // recognizeClosed refuses a source that has moved, if it also shows no sign of the cut-over that the target has recorded.
-func (m *move) recognizeClosed(ctx context.Context) error {
-	if m.status.Cutover == nil || !m.from.moved(m.status.Source) {
+func (m *move) recognizeClosed() error {
+	if m.status.Cutover == nil || !m.from.moved(m.status.Source) || m.closed() {
 		return nil
 	}
-	config, err := m.from.config(ctx)
-	if err != nil || config["brokerPermission"] == readOnly {
-		return err
+	return refusef("the cut-over began with the source %s, not %s; check --from. If that source has new addresses, "+
+		"end the cut-over at the target with quorate cluster operation abandon", strings.Join(m.status.Source.Addrs, ";"), m.from.master())
+}
+
+// recognizeTarget refuses a target that has no address of the one for which the source is closed. A source may have several mirrors.
+func (m *move) recognizeTarget() error {
+	c := m.source.Closing
+	if c == nil || overlap(c.NameServers, m.to.NameServers()) || overlap(c.Brokers, m.to.addrs()) {
+		return nil
 	}
-	return refusef("the cut-over began with the source %s, not %s; check --from. If that source has new addresses, set brokerPermission=%s there",
-		strings.Join(m.status.Source.Addrs, ";"), m.from.master(), readOnly)
+	return refusef("the source is closed by a cut-over to another target, %s; check --to, or run quorate mirror cutover --undo without --to",
+		strings.Join(c.NameServers, ";"))
 }

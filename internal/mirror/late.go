@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -23,13 +24,7 @@ type watch struct {
 }
 
 // pass reads every queue up to its current end.
-func (w *watch) pass(ctx context.Context) (err error) {
-	if w.config == nil {
-		if w.config, err = w.from.config(ctx); err != nil {
-			w.config = nil
-			return err
-		}
-	}
+func (w *watch) pass(ctx context.Context) error {
 	catalog, err := w.from.catalog(ctx)
 	if err != nil {
 		return err
@@ -83,7 +78,7 @@ func (m *move) awaitQuiet(ctx context.Context, period time.Duration) error {
 	}
 	for ; ; passes++ {
 		read := time.Now()
-		if err := m.persist(ctx, electionWait, func() error { return w.pass(ctx) }); err != nil {
+		if err := m.persist(ctx, func() error { return w.pass(ctx) }); err != nil {
 			return err
 		}
 		switch {
@@ -111,21 +106,23 @@ func (m *move) linger(ctx context.Context, period time.Duration) error {
 		}
 		return ends[key.id].End, nil
 	}
-	for deadline := time.Now().Add(period); ; {
-		last := !time.Now().Before(deadline)
-		if err := m.persist(ctx, electionWait, func() error { return w.pass(ctx) }); err != nil {
+	for deadline := time.Now().Add(period); time.Now().Before(deadline); {
+		if err := m.persist(ctx, func() error { return w.pass(ctx) }); err != nil {
 			return err
-		}
-		if last {
-			break
 		}
 		if !lifecycle.Sleep(ctx, min(roundPeriod, time.Until(deadline))) {
 			return context.Cause(ctx)
 		}
 	}
-	return m.persist(ctx, electionWait, func() (err error) {
-		m.status, err = m.to.change(ctx, protocol.ChangeMirrorRequest{Action: protocol.MirrorEndCutover}, nil)
-		return err
+	return m.persist(ctx, func() error {
+		stranded, err := m.countStranded(ctx) // before the last pass, which forwards those that it no longer counts
+		if err = cmp.Or(err, w.pass(ctx)); err != nil {
+			return err
+		}
+		if stranded > 0 {
+			return refusef("%d POP messages are still in flight at the source, and move only when their invisible time ends; use a longer --linger", stranded)
+		}
+		return m.changeTarget(ctx, protocol.MirrorEndCutover, nil)
 	})
 }
 
@@ -135,7 +132,7 @@ func (m *move) forward(ctx context.Context, key queueKey, topics catalog, p pull
 	count, destinations := int64(0), map[string]bool{}
 	for i := range p.records {
 		r := &p.records[i]
-		if mirrored.IsNew(r) {
+		if mirrored.IsNew(r) && !topics.omits(mirrored.Destination(r)) {
 			body, count, destinations[mirrored.Destination(r)] = append(body, p.body[:r.Size]...), count+1, true
 		}
 		p.body = p.body[r.Size:]

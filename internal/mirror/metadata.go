@@ -101,7 +101,6 @@ func (c *copier) putMetadata(ctx context.Context, m metadata) (problems []string
 	if len(topics)+len(groups)+len(modes)+len(orders) == 0 {
 		return nil, nil
 	}
-	// Read after the source's tables, so it shows a cut-over that has disabled their groups.
 	status, err := c.to.status(ctx, false)
 	if err != nil || !following(status) {
 		return nil, err
@@ -119,9 +118,7 @@ func (c *copier) putMetadata(ctx context.Context, m metadata) (problems []string
 	}
 	for _, name := range groups {
 		g := m.groups[name]
-		if g.Attributes = signed(g.Attributes, c.sent.groups[name].Attributes); status.Cutover != nil {
-			g.ConsumeEnable = !slices.Contains(status.Cutover.DisabledGroups, name)
-		}
+		g.Attributes = signed(g.Attributes, c.sent.groups[name].Attributes)
 		if err == nil && sent("consumer group "+name, c.to.admin.PutGroup(ctx, c.to.master(), g)) {
 			c.sent.groups[name] = m.groups[name]
 		}

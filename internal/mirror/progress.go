@@ -28,12 +28,16 @@ func absent(err error) bool {
 }
 
 // offsets returns the source's consumer offsets.
-func (s *source) offsets(ctx context.Context, c catalog) (map[offsetKey]int64, error) {
+func (s *source) offsets(ctx context.Context) (map[offsetKey]int64, error) {
 	if len(s.routes) > 0 {
-		return s.namedOffsets(ctx, c)
+		return s.namedOffsets(ctx)
 	}
+	return s.allOffsets(ctx)
+}
+
+func (g *group) allOffsets(ctx context.Context) (map[offsetKey]int64, error) {
 	var table protocol.ConsumerOffsetSerializeWrapper
-	if err := s.call(ctx, s.master(), &protocol.GetAllConsumerOffsetRequest{}, nil, nil, &table); err != nil {
+	if err := g.call(ctx, g.master(), &protocol.GetAllConsumerOffsetRequest{}, nil, nil, &table); err != nil {
 		return nil, err
 	}
 	all := map[offsetKey]int64{}
@@ -48,7 +52,11 @@ func (s *source) offsets(ctx context.Context, c catalog) (map[offsetKey]int64, e
 	return all, nil
 }
 
-func (s *source) namedOffsets(ctx context.Context, c catalog) (map[offsetKey]int64, error) {
+func (s *source) namedOffsets(ctx context.Context) (map[offsetKey]int64, error) {
+	c, err := s.catalog(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var mu sync.Mutex
 	all := map[offsetKey]int64{}
 	g, ctx := errgroup.WithContext(ctx)

@@ -85,7 +85,7 @@ func (g *group) ends(ctx context.Context, topic string, count int32) ([]protocol
 }
 
 // update starts a worker for each queue that has changed at the source, or is not copied up to its bounds.
-func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.TopicOffset, counts map[string]int32, status protocol.MirrorStatus) error {
+func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.TopicOffset, counts map[string]int32, status mirrored.Status) error {
 	qs.forget(func(key queueKey) bool { _, exists := bounds[key]; return !exists })
 	loaded := map[string][]protocol.MirrorEnd{}
 	for key, b := range bounds {
@@ -136,8 +136,11 @@ func divergences(s protocol.MirrorStatus) []string {
 }
 
 // mayHaveDiverged reports whether a queue may be the reason for the target's state. Another problem, such as a failed pull, is no reason.
-func mayHaveDiverged(s protocol.MirrorStatus, key queueKey) bool {
-	reasons := divergences(s)
+func mayHaveDiverged(s mirrored.Status, key queueKey) bool {
+	reasons := divergences(s.MirrorStatus)
+	if len(reasons) == 0 && len(s.DivergedTopics) > 0 {
+		return slices.Contains(s.DivergedTopics, key.topic)
+	}
 	names := func(p string) bool { return strings.HasPrefix(p, queueProblem+key.String()+":") }
 	return s.State == protocol.MirrorDiverged && (len(reasons) == 0 || slices.ContainsFunc(reasons, names))
 }
@@ -205,8 +208,8 @@ func (qs *queues) settled(key queueKey, b protocol.TopicOffset) bool {
 
 // summary describes all queues.
 type summary struct {
-	lag, total int64 // messages
-	diverged   bool
+	lag, total int64    // messages
+	diverged   []string // topics
 	problems   []string
 }
 
@@ -226,8 +229,12 @@ func (qs *queues) survey(bounds map[queueKey]protocol.TopicOffset) (reached map[
 		} else if text := q.describe(); text != "" {
 			s.problems = append(s.problems, fmt.Sprintf("%s%s: %s", queueProblem, key, text))
 		}
-		s.diverged = s.diverged || q.suspect
+		if q.suspect {
+			s.diverged = append(s.diverged, key.topic)
+		}
 	}
+	slices.Sort(s.diverged)
+	s.diverged = slices.Compact(s.diverged)
 	return reached, s
 }
 

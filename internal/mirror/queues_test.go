@@ -19,7 +19,7 @@ func TestQueueThatEndedShortIsCopiedAgain(t *testing.T) {
 		qs, q := newQueues(nil, nil), &queue{key: key, last: protocol.MirrorEnd{End: end}, checked: bounds, verified: true}
 		qs.all[key], qs.copying = q, nil // a worker waits for its turn
 		ctx, stop := qs.start(t.Context())
-		require.NoError(t, qs.update(ctx, map[queueKey]protocol.TopicOffset{key: bounds}, nil, protocol.MirrorStatus{}))
+		require.NoError(t, qs.update(ctx, map[queueKey]protocol.TopicOffset{key: bounds}, nil, mirrored.Status{}))
 		stop()
 		if again {
 			require.ErrorIs(t, q.problem, context.Canceled)
@@ -44,7 +44,7 @@ func TestOnlyDivergedQueuesStaySuspectInTheNextTerm(t *testing.T) {
 	}
 	suspects := func(problems []string) (topics []string) {
 		for key := range bounds {
-			if mayHaveDiverged(protocol.MirrorStatus{State: protocol.MirrorDiverged, Problems: shorten(slices.Clone(problems))}, key) {
+			if mayHaveDiverged(mirrored.Status{MirrorStatus: protocol.MirrorStatus{State: protocol.MirrorDiverged, Problems: shorten(slices.Clone(problems))}}, key) {
 				topics = append(topics, key.topic)
 			}
 		}

@@ -17,51 +17,58 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-// refreshRounds is how often the source's configuration is read again.
+// refreshRounds is how often the source's configuration, LMQs and users are read again.
 const refreshRounds = 10
 
 var errPromoted = errors.New("the target is promoted")
 
 // copier mirrors one replica group. Its methods belong to one goroutine.
 type copier struct {
-	name     string
-	from     *source
-	to       *group
-	queues   *queues
-	progress *firstCopy
-	logger   *slog.Logger
+	name    string
+	from    *source
+	to      *group
+	queues  *queues
+	session *session
+	scope   mirrored.Scope
+	logger  *slog.Logger
 
 	rounds      int
 	term        int64 // of the target's master, for which sent, sentOffsets and the queues' ends hold
 	config      map[string]string
 	sent        metadata
-	sentOffsets map[offsetKey]int64
+	sentOffsets map[offsetKey]int64      // nil until the target's are read
 	earlier     *protocol.MirrorProgress // of the previous round
 	open        *round                   // the oldest whose messages are not all copied
 	completed   int64                    // the time of the last round that this copier has completed
 	first       bool                     // the target has no complete round
 	problems    []string                 // of the last report
+
+	// These problems do not keep a round from completing.
+	unmirrored, accessProblems []string
 }
 
 // round is what the source had at one time.
 type round struct {
 	time     int64
 	source   protocol.MirrorSource
-	offsets  map[offsetKey]int64
+	groups   map[string]protocol.SubscriptionGroupConfig
+	offsets  map[offsetKey]int64 // nil if they are unknown
 	progress *protocol.MirrorProgress
 	bounds   map[queueKey]protocol.TopicOffset
 	problems []string
 }
 
-func newCopier(cfg *Config, name string, progress *firstCopy) *copier {
-	c := &copier{name: name, progress: progress, logger: cfg.Logger.With("broker", name), sent: newMetadata(), sentOffsets: map[offsetKey]int64{}}
-	c.from = &source{group: group{Cluster: cfg.From, name: name, side: "source", routes: cfg.Topics}, groups: cfg.Groups}
+func newCopier(cfg *Config, name string, shared *session) *copier {
+	c := &copier{name: name, session: shared, logger: cfg.Logger.With("broker", name), sent: newMetadata()}
+	named := len(cfg.Topics) > 0
+	c.scope = mirrored.Scope{Excluded: cfg.Exclude, Access: cfg.CopyAccess, Named: named, NoOffsets: named && len(cfg.Groups) == 0}
+	c.from = &source{group: group{Cluster: cfg.From, name: name, side: "source", routes: cfg.Topics}, groups: cfg.Groups, excluded: cfg.Exclude}
 	c.to = &group{Cluster: cfg.To, name: name, side: "target"}
 	c.queues = newQueues(c.from, c.to)
 	return c
 }
 
-func following(s protocol.MirrorStatus) bool {
+func following(s mirrored.Status) bool {
 	return s.State == protocol.MirrorFollowing || s.State == protocol.MirrorDiverged
 }
 
@@ -75,8 +82,11 @@ func (c *copier) locate(ctx context.Context) error {
 	return nil
 }
 
-// check names what cannot be mirrored.
+// check refuses a source or target that is the wrong one.
 func (c *copier) check(ctx context.Context) error {
+	if err := c.locate(ctx); err != nil {
+		return err
+	}
 	status, err := c.to.status(ctx, false)
 	if err != nil {
 		return err
@@ -85,26 +95,11 @@ func (c *copier) check(ctx context.Context) error {
 	if err != nil {
 		return SourceError{err}
 	}
-	if err := c.recognize(ctx, status.Source, catalog); err != nil {
-		return err
-	}
-	var lite protocol.GetBrokerLiteInfoResponseBody
-	if len(c.from.routes) == 0 {
-		if lite, err = c.from.admin.BrokerLiteInfo(ctx, c.from.master()); err != nil && !absent(err) {
-			return err
-		}
-	}
-	if lite.CurrentLMQNum > 0 && len(lite.TopicMeta) == 0 {
-		catalog.refused = append(catalog.refused, fmt.Sprintf("%d LMQs", lite.CurrentLMQNum))
-	}
-	if len(catalog.refused) > 0 {
-		return refusef("cannot mirror %s; delete them at the source, or name the other topics with --topics", strings.Join(catalog.refused, ", "))
-	}
-	return nil
+	return c.recognize(ctx, status.Source, catalog)
 }
 
 func (c *copier) begin(ctx context.Context) error {
-	_, err := c.to.change(ctx, protocol.ChangeMirrorRequest{Action: protocol.MirrorBegin}, nil)
+	_, err := c.to.change(ctx, protocol.MirrorBegin, nil)
 	if err == nil {
 		c.logger.Info("the target is a mirror, and refuses sends until quorate mirror cutover or quorate mirror promote", "target", c.to.master())
 	}
@@ -136,6 +131,7 @@ func (c *copier) step(ctx context.Context) error {
 	next := time.Now().Add(roundPeriod)
 	defer func() { lifecycle.Sleep(ctx, time.Until(next)) }()
 	if err := c.to.locate(ctx); err != nil {
+		c.session.gaps.Delete(c.name) // the target reports a stopped group itself
 		return err
 	}
 	status, err := c.attach(ctx)
@@ -146,7 +142,8 @@ func (c *copier) step(ctx context.Context) error {
 	if err != nil {
 		c.open = nil // its source may be gone
 		report := protocol.MirrorRound{Time: status.Now, LagMessages: status.LagMessages, Diverged: status.State == protocol.MirrorDiverged}
-		return errors.Join(err, c.report(ctx, report, append(divergences(status), err.Error())))
+		c.scope.Inflight = status.Scope.Inflight
+		return errors.Join(err, c.report(ctx, report, status.DivergedTopics, append(divergences(status.MirrorStatus), err.Error())))
 	}
 	if c.open == nil {
 		c.open = r
@@ -155,35 +152,43 @@ func (c *copier) step(ctx context.Context) error {
 }
 
 // attach returns the target's state, and forgets what was true only for its last master, or before a deletion there.
-func (c *copier) attach(ctx context.Context) (protocol.MirrorStatus, error) {
+func (c *copier) attach(ctx context.Context) (mirrored.Status, error) {
 	status, err := c.to.status(ctx, false)
 	switch {
 	case err != nil:
 		return status, err
 	case status.State == protocol.MirrorNone: // a new replica group, or one that has lost its stores
-		if err := c.check(ctx); err != nil {
-			return status, err
+		if err = c.check(ctx); err == nil {
+			err = c.begin(ctx)
 		}
-		if err := c.begin(ctx); err != nil {
+		if err != nil {
+			c.session.gaps.Store(c.name, []string{fmt.Sprintf("replica group %s is not copied: %v", c.name, err)})
 			return status, err
 		}
 	case !following(status):
 		return status, errPromoted
 	}
+	c.session.gaps.Delete(c.name)
 	c.first = status.RoundTime == 0
 	if status.Term != c.term {
-		c.term, c.sent, c.sentOffsets, c.open, c.earlier = status.Term, newMetadata(), map[offsetKey]int64{}, nil, nil
+		c.term, c.sent, c.sentOffsets, c.open, c.earlier = status.Term, newMetadata(), nil, nil, nil
 		c.queues.forget(func(queueKey) bool { return true })
 	}
 	return status, nil
 }
 
 // read copies the metadata and starts to copy the messages. It reads offsets before queue ends, so that none refers to a later message.
-func (c *copier) read(ctx context.Context, status protocol.MirrorStatus) (*round, error) {
+func (c *copier) read(ctx context.Context, status mirrored.Status) (*round, error) {
 	if err := c.locate(ctx); err != nil {
 		return nil, err
 	}
-	if err := c.refresh(ctx); err != nil {
+	if c.rounds%refreshRounds == 0 {
+		if err := c.refresh(ctx); err != nil {
+			return nil, err
+		}
+	}
+	r := &round{time: status.Now, progress: c.earlier}
+	if err := c.readOffsets(ctx, r); err != nil {
 		return nil, err
 	}
 	catalog, err := c.from.catalog(ctx)
@@ -193,25 +198,16 @@ func (c *copier) read(ctx context.Context, status protocol.MirrorStatus) (*round
 	if err := c.recognize(ctx, status.Source, catalog); err != nil {
 		return nil, err
 	}
-	r := &round{time: status.Now, progress: c.earlier, source: protocol.MirrorSource{Addrs: c.from.addrs(), TopicVersion: catalog.version}}
-	m, err := c.from.metadata(ctx, catalog)
-	if err != nil {
+	r.source, c.unmirrored = protocol.MirrorSource{Addrs: c.from.addrs(), TopicVersion: catalog.version}, c.from.unmirrored(catalog)
+	if err := c.copyMetadata(ctx, r, catalog); err != nil {
 		return nil, err
 	}
-	if r.problems, err = c.putMetadata(ctx, m); err != nil {
-		return nil, err
-	}
-	for _, what := range catalog.refused {
-		r.problems = append(r.problems, "cannot mirror "+what+"; delete it at the source")
-	}
-	if r.offsets, err = c.from.offsets(ctx, catalog); err != nil {
-		return nil, err
-	}
+	c.rounds++
 	if c.completed == 0 && c.open == nil {
 		c.warnOfUnknownGroups(r.offsets)
 	}
 	var progress *protocol.MirrorProgress
-	if len(c.from.routes) == 0 {
+	if len(c.from.routes) == 0 && r.offsets != nil {
 		if progress, err = c.from.progress(ctx, catalog, c.config["messageDelayLevel"]); err != nil {
 			return nil, err
 		}
@@ -243,14 +239,36 @@ func (c *copier) queueCounts(catalog catalog) map[string]int32 {
 	return c.from.queueCounts(catalog, len(strings.Fields(c.config["messageDelayLevel"])))
 }
 
+// refresh reads what seldom changes at the source.
 func (c *copier) refresh(ctx context.Context) (err error) {
-	if c.rounds%refreshRounds == 0 && len(c.from.routes) == 0 {
-		if c.config, err = c.from.config(ctx); err != nil {
-			return err
-		}
+	named := len(c.from.routes) > 0 // such a source may be a proxy, or grant few rights
+	_, err = c.from.status(ctx, false)
+	if c.from.quorate = err == nil; admin.Is(err, protocol.RequestCodeNotSupported) || named && (permanent(err) || absent(err)) {
+		err = nil
 	}
-	c.rounds++
-	return nil
+	if err != nil || named {
+		return err
+	}
+	if c.config, err = c.from.config(ctx); err == nil {
+		c.from.lmqs, err = c.from.countLMQs(ctx)
+	}
+	return err
+}
+
+func (c *copier) copyMetadata(ctx context.Context, r *round, catalog catalog) error {
+	m, err := c.from.metadata(ctx, catalog)
+	if err == nil {
+		err = c.restoreGroups(ctx, m.groups)
+	}
+	if err != nil {
+		return err
+	}
+	if c.scope.Access && c.rounds%refreshRounds == 0 {
+		c.accessProblems = c.copyAccess(ctx)
+	}
+	refusals, err := c.putMetadata(ctx, m)
+	r.groups, r.problems = m.groups, append(r.problems, refusals...)
+	return err
 }
 
 // finish reports the open round, or only the lag while its messages are being copied.
@@ -258,20 +276,18 @@ func (c *copier) finish(ctx context.Context, latest *round, settled bool) error 
 	r := c.open
 	copied, _ := c.queues.survey(r.bounds)
 	_, now := c.queues.survey(latest.bounds)
-	report := protocol.MirrorRound{Time: latest.time, LagMessages: now.lag, Diverged: now.diverged, Source: latest.source}
+	report := protocol.MirrorRound{Time: latest.time, LagMessages: now.lag, Diverged: len(now.diverged) > 0, Source: latest.source}
 	problems := slices.Concat(latest.problems, now.problems)
 	if c.first {
-		c.progress.set(c.name, now.total-now.lag, now.total)
+		c.session.set(c.name, now.total-now.lag, now.total)
 	}
 	if !settled {
-		return c.report(ctx, report, problems)
+		return c.report(ctx, report, now.diverged, problems)
 	}
 	c.open, report.Time = nil, r.time
-	var offsets []protocol.MirrorOffset
-	for key, offset := range r.offsets {
-		if sent, ok := c.sentOffsets[key]; copied[key.queueKey] && mirrored.Ordinary(key.topic) && (!ok || sent != offset) {
-			offsets = append(offsets, protocol.MirrorOffset{Group: key.group, Topic: key.topic, QueueID: key.id, Offset: offset})
-		}
+	offsets, err := c.changedOffsets(ctx, r, copied)
+	if err != nil {
+		return err
 	}
 	complete := len(r.problems) == 0 && len(copied) == len(r.bounds)
 	for last := false; !last; offsets = offsets[len(report.Offsets):] {
@@ -279,7 +295,7 @@ func (c *copier) finish(ctx context.Context, latest *round, settled bool) error 
 		if last && complete {
 			report.Complete, report.Progress = true, r.progress
 		}
-		if err := c.report(ctx, report, problems); err != nil {
+		if err := c.report(ctx, report, now.diverged, problems); err != nil {
 			return err
 		}
 	}
@@ -292,8 +308,8 @@ func (c *copier) finish(ctx context.Context, latest *round, settled bool) error 
 	return nil
 }
 
-func (c *copier) report(ctx context.Context, r protocol.MirrorRound, problems []string) error {
-	problems = shorten(problems)
+func (c *copier) report(ctx context.Context, r protocol.MirrorRound, diverged, problems []string) error {
+	problems = shorten(slices.Concat(problems, c.unmirrored, c.accessProblems, c.session.problems()))
 	for _, p := range problems {
 		if !slices.Contains(c.problems, p) {
 			c.logger.Warn("the mirror is incomplete", "problem", p)
@@ -301,23 +317,26 @@ func (c *copier) report(ctx context.Context, r protocol.MirrorRound, problems []
 		r.Problems = append(r.Problems, strings.ToValidUTF8(p[:min(len(p), mirrored.ProblemBytesMax)], ""))
 	}
 	c.problems, r.Term = problems, c.term
-	body, err := fastjson.Marshal(r)
+	if !mirrored.NamesFit(diverged) { // every queue is then suspect
+		diverged = nil
+	}
+	body, err := fastjson.Marshal(mirrored.Round{MirrorRound: r, Scope: c.scope, DivergedTopics: diverged})
 	if err != nil {
 		return err
 	}
 	err = c.to.call(ctx, c.to.master(), &protocol.MirrorRoundRequest{}, body, nil, nil)
 	if admin.Is(err, protocol.PullOffsetMoved) { // another mirror or master is ahead, and may have other offsets
-		clear(c.sentOffsets)
+		c.sentOffsets = nil
 		return nil
 	}
-	for _, o := range r.Offsets {
-		if key := (offsetKey{o.Group, queueKey{o.Topic, o.QueueID}}); err == nil {
-			c.sentOffsets[key] = o.Offset
-		} else {
-			delete(c.sentOffsets, key)
-		}
+	if err != nil || c.sentOffsets == nil {
+		c.sentOffsets = nil
+		return err
 	}
-	return err
+	for _, o := range r.Offsets {
+		c.sentOffsets[offsetKey{o.Group, queueKey{o.Topic, o.QueueID}}] = o.Offset
+	}
+	return nil
 }
 
 // shorten sorts problems and cuts them to the length of a status. Divergences come first, so that they are the last to be cut.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -42,15 +41,29 @@ func (k queueKey) String() string { return fmt.Sprintf("%s/%d", k.topic, k.id) }
 type source struct {
 	group
 
-	groups []string // whose offsets are copied, if routes is set
+	groups   []string // whose offsets are copied, if routes is set
+	excluded []string
+
+	// Both are set by copier.refresh.
+	quorate bool // it serves the mirror's requests, and can refuse sends
+	lmqs    int32
 }
 
 // catalog is the source's list of topics.
 type catalog struct {
 	topics  map[string]protocol.TopicConfig // that are copied under their own names
 	pending map[string]protocol.TopicConfig // of delays, timers and transactions
-	refused []string                        // each names a topic and why it cannot be mirrored
+	omitted []omission
 	version int64
+}
+
+func (c catalog) omits(topic string) bool {
+	return slices.ContainsFunc(c.omitted, func(o omission) bool { return o.name == topic })
+}
+
+func (c catalog) has(topic string) bool {
+	_, copied := c.topics[topic]
+	return copied || c.omits(topic)
 }
 
 func (s *source) catalog(ctx context.Context) (catalog, error) {
@@ -59,7 +72,6 @@ func (s *source) catalog(ctx context.Context) (catalog, error) {
 	if err != nil {
 		return c, err
 	}
-	cluster := s.data.Load().Cluster
 	c.version = table.DataVersion.Counter
 	for name, t := range table.TopicConfigTable {
 		kind := ""
@@ -67,7 +79,7 @@ func (s *source) catalog(ctx context.Context) (catalog, error) {
 		case slices.Contains(mirrored.PendingTopics[:], name):
 			c.pending[name] = t
 			continue
-		case !mirrored.Ordinary(name) || name == cluster || name == s.name || name == cluster+names.ReplySuffix:
+		case !s.isUserTopic(name) || name == mirrored.TryLiteTopic:
 			continue
 		case table.TopicQueueMappingDetailMap[name] != nil:
 			kind = "static"
@@ -75,13 +87,18 @@ func (s *source) catalog(ctx context.Context) (catalog, error) {
 			kind = "lite"
 		case t.Attributes["cleanup.policy"] == "COMPACTION":
 			kind = "compacted"
+		case slices.Contains(s.excluded, name):
+			kind = "excluded"
 		default:
 			c.topics[name] = t
 			continue
 		}
-		c.refused = append(c.refused, kind+" topic "+name)
+		c.omitted = append(c.omitted, omission{name, kind + " topic " + name})
 	}
-	slices.Sort(c.refused)
+	if s.lmqs > 0 {
+		c.omitted = append(c.omitted, omission{names.LMQPrefix, fmt.Sprintf("the index of %d LMQs", s.lmqs)})
+	}
+	slices.SortFunc(c.omitted, func(a, b omission) int { return cmp.Compare(a.name, b.name) })
 	return c, nil
 }
 
@@ -126,8 +143,8 @@ func (s *source) namedTopics() []string {
 	all := slices.Clone(s.routes)
 	for _, group := range s.groups {
 		all = append(all, names.RetryPrefix+group, names.DeadLetterPrefix+group)
-		for _, topic := range s.routes { // for POP, in both of RocketMQ's spellings
-			all = append(all, names.RetryPrefix+group+"_"+topic, names.RetryPrefix+group+"+"+topic)
+		for _, topic := range s.routes {
+			all = append(all, popRetryTopics(group, topic)...)
 		}
 	}
 	return all
@@ -252,16 +269,4 @@ func (s *source) pull(ctx context.Context, q queueKey, offset int64, count int32
 		err = protocol.Errorf(p.code, "%s", cmp.Or(string(response.Remark), p.code.String()))
 	}
 	return p, requestError(err, req, addr)
-}
-
-// config returns the master's configuration.
-func (s *source) config(ctx context.Context) (map[string]string, error) {
-	text, err := s.admin.BrokerConfig(ctx, s.master())
-	config := map[string]string{}
-	for line := range strings.Lines(text) {
-		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok {
-			config[key] = value
-		}
-	}
-	return config, err
 }

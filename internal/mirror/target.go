@@ -1,22 +1,32 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
-// electionWait is how long a step of a cut-over or promotion waits for a master.
-const electionWait = time.Minute
+const (
+	// electionWait is how long a step of a cut-over or promotion waits for a master.
+	electionWait = time.Minute
+	// probeTimeout bounds a status request to a master that may be absent. It exceeds the broker's wait for a recount.
+	probeTimeout = 4 * time.Second
+)
 
 // group is a replica group on one side.
 type group struct {
@@ -45,27 +55,64 @@ func (g *group) locate(ctx context.Context) error {
 // master requires a successful locate.
 func (g *group) master() string { return admin.Master(*g.data.Load()) }
 
-func (g *group) status(ctx context.Context, recount bool) (s protocol.MirrorStatus, err error) {
-	err = g.call(ctx, g.master(), &protocol.MirrorStatusRequest{Recount: &recount}, nil, nil, &s)
-	return s, notQuorate(err, g.side)
+func (g *group) addrs() []string { return slices.Sorted(maps.Values(g.data.Load().BrokerAddrs)) }
+
+// target returns a replica group with the addresses of an inventory.
+func (c Cluster) target(listed inventory.Group) *group {
+	g := &group{Cluster: c, name: listed.BrokerName, side: "target"}
+	g.data.Store(&listed.BrokerData)
+	return g
 }
 
-func (g *group) change(ctx context.Context, req protocol.ChangeMirrorRequest, before *protocol.MirrorCutover) (s protocol.MirrorStatus, err error) {
-	var body []byte
-	if before != nil {
-		if body, err = fastjson.Marshal(before); err != nil {
+// request sends a mirror request with a JSON body, unless that is nil.
+func (g *group) request(ctx context.Context, req protocol.Request, body any) (s mirrored.Status, err error) {
+	var text []byte
+	if body != nil {
+		if text, err = fastjson.Marshal(body); err != nil {
 			return s, err
 		}
 	}
-	err = g.call(ctx, g.master(), &req, body, nil, &s)
+	err = g.call(ctx, g.master(), req, text, nil, &s)
 	return s, notQuorate(err, g.side)
 }
 
-// promote waits for as long as the group reports that it is at work.
-func (g *group) promote(ctx context.Context, rewind time.Duration) (s protocol.MirrorStatus, err error) {
+func (g *group) status(ctx context.Context, recount bool) (mirrored.Status, error) {
+	return g.request(ctx, &protocol.MirrorStatusRequest{Recount: &recount}, nil)
+}
+
+var errAbsent = errors.New("the replica group is down or has no master; start it, and repeat the command")
+
+// probe is status for a replica group that may be absent.
+func (g *group) probe(ctx context.Context, recount bool) (mirrored.Status, error) {
+	if g.master() == "" {
+		return mirrored.Status{}, errAbsent
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	return g.status(ctx, recount)
+}
+
+func (g *group) change(ctx context.Context, action string, body any) (mirrored.Status, error) {
+	return g.request(ctx, &protocol.ChangeMirrorRequest{Action: action}, body)
+}
+
+// config returns the master's configuration.
+func (g *group) config(ctx context.Context) (map[string]string, error) {
+	text, err := g.admin.BrokerConfig(ctx, g.master())
+	return admin.ParseConfig(text), err
+}
+
+// isUserTopic is false for system topics, and those that a broker creates for itself.
+func (g *group) isUserTopic(name string) bool {
+	cluster := g.data.Load().Cluster
+	return mirrored.Ordinary(name) && name != cluster && name != g.name && name != cluster+names.ReplySuffix
+}
+
+// promote waits for as long as the group reports that it is promoting. With a body, the group must have an unfinished cut-over.
+func (g *group) promote(ctx context.Context, rewind time.Duration, body any) (s mirrored.Status, err error) {
 	for deadline := time.Now().Add(electionWait); ; {
 		if err = g.locate(ctx); err == nil {
-			s, err = g.change(ctx, protocol.ChangeMirrorRequest{Action: protocol.MirrorPromote, RewindMillis: rewind.Milliseconds()}, nil)
+			s, err = g.request(ctx, &protocol.ChangeMirrorRequest{Action: protocol.MirrorPromote, RewindMillis: rewind.Milliseconds()}, body)
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
 			if s, err := g.status(ctx, false); err == nil && s.State == protocol.MirrorPromoting {
@@ -81,26 +128,31 @@ func (g *group) promote(ctx context.Context, rewind time.Duration) (s protocol.M
 // GroupStatus is the state of one replica group of a target.
 type GroupStatus struct {
 	BrokerName string
-	protocol.MirrorStatus
+	mirrored.Status
+
+	group *group
 }
 
-// eachTarget returns the results of the replica groups for which fn succeeds, and the errors of the others.
-func eachTarget(ctx context.Context, to Cluster, broker string, fn func(*group) (protocol.MirrorStatus, error)) (all []GroupStatus, failed error) {
-	groups, err := to.replicaGroups(ctx, nil)
-	if err != nil {
-		return nil, err
+// eachTarget calls fn for all replica groups at once, including stopped ones. It returns the results of those for which fn succeeds,
+// and the errors of the others.
+func eachTarget(ctx context.Context, to Cluster, broker string, fn func(*group, inventory.Group) (mirrored.Status, error)) (all []GroupStatus, failed error) {
+	known, failed := to.inventory(ctx, nil) // it may have the registered groups all the same
+	groups := only(known, broker).Sorted()
+	if len(groups) == 0 {
+		return nil, cmp.Or(failed, fmt.Errorf("replica group %s %w %s", broker, admin.ErrNotFound, listed(known)))
 	}
-	names := slices.Sorted(maps.Keys(groups))
-	if _, found := groups[broker]; found {
-		names = []string{broker}
-	} else if broker != "" || len(names) == 0 {
-		return nil, fmt.Errorf("replica group %s %w %s", broker, admin.ErrNotFound, listed(names))
+	results, errs := make([]GroupStatus, len(groups)), make([]error, len(groups))
+	var wg sync.WaitGroup
+	for i, g := range groups {
+		results[i] = GroupStatus{BrokerName: g.BrokerName, group: to.target(g)}
+		wg.Go(func() { results[i].Status, errs[i] = fn(results[i].group, g) })
 	}
-	for _, name := range names {
-		if s, err := fn(&group{Cluster: to, name: name, side: "target"}); err != nil {
-			failed = errors.Join(failed, fmt.Errorf("%s: %w", name, err))
+	wg.Wait()
+	for i, s := range results {
+		if errs[i] != nil {
+			failed = errors.Join(failed, fmt.Errorf("%s: %w", s.BrokerName, errs[i]))
 		} else {
-			all = append(all, GroupStatus{name, s})
+			all = append(all, s)
 		}
 	}
 	return all, failed
@@ -108,15 +160,34 @@ func eachTarget(ctx context.Context, to Cluster, broker string, fn func(*group) 
 
 // Status returns the state of one replica group, or of all if broker is empty. After an error, it has the groups that responded.
 func Status(ctx context.Context, to Cluster, broker string) ([]GroupStatus, error) {
-	return eachTarget(ctx, to, broker, func(g *group) (protocol.MirrorStatus, error) {
-		if err := g.locate(ctx); err != nil {
-			return protocol.MirrorStatus{}, err
-		}
-		return g.status(ctx, true)
-	})
+	return eachTarget(ctx, to, broker, func(g *group, _ inventory.Group) (mirrored.Status, error) { return g.probe(ctx, true) })
 }
 
 // Promote makes mirrors accept sends, without their source. Consumer offsets go back to rewind before the last round. It can be repeated.
+// It takes no claim, and no replica group holds up another. The error names those that are left.
 func Promote(ctx context.Context, to Cluster, broker string, rewind time.Duration) ([]GroupStatus, error) {
-	return eachTarget(ctx, to, broker, func(g *group) (protocol.MirrorStatus, error) { return g.promote(ctx, rewind) })
+	promoted, err := eachTarget(ctx, to, broker, func(g *group, listed inventory.Group) (s mirrored.Status, err error) {
+		if electing := listed.State() == inventory.NoMaster && listed.Controlled; listed.State() != inventory.Up && !electing {
+			return s, fmt.Errorf("not promoted: %w", errAbsent)
+		}
+		if s, err = g.promote(ctx, rewind, nil); err == nil {
+			g.warnOfDisabledGroups(ctx)
+		}
+		return s, err
+	})
+	var targets []*group
+	for _, s := range promoted {
+		targets = append(targets, s.group)
+	}
+	return promoted, errors.Join(err, requireWritable(ctx, targets))
+}
+
+func (g *group) warnOfDisabledGroups(ctx context.Context) {
+	groups, err := g.admin.UserGroupTable(ctx, g.master())
+	if err != nil {
+		operation.Warnf(ctx, "cannot check %s for disabled consumer groups: %v", g.name, err)
+	}
+	for _, name := range disabled(groups) {
+		operation.Warnf(ctx, "consumer group %s is disabled, as it was at the source; if a cut-over did that, enable it with quorate group update", name)
+	}
 }

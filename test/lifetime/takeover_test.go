@@ -114,7 +114,10 @@ func (s *secondSite) cutOver(r *rand.Rand) bool {
 	}
 	s.interrupt(r, 18*time.Second, cutOver)
 	if status, err := s.status(); err == nil && status.State == protocol.MirrorFollowing && r.IntN(2) == 0 {
-		undo := func(ctx context.Context, cfg mirror.Config) error { _, err := mirror.Undo(ctx, cfg); return err }
+		undo := func(ctx context.Context, cfg mirror.Config) error {
+			_, err := mirror.Undo(ctx, cfg, mirror.UndoOptions{})
+			return err
+		}
 		if !s.complete("undo", undo) || s.send(s.master(), s.ledger.add(busyTopic)) == nil && !s.audit() || !s.settle() {
 			return false
 		}

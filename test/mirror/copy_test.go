@@ -93,18 +93,11 @@ func TestMirrorRefusesSendsAndPopsUntilItIsPromoted(t *testing.T) {
 	})
 }
 
-func TestWhatCannotBeMirroredIsRefusedFirst(t *testing.T) {
-	onMirror(t, setup{source: cluster.Keys{"enableLmq": "true", "enableMultiDispatch": "true"}}, func(t *testing.T, r *rig) {
+func TestWrongTargetIsRefused(t *testing.T) {
+	onMirror(t, setup{}, func(t *testing.T, r *rig) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		r.send("m")
-		require.NoError(t, r.from.admin.PutTopic(t.Context(), r.from.master(), admin.NewTopic("Chats"), "+message.type=LITE"))
-		_, err := r.from.admin.PutStaticTopic(t.Context(), "Keys", 1, []string{"a"})
-		require.NoError(t, err)
-		require.ErrorContains(t, mirror.Run(ctx, r.cfg), "cannot mirror lite topic Chats, static topic Keys;")
-		r.awaitStatus(func(s protocol.MirrorStatus) bool { return s.State == protocol.MirrorNone })
-
-		r.cfg.Topics = []string{"T"}
 		self := r.cfg
 		self.To = self.From
 		require.ErrorContains(t, mirror.Run(ctx, self), "the same broker")

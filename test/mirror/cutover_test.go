@@ -2,7 +2,6 @@ package mirror_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,6 +22,23 @@ func (r *rig) cutover(ctx context.Context, step func(text string)) ([]mirror.Mov
 	return mirror.Cutover(ctx, r.cfg, mirror.CutoverOptions{
 		QuietFor: 12 * time.Second, Linger: 40 * time.Second, Confirm: func([]string) error { return nil }, Step: step,
 	})
+}
+
+// killCutover closes the command's connections before the step that at selects, so that it cannot clean up.
+func (r *rig) killCutover(at func(text string) bool) {
+	r.Helper()
+	rpc, killed := r.NewClient(), *r
+	killed.cfg.From, killed.cfg.To = mirror.NewCluster(rpc, r.cfg.From.NameServers()), mirror.NewCluster(rpc, r.cfg.To.NameServers())
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	_, err := killed.cutover(ctx, func(text string) {
+		if at(text) {
+			require.NoError(r, rpc.Close())
+			cancel()
+		}
+	})
+	require.Error(r, err)
+	require.Error(r, ctx.Err(), "it failed earlier: %v", err)
 }
 
 // prepareGroups creates the consumer group g, and a disabled one.
@@ -81,7 +97,7 @@ func TestCutoverMovesEverything(t *testing.T) {
 		require.EqualValues(t, 3, r.to.committed("g"))
 		require.False(t, r.from.enabled("g"))
 		r.to.requireServing()
-		_, err = mirror.Undo(t.Context(), r.cfg)
+		_, err = mirror.Undo(t.Context(), r.cfg, mirror.UndoOptions{})
 		require.ErrorContains(t, err, "cannot be undone")
 	})
 }
@@ -137,7 +153,6 @@ func TestCutoverIsUndoneIfAProducerKeepsSending(t *testing.T) {
 }
 
 func TestKilledCutoverIsFinishedOrUndone(t *testing.T) {
-	killed := errors.New("killed")
 	for step := 1; step <= 8; step++ {
 		for _, undo := range []bool{false, true} {
 			t.Run(fmt.Sprintf("step %d, undo %t", step, undo), func(t *testing.T) {
@@ -148,16 +163,10 @@ func TestKilledCutoverIsFinishedOrUndone(t *testing.T) {
 					r.run()
 					r.caughtUp()
 					steps := 0
-					require.PanicsWithError(t, killed.Error(), func() {
-						_, _ = r.cutover(t.Context(), func(string) {
-							if steps++; steps == step {
-								panic(killed)
-							}
-						})
-					})
+					r.killCutover(func(string) bool { steps++; return steps == step })
 					time.Sleep(2 * time.Second) // the running mirror sees the disabled groups
 					if undo && step < 8 {
-						_, err := mirror.Undo(t.Context(), r.cfg)
+						_, err := mirror.Undo(t.Context(), r.cfg, mirror.UndoOptions{})
 						require.NoError(t, err)
 						r.from.requireServing()
 					}

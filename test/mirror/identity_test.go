@@ -78,9 +78,9 @@ func TestUndoRefusesAnotherSource(t *testing.T) {
 		other, wrong := r.startSite(1, nil), r.cfg
 		other.createTopic("T", 2)
 		wrong.From = r.connect(other)
-		_, err = mirror.Undo(t.Context(), wrong)
+		_, err = mirror.Undo(t.Context(), wrong, mirror.UndoOptions{})
 		require.ErrorContains(t, err, "the cut-over began with the source "+r.from.master())
-		restored, err := mirror.Undo(t.Context(), r.cfg)
+		restored, err := mirror.Undo(t.Context(), r.cfg, mirror.UndoOptions{})
 		require.NoError(t, err)
 		require.Equal(t, []string{"a"}, restored)
 		r.send("after")

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
@@ -20,7 +21,7 @@ import (
 // Each is the name of a topic and of its consumer group.
 const (
 	tryPriority = tryTopic + "-priority"
-	tryLite     = tryTopic + "-lite"
+	tryLite     = mirrored.TryLiteTopic
 )
 
 // skipIfUnknown is skipIfRefused for a step that begins by creating a topic of a type which the broker may not know.

@@ -5,13 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/mirror"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/sys/sandbox"
 	"github.com/quorate/quorate/internal/sys/trim"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -49,7 +53,7 @@ func withMirrorTarget(cmd *cobra.Command, fn func(ctx context.Context, to mirror
 		return err
 	}
 	rc := remoting.NewClient(connection, cli.ClientLogger(cmd))
-	err = fn(cmd.Context(), mirror.NewCluster(rc, target.Addrs), cli.OptionalFlag(cmd, "broker"))
+	err = fn(cli.WithWarnings(cmd), mirror.NewCluster(rc, target.Addrs), cli.OptionalFlag(cmd, "broker"))
 	if _, atSource := errors.AsType[mirror.SourceError](err); atSource {
 		err = cli.ExplainSource(err)
 	}
@@ -60,6 +64,7 @@ func addMirrorSourceFlags(cmd *cobra.Command) {
 	cmd.Flags().String("from", "", "NameServer addresses of the source, separated by ';'")
 	cmd.Flags().String("from-credentials", "", "file with the accessKey and secretKey for the source, like tools.yml (default: none)")
 	cmd.Flags().String("from-tls-config", "", "connect to the source with TLS, using this file of tls.client.* keys (default: plaintext)")
+	cmd.Flags().StringSlice("exclude", nil, "topics that are not copied, such as lite and static ones; "+names.LMQPrefix+" stands for all LMQs")
 }
 
 // withMirror runs fn with both clusters, until a signal ends its context. The target's credentials never reach the source.
@@ -72,7 +77,17 @@ func withMirror(cmd *cobra.Command, fn func(ctx context.Context, cfg mirror.Conf
 	if err != nil {
 		return err
 	}
+	exclude, err := cmd.Flags().GetStringSlice("exclude")
+	if err != nil {
+		return err
+	}
+	if !mirrored.NamesFit(exclude) {
+		return cli.Usagef("the names in --exclude have at most %d bytes", mirrored.NamesBytesMax)
+	}
 	var connection remoting.ClientConfig
+	if network := sandbox.From(cmd.Context()).Network; network != nil {
+		connection.Dial = network.Dial
+	}
 	if file := cli.OptionalFlag(cmd, "from-credentials"); file != "" {
 		credentials, err := cli.LoadCredentials(file)
 		if err != nil {
@@ -85,16 +100,15 @@ func withMirror(cmd *cobra.Command, fn func(ctx context.Context, cfg mirror.Conf
 			return err
 		}
 	}
+	defer cli.Interruptible(cmd)()
 	return withMirrorTarget(cmd, func(ctx context.Context, to mirror.Cluster, broker string) error {
-		ctx, stop := cli.UntilSignal(ctx, func(text string) { cli.Note(cmd, "%s", text) })
-		defer stop()
 		rc := remoting.NewClient(connection, cli.ClientLogger(cmd))
 		var handler slog.Handler = slog.NewTextHandler(cmd.ErrOrStderr(), nil)
 		if cli.WantsJSON(cmd) {
 			handler = slog.NewJSONHandler(cmd.ErrOrStderr(), nil)
 		}
 		err := fn(ctx, mirror.Config{
-			From: mirror.NewCluster(rc, source.Addrs), To: to, Broker: broker,
+			From: mirror.NewCluster(rc, source.Addrs), To: to, Broker: broker, Exclude: exclude,
 			Logger: ratelog.New(slog.New(handler)), Progress: cli.NewProgress(cmd, "first copy", "messages"),
 		})
 		return errors.Join(err, rc.Close())
@@ -103,6 +117,7 @@ func withMirror(cmd *cobra.Command, fn func(ctx context.Context, cfg mirror.Conf
 
 func newMirrorRun() *cobra.Command {
 	var topics, groups []string
+	var access, yes, dryRun bool
 	cmd := &cobra.Command{
 		Use: "run --from NAMESERVERS --to NAMESERVERS", Short: "Copy messages, topics, consumer groups and offsets until stopped", Args: cobra.NoArgs,
 		Long: "Copy messages, topics, consumer groups and consumer offsets until it is stopped or the target is promoted.\n\n" +
@@ -114,10 +129,22 @@ func newMirrorRun() *cobra.Command {
 			if len(groups) > 0 && len(topics) == 0 {
 				return cli.Usagef("--groups needs --topics")
 			}
+			if dryRun && !access {
+				return cli.Usagef("--dry-run needs --copy-access")
+			}
 			return withMirror(cmd, func(ctx context.Context, cfg mirror.Config) error {
 				if cfg.Topics, cfg.Groups = topics, groups; len(topics) > 0 {
 					cli.Note(cmd, "warning: with --topics, pending delayed messages, timers, consumer retries and open transactions are not copied")
 					cli.Note(cmd, "warning: a proxy shows neither topic types nor group settings; if the source is one, set them after the promotion")
+				}
+				if len(topics) > 0 && len(groups) == 0 {
+					cli.Note(cmd, "warning: %s", mirror.NoOffsetsNote)
+				}
+				if cfg.CopyAccess = access; dryRun {
+					return printAccessPlan(ctx, cmd, cfg)
+				}
+				if err := cli.Confirm(cmd, yes || !access, "replace the target's users, rules and quotas, except its superusers"); err != nil {
+					return err
 				}
 				trim.TuneForCopying()
 				return mirror.Run(ctx, cfg)
@@ -127,13 +154,29 @@ func newMirrorRun() *cobra.Command {
 	addMirrorSourceFlags(cmd)
 	cmd.Flags().StringSliceVar(&topics, "topics", nil, "copy only these topics, from a source that does not list its own")
 	cmd.Flags().StringSliceVar(&groups, "groups", nil, "with --topics: the consumer groups whose offsets, retries and dead letters are copied")
+	cmd.Flags().BoolVar(&access, "copy-access", false, "also copy users, rules and quotas, and delete those that the source lacks; superusers are left out")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "with --copy-access: do not ask")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with --copy-access: list its changes, and copy nothing")
 	return cmd
+}
+
+func printAccessPlan(ctx context.Context, cmd *cobra.Command, cfg mirror.Config) error {
+	changes, err := mirror.PlanAccess(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	t := cli.NewTable("broker", "change")
+	for _, c := range changes {
+		t.Add(c.BrokerName, c.Text)
+	}
+	return t.Print(cmd)
 }
 
 func mirrorFields(s mirror.GroupStatus) cli.Fields {
 	return cli.Fields{
 		"brokerName": s.BrokerName, "state": s.State, "lagMessages": s.LagMessages, "roundTime": s.RoundTime, "skipped": s.Skipped, "pending": s.Pending,
 		"problems": append([]string{}, s.Problems...), "cutover": s.Cutover != nil, "source": append([]string{}, s.Source.Addrs...),
+		"notes": s.Notes(),
 	}
 }
 
@@ -159,7 +202,7 @@ func newMirrorStatus() *cobra.Command {
 				}
 				err = errors.Join(t.Print(cmd), err)
 				for _, s := range groups {
-					noteMirrorProblems(cmd, s)
+					noteMirrorProblems(cmd, s, s.State != protocol.MirrorPromoted)
 				}
 				return err
 			})
@@ -167,70 +210,17 @@ func newMirrorStatus() *cobra.Command {
 	}
 }
 
-func noteMirrorProblems(cmd *cobra.Command, s mirror.GroupStatus) {
-	for _, problem := range s.Problems {
-		if s.State != protocol.MirrorPromoted {
-			cli.Note(cmd, "warning: %s: %s", s.BrokerName, problem)
+// noteMirrorProblems reports an unfinished cut-over and, with omissions, what the last round has not copied.
+func noteMirrorProblems(cmd *cobra.Command, s mirror.GroupStatus, omissions bool) {
+	if omissions {
+		for _, text := range slices.Concat(s.Problems, s.Notes()) {
+			cli.Note(cmd, "warning: %s: %s", s.BrokerName, text)
 		}
 	}
 	if s.Cutover != nil {
-		cli.Note(cmd, "warning: %s: a cut-over has not finished; if none is running, repeat quorate mirror cutover, or add --undo", s.BrokerName)
+		cli.Note(cmd, "warning: %s: a cut-over has not finished; if none is running, repeat quorate mirror cutover, or add --undo; "+
+			"if the source is lost, use quorate cluster operation ls and abandon", s.BrokerName)
 	}
-}
-
-func newMirrorCutover() *cobra.Command {
-	var o mirror.CutoverOptions
-	var yes, undo bool
-	cmd := &cobra.Command{
-		Use: "cutover --from NAMESERVERS --to NAMESERVERS", Short: "Move to the target without losing a message", Args: cobra.NoArgs,
-		Long: "Stop the source's producers and consumers, copy the rest, promote the target, and forward what still reaches the source.\n\n" +
-			"Sends fail until the producers use the target's NameServers. A failure or Ctrl-C before the promotion restores the source.\n" +
-			"After any other interruption, repeat the command, or restore the source with --undo.",
-		Example: "  quorate mirror cutover --from 10.0.0.1:9876 --to 10.1.0.1:9876",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if o.QuietFor < 0 || o.Linger < 0 {
-				return cli.Usagef("--quiet-for and --linger must not be negative")
-			}
-			o.Confirm = func(warnings []string) error { return cli.ConfirmOnTerminal(cmd, yes, warnings...) }
-			o.Step = func(text string) { cli.Note(cmd, "%s", text) }
-			return withMirror(cmd, func(ctx context.Context, cfg mirror.Config) error {
-				if undo {
-					return undoCutover(ctx, cmd, cfg)
-				}
-				moved, err := mirror.Cutover(ctx, cfg, o)
-				return errors.Join(err, cli.WithResults(cmd, func(r *cli.Results) (err error) {
-					for _, m := range moved {
-						fields := mirrorFields(m.GroupStatus)
-						fields["forwarded"] = m.Forwarded
-						err = errors.Join(err, r.Add(fields, "%s is promoted, and %d late messages were forwarded; stop its source now", m.BrokerName, m.Forwarded))
-					}
-					return err
-				}))
-			})
-		},
-	}
-	addMirrorSourceFlags(cmd)
-	cmd.Flags().DurationVar(&o.QuietFor, "quiet-for", 35*time.Second, "promote once no producer has sent for this long")
-	cmd.Flags().DurationVar(&o.Linger, "linger", 2*time.Minute, "forward late sends and POP retries for this long after the promotion")
-	cmd.Flags().BoolVar(&undo, "undo", false, "restore the source after an interrupted cut-over")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
-	return cmd
-}
-
-func undoCutover(ctx context.Context, cmd *cobra.Command, cfg mirror.Config) error {
-	restored, err := mirror.Undo(ctx, cfg)
-	if err != nil {
-		return err
-	}
-	if len(restored) == 0 {
-		cli.Note(cmd, "no cut-over is in progress")
-	}
-	return cli.WithResults(cmd, func(r *cli.Results) (err error) {
-		for _, name := range restored {
-			err = errors.Join(err, r.Add(cli.Fields{"brokerName": name, "undone": true}, "the source's %s serves its clients again", name))
-		}
-		return err
-	})
 }
 
 func newMirrorPromote() *cobra.Command {
@@ -239,14 +229,15 @@ func newMirrorPromote() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "promote --to NAMESERVERS", Short: "Take over without the source", Args: cobra.NoArgs,
 		Long: "Make the target accept sends without its source. This cannot be undone. What the source stored after the last round may be missing.\n\n" +
-			"Consumer offsets go back by --rewind, so that POP messages in flight are delivered again. Those in flight for longer are skipped.",
+			"Consumer offsets go back by --rewind, and POP messages in flight are delivered again. If the source is RocketMQ, those in flight\n" +
+			"for longer are skipped. The command promotes every replica group that it reaches, and fails if one is left.",
 		Example: "  quorate mirror promote --to 10.1.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if rewind < 0 {
 				return cli.Usagef("--rewind must not be negative")
 			}
 			return withMirrorTarget(cmd, func(ctx context.Context, to mirror.Cluster, broker string) error {
-				groups, _ := mirror.Status(ctx, to, broker) // the promotion waits for the other groups, or reports them
+				groups, _ := mirror.Status(ctx, to, broker) // the promotion reports the other groups
 				if err := cli.ConfirmOnTerminal(cmd, yes, promotionWarnings(groups)...); err != nil {
 					return err
 				}
@@ -254,8 +245,9 @@ func newMirrorPromote() *cobra.Command {
 					promoted, err := mirror.Promote(ctx, to, broker, rewind)
 					for _, s := range promoted {
 						err = errors.Join(err, r.Add(mirrorFields(s), "%s is promoted; %s", s.BrokerName, mayBeMissing(s)))
+						noteMirrorProblems(cmd, s, true)
 					}
-					if len(promoted) > 0 {
+					if slices.ContainsFunc(promoted, func(s mirror.GroupStatus) bool { return !s.Scope.Inflight }) {
 						cli.Note(cmd, "unacknowledged POP messages are delivered again only if they were received within --rewind (%s) of that time", rewind)
 					}
 					return err

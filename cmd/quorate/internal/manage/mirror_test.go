@@ -25,7 +25,11 @@ func TestMirrorCommands(t *testing.T) {
 	}
 	from, to := start(), start()
 	from.OK("msg send orders first")
-	for _, words := range []string{"run", "run --groups g --from " + from.Namesrv, "promote --rewind -1s", "cutover --linger -1s --from " + from.Namesrv} {
+	for _, words := range []string{
+		"run", "run --groups g --from " + from.Namesrv, "promote --rewind -1s", "cutover --linger -1s --from " + from.Namesrv,
+		"cutover --force --from " + from.Namesrv, "run --dry-run --from " + from.Namesrv,
+		"cutover --undo --force --from " + from.Namesrv, "run --copy-access --from " + from.Namesrv, // not confirmed
+	} {
 		code, _, stderr := to.Run("mirror " + words)
 		require.Equal(t, cli.ExitUsage, code, "%s: %s", words, stderr)
 	}
@@ -53,6 +57,7 @@ func TestMirrorCommands(t *testing.T) {
 	delete(status, "source")
 	require.Equal(t, map[string]any{
 		"brokerName": "a", "state": "following", "lagMessages": 0.0, "skipped": 0.0, "pending": 0.0, "problems": []any{}, "cutover": false,
+		"notes": []any{"users, rules and quotas are not copied without --copy-access"},
 	}, map[string]any(status))
 	source, _ := to.Rows("mirror status")[0]["source"].([]any)
 	require.Contains(t, to.Failure(fmt.Sprint("mirror run --from ", source[0]))["error"], "not a NameServer")
@@ -63,6 +68,7 @@ func TestMirrorCommands(t *testing.T) {
 	require.NoError(t, ctx.Err(), "the mirror ends by itself")
 	require.Contains(t, to.OK("mirror promote"), "it has the source's messages up to")
 	to.OK("msg send orders second")
+	require.Contains(t, from.Failure("mirror cutover --undo --force --yes --from " + from.Namesrv)["error"], "cannot be undone")
 	_, stdout, stderr := from.Run("cluster health")
 	require.Contains(t, stdout+stderr, "a cut-over has closed the replica group")
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/mirror"
 	"github.com/quorate/quorate/internal/operation"
 )
 
@@ -24,7 +25,7 @@ func newOperationList() *cobra.Command {
 		Example: "  quorate cluster operation ls",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
-				records, missed := operation.List(ctx, c.Cluster)
+				records, missed := mirror.Operations(ctx, c.Cluster)
 				t := cli.NewTable("id", "kind", "subject", "state", "owner", "started", "continue", "undo")
 				for _, r := range records {
 					t.Add(r.ID, r.Kind, cli.OrDash(r.Subject), r.State, cli.OrDash(r.Owner), cli.Millis(r.Started), cli.OrDash(r.Continue), cli.OrDash(r.Undo)).With(cli.Fields{
@@ -50,13 +51,16 @@ func newOperationAbandon() *cobra.Command {
 				}
 				name, result := operation.Describe(o.Operation), cli.Fields{"id": o.ID, "kind": o.Kind, "subject": o.Subject, "abandoned": !dryRun}
 				cli.Note(cmd, "warning: the changes of %s stay half done; %s", name, operation.Remedy(o.Operation))
+				if o.Kind == operation.Cutover {
+					cli.Note(cmd, "warning: a closed source stays closed, and its late messages are no longer forwarded")
+				}
 				if dryRun {
 					return cli.Emit(cmd, result, "would abandon %s", name)
 				}
 				if err := cli.Confirm(cmd, yes, "abandon "+name); err != nil {
 					return err
 				}
-				if err := operation.Abandon(ctx, c.Cluster, o.Operation); err != nil {
+				if err := mirror.Abandon(ctx, c.Cluster, o.Operation); err != nil {
 					return fmt.Errorf("%w\n%w: the other replica groups have dropped the record; repeat the command if it returns", err, admin.ErrIncomplete)
 				}
 				return cli.Emit(cmd, result, "abandoned %s", name)
@@ -69,7 +73,7 @@ func newOperationAbandon() *cobra.Command {
 }
 
 func findInterrupted(ctx context.Context, c cli.Cluster, id string) (operation.Record, error) {
-	records, missed := operation.List(ctx, c.Cluster)
+	records, missed := mirror.Operations(ctx, c.Cluster)
 	i := slices.IndexFunc(records, func(r operation.Record) bool { return r.ID == id })
 	if i < 0 {
 		return operation.Record{}, errors.Join(fmt.Errorf("operation %q %w; see quorate cluster operation ls", id, admin.ErrNotFound), missed)

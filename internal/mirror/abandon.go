@@ -1,0 +1,60 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/protocol"
+)
+
+// unfinished returns the replica groups of a cluster that are the target of an unfinished cut-over, or only broker.
+func unfinished(ctx context.Context, c inventory.Cluster, broker string) (targets []*group, _ error) {
+	groups, missed := inventory.Registered(ctx, c)
+	for _, listed := range only(groups, broker).Sorted() {
+		g := NewCluster(c.RPC, c.NameServers).target(listed)
+		if s, err := g.probe(ctx, false); s.Cutover != nil {
+			targets = append(targets, g)
+		} else if err != nil && !admin.Is(err, protocol.RequestCodeNotSupported) {
+			missed = errors.Join(missed, fmt.Errorf("%w; missed %s", err, g.name))
+		}
+	}
+	return targets, missed
+}
+
+// Operations is operation.List, with a record for each unfinished cut-over to the cluster that has none.
+func Operations(ctx context.Context, c inventory.Cluster) ([]operation.Record, error) {
+	records, missed := operation.List(ctx, c)
+	targets, err := unfinished(ctx, c, "")
+	for _, g := range targets {
+		covers := func(r operation.Record) bool {
+			return r.Kind == operation.Cutover && (r.Subject == "" || r.Subject == g.name)
+		}
+		if !slices.ContainsFunc(records, covers) {
+			o := protocol.Operation{ID: operation.Cutover + "-" + g.name, Kind: operation.Cutover, Subject: g.name}
+			records = append(records, operation.Record{Operation: o, State: operation.Interrupted})
+		}
+	}
+	return records, cmp.Or(missed, err)
+}
+
+// Abandon is operation.Abandon, and also ends a cut-over at its target. A closed source stays closed.
+func Abandon(ctx context.Context, c inventory.Cluster, o protocol.Operation) error {
+	missed := operation.Abandon(ctx, c, o)
+	if o.Kind != operation.Cutover || admin.Is(missed, protocol.IllegalOperation) { // it is running again
+		return missed
+	}
+	targets, err := unfinished(ctx, c, o.Subject)
+	missed = cmp.Or(missed, err)
+	for _, g := range targets {
+		if _, err := g.change(ctx, protocol.MirrorEndCutover, nil); err != nil {
+			missed = errors.Join(missed, fmt.Errorf("%w; missed %s", err, g.name))
+		}
+	}
+	return missed
+}

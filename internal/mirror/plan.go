@@ -1,0 +1,180 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/protocol"
+)
+
+// plan checks every replica group of both sides, and returns their moves. It changes nothing.
+func (cfg *Config) plan(ctx context.Context) (all moves, _ error) {
+	s, err := cfg.sides(ctx)
+	if err != nil {
+		return nil, err
+	}
+	missing, spare := cfg.oneSided(ctx, s)
+	if problems := append(s.stopped(), missing...); len(problems) > 0 {
+		return nil, errors.New(strings.Join(problems, "\n"))
+	}
+	shared := cfg.newSession()
+	var targets []*group
+	for _, name := range s.paired() {
+		m := &move{copier: newCopier(cfg, name, shared), warnings: slices.Clone(spare)}
+		all, targets = append(all, m), append(targets, m.to)
+	}
+	if err := all.each(ctx, retried((*move).inspect)); err != nil {
+		return nil, err
+	}
+	return all, requireWritable(ctx, targets)
+}
+
+// requireSameGroups fails if a replica group has joined the source since the plan.
+func (cfg *Config) requireSameGroups(ctx context.Context, all moves) error {
+	sources, err := cfg.selected(ctx)
+	for name := range sources {
+		if !slices.ContainsFunc(all, func(m *move) bool { return m.name == name }) {
+			return fmt.Errorf("replica group %s has joined the source during the cut-over; mirror it too, and repeat the command", name)
+		}
+	}
+	return err
+}
+
+// inspect reads both sides, and adopts the options of the mirror that has copied so far.
+func (m *move) inspect(ctx context.Context) (err error) {
+	if m.status, err = m.to.status(ctx, false); err != nil {
+		return err
+	}
+	if m.status.State == protocol.MirrorNone {
+		return refusef("the target is not a mirror; start quorate mirror run first")
+	}
+	if err := m.readSource(ctx); err != nil {
+		return err
+	}
+	m.from.excluded = slices.Compact(slices.Sorted(slices.Values(slices.Concat(m.from.excluded, m.status.Scope.Excluded))))
+	m.scope = mirrored.Scope{Excluded: m.from.excluded, Access: m.scope.Access || m.status.Scope.Access, Inflight: m.status.Scope.Inflight}
+	if !following(m.status) && m.status.Cutover == nil && !m.closed() {
+		return refusef("the target was promoted without a cut-over, and lacks what the source has accepted since; " +
+			"mirror this replica group again into empty stores, or move the others with -b")
+	}
+	return cmp.Or(m.recognizeClosed(), m.recognizeTarget())
+}
+
+// requireWritable fails if producers could not send to promoted replica groups. Some of them may be drained.
+func requireWritable(ctx context.Context, targets []*group) (failed error) {
+	drained := 0
+	for _, g := range targets {
+		config, err := g.config(ctx)
+		runtime, runtimeErr := g.admin.Runtime(ctx, g.master())
+		switch err, reason := cmp.Or(err, runtimeErr), mirrored.ReadOnly(config); {
+		case err != nil:
+			failed = errors.Join(failed, fmt.Errorf("%s: cannot check that the target is writable; repeat the command: %w", g.name, err))
+		case reason != "":
+			failed = errors.Join(failed, fmt.Errorf("%s: producers cannot send to the target; %s", g.name, reason))
+		case runtime["scalingMode"] != protocol.ScalingOpen:
+			operation.Warnf(ctx, "the target's %s is %s, so producers do not send to it", g.name, runtime["scalingMode"])
+			if drained++; drained == len(targets) {
+				return errors.New("producers cannot send to the target, which is drained or retiring; " +
+					"run quorate node drain --undo or quorate node retire --undo there")
+			}
+		}
+	}
+	return failed
+}
+
+// examine refuses what cannot be moved, and collects what the operator should know.
+func (m *move) examine(ctx context.Context) error {
+	if err := m.check(ctx); err != nil {
+		return err
+	}
+	catalog, err := m.from.catalog(ctx)
+	if err != nil {
+		return err
+	}
+	if problems := m.from.unmirrored(catalog); len(problems) > 0 {
+		return refusef("%s", strings.Join(problems, "\n"))
+	}
+	left, err := m.from.leftBehind(ctx)
+	for _, text := range left {
+		m.warnf("%s stays behind at %s, where its consumer groups will be disabled", text, m.name)
+	}
+	m.warnf("message traces, parked messages and transactions that have used up their checks do not move, and offset message ids change")
+	if !m.scope.Access {
+		m.warnf("users, rules and quotas do not move; copy them with quorate mirror run --copy-access")
+	}
+	if !m.from.quorate {
+		m.warnf("the source cannot refuse sends: a producer that ignores its route may have its late sends reordered, and lost after --linger")
+	}
+	if m.status.Skipped > 0 {
+		m.warnf("%d messages expired at %s before they were copied", m.status.Skipped, m.name)
+	}
+	return cmp.Or(err, m.examineGroups(ctx), m.examineTopics(ctx, catalog))
+}
+
+func (m *move) warnf(format string, args ...any) {
+	m.warnings = append(m.warnings, fmt.Sprintf(format, args...))
+}
+
+func (m *move) examineGroups(ctx context.Context) error {
+	popping, err := m.from.admin.PopGroups(ctx, m.from.master())
+	if err != nil && !absent(err) {
+		return err
+	}
+	if len(popping) > 0 && !m.from.quorate {
+		m.warnf("unacknowledged POP messages, as of group %s, move only if their invisible time ends within --linger",
+			strings.Join(slices.Sorted(maps.Keys(popping)), ", "))
+	}
+	groups, err := m.from.admin.UserGroupTable(ctx, m.from.master())
+	if err != nil {
+		return err
+	}
+	before := cmp.Or(m.recorded(), m.current(groups))
+	for _, name := range before.DisabledGroups {
+		m.warnf("consumer group %s is disabled at the source, and stays disabled at the target", name)
+	}
+	if !m.source.CanRecord {
+		m.warnf("the source's %s cannot record the cut-over. If the target is lost before its promotion, run quorate mirror cutover --undo --force, "+
+			"which sets brokerPermission=%s and enables all consumer groups; before, it had brokerPermission=%s and the disabled groups %v",
+			m.name, readWrite, before.Permission, before.DisabledGroups)
+	}
+	copies, err := m.to.admin.UserGroupTable(ctx, m.to.master())
+	for name := range copies.SubscriptionGroupTable {
+		if _, found := groups.SubscriptionGroupTable[name]; !found {
+			m.warnf("consumer group %s exists only at the target, with its offsets; delete it there if the source has deleted it", name)
+		}
+	}
+	return err
+}
+
+func (m *move) examineTopics(ctx context.Context, source catalog) error {
+	for name, t := range source.topics {
+		if hours, err := strconv.ParseInt(t.Attributes[admin.RetentionAttribute], 10, 64); err == nil && hours > 0 {
+			for _, text := range m.to.admin.RetentionWarnings(ctx, []string{m.to.master()}, hours) {
+				m.warnf("topic %s at the target: %s", name, text)
+			}
+		}
+	}
+	config, err := m.to.config(ctx)
+	if err != nil {
+		return err
+	}
+	if m.config["tieredStoreUrl"] != "" && config["tieredStoreUrl"] == "" {
+		m.warnf("the source's %s has a backup and an archive, but the target's has no tieredStoreUrl", m.name)
+	}
+	copies, err := m.to.admin.TopicTable(ctx, m.to.master())
+	for name := range copies.TopicConfigTable {
+		if m.to.isUserTopic(name) && !mirrored.Redelivery(name) && !source.has(name) {
+			m.warnf("topic %s exists only at the target; delete it there if the source has deleted it", name)
+		}
+	}
+	return err
+}

@@ -1,0 +1,185 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/protocol"
+)
+
+// UndoOptions control Undo.
+type UndoOptions struct {
+	// FindTarget prefers the target that the source has recorded to Config.To, which the operator has not named.
+	FindTarget bool
+	// Force is the operator's word that a target which does not respond accepts no sends, and never will.
+	Force  bool
+	DryRun bool
+}
+
+// Undo restores the source after an interrupted cut-over. It returns the replica groups that had one, also with an error for others.
+func Undo(ctx context.Context, cfg Config, o UndoOptions) (restored []string, _ error) {
+	sources, err := cfg.selected(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var all moves
+	var missed error
+	for _, g := range sources.Sorted() {
+		m := &move{copier: newCopier(&cfg, g.BrokerName, cfg.newSession())}
+		if g.State() == inventory.Down {
+			missed = errors.Join(missed, fmt.Errorf("the source's replica group %s is down; start it, and repeat the command", m.name))
+		} else if err := m.atSource(ctx, m.readSource); err != nil {
+			missed = errors.Join(missed, SourceError{err})
+		} else {
+			all = append(all, m)
+		}
+	}
+	if i := slices.IndexFunc(all, func(m *move) bool { return m.source.Closing != nil }); i >= 0 && o.FindTarget {
+		cfg.To = NewCluster(cfg.To.rpc, all[i].source.Closing.NameServers)
+	}
+	undo := func(ctx context.Context) (err error) {
+		restored, err = cfg.undo(ctx, all, o)
+		return errors.Join(err, missed)
+	}
+	if o.DryRun {
+		err = undo(ctx)
+		return restored, err
+	}
+	clusters := []inventory.Cluster{cfg.From.site()}
+	if mirrors, _ := cfg.mirrors(ctx, all); len(mirrors) > 0 { // undo reports the error
+		clusters = append(clusters, cfg.To.site())
+	}
+	err = operation.Run(ctx, operation.Spec{Kind: operation.Cutover, Subject: cfg.Broker, Partial: true}, undo, clusters...)
+	return restored, err
+}
+
+// atSource is persist for a step that does not need the target.
+func (m *move) atSource(ctx context.Context, step func(context.Context) error) error {
+	return m.retry(ctx, m.from.locate, func() error { return step(ctx) })
+}
+
+// mirrors returns the target's replica groups that respond, and are or were mirrors. A default target may be the source itself.
+func (cfg *Config) mirrors(ctx context.Context, all moves) ([]GroupStatus, error) {
+	groups, err := eachTarget(ctx, cfg.To, cfg.Broker, func(g *group, _ inventory.Group) (mirrored.Status, error) { return g.probe(ctx, false) })
+	return slices.DeleteFunc(groups, func(s GroupStatus) bool {
+		return s.State == protocol.MirrorNone || slices.ContainsFunc(all, func(m *move) bool { return overlap(m.from.addrs(), s.group.addrs()) })
+	}), err
+}
+
+func errPromotedTarget(name string) error {
+	return refusef("%s is promoted, so its cut-over cannot be undone; repeat the command without --undo", name)
+}
+
+// undo decides for all replica groups first, and then restores as many as it can.
+func (cfg *Config) undo(ctx context.Context, all moves, o UndoOptions) (restored []string, failed error) {
+	mirrors, silence := cfg.mirrors(ctx, all)
+	for _, s := range mirrors {
+		if i := slices.IndexFunc(all, func(m *move) bool { return m.name == s.BrokerName }); !following(s.Status) && (i >= 0 || s.Cutover != nil) {
+			return nil, errPromotedTarget(s.BrokerName)
+		} else if i >= 0 {
+			all[i].to, all[i].status, all[i].reached = s.group, s.Status, true
+		} else if s.Cutover != nil {
+			failed = errors.Join(failed, fmt.Errorf("%s has a cut-over, but its source is absent; start it, and repeat the command", s.BrokerName))
+		}
+	}
+	silence = cmp.Or(silence, errors.New("it is not a mirror"))
+	for _, m := range all {
+		if err := m.atSource(ctx, func(ctx context.Context) error { return m.checkUndo(ctx, o.Force, silence) }); err != nil {
+			return nil, err
+		}
+	}
+	for _, m := range all {
+		if m.status.Cutover == nil && !m.source.Closed && (m.reached || !m.closed()) {
+			continue
+		}
+		if !o.DryRun {
+			if err := m.atSource(ctx, m.reopenSource); err != nil {
+				failed = errors.Join(failed, err)
+				continue
+			}
+		}
+		restored = append(restored, m.name)
+	}
+	return restored, failed
+}
+
+// checkUndo refuses unless the target cannot have accepted a send. Either the source's record or the target must show that.
+func (m *move) checkUndo(ctx context.Context, force bool, silence error) error {
+	if err := m.readSource(ctx); err != nil {
+		return err
+	}
+	if m.reached {
+		if err := m.recognizeClosed(); err != nil {
+			return err
+		}
+		if err := m.recognizeTarget(); err != nil || m.recorded() != nil || !m.source.Closed {
+			return err
+		}
+		silence = errors.New("it has no record of this cut-over")
+	}
+	switch committed := m.source.Closing != nil && m.source.Closing.Committed; {
+	case m.closed() && (committed || m.recorded() == nil) && !force:
+		return refusef("the target may have been promoted, and both sides would then accept sends; start it and name it with --to, "+
+			"or add --force if it is lost for good. The target cannot be checked: %s", silence.Error())
+	case m.closed() && m.recorded() == nil:
+		operation.Warnf(ctx, "%s has no record of the cut-over, so it gets brokerPermission=%s, and all its consumer groups are enabled", m.name, readWrite)
+	}
+	operation.Warnf(ctx, "the target was not reached; if it returns unpromoted and reports the cut-over, repeat the undo with --to: %v", silence)
+	return nil
+}
+
+// reopenSource deletes the last record of the cut-over at its end, so that it can be repeated.
+func (m *move) reopenSource(ctx context.Context) error {
+	if m.closed() || m.recorded() != nil {
+		before := cmp.Or(m.recorded(), &protocol.MirrorCutover{Permission: readWrite})
+		if err := m.fenceUndo(ctx); err != nil {
+			return err
+		}
+		if err := m.enableGroups(ctx, true, before.DisabledGroups); err != nil {
+			return err
+		}
+		if m.source.Closing == nil || m.config["brokerPermission"] == readOnly {
+			if err := m.setPermission(ctx, before.Permission); err != nil {
+				return err
+			}
+		}
+	}
+	if m.source.Closed {
+		if _, err := m.from.change(ctx, protocol.MirrorOpenSource, cmp.Or(m.source.Closing, &mirrored.Closing{})); err != nil {
+			return err
+		}
+	}
+	return m.undoAtTarget(ctx, protocol.MirrorEndCutover)
+}
+
+// fenceUndo precedes the changes that masters do not fence, with requests that fail if this command has lost its claim. If the source
+// is committed, the target's record is deleted now: without it, the target refuses a delayed request of the cut-over to promote it.
+func (m *move) fenceUndo(ctx context.Context) error {
+	if !m.source.Closed {
+		return m.undoAtTarget(ctx, protocol.MirrorBeginCutover)
+	}
+	if _, err := m.from.change(ctx, protocol.MirrorCloseSource, nil); err != nil || m.source.Closing == nil || !m.source.Closing.Committed {
+		return err
+	}
+	return m.undoAtTarget(ctx, protocol.MirrorEndCutover)
+}
+
+// undoAtTarget sends an action to a target that has a record of the cut-over, and checks that it is still a mirror.
+func (m *move) undoAtTarget(ctx context.Context, action string) error {
+	if !m.reached || m.status.Cutover == nil {
+		return nil
+	}
+	if err := m.to.locate(ctx); err != nil {
+		return err
+	}
+	if err := m.changeTarget(ctx, action, m.status.Cutover); err != nil || following(m.status) {
+		return err
+	}
+	return errPromotedTarget(m.name)
+}

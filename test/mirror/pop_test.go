@@ -1,0 +1,81 @@
+package mirror_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/internal/testkit/synctest"
+	"github.com/quorate/quorate/protocol"
+)
+
+// pop receives messages of topic T as the group g, and hides them for an hour.
+func (s site) pop(count int32) (bodies []string) {
+	s.Helper()
+	synctest.Wait() // for the dispatch
+	response := s.Invoke(s.master(), &protocol.PopMessageRequest{
+		ConsumerGroup: "g", Topic: "T", QueueID: -1, MaxMsgNums: count, InvisibleTime: time.Hour.Milliseconds(),
+	}, nil)
+	records, err := mirrored.Decode(response.Body, false)
+	require.NoError(s, err)
+	for _, r := range records {
+		bodies = append(bodies, string(r.Body))
+	}
+	return bodies
+}
+
+func TestPopMessagesInFlightSurvive(t *testing.T) {
+	for name, takeOver := range map[string]func(*rig){
+		"promotion": func(r *rig) { r.from.Kill(0); r.promote(0) },
+		"cut-over": func(r *rig) {
+			_, _, err := r.moveNow()
+			require.NoError(r, err)
+			require.EqualValues(r, 4, r.to.committed("g"), "acknowledged messages are not delivered again")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onMirror(t, setup{}, func(t *testing.T, r *rig) {
+				r.sendMany("m", 5)
+				r.run()
+				r.caughtUp()
+				require.Len(t, r.from.pop(4), 4)
+				r.caughtUp()
+				takeOver(r)
+				require.ElementsMatch(t, []string{"m0", "m1", "m2", "m3", "m4"}, r.to.pop(32))
+			})
+		})
+	}
+}
+
+// storeRound is a round of a mirror whose source does not list its messages in flight.
+func (r *rig) storeRound(offsets ...protocol.MirrorOffset) {
+	r.Helper()
+	s := r.awaitStatus(func(protocol.MirrorStatus) bool { return true })
+	body, err := fastjson.Marshal(protocol.MirrorRound{Term: s.Term, Time: s.Now, Offsets: offsets})
+	require.NoError(r, err)
+	r.OK(r.to.Ask(0, &protocol.MirrorRoundRequest{}, body))
+}
+
+func TestPromotionRewindsToBeforeAFirstOffset(t *testing.T) {
+	onCopy(t, func(t *testing.T, r *rig) {
+		r.storeRound(protocol.MirrorOffset{Group: "new", Topic: "T", Offset: 1})
+		r.promote(time.Minute)
+		require.Zero(t, r.to.committed("new"))
+		require.EqualValues(t, 1, r.to.committed("g"))
+	})
+}
+
+func TestCutoverFailsWhileUnlistedMessagesAreInFlight(t *testing.T) {
+	onCopy(t, func(t *testing.T, r *rig) {
+		r.send("in flight")
+		require.Len(t, r.from.pop(1), 1)
+		r.killCutover(atStep("disabling"))
+		r.storeRound(protocol.MirrorOffset{Group: "g", Topic: "T", Offset: 2})
+		r.promote(0)
+		_, _, err := r.moveNow()
+		require.ErrorContains(t, err, "1 POP messages are still in flight")
+	})
+}
