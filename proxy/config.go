@@ -30,6 +30,7 @@ type Config struct {
 	HeldBytesMax   int64         `conf:"proxyHeldBytesMax" bounds:"65536..1099511627776"`
 	ConnectionsMax int           `conf:"proxyConnectionsMax" bounds:"1..1000000"`
 	PollInterval   time.Duration `conf:"proxyRoutePollMillis,ms" bounds:"10..500"`
+	Redirect       time.Duration `conf:"proxyRedirectMillis,ms" bounds:"0..600000"`
 
 	Discovery nameservers.Discovery
 	Auth      AuthConfig

@@ -33,7 +33,7 @@ func (s *Server) Collector(constant prometheus.Labels, seriesMax int) prometheus
 // For the same reason, a proxy that cannot reach a master is unready only while another one reaches them all.
 func (s *Server) Ready() error {
 	switch {
-	case s.stopping.Load():
+	case s.stopping.Load(), s.redirecting.Load():
 		return errors.New("shutting down")
 	case s.watcher.Reachable() == 0 && len(s.watcher.Groups()) == 0:
 		return routes.ErrNoNameServer

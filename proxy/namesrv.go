@@ -59,6 +59,9 @@ func (s *Server) topicRoute(ctx context.Context, c remoting.Call[protocol.GetRou
 	for i := range data.BrokerDatas {
 		b := &data.BrokerDatas[i]
 		b.BrokerAddrs = map[int64]string{0: net.JoinHostPort(host, cmp.Or(s.ports[b.BrokerName], s.ports[""]))}
+		if successor := s.successor.Load(); successor != nil {
+			b.BrokerAddrs[0] = *successor
+		}
 	}
 	data.FilterServerTable = map[string][]string{}
 	marshal := fastjson.Marshal

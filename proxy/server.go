@@ -54,6 +54,9 @@ type Server struct {
 	peers    sync.Map // *remoting.Conn → *peer
 	backlogs sync.WaitGroup
 	stopping atomic.Bool
+
+	redirecting atomic.Bool
+	successor   atomic.Pointer[string] // the proxy that routes name instead of this one
 }
 
 // New starts nothing. listeners has one entry for each of Config.Ports.
@@ -117,14 +120,20 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.main != nil { // a broker's own gRPC endpoint has no other proxy to yield to
 		watcher.Go(func() { s.prober.Run(watching) })
 	}
-	group, ctx := errgroup.WithContext(ctx)
+	serving, stopServing := context.WithCancel(watching)
+	group, serving := errgroup.WithContext(serving)
 	for l, server := range s.servers {
-		group.Go(func() error { return server.Serve(ctx, l) })
+		group.Go(func() error { return server.Serve(serving, l) })
 	}
 	if s.grpc != nil {
-		group.Go(func() error { return s.grpc.Run(ctx) })
+		group.Go(func() error { return s.grpc.Run(serving) })
 	}
-	<-ctx.Done()
+	select {
+	case <-ctx.Done():
+		s.redirect(serving)
+	case <-serving.Done():
+	}
+	stopServing()
 	s.stopping.Store(true)
 	s.forwarder.Drain()
 	err := group.Wait()

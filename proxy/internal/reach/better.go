@@ -9,6 +9,14 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
+// Successor returns another ready proxy that reaches the masters which this one reaches, or "".
+func (p *Prober) Successor(ctx context.Context) string {
+	if reached := p.Status().Reached; len(reached) > 0 {
+		return p.findBetter(ctx, reached)
+	}
+	return ""
+}
+
 // findBetter returns another proxy that reaches all of masters, or "". It asks the proxies themselves, because a NameServer
 // still lists one that stopped 30 s ago. The first good response ends the search, so a host that is cut off delays nothing.
 func (p *Prober) findBetter(ctx context.Context, masters []string) (better string) {
