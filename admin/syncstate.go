@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -53,6 +54,7 @@ type sharedState struct {
 
 	accounts            map[string]protocol.Account
 	forbidden           map[string]map[string]int32
+	attributes          map[string]map[string]string // by consumer group
 	autoCreates         bool
 	noQuotas            bool // its release has none
 	recordsDeletedUsers bool
@@ -201,9 +203,11 @@ func (c *Client) readSharedGroups(ctx context.Context, s *sharedState) error {
 	for name := range page.Deleted {
 		s.deleted[sharedKey{sharedGroup, name}] = true
 	}
+	s.attributes = map[string]map[string]string{}
 	s.autoCreates, s.forbidden = ParseConfig(config)["autoCreateSubscriptionGroup"] == "true", table.ForbiddenTable
 	for name, g := range table.SubscriptionGroupTable {
-		g.Attributes = map[string]string{} // no request can set them
+		g.Attributes = settable(g.Attributes)
+		s.attributes[name] = g.Attributes
 		key, forbidden := sharedKey{sharedGroup, name}, forbiddenTopics(table.ForbiddenTable[name])
 		s.entries[key] = sharedEntry{
 			text: groupText(g) + fmt.Sprint(forbidden), owner: key, automatic: s.autoCreates && len(forbidden) == 0 && groupText(g) == groupText(NewGroup(name)),
@@ -211,6 +215,19 @@ func (c *Client) readSharedGroups(ctx context.Context, s *sharedState) error {
 		}
 	}
 	return nil
+}
+
+// settable leaves out the attributes of a consumer group that only RocketMQ knows, because no request can set them.
+func settable(attributes map[string]string) map[string]string {
+	known := map[string]string{}
+	for _, key := range []string{
+		names.LiteBindTopic, names.LiteModel, names.LiteWildcard, names.LiteResetOnEviction, names.LiteResetOnUnsubscribe, names.LiteClientQuota, "priority.factor",
+	} {
+		if value, ok := attributes[key]; ok {
+			known[key] = value
+		}
+	}
+	return known
 }
 
 func groupText(g protocol.SubscriptionGroupConfig) string {
@@ -233,6 +250,15 @@ func (c *Client) copyGroup(ctx context.Context, target *sharedState, g protocol.
 			return err
 		}
 	}
+	changes := map[string]string{}
+	for key := range target.attributes[g.GroupName] {
+		changes["-"+key] = ""
+	}
+	for key, value := range g.Attributes {
+		delete(changes, "-"+key)
+		changes["+"+key] = value
+	}
+	g.Attributes = changes
 	return c.PutGroup(ctx, addr, g)
 }
 
