@@ -48,7 +48,9 @@ func (c *Client) ReplaceHost(ctx context.Context, oldHost, newHost string, progr
 	if err := r.check(ctx); err != nil {
 		return r.Replacement, fmt.Errorf("nothing was changed: %w", err)
 	}
-	for _, step := range []func(context.Context) error{operation.Begin, r.addToLists, r.swapControllers, r.awaitNameServers, r.swapBrokers, r.removeFromLists} {
+	for _, step := range []func(context.Context) error{
+		operation.Begin, r.addToLists, r.swapControllers, r.awaitNameServers, r.swapBrokers, r.awaitStaticBrokers, r.removeFromLists,
+	} {
 		if err := step(ctx); err != nil {
 			return r.Replacement, fmt.Errorf("%w\n%w: repeat the command to continue", err, ErrIncomplete)
 		}
@@ -82,10 +84,22 @@ func (r *replacer) awaitExpiry(ctx context.Context) error {
 		}
 		i := slices.IndexFunc(inv.Servers, func(s Server) bool { return s.Err != nil && (r.onOld(s.Addr) || oldIPs[s.Host] != "") })
 		if i < 0 {
-			return nil
+			return r.checkAnnouncements(inv)
 		}
 		return errors.Join(fmt.Errorf("%s is still listed", inv.Servers[i]), r.unregisterOld(ctx, inv))
 	})
+}
+
+// checkAnnouncements fails while a NameServer still has a broker's earlier list of NameServers.
+func (r *replacer) checkAnnouncements(inv Inventory) error {
+	for _, e := range inv.nameServers {
+		for _, a := range e.announced(protocol.RoleBroker) {
+			if slices.ContainsFunc(a.NameServers, r.onOld) {
+				return fmt.Errorf("broker %s has not sent its new list to %s yet", a.Addr, e.addr)
+			}
+		}
+	}
+	return nil
 }
 
 // unregisterOld saves the two minutes after which a silent broker's registration expires. Only cluster members may do so.
@@ -174,6 +188,7 @@ func (r *replacer) check(ctx context.Context) error {
 			return err
 		}
 	}
+	named = named || slices.ContainsFunc(r.inv.Groups, r.replacesStatic)
 	if !named && len(r.controllers) == 0 && !slices.ContainsFunc(r.inv.Servers, func(s Server) bool { return r.onNew(s.Addr) }) {
 		return r.unknownHost()
 	}
@@ -212,6 +227,7 @@ func (r *replacer) readLists(ctx context.Context) (err error) {
 		return err
 	}
 	r.lists, r.NotUpdated = map[Server]protocol.Addresses{}, []string{}
+	r.noteStopped()
 	var running []Server
 	for _, s := range r.inv.Servers {
 		switch {

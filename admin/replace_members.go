@@ -137,7 +137,7 @@ func (r *replacer) changeMembership(ctx context.Context, swap controllerSwap) (f
 	return false, nil
 }
 
-// swapBrokers handles the replica groups under Controllers. Others have no record of their brokers.
+// swapBrokers handles the replica groups under Controllers.
 func (r *replacer) swapBrokers(ctx context.Context) error {
 	for _, set := range r.inv.Controllers {
 		controllers := set.addrs()
