@@ -37,13 +37,20 @@ func (e *Engine) boundGroups() map[string][]*group.Config {
 }
 
 // eachBacklog scans the LMQs with a prefix. A group reads one if it has a position there or subscribes to it.
-func (e *Engine) eachBacklog(ctx context.Context, prefix string, visit func(backlog)) (failed error) {
+func (e *Engine) eachBacklog(ctx context.Context, prefix string, visit func(backlog)) error {
+	return e.scanBacklogs(ctx, prefix, e.addReaders, visit)
+}
+
+// readerRule edits the positions that the index has for a queue.
+type readerRule func(queue string, bound map[string][]*group.Config, positions map[string]lightqueue.Position)
+
+func (e *Engine) scanBacklogs(ctx context.Context, prefix string, readers readerRule, visit func(backlog)) (failed error) {
 	bound, positions := e.boundGroups(), map[string]lightqueue.Position{}
 	var queue string
 	var head lightqueue.Head
 	finish := func() {
 		if queue != "" {
-			e.addReaders(queue, bound, positions)
+			readers(queue, bound, positions)
 			failed = e.backlogsOf(queue, head, positions, visit)
 		}
 		clear(positions)
@@ -92,6 +99,19 @@ func (e *Engine) addReaders(queue string, bound map[string][]*group.Config, posi
 				add(r.group, 0)
 			}
 		})
+	}
+}
+
+// otherGroups replaces the readers of a lite topic with the other groups that are bound to its parent.
+func (e *Engine) otherGroups(queue string, bound map[string][]*group.Config, positions map[string]lightqueue.Position) {
+	e.addReaders(queue, bound, positions)
+	readers := maps.Clone(positions)
+	clear(positions)
+	parent, _, _ := names.SplitLiteQueue(queue)
+	for _, g := range bound[parent] {
+		if _, reads := readers[g.Name]; !reads && len(readers) > 0 {
+			positions[g.Name] = lightqueue.Position{}
+		}
 	}
 }
 
@@ -145,7 +165,23 @@ type Lag struct {
 }
 
 // Lags scans the index. Every lite group has an entry.
-func (e *Engine) Lags(ctx context.Context) ([]Lag, error) {
+func (e *Engine) Lags(ctx context.Context) ([]Lag, error) { return e.lags(ctx, "", e.addReaders) }
+
+// LagsOf is Lags for the groups that read the lite topics of one parent.
+func (e *Engine) LagsOf(ctx context.Context, parent string) ([]Lag, error) {
+	return withBacklog(e.lags(ctx, names.LiteQueue(parent, ""), e.addReaders))
+}
+
+// Unsubscribed counts, for each lite group, the lite topics' messages that only other groups read. A stopped client may still want them.
+func (e *Engine) Unsubscribed(ctx context.Context) ([]Lag, error) {
+	return withBacklog(e.lags(ctx, names.LitePrefix, e.otherGroups))
+}
+
+func withBacklog(lags []Lag, err error) ([]Lag, error) {
+	return slices.DeleteFunc(lags, func(l Lag) bool { return l.Group == "" || l.Messages == 0 }), err
+}
+
+func (e *Engine) lags(ctx context.Context, prefix string, readers readerRule) ([]Lag, error) {
 	if e.index.Stats().Entries == 0 {
 		return nil, nil
 	}
@@ -161,7 +197,7 @@ func (e *Engine) Lags(ctx context.Context) ([]Lag, error) {
 			sum(parent, g.Name)
 		}
 	}
-	err := e.eachBacklog(ctx, "", func(b backlog) {
+	err := e.scanBacklogs(ctx, prefix, readers, func(b backlog) {
 		l := sum(names.Summary(b.queue), names.Summary(b.group))
 		if l.Messages, l.InFlight = l.Messages+b.count, l.InFlight+b.inFlight; b.firstAt < l.oldest.firstAt {
 			l.oldest = b

@@ -104,7 +104,7 @@ func (k *Keeper) caughtUp(s *protocol.ScalingState, name string, c *clock) bool 
 	if c.ends == nil {
 		c.ends = k.ends(t)
 	}
-	return len(k.lagWaits(k.consumers(s, name), name, c.ends[:min(len(c.ends), int(max(t.ReadQueues, 0)))])) == 0
+	return len(k.lagWaits(k.consumers(s, name), name, c.ends[:min(len(c.ends), int(max(t.ReadQueues, 0)))])) == 0 && len(k.liteWaits(t)) == 0
 }
 
 // resume ends the pauses for which every replica group is ready.
@@ -223,7 +223,7 @@ func (k *Keeper) pauseWaits(s *protocol.ScalingState) (all []protocol.ScalingWai
 		var waits []protocol.ScalingWait
 		p := s.Pauses[name]
 		if t := k.Topics.Get(name); t != nil && !p.Ready && !p.Reverted {
-			waits = k.lagWaits(k.consumers(s, name), name, k.ends(t))
+			waits = append(k.lagWaits(k.consumers(s, name), name, k.ends(t)), k.liteWaits(t)...)
 		}
 		if p.RemainingMillis > 0 {
 			waits = append(waits, k.wait(protocol.WaitRoutes, 0, "clients to refresh the route of topic %s (%d s)", name, (p.RemainingMillis+999)/1000))

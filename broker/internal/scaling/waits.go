@@ -138,10 +138,32 @@ func (k *Keeper) unfinished(s *protocol.ScalingState) (waits, left []protocol.Sc
 		return nil, nil, err
 	}
 	waits, left = k.addLMQs(waits, left, lags)
+	if lags, err = k.Light.Unsubscribed(context.Background()); err != nil {
+		return nil, nil, err
+	}
+	for _, l := range lags {
+		w := k.wait(protocol.LeftUnread, l.Messages, "%d messages in lite topics of %s that consumer group %s has not read and does not subscribe to now",
+			l.Messages, l.Topic, l.Group)
+		w.Topic, w.ConsumerGroup = l.Topic, l.Group
+		left = append(left, w)
+	}
 	if len(waits) == 0 && (!settled || k.Store.Appended().Load() != end) {
 		waits = append(waits, k.wait(protocol.WaitReplication, 0, "the latest writes to be replicated and counted"))
 	}
 	return k.bounded(waits), k.bounded(left), nil
+}
+
+// liteWaits returns the backlogs in the lite topics of a paused parent.
+func (k *Keeper) liteWaits(c *topic.Config) []protocol.ScalingWait {
+	if !c.Lite() {
+		return nil
+	}
+	lags, err := k.Light.LagsOf(context.Background(), c.Name)
+	if err != nil {
+		return []protocol.ScalingWait{k.wait(protocol.WaitLag, 0, "the backlog of the lite topics of %s to be counted: %v", c.Name, err)}
+	}
+	waits, _ := k.addLMQs(nil, nil, lags)
+	return waits
 }
 
 // addLMQs adds the backlogs of LMQs and lite topics.
