@@ -91,10 +91,8 @@ func (c *Client) forgetRetirement(ctx context.Context, name string) error {
 	if err != nil {
 		return nil //nolint:nilerr // Controllers can be named without any NameServer; topic spread drops the record too
 	}
-	if _, registered := info.BrokerAddrTable[name]; !registered {
-		if err := c.deleteRecord(ctx, name); err != nil {
-			return err
-		}
+	if err := c.deleteRecord(ctx, name); err != nil { // a lost host may still be registered, and a running master restores it
+		return err
 	}
 	for _, g := range c.recordsOfRetired(ctx, info, name) {
 		if _, err := c.changeScaling(ctx, g.addr, protocol.ScalingChange{Retired: map[string][]string{name: {}}}); err != nil {

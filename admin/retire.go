@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -47,6 +49,10 @@ func (c *Client) Retirements(ctx context.Context) ([]Retirement, error) {
 	if err != nil {
 		return nil, err
 	}
+	records, err := inventory.Records(ctx, c.site())
+	if err != nil {
+		return nil, err
+	}
 	var all []Retirement
 	var missed []error
 	gone := map[string]bool{}
@@ -62,7 +68,7 @@ func (c *Client) Retirements(ctx context.Context) ([]Retirement, error) {
 			all = append(all, retirementOf(g.name, status))
 		}
 		for name := range g.state.Retired {
-			if _, registered := info.BrokerAddrTable[name]; !registered && !gone[name] {
+			if _, registered := info.BrokerAddrTable[name]; !registered && !gone[name] && records[name] == "" {
 				gone[name] = true
 				all = append(all, retiredGroup(name))
 			}
@@ -101,7 +107,11 @@ func (c *Client) retiredRecord(ctx context.Context, info Cluster, name string) (
 	if err == nil {
 		_, err = info.Named(name)
 	}
-	return nil, "", err
+	down, failed := c.unregistered(ctx, "", info.All()) // one of those may remember it
+	for _, other := range down {
+		err = errors.Join(err, inventory.DownError(other))
+	}
+	return nil, "", errors.Join(err, failed)
 }
 
 // SetDrained takes a replica group out of the producers' routes, or puts it back. Its brokers persist and replicate that, and tell
@@ -146,14 +156,29 @@ func (c *Client) planRetire(ctx context.Context, name string, o ScaleOptions) (*
 	}
 	b, registered := info.BrokerAddrTable[name]
 	if !registered || c.isRetired(ctx, b) {
-		_, _, err := c.retiredRecord(ctx, info, name)
-		return newScalePlan(), err
+		plan, unfinished := newScalePlan(), registered
+		if !registered {
+			unfinished, err = c.checkRetired(ctx, info, name)
+		}
+		if unfinished {
+			plan.leaves = name
+		}
+		return plan, err
 	}
 	s, err := c.plannerAround(ctx, info, b, o)
 	if err != nil {
 		return nil, err
 	}
 	g := s.view.named(name)
+	if s.recorded, err = c.isRecorded(ctx, name); err != nil {
+		return nil, err
+	}
+	if err := c.findReadOnly(ctx, s.view); err != nil {
+		return nil, err
+	}
+	if err := c.requireAllGroups(ctx, s.responded); err != nil { // a stopped one may know further consumer groups
+		return nil, err
+	}
 	if err := errors.Join(s.view.checkStaticMoves(g), s.retire(g)); err != nil {
 		return nil, err
 	}
@@ -162,10 +187,14 @@ func (c *Client) planRetire(ctx context.Context, name string, o ScaleOptions) (*
 		return nil, err
 	}
 	for _, w := range left {
-		if len(g.usage[w.Topic]) == 0 && len(s.view.consumers(w.Topic)) > 0 { // its master learns of those when it starts retiring
-			continue
+		switch {
+		case w.Kind == leftRetained:
+			s.warn("%s, become unreadable once %s is retired; to keep them readable, use quorate node drain until they expire. "+
+				"To read them later, keep its disks and bucket, and run quorate node retire %[2]s --undo", w.Text, name)
+		case w.ConsumerGroup == "" && len(g.usage[w.Topic]) == 0 && len(s.view.consumers(w.Topic)) > 0: // its master learns of those when it starts retiring
+		default:
+			s.warn("nothing waits for %s: they stay on the disks of %s, unreadable once it is retired", w.Text, name)
 		}
-		s.warn("nothing waits for %s: they stay on the disks of %s, unreadable once it is retired", w.Text, name)
 	}
 	return s.finish(ctx, c)
 }
@@ -190,7 +219,7 @@ func (c *Client) plannerAround(ctx context.Context, info Cluster, b protocol.Bro
 			groups = append(groups, route.BrokerDatas...)
 		}
 	}
-	return c.newPlanner(ctx, groups, b.BrokerName, ScaleOptions{AllowReorder: o.AllowReorder})
+	return c.newPlanner(ctx, groups, b.BrokerName, ScaleOptions{AllowReorder: o.AllowReorder, Grace: o.Grace})
 }
 
 // waitsFor selects the pauses that cannot end without a replica group.
@@ -201,10 +230,10 @@ func waitsFor(name string) func(string, protocol.TopicPause) bool {
 func retireCause(name string) string { return "retire " + name }
 
 func (s *planner) retire(g *scaleGroup) error {
-	stays := func(other *scaleGroup) bool { return other != g && other.open() }
+	stays := func(other *scaleGroup) bool { return other != g && other.open() && (!other.readOnly || g.readOnly) }
 	heirs := s.view.where(func(other *scaleGroup) bool { return stays(other) && other.cluster == g.cluster })
 	if len(heirs) == 0 {
-		return fmt.Errorf("no other replica group of cluster %s accepts sends; add one first, or undo its drain", g.cluster)
+		return fmt.Errorf("no other replica group of cluster %s accepts sends; add one first, undo its drain, or check its brokerPermission", g.cluster)
 	}
 	starts := g.state.Mode != protocol.ScalingRetiring
 	step := s.step(g)
@@ -226,7 +255,7 @@ func (s *planner) retire(g *scaleGroup) error {
 		s.protect(topic, moved || starts && g.writes(topic), cause, stays)
 	}
 	if starts {
-		s.Warnings = slices.Insert(s.Warnings, 0, fmt.Sprintf("replica group %s will refuse sends, and leave the cluster once its messages are consumed", g.name))
+		return s.depart(g, heirs)
 	}
 	return nil
 }
@@ -236,7 +265,11 @@ func (c *Client) leftBehind(ctx context.Context, g *scaleGroup) ([]protocol.Scal
 	if err != nil {
 		return nil, err
 	}
-	left := status.LeftBehind
+	retained, err := c.retained(ctx, g)
+	if err != nil {
+		return nil, err
+	}
+	left := slices.Concat(status.LeftBehind, retained)
 	parked, err := c.ParkedMessages(ctx, g.addr)
 	if len(parked) > 0 {
 		left = append(left, protocol.ScalingWait{
@@ -271,10 +304,12 @@ func (c *Client) planUnretire(ctx context.Context, name string, o ScaleOptions) 
 		return nil, err
 	}
 	g := s.view.named(name)
-	if g.state.Mode == protocol.ScalingDrained {
-		return nil, fmt.Errorf("replica group %s is drained, not retiring; run quorate node drain %[1]s --undo", name)
-	}
-	if g.state.Mode == protocol.ScalingRetired || !registered {
+	// An interrupted undo has left the group retiring, but perhaps not up to date.
+	wasRetired := g.state.Mode == protocol.ScalingRetiring && len(s.view.where(func(other *scaleGroup) bool { return other.state.Retired[name] != nil })) > 0
+	if g.state.Mode == protocol.ScalingRetired || !registered || wasRetired {
+		if err := c.requireAllGroups(ctx, s.responded); err != nil {
+			operation.Warnf(ctx, "%s may miss changes of users and consumer groups; check with quorate cluster health later: %v", name, err)
+		}
 		s.revive = name
 		s.warnOfMissedChanges(g)
 	}
@@ -292,8 +327,8 @@ func (c *Client) planUnretire(ctx context.Context, name string, o ScaleOptions) 
 
 // warnOfMissedChanges names what a sync cannot repair. The retirement gave every topic of g to another replica group.
 func (s *planner) warnOfMissedChanges(g *scaleGroup) {
-	s.warn("replica group %s has missed all deletions since its retirement, so deleted users can still connect to it; "+
-		"after the undo, run quorate cluster health and delete those users again", g.name)
+	s.warn("replica group %s has missed the deletions of quotas and consumer groups since its retirement; "+
+		"after the undo, run quorate cluster health and delete those again", g.name)
 	deleted := slices.DeleteFunc(slices.Collect(maps.Keys(g.topics)), func(topic string) bool { return len(s.view.holders(topic)) > 1 })
 	if len(deleted) > 0 {
 		s.warn("only %s has these topics, which return with it: %s; if you have deleted them since, delete them again", g.name, someNames(deleted))
@@ -337,7 +372,10 @@ func (c *Client) FinishRetirement(ctx context.Context, name string) (Retirement,
 		return c.confirmRetired(ctx, info, name)
 	}
 	if c.isRetired(ctx, b) {
-		return leaving(retiredGroup(name)), nil
+		if operation.Claimed(ctx) { // the operation would otherwise finish with the record in place
+			err = c.leave(ctx, name)
+		}
+		return leaving(retiredGroup(name)), err
 	}
 	s, err := c.plannerAround(ctx, info, b, ScaleOptions{})
 	if err != nil {
@@ -380,6 +418,23 @@ func (c *Client) finishRetirement(ctx context.Context, s *planner, g *scaleGroup
 	if len(r.Waits) > 0 {
 		return r, nil
 	}
+	if operation.Claimed(ctx) {
+		return c.completeRetirement(ctx, g, b, others, change)
+	}
+	err = operation.Run(ctx, operation.Retirement(g.name), func(ctx context.Context) (err error) {
+		r, err = c.FinishRetirement(ctx, g.name) // again, because another command may have come first
+		return err
+	}, c.site())
+	return r, err
+}
+
+// completeRetirement needs the claim.
+func (c *Client) completeRetirement(
+	ctx context.Context, g *scaleGroup, b protocol.BrokerData, others scaleView, change protocol.ScalingChange,
+) (r Retirement, _ error) {
+	if err := operation.Begin(ctx); err != nil {
+		return r, err
+	}
 	if err := c.recordRetired(ctx, g, b, others); err != nil {
 		return r, err
 	}
@@ -388,12 +443,13 @@ func (c *Client) finishRetirement(ctx context.Context, s *planner, g *scaleGroup
 		return r, err
 	}
 	change.Mode = new(protocol.ScalingRetired)
-	if status, err = c.changeScaling(ctx, g.addr, change); err != nil {
+	status, err := c.changeScaling(ctx, g.addr, change)
+	if err != nil {
 		return r, err
 	}
 	r = retirementOf(g.name, status)
 	if r.LeftBehind = append([]protocol.ScalingWait{}, left...); r.State == protocol.ScalingRetired {
-		return leaving(r), nil
+		return leaving(r), c.leave(ctx, g.name)
 	}
 	return r, c.putRetired(ctx, g, others, map[string][]string{g.name: {}}) // or an outage of the group would pass for its retirement
 }
@@ -429,15 +485,4 @@ func leaving(r Retirement) Retirement {
 	r.State, r.Leaving = protocol.ScalingRetiring, true
 	r.Waits = []protocol.ScalingWait{{Kind: protocol.WaitRoutes, Broker: r.Group, Text: "its brokers to unregister from the NameServers"}}
 	return r
-}
-
-// confirmRetired tells a retired replica group from one that is down or unknown.
-func (c *Client) confirmRetired(ctx context.Context, info Cluster, name string) (Retirement, error) {
-	if _, _, err := c.retiredRecord(ctx, info, name); err != nil {
-		return Retirement{}, err
-	}
-	if err := c.deleteRecord(ctx, name); err != nil {
-		return Retirement{}, err
-	}
-	return retiredGroup(name), nil
 }

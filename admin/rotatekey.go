@@ -134,7 +134,7 @@ func (c *Client) keyHolders(ctx context.Context) ([]Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	var errs []error
+	errs := []error{inv.recordsErr}
 	if len(inv.Groups) == 0 {
 		errs = append(errs, errors.New("no broker is registered, so the other servers cannot be found"))
 	}

@@ -31,6 +31,8 @@ type ScaleOptions struct {
 	Queues int32
 	// Addr is the master of a retired replica group that now runs at another address, for PlanUnretire.
 	Addr string
+	// Grace is how long a replica group still accepts sends after it has left the routes, for PlanRetire. ApplyScale waits for it.
+	Grace time.Duration
 }
 
 // Placement is a topic that a plan creates or changes on a replica group.
@@ -46,6 +48,7 @@ type ScalePlan struct {
 	Warnings []string // to show before ApplyScale
 	Paused   []string // the ordered topics whose sends will be refused for a while
 	Placed   []Placement
+	Stopped  []string // the static topics whose queues will refuse sends until they are moved
 	// Notes are filled by ApplyScale with the differences between replica groups that it left alone.
 	Notes []string
 
@@ -55,6 +58,11 @@ type ScalePlan struct {
 	revive  string                // a retired replica group that must register first
 	reverts string                // see protocol.ScalingChange.Reverts
 	blocked error                 // why the plan only ends pauses
+
+	view     scaleView
+	departs  *departure
+	recorded bool   // the NameServers must forget the retiring group in the end
+	leaves   string // a retired replica group for which only that is left
 }
 
 // scaleStep is one replica group's part of a plan.
@@ -112,9 +120,29 @@ func (c *Client) planResume(ctx context.Context, cause error, selected func(stri
 // Routes change only while every replica group of an ordered topic refuses its sends. The round that renews the pauses proves that
 // none of them ended before the last one began; from then on they end together. See docs/adr/0031-scaling.md.
 func (c *Client) ApplyScale(ctx context.Context, p *ScalePlan) error {
+	if p.leaves != "" {
+		return c.leave(ctx, p.leaves)
+	}
 	if err := c.prepareScale(ctx, p); err != nil {
 		return err
 	}
+	err := c.changeRoutes(ctx, p)
+	if err == nil && len(p.Placed) > 0 { // a broker accepts consume modes only for the topics that it has
+		err = c.syncTargets(ctx, p)
+	}
+	if err == nil && p.departs != nil && p.departs.grace > 0 {
+		err = c.closeAfterGrace(ctx, p)
+	}
+	if err != nil {
+		return fmt.Errorf("%w\n%w: the change may be applied in part; repeat the command", err, ErrIncomplete)
+	}
+	if p.blocked != nil {
+		return fmt.Errorf("%w\n%w: the pauses have ended on the masters that respond, and nothing else was changed", p.blocked, ErrIncomplete)
+	}
+	return nil
+}
+
+func (c *Client) changeRoutes(ctx context.Context, p *ScalePlan) error {
 	renew := func(s *scaleStep) protocol.ScalingChange {
 		return protocol.ScalingChange{Renew: slices.Sorted(maps.Keys(s.pause)), Groups: s.groups}
 	}
@@ -131,6 +159,9 @@ func (c *Client) ApplyScale(ctx context.Context, p *ScalePlan) error {
 			return change
 		})
 	}
+	if err == nil && p.departs != nil {
+		err = c.checkHeirs(ctx, p)
+	}
 	for _, topic := range slices.Sorted(maps.Keys(p.orders)) {
 		if err == nil {
 			err = c.PutKV(ctx, orderNamespace, topic, p.orders[topic])
@@ -143,16 +174,7 @@ func (c *Client) ApplyScale(ctx context.Context, p *ScalePlan) error {
 			return change
 		})
 	}
-	if err == nil && len(p.Placed) > 0 { // a broker accepts consume modes only for the topics that it has
-		err = c.syncTargets(ctx, p)
-	}
-	if err != nil {
-		return fmt.Errorf("%w\n%w: the change may be applied in part; repeat the command", err, ErrIncomplete)
-	}
-	if p.blocked != nil {
-		return fmt.Errorf("%w\n%w: the pauses have ended on the masters that respond, and nothing else was changed", p.blocked, ErrIncomplete)
-	}
-	return nil
+	return err
 }
 
 // prepareScale checks the caller's rights and the replica groups, and then does what producers do not notice.
@@ -166,7 +188,7 @@ func (c *Client) prepareScale(ctx context.Context, p *ScalePlan) error {
 			return change
 		})
 	}
-	if len(p.orders) > 0 {
+	if len(p.orders) > 0 || p.recorded {
 		if err := c.CheckRights(ctx, RoleNameServer); err != nil {
 			return err
 		}
@@ -185,10 +207,26 @@ func (c *Client) prepareScale(ctx context.Context, p *ScalePlan) error {
 	if err := check(true); err != nil {
 		return err
 	}
-	if err := operation.Begin(ctx); err != nil {
+	if len(p.steps) == 0 {
+		return nil
+	}
+	if err := c.beginScale(ctx, p); err != nil {
 		return err
 	}
 	return c.syncTargets(ctx, p)
+}
+
+// beginScale first drops the retirements of names that are in use again, because checkRetired trusts one beside an operation's record.
+func (c *Client) beginScale(ctx context.Context, p *ScalePlan) error {
+	for name, s := range p.steps {
+		if len(s.change.Retired) == 0 || p.revive != "" {
+			continue
+		}
+		if _, err := c.changeScaling(ctx, s.addr, protocol.ScalingChange{Retired: s.change.Retired}); err != nil {
+			return fmt.Errorf("replica group %s: %w", name, err)
+		}
+	}
+	return operation.Begin(ctx)
 }
 
 // syncTargets overwrites only in a group that was retired: it has missed every change since, including revoked rights.
@@ -201,6 +239,12 @@ func (c *Client) syncTargets(ctx context.Context, p *ScalePlan) error {
 		case err != nil:
 			return fmt.Errorf("cannot copy users, quotas and consumer groups to %s: %w", target, err)
 		}
+		if err := c.checkConsumers(ctx, p, target); err != nil {
+			return err
+		}
+	}
+	if p.revive != "" {
+		return c.applyDeletedUsers(ctx, p)
 	}
 	return nil
 }

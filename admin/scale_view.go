@@ -22,6 +22,7 @@ type scaleGroup struct {
 	topics              map[string]protocol.TopicConfig // those of users
 	mappings            map[string]fastjson.Raw         // of static topics
 	usage               map[string][]protocol.TopicConsumer
+	readOnly            bool // see findReadOnly
 	err                 error
 }
 
@@ -143,6 +144,8 @@ func (v scaleView) ordered(topic string) string {
 			return "it is marked ordered"
 		case t.Attributes["message.type"] == "FIFO":
 			return "it has the FIFO type"
+		case isLite(t):
+			return "it has the lite type"
 		}
 	}
 	for _, c := range v.consumers(topic) {

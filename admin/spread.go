@@ -68,7 +68,6 @@ func (c *Client) planSpread(ctx context.Context, topics []string, o ScaleOptions
 type planner struct {
 	*ScalePlan
 
-	view      scaleView
 	responded scaleView // with the retired replica groups
 	options   ScaleOptions
 	order     map[string]string // ORDER_TOPIC_CONFIG
@@ -84,7 +83,9 @@ func (c *Client) newPlanner(ctx context.Context, groups []protocol.BrokerData, s
 	}
 	active := view.where(func(g *scaleGroup) bool { return g.state.Mode != protocol.ScalingRetired || g.name == subject })
 	order, err := c.orderTable(ctx)
-	return &planner{ScalePlan: newScalePlan(), view: active, responded: view, options: o, order: order}, err
+	plan := newScalePlan()
+	plan.view = active
+	return &planner{ScalePlan: plan, responded: view, options: o, order: order}, err
 }
 
 func (s *planner) finish(ctx context.Context, c *Client) (*ScalePlan, error) {
@@ -95,6 +96,9 @@ func (s *planner) finish(ctx context.Context, c *Client) (*ScalePlan, error) {
 		if err := c.requireAllGroups(ctx, s.responded); err != nil {
 			return nil, err
 		}
+	}
+	if err := s.checkReceivers(ctx, c); err != nil {
+		return nil, err
 	}
 	return s.ScalePlan, nil
 }
@@ -203,7 +207,9 @@ func (s *planner) warnOfPause(topic, why string) {
 		s.warn("sends to topic %s stay refused until these offline consumer groups catch up, are reset to the end or are deleted: %s",
 			topic, strings.Join(offline, ", "))
 	}
-	if len(consumers) == 0 {
+	if isLite(s.view.holders(topic)[0].topics[topic]) {
+		s.warn("the pause of topic %s waits for each lite topic that a consumer group has read or subscribes to, even if that group is offline", topic)
+	} else if len(consumers) == 0 {
 		s.warn("topic %s has no consumer group; one that starts later may read the messages from before and after this change out of order", topic)
 	}
 }

@@ -232,7 +232,7 @@ func TestRetirementWaitsForEveryMessage(t *testing.T) {
 
 		left := r.awaitWaits(protocol.WaitRoutes).LeftBehind
 		require.Equal(r, "1 dead letters of consumer group c; 1 messages of topic Unread, which has no consumer group", admin.DescribeWaits(left))
-		r.requireSend(protocol.NoPermission, "%RETRY%c", "g")
+		require.EqualValues(r, protocol.NoPermission, r.g.SendTo(0, "%RETRY%c", "x", "").Code)
 		require.Equal(r, protocol.ScalingRetired, r.awaitWaits().State)
 	})
 }

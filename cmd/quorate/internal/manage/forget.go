@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/inventory"
 )
 
 func newNodeForget() *cobra.Command {
@@ -18,13 +19,17 @@ func newNodeForget() *cobra.Command {
 	var controllers string
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "forget NAME", Short: "Remove a stopped broker from its replica group, or a whole stopped group from the Controllers", Args: cli.Args(1, "NAME"),
-		Long: "Remove brokers that will not return from the Controllers' records, so that \"quorate cluster health\" no longer misses them.\n" +
+		Use: "forget NAME", Short: "Remove a stopped broker from its replica group, or a whole stopped group from the cluster", Args: cli.Args(1, "NAME"),
+		Long: "Remove brokers that will not return from the cluster's records, so that \"quorate cluster health\" no longer misses them.\n" +
 			"In a static group, --id removes a replica from the list that each running member keeps.\n" +
 			"The brokers must be stopped. No message is deleted.",
 		Example: "  quorate node forget broker-a --id 3\n  quorate node forget broker-b",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
+				a := c.Admin
+				if controllers == "" && len(ids) == 0 {
+					return forgetGroup(ctx, cmd, c, args[0], yes)
+				}
 				if controllers == "" && len(ids) > 0 {
 					if g := staticGroup(ctx, a, args[0]); g != nil {
 						return forgetStatic(ctx, cmd, g, ids, yes)
@@ -38,6 +43,30 @@ func newNodeForget() *cobra.Command {
 	cmd.Flags().StringVarP(&controllers, "controller", "a", "", "Controller addresses, separated by ';' (default: those of the running brokers)")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
+}
+
+// forgetGroup removes a whole replica group, which only the NameServers may know.
+func forgetGroup(ctx context.Context, cmd *cobra.Command, c cli.Cluster, name string, yes bool) error {
+	plan, err := c.Admin.PlanForget(ctx, nil, name)
+	if err != nil && !errors.Is(err, admin.ErrNotFound) {
+		return err
+	}
+	groups, err := inventory.Read(ctx, c.Cluster)
+	switch g := groups[name]; {
+	case err != nil:
+		return err
+	case len(plan.IDs) == 0 && g.State() != inventory.Down:
+		return fmt.Errorf("nothing was changed: replica group %s is registered; stop its brokers, or use quorate node retire", name)
+	case len(plan.IDs) > 0 || !g.Recorded:
+		return forgetEnrolled(ctx, cmd, c.Admin, nil, name, nil, yes)
+	}
+	if err := cli.ConfirmOnTerminal(cmd, yes, "commands and health checks will no longer miss replica group "+name+" or its unread messages"); err != nil {
+		return err
+	}
+	if err := c.Admin.ForgetBrokers(ctx, nil, name); err != nil {
+		return err
+	}
+	return cli.Emit(cmd, cli.Fields{"broker": name, "forgotten": plan.IDs}, "forgot replica group %s", name)
 }
 
 // forgetEnrolled removes brokers from the records of the Controllers.

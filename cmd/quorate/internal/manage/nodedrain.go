@@ -74,9 +74,6 @@ func drainGroup(ctx context.Context, cmd *cobra.Command, a *admin.Client, r *cli
 // checkDrain reports whether the replica group can keep the state itself, and warns of what a drain does not guarantee.
 func checkDrain(ctx context.Context, cmd *cobra.Command, a *admin.Client, name string, undo, yes bool) (durable bool, err error) {
 	switch err := a.SetDrained(ctx, name, !undo, true); {
-	case errors.Is(err, admin.ErrNotFound):
-		cli.Note(cmd, "warning: %v", err)
-		return false, nil
 	case admin.Is(err, protocol.RequestCodeNotSupported) || errors.Is(err, admin.ErrOlderReplica):
 		if !undo {
 			cli.Note(cmd, "warning: %s has a RocketMQ broker or an older Quorate release, so only the NameServers change, and a switchover or restart "+

@@ -22,6 +22,8 @@ const (
 	scalePoll = time.Second
 	// scaleReport is the least time between two lines of progress.
 	scaleReport = 10 * time.Second
+	// routeRefresh is how long clients may keep an old route: their 30 s, plus the registration and a proxy's cache.
+	routeRefresh = 40 * time.Second
 	// unregisterMax is how long a retired replica group may take to leave the routes, whatever the timeout.
 	unregisterMax = 20 * time.Second
 )
@@ -132,7 +134,7 @@ func newTopicSpread() *cobra.Command {
 		Long: `Create topics on the replica groups that lack them, after copying users, rules, quotas and consumer groups there.
 Existing consumer groups read the new queues from their first message.
 
-A topic that is marked ordered, has the FIFO type or has an orderly consumer refuses sends until its consumers have caught
+A topic that is marked ordered, has the FIFO or lite type or has an orderly consumer refuses sends until its consumers have caught
 up and clients have the new route. That takes at least 40 s, and ends by itself even if this command is interrupted.`,
 		Example: "  quorate topic spread orders payments\n  quorate topic spread orders --queues 16",
 		RunE: func(cmd *cobra.Command, topics []string) error {
@@ -161,11 +163,13 @@ func newNodeRetire() *cobra.Command {
 	var undo bool
 	cmd := &cobra.Command{
 		Use: "retire NAME", Short: "Remove a replica group once its messages are consumed", Args: cli.Args(1, "NAME"),
-		Long: `Take a replica group out of the producers' routes and refuse their sends. It still accepts consumer retries and the ends of
-transactions. Then wait for consumers, delayed messages, timers, transactions and POP, and remove the group from the cluster.
+		Long: `Take a replica group out of the producers' routes, and refuse their sends 40 s later, or after a shorter --timeout.
+It still accepts consumer retries and the ends of transactions.
+Then wait for consumers, delayed messages, timers, transactions and POP, and remove the group from the cluster.
 
 Topics that only this group has are created on the others. Ordered topics are paused as in "quorate topic spread".
-Dead letters, parked messages and topics without a consumer group are named beforehand, and stay on the group's disks.`,
+Dead letters, parked messages, topics with a retention and topics without a consumer group are named beforehand.
+They stay on the group's disks.`,
 		Example: "  quorate node retire broker-a --timeout 1h\n  quorate node retire broker-a --undo",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.Addr != "" && !undo {
@@ -187,7 +191,13 @@ Dead letters, parked messages and topics without a consumer group are named befo
 
 func (f *scaleFlags) retire(ctx context.Context, cmd *cobra.Command, c cli.Cluster, r *cli.Results, name string) error {
 	_, err := f.change(ctx, c, r, operation.Retirement(name), func(ctx context.Context) (*admin.ScalePlan, error) {
-		return c.Admin.PlanRetire(ctx, name, f.ScaleOptions)
+		f.Grace = min(routeRefresh, f.timeout)
+		plan, err := c.Admin.PlanRetire(ctx, name, f.ScaleOptions)
+		if err == nil && len(plan.Stopped) > 0 {
+			err = fmt.Errorf("nothing was changed: %s serves queues of the static topics %s, which would refuse sends; "+
+				"first run quorate topic move TOPIC --to GROUPS for each", name, strings.Join(plan.Stopped, ", "))
+		}
+		return plan, err
 	})
 	if err != nil {
 		return err

@@ -67,8 +67,11 @@ func TestSpreadAndRetireCommands(t *testing.T) {
 		}
 		expect(cli.ExitFailed, "node drain g --undo", "node retire g --undo")
 		expect(cli.ExitOK, "node retire g --undo --allow-reorder", "accepts sends")
+		expect(cli.ExitFailed, "node retire g --timeout 0 --allow-reorder", "still retiring")
+		expect(cli.ExitOK, "cluster operation ls", "waiting")
+		expect(cli.ExitFailed, "node drain misspelt", "not found")
 		commit(1)
-		expect(cli.ExitOK, "node retire g --timeout 1m --allow-reorder --yes", "left on the disks of g: 1 messages of topic unread", "is retired")
+		expect(cli.ExitOK, "node retire g --timeout 1m --allow-reorder --yes", "retention of 30d", "left on the disks of g: 1 messages of topic unread", "is retired")
 		require.Equal(t, "retired", c.Rows("node retire g")[0]["state"])
 		expect(cli.ExitOK, "cluster health")
 		expect(cli.ExitFailed, "node retire misspelt", "not found")

@@ -1,0 +1,96 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/protocol"
+)
+
+func isLite(t protocol.TopicConfig) bool {
+	return t.Attributes["message.type"] == names.LiteMessageType
+}
+
+// checkReceivers fails if a replica group could not serve a topic that the plan creates there.
+func (s *planner) checkReceivers(ctx context.Context, c *Client) error {
+	for _, p := range s.Placed {
+		g := s.view.named(p.Group)
+		if hours := RetentionHours(g.topics[p.Topic].Attributes); hours > 0 && p.Created {
+			for _, warning := range c.RetentionWarnings(ctx, []string{g.addr}, hours) {
+				s.warn("topic %s: %s", p.Topic, warning)
+			}
+		}
+		if !p.Created || !isLite(g.topics[p.Topic]) {
+			continue
+		}
+		text, err := c.BrokerConfig(ctx, g.addr)
+		if err != nil {
+			return err
+		}
+		if config := ParseConfig(text); config["enableLmq"] != "true" || config["enableMultiDispatch"] != "true" {
+			return fmt.Errorf("replica group %s would refuse every message of the lite topic %s; set enableLmq=true and enableMultiDispatch=true "+
+				"on its brokers first", g.name, p.Topic)
+		}
+	}
+	return nil
+}
+
+// checkConsumers follows the copy of the consumer groups, and fails if one could not read the new queues of a replica group.
+func (c *Client) checkConsumers(ctx context.Context, p *ScalePlan, target string) error {
+	step := p.steps[target]
+	if len(step.change.Topics) == 0 {
+		return nil
+	}
+	have, err := c.UserGroupTable(ctx, step.addr)
+	config, failed := c.BrokerConfig(ctx, step.addr)
+	if err := errors.Join(err, failed); err != nil {
+		return err
+	}
+	creates := ParseConfig(config)["autoCreateSubscriptionGroup"] == "true"
+	for _, source := range p.syncs[target] {
+		want, err := c.UserGroupTable(ctx, p.view.named(source).addr)
+		if err != nil {
+			return err
+		}
+		for _, name := range slices.Sorted(maps.Keys(want.SubscriptionGroupTable)) {
+			own, exists := have.SubscriptionGroupTable[name]
+			parent := want.SubscriptionGroupTable[name].Attributes[names.LiteBindTopic]
+			for _, t := range step.change.Topics {
+				unbound := parent == t.TopicName && own.Attributes[names.LiteBindTopic] != parent
+				if unbound || !exists && !creates && slices.Contains(step.change.Consumers[t.TopicName], name) {
+					return fmt.Errorf("no route was changed: consumer group %s could not read topic %s on %s, because the replica groups disagree "+
+						"about that group; delete it everywhere, or run `%s`", name, t.TopicName, target,
+						operation.Command("cluster", "sync", target, "--from", source, "--overwrite"))
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// applyDeletedUsers deletes the users from a returning replica group that the others have deleted while it was retired.
+func (c *Client) applyDeletedUsers(ctx context.Context, p *ScalePlan) error {
+	var all []*sharedState
+	for _, name := range append([]string{p.revive}, p.syncs[p.revive]...) {
+		s := &sharedState{entries: map[sharedKey]sharedEntry{}, deleted: map[sharedKey]bool{}}
+		s.BrokerAddrs = map[int64]string{MasterID: p.view.named(name).addr}
+		if err := c.readSharedUsers(ctx, s, true); err != nil {
+			return fmt.Errorf("cannot read the users of %s: %w", name, err)
+		}
+		all = append(all, s)
+	}
+	for _, user := range slices.Sorted(maps.Keys(all[0].accounts)) {
+		if !slices.ContainsFunc(all[1:], func(s *sharedState) bool { return s.hasDeleted(sharedKey{sharedUser, user}) }) {
+			continue
+		}
+		if err := c.DeleteUser(ctx, Master(all[0].BrokerData), user); err != nil {
+			return fmt.Errorf("cannot delete user %q from %s, which has missed that deletion: %w", user, p.revive, err)
+		}
+	}
+	return nil
+}
