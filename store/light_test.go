@@ -205,7 +205,14 @@ func TestDamagedLMQIndexIsRebuilt(t *testing.T) {
 			}
 			s.settled(t)
 			s.close(t)
+			require.Empty(t, verified(t, cfg.FS, root).Damage)
 			damage(t, cfg.FS)
+			if name != "both" { // that looks like the store of a release without the index
+				found := verified(t, cfg.FS, root).Damage
+				require.Len(t, found, 1)
+				require.Equal(t, store.DamagedLMQs, found[0].Kind)
+				require.Equal(t, found, verified(t, cfg.FS, root).Damage, "verifying repairs nothing")
+			}
 			s = run(t, cfg)
 			require.Eventually(t, func() bool { _, end := s.QueueBounds(queue, 0); return end == 40 }, time.Minute, time.Millisecond)
 			require.Equal(t, want, bodies(t, s.Store, queue))

@@ -3,11 +3,13 @@ package store
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
 
 	"github.com/quorate/quorate/internal/damage"
+	"github.com/quorate/quorate/internal/lightqueue/sorted"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/checkpoint"
@@ -24,6 +26,7 @@ const (
 	MissingFile  DamageKind = "file"  // of the log
 	TornTail     DamageKind = "tail"  // the next start cuts it, for the last run did not stop cleanly
 	DamagedQueue DamageKind = "queue" // derived from the log
+	DamagedLMQs  DamageKind = "lmq"   // the LMQ index, also derived from the log
 )
 
 // FileDamage is one thing that is wrong. Offset is of the log; of a queue, the queue's. Of the log, Bytes is how many from
@@ -68,7 +71,7 @@ type verifier struct {
 }
 
 // Verify reads every record of the log, checks its form, checksums and position, and every queue entry against its record.
-// The key index is not looked at. No broker may run meanwhile.
+// It also checks the checksums of the LMQ index, but not the key index. No broker may run meanwhile.
 func (f *Files) Verify(ctx context.Context) (Verified, error) {
 	return f.VerifyWithProgress(ctx, func(int64, int64) {}, func(int64, int64) {})
 }
@@ -95,7 +98,23 @@ func (f *Files) VerifyWithProgress(ctx context.Context, logBytes, entries func(d
 	if f.source != checkpoint.Ours && !f.aborted && !w.incomplete {
 		w.v.OrphanedQueues = int64(len(w.next))
 	}
+	if err == nil {
+		err = w.verifyLight(ctx)
+	}
 	return w.v, err
+}
+
+// verifyLight reports only the first damage, because the LMQ index is rebuilt as a whole.
+func (w *verifier) verifyLight(ctx context.Context) error {
+	dir := w.cfg.path(lightDir)
+	err := sorted.Verify(ctx, w.fsys, dir, w.cfg.path(lightManifestName))
+	if !errors.Is(err, sorted.ErrCorrupt) {
+		return err
+	}
+	if !w.aborted || !errors.Is(err, sorted.ErrNoManifest) {
+		w.v.Damage = append(w.v.Damage, FileDamage{Kind: DamagedLMQs, File: dir, Reason: err.Error()})
+	}
+	return nil
 }
 
 // verifyLog goes on behind a damaged stretch with the next good record.

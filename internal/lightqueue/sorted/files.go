@@ -41,20 +41,13 @@ type runEntry struct {
 // ErrCorrupt, it also returns a table, which is empty.
 func Open(fsys vfs.FS, dir, manifestPath string) (*Table, error) {
 	t := &Table{fsys: fsys, dir: dir, manifest: manifestPath}
-	files, err := fsys.ReadDir(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	damage := t.load()
+	files, damage := t.loadDir()
 	if damage != nil {
 		t.release(t.runs)
 		if t.runs, t.mark = nil, (Mark{}); !errors.Is(damage, ErrCorrupt) {
 			return nil, damage
 		}
-	} else if !t.exists && len(files) > 0 {
-		damage = fmt.Errorf("%w: %s is missing", ErrCorrupt, manifestPath)
-	}
-	if damage != nil { // from here on, a crash leaves a table that covers nothing
+		// From here on, a crash leaves a table that covers nothing.
 		if err := t.replace(nil, Mark{}); err != nil {
 			return nil, err
 		}
@@ -67,6 +60,21 @@ func Open(fsys vfs.FS, dir, manifestPath string) (*Table, error) {
 		}
 	}
 	return t, damage
+}
+
+// ErrNoManifest is the ErrCorrupt of runs without a manifest. A crash during the first Save also leaves those.
+var ErrNoManifest = fmt.Errorf("%w: the manifest is missing", ErrCorrupt)
+
+// loadDir is load, and also returns the files in the directory.
+func (t *Table) loadDir() ([]vfs.Entry, error) {
+	files, err := t.fsys.ReadDir(t.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	if err = t.load(); err == nil && !t.exists && len(files) > 0 {
+		err = fmt.Errorf("%w (%s)", ErrNoManifest, t.manifest)
+	}
+	return files, err
 }
 
 func (t *Table) load() error {

@@ -356,6 +356,8 @@ func remedyOf(root, target string, d store.FileDamage) string {
 		return "torn tail after an unclean shutdown: after a power loss the next start truncates it; otherwise run quorate store repair " + target + " --from HOST:PORT"
 	case store.DamagedQueue:
 		return "remove " + filepath.Join(root, "consumequeue") + " and the next start rebuilds all queues from the log, including those of deleted topics; if the record itself is wrong, run quorate store repair " + target + " --from HOST:PORT --all"
+	case store.DamagedLMQs:
+		return "remove " + filepath.Join(root, "quorate-lmq") + " if it exists, and the next start rebuilds the LMQ index from the log"
 	case store.DamagedLog:
 	}
 	return "copy it from another broker of the replica group: quorate store repair " + target + " --from HOST:PORT; or restore the file from a backup"
