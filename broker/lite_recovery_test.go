@@ -3,6 +3,7 @@ package broker_test
 import (
 	"errors"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -117,7 +118,7 @@ func TestPoppedLMQMessageSurvivesARebuildOfTheIndex(t *testing.T) {
 	n.sendLMQ("%LMQ%other", "x")
 	n.restart()
 	n.sendLMQ(poppedLMQ, "m0")
-	p, _ := n.popLMQ(time.Second, "m0")
+	p, popped := n.popLMQ(time.Second, "m0")
 
 	dir := cfg.Store.RootDir + "/lmq"
 	runs, err := disk.ReadDir(dir)
@@ -135,8 +136,34 @@ func TestPoppedLMQMessageSurvivesARebuildOfTheIndex(t *testing.T) {
 		}
 		return nil
 	})
-	n.maxOffset("%LMQ%other")   // finds the damage
+	resume := sync.OnceFunc(func() { close(rebuilding) })
+	defer resume()
+	n.refused(&protocol.GetMaxOffsetRequest{Topic: "%LMQ%other"}, nil, protocol.SystemBusy) // finds the damage
+	awaitCode := func(want protocol.ResponseCode) {
+		require.Eventually(t, func() bool {
+			return n.ask(&protocol.GetMaxOffsetRequest{Topic: poppedLMQ}, nil).Code == int32(want)
+		}, time.Minute, time.Millisecond)
+	}
+	awaitCode(protocol.SystemBusy)
+	for _, request := range []protocol.Request{
+		&protocol.GetMinOffsetRequest{Topic: poppedLMQ},
+		&protocol.SearchOffsetRequest{Topic: poppedLMQ},
+		&protocol.GetEarliestMsgStoretimeRequest{Topic: poppedLMQ},
+		&protocol.GetTopicStatsInfoRequest{Topic: poppedLMQ},
+		&protocol.GetConsumeStatsRequest{Topic: poppedLMQ, ConsumerGroup: "g"},
+		&protocol.QueryConsumeTimeSpanRequest{Topic: poppedLMQ, Group: "g"},
+		&protocol.ResetOffsetRequest{Topic: poppedLMQ, Group: "g", Timestamp: -1},
+		&protocol.PullMessageRequest{Topic: poppedLMQ, ConsumerGroup: "g", MaxMsgNums: 1, SysFlag: 4, Subscription: "*"},
+		&protocol.GetBrokerLiteInfoRequest{},
+		&protocol.GetAllConsumerOffsetRequest{},
+	} {
+		n.refused(request, nil, protocol.SystemBusy)
+	}
+	_, err = p.Pop(1, time.Minute, 0)
+	requireCode(t, protocol.SystemBusy, err)
+	requireCode(t, protocol.SystemBusy, p.Ack(popped...))
 	time.Sleep(2 * time.Second) // the message becomes visible meanwhile
-	close(rebuilding)
+	resume()
+	awaitCode(protocol.Success)
 	p.take("m0")
 }

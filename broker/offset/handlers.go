@@ -94,7 +94,10 @@ func (h *Handlers) query(_ context.Context, c remoting.Call[protocol.QueryConsum
 	if offset >= 0 {
 		return &remoting.Reply{Header: &protocol.QueryConsumerOffsetResponse{Offset: offset}}, nil
 	}
-	minOffset, maxOffset := h.Queues.QueueBounds(r.Topic, r.QueueID)
+	minOffset, maxOffset, err := lookup.QueueBounds(h.Queues, r.Topic, r.QueueID)
+	if err != nil {
+		return nil, err
+	}
 	zeroAllowed := r.SetZeroIfNotFound == nil || *r.SetZeroIfNotFound
 	if zeroAllowed && minOffset <= 0 {
 		young, err := lookup.InMemory(h.Queues, r.Topic, r.QueueID, 0)

@@ -109,7 +109,10 @@ func (h *Handlers) targets(r *protocol.ResetOffsetRequest, rewindOnly bool) (map
 }
 
 func (h *Handlers) target(r *protocol.ResetOffsetRequest, id int32) (int64, error) {
-	minOffset, maxOffset := h.Queues.QueueBounds(r.Topic, id)
+	minOffset, maxOffset, err := lookup.QueueBounds(h.Queues, r.Topic, id)
+	if err != nil {
+		return 0, err
+	}
 	switch {
 	case explicit(r):
 		if *r.Offset < minOffset || *r.Offset > maxOffset {
@@ -216,7 +219,10 @@ func (h *Handlers) timeSpan(_ context.Context, c remoting.Call[protocol.QueryCon
 	}
 	body := timeSpanBody{ConsumeTimeSpanSet: []timeSpan{}}
 	for id := range queues {
-		minOffset, maxOffset := h.Queues.QueueBounds(r.Topic, id)
+		minOffset, maxOffset, err := lookup.QueueBounds(h.Queues, r.Topic, id)
+		if err != nil {
+			return nil, err
+		}
 		if maxOffset <= minOffset {
 			continue
 		}

@@ -46,7 +46,10 @@ func (h *Handlers) add(b *protocol.ConsumeStats, group, name string) error {
 		return nil
 	}
 	for id := range c.ReadQueues {
-		_, end := h.Store.QueueBounds(name, id)
+		_, end, err := lookup.QueueBounds(h.Store, name, id)
+		if err != nil {
+			return err
+		}
 		w := protocol.OffsetWrapper{BrokerOffset: max(end, 0), ConsumerOffset: max(h.Progress.Query(group, name, id), 0)}
 		w.PullOffset = max(w.ConsumerOffset, h.Progress.Pulled(group, name, id))
 		if w.ConsumerOffset > 0 {

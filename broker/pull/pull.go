@@ -406,6 +406,9 @@ func (o *op) get() error {
 		if errors.Is(err, archive.ErrUnavailable) { // the archive logs its failures
 			return err
 		}
+		if lookup.Rebuilding(err) {
+			return lookup.ErrRebuilding
+		}
 		if errors.Is(err, store.ErrBusy) {
 			return protocol.Errorf(protocol.SystemBusy, "[OVERLOAD]system busy, not enough memory for reads; retry later")
 		}

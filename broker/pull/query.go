@@ -35,6 +35,9 @@ func (h *Handlers) view(ctx context.Context, c remoting.Call[protocol.ViewMessag
 
 // readFailed logs a failed read of the store and returns the error for the client, which names no file.
 func (h *Handlers) readFailed(err error) error {
+	if lookup.Rebuilding(err) {
+		return lookup.ErrRebuilding
+	}
 	if errors.Is(err, store.ErrBusy) {
 		return protocol.Errorf(protocol.SystemBusy, "%v", err)
 	}
@@ -126,7 +129,10 @@ func (h *Handlers) consumeQueue(_ context.Context, c remoting.Call[protocol.Quer
 	if r.QueueID != nil {
 		queueID = *r.QueueID
 	}
-	minOffset, maxOffset := h.deps.Queues.QueueBounds(r.Topic, queueID)
+	minOffset, maxOffset, err := lookup.QueueBounds(h.deps.Queues, r.Topic, queueID)
+	if err != nil {
+		return nil, err
+	}
 	if maxOffset == 0 {
 		return nil, protocol.Errorf(protocol.SystemError, "%d@%s is not exist!", queueID, r.Topic)
 	}
@@ -201,19 +207,28 @@ func (h *Handlers) searchOffset(_ context.Context, c remoting.Call[protocol.Sear
 // maxOffset is GET_MAX_OFFSET. Only confirmed messages count, whatever `committed` asks for: a consumer that started behind
 // an unconfirmed one could skip it.
 func (h *Handlers) maxOffset(_ context.Context, c remoting.Call[protocol.GetMaxOffsetRequest]) (*remoting.Reply, error) {
-	_, offset := h.deps.Queues.QueueBounds(c.Header.Topic, c.Header.QueueID)
+	_, offset, err := lookup.QueueBounds(h.deps.Queues, c.Header.Topic, c.Header.QueueID)
+	if err != nil {
+		return nil, err
+	}
 	return &remoting.Reply{Header: &protocol.GetMaxOffsetResponse{Offset: offset}}, nil
 }
 
 // minOffset is GET_MIN_OFFSET.
 func (h *Handlers) minOffset(_ context.Context, c remoting.Call[protocol.GetMinOffsetRequest]) (*remoting.Reply, error) {
-	offset, _ := h.deps.Queues.QueueBounds(c.Header.Topic, c.Header.QueueID)
+	offset, _, err := lookup.QueueBounds(h.deps.Queues, c.Header.Topic, c.Header.QueueID)
+	if err != nil {
+		return nil, err
+	}
 	return &remoting.Reply{Header: &protocol.GetMinOffsetResponse{Offset: offset}}, nil
 }
 
 // earliest is GET_EARLIEST_MSG_STORETIME.
 func (h *Handlers) earliest(_ context.Context, c remoting.Call[protocol.GetEarliestMsgStoretimeRequest]) (*remoting.Reply, error) {
-	minOffset, _ := h.deps.Queues.QueueBounds(c.Header.Topic, c.Header.QueueID)
+	minOffset, _, err := lookup.QueueBounds(h.deps.Queues, c.Header.Topic, c.Header.QueueID)
+	if err != nil {
+		return nil, err
+	}
 	at, err := lookup.StoreTime(h.deps.Log, c.Header.Topic, c.Header.QueueID, minOffset)
 	if err != nil {
 		return nil, h.readFailed(err)

@@ -357,7 +357,10 @@ func (h *Handlers) stats(_ context.Context, call remoting.Call[protocol.GetTopic
 	}
 	b := protocol.TopicStatsTable{OffsetTable: fastjson.Map[protocol.MessageQueue, protocol.TopicOffset]{}, TopicPutTps: h.Meter.PutRate(name)}
 	for q := range max(c.ReadQueues, c.WriteQueues) {
-		low, high := h.Queues.QueueBounds(name, q)
+		low, high, err := lookup.QueueBounds(h.Queues, name, q)
+		if err != nil {
+			return nil, err
+		}
 		bounds := protocol.TopicOffset{MaxOffset: max(high, 0), MinOffset: max(low, 0)}
 		if high > 0 {
 			stored, err := lookup.StoreTime(h.Queues, name, q, high-1)

@@ -35,6 +35,9 @@ func (x *Index) Queue(name string) (Queue, error) {
 func (x *Index) Resolve(name string, h Head) (Queue, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if x.unknown == rebuilding {
+		return Queue{}, ErrBehind
+	}
 	return view{x, false}.queue(name, h)
 }
 
@@ -134,6 +137,9 @@ func (x *Index) Progress(queue, group string) (p Progress, err error) {
 func (x *Index) Count(parent string) (total, own int64, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if x.unknown == rebuilding {
+		return 0, 0, ErrBehind
+	}
 	v := view{x, false}
 	m, err := v.mark(parentPrefix, parent)
 	if err != nil {
@@ -141,4 +147,11 @@ func (x *Index) Count(parent string) (total, own int64, err error) {
 	}
 	value, err := v.lookup(countKey)
 	return firstNumber(value), m.queues, err
+}
+
+// Empty reports whether the index is known to have no entries, which it is not during a rebuild.
+func (x *Index) Empty() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.unknown != rebuilding && x.table.Stats().Entries == 0
 }

@@ -84,6 +84,10 @@ type Visitor struct {
 // Scan visits the queues with a prefix in name order, from a name on, as of the dispatched records. It holds no lock meanwhile.
 func (x *Index) Scan(ctx context.Context, prefix, from string, visit Visitor) error {
 	x.mu.Lock()
+	if x.unknown == rebuilding {
+		x.mu.Unlock()
+		return ErrBehind
+	}
 	marks, entries := x.table.Snapshot(markPrefix, ""), x.table.Snapshot(headPrefix+prefix, headPrefix+from)
 	x.mu.Unlock()
 	s := newSieve(0)

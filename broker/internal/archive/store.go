@@ -149,12 +149,18 @@ func (s *Store) MayKeep(topic string) bool {
 
 // QueueBounds includes the archive, and does no I/O. Until the first archived or awaited offset is known, it returns a lower one.
 func (s *Store) QueueBounds(topic string, queueID int32) (minOffset, maxOffset int64) {
+	minOffset, maxOffset, _ = s.ReadQueueBounds(topic, queueID) // ReadFailed reports the error
+	return minOffset, maxOffset
+}
+
+// ReadQueueBounds is QueueBounds for callers that must not take an unreadable LMQ for an empty one.
+func (s *Store) ReadQueueBounds(topic string, queueID int32) (minOffset, maxOffset int64, err error) {
 	awaited := s.awaits(topic) // also before the read, during which a refill may end
-	local, maxOffset := s.Store.QueueBounds(topic, queueID)
+	local, maxOffset, err := s.Store.ReadQueueBounds(topic, queueID)
 	if local == 0 || awaited || s.awaits(topic) {
-		return 0, maxOffset
+		return 0, maxOffset, err
 	}
-	return s.first(s.view(topic), consumequeue.Key{Topic: topic, ID: queueID}, local), maxOffset
+	return s.first(s.view(topic), consumequeue.Key{Topic: topic, ID: queueID}, local), maxOffset, nil
 }
 
 // Get is store.Store.Get, and never waits for the bucket. If the records are archived and not cached, it fails with a *Miss.

@@ -4,7 +4,6 @@ package light
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/broker/internal/wallclock"
@@ -153,8 +153,8 @@ func onMaster[H any](
 
 // busy makes clients retry what a later read can serve.
 func busy(err error) error {
-	if errors.Is(err, lightqueue.ErrBehind) || errors.Is(err, lightqueue.ErrCorrupt) {
-		return protocol.Errorf(protocol.SystemBusy, "%v", lightqueue.ErrBehind)
+	if lookup.Rebuilding(err) {
+		return lookup.ErrRebuilding
 	}
 	return err
 }

@@ -153,15 +153,15 @@ func (e *Engine) Move(ctx context.Context, m offset.Move) (table bool, err error
 
 // EachOffset visits the offsets of the index until visit returns false.
 func (e *Engine) EachOffset(ctx context.Context, visit func(group, queue string, offset int64) bool) error {
-	if e.index.Stats().Entries == 0 {
+	if e.index.Empty() {
 		return nil
 	}
-	return e.index.Scan(ctx, "", "", lightqueue.Visitor{
+	return busy(e.index.Scan(ctx, "", "", lightqueue.Visitor{
 		Head: func(string, lightqueue.Head) bool { return true },
 		Position: func(queue, group string, p lightqueue.Position, _ int64) bool {
 			return visit(group, queue, p.Committed())
 		},
-	})
+	}))
 }
 
 // eachInTable visits the offsets of LMQs in the table of consumer offsets, except those that POP or a reset keeps there.

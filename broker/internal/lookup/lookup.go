@@ -6,6 +6,7 @@ package lookup
 import "github.com/quorate/quorate/store"
 
 type checked interface {
+	ReadQueueBounds(topic string, queueID int32) (minOffset, maxOffset int64, err error)
 	ReadOffsetByTime(topic string, queueID int32, timestamp int64, upper bool) (int64, error)
 	ReadStoreTime(topic string, queueID int32, offset int64) (int64, error)
 	ReadInMemory(topic string, queueID int32, offset int64) (bool, error)

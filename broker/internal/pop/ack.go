@@ -7,6 +7,7 @@ import (
 	"math/bits"
 
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -54,7 +55,10 @@ func (s *shared) checkQueue(key queueKey) error {
 
 // checkAck accepts an offset that retention has deleted while its message was in flight.
 func (s *shared) checkAck(a *ack) error {
-	_, high := s.Store.QueueBounds(a.key.Topic, a.key.ID)
+	_, high, err := lookup.QueueBounds(s.Store, a.key.Topic, a.key.ID)
+	if err != nil {
+		return err
+	}
 	for _, offset := range a.offsets {
 		if offset < 0 || offset >= high {
 			return cmp.Or[error](s.checkQueue(a.key), protocol.Errorf(protocol.NoMessage, "topic %.255q queue %d has no offset %d", a.key.Topic, a.key.ID, offset))
@@ -212,7 +216,10 @@ func (s *shared) expand(b *protocol.BatchAck) (*ack, error) {
 	if b.Retry == "1" || b.Retry == "2" {
 		a.key.Topic = RetryTopics(b.ConsumerGroup, b.Topic)[b.Retry[0]-'1']
 	}
-	_, high := s.Store.QueueBounds(a.key.Topic, a.key.ID)
+	_, high, err := lookup.QueueBounds(s.Store, a.key.Topic, a.key.ID)
+	if err != nil {
+		return nil, err
+	}
 	for i, set := range b.BitSet {
 		for ; set != 0; set &= set - 1 {
 			offset := b.StartOffset + int64(8*i+bits.TrailingZeros8(set))

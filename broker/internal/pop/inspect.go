@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -47,9 +48,12 @@ type span struct{ from, to int64 }
 // available also reports true after a long run of rejected messages, so that a pop moves the cursor past them.
 func (s *state) available(r *request, key queueKey, rejected map[queueKey]span) (bool, error) {
 	v, open, err := s.look(r, key)
+	if err != nil || !open {
+		return false, err
+	}
 	from := firstOffset(v.ordered, v.next)
-	low, high := s.Archive.QueueBounds(key.Topic, key.ID)
-	if err != nil || !open || max(from, low) >= high {
+	low, high, err := lookup.QueueBounds(s.Archive, key.Topic, key.ID)
+	if err != nil || max(from, low) >= high {
 		return false, err
 	}
 	if r.filter == nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/logread"
+	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/names"
@@ -202,7 +203,10 @@ func (s *state) reconcile(q *queue, found *replayed) error {
 	if q.after > 0 && q.after >= s.Groups.DeletedAt(q.Group) {
 		s.Groups.Find(q.Group)
 	}
-	_, high := s.Store.QueueBounds(q.Topic, q.ID)
+	_, high, err := lookup.QueueBounds(s.Store, q.Topic, q.ID)
+	if err != nil {
+		return err
+	}
 	switch committed := min(s.Offsets.Query(q.Group, q.Topic, q.ID), high); {
 	case committed > max(q.committed(), q.high): // RocketMQ or a pull consumer went on
 		q.next, q.ordered = max(q.next, committed), orderedFrom(q.ordered, committed)

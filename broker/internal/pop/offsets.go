@@ -59,7 +59,10 @@ func (p *publisher) accept(q *queue, committed int64) {
 
 // startOffset is where a group without POP state begins in a queue.
 func (s *shared) startOffset(key queueKey, fromEnd bool) (int64, error) {
-	low, high := s.Archive.QueueBounds(key.Topic, key.ID)
+	low, high, err := lookup.QueueBounds(s.Archive, key.Topic, key.ID)
+	if err != nil {
+		return 0, err
+	}
 	if committed := s.Offsets.Query(key.Group, key.Topic, key.ID); committed >= 0 {
 		return min(committed, high), nil
 	}
@@ -138,7 +141,10 @@ func (s *state) drop(q *queue) {
 // move sets the cursor. Messages in flight from target on are forgotten, because the cursor reaches them again. With skip,
 // so are those before it.
 func (s *state) move(q *queue, target int64, skip bool) error {
-	_, high := s.Store.QueueBounds(q.Topic, q.ID)
+	_, high, err := lookup.QueueBounds(s.Store, q.Topic, q.ID)
+	if err != nil {
+		return err
+	}
 	if err := s.commit(&record{tag: tagCursor, queueKey: q.queueKey, Next: min(target, high), High: max(q.high, q.next)}); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -126,8 +127,11 @@ var errChanged = errors.New("the queue's cursor changed during the read")
 func (s *state) take(p *popping, key queueKey) error {
 	var q *queue
 	var backlog int64
-	_, high := s.Store.QueueBounds(key.Topic, key.ID)
-	err := s.Locked(func() (err error) {
+	_, high, err := lookup.QueueBounds(s.Store, key.Topic, key.ID)
+	if err != nil {
+		return err
+	}
+	err = s.Locked(func() (err error) {
 		if q, err = s.open(key, p.fromEnd); err == nil {
 			backlog = max(high-q.committed(), 0)
 		}

@@ -194,6 +194,8 @@ func (s *shared) read(key queueKey, v view, from int64, count int) (*batch, erro
 		err := s.Archive.Get(key.Topic, key.ID, b.NextBegin, count-b.Count, responseBytesMax, f, &got)
 		if errors.Is(err, store.ErrBusy) {
 			err = protocol.Errorf(protocol.SystemBusy, "[OVERLOAD]system busy, not enough memory for reads; retry later")
+		} else if lookup.Rebuilding(err) {
+			err = lookup.ErrRebuilding
 		}
 		if err != nil && b.NextBegin == from {
 			return nil, err

@@ -110,7 +110,10 @@ func (e *Engine) Needed(ctx context.Context) (int64, error) {
 	s.mu.Unlock()
 	for key, offset := range oldest {
 		var entry [1]store.QueueEntry
-		low, high := e.Store.QueueBounds(key.Topic, key.ID)
+		low, high, err := e.Store.ReadQueueBounds(key.Topic, key.ID)
+		if err != nil {
+			return 0, err
+		}
 		if offset = max(offset, low); offset >= high {
 			continue
 		}
