@@ -214,7 +214,10 @@ func (h *Handlers) clone(ctx context.Context, c remoting.Call[protocol.CloneGrou
 		if !c.Header.Offline && len(h.Online(c.Header.DestGroup)) > 0 {
 			return nil, protocol.Errorf(protocol.SystemError, "group %q is online: its consumers would overwrite the offsets; stop them first", c.Header.DestGroup)
 		}
-		targets := h.Table.Offsets(c.Header.SrcGroup, topic)
+		targets, err := h.offsets(c.Header.SrcGroup, topic)
+		if err != nil {
+			return nil, err
+		}
 		if err := h.move(ctx, Move{Group: c.Header.DestGroup, Topic: topic, Targets: targets, set: h.Table.overwrite}); err != nil {
 			return nil, err
 		}

@@ -232,7 +232,11 @@ func (h *Handlers) timeSpan(_ context.Context, c remoting.Call[protocol.QueryCon
 			MaxTimeStamp: storeTime(id, maxOffset-1),
 		}
 		span.ConsumeTimeStamp = span.MinTimeStamp
-		if have := h.Table.Query(r.Group, r.Topic, id); have > minOffset {
+		have, err := h.committed(r.Group, r.Topic, id)
+		if err != nil {
+			return nil, err
+		}
+		if have > minOffset {
 			span.ConsumeTimeStamp = storeTime(id, min(have, maxOffset)-1)
 			if have < maxOffset {
 				span.DelayTime = h.Table.now().UnixMilli() - storeTime(id, have)

@@ -25,6 +25,18 @@ func (h *Handlers) committed(group, topic string, queueID int32) (int64, error) 
 	return h.Table.Query(group, topic, queueID), nil
 }
 
+// offsets is committed for every queue in which the group has an offset.
+func (h *Handlers) offsets(group, topic string) (map[int32]int64, error) {
+	if !h.isLMQ(topic) {
+		return h.Table.Offsets(group, topic), nil
+	}
+	committed, err := h.LMQs.Committed(group, topic)
+	if err != nil || committed < 0 {
+		return nil, err
+	}
+	return map[int32]int64{0: committed}, nil
+}
+
 // addLMQs gives a RocketMQ replica as many offsets of LMQs as fit in a page. Ours derive them from the CommitLog.
 func (h *Handlers) addLMQs(ctx context.Context, c *Content) error {
 	if h.LMQs == nil {

@@ -66,6 +66,7 @@ type Engine struct {
 	index   *lightqueue.Index
 	started time.Time
 	current staged.Current[term]
+	commits commits
 
 	acksMu sync.Mutex
 	acks   []ack // collected until the end of a connection's read

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/replication"
 )
 
 const (
@@ -26,10 +27,22 @@ const (
 
 var errCommitsFull = protocol.Errorf(protocol.SystemBusy, "too many offset commits of LMQs wait to be stored; check that the broker can write")
 
-// commits are the offsets of pull consumers that are not appended yet.
+// commits are the offsets of pull consumers that are not appended yet. They are accepted while a new master still loads, and are void
+// once their term has ended, because another master may have moved the group since.
 type commits struct {
 	mu      sync.Mutex
+	term    *replication.Term
 	offsets map[place]int64
+}
+
+// lockCommits locks e.commits and returns those of the current term. A broker that is not master has none.
+func (e *Engine) lockCommits() map[place]int64 {
+	current, err := e.Role.Current()
+	e.commits.mu.Lock()
+	if err != nil || current != e.commits.term {
+		return nil
+	}
+	return e.commits.offsets
 }
 
 // Serves reports whether a name is that of an LMQ, rather than of a topic.
@@ -39,39 +52,56 @@ func (e *Engine) Serves(name string) bool {
 
 // Committed returns a group's offset in an LMQ, or -1. The table of consumer offsets has those of POP, and those that RocketMQ stored.
 func (e *Engine) Committed(group, queue string) (int64, error) {
-	if t := e.current.Load(); t != nil {
-		t.commits.mu.Lock()
-		committed, waits := t.commits.offsets[place{queue, group}]
-		t.commits.mu.Unlock()
-		if waits {
-			return committed, nil
-		}
-	}
-	now, err := e.index.Progress(queue, group)
-	if err != nil || now.Mention > 0 && !e.Pops(group, queue, 0) {
-		return now.Position.Committed(), busy(err)
+	committed, err := e.PullOffset(group, queue)
+	if err != nil || committed >= 0 && !e.Pops(group, queue, 0) {
+		return committed, err
 	}
 	return e.Offsets.Query(group, queue, 0), nil
 }
 
-// Commit stores a pull consumer's offset within a second. It does no I/O, but waits for a new master to load.
+// PullOffset is Committed without the table of consumer offsets. POP may call it under its own mutex.
+func (e *Engine) PullOffset(group, queue string) (int64, error) {
+	committed, waits := e.lockCommits()[place{queue, group}]
+	e.commits.mu.Unlock()
+	if waits {
+		return committed, nil
+	}
+	now, err := e.index.Progress(queue, group)
+	if err != nil || now.Mention == 0 {
+		return -1, busy(err)
+	}
+	return now.Position.Committed(), nil
+}
+
+// Commit stores a pull consumer's offset within a second, or once a new master has loaded. It never waits, because pulls call it on
+// their connection's reader.
 func (e *Engine) Commit(group, queue string, committed int64) error {
-	t, err := e.current.Wait(context.Background())
+	current, err := e.Role.Current()
 	if err != nil {
 		return protocol.Errorf(protocol.ServiceNotAvailable, "cannot store the consumer offset of an LMQ: %v; commit it to the master", err)
 	}
 	if err := e.Supported(); err != nil || committed < 0 {
 		return err
 	}
-	t.commits.mu.Lock()
-	defer t.commits.mu.Unlock()
-	if len(t.commits.offsets) >= commitsMax {
+	if err := e.commits.add(current, place{queue, group}, committed); err != nil {
+		return err
+	}
+	if e.Offsets.Query(group, queue, 0) >= 0 { // POP prefers this entry, so it must not be older than the index
+		e.Offsets.Commit(group, queue, 0, committed)
+	}
+	return nil
+}
+
+func (c *commits) add(current *replication.Term, at place, committed int64) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.term != current || c.offsets == nil {
+		c.term, c.offsets = current, map[place]int64{}
+	}
+	if len(c.offsets) >= commitsMax {
 		return errCommitsFull
 	}
-	if t.commits.offsets == nil {
-		t.commits.offsets = map[place]int64{}
-	}
-	t.commits.offsets[place{queue, group}] = committed
+	c.offsets[at] = committed
 	return nil
 }
 
@@ -80,14 +110,18 @@ func (e *Engine) FlushCommits() error {
 	if t := e.current.Load(); t != nil {
 		return t.flushCommits()
 	}
+	waiting := len(e.lockCommits())
+	e.commits.mu.Unlock()
+	if waiting > 0 {
+		return protocol.Errorf(protocol.SystemBusy, "the master is still loading its %s; retry", e.current.Name)
+	}
 	return nil
 }
 
 func (t *term) flushCommits() error {
 	defer t.Flush()
 	return t.Locked(func() error {
-		t.commits.mu.Lock()
-		waiting := maps.Clone(t.commits.offsets)
+		waiting := maps.Clone(t.lockCommits())
 		t.commits.mu.Unlock()
 		var changes []lightqueue.Change
 		for at, committed := range waiting {
@@ -96,7 +130,7 @@ func (t *term) flushCommits() error {
 				return err
 			}
 			// An offset beyond the end is that of a deleted queue, and the store leaves it out.
-			if now.Queue.End > 0 && (now.Mention == 0 || now.Position.Committed() != committed) {
+			if (now.Queue.End > 0 || committed == 0) && (now.Mention == 0 || now.Position.Committed() != committed) {
 				changes = append(changes, setPosition(at.queue, at.group, lightqueue.Position{Next: committed}))
 			}
 		}
@@ -131,8 +165,14 @@ func (t *term) lastCommits(ctx context.Context) error {
 // or for the next pull.
 func (e *Engine) Move(ctx context.Context, m offset.Move) (table bool, err error) {
 	target, ok := m.Targets[0]
-	if !ok || e.Pops(m.Group, m.Topic, 0) {
+	if !ok {
 		return true, nil
+	}
+	pops := e.Pops(m.Group, m.Topic, 0)
+	if pops { // an offset from its time as a pull consumer moves too, or it could later undo a rewind
+		if pulled, err := e.PullOffset(m.Group, m.Topic); pulled < 0 {
+			return true, err
+		}
 	}
 	t, err := e.current.Wait(ctx)
 	if err == nil {
@@ -148,7 +188,7 @@ func (e *Engine) Move(ctx context.Context, m offset.Move) (table bool, err error
 		return t.write([]lightqueue.Change{setPosition(m.Topic, m.Group, lightqueue.Position{Next: target})})
 	})
 	_, unbound := e.bound(m.Group, "")
-	return unbound != nil, busy(err)
+	return pops || unbound != nil, busy(err)
 }
 
 // EachOffset visits the offsets of the index until visit returns false.
@@ -195,7 +235,7 @@ func (t *term) importOffsets() error {
 				t.Logger.Warn("dropping an imported consumer offset beyond the end of its lite topic; the group may receive messages again",
 					"consumer_group", group, "topic", queue, "offset", committed)
 				t.Offsets.Remove(group, queue)
-			case lite && committed > now.Position.Next:
+			case lite && (committed > now.Position.Next || committed == 0 && now.Mention == 0):
 				changes = append(changes, setPosition(queue, group, lightqueue.Position{Next: committed}))
 			}
 		})
@@ -212,8 +252,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		}
 		durable := min(e.Store.Durable().Load(), e.Store.Confirmed().Load())
 		err := e.eachInTable(func(group, queue string, committed int64, now *lightqueue.Progress) {
-			_, _, lite := names.SplitLiteQueue(queue)
-			if taken := now.Mention > 0 && now.Position.Next >= committed || lite && committed == 0; taken && now.Mention <= durable {
+			if now.Mention > 0 && now.Position.Next >= committed && now.Mention <= durable {
 				e.Offsets.Remove(group, queue)
 			}
 		})

@@ -19,8 +19,7 @@ type term struct {
 
 	begin   int64 // the end of the CommitLog when the term began
 	roster  roster
-	loaded  int64 // the index's Cuts when the roster last took its subscriptions
-	commits commits
+	loaded  int64         // the index's Cuts when the roster last took its subscriptions
 	copyDue chan struct{} // retention waits for the entries before copyEnd
 	copyEnd atomic.Int64
 

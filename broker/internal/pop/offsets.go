@@ -57,14 +57,23 @@ func (p *publisher) accept(q *queue, committed int64) {
 	p.waiting = slices.DeleteFunc(p.waiting, func(w publication) bool { return w.queue == q })
 }
 
+// consumerOffset returns -1 if the group has none. Pull consumers of an LMQ have theirs in the LMQ index.
+func (s *shared) consumerOffset(key queueKey) (int64, error) {
+	committed := s.Offsets.Query(key.Group, key.Topic, key.ID)
+	if committed >= 0 || s.Light == nil || !s.Light.Serves(key.Topic) {
+		return committed, nil
+	}
+	return s.Light.PullOffset(key.Group, key.Topic)
+}
+
 // startOffset is where a group without POP state begins in a queue.
 func (s *shared) startOffset(key queueKey, fromEnd bool) (int64, error) {
 	low, high, err := lookup.QueueBounds(s.Archive, key.Topic, key.ID)
 	if err != nil {
 		return 0, err
 	}
-	if committed := s.Offsets.Query(key.Group, key.Topic, key.ID); committed >= 0 {
-		return min(committed, high), nil
+	if committed, err := s.consumerOffset(key); committed >= 0 || err != nil {
+		return min(committed, high), err
 	}
 	if !fromEnd || isRetry(key.Topic) || high == 0 {
 		return low, nil
@@ -116,8 +125,16 @@ func (s *state) overwriteOffset(q *queue) {
 }
 
 // follow adopts a consumer offset that a pull consumer or a tool has committed or deleted.
-func (s *state) follow(q *queue) error {
+func (s *state) follow(q *queue) (err error) {
 	committed, moved := s.publisher.moved(q)
+	if moved && committed < 0 { // an offset that has only moved into the LMQ index must not take the messages in flight with it
+		if committed, err = s.consumerOffset(q.queueKey); err != nil {
+			return err
+		}
+		if committed >= 0 {
+			s.Offsets.Set(q.Group, q.Topic, q.ID, committed)
+		}
+	}
 	switch {
 	case !moved:
 		return nil
