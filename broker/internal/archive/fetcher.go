@@ -200,6 +200,9 @@ func (*Miss) Unwrap() error { return ErrUnavailable }
 // Start begins the fetch, unless too many are running.
 func (m *Miss) Start() { m.store.fetcher.offer(m.at, m.store.loadRun(m.at, 0)) }
 
+// Stalled reports whether the bucket has stopped responding, so that waiting for the fetch is likely to fail.
+func (m *Miss) Stalled() bool { return m.store.fetcher.stalled() }
+
 // Missed reports whether err is a *Miss.
 func Missed(err error) bool {
 	_, missed := errors.AsType[*Miss](err)

@@ -26,6 +26,9 @@ type popping struct {
 	response
 
 	fromEnd bool
+	// awaitsLevel means that the last attempt stopped at a priority level whose messages must be fetched from the archive.
+	// With skipsArchive, that fetch has failed, and attempts go on to the lower levels.
+	awaitsLevel, skipsArchive bool
 }
 
 func (s *state) pop(ctx context.Context, c remoting.Call[protocol.PopMessageRequest]) (*remoting.Reply, error) {
@@ -48,7 +51,7 @@ func (s *state) pop(ctx context.Context, c remoting.Call[protocol.PopMessageRequ
 		return nil, err
 	}
 	since := s.Arrival()
-	if err := s.pollWithinQuota(ctx, c, p); err != nil {
+	if err := s.pollByPriority(ctx, c, p); err != nil {
 		return nil, err
 	}
 	if p.count == 0 {
@@ -111,7 +114,10 @@ func (s *state) tryPop(p *popping) (bool, error) {
 				failed = err
 			}
 			failed = cmp.Or(failed, err)
-			p.keepPriority()
+			if p.keepPriority(err); p.awaitsLevel {
+				s.Flush()
+				return false, err
+			}
 		}
 	}
 	if p.count > 0 {
@@ -157,6 +163,9 @@ func (s *state) take(p *popping, key queueKey) error {
 		b, err = s.read(key, v, firstOffset(v.ordered, v.next), count)
 	}
 	if err != nil {
+		if p.waitsFor(err) {
+			p.header.RestNum += backlog
+		}
 		return err
 	}
 	// The batches share one popTime, which must not precede the end of a retry's last invisible time.
@@ -175,6 +184,9 @@ func (s *state) take(p *popping, key queueKey) error {
 	if err != nil {
 		b.Release()
 		return err
+	}
+	if p.byPriority && b.Count == 0 && b.missed { // the cursor has passed expired or filtered messages, and the next read reports the miss
+		return errChanged
 	}
 	if p.add(b); b.NextBegin < b.MaxOffset {
 		p.retryAt = 0

@@ -2,11 +2,16 @@ package pop
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
 )
 
 // prioritize sorts the queues of a priority topic, for the share of requests that the group's priority.factor gives.
@@ -30,9 +35,27 @@ func (s *shared) retriesFirst(r *request) bool {
 }
 
 // keepPriority closes a response once a level has messages left, as after a read that reached the transfer limits. Lower levels
-// would otherwise overtake them.
-func (p *popping) keepPriority() {
+// would otherwise overtake them. err is the result of reading that level.
+func (p *popping) keepPriority(err error) {
+	p.awaitsLevel = p.count == 0 && p.waitsFor(err)
 	if p.byPriority && p.count > 0 && p.header.RestNum > 0 {
 		p.wanted = p.count
 	}
+}
+
+// waitsFor reports whether a level's read error is a cache miss that holds up the lower levels.
+func (p *popping) waitsFor(err error) bool {
+	miss, missed := errors.AsType[*archive.Miss](err)
+	return missed && p.byPriority && !p.skipsArchive && !miss.Stalled()
+}
+
+// pollByPriority is pollWithinQuota. An outage of the bucket must not stop the delivery of local messages, so it gives up the order
+// of the levels once the fetch of a higher one has failed.
+func (s *state) pollByPriority(ctx context.Context, c remoting.Call[protocol.PopMessageRequest], p *popping) error {
+	err := s.pollWithinQuota(ctx, c, p)
+	if !p.awaitsLevel || !errors.Is(err, archive.ErrUnavailable) || ctx.Err() != nil {
+		return err
+	}
+	p.skipsArchive = true
+	return s.pollWithinQuota(ctx, c, p)
 }

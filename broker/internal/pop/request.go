@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/filter"
@@ -178,6 +179,7 @@ type batch struct {
 	records []message.Record
 	repeats []int32 // of each record, in an orderly pop
 	blocks  *queue  // set by an orderly pop
+	missed  bool    // the message at NextBegin is archived and not cached
 }
 
 // read returns the first messages that v selects from an offset on. The caller releases the batch.
@@ -201,6 +203,7 @@ func (s *shared) read(key queueKey, v view, from int64, count int) (*batch, erro
 			return nil, err
 		}
 		if err != nil || got.NextBegin <= b.NextBegin || got.Status == store.OffsetFoundNull { // the next read reports an error
+			b.missed = archive.Missed(err)
 			break
 		}
 		if b.Bytes > 0 && b.Bytes+got.Bytes > responseBytesMax {
