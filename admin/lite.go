@@ -101,3 +101,12 @@ func (c *Client) LiteLag(ctx context.Context, group, parent string, top int32) (
 	all.Largest = all.Largest[:min(len(all.Largest), max(int(top), 0))]
 	return all, errors.Join(errs...)
 }
+
+const (
+	lmqSettings = "enableLmq=true and enableMultiDispatch=true"
+	lmqRemedy   = "set " + lmqSettings + " on all brokers of the replica group, and restart them"
+)
+
+func hasLMQKeys(config map[string]string) bool {
+	return config["enableLmq"] == "true" && config["enableMultiDispatch"] == "true"
+}

@@ -20,7 +20,11 @@ func (o *op) level(a *asked, p message.Properties) int32 {
 	if err != nil || n < 0 {
 		return noLevel
 	}
-	return min(int32(n), max(o.topic.WriteQueues-1, 0))
+	levels := o.topic.WriteQueues
+	if o.topic.ReadQueues > 0 { // no consumer would receive the most urgent messages from a queue that is only written
+		levels = min(levels, o.topic.ReadQueues)
+	}
+	return min(int32(n), max(levels-1, 0))
 }
 
 // prioritize moves a single message to the queue of its priority, or removes a priority that does not apply.

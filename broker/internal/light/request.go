@@ -35,15 +35,20 @@ func number(attributes map[string]string, key string, otherwise int64) int64 {
 	return otherwise
 }
 
+// parent also accepts a topic whose type was changed while it had lite topics, so that their consumers can finish them.
 func (e *Engine) parent(name string) (*topic.Config, error) {
-	switch c := e.Topics.Get(name); {
+	c := e.Topics.Get(name)
+	switch {
 	case c == nil:
 		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %.255q does not exist, apply first please", name)
-	case !c.Lite():
-		return nil, protocol.Errorf(protocol.InvalidParameter, "topic %q has no lite topics; they need message.type=LITE", name)
-	default:
+	case c.Lite():
 		return c, nil
 	}
+	_, remaining, err := e.index.Count(name)
+	if err == nil && remaining == 0 {
+		return nil, protocol.Errorf(protocol.InvalidParameter, "topic %q has no lite topics; they need message.type=LITE", name)
+	}
+	return c, busy(err)
 }
 
 // bound returns a lite group. With a parent, the group must be bound to it.

@@ -71,3 +71,26 @@ func TestLiteGroupIsResetPerLiteTopic(t *testing.T) {
 	c.OK("group reset agents -t %LMQ%$chat$ann --offset 1 -y")
 	require.Contains(t, c.OK("msg consume chat --lite ann --group agents -c 1"), "lite=ann  two")
 }
+
+func TestTypeChangesWarnAndStrandNoMessage(t *testing.T) {
+	c := newSession(t, quoratetest.Start(t))
+	warnings := func(words string) string {
+		code, _, stderr := c.Run(words)
+		require.Equal(t, cli.ExitOK, code, stderr)
+		return stderr
+	}
+	require.Contains(t, warnings("topic create jobs --type priority --read-queues 2 --write-queues 4"), "only 2 priority levels")
+	require.Contains(t, warnings("topic create plain --read-queues 2"), "8 write but 2 read queues")
+	require.Empty(t, warnings("topic create chat --type lite"))
+	c.OK("group create agents --lite chat --wildcard")
+	c.Await(cli.ExitOK, "topic show chat", "message.type=LITE")
+	require.EqualValues(t, 1, c.Object("msg send jobs urgent --priority 3")["queue"])
+
+	c.OK("msg send chat one --lite ann")
+	c.OK("msg tail chat --lite ann --from start -c 1")
+	for _, change := range []string{"--attributes=-message.type", "--type normal"} {
+		require.Empty(t, warnings("topic update chat --type lite"))
+		require.Contains(t, warnings("topic update chat "+change), "1 message(s) unread by group agents")
+	}
+	require.Contains(t, c.OK("msg consume chat --lite ann --group agents -c 1"), "lite=ann  one")
+}

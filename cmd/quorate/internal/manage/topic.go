@@ -212,6 +212,7 @@ func (c *topicChange) confirm(ctx context.Context, cmd *cobra.Command, a *admin.
 		if err := edit(&change.After); err != nil {
 			return err
 		}
+		change.After.Attributes = c.attributesAfter(change.Before.Attributes)
 		if hours, given := changedRetention(c.attributes); given {
 			change.RetentionHours = &hours
 		}
@@ -244,14 +245,15 @@ func (c *topicChange) requireAbsent(ctx context.Context, a *admin.Client, topic 
 	return nil
 }
 
-// inherit gives a new topic the order mark and the longest retention that it has on other replica groups, unless flags say otherwise.
-// A group that does not respond passes nothing on.
+// inherit gives a new topic the order mark, the lite or priority type and the longest retention that it has on other replica groups,
+// unless flags say otherwise. A group that does not respond passes nothing on.
 func (c *topicChange) inherit(ctx context.Context, cmd *cobra.Command, a *admin.Client, topic string) error {
 	route, _ := a.Route(ctx, topic) // empty for a topic that no group has
 	ordered, hours := false, int64(0)
 	for _, b := range route.BrokerDatas {
 		if t, err := a.TopicConfig(ctx, admin.Master(b), topic); err == nil {
 			ordered, hours = ordered || t.Order, max(hours, admin.RetentionHours(t.Attributes))
+			c.inheritType(t.Attributes)
 		}
 	}
 	if _, given := changedRetention(c.attributes); hours > 0 && !given && !cmd.Flags().Changed("retention") {

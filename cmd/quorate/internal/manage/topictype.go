@@ -1,11 +1,13 @@
 package manage
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/names"
 )
@@ -50,4 +52,33 @@ func (c *topicChange) setAttribute(flag, key, value string) error {
 	}
 	c.attributes = strings.TrimPrefix(c.attributes+",+"+key+"="+value, ",")
 	return nil
+}
+
+// attributesAfter predicts a topic's attributes after the change. The broker validates them.
+func (c *topicChange) attributesAfter(before map[string]string) map[string]string {
+	after := map[string]string{}
+	maps.Copy(after, before)
+	changes, _ := admin.ParseAttributeChanges(c.attributes) // the broker refuses a malformed list, which then changes nothing
+	for signed, value := range changes {
+		if key, added := strings.CutPrefix(signed, "+"); added {
+			after[key] = value
+		} else {
+			delete(after, signed[1:])
+		}
+	}
+	return after
+}
+
+// inheritType adopts another replica group's lite or priority type. Without it, the new queues would refuse lite messages or ignore
+// priorities.
+func (c *topicChange) inheritType(other map[string]string) {
+	kind := other[messageTypeAttribute]
+	if kind != names.LiteMessageType && kind != names.PriorityMessageType || strings.Contains(c.attributes, messageTypeAttribute) {
+		return
+	}
+	for _, key := range []string{messageTypeAttribute, names.LiteExpiry} {
+		if value := other[key]; value != "" && !strings.Contains(c.attributes, key) {
+			c.attributes = strings.TrimPrefix(c.attributes+",+"+key+"="+value, ",")
+		}
+	}
 }
