@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 
@@ -16,6 +17,8 @@ const (
 	failoverKeys keyScope = iota
 	// tierKeys are compared in every mode. A roll is the way to change them, so it does not wait.
 	tierKeys
+	// lmqKeys are treated like tierKeys.
+	lmqKeys
 )
 
 // groupKey is a setting that the brokers of a replica group should agree on.
@@ -52,6 +55,9 @@ var groupKeys = []groupKey{
 	{tierKeys, ofTier("tieredStoreFileReservedTime"), "a failover would change how long the archive keeps messages"},
 	{tierKeys, ofTier("tieredStoreRestorePointHours"), "a failover would change how far back a restore can go"},
 	{tierKeys, ofTier("tieredStoreRestorePointIntervalMillis"), "a failover would change the interval of restore points"},
+
+	{lmqKeys, ofConfig("enableLmq"), "a failover would change whether LMQs and lite topics can be read"},
+	{lmqKeys, ofConfig("enableMultiDispatch"), "a failover would change whether LMQs and lite topics accept messages"},
 }
 
 func ofPolicy(setting func(protocol.HAPolicy) string) func(*Member) string {
@@ -69,6 +75,15 @@ func ofFailover(key string, value func(*protocol.HAFailover) any) func(*Member) 
 			return ""
 		}
 		return fmt.Sprint(key, "=", value(m.HA.Failover))
+	}
+}
+
+func ofConfig(key string) func(*Member) string {
+	return func(m *Member) string {
+		if value, supported := m.Config[key]; supported {
+			return key + "=" + value
+		}
+		return ""
 	}
 }
 
@@ -106,4 +121,18 @@ func (g *ReplicaGroup) keyDifferences(scope keyScope) (all []Problem) {
 		}
 	}
 	return all
+}
+
+// unservedLMQs reports a master that has LMQs or parents of lite topics, but not the keys for them. That may be intended, so it is a notice.
+func (c *Client) unservedLMQs(ctx context.Context, g *ReplicaGroup) []Problem {
+	if !g.hasMaster() || g.Members[0].Config["enableLmq"] == "" || hasLMQKeys(g.Members[0].Config) {
+		return nil
+	}
+	addr := g.Members[0].Addr
+	info, err := c.BrokerLiteInfo(ctx, addr)
+	if err != nil || info.CurrentLMQNum == 0 && len(info.TopicMeta) == 0 {
+		return nil // not every release has the request, and other checks report a master that does not respond
+	}
+	what := fmt.Sprintf("the master cannot serve its %d LMQ(s) and %d parent(s) of lite topics", info.CurrentLMQNum, len(info.TopicMeta))
+	return []Problem{{g.Name + " " + addr, what, lmqRemedy, false}}
 }

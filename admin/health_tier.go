@@ -35,7 +35,7 @@ type memberTier struct {
 // hasBackup reports whether a master has stored a backup, which its replicas must then find.
 func hasBackup(m memberTier) bool { return m.Master && m.BackupTime > 0 && m.Error == "" }
 
-// tierHealth checks the backups and archives. Roll does not wait for its problems, because it is the way to change the tier's keys.
+// tierHealth checks the backups, the archives and the LMQ keys. Roll does not wait for its problems, because it is the way to change their keys.
 func (c *Client) tierHealth(ctx context.Context, groups []*ReplicaGroup) (all HealthReport) {
 	for _, r := range gather(groups, func(g *ReplicaGroup) HealthReport { return c.groupTierHealth(ctx, g) }) {
 		all.Problems, all.Notices = append(all.Problems, r.Problems...), append(all.Notices, r.Notices...)
@@ -65,6 +65,8 @@ func (c *Client) groupTierHealth(ctx context.Context, g *ReplicaGroup) HealthRep
 	report := judgeTier(g.Name, reported)
 	report.Problems = append(report.Problems, g.lockedOutUsers()...)
 	report.Problems = append(report.Problems, g.keyDifferences(tierKeys)...)
+	report.Problems = append(report.Problems, g.keyDifferences(lmqKeys)...)
+	report.Notices = append(report.Notices, c.unservedLMQs(ctx, g)...)
 	if used {
 		report.Notices = append(report.Notices, unchecked...)
 	}

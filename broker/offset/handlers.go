@@ -123,7 +123,7 @@ func (h *Handlers) update(_ context.Context, c remoting.Call[protocol.UpdateCons
 	}
 	queues, ok := h.Names.Queues(r.Topic)
 	if !ok {
-		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %q does not exist", r.Topic)
+		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %q does not exist%s", r.Topic, lookup.LMQAdvice(r.Topic))
 	}
 	if r.QueueID < 0 || r.QueueID >= queueIDMax {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "queueId %d is outside the range 0 to %d", r.QueueID, queueIDMax-1)

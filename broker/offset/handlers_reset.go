@@ -78,7 +78,7 @@ func explicit(r *protocol.ResetOffsetRequest) bool {
 func (h *Handlers) targets(r *protocol.ResetOffsetRequest, rewindOnly bool) (map[int32]int64, error) {
 	queues, ok := h.Names.Queues(r.Topic)
 	if !ok {
-		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %q does not exist", r.Topic)
+		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %q does not exist%s", r.Topic, lookup.LMQAdvice(r.Topic))
 	}
 	if !h.Names.HasGroup(r.Group) {
 		return nil, protocol.Errorf(protocol.SubscriptionGroupNotExist, "subscription group %q does not exist", r.Group)

@@ -232,7 +232,7 @@ func (o *op) check() error {
 		return refuse(protocol.NoPermission, forbiddenGroup, "consumption is disabled for subscription group %q (consumeEnable=false)", v.ConsumerGroup)
 	}
 	if o.topic = h.deps.Topics.Lookup(v.Topic); o.topic == nil {
-		return refuse(protocol.TopicNotExist, 0, "topic %q does not exist, apply first please", v.Topic)
+		return refuse(protocol.TopicNotExist, 0, "topic %q does not exist, apply first please%s", v.Topic, lookup.LMQAdvice(string(v.Topic)))
 	}
 	if o.topic.Perm&topic.PermRead == 0 {
 		return refuse(protocol.NoPermission, forbiddenTopic, "topic %q has no read permission", v.Topic)
@@ -244,7 +244,7 @@ func (o *op) check() error {
 	}
 	if o.liteQueue != "" {
 		if o.topic, v.QueueID = h.deps.Topics.Lookup([]byte(o.liteQueue)), 0; o.topic == nil {
-			return refuse(protocol.InvalidParameter, 0, "lite topics are off on this broker; set enableLmq=true and restart it")
+			return refuse(protocol.InvalidParameter, 0, "lite topics are off on this broker; set enableLmq=true and enableMultiDispatch=true, and restart it")
 		}
 	}
 	o.sql = ""

@@ -353,7 +353,7 @@ func (h *Handlers) stats(_ context.Context, call remoting.Call[protocol.GetTopic
 	name := call.Header.Topic
 	c := h.Table.Readable(name)
 	if c == nil {
-		return nil, protocol.Errorf(protocol.TopicNotExist, "topic[%s] not exist", name)
+		return nil, protocol.Errorf(protocol.TopicNotExist, "topic[%s] not exist%s", name, lookup.LMQAdvice(name))
 	}
 	b := protocol.TopicStatsTable{OffsetTable: fastjson.Map[protocol.MessageQueue, protocol.TopicOffset]{}, TopicPutTps: h.Meter.PutRate(name)}
 	for q := range max(c.ReadQueues, c.WriteQueues) {

@@ -197,3 +197,12 @@ func TestBackupStatusFailsWithoutABroker(t *testing.T) {
 	require.Equal(t, 1, code)
 	require.Contains(t, stderr, "no broker is registered")
 }
+
+func TestARestoreNamesTheKeysOfLiteTopics(t *testing.T) {
+	b := startBackedUp(t, map[string]string{"enableLmq": "true", "enableMultiDispatch": "true"})
+	b.OK("topic create chat --type lite")
+	b.Await(cli.ExitOK, "msg send chat one --lite ann")
+	b.OK("backup now")
+	require.NotContains(t, b.backup(cli.ExitOK, "restore", "--yes", "--set=storePathRootDir="+t.TempDir()), "enableLmq")
+	require.Contains(t, b.backup(cli.ExitOK, "restore", "--yes", "--set=enableLmq=false"), "Set enableLmq=true and enableMultiDispatch=true")
+}

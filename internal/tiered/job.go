@@ -41,6 +41,8 @@ type Report struct {
 	LogBegin, LogEnd, Records int64
 	FileSize                  int64
 	ArchivedFiles             int
+	// HasLMQs means that those records include LMQs or lite topics.
+	HasLMQs bool
 	// ReservedHours is the default retention with which the archive was kept.
 	ReservedHours int64
 	// Files are the manifest's metadata files.

@@ -46,7 +46,7 @@ func (j *job) readLog(ctx context.Context, read func(context.Context, Link) ([]b
 		if err != nil {
 			return err
 		}
-		j.Records = records.count
+		j.Records, j.HasLMQs = records.count, records.lmqs
 		j.count(l.Piece.Size())
 	}
 	return nil

@@ -3,6 +3,7 @@ package tiered
 import (
 	"fmt"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 )
 
@@ -19,6 +20,7 @@ type RecordCheck struct {
 	next     int64  // where the next record begins
 	partial  []byte // its bytes from earlier ranges
 	count    int64
+	lmqs     bool // a record is in an LMQ, or has the state of one
 }
 
 // NewRecordCheck begins at the offset of a record.
@@ -79,6 +81,7 @@ func (c *RecordCheck) decode(rest []byte) *InvalidRecord {
 			c.skipFile(at)
 			return &InvalidRecord{at, err.Error()}
 		}
+		c.lmqs = c.lmqs || string(r.Topic) == names.LightQueues || r.Properties.Has(names.DispatchOffsetsProperty)
 		c.next, c.count, rest = c.next+int64(r.Size), c.count+1, rest[r.Size:]
 	}
 	c.partial = append(c.partial[:0], rest...)

@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -94,5 +95,20 @@ func TestALiteTopicIsConsumedFromTheArchive(t *testing.T) {
 
 		s.age(10 * day)
 		require.Equal(t, s.sendToLMQ("chat", "d", 2, names.LiteTopicProperty, "two"), consume("two"), "the others have expired with their parent")
+	})
+}
+
+func TestHealthComparesTheLMQKeys(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s, replica := pair(rig)
+		s.master.Stop()
+		maps.Copy(s.master.Keys, lmqKeys())
+		s.master.Start()
+		s.awaitReplica(replica)
+		cluster.Wait(t, func() bool {
+			problems, err := s.admin.Health(t.Context())
+			require.NoError(t, err)
+			return len(problems) == 2 && strings.Contains(problems[0].What, "enableLmq=false") && strings.Contains(problems[1].What, "enableMultiDispatch=false")
+		})
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/broker/internal/extension"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -13,5 +14,13 @@ func MissingGroup(groups any, name string) *protocol.Error {
 	if g, ok := groups.(extension.GroupCreator); ok && g.AutoCreates(name) {
 		return &protocol.Error{Code: protocol.SystemError, Remark: fmt.Sprintf("cannot create subscription group %q; check the broker's disk and log", name)}
 	}
-	return &protocol.Error{Code: protocol.SubscriptionGroupNotExist, Remark: fmt.Sprintf("subscription group %q does not exist", name)}
+	return &protocol.Error{Code: protocol.SubscriptionGroupNotExist, Remark: fmt.Sprintf("subscription group %q does not exist%s", name, LMQAdvice(name))}
+}
+
+// LMQAdvice ends the remark about a missing topic or consumer group. It is empty unless the name has the prefix of LMQs.
+func LMQAdvice(name string) string {
+	if !names.IsLMQ(name) {
+		return ""
+	}
+	return "; LMQs need enableLmq=true and enableMultiDispatch=true on this broker, and a lite topic needs its parent"
 }

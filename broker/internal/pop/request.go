@@ -43,7 +43,7 @@ type request struct {
 }
 
 func errNoTopic(name string) error {
-	return protocol.Errorf(protocol.TopicNotExist, "topic %.255q does not exist, apply first please", name)
+	return protocol.Errorf(protocol.TopicNotExist, "topic %.255q does not exist, apply first please%s", name, lookup.LMQAdvice(name))
 }
 
 func isTrue(b *bool) bool { return b != nil && *b }

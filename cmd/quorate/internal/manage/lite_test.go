@@ -7,6 +7,9 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/embed/quoratetest"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+	"github.com/quorate/quorate/test/cluster"
 )
 
 func TestPriorityCommands(t *testing.T) {
@@ -93,4 +96,21 @@ func TestTypeChangesWarnAndStrandNoMessage(t *testing.T) {
 		require.Contains(t, warnings("topic update chat "+change), "1 message(s) unread by group agents")
 	}
 	require.Contains(t, c.OK("msg consume chat --lite ann --group agents -c 1"), "lite=ann  one")
+}
+
+func TestBrokerWithoutTheLMQKeysNamesThem(t *testing.T) {
+	cluster.Run(t, cluster.Sockets, func(t *testing.T, rig *cluster.Cluster) {
+		const keys = "enableLmq=true and enableMultiDispatch=true"
+		rig.StaticGroup("a", 1, nil)
+		b := rig.StaticGroup("b", 1, nil)
+		c := run.SessionAt(t, rig.NameServers()[0].Addr())
+		_, _, warnings := c.Run("topic create chat --type lite -b a")
+		require.Contains(t, warnings, keys)
+		c.Await(cli.ExitOK, "topic show chat", "message.type=LITE")
+		_, _, warnings = c.Run("topic create chat -b b")
+		require.Contains(t, warnings, keys, "it inherits the type")
+		c.Await(cli.ExitOK, "cluster health", keys)
+		_, err := remoting.InvokeTyped(t.Context(), rig.Client, b.Addr(0), &protocol.PullMessageRequest{ConsumerGroup: "g", Topic: "%LMQ%$chat$ann"}, nil, nil)
+		require.ErrorContains(t, err, keys)
+	})
 }

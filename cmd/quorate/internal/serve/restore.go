@@ -176,6 +176,9 @@ func (j *tierJob) precautions(r tiered.Report, locked bool) (steps []string) {
 		steps = append(steps, fmt.Sprintf("Set tieredStoreFileReservedTime=%d on all brokers, as the group had it. With %d, older archived messages are deleted.",
 			r.ReservedHours, own))
 	}
+	if r.HasLMQs && (!j.cfg.Light.Enabled || !j.cfg.Light.MultiDispatch) {
+		steps = append(steps, "Set enableLmq=true and enableMultiDispatch=true on all brokers. The backup has LMQs or lite topics, which need both keys.")
+	}
 	if r.InvalidRecords > 0 {
 		steps = append(steps, "A corrupt record stops the first start. If only its body is damaged, set checkCRCOnRecover=false for that start; "+
 			"otherwise see quorate store repair.")
