@@ -12,6 +12,9 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -139,7 +142,8 @@ type QueryLimits struct {
 const uniqueKeyField = "_UNIQUE_KEY_QUERY"
 
 // QueryMessages finds records by key, or by unique key, at all brokers of the topic: broker name to CommitLog bytes. Index
-// entries are hashes: the caller compares keys.
+// entries are hashes: the caller compares keys. The result comes with an ErrIncomplete if a replica group is down, or if a broker
+// could search only some of its messages.
 func (c *Client) QueryMessages(ctx context.Context, topic, key string, unique bool, limits QueryLimits) (map[string][]byte, error) {
 	r, err := c.Route(ctx, topic)
 	if err != nil {
@@ -152,23 +156,45 @@ func (c *Client) QueryMessages(ctx context.Context, topic, key string, unique bo
 			continue
 		}
 		body, err := c.queryMessages(ctx, readAddr(b), topic, key, unique, limits)
-		switch {
-		case Is(err, protocol.QueryNotFound):
-		case err != nil:
-			errs = append(errs, err)
-		default:
+		if len(body) > 0 {
 			found[b.BrokerName] = body
 		}
+		if !Is(err, protocol.QueryNotFound) {
+			errs = append(errs, err)
+		}
 	}
-	return found, errors.Join(errs...)
+	return found, errors.Join(append(errs, c.unsearched(ctx, r))...)
+}
+
+// unsearched names the stopped replica groups of a topic's clusters. A route omits them, so any of them may have the topic.
+func (c *Client) unsearched(ctx context.Context, r protocol.TopicRouteData) (missed error) {
+	groups, err := inventory.Read(ctx, c.site())
+	if err != nil {
+		operation.Warnf(ctx, "the search may have missed a replica group: %v", err)
+	}
+	for _, g := range groups.Sorted() {
+		if g.State() == inventory.Down && slices.ContainsFunc(r.BrokerDatas, func(b protocol.BrokerData) bool { return b.Cluster == g.Cluster }) {
+			missed = errors.Join(missed, c.partialSearch(ctx, fmt.Errorf(
+				"replica group %s is down; start it, or run quorate node forget %[1]s if it is permanently lost", g.BrokerName)))
+		}
+	}
+	return missed
+}
+
+// partialSearch returns an ErrIncomplete. RocketMQ's mqadmin succeeds with a partial result, so its scripts only get a warning.
+func (c *Client) partialSearch(ctx context.Context, cause error) error {
+	err := fmt.Errorf("the search is %w, so the result may be partial: %w", ErrIncomplete, cause)
+	if !c.onlyGiven {
+		return err
+	}
+	operation.Warnf(ctx, "%v", err)
+	return nil
 }
 
 // FindMessages returns the messages that have a key, or a unique key, oldest first. Unlike QueryMessages it drops hash collisions.
+// With an error, it still returns the messages that were found.
 func (c *Client) FindMessages(ctx context.Context, topic, key string, unique bool, limits QueryLimits) ([]*client.Received, error) {
-	byBroker, err := c.QueryMessages(ctx, topic, key, unique, limits)
-	if err != nil {
-		return nil, err
-	}
+	byBroker, missed := c.QueryMessages(ctx, topic, key, unique, limits)
 	var all []*client.Received
 	for broker, records := range byBroker {
 		messages, err := client.DecodeRecords(broker, records)
@@ -184,7 +210,7 @@ func (c *Client) FindMessages(ctx context.Context, topic, key string, unique boo
 	slices.SortFunc(all, func(a, b *client.Received) int {
 		return cmp.Or(a.Stored.Compare(b.Stored), cmp.Compare(a.PhysicalOffset, b.PhysicalOffset))
 	})
-	return all, nil
+	return all, missed
 }
 
 func (c *Client) queryMessages(ctx context.Context, addr, topic, key string, unique bool, limits QueryLimits) ([]byte, error) {
@@ -200,6 +226,9 @@ func (c *Client) queryMessages(ctx context.Context, addr, topic, key string, uni
 	answer, err := c.remoting.Invoke(ctx, addr, cmd)
 	if err != nil {
 		return nil, requestError(err, req, addr)
+	}
+	if cause := answer.Ext.Get(names.PartialField); cause != "" {
+		return answer.Body, c.partialSearch(ctx, &explainedError{"at " + addr + ", " + cause, &protocol.Error{Code: protocol.SystemError, Remark: cause}})
 	}
 	if code := protocol.ResponseCode(answer.Code); code != protocol.Success {
 		return nil, requestError(&protocol.Error{Code: code, Remark: string(answer.Remark)}, req, addr)

@@ -107,19 +107,17 @@ func (c *Client) MessageAt(ctx context.Context, addr, broker, topic string, offs
 }
 
 // EachWithKey calls fn for up to limit messages of a topic at one broker that have key as their unique key or as a message key.
+// It then fails with ErrIncomplete if the broker could search only some of its messages.
 func (c *Client) EachWithKey(ctx context.Context, addr, broker, topic, key string, limit int32, fn func(*client.Received)) error {
 	records, err := c.queryMessages(ctx, addr, topic, key, false, QueryLimits{Max: limit, End: math.MaxInt64})
 	if Is(err, protocol.QueryNotFound) {
 		return nil
 	}
-	if err != nil {
-		return err
-	}
-	return eachRecord(broker, records, func(m *client.Received) {
+	return cmp.Or(eachRecord(broker, records, func(m *client.Received) {
 		if m.Topic == topic && (m.UniqueKey == key || slices.Contains(m.Keys, key)) {
 			fn(m)
 		}
-	})
+	}), err)
 }
 
 // SendToQueue sends one message to a queue of the master at addr, without retries.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -110,6 +111,9 @@ func (c *Client) FindUniqueKey(ctx context.Context, key string) ([]*client.Recei
 	}
 	if len(found) == 0 {
 		return nil, errors.Join(fmt.Errorf("message %s %w", key, ErrNotFound), missed)
+	}
+	if missed != nil {
+		operation.Warnf(ctx, "the message may have more copies: %v", missed)
 	}
 	slices.SortFunc(found, func(a, b *client.Received) int { return a.Stored.Compare(b.Stored) })
 	return found, nil

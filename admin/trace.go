@@ -54,22 +54,23 @@ type Trace struct {
 	Truncated bool         // the query limit was reached, so more events may exist
 }
 
-// Trace reads the events of the messages that id names: it is a unique key, a message key or an offset id.
+// Trace reads the events of the messages that id names: it is a unique key, a message key or an offset id. With an error, it still
+// returns the events that were found.
 func (c *Client) Trace(ctx context.Context, traceTopic, id string, limits QueryLimits) (Trace, error) {
-	t, err := c.traceByKey(ctx, traceTopic, id, limits)
-	if _, _, notOffsetID := message.ParseOffsetID(id); err != nil || len(t.Events) > 0 || notOffsetID != nil {
-		return t, err
+	t, missed := c.traceByKey(ctx, traceTopic, id, limits)
+	if _, _, notOffsetID := message.ParseOffsetID(id); missed != nil && !errors.Is(missed, ErrIncomplete) || len(t.Events) > 0 || notOffsetID != nil {
+		return t, missed
 	}
 	records, err := c.ViewMessage(ctx, "", id)
 	if errors.Is(err, ErrForeignAddress) { // a unique key can look like an offset id
-		return t, nil
+		return t, missed
 	}
 	if err != nil {
 		return t, err
 	}
 	found, err := client.DecodeRecords("", records)
 	if err != nil || len(found) == 0 || found[0].UniqueKey == "" {
-		return t, err
+		return t, cmp.Or(err, missed)
 	}
 	return c.traceByKey(ctx, traceTopic, found[0].UniqueKey, limits)
 }
@@ -79,7 +80,7 @@ func (c *Client) traceByKey(ctx context.Context, traceTopic, key string, limits 
 	if Is(err, protocol.TopicNotExist) {
 		err = &explainedError{fmt.Sprintf("trace topic %s does not exist: set traceTopicEnable=true on a broker and enable tracing in the clients", traceTopic), err}
 	}
-	if err != nil {
+	if err != nil && len(found) == 0 {
 		return Trace{}, err
 	}
 	t := Trace{Truncated: len(found) >= int(limits.Max)}
@@ -88,7 +89,7 @@ func (c *Client) traceByKey(ctx context.Context, traceTopic, key string, limits 
 	}
 	t.pair()
 	slices.SortStableFunc(t.Events, func(a, b TraceEvent) int { return a.Time.Compare(b.Time) })
-	return t, nil
+	return t, err
 }
 
 // add takes the entries about key from a trace message, which batches entries about many messages.

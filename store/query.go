@@ -193,6 +193,8 @@ type QueryResult struct {
 	Views            []View
 	LastUpdateTime   int64
 	LastUpdateOffset int64
+	// Partial says why matching records may be missing, in words for a client. It is empty if the search was complete.
+	Partial string
 }
 
 // Release gives back all views.
@@ -232,18 +234,20 @@ func (s *Store) query(topic, key string, byTag bool, maxNum int, begin, end int6
 		return result, s.noteRead(fmt.Errorf("query index: %w", err))
 	}
 	result.LastUpdateTime, result.LastUpdateOffset = found.LastTime, found.LastOffset
-	result.Views, err = s.readMatches(found.Offsets, maxNum, func(r *message.Record) bool {
+	result.Views, result.Partial, err = s.readMatches(found.Offsets, maxNum, func(r *message.Record) bool {
 		return string(r.Topic) == topic && r.StoreTimestamp >= begin && (!unordered || r.StoreTimestamp <= end) && hasKey(r, key, byTag)
 	})
 	if err != nil {
 		result.Release()
+	} else if s.refill.staleKeys.Load() {
+		result.Partial = "the key index is being rebuilt; retry later"
 	}
 	return result, err
 }
 
 // readMatches reads the matching records among offsets, up to maxNum and ResultBytesMax. A corrupt or oversized record does
 // not hide the others, but is an error if nothing else matches. The caller releases the views, also after an error.
-func (s *Store) readMatches(offsets []int64, maxNum int, match func(*message.Record) bool) (views []View, err error) {
+func (s *Store) readMatches(offsets []int64, maxNum int, match func(*message.Record) bool) (views []View, partial string, err error) {
 	var skipped error
 	have := 0
 	for _, offset := range offsets {
@@ -255,12 +259,12 @@ func (s *Store) readMatches(offsets []int64, maxNum int, match func(*message.Rec
 		case errors.Is(err, ErrRecordNotFound):
 			continue // expired or truncated
 		case errors.Is(err, errResultFull) && have > 0:
-			return views, nil
+			return views, "the matches do not fit in one response; narrow the time range", nil
 		case errors.Is(err, errResultFull), errors.Is(err, ErrCorrupt):
 			skipped = err
 			continue
 		case err != nil:
-			return views, err
+			return views, "", err
 		}
 		r, err := message.DecodeRecord(v.Bytes, false)
 		if err != nil {
@@ -272,10 +276,10 @@ func (s *Store) readMatches(offsets []int64, maxNum int, match func(*message.Rec
 		}
 		views, have = append(views, v), have+len(v.Bytes)
 	}
-	if len(views) == 0 {
-		return nil, skipped
+	if len(views) == 0 || skipped == nil {
+		return views, "", skipped
 	}
-	return views, nil
+	return views, "a damaged or oversized record was skipped; see quorate cluster health", nil
 }
 
 var errResultFull = errors.New("record does not fit in a response")

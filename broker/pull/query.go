@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/filter"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
@@ -99,8 +100,12 @@ func (h *Handlers) query(ctx context.Context, c remoting.Call[protocol.QueryMess
 	if err != nil {
 		return nil, err
 	}
+	var ext protocol.ExtFields
+	if found.Partial != "" {
+		ext = ext.Add(names.PartialField, found.Partial)
+	}
 	if len(found.Views) == 0 {
-		return nil, protocol.Errorf(protocol.QueryNotFound, "can not find message, maybe time range not correct")
+		return &remoting.Reply{Code: protocol.QueryNotFound, Remark: "can not find message, maybe time range not correct", Ext: ext}, nil
 	}
 	parts := make([][]byte, len(found.Views))
 	for i, v := range found.Views {
@@ -110,6 +115,7 @@ func (h *Handlers) query(ctx context.Context, c remoting.Call[protocol.QueryMess
 		Header: &protocol.QueryMessageResponse{
 			IndexLastUpdateTimestamp: found.LastUpdateTime, IndexLastUpdatePhyoffset: found.LastUpdateOffset,
 		},
+		Ext:   ext,
 		Parts: parts,
 		Done: func() {
 			for _, v := range found.Views {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/testkit/poptest"
 	"github.com/quorate/quorate/internal/tiered"
@@ -227,4 +228,26 @@ func TestCostsDoNotGrowWithTheQueues(t *testing.T) {
 		})
 	}
 	require.LessOrEqual(t, writes[2], writes[0]*11/10, writes)
+}
+
+func TestAQueryWithoutTheBucketIsPartial(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		s.send("T", 0, "archived", message.Keys, "k")
+		s.expire()
+		s.send("T", 0, "local", message.Keys, "k")
+		cluster.Wait(t, func() bool { return len(s.query("T", "k", "", 0)) == 2 })
+		find := func(a *admin.Client, want int) error {
+			found, err := a.FindMessages(t.Context(), "T", "k", false, admin.QueryLimits{Max: 9, End: math.MaxInt64})
+			require.Len(t, found, want, "%v", err)
+			return err
+		}
+		require.NoError(t, find(s.admin, 2))
+		for _, f := range []fault{refuse, stall} {
+			s.inject(f)
+			require.ErrorIs(t, find(s.admin, 1), admin.ErrIncomplete)
+			require.NoError(t, find(s.admin.OnlyGivenNameServers(), 1), "mqadmin only warns")
+		}
+		s.inject(nil)
+	})
 }

@@ -157,11 +157,16 @@ type hit struct {
 	record   []byte
 }
 
-// query adds archived records to the local ones. Like damage to a local record, a failure is an error only if nothing was found.
+// query adds archived records to the local ones. Like damage to a local record, a failure is an error only if nothing was found, and
+// otherwise makes the result partial.
 func (s *Store) query(local func(topic, key string, maxNum int, begin, end int64) (store.QueryResult, error), q *search) (store.QueryResult, error) {
 	result, err := local(q.topic, q.key, q.wanted, q.begin, q.end)
 	v, logBegin := s.view(q.topic), s.Begin()
-	if q.wanted -= len(result.Views); err != nil || q.wanted <= 0 || v.empty() {
+	q.wanted -= len(result.Views)
+	if q.wanted > 0 && s.awaits(q.topic) && q.begin <= s.Stats().EarliestStoreTime {
+		result.Partial = ErrAwaited.Error()
+	}
+	if err != nil || q.wanted <= 0 || v.empty() {
 		return result, err
 	}
 	files := slices.DeleteFunc(slices.Clone(v.files), func(f tiered.File) bool { return f.End > logBegin || f.LastTime < q.begin || f.FirstTime > q.end })
@@ -180,28 +185,35 @@ func (s *Store) query(local func(topic, key string, maxNum int, begin, end int64
 	if err == nil && !v.complete {
 		err = errIncomplete
 	}
-	have := 0
-	for _, v := range result.Views {
-		have += len(v.Bytes)
-	}
-	for _, h := range hits[:min(len(hits), q.wanted)] {
-		if have > 0 && have+len(h.record) > searchBytesMax {
-			break
-		}
-		var copied store.View
-		if copied, err = s.copyOf(have, h.record); err != nil {
-			break
-		}
-		result.Views, have = append(result.Views, copied), have+len(h.record)
-	}
-	if len(result.Views) > 0 || err == nil {
-		return result, nil
-	}
-	if !errors.Is(err, store.ErrBusy) && !errors.Is(err, ErrUnavailable) {
+	if err != nil && !errors.Is(err, ErrUnavailable) {
 		s.logger.Warn("cannot search the archive", "error", err)
 		err = fmt.Errorf("%w: %s", ErrUnavailable, err.Error())
 	}
-	return result, err
+	if err = cmp.Or(s.addHits(&result, hits, q.wanted), err); err == nil || len(result.Views) == 0 {
+		return result, err
+	}
+	result.Partial = Remark(err)
+	return result, nil
+}
+
+// addHits copies up to wanted hits into a result, as far as searchBytesMax allows.
+func (s *Store) addHits(result *store.QueryResult, hits []hit, wanted int) error {
+	have, added := 0, 0
+	for _, v := range result.Views {
+		have += len(v.Bytes)
+	}
+	hits = hits[:min(len(hits), wanted)]
+	for ; added < len(hits) && (have == 0 || have+len(hits[added].record) <= searchBytesMax); added++ {
+		copied, err := s.copyOf(have, hits[added].record)
+		if err != nil {
+			return err
+		}
+		result.Views, have = append(result.Views, copied), have+len(copied.Bytes)
+	}
+	if added < len(hits) || added > 0 && added < wanted && have >= searchBytesMax { // the search also stops at that size
+		result.Partial = "the archived matches do not fit in one response; narrow the time range"
+	}
+	return nil
 }
 
 // searchFiles returns the hits of the newest files, the newest first. The oldest file is searched with the first ones: a search by

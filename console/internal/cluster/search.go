@@ -87,6 +87,11 @@ func (v *View) findOffsetID(ctx context.Context, found *Messages, id, topic stri
 
 func (v *View) indexes(ctx context.Context, p *Partial, topic string) (all []index, _ error) {
 	if topic != "" {
+		r, err := v.registry(ctx)
+		if err != nil {
+			return nil, err
+		}
+		p.merge(r.Partial) // the route omits a stopped replica group
 		route, err := v.route(ctx, topic)
 		for _, b := range readers(route.BrokerDatas) {
 			all = append(all, index{b, topic})
@@ -105,19 +110,24 @@ func (v *View) indexes(ctx context.Context, p *Partial, topic string) (all []ind
 
 func (v *View) findKey(ctx context.Context, found *Messages, key string, indexes []index) {
 	deadline := time.Now().Add(searchTimeMax)
-	query := func(i index) (hits []Message, err error) {
-		err = v.admin.EachWithKey(ctx, i.addr, i.name, i.topic, key, hitsPerTopicMax, func(m *client.Received) { hits = append(hits, summarize(m)) })
-		return hits, err
+	type result struct {
+		hits []Message
+		err  error // gather would drop the hits of a partial search
+	}
+	query := func(i index) (r result, _ error) {
+		r.err = v.admin.EachWithKey(ctx, i.addr, i.name, i.topic, key, hitsPerTopicMax, func(m *client.Received) { r.hits = append(r.hits, summarize(m)) })
+		return r, nil
 	}
 	for batch := range slices.Chunk(indexes, requestsMax) {
 		if len(found.Items) >= hitsMax || time.Now().After(deadline) {
 			found.note(truncated, batch[0].topic, "the search stopped before this topic; choose a topic to search it")
 			break
 		}
-		for i, hits := range gather(&found.Partial, batch, query) {
-			found.Items = append(found.Items, hits...)
-			if len(hits) >= hitsPerTopicMax {
-				found.note(truncated, i.topic, fmt.Sprintf("only the newest %d messages with this key are listed", len(hits)))
+		for i, r := range gather(&found.Partial, batch, query) {
+			found.ok(fmt.Sprint(i), r.err)
+			found.Items = append(found.Items, r.hits...)
+			if len(r.hits) >= hitsPerTopicMax {
+				found.note(truncated, i.topic, fmt.Sprintf("only the newest %d messages with this key are listed", len(r.hits)))
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/message"
 )
 
@@ -135,8 +137,15 @@ func newMessageGet() *cobra.Command {
 
 // findMessages takes either id of a message.
 func findMessages(ctx context.Context, a *admin.Client, topic, id string) ([]*client.Received, error) {
+	var missed error
 	if topic != "" {
 		found, err := a.FindMessages(ctx, topic, id, true, admin.QueryLimits{Max: 32, End: math.MaxInt64})
+		if errors.Is(err, admin.ErrIncomplete) { // one message is all that was asked for
+			missed, err = err, nil
+		}
+		if missed != nil && len(found) > 0 {
+			operation.Warnf(ctx, "the message may have more copies: %v", missed)
+		}
 		if err != nil || len(found) > 0 {
 			return found, err
 		}
@@ -147,7 +156,7 @@ func findMessages(ctx context.Context, a *admin.Client, topic, id string) ([]*cl
 			return client.DecodeRecords("", records)
 		}
 		if topic != "" || !errors.Is(err, admin.ErrForeignAddress) {
-			return nil, err
+			return nil, errors.Join(missed, err)
 		}
 		found, searchErr := a.FindUniqueKey(ctx, id) // a unique key can look like an offset id
 		if searchErr != nil {
@@ -156,6 +165,8 @@ func findMessages(ctx context.Context, a *admin.Client, topic, id string) ([]*cl
 		return found, searchErr
 	}
 	switch {
+	case missed != nil:
+		return nil, missed
 	case topic != "":
 		return nil, fmt.Errorf("message %s %w in topic %s", id, admin.ErrNotFound, topic)
 	case !looksLikeUniqueKey(id):
@@ -208,14 +219,14 @@ func newMessageQuery() *cobra.Command {
 			}
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				found, err := a.FindMessages(ctx, args[0], key, false, limits)
-				if err != nil {
+				if err != nil && len(found) == 0 {
 					return err
 				}
 				t := cli.NewTable("stored", "broker", "queue", "offset", "offset id", "unique key")
 				for _, m := range found {
 					t.Add(cli.TimeCell(m.Stored.UnixMilli()), m.Queue.BrokerName, m.Queue.QueueID, m.Offset, m.OffsetID, cli.OrDash(m.UniqueKey))
 				}
-				return t.Print(cmd)
+				return cmp.Or(t.Print(cmd), err)
 			})
 		},
 	}

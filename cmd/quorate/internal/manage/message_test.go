@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/embed/quoratetest"
+	"github.com/quorate/quorate/test/cluster"
 )
 
 func TestTailFiltersBySQL(t *testing.T) {
@@ -20,4 +21,21 @@ func TestTailFiltersBySQL(t *testing.T) {
 	require.Equal(t, "large", c.Object(tail + "amount>10")["body_text"])
 	c.Await(cli.ExitUsage, tail+"amount!=10", "position 7")
 	c.Await(cli.ExitUsage, tail+"amount>10 --tags a")
+}
+
+func TestAQueryThatMissesAStoppedGroupIsPartial(t *testing.T) {
+	cluster.Run(t, cluster.Sockets, func(t *testing.T, rig *cluster.Cluster) {
+		rig.StaticGroup("a", 1, nil)
+		b := rig.StaticGroup("b", 1, nil)
+		c := run.SessionAt(t, rig.NameServers()[0].Addr())
+		c.OK("topic create orders")
+		sent := c.Object("msg send orders one -k k --broker a -q 0")
+		id := sent["unique_key"].(string)
+		c.Await(cli.ExitOK, "msg query orders -k k", id)
+		b.Stop(0)
+		c.Await(cli.ExitFailed, "msg query orders -k k", id, "replica group b is down")
+		c.Await(cli.ExitFailed, "msg get unknown -t orders", "replica group b is down")
+		c.Await(cli.ExitOK, "msg get -t orders "+id, "replica group b is down")
+		c.OK("msg get -t orders " + sent["offset_id"].(string))
+	})
 }

@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -26,10 +27,10 @@ func newMessageTrace() *cobra.Command {
 			}
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				trace, err := a.Trace(ctx, topic, args[0], limits)
-				if err != nil {
+				if err != nil && len(trace.Events) == 0 {
 					return err
 				}
-				return printTrace(cmd, args[0], trace)
+				return cmp.Or(printTrace(cmd, args[0], trace), err)
 			})
 		},
 	}
