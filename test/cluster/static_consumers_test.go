@@ -82,8 +82,8 @@ func TestConsumerOfAStaticQueueIsMovedBackFromALostTail(t *testing.T) {
 		"into this item":                 {kept: 2, committed: 10001, want: 10001},
 		"into an earlier item":           {kept: 2, committed: 1, want: 1},
 		"past a stale commit":            {kept: 2, committed: 10004, want: 10002},
-		"to the start of the item":       {committed: 10004, want: 10000},
-		"to the start of another's item": {committed: 10004, want: 10000, forwarded: true},
+		"to the start of the item":       {committed: 10004, want: 3}, // the end of the item before is the same position
+		"to the start of another's item": {committed: 10004, want: 3, forwarded: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {

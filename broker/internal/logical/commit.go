@@ -14,7 +14,8 @@ import (
 
 // A consumer offset is stored as RocketMQ stores it: physically, in the replica group of the item that it lies in. A commit also
 // aligns the group's offsets in the other items, earlier ones at their end and later ones at their start. So each broker's lag
-// is right, and the position is the newest offset beyond the start of its item.
+// is right, and the position is the newest offset beyond the start of its item. An offset at the start of an item does not show
+// that earlier ones were read: a move stores it too, and a failover may have lost the offset before it.
 
 // alignmentsMax bounds the memory of alignments. One that is forgotten is only repeated.
 const alignmentsMax = 1 << 16
@@ -77,7 +78,7 @@ func (v *visit) committed(ctx context.Context) (int64, error) {
 			return it.Logical(offset), err
 		}
 		if offset >= 0 {
-			position = it.LogicOffset
+			position = v.queue[0].LogicOffset
 		}
 	}
 	if position >= 0 {
@@ -142,21 +143,18 @@ func (v *visit) commit(ctx context.Context) error {
 	return nil
 }
 
-// finish moves the offsets that the consumer group has in items to their ends.
+// finish moves the consumer group's offsets in items to their ends.
 func (v *visit) finish(ctx context.Context, items static.Queue) error {
 	for _, it := range slices.Backward(items) {
 		offset, err := v.stored(ctx, it, false)
 		if err != nil {
 			return err
 		}
-		if offset < 0 {
-			continue
-		}
 		end, err := v.end(ctx, it)
 		if err == nil && offset < end {
 			err = v.store(ctx, it, end)
 		}
-		if err != nil {
+		if err != nil && !nameservers.Refused(err, protocol.SubscriptionGroupNotExist) {
 			return err
 		}
 	}
