@@ -52,6 +52,7 @@ func (c *Client) pullRange(ctx context.Context, r QueueRange) (records []byte, n
 	req := &protocol.PullMessageRequest{
 		ConsumerGroup: toolsConsumer, Topic: r.Queue.Topic, QueueID: r.Queue.QueueID, QueueOffset: r.Begin,
 		MaxMsgNums: int32(min(pullBatch, r.End-r.Begin)), SysFlag: pullWithSubscription, Subscription: "*", ExpressionType: "TAG",
+		TopicRPC: addressing(r.Queue),
 	}
 	if r.Filter != "" {
 		req.Subscription, req.ExpressionType = r.Filter, cmp.Or(r.FilterType, "TAG")
@@ -89,7 +90,7 @@ func eachRecord(broker string, records []byte, fn func(*client.Received)) error 
 // OffsetAt returns the first offset of a queue that was stored at or after a time.
 func (c *Client) OffsetAt(ctx context.Context, addr string, q protocol.MessageQueue, millis int64) (int64, error) {
 	var found protocol.SearchOffsetResponse
-	err := c.call(ctx, addr, &protocol.SearchOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, Timestamp: millis}, nil, &found, nil)
+	err := c.call(ctx, addr, &protocol.SearchOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, Timestamp: millis, TopicRPC: addressing(q)}, nil, &found, nil)
 	return found.Offset, err
 }
 

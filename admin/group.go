@@ -252,18 +252,19 @@ func (c *Client) BrokerProgress(ctx context.Context, addr string, order bool) (p
 func (c *Client) ResetOffsets(ctx context.Context, group, topic string, timestamp int64, force bool) (map[protocol.MessageQueue]int64, error) {
 	r, err := c.Route(ctx, topic)
 	if err != nil {
-		return nil, err
+		return nil, c.explainAbsence(ctx, err)
 	}
 	all := map[protocol.MessageQueue]int64{}
 	req := &protocol.ResetOffsetRequest{Group: group, Topic: topic, Timestamp: timestamp, IsForce: force}
 	if !force {
 		req.RewindOnly = new(true)
 	}
-	return all, eachMaster(r.BrokerDatas, func(addr string) error {
+	err = eachMaster(r.BrokerDatas, func(addr string) error {
 		one, err := c.reset(ctx, addr, req)
 		maps.Copy(all, one)
 		return err
 	})
+	return all, errors.Join(err, c.missedByRoute(ctx, r))
 }
 
 // ResetQueue moves a group's progress on one queue of one broker to an offset; offset -1 means the time.
@@ -286,11 +287,12 @@ func (c *Client) CloneOffsets(ctx context.Context, from, to, topic string, offli
 		err = noMember(from, err)
 	}
 	if err != nil {
-		return err
+		return c.explainAbsence(ctx, err)
 	}
-	return eachMaster(r.BrokerDatas, func(addr string) error {
+	err = eachMaster(r.BrokerDatas, func(addr string) error {
 		return c.call(ctx, addr, &protocol.CloneGroupOffsetRequest{SrcGroup: from, DestGroup: to, Topic: topic, Offline: offline}, nil, nil, nil)
 	})
+	return errors.Join(err, c.missedByRoute(ctx, r))
 }
 
 // GroupNames lists the consumer groups of all brokers, including system groups, sorted.

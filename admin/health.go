@@ -41,6 +41,7 @@ func (c *Client) problems(ctx context.Context, inv Inventory) []Problem {
 	all := slices.DeleteFunc(append(t.Problems(), t.Warnings()...), func(p Problem) bool { return p == controllersDenied }) // a notice
 	all = append(all, c.queueEndWarnings(ctx, t.Groups)...)
 	all = append(all, c.scalingWarnings(ctx, t.Groups)...)
+	all = append(all, c.staticProblems(ctx, t.Groups)...)
 	all = append(all, c.syncWarnings(ctx, t.Groups)...)
 	all = append(all, t.controllerListProblems()...)
 	expired, _ := inv.certificateProblems(time.Now())

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -22,7 +24,8 @@ var ErrInvalidReset = errors.New("invalid reset")
 // Reset says where a consumer group's offsets on a topic move.
 type Reset struct {
 	Group, Topic string
-	// Broker and Queue limit the reset to one replica group and one queue id. Their zero values mean all.
+	// Broker and Queue limit the reset to one replica group and one queue id. Their zero values mean all. In a static topic, Queue
+	// and Offset are logical unless Broker names a replica group.
 	Broker string
 	Queue  *int32
 	// Time is Unix milliseconds, Start or End.
@@ -55,6 +58,10 @@ func (p ResetPreview) Err() error {
 	return errors.Join(errs...)
 }
 
+func (p *ResetPreview) add(m OffsetMove) {
+	p.Moves, p.Skipped, p.Repeated = append(p.Moves, m), p.Skipped+max(m.To-m.From, 0), p.Repeated+max(m.From-m.To, 0)
+}
+
 func invalidReset(format string, args ...any) error {
 	return &explainedError{fmt.Sprintf(format, args...), ErrInvalidReset}
 }
@@ -63,11 +70,15 @@ func invalidReset(format string, args ...any) error {
 func (c *Client) PreviewReset(ctx context.Context, r Reset) (ResetPreview, error) {
 	route, err := c.Route(ctx, r.Topic)
 	if err != nil {
-		return ResetPreview{}, err
+		return ResetPreview{}, c.explainAbsence(ctx, err)
 	}
+	if r.logical(route) {
+		return c.previewLogical(ctx, r)
+	}
+	r.warnIfPhysical(ctx, route)
 	queues, err := r.queues(route)
 	if err != nil {
-		return ResetPreview{}, err
+		return ResetPreview{}, c.explainAbsence(ctx, err)
 	}
 	groups := slices.DeleteFunc(route.BrokerDatas, func(b protocol.BrokerData) bool { return len(queues[b.BrokerName]) == 0 })
 	p, moves := ResetPreview{Missed: map[string]error{}}, map[protocol.MessageQueue]OffsetMove{}
@@ -84,8 +95,7 @@ func (c *Client) PreviewReset(ctx context.Context, r Reset) (ResetPreview, error
 		}
 	})
 	for _, q := range SortedQueues(moves) {
-		m := moves[q]
-		p.Moves, p.Skipped, p.Repeated = append(p.Moves, m), p.Skipped+max(m.To-m.From, 0), p.Repeated+max(m.From-m.To, 0)
+		p.add(moves[q])
 	}
 	absent := 0
 	for _, err := range p.Missed {
@@ -170,7 +180,7 @@ func (c *Client) boundTo(ctx context.Context, addr, group, topic string) bool {
 // committedOffset returns 0 for a queue that the group has not consumed.
 func (c *Client) committedOffset(ctx context.Context, addr, group string, q protocol.MessageQueue) (int64, error) {
 	var found protocol.QueryConsumerOffsetResponse
-	err := c.call(ctx, addr, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID}, nil, &found, nil)
+	err := c.call(ctx, addr, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, TopicRPC: addressing(q)}, nil, &found, nil)
 	if Is(err, protocol.QueryNotFound) {
 		return 0, nil
 	}
@@ -195,11 +205,56 @@ func (c *Client) resetTarget(ctx context.Context, addr string, r Reset, q protoc
 
 // ApplyReset performs a previewed reset and returns the offsets that it set, also with an error. It changes nothing unless every
 // replica group concerned is ready. Brokers reset a whole topic by time, in one step that also moves a POP group's retries, so End
-// then includes the messages that arrived after the preview.
+// then includes the messages that arrived after the preview. A stopped replica group is in no route, so the others are reset, and the
+// error names it.
 func (c *Client) ApplyReset(ctx context.Context, r Reset, p ResetPreview) (map[protocol.MessageQueue]int64, error) {
 	if err := p.Err(); err != nil {
 		return nil, err
 	}
+	route, err := c.Route(ctx, r.Topic)
+	if err != nil {
+		return nil, c.explainAbsence(ctx, err)
+	}
+	set, err := c.applyMoves(ctx, r, p)
+	if err != nil || r.Broker != "" || r.logical(route) {
+		return set, err
+	}
+	for _, d := range route.QueueDatas {
+		selected := d.ReadQueueNums > *cmp.Or(r.Queue, new(int32(0)))
+		if selected && !slices.ContainsFunc(p.Moves, func(m OffsetMove) bool { return m.Queue.BrokerName == d.BrokerName }) {
+			return set, fmt.Errorf("%w: replica group %s was not in the preview; repeat the reset", ErrIncomplete, d.BrokerName)
+		}
+	}
+	return set, c.missedByRoute(ctx, route)
+}
+
+// missedByRoute names the stopped replica groups in the clusters of a route. They may have queues of its topic.
+func (c *Client) missedByRoute(ctx context.Context, route protocol.TopicRouteData) error {
+	info, err := c.Cluster(ctx)
+	if Is(err, protocol.NoPermission, protocol.RequestCodeNotSupported) { // a proxy may serve only routes
+		operation.Warnf(ctx, "cannot check for stopped replica groups: %v", err)
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("cannot check whether a stopped replica group was missed: %w", err)
+	}
+	for _, cluster := range sortedSet(clustersOf(route.BrokerDatas)) {
+		err = errors.Join(err, c.incompleteInCluster(ctx, cluster, info.Of(cluster), nil))
+	}
+	return err
+}
+
+// explainAbsence adds the stopped replica groups to the error for a missing topic or queue.
+func (c *Client) explainAbsence(ctx context.Context, err error) error {
+	if !Is(err, protocol.TopicNotExist) && !errors.Is(err, ErrNotFound) {
+		return err
+	}
+	if down, _ := c.DownGroups(ctx); len(down) > 0 { // the command fails with or without this hint
+		return fmt.Errorf("%w; it may be in a replica group that is down: %s", err, strings.Join(down, ", "))
+	}
+	return err
+}
+
+func (c *Client) applyMoves(ctx context.Context, r Reset, p ResetPreview) (map[protocol.MessageQueue]int64, error) {
 	targets := map[protocol.MessageQueue]int64{}
 	for _, m := range p.Moves {
 		targets[m.Queue] = m.To

@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,7 +11,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
@@ -35,113 +39,109 @@ type staticTopic struct {
 	*static.Layout
 
 	client  *Client
-	cluster Cluster
-	masters map[string]string // of all replica groups that have one
+	groups  inventory.Groups
+	masters map[string]string // of the replica groups that were read
+	absent  map[string]error  // why the others were not
 	configs map[string]protocol.TopicConfig
 	model   protocol.TopicConfig // for groups that lack the topic
 }
 
 // StaticSegments lists a static topic by queue, oldest segment first.
 func (c *Client) StaticSegments(ctx context.Context, topic string) ([]StaticSegment, error) {
-	t, err := c.readStatic(ctx, topic, true)
+	t, err := c.readStatic(ctx, topic, false)
+	if err == nil {
+		err = t.requireQueues()
+	}
 	if err != nil {
 		return nil, err
 	}
 	return t.segments(), nil
 }
 
-// PutStaticTopic creates a static topic or raises its number of queues, and places the new ones in the named replica groups.
-// Repeating it finishes an interrupted change.
-func (c *Client) PutStaticTopic(ctx context.Context, topic string, queues int, groups []string) ([]StaticSegment, error) {
-	t, err := c.readStatic(ctx, topic, false)
-	if err == nil {
-		err = t.prepare(ctx, groups)
-	}
-	if err != nil {
-		return nil, err
-	}
-	owners := t.owners() // they get the change first, because no later change can be planned without them
-	if err := t.Grow(queues, groups); err != nil {
-		return nil, err
-	}
-	err = t.apply(ctx, owners)
-	return t.segments(), err
-}
+var errStaticRace = errors.New("another command is changing the static topic; repeat this one when that has ended")
 
-// MoveStaticTopic spreads the queues of a static topic evenly over the replica groups in to, unless that is empty. Earlier messages
-// stay where they are, and readable, except in the groups named in forget. Repeating it finishes an interrupted change.
-func (c *Client) MoveStaticTopic(ctx context.Context, topic string, to, forget []string) ([]StaticSegment, error) {
-	t, err := c.readStatic(ctx, topic, true)
-	if err == nil {
-		err = t.prepare(ctx, to)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if len(forget) > 0 { // RocketMQ's tool may have made the last move
-		if err := t.carryOffsets(ctx); err != nil {
-			return nil, err
-		}
-	}
-	for _, group := range forget { // before the move, so that it cannot drop the messages that were just written
-		if err := t.Forget(group); err != nil {
-			return nil, err
-		}
-	}
-	if len(to) > 0 {
-		if err := t.Move(to); err != nil {
-			return nil, err
-		}
-	}
-	if err = t.apply(ctx, t.owners()); err == nil {
-		err = t.carryOffsets(ctx)
-	}
-	return t.segments(), err
-}
-
-func (c *Client) readStatic(ctx context.Context, topic string, mustExist bool) (*staticTopic, error) {
-	info, err := c.Cluster(ctx)
-	if err != nil {
-		return nil, err
-	}
-	t := &staticTopic{client: c, cluster: info, masters: map[string]string{}, configs: map[string]protocol.TopicConfig{}, model: NewTopic(topic)}
-	held := map[string]static.Held{}
-	for _, b := range info.All() {
-		if Master(b) == "" {
-			continue
-		}
-		t.masters[b.BrokerName] = Master(b)
-		var entry staticEntry
-		err := c.call(ctx, Master(b), &protocol.GetTopicConfigRequest{Topic: topic, TopicRPC: protocol.TopicRPC{Logical: new(true)}}, nil, nil, &entry)
-		if Is(err, protocol.TopicNotExist) {
-			continue
-		}
+// changeStatic claims the cluster, and calls change with the topic that is the subject of s.
+func (c *Client) changeStatic(ctx context.Context, s operation.Spec, change func(context.Context, *staticTopic) error) (segments []StaticSegment, err error) {
+	err = operation.Run(ctx, s, func(ctx context.Context) error {
+		t, err := c.readStatic(ctx, s.Subject, s.Partial)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		t.configs[b.BrokerName], t.model = entry.TopicConfig, entry.TopicConfig
-		held[b.BrokerName] = static.Held{PhysicalQueues: max(entry.ReadQueueNums, entry.WriteQueueNums), Mapping: entry.Mapping}
+		for _, group := range t.SoleWitnesses() { // storing a copy again replicates it, so no failover can undo what others are told
+			if err := t.put(ctx, t.Copies[group]); err != nil {
+				return err
+			}
+		}
+		err = change(ctx, t)
+		segments = t.segments()
+		return err
+	}, c.site())
+	return segments, err
+}
+
+// readStatic reads the copies of all masters. With partial, one that does not respond counts as absent.
+func (c *Client) readStatic(ctx context.Context, topic string, partial bool) (*staticTopic, error) {
+	groups, err := inventory.Read(ctx, c.site())
+	if err != nil {
+		return nil, err
 	}
-	if len(held) == 0 && mustExist {
-		return nil, fmt.Errorf("static topic %s %w", topic, ErrNotFound)
+	t := &staticTopic{
+		client: c, groups: groups, masters: map[string]string{}, absent: map[string]error{}, configs: map[string]protocol.TopicConfig{}, model: NewTopic(topic),
+	}
+	held := map[string]static.Held{}
+	for _, g := range groups.Sorted() {
+		name := g.BrokerName
+		if g.State() != inventory.Up {
+			t.absent[name] = noStaticMaster(name)
+			continue
+		}
+		var entry staticEntry
+		switch err := c.call(ctx, g.Master(), &protocol.GetTopicConfigRequest{Topic: topic, TopicRPC: protocol.TopicRPC{Logical: new(true)}}, nil, nil, &entry); {
+		case err == nil:
+			t.masters[name], t.configs[name], t.model = g.Master(), entry.TopicConfig, entry.TopicConfig
+			held[name] = static.Held{PhysicalQueues: max(entry.ReadQueueNums, entry.WriteQueueNums), Mapping: entry.Mapping}
+		case Is(err, protocol.TopicNotExist):
+			t.masters[name] = g.Master()
+		default:
+			if t.absent[name] = fmt.Errorf("replica group %s: %w", name, err); !partial {
+				return nil, t.absent[name]
+			}
+		}
 	}
 	t.Layout, err = static.Gather(topic, held)
 	return t, err
 }
 
-// prepare checks that the owners and the targets can be changed, and finishes an interrupted move.
-func (t *staticTopic) prepare(ctx context.Context, targets []string) error {
-	for _, group := range slices.Concat(targets, t.owners(), t.sources()) {
+func noStaticMaster(group string) error {
+	return fmt.Errorf("replica group %s has no registered master; start it, or see quorate cluster health", group)
+}
+
+// require fails unless the masters of all these groups were read.
+func (t *staticTopic) require(groups []string) (err error) {
+	for _, group := range sortedSet(groups) {
 		if t.masters[group] == "" {
-			return fmt.Errorf("replica group %s has no registered master, so static topic %s cannot be changed; see quorate cluster health", group, t.Topic)
+			err = errors.Join(err, cmp.Or(t.absent[group], noStaticMaster(group)))
 		}
 	}
-	if len(t.Pending()) > 0 {
-		if err := t.apply(ctx, nil); err != nil {
-			return err
-		}
+	return err
+}
+
+func (t *staticTopic) requireQueues() error {
+	if len(t.Queues) > 0 {
+		return nil
 	}
-	groups := slices.DeleteFunc(t.cluster.All(), func(b protocol.BrokerData) bool { return !slices.Contains(targets, b.BrokerName) })
+	return errors.Join(fmt.Errorf("static topic %s %w", t.Topic, ErrNotFound), t.require(slices.Collect(maps.Keys(t.absent))))
+}
+
+// checkTargets fails unless the groups may get queues.
+func (t *staticTopic) checkTargets(ctx context.Context, targets []string) error {
+	if err := t.require(targets); err != nil {
+		return err
+	}
+	var groups []protocol.BrokerData
+	for _, name := range sortedSet(targets) {
+		groups = append(groups, t.groups[name].BrokerData)
+	}
 	for _, g := range t.client.scalingStates(ctx, groups) {
 		if g.err != nil {
 			return fmt.Errorf("replica group %s: %w", g.name, g.err)
@@ -175,54 +175,58 @@ func (v scaleView) checkStaticMoves(g *scaleGroup) error {
 	return nil
 }
 
-// apply writes the layout under a new epoch, to the groups in first before the others. A moving queue is closed at its former
-// owner before its next offset is chosen, so no two groups ever take its sends.
-func (t *staticTopic) apply(ctx context.Context, first []string) error {
-	t.NextEpoch(time.Now().UnixMilli())
-	for _, group := range slices.Concat(t.owners(), t.sources()) { // nothing is written unless every copy is valid
+// validate checks the copies that the owners would get.
+func (t *staticTopic) validate() error {
+	for _, group := range t.owners() {
 		if err := t.MappingOf(group).Validate(); err != nil {
 			return fmt.Errorf("static topic %s: %w", t.Topic, err)
 		}
 	}
-	err := t.seal(ctx)
-	written := map[string]bool{}
-	for _, group := range slices.Concat(first, t.owners(), slices.Sorted(maps.Keys(t.configs))) {
-		if err == nil && !written[group] {
-			written[group], err = true, t.write(ctx, group)
+	return nil
+}
+
+// publish ends a change by giving all reachable groups the layout under one epoch, which RocketMQ's tools require. The optional
+// groups may fail. No move may be pending.
+func (t *staticTopic) publish(ctx context.Context, optional []string) error {
+	if err := operation.Begin(ctx); err != nil {
+		return err
+	}
+	t.Finish()
+	if err := t.write(ctx, without(slices.Concat(t.StaleOwners(), t.owners(), slices.Sorted(maps.Keys(t.configs))), optional)); err != nil {
+		return err
+	}
+	missed := maps.Clone(t.absent)
+	for _, group := range optional {
+		if t.Copies[group] != nil {
+			missed[group] = t.put(ctx, t.MappingOf(group))
 		}
 	}
-	if err != nil {
-		return fmt.Errorf("the change of static topic %s is not finished, and some queues may be unavailable until it is repeated: %w", t.Topic, err)
+	for _, group := range slices.Sorted(maps.Keys(missed)) {
+		if err := missed[group]; err != nil {
+			operation.Warnf(ctx, "%v; if it returns, update its copy with %s", err, operation.Command("topic", "move", t.Topic))
+		}
 	}
 	return nil
 }
 
-// seal closes the moving queues and decides where they continue.
-func (t *staticTopic) seal(ctx context.Context) error {
-	ends := map[protocol.MessageQueue]protocol.TopicOffset{}
-	for _, group := range t.sources() {
-		if err := t.write(ctx, group); err != nil {
+// write updates each of the groups once, in order, under a new epoch.
+func (t *staticTopic) write(ctx context.Context, groups []string) error {
+	t.NextEpoch(time.Now().UnixMilli())
+	for i, group := range groups {
+		if slices.Contains(groups[:i], group) {
+			continue
+		}
+		if err := t.put(ctx, t.Update(group, false)); err != nil {
 			return err
 		}
-		stats, err := t.client.BrokerTopicStats(ctx, t.masters[group], t.Topic)
-		if err != nil {
-			return err
-		}
-		maps.Copy(ends, stats.OffsetTable)
-	}
-	for _, id := range t.Pending() {
-		from := t.Queues[id].Readable().Last()
-		end, ok := ends[protocol.MessageQueue{Topic: t.Topic, BrokerName: from.Broker, QueueID: from.QueueID}]
-		if !ok {
-			return fmt.Errorf("%s does not report the end of its queue %d", from.Broker, from.QueueID)
-		}
-		t.Decide(id, end.MaxOffset)
 	}
 	return nil
 }
 
-func (t *staticTopic) write(ctx context.Context, group string) error {
-	body, err := fastjson.Marshal(t.MappingOf(group))
+// put stores a mapping in its group.
+func (t *staticTopic) put(ctx context.Context, m *static.Mapping) error {
+	group := m.Broker
+	body, err := fastjson.Marshal(m)
 	if err != nil {
 		return err
 	}
@@ -234,33 +238,63 @@ func (t *staticTopic) write(ctx context.Context, group string) error {
 			attributes = append(attributes, "+"+key+"="+c.Attributes[key])
 		}
 	}
-	t.configs[group] = c
-	return t.client.call(ctx, t.masters[group], &protocol.CreateStaticTopicRequest{CreateTopicRequest: protocol.CreateTopicRequest{
+	err = t.client.call(ctx, t.masters[group], &protocol.CreateStaticTopicRequest{CreateTopicRequest: protocol.CreateTopicRequest{
 		Topic: t.Topic, DefaultTopic: names.Template, ReadQueueNums: t.Physical[group], WriteQueueNums: t.Physical[group], Perm: c.Perm,
 		TopicFilterType: c.TopicFilterType, TopicSysFlag: &c.TopicSysFlag, Order: c.Order, Attributes: strings.Join(attributes, ","),
 	}}, body, nil, nil)
+	if Is(err, protocol.RequestCodeNotSupported) {
+		return fmt.Errorf("replica group %s runs a release without static topics; upgrade it, or name other groups: %w", group, err)
+	} else if err != nil {
+		return fmt.Errorf("replica group %s: %w", group, err)
+	}
+	t.configs[group], t.Copies[group], t.Epoch = c, m, max(t.Epoch, m.Epoch)
+	return nil
+}
+
+func (t *staticTopic) physical(it static.Item) protocol.MessageQueue {
+	return protocol.MessageQueue{Topic: t.Topic, BrokerName: it.Broker, QueueID: it.QueueID}
 }
 
 func (t *staticTopic) owners() (groups []string) {
 	for _, q := range t.Queues {
 		groups = append(groups, q.Last().Broker)
 	}
-	slices.Sort(groups)
-	return slices.Compact(groups)
+	return sortedSet(groups)
+}
+
+// firstOwner is the group that stores added queues first. A move also changes its copy, so the two cannot choose one physical queue.
+func (t *staticTopic) firstOwner() string {
+	return slices.MinFunc(t.Queues, func(a, b static.Queue) int { return cmp.Compare(a.Source(), b.Source()) }).Source()
 }
 
 // sources lists the groups that the moving queues leave.
 func (t *staticTopic) sources() (groups []string) {
 	for _, id := range t.Pending() {
-		groups = append(groups, t.Queues[id].Readable().Last().Broker)
+		groups = append(groups, t.Queues[id].Source())
 	}
-	slices.Sort(groups)
-	return slices.Compact(groups)
+	return sortedSet(groups)
+}
+
+// receivers lists the groups that the moving queues go to.
+func (t *staticTopic) receivers() (groups []string) {
+	for _, id := range t.Pending() {
+		groups = append(groups, t.Queues[id].Last().Broker)
+	}
+	return sortedSet(groups)
+}
+
+func sortedSet(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
+
+func without(list, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(list), func(name string) bool { return slices.Contains(others, name) })
 }
 
 func (t *staticTopic) segments() (segments []StaticSegment) {
 	for id, q := range t.Queues {
 		for i, it := range q {
+			if i == len(q)-1 && t.masters[it.Broker] != "" && !t.Knows(it.Broker, id) {
+				it.LogicOffset = static.Undecided
+			}
 			segments = append(segments, StaticSegment{
 				Queue: int32(id), Group: it.Broker, PhysicalQueue: it.QueueID, FirstOffset: it.LogicOffset, Current: i == len(q)-1,
 			})

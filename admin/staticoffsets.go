@@ -11,7 +11,7 @@ import (
 // carryOffsets gives each consumer group an offset at the start of the items that it has not reached, which does not change its
 // position. Without one, its lag there is not shown, and it counts as a new group once the earlier items are dropped.
 func (t *staticTopic) carryOffsets(ctx context.Context) error {
-	consumers, err := t.client.Consumers(ctx, t.Topic)
+	consumers, err := t.consumers(ctx)
 	for _, consumer := range consumers {
 		for _, q := range t.Queues {
 			if err == nil && len(q) > 1 {

@@ -27,6 +27,9 @@ func newAdminCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if len(args) > 0 && strings.HasSuffix(strings.ToLower(args[0]), "statictopic") { // the two commands that claim the cluster
+				defer cli.Interruptible(cmd)()
+			}
 			err = mqadmin.Run(cli.WithWarnings(cmd), cmd.OutOrStdout(), logger, args, func(flag string) (mqadmin.Target, error) {
 				if err := cmd.Flags().Set("namesrv", flag); err != nil {
 					return mqadmin.Target{}, err

@@ -17,23 +17,26 @@ type Held struct {
 	Mapping        *Mapping // nil: an ordinary topic
 }
 
-// Layout is a static topic as a whole, which the methods edit. Every group gets all of it, so that any one of them lets an
-// interrupted change be finished.
+// Layout is a static topic as a whole, which the methods edit. Every group gets all queues, so that any copy names the owners.
 type Layout struct {
 	Topic, Scope string
 	Epoch        int64
 	Queues       []Queue
 	// Physical counts each group's physical queues. Their ids are never reused.
 	Physical map[string]int32
+	// Copies has the mapping that each group has stored.
+	Copies map[string]*Mapping
+
+	revocable map[int]bool // the pending queues that Withdraw accepts
 }
 
 // Gather combines the copies of all groups that have the topic. The newest version of each queue counts.
 func Gather(topic string, held map[string]Held) (*Layout, error) {
-	l := &Layout{Topic: topic, Scope: GlobalScope, Physical: map[string]int32{}}
+	l := &Layout{Topic: topic, Scope: GlobalScope, Physical: map[string]int32{}, Copies: map[string]*Mapping{}, revocable: map[int]bool{}}
 	var copies []*Mapping
 	for _, group := range slices.Sorted(maps.Keys(held)) {
 		if l.Physical[group] = held[group].PhysicalQueues; held[group].Mapping != nil {
-			copies = append(copies, held[group].Mapping)
+			copies, l.Copies[group] = append(copies, held[group].Mapping), held[group].Mapping
 		}
 	}
 	if len(copies) == 0 && len(held) > 0 {
@@ -66,6 +69,8 @@ func Gather(topic string, held map[string]Held) (*Layout, error) {
 			l.Physical[it.Broker] = max(l.Physical[it.Broker], it.QueueID+1)
 		}
 	}
+	l.adoptMoves()
+	l.findRevocable()
 	return l, nil
 }
 
@@ -141,7 +146,8 @@ func (l *Layout) Move(groups []string) error {
 	for _, id := range leaving {
 		group := groups[slices.IndexFunc(groups, func(g string) bool { return room[g] > 0 })]
 		room[group]--
-		l.Queues[id] = append(l.Queues[id], l.newItem(group, l.Queues[id].Last().Generation+1, Undecided))
+		l.Send(id, group)
+		l.Queues[id][len(l.Queues[id])-1].TimeOfStart = max(l.Epoch, 1)
 	}
 	return nil
 }
@@ -159,6 +165,7 @@ func (l *Layout) Pending() (ids []int) {
 // Decide finishes a pending move. end is the final end of the previous physical queue.
 func (l *Layout) Decide(id int, end int64) {
 	q := l.Queues[id]
+	q[len(q)-1].TimeOfEnd, l.revocable[id] = -1, false
 	q[len(q)-1].LogicOffset = (q.Readable().Last().Logical(end) + offsetBlock + offsetBlock/2) / offsetBlock * offsetBlock
 }
 

@@ -1,16 +1,21 @@
 package lifetime
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
 )
 
 const (
@@ -55,7 +60,10 @@ var _ = register(func(w *world) []action {
 	if w.name != firstGroup {
 		s.locked(func() { s.readMoved = w.effect("read of a static queue that has moved") })
 		w.onDrain = append(w.onDrain, func() { s.leave(w) })
-		return []action{{name: "move a static topic", weight: 8, steady: true, run: func(r *rand.Rand) bool { return s.move(r, w) }}}
+		return []action{
+			{name: "move a static topic", weight: 8, steady: true, run: func(r *rand.Rand) bool { return s.move(r, w) }},
+			{name: "undo a static move", weight: 4, steady: true, run: func(r *rand.Rand) bool { return s.undo(r, w) }},
+		}
 	}
 	w.onStart = append(w.onStart, func() { w.persist("create "+staticName, func() error { return s.grow(2) }) })
 	w.onAudit = append(w.onAudit, s.audit)
@@ -125,6 +133,53 @@ func (s *staticTopic) move(r *rand.Rand, second *world) bool {
 	s.meanwhile(r, "send to a static topic")
 	s.meanwhile(r, "consume a static topic")
 	return pick(r, s.world, second).amidFault(r, func() error { _, err := s.moveTo(to, nil); return err }) == nil
+}
+
+// dyingConn fails once its command has sent a number of mappings.
+type dyingConn struct {
+	net.Conn
+
+	left *atomic.Int32
+}
+
+func (c dyingConn) Write(b []byte) (int, error) {
+	if bytes.Contains(b, []byte("hostedQueues")) && c.left.Add(-1) < 0 {
+		return 0, net.ErrClosed
+	}
+	return c.Conn.Write(b)
+}
+
+// undo interrupts a move, sends to whichever group accepts, and takes the move back.
+func (s *staticTopic) undo(r *rand.Rand, second *world) bool {
+	if second.mode.mayBeClosed() || !s.settle() || !second.settle() {
+		return false
+	}
+	from := s.owner(r, 0)
+	if from == nil { // after a disaster, the manual asks for a plain move first
+		return false
+	}
+	to, left := firstGroup, new(atomic.Int32)
+	if left.Store(2 + r.Int32N(3)); from.name == firstGroup {
+		to = secondGroup
+	}
+	rc := remoting.NewClient(remoting.ClientConfig{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+		conn, err := s.Net.Dialer(operatorHost)(ctx, addr)
+		return dyingConn{conn, left}, err
+	}, Credentials: remoting.NewCredentials(superuser, superuserSecret)}, slog.New(slog.DiscardHandler))
+	defer rc.Close()
+	if _, err := s.change("interrupt a move to "+to, func(ctx context.Context) ([]admin.StaticSegment, error) {
+		return admin.New(rc, s.admin.NameServers()).MoveStaticTopic(ctx, staticName, []string{to}, nil)
+	}); err == nil {
+		return false
+	}
+	s.meanwhile(r, "send to a static topic")
+	s.meanwhile(r, "consume a static topic")
+	return pick(r, s.world, second).amidFault(r, func() error {
+		_, err := s.change("undo the move", func(ctx context.Context) ([]admin.StaticSegment, error) {
+			return s.admin.UndoStaticMove(ctx, staticName)
+		})
+		return err
+	}) == nil
 }
 
 // leave follows the manual's steps for a replica group that retires.

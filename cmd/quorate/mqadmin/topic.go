@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/javaopt"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -325,6 +326,13 @@ func allocateMQ(ctx context.Context, c *call) error {
 	r, err := c.Route(ctx, topic)
 	if err != nil {
 		return err
+	}
+	mapped, err := static.ParseRoute(r.TopicQueueMappingByBroker)
+	if err != nil {
+		return err
+	}
+	if mapped != nil { // consumers share the logical queues
+		r.QueueDatas = []protocol.QueueData{{BrokerName: mapped.Broker, ReadQueueNums: int32(len(mapped.Owners))}}
 	}
 	var queues []protocol.MessageQueue
 	for _, q := range r.QueueDatas {

@@ -23,7 +23,7 @@ type groupReset struct {
 func (r *groupReset) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVarP(&r.Topic, "topic", "t", "", "topic (required)")
-	f.Int32VarP(&r.queue, "queue", "q", 0, "only the queue with this id, on each replica group unless --broker names one")
+	f.Int32VarP(&r.queue, "queue", "q", 0, "only the queue with this id, on each replica group unless --broker names one; in a static topic without --broker, the logical queue")
 	f.StringVarP(&r.Broker, "broker", "b", "", "only the queues of this broker name")
 	f.BoolVar(&r.dryRun, "dry-run", false, "show the new offsets, and change nothing")
 	f.BoolVarP(&r.yes, "yes", "y", false, "skip the confirmation")

@@ -33,21 +33,30 @@ func newTopicMapping() *cobra.Command {
 
 func newTopicMove() *cobra.Command {
 	var to, forget []string
-	var yes bool
+	var yes, undo bool
 	cmd := &cobra.Command{
 		Use: "move TOPIC", Short: "Move the queues of a static topic between replica groups", Args: cli.Args(1, "TOPIC"),
 		Long: "Move the queues of a static topic between replica groups.\n\n" +
 			"The queues are spread evenly over the groups in --to, and keep their ids, their order and their consumer offsets. Earlier\n" +
-			"messages are not copied: they are read from the group that stored them. Without flags, it finishes an interrupted change.",
-		Example: "  quorate topic move shuffle --to broker-b,broker-c\n  quorate topic move shuffle --forget broker-a",
+			"messages are not copied: they are read from the group that stored them. Without flags, it finishes an interrupted change.\n" +
+			"--undo returns the queues of an interrupted move, and needs a receiver only if that may have accepted sends.",
+		Example: "  quorate topic move shuffle --to broker-b,broker-c\n  quorate topic move shuffle --undo\n  quorate topic move shuffle --forget broker-a",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				if len(forget) > 0 {
-					if err := cli.Confirm(cmd, yes, fmt.Sprintf("make the messages of topic %s in %s unreadable", args[0], strings.Join(forget, ", "))); err != nil {
-						return err
-					}
+			if undo && len(to)+len(forget) > 0 {
+				return cli.Usagef("--undo cannot be combined with --to or --forget")
+			}
+			if len(forget) > 0 {
+				if err := confirmStaticForget(cmd, args[0], forget, yes); err != nil {
+					return err
 				}
-				segments, err := a.MoveStaticTopic(ctx, args[0], to, forget)
+			}
+			return cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) (err error) {
+				var segments []admin.StaticSegment
+				if undo {
+					segments, err = c.Admin.UndoStaticMove(ctx, args[0])
+				} else {
+					segments, err = c.Admin.MoveStaticTopic(ctx, args[0], to, forget)
+				}
 				if err != nil {
 					return err
 				}
@@ -57,8 +66,22 @@ func newTopicMove() *cobra.Command {
 	}
 	cmd.Flags().StringSliceVar(&to, "to", nil, "the replica groups that serve the queues afterwards")
 	cmd.Flags().StringSliceVar(&forget, "forget", nil, "drop the earlier messages that these replica groups hold, so that they can be retired")
+	cmd.Flags().BoolVar(&undo, "undo", false, "return the queues of an interrupted move to their former replica groups")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation")
 	return cmd
+}
+
+func confirmStaticForget(cmd *cobra.Command, topic string, groups []string, yes bool) error {
+	return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+		losses, err := a.PreviewStaticForget(ctx, topic, groups)
+		if err != nil {
+			return err
+		}
+		for _, loss := range losses {
+			cli.Note(cmd, "warning: %s", loss)
+		}
+		return cli.Confirm(cmd, yes, fmt.Sprintf("make the messages of topic %s in %s unreadable", topic, strings.Join(groups, ", ")))
+	})
 }
 
 func printSegments(cmd *cobra.Command, segments []admin.StaticSegment) error {
@@ -94,9 +117,13 @@ func (c *topicChange) putStatic(ctx context.Context, r *cli.Results, a *admin.Cl
 			return cli.Usagef("--%s cannot be combined with the queues of a static topic; set it afterwards with quorate topic update", flag)
 		}
 	}
-	addrs, err := chosen(ctx, a, c.cluster, c.broker)
-	if err != nil {
-		return err
+	var addrs []string
+	for broker := range strings.SplitSeq(c.broker, ",") {
+		found, err := chosen(ctx, a, c.cluster, broker)
+		if err != nil {
+			return err
+		}
+		addrs = append(addrs, found...)
 	}
 	info, err := a.Cluster(ctx)
 	if err != nil {
@@ -108,7 +135,8 @@ func (c *topicChange) putStatic(ctx context.Context, r *cli.Results, a *admin.Cl
 			groups = append(groups, b.BrokerName)
 		}
 	}
-	if _, err := a.PutStaticTopic(ctx, topic, int(c.queues), groups); err != nil {
+	defer cli.Interruptible(r.Cmd)()
+	if _, err := a.PutStaticTopic(cli.WithWarnings(r.Cmd), topic, int(c.queues), groups); err != nil {
 		return err
 	}
 	return r.Add(cli.Fields{"topic": topic, "static": true, "queues": c.queues}, "%sd static topic %s: %d queues", verb, topic, c.queues)

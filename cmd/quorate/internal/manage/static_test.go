@@ -47,7 +47,10 @@ func TestStaticTopicCommands(t *testing.T) {
 	require.Contains(t, s.OK("msg consume S --group g --queue 1 --count 1"), "before")
 	require.Contains(t, s.OK("msg consume S --group g --queue 1 --count 1"), "after")
 
-	s.OK("topic update S --queues 3 -b b")
+	require.Equal(t, table("topic mapping S", "broker"), table("topic move S --undo", "broker"), "a finished move stays")
+	s.Await(cli.ExitUsage, "topic move S --undo --to a", "cannot be combined")
+	s.Await(cli.ExitOK, "topic move S --forget b -y", "b retains 1 message(s)")
+	s.OK("topic update S --queues 3 -b a,b")
 	s.Await(cli.ExitFailed, "topic update S --queues 2", "cannot be lowered")
 	s.Await(cli.ExitFailed, "topic move S --to c", "no registered master")
 	s.Await(cli.ExitFailed, "topic move S --forget b -y", "still serves")

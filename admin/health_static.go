@@ -1,0 +1,81 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/internal/static"
+	"github.com/quorate/quorate/protocol"
+)
+
+// staticProblems finds unfinished changes of static topics in the mappings themselves, because not every tool leaves a record.
+func (c *Client) staticProblems(ctx context.Context, groups []*ReplicaGroup) (all []Problem) {
+	masters, topics := map[string]string{}, map[string]map[string]static.Held{}
+	for _, g := range groups {
+		if !g.hasMaster() || g.Members[0].Err != nil {
+			continue
+		}
+		table, err := c.TopicTable(ctx, g.Members[0].Addr)
+		if err != nil {
+			if !Is(err, protocol.NoPermission, protocol.RequestCodeNotSupported) {
+				all = append(all, Problem{g.Name, "cannot read its static topics: " + err.Error(), "repeat the check", false})
+			}
+			continue
+		}
+		masters[g.Name] = g.Members[0].Addr
+		for topic, text := range table.TopicQueueMappingDetailMap {
+			if m, err := static.Parse(text); err != nil {
+				all = append(all, Problem{g.Name, fmt.Sprintf("the mapping of static topic %s is invalid: %v", topic, err), "correct it with the tool that wrote it", false})
+			} else {
+				topics[topic] = merged(topics[topic], map[string]static.Held{g.Name: {Mapping: m}})
+			}
+		}
+	}
+	for _, topic := range slices.Sorted(maps.Keys(topics)) {
+		l, err := static.Gather(topic, topics[topic])
+		if err != nil {
+			all = append(all, Problem{"topic " + topic, err.Error(), "then run " + operation.Command("topic", "move", topic), true})
+			continue
+		}
+		all = append(all, (&staticTopic{Layout: l, client: c, masters: masters}).problems(ctx)...)
+	}
+	return all
+}
+
+func (t *staticTopic) problems(ctx context.Context) []Problem {
+	spec := moveSpec(t.Topic, nil, nil)
+	p := Problem{Where: "topic " + t.Topic, Remedy: operation.Remedy(protocol.Operation{Continue: spec.Continue, Undo: spec.Undo}), Stops: true}
+	moving := slices.DeleteFunc(t.segments(), func(s StaticSegment) bool { return s.FirstOffset != static.Undecided })
+	switch stale := t.StaleOwners(); {
+	case len(t.Queues) == 0:
+		p.What, p.Remedy = "the static topic has no queues, because its creation was interrupted", "repeat quorate topic create --static, or delete the topic"
+	case len(moving) > 0:
+		p.What = fmt.Sprintf("%d queue(s) of the static topic are moving, so they refuse sends", len(moving))
+	case len(stale) > 0:
+		p.What, p.Remedy = "queues that have moved away are still served by "+strings.Join(stale, ", "), "run `"+spec.Continue+"`"
+	default:
+		return nil
+	}
+	switch r := t.client.staticRecord(ctx, t.Topic); r.State {
+	case operation.Running:
+		p.Remedy = "wait for " + operation.Describe(r.Operation) + ", unless its command has died; " + operation.Remedy(r.Operation)
+	case operation.Interrupted:
+		p.Remedy = operation.Remedy(r.Operation)
+	}
+	return []Problem{p}
+}
+
+// staticRecord returns the unfinished operation on a topic, or the zero value.
+func (c *Client) staticRecord(ctx context.Context, topic string) operation.Record {
+	records, _ := operation.List(ctx, c.site()) // the record only improves advice, and any one master has it
+	for _, r := range records {
+		if r.Kind == operation.Static && r.Subject == topic {
+			return r
+		}
+	}
+	return operation.Record{}
+}
