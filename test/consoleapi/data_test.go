@@ -205,3 +205,17 @@ func TestSQLFilterWorksWithoutEnablePropertyFilter(t *testing.T) {
 	require.Empty(t, page["notices"])
 	require.ElementsMatch(t, ids[10:13], column(page["items"], "id"))
 }
+
+func TestSendAndResendFollowAStaticQueue(t *testing.T) {
+	t.Parallel()
+	n := startBrokers(t, nil, "a", "b")
+	v, a := startConsole(t, n, console.ServerConfig{}), adminOf(t, n)
+	_, err := a.PutStaticTopic(t.Context(), "S", 1, []string{"a"})
+	require.NoError(t, err)
+	v.ok("POST /topics/S/messages", object{"body": "tea", "keys": "k"})
+	v.await("GET /messages?q=k", `"topic":"S"`)
+	_, err = a.MoveStaticTopic(t.Context(), "S", []string{"b"}, nil)
+	require.NoError(t, err)
+	sent := v.ok(fmt.Sprintf("POST /messages/a/%.0f/resend", column(v.ok("GET /messages?q=k", nil)["items"], "logOffset")[0]), nil)
+	require.Equal(t, "b", sent["broker"])
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -109,7 +110,30 @@ func (v *View) Resend(ctx context.Context, in *MessageRef) (Sent, error) {
 	return v.send(ctx, route, m)
 }
 
-func (v *View) send(ctx context.Context, route protocol.TopicRouteData, m *client.Received) (Sent, error) {
+// staticTarget returns the owner and the logical id of a static topic's queue. A stored message names a physical one.
+func (v *View) staticTarget(ctx context.Context, q protocol.MessageQueue) (protocol.MessageQueue, error) {
+	segments, err := v.admin.StaticSegments(ctx, q.Topic)
+	id := int32(-1)
+	if static.IsLogical(q.BrokerName) {
+		id = q.QueueID
+	}
+	for _, s := range segments {
+		if s.Group == q.BrokerName && s.PhysicalQueue == q.QueueID {
+			id = s.Queue
+		}
+		if s.Queue == id && s.Current {
+			return protocol.MessageQueue{Topic: q.Topic, BrokerName: s.Group, QueueID: id}, nil
+		}
+	}
+	return q, cmp.Or(err, invalidf("queue %d of %s is no longer part of static topic %s; send a new message", q.QueueID, q.BrokerName, q.Topic))
+}
+
+func (v *View) send(ctx context.Context, route protocol.TopicRouteData, m *client.Received) (_ Sent, err error) {
+	if len(route.TopicQueueMappingByBroker) > 0 {
+		if m.Queue, err = v.staticTarget(ctx, m.Queue); err != nil {
+			return Sent{}, err
+		}
+	}
 	addr, err := masterOf(route.BrokerDatas, m.Queue.BrokerName)
 	if err != nil {
 		return Sent{}, err
