@@ -43,8 +43,7 @@ func (g *ReplicaGroup) mirrorProgressWarnings(s protocol.MirrorStatus) []Problem
 		return []Problem{{g.Name, "a cut-over has closed the replica group to sends", "stop it if quorate mirror cutover has finished; otherwise repeat that command, " +
 			"or add --undo", false}}
 	case s.Cutover != nil:
-		return []Problem{{g.Name, "a cut-over to this mirror has not finished", "if none is running, repeat quorate mirror cutover, or add --undo; " +
-			"if the source is lost, use quorate cluster operation ls and abandon", false}}
+		return []Problem{{g.Name, "a cut-over to this mirror has not finished", mirrored.CutoverRemedy(s), false}}
 	case s.State == protocol.MirrorDiverged:
 		return []Problem{{g.Name, "the mirror has diverged: its source has other messages at copied offsets", "quorate mirror status names the queues", false}}
 	case s.State == protocol.MirrorFollowing && s.RoundTime == 0:

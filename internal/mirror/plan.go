@@ -49,6 +49,9 @@ func (cfg *Config) requireSameGroups(ctx context.Context, all moves) error {
 	return err
 }
 
+var errPromotedAlone = refusef("the target was promoted without a cut-over, and lacks what the source has accepted since; " +
+	"mirror this replica group again into empty stores, or move the others with -b")
+
 // inspect reads both sides, and adopts the options of the mirror that has copied so far.
 func (m *move) inspect(ctx context.Context) (err error) {
 	if m.status, err = m.to.status(ctx, false); err != nil {
@@ -63,8 +66,7 @@ func (m *move) inspect(ctx context.Context) (err error) {
 	m.from.excluded = slices.Compact(slices.Sorted(slices.Values(slices.Concat(m.from.excluded, m.status.Scope.Excluded))))
 	m.scope = mirrored.Scope{Excluded: m.from.excluded, Access: m.scope.Access || m.status.Scope.Access, Inflight: m.status.Scope.Inflight}
 	if !following(m.status) && m.status.Cutover == nil && !m.closed() {
-		return refusef("the target was promoted without a cut-over, and lacks what the source has accepted since; " +
-			"mirror this replica group again into empty stores, or move the others with -b")
+		return errPromotedAlone
 	}
 	return cmp.Or(m.recognizeClosed(), m.recognizeTarget())
 }

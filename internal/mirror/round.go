@@ -131,7 +131,7 @@ func (c *copier) step(ctx context.Context) error {
 	next := time.Now().Add(roundPeriod)
 	defer func() { lifecycle.Sleep(ctx, time.Until(next)) }()
 	if err := c.to.locate(ctx); err != nil {
-		c.session.gaps.Delete(c.name) // the target reports a stopped group itself
+		c.session.setGap(c.name, nil) // the target reports a stopped group itself
 		return err
 	}
 	status, err := c.attach(ctx)
@@ -162,13 +162,13 @@ func (c *copier) attach(ctx context.Context) (mirrored.Status, error) {
 			err = c.begin(ctx)
 		}
 		if err != nil {
-			c.session.gaps.Store(c.name, []string{fmt.Sprintf("replica group %s is not copied: %v", c.name, err)})
+			c.session.setGap(c.name, err)
 			return status, err
 		}
 	case !following(status):
 		return status, errPromoted
 	}
-	c.session.gaps.Delete(c.name)
+	c.session.setGap(c.name, nil)
 	c.first = status.RoundTime == 0
 	if status.Term != c.term {
 		c.term, c.sent, c.sentOffsets, c.open, c.earlier = status.Term, newMetadata(), nil, nil, nil
@@ -279,7 +279,7 @@ func (c *copier) finish(ctx context.Context, latest *round, settled bool) error 
 	report := protocol.MirrorRound{Time: latest.time, LagMessages: now.lag, Diverged: len(now.diverged) > 0, Source: latest.source}
 	problems := slices.Concat(latest.problems, now.problems)
 	if c.first {
-		c.session.set(c.name, now.total-now.lag, now.total)
+		c.session.progress.set(c.name, now.total-now.lag, now.total)
 	}
 	if !settled {
 		return c.report(ctx, report, now.diverged, problems)

@@ -3,6 +3,8 @@ package mirror
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -15,24 +17,31 @@ import (
 
 // session is what the copiers of one command share. Safe for concurrent use.
 type session struct {
-	firstCopy
+	progress *firstCopy
 
-	// gaps has the problems of replica groups that cannot store their own, as lists of strings. All other groups store them instead.
-	// The key is a broker name, or "" for the comparison of both sides.
-	gaps sync.Map
+	// These replica groups cannot store their own problems, so all others do.
+	mu       sync.Mutex
+	oneSided []string
+	gaps     map[string]string // by the name of a group that both sides have
 }
 
 func (cfg *Config) newSession() *session {
-	return &session{firstCopy: firstCopy{report: cfg.Progress, groups: map[string][2]int64{}}}
+	return &session{progress: &firstCopy{report: cfg.Progress, groups: map[string][2]int64{}}, gaps: map[string]string{}}
 }
 
-func (s *session) problems() (all []string) {
-	for _, value := range s.gaps.Range {
-		if list, ok := value.([]string); ok {
-			all = append(all, list...)
-		}
+// setGap records why a replica group is no mirror. nil deletes that.
+func (s *session) setGap(name string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if delete(s.gaps, name); err != nil {
+		s.gaps[name] = fmt.Sprintf("replica group %s is not copied: %v", name, err)
 	}
-	return all
+}
+
+func (s *session) problems() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.AppendSeq(slices.Clone(s.oneSided), maps.Values(s.gaps))
 }
 
 // Run copies until ctx ends or every replica group is promoted. It fails only if it cannot start.
@@ -53,11 +62,16 @@ func Run(ctx context.Context, cfg Config) error {
 // discover reads both sides, and records where they differ.
 func (cfg *Config) discover(ctx context.Context, shared *session) (sides, error) {
 	s, err := cfg.sides(ctx)
-	if err == nil {
-		missing, spare := cfg.oneSided(ctx, s)
-		shared.gaps.Store("", append(missing, spare...))
+	if err != nil {
+		return s, err
 	}
-	return s, err
+	missing, spare := cfg.oneSided(ctx, s)
+	shared.mu.Lock()
+	defer shared.mu.Unlock()
+	paired := s.paired()
+	maps.DeleteFunc(shared.gaps, func(name, _ string) bool { return !slices.Contains(paired, name) })
+	shared.oneSided = slices.Concat(missing, spare)
+	return s, nil
 }
 
 // start returns once a replica group is ready to be copied. The others are left to their copiers.
@@ -117,7 +131,7 @@ func (cfg *Config) follow(ctx context.Context, shared *session, s sides) {
 	running, promoted, ended := map[string]bool{}, map[string]bool{}, make(chan string)
 	for {
 		for _, name := range s.paired() {
-			if running[name] || promoted[name] && !cfg.To.target(s.targets[name]).emptied(ctx) {
+			if running[name] || promoted[name] && newCopier(cfg, name, shared).staysPromoted(ctx) {
 				continue
 			}
 			running[name] = true
@@ -147,10 +161,16 @@ func (cfg *Config) follow(ctx context.Context, shared *session, s sides) {
 	}
 }
 
-// emptied reports whether a promoted replica group has been restarted with empty stores.
-func (g *group) emptied(ctx context.Context) bool {
-	status, err := g.probe(ctx, false)
-	return err == nil && status.State != protocol.MirrorPromoting && status.State != protocol.MirrorPromoted
+// staysPromoted is false once a promoted replica group has empty stores again. Until then, it is a problem if its source accepts sends.
+func (c *copier) staysPromoted(ctx context.Context) bool {
+	if c.locate(ctx) != nil {
+		return true
+	}
+	m := move{copier: c}
+	if err := m.inspect(ctx); err == nil || errors.Is(err, errPromotedAlone) {
+		c.session.setGap(c.name, err)
+	}
+	return m.status.State != protocol.MirrorNone && !following(m.status)
 }
 
 // firstCopy sums the progress of all replica groups.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/internal/operation"
@@ -80,12 +81,14 @@ func errPromotedTarget(name string) error {
 func (cfg *Config) undo(ctx context.Context, all moves, o UndoOptions) (restored []string, failed error) {
 	mirrors, silence := cfg.mirrors(ctx, all)
 	for _, s := range mirrors {
-		if i := slices.IndexFunc(all, func(m *move) bool { return m.name == s.BrokerName }); !following(s.Status) && (i >= 0 || s.Cutover != nil) {
+		switch i := slices.IndexFunc(all, func(m *move) bool { return m.name == s.BrokerName }); {
+		case i < 0 && s.Cutover == nil:
+		case !following(s.Status):
 			return nil, errPromotedTarget(s.BrokerName)
-		} else if i >= 0 {
-			all[i].to, all[i].status, all[i].reached = s.group, s.Status, true
-		} else if s.Cutover != nil {
+		case i < 0:
 			failed = errors.Join(failed, fmt.Errorf("%s has a cut-over, but its source is absent; start it, and repeat the command", s.BrokerName))
+		default:
+			all[i].to, all[i].status, all[i].reached = s.group, s.Status, true
 		}
 	}
 	silence = cmp.Or(silence, errors.New("it is not a mirror"))
@@ -124,6 +127,8 @@ func (m *move) checkUndo(ctx context.Context, force bool, silence error) error {
 		silence = errors.New("it has no record of this cut-over")
 	}
 	switch committed := m.source.Closing != nil && m.source.Closing.Committed; {
+	case m.closed() && admin.Is(silence, protocol.NoPermission) && !force:
+		return refusef("the target runs, and an operator may have promoted it; give its credentials, so that it can be checked: %w", silence)
 	case m.closed() && (committed || m.recorded() == nil) && !force:
 		return refusef("the target may have been promoted, and both sides would then accept sends; start it and name it with --to, "+
 			"or add --force if it is lost for good. The target cannot be checked: %s", silence.Error())

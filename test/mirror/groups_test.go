@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/mirror"
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -111,5 +112,23 @@ func TestPromotionDoesNotWaitForAStoppedGroup(t *testing.T) {
 		require.ErrorContains(t, err, "a: not promoted")
 		require.Less(t, time.Since(began), time.Second)
 		r.OK(to.SendTo(0, "T", "own", ""))
+	})
+}
+
+func TestPromotedGroupWithAnOpenSourceIsAProblem(t *testing.T) {
+	onMirror(t, setup{}, func(t *testing.T, r *rig) {
+		r.OK(r.from.addGroup().SendTo(0, "T", "of b", ""))
+		to := r.to.addGroup()
+		r.run()
+		r.caughtUp()
+		_, err := mirror.Promote(t.Context(), r.cfg.To, "b", 0)
+		require.NoError(t, err)
+		r.awaitProblem("b is not copied: the target was promoted without a cut-over")
+		to.Kill(0)
+		to.Nodes[0].Disk = vfs.NewMemory(1 << 30)
+		to.Start(0)
+		r.awaitStatus(func(s protocol.MirrorStatus) bool { return len(s.Problems) == 0 })
+		r.caughtUp()
+		require.Equal(t, []string{"of b"}, to.bodies("T"))
 	})
 }

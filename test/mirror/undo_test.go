@@ -2,6 +2,7 @@ package mirror_test
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -229,5 +230,19 @@ func TestStandbyIgnoresACutoverToAThirdCluster(t *testing.T) {
 		require.NoError(t, err)
 		require.Contains(t, warnings, "consumer group off is disabled")
 		r.to.requireServing()
+	})
+}
+
+func TestUndoRefusesATargetThatDeniesAccess(t *testing.T) {
+	onCopy(t, func(t *testing.T, r *rig) {
+		r.killCutover(atStep("disabling"))
+		r.promote(0)
+		r.to.Stop(0)
+		maps.Copy(r.to.Nodes[0].Keys, cluster.Keys{
+			"authenticationEnabled": "true", "innerClientAuthenticationCredentials": `{"accessKey":"operator","secretKey":"operator-secret"}`,
+		})
+		r.to.Start(0)
+		require.ErrorContains(t, r.undoAlone(mirror.UndoOptions{}), "give its credentials")
+		r.from.requireClosed()
 	})
 }

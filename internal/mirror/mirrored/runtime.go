@@ -40,3 +40,12 @@ func ReadOnly(config map[string]string) string {
 	}
 	return ""
 }
+
+// CutoverRemedy says how to end a target's unfinished cut-over.
+func CutoverRemedy(s protocol.MirrorStatus) string {
+	undo := "or add --undo"
+	if s.State == protocol.MirrorPromoting || s.State == protocol.MirrorPromoted {
+		undo = "but do not undo it"
+	}
+	return "if none is running, repeat quorate mirror cutover, " + undo + "; if the source is lost, use quorate cluster operation ls and abandon"
+}

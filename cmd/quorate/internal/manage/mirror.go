@@ -218,8 +218,7 @@ func noteMirrorProblems(cmd *cobra.Command, s mirror.GroupStatus, omissions bool
 		}
 	}
 	if s.Cutover != nil {
-		cli.Note(cmd, "warning: %s: a cut-over has not finished; if none is running, repeat quorate mirror cutover, or add --undo; "+
-			"if the source is lost, use quorate cluster operation ls and abandon", s.BrokerName)
+		cli.Note(cmd, "warning: %s: a cut-over has not finished; %s", s.BrokerName, mirrored.CutoverRemedy(s.MirrorStatus))
 	}
 }
 
