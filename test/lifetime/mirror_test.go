@@ -30,21 +30,28 @@ const (
 	divergedRule = "only reused offsets make a mirror diverge"
 )
 
-// hasMirror selects the seeds with a second site. They have no lite or static topics, which a mirror refuses.
+// hasMirror selects the seeds with a second site. They have no lite or static topics, which a mirror leaves out.
 func hasMirror(seed uint64) bool { return seed%4 == 2 }
 
-// secondSite is a cluster that mirrors the replica group, and its operator.
-type secondSite struct {
-	*world // the source
-
-	target      *world // has no clients, and is not among the site's groups
+// standby is the cluster that mirrors the source, and its operator.
+type standby struct {
 	targetAdmin *admin.Client
 	controller  *cluster.Node
+	pairs       []*secondSite
 	mirrors     []func() // each kills one
+	promoted    bool
+}
 
-	reused    bool // the source has continued from a shorter log
-	unchecked bool // it has done so since the last comparison
-	promoted  bool
+// secondSite is one replica group on both sides.
+type secondSite struct {
+	*world // the source
+	*standby
+
+	target *world // has no clients, and is not among the site's groups
+
+	reused     bool      // the source has continued from a shorter log
+	unchecked  bool      // it has done so since the last comparison
+	completeTo time.Time // as its promotion has reported
 
 	copied    map[string]bool // the ids that comparisons have found at the target
 	cancelled []*entry        // at the last comparison
@@ -54,7 +61,7 @@ type secondSite struct {
 	targetBegin      int64 // of its log, at expired
 }
 
-var _ = registerOnce(func(w *world) []action {
+var _ = register(func(w *world) []action {
 	if !w.mirrored {
 		return nil
 	}
@@ -64,9 +71,8 @@ var _ = registerOnce(func(w *world) []action {
 	w.effect(divergedEffect)
 	w.onStart, w.onStep, w.onAudit = append(w.onStart, s.begin), append(w.onStep, s.observeTarget), append(w.onAudit, s.compare)
 	w.onRestored = append(w.onRestored, func() { s.reused, s.unchecked = true, true })
-	s.planTakeover()
 	t := s.target
-	return []action{
+	actions := []action{
 		{name: "start a mirror", weight: 4, steady: true, run: func(*rand.Rand) bool { return len(s.mirrors) < 2 && s.runMirror() }},
 		{name: "kill a mirror", weight: 3, run: func(r *rand.Rand) bool { return len(s.mirrors) > 0 && s.killMirror(r.IntN(len(s.mirrors))) }},
 		{name: "end a broker of the target", weight: 5, run: func(r *rand.Rand) bool { return s.strike(r, t) }},
@@ -79,6 +85,11 @@ var _ = registerOnce(func(w *world) []action {
 			return w.operate("expire at "+addr, func(ctx context.Context) error { return w.admin.Clean(ctx, addr, admin.ExpiredCommitLog) }) == nil
 		}},
 	}
+	if w.name == firstGroup {
+		s.planTakeover()
+		return actions
+	}
+	return append(actions, action{name: "cut over without a replica group", weight: 3, steady: true, run: s.stopAndCutOver})
 })
 
 const skippedEffect, divergedEffect = "source outruns the mirror", "divergence of a mirror"
@@ -90,15 +101,28 @@ func (s *secondSite) start() {
 	if i := slices.IndexFunc(s.servers, func(n *cluster.Node) bool { return n.Addr() == s.proxy }); i >= 0 {
 		s.servers[i].Keys["namesrvAddr"] = source
 	}
-	nameServer := s.StartNameServer(nil)
-	s.controller, s.targetAdmin = s.StartControllers(1, nil)[0], admin.New(s.operator, []string{nameServer.Addr()})
-	s.servers = append(s.servers, nameServer, s.controller)
+	if s.name == firstGroup {
+		nameServer := s.StartNameServer(nil)
+		s.site.standby = &standby{controller: s.StartControllers(1, nil)[0], targetAdmin: admin.New(s.operator, []string{nameServer.Addr()})}
+		s.servers = append(s.servers, nameServer, s.site.standby.controller)
+	}
+	s.standby = s.site.standby
+	s.pairs = append(s.pairs, s)
 	s.target = &world{site: s.site, name: s.name, ledger: newLedger("t", s.violate)}
 	s.target.onStuck = []func(){s.target.emptyOutdatedStores}
 }
 
-// begin starts the target's brokers, which accept smaller messages than the source sends, and the first mirror.
+// begin starts the target's replica group, and with the first one a mirror.
 func (s *secondSite) begin() {
+	if s.name != firstGroup {
+		s.join()
+	} else if s.startTarget(); s.target.awaitGroup() {
+		s.runMirror()
+	}
+}
+
+// startTarget starts the target's brokers, which accept smaller messages than the source sends.
+func (s *secondSite) startTarget() {
 	t := s.target
 	t.keys = maps.Clone(s.keys)
 	maps.DeleteFunc(t.keys, func(key, _ string) bool { return strings.HasPrefix(key, "tiered") })
@@ -108,9 +132,6 @@ func (s *secondSite) begin() {
 	})
 	t.addMember(newDisk())
 	t.addMember(newDisk())
-	if t.awaitGroup() {
-		s.runMirror()
-	}
 }
 
 // observeTarget notes when the target's retention has deleted a file.
@@ -241,7 +262,9 @@ func (s *secondSite) resolve(problems []string) {
 		case mirrored.Ordinary(topic):
 			_ = s.operate("delete "+topic+" at the target", func(ctx context.Context) error { return s.targetAdmin.DeleteTopic(ctx, clusterName, topic) }) // the problem stays
 			if topic == busyTopic || topic == idleTopic {
-				s.expired, s.emptied = time.Now(), time.Now()
+				for _, p := range s.pairs {
+					p.expired, p.emptied = time.Now(), time.Now()
+				}
 			}
 		default:
 			s.emptyTarget()
@@ -282,7 +305,7 @@ func entryID(r message.Record) string {
 
 // compare follows each audit, when the consumers stand still.
 func (s *secondSite) compare() {
-	if s.promoted {
+	if s.promoted || s.mayBeRetired() {
 		return
 	}
 	s.ledger.update(func() {

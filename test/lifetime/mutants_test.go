@@ -17,7 +17,7 @@ import (
 
 var mutantsFlag = flag.Bool("mutants", false, "build the product with each fix undone, and require TestLifetime to fail")
 
-// Within how many seeds a mutant must be caught. -growing runs one in four.
+// Within how many seeds a mutant must be caught. -growing runs three in eight.
 const (
 	mutantSeeds        = "200"
 	growingMutantSeeds = "400"
@@ -63,7 +63,8 @@ var growingMutants = map[string]edit{
 
 // mirrorMutants need a second site.
 var mirrorMutants = map[string]edit{
-	"append at the queue's end": {"broker/internal/mirror/append.go", "if next != h.From {", "if next < 0 {"},
+	"append at the queue's end":   {"broker/internal/mirror/append.go", "if next != h.From {", "if next < 0 {"},
+	"inventory of stopped groups": {"internal/inventory/inventory.go", "return Complete(ctx, c, registered)", "return registered, nil"},
 }
 
 const (

@@ -15,8 +15,9 @@ import (
 // scaleTime bounds the wait for a retirement or a pause without faults. It adds the longest timer and a pause to recoveryTime.
 const scaleTime = recoveryTime + 2*time.Minute
 
-// grows reports whether a seed adds a second replica group. Most do not, because it doubles the cost of a run.
-func grows(seed uint64) bool { return seed%4 == 0 }
+// grows reports whether a seed adds a second replica group. Most do not, because it doubles the cost of a run. Half of the seeds
+// with a mirror do.
+func grows(seed uint64) bool { return seed%4 == 0 || seed%variants == 2 }
 
 // growthStep is the step before which the second replica group joins.
 func growthStep(seed uint64) int { return rand.New(rand.NewPCG(seed, seed)).IntN(scheduleSteps / 3) }

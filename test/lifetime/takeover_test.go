@@ -31,17 +31,22 @@ func (s *secondSite) planTakeover() {
 		})
 		return
 	}
-	var completeTo, returned time.Time
+	var returned time.Time
 	s.onEnd = append(s.onEnd, func() {
 		if s.unchecked && !s.audit() || s.failed() {
 			return
 		}
-		completeTo, returned = s.promote(r), time.Now()
+		s.promote(r)
+		returned = time.Now()
 		s.runMirror()
 		_ = s.send(s.master(), s.ledger.add(busyTopic)) // the ledger has the result
 		promoted()
 	})
-	s.onLast = append(s.onLast, func() { s.checkTakeover(completeTo, returned) })
+	s.onLast = append(s.onLast, func() {
+		for _, p := range s.inService() {
+			p.checkTakeover(p.completeTo, returned)
+		}
+	})
 }
 
 // interrupt runs a command, and kills it or strikes one of the sides at some time within most.
@@ -49,7 +54,8 @@ func (s *secondSite) interrupt(r *rand.Rand, most time.Duration, run func(contex
 	done, kill := s.command(run)
 	time.Sleep(upTo(r, most))
 	if r.IntN(2) == 0 {
-		s.strike(r, pick(r, s.world, s.target))
+		p := pick(r, s.inService()...)
+		p.strike(r, pick(r, p.world, p.target))
 		time.Sleep(upTo(r, most))
 	}
 	kill()
@@ -58,8 +64,10 @@ func (s *secondSite) interrupt(r *rand.Rand, most time.Duration, run func(contex
 	for _, n := range s.servers {
 		require.NoError(s, s.revive(n))
 	}
-	s.awaitGroup()
-	s.target.awaitGroup()
+	for _, p := range s.inService() {
+		p.awaitGroup()
+		p.target.awaitGroup()
+	}
 }
 
 // reusedQueue matches a cut-over's refusal of a queue whose offsets the source has given to other messages.
@@ -84,19 +92,28 @@ func (s *secondSite) complete(what string, run func(context.Context, mirror.Conf
 	return !s.failed()
 }
 
-// promote returns the time that the command reports.
-func (s *secondSite) promote(r *rand.Rand) (completeTo time.Time) {
+// promote notes the times that the command reports.
+func (s *secondSite) promote(r *rand.Rand) {
 	s.promoted = true
 	promote := func(ctx context.Context, cfg mirror.Config) error {
 		groups, err := mirror.Promote(ctx, cfg.To, "", 0)
 		if err == nil {
-			completeTo = time.UnixMilli(groups[0].RoundTime)
+			for i, g := range groups { // both are in name order
+				s.pairs[i].completeTo = time.UnixMilli(g.RoundTime)
+			}
 		}
 		return err
 	}
 	s.interrupt(r, pick(r, 20*time.Millisecond, time.Second), promote)
 	s.complete("promote", promote)
-	return completeTo
+}
+
+func (s *secondSite) runCutover(ctx context.Context, cfg mirror.Config) error {
+	_, err := mirror.Cutover(ctx, cfg, mirror.CutoverOptions{
+		QuietFor: 2 * time.Second, Linger: 3 * time.Second,
+		Confirm: func([]string) error { return nil }, Step: func(text string) { s.notef("cut-over: %s", text) },
+	})
+	return err
 }
 
 // cutOver moves with pending messages, after an attempt that is killed and, if possible, undone.
@@ -105,15 +122,17 @@ func (s *secondSite) cutOver(r *rand.Rand) bool {
 		s.meanwhile(r, name)
 		s.awaitClients()
 	}
-	cutOver := func(ctx context.Context, cfg mirror.Config) error {
-		_, err := mirror.Cutover(ctx, cfg, mirror.CutoverOptions{
-			QuietFor: 2 * time.Second, Linger: 3 * time.Second,
-			Confirm: func([]string) error { return nil }, Step: func(text string) { s.notef("cut-over: %s", text) },
-		})
-		return err
+	for _, p := range s.pairs {
+		if p.mayBeRetired() {
+			p.releaseRetired()
+		}
 	}
-	s.interrupt(r, 18*time.Second, cutOver)
-	if status, err := s.status(); err == nil && status.State == protocol.MirrorFollowing && r.IntN(2) == 0 {
+	s.interrupt(r, 18*time.Second, s.runCutover)
+	mayBePromoted := func(p *secondSite) bool {
+		status, err := p.status()
+		return err != nil || status.State != protocol.MirrorFollowing
+	}
+	if !slices.ContainsFunc(s.inService(), mayBePromoted) && r.IntN(2) == 0 {
 		undo := func(ctx context.Context, cfg mirror.Config) error {
 			_, err := mirror.Undo(ctx, cfg, mirror.UndoOptions{})
 			return err
@@ -122,12 +141,14 @@ func (s *secondSite) cutOver(r *rand.Rand) bool {
 			return false
 		}
 	}
-	if !s.complete("cut-over", cutOver) {
+	if !s.complete("cut-over", s.runCutover) {
 		return false
 	}
-	s.target.findMaster()
-	s.compareOffsets()
-	s.checkTakeover(forever, forever)
+	for _, p := range s.inService() {
+		p.target.findMaster()
+		p.compareOffsets()
+		p.checkTakeover(forever, forever)
+	}
 	return true
 }
 
@@ -135,11 +156,14 @@ func (s *secondSite) cutOver(r *rand.Rand) bool {
 func (s *secondSite) answerChecks() *client.Client {
 	c := s.Connect(client.Config{NameServers: s.targetAdmin.NameServers(), RequestTimeout: requestTime, HeartbeatInterval: time.Second})
 	c.NewProducer(client.ProducerConfig{Group: "transactions", Check: func(_ context.Context, m *client.Received) (state client.TransactionState) {
-		s.ledger.update(func() {
-			if state = client.Commit; s.ledger.byID[string(m.Body)].void != "" {
-				state = client.Rollback
-			}
-		})
+		state = client.Commit
+		for _, p := range s.pairs {
+			p.ledger.update(func() {
+				if e := p.ledger.byID[string(m.Body)]; e != nil && e.void != "" {
+					state = client.Rollback
+				}
+			})
+		}
 		return state
 	}})
 	var running sync.WaitGroup

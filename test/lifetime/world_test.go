@@ -54,7 +54,7 @@ type site struct {
 	setup    *rand.Rand
 	grows    bool // a second replica group joins
 	tiered   bool // the replica groups have a bucket
-	mirrored bool // a second site mirrors the replica group
+	mirrored bool // a second site mirrors the replica groups
 
 	nameServers []*cluster.Node
 	controllers []*cluster.Node // including spares
@@ -64,7 +64,8 @@ type site struct {
 	operator *remoting.Client // its links never fail
 	admin    *admin.Client
 
-	static *staticTopic
+	static  *staticTopic
+	standby *standby // nil unless mirrored
 
 	began  time.Time
 	agenda []repair
