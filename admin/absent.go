@@ -49,7 +49,7 @@ func (c *Client) deleteRecord(ctx context.Context, name string) error {
 		err = c.DeleteKV(ctx, inventory.Namespace, name)
 	}
 	if err != nil {
-		return fmt.Errorf("the NameServers still record replica group %s, so it counts as down; run quorate node forget %[1]s: %w", name, err)
+		return fmt.Errorf("the NameServers still record replica group %s, so it counts as down; repeat the command: %w", name, err)
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func tidy(s *protocol.ScalingState) {
 		return len(groups) == 0 || !paused && s.Mode != protocol.ScalingRetiring
 	})
 	s.Consumers, s.Pauses, s.Retired = orNil(s.Consumers), orNil(s.Pauses), orNil(s.Retired)
-	if len(s.Operations) == 0 {
+	if len(s.Operations) == 0 || s.Mode == protocol.ScalingRetired { // commands no longer reach it, so it would return with stale records
 		s.Operations = nil
 	}
 }

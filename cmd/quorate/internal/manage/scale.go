@@ -105,7 +105,7 @@ func await(ctx context.Context, cmd *cobra.Command, deadline *time.Time, remedy 
 		if !time.Now().Before(*deadline) {
 			return fmt.Errorf("timed out waiting for %s\n%s", text, remedy)
 		}
-		if text != last && time.Since(reported) >= scaleReport {
+		if text != last && ctx.Err() == nil && time.Since(reported) >= scaleReport {
 			cli.Note(cmd, "waiting for %s", text)
 			last, reported = text, time.Now()
 		}
