@@ -84,6 +84,9 @@ func (e *Engine) addReaders(queue string, bound map[string][]*group.Config, posi
 	parent, _, lite := names.SplitLiteQueue(queue)
 	if !lite {
 		for _, name := range e.Offsets.Groups(queue) {
+			if e.Pops(name, queue, 0) { // its position in the index is from its last pull
+				delete(positions, name)
+			}
 			add(name, e.Offsets.Query(name, queue, 0))
 		}
 		return
@@ -182,7 +185,7 @@ func withBacklog(lags []Lag, err error) ([]Lag, error) {
 }
 
 func (e *Engine) lags(ctx context.Context, prefix string, readers readerRule) ([]Lag, error) {
-	if e.index.Stats().Entries == 0 {
+	if e.index.Empty() {
 		return nil, nil
 	}
 	sums := map[place]*Lag{}
