@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
@@ -163,6 +164,9 @@ func (t *Topology) Warnings() (all []Problem) {
 // gives the same route, but is the broker's configured state.
 func (g *ReplicaGroup) permissionWarnings() []Problem {
 	if !g.readOnlyRoute || !g.hasMaster() {
+		return nil
+	}
+	if s, _ := mirrored.StatusIn(g.Members[0].Runtime); s.Closed {
 		return nil
 	}
 	if mode := g.Members[0].Runtime["scalingMode"]; mode == protocol.ScalingRetiring || mode == protocol.ScalingRetired {

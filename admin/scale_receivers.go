@@ -32,7 +32,7 @@ func (s *planner) checkReceivers(ctx context.Context, c *Client) error {
 		if err != nil {
 			return err
 		}
-		if config := ParseConfig(text); config["enableLmq"] != "true" || config["enableMultiDispatch"] != "true" {
+		if !hasLMQKeys(ParseConfig(text)) {
 			return fmt.Errorf("replica group %s would refuse every message of the lite topic %s; set enableLmq=true and enableMultiDispatch=true "+
 				"on its brokers first", g.name, p.Topic)
 		}
