@@ -46,7 +46,11 @@ func (c *Client) MoveStaticTopic(ctx context.Context, topic string, to, forget [
 // in which that may have accepted sends.
 func (c *Client) UndoStaticMove(ctx context.Context, topic string) ([]StaticSegment, error) {
 	spec := operation.Spec{Kind: operation.Static, Subject: topic, Continue: moveSpec(topic, nil, nil).Undo, Partial: true}
-	return c.changeStatic(ctx, spec, func(ctx context.Context, t *staticTopic) error { return t.undo(ctx) })
+	var final error
+	if r := c.staticRecord(ctx, topic); r.ID != "" && r.Undo == "" && r.Continue != spec.Continue {
+		final = fmt.Errorf("%s cannot be undone any more; %s, and then move the queues back with --to", operation.Describe(r.Operation), operation.Remedy(r.Operation))
+	}
+	return c.changeStatic(ctx, spec, func(ctx context.Context, t *staticTopic) error { return t.undo(ctx, final) })
 }
 
 func moveSpec(topic string, to, forget []string) operation.Spec {
@@ -78,7 +82,8 @@ func (t *staticTopic) forget(ctx context.Context, groups []string) error {
 	return operation.Begin(ctx)
 }
 
-func (t *staticTopic) undo(ctx context.Context) error {
+// undo fails with final, unless that is nil, if it finds no queue to return.
+func (t *staticTopic) undo(ctx context.Context, final error) error {
 	if err := t.requireQueues(); err != nil {
 		return err
 	}
@@ -89,6 +94,9 @@ func (t *staticTopic) undo(ctx context.Context) error {
 		}
 	}
 	if len(origins)+len(receivers) == 0 && t.require(t.owners()) == nil {
+		if final != nil {
+			return final
+		}
 		operation.Warnf(ctx, "static topic %s has no unfinished move, so its queues stay where they are; move them with --to", t.Topic)
 	}
 	if err := t.withdraw(ctx, func(id int) bool { return origins[id] != "" }); err != nil {
@@ -159,6 +167,9 @@ func (t *staticTopic) withdraw(ctx context.Context, chosen func(id int) bool) er
 // complete carries out the planned moves.
 func (t *staticTopic) complete(ctx context.Context) error {
 	if err := t.transfer(ctx); err != nil {
+		return err
+	}
+	if err := operation.DropUndo(ctx); err != nil { // the final mapping does not say where its queues came from
 		return err
 	}
 	if err := t.publish(ctx, nil); err != nil {

@@ -28,7 +28,6 @@ var ErrBusy = errors.New("another operation is in the way")
 type claim struct {
 	cluster inventory.Cluster
 	name    string
-	record  *protocol.Operation
 	master  atomic.Pointer[string] // the last one known; a retired group is no longer registered
 	members sync.Map               // has the address of each broker that was seen in the group
 }
@@ -55,10 +54,10 @@ func unsupported(err error) bool {
 }
 
 // persist sends an action, and repeats it for retryFor at whichever broker is the master.
-func (c *claim) persist(ctx context.Context, action string) (status protocol.ScalingStatus, err error) {
+func (c *claim) persist(ctx context.Context, action string, o protocol.Operation) (status protocol.ScalingStatus, err error) {
 	for deadline := time.Now().Add(retryFor); ; {
 		addr := *c.master.Load()
-		err = c.cluster.Call(ctx, addr, &protocol.ClaimRequest{Action: action}, c.record, &status)
+		err = c.cluster.Call(ctx, addr, &protocol.ClaimRequest{Action: action}, o, &status)
 		if err == nil || superseded(err) || unsupported(err) || !lifecycle.Sleep(ctx, retryPause) {
 			return status, err
 		}
@@ -82,7 +81,7 @@ func (r *run) takeAll(ctx, held context.Context, clusters []inventory.Cluster) e
 			if g.State() != inventory.Up {
 				continue
 			}
-			c := &claim{cluster: cluster, name: g.BrokerName, record: &r.record}
+			c := &claim{cluster: cluster, name: g.BrokerName}
 			c.note(g)
 			err := r.take(ctx, c)
 			if err != nil && r.skips(ctx, c, err) {
@@ -114,7 +113,7 @@ func (r *run) skips(ctx context.Context, c *claim, err error) bool {
 func (r *run) take(ctx context.Context, c *claim) error {
 	for deadline := time.Now().Add(Period); ; {
 		late := time.Now().After(deadline)
-		status, err := c.persist(ctx, ActionTake)
+		status, err := c.persist(ctx, ActionTake, r.record)
 		if err != nil {
 			return err
 		}
@@ -145,7 +144,7 @@ func (r *run) checkRecords(records []protocol.Operation) error {
 // renew outlasts every failure but a refusal, because a restarted or new master has the claim too.
 func (r *run) renew(ctx context.Context, c *claim) {
 	for lifecycle.Sleep(ctx, renewEvery) {
-		if _, err := c.persist(ctx, ActionRenew); superseded(err) {
+		if _, err := c.persist(ctx, ActionRenew, protocol.Operation{ID: r.record.ID, Kind: r.spec.Kind}); superseded(err) {
 			r.stop(fmt.Errorf("replica group %s: %w", c.name, err))
 			return
 		}
@@ -161,7 +160,7 @@ func (r *run) releaseAll(ctx context.Context, finished bool) {
 	var releasing sync.WaitGroup
 	for _, c := range r.claims {
 		releasing.Go(func() {
-			if _, err := c.persist(ctx, action); err != nil && finished && r.begun.Load() && !unsupported(err) {
+			if _, err := c.persist(ctx, action, r.record); err != nil && finished && r.begun.Load() && !unsupported(err) {
 				Warnf(ctx, "the command has ended, but replica group %s may still report it as interrupted; "+
 					"if so, run quorate cluster operation abandon %s --yes: %v", c.name, r.record.ID, err)
 			}

@@ -98,16 +98,28 @@ func Begin(ctx context.Context) error {
 	if r == nil {
 		return nil
 	}
-	r.begin.Do(func() {
-		r.begun.Store(true)
-		for _, c := range r.claims {
-			if _, err := c.persist(ctx, ActionRecord); err != nil && !r.skips(ctx, c, err) {
-				r.beginErr = fmt.Errorf("cannot record the operation at replica group %s: %w", c.name, err)
-				return
-			}
-		}
-	})
+	r.begin.Do(func() { r.beginErr = r.store(ctx) })
 	return r.beginErr
+}
+
+// DropUndo removes the undo from the record, and must precede the step from which the operation can only continue.
+func DropUndo(ctx context.Context) error {
+	r := runOf(ctx)
+	if r == nil || r.record.Undo == "" {
+		return nil
+	}
+	r.record.Undo = ""
+	return r.store(ctx)
+}
+
+func (r *run) store(ctx context.Context) error {
+	r.begun.Store(true)
+	for _, c := range r.claims {
+		if _, err := c.persist(ctx, ActionRecord, r.record); err != nil && !r.skips(ctx, c, err) {
+			return fmt.Errorf("cannot record the operation at replica group %s: %w", c.name, err)
+		}
+	}
+	return nil
 }
 
 // Undone has the record deleted although the operation fails, because it has taken back all changes.

@@ -126,7 +126,7 @@ func (k *Keeper) changeClaim(ctx context.Context, action string, o protocol.Oper
 		if err := k.tenure.renew(o.ID); err != nil {
 			return err
 		}
-		next.Operations = slices.Concat(others, []protocol.Operation{o})
+		next.Claim, next.Operations = &o, slices.Concat(others, []protocol.Operation{o})
 	case operation.ActionRelease, operation.ActionFinish:
 		if operation.Holder(next).ID != o.ID { // the request may be a repetition
 			return k.replicateClaim(ctx)
