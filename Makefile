@@ -118,6 +118,9 @@ e2e: build
 # apidiff and a rolling upgrade with rollback, against each release. Needs the git history.
 upgrade: build
 	QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -tags history -count=1 -parallel 4 -timeout 15m ./test/release
+	dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && git archive bd15984 | tar x -C "$$dir" && \
+		$(GO) -C "$$dir" build -trimpath -buildvcs=false -o quorate ./cmd/quorate && \
+		$(GO) test $(TESTFLAGS) -count=1 -parallel 4 -timeout 30m ./cmd/quorate -run TestMultiStepCommands -every-request -release "$$dir/quorate"
 
 # Everything that is too long for the gate, with a new random seed. Takes hours and needs root.
 long:

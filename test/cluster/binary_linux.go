@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -21,7 +22,7 @@ type binary struct {
 
 func launchBinary(n *Node) (_ run, err error) {
 	c := n.cluster
-	if c.binary == "" {
+	if c.binary == "" && n.Binary == "" {
 		if c.binary, err = process.Build(c.Context(), c.TempDir()); err != nil {
 			return nil, err
 		}
@@ -35,7 +36,7 @@ func launchBinary(n *Node) (_ run, err error) {
 		return nil, err
 	}
 	r := &binary{node: n}
-	r.process, err = process.Start(process.Spec{Name: n.String(), Path: c.binary, Args: []string{string(n.role), "-c", file}, Env: Keys{"HOME": n.Dir}})
+	r.process, err = process.Start(process.Spec{Name: n.String(), Path: cmp.Or(n.Binary, c.binary), Args: []string{string(n.role), "-c", file}, Env: Keys{"HOME": n.Dir}})
 	return r, err
 }
 

@@ -42,6 +42,8 @@ type Node struct {
 	Disk vfs.FS
 	// Bucket replaces the objects at a broker's tieredStoreUrl. Binaries ignore it.
 	Bucket bucket.Bucket
+	// Binary, if set, runs the node as a process of that program, such as an earlier release. FakeTime does not support it.
+	Binary string
 
 	cluster *Cluster
 	role    role
@@ -209,7 +211,7 @@ func (n *Node) Launch() error {
 		return fmt.Errorf("%s is running already", n)
 	}
 	launch := launchEmbedded
-	if n.cluster.mode == Binaries {
+	if n.cluster.mode == Binaries || n.Binary != "" {
 		launch = launchBinary
 	}
 	r, err := launch(n)
