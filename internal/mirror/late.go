@@ -95,8 +95,11 @@ func (m *move) awaitQuiet(ctx context.Context, period time.Duration) error {
 
 // linger forwards what has reached the source since the promotion, and ends the cut-over. A repetition forwards it again.
 func (m *move) linger(ctx context.Context, period time.Duration) error {
-	if m.status.Cutover == nil { // an earlier command has finished it
+	if m.status.Complete {
 		return nil
+	}
+	if m.status.Cutover == nil { // it was abandoned, or an earlier release has finished it
+		period = 0
 	}
 	w := &watch{move: m, next: map[queueKey]int64{}, visit: m.forward}
 	w.first = func(ctx context.Context, key queueKey, _ protocol.TopicOffset) (int64, error) {
@@ -122,7 +125,7 @@ func (m *move) linger(ctx context.Context, period time.Duration) error {
 		if stranded > 0 {
 			return refusef("%d POP messages are still in flight at the source, and move only when their invisible time ends; use a longer --linger", stranded)
 		}
-		return m.changeTarget(ctx, protocol.MirrorEndCutover, nil)
+		return m.changeTarget(ctx, protocol.MirrorEndCutover, struct{}{})
 	})
 }
 

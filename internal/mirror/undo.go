@@ -183,7 +183,11 @@ func (m *move) undoAtTarget(ctx context.Context, action string) error {
 	if err := m.to.locate(ctx); err != nil {
 		return err
 	}
-	if err := m.changeTarget(ctx, action, m.status.Cutover); err != nil || following(m.status) {
+	var body any
+	if action == protocol.MirrorBeginCutover {
+		body = m.status.Cutover
+	}
+	if err := m.changeTarget(ctx, action, body); err != nil || following(m.status) {
 		return err
 	}
 	return errPromotedTarget(m.name)

@@ -246,3 +246,21 @@ func TestUndoRefusesATargetThatDeniesAccess(t *testing.T) {
 		r.from.requireClosed()
 	})
 }
+
+func TestAnAbandonedCutoverStillForwardsTheRest(t *testing.T) {
+	onCopy(t, func(t *testing.T, r *rig) {
+		r.killCutover(atStep("disabling"))
+		time.Sleep(operation.Period)
+		r.OK(r.from.Ask(0, &protocol.ChangeMirrorRequest{Action: protocol.MirrorOpenSource}, nil))
+		r.send("not copied")
+		r.OK(r.from.Ask(0, &protocol.ChangeMirrorRequest{Action: protocol.MirrorCloseSource}, nil))
+		r.promote(0)
+		target := inventory.Cluster{RPC: r.Client, NameServers: r.cfg.To.NameServers()}
+		require.NoError(t, mirror.Abandon(t.Context(), target, protocol.Operation{Kind: operation.Cutover}))
+		for range 2 {
+			_, _, err := r.moveNow()
+			require.NoError(t, err)
+			require.Equal(t, 1, strings.Count(fmt.Sprint(r.to.Bodies(0, "T")), "not copied"))
+		}
+	})
+}

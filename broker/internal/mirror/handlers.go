@@ -86,7 +86,7 @@ func (t *term) reply(claim remoting.Claim, inflight *mirrored.Inflight) (*remoti
 	s := t.state.Load()
 	status := mirrored.Status{
 		MirrorStatus: t.statusOf(s), Scope: s.Scope, DivergedTopics: s.DivergedTopics,
-		CanRecord: t.Master.Supports(feature.Operations) == nil, Closing: s.Closing, Inflight: inflight,
+		CanRecord: t.Master.Supports(feature.Operations) == nil, Closing: s.Closing, Inflight: inflight, Complete: s.Complete,
 	}
 	status.Term = id
 	reply, err := paging.Reply(status, nil)
@@ -115,7 +115,8 @@ func (t *term) change(ctx context.Context, c remoting.Call[protocol.ChangeMirror
 		}
 	case protocol.MirrorEndCutover:
 		change = func(s *state) (changed bool, _ error) {
-			changed, s.Cutover = s.Cutover != nil, nil
+			completes := len(c.Body) > 0 && s.Phase == protocol.MirrorPromoted // an abandoned cut-over sends no body
+			changed, s.Cutover, s.Complete = s.Cutover != nil || completes, nil, s.Complete || completes
 			return changed, nil
 		}
 	case protocol.MirrorCloseSource, protocol.MirrorOpenSource, mirrored.CommitSource:

@@ -78,6 +78,7 @@ type state struct {
 	// Replaced are the consumer offsets from before the round at OffsetsTime. No later record repeats them.
 	Replaced []protocol.MirrorOffset `json:"replaced,omitempty"`
 
+	Complete  bool  `json:"complete,omitempty"`  // see mirrored.Status
 	CopiedEnd int64 `json:"copiedEnd,omitempty"` // the end of the CommitLog when the promotion began
 	RewindTo  int64 `json:"rewindTo,omitempty"`  // the time whose consumer offsets the promotion restores
 

@@ -60,6 +60,9 @@ type Inflight struct {
 type Status struct {
 	protocol.MirrorStatus
 
+	// Complete means that a cut-over has brought this promoted target all messages of its source.
+	Complete bool `json:"complete,omitempty"`
+
 	Scope          Scope    `json:"scope,omitzero"`
 	DivergedTopics []string `json:"divergedTopics,omitempty"` // empty if they exceed NamesBytesMax
 
