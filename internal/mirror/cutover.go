@@ -121,11 +121,11 @@ func (cfg *Config) prepare(ctx context.Context, all moves, o CutoverOptions) err
 	switch {
 	case err == nil:
 		return nil
-	case len(open) < len(all):
+	case slices.ContainsFunc(all, func(m *move) bool { return !following(m.status) && !m.status.Complete }):
 		return fmt.Errorf("the cut-over is not finished, and some replica groups are promoted already; repeat the command: %w", err)
 	}
 	o.Step("undoing the cut-over")
-	if _, failed := cfg.undo(context.WithoutCancel(ctx), all, UndoOptions{}); failed != nil {
+	if _, failed := cfg.undo(context.WithoutCancel(ctx), all, UndoOptions{automatic: true}); failed != nil {
 		return errors.Join(err, fmt.Errorf("the source is not restored; repeat the command with --undo: %w", failed))
 	}
 	operation.Undone(ctx)

@@ -21,6 +21,8 @@ type UndoOptions struct {
 	// Force is the operator's word that a target which does not respond accepts no sends, and never will.
 	Force  bool
 	DryRun bool
+
+	automatic bool // no operator vouches that a silent target was not promoted by hand
 }
 
 // Undo restores the source after an interrupted cut-over. It returns the replica groups that had one, also with an error for others.
@@ -41,7 +43,7 @@ func Undo(ctx context.Context, cfg Config, o UndoOptions) (restored []string, _ 
 			all = append(all, m)
 		}
 	}
-	if i := slices.IndexFunc(all, func(m *move) bool { return m.source.Closing != nil }); i >= 0 && o.FindTarget {
+	if i := slices.IndexFunc(all, func(m *move) bool { return m.source.Closing != nil }); i >= 0 && (o.FindTarget || cfg.lacksMirrors(ctx, all)) {
 		cfg.To = NewCluster(cfg.To.rpc, all[i].source.Closing.NameServers)
 	}
 	undo := func(ctx context.Context) (err error) {
@@ -73,6 +75,12 @@ func (cfg *Config) mirrors(ctx context.Context, all moves) ([]GroupStatus, error
 	}), err
 }
 
+// lacksMirrors reports whether the named target shows nothing about the cut-over, so that the recorded one must be tried.
+func (cfg *Config) lacksMirrors(ctx context.Context, all moves) bool {
+	mirrors, err := cfg.mirrors(ctx, all)
+	return len(mirrors) == 0 && !admin.Is(err, protocol.NoPermission)
+}
+
 func errPromotedTarget(name string) error {
 	return refusef("%s is promoted, so its cut-over cannot be undone; repeat the command without --undo", name)
 }
@@ -80,9 +88,12 @@ func errPromotedTarget(name string) error {
 // undo decides for all replica groups first, and then restores as many as it can.
 func (cfg *Config) undo(ctx context.Context, all moves, o UndoOptions) (restored []string, failed error) {
 	mirrors, silence := cfg.mirrors(ctx, all)
+	staged := slices.ContainsFunc(mirrors, func(s GroupStatus) bool { return following(s.Status) })
 	for _, s := range mirrors {
 		switch i := slices.IndexFunc(all, func(m *move) bool { return m.name == s.BrokerName }); {
 		case i < 0 && s.Cutover == nil:
+		case s.Complete && staged: // an earlier cut-over has moved this group
+			all = all.where(func(m *move) bool { return m.name != s.BrokerName })
 		case !following(s.Status):
 			return nil, errPromotedTarget(s.BrokerName)
 		case i < 0:
@@ -93,7 +104,7 @@ func (cfg *Config) undo(ctx context.Context, all moves, o UndoOptions) (restored
 	}
 	silence = cmp.Or(silence, errors.New("it is not a mirror"))
 	for _, m := range all {
-		if err := m.atSource(ctx, func(ctx context.Context) error { return m.checkUndo(ctx, o.Force, silence) }); err != nil {
+		if err := m.atSource(ctx, func(ctx context.Context) error { return m.checkUndo(ctx, o, silence) }); err != nil {
 			return nil, err
 		}
 	}
@@ -113,7 +124,7 @@ func (cfg *Config) undo(ctx context.Context, all moves, o UndoOptions) (restored
 }
 
 // checkUndo refuses unless the target cannot have accepted a send. Either the source's record or the target must show that.
-func (m *move) checkUndo(ctx context.Context, force bool, silence error) error {
+func (m *move) checkUndo(ctx context.Context, o UndoOptions, silence error) error {
 	if err := m.readSource(ctx); err != nil {
 		return err
 	}
@@ -127,9 +138,11 @@ func (m *move) checkUndo(ctx context.Context, force bool, silence error) error {
 		silence = errors.New("it has no record of this cut-over")
 	}
 	switch committed := m.source.Closing != nil && m.source.Closing.Committed; {
-	case m.closed() && admin.Is(silence, protocol.NoPermission) && !force:
+	case m.closed() && o.automatic:
+		return refusef("make sure that nobody has promoted the target, which cannot be checked: %s", silence.Error())
+	case m.closed() && admin.Is(silence, protocol.NoPermission) && !o.Force:
 		return refusef("the target runs, and an operator may have promoted it; give its credentials, so that it can be checked: %w", silence)
-	case m.closed() && (committed || m.recorded() == nil) && !force:
+	case m.closed() && (committed || m.recorded() == nil) && !o.Force:
 		return refusef("the target may have been promoted, and both sides would then accept sends; start it and name it with --to, "+
 			"or add --force if it is lost for good. The target cannot be checked: %s", silence.Error())
 	case m.closed() && m.recorded() == nil:
@@ -169,7 +182,11 @@ func (m *move) fenceUndo(ctx context.Context) error {
 	if !m.source.Closed {
 		return m.undoAtTarget(ctx, protocol.MirrorBeginCutover)
 	}
-	if _, err := m.from.change(ctx, protocol.MirrorCloseSource, nil); err != nil || m.source.Closing == nil || !m.source.Closing.Committed {
+	var record any
+	if m.source.Closing != nil {
+		record = m.source.Closing
+	}
+	if _, err := m.from.change(ctx, protocol.MirrorCloseSource, record); err != nil || m.source.Closing == nil || !m.source.Closing.Committed {
 		return err
 	}
 	return m.undoAtTarget(ctx, protocol.MirrorEndCutover)

@@ -83,7 +83,9 @@ func TestCutoverIsUndoneIfTheTargetDies(t *testing.T) {
 				r.to.Kill(0)
 			}
 		})
-		require.ErrorContains(t, err, "is undone")
+		require.ErrorContains(t, err, "nobody has promoted")
+		r.from.requireClosed()
+		require.NoError(t, r.undoAlone(mirror.UndoOptions{}))
 		r.from.requireServing()
 		r.from.awaitRoute(true)
 		require.NotContains(t, r.from.health(), "cut")
@@ -262,5 +264,21 @@ func TestAnAbandonedCutoverStillForwardsTheRest(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, 1, strings.Count(fmt.Sprint(r.to.Bodies(0, "T")), "not copied"))
 		}
+	})
+}
+
+func TestUndoNoticesAPromotionThatTheSourceHasMissed(t *testing.T) {
+	onCopy(t, func(t *testing.T, r *rig) {
+		r.killCutover(atStep("disabling"))
+		r.promote(0)
+		wrong := r.cfg
+		wrong.To = r.connect(r.startSite(1, nil))
+		_, err := mirror.Undo(t.Context(), wrong, mirror.UndoOptions{})
+		require.ErrorContains(t, err, "is promoted")
+
+		r.OK(r.from.Ask(0, &protocol.ChangeMirrorRequest{Action: protocol.MirrorCloseSource}, nil)) // as release 0.3 does
+		r.to.Kill(0)
+		require.ErrorContains(t, r.undoAlone(mirror.UndoOptions{}), "may have been promoted")
+		r.from.requireClosed()
 	})
 }

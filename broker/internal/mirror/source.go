@@ -50,6 +50,10 @@ func (t *term) changeSource(s *state, c remoting.Call[protocol.ChangeMirrorReque
 		if err := t.Master.Supports(needs); err != nil {
 			return false, err
 		}
+		if given == nil && s.Closing != nil { // release 0.3 continues the cut-over, and will promote without a commit
+			s.Closing = new(*s.Closing)
+			s.Closing.Committed = true
+		}
 		s.Closed = true
 	case protocol.MirrorOpenSource: // the body is the record on which the undo has decided
 		if given != nil && !given.Committed && s.Closing != nil && s.Closing.Committed {
