@@ -45,7 +45,9 @@ func (b *Broker) Routes() [][]remoting.Route {
 			Table: b.topics, Queues: topicQueues{b.statistics(), b}, Progress: b.offsets, Announcer: b.registrar, Replicas: tables{b}, Meter: b.meter, BrokerName: name,
 			Dependents: popCleanup{b}, Log: b.topicDeletions(), Shrinks: shrinks{b}, Retentions: b.tier, Master: deletions{b},
 		}).Routes(),
-		(&group.Handlers{Table: b.groups, Progress: b.offsets, Replicas: tables{b}, Meter: b.meter, Dependents: popCleanup{b}, Log: b.groupDeletions()}).Routes(),
+		b.scaling.Fence((&group.Handlers{
+			Table: b.groups, Progress: b.offsets, Replicas: tables{b}, Meter: b.meter, Dependents: popCleanup{b}, Log: b.groupDeletions(),
+		}).Routes()),
 		(&client.Handlers{
 			Registry: b.clients, Progress: b.offsets, Records: b.messages, BrokerName: name, BrokerAddr: b.addr,
 			Group: b.role, Locks: b.locks, Pulls: b.pulling,

@@ -33,7 +33,9 @@ const (
 
 // Fenced reports whether a master refuses such a request from an operation that has lost its claim.
 func Fenced(code protocol.RequestCode) bool {
-	return code == protocol.CodeQuorateChangeScaling || code == protocol.CodeUpdateAndCreateStaticTopic || code == protocol.CodeQuorateChangeMirror
+	return slices.Contains([]protocol.RequestCode{
+		protocol.CodeQuorateChangeScaling, protocol.CodeUpdateAndCreateStaticTopic, protocol.CodeQuorateChangeMirror, protocol.CodeUpdateAndCreateSubscriptionGroup,
+	}, code)
 }
 
 // Invoke is remoting.InvokeTyped. It adds Field to a change for a replica group that the operation of ctx has claimed.

@@ -108,7 +108,7 @@ func TestASupersededOperationChangesNothing(t *testing.T) {
 		r.OK(r.g.Ask(0, &protocol.ClaimRequest{Action: operation.ActionTake}, frozen))
 		require.NoError(r, operation.Run(r.Context(), operation.Spec{Kind: operation.Roll}, operation.Begin, siteOf(r.Cluster)))
 		for _, req := range []protocol.Request{
-			&protocol.ChangeScalingRequest{}, &protocol.CreateStaticTopicRequest{}, &protocol.ChangeMirrorRequest{},
+			&protocol.ChangeScalingRequest{}, &protocol.CreateStaticTopicRequest{}, &protocol.ChangeMirrorRequest{}, &protocol.UpdateAndCreateSubscriptionGroupRequest{},
 			&protocol.ClaimRequest{Action: operation.ActionRenew}, &protocol.ClaimRequest{Action: operation.ActionRecord},
 		} {
 			require.Contains(r, string(r.g.Ask(0, req, frozen, operation.Field, "frozen").Remark), "lost its claim", "%T", req)
