@@ -24,7 +24,8 @@ func (c *Client) operationHealth(ctx context.Context, groups []*ReplicaGroup) (r
 		what := fmt.Sprintf("%s, started by %s, is %s", operation.Describe(o.Operation), o.Owner, o.State)
 		switch o.State {
 		case operation.Interrupted:
-			r.Problems = append(r.Problems, Problem{"cluster", what, operation.Remedy(o.Operation), false})
+			remedy := fmt.Sprintf("%s; if its subject no longer exists, run `%s`", operation.Remedy(o.Operation), operation.Command("cluster", "operation", "abandon", o.ID))
+			r.Problems = append(r.Problems, Problem{"cluster", what, remedy, false})
 		case operation.Running:
 			r.Notices = append(r.Notices, Problem{"cluster", what, fmt.Sprintf("wait for it; if its command has died, it counts as interrupted within %s", operation.Period), false})
 		}

@@ -91,7 +91,7 @@ func (cfg *Config) oneSided(ctx context.Context, s sides) (missing, spare []stri
 			missing = append(missing, fmt.Sprintf("%s, which the target mirrors; start it, or if it is retired or lost, "+
 				"run quorate mirror promote -b %s --rewind 0", lacks, g.BrokerName))
 		case status.State == protocol.MirrorNone && len(cfg.Topics) == 0:
-			spare = append(spare, lacks+", so the target's is no mirror; start it at the source, or retire it at the target")
+			spare = append(spare, lacks+", so the target's is no mirror; start it at the source, or stop it and run quorate node forget at the target")
 		}
 	}
 	return missing, spare

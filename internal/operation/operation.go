@@ -30,7 +30,7 @@ const (
 	Roll      = "roll"
 )
 
-// Spec describes an operation. Its success deletes all records of its Kind and Subject.
+// Spec describes an operation. Its success deletes all records of its Kind and Subject, or without a Subject all of its Kind.
 type Spec struct {
 	Kind, Subject string
 	// Continue and Undo are results of Command.

@@ -104,9 +104,11 @@ func TestAClaimAndItsRecordSurviveAFailover(t *testing.T) {
 
 func TestASupersededOperationChangesNothing(t *testing.T) {
 	scaleTest(t, false, func(r *scaleRig) {
-		frozen := []byte(`{"id":"frozen","kind":"spread"}`)
+		frozen := []byte(`{"id":"frozen","kind":"cutover","subject":"g"}`)
 		r.OK(r.g.Ask(0, &protocol.ClaimRequest{Action: operation.ActionTake}, frozen))
-		require.NoError(r, operation.Run(r.Context(), operation.Spec{Kind: operation.Roll}, operation.Begin, siteOf(r.Cluster)))
+		r.OK(r.g.Ask(0, &protocol.ClaimRequest{Action: operation.ActionRecord}, frozen))
+		require.NoError(r, operation.Run(r.Context(), operation.Spec{Kind: operation.Cutover}, operation.Begin, siteOf(r.Cluster)))
+		require.Equal(r, "[]", r.health())
 		for _, req := range []protocol.Request{
 			&protocol.ChangeScalingRequest{}, &protocol.CreateStaticTopicRequest{}, &protocol.ChangeMirrorRequest{}, &protocol.UpdateAndCreateSubscriptionGroupRequest{},
 			&protocol.ClaimRequest{Action: operation.ActionRenew}, &protocol.ClaimRequest{Action: operation.ActionRecord},

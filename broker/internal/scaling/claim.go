@@ -112,7 +112,9 @@ func (k *Keeper) changeClaim(ctx context.Context, action string, o protocol.Oper
 		return replicagroup.ErrNotMaster
 	}
 	next := clone(k.state.Load())
-	others := slices.DeleteFunc(slices.Clone(next.Operations), func(stored protocol.Operation) bool { return operation.Same(stored, o) })
+	others := slices.DeleteFunc(slices.Clone(next.Operations), func(stored protocol.Operation) bool {
+		return operation.Same(stored, o) || stored.Kind == o.Kind && o.Subject == "" // the whole cluster includes each group
+	})
 	switch action {
 	case operation.ActionTake:
 		if !k.tenure.vacate(o.ID) {
