@@ -163,7 +163,7 @@ func newNodeRetire() *cobra.Command {
 	var undo bool
 	cmd := &cobra.Command{
 		Use: "retire NAME", Short: "Remove a replica group once its messages are consumed", Args: cli.Args(1, "NAME"),
-		Long: `Take a replica group out of the producers' routes, and refuse their sends 40 s later, or after a shorter --timeout.
+		Long: `Take a replica group out of the producers' routes, and refuse their sends 40 s later, or after half of --timeout if that is less.
 It still accepts consumer retries and the ends of transactions.
 Then wait for consumers, delayed messages, timers, transactions and POP, and remove the group from the cluster.
 
@@ -190,8 +190,9 @@ They stay on the group's disks.`,
 }
 
 func (f *scaleFlags) retire(ctx context.Context, cmd *cobra.Command, c cli.Cluster, r *cli.Results, name string) error {
+	f.Grace = min(routeRefresh, f.timeout/2)
+	began := time.Now()
 	_, err := f.change(ctx, c, r, operation.Retirement(name), func(ctx context.Context) (*admin.ScalePlan, error) {
-		f.Grace = min(routeRefresh, f.timeout)
 		plan, err := c.Admin.PlanRetire(ctx, name, f.ScaleOptions)
 		if err == nil && len(plan.Stopped) > 0 {
 			err = fmt.Errorf("nothing was changed: %s serves queues of the static topics %s, which would refuse sends; "+
@@ -202,7 +203,7 @@ func (f *scaleFlags) retire(ctx context.Context, cmd *cobra.Command, c cli.Clust
 	if err != nil {
 		return err
 	}
-	deadline, leaving, left := time.Now().Add(f.timeout), false, []protocol.ScalingWait{}
+	deadline, leaving, left := time.Now().Add(f.timeout-min(f.Grace, time.Since(began))), false, []protocol.ScalingWait{}
 	remedy := name + " is still retiring; repeat the command to continue, or add --undo to reverse it"
 	err = await(ctx, cmd, &deadline, remedy, func() ([]protocol.ScalingWait, error) {
 		progress, err := c.Admin.FinishRetirement(ctx, name)
