@@ -16,6 +16,7 @@ func newGroupLag() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "lag GROUP", Short: "Show a consumer group's offset, lag and client per queue, or a lite group's largest lags", Args: cli.Args(1, "GROUP"),
 		Example: "  quorate group lag billing --topic orders",
+		PostRun: warnOfStopped,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error { return showLag(ctx, cmd, a, args[0], topic) })
 		},

@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -29,4 +30,21 @@ func newClusterGroups() *cobra.Command {
 			})
 		},
 	}
+}
+
+// warnOfStopped follows a report that has only the replica groups in the routes. It asks only the NameServers, which needs no rights.
+func warnOfStopped(cmd *cobra.Command, _ []string) {
+	cli.Warn(cmd, "a stopped replica group may be missing", cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
+		registered, err := inventory.Registered(ctx, c.Cluster)
+		records, failed := inventory.Records(ctx, c.Cluster)
+		for _, name := range cli.SortedKeys(records) {
+			if err == nil && registered[name].State() == inventory.Down {
+				cli.Note(cmd, "warning: replica group %s is down, so its messages are not included", name)
+			}
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+		return cmp.Or(err, failed)
+	}))
 }

@@ -58,6 +58,7 @@ func newMessageTail() *cobra.Command {
 		Example: "  quorate msg tail orders\n  quorate msg tail orders --from start --follow=false -o json\n" +
 			"  quorate msg tail orders --queue 3 --offset 1500 --count 1\n  quorate msg tail chat --lite session-1 --from start\n" +
 			`  quorate msg tail orders --sql "region = 'eu' AND amount > 100"`,
+		PostRun: warnOfStopped,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if cmd.Flags().Changed("sql") {
 				if r.tags != "" {

@@ -75,5 +75,14 @@ func TestSpreadAndRetireCommands(t *testing.T) {
 		require.Equal(t, "retired", c.Rows("node retire g")[0]["state"])
 		expect(cli.ExitOK, "cluster health")
 		expect(cli.ExitFailed, "node retire misspelt", "not found")
+
+		k := rig.StaticGroup("k", 1, nil)
+		c.Await(cli.ExitOK, "kv get QUORATE_GROUPS k")
+		expect(cli.ExitFailed, "node forget k", "is registered")
+		k.Stop(0)
+		c.Await(cli.ExitOK, "group lag c --topic orders", "replica group k is down")
+		require.Equal(t, cli.Fields{"cluster": "DefaultCluster", "broker": "k", "state": "down", "recorded": true}, c.Rows("cluster groups")[1])
+		expect(cli.ExitOK, "node forget k", "forgot replica group k")
+		expect(cli.ExitOK, "cluster health")
 	})
 }

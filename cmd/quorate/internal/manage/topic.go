@@ -356,6 +356,7 @@ func newTopicStatus() *cobra.Command {
 	return &cobra.Command{
 		Use: "status TOPIC", Short: "Show the first and last offset of each queue", Args: cli.Args(1, "TOPIC"),
 		Example: "  quorate topic status orders",
+		PostRun: warnOfStopped,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				s, err := a.TopicStats(ctx, args[0])
