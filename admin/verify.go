@@ -106,6 +106,9 @@ func (c *Client) VerifyReplicas(ctx context.Context, o VerifyOptions) ([]GroupVe
 		v := verification{client: c, options: o, result: GroupVerification{
 			Name: g.Name, Compared: []string{}, Skipped: []SkippedMember{}, Differences: []ReplicaDifference{},
 		}}
+		if len(g.Members) == 0 {
+			v.result.Skipped = []SkippedMember{{Reason: "the replica group is down", Failed: true}}
+		}
 		v.run(ctx, g.Members)
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
