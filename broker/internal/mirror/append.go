@@ -198,7 +198,7 @@ func (t *term) skip(queue consumequeue.Key, from, to int64) error {
 // storeLate stores what reached the source after the promotion like a send.
 func (t *term) storeLate(queue consumequeue.Key, records []message.Record) error {
 	s := t.state.Load()
-	if s.Phase != protocol.MirrorPromoted || s.Cutover == nil {
+	if s.Phase != protocol.MirrorPromoted || s.Complete {
 		return protocol.Errorf(protocol.IllegalOperation, "replica group %s takes late messages only at the end of a cut-over", t.Broker)
 	}
 	for i := range records {
