@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 
 	"github.com/quorate/quorate/admin"
@@ -137,6 +138,9 @@ func (m *move) checkUndo(ctx context.Context, o UndoOptions, silence error) erro
 		}
 		silence = errors.New("it has no record of this cut-over")
 	}
+	if err := m.checkRecordedBrokers(ctx); err != nil {
+		return err
+	}
 	switch committed := m.source.Closing != nil && m.source.Closing.Committed; {
 	case m.closed() && o.automatic:
 		return refusef("make sure that nobody has promoted the target, which cannot be checked: %s", silence.Error())
@@ -148,8 +152,30 @@ func (m *move) checkUndo(ctx context.Context, o UndoOptions, silence error) erro
 	case m.closed() && m.recorded() == nil:
 		operation.Warnf(ctx, "%s has no record of the cut-over, so it gets brokerPermission=%s, and all its consumer groups are enabled", m.name, readWrite)
 	}
-	operation.Warnf(ctx, "the target was not reached; if it returns unpromoted and reports the cut-over, repeat the undo with --to: %v", silence)
+	operation.Warnf(ctx, "the target was not reached; if it returns unpromoted and reports the cut-over, repeat the undo in its context: %v", silence)
 	return nil
+}
+
+// checkRecordedBrokers asks the target's brokers themselves. They may run although their NameServers do not, or refuse this client.
+func (m *move) checkRecordedBrokers(ctx context.Context) error {
+	for _, addr := range cmp.Or(m.source.Closing, &mirrored.Closing{}).Brokers {
+		var status mirrored.Status
+		err := m.to.site().Call(ctx, addr, &protocol.MirrorStatusRequest{}, nil, &status)
+		_, responded := errors.AsType[*protocol.Error](err) // as a replica does
+		switch {
+		case err == nil && status.State != protocol.MirrorNone && !following(status):
+			return errPromotedTarget(m.name)
+		case admin.Is(err, protocol.NoPermission), err != nil && !responded && !unreachable(err):
+			return refusef("the target runs, and an operator may have promoted it; give its credentials and TLS settings with --context, or stop it: %w", err)
+		}
+	}
+	return nil
+}
+
+// unreachable is false for a server that accepts a connection, and then closes it or fails the handshake.
+func unreachable(err error) bool {
+	failed, ok := errors.AsType[*net.OpError](err)
+	return ok && failed.Op == "dial" || errors.Is(err, context.DeadlineExceeded)
 }
 
 // reopenSource deletes the last record of the cut-over at its end, so that it can be repeated.

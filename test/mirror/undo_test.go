@@ -245,6 +245,10 @@ func TestUndoRefusesATargetThatDeniesAccess(t *testing.T) {
 		})
 		r.to.Start(0)
 		require.ErrorContains(t, r.undoAlone(mirror.UndoOptions{}), "give its credentials")
+		r.to.Stop(0)
+		r.to.Nodes[0].Keys["tls.server.mode"] = "enforcing"
+		r.to.Start(0)
+		require.ErrorContains(t, r.undoAlone(mirror.UndoOptions{Force: true}), "TLS settings")
 		r.from.requireClosed()
 	})
 }

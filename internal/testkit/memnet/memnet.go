@@ -73,7 +73,7 @@ func (n *Network) dial(ctx context.Context, from, addr string) (net.Conn, error)
 	l := n.listeners[addr]
 	n.mu.Unlock()
 	if l == nil {
-		return nil, fmt.Errorf("%w: %s", ErrRefused, addr)
+		return nil, &net.OpError{Op: "dial", Err: fmt.Errorf("%w: %s", ErrRefused, addr)}
 	}
 	local := address(fmt.Sprintf("%s:%d", from, 1024+n.port.Add(1)%64000))
 	client, server := n.pair(from, local, there, l.addr)
@@ -82,7 +82,7 @@ func (n *Network) dial(ctx context.Context, from, addr string) (net.Conn, error)
 		return client, nil
 	case <-l.done:
 		client.reset(ErrRefused)
-		return nil, fmt.Errorf("%w: %s", ErrRefused, addr)
+		return nil, &net.OpError{Op: "dial", Err: fmt.Errorf("%w: %s", ErrRefused, addr)}
 	case <-ctx.Done():
 		client.reset(ErrReset)
 		return nil, context.Cause(ctx)
