@@ -27,14 +27,14 @@ type Problem struct {
 // diskWarnPercent is the default of diskMaxUsedSpaceRatio.
 const diskWarnPercent = 75
 
-// Health checks every NameServer, broker and Controller, and returns the problems, errors first. It fails if no NameServer
-// responds.
+// Health checks every NameServer, broker and Controller, and returns the problems: interrupted commands, then errors, then warnings.
+// It fails if no NameServer responds.
 func (c *Client) Health(ctx context.Context) ([]Problem, error) {
 	inv, err := c.Inventory(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return slices.Concat(c.problems(ctx, inv), c.tierHealth(ctx, inv.Groups).Problems, c.operationHealth(ctx, inv.Groups).Problems), nil
+	return slices.Concat(c.operationHealth(ctx, inv.Groups).Problems, c.problems(ctx, inv), c.tierHealth(ctx, inv.Groups).Problems), nil
 }
 
 func (c *Client) problems(ctx context.Context, inv Inventory) []Problem {

@@ -25,7 +25,7 @@ func (c *Client) CheckHealth(ctx context.Context) (HealthReport, error) {
 		notices = append(notices, g.conditions(severityNotice)...)
 	}
 	return HealthReport{
-		Problems: slices.Concat(c.problems(ctx, inv), tier.Problems, operations.Problems),
+		Problems: slices.Concat(operations.Problems, c.problems(ctx, inv), tier.Problems), // an interrupted command may cause the others
 		Notices:  slices.Concat(notices, inv.Notices(), tier.Notices, operations.Notices, c.consumerWarnings(ctx, inv.Groups)),
 		Scrubs:   scrubs,
 	}, nil

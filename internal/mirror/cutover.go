@@ -192,6 +192,9 @@ func (all moves) finish(ctx context.Context, o CutoverOptions) error {
 		return err
 	}
 	o.Step(fmt.Sprintf("the target accepts sends; give the clients its NameServers now. Forwarding late messages for %s", o.Linger))
+	if err := operation.DropUndo(ctx); err != nil {
+		return err
+	}
 	err = all.each(ctx, retried(func(m *move, ctx context.Context) (err error) {
 		m.left, err = m.from.leftBehind(ctx)
 		return err

@@ -57,7 +57,7 @@ func (s *source) leftBehind(ctx context.Context) (left []string, _ error) {
 			for _, b := range stats.OffsetTable {
 				count += b.MaxOffset - b.MinOffset
 			}
-			o.text += fmt.Sprintf(" with %d retained messages (timers, delays and open transactions are not counted)", count)
+			o.text += fmt.Sprintf(" with %d retained messages", count)
 		}
 		left = append(left, o.text)
 	}

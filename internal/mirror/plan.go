@@ -50,7 +50,7 @@ func (cfg *Config) requireSameGroups(ctx context.Context, all moves) error {
 }
 
 var errPromotedAlone = refusef("the target was promoted without a cut-over, and lacks what the source has accepted since; " +
-	"mirror this replica group again into empty stores, or move the others with -b")
+	"both may have messages of their own, so read those before you empty either; move the other groups with -b")
 
 // inspect reads both sides, and adopts the options of the mirror that has copied so far.
 func (m *move) inspect(ctx context.Context) (err error) {
