@@ -40,6 +40,29 @@ func (s *planner) checkReceivers(ctx context.Context, c *Client) error {
 	return nil
 }
 
+// warnOfProxyClients names the topics that get their second replica group in a cluster with proxies. A proxy cannot route their requests
+// from clients that do not name the group.
+func (s *planner) warnOfProxyClients(ctx context.Context, c *Client) error {
+	created := map[string]int{}
+	for _, p := range s.Placed {
+		if p.Created {
+			created[p.Topic]++
+		}
+	}
+	if maps.DeleteFunc(created, func(topic string, n int) bool { return len(s.view.holders(topic)) > n+1 }); len(created) == 0 {
+		return nil
+	}
+	state, err := lookUp[protocol.ServerState](ctx, c, &protocol.GetServerStateRequest{})
+	if err != nil && !refused(err) {
+		return err
+	}
+	if state.Role == protocol.RoleProxy || slices.ContainsFunc(state.Announced, func(a protocol.Announcement) bool { return a.Role == protocol.RoleProxy }) {
+		s.warn("through a proxy without proxyGroupPorts, rocketmq-client-go and queries by key will fail for these topics, which get a second "+
+			"replica group: %s", someNames(slices.Collect(maps.Keys(created))))
+	}
+	return nil
+}
+
 // checkConsumers follows the copy of the consumer groups, and fails if one could not read the new queues of a replica group.
 func (c *Client) checkConsumers(ctx context.Context, p *ScalePlan, target string) error {
 	step := p.steps[target]

@@ -97,7 +97,7 @@ func (s *planner) finish(ctx context.Context, c *Client) (*ScalePlan, error) {
 			return nil, err
 		}
 	}
-	if err := s.checkReceivers(ctx, c); err != nil {
+	if err := errors.Join(s.checkReceivers(ctx, c), s.warnOfProxyClients(ctx, c)); err != nil {
 		return nil, err
 	}
 	return s.ScalePlan, nil

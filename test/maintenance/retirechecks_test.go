@@ -154,3 +154,11 @@ func TestReplaceWaitsForAStaticReplica(t *testing.T) {
 		g.OK(g.SendTo(0, "T", "x", ""))
 	})
 }
+
+func TestSpreadWarnsOfClientsThatAProxyCannotRoute(t *testing.T) {
+	scaleTest(t, false, func(r *scaleRig) {
+		r.StartProxy(nil)
+		cluster.Wait(r, func() bool { return len(inventory(r.Cluster, r.admin).Of(admin.RoleProxy)) > 0 })
+		require.Contains(r, fmt.Sprint(r.spread(admin.ScaleOptions{}).Warnings), "proxyGroupPorts")
+	})
+}
