@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
@@ -35,7 +34,7 @@ func TestMultiStepCommandsHaveRows(t *testing.T) {
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {
 		if name := strings.TrimPrefix(cmd.CommandPath(), "quorate "); !cmd.HasSubCommands() {
-			assert.True(t, known[name], "give %q a row in multiStep, or list it in singleStep", name)
+			require.True(t, known[name], "give %q a row in multiStep, or list it in singleStep", name)
 		}
 		for _, sub := range cmd.Commands() {
 			visit(sub)

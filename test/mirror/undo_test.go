@@ -246,8 +246,14 @@ func TestUndoRefusesATargetThatDeniesAccess(t *testing.T) {
 		r.to.Start(0)
 		require.ErrorContains(t, r.undoAlone(mirror.UndoOptions{}), "give its credentials")
 		r.to.Stop(0)
-		r.to.Nodes[0].Keys["tls.server.mode"] = "enforcing"
-		r.to.Start(0)
+		enforcing, err := r.Net.Listen(r.to.Addr(0)) // closes plaintext connections, as tls.server.mode=enforcing does
+		require.NoError(t, err)
+		defer enforcing.Close()
+		go func() {
+			for conn, err := enforcing.Accept(); err == nil; conn, err = enforcing.Accept() {
+				_ = conn.Close()
+			}
+		}()
 		require.ErrorContains(t, r.undoAlone(mirror.UndoOptions{Force: true}), "TLS settings")
 		r.from.requireClosed()
 	})

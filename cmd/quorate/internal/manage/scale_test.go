@@ -77,7 +77,7 @@ func TestSpreadAndRetireCommands(t *testing.T) {
 		expect(cli.ExitFailed, "node retire misspelt", "not found")
 
 		k := rig.StaticGroup("k", 1, nil)
-		c.Await(cli.ExitOK, "kv get QUORATE_GROUPS k")
+		cluster.Wait(t, func() bool { return c.Rows("cluster groups")[1]["recorded"] == true })
 		expect(cli.ExitFailed, "node forget k", "is registered")
 		k.Stop(0)
 		c.Await(cli.ExitOK, "group lag c --topic orders", "replica group k is down")
