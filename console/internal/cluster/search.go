@@ -114,7 +114,7 @@ func (v *View) findKey(ctx context.Context, found *Messages, key string, indexes
 		hits []Message
 		err  error // gather would drop the hits of a partial search
 	}
-	query := func(i index) (r result, _ error) {
+	query := func(i index) (r result, _ error) { //nolint:unparam // gather requires the error
 		r.err = v.admin.EachWithKey(ctx, i.addr, i.name, i.topic, key, hitsPerTopicMax, func(m *client.Received) { r.hits = append(r.hits, summarize(m)) })
 		return r, nil
 	}

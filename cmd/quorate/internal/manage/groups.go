@@ -34,6 +34,9 @@ func newClusterGroups() *cobra.Command {
 
 // warnOfStopped follows a report that has only the replica groups in the routes. It asks only the NameServers, which needs no rights.
 func warnOfStopped(cmd *cobra.Command, _ []string) {
+	if cmd.Context().Err() != nil {
+		return
+	}
 	cli.Warn(cmd, "a stopped replica group may be missing", cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
 		registered, err := inventory.Registered(ctx, c.Cluster)
 		records, failed := inventory.Records(ctx, c.Cluster)
@@ -41,9 +44,6 @@ func warnOfStopped(cmd *cobra.Command, _ []string) {
 			if err == nil && registered[name].State() == inventory.Down {
 				cli.Note(cmd, "warning: replica group %s is down, so its messages are not included", name)
 			}
-		}
-		if ctx.Err() != nil {
-			return nil
 		}
 		return cmp.Or(err, failed)
 	}))
