@@ -44,8 +44,9 @@ func TestMultiStepCommandsHaveRows(t *testing.T) {
 }
 
 // Either a command achieves its purpose, or it fails and the remedy that it or cluster health prints works.
+//
+// It does not run beside other tests: clusters on fake time never idle, and would starve the servers on real time.
 func TestMultiStepCommands(t *testing.T) {
-	t.Parallel()
 	for name, row := range multiStep {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
