@@ -16,7 +16,6 @@ import (
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/internal/operation"
-	"github.com/quorate/quorate/protocol"
 )
 
 const (
@@ -185,7 +184,7 @@ func (cfg *Config) stopSource(ctx context.Context, all, open moves, o CutoverOpt
 func (all moves) finish(ctx context.Context, o CutoverOptions) error {
 	o.Step("promoting the target")
 	err := all.each(ctx, func(m *move, ctx context.Context) (err error) {
-		m.status, err = m.to.promote(ctx, 0, protocol.MirrorCutover{})
+		m.status, err = m.to.promote(ctx, 0, mirrored.Sender{Cutover: true})
 		return m.named(err)
 	})
 	if err != nil {

@@ -125,7 +125,7 @@ func (m *move) linger(ctx context.Context, period time.Duration) error {
 		if stranded > 0 {
 			return refusef("%d POP messages are still in flight at the source, and move only when their invisible time ends; use a longer --linger", stranded)
 		}
-		return m.changeTarget(ctx, protocol.MirrorEndCutover, struct{}{})
+		return m.changeTarget(ctx, protocol.MirrorEndCutover, mirrored.Sender{Cutover: true})
 	})
 }
 

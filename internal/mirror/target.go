@@ -108,11 +108,11 @@ func (g *group) isUserTopic(name string) bool {
 	return mirrored.Ordinary(name) && name != cluster && name != g.name && name != cluster+names.ReplySuffix
 }
 
-// promote waits for as long as the group reports that it is promoting. With a body, the group must have an unfinished cut-over.
-func (g *group) promote(ctx context.Context, rewind time.Duration, body any) (s mirrored.Status, err error) {
+// promote waits for as long as the group reports that it is promoting.
+func (g *group) promote(ctx context.Context, rewind time.Duration, sender mirrored.Sender) (s mirrored.Status, err error) {
 	for deadline := time.Now().Add(electionWait); ; {
 		if err = g.locate(ctx); err == nil {
-			s, err = g.request(ctx, &protocol.ChangeMirrorRequest{Action: protocol.MirrorPromote, RewindMillis: rewind.Milliseconds()}, body)
+			s, err = g.request(ctx, &protocol.ChangeMirrorRequest{Action: protocol.MirrorPromote, RewindMillis: rewind.Milliseconds()}, sender)
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
 			if s, err := g.status(ctx, false); err == nil && s.State == protocol.MirrorPromoting {
@@ -170,7 +170,7 @@ func Promote(ctx context.Context, to Cluster, broker string, rewind time.Duratio
 		if electing := listed.State() == inventory.NoMaster && listed.Controlled; listed.State() != inventory.Up && !electing {
 			return s, fmt.Errorf("not promoted: %w", errAbsent)
 		}
-		if s, err = g.promote(ctx, rewind, nil); err == nil {
+		if s, err = g.promote(ctx, rewind, mirrored.Sender{}); err == nil {
 			g.warnOfDisabledGroups(ctx)
 		}
 		return s, err

@@ -114,7 +114,7 @@ func TestUndoNeedsOnlyTheSource(t *testing.T) {
 		_, err := mirror.Undo(t.Context(), r.cfg, mirror.UndoOptions{})
 		require.NoError(t, err)
 		require.NotContains(t, r.from.health()+r.to.health(), "cut")
-		late := r.to.Ask(0, &protocol.ChangeMirrorRequest{Action: protocol.MirrorPromote}, []byte("{}"))
+		late := r.to.Ask(0, &protocol.ChangeMirrorRequest{Action: protocol.MirrorPromote}, []byte(`{"cutover":true}`))
 		require.EqualValues(t, protocol.IllegalOperation, late.Code, "a delayed request of the cut-over")
 	})
 }

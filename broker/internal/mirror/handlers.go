@@ -97,6 +97,12 @@ func (t *term) reply(claim remoting.Claim, inflight *mirrored.Inflight) (*remoti
 }
 
 func (t *term) change(ctx context.Context, c remoting.Call[protocol.ChangeMirrorRequest]) (*remoting.Reply, error) {
+	var sender mirrored.Sender
+	if len(c.Body) > 0 {
+		if err := c.JSON("mirror action", protocol.InvalidParameter, &sender); err != nil {
+			return nil, err
+		}
+	}
 	var change func(*state) (bool, error)
 	switch action := c.Header.Action; action {
 	case protocol.MirrorBegin:
@@ -115,7 +121,7 @@ func (t *term) change(ctx context.Context, c remoting.Call[protocol.ChangeMirror
 		}
 	case protocol.MirrorEndCutover:
 		change = func(s *state) (changed bool, _ error) {
-			completes := len(c.Body) > 0 && s.Phase == protocol.MirrorPromoted // an abandoned cut-over sends no body
+			completes := sender.Cutover && s.Phase == protocol.MirrorPromoted
 			changed, s.Cutover, s.Complete = s.Cutover != nil || completes, nil, s.Complete || completes
 			return changed, nil
 		}
@@ -124,7 +130,7 @@ func (t *term) change(ctx context.Context, c remoting.Call[protocol.ChangeMirror
 	case mirrored.RetryInflight:
 		return t.retryInflight(ctx)
 	case protocol.MirrorPromote:
-		change = func(s *state) (bool, error) { return t.beginPromotion(s, c.Header.RewindMillis, len(c.Body) > 0) }
+		change = func(s *state) (bool, error) { return t.beginPromotion(s, c.Header.RewindMillis, sender.Cutover) }
 	default:
 		return nil, protocol.Errorf(protocol.InvalidParameter, "unknown mirror action %.64q", action)
 	}

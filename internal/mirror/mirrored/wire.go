@@ -45,6 +45,13 @@ type Scope struct {
 	NoOffsets bool     `json:"noOffsets,omitempty"` // Named, without a consumer group
 }
 
+// Sender is the optional body of the actions promote and endCutover.
+type Sender struct {
+	// Cutover is set by a running cut-over, and not by an undo or an operator. Its promote needs the record of the cut-over at
+	// the target, and its endCutover sets Status.Complete.
+	Cutover bool `json:"cutover"`
+}
+
 // StatusQuery is the optional body of QUORATE_MIRROR_STATUS.
 type StatusQuery struct {
 	Inflight bool `json:"inflight"`
