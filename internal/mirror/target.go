@@ -172,6 +172,7 @@ func Promote(ctx context.Context, to Cluster, broker string, rewind time.Duratio
 		}
 		if s, err = g.promote(ctx, rewind, mirrored.Sender{}); err == nil {
 			g.warnOfDisabledGroups(ctx)
+			g.notifySource(ctx, s)
 		}
 		return s, err
 	})
@@ -180,6 +181,26 @@ func Promote(ctx context.Context, to Cluster, broker string, rewind time.Duratio
 		targets = append(targets, s.group)
 	}
 	return promoted, errors.Join(err, requireWritable(ctx, targets))
+}
+
+// notifySource commits the source of an unfinished cut-over, which then cannot be restored while this target is unreachable.
+// The source is usually lost, so a failure is only a warning.
+func (g *group) notifySource(ctx context.Context, s mirrored.Status) {
+	if s.Cutover == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	errs := make([]error, len(s.Source.Addrs)) // only the master accepts the request
+	var wg sync.WaitGroup
+	for i, addr := range s.Source.Addrs {
+		wg.Go(func() {
+			errs[i] = g.call(ctx, addr, &protocol.ChangeMirrorRequest{Action: mirrored.CommitSource}, nil, nil, nil)
+		})
+	}
+	if wg.Wait(); !slices.Contains(errs, nil) {
+		operation.Warnf(ctx, "the source's %s has not recorded this promotion; do not undo its cut-over, or both sides will accept sends: %v", g.name, cmp.Or(errs...))
+	}
 }
 
 func (g *group) warnOfDisabledGroups(ctx context.Context) {

@@ -135,7 +135,10 @@ func TestUndoFindsATargetThatWasPromotedByHand(t *testing.T) {
 		r.killCutover(atStep("disabling"))
 		r.promote(0)
 		require.ErrorContains(t, r.undoAlone(mirror.UndoOptions{Force: true}), "cannot be undone")
+		r.to.Stop(0)
+		require.ErrorContains(t, r.undoAlone(mirror.UndoOptions{}), "may have been promoted")
 		r.from.requireClosed()
+		r.to.Start(0)
 		_, _, err := r.moveNow()
 		require.NoError(t, err)
 	})
@@ -280,10 +283,15 @@ func TestAnAbandonedCutoverStillForwardsTheRest(t *testing.T) {
 func TestUndoNoticesAPromotionThatTheSourceHasMissed(t *testing.T) {
 	onCopy(t, func(t *testing.T, r *rig) {
 		r.killCutover(atStep("disabling"))
-		r.promote(0)
+		r.from.Stop(0)
+		warnings := ""
+		_, err := mirror.Promote(operation.WithWarnings(t.Context(), func(text string) { warnings += text }), r.cfg.To, "", 0)
+		require.NoError(t, err)
+		require.Contains(t, warnings, "do not undo")
+		r.from.Start(0)
 		wrong := r.cfg
 		wrong.To = r.connect(r.startSite(1, nil))
-		_, err := mirror.Undo(t.Context(), wrong, mirror.UndoOptions{})
+		_, err = mirror.Undo(t.Context(), wrong, mirror.UndoOptions{})
 		require.ErrorContains(t, err, "is promoted")
 
 		r.OK(r.from.Ask(0, &protocol.ChangeMirrorRequest{Action: protocol.MirrorCloseSource}, nil)) // as release 0.3 does
