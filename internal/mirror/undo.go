@@ -133,20 +133,32 @@ func (m *move) checkUndo(ctx context.Context, o UndoOptions, silence error) erro
 		if err := m.recognizeClosed(); err != nil {
 			return err
 		}
+		if m.committed() && !m.status.CanRecord && !o.Force && !o.automatic {
+			return refusef("the cut-over was about to promote the target, which runs an older release and cannot refuse that; " +
+				"repeat the command without --undo, or make sure that the cut-over's process has ended, and add --force")
+		}
 		if err := m.recognizeTarget(); err != nil || m.recorded() != nil || !m.source.Closed {
 			return err
 		}
 		silence = errors.New("it has no record of this cut-over")
 	}
+	return m.checkUndoAlone(ctx, o, silence)
+}
+
+// committed reports whether the source's record allows a promotion.
+func (m *move) committed() bool { return m.source.Closing != nil && m.source.Closing.Committed }
+
+// checkUndoAlone is for a target that shows nothing about the cut-over, for the reason silence.
+func (m *move) checkUndoAlone(ctx context.Context, o UndoOptions, silence error) error {
 	if err := m.checkRecordedBrokers(ctx); err != nil {
 		return err
 	}
-	switch committed := m.source.Closing != nil && m.source.Closing.Committed; {
+	switch {
 	case m.closed() && o.automatic:
 		return refusef("make sure that nobody has promoted the target, which cannot be checked: %s", silence.Error())
 	case m.closed() && admin.Is(silence, protocol.NoPermission) && !o.Force:
 		return refusef("the target runs, and an operator may have promoted it; give its credentials, so that it can be checked: %w", silence)
-	case m.closed() && (committed || m.recorded() == nil) && !o.Force:
+	case m.closed() && (m.committed() || m.recorded() == nil) && !o.Force:
 		return refusef("the target may have been promoted, and both sides would then accept sends; start it and name it with --to, "+
 			"or add --force if it is lost for good. The target cannot be checked: %s", silence.Error())
 	case m.closed() && m.recorded() == nil:
@@ -212,7 +224,7 @@ func (m *move) fenceUndo(ctx context.Context) error {
 	if m.source.Closing != nil {
 		record = m.source.Closing
 	}
-	if _, err := m.from.change(ctx, protocol.MirrorCloseSource, record); err != nil || m.source.Closing == nil || !m.source.Closing.Committed {
+	if _, err := m.from.change(ctx, protocol.MirrorCloseSource, record); err != nil || !m.committed() {
 		return err
 	}
 	return m.undoAtTarget(ctx, protocol.MirrorEndCutover)
