@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/admin"
@@ -159,7 +158,7 @@ func (m *move) examineGroups(ctx context.Context) error {
 
 func (m *move) examineTopics(ctx context.Context, source catalog) error {
 	for name, t := range source.topics {
-		if hours, err := strconv.ParseInt(t.Attributes[admin.RetentionAttribute], 10, 64); err == nil && hours > 0 {
+		if hours := admin.RetentionHours(t.Attributes); hours > 0 {
 			for _, text := range m.to.admin.RetentionWarnings(ctx, []string{m.to.master()}, hours) {
 				m.warnf("topic %s at the target: %s", name, text)
 			}

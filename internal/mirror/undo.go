@@ -44,9 +44,7 @@ func Undo(ctx context.Context, cfg Config, o UndoOptions) (restored []string, _ 
 			all = append(all, m)
 		}
 	}
-	if i := slices.IndexFunc(all, func(m *move) bool { return m.source.Closing != nil }); i >= 0 && (o.FindTarget || cfg.lacksMirrors(ctx, all)) {
-		cfg.To = NewCluster(cfg.To.rpc, all[i].source.Closing.NameServers)
-	}
+	reached := cfg.findTarget(ctx, all, o)
 	undo := func(ctx context.Context) (err error) {
 		restored, err = cfg.undo(ctx, all, o)
 		return errors.Join(err, missed)
@@ -56,7 +54,7 @@ func Undo(ctx context.Context, cfg Config, o UndoOptions) (restored []string, _ 
 		return restored, err
 	}
 	clusters := []inventory.Cluster{cfg.From.site()}
-	if mirrors, _ := cfg.mirrors(ctx, all); len(mirrors) > 0 { // undo reports the error
+	if reached {
 		clusters = append(clusters, cfg.To.site())
 	}
 	err = operation.Run(ctx, operation.Spec{Kind: operation.Cutover, Subject: cfg.Broker, Partial: true}, undo, clusters...)
@@ -76,10 +74,18 @@ func (cfg *Config) mirrors(ctx context.Context, all moves) ([]GroupStatus, error
 	}), err
 }
 
-// lacksMirrors reports whether the named target shows nothing about the cut-over, so that the recorded one must be tried.
-func (cfg *Config) lacksMirrors(ctx context.Context, all moves) bool {
-	mirrors, err := cfg.mirrors(ctx, all)
-	return len(mirrors) == 0 && !admin.Is(err, protocol.NoPermission)
+// findTarget changes To to the target that the source has recorded, unless the named one has mirrors or denies access.
+// It reports whether a mirror responds.
+func (cfg *Config) findTarget(ctx context.Context, all moves, o UndoOptions) bool {
+	recorded := all.where(func(m *move) bool { return m.source.Closing != nil })
+	if !o.FindTarget || len(recorded) == 0 {
+		if mirrors, err := cfg.mirrors(ctx, all); len(mirrors) > 0 || len(recorded) == 0 || admin.Is(err, protocol.NoPermission) {
+			return len(mirrors) > 0
+		}
+	}
+	cfg.To = NewCluster(cfg.To.rpc, recorded[0].source.Closing.NameServers)
+	mirrors, _ := cfg.mirrors(ctx, all) // undo reports the error
+	return len(mirrors) > 0
 }
 
 func errPromotedTarget(name string) error {

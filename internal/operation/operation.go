@@ -102,7 +102,7 @@ func Begin(ctx context.Context) error {
 	return r.beginErr
 }
 
-// DropUndo removes the undo from the record, and must precede the step from which the operation can only continue.
+// DropUndo removes the undo from the record, once the operation can only continue.
 func DropUndo(ctx context.Context) error {
 	r := runOf(ctx)
 	if r == nil || r.record.Undo == "" {
