@@ -62,12 +62,23 @@ func (m *move) inspect(ctx context.Context) (err error) {
 	if err := m.readSource(ctx); err != nil {
 		return err
 	}
-	m.from.excluded = slices.Compact(slices.Sorted(slices.Values(slices.Concat(m.from.excluded, m.status.Scope.Excluded))))
-	m.scope = mirrored.Scope{Excluded: m.from.excluded, Access: m.scope.Access || m.status.Scope.Access, Inflight: m.status.Scope.Inflight}
+	m.adoptScope()
 	if !following(m.status) && m.status.Cutover == nil && !m.closed() {
 		return errPromotedAlone
 	}
 	return cmp.Or(m.recognizeClosed(), m.recognizeTarget())
+}
+
+// adoptScope adds this command's exclusions to the mirror's. Those of an earlier cut-over end if it was declined or undone.
+func (m *move) adoptScope() {
+	s := m.status.Scope
+	ofMirror := max(len(s.Excluded)-max(s.Added, 0), 0)
+	if following(m.status) && m.recorded() == nil {
+		s.Excluded = s.Excluded[:ofMirror]
+	}
+	added := slices.DeleteFunc(slices.Clone(m.from.excluded), func(name string) bool { return slices.Contains(s.Excluded, name) })
+	m.from.excluded = slices.Concat(s.Excluded, added)
+	m.scope = mirrored.Scope{Excluded: m.from.excluded, Added: len(m.from.excluded) - ofMirror, Access: m.scope.Access || s.Access, Inflight: s.Inflight}
 }
 
 // requireWritable fails if producers could not send to promoted replica groups. Some of them may be drained.

@@ -128,3 +128,17 @@ func TestNamedTopicsWithoutGroupsAreNoted(t *testing.T) {
 		require.Contains(t, promoted[0].Notes(), mirror.NoOffsetsNote)
 	})
 }
+
+func TestUndoneCutoverExcludesNothingFromTheNext(t *testing.T) {
+	onCopy(t, func(t *testing.T, r *rig) {
+		r.cfg.Exclude = []string{"T"}
+		r.killCutover(atStep("disabling"))
+		require.NoError(t, r.undoAlone(mirror.UndoOptions{}))
+		r.send("later")
+		r.cfg.Exclude = nil
+		moved, _, err := r.moveNow()
+		require.NoError(t, err)
+		require.Empty(t, moved[0].LeftBehind)
+		require.Equal(t, []string{"m", "later"}, r.to.bodies("T"))
+	})
+}

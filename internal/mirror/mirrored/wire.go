@@ -39,6 +39,7 @@ type Closing struct {
 // Scope describes what a mirror copies.
 type Scope struct {
 	Excluded  []string `json:"excluded,omitempty"`
+	Added     int      `json:"added,omitempty"`     // so many of Excluded, at its end, come from a cut-over
 	Access    bool     `json:"access,omitempty"`    // users, rules and quotas
 	Inflight  bool     `json:"inflight,omitempty"`  // consumer offsets stop at unacknowledged POP messages
 	Named     bool     `json:"named,omitempty"`     // only the topics of --topics
