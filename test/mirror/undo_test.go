@@ -300,3 +300,34 @@ func TestUndoNoticesAPromotionThatTheSourceHasMissed(t *testing.T) {
 		r.from.requireClosed()
 	})
 }
+
+func TestUndoKeepsAGroupThatMovedEarlier(t *testing.T) {
+	onCopy(t, func(t *testing.T, r *rig) {
+		from, to := r.from.addGroup(), r.to.addGroup()
+		r.copyOnce()
+		r.cfg.Broker = "b"
+		_, _, err := r.moveNow()
+		require.NoError(t, err)
+		r.cfg.Broker = ""
+		r.killCutover(atStep("disabling"))
+		restored, err := mirror.Undo(t.Context(), r.cfg, mirror.UndoOptions{})
+		require.NoError(t, err)
+		require.Equal(t, []string{"a"}, restored)
+		r.from.requireServing()
+		require.EqualValues(t, protocol.NoPermission, from.SendTo(0, "T", "m", "").Code)
+		r.OK(to.SendTo(0, "T", "m", ""))
+	})
+}
+
+func TestUndoAfterTheCommitNeedsForceWithAnOlderTarget(t *testing.T) {
+	onCopy(t, func(t *testing.T, r *rig) {
+		r.killCutover(atStep("promoting"))
+		time.Sleep(operation.Period)
+		r.OK(r.to.Ask(0, &protocol.ExchangeHAInfoRequest{}, nil,
+			"quorateHa", "1", "quorateBrokerId", "1", "quorateInstance", "older", "quorateFeatures", "timers,pop,acl,scaling,mirror"))
+		require.ErrorContains(t, r.undoAlone(mirror.UndoOptions{}), "cannot refuse")
+		r.from.requireClosed()
+		require.NoError(t, r.undoAlone(mirror.UndoOptions{Force: true}))
+		r.from.requireServing()
+	})
+}
