@@ -23,6 +23,7 @@ type backlog struct {
 	queue, group    string
 	count, inFlight int64
 	from, firstAt   int64 // queue offset and CommitLog offset of its first message
+	unsubscribed    bool  // the group is bound to the parent, but only other groups read this lite topic
 }
 
 // boundGroups returns the lite groups by parent, sorted.
@@ -38,20 +39,25 @@ func (e *Engine) boundGroups() map[string][]*group.Config {
 
 // eachBacklog scans the LMQs with a prefix. A group reads one if it has a position there or subscribes to it.
 func (e *Engine) eachBacklog(ctx context.Context, prefix string, visit func(backlog)) error {
-	return e.scanBacklogs(ctx, prefix, e.addReaders, visit)
+	return e.scanBacklogs(ctx, prefix, false, visit)
 }
 
-// readerRule edits the positions that the index has for a queue.
-type readerRule func(queue string, bound map[string][]*group.Config, positions map[string]lightqueue.Position)
-
-func (e *Engine) scanBacklogs(ctx context.Context, prefix string, readers readerRule, visit func(backlog)) (failed error) {
+// scanBacklogs is eachBacklog that can also visit the unsubscribed backlogs.
+func (e *Engine) scanBacklogs(ctx context.Context, prefix string, unsubscribed bool, visit func(backlog)) (failed error) {
 	bound, positions := e.boundGroups(), map[string]lightqueue.Position{}
 	var queue string
 	var head lightqueue.Head
 	finish := func() {
 		if queue != "" {
-			readers(queue, bound, positions)
-			failed = e.backlogsOf(queue, head, positions, visit)
+			e.addReaders(queue, bound, positions)
+			var others []string
+			if unsubscribed {
+				others = addUnsubscribed(queue, bound, positions)
+			}
+			failed = e.backlogsOf(queue, head, positions, func(b backlog) {
+				b.unsubscribed = slices.Contains(others, b.group)
+				visit(b)
+			})
 		}
 		clear(positions)
 	}
@@ -105,17 +111,18 @@ func (e *Engine) addReaders(queue string, bound map[string][]*group.Config, posi
 	}
 }
 
-// otherGroups replaces the readers of a lite topic with the other groups that are bound to its parent.
-func (e *Engine) otherGroups(queue string, bound map[string][]*group.Config, positions map[string]lightqueue.Position) {
-	e.addReaders(queue, bound, positions)
-	readers := maps.Clone(positions)
-	clear(positions)
-	parent, _, _ := names.SplitLiteQueue(queue)
+// addUnsubscribed gives a position to the other groups that are bound to the parent of a lite topic with readers, and returns them.
+func addUnsubscribed(queue string, bound map[string][]*group.Config, positions map[string]lightqueue.Position) (added []string) {
+	parent, _, lite := names.SplitLiteQueue(queue)
+	if !lite || len(positions) == 0 {
+		return nil
+	}
 	for _, g := range bound[parent] {
-		if _, reads := readers[g.Name]; !reads && len(readers) > 0 {
-			positions[g.Name] = lightqueue.Position{}
+		if _, reads := positions[g.Name]; !reads {
+			positions[g.Name], added = lightqueue.Position{}, append(added, g.Name)
 		}
 	}
+	return added
 }
 
 func (e *Engine) backlogsOf(queue string, h lightqueue.Head, positions map[string]lightqueue.Position, visit func(backlog)) error {
@@ -163,28 +170,27 @@ type Lag struct {
 	Topic, Group       string
 	Messages, InFlight int64
 	OldestStoredAt     int64 // 0 if unknown
+	Unsubscribed       int64 // see LagsWithUnsubscribed
 
 	oldest backlog
 }
 
 // Lags scans the index. Every lite group has an entry.
-func (e *Engine) Lags(ctx context.Context) ([]Lag, error) { return e.lags(ctx, "", e.addReaders) }
+func (e *Engine) Lags(ctx context.Context) ([]Lag, error) { return e.lags(ctx, "", false) }
 
 // LagsOf is Lags for the groups that read the lite topics of one parent.
 func (e *Engine) LagsOf(ctx context.Context, parent string) ([]Lag, error) {
-	return withBacklog(e.lags(ctx, names.LiteQueue(parent, ""), e.addReaders))
-}
-
-// Unsubscribed counts, for each lite group, the lite topics' messages that only other groups read. A stopped client may still want them.
-func (e *Engine) Unsubscribed(ctx context.Context) ([]Lag, error) {
-	return withBacklog(e.lags(ctx, names.LitePrefix, e.otherGroups))
-}
-
-func withBacklog(lags []Lag, err error) ([]Lag, error) {
+	lags, err := e.lags(ctx, names.LiteQueue(parent, ""), false)
 	return slices.DeleteFunc(lags, func(l Lag) bool { return l.Group == "" || l.Messages == 0 }), err
 }
 
-func (e *Engine) lags(ctx context.Context, prefix string, readers readerRule) ([]Lag, error) {
+// LagsWithUnsubscribed is Lags that also counts, for each lite group, the lite topics' messages that only other groups read. A stopped
+// client may still want them.
+func (e *Engine) LagsWithUnsubscribed(ctx context.Context) ([]Lag, error) {
+	return e.lags(ctx, "", true)
+}
+
+func (e *Engine) lags(ctx context.Context, prefix string, unsubscribed bool) ([]Lag, error) {
 	if e.index.Empty() {
 		return nil, nil
 	}
@@ -200,8 +206,12 @@ func (e *Engine) lags(ctx context.Context, prefix string, readers readerRule) ([
 			sum(parent, g.Name)
 		}
 	}
-	err := e.scanBacklogs(ctx, prefix, readers, func(b backlog) {
+	err := e.scanBacklogs(ctx, prefix, unsubscribed, func(b backlog) {
 		l := sum(names.Summary(b.queue), names.Summary(b.group))
+		if b.unsubscribed {
+			l.Unsubscribed += b.count
+			return
+		}
 		if l.Messages, l.InFlight = l.Messages+b.count, l.InFlight+b.inFlight; b.firstAt < l.oldest.firstAt {
 			l.oldest = b
 		}

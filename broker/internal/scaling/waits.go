@@ -133,17 +133,17 @@ func (k *Keeper) unfinished(s *protocol.ScalingState) (waits, left []protocol.Sc
 			left = append(left, k.unread(c, stored[c.Name], groups)...)
 		}
 	}
-	lags, err := k.Light.Lags(context.Background())
+	lags, err := k.Light.LagsWithUnsubscribed(context.Background())
 	if err != nil {
 		return nil, nil, err
 	}
 	waits, left = k.addLMQs(waits, left, lags)
-	if lags, err = k.Light.Unsubscribed(context.Background()); err != nil {
-		return nil, nil, err
-	}
 	for _, l := range lags {
-		w := k.wait(protocol.LeftUnread, l.Messages, "%d messages in lite topics of %s that consumer group %s has not read and does not subscribe to now",
-			l.Messages, l.Topic, l.Group)
+		if l.Unsubscribed == 0 {
+			continue
+		}
+		w := k.wait(protocol.LeftUnread, l.Unsubscribed, "%d messages in lite topics of %s that consumer group %s has not read and does not subscribe to now",
+			l.Unsubscribed, l.Topic, l.Group)
 		w.Topic, w.ConsumerGroup = l.Topic, l.Group
 		left = append(left, w)
 	}
