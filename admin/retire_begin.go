@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/quorate/quorate/internal/lifecycle"
@@ -39,11 +38,11 @@ func (c *Client) findReadOnly(ctx context.Context, v scaleView) error {
 	return errors.Join(gather(v, func(g *scaleGroup) error {
 		m := Member{Addr: g.addr}
 		c.probe(ctx, &m)
-		permission, err := strconv.ParseInt(m.Config["brokerPermission"], 10, 32)
+		delete(m.Config, "tieredStoreReadOnly") // it rules out a mirror's target, but the broker still accepts sends
 		mirror, _ := mirrored.StatusIn(m.Runtime)
 		wiped := g.open() && time.Since(time.UnixMilli(g.state.Since)).Abs() > registrationTime &&
 			slices.ContainsFunc(route.QueueDatas, func(q protocol.QueueData) bool { return q.BrokerName == g.name && q.Perm&protocol.PermWrite == 0 })
-		g.readOnly = wiped || err == nil && int32(permission)&protocol.PermWrite == 0 ||
+		g.readOnly = wiped || mirrored.ReadOnly(m.Config) != "" ||
 			mirror.State == protocol.MirrorFollowing || mirror.State == protocol.MirrorDiverged
 		return m.Err
 	})...)
