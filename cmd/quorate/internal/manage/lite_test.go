@@ -1,11 +1,15 @@
 package manage
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
+	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/embed/quoratetest"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -113,4 +117,28 @@ func TestBrokerWithoutTheLMQKeysNamesThem(t *testing.T) {
 		_, err := remoting.InvokeTyped(t.Context(), rig.Client, b.Addr(0), &protocol.PullMessageRequest{ConsumerGroup: "g", Topic: "%LMQ%$chat$ann"}, nil, nil)
 		require.ErrorContains(t, err, keys)
 	})
+}
+
+func TestVerifyReportsAMissingLMQIndex(t *testing.T) {
+	dir := t.TempDir()
+	verify := func(want int) string {
+		code, stdout, stderr := clitest.NewProgram(newStoreVerify).Command(t, "verify", dir)
+		require.Equal(t, want, code, stdout+stderr)
+		return stdout
+	}
+	onDisk := func(cfg *embed.Config) { cfg.Brokers[0].Dir, cfg.Brokers[0].Memory = dir, false }
+	n := quoratetest.Start(t, onDisk)
+	c := newSession(t, n)
+	c.OK("topic create chat --type lite")
+	c.Await(cli.ExitOK, "topic show chat", "message.type=LITE")
+	c.OK("msg send chat one --lite ann")
+	c.OK("msg consume chat --lite ann --group agents -c 1")
+	require.NoError(t, n.Stop())
+	verify(cli.ExitOK)
+
+	require.NoError(t, os.RemoveAll(filepath.Join(dir, "lmq")))
+	require.NoError(t, os.Remove(filepath.Join(dir, lmqManifest)))
+	require.Contains(t, verify(cli.ExitFailed), "the LMQ index is missing")
+	require.NoError(t, quoratetest.Start(t, onDisk).Stop())
+	verify(cli.ExitOK)
 }

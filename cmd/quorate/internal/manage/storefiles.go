@@ -1,12 +1,14 @@
 package manage
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -250,6 +253,9 @@ func newStoreVerify() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.with(args[0], false, func(files *store.Files) error {
 				v, err := files.VerifyWithProgress(cmd.Context(), cli.NewProgress(cmd, "verifying CommitLog", "bytes"), cli.NewProgress(cmd, "verifying ConsumeQueues", "entries"))
+				if err == nil && len(v.Damage) == 0 {
+					v.Damage, err = missingLMQIndex(cmd.Context(), files, args[0])
+				}
 				if err != nil {
 					return err
 				}
@@ -259,6 +265,24 @@ func newStoreVerify() *cobra.Command {
 	}
 	s.addFlags(cmd)
 	return cmd
+}
+
+// lmqManifest is the file that lists the runs of the LMQ index (docs/formats/lmq.md).
+const lmqManifest = "quorate-lmq"
+
+// missingLMQIndex reports an LMQ index of which no file is left. Like a starting broker, it knows from lightqueue.Topic that there should
+// be one. A crash may precede the first save of the index, and RocketMQ keeps none.
+func missingLMQIndex(ctx context.Context, files *store.Files, root string) ([]store.FileDamage, error) {
+	manifest := filepath.Join(root, lmqManifest)
+	if _, err := vfs.ReadOnly().Stat(manifest); !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	in, err := files.Inspect(ctx)
+	declared := slices.ContainsFunc(in.Queues, func(q store.QueueFiles) bool { return q.Topic == lightqueue.Topic && q.Min < q.End })
+	if err != nil || !declared || in.Aborted || in.Source != checkpoint.Ours {
+		return nil, err
+	}
+	return []store.FileDamage{{Kind: store.DamagedLMQs, File: manifest, Reason: "the CommitLog has LMQs, but the LMQ index is missing"}}, nil
 }
 
 type damageJSON struct {
@@ -357,7 +381,7 @@ func remedyOf(root, target string, d store.FileDamage) string {
 	case store.DamagedQueue:
 		return "remove " + filepath.Join(root, "consumequeue") + " and the next start rebuilds all queues from the log, including those of deleted topics; if the record itself is wrong, run quorate store repair " + target + " --from HOST:PORT --all"
 	case store.DamagedLMQs:
-		return "remove " + filepath.Join(root, "quorate-lmq") + " if it exists, and the next start rebuilds the LMQ index from the log"
+		return "remove " + filepath.Join(root, lmqManifest) + " if it exists, and the next start rebuilds the LMQ index from the log"
 	case store.DamagedLog:
 	}
 	return "copy it from another broker of the replica group: quorate store repair " + target + " --from HOST:PORT; or restore the file from a backup"
