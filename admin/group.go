@@ -282,17 +282,19 @@ func (c *Client) reset(ctx context.Context, addr string, req *protocol.ResetOffs
 
 // CloneOffsets copies progress from one group to another at every broker of the topic.
 func (c *Client) CloneOffsets(ctx context.Context, from, to, topic string, offline bool) error {
-	r, err := c.Route(ctx, RetryPrefix+from)
-	if Is(err, protocol.TopicNotExist) {
-		err = noMember(from, err)
+	groups, unjoined, err := c.offsetHolders(ctx, from, "")
+	if err == nil && unjoined != nil { // a group can have offsets without a heartbeat, but its name may also be mistyped
+		if exists, failed := c.GroupExists(ctx, from); !exists {
+			err = errors.Join(unjoined, failed)
+		}
 	}
 	if err != nil {
 		return c.explainAbsence(ctx, err)
 	}
-	err = eachMaster(r.BrokerDatas, func(addr string) error {
+	err = eachMaster(groups, func(addr string) error {
 		return c.call(ctx, addr, &protocol.CloneGroupOffsetRequest{SrcGroup: from, DestGroup: to, Topic: topic, Offline: offline}, nil, nil, nil)
 	})
-	return errors.Join(err, c.missedByRoute(ctx, r))
+	return errors.Join(err, c.missedByRoute(ctx, protocol.TopicRouteData{BrokerDatas: groups}))
 }
 
 // GroupNames lists the consumer groups of all brokers, including system groups, sorted.

@@ -4,6 +4,7 @@ import (
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/extension"
+	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/offset"
@@ -29,6 +30,7 @@ var (
 	_ extension.Persister      = (*offset.Table)(nil) // Progress in topic and group
 	_ extension.RemovalCounter = (*offset.Table)(nil) // metasync.Deps.Offsets
 	_ extension.OldestOffsets  = pop.Lag{}            // metrics.Sources.Progress
+	_ extension.LMQLister      = (*light.Engine)(nil) // offset.Handlers.LMQs
 
 	_ extension.Incremental  = (*topic.Copy)(nil)  // copiedTables
 	_ extension.Incremental  = (*group.Copy)(nil)  // copiedTables

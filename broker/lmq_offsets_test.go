@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/protocol"
 )
@@ -59,6 +60,28 @@ func TestLMQGroupChangesBetweenPullAndPop(t *testing.T) {
 			n.must(&protocol.ResetOffsetRequest{Topic: poppedLMQ, Group: "g", QueueID: new(int32(0)), Offset: new(int64(3))}, nil, nil)
 			time.Sleep(pause)
 			n.popLMQ(time.Minute, "m3", "m4")
+		})
+	}
+}
+
+func TestCloneIncludesLMQsAndLiteTopics(t *testing.T) {
+	for _, pause := range []time.Duration{0, 15 * time.Second} { // before and after a commit reaches the index
+		onLite(t, func(n *node) {
+			lite := names.LiteQueue(parentTopic, "a")
+			n.createTopic("T", 1)
+			n.sendLMQ(poppedLMQ, "m0", "m1")
+			n.sendLite("a0", "a1", "a2")
+			n.commitLMQ(1)
+			n.must(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "g", Topic: lite, CommitOffset: 2}, nil, nil)
+			time.Sleep(pause)
+			n.must(&protocol.CloneGroupOffsetRequest{SrcGroup: "g", DestGroup: "all"}, nil, nil)
+			n.must(&protocol.CloneGroupOffsetRequest{SrcGroup: "g", DestGroup: "one", Topic: parentTopic}, nil, nil)
+			n.restart()
+			for _, group := range []string{"all", "one"} {
+				require.Equal(n, "2", n.must(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: lite}, nil, nil).Ext.Get("offset"), group)
+			}
+			require.Equal(n, "1", n.offsetInLMQ("all"))
+			n.refused(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: "one", Topic: poppedLMQ, SetZeroIfNotFound: new(false)}, nil, protocol.QueryNotFound)
 		})
 	}
 }

@@ -202,9 +202,9 @@ func (h *Handlers) clone(ctx context.Context, c remoting.Call[protocol.CloneGrou
 	if err := topic.CheckExisting(c.Header.DestGroup); err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "destGroup: %v", err)
 	}
-	topics := []string{c.Header.Topic}
-	if c.Header.Topic == "" {
-		topics = h.Table.Topics(c.Header.SrcGroup)
+	topics, err := h.clonedTopics(ctx, c.Header.SrcGroup, c.Header.Topic)
+	if err != nil {
+		return nil, err
 	}
 	for _, topic := range topics {
 		if _, ok := h.Names.Queues(topic); !ok {

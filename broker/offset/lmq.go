@@ -2,7 +2,9 @@ package offset
 
 import (
 	"context"
+	"slices"
 
+	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/internal/paging"
 )
 
@@ -35,6 +37,23 @@ func (h *Handlers) offsets(group, topic string) (map[int32]int64, error) {
 		return nil, err
 	}
 	return map[int32]int64{0: committed}, nil
+}
+
+// clonedTopics returns a topic and those of its lite topics in which a group has an offset. For "", it returns all the group's topics
+// and LMQs.
+func (h *Handlers) clonedTopics(ctx context.Context, group, topic string) ([]string, error) {
+	topics := []string{topic}
+	if topic == "" {
+		topics = h.Table.Topics(group)
+	}
+	lister, ok := h.LMQs.(extension.LMQLister)
+	if !ok {
+		return topics, nil
+	}
+	queues, err := lister.QueuesOf(ctx, group, topic)
+	topics = slices.Concat(topics, queues)
+	slices.Sort(topics)
+	return slices.Compact(topics), err
 }
 
 // addLMQs gives a RocketMQ replica as many offsets of LMQs as fit in a page. Ours derive them from the CommitLog.

@@ -6,6 +6,7 @@
 package extension
 
 import (
+	"context"
 	"time"
 
 	"github.com/quorate/quorate/store"
@@ -84,4 +85,9 @@ type Requesters[Member any] interface {
 // RunMeter is a meter that can count several acknowledged sends at once.
 type RunMeter interface {
 	AcknowledgedRun(topic []byte, sizes []int64, took time.Duration, byReplicas bool)
+}
+
+// LMQLister is a table of consumer offsets in LMQs that can list those of one group.
+type LMQLister interface {
+	QueuesOf(ctx context.Context, group, parent string) ([]string, error)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,7 +22,7 @@ const (
 	commitsMax = 200_000
 	// tidyPeriod is how often the table of consumer offsets is searched for LMQs.
 	tidyPeriod = 10 * time.Second
-	// lastCommitsWait bounds how long a replica that does not respond delays the end of a term.
+	// lastCommitsWait bounds how long a replica that does not respond delays the end of a term, or a clone.
 	lastCommitsWait = time.Second
 )
 
@@ -202,6 +203,40 @@ func (e *Engine) EachOffset(ctx context.Context, visit func(group, queue string,
 			return visit(group, queue, p.Committed())
 		},
 	}))
+}
+
+// QueuesOf lists the lite topics of a parent ("" is every LMQ) in which a group has a PullOffset. A name may occur twice.
+func (e *Engine) QueuesOf(ctx context.Context, group, parent string) (queues []string, _ error) {
+	prefix := ""
+	if parent != "" {
+		if c := e.Topics.Get(parent); c == nil || !c.Lite() {
+			return nil, nil
+		}
+		prefix = names.LiteQueue(parent, "")
+	}
+	for at := range e.lockCommits() { // these come first, because they move into the index
+		if at.group == group && strings.HasPrefix(at.queue, prefix) {
+			queues = append(queues, at.queue)
+		}
+	}
+	e.commits.mu.Unlock()
+	if t := e.current.Load(); t != nil { // a scan sees only dispatched records
+		wait, cancel := context.WithTimeout(ctx, lastCommitsWait)
+		defer cancel()
+		if err := e.Store.Dispatched().Wait(wait, t.LogEnd()); err != nil {
+			return nil, protocol.Errorf(protocol.SystemBusy, "the latest consumer offsets of LMQs are not replicated yet: %v; retry", err)
+		}
+	}
+	err := e.index.Scan(ctx, prefix, "", lightqueue.Visitor{
+		Head: func(string, lightqueue.Head) bool { return true },
+		Position: func(queue, reader string, _ lightqueue.Position, _ int64) bool {
+			if reader == group {
+				queues = append(queues, queue)
+			}
+			return true
+		},
+	})
+	return queues, busy(err)
 }
 
 // eachInTable visits the offsets of LMQs in the table of consumer offsets, except those that POP or a reset keeps there.

@@ -76,6 +76,10 @@ func TestLiteGroupIsResetPerLiteTopic(t *testing.T) {
 		require.Contains(t, c.Failure(words)["error"], "%LMQ%$chat$NAME", words)
 	}
 	c.OK("group reset agents -t %LMQ%$chat$ann --offset 1 -y")
+	c.OK("group create copy --lite chat")
+	c.Failure("group clone misspelt copy -t chat")
+	c.OK("group clone agents copy -t chat")
+	require.Contains(t, c.OK("msg consume chat --lite ann --group copy -c 1"), "lite=ann  two")
 	require.Contains(t, c.OK("msg consume chat --lite ann --group agents -c 1"), "lite=ann  two")
 }
 
