@@ -109,6 +109,11 @@ func TestStoppedReplicaGroupIsReported(t *testing.T) {
 	v.await("GET /topics?kind=system", `"name":"b"`) // from the same cached list of brokers as the notice
 	require.NoError(t, other.Stop())
 	v.await("GET /topics", `"source":"b","message":"[^"]*no longer registered`)
+
+	late := startConsole(t, n, console.ServerConfig{}) // it never saw b registered
+	for _, path := range []string{"topics", "messages?q=k", "messages?q=k&topic=a"} {
+		require.Contains(t, column(late.ok("GET /"+path, nil)["notices"], "source"), "b", path)
+	}
 }
 
 func TestAddressesInRequestsAreNeverDialed(t *testing.T) {

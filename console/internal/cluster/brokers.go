@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -24,7 +25,7 @@ type broker struct{ name, addr string }
 
 func (b broker) String() string { return b.name }
 
-// registry is the NameServer's list of brokers. Its notices name the replica groups that have recently left it.
+// registry is the NameServer's list of brokers. Its notices name the replica groups that are recorded but down, or have recently left it.
 type registry struct {
 	Partial
 
@@ -41,11 +42,18 @@ func (v *View) registry(ctx context.Context) (registry, error) {
 		for _, name := range v.memory.roster.vanished(r.brokers) {
 			r.ok(name, errVanished)
 		}
+		records, err := v.admin.KVs(ctx, inventory.Namespace)
+		r.ok("NameServer", except(err, protocol.QueryNotFound, protocol.RequestCodeNotSupported))
+		for _, name := range sortedKeys(records) {
+			if len(r.cluster.BrokerAddrTable[name].BrokerAddrs) == 0 {
+				r.ok(name, errVanished)
+			}
+		}
 		return r, nil
 	})
 }
 
-// roster remembers when each replica group was last registered, because a NameServer forgets a broker as soon as it stops.
+// roster remembers when each replica group was last registered, because RocketMQ's NameServer forgets a broker as soon as it stops.
 type roster struct {
 	mu   sync.Mutex
 	seen map[string]time.Time
