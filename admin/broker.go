@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/inventory/stopped"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/message"
@@ -163,22 +163,10 @@ func (c *Client) QueryMessages(ctx context.Context, topic, key string, unique bo
 			errs = append(errs, err)
 		}
 	}
-	return found, errors.Join(append(errs, c.unsearched(ctx, r))...)
-}
-
-// unsearched names the stopped replica groups of a topic's clusters. A route omits them, so any of them may have the topic.
-func (c *Client) unsearched(ctx context.Context, r protocol.TopicRouteData) (missed error) {
-	groups, err := inventory.Read(ctx, c.site())
-	if err != nil {
-		operation.Warnf(ctx, "the search may have missed a replica group: %v", err)
+	if err := stopped.Check(ctx, c.site(), stopped.Scope{Route: r.BrokerDatas}); err != nil {
+		errs = append(errs, c.partialSearch(ctx, err))
 	}
-	for _, g := range groups.Sorted() {
-		if g.State() == inventory.Down && slices.ContainsFunc(r.BrokerDatas, func(b protocol.BrokerData) bool { return b.Cluster == g.Cluster }) {
-			missed = errors.Join(missed, c.partialSearch(ctx, fmt.Errorf(
-				"replica group %s is down; start it, or run quorate node forget %[1]s if it is permanently lost", g.BrokerName)))
-		}
-	}
-	return missed
+	return found, errors.Join(errs...)
 }
 
 // partialSearch returns an ErrIncomplete. RocketMQ's mqadmin succeeds with a partial result, so its scripts only get a warning.

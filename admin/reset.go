@@ -10,8 +10,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/inventory/stopped"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -228,19 +228,12 @@ func (c *Client) ApplyReset(ctx context.Context, r Reset, p ResetPreview) (map[p
 	return set, c.missedByRoute(ctx, route)
 }
 
-// missedByRoute names the stopped replica groups in the clusters of a route. They may have queues of its topic.
+// missedByRoute returns an ErrIncomplete if a change along a route may have missed a stopped replica group.
 func (c *Client) missedByRoute(ctx context.Context, route protocol.TopicRouteData) error {
-	info, err := c.Cluster(ctx)
-	if Is(err, protocol.NoPermission, protocol.RequestCodeNotSupported) { // a proxy may serve only routes
-		operation.Warnf(ctx, "cannot check for stopped replica groups: %v", err)
-		return nil
-	} else if err != nil {
-		return fmt.Errorf("cannot check whether a stopped replica group was missed: %w", err)
+	if err := stopped.Check(ctx, c.site(), stopped.Scope{Route: route.BrokerDatas, WarnOfStatic: c.onlyGiven}); err != nil {
+		return fmt.Errorf("the change is %w, and reached only the running replica groups: %w", ErrIncomplete, err)
 	}
-	for _, cluster := range sortedSet(clustersOf(route.BrokerDatas)) {
-		err = errors.Join(err, c.incompleteInCluster(ctx, cluster, info.Of(cluster), nil))
-	}
-	return err
+	return nil
 }
 
 // explainAbsence adds the stopped replica groups to the error for a missing topic or queue.

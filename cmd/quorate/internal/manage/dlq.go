@@ -95,15 +95,19 @@ func deadLetterCount(queues []admin.DeadLetterQueue) (n int64) {
 // withDeadLetters runs fn on the dead-letter queues of the group in args, or of all groups if args is empty.
 func withDeadLetters(cmd *cobra.Command, args []string, fn func(context.Context, *admin.Client, []admin.DeadLetterQueue) error) error {
 	return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-		group := ""
+		var group, retryTopic string
 		if len(args) > 0 {
-			group = args[0]
+			group, retryTopic = args[0], admin.RetryPrefix+args[0]
 		}
 		queues, err := a.DeadLetterQueues(ctx, group)
 		if err != nil {
 			return err
 		}
-		return fn(ctx, a, queues)
+		missed := checkComplete(cmd, retryTopic)
+		if err = fn(ctx, a, queues); err == nil && cmd.Flags().Changed("id") { // every requested message was found
+			return nil
+		}
+		return errors.Join(err, missed)
 	})
 }
 
@@ -112,7 +116,6 @@ func newDLQList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "ls [GROUP]", Aliases: []string{"list"}, Short: "List dead-letter queues, or one consumer group's dead letters", Args: cobra.MaximumNArgs(1),
 		Example: "  quorate msg dlq ls\n  quorate msg dlq ls billing --begin -1h",
-		PostRun: warnOfStopped,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && s.filtered() {
 				return cli.Usagef("--id, --begin and --end require a GROUP")
@@ -226,7 +229,6 @@ func newDLQExport() *cobra.Command {
 		Use: "export GROUP", Short: "Export a consumer group's dead letters as JSON Lines", Args: cli.Args(1, "GROUP"),
 		Long:    "Export dead letters, one JSON object per line. \"body\" is base64; \"body_text\" is set if the body\nis valid UTF-8. An existing file is never overwritten.",
 		Example: "  quorate msg dlq export billing --file billing.jsonl",
-		PostRun: warnOfStopped,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withDeadLetters(cmd, args, func(ctx context.Context, a *admin.Client, queues []admin.DeadLetterQueue) error {
 				ctx, stop := cli.UntilSignal(ctx, func(string) {}) // an interrupted export leaves no partial file

@@ -27,9 +27,8 @@ func newGroupList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "ls", Aliases: []string{"list"}, Short: "List consumer groups with their members and lag", Args: cli.Args(0, ""),
 		Example: "  quorate group ls",
-		PostRun: warnOfStopped,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return withReport(cmd, "", func(ctx context.Context, a *admin.Client) error {
 				names, err := GroupNames(ctx, a, all)
 				if err != nil {
 					return err

@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -16,9 +17,10 @@ func newGroupLag() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "lag GROUP", Short: "Show a consumer group's offset, lag and client per queue, or a lite group's largest lags", Args: cli.Args(1, "GROUP"),
 		Example: "  quorate group lag billing --topic orders",
-		PostRun: warnOfStopped,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error { return showLag(ctx, cmd, a, args[0], topic) })
+			return withReport(cmd, cmp.Or(topic, admin.RetryPrefix+args[0]), func(ctx context.Context, a *admin.Client) error {
+				return showLag(ctx, cmd, a, args[0], topic)
+			})
 		},
 	}
 	cmd.Flags().StringVarP(&topic, "topic", "t", "", "only this topic")

@@ -1,13 +1,16 @@
 package manage
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/inventory/stopped"
+	"github.com/quorate/quorate/internal/recovery"
 )
 
 func newClusterGroups() *cobra.Command {
@@ -32,19 +35,26 @@ func newClusterGroups() *cobra.Command {
 	}
 }
 
-// warnOfStopped follows a report that has only the replica groups in the routes. It asks only the NameServers, which needs no rights.
-func warnOfStopped(cmd *cobra.Command, _ []string) {
-	if cmd.Context().Err() != nil {
-		return
-	}
-	cli.Warn(cmd, "a stopped replica group may be missing", cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
-		registered, err := inventory.Registered(ctx, c.Cluster)
-		records, failed := inventory.Records(ctx, c.Cluster)
-		for _, name := range cli.SortedKeys(records) {
-			if err == nil && registered[name].State() == inventory.Down {
-				cli.Note(cmd, "warning: replica group %s is down, so its messages are not included", name)
+// checkComplete returns an admin.ErrIncomplete if a stopped replica group may have a part of a topic ("" is every topic).
+func checkComplete(cmd *cobra.Command, topic string) error {
+	return cli.WithGroup(cmd, "", func(ctx context.Context, g recovery.Group) error {
+		var scope stopped.Scope
+		if topic != "" {
+			if route, err := g.Admin.Route(ctx, topic); err == nil { // otherwise every cluster counts
+				scope.Route = route.BrokerDatas
 			}
 		}
-		return cmp.Or(err, failed)
-	}))
+		if err := stopped.Check(ctx, inventory.Cluster{RPC: g.Client, NameServers: g.Admin.NameServers()}, scope); err != nil {
+			return fmt.Errorf("the result may be %w: %w", admin.ErrIncomplete, err)
+		}
+		return nil
+	})
+}
+
+// withReport is cli.WithAdmin for a report that checkComplete follows.
+func withReport(cmd *cobra.Command, topic string, report func(context.Context, *admin.Client) error) error {
+	if err := cli.WithAdmin(cmd, report); err != nil {
+		return err
+	}
+	return checkComplete(cmd, topic)
 }

@@ -37,5 +37,16 @@ func TestAQueryThatMissesAStoppedGroupIsPartial(t *testing.T) {
 		c.Await(cli.ExitFailed, "msg get unknown -t orders", "replica group b is down")
 		c.Await(cli.ExitOK, "msg get -t orders "+id, "replica group b is down")
 		c.OK("msg get -t orders " + sent["offset_id"].(string))
+
+		const tail = "msg tail orders --from start "
+		for _, words := range []string{"group lag g -t orders", "group ls", "topic status orders", "msg dlq ls"} {
+			c.Await(cli.ExitFailed, words, "incomplete", "replica group b is down")
+		}
+		c.Await(cli.ExitFailed, tail+"--follow=false", "a:0@0", "replica group b is down")
+		c.Await(cli.ExitFailed, "msg consume orders -g g --follow=false", "a:0@0", "replica group b is down")
+		c.Await(cli.ExitOK, tail+"-c 1", "a:0@0", "replica group b is down")
+		c.OK(tail + "--follow=false -b a")
+		c.OK("node forget b")
+		c.OK(tail + "--follow=false")
 	})
 }

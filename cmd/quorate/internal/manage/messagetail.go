@@ -58,7 +58,6 @@ func newMessageTail() *cobra.Command {
 		Example: "  quorate msg tail orders\n  quorate msg tail orders --from start --follow=false -o json\n" +
 			"  quorate msg tail orders --queue 3 --offset 1500 --count 1\n  quorate msg tail chat --lite session-1 --from start\n" +
 			`  quorate msg tail orders --sql "region = 'eu' AND amount > 100"`,
-		PostRun: warnOfStopped,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if cmd.Flags().Changed("sql") {
 				if r.tags != "" {
@@ -162,7 +161,15 @@ func (r *messageReader) run(cmd *cobra.Command, topic string) error {
 		case len(queues) > 1 && r.offset != nil:
 			return cli.Explained(cli.Usagef("--offset belongs to one queue, but %d are selected; give --queue and --broker", len(queues)))
 		}
-		return r.read(ctx, cmd, c, queues)
+		var missed error
+		if r.broker == "" {
+			missed = checkComplete(cmd, topic)
+		}
+		if r.follow { // it has no end at which to fail
+			cli.Warn(cmd, "following only the running replica groups", missed)
+			missed = nil
+		}
+		return errors.Join(r.read(ctx, cmd, c, queues), missed)
 	})
 }
 

@@ -80,7 +80,7 @@ func TestSpreadAndRetireCommands(t *testing.T) {
 		cluster.Wait(t, func() bool { return c.Rows("cluster groups")[1]["recorded"] == true })
 		expect(cli.ExitFailed, "node forget k", "is registered")
 		k.Stop(0)
-		c.Await(cli.ExitOK, "group lag c --topic orders", "replica group k is down")
+		c.Await(cli.ExitFailed, "group lag c --topic orders", "replica group k is down")
 		require.Equal(t, cli.Fields{"cluster": "DefaultCluster", "broker": "k", "state": "down", "recorded": true}, c.Rows("cluster groups")[1])
 		expect(cli.ExitOK, "node forget k", "forgot replica group k")
 		expect(cli.ExitOK, "cluster health")

@@ -356,9 +356,8 @@ func newTopicStatus() *cobra.Command {
 	return &cobra.Command{
 		Use: "status TOPIC", Short: "Show the first and last offset of each queue", Args: cli.Args(1, "TOPIC"),
 		Example: "  quorate topic status orders",
-		PostRun: warnOfStopped,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+			return withReport(cmd, args[0], func(ctx context.Context, a *admin.Client) error {
 				s, err := a.TopicStats(ctx, args[0])
 				if err != nil {
 					return err

@@ -1,0 +1,47 @@
+// Package stopped checks whether a result that follows a route is partial. A route omits the replica groups that are down, and nothing
+// records their topics, so any of them may have a part of the result.
+package stopped
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/protocol"
+)
+
+// Scope selects the replica groups that a result needs.
+type Scope struct {
+	// Route limits the check to its clusters. If it is empty, every cluster counts.
+	Route []protocol.BrokerData
+	// WarnOfStatic makes a group without Controllers only a warning.
+	WarnOfStatic bool
+}
+
+// Check returns an error that names each replica group in the scope that is down.
+func Check(ctx context.Context, c inventory.Cluster, s Scope) (missed error) {
+	groups, err := inventory.Read(ctx, c)
+	if nameservers.Refused(err, protocol.NoPermission, protocol.RequestCodeNotSupported) { // a proxy may serve only routes
+		operation.Warnf(ctx, "a stopped replica group would go unnoticed: %v", err)
+	} else if err != nil {
+		return fmt.Errorf("cannot list the replica groups: %w", err)
+	}
+	for _, g := range groups.Sorted() {
+		concerned := len(s.Route) == 0 || slices.ContainsFunc(s.Route, func(b protocol.BrokerData) bool { return b.Cluster == g.Cluster })
+		if !concerned || g.State() != inventory.Down {
+			continue
+		}
+		down := fmt.Errorf("replica group %s is down, so the command missed %[1]s; start it and repeat the command, "+
+			"or run quorate node forget %[1]s if it is permanently lost", g.BrokerName)
+		if s.WarnOfStatic && !g.Controlled {
+			operation.Warnf(ctx, "%v", down)
+		} else {
+			missed = errors.Join(missed, down)
+		}
+	}
+	return missed
+}
