@@ -130,7 +130,11 @@ func TestVerifyReportsAMissingLMQIndex(t *testing.T) {
 		require.Equal(t, want, code, stdout+stderr)
 		return stdout
 	}
-	onDisk := func(cfg *embed.Config) { cfg.Brokers[0].Dir, cfg.Brokers[0].Memory = dir, false }
+	onDisk := func(cfg *embed.Config) {
+		b := &cfg.Brokers[0]
+		b.Dir, b.Memory = dir, false
+		b.Settings = map[string]string{"enableLmq": "true", "enableMultiDispatch": "true", "mappedFileSizeCommitLog": "8388608"}
+	}
 	n := quoratetest.Start(t, onDisk)
 	c := newSession(t, n)
 	c.OK("topic create chat --type lite")

@@ -277,6 +277,9 @@ func missingLMQIndex(ctx context.Context, files *store.Files, root string) ([]st
 	if _, err := vfs.ReadOnly().Stat(manifest); !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	if _, err := vfs.ReadOnly().ReadDir(filepath.Join(root, "consumequeue", lightqueue.Topic)); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil // this spares a store without LMQs a second read of its last file
+	}
 	in, err := files.Inspect(ctx)
 	declared := slices.ContainsFunc(in.Queues, func(q store.QueueFiles) bool { return q.Topic == lightqueue.Topic && q.Min < q.End })
 	if err != nil || !declared || in.Aborted || in.Source != checkpoint.Ours {
