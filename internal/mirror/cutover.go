@@ -55,6 +55,8 @@ type move struct {
 	status    mirrored.Status // of the target
 	source    mirrored.Status // zero unless it is Quorate
 	reached   bool            // an undo has read the status of the target
+	resumed   bool            // the target was promoted before this command
+	seeded    map[string]bool // the topics for which seedOffsets has run
 	left      []string
 	warnings  []string
 	forwarded int64

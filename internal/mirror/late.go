@@ -101,14 +101,7 @@ func (m *move) linger(ctx context.Context, period time.Duration) error {
 	if m.status.Cutover == nil { // it was abandoned, or an earlier release has finished it
 		period = 0
 	}
-	w := &watch{move: m, next: map[queueKey]int64{}, visit: m.forward}
-	w.first = func(ctx context.Context, key queueKey, _ protocol.TopicOffset) (int64, error) {
-		ends, err := m.to.ends(ctx, key.topic, key.id+1)
-		if err != nil {
-			return 0, err
-		}
-		return ends[key.id].End, nil
-	}
+	w := &watch{move: m, next: map[queueKey]int64{}, first: m.firstLate, visit: m.forward}
 	for deadline := time.Now().Add(period); time.Now().Before(deadline); {
 		if err := m.persist(ctx, func() error { return w.pass(ctx) }); err != nil {
 			return err
@@ -144,12 +137,7 @@ func (m *move) forward(ctx context.Context, key queueKey, topics catalog, p pull
 		return nil
 	}
 	for name := range destinations {
-		_, err := m.to.admin.TopicConfig(ctx, m.to.master(), name)
-		if t, exists := topics.topics[name]; admin.Is(err, protocol.TopicNotExist) && exists { // such as the first retry of a POP group
-			t.Attributes = signed(t.Attributes, nil)
-			err = m.to.admin.PutTopics(ctx, m.to.master(), []protocol.TopicConfig{t})
-		}
-		if err != nil {
+		if err := m.prepareTopic(ctx, name, topics); err != nil {
 			return err
 		}
 	}

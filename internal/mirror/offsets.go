@@ -23,15 +23,14 @@ func (s *source) inflight(ctx context.Context) (*mirrored.Inflight, error) {
 
 // readOffsets lowers each POP cursor to its oldest unacknowledged message, so that the target delivers that message again. An earlier
 // one may just have moved to a new retry topic, so the caller must read the topics afterwards.
-func (c *copier) readOffsets(ctx context.Context, r *round) (err error) {
+func (c *copier) readOffsets(ctx context.Context, r *round) (lowered bool, err error) {
 	if r.offsets, err = c.from.offsets(ctx); err != nil {
-		return err
+		return false, err
 	}
 	inflight, failed := c.from.inflight(ctx)
 	if failed != nil { // the messages are still copied
 		r.offsets, r.problems = nil, append(r.problems, "cannot read the POP messages in flight, so no consumer offsets are copied: "+failed.Error())
-	} else {
-		c.scope.Inflight = inflight != nil
+		return c.scope.Inflight, nil
 	}
 	for _, o := range cmp.Or(inflight, &mirrored.Inflight{}).Oldest {
 		key := offsetKey{o.Group, queueKey{o.Topic, o.QueueID}}
@@ -39,7 +38,7 @@ func (c *copier) readOffsets(ctx context.Context, r *round) (err error) {
 			r.offsets[key] = min(cursor, o.Offset)
 		}
 	}
-	return nil
+	return inflight != nil, nil
 }
 
 // changedOffsets returns the offsets of a round that the target lacks, in the queues that are copied.

@@ -63,6 +63,7 @@ func (m *move) inspect(ctx context.Context) (err error) {
 		return err
 	}
 	m.adoptScope()
+	m.resumed, m.seeded = !following(m.status), map[string]bool{}
 	if !following(m.status) && m.status.Cutover == nil && !m.closed() {
 		return errPromotedAlone
 	}

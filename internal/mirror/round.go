@@ -188,7 +188,8 @@ func (c *copier) read(ctx context.Context, status mirrored.Status) (*round, erro
 		}
 	}
 	r := &round{time: status.Now, progress: c.earlier}
-	if err := c.readOffsets(ctx, r); err != nil {
+	var err error
+	if c.scope.Inflight, err = c.readOffsets(ctx, r); err != nil {
 		return nil, err
 	}
 	catalog, err := c.from.catalog(ctx)

@@ -331,3 +331,30 @@ func TestUndoAfterTheCommitNeedsForceWithAnOlderTarget(t *testing.T) {
 		r.from.requireServing()
 	})
 }
+
+func TestCutoverAfterAPromotionForwardsWhatTheSourceHasChanged(t *testing.T) {
+	for _, count := range []int{1, 8} { // fewer and more than were copied
+		t.Run(fmt.Sprint(count, " messages"), func(t *testing.T) {
+			onCopy(t, func(t *testing.T, r *rig) {
+				r.send("second")
+				r.killCutover(atStep("disabling"))
+				r.to.Stop(0)
+				require.NoError(t, r.undoAlone(mirror.UndoOptions{}))
+				r.OK(r.from.Ask(0, &protocol.DeleteTopicRequest{Topic: "T"}, nil))
+				r.from.createTopic("T", 4)
+				r.from.commit("new", 0)
+				r.sendMany("again", count)
+				r.to.Start(0)
+				r.promote(0)
+				_, _, err := r.moveNow()
+				require.NoError(t, err)
+				require.Equal(t, append([]string{"m", "second"}, r.from.bodies("T")...), r.to.bodies("T"))
+				require.Zero(t, r.to.committed("new"))
+				require.True(t, r.to.enabled("new"))
+				topic, err := r.to.admin.TopicConfig(t.Context(), r.to.master(), "T")
+				require.NoError(t, err)
+				require.EqualValues(t, 4, topic.ReadQueueNums)
+			})
+		})
+	}
+}
