@@ -198,7 +198,11 @@ func (t *Table) wish(cs []Config) error {
 
 // check holds a topic that an operator asks for against the rules of names and numbers.
 func (t *Table) check(c *Config) error {
-	if err := CheckName(c.Name); err != nil {
+	name := c.Name
+	if strings.HasPrefix(name, RetryPrefix) { // a mirror copies the topics of enableRetryTopicV2
+		name = strings.Replace(name, "+", "_", 1)
+	}
+	if err := CheckName(name); err != nil {
 		return err
 	}
 	if t.live.Load().GuardSystem && t.System(c.Name) {

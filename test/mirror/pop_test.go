@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
 )
 
 // pop receives messages of topic T as the group g, and hides them for an hour.
@@ -77,5 +78,17 @@ func TestCutoverFailsWhileUnlistedMessagesAreInFlight(t *testing.T) {
 		r.promote(0)
 		_, _, err := r.moveNow()
 		require.ErrorContains(t, err, "1 POP messages are still in flight")
+	})
+}
+
+func TestRetryTopicsOfVersion2AreCopied(t *testing.T) {
+	onMirror(t, setup{source: cluster.Keys{"enableRetryTopicV2": "true"}}, func(t *testing.T, r *rig) {
+		r.send("m")
+		r.copyOnce()
+		require.Len(t, r.from.pop(1), 1)
+		_, _, err := r.moveNow()
+		require.NoError(t, err)
+		require.Equal(t, []string{"m"}, r.to.bodies("%RETRY%g+T"))
+		require.Equal(t, []string{"m"}, r.to.pop(32))
 	})
 }
