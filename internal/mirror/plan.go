@@ -130,11 +130,27 @@ func (m *move) examine(ctx context.Context) error {
 	if m.status.Skipped > 0 {
 		m.warnf("%d messages expired at %s before they were copied", m.status.Skipped, m.name)
 	}
-	return cmp.Or(err, m.examineGroups(ctx), m.examineTopics(ctx, catalog))
+	return cmp.Or(err, m.examinePauses(ctx, catalog), m.examineGroups(ctx), m.examineTopics(ctx, catalog))
 }
 
 func (m *move) warnf(format string, args ...any) {
 	m.warnings = append(m.warnings, fmt.Sprintf(format, args...))
+}
+
+// examinePauses refuses while an ordered topic waits for its consumers, because the target would accept its sends at once.
+func (m *move) examinePauses(ctx context.Context, source catalog) error {
+	if !m.from.quorate || m.closed() { // the consumers of a closed source cannot catch up
+		return nil
+	}
+	var scaling protocol.ScalingStatus
+	err := m.from.call(ctx, m.from.master(), &protocol.GetScalingRequest{}, nil, nil, &scaling)
+	for name := range scaling.State.Pauses {
+		if _, copied := source.topics[name]; copied {
+			return refusef("ordered topic %s is paused while its queues change, and would lose its order at the target; "+
+				"repeat the command when quorate cluster health at the source no longer reports the pause", name)
+		}
+	}
+	return err
 }
 
 func (m *move) examineGroups(ctx context.Context) error {

@@ -193,3 +193,14 @@ func TestTargetRegistersWithTheOldNameServers(t *testing.T) {
 		require.ErrorContains(t, err, "is not a list of host:port")
 	})
 }
+
+func TestCutoverRefusesAPausedTopic(t *testing.T) {
+	onCopy(t, func(t *testing.T, r *rig) {
+		r.OK(r.from.Ask(0, &protocol.ChangeScalingRequest{}, []byte(`{"pause":{"T":"spread"},"groups":["a"]}`)))
+		_, _, err := r.moveNow()
+		require.ErrorContains(t, err, "topic T is paused")
+		r.OK(r.from.Ask(0, &protocol.ChangeScalingRequest{}, []byte(`{"resume":["T"]}`)))
+		_, _, err = r.moveNow()
+		require.NoError(t, err)
+	})
+}
