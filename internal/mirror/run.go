@@ -95,7 +95,7 @@ func (cfg *Config) start(ctx context.Context, shared *session, names []string) e
 	}
 }
 
-// attempt checks the replica groups, and then makes each a mirror. Until the target has a mirror, one refusal ends the start, because
+// attempt checks the replica groups, and then makes each a mirror. Until the target has had a mirror, one refusal ends the start, because
 // the command may name the wrong clusters.
 func attempt(ctx context.Context, copiers []*copier) (final bool, _ error) {
 	begun := slices.ContainsFunc(copiers, func(c *copier) bool {
@@ -103,7 +103,7 @@ func attempt(ctx context.Context, copiers []*copier) (final bool, _ error) {
 			return false
 		}
 		status, err := c.to.status(ctx, false)
-		return err == nil && following(status)
+		return err == nil && status.State != protocol.MirrorNone
 	})
 	errs := make([]error, len(copiers))
 	for _, step := range []func(*copier, context.Context) error{(*copier).check, (*copier).begin} {

@@ -132,3 +132,18 @@ func TestPromotedGroupWithAnOpenSourceIsAProblem(t *testing.T) {
 		require.Equal(t, []string{"of b"}, to.bodies("T"))
 	})
 }
+
+func TestMirrorStartsBesideAPromotedGroup(t *testing.T) {
+	onCopy(t, func(t *testing.T, r *rig) {
+		_, _, err := r.moveNow()
+		require.NoError(t, err)
+		r.OK(r.from.addGroup().SendTo(0, "T", "of b", ""))
+		to := r.to.addGroup()
+		r.run()
+		cluster.Wait(r, func() bool {
+			s, err := mirror.Status(t.Context(), r.cfg.To, "b")
+			return err == nil && s[0].RoundTime > 0
+		})
+		require.Equal(t, []string{"of b"}, to.bodies("T"))
+	})
+}
