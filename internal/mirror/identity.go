@@ -64,10 +64,14 @@ func (m *move) recognizeClosed() error {
 		"end the cut-over at the target with quorate cluster operation abandon", strings.Join(m.status.Source.Addrs, ";"), m.from.master())
 }
 
-// recognizeTarget refuses a target that has no address of the one for which the source is closed. A source may have several mirrors.
+// isOtherThan reports whether a source is closed for a target with none of this one's addresses. A source may have several mirrors.
+func (g *group) isOtherThan(c *mirrored.Closing) bool {
+	return c != nil && !overlap(c.NameServers, g.NameServers()) && !overlap(c.Brokers, g.addrs())
+}
+
 func (m *move) recognizeTarget() error {
 	c := m.source.Closing
-	if c == nil || overlap(c.NameServers, m.to.NameServers()) || overlap(c.Brokers, m.to.addrs()) {
+	if !m.to.isOtherThan(c) {
 		return nil
 	}
 	return refusef("the source is closed by a cut-over to another target, %s; check --to, or run quorate mirror cutover --undo without --to",

@@ -200,6 +200,10 @@ func (c *copier) read(ctx context.Context, status mirrored.Status) (*round, erro
 		return nil, err
 	}
 	r.source, c.unmirrored = protocol.MirrorSource{Addrs: c.from.addrs(), TopicVersion: catalog.version}, c.from.unmirrored(catalog)
+	if closing := c.from.closing; c.to.isOtherThan(closing) && closing.Committed {
+		c.unmirrored = append(c.unmirrored, fmt.Sprintf("the source has moved to %s, whose new messages are not copied; "+
+			"mirror that cluster into empty stores instead", strings.Join(closing.NameServers, ";")))
+	}
 	if err := c.copyMetadata(ctx, r, catalog); err != nil {
 		return nil, err
 	}
@@ -241,10 +245,10 @@ func (c *copier) queueCounts(catalog catalog) map[string]int32 {
 }
 
 // refresh reads what seldom changes at the source.
-func (c *copier) refresh(ctx context.Context) (err error) {
+func (c *copier) refresh(ctx context.Context) error {
 	named := len(c.from.routes) > 0 // such a source may be a proxy, or grant few rights
-	_, err = c.from.status(ctx, false)
-	if c.from.quorate = err == nil; admin.Is(err, protocol.RequestCodeNotSupported) || named && (permanent(err) || absent(err)) {
+	status, err := c.from.status(ctx, false)
+	if c.from.quorate, c.from.closing = err == nil, status.Closing; admin.Is(err, protocol.RequestCodeNotSupported) || named && (permanent(err) || absent(err)) {
 		err = nil
 	}
 	if err != nil || named {

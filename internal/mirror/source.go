@@ -44,7 +44,8 @@ type source struct {
 	groups   []string // whose offsets are copied, if routes is set
 	excluded []string
 
-	// Both are set by copier.refresh.
+	// These are set by copier.refresh.
+	closing *mirrored.Closing
 	quorate bool // it serves the mirror's requests, and can refuse sends
 	lmqs    int32
 }

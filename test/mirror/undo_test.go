@@ -226,6 +226,7 @@ func TestStandbyIgnoresACutoverToAThirdCluster(t *testing.T) {
 		r.to = r.startSite(1, nil)
 		r.cfg.To = r.connect(r.to)
 		r.copyOnce()
+		require.Contains(t, r.to.health(), "the source has moved to")
 		_, err := mirror.Undo(t.Context(), r.cfg, mirror.UndoOptions{})
 		require.ErrorContains(t, err, "another target")
 		_, _, err = r.moveNow()
