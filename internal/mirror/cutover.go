@@ -60,6 +60,7 @@ type move struct {
 	left      []string
 	warnings  []string
 	forwarded int64
+	commits   int64 // of transactions at the source, after the promotion
 }
 
 type moves []*move

@@ -9,6 +9,8 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -118,6 +120,10 @@ func (m *move) linger(ctx context.Context, period time.Duration) error {
 		if stranded > 0 {
 			return refusef("%d POP messages are still in flight at the source, and move only when their invisible time ends; use a longer --linger", stranded)
 		}
+		if m.commits > 0 {
+			operation.Warnf(ctx, "%d transactions were committed at the source's %s after the promotion; the target delivers them "+
+				"once their producers have connected to it and answered its check", m.commits, m.name)
+		}
 		return m.changeTarget(ctx, protocol.MirrorEndCutover, mirrored.Sender{Cutover: true})
 	})
 }
@@ -130,6 +136,8 @@ func (m *move) forward(ctx context.Context, key queueKey, topics catalog, p pull
 		r := &p.records[i]
 		if mirrored.IsNew(r) && !topics.omits(mirrored.Destination(r)) {
 			body, count, destinations[mirrored.Destination(r)] = append(body, p.body[:r.Size]...), count+1, true
+		} else if r.SysFlag.Transaction() == message.TransactionCommit && mirrored.Ordinary(key.topic) && !mirrored.Redelivery(key.topic) {
+			m.commits++
 		}
 		p.body = p.body[r.Size:]
 	}

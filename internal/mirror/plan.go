@@ -123,6 +123,8 @@ func (m *move) examine(ctx context.Context) error {
 	m.warnf("message traces, parked messages and transactions that have used up their checks do not move, and offset message ids change")
 	if !m.scope.Access {
 		m.warnf("users, rules and quotas do not move; copy them with quorate mirror run --copy-access")
+	} else {
+		m.warnf("superusers do not move; create those that your clients use at the target")
 	}
 	if !m.from.quorate {
 		m.warnf("the source cannot refuse sends: a producer that ignores its route may have its late sends reordered, and lost after --linger")

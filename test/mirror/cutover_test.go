@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/mirror"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
@@ -111,7 +112,8 @@ func TestLateMessagesAreForwarded(t *testing.T) {
 		r.OK(r.from.Ask(0, &protocol.PopMessageRequest{
 			ConsumerGroup: "g", Topic: "T", MaxMsgNums: 1, InvisibleTime: 45_000,
 		}, nil))
-		_, err := r.cutover(t.Context(), func(text string) {
+		warnings := ""
+		_, err := r.cutover(operation.WithWarnings(t.Context(), func(text string) { warnings += text }), func(text string) {
 			if strings.HasPrefix(text, "the target accepts sends") {
 				r.ignoreClosing()
 				r.OK(r.to.SendTo(0, "T", "own", ""))
@@ -123,6 +125,7 @@ func TestLateMessagesAreForwarded(t *testing.T) {
 		})
 		require.NoError(t, err)
 		require.Equal(t, []string{"popped", "own", "late", "late delay", "late timer"}, r.to.bodies("T"))
+		require.Contains(t, warnings, "1 transactions were committed")
 		require.Equal(t, "late half", r.commitHalves()[0])
 		require.Equal(t, []string{"popped"}, r.to.bodies("%RETRY%g_T"))
 	})
