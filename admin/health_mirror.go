@@ -30,7 +30,7 @@ func (g *ReplicaGroup) standbyWarnings(s protocol.MirrorStatus) (all []Problem) 
 	}
 	for _, m := range g.Members {
 		if remedy := mirrored.ReadOnly(m.Config); remedy != "" {
-			all = append(all, Problem{g.Name + " " + m.Addr, "the mirror would accept no sends after a promotion", remedy, false})
+			all = append(all, Problem{g.Name + " " + m.Addr, "the mirror could not serve its clients after a promotion", remedy, false})
 		}
 	}
 	return all

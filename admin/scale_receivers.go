@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/operation"
@@ -18,6 +19,7 @@ func isLite(t protocol.TopicConfig) bool {
 
 // checkReceivers fails if a replica group could not serve a topic that the plan creates there.
 func (s *planner) checkReceivers(ctx context.Context, c *Client) error {
+	configs := map[string]map[string]string{}
 	for _, p := range s.Placed {
 		g := s.view.named(p.Group)
 		if hours := RetentionHours(g.topics[p.Topic].Attributes); hours > 0 && p.Created {
@@ -25,17 +27,35 @@ func (s *planner) checkReceivers(ctx context.Context, c *Client) error {
 				s.warn("topic %s: %s", p.Topic, warning)
 			}
 		}
-		if !p.Created || !isLite(g.topics[p.Topic]) {
+		if !p.Created {
 			continue
 		}
-		text, err := c.BrokerConfig(ctx, g.addr)
-		if err != nil {
+		if configs[g.name] == nil {
+			text, err := c.BrokerConfig(ctx, g.addr)
+			if err != nil {
+				return err
+			}
+			configs[g.name] = ParseConfig(text)
+		}
+		if err := s.checkReceiver(g.name, configs[g.name], g.topics[p.Topic]); err != nil {
 			return err
 		}
-		if !hasLMQKeys(ParseConfig(text)) {
-			return fmt.Errorf("replica group %s would refuse every message of the lite topic %s; set enableLmq=true and enableMultiDispatch=true "+
-				"on its brokers first", g.name, p.Topic)
-		}
+	}
+	return nil
+}
+
+func (s *planner) checkReceiver(group string, config map[string]string, t protocol.TopicConfig) error {
+	const refuses = "replica group %s would refuse every message of the %s topic %s; set %s on its brokers first"
+	permission, err := strconv.ParseInt(config["brokerPermission"], 10, 32)
+	switch kind := t.Attributes["message.type"]; {
+	case err == nil && int32(permission)&protocol.PermRead == 0:
+		return fmt.Errorf("consumers could not read topic %s on replica group %s; set brokerPermission=6 on its brokers first", t.TopicName, group)
+	case isLite(t) && !hasLMQKeys(config):
+		return fmt.Errorf(refuses, group, "lite", t.TopicName, "enableLmq=true and enableMultiDispatch=true")
+	case kind == "TRANSACTION" && config["rejectTransactionMessage"] == "true":
+		return fmt.Errorf(refuses, group, "transaction", t.TopicName, "rejectTransactionMessage=false")
+	case kind == "DELAY" && config["timerWheelEnable"] == "false":
+		s.warn("replica group %s accepts only delay levels for topic %s; for timers, set timerWheelEnable=true on its brokers", group, t.TopicName)
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func requireWritable(ctx context.Context, targets []*group) (failed error) {
 		case err != nil:
 			failed = errors.Join(failed, fmt.Errorf("%s: cannot check that the target is writable; repeat the command: %w", g.name, err))
 		case reason != "":
-			failed = errors.Join(failed, fmt.Errorf("%s: producers cannot send to the target; %s", g.name, reason))
+			failed = errors.Join(failed, fmt.Errorf("%s: the target cannot serve its clients; %s", g.name, reason))
 		case runtime["scalingMode"] != protocol.ScalingOpen:
 			operation.Warnf(ctx, "the target's %s is %s, so producers do not send to it", g.name, runtime["scalingMode"])
 			if drained++; drained == len(targets) {

@@ -162,3 +162,23 @@ func TestSpreadWarnsOfClientsThatAProxyCannotRoute(t *testing.T) {
 		require.Contains(r, fmt.Sprint(r.spread(admin.ScaleOptions{}).Warnings), "proxyGroupPorts")
 	})
 }
+
+func TestRetirementChecksTheKeysOfItsReceivers(t *testing.T) {
+	scaleTest(t, false, func(r *scaleRig) {
+		r.h.Stop(0)
+		r.h.Nodes[0].Keys["rejectTransactionMessage"], r.h.Nodes[0].Keys["timerWheelEnable"] = "true", "false"
+		r.h.Start(0)
+		plan := func(kind string) (*admin.ScalePlan, error) {
+			require.NoError(r, r.admin.PutTopic(r.Context(), r.master("g"), admin.NewTopic(kind), "+message.type="+kind))
+			return r.admin.PlanRetire(r.Context(), "g", admin.ScaleOptions{})
+		}
+		p, err := plan("DELAY")
+		require.NoError(r, err)
+		require.Contains(r, fmt.Sprint(p.Warnings), "timerWheelEnable=true")
+		_, err = plan("TRANSACTION")
+		require.ErrorContains(r, err, "rejectTransactionMessage=false")
+		r.h.Set(0, "brokerPermission=2")
+		_, err = r.admin.PlanSpread(r.Context(), []string{"T"}, admin.ScaleOptions{})
+		require.ErrorContains(r, err, "brokerPermission=6")
+	})
+}

@@ -30,9 +30,10 @@ func StatusIn(runtime map[string]string) (s protocol.MirrorStatus, found bool) {
 	return s, err == nil
 }
 
-// ReadOnly returns the remedy if a broker's configuration keeps producers away, and otherwise "".
+// ReadOnly returns the remedy if a broker's configuration keeps producers or consumers away, and otherwise "".
 func ReadOnly(config map[string]string) string {
-	if permission, err := strconv.ParseInt(config["brokerPermission"], 10, 32); err == nil && int32(permission)&protocol.PermWrite == 0 {
+	const both = protocol.PermRead | protocol.PermWrite
+	if permission, err := strconv.ParseInt(config["brokerPermission"], 10, 32); err == nil && int32(permission)&both != both {
 		return fmt.Sprintf("change brokerPermission=%d to 6 on each of its brokers, with quorate node config set", permission)
 	}
 	if config["tieredStoreReadOnly"] == "true" {
