@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/protocol"
 )
 
 // MoveStaticTopic spreads the queues of a static topic evenly over the replica groups in to, unless that is empty. Earlier messages
@@ -43,14 +44,10 @@ func (c *Client) MoveStaticTopic(ctx context.Context, topic string, to, forget [
 }
 
 // UndoStaticMove returns the queues of an interrupted move to their former replica groups. It needs a receiver only for the queues
-// in which that may have accepted sends.
+// in which that may have accepted sends. It fails if no move is unfinished.
 func (c *Client) UndoStaticMove(ctx context.Context, topic string) ([]StaticSegment, error) {
 	spec := operation.Spec{Kind: operation.Static, Subject: topic, Continue: moveSpec(topic, nil, nil).Undo, Partial: true}
-	var final error
-	if r := c.staticRecord(ctx, topic); r.ID != "" && r.Undo == "" && r.Continue != spec.Continue {
-		final = fmt.Errorf("%s cannot be undone any more; %s, and then move the queues back with --to", operation.Describe(r.Operation), operation.Remedy(r.Operation))
-	}
-	return c.changeStatic(ctx, spec, func(ctx context.Context, t *staticTopic) error { return t.undo(ctx, final) })
+	return c.changeStatic(ctx, spec, func(ctx context.Context, t *staticTopic) error { return t.undo(ctx) })
 }
 
 func moveSpec(topic string, to, forget []string) operation.Spec {
@@ -82,8 +79,34 @@ func (t *staticTopic) forget(ctx context.Context, groups []string) error {
 	return operation.Begin(ctx)
 }
 
-// undo fails with final, unless that is nil, if it finds no queue to return.
-func (t *staticTopic) undo(ctx context.Context, final error) error {
+// checkUndone is for a topic without a queue to return. Only a record shows that its queues are where the move found them, and not
+// where it took them. The records are read under the claim, because the move may have finished while the undo waited.
+func (t *staticTopic) checkUndone(ctx context.Context) error {
+	var groups []protocol.BrokerData
+	for _, name := range slices.Sorted(maps.Keys(t.masters)) {
+		groups = append(groups, t.groups[name].BrokerData)
+	}
+	spec, recorded := moveSpec(t.Topic, nil, nil), false
+	var unread error
+	for _, g := range t.client.scalingStates(ctx, groups) {
+		unread = errors.Join(unread, g.err)
+		for _, o := range g.state.Operations {
+			if o.Kind != spec.Kind || o.Subject != spec.Subject {
+				continue
+			}
+			if recorded = true; o.Undo == "" && o.Continue != spec.Undo {
+				return fmt.Errorf("%s cannot be undone any more; %s, and then move the queues back with --to", operation.Describe(o), operation.Remedy(o))
+			}
+		}
+	}
+	if recorded {
+		return nil
+	}
+	return errors.Join(fmt.Errorf("no queue was moved, because static topic %s has no move that can be undone; see where its queues are with %s, "+
+		"and move them with --to", t.Topic, operation.Command("topic", "mapping", t.Topic)), unread)
+}
+
+func (t *staticTopic) undo(ctx context.Context) error {
 	if err := t.requireQueues(); err != nil {
 		return err
 	}
@@ -94,10 +117,9 @@ func (t *staticTopic) undo(ctx context.Context, final error) error {
 		}
 	}
 	if len(origins)+len(receivers) == 0 && t.require(t.owners()) == nil {
-		if final != nil {
-			return final
+		if err := t.checkUndone(ctx); err != nil {
+			return err
 		}
-		operation.Warnf(ctx, "static topic %s has no unfinished move, so its queues stay where they are; move them with --to", t.Topic)
 	}
 	if err := t.withdraw(ctx, func(id int) bool { return origins[id] != "" }); err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
@@ -231,16 +232,33 @@ func TestStaticUndoNeedsAReceiverThatMayHaveAcceptedSends(t *testing.T) {
 				require.Empty(t, writers("S", 0, r.a))
 				r.b.Start(0)
 				r.b.Settled()
-				for range 2 {
-					_, err = r.Admin().UndoStaticMove(t.Context(), "S")
-					require.NoError(t, err)
-				}
+				_, err = r.Admin().UndoStaticMove(t.Context(), "S")
+				require.NoError(t, err)
+				_, err = r.Admin().UndoStaticMove(t.Context(), "S")
+				require.ErrorContains(t, err, "no move that can be undone")
 				bodies, _ := r.read(len(r.sent), "")
 				require.Equal(t, r.sent, bodies)
 				require.Equal(t, []int{0}, writers("S", 0, r.a, r.b))
 			})
 		})
 	}
+}
+
+func TestStaticUndoFailsIfTheMoveFinishesWhileItWaits(t *testing.T) {
+	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+		waiting, undone := make(chan string, 8), make(chan error)
+		require.NoError(t, operation.Run(t.Context(), operation.Spec{Kind: operation.Static, Subject: "S", Undo: "undo"}, func(ctx context.Context) error {
+			require.NoError(t, operation.Begin(ctx))
+			go func() {
+				_, err := undoStatic(operation.WithWarnings(t.Context(), func(text string) { waiting <- text }), r.Admin(), "S")
+				undone <- err
+			}()
+			<-waiting
+			_, err := moveStatic("b")(ctx, r.Admin(), "S")
+			return err
+		}, inventory.Cluster{RPC: r.Client, NameServers: r.Admin().NameServers()}))
+		require.ErrorContains(t, <-undone, "no move that can be undone")
+	})
 }
 
 // Two moves of release 0.3 could leave this state.

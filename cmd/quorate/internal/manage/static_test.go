@@ -47,7 +47,7 @@ func TestStaticTopicCommands(t *testing.T) {
 	require.Contains(t, s.OK("msg consume S --group g --queue 1 --count 1"), "before")
 	require.Contains(t, s.OK("msg consume S --group g --queue 1 --count 1"), "after")
 
-	require.Equal(t, table("topic mapping S", "broker"), table("topic move S --undo", "broker"), "a finished move stays")
+	s.Await(cli.ExitFailed, "topic move S --undo", "no move that can be undone")
 	s.Await(cli.ExitUsage, "topic move S --undo --to a", "cannot be combined")
 	s.Await(cli.ExitOK, "topic move S --forget b -y", "b retains 1 message(s)")
 	s.OK("topic update S --queues 3 -b a,b")
