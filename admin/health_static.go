@@ -53,6 +53,8 @@ func (t *staticTopic) problems(ctx context.Context) []Problem {
 	switch stale := t.StaleOwners(); {
 	case len(t.Queues) == 0:
 		p.What, p.Remedy = "the static topic has no queues, because its creation was interrupted", "repeat quorate topic create --static, or delete the topic"
+	case len(t.Reinstated) > 0:
+		p.What = fmt.Sprintf("%d queue(s) of the static topic accept sends in two replica groups", len(t.Reinstated))
 	case len(moving) > 0:
 		p.What = fmt.Sprintf("%d queue(s) of the static topic are moving, so they refuse sends", len(moving))
 	case len(stale) > 0:

@@ -67,10 +67,8 @@ func (c *Client) changeStatic(ctx context.Context, s operation.Spec, change func
 		if err != nil {
 			return err
 		}
-		for _, group := range t.SoleWitnesses() { // storing a copy again replicates it, so no failover can undo what others are told
-			if err := t.put(ctx, t.Copies[group]); err != nil {
-				return err
-			}
+		if err := t.repair(ctx); err != nil {
+			return err
 		}
 		err = change(ctx, t)
 		segments = t.segments()
@@ -95,8 +93,7 @@ func (c *Client) readStatic(ctx context.Context, topic string, partial bool) (*s
 			t.absent[name] = noStaticMaster(name)
 			continue
 		}
-		var entry staticEntry
-		switch err := c.call(ctx, g.Master(), &protocol.GetTopicConfigRequest{Topic: topic, TopicRPC: protocol.TopicRPC{Logical: new(true)}}, nil, nil, &entry); {
+		switch entry, err := c.readStaticEntry(ctx, g.Master(), topic); {
 		case err == nil:
 			t.masters[name], t.configs[name], t.model = g.Master(), entry.TopicConfig, entry.TopicConfig
 			held[name] = static.Held{PhysicalQueues: max(entry.ReadQueueNums, entry.WriteQueueNums), Mapping: entry.Mapping}
@@ -110,6 +107,11 @@ func (c *Client) readStatic(ctx context.Context, topic string, partial bool) (*s
 	}
 	t.Layout, err = static.Gather(topic, held)
 	return t, err
+}
+
+func (c *Client) readStaticEntry(ctx context.Context, addr, topic string) (entry staticEntry, err error) {
+	err = c.call(ctx, addr, &protocol.GetTopicConfigRequest{Topic: topic, TopicRPC: protocol.TopicRPC{Logical: new(true)}}, nil, nil, &entry)
+	return entry, err
 }
 
 func noStaticMaster(group string) error {

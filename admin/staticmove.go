@@ -264,5 +264,8 @@ func (t *staticTopic) decide(ctx context.Context, group string) error {
 			t.Decide(id, end.MaxOffset)
 		}
 	}
-	return t.write(ctx, []string{group})
+	if err := t.write(ctx, []string{group}); err != nil {
+		return err
+	}
+	return t.awaitReplicas(ctx, group)
 }

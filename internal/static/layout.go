@@ -26,6 +26,8 @@ type Layout struct {
 	Physical map[string]int32
 	// Copies has the mapping that each group has stored.
 	Copies map[string]*Mapping
+	// Reinstated lists the queues with two writers, to which Gather has added a pending move that no group has stored yet.
+	Reinstated []int
 
 	revocable map[int]bool // the pending queues that Withdraw accepts
 }
@@ -68,6 +70,9 @@ func Gather(topic string, held map[string]Held) (*Layout, error) {
 		for _, it := range q {
 			l.Physical[it.Broker] = max(l.Physical[it.Broker], it.QueueID+1)
 		}
+	}
+	if err := l.reinstateMoves(); err != nil {
+		return nil, err
 	}
 	l.adoptMoves()
 	l.findRevocable()

@@ -57,7 +57,11 @@ func (it Item) Physical(logical int64) int64 {
 }
 
 func (it Item) samePlace(other Item) bool {
-	return it.Generation == other.Generation && it.Broker == other.Broker && it.QueueID == other.QueueID && it.StartOffset == other.StartOffset
+	return it.Generation == other.Generation && it.samePhysicalQueue(other) && it.StartOffset == other.StartOffset
+}
+
+func (it Item) samePhysicalQueue(other Item) bool {
+	return it.Broker == other.Broker && it.QueueID == other.QueueID
 }
 
 // Queue is a logical queue, oldest item first. In a valid mapping it is not empty, and its first item is decided.

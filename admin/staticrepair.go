@@ -1,0 +1,88 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/protocol"
+)
+
+const (
+	// mappingCopyTime exceeds the period in which replicas without leases copy their master's topics.
+	mappingCopyTime  = 12 * time.Second
+	mappingCopyPause = 100 * time.Millisecond
+)
+
+// repair makes the copies that earlier commands have left safe to change.
+func (t *staticTopic) repair(ctx context.Context) error {
+	for _, group := range t.SoleWitnesses() { // storing a copy again replicates it, so no failover can undo what others are told
+		if err := t.put(ctx, t.Copies[group]); err != nil {
+			return err
+		}
+		if err := t.awaitReplicas(ctx, group); err != nil {
+			return err
+		}
+	}
+	return t.storeReinstated(ctx)
+}
+
+// storeReinstated closes the queues with two writers at their former owners. It precedes any write to their receivers, whose copies
+// alone name the physical queues.
+func (t *staticTopic) storeReinstated(ctx context.Context) error {
+	var sources []string
+	for _, id := range t.Reinstated {
+		q := t.Queues[id]
+		sources = append(sources, q.Source())
+		operation.Warnf(ctx, "both %s and %s have served queue %d of static topic %s, so consumers may have passed unread messages in %[1]s; "+
+			"move them back to the time of the undone move with quorate group reset", q.Source(), q.Last().Broker, id, t.Topic)
+	}
+	if err := t.require(sources); err != nil || len(sources) == 0 {
+		return err
+	}
+	if err := operation.Begin(ctx); err != nil {
+		return err
+	}
+	return t.write(ctx, sources)
+}
+
+// awaitReplicas waits until a group's registered replicas have its copy, unless its master has done that. It only warns of a replica
+// that lacks it, because queues are closed meanwhile.
+func (t *staticTopic) awaitReplicas(ctx context.Context, group string) error {
+	replicas := without(slices.Sorted(maps.Values(t.groups[group].BrokerAddrs)), []string{t.masters[group]})
+	if len(replicas) == 0 {
+		return nil
+	}
+	if s, err := t.client.HAState(ctx, t.masters[group]); err == nil && s.Leases && !s.Unfenced {
+		return nil
+	}
+	deadline := time.Now().Add(mappingCopyTime)
+	for _, addr := range replicas {
+		if err := t.awaitEpoch(ctx, addr, t.Copies[group].Epoch, deadline); err != nil && ctx.Err() == nil {
+			operation.Warnf(ctx, "replica %s of %s may lack the new mapping; if it becomes the master, run %s before producers resume: %v",
+				addr, group, operation.Command("topic", "move", t.Topic), err)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func (t *staticTopic) awaitEpoch(ctx context.Context, addr string, epoch int64, deadline time.Time) error {
+	for {
+		switch entry, err := t.client.readStaticEntry(ctx, addr, t.Topic); {
+		case Is(err, protocol.TopicNotExist):
+		case err != nil:
+			return err
+		case entry.Mapping == nil:
+			return errors.New("it has the topic without a mapping, as RocketMQ's replicas do")
+		case entry.Mapping.Epoch >= epoch:
+			return nil
+		}
+		if time.Now().After(deadline) || !lifecycle.Sleep(ctx, mappingCopyPause) {
+			return errors.New("it has not copied its master's topics in time")
+		}
+	}
+}
