@@ -28,7 +28,23 @@ func (t *staticTopic) repair(ctx context.Context) error {
 			return err
 		}
 	}
-	return t.storeReinstated(ctx)
+	if err := t.storeReinstated(ctx); err != nil {
+		return err
+	}
+	return t.fenceContested(ctx)
+}
+
+// fenceContested lets moves of other tools that chose one physical queue be withdrawn, even if their commands still run.
+func (t *staticTopic) fenceContested(ctx context.Context) error {
+	receivers := t.Contested()
+	if err := t.require(receivers); err != nil || len(receivers) == 0 {
+		return err
+	}
+	if err := t.write(ctx, receivers); err != nil {
+		return err
+	}
+	t.FindRevocable()
+	return nil
 }
 
 // storeReinstated closes the queues with two writers at their former owners. It precedes any write to their receivers, whose copies

@@ -75,7 +75,7 @@ func Gather(topic string, held map[string]Held) (*Layout, error) {
 		return nil, err
 	}
 	l.adoptMoves()
-	l.findRevocable()
+	l.FindRevocable()
 	return l, nil
 }
 

@@ -76,8 +76,8 @@ func (q Queue) withdrew(other Queue) bool {
 	return i >= 0 && q[i].Generation > last.Generation
 }
 
-// findRevocable notes the pending queues whose receiver cannot have accepted a send.
-func (l *Layout) findRevocable() {
+// FindRevocable notes the pending queues whose receiver cannot have accepted a send.
+func (l *Layout) FindRevocable() {
 	for _, id := range l.Pending() {
 		source, last := l.Queues[id].Source(), l.Queues[id].Last()
 		if !l.Knows(source, id) {
@@ -85,12 +85,21 @@ func (l *Layout) findRevocable() {
 		}
 		it, _ := l.stored(source, id)
 		l.revocable[id] = it.TimeOfEnd > 0 && it.TimeOfEnd == l.Copies[source].Epoch
-		if m := l.Copies[last.Broker]; m != nil { // a receiver refuses a second use of an open physical queue
-			if other, used, ok := m.OfPhysical(last.QueueID); ok && int(other) != id && used.Decided() && !l.Knows(last.Broker, id) {
-				l.revocable[id] = true
-			}
+		// No tool continues a move into a shared physical queue, and a receiver with a later epoch refuses the command that began it.
+		if m := l.Copies[last.Broker]; m != nil && m.Epoch > l.Copies[source].Epoch && !l.Knows(last.Broker, id) && l.Shares(id, last) {
+			l.revocable[id] = true
 		}
 	}
+}
+
+// Contested lists the receivers that need a later epoch before moves into a shared physical queue can be withdrawn.
+func (l *Layout) Contested() (groups []string) {
+	for _, id := range l.Pending() {
+		if last := l.Queues[id].Last(); !l.revocable[id] && l.Shares(id, last) {
+			groups = append(groups, last.Broker)
+		}
+	}
+	return groups
 }
 
 // Withdraw takes back a pending move if that is safe, and reports whether it did. The queue continues in its former physical queue.

@@ -261,27 +261,6 @@ func TestStaticUndoFailsIfTheMoveFinishesWhileItWaits(t *testing.T) {
 	})
 }
 
-// Two moves of release 0.3 could leave this state.
-func TestStaticMoveRepairsQueuesThatShareAPhysicalQueue(t *testing.T) {
-	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
-		c := r.StaticGroup("c", 1, nil)
-		require.NoError(t, r.unclaimed("S", putStatic(2, "b"), undisturbed))
-		first, second := r.layout(), r.layout()
-		for id, l := range []*static.Layout{first, second} {
-			l.NextEpoch(0)
-			l.Send(id, "c")
-		}
-		r.OK(r.put(r.a, first.MappingOf("a")))
-		r.OK(r.put(r.b, second.MappingOf("b")))
-		first.Decide(0, 0)
-		r.OK(r.put(c, first.MappingOf("c")))
-		require.NoError(t, r.unclaimed("S", moveStatic("c"), undisturbed))
-		for queue := range int32(2) {
-			require.Equal(t, []int{2}, writers("S", queue, r.a, r.b, c))
-		}
-	})
-}
-
 func TestStaticTopicIsNotCreatedAgainWhileItsGroupIsDown(t *testing.T) {
 	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
 		r.a.Stop(0)

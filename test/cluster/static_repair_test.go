@@ -7,7 +7,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
 )
 
 // loseDecision opens queue 0 at b, and gives a the undecided mapping back, as an old backup does.
@@ -63,4 +65,41 @@ func TestStaticReceiverOpensAfterReplicasHaveTheDecision(t *testing.T) {
 		entry := r.OK(c.Ask(1, &protocol.GetTopicConfigRequest{Topic: "S"}, nil, "lo", "true"))
 		require.Contains(t, string(entry.Body), `"logicOffset":20000`)
 	})
+}
+
+// Two moves of release 0.3 could leave these states.
+func TestStaticMoveRepairsQueuesThatShareAPhysicalQueue(t *testing.T) {
+	for name, c := range map[string]struct {
+		decidedAt string
+		command   staticCommand
+		owners    []int
+	}{
+		"one opened":  {"c", moveStatic("c"), []int{2, 2}},
+		"one decided": {"a", moveStatic("c"), []int{2, 2}},
+		"both closed": {"", moveStatic("c"), []int{2, 2}},
+		"plain move":  {"", moveStatic(), []int{0, 2}},
+		"undo":        {"", undoStatic, []int{0, 1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+				groups := map[string]*cluster.Group{"a": r.a, "c": r.StaticGroup("c", 1, nil)}
+				require.NoError(t, r.unclaimed("S", putStatic(2, "b"), undisturbed))
+				first, second := r.layout(), r.layout()
+				for id, l := range []*static.Layout{first, second} {
+					l.NextEpoch(0)
+					l.Send(id, "c")
+				}
+				r.OK(r.put(r.a, first.MappingOf("a")))
+				r.OK(r.put(r.b, second.MappingOf("b")))
+				if first.Decide(0, 0); c.decidedAt != "" {
+					r.OK(r.put(groups[c.decidedAt], first.MappingOf(c.decidedAt)))
+				}
+				require.NoError(t, r.unclaimed("S", c.command, undisturbed))
+				require.NotZero(t, r.put(groups["c"], first.MappingOf("c")).Code, "the first command was only slow")
+				for queue, owner := range c.owners {
+					require.Equal(t, []int{owner}, writers("S", int32(queue), r.a, r.b, groups["c"]))
+				}
+			})
+		})
+	}
 }
