@@ -171,3 +171,18 @@ func (s *scene) runUntilInterrupted(k task, request int64) {
 	s.must(cmp.Or(remedy(output, "continue"), k.line))
 	s.requireDone(k)
 }
+
+func TestRetirementRefusesTheOwnerOfAStaticQueue(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		s := &scene{Cluster: rig}
+		s.startWithStaticTopic()
+		code, output := s.run("node retire g --timeout 4s")
+		require.Equal(t, cli.ExitFailed, code)
+		require.Contains(t, output, "first run quorate topic move")
+		s.requireOwners("g")
+		s.requireNoRecord()
+		s.must("topic move S --to h")
+		s.must("topic move S --forget g")
+		s.must("node retire g --timeout 4s")
+	})
+}

@@ -103,3 +103,23 @@ func TestStaticMoveRepairsQueuesThatShareAPhysicalQueue(t *testing.T) {
 		})
 	}
 }
+
+func TestStaticUndoWorksWithAnEmptyGroupForItsLostReceiver(t *testing.T) {
+	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+		lost := r.StaticGroup("c", 1, nil)
+		r.send(2)
+		require.Error(t, r.unclaimed("S", moveStatic("c"), killAfter(afterDeciding+1)))
+		require.Equal(t, []int{1}, writers("S", 0, r.a, lost))
+		lost.Stop(0)
+		_, err := undoStatic(t.Context(), r.Admin(), "S")
+		require.ErrorContains(t, err, "with empty stores")
+		empty := r.StaticGroup("c", 1, nil)
+		_, err = undoStatic(t.Context(), r.Admin(), "S")
+		require.NoError(t, err)
+		r.send(1)
+		bodies, _ := r.read(3, "")
+		require.Equal(t, r.sent, bodies)
+		require.Equal(t, []int{0}, writers("S", 0, r.a, empty))
+		require.False(t, r.stuck())
+	})
+}
