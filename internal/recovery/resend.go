@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -62,6 +63,10 @@ type resending struct {
 	hours  int64 // the retention that an existing target gets, or 0
 	// recreated means that the target was deleted and created again since the backup.
 	recreated bool
+	// owners has the replica group of each logical queue of a static target, and is otherwise empty.
+	owners []string
+	// logical has the logical id of each physical queue in the backup, if both topics are static.
+	logical map[int32]int32
 
 	batch       map[int32][]outgoing
 	count, size int
@@ -71,7 +76,7 @@ type resending struct {
 type storedTopic struct {
 	protocol.TopicConfig
 
-	Mapping json.RawMessage `json:"mappingDetail"`
+	Mapping *static.Mapping `json:"mappingDetail"`
 }
 
 type outgoing struct {
@@ -113,11 +118,18 @@ func (s *resending) Begin(report tiered.Report) (topic string, deletedAt int64, 
 	if s.master, err = s.Master(s.ctx); err != nil {
 		return "", 0, err
 	}
-	target, err := s.Admin.TopicConfig(s.ctx, s.master, s.Target)
-	exists, warnings := !admin.Is(err, protocol.TopicNotExist), []string(nil)
+	if err := s.findOwners(config); err != nil {
+		return "", 0, err
+	}
+	_, addr, err := s.destination(0)
+	if err != nil {
+		return "", 0, err
+	}
+	target, err := s.Admin.TopicConfig(s.ctx, addr, s.Target)
+	exists, warnings := len(s.owners) > 0 || !admin.Is(err, protocol.TopicNotExist), []string(nil)
 	if exists {
 		if err == nil {
-			warnings, err = s.compare(config.TopicConfig, target, table.Deleted[s.Target])
+			warnings, err = s.compare(config, target, table.Deleted[s.Target])
 		}
 		if err != nil {
 			return "", 0, err
@@ -126,7 +138,7 @@ func (s *resending) Begin(report tiered.Report) (topic string, deletedAt int64, 
 	if !exists && s.Sent > 0 {
 		warnings = append(warnings, fmt.Sprintf("topic %s does not exist, so it will lack the %d messages that --skip leaves out", s.Target, s.Sent))
 	}
-	if config.Mapping != nil {
+	if config.Mapping != nil && len(s.owners) == 0 {
 		warnings = append(warnings, "topic "+s.Topic+" was a static topic; its messages go to the physical queues that they had, without its mapping")
 	}
 	switch err = s.Confirm(report, s.master, warnings); {
@@ -140,8 +152,11 @@ func (s *resending) Begin(report tiered.Report) (topic string, deletedAt int64, 
 }
 
 // compare returns the warnings about a target that exists.
-func (s *resending) compare(former, target protocol.TopicConfig, deletedAt int64) (warnings []string, err error) {
-	if s.queues = min(target.ReadQueueNums, target.WriteQueueNums); s.queues < 1 {
+func (s *resending) compare(former storedTopic, target protocol.TopicConfig, deletedAt int64) (warnings []string, err error) {
+	if len(s.owners) > 0 && former.Mapping != nil {
+		former.WriteQueueNums = former.Mapping.TotalQueues
+	}
+	if s.queues = cmp.Or(int32(len(s.owners)), min(target.ReadQueueNums, target.WriteQueueNums)); s.queues < 1 {
 		return nil, fmt.Errorf("topic %s has no queue that is both written and read; correct it, or choose another name with --as", s.Target)
 	}
 	if s.queues < former.WriteQueueNums {
@@ -151,10 +166,10 @@ func (s *resending) compare(former, target protocol.TopicConfig, deletedAt int64
 	if s.recreated, err = s.deletedSince(deletedAt); err != nil {
 		return nil, err
 	}
-	if s.recreated = s.recreated && s.Sent == 0; s.recreated {
+	if s.recreated = s.recreated && s.Sent == 0 && (len(s.owners) == 0 || slices.Contains(s.owners, s.Name)); s.recreated {
 		warnings = append(warnings, "topic "+s.Target+" was created again, so its consumers are moved to its start, and may receive its new messages twice")
 	}
-	if s.hours, err = s.longerRetention(former, target); err != nil {
+	if s.hours, err = s.longerRetention(former.TopicConfig, target); err != nil {
 		return nil, err
 	}
 	for _, key := range slices.Sorted(maps.Keys(former.Attributes)) {
@@ -164,6 +179,10 @@ func (s *resending) compare(former, target protocol.TopicConfig, deletedAt int64
 		case have != former.Attributes[key]:
 			warnings = append(warnings, fmt.Sprintf("topic %s keeps %s=%s, where the backup has %s", s.Target, key, cmp.Or(have, "(none)"), former.Attributes[key]))
 		}
+	}
+	if len(s.owners) > 0 {
+		return append(warnings, "topic "+s.Target+" is static, so each message goes to the replica group that serves its logical queue; "+
+			"the restored messages follow any that it has, and may repeat them"), nil
 	}
 	stats, err := s.Admin.BrokerTopicStats(s.ctx, s.master, s.Target)
 	var stored int64
@@ -178,10 +197,10 @@ func (s *resending) compare(former, target protocol.TopicConfig, deletedAt int64
 }
 
 // longerRetention returns the former retention if the target has the default one, and that is shorter. A producer's send creates a deleted
-// topic again without it.
+// topic again without it. A static target keeps its retention, which other replica groups share.
 func (s *resending) longerRetention(former, target protocol.TopicConfig) (int64, error) {
 	hours := admin.RetentionHours(former.Attributes)
-	if _, set := target.Attributes[admin.RetentionAttribute]; set || hours == 0 {
+	if _, set := target.Attributes[admin.RetentionAttribute]; set || hours == 0 || len(s.owners) > 0 {
 		return 0, nil
 	}
 	status, err := s.Admin.TierStatus(s.ctx, s.master)
@@ -259,7 +278,11 @@ func (s *resending) Take(r *message.Record, _ []byte) error {
 	if original[names.LiteTopicProperty] != "" || s.Target != s.Topic { // the broker names a lite topic's LMQ, and a copy enters no plain one
 		delete(properties, names.DispatchProperty)
 	}
-	queue := max(r.QueueID, 0) % s.queues
+	queue, mapped := s.logical[r.QueueID]
+	if !mapped {
+		queue = max(r.QueueID, 0)
+	}
+	queue %= s.queues
 	s.batch[queue] = append(s.batch[queue], outgoing{body: bytes.Clone(r.Body), request: &protocol.SendMessageRequest{
 		ProducerGroup: "CLIENT_INNER_PRODUCER", // which deduplication leaves alone
 		Topic:         s.Target, QueueID: queue, DefaultTopic: names.Template, DefaultTopicQueueNums: s.queues,
@@ -275,10 +298,11 @@ func (s *resending) Take(r *message.Record, _ []byte) error {
 func (s *resending) flush() error {
 	group, ctx := errgroup.WithContext(s.ctx)
 	group.SetLimit(queuesAtOnce)
-	for _, messages := range s.batch {
-		group.Go(func() (err error) {
-			for addr := s.master; len(messages) > 0 && err == nil; messages = messages[1:] {
-				addr, err = s.atMaster(ctx, addr, func(addr string) error { return s.send(ctx, addr, messages[0]) })
+	for queue, messages := range s.batch {
+		group.Go(func() error {
+			owner, addr, err := s.destination(queue)
+			for ; len(messages) > 0 && err == nil; messages = messages[1:] {
+				addr, err = owner.atMaster(ctx, addr, func(addr string) error { return s.send(ctx, addr, messages[0]) })
 			}
 			return err
 		})

@@ -323,3 +323,26 @@ func TestAnEmptiedBucketGetsOnlyWholeRestorePoints(t *testing.T) {
 		require.NotEmpty(t, s.listPoints())
 	})
 }
+
+func TestRestoringIntoAStaticTopicKeepsLogicalQueues(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		other := rig.StaticGroup("a", 1, nil).Nodes[0]
+		for topic, groups := range map[string][]string{"S": {"a", "g"}, "here": {"g"}, "elsewhere": {"a"}} {
+			_, err := s.admin.PutStaticTopic(t.Context(), topic, 2, groups)
+			require.NoError(t, err)
+		}
+		s.send("S", 1, "m") // in physical queue 0
+		s.point()
+		before := time.Now()
+		for _, c := range []struct {
+			target string
+			owner  *cluster.Node
+			offset int64
+		}{{"here", s.master, 0}, {"elsewhere", other, 0}, {"S", s.master, 1}} {
+			s.resend(recovery.Resend{Topic: "S", Target: c.target}, before)
+			_, records := s.pullAt(c.owner, c.target, 1, c.offset, "*")
+			require.Equal(t, []string{"m"}, idsOf(records), c.target)
+		}
+	})
+}
