@@ -38,7 +38,6 @@ func (c *Client) findReadOnly(ctx context.Context, v scaleView) error {
 	return errors.Join(gather(v, func(g *scaleGroup) error {
 		m := Member{Addr: g.addr}
 		c.probe(ctx, &m)
-		delete(m.Config, "tieredStoreReadOnly") // it rules out a mirror's target, but the broker still accepts sends
 		mirror, _ := mirrored.StatusIn(m.Runtime)
 		wiped := g.open() && time.Since(time.UnixMilli(g.state.Since)).Abs() > registrationTime &&
 			slices.ContainsFunc(route.QueueDatas, func(q protocol.QueueData) bool { return q.BrokerName == g.name && q.Perm&protocol.PermWrite == 0 })

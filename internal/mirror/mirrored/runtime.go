@@ -36,9 +36,6 @@ func ReadOnly(config map[string]string) string {
 	if permission, err := strconv.ParseInt(config["brokerPermission"], 10, 32); err == nil && int32(permission)&both != both {
 		return fmt.Sprintf("change brokerPermission=%d to 6 on each of its brokers, with quorate node config set", permission)
 	}
-	if config["tieredStoreReadOnly"] == "true" {
-		return "restart its brokers without tieredStoreReadOnly"
-	}
 	return ""
 }
 
