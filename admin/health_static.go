@@ -41,7 +41,8 @@ func (c *Client) staticProblems(ctx context.Context, groups []*ReplicaGroup) (al
 			all = append(all, Problem{"topic " + topic, err.Error(), "then run " + operation.Command("topic", "move", topic), true})
 			continue
 		}
-		all = append(all, (&staticTopic{Layout: l, client: c, masters: masters}).problems(ctx)...)
+		t := &staticTopic{Layout: l, client: c, masters: masters}
+		all = slices.Concat(all, t.problems(ctx), t.absenceProblems(groups))
 	}
 	return all
 }
@@ -69,6 +70,28 @@ func (t *staticTopic) problems(ctx context.Context) []Problem {
 		p.Remedy = operation.Remedy(r.Operation)
 	}
 	return []Problem{p}
+}
+
+// absenceProblems reports the parts of queues in replica groups that the cluster lacks. After quorate node forget, no other check does.
+func (t *staticTopic) absenceProblems(groups []*ReplicaGroup) (all []Problem) {
+	serves := map[string]bool{}
+	for _, s := range t.segments() {
+		serves[s.Group] = serves[s.Group] || s.Current
+	}
+	for _, g := range groups {
+		delete(serves, g.Name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(serves)) {
+		p := Problem{Where: "topic " + t.Topic, Stops: serves[name]}
+		p.What = "earlier messages of the static topic are in the absent replica group " + name
+		p.Remedy = "start it, or give up those messages with " + operation.Command("topic", "move", t.Topic, "--forget", name)
+		if serves[name] {
+			p.What = "queues of the static topic belong to the absent replica group " + name
+			p.Remedy = "start it; if its stores are lost, start it with empty ones and run " + operation.Command("topic", "move", t.Topic)
+		}
+		all = append(all, p)
+	}
+	return all
 }
 
 // staticRecord returns the unfinished operation on a topic, or the zero value.

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
@@ -121,5 +122,32 @@ func TestStaticUndoWorksWithAnEmptyGroupForItsLostReceiver(t *testing.T) {
 		require.Equal(t, r.sent, bodies)
 		require.Equal(t, []int{0}, writers("S", 0, r.a, empty))
 		require.False(t, r.stuck())
+	})
+}
+
+func TestHealthReportsStaticQueuesOfAForgottenGroup(t *testing.T) {
+	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+		health := func() string {
+			problems, err := r.Admin().Health(t.Context())
+			require.NoError(t, err)
+			return fmt.Sprint(problems)
+		}
+		forget := func(g *cluster.Group) {
+			g.Stop(0)
+			require.NoError(t, r.Admin().DeleteKV(t.Context(), inventory.Namespace, "c"))
+		}
+		c := r.StaticGroup("c", 1, nil)
+		r.move("c")
+		forget(c)
+		require.Contains(t, health(), "belong to the absent replica group c")
+		c = r.StaticGroup("c", 1, nil)
+		require.NoError(t, r.unclaimed("S", moveStatic(), undisturbed))
+		require.Equal(t, []int{1}, writers("S", 0, r.a, c))
+		r.move("b")
+		forget(c)
+		require.Contains(t, health(), "--forget c")
+		_, err := r.Admin().MoveStaticTopic(t.Context(), "S", nil, []string{"c"})
+		require.NoError(t, err)
+		require.NotContains(t, health(), "topic S")
 	})
 }
