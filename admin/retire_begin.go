@@ -41,7 +41,7 @@ func (c *Client) findReadOnly(ctx context.Context, v scaleView) error {
 		mirror, _ := mirrored.StatusIn(m.Runtime)
 		wiped := g.open() && time.Since(time.UnixMilli(g.state.Since)).Abs() > registrationTime &&
 			slices.ContainsFunc(route.QueueDatas, func(q protocol.QueueData) bool { return q.BrokerName == g.name && q.Perm&protocol.PermWrite == 0 })
-		g.readOnly = wiped || mirrored.ReadOnly(m.Config) != "" ||
+		g.readOnly = wiped || mirrored.ReadOnly(m.Config) != "" || mirror.Closed ||
 			mirror.State == protocol.MirrorFollowing || mirror.State == protocol.MirrorDiverged
 		return m.Err
 	})...)

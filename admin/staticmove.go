@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
@@ -23,6 +24,9 @@ func (c *Client) MoveStaticTopic(ctx context.Context, topic string, to, forget [
 	}
 	return c.changeStatic(ctx, spec, func(ctx context.Context, t *staticTopic) error {
 		if err := t.requireQueues(); err != nil {
+			return err
+		}
+		if err := t.checkServing(ctx, to); err != nil {
 			return err
 		}
 		unwanted := func(group string) bool {
@@ -41,6 +45,33 @@ func (c *Client) MoveStaticTopic(ctx context.Context, topic string, to, forget [
 		}
 		return t.complete(ctx)
 	})
+}
+
+// checkServing fails if a move would take queues out of service. New topics are not checked: they may be prepared at a mirror.
+func (t *staticTopic) checkServing(ctx context.Context, receivers []string) error {
+	if err := t.require(receivers); err != nil {
+		return err
+	}
+	for _, name := range sortedSet(receivers) {
+		if remedy := t.client.unserving(ctx, t.masters[name]); remedy != "" {
+			return fmt.Errorf("replica group %s could not serve queues of static topic %s; %s", name, t.Topic, remedy)
+		}
+	}
+	return nil
+}
+
+// unserving returns the remedy if a master keeps producers or consumers away, and otherwise "".
+func (c *Client) unserving(ctx context.Context, addr string) string {
+	m := Member{Addr: addr}
+	if c.probe(ctx, &m); m.Err != nil { // the right to change a topic does not include this check
+		operation.Warnf(ctx, "cannot check that %s serves clients: %v", addr, m.Err)
+	}
+	if s, _ := mirrored.StatusIn(m.Runtime); s.Closed {
+		return "a cut-over has closed it, so name other groups"
+	} else if s.State == protocol.MirrorFollowing || s.State == protocol.MirrorDiverged {
+		return "it is a mirror, so promote it first"
+	}
+	return mirrored.ReadOnly(m.Config)
 }
 
 // UndoStaticMove returns the queues of an interrupted move to their former replica groups. It needs a receiver only for the queues

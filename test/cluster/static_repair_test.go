@@ -151,3 +151,14 @@ func TestHealthReportsStaticQueuesOfAForgottenGroup(t *testing.T) {
 		require.NotContains(t, health(), "topic S")
 	})
 }
+
+func TestStaticMoveRefusesAReceiverThatCannotServe(t *testing.T) {
+	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+		c := r.StaticGroup("c", 1, cluster.Keys{"brokerPermission": "2"})
+		require.ErrorContains(t, r.unclaimed("S", moveStatic("c"), undisturbed), "brokerPermission=2")
+		c.Set(0, "brokerPermission=6")
+		r.OK(c.Ask(0, &protocol.ChangeMirrorRequest{Action: protocol.MirrorCloseSource}, nil))
+		require.ErrorContains(t, r.unclaimed("S", moveStatic("c"), undisturbed), "a cut-over has closed it")
+		require.Equal(t, []int{0}, writers("S", 0, r.a, c))
+	})
+}
