@@ -118,11 +118,16 @@ func (t *staticTopic) checkUndone(ctx context.Context) error {
 		groups = append(groups, t.groups[name].BrokerData)
 	}
 	spec, recorded := moveSpec(t.Topic, nil, nil), false
+	// A group that was down at the end of a move keeps its record. That group is no owner, and the owners are those of the record's --to.
+	outdated := func(group string, o protocol.Operation) bool {
+		_, to, _ := strings.Cut(o.Continue, " --to ")
+		return !slices.Contains(t.owners(), group) && slices.Equal(t.owners(), sortedSet(strings.Split(to, ",")))
+	}
 	var unread error
 	for _, g := range t.client.scalingStates(ctx, groups) {
 		unread = errors.Join(unread, g.err)
 		for _, o := range g.state.Operations {
-			if o.Kind != spec.Kind || o.Subject != spec.Subject {
+			if o.Kind != spec.Kind || o.Subject != spec.Subject || outdated(g.name, o) {
 				continue
 			}
 			if recorded = true; o.Undo == "" && o.Continue != spec.Undo {
@@ -131,6 +136,7 @@ func (t *staticTopic) checkUndone(ctx context.Context) error {
 		}
 	}
 	if recorded {
+		operation.Warnf(ctx, "no queue had to return; they are in %s", strings.Join(t.owners(), ", "))
 		return nil
 	}
 	return errors.Join(fmt.Errorf("no queue was moved, because static topic %s has no move that can be undone; see where its queues are with %s, "+

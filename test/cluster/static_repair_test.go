@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
@@ -160,5 +162,21 @@ func TestStaticMoveRefusesAReceiverThatCannotServe(t *testing.T) {
 		r.OK(c.Ask(0, &protocol.ChangeMirrorRequest{Action: protocol.MirrorCloseSource}, nil))
 		require.ErrorContains(t, r.unclaimed("S", moveStatic("c"), undisturbed), "a cut-over has closed it")
 		require.Equal(t, []int{0}, writers("S", 0, r.a, c))
+	})
+}
+
+func TestStaticUndoIgnoresTheRecordOfAGroupThatMissedTheEnd(t *testing.T) {
+	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+		c := r.StaticGroup("c", 1, nil)
+		spec := operation.Spec{Kind: operation.Static, Subject: "S", Continue: "quorate topic move S --to b", Undo: "undo"}
+		require.ErrorIs(t, operation.Run(t.Context(), spec, func(ctx context.Context) error {
+			require.NoError(t, operation.Begin(ctx))
+			return context.Canceled
+		}, inventory.Cluster{RPC: r.Client, NameServers: r.Admin().NameServers()}), context.Canceled)
+		c.Stop(0)
+		r.move("b")
+		c.Start(0)
+		_, err := undoStatic(t.Context(), r.Admin(), "S")
+		require.ErrorContains(t, err, "no move that can be undone")
 	})
 }
