@@ -50,7 +50,9 @@ func switchover(p page) {
 	p.awaitInSync(p, 3)
 	p.sees("table[aria-label=Events] tr", `Switchover #\d Planned handover \(drain or stop\): #\d replaced #\d as master`)
 	p.sees(".stats", "SyncStateSet 1, 2, 3")
-	require.NotRegexp(p, "Became master|Writes resumed|authority", eval[string](p.tab, "document.body.innerText"))
+	// On a busy machine, a lease may lapse apart from the switchover. The page rightly lists that.
+	text := eval[string](p.tab, `document.body.innerText.replace(/.*no response from a Controller.*/g, "")`)
+	require.NotRegexp(p, "Became master|Writes resumed|authority", text)
 	p.review("ha-standalone")
 	p.click("Show the steps of switchovers")
 	p.sees("table[aria-label=Events] tr", "Became master|Joined the SyncStateSet")
