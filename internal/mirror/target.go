@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
 )
 
 const (
@@ -172,7 +173,6 @@ func Promote(ctx context.Context, to Cluster, broker string, rewind time.Duratio
 		}
 		if s, err = g.promote(ctx, rewind, mirrored.Sender{}); err == nil {
 			g.warnOfDisabledGroups(ctx)
-			g.notifySource(ctx, s)
 		}
 		return s, err
 	})
@@ -183,23 +183,29 @@ func Promote(ctx context.Context, to Cluster, broker string, rewind time.Duratio
 	return promoted, errors.Join(err, requireWritable(ctx, targets))
 }
 
-// notifySource commits the source of an unfinished cut-over, which then cannot be restored while this target is unreachable.
-// The source is usually lost, so a failure is only a warning.
-func (g *group) notifySource(ctx context.Context, s mirrored.Status) {
-	if s.Cutover == nil {
-		return
-	}
+// NotifySources commits the sources of the unfinished cut-overs to promoted groups, so that they cannot be restored while the target
+// is unreachable. rpc has the source's credentials. The source is usually lost, so a failure is only a warning.
+func NotifySources(ctx context.Context, rpc *remoting.Client, promoted []GroupStatus) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	errs := make([]error, len(s.Source.Addrs)) // only the master accepts the request
+	source, errs := NewCluster(rpc, nil), make([][]error, len(promoted))
 	var wg sync.WaitGroup
-	for i, addr := range s.Source.Addrs {
-		wg.Go(func() {
-			errs[i] = g.call(ctx, addr, &protocol.ChangeMirrorRequest{Action: mirrored.CommitSource}, nil, nil, nil)
-		})
+	for i, s := range promoted {
+		if s.Cutover != nil {
+			errs[i] = make([]error, len(s.Source.Addrs)) // only the master accepts the request
+		}
+		for j := range errs[i] {
+			wg.Go(func() {
+				errs[i][j] = source.call(ctx, s.Source.Addrs[j], &protocol.ChangeMirrorRequest{Action: mirrored.CommitSource}, nil, nil, nil)
+			})
+		}
 	}
-	if wg.Wait(); !slices.Contains(errs, nil) {
-		operation.Warnf(ctx, "the source's %s has not recorded this promotion; do not undo its cut-over, or both sides will accept sends: %v", g.name, cmp.Or(errs...))
+	wg.Wait()
+	for i, s := range promoted {
+		if len(errs[i]) > 0 && !slices.Contains(errs[i], nil) {
+			operation.Warnf(ctx, "the source's %s has not recorded this promotion, so do not undo its cut-over: both sides would accept sends. "+
+				"If it runs and is secured, repeat the command with --from-credentials and --from-tls-config: %v", s.BrokerName, errs[i][0])
+		}
 	}
 }
 

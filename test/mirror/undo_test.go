@@ -55,6 +55,14 @@ func (r *rig) undoAlone(o mirror.UndoOptions) error {
 	return err
 }
 
+func (r *rig) promoteAndNotify() (warnings string) {
+	r.Helper()
+	promoted, err := mirror.Promote(r.Context(), r.cfg.To, "", 0)
+	require.NoError(r, err)
+	mirror.NotifySources(operation.WithWarnings(r.Context(), func(text string) { warnings += text }), r.Client, promoted)
+	return warnings
+}
+
 func (s site) health() string {
 	s.Helper()
 	report, err := s.admin.CheckHealth(s.Context())
@@ -133,7 +141,7 @@ func TestUndoAfterTheCommitNeedsTheTargetOrForce(t *testing.T) {
 func TestUndoFindsATargetThatWasPromotedByHand(t *testing.T) {
 	onCopy(t, func(t *testing.T, r *rig) {
 		r.killCutover(atStep("disabling"))
-		r.promote(0)
+		require.Empty(t, r.promoteAndNotify())
 		require.ErrorContains(t, r.undoAlone(mirror.UndoOptions{Force: true}), "cannot be undone")
 		r.to.Stop(0)
 		require.ErrorContains(t, r.undoAlone(mirror.UndoOptions{}), "may have been promoted")
@@ -285,14 +293,11 @@ func TestUndoNoticesAPromotionThatTheSourceHasMissed(t *testing.T) {
 	onCopy(t, func(t *testing.T, r *rig) {
 		r.killCutover(atStep("disabling"))
 		r.from.Stop(0)
-		warnings := ""
-		_, err := mirror.Promote(operation.WithWarnings(t.Context(), func(text string) { warnings += text }), r.cfg.To, "", 0)
-		require.NoError(t, err)
-		require.Contains(t, warnings, "do not undo")
+		require.Contains(t, r.promoteAndNotify(), "do not undo")
 		r.from.Start(0)
 		wrong := r.cfg
 		wrong.To = r.connect(r.startSite(1, nil))
-		_, err = mirror.Undo(t.Context(), wrong, mirror.UndoOptions{})
+		_, err := mirror.Undo(t.Context(), wrong, mirror.UndoOptions{})
 		require.ErrorContains(t, err, "is promoted")
 
 		r.OK(r.from.Ask(0, &protocol.ChangeMirrorRequest{Action: protocol.MirrorCloseSource}, nil)) // as release 0.3 does

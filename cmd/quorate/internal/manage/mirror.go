@@ -62,12 +62,36 @@ func withMirrorTarget(cmd *cobra.Command, fn func(ctx context.Context, to mirror
 
 func addMirrorSourceFlags(cmd *cobra.Command) {
 	cmd.Flags().String("from", "", "NameServer addresses of the source, separated by ';'")
-	cmd.Flags().String("from-credentials", "", "file with the accessKey and secretKey for the source, like tools.yml (default: none)")
-	cmd.Flags().String("from-tls-config", "", "connect to the source with TLS, using this file of tls.client.* keys (default: plaintext)")
+	addSourceConnectionFlags(cmd)
 	cmd.Flags().StringSlice("exclude", nil, "topics that are not copied, such as lite and static ones; "+names.LMQPrefix+" stands for all LMQs")
 }
 
-// withMirror runs fn with both clusters, until a signal ends its context. The target's credentials never reach the source.
+func addSourceConnectionFlags(cmd *cobra.Command) {
+	cmd.Flags().String("from-credentials", "", "file with the accessKey and secretKey for the source, like tools.yml (default: none)")
+	cmd.Flags().String("from-tls-config", "", "connect to the source with TLS, using this file of tls.client.* keys (default: plaintext)")
+}
+
+// sourceConnection has only what those flags give. The target's credentials never reach the source.
+func sourceConnection(cmd *cobra.Command) (connection remoting.ClientConfig, err error) {
+	if network := sandbox.From(cmd.Context()).Network; network != nil {
+		connection.Dial = network.Dial
+	}
+	if file := cli.OptionalFlag(cmd, "from-credentials"); file != "" {
+		credentials, err := cli.LoadCredentials(file)
+		if err != nil {
+			return connection, err
+		}
+		connection.Credentials = credentials.Signer()
+	}
+	if file := cli.OptionalFlag(cmd, "from-tls-config"); file != "" {
+		if connection.TLS, err = cli.ClientTLS(file); err != nil {
+			return connection, err
+		}
+	}
+	return connection, nil
+}
+
+// withMirror runs fn with both clusters, until a signal ends its context.
 func withMirror(cmd *cobra.Command, fn func(ctx context.Context, cfg mirror.Config) error) error {
 	from := cli.OptionalFlag(cmd, "from")
 	if from == "" {
@@ -84,21 +108,9 @@ func withMirror(cmd *cobra.Command, fn func(ctx context.Context, cfg mirror.Conf
 	if !mirrored.NamesFit(exclude) {
 		return cli.Usagef("the names in --exclude have at most %d bytes", mirrored.NamesBytesMax)
 	}
-	var connection remoting.ClientConfig
-	if network := sandbox.From(cmd.Context()).Network; network != nil {
-		connection.Dial = network.Dial
-	}
-	if file := cli.OptionalFlag(cmd, "from-credentials"); file != "" {
-		credentials, err := cli.LoadCredentials(file)
-		if err != nil {
-			return err
-		}
-		connection.Credentials = credentials.Signer()
-	}
-	if file := cli.OptionalFlag(cmd, "from-tls-config"); file != "" {
-		if connection.TLS, err = cli.ClientTLS(file); err != nil {
-			return err
-		}
+	connection, err := sourceConnection(cmd)
+	if err != nil {
+		return err
 	}
 	defer cli.Interruptible(cmd)()
 	return withMirrorTarget(cmd, func(ctx context.Context, to mirror.Cluster, broker string) error {
@@ -229,11 +241,16 @@ func newMirrorPromote() *cobra.Command {
 		Use: "promote --to NAMESERVERS", Short: "Take over without the source", Args: cobra.NoArgs,
 		Long: "Make the target accept sends without its source. This cannot be undone. What the source stored after the last round may be missing.\n\n" +
 			"Consumer offsets go back by --rewind, and POP messages in flight are delivered again. If the source is RocketMQ, those in flight\n" +
-			"for longer are skipped. The command promotes every replica group that it reaches, and fails if one is left.",
+			"for longer are skipped. The command promotes every replica group that it reaches, and fails if one is left.\n" +
+			"During an unfinished cut-over, it then notifies the source, if that runs.",
 		Example: "  quorate mirror promote --to 10.1.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if rewind < 0 {
 				return cli.Usagef("--rewind must not be negative")
+			}
+			connection, err := sourceConnection(cmd)
+			if err != nil {
+				return err
 			}
 			return withMirrorTarget(cmd, func(ctx context.Context, to mirror.Cluster, broker string) error {
 				groups, _ := mirror.Status(ctx, to, broker) // the promotion reports the other groups
@@ -249,11 +266,14 @@ func newMirrorPromote() *cobra.Command {
 					if slices.ContainsFunc(promoted, func(s mirror.GroupStatus) bool { return !s.Scope.Inflight }) {
 						cli.Note(cmd, "unacknowledged POP messages are delivered again only if they were received within --rewind (%s) of that time", rewind)
 					}
-					return err
+					source := remoting.NewClient(connection, cli.ClientLogger(cmd))
+					mirror.NotifySources(ctx, source, promoted)
+					return errors.Join(err, source.Close())
 				})
 			})
 		},
 	}
+	addSourceConnectionFlags(cmd)
 	cmd.Flags().DurationVar(&rewind, "rewind", 2*time.Minute, "use the consumer offsets of this long before the last round")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
 	return cmd
