@@ -4,23 +4,29 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
 // operationHealth has a problem for each interrupted multi-step command, and a notice for each that holds its claim.
 func (c *Client) operationHealth(ctx context.Context, groups []*ReplicaGroup) (r HealthReport) {
-	states := map[string]protocol.ScalingStatus{}
+	states, promoted := map[string]protocol.ScalingStatus{}, false
 	for _, g := range groups {
 		if !g.hasMaster() || g.Members[0].Runtime["unfinishedOperations"] == "" {
 			continue
 		}
+		mirror, _ := mirrored.StatusIn(g.Members[0].Runtime)
+		promoted = promoted || mirror.Cutover != nil && mirror.State == protocol.MirrorPromoted
 		status, err := c.scalingStatus(ctx, g.Members[0].Addr, protocol.GetScalingRequest{})
 		if states[g.Name] = status; err != nil {
 			r.Problems = append(r.Problems, Problem{g.Name, "cannot read its unfinished operations: " + err.Error(), "repeat the check", false})
 		}
 	}
 	for _, o := range operation.Gather(states) {
+		if o.Kind == operation.Cutover && promoted { // mirror promote takes no claim, so it cannot change the record
+			o.Undo = ""
+		}
 		what := fmt.Sprintf("%s, started by %s, is %s", operation.Describe(o.Operation), o.Owner, o.State)
 		switch o.State {
 		case operation.Interrupted:

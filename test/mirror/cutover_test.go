@@ -22,6 +22,7 @@ import (
 func (r *rig) cutover(ctx context.Context, step func(text string)) ([]mirror.Moved, error) {
 	return mirror.Cutover(ctx, r.cfg, mirror.CutoverOptions{
 		QuietFor: 12 * time.Second, Linger: 40 * time.Second, Confirm: func([]string) error { return nil }, Step: step,
+		Continue: "continue", Undo: "undo",
 	})
 }
 

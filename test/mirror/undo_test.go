@@ -141,7 +141,10 @@ func TestUndoAfterTheCommitNeedsTheTargetOrForce(t *testing.T) {
 func TestUndoFindsATargetThatWasPromotedByHand(t *testing.T) {
 	onCopy(t, func(t *testing.T, r *rig) {
 		r.killCutover(atStep("disabling"))
+		time.Sleep(operation.Period)
+		require.Contains(t, r.to.health(), "to undo it")
 		require.Empty(t, r.promoteAndNotify())
+		require.NotContains(t, r.to.health(), "to undo it")
 		require.ErrorContains(t, r.undoAlone(mirror.UndoOptions{Force: true}), "cannot be undone")
 		r.to.Stop(0)
 		require.ErrorContains(t, r.undoAlone(mirror.UndoOptions{}), "may have been promoted")
