@@ -151,7 +151,7 @@ func (v *visit) finish(ctx context.Context, items static.Queue) error {
 			return err
 		}
 		end, err := v.end(ctx, it)
-		if err == nil && offset < end {
+		if err == nil && offset != end { // it is beyond the end if a consumer has committed a position in a lost item
 			err = v.store(ctx, it, end)
 		}
 		if err != nil && !nameservers.Refused(err, protocol.SubscriptionGroupNotExist) {
