@@ -87,7 +87,7 @@ func (t *staticTopic) absenceProblems(groups []*ReplicaGroup) (all []Problem) {
 		p.Remedy = "start it, or give up those messages with " + operation.Command("topic", "move", t.Topic, "--forget", name)
 		if serves[name] {
 			p.What = "queues of the static topic belong to the absent replica group " + name
-			p.Remedy = "start it; if its stores are lost, start it with empty ones and run " + operation.Command("topic", "move", t.Topic)
+			p.Remedy = "start it; if its stores are lost, run quorate node forget, start it with empty ones, and run " + operation.Command("topic", "move", t.Topic)
 		}
 		all = append(all, p)
 	}

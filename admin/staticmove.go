@@ -173,7 +173,7 @@ func (t *staticTopic) undo(ctx context.Context) error {
 	for _, id := range ids {
 		if receiver := t.Queues[id].Last().Broker; t.masters[receiver] == "" {
 			return fmt.Errorf("queue %d cannot return without %s, which may have accepted its sends; start that group, "+
-				"with empty stores if they are lost, and repeat the command: %w", id, receiver, t.require([]string{receiver}))
+				"or if it is lost, run quorate node forget and start it with empty stores; then repeat the command: %w", id, receiver, t.require([]string{receiver}))
 		}
 	}
 	if err := t.prepare(ctx, slices.Collect(maps.Values(origins)), func(string) bool { return false }); err != nil {

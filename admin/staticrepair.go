@@ -28,6 +28,11 @@ func (t *staticTopic) repair(ctx context.Context) error {
 			return err
 		}
 	}
+	for _, group := range slices.Sorted(maps.Keys(t.masters)) {
+		if n := t.SkipLost(group); n > 0 {
+			operation.Warnf(ctx, "%s has lost static topic %s, so its %d queue(s) continue at much higher offsets", group, t.Topic, n)
+		}
+	}
 	if err := t.storeReinstated(ctx); err != nil {
 		return err
 	}

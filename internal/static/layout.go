@@ -11,6 +11,9 @@ import (
 // offsetBlock is the granularity of the logical offsets of later items, as in RocketMQ's tools.
 const offsetBlock = 10_000
 
+// lostOffsets exceeds the number of messages that a lost physical queue can have held.
+const lostOffsets = 1_000_000_000_000
+
 // Held is what one replica group has of a topic.
 type Held struct {
 	PhysicalQueues int32
@@ -183,6 +186,17 @@ func (l *Layout) Forget(group string) error {
 		l.Queues[id] = slices.DeleteFunc(q, func(it Item) bool { return it.Broker == group })
 	}
 	return nil
+}
+
+// SkipLost continues the queues of a group that has lost its copy after every offset that they may have had, and counts them. A running
+// consumer would otherwise be ahead of the new messages. Each keeps its physical queue, in case that still has messages.
+func (l *Layout) SkipLost(group string) (count int) {
+	for _, q := range l.Queues {
+		if last := &q[len(q)-1]; last.Broker == group && last.Decided() && l.Copies[group] == nil {
+			last.Generation, last.LogicOffset, count = last.Generation+1, last.LogicOffset+lostOffsets, count+1
+		}
+	}
+	return count
 }
 
 func (l *Layout) owned() map[string]int {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/operation"
@@ -179,4 +180,32 @@ func TestStaticUndoIgnoresTheRecordOfAGroupThatMissedTheEnd(t *testing.T) {
 		_, err := undoStatic(t.Context(), r.Admin(), "S")
 		require.ErrorContains(t, err, "no move that can be undone")
 	})
+}
+
+func TestRunningConsumerSkipsNothingAfterItsStaticOwnerIsRebuilt(t *testing.T) {
+	for name, command := range map[string]staticCommand{"in place": moveStatic(), "moved away": moveStatic("b")} {
+		t.Run(name, func(t *testing.T) {
+			onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+				lost := r.StaticGroup("c", 1, nil)
+				r.send(1)
+				r.move("c")
+				next := r.send(5) + 1
+				lost.Stop(0)
+				r.StaticGroup("c", 1, nil)
+				require.NoError(t, r.unclaimed("S", command, undisturbed))
+				cluster.Wait(r, func() bool { return r.client.Commit(t.Context(), "g", logicalQueue, next) == nil })
+				first := r.send(1)
+				require.Greater(t, first, next)
+				cluster.Wait(r, func() bool {
+					got, err := r.client.Pull(t.Context(), client.PullRequest{Group: "g", Queue: logicalQueue, Offset: next})
+					require.NoError(t, err)
+					next = got.Next
+					return len(got.Messages) == 1 && got.Messages[0].Offset == first
+				})
+				require.NoError(t, r.client.Commit(t.Context(), "g", logicalQueue, next))
+				stored := r.OK(r.a.Ask(0, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: "g", Topic: "S"}, nil, "lo", "false"))
+				require.Equal(t, "1", stored.Ext.Get("offset"), "no negative lag remains")
+			})
+		})
+	}
 }
