@@ -30,7 +30,7 @@ func (c *copier) readOffsets(ctx context.Context, r *round) (lowered bool, err e
 	inflight, failed := c.from.inflight(ctx)
 	if failed != nil { // the messages are still copied
 		r.offsets, r.problems = nil, append(r.problems, "cannot read the POP messages in flight, so no consumer offsets are copied: "+failed.Error())
-		return c.scope.Inflight, nil
+		return c.scope.Inflight, nil //nolint:nilerr // the round reports it as a problem
 	}
 	for _, o := range cmp.Or(inflight, &mirrored.Inflight{}).Oldest {
 		key := offsetKey{o.Group, queueKey{o.Topic, o.QueueID}}
