@@ -192,6 +192,10 @@ func (b *backups) empty(*rand.Rand) bool {
 		})
 	}
 	b.cleanAll()
+	poll(recoveryTime, func() bool { // a NameServer that has just started may not know the master yet
+		addr, err := b.operator().Master(b.Context())
+		return err == nil && addr == master.Addr()
+	})
 	loss, err := b.operator().ArchiveLoss(b.Context(), "")
 	if err == nil && loss.Files > 0 {
 		loss, err = b.operator().ArchiveLoss(b.Context(), loss.Digest)
