@@ -44,7 +44,7 @@ func TestAcceptedLossIsSkippedOnEveryMember(t *testing.T) {
 		g.zero(g.replica(1), 12, 17)
 		g.zero(absent, 11, 14)
 		g.Stop(absent)
-		require.Len(g, g.consume(m), 10)
+		cluster.Wait(g, func() bool { return len(g.consume(m)) == 12 }, "the running replica has messages 10 and 11")
 		cluster.Wait(g, func() bool { return slices.Contains(g.conditions(m), condition.NoGoodCopy) })
 		everything := []protocol.Loss{{LogRange: protocol.LogRange{End: 1 << 40}}}
 		refusal := g.askLosses(m, everything)
