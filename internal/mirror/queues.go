@@ -43,6 +43,8 @@ type queue struct {
 	short    time.Time            // since when the source's queue has been shorter than the copy
 	problem  error
 	cancel   context.CancelFunc // nil without a worker
+
+	roundTime int64 // the target's, when the queue was loaded; constant
 }
 
 func newQueues(from *source, to *group) *queues {
@@ -84,6 +86,14 @@ func (g *group) ends(ctx context.Context, topic string, count int32) ([]protocol
 	return ends.Queues, err
 }
 
+func (g *group) end(ctx context.Context, key queueKey) (protocol.MirrorEnd, error) {
+	ends, err := g.ends(ctx, key.topic, key.id+1)
+	if err != nil {
+		return protocol.MirrorEnd{}, err
+	}
+	return ends[key.id], nil
+}
+
 // update starts a worker for each queue that has changed at the source, or is not copied up to its bounds.
 func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.TopicOffset, counts map[string]int32, status mirrored.Status) error {
 	qs.forget(func(key queueKey) bool { _, exists := bounds[key]; return !exists })
@@ -101,7 +111,7 @@ func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.Topic
 				loaded[key.topic] = ends
 			}
 			last := loaded[key.topic][key.id]
-			q = &queue{key: key, last: last, verified: last.End == 0, suspect: last.StoredAt > 0 && mayHaveDiverged(status, key)}
+			q = &queue{key: key, last: last, verified: last.End == 0, suspect: last.End > 0 && mayHaveDiverged(status, key), roundTime: status.RoundTime}
 		}
 		qs.mu.Lock()
 		if qs.all[key] = q; q.cancel == nil && (q.checked != b || !q.reached(b)) {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
@@ -20,13 +19,13 @@ const clockMargin = time.Minute
 
 // firstLate returns the offset of the source's first message that the target may lack.
 func (m *move) firstLate(ctx context.Context, key queueKey, b protocol.TopicOffset) (int64, error) {
-	last, err := m.copiedEnd(ctx, key)
+	last, err := m.to.end(ctx, key)
 	if err != nil || !m.resumed || last.End <= b.MinOffset {
 		return last.End, err
 	}
 	if last.End <= b.MaxOffset {
 		p, err := m.from.pull(ctx, key, last.End-1, 1, 0)
-		if err != nil || last.StoredAt == 0 || len(p.records) > 0 && mirrored.EndAfter(&p.records[0]) == last {
+		if err != nil || len(p.records) > 0 && wasCopied(&p.records[0], last, m.status.RoundTime) {
 			return last.End, err
 		}
 	}
@@ -34,14 +33,6 @@ func (m *move) firstLate(ctx context.Context, key queueKey, b protocol.TopicOffs
 	// A message that has taken the offset of a copied one was stored after all of those.
 	first, err := m.from.admin.OffsetAt(ctx, m.from.master(), protocol.MessageQueue{Topic: key.topic, QueueID: key.id}, max(last.StoredAt-clockMargin.Milliseconds(), 0))
 	return min(first, last.End), err
-}
-
-func (m *move) copiedEnd(ctx context.Context, key queueKey) (protocol.MirrorEnd, error) {
-	ends, err := m.to.ends(ctx, key.topic, key.id+1)
-	if err != nil {
-		return protocol.MirrorEnd{}, err
-	}
-	return ends[key.id], nil
 }
 
 // prepareTopic makes the late messages of a topic readable at the target.
@@ -98,7 +89,7 @@ func (m *move) seedOffsets(ctx context.Context, topic string) error {
 
 // seedOffset stays within the copy, because forwarded messages get other offsets.
 func (m *move) seedOffset(ctx context.Context, key offsetKey, offset int64) error {
-	last, err := m.copiedEnd(ctx, key.queueKey)
+	last, err := m.to.end(ctx, key.queueKey)
 	if err != nil {
 		return err
 	}

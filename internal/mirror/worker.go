@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -126,9 +127,9 @@ func (w *worker) publish() {
 }
 
 func (w *worker) reload(ctx context.Context) error {
-	ends, err := w.to.ends(ctx, w.q.key.topic, w.q.key.id+1)
+	last, err := w.to.end(ctx, w.q.key)
 	if err == nil {
-		w.last, w.skipNext = ends[w.q.key.id], false
+		w.last, w.skipNext = last, false
 	}
 	return err
 }
@@ -153,7 +154,7 @@ func (w *worker) gather(ctx context.Context, last protocol.MirrorEnd, end int64)
 
 // next returns the batch after last. It is empty at the end of the source's queue.
 func (w *worker) next(ctx context.Context, last protocol.MirrorEnd) (batch, error) {
-	compare := last.StoredAt > 0 && (!w.skipNext || time.Since(w.pulledAt) > overlapPause)
+	compare := (last.StoredAt > 0 || last.End > 0 && mirrored.Ordinary(w.q.key.topic)) && (!w.skipNext || time.Since(w.pulledAt) > overlapPause)
 	for {
 		offset := last.End
 		if compare {
@@ -203,11 +204,20 @@ func (w *worker) verify(p pulled, last protocol.MirrorEnd, compare bool) error {
 	}
 	compared := compare && len(p.records) > 0 && p.records[0].QueueOffset < last.End
 	switch {
-	case compared && mirrored.EndAfter(&p.records[0]) != last:
+	case compared && !wasCopied(&p.records[0], last, w.q.roundTime):
 		return &divergedError{w.q.key.topic, fmt.Sprintf("the source has another message at offset %d", last.End-1)}
-	case !compared && (w.suspect && last.StoredAt > 0 || !w.short.IsZero()):
+	case !compared && (w.suspect && last.StoredAt > 0 || !w.short.IsZero()), compared && last.StoredAt == 0 && (w.suspect || !w.short.IsZero()):
 		return &divergedError{w.q.key.topic, fmt.Sprintf("the message at offset %d has expired, so the queues cannot be compared", last.End-1)}
 	}
 	w.suspect, w.short = false, time.Time{}
 	return nil
+}
+
+// wasCopied reports whether r is the source's record with which a copy ends. If the target's record has expired, only the time tells:
+// one that is newer than the last complete round has taken its offset.
+func wasCopied(r *message.Record, last protocol.MirrorEnd, roundTime int64) bool {
+	if last.StoredAt == 0 {
+		return roundTime == 0 || r.StoreTimestamp <= roundTime
+	}
+	return mirrored.EndAfter(r) == last
 }

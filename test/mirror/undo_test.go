@@ -367,3 +367,60 @@ func TestCutoverAfterAPromotionForwardsWhatTheSourceHasChanged(t *testing.T) {
 		})
 	}
 }
+
+// onExpiredCopy runs a test whose target has copied one message of T, and has deleted it.
+func onExpiredCopy(t *testing.T, test func(t *testing.T, r *rig, want []string, recreate func())) {
+	t.Helper()
+	for _, want := range [][]string{nil, {"a", "b"}} {
+		t.Run(fmt.Sprint("recreated with ", want), func(t *testing.T) {
+			onMirror(t, setup{target: expiring}, func(t *testing.T, r *rig) {
+				r.send("m")
+				r.prepareGroups()
+				r.copyOnce()
+				r.fill()
+				r.copyOnce()
+				r.to.expire(func() bool { return r.to.bounds("T").MinOffset == 1 })
+				test(t, r, want, func() {
+					if time.Sleep(time.Second); want != nil {
+						r.OK(r.from.Ask(0, &protocol.DeleteTopicRequest{Topic: "T"}, nil))
+						r.from.createTopic("T", 2)
+					}
+					for _, body := range want {
+						r.send(body)
+					}
+				})
+			})
+		})
+	}
+}
+
+func TestResumedCutoverComparesAnExpiredCopyByTime(t *testing.T) {
+	onExpiredCopy(t, func(t *testing.T, r *rig, want []string, recreate func()) {
+		r.killCutover(atStep("disabling"))
+		r.to.Stop(0)
+		require.NoError(t, r.undoAlone(mirror.UndoOptions{}))
+		recreate()
+		r.to.Start(0)
+		r.promote(0)
+		_, _, err := r.moveNow()
+		require.NoError(t, err)
+		require.ElementsMatch(t, want, r.to.bodies("T"))
+	})
+}
+
+func TestMirrorComparesAnExpiredCopyByTime(t *testing.T) {
+	onExpiredCopy(t, func(t *testing.T, r *rig, want []string, recreate func()) {
+		if recreate(); want != nil {
+			for range 2 { // the second mirror sees a later round
+				stop := r.run()
+				time.Sleep(10 * time.Second)
+				r.awaitStatus(func(s protocol.MirrorStatus) bool { return s.State == protocol.MirrorDiverged })
+				stop()
+			}
+			require.NoError(t, r.to.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
+		}
+		r.run()
+		require.Equal(t, protocol.MirrorFollowing, r.caughtUp().State)
+		require.ElementsMatch(t, want, r.to.bodies("T"))
+	})
+}
