@@ -37,7 +37,15 @@ func newClusterGroups() *cobra.Command {
 
 // checkComplete returns an admin.ErrIncomplete if a stopped replica group may have a part of a topic ("" is every topic).
 func checkComplete(cmd *cobra.Command, topic string) error {
+	return withReport(cmd, topic, func(context.Context, *admin.Client) error { return nil })
+}
+
+// withReport is cli.WithAdmin for a report, and then fails as checkComplete does.
+func withReport(cmd *cobra.Command, topic string, report func(context.Context, *admin.Client) error) error {
 	return cli.WithGroup(cmd, "", func(ctx context.Context, g recovery.Group) error {
+		if err := report(ctx, g.Admin); err != nil {
+			return err
+		}
 		var scope stopped.Scope
 		if topic != "" {
 			if route, err := g.Admin.Route(ctx, topic); err == nil { // otherwise every cluster counts
@@ -49,12 +57,4 @@ func checkComplete(cmd *cobra.Command, topic string) error {
 		}
 		return nil
 	})
-}
-
-// withReport is cli.WithAdmin for a report that checkComplete follows.
-func withReport(cmd *cobra.Command, topic string, report func(context.Context, *admin.Client) error) error {
-	if err := cli.WithAdmin(cmd, report); err != nil {
-		return err
-	}
-	return checkComplete(cmd, topic)
 }
