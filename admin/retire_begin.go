@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
@@ -38,11 +37,9 @@ func (c *Client) findReadOnly(ctx context.Context, v scaleView) error {
 	return errors.Join(gather(v, func(g *scaleGroup) error {
 		m := Member{Addr: g.addr}
 		c.probe(ctx, &m)
-		mirror, _ := mirrored.StatusIn(m.Runtime)
 		wiped := g.open() && time.Since(time.UnixMilli(g.state.Since)).Abs() > registrationTime &&
 			slices.ContainsFunc(route.QueueDatas, func(q protocol.QueueData) bool { return q.BrokerName == g.name && q.Perm&protocol.PermWrite == 0 })
-		g.readOnly = wiped || mirrored.ReadOnly(m.Config) != "" || mirror.Closed ||
-			mirror.State == protocol.MirrorFollowing || mirror.State == protocol.MirrorDiverged
+		g.readOnly = wiped || unserving(&m) != ""
 		return m.Err
 	})...)
 }

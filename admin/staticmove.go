@@ -53,7 +53,11 @@ func (t *staticTopic) checkServing(ctx context.Context, receivers []string) erro
 		return err
 	}
 	for _, name := range sortedSet(receivers) {
-		if remedy := t.client.unserving(ctx, t.masters[name]); remedy != "" {
+		m := Member{Addr: t.masters[name]}
+		if t.client.probe(ctx, &m); m.Err != nil { // the right to change a topic does not include this check
+			operation.Warnf(ctx, "cannot check that %s serves clients: %v", m.Addr, m.Err)
+		}
+		if remedy := unserving(&m); remedy != "" {
 			return fmt.Errorf("replica group %s could not serve queues of static topic %s; %s", name, t.Topic, remedy)
 		}
 	}
@@ -61,11 +65,7 @@ func (t *staticTopic) checkServing(ctx context.Context, receivers []string) erro
 }
 
 // unserving returns the remedy if a master keeps producers or consumers away, and otherwise "".
-func (c *Client) unserving(ctx context.Context, addr string) string {
-	m := Member{Addr: addr}
-	if c.probe(ctx, &m); m.Err != nil { // the right to change a topic does not include this check
-		operation.Warnf(ctx, "cannot check that %s serves clients: %v", addr, m.Err)
-	}
+func unserving(m *Member) string {
 	if s, _ := mirrored.StatusIn(m.Runtime); s.Closed {
 		return "a cut-over has closed it, so name other groups"
 	} else if s.State == protocol.MirrorFollowing || s.State == protocol.MirrorDiverged {
