@@ -44,6 +44,7 @@ type staticTopic struct {
 	absent  map[string]error  // why the others were not
 	configs map[string]protocol.TopicConfig
 	model   protocol.TopicConfig // for groups that lack the topic
+	strays  []static.Stray
 }
 
 // StaticSegments lists a static topic by queue, oldest segment first.
@@ -70,7 +71,7 @@ func (c *Client) changeStatic(ctx context.Context, s operation.Spec, change func
 		if err := t.repair(ctx); err != nil {
 			return err
 		}
-		err = change(ctx, t)
+		err = errors.Join(change(ctx, t), t.rewindToStrays(ctx))
 		segments = t.segments()
 		return err
 	}, c.site())

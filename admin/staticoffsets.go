@@ -28,20 +28,14 @@ func (t *staticTopic) carryOffsets(ctx context.Context) error {
 func (t *staticTopic) carryOffset(ctx context.Context, consumer string, q static.Queue) error {
 	reads := false
 	for _, it := range q {
-		addr := t.masters[it.Broker]
-		if addr == "" {
+		if t.masters[it.Broker] == "" {
 			continue
 		}
-		physical := protocol.TopicRPC{Logical: new(false)}
-		err := t.client.call(ctx, addr, &protocol.QueryConsumerOffsetRequest{
-			ConsumerGroup: consumer, Topic: t.Topic, QueueID: it.QueueID, SetZeroIfNotFound: new(false), TopicRPC: physical,
-		}, nil, nil, nil)
+		_, err := t.offsetIn(ctx, consumer, it)
 		if err == nil {
 			reads = true
 		} else if reads && Is(err, protocol.QueryNotFound) {
-			err = t.client.call(ctx, addr, &protocol.UpdateConsumerOffsetRequest{
-				ConsumerGroup: consumer, Topic: t.Topic, QueueID: it.QueueID, CommitOffset: it.StartOffset, TopicRPC: physical,
-			}, nil, nil, nil)
+			err = t.storeOffset(ctx, consumer, it, it.StartOffset)
 		}
 		// A deleted consumer group may have left its offsets, and a lost replica group may be back without the topic.
 		if err != nil && !Is(err, protocol.QueryNotFound, protocol.SubscriptionGroupNotExist, protocol.TopicNotExist) {
@@ -49,4 +43,19 @@ func (t *staticTopic) carryOffset(ctx context.Context, consumer string, q static
 		}
 	}
 	return nil
+}
+
+// offsetIn returns a consumer group's physical offset in an item.
+func (t *staticTopic) offsetIn(ctx context.Context, consumer string, it static.Item) (int64, error) {
+	var r protocol.QueryConsumerOffsetResponse
+	err := t.client.call(ctx, t.masters[it.Broker], &protocol.QueryConsumerOffsetRequest{
+		ConsumerGroup: consumer, Topic: t.Topic, QueueID: it.QueueID, SetZeroIfNotFound: new(false), TopicRPC: addressing(t.physical(it)),
+	}, nil, &r, nil)
+	return r.Offset, err
+}
+
+func (t *staticTopic) storeOffset(ctx context.Context, consumer string, it static.Item, offset int64) error {
+	return t.client.call(ctx, t.masters[it.Broker], &protocol.UpdateConsumerOffsetRequest{
+		ConsumerGroup: consumer, Topic: t.Topic, QueueID: it.QueueID, CommitOffset: offset, TopicRPC: addressing(t.physical(it)),
+	}, nil, nil, nil)
 }

@@ -33,6 +33,12 @@ func (t *staticTopic) repair(ctx context.Context) error {
 			operation.Warnf(ctx, "%s has lost static topic %s, so its %d queue(s) continue at much higher offsets", group, t.Topic, n)
 		}
 	}
+	if err := t.findStrays(ctx); err != nil {
+		return err
+	}
+	if err := t.rewindToStrays(ctx); err != nil {
+		return err
+	}
 	if err := t.storeReinstated(ctx); err != nil {
 		return err
 	}
@@ -57,10 +63,7 @@ func (t *staticTopic) fenceContested(ctx context.Context) error {
 func (t *staticTopic) storeReinstated(ctx context.Context) error {
 	var sources []string
 	for _, id := range t.Reinstated {
-		q := t.Queues[id]
-		sources = append(sources, q.Source())
-		operation.Warnf(ctx, "both %s and %s have served queue %d of static topic %s, so consumers may have passed unread messages in %[1]s; "+
-			"move them back to the time of the undone move with quorate group reset", q.Source(), q.Last().Broker, id, t.Topic)
+		sources = append(sources, t.Queues[id].Source())
 	}
 	if err := t.require(sources); err != nil || len(sources) == 0 {
 		return err

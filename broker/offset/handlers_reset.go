@@ -115,7 +115,8 @@ func (h *Handlers) target(r *protocol.ResetOffsetRequest, id int32) (int64, erro
 	}
 	switch {
 	case explicit(r):
-		if *r.Offset < minOffset || *r.Offset > maxOffset {
+		// A rewind may name an expired offset, because only the start of a static topic's item leads into the item before.
+		if *r.Offset < minOffset && (r.RewindOnly == nil || !*r.RewindOnly) || *r.Offset > maxOffset {
 			return 0, protocol.Errorf(protocol.SystemError, "offset %d is outside the range %d to %d of topic %q queue %d",
 				*r.Offset, minOffset, maxOffset, r.Topic, id)
 		}

@@ -3,10 +3,14 @@ package cluster_test
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/inventory"
@@ -20,10 +24,15 @@ import (
 func (r *staticRig) loseDecision() {
 	r.send(1)
 	require.Error(r, r.unclaimed("S", moveStatic("b"), killAfter(afterClosing)))
-	backup, err := fastjson.Marshal(r.layout().Copies["a"])
-	require.NoError(r, err)
+	backup := r.layout().Copies["a"]
 	require.Error(r, r.unclaimed("S", moveStatic(), func() bool { return len(writers("S", 0, r.b)) == 0 }))
 	r.sent = append(r.sent, "x")
+	r.restoreMapping(backup)
+}
+
+func (r *staticRig) restoreMapping(m *static.Mapping) {
+	backup, err := fastjson.Marshal(m)
+	require.NoError(r, err)
 	r.OK(r.a.Ask(0, &protocol.CreateStaticTopicRequest{CreateTopicRequest: protocol.CreateTopicRequest{
 		Topic: "S", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: "SINGLE_TAG",
 	}}, backup, "force", "true"))
@@ -39,6 +48,65 @@ func TestStaticUndoBelievesAReachableReceiver(t *testing.T) {
 	})
 }
 
+// inReceiver is the position after the first message that b has accepted.
+const inReceiver = 10_001
+
+func (r *staticRig) commitAtReceiver(groups ...string) {
+	for _, group := range groups {
+		for _, g := range []*cluster.Group{r.a, r.b} {
+			require.NoError(r, r.Admin().PutGroup(r.Context(), g.Addr(0), admin.NewGroup(group)))
+		}
+		r.OK(r.b.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: group, Topic: "S", CommitOffset: inReceiver}, nil))
+	}
+}
+
+// consume continues as a running consumer does, which commits the position that it remembers.
+func (r *staticRig) consume(group string, next int64, count int) []string {
+	bodies := map[int64]string{}
+	cluster.Wait(r, func() bool {
+		for r.client.Commit(r.Context(), group, logicalQueue, next) == nil {
+			got, err := r.client.Pull(r.Context(), client.PullRequest{Group: group, Queue: logicalQueue, Offset: next})
+			if err != nil || got.Next == next {
+				break
+			}
+			next = got.Next
+			for _, m := range got.Messages {
+				bodies[m.Offset] = string(m.Body)
+			}
+		}
+		return len(bodies) >= count
+	})
+	return slices.Collect(maps.Values(bodies))
+}
+
+func TestSendsToARestoredStaticOwnerAreConsumed(t *testing.T) {
+	for _, count := range []int{0, 2, inReceiver + 5} {
+		t.Run(fmt.Sprint(count, " sends"), func(t *testing.T) {
+			onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+				r.send(1)
+				backup := r.layout().Copies["a"]
+				time.Sleep(6 * time.Minute)
+				r.move("b")
+				r.send(1)
+				r.commitAtReceiver("stopped", "running")
+				r.restoreMapping(backup)
+				for range count {
+					require.Len(t, writers("S", 0, r.a), 1)
+				}
+				require.True(t, r.stuck())
+				require.NoError(t, r.unclaimed("S", moveStatic(), undisturbed))
+				require.False(t, r.stuck())
+				if count == 0 {
+					require.EqualValues(t, inReceiver, r.committed("stopped"))
+					return
+				}
+				require.EqualValues(t, 1, r.committed("stopped"))
+				require.Len(t, r.consume("running", inReceiver, count+1), count+1)
+			})
+		})
+	}
+}
+
 func TestStaticReceiverThatReturnsKeepsItsMessages(t *testing.T) {
 	for kill := range 5 {
 		t.Run(fmt.Sprint("kill ", kill), func(t *testing.T) {
@@ -49,11 +117,14 @@ func TestStaticReceiverThatReturnsKeepsItsMessages(t *testing.T) {
 				r.send(1)
 				r.b.Start(0)
 				r.b.Settled()
+				r.commitAtReceiver("stopped", "running")
 				require.Error(t, r.unclaimed("S", moveStatic(), killAfter(kill)))
 				require.True(t, r.stuck())
 				require.NoError(t, r.unclaimed("S", []staticCommand{undoStatic, moveStatic()}[kill%2], undisturbed))
 				bodies, _ := r.read(3, "")
 				require.ElementsMatch(t, r.sent, bodies)
+				require.Zero(t, r.committed("stopped"))
+				require.ElementsMatch(t, r.sent, r.consume("running", inReceiver, 3))
 				require.Equal(t, []int{kill % 2}, writers("S", 0, r.a, r.b))
 				require.False(t, r.stuck())
 			})
