@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -44,7 +45,7 @@ type queue struct {
 	problem  error
 	cancel   context.CancelFunc // nil without a worker
 
-	roundTime int64 // the target's, when the queue was loaded; constant
+	roundTime int64 // of the last complete round before last was read, or 0 if that excluded the topic; it never changes
 }
 
 func newQueues(from *source, to *group) *queues {
@@ -94,6 +95,15 @@ func (g *group) end(ctx context.Context, key queueKey) (protocol.MirrorEnd, erro
 	return ends[key.id], nil
 }
 
+// oldestTime returns the store time of the first record in the CommitLog, which was copied after all that have expired.
+func (g *group) oldestTime(ctx context.Context) (int64, error) {
+	info, err := g.admin.Runtime(ctx, g.master())
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseInt(info["earliestMessageTimeStamp"], 10, 64)
+}
+
 // update starts a worker for each queue that has changed at the source, or is not copied up to its bounds.
 func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.TopicOffset, counts map[string]int32, status mirrored.Status) error {
 	qs.forget(func(key queueKey) bool { _, exists := bounds[key]; return !exists })
@@ -111,7 +121,10 @@ func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.Topic
 				loaded[key.topic] = ends
 			}
 			last := loaded[key.topic][key.id]
-			q = &queue{key: key, last: last, verified: last.End == 0, suspect: last.End > 0 && mayHaveDiverged(status, key), roundTime: status.RoundTime}
+			q = &queue{key: key, last: last, verified: last.End == 0, suspect: last.End > 0 && mayHaveDiverged(status, key)}
+			if !slices.Contains(status.Scope.Excluded, key.topic) {
+				q.roundTime = status.RoundTime
+			}
 		}
 		qs.mu.Lock()
 		if qs.all[key] = q; q.cancel == nil && (q.checked != b || !q.reached(b)) {

@@ -162,7 +162,7 @@ func (w *worker) next(ctx context.Context, last protocol.MirrorEnd) (batch, erro
 		}
 		p, err := w.from.pull(ctx, w.q.key, offset, pullCount, 0)
 		if err == nil {
-			err = w.verify(p, last, compare)
+			err = w.verify(ctx, p, last, compare)
 		}
 		if err != nil {
 			return batch{}, err
@@ -191,7 +191,7 @@ func (w *worker) next(ctx context.Context, last protocol.MirrorEnd) (batch, erro
 }
 
 // verify checks that a pull continues the copy that ends with last.
-func (w *worker) verify(p pulled, last protocol.MirrorEnd, compare bool) error {
+func (w *worker) verify(ctx context.Context, p pulled, last protocol.MirrorEnd, compare bool) error {
 	if p.MaxOffset < last.End {
 		if w.short.IsZero() {
 			w.short = time.Now()
@@ -203,8 +203,16 @@ func (w *worker) verify(p pulled, last protocol.MirrorEnd, compare bool) error {
 		return &divergedError{w.q.key.topic, cause}
 	}
 	compared := compare && len(p.records) > 0 && p.records[0].QueueOffset < last.End
+	copiedBy := w.q.roundTime
+	if compared && last.StoredAt == 0 && p.records[0].StoreTimestamp > copiedBy { // messages are also copied while no round completes
+		oldest, err := w.to.oldestTime(ctx)
+		if err != nil {
+			return err
+		}
+		copiedBy = oldest
+	}
 	switch {
-	case compared && !wasCopied(&p.records[0], last, w.q.roundTime):
+	case compared && !wasCopied(&p.records[0], last, copiedBy):
 		return &divergedError{w.q.key.topic, fmt.Sprintf("the source has another message at offset %d", last.End-1)}
 	case !compared && (w.suspect && last.StoredAt > 0 || !w.short.IsZero()), compared && last.StoredAt == 0 && (w.suspect || !w.short.IsZero()):
 		return &divergedError{w.q.key.topic, fmt.Sprintf("the message at offset %d has expired, so the queues cannot be compared", last.End-1)}
@@ -213,11 +221,11 @@ func (w *worker) verify(p pulled, last protocol.MirrorEnd, compare bool) error {
 	return nil
 }
 
-// wasCopied reports whether r is the source's record with which a copy ends. If the target's record has expired, only the time tells:
-// one that is newer than the last complete round has taken its offset.
-func wasCopied(r *message.Record, last protocol.MirrorEnd, roundTime int64) bool {
+// wasCopied reports whether r is the source's record with which a copy ends. If that has expired at the target, r must not be newer
+// than the time by which it was copied.
+func wasCopied(r *message.Record, last protocol.MirrorEnd, copiedBy int64) bool {
 	if last.StoredAt == 0 {
-		return roundTime == 0 || r.StoreTimestamp <= roundTime
+		return r.StoreTimestamp <= copiedBy
 	}
 	return mirrored.EndAfter(r) == last
 }

@@ -410,7 +410,11 @@ func TestResumedCutoverComparesAnExpiredCopyByTime(t *testing.T) {
 
 func TestMirrorComparesAnExpiredCopyByTime(t *testing.T) {
 	onExpiredCopy(t, func(t *testing.T, r *rig, want []string, recreate func()) {
-		if recreate(); want != nil {
+		recreate()
+		r.cfg.Exclude = []string{"T"} // these rounds say nothing about T
+		time.Sleep(time.Second)
+		r.copyOnce()
+		if r.cfg.Exclude = nil; want != nil {
 			for range 2 { // the second mirror sees a later round
 				stop := r.run()
 				time.Sleep(10 * time.Second)
