@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/segment"
@@ -150,14 +151,17 @@ func (e *episode) rejuvenate() {
 // would rightly refuse to set such files aside, and a master that lacks them hands over.
 func (e *episode) awaitRefills() bool {
 	equal := func() bool {
-		return !slices.ContainsFunc(e.members, func(n *cluster.Node) bool { return logBegin(n) != logBegin(e.members[0]) })
-	}
-	if equal() {
-		return true
+		return !slices.ContainsFunc(e.members, func(n *cluster.Node) bool { return logBegin(n) != logBegin(e.members[0]) || e.reportsIncompleteLog(n) })
 	}
 	poll(recoveryTime/4, equal)
 	time.Sleep(3 * time.Second) // the Controllers act on the last heartbeat that named the lack
 	return e.awaitGroup()
+}
+
+// reportsIncompleteLog may stay true for some seconds after the other members have deleted the files too.
+func (e *episode) reportsIncompleteLog(n *cluster.Node) bool {
+	info, err := e.admin.Runtime(e.Context(), n.Addr())
+	return err != nil || slices.ContainsFunc(condition.FromRuntime(info), func(c condition.Condition) bool { return c.Kind == condition.LogIncomplete })
 }
 
 // age makes every file count as expired again.
