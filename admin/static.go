@@ -44,7 +44,8 @@ type staticTopic struct {
 	absent  map[string]error  // why the others were not
 	configs map[string]protocol.TopicConfig
 	model   protocol.TopicConfig // for groups that lack the topic
-	strays  []static.Stray
+
+	strays, recovered []static.Stray // see recoverStrays
 }
 
 // StaticSegments lists a static topic by queue, oldest segment first.
@@ -71,7 +72,9 @@ func (c *Client) changeStatic(ctx context.Context, s operation.Spec, change func
 		if err := t.repair(ctx); err != nil {
 			return err
 		}
-		err = errors.Join(change(ctx, t), t.rewindToStrays(ctx))
+		if err = change(ctx, t); err == nil {
+			err = t.finishStrays(ctx)
+		}
 		segments = t.segments()
 		return err
 	}, c.site())

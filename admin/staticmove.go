@@ -299,6 +299,7 @@ func (t *staticTopic) decide(ctx context.Context, group string) error {
 				return fmt.Errorf("%s does not report the end of its queue %d", group, from.QueueID)
 			}
 			t.Decide(id, end.MaxOffset)
+			t.RecordEnd(id, end.LastUpdateTimestamp)
 		}
 	}
 	if err := t.write(ctx, []string{group}); err != nil {

@@ -19,7 +19,7 @@ const (
 )
 
 // repair makes the copies that earlier commands have left safe to change.
-func (t *staticTopic) repair(ctx context.Context) error {
+func (t *staticTopic) repair(ctx context.Context) (err error) {
 	for _, group := range t.SoleWitnesses() { // storing a copy again replicates it, so no failover can undo what others are told
 		if err := t.put(ctx, t.Copies[group]); err != nil {
 			return err
@@ -33,10 +33,8 @@ func (t *staticTopic) repair(ctx context.Context) error {
 			operation.Warnf(ctx, "%s has lost static topic %s, so its %d queue(s) continue at much higher offsets", group, t.Topic, n)
 		}
 	}
-	if err := t.findStrays(ctx); err != nil {
-		return err
-	}
-	if err := t.rewindToStrays(ctx); err != nil {
+	t.strays = t.Strays()
+	if t.recovered, err = t.recoverStrays(ctx, t.strays); err != nil {
 		return err
 	}
 	if err := t.storeReinstated(ctx); err != nil {

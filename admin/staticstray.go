@@ -4,93 +4,108 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
 
-// strayMargin covers the difference between an epoch, which comes from the clock of a command, and the clock of a broker.
-const strayMargin = 5 * time.Minute
-
-// findStrays notes the former owners that have accepted sends after their queue had left.
-func (t *staticTopic) findStrays(ctx context.Context) error {
-	for _, s := range t.Strays() {
-		if !slices.Contains(t.Reinstated, s.Queue) {
-			stats, err := t.client.BrokerTopicStats(ctx, t.masters[s.Broker], t.Topic)
-			if err != nil {
-				return err
-			}
-			if stats.OffsetTable[t.physical(s.Item)].LastUpdateTimestamp < s.Since-strayMargin.Milliseconds() {
-				continue
-			}
-			t.MakeRoom(s)
+// recoverStrays leads consumers back to the messages that former owners have accepted after a move, and returns those owners' items.
+// It runs before the mappings change, because an interrupted command could not find the owners again. No consumer passes the end
+// of an item that is still open.
+func (t *staticTopic) recoverStrays(ctx context.Context, strays []static.Stray) (recovered []static.Stray, _ error) {
+	for _, s := range strays {
+		if err := t.require([]string{s.Broker}); err != nil {
+			return nil, err
 		}
-		t.strays = append(t.strays, s)
-		operation.Warnf(ctx, "%s may have accepted sends for queue %d of static topic %s after its move, so consumer groups return to %s and "+
-			"receive some messages twice; also move back consumers that store their own offsets",
-			s.Broker, s.Queue, t.Topic, time.UnixMilli(s.Since).Add(-strayMargin).UTC().Format(time.RFC3339))
+		stats, err := t.client.BrokerTopicStats(ctx, t.masters[s.Broker], t.Topic)
+		if err != nil {
+			return nil, err
+		}
+		if stats.OffsetTable[t.physical(s.Item)].LastUpdateTimestamp <= s.TimeOfEnd && !slices.Contains(t.Reinstated, s.Queue) {
+			continue
+		}
+		t.Renumber(s)
+		if err := t.rewindToStray(ctx, s); err != nil {
+			return nil, fmt.Errorf("cannot reset the consumer groups of static topic %s to the messages that %s accepted after a move: %w", t.Topic, s.Broker, err)
+		}
+		operation.Warnf(ctx, "%s served queue %d of static topic %s after its move, so consumers receive some messages again, at much higher offsets",
+			s.Broker, s.Queue, t.Topic)
+		recovered = append(recovered, s)
 	}
-	return nil
+	return recovered, nil
 }
 
-// rewindToStrays moves the consumer groups back to those sends. It precedes the change of the mappings, which removes their trace:
-// no consumer passes the end of an item that is still open. It also follows it, because logical offsets may have changed.
-func (t *staticTopic) rewindToStrays(ctx context.Context) error {
-	if len(t.strays) == 0 {
-		return nil
-	}
-	consumers, err := t.consumers(ctx)
-	for _, consumer := range consumers {
-		for _, s := range t.strays {
-			if err == nil {
-				err = t.rewindToStray(ctx, consumer, s)
-			}
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("cannot move the consumer groups of static topic %s back to its unread messages: %w", t.Topic, err)
-	}
-	return nil
-}
-
-func (t *staticTopic) rewindToStray(ctx context.Context, consumer string, s static.Stray) error {
-	first, err := t.client.OffsetAt(ctx, t.masters[s.Broker], t.physical(s.Item), max(s.Since-strayMargin.Milliseconds(), 0))
-	if err != nil {
-		return err
-	}
-	if err := t.rewindItem(ctx, consumer, s.Item, first); err != nil {
-		return err
-	}
-	for _, it := range t.After(s) {
-		if err := t.rewindItem(ctx, consumer, it, it.StartOffset); err != nil {
+// finishStrays runs once the former owners are closed. Consumers may have read on under the old mapping, and an owner may have
+// accepted its first send since the repair began.
+func (t *staticTopic) finishStrays(ctx context.Context) error {
+	for _, s := range t.recovered {
+		if err := t.rewindToStray(ctx, s); err != nil {
 			return err
 		}
 	}
-	return nil
+	late, err := t.recoverStrays(ctx, slices.DeleteFunc(t.strays, func(s static.Stray) bool { return slices.Contains(t.recovered, s) }))
+	if err != nil || len(late) == 0 {
+		return err
+	}
+	return t.publish(ctx, nil)
 }
 
-// rewindItem lowers a consumer group's physical offset to at most limit, also while its consumers run.
+func (t *staticTopic) rewindToStray(ctx context.Context, s static.Stray) error {
+	items, err := t.resettable(ctx, append(static.Queue{s.Item}, t.After(s)...))
+	if err != nil {
+		return err
+	}
+	first, err := t.client.OffsetAt(ctx, t.masters[s.Broker], t.physical(s.Item), s.TimeOfEnd+1)
+	if err != nil {
+		return err
+	}
+	consumers, err := t.consumers(ctx)
+	for _, consumer := range consumers {
+		for _, it := range items {
+			limit := it.StartOffset
+			if it == s.Item {
+				limit = first
+			}
+			if err := t.rewindItem(ctx, consumer, it, limit); err != nil {
+				return err
+			}
+		}
+	}
+	return err
+}
+
+// resettable returns the items whose physical queues exist. It fails unless a reset of those reaches running consumers.
+func (t *staticTopic) resettable(ctx context.Context, items static.Queue) (existing static.Queue, _ error) {
+	for _, it := range items {
+		if err := t.absent[it.Broker]; err != nil {
+			return nil, fmt.Errorf("%w; if it is lost, run quorate node forget first", err)
+		}
+		if it.QueueID >= t.configs[it.Broker].ReadQueueNums {
+			continue
+		}
+		text, err := t.client.BrokerConfig(ctx, t.masters[it.Broker])
+		if err != nil {
+			return nil, err
+		}
+		if ParseConfig(text)["useServerSideResetOffset"] == "false" {
+			return nil, fmt.Errorf("set useServerSideResetOffset=true in replica group %s, and repeat the command", it.Broker)
+		}
+		existing = append(existing, it)
+	}
+	return existing, nil
+}
+
+// rewindItem lowers a consumer group's physical offset to at most limit.
 func (t *staticTopic) rewindItem(ctx context.Context, consumer string, it static.Item, limit int64) error {
-	if err := t.require([]string{it.Broker}); err != nil {
-		return err
-	}
-	addr := t.masters[it.Broker]
-	if err := t.client.requireQueueReset(ctx, addr); err != nil {
-		return err
-	}
 	offset, err := t.offsetIn(ctx, consumer, it)
 	if err == nil || Is(err, protocol.QueryNotFound) {
 		offset = max(min(offset, limit), it.StartOffset)
-		_, err = t.client.reset(ctx, addr, &protocol.ResetOffsetRequest{
+		_, err = t.client.reset(ctx, t.masters[it.Broker], &protocol.ResetOffsetRequest{
 			Group: consumer, Topic: t.Topic, QueueID: &it.QueueID, Offset: &offset, IsForce: true, RewindOnly: new(true),
 		})
 	}
-	if Is(err, protocol.ConsumerNotOnline) { // with useServerSideResetOffset=false
-		err = t.storeOffset(ctx, consumer, it, offset)
-	}
-	if Is(err, protocol.SubscriptionGroupNotExist, protocol.TopicNotExist) {
+	if Is(err, protocol.SubscriptionGroupNotExist) { // a deleted consumer group may have left its offsets
 		return nil
 	}
 	return err

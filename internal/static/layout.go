@@ -61,7 +61,7 @@ func Gather(topic string, held map[string]Held) (*Layout, error) {
 					"if %[1]s missed the deletion of an earlier topic of that name, delete the topic in that group only", source[id], m.Broker, id, topic)
 			}
 			if l.Queues[id] == nil || progress(q) >= progress(l.Queues[id]) {
-				l.Queues[id], source[id] = slices.Clone(q), m.Broker
+				l.Queues[id], source[id] = q.estimateEnds(m.Epoch), m.Broker
 			}
 		}
 	}

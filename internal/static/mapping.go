@@ -31,7 +31,7 @@ const (
 // Item is the part of a logical queue that one physical queue holds (RocketMQ LogicQueueMappingItem).
 type Item struct {
 	Broker      string `json:"bname"`
-	EndOffset   int64  `json:"endOffset"` // reserved; -1. See move.go for the times.
+	EndOffset   int64  `json:"endOffset"` // reserved; -1. See move.go and stray.go for the times.
 	Generation  int32  `json:"gen"`
 	LogicOffset int64  `json:"logicOffset"` // of StartOffset, or Undecided
 	QueueID     int32  `json:"queueId"`

@@ -58,7 +58,10 @@ func (l *Layout) reinstateMoves() error {
 				return fmt.Errorf("%s still serves queue %d of static topic %s, which is in another move; stop %[1]s, end that move, and start it again",
 					group, id, l.Topic)
 			}
-			it := served.Last()
+			former, it := served.estimateEnds(l.Copies[group].Epoch)[len(served)-2], served.Last()
+			for i := slices.IndexFunc(q, former.samePhysicalQueue); i < len(q); i++ {
+				q[i].TimeOfEnd = former.TimeOfEnd
+			}
 			it.Generation, it.LogicOffset, it.TimeOfStart, it.TimeOfEnd = q.Last().Generation+1, Undecided, max(l.Epoch, 1), -1
 			l.Queues[id], l.Reinstated = append(q, it), append(l.Reinstated, int(id))
 		}

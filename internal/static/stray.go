@@ -5,38 +5,57 @@ import (
 	"slices"
 )
 
+// The TimeOfEnd of an earlier item is the store time of its last message, so any later one was accepted after the move.
+
+// epochMargin covers, in ms, the difference between an epoch, which comes from the clock of a command, and the clock of a broker.
+const epochMargin = 5 * 60 * 1000
+
+// estimateEnds derives a missing TimeOfEnd from the epoch of the queue's mapping. Other tools store none. It returns a copy.
+func (q Queue) estimateEnds(epoch int64) Queue {
+	q = slices.Clone(q)
+	for i := range len(q.Readable()) - 1 {
+		if q[i].TimeOfEnd <= 0 {
+			q[i].TimeOfEnd = max(epoch-epochMargin, 1)
+		}
+	}
+	return q
+}
+
+// RecordEnd notes the store time of the last message before the move that was just decided. It is 0 if none is retained.
+func (l *Layout) RecordEnd(id int, storedAt int64) {
+	q := l.Queues[id]
+	q[len(q)-2].TimeOfEnd = storedAt
+	l.Queues[id] = q.estimateEnds(l.Epoch)
+}
+
 // Stray is an earlier item of a queue whose group still accepts sends for it. Consumers that have moved on would not read them.
 type Stray struct {
 	Item
 
 	Queue int
-	// Since is the epoch of the copy of the queue's owner. It is about the time in ms after which the sends were accepted.
-	Since int64
 }
 
-// Strays lists the items that are served although another group has opened their queue.
+// Strays lists the items that are served although a later one has been opened.
 func (l *Layout) Strays() (strays []Stray) {
 	for _, group := range slices.Sorted(maps.Keys(l.Copies)) {
 		for _, id := range l.Copies[group].OwnedIDs() {
-			q := l.Queues[id]
-			if !slices.Contains(l.Reinstated, int(id)) {
-				q = q.Readable()
+			q, served := l.Queues[id], l.Copies[group].Queues[id].Last()
+			switch i := slices.IndexFunc(q, served.samePhysicalQueue); {
+			case i < 0 && served.Decided() && served.Generation < q.Readable().Last().Generation: // Forget has dropped it
+				served.TimeOfEnd = max(l.Epoch-epochMargin, 1)
+				strays = append(strays, Stray{served, int(id)})
+			case i >= 0 && i < len(q)-1 && q[i].TimeOfEnd > 0:
+				for i > 0 && slices.Contains(l.Reinstated, int(id)) && q[i-1].TimeOfEnd == q[i].TimeOfEnd { // it moved on after the undo
+					i--
+				}
+				strays = append(strays, Stray{q[i], int(id)})
 			}
-			i := slices.IndexFunc(q[:len(q)-1], l.Copies[group].Queues[id].Last().samePhysicalQueue)
-			if i < 0 {
-				continue
-			}
-			s := Stray{Item: q[i], Queue: int(id), Since: l.Epoch}
-			if owner := l.Copies[q.Last().Broker]; owner != nil {
-				s.Since = owner.Epoch
-			}
-			strays = append(strays, s)
 		}
 	}
 	return strays
 }
 
-// After returns the items that follow a stray one. They alias the layout.
+// After returns the items that follow a stray one.
 func (l *Layout) After(s Stray) Queue {
 	q := l.Queues[s.Queue]
 	if i := slices.IndexFunc(q, s.samePhysicalQueue); i >= 0 {
@@ -45,13 +64,18 @@ func (l *Layout) After(s Stray) Queue {
 	return nil
 }
 
-// MakeRoom raises the offsets of the items after a stray one, which may have grown into their range.
-func (l *Layout) MakeRoom(s Stray) {
-	later := l.After(s)
-	step := later.Last().Generation - s.Generation
-	for i := range later {
-		if later[i].Generation += step; later[i].Decided() {
-			later[i].LogicOffset += lostOffsets
+// Renumber raises the offsets of a stray item above all that its queue has had, so that consumers which store their own offsets read
+// it again. The later items rise further, because it may have grown into their range. An item that was dropped is restored.
+func (l *Layout) Renumber(s Stray) {
+	if q := l.Queues[s.Queue]; !slices.ContainsFunc(q, s.samePhysicalQueue) {
+		l.Queues[s.Queue] = slices.Insert(q, slices.IndexFunc(q, func(it Item) bool { return it.Generation > s.Generation }), s.Item)
+	}
+	q := l.Queues[s.Queue]
+	q = q[slices.IndexFunc(q, s.samePhysicalQueue):]
+	generations, offsets := q.Last().Generation-q[0].Generation+1, q.Readable().Last().LogicOffset-q[0].LogicOffset+lostOffsets
+	for i := range q {
+		if q[i].Generation += generations; q[i].Decided() {
+			q[i].LogicOffset += offsets + min(int64(i), 1)*lostOffsets
 		}
 	}
 }

@@ -31,6 +31,7 @@ func (r *staticRig) loseDecision() {
 }
 
 func (r *staticRig) restoreMapping(m *static.Mapping) {
+	time.Sleep(time.Second)
 	backup, err := fastjson.Marshal(m)
 	require.NoError(r, err)
 	r.OK(r.a.Ask(0, &protocol.CreateStaticTopicRequest{CreateTopicRequest: protocol.CreateTopicRequest{
@@ -85,7 +86,6 @@ func TestSendsToARestoredStaticOwnerAreConsumed(t *testing.T) {
 			onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
 				r.send(1)
 				backup := r.layout().Copies["a"]
-				time.Sleep(6 * time.Minute)
 				r.move("b")
 				r.send(1)
 				r.commitAtReceiver("stopped", "running")
@@ -100,8 +100,61 @@ func TestSendsToARestoredStaticOwnerAreConsumed(t *testing.T) {
 					require.EqualValues(t, inReceiver, r.committed("stopped"))
 					return
 				}
-				require.EqualValues(t, 1, r.committed("stopped"))
+				require.EqualValues(t, 1e12+10001, r.committed("stopped"))
 				require.Len(t, r.consume("running", inReceiver, count+1), count+1)
+				require.Len(t, r.consume("unknown", inReceiver, count+2), count+2)
+			})
+		})
+	}
+}
+
+func TestRestoredStaticOwnerIsRepairedAfterOtherChanges(t *testing.T) {
+	for name, history := range map[string]func(r *staticRig, restore func()){
+		"moved back": func(r *staticRig, restore func()) {
+			r.move("a")
+			restore()
+		},
+		"forgotten": func(r *staticRig, restore func()) {
+			_, err := r.Admin().MoveStaticTopic(r.Context(), "S", nil, []string{"a"})
+			require.NoError(r, err)
+			restore()
+		},
+		"mapping stored meanwhile": func(r *staticRig, restore func()) {
+			restore()
+			r.a.Stop(0)
+			time.Sleep(10 * time.Minute)
+			require.NoError(r, r.unclaimed("S", moveStatic(), undisturbed))
+			r.a.Start(0)
+			r.a.Settled()
+		},
+		"later part is down": func(r *staticRig, restore func()) {
+			r.StaticGroup("c", 1, nil)
+			r.move("c")
+			restore()
+			r.b.Stop(0)
+			require.ErrorContains(r, r.unclaimed("S", moveStatic(), undisturbed), "node forget")
+			r.b.Start(0)
+			r.b.Settled()
+		},
+		"resets by clients": func(r *staticRig, restore func()) {
+			restore()
+			r.b.Set(0, "useServerSideResetOffset=false")
+			require.ErrorContains(r, r.unclaimed("S", moveStatic(), undisturbed), "useServerSideResetOffset=true")
+			r.b.Set(0, "useServerSideResetOffset=true")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+				backup := r.layout().Copies["a"]
+				r.move("b")
+				r.send(1)
+				r.commitAtReceiver("running")
+				history(r, func() {
+					r.restoreMapping(backup)
+					require.Len(t, writers("S", 0, r.a), 1)
+				})
+				require.NoError(t, r.unclaimed("S", moveStatic(), undisturbed))
+				require.Contains(t, r.consume("running", inReceiver, 2), "x")
 			})
 		})
 	}
@@ -123,8 +176,9 @@ func TestStaticReceiverThatReturnsKeepsItsMessages(t *testing.T) {
 				require.NoError(t, r.unclaimed("S", []staticCommand{undoStatic, moveStatic()}[kill%2], undisturbed))
 				bodies, _ := r.read(3, "")
 				require.ElementsMatch(t, r.sent, bodies)
-				require.Zero(t, r.committed("stopped"))
-				require.ElementsMatch(t, r.sent, r.consume("running", inReceiver, 3))
+				require.EqualValues(t, 1e12+1, r.committed("stopped"))
+				require.ElementsMatch(t, r.sent[1:], r.consume("running", inReceiver, 2))
+				require.ElementsMatch(t, r.sent, r.consume("unknown", inReceiver, 3))
 				require.Equal(t, []int{kill % 2}, writers("S", 0, r.a, r.b))
 				require.False(t, r.stuck())
 			})
