@@ -32,9 +32,10 @@ type QueueEnd struct {
 var ErrEndsObsolete = errors.New("store: a topic was deleted or the CommitLog truncated while queue ends were being fetched")
 
 // QueueEndAt returns where a queue ended when the CommitLog ended at offset, which lies between Begin and Dispatched.
+// It fails with ErrCorrupt while an entry that it depends on is damaged.
 func (s *Store) QueueEndAt(topic string, queueID int32, offset int64) (int64, error) {
 	if q := s.queues.Lookup(topic, queueID); q != nil {
-		return q.EndAt(offset)
+		return q.VerifiedEndAt(offset)
 	}
 	return 0, nil
 }

@@ -3,6 +3,7 @@ package store_test
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -475,4 +476,51 @@ func TestSampleOfEntriesWithoutChecksumsReadsNoRecord(t *testing.T) {
 	require.Equal(t, queuedCount, n)
 	require.Empty(t, s.Damage().Entries())
 	require.NoError(t, s.Close())
+}
+
+// The archive copies a file's messages between two such ends, so one that is too low would leave messages out.
+func TestQueueEndAtIsExactNextToDamage(t *testing.T) {
+	const want = 160
+	good := newQueued(t)
+	for kind, change := range map[string]func([]byte){"tags code": flipTagsCode, "offset": func(b []byte) { b[3] ^= 1 }, "zeros": func(b []byte) { clear(b) }} {
+		for _, offset := range []int64{0, 130, want - 1, want, 200} {
+			t.Run(fmt.Sprint(kind, "/", offset), func(t *testing.T) {
+				k := good.clone()
+				s := open(t, k.cfg)
+				physical := offsetsOf(t, s, "T")[want]
+				k.change(t, offset, 1, change)
+				requireEndAt(t, s, physical, want)
+			})
+		}
+	}
+}
+
+// Checksum files are not synced, so a power cut can bring back that of a deleted queue file, which a refill has written anew.
+func TestQueueEndAtIsExactWithAnObsoleteChecksum(t *testing.T) {
+	k := newQueued(t)
+	s := open(t, k.cfg)
+	physical := offsetsOf(t, s, "T")
+	k.advance(100 * time.Hour)
+	require.NoError(t, s.Close())
+	k.cfg.Retention.DeleteBatchMax = 1
+	s = open(t, k.cfg)
+	require.NoError(t, s.DeleteExpired())
+	first, _ := s.QueueBounds("T", 0)
+	require.NoError(t, s.Close())
+	k.change(t, first-1, 1, func(b []byte) { clear(b); binary.BigEndian.PutUint32(b[8:], 1<<31-1) })
+	s = open(t, k.cfg)
+	requireEndAt(t, s, physical[first+2], first+2)
+}
+
+// requireEndAt rebuilds what the search reports, and closes the store.
+func requireEndAt(t *testing.T, s *store.Store, physical, want int64) {
+	t.Helper()
+	end, err := s.QueueEndAt("T", 0, physical)
+	if err != nil {
+		require.ErrorIs(t, err, store.ErrCorrupt)
+		rebuildAll(t, s)
+		end, err = s.QueueEndAt("T", 0, physical)
+	}
+	require.NoError(t, errors.Join(err, s.Close()))
+	require.Equal(t, want, end)
 }

@@ -52,6 +52,7 @@ func (t *Table) SkipTo(k Key, end, logBegin int64) error {
 }
 
 // EndAt returns where the queue ended when the CommitLog ended at physical. That must not be before the log's first offset.
+// Next to a damaged entry or an obsolete checksum, the result is too low.
 func (q *Queue) EndAt(physical int64) (int64, error) {
 	q.mu.Lock()
 	end, idle := q.end, q.maxPhysical <= physical
@@ -61,6 +62,27 @@ func (q *Queue) EndAt(physical int64) (int64, error) {
 	}
 	low, high := q.Bounds()
 	return firstNotBefore(q, low, high, physical, &Units{})
+}
+
+// VerifiedEndAt is EndAt with an exact result. Like Read, it fails at a damaged entry, and reports it.
+func (q *Queue) VerifiedEndAt(physical int64) (int64, error) {
+	at, err := q.EndAt(physical)
+	if err != nil || q.MaxPhysical() <= physical {
+		return at, err
+	}
+	var units Units
+	for at--; ; at++ { // the entries on both sides of the result are verified
+		low, high := q.Bounds()
+		if at = max(at, low); at >= high {
+			return high, nil
+		}
+		if err := q.Read(at, 1, &units); err != nil {
+			return 0, err
+		}
+		if units.Len() > 0 && !units.At(0).before(physical) {
+			return at, nil
+		}
+	}
 }
 
 // FillTo extends a queue to end with fillers, and keeps its entries. physical lies inside the record that orders it, and
