@@ -286,9 +286,11 @@ func TestInterruptedMoveLosesNothingAndIsFinishedByARepeat(t *testing.T) {
 		cluster.Wait(t, func() bool { return pull(0).Ext.Get("nextBeginOffset") == "2" })
 		requireCode(t, protocol.PullNotFound, pull(2))
 
+		closed := l.MappingOf("a")
 		l.Decide(0, 2)
 		r.OK(r.put(r.b, l.MappingOf("b")))
 		requireCode(t, protocol.PullNotFound, pull(2)) // a still takes sends
+		r.OK(r.put(r.a, closed))
 		r.move("b")
 		requireCode(t, protocol.PullRetryImmediately, pull(2))
 		require.Equal(t, "10000", pull(2).Ext.Get("nextBeginOffset"))
