@@ -170,7 +170,8 @@ func (m *move) checkUndoAlone(ctx context.Context, o UndoOptions, silence error)
 	case m.closed() && m.recorded() == nil:
 		operation.Warnf(ctx, "%s has no record of the cut-over, so it gets brokerPermission=%s, and all its consumer groups are enabled", m.name, readWrite)
 	}
-	operation.Warnf(ctx, "the target was not reached; if it returns unpromoted and reports the cut-over, repeat the undo in its context: %v", silence)
+	operation.Warnf(ctx, "the target was not reached. If it returns and reports the cut-over, repeat the undo in its context. If an operator has "+
+		"promoted it, keep clients away from it, or repeat the cut-over, which forwards the source's new messages: %v", silence)
 	return nil
 }
 

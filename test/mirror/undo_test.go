@@ -310,6 +310,31 @@ func TestUndoNoticesAPromotionThatTheSourceHasMissed(t *testing.T) {
 	})
 }
 
+// Neither side can know of the other's change, because each was down meanwhile.
+func TestCutoverUnitesAnUndoneSourceAndAPromotedTarget(t *testing.T) {
+	onCopy(t, func(t *testing.T, r *rig) {
+		r.killCutover(atStep("disabling"))
+		r.from.Stop(0)
+		require.Contains(t, r.promoteAndNotify(), "do not undo")
+		r.OK(r.to.Send(r.to.master(), "T", "at the target", ""))
+		r.to.Stop(0)
+		r.from.Start(0)
+		require.NoError(t, r.undoAlone(mirror.UndoOptions{}))
+		r.send("at the source")
+
+		r.to.Start(0)
+		time.Sleep(operation.Period)
+		require.Contains(t, r.to.health(), "to continue")
+		_, err := mirror.Undo(t.Context(), r.cfg, mirror.UndoOptions{})
+		require.ErrorContains(t, err, "is promoted")
+		_, _, err = r.moveNow()
+		require.NoError(t, err)
+		r.from.requireClosed()
+		require.Equal(t, []string{"m", "at the target", "at the source"}, r.to.bodies("T"))
+		require.NotContains(t, r.to.health(), "cut")
+	})
+}
+
 func TestUndoKeepsAGroupThatMovedEarlier(t *testing.T) {
 	onCopy(t, func(t *testing.T, r *rig) {
 		from, to := r.from.addGroup(), r.to.addGroup()
