@@ -15,6 +15,7 @@ import (
 // staticProblems finds unfinished changes of static topics in the mappings themselves, because not every tool leaves a record.
 func (c *Client) staticProblems(ctx context.Context, groups []*ReplicaGroup) (all []Problem) {
 	masters, topics := map[string]string{}, map[string]map[string]static.Held{}
+	configs := map[string]map[string]protocol.TopicConfig{}
 	for _, g := range groups {
 		if !g.hasMaster() || g.Members[0].Err != nil {
 			continue
@@ -26,7 +27,7 @@ func (c *Client) staticProblems(ctx context.Context, groups []*ReplicaGroup) (al
 			}
 			continue
 		}
-		masters[g.Name] = g.Members[0].Addr
+		masters[g.Name], configs[g.Name] = g.Members[0].Addr, table.TopicConfigTable
 		for topic, text := range table.TopicQueueMappingDetailMap {
 			if m, err := static.Parse(text); err != nil {
 				all = append(all, Problem{g.Name, fmt.Sprintf("the mapping of static topic %s is invalid: %v", topic, err), "correct it with the tool that wrote it", false})
@@ -36,13 +37,18 @@ func (c *Client) staticProblems(ctx context.Context, groups []*ReplicaGroup) (al
 		}
 	}
 	for _, topic := range slices.Sorted(maps.Keys(topics)) {
+		for group, table := range configs {
+			if config, has := table[topic]; has && topics[topic][group].Mapping == nil {
+				topics[topic][group] = static.Held{PhysicalQueues: max(config.ReadQueueNums, config.WriteQueueNums)}
+			}
+		}
 		l, err := static.Gather(topic, topics[topic])
 		if err != nil {
 			all = append(all, Problem{"topic " + topic, err.Error(), "then run " + operation.Command("topic", "move", topic), true})
 			continue
 		}
 		t := &staticTopic{Layout: l, client: c, masters: masters}
-		all = slices.Concat(all, t.problems(ctx), t.absenceProblems(groups))
+		all = slices.Concat(all, t.problems(ctx), t.absenceProblems(groups), t.lossProblems(), t.ordinaryProblems(ctx))
 	}
 	return all
 }
@@ -90,6 +96,46 @@ func (t *staticTopic) absenceProblems(groups []*ReplicaGroup) (all []Problem) {
 			p.Remedy = "start it; if its stores are lost, run quorate node forget, start it with empty ones, and run " + operation.Command("topic", "move", t.Topic)
 		}
 		all = append(all, p)
+	}
+	return all
+}
+
+// lossProblems reports the former owners that run without a mapping. Consumers that have not finished their part cannot continue.
+func (t *staticTopic) lossProblems() (all []Problem) {
+	var lost []string
+	for _, s := range t.segments() {
+		if t.masters[s.Group] != "" && t.Copies[s.Group] == nil {
+			lost = append(lost, s.Group)
+		}
+	}
+	for _, name := range without(sortedSet(lost), t.owners()) {
+		all = append(all, Problem{
+			Where:  "topic " + t.Topic,
+			What:   "replica group " + name + " has lost its earlier messages of the static topic, and consumers that have not read them are blocked",
+			Remedy: "restore its backup, or give up those messages with " + operation.Command("topic", "move", t.Topic, "--forget", name),
+		})
+	}
+	return all
+}
+
+// ordinaryProblems reports the groups that have stored messages of the topic without a mapping.
+func (t *staticTopic) ordinaryProblems(ctx context.Context) (all []Problem) {
+	var groups []string
+	for _, s := range t.OrdinaryStrays() {
+		groups = append(groups, s.Broker)
+	}
+	for _, name := range sortedSet(groups) {
+		stats, err := t.client.BrokerTopicStats(ctx, t.masters[name], t.Topic)
+		var count int64
+		for _, b := range stats.OffsetTable {
+			count += b.MaxOffset - b.MinOffset
+		}
+		if err != nil {
+			all = append(all, Problem{name, fmt.Sprintf("cannot read the offsets of topic %s: %v", t.Topic, err), "repeat the check", false})
+		} else if count > 0 {
+			what := fmt.Sprintf("replica group %s has %d message(s) in an ordinary topic of this name, which consumers of the static topic do not read", name, count)
+			all = append(all, Problem{"topic " + t.Topic, what, "run `" + operation.Command("topic", "move", t.Topic) + "`", false})
+		}
 	}
 	return all
 }

@@ -75,6 +75,9 @@ func (c *Client) changeStatic(ctx context.Context, s operation.Spec, change func
 		if err = change(ctx, t); err == nil {
 			err = t.finishStrays(ctx)
 		}
+		for _, p := range t.lossProblems() {
+			operation.Warnf(ctx, "%s; %s", p.What, p.Remedy)
+		}
 		segments = t.segments()
 		return err
 	}, c.site())

@@ -99,6 +99,10 @@ func (t *staticTopic) forget(ctx context.Context, groups []string) error {
 	if len(groups) == 0 {
 		return nil
 	}
+	if len(t.recovered) > 0 { // PreviewStaticForget has not counted those
+		return fmt.Errorf("nothing was forgotten, because consumers have not seen the messages that %s accepted without the current mapping; "+
+			"run %s, let them read those, and repeat the command", t.recovered[0].Broker, operation.Command("topic", "move", t.Topic))
+	}
 	if err := t.carryOffsets(ctx); err != nil { // RocketMQ's tool may have made the last move
 		return err
 	}

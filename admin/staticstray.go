@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-// recoverStrays leads consumers back to the messages that former owners have accepted after a move, and returns those owners' items.
+// recoverStrays leads consumers back to the messages that groups have accepted without the current mapping, and returns their items.
 // It runs before the mappings change, because an interrupted command could not find the owners again. No consumer passes the end
 // of an item that is still open.
 func (t *staticTopic) recoverStrays(ctx context.Context, strays []static.Stray) (recovered []static.Stray, _ error) {
@@ -27,9 +27,9 @@ func (t *staticTopic) recoverStrays(ctx context.Context, strays []static.Stray) 
 		}
 		t.Renumber(s)
 		if err := t.rewindToStray(ctx, s); err != nil {
-			return nil, fmt.Errorf("cannot reset the consumer groups of static topic %s to the messages that %s accepted after a move: %w", t.Topic, s.Broker, err)
+			return nil, fmt.Errorf("cannot reset the consumer groups of static topic %s to the messages that %s has accepted: %w", t.Topic, s.Broker, err)
 		}
-		operation.Warnf(ctx, "%s served queue %d of static topic %s after its move, so consumers receive some messages again, at much higher offsets",
+		operation.Warnf(ctx, "%s has accepted sends to queue %d of static topic %s without the current mapping, so consumers receive some messages again, at much higher offsets",
 			s.Broker, s.Queue, t.Topic)
 		recovered = append(recovered, s)
 	}

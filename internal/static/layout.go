@@ -32,16 +32,21 @@ type Layout struct {
 	// Reinstated lists the queues with two writers, to which Gather has added a pending move that no group has stored yet.
 	Reinstated []int
 
-	revocable map[int]bool // the pending queues that Withdraw accepts
+	revocable map[int]bool     // the pending queues that Withdraw accepts
+	ordinary  map[string]int32 // the number of queues in each group that has an ordinary topic of the same name
 }
 
 // Gather combines the copies of all groups that have the topic. The newest version of each queue counts.
 func Gather(topic string, held map[string]Held) (*Layout, error) {
-	l := &Layout{Topic: topic, Scope: GlobalScope, Physical: map[string]int32{}, Copies: map[string]*Mapping{}, revocable: map[int]bool{}}
+	l := &Layout{
+		Topic: topic, Scope: GlobalScope, Physical: map[string]int32{}, Copies: map[string]*Mapping{}, revocable: map[int]bool{}, ordinary: map[string]int32{},
+	}
 	var copies []*Mapping
 	for _, group := range slices.Sorted(maps.Keys(held)) {
 		if l.Physical[group] = held[group].PhysicalQueues; held[group].Mapping != nil {
 			copies, l.Copies[group] = append(copies, held[group].Mapping), held[group].Mapping
+		} else {
+			l.ordinary[group] = held[group].PhysicalQueues
 		}
 	}
 	if len(copies) == 0 && len(held) > 0 {
@@ -56,11 +61,7 @@ func Gather(topic string, held map[string]Held) (*Layout, error) {
 		l.Scope, l.Epoch = m.Scope, m.Epoch
 		l.Queues = append(l.Queues, make([]Queue, max(int(m.TotalQueues)-len(l.Queues), 0))...)
 		for id, q := range m.Queues {
-			if conflicting(l.Queues[id], q) {
-				return nil, fmt.Errorf("replica groups %s and %s have conflicting mappings for queue %d of static topic %s; "+
-					"if %[1]s missed the deletion of an earlier topic of that name, delete the topic in that group only", source[id], m.Broker, id, topic)
-			}
-			if l.Queues[id] == nil || progress(q) >= progress(l.Queues[id]) {
+			if l.Queues[id] == nil || conflicting(l.Queues[id], q) || progress(q) >= progress(l.Queues[id]) {
 				l.Queues[id], source[id] = q.estimateEnds(m.Epoch), m.Broker
 			}
 		}
@@ -70,25 +71,18 @@ func Gather(topic string, held map[string]Held) (*Layout, error) {
 			return nil, fmt.Errorf("no registered replica group knows queue %d of static topic %s; start the group that has it, "+
 				"or delete the topic if its creation was interrupted", id, topic)
 		}
+	}
+	if err := cmp.Or(l.reinstateMoves(), l.checkConflicts(source)); err != nil {
+		return nil, err
+	}
+	for _, q := range l.Queues {
 		for _, it := range q {
 			l.Physical[it.Broker] = max(l.Physical[it.Broker], it.QueueID+1)
 		}
 	}
-	if err := l.reinstateMoves(); err != nil {
-		return nil, err
-	}
 	l.adoptMoves()
 	l.FindRevocable()
 	return l, nil
-}
-
-// conflicting reports whether two queues cannot be versions of one. a may be nil.
-func conflicting(a, b Queue) bool {
-	if a == nil {
-		return false
-	}
-	_, changed := changedItem(a.Readable(), b.Readable())
-	return changed
 }
 
 // progress orders the versions of a queue.

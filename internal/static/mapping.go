@@ -78,6 +78,9 @@ func (q Queue) Readable() Queue {
 	return q[:len(q)-1]
 }
 
+// index returns the position of the item with the same physical queue, or -1.
+func (q Queue) index(it Item) int { return slices.IndexFunc(q, it.samePhysicalQueue) }
+
 // Find returns the index of the decided item that covers a logical offset, or 0 for an offset before all of them.
 func (q Queue) Find(offset int64) int {
 	i := len(q.Readable()) - 1

@@ -1,7 +1,6 @@
 package static
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 )
@@ -43,40 +42,6 @@ func (l *Layout) adoptMoves() {
 			}
 		}
 	}
-}
-
-// reinstateMoves finds the moves that were withdrawn although their receiver had opened the queue, because the former owner had lost
-// its decision. The receiver wins: the queue moves again into the same physical queue, so the messages of both groups keep an item.
-func (l *Layout) reinstateMoves() error {
-	for _, group := range slices.Sorted(maps.Keys(l.Copies)) {
-		for _, id := range l.Copies[group].OwnedIDs() {
-			served, q := l.Copies[group].Queues[id], l.Queues[id]
-			if !q.withdrew(served) {
-				continue
-			}
-			if !q.Last().Decided() {
-				return fmt.Errorf("%s still serves queue %d of static topic %s, which is in another move; stop %[1]s, end that move, and start it again",
-					group, id, l.Topic)
-			}
-			former, it := served.estimateEnds(l.Copies[group].Epoch)[len(served)-2], served.Last()
-			for i := slices.IndexFunc(q, former.samePhysicalQueue); i < len(q); i++ {
-				q[i].TimeOfEnd = former.TimeOfEnd
-			}
-			it.Generation, it.LogicOffset, it.TimeOfStart, it.TimeOfEnd = q.Last().Generation+1, Undecided, max(l.Epoch, 1), -1
-			l.Queues[id], l.Reinstated = append(q, it), append(l.Reinstated, int(id))
-		}
-	}
-	return nil
-}
-
-// withdrew reports whether q lacks the last item of another version, although that is decided, because of a withdrawal.
-func (q Queue) withdrew(other Queue) bool {
-	last := other.Last()
-	if len(other) < 2 || !last.Decided() || slices.ContainsFunc(q, last.samePhysicalQueue) {
-		return false
-	}
-	i := slices.IndexFunc(q, other[len(other)-2].samePhysicalQueue)
-	return i >= 0 && q[i].Generation > last.Generation
 }
 
 // FindRevocable notes the pending queues whose receiver cannot have accepted a send.

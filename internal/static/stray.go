@@ -28,14 +28,14 @@ func (l *Layout) RecordEnd(id int, storedAt int64) {
 	l.Queues[id] = q.estimateEnds(l.Epoch)
 }
 
-// Stray is an earlier item of a queue whose group still accepts sends for it. Consumers that have moved on would not read them.
+// Stray is a physical queue that accepts sends outside the layout. Consumers that have moved on would not read them.
 type Stray struct {
 	Item
 
 	Queue int
 }
 
-// Strays lists the items that are served although a later one has been opened.
+// Strays lists the items that are served although a later one has been opened, and the queues of ordinary topics of the same name.
 func (l *Layout) Strays() (strays []Stray) {
 	for _, group := range slices.Sorted(maps.Keys(l.Copies)) {
 		for _, id := range l.Copies[group].OwnedIDs() {
@@ -49,6 +49,28 @@ func (l *Layout) Strays() (strays []Stray) {
 					i--
 				}
 				strays = append(strays, Stray{q[i], int(id)})
+			}
+		}
+	}
+	return append(strays, l.OrdinaryStrays()...)
+}
+
+// OrdinaryStrays lists the queues of the groups that have the topic without a mapping. A producer with an outdated route creates such a
+// topic, and its sends have logical queue ids. A physical queue without an item belongs before the last item of that logical queue.
+func (l *Layout) OrdinaryStrays() (strays []Stray) {
+	if len(l.Queues) == 0 {
+		return nil
+	}
+	for _, group := range slices.Sorted(maps.Keys(l.ordinary)) {
+		for physical := range l.ordinary[group] {
+			id := int(physical) % len(l.Queues)
+			last := l.Queues[id].Readable().Last()
+			it := Item{Broker: group, QueueID: physical, Generation: last.Generation - 1, LogicOffset: last.LogicOffset, EndOffset: -1, TimeOfStart: -1}
+			if i := slices.IndexFunc(l.Queues, func(q Queue) bool { return q.index(it) >= 0 }); i >= 0 {
+				id, it = i, l.Queues[i][l.Queues[i].index(it)]
+			}
+			if it.TimeOfEnd = 1; it.Decided() {
+				strays = append(strays, Stray{it, id})
 			}
 		}
 	}

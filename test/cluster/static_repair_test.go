@@ -255,11 +255,6 @@ func TestStaticUndoWorksWithAnEmptyGroupForItsLostReceiver(t *testing.T) {
 
 func TestHealthReportsStaticQueuesOfAForgottenGroup(t *testing.T) {
 	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
-		health := func() string {
-			problems, err := r.Admin().Health(t.Context())
-			require.NoError(t, err)
-			return fmt.Sprint(problems)
-		}
 		forget := func(g *cluster.Group) {
 			g.Stop(0)
 			require.NoError(t, r.Admin().DeleteKV(t.Context(), inventory.Namespace, "c"))
@@ -267,16 +262,16 @@ func TestHealthReportsStaticQueuesOfAForgottenGroup(t *testing.T) {
 		c := r.StaticGroup("c", 1, nil)
 		r.move("c")
 		forget(c)
-		require.Contains(t, health(), "belong to the absent replica group c")
+		require.Contains(t, r.health(), "belong to the absent replica group c")
 		c = r.StaticGroup("c", 1, nil)
 		require.NoError(t, r.unclaimed("S", moveStatic(), undisturbed))
 		require.Equal(t, []int{1}, writers("S", 0, r.a, c))
 		r.move("b")
 		forget(c)
-		require.Contains(t, health(), "--forget c")
+		require.Contains(t, r.health(), "--forget c")
 		_, err := r.Admin().MoveStaticTopic(t.Context(), "S", nil, []string{"c"})
 		require.NoError(t, err)
-		require.NotContains(t, health(), "topic S")
+		require.NotContains(t, r.health(), "topic S")
 	})
 }
 
