@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -115,7 +116,7 @@ func (c *Client) awaitRenewals(ctx context.Context, r KeyRotation, servers []Ser
 			r.Progress("warning: disconnecting the peers that use the old key: " + strings.ReplaceAll(err.Error(), "\n", "; "))
 			return nil
 		case late:
-			return fmt.Errorf("%w\ncopy %s to these peers, such as a console or a proxy that is not listed, or lock them out with --force", err, r.KeyFile)
+			return fmt.Errorf("%w\ncopy %s to these peers, such as a console, a proxy that is not listed or a retired broker, or lock them out with --force", err, r.KeyFile)
 		case !reported && time.Since(began) > renewalsExpected:
 			reported = true
 			r.Progress("waiting for peers to use the new key; the connections of a lost host close within two minutes: " +
@@ -131,7 +132,7 @@ func (c *Client) awaitRenewals(ctx context.Context, r KeyRotation, servers []Ser
 // so a key is never sent on another kind.
 func (c *Client) keyHolders(ctx context.Context) ([]Server, error) {
 	inv, err := c.Inventory(ctx)
-	if err != nil {
+	if err = cmp.Or(context.Cause(ctx), err); err != nil {
 		return nil, err
 	}
 	errs := []error{inv.recordsErr}
@@ -181,5 +182,8 @@ func (c *Client) checkKeys(ctx context.Context, servers []Server, check func(pro
 		}
 		return nil
 	})
+	if ctx.Err() != nil { // the servers are not to blame
+		return context.Cause(ctx)
+	}
 	return errors.Join(errs...)
 }
