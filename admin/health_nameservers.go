@@ -65,6 +65,13 @@ func (c *Client) NameServerProblems(ctx context.Context, inv Inventory) (all []P
 			})
 		}
 	}
+	for _, addr := range inv.foreign {
+		if slices.ContainsFunc(inv.announcements(protocol.RoleBroker), func(a protocol.Announcement) bool { return slices.Contains(a.Unreachable, addr) }) {
+			all = append(all, Problem{
+				addr, "brokers cannot register with this NameServer of another cluster", "add this cluster's key to its key file, or remove it from namesrvAddr", false,
+			})
+		}
+	}
 	for _, e := range inv.proxies {
 		if e.given && !e.reachable() {
 			all = append(all, Problem{e.addr, "proxy is unreachable: " + e.err.Error(), "start it, or remove it from the clients' address lists", false})

@@ -52,6 +52,7 @@ type Inventory struct {
 	Servers []Server // each once: NameServers, Controllers, brokers, proxies
 
 	nameServers, proxies []*entryPoint
+	foreign              []string // NameServers that brokers list, but that have only the brokers of another cluster
 }
 
 // Of returns the servers of one role.
@@ -78,6 +79,11 @@ func (c *Client) Inventory(ctx context.Context) (Inventory, error) {
 	follow(w, w.entries, slices.Concat(c.nameServers, c.proxies), w.entry)
 	inv := Inventory{Topology: w.topology(info)}
 	inv.nameServers, inv.proxies = w.entryPoints()
+	for _, addr := range slices.Sorted(maps.Keys(w.entries)) {
+		if w.entries[addr].foreign {
+			inv.foreign = append(inv.foreign, addr)
+		}
+	}
 	for _, e := range inv.nameServers {
 		inv.Servers = append(inv.Servers, newServer(RoleNameServer, e.addr, "", e.err))
 	}
