@@ -45,6 +45,7 @@ func TestAQueryThatMissesAStoppedGroupIsPartial(t *testing.T) {
 		c.Await(cli.ExitFailed, tail+"--follow=false", "a:0@0", "replica group b is down")
 		c.Await(cli.ExitFailed, "msg consume orders -g g --follow=false", "a:0@0", "replica group b is down")
 		c.Await(cli.ExitOK, tail+"-c 1", "a:0@0", "replica group b is down")
+		c.Await(cli.ExitOK, "topic ls", "orders", "replica group b is down")
 		c.OK(tail + "--follow=false -b a")
 		c.OK("node forget b")
 		c.OK(tail + "--follow=false")

@@ -30,6 +30,7 @@ func newTopicList() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				cli.Warn(cmd, "listing only the running replica groups", checkComplete(cmd, ""))
 				topics = slices.DeleteFunc(topics, func(topic string) bool { return !all && kindOf(topic, info) != "user" })
 				if wide {
 					return printTopicSizes(cmd, topics, info, a.TopicSizes(ctx, topics))
