@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/inventory"
@@ -14,12 +13,12 @@ import (
 )
 
 // unfinished returns the replica groups of a cluster that are the target of an unfinished cut-over, or only broker.
-func unfinished(ctx context.Context, c inventory.Cluster, broker string) (targets []*group, _ error) {
+func unfinished(ctx context.Context, c inventory.Cluster, broker string) (targets []GroupStatus, _ error) {
 	groups, missed := inventory.Registered(ctx, c)
 	for _, listed := range only(groups, broker).Sorted() {
 		g := NewCluster(c.RPC, c.NameServers).target(listed)
 		if s, err := g.probe(ctx, false); s.Cutover != nil {
-			targets = append(targets, g)
+			targets = append(targets, GroupStatus{g.name, s, g})
 		} else if err != nil && !admin.Is(err, protocol.RequestCodeNotSupported) {
 			missed = errors.Join(missed, fmt.Errorf("%w; missed %s", err, g.name))
 		}
@@ -31,12 +30,18 @@ func unfinished(ctx context.Context, c inventory.Cluster, broker string) (target
 func Operations(ctx context.Context, c inventory.Cluster) ([]operation.Record, error) {
 	records, missed := operation.List(ctx, c)
 	targets, err := unfinished(ctx, c, "")
-	for _, g := range targets {
-		covers := func(r operation.Record) bool {
-			return r.Kind == operation.Cutover && (r.Subject == "" || r.Subject == g.name)
+	for _, s := range targets {
+		covered := false
+		for i, r := range records {
+			if r.Kind != operation.Cutover || r.Subject != "" && r.Subject != s.BrokerName {
+				continue
+			}
+			if covered = true; !following(s.Status) { // mirror promote takes no claim, so it cannot change the record
+				records[i].Undo = ""
+			}
 		}
-		if !slices.ContainsFunc(records, covers) {
-			o := protocol.Operation{ID: operation.Cutover + "-" + g.name, Kind: operation.Cutover, Subject: g.name}
+		if !covered {
+			o := protocol.Operation{ID: operation.Cutover + "-" + s.BrokerName, Kind: operation.Cutover, Subject: s.BrokerName}
 			records = append(records, operation.Record{Operation: o, State: operation.Interrupted})
 		}
 	}
@@ -51,9 +56,9 @@ func Abandon(ctx context.Context, c inventory.Cluster, o protocol.Operation) err
 	}
 	targets, err := unfinished(ctx, c, o.Subject)
 	missed = cmp.Or(missed, err)
-	for _, g := range targets {
-		if _, err := g.change(ctx, protocol.MirrorEndCutover, nil); err != nil {
-			missed = errors.Join(missed, fmt.Errorf("%w; missed %s", err, g.name))
+	for _, s := range targets {
+		if _, err := s.group.change(ctx, protocol.MirrorEndCutover, nil); err != nil {
+			missed = errors.Join(missed, fmt.Errorf("%w; missed %s", err, s.BrokerName))
 		}
 	}
 	return missed
