@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -63,7 +64,12 @@ func (c *copier) planUsers(ctx context.Context) (changes []AccessChange, _ error
 	if err != nil {
 		return nil, SourceError{err}
 	}
-	maps.DeleteFunc(want, func(name string, a protocol.Account) bool { return isSuper(a) || isSuper(have[name]) })
+	maps.DeleteFunc(want, func(name string, a protocol.Account) bool {
+		if !isSuper(a) && isSuper(have[name]) {
+			operation.Warnf(ctx, "user %s is not copied, because the target has a superuser of that name; give its clients another user", name)
+		}
+		return isSuper(a) || isSuper(have[name])
+	})
 	for name, a := range have {
 		if _, kept := want[name]; !kept && !isSuper(a) {
 			changes = append(changes, AccessChange{c.name, "delete user " + name, func(ctx context.Context) error { return to.DeleteUser(ctx, addr, name) }})
@@ -107,8 +113,8 @@ func (c *copier) planQuotas(ctx context.Context) (changes []AccessChange, _ erro
 			set("delete", admin.Quota{Resource: resource}) // a quota without limits is not stored
 		}
 	}
-	for _, resource := range changed(want, have) {
-		set("set", want[resource])
+	for _, q := range changed(want, have) {
+		set("set", q)
 	}
 	return changes, nil
 }

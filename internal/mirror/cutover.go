@@ -56,7 +56,6 @@ type move struct {
 	source    mirrored.Status // zero unless it is Quorate
 	reached   bool            // an undo has read the status of the target
 	resumed   bool            // the target was promoted before this command
-	seeded    map[string]bool // the topics for which seedOffsets has run
 	left      []string
 	warnings  []string
 	forwarded int64
@@ -198,7 +197,7 @@ func (all moves) finish(ctx context.Context, o CutoverOptions) error {
 		return err
 	}
 	err = all.each(ctx, retried(func(m *move, ctx context.Context) (err error) {
-		m.left, err = m.from.leftBehind(ctx)
+		m.left, err = m.leftBehind(ctx)
 		return err
 	}))
 	if err != nil {

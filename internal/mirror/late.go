@@ -103,6 +103,11 @@ func (m *move) linger(ctx context.Context, period time.Duration) error {
 	if m.status.Cutover == nil { // it was abandoned, or an earlier release has finished it
 		period = 0
 	}
+	if m.resumed {
+		if err := retried((*move).seed)(m, ctx); err != nil {
+			return err
+		}
+	}
 	w := &watch{move: m, next: map[queueKey]int64{}, first: m.firstLate, visit: m.forward}
 	for deadline := time.Now().Add(period); time.Now().Before(deadline); {
 		if err := m.persist(ctx, func() error { return w.pass(ctx) }); err != nil {

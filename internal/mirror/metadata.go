@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 
@@ -32,23 +33,34 @@ func newMetadata() metadata {
 }
 
 func (s *source) metadata(ctx context.Context, c catalog) (metadata, error) {
+	if len(s.routes) == 0 {
+		return s.group.metadata(ctx, c)
+	}
 	m := newMetadata()
 	m.topics = c.topics
 	table, err := s.admin.UserGroupTable(ctx, s.master())
-	if named := len(s.routes) > 0; named && (err == nil || permanent(err)) {
-		for _, name := range s.groups {
-			if m.groups[name] = admin.NewGroup(name); table.SubscriptionGroupTable[name].GroupName != "" {
-				m.groups[name] = table.SubscriptionGroupTable[name]
-			}
-		}
-		return m, nil
+	if err != nil && !permanent(err) {
+		return m, err
 	}
+	for _, name := range s.groups {
+		if m.groups[name] = admin.NewGroup(name); table.SubscriptionGroupTable[name].GroupName != "" {
+			m.groups[name] = table.SubscriptionGroupTable[name]
+		}
+	}
+	return m, nil
+}
+
+// metadata reads the consumer groups, and what concerns the topics of a catalog.
+func (g *group) metadata(ctx context.Context, c catalog) (metadata, error) {
+	m := newMetadata()
+	m.topics = c.topics
+	table, err := g.admin.UserGroupTable(ctx, g.master())
 	if err != nil {
 		return m, err
 	}
-	m.groups = table.SubscriptionGroupTable
+	maps.Copy(m.groups, table.SubscriptionGroupTable)
 	var modes protocol.MessageRequestModeSerializeWrapper
-	if err := s.call(ctx, s.master(), &protocol.GetAllMessageRequestModeRequest{}, nil, nil, &modes); err != nil && !absent(err) {
+	if err := g.call(ctx, g.master(), &protocol.GetAllMessageRequestModeRequest{}, nil, nil, &modes); err != nil && !absent(err) {
 		return m, err
 	}
 	for topic, byGroup := range modes.MessageRequestModeMap {
@@ -58,7 +70,7 @@ func (s *source) metadata(ctx context.Context, c catalog) (metadata, error) {
 			}
 		}
 	}
-	orders, err := s.admin.KVs(ctx, orderNamespace)
+	orders, err := g.admin.KVs(ctx, orderNamespace)
 	if err != nil && !admin.Is(err, protocol.QueryNotFound) {
 		return m, err
 	}
@@ -70,14 +82,15 @@ func (s *source) metadata(ctx context.Context, c catalog) (metadata, error) {
 	return m, nil
 }
 
-// changed returns the keys whose values differ from those that were sent.
-func changed[K comparable, V any](want, sent map[K]V) (keys []K) {
+// changed returns the entries that differ from those that were sent.
+func changed[K comparable, V any](want, sent map[K]V) map[K]V {
+	differing := map[K]V{}
 	for key, value := range want {
 		if have, ok := sent[key]; !ok || !reflect.DeepEqual(value, have) {
-			keys = append(keys, key)
+			differing[key] = value
 		}
 	}
-	return keys
+	return differing
 }
 
 // signed returns the attribute changes that turn have into want.
@@ -94,17 +107,21 @@ func signed(want, have map[string]string) map[string]string {
 	return changes
 }
 
-// putMetadata creates and updates, but never deletes. It returns what the target refuses.
+// putMetadata is putChanges for a target that still follows.
 func (c *copier) putMetadata(ctx context.Context, m metadata) (problems []string, err error) {
-	topics, groups := changed(m.topics, c.sent.topics), changed(m.groups, c.sent.groups)
-	modes, orders := changed(m.modes, c.sent.modes), changed(m.orders, c.sent.orders)
-	if len(topics)+len(groups)+len(modes)+len(orders) == 0 {
+	m = metadata{changed(m.topics, c.sent.topics), changed(m.groups, c.sent.groups), changed(m.modes, c.sent.modes), changed(m.orders, c.sent.orders)}
+	if len(m.topics)+len(m.groups)+len(m.modes)+len(m.orders) == 0 {
 		return nil, nil
 	}
 	status, err := c.to.status(ctx, false)
 	if err != nil || !following(status) {
 		return nil, err
 	}
+	return c.putChanges(ctx, m)
+}
+
+// putChanges creates and updates, but never deletes. It returns what the target refuses.
+func (c *copier) putChanges(ctx context.Context, m metadata) (problems []string, err error) {
 	sent := func(what string, failed error) bool {
 		if permanent(failed) {
 			problems = append(problems, fmt.Sprintf("the target refuses %s: %v", what, failed))
@@ -113,22 +130,21 @@ func (c *copier) putMetadata(ctx context.Context, m metadata) (problems []string
 		}
 		return failed == nil
 	}
-	if !sent("the topics", c.putTopics(ctx, topics, m.topics, sent)) {
+	if !sent("the topics", c.putTopics(ctx, slices.Collect(maps.Keys(m.topics)), m.topics, sent)) {
 		return problems, err
 	}
-	for _, name := range groups {
-		g := m.groups[name]
+	for name, g := range m.groups {
 		g.Attributes = signed(g.Attributes, c.sent.groups[name].Attributes)
 		if err == nil && sent("consumer group "+name, c.to.admin.PutGroup(ctx, c.to.master(), g)) {
 			c.sent.groups[name] = m.groups[name]
 		}
 	}
-	for _, key := range modes {
+	for key := range m.modes {
 		if err == nil && sent("the consume mode of group "+key[1], c.to.admin.SetConsumeMode(ctx, c.to.master(), m.modes[key])) {
 			c.sent.modes[key] = m.modes[key]
 		}
 	}
-	for _, topic := range orders {
+	for topic := range m.orders {
 		if err == nil && sent("the queue order of topic "+topic, c.to.admin.PutKV(ctx, orderNamespace, topic, m.orders[topic])) {
 			c.sent.orders[topic] = m.orders[topic]
 		}

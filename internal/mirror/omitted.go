@@ -2,7 +2,9 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -41,27 +43,68 @@ func (s *source) unmirrored(c catalog) (problems []string) {
 	return problems
 }
 
-// leftBehind describes the omissions with the number of their messages.
-func (s *source) leftBehind(ctx context.Context) (left []string, _ error) {
-	c, err := s.catalog(ctx)
+// leftBehind describes the omissions with the numbers of their retained and unread messages.
+func (m *move) leftBehind(ctx context.Context) (left []string, _ error) {
+	c, err := m.from.catalog(ctx)
+	if err != nil || len(c.omitted) == 0 {
+		return nil, err
+	}
+	var r round // its offsets stop at POP messages in flight
+	if _, err := m.readOffsets(ctx, &r); err != nil {
+		return nil, err
+	} else if len(r.problems) > 0 {
+		return nil, errors.New(r.problems[0])
+	}
+	groups, err := m.from.admin.UserGroupTable(ctx, m.from.master())
 	if err != nil {
 		return nil, err
 	}
 	for _, o := range c.omitted {
 		if o.name != names.LMQPrefix {
-			stats, err := s.admin.BrokerTopicStats(ctx, s.master(), o.name)
+			counts, err := m.from.describeMessages(ctx, o.name, groups.SubscriptionGroupTable, r.offsets)
 			if err != nil {
 				return nil, err
 			}
-			count := int64(0)
-			for _, b := range stats.OffsetTable {
-				count += b.MaxOffset - b.MinOffset
-			}
-			o.text += fmt.Sprintf(" with %d retained messages", count)
+			o.text += counts
 		}
 		left = append(left, o.text)
 	}
 	return left, nil
+}
+
+// describeMessages counts the retained messages of a topic, and those that each of its consumer groups has not read.
+func (s *source) describeMessages(ctx context.Context, topic string, groups map[string]protocol.SubscriptionGroupConfig, offsets map[offsetKey]int64) (string, error) {
+	stats, err := s.admin.BrokerTopicStats(ctx, s.master(), topic)
+	if err != nil {
+		return "", err
+	}
+	after := func(group string) (count int64, subscribed bool) {
+		for q, b := range stats.OffsetTable {
+			offset, found := offsets[offsetKey{group, queueKey{topic, q.QueueID}}]
+			count, subscribed = count+max(b.MaxOffset-max(offset, b.MinOffset), 0), subscribed || found
+		}
+		return count, subscribed
+	}
+	retained, _ := after("")
+	var unread []string
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		count, subscribed := after(name)
+		if groups[name].Attributes[names.LiteBindTopic] == topic {
+			info, err := s.admin.LiteGroupInfo(ctx, s.master(), protocol.GetLiteGroupInfoRequest{Group: name, TopK: 1})
+			if err != nil {
+				return "", err
+			}
+			count, subscribed = info.TotalLagCount, true
+		}
+		if subscribed && count > 0 {
+			unread = append(unread, fmt.Sprintf("%d by %s", count, name))
+		}
+	}
+	text := fmt.Sprintf(" with %d retained messages", retained)
+	if len(unread) > 0 {
+		text += " (unread: " + strings.Join(unread, ", ") + ")"
+	}
+	return text, nil
 }
 
 // NoOffsetsNote is the warning for --topics without --groups.

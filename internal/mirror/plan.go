@@ -63,7 +63,7 @@ func (m *move) inspect(ctx context.Context) (err error) {
 		return err
 	}
 	m.adoptScope()
-	m.resumed, m.seeded = !following(m.status), map[string]bool{}
+	m.resumed = !following(m.status)
 	if !following(m.status) && m.status.Cutover == nil && !m.closed() {
 		return errPromotedAlone
 	}
@@ -116,7 +116,7 @@ func (m *move) examine(ctx context.Context) error {
 	if problems := m.from.unmirrored(catalog); len(problems) > 0 {
 		return refusef("%s", strings.Join(problems, "\n"))
 	}
-	left, err := m.from.leftBehind(ctx)
+	left, err := m.leftBehind(ctx)
 	for _, text := range left {
 		m.warnf("%s stays behind at %s, where its consumer groups will be disabled", text, m.name)
 	}
@@ -203,7 +203,9 @@ func (m *move) examineTopics(ctx context.Context, source catalog) error {
 	}
 	copies, err := m.to.admin.TopicTable(ctx, m.to.master())
 	for name := range copies.TopicConfigTable {
-		if m.to.isUserTopic(name) && !mirrored.Redelivery(name) && !source.has(name) {
+		if source.omits(name) {
+			m.warnf("the target has an outdated copy of topic %s, which is no longer mirrored; delete it there, or its consumers will read it", name)
+		} else if m.to.isUserTopic(name) && !mirrored.Redelivery(name) && !source.has(name) {
 			m.warnf("topic %s exists only at the target; delete it there if the source has deleted it", name)
 		}
 	}

@@ -45,7 +45,7 @@ type queue struct {
 	problem  error
 	cancel   context.CancelFunc // nil without a worker
 
-	roundTime int64 // of the last complete round before last was read, or 0 if that excluded the topic; it never changes
+	roundTime int64 // copiedUntil from before last was read; it never changes
 }
 
 func newQueues(from *source, to *group) *queues {
@@ -104,6 +104,14 @@ func (g *group) oldestTime(ctx context.Context) (int64, error) {
 	return strconv.ParseInt(info["earliestMessageTimeStamp"], 10, 64)
 }
 
+// copiedUntil returns the time of the last complete round, or 0 if that may have left out the topic.
+func copiedUntil(s mirrored.Status, topic string) int64 {
+	if s.Scope.Named || slices.Contains(s.Scope.Excluded, topic) {
+		return 0
+	}
+	return s.RoundTime
+}
+
 // update starts a worker for each queue that has changed at the source, or is not copied up to its bounds.
 func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.TopicOffset, counts map[string]int32, status mirrored.Status) error {
 	qs.forget(func(key queueKey) bool { _, exists := bounds[key]; return !exists })
@@ -121,9 +129,8 @@ func (qs *queues) update(ctx context.Context, bounds map[queueKey]protocol.Topic
 				loaded[key.topic] = ends
 			}
 			last := loaded[key.topic][key.id]
-			q = &queue{key: key, last: last, verified: last.End == 0, suspect: last.End > 0 && mayHaveDiverged(status, key)}
-			if !slices.Contains(status.Scope.Excluded, key.topic) {
-				q.roundTime = status.RoundTime
+			q = &queue{
+				key: key, last: last, verified: last.End == 0, suspect: last.End > 0 && mayHaveDiverged(status, key), roundTime: copiedUntil(status, key.topic),
 			}
 		}
 		qs.mu.Lock()

@@ -1,38 +1,62 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
-// A target that an operator has promoted has missed the last rounds of its cut-over. Its late messages may therefore belong to
-// queues, consumer groups and offsets that it does not know.
+// A target that an operator has promoted has missed the last rounds of its cut-over. It may therefore lack topics, queues, consumer
+// groups and offsets, as well as messages.
 
-// clockMargin covers the difference between the clocks of two masters of the source.
+// clockMargin covers the difference between the clocks of two masters.
 const clockMargin = time.Minute
+
+// promotedEnd returns where a queue ended at the promotion. The target no longer knows that once retention has passed the promotion.
+func (m *move) promotedEnd(ctx context.Context, key queueKey) (_ protocol.MirrorEnd, known bool, _ error) {
+	last, err := m.to.end(ctx, key)
+	if admin.Is(err, protocol.IllegalOperation) {
+		return protocol.MirrorEnd{}, false, nil
+	}
+	return last, true, err
+}
 
 // firstLate returns the offset of the source's first message that the target may lack.
 func (m *move) firstLate(ctx context.Context, key queueKey, b protocol.TopicOffset) (int64, error) {
-	last, err := m.to.end(ctx, key)
-	if err != nil || !m.resumed || last.End <= b.MinOffset {
-		return last.End, err
+	last, known, err := m.promotedEnd(ctx, key)
+	switch {
+	case err != nil:
+		return 0, err
+	case !known:
+		operation.Warnf(ctx, "the target's %s no longer has the end of its copy, so messages from around its last round may be delivered twice", m.name)
+		return m.firstAround(ctx, key, copiedUntil(m.status, key.topic))
+	case last.End < b.MinOffset && mirrored.Ordinary(key.topic):
+		operation.Warnf(ctx, "%d messages of queue %s expired at the source's %s before they were copied", b.MinOffset-last.End, key, m.name)
+	}
+	if !m.resumed || last.End <= b.MinOffset {
+		return last.End, nil
 	}
 	if last.End <= b.MaxOffset {
 		p, err := m.from.pull(ctx, key, last.End-1, 1, 0)
-		if err != nil || len(p.records) > 0 && wasCopied(&p.records[0], last, m.status.RoundTime) {
+		if err != nil || len(p.records) > 0 && wasCopied(&p.records[0], last, copiedUntil(m.status, key.topic)) {
 			return last.End, err
 		}
 	}
 	operation.Warnf(ctx, "queue %s of %s has diverged from its copy, so some of its messages may be delivered twice", key, m.name)
-	// A message that has taken the offset of a copied one was stored after all of those.
-	first, err := m.from.admin.OffsetAt(ctx, m.from.master(), protocol.MessageQueue{Topic: key.topic, QueueID: key.id}, max(last.StoredAt-clockMargin.Milliseconds(), 0))
+	first, err := m.firstAround(ctx, key, last.StoredAt) // a message that has taken the offset of a copied one was stored after all of those
 	return min(first, last.End), err
+}
+
+// firstAround returns the offset of the source's first message that may have been stored after a time.
+func (m *move) firstAround(ctx context.Context, key queueKey, millis int64) (int64, error) {
+	return m.from.admin.OffsetAt(ctx, m.from.master(), protocol.MessageQueue{Topic: key.topic, QueueID: key.id}, max(millis-clockMargin.Milliseconds(), 0))
 }
 
 // prepareTopic makes the late messages of a topic readable at the target.
@@ -47,52 +71,76 @@ func (m *move) prepareTopic(ctx context.Context, name string, source catalog) er
 		have.ReadQueueNums, have.Attributes = want.ReadQueueNums, map[string]string{} // the request lists changes of attributes
 		err = m.to.admin.PutTopics(ctx, m.to.master(), []protocol.TopicConfig{have})
 	}
-	if err == nil && m.resumed && !m.seeded[name] {
-		err = m.seedOffsets(ctx, name)
-		m.seeded[name] = err == nil
-	}
 	return err
 }
 
-// seedOffsets gives the target the consumer groups and offsets of a topic that only the source has. Without an offset, a group
-// would start after the forwarded messages.
-func (m *move) seedOffsets(ctx context.Context, topic string) error {
+// seed gives the target the metadata and consumer offsets that only the source has. What the target has, its clients may have changed.
+func (m *move) seed(ctx context.Context) error {
 	var r round
-	_, readErr := m.readOffsets(ctx, &r)
-	have, haveErr := m.to.allOffsets(ctx)
-	groups, err := m.from.admin.UserGroupTable(ctx, m.from.master())
-	if err := cmp.Or(readErr, haveErr, err); err != nil {
+	if _, err := m.readOffsets(ctx, &r); err != nil {
 		return err
-	}
-	if len(r.problems) > 0 {
+	} else if len(r.problems) > 0 {
 		return errors.New(r.problems[0])
 	}
-	if err := m.restoreGroups(ctx, groups.SubscriptionGroupTable); err != nil {
-		return err
-	}
-	copies, err := m.to.admin.UserGroupTable(ctx, m.to.master())
-	for key, offset := range r.offsets {
-		g, exists := groups.SubscriptionGroupTable[key.group]
-		if _, found := have[key]; found || !exists || key.topic != topic || err != nil {
-			continue
-		}
-		if _, found := copies.SubscriptionGroupTable[key.group]; !found {
-			g.Attributes = signed(g.Attributes, nil)
-			err = m.to.admin.PutGroup(ctx, m.to.master(), g)
-		}
-		if err == nil {
-			err = m.seedOffset(ctx, key, offset)
-		}
-	}
-	return err
-}
-
-// seedOffset stays within the copy, because forwarded messages get other offsets.
-func (m *move) seedOffset(ctx context.Context, key offsetKey, offset int64) error {
-	last, err := m.to.end(ctx, key.queueKey)
+	source, err := m.from.catalog(ctx)
 	if err != nil {
 		return err
 	}
-	req := &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: key.group, Topic: key.topic, QueueID: key.id, CommitOffset: min(offset, last.End)}
-	return m.to.call(ctx, m.to.master(), req, nil, nil, nil)
+	want, err := m.from.metadata(ctx, source)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(m.restoreGroups(ctx, want.groups), m.seedTopics(ctx, source)); err != nil {
+		return err
+	}
+	if m.sent, err = m.to.metadata(ctx, source); err != nil {
+		return err
+	}
+	missing := metadata{nil, lacking(want.groups, m.sent.groups), lacking(want.modes, m.sent.modes), lacking(want.orders, m.sent.orders)}
+	refusals, err := m.putChanges(ctx, missing)
+	if err != nil {
+		return err
+	} else if len(refusals) > 0 {
+		return refusef("%s", refusals[0])
+	}
+	maps.DeleteFunc(r.offsets, func(key offsetKey, _ int64) bool {
+		return key.id >= source.topics[key.topic].ReadQueueNums || want.groups[key.group].GroupName == ""
+	})
+	return m.seedOffsets(ctx, r.offsets)
+}
+
+// lacking returns the entries whose keys have lacks.
+func lacking[K comparable, V any](want, have map[K]V) map[K]V {
+	want = maps.Clone(want)
+	maps.DeleteFunc(want, func(key K, _ V) bool { _, found := have[key]; return found })
+	return want
+}
+
+func (m *move) seedTopics(ctx context.Context, source catalog) error {
+	table, err := m.to.admin.TopicTable(ctx, m.to.master())
+	for _, name := range slices.Sorted(maps.Keys(source.topics)) {
+		if err == nil && table.TopicConfigTable[name].ReadQueueNums < source.topics[name].ReadQueueNums {
+			err = m.prepareTopic(ctx, name, source)
+		}
+	}
+	return err
+}
+
+// seedOffsets stays within the copy, because forwarded messages get other offsets. Without an offset, a group would start after them.
+func (m *move) seedOffsets(ctx context.Context, offsets map[offsetKey]int64) error {
+	have, err := m.to.allOffsets(ctx)
+	if err != nil {
+		return err
+	}
+	for key, offset := range lacking(offsets, have) {
+		last, _, err := m.promotedEnd(ctx, key.queueKey)
+		if err != nil {
+			return err
+		}
+		req := &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: key.group, Topic: key.topic, QueueID: key.id, CommitOffset: min(offset, last.End)}
+		if err := m.to.call(ctx, m.to.master(), req, nil, nil, nil); err != nil {
+			return err
+		}
+	}
+	return nil
 }

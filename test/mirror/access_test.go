@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/mirror"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/test/cluster"
@@ -54,8 +55,10 @@ func TestUsersRulesAndQuotasAreCopiedWithRevocations(t *testing.T) {
 			require.NoError(t, err)
 			require.Len(t, list.Quotas, quotas)
 		}
-		plan, err := mirror.PlanAccess(ctx, r.cfg)
+		var warnings string
+		plan, err := mirror.PlanAccess(operation.WithWarnings(ctx, func(text string) { warnings += text }), r.cfg)
 		require.NoError(t, err)
+		require.Contains(t, warnings, "user shared is not copied")
 		require.Len(t, plan, 4)
 		require.Equal(t, before, accounts(to))
 		r.copyOnce()

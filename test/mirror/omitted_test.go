@@ -31,6 +31,7 @@ func TestLiteAndStaticTopicsAreNamedAndExcluded(t *testing.T) {
 	onMirror(t, setup{source: withLMQs}, func(t *testing.T, r *rig) {
 		r.send("m")
 		r.from.createLite("Chats")
+		r.OK(r.from.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "Chats", Topic: names.LiteQueue("Chats", "one")}, nil))
 		r.from.createLite(mirrored.TryLiteTopic)
 		_, err := r.from.admin.PutStaticTopic(t.Context(), "Keys", 1, []string{"a"})
 		require.NoError(t, err)
@@ -50,7 +51,19 @@ func TestLiteAndStaticTopicsAreNamedAndExcluded(t *testing.T) {
 		r.cfg.Exclude = nil // the target knows them
 		moved, _, err := r.moveNow()
 		require.NoError(t, err)
-		require.Equal(t, []string{"lite topic Chats with 1 retained messages", "static topic Keys with 0 retained messages"}, moved[0].LeftBehind)
+		require.Equal(t, []string{"lite topic Chats with 1 retained messages (unread: 1 by Chats)", "static topic Keys with 0 retained messages"}, moved[0].LeftBehind)
+	})
+}
+
+func TestCutoverCountsUnreadMessagesOfAnExcludedTopic(t *testing.T) {
+	onCopy(t, func(t *testing.T, r *rig) {
+		r.sendMany("more", 4)
+		r.from.commit("g", 2)
+		r.cfg.Exclude = []string{"T"}
+		moved, warnings, err := r.moveNow()
+		require.NoError(t, err)
+		require.Equal(t, []string{"excluded topic T with 5 retained messages (unread: 3 by g)"}, moved[0].LeftBehind)
+		require.Contains(t, warnings, "outdated copy of topic T")
 	})
 }
 
