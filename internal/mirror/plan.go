@@ -201,12 +201,23 @@ func (m *move) examineTopics(ctx context.Context, source catalog) error {
 	if m.config["tieredStoreUrl"] != "" && config["tieredStoreUrl"] == "" {
 		m.warnf("the source's %s has a backup and an archive, but the target's has no tieredStoreUrl", m.name)
 	}
+	return m.examineCopies(ctx, source)
+}
+
+// examineCopies warns of the target's topics that the mirror does not update.
+func (m *move) examineCopies(ctx context.Context, source catalog) error {
 	copies, err := m.to.admin.TopicTable(ctx, m.to.master())
 	for name := range copies.TopicConfigTable {
-		if source.omits(name) {
-			m.warnf("the target has an outdated copy of topic %s, which is no longer mirrored; delete it there, or its consumers will read it", name)
-		} else if m.to.isUserTopic(name) && !mirrored.Redelivery(name) && !source.has(name) {
+		if m.to.isUserTopic(name) && !mirrored.Redelivery(name) && !source.has(name) {
 			m.warnf("topic %s exists only at the target; delete it there if the source has deleted it", name)
+		} else if source.omits(name) {
+			stats, err := m.to.admin.BrokerTopicStats(ctx, m.to.master(), name)
+			if err != nil {
+				return err
+			}
+			if slices.ContainsFunc(slices.Collect(maps.Values(stats.OffsetTable)), func(b protocol.TopicOffset) bool { return b.MaxOffset > b.MinOffset }) {
+				m.warnf("the target has an outdated copy of topic %s, which is no longer mirrored; delete it there, or its consumers will read it", name)
+			}
 		}
 	}
 	return err

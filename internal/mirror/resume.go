@@ -97,6 +97,9 @@ func (m *move) seed(ctx context.Context) error {
 		return err
 	}
 	missing := metadata{nil, lacking(want.groups, m.sent.groups), lacking(want.modes, m.sent.modes), lacking(want.orders, m.sent.orders)}
+	for _, name := range slices.Sorted(maps.Keys(missing.groups)) {
+		operation.Warnf(ctx, "copying consumer group %s, which the target lacks; if you have deleted it there, delete it again", name)
+	}
 	refusals, err := m.putChanges(ctx, missing)
 	if err != nil {
 		return err
@@ -120,6 +123,7 @@ func (m *move) seedTopics(ctx context.Context, source catalog) error {
 	table, err := m.to.admin.TopicTable(ctx, m.to.master())
 	for _, name := range slices.Sorted(maps.Keys(source.topics)) {
 		if err == nil && table.TopicConfigTable[name].ReadQueueNums < source.topics[name].ReadQueueNums {
+			operation.Warnf(ctx, "copying queues of topic %s that the target lacks; if you have removed them there, remove them again", name)
 			err = m.prepareTopic(ctx, name, source)
 		}
 	}

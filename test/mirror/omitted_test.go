@@ -49,8 +49,10 @@ func TestLiteAndStaticTopicsAreNamedAndExcluded(t *testing.T) {
 		r.copyOnce()
 		require.NotContains(t, r.to.health(), "mirror")
 		r.cfg.Exclude = nil // the target knows them
-		moved, _, err := r.moveNow()
+		r.to.createTopic("Keys", 1)
+		moved, warnings, err := r.moveNow()
 		require.NoError(t, err)
+		require.NotContains(t, warnings, "outdated copy")
 		require.Equal(t, []string{"lite topic Chats with 1 retained messages (unread: 1 by Chats)", "static topic Keys with 0 retained messages"}, moved[0].LeftBehind)
 	})
 }
