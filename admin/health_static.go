@@ -80,9 +80,9 @@ func (t *staticTopic) problems(ctx context.Context) []Problem {
 
 // absenceProblems reports the parts of queues in replica groups that the cluster lacks. After quorate node forget, no other check does.
 func (t *staticTopic) absenceProblems(groups []*ReplicaGroup) (all []Problem) {
-	serves := map[string]bool{}
+	serves, sources := map[string]bool{}, t.sources()
 	for _, s := range t.segments() {
-		serves[s.Group] = serves[s.Group] || s.Current
+		serves[s.Group] = serves[s.Group] || s.Current || slices.Contains(sources, s.Group)
 	}
 	for _, g := range groups {
 		delete(serves, g.Name)
@@ -108,7 +108,7 @@ func (t *staticTopic) lossProblems() (all []Problem) {
 			lost = append(lost, s.Group)
 		}
 	}
-	for _, name := range without(sortedSet(lost), t.owners()) {
+	for _, name := range without(sortedSet(lost), slices.Concat(t.owners(), t.sources())) {
 		all = append(all, Problem{
 			Where:  "topic " + t.Topic,
 			What:   "replica group " + name + " has lost its earlier messages of the static topic, and consumers that have not read them are blocked",

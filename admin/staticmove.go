@@ -100,8 +100,15 @@ func (t *staticTopic) forget(ctx context.Context, groups []string) error {
 		return nil
 	}
 	if len(t.recovered) > 0 { // PreviewStaticForget has not counted those
+		if err := t.complete(ctx); err != nil {
+			return err
+		}
+		if err := t.finishStrays(ctx); err != nil {
+			return err
+		}
+		operation.Undone(ctx)
 		return fmt.Errorf("nothing was forgotten, because consumers have not seen the messages that %s accepted without the current mapping; "+
-			"run %s, let them read those, and repeat the command", t.recovered[0].Broker, operation.Command("topic", "move", t.Topic))
+			"let them read those, and repeat the command", t.recovered[0].Broker)
 	}
 	if err := t.carryOffsets(ctx); err != nil { // RocketMQ's tool may have made the last move
 		return err

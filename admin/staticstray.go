@@ -15,6 +15,9 @@ import (
 // of an item that is still open.
 func (t *staticTopic) recoverStrays(ctx context.Context, strays []static.Stray) (recovered []static.Stray, _ error) {
 	for _, s := range strays {
+		if s = t.surviving(s); t.lost(s.Broker) {
+			continue
+		}
 		if err := t.require([]string{s.Broker}); err != nil {
 			return nil, err
 		}
@@ -36,6 +39,22 @@ func (t *staticTopic) recoverStrays(ctx context.Context, strays []static.Stray) 
 	return recovered, nil
 }
 
+// lost reports whether a group is forgotten, or runs without the topic.
+func (t *staticTopic) lost(group string) bool {
+	_, has := t.configs[group]
+	return !has && t.absent[group] == nil
+}
+
+// surviving passes over the lost items with which a fork begins.
+func (t *staticTopic) surviving(s static.Stray) static.Stray {
+	for _, it := range t.After(s) {
+		if t.lost(s.Broker) && it.Decided() {
+			s.Item = it
+		}
+	}
+	return s
+}
+
 // finishStrays runs once the former owners are closed. Consumers may have read on under the old mapping, and an owner may have
 // accepted its first send since the repair began.
 func (t *staticTopic) finishStrays(ctx context.Context) error {
@@ -44,7 +63,7 @@ func (t *staticTopic) finishStrays(ctx context.Context) error {
 			return err
 		}
 	}
-	late, err := t.recoverStrays(ctx, slices.DeleteFunc(t.strays, func(s static.Stray) bool { return slices.Contains(t.recovered, s) }))
+	late, err := t.recoverStrays(ctx, slices.DeleteFunc(t.strays, func(s static.Stray) bool { return slices.Contains(t.recovered, t.surviving(s)) }))
 	if err != nil || len(late) == 0 {
 		return err
 	}

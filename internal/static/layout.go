@@ -33,13 +33,15 @@ type Layout struct {
 	Reinstated []int
 
 	revocable map[int]bool     // the pending queues that Withdraw accepts
+	forks     map[int]Item     // the item at which a queue had forked
 	ordinary  map[string]int32 // the number of queues in each group that has an ordinary topic of the same name
 }
 
 // Gather combines the copies of all groups that have the topic. The newest version of each queue counts.
 func Gather(topic string, held map[string]Held) (*Layout, error) {
 	l := &Layout{
-		Topic: topic, Scope: GlobalScope, Physical: map[string]int32{}, Copies: map[string]*Mapping{}, revocable: map[int]bool{}, ordinary: map[string]int32{},
+		Topic: topic, Scope: GlobalScope, Physical: map[string]int32{}, Copies: map[string]*Mapping{},
+		revocable: map[int]bool{}, ordinary: map[string]int32{}, forks: map[int]Item{},
 	}
 	var copies []*Mapping
 	for _, group := range slices.Sorted(maps.Keys(held)) {
@@ -53,7 +55,6 @@ func Gather(topic string, held map[string]Held) (*Layout, error) {
 		return nil, fmt.Errorf("topic %s exists and is not static; delete it or choose another name", topic)
 	}
 	slices.SortStableFunc(copies, func(a, b *Mapping) int { return cmp.Compare(a.Epoch, b.Epoch) })
-	source := map[int32]string{} // the group whose version of a queue counts
 	for _, m := range copies {
 		if err := m.Validate(); err != nil {
 			return nil, fmt.Errorf("mapping of topic %s in %s: %w", topic, m.Broker, err)
@@ -62,7 +63,7 @@ func Gather(topic string, held map[string]Held) (*Layout, error) {
 		l.Queues = append(l.Queues, make([]Queue, max(int(m.TotalQueues)-len(l.Queues), 0))...)
 		for id, q := range m.Queues {
 			if l.Queues[id] == nil || conflicting(l.Queues[id], q) || progress(q) >= progress(l.Queues[id]) {
-				l.Queues[id], source[id] = q.estimateEnds(m.Epoch), m.Broker
+				l.Queues[id] = q.estimateEnds(m.Epoch)
 			}
 		}
 	}
@@ -72,9 +73,10 @@ func Gather(topic string, held map[string]Held) (*Layout, error) {
 				"or delete the topic if its creation was interrupted", id, topic)
 		}
 	}
-	if err := cmp.Or(l.reinstateMoves(), l.checkConflicts(source)); err != nil {
+	if err := l.reinstateMoves(); err != nil {
 		return nil, err
 	}
+	l.dropOvertaken()
 	for _, q := range l.Queues {
 		for _, it := range q {
 			l.Physical[it.Broker] = max(l.Physical[it.Broker], it.QueueID+1)

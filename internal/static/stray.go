@@ -35,19 +35,21 @@ type Stray struct {
 	Queue int
 }
 
-// Strays lists the items that are served although a later one has been opened, and the queues of ordinary topics of the same name.
+// Strays lists the items at which queues have forked, those that are served although a later one has been opened, and the queues of
+// ordinary topics of the same name.
 func (l *Layout) Strays() (strays []Stray) {
+	for _, id := range slices.Sorted(maps.Keys(l.forks)) {
+		strays = append(strays, Stray{l.Queues[id][l.Queues[id].index(l.forks[id])], id})
+	}
 	for _, group := range slices.Sorted(maps.Keys(l.Copies)) {
 		for _, id := range l.Copies[group].OwnedIDs() {
 			q, served := l.Queues[id], l.Copies[group].Queues[id].Last()
 			switch i := slices.IndexFunc(q, served.samePhysicalQueue); {
+			case slices.Contains(l.Reinstated, int(id)) && i >= q.index(l.forks[int(id)]): // the fork's item covers the later ones
 			case i < 0 && served.Decided() && served.Generation < q.Readable().Last().Generation: // Forget has dropped it
 				served.TimeOfEnd = max(l.Epoch-epochMargin, 1)
 				strays = append(strays, Stray{served, int(id)})
 			case i >= 0 && i < len(q)-1 && q[i].TimeOfEnd > 0:
-				for i > 0 && slices.Contains(l.Reinstated, int(id)) && q[i-1].TimeOfEnd == q[i].TimeOfEnd { // it moved on after the undo
-					i--
-				}
 				strays = append(strays, Stray{q[i], int(id)})
 			}
 		}

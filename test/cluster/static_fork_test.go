@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -75,6 +76,70 @@ func TestForkedStaticQueueKeepsTheMessagesOfBothVersions(t *testing.T) {
 	}
 }
 
+// forgetMove gives a the mapping from before its move to b, stops b, and returns a further group.
+func (r *staticRig) forgetMove() *cluster.Group {
+	backup := r.layout().Copies["a"]
+	r.move("b")
+	r.sendAt(r.b, 0, "at b")
+	r.commitAtReceiver("running")
+	r.restoreMapping(backup)
+	r.b.Stop(0)
+	time.Sleep(time.Minute) // quick changes make the epochs run ahead of the clock
+	r.sendAt(r.a, 0, "at a")
+	return r.StaticGroup("c", 1, nil)
+}
+
+func TestInterruptedForkOfAStaticQueueIsRepaired(t *testing.T) {
+	for kill := range 6 {
+		for _, later := range []bool{false, true} {
+			t.Run(fmt.Sprint("kill ", kill, ", b has the later epoch ", later), func(t *testing.T) {
+				onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+					c := r.forgetMove()
+					require.Error(t, r.unclaimed("S", moveStatic("c"), killAfter(kill)))
+					r.b.Start(0)
+					r.b.Settled()
+					if later {
+						r.a.Stop(0)
+						c.Stop(0)
+						time.Sleep(time.Minute)
+						require.NoError(t, r.unclaimed("S", moveStatic(), undisturbed))
+						r.a.Start(0)
+						c.Start(0)
+						r.a.Settled()
+					}
+					require.Contains(t, r.health(), "topic S")
+					require.NoError(t, r.unclaimed("S", moveStatic(), undisturbed))
+					require.NotContains(t, r.health(), "topic S")
+					require.ElementsMatch(t, r.sent, r.consume("running", inReceiver, len(r.sent)))
+					require.Len(t, writers("S", 0, r.a, r.b, c), 1)
+				})
+			})
+		}
+	}
+}
+
+func TestForkedStaticQueueIsRepairedWithoutALostGroup(t *testing.T) {
+	for _, name := range []string{"a", "c"} {
+		t.Run(name, func(t *testing.T) {
+			onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+				c := r.forgetMove()
+				r.move("c")
+				r.sendAt(c, 0, "at c")
+				r.b.Start(0)
+				r.b.Settled()
+				map[string]*cluster.Group{"a": r.a, "c": c}[name].Stop(0)
+				r.StaticGroup(name, 1, nil)
+				require.NoError(t, r.unclaimed("S", moveStatic(), undisturbed))
+				_, err := r.Admin().MoveStaticTopic(t.Context(), "S", nil, []string{name})
+				require.NoError(t, err)
+				require.NotContains(t, r.health(), "topic S")
+				kept := slices.DeleteFunc(r.sent, func(body string) bool { return body == "at "+name })
+				require.ElementsMatch(t, kept, r.consume("running", inReceiver, len(kept)))
+			})
+		})
+	}
+}
+
 func TestSendsThatCreateAnOrdinaryTopicReachTheStaticConsumers(t *testing.T) {
 	for _, role := range []string{"owner", "former owner", "other"} {
 		t.Run(role, func(t *testing.T) {
@@ -127,7 +192,7 @@ func TestForgetWaitsForTheRepairOfAStaleStaticOwner(t *testing.T) {
 		r.sendAt(r.a, 0, "stray")
 		_, err := r.Admin().MoveStaticTopic(t.Context(), "S", nil, []string{"a"})
 		require.ErrorContains(t, err, "nothing was forgotten")
-		require.NoError(t, r.unclaimed("S", moveStatic(), undisturbed))
+		require.NotContains(t, r.health(), "topic S")
 		losses, err := r.Admin().PreviewStaticForget(t.Context(), "S", []string{"a"})
 		require.NoError(t, err)
 		require.Contains(t, losses, "consumer group stopped has not read 1 message(s) in a")
