@@ -23,13 +23,13 @@ func (t *staticTopic) consumers(ctx context.Context) (all []string, _ error) {
 }
 
 // copyConsumerGroups gives the receivers the topic's consumer groups, and warns of other consumer groups and users that they lack.
-func (t *staticTopic) copyConsumerGroups(ctx context.Context) error {
+func (t *staticTopic) copyConsumerGroups(ctx context.Context, sources, receivers []string) error {
 	consumers, err := t.consumers(ctx)
 	if err != nil {
 		return err
 	}
 	states := map[string]*sharedState{}
-	for _, group := range sortedSet(slices.Concat(t.sources(), t.receivers())) {
+	for _, group := range sortedSet(slices.Concat(sources, receivers)) {
 		s := &sharedState{BrokerData: t.groups[group].BrokerData, entries: map[sharedKey]sharedEntry{}, deleted: map[sharedKey]bool{}}
 		if err := t.client.readSharedGroups(ctx, s); Is(err, protocol.NoPermission) {
 			operation.Warnf(ctx, "cannot check that the receivers have the topic's consumer groups; run quorate cluster sync: %v", err)
@@ -42,8 +42,8 @@ func (t *staticTopic) copyConsumerGroups(ctx context.Context) error {
 		}
 		states[group] = s
 	}
-	for _, receiver := range t.receivers() {
-		for _, source := range t.sources() {
+	for _, receiver := range receivers {
+		for _, source := range sources {
 			if err := copyConsumers(ctx, states[source], states[receiver], consumers); err != nil {
 				return err
 			}

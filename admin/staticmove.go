@@ -260,7 +260,7 @@ func (t *staticTopic) transfer(ctx context.Context) error {
 	if err := t.write(ctx, without(t.receivers(), t.sources())); err != nil {
 		return fmt.Errorf("no queue was moved, because a receiver is not ready: %w", err)
 	}
-	if err := t.copyConsumerGroups(ctx); err != nil {
+	if err := t.copyConsumerGroups(ctx, t.sources(), t.receivers()); err != nil {
 		return fmt.Errorf("no queue was moved: %w", err)
 	}
 	if err := operation.Begin(ctx); err != nil {

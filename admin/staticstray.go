@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/quorate/quorate/internal/operation"
@@ -27,6 +28,11 @@ func (t *staticTopic) recoverStrays(ctx context.Context, strays []static.Stray) 
 		}
 		if stats.OffsetTable[t.physical(s.Item)].LastUpdateTimestamp <= s.TimeOfEnd && !slices.Contains(t.Reinstated, s.Queue) {
 			continue
+		}
+		if t.Copies[s.Broker] == nil { // no move has brought it the consumer groups
+			if err := t.copyConsumerGroups(ctx, slices.Sorted(maps.Keys(t.Copies)), []string{s.Broker}); err != nil {
+				return nil, err
+			}
 		}
 		t.Renumber(s)
 		if err := t.rewindToStray(ctx, s); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
@@ -18,6 +19,13 @@ func (r *staticRig) sendAt(g *cluster.Group, queue int32, body string) {
 	r.Helper()
 	r.OK(g.Ask(0, &protocol.SendMessageRequest{ProducerGroup: "p", Topic: "S", QueueID: queue, DefaultTopic: "TBW102", DefaultTopicQueueNums: 4}, []byte(body)))
 	r.sent = append(r.sent, body)
+}
+
+// commitAt makes a consumer group known at one replica group, with an offset at the start of its physical queue.
+func (r *staticRig) commitAt(g *cluster.Group, group string) {
+	r.Helper()
+	require.NoError(r, r.Admin().PutGroup(r.Context(), g.Addr(0), admin.NewGroup(group)))
+	r.OK(g.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: group, Topic: "S"}, nil, "lo", "false"))
 }
 
 func (r *staticRig) health() string {
@@ -152,7 +160,8 @@ func TestSendsThatCreateAnOrdinaryTopicReachTheStaticConsumers(t *testing.T) {
 					r.move("b")
 				}
 				lost.Stop(0)
-				c := r.StaticGroup("c", 1, cluster.Keys{"autoCreateTopicEnable": "true"})
+				c := r.StaticGroup("c", 1, cluster.Keys{"autoCreateTopicEnable": "true", "autoCreateSubscriptionGroup": "false"})
+				r.commitAt(r.a, "running")
 				r.sendAt(c, 0, "first")
 				r.sendAt(c, 3, "second")
 				require.Contains(t, r.health(), "2 message(s) in an ordinary topic")
