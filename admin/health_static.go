@@ -80,9 +80,14 @@ func (t *staticTopic) problems(ctx context.Context) []Problem {
 
 // absenceProblems reports the parts of queues in replica groups that the cluster lacks. After quorate node forget, no other check does.
 func (t *staticTopic) absenceProblems(groups []*ReplicaGroup) (all []Problem) {
-	serves, sources := map[string]bool{}, t.sources()
+	serves, needed := map[string]bool{}, t.sources() // by the next change
+	for _, s := range t.Strays() {
+		for _, it := range append(static.Queue{s.Item}, t.After(s)...) {
+			needed = append(needed, it.Broker)
+		}
+	}
 	for _, s := range t.segments() {
-		serves[s.Group] = serves[s.Group] || s.Current || slices.Contains(sources, s.Group)
+		serves[s.Group] = serves[s.Group] || s.Current || slices.Contains(needed, s.Group)
 	}
 	for _, g := range groups {
 		delete(serves, g.Name)

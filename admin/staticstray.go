@@ -16,10 +16,10 @@ import (
 // of an item that is still open.
 func (t *staticTopic) recoverStrays(ctx context.Context, strays []static.Stray) (recovered []static.Stray, _ error) {
 	for _, s := range strays {
-		if s = t.surviving(s); t.lost(s.Broker) {
+		if s = t.surviving(s); t.emptied(s.Broker) {
 			continue
 		}
-		if err := t.require([]string{s.Broker}); err != nil {
+		if err := t.requirePart(s.Broker); err != nil {
 			return nil, err
 		}
 		stats, err := t.client.BrokerTopicStats(ctx, t.masters[s.Broker], t.Topic)
@@ -45,16 +45,24 @@ func (t *staticTopic) recoverStrays(ctx context.Context, strays []static.Stray) 
 	return recovered, nil
 }
 
-// lost reports whether a group is forgotten, or runs without the topic.
-func (t *staticTopic) lost(group string) bool {
+// emptied reports whether a group runs without the topic. One that is not registered may return with its messages and consumer offsets.
+func (t *staticTopic) emptied(group string) bool {
 	_, has := t.configs[group]
-	return !has && t.absent[group] == nil
+	return !has && t.masters[group] != ""
 }
 
-// surviving passes over the lost items with which a fork begins.
+// requirePart fails unless a group that holds an item runs.
+func (t *staticTopic) requirePart(group string) error {
+	if err := t.require([]string{group}); err != nil {
+		return fmt.Errorf("%w; if its stores are lost, run quorate node forget, start it with empty ones, and repeat the command", err)
+	}
+	return nil
+}
+
+// surviving passes over the first items of a fork whose groups have lost them.
 func (t *staticTopic) surviving(s static.Stray) static.Stray {
 	for _, it := range t.After(s) {
-		if t.lost(s.Broker) && it.Decided() {
+		if t.emptied(s.Broker) && it.Decided() {
 			s.Item = it
 		}
 	}
@@ -103,8 +111,8 @@ func (t *staticTopic) rewindToStray(ctx context.Context, s static.Stray) error {
 // resettable returns the items whose physical queues exist. It fails unless a reset of those reaches running consumers.
 func (t *staticTopic) resettable(ctx context.Context, items static.Queue) (existing static.Queue, _ error) {
 	for _, it := range items {
-		if err := t.absent[it.Broker]; err != nil {
-			return nil, fmt.Errorf("%w; if it is lost, run quorate node forget first", err)
+		if err := t.requirePart(it.Broker); err != nil {
+			return nil, err
 		}
 		if it.QueueID >= t.configs[it.Broker].ReadQueueNums {
 			continue

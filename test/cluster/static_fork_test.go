@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -146,6 +147,26 @@ func TestForkedStaticQueueIsRepairedWithoutALostGroup(t *testing.T) {
 			})
 		})
 	}
+}
+
+// NameServers of other releases do not record a stopped group.
+func TestForkedStaticQueueWaitsForAnUnrecordedGroup(t *testing.T) {
+	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+		c := r.forgetMove()
+		r.move("c")
+		r.b.Start(0)
+		r.b.Settled()
+		for name, g := range map[string]*cluster.Group{"a": r.a, "c": c} {
+			g.Stop(0)
+			require.NoError(t, r.Admin().DeleteKV(t.Context(), inventory.Namespace, name))
+			require.NotContains(t, r.health(), "--forget")
+			require.ErrorContains(t, r.unclaimed("S", moveStatic(), undisturbed), "start it with empty ones")
+			g.Start(0)
+			r.a.Settled()
+		}
+		require.NoError(t, r.unclaimed("S", moveStatic(), undisturbed))
+		require.ElementsMatch(t, r.sent, r.consume("running", inReceiver, len(r.sent)))
+	})
 }
 
 func TestSendsThatCreateAnOrdinaryTopicReachTheStaticConsumers(t *testing.T) {
