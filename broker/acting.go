@@ -147,5 +147,6 @@ func (b *Broker) duties() map[string]string {
 	b.repairRuntime(table)
 	b.lostTailRuntime(table)
 	b.certificateRuntime(table)
+	b.configFileRuntime(table)
 	return table
 }

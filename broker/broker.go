@@ -75,6 +75,8 @@ type Deps struct {
 	ClientTLS *remoting.ClientTLS // to NameServers; nil: plaintext
 	// SaveConfig keeps keys that an operator changed while the broker runs for the next start; nil: they last until then.
 	SaveConfig func(changed map[string]string) error
+	// ConfigFile is the path of the broker's configuration file, if it has one.
+	ConfigFile string
 	// Unused are keys that have no effect, with the reason: an operator who changes one is told.
 	Unused map[string]string
 	// OpenPorts are the unprotected ports of the process, for doctor; it may be nil.

@@ -84,6 +84,8 @@ type Identity struct {
 	// IP1 is the address that clients are told, IP2 the one that replicas are; "" means the first of this machine.
 	IP1 string `conf:"brokerIP1,important"`
 	IP2 string `conf:"brokerIP2"`
+	// Zone is the failure domain of the broker's host. Only the checks of placement read it.
+	Zone string `conf:"zone"`
 }
 
 // Network is where a broker listens.
@@ -137,6 +139,9 @@ type Reloadable struct {
 	Read        store.ReadConfig
 	Retention   store.RetentionConfig
 	Transaction transaction.Reloadable
+
+	// MasterBalanceDelay is how long a replica group must be undisturbed before the Controllers move its master; 0 means never.
+	MasterBalanceDelay time.Duration `conf:"masterBalanceDelayMillis,ms" bounds:"0..86400000"`
 }
 
 // DefaultConfig has RocketMQ's defaults.

@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strconv"
 
 	"github.com/quorate/quorate/broker/metrics"
@@ -44,6 +45,13 @@ func (b *Broker) openMetrics() (err error) {
 func (b *Broker) certificateRuntime(table map[string]string) {
 	if expiry := certexpiry.Unix(b.deps.TLS); expiry != 0 {
 		table[certexpiry.RuntimeKey] = strconv.FormatInt(expiry, 10)
+	}
+}
+
+// configFileRuntime reports the name of the configuration file, from which `cluster roll` derives the broker's systemd unit.
+func (b *Broker) configFileRuntime(table map[string]string) {
+	if b.deps.ConfigFile != "" {
+		table["configFileName"] = filepath.Base(b.deps.ConfigFile)
 	}
 }
 

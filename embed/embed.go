@@ -382,7 +382,7 @@ func (n *Node) openBroker(ctx context.Context, cfg Config, b Broker) error {
 		return err
 	}
 	deps := broker.Deps{Logger: cfg.Logger, Dial: n.dialer(), SaveConfig: b.save(), Unused: brokerUnused(), Origins: b.Origins, Slots: n.slots, OpenFiles: n.shares.OpenFiles()}
-	deps.OpenPorts, deps.LeaseClock = &n.openPorts, n.host.LeaseClock
+	deps.OpenPorts, deps.LeaseClock, deps.ConfigFile = &n.openPorts, n.host.LeaseClock, b.ConfigFile
 	c.Store.Boot = cmp.Or(n.host.Boot, c.Store.Boot)
 	if n.host.StoreClock != nil {
 		c.Store.Now = n.host.StoreClock
