@@ -41,6 +41,9 @@ type Config struct {
 	LeaseMargin       time.Duration `conf:"controllerLeaseMarginMillis,ms,important" bounds:"10..3600000"`
 	LeaseEffectBudget time.Duration `conf:"controllerLeaseEffectBudgetMillis,ms" bounds:"1..60000"`
 
+	// Zone is the failure domain of the Controller's host; ours. Only the checks of placement read it.
+	Zone string `conf:"zone"`
+
 	BindAddress     string        `conf:"bindAddress"`
 	IdleTimeout     time.Duration `conf:"serverChannelMaxIdleTimeSeconds,s" bounds:"0..2147483647"` // 0: never
 	ConfigStorePath string        `conf:"configStorePath"`                                          // where changes made at run time are kept; "": nowhere
