@@ -31,6 +31,9 @@ type Server struct {
 	Host string // of Addr
 	Name string // the broker name or the Controller id
 	Err  error  // why it did not respond; a refusal is a response
+
+	Zone    string // of a broker or Controller; empty if it is not set or not known
+	Release Release
 }
 
 // String names the server in a message.
@@ -44,6 +47,24 @@ func newServer(role Role, addr, name string, err error) Server {
 		err = nil
 	}
 	return Server{Role: role, Addr: addr, Host: hostOf(addr), Name: name, Err: err}
+}
+
+func (e *entryPoint) server(role Role) Server {
+	s := newServer(role, e.addr, "", e.err)
+	s.Release = quorateRelease(e.state.Version)
+	return s
+}
+
+func (n *ControllerNode) server() Server {
+	s := newServer(RoleController, n.Addr, n.ID, n.Err)
+	s.Zone, s.Release = n.metadata.Zone, quorateRelease(n.metadata.Version)
+	return s
+}
+
+func (m *Member) server(name string) Server {
+	s := newServer(RoleBroker, m.Addr, name, m.Err)
+	s.Zone, s.Release = m.Config["zone"], m.release()
+	return s
 }
 
 // Inventory is every server of a cluster.
@@ -85,23 +106,24 @@ func (c *Client) Inventory(ctx context.Context) (Inventory, error) {
 		}
 	}
 	for _, e := range inv.nameServers {
-		inv.Servers = append(inv.Servers, newServer(RoleNameServer, e.addr, "", e.err))
+		inv.Servers = append(inv.Servers, e.server(RoleNameServer))
 	}
 	for _, set := range inv.Controllers {
 		for _, n := range set.Nodes {
 			if n.Err == nil || !set.removed(n) {
-				inv.Servers = append(inv.Servers, newServer(RoleController, n.Addr, n.ID, n.Err))
+				inv.Servers = append(inv.Servers, n.server())
 			}
 		}
 	}
 	for _, g := range inv.Groups {
 		for _, m := range g.Members {
 			if m.Addr != "" {
-				inv.Servers = append(inv.Servers, newServer(RoleBroker, m.Addr, g.Name, m.Err))
+				inv.Servers = append(inv.Servers, m.server(g.Name))
 			}
 		}
 	}
 	inv.addProxies(ctx, c.proxies)
+	inv.Servers = gather(inv.Servers, func(s Server) Server { return c.identified(ctx, s) })
 	return inv, nil
 }
 
@@ -124,7 +146,7 @@ func (inv *Inventory) addProxies(ctx context.Context, listed []string) {
 			e.addr = withHost(e.addr, name)
 		}
 		if !slices.ContainsFunc(proxies, func(s Server) bool { return s.Addr == e.addr }) {
-			proxies = append(proxies, newServer(RoleProxy, e.addr, "", e.err))
+			proxies = append(proxies, e.server(RoleProxy))
 		}
 	}
 	slices.SortFunc(proxies, func(a, b Server) int { return cmp.Compare(a.Addr, b.Addr) })

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/controller/lead"
 	"github.com/quorate/quorate/controller/replicas"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/buildinfo"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
@@ -21,7 +22,9 @@ import (
 func (s *Server) metadata(context.Context, remoting.Call[protocol.ControllerGetMetadataInfoRequest]) (*remoting.Reply, error) {
 	cfg := s.settings.fixed
 	leader, self, _ := s.node.Leader()
-	answer := &protocol.GetMetaDataResponse{Group: cfg.Group, ControllerLeaderID: leader, IsLeader: self, Peers: peersText(s.serving())}
+	answer := &protocol.GetMetaDataResponse{
+		Group: cfg.Group, ControllerLeaderID: leader, IsLeader: self, Peers: peersText(s.serving()), Version: buildinfo.Version(), Zone: cfg.Zone,
+	}
 	for _, p := range s.serving() {
 		if p.ID == leader {
 			answer.ControllerLeaderAddress = p.Address

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/buildinfo"
 	"github.com/quorate/quorate/internal/certexpiry"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/namesrv/route"
@@ -101,6 +102,6 @@ func (s *Server) noteAnnouncement(conn *remoting.Conn, cmd *protocol.Command) bo
 func (s *Server) serverState(context.Context, remoting.Call[protocol.GetServerStateRequest]) (*remoting.Reply, error) {
 	return body(protocol.ServerState{
 		Role: protocol.RoleNameServer, Instance: s.announced.instance, Announced: s.announced.list(time.Now()), KVDigest: s.kv.state.Load().digest,
-		CertificateExpiry: certexpiry.Unix(s.settings.fixed.TLS),
+		CertificateExpiry: certexpiry.Unix(s.settings.fixed.TLS), Version: buildinfo.Version(),
 	})
 }

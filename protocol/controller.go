@@ -54,6 +54,10 @@ type GetMetaDataResponse struct {
 	ControllerLeaderAddress string `ext:"controllerLeaderAddress"`
 	IsLeader                bool   `ext:"isLeader"`
 	Peers                   string `ext:"peers"`
+
+	// Ours: the release and the zone of the Controller that responds.
+	Version string `ext:"quorateVersion"`
+	Zone    string `ext:"quorateZone"`
 }
 
 // GetReplicaInfoRequest is GetReplicaInfoRequestHeader, the header of CONTROLLER_GET_REPLICA_INFO.

@@ -38,6 +38,7 @@ type ServerState struct {
 	KVDigest    string         `json:"kvDigest,omitempty"`    // of a NameServer's keys and values
 	NameServers []string       `json:"nameServers,omitempty"` // of a proxy
 	Role        string         `json:"role"`
+	Version     string         `json:"version,omitempty"` // of Quorate; releases before 0.4.0 omit it
 
 	// CertificateExpiry is when the TLS server certificate expires, in Unix seconds; 0 if none is configured.
 	CertificateExpiry int64 `json:"tlsCertificateExpiry,omitempty"`

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 
+	"github.com/quorate/quorate/internal/buildinfo"
 	"github.com/quorate/quorate/internal/certexpiry"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
@@ -27,7 +28,7 @@ func (s *Server) serverState(context.Context, remoting.Call[protocol.GetServerSt
 		masters.Reached = nil
 	}
 	body, err := fastjson.Marshal(protocol.ServerState{
-		ReachedMasters: masters.Reached, UnreachableMasters: masters.Unreachable,
+		ReachedMasters: masters.Reached, UnreachableMasters: masters.Unreachable, Version: buildinfo.Version(),
 		Role: protocol.RoleProxy, Instance: s.instance, NameServers: s.nameServers.Addrs(), CertificateExpiry: certexpiry.Unix(s.cfg.TLS),
 	})
 	return &remoting.Reply{Body: body}, err

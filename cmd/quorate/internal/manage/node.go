@@ -16,12 +16,7 @@ import (
 )
 
 func NewClusterCommand() *cobra.Command {
-	ls := &cobra.Command{
-		Use: "ls", Aliases: []string{"list", "show"}, Short: "List brokers by cluster", Args: cli.Args(0, ""),
-		Example: "  quorate cluster ls",
-		RunE:    listBrokers,
-	}
-	cmd := cli.Noun("cluster", "List brokers and check cluster health", ls, newClusterHealth(), newClusterVerify(), newClusterAcceptLoss(),
+	cmd := cli.Noun("cluster", "List servers and check cluster health", newClusterList(), newClusterHealth(), newClusterVerify(), newClusterAcceptLoss(),
 		newClusterReplace(), newClusterSync(), newClusterRoll(), newClusterRotateKey(), newClusterGroups(), newClusterOperation())
 	cli.AddTargetFlag(cmd)
 	return cmd
@@ -42,36 +37,46 @@ func listBrokers(cmd *cobra.Command, _ []string) error {
 		if err != nil {
 			return err
 		}
-		slices.SortStableFunc(topology.Groups, func(a, b *admin.ReplicaGroup) int { return cmp.Compare(a.Cluster, b.Cluster) })
-		t := cli.NewTable("cluster", "broker", "id", "address", "version", "in tps", "out tps", "disk", "role")
-		for _, g := range topology.Groups {
-			if len(g.Members) == 0 {
-				cli.Note(cmd, "warning: replica group %s is down; see quorate cluster health", g.Name)
-			} else if g.Members[0].Runtime["scalingMode"] != "" {
-				cli.Note(cmd, "replica group %s is %s, so producers do not use it", g.Name, g.Members[0].Runtime["scalingMode"])
-			}
-			for _, m := range g.Members {
-				if m.RouteID < 0 {
-					cli.Note(cmd, "warning: %s %s is not registered; see quorate cluster health", g.Name, m)
-					continue
-				}
-				addBrokerRow(t, g, m)
-			}
-		}
+		t := cli.NewTable(brokerColumns...)
+		eachRegistered(cmd, topology.Groups, func(g *admin.ReplicaGroup, m *admin.Member) {
+			cells, fields := brokerRow(g, m)
+			t.Add(cells...).With(fields)
+		})
 		return t.Print(cmd)
 	})
 }
 
-// addBrokerRow shows a broker's own id and version. In JSON, "id" stays the NameServer's id and "version" the protocol version.
-func addBrokerRow(t *cli.Table, g *admin.ReplicaGroup, m *admin.Member) {
+// eachRegistered visits the registered brokers by cluster, and warns of the others.
+func eachRegistered(cmd *cobra.Command, groups []*admin.ReplicaGroup, fn func(*admin.ReplicaGroup, *admin.Member)) {
+	slices.SortStableFunc(groups, func(a, b *admin.ReplicaGroup) int { return cmp.Compare(a.Cluster, b.Cluster) })
+	for _, g := range groups {
+		if len(g.Members) == 0 {
+			cli.Note(cmd, "warning: replica group %s is down; see quorate cluster health", g.Name)
+		} else if g.Members[0].Runtime["scalingMode"] != "" {
+			cli.Note(cmd, "replica group %s is %s, so producers do not use it", g.Name, g.Members[0].Runtime["scalingMode"])
+		}
+		for _, m := range g.Members {
+			if m.RouteID < 0 {
+				cli.Note(cmd, "warning: %s %s is not registered; see quorate cluster health", g.Name, m)
+				continue
+			}
+			fn(g, m)
+		}
+	}
+}
+
+var brokerColumns = []string{"cluster", "broker", "id", "address", "version", "in tps", "out tps", "disk", "role"}
+
+// brokerRow shows a broker's own id and version. In JSON, "id" stays the NameServer's id and "version" the protocol version.
+func brokerRow(g *admin.ReplicaGroup, m *admin.Member) ([]any, cli.Fields) {
 	in, out, disk := firstWord(m.Runtime["putTps"]), firstWord(m.Runtime["getTransferredTps"]), m.Runtime["commitLogDiskRatio"]
 	drained := m.HA != nil && m.HA.Drained
 	version := cmp.Or(m.Version(), cli.Only(admin.Is(m.Err, protocol.NoPermission), "access denied"), "unreachable")
-	t.Add(g.Cluster, g.Name, m.ID, m.Addr, version, oneDecimal(in), oneDecimal(out), percent(disk), m.Role()+cli.Only(drained, " (drained)")).With(cli.Fields{
+	return []any{g.Cluster, g.Name, m.ID, m.Addr, version, oneDecimal(in), oneDecimal(out), percent(disk), m.Role()+cli.Only(drained, " (drained)")}, cli.Fields{
 		"id": m.RouteID, "broker_id": m.ID, "role": m.Role(), "drained": drained, "reachable": m.Err == nil,
 		"version": cmp.Or(m.Runtime["brokerVersionDesc"], "does not answer"), "quorate_version": cli.OrNull(m.Runtime["quorateVersion"]),
 		"in_tps": in, "out_tps": out, "in_per_second": cli.NumberOrNull(in), "out_per_second": cli.NumberOrNull(out), "disk_ratio": cli.NumberOrNull(disk),
-	})
+	}
 }
 
 // oneDecimal rounds a rate, which RocketMQ reports with up to 17 digits.
