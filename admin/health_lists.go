@@ -41,7 +41,8 @@ func (t *Topology) eachControllerList(fn func(where string, set *ControllerSet, 
 	}
 }
 
-// Notices reports what could not be checked, outdated address lists and certificates that expire soon. Nothing fails because of them yet.
+// Notices reports what could not be checked, outdated address lists, placements that depend on one zone, and certificates that
+// expire soon. Nothing fails because of them yet.
 func (inv *Inventory) Notices() (all []Problem) {
 	for _, s := range inv.Controllers {
 		if Is(s.Err, protocol.NoPermission) {
@@ -67,7 +68,7 @@ func (inv *Inventory) Notices() (all []Problem) {
 		}
 	}
 	_, expiring := inv.certificateProblems(time.Now())
-	return slices.Concat(all, inv.nameServerListNotices(), expiring)
+	return slices.Concat(all, inv.nameServerListNotices(), inv.zoneNotices(), expiring)
 }
 
 var controllersDenied = Problem{
