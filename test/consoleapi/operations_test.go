@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/buildinfo"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -204,4 +206,17 @@ func TestDeadHostIsNotWaitedFor(t *testing.T) {
 	}
 	off.Store(false)
 	v.await("GET /nodes", `^\{"notices":\[\]`)
+}
+
+func TestNodesOfEveryRoleHaveAVersion(t *testing.T) {
+	t.Parallel()
+	zone := map[string]string{"zone": "east", "enableControllerMode": "true"}
+	v := startConsole(t, startNodes(t, embed.Config{
+		NameServers: []embed.NameServer{{}}, Proxies: []embed.Proxy{{}}, Brokers: []embed.Broker{{Name: "a", Memory: true, Settings: zone}},
+		Controllers: []embed.Controller{{Memory: true, Settings: map[string]string{"zone": "west"}}},
+	}), console.ServerConfig{})
+	v.await("GET /nodes", `"broker".*"controller".*"namesrv".*"proxy"`)
+	nodes := v.ok("GET /nodes", nil)["items"]
+	require.Equal(t, slices.Repeat([]any{"Quorate " + buildinfo.Version()}, 4), column(nodes, "version"))
+	require.Equal(t, []any{"east", "west", "", ""}, column(nodes, "zone"))
 }

@@ -18,7 +18,8 @@ type Node struct {
 	Role      string   `json:"role,omitempty" enum:"master,replica,learner,leader,follower"`
 	State     string   `json:"state" enum:"up,down,drained,unknown"`
 	Term      int64    `json:"term" doc:"Master epoch or Raft term; 0 if there is none"`
-	Version   string   `json:"version"`
+	Version   string   `json:"version" doc:"Product and version, as far as the server reports them"`
+	Zone      string   `json:"zone" doc:"Of a broker or Controller; empty if it is not set or not known"`
 	Drainable bool     `json:"drainable" doc:"A Quorate broker in Controller mode"`
 	DiskRatio *float64 `json:"diskRatio"`
 	LagBytes  *int64   `json:"lagBytes"`
@@ -44,13 +45,20 @@ func (v *View) nodes(ctx context.Context) (Page[Node], error) {
 	all.Items = append(all.Items, t.controllerNodes()...)
 	for _, s := range slices.Concat(t.Of(admin.RoleNameServer), t.Of(admin.RoleProxy)) {
 		all.ok(s.Addr, s.Err)
-		all.Items = append(all.Items, Node{Kind: string(s.Role), Address: s.Addr, State: stateOf(s.Err)})
+		all.Items = append(all.Items, t.node(s.Role, "", s.Addr, s.Err))
 	}
 	return all, nil
 }
 
+// node has the fields that all roles share.
+func (t *topology) node(role admin.Role, name, addr string, err error) Node {
+	s := t.servers[addr]
+	return Node{Kind: string(role), Name: name, Address: addr, State: stateOf(err), Version: s.Release.String(), Zone: s.Zone}
+}
+
 func (t *topology) brokerNode(g *admin.ReplicaGroup, m *admin.Member) Node {
-	n := Node{Kind: "broker", Name: g.Name, ID: m.ID, Address: m.Addr, State: stateOf(m.Err)}
+	n := t.node(admin.RoleBroker, g.Name, m.Addr, m.Err)
+	n.ID = m.ID
 	if m.Err != nil {
 		return n
 	}
@@ -63,9 +71,8 @@ func (t *topology) brokerNode(g *admin.ReplicaGroup, m *admin.Member) Node {
 	} else if lag, known := t.lag[m.Addr]; known {
 		n.LagBytes = &lag
 	}
-	n.Version = "RocketMQ " + versionNumber(m.Version())
 	if m.HA != nil {
-		n.Version, n.Term, n.Drainable = "Quorate "+m.Runtime["quorateVersion"], int64(m.HA.Epoch), m.HA.Controlled
+		n.Term, n.Drainable = int64(m.HA.Epoch), m.HA.Controlled
 		if m.HA.Drained {
 			n.State = "drained"
 		}
@@ -76,11 +83,11 @@ func (t *topology) brokerNode(g *admin.ReplicaGroup, m *admin.Member) Node {
 func (t *topology) controllerNodes() (all List[Node]) {
 	for _, set := range t.Controllers {
 		for _, c := range set.Nodes {
-			member := slices.ContainsFunc(t.Servers, func(s admin.Server) bool { return s.Addr == c.Addr }) // it was not removed
+			_, member := t.servers[c.Addr] // it was not removed
 			if !member || slices.ContainsFunc(all, func(n Node) bool { return n.Address == c.Addr }) {
 				continue
 			}
-			n := Node{Kind: "controller", Name: c.ID, Address: c.Addr, State: stateOf(c.Err)}
+			n := t.node(admin.RoleController, c.ID, c.Addr, c.Err)
 			if c.Addr == set.Leader {
 				n.Role = "leader"
 			} else if c.Err == nil {

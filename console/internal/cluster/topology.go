@@ -23,6 +23,7 @@ type topology struct {
 	Partial
 
 	at      time.Time
+	servers map[string]admin.Server  // by address
 	members map[string]*admin.Member // by address
 	lag     map[string]int64         // bytes behind the master, by address; absent if unknown
 	rates   totals
@@ -34,9 +35,12 @@ func (v *View) topology(ctx context.Context) (*topology, error) {
 		if err != nil {
 			return nil, err
 		}
-		t := &topology{Partial: r.Partial, at: time.Now(), members: map[string]*admin.Member{}, lag: map[string]int64{}}
+		t := &topology{Partial: r.Partial, at: time.Now(), servers: map[string]admin.Server{}, members: map[string]*admin.Member{}, lag: map[string]int64{}}
 		if t.Inventory, err = v.admin.WithProxies(v.options.Proxies).Inventory(ctx); err != nil {
 			return nil, err
+		}
+		for _, s := range t.Servers {
+			t.servers[s.Addr] = s
 		}
 		for _, g := range t.Groups {
 			t.addGroup(g, before)

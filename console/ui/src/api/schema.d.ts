@@ -1263,7 +1263,10 @@ export interface components {
              * @description Master epoch or Raft term; 0 if there is none
              */
             term: number;
+            /** @description Product and version, as far as the server reports them */
             version: string;
+            /** @description Of a broker or Controller; empty if it is not set or not known */
+            zone: string;
         };
         NodeDetail: {
             /** @description Empty unless the node is a Quorate broker */
@@ -1731,7 +1734,10 @@ export interface components {
              * @description Master epoch or Raft term; 0 if there is none
              */
             term: number;
+            /** @description Product and version, as far as the server reports them */
             version: string;
+            /** @description Of a broker or Controller; empty if it is not set or not known */
+            zone: string;
         };
         Replication: {
             broker: string;

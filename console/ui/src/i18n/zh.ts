@@ -528,6 +528,7 @@ export const zh = {
   'Lite topics': '轻量主题',
   Priority: '优先级',
   'Parent topic': '父主题',
+  'Zone {0}': '可用区 {0}',
   'Only for a group that consumes lite topics.': '仅用于消费轻量主题的消费者组。',
   'The 50 lite topics with the largest lag': '堆积最多的 50 个轻量主题',
   Wildcard: '通配订阅',

@@ -2,6 +2,7 @@ import { Link } from 'wouter';
 import type { Schemas } from '../../api/client';
 import { Bar, StateBadge } from '../../components/Status';
 import type { Column } from '../../components/Table';
+import { t } from '../../i18n/translate';
 import { format } from '../../lib/format';
 import { links } from '../../lib/links';
 
@@ -33,7 +34,15 @@ export const NODE_COLUMNS: Column<Node>[] = [
   ['Node', (n) => <NodeLink node={n} />, 'wide'],
   ['State', (n) => <StateBadge state={NODE_STATES[n.state]} />],
   ['Role', (n) => n.role && <StateBadge state={NODE_ROLES[n.role]} />],
-  ['Address', (n) => <code>{n.address}</code>],
+  [
+    'Address',
+    (n) => (
+      <>
+        <code>{n.address}</code>
+        {n.zone && <small>{t('Zone {0}', n.zone)}</small>}
+      </>
+    ),
+  ],
   [
     'Version',
     (n) =>
