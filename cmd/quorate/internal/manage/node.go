@@ -72,7 +72,7 @@ func brokerRow(g *admin.ReplicaGroup, m *admin.Member) ([]any, cli.Fields) {
 	in, out, disk := firstWord(m.Runtime["putTps"]), firstWord(m.Runtime["getTransferredTps"]), m.Runtime["commitLogDiskRatio"]
 	drained := m.HA != nil && m.HA.Drained
 	version := cmp.Or(m.Version(), cli.Only(admin.Is(m.Err, protocol.NoPermission), "access denied"), "unreachable")
-	return []any{g.Cluster, g.Name, m.ID, m.Addr, version, oneDecimal(in), oneDecimal(out), percent(disk), m.Role()+cli.Only(drained, " (drained)")}, cli.Fields{
+	return []any{g.Cluster, g.Name, m.ID, m.Addr, version, oneDecimal(in), oneDecimal(out), percent(disk), m.Role() + cli.Only(drained, " (drained)")}, cli.Fields{
 		"id": m.RouteID, "broker_id": m.ID, "role": m.Role(), "drained": drained, "reachable": m.Err == nil,
 		"version": cmp.Or(m.Runtime["brokerVersionDesc"], "does not answer"), "quorate_version": cli.OrNull(m.Runtime["quorateVersion"]),
 		"in_tps": in, "out_tps": out, "in_per_second": cli.NumberOrNull(in), "out_per_second": cli.NumberOrNull(out), "disk_ratio": cli.NumberOrNull(disk),
