@@ -55,6 +55,13 @@ func (t *tenure) vacate(id string) bool {
 	return t.id == "" || t.id == id
 }
 
+// Claimed reports whether an operation holds the replica group. Only a master knows that a claim has expired.
+func (k *Keeper) Claimed() bool { return k.claimed(k.state.Load()) }
+
+func (k *Keeper) claimed(s *protocol.ScalingState) bool {
+	return s.Claim != nil && (!k.leading.Load() || k.tenure.live())
+}
+
 // Fence makes the routes refuse the changes of an operation that has lost its claim. A change renews the claim, so that it ends
 // before a successor reads the state.
 func (k *Keeper) Fence(routes []remoting.Route) []remoting.Route {

@@ -49,7 +49,7 @@ func (k *Keeper) get(ctx context.Context, call remoting.Call[protocol.GetScaling
 
 func (k *Keeper) status() protocol.ScalingStatus {
 	s := k.state.Load()
-	return protocol.ScalingStatus{State: *s, Replicated: k.replicated.Load() == s, Claimed: s.Claim != nil && (!k.leading.Load() || k.tenure.live())}
+	return protocol.ScalingStatus{State: *s, Replicated: k.replicated.Load() == s, Claimed: k.claimed(s)}
 }
 
 func (k *Keeper) change(ctx context.Context, call remoting.Call[protocol.ChangeScalingRequest]) (*remoting.Reply, error) {
