@@ -126,7 +126,7 @@ func (s *Server) heartbeat(ctx context.Context, c remoting.Call[protocol.Control
 	return reply, nil
 }
 
-// judge tells a master how its health compares with that of the other members.
+// judge tells a master how its health compares with that of the other members, and whether it should move for balance.
 func (s *Server) judge(g *replicas.Group, sender ha.Authority, into *protocol.ControllerHeartbeatResponse) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -142,6 +142,9 @@ func (s *Server) judge(g *replicas.Group, sender ha.Authority, into *protocol.Co
 	}
 	if s.lead.StepsDown(g, sender) {
 		into.StepDown = new(true)
+	}
+	if successor, reason := s.lead.MoveTo(g, s.heard, now); successor != 0 {
+		into.MoveTo, into.MoveReason = new(int64(successor)), reason
 	}
 }
 
@@ -166,6 +169,7 @@ func beatOf(c remoting.Call[protocol.ControllerHeartbeatRequest], now time.Durat
 		b.Fsync = time.Duration(min(max(value(h.FsyncMillis), 0), heartbeatTimeoutMax.Milliseconds())) * time.Millisecond
 		b.Kept = min(value(h.KeptOffset), value(h.FlushedOffset))
 		b.PledgedCopies, b.Crashed = value(h.PledgedCopies), value(h.Crashed)
+		b.BalanceDelay = time.Duration(min(max(value(h.BalanceDelayMillis), 0), lead.BalanceDelayMax.Milliseconds())) * time.Millisecond
 		b.Gone = c.Conn.Context().Err() != nil // the close may have been handled first
 		b.Report = ha.ElectionReport{
 			BrokerID: ha.BrokerID(*h.BrokerID), Fence: ha.MasterEpoch(value(h.Fence)), Epoch: ha.MasterEpoch(value(h.FlushedEpoch)),

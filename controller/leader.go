@@ -101,7 +101,8 @@ func (s *Server) verified(ctx context.Context) (*lead.Leadership, error) {
 // look looks at every group once: is its master gone, is its election decided?
 func (s *Server) look(ctx context.Context) {
 	registered := map[lead.Key]bool{}
-	for _, g := range s.machine.groups() {
+	groups := s.machine.groups()
+	for _, g := range groups {
 		for _, b := range g.Brokers {
 			registered[lead.Key{Group: g.Name, ID: b.ID}] = true
 		}
@@ -110,6 +111,19 @@ func (s *Server) look(ctx context.Context) {
 		}
 	}
 	s.listen(func(h *lead.Heard, _ time.Duration) { h.Forget(func(k lead.Key) bool { return registered[k] }) })
+	if group, reason := s.balance(groups); group != "" {
+		s.logger.Warn("the master did not move to its successor; the delay before the next attempt doubles", "group", group, "reason", reason)
+	}
+}
+
+// balance returns the group and the reason of a move that has just failed.
+func (s *Server) balance(groups []replicas.Group) (failed, reason string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.lead == nil {
+		return "", ""
+	}
+	return s.lead.Balance(groups, s.heard, s.now())
 }
 
 // election is the command that a group needs now, or nil, and the leadership that knows so. first, if not nil, precedes it.

@@ -98,6 +98,10 @@ type ControllerHeartbeatRequest struct {
 	// back to a snapshot looks the same.
 	Crashed *bool `ext:"crashed"`
 
+	// BalanceDelayMillis is how long the group must be undisturbed before this master is moved for balance (ADR 0047). A broker
+	// that sends none, or 0, is neither moved nor named as a successor. A master sends 0 while an operation has claimed it.
+	BalanceDelayMillis *int64 `ext:"balanceDelayMillis"`
+
 	// Shortfall repeats what any Controller last responded in that field, so that a leader which has restarted learns it too.
 	Shortfall string `ext:"shortfall"`
 }
@@ -113,6 +117,10 @@ type ControllerHeartbeatResponse struct {
 	Isolated  *bool `ext:"isolated"`  // the replicas that it lacks are running, and could acknowledge sends without it
 	Successor *bool `ext:"successor"` // a healthier member will take over
 	StepDown  *bool `ext:"stepDown"`  // it should stop writing, let the replicas catch up and end its term
+
+	// MoveTo asks the master to switch over to this broker id for balance. The leader sends it once for each move.
+	MoveTo     *int64 `ext:"moveTo"`
+	MoveReason string `ext:"moveReason"`
 
 	// Replaceable tells a master that other members could be elected, even if it is alone in the SyncStateSet that it knows.
 	Replaceable *bool `ext:"replaceable"`

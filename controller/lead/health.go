@@ -101,6 +101,7 @@ type candidate struct {
 	report   ha.ElectionReport
 	severity ha.Severity
 	relieved int // 1 if it was recently replaced for its health
+	unnamed  int // 1 unless the ballot prefers it
 	logBegin int64
 	due      bool // it could be elected, and its report for the ballot is expected
 }
@@ -145,6 +146,9 @@ func (h *Heard) candidates(g *replicas.Group, now, within time.Duration) (all []
 		c := candidate{report: last.Report, severity: last.severity(), logBegin: last.LogBegin}
 		c.due = c.report.Promotable && c.report.Fence < g.Ballot.Epoch && slices.Contains(g.Set, b.ID) &&
 			last.present(now) && (last.Silence <= 0 || recent(last, now))
+		if b.ID != g.Ballot.Preferred {
+			c.unnamed = 1
+		}
 		if past, ok := h.relieved[Key{g.Name, b.ID}]; ok && now-past.at < relievedFor {
 			c.relieved = 1
 			if past.epoch == g.Epoch { // the ballot that replaces it: its symptoms may have ended with its term
@@ -154,7 +158,7 @@ func (h *Heard) candidates(g *replicas.Group, now, within time.Duration) (all []
 		all = append(all, c)
 	}
 	slices.SortStableFunc(all, func(x, y candidate) int {
-		return cmp.Or(cmp.Compare(x.severity, y.severity), cmp.Compare(x.relieved, y.relieved),
+		return cmp.Or(cmp.Compare(x.severity, y.severity), cmp.Compare(x.relieved, y.relieved), cmp.Compare(x.unnamed, y.unnamed),
 			cmp.Compare(x.report.Priority, y.report.Priority), cmp.Compare(x.logBegin, y.logBegin))
 	})
 	return all

@@ -38,6 +38,8 @@ type Beat struct {
 
 	PledgedCopies int32 // what it needs at first as master of the epoch Report.Fence; 0: it promises nothing
 	Crashed       bool  // it started after an unclean stop, and has not caught up with a master since
+
+	BalanceDelay time.Duration // how long its group must be undisturbed before a move for balance; 0: it takes part in none
 }
 
 // Alive reports whether it was heard in time.
@@ -56,11 +58,14 @@ type Heard struct {
 	relieved map[Key]relieved
 	kept     map[Key]kept
 	pledges  map[Key]pledges
+	setbacks map[Key]setbacks
 }
 
 // NewHeard has heard nobody.
 func NewHeard() *Heard {
-	return &Heard{beats: map[Key]Beat{}, relieved: map[Key]relieved{}, kept: map[Key]kept{}, pledges: map[Key]pledges{}}
+	return &Heard{
+		beats: map[Key]Beat{}, relieved: map[Key]relieved{}, kept: map[Key]kept{}, pledges: map[Key]pledges{}, setbacks: map[Key]setbacks{},
+	}
 }
 
 // Hear keeps a heartbeat, and says whether it tells something new. Epoch and offset of RocketMQ's brokers only move forward,
@@ -90,6 +95,7 @@ func (h *Heard) Forget(registered func(Key) bool) {
 			delete(h.relieved, key)
 			delete(h.kept, key)
 			delete(h.pledges, key)
+			delete(h.setbacks, key)
 		}
 	}
 }

@@ -17,6 +17,7 @@ type Leadership struct {
 	since time.Duration // no earlier leader can have granted a lease later
 	terms ha.LeaseTerms
 	under map[string]*tenure
+	move  move
 }
 
 // tenure is what a leader knows of the leases of one group.
@@ -35,6 +36,7 @@ type tenure struct {
 	wanted    time.Duration
 	early     early
 	relief    relief
+	calm      calm
 }
 
 // Begin takes up a leadership at now, once everything committed before it is applied.
@@ -96,9 +98,9 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 	case g.Master == 0:
 		return nil // brokers ask for an election themselves
 	case g.Lease.Authority == g.Authority() && g.Lease.Released:
-		c.Reason = t.relief.explain(g, "the master released its lease")
+		l.explainEnd(g, h, now, c, "the master released its lease")
 	case gaveUp(g.Name, h, g.Authority()):
-		c.Reason = t.relief.explain(g, "the master renounced its epoch")
+		l.explainEnd(g, h, now, c, "the master renounced its epoch")
 	case g.Fenced() && h.shortened(g, g.Master):
 		c.Reason = "the master's log is shorter than it last reported"
 	case l.MasterLives(g, h, now):

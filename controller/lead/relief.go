@@ -63,6 +63,7 @@ func (r *relief) decide(g *replicas.Group, h *Heard, now time.Duration) string {
 		r.leaving, r.reason = r.watched, fmt.Sprintf("master is unhealthy: %s; broker %d is caught up", master.Ails, better)
 		r.row, r.decided, r.graceful = r.row+1, now, true
 		h.relieved[Key{g.Name, g.Master}] = relieved{severity: master.severity(), epoch: g.Epoch, at: now}
+		h.noteSetback(Key{g.Name, g.Master}, now)
 	}
 	// A master that still accepts sends is always ahead of its replicas, so it could win the ballot unless it stops writing first.
 	s := master.severity()
@@ -77,14 +78,6 @@ func (r *relief) backoff() time.Duration {
 		return 0
 	}
 	return min(reliefBackoffMin<<min(r.row-reliefBurst, 16), reliefBackoffMax)
-}
-
-// explain returns why a master that ended its own term was asked to, or else otherwise.
-func (r *relief) explain(g *replicas.Group, otherwise string) string {
-	if r.leaving == g.Authority() {
-		return r.reason
-	}
-	return otherwise
 }
 
 // StepsDown reports whether a master is asked to stop writing, let its replicas catch up and end its term.
