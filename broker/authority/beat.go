@@ -47,6 +47,7 @@ func (k *Keeper) beatOnce(ctx context.Context) (again time.Duration, err error) 
 	k.judged(h, a, sent)
 	k.answered(ctx, a, sent)
 	k.drainTold(h, a)
+	k.noteMove(h, a)
 	period, _ = k.beatTiming() // a first lease may have shortened it
 	return max(0, period-(k.deps.Clock()-sent)), nil
 }
@@ -114,6 +115,7 @@ func (k *Keeper) heartbeat() Heartbeat {
 	h := Heartbeat{
 		ID: k.id, Epoch: log.History().Last(), MaxOffset: log.Appended().Load(),
 		Confirmed: log.Confirmed().Load(), Ready: !failed && !k.cfg.AsyncLearner, Drained: k.drained,
+		BalanceDelay: time.Duration(k.balanceDelay.Load()),
 	}
 	h.Fence = k.member.Settle(flushed, h.MaxOffset, failed)
 	k.addHealth(&h, flushed)

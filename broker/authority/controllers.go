@@ -70,6 +70,8 @@ type Heartbeat struct {
 
 	PledgedCopies int  // what it needs at first as master of the epoch Fence; 0: all members
 	Crashed       bool // it started after an unclean stop, and has not caught up with a master since
+
+	BalanceDelay time.Duration // see Balancing
 }
 
 // Answer is what the leading Controller says to a Heartbeat.
@@ -84,6 +86,9 @@ type Answer struct {
 
 	// The leader's view of a master's health: see protocol.ControllerHeartbeatResponse.
 	Isolated, Successor, StepDown, Replaceable bool
+
+	MoveTo     ha.BrokerID // the member to which this master should switch over for balance; 0: none
+	MoveReason string
 }
 
 // Granted reports whether a lease came with the answer.

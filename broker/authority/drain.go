@@ -58,7 +58,10 @@ func (k *Keeper) Resume() {
 // take over it fails, and this broker goes on. A broker that is no master is only not elected any more, once the Controllers
 // know so; where an election had counted it before, it hands over what it was elected to.
 func (k *Keeper) Drain(ctx context.Context) (closed time.Duration, err error) {
-	if !k.draining.TryLock() {
+	k.moving.Lock()
+	alone := k.draining.TryLock()
+	k.moving.Unlock()
+	if !alone {
 		return 0, errors.New("a drain of this broker is already in progress")
 	}
 	defer k.draining.Unlock()
@@ -120,6 +123,12 @@ func (k *Keeper) handOn(ctx context.Context) (closed time.Duration, err error) {
 		}
 		return closed, err
 	}
+	return k.switchOver(ctx, term, unelectable, "")
+}
+
+// switchOver ends a term whose writes have stopped, and leaves this broker drained. If no successor catches up, the writes continue.
+// why is empty for a drain.
+func (k *Keeper) switchOver(ctx context.Context, term *replication.Term, unelectable obstacles, why string) (closed time.Duration, err error) {
 	if k.deps.Draining != nil {
 		k.deps.Draining()
 	}
@@ -136,9 +145,7 @@ func (k *Keeper) handOn(ctx context.Context) (closed time.Duration, err error) {
 	if err := k.fence(ctx, a.Epoch+1); err != nil { // this broker writes under the epoch no more, whatever becomes of the rest
 		return 0, err
 	}
-	if k.deps.Record != nil {
-		k.deps.Record(event.Event{Kind: event.HandedOver, Replica: int64(a.BrokerID), Reason: fmt.Sprintf("epoch %d", a.Epoch)})
-	}
+	k.recordSwitchover(a, why)
 	k.release(ctx, a)
 	if !k.awaitElection(ctx, a.Epoch) {
 		k.Resume() // better this one than none
@@ -150,6 +157,16 @@ func (k *Keeper) handOn(ctx context.Context) (closed time.Duration, err error) {
 	k.mu.Unlock()
 	k.deps.Logger.Info("drained", "master", int64(k.View().Master), "without_master", closed)
 	return closed, nil
+}
+
+func (k *Keeper) recordSwitchover(a ha.Authority, why string) {
+	reason := fmt.Sprintf("epoch %d", a.Epoch)
+	if why != "" {
+		reason += ": " + why
+	}
+	if k.deps.Record != nil {
+		k.deps.Record(event.Event{Kind: event.HandedOver, Replica: int64(a.BrokerID), Reason: reason})
+	}
 }
 
 // Farewell holds up the stop of a broker that clients take for the master until they know better: it hands over, as a drain

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/internal/condition"
@@ -221,9 +220,7 @@ func (k *Keeper) stepDown(ctx context.Context) {
 	if err := k.fence(ctx, a.Epoch+1); err != nil { // the term is over all the same, and its lease released
 		k.deps.Logger.Error("cannot persist the promised election epoch", "master_epoch", int32(a.Epoch+1), "error", err)
 	}
-	if k.deps.Record != nil {
-		k.deps.Record(event.Event{Kind: event.HandedOver, Replica: int64(a.BrokerID), Reason: fmt.Sprintf("epoch %d: another member is healthier", a.Epoch)})
-	}
+	k.recordSwitchover(a, "another member is healthier")
 	await(ctx, successorMax, func() bool { // requests wait for the successor meanwhile
 		v := k.View()
 		return v.Master != group.NoMaster && v.Epoch > a.Epoch

@@ -97,6 +97,8 @@ type Deps struct {
 	Draining func()
 	// Health supplies the conditions that make a master hand over. If it is nil, only a full or stalled disk does.
 	Health Health
+	// Balancing may be nil, and then this broker takes part in no move for balance.
+	Balancing Balancing
 }
 
 // Keeper holds the role that a Controller gives to this broker. Safe for concurrent use.
@@ -119,10 +121,15 @@ type Keeper struct {
 
 	relieved chan struct{}       // capacity 1: the Controllers have asked this master to step down
 	elected  chan struct{}       // capacity 1: a drained broker has become master
-	draining lifecycle.SlowMutex // one drain at a time; taken before all others
+	draining lifecycle.SlowMutex // one drain at a time; taken before all below
 	away     atomic.Bool         // it is drained, or about to be: what clients ask goes to the master
 	mistaken atomic.Int64        // clients may take it for the master until then, on Deps.Clock; 0: it is, or they do not
 	passed   atomic.Int64        // requests that went there
+
+	balance      chan struct{}        // capacity 1: a heartbeat has had its response
+	balanceDelay atomic.Int64         // the last result of Deps.Balancing
+	move         atomic.Pointer[move] // requested and not begun
+	moving       lifecycle.SlowMutex  // held during a move, so that a drain waits for it; taken before draining
 
 	// published is term, for Current. A term completes its sends while mu is held, and their handlers may call that.
 	published atomic.Pointer[replication.Term]
@@ -173,6 +180,7 @@ func New(cfg Config, policy Policy, timing group.Timing, cluster, broker, addr s
 		incarnation: incarnation{fsys: deps.Files, name: deps.Incarnation},
 		turn:        make(chan struct{}, 1), soon: make(chan struct{}, 1), check: make(chan struct{}, 1),
 		hurry: make(chan struct{}, 1), owing: make(chan struct{}, 1), elected: make(chan struct{}, 1), relieved: make(chan struct{}, 1),
+		balance: make(chan struct{}, 1),
 	}
 	var err error
 	if k.promise, err = openPromise(deps.Files, deps.Promise); err != nil {
@@ -288,6 +296,9 @@ func (k *Keeper) Run(ctx context.Context) error {
 	g.Add("SyncStateSet", k.keepSet)
 	g.Add("drain", k.keepDrained)
 	g.Add("hand-over", k.keepRelieved)
+	if k.deps.Balancing != nil {
+		g.Add("balance", k.keepBalanced)
+	}
 	g.Add("settled", k.settle)
 	g.Add("incarnation", k.renew)
 	if err := g.Run(ctx); err != nil {

@@ -325,6 +325,7 @@ func (r *Remote) heartbeat(hb Heartbeat) *protocol.ControllerHeartbeatRequest {
 		FlushedEpoch: new(int32(hb.FlushedEpoch)), FlushedOffset: new(hb.FlushedEnd), EarlyElectionMillis: r.earlyMillis,
 		Severity: new(int32(hb.Severity)), FsyncMillis: new(hb.Fsync.Milliseconds()), LogBegin: new(hb.LogBegin), CopiesWanted: new(int32(hb.CopiesWanted)),
 		KeptOffset: new(hb.Kept), PledgedCopies: new(int32(hb.PledgedCopies)), Crashed: new(hb.Crashed), Shortfall: r.shortfall,
+		BalanceDelayMillis: new(hb.BalanceDelay.Milliseconds()),
 	}
 }
 
@@ -396,6 +397,9 @@ func (r *Remote) beatOne(ctx context.Context, addr string, h *protocol.Controlle
 	a := Answer{Leader: said.IsLeader != nil && *said.IsLeader, Unfenced: said.Unfenced != nil && *said.Unfenced}
 	a.Isolated, a.Successor = said.Isolated != nil && *said.Isolated, said.Successor != nil && *said.Successor
 	a.StepDown, a.Replaceable = said.StepDown != nil && *said.StepDown, said.Replaceable != nil && *said.Replaceable
+	if said.MoveTo != nil {
+		a.MoveTo, a.MoveReason = ha.BrokerID(*said.MoveTo), said.MoveReason
+	}
 	if said.FenceEpoch != nil {
 		a.Ballot = ha.MasterEpoch(*said.FenceEpoch)
 	}

@@ -24,7 +24,7 @@ const (
 	Started         = "started"
 	MasterBegan     = "master-began"
 	MasterEnded     = "master-ended" // fenced, or the log failed
-	HandedOver      = "handed-over"  // a drain or a stop gave up the epoch in Reason
+	HandedOver      = "handed-over"  // a graceful switchover gave up the epoch in Reason
 	ActingBegan     = "acting-began" // a replica stands in for its missing master
 	ActingEnded     = "acting-ended"
 	ReplicaJoined   = "replica-joined"
