@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -169,6 +170,14 @@ func (n *Node) Host() string { return n.place.host }
 
 // Move gives a stopped node new addresses.
 func (n *Node) Move() { n.place = n.cluster.newPlace() }
+
+// ShareHost puts a stopped broker on the host of another node, with ports of its own. It needs FakeTime. Killing either one
+// resets the connections of both.
+func (n *Node) ShareHost(other *Node) {
+	port := 11001 + 20*slices.Index(n.cluster.nodes, n)
+	addr := func(port int) string { return net.JoinHostPort(other.Host(), strconv.Itoa(port)) }
+	n.place = place{host: other.Host(), addr: addr(port), metrics: addr(port + 10)}
+}
 
 // SetPeers configures a Controller with the members of its Raft group.
 func (n *Node) SetPeers(members ...*Node) {
