@@ -4,6 +4,8 @@ set -e
 case $1 in
 remove | 0)
 	if [ -d /run/systemd/system ]; then
+		systemctl stop 'quorate-broker@*'
+		systemctl disable quorate-broker@.service # all its instances
 		systemctl disable --now quorate-vip quorate-mirror quorate-console quorate-standalone quorate-proxy quorate-broker quorate-controller quorate-namesrv
 	fi
 	;;

@@ -104,6 +104,7 @@ func TestArtifactsAreCompleteAndChecksummed(t *testing.T) {
 		}
 		linux := !strings.Contains(name, "darwin") && !strings.Contains(name, "windows")
 		require.Equal(t, linux, strings.Contains(list, "quorate-broker.service"), name)
+		require.Equal(t, linux, strings.Contains(list, "quorate-broker@.service"), name)
 	}
 
 	dir := t.TempDir()

@@ -37,6 +37,14 @@ func (u unit) requireRestart(t *testing.T, status int, cause string) {
 	require.Equal(t, "0", u["Unit.StartLimitIntervalSec"], "systemd gives up after five quick failures")
 }
 
+func TestTemplateUnitDiffersOnlyInItsFiles(t *testing.T) {
+	want, template := readUnit(t, "broker"), readUnit(t, "broker@")
+	want["Unit.Description"] += " of the replica group %i"
+	want["Service.EnvironmentFile"] += "@%i"
+	want["Service.ExecStart"] = strings.Replace(want["Service.ExecStart"], "broker.conf", "broker.%i.conf", 1)
+	require.Equal(t, want, template)
+}
+
 func TestUnitsRestartAfterEveryCrashAndFailedStart(t *testing.T) {
 	t.Parallel()
 	const address = "198.18.0.1"
