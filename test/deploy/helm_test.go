@@ -37,6 +37,10 @@ type manifest struct {
 		Template                 struct {
 			Metadata struct{ Labels map[string]any }
 			Spec     struct {
+				TopologySpreadConstraints []struct {
+					TopologyKey   string
+					LabelSelector map[string]any
+				}
 				Containers []container
 				Volumes    []struct {
 					Name              string
@@ -207,6 +211,18 @@ func TestHelmValuesAreAppliedAndValidated(t *testing.T) {
 		"controller.replicas=2", "broker.groups={a,a}", "broker.groups={namesrv}", "broker.groups={" + strings.Repeat("a", 50) + "}", "console.enabled=true",
 	} {
 		require.Error(t, exec.Command("helm", "template", "mq", repo(t, chart), "--set", bad).Run(), bad)
+	}
+}
+
+func TestHelmChartSpreadsEachStatefulSetOverZones(t *testing.T) {
+	t.Parallel()
+	plain, spread := render(t), render(t, "--set", "zoneSpread=true")
+	for _, name := range []string{"StatefulSet/mq-namesrv", "StatefulSet/mq-controller", "StatefulSet/mq-broker-a"} {
+		require.Empty(t, plain[name].Spec.Template.Spec.TopologySpreadConstraints, name)
+		constraints := spread[name].Spec.Template.Spec.TopologySpreadConstraints
+		require.Len(t, constraints, 1, name)
+		require.Equal(t, "topology.kubernetes.io/zone", constraints[0].TopologyKey)
+		require.Equal(t, spread[name].Spec.Selector, constraints[0].LabelSelector)
 	}
 }
 

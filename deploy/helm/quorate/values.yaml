@@ -11,6 +11,9 @@ clusterDomain: cluster.local
 storageClass: ""
 # Schedules the pods of each StatefulSet on different nodes. Turn it off only for a trial on one node.
 antiAffinity: true
+# Spreads the pods of each StatefulSet evenly over the nodes' zones (topology.kubernetes.io/zone). Nodes without that label get no pod.
+# With three zones, no zone holds every acknowledged copy of a message, or a majority of the Controllers.
+zoneSpread: false
 nodeSelector: {}
 tolerations: []
 # A stopping master forwards requests to its successor for passOnMillis (35 s). Keep this above that.

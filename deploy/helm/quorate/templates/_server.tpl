@@ -93,6 +93,14 @@ spec:
               labelSelector:
                 matchLabels: {{- include "quorate.labels" . | nindent 18 }}
       {{- end }}
+      {{- if $all.zoneSpread }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels: {{- include "quorate.labels" . | nindent 14 }}
+      {{- end }}
       containers:
         - name: {{ .role }}
           image: "{{ $all.image.repository }}:{{ $own.imageTag | default $all.image.tag }}"
