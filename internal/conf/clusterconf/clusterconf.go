@@ -1,4 +1,4 @@
-// Package clusterconf generates the configuration files of a three-host cluster, and of the hosts that join it later.
+// Package clusterconf generates the configuration files of a cluster, and of the hosts and replica groups that join it later.
 // It contacts no host and resolves no name.
 package clusterconf
 
@@ -19,6 +19,7 @@ import (
 
 	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/clusterauth"
+	"github.com/quorate/quorate/internal/conf"
 )
 
 //go:embed templates
@@ -55,8 +56,13 @@ var roleFiles = []string{namesrvFile, controllerFile, brokerFile, proxyFile}
 
 // Spec describes a cluster.
 type Spec struct {
-	Hosts      []string
-	Cluster    string
+	// Hosts all run brokers. The first three also run the other roles.
+	Hosts []string
+	// Zones has one zone per host, or none.
+	Zones   []string
+	Cluster string
+	// Groups is the number of replica groups; 0 means 1. A single one is named BrokerName, and several broker-a, broker-b and so on.
+	Groups     int
 	BrokerName string
 	// ConfigDir and DataDir are absolute paths on each host; empty means the default. Loopback hosts share a machine, so
 	// each gets a subdirectory, and the default is the output directory.
@@ -81,6 +87,12 @@ type Result struct {
 	// Hosts are the subdirectories to install, and Units the systemd units that each of these hosts runs.
 	Hosts []string `json:"hosts"`
 	Units []string `json:"units,omitempty"`
+	// Installs has the details, unless all Hosts are new and run the same units.
+	Installs []Install `json:"installs,omitempty"`
+	// Stop is the unit of a moved broker on its old host.
+	Stop string `json:"stop_unit,omitempty"`
+	// ClusterSettings are KEY=VALUE pairs that the files of existing brokers lack, for `quorate cluster config set`.
+	ClusterSettings []string `json:"cluster_settings,omitempty"`
 	// Expires is the end of the server certificates that were issued.
 	Expires  time.Time `json:"certificates_expire,omitzero"`
 	Warnings []string  `json:"warnings,omitempty"`
@@ -92,18 +104,19 @@ type node struct {
 	NameServers, Controllers string
 	Index, RouterID          int
 	Host, Bind, Peers        string
-	InitialUser              string
+	InitialUser, Zone        string
 }
 
 // Write creates one directory per host under dir, and AdminDir. If one exists already, the error matches fs.ErrExist. After
 // any error, no generated file remains.
 func Write(dir string, s Spec) (Result, error) {
-	hosts, err := parseHosts(s.Hosts)
+	all, err := parseHosts(s.Hosts, max(s.Groups, 1))
 	if err = errors.Join(err, s.validate(), validateTier(s.Tier)); err != nil {
 		return Result{}, err
 	}
-	vip, err := parseVIP(s.VIP, hosts)
-	if err = errors.Join(err, checkReserved(hosts, s.Secure)); err != nil {
+	hosts := all[:hostCount]
+	vip, err := parseVIP(s.VIP, all)
+	if err = errors.Join(err, checkReserved(all, s.Secure)); err != nil {
 		return Result{}, err
 	}
 	absolute, err := filepath.Abs(dir)
@@ -128,17 +141,54 @@ func Write(dir string, s Spec) (Result, error) {
 		}
 		result.Expires = ca.serverExpiry()
 	}
-	dirs := map[string]files{AdminDir: admin}
-	for i, h := range hosts {
+	c, dirs := &cluster{dir: dir, result: result}, map[string]files{AdminDir: admin}
+	for i, h := range all {
 		n := shared
-		n.Spec, n.Index, n.Host, n.Bind = s.placed(h, output), i, h.name, h.bind()
-		if dirs[h.dir()], err = n.files(admin, ca); err != nil {
+		n.Spec, n.Index, n.Host, n.Bind, n.Zone = s.placed(h, output), i, h.name, h.bind(), zoneAt(s.Zones, i)
+		m, err := c.newHost(h, n, admin, ca)
+		if err != nil {
 			return Result{}, err
 		}
-		result.Hosts, result.Units = append(result.Hosts, h.dir()), dirs[h.dir()].units()
+		c.members, dirs[h.dir()] = append(c.members, m), m.files
+		c.result.addInstall(h, nil, m.units())
 	}
-	result.Files, err = createAll(dir, dirs)
-	return result, err
+	c.result.Files, err = createAll(dir, dirs)
+	return c.finish(), err
+}
+
+// groupsOn returns the replica groups of host number i. Their brokers are dealt to the hosts in turn.
+func (s Spec) groupsOn(i int) (names []string) {
+	if s.Groups <= 1 {
+		return []string{s.BrokerName}
+	}
+	for broker := i; broker < s.Groups*hostCount; broker += len(s.Hosts) {
+		names = append(names, fmt.Sprintf("broker-%c", 'a'+broker/hostCount))
+	}
+	return names
+}
+
+// newHost returns a host of a new cluster, with all its brokers.
+func (c *cluster) newHost(h host, n node, admin files, ca *authority) (member, error) {
+	groups := n.groupsOn(n.Index)
+	n.BrokerName = groups[0]
+	f, err := n.files(admin, ca)
+	if err != nil {
+		return member{}, err
+	}
+	m, err := newMember(h, f)
+	if err != nil {
+		return member{}, err
+	}
+	for _, group := range groups[1:] {
+		model, err := m.with(brokerFile, conf.Edit(f[brokerFile], map[string]string{"brokerName": group}))
+		if err != nil {
+			return member{}, err
+		}
+		if m, err = c.addFurtherBroker(m, model, n.DataDir); err != nil {
+			return member{}, err
+		}
+	}
+	return m, nil
 }
 
 // placed returns s with the directories of one host.
@@ -151,14 +201,16 @@ func (s Spec) placed(h host, output string) Spec {
 	return s
 }
 
-// files returns the content of the host's directory. ca is nil unless the cluster is secured.
+// files returns the content of the host's directory, with its first broker. ca is nil unless the cluster is secured.
 func (n node) files(admin files, ca *authority) (files, error) {
 	all, err := template.New("").Funcs(template.FuncMap{"path": propertyPath}).ParseFS(templates, "templates/*")
 	if err != nil {
 		return nil, err
 	}
 	names, out := roleFiles, files{KeyFile: admin[KeyFile]}
-	if n.VIP != "" {
+	if n.Index >= hostCount {
+		names = []string{brokerFile}
+	} else if n.VIP != "" {
 		names = append(slices.Clone(names), keepalivedFile)
 	}
 	for _, name := range names {
@@ -169,10 +221,15 @@ func (n node) files(admin files, ca *authority) (files, error) {
 		out[name] = text.Bytes()
 	}
 	out[brokerFile] = withTier(out[brokerFile], n.Tier)
+	if n.Groups*hostCount > len(n.Hosts) {
+		out[brokerFile] = withBalancing(out[brokerFile])
+	}
 	if ca == nil {
 		return out, nil
 	}
-	out[CredentialsFile] = admin[CredentialsFile]
+	if n.Index < hostCount {
+		out[CredentialsFile] = admin[CredentialsFile]
+	}
 	return out, ca.issue(out, n.Host)
 }
 

@@ -17,6 +17,9 @@ import (
 // identityKeys name files that identify one host, and are never copied to another.
 var identityKeys = []string{"tls.server.certPath", "tls.server.keyPath", "clusterTlsCert", "clusterTlsKey", "controllerRaftTlsCert", "controllerRaftTlsKey"}
 
+// addressKeys name an address of the server's own host.
+var addressKeys = []string{"brokerIP1", "brokerIP2", "bindAddress", "metricsPromExporterHost"}
+
 // derive returns a new host that is configured like an existing one. changes has further settings by role file.
 func (c *cluster) derive(from member, to host, changes map[string]map[string]string) (member, error) {
 	out := maps.Clone(from.files)
@@ -30,16 +33,10 @@ func (c *cluster) derive(from member, to host, changes map[string]map[string]str
 		}
 	}
 	ours := signedBy(from.files[certFile], c.admin[CAFile])
-	for _, name := range roleFiles {
-		if out[name] == nil {
-			continue
-		}
-		changed := c.ownSettings(from, to, name)
-		if err := c.updateAdministrator(from.keys[name], changed); err != nil {
+	for _, name := range from.confs() {
+		if out[name], err = c.deriveFile(from, to, name, changes[name]); err != nil {
 			return member{}, err
 		}
-		maps.Copy(changed, changes[name])
-		out[name] = bytes.Replace(conf.Edit(out[name], changed), []byte(" of "+from.name+": quorate "), []byte(" of "+to.name+": quorate "), 1)
 		for _, key := range identityKeys {
 			file := path.Base(from.keys[name][key])
 			delete(out, file)
@@ -62,13 +59,24 @@ func (c *cluster) derive(from member, to host, changes map[string]map[string]str
 	return newMember(to, out)
 }
 
-// ownSettings returns the settings of one file that differ between two hosts: their addresses, and on loopback their directories.
-func (c *cluster) ownSettings(from member, to host, file string) map[string]string {
+// deriveFile returns one of a host's files for another host, with further changes.
+func (c *cluster) deriveFile(from member, to host, file string, changes map[string]string) ([]byte, error) {
+	changed := c.ownSettings(from, to, file, changes)
+	if err := c.updateAdministrator(from.keys[file], changed); err != nil {
+		return nil, err
+	}
+	return bytes.Replace(conf.Edit(from.files[file], changed), []byte(" of "+from.name+": quorate "), []byte(" of "+to.name+": quorate "), 1), nil
+}
+
+// ownSettings adds to known the settings of one file that differ between two hosts: their addresses, and on loopback their directories.
+func (c *cluster) ownSettings(from member, to host, file string, known map[string]string) map[string]string {
 	changed := map[string]string{}
+	maps.Copy(changed, known)
 	for _, key := range slices.Sorted(maps.Keys(from.keys[file])) {
 		value := from.keys[file][key]
-		switch key {
-		case "brokerIP1", "brokerIP2", "bindAddress", "metricsPromExporterHost":
+		switch _, isKnown := known[key]; {
+		case isKnown:
+		case slices.Contains(addressKeys, key):
 			address := hostOf(value) // "" for a wildcard
 			if h, err := parseHost(address); err != nil || h.loopback && !from.loopback {
 				continue
@@ -77,7 +85,7 @@ func (c *cluster) ownSettings(from member, to host, file string) map[string]stri
 			if address != from.name {
 				c.warn("%s has %s=%s; %s gets %s, so check that key in its %s", from.name, key, value, to.name, to.name, file)
 			}
-		case "remotingAccessAddr":
+		case key == "remotingAccessAddr":
 			changed[key] = replaceHost(value, []string{from.name}, to)
 		default:
 			if at := strings.LastIndex(value+"/", "/"+from.dir()+"/"); from.loopback && at >= 0 && !isTierKey(key) {

@@ -19,19 +19,13 @@ import (
 // ErrDir reports a directory whose files do not describe one cluster.
 var ErrDir = errors.New("unusable cluster directory")
 
-// member is a host's directory. Its files are the only record of the host, so that the user's edits carry over to new hosts.
-type member struct {
-	host
-	files files
-	keys  map[string]map[string]string // settings by role file
-}
-
 // cluster is a directory that Write created, possibly edited since.
 type cluster struct {
 	dir      string
 	admin    files
 	members  []member
 	replaced []replacement // oldest first
+	moved    []replacement // oldest first; each old host has only the file of its broker
 	result   Result
 }
 
@@ -41,9 +35,15 @@ func load(dir string) (*cluster, error) {
 		return nil, fmt.Errorf("%w: %w; give the directory that `quorate generate config` wrote", ErrDir, err)
 	}
 	c := &cluster{dir: dir, result: Result{Files: []string{}}}
+	if c.replaced, err = loadArchive(filepath.Join(dir, replacedDir)); err != nil {
+		return nil, err
+	}
+	if c.moved, err = loadArchive(filepath.Join(dir, movedDir)); err != nil {
+		return nil, err
+	}
 	for _, e := range entries {
 		h, ok := hostOfDir(e.Name())
-		if !ok || !hasRoleFile(filepath.Join(dir, e.Name())) {
+		if !ok || !hasRoleFile(filepath.Join(dir, e.Name())) && c.brokersEverOn(member{host: h}) == nil {
 			continue
 		}
 		m, err := loadMember(filepath.Join(dir, e.Name()), h)
@@ -58,7 +58,7 @@ func load(dir string) (*cluster, error) {
 	if c.admin, err = readFiles(filepath.Join(dir, AdminDir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	return c, c.loadReplacements()
+	return c, nil
 }
 
 // hostOfDir reverses host.dir.
@@ -71,11 +71,11 @@ func hostOfDir(name string) (host, bool) {
 	return h, err == nil && h.dir() == name
 }
 
-// hasRoleFile is also true for a directory that cannot be searched, so that reading it reports the cause.
+// hasRoleFile is also true for a directory that cannot be listed, so that reading it reports the cause.
 func hasRoleFile(dir string) bool {
-	return slices.ContainsFunc(roleFiles, func(name string) bool {
-		_, err := os.Stat(filepath.Join(dir, name))
-		return err == nil || errors.Is(err, fs.ErrPermission)
+	entries, err := os.ReadDir(dir)
+	return errors.Is(err, fs.ErrPermission) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return slices.Contains(roleFiles, e.Name()) || BrokerUnit(e.Name()) != ""
 	})
 }
 
@@ -87,16 +87,6 @@ func loadMember(dir string, h host) (member, error) {
 	m, err := newMember(h, f)
 	if err != nil {
 		return member{}, fmt.Errorf("%w: %s: %w", ErrDir, dir, err)
-	}
-	return m, nil
-}
-
-func newMember(h host, f files) (m member, err error) {
-	m = member{host: h, files: f, keys: map[string]map[string]string{}}
-	for _, name := range roleFiles {
-		if m.keys[name], err = f.settings(name); err != nil {
-			return member{}, err
-		}
 	}
 	return m, nil
 }
@@ -132,7 +122,7 @@ func (c *cluster) clusterKey() ([]byte, error) {
 		}
 	}
 	if key == nil {
-		if slices.ContainsFunc(c.members, func(m member) bool { return m.keys[brokerFile]["clusterKeyFile"] != "" }) {
+		if c.anyBroker(func(keys map[string]string) bool { return keys["clusterKeyFile"] != "" }) {
 			return nil, fmt.Errorf("%w: it has no %s; copy the file from a running host to %s", ErrDir, KeyFile, adminPath)
 		}
 		return nil, nil
@@ -160,13 +150,33 @@ func (c *cluster) checkNew(h host) error {
 	return checkReserved([]host{h}, c.admin != nil)
 }
 
+// checkAbsent refuses a new host whose directory exists.
+func (c *cluster) checkAbsent(h host) error {
+	if _, err := os.Lstat(filepath.Join(c.dir, h.dir())); err == nil {
+		return fmt.Errorf("%w: %s exists; a replacement needs a new host", ErrSpec, filepath.Join(c.dir, h.dir()))
+	}
+	return nil
+}
+
 // describe completes the result from one of the hosts to install.
 func (c *cluster) describe(m member) Result {
-	broker := m.keys[brokerFile]
-	c.result.NameServers, c.result.Controllers, c.result.Units = broker["namesrvAddr"], broker["controllerAddr"], m.files.units()
+	broker := m.broker()
+	if i := slices.IndexFunc(c.members, func(o member) bool { return o.broker() != nil }); broker == nil && i >= 0 {
+		broker = c.members[i].broker()
+	}
+	c.result.NameServers, c.result.Controllers = broker["namesrvAddr"], broker["controllerAddr"]
 	c.result.ConfigDir = path.Dir(cmp.Or(broker["clusterKeyFile"], path.Join(DefaultConfigDir, KeyFile)))
 	if m.loopback {
 		c.result.ConfigDir = path.Join(path.Dir(c.result.ConfigDir), "HOST")
+	}
+	return c.finish()
+}
+
+// finish returns the result, once c.members has all changes.
+func (c *cluster) finish() Result {
+	c.warnOfZones()
+	if all := c.result.Installs; len(all) == 1 && all[0].Files == nil {
+		c.result.Installs = nil
 	}
 	return c.result
 }

@@ -59,19 +59,6 @@ func (f files) settings(name string) (map[string]string, error) {
 	return values.Texts(), err
 }
 
-// units returns the systemd units that read these files.
-func (f files) units() (units []string) {
-	for _, name := range roleFiles {
-		if f[name] != nil {
-			units = append(units, "quorate-"+strings.TrimSuffix(name, ".conf"))
-		}
-	}
-	if f[keepalivedFile] != nil {
-		units = append(units, "quorate-vip")
-	}
-	return units
-}
-
 var secretWord = regexp.MustCompile(`(?i)password|secret`)
 
 // mode keeps every file private that may hold a secret.

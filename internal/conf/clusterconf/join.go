@@ -3,85 +3,61 @@ package clusterconf
 import (
 	"cmp"
 	"fmt"
-	"maps"
-	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
 )
 
 // Join adds the broker files of a new replica group to the cluster in dir. They are copies of an existing broker's files. Hosts
-// that have them already are left unchanged.
-func Join(dir, brokerName string, hostNames []string) (Result, error) {
-	hosts, err := parseHosts(hostNames)
-	if err = cmp.Or(err, checkName(brokerName)); err != nil {
+// may be in use; those that have a broker of the group already are left unchanged.
+func Join(dir, group string, hostNames []string, p Placement) (Result, error) {
+	hosts, err := parseHosts(hostNames, 1)
+	if err = cmp.Or(err, checkName(group), p.validate(hostCount)); err != nil {
 		return Result{}, err
 	}
 	c, err := load(dir)
 	if err != nil {
 		return Result{}, err
 	}
-	model, err := c.modelBroker(brokerName, hosts)
-	if err = cmp.Or(err, c.checkReplacementFinished()); err != nil {
+	model, err := c.modelBroker(group, hosts)
+	if err != nil {
 		return Result{}, err
 	}
-	if _, err := c.clusterKey(); err != nil {
+	placed := make([]placement, len(hosts))
+	for i, h := range hosts {
+		zone, err := c.joiningZone(h, zoneAt(p.Zones, i))
+		if err != nil {
+			return Result{}, err
+		}
+		if m, _ := c.find(h); m.fileOf(group) != "" {
+			placed[i] = placement{m, m}
+		} else if placed[i], err = c.place(model, h, group, zone, p.DataDir, c.sharesHosts(hosts, group)); err != nil {
+			return Result{}, err
+		}
+	}
+	if err := c.write(group, placed); err != nil {
 		return Result{}, err
 	}
-	dirs := map[string]files{}
-	var joined member
-	for _, h := range hosts {
-		c.result.Hosts = append(c.result.Hosts, h.dir())
-		var exists bool
-		if joined, exists = c.find(h); exists {
-			continue
-		}
-		if err := c.checkNew(h); err != nil {
-			return Result{}, err
-		}
-		if joined, err = c.derive(model, h, map[string]map[string]string{brokerFile: {"brokerName": brokerName}}); err != nil {
-			return Result{}, err
-		}
-		dirs[h.dir()] = joined.files
-	}
-	created, err := createAll(dir, dirs)
-	c.result.Files = append(c.result.Files, created...)
-	return c.describe(joined), err
+	return c.describe(placed[len(placed)-1].member), nil
 }
 
-// modelBroker checks that the new group fits into the cluster, and returns the first broker with only the files that it reads.
-func (c *cluster) modelBroker(brokerName string, hosts []host) (member, error) {
-	var brokers []member
+// modelBroker checks that the new group fits into the cluster, and returns the first broker.
+func (c *cluster) modelBroker(group string, hosts []host) (brokerModel, error) {
 	for _, m := range c.members {
-		switch group, listed := m.keys[brokerFile]["brokerName"], slices.Contains(hosts, m.host); {
-		case listed && group != brokerName:
-			return member{}, fmt.Errorf("%w: %s is already a host of this cluster; a new replica group needs new hosts", ErrSpec, m.name)
-		case !listed && group == brokerName:
-			return member{}, fmt.Errorf("%w: the replica group %s exists, with the host %s; choose another --broker-name or, "+
-				"if that group is retired and forgotten, delete its hosts' directories", ErrSpec, group, m.name)
-		case m.files[brokerFile] != nil:
-			brokers = append(brokers, m)
+		if m.fileOf(group) != "" && !slices.Contains(hosts, m.host) {
+			return brokerModel{}, fmt.Errorf("%w: the replica group %s exists, with the host %s; choose another --broker-name or, "+
+				"if that group is retired and forgotten, delete its brokers' files", ErrSpec, group, m.name)
 		}
 	}
-	if brokers == nil {
-		return member{}, fmt.Errorf("%w: %s has no HOST/%s to copy; restore one", ErrDir, c.dir, brokerFile)
+	i := slices.IndexFunc(c.members, func(m member) bool { return m.broker() != nil })
+	if i < 0 {
+		return brokerModel{}, fmt.Errorf("%w: %s has no HOST/%s to copy; restore one", ErrDir, c.dir, brokerFile)
 	}
-	model := brokers[0]
-	for _, m := range brokers[1:] {
-		for _, key := range []string{"brokerClusterName", "namesrvAddr", "controllerAddr"} {
-			if !slices.Equal(sortedList(m.keys[brokerFile][key]), sortedList(model.keys[brokerFile][key])) {
-				return member{}, fmt.Errorf("%w: %s differs between %s and %s; correct the outdated file", ErrDir, key,
-					filepath.Join(c.dir, model.dir(), brokerFile), filepath.Join(c.dir, m.dir(), brokerFile))
-			}
-		}
+	file := c.members[i].brokers()[0]
+	if err := c.checkModel(c.members[i], file); err != nil {
+		return brokerModel{}, err
 	}
-	needed := map[string]bool{brokerFile: true}
-	for _, value := range model.keys[brokerFile] {
-		needed[path.Base(value)] = true
-	}
-	own := maps.Clone(model.files)
-	maps.DeleteFunc(own, func(name string, _ []byte) bool { return !needed[name] })
-	return newMember(model.host, own)
+	return newBrokerModel(c.members[i], file)
 }
 
 // listEntry matches an address or a peer in a list.
@@ -125,7 +101,5 @@ func Renew(dir string) (Result, error) {
 		c.result.Files, c.result.Hosts = append(c.result.Files, name), append(c.result.Hosts, m.dir())
 	}
 	c.result.Expires = ca.serverExpiry()
-	result := c.describe(renewed[0])
-	result.Units = nil // nothing has to start
-	return result, nil
+	return c.describe(renewed[0]), nil
 }

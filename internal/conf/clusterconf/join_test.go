@@ -80,7 +80,7 @@ func (o output) replace(text string) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	return Replace(o.dir, r)
+	return Replace(o.dir, r, nil)
 }
 
 // verify checks a host's certificate as a strict client would, shortly before it expires.
@@ -128,7 +128,7 @@ func TestJoinCopiesAnEditedBrokerWithTheCurrentSecrets(t *testing.T) {
 	o.write("admin/cluster.key", clusterauth.NewKey())
 	o.write("admin/admin.yml", "accessKey: admin\nsecretKey: 'new\\\"password'")
 	before := o.tree()
-	result, err := Join(o.dir, "b2", newHosts)
+	result, err := Join(o.dir, "b2", newHosts, Placement{})
 	require.NoError(t, err)
 	require.Equal(t, []string{"quorate-broker"}, result.Units)
 	require.Regexp(t, `(?s)cluster.key in the directories mq1, mq2, mq3 .*brokerIP2=192.0.2.1`, strings.Join(result.Warnings, "\n"))
@@ -145,7 +145,7 @@ func TestJoinCopiesAnEditedBrokerWithTheCurrentSecrets(t *testing.T) {
 	o.remove("mq6") // as after an interruption
 	before = o.tree()
 	for _, written := range []int{5, 0} {
-		result, err = Join(o.dir, "b2", newHosts)
+		result, err = Join(o.dir, "b2", newHosts, Placement{})
 		require.NoError(t, err)
 		require.Len(t, result.Files, written)
 		require.Subset(t, o.tree(), before)
@@ -157,7 +157,7 @@ func TestJoinAndReplaceNeedNoAdminDirectory(t *testing.T) {
 	_, err := Write(o.dir, spec("127.0.0.1,127.0.0.2,127.0.0.3"))
 	require.NoError(t, err)
 	o.remove("admin")
-	_, err = Join(o.dir, "b2", []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"})
+	_, err = Join(o.dir, "b2", []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"}, Placement{})
 	require.NoError(t, err)
 	result, err := o.replace("127.0.0.1=127.0.0.7")
 	require.NoError(t, err)
@@ -196,7 +196,7 @@ func TestReplaceGivesANewHostTheOldRoles(t *testing.T) {
 	// An interruption leaves the new host or a survivor unwritten.
 	finished := o.tree()
 	o.write("mq2/proxy.conf", before["mq2/proxy.conf"])
-	_, err = Join(o.dir, "b2", newHosts)
+	_, err = Join(o.dir, "b2", newHosts, Placement{})
 	require.ErrorContains(t, err, "repeat --replace mq3=2001:db8::7")
 	_, err = o.replace("mq3=2001:db8::7")
 	require.NoError(t, err)
@@ -275,7 +275,7 @@ func TestRenewChangesOnlyCertificates(t *testing.T) {
 
 func TestBadInputChangesNothing(t *testing.T) {
 	join := func(name, hosts string) func(output) (Result, error) {
-		return func(o output) (Result, error) { return Join(o.dir, name, strings.Split(hosts, ",")) }
+		return func(o output) (Result, error) { return Join(o.dir, name, strings.Split(hosts, ","), Placement{}) }
 	}
 	replace := func(text string) func(output) (Result, error) {
 		return func(o output) (Result, error) { return o.replace(text) }
@@ -285,23 +285,22 @@ func TestBadInputChangesNothing(t *testing.T) {
 		run           func(output) (Result, error)
 		want          error
 	}{
-		"existing group":      {run: join("b", "x,y,z"), want: ErrSpec},
-		"host of the cluster": {run: join("b2", "x,y,mq3"), want: ErrSpec},
-		"loopback group":      {run: join("b2", "127.0.0.1,127.0.0.2,127.0.0.3"), want: ErrSpec},
-		"reserved name":       {run: join("b2", "x,y,admin"), want: ErrSpec},
-		"group name":          {run: join("b\nx=y", "x,y,z"), want: ErrSpec},
-		"file in the way":     {"z", "notes", join("b2", "x,y,z"), fs.ErrExist},
-		"lists differ":        {"mq2/broker.conf", "namesrvAddr=other:9876", join("b2", "x,y,z"), ErrDir},
-		"short key":           {"admin/cluster.key", "short", join("b2", "x,y,z"), ErrDir},
-		"no CA key":           {"admin/ca.key", "", replace("mq3=mq7"), ErrDir},
-		"no CA certificate":   {"admin/ca.crt", "", func(o output) (Result, error) { return Renew(o.dir) }, ErrDir},
-		"malformed file":      {"mq2/proxy.conf", `a=\u1`, replace("mq3=mq7"), ErrDir},
-		"unknown host":        {run: replace("mq9=mq7"), want: ErrSpec},
-		"survivor as new":     {run: replace("mq3=mq2"), want: ErrSpec},
-		"same name":           {run: replace("mq3=mq3"), want: ErrSpec},
-		"virtual address":     {run: replace("mq3=" + testVIP), want: ErrSpec},
-		"path":                {run: replace("mq3=../x"), want: ErrSpec},
-		"no pair":             {run: replace("mq3"), want: ErrSpec},
+		"existing group":    {run: join("b", "x,y,z"), want: ErrSpec},
+		"loopback group":    {run: join("b2", "127.0.0.1,127.0.0.2,127.0.0.3"), want: ErrSpec},
+		"reserved name":     {run: join("b2", "x,y,admin"), want: ErrSpec},
+		"group name":        {run: join("b\nx=y", "x,y,z"), want: ErrSpec},
+		"file in the way":   {"z", "notes", join("b2", "x,y,z"), fs.ErrExist},
+		"lists differ":      {"mq2/broker.conf", "namesrvAddr=other:9876", join("b2", "x,y,z"), ErrDir},
+		"short key":         {"admin/cluster.key", "short", join("b2", "x,y,z"), ErrDir},
+		"no CA key":         {"admin/ca.key", "", replace("mq3=mq7"), ErrDir},
+		"no CA certificate": {"admin/ca.crt", "", func(o output) (Result, error) { return Renew(o.dir) }, ErrDir},
+		"malformed file":    {"mq2/proxy.conf", `a=\u1`, replace("mq3=mq7"), ErrDir},
+		"unknown host":      {run: replace("mq9=mq7"), want: ErrSpec},
+		"survivor as new":   {run: replace("mq3=mq2"), want: ErrSpec},
+		"same name":         {run: replace("mq3=mq3"), want: ErrSpec},
+		"virtual address":   {run: replace("mq3=" + testVIP), want: ErrSpec},
+		"path":              {run: replace("mq3=../x"), want: ErrSpec},
+		"no pair":           {run: replace("mq3"), want: ErrSpec},
 	} {
 		o := secured(t)
 		if c.content != "" {

@@ -54,8 +54,11 @@ func (r Replacement) Apply(address string) string {
 
 // Replace writes the files of a host that takes over another's roles, and puts it into the address lists of all files in dir.
 // Its Controller gets an id that was never used. The old host's directory is moved first and records the replacement, so a
-// repeated call finishes an interrupted one.
-func Replace(dir string, r Replacement) (Result, error) {
+// repeated call finishes an interrupted one. zones is empty, or has the zone of the new host.
+func Replace(dir string, r Replacement, zones []string) (Result, error) {
+	if err := checkZones(zones, 1); err != nil {
+		return Result{}, err
+	}
 	c, err := load(dir)
 	if err != nil {
 		return Result{}, err
@@ -70,12 +73,12 @@ func Replace(dir string, r Replacement) (Result, error) {
 		lists.newID = cmp.Or(c.listedControllerID(r.next, lists.oldID), lists.newID)
 	}
 	if !exists {
-		if next, err = c.successor(old, lists); err != nil {
+		if next, err = c.successor(old, lists, zones); err != nil {
 			return Result{}, err
 		}
 	}
 	if !moved {
-		archive := filepath.Join(dir, replacedDir, fmt.Sprintf("%04d.%s=%s", len(c.replaced)+1, r.old.dir(), r.next.dir()))
+		archive := filepath.Join(dir, replacedDir, archiveName(len(c.replaced), r))
 		if err := os.MkdirAll(filepath.Dir(archive), 0o750); err != nil {
 			return Result{}, err
 		}
@@ -88,21 +91,27 @@ func Replace(dir string, r Replacement) (Result, error) {
 			return Result{}, err
 		}
 	}
-	c.result.Hosts = []string{r.next.dir()}
+	c.result.addInstall(r.next, nil, next.units())
 	if err := c.updateSurvivors(r.old, lists); err != nil {
 		return Result{}, err
 	}
+	c.members = append(slices.DeleteFunc(c.members, func(m member) bool { return m.host == r.old || m.host == r.next }), next)
 	return c.describe(next), nil
+}
+
+// archiveName names the record that follows earlier ones.
+func archiveName(earlier int, r Replacement) string {
+	return fmt.Sprintf("%04d.%s=%s", earlier+1, r.old.dir(), r.next.dir())
 }
 
 // findReplaced returns the old host, and whether an earlier call has moved its directory.
 func (c *cluster) findReplaced(r Replacement) (old member, moved bool, err error) {
 	_, taken := c.find(r.next)
 	if old, found := c.find(r.old); found {
-		if _, err := os.Lstat(filepath.Join(c.dir, r.next.dir())); err == nil {
-			return member{}, false, fmt.Errorf("%w: %s exists; a replacement needs a new host", ErrSpec, filepath.Join(c.dir, r.next.dir()))
+		if len(old.keys) == 0 {
+			return member{}, false, fmt.Errorf("%w: all brokers have moved away from %s, so it needs no replacement; delete its directory", ErrSpec, old.name)
 		}
-		return old, false, c.checkReplacementFinished()
+		return old, false, cmp.Or(c.checkAbsent(r.next), c.checkReplacementFinished())
 	}
 	for i, earlier := range slices.Backward(c.replaced) {
 		if earlier.old.host != r.old {
@@ -120,17 +129,26 @@ func (c *cluster) findReplaced(r Replacement) (old member, moved bool, err error
 	return member{}, false, fmt.Errorf("%w: %s is not a host in %s; its hosts are %s", ErrSpec, r.old.name, c.dir, strings.Join(names, ", "))
 }
 
-func (c *cluster) successor(old member, lists addressLists) (member, error) {
+func (c *cluster) successor(old member, lists addressLists, zones []string) (member, error) {
 	if err := c.checkNew(lists.to); err != nil {
 		return member{}, err
 	}
-	changes := map[string]map[string]string{}
-	for _, name := range roleFiles {
-		changes[name] = lists.changes(old.keys[name])
+	zone, err := c.successorZone(old, lists.to, zones)
+	if err != nil {
+		return member{}, err
 	}
-	for file, key := range map[string]string{namesrvFile: "namesrvAddr", controllerFile: "controllerAddr"} {
-		if old.files[file] != nil && old.keys[brokerFile][key] != "" && changes[brokerFile][key] == "" {
-			c.warn("%s in the %s of %s does not name that host; put %s into the list yourself", key, brokerFile, old.name, lists.to.name)
+	changes := map[string]map[string]string{}
+	for _, name := range old.confs() {
+		changes[name] = lists.changes(old.keys[name])
+		if name == controllerFile || BrokerUnit(name) != "" {
+			changes[name][zoneKey] = zone
+		}
+	}
+	for _, broker := range old.brokers() {
+		for file, key := range map[string]string{namesrvFile: "namesrvAddr", controllerFile: "controllerAddr"} {
+			if old.files[file] != nil && old.keys[broker][key] != "" && changes[broker][key] == "" {
+				c.warn("%s in the %s of %s does not name that host; put %s into the list yourself", key, broker, old.name, lists.to.name)
+			}
 		}
 	}
 	if lists.oldID != "" {
@@ -141,7 +159,7 @@ func (c *cluster) successor(old member, lists addressLists) (member, error) {
 
 func (c *cluster) updateSurvivors(old host, lists addressLists) error {
 	for _, m := range c.members {
-		for _, name := range roleFiles {
+		for _, name := range m.confs() {
 			changed := lists.changes(m.keys[name])
 			if m.host == old || len(changed) == 0 {
 				continue
@@ -156,10 +174,11 @@ func (c *cluster) updateSurvivors(old host, lists addressLists) error {
 	return nil
 }
 
-func (c *cluster) loadReplacements() error {
-	entries, err := os.ReadDir(filepath.Join(c.dir, replacedDir))
+// loadArchive reads replacedDir or movedDir.
+func loadArchive(dir string) (all []replacement, err error) {
+	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+		return nil, err
 	}
 	for _, e := range entries {
 		match := replacedName.FindStringSubmatch(e.Name())
@@ -171,13 +190,13 @@ func (c *cluster) loadReplacements() error {
 		if !oldValid || !valid {
 			continue
 		}
-		old, err := loadMember(filepath.Join(c.dir, replacedDir, e.Name()), oldHost)
+		old, err := loadMember(filepath.Join(dir, e.Name()), oldHost)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		c.replaced = append(c.replaced, replacement{old, next})
+		all = append(all, replacement{old, next})
 	}
-	return nil
+	return all, nil
 }
 
 // checkReplacementFinished fails while an address list still names the host that was replaced last.
@@ -188,7 +207,7 @@ func (c *cluster) checkReplacementFinished() error {
 	last := c.replaced[len(c.replaced)-1]
 	lists := addressLists{names: last.old.names(), to: last.next}
 	for _, m := range c.members {
-		for _, name := range roleFiles {
+		for _, name := range m.confs() {
 			if len(lists.changes(m.keys[name])) > 0 {
 				return fmt.Errorf("%w: %s still names %s; first repeat --replace %s=%s", ErrDir,
 					filepath.Join(c.dir, m.dir(), name), last.old.name, last.old.name, last.next.name)
@@ -202,7 +221,7 @@ func (m member) controllerID() string { return m.keys[controllerFile]["controlle
 
 // names returns the names under which address lists may know the host.
 func (m member) names() []string {
-	names := []string{m.name, hostOf(m.keys[brokerFile]["brokerIP1"])}
+	names := []string{m.name, hostOf(m.broker()["brokerIP1"])}
 	for _, peer := range splitList(m.keys[controllerFile]["controllerDLegerPeers"]) {
 		if address, own := strings.CutPrefix(peer, m.controllerID()+"-"); own {
 			names = append(names, hostOf(address))

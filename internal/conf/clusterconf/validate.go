@@ -18,7 +18,8 @@ import (
 var ErrSpec = errors.New("invalid cluster")
 
 const (
-	hostCount        = 3
+	hostCount        = 3  // of a replica group, and of the other roles
+	groupsMax        = 26 // broker-a to broker-z
 	hostNameBytesMax = 253
 )
 
@@ -44,9 +45,15 @@ func (h host) bind() string {
 	return "0.0.0.0"
 }
 
-func parseHosts(texts []string) ([]host, error) {
-	if len(texts) != hostCount {
-		return nil, fmt.Errorf("%w: exactly %d hosts are required, got %d; use --hosts a,b,c", ErrSpec, hostCount, len(texts))
+// parseHosts reads the hosts of some replica groups. Each host must get a broker.
+func parseHosts(texts []string, groups int) ([]host, error) {
+	switch n := len(texts); {
+	case groups == 1 && n != hostCount:
+		return nil, fmt.Errorf("%w: exactly %d hosts are required, got %d; use --hosts a,b,c", ErrSpec, hostCount, n)
+	case n < hostCount:
+		return nil, fmt.Errorf("%w: at least %d hosts are required, got %d; use --hosts a,b,c", ErrSpec, hostCount, n)
+	case (n-1)/hostCount >= groups:
+		return nil, fmt.Errorf("%w: %d replica groups have fewer brokers than the %d hosts; raise --groups, or name fewer hosts", ErrSpec, groups, n)
 	}
 	var hosts []host
 	for _, text := range texts {
@@ -115,10 +122,18 @@ func checkName(name string) error {
 }
 
 func (s Spec) validate() error {
-	if err := cmp.Or(checkName(s.Cluster), checkName(s.BrokerName)); err != nil {
-		return err
+	if s.Groups < 0 || s.Groups > groupsMax {
+		return fmt.Errorf("%w: --groups must be from 1 to %d; add further groups with --join", ErrSpec, groupsMax)
 	}
-	for _, dir := range []string{s.ConfigDir, s.DataDir} {
+	return cmp.Or(checkName(s.Cluster), checkName(s.BrokerName), checkZones(s.Zones, len(s.Hosts)), checkDirs(s.ConfigDir, s.DataDir))
+}
+
+func (p Placement) validate(hosts int) error {
+	return cmp.Or(checkZones(p.Zones, hosts), checkDirs(p.DataDir))
+}
+
+func checkDirs(dirs ...string) error {
+	for _, dir := range dirs {
 		relative := dir != "" && !path.IsAbs(dir) && !filepath.IsAbs(dir)
 		if relative || !utf8.ValidString(dir) || strings.ContainsFunc(dir, unicode.IsControl) {
 			return fmt.Errorf("%w: directory %.300q must be an absolute path without control characters", ErrSpec, dir)

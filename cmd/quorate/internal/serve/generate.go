@@ -42,19 +42,23 @@ func newGenerateConfigCommand() *cobra.Command {
 	var f generateFlags
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Write the configuration of a three-host cluster that survives the loss of any one host",
+		Short: "Write the configuration of a cluster that survives the loss of any one host",
 		Long: "Write one directory per host with namesrv.conf, controller.conf, broker.conf, proxy.conf and the shared cluster.key,\n" +
 			"and the directory admin for the administrator. A send is acknowledged once two brokers have it on disk.\n" +
 			"An existing cluster is never overwritten. With three loopback addresses, the cluster runs on this machine from the\n" +
 			"output directory.\n\n" +
-			"--join extends such a directory: with a replica group, a replacement host or renewed certificates. New hosts get copies\n" +
-			"of an existing host's files, with your edits. The command contacts no server, and can be repeated.",
+			"--groups places several replica groups on three or more hosts; the first three also run the other roles. A host's further\n" +
+			"brokers get broker.NAME.conf, the unit quorate-broker@NAME, and ports in steps of ten.\n\n" +
+			"--join extends such a directory: with a replica group, a replacement host, a moved replica or renewed certificates. New\n" +
+			"servers get copies of existing files, with your edits. The command contacts no server, and can be repeated.",
 		Example: "  quorate generate config --hosts mq1,mq2,mq3 --secure\n" +
 			"  quorate generate config --hosts mq1,mq2,mq3 --secure --vip 192.0.2.100\n" +
 			"  quorate generate config --hosts mq1,mq2,mq3 --secure --tier-url s3://backups/mq --tier-credentials s3.yml\n" +
+			"  quorate generate config --hosts mq1,mq2,mq3 --secure --groups 3 --zones a,b,c\n" +
 			"  quorate generate config --hosts 127.0.0.1,127.0.0.2,127.0.0.3 --dir trial\n" +
 			"  quorate generate config --join quorate-cluster --broker-name broker-b --hosts mq4,mq5,mq6\n" +
 			"  quorate generate config --join quorate-cluster --replace mq3=mq7\n" +
+			"  quorate generate config --join quorate-cluster --replace mq3=mq4 --broker-name broker-c\n" +
 			"  quorate generate config --join quorate-cluster --renew",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
@@ -68,7 +72,9 @@ func newGenerateConfigCommand() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringSliceVar(&f.spec.Hosts, "hosts", nil, "three host names or IP addresses, separated by commas")
+	flags.StringSliceVar(&f.spec.Hosts, "hosts", nil, "three host names or IP addresses, separated by commas; more with --groups")
+	flags.IntVar(&f.spec.Groups, "groups", 1, "number of replica groups, named broker-a, broker-b and so on")
+	flags.StringSliceVar(&f.spec.Zones, "zones", nil, "the availability zone or rack of each of --hosts, or of the new host of --replace")
 	flags.StringVar(&f.dir, "dir", "quorate-cluster", "output directory")
 	flags.StringVar(&f.spec.Cluster, "cluster", "DefaultCluster", "cluster name")
 	flags.StringVar(&f.spec.BrokerName, "broker-name", "broker-a", "name of the replica group")
@@ -77,7 +83,7 @@ func newGenerateConfigCommand() *cobra.Command {
 	flags.BoolVar(&f.spec.Secure, "secure", false, "require TLS and a user of every client; create a CA, an administrator and a saved context")
 	flags.StringVar(&f.spec.VIP, "vip", "", "unused IP `address` of the hosts' subnet, which keepalived moves between the proxies")
 	flags.StringVar(&f.join, "join", "", "`directory` of an existing cluster; alone, adds the replica group --broker-name on --hosts")
-	flags.StringVar(&f.replace, "replace", "", "with --join: give a new host the roles of another, as `OLD=NEW`")
+	flags.StringVar(&f.replace, "replace", "", "with --join: give a new host the roles of another, as `OLD=NEW`; with --broker-name, move only that broker")
 	flags.BoolVar(&f.renew, "renew", false, "with --join: issue new server certificates")
 	f.addTierFlags(cmd)
 	return cmd
@@ -90,8 +96,12 @@ func (f *generateFlags) run(cmd *cobra.Command) error {
 		return cli.Usagef("--replace and --renew need --join DIR, the directory that generate config wrote for the cluster")
 	case given("vip") && f.spec.VIP == "":
 		return cli.Usagef("--vip needs an IP address")
+	case given("zones") && len(f.spec.Zones) == 0:
+		return cli.Usagef("--zones needs one zone per host, as in --zones a,b,c")
 	case !given("join"):
 		return f.create(cmd)
+	case given("replace") && given("broker-name"):
+		return f.moveBroker(cmd)
 	case given("replace"):
 		return f.replaceHost(cmd)
 	case f.renew:
@@ -102,7 +112,7 @@ func (f *generateFlags) run(cmd *cobra.Command) error {
 
 // checkJoinFlags refuses the flags that one form of --join would ignore.
 func checkJoinFlags(cmd *cobra.Command, form string, allowed ...string) error {
-	names := []string{"hosts", "dir", "cluster", "broker-name", "config-dir", "data-dir", "secure", "vip", "replace", "renew", "tier-url"}
+	names := []string{"hosts", "dir", "cluster", "broker-name", "config-dir", "data-dir", "secure", "vip", "replace", "renew", "tier-url", "groups", "zones"}
 	for _, name := range slices.Concat(names, s3Flags) {
 		if cmd.Flags().Changed(name) && !slices.Contains(allowed, name) {
 			return cli.Usagef("--%s does not apply to %s, which takes the settings from the cluster's files; leave it out", name, form)
@@ -112,6 +122,14 @@ func checkJoinFlags(cmd *cobra.Command, form string, allowed ...string) error {
 }
 
 func (f *generateFlags) create(cmd *cobra.Command) error {
+	switch {
+	case f.spec.Groups < 1:
+		return cli.Usagef("--groups must be at least 1")
+	case f.spec.Groups > 1 && cmd.Flags().Changed("broker-name"):
+		return cli.Usagef("--groups names the replica groups broker-a, broker-b and so on; leave out --broker-name, or add each group with --join")
+	case len(f.spec.Hosts) > 3 && !cmd.Flags().Changed("groups"):
+		return cli.Usagef("one replica group needs exactly 3 hosts, got %d; use --hosts a,b,c, or add --groups", len(f.spec.Hosts))
+	}
 	if err := f.completeTier(cmd); err != nil {
 		return err
 	}
@@ -134,28 +152,48 @@ func (f *generateFlags) create(cmd *cobra.Command) error {
 }
 
 func (f *generateFlags) addGroup(cmd *cobra.Command) error {
-	if err := checkJoinFlags(cmd, "--join", "hosts", "broker-name"); err != nil {
+	if err := checkJoinFlags(cmd, "--join", "hosts", "broker-name", "zones", "data-dir"); err != nil {
 		return err
 	}
 	if !cmd.Flags().Changed("broker-name") {
 		return cli.Usagef("--join needs --broker-name and --hosts for a new replica group, or --replace OLD=NEW, or --renew")
 	}
-	result, err := clusterconf.Join(f.join, f.spec.BrokerName, f.spec.Hosts)
+	result, err := clusterconf.Join(f.join, f.spec.BrokerName, f.spec.Hosts, f.placement())
 	if errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%w; nothing was written: move it away", err)
 	} else if err != nil {
 		return err
 	}
 	out := generated{Result: result, dir: f.join}
-	return out.emit(cmd, out.installText()+"\n\nThen give the group topics, with their users, rules and consumer groups:\n  quorate topic spread TOPIC")
+	return out.emit(cmd, out.installText()+"\n\nThen give the group topics, with their users, rules and consumer groups:\n  quorate topic spread TOPIC"+out.settingsText())
+}
+
+func (f *generateFlags) placement() clusterconf.Placement {
+	return clusterconf.Placement{Zones: f.spec.Zones, DataDir: f.spec.DataDir}
+}
+
+func (f *generateFlags) moveBroker(cmd *cobra.Command) error {
+	replacement, err := clusterconf.ParseReplacement(f.replace)
+	if err = cmp.Or(checkJoinFlags(cmd, "--replace", "replace", "broker-name", "zones", "data-dir"), err); err != nil {
+		return err
+	}
+	result, err := clusterconf.Move(f.join, f.spec.BrokerName, replacement, f.placement())
+	if err != nil {
+		return err
+	}
+	out := generated{Result: result, dir: f.join}
+	oldName, newName := replacement.Names()
+	return out.emit(cmd, fmt.Sprintf("%s\n\nThen wait for its copy. This drains the old broker, and exits with 1 while that runs:\n"+
+		"  quorate cluster replace %s %s --broker %s\nStop the old broker on %[2]s, and repeat that command:\n  sudo systemctl disable --now %[5]s%[6]s",
+		out.installText(), oldName, newName, f.spec.BrokerName, result.Stop, out.settingsText()))
 }
 
 func (f *generateFlags) replaceHost(cmd *cobra.Command) error {
 	replacement, err := clusterconf.ParseReplacement(f.replace)
-	if err = cmp.Or(checkJoinFlags(cmd, "--replace", "replace"), err); err != nil {
+	if err = cmp.Or(checkJoinFlags(cmd, "--replace", "replace", "zones"), err); err != nil {
 		return err
 	}
-	result, err := clusterconf.Replace(f.join, replacement)
+	result, err := clusterconf.Replace(f.join, replacement, f.spec.Zones)
 	if err != nil {
 		return err
 	}

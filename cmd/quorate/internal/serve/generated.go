@@ -111,24 +111,52 @@ func (g *generated) emit(cmd *cobra.Command, text string) error {
 	return cli.Emit(cmd, g, "Wrote:\n  %s\n\n%s", strings.Join(g.Files, "\n  "), text)
 }
 
-// installText says how to start the new hosts.
+// installText says how to start the new servers.
 func (g *generated) installText() string {
-	needs := cli.Only(slices.Contains(g.Units, "quorate-vip"), "\nThe virtual IP address needs the packages keepalived and curl on each host.")
-	plainNames := !slices.ContainsFunc(g.Hosts, func(dir string) bool { return strings.Contains(dir, "_") }) // not IPv6
+	if g.Installs == nil {
+		return g.installTextOf(clusterconf.Install{Hosts: g.Hosts, Units: g.Units})
+	}
+	var parts []string
+	for _, install := range g.Installs {
+		parts = append(parts, "For "+strings.Join(install.Hosts, ", ")+":\n"+g.installTextOf(install))
+	}
+	return strings.Join(parts, "\n\n")
+}
+
+func (g *generated) installTextOf(install clusterconf.Install) string {
+	needs := cli.Only(slices.Contains(install.Units, "quorate-vip"), "\nThe virtual IP address needs the packages keepalived and curl on each host.")
+	plainNames := !slices.ContainsFunc(install.Hosts, func(dir string) bool { return strings.Contains(dir, "_") }) // not IPv6
 	if g.ConfigDir == clusterconf.DefaultConfigDir && plainNames {
-		return fmt.Sprintf("Copy the files to the hosts:\n  for host in %s; do scp -rp %s/$host $host:quorate-conf; done\nOn each of them, run:\n"+
-			"  sudo install -o quorate -g quorate -m 600 quorate-conf/* %s/\n  sudo systemctl enable --now %s",
-			strings.Join(g.Hosts, " "), shellWord(g.dir), g.ConfigDir, strings.Join(g.Units, " ")) + needs
+		copying, sources := fmt.Sprintf("scp -rp %s/$host $host:quorate-conf; ", shellWord(g.dir)), "quorate-conf/*"
+		if install.Files != nil {
+			copying, sources = "", ""
+			for _, name := range install.Files {
+				copying += fmt.Sprintf("scp -p %s/$host/%s $host:%[2]s; ", shellWord(g.dir), shellWord(name))
+				sources = strings.TrimSpace(sources + " " + shellWord(name))
+			}
+		}
+		return fmt.Sprintf("Copy the files to the hosts:\n  for host in %s; do %sdone\nOn each of them, run:\n"+
+			"  sudo install -o quorate -g quorate -m 600 %s %s/\n  sudo systemctl enable --now %s",
+			strings.Join(install.Hosts, " "), copying, sources, g.ConfigDir, strings.Join(install.Units, " ")) + needs
 	}
 	lines := []string{fmt.Sprintf("Each host's files belong in %s. Start its servers from there:", g.ConfigDir)}
-	for _, unit := range g.Units {
-		if role := strings.TrimPrefix(unit, "quorate-"); role == "vip" {
+	if install.Files != nil {
+		lines[0] = fmt.Sprintf("Add only %s to %s. Start the broker from there:", strings.Join(install.Files, ", "), g.ConfigDir)
+	}
+	for _, unit := range install.Units {
+		if role, file := clusterconf.UnitCommand(unit); role == "vip" {
 			lines = append(lines, "sudo quorate-vip keepalived.conf")
 		} else {
-			lines = append(lines, fmt.Sprintf("quorate %s -c %s.conf", role, role))
+			lines = append(lines, fmt.Sprintf("quorate %s -c %s", role, file))
 		}
 	}
 	return strings.Join(lines, "\n  ") + needs
+}
+
+// settingsText says how the existing brokers get the settings of shared hosts.
+func (g *generated) settingsText() string {
+	return cli.Only(g.ClusterSettings != nil, "\n\nHosts run several brokers. Unless you have done so, let the Controllers spread the masters evenly:\n"+
+		"  quorate cluster config set "+strings.Join(g.ClusterSettings, " "))
 }
 
 func (g *generated) administrationText(secure bool) string {
