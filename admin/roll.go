@@ -51,6 +51,9 @@ func (c *Client) PlanRoll(ctx context.Context, roles []Role, skip []string) (*Ro
 	return r, nil
 }
 
+// Inventory returns the cluster as it was when the roll was planned.
+func (r *Roll) Inventory() Inventory { return r.start }
+
 // Pending returns the servers that are still to restart, the next one first. An election can change the order.
 func (r *Roll) Pending() []Server {
 	rank := func(s Server) int {

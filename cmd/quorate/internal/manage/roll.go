@@ -38,12 +38,13 @@ The command must restart that server. After each one, roll waits until the serve
 It does not begin on an unhealthy cluster, and stops at the first failure.
 
 In the command, {host} and {port} are the server's address, {role} is namesrv, controller, broker or proxy, and {name} is the
-broker name or Controller id, or the role again.`,
-		Example: "  quorate cluster roll --exec 'ssh {host} sudo systemctl restart quorate-{role}'\n" +
+broker name or Controller id, or the role again. {unit} is its systemd unit, such as quorate-proxy, quorate-broker or
+quorate-broker@NAME; that of a broker follows from the name of its configuration file.`,
+		Example: "  quorate cluster roll --exec 'ssh {host} sudo systemctl restart {unit}'\n" +
 			"  quorate cluster roll --exec './upgrade.sh {host} {role}' --role broker --dry-run",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if strings.TrimSpace(o.template) == "" || o.timeout <= 0 {
-				return cli.Usagef("give a positive --timeout, and the command that restarts one server: --exec 'ssh {host} sudo systemctl restart quorate-{role}'")
+				return cli.Usagef("give a positive --timeout, and the command that restarts one server: --exec 'ssh {host} sudo systemctl restart {unit}'")
 			}
 			return withProxies(cmd, o.proxies, func(ctx context.Context, c cli.Cluster) error {
 				return cli.WithResults(cmd, func(r *cli.Results) error {
@@ -74,7 +75,7 @@ func (o *roller) roll(ctx context.Context, a *admin.Client, r *cli.Results) erro
 	if err != nil {
 		return err
 	}
-	lines, err := rollCommands(o.template, plan.Pending())
+	lines, err := rollCommands(o.template, plan.Pending(), plan.Inventory())
 	if err != nil {
 		return err
 	}
@@ -122,7 +123,7 @@ func (o *roller) restart(ctx context.Context, cmd *cobra.Command, plan *admin.Ro
 
 // rollCommands returns the command line for each address. Hosts and names come from the network, so it refuses any that a
 // shell could interpret.
-func rollCommands(template string, servers []admin.Server) (map[string]string, error) {
+func rollCommands(template string, servers []admin.Server, inv admin.Inventory) (map[string]string, error) {
 	lines, users := map[string]string{}, map[string]admin.Server{}
 	for _, s := range servers {
 		name := s.Name
@@ -136,9 +137,16 @@ func rollCommands(template string, servers []admin.Server) (map[string]string, e
 					"only letters, digits and _:.- are", values[i], s.String(), values[i+1])
 			}
 		}
+		if strings.Contains(template, "{unit}") {
+			unit, err := unitOf(inv, s) // always a plain word, apart from its @
+			if err != nil {
+				return nil, fmt.Errorf("nothing was restarted: %w", err)
+			}
+			values = append(values, "{unit}", unit)
+		}
 		line := strings.NewReplacer(values...).Replace(template)
 		if other, twice := users[line]; twice {
-			return nil, cli.Usagef("%s and %s would get the same command; use {host}, {role}, {port} or {name} to tell them apart", other, s)
+			return nil, cli.Usagef("%s and %s would get the same command; use {host}, {unit}, {role}, {port} or {name} to tell them apart", other, s)
 		}
 		lines[s.Addr], users[line] = line, s
 	}
