@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-// Replacement is the result of ReplaceHost, also after an error.
+// Replacement is the result of ReplaceHost or ReplaceBroker, also after an error.
 type Replacement struct {
 	Steps      []string `json:"steps"`       // what this call changed
 	Warnings   []string `json:"warnings"`    // lists that a restart would reset
@@ -23,11 +23,12 @@ type Replacement struct {
 	Switched bool `json:"switched"`
 }
 
-// replacer is one call of ReplaceHost.
+// replacer is one call of ReplaceHost or ReplaceBroker.
 type replacer struct {
 	*Client
 	Replacement
 	oldHost, newHost string
+	group            string // the only replica group to move; empty for all servers of the host
 	progress         func(string)
 
 	inv         Inventory
@@ -41,16 +42,23 @@ type replacer struct {
 //
 // Servers first get lists with both hosts, so that whichever Controller leads is reachable at every step.
 func (c *Client) ReplaceHost(ctx context.Context, oldHost, newHost string, progress func(string)) (Replacement, error) {
-	r := &replacer{
+	r := c.newReplacer(oldHost, newHost, progress)
+	return r.run(ctx, r.check, operation.Begin, r.addToLists, r.swapControllers, r.awaitNameServers, r.swapBrokers, r.awaitStaticBrokers, r.removeFromLists)
+}
+
+func (c *Client) newReplacer(oldHost, newHost string, progress func(string)) *replacer {
+	return &replacer{
 		Client: c, oldHost: oldHost, newHost: newHost, progress: progress,
 		Replacement: Replacement{Steps: []string{}, Warnings: []string{}, NotUpdated: []string{}},
 	}
-	if err := r.check(ctx); err != nil {
+}
+
+// run takes the steps if check passes, and then waits until the old servers are forgotten.
+func (r *replacer) run(ctx context.Context, check func(context.Context) error, steps ...func(context.Context) error) (Replacement, error) {
+	if err := check(ctx); err != nil {
 		return r.Replacement, fmt.Errorf("nothing was changed: %w", err)
 	}
-	for _, step := range []func(context.Context) error{
-		operation.Begin, r.addToLists, r.swapControllers, r.awaitNameServers, r.swapBrokers, r.awaitStaticBrokers, r.removeFromLists,
-	} {
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return r.Replacement, fmt.Errorf("%w\n%w: repeat the command to continue", err, ErrIncomplete)
 		}
@@ -59,9 +67,13 @@ func (c *Client) ReplaceHost(ctx context.Context, oldHost, newHost string, progr
 	for _, s := range r.NotUpdated {
 		left = append(left, fmt.Errorf("%s was not updated; start it", s))
 	}
+	stop := "the servers"
+	if r.group != "" {
+		stop = "that broker"
+	}
 	for _, s := range r.inv.Of(RoleBroker) {
 		if s.Err == nil && r.onOld(s.Addr) {
-			left = append(left, fmt.Errorf("%s is still running; stop the servers on %s", s, oldHost))
+			left = append(left, fmt.Errorf("%s is still running; stop %s on %s", s, stop, r.oldHost))
 		}
 	}
 	if len(left) > 0 {
@@ -75,15 +87,23 @@ func (c *Client) ReplaceHost(ctx context.Context, oldHost, newHost string, progr
 
 // awaitExpiry waits until NameServers no longer list the old host's servers, so that the next command does not miss them.
 func (r *replacer) awaitExpiry(ctx context.Context) error {
-	after := New(r.remoting, ReplaceInList(r.Client.nameServers, r.oldHost, r.newHost))
+	after, what := New(r.remoting, ReplaceInList(r.Client.nameServers, r.oldHost, r.newHost)), r.oldHost
+	if r.group != "" {
+		after, what = r.Client, fmt.Sprintf("the broker of %s on %s", r.group, r.oldHost)
+	}
 	oldIPs := namesByIP(ctx, []string{r.oldHost}) // NameServers know a proxy only by its IP address
-	return r.await(ctx, "the NameServers to forget "+r.oldHost, func() error {
+	return r.await(ctx, "the NameServers to forget "+what, func() error {
 		inv, err := after.Inventory(ctx)
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(inv.Servers, func(s Server) bool { return s.Err != nil && (r.onOld(s.Addr) || oldIPs[s.Host] != "") })
-		if i < 0 {
+		i := slices.IndexFunc(inv.Servers, func(s Server) bool {
+			return s.Err != nil && r.covers(s.Name) && (r.onOld(s.Addr) || oldIPs[s.Host] != "")
+		})
+		switch {
+		case i < 0 && r.group != "":
+			return nil
+		case i < 0:
 			return r.checkAnnouncements(inv)
 		}
 		return errors.Join(fmt.Errorf("%s is still listed", inv.Servers[i]), r.unregisterOld(ctx, inv))
@@ -107,7 +127,7 @@ func (r *replacer) unregisterOld(ctx context.Context, inv Inventory) (failures e
 	for _, e := range inv.nameServers {
 		for _, b := range e.cluster.All() {
 			for id, addr := range b.BrokerAddrs {
-				if !r.onOld(addr) {
+				if !r.onOld(addr) || !r.covers(b.BrokerName) {
 					continue
 				}
 				err := r.call(ctx, e.addr, &protocol.UnRegisterBrokerRequest{ClusterName: b.Cluster, BrokerName: b.BrokerName, BrokerAddr: addr, BrokerID: id}, nil, nil, nil)
@@ -119,6 +139,9 @@ func (r *replacer) unregisterOld(ctx context.Context, inv Inventory) (failures e
 	}
 	return failures
 }
+
+// covers reports whether the old host's server of that name is to be replaced.
+func (r *replacer) covers(name string) bool { return r.group == "" || name == r.group }
 
 func (r *replacer) onOld(addr string) bool { return strings.EqualFold(hostOf(addr), r.oldHost) }
 func (r *replacer) onNew(addr string) bool { return strings.EqualFold(hostOf(addr), r.newHost) }

@@ -101,6 +101,48 @@ func TestReplaceABrokerHost(t *testing.T) {
 	})
 }
 
+func TestMoveOneBroker(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g, a := rig.ControlledGroup("g", 3, cluster.Keys{"totalReplicas": "3"}), rig.Admin()
+		g.Settled()
+		master := g.SendSomewhere("before")
+		old, successor := g.Nodes[master], rig.NewBroker("g", g.Nodes[0].Keys)
+		move := func(group, from string, to *cluster.Node) (admin.Replacement, error) {
+			ctx, cancel := context.WithTimeout(rig.Context(), 40*time.Second)
+			defer cancel()
+			return a.ReplaceBroker(ctx, group, from, to.Host(), func(step string) { rig.Log(step) })
+		}
+		_, err := move("unknown", old.Host(), successor)
+		require.ErrorIs(t, err, admin.ErrNotFound)
+		_, err = move("g", "unknown", successor)
+		require.ErrorIs(t, err, admin.ErrNotFound)
+		_, err = move("g", old.Host(), successor)
+		require.ErrorContains(t, err, "does not run")
+		_, err = move("g", old.Host(), g.Nodes[(master+1)%3])
+		require.ErrorContains(t, err, "would have 2 of its 3 brokers")
+		require.Equal(t, master, g.Leader())
+
+		g.Nodes = append(g.Nodes, successor)
+		successor.Start()
+		_, err = move("g", "mistyped", successor)
+		require.ErrorIs(t, err, admin.ErrNotFound)
+		_, err = move("g", old.Host(), successor)
+		require.ErrorIs(t, err, admin.ErrIncomplete)
+		require.NotEqual(t, master, g.Leader())
+		unplug(rig, rig.NameServers(), old) // its registration stays
+		g.Kill(master)
+		for _, steps := range []int{1, 0} {
+			r, err := move("g", old.Host(), successor)
+			require.NoError(t, err)
+			require.Len(t, r.Steps, steps)
+			require.False(t, r.Switched)
+		}
+		requireHealthy(rig, a)
+		g.KeepsAll(g.SendSomewhere("after"))
+	})
+}
+
 func TestReplaceANameServerHost(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {

@@ -20,14 +20,17 @@ import (
 
 func newClusterReplace() *cobra.Command {
 	var yes bool
+	var group string
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use: "replace OLD NEW", Short: "Replace a host with one of another name, without restarting the others", Args: cli.Args(2, "OLD NEW"),
+		Use: "replace OLD NEW", Short: "Replace a host, or move one of its brokers, without restarting the other servers", Args: cli.Args(2, "OLD NEW"),
 		Long: "Move the NameServer, Controller, brokers and proxy of host OLD to host NEW. Start NEW first, with the files of\n" +
 			"\"quorate generate config --join DIR --replace OLD=NEW\".\n\n" +
-			"The command changes the Controller membership and the address lists of all running servers, waits until the new broker\n" +
-			"is in sync, forgets the old one and updates the context. Repeat it after an interruption or a timeout.",
-		Example: "  quorate cluster replace mq3 mq7",
+			"The command changes the Controller membership and the address lists of all running servers, waits until the new brokers\n" +
+			"are in sync, forgets the old ones and updates the context. Repeat it after an interruption or a timeout.\n\n" +
+			"With --broker NAME, only the broker of that replica group moves, and NEW may be in use. Generate its file with\n" +
+			"--broker-name NAME. An old broker that still runs is drained; stop it, and repeat the command.",
+		Example: "  quorate cluster replace mq3 mq7\n  quorate cluster replace mq3 mq4 --broker broker-c",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			oldHost, newHost, err := replacedHosts(args)
 			if err != nil {
@@ -36,16 +39,25 @@ func newClusterReplace() *cobra.Command {
 			if timeout <= 0 {
 				return cli.Usagef("--timeout must be positive")
 			}
-			if err := cli.ConfirmOnTerminal(cmd, yes, fmt.Sprintf("%s will be permanently removed from the cluster and replaced by %s", oldHost, newHost)); err != nil {
+			if cmd.Flags().Changed("broker") && group == "" {
+				return cli.Usagef("--broker needs the name of a replica group; leave it out to replace the whole host")
+			}
+			subject := cli.Only(group != "", group+" on ") + oldHost
+			if err := cli.ConfirmOnTerminal(cmd, yes, fmt.Sprintf("%s will be permanently removed from the cluster and replaced by %s", subject, newHost)); err != nil {
 				return err
 			}
 			return cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
 				var r admin.Replacement
-				spec := operation.Spec{Kind: operation.Replace, Subject: oldHost, Continue: commandLine(cmd), Partial: true}
+				spec := operation.Spec{Kind: operation.Replace, Subject: subject, Continue: commandLine(cmd, "broker"), Partial: true}
 				err := c.Run(ctx, spec, func(ctx context.Context) (err error) {
 					ctx, cancel := context.WithTimeout(ctx, timeout)
 					defer cancel()
-					r, err = c.Admin.ReplaceHost(ctx, oldHost, newHost, func(step string) { cli.Note(cmd, "%s", step) })
+					progress := func(step string) { cli.Note(cmd, "%s", step) }
+					if group == "" {
+						r, err = c.Admin.ReplaceHost(ctx, oldHost, newHost, progress)
+					} else {
+						r, err = c.Admin.ReplaceBroker(ctx, group, oldHost, newHost, progress)
+					}
 					return err
 				})
 				for _, warning := range r.Warnings {
@@ -58,6 +70,10 @@ func newClusterReplace() *cobra.Command {
 					return err
 				}
 				result := cli.Fields{"old": oldHost, "new": newHost, "steps": r.Steps, "warnings": r.Warnings}
+				if group != "" {
+					result["broker"] = group
+					return cli.Emit(cmd, result, "%s has a broker on %s, and none on %s", group, newHost, oldHost)
+				}
 				if len(r.Steps) == 0 {
 					return cli.Emit(cmd, result, "nothing to do: no server names %s", oldHost)
 				}
@@ -65,6 +81,7 @@ func newClusterReplace() *cobra.Command {
 			})
 		},
 	}
+	cmd.Flags().StringVar(&group, "broker", "", "move only the broker of this replica group")
 	cmd.Flags().DurationVar(&timeout, "timeout", 30*time.Minute, "give up waiting after this time; the new broker must copy the whole log")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
