@@ -69,15 +69,7 @@ func newClusterReplace() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				result := cli.Fields{"old": oldHost, "new": newHost, "steps": r.Steps, "warnings": r.Warnings}
-				if group != "" {
-					result["broker"] = group
-					return cli.Emit(cmd, result, "%s has a broker on %s, and none on %s", group, newHost, oldHost)
-				}
-				if len(r.Steps) == 0 {
-					return cli.Emit(cmd, result, "nothing to do: no server names %s", oldHost)
-				}
-				return cli.Emit(cmd, result, "replaced %s with %s; update the address lists of your clients", oldHost, newHost)
+				return emitReplacement(cmd, r, group, oldHost, newHost)
 			})
 		},
 	}
@@ -85,6 +77,18 @@ func newClusterReplace() *cobra.Command {
 	cmd.Flags().DurationVar(&timeout, "timeout", 30*time.Minute, "give up waiting after this time; the new broker must copy the whole log")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
+}
+
+func emitReplacement(cmd *cobra.Command, r admin.Replacement, group, oldHost, newHost string) error {
+	result := cli.Fields{"old": oldHost, "new": newHost, "steps": r.Steps, "warnings": r.Warnings}
+	switch {
+	case group != "":
+		result["broker"] = group
+		return cli.Emit(cmd, result, "%s has a broker on %s, and none on %s", group, newHost, oldHost)
+	case len(r.Steps) == 0:
+		return cli.Emit(cmd, result, "nothing to do: no server names %s", oldHost)
+	}
+	return cli.Emit(cmd, result, "replaced %s with %s; update the address lists of your clients", oldHost, newHost)
 }
 
 func replacedHosts(args []string) (oldHost, newHost string, err error) {
