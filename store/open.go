@@ -59,7 +59,7 @@ func Open(cfg Config, logger *slog.Logger) (*Store, error) {
 
 func (s *Store) open(lock bool) error {
 	begun := time.Now()
-	if err := s.makeRoot(); err != nil {
+	if err := vfs.MakeDir(s.fsys, s.cfg.RootDir); err != nil {
 		return fmt.Errorf("create store directory: %w", err)
 	}
 	if lock {
@@ -129,13 +129,6 @@ func (s *Store) open(lock bool) error {
 		slog.Int64("scanned_bytes", r.found.End-r.found.From), slog.Int64("records", r.found.Records),
 		slog.Duration("took", time.Since(begun)))
 	return nil
-}
-
-func (s *Store) makeRoot() error {
-	if err := s.fsys.MkdirAll(s.cfg.RootDir); err != nil {
-		return err
-	}
-	return s.fsys.SyncDir(vfs.Parent(s.cfg.RootDir))
 }
 
 // recovery is one start: what the checkpoint says, what the files hold, what has to be dispatched again.
