@@ -142,6 +142,8 @@ type Reloadable struct {
 
 	// MasterBalanceDelay is how long a replica group must be undisturbed before the Controllers move its master; 0 means never.
 	MasterBalanceDelay time.Duration `conf:"masterBalanceDelayMillis,ms" bounds:"0..86400000"`
+	// ClusterConfigIgnore lists the keys for which the broker ignores the cluster settings; * means all.
+	ClusterConfigIgnore string `conf:"clusterConfigIgnore"`
 }
 
 // DefaultConfig has RocketMQ's defaults.

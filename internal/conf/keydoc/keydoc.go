@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// table has lines of "key | unit | meaning" under "# section" headings. A duration's unit is in its struct tag.
+// table has lines of "key | scope | unit | meaning" under "# section" headings. A duration's unit is in its struct tag.
 //
 //go:embed keys.txt
 var table string
@@ -18,7 +18,14 @@ var table string
 var Reference string
 
 // Entry describes one key.
-type Entry struct{ Section, Key, Unit, Meaning string }
+type Entry struct{ Section, Key, Scope, Unit, Meaning string }
+
+// Scopes. Cluster is for the broker keys that `quorate cluster config set` may change. Every other key has Host: identity, addresses,
+// paths, file sizes, secrets and security, and the keys of the other servers.
+const (
+	Cluster = "cluster"
+	Host    = "host"
+)
 
 // All returns the entries in the order of the reference.
 func All() []Entry {
@@ -27,8 +34,11 @@ func All() []Entry {
 	for line := range strings.Lines(table) {
 		if title, ok := strings.CutPrefix(line, "# "); ok {
 			section = strings.TrimSpace(title)
-		} else if cells := strings.SplitN(line, "|", 3); len(cells) == 3 {
-			all = append(all, Entry{section, strings.TrimSpace(cells[0]), strings.TrimSpace(cells[1]), strings.TrimSpace(cells[2])})
+		} else if cells := strings.SplitN(line, "|", 4); len(cells) == 4 {
+			for i := range cells {
+				cells[i] = strings.TrimSpace(cells[i])
+			}
+			all = append(all, Entry{section, cells[0], cells[1], cells[2], cells[3]})
 		}
 	}
 	return all

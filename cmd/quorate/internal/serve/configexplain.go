@@ -37,6 +37,7 @@ type keyHelp struct {
 	Min        *int64    `json:"min"`
 	Max        *int64    `json:"max"`
 	Reloadable bool      `json:"reloadable"`
+	Scope      string    `json:"scope"`
 	InRocketMQ bool      `json:"in_rocketmq"`
 }
 
@@ -88,7 +89,10 @@ func explainKey(servers []keysOf, key string) []keyHelp {
 		java, inJava := k.java[key]
 		h := keyHelp{
 			Key: key, Role: k.role, Title: k.title, Status: keySupported, Meaning: doc.Meaning, Unit: doc.Unit,
-			Reloadable: k.reloadable[key], InRocketMQ: inJava || strings.HasPrefix(key, "tls."),
+			Reloadable: k.reloadable[key], InRocketMQ: inJava || strings.HasPrefix(key, "tls."), Scope: keydoc.Host,
+		}
+		if k.role == "broker" && doc.Scope == keydoc.Cluster {
+			h.Scope = keydoc.Cluster
 		}
 		f, bound := k.field(key)
 		switch {
@@ -159,6 +163,6 @@ func (h keyHelp) details() string {
 	if h.Reloadable {
 		reloadable = "yes"
 	}
-	return fmt.Sprintf("%s\n  unit        %s\n  default     %s\n  range       %s\n  reloadable  %s",
-		h.Meaning, cmp.Or(h.Unit, "none"), cmp.Or(h.Default, "(empty)"), h.Range, reloadable)
+	return fmt.Sprintf("%s\n  unit        %s\n  default     %s\n  range       %s\n  reloadable  %s\n  scope       %s",
+		h.Meaning, cmp.Or(h.Unit, "none"), cmp.Or(h.Default, "(empty)"), h.Range, reloadable, h.Scope)
 }
