@@ -98,21 +98,34 @@ func Registered(ctx context.Context, c Cluster) (Groups, error) {
 	return all, err
 }
 
-// Records unites the entries of Namespace at the NameServers that respond.
-func Records(ctx context.Context, c Cluster) (map[string]string, error) {
-	tables, err := queryAll(ctx, c.NameServers, stragglerWait, func(ctx context.Context, addr string) (t protocol.KVTable, err error) {
-		err = c.Call(ctx, addr, &protocol.GetKVListByNamespaceRequest{Namespace: Namespace}, nil, &t)
+// Table is a namespace of one NameServer's key-value config.
+type Table struct {
+	NameServer string
+	Entries    map[string]string
+}
+
+// Tables returns a namespace from each NameServer that responds. It fails if none does.
+func (c Cluster) Tables(ctx context.Context, namespace string) ([]Table, error) {
+	tables, err := queryAll(ctx, c.NameServers, stragglerWait, func(ctx context.Context, addr string) (Table, error) {
+		var t protocol.KVTable
+		err := c.Call(ctx, addr, &protocol.GetKVListByNamespaceRequest{Namespace: namespace}, nil, &t)
 		if nameservers.Refused(err, protocol.QueryNotFound, protocol.RequestCodeNotSupported) {
 			err = nil
 		}
-		return t, err
+		return Table{addr, t.Table}, err
 	})
-	if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+	return tables, cmp.Or(err, context.Cause(ctx))
+}
+
+// Records unites the entries of Namespace at the NameServers that respond.
+func Records(ctx context.Context, c Cluster) (map[string]string, error) {
+	tables, err := c.Tables(ctx, Namespace)
+	if err != nil {
 		return nil, fmt.Errorf("cannot check for stopped replica groups: %w", err)
 	}
 	records := map[string]string{}
 	for _, t := range tables {
-		maps.Copy(records, t.Table)
+		maps.Copy(records, t.Entries)
 	}
 	return records, nil
 }

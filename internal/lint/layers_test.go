@@ -179,7 +179,7 @@ func checkLayer(t *testing.T, s source) {
 	if strings.HasPrefix(s.rel, "internal/tiered/") { // restores a store, for brokers and commands
 		allowed = []string{"store", "message", "ha"}
 	}
-	if strings.HasPrefix(s.rel, "internal/mirror/") { // a client, for commands and the console
+	if strings.HasPrefix(s.rel, "internal/mirror/") || strings.HasPrefix(s.rel, "internal/clusterconfig/") { // a client, for commands and the console
 		allowed = []string{"admin", "remoting", "protocol", "message"}
 	}
 	if strings.HasPrefix(s.rel, "internal/recovery/") { // a client, for commands
@@ -195,7 +195,8 @@ func checkLayer(t *testing.T, s source) {
 		strings.HasPrefix(s.rel, "internal/addresses/") || strings.HasPrefix(s.rel, "internal/acl/keyroute/") { // shared by servers
 		allowed = []string{"remoting", "protocol"}
 	}
-	if strings.HasPrefix(s.rel, "internal/inventory/") || strings.HasPrefix(s.rel, "internal/operation/") { // clients below admin
+	if strings.HasPrefix(s.rel, "internal/inventory/") || strings.HasPrefix(s.rel, "internal/operation/") ||
+		strings.HasPrefix(s.rel, "internal/clustersettings/") { // clients below admin
 		allowed = []string{"remoting", "protocol"}
 	}
 	if strings.HasPrefix(s.rel, "internal/testkit/poptest/") { // a consumer for the tests of several layers

@@ -1,0 +1,63 @@
+package clustersettings
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path"
+
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/internal/vfs"
+)
+
+// FileName is the file of Saved in a store's config directory.
+const FileName = "clusterConfig.json"
+
+// Saved is what a broker keeps on disk, so that it starts without NameServers.
+type Saved struct {
+	// Document is the newest one that the broker has seen.
+	Document Document `json:"document"`
+	Cluster  string   `json:"cluster"`
+	// Accepted are the values that have passed the broker's checks.
+	Accepted Values `json:"accepted"`
+	// Started are the restart-only values of the last start that succeeded.
+	Started Values `json:"started"`
+	// Starting is set during a start with other restart-only values. A start that finds it set follows a crash.
+	Starting bool `json:"starting"`
+}
+
+// Encode returns the content of the file.
+func (s Saved) Encode() []byte { return encode(s) }
+
+// Load reads the file of a store. It returns no settings if the file is missing, and with every error.
+func Load(fsys vfs.FS, root, cluster string) (s Saved, err error) {
+	file := path.Join(root, "config", FileName)
+	content, err := filesum.Read(fsys, file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Saved{Cluster: cluster}, nil
+	}
+	if err == nil {
+		err = fastjson.Unmarshal(content, &s)
+	}
+	if err == nil {
+		err = s.Document.Check()
+	}
+	if err == nil && s.Cluster != cluster {
+		err = fmt.Errorf("it has the settings of cluster %.128q, but brokerClusterName is %s", s.Cluster, cluster)
+	}
+	if err != nil {
+		return Saved{Cluster: cluster}, fmt.Errorf("read %s: %w", file, err)
+	}
+	return s, nil
+}
+
+// Write durably replaces the file of a store.
+func (s Saved) Write(fsys vfs.FS, root string, logger *slog.Logger) error {
+	file, content := path.Join(root, "config", FileName), s.Encode()
+	if err := vfs.MakeDir(fsys, vfs.Parent(file)); err != nil {
+		return err
+	}
+	return filesum.Write(fsys, logger, file, content, func() error { return vfs.Replace(fsys, file, content) })
+}
