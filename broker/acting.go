@@ -148,5 +148,6 @@ func (b *Broker) duties() map[string]string {
 	b.lostTailRuntime(table)
 	b.certificateRuntime(table)
 	b.configFileRuntime(table)
+	b.clusterSettingsRuntime(table)
 	return table
 }

@@ -89,6 +89,10 @@ type Deps struct {
 	OpenFiles int
 	// LeaseClock is set only by tests on fake time; nil: the kernel's boot-time clock.
 	LeaseClock boottime.Clock
+	// NameServersStartLater keeps Open from waiting for the cluster settings: the NameServers are in this process.
+	NameServersStartLater bool
+
+	clusterLayer *clusterLayer // nil until the cluster settings are in the Config
 }
 
 // Broker is one broker node. New takes its files; Run serves; Close gives the files back.
@@ -167,6 +171,9 @@ type Broker struct {
 // New opens the store, recovers and builds everything; it starts nothing. cfg.Network.ListenPort is the port that clients
 // are told: whoever listens on a port of the kernel's choice sets it before (see Listen).
 func New(cfg Config, deps Deps) (_ *Broker, err error) {
+	if deps.clusterLayer == nil {
+		return withClusterSettings(context.Background(), cfg, deps, nil, New)
+	}
 	if err := cfg.validateRest(); err != nil { // what the ports are was said by whoever opened them
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
@@ -490,7 +497,7 @@ func (b *Broker) openAnnouncing() error {
 		return err
 	}
 	b.haAddr = haAddr
-	b.outgoing = remoting.NewClient(remoting.ClientConfig{Dial: b.deps.Dial, TLS: b.deps.ClientTLS, Credentials: b.cfg.Auth.Credentials()}, b.logs)
+	b.outgoing = remoting.NewClient(b.cfg.outgoing(b.deps), b.logs)
 	b.nameServers = nameservers.NewList(b.cfg.Register.NameServers, b.cfg.Register.Discovery, b.deps.Dial, b.component("discovery"))
 	b.registrar = register.NewFor(b.nameServers, b.cfg.Register, register.Identity{
 		Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, ID: b.cfg.Identity.ID, Addr: b.addr, HAAddr: haAddr,

@@ -157,7 +157,7 @@ func (b *Broker) backedUpFiles() (files []backedUpFile) {
 	for _, d := range b.derivedStates() {
 		files = append(files, d.files...)
 	}
-	return files
+	return append(files, b.clusterSettingsFile())
 }
 
 func (b *Broker) derivedRuntime(table map[string]string) {

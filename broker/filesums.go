@@ -17,7 +17,7 @@ var summedFiles = []string{
 	"config/aclKeys.json", "config/aclUsers.json", "config/consumerOrderInfo.json", "config/deletions.json", "config/events.json",
 	"config/members.json", "config/messageRequestMode.json", "config/quotas.json", "config/refill.json", "config/repair.json", "config/scaling.json",
 	"config/subscriptionGroup.json", "config/tier.json", "config/topicQueueMapping.json", "config/topics.json", "config/transactionMetrics",
-	"quorate-deletion-offsets",
+	"config/clusterConfig.json", "quorate-deletion-offsets",
 }
 
 // protectFiles repairs the damaged ones of summedFiles, and adopts those that another program wrote. It runs before their owners write

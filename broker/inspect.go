@@ -20,6 +20,7 @@ func (b *Broker) inspectRoutes() []remoting.Route {
 		b.clients.ListRoute(),
 		b.transactions.ListRoute(),
 		remoting.Handle(remoting.Admin, b.configSources),
+		remoting.Handle(remoting.Admin, b.checkConfig),
 		remoting.Handle(remoting.Admin, b.setLogLevel),
 		remoting.Handle(remoting.Admin, b.deps.OpenPorts.Reply),
 		keyroute.Route(func() *remoting.TLSMode { return b.deps.TLS }),
@@ -29,12 +30,16 @@ func (b *Broker) inspectRoutes() []remoting.Route {
 func (b *Broker) configSources(ctx context.Context, _ remoting.Call[protocol.GetConfigSourcesRequest]) (*remoting.Reply, error) {
 	body := protocol.ConfigSources{Sources: map[string]string{}, LogLevel: strings.ToLower(b.logLevel.Level(ctx).String())}
 	maps.Copy(body.Sources, b.deps.Origins)
-	initial, current := b.cfg.Live, b.settings.current().Live
+	initial, current := b.settings.initial, b.settings.layer().own.Live
 	before := conf.Fields(&initial)
 	for i, f := range conf.Fields(&current) {
 		if f.Text() != before[i].Text() {
 			body.Sources[f.Key] = "updateBrokerConfig"
 		}
+	}
+	l := b.settings.layer()
+	for key := range l.saved.Started.With(l.saved.Accepted, reloadableKeys()...) {
+		body.Sources[key] = "cluster config"
 	}
 	return paging.Reply(body, nil)
 }

@@ -13,9 +13,11 @@ import (
 	"github.com/quorate/quorate/broker/role"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/addresses"
+	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/conf/javaconf"
 	"github.com/quorate/quorate/internal/conf/javakeys"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 )
@@ -23,9 +25,15 @@ import (
 // settings is the configuration as operators see and change it while the broker runs (ops.Settings).
 type settings struct {
 	b *reloader
+	// initial has the broker's own values at its start.
+	initial Reloadable
+	// reaccepted has a value after an update that may have changed the accepted cluster settings, which must then be saved.
+	reaccepted chan struct{}
+	saving     lifecycle.SlowMutex // held while the cluster settings are adopted and saved
 
 	mu      sync.Mutex
 	cfg     Config
+	cluster *clusterLayer
 	version protocol.DataVersion
 }
 
@@ -40,7 +48,8 @@ type reloader struct {
 }
 
 func newSettings(b *Broker) *settings {
-	return &settings{cfg: b.cfg, b: &reloader{
+	layer := b.deps.clusterLayer
+	return &settings{cfg: b.cfg, cluster: layer, initial: layer.own.Live, reaccepted: make(chan struct{}, 1), b: &reloader{
 		save: b.deps.SaveConfig, warn: b.warn, unused: b.deps.Unused, nameServers: b.nameServers,
 		apply: func(before, r Reloadable) error {
 			b.producing.Reload(r.Produce)
@@ -107,9 +116,12 @@ func (s *settings) Update(text []byte) (warnings []string, err error) {
 	}
 	live := maps.Clone(values)
 	delete(live, addresses.NameServers)
-	if _, err := conf.Bind(live, nil, &next.Live); err != nil {
-		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
+	layer, err := s.cluster.updated(live)
+	if err != nil {
+		return nil, err
 	}
+	merged, _ := layer.merge(layer.saved.Accepted) // accepted values bind
+	next.Live = merged.Live
 	if err := next.validateRest(); err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
@@ -118,17 +130,31 @@ func (s *settings) Update(text []byte) (warnings []string, err error) {
 			return nil, protocol.Errorf(protocol.SystemError, "the update was not applied because it cannot be saved: %v; make the file writable, or edit it and restart", err)
 		}
 	}
-	if err := s.b.apply(s.cfg.Live, next.Live); err != nil { // Validate has passed
-		return nil, fmt.Errorf("apply changed configuration: %w", err)
+	if err := s.apply(next); err != nil {
+		return nil, err
 	}
-	if s.cfg = next; moves {
+	if moves {
 		s.b.nameServers.Replace(next.Register.NameServers)
 	}
-	s.version = s.version.Next(s.cfg.Store.Now())
+	if *s.cluster = layer; layer.saved.Document.Revision > 0 {
+		select {
+		case s.reaccepted <- struct{}{}:
+		default:
+		}
+	}
 	if aboutReplication(values) {
 		warnings = append(warnings, s.b.warn(next.Advice())...)
 	}
 	return warnings, nil
+}
+
+// apply makes a validated configuration the current one. The caller holds mu.
+func (s *settings) apply(next Config) error {
+	if err := s.b.apply(s.cfg.Live, next.Live); err != nil {
+		return fmt.Errorf("apply changed configuration: %w", err)
+	}
+	s.cfg, s.version = next, s.version.Next(s.cfg.Store.Now())
+	return nil
 }
 
 // bindNameServers reports whether an update changes namesrvAddr. Like RocketMQ, the broker then registers with the new list.
@@ -171,6 +197,8 @@ var fixedBecause = map[string]string{
 // plainName is the free text that a request may write to the configuration file.
 var plainName = regexp.MustCompile(`^[\pL\pN_.-]*$`)
 
+var keyList = regexp.MustCompile(`^[A-Za-z0-9*,; ]*$`)
+
 // allowed refuses the first key that cannot change now.
 func (s *settings) allowed(values conf.Values, cfg *Config) error {
 	if err := conf.CheckBlackList(values, cfg.ConfigBlackList); err != nil {
@@ -178,6 +206,9 @@ func (s *settings) allowed(values conf.Values, cfg *Config) error {
 	}
 	if id := values["regionId"].Text; !plainName.MatchString(id) {
 		return protocol.Errorf(protocol.InvalidParameter, "regionId=%.128q: only letters, digits and -_. are allowed in an update", id)
+	}
+	if list := values[clustersettings.IgnoreKey].Text; !keyList.MatchString(list) {
+		return protocol.Errorf(protocol.InvalidParameter, "%s=%.128q: list keys with commas, or give *", clustersettings.IgnoreKey, list)
 	}
 	live, known := map[string]bool{}, map[string]bool{}
 	for _, f := range conf.Fields(&cfg.Live) {
@@ -194,6 +225,9 @@ func (s *settings) allowed(values conf.Values, cfg *Config) error {
 			why := fixedBecause[key]
 			if why == "" {
 				why = "it is read only at startup"
+			}
+			if clustersettings.Shared(key) {
+				why += "; quorate cluster config set changes it for all brokers"
 			}
 			return protocol.Errorf(protocol.NoPermission, "%s can only be changed in the configuration file, with a restart: %s", key, why)
 		case unused:

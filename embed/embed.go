@@ -257,6 +257,14 @@ func (n *Node) BrokerNames() []string {
 	return names
 }
 
+// Promise says in one line what an OK to a send at the first broker means now, with the cluster settings.
+func (n *Node) Promise() string {
+	if len(n.brokers) == 0 {
+		return ""
+	}
+	return n.brokers[0].Config().Promise()
+}
+
 // BrokerNameServers are the NameServers that the brokers announce themselves at.
 func (n *Node) BrokerNameServers() []string {
 	var addrs []string
@@ -381,8 +389,9 @@ func (n *Node) openBroker(ctx context.Context, cfg Config, b Broker) error {
 	if err != nil {
 		return err
 	}
-	deps := broker.Deps{Logger: cfg.Logger, Dial: n.dialer(), SaveConfig: b.save(), Unused: brokerUnused(), Origins: b.Origins, Slots: n.slots, OpenFiles: n.shares.OpenFiles()}
+	deps := broker.Deps{Logger: cfg.Logger, Dial: n.dialer(), SaveConfig: b.save(), Unused: brokerUnused(), Origins: b.origins(), Slots: n.slots, OpenFiles: n.shares.OpenFiles()}
 	deps.OpenPorts, deps.LeaseClock, deps.ConfigFile = &n.openPorts, n.host.LeaseClock, b.ConfigFile
+	deps.NameServersStartLater = len(cfg.NameServers) > 0
 	c.Store.Boot = cmp.Or(n.host.Boot, c.Store.Boot)
 	if n.host.StoreClock != nil {
 		c.Store.Now = n.host.StoreClock

@@ -163,6 +163,15 @@ func brokerUnused() map[string]string {
 	return javakeys.Broker()
 }
 
+// origins has an entry for every setting.
+func (b Broker) origins() map[string]string {
+	all := map[string]string{}
+	for key, value := range values(b.Settings, b.Origins) {
+		all[key] = value.Origin
+	}
+	return all
+}
+
 // save keeps changed settings in the configuration file: lines of those keys are replaced where they stand, new ones are
 // added at the end, everything else stays.
 func (b Broker) save() func(map[string]string) error {

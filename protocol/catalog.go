@@ -180,6 +180,7 @@ func clusterTypes() []RequestType {
 		{Request: &ListClientsRequest{}, ResponseBody: &ClientList{}},
 		{Request: &ListTransactionsRequest{}, ResponseBody: &TransactionList{}},
 		{Request: &GetConfigSourcesRequest{}, ResponseBody: &ConfigSources{}},
+		{Request: &CheckConfigRequest{}, Body: &ConfigChange{}, ResponseBody: &ConfigCheck{}},
 		{Request: &SetLogLevelRequest{}},
 		{Request: &ListBacklogsRequest{}, ResponseBody: &BacklogList{}},
 		{Request: &ListOpenPortsRequest{}, ResponseBody: &OpenPortList{}},

@@ -205,6 +205,7 @@ const (
 	CodeQuorateConfigSources    RequestCode = 29062
 	CodeQuorateSetLogLevel      RequestCode = 29063
 	CodeQuorateListBacklogs     RequestCode = 29064
+	CodeQuorateCheckConfig      RequestCode = 29065
 
 	CodeQuorateClusterKeys RequestCode = 29130
 

@@ -209,6 +209,7 @@ var requestNames = map[RequestCode]string{
 
 	CodeQuorateListClients:      "QUORATE_LIST_CLIENTS",
 	CodeQuorateListTransactions: "QUORATE_LIST_TRANSACTIONS",
+	CodeQuorateCheckConfig:      "QUORATE_CHECK_CONFIG",
 	CodeQuorateConfigSources:    "QUORATE_CONFIG_SOURCES",
 	CodeQuorateSetLogLevel:      "QUORATE_SET_LOG_LEVEL",
 	CodeQuorateListBacklogs:     "QUORATE_LIST_BACKLOGS",

@@ -105,6 +105,18 @@ func (s *Store) Retain(r RetentionConfig) error {
 // older than fileReservedTime go, then what queues and index say about them.
 func (s *Store) DeleteExpired() error { return s.clean(context.Background(), true) }
 
+// BytesOlderThan returns the size of the CommitLog files that would have expired under a fileReservedTime.
+func (s *Store) BytesOlderThan(keep time.Duration) (n int64, err error) {
+	files, err := s.log.Files()
+	for _, f := range files {
+		if f.Begin+s.cfg.CommitLogFileSize >= s.log.Appended().Load() || s.cfg.Now().Sub(f.Modified) < keep {
+			break
+		}
+		n += s.cfg.CommitLogFileSize
+	}
+	return n, err
+}
+
 // why is the reason for which files may go now. The empty reason: none may.
 type why struct {
 	reason string

@@ -82,10 +82,7 @@ func (r *Registrar) full(ctx context.Context, t *target, lost bool) (change int6
 		}
 	}
 	t.fullAt, t.outdated = time.Now(), false
-	select {
-	case r.whole <- struct{}{}:
-	default:
-	}
+	notify(r.whole)
 	return s.Change, nil
 }
 

@@ -28,14 +28,26 @@ func (r *Registrar) invokeAnnouncing(ctx context.Context, t *target, cmd *protoc
 	cmd.Ext = cmd.Ext.Add(protocol.FieldAnnouncement, string(text))
 	answer, err := r.invoke(ctx, t, cmd)
 	if err == nil {
-		t.kvVersion.Store(new(answer.Ext.Get(protocol.FieldKVVersion)))
-		select {
-		case r.compare <- struct{}{}:
-		default:
+		version := answer.Ext.Get(protocol.FieldKVVersion)
+		t.kvVersion.Store(&version)
+		notify(r.compare)
+		if version != t.kvNoted {
+			t.kvNoted = version
+			notify(r.changed)
 		}
 	}
 	return answer, err
 }
+
+func notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// KVChanged has a value after a NameServer has reported a change of its key-value config. One goroutine reads it.
+func (r *Registrar) KVChanged() <-chan struct{} { return r.changed }
 
 const (
 	// carryTimeout bounds one request of a transfer, so that a silent NameServer does not hold up the others for long.

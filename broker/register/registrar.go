@@ -100,6 +100,7 @@ type Registrar struct {
 	all     chan struct{}
 	whole   chan struct{} // capacity 1: a NameServer has taken all of it
 	compare chan struct{} // capacity 1: a NameServer has reported its key-value version
+	changed chan struct{} // capacity 1: and that version is new
 	allowed atomic.Int32  // brokerPermission
 	master  atomic.Pointer[protocol.RegisterBrokerResponse]
 	rank    atomic.Pointer[rank]
@@ -135,6 +136,7 @@ type target struct {
 	version    protocol.DataVersion // of the last REGISTER_BROKER, if one was sent
 	outdated   bool                 // stale was set, and no full registration has succeeded since
 	fullAt     time.Time
+	kvNoted    string // the key-value version of which KVChanged has told
 	failing    atomic.Bool
 	waiting    atomic.Pointer[time.Time] // the first attempt since the last success; nil between attempts that succeed
 	kvVersion  atomic.Pointer[string]    // see protocol.FieldKVVersion; nil or empty if unknown
@@ -149,7 +151,7 @@ func New(cfg Config, self Identity, topics Topics, invoker Invoker, logger *slog
 func NewFor(list *nameservers.List, cfg Config, self Identity, topics Topics, invoker Invoker, logger *slog.Logger) *Registrar {
 	r := &Registrar{
 		cfg: cfg, self: self, topics: topics, invoker: invoker, logger: logger, any: make(chan struct{}), all: make(chan struct{}),
-		whole: make(chan struct{}, 1), compare: make(chan struct{}, 1), list: list, targets: map[string]*target{},
+		whole: make(chan struct{}, 1), compare: make(chan struct{}, 1), changed: make(chan struct{}, 1), list: list, targets: map[string]*target{},
 	}
 	r.allowed.Store(self.Permission)
 	r.rank.Store(&rank{id: self.ID})

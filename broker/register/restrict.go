@@ -26,6 +26,9 @@ func (r *Registrar) SetClosed(closed bool) {
 	}
 }
 
+// Closed returns what SetClosed has set.
+func (r *Registrar) Closed() bool { return r.closed.Load() }
+
 // SetReplaced keeps the broker unregistered while a restored replica group has its name.
 func (r *Registrar) SetReplaced(replaced bool) { r.withdraw(&r.replaced, replaced) }
 

@@ -179,8 +179,8 @@ func (r *restore) clear(context.Context) error {
 // MetadataFiles are the files of config/ that a backup can have. One that its manifest lacks stands for an empty table, so a restore
 // must not keep that of an earlier attempt.
 var MetadataFiles = []string{
-	"aclUsers.json", "consumerOffset.json", "delayOffset.json", "deletions.json", "messageRequestMode.json", "quotas.json", "scaling.json",
-	"subscriptionGroup.json", "topics.json",
+	"aclUsers.json", "clusterConfig.json", "consumerOffset.json", "delayOffset.json", "deletions.json", "messageRequestMode.json", "quotas.json",
+	"scaling.json", "subscriptionGroup.json", "topics.json",
 }
 
 // isMetadata matches the files of any backup in config/, with their journals and previous versions.

@@ -140,6 +140,7 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeQuorateListBacklogs:           query(cluster(acl.Get)),
 	protocol.CodeQuorateListTransactions:       query(cluster(acl.Get)),
 	protocol.CodeQuorateConfigSources:          query(cluster(acl.Get)),
+	protocol.CodeQuorateCheckConfig:            query(cluster(acl.Update)),
 	protocol.CodeUpdateBrokerConfig:            change(cluster(acl.Update)),
 	protocol.CodeCleanExpiredConsumeQueue:      change(cluster(acl.Update)),
 	protocol.CodeCleanUnusedTopic:              change(cluster(acl.Update)),

@@ -105,14 +105,13 @@ func runBroker(f *roleFlags, words []string, grpc embed.GRPC) error {
 		return configError(cli.PrintProperties(cmd, func(w io.Writer) error { return b.PrintConfig(w, !f.printAll, f.logger(cmd)) }))
 	}
 	b.NameServers = defaultNameServers(v)
-	promise, err := b.Promise()
-	if err != nil {
+	if _, err := b.Promise(); err != nil { // it checks the configuration
 		return configError(err)
 	}
 	cfg := embed.Config{Brokers: []embed.Broker{b}, Proxies: proxies, Host: embed.HostFromSettings, Logger: f.logger(cmd)}
 	return serve(cmd, cfg, func(n *embed.Node) error {
 		text := fmt.Sprintf("The broker[%s, %s] boot success. serializeType=JSON and name server is %s\n%s", n.BrokerNames()[0],
-			n.Brokers()[0], cmp.Or(strings.Join(n.BrokerNameServers(), ";"), "listed at "+addressServer(v)), promise)
+			n.Brokers()[0], cmp.Or(strings.Join(n.BrokerNameServers(), ";"), "listed at "+addressServer(v)), n.Promise())
 		return cli.Say(cmd, "%s", text+grpcBootLine(n))
 	})
 }

@@ -82,8 +82,7 @@ func (f *standaloneFlags) run(cmd *cobra.Command) error {
 	if f.printAll || f.important {
 		return cli.PrintProperties(cmd, func(w io.Writer) error { return configError(b.PrintConfig(w, !f.printAll, f.logger(cmd))) })
 	}
-	promise, err := b.Promise()
-	if err != nil {
+	if _, err := b.Promise(); err != nil { // it checks the configuration
 		return configError(err)
 	}
 	if err := f.sameKind(); err != nil {
@@ -98,11 +97,11 @@ func (f *standaloneFlags) run(cmd *cobra.Command) error {
 		if cli.WantsJSON(cmd) {
 			return cli.PrintJSONLine(cmd.OutOrStdout(), cli.Fields{
 				"ready": true, "version": buildinfo.Version(), "namesrv": n.NameServers()[0], "brokers": n.Brokers(), "controllers": n.Controllers(),
-				"metrics": n.Metrics(), "status_url": cli.OrNull(cli.Only(f.nodes > 1, url)), "durability": promise, "startup_ms": time.Since(began).Milliseconds(),
+				"metrics": n.Metrics(), "status_url": cli.OrNull(cli.Only(f.nodes > 1, url)), "durability": n.Promise(), "startup_ms": time.Since(began).Milliseconds(),
 				"grpc": cli.OrNull(grpcEndpoint(n)), "console_url": cli.OrNull(url),
 			})
 		}
-		return f.greet(cmd.OutOrStdout(), n, promise, url, time.Since(began))
+		return f.greet(cmd.OutOrStdout(), n, n.Promise(), url, time.Since(began))
 	})
 	if err = errors.Join(err, page.stop()); err != nil {
 		return err

@@ -1,0 +1,140 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/broker/advice"
+	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/internal/clustersettings"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// checkConfig serves QUORATE_CHECK_CONFIG.
+func (b *Broker) checkConfig(ctx context.Context, c remoting.Call[protocol.CheckConfigRequest]) (*remoting.Reply, error) {
+	if c.Header.Refresh {
+		if _, err := b.syncClusterSettings(ctx); err != nil {
+			return nil, protocol.Errorf(protocol.SystemError, "%s", oneLine(err))
+		}
+		return &remoting.Reply{}, nil
+	}
+	var change protocol.ConfigChange
+	if err := c.JSON("change of the cluster settings", protocol.InvalidParameter, &change); err != nil {
+		return nil, err
+	}
+	check, err := b.checkChange(ctx, change, c.Conn.Member() || b.cfg.Auth.Enabled())
+	if err != nil {
+		return nil, protocol.Errorf(protocol.InvalidParameter, "%s", oneLine(err))
+	}
+	return paging.Reply(check, nil)
+}
+
+// checkChange judges a change as its receipt would, and also against the replica group, the store and the bucket. identified says
+// that the caller has proved who it is.
+func (b *Broker) checkChange(ctx context.Context, change protocol.ConfigChange, identified bool) (check protocol.ConfigCheck, err error) {
+	present := b.settings.layer()
+	next, err := present.after(change)
+	if err != nil {
+		return check, err
+	}
+	before, _ := present.merge(present.saved.Accepted) // accepted values bind
+	after, _ := next.merge(next.saved.Accepted)
+	running, was, will := b.settings.current().texts(), before.texts(), after.texts()
+	movesFrom := func(from map[string]string) bool {
+		return slices.ContainsFunc(bucketKeys(), func(key string) bool { return will[key] != from[key] })
+	}
+	if movesFrom(was) && movesFrom(running) {
+		if !identified { // the check sends requests that are signed with the host's credentials
+			return check, errors.New("a change of the bucket needs the cluster key (--cluster-key-file), or a user of a broker with ACL")
+		}
+		if err := b.tier.CheckMove(ctx, after.Tier); err != nil {
+			return check, err
+		}
+	}
+	if check.Risks, err = b.replicationRisks(before, after); err != nil {
+		return check, err
+	}
+	for _, key := range clustersettings.Changed(was, will) {
+		risk := clustersettings.Risk(key, running[key], will[key])
+		if risk == "" || !b.cfg.Tier.On() && slices.Contains(keysOf(&after.Live.Tier), key) {
+			continue
+		}
+		extent, err := b.extentOf(key, after)
+		if err != nil {
+			return check, err
+		}
+		check.Risks = append(check.Risks, risk+extent)
+	}
+	for _, key := range change.Keys {
+		if running[key] != will[key] && !slices.Contains(reloadableKeys(), key) {
+			check.Restart = append(check.Restart, key)
+		}
+	}
+	return check, nil
+}
+
+// after returns the layer after a change. Only a key of the change can fail it, so a value that was rejected earlier blocks nothing.
+func (l *clusterLayer) after(change protocol.ConfigChange) (*clusterLayer, error) {
+	next := *l
+	next.saved.Document = l.saved.Document.Next(change.Values, time.Now())
+	if err := next.saved.Document.Check(); err != nil {
+		return nil, err
+	}
+	next.accept()
+	var errs []error
+	for _, key := range change.Keys {
+		err := next.rejected[key]
+		if _, set := change.Values[key]; set && l.override(key) != "" { // it must be well-formed for the day that the override ends
+			_, err = l.merge(clustersettings.Values{key: change.Values[key]})
+			err = errors.Join(err, l.Permit(key))
+		}
+		errs = append(errs, err)
+	}
+	return &next, errors.Join(errs...)
+}
+
+// replicationRisks fails for replication keys that contradict each other, or that the replica group cannot meet.
+func (b *Broker) replicationRisks(before, after Config) (risks []string, err error) {
+	known := before.Advice()
+	for _, f := range after.Advice() {
+		switch text := f.Key + ": " + f.Text; {
+		case slices.Contains(known, f):
+		case f.Severity == advice.Error:
+			return nil, errors.New(text)
+		case f.Severity == advice.Warning:
+			risks = append(risks, text)
+		}
+	}
+	needed, neededLeast := before.ReplicationKeys().Copies()
+	needs, least := after.ReplicationKeys().Copies()
+	if members := 1 + len(b.role.State().Replicas); !b.role.Replica() && least > max(neededLeast, members) {
+		return nil, fmt.Errorf("a send would need %d copies, but the master knows %d member(s) of its replica group; add or start replicas first", least, members)
+	}
+	if !b.role.Replica() && (needs != needed || least != neededLeast || before.Replication.Controller.AllAck != after.Replication.Controller.AllAck) {
+		risks = append(risks, "the write quorum changes. "+after.Promise())
+	}
+	return risks, nil
+}
+
+// extentOf says what a risky value of a key does to this broker's data now, as the end of a sentence.
+func (b *Broker) extentOf(key string, after Config) (string, error) {
+	stats := b.store.Stats()
+	switch key {
+	case "fileReservedTime", "deleteWhen":
+		expired, err := b.store.BytesOlderThan(after.Live.reserved())
+		if err != nil || expired == 0 {
+			return "; no file is that old yet", err
+		}
+		return fmt.Sprintf("; %.1f of %.1f MiB are that old now, beginning at %s", float64(expired)/(1<<20),
+			float64(stats.AppendedOffset-stats.MinOffset)/(1<<20), time.UnixMilli(stats.EarliestStoreTime).UTC().Format(time.RFC3339)), nil
+	case "tieredStoreFileReservedTime":
+		return fmt.Sprintf("; %d archived CommitLog file(s) are that old now", b.tier.FilesOlderThan(time.Duration(after.Live.Tier.ReservedHours)*time.Hour)), nil
+	case "diskSpaceCleanForciblyRatio", "diskSpaceWarningLevelRatio", "cleanFileForciblyEnable":
+		return fmt.Sprintf("; the disk is %.0f%% full", 100*max(stats.CommitLogDiskRatio, stats.ConsumeQueueDiskRatio)), nil
+	}
+	return "", nil
+}

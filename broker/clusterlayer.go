@@ -1,0 +1,210 @@
+package broker
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/quorate/quorate/internal/bucket"
+	"github.com/quorate/quorate/internal/clustersettings"
+	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/protocol"
+)
+
+// clusterLayer is the cluster settings on top of one broker's own configuration (ADR 0046). The successors of a Member share one.
+// Its maps are replaced and never changed, so a copy is a snapshot.
+type clusterLayer struct {
+	// own has the defaults, the file, the command line and the run-time updates.
+	own     Config
+	origins map[string]string
+	// authenticated means that only cluster members and the administrator can write the NameServers' entry.
+	authenticated bool
+
+	saved    clustersettings.Saved
+	onDisk   []byte // saved, as it was last read or written
+	rejected map[string]error
+	// failed are the restart-only values with which this process could not start, and failure is why. It is nil after a normal start.
+	failed  clustersettings.Values
+	failure error
+}
+
+func keysOf(config any) []string {
+	var keys []string
+	for _, f := range conf.Fields(config) {
+		keys = append(keys, f.Key)
+	}
+	return keys
+}
+
+var (
+	reloadableKeys = sync.OnceValue(func() []string { return keysOf(&Reloadable{}) })
+	bucketKeys     = sync.OnceValue(func() []string { return keysOf(&bucket.Config{}) })
+)
+
+// texts returns every key's value as the broker prints it.
+func (c Config) texts() map[string]string {
+	all := map[string]string{}
+	for _, f := range slices.Backward(conf.Fields(&c)) { // the first field of a key counts
+		all[f.Key] = f.Text()
+	}
+	return all
+}
+
+func (c Config) files() vfs.FS { return cmp.Or(c.Store.FS, vfs.OS()) }
+
+func restartOnly(v clustersettings.Values) clustersettings.Values {
+	return v.With(nil, reloadableKeys()...)
+}
+
+// loadClusterLayer returns the layer that the store remembers. With an error, that has no settings.
+func loadClusterLayer(own Config, origins map[string]string) (*clusterLayer, error) {
+	saved, err := clustersettings.Load(own.files(), own.Store.RootDir, own.Identity.Cluster)
+	return &clusterLayer{own: own, origins: origins, saved: saved}, err
+}
+
+// WithClusterSettings returns c with the cluster settings that its store has accepted, for tools that work on a broker's store or
+// bucket. origins is as in Deps.
+func (c Config) WithClusterSettings(origins map[string]string) (Config, error) {
+	l, err := loadClusterLayer(c, origins)
+	if err != nil {
+		return c, err
+	}
+	return l.merge(l.usable(l.saved.Accepted))
+}
+
+// merge returns the own configuration with values on top. It does not check relations.
+func (l *clusterLayer) merge(values clustersettings.Values) (Config, error) {
+	merged, v := l.own, conf.Values{}
+	for key, text := range values {
+		v.Set(key, text, "cluster setting")
+	}
+	_, err := conf.Bind(v, nil, &merged)
+	return merged, err
+}
+
+// Validate implements clustersettings.Judge.
+func (l *clusterLayer) Validate(values clustersettings.Values) error {
+	merged, err := l.merge(values)
+	if err != nil {
+		return err
+	}
+	return merged.validateRest()
+}
+
+// Permit implements clustersettings.Judge.
+func (l *clusterLayer) Permit(key string) error {
+	const open = "without clusterAuthMode=require anyone can write the cluster settings; set that on all servers, or put %s into each broker's file"
+	if err := cmp.Or(clustersettings.RefuseHostKey(key), conf.CheckBlackList(conf.Values{key: {}}, l.own.ConfigBlackList)); err != nil {
+		return err
+	}
+	switch {
+	case !clustersettings.Shared(key):
+		return unknownKeyError{key}
+	case l.authenticated:
+	case l.own.Auth.Enabled():
+		return fmt.Errorf("the broker has ACL, and "+open, key)
+	case slices.Contains(bucketKeys(), key):
+		return fmt.Errorf("the bucket gets every message, and "+open, key)
+	}
+	return nil
+}
+
+// unknownKeyError is for a mistyped key, or one of a later release.
+type unknownKeyError struct{ key string }
+
+func (e unknownKeyError) Error() string {
+	return conf.Unknown(e.key, slices.Values(clustersettings.Keys()))
+}
+
+// override says why the broker's own value of a key outranks the cluster's, or returns "".
+func (l *clusterLayer) override(key string) string {
+	ignored := strings.FieldsFunc(l.own.Live.ClusterConfigIgnore, func(r rune) bool { return r == ',' || r == ';' || r == ' ' })
+	switch origin := l.origins[key]; {
+	case slices.Contains(ignored, key) || slices.Contains(ignored, "*"):
+		return clustersettings.IgnoreKey + " exempts the key"
+	case origin == "argument" || strings.HasPrefix(origin, "-"):
+		return "the key is set on the broker's command line"
+	case l.own.Tier.ReadOnly && origin != "":
+		return "with tieredStoreReadOnly=true, the broker's file wins"
+	case l.own.Produce.NoDisk && key == "flushDiskType":
+		return "the store is in memory"
+	}
+	return ""
+}
+
+func (l *clusterLayer) withoutOverridden(values clustersettings.Values) clustersettings.Values {
+	values = maps.Clone(values)
+	maps.DeleteFunc(values, func(key, _ string) bool { return l.override(key) != "" })
+	return values
+}
+
+// usable returns those of earlier accepted values that still fit the own configuration.
+func (l *clusterLayer) usable(values clustersettings.Values) clustersettings.Values {
+	values = l.withoutOverridden(values)
+	values, _ = clustersettings.Accept(l, values, values)
+	return values
+}
+
+// accept judges the values of the document.
+func (l *clusterLayer) accept() {
+	l.saved.Accepted, l.rejected = clustersettings.Accept(l, l.withoutOverridden(l.saved.Accepted), l.withoutOverridden(l.saved.Document.Values))
+}
+
+// updated returns the layer after a run-time update of the broker's own reloadable keys. It refuses a key that the cluster sets.
+func (l *clusterLayer) updated(values conf.Values) (clusterLayer, error) {
+	next := *l
+	_, err := conf.Bind(values, nil, &next.own.Live)
+	if err == nil {
+		err = cmp.Or(next.own.validateRest(), next.Validate(next.withoutOverridden(l.saved.Accepted)))
+	}
+	if err != nil {
+		return next, protocol.Errorf(protocol.InvalidParameter, "%v", err)
+	}
+	next.accept()
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if value, set := next.saved.Accepted[key]; set {
+			return next, protocol.Errorf(protocol.NoPermission, "the cluster sets %s=%s; change it with quorate cluster config set, or add it to "+
+				"this broker's %s", key, value, clustersettings.IgnoreKey)
+		}
+	}
+	return next, nil
+}
+
+// report describes the settings of a broker that runs with a configuration.
+func (l *clusterLayer) report(running Config) clustersettings.Report {
+	keys := map[string]clustersettings.Outcome{}
+	next := restartOnly(l.saved.Accepted)
+	if waiting := clustersettings.Changed(l.saved.Started, next); len(waiting) > 0 {
+		outcome := clustersettings.Outcome{State: clustersettings.PendingRestart}
+		if l.failure != nil && maps.Equal(l.failed, next) {
+			outcome = clustersettings.Outcome{State: clustersettings.Rejected, Reason: "the start with it failed: " + oneLine(l.failure)}
+		}
+		merged, _ := l.merge(next) // accepted values bind
+		now, then := running.texts(), merged.texts()
+		for _, key := range waiting {
+			if outcome.Wanted = then[key]; now[key] != then[key] {
+				keys[key] = outcome
+			}
+		}
+	}
+	for key, err := range l.rejected {
+		state := clustersettings.Rejected
+		if _, unknown := errors.AsType[unknownKeyError](err); unknown {
+			state = clustersettings.Unsupported
+		}
+		keys[key] = clustersettings.Outcome{State: state, Reason: oneLine(err)}
+	}
+	for key := range l.saved.Document.Values {
+		if reason := l.override(key); reason != "" {
+			keys[key] = clustersettings.Outcome{State: clustersettings.Overridden, Reason: reason}
+		}
+	}
+	return clustersettings.Report{Document: l.saved.Document, Keys: keys}
+}
+
+func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }

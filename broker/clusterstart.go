@@ -1,0 +1,109 @@
+package broker
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/broker/internal/tier"
+	"github.com/quorate/quorate/internal/clustersettings"
+	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/remoting"
+)
+
+// settingsFetchTimeout bounds a fetch of the cluster settings, and thus what silent NameServers add to a start.
+const settingsFetchTimeout = 3 * time.Second
+
+var errStartUnfinished = errors.New("the process ended before the store was open; if that had another cause, restart the broker")
+
+// fetchAtStart returns the NameServers' cluster settings, or nothing if they do not respond.
+func fetchAtStart(ctx context.Context, cfg Config, deps Deps) []clustersettings.Copy {
+	quiet := slog.New(slog.DiscardHandler) // the registrar reports the same failures
+	list := nameservers.NewList(cfg.Register.NameServers, cfg.Register.Discovery, deps.Dial, quiet)
+	if !list.Configured() || deps.NameServersStartLater {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, settingsFetchTimeout)
+	var discovery sync.WaitGroup
+	defer discovery.Wait()
+	defer cancel()
+	discovery.Go(func() { list.Run(ctx) })
+	client := remoting.NewClient(cfg.outgoing(deps), deps.Logger)
+	copies, err := clustersettings.Fetch(ctx, inventory.Cluster{RPC: client, NameServers: list.Await(ctx)}, cfg.Identity.Cluster)
+	if err = errors.Join(err, client.Close()); err != nil {
+		deps.Logger.Info("starting with the stored cluster settings, if any, because no NameServer responds", "error", err)
+	}
+	return copies
+}
+
+func (c Config) outgoing(deps Deps) remoting.ClientConfig {
+	return remoting.ClientConfig{Dial: deps.Dial, TLS: deps.ClientTLS, Credentials: c.Auth.Credentials()}
+}
+
+// withClusterSettings calls open with the cluster settings on top of own. If new restart-only values make that fail, or ended the
+// previous process, it uses those of the last start.
+func withClusterSettings[T any](ctx context.Context, own Config, deps Deps, fetched []clustersettings.Copy, open func(Config, Deps) (T, error)) (T, error) {
+	l, err := loadClusterLayer(own, deps.Origins)
+	if err != nil {
+		deps.Logger.Warn("cannot use the stored cluster settings; the NameServers' copy replaces them", "error", err)
+	}
+	deps.clusterLayer, l.authenticated = l, deps.TLS.Cluster().Required()
+	l.onDisk = l.saved.Encode()
+	if l.saved.Document = l.saved.Document.Newest(fetched); l.saved.Document.Revision == 0 || own.validateRest() != nil {
+		return open(own, deps)
+	}
+	save := func(starting bool) {
+		if l.saved.Starting = starting; bytes.Equal(l.onDisk, l.saved.Encode()) {
+			return
+		}
+		if err := l.saved.Write(own.files(), own.Store.RootDir, deps.Logger); err != nil {
+			deps.Logger.Warn("cannot save the cluster settings; retrying once the broker runs", "error", err)
+			return
+		}
+		l.onDisk = l.saved.Encode()
+	}
+	l.accept()
+	opened, err := tryStarts(ctx, l, func() { save(true) }, func(c Config) (T, error) { return open(c, deps) })
+	save(false) // not deferred: a panic must leave the note
+	if err == nil && l.failure != nil {
+		deps.Logger.Error("cannot start with the new cluster settings; using those of the last start", "error", l.failure)
+	}
+	return opened, err
+}
+
+// tryStarts records in l which restart-only values have started. It calls note before it tries new ones.
+func tryStarts[T any](ctx context.Context, l *clusterLayer, note func(), open func(Config) (T, error)) (opened T, err error) {
+	wanted, last := restartOnly(l.saved.Accepted), l.usable(l.saved.Started)
+	attempts, failure := []clustersettings.Values{wanted}, error(nil)
+	switch {
+	case maps.Equal(wanted, last):
+	case l.saved.Starting:
+		attempts, failure = []clustersettings.Values{last, wanted}, errStartUnfinished
+	default:
+		attempts = append(attempts, last)
+		note()
+	}
+	for _, values := range attempts {
+		var cfg Config
+		if cfg, err = l.merge(values.With(l.saved.Accepted, reloadableKeys()...)); err == nil {
+			opened, err = open(cfg)
+		}
+		switch {
+		case err == nil:
+			if l.saved.Started = values; !maps.Equal(values, wanted) {
+				l.failed, l.failure = wanted, failure
+			}
+			return opened, nil
+		case ctx.Err() != nil, errors.Is(err, tier.ErrAwaitsRestore): // without the bucket, an empty master would replace the lost log
+			return opened, err
+		}
+		failure = cmp.Or(failure, err)
+	}
+	return opened, err
+}

@@ -1,0 +1,147 @@
+package broker
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"time"
+
+	"github.com/quorate/quorate/internal/clustersettings"
+	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/protocol"
+)
+
+// settingsRetry is the pause before an unfinished synchronization is repeated.
+const settingsRetry = 5 * time.Second
+
+// followClusterSettings synchronizes whenever a NameServer's key-value config has changed. An idle broker makes no request for it.
+func (b *Broker) followClusterSettings(ctx context.Context) error {
+	var retry <-chan time.Time
+	finished, err := false, b.adoptClusterSettings(nil) // the start may not have saved them
+	for failing := false; ; finished, err = b.syncClusterSettings(ctx) {
+		if err != nil && !failing && ctx.Err() == nil {
+			b.logger.Warn("cannot synchronize the cluster settings; retrying", "error", err)
+		}
+		if failing, retry = err != nil, nil; failing || !finished && b.settings.layer().saved.Document.Revision > 0 {
+			retry = time.After(settingsRetry)
+		}
+		select {
+		case <-b.registrar.KVChanged():
+		case <-b.settings.reaccepted:
+		case <-retry:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// syncClusterSettings adopts the newest document, and writes it back to the NameServers that lack it. It is not finished while one
+// of them may lack it.
+func (b *Broker) syncClusterSettings(ctx context.Context) (finished bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*settingsFetchTimeout)
+	defer cancel()
+	site := inventory.Cluster{RPC: b.outgoing, NameServers: b.nameServers.Addrs()}
+	copies, err := clustersettings.Fetch(ctx, site, b.cfg.Identity.Cluster)
+	err = errors.Join(err, b.adoptClusterSettings(copies))
+	own := b.settings.layer().saved.Document
+	finished = len(copies) == len(site.NameServers)
+	for _, c := range copies {
+		switch {
+		case c.Compare(own) >= 0:
+		case !b.mayWriteBack():
+			finished = false
+		default:
+			b.logger.Info("writing the cluster settings to a NameServer that lacks them", "namesrv", c.NameServer, "revision", own.Revision)
+			put := &protocol.PutKVConfigRequest{Namespace: clustersettings.Namespace, Key: b.cfg.Identity.Cluster, Value: own.Encode()}
+			err = errors.Join(err, site.Call(ctx, c.NameServer, put, nil, nil))
+		}
+	}
+	return finished, err
+}
+
+// mayWriteBack is false for a drill, and for the source of a cut-over, whose NameServers the target's brokers may join. A replica
+// knows of a cut-over only through its master.
+func (b *Broker) mayWriteBack() bool {
+	return !b.cfg.Tier.ReadOnly && !b.registrar.Closed() && (!b.role.Replica() || b.role.TrustedMaster() != "")
+}
+
+// adoptClusterSettings applies the newest of copies and the own document, and saves the result. It applies first, because a full
+// disk must not block the setting that frees it.
+func (b *Broker) adoptClusterSettings(copies []clustersettings.Copy) error {
+	s := b.settings
+	s.saving.Lock()
+	defer s.saving.Unlock()
+	before := s.layer()
+	if err := s.adopt(copies); err != nil {
+		return err
+	}
+	now := s.layer()
+	if now.saved.Document.Compare(before.saved.Document) != 0 {
+		b.logger.Info("cluster settings received", "revision", now.saved.Document.Revision,
+			"changed", clustersettings.Changed(before.saved.Accepted, now.saved.Accepted))
+		for key, err := range now.rejected {
+			b.logger.Warn("cluster setting rejected; the key keeps its value", "key", key, "error", err)
+		}
+	}
+	content := now.saved.Encode()
+	if now.saved.Document.Revision == 0 || bytes.Equal(content, now.onDisk) {
+		return nil
+	}
+	if err := now.saved.Write(b.store.ReservedFS(), b.cfg.Store.RootDir, b.logger); err != nil {
+		return fmt.Errorf("save config/%s: %w", clustersettings.FileName, err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cluster.onDisk = content
+	return nil
+}
+
+// layer returns a snapshot.
+func (s *settings) layer() clusterLayer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return *s.cluster
+}
+
+func (s *settings) adopt(copies []clustersettings.Copy) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := *s.cluster
+	if l.saved.Document = l.saved.Document.Newest(copies); l.saved.Document.Revision == 0 {
+		return nil
+	}
+	l.accept()
+	merged, err := l.merge(l.saved.Accepted)
+	if err != nil {
+		return err
+	}
+	next := s.cfg
+	next.Live = merged.Live
+	if !maps.Equal(next.texts(), s.cfg.texts()) {
+		if err := s.apply(next); err != nil {
+			return err
+		}
+	}
+	*s.cluster = l
+	return nil
+}
+
+// clusterSettingsRuntime adds to GET_BROKER_RUNTIME_INFO.
+func (b *Broker) clusterSettingsRuntime(table map[string]string) {
+	l := b.settings.layer()
+	l.report(b.settings.current()).AddTo(table)
+}
+
+// clusterSettingsFile is for the backup.
+func (b *Broker) clusterSettingsFile() backedUpFile {
+	return backedUpFile{name: clustersettings.FileName, encode: func() ([]byte, error) {
+		saved := b.settings.layer().saved
+		if saved.Document.Revision == 0 {
+			return nil, fs.ErrNotExist
+		}
+		return saved.Encode(), nil
+	}}
+}

@@ -1,0 +1,57 @@
+package tier
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/internal/tiered"
+)
+
+// moveTimeout bounds CheckMove. It is below the timeout of the request that asks for the check.
+const moveTimeout = 4 * time.Second
+
+// CheckMove fails unless this broker could restart with another bucket, or without one, and still serve its archive.
+func (t *Tier) CheckMove(ctx context.Context, next Config) error {
+	own := t.catalog.Load()
+	var last *tiered.Manifest
+	if next.On() {
+		var err error
+		if last, err = t.lastManifestAt(ctx, next); err != nil {
+			return fmt.Errorf("cannot read the bucket: %w; check the URL, and that the broker has the credentials", err)
+		}
+	}
+	switch {
+	case last != nil && last.Catalog.ID != own.ID:
+		return errUsedPrefix
+	case last == nil && len(own.Files) > 0 && !t.ignored:
+		return fmt.Errorf("%d CommitLog files are archived at the present tieredStoreUrl, and consumers would lose their messages; "+
+			"to move the archive, copy all objects first", len(own.Files))
+	}
+	return nil
+}
+
+// lastManifestAt returns nil for an unused prefix.
+func (t *Tier) lastManifestAt(ctx context.Context, cfg Config) (*tiered.Manifest, error) {
+	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
+	defer cancel()
+	objects, err := cfg.Bucket.Open(t.deps.Name)
+	if err != nil {
+		return nil, err
+	}
+	all, err := tiered.Manifests(ctx, objects)
+	if err != nil || len(all) == 0 {
+		return nil, err
+	}
+	return tiered.ReadManifest(ctx, objects, all[len(all)-1])
+}
+
+// FilesOlderThan counts the archived CommitLog files whose last message has at least an age.
+func (t *Tier) FilesOlderThan(age time.Duration) (n int) {
+	for _, f := range t.catalog.Load().Files {
+		if t.deps.Now().Sub(time.UnixMilli(f.LastTime)) >= age {
+			n++
+		}
+	}
+	return n
+}
