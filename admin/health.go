@@ -34,7 +34,8 @@ func (c *Client) Health(ctx context.Context) ([]Problem, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slices.Concat(c.operationHealth(ctx, inv.Groups).Problems, c.problems(ctx, inv), c.tierHealth(ctx, inv.Groups).Problems), nil
+	return slices.Concat(c.operationHealth(ctx, inv.Groups).Problems, c.problems(ctx, inv), c.tierHealth(ctx, inv.Groups).Problems,
+		settingsHealth(inv.Groups).Problems), nil
 }
 
 func (c *Client) problems(ctx context.Context, inv Inventory) []Problem {

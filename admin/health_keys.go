@@ -19,6 +19,8 @@ const (
 	tierKeys
 	// lmqKeys are treated like tierKeys.
 	lmqKeys
+	// retentionKeys decide which messages a broker keeps, and are treated like tierKeys.
+	retentionKeys
 )
 
 // groupKey is a setting that the brokers of a replica group should agree on.
@@ -58,6 +60,10 @@ var groupKeys = []groupKey{
 
 	{lmqKeys, ofConfig("enableLmq"), "a failover would change whether LMQs and lite topics can be read"},
 	{lmqKeys, ofConfig("enableMultiDispatch"), "a failover would change whether LMQs and lite topics accept messages"},
+
+	{retentionKeys, ofConfig("fileReservedTime"), "a failover would change how long messages are kept"},
+	{retentionKeys, ofConfig("cleanFileForciblyEnable"), "a failover would change whether a full disk deletes unexpired messages"},
+	{retentionKeys, ofConfig("diskSpaceCleanForciblyRatio"), "a failover would change when a full disk deletes unexpired messages"},
 }
 
 func ofPolicy(setting func(protocol.HAPolicy) string) func(*Member) string {
@@ -115,7 +121,7 @@ func (g *ReplicaGroup) keyDifferences(scope keyScope) (all []Problem) {
 			if own, masters := k.setting(m), k.setting(g.Members[0]); k.scope == scope && own != "" && masters != "" && own != masters {
 				all = append(all, Problem{
 					g.Name + " " + m.Addr, fmt.Sprintf("broker %d has %s, but the master has %s: %s", m.ID, own, masters, k.risk),
-					"set the same value on all brokers of the replica group", false,
+					"set the same value on all brokers of the replica group, for example with quorate cluster config set", false,
 				})
 			}
 		}

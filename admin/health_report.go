@@ -13,20 +13,20 @@ type HealthReport struct {
 	Scrubs   []Scrub
 }
 
-// CheckHealth is Health with the notices: consumer groups that are stuck, retentions without a tier, and Inventory.Notices.
+// CheckHealth is Health with the notices: consumer groups that are stuck, retentions without a tier, drift of settings, and Inventory.Notices.
 func (c *Client) CheckHealth(ctx context.Context) (HealthReport, error) {
 	inv, err := c.Inventory(ctx)
 	if err != nil {
 		return HealthReport{}, err
 	}
-	tier, operations := c.tierHealth(ctx, inv.Groups), c.operationHealth(ctx, inv.Groups)
+	tier, operations, settings := c.tierHealth(ctx, inv.Groups), c.operationHealth(ctx, inv.Groups), settingsHealth(inv.Groups)
 	scrubs, notices := inv.scrubs(time.Now())
 	for _, g := range inv.Groups {
 		notices = append(notices, g.conditions(severityNotice)...)
 	}
 	return HealthReport{
-		Problems: slices.Concat(operations.Problems, c.problems(ctx, inv), tier.Problems), // an interrupted command may cause the others
-		Notices:  slices.Concat(notices, inv.Notices(), tier.Notices, operations.Notices, c.consumerWarnings(ctx, inv.Groups)),
+		Problems: slices.Concat(operations.Problems, c.problems(ctx, inv), tier.Problems, settings.Problems), // an interrupted command may cause the others
+		Notices:  slices.Concat(notices, inv.Notices(), tier.Notices, operations.Notices, settings.Notices, c.consumerWarnings(ctx, inv.Groups)),
 		Scrubs:   scrubs,
 	}, nil
 }

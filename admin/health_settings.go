@@ -1,0 +1,85 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/clustersettings"
+)
+
+// Settings returns what each broker of the group has reported about its configuration. A stopped group has one entry without an address.
+func (g *ReplicaGroup) Settings() (all []clustersettings.Broker) {
+	for _, m := range g.Members {
+		b := clustersettings.Broker{Name: g.Name, Addr: m.Addr}
+		if m.Err == nil && !m.awaitsRepair() {
+			b.Config, b.Report, b.RocketMQ = m.Config, clustersettings.ReportIn(m.Runtime), m.HA == nil
+		}
+		all = append(all, b)
+	}
+	if len(all) == 0 {
+		return []clustersettings.Broker{{Name: g.Name}}
+	}
+	return all
+}
+
+// settingsHealth reports rejected and pending cluster settings, and drift. A roll does not wait for its problems, because it is the
+// way to change most keys.
+func settingsHealth(groups []*ReplicaGroup) (r HealthReport) {
+	clusters := map[string][]clustersettings.Broker{}
+	for _, g := range groups {
+		clusters[g.Cluster] = append(clusters[g.Cluster], g.Settings()...)
+		r.Problems = append(r.Problems, g.keyDifferences(retentionKeys)...)
+	}
+	for _, name := range slices.Sorted(maps.Keys(clusters)) {
+		brokers := clusters[name]
+		var pending []string
+		for _, row := range clustersettings.Rows(clustersettings.Document{}.NewestOf(brokers), brokers) {
+			switch row.State {
+			case clustersettings.Rejected:
+				r.Problems = append(r.Problems, rejectedSetting(row.Broker+" "+row.Address, row.Key, row.Reason))
+			case clustersettings.PendingRestart:
+				pending = append(pending, row.Key)
+			}
+		}
+		if pending = slices.Compact(pending); len(pending) > 0 {
+			r.Notices = append(r.Notices, Problem{
+				"cluster " + name, "these cluster settings wait for a restart of brokers: " + strings.Join(pending, ", "), "run quorate cluster roll --role broker", false,
+			})
+		}
+		r.Notices = append(r.Notices, driftNotices(name, brokers)...)
+	}
+	return r
+}
+
+func rejectedSetting(where, key, reason string) Problem {
+	return Problem{where, fmt.Sprintf("the broker has rejected the cluster setting %s: %s", key, reason),
+		"remove the cause and restart the broker, or correct the value with quorate cluster config set or unset", false}
+}
+
+// driftNotices has one notice for each key on which the brokers of a cluster differ.
+func driftNotices(cluster string, brokers []clustersettings.Broker) (all []Problem) {
+	for _, key := range clustersettings.Drifting(brokers) {
+		holders := map[string][]string{}
+		for _, b := range brokers {
+			if value, has := b.Config[key]; has && !b.RocketMQ {
+				holders[value] = append(holders[value], b.Name+" "+b.Addr)
+			}
+		}
+		var parts []string
+		for _, value := range slices.Sorted(maps.Keys(holders)) {
+			part := fmt.Sprintf("%s on %s", cmp.Or(value, "(empty)"), holders[value][0])
+			if more := len(holders[value]) - 1; more > 0 {
+				part += fmt.Sprintf(" and %d more", more)
+			}
+			parts = append(parts, part)
+		}
+		all = append(all, Problem{
+			"cluster " + cluster, key + " differs between brokers: " + strings.Join(parts, ", "),
+			"unless that is intended, use quorate cluster config set; quorate cluster config status lists all values", false,
+		})
+	}
+	return all
+}
