@@ -99,6 +99,7 @@ const singleStep = `
 ack explain, acl check, acl export, acl import, acl rule delete, acl rule ls, acl rule set, acl user create, acl user delete,
 acl user ls, acl user update, admin, backup accept-loss, backup drill, backup ls, backup now, backup restore, backup status,
 backup verify, bench consume, bench pop, bench produce, broker, cli-reference, cluster accept-loss, cluster groups,
+cluster config get, cluster config set, cluster config status, cluster config unset,
 cluster health, cluster ls, cluster operation abandon, cluster operation ls, cluster sync, cluster verify, completion,
 config explain, config lint, config reference, config show, console passwd, context add, context delete, context ls, context use,
 controller, controllers add, controllers promote, controllers recover, controllers remove, controllers status, doctor, drain,

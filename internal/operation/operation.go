@@ -28,6 +28,7 @@ const (
 	Replace   = "replace"
 	RotateKey = "rotate-key"
 	Roll      = "roll"
+	Config    = "config"
 )
 
 // Spec describes an operation. Its success deletes all records of its Kind and Subject, or without a Subject all of its Kind.

@@ -17,7 +17,7 @@ import (
 
 func NewClusterCommand() *cobra.Command {
 	cmd := cli.Noun("cluster", "List servers and check cluster health", newClusterList(), newClusterHealth(), newClusterVerify(), newClusterAcceptLoss(),
-		newClusterReplace(), newClusterSync(), newClusterRoll(), newClusterRotateKey(), newClusterGroups(), newClusterOperation())
+		newClusterReplace(), newClusterSync(), newClusterRoll(), newClusterRotateKey(), newClusterGroups(), newClusterOperation(), newClusterConfig())
 	cli.AddTargetFlag(cmd)
 	return cmd
 }

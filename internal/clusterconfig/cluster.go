@@ -1,0 +1,117 @@
+// Package clusterconfig reads and changes the cluster settings, for the commands and the console. The document and the brokers'
+// rules are in package clustersettings.
+package clusterconfig
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/clustersettings"
+	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
+// Cluster is the brokers with one brokerClusterName.
+type Cluster struct {
+	Admin *admin.Client
+	// RPC has the credentials of Admin.
+	RPC *remoting.Client
+	// Name may be empty if the NameServers have only one cluster.
+	Name string
+}
+
+// Status is a cluster's settings, and what its brokers have made of them.
+type Status struct {
+	Cluster string `json:"cluster"`
+	// Revision is 0 if the cluster never had settings.
+	Revision int64                  `json:"revision"`
+	Values   clustersettings.Values `json:"values"`
+	Rows     []clustersettings.Row  `json:"rows"`
+}
+
+// view is the state of a cluster at one time.
+type view struct {
+	site     inventory.Cluster // all NameServers, not only those that the caller gave
+	name     string
+	document clustersettings.Document
+	brokers  []clustersettings.Broker
+	// stopped names the replica groups of which no broker responds.
+	stopped []string
+}
+
+// Status reads the settings from the NameServers and all brokers.
+func (c Cluster) Status(ctx context.Context) (Status, error) {
+	v, err := c.read(ctx)
+	if err != nil {
+		return Status{}, err
+	}
+	return v.status(), nil
+}
+
+func (v view) status() Status {
+	return Status{
+		Cluster: v.name, Revision: v.document.Revision, Values: v.document.Values.With(nil),
+		Rows: append([]clustersettings.Row{}, clustersettings.Rows(v.document, v.brokers)...),
+	}
+}
+
+func (c Cluster) read(ctx context.Context) (v view, err error) {
+	t, err := c.Admin.Topology(ctx)
+	if err != nil {
+		return v, err
+	}
+	if v.name, err = c.choose(t.Groups); err != nil {
+		return v, err
+	}
+	for _, g := range t.Groups {
+		if g.Cluster == v.name {
+			if err := v.add(g); err != nil {
+				return v, err
+			}
+		}
+	}
+	v.site = inventory.Cluster{RPC: c.RPC, NameServers: c.Admin.AllNameServers(ctx)}
+	copies, err := clustersettings.Fetch(ctx, v.site, v.name)
+	for _, at := range copies {
+		if at.Malformed != nil {
+			operation.Warnf(ctx, "ignoring malformed cluster settings at NameServer %s: %v", at.NameServer, at.Malformed)
+		}
+	}
+	v.document = clustersettings.Document{}.Newest(copies).NewestOf(v.brokers)
+	return v, err
+}
+
+func (v *view) add(g *admin.ReplicaGroup) error {
+	if i := slices.IndexFunc(g.Members, func(m *admin.Member) bool { return admin.Is(m.Err, protocol.NoPermission) }); i >= 0 {
+		return g.Members[i].Err
+	}
+	brokers := g.Settings()
+	if !slices.ContainsFunc(brokers, func(b clustersettings.Broker) bool { return b.Config != nil }) {
+		v.stopped = append(v.stopped, g.Name)
+	}
+	v.brokers = append(v.brokers, brokers...)
+	return nil
+}
+
+func (c Cluster) choose(groups []*admin.ReplicaGroup) (string, error) {
+	var names []string
+	for _, g := range groups {
+		names = append(names, g.Cluster)
+	}
+	switch names = slices.Compact(slices.Sorted(slices.Values(names))); {
+	case slices.Contains(names, c.Name):
+		return c.Name, nil
+	case len(names) == 0:
+		return "", fmt.Errorf("a broker was %w at the NameServers; start one first", admin.ErrNotFound)
+	case c.Name != "":
+		return "", fmt.Errorf("cluster %q %w; there is %s", c.Name, admin.ErrNotFound, strings.Join(names, ", "))
+	case len(names) > 1:
+		return "", fmt.Errorf("there are several clusters; choose one of %s with --cluster", strings.Join(names, ", "))
+	}
+	return names[0], nil
+}

@@ -1,0 +1,418 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/clusterauth"
+	"github.com/quorate/quorate/internal/clusterconfig"
+	"github.com/quorate/quorate/internal/clustersettings"
+	"github.com/quorate/quorate/internal/testkit/membucket"
+	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+type values = clustersettings.Values
+
+// settings is an operator of the cluster settings.
+type settings struct {
+	*cluster.Cluster
+
+	target clusterconfig.Cluster
+}
+
+func settingsOf(rig *cluster.Cluster) settings {
+	return settings{rig, clusterconfig.Cluster{Admin: rig.Admin(), RPC: rig.Client}}
+}
+
+func (s settings) try(set values, unset ...string) (plan clusterconfig.Plan, err error) {
+	_, err = s.target.Apply(s.Context(), clusterconfig.Change{Set: set, Unset: unset}, func(p clusterconfig.Plan) error { plan = p; return nil })
+	return plan, err
+}
+
+func (s settings) change(set values, unset ...string) clusterconfig.Plan {
+	s.Helper()
+	plan, err := s.try(set, unset...)
+	require.NoError(s, err)
+	return plan
+}
+
+func (s settings) status() clusterconfig.Status {
+	s.Helper()
+	status, err := s.target.Status(s.Context())
+	require.NoError(s, err)
+	return status
+}
+
+// row returns the state of a key on a broker, or a zero row.
+func (s settings) row(n *cluster.Node, key string) clustersettings.Row {
+	s.Helper()
+	rows := s.status().Rows
+	if i := slices.IndexFunc(rows, func(r clustersettings.Row) bool { return r.Address == n.Addr() && r.Key == key }); i >= 0 {
+		return rows[i]
+	}
+	return clustersettings.Row{}
+}
+
+func (s settings) value(n *cluster.Node, key string) string {
+	s.Helper()
+	text, err := s.target.Admin.BrokerConfig(s.Context(), n.Addr())
+	require.NoError(s, err)
+	return admin.ParseConfig(text)[key]
+}
+
+func (s settings) await(key, want string, nodes ...*cluster.Node) {
+	s.Helper()
+	for _, n := range nodes {
+		cluster.Wait(s, func() bool { return s.value(n, key) == want }, "%s lacks %s=%s", n, key, want)
+	}
+}
+
+func (s settings) health() (problems, notices string) {
+	s.Helper()
+	report, err := s.target.Admin.CheckHealth(s.Context())
+	require.NoError(s, err)
+	return fmt.Sprint(report.Problems), fmt.Sprint(report.Notices)
+}
+
+func (s settings) entry(nameServer *cluster.Node) string {
+	s.Helper()
+	table, _ := admin.New(s.Client, []string{nameServer.Addr()}).KVs(s.Context(), clustersettings.Namespace) // empty if it is missing
+	return table["DefaultCluster"]
+}
+
+// write stores an entry without the brokers' checks.
+func (s settings) write(text string) {
+	s.Helper()
+	_, err := s.target.Admin.ChangeKV(s.Context(), clustersettings.Namespace, "DefaultCluster", &text)
+	require.NoError(s, err)
+}
+
+func restart(nodes ...*cluster.Node) {
+	for _, n := range nodes {
+		n.Stop()
+		n.Start()
+	}
+}
+
+func TestSettingsReachRunningAbsentAndNewBrokers(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := rig.ControlledGroup("g", 3, cluster.Keys{"fileReservedTime": "100"})
+		s, absent := settingsOf(rig), g.Nodes[2]
+		g.Settled()
+		absent.Kill()
+		plan := s.change(values{"fileReservedTime": "168", "traceTopicEnable": "TRUE"})
+		require.Equal(t, clusterconfig.Plan{Risks: []string{}, Restart: []string{"traceTopicEnable"}}, plan)
+		require.Equal(t, "168", s.value(g.Nodes[1], "fileReservedTime"), "the command waits for the running brokers")
+		require.Equal(t, clustersettings.Down, s.row(absent, "fileReservedTime").State)
+		require.Equal(t, clustersettings.Row{
+			Broker: "g", Address: g.Addr(0), Key: "traceTopicEnable", Value: "false", Wanted: "TRUE", State: clustersettings.PendingRestart,
+		}, s.row(g.Nodes[0], "traceTopicEnable"))
+
+		absent.Start()
+		fresh := rig.StaticGroup("h", 1, nil).Nodes[0]
+		for _, n := range []*cluster.Node{absent, fresh} {
+			require.Equal(t, []string{"168", "true"}, []string{s.value(n, "fileReservedTime"), s.value(n, "traceTopicEnable")})
+		}
+		_, notices := s.health()
+		require.Contains(t, notices, "wait for a restart of brokers: traceTopicEnable")
+		restart(g.Nodes[:2]...)
+		g.Settled()
+		for _, row := range s.status().Rows {
+			require.True(t, row.State == clustersettings.Applied || row.Wanted == "", "%+v", row)
+		}
+
+		plan = s.change(nil, "fileReservedTime", "traceTopicEnable")
+		require.Contains(t, strings.Join(plan.Risks, "\n"), `fileReservedTime changes from "168" to "100"`)
+		require.Equal(t, []string{"100", "72"}, []string{s.value(absent, "fileReservedTime"), s.value(fresh, "fileReservedTime")})
+		row := s.row(fresh, "traceTopicEnable")
+		require.Equal(t, []string{"true", "false", clustersettings.PendingRestart}, []string{row.Value, row.Wanted, row.State})
+	})
+}
+
+func TestRefusedSettingsStoreNothing(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := rig.ControlledGroup("g", 3, nil, cluster.With(2, cluster.Keys{"configBlackList": "traceOn"}))
+		g.Settled()
+		s := settingsOf(rig)
+		for setting, cause := range map[string]string{
+			"fileReservedTime=a week": "whole number", "fileReservedTim=1": `did you mean "fileReservedTime"`, "brokerName=x": "not a cluster setting",
+			"objectStoreSecretKey=x": "not a cluster setting", "controllerAutoInit=true": "not a cluster setting", "traceOn=false": "configBlackList",
+			"messageDelayLevel=1x": "messageDelayLevel", "tieredStoreUrl=file:///tmp": "clusterAuthMode=require", "regionId=a\nb=c": "control character",
+			"minInSyncReplicas=3": "more than inSyncReplicas", "inSyncReplicas=4 minInSyncReplicas=4": "knows 3 member(s)",
+			"regionId=" + strings.Repeat("x", 1025): "longer than 1024",
+		} {
+			set := values{"deleteWhen": "05"}
+			for word := range strings.SplitSeq(strings.Replace(setting, " min", ",min", 1), ",") {
+				key, value, _ := strings.Cut(word, "=")
+				set[key] = value
+			}
+			_, err := s.try(set)
+			require.ErrorIs(t, err, clusterconfig.ErrRefused, setting)
+			require.ErrorContains(t, err, cause)
+		}
+		_, err := s.try(nil, "fileReservedTim")
+		require.ErrorIs(t, err, clusterconfig.ErrRefused)
+		declined := errors.New("declined")
+		_, err = s.target.Apply(t.Context(), clusterconfig.Change{Set: values{"deleteWhen": "05"}}, func(clusterconfig.Plan) error { return declined })
+		require.ErrorIs(t, err, declined)
+		require.Empty(t, s.entry(rig.NameServers()[0]))
+		require.Equal(t, "04", s.value(g.Nodes[0], "deleteWhen"))
+	})
+}
+
+func TestShorterRetentionSaysWhatExpires(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g, h := rig.StaticGroup("g", 1, nil), rig.StaticGroup("h", 1, nil)
+		for range 5 {
+			rig.OK(g.SendTo(0, "T", strings.Repeat("x", 500<<10), ""))
+		}
+		g.Nodes[0].SetSkew(30 * time.Hour)
+		s := settingsOf(rig)
+		s.change(values{"traceOn": "false"})
+		h.Stop(0)
+		check := func(key, value string) string {
+			plan, err := s.target.Check(t.Context(), clusterconfig.Change{Set: values{key: value}})
+			require.NoError(t, err)
+			return strings.Join(plan.Risks, "\n")
+		}
+		require.Contains(t, check("fileReservedTime", "24"), "2.0 of 2.5 MiB are that old now, beginning at 2000-01-01T")
+		require.Contains(t, check("fileReservedTime", "48"), "no file is that old yet")
+		require.Regexp(t, "^fileReservedTime may shorten .*: h$", check("fileReservedTime", "100"))
+		require.Contains(t, check("diskSpaceCleanForciblyRatio", "50"), "the disk is 0% full")
+		require.Contains(t, check("flushDiskType", "async_flush"), "a power loss")
+		require.Empty(t, check("enableLmq", "true"))
+	})
+}
+
+func TestOwnValuesAndClusterSettings(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := rig.StaticGroup("g", 2, nil)
+		s, replica := settingsOf(rig), g.Nodes[1]
+		g.Set(1, "fileReservedTime=1\ntraceOn=false")
+		problems, notices := s.health()
+		require.Contains(t, problems, "has fileReservedTime=1, but the master has fileReservedTime=72")
+		require.NotContains(t, problems, "traceOn")
+		require.Contains(t, notices, "traceOn differs between brokers: false on g "+replica.Addr())
+		require.Equal(t, clustersettings.Differs, s.row(replica, "traceOn").State)
+
+		s.change(values{"fileReservedTime": "168", "traceOn": "true"})
+		problems, notices = s.health()
+		require.Equal(t, "[]", problems)
+		require.NotContains(t, notices, "differs")
+		_, err := s.target.Admin.SetBrokerConfig(t.Context(), replica.Addr(), "fileReservedTime", "2")
+		require.ErrorContains(t, err, "the cluster sets fileReservedTime=168")
+		g.Set(1, "deleteWhen=06")
+		require.Equal(t, "168", s.value(replica, "fileReservedTime"), "another key's update keeps the cluster's value")
+
+		g.Set(1, "clusterConfigIgnore=fileReservedTime\nfileReservedTime=200")
+		s.change(values{"fileReservedTime": "170"})
+		row := s.row(replica, "fileReservedTime")
+		require.Equal(t, []string{"200", clustersettings.Overridden}, []string{row.Value, row.State})
+		g.Set(1, "clusterConfigIgnore=")
+		require.Equal(t, "170", s.value(replica, "fileReservedTime"))
+	})
+}
+
+func TestSettingsOutliveNameServersAndGarbage(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		servers := []*cluster.Node{rig.StartNameServer(nil), rig.StartNameServer(nil)}
+		g := rig.StaticGroup("g", 2, nil)
+		s := settingsOf(rig)
+		s.change(values{"fileReservedTime": "100"})
+		g.Stop(0)
+		s.change(values{"fileReservedTime": "168", "traceTopicEnable": "true"})
+		want := s.entry(servers[0])
+		restored := func() bool { return s.entry(servers[0]) == want && s.entry(servers[1]) == want }
+
+		for _, n := range append(servers, g.Nodes[1]) {
+			n.Stop()
+		}
+		require.NoError(t, g.Nodes[1].Launch())
+		require.Equal(t, "true", s.value(g.Nodes[1], "traceTopicEnable"), "a start needs no NameServer")
+		for _, n := range append(servers, g.Nodes[0]) { // the NameServers have lost their entries, and the master has an old document
+			n.Start()
+		}
+		cluster.Wait(t, restored)
+		s.await("fileReservedTime", "168", g.Nodes...)
+
+		for _, garbage := range []string{"", "{", `{"revision":1,"values":{}}`, `{"revision":9223372036854775807,"values":{}}`, `{"revision":99999999999999}`} {
+			s.write(garbage)
+			cluster.Wait(t, restored, garbage)
+		}
+		require.Equal(t, "168", s.value(g.Nodes[0], "fileReservedTime"))
+	})
+}
+
+func TestBadStoredValuesHoldUpNothing(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		n, s := rig.StaticGroup("g", 1, nil).Nodes[0], settingsOf(rig)
+		s.change(values{"deleteWhen": "05"})
+		s.write(clustersettings.Document{}.Next(values{
+			"deleteWhen": "25", "fileReservedTime": "168", "maxMessageSize": "-1", "listenPort": "1", "fromALaterRelease": "1", "tieredStoreUrl": "s3://theirs",
+		}, time.Now().Add(time.Hour)).Encode())
+		s.await("fileReservedTime", "168", n)
+		restart(n)
+		fresh := rig.StaticGroup("h", 1, nil).Nodes[0]
+		require.Equal(t, []string{"05", "04", "168", ""},
+			[]string{s.value(n, "deleteWhen"), s.value(fresh, "deleteWhen"), s.value(fresh, "fileReservedTime"), s.value(fresh, "tieredStoreUrl")})
+		for key, state := range map[string]string{"deleteWhen": "rejected", "listenPort": "rejected", "tieredStoreUrl": "rejected", "fromALaterRelease": "unsupported"} {
+			require.Equal(t, state, s.row(n, key).State, key)
+		}
+		problems, _ := s.health()
+		require.Contains(t, problems, "rejected the cluster setting maxMessageSize")
+
+		s.change(values{"traceOn": "false"})
+		s.change(nil, "deleteWhen", "maxMessageSize", "listenPort", "fromALaterRelease", "tieredStoreUrl")
+		problems, _ = s.health()
+		require.Equal(t, "[]", problems)
+	})
+}
+
+func TestConcurrentChangesKeepEveryAcknowledgedOne(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		rig.StaticGroup("g", 1, nil)
+		rig.StaticGroup("h", 1, nil)
+		s, done := settingsOf(rig), make(chan values)
+		changes := []values{{"traceOn": "false"}, {"deleteWhen": "05"}, {"regionId": "east"}}
+		for _, set := range changes {
+			go func() {
+				if _, err := s.try(set); err != nil {
+					set = nil
+				}
+				done <- set
+			}()
+		}
+		want := values{}
+		for range changes {
+			maps.Copy(want, <-done)
+		}
+		require.NotEmpty(t, want)
+		require.Equal(t, want, s.status().Values)
+	})
+}
+
+func TestSettingsSurviveAPowerCutAtEachWrite(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		disk := vfs.NewCrashable()
+		n := rig.StaticGroup("g", 1, nil, func(_ int, n *cluster.Node) { n.Disk = disk }).Nodes[0]
+		s := settingsOf(rig)
+		s.change(values{"fileReservedTime": "100"})
+		first := disk.Ops()
+		s.change(values{"fileReservedTime": "168", "traceTopicEnable": "true"})
+		acknowledged := disk.Ops()
+		restart(n)
+		n.Kill()
+		rig.NameServers()[0].Stop()
+		fellBack := false
+		for cut := first; cut <= disk.Ops(); cut++ {
+			n.Disk = disk.Crash(cut, func() bool { return cut%2 == 0 })
+			require.NoError(t, n.Launch())
+			if cut < acknowledged {
+				require.Contains(t, []string{"100", "168"}, s.value(n, "fileReservedTime"))
+			} else if require.Equal(t, "168", s.value(n, "fileReservedTime")); s.value(n, "traceTopicEnable") == "false" {
+				fellBack = true
+				runtime, err := s.target.Admin.Runtime(t.Context(), n.Addr())
+				require.NoError(t, err)
+				require.Equal(t, clustersettings.Rejected, clustersettings.ReportIn(runtime).Keys["traceTopicEnable"].State)
+				n.Stop()
+				require.NoError(t, n.Launch())
+				require.Equal(t, "true", s.value(n, "traceTopicEnable"), "the next start tries again")
+			}
+			n.Kill()
+		}
+		require.True(t, fellBack, "no cut was within the start")
+	})
+}
+
+// securedSettings returns the keys of servers that require a cluster key, and an operator who has it.
+func securedSettings(rig *cluster.Cluster) (cluster.Keys, settings) {
+	file := filepath.Join(rig.TempDir(), "cluster.key")
+	require.NoError(rig, os.WriteFile(file, []byte(clusterauth.NewKey()), 0o600))
+	keys := cluster.Keys{"clusterKeyFile": file, "clusterAuthMode": "require"}
+	nameServer := rig.StartNameServer(keys)
+	tls := remoting.DefaultTLSSettings()
+	tls.ClusterKeyFile = file
+	member, err := tls.Client()
+	require.NoError(rig, err)
+	client := remoting.NewClient(remoting.ClientConfig{Dial: rig.Dial, TLS: member}, slog.New(slog.DiscardHandler))
+	rig.Cleanup(func() { require.NoError(rig, client.Close()) })
+	return keys, settings{rig, clusterconfig.Cluster{Admin: admin.New(client, []string{nameServer.Addr()}), RPC: client}}
+}
+
+func TestBackupIsTurnedOnBySettingAndRestart(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		keys, s := securedSettings(rig)
+		objects, down := new(membucket.Bucket), new(atomic.Bool)
+		g := rig.StaticGroup("g", 1, keys, func(_ int, n *cluster.Node) {
+			n.Bucket = membucket.Faulty{Bucket: objects, Fault: func(_ context.Context, c membucket.Call) error {
+				if down.Load() {
+					return errors.New("the bucket is down")
+				}
+				return c.Do()
+			}}
+		})
+		n, url := g.Nodes[0], values{"tieredStoreUrl": "s3://backups/mq"}
+		for range 5 {
+			rig.OK(g.SendTo(0, "T", strings.Repeat("x", 500<<10), ""))
+		}
+		down.Store(true)
+		_, err := s.try(url)
+		require.ErrorContains(t, err, "cannot read the bucket: the bucket is down")
+		down.Store(false)
+		_, err = settingsOf(rig).target.Check(t.Context(), clusterconfig.Change{Set: url})
+		require.ErrorContains(t, err, "needs the cluster key")
+		s.change(url)
+
+		down.Store(true) // a static master does not start over a bucket that it cannot check
+		restart(n)
+		row := s.row(n, "tieredStoreUrl")
+		require.Equal(t, []string{"", clustersettings.Rejected}, []string{row.Value, row.State})
+		require.Contains(t, row.Reason, "the bucket is down")
+		down.Store(false)
+		restart(n)
+		cluster.Wait(t, func() bool {
+			status, err := s.target.Admin.TierStatus(t.Context(), n.Addr())
+			return err == nil && status.BackupTime > 0 && status.UnarchivedBytes == 0
+		})
+		_, err = s.try(nil, "tieredStoreUrl")
+		require.ErrorContains(t, err, "consumers would lose their messages")
+		require.Contains(t, s.change(values{"tieredStoreFileReservedTime": "0"}).Risks[0], "2 archived CommitLog file(s)")
+
+		n.Stop()
+		n.Disk = vfs.NewMemory(1 << 30)
+		require.ErrorContains(t, n.Launch(), "run quorate backup restore", "an empty master must not replace the lost one")
+	})
+}
+
+func TestBrokerWithACLNeedsAuthenticatedNameServers(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		n := rig.StaticGroup("g", 1, cluster.Keys{
+			"authenticationEnabled": "true", "initAuthenticationUser": `{"username":"root","password":"12345678"}`,
+			"authenticationWhitelist": fmt.Sprint(int(protocol.CodeGetBrokerConfig), ",", int(protocol.CodeGetBrokerRuntimeInfo)),
+		}).Nodes[0]
+		s := settingsOf(rig)
+		s.write(clustersettings.Document{}.Next(values{"fileReservedTime": "1"}, time.Now()).Encode())
+		cluster.Wait(t, func() bool {
+			runtime, err := s.target.Admin.Runtime(t.Context(), n.Addr())
+			return err == nil && strings.Contains(clustersettings.ReportIn(runtime).Keys["fileReservedTime"].Reason, "the broker has ACL")
+		})
+		restart(n)
+		require.Equal(t, "72", s.value(n, "fileReservedTime"))
+	})
+}
