@@ -11,9 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/remoting"
@@ -65,9 +67,14 @@ func (j *tierJob) drill(ctx context.Context, dir string) (report tiered.Report, 
 		"tieredStoreReadOnly": "true", "fileReservedTime": "876000", "cleanFileForciblyEnable": "false", "scrubBytesPerSecond": "0",
 		"messageIndexEnable": "false", "maxTransferCountOnMessageInMemory": "1024", "maxTransferCountOnMessageInDisk": "1024",
 	}
-	for key, value := range j.settings.values {
-		if slices.Contains(drillKeys, key) || strings.HasPrefix(key, "objectStore") {
-			keys[key] = value
+	defaults := conf.Fields(new(broker.DefaultConfig()))
+	for i, f := range conf.Fields(&j.cfg) { // a key at its default is left to the restored cluster settings
+		switch {
+		case !slices.Contains(drillKeys, f.Key) && !strings.HasPrefix(f.Key, "objectStore"), f.Text() == defaults[i].Text():
+		case f.Secret:
+			keys[f.Key] = j.settings.values[f.Key]
+		default:
+			keys[f.Key] = f.Text()
 		}
 	}
 	o, store := j.options("restoring"), j.cfg.Store

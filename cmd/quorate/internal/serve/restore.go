@@ -130,7 +130,13 @@ func (j *restoreJob) restoreGroup(cmd *cobra.Command) error {
 	case err != nil:
 		return j.failure("restore", err)
 	}
+	url := j.cfg.Tier.Bucket.URL
+	j.addClusterSettings() // the restored ones
 	steps := slices.Concat(j.precautions(report, locked), j.nextSteps())
+	if other := j.cfg.Tier.Bucket.URL; other != url {
+		steps = slices.Insert(steps, 0, fmt.Sprintf("The restored cluster settings have tieredStoreUrl=%s, which outranks the file. To use %s, set "+
+			"clusterConfigIgnore=tieredStoreUrl on all brokers until you have changed that with quorate cluster config set.", other, url))
+	}
 	if report.LostFiles > 0 && !j.cfg.Tier.ReadOnly {
 		steps = append(steps, "Consumers stop at the lost objects of the archive. Put those back, or run: quorate backup accept-loss "+name)
 	}

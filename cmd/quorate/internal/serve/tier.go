@@ -71,11 +71,21 @@ func (j *tierJob) open(file string) error {
 	if j.cfg, err = (embed.Broker{Port: -1, Settings: s.values, Origins: s.origins}).Resolve(j.flags.logger(j.flags.cmd)); err != nil {
 		return configError(err)
 	}
+	j.addClusterSettings()
 	if !j.cfg.Tier.On() {
-		return cli.Usagef("%s does not set tieredStoreUrl; give the broker.conf of the replica group, or add --set tieredStoreUrl=URL", file)
+		return cli.Usagef("%s does not set tieredStoreUrl, nor does its store have it as a cluster setting; give the broker.conf of the replica "+
+			"group, or add --set tieredStoreUrl=URL and the bucket's other keys, which quorate cluster config get prints", file)
 	}
 	j.objects, err = j.cfg.Tier.Bucket.Open(j.cfg.Identity.Name)
 	return err
+}
+
+// addClusterSettings puts those of the configuration's store on top, as a start would.
+func (j *tierJob) addClusterSettings() {
+	var err error
+	if j.cfg, err = j.cfg.WithClusterSettings(j.settings.origins); err != nil {
+		cli.Note(j.flags.cmd, "warning: using only the configuration file, without the cluster settings: %v", err)
+	}
 }
 
 func (j *tierJob) options(operation string) tiered.Options {
