@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/clustersettings"
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/protocol"
 )
@@ -100,6 +102,36 @@ func (m *move) commitSource(ctx context.Context) (err error) {
 		_, err = m.from.change(ctx, mirrored.CommitSource, nil)
 	}
 	return err
+}
+
+// dropSettings deletes the source's cluster settings. The target's brokers may join the source's NameServers, and would adopt them.
+// A replica group that is still open writes them back.
+func (c Cluster) dropSettings(ctx context.Context, all moves) error {
+	if !slices.ContainsFunc(all, func(m *move) bool { return m.from.quorate }) {
+		return nil
+	}
+	groups, err := inventory.Registered(ctx, c.site())
+	if err != nil {
+		return err
+	}
+	tables, err := c.site().Tables(ctx, clustersettings.Namespace)
+	if err != nil {
+		return err
+	}
+	for _, m := range all {
+		cluster, found := groups[m.name].Cluster, false
+		for _, t := range tables {
+			found = found || t.Entries[cluster] != ""
+			delete(t.Entries, cluster)
+		}
+		if !found {
+			continue
+		}
+		if _, err := c.admin.ChangeKV(ctx, clustersettings.Namespace, cluster, nil); err != nil {
+			return fmt.Errorf("delete the source's cluster settings: %w", err)
+		}
+	}
+	return nil
 }
 
 // setPermission changes the replicas too, because one may become master.

@@ -98,7 +98,10 @@ func Cutover(ctx context.Context, cfg Config, o CutoverOptions) (moved []Moved, 
 		if err := cfg.prepare(ctx, all, o); err != nil {
 			return err
 		}
-		if err := all.finish(ctx, o); err != nil {
+		if err = all.finish(ctx, o); err == nil {
+			err = cfg.From.dropSettings(ctx, all)
+		}
+		if err != nil {
 			return fmt.Errorf("the cut-over is not finished; keep the source running and repeat the command: %w", err)
 		}
 		for _, m := range all {
