@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/operation"
@@ -86,25 +87,27 @@ func (s *sharedHosts) moves() (lines []string) {
 	return lines
 }
 
-// sendInOrder sends numbered messages to a group through the proxy until ctx ends, and returns how many were acknowledged.
+// sendInOrder sends numbered messages to a group through the proxy until ctx ends. It does not wait for one response before the next
+// send, so several are in flight during a move. On fake time, each is written before the pause after it ends.
 func (s *sharedHosts) sendInOrder(ctx context.Context, proxy, group, sender string) (sent int, err error) {
+	var sends errgroup.Group
 	for ; ctx.Err() == nil; sent++ {
 		cmd := protocol.NewRequest(&protocol.SendMessageRequest{
 			ProducerGroup: "pg", Topic: "T", DefaultTopic: "TBW102", DefaultTopicQueueNums: 1,
 		}, []byte(sender+strconv.Itoa(sent)))
 		cmd.Ext = cmd.Ext.Add("bname", group)
-		within, cancel := context.WithTimeout(s.Context(), 3*time.Second) // a default client's timeout
-		response, err := s.Client.Invoke(within, proxy, cmd)
-		cancel()
-		if err != nil {
-			return sent, err
-		}
-		if response.Code != int32(protocol.Success) {
-			return sent, fmt.Errorf("code %d: %s", response.Code, response.Remark)
-		}
-		time.Sleep(15 * time.Millisecond)
+		sends.Go(func() error {
+			within, cancel := context.WithTimeout(s.Context(), 3*time.Second) // a default client's timeout
+			defer cancel()
+			response, err := s.Client.Invoke(within, proxy, cmd)
+			if err == nil && response.Code != int32(protocol.Success) {
+				err = fmt.Errorf("code %d: %s", response.Code, response.Remark)
+			}
+			return err
+		})
+		time.Sleep(13 * time.Millisecond)
 	}
-	return sent, nil
+	return sent, sends.Wait()
 }
 
 func TestBalancingFailsAndReordersNoSendThroughTheProxy(t *testing.T) {
@@ -121,10 +124,10 @@ func TestBalancingFailsAndReordersNoSendThroughTheProxy(t *testing.T) {
 				ctx, stop := context.WithCancel(t.Context())
 				defer stop()
 				var senders sync.WaitGroup
-				var sent [6]int
-				var failed [6]error
+				var sent [3]int
+				var failed [3]error
 				for i := range sent {
-					senders.Go(func() { sent[i], failed[i] = s.sendInOrder(ctx, proxy, fmt.Sprint("g", i%3), fmt.Sprint(i, "-")) })
+					senders.Go(func() { sent[i], failed[i] = s.sendInOrder(ctx, proxy, fmt.Sprint("g", i), fmt.Sprint(i, "-")) })
 				}
 				s.enableBalancing()
 				s.awaitBalance()
@@ -135,7 +138,7 @@ func TestBalancingFailsAndReordersNoSendThroughTheProxy(t *testing.T) {
 				require.Len(t, s.moves(), 2)
 				require.Contains(t, s.Controllers()[0].Log(), "balancing: host "+hosts[0].Host()+" has 3 masters")
 				for i, count := range sent {
-					g, prefix := s.groups[i%3], fmt.Sprint(i, "-")
+					g, prefix := s.groups[i], fmt.Sprint(i, "-")
 					var bodies []string
 					cluster.Wait(t, func() bool {
 						bodies = slices.DeleteFunc(g.Bodies(g.Settled(), "T"), func(body string) bool { return !strings.HasPrefix(body, prefix) })
@@ -225,5 +228,20 @@ func TestDrainDuringAMoveWaitsForIt(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, g.State(0).Drained)
 		require.Equal(t, 2, g.Leader())
+	})
+}
+
+func TestPreferredMemberIsNotMovedBackAfterAHandOver(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		keys := cluster.Keys{"masterBalanceDelayMillis": "1000", "brokerHeartbeatInterval": "1000"}
+		g := rig.ControlledGroup("g", 3, keys, cluster.With(2, cluster.Keys{"brokerElectionPriority": "1"}))
+		cluster.Wait(t, func() bool { return g.Settled() == 2 })
+		rig.Net.Cut(g.Nodes[2].Host(), rig.NameServers()[0].Host())
+		cluster.Wait(t, func() bool { return g.Settled() != 2 })
+		time.Sleep(20 * time.Second)
+		rig.Net.Heal(g.Nodes[2].Host(), rig.NameServers()[0].Host())
+		time.Sleep(20 * time.Second)
+		require.EqualValues(t, 1, g.State(2).Masterships, "it was replaced for its health less than ten minutes ago")
 	})
 }
