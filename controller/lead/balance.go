@@ -96,7 +96,11 @@ func (h *Heard) undisturbed(g *replicas.Group, now time.Duration) bool {
 	}
 	return !slices.ContainsFunc(g.Brokers, func(member replicas.Broker) bool {
 		b, _ := h.Get(g.Name, member.ID)
-		return !b.present(now) || b.Ails != "" || b.Drained || b.Crashed || b.CopiesWanted > 0 || b.Ready != slices.Contains(g.Set, member.ID)
+		inSet := slices.Contains(g.Set, member.ID)
+		if !inSet && slices.ContainsFunc(g.Set, func(id ha.BrokerID) bool { return g.Address(id) == member.Address }) {
+			return false // the id of a store that was replaced, which stays registered until an operator forgets it
+		}
+		return !b.present(now) || b.Ails != "" || b.Drained || b.Crashed || b.CopiesWanted > 0 || b.Ready != inSet
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/controller/replicas"
 	"github.com/quorate/quorate/ha"
 )
 
@@ -59,6 +60,17 @@ func TestGroupThatCannotMoveCountsAndBlocksNoOther(t *testing.T) {
 		m.run(10 * modelDelay)
 		require.ElementsMatch(t, []int{1, 2}, m.placement()[1:], name)
 		require.Len(t, m.moves, 2, name)
+	}
+}
+
+func TestOnlyAMissingAddressPreventsMoves(t *testing.T) {
+	for addr, want := range map[string]int{"h2:0": 1, "h9:0": 0} {
+		m := newModel(t, 1, roundRobin(1, 3), 0)
+		m.members[0].brokers[1].priority = 0
+		m.apply(&replicas.ApplyBrokerID{Cluster: "c", Name: "g0", ID: 4, CheckCode: "a;1", Fenced: true})
+		require.Zero(t, m.apply(&replicas.Register{Cluster: "c", Name: "g0", ID: 4, Address: addr, Fenced: true, Policy: 2}).Code)
+		m.run(2 * modelDelay)
+		require.Equal(t, []int{want}, m.placement(), "a silent id at %s", addr)
 	}
 }
 
