@@ -110,7 +110,7 @@ func (w *world) stop() {
 	if w.failed() {
 		w.outcome.logs = map[string]string{}
 		for _, n := range w.servers {
-			w.outcome.logs[strings.Fields(n.String())[0]+"-"+n.Host()] = n.Log()
+			w.outcome.logs[strings.Fields(n.String())[0]+"-"+strings.ReplaceAll(n.Addr(), ":", "-")] = n.Log()
 		}
 	}
 	for _, n := range w.servers {
