@@ -59,6 +59,8 @@ func TestEveryRouteUsesTheVisitorsRights(t *testing.T) {
 	positions := []object{{"broker": "a", "queue": 0, "offset": 0}}
 	bodies := map[string]any{
 		"PUT /quotas":                    object{"resource": "Topic:orders", "sendRate": 1},
+		"PUT /cluster-settings":          setting("fileReservedTime", "100"),
+		"POST /cluster-settings/check":   setting("fileReservedTime", "100"),
 		"POST /groups":                   newGroup("new"),
 		"PUT /groups/{group}":            groupSettings(true, 1),
 		"POST /timers/recall":            object{"recallHandle": protocol.RecallHandle{Topic: "orders", BrokerName: "a", UniqueKey: "k"}.String()},

@@ -13,6 +13,8 @@ import (
 	"github.com/quorate/quorate/console/internal/cache"
 	"github.com/quorate/quorate/console/internal/cluster"
 	"github.com/quorate/quorate/console/internal/login"
+	"github.com/quorate/quorate/internal/clusterconfig"
+	clusteroperation "github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -118,7 +120,8 @@ func problem(err error) error {
 
 func statusOf(err error) int {
 	switch {
-	case errors.Is(err, cluster.ErrInvalid), errors.Is(err, admin.ErrInvalidReset), admin.Is(err, protocol.InvalidParameter, protocol.MessageIllegal):
+	case errors.Is(err, cluster.ErrInvalid), errors.Is(err, admin.ErrInvalidReset), errors.Is(err, clusterconfig.ErrRefused),
+		admin.Is(err, protocol.InvalidParameter, protocol.MessageIllegal):
 		return http.StatusBadRequest
 	case errors.Is(err, cluster.ErrCredentials):
 		return http.StatusUnauthorized
@@ -126,7 +129,8 @@ func statusOf(err error) int {
 		return http.StatusForbidden
 	case errors.Is(err, admin.ErrNotFound), admin.Is(err, protocol.TopicNotExist, protocol.SubscriptionGroupNotExist):
 		return http.StatusNotFound
-	case errors.Is(err, cluster.ErrExists), errors.Is(err, admin.ErrOrderedGroup):
+	case errors.Is(err, cluster.ErrExists), errors.Is(err, cluster.ErrUnconfirmed), errors.Is(err, admin.ErrOrderedGroup),
+		errors.Is(err, clusteroperation.ErrBusy):
 		return http.StatusConflict
 	case errors.Is(err, login.ErrThrottled):
 		return http.StatusTooManyRequests

@@ -19,6 +19,9 @@ func (s *server) nodeRoutes() {
 	handle(s, "GET /tiers", "List the backup and archive of each replica group", view.Tiers)
 	handle(s, "GET /mirrors", "List the replica groups that mirror another cluster", view.Mirrors)
 	handle(s, "GET /clients", "List connected clients", view.Clients)
+	handle(s, "GET /cluster-settings", "List the cluster settings, their state on each broker, and drift", view.ClusterSettings)
+	handle(s, "POST /cluster-settings/check", "Check cluster settings", view.CheckSettings)
+	handle(s, "PUT /cluster-settings", "Change cluster settings", view.ChangeSettings)
 }
 
 func (s *server) topicRoutes() {

@@ -48,6 +48,16 @@ type LogLevelChange struct {
 // secretKey matches the keys whose values RocketMQ reports in the clear.
 var secretKey = regexp.MustCompile(`(?i)password|secret|credential|initAuthenticationUser|ExporterHeader|socksProxyConfig`)
 
+// hidden stands for a secret.
+const hidden = "******"
+
+func masked(key, value string) string {
+	if value != "" && secretKey.MatchString(key) {
+		return hidden
+	}
+	return value
+}
+
 // Node returns a server's configuration and runtime metrics.
 func (v *View) Node(ctx context.Context, in *NodeRef) (NodeDetail, error) {
 	return cached(ctx, v, live, keyOf("node", *in), func(ctx context.Context) (d NodeDetail, _ error) {
@@ -100,8 +110,8 @@ func (v *View) settings(kind string, config, sources, defaults map[string]string
 		if value, known := defaults[p.Key]; known {
 			s.Default = &value
 		}
-		if s.Value != "" && secretKey.MatchString(s.Key) {
-			s.Value, s.Default = "******", nil
+		if s.Value = masked(s.Key, s.Value); s.Value == hidden {
+			s.Default = nil
 		}
 		all = append(all, s)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/console/internal/cache"
+	"github.com/quorate/quorate/remoting"
 )
 
 // ErrInvalid marks an error in the caller's input.
@@ -49,6 +50,7 @@ type Memory struct {
 // View is a cluster as one identity sees it. Safe for concurrent use.
 type View struct {
 	admin   *admin.Client
+	rpc     *remoting.Client // that of admin
 	memory  *Memory
 	options Options
 }
@@ -59,9 +61,9 @@ type None struct{}
 // Done is the result of an action that returns no data.
 type Done struct{}
 
-// NewView returns a view that sends its requests through a.
-func NewView(a *admin.Client, memory *Memory, options Options) *View {
-	return &View{admin: a, memory: memory, options: options}
+// NewView returns a view that sends its requests through rpc.
+func NewView(rpc *remoting.Client, nameServers []string, memory *Memory, options Options) *View {
+	return &View{admin: admin.New(rpc, nameServers), rpc: rpc, memory: memory, options: options}
 }
 
 // Sample adds a point to the charts.

@@ -57,7 +57,7 @@ func (r *Realm) attach(s *Session) {
 	if r.memories[s.rights()] == nil {
 		r.memories[s.rights()] = &cluster.Memory{}
 	}
-	s.View = cluster.NewView(r.admin(s.client), r.memories[s.rights()], r.Options)
+	s.View = cluster.NewView(s.client, r.NameServers, r.memories[s.rights()], r.Options)
 }
 
 // Login creates a session with a new ID, or fails with cluster.ErrCredentials.

@@ -38,6 +38,41 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/cluster-settings": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the cluster settings, their state on each broker, and drift */
+        get: operations["get-cluster-settings"];
+        /** Change cluster settings */
+        put: operations["put-cluster-settings"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/cluster-settings/check": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Check cluster settings */
+        post: operations["post-cluster-settings-check"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/delay-levels": {
         parameters: {
             query?: never;
@@ -788,6 +823,19 @@ export interface components {
             target: string;
             user: string;
         };
+        BrokerSetting: {
+            address: string;
+            broker: string;
+            /** @description Empty for a stopped broker in a cluster without settings */
+            key: string;
+            reason: string;
+            /** @enum {string} */
+            state: "applied" | "pending_restart" | "overridden" | "rejected" | "unsupported" | "differs" | "down";
+            /** @description In effect now */
+            value: string;
+            /** @description The cluster's value or, after an unset, the one that a restart brings */
+            wanted: string;
+        };
         Client: {
             address: string;
             broker: string;
@@ -802,6 +850,29 @@ export interface components {
             /** @description Null behind a proxy and on RocketMQ */
             tls: boolean | null;
             version: string;
+        };
+        ClusterSetting: {
+            key: string;
+            meaning: string;
+            /** @description Null if the cluster does not set the key */
+            value: string | null;
+        };
+        ClusterSettings: {
+            brokers: components["schemas"]["BrokerSetting"][];
+            cluster: string;
+            /** @description All clusters of the NameServers */
+            clusters: string[];
+            /** @description The keys that a cluster can set */
+            keys: string[];
+            /** @description Empty if the result is complete */
+            notices: components["schemas"]["Notice"][];
+            /** @description The keys that are set, were set until a restart, or differ between brokers */
+            settings: components["schemas"]["ClusterSetting"][];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
         };
         Consumer: {
             address: string;
@@ -1922,6 +1993,26 @@ export interface components {
             source: string;
             value: string;
         };
+        SettingsChange: {
+            /** @description Without it, a change that has risks is refused with status 409 */
+            acceptRisks?: boolean;
+            cluster: string;
+            set?: components["schemas"]["Pair"][];
+            unset?: string[];
+        };
+        SettingsPlan: {
+            /** @description Empty if the result is complete */
+            notices: components["schemas"]["Notice"][];
+            /** @description The keys that take effect only when a broker restarts */
+            restart: string[];
+            /** @description The change deletes messages, stops sends or weakens acknowledgements */
+            risks: string[];
+            /**
+             * Format: int64
+             * @description Age of the oldest data, if its refresh is overdue
+             */
+            staleMillis?: number;
+        };
         StuckQueue: {
             /** Format: int64 */
             ageMillis: number;
@@ -2228,6 +2319,104 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["PageClient"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "get-cluster-settings": {
+        parameters: {
+            query?: {
+                /** @description Default the first */
+                cluster?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ClusterSettings"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "put-cluster-settings": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SettingsChange"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SettingsPlan"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "post-cluster-settings-check": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SettingsChange"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SettingsPlan"];
                 };
             };
             /** @description Error */

@@ -53,8 +53,8 @@ interface ActionFormProps {
   confirm: Phrase;
   destructive?: boolean;
   disabled?: boolean;
-  /** Makes the change. It may return the text that confirms it. */
-  run: (field: Fields) => Promise<string | object>;
+  /** Makes the change. It may return the text that confirms it, or null if the dialog has a further step. */
+  run: (field: Fields) => Promise<string | object | null>;
   children: ReactNode;
 }
 
@@ -62,6 +62,7 @@ export function ActionForm({ confirm, destructive, disabled, run, children }: Ac
   const close = useContext(CloseContext);
   const { submit, busy, error } = useSubmit(async (field) => {
     const outcome = await run(field);
+    if (outcome === null) return;
     showToast(typeof outcome === 'string' ? outcome : t('The change was applied.'));
     close();
     refreshAll();

@@ -7,7 +7,6 @@ import { ClientsPage } from '../pages/ClientsPage';
 import { DelayedPage } from '../pages/DelayedPage';
 import { OverviewPage } from '../pages/OverviewPage';
 import { QuotasPage } from '../pages/QuotasPage';
-import { SettingsPage } from '../pages/SettingsPage';
 import { AccessPage } from '../pages/access/AccessPage';
 import { DeadLetterQueuesPage } from '../pages/dlq/DeadLetterQueuesPage';
 import { DeadLettersPage } from '../pages/dlq/DeadLettersPage';
@@ -20,6 +19,7 @@ import { TailPage } from '../pages/messages/TailPage';
 import { TracePage } from '../pages/messages/TracePage';
 import { NodePage } from '../pages/nodes/NodePage';
 import { NodesPage } from '../pages/nodes/NodesPage';
+import { SettingsPage } from '../pages/settings/SettingsPage';
 import { TopicPage } from '../pages/topics/TopicPage';
 import { TopicsPage } from '../pages/topics/TopicsPage';
 

@@ -1,22 +1,27 @@
-import { useApi, useSession } from '../api/hooks';
-import { useReadOnly } from '../components/Action';
-import { Card, Facts } from '../components/Card';
-import { ContextSelect } from '../components/ContextSelect';
-import { Checkbox, Select } from '../components/Form';
-import { Page } from '../components/Page';
-import { PAGED, PagedList } from '../components/PagedList';
-import { StateBadge } from '../components/Status';
-import { t } from '../i18n/translate';
-import { format } from '../lib/format';
-import { usePaging } from '../lib/location';
-import { preferences } from '../lib/preferences';
+import { useApi, useSession } from '../../api/hooks';
+import { useReadOnly } from '../../components/Action';
+import { Card, Facts } from '../../components/Card';
+import { ContextSelect } from '../../components/ContextSelect';
+import { Checkbox, Select } from '../../components/Form';
+import { Page } from '../../components/Page';
+import { PAGED, PagedList } from '../../components/PagedList';
+import { StateBadge } from '../../components/Status';
+import { t } from '../../i18n/translate';
+import { format } from '../../lib/format';
+import { usePaging } from '../../lib/location';
+import { preferences } from '../../lib/preferences';
+import { ClusterSettings } from './ClusterSettings';
 
 const LOGINS = { none: 'None (loopback only)', cluster: 'Cluster users', file: 'Password file' } as const;
 
 export function SettingsPage() {
   const session = useSession();
   return (
-    <Page title={t('Settings')} description="Preferences are stored in this browser.">
+    <Page
+      title={t('Settings')}
+      description="Cluster settings outrank each broker’s file. Preferences are stored in this browser."
+    >
+      <ClusterSettings />
       <div className="columns">
         <Preferences />
         <Card title="Console">
