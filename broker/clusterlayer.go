@@ -121,9 +121,13 @@ func (e unknownKeyError) Error() string {
 	return conf.Unknown(e.key, slices.Values(clustersettings.Keys()))
 }
 
+func ignoredKeys(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ';' || r == ' ' })
+}
+
 // override says why the broker's own value of a key outranks the cluster's, or returns "".
 func (l *clusterLayer) override(key string) string {
-	ignored := strings.FieldsFunc(l.own.Live.ClusterConfigIgnore, func(r rune) bool { return r == ',' || r == ';' || r == ' ' })
+	ignored := ignoredKeys(l.own.Live.ClusterConfigIgnore)
 	switch origin := l.origins[key]; {
 	case slices.Contains(ignored, key) || slices.Contains(ignored, "*"):
 		return clustersettings.IgnoreKey + " exempts the key"

@@ -197,8 +197,6 @@ var fixedBecause = map[string]string{
 // plainName is the free text that a request may write to the configuration file.
 var plainName = regexp.MustCompile(`^[\pL\pN_.-]*$`)
 
-var keyList = regexp.MustCompile(`^[A-Za-z0-9*,; ]*$`)
-
 // allowed refuses the first key that cannot change now.
 func (s *settings) allowed(values conf.Values, cfg *Config) error {
 	if err := conf.CheckBlackList(values, cfg.ConfigBlackList); err != nil {
@@ -207,8 +205,10 @@ func (s *settings) allowed(values conf.Values, cfg *Config) error {
 	if id := values["regionId"].Text; !plainName.MatchString(id) {
 		return protocol.Errorf(protocol.InvalidParameter, "regionId=%.128q: only letters, digits and -_. are allowed in an update", id)
 	}
-	if list := values[clustersettings.IgnoreKey].Text; !keyList.MatchString(list) {
-		return protocol.Errorf(protocol.InvalidParameter, "%s=%.128q: list keys with commas, or give *", clustersettings.IgnoreKey, list)
+	for _, key := range ignoredKeys(values[clustersettings.IgnoreKey].Text) {
+		if key != "*" && !clustersettings.Shared(key) {
+			return protocol.Errorf(protocol.InvalidParameter, "%s: %v", clustersettings.IgnoreKey, unknownKeyError{key})
+		}
 	}
 	live, known := map[string]bool{}, map[string]bool{}
 	for _, f := range conf.Fields(&cfg.Live) {
