@@ -283,7 +283,7 @@ func checkDirectory(dir string, ours ...string) error {
 	}
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return os.MkdirAll(dir, 0o700)
+		return vfs.MakeDir(vfs.OS(), dir)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
