@@ -51,7 +51,9 @@ func TestBadClusterSettingsAreRefused(t *testing.T) {
 	for _, route := range []string{checkSettings, changeSettings} {
 		for _, body := range []object{
 			setting("fileReservedTime", "soon"), setting("noSuchKey", "1"), setting("listenPort", "1"), setting("tieredStoreSecretKey", "canary"),
-			setting("", ""), {"cluster": "DefaultCluster"}, {"cluster": "DefaultCluster", "set": []object{pair, pair}},
+			setting("", ""),
+			{"cluster": "DefaultCluster"},
+			{"cluster": "DefaultCluster", "set": []object{pair, pair}},
 		} {
 			v.expect(http.StatusBadRequest, route, body)
 		}
@@ -76,4 +78,13 @@ func TestClusterSettingsShowDriftOfOneCluster(t *testing.T) {
 	require.Equal(t, []any{"1", "168"}, column(east["brokers"], "value"))
 	require.Empty(t, v.ok(getSettings+"?cluster=west", nil)["settings"])
 	v.expect(http.StatusNotFound, getSettings+"?cluster=north", nil)
+}
+
+func TestSuperuserChangesTheSettingsOfASecuredCluster(t *testing.T) {
+	t.Parallel()
+	anonymous, _ := startSecured(t)
+	root := anonymous.as("root", "canary-root")
+	root.await("GET /ha", `"writes":"accepted"`)
+	root.ok(changeSettings, setting("fileReservedTime", "500"))
+	require.Equal(t, []any{"applied"}, column(root.ok(getSettings, nil)["brokers"], "state"))
 }
