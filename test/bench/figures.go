@@ -30,6 +30,7 @@ var figures = []figure{
 	{"idle", "idle CPU with 100 connections (aim 0.2 % of a core)", idleCPU},
 	{"idle-pair", "idle broker and replica, 100 connections (least 1 % of a core, aim 0.2 %, no wake-up faster than 100 ms)", idleGroup},
 	{"idle-hosts", "idle generated cluster of three hosts with 100 topics", idleHosts},
+	{"idle-groups", "idle generated clusters with three replica groups and with one (limit 2 ×)", idleGroups},
 	{"mixed", "official Java clients, 2,000 messages a second and two consumer groups; one broker, async flush", mixedLoad},
 	{"cluster", "official Java clients and two consumer groups; three copies, sync flush, proxy, TLS and ACL", recommendedCluster},
 	{"serial", "CPU per message in each serial stage of a broker, and the rate that this allows on 16 cores", serialStages},

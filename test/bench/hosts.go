@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -21,25 +22,30 @@ type hosts struct {
 	pids map[string][]int // by role
 }
 
-// generateHosts writes the files for the addresses subnet+"1" to subnet+"3".
-func generateHosts(ctx context.Context, parent string, b build, subnet string) (*hosts, error) {
+// generateHosts writes the files for the addresses subnet+"1" to subnet+"3". flags are further ones of the command.
+func generateHosts(ctx context.Context, parent string, b build, subnet string, flags ...string) (*hosts, error) {
 	h := &hosts{build: b, dir: filepath.Join(parent, b.name), ips: []string{subnet + "1", subnet + "2", subnet + "3"}, pids: map[string][]int{}}
 	generate := exec.CommandContext(ctx, b.binary, "generate", "config", "--secure", "--hosts", strings.Join(h.ips, ","),
 		"--dir", h.dir, "--data-dir", h.dir+"-data", "--cluster", b.name)
+	generate.Args = append(generate.Args, flags...)
 	generate.Env = []string{"HOME=" + parent} // for the context that it saves
 	_, err := process.Run(generate)
 	return h, err
 }
 
 // startHosts uses the addresses 127.81.subnet.1 to 3, and returns once a master has the topic.
-func startHosts(ctx context.Context, parent string, b build, subnet int, undo *cleanup) (*hosts, error) {
-	h, err := generateHosts(ctx, parent, b, fmt.Sprintf("127.81.%d.", subnet))
+func startHosts(ctx context.Context, parent string, b build, subnet int, undo *cleanup, flags ...string) (*hosts, error) {
+	h, err := generateHosts(ctx, parent, b, fmt.Sprintf("127.81.%d.", subnet), flags...)
 	if err != nil {
 		return nil, err
 	}
 	for _, role := range hostRoles {
-		for _, ip := range h.ips {
-			p, err := process.Start(process.Spec{Name: role, Path: b.binary, Args: []string{role, "-c", role + ".conf"}, Dir: filepath.Join(h.dir, ip)})
+		files, err := filepath.Glob(filepath.Join(h.dir, "*", role+"*.conf")) // a host may have several brokers
+		if err != nil {
+			return nil, err
+		}
+		for _, file := range files {
+			p, err := process.Start(process.Spec{Name: role, Path: b.binary, Args: []string{role, "-c", filepath.Base(file)}, Dir: filepath.Dir(file)})
 			if err != nil {
 				return nil, err
 			}
@@ -47,7 +53,26 @@ func startHosts(ctx context.Context, parent string, b build, subnet int, undo *c
 			h.pids[role] = append(h.pids[role], p.PID())
 		}
 	}
+	if groups := len(h.pids["broker"]) / len(h.ips); groups > 1 {
+		if err := h.awaitGroups(ctx, groups); err != nil {
+			return nil, err
+		}
+	}
 	return h, createTopic(ctx, b.binary, h.connection()...)
+}
+
+// awaitGroups returns once so many replica groups have a master. A topic that is created earlier would miss some of them.
+func (h *hosts) awaitGroups(ctx context.Context, want int) error {
+	for began := time.Now(); ; time.Sleep(time.Second / 4) {
+		out, err := process.Run(exec.CommandContext(ctx, h.binary, append([]string{"cluster", "groups", "-o", "json"}, h.connection()...)...))
+		up := strings.Count(string(out), `"up"`)
+		if up == want {
+			return nil
+		}
+		if ctx.Err() != nil || time.Since(began) > bootTimeout {
+			return errors.Join(fmt.Errorf("%d of %d replica groups are up", up, want), err)
+		}
+	}
 }
 
 func (h *hosts) adminFile(name string) string { return filepath.Join(h.dir, "admin", name) }
@@ -64,39 +89,69 @@ func (h *hosts) addrs(port string) string { return strings.Join(h.ips, ":"+port+
 
 // idleHosts watches the clusters of both builds at the same time.
 func idleHosts(ctx context.Context, c *comparison) error {
-	const topics, watch = 100, 20 * time.Second
 	return c.withCleanup(func(dir string, undo *cleanup) error {
 		var all []*hosts
 		for i, b := range c.builds() {
 			h, err := startHosts(ctx, dir, b, i, undo)
-			for n := 1; n < topics && err == nil; n++ {
-				err = command(ctx, b.binary, append([]string{"topic", "create", fmt.Sprint("Idle", n)}, h.connection()...)...)
-			}
 			if err != nil {
 				return err
 			}
 			all = append(all, h)
 		}
-		time.Sleep(settling)
-		before, err := cpuByRole(all)
-		if err != nil {
-			return err
-		}
-		time.Sleep(watch)
-		after, err := cpuByRole(all)
-		if err != nil {
-			return err
-		}
-		for i, h := range all {
-			total, parts := 0.0, []string{}
-			for _, role := range hostRoles {
-				share := 100 * float64(after[i][role]-before[i][role]) / float64(watch)
-				total, parts = total+share, append(parts, fmt.Sprintf("%s %.1f", role, share))
-			}
-			c.say("%s: %.1f %% of a core (%s)", h.name, total, strings.Join(parts, ", "))
-		}
-		return nil
+		_, err := c.watchIdle(ctx, all)
+		return err
 	})
+}
+
+// idleGroups watches a cluster with one replica group and one with three at the same time.
+func idleGroups(ctx context.Context, c *comparison) error {
+	return c.withCleanup(func(dir string, undo *cleanup) error {
+		var all []*hosts
+		for i, groups := range []string{"1", "3"} {
+			h, err := startHosts(ctx, dir, build{"groups-" + groups, c.binary}, i, undo, "--groups", groups)
+			if err != nil {
+				return err
+			}
+			all = append(all, h)
+		}
+		shares, err := c.watchIdle(ctx, all)
+		if err == nil {
+			c.say("%d brokers ÷ %d brokers: %.2f", len(all[1].pids["broker"]), len(all[0].pids["broker"]), shares[1]/shares[0])
+		}
+		return err
+	})
+}
+
+// watchIdle fills the clusters up to 100 topics, and returns the percentage of a core that each then uses.
+func (c *comparison) watchIdle(ctx context.Context, all []*hosts) (shares []float64, err error) {
+	const topics, watch = 100, 20 * time.Second
+	for _, h := range all {
+		for n := 1; n < topics; n++ {
+			if err := command(ctx, h.binary, append([]string{"topic", "create", fmt.Sprint("Idle", n)}, h.connection()...)...); err != nil {
+				return nil, err
+			}
+		}
+	}
+	time.Sleep(settling)
+	before, err := cpuByRole(all)
+	if err != nil {
+		return nil, err
+	}
+	time.Sleep(watch)
+	after, err := cpuByRole(all)
+	if err != nil {
+		return nil, err
+	}
+	for i, h := range all {
+		total, parts := 0.0, []string{}
+		for _, role := range hostRoles {
+			share := 100 * float64(after[i][role]-before[i][role]) / float64(watch)
+			total, parts = total+share, append(parts, fmt.Sprintf("%s %.1f", role, share))
+		}
+		c.say("%s: %.1f %% of a core (%s)", h.name, total, strings.Join(parts, ", "))
+		shares = append(shares, total)
+	}
+	return shares, nil
 }
 
 func cpuByRole(all []*hosts) (cpu []map[string]time.Duration, err error) {
