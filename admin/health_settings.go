@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -55,8 +56,24 @@ func settingsHealth(groups []*ReplicaGroup) (r HealthReport) {
 }
 
 func rejectedSetting(where, key, reason string) Problem {
-	return Problem{where, fmt.Sprintf("the broker has rejected the cluster setting %s: %s", key, reason),
-		"remove the cause and restart the broker, or correct the value with quorate cluster config set or unset", false}
+	return Problem{
+		where, fmt.Sprintf("the broker has rejected the cluster setting %s: %s", key, reason),
+		"remove the cause and restart the broker, or correct the value with quorate cluster config set or unset", false,
+	}
+}
+
+// checkSettingsOf fails if the server at addr is a broker that has rejected a cluster setting.
+func (t *Topology) checkSettingsOf(addr string) (err error) {
+	for _, m := range t.members() {
+		keys := clustersettings.ReportIn(m.Runtime).Keys
+		for _, key := range slices.Sorted(maps.Keys(keys)) {
+			if m.Addr == addr && keys[key].State == clustersettings.Rejected {
+				p := rejectedSetting(addr, key, keys[key].Reason)
+				err = errors.Join(err, errors.New(p.What+"; "+p.Remedy))
+			}
+		}
+	}
+	return err
 }
 
 // driftNotices has one notice for each key on which the brokers of a cluster differ.
