@@ -23,6 +23,16 @@ func newClusterConfig() *cobra.Command {
 	return cmd
 }
 
+// asUsage gives a wrong number of arguments the exit code of wrong use.
+func asUsage(check cobra.PositionalArgs) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if check(cmd, args) != nil {
+			return cli.Usagef("usage: %s", cmd.UseLine())
+		}
+		return nil
+	}
+}
+
 func withClusterConfig(cmd *cobra.Command, fn func(context.Context, clusterconfig.Cluster) error) error {
 	name, err := cmd.Flags().GetString("cluster")
 	if err != nil {
@@ -45,7 +55,7 @@ func (o *configChanger) addFlags(cmd *cobra.Command) *cobra.Command {
 func newClusterConfigSet() *cobra.Command {
 	var o configChanger
 	return o.addFlags(&cobra.Command{
-		Use: "set KEY=VALUE...", Short: "Set keys on all brokers, including stopped and future ones", Args: cobra.MinimumNArgs(1),
+		Use: "set KEY=VALUE...", Short: "Set keys on all brokers, including stopped and future ones", Args: asUsage(cobra.MinimumNArgs(1)),
 		Long: "Store broker keys for the whole cluster. They outrank each broker's file. Every running broker checks the change first, and one\n" +
 			"refusal stores nothing. Reloadable keys apply at once, and the others at the next restart: see \"quorate cluster roll\".\n" +
 			"The exit code is 1 if a running broker cannot take a stored value, for example because it is RocketMQ.",
@@ -68,7 +78,7 @@ func newClusterConfigSet() *cobra.Command {
 func newClusterConfigUnset() *cobra.Command {
 	var o configChanger
 	return o.addFlags(&cobra.Command{
-		Use: "unset KEY...", Short: "Return keys to the values in each broker's file", Args: cobra.MinimumNArgs(1),
+		Use: "unset KEY...", Short: "Return keys to the values in each broker's file", Args: asUsage(cobra.MinimumNArgs(1)),
 		Example: "  quorate cluster config unset traceTopicEnable",
 		RunE:    func(cmd *cobra.Command, args []string) error { return o.run(cmd, clusterconfig.Change{Unset: args}) },
 	})
@@ -145,7 +155,7 @@ func countStates(rows []clustersettings.Row, key string) string {
 
 func newClusterConfigGet() *cobra.Command {
 	return &cobra.Command{
-		Use: "get [KEY]", Short: "Print the cluster settings as lines of broker.conf", Args: cobra.MaximumNArgs(1),
+		Use: "get [KEY]", Short: "Print the cluster settings as lines of broker.conf", Args: asUsage(cobra.MaximumNArgs(1)),
 		Example: "  quorate cluster config get\n  quorate cluster config get fileReservedTime",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withClusterConfig(cmd, func(ctx context.Context, c clusterconfig.Cluster) error {
