@@ -92,7 +92,7 @@ type Deps struct {
 	// NameServersStartLater keeps Open from waiting for the cluster settings: the NameServers are in this process.
 	NameServersStartLater bool
 
-	clusterLayer *clusterLayer // nil until the cluster settings are in the Config
+	clusterLayer *clusterLayer // set by withClusterSettings
 }
 
 // Broker is one broker node. New takes its files; Run serves; Close gives the files back.
@@ -170,10 +170,12 @@ type Broker struct {
 
 // New opens the store, recovers and builds everything; it starts nothing. cfg.Network.ListenPort is the port that clients
 // are told: whoever listens on a port of the kernel's choice sets it before (see Listen).
-func New(cfg Config, deps Deps) (_ *Broker, err error) {
-	if deps.clusterLayer == nil {
-		return withClusterSettings(context.Background(), cfg, deps, nil, New)
-	}
+func New(cfg Config, deps Deps) (*Broker, error) {
+	return withClusterSettings(context.Background(), cfg, deps, nil, build)
+}
+
+// build is New for a configuration that has the cluster settings of deps.
+func build(cfg Config, deps Deps) (_ *Broker, err error) {
 	if err := cfg.validateRest(); err != nil { // what the ports are was said by whoever opened them
 		return nil, fmt.Errorf("configuration: %w", err)
 	}

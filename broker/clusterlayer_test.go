@@ -78,13 +78,18 @@ func TestPrecedenceOfClusterSettings(t *testing.T) {
 		readOnly       bool
 		want           int
 	}{
-		{"broker.conf", "", false, 168}, {"--set", "", false, 72}, {"argument", "", false, 72}, {"broker.conf", "deleteWhen, fileReservedTime", false, 72},
-		{"", "*", false, 72}, {"broker.conf", "", true, 72}, {"", "", true, 168},
+		{"broker.conf", "", false, 168},
+		{"--set", "", false, 72},
+		{"argument", "", false, 72},
+		{"broker.conf", "deleteWhen, fileReservedTime", false, 72},
+		{"", "*", false, 72},
+		{"broker.conf", "", true, 72},
+		{"", "", true, 168},
 	} {
 		own := layerTestConfig()
 		own.Live.ClusterConfigIgnore, own.Tier.ReadOnly = c.ignore, c.readOnly
 		running, report := startWith(t, own, Deps{Origins: map[string]string{"fileReservedTime": c.origin}}, values)
-		require.EqualValues(t, c.want, running.Live.Retention.ReservedHours, "%+v", c)
+		require.Equal(t, c.want, running.Live.Retention.ReservedHours, "%+v", c)
 		require.Equal(t, c.want == 72, report.Keys["fileReservedTime"].State == clustersettings.Overridden, "%+v", c)
 	}
 }

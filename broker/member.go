@@ -144,7 +144,7 @@ func openWaiting(ctx context.Context, cfg Config, deps Deps, refusal error) (_ *
 		return nil, refusal
 	}
 	deps.Logger = deps.Logger.With("store", "temporary, in memory")
-	if m.Broker, err = New(cfg.asReplica().onScratchStore(), deps); err != nil {
+	if m.Broker, err = build(cfg.asReplica().onScratchStore(), deps); err != nil {
 		return nil, errors.Join(refusal, err)
 	}
 	if err := possible(ctx); err != nil {

@@ -36,7 +36,7 @@ func newRepaired(ctx context.Context, cfg Config, deps Deps) (*Broker, error) {
 	if cfg.mends() {
 		cfg.Store.ProvenLog = func(from store.LogEnd) ([]byte, error) { return tail.proven(ctx, from) }
 	}
-	b, err := New(cfg, deps)
+	b, err := build(cfg, deps)
 	if cfg.mendsAtStart(err) {
 		b, err = newMended(ctx, cfg, deps, err)
 	}
@@ -49,7 +49,7 @@ func newRepaired(ctx context.Context, cfg Config, deps Deps) (*Broker, error) {
 // newScratch returns a broker that never runs, for its credentials, NameServers and Controllers.
 func newScratch(cfg Config, deps Deps) (*Broker, error) {
 	deps.Logger = slog.New(slog.DiscardHandler)
-	return New(cfg.asReplica().onScratchStore(), deps)
+	return build(cfg.asReplica().onScratchStore(), deps)
 }
 
 // logRepaired logs a repair before the start, and returns its event.
@@ -82,7 +82,7 @@ func newMended(ctx context.Context, cfg Config, deps Deps, refusal error) (*Brok
 		}
 		repaired := logMended(deps.Logger, member.Addr, records)
 		var b *Broker
-		if b, refusal = New(cfg, deps); refusal == nil { // what Mend failed on may be a torn tail, which recovery truncates
+		if b, refusal = build(cfg, deps); refusal == nil { // what Mend failed on may be a torn tail, which recovery truncates
 			b.events.Add(repaired)
 			return b, nil
 		}

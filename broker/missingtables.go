@@ -60,7 +60,7 @@ func openForMissing(ctx context.Context, cfg Config, deps Deps) *Member {
 	m := &Member{given: cfg, givenDeps: deps, refused: &cause, unreadable: tables, missing: true}
 	deps.Logger = deps.Logger.With("store", "temporary, in memory")
 	var err error
-	if m.Broker, err = New(cfg.asReplica().onScratchStore(), deps); err != nil {
+	if m.Broker, err = build(cfg.asReplica().onScratchStore(), deps); err != nil {
 		return nil // the real start reports a wrong setting
 	}
 	if err := m.mayEverCopy(ctx); err != nil {

@@ -128,7 +128,7 @@ func (c Config) opensWith(deps Deps, files []string) error {
 	if err := s.CopyMetadata(trial.Store.FS, files); err != nil {
 		return err
 	}
-	b, err := New(trial, deps)
+	b, err := build(trial, deps)
 	if err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (m *Member) copyMetadata(ctx context.Context, source string) error {
 	if err := m.given.withLockedStore("remove unreadable metadata", func(s rejoin.Store) error { return s.AwaitMetadata(files) }); err != nil {
 		return err
 	}
-	b, err := New(m.given.asReplica(), m.givenDeps)
+	b, err := build(m.given.asReplica(), m.givenDeps)
 	if err != nil {
 		return otherDamageError{err}
 	}
