@@ -47,7 +47,7 @@ func (b *Broker) watchHealth(ctx context.Context) error {
 	var files sync.WaitGroup
 	defer files.Wait()
 	files.Go(func() { b.watchFiles(ctx) }) // by itself, because a stalled disk may block it
-	for ; ctx.Err() == nil; lifecycle.Sleep(ctx, healthPeriod) {
+	for ; ctx.Err() == nil; lifecycle.Poll(ctx, healthPeriod) {
 		b.checkDisk(disk.Stands(time.Since(b.started), b.store.Durable().Load(), b.store.Appended().Load()))
 		b.checkForcedDeletion()
 		if dirs := b.logGuard.Lost(); len(dirs) > 0 {

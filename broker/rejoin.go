@@ -95,7 +95,7 @@ func (m *Member) mayEverRejoin(ctx context.Context) error {
 // awaitRejoin ends the run once the store has to be set aside and may be. Until then it reports why not.
 func (m *Member) awaitRejoin(ctx context.Context) error {
 	var inspected *rejoin.Inspection // a stranded store does not grow
-	for ok := true; ok; ok = lifecycle.Sleep(ctx, memberInterval) {
+	for ok := true; ok; ok = lifecycle.Poll(ctx, memberInterval) {
 		if m.reopens() || m.mendsWhileWaiting(ctx) {
 			return errReplace
 		}

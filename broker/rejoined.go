@@ -23,7 +23,7 @@ type formerStore struct {
 // space is needed.
 func (m *Member) finishRejoin(ctx context.Context) error {
 	var former *formerStore
-	for ok := true; ok; ok = lifecycle.Sleep(ctx, memberInterval) {
+	for ok := true; ok; ok = lifecycle.Poll(ctx, memberInterval) {
 		var err error
 		if former == nil {
 			former, err = m.findFormerStore()

@@ -147,7 +147,7 @@ func (b *Broker) retentionMetrics() metrics.Retention {
 
 // runReserve keeps disk space for what the states write before a file can be deleted.
 func (b *Broker) runReserve(ctx context.Context) error {
-	for failing := false; ctx.Err() == nil; lifecycle.Sleep(ctx, reservePeriod) {
+	for failing := false; ctx.Err() == nil; lifecycle.Poll(ctx, reservePeriod) {
 		err := b.reserve()
 		if err != nil && !failing {
 			b.logger.Warn("cannot reserve disk space for retention; retrying", "error", err)

@@ -18,7 +18,7 @@ const diskCheckInterval = time.Second
 
 // runDiskCheck refuses appends above the warning level and allows them again below it.
 func (s *Store) runDiskCheck(ctx context.Context) {
-	ticker := time.NewTicker(diskCheckInterval)
+	ticker := lifecycle.NewPollTicker(diskCheckInterval)
 	defer ticker.Stop()
 	for {
 		select {

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -71,7 +72,7 @@ func (l *LockLog) Lead(ctx context.Context) error {
 		l.loaded = false
 		table.clear()
 	}()
-	tick := time.NewTicker(checkpointPoll)
+	tick := lifecycle.NewPollTicker(checkpointPoll)
 	defer tick.Stop()
 	var relocatedEnd int64 // of the last checkpoint that was allowed to use the reserved space
 	for last, lastFile, repeat := (time.Time{}), int64(0), false; ; {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/quorate/quorate/internal/lifecycle"
 )
 
 // ErrReplica tells Watch that writes neither stop nor continue at this broker, because it is not the master.
@@ -15,7 +17,7 @@ const watchEvery = time.Second
 // Watch records when writes stop and when they go on, until ctx ends. writable says why a send would be refused by the
 // store or the role; look, called each time, lets its owner record what it sees itself.
 func (l *Log) Watch(ctx context.Context, writable func() error, look func()) error {
-	tick := time.NewTicker(watchEvery)
+	tick := lifecycle.NewPollTicker(watchEvery)
 	defer tick.Stop()
 	stopped := ""
 	for {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/watermark"
 )
@@ -242,7 +243,7 @@ func (t *Table) Spans(i *Item) (minute, hour, day Figures) {
 
 // Run samples once a second until ctx ends.
 func (t *Table) Run(ctx context.Context) error {
-	tick := time.NewTicker(time.Second)
+	tick := lifecycle.NewPollTicker(time.Second)
 	defer tick.Stop()
 	t.sample(time.Now(), true)
 	for n := 1; ; n++ {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
@@ -149,7 +150,7 @@ func (k *Keeper) Watch(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	ask := time.NewTicker(k.cfg.MemberPeriod)
+	ask := lifecycle.NewPollTicker(k.cfg.MemberPeriod)
 	defer ask.Stop()
 	beat := time.NewTicker(k.cfg.AliveInterval)
 	defer beat.Stop()

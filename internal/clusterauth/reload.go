@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/lifecycle"
 )
 
 const (
@@ -68,7 +70,7 @@ func (s *keySource) change(edit func()) {
 	edit()
 	switch needed := s.path != "" && s.ports+len(s.links) > 0; {
 	case needed && s.timer == nil:
-		s.timer = time.AfterFunc(pollPeriod, s.poll)
+		s.timer = time.AfterFunc(lifecycle.UntilPoll(pollPeriod), s.poll)
 	case !needed && s.timer != nil:
 		s.timer.Stop()
 		s.timer = nil
@@ -80,7 +82,7 @@ func (s *keySource) poll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.timer != nil {
-		s.timer.Reset(pollPeriod)
+		s.timer.Reset(lifecycle.UntilPoll(pollPeriod))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
@@ -85,7 +86,7 @@ func (k *Keeper) Lead(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	tick := time.NewTicker(pollInterval)
+	tick := lifecycle.NewPollTicker(pollInterval)
 	defer tick.Stop()
 	compared := map[string]bool{}
 	for began, failing := time.Now(), false; ; {

@@ -121,7 +121,7 @@ func (e *Engine) Lead(ctx context.Context) error {
 	e.current.Store(t)
 	var wg sync.WaitGroup
 	wg.Go(func() { t.runScans(ctx) })
-	for lapsed := time.Now(); lifecycle.Sleep(ctx, upkeepPeriod); {
+	for lapsed := time.Now(); lifecycle.Poll(ctx, upkeepPeriod); {
 		staged.Warn(ctx, t.Logger, "cannot record consumer offsets of LMQs; retrying", t.flushCommits())
 		if t.loaded != e.index.Cuts() {
 			staged.Warn(ctx, t.Logger, "cannot load lite subscriptions from the rebuilt LMQ index; retrying", t.loadSubscriptions())

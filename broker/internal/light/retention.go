@@ -87,7 +87,7 @@ func signal(c chan<- struct{}) {
 
 // runScans does the background work that walks the index.
 func (t *term) runScans(ctx context.Context) {
-	ticker := time.NewTicker(upkeepPeriod)
+	ticker := lifecycle.NewPollTicker(upkeepPeriod)
 	defer ticker.Stop()
 	for expired, failing := time.Now(), false; ; {
 		err := errors.Join(t.copyForward(ctx), t.declare())

@@ -26,6 +26,7 @@ import (
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -124,7 +125,7 @@ func (e *Engine) Lead(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { s.runRevival(ctx) })
 	wg.Go(func() { s.runImport(ctx) })
-	for pause(ctx, upkeepPeriod, nil) {
+	for lifecycle.Poll(ctx, upkeepPeriod) {
 		s.polls.sweep()
 		staged.Warn(ctx, s.Logger, "cannot record POP consumer offsets; retrying", s.upkeep())
 	}

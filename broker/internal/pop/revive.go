@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/broker/internal/tombstone"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -52,7 +53,7 @@ func (s *state) nextDue() (*checkpoint, []int64, time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := nowMillis()
-	s.wakeAt = now + upkeepPeriod.Milliseconds() // also bounds the effect of a clock step
+	s.wakeAt = now + lifecycle.UntilPoll(upkeepPeriod).Milliseconds() + 1 // also bounds the effect of a clock step
 	for len(s.expiry) > 0 {
 		c := s.expiry[0]
 		if c.due >= now { // popTime is rounded down, so the last millisecond must pass

@@ -82,7 +82,7 @@ func (k *Keeper) Awaited() string { return *k.awaited.Load() }
 
 // Run detects and fetches missing files until ctx ends.
 func (k *Keeper) Run(ctx context.Context) error {
-	for failing := false; ctx.Err() == nil; lifecycle.Sleep(ctx, pollPeriod) {
+	for failing := false; ctx.Err() == nil; lifecycle.Poll(ctx, pollPeriod) {
 		k.survey(ctx)
 		k.report()
 		k.fetch(ctx)

@@ -58,7 +58,7 @@ func NewCopier(c Copy) *Copier {
 
 // Run copies once per period, until ctx ends.
 func (c *Copier) Run(ctx context.Context) error {
-	tick := time.NewTicker(c.Period)
+	tick := lifecycle.NewPollTicker(c.Period)
 	defer tick.Stop()
 	for failing := false; ; {
 		select {

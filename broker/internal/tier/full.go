@@ -50,7 +50,7 @@ func (f *fullReplicas) ids() []int64 {
 // records that let it delete a file: without them, the group would not recover once the bucket is back.
 func (t *Tier) guardReplicas(ctx context.Context) {
 	defer t.deps.Broker.HoldSends(nil)
-	for lifecycle.Sleep(ctx, time.Second) {
+	for lifecycle.Poll(ctx, time.Second) {
 		var refusal error
 		if full := t.full.ids(); len(full) > 0 && t.deps.Broker.QuorumNeeds(full) {
 			refusal = errReplicaFull

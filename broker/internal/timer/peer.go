@@ -105,7 +105,7 @@ func (t *Timers) TakeBack(ctx context.Context, addr string) error {
 
 // runPeer polls the master while this broker is a replica with pending timers, or with missing ones that may be.
 func (t *Timers) runPeer(ctx context.Context) {
-	for failing := false; ctx.Err() == nil; lifecycle.Sleep(ctx, pollPeriod) {
+	for failing := false; ctx.Err() == nil; lifecycle.Poll(ctx, pollPeriod) {
 		_, pending, err := t.index.Head()
 		if low, _ := t.deps.Log.QueueBounds(topic.WheelTimer, 0); (pending || t.index.Position().Next < low) && t.deps.Replica() {
 			err = t.pollMaster(ctx, t.deps.Master())

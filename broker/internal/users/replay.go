@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/logread"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -27,7 +28,7 @@ func (t *Table) Run(ctx context.Context) error {
 		default:
 		}
 	})()
-	tick := time.NewTicker(savePeriod)
+	tick := lifecycle.NewPollTicker(savePeriod)
 	defer tick.Stop()
 	for {
 		var err error

@@ -9,6 +9,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/quorate/quorate/internal/lifecycle"
 )
 
 // Limits of the policy.
@@ -59,7 +61,7 @@ func (p *policy) release(now usage) bool {
 
 // Run releases memory as the policy says, until ctx ends.
 func Run(ctx context.Context) {
-	tick := time.NewTicker(every)
+	tick := lifecycle.NewPollTicker(every)
 	defer tick.Stop()
 	p := policy{last: read()}
 	for {

@@ -1,0 +1,26 @@
+package lifecycle
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/testkit/synctest"
+)
+
+func TestPollsShareTheirWakeUps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		time.Sleep(300 * time.Millisecond)
+		ticker := NewPollTicker(time.Second)
+		defer ticker.Stop()
+		for _, want := range []time.Duration{time.Second, 2 * time.Second} {
+			require.True(t, Poll(t.Context(), time.Second))
+			require.Equal(t, want, time.Since(began))
+		}
+		for _, want := range []time.Duration{2 * time.Second, 3 * time.Second} {
+			require.Equal(t, want, (<-ticker.C).Sub(began))
+		}
+	})
+}
