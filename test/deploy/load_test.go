@@ -92,6 +92,17 @@ func (l *load) histories() map[string]*history {
 	return all
 }
 
+// refusals describes the failed send attempts of each key that has any.
+func (l *load) refusals() map[string]string {
+	all := map[string]string{}
+	for key, h := range l.histories() {
+		if h.refusals > 0 {
+			all[key] = fmt.Sprintf("%d, the last: %s", h.refusals, h.lastRefusal)
+		}
+	}
+	return all
+}
+
 // await waits until pending has nothing to say about any key.
 func (l *load) await(what string, pending func(key string, h *history) string) {
 	l.t.Helper()
