@@ -3,6 +3,10 @@
 package deploy
 
 import (
+	"encoding/json"
+	"maps"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,63 +14,247 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSharedHostsGrowAndRoll follows the manual on hosts with several brokers each.
-func TestSharedHostsGrowAndRoll(t *testing.T) {
+// TestSharedHostsUnderLoad follows the manual on hosts with several brokers each, with the clients of TestManualUnderLoad.
+func TestSharedHostsUnderLoad(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "mq1", "mq2", "mq3", "mq4", "mq7")
-	admin := s.hosts["mq1"]
-	admin.patience = 5 * time.Minute // for a roll
+	s := newSite(t, "mq1", "mq2", "mq3", "mq4", "mq7", "app")
+	admin, clients := s.hosts["mq1"], newLoad(t, s.hosts["app"])
+	admin.patience = 10 * time.Minute // for a roll
+
 	setup := shellBlocks(t, guide, "Several replica groups")
 	for _, h := range s.named("mq4 mq7") {
 		h.sh(setup[0])
 	}
-	for _, h := range s.hosts {
-		h.sh(`echo 'QUORATE_ARGS="--set passOnMillis=500"' >/etc/default/quorate-broker`)
+	// By default, a stopping master forwards requests for up to 35 s. The two rolls would wait for that seven times.
+	for _, h := range s.named("mq1 mq2 mq3 mq4") {
+		h.write(brokerEnvironment, `QUORATE_ARGS="--set passOnMillis=500"`)
 	}
 	s.follow(setup...)
-	s.follow(shellBlocks(t, scaling, "Add a replica group on hosts in use")...)
-	admin.until("quorate cluster health")
-	admin.sh("quorate topic create orders")
-	admin.until("quorate msg send orders stored --count 100")
-	pids := func(hosts, units string) (all []string) {
-		for _, h := range s.named(hosts) {
-			all = append(all, strings.Fields(h.sh("cat /run/"+units+".pid"))...)
-		}
-		return all
-	}
+	c := sharedHosts{startApplications(s, clients), admin}
 
-	out, moved := admin.try("quorate cluster replace mq3 mq2 --broker broker-c --yes")
+	c.changeSettingsWhileHostIsDown()
+	c.during("Add a replica group on hosts in use", shellBlocks(t, scaling, "Add a replica group on hosts in use")...)
+	c.moveReplica()
+	c.turnOnBackup()
+	c.balance()
+	c.replaceHost()
+
+	admin.sh("quorate cluster config set masterBalanceDelayMillis=" + shortBalanceDelay)
+	c.consumeBacklog("mq1:8080;mq2:8080;mq7:8080")
+	c.requireDelivery()
+	c.awaitEvenMasters("mq1 mq2 mq4 mq7")
+	admin.until("quorate cluster health")
+	c.requireSettings(12, map[string]string{
+		"fileReservedTime": "168", "traceTopicEnable": "true", "masterBalanceDelayMillis": shortBalanceDelay, "tieredStoreUrl": "file://" + bucket,
+	})
+	dryRun := shellBlocks(t, maintenance, "Restart or upgrade")[0]
+	require.Contains(t, s.follow(dryRun), "ssh mq7 sudo systemctl restart quorate-broker@broker-d\n")
+	require.Empty(t, admin.sh("systemd-analyze verify --recursive-errors=no /usr/lib/systemd/system/quorate-broker@.service"))
+}
+
+const (
+	brokerEnvironment = "/etc/default/quorate-broker"
+	bucket            = "/var/bucket"
+	shortBalanceDelay = "2000"
+)
+
+// sharedHosts has the steps of TestSharedHostsUnderLoad, in their order.
+type sharedHosts struct {
+	applications
+
+	admin *host
+}
+
+func (c sharedHosts) changeSettingsWhileHostIsDown() {
+	t, down := c.t, c.site.hosts["mq3"]
+	change := shellBlocks(t, "docs/operations/settings.md", "Change a setting")
+	down.sh("ip link set lan down; systemctl poweroff")
+	c.during("Change a setting while mq3 is down", change[0])
+	down.sh("ip link set lan up; systemctl default")
+	c.admin.until("quorate cluster health")
+
+	// The brokers of mq3 have started with both values. The others need a restart for one of them.
+	rows := c.settings()
+	require.Len(t, rows, 9*2)
+	for _, row := range rows {
+		want := "applied"
+		if row.Key == "traceTopicEnable" && hostOf(row.Address) != down.name {
+			want = "pending_restart"
+		}
+		require.Equal(t, want, row.State, "%+v", row)
+	}
+	c.during("Apply a setting", change[1:]...)
+	c.requireSettings(9, map[string]string{"fileReservedTime": "168", "traceTopicEnable": "true"})
+}
+
+func (c sharedHosts) moveReplica() {
+	t := c.t
+	c.admin.until("quorate cluster health")
+	out, moved := c.admin.try("quorate cluster replace mq3 mq2 --broker broker-c --yes")
 	require.False(t, moved, out)
 	require.Contains(t, out, "nothing was changed", "mq2 is a member already")
-	untouched := pids("mq1 mq2", "quorate-*")
+
+	untouched := c.pids("mq1 mq2", "quorate-*")
 	move := shellBlocks(t, scaling, "Move a replica")
-	require.Contains(t, s.follow(move[:3]...), "mq3:10931 is still running")
-	out, _ = admin.try("quorate cluster operation ls -o json")
+	require.Contains(t, c.during("Begin to move a replica", move[:3]...), "mq3:10931 is still running")
+	out, _ = c.admin.try("quorate cluster operation ls -o json")
 	require.Contains(t, out, "cluster replace mq3 mq4 --broker=broker-c")
-	s.follow(move[3:]...)
-	members := admin.sh("quorate cluster ls")
+	c.during("Move a replica", move[3:]...)
+	members := c.admin.sh("quorate cluster ls")
 	require.NotContains(t, members, "mq3:10931")
 	for _, address := range []string{"mq3:10911", "mq3:10921", "mq3:10941", "mq4:10911"} {
 		require.Contains(t, members, address)
 	}
+	require.Equal(t, untouched, c.pids("mq1 mq2", "quorate-*"))
+}
 
-	s.hosts["mq3"].sh("ip link set lan down; systemctl poweroff")
-	replace := shellBlocks(t, maintenance, "Replace a host")
-	s.follow(replace[:2]...)
-	s.hosts["mq7"].sh("systemctl enable --now quorate-broker@broker-b quorate-broker@broker-d")
-	s.follow(replace[2:]...)
-	require.NotContains(t, admin.sh("quorate cluster ls"), "mq3")
-	require.Equal(t, untouched, pids("mq1 mq2", "quorate-*"))
-
-	const hosts = "mq1 mq2 mq4 mq7"
-	before := pids(hosts, "quorate-broker*")
+// turnOnBackup uses a directory that all hosts mount. Its roll also returns the brokers to the default passOnMillis.
+func (c sharedHosts) turnOnBackup() {
+	const hosts = "mq1 mq2 mq3 mq4"
+	t, shared := c.t, c.t.TempDir()
+	for _, h := range c.site.named(hosts + " mq7") {
+		h.sh(`mkdir "$2"; mount --bind "$1" "$2"; chown quorate "$2"; rm -f "$3"`, shared, bucket, brokerEnvironment)
+	}
+	before := c.pids(hosts, "quorate-broker*")
 	require.Len(t, before, 12)
-	roll := shellBlocks(t, maintenance, "Restart or upgrade")
-	require.Contains(t, s.follow(roll[0]), "ssh mq7 sudo systemctl restart quorate-broker@broker-d\n")
-	s.follow(strings.TrimSpace(roll[1]) + " --role broker")
-	for i, pid := range pids(hosts, "quorate-broker*") {
+	steps := shellBlocks(t, "docs/operations/backup.md", "Turn it on")
+	steps[0] = regexp.MustCompile("tieredStoreUrl=.*").ReplaceAllString(steps[0], "tieredStoreUrl=file://"+bucket)
+	c.during("Turn on the backup", steps...)
+	for i, pid := range c.pids(hosts, "quorate-broker*") {
 		require.NotEqual(t, before[i], pid)
 	}
-	admin.until(`[ "$(quorate msg tail orders --from start --follow=false | grep -c stored)" -ge 100 ]`)
-	require.Empty(t, admin.sh("systemd-analyze verify --recursive-errors=no /usr/lib/systemd/system/quorate-broker@.service"))
+
+	c.admin.until("quorate backup now")
+	files := strings.Fields(c.admin.sh("ls /etc/quorate/broker*.conf"))
+	require.Len(t, files, 4, "mq1 has a broker of every group")
+	for _, file := range files {
+		require.NotContains(t, c.admin.sh(`cat "$1"`, file), "tieredStoreUrl")
+		require.NotEmpty(t, rowsOf[map[string]any](c.admin, "quorate backup ls "+file), "restore points of %s", file)
+	}
+}
+
+// balance gathers all masters on mq1, and lets the Controllers spread them while nothing else disturbs the clients.
+func (c sharedHosts) balance() {
+	t := c.t
+	c.admin.until("quorate cluster health")
+	var replicas, masters, onFirstHost []string
+	for _, b := range c.brokers() {
+		switch {
+		case hostOf(b.Address) == "mq1":
+			onFirstHost = append(onFirstHost, b.Address)
+		case b.ID == 0:
+			masters = append(masters, b.Address)
+		default:
+			replicas = append(replicas, b.Address)
+		}
+	}
+	// Once the other replicas are drained, a master can only switch over to mq1.
+	c.admin.sh(`for b; do quorate drain $b; done; for b; do quorate drain --resume $b; done`, slices.Concat(replicas, masters)...)
+	c.admin.until("quorate cluster health")
+	c.requireProgress("the drains")
+	require.Equal(t, map[string]int{"mq1": 4}, c.mastersByHost())
+
+	moves := func() int {
+		return strings.Count(c.admin.sh(`for b; do quorate event list $b --kind handed-over; done`, onFirstHost...), "balancing:")
+	}
+	moved, refused := moves(), c.refusals()
+	c.admin.sh("quorate cluster config set masterBalanceDelayMillis=" + shortBalanceDelay)
+	c.awaitEvenMasters("mq1 mq2 mq3 mq4")
+	c.requireProgress("balancing")
+	require.Equal(t, refused, c.refusals(), "sends failed during balancing")
+	// Only broker-d has no topic of the clients, so at least two of these masters were receiving messages.
+	require.Equal(t, moved+3, moves(), "switchovers for balance")
+}
+
+// replaceHost runs with the generated balance delay. With the short one, a master would move to the new host during the procedure's
+// last command, "cluster health", which reports the replicas that are reconnecting.
+func (c sharedHosts) replaceHost() {
+	c.admin.sh("quorate cluster config set masterBalanceDelayMillis=300000")
+	untouched := c.pids("mq1 mq2 mq4", "quorate-*")
+	c.site.hosts["mq3"].sh("ip link set lan down; systemctl poweroff")
+	replace := shellBlocks(c.t, maintenance, "Replace a host")
+	c.site.follow(replace[:2]...)
+	c.site.hosts["mq7"].sh("systemctl enable --now quorate-broker@broker-b quorate-broker@broker-d")
+	c.during("Replace a host", replace[2:]...)
+	require.NotContains(c.t, c.admin.sh("quorate cluster ls"), "mq3")
+	require.Equal(c.t, untouched, c.pids("mq1 mq2 mq4", "quorate-*"))
+}
+
+func (c sharedHosts) pids(hosts, units string) (all []string) {
+	for _, h := range c.site.named(hosts) {
+		all = append(all, strings.Fields(h.sh("cat /run/"+units+".pid"))...)
+	}
+	return all
+}
+
+// rowsOf runs a command that prints a table, and decodes its JSON form.
+func rowsOf[Row any](h *host, command string) (rows []Row) {
+	h.t.Helper()
+	out := h.sh(command + " -o json 2>/run/stderr || { cat /run/stderr; exit 1; }")
+	require.NoError(h.t, json.Unmarshal([]byte(out), &rows), out)
+	return rows
+}
+
+func hostOf(address string) string {
+	name, _, _ := strings.Cut(address, ":")
+	return name
+}
+
+// brokerRow is a registered broker. A master has the ID 0.
+type brokerRow struct {
+	Address string `json:"address"`
+	ID      int    `json:"id"`
+}
+
+func (c sharedHosts) brokers() []brokerRow { return rowsOf[brokerRow](c.admin, "quorate cluster ls") }
+
+func (c sharedHosts) mastersByHost() map[string]int {
+	counts := map[string]int{}
+	for _, b := range c.brokers() {
+		if b.ID == 0 {
+			counts[hostOf(b.Address)]++
+		}
+	}
+	return counts
+}
+
+// awaitEvenMasters waits until four hosts are within one master of each other. With four groups, that is one master each.
+func (c sharedHosts) awaitEvenMasters(hosts string) {
+	c.t.Helper()
+	want := map[string]int{}
+	for _, h := range c.site.named(hosts) {
+		want[h.name] = 1
+	}
+	for deadline := time.Now().Add(patience); ; time.Sleep(500 * time.Millisecond) {
+		got := c.mastersByHost()
+		if maps.Equal(want, got) {
+			return
+		}
+		require.False(c.t, time.Now().After(deadline), "the masters stay uneven: %v", got)
+	}
+}
+
+type settingRow struct {
+	Address string `json:"address"`
+	Key     string `json:"key"`
+	Value   string `json:"value"`
+	State   string `json:"state"`
+}
+
+func (c sharedHosts) settings() []settingRow {
+	return rowsOf[settingRow](c.admin, "quorate cluster config status")
+}
+
+// requireSettings checks that every broker uses these cluster settings, and that the brokers differ in no other key.
+func (c sharedHosts) requireSettings(brokers int, values map[string]string) {
+	c.t.Helper()
+	registered := c.brokers()
+	require.Len(c.t, registered, brokers)
+	var want []settingRow
+	for _, b := range registered {
+		for key, value := range values {
+			want = append(want, settingRow{Address: b.Address, Key: key, Value: value, State: "applied"})
+		}
+	}
+	require.ElementsMatch(c.t, want, c.settings())
 }
