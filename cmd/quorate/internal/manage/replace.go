@@ -84,7 +84,7 @@ func emitReplacement(cmd *cobra.Command, r admin.Replacement, group, oldHost, ne
 	switch {
 	case group != "":
 		result["broker"] = group
-		return cli.Emit(cmd, result, "%s has a broker on %s, and none on %s", group, newHost, oldHost)
+		return cli.Emit(cmd, result, "%s%s has a broker on %s, and none on %s", cli.Only(len(r.Steps) == 0, "nothing to do: "), group, newHost, oldHost)
 	case len(r.Steps) == 0:
 		return cli.Emit(cmd, result, "nothing to do: no server names %s", oldHost)
 	}
