@@ -13,7 +13,7 @@ import (
 type keyScope int
 
 const (
-	// failoverKeys are compared in Controller mode, and a roll waits for them.
+	// failoverKeys are compared in Controller mode.
 	failoverKeys keyScope = iota
 	// tierKeys are compared in every mode. A roll is the way to change them, so it does not wait.
 	tierKeys

@@ -37,7 +37,7 @@ func settingsHealth(groups []*ReplicaGroup) (r HealthReport) {
 	for _, name := range slices.Sorted(maps.Keys(clusters)) {
 		brokers := clusters[name]
 		var pending []string
-		for _, row := range clustersettings.Rows(clustersettings.Document{}.NewestOf(brokers), brokers) {
+		for _, row := range clustersettings.Rows(clustersettings.Document{}.MergeReports(brokers), brokers) {
 			switch row.State {
 			case clustersettings.Rejected:
 				r.Problems = append(r.Problems, rejectedSetting(row.Broker+" "+row.Address, row.Key, row.Reason))

@@ -29,6 +29,9 @@ func (b *Broker) keepFile(ctx context.Context, end int64) error {
 	if err := b.clock.Doubt(); err != nil && !b.deletionForced() {
 		return err
 	}
+	if err := b.awaitsSettings(); err != nil {
+		return err
+	}
 	if err := b.awaitsHandOver(ctx); err != nil {
 		return err
 	}

@@ -41,13 +41,8 @@ func (b *Broker) checkChange(ctx context.Context, change protocol.ConfigChange, 
 	if err != nil {
 		return check, err
 	}
-	before, _ := present.merge(present.saved.Accepted) // accepted values bind
-	after, _ := next.merge(next.saved.Accepted)
-	running, was, will := b.settings.current().texts(), before.texts(), after.texts()
-	movesFrom := func(from map[string]string) bool {
-		return slices.ContainsFunc(bucketKeys(), func(key string) bool { return will[key] != from[key] })
-	}
-	if movesFrom(was) && movesFrom(running) {
+	running, before, after := b.settings.current(), present.wanted(), next.wanted()
+	if !after.sameBucket(before) && !after.sameBucket(running) {
 		if !identified { // the check sends requests that are signed with the host's credentials
 			return check, errors.New("a change of the bucket needs the cluster key (--cluster-key-file), or a user of a broker with ACL")
 		}
@@ -58,8 +53,9 @@ func (b *Broker) checkChange(ctx context.Context, change protocol.ConfigChange, 
 	if check.Risks, err = b.replicationRisks(before, after); err != nil {
 		return check, err
 	}
-	for _, key := range clustersettings.Changed(was, will) {
-		risk := clustersettings.Risk(key, running[key], will[key])
+	is, will := running.texts(), after.texts()
+	for _, key := range clustersettings.Changed(before.texts(), will) {
+		risk := clustersettings.Risk(key, is[key], will[key])
 		if risk == "" || !b.cfg.Tier.On() && slices.Contains(keysOf(&after.Live.Tier), key) {
 			continue
 		}
@@ -70,7 +66,7 @@ func (b *Broker) checkChange(ctx context.Context, change protocol.ConfigChange, 
 		check.Risks = append(check.Risks, risk+extent)
 	}
 	for _, key := range change.Keys {
-		if running[key] != will[key] && !slices.Contains(reloadableKeys(), key) {
+		if is[key] != will[key] && !slices.Contains(reloadableKeys(), key) {
 			check.Restart = append(check.Restart, key)
 		}
 	}
@@ -80,7 +76,7 @@ func (b *Broker) checkChange(ctx context.Context, change protocol.ConfigChange, 
 // after returns the layer after a change. Only a key of the change can fail it, so a value that was rejected earlier blocks nothing.
 func (l *clusterLayer) after(change protocol.ConfigChange) (*clusterLayer, error) {
 	next := *l
-	next.saved.Document = l.saved.Document.Next(change.Values, time.Now())
+	next.saved.Document = l.saved.Document.Next(change.Values, append(clustersettings.Changed(l.saved.Document.Values, change.Values), change.Keys...), time.Now())
 	if err := next.saved.Document.Check(); err != nil {
 		return nil, err
 	}
@@ -97,25 +93,18 @@ func (l *clusterLayer) after(change protocol.ConfigChange) (*clusterLayer, error
 	return &next, errors.Join(errs...)
 }
 
-// replicationRisks fails for replication keys that contradict each other, or that the replica group cannot meet.
+// replicationRisks returns the new warnings about the replication keys. It fails for a write quorum that the group cannot meet.
 func (b *Broker) replicationRisks(before, after Config) (risks []string, err error) {
-	known := before.Advice()
-	for _, f := range after.Advice() {
-		switch text := f.Key + ": " + f.Text; {
-		case slices.Contains(known, f):
-		case f.Severity == advice.Error:
-			return nil, errors.New(text)
-		case f.Severity == advice.Warning:
-			risks = append(risks, text)
-		}
-	}
-	needed, neededLeast := before.ReplicationKeys().Copies()
-	needs, least := after.ReplicationKeys().Copies()
-	if members := 1 + len(b.role.State().Replicas); !b.role.Replica() && least > max(neededLeast, members) {
+	_, needed := before.ReplicationKeys().Copies()
+	_, least := after.ReplicationKeys().Copies()
+	if members := 1 + len(b.role.State().Replicas); !b.role.Replica() && least > max(needed, members) {
 		return nil, fmt.Errorf("a send would need %d copies, but the master knows %d member(s) of its replica group; add or start replicas first", least, members)
 	}
-	if !b.role.Replica() && (needs != needed || least != neededLeast || before.Replication.Controller.AllAck != after.Replication.Controller.AllAck) {
-		risks = append(risks, "the write quorum changes. "+after.Promise())
+	known := before.Advice()
+	for _, f := range after.Advice() {
+		if f.Severity == advice.Warning && !slices.Contains(known, f) {
+			risks = append(risks, f.Key+": "+f.Text)
+		}
 	}
 	return risks, nil
 }
@@ -124,7 +113,7 @@ func (b *Broker) replicationRisks(before, after Config) (risks []string, err err
 func (b *Broker) extentOf(key string, after Config) (string, error) {
 	stats := b.store.Stats()
 	switch key {
-	case "fileReservedTime", "deleteWhen":
+	case "fileReservedTime", "deleteWhen", "diskMaxUsedSpaceRatio":
 		expired, err := b.store.BytesOlderThan(after.Live.reserved())
 		if err != nil || expired == 0 {
 			return "; no file is that old yet", err

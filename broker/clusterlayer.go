@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/broker/advice"
 	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/conf"
@@ -24,6 +25,8 @@ type clusterLayer struct {
 	origins map[string]string
 	// authenticated means that only cluster members and the administrator can write the NameServers' entry.
 	authenticated bool
+	// fetched means that a NameServer has responded since the start, or that there is none to wait for.
+	fetched bool
 
 	saved    clustersettings.Saved
 	onDisk   []byte // saved, as it was last read or written
@@ -55,6 +58,12 @@ func (c Config) texts() map[string]string {
 	return all
 }
 
+func (c Config) sameBucket(other Config) bool {
+	a, b := c.Tier.Bucket, other.Tier.Bucket
+	a.Replacement, b.Replacement = nil, nil // it may not be comparable
+	return a == b
+}
+
 func (c Config) files() vfs.FS { return cmp.Or(c.Store.FS, vfs.OS()) }
 
 func restartOnly(v clustersettings.Values) clustersettings.Values {
@@ -74,7 +83,7 @@ func (c Config) WithClusterSettings(origins map[string]string) (Config, error) {
 	if err != nil {
 		return c, err
 	}
-	return l.merge(l.usable(l.saved.Accepted))
+	return l.with(l.usable(l.saved.Accepted)), nil
 }
 
 // merge returns the own configuration with values on top. It does not check relations.
@@ -93,8 +102,24 @@ func (l *clusterLayer) Validate(values clustersettings.Values) error {
 	if err != nil {
 		return err
 	}
-	return merged.validateRest()
+	errs, own := []error{merged.validateRest()}, l.own.Advice()
+	for _, f := range merged.Advice() {
+		known := func(o advice.Finding) bool { return o.Severity == advice.Error && o.Key == f.Key }
+		if f.Severity == advice.Error && !slices.ContainsFunc(own, known) {
+			errs = append(errs, errors.New(f.Text))
+		}
+	}
+	return errors.Join(errs...)
 }
+
+// with is merge for values that the broker has accepted, which always bind.
+func (l *clusterLayer) with(accepted clustersettings.Values) Config {
+	merged, _ := l.merge(accepted)
+	return merged
+}
+
+// wanted returns the configuration that the next start would try.
+func (l *clusterLayer) wanted() Config { return l.with(l.saved.Accepted) }
 
 // Permit implements clustersettings.Judge.
 func (l *clusterLayer) Permit(key string) error {
@@ -160,23 +185,32 @@ func (l *clusterLayer) accept() {
 }
 
 // updated returns the layer after a run-time update of the broker's own reloadable keys. It refuses a key that the cluster sets.
-func (l *clusterLayer) updated(values conf.Values) (clusterLayer, error) {
-	next := *l
-	_, err := conf.Bind(values, nil, &next.own.Live)
+// kept are further own values for the file: an exempted key keeps the cluster's value where returning to the file's would do harm.
+func (l *clusterLayer) updated(values conf.Values) (next clusterLayer, kept conf.Values, err error) {
+	next, kept = *l, conf.Values{}
+	if _, err = conf.Bind(values, nil, &next.own.Live); err == nil {
+		own, wanted := next.own.texts(), l.wanted().texts()
+		for key, value := range l.saved.Accepted {
+			if _, given := values[key]; !given && next.override(key) != "" && clustersettings.Risk(key, wanted[key], own[key]) != "" {
+				kept.Set(key, value, "cluster setting")
+			}
+		}
+		_, err = conf.Bind(kept, nil, &next.own)
+	}
 	if err == nil {
-		err = cmp.Or(next.own.validateRest(), next.Validate(next.withoutOverridden(l.saved.Accepted)))
+		err = next.Validate(next.withoutOverridden(l.saved.Accepted))
 	}
 	if err != nil {
-		return next, protocol.Errorf(protocol.InvalidParameter, "%v", err)
+		return next, nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
 	next.accept()
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if value, set := next.saved.Accepted[key]; set {
-			return next, protocol.Errorf(protocol.NoPermission, "the cluster sets %s=%s; change it with quorate cluster config set, or add it to "+
+			return next, nil, protocol.Errorf(protocol.NoPermission, "the cluster sets %s=%s; change it with quorate cluster config set, or add it to "+
 				"this broker's %s", key, value, clustersettings.IgnoreKey)
 		}
 	}
-	return next, nil
+	return next, kept, nil
 }
 
 // report describes the settings of a broker that runs with a configuration.
@@ -188,8 +222,7 @@ func (l *clusterLayer) report(running Config) clustersettings.Report {
 		if l.failure != nil && maps.Equal(l.failed, next) {
 			outcome = clustersettings.Outcome{State: clustersettings.Rejected, Reason: "the start with it failed: " + oneLine(l.failure)}
 		}
-		merged, _ := l.merge(next) // accepted values bind
-		now, then := running.texts(), merged.texts()
+		now, then := running.texts(), l.wanted().texts()
 		for _, key := range waiting {
 			if outcome.Wanted = then[key]; now[key] != then[key] {
 				keys[key] = outcome

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/nameservers"
@@ -54,8 +53,9 @@ func withClusterSettings[T any](ctx context.Context, own Config, deps Deps, fetc
 		deps.Logger.Warn("cannot use the stored cluster settings; the NameServers' copy replaces them", "error", err)
 	}
 	deps.clusterLayer, l.authenticated = l, deps.TLS.Cluster().Required()
+	l.fetched = len(fetched) > 0 || deps.NameServersStartLater || len(own.Register.NameServers) == 0 && own.Register.Discovery.AddressServer() == ""
 	l.onDisk = l.saved.Encode()
-	if l.saved.Document = l.saved.Document.Newest(fetched); l.saved.Document.Revision == 0 || own.validateRest() != nil {
+	if l.saved.Document = l.saved.Document.MergeCopies(fetched); l.saved.Document.Revision == 0 || own.validateRest() != nil {
 		return open(own, deps)
 	}
 	save := func(starting bool) {
@@ -90,17 +90,13 @@ func tryStarts[T any](ctx context.Context, l *clusterLayer, note func(), open fu
 		note()
 	}
 	for _, values := range attempts {
-		var cfg Config
-		if cfg, err = l.merge(values.With(l.saved.Accepted, reloadableKeys()...)); err == nil {
-			opened, err = open(cfg)
-		}
-		switch {
+		switch opened, err = open(l.with(values.With(l.saved.Accepted, reloadableKeys()...))); {
 		case err == nil:
 			if l.saved.Started = values; !maps.Equal(values, wanted) {
 				l.failed, l.failure = wanted, failure
 			}
 			return opened, nil
-		case ctx.Err() != nil, errors.Is(err, tier.ErrAwaitsRestore): // without the bucket, an empty master would replace the lost log
+		case ctx.Err() != nil:
 			return opened, err
 		}
 		failure = cmp.Or(failure, err)

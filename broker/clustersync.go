@@ -14,23 +14,32 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-// settingsRetry is the pause before an unfinished synchronization is repeated.
-const settingsRetry = 5 * time.Second
+const (
+	// settingsRetry is the pause before an unfinished synchronization is repeated.
+	settingsRetry = 5 * time.Second
+	// firstFetchRetry is shorter, because a new master waits for the first response.
+	firstFetchRetry = 250 * time.Millisecond
+)
 
-// followClusterSettings synchronizes whenever a NameServer's key-value config has changed. An idle broker makes no request for it.
+// followClusterSettings synchronizes at the start, and whenever a NameServer's key-value config has changed. An idle broker makes no
+// request for it.
 func (b *Broker) followClusterSettings(ctx context.Context) error {
-	var retry <-chan time.Time
-	finished, err := false, b.adoptClusterSettings(nil) // the start may not have saved them
-	for failing := false; ; finished, err = b.syncClusterSettings(ctx) {
+	for failing := false; ; {
+		finished, err := b.syncClusterSettings(ctx)
 		if err != nil && !failing && ctx.Err() == nil {
-			b.logger.Warn("cannot synchronize the cluster settings; retrying", "error", err)
+			b.logger.Warn("cannot synchronize the cluster settings with a NameServer; retrying", "error", err)
 		}
-		if failing, retry = err != nil, nil; failing || !finished && b.settings.layer().saved.Document.Revision > 0 {
+		var retry <-chan time.Time
+		switch l := b.settings.layer(); {
+		case !l.fetched:
+			retry = time.After(firstFetchRetry)
+		case err != nil, !finished && l.saved.Document.Revision > 0:
 			retry = time.After(settingsRetry)
 		}
+		failing = err != nil
 		select {
 		case <-b.registrar.KVChanged():
-		case <-b.settings.reaccepted:
+		case <-b.settings.soon:
 		case <-retry:
 		case <-ctx.Done():
 			return nil
@@ -38,19 +47,26 @@ func (b *Broker) followClusterSettings(ctx context.Context) error {
 	}
 }
 
-// syncClusterSettings adopts the newest document, and writes it back to the NameServers that lack it. It is not finished while one
-// of them may lack it.
+func (s *settings) syncSoon() {
+	select {
+	case s.soon <- struct{}{}:
+	default:
+	}
+}
+
+// syncClusterSettings adopts the NameServers' changes, and writes those back that one of them lacks. It is not finished while one
+// may lack any.
 func (b *Broker) syncClusterSettings(ctx context.Context) (finished bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*settingsFetchTimeout)
 	defer cancel()
-	site := inventory.Cluster{RPC: b.outgoing, NameServers: b.nameServers.Addrs()}
+	site := inventory.Cluster{RPC: b.outgoing, NameServers: b.nameServers.Await(ctx)}
 	copies, err := clustersettings.Fetch(ctx, site, b.cfg.Identity.Cluster)
 	err = errors.Join(err, b.adoptClusterSettings(copies))
 	own := b.settings.layer().saved.Document
 	finished = len(copies) == len(site.NameServers)
 	for _, c := range copies {
 		switch {
-		case c.Compare(own) >= 0:
+		case !c.Lacks(own):
 		case !b.mayWriteBack():
 			finished = false
 		default:
@@ -68,7 +84,7 @@ func (b *Broker) mayWriteBack() bool {
 	return !b.cfg.Tier.ReadOnly && !b.registrar.Closed() && (!b.role.Replica() || b.role.TrustedMaster() != "")
 }
 
-// adoptClusterSettings applies the newest of copies and the own document, and saves the result. It applies first, because a full
+// adoptClusterSettings merges copies into the own document, and applies and saves the result. It applies first, because a full
 // disk must not block the setting that frees it.
 func (b *Broker) adoptClusterSettings(copies []clustersettings.Copy) error {
 	s := b.settings
@@ -79,7 +95,7 @@ func (b *Broker) adoptClusterSettings(copies []clustersettings.Copy) error {
 		return err
 	}
 	now := s.layer()
-	if now.saved.Document.Compare(before.saved.Document) != 0 {
+	if before.saved.Document.Lacks(now.saved.Document) {
 		b.logger.Info("cluster settings received", "revision", now.saved.Document.Revision,
 			"changed", clustersettings.Changed(before.saved.Accepted, now.saved.Accepted))
 		for key, err := range now.rejected {
@@ -110,16 +126,14 @@ func (s *settings) adopt(copies []clustersettings.Copy) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := *s.cluster
-	if l.saved.Document = l.saved.Document.Newest(copies); l.saved.Document.Revision == 0 {
+	l.fetched = l.fetched || len(copies) > 0
+	if l.saved.Document = l.saved.Document.MergeCopies(copies); l.saved.Document.Revision == 0 {
+		*s.cluster = l
 		return nil
 	}
 	l.accept()
-	merged, err := l.merge(l.saved.Accepted)
-	if err != nil {
-		return err
-	}
 	next := s.cfg
-	next.Live = merged.Live
+	next.Live = l.wanted().Live
 	if !maps.Equal(next.texts(), s.cfg.texts()) {
 		if err := s.apply(next); err != nil {
 			return err

@@ -27,9 +27,8 @@ type settings struct {
 	b *reloader
 	// initial has the broker's own values at its start.
 	initial Reloadable
-	// reaccepted has a value after an update that may have changed the accepted cluster settings, which must then be saved.
-	reaccepted chan struct{}
-	saving     lifecycle.SlowMutex // held while the cluster settings are adopted and saved
+	soon    chan struct{}       // capacity 1: the cluster settings are synchronized now
+	saving  lifecycle.SlowMutex // held while the cluster settings are adopted and saved
 
 	mu      sync.Mutex
 	cfg     Config
@@ -49,7 +48,7 @@ type reloader struct {
 
 func newSettings(b *Broker) *settings {
 	layer := b.deps.clusterLayer
-	return &settings{cfg: b.cfg, cluster: layer, initial: layer.own.Live, reaccepted: make(chan struct{}, 1), b: &reloader{
+	return &settings{cfg: b.cfg, cluster: layer, initial: layer.own.Live, soon: make(chan struct{}, 1), b: &reloader{
 		save: b.deps.SaveConfig, warn: b.warn, unused: b.deps.Unused, nameServers: b.nameServers,
 		apply: func(before, r Reloadable) error {
 			b.producing.Reload(r.Produce)
@@ -116,12 +115,15 @@ func (s *settings) Update(text []byte) (warnings []string, err error) {
 	}
 	live := maps.Clone(values)
 	delete(live, addresses.NameServers)
-	layer, err := s.cluster.updated(live)
+	layer, kept, err := s.cluster.updated(live)
 	if err != nil {
 		return nil, err
 	}
-	merged, _ := layer.merge(layer.saved.Accepted) // accepted values bind
-	next.Live = merged.Live
+	next.Live = layer.wanted().Live
+	values.Merge(kept)
+	for _, key := range slices.Sorted(maps.Keys(kept)) {
+		warnings = append(warnings, fmt.Sprintf("%s keeps the value %s, now as this broker's own", key, kept[key].Text))
+	}
 	if err := next.validateRest(); err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
@@ -137,10 +139,7 @@ func (s *settings) Update(text []byte) (warnings []string, err error) {
 		s.b.nameServers.Replace(next.Register.NameServers)
 	}
 	if *s.cluster = layer; layer.saved.Document.Revision > 0 {
-		select {
-		case s.reaccepted <- struct{}{}:
-		default:
-		}
+		s.syncSoon() // which saves the accepted values
 	}
 	if aboutReplication(values) {
 		warnings = append(warnings, s.b.warn(next.Advice())...)

@@ -26,6 +26,9 @@ func (b *Broker) openTier(host netip.AddrPort) (err error) {
 		Name: b.cfg.Identity.Name, Broker: tierBroker{asMaster{b}}, Store: b.store, Limits: b.cfg.Live.Read, Topics: b.topics, Client: b.outgoing, Host: host,
 		Static: static, Ignore: b.cfg.IgnoreUnsupportedState, Now: b.cfg.Store.Now, Clock: b.clock, Logger: b.component("tier"),
 	})
+	if err == nil {
+		err = b.checkMovedBucket()
+	}
 	if err != nil {
 		return err
 	}

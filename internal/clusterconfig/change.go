@@ -63,7 +63,7 @@ func (c Cluster) Apply(ctx context.Context, ch Change, confirm func(Plan) error)
 		if err != nil {
 			return err
 		}
-		next := v.document.Next(v.after(ch), time.Now())
+		next := v.after(ch)
 		if err := c.store(ctx, v, next); err != nil {
 			return err
 		}
@@ -72,7 +72,7 @@ func (c Cluster) Apply(ctx context.Context, ch Change, confirm func(Plan) error)
 		c.Name = v.name
 		if v, err = c.read(ctx); err == nil {
 			s = v.status()
-			err = errors.Join(refreshErr, v.missed(ch, next))
+			err = errors.Join(refreshErr, v.missed(ch))
 		}
 		if err != nil {
 			return fmt.Errorf("the change is stored, but %w:\n%w", admin.ErrIncomplete, err)
@@ -82,8 +82,8 @@ func (c Cluster) Apply(ctx context.Context, ch Change, confirm func(Plan) error)
 	return s, err
 }
 
-func (v view) after(ch Change) clustersettings.Values {
-	return v.document.Values.With(ch.Set, ch.Keys()...)
+func (v view) after(ch Change) clustersettings.Document {
+	return v.document.Next(ch.Set, ch.Keys(), time.Now())
 }
 
 func (v view) check(ctx context.Context, ch Change) (Plan, error) {
@@ -91,7 +91,7 @@ func (v view) check(ctx context.Context, ch Change) (Plan, error) {
 	if err := v.checkForm(ctx, ch); err != nil {
 		return plan, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	change := protocol.ConfigChange{Keys: ch.Keys(), Values: v.after(ch)}
+	change := protocol.ConfigChange{Keys: ch.Keys(), Values: v.after(ch).Values}
 	risks, refusals, checked := byText{}, byText{}, false
 	for _, r := range v.askBrokers(ctx, &protocol.CheckConfigRequest{}, change) {
 		refusal, refused := errors.AsType[*protocol.Error](r.err)
@@ -111,13 +111,33 @@ func (v view) check(ctx context.Context, ch Change) (Plan, error) {
 	case !checked:
 		return plan, errors.New("nothing was changed: no running broker supports cluster settings, so none can check the change; start or upgrade one")
 	}
-	plan.Risks, plan.Restart = append(plan.Risks, risks.lines()...), slices.Compact(slices.Sorted(slices.Values(plan.Restart)))
-	if i := slices.IndexFunc(change.Keys, clustersettings.Deletes); i >= 0 && len(v.stopped) > 0 {
-		plan.Risks = append(plan.Risks, fmt.Sprintf("%s may shorten the retention of stopped replica groups, which cannot say what would expire: %s",
-			change.Keys[i], strings.Join(v.stopped, ", ")))
-	}
-	plan.Restart = append([]string{}, plan.Restart...)
+	v.addUncheckedRisks(ch, risks)
+	plan.Risks = append(plan.Risks, risks.lines()...)
+	slices.Sort(plan.Restart)
+	plan.Restart = slices.Compact(plan.Restart)
 	return plan, nil
+}
+
+// addUncheckedRisks speaks for the brokers that get a change later: stopped replica groups, and brokers that await their upgrade. A
+// stopped member of a running group should have the values of the others, which `cluster health` compares.
+func (v view) addUncheckedRisks(ch Change, risks byText) {
+	valueIn := func(values clustersettings.Values, key string) string {
+		if value, set := values[key]; set {
+			return value
+		}
+		return clustersettings.Unknown
+	}
+	for _, key := range ch.Keys() {
+		for _, b := range v.stopped {
+			risks.add(b, clustersettings.Risk(key, valueIn(v.document.Values, key), valueIn(ch.Set, key)))
+		}
+		for _, b := range v.brokers {
+			before, has := b.Config[key]
+			if after, set := ch.Set[key]; has && set && !b.Supports() {
+				risks.add(b, clustersettings.Risk(key, before, after))
+			}
+		}
+	}
 }
 
 // checkForm makes the checks that need no broker.
@@ -136,7 +156,7 @@ func (v view) checkForm(ctx context.Context, ch Change) error {
 			return fmt.Errorf("%.128q is not among the cluster settings; see quorate cluster config get", key)
 		}
 	}
-	if err := v.document.Next(v.after(ch), time.Now()).Check(); err != nil {
+	if err := v.after(ch).Check(); err != nil {
 		return err
 	}
 	for _, addr := range v.site.NameServers {
@@ -172,16 +192,9 @@ func (v view) askBrokers(ctx context.Context, req *protocol.CheckConfigRequest, 
 }
 
 func (c Cluster) store(ctx context.Context, v view, next clustersettings.Document) error {
-	// The claim excludes other changes only while the cluster has a master, and an answer may have taken long.
-	copies, err := clustersettings.Fetch(ctx, v.site, v.name)
-	if err == nil && v.document.Newest(copies).Compare(v.document) != 0 {
-		err = errors.New("another command has changed the settings meanwhile; repeat this one")
-	}
-	if err != nil {
-		return fmt.Errorf("nothing was changed: %w", err)
-	}
 	// Brokers bring the document to the NameServers that miss it, so one is enough.
-	if _, err = c.Admin.ChangeKV(ctx, clustersettings.Namespace, v.name, new(next.Encode())); errors.Is(err, admin.ErrIncomplete) {
+	_, err := c.Admin.ChangeKV(ctx, clustersettings.Namespace, v.name, new(next.Encode()))
+	if errors.Is(err, admin.ErrIncomplete) {
 		operation.Warnf(ctx, "%v", err)
 		return nil
 	}
@@ -203,12 +216,12 @@ func (v view) refresh(ctx context.Context) error {
 }
 
 // missed fails unless each running broker has applied the keys of a change, waits for a restart, or overrides them on purpose.
-func (v view) missed(ch Change, stored clustersettings.Document) error {
-	if !maps.Equal(v.after(ch), v.document.Values) {
+func (v view) missed(ch Change) error {
+	if !maps.Equal(v.after(ch).Values, v.document.Values) {
 		return errors.New("another command has replaced it; see quorate cluster config get")
 	}
 	failures := byText{}
-	for _, row := range clustersettings.Rows(stored, v.brokers) {
+	for _, row := range clustersettings.Rows(v.document, v.brokers) {
 		failed := row.State == clustersettings.Rejected || row.State == clustersettings.Unsupported || row.State == clustersettings.Differs && row.Reason != ""
 		if failed && slices.Contains(ch.Keys(), row.Key) {
 			remedy := "; see quorate cluster config status"
@@ -226,7 +239,9 @@ type byText map[string][]string
 
 func (t byText) add(b clustersettings.Broker, texts ...string) {
 	for _, text := range texts {
-		t[text] = append(t[text], b.Name+" "+b.Addr)
+		if text != "" {
+			t[text] = append(t[text], strings.TrimSpace(b.Name+" "+b.Addr))
+		}
 	}
 }
 

@@ -40,8 +40,8 @@ type view struct {
 	name     string
 	document clustersettings.Document
 	brokers  []clustersettings.Broker
-	// stopped names the replica groups of which no broker responds.
-	stopped []string
+	// stopped has the replica groups of which no broker responds.
+	stopped []clustersettings.Broker
 }
 
 // Status reads the settings from the NameServers and all brokers.
@@ -82,7 +82,7 @@ func (c Cluster) read(ctx context.Context) (v view, err error) {
 			operation.Warnf(ctx, "ignoring malformed cluster settings at NameServer %s: %v", at.NameServer, at.Malformed)
 		}
 	}
-	v.document = clustersettings.Document{}.Newest(copies).NewestOf(v.brokers)
+	v.document = clustersettings.Document{}.MergeCopies(copies).MergeReports(v.brokers)
 	return v, err
 }
 
@@ -92,7 +92,7 @@ func (v *view) add(g *admin.ReplicaGroup) error {
 	}
 	brokers := g.Settings()
 	if !slices.ContainsFunc(brokers, func(b clustersettings.Broker) bool { return b.Config != nil }) {
-		v.stopped = append(v.stopped, g.Name)
+		v.stopped = append(v.stopped, clustersettings.Broker{Name: g.Name})
 	}
 	v.brokers = append(v.brokers, brokers...)
 	return nil

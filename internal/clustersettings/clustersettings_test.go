@@ -46,7 +46,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestCheckedDocumentsAreUsableAndOrdered(t *testing.T) {
+func TestCheckedDocumentsAreUsable(t *testing.T) {
 	r, alphabet := rand.New(rand.NewPCG(1, 1)), []rune("aaaaab1.= :#\"\\\n区\u00a0")
 	word := func() string {
 		text := make([]rune, r.IntN(4))
@@ -55,17 +55,32 @@ func TestCheckedDocumentsAreUsableAndOrdered(t *testing.T) {
 		}
 		return string(text)
 	}
-	var previous Document
 	for checked := 0; checked < 500; {
-		d := Document{Revision: 1 + r.Int64N(2), Values: Values{word(): word()}}
-		if d.Check() != nil {
-			continue
+		if d := (Document{Revision: 1 + r.Int64N(2), Values: Values{word(): word()}}); d.Check() == nil {
+			requireUsable(t, d)
+			checked++
 		}
-		requireUsable(t, d)
-		require.Equal(t, d.Compare(previous), -previous.Compare(d))
-		require.Equal(t, d.Encode() == previous.Encode(), d.Compare(previous) == 0)
-		require.Positive(t, d.Next(Values{}, time.Time{}).Compare(d), "also on a clock that is behind")
-		previous, checked = d, checked+1
+	}
+}
+
+func TestDocumentsMergeInAnyOrder(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 1))
+	for range 200 {
+		documents := make([]Document, 4)
+		for range 12 {
+			i, key := r.IntN(len(documents)), fmt.Sprint("k", r.IntN(3))
+			values := []Values{{key: "a"}, {key: "b"}, {key: ""}, nil}[r.IntN(4)]
+			before := documents[i].Merge(documents[r.IntN(len(documents))])
+			documents[i] = before.Next(values, []string{key}, time.UnixMilli(r.Int64N(4)))
+			require.NoError(t, documents[i].Check())
+			require.Equal(t, before.Values.With(values, key), before.Merge(documents[i]).Values, "a change wins also on a clock that is behind")
+		}
+		var a, b Document
+		for i, j := range r.Perm(len(documents)) {
+			a, b = a.Merge(documents[i]), b.Merge(documents[j])
+		}
+		require.Equal(t, a, b)
+		require.False(t, slices.ContainsFunc(documents, a.Lacks))
 	}
 }
 

@@ -3,7 +3,6 @@
 package clustersettings
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -27,17 +26,24 @@ const (
 	valueBytesMax = 1024
 	// documentBytesMax is the limit of a key-value entry.
 	documentBytesMax = 64 << 10
-	// revisionMax is far beyond any clock, and JavaScript still reads it exactly.
-	revisionMax = 1 << 53
+	// revisionAhead is how far beyond the present a revision may be, in milliseconds: 1,000 years, which no wrong clock reaches. The
+	// limit moves with the clock, so that every accepted revision has a successor.
+	revisionAhead = 1000 * 365 * 24 * 3600 * 1000
 )
 
 // Values are settings by key.
 type Values map[string]string
 
 // Document is a cluster's settings. The zero value stands for a cluster that never had any.
+//
+// Each key has its own revision, and two documents merge key by key. A change that was made while the servers with an earlier one
+// were down therefore does not undo that one.
 type Document struct {
+	// Revision is the highest of all keys.
 	Revision int64  `json:"revision"`
 	Values   Values `json:"values"`
+	// Changed has the revision at which each key was last set or unset. A value without an entry has Revision.
+	Changed map[string]int64 `json:"changed"`
 }
 
 // Parse reads a key-value entry. It accepts keys that this release does not know.
@@ -57,12 +63,17 @@ func Parse(text string) (d Document, err error) {
 // Check applies the limits of a document.
 func (d Document) Check() error {
 	switch {
-	case d.Revision <= 0 || d.Revision >= revisionMax:
+	case d.Revision <= 0 || d.Revision > time.Now().UnixMilli()+revisionAhead:
 		return fmt.Errorf("the revision %d is out of range", d.Revision)
 	case d.Values == nil:
 		return errors.New("the field values is missing")
 	case len(d.Encode()) > documentBytesMax:
 		return fmt.Errorf("the settings are longer than %d bytes; unset some keys", documentBytesMax)
+	}
+	for key, revision := range d.Changed {
+		if revision <= 0 || revision > d.Revision {
+			return fmt.Errorf("the revision %d of %.64q is out of range", revision, key)
+		}
 	}
 	return d.Values.Check()
 }
@@ -94,18 +105,72 @@ func encode(v any) []byte {
 	return text
 }
 
-// Compare is a total order, so that all brokers choose the same of two documents with one revision.
-func (d Document) Compare(other Document) int {
-	if d.Revision != other.Revision || maps.Equal(d.Values, other.Values) {
-		return cmp.Compare(d.Revision, other.Revision)
-	}
-	return bytes.Compare(encode(d), encode(other))
+// entry is the last change of one key. It is zero if the document knows of none.
+type entry struct {
+	revision int64
+	value    string
+	set      bool
 }
 
-// Next returns the successor of d. Its revision is at least the time, so that it also supersedes a change that only stopped
-// servers know of, and the document of a restored store.
-func (d Document) Next(values Values, now time.Time) Document {
-	return Document{Revision: max(d.Revision+1, now.UnixMilli()), Values: values}
+func (d Document) entry(key string) entry {
+	e := entry{revision: d.Changed[key]}
+	if e.value, e.set = d.Values[key]; e.set && e.revision == 0 {
+		e.revision = d.Revision
+	}
+	return e
+}
+
+// supersedes is a total order, so that all brokers choose the same of two changes with one revision.
+func (e entry) supersedes(other entry) bool {
+	if e.revision == other.revision && e.set != other.set {
+		return e.set
+	}
+	return cmp.Or(cmp.Compare(e.revision, other.revision), cmp.Compare(e.value, other.value)) > 0
+}
+
+// keys returns every key that was ever set or unset. It may repeat some.
+func (d Document) keys() []string {
+	return slices.AppendSeq(slices.Collect(maps.Keys(d.Values)), maps.Keys(d.Changed))
+}
+
+// Lacks reports whether other has a change that d does not have.
+func (d Document) Lacks(other Document) bool {
+	return slices.ContainsFunc(other.keys(), func(key string) bool { return other.entry(key).supersedes(d.entry(key)) })
+}
+
+// Merge returns the last change of each key in d and other. It leaves out another document that would make the result too long.
+func (d Document) Merge(other Document) Document {
+	if !d.Lacks(other) {
+		return d
+	}
+	if merged := d.merge(other); len(merged.Encode()) <= documentBytesMax {
+		return merged
+	}
+	return d
+}
+
+func (d Document) merge(other Document) Document {
+	merged := Document{Values: Values{}, Changed: map[string]int64{}}
+	for _, key := range slices.Concat(d.keys(), other.keys()) {
+		e := d.entry(key)
+		if other.entry(key).supersedes(e) {
+			e = other.entry(key)
+		}
+		if merged.Changed[key], merged.Revision = e.revision, max(merged.Revision, e.revision); e.set {
+			merged.Values[key] = e.value
+		}
+	}
+	return merged
+}
+
+// Next returns d with keys as in values: set, or unset. Their revision is at least the time, so that they also supersede changes of
+// these keys that only stopped servers or a restored store know of.
+func (d Document) Next(values Values, keys []string, now time.Time) Document {
+	change := Document{Values: Values(nil).With(values, keys...), Changed: map[string]int64{}}
+	for _, key := range keys {
+		change.Changed[key] = max(d.entry(key).revision+1, now.UnixMilli())
+	}
+	return d.merge(change)
 }
 
 // Copy is the document at one NameServer. It is zero if the entry is missing or malformed.
@@ -132,12 +197,10 @@ func Fetch(ctx context.Context, c inventory.Cluster, cluster string) ([]Copy, er
 	return copies, nil
 }
 
-// Newest returns the highest of d and the copies.
-func (d Document) Newest(copies []Copy) Document {
+// MergeCopies merges the NameServers' documents into d.
+func (d Document) MergeCopies(copies []Copy) Document {
 	for _, c := range copies {
-		if c.Compare(d) > 0 {
-			d = c.Document
-		}
+		d = d.Merge(c.Document)
 	}
 	return d
 }

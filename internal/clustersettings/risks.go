@@ -3,61 +3,82 @@ package clustersettings
 import (
 	"fmt"
 	"strconv"
+	"strings"
 )
 
-// risk is a change of one key that needs the operator's consent.
+// Unknown stands for a value in the file of a broker that is down.
+const Unknown = "\n"
+
+// risk is a change of one key that needs the operator's consent. when is also true if it may be, given an Unknown value.
 type risk struct {
 	when   func(before, after string) bool
 	effect string
-	// deletes says that stored data is lost, also on a broker that returns later.
-	deletes bool
 }
 
-var risks = map[string]risk{
-	"fileReservedTime":             {lowered, "older CommitLog files expire, whether or not their messages were consumed", true},
-	"deleteWhen":                   {func(before, _ string) bool { return before == "never" }, "expired CommitLog files are deleted again", true},
-	"diskSpaceCleanForciblyRatio":  {lowered, "unexpired CommitLog files are deleted above that disk usage", true},
-	"diskSpaceWarningLevelRatio":   {lowered, "sends are refused, and unexpired CommitLog files can be deleted, above that disk usage", true},
-	"cleanFileForciblyEnable":      {becomes("true"), "unexpired CommitLog files are deleted when the disk fills", true},
-	"tieredStoreFileReservedTime":  {lowered, "older archived messages are deleted, unless their topic has its own retention", true},
-	"tieredStoreRestorePointHours": {lowered, "older restore points are deleted", true},
-	"minLiteTTl":                   {lowered, "idle lite topics can expire earlier", true},
+const quorumChanges = "the write quorum changes, so sends can be refused, or acknowledged with fewer copies"
 
-	"tieredStoreUrl":                  {func(before, _ string) bool { return before != "" }, "the backup at the present URL ends", false},
-	"tieredStoreBackupIntervalMillis": {becomes("0"), "the backup ends", false},
-	"flushDiskType":                   {becomes("ASYNC_FLUSH"), "a power loss can lose acknowledged messages", false},
-	"replicaAck":                      {becomes("received"), "a replica's copy counts before it is on disk", false},
-	"maxMessageSize":                  {lowered, "larger messages are refused, and pending delayed or transactional ones may be parked", false},
-	"messageDelayLevel":               {always, "pending delayed messages can get another delay", false},
-	"startAcceptSendRequestTimeStamp": {func(before, after string) bool { return lowered(after, before) }, "sends are refused until that time", false},
-	"rejectTransactionMessage":        {becomes("true"), "transactional sends are refused", false},
-	"timerWheelEnable":                {becomes("false"), "timer messages are refused", false},
-	"enableMultiDispatch":             {becomes("false"), "messages for LMQs and lite topics are refused", false},
-	"enableLmq":                       {becomes("false"), "LMQs and lite topics can be neither written nor read", false},
-	"enablePropertyFilter":            {becomes("false"), "consumers with SQL92 filters stop", false},
-	"litePullMessageEnable":           {becomes("false"), "lite pull consumers stop", false},
+var risks = map[string]risk{
+	"fileReservedTime":             {lowered, "older CommitLog files expire, whether or not their messages were consumed"},
+	"deleteWhen":                   {was("never"), "expired CommitLog files are deleted again"},
+	"diskMaxUsedSpaceRatio":        {lowered, "expired CommitLog files are deleted above that disk usage, whatever deleteWhen says"},
+	"diskSpaceCleanForciblyRatio":  {lowered, "unexpired CommitLog files are deleted above that disk usage"},
+	"diskSpaceWarningLevelRatio":   {lowered, "sends are refused, and unexpired CommitLog files can be deleted, above that disk usage"},
+	"cleanFileForciblyEnable":      {becomes("true"), "unexpired CommitLog files are deleted when the disk fills"},
+	"tieredStoreFileReservedTime":  {lowered, "older archived messages are deleted, unless their topic has its own retention"},
+	"tieredStoreRestorePointHours": {lowered, "older restore points are deleted"},
+	"minLiteTTl":                   {lowered, "idle lite topics can expire earlier"},
+	"transactionCheckMax":          {lowered, "undecided transactions are given up earlier"},
+
+	"tieredStoreUrl":                  {func(before, _ string) bool { return before != "" }, "the backup at the present URL ends"},
+	"tieredStoreBackupIntervalMillis": {becomes("0"), "the backup ends"},
+	"flushDiskType":                   {becomes("ASYNC_FLUSH"), "a power loss can lose acknowledged messages"},
+	"replicaAck":                      {becomes("received"), "a replica's copy counts before it is on disk"},
+	"inSyncReplicas":                  {always, quorumChanges},
+	"minInSyncReplicas":               {always, quorumChanges},
+	"allAckInSyncStateSet":            {always, quorumChanges},
+	"enableAutoInSyncReplicas":        {always, quorumChanges},
+	"duplicationEnable":               {always, quorumChanges},
+
+	"slaveTimeout":                    {lowered, "sends that wait longer for replicas are not acknowledged"},
+	"syncFlushTimeout":                {lowered, "sends that wait longer for the disk are not acknowledged"},
+	"maxMessageSize":                  {lowered, "larger messages are refused, and pending delayed or transactional ones may be parked"},
+	"messageDelayLevel":               {always, "pending delayed messages can get another delay"},
+	"startAcceptSendRequestTimeStamp": {func(before, after string) bool { return lowered(after, before) }, "sends are refused until that time"},
+	"rejectTransactionMessage":        {becomes("true"), "transactional sends are refused"},
+	"enableRegisterProducer":          {becomes("false"), "undecided transactions cannot be checked, and are given up"},
+	"timerWheelEnable":                {becomes("false"), "timer messages are refused"},
+	"timerMaxDelaySec":                {lowered, "timer messages with a longer delay are refused"},
+	"enableMultiDispatch":             {becomes("false"), "messages for LMQs and lite topics are refused"},
+	"enableLmq":                       {becomes("false"), "LMQs and lite topics can be neither written nor read"},
+	"enablePropertyFilter":            {becomes("false"), "consumers with SQL92 filters stop"},
+	"litePullMessageEnable":           {becomes("false"), "lite pull consumers stop"},
+	"rejectPullConsumerEnable":        {becomes("true"), "pull consumers get no queues"},
 }
 
 func lowered(before, after string) bool {
 	a, errBefore := strconv.ParseInt(before, 10, 64)
 	b, errAfter := strconv.ParseInt(after, 10, 64)
-	return errBefore == nil && errAfter == nil && b < a
+	return errBefore != nil || errAfter != nil || b < a
+}
+
+func was(value string) func(before, _ string) bool {
+	return func(before, _ string) bool { return before == value || before == Unknown }
 }
 
 func becomes(value string) func(_, after string) bool {
-	return func(_, after string) bool { return after == value }
+	return func(_, after string) bool { return strings.EqualFold(after, value) || after == Unknown }
 }
 
 func always(_, _ string) bool { return true }
 
-// Risk describes the harm that a change of a key can do, or returns "". The values are as a broker prints them.
+// Risk describes the harm that a change of a key can do, or returns "".
 func Risk(key, before, after string) string {
 	r, listed := risks[key]
-	if !listed || before == after || !r.when(before, after) {
+	switch {
+	case !listed || before == after || !r.when(before, after):
 		return ""
+	case before == Unknown || after == Unknown:
+		return fmt.Sprintf("a stopped replica group cannot check %s, and depending on its files, %s", key, r.effect)
 	}
 	return fmt.Sprintf("%s changes from %q to %q: %s", key, before, after, r.effect)
 }
-
-// Deletes reports whether some change of a key deletes stored data.
-func Deletes(key string) bool { return risks[key].deletes }

@@ -17,7 +17,7 @@ const FileName = "clusterConfig.json"
 
 // Saved is what a broker keeps on disk, so that it starts without NameServers.
 type Saved struct {
-	// Document is the newest one that the broker has seen.
+	// Document has every change that the broker has seen.
 	Document Document `json:"document"`
 	Cluster  string   `json:"cluster"`
 	// Accepted are the values that have passed the broker's checks.

@@ -34,12 +34,10 @@ type Row struct {
 	Reason string `json:"reason"`
 }
 
-// NewestOf returns the highest of d and the brokers' documents.
-func (d Document) NewestOf(brokers []Broker) Document {
+// MergeReports merges the brokers' documents into d.
+func (d Document) MergeReports(brokers []Broker) Document {
 	for _, b := range brokers {
-		if b.Report.Document.Compare(d) > 0 {
-			d = b.Report.Document
-		}
+		d = d.Merge(b.Report.Document)
 	}
 	return d
 }
@@ -69,13 +67,13 @@ func (b Broker) row(d Document, key string, drifts bool) Row {
 	wanted, set := d.Values[key]
 	value, has := b.Config[key]
 	row := Row{Broker: b.Name, Address: b.Addr, Key: key, Value: value, Wanted: wanted}
-	received := !slices.Contains(Changed(d.Values, b.Report.Document.Values), key)
+	its := b.Report.Document.entry(key)
 	switch outcome := b.Report.Keys[key]; {
 	case set && b.Config == nil:
 		row.State = Down
 	case set && !b.Supports():
 		row.State, row.Reason = Unsupported, "the broker is RocketMQ or a release without cluster settings"
-	case !received:
+	case its.set != set || its.value != wanted:
 		row.State, row.Reason = Differs, "the broker has not received the last change"
 	case outcome.State != "":
 		row.State, row.Reason, row.Wanted = outcome.State, outcome.Reason, cmp.Or(wanted, outcome.Wanted)

@@ -103,6 +103,10 @@ func (s settings) write(text string) {
 	require.NoError(s, err)
 }
 
+func documentOf(v values) string {
+	return clustersettings.Document{Revision: time.Now().Add(time.Second).UnixMilli(), Values: v}.Encode()
+}
+
 func restart(nodes ...*cluster.Node) {
 	for _, n := range nodes {
 		n.Stop()
@@ -193,10 +197,14 @@ func TestShorterRetentionSaysWhatExpires(t *testing.T) {
 		}
 		require.Contains(t, check("fileReservedTime", "24"), "2.0 of 2.5 MiB are that old now, beginning at 2000-01-01T")
 		require.Contains(t, check("fileReservedTime", "48"), "no file is that old yet")
-		require.Regexp(t, "^fileReservedTime may shorten .*: h$", check("fileReservedTime", "100"))
+		require.Regexp(t, `^a stopped replica group cannot check fileReservedTime.* \(h\)$`, check("fileReservedTime", "100"))
 		require.Contains(t, check("diskSpaceCleanForciblyRatio", "50"), "the disk is 0% full")
 		require.Contains(t, check("flushDiskType", "async_flush"), "a power loss")
+		require.Contains(t, check("diskMaxUsedSpaceRatio", "10"), "whatever deleteWhen says")
+		require.Contains(t, check("minInSyncReplicas", "1"), "cannot check minInSyncReplicas")
 		require.Empty(t, check("enableLmq", "true"))
+		s.change(values{"fileReservedTime": "100"})
+		require.Empty(t, check("fileReservedTime", "200"), "the stopped group's value is known now")
 	})
 }
 
@@ -220,7 +228,9 @@ func TestOwnValuesAndClusterSettings(t *testing.T) {
 		g.Set(1, "deleteWhen=06")
 		require.Equal(t, "168", s.value(replica, "fileReservedTime"), "another key's update keeps the cluster's value")
 
-		g.Set(1, "clusterConfigIgnore=fileReservedTime\nfileReservedTime=200")
+		g.Set(1, "clusterConfigIgnore=fileReservedTime")
+		require.Equal(t, "168", s.value(replica, "fileReservedTime"), "an exemption does not shorten the retention")
+		g.Set(1, "fileReservedTime=200")
 		s.change(values{"fileReservedTime": "170"})
 		row := s.row(replica, "fileReservedTime")
 		require.Equal(t, []string{"200", clustersettings.Overridden}, []string{row.Value, row.State})
@@ -251,7 +261,7 @@ func TestSettingsOutliveNameServersAndGarbage(t *testing.T) {
 		cluster.Wait(t, restored)
 		s.await("fileReservedTime", "168", g.Nodes...)
 
-		for _, garbage := range []string{"", "{", `{"revision":1,"values":{}}`, `{"revision":9223372036854775807,"values":{}}`, `{"revision":99999999999999}`} {
+		for _, garbage := range []string{"", "{", `{"revision":1,"values":{}}`, `{"revision":9007199254740991,"values":{"traceOn":"false"}}`, `{"revision":999999999999,"values":{}}`} {
 			s.write(garbage)
 			cluster.Wait(t, restored, garbage)
 		}
@@ -263,9 +273,9 @@ func TestBadStoredValuesHoldUpNothing(t *testing.T) {
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
 		n, s := rig.StaticGroup("g", 1, nil).Nodes[0], settingsOf(rig)
 		s.change(values{"deleteWhen": "05"})
-		s.write(clustersettings.Document{}.Next(values{
+		s.write(documentOf(values{
 			"deleteWhen": "25", "fileReservedTime": "168", "maxMessageSize": "-1", "listenPort": "1", "fromALaterRelease": "1", "tieredStoreUrl": "s3://theirs",
-		}, time.Now().Add(time.Hour)).Encode())
+		}))
 		s.await("fileReservedTime", "168", n)
 		restart(n)
 		fresh := rig.StaticGroup("h", 1, nil).Nodes[0]
@@ -386,17 +396,133 @@ func TestBackupIsTurnedOnBySettingAndRestart(t *testing.T) {
 		require.Contains(t, row.Reason, "the bucket is down")
 		down.Store(false)
 		restart(n)
-		cluster.Wait(t, func() bool {
-			status, err := s.target.Admin.TierStatus(t.Context(), n.Addr())
-			return err == nil && status.BackupTime > 0 && status.UnarchivedBytes == 0
-		})
+		s.awaitBackup(n)
 		_, err = s.try(nil, "tieredStoreUrl")
 		require.ErrorContains(t, err, "consumers would lose their messages")
 		require.Contains(t, s.change(values{"tieredStoreFileReservedTime": "0"}).Risks[0], "2 archived CommitLog file(s)")
 
+		// An empty master must not replace the lost one, whatever it can reach at its start.
+		for _, absent := range []string{"nothing", "bucket", "NameServer"} {
+			n.Stop()
+			n.Disk = vfs.NewMemory(1 << 30)
+			down.Store(absent == "bucket")
+			if absent == "NameServer" {
+				rig.Net.Cut(n.Host(), rig.NameServers()[0].Host())
+			}
+			waits := strings.Count(n.Log(), "does not register until")
+			require.NoError(t, n.Launch())
+			rig.Net.Heal(n.Host(), rig.NameServers()[0].Host())
+			cluster.Wait(t, func() bool { return strings.Count(n.Log(), "does not register until") > waits }, absent)
+			require.EqualValues(t, protocol.ServiceNotAvailable, g.SendTo(0, "T", "x", "").Code, absent)
+			problems, _ := s.health()
+			require.Contains(t, problems, "the replica group is down", absent)
+		}
+	})
+}
+
+func TestEmptyGroupWithoutItsSettingsDoesNotLeadOverItsBackup(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		keys, s := securedSettings(rig)
+		objects := new(membucket.Bucket)
+		onBucket := func(_ int, n *cluster.Node) { n.Bucket = objects }
+		rig.StartControllers(1, keys)
+		rig.StaticGroup("other", 1, keys, func(_ int, n *cluster.Node) { n.Bucket = new(membucket.Bucket) })
+		s.change(values{"tieredStoreUrl": "s3://backups/mq"})
+		lost := rig.StaticGroup("g", 1, keys, onBucket).Nodes[0]
+		s.awaitBackup(lost)
+		lost.Stop()
+
+		n := rig.NewBroker("g", maps.Clone(keys))
+		maps.Copy(n.Keys, cluster.Keys{"enableControllerMode": "true", "controllerAddr": rig.Controllers()[0].Addr()})
+		onBucket(0, n)
+		rig.Net.Cut(n.Host(), rig.NameServers()[0].Host())
+		require.NoError(t, n.Launch())
+		cluster.Wait(t, func() bool { return strings.Contains(n.Log(), "no NameServer has responded since the start") })
+		rig.Net.Heal(n.Host(), rig.NameServers()[0].Host())
+		cluster.Wait(t, func() bool { return strings.Contains(n.Log(), "has the backup of another log") })
+		require.NotEqualValues(t, protocol.Success, rig.Send(n.Addr(), "T", "x", "").Code)
+	})
+}
+
+func TestRestartDoesNotLeaveTheArchiveBehind(t *testing.T) {
+	cluster.Run(t, cluster.Sockets, func(t *testing.T, rig *cluster.Cluster) {
+		keys, s := securedSettings(rig)
+		keys["tieredStoreUrl"] = "file://" + t.TempDir()
+		g := rig.StaticGroup("g", 1, keys)
+		n := g.Nodes[0]
+		s.change(values{"tieredStoreUrl": "file://" + t.TempDir()})
+		for range 3 {
+			rig.OK(g.SendTo(0, "T", strings.Repeat("x", 500<<10), ""))
+		}
+		s.awaitBackup(n)
+		restart(n)
+		row := s.row(n, "tieredStoreUrl")
+		require.Equal(t, []string{keys["tieredStoreUrl"], clustersettings.Rejected}, []string{row.Value, row.State})
+		require.Contains(t, row.Reason, "copy all objects first")
+	})
+}
+
+func TestBrokerKeepsFilesUntilItHasTheSettings(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		rig.StaticGroup("other", 1, nil)
+		g, s := rig.StaticGroup("g", 1, nil), settingsOf(rig)
+		n := g.Nodes[0]
+		for range 5 {
+			rig.OK(g.SendTo(0, "T", strings.Repeat("x", 500<<10), ""))
+		}
 		n.Stop()
-		n.Disk = vfs.NewMemory(1 << 30)
-		require.ErrorContains(t, n.Launch(), "run quorate backup restore", "an empty master must not replace the lost one")
+		s.change(values{"fileReservedTime": "168"})
+		rig.Net.Cut(n.Host(), rig.NameServers()[0].Host())
+		n.SetSkew(100 * time.Hour)
+		require.NoError(t, n.Launch())
+		cluster.Wait(t, func() bool {
+			_ = s.target.Admin.Clean(t.Context(), n.Addr(), admin.ExpiredCommitLog) // only its effect matters
+			return strings.Contains(g.Runtime(0)["retentionBlockedReason"], "no NameServer has responded")
+		})
+		rig.Net.Heal(n.Host(), rig.NameServers()[0].Host())
+		s.await("fileReservedTime", "168", n)
+		require.NoError(t, s.target.Admin.Clean(t.Context(), n.Addr(), admin.ExpiredCommitLog))
+		require.Equal(t, "0", g.Runtime(0)["commitLogMinOffset"])
+	})
+}
+
+func TestChangeKeepsThoseThatOnlyStoppedServersHave(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		first, second := rig.StartNameServer(nil), rig.StartNameServer(nil)
+		g, h, s := rig.StaticGroup("g", 1, nil).Nodes[0], rig.StaticGroup("h", 1, nil).Nodes[0], settingsOf(rig)
+		h.Stop()
+		second.Stop()
+		s.change(values{"fileReservedTime": "168"})
+		g.Stop()
+		first.Stop()
+		time.Sleep(time.Second)
+		second.Start()
+		h.Start()
+		s.change(values{"traceOn": "false"})
+		first.Start()
+		g.Start()
+		s.await("traceOn", "false", g, h)
+		s.await("fileReservedTime", "168", g, h)
+	})
+}
+
+func TestReturningBrokerRejectsAQuorumThatItCannotMeet(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		pair, lone, s := rig.StaticGroup("g", 2, nil), rig.StaticGroup("h", 1, nil), settingsOf(rig)
+		cluster.Wait(t, func() bool { return len(pair.State(0).Replicas) == 1 })
+		lone.Stop(0)
+		s.change(values{"inSyncReplicas": "2"})
+		lone.Start(0)
+		require.Equal(t, clustersettings.Rejected, s.row(lone.Nodes[0], "inSyncReplicas").State)
+		rig.OK(lone.SendTo(0, "T", "x", ""))
+	})
+}
+
+func (s settings) awaitBackup(n *cluster.Node) {
+	s.Helper()
+	cluster.Wait(s, func() bool {
+		status, err := s.target.Admin.TierStatus(s.Context(), n.Addr())
+		return err == nil && status.BackupTime > 0 && status.UnarchivedBytes == 0
 	})
 }
 
@@ -407,7 +533,7 @@ func TestBrokerWithACLNeedsAuthenticatedNameServers(t *testing.T) {
 			"authenticationWhitelist": fmt.Sprint(int(protocol.CodeGetBrokerConfig), ",", int(protocol.CodeGetBrokerRuntimeInfo)),
 		}).Nodes[0]
 		s := settingsOf(rig)
-		s.write(clustersettings.Document{}.Next(values{"fileReservedTime": "1"}, time.Now()).Encode())
+		s.write(documentOf(values{"fileReservedTime": "1"}))
 		cluster.Wait(t, func() bool {
 			runtime, err := s.target.Admin.Runtime(t.Context(), n.Addr())
 			return err == nil && strings.Contains(clustersettings.ReportIn(runtime).Keys["fileReservedTime"].Reason, "the broker has ACL")

@@ -25,6 +25,7 @@ const (
 	Tier Holder = iota
 	Mirror
 	Replaced // by a restored replica group
+	NewLog   // the store is empty, and the bucket may have the group's log
 	holders
 )
 

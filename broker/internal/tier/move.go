@@ -24,12 +24,15 @@ func (t *Tier) CheckMove(ctx context.Context, next Config) error {
 	switch {
 	case last != nil && last.Catalog.ID != own.ID:
 		return errUsedPrefix
-	case last == nil && len(own.Files) > 0 && !t.ignored:
+	case last == nil && t.HasArchive():
 		return fmt.Errorf("%d CommitLog files are archived at the present tieredStoreUrl, and consumers would lose their messages; "+
 			"to move the archive, copy all objects first", len(own.Files))
 	}
 	return nil
 }
+
+// HasArchive reports whether consumers depend on the objects of a bucket.
+func (t *Tier) HasArchive() bool { return len(t.catalog.Load().Files) > 0 && !t.ignored }
 
 // lastManifestAt returns nil for an unused prefix.
 func (t *Tier) lastManifestAt(ctx context.Context, cfg Config) (*tiered.Manifest, error) {

@@ -148,9 +148,6 @@ const claimTimeout = 10 * time.Second
 var errUsedPrefix = errors.New("tieredStoreUrl has the backup of another log of this replica group; " +
 	"to bring that log back, run quorate backup restore with an empty store; to start a new one, use another prefix")
 
-// ErrAwaitsRestore is the refusal of an empty store, whose replica group has a backup.
-var ErrAwaitsRestore = fmt.Errorf("%w", errUsedPrefix)
-
 // MayLead keeps a store that is not the backup's from becoming master over it. In Controller mode it refuses only an empty store,
 // because a group that has messages must not lose its master to a setting.
 func (t *Tier) MayLead() error {
@@ -160,11 +157,7 @@ func (t *Tier) MayLead() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), claimTimeout)
 	defer cancel()
-	err := t.checkUnused(ctx)
-	if errors.Is(err, errUsedPrefix) && log.Appended().Load() == log.Begin() {
-		return ErrAwaitsRestore
-	}
-	return err
+	return t.checkUnused(ctx)
 }
 
 func (t *Tier) checkUnused(ctx context.Context) error {

@@ -125,8 +125,8 @@ func emitChange(cmd *cobra.Command, ch clusterconfig.Change, plan clusterconfig.
 		}
 		lines = append(lines, terminal.Line(line+countStates(rows, key)))
 	}
-	if slices.ContainsFunc(rows, func(r clustersettings.Row) bool { return r.State == clustersettings.Down }) {
-		lines = append(lines, "Brokers that are down get the change when they start.")
+	if slices.ContainsFunc(s.Rows, func(r clustersettings.Row) bool { return r.State == clustersettings.Down }) {
+		lines = append(lines, "Brokers that are down get the change when they start and reach a NameServer.")
 	}
 	if len(plan.Restart) > 0 {
 		lines = append(lines, "A restart applies "+strings.Join(plan.Restart, ", ")+": quorate cluster roll --role broker --exec COMMAND")
