@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/lifecycle"
 )
 
 // beat says every interval that this broker is alive and where its log stands, and takes leases and the questions of
@@ -34,29 +35,23 @@ func (k *Keeper) beat(ctx context.Context) error {
 // beatOnce returns how long until the next one, or why there must be none.
 func (k *Keeper) beatOnce(ctx context.Context) (again time.Duration, err error) {
 	sent := k.deps.Clock() // first, so that the heartbeat covers every condition raised before this time
-	wallMillis := time.Now().UnixMilli()
-	h := k.heartbeat()
 	period, timeout := k.beatTiming()
+	due := lifecycle.UntilPoll(period) // all brokers send together, so a Controller wakes once, and their leases share proofs of leadership
+	h := k.heartbeat()
 	beat, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	a, err := k.deps.Controllers.Heartbeat(beat, h)
 	k.heard(a, err)
 	if err != nil {
 		err = k.unanswered(ctx, err)
-		return max(0, toNextBeat(wallMillis, period)-(k.deps.Clock()-sent)), err
+		return max(0, due-(k.deps.Clock()-sent)), err
 	}
 	k.judged(h, a, sent)
 	k.answered(ctx, a, sent)
 	k.drainTold(h, a)
 	k.noteMove(h, a)
 	period, _ = k.beatTiming() // a first lease may have shortened it
-	return max(0, toNextBeat(wallMillis, period)-(k.deps.Clock()-sent)), nil
-}
-
-// toNextBeat returns the time from a heartbeat to the next multiple of the period on the wall clock. All brokers thus send together,
-// so a Controller wakes once for them, and their leases share proofs of leadership. It never exceeds the period, whatever the clock says.
-func toNextBeat(wallMillis int64, period time.Duration) time.Duration {
-	return period - time.Duration(max(wallMillis, 0)%max(period.Milliseconds(), 1))*time.Millisecond
+	return max(0, min(due, period)-(k.deps.Clock()-sent)), nil
 }
 
 // unanswered does what a refusal asks for. An id that is known at another address was taken while this broker was silent:
