@@ -87,7 +87,7 @@ func (g *ReplicaGroup) problems() (all []Problem) {
 	if len(g.Members) == 0 {
 		return []Problem{{
 			g.Name, "the replica group is down: no master is registered, so its messages cannot be read",
-			"start its brokers; if it is retired or permanently lost, run " + operation.Command("node", "forget", g.Name), true,
+			"start its brokers, or read their logs if they run; if it is retired or permanently lost, run " + operation.Command("node", "forget", g.Name), true,
 		}}
 	}
 	if !g.hasMaster() {

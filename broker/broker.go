@@ -165,13 +165,14 @@ type Broker struct {
 	sendGate        sendgate.Gate
 	replicaFeatures feature.Replicas
 	lost            losses
+	beginsLog       bool // see holdNewLog
 	fileUnrepaired  bool // protectFiles had to leave a damaged file
 }
 
 // New opens the store, recovers and builds everything; it starts nothing. cfg.Network.ListenPort is the port that clients
 // are told: whoever listens on a port of the kernel's choice sets it before (see Listen).
 func New(cfg Config, deps Deps) (*Broker, error) {
-	return withClusterSettings(context.Background(), cfg, deps, nil, build)
+	return withClusterSettings(context.Background(), cfg, deps, false, build)
 }
 
 // build is New for a configuration that has the cluster settings of deps.
@@ -229,6 +230,7 @@ func build(cfg Config, deps Deps) (_ *Broker, err error) {
 		return nil, err
 	}
 	b.settings = newSettings(b)
+	b.holdNewLog()
 	b.openPeers()
 	b.openRefill()
 	b.openRepair()

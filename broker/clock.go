@@ -29,7 +29,7 @@ func (b *Broker) keepFile(ctx context.Context, end int64) error {
 	if err := b.clock.Doubt(); err != nil && !b.deletionForced() {
 		return err
 	}
-	if err := b.awaitsSettings(); err != nil {
+	if err := b.awaitsSettings(); err != nil && b.store.DiskFull() == nil {
 		return err
 	}
 	if err := b.awaitsHandOver(ctx); err != nil {

@@ -16,8 +16,14 @@ import (
 
 // checkConfig serves QUORATE_CHECK_CONFIG.
 func (b *Broker) checkConfig(ctx context.Context, c remoting.Call[protocol.CheckConfigRequest]) (*remoting.Reply, error) {
-	if c.Header.Refresh {
-		if _, err := b.syncClusterSettings(ctx); err != nil {
+	if c.Header.Refresh || c.Header.Forget {
+		var err error
+		if c.Header.Refresh {
+			_, err = b.syncClusterSettings(ctx)
+		} else {
+			err = b.forgetClusterSettings(ctx)
+		}
+		if err != nil {
 			return nil, protocol.Errorf(protocol.SystemError, "%s", oneLine(err))
 		}
 		return &remoting.Reply{}, nil
@@ -46,7 +52,7 @@ func (b *Broker) checkChange(ctx context.Context, change protocol.ConfigChange, 
 		if !identified { // the check sends requests that are signed with the host's credentials
 			return check, errors.New("a change of the bucket needs the cluster key (--cluster-key-file), or a user of a broker with ACL")
 		}
-		if err := b.tier.CheckMove(ctx, after.Tier); err != nil {
+		if err := b.checkMove(ctx, running, after); err != nil {
 			return check, err
 		}
 	}

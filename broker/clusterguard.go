@@ -3,39 +3,51 @@ package broker
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/quorate/quorate/broker/internal/sendgate"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
 
 // This file keeps a broker whose cluster settings are out of date, or not in effect, from losing messages because of that.
 
-// fetchedPoll is how often a waiting master checks whether a NameServer has responded.
-const fetchedPoll = 20 * time.Millisecond
+var errNotInformed = errors.New("too few NameServers have responded since the start, so this broker may have missed a cluster setting")
 
-// checkMovedBucket fails a start for which the cluster settings have taken the archive away. The check of the change cannot see to
-// that, because the broker may have been down, or have archived its first file since.
-func (b *Broker) checkMovedBucket() error {
-	l := b.deps.clusterLayer
-	if last := l.with(l.usable(l.saved.Started)); !last.Tier.On() || last.sameBucket(b.cfg) || !b.tier.HasArchive() {
-		return nil
+// checkMove fails unless the broker can restart with the bucket of next. An archive stays where it is: a copy lacks what the master
+// archives until its own restart.
+func (b *Broker) checkMove(ctx context.Context, from, next Config) error {
+	if a, z := from.Tier.Bucket, next.Tier.Bucket; b.tier.HasArchive() && from.Tier.On() && (a.URL != z.URL || a.Endpoint != z.Endpoint) {
+		return errors.New("the replica group has an archive at its present bucket, and consumers would lose those messages; " +
+			"to move it, see docs/operations/backup.md")
 	}
-	return b.tier.CheckMove(context.Background(), b.cfg.Tier)
+	return b.tier.CheckBucket(ctx, next.Tier)
 }
 
-var errNotFetched = errors.New("no NameServer has responded since the start, so the cluster settings may have changed")
+// checkMovedBucket fails a start for which the cluster settings replace a bucket with one that does not serve. The check of the
+// change cannot see to that, because the broker may have been down, or have archived its first file since.
+func (b *Broker) checkMovedBucket() error {
+	l := b.deps.clusterLayer
+	if last := l.with(l.usable(l.saved.Started)); last.Tier.On() && !last.sameBucket(b.cfg) {
+		return b.checkMove(context.Background(), last, b.cfg)
+	}
+	return nil
+}
 
 // mayBeginLog is tier.MayLead for a bucket that is only a cluster setting so far. An empty store must not lead until it knows that
 // this bucket has no backup of its replica group, or a master that has lost its disk would replace the log without a word.
+// Without a cluster key, a cluster cannot set a bucket.
 func (b *Broker) mayBeginLog(ctx context.Context) error {
 	l := b.settings.layer()
-	if !l.fetched {
-		return errNotFetched
-	}
-	if wanted := l.wanted(); wanted.Tier.On() && !wanted.Tier.ReadOnly && !wanted.sameBucket(b.cfg) {
-		return b.tier.CheckMove(ctx, wanted.Tier)
+	switch wanted := l.wanted(); {
+	case b.deps.TLS.Cluster() == nil || wanted.Tier.ReadOnly:
+		return nil
+	case !l.informed:
+		return errNotInformed
+	case l.rejected["tieredStoreUrl"] != nil:
+		return l.rejected["tieredStoreUrl"]
+	case wanted.Tier.On() && !wanted.sameBucket(b.cfg):
+		return b.tier.CheckBucket(ctx, wanted.Tier)
 	}
 	return nil
 }
@@ -52,34 +64,45 @@ func (b *Broker) mayLead() error {
 	return b.tier.MayLead()
 }
 
-// awaitNewLog keeps a static master with an empty store unregistered until it may begin a log.
-func (b *Broker) awaitNewLog(ctx context.Context) {
-	if b.role.Replica() || !b.logIsEmpty() {
-		return
+// holdNewLog refuses the sends to a static master with an empty store until awaitNewLog has finished. Clients may still have its address.
+func (b *Broker) holdNewLog() {
+	if b.authority == nil && !b.role.Replica() && b.logIsEmpty() && b.deps.TLS.Cluster() != nil {
+		b.beginsLog = true
+		b.sendGate.Hold(sendgate.NewLog, protocol.Errorf(protocol.ServiceNotAvailable,
+			"this broker's store is empty, and it has not yet checked that its replica group has no backup; see its log"))
 	}
-	defer b.sendGate.Hold(sendgate.NewLog, nil)
-	for logged := ""; ctx.Err() == nil; {
-		switch err := b.mayBeginLog(ctx); {
-		case err == nil:
+}
+
+// awaitNewLog keeps such a master unregistered until it may begin a log.
+func (b *Broker) awaitNewLog(ctx context.Context) {
+	for logged := ""; b.beginsLog && ctx.Err() == nil; {
+		err := b.mayBeginLog(ctx)
+		if err == nil {
+			b.sendGate.Hold(sendgate.NewLog, nil)
 			return
-		case errors.Is(err, errNotFetched):
-			lifecycle.Sleep(ctx, fetchedPoll)
-		default:
-			b.sendGate.Hold(sendgate.NewLog, protocol.Errorf(protocol.ServiceNotAvailable, "this broker's store is empty, and %v", err))
-			if logged != err.Error() {
-				logged = err.Error()
-				b.logger.Error("the store is empty, and the broker does not register until it has checked the cluster's bucket", "error", err)
-			}
+		}
+		if logged != err.Error() {
+			logged = err.Error()
+			b.logger.Warn("the store is empty, and the broker does not register until it has checked the cluster's bucket", "error", err)
+		}
+		if errors.Is(err, errNotInformed) {
+			lifecycle.Sleep(ctx, firstFetchRetry)
+		} else {
 			lifecycle.Sleep(ctx, settingsRetry)
 			b.settings.syncSoon() // without a registration, no NameServer reports a change
 		}
 	}
 }
 
-// awaitsSettings keeps a file while the retention may have been raised during the broker's absence, unless the disk is full.
+// awaitsSettings keeps files and objects while the retention may have been raised during the broker's absence.
 func (b *Broker) awaitsSettings() error {
-	if b.settings.layer().fetched || b.deletionForced() {
+	if b.settings.layer().informed {
 		return nil
 	}
-	return errNotFetched
+	return errNotInformed
+}
+
+// checkArchive makes a member that has started without the cluster's bucket lose elections, because it could not serve the archive.
+func (b *Broker) checkArchive() {
+	b.setCondition(condition.BucketMissing, !b.cfg.Tier.On() && b.tier.HasArchive(), "tieredStoreUrl was not set at its start")
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/quorate/quorate/broker/advice"
 	"github.com/quorate/quorate/internal/bucket"
@@ -25,8 +26,9 @@ type clusterLayer struct {
 	origins map[string]string
 	// authenticated means that only cluster members and the administrator can write the NameServers' entry.
 	authenticated bool
-	// fetched means that a NameServer has responded since the start, or that there is none to wait for.
-	fetched bool
+	// informed means that enough NameServers have responded since the start: see heard.
+	informed bool
+	began    time.Time
 
 	saved    clustersettings.Saved
 	onDisk   []byte // saved, as it was last read or written
@@ -73,7 +75,7 @@ func restartOnly(v clustersettings.Values) clustersettings.Values {
 // loadClusterLayer returns the layer that the store remembers. With an error, that has no settings.
 func loadClusterLayer(own Config, origins map[string]string) (*clusterLayer, error) {
 	saved, err := clustersettings.Load(own.files(), own.Store.RootDir, own.Identity.Cluster)
-	return &clusterLayer{own: own, origins: origins, saved: saved}, err
+	return &clusterLayer{own: own, origins: origins, saved: saved, began: time.Now()}, err
 }
 
 // WithClusterSettings returns c with the cluster settings that its store has accepted, for tools that work on a broker's store or
@@ -84,6 +86,16 @@ func (c Config) WithClusterSettings(origins map[string]string) (Config, error) {
 		return c, err
 	}
 	return l.with(l.usable(l.saved.Accepted)), nil
+}
+
+// minorityAfter is how long a broker waits for a majority of its NameServers before one is enough.
+const minorityAfter = 10 * time.Minute
+
+// heard merges the copies of some of a number of NameServers. One may have been down together with this broker, and have missed the
+// same change, so the broker waits for a majority.
+func (l *clusterLayer) heard(copies []clustersettings.Copy, of int) {
+	l.saved.Document = l.saved.Document.MergeCopies(copies)
+	l.informed = l.informed || 2*len(copies) > of || len(copies) > 0 && time.Since(l.began) >= minorityAfter
 }
 
 // merge returns the own configuration with values on top. It does not check relations.
@@ -185,14 +197,15 @@ func (l *clusterLayer) accept() {
 }
 
 // updated returns the layer after a run-time update of the broker's own reloadable keys. It refuses a key that the cluster sets.
-// kept are further own values for the file: an exempted key keeps the cluster's value where returning to the file's would do harm.
-func (l *clusterLayer) updated(values conf.Values) (next clusterLayer, kept conf.Values, err error) {
+// kept are further own values for the file: an exempted key keeps its running value where returning to the file's would do harm.
+func (l *clusterLayer) updated(values conf.Values, running Config) (next clusterLayer, kept conf.Values, err error) {
 	next, kept = *l, conf.Values{}
 	if _, err = conf.Bind(values, nil, &next.own.Live); err == nil {
-		own, wanted := next.own.texts(), l.wanted().texts()
-		for key, value := range l.saved.Accepted {
-			if _, given := values[key]; !given && next.override(key) != "" && clustersettings.Risk(key, wanted[key], own[key]) != "" {
-				kept.Set(key, value, "cluster setting")
+		own, now := next.own.texts(), running.texts()
+		for _, key := range clustersettings.Keys() {
+			_, given := values[key]
+			if exempted := l.override(key) == "" && next.override(key) != ""; exempted && !given && clustersettings.Risk(key, now[key], own[key]) != "" {
+				kept.Set(key, now[key], "cluster setting")
 			}
 		}
 		_, err = conf.Bind(kept, nil, &next.own)

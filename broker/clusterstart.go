@@ -21,13 +21,10 @@ const settingsFetchTimeout = 3 * time.Second
 
 var errStartUnfinished = errors.New("the process ended before the store was open; if that had another cause, restart the broker")
 
-// fetchAtStart returns the NameServers' cluster settings, or nothing if they do not respond.
-func fetchAtStart(ctx context.Context, cfg Config, deps Deps) []clustersettings.Copy {
-	quiet := slog.New(slog.DiscardHandler) // the registrar reports the same failures
+// fetchAtStart adds the cluster settings of the NameServers that respond.
+func (l *clusterLayer) fetchAtStart(ctx context.Context, deps Deps) {
+	cfg, quiet := l.own, slog.New(slog.DiscardHandler) // the registrar reports the same failures
 	list := nameservers.NewList(cfg.Register.NameServers, cfg.Register.Discovery, deps.Dial, quiet)
-	if !list.Configured() || deps.NameServersStartLater {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, settingsFetchTimeout)
 	var discovery sync.WaitGroup
 	defer discovery.Wait()
@@ -38,7 +35,7 @@ func fetchAtStart(ctx context.Context, cfg Config, deps Deps) []clustersettings.
 	if err = errors.Join(err, client.Close()); err != nil {
 		deps.Logger.Info("starting with the stored cluster settings, if any, because no NameServer responds", "error", err)
 	}
-	return copies
+	l.heard(copies, len(list.Addrs()))
 }
 
 func (c Config) outgoing(deps Deps) remoting.ClientConfig {
@@ -47,15 +44,18 @@ func (c Config) outgoing(deps Deps) remoting.ClientConfig {
 
 // withClusterSettings calls open with the cluster settings on top of own. If new restart-only values make that fail, or ended the
 // previous process, it uses those of the last start.
-func withClusterSettings[T any](ctx context.Context, own Config, deps Deps, fetched []clustersettings.Copy, open func(Config, Deps) (T, error)) (T, error) {
+func withClusterSettings[T any](ctx context.Context, own Config, deps Deps, fetch bool, open func(Config, Deps) (T, error)) (T, error) {
 	l, err := loadClusterLayer(own, deps.Origins)
 	if err != nil {
 		deps.Logger.Warn("cannot use the stored cluster settings; the NameServers' copy replaces them", "error", err)
 	}
 	deps.clusterLayer, l.authenticated = l, deps.TLS.Cluster().Required()
-	l.fetched = len(fetched) > 0 || deps.NameServersStartLater || len(own.Register.NameServers) == 0 && own.Register.Discovery.AddressServer() == ""
+	l.informed = deps.NameServersStartLater || len(own.Register.NameServers) == 0 && own.Register.Discovery.AddressServer() == ""
 	l.onDisk = l.saved.Encode()
-	if l.saved.Document = l.saved.Document.MergeCopies(fetched); l.saved.Document.Revision == 0 || own.validateRest() != nil {
+	if fetch && !l.informed {
+		l.fetchAtStart(ctx, deps)
+	}
+	if l.saved.Document.Revision == 0 || own.validateRest() != nil {
 		return open(own, deps)
 	}
 	save := func(starting bool) {

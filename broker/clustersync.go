@@ -17,7 +17,7 @@ import (
 const (
 	// settingsRetry is the pause before an unfinished synchronization is repeated.
 	settingsRetry = 5 * time.Second
-	// firstFetchRetry is shorter, because a new master waits for the first response.
+	// firstFetchRetry is shorter, because retention and a new master wait for the NameServers.
 	firstFetchRetry = 250 * time.Millisecond
 )
 
@@ -31,7 +31,7 @@ func (b *Broker) followClusterSettings(ctx context.Context) error {
 		}
 		var retry <-chan time.Time
 		switch l := b.settings.layer(); {
-		case !l.fetched:
+		case !l.informed:
 			retry = time.After(firstFetchRetry)
 		case err != nil, !finished && l.saved.Document.Revision > 0:
 			retry = time.After(settingsRetry)
@@ -61,7 +61,7 @@ func (b *Broker) syncClusterSettings(ctx context.Context) (finished bool, err er
 	defer cancel()
 	site := inventory.Cluster{RPC: b.outgoing, NameServers: b.nameServers.Await(ctx)}
 	copies, err := clustersettings.Fetch(ctx, site, b.cfg.Identity.Cluster)
-	err = errors.Join(err, b.adoptClusterSettings(copies))
+	err = errors.Join(err, b.adoptClusterSettings(copies, len(site.NameServers)))
 	own := b.settings.layer().saved.Document
 	finished = len(copies) == len(site.NameServers)
 	for _, c := range copies {
@@ -84,14 +84,30 @@ func (b *Broker) mayWriteBack() bool {
 	return !b.cfg.Tier.ReadOnly && !b.registrar.Closed() && (!b.role.Replica() || b.role.TrustedMaster() != "")
 }
 
+// forgetClusterSettings deletes the document at the NameServers of a cut-over's source, which the command has no right to change.
+// Masters carry the deletion to those that are down.
+func (b *Broker) forgetClusterSettings(ctx context.Context) error {
+	if !b.registrar.Closed() {
+		return nil
+	}
+	site := inventory.Cluster{RPC: b.outgoing, NameServers: b.nameServers.Addrs()}
+	copies, err := clustersettings.Fetch(ctx, site, b.cfg.Identity.Cluster)
+	for _, c := range copies {
+		if c.Revision > 0 {
+			err = errors.Join(err, site.Call(ctx, c.NameServer, &protocol.DeleteKVConfigRequest{Namespace: clustersettings.Namespace, Key: b.cfg.Identity.Cluster}, nil, nil))
+		}
+	}
+	return err
+}
+
 // adoptClusterSettings merges copies into the own document, and applies and saves the result. It applies first, because a full
 // disk must not block the setting that frees it.
-func (b *Broker) adoptClusterSettings(copies []clustersettings.Copy) error {
+func (b *Broker) adoptClusterSettings(copies []clustersettings.Copy, nameServers int) error {
 	s := b.settings
 	s.saving.Lock()
 	defer s.saving.Unlock()
 	before := s.layer()
-	if err := s.adopt(copies); err != nil {
+	if err := s.adopt(copies, nameServers); err != nil {
 		return err
 	}
 	now := s.layer()
@@ -122,12 +138,11 @@ func (s *settings) layer() clusterLayer {
 	return *s.cluster
 }
 
-func (s *settings) adopt(copies []clustersettings.Copy) error {
+func (s *settings) adopt(copies []clustersettings.Copy, nameServers int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := *s.cluster
-	l.fetched = l.fetched || len(copies) > 0
-	if l.saved.Document = l.saved.Document.MergeCopies(copies); l.saved.Document.Revision == 0 {
+	if l.heard(copies, nameServers); l.saved.Document.Revision == 0 {
 		*s.cluster = l
 		return nil
 	}

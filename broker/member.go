@@ -49,7 +49,7 @@ type Member struct {
 // Open is New for a broker that repairs its store if enableAutoRepair is set. Where New fails and the other members may be able to
 // help, it returns a Member that waits for them. Open first fetches the cluster settings; New uses the stored ones.
 func Open(ctx context.Context, cfg Config, deps Deps) (*Member, error) {
-	return withClusterSettings(ctx, cfg, deps, fetchAtStart(ctx, cfg, deps), func(cfg Config, deps Deps) (*Member, error) {
+	return withClusterSettings(ctx, cfg, deps, true, func(cfg Config, deps Deps) (*Member, error) {
 		if cfg.checkMetadataCopied() == nil {
 			if m := openForMissing(ctx, cfg, deps); m != nil {
 				return m, nil

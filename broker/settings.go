@@ -115,7 +115,7 @@ func (s *settings) Update(text []byte) (warnings []string, err error) {
 	}
 	live := maps.Clone(values)
 	delete(live, addresses.NameServers)
-	layer, kept, err := s.cluster.updated(live)
+	layer, kept, err := s.cluster.updated(live, s.cfg)
 	if err != nil {
 		return nil, err
 	}

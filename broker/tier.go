@@ -24,7 +24,7 @@ func (b *Broker) openTier(host netip.AddrPort) (err error) {
 	static := !b.cfg.Replication.Controller.Enabled
 	b.tier, err = tier.Open(b.cfg.Tier, b.cfg.Live.Tier, tier.Deps{
 		Name: b.cfg.Identity.Name, Broker: tierBroker{asMaster{b}}, Store: b.store, Limits: b.cfg.Live.Read, Topics: b.topics, Client: b.outgoing, Host: host,
-		Static: static, Ignore: b.cfg.IgnoreUnsupportedState, Now: b.cfg.Store.Now, Clock: b.clock, Logger: b.component("tier"),
+		Static: static, Ignore: b.cfg.IgnoreUnsupportedState, Now: b.cfg.Store.Now, Logger: b.component("tier"),
 	})
 	if err == nil {
 		err = b.checkMovedBucket()
@@ -106,6 +106,8 @@ func (b tierBroker) Replica() bool { return b.role.Replica() }
 func (b tierBroker) Master() string { return b.role.TrustedMaster() }
 
 func (b tierBroker) DeletionsApplied() (int64, error) { return b.deleting.Applied() }
+
+func (b tierBroker) MayExpire() bool { return b.clock.Doubt() == nil && b.awaitsSettings() == nil }
 
 func (b tierBroker) DeletionForced() bool { return b.deletionForced() }
 

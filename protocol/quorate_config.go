@@ -4,6 +4,8 @@ package protocol
 // ConfigChange. With Refresh it has no body, and the broker fetches the settings from its NameServers before it responds.
 type CheckConfigRequest struct {
 	Refresh bool `ext:"refresh"`
+	// Forget has the source of a cut-over delete the settings at its NameServers. Other brokers ignore it.
+	Forget bool `ext:"forget"`
 }
 
 // Code returns 29065.

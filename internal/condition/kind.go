@@ -23,6 +23,7 @@ const (
 	Damaged                Kind = "damaged"
 	FileDeleted            Kind = "file-deleted"
 	MetadataDamaged        Kind = "metadata-damaged"
+	BucketMissing          Kind = "bucket-missing"
 	MessagesTruncated      Kind = "messages-truncated"
 	RejoinRefused          Kind = "rejoin-refused"
 	ClocksDisagree         Kind = "clocks-disagree"
@@ -83,6 +84,10 @@ var table = []Traits{
 			"the running broker may hold the last copy; see docs/operations/repair.md",
 	},
 	{Kind: MetadataDamaged, HandsOver: true, Summary: "a metadata file is damaged", Remedy: "check the disk and the broker's log"},
+	{
+		Kind: BucketMissing, HandsOver: true, Stops: true, Summary: "the replica group has an archive, which this broker cannot read",
+		Remedy: "restart the broker; unless tieredStoreUrl is a cluster setting, first set it as on the other brokers",
+	},
 	{
 		Kind: MessagesTruncated, Summary: "the master has lost confirmed messages, which this replica has saved and no consumer will get",
 		Remedy: "read each directory with quorate store dump, send its messages again, then delete it; see docs/operations/replication.md",

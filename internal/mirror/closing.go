@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -105,34 +106,29 @@ func (m *move) commitSource(ctx context.Context) (err error) {
 	return err
 }
 
-// dropSettings deletes the source's cluster settings. The target's brokers may join the source's NameServers, and would adopt them.
-// A replica group that is still open writes them back.
-func (c Cluster) dropSettings(ctx context.Context, all moves) error {
+// dropSettings has the source delete its cluster settings. The target's brokers may join the source's NameServers, and would adopt
+// them. A replica group that is still open writes them back.
+func (cfg *Config) dropSettings(ctx context.Context, all moves) error {
 	if !slices.ContainsFunc(all, func(m *move) bool { return m.from.quorate }) {
 		return nil
 	}
-	groups, err := inventory.Registered(ctx, c.site())
-	if err != nil {
+	site := cfg.From.site()
+	err := all.each(ctx, retried(func(m *move, ctx context.Context) error {
+		err := site.Call(ctx, m.from.master(), &protocol.CheckConfigRequest{Forget: true}, nil, nil)
+		if admin.Is(err, protocol.RequestCodeNotSupported) {
+			return nil
+		}
 		return err
-	}
-	tables, err := c.site().Tables(ctx, clustersettings.Namespace)
+	}))
 	if err != nil {
-		return err
+		return fmt.Errorf("delete the source's cluster settings: %w", err)
 	}
-	for _, m := range all {
-		cluster, found := groups[m.name].Cluster, false
-		for _, t := range tables {
-			found = found || t.Entries[cluster] != ""
-			delete(t.Entries, cluster)
-		}
-		if !found {
-			continue
-		}
-		if _, err := c.admin.ChangeKV(ctx, clustersettings.Namespace, cluster, nil); err != nil {
-			return fmt.Errorf("delete the source's cluster settings: %w", err)
-		}
+	tables, err := site.Tables(ctx, clustersettings.Namespace)
+	if slices.ContainsFunc(tables, func(t inventory.Table) bool { return len(t.Entries) > 0 }) {
+		operation.Warnf(ctx, "the source's NameServers still have cluster settings; before the target's brokers join them, stop the source's "+
+			"brokers and run quorate kv delete %s CLUSTER there", clustersettings.Namespace)
 	}
-	return nil
+	return err
 }
 
 // setPermission changes the replicas too, because one may become master.

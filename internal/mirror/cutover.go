@@ -99,7 +99,7 @@ func Cutover(ctx context.Context, cfg Config, o CutoverOptions) (moved []Moved, 
 			return err
 		}
 		if err = all.finish(ctx, o); err == nil {
-			err = cfg.From.dropSettings(ctx, all)
+			err = cfg.dropSettings(ctx, all)
 		}
 		if err != nil {
 			return fmt.Errorf("the cut-over is not finished; keep the source running and repeat the command: %w", err)

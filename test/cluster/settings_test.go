@@ -398,21 +398,22 @@ func TestBackupIsTurnedOnBySettingAndRestart(t *testing.T) {
 		restart(n)
 		s.awaitBackup(n)
 		_, err = s.try(nil, "tieredStoreUrl")
-		require.ErrorContains(t, err, "consumers would lose their messages")
+		require.ErrorContains(t, err, "has an archive at its present bucket")
 		require.Contains(t, s.change(values{"tieredStoreFileReservedTime": "0"}).Risks[0], "2 archived CommitLog file(s)")
 
 		// An empty master must not replace the lost one, whatever it can reach at its start.
-		for _, absent := range []string{"nothing", "bucket", "NameServer"} {
+		for absent, cause := range map[string]string{"nothing": "tieredStoreUrl has", "bucket": "cannot read", "NameServer": "tieredStoreUrl has"} {
 			n.Stop()
 			n.Disk = vfs.NewMemory(1 << 30)
 			down.Store(absent == "bucket")
 			if absent == "NameServer" {
 				rig.Net.Cut(n.Host(), rig.NameServers()[0].Host())
 			}
-			waits := strings.Count(n.Log(), "does not register until")
+			waits := strings.Count(n.Log(), `bucket" component=broker error="`+cause)
 			require.NoError(t, n.Launch())
+			require.EqualValues(t, protocol.ServiceNotAvailable, g.SendTo(0, "T", "x", "").Code, absent)
 			rig.Net.Heal(n.Host(), rig.NameServers()[0].Host())
-			cluster.Wait(t, func() bool { return strings.Count(n.Log(), "does not register until") > waits }, absent)
+			cluster.Wait(t, func() bool { return strings.Count(n.Log(), `bucket" component=broker error="`+cause) > waits }, absent)
 			require.EqualValues(t, protocol.ServiceNotAvailable, g.SendTo(0, "T", "x", "").Code, absent)
 			problems, _ := s.health()
 			require.Contains(t, problems, "the replica group is down", absent)
@@ -437,7 +438,7 @@ func TestEmptyGroupWithoutItsSettingsDoesNotLeadOverItsBackup(t *testing.T) {
 		onBucket(0, n)
 		rig.Net.Cut(n.Host(), rig.NameServers()[0].Host())
 		require.NoError(t, n.Launch())
-		cluster.Wait(t, func() bool { return strings.Contains(n.Log(), "no NameServer has responded since the start") })
+		cluster.Wait(t, func() bool { return strings.Contains(n.Log(), "too few NameServers") })
 		rig.Net.Heal(n.Host(), rig.NameServers()[0].Host())
 		cluster.Wait(t, func() bool { return strings.Contains(n.Log(), "has the backup of another log") })
 		require.NotEqualValues(t, protocol.Success, rig.Send(n.Addr(), "T", "x", "").Code)
@@ -458,31 +459,62 @@ func TestRestartDoesNotLeaveTheArchiveBehind(t *testing.T) {
 		restart(n)
 		row := s.row(n, "tieredStoreUrl")
 		require.Equal(t, []string{keys["tieredStoreUrl"], clustersettings.Rejected}, []string{row.Value, row.State})
-		require.Contains(t, row.Reason, "copy all objects first")
+		require.Contains(t, row.Reason, "has an archive at its present bucket")
+		advice, err := s.target.Admin.SetBrokerConfig(t.Context(), n.Addr(), "clusterConfigIgnore", "*")
+		require.NoError(t, err)
+		require.Empty(t, advice, "the rejected URL must not become the broker's own")
 	})
 }
 
-func TestBrokerKeepsFilesUntilItHasTheSettings(t *testing.T) {
+func TestBrokerKeepsMessagesUntilItHasTheSettings(t *testing.T) {
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
-		rig.StaticGroup("other", 1, nil)
-		g, s := rig.StaticGroup("g", 1, nil), settingsOf(rig)
-		n := g.Nodes[0]
+		stale, others := rig.StartNameServer(nil), []*cluster.Node{rig.StartNameServer(nil), rig.StartNameServer(nil)}
+		other, objects := rig.StaticGroup("other", 1, nil), new(membucket.Bucket)
+		g := rig.StaticGroup("g", 1, cluster.Keys{"tieredStoreUrl": "s3://backups", "tieredStoreDeleteFileInterval": "1000", "tieredStoreRestorePointHours": "0"},
+			func(_ int, n *cluster.Node) { n.Bucket = objects })
+		n, s := g.Nodes[0], settingsOf(rig)
 		for range 5 {
 			rig.OK(g.SendTo(0, "T", strings.Repeat("x", 500<<10), ""))
 		}
+		s.awaitBackup(n)
+		archived := objects.Objects("archive/")
+		require.NotEmpty(t, archived)
 		n.Stop()
-		s.change(values{"fileReservedTime": "168"})
-		rig.Net.Cut(n.Host(), rig.NameServers()[0].Host())
+		stale.Stop()
+		s.change(values{"fileReservedTime": "168", "tieredStoreFileReservedTime": "168"})
+		other.Stop(0)
+		for _, fresh := range others {
+			rig.Net.Cut(n.Host(), fresh.Host())
+		}
+		stale.Start()
 		n.SetSkew(100 * time.Hour)
-		require.NoError(t, n.Launch())
-		cluster.Wait(t, func() bool {
-			_ = s.target.Admin.Clean(t.Context(), n.Addr(), admin.ExpiredCommitLog) // only its effect matters
-			return strings.Contains(g.Runtime(0)["retentionBlockedReason"], "no NameServer has responded")
-		})
-		rig.Net.Heal(n.Host(), rig.NameServers()[0].Host())
+		n.Start()
+		time.Sleep(5 * time.Minute)                                             // on fake time, this is many rounds of the archive's retention
+		_ = s.target.Admin.Clean(t.Context(), n.Addr(), admin.ExpiredCommitLog) // only its effect matters
+		require.Contains(t, g.Runtime(0)["retentionBlockedReason"], "too few NameServers")
+		rig.Net.Heal(n.Host(), others[0].Host())
 		s.await("fileReservedTime", "168", n)
 		require.NoError(t, s.target.Admin.Clean(t.Context(), n.Addr(), admin.ExpiredCommitLog))
 		require.Equal(t, "0", g.Runtime(0)["commitLogMinOffset"])
+		require.Subset(t, objects.Objects("archive/"), archived)
+	})
+}
+
+func TestMemberWithoutTheBucketLosesElections(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		objects := new(membucket.Bucket)
+		g := rig.ControlledGroup("g", 3, cluster.Keys{"tieredStoreUrl": "s3://backups"}, func(_ int, n *cluster.Node) { n.Bucket = objects },
+			cluster.With(2, cluster.Keys{"tieredStoreUrl": "", "brokerElectionPriority": "1"}))
+		master, s := g.Settled(), settingsOf(rig)
+		for range 3 {
+			g.SendSomewhere(strings.Repeat("x", 500<<10))
+		}
+		s.awaitBackup(g.Nodes[master])
+		cluster.Wait(t, func() bool { return g.Runtime(2)["condition_bucket-missing"] != "" })
+		g.AwaitEqualLogs()
+		time.Sleep(time.Second) // for a heartbeat
+		g.Kill(master)
+		require.NotEqual(t, 2, g.SendSomewhere("after"))
 	})
 }
 

@@ -81,7 +81,7 @@ func (m *term) expiredPoints(all []tiered.Point) (n int) {
 	if live.PointHours == 0 {
 		return len(all)
 	}
-	if n = max(len(all)-pointsMax, 0); m.deps.Clock.Doubt() != nil {
+	if n = max(len(all)-pointsMax, 0); !m.deps.Broker.MayExpire() {
 		return n
 	}
 	limit := m.deps.Now().Add(-time.Duration(live.PointHours) * time.Hour).UnixMilli()

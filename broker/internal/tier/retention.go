@@ -170,7 +170,7 @@ func (m *term) raiseFloors(c *tiered.Catalog) []tiered.Change {
 		}
 	}
 	now, byHours, floors := m.deps.Now().UnixMilli(), map[int64]int64{}, map[string]int64{}
-	if m.deps.Clock.Doubt() != nil {
+	if !m.deps.Broker.MayExpire() {
 		return nil
 	}
 	for _, name := range names {

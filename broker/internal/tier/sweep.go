@@ -59,7 +59,7 @@ func (m *term) sweep(ctx context.Context) (freed int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	s.keep = m.deps.Now().UnixMilli() < s.base.Catalog.KeepUntil || m.deps.Clock.Doubt() != nil
+	s.keep = m.deps.Now().UnixMilli() < s.base.Catalog.KeepUntil || !m.deps.Broker.MayExpire()
 	if err := s.survey(ctx); err != nil {
 		return 0, err
 	}

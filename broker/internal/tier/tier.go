@@ -14,7 +14,6 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/replicagroup"
-	"github.com/quorate/quorate/broker/internal/wallclock"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"
@@ -34,6 +33,8 @@ type Broker interface {
 	Metadata() (map[string][]byte, error)
 	// DeletionsApplied returns a CommitLog offset up to which the store and the topics reflect every deletion.
 	DeletionsApplied() (int64, error)
+	// MayExpire is false while the clock or the retention is in doubt.
+	MayExpire() bool
 	// DeletionForced reports whether the disk is so full that retention cannot wait for a repair.
 	DeletionForced() bool
 	// ReportLoss counts and logs a message that consumers will not get.
@@ -62,7 +63,6 @@ type Deps struct {
 	// Ignore is ignoreUnsupportedState.
 	Ignore bool
 	Now    func() time.Time
-	Clock  *wallclock.Clock // nothing expires while it is in doubt
 	Logger *slog.Logger
 }
 

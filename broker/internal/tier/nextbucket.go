@@ -8,11 +8,11 @@ import (
 	"github.com/quorate/quorate/internal/tiered"
 )
 
-// moveTimeout bounds CheckMove. It is below the timeout of the request that asks for the check.
-const moveTimeout = 4 * time.Second
+// bucketCheckTimeout bounds CheckBucket. It is below the timeout of the request that asks for the check.
+const bucketCheckTimeout = 4 * time.Second
 
-// CheckMove fails unless this broker could restart with another bucket, or without one, and still serve its archive.
-func (t *Tier) CheckMove(ctx context.Context, next Config) error {
+// CheckBucket fails unless this broker could restart with another bucket, or without one, and still serve its archive.
+func (t *Tier) CheckBucket(ctx context.Context, next Config) error {
 	own := t.catalog.Load()
 	var last *tiered.Manifest
 	if next.On() {
@@ -25,8 +25,7 @@ func (t *Tier) CheckMove(ctx context.Context, next Config) error {
 	case last != nil && last.Catalog.ID != own.ID:
 		return errUsedPrefix
 	case last == nil && t.HasArchive():
-		return fmt.Errorf("%d CommitLog files are archived at the present tieredStoreUrl, and consumers would lose their messages; "+
-			"to move the archive, copy all objects first", len(own.Files))
+		return fmt.Errorf("%d CommitLog files are archived, and that bucket lacks them, so consumers would lose their messages", len(own.Files))
 	}
 	return nil
 }
@@ -36,7 +35,7 @@ func (t *Tier) HasArchive() bool { return len(t.catalog.Load().Files) > 0 && !t.
 
 // lastManifestAt returns nil for an unused prefix.
 func (t *Tier) lastManifestAt(ctx context.Context, cfg Config) (*tiered.Manifest, error) {
-	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
+	ctx, cancel := context.WithTimeout(ctx, bucketCheckTimeout)
 	defer cancel()
 	objects, err := cfg.Bucket.Open(t.deps.Name)
 	if err != nil {
