@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"context"
+	"sync"
 	"time"
 )
 
@@ -16,11 +17,39 @@ func UntilPoll(period time.Duration) time.Duration {
 // Poll is Sleep until the next multiple of period.
 func Poll(ctx context.Context, period time.Duration) bool { return Sleep(ctx, UntilPoll(period)) }
 
-// NewPollTicker returns a ticker that ticks at the multiples of period. Its first tick may take up to two periods.
-func NewPollTicker(period time.Duration) *time.Ticker {
-	ticker := time.NewTicker(period)
-	if shift := UntilPoll(period); shift < period {
-		time.AfterFunc(shift, func() { ticker.Reset(period) }) // a ticker that was stopped meanwhile has no reader, and is collected
-	}
-	return ticker
+// PollTicker is a time.Ticker that ticks at the multiples of its period.
+type PollTicker struct {
+	C <-chan time.Time
+
+	mu    sync.Mutex
+	timer *time.Timer // nil once it is stopped
+}
+
+// NewPollTicker starts a PollTicker.
+func NewPollTicker(period time.Duration) *PollTicker {
+	ticks := make(chan time.Time, 1)
+	t := &PollTicker{C: ticks}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.timer = time.AfterFunc(UntilPoll(period), func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if t.timer == nil {
+			return
+		}
+		t.timer.Reset(UntilPoll(period))
+		select {
+		case ticks <- time.Now():
+		default:
+		}
+	})
+	return t
+}
+
+// Stop must be called once.
+func (t *PollTicker) Stop() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.timer.Stop()
+	t.timer = nil
 }

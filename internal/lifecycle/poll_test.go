@@ -18,8 +18,6 @@ func TestPollsShareTheirWakeUps(t *testing.T) {
 		for _, want := range []time.Duration{time.Second, 2 * time.Second} {
 			require.True(t, Poll(t.Context(), time.Second))
 			require.Equal(t, want, time.Since(began))
-		}
-		for _, want := range []time.Duration{2 * time.Second, 3 * time.Second} {
 			require.Equal(t, want, (<-ticker.C).Sub(began))
 		}
 	})
