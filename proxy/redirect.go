@@ -5,8 +5,12 @@ import (
 	"time"
 )
 
-// successorPoll is how often a stopping proxy checks that its successor is still ready.
-const successorPoll = time.Second
+const (
+	// successorPoll is how often a stopping proxy checks that its successor is still ready.
+	successorPoll = time.Second
+	// successorPatience exceeds a round of the proxies' probes. Right after a switchover, they do not agree on the masters yet.
+	successorPatience = 5 * time.Second
+)
 
 // redirect precedes a shutdown. A remoting client's route names only this proxy, so its sends would fail until the next refresh. For
 // Config.Redirect, the proxy therefore keeps serving, and its routes name another one.
@@ -15,11 +19,17 @@ func (s *Server) redirect(ctx context.Context) {
 		return
 	}
 	s.redirecting.Store(true)
-	for deadline := time.Now().Add(s.cfg.Redirect); time.Now().Before(deadline) && s.hasClients(); time.Sleep(successorPoll) {
+	began := time.Now()
+	for found := began; time.Since(began) < s.cfg.Redirect && s.hasClients(); time.Sleep(successorPoll) {
 		addr := s.prober.Successor(ctx)
-		if addr == "" {
+		if addr == "" && time.Since(found) >= successorPatience {
+			s.logger.Warn("no other proxy reaches all masters, so remoting clients fail until their next route refresh")
 			return
 		}
+		if addr == "" {
+			continue
+		}
+		found = time.Now()
 		if s.successor.Swap(&addr) == nil {
 			s.logger.Info("moving remoting clients to another proxy before the shutdown", "proxy", addr, "at_most", s.cfg.Redirect)
 		}

@@ -33,3 +33,19 @@ func TestAStoppingProxyMovesItsClientsFirst(t *testing.T) {
 		require.NotContains(t, second.Log(), "moving remoting clients", "it is the last one")
 	})
 }
+
+func TestAStoppingProxyWaitsForAnotherToReachTheMasters(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		rig.OK(rig.StaticGroup("g", 1, nil).SendTo(0, "T", "x", ""))
+		first := rig.StartProxy(cluster.Keys{"proxyRedirectMillis": "35000"})
+		time.Sleep(5 * time.Second) // for its probes
+		rig.OK(rig.Send(first.Addr(), "T", "x", ""))
+		stopped := make(chan error, 1)
+		go func() { stopped <- first.Shutdown() }()
+		time.Sleep(500 * time.Millisecond)
+		rig.StartProxy(nil)
+		require.NoError(t, <-stopped)
+		require.Contains(t, first.Log(), "moving remoting clients")
+	})
+}
