@@ -47,7 +47,8 @@ func settingsHealth(groups []*ReplicaGroup) (r HealthReport) {
 		}
 		if pending = slices.Compact(pending); len(pending) > 0 {
 			r.Notices = append(r.Notices, Problem{
-				"cluster " + name, "these cluster settings wait for a restart of brokers: " + strings.Join(pending, ", "), "run quorate cluster roll --role broker", false,
+				"cluster " + name, "these cluster settings wait for a restart of brokers: " + strings.Join(pending, ", "),
+				"run quorate cluster roll --role broker --exec COMMAND", false,
 			})
 		}
 		r.Notices = append(r.Notices, driftNotices(name, brokers)...)
@@ -79,15 +80,10 @@ func (t *Topology) checkSettingsOf(addr string) (err error) {
 // driftNotices has one notice for each key on which the brokers of a cluster differ.
 func driftNotices(cluster string, brokers []clustersettings.Broker) (all []Problem) {
 	for _, key := range clustersettings.Drifting(brokers) {
-		holders := map[string][]string{}
-		for _, b := range brokers {
-			if value, has := b.Config[key]; has && !b.RocketMQ {
-				holders[value] = append(holders[value], b.Name+" "+b.Addr)
-			}
-		}
+		holders := clustersettings.Holders(brokers, key)
 		var parts []string
 		for _, value := range slices.Sorted(maps.Keys(holders)) {
-			part := fmt.Sprintf("%s on %s", cmp.Or(value, "(empty)"), holders[value][0])
+			part := fmt.Sprintf("%s on %s %s", cmp.Or(value, "(empty)"), holders[value][0].Name, holders[value][0].Addr)
 			if more := len(holders[value]) - 1; more > 0 {
 				part += fmt.Sprintf(" and %d more", more)
 			}

@@ -85,15 +85,22 @@ func (b Broker) row(d Document, key string, drifts bool) Row {
 	return row
 }
 
+// Holders returns the running brokers by their value of a key. One that waits for a restart counts with the value that this brings.
+func Holders(brokers []Broker, key string) map[string][]Broker {
+	holders := map[string][]Broker{}
+	for _, b := range brokers {
+		value, has := b.Config[key]
+		if outcome := b.Report.Keys[key]; outcome.State == PendingRestart {
+			value = outcome.Wanted
+		}
+		if has && !b.RocketMQ {
+			holders[value] = append(holders[value], b)
+		}
+	}
+	return holders
+}
+
 // Drifting returns the keys that a cluster can set and on which running brokers differ, sorted.
 func Drifting(brokers []Broker) []string {
-	return slices.DeleteFunc(Keys(), func(key string) bool {
-		seen := map[string]bool{}
-		for _, b := range brokers {
-			if value, has := b.Config[key]; has && !b.RocketMQ {
-				seen[value] = true
-			}
-		}
-		return len(seen) < 2
-	})
+	return slices.DeleteFunc(Keys(), func(key string) bool { return len(Holders(brokers, key)) < 2 })
 }

@@ -135,6 +135,7 @@ func TestSettingsReachRunningAbsentAndNewBrokers(t *testing.T) {
 		}
 		_, notices := s.health()
 		require.Contains(t, notices, "wait for a restart of brokers: traceTopicEnable")
+		require.NotContains(t, notices, "traceTopicEnable differs")
 		restart(g.Nodes[:2]...)
 		g.Settled()
 		for _, row := range s.status().Rows {
@@ -455,7 +456,11 @@ func TestRestartDoesNotLeaveTheArchiveBehind(t *testing.T) {
 		for range 3 {
 			rig.OK(g.SendTo(0, "T", strings.Repeat("x", 500<<10), ""))
 		}
-		s.awaitBackup(n)
+		third := clusterconfig.Change{Set: values{"tieredStoreUrl": "file://" + t.TempDir()}}
+		cluster.Wait(t, func() bool {
+			_, err := s.target.Check(t.Context(), third)
+			return err != nil && strings.Contains(err.Error(), "has an archive")
+		})
 		restart(n)
 		row := s.row(n, "tieredStoreUrl")
 		require.Equal(t, []string{keys["tieredStoreUrl"], clustersettings.Rejected}, []string{row.Value, row.State})
