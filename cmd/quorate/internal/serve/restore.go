@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/internal/vfs"
 )
@@ -197,8 +198,13 @@ func (j *tierJob) precautions(r tiered.Report, locked bool) (steps []string) {
 
 func (j *tierJob) nextSteps() (steps []string) {
 	name, start := j.cfg.Identity.Name, "quorate broker -c "+shellWord(j.flags.file)
+	saved, _ := clustersettings.Load(vfs.OS(), j.cfg.Store.RootDir, j.cfg.Identity.Cluster) // addClusterSettings has reported a failure
 	for _, word := range j.flags.set {
-		if key, _, _ := strings.Cut(word, "="); strings.HasPrefix(strings.TrimSpace(key), "objectStore") {
+		key, value, _ := strings.Cut(word, "=")
+		if shared, set := saved.Accepted[key]; set && shared == value {
+			continue // on the command line, it would override later changes of the cluster setting
+		}
+		if strings.HasPrefix(strings.TrimSpace(key), "objectStore") {
 			word = key + "=..." // it may be a credential
 		}
 		start += " --set " + shellWord(word)
