@@ -62,8 +62,15 @@ func TestRollbackKeepsClusterSettings(t *testing.T) {
 	}
 	require.Subset(t, c.bodiesThrough("Orders", sent[len(sent)-1]), sent)
 
-	replace(brokers[0], current) // beside NameServers and Controllers of 0.3
-	text, err := c.admin.BrokerConfig(t.Context(), brokers[0].addr)
-	require.NoError(t, err)
-	require.Equal(t, "false", admin.ParseConfig(text)["traceOn"])
+	traceOn := func() string {
+		replace(brokers[0], current) // beside NameServers and Controllers of 0.3
+		text, err := c.admin.BrokerConfig(t.Context(), brokers[0].addr)
+		require.NoError(t, err)
+		return admin.ParseConfig(text)["traceOn"]
+	}
+	require.Equal(t, "false", traceOn(), "without the last step, the cluster settings return")
+	replace(brokers[0], released)
+	run(t, "", current.binary, "kv", "delete", "QUORATE_CONFIG", "DefaultCluster", "-n", c.servers[0].addr)
+	require.NoError(t, os.Remove(filepath.Join(brokers[0].dir, "store", "config", "clusterConfig.json")))
+	require.Equal(t, "true", traceOn())
 }
