@@ -39,7 +39,7 @@ var _ = register(func(w *world) []action {
 			}
 		}
 	})
-	return []action{{name: balanceAction, weight: 10, steady: true, run: w.balance}}
+	return []action{{name: balanceAction, weight: 4, steady: true, run: w.balance}}
 })
 
 func (w *world) hasMemberOn(host string) bool {

@@ -290,15 +290,25 @@ func (s *scaler) finishRetirement() ([]protocol.ScalingWait, error) {
 
 // undo is `quorate node retire --undo`.
 func (s *scaler) undo(r *rand.Rand) bool {
-	if !s.mode.mayBeClosed() || !s.command(r, nil, func() error {
-		return s.apply("undo the retirement of "+s.name, func(ctx context.Context) (*admin.ScalePlan, error) {
+	var err error
+	run := func() error {
+		err = s.apply("undo the retirement of "+s.name, func(ctx context.Context) (*admin.ScalePlan, error) {
 			return s.admin.PlanUnretire(ctx, s.name, admin.ScaleOptions{})
 		}, func() {
 			s.quotas.mayCopy(s.first.quotas, s.mode.modes.allows(protocol.ScalingRetired))
 			s.mode.attempt(protocol.ScalingRetiring, protocol.ScalingOpen)
 		})
-	}) {
+		return err
+	}
+	if !s.mode.mayBeClosed() {
 		return false
+	}
+	if !s.command(r, nil, run) {
+		// A master that registered again and then lost that change leaves the group recorded but down, until the command is repeated.
+		if err == nil || !strings.Contains(err.Error(), "has not registered again") || !s.settleAll() {
+			return false
+		}
+		s.persist("repeat the undo", run)
 	}
 	s.mode.confirm(protocol.ScalingOpen)
 	if !s.sometimes(r, 2) {
