@@ -28,7 +28,7 @@ func (b *Broker) checkMove(ctx context.Context, from, next Config) error {
 // change cannot see to that, because the broker may have been down, or have archived its first file since.
 func (b *Broker) checkMovedBucket() error {
 	l := b.deps.clusterLayer
-	if last := l.with(l.usable(l.saved.Started)); last.Tier.On() && !last.sameBucket(b.cfg) {
+	if last := l.with(l.usable(l.saved.Started)); last.Tier.On() && b.tier.Begun() && !last.sameBucket(b.cfg) {
 		return b.checkMove(context.Background(), last, b.cfg)
 	}
 	return nil

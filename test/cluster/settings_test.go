@@ -471,6 +471,20 @@ func TestRestartDoesNotLeaveTheArchiveBehind(t *testing.T) {
 	})
 }
 
+func TestNewReplicaJoinsTheClustersBucketInsteadOfItsFiles(t *testing.T) {
+	cluster.Run(t, cluster.Sockets, func(t *testing.T, rig *cluster.Cluster) {
+		keys, s := securedSettings(rig)
+		g, url := rig.StaticGroup("g", 2, keys), "file://"+t.TempDir()
+		g.Stop(1)
+		s.change(values{"tieredStoreUrl": url})
+		restart(g.Nodes[0])
+		s.awaitBackup(g.Nodes[0])
+		g.Nodes[1].Dir, g.Nodes[1].Keys["tieredStoreUrl"] = t.TempDir(), "file://"+t.TempDir()
+		g.Start(1)
+		require.Equal(t, url, s.value(g.Nodes[1], "tieredStoreUrl"))
+	})
+}
+
 func TestBrokerKeepsMessagesUntilItHasTheSettings(t *testing.T) {
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
 		stale, others := rig.StartNameServer(nil), []*cluster.Node{rig.StartNameServer(nil), rig.StartNameServer(nil)}

@@ -30,6 +30,9 @@ func (t *Tier) CheckBucket(ctx context.Context, next Config) error {
 	return nil
 }
 
+// Begun reports whether this log has ever had a backup or an archive. A new replica's has not, although its group's may have.
+func (t *Tier) Begun() bool { return t.catalog.Load().ID != "" }
+
 // HasArchive reports whether consumers depend on the objects of a bucket.
 func (t *Tier) HasArchive() bool { return len(t.catalog.Load().Files) > 0 && !t.ignored }
 
