@@ -25,8 +25,9 @@ const (
 	commitPeriod = 6 * time.Second
 	// commitWait bounds the wait for that.
 	commitWait = 30 * time.Second
-	// problemRounds is how many rounds in a row may have a problem before a cut-over gives up.
-	problemRounds = 30
+	// problemRounds is how many rounds in a row may have a problem before a cut-over gives up. At one a second they outlast
+	// shortWait, so a cut-over without a running mirror also learns that a queue has diverged, and names the remedy.
+	problemRounds = 40
 )
 
 // CutoverOptions control a planned move.
