@@ -21,8 +21,9 @@ func Poll(ctx context.Context, period time.Duration) bool { return Sleep(ctx, Un
 type PollTicker struct {
 	C <-chan time.Time
 
-	mu    sync.Mutex
-	timer *time.Timer // nil once it is stopped
+	mu      sync.Mutex
+	timer   *time.Timer
+	stopped bool
 }
 
 // NewPollTicker starts a PollTicker.
@@ -34,7 +35,7 @@ func NewPollTicker(period time.Duration) *PollTicker {
 	t.timer = time.AfterFunc(UntilPoll(period), func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if t.timer == nil {
+		if t.stopped {
 			return
 		}
 		t.timer.Reset(UntilPoll(period))
@@ -46,10 +47,10 @@ func NewPollTicker(period time.Duration) *PollTicker {
 	return t
 }
 
-// Stop must be called once.
+// Stop may be repeated.
 func (t *PollTicker) Stop() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.timer.Stop()
-	t.timer = nil
+	t.stopped = true
 }

@@ -20,5 +20,8 @@ func TestPollsShareTheirWakeUps(t *testing.T) {
 			require.Equal(t, want, time.Since(began))
 			require.Equal(t, want, (<-ticker.C).Sub(began))
 		}
+		ticker.Stop()
+		time.Sleep(2 * time.Second)
+		require.Empty(t, ticker.C)
 	})
 }
