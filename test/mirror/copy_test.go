@@ -200,6 +200,20 @@ func TestReusedOffsetsAreReportedAndNeverMerged(t *testing.T) {
 	}
 }
 
+func TestCutoverWithoutAMirrorNamesTheRemedyForAShorterQueue(t *testing.T) {
+	onMirror(t, setup{}, func(t *testing.T, r *rig) {
+		r.sendMany("old", 5)
+		stop := r.run()
+		r.caughtUp()
+		stop()
+		require.NoError(t, r.from.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
+		r.from.createTopic("T", 2)
+		r.sendMany("new", 3)
+		_, err := r.cutover(t.Context(), func(string) {})
+		require.ErrorContains(t, err, "delete the topic at the target")
+	})
+}
+
 func TestBacklogOfMixedSizesIsCopied(t *testing.T) {
 	onMirror(t, setup{}, func(_ *testing.T, r *rig) {
 		for _, size := range []int{3000, 300_000, 3000} {
