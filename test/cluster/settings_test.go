@@ -538,7 +538,7 @@ func TestMemberWithoutTheBucketLosesElections(t *testing.T) {
 }
 
 func TestChangeKeepsThoseThatOnlyStoppedServersHave(t *testing.T) {
-	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+	cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) {
 		first, second := rig.StartNameServer(nil), rig.StartNameServer(nil)
 		g, h, s := rig.StaticGroup("g", 1, nil).Nodes[0], rig.StaticGroup("h", 1, nil).Nodes[0], settingsOf(rig)
 		h.Stop()
