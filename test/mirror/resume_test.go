@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/mirror"
 	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -117,6 +118,7 @@ func (r *rig) resume() (warnings string) {
 	ctx := operation.WithWarnings(r.Context(), func(text string) { warnings += text + "\n" })
 	_, err := mirror.Cutover(ctx, r.cfg, mirror.CutoverOptions{Step: func(string) {}})
 	require.NoError(r, err)
+	synctest.Wait() // the target has stored the last forwarded message, and has yet to make it readable
 	return warnings
 }
 
