@@ -495,9 +495,9 @@ func TestBrokerKeepsMessagesUntilItHasTheSettings(t *testing.T) {
 		for range 5 {
 			rig.OK(g.SendTo(0, "T", strings.Repeat("x", 500<<10), ""))
 		}
+		cluster.Wait(t, func() bool { return len(objects.Objects("archive/")) > 0 })
 		s.awaitBackup(n)
 		archived := objects.Objects("archive/")
-		require.NotEmpty(t, archived)
 		n.Stop()
 		stale.Stop()
 		s.change(values{"fileReservedTime": "168", "tieredStoreFileReservedTime": "168"})

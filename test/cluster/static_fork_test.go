@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -185,7 +186,7 @@ func TestSendsThatCreateAnOrdinaryTopicReachTheStaticConsumers(t *testing.T) {
 				r.commitAt(r.a, "running")
 				r.sendAt(c, 0, "first")
 				r.sendAt(c, 3, "second")
-				require.Contains(t, r.health(), "2 message(s) in an ordinary topic")
+				cluster.Wait(t, func() bool { return strings.Contains(r.health(), "2 message(s) in an ordinary topic") }) // once they are dispatched
 				require.NoError(t, r.unclaimed("S", moveStatic(), undisturbed))
 				require.NotContains(t, r.health(), "topic S")
 				r.connect(client.Config{})
