@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
 	"path"
@@ -9,7 +8,6 @@ import (
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/filesum"
-	"github.com/quorate/quorate/internal/vfs"
 )
 
 // summedFiles are the files under the store's root whose checksum is in a side file.
@@ -24,7 +22,7 @@ var summedFiles = []string{
 // them. A failure stops nothing, because readers use the copy of a damaged file.
 func (b *Broker) protectFiles() {
 	for _, name := range summedFiles {
-		fsys, file := cmp.Or(b.cfg.Store.FS, vfs.OS()), path.Join(b.cfg.Store.RootDir, name)
+		fsys, file := b.cfg.files(), path.Join(b.cfg.Store.RootDir, name)
 		if name == "config/members.json" {
 			if _, err := fsys.Stat(file); errors.Is(err, fs.ErrNotExist) {
 				continue // its side file must stay, because it tells a lost list from one that never existed

@@ -1,10 +1,7 @@
 package broker
 
 import (
-	"cmp"
-
 	"github.com/quorate/quorate/broker/internal/users"
-	"github.com/quorate/quorate/internal/vfs"
 )
 
 // RefusesUnsupported reports whether unsupported RocketMQ settings or state would stop a start on the store as it is now,
@@ -17,5 +14,5 @@ func (c Config) RefusesUnsupported() (bool, error) {
 func (c Config) LacksUsers() bool {
 	a := c.Auth
 	return a.Authentication && a.InitUser == "" && a.InnerCredentials == "" && !a.MigratePlain &&
-		users.Absent(cmp.Or(c.Store.FS, vfs.OS()), c.Store.RootDir)
+		users.Absent(c.files(), c.Store.RootDir)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/broker/authority"
@@ -212,7 +211,7 @@ func (b *Broker) surveyGroup(ctx context.Context, s rejoin.Store) (rejoin.Group,
 
 // obstacle is the detail of a condition: what keeps a repair from happening, and what it is needed for.
 func obstacle(err, cause error) string {
-	return strings.ReplaceAll(err.Error()+". The store needs repair because: "+cause.Error(), "\n", "; ")
+	return oneLine(err) + ". The store needs repair because: " + oneLine(cause)
 }
 
 func isAny(err error, targets ...error) bool {

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -86,7 +85,7 @@ func isMetadataError(err error) bool {
 }
 
 func (c Config) metadataFiles() rejoin.Store {
-	return rejoin.Store{FS: cmp.Or(c.Store.FS, vfs.OS()), Root: c.Store.RootDir}
+	return rejoin.Store{FS: c.files(), Root: c.Store.RootDir}
 }
 
 func (c Config) checkMetadataCopied() error {

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,7 +17,6 @@ import (
 	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/sys/oserr"
-	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/checkpoint"
 	"github.com/quorate/quorate/store/segment"
@@ -177,7 +175,7 @@ func (b *Broker) expiry() time.Time {
 
 func (c Config) storeFiles() (rejoin.Store, error) {
 	dirs, err := store.LogDirs(c.Store)
-	return rejoin.Store{FS: cmp.Or(c.Store.FS, vfs.OS()), Root: c.Store.RootDir, LogDirs: dirs, Cluster: c.Identity.Cluster, Broker: c.Identity.Name}, err
+	return rejoin.Store{FS: c.files(), Root: c.Store.RootDir, LogDirs: dirs, Cluster: c.Identity.Cluster, Broker: c.Identity.Name}, err
 }
 
 // withLockedStore calls change while no other process can open the store.
@@ -201,7 +199,7 @@ func (c Config) withLockedStore(operation string, change func(rejoin.Store) erro
 
 // resumeSettingAside completes a move that a crash interrupted, whatever the settings are now: the rest is not a store.
 func (c Config) resumeSettingAside() error {
-	if interrupted, err := rejoin.Interrupted(cmp.Or(c.Store.FS, vfs.OS()), c.Store.RootDir); !interrupted {
+	if interrupted, err := rejoin.Interrupted(c.files(), c.Store.RootDir); !interrupted {
 		return err
 	}
 	return c.withLockedStore("finish setting the store aside", rejoin.Store.Resume)

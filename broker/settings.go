@@ -209,18 +209,12 @@ func (s *settings) allowed(values conf.Values, cfg *Config) error {
 			return protocol.Errorf(protocol.InvalidParameter, "%s: %v", clustersettings.IgnoreKey, unknownKeyError{key})
 		}
 	}
-	live, known := map[string]bool{}, map[string]bool{}
-	for _, f := range conf.Fields(&cfg.Live) {
-		live[f.Key] = true
-	}
-	for _, f := range conf.Fields(cfg) {
-		known[f.Key] = true
-	}
+	known := keysOf(cfg)
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		reason, unused := s.b.unused[key]
 		switch {
-		case live[key], key == addresses.NameServers:
-		case known[key]:
+		case slices.Contains(reloadableKeys(), key), key == addresses.NameServers:
+		case slices.Contains(known, key):
 			why := fixedBecause[key]
 			if why == "" {
 				why = "it is read only at startup"
@@ -232,7 +226,7 @@ func (s *settings) allowed(values conf.Values, cfg *Config) error {
 		case unused:
 			return protocol.Errorf(protocol.NoPermission, "%s has no effect: %s", key, reason)
 		default:
-			return protocol.Errorf(protocol.InvalidParameter, "%s", conf.Unknown(key, maps.Keys(known), maps.Keys(s.b.unused)))
+			return protocol.Errorf(protocol.InvalidParameter, "%s", conf.Unknown(key, slices.Values(known), maps.Keys(s.b.unused)))
 		}
 	}
 	return nil
