@@ -233,7 +233,7 @@ func (l *clusterLayer) report(running Config) clustersettings.Report {
 	if waiting := clustersettings.Changed(l.saved.Started, next); len(waiting) > 0 {
 		outcome := clustersettings.Outcome{State: clustersettings.PendingRestart}
 		if l.failure != nil && maps.Equal(l.failed, next) {
-			outcome = clustersettings.Outcome{State: clustersettings.Rejected, Reason: "the start with it failed: " + oneLine(l.failure)}
+			outcome = clustersettings.Outcome{State: clustersettings.Rejected, Reason: "the broker could not start with this value: " + oneLine(l.failure)}
 		}
 		now, then := running.texts(), l.wanted().texts()
 		for _, key := range waiting {

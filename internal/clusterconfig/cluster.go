@@ -107,7 +107,7 @@ func (c Cluster) choose(groups []*admin.ReplicaGroup) (string, error) {
 	case slices.Contains(names, c.Name):
 		return c.Name, nil
 	case len(names) == 0:
-		return "", fmt.Errorf("a broker was %w at the NameServers; start one first", admin.ErrNotFound)
+		return "", fmt.Errorf("brokers %w: none is registered at the NameServers; start one first", admin.ErrNotFound)
 	case c.Name != "":
 		return "", fmt.Errorf("cluster %q %w; there is %s", c.Name, admin.ErrNotFound, strings.Join(names, ", "))
 	case len(names) > 1:
