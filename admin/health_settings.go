@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/clustersettings"
+	"github.com/quorate/quorate/protocol"
 )
 
 // Settings returns what each broker of the group has reported about its configuration. A stopped group has one entry without an address.
@@ -63,16 +65,26 @@ func rejectedSetting(where, key, reason string) Problem {
 	}
 }
 
-// checkSettingsOf fails if the server at addr is a broker that has rejected a cluster setting.
-func (t *Topology) checkSettingsOf(addr string) (err error) {
-	for _, m := range t.members() {
-		keys := clustersettings.ReportIn(m.Runtime).Keys
-		for _, key := range slices.Sorted(maps.Keys(keys)) {
-			if m.Addr == addr && keys[key].State == clustersettings.Rejected {
-				p := rejectedSetting(addr, key, keys[key].Reason)
-				err = errors.Join(err, errors.New(p.What+"; "+p.Remedy))
-			}
+// checkSettings fails if the restarted server at addr is a broker that has rejected a cluster setting, or cannot use a bucket that
+// the restart has put into effect.
+func (r *Roll) checkSettings(ctx context.Context, addr string) (err error) {
+	was, now := r.start.memberAt(addr), r.latest.memberAt(addr)
+	if was == nil || now == nil {
+		return nil
+	}
+	report := clustersettings.ReportIn(now.Runtime)
+	for _, key := range slices.Sorted(maps.Keys(report.Keys)) {
+		if outcome := report.Keys[key]; outcome.State == clustersettings.Rejected {
+			p := rejectedSetting(addr, key, outcome.Reason)
+			err = errors.Join(err, errors.New(p.What+"; "+p.Remedy))
 		}
+	}
+	if err != nil || report.Document.Values["tieredStoreUrl"] == "" || tierURL(was) == tierURL(now) {
+		return err
+	}
+	status, err := r.client.tierStatus(ctx, addr, protocol.TierStatusRequest{Probe: true, MayBeEmpty: true})
+	if failure := cmp.Or(status.ProbeError, status.Error); failure != "" {
+		return fmt.Errorf("the broker cannot use its new bucket: %s; check the bucket and the host's credentials, and repeat the roll", failure)
 	}
 	return err
 }

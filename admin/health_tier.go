@@ -56,7 +56,7 @@ func (c *Client) groupTierHealth(ctx context.Context, g *ReplicaGroup) HealthRep
 			unchecked = append(unchecked, Problem{
 				where, "the broker is RocketMQ or a release without tieredStoreUrl, so as master it would make no backup", "upgrade it", false,
 			})
-		} else if status, err := c.tierStatus(ctx, m.Addr, slices.ContainsFunc(reported, hasBackup)); err != nil {
+		} else if status, err := c.tierStatus(ctx, m.Addr, protocol.TierStatusRequest{Probe: slices.ContainsFunc(reported, hasBackup)}); err != nil {
 			unchecked = append(unchecked, Problem{where, "its backup and archive were not checked: " + err.Error(), "repeat the check", false})
 		} else {
 			reported = append(reported, memberTier{status, m.Addr})

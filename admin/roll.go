@@ -98,7 +98,8 @@ func (r *Roll) Outages() (all []string) {
 }
 
 // Restart runs restart for one pending server, then waits until its process was replaced and the cluster is healthy again.
-// ctx bounds all of that. It fails if the server is a broker that has started without some cluster settings.
+// ctx bounds all of that. It fails if the server is a broker that has started without some cluster settings, or with a new bucket
+// that it cannot use.
 func (r *Roll) Restart(ctx context.Context, s Server, restart func(context.Context) error) error {
 	ended, stop, err := r.client.watchProcess(ctx, s)
 	if err != nil {
@@ -121,7 +122,7 @@ func (r *Roll) Restart(ctx context.Context, s Server, restart func(context.Conte
 			err = r.checkHealth(ctx)
 		}
 		if err == nil {
-			return r.latest.checkSettingsOf(s.Addr)
+			return r.checkSettings(ctx, s.Addr)
 		}
 		if ctx.Err() == nil { // an interrupted check says nothing
 			unhealthy = err

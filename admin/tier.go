@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -52,11 +53,11 @@ type GroupTier struct {
 
 // TierStatus reads one broker's view of its backup and archive.
 func (c *Client) TierStatus(ctx context.Context, addr string) (status protocol.TierStatus, err error) {
-	return c.tierStatus(ctx, addr, false)
+	return c.tierStatus(ctx, addr, protocol.TierStatusRequest{})
 }
 
-func (c *Client) tierStatus(ctx context.Context, addr string, probe bool) (status protocol.TierStatus, err error) {
-	err = c.call(ctx, addr, &protocol.TierStatusRequest{Probe: probe}, nil, nil, &status)
+func (c *Client) tierStatus(ctx context.Context, addr string, request protocol.TierStatusRequest) (status protocol.TierStatus, err error) {
+	err = c.call(ctx, addr, &request, nil, nil, &status)
 	return status, err
 }
 
@@ -79,6 +80,9 @@ func (c *Client) Tiers(ctx context.Context, groups []*ReplicaGroup) []GroupTier 
 		case err != nil:
 			return without(TierUnknown, err.Error())
 		case status.URL == "":
+			if clustersettings.ReportIn(g.Members[0].Runtime).Keys["tieredStoreUrl"].State == clustersettings.PendingRestart {
+				return without(TierOff, "the cluster setting tieredStoreUrl waits for a restart; run quorate cluster roll --role broker")
+			}
 			return without(TierOff, "tieredStoreUrl is not set")
 		}
 		return groupTier(g.Name, status)

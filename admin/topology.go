@@ -216,6 +216,16 @@ func (t *Topology) members() (all []*Member) {
 	return all
 }
 
+// memberAt returns nil if no broker has that address.
+func (t *Topology) memberAt(addr string) *Member {
+	for _, m := range t.members() {
+		if m.Addr == addr {
+			return m
+		}
+	}
+	return nil
+}
+
 func (t *Topology) names() (all []string) {
 	for _, g := range t.Groups {
 		all = append(all, g.Name)

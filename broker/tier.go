@@ -88,7 +88,7 @@ func (b *Broker) tierRoutes() []remoting.Route {
 	return append(b.tier.Routes(), remoting.Handle(remoting.Admin, func(ctx context.Context, call remoting.Call[protocol.TierStatusRequest]) (*remoting.Reply, error) {
 		s := b.tierStatus()
 		if call.Header.Probe && s.URL != "" {
-			if err := b.tier.Probe(ctx); err != nil {
+			if err := b.tier.Probe(ctx, call.Header.MayBeEmpty); err != nil {
 				s.ProbeError = err.Error()
 			}
 		}

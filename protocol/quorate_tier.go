@@ -4,6 +4,8 @@ package protocol
 type TierStatusRequest struct {
 	// Probe has the broker look for the backup in the bucket, and report the outcome in ProbeError.
 	Probe bool `ext:"probe"`
+	// MayBeEmpty lets the probe pass if the bucket is readable and has no backup yet.
+	MayBeEmpty bool `ext:"mayBeEmpty"`
 }
 
 // Code returns 29160.

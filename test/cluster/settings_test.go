@@ -366,18 +366,52 @@ func securedSettings(rig *cluster.Cluster) (cluster.Keys, settings) {
 	return keys, settings{rig, clusterconfig.Cluster{Admin: admin.New(client, []string{nameServer.Addr()}), RPC: client}}
 }
 
+// failingBucket gives every broker the same bucket, which fails while down is set.
+func failingBucket(down *atomic.Bool) func(int, *cluster.Node) {
+	objects := new(membucket.Bucket)
+	return func(_ int, n *cluster.Node) {
+		n.Bucket = membucket.Faulty{Bucket: objects, Fault: func(_ context.Context, c membucket.Call) error {
+			if down.Load() {
+				return errors.New("the bucket is down")
+			}
+			return c.Do()
+		}}
+	}
+}
+
+func TestRollStopsAtANewBucketThatFails(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		keys, s := securedSettings(rig)
+		down := new(atomic.Bool)
+		g := rig.StaticGroup("g", 3, keys, failingBucket(down))
+		rig.OK(g.SendTo(0, "T", "x", ""))
+		s.change(values{"tieredStoreUrl": "s3://backups/mq"})
+		topology, err := s.target.Admin.Inventory(t.Context())
+		require.NoError(t, err)
+		require.Contains(t, s.target.Admin.Tiers(t.Context(), topology.Groups)[0].Error, "waits for a restart")
+		var roll *admin.Roll
+		cluster.Wait(t, func() bool {
+			roll, err = s.target.Admin.PlanRoll(t.Context(), []admin.Role{admin.RoleBroker}, nil)
+			return err == nil
+		})
+		next := func() error {
+			server := roll.Pending()[0]
+			return roll.Restart(t.Context(), server, func(context.Context) error {
+				restart(g.Nodes[slices.IndexFunc(g.Nodes, func(n *cluster.Node) bool { return n.Addr() == server.Addr })])
+				return nil
+			})
+		}
+		require.NoError(t, next(), "the bucket is empty, because the master has not restarted")
+		down.Store(true)
+		require.ErrorContains(t, next(), "cannot use its new bucket")
+	})
+}
+
 func TestBackupIsTurnedOnBySettingAndRestart(t *testing.T) {
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
 		keys, s := securedSettings(rig)
-		objects, down := new(membucket.Bucket), new(atomic.Bool)
-		g := rig.StaticGroup("g", 1, keys, func(_ int, n *cluster.Node) {
-			n.Bucket = membucket.Faulty{Bucket: objects, Fault: func(_ context.Context, c membucket.Call) error {
-				if down.Load() {
-					return errors.New("the bucket is down")
-				}
-				return c.Do()
-			}}
-		})
+		down := new(atomic.Bool)
+		g := rig.StaticGroup("g", 1, keys, failingBucket(down))
 		n, url := g.Nodes[0], values{"tieredStoreUrl": "s3://backups/mq"}
 		for range 5 {
 			rig.OK(g.SendTo(0, "T", strings.Repeat("x", 500<<10), ""))

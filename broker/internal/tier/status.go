@@ -87,12 +87,12 @@ func (m *term) describe(s *protocol.TierStatus) (failures []string) {
 // probeTimeout bounds Probe. It is below the time for which commands wait.
 const probeTimeout = 2 * time.Second
 
-// Probe fails if this broker does not find the backup, which its master has stored.
-func (t *Tier) Probe(ctx context.Context) error {
+// Probe fails if this broker does not find the backup, which its master has stored. With mayBeEmpty, a readable bucket is enough.
+func (t *Tier) Probe(ctx context.Context, mayBeEmpty bool) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	all, err := tiered.Manifests(ctx, t.bucket)
-	if err == nil && len(all) == 0 {
+	if err == nil && len(all) == 0 && !mayBeEmpty {
 		err = errors.New("its tieredStoreUrl has no manifest")
 	}
 	return err
