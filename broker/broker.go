@@ -159,14 +159,15 @@ type Broker struct {
 	router       *remoting.Router
 	started      time.Time
 
-	scaling         *scaling.Keeper
-	mirror          *mirror.Keeper
-	logical         *logical.Queues
-	sendGate        sendgate.Gate
-	replicaFeatures feature.Replicas
-	lost            losses
-	beginsLog       bool // see holdNewLog
-	fileUnrepaired  bool // protectFiles had to leave a damaged file
+	scaling          *scaling.Keeper
+	mirror           *mirror.Keeper
+	logical          *logical.Queues
+	sendGate         sendgate.Gate
+	replicaFeatures  feature.Replicas
+	lost             losses
+	newLogHeld       atomic.Bool // see holdNewLog
+	archiveElsewhere atomic.Bool // see followBucket
+	fileUnrepaired   bool        // protectFiles had to leave a damaged file
 }
 
 // New opens the store, recovers and builds everything; it starts nothing. cfg.Network.ListenPort is the port that clients
@@ -382,7 +383,7 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 	if b.cfg.Produce.SlaveNotAvailable == "4x" {
 		w.NoReplica = b.role.NoReplica
 	}
-	b.pipeline = write.New(w, b.store, b.role)
+	b.pipeline = write.New(w, b.store, b.masterships())
 	b.pipeline.Reload(b.cfg.Live.Write)
 	b.bridge = escape.New(b.cfg.Escape, escape.Deps{
 		Broker: b.cfg.Identity.Name, ID: b.cfg.Identity.ID, NameServerList: b.nameServers, Invoker: b.outgoing, Logger: b.component("escape"),

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -29,7 +30,7 @@ func (b *Broker) keepFile(ctx context.Context, end int64) error {
 	if err := b.clock.Doubt(); err != nil && !b.deletionForced() {
 		return err
 	}
-	if err := b.awaitsSettings(); err != nil && b.store.DiskFull() == nil {
+	if err := cmp.Or(b.awaitsSettings(), b.awaitsBucket()); err != nil && b.store.DiskFull() == nil {
 		return err
 	}
 	if err := b.awaitsHandOver(ctx); err != nil {

@@ -5,33 +5,45 @@ import (
 	"errors"
 
 	"github.com/quorate/quorate/broker/internal/sendgate"
+	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/replication"
 )
 
 // This file keeps a broker whose cluster settings are out of date, or not in effect, from losing messages because of that.
 
-var errNotInformed = errors.New("too few NameServers have responded since the start, so this broker may have missed a cluster setting")
+var (
+	errNotInformed = errors.New("too few NameServers have responded since the start, so this broker may have missed a cluster setting")
+	errNewLogHeld  = protocol.Errorf(protocol.ServiceNotAvailable,
+		"this broker's store is empty, and it has not yet checked that its replica group has no backup; see its log")
+)
 
 // checkMove fails unless the broker can restart with the bucket of next. An archive stays where it is: a copy lacks what the master
 // archives until its own restart.
 func (b *Broker) checkMove(ctx context.Context, from, next Config) error {
-	if a, z := from.Tier.Bucket, next.Tier.Bucket; b.tier.HasArchive() && from.Tier.On() && (a.URL != z.URL || a.Endpoint != z.Endpoint) {
+	if b.tier.HasArchive() && from.Tier.On() && !from.samePlace(next) {
 		return errors.New("the replica group has an archive at its present bucket, and consumers would lose those messages; " +
 			"to move it, see docs/operations/backup.md")
 	}
 	return b.tier.CheckBucket(ctx, next.Tier)
 }
 
+// archiveIsOnlyAt is true for a new member that has started with an outdated URL from its file, and has copied the catalog since.
+func (b *Broker) archiveIsOnlyAt(ctx context.Context, next, from Config) bool {
+	return next.Tier.On() && b.tier.FindArchive(ctx, next.Tier) == nil && b.tier.FindArchive(ctx, from.Tier) != nil
+}
+
 // checkMovedBucket fails a start for which the cluster settings replace a bucket with one that does not serve. The check of the
 // change cannot see to that, because the broker may have been down, or have archived its first file since.
 func (b *Broker) checkMovedBucket() error {
 	l := b.deps.clusterLayer
-	if last := l.with(l.usable(l.saved.Started)); last.Tier.On() && b.tier.Begun() && !last.sameBucket(b.cfg) {
-		return b.checkMove(context.Background(), last, b.cfg)
+	last, ctx := l.with(l.usable(l.saved.Started)), context.Background()
+	if !last.Tier.On() || !b.tier.Begun() || last.sameBucket(b.cfg) || b.archiveIsOnlyAt(ctx, b.cfg, last) {
+		return nil
 	}
-	return nil
+	return b.checkMove(ctx, last, b.cfg)
 }
 
 // mayBeginLog is tier.MayLead for a bucket that is only a cluster setting so far. An empty store must not lead until it knows that
@@ -57,27 +69,47 @@ func (b *Broker) logIsEmpty() bool { return b.store.Appended().Load() == b.store
 // mayLead is authority.Deps.MayLead.
 func (b *Broker) mayLead() error {
 	if b.logIsEmpty() {
-		if err := b.mayBeginLog(context.Background()); err != nil {
-			return err
+		err := b.mayBeginLog(context.Background())
+		if err == nil {
+			err = b.tier.MayLead()
 		}
+		b.setCondition(condition.NewLogRefused, err != nil, "%v", err)
+		return err
 	}
 	return b.tier.MayLead()
+}
+
+// masterships keeps every writer from a log that holdNewLog holds. One record would end the hold at the next start.
+func (b *Broker) masterships() write.Masterships {
+	if b.cfg.Replication.Controller.Enabled || b.deps.TLS.Cluster() == nil {
+		return b.role
+	}
+	return heldMaster{b}
+}
+
+type heldMaster struct{ b *Broker }
+
+func (m heldMaster) Current() (*replication.Term, error) {
+	if m.b.newLogHeld.Load() {
+		return nil, errNewLogHeld
+	}
+	return m.b.role.Current()
 }
 
 // holdNewLog refuses the sends to a static master with an empty store until awaitNewLog has finished. Clients may still have its address.
 func (b *Broker) holdNewLog() {
 	if b.authority == nil && !b.role.Replica() && b.logIsEmpty() && b.deps.TLS.Cluster() != nil {
-		b.beginsLog = true
-		b.sendGate.Hold(sendgate.NewLog, protocol.Errorf(protocol.ServiceNotAvailable,
-			"this broker's store is empty, and it has not yet checked that its replica group has no backup; see its log"))
+		b.newLogHeld.Store(true)
+		b.sendGate.Hold(sendgate.NewLog, errNewLogHeld)
 	}
 }
 
 // awaitNewLog keeps such a master unregistered until it may begin a log.
 func (b *Broker) awaitNewLog(ctx context.Context) {
-	for logged := ""; b.beginsLog && ctx.Err() == nil; {
+	for logged := ""; b.newLogHeld.Load() && ctx.Err() == nil; {
 		err := b.mayBeginLog(ctx)
-		if err == nil {
+		if b.setCondition(condition.NewLogRefused, err != nil, "%v", err); err == nil {
+			b.newLogHeld.Store(false)
 			b.sendGate.Hold(sendgate.NewLog, nil)
 			return
 		}
@@ -102,7 +134,39 @@ func (b *Broker) awaitsSettings() error {
 	return errNotInformed
 }
 
-// checkArchive makes a member that has started without the cluster's bucket lose elections, because it could not serve the archive.
-func (b *Broker) checkArchive() {
-	b.setCondition(condition.BucketMissing, !b.cfg.Tier.On() && b.tier.HasArchive(), "tieredStoreUrl was not set at its start")
+func (b *Broker) mayExpire() bool { return b.clock.Doubt() == nil && b.awaitsSettings() == nil }
+
+// awaitsBucket keeps the files that the cluster's bucket should get. A short fileReservedTime applies at once, but the bucket that
+// makes it safe only at a restart.
+func (b *Broker) awaitsBucket() error {
+	l := b.settings.layer()
+	if wanted := l.wanted(); wanted.Tier.On() && !wanted.Tier.ReadOnly && (!b.cfg.Tier.On() || b.archiveElsewhere.Load()) {
+		return errors.New("the cluster's tieredStoreUrl is not in effect, so the file is not archived; restart the broker")
+	}
+	return nil
+}
+
+func (b *Broker) expectBucket(l clusterLayer) {
+	b.tier.ExpectBucket(!l.informed || l.wanted().Tier.On())
+}
+
+// followBucket compares the running bucket with the cluster's. It reports whether they differ, and must then be called again,
+// because the archive may begin or be copied later.
+func (b *Broker) followBucket(ctx context.Context) (differs bool) {
+	l := b.settings.layer()
+	b.expectBucket(l)
+	wanted := l.wanted()
+	differs = b.cfg.Tier.On() && !b.cfg.samePlace(wanted)
+	b.archiveElsewhere.Store(differs && b.archiveIsOnlyAt(ctx, wanted, b.cfg))
+	return differs
+}
+
+// checkSettingsGuards makes a member that has started without the cluster's bucket lose elections, because it could not serve the
+// archive. It also ends the condition of a member that need not begin a log any more.
+func (b *Broker) checkSettingsGuards() {
+	b.setCondition(condition.BucketMissing, !b.cfg.Tier.On() && b.tier.HasArchive() || b.archiveElsewhere.Load(),
+		"it has started without the replica group's tieredStoreUrl")
+	if b.conditions.Has(condition.NewLogRefused) && (!b.logIsEmpty() || b.role.Replica() && b.role.TrustedMaster() != "") {
+		b.conditions.Clear(condition.NewLogRefused)
+	}
 }

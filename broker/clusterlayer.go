@@ -66,6 +66,11 @@ func (c Config) sameBucket(other Config) bool {
 	return a == b
 }
 
+// samePlace ignores the keys that only say how the bucket is reached.
+func (c Config) samePlace(other Config) bool {
+	return c.Tier.Bucket.URL == other.Tier.Bucket.URL && c.Tier.Bucket.Endpoint == other.Tier.Bucket.Endpoint
+}
+
 func (c Config) files() vfs.FS { return cmp.Or(c.Store.FS, vfs.OS()) }
 
 func restartOnly(v clustersettings.Values) clustersettings.Values {
@@ -196,18 +201,13 @@ func (l *clusterLayer) accept() {
 	l.saved.Accepted, l.rejected = clustersettings.Accept(l, l.withoutOverridden(l.saved.Accepted), l.withoutOverridden(l.saved.Document.Values))
 }
 
-// updated returns the layer after a run-time update of the broker's own reloadable keys. It refuses a key that the cluster sets.
-// kept are further own values for the file: an exempted key keeps its running value where returning to the file's would do harm.
-func (l *clusterLayer) updated(values conf.Values, running Config) (next clusterLayer, kept conf.Values, err error) {
-	next, kept = *l, conf.Values{}
+// updated returns the layer after a run-time update of the broker's own reloadable keys. It refuses a key that the cluster sets, and
+// the end of an exemption that would do harm. kept are further own values for the file: see keptValues.
+func (l *clusterLayer) updated(values conf.Values, running Config, usesBucket bool) (next clusterLayer, kept conf.Values, err error) {
+	next = *l
 	if _, err = conf.Bind(values, nil, &next.own.Live); err == nil {
-		own, now := next.own.texts(), running.texts()
-		for _, key := range clustersettings.Keys() {
-			_, given := values[key]
-			if exempted := l.override(key) == "" && next.override(key) != ""; exempted && !given && clustersettings.Risk(key, now[key], own[key]) != "" {
-				kept.Set(key, now[key], "cluster setting")
-			}
-		}
+		kept = l.keptValues(&next, running, usesBucket)
+		maps.DeleteFunc(kept, func(key string, _ conf.Value) bool { _, given := values[key]; return given })
 		_, err = conf.Bind(kept, nil, &next.own)
 	}
 	if err == nil {
@@ -223,7 +223,30 @@ func (l *clusterLayer) updated(values conf.Values, running Config) (next cluster
 				"this broker's %s", key, value, clustersettings.IgnoreKey)
 		}
 	}
+	before, after := l.wanted().texts(), next.wanted().texts()
+	for _, key := range clustersettings.Changed(before, after) {
+		if risk := clustersettings.Risk(key, before[key], after[key]); risk != "" && l.override(key) != "" && next.override(key) == "" {
+			return next, nil, protocol.Errorf(protocol.NoPermission, "without its exemption, %s; keep the key in %s, or first give this broker "+
+				"the cluster's value", risk, clustersettings.IgnoreKey)
+		}
+	}
 	return next, kept, nil
+}
+
+// keptValues returns the running values of the keys that next exempts, where returning to the file's would do harm. The keys of a
+// bucket are kept together, and only if the log has a backup or an archive there.
+func (l *clusterLayer) keptValues(next *clusterLayer, running Config, usesBucket bool) conf.Values {
+	kept, own, now := conf.Values{}, next.own.texts(), running.texts()
+	for _, key := range clustersettings.Keys() {
+		harms := clustersettings.Risk(key, now[key], own[key]) != ""
+		if slices.Contains(bucketKeys(), key) {
+			harms = usesBucket && now[key] != own[key]
+		}
+		if harms && l.override(key) == "" && next.override(key) != "" {
+			kept.Set(key, now[key], "cluster setting")
+		}
+	}
+	return kept
 }
 
 // report describes the settings of a broker that runs with a configuration.

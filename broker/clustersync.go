@@ -30,10 +30,11 @@ func (b *Broker) followClusterSettings(ctx context.Context) error {
 			b.logger.Warn("cannot synchronize the cluster settings with a NameServer; retrying", "error", err)
 		}
 		var retry <-chan time.Time
+		otherBucket := b.followBucket(ctx)
 		switch l := b.settings.layer(); {
 		case !l.informed:
 			retry = time.After(firstFetchRetry)
-		case err != nil, !finished && l.saved.Document.Revision > 0:
+		case err != nil, otherBucket, !finished && l.saved.Document.Revision > 0:
 			retry = time.After(settingsRetry)
 		}
 		failing = err != nil
@@ -85,13 +86,17 @@ func (b *Broker) mayWriteBack() bool {
 }
 
 // forgetClusterSettings deletes the document at the NameServers of a cut-over's source, which the command has no right to change.
-// Masters carry the deletion to those that are down.
+// It fails while one is down, because the source's brokers may be stopped before that one returns.
 func (b *Broker) forgetClusterSettings(ctx context.Context) error {
 	if !b.registrar.Closed() {
 		return nil
 	}
 	site := inventory.Cluster{RPC: b.outgoing, NameServers: b.nameServers.Addrs()}
 	copies, err := clustersettings.Fetch(ctx, site, b.cfg.Identity.Cluster)
+	if len(copies) < len(site.NameServers) && b.settings.layer().saved.Document.Revision > 0 {
+		err = errors.Join(err, fmt.Errorf("only %d of %d NameServers respond, and the others would keep the settings; "+
+			"start them, or remove them from the brokers' namesrvAddr", len(copies), len(site.NameServers)))
+	}
 	for _, c := range copies {
 		if c.Revision > 0 {
 			err = errors.Join(err, site.Call(ctx, c.NameServer, &protocol.DeleteKVConfigRequest{Namespace: clustersettings.Namespace, Key: b.cfg.Identity.Cluster}, nil, nil))

@@ -50,7 +50,7 @@ func (b *Broker) watchHealth(ctx context.Context) error {
 	for ; ctx.Err() == nil; lifecycle.Poll(ctx, healthPeriod) {
 		b.checkDisk(disk.Stands(time.Since(b.started), b.store.Durable().Load(), b.store.Appended().Load()))
 		b.checkForcedDeletion()
-		b.checkArchive()
+		b.checkSettingsGuards()
 		if dirs := b.logGuard.Lost(); len(dirs) > 0 {
 			b.conditions.Raise(condition.MessagesTruncated, fmt.Sprintf("see %s (%d in all)", dirs[0], len(dirs)))
 		} else {

@@ -43,6 +43,8 @@ type reloader struct {
 	warn   func([]advice.Finding) []string
 	unused map[string]string
 
+	usesBucket func() bool
+
 	nameServers *nameservers.List
 }
 
@@ -50,6 +52,7 @@ func newSettings(b *Broker) *settings {
 	layer := b.deps.clusterLayer
 	return &settings{cfg: b.cfg, cluster: layer, initial: layer.own.Live, soon: make(chan struct{}, 1), b: &reloader{
 		save: b.deps.SaveConfig, warn: b.warn, unused: b.deps.Unused, nameServers: b.nameServers,
+		usesBucket: func() bool { return b.cfg.Tier.On() && b.tier.Begun() },
 		apply: func(before, r Reloadable) error {
 			b.producing.Reload(r.Produce)
 			b.pulling.Reload(r.Pull)
@@ -115,7 +118,7 @@ func (s *settings) Update(text []byte) (warnings []string, err error) {
 	}
 	live := maps.Clone(values)
 	delete(live, addresses.NameServers)
-	layer, kept, err := s.cluster.updated(live, s.cfg)
+	layer, kept, err := s.cluster.updated(live, s.cfg, s.b.usesBucket())
 	if err != nil {
 		return nil, err
 	}

@@ -32,6 +32,7 @@ func (b *Broker) openTier(host netip.AddrPort) (err error) {
 	if err != nil {
 		return err
 	}
+	b.expectBucket(*b.deps.clusterLayer)
 	if b.messages = b.tier.Archive; !static || b.cfg.Replication.Role == Slave || !b.cfg.Tier.On() {
 		return nil
 	}
@@ -107,7 +108,7 @@ func (b tierBroker) Master() string { return b.role.TrustedMaster() }
 
 func (b tierBroker) DeletionsApplied() (int64, error) { return b.deleting.Applied() }
 
-func (b tierBroker) MayExpire() bool { return b.clock.Doubt() == nil && b.awaitsSettings() == nil }
+func (b tierBroker) MayExpire() bool { return b.mayExpire() }
 
 func (b tierBroker) DeletionForced() bool { return b.deletionForced() }
 

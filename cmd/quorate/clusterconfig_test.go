@@ -88,3 +88,23 @@ func TestTargetDoesNotAdoptTheSettingsOfItsSource(t *testing.T) {
 		require.Contains(t, s.must("node config get g fileReservedTime"), "=168")
 	})
 }
+
+func TestCutoverIsUnfinishedWhileANameServerKeepsTheSettings(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		s, second := &scene{Cluster: rig}, rig.StartNameServer(nil)
+		s.startMirror()
+		for _, g := range []*cluster.Group{s.source.g, s.source.h} {
+			g.Set(0, "namesrvAddr="+s.source.namesrv+";"+second.Addr())
+		}
+		s.must("cluster config set fileReservedTime=1 -n " + s.source.namesrv + ";" + second.Addr())
+		second.Stop()
+		line := "mirror cutover --quiet-for 1s --linger 1s --from " + s.source.namesrv + " --to " + s.namesrv
+		code, output := s.run(line)
+		require.Equal(t, cli.ExitFailed, code)
+		require.Contains(t, output, "only 1 of 2 NameServers respond")
+		second.Start()
+		s.must(line)
+		_, err := admin.New(s.Client, []string{second.Addr()}).KV(t.Context(), clustersettings.Namespace, "DefaultCluster")
+		require.True(t, admin.Is(err, protocol.QueryNotFound), "%v", err)
+	})
+}

@@ -24,6 +24,7 @@ const (
 	FileDeleted            Kind = "file-deleted"
 	MetadataDamaged        Kind = "metadata-damaged"
 	BucketMissing          Kind = "bucket-missing"
+	NewLogRefused          Kind = "new-log-refused"
 	MessagesTruncated      Kind = "messages-truncated"
 	RejoinRefused          Kind = "rejoin-refused"
 	ClocksDisagree         Kind = "clocks-disagree"
@@ -87,6 +88,10 @@ var table = []Traits{
 	{
 		Kind: BucketMissing, HandsOver: true, Stops: true, Summary: "the replica group has an archive, which this broker cannot read",
 		Remedy: "restart the broker; unless tieredStoreUrl is a cluster setting, first set it as on the other brokers",
+	},
+	{
+		Kind: NewLogRefused, Summary: "the store is empty, and the broker may not become master",
+		Remedy: "start the NameServers and check the bucket; see \"Lost servers\" in docs/operations/settings.md",
 	},
 	{
 		Kind: MessagesTruncated, Summary: "the master has lost confirmed messages, which this replica has saved and no consumer will get",

@@ -235,8 +235,9 @@ func TestOwnValuesAndClusterSettings(t *testing.T) {
 		s.change(values{"fileReservedTime": "170"})
 		row := s.row(replica, "fileReservedTime")
 		require.Equal(t, []string{"200", clustersettings.Overridden}, []string{row.Value, row.State})
+		g.Set(1, "fileReservedTime=170")
 		g.Set(1, "clusterConfigIgnore=")
-		require.Equal(t, "170", s.value(replica, "fileReservedTime"))
+		require.Equal(t, clustersettings.Applied, s.row(replica, "fileReservedTime").State)
 	})
 }
 

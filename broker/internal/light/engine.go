@@ -16,7 +16,6 @@ import (
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/internal/staged"
-	"github.com/quorate/quorate/broker/internal/wallclock"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"
@@ -39,7 +38,7 @@ type Deps struct {
 	Host         netip.AddrPort
 	InvisibleMax time.Duration
 	Now          func() time.Time // the clock of store times
-	Clock        *wallclock.Clock // no lite topic expires while it is in doubt
+	MayExpire    func() bool      // false while the clock or the settings are in doubt
 
 	Store   *store.Store
 	Archive *archive.Store // reads the messages

@@ -162,8 +162,8 @@ func (t *term) copyForward(ctx context.Context) error {
 
 // expire deletes the lite topics whose last message is older than their parent allows, whether or not it is consumed.
 func (t *term) expire(ctx context.Context) error {
-	if t.index.Stats().Entries == 0 || t.Clock.Doubt() != nil {
-		return nil //nolint:nilerr // the clock is reported as a condition
+	if t.index.Stats().Entries == 0 || !t.MayExpire() {
+		return nil
 	}
 	for _, c := range t.Topics.All() {
 		minutes := number(c.Attributes, names.LiteExpiry, -1)

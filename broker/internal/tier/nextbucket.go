@@ -2,6 +2,7 @@ package tier
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -34,7 +35,31 @@ func (t *Tier) CheckBucket(ctx context.Context, next Config) error {
 func (t *Tier) Begun() bool { return t.catalog.Load().ID != "" }
 
 // HasArchive reports whether consumers depend on the objects of a bucket.
-func (t *Tier) HasArchive() bool { return len(t.catalog.Load().Files) > 0 && !t.ignored }
+func (t *Tier) HasArchive() bool { return len(t.catalog.Load().Files) > 0 && !t.ignored.Load() }
+
+// ExpectBucket says whether the cluster settings may name a bucket. Deps.Ignore gives the archive up only after a call with false.
+func (t *Tier) ExpectBucket(expected bool) {
+	t.ignored.Store(!expected && !t.cfg.On() && t.deps.Ignore)
+}
+
+// FindArchive fails unless the bucket of cfg has the oldest archived file. Without an archive, it succeeds.
+func (t *Tier) FindArchive(ctx context.Context, cfg Config) error {
+	files := t.catalog.Load().Files
+	if len(files) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, bucketCheckTimeout)
+	defer cancel()
+	objects, err := cfg.Bucket.Open(t.deps.Name)
+	if err != nil {
+		return err
+	}
+	loss, err := files[0].Check(ctx, objects)
+	if loss != nil {
+		return errors.New(loss.Reason)
+	}
+	return err
+}
 
 // lastManifestAt returns nil for an unused prefix.
 func (t *Tier) lastManifestAt(ctx context.Context, cfg Config) (*tiered.Manifest, error) {

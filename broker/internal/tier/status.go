@@ -31,7 +31,7 @@ func (t *Tier) Status() protocol.TierStatus {
 		Writes: t.bucket.writes.Load(), WrittenBytes: t.bucket.written.Load(), Reads: t.bucket.reads.Load(), ReadBytes: t.bucket.read.Load(),
 	}
 	if !t.cfg.On() {
-		if s.IgnoredRetentions = t.ignoredRetentions(); len(c.Files) > 0 && !t.ignored {
+		if s.IgnoredRetentions = t.ignoredRetentions(); len(c.Files) > 0 && !t.ignored.Load() {
 			s.Error = errNoURL.Error()
 		}
 		return s

@@ -78,7 +78,7 @@ type Tier struct {
 	deps   Deps
 	bucket *meter
 	// ignored means that the operator has given the archive up.
-	ignored bool
+	ignored atomic.Bool
 
 	catalog  atomic.Pointer[tiered.Catalog]
 	compared atomic.Bool // with the master's
@@ -103,7 +103,7 @@ var errNoURL = errors.New("the replica group has an archive, but this broker has
 
 // Open loads the catalog. It does not contact the bucket.
 func Open(cfg Config, live Reloadable, deps Deps) (*Tier, error) {
-	t := &Tier{cfg: cfg, deps: deps, bucket: &meter{}, ignored: !cfg.On() && deps.Ignore, committing: make(chan struct{}, 1)}
+	t := &Tier{cfg: cfg, deps: deps, bucket: &meter{}, committing: make(chan struct{}, 1)}
 	t.Copier = t.newCopier()
 	t.live.Store(&live)
 	if cfg.On() {
@@ -117,7 +117,7 @@ func Open(cfg Config, live Reloadable, deps Deps) (*Tier, error) {
 	if err := t.load(); err != nil {
 		return nil, err
 	}
-	if files := len(t.catalog.Load().Files); files > 0 && !cfg.On() && !t.ignored {
+	if files := len(t.catalog.Load().Files); files > 0 && !cfg.On() && !deps.Ignore {
 		return nil, fmt.Errorf("%d CommitLog files of this store are archived, and without tieredStoreUrl consumers would skip their messages; "+
 			"set it again, or set ignoreUnsupportedState=true to give them up", files)
 	}
@@ -178,7 +178,7 @@ var noCatalog = &tiered.Catalog{}
 // Catalog returns nil while records may be missing from it.
 func (t source) Catalog() *tiered.Catalog {
 	switch c := t.catalog.Load(); {
-	case t.ignored || !t.cfg.On() && len(c.Files) == 0 && !c.Incomplete:
+	case t.ignored.Load() || !t.cfg.On() && len(c.Files) == 0 && !c.Incomplete:
 		return noCatalog
 	case c.Incomplete || t.unread.Load() || c.ID == "" && !t.compared.Load() && t.deps.Broker.Replica():
 		return nil
