@@ -122,7 +122,10 @@ func (r *Roll) Restart(ctx context.Context, s Server, restart func(context.Conte
 			err = r.checkHealth(ctx)
 		}
 		if err == nil {
-			return r.checkSettings(ctx, s.Addr)
+			if err = r.checkSettings(ctx, s.Addr); err != nil {
+				r.pending = append(r.pending, s) // it needs another restart
+			}
+			return err
 		}
 		if ctx.Err() == nil { // an interrupted check says nothing
 			unhealthy = err

@@ -80,8 +80,11 @@ func (c *Client) Tiers(ctx context.Context, groups []*ReplicaGroup) []GroupTier 
 		case err != nil:
 			return without(TierUnknown, err.Error())
 		case status.URL == "":
-			if clustersettings.ReportIn(g.Members[0].Runtime).Keys["tieredStoreUrl"].State == clustersettings.PendingRestart {
+			switch outcome := clustersettings.ReportIn(g.Members[0].Runtime).Keys["tieredStoreUrl"]; outcome.State {
+			case clustersettings.PendingRestart:
 				return without(TierOff, "the cluster setting tieredStoreUrl waits for a restart; run quorate cluster roll --role broker")
+			case clustersettings.Rejected:
+				return without(TierOff, "the master has rejected the cluster setting tieredStoreUrl: "+outcome.Reason)
 			}
 			return without(TierOff, "tieredStoreUrl is not set")
 		}

@@ -405,6 +405,7 @@ func TestRollStopsAtANewBucketThatFails(t *testing.T) {
 		require.NoError(t, next(), "the bucket is empty, because the master has not restarted")
 		down.Store(true)
 		require.ErrorContains(t, next(), "cannot use its new bucket")
+		require.Len(t, roll.Pending(), 2, "the broker needs another restart")
 	})
 }
 
