@@ -59,6 +59,16 @@ func (b *Broker) checkChange(ctx context.Context, change protocol.ConfigChange, 
 	if check.Risks, err = b.replicationRisks(before, after); err != nil {
 		return check, err
 	}
+	released, err := b.releaseRisk(&present, next)
+	switch {
+	case err != nil:
+		return check, err
+	case released != "":
+		check.Risks = append(check.Risks, released)
+	case b.tier.GaveUpArchive() && after.Tier.On() && !before.Tier.On():
+		check.Risks = append(check.Risks, "the store still lists the archive that was given up; after the restart, consumers of those "+
+			"messages stop until you run quorate backup accept-loss")
+	}
 	is, will := running.texts(), after.texts()
 	for _, key := range clustersettings.Changed(before.texts(), will) {
 		risk := clustersettings.Risk(key, is[key], will[key])

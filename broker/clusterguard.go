@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/write"
@@ -30,17 +31,13 @@ func (b *Broker) checkMove(ctx context.Context, from, next Config) error {
 	return b.tier.CheckBucket(ctx, next.Tier)
 }
 
-// archiveIsOnlyAt is true for a new member that has started with an outdated URL from its file, and has copied the catalog since.
-func (b *Broker) archiveIsOnlyAt(ctx context.Context, next, from Config) bool {
-	return next.Tier.On() && b.tier.FindArchive(ctx, next.Tier) == nil && b.tier.FindArchive(ctx, from.Tier) != nil
-}
-
 // checkMovedBucket fails a start for which the cluster settings replace a bucket with one that does not serve. The check of the
-// change cannot see to that, because the broker may have been down, or have archived its first file since.
+// change cannot see to that, because the broker may have been down, or have archived its first file since. A new member that
+// once started with an outdated URL from its file may follow the archive.
 func (b *Broker) checkMovedBucket() error {
 	l := b.deps.clusterLayer
 	last, ctx := l.with(l.usable(l.saved.Started)), context.Background()
-	if !last.Tier.On() || !b.tier.Begun() || last.sameBucket(b.cfg) || b.archiveIsOnlyAt(ctx, b.cfg, last) {
+	if !last.Tier.On() || !b.tier.Begun() || last.sameBucket(b.cfg) || b.tier.ArchiveIsOnlyAt(ctx, b.cfg.Tier, last.Tier) {
 		return nil
 	}
 	return b.checkMove(ctx, last, b.cfg)
@@ -139,11 +136,22 @@ func (b *Broker) mayExpire() bool { return b.clock.Doubt() == nil && b.awaitsSet
 // awaitsBucket keeps the files that the cluster's bucket should get. A short fileReservedTime applies at once, but the bucket that
 // makes it safe only at a restart.
 func (b *Broker) awaitsBucket() error {
-	l := b.settings.layer()
-	if wanted := l.wanted(); wanted.Tier.On() && !wanted.Tier.ReadOnly && (!b.cfg.Tier.On() || b.archiveElsewhere.Load()) {
-		return errors.New("the cluster's tieredStoreUrl is not in effect, so the file is not archived; restart the broker")
+	if l := b.settings.layer(); l.lacksBucket(b.cfg) || b.archiveElsewhere.Load() {
+		return errors.New("the cluster's tieredStoreUrl is not in effect, so the file is not archived; see quorate cluster config status")
 	}
 	return nil
+}
+
+// releaseRisk describes the files that awaitsBucket holds under one layer and that would expire under the next, or returns "".
+func (b *Broker) releaseRisk(present, next *clusterLayer) (string, error) {
+	if !present.lacksBucket(b.cfg) || next.lacksBucket(b.cfg) {
+		return "", nil
+	}
+	expired, err := b.store.BytesOlderThan(next.wanted().Live.reserved())
+	if err != nil || expired == 0 {
+		return "", err
+	}
+	return fmt.Sprintf("without tieredStoreUrl, %.1f MiB of CommitLog files that wait for the archive expire", float64(expired)/(1<<20)), nil
 }
 
 func (b *Broker) expectBucket(l clusterLayer) {
@@ -157,7 +165,7 @@ func (b *Broker) followBucket(ctx context.Context) (differs bool) {
 	b.expectBucket(l)
 	wanted := l.wanted()
 	differs = b.cfg.Tier.On() && !b.cfg.samePlace(wanted)
-	b.archiveElsewhere.Store(differs && b.archiveIsOnlyAt(ctx, wanted, b.cfg))
+	b.archiveElsewhere.Store(differs && b.tier.ArchiveIsOnlyAt(ctx, wanted.Tier, b.cfg.Tier))
 	return differs
 }
 

@@ -138,6 +138,12 @@ func (l *clusterLayer) with(accepted clustersettings.Values) Config {
 // wanted returns the configuration that the next start would try.
 func (l *clusterLayer) wanted() Config { return l.with(l.saved.Accepted) }
 
+// lacksBucket reports whether the cluster has a bucket for a broker that runs without one, because the URL is pending or rejected.
+func (l *clusterLayer) lacksBucket(running Config) bool {
+	wanted := l.wanted().Tier
+	return !running.Tier.On() && !wanted.ReadOnly && (wanted.On() || l.rejected["tieredStoreUrl"] != nil)
+}
+
 // Permit implements clustersettings.Judge.
 func (l *clusterLayer) Permit(key string) error {
 	const open = "without clusterAuthMode=require anyone can write the cluster settings; set that on all servers, or put %s into each broker's file"

@@ -43,7 +43,8 @@ type reloader struct {
 	warn   func([]advice.Finding) []string
 	unused map[string]string
 
-	usesBucket func() bool
+	usesBucket  func() bool
+	releaseRisk func(present, next *clusterLayer) (string, error)
 
 	nameServers *nameservers.List
 }
@@ -52,7 +53,7 @@ func newSettings(b *Broker) *settings {
 	layer := b.deps.clusterLayer
 	return &settings{cfg: b.cfg, cluster: layer, initial: layer.own.Live, soon: make(chan struct{}, 1), b: &reloader{
 		save: b.deps.SaveConfig, warn: b.warn, unused: b.deps.Unused, nameServers: b.nameServers,
-		usesBucket: func() bool { return b.cfg.Tier.On() && b.tier.Begun() },
+		usesBucket: func() bool { return b.cfg.Tier.On() && b.tier.Begun() }, releaseRisk: b.releaseRisk,
 		apply: func(before, r Reloadable) error {
 			b.producing.Reload(r.Produce)
 			b.pulling.Reload(r.Pull)
@@ -121,6 +122,12 @@ func (s *settings) Update(text []byte) (warnings []string, err error) {
 	layer, kept, err := s.cluster.updated(live, s.cfg, s.b.usesBucket())
 	if err != nil {
 		return nil, err
+	}
+	switch risk, err := s.b.releaseRisk(s.cluster, &layer); {
+	case err != nil:
+		return nil, err
+	case risk != "":
+		return nil, protocol.Errorf(protocol.NoPermission, "%s; restart the broker so that it archives them, or first raise fileReservedTime", risk)
 	}
 	next.Live = layer.wanted().Live
 	values.Merge(kept)

@@ -2,6 +2,8 @@ package cluster_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/clusterconfig"
 	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/vfs"
@@ -38,10 +41,69 @@ func TestFilesWaitForABucketThatIsNotInEffect(t *testing.T) {
 			return strings.Contains(g.Runtime(0)["retentionBlockedReason"], "tieredStoreUrl is not in effect")
 		})
 		require.Equal(t, "0", g.Runtime(0)["commitLogMinOffset"])
+		_, err := s.target.Admin.SetBrokerConfig(t.Context(), n.Addr(), "clusterConfigIgnore", "tieredStoreUrl")
+		require.ErrorContains(t, err, "files that wait for the archive expire")
+		plan, err := s.target.Check(t.Context(), clusterconfig.Change{Unset: []string{"tieredStoreUrl"}})
+		require.NoError(t, err)
+		require.Contains(t, fmt.Sprint(plan.Risks), "files that wait for the archive expire")
 		restart(n)
 		s.awaitBackup(n)
 		require.NoError(t, s.target.Admin.Clean(t.Context(), n.Addr(), admin.ExpiredCommitLog))
 		require.NotEqual(t, "0", g.Runtime(0)["commitLogMinOffset"])
+	})
+}
+
+func TestFilesWaitForARejectedBucket(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		keys, s := securedSettings(rig)
+		rig.StaticGroup("other", 1, keys, func(_ int, n *cluster.Node) { n.Bucket = new(membucket.Bucket) })
+		g := rig.StaticGroup("g", 1, keys, cluster.With(0, cluster.Keys{"configBlackList": "tieredStoreUrl"}))
+		fillFiles(rig, g)
+		g.Stop(0)
+		s.change(values{"tieredStoreUrl": "s3://backups/mq", "fileReservedTime": "1"})
+		g.Nodes[0].SetSkew(3 * time.Hour)
+		g.Start(0)
+		cluster.Wait(t, func() bool {
+			_ = s.target.Admin.Clean(t.Context(), g.Nodes[0].Addr(), admin.ExpiredCommitLog) // only its effect matters
+			return strings.Contains(g.Runtime(0)["retentionBlockedReason"], "tieredStoreUrl is not in effect")
+		})
+		require.Equal(t, "0", g.Runtime(0)["commitLogMinOffset"])
+	})
+}
+
+func TestBucketOutageDoesNotMoveABrokerToAStaleCopy(t *testing.T) {
+	cluster.Run(t, cluster.Sockets, func(t *testing.T, rig *cluster.Cluster) {
+		keys, s := securedSettings(rig)
+		rig.StaticGroup("other", 1, keys)
+		old, stale := t.TempDir(), t.TempDir()
+		g := rig.StaticGroup("g", 1, keys, cluster.With(0, cluster.Keys{"tieredStoreUrl": "file://" + old}))
+		n := g.Nodes[0]
+		fillFiles(rig, g)
+		s.awaitBackup(n)
+		n.Stop()
+		require.NoError(t, os.CopyFS(stale, os.DirFS(old)))
+		s.change(values{"tieredStoreUrl": "file://" + stale})
+		require.NoError(t, os.Rename(old, filepath.Join(t.TempDir(), "unmounted")))
+		require.NoError(t, n.Launch())
+		require.Equal(t, "file://"+old, s.value(n, "tieredStoreUrl"))
+	})
+}
+
+func TestGivenUpArchiveStaysSoUntilARestart(t *testing.T) {
+	cluster.Run(t, cluster.Sockets, func(t *testing.T, rig *cluster.Cluster) {
+		keys, s := securedSettings(rig)
+		g := rig.StaticGroup("g", 1, keys, cluster.With(0, cluster.Keys{"tieredStoreUrl": "file://" + t.TempDir()}))
+		n := g.Nodes[0]
+		fillFiles(rig, g)
+		s.awaitBackup(n)
+		n.Keys["tieredStoreUrl"], n.Keys["ignoreUnsupportedState"] = "", "true"
+		restart(n)
+		plan := s.change(values{"tieredStoreUrl": "file://" + t.TempDir()})
+		require.Contains(t, fmt.Sprint(plan.Risks), "backup accept-loss")
+		s.change(values{"traceOn": "false"}) // the broker has judged its bucket since the first change
+		status, err := s.target.Admin.TierStatus(t.Context(), n.Addr())
+		require.NoError(t, err)
+		require.Empty(t, status.Error)
 	})
 }
 

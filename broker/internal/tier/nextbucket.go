@@ -2,7 +2,6 @@ package tier
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -37,28 +36,35 @@ func (t *Tier) Begun() bool { return t.catalog.Load().ID != "" }
 // HasArchive reports whether consumers depend on the objects of a bucket.
 func (t *Tier) HasArchive() bool { return len(t.catalog.Load().Files) > 0 && !t.ignored.Load() }
 
-// ExpectBucket says whether the cluster settings may name a bucket. Deps.Ignore gives the archive up only after a call with false.
+// ExpectBucket says whether the cluster settings may name a bucket. Deps.Ignore gives the archive up only after a call with false,
+// and a later setting does not bring it back.
 func (t *Tier) ExpectBucket(expected bool) {
-	t.ignored.Store(!expected && !t.cfg.On() && t.deps.Ignore)
+	if !t.GaveUpArchive() {
+		t.ignored.Store(!expected && !t.cfg.On() && t.deps.Ignore)
+	}
 }
 
-// FindArchive fails unless the bucket of cfg has the oldest archived file. Without an archive, it succeeds.
-func (t *Tier) FindArchive(ctx context.Context, cfg Config) error {
+// GaveUpArchive reports whether the catalog lists archived files that the operator has given up.
+func (t *Tier) GaveUpArchive() bool { return t.ignored.Load() && len(t.catalog.Load().Files) > 0 }
+
+// ArchiveIsOnlyAt reports whether one bucket has the oldest and the newest archived file, and another certainly lacks the oldest.
+// A copy that stopped following the archive lacks the newest, and a bucket that is down proves nothing.
+func (t *Tier) ArchiveIsOnlyAt(ctx context.Context, at, other Config) bool {
 	files := t.catalog.Load().Files
-	if len(files) == 0 {
-		return nil
+	if len(files) == 0 || !at.On() {
+		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, bucketCheckTimeout)
 	defer cancel()
-	objects, err := cfg.Bucket.Open(t.deps.Name)
-	if err != nil {
-		return err
+	finds := func(cfg Config, f *tiered.File, want bool) bool {
+		objects, err := cfg.Bucket.Open(t.deps.Name)
+		if err != nil {
+			return false
+		}
+		loss, err := f.Check(ctx, objects)
+		return err == nil && (loss == nil) == want
 	}
-	loss, err := files[0].Check(ctx, objects)
-	if loss != nil {
-		return errors.New(loss.Reason)
-	}
-	return err
+	return finds(at, &files[0], true) && finds(at, &files[len(files)-1], true) && finds(other, &files[0], false)
 }
 
 // lastManifestAt returns nil for an unused prefix.
