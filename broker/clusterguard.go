@@ -37,8 +37,16 @@ func (b *Broker) checkMove(ctx context.Context, from, next Config) error {
 func (b *Broker) checkMovedBucket() error {
 	l := b.deps.clusterLayer
 	last, ctx := l.with(l.usable(l.saved.Started)), context.Background()
-	if !last.Tier.On() || !b.tier.Begun() || last.sameBucket(b.cfg) || b.tier.ArchiveIsOnlyAt(ctx, b.cfg.Tier, last.Tier) {
+	if !last.Tier.On() || !b.tier.Begun() || last.sameBucket(b.cfg) {
 		return nil
+	}
+	if !last.samePlace(b.cfg) {
+		switch moved, err := b.tier.ArchiveIsOnlyAt(ctx, b.cfg.Tier, last.Tier); {
+		case err != nil:
+			return fmt.Errorf("%w; restart once both buckets respond or, if the archive was never at %s, remove that URL from the broker's file", err, last.Tier.Bucket.URL)
+		case moved:
+			return nil
+		}
 	}
 	return b.checkMove(ctx, last, b.cfg)
 }
@@ -142,20 +150,23 @@ func (b *Broker) awaitsBucket() error {
 	return nil
 }
 
-// releaseRisk describes the files that awaitsBucket holds under one layer and that would expire under the next, or returns "".
+// releaseRisk describes the harm of a change that ends the wait for a bucket, or returns "". Files may have expired during the wait,
+// and a short retention that was set together with the bucket would stay.
 func (b *Broker) releaseRisk(present, next *clusterLayer) (string, error) {
 	if !present.lacksBucket(b.cfg) || next.lacksBucket(b.cfg) {
 		return "", nil
 	}
-	expired, err := b.store.BytesOlderThan(next.wanted().Live.reserved())
-	if err != nil || expired == 0 {
+	keep := next.wanted().Live.reserved()
+	expired, err := b.store.BytesOlderThan(keep)
+	if err != nil || expired == 0 && keep >= next.own.Live.reserved() {
 		return "", err
 	}
-	return fmt.Sprintf("without tieredStoreUrl, %.1f MiB of CommitLog files that wait for the archive expire", float64(expired)/(1<<20)), nil
+	return fmt.Sprintf("without tieredStoreUrl, files that wait for the archive expire after %.0f h (fileReservedTime); %.1f MiB are that old now",
+		keep.Hours(), float64(expired)/(1<<20)), nil
 }
 
 func (b *Broker) expectBucket(l clusterLayer) {
-	b.tier.ExpectBucket(!l.informed || l.wanted().Tier.On())
+	b.tier.ExpectBucket(!l.informed || l.hasBucket())
 }
 
 // followBucket compares the running bucket with the cluster's. It reports whether they differ, and must then be called again,
@@ -164,9 +175,16 @@ func (b *Broker) followBucket(ctx context.Context) (differs bool) {
 	l := b.settings.layer()
 	b.expectBucket(l)
 	wanted := l.wanted()
-	differs = b.cfg.Tier.On() && !b.cfg.samePlace(wanted)
-	b.archiveElsewhere.Store(differs && b.tier.ArchiveIsOnlyAt(ctx, wanted.Tier, b.cfg.Tier))
-	return differs
+	if !b.cfg.Tier.On() || b.cfg.samePlace(wanted) {
+		b.archiveElsewhere.Store(false)
+		return false
+	}
+	if elsewhere, err := b.tier.ArchiveIsOnlyAt(ctx, wanted.Tier, b.cfg.Tier); err == nil {
+		b.archiveElsewhere.Store(elsewhere)
+	} else {
+		b.logger.Debug("cannot compare the buckets; keeping the last result", "error", err)
+	}
+	return true
 }
 
 // checkSettingsGuards makes a member that has started without the cluster's bucket lose elections, because it could not serve the

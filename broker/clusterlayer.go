@@ -138,10 +138,14 @@ func (l *clusterLayer) with(accepted clustersettings.Values) Config {
 // wanted returns the configuration that the next start would try.
 func (l *clusterLayer) wanted() Config { return l.with(l.saved.Accepted) }
 
-// lacksBucket reports whether the cluster has a bucket for a broker that runs without one, because the URL is pending or rejected.
+// hasBucket reports whether the cluster or the broker's file names a bucket, also if the broker has rejected it.
+func (l *clusterLayer) hasBucket() bool {
+	return l.wanted().Tier.On() || l.rejected["tieredStoreUrl"] != nil
+}
+
+// lacksBucket reports whether a broker runs without the bucket to which it should write.
 func (l *clusterLayer) lacksBucket(running Config) bool {
-	wanted := l.wanted().Tier
-	return !running.Tier.On() && !wanted.ReadOnly && (wanted.On() || l.rejected["tieredStoreUrl"] != nil)
+	return !running.Tier.On() && !running.Tier.ReadOnly && l.hasBucket()
 }
 
 // Permit implements clustersettings.Judge.

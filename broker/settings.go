@@ -127,7 +127,7 @@ func (s *settings) Update(text []byte) (warnings []string, err error) {
 	case err != nil:
 		return nil, err
 	case risk != "":
-		return nil, protocol.Errorf(protocol.NoPermission, "%s; restart the broker so that it archives them, or first raise fileReservedTime", risk)
+		return nil, protocol.Errorf(protocol.NoPermission, "%s; first raise fileReservedTime, or put the bucket into effect (see quorate cluster config status)", risk)
 	}
 	next.Live = layer.wanted().Live
 	values.Merge(kept)

@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -35,14 +36,14 @@ func TestFilesWaitForABucketThatIsNotInEffect(t *testing.T) {
 		n := g.Nodes[0]
 		fillFiles(rig, g)
 		s.change(values{"tieredStoreUrl": "s3://backups/mq", "tieredStoreFileReservedTime": "720", "fileReservedTime": "1"})
+		_, err := s.target.Admin.SetBrokerConfig(t.Context(), n.Addr(), "clusterConfigIgnore", "tieredStoreUrl")
+		require.ErrorContains(t, err, "files that wait for the archive expire after 1 h")
 		n.SetSkew(3 * time.Hour)
 		cluster.Wait(t, func() bool {
 			_ = s.target.Admin.Clean(t.Context(), n.Addr(), admin.ExpiredCommitLog) // only its effect matters
 			return strings.Contains(g.Runtime(0)["retentionBlockedReason"], "tieredStoreUrl is not in effect")
 		})
 		require.Equal(t, "0", g.Runtime(0)["commitLogMinOffset"])
-		_, err := s.target.Admin.SetBrokerConfig(t.Context(), n.Addr(), "clusterConfigIgnore", "tieredStoreUrl")
-		require.ErrorContains(t, err, "files that wait for the archive expire")
 		plan, err := s.target.Check(t.Context(), clusterconfig.Change{Unset: []string{"tieredStoreUrl"}})
 		require.NoError(t, err)
 		require.Contains(t, fmt.Sprint(plan.Risks), "files that wait for the archive expire")
@@ -86,25 +87,36 @@ func TestBucketOutageDoesNotMoveABrokerToAStaleCopy(t *testing.T) {
 		require.NoError(t, os.Rename(old, filepath.Join(t.TempDir(), "unmounted")))
 		require.NoError(t, n.Launch())
 		require.Equal(t, "file://"+old, s.value(n, "tieredStoreUrl"))
+		require.Contains(t, clustersettings.ReportIn(g.Runtime(0)).Keys["tieredStoreUrl"].Reason, "cannot look for the archive at file://"+old)
 	})
 }
 
-func TestGivenUpArchiveStaysSoUntilARestart(t *testing.T) {
-	cluster.Run(t, cluster.Sockets, func(t *testing.T, rig *cluster.Cluster) {
-		keys, s := securedSettings(rig)
-		g := rig.StaticGroup("g", 1, keys, cluster.With(0, cluster.Keys{"tieredStoreUrl": "file://" + t.TempDir()}))
-		n := g.Nodes[0]
-		fillFiles(rig, g)
-		s.awaitBackup(n)
-		n.Keys["tieredStoreUrl"], n.Keys["ignoreUnsupportedState"] = "", "true"
-		restart(n)
-		plan := s.change(values{"tieredStoreUrl": "file://" + t.TempDir()})
-		require.Contains(t, fmt.Sprint(plan.Risks), "backup accept-loss")
-		s.change(values{"traceOn": "false"}) // the broker has judged its bucket since the first change
-		status, err := s.target.Admin.TierStatus(t.Context(), n.Addr())
-		require.NoError(t, err)
-		require.Empty(t, status.Error)
-	})
+func TestArchiveIsGivenUpOnlyWhileTheClusterHasNoBucket(t *testing.T) {
+	for name, further := range map[string]cluster.Keys{"pending": nil, "rejected": {"configBlackList": "tieredStoreUrl"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster.Run(t, cluster.Sockets, func(t *testing.T, rig *cluster.Cluster) {
+				keys, s := securedSettings(rig)
+				rig.StaticGroup("other", 1, keys)
+				g := rig.StaticGroup("g", 1, keys, cluster.With(0, cluster.Keys{"tieredStoreUrl": "file://" + t.TempDir()}))
+				n := g.Nodes[0]
+				fillFiles(rig, g)
+				s.awaitBackup(n)
+				n.Keys["tieredStoreUrl"], n.Keys["ignoreUnsupportedState"] = "", "true"
+				restart(n)
+				url := values{"tieredStoreUrl": "file://" + t.TempDir()}
+				if further == nil {
+					require.Contains(t, fmt.Sprint(s.change(url).Risks), "backup accept-loss")
+				} else {
+					n.Stop()
+					s.change(url)
+					maps.Copy(n.Keys, further)
+					n.Start()
+				}
+				cluster.Wait(t, func() bool { return g.Runtime(0)["condition_bucket-missing"] != "" })
+			})
+		})
+	}
 }
 
 // A new member that starts before its NameServer has only the keys of its file.

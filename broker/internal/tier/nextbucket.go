@@ -36,35 +36,43 @@ func (t *Tier) Begun() bool { return t.catalog.Load().ID != "" }
 // HasArchive reports whether consumers depend on the objects of a bucket.
 func (t *Tier) HasArchive() bool { return len(t.catalog.Load().Files) > 0 && !t.ignored.Load() }
 
-// ExpectBucket says whether the cluster settings may name a bucket. Deps.Ignore gives the archive up only after a call with false,
-// and a later setting does not bring it back.
+// ExpectBucket says whether the cluster settings may name a bucket. Deps.Ignore gives the archive up only while they do not,
+// because consumers would skip the messages that other members archive there.
 func (t *Tier) ExpectBucket(expected bool) {
-	if !t.GaveUpArchive() {
-		t.ignored.Store(!expected && !t.cfg.On() && t.deps.Ignore)
-	}
+	t.ignored.Store(!expected && !t.cfg.On() && t.deps.Ignore)
 }
 
 // GaveUpArchive reports whether the catalog lists archived files that the operator has given up.
 func (t *Tier) GaveUpArchive() bool { return t.ignored.Load() && len(t.catalog.Load().Files) > 0 }
 
-// ArchiveIsOnlyAt reports whether one bucket has the oldest and the newest archived file, and another certainly lacks the oldest.
-// A copy that stopped following the archive lacks the newest, and a bucket that is down proves nothing.
-func (t *Tier) ArchiveIsOnlyAt(ctx context.Context, at, other Config) bool {
+// ArchiveIsOnlyAt reports whether one bucket has the oldest and the newest archived file, and another lacks the oldest. A copy that
+// stopped following the archive lacks the newest. A bucket that is down proves nothing, and is an error.
+func (t *Tier) ArchiveIsOnlyAt(ctx context.Context, at, other Config) (bool, error) {
 	files := t.catalog.Load().Files
 	if len(files) == 0 || !at.On() {
-		return false
+		return false, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, bucketCheckTimeout)
 	defer cancel()
-	finds := func(cfg Config, f *tiered.File, want bool) bool {
-		objects, err := cfg.Bucket.Open(t.deps.Name)
-		if err != nil {
-			return false
+	for _, f := range []*tiered.File{&files[0], &files[len(files)-1]} {
+		if found, err := t.hasFile(ctx, at, f); !found {
+			return false, err
 		}
-		loss, err := f.Check(ctx, objects)
-		return err == nil && (loss == nil) == want
 	}
-	return finds(at, &files[0], true) && finds(at, &files[len(files)-1], true) && finds(other, &files[0], false)
+	found, err := t.hasFile(ctx, other, &files[0])
+	return !found && err == nil, err
+}
+
+func (t *Tier) hasFile(ctx context.Context, cfg Config, f *tiered.File) (bool, error) {
+	var loss *tiered.Loss
+	objects, err := cfg.Bucket.Open(t.deps.Name)
+	if err == nil {
+		loss, err = f.Check(ctx, objects)
+	}
+	if err != nil {
+		return false, fmt.Errorf("cannot look for the archive at %s: %w", cfg.Bucket.URL, err)
+	}
+	return loss == nil, nil
 }
 
 // lastManifestAt returns nil for an unused prefix.
