@@ -2,6 +2,7 @@ package consoleapi
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -34,6 +35,27 @@ func startSecured(t *testing.T) (visitor, *embed.Node) {
 	secure, err := member.Client()
 	require.NoError(t, err)
 	return startConsole(t, n, console.ServerConfig{Connection: remoting.ClientConfig{TLS: secure}}), n
+}
+
+func TestLoginWhereServersRequireTLS(t *testing.T) {
+	t.Parallel()
+	member := remoting.DefaultTLSSettings()
+	member.ClusterKeyFile = filepath.Join(t.TempDir(), "cluster.key")
+	require.NoError(t, os.WriteFile(member.ClusterKeyFile, []byte(strings.Repeat("0123456789abcdef", 4)), 0o600))
+	keys := map[string]string{"clusterKeyFile": member.ClusterKeyFile, "tls.server.mode": "enforcing", "tls.test.mode.enable": "true"}
+	acl := map[string]string{"authenticationEnabled": "true", "authorizationEnabled": "true", "initAuthenticationUser": `{"username":"root","password":"canary-root"}`}
+	maps.Copy(acl, keys)
+	n := startNodes(t, embed.Config{NameServers: []embed.NameServer{{Settings: keys}}, Brokers: []embed.Broker{{Name: "a", Memory: true, Settings: acl}}})
+	secure, err := member.Client()
+	require.NoError(t, err)
+
+	anonymous := startConsole(t, n, console.ServerConfig{Connection: remoting.ClientConfig{TLS: secure}})
+	anonymous.expect(http.StatusUnauthorized, "POST /session", object{"user": "root", "password": "wrong"})
+	anonymous.as("root", "canary-root").ok("POST /users", object{"name": "intern", "password": "canary-intern"})
+	anonymous.as("intern", "canary-intern").expect(http.StatusForbidden, "POST /topics", object{"name": "orders", "queues": 1})
+
+	plaintext := startConsole(t, n, console.ServerConfig{AllowedHosts: []string{"mq.example.com"}})
+	require.Contains(t, plaintext.do("POST /session", object{"user": "root", "password": "canary-root"}).text, "if the servers require TLS")
 }
 
 func TestEveryRouteUsesTheVisitorsRights(t *testing.T) {

@@ -77,10 +77,13 @@ func NewRealm(cfg Config, logger *slog.Logger) *Realm {
 	return r
 }
 
-// connect returns a client that has none of the console's own rights.
+// connect returns a client that has none of the console's own rights. If the cluster key is the console's only means of TLS, the client
+// relays as a proxy does: that verifies and encrypts the connection, and lends no rights.
 func (r *Realm) connect(credentials *remoting.Credentials) *remoting.Client {
 	cfg := r.Connection
-	cfg.Credentials, cfg.TLS = credentials, cfg.TLS.WithoutMembership()
+	if cfg.Credentials, cfg.TLS = credentials, cfg.TLS.WithoutMembership(); cfg.TLS == nil && r.Connection.TLS.Member() {
+		cfg.TLS = r.Connection.TLS.Relaying()
+	}
 	return remoting.NewClient(cfg, r.logger)
 }
 
@@ -102,10 +105,10 @@ func (r *Realm) Check(ctx context.Context) error {
 
 // Mode returns how visitors log in now, and whether the cluster checks credentials.
 func (r *Realm) Mode(ctx context.Context) (mode Mode, secured bool) {
-	addrs, known := r.brokers(ctx)
+	addrs, unknown := r.brokers(ctx)
 	secured = len(addrs) > 0
 	// The cluster key overrides access control, so a visitor gets it without a login only if there is known to be none.
-	unprotected := !secured && (known || !r.Connection.TLS.Member())
+	unprotected := !secured && (unknown == nil || !r.Connection.TLS.Member())
 	switch {
 	case !r.Required && (unprotected || r.Connection.Credentials != nil):
 		return Open, secured
@@ -115,17 +118,24 @@ func (r *Realm) Mode(ctx context.Context) (mode Mode, secured bool) {
 	return ClusterUsers, secured
 }
 
-// brokers returns the brokers that check credentials. During an outage it returns the last known ones.
-func (r *Realm) brokers(ctx context.Context) (addrs []string, known bool) {
+// brokers returns the brokers that check credentials. During an outage it returns the last known ones, so it fails only
+// if it has never found out.
+func (r *Realm) brokers(ctx context.Context) ([]string, error) {
 	addrs, err := cache.Get(ctx, &r.probes, "", cache.Lifetime{Min: recheckInterval}, func(ctx context.Context) ([]string, error) {
 		return cluster.Authenticators(ctx, r.admin(r.anonymous))
 	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err == nil {
+	switch {
+	case err == nil:
 		r.authenticators, r.probed = addrs, true
+	case r.probed:
+	case r.Connection.TLS == nil && errors.Is(err, remoting.ErrPeerClosed):
+		return nil, fmt.Errorf("%w; if the servers require TLS, start the console with --cluster-key-file or --tls-config", err)
+	default:
+		return nil, err
 	}
-	return r.authenticators, r.probed
+	return r.authenticators, nil
 }
 
 // Changed makes every visitor's next request read from the cluster, and checks all logins again.

@@ -112,7 +112,10 @@ func (r *Realm) admit(s *Session) (evicted string) {
 }
 
 func (r *Realm) authenticate(ctx context.Context, s *Session) (super bool, err error) {
-	addrs, _ := r.brokers(ctx)
+	addrs, err := r.brokers(ctx)
+	if err != nil {
+		return false, fmt.Errorf("cannot find a broker that checks the password: %w", err)
+	}
 	return cluster.Authenticate(ctx, r.admin(r.anonymous), r.admin(s.client), addrs, s.User)
 }
 
