@@ -26,7 +26,7 @@ stage() {
 	case $1 in
 	linux)
 		cp -R packaging/systemd "$3"
-		cp packaging/quorate-vip "$3/bin"
+		cp packaging/quorate-vip packaging/quorate-start "$3/bin"
 		;;
 	windows)
 		for role in admin broker controller namesrv proxy; do

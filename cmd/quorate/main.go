@@ -10,13 +10,15 @@ import (
 
 	"github.com/quorate/quorate/internal/buildinfo"
 	"github.com/quorate/quorate/internal/sys/memlimit"
+	"github.com/quorate/quorate/internal/sys/systemd"
 )
 
 var version = buildinfo.Version()
 
 func main() {
 	memlimit.LimitRuntime()
-	os.Exit(run(context.Background(), os.Args, os.Stdout, os.Stderr))
+	stdout, stderr := systemd.Output()
+	os.Exit(run(context.Background(), os.Args, stdout, stderr))
 }
 
 // run executes one command line and returns the exit code.

@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/internal/buildinfo"
 	"github.com/quorate/quorate/internal/conf/keydoc"
 	"github.com/quorate/quorate/internal/contexts"
+	"github.com/quorate/quorate/internal/sys/systemd"
 )
 
 const (
@@ -80,7 +81,7 @@ func (f *consoleFlags) run(cmd *cobra.Command) error {
 	}
 	url := "http" + cli.Only(f.cfg.HTTPS != nil, "s") + "://" + l.Addr().String() + "/"
 	err = cli.Emit(cmd, cli.Fields{"ready": true, "console_url": url, "read_only": f.cfg.ReadOnly}, "Console ready at %s%s", url, cli.Only(f.cfg.ReadOnly, " (read-only)"))
-	if err != nil {
+	if err = errors.Join(err, systemd.Ready()); err != nil {
 		return err
 	}
 	return server.Serve(ctx)

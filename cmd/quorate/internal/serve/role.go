@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/sys/oserr"
+	"github.com/quorate/quorate/internal/sys/systemd"
 	"github.com/quorate/quorate/internal/sys/trim"
 	"github.com/quorate/quorate/store"
 )
@@ -115,7 +116,10 @@ func serve(cmd *cobra.Command, cfg embed.Config, started func(*embed.Node) error
 	if slices.ContainsFunc(cfg.Brokers, func(b embed.Broker) bool { return b.Settings["tieredStoreUrl"] != "" }) {
 		trim.TuneGC() // or the garbage of cold reads doubles the memory of the cache and the uploads
 	}
-	if err := started(node); err != nil {
+	if err = started(node); err == nil {
+		err = systemd.Ready()
+	}
+	if err != nil {
 		return errors.Join(err, node.Stop())
 	}
 	var trimming sync.WaitGroup
