@@ -52,7 +52,7 @@ func ExplainSource(err error) error {
 	case oserr.Is(err, syscall.ECONNREFUSED):
 		advice = "Nothing is listening at the address that refused the connection. Check --from"
 	case deniedWith(err, authorizationRemarks), deniedWith(err, authenticationRemarks):
-		advice = "Give the credentials of a superuser of the source with --from-credentials FILE"
+		advice = "Give the credentials of a superuser of the source with --from-credentials FILE, or name its context in --from"
 	case errors.Is(err, remoting.ErrPeerClosed):
 		advice = "A server with tls.server.mode=enforcing closes plain connections. Set --from-tls-config to a file of tls.client.* keys"
 	default:

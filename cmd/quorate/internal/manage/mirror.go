@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/ratelog"
-	"github.com/quorate/quorate/internal/sys/sandbox"
+	"github.com/quorate/quorate/internal/sys/systemd"
 	"github.com/quorate/quorate/internal/sys/trim"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -29,20 +29,15 @@ func NewMirrorCommand() *cobra.Command {
 	cmd := cli.Noun("mirror", "Copy a RocketMQ or Quorate cluster with its offsets, for a migration or a second site",
 		newMirrorRun(), newMirrorStatus(), newMirrorCutover(), newMirrorPromote())
 	cli.AddTargetFlag(cmd)
-	cmd.PersistentFlags().String("to", "", "NameServer addresses of the target, separated by ';' (default: as for -n)")
+	cmd.PersistentFlags().String("to", "", "saved context of the target, or its NameServer addresses, separated by ';' (default: as for -n)")
 	cmd.PersistentFlags().StringP("broker", "b", "", "only this replica group")
 	return cmd
 }
 
 // withMirrorTarget runs fn with the cluster of --to, which the usual flags for credentials and TLS apply to.
 func withMirrorTarget(cmd *cobra.Command, fn func(ctx context.Context, to mirror.Cluster, broker string) error) error {
-	if to := cli.OptionalFlag(cmd, "to"); to != "" {
-		if cmd.Flags().Changed("namesrv") {
-			return cli.Usagef("--to and -n both name the target; give only one")
-		}
-		if err := cmd.Flags().Set("namesrv", to); err != nil {
-			return cli.Usage(err)
-		}
+	if err := selectMirrorTarget(cmd); err != nil {
+		return err
 	}
 	target, err := cli.TargetOf(cmd)
 	if err != nil {
@@ -60,46 +55,47 @@ func withMirrorTarget(cmd *cobra.Command, fn func(ctx context.Context, to mirror
 	return errors.Join(cli.Explain(err, target), rc.Close())
 }
 
+// selectMirrorTarget turns --to into --context or -n.
+func selectMirrorTarget(cmd *cobra.Command) error {
+	to, given := cli.OptionalFlag(cmd, "to"), cmd.Flags().Changed
+	saved, err := cli.ContextNamed(cmd, "to")
+	switch {
+	case err != nil || to == "":
+		return err
+	case given("namesrv"):
+		return cli.Usagef("--to and -n both name the target; give only one")
+	case saved.Name == "":
+		err = cmd.Flags().Set("namesrv", to)
+	case given("context") && cli.OptionalFlag(cmd, "context") != to:
+		return cli.Usagef("--to and --context name different contexts; give only one")
+	default:
+		err = cmd.Flags().Set("context", to)
+	}
+	if err != nil {
+		return cli.Usage(err)
+	}
+	return nil
+}
+
 func addMirrorSourceFlags(cmd *cobra.Command) {
-	cmd.Flags().String("from", "", "NameServer addresses of the source, separated by ';'")
-	addSourceConnectionFlags(cmd)
+	addSourceConnectionFlags(cmd, "saved context of the source, or its NameServer addresses, separated by ';'")
 	cmd.Flags().StringSlice("exclude", nil, "topics that are not copied, such as lite and static ones; "+names.LMQPrefix+" stands for all LMQs")
 }
 
-func addSourceConnectionFlags(cmd *cobra.Command) {
-	cmd.Flags().String("from-credentials", "", "file with the accessKey and secretKey for the source, like tools.yml (default: none)")
-	cmd.Flags().String("from-tls-config", "", "connect to the source with TLS, using this file of tls.client.* keys (default: plaintext)")
-}
-
-// sourceConnection has only what those flags give. The target's credentials never reach the source.
-func sourceConnection(cmd *cobra.Command) (connection remoting.ClientConfig, err error) {
-	if network := sandbox.From(cmd.Context()).Network; network != nil {
-		connection.Dial = network.Dial
-	}
-	if file := cli.OptionalFlag(cmd, "from-credentials"); file != "" {
-		credentials, err := cli.LoadCredentials(file)
-		if err != nil {
-			return connection, err
-		}
-		connection.Credentials = credentials.Signer()
-	}
-	if file := cli.OptionalFlag(cmd, "from-tls-config"); file != "" {
-		if connection.TLS, err = cli.ClientTLS(file); err != nil {
-			return connection, err
-		}
-	}
-	return connection, nil
+func addSourceConnectionFlags(cmd *cobra.Command, from string) {
+	cmd.Flags().String("from", "", from)
+	cmd.Flags().String("from-credentials", "", "file with the accessKey and secretKey for the source, like tools.yml (default: the context's, else none)")
+	cmd.Flags().String("from-tls-config", "", "connect to the source with TLS, using this file of tls.client.* keys (default: the context's, else plaintext)")
 }
 
 // withMirror runs fn with both clusters, until a signal ends its context.
 func withMirror(cmd *cobra.Command, fn func(ctx context.Context, cfg mirror.Config) error) error {
-	from := cli.OptionalFlag(cmd, "from")
-	if from == "" {
-		return cli.Usagef("name the source's NameServers with --from")
-	}
-	source, err := cli.NewTarget(from)
+	source, connection, err := cli.SourceOf(cmd)
 	if err != nil {
 		return err
+	}
+	if len(source) == 0 {
+		return cli.Usagef("name the source's context or NameServers with --from")
 	}
 	exclude, err := cmd.Flags().GetStringSlice("exclude")
 	if err != nil {
@@ -107,10 +103,6 @@ func withMirror(cmd *cobra.Command, fn func(ctx context.Context, cfg mirror.Conf
 	}
 	if !mirrored.NamesFit(exclude) {
 		return cli.Usagef("the names in --exclude have at most %d bytes", mirrored.NamesBytesMax)
-	}
-	connection, err := sourceConnection(cmd)
-	if err != nil {
-		return err
 	}
 	defer cli.Interruptible(cmd)()
 	return withMirrorTarget(cmd, func(ctx context.Context, to mirror.Cluster, broker string) error {
@@ -120,7 +112,7 @@ func withMirror(cmd *cobra.Command, fn func(ctx context.Context, cfg mirror.Conf
 			handler = slog.NewJSONHandler(cmd.ErrOrStderr(), nil)
 		}
 		err := fn(ctx, mirror.Config{
-			From: mirror.NewCluster(rc, source.Addrs), To: to, Broker: broker, Exclude: exclude,
+			From: mirror.NewCluster(rc, source), To: to, Broker: broker, Exclude: exclude,
 			Logger: ratelog.New(slog.New(handler)), Progress: cli.NewProgress(cmd, "first copy", "messages"),
 		})
 		return errors.Join(err, rc.Close())
@@ -131,11 +123,11 @@ func newMirrorRun() *cobra.Command {
 	var topics, groups []string
 	var access, yes, dryRun bool
 	cmd := &cobra.Command{
-		Use: "run --from NAMESERVERS --to NAMESERVERS", Short: "Copy messages, topics, consumer groups and offsets until stopped", Args: cobra.NoArgs,
+		Use: "run --from SOURCE --to TARGET", Short: "Copy messages, topics, consumer groups and offsets until stopped", Args: cobra.NoArgs,
 		Long: "Copy messages, topics, consumer groups and consumer offsets until it is stopped or the target is promoted.\n\n" +
 			"The target needs empty stores, NameServers of its own and the source's broker names. It serves pulls and refuses sends.\n" +
 			"The command only reads the source and keeps no state, so you can restart it or run it twice.",
-		Example: "  quorate mirror run --from 10.0.0.1:9876 --to 10.1.0.1:9876\n" +
+		Example: "  quorate mirror run --from prod --to standby --copy-access\n  quorate mirror run --from 10.0.0.1:9876 --to 10.1.0.1:9876\n" +
 			"  quorate mirror run --from rmq.example.com:8080 --from-credentials hosted.yml --topics orders --groups billing --to 10.1.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(groups) > 0 && len(topics) == 0 {
@@ -156,6 +148,9 @@ func newMirrorRun() *cobra.Command {
 					return printAccessPlan(ctx, cmd, cfg)
 				}
 				if err := cli.Confirm(cmd, yes || !access, "replace the target's users, rules and quotas, except its superusers"); err != nil {
+					return err
+				}
+				if err := systemd.Ready(); err != nil {
 					return err
 				}
 				trim.TuneForCopying()
@@ -194,7 +189,7 @@ func mirrorFields(s mirror.GroupStatus) cli.Fields {
 
 func newMirrorStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status --to NAMESERVERS", Short: "Show how far each replica group of the target has copied", Args: cobra.NoArgs,
+		Use: "status --to TARGET", Short: "Show how far each replica group of the target has copied", Args: cobra.NoArgs,
 		Long: "Show how far each replica group of the target has copied. It has every message that the source had at the time of the last round.\n" +
 			"SKIPPED counts messages that expired at the source first. PENDING counts delayed messages, timers and open transactions.",
 		Example: "  quorate mirror status --to 10.1.0.1:9876",
@@ -238,7 +233,7 @@ func newMirrorPromote() *cobra.Command {
 	var rewind time.Duration
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "promote --to NAMESERVERS", Short: "Take over without the source", Args: cobra.NoArgs,
+		Use: "promote --to TARGET", Short: "Take over without the source", Args: cobra.NoArgs,
 		Long: "Make the target accept sends without its source. This cannot be undone. What the source stored after the last round may be missing.\n\n" +
 			"Consumer offsets go back by --rewind, and POP messages in flight are delivered again. If the source is RocketMQ, those in flight\n" +
 			"for longer are skipped. The command promotes every replica group that it reaches, and fails if one is left.\n" +
@@ -248,7 +243,7 @@ func newMirrorPromote() *cobra.Command {
 			if rewind < 0 {
 				return cli.Usagef("--rewind must not be negative")
 			}
-			connection, err := sourceConnection(cmd)
+			_, connection, err := cli.SourceOf(cmd)
 			if err != nil {
 				return err
 			}
@@ -273,7 +268,7 @@ func newMirrorPromote() *cobra.Command {
 			})
 		},
 	}
-	addSourceConnectionFlags(cmd)
+	addSourceConnectionFlags(cmd, "saved context with the files for notifying the source")
 	cmd.Flags().DurationVar(&rewind, "rewind", 2*time.Minute, "use the consumer offsets of this long before the last round")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
 	return cmd

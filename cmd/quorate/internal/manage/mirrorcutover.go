@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -19,7 +20,7 @@ func newMirrorCutover() *cobra.Command {
 	var u mirror.UndoOptions
 	var yes, undo bool
 	cmd := &cobra.Command{
-		Use: "cutover --from NAMESERVERS --to NAMESERVERS", Short: "Move to the target without losing a message", Args: cobra.NoArgs,
+		Use: "cutover --from SOURCE --to TARGET", Short: "Move to the target without losing a message", Args: cobra.NoArgs,
 		Long: "Stop the source's producers and consumers, copy the rest, promote the target, and forward what still reaches the source.\n\n" +
 			"Sends fail until the producers use the target's NameServers. A failure or Ctrl-C before the promotion restores the source.\n" +
 			"After any other interruption, repeat the command, or restore the source with --undo. Until the promotion begins,\n" +
@@ -62,8 +63,11 @@ func newMirrorCutover() *cobra.Command {
 
 // cutoverCommand names both clusters, because the record is read at either. It has the paths of the source's files, but no secret.
 func cutoverCommand(cmd *cobra.Command, cfg mirror.Config, words []string, flags ...string) string {
-	sides := []string{"--from", strings.Join(cfg.From.NameServers(), ";"), "--to", strings.Join(cfg.To.NameServers(), ";")}
-	words = slices.Concat([]string{"mirror", "cutover"}, words, sides)
+	side := func(flag string, c mirror.Cluster) []string {
+		saved, _ := cli.ContextNamed(cmd, flag) // the command has connected with it
+		return []string{"--" + flag, cmp.Or(saved.Name, strings.Join(c.NameServers(), ";"))}
+	}
+	words = slices.Concat([]string{"mirror", "cutover"}, words, side("from", cfg.From), side("to", cfg.To))
 	for _, name := range append(flags, "broker", "from-credentials", "from-tls-config") {
 		if f := cmd.Flags().Lookup(name); f.Changed && name == "exclude" {
 			words = append(words, "--exclude="+strings.Join(cfg.Exclude, ","))
