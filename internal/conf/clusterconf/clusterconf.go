@@ -50,6 +50,7 @@ const (
 	TLSFile         = "tls.properties"
 	CAFile          = "ca.crt"
 	caKeyFile       = "ca.key"
+	clientNamesFile = "client-names.txt"
 )
 
 var roleFiles = []string{namesrvFile, controllerFile, brokerFile, proxyFile}
@@ -73,6 +74,13 @@ type Spec struct {
 	VIP string
 	// Tier is the bucket of the backup and the archive. Empty fields keep their defaults.
 	Tier bucket.Config
+	// ClientNames are further host names or IP addresses in every server certificate.
+	ClientNames []string
+
+	// A standby has the names of its source's replica groups, and inherits from that cluster's AdminDir.
+	groups        []string
+	inherited     files
+	administrator initialUser
 }
 
 // Result describes the files that were written, and the cluster that they belong to.
@@ -96,6 +104,9 @@ type Result struct {
 	// Expires is the end of the server certificates that were issued.
 	Expires  time.Time `json:"certificates_expire,omitzero"`
 	Warnings []string  `json:"warnings,omitempty"`
+	// Source is set for a standby.
+	Source  *Source `json:"source,omitempty"`
+	Cluster string  `json:"-"`
 }
 
 // node holds the template values of one host.
@@ -110,18 +121,36 @@ type node struct {
 // Write creates one directory per host under dir, and AdminDir. If one exists already, the error matches fs.ErrExist. After
 // any error, no generated file remains.
 func Write(dir string, s Spec) (Result, error) {
+	c, err := plan(dir, s)
+	if err != nil {
+		return Result{}, err
+	}
+	return c.create()
+}
+
+func (c *cluster) create() (_ Result, err error) {
+	dirs := map[string]files{AdminDir: c.admin}
+	for _, m := range c.members {
+		dirs[m.dir()] = m.files
+	}
+	c.result.Files, err = createAll(c.dir, dirs)
+	return c.finish(), err
+}
+
+// plan returns a new cluster, and writes nothing.
+func plan(dir string, s Spec) (*cluster, error) {
 	all, err := parseHosts(s.Hosts, max(s.Groups, 1))
 	if err = errors.Join(err, s.validate(), validateTier(s.Tier)); err != nil {
-		return Result{}, err
+		return nil, err
 	}
 	hosts := all[:hostCount]
 	vip, err := parseVIP(s.VIP, all)
 	if err = errors.Join(err, checkReserved(all, s.Secure)); err != nil {
-		return Result{}, err
+		return nil, err
 	}
 	absolute, err := filepath.Abs(dir)
 	if err != nil {
-		return Result{}, err
+		return nil, err
 	}
 	output, entry := filepath.ToSlash(absolute), hosts
 	shared := node{NameServers: addresses(hosts, "9876"), Controllers: addresses(hosts, "9877"), Peers: peers(hosts)}
@@ -131,29 +160,28 @@ func Write(dir string, s Spec) (Result, error) {
 	result := Result{
 		NameServers: shared.NameServers, Controllers: shared.Controllers, Proxies: addresses(entry, "8080"), GRPC: addresses(entry, "8081"),
 		ConfigDir: s.placed(host{name: "HOST", loopback: hosts[0].loopback}, output).ConfigDir, HostProxies: addresses(hosts, "8080"),
-		Warnings: tierWarnings(s.Tier, hosts[0].loopback),
+		Warnings: tierWarnings(s.Tier, hosts[0].loopback), Cluster: s.Cluster,
 	}
 	admin := files{KeyFile: []byte(clusterauth.NewKey())}
 	var ca *authority
 	if s.Secure {
-		if ca, shared.InitialUser, err = secure(admin, s.Cluster, path.Join(output, AdminDir)); err != nil {
-			return Result{}, err
+		if ca, shared.InitialUser, err = secure(admin, s, path.Join(output, AdminDir)); err != nil {
+			return nil, err
 		}
 		result.Expires = ca.serverExpiry()
 	}
-	c, dirs := &cluster{dir: dir, result: result}, map[string]files{AdminDir: admin}
+	c := &cluster{dir: dir, admin: admin, result: result}
 	for i, h := range all {
 		n := shared
 		n.Spec, n.Index, n.Host, n.Bind, n.Zone = s.placed(h, output), i, h.name, h.bind(), zoneAt(s.Zones, i)
 		m, err := c.newHost(h, n, admin, ca)
 		if err != nil {
-			return Result{}, err
+			return nil, err
 		}
-		c.members, dirs[h.dir()] = append(c.members, m), m.files
+		c.members = append(c.members, m)
 		c.result.addInstall(h, nil, m.units())
 	}
-	c.result.Files, err = createAll(dir, dirs)
-	return c.finish(), err
+	return c, nil
 }
 
 // groupsOn returns the replica groups of host number i. Their brokers are dealt to the hosts in turn.
@@ -162,7 +190,11 @@ func (s Spec) groupsOn(i int) (names []string) {
 		return []string{s.BrokerName}
 	}
 	for broker := i; broker < s.Groups*hostCount; broker += len(s.Hosts) {
-		names = append(names, fmt.Sprintf("broker-%c", 'a'+broker/hostCount))
+		if s.groups != nil {
+			names = append(names, s.groups[broker/hostCount])
+		} else {
+			names = append(names, fmt.Sprintf("broker-%c", 'a'+broker/hostCount))
+		}
 	}
 	return names
 }

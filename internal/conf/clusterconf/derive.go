@@ -103,13 +103,21 @@ func (c *cluster) updateAdministrator(keys, changed map[string]string) error {
 	if keys[key] == "" || c.admin[CredentialsFile] == nil {
 		return nil
 	}
-	name, password, err := credfile.Load(filepath.Join(c.dir, AdminDir, CredentialsFile))
+	account, err := c.administrator()
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrDir, err)
+		return err
 	}
-	user, err := json.Marshal(initialUser{name, password})
+	user, err := json.Marshal(account)
 	if string(user) != keys[key] {
 		changed[key] = string(user)
 	}
 	return err
+}
+
+func (c *cluster) administrator() (initialUser, error) {
+	name, password, err := credfile.Load(filepath.Join(c.dir, AdminDir, CredentialsFile))
+	if err != nil {
+		return initialUser{}, fmt.Errorf("%w: %w", ErrDir, err)
+	}
+	return initialUser{name, password}, nil
 }

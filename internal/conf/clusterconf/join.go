@@ -41,10 +41,10 @@ func Join(dir, group string, hostNames []string, p Placement) (Result, error) {
 	return c.describe(placed[len(placed)-1].member), nil
 }
 
-// modelBroker checks that the new group fits into the cluster, and returns the first broker.
+// modelBroker checks that a new group, if one is named, fits into the cluster, and returns the first broker.
 func (c *cluster) modelBroker(group string, hosts []host) (brokerModel, error) {
 	for _, m := range c.members {
-		if m.fileOf(group) != "" && !slices.Contains(hosts, m.host) {
+		if group != "" && m.fileOf(group) != "" && !slices.Contains(hosts, m.host) {
 			return brokerModel{}, fmt.Errorf("%w: the replica group %s exists, with the host %s; choose another --broker-name or, "+
 				"if that group is retired and forgotten, delete its brokers' files", ErrSpec, group, m.name)
 		}
@@ -68,7 +68,8 @@ func splitList(list string) []string { return listEntry.FindAllString(list, -1) 
 func sortedList(list string) []string { return slices.Sorted(slices.Values(splitList(list))) }
 
 // Renew issues new certificates for all hosts in dir whose certificate is from the cluster's CA. Their private keys stay.
-func Renew(dir string) (Result, error) {
+// clientNames are added to those of earlier certificates.
+func Renew(dir string, clientNames ...string) (Result, error) {
 	c, err := load(dir)
 	if err != nil {
 		return Result{}, err
@@ -84,6 +85,9 @@ func Renew(dir string) (Result, error) {
 	if renewed == nil {
 		return Result{}, fmt.Errorf("%w: no host in %s has a certificate from %s/%s; --renew is for clusters generated with --secure", ErrDir, dir, AdminDir, CAFile)
 	}
+	if err := c.admin.setClientNames(append(c.admin.clientNames(), clientNames...)); err != nil {
+		return Result{}, err
+	}
 	ca, err := loadAuthority(c.admin)
 	if err != nil {
 		return Result{}, err
@@ -91,6 +95,11 @@ func Renew(dir string) (Result, error) {
 	for _, m := range renewed {
 		if err := ca.issue(m.files, m.name); err != nil {
 			return Result{}, fmt.Errorf("%s: %w", m.name, err)
+		}
+	}
+	if clientNames != nil {
+		if err := overwrite(filepath.Join(dir, AdminDir, clientNamesFile), c.admin[clientNamesFile]); err != nil {
+			return Result{}, err
 		}
 	}
 	for _, m := range renewed {

@@ -12,8 +12,11 @@ import (
 	"encoding/pem"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/internal/textfile"
 )
 
 const (
@@ -23,6 +26,8 @@ const (
 	serverYears = 5
 	// clockSkew backdates certificates for hosts whose clock or time zone is wrong.
 	clockSkew = 24 * time.Hour
+	// clientNamesMax keeps a certificate far below the size at which clients refuse a handshake.
+	clientNamesMax = 32
 )
 
 const tlsText = `# TLS settings of clients: quorate --tls-config FILE, or java -Dtls.enable=true -Dtls.config.file=FILE
@@ -31,18 +36,59 @@ tls.client.authServer = true
 tls.client.trustCertPath = %s
 `
 
-// secure adds a new CA, credentials and client settings to the administrator's files, which will be in dir. It also returns the
-// value of initAuthenticationUser.
-func secure(admin files, cluster, dir string) (*authority, string, error) {
-	ca, err := newAuthority(admin, cluster)
+// secure adds a CA, credentials and client settings to the administrator's files, which will be in dir. The first two are new,
+// unless the cluster is a standby. It also returns the value of initAuthenticationUser.
+func secure(admin files, s Spec, dir string) (*authority, string, error) {
+	admin[TLSFile] = fmt.Appendf(nil, tlsText, propertyPath(dir, CAFile))
+	if err := admin.setClientNames(append(s.inherited.clientNames(), s.ClientNames...)); err != nil {
+		return nil, "", err
+	}
+	user := s.administrator
+	if s.inherited != nil {
+		admin[CAFile], admin[caKeyFile], admin[CredentialsFile] = s.inherited[CAFile], s.inherited[caKeyFile], s.inherited[CredentialsFile]
+	} else {
+		user = initialUser{administrator, rand.Text()}
+		admin[CredentialsFile] = fmt.Appendf(nil, "accessKey: %s\nsecretKey: '%s'\n", user.Name, user.Password)
+		if err := newAuthority(admin, s.Cluster); err != nil {
+			return nil, "", err
+		}
+	}
+	ca, err := loadAuthority(admin)
 	if err != nil {
 		return nil, "", err
 	}
-	password := rand.Text()
-	admin[CredentialsFile] = fmt.Appendf(nil, "accessKey: %s\nsecretKey: '%s'\n", administrator, password)
-	admin[TLSFile] = fmt.Appendf(nil, tlsText, propertyPath(dir, CAFile))
-	user, err := json.Marshal(initialUser{administrator, password})
-	return ca, string(user), err
+	text, err := json.Marshal(user)
+	return ca, string(text), err
+}
+
+func (f files) clientNames() []string {
+	text, _ := textfile.Decode(f[clientNamesFile])
+	return strings.Fields(string(text))
+}
+
+// setClientNames records the names among the administrator's files, so that later certificates have them too.
+func (f files) setClientNames(texts []string) error {
+	names, err := parseClientNames(texts)
+	if err == nil && names != nil {
+		f[clientNamesFile] = []byte(strings.Join(append(names, ""), "\n"))
+	}
+	return err
+}
+
+func parseClientNames(texts []string) (names []string, _ error) {
+	if len(texts) > clientNamesMax {
+		return nil, fmt.Errorf("%w: a certificate gets at most %d client names", ErrSpec, clientNamesMax)
+	}
+	for _, text := range texts {
+		h, err := parseHost(text)
+		if err != nil {
+			return nil, fmt.Errorf("client names: %w", err)
+		}
+		if !slices.Contains(names, h.name) {
+			names = append(names, h.name)
+		}
+	}
+	return names, nil
 }
 
 // initialUser is the value of initAuthenticationUser.
@@ -56,12 +102,15 @@ type authority struct {
 	cert *x509.Certificate
 	key  crypto.PrivateKey
 	now  time.Time
+	// clientNames are in every certificate.
+	clientNames []string
 }
 
-func newAuthority(admin files, cluster string) (*authority, error) {
+// newAuthority adds a CA to the administrator's files.
+func newAuthority(admin files, cluster string) error {
 	key, keyText, err := newKey()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	now := time.Now()
 	template := &x509.Certificate{
@@ -71,10 +120,10 @@ func newAuthority(admin files, cluster string) (*authority, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	admin[CAFile], admin[caKeyFile] = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), keyText
-	return loadAuthority(admin)
+	return nil
 }
 
 func loadAuthority(admin files) (*authority, error) {
@@ -86,6 +135,9 @@ func loadAuthority(admin files) (*authority, error) {
 	if ca.now.After(ca.cert.NotAfter) {
 		return nil, fmt.Errorf("%w: %s/%s expired on %s; replace it and %s", ErrDir, AdminDir, CAFile, ca.cert.NotAfter.Format(time.DateOnly), caKeyFile)
 	}
+	if ca.clientNames, err = parseClientNames(admin.clientNames()); err != nil {
+		return nil, fmt.Errorf("%s/%s: %w", AdminDir, clientNamesFile, err)
+	}
 	return ca, nil
 }
 
@@ -96,8 +148,8 @@ func (a *authority) serverExpiry() time.Time {
 	return a.cert.NotAfter
 }
 
-// issue puts a certificate for the host and its proxy's remotingAccessAddr into the host's files. An existing private key is
-// kept, so that a running server never reads a certificate with the wrong key.
+// issue puts a certificate for the host, its proxy's remotingAccessAddr and the client names into the host's files. An existing
+// private key is kept, so that a running server never reads a certificate with the wrong key.
 func (a *authority) issue(f files, hostName string) error {
 	public, err := serverKey(f)
 	if err != nil {
@@ -112,7 +164,7 @@ func (a *authority) issue(f files, hostName string) error {
 		NotBefore: a.now.Add(-clockSkew), NotAfter: a.serverExpiry(), BasicConstraintsValid: true,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
-	for _, name := range []string{hostName, hostOf(proxy["remotingAccessAddr"])} {
+	for _, name := range append([]string{hostName, hostOf(proxy["remotingAccessAddr"])}, a.clientNames...) {
 		if ip := net.ParseIP(name); ip != nil {
 			template.IPAddresses = append(template.IPAddresses, ip)
 		} else if name != "" {

@@ -122,8 +122,11 @@ func checkName(name string) error {
 }
 
 func (s Spec) validate() error {
-	if s.Groups < 0 || s.Groups > groupsMax {
+	if s.Groups < 0 || s.Groups > groupsMax && s.groups == nil {
 		return fmt.Errorf("%w: --groups must be from 1 to %d; add further groups with --join", ErrSpec, groupsMax)
+	}
+	if s.ClientNames != nil && !s.Secure {
+		return fmt.Errorf("%w: --client-names are names in the certificates, which only a cluster with --secure has", ErrSpec)
 	}
 	return cmp.Or(checkName(s.Cluster), checkName(s.BrokerName), checkZones(s.Zones, len(s.Hosts)), checkDirs(s.ConfigDir, s.DataDir))
 }

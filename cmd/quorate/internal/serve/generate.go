@@ -34,6 +34,7 @@ func newGenerateKeyCommand() *cobra.Command {
 type generateFlags struct {
 	spec               clusterconf.Spec
 	dir, join, replace string
+	standbyOf          string
 	tierCredentials    string
 	renew              bool
 }
@@ -50,7 +51,9 @@ func newGenerateConfigCommand() *cobra.Command {
 			"--groups places several replica groups on three or more hosts; the first three also run the other roles. A host's further\n" +
 			"brokers get broker.NAME.conf, the unit quorate-broker@NAME, and ports in steps of ten.\n\n" +
 			"--join extends such a directory: with a replica group, a replacement host, a moved replica or renewed certificates. New\n" +
-			"servers get copies of existing files, with your edits. The command contacts no server, and can be repeated.",
+			"servers get copies of existing files, with your edits. The command contacts no server, and can be repeated.\n\n" +
+			"--standby-of writes a second cluster, with the replica groups, settings, CA and administrator of the first, and a mirror\n" +
+			"that copies its messages and users.",
 		Example: "  quorate generate config --hosts mq1,mq2,mq3 --secure\n" +
 			"  quorate generate config --hosts mq1,mq2,mq3 --secure --vip 192.0.2.100\n" +
 			"  quorate generate config --hosts mq1,mq2,mq3 --secure --tier-url s3://backups/mq --tier-credentials s3.yml\n" +
@@ -59,7 +62,8 @@ func newGenerateConfigCommand() *cobra.Command {
 			"  quorate generate config --join quorate-cluster --broker-name broker-b --hosts mq4,mq5,mq6\n" +
 			"  quorate generate config --join quorate-cluster --replace mq3=mq7\n" +
 			"  quorate generate config --join quorate-cluster --replace mq3=mq4 --broker-name broker-c\n" +
-			"  quorate generate config --join quorate-cluster --renew",
+			"  quorate generate config --join quorate-cluster --renew\n" +
+			"  quorate generate config --standby-of quorate-cluster --hosts mq4,mq5,mq6",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return cli.Usagef("unexpected argument %q: separate hosts with commas, as in --hosts a,b,c", args[0])
@@ -75,7 +79,7 @@ func newGenerateConfigCommand() *cobra.Command {
 	flags.StringSliceVar(&f.spec.Hosts, "hosts", nil, "three host names or IP addresses, separated by commas; more with --groups")
 	flags.IntVar(&f.spec.Groups, "groups", 1, "number of replica groups, named broker-a, broker-b and so on")
 	flags.StringSliceVar(&f.spec.Zones, "zones", nil, "the availability zone or rack of each of --hosts, or of the new host of --replace")
-	flags.StringVar(&f.dir, "dir", "quorate-cluster", "output directory")
+	flags.StringVar(&f.dir, "dir", "quorate-cluster", "output directory; with --standby-of, the default is "+standbyDirDefault)
 	flags.StringVar(&f.spec.Cluster, "cluster", "DefaultCluster", "cluster name")
 	flags.StringVar(&f.spec.BrokerName, "broker-name", "broker-a", "name of the replica group")
 	flags.StringVar(&f.spec.ConfigDir, "config-dir", "", "directory of these files on each host (default "+clusterconf.DefaultConfigDir+")")
@@ -85,6 +89,8 @@ func newGenerateConfigCommand() *cobra.Command {
 	flags.StringVar(&f.join, "join", "", "`directory` of an existing cluster; alone, adds the replica group --broker-name on --hosts")
 	flags.StringVar(&f.replace, "replace", "", "with --join: give a new host the roles of another, as `OLD=NEW`; with --broker-name, move only that broker")
 	flags.BoolVar(&f.renew, "renew", false, "with --join: issue new server certificates")
+	flags.StringVar(&f.standbyOf, "standby-of", "", "`directory` of an existing cluster, for which to write a standby on --hosts")
+	flags.StringSliceVar(&f.spec.ClientNames, "client-names", nil, "further `names` in the server certificates, such as a DNS name that clients use; also with --renew")
 	f.addTierFlags(cmd)
 	return cmd
 }
@@ -92,12 +98,16 @@ func newGenerateConfigCommand() *cobra.Command {
 func (f *generateFlags) run(cmd *cobra.Command) error {
 	given := cmd.Flags().Changed
 	switch {
+	case given("standby-of") && given("join"):
+		return cli.Usagef("--standby-of writes a new cluster, and --join extends one; give only one of them")
 	case !given("join") && (given("replace") || f.renew):
 		return cli.Usagef("--replace and --renew need --join DIR, the directory that generate config wrote for the cluster")
 	case given("vip") && f.spec.VIP == "":
 		return cli.Usagef("--vip needs an IP address")
 	case given("zones") && len(f.spec.Zones) == 0:
 		return cli.Usagef("--zones needs one zone per host, as in --zones a,b,c")
+	case given("standby-of"):
+		return f.createStandby(cmd)
 	case !given("join"):
 		return f.create(cmd)
 	case given("replace") && given("broker-name"):
@@ -110,9 +120,9 @@ func (f *generateFlags) run(cmd *cobra.Command) error {
 	return f.addGroup(cmd)
 }
 
-// checkJoinFlags refuses the flags that one form of --join would ignore.
+// checkJoinFlags refuses the flags that --standby-of, or one form of --join, would ignore.
 func checkJoinFlags(cmd *cobra.Command, form string, allowed ...string) error {
-	names := []string{"hosts", "dir", "cluster", "broker-name", "config-dir", "data-dir", "secure", "vip", "replace", "renew", "tier-url", "groups", "zones"}
+	names := []string{"hosts", "dir", "cluster", "broker-name", "config-dir", "data-dir", "secure", "vip", "replace", "renew", "tier-url", "groups", "zones", "client-names"}
 	for _, name := range slices.Concat(names, s3Flags) {
 		if cmd.Flags().Changed(name) && !slices.Contains(allowed, name) {
 			return cli.Usagef("--%s does not apply to %s, which takes the settings from the cluster's files; leave it out", name, form)
@@ -134,13 +144,8 @@ func (f *generateFlags) create(cmd *cobra.Command) error {
 		return err
 	}
 	result, err := clusterconf.Write(f.dir, f.spec)
-	switch {
-	case errors.Is(err, clusterconf.ErrSpec):
-		return err
-	case errors.Is(err, fs.ErrExist):
-		return fmt.Errorf("%w; nothing was written: move it away or choose another --dir, or use --join to add hosts to that cluster", err)
-	case err != nil:
-		return fmt.Errorf("%w; choose a writable directory with --dir", err)
+	if err != nil {
+		return explainWrite(err)
 	}
 	out := generated{Result: result, dir: f.dir}
 	if f.spec.Secure {
@@ -149,6 +154,17 @@ func (f *generateFlags) create(cmd *cobra.Command) error {
 		}
 	}
 	return out.emit(cmd, out.installText()+"\n\n"+out.administrationText(f.spec.Secure)+"\n\n"+out.clientText(f.spec))
+}
+
+// explainWrite adds a remedy to the failure to write a new cluster.
+func explainWrite(err error) error {
+	switch {
+	case errors.Is(err, clusterconf.ErrSpec), errors.Is(err, clusterconf.ErrDir):
+		return err
+	case errors.Is(err, fs.ErrExist):
+		return fmt.Errorf("%w; nothing was written: move it away or choose another --dir, or use --join to add hosts to that cluster", err)
+	}
+	return fmt.Errorf("%w; choose a writable directory with --dir", err)
 }
 
 func (f *generateFlags) addGroup(cmd *cobra.Command) error {
@@ -206,10 +222,10 @@ func (f *generateFlags) replaceHost(cmd *cobra.Command) error {
 }
 
 func (f *generateFlags) renewCertificates(cmd *cobra.Command) error {
-	if err := checkJoinFlags(cmd, "--renew", "renew"); err != nil {
+	if err := checkJoinFlags(cmd, "--renew", "renew", "client-names"); err != nil {
 		return err
 	}
-	result, err := clusterconf.Renew(f.join)
+	result, err := clusterconf.Renew(f.join, f.spec.ClientNames...)
 	if err != nil {
 		return err
 	}

@@ -77,3 +77,28 @@ func TestGenerateRefusesFlagsThatItWouldIgnore(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"d/a", "d/admin", "d/b", "d/c"}, all)
 }
+
+func TestStandbyGetsContextsForBothSites(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv(contexts.FileEnvironment, contexts.Off)
+	code, out := generateConfig(t, "--hosts a,b,c --secure --cluster prod")
+	require.Zero(t, code, out)
+	t.Setenv(contexts.FileEnvironment, filepath.Join(t.TempDir(), "contexts.yaml"))
+	for _, words := range []string{"--secure", "--cluster other", "--groups 2", "--broker-name g", "--join quorate-cluster", "--renew", "--standby-of missing"} {
+		code, out = generateConfig(t, "--standby-of quorate-cluster --hosts x,y,z "+words)
+		require.Equal(t, 2, code, "%s: %s", words, out)
+	}
+	code, out = generateConfig(t, "--standby-of quorate-cluster --hosts x,y,z")
+	require.Zero(t, code, out)
+	require.Contains(t, out, "scp -rp quorate-standby/$host")
+	require.Contains(t, out, "enable --now quorate-mirror")
+
+	saved, err := contexts.Load()
+	require.NoError(t, err)
+	require.Equal(t, "prod-standby", saved.Current)
+	source, err := saved.Get("prod")
+	require.NoError(t, err)
+	require.Equal(t, []string{"a:9876", "b:9876", "c:9876"}, source.NameServers)
+	require.Equal(t, saved.Contexts[0].Credentials, source.Credentials)
+	require.Empty(t, source.ClusterKeyFile, "the standby's key must not reach the first site")
+}

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -22,6 +23,7 @@ type generated struct {
 	clusterconf.Result
 	Context        string `json:"context,omitempty"`
 	ContextCurrent bool   `json:"context_current,omitempty"`
+	SourceContext  string `json:"source_context,omitempty"`
 
 	dir string
 }
@@ -45,15 +47,8 @@ func (g *generated) saveContext(cluster string) error {
 		Credentials: filepath.Join(admin, clusterconf.CredentialsFile), TLSConfig: filepath.Join(admin, clusterconf.TLSFile),
 		ClusterKeyFile: filepath.Join(admin, clusterconf.KeyFile),
 	}
-	base := strings.TrimLeft(cluster, "-")
-	if base == "" {
-		base = "cluster"
-	}
 	err = contexts.Update(func(f *contexts.File) error {
-		c.Name = base
-		for n := 2; slices.ContainsFunc(f.Contexts, func(o contexts.Context) bool { return o.Name == c.Name && !reflect.DeepEqual(o, c) }); n++ {
-			c.Name = fmt.Sprintf("%s-%d", base, n)
-		}
+		c = withFreeName(f, c, cluster)
 		if err := f.Add(c); err != nil {
 			return err
 		}
@@ -65,8 +60,43 @@ func (g *generated) saveContext(cluster string) error {
 	})
 	if err != nil {
 		return fmt.Errorf("the files are in %s, but no context was saved: %w\n  Correct that and run: quorate context add %s -n %s --proxy %s "+
-			"--credentials %s --tls-config %s --cluster-key-file %s", g.dir, err, base, shellWord(g.NameServers), shellWord(g.HostProxies),
+			"--credentials %s --tls-config %s --cluster-key-file %s", g.dir, err, contextName(cluster), shellWord(g.NameServers), shellWord(g.HostProxies),
 			shellWord(c.Credentials), shellWord(c.TLSConfig), shellWord(c.ClusterKeyFile))
+	}
+	return nil
+}
+
+func contextName(cluster string) string { return cmp.Or(strings.TrimLeft(cluster, "-"), "cluster") }
+
+// withFreeName names c after a cluster, with a number if a different context has that name.
+func withFreeName(f *contexts.File, c contexts.Context, cluster string) contexts.Context {
+	c.Name = contextName(cluster)
+	for n := 2; slices.ContainsFunc(f.Contexts, func(o contexts.Context) bool { return o.Name == c.Name && !reflect.DeepEqual(o, c) }); n++ {
+		c.Name = fmt.Sprintf("%s-%d", contextName(cluster), n)
+	}
+	return c
+}
+
+// saveSourceContext saves a context for the source of a standby, unless it has one. That uses the standby's copies of the CA and the
+// credentials, because the source's directory may be lost with its site.
+func (g *generated) saveSourceContext() error {
+	if g.Context == "" {
+		return nil
+	}
+	err := contexts.Update(func(f *contexts.File) error {
+		addrs := cli.SplitAddresses(g.Source.NameServers, "9876")
+		if i := slices.IndexFunc(f.Contexts, func(c contexts.Context) bool { return c.Has(addrs) }); i >= 0 {
+			g.SourceContext = f.Contexts[i].Name
+			return nil
+		}
+		c := withFreeName(f, contexts.Context{
+			NameServers: addrs, Credentials: g.adminFile(clusterconf.CredentialsFile), TLSConfig: g.adminFile(clusterconf.TLSFile),
+		}, g.Cluster)
+		g.SourceContext = c.Name
+		return f.Add(c)
+	})
+	if err != nil {
+		return fmt.Errorf("the files are in %s, but no context was saved for the first cluster: %w; add one with quorate context add", g.dir, err)
 	}
 	return nil
 }
