@@ -2,7 +2,12 @@
 
 package deploy
 
-import "github.com/stretchr/testify/require"
+import (
+	"slices"
+	"strings"
+
+	"github.com/stretchr/testify/require"
+)
 
 // checkConsoleLogin expects a console to show the brokers to another host, but only after a login as admin.
 func checkConsoleLogin(browser, console *host, password string) {
@@ -11,4 +16,14 @@ func checkConsoleLogin(browser, console *host, password string) {
 	require.Contains(browser.t, browser.sh(`token=$(curl -fsS $1/session | sed 's/.*"token":"\([^"]*\)".*/\1/')
 		cookie=$(curl -fsS -D - -o /dev/null $1/session -H "X-Quorate-Token: $token" --json "$2" | sed -n 's/^Set-Cookie: \([^;]*\).*/\1/p')
 		curl -fsS -b "$cookie" $1/nodes`, api, `{"user":"admin","password":"`+password+`"}`), "broker-a")
+}
+
+// checkConsoleInBrowser logs in to the console of a host as the administrator of its quorate-cluster.
+func checkConsoleInBrowser(h *host) {
+	browser := h.machine.base
+	browser.dir = h.t.TempDir()
+	tool(h.t, "go", "test", "-C", "test/browser", "-c", "-vet=off", "-tags", "deploy", "-o", browser.dir+"/browser.test")
+	password := h.sh(`sed -n "s/^secretKey: '\(.*\)'/\1/p" quorate-cluster/admin/admin.yml`)
+	browser.env = append(slices.Clip(browser.env), "HOME="+browser.dir, "CI=1", "ADMIN_PASSWORD="+strings.TrimSpace(password))
+	require.Contains(h.t, browser.sh("./browser.test -test.v -test.run '^TestDeployedConsole$'"), "--- PASS: TestDeployedConsole")
 }

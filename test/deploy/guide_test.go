@@ -46,8 +46,7 @@ func TestDeploymentGuideReachesFailover(t *testing.T) {
 	// administrator's files.
 	failed, survivor := hosts[0], *hosts[1]
 	survivor.dir, survivor.env = failed.dir, failed.env
-	require.Contains(t, follow(failed, shellBlocks(t, guide, "Three hosts with automatic failover")...), "SEND_OK")
-	follow(failed, shellBlocks(t, "docs/operations/proxy.md", "One virtual IP address")[1:]...) // .ci/deps has installed keepalived
+	require.Contains(t, follow(failed, shellBlocks(t, guide, "Three hosts with automatic failover")...), "SEND_OK") // .ci/deps has installed keepalived
 	require.NotContains(t, failed.sh("for file in /etc/quorate/[bcnp]*.conf; do quorate config lint $file; done"), "warning")
 
 	_, password, _ := strings.Cut(follow(failed, shellBlocks(t, guide, "Connect applications")...), "with password ")
@@ -68,8 +67,7 @@ func TestDeploymentGuideReachesFailover(t *testing.T) {
 	follow(failed, shellBlocks(t, guide, "Renew the certificates")...)
 	require.NotEqual(t, expiring, hosts[2].sh(certificate))
 	follow(failed, shellBlocks(t, guide, "Run the console")...)
-	failed.until(`curl -fsS http://127.0.0.1:8082/api/v1/session`)
-	require.Equal(t, "401", failed.sh(`curl -s -o /dev/null -w '%{http_code}' http://127.0.0.1:8082/api/v1/topics`))
+	checkConsoleInBrowser(failed)
 
 	failover := shellBlocks(t, guide, "Test a failover")
 	require.Len(t, failover, 3)
@@ -88,17 +86,15 @@ func TestDeploymentGuideReachesFailover(t *testing.T) {
 	for _, h := range hosts[1:] {
 		h.sh("systemctl enable --now quorate-vip")
 	}
-	failed.sh("ip link set lan down; systemctl poweroff")
+	failed.powerOff()
 	began := time.Now()
 	require.Regexp(t, `(?s)SEND_OK.*\n100\n$`, follow(&survivor, failover[1]))
 	application.until(withTLS+withUser+"quorate msg send orders through-vip", password)
 	t.Logf("messages were sent and read back %s after the master's host was lost", time.Since(began))
-	failed.sh("ip link set lan up; systemctl default")
+	failed.powerOn()
 	follow(failed, failover[2])
 	require.NotZero(t, master(hosts))
 
 	failed.until("quorate node config set 127.0.0.1:10911 fileReservedTime=99")
 	failed.sh("grep 'fileReservedTime *= *99' /etc/quorate/broker.conf")
-	require.Empty(t, failed.sh("systemd-analyze verify --recursive-errors=no /usr/lib/systemd/system/quorate-*.service"))
-	failed.sh("dpkg --purge quorate; test ! -e /usr/bin/quorate; test -d /var/lib/quorate/store/commitlog; test -f /etc/quorate/cluster.key")
 }

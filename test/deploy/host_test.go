@@ -33,6 +33,7 @@ type host struct {
 	env  []string // their whole environment
 
 	patience time.Duration // for each script
+	machine  *machine      // nil without systemd
 }
 
 // server is a background process of a host.
@@ -108,10 +109,12 @@ func (h *host) as(user string) *host {
 }
 
 func (h *host) spawn(argv ...string) *process.Process {
-	p, err := process.Start(process.Spec{Name: h.name, Path: "nsenter", Args: slices.Concat([]string{
-		"--target", h.pid, "--net", "--mount", "--pid=/proc/" + h.pid + "/ns/pid_for_children", "--setuid", h.user, "--setgid", h.user,
-		"env", "-i", "--default-signal", "-C", h.dir,
-	}, h.env, argv)})
+	enter := []string{"--target", h.pid, "--net", "--mount", "--pid=/proc/" + h.pid + "/ns/pid_for_children"}
+	if h.machine != nil {
+		enter = []string{"--target", h.machine.init(h.t), "--net", "--mount", "--pid", "--uts", "--ipc", "--cgroup"}
+	}
+	p, err := process.Start(process.Spec{Name: h.name, Path: "nsenter", Args: slices.Concat(enter,
+		[]string{"--setuid", h.user, "--setgid", h.user, "env", "-i", "--default-signal", "-C", h.dir}, h.env, argv)})
 	require.NoError(h.t, err)
 	return p
 }

@@ -44,15 +44,9 @@ func TestManualUnderLoad(t *testing.T) {
 	require.Regexp(t, `(?s)refuse.*broker-b`, step(scaling, "Spread a topic"))
 	require.Zero(t, fifo.ExitCode())
 
-	const processes = "cat /run/quorate-*.pid"
-	survivors := func() (pids string) {
-		for _, h := range s.named("mq1 mq2 mq4 mq5 mq6") {
-			pids += h.sh(processes)
-		}
-		return pids
-	}
+	survivors := func() []string { return s.pids("mq1 mq2 mq4 mq5 mq6", "quorate-*") }
 	before := survivors()
-	s.hosts["mq3"].sh("ip link set lan down; systemctl poweroff")
+	s.hosts["mq3"].powerOff()
 	require.NotContains(t, step(maintenance, "Replace a host"), "unreachable")
 
 	key := admin.sh("cat quorate-cluster/admin/cluster.key")
@@ -75,7 +69,7 @@ func TestManualUnderLoad(t *testing.T) {
 	apps.requireDelivery()
 
 	for _, h := range s.named("mq1 mq2 mq4 mq5 mq6 mq7") {
-		require.NotContains(t, h.sh("grep -h component=audit /run/*.log || true"), "access denied", h.name)
+		require.NotContains(t, h.sh("journalctl -q | grep component=audit || true"), "access denied", h.name)
 	}
 
 	admin.sh("quorate group reset audit --topic orders --to end --yes")

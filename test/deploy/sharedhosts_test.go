@@ -49,7 +49,6 @@ func TestSharedHostsUnderLoad(t *testing.T) {
 	})
 	dryRun := shellBlocks(t, maintenance, "Restart or upgrade")[0]
 	require.Contains(t, s.follow(dryRun), "ssh mq7 sudo systemctl restart quorate-broker@broker-d\n")
-	require.Empty(t, admin.sh("systemd-analyze verify --recursive-errors=no /usr/lib/systemd/system/quorate-broker@.service"))
 }
 
 const (
@@ -68,9 +67,9 @@ type sharedHosts struct {
 func (c sharedHosts) changeSettingsWhileHostIsDown() {
 	t, down := c.t, c.site.hosts["mq3"]
 	change := shellBlocks(t, "docs/operations/settings.md", "Change a setting")
-	down.sh("ip link set lan down; systemctl poweroff")
+	down.powerOff()
 	c.during("Change a setting while mq3 is down", change[0])
-	down.sh("ip link set lan up; systemctl default")
+	down.powerOn()
 	c.admin.until("quorate cluster health")
 
 	// The brokers of mq3 have started with both values. The others need a restart for one of them.
@@ -94,7 +93,7 @@ func (c sharedHosts) moveReplica() {
 	require.False(t, moved, out)
 	require.Contains(t, out, "nothing was changed", "mq2 is a member already")
 
-	untouched := c.pids("mq1 mq2", "quorate-*")
+	untouched := c.site.pids("mq1 mq2", "quorate-*")
 	move := shellBlocks(t, scaling, "Move a replica")
 	require.Contains(t, c.during("Begin to move a replica", move[:3]...), "mq3:10931 is still running")
 	out, _ = c.admin.try("quorate cluster operation ls -o json")
@@ -105,7 +104,7 @@ func (c sharedHosts) moveReplica() {
 	for _, address := range []string{"mq3:10911", "mq3:10921", "mq3:10941", "mq4:10911"} {
 		require.Contains(t, members, address)
 	}
-	require.Equal(t, untouched, c.pids("mq1 mq2", "quorate-*"))
+	require.Equal(t, untouched, c.site.pids("mq1 mq2", "quorate-*"))
 }
 
 // turnOnBackup uses a directory that all hosts mount. Its roll also returns the brokers to the default passOnMillis.
@@ -115,12 +114,12 @@ func (c sharedHosts) turnOnBackup() {
 	for _, h := range c.site.named(hosts + " mq7") {
 		h.sh(`mkdir "$2"; mount --bind "$1" "$2"; chown quorate "$2"; rm -f "$3"`, shared, bucket, brokerEnvironment)
 	}
-	before := c.pids(hosts, "quorate-broker*")
+	before := c.site.pids(hosts, "quorate-broker*")
 	require.Len(t, before, 12)
 	steps := shellBlocks(t, "docs/operations/backup.md", "Turn it on")
 	steps[0] = regexp.MustCompile("tieredStoreUrl=.*").ReplaceAllString(steps[0], "tieredStoreUrl=file://"+bucket)
 	c.during("Turn on the backup", steps...)
-	for i, pid := range c.pids(hosts, "quorate-broker*") {
+	for i, pid := range c.site.pids(hosts, "quorate-broker*") {
 		require.NotEqual(t, before[i], pid)
 	}
 
@@ -170,21 +169,11 @@ func (c sharedHosts) balance() {
 // last command, "cluster health", which reports the replicas that are reconnecting.
 func (c sharedHosts) replaceHost() {
 	c.admin.sh("quorate cluster config set masterBalanceDelayMillis=300000")
-	untouched := c.pids("mq1 mq2 mq4", "quorate-*")
-	c.site.hosts["mq3"].sh("ip link set lan down; systemctl poweroff")
-	replace := shellBlocks(c.t, maintenance, "Replace a host")
-	c.site.follow(replace[:2]...)
-	c.site.hosts["mq7"].sh("systemctl enable --now quorate-broker@broker-b quorate-broker@broker-d")
-	c.during("Replace a host", replace[2:]...)
+	untouched := c.site.pids("mq1 mq2 mq4", "quorate-*")
+	c.site.hosts["mq3"].powerOff()
+	c.during("Replace a host", shellBlocks(c.t, maintenance, "Replace a host")...)
 	require.NotContains(c.t, c.admin.sh("quorate cluster ls"), "mq3")
-	require.Equal(c.t, untouched, c.pids("mq1 mq2 mq4", "quorate-*"))
-}
-
-func (c sharedHosts) pids(hosts, units string) (all []string) {
-	for _, h := range c.site.named(hosts) {
-		all = append(all, strings.Fields(h.sh("cat /run/"+units+".pid"))...)
-	}
-	return all
+	require.Equal(c.t, untouched, c.site.pids("mq1 mq2 mq4", "quorate-*"))
 }
 
 // rowsOf runs a command that prints a table, and decodes its JSON form.

@@ -10,13 +10,15 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-// site is a network of hosts as the manual assumes them: each has the deb in its home directory, and reaches the others with ssh.
+// site is a network of hosts as the manual assumes them: each runs systemd, has the deb in its home directory, and reaches the
+// others with ssh. A host whose name does not begin with mq is for clients, and has no systemd.
 type site struct {
 	t     *testing.T
 	hosts map[string]*host
@@ -29,9 +31,13 @@ func newSite(t *testing.T, names ...string) site {
 		h.sh(`mkdir "$1"; cp "$2" "$1"; cp "$3"/* /usr/local/bin`, home, artifact(t, "*_"+runtime.GOARCH+".deb"), repo(t, "test/deploy/testdata/bin"))
 		h.dir, h.env = home, append(h.env, "HOME="+home)
 		s.hosts[h.name] = h
+		if !strings.HasPrefix(h.name, "mq") {
+			continue
+		}
+		withSystemd(h)
 		t.Cleanup(func() {
-			if t.Failed() {
-				out, _ := h.try("grep -hE 'level=(WARN|ERROR)|panic' /run/*.log | grep -v 'port is open' | sort | tail -n 20")
+			if t.Failed() && h.machine.boot != nil {
+				out, _ := h.try("journalctl -q -p warning | grep -v 'port is open' | tail -n 20")
 				t.Logf("%s:\n%s", h.name, out)
 			}
 		})
@@ -48,7 +54,7 @@ func newSite(t *testing.T, names ...string) site {
 func (s site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	command, err := io.ReadAll(r.Body)
 	h := s.hosts[r.Host]
-	if err != nil || h == nil {
+	if err != nil || h == nil || h.machine != nil && h.machine.boot == nil {
 		http.Error(w, "cannot connect to "+r.Host, http.StatusBadGateway)
 		return
 	}
@@ -82,4 +88,13 @@ func (s site) follow(blocks ...string) (output string) {
 		}
 	}
 	return output
+}
+
+// pids returns the main processes of the running units that match a pattern.
+func (s site) pids(hosts, units string) (all []string) {
+	for _, h := range s.named(hosts) {
+		all = append(all, slices.DeleteFunc(h.property("MainPID", units+".service"), func(pid string) bool { return pid == "0" })...)
+	}
+	require.NotEmpty(s.t, all)
+	return all
 }
