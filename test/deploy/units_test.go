@@ -92,7 +92,13 @@ func TestStartFailsOnAnInvalidConfiguration(t *testing.T) {
 		h.sh(`sed -i.good "$2" "$1"`, c.file, c.edit)
 		h.fails("systemctl start $1", unit)
 		h.awaitJournal("err", unit, c.cause)
-		h.sh(`mv "$2.good" "$2"; systemctl restart $1; systemctl is-active $1; systemctl stop $1`, unit, c.file)
+		h.sh(`mv "$2.good" "$2"; systemctl restart $1`, unit, c.file)
+		if unit == "quorate-mirror" { // it exits, because its source does not exist
+			h.awaitJournal("err", unit, "mq9")
+		} else {
+			h.sh("systemctl is-active $1", unit)
+		}
+		h.sh("systemctl stop $1", unit)
 	}
 	for _, unit := range []string{"quorate-console", "quorate-standalone"} {
 		h.sh("echo QUORATE_ARGS=--no-such-flag >/etc/default/$1", unit)
