@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/testkit/lacking"
@@ -92,18 +91,16 @@ func (m *machine) kill(t *testing.T) {
 
 // removeCgroup waits until the processes of a cgroup are gone.
 func removeCgroup(t *testing.T, root string) {
-	require.EventuallyWithT(t, func(t *assert.CollectT) {
-		var dirs []string
-		require.NoError(t, filepath.WalkDir(root, func(name string, e fs.DirEntry, err error) error {
-			if err == nil && e.IsDir() {
-				dirs = append(dirs, name)
-			}
-			return err
-		}))
-		for _, dir := range slices.Backward(dirs) {
-			require.NoError(t, os.Remove(dir))
+	var dirs []string
+	require.NoError(t, filepath.WalkDir(root, func(name string, e fs.DirEntry, err error) error {
+		if err == nil && e.IsDir() {
+			dirs = append(dirs, name)
 		}
-	}, patience, 50*time.Millisecond)
+		return err
+	}))
+	for _, dir := range slices.Backward(dirs) {
+		require.Eventually(t, func() bool { return os.Remove(dir) == nil }, patience, 10*time.Millisecond, "cannot remove the cgroup %s", dir)
+	}
 }
 
 // property returns one of systemd's properties for each unit that matches a pattern.
