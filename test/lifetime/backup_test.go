@@ -261,7 +261,10 @@ func (b *backups) restore(r *rand.Rand) bool {
 	}
 	var o tiered.Options
 	if r.IntN(2) == 0 {
-		if outcome, err := b.operator().BackUpNow(b.Context()); err != nil {
+		// Killing another broker of its host resets the master's connections, and it is unlisted until it registers again.
+		if !poll(recoveryTime, func() bool { _, err := b.operator().Master(b.Context()); return err == nil }) {
+			b.violate(backupRule, "the NameServers list no master of %s", b.name)
+		} else if outcome, err := b.operator().BackUpNow(b.Context()); err != nil {
 			b.violate(backupRule, "backup now: %v", err)
 		} else if outcome.RestorePoint {
 			o.At = time.UnixMilli(outcome.Time)
