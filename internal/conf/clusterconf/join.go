@@ -41,14 +41,19 @@ func Join(dir, group string, hostNames []string, p Placement) (Result, error) {
 	return c.describe(placed[len(placed)-1].member), nil
 }
 
-// modelBroker checks that a new group, if one is named, fits into the cluster, and returns the first broker.
+// modelBroker checks that the new group fits into the cluster, and returns the first broker.
 func (c *cluster) modelBroker(group string, hosts []host) (brokerModel, error) {
 	for _, m := range c.members {
-		if group != "" && m.fileOf(group) != "" && !slices.Contains(hosts, m.host) {
+		if m.fileOf(group) != "" && !slices.Contains(hosts, m.host) {
 			return brokerModel{}, fmt.Errorf("%w: the replica group %s exists, with the host %s; choose another --broker-name or, "+
 				"if that group is retired and forgotten, delete its brokers' files", ErrSpec, group, m.name)
 		}
 	}
+	return c.firstBroker()
+}
+
+// firstBroker returns the broker whose files are copied. It fails if another broker disagrees with them.
+func (c *cluster) firstBroker() (brokerModel, error) {
 	i := slices.IndexFunc(c.members, func(m member) bool { return m.broker() != nil })
 	if i < 0 {
 		return brokerModel{}, fmt.Errorf("%w: %s has no HOST/%s to copy; restore one", ErrDir, c.dir, brokerFile)

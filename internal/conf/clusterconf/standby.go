@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/conf/keydoc"
 )
 
 // MirrorFile is in the directory of a standby's first host, and has the arguments of the unit quorate-mirror.
@@ -39,7 +39,7 @@ func WriteStandby(dir, sourceDir string, s Spec) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	model, err := source.modelBroker("", nil)
+	model, err := source.firstBroker()
 	if err != nil {
 		return Result{}, err
 	}
@@ -138,7 +138,7 @@ func (c *cluster) inheritFile(file string, text []byte, own, theirs map[string]s
 		value, set := theirs[key]
 		switch {
 		case value == own[key], slices.Contains(siteKeys, key), isTierKey(key), path.IsAbs(value) && own[key] != "":
-		case file == proxyFile && (path.IsAbs(value) || protectsProxy.MatchString(key)), file != proxyFile && !isClusterKey(key):
+		case file == proxyFile && (path.IsAbs(value) || protectsProxy.MatchString(key)), file != proxyFile && !clustersettings.Shared(key):
 			role, _ := UnitCommand(cmp.Or(BrokerUnit(file), "proxy"))
 			c.warn("%s differs from the first cluster's %s, and was not copied; check that key in the standby's files", key, role)
 		case set:
@@ -148,11 +148,6 @@ func (c *cluster) inheritFile(file string, text []byte, own, theirs map[string]s
 		}
 	}
 	return conf.Edit(text, changed)
-}
-
-// isClusterKey reports whether all brokers can have the same value.
-func isClusterKey(key string) bool {
-	return slices.ContainsFunc(keydoc.All(), func(e keydoc.Entry) bool { return e.Key == key && e.Scope == keydoc.Cluster })
 }
 
 // addMirror gives the first host the files of the mirror. The administrator's account is the same in both clusters.
