@@ -67,6 +67,7 @@ func TestDeploymentGuideReachesFailover(t *testing.T) {
 	follow(failed, shellBlocks(t, guide, "Renew the certificates")...)
 	require.NotEqual(t, expiring, hosts[2].sh(certificate))
 	follow(failed, shellBlocks(t, guide, "Run the console")...)
+	require.Equal(t, "401", failed.sh(`curl -s -o /dev/null -w '%{http_code}' http://127.0.0.1:8082/api/v1/topics`))
 	checkConsoleInBrowser(failed)
 
 	failover := shellBlocks(t, guide, "Test a failover")
