@@ -46,10 +46,16 @@ func (s *session) problems() []string {
 
 // Run copies until ctx ends or every replica group is promoted. It fails only if it cannot start.
 func Run(ctx context.Context, cfg Config) error {
+	return RunNotifying(ctx, cfg, func() error { return nil })
+}
+
+// RunNotifying is Run with a call of started, once both clusters have responded and neither has refused the mirror. It does not wait
+// for replica groups that are still without a master.
+func RunNotifying(ctx context.Context, cfg Config, started func() error) error {
 	shared := cfg.newSession()
 	s, err := cfg.discover(ctx, shared)
 	if err == nil {
-		err = cfg.start(ctx, shared, s.paired())
+		err = cfg.start(ctx, shared, s.paired(), sync.OnceValue(started))
 	}
 	if err == nil {
 		cfg.follow(ctx, shared, s)
@@ -75,7 +81,7 @@ func (cfg *Config) discover(ctx context.Context, shared *session) (sides, error)
 }
 
 // start returns once a replica group is ready to be copied. The others are left to their copiers.
-func (cfg *Config) start(ctx context.Context, shared *session, names []string) error {
+func (cfg *Config) start(ctx context.Context, shared *session, names []string, started func() error) error {
 	if len(names) == 0 {
 		return errors.New(strings.Join(shared.problems(), "\n"))
 	}
@@ -85,7 +91,13 @@ func (cfg *Config) start(ctx context.Context, shared *session, names []string) e
 			copiers = append(copiers, newCopier(cfg, name, shared))
 		}
 		final, err := attempt(ctx, copiers)
-		if final || !lifecycle.Sleep(ctx, roundPeriod) {
+		if final && err != nil {
+			return err
+		}
+		if err := started(); err != nil || final {
+			return err
+		}
+		if !lifecycle.Sleep(ctx, roundPeriod) {
 			return err
 		}
 		if err.Error() != last {

@@ -92,11 +92,12 @@ func TestStartFailsOnAnInvalidConfiguration(t *testing.T) {
 		h.sh(`sed -i.good "$2" "$1"`, c.file, c.edit)
 		h.fails("systemctl start $1", unit)
 		h.awaitJournal("err", unit, c.cause)
-		h.sh(`mv "$2.good" "$2"; systemctl restart $1`, unit, c.file)
-		if unit == "quorate-mirror" { // it exits, because its source does not exist
+		h.sh(`mv "$1.good" "$1"`, c.file)
+		if unit == "quorate-mirror" { // its source does not exist
+			h.fails("systemctl restart $1", unit)
 			h.awaitJournal("err", unit, "mq9")
 		} else {
-			h.sh("systemctl is-active $1", unit)
+			h.sh("systemctl restart $1; systemctl is-active $1", unit)
 		}
 		h.sh("systemctl stop $1", unit)
 	}
@@ -128,6 +129,16 @@ func TestUnitsRestartAfterEveryCrashAndFailedStart(t *testing.T) {
 		running()
 	}
 	h.awaitJournal("err", "quorate-broker", "SIGSEGV")
+
+	// The limit is enough to load the binary, but not for its heap.
+	const starve = "/etc/systemd/system/quorate-.service.d/memory.conf"
+	h.write(starve, "[Service]\nLimitDATA=50000000\n")
+	h.fails("systemctl daemon-reload; systemctl restart $1", all)
+	for unit := range strings.FieldsSeq(all) {
+		h.awaitJournal("err", unit, "fatal error")
+	}
+	h.sh("rm $1; systemctl daemon-reload", starve)
+	running()
 }
 
 func TestTemplateUnitDiffersOnlyInItsFiles(t *testing.T) {

@@ -150,11 +150,8 @@ func newMirrorRun() *cobra.Command {
 				if err := cli.Confirm(cmd, yes || !access, "replace the target's users, rules and quotas, except its superusers"); err != nil {
 					return err
 				}
-				if err := systemd.Ready(); err != nil {
-					return err
-				}
 				trim.TuneForCopying()
-				return mirror.Run(ctx, cfg)
+				return mirror.RunNotifying(ctx, cfg, systemd.Ready)
 			})
 		},
 	}
