@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -55,6 +56,7 @@ func newControllersStatus() *cobra.Command {
 				}
 				members := controlledBrokers(set)
 				addVersions(ctx, a, members)
+				markReplaced(ctx, a, members)
 				return printControllers(cmd, controllersReport{s, set.Leader, members})
 			})
 		},
@@ -106,6 +108,20 @@ func controlledBrokers(set admin.ControllerSet) []brokerIdentity {
 	return all
 }
 
+// markReplaced marks the former ids of a broker that got an empty store. They have its address, and only it knows which id is current.
+func markReplaced(ctx context.Context, a *admin.Client, all []brokerIdentity) {
+	ctx, cancel := context.WithTimeout(ctx, identityTimeout)
+	defer cancel()
+	for i, b := range all {
+		if !slices.ContainsFunc(all, func(other brokerIdentity) bool { return other.Address == b.Address && other.ID != b.ID }) {
+			continue
+		}
+		if s, err := a.HAState(ctx, b.Address); err == nil && s.Broker == b.Broker && s.BrokerID > 0 && s.BrokerID != b.ID {
+			all[i].ReplacedBy, all[i].Version = s.BrokerID, ""
+		}
+	}
+}
+
 // controllersReport is one Controller's view, with the brokers as the leader knows them.
 type controllersReport struct {
 	protocol.ControllerState
@@ -121,10 +137,21 @@ func printControllers(cmd *cobra.Command, r controllersReport) error {
 		return err
 	}
 	t := cli.NewTable("broker", "id", "role", "address", "version")
+	var remedies []string
 	for _, b := range r.Brokers {
-		t.Add(b.Broker, b.ID, b.Role, b.Address, cmp.Or(b.Version, "unreachable"))
+		if b.ReplacedBy == 0 {
+			t.Add(b.Broker, b.ID, b.Role, b.Address, cmp.Or(b.Version, "unreachable"))
+			continue
+		}
+		t.Add(b.Broker, b.ID, "replaced", b.Address, "-")
+		remedies = append(remedies, fmt.Sprintf("id %d has replaced id %d at %s; remove the old one with %s",
+			b.ReplacedBy, b.ID, b.Address, operation.Command("node", "forget", b.Broker, "--id", fmt.Sprint(b.ID))))
 	}
-	return errors.Join(cli.Say(cmd, ""), t.Print(cmd))
+	err := errors.Join(cli.Say(cmd, ""), t.Print(cmd))
+	for _, remedy := range remedies {
+		cli.Note(cmd, "%s", remedy)
+	}
+	return err
 }
 
 // noController says of an address where nothing listens that it was to be a Controller's. No NameServer was asked.

@@ -20,6 +20,8 @@ type brokerIdentity struct {
 	Role    string `json:"role"`
 	Address string `json:"address"` // the client address
 	Version string `json:"version"` // empty if the broker is unreachable
+	// ReplacedBy is the id of the broker that now has this one's address.
+	ReplacedBy int64 `json:"replacedBy,omitempty"`
 }
 
 // addVersions asks each broker for its version, and leaves it empty for those that do not respond.
