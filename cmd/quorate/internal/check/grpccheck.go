@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
@@ -91,6 +92,14 @@ func probeGRPC(ctx context.Context, cmd *cobra.Command, addr string) error {
 	return withGRPC(cmd, addr, func(c *grpcclient.Client) error { return c.Health(ctx) })
 }
 
+// grpcRemedyFor tells an endpoint that closed a plain connection from one that is unreachable. gRPC reports that only as text.
+func grpcRemedyFor(cmd *cobra.Command, err error) string {
+	if cfg, cfgErr := grpcConfig(cmd, ""); cfgErr == nil && cfg.TLS == nil && strings.Contains(err.Error(), "server preface") {
+		return cli.TLSHint
+	}
+	return grpcRemedy
+}
+
 // checkGRPC fails only for the endpoint of --grpc: a site without gRPC clients need not publish a broker's endpoint.
 func (d *diagnosis) checkGRPC(ctx context.Context, cmd *cobra.Command) {
 	severity := "warn"
@@ -106,7 +115,7 @@ func (d *diagnosis) checkGRPC(ctx context.Context, cmd *cobra.Command) {
 		case errors.Is(err, grpcclient.ErrNotServing):
 			d.add(severity, "gRPC "+addr, err.Error(), "check its namesrvAddr, and that a broker is registered there")
 		default:
-			d.add(severity, "gRPC "+addr, err.Error(), grpcRemedy)
+			d.add(severity, "gRPC "+addr, err.Error(), grpcRemedyFor(cmd, err))
 		}
 	}
 }
@@ -130,7 +139,7 @@ func (t *trial) grpc(ctx context.Context) (addr string, err error) {
 	}
 	if addr = addrs[0]; grpcFlag(t.cmd) == "" {
 		if err := probeGRPC(ctx, t.cmd, addr); err != nil {
-			return "", t.skipGRPC(fmt.Sprintf("%s: %v; %s", addr, err, grpcRemedy))
+			return "", t.skipGRPC(fmt.Sprintf("%s: %v; %s", addr, err, grpcRemedyFor(t.cmd, err)))
 		}
 	}
 	if err := t.createTopic(ctx, tryGRPCName); err != nil {
