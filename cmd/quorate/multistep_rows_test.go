@@ -105,7 +105,7 @@ config explain, config lint, config reference, config show, console passwd, cont
 controller, controllers add, controllers promote, controllers recover, controllers remove, controllers status, doctor, drain,
 drill, errors, event list, generate config, generate key, group clone, group config, group create, group delete, group lag,
 group ls, group members, group modes, group reset, group set-mode, group skip, group update, ha watch, ha whatif,
-ha why-not-writable, kv delete, kv get, kv set, mirror run, mirror status, msg consume, msg delayed, msg dlq export, msg dlq ls,
+ha why-not-writable, helm-hook check, helm-hook roll, kv delete, kv get, kv set, mirror run, mirror status, msg consume, msg delayed, msg dlq export, msg dlq ls,
 msg dlq resend, msg get, msg parked ls, msg parked resend, msg query, msg recall, msg send, msg tail, msg trace, namesrv,
 node clean, node config diff, node config get, node config set, node drain, node forget, node ls, node status, proxy,
 quota delete, quota ls, quota set, standalone, store dump, store export-rocketmq, store inspect, store repair, store verify,

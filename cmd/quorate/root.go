@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/check"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/cmd/quorate/internal/helmhook"
 	"github.com/quorate/quorate/cmd/quorate/internal/manage"
 	"github.com/quorate/quorate/cmd/quorate/internal/serve"
 	"github.com/quorate/quorate/internal/buildinfo"
@@ -43,7 +44,7 @@ func newRoot() *cobra.Command {
 	addHelpGroup(root, "Replication and failover", manage.NewHACommand(), controllers, manage.NewMirrorCommand(), manage.NewDrainCommand(), manage.NewAckCommand(), manage.NewEventCommand())
 	addHelpGroup(root, "Configuration and storage", serve.NewConfigCommand(), serve.NewGenerateCommand(), serve.NewUpgradeCommand(), manage.NewStoreCommand(), newBackup())
 	addHelpGroup(root, "Testing and diagnosis", check.NewTryCommand(), check.NewDoctorCommand(), check.NewBenchCommand(), check.NewDrillCommand(), check.NewErrorsCommand())
-	root.AddCommand(tier, newReferenceCommand(), newVersion())
+	root.AddCommand(tier, helmhook.NewCommand(), newReferenceCommand(), newVersion())
 	cli.Unify(root)
 	return root
 }

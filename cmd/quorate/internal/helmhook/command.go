@@ -1,0 +1,87 @@
+// Package helmhook has the commands of the Helm chart's hooks: the check before a release changes anything, and the replacement of its
+// pods afterwards. They run in a pod of the release and keep no state. See docs/adr/0048-helm-hooks.md.
+package helmhook
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/inventory"
+)
+
+// release is one installation of the chart.
+type release struct {
+	api     *api
+	cluster inventory.Cluster
+}
+
+// NewCommand returns `quorate helm-hook`. It is hidden, because only the chart runs it.
+func NewCommand() *cobra.Command {
+	cmd := cli.Noun("helm-hook", "Check and roll out a release of the Helm chart; its hooks run this", newCheck(), newRoll())
+	cmd.Hidden = true
+	cli.AddTargetFlag(cmd)
+	cmd.PersistentFlags().String("namespace", "", "the release's namespace (required)")
+	cmd.PersistentFlags().String("release", "", "the release's name (required)")
+	return cmd
+}
+
+func newCheck() *cobra.Command {
+	var sizes map[string]int
+	cmd := &cobra.Command{
+		Use: "check --size COMPONENT=PODS...", Short: "Fail if a release would remove servers that the cluster needs", Args: cobra.NoArgs,
+		Example: "  quorate helm-hook check --namespace default --release mq --size namesrv=3,controller=3,broker-a=3",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			api, err := connect(cmd)
+			if err != nil {
+				return err
+			}
+			now, err := api.objects(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if err := checkShrinking(now, sizes); err != nil {
+				return err
+			}
+			removed := removedGroups(now, sizes)
+			if len(removed) == 0 { // a first installation has no cluster key yet
+				return nil
+			}
+			return cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
+				groups, err := inventory.Read(ctx, c.Cluster)
+				return checkRetired(removed, groups, err)
+			})
+		},
+	}
+	cmd.Flags().StringToIntVar(&sizes, "size", nil, "the number of pods of each StatefulSet in the new release")
+	return cmd
+}
+
+func newRoll() *cobra.Command {
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use: "roll", Short: "Replace outdated pods one at a time, in the safe order", Args: cobra.NoArgs,
+		Example: "  quorate helm-hook roll --namespace default --release mq",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			api, err := connect(cmd)
+			if err != nil {
+				return err
+			}
+			return cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
+				return release{api, c.Cluster}.roll(ctx, timeout, func(text string) { cli.Note(cmd, "%s", text) })
+			})
+		},
+	}
+	cmd.Flags().DurationVar(&timeout, "timeout", 10*time.Minute, "limit for each wait for a pod")
+	return cmd
+}
+
+func connect(cmd *cobra.Command) (*api, error) {
+	namespace, name := cli.OptionalFlag(cmd, "namespace"), cli.OptionalFlag(cmd, "release")
+	if namespace == "" || name == "" {
+		return nil, cli.Usagef("give --namespace and --release")
+	}
+	return inCluster(namespace, name)
+}

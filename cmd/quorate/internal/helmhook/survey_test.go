@@ -1,0 +1,99 @@
+package helmhook
+
+import (
+	"encoding/json"
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/protocol"
+)
+
+// brokerPods has a StatefulSet of five brokers: ready, unready, crashing, terminating and missing.
+func brokerPods(t *testing.T) (o objects) {
+	require.NoError(t, json.Unmarshal([]byte(`[{"metadata": {"name": "mq-a", "generation": 2, "labels": {"app.kubernetes.io/component": "a"}},
+		"spec": {"replicas": 5}, "status": {"observedGeneration": 2, "updateRevision": "new"}}]`), &o.sets))
+	const spec = `"spec": {"containers": [{"name": "sidecar"}, {"name": "broker"}]}`
+	require.NoError(t, json.Unmarshal([]byte(`[
+		{"metadata": {"name": "mq-a-0", "labels": {"controller-revision-hash": "new"}}, `+spec+`, "status": {"conditions": [{"type": "Ready", "status": "True"}]}},
+		{"metadata": {"name": "mq-a-1"}, `+spec+`, "status": {"containerStatuses": [{"name": "broker", "state": {"running": {}}}]}},
+		{"metadata": {"name": "mq-a-2"}, `+spec+`, "status": {"containerStatuses": [
+			{"name": "sidecar", "state": {"running": {}}}, {"name": "broker", "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]}},
+		{"metadata": {"name": "mq-a-3", "deletionTimestamp": "2026-01-01T00:00:00Z"}, `+spec+`, "status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+	]`), &o.pods))
+	return o
+}
+
+func TestMembersFollowThePods(t *testing.T) {
+	o := brokerPods(t)
+	all, err := o.members()
+	require.NoError(t, err)
+	for i, want := range []state{ready, unready, stopped, absent, absent} {
+		require.Equal(t, want, all[i].state, i)
+		require.Equal(t, i > 0, all[i].fault != "", i)
+		require.Equal(t, i > 0 && i < 4, all[i].outdated, i)
+	}
+	require.Contains(t, all[2].fault, "CrashLoopBackOff")
+
+	o.sets[0].Spec.Replicas = 3
+	_, err = o.members()
+	require.ErrorContains(t, err, "mq-a-3")
+	o.sets[0].Spec.Replicas, o.sets[0].Metadata.Generation = 5, 3
+	_, err = o.members()
+	require.ErrorContains(t, err, "not noticed")
+	_, err = objects{}.members()
+	require.ErrorIs(t, err, errNoServers)
+}
+
+func TestBrokersMustAgreeWithTheirMasterAndNameServers(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(m []member, r []report)
+		faulty []string
+	}{
+		"healthy":      {func([]member, []report) {}, nil},
+		"disconnected": {func(_ []member, r []report) { r[0].replication.Replicas[0].Connected = false }, []string{"a-1"}},
+		"unregistered": {func(_ []member, r []report) { delete(r[2].routes.BrokerAddrTable["a"].BrokerAddrs, 2) }, []string{"a-1"}},
+		"old master":   {func(_ []member, r []report) { r[2].routes.BrokerAddrTable["a"].BrokerAddrs[0] = "y" }, []string{"a-0", "a-1"}},
+		"no master":    {func(m []member, _ []report) { m[0].leads, m[0].fault = false, "down" }, []string{"a-0", "a-1"}},
+		"retired":      {func(m []member, r []report) { m[0].fault, m[1].fault, r[1].retired = "down", "down", true }, nil},
+		"back in use":  {func(m []member, r []report) { m[1].fault, r[1].retired = "down", true }, []string{"a-1"}},
+	} {
+		members := []member{
+			{name: "a-0", set: "a", role: "broker", state: ready, leads: true}, {name: "a-1", set: "a", role: "broker", state: ready},
+			{name: "namesrv-0", set: "namesrv", role: "namesrv", state: ready},
+		}
+		reports := []report{
+			{replication: protocol.HAState{Broker: "a", BrokerID: 1, Addr: "x", Replicas: []protocol.HAReplica{{ID: 2, Connected: true, InSync: true}}}},
+			{replication: protocol.HAState{Broker: "a", BrokerID: 2, Addr: "y"}},
+			{routes: protocol.ClusterInfo{BrokerAddrTable: map[string]protocol.BrokerData{"a": {BrokerAddrs: map[int64]string{0: "x", 2: "y"}}}}},
+		}
+		c.change(members, reports)
+		compare(members, reports)
+		var faulty []string
+		for _, m := range members {
+			if m.fault != "" {
+				faulty = append(faulty, m.name)
+			}
+		}
+		require.Equal(t, c.faulty, faulty, name)
+	}
+}
+
+func TestShrinkingNeedsTheRemainingPods(t *testing.T) {
+	o := brokerPods(t)
+	require.NoError(t, checkShrinking(o, map[string]int{"a": 5}))
+	require.NoError(t, checkShrinking(o, map[string]int{"a": 1}))
+	require.ErrorContains(t, checkShrinking(o, map[string]int{"a": 3}), "mq-a-1")
+}
+
+func TestOnlyARetiredGroupMayBeRemoved(t *testing.T) {
+	up, removed := inventory.Group{BrokerData: protocol.BrokerData{BrokerAddrs: map[int64]string{0: "x"}}}, []string{"b"}
+	require.NoError(t, checkRetired(removed, inventory.Groups{"a": up}, nil))
+	require.ErrorContains(t, checkRetired(removed, inventory.Groups{"a": up, "b": up}, nil), "node retire b")
+	require.ErrorContains(t, checkRetired(removed, inventory.Groups{"a": up, "b": {}}, nil), "node forget b")
+	require.ErrorContains(t, checkRetired(removed, inventory.Groups{"a": {}}, nil), "unknown")
+	unreachable := errors.New("no NameServer responds")
+	require.ErrorIs(t, checkRetired(removed, inventory.Groups{"a": up}, unreachable), unreachable)
+}
