@@ -5,19 +5,53 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
+# Fixed at installation.
 clusterName: DefaultCluster
 clusterDomain: cluster.local
-# Empty selects the default StorageClass.
-storageClass: ""
 # Schedules the pods of each StatefulSet on different nodes. Turn it off only for a trial on one node.
 antiAffinity: true
-# Spreads the pods of each StatefulSet evenly over the nodes' zones (topology.kubernetes.io/zone). Nodes without that label get no pod.
-# With three zones, no zone holds every acknowledged copy of a message, or a majority of the Controllers.
+# Pods prefer an even spread over the nodes' zones (topology.kubernetes.io/zone). This value requires it of each StatefulSet, and nodes
+# without that label then get no pod. With three zones, no zone holds every acknowledged copy of a message, or a majority of the Controllers.
 zoneSpread: false
-nodeSelector: {}
-tolerations: []
 # A stopping master forwards requests to its successor for passOnMillis (35 s). Keep this above that.
 terminationGracePeriodSeconds: 60
+
+# Settings of all pods. Each of namesrv, controller, broker, proxy, mirror, console and hooks accepts them too. There, labels, annotations
+# and probes are merged with these, and the others replace them.
+podLabels: {}
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+# Added to antiAffinity.
+affinity: {}
+# Replace the chart's spread. A constraint without a labelSelector gets that of its pods.
+topologySpreadConstraints: []
+priorityClassName: ""
+serviceAccountName: ""
+# These two replace the chart's, which run as uid 3000 without privileges. On OpenShift, set podSecurityContext.runAsNonRoot=true.
+podSecurityContext: {}
+securityContext: {}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+# Timing only, such as { failureThreshold: 300 }.
+startupProbe: {}
+livenessProbe: {}
+readinessProbe: {}
+# Fixed at installation. Empty selects the default StorageClass.
+storageClass: ""
+
+# TLS for clients, and ACL with a superuser, as `quorate generate config --secure` sets them up.
+secure:
+  enabled: false
+  # A kubernetes.io/tls Secret, such as one that cert-manager renews. If empty, Helm generates a CA and a certificate, and keeps them.
+  tlsSecret: ""
+  # Further DNS names and IP addresses for the generated certificate.
+  clientNames: []
+  # A Secret with the entries username and password. If empty, Helm generates one for the user admin, and keeps it.
+  adminSecret: ""
+  # Confirms that an upgrade turns TLS and ACL off.
+  confirmOff: false
 
 # One key authenticates and encrypts all links between the servers.
 clusterAuth:
@@ -26,12 +60,14 @@ clusterAuth:
   # new key each time.
   existingSecret: ""
 
-# Each `config` map adds keys to the server's configuration file, or overrides the chart's.
+# Each `config` map adds keys to the server's configuration file, or overrides the chart's. Passwords in it go into a Secret.
+# Each `configSecret` names a Secret whose entries are further keys. A server reads them when its pod is created.
 namesrv:
   replicas: 3
   storage: 1Gi
   resources:
     requests: { cpu: 100m, memory: 128Mi }
+  configSecret: ""
   config: {}
 
 controller:
@@ -44,16 +80,18 @@ controller:
   storage: 1Gi
   resources:
     requests: { cpu: 100m, memory: 128Mi }
+  configSecret: ""
   config:
     controllerLeaseDurationMillis: 5000
     controllerLeaseMarginMillis: 1000
 
 broker:
-  # One replica group and one StatefulSet per name.
+  # One replica group and one StatefulSet per name. An upgrade that omits a group is refused until that group is retired.
   groups: [broker-a]
   # Brokers per group. A majority must have a message on disk before it is acknowledged.
-  # An upgrade that would leave a group without a quorum is refused: see "Shrink a replica group" in docs/operations/deployment.md.
+  # An upgrade that would leave a group without a quorum is refused: see "Shrink a replica group" in docs/operations/kubernetes.md.
   replicas: 3
+  # To change it, see "Enlarge the volumes" there.
   storage: 100Gi
   resources:
     requests: { cpu: "1", memory: 2Gi }
@@ -74,6 +112,7 @@ broker:
     serviceAccountName: ""
     # A ReadWriteMany PersistentVolumeClaim, which every broker mounts at the DIR of url.
     existingClaim: ""
+  configSecret: ""
   config:
     flushDiskType: SYNC_FLUSH
     enablePropertyFilter: true
@@ -94,7 +133,7 @@ proxy:
   # The host or host:port at which remoting clients reach the Service. Empty is its name inside the cluster.
   remotingAccessAddr: ""
   service:
-    # ClusterIP, NodePort or LoadBalancer. Enable ACL before you open it to a network that you do not trust.
+    # ClusterIP, NodePort or LoadBalancer. Set secure.enabled before you open it to a network that you do not trust.
     type: ClusterIP
     annotations: {}
     # Fixed node ports, such as { remoting: 30080, grpc: 30081 }. With NodePort, each of groupPorts is its own node port.
@@ -102,6 +141,7 @@ proxy:
     loadBalancerSourceRanges: []
   resources:
     requests: { cpu: 500m, memory: 256Mi }
+  configSecret: ""
   config: {}
 
 mirror:
@@ -117,9 +157,36 @@ mirror:
 console:
   # The web console, behind the Service RELEASE-console, port 8082.
   enabled: false
-  # A Secret with an entry console.passwd from `quorate console passwd`. Required unless the brokers have ACL, whose users then log in.
+  # A Secret with an entry console.passwd from `quorate console passwd`. Required without ACL, whose users log in.
   passwordSecret: ""
   # Further arguments of `quorate console`, such as [--read-only] or [--allow-host, mq.example.com].
   args: []
   resources:
     requests: { cpu: 100m, memory: 128Mi }
+
+# The Jobs that check a release and replace its pods, and the pod of `helm test`.
+hooks:
+  # Overrides controller.imageTag and image.tag. Set it if those are older than this chart.
+  imageTag: ""
+  # How long an installation or upgrade waits for a pod that is down.
+  timeout: 10m
+  resources: {}
+
+# These two need the Prometheus Operator. Its selectors may require labels.
+podMonitor:
+  enabled: false
+  labels: {}
+  interval: ""
+prometheusRule:
+  enabled: false
+  labels: {}
+
+# Admits only the release's own pods and these peers, which have the form of a NetworkPolicy's `from`.
+networkPolicy:
+  enabled: false
+  # To the proxies and the console. Empty is all pods of the namespace.
+  clients: []
+  # To the metrics ports. Empty is all pods of the namespace.
+  monitoring: []
+  # To the NameServers, Controllers and brokers. Empty is nobody.
+  directClients: []

@@ -15,9 +15,14 @@
 {{ include "quorate.addresses" (dict "root" . "component" "namesrv" "port" 9876) }}
 {{- end }}
 
-{{- define "quorate.labels" -}}
+{{/* Takes the root. */}}
+{{- define "quorate.releaseLabels" -}}
 app.kubernetes.io/name: quorate
-app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "quorate.labels" -}}
+{{ include "quorate.releaseLabels" .root }}
 app.kubernetes.io/component: {{ .component | quote }}
 {{- end }}
 
@@ -41,4 +46,15 @@ app.kubernetes.io/component: {{ .component | quote }}
 {{- define "quorate.grpcPort" -}}
 {{- $port := toString (int .Values.proxy.grpcPort) }}
 {{- ternary "0" $port (has $port (toStrings (values .Values.proxy.groupPorts))) }}
+{{- end }}
+
+{{/* The address that the proxies advertise to remoting clients. */}}
+{{- define "quorate.accessAddr" -}}
+{{- $service := .Values.proxy.service | default dict }}
+{{- $access := .Values.proxy.remotingAccessAddr }}
+{{- if and $access (eq (toString $service.type) "NodePort") (not (regexMatch "^([^:]+|\\[.*\\]):[0-9]+$" $access)) }}
+{{- $port := required "with a NodePort Service, set proxy.service.nodePorts.remoting or add the port to proxy.remotingAccessAddr" ($service.nodePorts | default dict).remoting }}
+{{- $access = printf (ternary "[%s]:%d" "%s:%d" (contains ":" $access)) (trimAll "[]" $access) (int $port) }}
+{{- end }}
+{{- $access | default (include "quorate.domain" (dict "root" . "component" "proxy")) }}
 {{- end }}

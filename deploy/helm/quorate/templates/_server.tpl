@@ -1,26 +1,111 @@
-{{/*
-The ConfigMap, Service, PodDisruptionBudget and StatefulSet of one component.
-Takes root, role, component, config, ports, readyPath, and optionally args (shell words).
-*/}}
-{{- define "quorate.server" -}}
+{{/* The pod template of a NameServer, Controller, broker or proxy. Takes root, role, component, command and readyPath. */}}
+{{- define "quorate.serverPod" -}}
 {{- $all := .root.Values }}
-{{- $own := get $all .role }}
-{{- $tier := $own.tier | default dict }}
+{{- $proxy := eq .role "proxy" }}
+{{- $tier := (get $all .role).tier | default dict }}
+{{- $ports := include "quorate.ports" . | fromJson }}
+{{- $self := pick . "root" "role" "component" }}
+
+{{- $init := merge (dict "mounts" (list (dict "name" "config" "mountPath" "/etc/quorate"))) $self }}
+{{- $_ := set $init "volumes" (list (dict "name" "config" "emptyDir" (dict "medium" "Memory"))) }}
+{{- include "quorate.mountConfigSources" (merge (dict "pod" $init "secret" (printf "%s-%s-config" .root.Release.Name .component)) $self) }}
+
+{{- $main := merge (dict "mounts" (list (dict "name" "config" "mountPath" "/etc/quorate" "readOnly" true))) $self }}
+{{- include "quorate.mountClusterKey" (dict "pod" $main) }}
+{{- if include "quorate.secure" .root }}
+{{- include "quorate.mountTLS" $main }}
+{{- if not $proxy }}
+{{- include "quorate.mountAdmin" $init }}
+{{- end }}
+{{- end }}
+{{- if not $proxy }}
+{{- $env := include "quorate.commandEnv" .root | fromJsonArray }}
+{{- $env = append $env (dict "name" "POD_NAME" "valueFrom" (dict "fieldRef" (dict "fieldPath" "metadata.name"))) }}
+{{- if $tier.existingSecret }}
+{{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+{{- $env = append $env (dict "name" . "valueFrom" (dict "secretKeyRef" (dict "name" $tier.existingSecret "key" .))) }}
+{{- end }}
+{{- end }}
+{{- $_ := set $main "env" $env }}
+{{- $_ := set $main "mounts" (append $main.mounts (dict "name" "data" "mountPath" "/var/lib/quorate")) }}
+{{- end }}
+{{- with $tier.existingClaim }}
+{{- $_ := set $main "mounts" (append $main.mounts (dict "name" "tier" "mountPath" (trimPrefix "file://" $tier.url))) }}
+{{- $_ := set $main "volumes" (append $main.volumes (dict "name" "tier" "persistentVolumeClaim" (dict "claimName" .))) }}
+{{- end }}
+
+{{- $zones := dict "topologyKey" "topology.kubernetes.io/zone" }}
+{{- if and $all.zoneSpread (not $proxy) }}
+{{- $_ := set $zones "whenUnsatisfiable" "DoNotSchedule" }}
+{{- end }}
+{{- $annotations := dict "checksum/config" (include "quorate.config" . | sha256sum) "prometheus.io/scrape" "true" "prometheus.io/port" $ports.metrics
+  "kubectl.kubernetes.io/default-container" .role }}
+{{- $live := dict "path" "/live" "port" "metrics" -}}
+metadata: {{- include "quorate.podMetadata" (merge (dict "annotations" $annotations) $self) | nindent 2 }}
+spec:
+  {{- include "quorate.podSpec" (merge (dict
+    "volumes" (concat $init.volumes $main.volumes) "antiAffinity" (and $all.antiAffinity (not $proxy)) "serviceAccountName" $tier.serviceAccountName
+    "spread" (ternary (list $zones (dict "topologyKey" "kubernetes.io/hostname")) (list $zones) $proxy)
+  ) $self) | nindent 2 }}
+  {{- if not $proxy }}
+  terminationGracePeriodSeconds: {{ $all.terminationGracePeriodSeconds }}
+  {{- end }}
+  initContainers:
+    - name: config
+      {{- include "quorate.container" $init | nindent 6 }}
+      command:
+        - sh
+        - -ec
+        - | {{- include "quorate.writeConfig" . | nindent 10 }}
+  containers:
+    - name: {{ .role }}
+      {{- include "quorate.container" $main | nindent 6 }}
+      command: {{ toJson .command }}
+      ports:
+        {{- range $port, $number := $ports }}
+        - { name: {{ $port }}, containerPort: {{ $number }} }
+        {{- end }}
+      {{- include "quorate.probes" (merge (dict "probes" (dict
+        "startupProbe" (dict "httpGet" $live "periodSeconds" 2 "failureThreshold" (ternary 30 150 $proxy))
+        "livenessProbe" (dict "httpGet" $live "timeoutSeconds" 5 "failureThreshold" (ternary 3 6 $proxy))
+        "readinessProbe" (dict "httpGet" (dict "path" .readyPath "port" "metrics") "periodSeconds" 2 "timeoutSeconds" 2)
+      )) $self) | trim | nindent 6 }}
+      {{- if $proxy }}
+      # Keeps serving until the Service has stopped sending new connections here.
+      lifecycle:
+        preStop:
+          exec: { command: [sleep, "5"] }
+      {{- end }}
+{{- end }}
+
+{{/* Takes root and component. */}}
+{{- define "quorate.disruptionBudget" -}}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .root.Release.Name }}-{{ .component }}
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "quorate.labels" . | nindent 6 }}
+{{- end }}
+
+{{/* The StatefulSet of one component, and its other objects. Takes root, role, component, readyPath, and optionally args (shell words). */}}
+{{- define "quorate.server" -}}
+{{- $own := include "quorate.settings" . | fromJson }}
 {{- $name := printf "%s-%s" .root.Release.Name .component }}
 {{- if gt (len $name) 52 }}
 {{- fail (printf "StatefulSet name %s exceeds 52 characters: use a shorter release or group name" $name) }}
 {{- end }}
-{{- include "quorate.checkProbes" (dict "role" .role "config" $own.config) }}
-{{- $metrics := dict "metricsPromExporterHost" "0.0.0.0" "metricsPromExporterPort" .ports.metrics }}
-{{- $auth := dict "clusterKeyFile" (include "quorate.keyFile" .) }}
-{{- $config := include "quorate.properties" (mergeOverwrite .config $auth $own.config $metrics) | trim }}
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $name }}
-  labels: {{- include "quorate.labels" . | nindent 4 }}
-data:
-  {{ .role }}.conf: | {{- $config | nindent 4 }}
+{{- include "quorate.checkVolumes" . }}
+{{- /* The pod's DNS record appears shortly after it starts. With exec, SIGTERM reaches the server, and a master switches over before it exits. */}}
+{{- $script := list
+  (print "host=$POD_NAME." (include "quorate.domain" .))
+  "until getent hosts \"$host\" >/dev/null; do echo \"waiting for DNS: $host\"; sleep 1; done"
+  (printf "exec quorate %s -c /etc/quorate/%s.conf %s" .role .role (.args | default ""))
+}}
+{{- include "quorate.configObjects" . }}
 ---
 apiVersion: v1
 kind: Service
@@ -33,19 +118,11 @@ spec:
   publishNotReadyAddresses: true
   selector: {{- include "quorate.labels" . | nindent 4 }}
   ports:
-    {{- range $port, $number := .ports }}
+    {{- range $port, $number := include "quorate.ports" . | fromJson }}
     - { name: {{ $port }}, port: {{ $number }} }
     {{- end }}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: {{ $name }}
-  labels: {{- include "quorate.labels" . | nindent 4 }}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {{- include "quorate.labels" . | nindent 6 }}
+{{ include "quorate.disruptionBudget" . }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -55,124 +132,20 @@ metadata:
 spec:
   serviceName: {{ $name }}
   replicas: {{ $own.replicas }}
-  # The first pod cannot become ready without its peers. Updates still replace one pod at a time.
+  # The first pod cannot become ready without its peers.
   podManagementPolicy: Parallel
-  # Brokers register and clients refresh their routes every 30 s.
-  minReadySeconds: 35
+  # A rolling update would stop a pod while one with a lower number is down. The Job in hooks.yaml replaces the pods instead.
+  updateStrategy: { type: OnDelete, rollingUpdate: null }
   selector:
     matchLabels: {{- include "quorate.labels" . | nindent 6 }}
-  template:
-    metadata:
-      labels: {{- include "quorate.labels" . | nindent 8 }}
-      annotations:
-        checksum/config: {{ sha256sum $config | quote }}
-        prometheus.io/scrape: "true"
-        prometheus.io/port: {{ quote .ports.metrics }}
-    spec:
-      terminationGracePeriodSeconds: {{ $all.terminationGracePeriodSeconds }}
-      {{- with $tier.serviceAccountName }}
-      serviceAccountName: {{ quote . }}
-      {{- end }}
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      imagePullSecrets: {{ toJson $all.image.pullSecrets }}
-      nodeSelector: {{ toJson $all.nodeSelector }}
-      tolerations: {{ toJson $all.tolerations }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 3000
-        runAsGroup: 3000
-        fsGroup: 3000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
-      {{- if $all.antiAffinity }}
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{- include "quorate.labels" . | nindent 18 }}
-      {{- end }}
-      {{- if $all.zoneSpread }}
-      topologySpreadConstraints:
-        - topologyKey: topology.kubernetes.io/zone
-          maxSkew: 1
-          whenUnsatisfiable: DoNotSchedule
-          labelSelector:
-            matchLabels: {{- include "quorate.labels" . | nindent 14 }}
-      {{- end }}
-      containers:
-        - name: {{ .role }}
-          image: "{{ $all.image.repository }}:{{ $own.imageTag | default $all.image.tag }}"
-          imagePullPolicy: {{ $all.image.pullPolicy }}
-          # The pod's DNS record appears shortly after it starts. With exec, SIGTERM reaches the server, and a master
-          # switches over before it exits.
-          command:
-            - sh
-            - -ec
-            - |
-              host=$POD_NAME.{{ include "quorate.domain" . }}
-              until getent hosts "$host" >/dev/null; do echo "waiting for DNS: $host"; sleep 1; done
-              exec quorate {{ .role }} -c /etc/quorate/{{ .role }}.conf {{ .args }}
-          env:
-            - name: POD_NAME
-              valueFrom:
-                fieldRef: { fieldPath: metadata.name }
-            - name: NAMESRV_ADDR
-              value: {{ include "quorate.namesrvAddr" .root | quote }}
-            - name: QUORATE_CLUSTER_KEY_FILE
-              value: {{ include "quorate.keyFile" . }}
-            {{- if $tier.existingSecret }}
-            {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
-            - name: {{ . }}
-              valueFrom:
-                secretKeyRef: { name: {{ quote $tier.existingSecret }}, key: {{ . }} }
-            {{- end }}
-            {{- end }}
-          ports:
-            {{- range $port, $number := .ports }}
-            - { name: {{ $port }}, containerPort: {{ $number }} }
-            {{- end }}
-          startupProbe:
-            httpGet: { path: /live, port: metrics }
-            periodSeconds: 2
-            failureThreshold: 150
-          livenessProbe:
-            httpGet: { path: /live, port: metrics }
-            timeoutSeconds: 5
-            failureThreshold: 6
-          readinessProbe:
-            httpGet: { path: {{ .readyPath }}, port: metrics }
-            periodSeconds: 2
-            timeoutSeconds: 2
-          resources: {{ toJson $own.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
-          volumeMounts:
-            - { name: data, mountPath: /var/lib/quorate }
-            - { name: config, mountPath: /etc/quorate, readOnly: true }
-            - { name: secret, mountPath: /etc/quorate-secret, readOnly: true }
-            {{- if $tier.existingClaim }}
-            - { name: tier, mountPath: {{ trimPrefix "file://" $tier.url | quote }} }
-            {{- end }}
-      volumes:
-        {{- with $tier.existingClaim }}
-        - name: tier
-          persistentVolumeClaim: { claimName: {{ quote . }} }
-        {{- end }}
-        - name: config
-          configMap: { name: {{ $name }} }
-        - name: secret
-          secret: { secretName: {{ include "quorate.secret" .root | quote }}, defaultMode: 0440 }
+  template: {{- include "quorate.serverPod" (set (omit . "args") "command" (list "sh" "-ec" (join "\n" $script))) | nindent 4 }}
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with $all.storageClass }}
+        {{- with $own.storageClass }}
         storageClassName: {{ quote . }}
         {{- end }}
         resources:
-          requests: { storage: {{ $own.storage }} }
+          requests: { storage: {{ toJson $own.storage }} }
 {{- end }}

@@ -30,7 +30,7 @@ with their old keys. An election needs one broker of every possible write quorum
 {{- $minimum := int (include "quorate.installedKey" (set $self "key" "minInSyncReplicas")) }}
 {{- $quorum := max $inSync $minimum }}
 {{- $running := lookup "apps/v1" "StatefulSet" .root.Release.Namespace (printf "%s-%s" .root.Release.Name .group) | dig "spec" "replicas" 0 | int }}
-{{- $remedy := "follow \"Shrink a replica group\" in docs/operations/deployment.md" }}
+{{- $remedy := "follow \"Shrink a replica group\" in docs/operations/kubernetes.md" }}
 {{- if and (gt $running $size) (or (ge (sub $running $size) $quorum) (lt $size $quorum)) }}
 {{- fail (printf "broker.replicas=%d would leave %s, which has %d brokers and a write quorum of %d, without a master: %s" $size .group $running $quorum $remedy) }}
 {{- end }}
@@ -54,7 +54,7 @@ with their old keys. An election needs one broker of every possible write quorum
 {{- end }}
 {{- $managed := or (eq (int .Values.controller.resizeTo) $size) (hasKey (.Values.controller.config | default dict) "controllerDLegerPeers") }}
 {{- if and $installed (ne (int $installed) $size) (not $managed) }}
-{{- fail (printf "controller.replicas=%d, but the cluster has %d Controllers, and writes stop without their majority: keep that number, or follow \"Change the number of Controllers\" in docs/operations/deployment.md" $size $installed) }}
+{{- fail (printf "controller.replicas=%d, but the cluster has %d Controllers, and writes stop without their majority: keep that number, or follow \"Change the number of Controllers\" in docs/operations/kubernetes.md" $size $installed) }}
 {{- end }}
 {{- end }}
 
@@ -79,5 +79,45 @@ with their old keys. An election needs one broker of every possible write quorum
 {{- $type := get (.config | default dict) "metricsExporterType" | toString | upper }}
 {{- if has $type (list "DISABLE" "LOG") }}
 {{- fail (printf "%s.config.metricsExporterType=%s closes the port of the pods' probes: use PROM or OTLP_GRPC" .role $type) }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses another cluster name, because the Controllers and the brokers have stored the installed one. */}}
+{{- define "quorate.checkClusterName" -}}
+{{- $installed := include "quorate.installedKey" (dict "root" . "component" "controller" "role" "controller" "key" "controllerDLegerGroup") }}
+{{- $wanted := dig "controllerDLegerGroup" .Values.clusterName (.Values.controller.config | default dict) | toString }}
+{{- if and $installed (ne $installed $wanted) }}
+{{- fail (printf "clusterName=%s, but the cluster was installed as %s and cannot be renamed: pass the release's values file, or --reuse-values" $wanted $installed) }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses to open a secured cluster without a confirmation, because a forgotten values file would do that. */}}
+{{- define "quorate.checkStaysSecure" -}}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-namesrv" .Release.Name) | dig "data" "namesrv.conf" "" | contains "=/etc/quorate-tls/" }}
+{{- if and $installed (not (include "quorate.secure" .)) (not (.Values.secure | default dict).confirmOff) }}
+{{- fail "secure.enabled=false would turn off TLS and ACL in a secured cluster: pass the release's values file, or set secure.confirmOff=true" }}
+{{- end }}
+{{- end }}
+
+{{/* A Kubernetes quantity in bytes. The API server rewrites 1024Mi as 1Gi. */}}
+{{- define "quorate.bytes" -}}
+{{- $text := toString . }}
+{{- $unit := regexFind "[kKMGTP]i?$" $text }}
+{{- $factors := dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 "Pi" 1125899906842624 }}
+{{- mulf (trimSuffix $unit $text) (get $factors $unit) | int64 }}
+{{- end }}
+
+{{/* Refuses another size or class of volumes before anything has changed. Kubernetes would refuse it halfway. Takes root, role and component. */}}
+{{- define "quorate.checkVolumes" -}}
+{{- $own := include "quorate.settings" . | fromJson }}
+{{- $name := printf "%s-%s" .root.Release.Name .component }}
+{{- range lookup "apps/v1" "StatefulSet" .root.Release.Namespace $name | dig "spec" "volumeClaimTemplates" list }}
+{{- $size := .spec.resources.requests.storage }}
+{{- if ne (include "quorate.bytes" $size) (include "quorate.bytes" $own.storage) }}
+{{- fail (printf "%s.storage=%v, but %s was installed with %v: keep that size, or follow \"Enlarge the volumes\" in docs/operations/kubernetes.md" $.role $own.storage $name $size) }}
+{{- end }}
+{{- if ne (.spec.storageClassName | default "") ($own.storageClass | default "") }}
+{{- fail (printf "storageClass=%q, but %s was installed with %q, and volumes cannot change their class" ($own.storageClass | default "") $name (.spec.storageClassName | default "")) }}
+{{- end }}
 {{- end }}
 {{- end }}

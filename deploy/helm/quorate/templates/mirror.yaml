@@ -1,7 +1,11 @@
 {{- /* With --reuse-values, values that an earlier chart lacks are absent. */}}
 {{- $mirror := .Values.mirror | default dict }}
 {{- if $mirror.from }}
-{{- $self := dict "root" . "component" "mirror" }}
+{{- $self := dict "root" . "role" "mirror" "component" "mirror" }}
+{{- include "quorate.mountClusterKey" (dict "pod" $self) }}
+{{- with $mirror.sourceSecret }}
+{{- include "quorate.mountSecret" (dict "pod" $self "name" "source" "path" "/etc/quorate-source" "secret" .) }}
+{{- end }}
 {{- $command := list "quorate" "mirror" "run" "--from" $mirror.from "--to" (include "quorate.namesrvAddr" .) "--cluster-key-file" (include "quorate.keyFile" .) }}
 apiVersion: apps/v1
 kind: Deployment
@@ -14,40 +18,11 @@ spec:
   selector:
     matchLabels: {{- include "quorate.labels" $self | nindent 6 }}
   template:
-    metadata:
-      labels: {{- include "quorate.labels" $self | nindent 8 }}
+    metadata: {{- include "quorate.podMetadata" $self | nindent 6 }}
     spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
-      nodeSelector: {{ toJson .Values.nodeSelector }}
-      tolerations: {{ toJson .Values.tolerations }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 3000
-        runAsGroup: 3000
-        fsGroup: 3000
-        seccompProfile: { type: RuntimeDefault }
+      {{- include "quorate.podSpec" $self | nindent 6 }}
       containers:
         - name: mirror
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "quorate.container" $self | nindent 10 }}
           command: {{ concat $command ($mirror.args | default list) | toJson }}
-          resources: {{ $mirror.resources | default dict | toJson }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
-          volumeMounts:
-            - { name: secret, mountPath: /etc/quorate-secret, readOnly: true }
-            {{- if $mirror.sourceSecret }}
-            - { name: source, mountPath: /etc/quorate-source, readOnly: true }
-            {{- end }}
-      volumes:
-        - name: secret
-          secret: { secretName: {{ include "quorate.secret" . | quote }}, defaultMode: 0440 }
-        {{- with $mirror.sourceSecret }}
-        - name: source
-          secret: { secretName: {{ quote . }}, defaultMode: 0440 }
-        {{- end }}
 {{- end }}

@@ -1,0 +1,24 @@
+{{/* The spec of a hook's Job, up to its containers. Takes what quorate.podSpec takes. */}}
+{{- define "quorate.hookJob" -}}
+backoffLimit: 0
+# A drain may evict the Job's pod. The next one continues, because the commands keep no state.
+podFailurePolicy:
+  rules:
+    - { action: Ignore, onPodConditions: [{ type: DisruptionTarget, status: "True" }] }
+# A failed Job stays for a day, for its log.
+ttlSecondsAfterFinished: 86400
+template:
+  metadata: {{- include "quorate.podMetadata" . | nindent 4 }}
+  spec:
+    restartPolicy: Never
+    {{- include "quorate.podSpec" (set . "apiAccess" true) | nindent 4 }}
+{{- end }}
+
+{{/* The command of a hook, as JSON. Takes the list of its arguments. */}}
+{{- define "quorate.hookCommand" -}}
+{{- $script := list
+  "quorate helm-hook >/dev/null 2>&1 || { echo 'this image is older than the chart: set hooks.imageTag to the tag of a current image'; exit 1; }"
+  "exec quorate helm-hook \"$@\""
+}}
+{{- concat (list "sh" "-ec" (join "\n" $script) "sh") . | toJson }}
+{{- end }}

@@ -1,0 +1,52 @@
+{{/* "true" or "". Takes the root. */}}
+{{- define "quorate.secure" -}}
+{{- if (.Values.secure | default dict).enabled }}true{{ end }}
+{{- end }}
+
+{{/* The names of the Secrets with the server certificate and with the superuser. They take the root. */}}
+{{- define "quorate.tlsSecret" -}}
+{{ .Values.secure.tlsSecret | default (printf "%s-tls" .Release.Name) }}
+{{- end }}
+
+{{- define "quorate.adminSecret" -}}
+{{ .Values.secure.adminSecret | default (printf "%s-admin" .Release.Name) }}
+{{- end }}
+
+{{/* A role's keys for cluster links, TLS and ACL, as YAML. With secure.enabled they are those of `quorate generate config --secure`. */}}
+{{- define "quorate.secureConfig" -}}
+clusterKeyFile: {{ include "quorate.keyFile" . }}
+{{- if include "quorate.secure" .root }}
+tls.server.mode: enforcing
+tls.server.certPath: /etc/quorate-tls/tls.crt
+tls.server.keyPath: /etc/quorate-tls/tls.key
+{{- if eq .role "broker" }}
+authenticationEnabled: true
+authorizationEnabled: true
+{{- else if ne .role "proxy" }}
+clusterAdminFile: /etc/quorate/admin.yml
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Take a pod. A whole Secret is mounted, not a subPath, so that a renewed certificate reaches the running server. */}}
+{{- define "quorate.mountTLS" -}}
+{{- include "quorate.mountSecret" (dict "pod" . "name" "tls" "path" "/etc/quorate-tls" "secret" (include "quorate.tlsSecret" .root) "keys" (list "tls.crt" "tls.key")) }}
+{{- end }}
+
+{{- define "quorate.mountAdmin" -}}
+{{- include "quorate.mountSecret" (dict "pod" . "name" "admin" "path" "/etc/quorate-admin" "secret" (include "quorate.adminSecret" .root) "keys" (list "username" "password")) }}
+{{- end }}
+
+{{/* The DNS names and IP addresses of the generated certificate, as a JSON list. Takes the root. */}}
+{{- define "quorate.certificateNames" -}}
+{{- $proxy := printf "%s-proxy" .Release.Name }}
+{{- $names := list (include "quorate.domain" (dict "root" . "component" "proxy")) $proxy "localhost" "127.0.0.1"
+  (printf "%s.%s" $proxy .Release.Namespace) (printf "%s.%s.svc" $proxy .Release.Namespace) }}
+{{- range concat (list "namesrv" "controller") .Values.broker.groups }}
+{{- $names = append $names (print "*." (include "quorate.domain" (dict "root" $ "component" .))) }}
+{{- end }}
+{{- with dig "remotingAccessAddr" .Values.proxy.remotingAccessAddr (.Values.proxy.config | default dict) }}
+{{- $names = append $names (regexReplaceAll "^([^:]+|\\[.*\\]):[0-9]+$" . "${1}" | trimAll "[]") }}
+{{- end }}
+{{- concat $names (.Values.secure.clientNames | default list) | uniq | sortAlpha | toJson }}
+{{- end }}
