@@ -31,10 +31,10 @@ PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 dist:
 	GO="$(GO)" LDFLAGS="$(LDFLAGS)" PLATFORMS="$(PLATFORMS)" sh packaging/dist.sh
 
-# Tests the packages in dist/, the deployment guide and deploy/ on hosts made of namespaces. Needs root, and `make dist` first.
+# Tests the packages in dist/, the deployment guide and deploy/ under systemd and Kubernetes, in namespaces. Needs root, and `make dist` first.
 export DEPLOY_TOOLS ?= $(HOME)/.cache/quorate-test/tools
 deploy-test: deps-full
-	cd test/deploy && PATH="$$PATH:$(DEPLOY_TOOLS)/bin" $(GO) test $(TESTFLAGS) -tags deploy -count=1 -parallel 4 -timeout 20m
+	cd test/deploy && PATH="$$PATH:$(DEPLOY_TOOLS)/bin" $(GO) test $(TESTFLAGS) -tags deploy -count=1 -parallel 4 -timeout 60m -skip '$(DEPLOY_SKIP)'
 
 vet:
 	$(GO) vet -tags saturate,chaos,deploy,history,s3 ./...
@@ -124,7 +124,7 @@ upgrade: build
 
 # Everything that is too long for the gate, with a new random seed. Takes hours and needs root.
 long:
-	$(MAKE) QUORATE_SEED=$$(date +%s) QUORATE_CHAOS=full QUORATE_COMPAT=full RACE_SIZE= test race-full compat chaos fuzz cases-full model-full sim-long lifetime saturate
+	$(MAKE) QUORATE_SEED=$$(date +%s) QUORATE_CHAOS=full QUORATE_COMPAT=full RACE_SIZE= test race-full compat chaos dist deploy-test fuzz cases-full model-full sim-long lifetime saturate
 
 # Saturating load on a replica group with default timing must cause no election. Needs root.
 SATURATE ?= 10m
@@ -216,10 +216,11 @@ gen:
 	$(GO) run ./cmd/quorate cli-reference > docs/cli.md
 	$(GO) run ./cmd/quorate config reference > docs/configuration.md
 	cd $(PEERS) && $(GO) run ./results/gen
+	cp deploy/monitoring/alerts.yaml deploy/helm/quorate/files
 
 check-gen: gen
 	cd $(PEERS) && $(GO) test ./results
-	git diff --exit-code -- docs/request-codes.md docs/cli.md docs/configuration.md docs/benchmarks.md docs/benchmarks.svg
+	git diff --exit-code -- docs/request-codes.md docs/cli.md docs/configuration.md docs/benchmarks.md docs/benchmarks.svg deploy/helm/quorate/files
 
 fix:
 	$(LINT) fmt
@@ -246,6 +247,8 @@ ci full: export CI := 1
 ci full: export QUORATE_BIN := $(CURDIR)/$(BIN)
 ci full: export TESTFLAGS := -exec $(CURDIR)/.ci/cputime
 # One architecture per system: each further one costs over a CPU-minute on a cold cache.
+# One cluster under systemd and one on Kubernetes. `make long` runs the others.
+full: export DEPLOY_SKIP := UnderLoad|Standby|SecuredRestore|VirtualIP|Helm4|ChartUses|ChartShrinks
 full: export PLATFORMS = linux/$(shell $(GO) env GOHOSTARCH) darwin/arm64 windows/amd64
 ci full:
 	@MAKE="$(MAKE)" sh .ci/stages $(PHASES)

@@ -81,5 +81,6 @@ func TestComposeGroupFailsOver(t *testing.T) {
 	services["namesrv-1"].host.until("quorate msg send orders proxied -n proxy:8080")
 	sendOverGRPC(services["namesrv-1"].host, "proxy:8081")
 	password := services["console"].await("Console ready").host.sh("cat ~/store/password")
-	checkConsoleLogin(services["namesrv-1"].host, services["console"].host, strings.TrimSpace(password))
+	console := services["console"].host.sh(`PATH=$PATH:/sbin; ip -o -4 addr show lan | sed 's/.*inet //; s,/.*,,' | tr -d '\n'`)
+	checkConsoleLogin(services["namesrv-1"].host, console, strings.TrimSpace(password))
 }

@@ -10,8 +10,8 @@ import (
 )
 
 // checkConsoleLogin expects a console to show the brokers to another host, but only after a login as admin.
-func checkConsoleLogin(browser, console *host, password string) {
-	api := "http://" + console.sh(`PATH=$PATH:/sbin; ip -o -4 addr show lan | sed 's/.*inet //; s,/.*,,' | tr -d '\n'`) + ":8082/api/v1"
+func checkConsoleLogin(browser *host, console, password string) {
+	api := "http://" + console + ":8082/api/v1"
 	require.Equal(browser.t, "401", browser.sh(`curl -s -o /dev/null -w '%{http_code}' $1/nodes`, api))
 	require.Contains(browser.t, browser.sh(`token=$(curl -fsS $1/session | sed 's/.*"token":"\([^"]*\)".*/\1/')
 		cookie=$(curl -fsS -D - -o /dev/null $1/session -H "X-Quorate-Token: $token" --json "$2" | sed -n 's/^Set-Cookie: \([^;]*\).*/\1/p')

@@ -3,10 +3,10 @@
 package deploy
 
 import (
-	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -15,6 +15,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/controller"
+	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/namesrv"
+	"github.com/quorate/quorate/proxy"
+	"github.com/quorate/quorate/remoting"
 )
 
 const chart = "deploy/helm/quorate"
@@ -28,48 +35,38 @@ type manifest struct {
 	}
 	Data map[string]string
 	Spec struct {
-		Replicas, MaxUnavailable int
-		ServiceName, Type        string
-		Ports                    []struct{ Port, NodePort int }
-		PublishNotReadyAddresses bool
-		Selector                 map[string]any
-		VolumeClaimTemplates     []manifest
-		Template                 struct {
-			Metadata struct{ Labels map[string]any }
+		Type     string
+		Ports    []struct{ Port, NodePort int }
+		Selector map[string]any
+		Groups   []any
+		Ingress  []struct {
+			From  []any
+			Ports []struct{ Port int }
+		}
+		Template struct {
+			Metadata struct{ Labels, Annotations map[string]string }
 			Spec     struct {
 				TopologySpreadConstraints []struct {
-					TopologyKey   string
-					LabelSelector map[string]any
+					TopologyKey, WhenUnsatisfiable string
+					LabelSelector                  map[string]any
 				}
-				Containers []container
-				Volumes    []struct {
-					Name              string
-					ConfigMap, Secret struct{ Name, SecretName string }
-				}
+				NodeSelector, Affinity map[string]any
+				PriorityClassName      string
+				Containers             []container
 			}
 		}
 	}
 }
 
 type container struct {
-	Name, Image string
-	Command     []string
-	Env         []struct {
-		Name, Value string
-		ValueFrom   struct {
-			FieldRef     struct{ FieldPath string }
-			SecretKeyRef struct{ Name, Key string }
-		}
+	Image string
+	Env   []struct {
+		Name      string
+		ValueFrom struct{ SecretKeyRef struct{ Name, Key string } }
 	}
-	Ports []struct {
-		Name          string
-		ContainerPort json.Number
-	}
-	VolumeMounts                                []struct{ Name, MountPath string }
-	StartupProbe, LivenessProbe, ReadinessProbe probe
+	VolumeMounts []struct{ Name, MountPath string }
+	StartupProbe struct{ PeriodSeconds, FailureThreshold int }
 }
-
-type probe struct{ HTTPGet struct{ Path, Port string } }
 
 // render returns the chart's objects by "Kind/name".
 func render(t *testing.T, args ...string) map[string]manifest {
@@ -84,108 +81,6 @@ func render(t *testing.T, args ...string) map[string]manifest {
 		objects[m.Kind+"/"+m.Metadata.Name] = m
 	}
 	return objects
-}
-
-// startPod gives a host the volumes and the environment of a pod of set, and runs its command.
-func startPod(t *testing.T, h *host, set manifest, objects map[string]manifest) server {
-	c := set.Spec.Template.Spec.Containers[0]
-	mounts := map[string]string{}
-	for _, m := range c.VolumeMounts {
-		mounts[m.Name] = m.MountPath
-	}
-	for _, claim := range set.Spec.VolumeClaimTemplates {
-		h.as("0").sh(`install -d -g $1 -m 2775 "$2"`, h.user, mounts[claim.Metadata.Name])
-	}
-	for _, v := range set.Spec.Template.Spec.Volumes {
-		for name, content := range objects["ConfigMap/"+v.ConfigMap.Name].Data {
-			h.write(mounts[v.Name]+"/"+name, content)
-		}
-		for name, encoded := range objects["Secret/"+v.Secret.SecretName].Data {
-			content, err := base64.StdEncoding.DecodeString(encoded)
-			require.NoError(t, err)
-			h.write(mounts[v.Name]+"/"+name, string(content))
-		}
-	}
-	h.as("0").sh("mount -o bind,ro /home /home") // readOnlyRootFilesystem
-	pod, _, _ := strings.Cut(h.name, ".")
-	fields := map[string]string{"metadata.name": pod}
-	for _, e := range c.Env {
-		h.env = append(h.env, e.Name+"="+cmp.Or(e.Value, fields[e.ValueFrom.FieldRef.FieldPath]))
-	}
-	return h.start(c.Command...)
-}
-
-func awaitProbes(h *host, c container) {
-	ports := map[string]string{}
-	for _, p := range c.Ports {
-		ports[p.Name] = p.ContainerPort.String()
-	}
-	for _, p := range []probe{c.StartupProbe, c.LivenessProbe, c.ReadinessProbe} {
-		h.until("curl -fsS $1:$2$3", h.name, ports[p.HTTPGet.Port], p.HTTPGet.Path)
-	}
-}
-
-func TestHelmChartSwitchesOverOnTermination(t *testing.T) {
-	t.Parallel()
-	// The lease outlasts the test, so only a graceful switchover can produce a new master.
-	objects := render(t, "--set", "controller.config.controllerLeaseDurationMillis=600000,controller.config.controllerLeaseMarginMillis=100000",
-		"--set", "console.enabled=true,console.passwordSecret=passwords")
-	var names []string
-	var sets []manifest // of each pod
-	for _, name := range []string{"mq-broker-a", "mq-controller", "mq-namesrv"} {
-		set, budget := objects["StatefulSet/"+name], objects["PodDisruptionBudget/"+name].Spec
-		service, labels := objects["Service/"+set.Spec.ServiceName].Spec, set.Spec.Template.Metadata.Labels
-		require.True(t, service.PublishNotReadyAddresses)
-		require.Equal(t, 1, budget.MaxUnavailable)
-		require.Equal(t, []any{labels, labels, labels}, []any{service.Selector, set.Spec.Selector["matchLabels"], budget.Selector["matchLabels"]})
-		for i := range set.Spec.Replicas {
-			names, sets = append(names, fmt.Sprintf("%s-%d.%s.test.svc.cluster.local", name, i, set.Spec.ServiceName)), append(sets, set)
-		}
-	}
-	const proxy = "mq-proxy.test.svc.cluster.local" // one pod stands for the Service
-	names, sets = append(names, proxy), append(sets, objects["Deployment/mq-proxy"])
-	require.Equal(t, objects["Deployment/mq-proxy"].Spec.Template.Metadata.Labels, objects["Service/mq-proxy"].Spec.Selector)
-	hosts := newNetwork(t, append(names, "console")...)
-	applyImage(t, hosts...)
-	console, hosts := hosts[len(names)], hosts[:len(names)]
-	var pods []server
-	for i, h := range hosts {
-		pods = append(pods, startPod(t, h, sets[i], objects))
-	}
-	for i, h := range hosts {
-		awaitProbes(h, sets[i].Spec.Template.Spec.Containers[0])
-	}
-	out, changed := hosts[0].try("quorate node config set 127.0.0.1:10911 fileReservedTime=99")
-	require.False(t, changed, "a change that cannot be saved must fail: %s", out)
-
-	out, changed = hosts[0].try("QUORATE_CLUSTER_KEY_FILE= quorate admin updateKvConfig -s space -k key -v value")
-	require.False(t, changed, "administration needs the cluster key: %s", out)
-	hosts[0].sh("quorate admin updateKvConfig -s space -k key -v value")
-	hosts[0].until("quorate cluster ls | grep :10911")
-	report, _ := hosts[0].try("quorate doctor --proxy $1:8080", proxy) // other brokers may still be registering
-	for _, port := range []string{"10911", "10909", "8080", "5557", "5558", "5559", "5560"} {
-		require.Regexp(t, ":"+port+" on .*unprotected", report)
-	}
-	require.NotRegexp(t, ":(9876|9877|10912) on .*unprotected", report)
-
-	line := console.sh("echo test-password | quorate console passwd admin")
-	objects["Secret/passwords"] = manifest{Data: map[string]string{"console.passwd": base64.StdEncoding.EncodeToString([]byte(line))}}
-	require.Equal(t, objects["Deployment/mq-console"].Spec.Template.Metadata.Labels, objects["Service/mq-console"].Spec.Selector)
-	startPod(t, console, objects["Deployment/mq-console"], objects).await("Console ready")
-	checkConsoleLogin(hosts[0], console, "test-password")
-
-	old := checkFailover(t, pods[:3], "TERM")
-	require.Zero(t, old.ExitCode())
-	hosts[3].until("quorate msg send orders proxied -n $1:8080", proxy)
-	sendOverGRPC(hosts[3], proxy+":8081")
-
-	// The replacement pod has the same name and another address.
-	for _, h := range hosts {
-		h.as("0").sh(`sed -i "/ $1/s/^[^ ]*/198.18.0.99/" /etc/hosts`, old.host.name)
-	}
-	old.host.as("0").sh("PATH=$PATH:/sbin; ip addr flush dev lan; ip addr add 198.18.0.99/24 dev lan")
-	old.host.start(sets[0].Spec.Template.Spec.Containers[0].Command...)
-	require.NotEqual(t, slices.Index(hosts, old.host), master(hosts[:3]))
 }
 
 func TestHelmValuesAreAppliedAndValidated(t *testing.T) {
@@ -207,23 +102,92 @@ func TestHelmValuesAreAppliedAndValidated(t *testing.T) {
 	require.Contains(t, render(t, "--set", "console.enabled=true,broker.config.authenticationEnabled=true"), "Deployment/mq-console")
 	version := regexp.MustCompile(`sourceVersion = "(.*)"`).FindStringSubmatch(read(t, repo(t, "internal/buildinfo/buildinfo.go")))[1]
 	require.Contains(t, read(t, repo(t, chart+"/Chart.yaml")), "\nversion: "+version+"\n")
-	for _, bad := range []string{
-		"controller.replicas=2", "broker.groups={a,a}", "broker.groups={namesrv}", "broker.groups={" + strings.Repeat("a", 50) + "}", "console.enabled=true",
+	for value, reason := range map[string]string{
+		"controller.replicas=2": "replicas", "broker.groups={a,a}": "groups", "broker.groups={namesrv}": "groups", "console.enabled=true": "needs a login",
+		"broker.groups={" + strings.Repeat("a", 50) + "}":  "52 characters",
+		"broker.replicas=1,broker.config.inSyncReplicas=2": "exceeds broker.replicas", "broker.config.metricsExporterType=DISABLE": "probes",
 	} {
-		require.Error(t, exec.Command("helm", "template", "mq", repo(t, chart), "--set", bad).Run(), bad)
+		requireRefused(t, reason, "--set", value)
 	}
+	for _, misspelt := range []string{"broker.replica", "brokers", "image.tags", "secure.enable", "proxy.nodeselector", "hooks.resources.request", "namesrv.startupProbe.exec"} {
+		requireRefused(t, "'"+misspelt[strings.LastIndex(misspelt, ".")+1:]+"' not allowed", "--set", misspelt+"=5")
+	}
+}
+
+func requireRefused(t *testing.T, reason string, args ...string) {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), "helm", append([]string{"template", "mq", repo(t, chart), "--namespace", "test"}, args...)...).CombinedOutput()
+	require.Error(t, err, "%q", args)
+	require.Contains(t, string(out), reason)
 }
 
 func TestHelmChartSpreadsEachStatefulSetOverZones(t *testing.T) {
 	t.Parallel()
-	plain, spread := render(t), render(t, "--set", "zoneSpread=true")
-	for _, name := range []string{"StatefulSet/mq-namesrv", "StatefulSet/mq-controller", "StatefulSet/mq-broker-a"} {
-		require.Empty(t, plain[name].Spec.Template.Spec.TopologySpreadConstraints, name)
-		constraints := spread[name].Spec.Template.Spec.TopologySpreadConstraints
-		require.Len(t, constraints, 1, name)
-		require.Equal(t, "topology.kubernetes.io/zone", constraints[0].TopologyKey)
-		require.Equal(t, spread[name].Spec.Selector, constraints[0].LabelSelector)
+	for value, rule := range map[string]string{"zoneSpread=false": "ScheduleAnyway", "zoneSpread=true": "DoNotSchedule"} {
+		objects := render(t, "--set", value)
+		for _, name := range []string{"StatefulSet/mq-namesrv", "StatefulSet/mq-controller", "StatefulSet/mq-broker-a"} {
+			constraints := objects[name].Spec.Template.Spec.TopologySpreadConstraints
+			require.Len(t, constraints, 1, name)
+			require.Equal(t, "topology.kubernetes.io/zone", constraints[0].TopologyKey)
+			require.Equal(t, rule, constraints[0].WhenUnsatisfiable)
+			require.Equal(t, objects[name].Spec.Selector, constraints[0].LabelSelector)
+		}
 	}
+}
+
+func TestHelmPassesPodSettingsPerRole(t *testing.T) {
+	t.Parallel()
+	objects := render(t, "--set", "nodeSelector.pool=mq,priorityClassName=high,podLabels.team=a,podAnnotations.restarted=1798761600,console.enabled=true,secure.enabled=true",
+		"--set", "broker.nodeSelector.disk=ssd,broker.podLabels.tier=1,broker.startupProbe.failureThreshold=900,broker.extraEnv[0].name=GOGC,mirror.from=source",
+		"--set", `broker.podLabels.app\.kubernetes\.io/component=other,broker.extraVolumeMounts[0].name=extra,broker.extraVolumeMounts[0].mountPath=/extra`,
+		"--set-json", `broker.affinity={"nodeAffinity":{"preferredDuringSchedulingIgnoredDuringExecution":[]}}`)
+	for _, name := range []string{"StatefulSet/mq-namesrv", "StatefulSet/mq-controller", "Deployment/mq-proxy", "Deployment/mq-console", "Deployment/mq-mirror", "Job/mq-check", "Job/mq-roll"} {
+		pod := objects[name].Spec.Template
+		require.Equal(t, "map[pool:mq] high a 1798761600",
+			fmt.Sprint(pod.Spec.NodeSelector, " ", pod.Spec.PriorityClassName, " ", pod.Metadata.Labels["team"], " ", pod.Metadata.Annotations["restarted"]), name)
+		require.NotContains(t, pod.Metadata.Labels, "tier", name)
+	}
+	pod := objects["StatefulSet/mq-broker-a"].Spec.Template
+	require.Equal(t, map[string]any{"disk": "ssd"}, pod.Spec.NodeSelector)
+	require.Subset(t, pod.Metadata.Labels, map[string]string{"team": "a", "tier": "1", "app.kubernetes.io/component": "broker-a"})
+	require.ElementsMatch(t, []string{"nodeAffinity", "podAntiAffinity"}, slices.Collect(maps.Keys(pod.Spec.Affinity)))
+	require.Regexp(t, `GOGC.*\{extra /extra\}.*\{2 900\}`, fmt.Sprint(pod.Spec.Containers[0]))
+}
+
+func TestHelmKeepsEverySecretKeyInSecrets(t *testing.T) {
+	t.Parallel()
+	var values []string
+	tls := remoting.DefaultTLSSettings()
+	for role, config := range map[string]any{
+		"broker": new(broker.DefaultConfig()), "namesrv": new(namesrv.DefaultConfig()), "controller": new(controller.DefaultConfig()), "proxy": new(proxy.DefaultConfig()),
+	} {
+		for _, f := range conf.Fields(config, &tls) {
+			if f.Secret {
+				values = append(values, role+".config."+strings.ReplaceAll(f.Key, ".", `\.`)+"=hidden-value")
+			}
+		}
+	}
+	require.Contains(t, values, "broker.config.initAuthenticationUser=hidden-value")
+	out := tool(t, "helm", "template", "mq", chart, "--no-hooks", "--set", strings.Join(values, ","))
+	require.NotContains(t, out, "hidden-value")
+	require.Equal(t, len(values), strings.Count(out, base64.StdEncoding.EncodeToString([]byte("hidden-value"))))
+}
+
+func TestHelmAddsMonitoringAndANetworkPolicy(t *testing.T) {
+	t.Parallel()
+	for name := range render(t) {
+		require.NotRegexp(t, "PodMonitor|PrometheusRule|NetworkPolicy", name)
+	}
+	objects := render(t, "--set", "podMonitor.enabled=true,prometheusRule.enabled=true,networkPolicy.enabled=true,proxy.groupPorts.broker-a=8091")
+	require.Equal(t, "map[matchLabels:map[app.kubernetes.io/instance:mq app.kubernetes.io/name:quorate]]", fmt.Sprint(objects["PodMonitor/mq"].Spec.Selector))
+	require.Equal(t, read(t, repo(t, monitoring+"alerts.yaml")), read(t, repo(t, chart+"/files/alerts.yaml")), "run make gen")
+	require.NotEmpty(t, objects["PrometheusRule/mq"].Spec.Groups)
+	var ports []string
+	for _, rule := range objects["NetworkPolicy/mq"].Spec.Ingress {
+		require.NotEmpty(t, rule.From, "a rule without peers admits everyone")
+		ports = append(ports, fmt.Sprint(rule.Ports))
+	}
+	require.Equal(t, []string{"[]", "[{8080} {8081} {8091}]", "[{5557} {5558} {5559} {5560}]"}, ports)
 }
 
 func TestHelmChartConfiguresTheTier(t *testing.T) {
@@ -245,8 +209,21 @@ func TestHelmChartConfiguresTheTier(t *testing.T) {
 	directory := render(t, "--set", "broker.tier.url=file:///mnt/tier,broker.tier.existingClaim=shared")
 	require.Contains(t, fmt.Sprint(pod(directory, "mq-broker-a").VolumeMounts), "{tier /mnt/tier}")
 	for _, value := range []string{"url=file:///mnt/tier", "existingClaim=shared", "url=backups", "secretKey=x"} {
-		out, err := exec.CommandContext(t.Context(), "helm", "template", "mq", repo(t, chart), "--set", "broker.tier."+value).CombinedOutput()
-		require.Error(t, err, value)
-		require.Contains(t, string(out), "tier")
+		requireRefused(t, "tier", "--set", "broker.tier."+value)
 	}
+}
+
+func TestHelmPublishesTheProxy(t *testing.T) {
+	t.Parallel()
+	objects := render(t, "--set", "proxy.service.type=NodePort,proxy.service.nodePorts.remoting=30080,proxy.service.nodePorts.grpc=30081",
+		"--set", "proxy.groupPorts.broker-a=30091,proxy.remotingAccessAddr=node.test,proxy.service.annotations.internal=true")
+	service := objects["Service/mq-proxy"]
+	require.Equal(t, "NodePort [{8080 30080} {8081 30081} {30091 30091}]", fmt.Sprint(service.Spec.Type, " ", service.Spec.Ports))
+	require.Equal(t, map[string]string{"internal": "true"}, service.Metadata.Annotations)
+	require.Contains(t, strings.Fields(objects["ConfigMap/mq-proxy"].Data["proxy.conf"]), "remotingAccessAddr=node.test:30080")
+
+	objects = render(t, "--set", "proxy.service.type=LoadBalancer,proxy.remotingAccessAddr=mq.test")
+	require.Contains(t, strings.Fields(objects["ConfigMap/mq-proxy"].Data["proxy.conf"]), "remotingAccessAddr=mq.test")
+	requireRefused(t, "nodePorts.remoting", "--set", "proxy.service.type=NodePort,proxy.remotingAccessAddr=node.test")
+	requireRefused(t, "needs proxy.service.type", "--set", "proxy.service.nodePorts.grpc=30081")
 }

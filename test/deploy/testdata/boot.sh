@@ -13,5 +13,5 @@ printf '127.0.0.1 localhost\n%s' "$1" >/etc/hosts
 printf '%s: files\n' passwd group shadow hosts >/etc/nsswitch.conf
 ip link set lo up
 echo booted
-sleep 1800 &
+sleep 3600 &
 wait
