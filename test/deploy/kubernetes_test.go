@@ -76,14 +76,11 @@ func checkUpgradeOfTheLastRelease(t *testing.T, helm string) {
 	upgrade := helm + " upgrade mq " + chart + " --reuse-values --wait --timeout 15m"
 	require.Contains(t, k.fails(upgrade), "set hooks.imageTag")
 	master, proxies := k.master("broker-a"), k.pods("proxy", "metadata.name")
-	var upgrading server
-	l.without("the upgrade of the servers", func() {
-		upgrading = k.follow(upgrade + " --set image.tag=local")
-		k.awaitRoll("replacing " + master)
-		require.Equal(t, proxies, k.pods("proxy", "metadata.name"))
-		k.awaitRoll("mq-proxy: its rollout has begun")
-		l.t.Logf("%s", k.sh("cat roll"))
-	})
+	refused, upgrading := l.refusals(), k.follow(upgrade+" --set image.tag=local")
+	k.awaitRoll("replacing " + master)
+	require.Equal(t, proxies, k.pods("proxy", "metadata.name"))
+	k.awaitRoll("mq-proxy: its rollout has begun")
+	require.Equal(t, refused, l.refusals(), "sends failed before a proxy stopped")
 	require.Zero(t, upgrading.ExitCode(), upgrading.Output())
 	require.Regexp(t, `^(mq-controller-\d ){3}(mq-namesrv-\d ){3}(mq-broker-a-\d ){2}`+master+`$`, strings.Join(k.replaced(), " "))
 	k.await(`! kubectl get pods -o 'jsonpath={..image}' | grep -q quorate:old`)
@@ -129,7 +126,7 @@ func TestSecureChartUnderLoad(t *testing.T) {
 		before := k.servers()
 		upgrading := k.follow(upgrade + "--set broker.config.fileReservedTime=96")
 		k.awaitRoll("replacing " + away)
-		k.await(`sed '1,/^replacing/d' roll | grep -q "$1: it is not running"`, away)
+		k.await(`sed '0,/^replacing/d' roll | grep -q "$1: it is not running"`, away)
 		during := k.servers()
 		delete(before, away)
 		delete(during, away)
