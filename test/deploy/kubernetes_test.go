@@ -164,6 +164,7 @@ func TestSecureChartUnderLoad(t *testing.T) {
 		k.await("quorate topic status payments | awk '/broker-b/ && $4 > 0 { found = 1 } END { exit !found }'")
 		require.Contains(t, k.fails(upgrade+"--set 'broker.groups={broker-a}'"), "quorate node retire broker-b")
 		require.Contains(t, k.fails("helm rollback mq 1"), "quorate node retire broker-b")
+		k.sh(regexp.MustCompile("kubectl delete secret [^`]*").FindString(read(t, repo(t, kubernetesPage))))
 	})
 	l.without("retiring a replica group", func() {
 		blocks := shellBlocks(t, kubernetesPage, "Retire a replica group")
