@@ -106,6 +106,7 @@ func TestHelmValuesAreAppliedAndValidated(t *testing.T) {
 		"controller.replicas=2": "replicas", "broker.groups={a,a}": "groups", "broker.groups={namesrv}": "groups", "console.enabled=true": "needs a login",
 		"broker.groups={" + strings.Repeat("a", 50) + "}":  "52 characters",
 		"broker.replicas=1,broker.config.inSyncReplicas=2": "exceeds broker.replicas", "broker.config.metricsExporterType=DISABLE": "probes",
+		"namesrv.config.listenPort=9999": "must be 9876",
 	} {
 		requireRefused(t, reason, "--set", value)
 	}

@@ -58,6 +58,13 @@ func (k kubernetes) replaced() []string {
 	return strings.Fields(k.sh("sed -n 's/^replacing //p' roll"))
 }
 
+// requireRollbackRefused also clears the pending revision, as the Kubernetes page says.
+func (k kubernetes) requireRollbackRefused(revision, reason string) {
+	k.t.Helper()
+	require.Contains(k.t, k.fails("helm rollback mq $1", revision), reason)
+	k.sh(regexp.MustCompile("kubectl delete secret [^`]*").FindString(read(k.t, repo(k.t, kubernetesPage))))
+}
+
 func TestChartUpgradesTheLastReleaseWithHelm3(t *testing.T) { checkUpgradeOfTheLastRelease(t, "helm3") }
 
 // Helm 4 applies objects on the server, where each field has an owner.
@@ -68,7 +75,7 @@ func checkUpgradeOfTheLastRelease(t *testing.T, helm string) {
 	old := t.TempDir()
 	tool(t, "sh", "-ec", `git archive bd15984 | tar -xC "$0"; go -C "$0" build -buildvcs=false -o quorate ./cmd/quorate`, old)
 	k := newKubernetes(t, 3, map[string]string{"old": old + "/quorate"})
-	k.sh(`$1 install mq "$2" --set image.tag=old --set "$3" --set broker.config.objectStoreSecretKey=hidden-value`, helm, old+"/"+chart, smallPods)
+	k.sh(`$1 install mq "$2" --set image.tag=old --set "$3" --set broker.config.objectStoreSecretKey=hidden-value,broker.config.listenPort=10921`, helm, old+"/"+chart, smallPods)
 	k.await(`[ "$(kubectl get pods 2>&1 | grep -c ' 1/1 ')" = 11 ] && quorate cluster health`)
 	k.sh("quorate topic create orders; quorate group create billing; quorate acl user create billing")
 	l := startChartLoad(k, "unchecked", nil)
@@ -92,6 +99,9 @@ func checkUpgradeOfTheLastRelease(t *testing.T, helm string) {
 	servers := k.servers()
 	k.sh(upgrade)
 	require.Equal(t, servers, k.servers(), "an upgrade without a change replaced pods")
+	k.sh(helm + " rollback mq 1")
+	require.Equal(t, "RollingUpdate RollingUpdate RollingUpdate", k.sh("kubectl get statefulsets -o 'jsonpath={..updateStrategy.type}'"))
+	require.Empty(t, k.sh("kubectl get deployment mq-proxy -o 'jsonpath={.spec.paused}'"))
 }
 
 // TestSecureChartUnderLoad follows the Kubernetes page, and meets the faults that it describes.
@@ -163,15 +173,14 @@ func TestSecureChartUnderLoad(t *testing.T) {
 		k.sh("quorate topic spread reminders --yes")
 		k.await("quorate topic status payments | awk '/broker-b/ && $4 > 0 { found = 1 } END { exit !found }'")
 		require.Contains(t, k.fails(upgrade+"--set 'broker.groups={broker-a}'"), "quorate node retire broker-b")
-		require.Contains(t, k.fails("helm rollback mq 1"), "quorate node retire broker-b")
-		k.sh(regexp.MustCompile("kubectl delete secret [^`]*").FindString(read(t, repo(t, kubernetesPage))))
+		k.requireRollbackRefused("1", "quorate node retire broker-b")
 	})
 	l.without("retiring a replica group", func() {
 		blocks := shellBlocks(t, kubernetesPage, "Retire a replica group")
 		k.sh(blocks[0])
 		k.sh(upgrade) // the pods of a retired group are not ready, and block nothing
 		k.sh(strings.Join(blocks[1:], ""))
-		require.NotContains(t, k.sh("kubectl get pods,pvc; quorate cluster groups"), "broker-b")
+		k.await("kubectl get pods,pvc >left && quorate cluster groups >>left && ! grep broker-b left")
 	})
 
 	l.without("enlarging the volumes", func() {
@@ -179,6 +188,7 @@ func TestSecureChartUnderLoad(t *testing.T) {
 		require.Contains(t, k.fails(upgrade+"--set broker.storage=200Gi"), "Enlarge the volumes")
 		k.procedure("Enlarge the volumes")
 		require.Equal(t, 4, strings.Count(k.sh("kubectl get pvc,statefulsets -o 'jsonpath={..requests.storage}'"), "200Gi"))
+		k.requireRollbackRefused("1", "storage 214748364800")
 		require.Equal(t, before, k.servers())
 	})
 
@@ -241,6 +251,10 @@ func TestChartShrinksAndGrows(t *testing.T) {
 
 	k.procedure("Change the number of Controllers")
 	require.Regexp(t, `committed +n0=\S+ n1=\S+ n2=\S+\n`, k.sh("quorate controllers status"))
-	k.sh("quorate msg send orders after-growing")
+	k.requireRollbackRefused("3", "quorate controllers remove n1")
+
+	k.sh("helm upgrade mq " + chart + " --reuse-values --timeout 15m --set namesrv.replicas=2,secure.enabled=true")
+	k.requireRollbackRefused("5", "secure.confirmOff")
+	k.sh("quorate msg send orders after-growing -n mq-namesrv-1.mq-namesrv.default.svc.cluster.local:9876")
 	k.await("quorate msg tail orders --from start --follow=false | grep before-shrinking")
 }

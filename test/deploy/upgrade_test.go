@@ -50,7 +50,15 @@ func TestHelmDecidesByWhatIsInstalled(t *testing.T) {
 	large, small := r.install("broker.replicas=5,controller.replicas=5"), r.install("broker.replicas=1,controller.replicas=1")
 	secure := r.install("secure.enabled=true,clusterName=Shop,broker.storageClass=fast")
 	const kept = "clusterName=Shop,broker.storageClass=fast"
+	wasSecure := r.install("secure.enabled=true")
+	r.sh(`helm uninstall mq $1 --wait; kubectl create secret generic $2 other --from-literal cluster.key=other
+		kubectl create secret generic $2 copy --from-literal "cluster.key=$(kubectl get secret $2 mq-cluster-key -o 'jsonpath={.data.cluster\.key}' | base64 -d)"`,
+		wasSecure, current)
 	for _, c := range []struct{ namespace, values, refusal string }{
+		{wasSecure, unchanged, "secure.confirmOff"},
+		{wasSecure, "secure.enabled=true", ""},
+		{current, "clusterAuth.existingSecret=other", "does not have it"},
+		{current, "clusterAuth.existingSecret=copy", ""},
 		{current, "broker.replicas=1", shrink},
 		{r.install(lowQuorum), "broker.replicas=3", shrink},
 		{r.install(highQuorum), "broker.replicas=3", shrink},
@@ -95,11 +103,14 @@ func TestHelmDecidesByWhatIsInstalled(t *testing.T) {
 	const ownKey = "clusterAuth.existingSecret=mine"
 	earlier, withKey := r.install("proxy.grpcLimits=false"), r.namespace()
 	r.sh("kubectl annotate configmap $1 mq-proxy quorate/grpc-limits-; kubectl create secret generic $2 mine", earlier, withKey)
+	refused := r.namespace()
+	r.fails("helm install mq $1 $2 --timeout 1s", chart, refused) // no node runs the check
 	for name, c := range map[string]struct {
 		namespace, values string
 		limited           bool
 	}{
 		"install":                      {r.namespace(), unchanged, true},
+		"repeated install":             {refused, unchanged, true},
 		"install with a key":           {withKey, ownKey, true},
 		"upgrade of a new cluster":     {current, unchanged, true},
 		"upgrade of an earlier chart":  {earlier, unchanged, false},

@@ -1,41 +1,114 @@
 package helmhook
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/protocol"
 )
 
-// checkShrinking refuses to take pods from a StatefulSet while one that would remain is down. sizes has the new sizes by component.
-func checkShrinking(now objects, sizes map[string]int) error {
+// The annotations of a StatefulSet. The chart's templates make the same comparisons earlier, but a rollback renders no template, and
+// `helm template` cannot look anything up.
+const (
+	fixedAnnotation  = "quorate/fixed"        // the values that cannot change, in words for the operator
+	quorumAnnotation = "quorate/write-quorum" // only of a replica group
+	secureAnnotation = "quorate/secure"
+)
+
+// wanted is the release that Helm is about to apply. Its maps are by component.
+type wanted struct {
+	sizes map[string]int
+	fixed map[string]string
+	open  bool
+}
+
+// checkObjects refuses what the installed objects show to be unsafe.
+func (w wanted) checkObjects(now objects) error {
 	for _, s := range now.sets {
-		size := sizes[s.Metadata.component()]
-		if size >= s.Spec.Replicas {
+		name, notes := s.Metadata.Name, s.Metadata.Annotations
+		if w.open && notes[secureAnnotation] == "true" {
+			return errors.New("this would turn off TLS and ACL; if that is intended, upgrade with secure.confirmOff=true")
+		}
+		if installed, fixed := notes[fixedAnnotation], w.fixed[s.Metadata.component()]; installed != "" && fixed != "" && installed != fixed {
+			return fmt.Errorf("%s has %q, which cannot become %q; keep the installed values", name, installed, fixed)
+		}
+		size := w.sizes[s.Metadata.component()]
+		if size == 0 || size >= s.Spec.Replicas {
 			continue
+		}
+		// An election needs one broker of every possible write quorum.
+		if quorum, err := strconv.Atoi(notes[quorumAnnotation]); err == nil && (s.Spec.Replicas-size >= quorum || size < quorum) {
+			return fmt.Errorf("%s has a write quorum of %d, and would have no master with %d of its %d pods; see \"Shrink a replica group\" in "+
+				"docs/operations/kubernetes.md", name, quorum, size, s.Spec.Replicas)
 		}
 		for i := range size {
 			if state, reason := now.pod(s.podName(i)).state(); state != ready {
-				return fmt.Errorf("nothing was changed: %s cannot shrink to %d pods while %s is down: %s", s.Metadata.Name, size, s.podName(i), reason)
+				return fmt.Errorf("%s cannot shrink to %d pods while %s is down: %s", name, size, s.podName(i), reason)
 			}
 		}
 	}
 	return nil
 }
 
+func (w wanted) removesServers(now objects) bool {
+	return len(w.removedGroups(now)) > 0 || w.shrinkingControllers(now) != nil
+}
+
 // removedGroups returns the replica groups that the new release lacks. It goes by their Services, because a StatefulSet is absent
 // while its volumes are being enlarged.
-func removedGroups(now objects, sizes map[string]int) (names []string) {
+func (w wanted) removedGroups(now objects) (names []string) {
 	for _, s := range now.services {
-		if sizes[s.Metadata.component()] == 0 && slices.ContainsFunc(s.Spec.Ports, func(p port) bool { return p.Name == "replication" }) {
+		if w.sizes[s.Metadata.component()] == 0 && slices.ContainsFunc(s.Spec.Ports, func(p port) bool { return p.Name == "replication" }) {
 			names = append(names, s.Metadata.component())
 		}
 	}
 	return names
 }
 
-// checkRetired refuses the removal of a replica group that the cluster still counts on. groups and err are from inventory.Read.
+// shrinkingControllers returns the first Controller's pod, or nil unless their StatefulSet would shrink.
+func (w wanted) shrinkingControllers(now objects) *pod {
+	for _, s := range now.sets {
+		if s.Metadata.component() == "controller" && w.sizes["controller"] < s.Spec.Replicas {
+			return now.pod(s.podName(0))
+		}
+	}
+	return nil
+}
+
+// checkCluster refuses to remove servers that the cluster still counts on.
+func (w wanted) checkCluster(ctx context.Context, c inventory.Cluster, now objects) error {
+	if p := w.shrinkingControllers(now); p != nil {
+		var state protocol.ControllerState
+		if err := c.Call(ctx, p.address(p.Spec.server().port("remoting")), &protocol.GetControllerStateRequest{}, nil, &state); err != nil {
+			return fmt.Errorf("cannot read the Controllers' membership: %w", err)
+		}
+		if err := checkMembership(state, w.sizes["controller"]); err != nil {
+			return err
+		}
+	}
+	if removed := w.removedGroups(now); len(removed) > 0 {
+		groups, err := inventory.Read(ctx, c)
+		return checkRetired(removed, groups, err)
+	}
+	return nil
+}
+
+// checkMembership refuses a number of pods that leaves out a member of the Raft group. Pod N has the id nN.
+func checkMembership(state protocol.ControllerState, size int) error {
+	for _, m := range state.Committed {
+		var ordinal int
+		if _, err := fmt.Sscanf(m.ID, "n%d", &ordinal); err == nil && ordinal >= size {
+			return fmt.Errorf("controller.replicas=%d would stop the member %s, and writes stop without a majority; first run quorate controllers remove %[2]s", size, m.ID)
+		}
+	}
+	return nil
+}
+
+// checkRetired refuses the removal of a replica group that is not retired. groups and err are from inventory.Read.
 func checkRetired(removed []string, groups inventory.Groups, err error) error {
 	// NameServers that have just started may know no group at all.
 	if err == nil && !slices.ContainsFunc(groups.Sorted(), func(g inventory.Group) bool { return g.State() != inventory.Down }) {
@@ -43,10 +116,10 @@ func checkRetired(removed []string, groups inventory.Groups, err error) error {
 	}
 	for _, name := range removed {
 		if err != nil {
-			return fmt.Errorf("nothing was changed: broker.groups lacks %s, and it is unknown whether that group is retired: %w", name, err)
+			return fmt.Errorf("broker.groups lacks %s, and it is unknown whether that group is retired: %w", name, err)
 		}
 		if _, known := groups[name]; known {
-			return fmt.Errorf("nothing was changed: broker.groups lacks %s, and its messages would become unreadable. Pass the release's values file, "+
+			return fmt.Errorf("broker.groups lacks %s, and its messages would become unreadable. Pass the release's values file, "+
 				"or first run quorate node retire %[1]s. If the group is permanently lost, run quorate node forget %[1]s", name)
 		}
 	}

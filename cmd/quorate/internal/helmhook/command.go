@@ -4,6 +4,8 @@ package helmhook
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,9 +31,9 @@ func NewCommand() *cobra.Command {
 }
 
 func newCheck() *cobra.Command {
-	var sizes map[string]int
+	var want wanted
 	cmd := &cobra.Command{
-		Use: "check --size COMPONENT=PODS...", Short: "Fail if a release would remove servers that the cluster needs", Args: cobra.NoArgs,
+		Use: "check --size COMPONENT=PODS...", Short: "Fail if a release would take from the cluster what it needs", Args: cobra.NoArgs,
 		Example: "  quorate helm-hook check --namespace default --release mq --size namesrv=3,controller=3,broker-a=3",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			api, err := connect(cmd)
@@ -42,20 +44,24 @@ func newCheck() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := checkShrinking(now, sizes); err != nil {
-				return err
+			// A first installation has no cluster key yet, and no check that needs one.
+			if err = want.checkObjects(now); err == nil && want.removesServers(now) {
+				err = cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error { return want.checkCluster(ctx, c.Cluster, now) })
 			}
-			removed := removedGroups(now, sizes)
-			if len(removed) == 0 { // a first installation has no cluster key yet
-				return nil
+			if err != nil {
+				return fmt.Errorf("nothing was changed: %w", err)
 			}
-			return cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
-				groups, err := inventory.Read(ctx, c.Cluster)
-				return checkRetired(removed, groups, err)
-			})
+			for _, s := range now.sets {
+				if want.sizes[s.Metadata.component()] > 0 {
+					err = errors.Join(err, api.clearRollingUpdate(cmd.Context(), s))
+				}
+			}
+			return err
 		},
 	}
-	cmd.Flags().StringToIntVar(&sizes, "size", nil, "the number of pods of each StatefulSet in the new release")
+	cmd.Flags().StringToIntVar(&want.sizes, "size", nil, "the number of pods of each StatefulSet in the new release")
+	cmd.Flags().StringToStringVar(&want.fixed, "fixed", nil, "the annotation "+fixedAnnotation+" of each StatefulSet in the new release")
+	cmd.Flags().BoolVar(&want.open, "open", false, "the new release has no TLS and ACL, and does not confirm turning them off")
 	return cmd
 }
 

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -20,7 +21,7 @@ type objects struct {
 type metadata struct {
 	Name, UID, ResourceVersion string
 	Generation                 int64
-	Labels                     map[string]string
+	Labels, Annotations        map[string]string
 	DeletionTimestamp          time.Time
 }
 
@@ -29,8 +30,12 @@ func (m metadata) component() string { return m.Labels["app.kubernetes.io/compon
 
 type statefulSet struct {
 	Metadata metadata
-	Spec     struct{ Replicas int }
-	Status   struct {
+	Spec     struct {
+		Replicas       int
+		Template       struct{ Spec podSpec }
+		UpdateStrategy struct{ RollingUpdate *struct{ Partition int } }
+	}
+	Status struct {
 		ObservedGeneration int64
 		UpdateRevision     string
 	}
@@ -70,7 +75,7 @@ type port struct {
 
 type pod struct {
 	Metadata metadata
-	Spec     struct{ Containers []container }
+	Spec     podSpec
 	Status   struct {
 		PodIP                                    string
 		Conditions                               []condition
@@ -78,7 +83,10 @@ type pod struct {
 	}
 }
 
+type podSpec struct{ Containers []container }
+
 type container struct {
+	Env            []struct{ Name, Value string }
 	Name           string
 	Ports          []port
 	ReadinessProbe struct{ HTTPGet struct{ Path string } }
@@ -106,8 +114,8 @@ func (o objects) pod(name string) *pod {
 }
 
 // server returns the container that is named after its role. A service mesh may add others.
-func (p *pod) server() container {
-	for _, c := range p.Spec.Containers {
+func (s podSpec) server() container {
+	for _, c := range s.Containers {
 		if slices.Contains(order, c.Name) {
 			return c
 		}
@@ -115,13 +123,25 @@ func (p *pod) server() container {
 	return container{}
 }
 
-func (p *pod) address(portName string) string {
-	for _, named := range p.server().Ports {
-		if named.Name == portName {
-			return net.JoinHostPort(p.Status.PodIP, strconv.Itoa(named.ContainerPort))
+func (c container) port(name string) int {
+	for _, p := range c.Ports {
+		if p.Name == name {
+			return p.ContainerPort
 		}
 	}
-	return ""
+	return 0
+}
+
+func (p *pod) address(port int) string { return net.JoinHostPort(p.Status.PodIP, strconv.Itoa(port)) }
+
+// registersWith reports whether a broker has the pod of a NameServer in its list. An outdated broker lacks those that were just added.
+func (p *pod) registersWith(nameServer string) bool {
+	for _, e := range p.Spec.server().Env {
+		if e.Name == "NAMESRV_ADDR" {
+			return strings.Contains(";"+e.Value, ";"+nameServer+".")
+		}
+	}
+	return true
 }
 
 func (p *pod) condition(kind string) condition {
@@ -142,7 +162,7 @@ func (p *pod) state() (state, string) {
 		return absent, "it is terminating"
 	case p.condition("Ready").Status == "True":
 		return ready, ""
-	case slices.ContainsFunc(p.Status.ContainerStatuses, func(s containerStatus) bool { return s.Name == p.server().Name && s.State.Running != nil }):
+	case slices.ContainsFunc(p.Status.ContainerStatuses, func(s containerStatus) bool { return s.Name == p.Spec.server().Name && s.State.Running != nil }):
 		return unready, "it is not ready"
 	}
 	reason := p.condition("PodScheduled").Message

@@ -9,7 +9,7 @@ import (
 // order has the roles as they are replaced. Controllers come first, because a broker may need their new release.
 var order = []string{"controller", "namesrv", "broker"}
 
-// settleTime is how long a running server may be unready before it counts as stuck. It is also the pause between the replacements of such servers.
+// settleTime is how long a stuck server gets to recover. It is also the pause between the replacements of such servers.
 const settleTime = time.Minute
 
 // state is how far a server's pod has come.
@@ -27,12 +27,16 @@ const (
 type member struct {
 	name, set, role string
 	pod             *pod // nil if it does not exist
+	newPort         int  // the remoting port in its StatefulSet's template
 	state           state
-	since           time.Time // of the last change of readiness
+	since           time.Time // since when it is unready or has a fault
 	outdated        bool
 	leads           bool   // it is a master or the leading Controller
 	fault           string // why the cluster cannot count on it; a pod that Kubernetes calls ready can have one
 }
+
+// stuck reports a server that runs, but that the cluster cannot count on.
+func (m member) stuck() bool { return m.state == unready || m.state == ready && m.fault != "" }
 
 // step is what the roll does next. It waits if there is neither a pod to replace nor done.
 type step struct {
@@ -41,7 +45,7 @@ type step struct {
 	faults  []string
 }
 
-// next decides a step. lastStuck is when the roll last replaced a server that ran but was unready.
+// next decides a step. lastStuck is when the roll last replaced a stuck server.
 func next(members []member, now, lastStuck time.Time) (s step) {
 	rank := func(m member) int {
 		if m.leads {
@@ -59,7 +63,7 @@ func next(members []member, now, lastStuck time.Time) (s step) {
 		switch {
 		case !m.outdated, m.state == absent:
 			return false
-		case m.state == unready:
+		case m.stuck():
 			return now.Sub(m.since) >= settleTime && now.Sub(lastStuck) >= settleTime && dispensable(m, members)
 		case m.state == ready:
 			return len(s.faults) == 0
@@ -73,13 +77,13 @@ func next(members []member, now, lastStuck time.Time) (s step) {
 	return s
 }
 
-// dispensable reports whether an unready server may be stopped. It may still be part of a quorum, as a drained broker is. So the
-// others of its StatefulSet must all be fine, or else none of them may be ready.
+// dispensable reports whether a stuck server may be stopped. It may still be part of a quorum: it may be drained, or unreachable only from
+// here. So the others of its StatefulSet must all be fine, unless the kubelets call none of its pods ready.
 func dispensable(m member, members []member) bool {
 	var someReady, someFaulty bool
 	for _, other := range members {
-		if other.set == m.set && other.name != m.name {
-			someReady, someFaulty = someReady || other.state == ready, someFaulty || other.fault != ""
+		if other.set == m.set {
+			someReady, someFaulty = someReady || other.state == ready, someFaulty || other.name != m.name && other.fault != ""
 		}
 	}
 	return !someReady || !someFaulty

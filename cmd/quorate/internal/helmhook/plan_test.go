@@ -77,10 +77,20 @@ func TestOnlyThePodThatIsDownIsReplaced(t *testing.T) {
 	}
 }
 
-func TestAReportedFaultStopsNoPod(t *testing.T) {
+func TestAReadyPodWithAFaultIsReplacedOnlyIfItsPeersAreFine(t *testing.T) {
 	all := outdatedCluster()
 	named(all, "broker-a-1").fault = "connection refused"
-	require.Equal(t, step{faults: []string{"broker-a-1: connection refused"}}, next(all, epoch.Add(time.Hour), time.Time{}))
+	require.Equal(t, step{faults: []string{"broker-a-1: connection refused"}}, next(all, epoch, time.Time{}))
+	require.Equal(t, "broker-a-1", next(all, epoch.Add(settleTime), time.Time{}).replace.name)
+
+	for i := range all { // as a partitioned Job sees them
+		all[i].fault = "timeout"
+	}
+	require.Nil(t, next(all, epoch.Add(time.Hour), time.Time{}).replace)
+	for _, name := range []string{"broker-a-0", "broker-a-2"} {
+		named(all, name).become(absent, epoch)
+	}
+	require.Nil(t, next(all, epoch.Add(time.Hour), time.Time{}).replace)
 }
 
 // Pods fail and recover at random. A serving pod is stopped only in a healthy cluster, and the roll ends once the faults do.

@@ -1,6 +1,7 @@
 package helmhook
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ type roller struct {
 	log       func(string)
 	lastStep  time.Time // of its start, or of the last replacement
 	lastStuck time.Time
+	faulty    map[string]time.Time // since when, by the uid of each ready pod that has a fault
 }
 
 // roll returns nil once every pod has the release's template and every server is healthy. timeout bounds the time between two steps.
@@ -37,7 +39,7 @@ func (r release) roll(ctx context.Context, timeout time.Duration, log func(strin
 			log("waiting for " + strings.ReplaceAll(logged, "\n", "; "))
 		}
 		if errors.Is(err, errForbidden) || time.Since(run.lastStep) > timeout || !lifecycle.Sleep(ctx, pollPeriod) {
-			return fmt.Errorf("the rollout has not finished, and no further pod is stopped. Remove the cause and repeat helm upgrade, or roll back. "+
+			return fmt.Errorf("the rollout has not finished, and no further pod is stopped. Remove the cause, and repeat the Helm command. "+
 				"It was waiting for:\n%w", errors.Join(err, context.Cause(ctx)))
 		}
 	}
@@ -54,6 +56,7 @@ func (r *roller) advance(ctx context.Context) error {
 		return err
 	}
 	r.survey(ctx, members)
+	r.dateFaults(members)
 	s := next(members, time.Now(), r.lastStuck)
 	pending := r.rollDeployments(ctx, now.deployments, s.done)
 	switch {
@@ -69,11 +72,23 @@ func (r *roller) advance(ctx context.Context) error {
 	if err := stop(ctx, s.replace.pod); err != nil {
 		return fmt.Errorf("%s: %w", s.replace.name, err)
 	}
-	if r.lastStep = time.Now(); s.replace.state == unready {
+	if r.lastStep = time.Now(); s.replace.stuck() {
 		r.lastStuck = r.lastStep
 	}
 	r.log("replacing " + s.replace.name)
 	return fmt.Errorf("%s: it is terminating", s.replace.name)
+}
+
+// dateFaults sets since for the faults that Kubernetes does not know.
+func (r *roller) dateFaults(members []member) {
+	faulty := map[string]time.Time{}
+	for i, m := range members {
+		if m.state == ready && m.fault != "" {
+			members[i].since = cmp.Or(r.faulty[m.pod.Metadata.UID], time.Now())
+			faulty[m.pod.Metadata.UID] = members[i].since
+		}
+	}
+	r.faulty = faulty
 }
 
 // rollDeployments resumes the proxies once the servers are done, or at once if no proxy is available. Its error names the Deployments

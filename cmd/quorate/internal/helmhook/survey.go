@@ -34,9 +34,9 @@ func (o objects) members() (all []member, _ error) {
 			return nil, fmt.Errorf("%s: it is being removed", surplus)
 		}
 		for i := range s.Spec.Replicas {
-			m := member{name: s.podName(i), set: s.Metadata.component(), pod: o.pod(s.podName(i))}
+			m := member{name: s.podName(i), set: s.Metadata.component(), pod: o.pod(s.podName(i)), newPort: s.Spec.Template.Spec.server().port("remoting")}
 			if m.state, m.fault = m.pod.state(); m.pod != nil {
-				m.role, m.since = m.pod.server().Name, m.pod.condition("Ready").LastTransitionTime
+				m.role, m.since = m.pod.Spec.server().Name, m.pod.condition("Ready").LastTransitionTime
 				m.outdated = m.pod.Metadata.Labels["controller-revision-hash"] != s.Status.UpdateRevision
 			}
 			all = append(all, m)
@@ -76,12 +76,20 @@ func (r release) survey(ctx context.Context, members []member) {
 func (r release) query(ctx context.Context, m *member, to *report) error {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	addr := m.pod.address("remoting")
+	addr := m.pod.address(m.pod.Spec.server().port("remoting"))
 	if err := probe(ctx, m.pod); err != nil {
 		var status protocol.ScalingStatus
 		to.retired = m.role == "broker" && r.cluster.Call(ctx, addr, &protocol.GetScalingRequest{}, nil, &status) == nil && status.State.Mode == protocol.ScalingRetired
 		return err
 	}
+	err := r.queryAt(ctx, addr, m, to)
+	if other := m.pod.address(m.newPort); err != nil && other != addr { // the pods of release 0.3 declare the default port, whatever their listenPort
+		err = r.queryAt(ctx, other, m, to)
+	}
+	return err
+}
+
+func (r release) queryAt(ctx context.Context, addr string, m *member, to *report) error {
 	switch m.role {
 	case "controller":
 		var metadata protocol.GetMetaDataResponse
@@ -98,7 +106,8 @@ func (r release) query(ctx context.Context, m *member, to *report) error {
 
 // probe repeats a pod's readiness probe.
 func probe(ctx context.Context, p *pod) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.address("metrics")+p.server().ReadinessProbe.HTTPGet.Path, nil)
+	server := p.Spec.server()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.address(server.port("metrics"))+server.ReadinessProbe.HTTPGet.Path, nil)
 	if err != nil {
 		return err
 	}
@@ -137,7 +146,7 @@ func compare(members []member, reports []report) {
 		default:
 			for j, nameServer := range members {
 				listed := reports[j].routes.BrokerAddrTable[own.Broker].BrokerAddrs
-				if nameServer.role == "namesrv" && nameServer.fault == "" &&
+				if nameServer.role == "namesrv" && nameServer.fault == "" && m.pod.registersWith(nameServer.name) &&
 					(!slices.Contains(slices.Collect(maps.Values(listed)), own.Addr) || m.leads != (listed[0] == own.Addr)) {
 					m.fault = nameServer.name + " does not list it in its current role"
 				}

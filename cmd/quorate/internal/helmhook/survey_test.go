@@ -55,13 +55,17 @@ func TestBrokersMustAgreeWithTheirMasterAndNameServers(t *testing.T) {
 		"healthy":      {func([]member, []report) {}, nil},
 		"disconnected": {func(_ []member, r []report) { r[0].replication.Replicas[0].Connected = false }, []string{"a-1"}},
 		"unregistered": {func(_ []member, r []report) { delete(r[2].routes.BrokerAddrTable["a"].BrokerAddrs, 2) }, []string{"a-1"}},
-		"old master":   {func(_ []member, r []report) { r[2].routes.BrokerAddrTable["a"].BrokerAddrs[0] = "y" }, []string{"a-0", "a-1"}},
-		"no master":    {func(m []member, _ []report) { m[0].leads, m[0].fault = false, "down" }, []string{"a-0", "a-1"}},
-		"retired":      {func(m []member, r []report) { m[0].fault, m[1].fault, r[1].retired = "down", "down", true }, nil},
-		"back in use":  {func(m []member, r []report) { m[1].fault, r[1].retired = "down", true }, []string{"a-1"}},
+		"new NameServer": {func(m []member, r []report) {
+			r[2] = report{}
+			require.NoError(t, json.Unmarshal([]byte(`{"spec": {"containers": [{"name": "broker", "env": [{"name": "NAMESRV_ADDR", "value": "namesrv-1.x:9876"}]}]}}`), m[0].pod))
+		}, []string{"a-1"}},
+		"old master":  {func(_ []member, r []report) { r[2].routes.BrokerAddrTable["a"].BrokerAddrs[0] = "y" }, []string{"a-0", "a-1"}},
+		"no master":   {func(m []member, _ []report) { m[0].leads, m[0].fault = false, "down" }, []string{"a-0", "a-1"}},
+		"retired":     {func(m []member, r []report) { m[0].fault, m[1].fault, r[1].retired = "down", "down", true }, nil},
+		"back in use": {func(m []member, r []report) { m[1].fault, r[1].retired = "down", true }, []string{"a-1"}},
 	} {
 		members := []member{
-			{name: "a-0", set: "a", role: "broker", state: ready, leads: true}, {name: "a-1", set: "a", role: "broker", state: ready},
+			{name: "a-0", set: "a", role: "broker", state: ready, pod: new(pod), leads: true}, {name: "a-1", set: "a", role: "broker", state: ready, pod: new(pod)},
 			{name: "namesrv-0", set: "namesrv", role: "namesrv", state: ready},
 		}
 		reports := []report{
@@ -81,11 +85,27 @@ func TestBrokersMustAgreeWithTheirMasterAndNameServers(t *testing.T) {
 	}
 }
 
-func TestShrinkingNeedsTheRemainingPods(t *testing.T) {
+func TestCheckOfTheInstalledObjects(t *testing.T) {
 	o := brokerPods(t)
-	require.NoError(t, checkShrinking(o, map[string]int{"a": 5}))
-	require.NoError(t, checkShrinking(o, map[string]int{"a": 1}))
-	require.ErrorContains(t, checkShrinking(o, map[string]int{"a": 3}), "mq-a-1")
+	shrink := func(size int) error { return wanted{sizes: map[string]int{"a": size}}.checkObjects(o) }
+	require.NoError(t, shrink(5))
+	require.NoError(t, shrink(1))
+	require.ErrorContains(t, shrink(3), "mq-a-1")
+	require.NoError(t, wanted{open: true, fixed: map[string]string{"a": "storage 1"}}.checkObjects(o), "release 0.3 has no annotations")
+
+	o.sets[0].Metadata.Annotations = map[string]string{quorumAnnotation: "2", fixedAnnotation: "storage 2", secureAnnotation: "true"}
+	require.ErrorContains(t, shrink(1), "write quorum")
+	require.ErrorContains(t, shrink(3), "write quorum")
+	require.ErrorContains(t, shrink(4), "mq-a-1")
+	require.ErrorContains(t, wanted{open: true}.checkObjects(o), "confirmOff")
+	require.ErrorContains(t, wanted{fixed: map[string]string{"a": "storage 1"}}.checkObjects(o), "storage 2")
+	require.NoError(t, wanted{fixed: map[string]string{"a": "storage 2"}}.checkObjects(o))
+}
+
+func TestControllersShrinkOnlyAfterTheirMembership(t *testing.T) {
+	state := protocol.ControllerState{Committed: []protocol.ControllerMember{{ID: "n0"}, {ID: "n1"}, {ID: "n2"}}}
+	require.NoError(t, checkMembership(state, 3))
+	require.ErrorContains(t, checkMembership(state, 1), "remove n1")
 }
 
 func TestOnlyARetiredGroupMayBeRemoved(t *testing.T) {

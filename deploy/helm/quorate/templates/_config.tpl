@@ -51,7 +51,11 @@ proxyGrpcRefuseUnknownTopics: true
   "broker" (dict "remoting" 10911 "vip" 10909 "replication" 10912 "metrics" 5557)
   "proxy" (dict "remoting" 8080 "metrics" 5560)
 ) .role }}
-{{- if eq .role "proxy" }}
+{{- if eq .role "broker" }}
+{{- $config := .root.Values.broker.config | default dict }}
+{{- $listen := $config.listenPort | default $ports.remoting | int }}
+{{- $ports = merge (dict "remoting" $listen "vip" (sub $listen 2) "replication" (int $config.haListenPort)) $ports }}
+{{- else if eq .role "proxy" }}
 {{- with int (include "quorate.grpcPort" .root) }}
 {{- $_ := set $ports "grpc" . }}
 {{- end }}

@@ -129,6 +129,14 @@ kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
+  # The check of the next release reads these.
+  annotations:
+    quorate/fixed: {{ include "quorate.fixed" . | quote }}
+    quorate/secure: {{ include "quorate.secure" .root | default "false" | quote }}
+    {{- if eq .role "broker" }}
+    {{- $keys := mergeOverwrite (include "quorate.defaults.broker" . | fromYaml) ($own.config | default dict) }}
+    quorate/write-quorum: {{ max $keys.inSyncReplicas $keys.minInSyncReplicas | quote }}
+    {{- end }}
 spec:
   serviceName: {{ $name }}
   replicas: {{ $own.replicas }}

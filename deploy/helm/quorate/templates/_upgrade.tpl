@@ -1,5 +1,6 @@
 {{/*
-Decisions that depend on the installed release. `helm template` has no connection to a cluster, so there every lookup is empty.
+Decisions that depend on the installed release. `helm template` has no connection to a cluster, so there every lookup is empty, and a
+rollback renders nothing. The check in hooks.yaml therefore repeats the refusals, but its own leave a failed revision behind.
 */}}
 
 {{/* The value of a key in the live ConfigMap of a component, or "". Takes root, component, role and key. */}}
@@ -58,12 +59,18 @@ with their old keys. An election needs one broker of every possible write quorum
 {{- end }}
 {{- end }}
 
+{{/* "true" if a cluster is connected and has no servers of this release, as after an installation that the check refused. */}}
+{{- define "quorate.nothingInstalled" -}}
+{{- $namespace := .Release.Namespace }}
+{{- if and (lookup "v1" "ConfigMap" $namespace "kube-root-ca.crt") (not (lookup "v1" "ConfigMap" $namespace (printf "%s-namesrv" .Release.Name))) }}true{{ end }}
+{{- end }}
+
 {{/* "true" or "false": whether the proxy enforces RocketMQ's limits. They refuse requests that an existing cluster accepts. */}}
 {{- define "quorate.grpcLimits" -}}
 {{- $choice := dig "grpcLimits" "auto" .Values.proxy | toString }}
 {{- if ne $choice "auto" }}
 {{- $choice }}
-{{- else if .Release.IsUpgrade }}
+{{- else if and .Release.IsUpgrade (not (include "quorate.nothingInstalled" .)) }}
 {{- lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-proxy" .Release.Name) | dig "metadata" "annotations" "quorate/grpc-limits" "false" }}
 {{- else if include "quorate.hasVolume" (dict "root" . "component" "controller" "ordinal" 0) }}
 {{- false }}
@@ -94,6 +101,12 @@ with their old keys. An election needs one broker of every possible write quorum
 {{/* Refuses to open a secured cluster without a confirmation, because a forgotten values file would do that. */}}
 {{- define "quorate.checkStaysSecure" -}}
 {{- $installed := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-namesrv" .Release.Name) | dig "data" "namesrv.conf" "" | contains "=/etc/quorate-tls/" }}
+{{- /* After an uninstall, only the generated Secrets show what the volumes belonged to. */}}
+{{- if and (include "quorate.nothingInstalled" .) (include "quorate.hasVolume" (dict "root" . "component" "controller" "ordinal" 0)) }}
+{{- range list "admin" "ca" }}
+{{- $installed = or $installed (lookup "v1" "Secret" $.Release.Namespace (printf "%s-%s" $.Release.Name .)) }}
+{{- end }}
+{{- end }}
 {{- if and $installed (not (include "quorate.secure" .)) (not (.Values.secure | default dict).confirmOff) }}
 {{- fail "secure.enabled=false would turn off TLS and ACL in a secured cluster: pass the release's values file, or set secure.confirmOff=true" }}
 {{- end }}
@@ -102,8 +115,8 @@ with their old keys. An election needs one broker of every possible write quorum
 {{/* A Kubernetes quantity in bytes. The API server rewrites 1024Mi as 1Gi. */}}
 {{- define "quorate.bytes" -}}
 {{- $text := toString . }}
-{{- $unit := regexFind "[kKMGTP]i?$" $text }}
-{{- $factors := dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 "Pi" 1125899906842624 }}
+{{- $unit := regexFind "[kKMGTPE]i?$" $text }}
+{{- $factors := dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "E" 1e18 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 "Ei" 0x1p60 }}
 {{- mulf (trimSuffix $unit $text) (get $factors $unit) | int64 }}
 {{- end }}
 
@@ -118,6 +131,38 @@ with their old keys. An election needs one broker of every possible write quorum
 {{- end }}
 {{- if ne (.spec.storageClassName | default "") ($own.storageClass | default "") }}
 {{- fail (printf "storageClass=%q, but %s was installed with %q, and volumes cannot change their class" ($own.storageClass | default "") $name (.spec.storageClassName | default "")) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The values of a StatefulSet that cannot change, for the check to compare. Takes root and role. */}}
+{{- define "quorate.fixed" -}}
+{{- $own := include "quorate.settings" . | fromJson -}}
+clusterName {{ .root.Values.clusterName }}; storage {{ include "quorate.bytes" $own.storage }}; storageClass {{ $own.storageClass | default "-" }}
+{{- end }}
+
+{{/* Refuses to omit a replica group that serves. The pods of a retired group are not ready. */}}
+{{- define "quorate.checkGroups" -}}
+{{- range lookup "apps/v1" "StatefulSet" .Release.Namespace "" | dig "items" list }}
+{{- $labels := .metadata.labels | default dict }}
+{{- $group := get $labels "app.kubernetes.io/component" }}
+{{- $ours := and (eq (get $labels "app.kubernetes.io/name") "quorate") (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) }}
+{{- if and $ours (dig "status" "readyReplicas" 0 .) (not (has $group (concat (list "namesrv" "controller") $.Values.broker.groups))) }}
+{{- fail (printf "broker.groups lacks %s, and its messages would become unreadable: pass the release's values file, or first run quorate node retire %[1]s" $group) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses a Secret whose cluster key the running servers lack, because a replaced pod could not reach the others. */}}
+{{- define "quorate.checkClusterKey" -}}
+{{- $namespace := .Release.Namespace }}
+{{- $wanted := include "quorate.secret" . }}
+{{- range lookup "apps/v1" "StatefulSet" $namespace (printf "%s-namesrv" .Release.Name) | dig "spec" "template" "spec" "volumes" list }}
+{{- if and (eq .name "secret") (ne (dig "secret" "secretName" "" .) $wanted) }}
+{{- $installed := lookup "v1" "Secret" $namespace .secret.secretName | dig "data" "cluster.key" "" | b64dec | trim }}
+{{- if and $installed (ne $installed (lookup "v1" "Secret" $namespace $wanted | dig "data" "cluster.key" "" | b64dec | trim)) }}
+{{- fail (printf "the servers use the cluster key in the Secret %s, and %s does not have it: pass the release's values file, or copy the key first" .secret.secretName $wanted) }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

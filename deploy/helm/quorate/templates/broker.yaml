@@ -1,3 +1,4 @@
+{{- include "quorate.checkGroups" . }}
 {{- range .Values.broker.groups }}
 {{- include "quorate.checkGroupSize" (dict "root" $ "group" .) }}
 ---

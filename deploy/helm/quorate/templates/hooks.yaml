@@ -9,16 +9,19 @@
 {{- $deletion := "before-hook-creation,hook-succeeded" }}
 {{- $rights := dict "helm.sh/hook" (print $before "," $after) "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" $deletion }}
 
-{{- $sizes := dict "namesrv" .Values.namesrv.replicas "controller" .Values.controller.replicas }}
+{{- $roles := dict "namesrv" "namesrv" "controller" "controller" }}
 {{- range .Values.broker.groups }}
-{{- $_ := set $sizes . $.Values.broker.replicas }}
+{{- $_ := set $roles . "broker" }}
 {{- end }}
+{{- $sets := list }}
 {{- $pods := list }}
-{{- $sizeFlags := list }}
-{{- range $component, $size := $sizes }}
-{{- $sizeFlags = concat $sizeFlags (list "--size" (printf "%s=%d" $component (int $size))) }}
-{{- range until (int $size) }}
-{{- $pods = append $pods (printf "%s-%s-%d" $.Release.Name $component .) }}
+{{- $wanted := ternary list (list "--open") (or (eq (include "quorate.secure" .) "true") ((.Values.secure | default dict).confirmOff | default false)) }}
+{{- range $component, $role := $roles }}
+{{- $size := int (get $.Values $role).replicas }}
+{{- $wanted = concat $wanted (list "--size" (printf "%s=%d" $component $size) "--fixed" (printf "%s=%s" $component (include "quorate.fixed" (dict "root" $ "role" $role)))) }}
+{{- $sets = append $sets (printf "%s-%s" $.Release.Name $component) }}
+{{- range until $size }}
+{{- $pods = append $pods (printf "%s-%d" (last $sets) .) }}
 {{- end }}
 {{- end }}
 
@@ -42,6 +45,7 @@ rules:
   - { apiGroups: [apps], resources: [statefulsets, deployments], verbs: [list] }
   - { apiGroups: [""], resources: [pods], verbs: [delete], resourceNames: {{ toJson $pods }} }
   - { apiGroups: [""], resources: [pods/eviction], verbs: [create], resourceNames: {{ toJson $pods }} }
+  - { apiGroups: [apps], resources: [statefulsets], verbs: [patch], resourceNames: {{ toJson $sets }} }
   - { apiGroups: [apps], resources: [deployments], verbs: [patch], resourceNames: [{{ .Release.Name }}-proxy] }
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -92,7 +96,7 @@ spec:
       containers:
         - name: check
           {{- include "quorate.container" $check | nindent 10 }}
-          command: {{ include "quorate.hookCommand" (concat (list "check") $target $sizeFlags) }}
+          command: {{ include "quorate.hookCommand" (concat (list "check") $target $wanted) }}
         {{- range $role, $linter := $linters }}
         - name: {{ $role }}
           {{- include "quorate.container" $linter | nindent 10 }}

@@ -1,6 +1,7 @@
 {{- $policy := .Values.networkPolicy | default dict }}
 {{- if $policy.enabled }}
 {{- $self := dict "root" . "component" "network-policy" }}
+{{- $broker := include "quorate.ports" (dict "root" . "role" "broker") | fromJson }}
 {{- $namespace := list (dict "podSelector" dict) }}
 {{- $clientPorts := concat (list 8080) (values (.Values.proxy.groupPorts | default dict)) (list (int (include "quorate.grpcPort" .))) | compact }}
 {{- if (.Values.console | default dict).enabled }}
@@ -22,7 +23,7 @@ spec:
     {{- range list
       (dict "from" ($policy.clients | default $namespace) "ports" $clientPorts)
       (dict "from" ($policy.monitoring | default $namespace) "ports" (list 5557 5558 5559 5560))
-      (dict "from" $policy.directClients "ports" (list 9876 9877 10909 10911))
+      (dict "from" $policy.directClients "ports" (list 9876 9877 $broker.vip $broker.remoting))
     }}
     {{- if .from }}
     - from: {{ toJson .from }}

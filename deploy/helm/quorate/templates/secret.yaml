@@ -1,3 +1,4 @@
+{{- include "quorate.checkClusterKey" . }}
 {{- if not .Values.clusterAuth.existingSecret }}
 {{- $name := include "quorate.secret" . }}
 apiVersion: v1
