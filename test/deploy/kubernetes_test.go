@@ -15,7 +15,8 @@ import (
 
 const proxyService = "mq-proxy.default.svc.cluster.local"
 
-// chartLoad is the load of the release mq, through the proxies' Service.
+// chartLoad is the load of the release mq, through the proxies' Service. Its tests are not parallel: one such cluster keeps a core busy,
+// and sends time out if the CPU is short.
 type chartLoad struct {
 	*load
 
@@ -71,7 +72,6 @@ func TestChartUpgradesTheLastReleaseWithHelm3(t *testing.T) { checkUpgradeOfTheL
 func TestChartUpgradesTheLastReleaseWithHelm4(t *testing.T) { checkUpgradeOfTheLastRelease(t, "helm") }
 
 func checkUpgradeOfTheLastRelease(t *testing.T, helm string) {
-	t.Parallel()
 	old := t.TempDir()
 	tool(t, "sh", "-ec", `git archive bd15984 | tar -xC "$0"; go -C "$0" build -buildvcs=false -o quorate ./cmd/quorate`, old)
 	k := newKubernetes(t, 3, map[string]string{"old": old + "/quorate"})
@@ -106,7 +106,6 @@ func checkUpgradeOfTheLastRelease(t *testing.T, helm string) {
 
 // TestSecureChartUnderLoad follows the Kubernetes page, and meets the faults that it describes.
 func TestSecureChartUnderLoad(t *testing.T) {
-	t.Parallel()
 	const upgrade = "helm upgrade mq " + chart + " --reuse-values --timeout 15m "
 	k := newKubernetes(t, 3, nil)
 	k.sh("kubectl label node n1 n2 topology.kubernetes.io/zone=a; kubectl label node n3 topology.kubernetes.io/zone=b")
