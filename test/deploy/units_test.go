@@ -57,8 +57,9 @@ func TestTargetStartsAHostWithoutTheOthers(t *testing.T) {
 	h.powerOn()
 	require.Equal(t, active, h.sh("systemctl is-active "+all))
 	others = h.property("MainPID", "quorate-[cn]*")
-	h.sh("systemctl stop quorate.target")
-	require.Equal(t, strings.Repeat("inactive\n", 5), h.fails("systemctl is-active "+all))
+	h.write("/etc/systemd/system/quorate-broker.service.d/slow.conf", "[Service]\nExecStop=sleep 3\n") // as a master that forwards requests
+	require.Equal(t, strings.Repeat("inactive\n", 5), h.fails("systemctl daemon-reload; systemctl stop quorate.target; systemctl is-active "+all))
+	h.sh("rm -r /etc/systemd/system/quorate-broker.service.d; systemctl daemon-reload")
 	h.sh("systemctl start quorate.target")
 	started := h.property("MainPID", "quorate-[cn]*")
 	h.sh("systemctl restart quorate.target")
