@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSecuredRestore follows the page on restores, whose commands with a broker.conf run as the broker's user.
+// TestSecuredRestore follows the page on restores. The application keeps its password.
 func TestSecuredRestore(t *testing.T) {
 	t.Parallel()
 	const page = "docs/operations/restore.md"
@@ -26,9 +26,6 @@ func TestSecuredRestore(t *testing.T) {
 	send := func(body string) {
 		admin.until(asApplication+"quorate msg send orders $2 -n mq2:8080", strings.Fields(password)[0], body)
 	}
-	asBroker := func(command string) {
-		admin.sh("cd /; setpriv --reuid quorate --regid quorate --clear-groups env -u HOME " + command)
-	}
 	requireAll := func(bodies ...string) {
 		for _, body := range bodies {
 			admin.until("quorate msg tail orders --from start --follow=false | grep -q $1", body)
@@ -39,11 +36,8 @@ func TestSecuredRestore(t *testing.T) {
 	admin.until("quorate cluster health")
 	admin.sh("quorate backup now; date +%Y-%m-%dT%H:%M:%S%:z -d '1 second' >at; sleep 2; quorate topic delete orders --yes")
 	at := strings.TrimSpace(admin.sh("cat at"))
-	for i, block := range shellBlocks(t, page, "Bring back a deleted topic") {
-		if i > 0 {
-			block = strings.Replace(block, "-2h", at+" -n mq1:9876 --cluster-key-file /etc/quorate/cluster.key", 1)
-		}
-		asBroker(block)
+	for _, block := range shellBlocks(t, page, "Bring back a deleted topic") {
+		admin.sh(strings.Replace(block, "-2h", at, 1))
 	}
 	send("before-the-loss")
 	requireAll("before-the-deletion", "before-the-loss")
@@ -56,8 +50,7 @@ func TestSecuredRestore(t *testing.T) {
 		h.sh("systemctl kill --signal KILL quorate-broker; systemctl stop quorate-broker; rm -r /var/lib/quorate/store")
 	}
 	steps := shellBlocks(t, page, "Restore a replica group")
-	admin.sh(steps[0])
-	asBroker(steps[1])
+	admin.sh(steps[0] + steps[1])
 	admin.sh("systemctl start quorate-broker")
 	admin.until("quorate cluster ls | grep -w master")
 	for _, h := range hosts[1:] {
@@ -66,6 +59,6 @@ func TestSecuredRestore(t *testing.T) {
 	admin.until("sh -ec \"$1\"", steps[2])
 	send("after-the-restore")
 	requireAll("before-the-deletion", "before-the-loss", "after-the-restore")
-	asBroker(shellBlocks(t, page, "Run a restore drill")[0])
+	admin.sh(shellBlocks(t, page, "Run a restore drill")[0])
 	require.Contains(t, admin.sh("quorate acl user ls"), "billing")
 }
