@@ -76,7 +76,7 @@ func (cfg *Config) oneSided(ctx context.Context, s sides) (missing, spare []stri
 	for _, g := range s.sources.Sorted() {
 		if _, found := s.targets[g.BrokerName]; !found {
 			missing = append(missing, fmt.Sprintf("the target has no replica group %s, so none of its messages is copied; "+
-				"start one with brokerName=%[1]s, or select another with -b", g.BrokerName))
+				"start one with brokerName=%[1]s and wait for its master, or select another with -b", g.BrokerName))
 		}
 	}
 	for _, g := range s.targets.Sorted() {
