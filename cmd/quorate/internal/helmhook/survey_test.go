@@ -65,7 +65,8 @@ func TestBrokersMustAgreeWithTheirMasterAndNameServers(t *testing.T) {
 		"back in use": {func(m []member, r []report) { m[1].fault, r[1].retired = "down", true }, []string{"a-1"}},
 	} {
 		members := []member{
-			{name: "a-0", set: "a", role: "broker", state: ready, pod: new(pod), leads: true}, {name: "a-1", set: "a", role: "broker", state: ready, pod: new(pod)},
+			{name: "a-0", set: "a", role: "broker", state: ready, pod: new(pod), leads: true},
+			{name: "a-1", set: "a", role: "broker", state: ready, pod: new(pod)},
 			{name: "namesrv-0", set: "namesrv", role: "namesrv", state: ready},
 		}
 		reports := []report{
