@@ -86,6 +86,7 @@ func render(t *testing.T, args ...string) map[string]manifest {
 func TestHelmValuesAreAppliedAndValidated(t *testing.T) {
 	t.Parallel()
 	tool(t, "helm", "lint", "--strict", chart)
+	render(t, "--set", "broker.config=null,proxy.config=null,hooks=null,secure=null")
 	objects := render(t, "--set", "broker.groups={a,b},broker.replicas=5,clusterAuth.existingSecret=mine,controller.imageTag=new",
 		"--set", "proxy.groupPorts.a=8081,proxy.groupPorts.b=8082",
 		"--set-json", `broker.config.maxMessageSize=8388608,controller.config.controllerAutoInit=false`)
@@ -106,7 +107,7 @@ func TestHelmValuesAreAppliedAndValidated(t *testing.T) {
 		"controller.replicas=2": "replicas", "broker.groups={a,a}": "groups", "broker.groups={namesrv}": "groups", "console.enabled=true": "needs a login",
 		"broker.groups={" + strings.Repeat("a", 50) + "}":  "52 characters",
 		"broker.replicas=1,broker.config.inSyncReplicas=2": "exceeds broker.replicas", "broker.config.metricsExporterType=DISABLE": "probes",
-		"namesrv.config.listenPort=9999": "must be 9876",
+		"namesrv.config.listenPort=9999": "must be 9876", "secure.enabled=true,secure.confirmOff=true": "contradicts",
 	} {
 		requireRefused(t, reason, "--set", value)
 	}

@@ -254,6 +254,8 @@ func TestChartShrinksAndGrows(t *testing.T) {
 
 	k.sh("helm upgrade mq " + chart + " --reuse-values --timeout 15m --set namesrv.replicas=2,secure.enabled=true")
 	k.requireRollbackRefused("5", "secure.confirmOff")
+	k.sh(`kubectl patch secret mq-admin -p '{"stringData": {"password": "another-password"}}'`)
+	k.requireRollbackRefused("6", "overwrite the entry password")
 	k.sh("quorate msg send orders after-growing -n mq-namesrv-1.mq-namesrv.default.svc.cluster.local:9876")
 	k.await("quorate msg tail orders --from start --follow=false | grep before-shrinking")
 }

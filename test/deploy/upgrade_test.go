@@ -50,13 +50,15 @@ func TestHelmDecidesByWhatIsInstalled(t *testing.T) {
 	large, small := r.install("broker.replicas=5,controller.replicas=5"), r.install("broker.replicas=1,controller.replicas=1")
 	secure := r.install("secure.enabled=true,clusterName=Shop,broker.storageClass=fast")
 	const kept = "clusterName=Shop,broker.storageClass=fast"
-	wasSecure := r.install("secure.enabled=true")
+	const twoGroups = "broker.groups={broker-a,broker-b}"
+	wasSecure := r.install("secure.enabled=true," + twoGroups)
 	r.sh(`helm uninstall mq $1 --wait; kubectl create secret generic $2 other --from-literal cluster.key=other
 		kubectl create secret generic $2 copy --from-literal "cluster.key=$(kubectl get secret $2 mq-cluster-key -o 'jsonpath={.data.cluster\.key}' | base64 -d)"`,
 		wasSecure, current)
 	for _, c := range []struct{ namespace, values, refusal string }{
-		{wasSecure, unchanged, "secure.confirmOff"},
-		{wasSecure, "secure.enabled=true", ""},
+		{wasSecure, twoGroups, "secure.confirmOff"},
+		{wasSecure, "secure.enabled=true", "lacks broker-b"},
+		{wasSecure, "secure.enabled=true," + twoGroups, ""},
 		{current, "clusterAuth.existingSecret=other", "does not have it"},
 		{current, "clusterAuth.existingSecret=copy", ""},
 		{current, "broker.replicas=1", shrink},

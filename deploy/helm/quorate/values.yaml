@@ -50,7 +50,7 @@ secure:
   clientNames: []
   # A Secret with the entries username and password. If empty, Helm generates one for the user admin, and keeps it.
   adminSecret: ""
-  # Confirms that an upgrade turns TLS and ACL off.
+  # Confirms that an upgrade turns TLS and ACL off. Remove it before you turn them on again.
   confirmOff: false
 
 # One key authenticates and encrypts all links between the servers.

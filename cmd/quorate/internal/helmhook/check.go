@@ -2,8 +2,12 @@ package helmhook
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 
@@ -16,7 +20,7 @@ import (
 const (
 	fixedAnnotation  = "quorate/fixed"        // the values that cannot change, in words for the operator
 	quorumAnnotation = "quorate/write-quorum" // only of a replica group
-	secureAnnotation = "quorate/secure"
+	secureAnnotation = "quorate/secured-in"   // the revision, if it has TLS and ACL
 )
 
 // wanted is the release that Helm is about to apply. Its maps are by component.
@@ -24,13 +28,16 @@ type wanted struct {
 	sizes map[string]int
 	fixed map[string]string
 	open  bool
+	// confirmedIn is the revision that confirms open, or 0. A rollback cannot use the confirmation of an earlier one.
+	confirmedIn int
+	digests     map[string]string // of the generated secrets that the release writes, by the file that has the installed one
 }
 
 // checkObjects refuses what the installed objects show to be unsafe.
 func (w wanted) checkObjects(now objects) error {
 	for _, s := range now.sets {
 		name, notes := s.Metadata.Name, s.Metadata.Annotations
-		if w.open && notes[secureAnnotation] == "true" {
+		if securedIn, err := strconv.Atoi(notes[secureAnnotation]); err == nil && w.open && w.confirmedIn < securedIn {
 			return errors.New("this would turn off TLS and ACL; if that is intended, upgrade with secure.confirmOff=true")
 		}
 		if installed, fixed := notes[fixedAnnotation], w.fixed[s.Metadata.component()]; installed != "" && fixed != "" && installed != fixed {
@@ -49,6 +56,21 @@ func (w wanted) checkObjects(now objects) error {
 			if state, reason := now.pod(s.podName(i)).state(); state != ready {
 				return fmt.Errorf("%s cannot shrink to %d pods while %s is down: %s", name, size, s.podName(i), reason)
 			}
+		}
+	}
+	return nil
+}
+
+// checkSecrets refuses to overwrite a generated secret. A revision has the value of its time, so a rollback would undo a rotation.
+func (w wanted) checkSecrets() error {
+	for file, digest := range w.digests {
+		switch installed, err := os.ReadFile(file); {
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil:
+			return err
+		case fmt.Sprintf("%x", sha256.Sum256(installed)) != digest:
+			return fmt.Errorf("this revision would overwrite the entry %s of a generated Secret with another value; use helm upgrade instead of a "+
+				"rollback, and name your own Secrets for helm template", filepath.Base(file))
 		}
 	}
 	return nil

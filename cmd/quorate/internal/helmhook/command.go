@@ -3,6 +3,7 @@
 package helmhook
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,7 +46,7 @@ func newCheck() *cobra.Command {
 				return err
 			}
 			// A first installation has no cluster key yet, and no check that needs one.
-			if err = want.checkObjects(now); err == nil && want.removesServers(now) {
+			if err = cmp.Or(want.checkObjects(now), want.checkSecrets()); err == nil && want.removesServers(now) {
 				err = cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error { return want.checkCluster(ctx, c.Cluster, now) })
 			}
 			if err != nil {
@@ -61,7 +62,9 @@ func newCheck() *cobra.Command {
 	}
 	cmd.Flags().StringToIntVar(&want.sizes, "size", nil, "the number of pods of each StatefulSet in the new release")
 	cmd.Flags().StringToStringVar(&want.fixed, "fixed", nil, "the annotation "+fixedAnnotation+" of each StatefulSet in the new release")
-	cmd.Flags().BoolVar(&want.open, "open", false, "the new release has no TLS and ACL, and does not confirm turning them off")
+	cmd.Flags().BoolVar(&want.open, "open", false, "the new release has no TLS and ACL")
+	cmd.Flags().IntVar(&want.confirmedIn, "confirmed-in", 0, "the revision that confirms turning them off")
+	cmd.Flags().StringToStringVar(&want.digests, "digest", nil, "a mounted secret, and the SHA-256 of its value in the new release")
 	return cmd
 }
 

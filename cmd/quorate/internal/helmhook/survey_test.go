@@ -1,8 +1,12 @@
 package helmhook
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -94,13 +98,25 @@ func TestCheckOfTheInstalledObjects(t *testing.T) {
 	require.ErrorContains(t, shrink(3), "mq-a-1")
 	require.NoError(t, wanted{open: true, fixed: map[string]string{"a": "storage 1"}}.checkObjects(o), "release 0.3 has no annotations")
 
-	o.sets[0].Metadata.Annotations = map[string]string{quorumAnnotation: "2", fixedAnnotation: "storage 2", secureAnnotation: "true"}
+	o.sets[0].Metadata.Annotations = map[string]string{quorumAnnotation: "2", fixedAnnotation: "storage 2", secureAnnotation: "5"}
 	require.ErrorContains(t, shrink(1), "write quorum")
 	require.ErrorContains(t, shrink(3), "write quorum")
 	require.ErrorContains(t, shrink(4), "mq-a-1")
 	require.ErrorContains(t, wanted{open: true}.checkObjects(o), "confirmOff")
+	require.ErrorContains(t, wanted{open: true, confirmedIn: 4}.checkObjects(o), "confirmOff")
+	require.NoError(t, wanted{open: true, confirmedIn: 6}.checkObjects(o))
 	require.ErrorContains(t, wanted{fixed: map[string]string{"a": "storage 1"}}.checkObjects(o), "storage 2")
 	require.NoError(t, wanted{fixed: map[string]string{"a": "storage 2"}}.checkObjects(o))
+}
+
+func TestAGeneratedSecretIsNotOverwritten(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "cluster.key")
+	w := wanted{digests: map[string]string{file: fmt.Sprintf("%x", sha256.Sum256([]byte("first")))}}
+	require.NoError(t, w.checkSecrets())
+	require.NoError(t, os.WriteFile(file, []byte("first"), 0o600))
+	require.NoError(t, w.checkSecrets())
+	require.NoError(t, os.WriteFile(file, []byte("rotated"), 0o600))
+	require.ErrorContains(t, w.checkSecrets(), "cluster.key")
 }
 
 func TestControllersShrinkOnlyAfterTheirMembership(t *testing.T) {

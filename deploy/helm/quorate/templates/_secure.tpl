@@ -50,3 +50,12 @@ clusterAdminFile: /etc/quorate/admin.yml
 {{- end }}
 {{- concat $names (.Values.secure.clientNames | default list) | uniq | sortAlpha | toJson }}
 {{- end }}
+
+{{/* A generated secret in base64: the installed one, or else one new value for all templates of this rendering. Takes root, secret and key. */}}
+{{- define "quorate.generated" -}}
+{{- $memo := print "generated " .key }}
+{{- if not (hasKey .root.Values $memo) }}
+{{- $_ := set .root.Values $memo (lookup "v1" "Secret" .root.Release.Namespace .secret | dig "data" .key (randAlphaNum 48 | b64enc)) }}
+{{- end }}
+{{- get .root.Values $memo }}
+{{- end }}

@@ -132,7 +132,9 @@ metadata:
   # The check of the next release reads these.
   annotations:
     quorate/fixed: {{ include "quorate.fixed" . | quote }}
-    quorate/secure: {{ include "quorate.secure" .root | default "false" | quote }}
+    {{- if include "quorate.secure" .root }}
+    quorate/secured-in: {{ quote .root.Release.Revision }}
+    {{- end }}
     {{- if eq .role "broker" }}
     {{- $keys := mergeOverwrite (include "quorate.defaults.broker" . | fromYaml) ($own.config | default dict) }}
     quorate/write-quorum: {{ max $keys.inSyncReplicas $keys.minInSyncReplicas | quote }}

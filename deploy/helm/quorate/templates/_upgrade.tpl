@@ -94,12 +94,15 @@ with their old keys. An election needs one broker of every possible write quorum
 {{- $installed := include "quorate.installedKey" (dict "root" . "component" "controller" "role" "controller" "key" "controllerDLegerGroup") }}
 {{- $wanted := dig "controllerDLegerGroup" .Values.clusterName (.Values.controller.config | default dict) | toString }}
 {{- if and $installed (ne $installed $wanted) }}
-{{- fail (printf "clusterName=%s, but the cluster was installed as %s and cannot be renamed: pass the release's values file, or --reuse-values" $wanted $installed) }}
+{{- fail (printf "clusterName=%s, but the cluster was installed as %s and cannot be renamed: pass the release's values file, or --reuse-values; if that installation had the wrong name, uninstall it first" $wanted $installed) }}
 {{- end }}
 {{- end }}
 
 {{/* Refuses to open a secured cluster without a confirmation, because a forgotten values file would do that. */}}
 {{- define "quorate.checkStaysSecure" -}}
+{{- if and (include "quorate.secure" .) .Values.secure.confirmOff }}
+{{- fail "secure.enabled=true contradicts secure.confirmOff=true, which an earlier upgrade may have left: set secure.confirmOff=false" }}
+{{- end }}
 {{- $installed := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-namesrv" .Release.Name) | dig "data" "namesrv.conf" "" | contains "=/etc/quorate-tls/" }}
 {{- /* After an uninstall, only the generated Secrets show what the volumes belonged to. */}}
 {{- if and (include "quorate.nothingInstalled" .) (include "quorate.hasVolume" (dict "root" . "component" "controller" "ordinal" 0)) }}
@@ -141,14 +144,20 @@ with their old keys. An election needs one broker of every possible write quorum
 clusterName {{ .root.Values.clusterName }}; storage {{ include "quorate.bytes" $own.storage }}; storageClass {{ $own.storageClass | default "-" }}
 {{- end }}
 
-{{/* Refuses to omit a replica group that serves. The pods of a retired group are not ready. */}}
+{{/* Refuses to omit a replica group that serves. The pods of a retired group are not ready. After an uninstall, its volumes count. */}}
 {{- define "quorate.checkGroups" -}}
-{{- range lookup "apps/v1" "StatefulSet" .Release.Namespace "" | dig "items" list }}
+{{- $volumes := include "quorate.nothingInstalled" . }}
+{{- $remedy := ternary "delete its volume claims if it was retired" "first run quorate node retire %[1]s" (eq $volumes "true") }}
+{{- $objects := lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}
+{{- if $volumes }}
+{{- $objects = lookup "v1" "PersistentVolumeClaim" .Release.Namespace "" }}
+{{- end }}
+{{- range dig "items" list $objects }}
 {{- $labels := .metadata.labels | default dict }}
 {{- $group := get $labels "app.kubernetes.io/component" }}
 {{- $ours := and (eq (get $labels "app.kubernetes.io/name") "quorate") (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) }}
-{{- if and $ours (dig "status" "readyReplicas" 0 .) (not (has $group (concat (list "namesrv" "controller") $.Values.broker.groups))) }}
-{{- fail (printf "broker.groups lacks %s, and its messages would become unreadable: pass the release's values file, or first run quorate node retire %[1]s" $group) }}
+{{- if and $ours (or (not $volumes) (hasPrefix (printf "data-%s-%s-" $.Release.Name $group) .metadata.name)) (or $volumes (dig "status" "readyReplicas" 0 .)) (not (has $group (concat (list "namesrv" "controller") $.Values.broker.groups))) }}
+{{- fail (printf (print "broker.groups lacks %s, and its messages would become unreadable: pass the release's values file, or " $remedy) $group) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -15,7 +15,10 @@
 {{- end }}
 {{- $sets := list }}
 {{- $pods := list }}
-{{- $wanted := ternary list (list "--open") (or (eq (include "quorate.secure" .) "true") ((.Values.secure | default dict).confirmOff | default false)) }}
+{{- $wanted := list }}
+{{- if not (include "quorate.secure" .) }}
+{{- $wanted = list "--open" "--confirmed-in" (ternary (toString .Release.Revision) "0" ((.Values.secure | default dict).confirmOff | default false)) }}
+{{- end }}
 {{- range $component, $role := $roles }}
 {{- $size := int (get $.Values $role).replicas }}
 {{- $wanted = concat $wanted (list "--size" (printf "%s=%d" $component $size) "--fixed" (printf "%s=%s" $component (include "quorate.fixed" (dict "root" $ "role" $role)))) }}
@@ -64,6 +67,18 @@ subjects:
 {{- $secure := ternary .Values.secure dict (eq (include "quorate.secure" .) "true") }}
 {{- if $secure.tlsSecret }}
 {{- include "quorate.mountTLS" $check }}
+{{- end }}
+{{- $generated := dict }}
+{{- if not .Values.clusterAuth.existingSecret }}
+{{- $_ := set $generated "/etc/quorate-secret/cluster.key" (include "quorate.secret" .) }}
+{{- end }}
+{{- if and $secure (not $secure.adminSecret) }}
+{{- include "quorate.mountSecret" (dict "pod" $check "name" "generated-admin" "path" "/etc/quorate-admin" "secret" (include "quorate.adminSecret" .) "optional" true) }}
+{{- $_ := set $generated "/etc/quorate-admin/password" (include "quorate.adminSecret" .) }}
+{{- end }}
+{{- range $file, $secret := $generated }}
+{{- $digest := include "quorate.generated" (dict "root" $ "secret" $secret "key" (base $file)) | b64dec | sha256sum }}
+{{- $wanted = concat $wanted (list "--digest" (printf "%s=%s" $file $digest)) }}
 {{- end }}
 {{- $volumes := append $check.volumes (dict "name" "config" "emptyDir" (dict "medium" "Memory")) }}
 {{- $linters := dict }}

@@ -10,5 +10,5 @@ metadata:
     # The volumes outlive the release, and the users stored on them are encrypted with this key.
     helm.sh/resource-policy: keep
 data:
-  cluster.key: {{ lookup "v1" "Secret" .Release.Namespace $name | dig "data" "cluster.key" (randAlphaNum 48 | b64enc) | quote }}
+  cluster.key: {{ include "quorate.generated" (dict "root" . "secret" $name "key" "cluster.key") | quote }}
 {{- end }}

@@ -15,7 +15,7 @@ metadata:
     helm.sh/resource-policy: keep
 data:
   username: {{ dig "data" "username" (b64enc "admin") $installed | quote }}
-  password: {{ dig "data" "password" (randAlphaNum 26 | b64enc) $installed | quote }}
+  password: {{ include "quorate.generated" (dict "root" . "secret" $name "key" "password") | quote }}
 {{- end }}
 {{- if not .Values.secure.tlsSecret }}
 {{- $caName := printf "%s-ca" .Release.Name }}

@@ -9,7 +9,8 @@
 {{- $_ := set $pod "volumes" (append $pod.volumes (dict "name" "config" "emptyDir" (dict "medium" "Memory"))) }}
 {{- $_ := set $pod "mounts" (append $pod.mounts (dict "name" "config" "mountPath" "/etc/quorate")) }}
 {{- end }}
-{{- $acl := has "true" (toStrings (list .Values.broker.config.authenticationEnabled .Values.broker.config.aclEnable .Values.proxy.config.authenticationEnabled)) }}
+{{- $keys := .Values.broker.config | default dict }}
+{{- $acl := has "true" (toStrings (list $keys.authenticationEnabled $keys.aclEnable (.Values.proxy.config | default dict).authenticationEnabled)) }}
 {{- $port := int (include "quorate.grpcPort" .) }}
 apiVersion: v1
 kind: Pod
