@@ -248,7 +248,7 @@ ci full: export QUORATE_BIN := $(CURDIR)/$(BIN)
 ci full: export TESTFLAGS := -exec $(CURDIR)/.ci/cputime
 # One architecture per system: each further one costs over a CPU-minute on a cold cache.
 # One cluster under systemd and one on Kubernetes. `make long` runs the others.
-full: export DEPLOY_SKIP := UnderLoad|Standby|SecuredRestore|VirtualIP|Helm4|ChartUses|ChartShrinks
+full: export DEPLOY_SKIP := UnderLoad|Standby|SecuredRestore|VirtualIP|Helm4|ChartUses|ChartShrinks|ChartRefuses
 full: export PLATFORMS = linux/$(shell $(GO) env GOHOSTARCH) darwin/arm64 windows/amd64
 ci full:
 	@MAKE="$(MAKE)" sh .ci/stages $(PHASES)

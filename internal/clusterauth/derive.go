@@ -100,7 +100,7 @@ func (s *keySet) identity() *tls.Config {
 
 func (s *keySet) verify(chain []*x509.Certificate, _ x509.ExtKeyUsage) error {
 	if !SameKey(chain[0], s.certs...) {
-		return errors.New("it has a different cluster key; use the same key file on both sides")
+		return ErrOtherKey
 	}
 	return nil
 }
@@ -119,3 +119,6 @@ func fromKeys(mode Mode, keys []string) (*Credentials, error) {
 		},
 	}, nil
 }
+
+// ErrOtherKey is the refusal of a peer that has none of the accepted keys.
+var ErrOtherKey = errors.New("it has a different cluster key; use the same key file on both sides")

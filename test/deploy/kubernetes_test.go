@@ -259,3 +259,22 @@ func TestChartShrinksAndGrows(t *testing.T) {
 	k.sh("quorate msg send orders after-growing -n mq-namesrv-1.mq-namesrv.default.svc.cluster.local:9876")
 	k.await("quorate msg tail orders --from start --follow=false | grep before-shrinking")
 }
+
+// A rollback renders no template, so only the check can refuse these.
+func TestChartRefusesUnsafeRollbacks(t *testing.T) {
+	t.Parallel()
+	const upgrade = "helm upgrade mq " + chart + " --reuse-values --set "
+	k := newKubernetes(t, 1, nil)
+	k.sh(`openssl rand -hex 32 >cluster.key; for name in first copy; do kubectl create secret generic $name --from-file cluster.key; done`)
+	k.sh("helm install mq " + chart + " --set " + smallPods + ",namesrv.replicas=1,controller.replicas=1,broker.replicas=1,proxy.replicas=0," +
+		"broker.config.passOnMillis=0,secure.enabled=true,clusterAuth.existingSecret=first")
+	k.sh(upgrade + "secure.enabled=false,secure.confirmOff=true; helm rollback mq 1")
+	k.requireRollbackRefused("2", "secure.confirmOff")
+
+	k.sh(upgrade + "'clusterAuth.existingSecret=copy,broker.groups={broker-a,broker-b}'")
+	k.sh(`kubectl patch secret first -p "{\"stringData\": {\"cluster.key\": \"$(openssl rand -hex 32)\"}}"`)
+	k.requireRollbackRefused("3", "do not accept the cluster key")
+
+	k.sh("helm uninstall mq --keep-history --wait")
+	k.requireRollbackRefused("3", "delete its volume claims")
+}

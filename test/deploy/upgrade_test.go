@@ -58,6 +58,8 @@ func TestHelmDecidesByWhatIsInstalled(t *testing.T) {
 	for _, c := range []struct{ namespace, values, refusal string }{
 		{wasSecure, twoGroups, "secure.confirmOff"},
 		{wasSecure, "secure.enabled=true", "lacks broker-b"},
+		{wasSecure, "secure.enabled=true,clusterName=Other," + twoGroups, "cannot be renamed"},
+		{wasSecure, "secure.enabled=true,clusterAuth.existingSecret=other," + twoGroups, "does not have it"},
 		{wasSecure, "secure.enabled=true," + twoGroups, ""},
 		{current, "clusterAuth.existingSecret=other", "does not have it"},
 		{current, "clusterAuth.existingSecret=copy", ""},

@@ -10,7 +10,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/protocol"
 )
@@ -20,24 +22,22 @@ import (
 const (
 	fixedAnnotation  = "quorate/fixed"        // the values that cannot change, in words for the operator
 	quorumAnnotation = "quorate/write-quorum" // only of a replica group
-	secureAnnotation = "quorate/secured-in"   // the revision, if it has TLS and ACL
+	secureAnnotation = "quorate/secure"       // "true" with TLS and ACL
 )
 
 // wanted is the release that Helm is about to apply. Its maps are by component.
 type wanted struct {
-	sizes map[string]int
-	fixed map[string]string
-	open  bool
-	// confirmedIn is the revision that confirms open, or 0. A rollback cannot use the confirmation of an earlier one.
-	confirmedIn int
-	digests     map[string]string // of the generated secrets that the release writes, by the file that has the installed one
+	sizes   map[string]int
+	fixed   map[string]string
+	open    bool
+	digests map[string]string // of the generated secrets that the release writes, by the file that has the installed one
 }
 
 // checkObjects refuses what the installed objects show to be unsafe.
 func (w wanted) checkObjects(now objects) error {
 	for _, s := range now.sets {
 		name, notes := s.Metadata.Name, s.Metadata.Annotations
-		if securedIn, err := strconv.Atoi(notes[secureAnnotation]); err == nil && w.open && w.confirmedIn < securedIn {
+		if w.open && notes[secureAnnotation] == "true" {
 			return errors.New("this would turn off TLS and ACL; if that is intended, upgrade with secure.confirmOff=true")
 		}
 		if installed, fixed := notes[fixedAnnotation], w.fixed[s.Metadata.component()]; installed != "" && fixed != "" && installed != fixed {
@@ -76,8 +76,31 @@ func (w wanted) checkSecrets() error {
 	return nil
 }
 
-func (w wanted) removesServers(now objects) bool {
-	return len(w.removedGroups(now)) > 0 || w.shrinkingControllers(now) != nil
+// checkVolumes refuses to leave out a replica group whose volumes have outlived `helm uninstall`.
+func (w wanted) checkVolumes(claims []claim) error {
+	for _, c := range claims {
+		if group := c.Metadata.component(); w.sizes[group] == 0 && strings.HasPrefix(c.Metadata.Name, "data-") {
+			return fmt.Errorf("broker.groups lacks %s, and its messages would become unreadable; delete its volume claims if it was retired", group)
+		}
+	}
+	return nil
+}
+
+// checkKey refuses a cluster key that no server accepts. A server that is down proves nothing.
+func checkKey(ctx context.Context, c inventory.Cluster, now objects) (refusal error) {
+	for _, p := range now.pods {
+		if state, _ := p.state(); state != ready || p.Spec.server().Name == "" {
+			continue
+		}
+		err := c.Call(ctx, p.address(p.Spec.server().port("remoting")), &protocol.GetServerStateRequest{}, nil, nil)
+		if _, responded := errors.AsType[*protocol.Error](err); responded || err == nil {
+			return nil
+		}
+		if errors.Is(err, clusterauth.ErrOtherKey) {
+			refusal = fmt.Errorf("the servers do not accept the cluster key of this revision's Secret: %w", err)
+		}
+	}
+	return refusal
 }
 
 // removedGroups returns the replica groups that the new release lacks. It goes by their Services, because a StatefulSet is absent
@@ -101,8 +124,11 @@ func (w wanted) shrinkingControllers(now objects) *pod {
 	return nil
 }
 
-// checkCluster refuses to remove servers that the cluster still counts on.
+// checkCluster refuses another key, and the removal of servers that the cluster still counts on.
 func (w wanted) checkCluster(ctx context.Context, c inventory.Cluster, now objects) error {
+	if err := checkKey(ctx, c, now); err != nil {
+		return err
+	}
 	if p := w.shrinkingControllers(now); p != nil {
 		var state protocol.ControllerState
 		if err := c.Call(ctx, p.address(p.Spec.server().port("remoting")), &protocol.GetControllerStateRequest{}, nil, &state); err != nil {

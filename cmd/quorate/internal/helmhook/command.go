@@ -45,8 +45,14 @@ func newCheck() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			// A first installation has no cluster key yet, and no check that needs one.
-			if err = cmp.Or(want.checkObjects(now), want.checkSecrets()); err == nil && want.removesServers(now) {
+			switch err = cmp.Or(want.checkObjects(now), want.checkSecrets()); {
+			case err != nil:
+			case len(now.services) == 0: // nothing runs, and a generated cluster key may not exist yet
+				var claims []claim
+				if err = list(cmd.Context(), api, "/api/v1", "persistentvolumeclaims", &claims); err == nil {
+					err = want.checkVolumes(claims)
+				}
+			default:
 				err = cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error { return want.checkCluster(ctx, c.Cluster, now) })
 			}
 			if err != nil {
@@ -62,8 +68,7 @@ func newCheck() *cobra.Command {
 	}
 	cmd.Flags().StringToIntVar(&want.sizes, "size", nil, "the number of pods of each StatefulSet in the new release")
 	cmd.Flags().StringToStringVar(&want.fixed, "fixed", nil, "the annotation "+fixedAnnotation+" of each StatefulSet in the new release")
-	cmd.Flags().BoolVar(&want.open, "open", false, "the new release has no TLS and ACL")
-	cmd.Flags().IntVar(&want.confirmedIn, "confirmed-in", 0, "the revision that confirms turning them off")
+	cmd.Flags().BoolVar(&want.open, "open", false, "the new release has no TLS and ACL, and does not confirm turning them off")
 	cmd.Flags().StringToStringVar(&want.digests, "digest", nil, "a mounted secret, and the SHA-256 of its value in the new release")
 	return cmd
 }

@@ -68,6 +68,8 @@ type service struct {
 	Spec     struct{ Ports []port }
 }
 
+type claim struct{ Metadata metadata }
+
 type port struct {
 	Name          string
 	ContainerPort int

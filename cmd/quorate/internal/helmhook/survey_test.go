@@ -98,13 +98,11 @@ func TestCheckOfTheInstalledObjects(t *testing.T) {
 	require.ErrorContains(t, shrink(3), "mq-a-1")
 	require.NoError(t, wanted{open: true, fixed: map[string]string{"a": "storage 1"}}.checkObjects(o), "release 0.3 has no annotations")
 
-	o.sets[0].Metadata.Annotations = map[string]string{quorumAnnotation: "2", fixedAnnotation: "storage 2", secureAnnotation: "5"}
+	o.sets[0].Metadata.Annotations = map[string]string{quorumAnnotation: "2", fixedAnnotation: "storage 2", secureAnnotation: "true"}
 	require.ErrorContains(t, shrink(1), "write quorum")
 	require.ErrorContains(t, shrink(3), "write quorum")
 	require.ErrorContains(t, shrink(4), "mq-a-1")
 	require.ErrorContains(t, wanted{open: true}.checkObjects(o), "confirmOff")
-	require.ErrorContains(t, wanted{open: true, confirmedIn: 4}.checkObjects(o), "confirmOff")
-	require.NoError(t, wanted{open: true, confirmedIn: 6}.checkObjects(o))
 	require.ErrorContains(t, wanted{fixed: map[string]string{"a": "storage 1"}}.checkObjects(o), "storage 2")
 	require.NoError(t, wanted{fixed: map[string]string{"a": "storage 2"}}.checkObjects(o))
 }
@@ -117,6 +115,12 @@ func TestAGeneratedSecretIsNotOverwritten(t *testing.T) {
 	require.NoError(t, w.checkSecrets())
 	require.NoError(t, os.WriteFile(file, []byte("rotated"), 0o600))
 	require.ErrorContains(t, w.checkSecrets(), "cluster.key")
+}
+
+func TestVolumesOfAnUninstalledReleaseNeedTheirGroup(t *testing.T) {
+	claims := []claim{{metadata{Name: "data-mq-b-0", Labels: map[string]string{"app.kubernetes.io/component": "b"}}}}
+	require.NoError(t, wanted{sizes: map[string]int{"b": 1}}.checkVolumes(claims))
+	require.ErrorContains(t, wanted{sizes: map[string]int{"a": 1}}.checkVolumes(claims), "lacks b")
 }
 
 func TestControllersShrinkOnlyAfterTheirMembership(t *testing.T) {

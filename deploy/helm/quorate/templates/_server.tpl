@@ -132,9 +132,7 @@ metadata:
   # The check of the next release reads these.
   annotations:
     quorate/fixed: {{ include "quorate.fixed" . | quote }}
-    {{- if include "quorate.secure" .root }}
-    quorate/secured-in: {{ quote .root.Release.Revision }}
-    {{- end }}
+    quorate/secure: {{ include "quorate.secure" .root | default "false" | quote }}
     {{- if eq .role "broker" }}
     {{- $keys := mergeOverwrite (include "quorate.defaults.broker" . | fromYaml) ($own.config | default dict) }}
     quorate/write-quorum: {{ max $keys.inSyncReplicas $keys.minInSyncReplicas | quote }}

@@ -89,12 +89,24 @@ with their old keys. An election needs one broker of every possible write quorum
 {{- end }}
 {{- end }}
 
+{{/* An entry of installed.yaml, or "" once the volumes are deleted. Release 0.3 has no such ConfigMap. Takes root and key. */}}
+{{- define "quorate.recorded" -}}
+{{- if include "quorate.hasVolume" (dict "root" .root "component" "controller" "ordinal" 0) }}
+{{- lookup "v1" "ConfigMap" .root.Release.Namespace (print .root.Release.Name ".installed") | dig "data" .key "" }}
+{{- end }}
+{{- end }}
+
+{{- define "quorate.raftGroup" -}}
+{{ dig "controllerDLegerGroup" .Values.clusterName (.Values.controller.config | default dict) }}
+{{- end }}
+
 {{/* Refuses another cluster name, because the Controllers and the brokers have stored the installed one. */}}
 {{- define "quorate.checkClusterName" -}}
 {{- $installed := include "quorate.installedKey" (dict "root" . "component" "controller" "role" "controller" "key" "controllerDLegerGroup") }}
-{{- $wanted := dig "controllerDLegerGroup" .Values.clusterName (.Values.controller.config | default dict) | toString }}
+{{- $installed = $installed | default (include "quorate.recorded" (dict "root" . "key" "clusterName")) }}
+{{- $wanted := include "quorate.raftGroup" . }}
 {{- if and $installed (ne $installed $wanted) }}
-{{- fail (printf "clusterName=%s, but the cluster was installed as %s and cannot be renamed: pass the release's values file, or --reuse-values; if that installation had the wrong name, uninstall it first" $wanted $installed) }}
+{{- fail (printf "clusterName=%s, but the cluster was installed as %s and cannot be renamed: pass the release's values file, or --reuse-values" $wanted $installed) }}
 {{- end }}
 {{- end }}
 
@@ -103,13 +115,7 @@ with their old keys. An election needs one broker of every possible write quorum
 {{- if and (include "quorate.secure" .) .Values.secure.confirmOff }}
 {{- fail "secure.enabled=true contradicts secure.confirmOff=true, which an earlier upgrade may have left: set secure.confirmOff=false" }}
 {{- end }}
-{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-namesrv" .Release.Name) | dig "data" "namesrv.conf" "" | contains "=/etc/quorate-tls/" }}
-{{- /* After an uninstall, only the generated Secrets show what the volumes belonged to. */}}
-{{- if and (include "quorate.nothingInstalled" .) (include "quorate.hasVolume" (dict "root" . "component" "controller" "ordinal" 0)) }}
-{{- range list "admin" "ca" }}
-{{- $installed = or $installed (lookup "v1" "Secret" $.Release.Namespace (printf "%s-%s" $.Release.Name .)) }}
-{{- end }}
-{{- end }}
+{{- $installed := include "quorate.recorded" (dict "root" . "key" "secure") }}
 {{- if and $installed (not (include "quorate.secure" .)) (not (.Values.secure | default dict).confirmOff) }}
 {{- fail "secure.enabled=false would turn off TLS and ACL in a secured cluster: pass the release's values file, or set secure.confirmOff=true" }}
 {{- end }}
@@ -162,16 +168,18 @@ clusterName {{ .root.Values.clusterName }}; storage {{ include "quorate.bytes" $
 {{- end }}
 {{- end }}
 
-{{/* Refuses a Secret whose cluster key the running servers lack, because a replaced pod could not reach the others. */}}
+{{/* Refuses a Secret that lacks the servers' cluster key, because a replaced pod could not reach the others. */}}
 {{- define "quorate.checkClusterKey" -}}
 {{- $namespace := .Release.Namespace }}
-{{- $wanted := include "quorate.secret" . }}
+{{- $name := include "quorate.recorded" (dict "root" . "key" "clusterKeySecret") }}
 {{- range lookup "apps/v1" "StatefulSet" $namespace (printf "%s-namesrv" .Release.Name) | dig "spec" "template" "spec" "volumes" list }}
-{{- if and (eq .name "secret") (ne (dig "secret" "secretName" "" .) $wanted) }}
-{{- $installed := lookup "v1" "Secret" $namespace .secret.secretName | dig "data" "cluster.key" "" | b64dec | trim }}
-{{- if and $installed (ne $installed (lookup "v1" "Secret" $namespace $wanted | dig "data" "cluster.key" "" | b64dec | trim)) }}
-{{- fail (printf "the servers use the cluster key in the Secret %s, and %s does not have it: pass the release's values file, or copy the key first" .secret.secretName $wanted) }}
+{{- if eq .name "secret" }}{{ $name = .secret.secretName }}{{ end }}
 {{- end }}
+{{- $wanted := include "quorate.secret" . }}
+{{- if and $name (ne $name $wanted) }}
+{{- $installed := lookup "v1" "Secret" $namespace $name | dig "data" "cluster.key" "" | b64dec | trim }}
+{{- if and $installed (ne $installed (lookup "v1" "Secret" $namespace $wanted | dig "data" "cluster.key" "" | b64dec | trim)) }}
+{{- fail (printf "the servers use the cluster key in the Secret %s, and %s does not have it: pass the release's values file, or copy the key first" $name $wanted) }}
 {{- end }}
 {{- end }}
 {{- end }}

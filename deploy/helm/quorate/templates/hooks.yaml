@@ -15,10 +15,9 @@
 {{- end }}
 {{- $sets := list }}
 {{- $pods := list }}
-{{- $wanted := list }}
-{{- if not (include "quorate.secure" .) }}
-{{- $wanted = list "--open" "--confirmed-in" (ternary (toString .Release.Revision) "0" ((.Values.secure | default dict).confirmOff | default false)) }}
-{{- end }}
+{{- $open := not (include "quorate.secure" .) }}
+{{- $confirmed := (.Values.secure | default dict).confirmOff }}
+{{- $wanted := list (printf "--open=%t" (and $open (not $confirmed))) }}
 {{- range $component, $role := $roles }}
 {{- $size := int (get $.Values $role).replicas }}
 {{- $wanted = concat $wanted (list "--size" (printf "%s=%d" $component $size) "--fixed" (printf "%s=%s" $component (include "quorate.fixed" (dict "root" $ "role" $role)))) }}
@@ -44,7 +43,7 @@ metadata:
   labels: {{- $labels | nindent 4 }}
   annotations: {{- toYaml $rights | nindent 4 }}
 rules:
-  - { apiGroups: [""], resources: [pods, services], verbs: [list] }
+  - { apiGroups: [""], resources: [pods, services, persistentvolumeclaims], verbs: [list] }
   - { apiGroups: [apps], resources: [statefulsets, deployments], verbs: [list] }
   - { apiGroups: [""], resources: [pods], verbs: [delete], resourceNames: {{ toJson $pods }} }
   - { apiGroups: [""], resources: [pods/eviction], verbs: [create], resourceNames: {{ toJson $pods }} }
@@ -125,8 +124,27 @@ spec:
               # Exit code 1 means warnings, with which a server starts.
               quorate config lint --role {{ $role }} /etc/quorate/{{ $role }}.conf || [ $? = 1 ]
         {{- end }}
----
 {{- include "quorate.mountClusterKey" (dict "pod" $hook) }}
+{{- if and $open $confirmed }}
+---
+# The confirmation is for this upgrade, and not for a later rollback to it.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ .Release.Name }}-check-rollback
+  labels: {{- $labels | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-rollback
+    helm.sh/hook-delete-policy: {{ $deletion }}
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  {{- include "quorate.hookJob" (merge (dict "serviceAccountName" $name) $hook) | nindent 2 }}
+      containers:
+        - name: check
+          {{- include "quorate.container" $hook | nindent 10 }}
+          command: {{ include "quorate.hookCommand" (concat (list "check") $target $wanted (list "--open")) }}
+{{- end }}
+---
 apiVersion: batch/v1
 kind: Job
 metadata:
