@@ -79,9 +79,10 @@ func (g *tieredGroup) awaitMaster(old string) {
 	})
 }
 
-// sh runs commands as an operator whose environment names the NameServer.
+// sh runs commands as an operator whose environment names the NameServer. It is the brokers' user, and the group has no cluster key.
 func (g *tieredGroup) sh(dir, script string) string {
 	g.t.Helper()
+	script = strings.NewReplacer("sudo -u quorate ", "", "-n mq1:9876 --cluster-key-file /etc/quorate/cluster.key", "").Replace(script)
 	ctx, cancel := context.WithTimeout(g.t.Context(), patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-ec", "exec 2>&1; quorate() { \"$QUORATE_BIN\" \"$@\"; }\n"+script)
