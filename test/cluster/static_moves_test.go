@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"testing"
@@ -134,7 +135,7 @@ func TestUnclaimedStaticCommandsNeverMakeTwoWriters(t *testing.T) {
 					check(0)
 					require.NoError(t, r.unclaimed(topic, putStatic(3, "a"), undisturbed), topic)
 					check(1)
-					require.Equal(t, sent, r.mapped(topic), topic)
+					cluster.Wait(r.a, func() bool { return maps.Equal(sent, r.mapped(topic)) }, "%s does not have the acknowledged %v", topic, sent)
 					require.NoError(t, r.Admin().DeleteTopic(t.Context(), "DefaultCluster", topic))
 					if kill += *stride; left >= 0 {
 						frozen = steps > freeze+1 && (freeze < afterDeciding || *stride == 1)
