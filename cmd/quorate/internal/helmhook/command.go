@@ -41,7 +41,8 @@ func newCheck() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			now, err := api.objects(cmd.Context())
+			ctx := cmd.Context() // WithCluster leaves the command with a cancelled one
+			now, err := api.objects(ctx)
 			if err != nil {
 				return err
 			}
@@ -49,7 +50,7 @@ func newCheck() *cobra.Command {
 			case err != nil:
 			case len(now.services) == 0: // nothing runs, and a generated cluster key may not exist yet
 				var claims []claim
-				if err = list(cmd.Context(), api, "/api/v1", "persistentvolumeclaims", &claims); err == nil {
+				if err = list(ctx, api, "/api/v1", "persistentvolumeclaims", &claims); err == nil {
 					err = want.checkVolumes(claims)
 				}
 			default:
@@ -60,7 +61,7 @@ func newCheck() *cobra.Command {
 			}
 			for _, s := range now.sets {
 				if want.sizes[s.Metadata.component()] > 0 {
-					err = errors.Join(err, api.clearRollingUpdate(cmd.Context(), s))
+					err = errors.Join(err, api.clearRollingUpdate(ctx, s))
 				}
 			}
 			return err
