@@ -1,17 +1,31 @@
-{{/* The spec of a hook's Job, up to its containers. Takes what quorate.podSpec takes. */}}
+{{- define "quorate.hookDeletion" -}}
+before-hook-creation,hook-succeeded
+{{- end }}
+
+{{/* A hook's Job, up to its containers. Takes job (the end of its name), events, and what quorate.podSpec takes. */}}
 {{- define "quorate.hookJob" -}}
-backoffLimit: 0
-# A drain may evict the Job's pod. The next one continues, because the commands keep no state.
-podFailurePolicy:
-  rules:
-    - { action: Ignore, onPodConditions: [{ type: DisruptionTarget, status: "True" }] }
-# A failed Job stays for a day, for its log.
-ttlSecondsAfterFinished: 86400
-template:
-  metadata: {{- include "quorate.podMetadata" . | nindent 4 }}
-  spec:
-    restartPolicy: Never
-    {{- include "quorate.podSpec" (set . "apiAccess" true) | nindent 4 }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ .root.Release.Name }}-{{ .job }}
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: {{ .events }}
+    helm.sh/hook-delete-policy: {{ include "quorate.hookDeletion" . }}
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  # A drain may evict the Job's pod. The next one continues, because the commands keep no state.
+  podFailurePolicy:
+    rules:
+      - { action: Ignore, onPodConditions: [{ type: DisruptionTarget, status: "True" }] }
+  # A failed Job stays for a day, for its log.
+  ttlSecondsAfterFinished: 86400
+  template:
+    metadata: {{- include "quorate.podMetadata" . | nindent 6 }}
+    spec:
+      restartPolicy: Never
+      {{- include "quorate.podSpec" (set . "apiAccess" true) | nindent 6 }}
 {{- end }}
 
 {{/* The command of a hook, as JSON. Takes the list of its arguments. */}}

@@ -6,8 +6,7 @@
 {{- $labels := include "quorate.labels" $self }}
 {{- $before := "pre-install,pre-upgrade,pre-rollback" }}
 {{- $after := "post-install,post-upgrade,post-rollback" }}
-{{- $deletion := "before-hook-creation,hook-succeeded" }}
-{{- $rights := dict "helm.sh/hook" (print $before "," $after) "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" $deletion }}
+{{- $rights := dict "helm.sh/hook" (print $before "," $after) "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" (include "quorate.hookDeletion" .) }}
 
 {{- $roles := dict "namesrv" "namesrv" "controller" "controller" }}
 {{- range .Values.broker.groups }}
@@ -96,17 +95,7 @@ subjects:
 {{- end }}
 {{- end }}
 ---
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: {{ .Release.Name }}-check
-  labels: {{- $labels | nindent 4 }}
-  annotations:
-    helm.sh/hook: {{ $before }}
-    helm.sh/hook-delete-policy: {{ $deletion }}
-    helm.sh/hook-output-log-policy: hook-failed
-spec:
-  {{- include "quorate.hookJob" (merge (dict "volumes" $volumes "serviceAccountName" $name) $self) | nindent 2 }}
+{{ include "quorate.hookJob" (merge (dict "job" "check" "events" $before "volumes" $volumes "serviceAccountName" $name) $self) }}
       containers:
         - name: check
           {{- include "quorate.container" $check | nindent 10 }}
@@ -128,34 +117,14 @@ spec:
 {{- if and $open $confirmed }}
 ---
 # The confirmation is for this upgrade, and not for a later rollback to it.
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: {{ .Release.Name }}-check-rollback
-  labels: {{- $labels | nindent 4 }}
-  annotations:
-    helm.sh/hook: pre-rollback
-    helm.sh/hook-delete-policy: {{ $deletion }}
-    helm.sh/hook-output-log-policy: hook-failed
-spec:
-  {{- include "quorate.hookJob" (merge (dict "serviceAccountName" $name) $hook) | nindent 2 }}
+{{ include "quorate.hookJob" (merge (dict "job" "check-rollback" "events" "pre-rollback" "serviceAccountName" $name) $hook) }}
       containers:
         - name: check
           {{- include "quorate.container" $hook | nindent 10 }}
           command: {{ include "quorate.hookCommand" (concat (list "check") $target $wanted (list "--open")) }}
 {{- end }}
 ---
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: {{ .Release.Name }}-roll
-  labels: {{- $labels | nindent 4 }}
-  annotations:
-    helm.sh/hook: {{ $after }}
-    helm.sh/hook-delete-policy: {{ $deletion }}
-    helm.sh/hook-output-log-policy: hook-failed
-spec:
-  {{- include "quorate.hookJob" (merge (dict "serviceAccountName" $name) $hook) | nindent 2 }}
+{{ include "quorate.hookJob" (merge (dict "job" "roll" "events" $after "serviceAccountName" $name) $hook) }}
       containers:
         - name: roll
           {{- include "quorate.container" $hook | nindent 10 }}
