@@ -24,7 +24,7 @@ const (
 )
 
 // errForbidden is final: Helm deletes the hooks' ServiceAccount when it gives up, and the next release replaces it.
-var errForbidden = errors.New("the Kubernetes API refuses this Job, as it does once Helm has timed out or another release has begun")
+var errForbidden = errors.New("the Kubernetes API denies this Job's requests; Helm has probably timed out or started another upgrade")
 
 // api is the part of the Kubernetes API that concerns one release.
 type api struct {

@@ -38,10 +38,10 @@ func (w wanted) checkObjects(now objects) error {
 	for _, s := range now.sets {
 		name, notes := s.Metadata.Name, s.Metadata.Annotations
 		if w.open && notes[secureAnnotation] == "true" {
-			return errors.New("this would turn off TLS and ACL; if that is intended, upgrade with secure.confirmOff=true")
+			return errors.New("this revision would turn off TLS and ACL; if that is intended, upgrade with secure.confirmOff=true")
 		}
 		if installed, fixed := notes[fixedAnnotation], w.fixed[s.Metadata.component()]; installed != "" && fixed != "" && installed != fixed {
-			return fmt.Errorf("%s has %q, which cannot become %q; keep the installed values", name, installed, fixed)
+			return fmt.Errorf("StatefulSet %s was installed with %q, and this revision has %q; these values cannot change, so keep the installed ones", name, installed, fixed)
 		}
 		size := w.sizes[s.Metadata.component()]
 		if size == 0 || size >= s.Spec.Replicas {

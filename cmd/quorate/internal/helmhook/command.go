@@ -34,7 +34,7 @@ func NewCommand() *cobra.Command {
 func newCheck() *cobra.Command {
 	var want wanted
 	cmd := &cobra.Command{
-		Use: "check --size COMPONENT=PODS...", Short: "Fail if a release would take from the cluster what it needs", Args: cobra.NoArgs,
+		Use: "check --size COMPONENT=PODS...", Short: "Refuse a release that would stop writes, remove data or turn off security", Args: cobra.NoArgs,
 		Example: "  quorate helm-hook check --namespace default --release mq --size namesrv=3,controller=3,broker-a=3",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			api, err := connect(cmd)
