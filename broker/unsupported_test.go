@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -273,7 +274,10 @@ func TestImportedOffsetBeyondALiteTopicSkipsNothing(t *testing.T) {
 	s.cfg.IgnoreUnsupportedState = true // for its other topics
 	s.write("config/lmqConsumerOffset.json", `{"lmqOffsetTable":{"`+lite+`@%LMQ%g":3},"offsetTable":{}}`)
 	n := start(t, s.cfg)
-	n.must(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "%LMQ%other", Topic: lite}, nil, nil) // waits for the import
+	n.must(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "%LMQ%other", Topic: lite}, nil, nil)
+	require.Eventually(t, func() bool {
+		return n.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: "%LMQ%g", Topic: lite}, nil).Ext.Get("offset") != "3"
+	}, time.Minute, time.Millisecond, "the import drops the offset")
 	for range 3 {
 		n.send("Lite", "more", map[string]string{"__LITE_TOPIC": "x"})
 	}
