@@ -29,10 +29,10 @@ const (
 )
 
 // lowerLostOffsets does for a tail that a crash or a repair has taken what truncateOffsets does before a truncation. The offset file
-// can be newer than the last flush of the log.
+// can be newer than the last flush of the log. RocketMQ keeps such offsets across its restarts, so its store is checked too.
 func (b *Broker) lowerLostOffsets() error {
 	r := b.store.Recovered()
-	if r == (store.Recovery{}) {
+	if r == (store.Recovery{}) && !b.store.WasForeign() {
 		return nil
 	}
 	if r.PowerLoss || r.Refusal {
@@ -59,6 +59,13 @@ func (b *Broker) lowerOffsetsToEnds() {
 	})
 }
 
+// lowerLMQOffsets does the same for LMQs. A full disk must not prevent a start or a promotion.
+func (b *Broker) lowerLMQOffsets() {
+	if err := b.light.LowerOffsets(); err != nil {
+		b.component("offset").Error("cannot correct the consumer offsets beyond the ends of their LMQs; retrying", "error", err)
+	}
+}
+
 // markReplica lets rewindAtStart recognize the promotion of a static replica that never copies any offsets.
 func (b *Broker) markReplica() {
 	b.offsets.MarkCopied()
@@ -80,6 +87,7 @@ func (b *Broker) rewindAtStart() {
 // may have had one, because moving them back repeats all that they have read since.
 func (b *Broker) rewindAfterElection(v group.View, led ha.MasterEpoch) {
 	b.rewinds.Reset()
+	b.lowerLMQOffsets() // they may be copies of a RocketMQ master's
 	tail, begun, end := b.doubtfulTail(), b.store.History().Last(), b.store.Appended().Load()
 	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.current().Live.Quorum.InSyncReplicas < 2
 	shortened := tail != nil && (tail.Repaired || oneCopy || begun == v.Epoch) // an unfenced master can resume without an election

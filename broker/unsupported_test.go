@@ -8,10 +8,10 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -267,21 +267,28 @@ func TestUnreadableStateIsNotTakenForNone(t *testing.T) {
 }
 
 // RocketMQ keeps such an offset when a crash takes the end of its log.
-func TestImportedOffsetBeyondALiteTopicSkipsNothing(t *testing.T) {
-	const lite = "%LMQ%$Lite$x"
-	s := copyJavaStore(t, "topics")
-	withLMQs(&s.cfg)
-	s.cfg.IgnoreUnsupportedState = true // for its other topics
-	s.write("config/lmqConsumerOffset.json", `{"lmqOffsetTable":{"`+lite+`@%LMQ%g":3},"offsetTable":{}}`)
-	n := start(t, s.cfg)
-	n.must(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "%LMQ%other", Topic: lite}, nil, nil)
-	require.Eventually(t, func() bool {
-		return n.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: "%LMQ%g", Topic: lite}, nil).Ext.Get("offset") != "3"
-	}, time.Minute, time.Millisecond, "the import drops the offset")
-	for range 3 {
-		n.send("Lite", "more", map[string]string{"__LITE_TOPIC": "x"})
+func TestImportedOffsetBeyondTheEndSkipsNothing(t *testing.T) {
+	for queue, properties := range map[string]map[string]string{
+		"%LMQ%$Lite$x": {"__LITE_TOPIC": "x"},
+		"%LMQ%x":       {"INNER_MULTI_DISPATCH": "%LMQ%x"},
+		"Lite":         nil,
+	} {
+		t.Run(queue, func(t *testing.T) {
+			s := copyJavaStore(t, "topics")
+			withLMQs(&s.cfg)
+			s.cfg.IgnoreUnsupportedState = true // for its other topics
+			s.write("config/lmqConsumerOffset.json", `{"offsetTable":{"`+queue+`@%LMQ%g":{0:4}}}`)
+			n := start(t, s.cfg)
+			_, end := n.b.Store().QueueBounds(queue, 0)
+			require.Less(t, end, int64(4))
+			for range 4 {
+				n.send("Lite", "more", properties)
+			}
+			n.awaitDispatch()
+			n.restart()
+			offset, err := strconv.ParseInt(n.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: "%LMQ%g", Topic: queue}, nil).Ext.Get("offset"), 10, 64)
+			require.NoError(t, err)
+			require.LessOrEqual(t, offset, end, "the group receives every new message")
+		})
 	}
-	n.awaitDispatch()
-	n.restart()
-	require.NotEqual(t, "3", n.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: "%LMQ%g", Topic: lite}, nil).Ext.Get("offset"))
 }

@@ -53,6 +53,17 @@ func (x *Index) Append(ms []message.Message, write func() (begin, storedAt int64
 	return nil
 }
 
+// NextOffset returns the offset that a queue's next message gets. Unlike Queue.End, it counts the records that are not dispatched yet.
+func (x *Index) NextOffset(queue string) (int64, error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.next < x.unknown {
+		return 0, ErrBehind
+	}
+	h, err := view{x, true}.head(queue)
+	return h.End, err
+}
+
 // Recount replaces what the index knows of the records that are appended and not dispatched. each visits them, in order.
 func (x *Index) Recount(each func(visit func(*message.Record)) error) error {
 	x.mu.Lock()

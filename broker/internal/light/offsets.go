@@ -1,6 +1,7 @@
 package light
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -258,6 +259,34 @@ func (e *Engine) eachInTable(visit func(group, queue string, committed int64, no
 	return failed
 }
 
+// LowerOffsets corrects the offsets in the table of consumer offsets that lie beyond the end of their LMQ, and persists that. RocketMQ
+// keeps such an offset when a crash takes the end of its log. It must run before a master's first append, because the offset looks
+// valid once the queue has grown that far, and its group would then skip messages.
+func (e *Engine) LowerOffsets() (failed error) {
+	lowered := false
+	e.Offsets.Each(func(group, queue string, _ int32, committed int64) {
+		if !e.Serves(queue) {
+			return
+		}
+		end, err := e.index.NextOffset(queue)
+		if failed = cmp.Or(failed, err); err != nil || committed <= end {
+			return
+		}
+		lowered = true
+		e.Logger.Warn("correcting a consumer offset beyond the end of its LMQ; the group may receive messages again",
+			"consumer_group", group, "topic", queue, "offset", committed, "end", end)
+		if _, _, lite := names.SplitLiteQueue(queue); lite { // the offset may be that of an expired lite topic of the same name
+			e.Offsets.Remove(group, queue)
+		} else { // without an offset, a pull consumer would start at the end
+			e.Offsets.Cut(queue, 0, end)
+		}
+	})
+	if lowered {
+		failed = errors.Join(failed, e.Offsets.Persist())
+	}
+	return failed
+}
+
 // importOffsets appends the offsets of lite topics that RocketMQ has stored, here or as this broker's master. That of a plain LMQ may be
 // a POP group's, and moves with its next commit.
 func (t *term) importOffsets() error {
@@ -265,12 +294,8 @@ func (t *term) importOffsets() error {
 	return t.Locked(func() error {
 		var changes []lightqueue.Change
 		err := t.eachInTable(func(group, queue string, committed int64, now *lightqueue.Progress) {
-			switch _, _, lite := names.SplitLiteQueue(queue); {
-			case lite && committed > now.Queue.End: // it would skip messages once the queue has grown that far
-				t.Logger.Warn("dropping an imported consumer offset beyond the end of its lite topic; the group may receive messages again",
-					"consumer_group", group, "topic", queue, "offset", committed)
-				t.Offsets.Remove(group, queue)
-			case lite && (committed > now.Position.Next || committed == 0 && now.Mention == 0):
+			_, _, lite := names.SplitLiteQueue(queue)
+			if lite && committed <= now.Queue.End && (committed > now.Position.Next || committed == 0 && now.Mention == 0) {
 				changes = append(changes, setPosition(queue, group, lightqueue.Position{Next: committed}))
 			}
 		})
@@ -283,7 +308,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	for lifecycle.Sleep(ctx, tidyPeriod) {
 		var failed error
 		if t := e.current.Load(); t != nil {
-			failed = t.importOffsets()
+			failed = errors.Join(e.LowerOffsets(), t.importOffsets())
 		}
 		durable := min(e.Store.Durable().Load(), e.Store.Confirmed().Load())
 		err := e.eachInTable(func(group, queue string, committed int64, now *lightqueue.Progress) {
