@@ -445,7 +445,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 		return err
 	}
 	b.openLight(host)
-	b.lowerLMQOffsets()
+	b.logUnlowered(b.light.LowerOffsets())
 	b.openPop(host)
 	b.openStatic()
 	if err := b.openScaling(); err != nil {

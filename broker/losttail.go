@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	system "github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
-	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"
 )
 
@@ -29,12 +29,9 @@ const (
 )
 
 // lowerLostOffsets does for a tail that a crash or a repair has taken what truncateOffsets does before a truncation. The offset file
-// can be newer than the last flush of the log. RocketMQ keeps such offsets across its restarts, so its store is checked too.
+// can be newer than the last flush of the log. It also runs after a clean stop, because RocketMQ keeps such offsets across its restarts.
 func (b *Broker) lowerLostOffsets() error {
 	r := b.store.Recovered()
-	if r == (store.Recovery{}) && !b.store.WasForeign() {
-		return nil
-	}
 	if r.PowerLoss || r.Refusal {
 		earlier := b.doubtfulTail()
 		b.offsets.NoteRecoveredTail(rewind.Tail{
@@ -45,24 +42,36 @@ func (b *Broker) lowerLostOffsets() error {
 	return b.offsets.Persist()
 }
 
-// lowerOffsetsToEnds leaves out expired queues, whose ends are raised to their consumers instead.
-func (b *Broker) lowerOffsetsToEnds() {
+// lowerOffsetsToEnds reports whether it has lowered any. It leaves out the expired queues of known topics, whose ends are raised to their
+// consumers instead. An unknown topic may be created by the next send.
+func (b *Broker) lowerOffsetsToEnds() (lowered bool) {
 	b.offsets.Each(func(consumers, topic string, id int32, offset int64) {
-		if indexed, expired := b.store.ExpiredQueueEnd(consumequeue.Key{Topic: topic, ID: id}); expired || offset <= indexed {
+		queue, known := consumequeue.Key{Topic: topic, ID: id}, b.topics.Get(topic) != nil
+		if indexed, expired := b.store.ExpiredQueueEnd(queue); offset <= indexed || known && expired || !known && system.IsLMQ(topic) || b.topics.System(topic) {
 			return
 		}
-		if end, ok := b.resumedEnd(topic, id); ok && offset > end {
+		if end := b.store.NextOffset(queue); offset > end {
 			b.component("offset").Warn("lowering a consumer offset to the end of its queue, which has lost its last messages",
 				"consumer_group", consumers, "topic", topic, "queue", id, "offset", offset, "end", end)
 			b.offsets.Cut(topic, id, end)
+			lowered = true
 		}
 	})
+	return lowered
 }
 
-// lowerLMQOffsets does the same for LMQs. A full disk must not prevent a start or a promotion.
-func (b *Broker) lowerLMQOffsets() {
-	if err := b.light.LowerOffsets(); err != nil {
-		b.component("offset").Error("cannot correct the consumer offsets beyond the ends of their LMQs; retrying", "error", err)
+// lowerCopiedOffsets precedes an elected master's first append, because its offsets may be copies of a RocketMQ master's.
+func (b *Broker) lowerCopiedOffsets() {
+	b.logUnlowered(b.light.LowerOffsets())
+	if b.lowerOffsetsToEnds() {
+		b.logUnlowered(b.offsets.Persist())
+	}
+}
+
+// logUnlowered only logs, because a full disk must not prevent a start or a promotion.
+func (b *Broker) logUnlowered(err error) {
+	if err != nil {
+		b.component("offset").Error("cannot correct the consumer offsets beyond the ends of their queues; retrying", "error", err)
 	}
 }
 
@@ -87,7 +96,7 @@ func (b *Broker) rewindAtStart() {
 // may have had one, because moving them back repeats all that they have read since.
 func (b *Broker) rewindAfterElection(v group.View, led ha.MasterEpoch) {
 	b.rewinds.Reset()
-	b.lowerLMQOffsets() // they may be copies of a RocketMQ master's
+	b.lowerCopiedOffsets()
 	tail, begun, end := b.doubtfulTail(), b.store.History().Last(), b.store.Appended().Load()
 	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.current().Live.Quorum.InSyncReplicas < 2
 	shortened := tail != nil && (tail.Repaired || oneCopy || begun == v.Epoch) // an unfenced master can resume without an election
@@ -141,7 +150,6 @@ func (b *Broker) memberLostTail(epoch ha.MasterEpoch) bool {
 
 // expectRewinds runs before a master's first append, once the ends of expired queues are raised.
 func (b *Broker) expectRewinds() {
-	b.lowerOffsetsToEnds()
 	b.offsets.ExpectRewinds(b.resumedEnd)
 	if b.justRestored() {
 		b.expectRestoredConsumers()

@@ -272,17 +272,23 @@ func TestImportedOffsetBeyondTheEndSkipsNothing(t *testing.T) {
 		"%LMQ%$Lite$x": {"__LITE_TOPIC": "x"},
 		"%LMQ%x":       {"INNER_MULTI_DISPATCH": "%LMQ%x"},
 		"Lite":         nil,
+		"Absent":       nil,
 	} {
 		t.Run(queue, func(t *testing.T) {
 			s := copyJavaStore(t, "topics")
-			withLMQs(&s.cfg)
 			s.cfg.IgnoreUnsupportedState = true // for its other topics
 			s.write("config/lmqConsumerOffset.json", `{"offsetTable":{"`+queue+`@%LMQ%g":{0:4}}}`)
+			topic := "Lite"
+			if queue == "Absent" { // and a later start imports the offset
+				topic = queue
+				start(t, s.cfg).stop()
+			}
+			withLMQs(&s.cfg)
 			n := start(t, s.cfg)
 			_, end := n.b.Store().QueueBounds(queue, 0)
 			require.Less(t, end, int64(4))
 			for range 4 {
-				n.send("Lite", "more", properties)
+				n.send(topic, "more", properties)
 			}
 			n.awaitDispatch()
 			n.restart()
