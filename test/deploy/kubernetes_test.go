@@ -276,5 +276,8 @@ func TestChartRefusesUnsafeRollbacks(t *testing.T) {
 	k.requireRollbackRefused("3", "do not accept the cluster key")
 
 	k.sh("helm uninstall mq --keep-history --wait")
+	k.sh("helm get values mq -o yaml >values.yaml")
 	k.requireRollbackRefused("3", "delete its volume claims")
+	k.requireRollbackRefused("4", "helm install --replace")
+	k.sh("helm install --replace mq " + chart + " -f values.yaml")
 }

@@ -27,10 +27,11 @@ const (
 
 // wanted is the release that Helm is about to apply. Its maps are by component.
 type wanted struct {
-	sizes   map[string]int
-	fixed   map[string]string
-	open    bool
-	digests map[string]string // of the generated secrets that the release writes, by the file that has the installed one
+	sizes    map[string]int
+	fixed    map[string]string
+	open     bool
+	rollback bool
+	digests  map[string]string // of the generated secrets that the release writes, by the file that has the installed one
 }
 
 // checkObjects refuses what the installed objects show to be unsafe.
@@ -76,10 +77,16 @@ func (w wanted) checkSecrets() error {
 	return nil
 }
 
-// checkVolumes refuses to leave out a replica group whose volumes have outlived `helm uninstall`.
+// checkVolumes refuses to leave out a replica group whose volumes have outlived `helm uninstall`. It refuses any rollback onto such
+// volumes, because only the templates can compare a revision with what was installed.
 func (w wanted) checkVolumes(claims []claim) error {
 	for _, c := range claims {
-		if group := c.Metadata.component(); w.sizes[group] == 0 && strings.HasPrefix(c.Metadata.Name, "data-") {
+		switch group := c.Metadata.component(); {
+		case !strings.HasPrefix(c.Metadata.Name, "data-"):
+		case w.rollback:
+			return errors.New("the release is uninstalled, and a rollback cannot check this revision against its volumes; " +
+				"run helm install --replace with the release's values")
+		case w.sizes[group] == 0:
 			return fmt.Errorf("broker.groups lacks %s, and its messages would become unreadable; delete its volume claims if it was retired", group)
 		}
 	}

@@ -70,6 +70,7 @@ func newCheck() *cobra.Command {
 	cmd.Flags().StringToIntVar(&want.sizes, "size", nil, "the number of pods of each StatefulSet in the new release")
 	cmd.Flags().StringToStringVar(&want.fixed, "fixed", nil, "the annotation "+fixedAnnotation+" of each StatefulSet in the new release")
 	cmd.Flags().BoolVar(&want.open, "open", false, "the new release has no TLS and ACL, and does not confirm turning them off")
+	cmd.Flags().BoolVar(&want.rollback, "rollback", false, "the new release is an earlier revision")
 	cmd.Flags().StringToStringVar(&want.digests, "digest", nil, "a mounted secret, and the SHA-256 of its value in the new release")
 	return cmd
 }

@@ -91,9 +91,16 @@ with their old keys. An election needs one broker of every possible write quorum
 
 {{/* An entry of installed.yaml, or "" once the volumes are deleted. Release 0.3 has no such ConfigMap. Takes root and key. */}}
 {{- define "quorate.recorded" -}}
-{{- if include "quorate.hasVolume" (dict "root" .root "component" "controller" "ordinal" 0) }}
-{{- lookup "v1" "ConfigMap" .root.Release.Namespace (print .root.Release.Name ".installed") | dig "data" .key "" }}
+{{- $release := .root.Release }}
+{{- $value := "" }}
+{{- $record := lookup "v1" "ConfigMap" $release.Namespace (print $release.Name ".installed") }}
+{{- range lookup "v1" "PersistentVolumeClaim" $release.Namespace "" | dig "items" list }}
+{{- $labels := .metadata.labels | default dict }}
+{{- if and (eq (get $labels "app.kubernetes.io/name") "quorate") (eq (get $labels "app.kubernetes.io/instance") $release.Name) (hasPrefix "data-" .metadata.name) }}
+{{- $value = dig "data" $.key "" $record }}
 {{- end }}
+{{- end }}
+{{- $value }}
 {{- end }}
 
 {{- define "quorate.raftGroup" -}}
@@ -172,6 +179,9 @@ clusterName {{ .root.Values.clusterName }}; storage {{ include "quorate.bytes" $
 {{- define "quorate.checkClusterKey" -}}
 {{- $namespace := .Release.Namespace }}
 {{- $name := include "quorate.recorded" (dict "root" . "key" "clusterKeySecret") }}
+{{- if and $name (not .Values.clusterAuth.existingSecret) (not (lookup "v1" "Secret" $namespace $name)) }}
+{{- fail (printf "the Secret %s with the cluster key is gone, and a new key cannot decrypt the users' passwords on the volumes: restore the Secret, or delete the ConfigMap %s.installed to accept that" $name .Release.Name) }}
+{{- end }}
 {{- range lookup "apps/v1" "StatefulSet" $namespace (printf "%s-namesrv" .Release.Name) | dig "spec" "template" "spec" "volumes" list }}
 {{- if eq .name "secret" }}{{ $name = .secret.secretName }}{{ end }}
 {{- end }}

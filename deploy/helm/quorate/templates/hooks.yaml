@@ -114,15 +114,13 @@ subjects:
               quorate config lint --role {{ $role }} /etc/quorate/{{ $role }}.conf || [ $? = 1 ]
         {{- end }}
 {{- include "quorate.mountClusterKey" (dict "pod" $hook) }}
-{{- if and $open $confirmed }}
 ---
-# The confirmation is for this upgrade, and not for a later rollback to it.
+# A Job cannot see which hook has started it. secure.confirmOff is for this upgrade, and not for a later rollback to it.
 {{ include "quorate.hookJob" (merge (dict "job" "check-rollback" "events" "pre-rollback" "serviceAccountName" $name) $hook) }}
       containers:
         - name: check
           {{- include "quorate.container" $hook | nindent 10 }}
-          command: {{ include "quorate.hookCommand" (concat (list "check") $target $wanted (list "--open")) }}
-{{- end }}
+          command: {{ include "quorate.hookCommand" (concat (list "check") $target $wanted (list "--rollback" (printf "--open=%t" $open))) }}
 ---
 {{ include "quorate.hookJob" (merge (dict "job" "roll" "events" $after "serviceAccountName" $name) $hook) }}
       containers:
