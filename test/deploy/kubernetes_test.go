@@ -276,8 +276,7 @@ func TestChartRefusesUnsafeRollbacks(t *testing.T) {
 	k.requireRollbackRefused("3", "do not accept the cluster key")
 
 	k.sh("helm uninstall mq --keep-history --wait")
-	k.sh("helm get values mq -o yaml >values.yaml")
 	k.requireRollbackRefused("3", "delete its volume claims")
-	k.requireRollbackRefused("4", "helm install --replace")
-	k.sh("helm install --replace mq " + chart + " -f values.yaml")
+	require.Contains(t, k.fails("helm rollback mq 4"), "the release is uninstalled")
+	k.sh("helm get values mq -o yaml >values.yaml; helm uninstall mq; helm install mq " + chart + " -f values.yaml")
 }

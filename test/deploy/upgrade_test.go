@@ -55,15 +55,13 @@ func TestHelmDecidesByWhatIsInstalled(t *testing.T) {
 	r.sh(`helm uninstall mq $1 --wait; kubectl create secret generic $2 other --from-literal cluster.key=other
 		kubectl create secret generic $2 copy --from-literal "cluster.key=$(kubectl get secret $2 mq-cluster-key -o 'jsonpath={.data.cluster\.key}' | base64 -d)"`,
 		wasSecure, current)
-	keyless := r.install(unchanged)
-	r.sh("helm uninstall mq $1 --wait; kubectl delete $1 secret/mq-cluster-key pvc/data-mq-controller-0", keyless)
+	r.sh("kubectl delete pvc $1 data-mq-controller-0", wasSecure) // the other volumes still count
 	for _, c := range []struct{ namespace, values, refusal string }{
 		{wasSecure, twoGroups, "secure.confirmOff"},
 		{wasSecure, "secure.enabled=true", "lacks broker-b"},
 		{wasSecure, "secure.enabled=true,clusterName=Other," + twoGroups, "cannot be renamed"},
 		{wasSecure, "secure.enabled=true,clusterAuth.existingSecret=other," + twoGroups, "does not have it"},
 		{wasSecure, "secure.enabled=true," + twoGroups, ""},
-		{keyless, unchanged, "restore the Secret"},
 		{current, "clusterAuth.existingSecret=other", "does not have it"},
 		{current, "clusterAuth.existingSecret=copy", ""},
 		{current, "broker.replicas=1", shrink},

@@ -85,7 +85,7 @@ func (w wanted) checkVolumes(claims []claim) error {
 		case !strings.HasPrefix(c.Metadata.Name, "data-"):
 		case w.rollback:
 			return errors.New("the release is uninstalled, and a rollback cannot check this revision against its volumes; " +
-				"run helm install --replace with the release's values")
+				"save its values with helm get values, clear its history with helm uninstall, and then run helm install")
 		case w.sizes[group] == 0:
 			return fmt.Errorf("broker.groups lacks %s, and its messages would become unreadable; delete its volume claims if it was retired", group)
 		}

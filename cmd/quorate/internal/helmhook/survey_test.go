@@ -121,7 +121,7 @@ func TestVolumesOfAnUninstalledReleaseNeedTheirGroup(t *testing.T) {
 	claims := []claim{{metadata{Name: "data-mq-b-0", Labels: map[string]string{"app.kubernetes.io/component": "b"}}}}
 	require.NoError(t, wanted{sizes: map[string]int{"b": 1}}.checkVolumes(claims))
 	require.ErrorContains(t, wanted{sizes: map[string]int{"a": 1}}.checkVolumes(claims), "lacks b")
-	require.ErrorContains(t, wanted{sizes: map[string]int{"b": 1}, rollback: true}.checkVolumes(claims), "helm install --replace")
+	require.ErrorContains(t, wanted{sizes: map[string]int{"b": 1}, rollback: true}.checkVolumes(claims), "the release is uninstalled")
 	require.NoError(t, wanted{rollback: true}.checkVolumes(nil))
 }
 

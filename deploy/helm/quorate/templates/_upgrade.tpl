@@ -179,9 +179,6 @@ clusterName {{ .root.Values.clusterName }}; storage {{ include "quorate.bytes" $
 {{- define "quorate.checkClusterKey" -}}
 {{- $namespace := .Release.Namespace }}
 {{- $name := include "quorate.recorded" (dict "root" . "key" "clusterKeySecret") }}
-{{- if and $name (not .Values.clusterAuth.existingSecret) (not (lookup "v1" "Secret" $namespace $name)) }}
-{{- fail (printf "the Secret %s with the cluster key is gone, and a new key cannot decrypt the users' passwords on the volumes: restore the Secret, or delete the ConfigMap %s.installed to accept that" $name .Release.Name) }}
-{{- end }}
 {{- range lookup "apps/v1" "StatefulSet" $namespace (printf "%s-namesrv" .Release.Name) | dig "spec" "template" "spec" "volumes" list }}
 {{- if eq .name "secret" }}{{ $name = .secret.secretName }}{{ end }}
 {{- end }}
