@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/ha/group"
 	system "github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"
 )
 
@@ -38,32 +39,42 @@ func (b *Broker) lowerLostOffsets() error {
 			LogEnd: b.store.Appended().Load(), Epoch: int32(b.store.History().Last()), Repaired: r.Refusal || earlier != nil && earlier.Repaired,
 		})
 	}
-	b.lowerOffsetsToEnds()
+	b.lowerOffsetsToEnds(r != store.Recovery{})
 	return b.offsets.Persist()
 }
 
 // lowerOffsetsToEnds reports whether it has lowered any. It leaves out the expired queues of known topics, whose ends are raised to their
 // consumers instead. An unknown topic may be created by the next send.
-func (b *Broker) lowerOffsetsToEnds() (lowered bool) {
+//
+// Unless the tail may be lost, such an offset can also mean that RocketMQ or an old release has numbered an expired queue from 0 again.
+// The group has then consumed none of its messages.
+func (b *Broker) lowerOffsetsToEnds(tailLost bool) (lowered bool) {
 	b.offsets.Each(func(consumers, topic string, id int32, offset int64) {
 		queue, known := consumequeue.Key{Topic: topic, ID: id}, b.topics.Get(topic) != nil
 		if indexed, expired := b.store.ExpiredQueueEnd(queue); offset <= indexed || known && expired || !known && system.IsLMQ(topic) || b.topics.System(topic) {
 			return
 		}
-		if end := b.store.NextOffset(queue); offset > end {
-			b.component("offset").Warn("lowering a consumer offset to the end of its queue, which has lost its last messages",
-				"consumer_group", consumers, "topic", topic, "queue", id, "offset", offset, "end", end)
-			b.offsets.Cut(topic, id, end)
-			lowered = true
+		end := b.store.NextOffset(queue)
+		if offset <= end {
+			return
 		}
+		lowered = true
+		logger := b.component("offset").With("consumer_group", consumers, "topic", topic, "queue", id, "offset", offset, "end", end)
+		if first, _ := b.store.QueueBounds(topic, id); !tailLost && first == 0 && b.store.Begin() > 0 {
+			logger.Warn("lowering a consumer offset to 0, because its queue may have been numbered again after its messages expired")
+			b.offsets.Commit(consumers, topic, id, 0)
+			return
+		}
+		logger.Warn("lowering a consumer offset to the end of its queue, which has lost its last messages")
+		b.offsets.Cut(topic, id, end)
 	})
 	return lowered
 }
 
 // lowerCopiedOffsets precedes an elected master's first append, because its offsets may be copies of a RocketMQ master's.
-func (b *Broker) lowerCopiedOffsets() {
+func (b *Broker) lowerCopiedOffsets(tailLost bool) {
 	b.logUnlowered(b.light.LowerOffsets())
-	if b.lowerOffsetsToEnds() {
+	if b.lowerOffsetsToEnds(tailLost) {
 		b.logUnlowered(b.offsets.Persist())
 	}
 }
@@ -96,7 +107,6 @@ func (b *Broker) rewindAtStart() {
 // may have had one, because moving them back repeats all that they have read since.
 func (b *Broker) rewindAfterElection(v group.View, led ha.MasterEpoch) {
 	b.rewinds.Reset()
-	b.lowerCopiedOffsets()
 	tail, begun, end := b.doubtfulTail(), b.store.History().Last(), b.store.Appended().Load()
 	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.current().Live.Quorum.InSyncReplicas < 2
 	shortened := tail != nil && (tail.Repaired || oneCopy || begun == v.Epoch) // an unfenced master can resume without an election
@@ -105,7 +115,9 @@ func (b *Broker) rewindAfterElection(v group.View, led ha.MasterEpoch) {
 		b.offsets.NoteLoss(rewind.Loss{LogEnd: end})
 	}
 	b.ledEpoch.Store(int32(v.Epoch))
-	if lost || oneCopy || begun < v.LossyEpoch {
+	doubtful := lost || oneCopy || begun < v.LossyEpoch
+	b.lowerCopiedOffsets(doubtful)
+	if doubtful {
 		b.expectRewinds()
 	}
 }

@@ -465,10 +465,12 @@ func TestEndsOfQueuesWithRecordsAreNeverRepairedButReported(t *testing.T) {
 		g.send(5)
 		require.Empty(g, g.warnings("ends at"))
 		g.commit(20)
+		require.Len(g, g.warnings("consumer group cg has offset 20 in queue T/0, which ends at 5"), 1)
 		g.Stop(0)
 		g.Start(0)
 		require.EqualValues(g, 5, g.send(1))
-		require.Len(g, g.warnings("consumer group cg has offset 20 in queue T/0, which ends at 6"), 1)
+		offset := g.Ask(0, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T"}, nil).Ext.Get("offset")
+		require.Equal(g, "0", offset, "the queue may have been numbered again, so the group skips none of it")
 	})
 }
 
