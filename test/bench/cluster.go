@@ -17,25 +17,15 @@ import (
 
 const appUser = "app"
 
-// clusterOptions make the clients of all systems batch alike and sign in.
-var clusterOptions = []string{"-Dlinger=2", "-Duser=" + appUser, "-Dpassword=" + aclPassword}
+// The clients of all systems sign in, and can batch alike.
+var (
+	signIn   = []string{"-Duser=" + appUser, "-Dpassword=" + aclPassword}
+	batching = append([]string{"-Dlinger=2"}, signIn...)
+)
 
-// recommendedCluster compares three secured copies under official clients: unthrottled, and then all at one rate.
+// recommendedCluster compares three secured copies under official clients that batch: unthrottled, and then all at one rate.
 func recommendedCluster(ctx context.Context, c *comparison) error {
-	if why := javapeer.Missing(); why != "" {
-		c.say("skipped: %s", why)
-		return nil
-	}
-	return c.withCleanup(func(dir string, undo *cleanup) error {
-		all, err := c.startClusters(ctx, dir, undo)
-		if err != nil {
-			return err
-		}
-		for _, d := range all {
-			if err := c.warmOfficial(d, mixedRate); err != nil {
-				return err
-			}
-		}
+	return c.withClusters(ctx, batching, func(all []*deployment) error {
 		c.say("as fast as the consumers keep up:")
 		unthrottled, err := c.compareOfficial(all, 0)
 		if err != nil {
@@ -45,9 +35,42 @@ func recommendedCluster(ctx context.Context, c *comparison) error {
 		if err != nil {
 			return err
 		}
+		return c.compareAt(all, rate)
+	})
+}
+
+// defaultClients compares the same clusters under clients with default settings, at rates at which each message wakes the servers.
+func defaultClients(ctx context.Context, c *comparison) error {
+	return c.withClusters(ctx, signIn, func(all []*deployment) error { return c.compareAt(all, 200, 1000) })
+}
+
+func (c *comparison) compareAt(all []*deployment, rates ...int) error {
+	for _, rate := range rates {
 		c.say("at %d messages a second:", rate)
-		_, err = c.compareOfficial(all, rate)
-		return err
+		if _, err := c.compareOfficial(all, rate); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withClusters starts and warms each system's cluster, with those JVM options for its client.
+func (c *comparison) withClusters(ctx context.Context, options []string, compare func([]*deployment) error) error {
+	if why := javapeer.Missing(); why != "" {
+		c.say("skipped: %s", why)
+		return nil
+	}
+	return c.withCleanup(func(dir string, undo *cleanup) error {
+		all, err := c.startClusters(ctx, dir, options, undo)
+		if err != nil {
+			return err
+		}
+		for _, d := range all {
+			if err := c.warmOfficial(d, mixedRate); err != nil {
+				return err
+			}
+		}
+		return compare(all)
 	})
 }
 
@@ -72,7 +95,7 @@ func halfIdleRate(all []*deployment, unthrottled []results.System) (int, error) 
 	return max(rate, rateMin), nil
 }
 
-func (c *comparison) startClusters(ctx context.Context, dir string, undo *cleanup) (all []*deployment, err error) {
+func (c *comparison) startClusters(ctx context.Context, dir string, options []string, undo *cleanup) (all []*deployment, err error) {
 	var authorities []string
 	for i, b := range c.builds() {
 		h, err := startHosts(ctx, dir, b, i, undo)
@@ -95,7 +118,7 @@ func (c *comparison) startClusters(ctx context.Context, dir string, undo *cleanu
 		if err != nil {
 			return nil, err
 		}
-		k, err := startKafkaCluster(ctx, dir, id, undo)
+		k, err := startKafkaCluster(ctx, dir, id, options, undo)
 		if err != nil {
 			return nil, err
 		}
@@ -105,7 +128,7 @@ func (c *comparison) startClusters(ctx context.Context, dir string, undo *cleanu
 	if err := concatenate(trusted, authorities...); err != nil {
 		return nil, err
 	}
-	client, err := startRocketMQClient(ctx, dir, append(slices.Clone(clusterOptions),
+	client, err := startRocketMQClient(ctx, dir, append(slices.Clone(options),
 		"-Dtls.enable=true", "-Dtls.test.mode.enable=false", "-Dtls.client.authServer=true", "-Dtls.client.trustCertPath="+trusted)...)
 	if err != nil {
 		return nil, err
@@ -192,7 +215,7 @@ func (c *comparison) startRocketMQCluster(ctx context.Context, dir string, id *h
 }
 
 // startKafkaCluster runs three brokers with TLS, passwords and ACLs, also between them.
-func startKafkaCluster(ctx context.Context, dir string, id *hosts, undo *cleanup) (*deployment, error) {
+func startKafkaCluster(ctx context.Context, dir string, id *hosts, options []string, undo *cleanup) (*deployment, error) {
 	keystore := filepath.Join(dir, "kafka.pem")
 	if err := concatenate(keystore, id.hostFile("server.key"), id.hostFile("server.crt")); err != nil {
 		return nil, err
@@ -206,5 +229,5 @@ func startKafkaCluster(ctx context.Context, dir string, id *hosts, undo *cleanup
 			`username="admin" password=%[1]q user_admin=%[1]q user_%[2]s=%[1]q;`, aclPassword, appUser),
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:admin;User:ANONYMOUS",
 	}}
-	return startKafkaWithClient(ctx, k, 3, undo, append(slices.Clone(clusterOptions), "-Dtrust="+id.adminFile("ca.crt"))...)
+	return startKafkaWithClient(ctx, k, 3, undo, append(slices.Clone(options), "-Dtrust="+id.adminFile("ca.crt"))...)
 }

@@ -40,7 +40,10 @@ type contender struct {
 }
 
 // sample is one pass of one system. Times are in microseconds.
-type sample struct{ rate, cpu, p50, p99 float64 }
+type sample struct {
+	rate, cpu, p50, p99 float64
+	switches            float64 // context switches per message; measured only under official clients
+}
 
 func (c *comparison) run(ctx context.Context, wanted []workload) (err error) {
 	defer func() { err = errors.Join(err, c.stopKafka()) }()
@@ -206,7 +209,7 @@ func measure(ctx context.Context, s system, w workload, d time.Duration) (sample
 		return sample{}, errNoProgress
 	}
 	after, err := cpuWhenIdle(s.PIDs())
-	return sample{r.Rate * perAck, us(after-before) / float64(r.Acked) / perAck, us(r.Percentile(50)), us(r.Percentile(99))}, err
+	return sample{r.Rate * perAck, us(after-before) / float64(r.Acked) / perAck, us(r.Percentile(50)), us(r.Percentile(99)), 0}, err
 }
 
 func cpuOf(pids []int) (sum time.Duration, err error) {

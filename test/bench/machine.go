@@ -3,7 +3,9 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"runtime"
 	"time"
 
@@ -59,4 +61,26 @@ func syncDisk(dir string) error {
 		return err
 	}
 	return errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
+}
+
+// switchesOf counts how often the threads of the processes were scheduled. A thread that has ended no longer counts.
+func switchesOf(pids []int) (sum int64, err error) {
+	for _, pid := range pids {
+		tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
+		if err != nil {
+			return 0, err
+		}
+		for _, task := range tasks {
+			stat, err := os.ReadFile(task)
+			if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) {
+				continue
+			}
+			var ran, waited, slices int64
+			if _, scanErr := fmt.Sscan(string(stat), &ran, &waited, &slices); err != nil || scanErr != nil {
+				return 0, fmt.Errorf("%s: %w", task, errors.Join(err, scanErr))
+			}
+			sum += slices
+		}
+	}
+	return sum, nil
 }

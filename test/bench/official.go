@@ -95,11 +95,14 @@ type deployment struct {
 func (d *deployment) pass(rate int, length time.Duration) (sample, error) {
 	before, errBefore := cpuOf(d.pids)
 	jitBefore, errJITBefore := compilerCPU(d.pids)
+	switchesBefore, errSwitchesBefore := switchesOf(d.pids)
 	s, messages, err := d.client.run(d.addr, rate, length)
+	switches, errSwitches := switchesOf(d.pids)
+	s.switches = float64(switches-switchesBefore) / float64(messages)
 	after, errAfter := cpuWhenIdle(d.pids)
 	jitAfter, errJITAfter := compilerCPU(d.pids)
 	s.cpu = us(after-before-(jitAfter-jitBefore)) / float64(messages)
-	if err := errors.Join(err, errBefore, errAfter, errJITBefore, errJITAfter); err != nil {
+	if err := errors.Join(err, errBefore, errAfter, errJITBefore, errJITAfter, errSwitchesBefore, errSwitches); err != nil {
 		return s, fmt.Errorf("%s: %w", d.name, err)
 	}
 	return s, nil
@@ -136,8 +139,13 @@ func (c *comparison) compareOfficial(all []*deployment, rate int) ([]results.Sys
 	var sums []results.System
 	for i, d := range all {
 		sum := summarize(samples[i], samples[0])
-		c.say("%-18s %6.0f msg/s [%.0f..%.0f]  %.1f µs CPU [%.1f..%.1f]  p50 %.2f ms  p99 %.2f ms  first ÷ this: CPU %v",
-			d.name, sum.Rate.Median, sum.Rate.Low, sum.Rate.High, sum.CPU.Median, sum.CPU.Low, sum.CPU.High, sum.P50/1e3, sum.P99/1e3, sum.CPURatio)
+		var switches []float64
+		for _, s := range samples[i] {
+			switches = append(switches, s.switches)
+		}
+		c.say("%-18s %6.0f msg/s [%.0f..%.0f]  %.1f µs CPU [%.1f..%.1f]  %.1f switches  p50 %.2f ms  p99 %.2f ms  first ÷ this: CPU %v",
+			d.name, sum.Rate.Median, sum.Rate.Low, sum.Rate.High, sum.CPU.Median, sum.CPU.Low, sum.CPU.High, middle(switches),
+			sum.P50/1e3, sum.P99/1e3, sum.CPURatio)
 		sums = append(sums, sum)
 	}
 	return sums, nil
