@@ -2,4 +2,5 @@
 
 package trim
 
-func widenTimerSlack() error { return nil }
+// WidenTimerSlack does nothing, because only Linux has a timer slack.
+func WidenTimerSlack() error { return nil }

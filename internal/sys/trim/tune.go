@@ -11,13 +11,6 @@ const brokerGCPercent = 50
 // copyingGCPercent lets a small heap grow to 16 MiB. At the default, collections take a quarter of a mirror's CPU.
 const copyingGCPercent = 400
 
-// TuneForGRPC adapts the process to a broker that serves gRPC, where every call leaves garbage. The operator's own settings
-// take precedence.
-func TuneForGRPC() error {
-	TuneGC()
-	return widenTimerSlack()
-}
-
 // TuneGC adapts the garbage collector to a broker that allocates much, unless the operator has set GOGC.
 func TuneGC() { setGCPercent(brokerGCPercent) }
 

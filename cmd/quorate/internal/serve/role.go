@@ -108,13 +108,13 @@ func serve(cmd *cobra.Command, cfg embed.Config, started func(*embed.Node) error
 	if err != nil {
 		return startError(err)
 	}
-	if len(node.GRPCEndpoints()) > 0 && len(node.Brokers()) > 0 {
-		if err := trim.TuneForGRPC(); err != nil && cfg.Logger != nil {
-			cfg.Logger.Debug("cannot tune the process; gRPC calls use more CPU", "error", err)
-		}
+	if err := trim.WidenTimerSlack(); err != nil && cfg.Logger != nil {
+		cfg.Logger.Debug("cannot widen the timer slack; the process uses more CPU", "error", err)
 	}
-	if slices.ContainsFunc(cfg.Brokers, func(b embed.Broker) bool { return b.Settings["tieredStoreUrl"] != "" }) {
-		trim.TuneGC() // or the garbage of cold reads doubles the memory of the cache and the uploads
+	// Without this, the garbage of gRPC calls or of cold reads doubles the memory of the store's buffers, the cache and the uploads.
+	tiered := slices.ContainsFunc(cfg.Brokers, func(b embed.Broker) bool { return b.Settings["tieredStoreUrl"] != "" })
+	if tiered || len(node.GRPCEndpoints()) > 0 && len(node.Brokers()) > 0 {
+		trim.TuneGC()
 	}
 	if err = started(node); err == nil {
 		err = systemd.Ready()
