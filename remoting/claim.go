@@ -41,8 +41,9 @@ type claimed struct {
 	serialization protocol.Serialization
 }
 
-// recheck looks at the claims of frames that have not left as a whole, and replaces those that may not leave.
-func (b *outBatch) recheck() error {
+// recheck looks at the claims of frames that have not left as a whole, and replaces those that may not leave. The next committed
+// bytes cannot be replaced.
+func (b *outBatch) recheck(committed int) error {
 	for len(b.claims) > 0 && b.claims[0].to <= b.sent {
 		b.claims = b.claims[1:]
 	}
@@ -53,7 +54,7 @@ func (b *outBatch) recheck() error {
 		}
 		if h != nil && !h.Fresh(oldest) {
 			for ; i < end; i++ {
-				if err := b.replaceUnlessHolds(i); err != nil {
+				if err := b.replaceUnlessHolds(i, b.sent+int64(committed)); err != nil {
 					return err
 				}
 			}
@@ -63,13 +64,13 @@ func (b *outBatch) recheck() error {
 	return nil
 }
 
-func (b *outBatch) replaceUnlessHolds(i int) error {
+func (b *outBatch) replaceUnlessHolds(i int, fixed int64) error {
 	c := &b.claims[i]
 	if c.claim.Holder.Fresh(c.claim.Checked) || c.claim.Holder.Holds(c.claim.Pass) {
 		return nil
 	}
-	if c.from < b.sent || c.claim.noErrors {
-		return fmt.Errorf("%w: %d of %d bytes", errClaimLost, b.sent-c.from, c.to-c.from)
+	if c.from < fixed || c.claim.noErrors {
+		return fmt.Errorf("%w: %d of %d bytes", errClaimLost, min(fixed, c.to)-c.from, c.to-c.from)
 	}
 	frame := protocol.AppendFrame(nil, &protocol.Command{
 		Code: int32(protocol.ServiceNotAvailable), Language: protocol.Go, Version: protocol.ServerVersion, Opaque: c.opaque,

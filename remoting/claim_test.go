@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"bufio"
+	"crypto/tls"
 	"encoding/binary"
 	"io"
 	"net"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/sys/socket"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -20,7 +22,7 @@ type holder struct{ stale, lost atomic.Bool }
 func (h *holder) Fresh(time.Duration) bool { return !h.stale.Load() }
 func (h *holder) Holds(uint64) bool        { return !h.lost.Load() }
 
-// hidden is a connection of which nobody knows that it is a socket, as TLS.
+// hidden is a connection of which nobody knows that it is a socket.
 type hidden struct{ net.Conn }
 
 // answering is one side of a connection whose peer reads only when the test does.
@@ -31,11 +33,32 @@ type answering struct {
 	in   *bufio.Reader
 }
 
-func answers(t *testing.T, wrap func(net.Conn) net.Conn) *answering {
+// transport turns the two ends of a TCP connection into those that a test uses.
+type transport func(t *testing.T, peer, nc net.Conn) (net.Conn, net.Conn)
+
+func overSocket(_ *testing.T, peer, nc net.Conn) (net.Conn, net.Conn) { return peer, nc }
+
+func overStream(_ *testing.T, peer, nc net.Conn) (net.Conn, net.Conn) { return peer, hidden{nc} }
+
+func overTLS(t *testing.T, peer, nc net.Conn) (net.Conn, net.Conn) {
+	t.Helper()
+	cert, err := selfSigned(time.Now())
+	require.NoError(t, err)
+	client := tls.Client(peer, &tls.Config{InsecureSkipVerify: true})
+	server := tls.Server(socket.Wrap(nc), &tls.Config{Certificates: []tls.Certificate{cert}})
+	done := make(chan error, 1)
+	go func() { done <- client.HandshakeContext(t.Context()) }()
+	require.NoError(t, server.HandshakeContext(t.Context()))
+	require.NoError(t, <-done)
+	return client, server
+}
+
+func answers(t *testing.T, over transport) *answering {
 	peer, nc := connected(t)
 	require.NoError(t, peer.(*net.TCPConn).SetReadBuffer(socketBytes))
 	require.NoError(t, nc.(*net.TCPConn).SetWriteBuffer(socketBytes))
-	c := newConn(t.Context(), newEndpoint(Limits{}, nil, nil), wrap(nc))
+	peer, nc = over(t, peer, nc)
+	c := newConn(t.Context(), newEndpoint(Limits{}, nil, nil), nc)
 	served := make(chan struct{})
 	go func() { defer close(served); c.serve() }()
 	t.Cleanup(func() {
@@ -74,11 +97,9 @@ const (
 // HA.md §3: an acknowledgement that waits for a peer that does not read is looked at again when its turn comes, and leaves as
 // a refusal if its right has run out. What was not given under that right, or still holds, leaves as it is.
 func TestAnAnswerThatWaitsIsCheckedAgainBeforeItLeaves(t *testing.T) {
-	for name, wrap := range map[string]func(net.Conn) net.Conn{
-		"socket": func(c net.Conn) net.Conn { return c }, "stream": func(c net.Conn) net.Conn { return hidden{c} },
-	} {
+	for name, over := range map[string]transport{"socket": overSocket, "stream": overStream, "TLS": overTLS} {
 		t.Run(name, func(t *testing.T) {
-			a := answers(t, wrap)
+			a := answers(t, over)
 			var gone, kept, unused holder
 			gone.stale.Store(true)
 			kept.stale.Store(true)
@@ -103,7 +124,13 @@ func TestAnAnswerThatWaitsIsCheckedAgainBeforeItLeaves(t *testing.T) {
 
 // An answer of which a part left when its right ran out is not finished: the connection ends, and nobody takes it for one.
 func TestAnAnswerHalfSentWithoutItsRightIsNotFinished(t *testing.T) {
-	a := answers(t, func(c net.Conn) net.Conn { return c })
+	for name, over := range map[string]transport{"socket": overSocket, "TLS": overTLS} {
+		t.Run(name, func(t *testing.T) { checkHalfSentAnswer(answers(t, over)) })
+	}
+}
+
+func checkHalfSentAnswer(a *answering) {
+	t := a.T
 	var gone holder
 	a.answer(1, make([]byte, clogBytes), Claim{})
 	a.answer(2, make([]byte, clogBytes), Claim{Holder: &gone})
@@ -116,4 +143,16 @@ func TestAnAnswerHalfSentWithoutItsRightIsNotFinished(t *testing.T) {
 	_, _, err = a.read()
 	require.Error(t, err)
 	require.NotErrorIs(t, err, io.EOF, "it left as a whole, or not at all")
+}
+
+// Encryption fixes an acknowledgement's bytes, but the lease may still expire before the socket accepts them.
+func TestEncryptedAcknowledgementDoesNotOutliveItsLease(t *testing.T) {
+	var gone holder
+	b := new(outBatch)
+	b.add(&protocol.Command{Flag: protocol.FlagResponse}, &Reply{Claim: Claim{Holder: &gone}}, false)
+	b.begin()
+	require.NoError(t, b.recheck(int(b.bytes)))
+	gone.stale.Store(true)
+	gone.lost.Store(true)
+	require.ErrorIs(t, b.recheck(int(b.bytes)), errClaimLost)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/clusterauth"
+	"github.com/quorate/quorate/internal/sys/socket"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -255,7 +256,7 @@ func (t *ClientTLS) handshake(ctx context.Context, nc net.Conn, addr string, red
 	if config.ServerName == "" {
 		config.ServerName, _, _ = net.SplitHostPort(addr) // a bad address has not been dialled
 	}
-	secured := tls.Client(nc, config)
+	secured := tls.Client(socket.Wrap(nc), config)
 	if err := secured.HandshakeContext(ctx); err != nil {
 		_ = nc.Close() // it is of no use
 		return nil, fmt.Errorf("TLS handshake: %w", err)

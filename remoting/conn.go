@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/sys/socket"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -61,9 +62,19 @@ func newConn(base context.Context, end *endpoint, nc net.Conn) *Conn {
 	}
 	c.socket, c.protocol = c.remote, dialedProtocol(nc)
 	c.ctx, c.cancel = context.WithCancelCause(base)
-	c.in.open(c, nc)
-	c.out.open(c, nc)
+	c.in.open(c)
+	c.out.open(c)
+	c.use(nc)
 	return c
+}
+
+// use makes nc the connection that is read and written. Nothing may be queued yet.
+func (c *Conn) use(nc net.Conn) {
+	raw, stream := socket.Open(nc)
+	c.in.src, c.in.raw, c.in.stream = nc, raw, stream
+	c.out.mu.Lock()
+	defer c.out.mu.Unlock()
+	c.out.dst, c.out.raw, c.out.stream = nc, raw, stream
 }
 
 // ID is unique within the process.
@@ -136,7 +147,7 @@ func (c *Conn) read() error {
 		if err := c.serveBuffered(); err != nil {
 			return err
 		}
-		if c.end.server && c.in.raw != nil {
+		if c.end.server && c.in.raw != nil && !c.in.stream.Encrypted() {
 			return c.readSocket()
 		}
 		if err := c.in.fill(); err != nil {

@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/proxyheader"
@@ -54,32 +53,26 @@ func (c *Conn) preface() error {
 
 // startTLS returns the protocol that ALPN selected. extra was read after the buffered bytes.
 func (c *Conn) startTLS(config *tls.Config, extra []byte) (negotiated string, err error) {
-	err = c.in.replaceSource(func(buffered []byte) (io.Reader, error) {
-		c.mu.Lock()
-		nc := c.net
-		c.mu.Unlock()
-		ctx, cancel := context.WithTimeout(c.ctx, c.end.limits.FrameTimeout)
-		defer cancel()
-		secured, err := c.end.tls.Cluster().Accept(ctx, clusterauth.Unread(nc, append(buffered, extra...)), config)
-		if errors.Is(err, clusterauth.ErrRenewal) {
-			return nil, err
-		} else if err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrHandshake, err)
-		}
-		t := secured.Conn
-		c.out.mu.Lock() // nothing is queued before the first request
-		c.out.dst, c.out.raw = t, nil
-		c.out.mu.Unlock()
-		c.mu.Lock()
-		c.net = t
-		c.mu.Unlock()
-		if c.closed.Load() { // Close has seen only the socket
-			_ = secured.Close()
-		}
-		negotiated = t.ConnectionState().NegotiatedProtocol
-		return t, nil
-	})
-	return negotiated, err
+	c.mu.Lock()
+	nc := c.net
+	c.mu.Unlock()
+	ctx, cancel := context.WithTimeout(c.ctx, c.end.limits.FrameTimeout)
+	defer cancel()
+	secured, err := c.end.tls.Cluster().Accept(ctx, clusterauth.Unread(nc, append(c.in.takeBuffered(), extra...)), config)
+	if errors.Is(err, clusterauth.ErrRenewal) {
+		return "", err
+	} else if err != nil {
+		return "", fmt.Errorf("%w: %w", ErrHandshake, err)
+	}
+	t := secured.Conn
+	c.use(t)
+	c.mu.Lock()
+	c.net = t
+	c.mu.Unlock()
+	if c.closed.Load() { // Close has seen only the socket
+		_ = secured.Close()
+	}
+	return t.ConnectionState().NegotiatedProtocol, nil
 }
 
 func (c *Conn) proxyHeader() error {

@@ -2,7 +2,6 @@ package remoting
 
 import (
 	"io"
-	"net"
 	"sync"
 	"syscall"
 	"time"
@@ -16,7 +15,7 @@ const (
 	readBufferBytes = 64 << 10
 	// readKeptBytesMax is the most that a waiting connection keeps of an incomplete frame without keeping a pooled buffer.
 	readKeptBytesMax = 4 << 10
-	// readOwnBytes is the buffer of a connection that cannot be asked whether it is readable (TLS, in-process).
+	// readOwnBytes is the buffer of a connection that cannot be asked whether it is readable, such as one in the same process.
 	readOwnBytes = 8 << 10
 )
 
@@ -26,18 +25,18 @@ var readBuffers = sync.Pool{New: func() any { return new(readBuffer) }}
 
 // inbound turns what a connection reads into frames. Used by the reader goroutine only.
 //
-// A plain TCP connection is waited for without a buffer: the read is tried when the socket is readable, into a pooled
+// A TCP connection is waited for without a buffer: the read is tried when the socket is readable, into a pooled
 // buffer that goes back before waiting again. A frame larger than the buffer grows it by doubling as bytes arrive, never
 // by what the frame claims.
 type inbound struct {
-	c   *Conn
-	src io.Reader       // read from when raw is nil
-	raw syscall.RawConn // plain TCP
+	c      *Conn
+	src    io.Reader       // read from when raw is nil
+	raw    syscall.RawConn // TCP, with or without TLS
+	stream socket.Stream
 
 	buf    []byte
 	r, w   int // buf[r:w] was read and not served
 	pooled *readBuffer
-	own    []byte // the small buffer of a member connection, while it has borrowed a pooled one
 	kept   []byte // buf[:w] while a connection waits without buf
 	frame  int    // size of the incomplete frame at r, 0 when unknown
 	large  bool   // buf was grown for one frame
@@ -48,20 +47,17 @@ type inbound struct {
 	err     error
 }
 
-func (in *inbound) open(c *Conn, nc net.Conn) {
-	in.c, in.src, in.raw = c, nc, socket.Raw(nc)
+func (in *inbound) open(c *Conn) {
+	in.c = c
 	in.held = share{conn: c, budget: &c.end.budgets.partial}
 	in.tryRead = in.readReady
 }
 
-// replaceSource goes on with another reader in place of the connection itself; the buffered bytes are handed out.
-func (in *inbound) replaceSource(with func(buffered []byte) (io.Reader, error)) error {
+// takeBuffered removes the bytes that were read and not served.
+func (in *inbound) takeBuffered() []byte {
 	buffered := append([]byte(nil), in.buf[in.r:in.w]...)
 	in.drop()
-	in.raw = nil
-	src, err := with(buffered)
-	in.src = src
-	return err
+	return buffered
 }
 
 // next returns the next complete frame that is buffered, nil when there is none. It is valid until fill.
@@ -128,7 +124,7 @@ func (in *inbound) readReady(fd uintptr) bool {
 		return true
 	}
 	var again bool
-	in.n, again, in.err = socket.Read(fd, in.buf[in.w:])
+	in.n, again, in.err = in.stream.Read(fd, in.buf[in.w:])
 	if again {
 		in.idle()
 	}
@@ -165,13 +161,6 @@ func (in *inbound) room() error {
 	if in.w < len(in.buf) {
 		return nil
 	}
-	// A member is authenticated, so it may borrow a whole buffer at once. Growing by doubling would allocate for each pull response.
-	if in.c.protocol != "" && in.pooled == nil && !in.large {
-		in.own, in.pooled = in.buf, readBuffers.Get().(*readBuffer)
-		in.buf = in.pooled[:]
-		copy(in.buf, in.own)
-		return nil
-	}
 	size := min(2*len(in.buf), max(in.frame, len(in.buf)+1))
 	if !in.held.set(int64(size)) {
 		return in.held.budget.exceeded()
@@ -191,9 +180,6 @@ func (in *inbound) compact() {
 	case in.large && len(rest) <= readKeptBytesMax && in.frame <= readBufferBytes:
 		in.kept = append(in.kept[:0], rest...)
 		in.dropLarge()
-	case in.own != nil && in.pooled != nil && len(rest) == 0:
-		in.putPooled()
-		in.buf, in.own = in.own, nil
 	case in.r > 0:
 		in.held.set(in.held.bytes) // records the progress
 		copy(in.buf, rest)

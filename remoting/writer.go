@@ -99,12 +99,13 @@ func (b *outBatch) recycle() {
 
 // outbound is the write queue of a connection, and the right to write. At most one goroutine has that right (writing). It
 // is taken by whoever queues something and finds it free, unless somebody is known to flush soon: the reader at the end of
-// its batch (reading), or whoever promised to (owed: a Batch, a handler). A plain TCP connection is written without blocking; what the socket does
+// its batch (reading), or whoever promised to (owed: a Batch, a handler). A TCP connection is written without blocking; what the socket does
 // not take is left to a goroutine that lives until the queue is empty.
 type outbound struct {
 	c         *Conn
 	dst       io.Writer
 	raw       syscall.RawConn
+	stream    socket.Stream
 	stalledAt atomic.Int64 // since when the peer takes nothing, 0: it does
 
 	mu      sync.Mutex
@@ -125,8 +126,8 @@ type outbound struct {
 	ready    func(fd uintptr) bool
 }
 
-func (o *outbound) open(c *Conn, nc net.Conn) {
-	o.c, o.dst, o.raw = c, nc, socket.Raw(nc)
+func (o *outbound) open(c *Conn) {
+	o.c = c
 	o.held = share{conn: c, budget: &c.end.budgets.unsent}
 	o.changed.L = &o.mu
 	o.ready = o.writeReady
@@ -412,11 +413,11 @@ func (o *outbound) writeReady(fd uintptr) bool {
 	b := o.current
 	for len(b.pieces) > 0 {
 		if len(b.claims) > 0 {
-			if o.failed = b.recheck(); o.failed != nil {
+			if o.failed = b.recheck(o.stream.Committed()); o.failed != nil {
 				return true
 			}
 		}
-		n, again, err := socket.Write(fd, b.pieces, &b.vec)
+		n, again, err := o.stream.Write(fd, b.pieces, &b.vec)
 		switch {
 		case err != nil:
 			o.failed = err
@@ -437,7 +438,7 @@ func (o *outbound) copyOut(b *outBatch) {
 	var err error
 	for len(b.pieces) > 0 && err == nil {
 		if len(b.claims) > 0 {
-			if err = b.recheck(); err != nil {
+			if err = b.recheck(0); err != nil {
 				break
 			}
 		}

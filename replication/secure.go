@@ -38,13 +38,14 @@ func (s *Server) authenticate(ctx context.Context, conn net.Conn) (net.Conn, *bu
 	return t, bufio.NewReaderSize(t, reportBufferBytes), nil
 }
 
-func (s *Sender) encrypted() bool {
-	_, ok := s.conn.(clusterauth.Conn)
-	return ok
+// writesBlockInTLS is true where an encrypted connection has no raw access to its socket.
+func (s *Sender) writesBlockInTLS() bool {
+	_, encrypted := s.conn.(clusterauth.Conn)
+	return encrypted && s.raw == nil
 }
 
-// watchLimits detects a stalled or silent replica while an encrypted write blocks. A plaintext write is interrupted with a
-// deadline instead, which TLS cannot resume from.
+// watchLimits detects a stalled or silent replica while a write blocks in TLS. Other writes are interrupted with a
+// deadline instead, which crypto/tls cannot resume from.
 func (s *Sender) watchLimits(ctx context.Context) error {
 	for {
 		in, err := s.limits()

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,9 +91,10 @@ type Sender struct {
 
 	// What is sent at once, in the goroutine that wrote it to the log. raw is nil where writes may block.
 	raw    syscall.RawConn
+	stream socket.Stream
+	waits  bool // the write that is running waits for the socket
 	ready  func(fd uintptr) bool
 	pieces [1][]byte
-	vec    socket.Vector
 	failed error
 
 	probed   atomic.Bool   // a heartbeat is wanted now
@@ -136,7 +138,7 @@ func (s *Sender) Run(ctx context.Context) error {
 	defer cancel()
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.read() })
-	if s.encrypted() {
+	if s.writesBlockInTLS() {
 		g.Go(func() error { return s.watchLimits(gctx) })
 	}
 	written := make(chan struct{})
@@ -327,29 +329,35 @@ func (s *Sender) sendSome() (more bool) {
 		return err != nil
 	}
 	b := s.next(n)
-	sent, err := s.writeNow(b)
+	sent, err := s.writeRaw(b, false)
 	s.rest = append(s.rest, b[sent:]...)
 	return err != nil || len(s.rest) > 0 || int64(n) < allowed
 }
 
-// writeNow writes as much as the socket takes.
-func (s *Sender) writeNow(b []byte) (n int, err error) {
-	s.pieces[0], s.failed = b, nil
-	if err := s.raw.Write(s.ready); err != nil {
-		return 0, err
-	}
-	return len(b) - len(s.pieces[0]), s.failed
+// writeRaw writes as much as the socket accepts at once, or with wait everything.
+func (s *Sender) writeRaw(b []byte, wait bool) (n int, err error) {
+	s.pieces[0], s.waits, s.failed = b, wait, nil
+	err = s.raw.Write(s.ready)
+	return len(b) - len(s.pieces[0]), cmp.Or(err, s.failed)
 }
 
 func (s *Sender) writeReady(fd uintptr) bool {
 	for len(s.pieces[0]) > 0 {
-		n, again, err := socket.Write(fd, s.pieces[:], &s.vec)
+		n, again, err := s.stream.Write(fd, s.pieces[:], nil)
 		if s.failed = err; again || err != nil {
-			break
+			return !again || !s.waits
 		}
 		s.pieces[0] = s.pieces[0][n:]
 	}
 	return true
+}
+
+// writeWaiting writes b, until the connection's deadline.
+func (s *Sender) writeWaiting(b []byte) (int, error) {
+	if s.raw == nil {
+		return s.conn.Write(b)
+	}
+	return s.writeRaw(b, true)
 }
 
 // farewell bounds what a connection that ends may take for its last words.
@@ -487,7 +495,7 @@ func (s *Sender) next(n int) []byte {
 
 // writeAll writes b, however slowly the replica takes it. A write that hangs does not keep the limits from being looked at.
 func (s *Sender) writeAll(b []byte) error {
-	if len(b) > 0 && s.encrypted() { // see watchLimits
+	if len(b) > 0 && s.writesBlockInTLS() { // see watchLimits
 		if _, err := s.conn.Write(b); err != nil {
 			return fmt.Errorf("write to replica: %w", err)
 		}
@@ -501,7 +509,7 @@ func (s *Sender) writeAll(b []byte) error {
 		if err := s.conn.SetWriteDeadline(time.Now().Add(in)); err != nil {
 			return fmt.Errorf("write to replica: %w", err)
 		}
-		n, err := s.conn.Write(b)
+		n, err := s.writeWaiting(b)
 		b = b[n:]
 		switch {
 		case err == nil:

@@ -369,7 +369,8 @@ func (s *Server) run(ctx context.Context, conn net.Conn, reader *bufio.Reader, p
 		sender.readLog = source.VerifiedReader()
 	}
 	sender.frame = make([]byte, autoPushSize+sender.batch)
-	sender.raw, sender.ready, sender.patience = socket.Raw(conn), sender.writeReady, s.cfg.Timing.Heartbeat
+	sender.raw, sender.stream = socket.Open(conn)
+	sender.ready, sender.patience = sender.writeReady, s.cfg.Timing.Heartbeat
 	if p.dialect != group.Plain {
 		sender.patience = min(sender.patience, confirmEvery)
 	}

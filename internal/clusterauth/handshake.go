@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net"
 	"slices"
+
+	"github.com/quorate/quorate/internal/sys/socket"
 )
 
 // ALPN identifiers. Each port accepts only its own, so a connection cannot be redirected to a port of another kind.
@@ -50,7 +52,7 @@ func (c *Credentials) ServerConfig(ordinary *tls.Config, protocols ...string) *t
 // Accept runs the handshake of an accepted connection. The caller closes the result, or nc after an error, which may be
 // ErrRenewal. config comes from ServerConfig; if c is nil, it is any configuration.
 func (c *Credentials) Accept(ctx context.Context, nc net.Conn, config *tls.Config) (Conn, error) {
-	l := &link{Conn: nc}
+	l := &link{Conn: socket.Wrap(nc)}
 	t := tls.Server(l, config)
 	if err := t.HandshakeContext(ctx); err != nil || c == nil || c.source == nil {
 		return Conn{t}, err
@@ -71,7 +73,7 @@ func (c *Credentials) Handshake(ctx context.Context, nc net.Conn, protocol strin
 
 // Connect authenticates the dialed connection nc, and closes it on failure. With redial, it survives a key rotation.
 func (c *Credentials) Connect(ctx context.Context, nc net.Conn, protocol string, redial Dial) (net.Conn, error) {
-	l := &link{Conn: nc, redial: redial}
+	l := &link{Conn: socket.Wrap(nc), redial: redial}
 	t := tls.Client(l, c.config(protocol, x509.ExtKeyUsageServerAuth))
 	err := t.HandshakeContext(ctx)
 	if err == nil {
@@ -112,12 +114,17 @@ type Conn struct{ *tls.Conn }
 func (c Conn) Close() error { return c.NetConn().Close() }
 
 // Unread returns nc with bytes that were read ahead put back.
-func Unread(nc net.Conn, ahead []byte) net.Conn { return &prefixedConn{Conn: nc, prefix: ahead} }
+func Unread(nc net.Conn, ahead []byte) net.Conn {
+	return &prefixedConn{Conn: socket.Wrap(nc), prefix: ahead}
+}
 
 type prefixedConn struct {
 	net.Conn
 	prefix []byte
 }
+
+// NetConn lets socket.Open find the socket.
+func (p *prefixedConn) NetConn() net.Conn { return p.Conn }
 
 func (p *prefixedConn) Read(b []byte) (int, error) {
 	if len(p.prefix) > 0 {

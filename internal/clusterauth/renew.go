@@ -46,6 +46,9 @@ type link struct {
 	renewAt  time.Time // no renewal starts earlier
 }
 
+// NetConn lets socket.Open find the socket.
+func (l *link) NetConn() net.Conn { return l.Conn }
+
 func (l *link) Close() error {
 	if s := l.source; s != nil {
 		s.change(func() {

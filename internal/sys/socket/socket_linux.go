@@ -49,7 +49,7 @@ const piecesMax = 64
 // Vector is scratch of Write.
 type Vector [piecesMax]syscall.Iovec
 
-// Write writes once, as much as the socket takes; again: it takes nothing now.
+// Write writes once, as much as the socket takes; again: it takes nothing now. vec may be nil for a single piece.
 func Write(fd uintptr, pieces [][]byte, vec *Vector) (n int, again bool, err error) {
 	for {
 		if len(pieces) == 1 {
@@ -72,7 +72,7 @@ func writev(fd uintptr, pieces [][]byte, vec *Vector) (int, error) {
 			count++
 		}
 	}
-	n, _, errno := syscall.Syscall(syscall.SYS_WRITEV, fd, uintptr(unsafe.Pointer(vec)), uintptr(count))
+	n, _, errno := syscall.RawSyscall(syscall.SYS_WRITEV, fd, uintptr(unsafe.Pointer(vec)), uintptr(count))
 	clear(vec[:count])
 	if errno != 0 {
 		return 0, errno

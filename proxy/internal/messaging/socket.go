@@ -20,7 +20,7 @@ type rawSocket struct {
 // newRawSocket returns nc itself if it has no raw access.
 func newRawSocket(nc net.Conn, busy func(bool)) net.Conn {
 	if raw := socket.Raw(nc); raw != nil {
-		return &rawSocket{Conn: nc, raw: raw, busy: busy}
+		return &rawSocket{Conn: socket.Wrap(nc), raw: raw, busy: busy}
 	}
 	return nc
 }
@@ -36,17 +36,4 @@ func (s *rawSocket) Read(b []byte) (n int, err error) {
 		return 0, cmp.Or(waitErr, err, io.EOF)
 	}
 	return n, nil
-}
-
-func (s *rawSocket) Write(b []byte) (written int, err error) {
-	waitErr := s.raw.Write(func(fd uintptr) (finished bool) {
-		var vector socket.Vector
-		n, again := 0, false
-		for written < len(b) && !again && err == nil {
-			n, again, err = socket.Write(fd, [][]byte{b[written:]}, &vector)
-			written += n
-		}
-		return !again
-	})
-	return written, cmp.Or(waitErr, err)
 }
