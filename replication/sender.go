@@ -148,9 +148,11 @@ func (s *Sender) Run(ctx context.Context) error {
 	})
 	g.Go(func() error { // a blocked read or write ends with the connection
 		<-gctx.Done()
-		deadline := s.conn.SetWriteDeadline(time.Now().Add(farewell))
-		<-written
-		return errors.Join(context.Cause(gctx), deadline, s.conn.Close())
+		select {
+		case <-written:
+		case <-time.After(farewell): // writeAll would renew a deadline
+		}
+		return errors.Join(context.Cause(gctx), s.conn.Close())
 	})
 	err := g.Wait()
 	if ctx.Err() != nil { // else the read that failed because of it might be named
