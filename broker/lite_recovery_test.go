@@ -117,6 +117,7 @@ func TestPoppedLMQMessageSurvivesARebuildOfTheIndex(t *testing.T) {
 	n.createTopic("T", 1)
 	n.sendLMQ("%LMQ%other", "x")
 	n.restart()
+	n.ask(&protocol.GetLiteClientInfoRequest{}, nil) // waits until the master has loaded its subscriptions from the intact index
 	n.sendLMQ(poppedLMQ, "m0")
 	p, popped := n.popLMQ(time.Second, "m0")
 
