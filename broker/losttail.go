@@ -50,8 +50,12 @@ func (b *Broker) lowerLostOffsets() error {
 // The group has then consumed none of its messages.
 func (b *Broker) lowerOffsetsToEnds(tailLost bool) (lowered bool) {
 	b.offsets.Each(func(consumers, topic string, id int32, offset int64) {
-		queue, known := consumequeue.Key{Topic: topic, ID: id}, b.topics.Get(topic) != nil
-		if indexed, expired := b.store.ExpiredQueueEnd(queue); offset <= indexed || known && expired || !known && system.IsLMQ(topic) || b.topics.System(topic) {
+		queue := consumequeue.Key{Topic: topic, ID: id}
+		indexed, expired := b.store.ExpiredQueueEnd(queue)
+		if offset <= indexed || b.topics.System(topic) {
+			return
+		}
+		if known := b.topics.Get(topic) != nil; known && expired || !known && system.IsLMQ(topic) {
 			return
 		}
 		end := b.store.NextOffset(queue)

@@ -263,6 +263,9 @@ func (e *Engine) eachInTable(visit func(group, queue string, committed int64, no
 // keeps such an offset when a crash takes the end of its log. It must run before a master's first append, because the offset looks
 // valid once the queue has grown that far, and its group would then skip messages.
 func (e *Engine) LowerOffsets() (failed error) {
+	if !e.cfg.Enabled {
+		return nil
+	}
 	lowered := false
 	e.Offsets.Each(func(group, queue string, _ int32, committed int64) {
 		if !e.Serves(queue) {
