@@ -139,14 +139,18 @@ func (q *Queue) FsyncTimes() synctime.Times { return q.fsyncs.Times() }
 // zeros is what Zero writes; never changed.
 var zeros [ZeroStep]byte
 
-// ZeroStep is how much Zero writes at once.
+// ZeroStep is how much of a file is prepared at once.
 const ZeroStep = 1 << 20
+
+// zeroWriteBytes limits one write of zeros, because Linux caches it as one folio of that size. Every later append and fsync
+// then visits each block of that folio, which for 1 MiB doubles the CPU time of a small append.
+const zeroWriteBytes = 64 << 10
 
 // Zero fills [from, to) with zeros, which takes its space on the disk, and asks the system to write it out without
 // waiting for the next Sync to do so.
 func (s *Segment) Zero(from, to int64) error {
 	for at := from; at < to; {
-		n := min(to-at, ZeroStep)
+		n := min(to-at, zeroWriteBytes)
 		if err := s.WriteAt(zeros[:n], at); err != nil {
 			return err
 		}
