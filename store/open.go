@@ -517,7 +517,7 @@ func (s *Store) Close() error {
 		}
 	}
 	if err == nil {
-		err = s.takeCheckpoint(true)
+		err = s.takeCheckpoint(complete)
 	}
 	if err == nil {
 		err = checkpoint.ClearAborted(s.fsys, s.cfg.path(abortName))

@@ -110,7 +110,7 @@ func (s *Store) finishLight() error {
 
 // clearStale removes a marker after a checkpoint, from which a start continues with whatever is left to index.
 func (s *Store) clearStale(name string) error {
-	if err := s.takeCheckpoint(true); err != nil {
+	if err := s.takeCheckpoint(complete); err != nil {
 		s.storageError("checkpoint", err)
 		return err
 	}

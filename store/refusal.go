@@ -37,7 +37,7 @@ func (s *Store) settleRefusal(r *Refusal) error {
 	if r == nil {
 		return nil
 	}
-	if err := s.takeCheckpoint(true); err != nil {
+	if err := s.takeCheckpoint(complete); err != nil {
 		return err
 	}
 	s.logger.Warn("corruption found by an earlier startup is resolved", slog.Int64("offset", r.Offset), slog.String("reason", r.Reason),

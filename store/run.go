@@ -133,9 +133,13 @@ func (s *Store) runKeeper(ctx context.Context) {
 			}
 			s.writeBack(s.dispatched.Load() != before)
 			s.flushChecksums(false)
-			if due || idle > 0 || time.Since(last) >= s.cfg.CheckpointInterval {
+			switch {
+			case due || idle > 0:
 				last = time.Now()
-				s.keep()
+				s.keep(regular)
+			case time.Since(last) >= s.cfg.CheckpointInterval:
+				last = time.Now()
+				s.keep(periodic)
 			}
 			s.ballast.endTurn()
 		}
@@ -153,11 +157,11 @@ func (s *Store) writeBack(dispatching bool) {
 }
 
 // keep takes a checkpoint and minds its errors.
-func (s *Store) keep() {
+func (s *Store) keep(scope checkpointScope) {
 	if s.WriteFailed() != nil {
 		return // what is on disk is unknown: the last checkpoint stands
 	}
-	if err := s.takeCheckpoint(false); err != nil {
+	if err := s.takeCheckpoint(scope); err != nil {
 		s.storageError("checkpoint", err)
 	}
 }
@@ -195,15 +199,25 @@ const (
 	endsInterval  = time.Minute
 )
 
+// checkpointScope is how much a checkpoint writes.
+type checkpointScope int
+
+const (
+	periodic checkpointScope = iota // under traffic; see keysCanWait
+	regular
+	complete // also the queue ends and the LMQ index, whatever they cost
+)
+
 // takeCheckpoint makes log, queues and index durable up to what is dispatched, and says so on disk: first the data, then
-// the checkpoint. With all, the queue ends are written whatever they cost.
-func (s *Store) takeCheckpoint(all bool) error {
+// the checkpoint.
+func (s *Store) takeCheckpoint(scope checkpointScope) error {
 	s.checkpointMu.Lock()
 	defer s.checkpointMu.Unlock()
-	return s.checkpointLocked(all)
+	return s.checkpointLocked(scope)
 }
 
-func (s *Store) checkpointLocked(all bool) error {
+func (s *Store) checkpointLocked(scope checkpointScope) error {
+	all := scope == complete
 	trimmed := s.trimmed.Load() // before the queues are looked at, see trimmed
 	s.dispatchMu.Lock()
 	dispatched, last := s.dispatched.Load(), s.last
@@ -235,8 +249,9 @@ func (s *Store) checkpointLocked(all bool) error {
 		c.PhysicTime, c.LogicsTime = last.storeTime, last.storeTime
 		c.Confirm, c.LogicsOffset = last.offset, last.offset
 	}
-	c.Indexed = dispatched
-	if s.index != nil {
+	if s.index == nil {
+		c.Indexed = dispatched
+	} else if scope != periodic || !s.keysCanWait(dispatched) {
 		covered, newest, err := s.index.Sync()
 		if err != nil {
 			return err
@@ -250,6 +265,7 @@ func (s *Store) checkpointLocked(all bool) error {
 		}
 		s.setWritten(c)
 	}
+	s.checkpointedOnce = true
 	if !due {
 		return nil
 	}
@@ -258,6 +274,16 @@ func (s *Store) checkpointLocked(all bool) error {
 	}
 	s.endsWritten, s.endsAt = dispatched, time.Now()
 	return nil
+}
+
+// keysCanWait reports whether a periodic checkpoint may leave the key index where it is. Keys fall on random pages, so a sync of
+// the index writes up to 20 MB for a few thousand messages, and the CommitLog's fsyncs wait behind that. checkpointMu is held.
+//
+// The index is synced once recovery would read CheckpointBytes for it, and after each full CommitLog file, which findHoles
+// needs. The first checkpoint includes it too, because recovery may have changed the index since the stored one.
+func (s *Store) keysCanWait(dispatched int64) bool {
+	indexed, size := s.written.Indexed, s.cfg.CommitLogFileSize
+	return s.checkpointedOnce && dispatched-indexed < s.cfg.CheckpointBytes && dispatched/size == indexed/size
 }
 
 // queueEnds collects how long the queues are, when that is due. dispatchMu is held: nothing is appended.

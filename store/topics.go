@@ -96,7 +96,11 @@ func (s *Store) deleteTopic(topic string, remove func() error) error {
 			left++
 		}
 	})
-	if err := s.checkpointLocked(left == 0); err != nil {
+	scope := regular
+	if left == 0 {
+		scope = complete
+	}
+	if err := s.checkpointLocked(scope); err != nil {
 		return fmt.Errorf("delete topic %s: %w", topic, err)
 	}
 	return nil
