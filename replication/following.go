@@ -25,12 +25,13 @@ type following struct {
 	owner       *Follower
 	origin      time.Time
 	dialect     group.Dialect
-	masterBegin int64        // the master's first byte, as far as it was told
-	verifier    Verifier     // may be nil
-	begun       int32        // the epoch that pushed bytes belong to, of this connection; used by the reader only
-	intake      intake       // used by the reader only
-	epoch       atomic.Int32 // of the newest bytes taken
-	confirm     atomic.Int64 // what the master's consumers may see
+	masterBegin int64         // the master's first byte, as far as it was told
+	verifier    Verifier      // may be nil
+	begun       int32         // the epoch that pushed bytes belong to, of this connection; used by the reader only
+	intake      intake        // used by the reader only
+	shown       time.Duration // when the reader last called show; used by the reader only
+	epoch       atomic.Int32  // of the newest bytes taken
+	confirm     atomic.Int64  // what the master's consumers may see
 
 	// counted: the master counts nothing but what this disk has. flushes: the reader then flushes what came itself; what
 	// comes meanwhile is the next group. With ASYNC_FLUSH others do, at once: somebody may wait for it.
@@ -44,8 +45,9 @@ type following struct {
 	state *group.Follower // nil until the master has been greeted
 	wake  chan struct{}   // capacity 1: look whether to report
 
-	out   sync.Mutex // held from the making of a report to the end of its write: they leave in the order in which they grow
-	frame []byte
+	out     sync.Mutex // held from the making of a report to the end of its write: they leave in the order in which they grow
+	frame   []byte
+	writeBy time.Duration // the connection's write deadline
 }
 
 func (s *following) now() time.Duration { return time.Since(s.origin) }
@@ -233,9 +235,17 @@ func (s *following) settle(ctx context.Context, came int) error {
 	if again <= group.NewsEvery {
 		signal(s.wake) // the reporter has to be up sooner than it thinks
 	}
-	s.show()
+	confirmDue := came > 0 && s.dialect == group.Ours && s.confirm.Load() < s.sink.Appended().Load()
+	if now := s.now(); !confirmDue || now-s.shown >= showEvery {
+		s.shown = now
+		s.show()
+	}
 	return err
 }
+
+// showEvery limits how often a stream of transfers wakes the replica's dispatcher. It applies only while the log has unconfirmed
+// records, which needs no timer: a Quorate master confirms those with a further transfer, an empty one if necessary.
+const showEvery = 20 * time.Millisecond
 
 func (s *following) writeOut(ctx context.Context) error {
 	if !s.flushes {
@@ -337,8 +347,11 @@ func (s *following) tell() (again time.Duration, err error) {
 		return min(in, again), silent
 	}
 	s.frame = s.encode(s.frame[:0], received, flushed)
-	if err := s.conn.SetWriteDeadline(time.Now().Add(in)); err != nil {
-		return 0, fmt.Errorf("report to the master: %w", err)
+	if s.writeBy-now < in-in/8 { // moving the deadline wakes another thread, so it is done only now and then
+		s.writeBy = now + in
+		if err := s.conn.SetWriteDeadline(s.origin.Add(s.writeBy)); err != nil {
+			return 0, fmt.Errorf("report to the master: %w", err)
+		}
 	}
 	if _, err := s.conn.Write(s.frame); err != nil {
 		return 0, fmt.Errorf("report to the master: %w", err)

@@ -311,6 +311,26 @@ func TestEveryTransferIsReported(t *testing.T) {
 	}
 }
 
+// The replica shows confirmed records only now and then while transfers follow each other. No heartbeat helps with the last ones.
+func TestReplicaConfirmsTheEndOfABurst(t *testing.T) {
+	before := timing
+	timing.Heartbeat, timing.Housekeeping = time.Hour, time.Hour
+	t.Cleanup(func() { timing = before })
+	for _, copies := range []int{1, 2} { // with one, a transfer can be confirmed before it is sent
+		m := startMaster(t, true, true, copies, 1)
+		replica := openLog(t, true)
+		m.write(t, 1)
+		_, stop := m.followedBy(t, replica, 1, true)
+		for range 5 {
+			for range 20 {
+				require.NoError(t, m.await(t, m.write(t, 1), copies, true).Err)
+			}
+			require.Eventually(t, func() bool { return replica.Confirmed().Load() == m.Appended().Load() }, time.Minute, time.Millisecond)
+		}
+		stop()
+	}
+}
+
 // CASES 51: an empty RocketMQ-style replica begins at the master's newest file, which is not at 0.
 func TestEmptyPlainReplicaStartsAtTheLastFile(t *testing.T) {
 	m := startMaster(t, false, false, 1, 1)
