@@ -53,10 +53,11 @@ type op struct {
 
 	liteQueue string // the LMQ that is read in place of the topic, which is its parent
 
-	passedOn  bool // by a drained broker, to this one, which is no master yet
-	rewound   bool // the response moves the consumer back from a lost tail
-	recreated bool // or from a deleted topic; rewound is then set too
-	origin    rewind.Forwarded
+	passedOn    bool // by a drained broker, to this one, which is no master yet
+	proxiedJava bool // a Java client pulls through a proxy or a drained broker
+	rewound     bool // the response moves the consumer back from a lost tail
+	recreated   bool // or from a deleted topic; rewound is then set too
+	origin      rewind.Forwarded
 
 	filter filter.Tags
 	sql    string // replaces filter; kept as text, so that long polls do not retain syntax trees
@@ -93,6 +94,8 @@ func (h *Handlers) start(x *remoting.Exchange, lite bool) {
 		return
 	}
 	o.place.physical = logical.Physical(x.Command.Ext)
+	_, forwarded := x.Command.Ext.Lookup(protocol.FieldPassedOn)
+	o.proxiedJava = forwarded && x.Command.Language == protocol.Java
 	if h.deps.Rewinds != nil && h.deps.Rewinds.Active() {
 		o.origin = originOf(x.Command.Ext)
 	}
@@ -101,7 +104,7 @@ func (h *Handlers) start(x *remoting.Exchange, lite bool) {
 	}
 	err := o.check()
 	if errors.Is(err, errReplica) {
-		_, o.passedOn = x.Command.Ext.Lookup(protocol.FieldPassedOn)
+		o.passedOn = forwarded
 	}
 	if errors.Is(err, errNewGroup) {
 		if o.makeGroup() {
@@ -291,7 +294,8 @@ func (o *op) compileSQL() (*filter.Filter, error) {
 // subscription takes the filter that the group's heartbeats said.
 func (o *op) subscription() error {
 	h, v := o.h, &o.view
-	if !h.deps.Clients.Online(v.ConsumerGroup) {
+	online := h.deps.Clients.Online(v.ConsumerGroup)
+	if !online && !o.filtersItself() {
 		return refuse(protocol.SubscriptionNotExist, 0, "consumer group %q is not online", v.ConsumerGroup)
 	}
 	if !o.group.ConsumeBroadcastEnable {
@@ -303,6 +307,10 @@ func (o *op) subscription() error {
 		return refuse(protocol.NoPermission, forbiddenRead, "consumer group %q has no permission to read topic %q", v.ConsumerGroup, v.Topic)
 	}
 	s := h.deps.Clients.Subscription(v.ConsumerGroup, v.Topic)
+	if s == nil && !online {
+		o.all = true
+		return nil
+	}
 	if s == nil {
 		return refuse(protocol.SubscriptionNotExist, 0, "consumer group %q is not subscribed to topic %q", v.ConsumerGroup, v.Topic)
 	}
@@ -319,6 +327,13 @@ func (o *op) subscription() error {
 		o.filter.Set(s.Tags, s.Codes)
 	}
 	return nil
+}
+
+// filtersItself reports whether the pull can be served before the group's first heartbeat, without a filter. A master that is
+// lost together with a proxy takes the only copies of that heartbeat with it, and Java 4.9 sends the next one up to 30 s later.
+// The Java client compares the tags of all that it receives, but does not evaluate SQL92. Only a heartbeat reveals broadcasting.
+func (o *op) filtersItself() bool {
+	return o.proxiedJava && string(o.view.ExpressionType) == protocol.ExpressionTag && o.group.ConsumeBroadcastEnable
 }
 
 // run answers at once where something is to be said, and holds the pull where not.

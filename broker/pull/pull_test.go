@@ -272,6 +272,31 @@ func TestTheSubscriptionOfTheHeartbeatFilters(t *testing.T) {
 	require.Equal(t, []string{"Aa-0", "Ünï-3"}, bodies(t, a), "Go clients hash bytes, Java characters: names decide")
 }
 
+func TestProxiedJavaPullByTagNeedsNoHeartbeat(t *testing.T) {
+	r := start(t, rig.Options{})
+	fill(t, r, "a", "b")
+	pull := func(language protocol.Language, kind string, proxied bool) *protocol.Command {
+		cmd := protocol.NewRequest(from(0, flags(0), func(q *protocol.PullMessageRequest) { q.ExpressionType = kind }), nil)
+		if cmd.Language = language; proxied {
+			cmd.Ext = append(cmd.Ext, protocol.ExtField{Key: []byte(protocol.FieldPassedOn), Value: []byte("proxy")})
+		}
+		return r.InvokeCommand(t, cmd)
+	}
+	require.Equal(t, []string{"a-0", "b-1"}, bodies(t, pull(protocol.Java, protocol.ExpressionTag, true)))
+	require.EqualValues(t, protocol.SubscriptionNotExist, pull(protocol.Java, protocol.ExpressionTag, false).Code)
+	require.EqualValues(t, protocol.SubscriptionNotExist, pull(protocol.Java, protocol.ExpressionSQL92, true).Code)
+	require.EqualValues(t, protocol.SubscriptionNotExist, pull(protocol.Java, "", true).Code)
+	require.EqualValues(t, protocol.SubscriptionNotExist, pull(protocol.Go, protocol.ExpressionTag, true).Code)
+
+	restricted := *r.Groups.Find("g")
+	restricted.ConsumeBroadcastEnable = false
+	require.NoError(t, r.Groups.Put(restricted))
+	require.EqualValues(t, protocol.SubscriptionNotExist, pull(protocol.Java, protocol.ExpressionTag, true).Code)
+
+	beat(t, r, "g", protocol.Clustering, protocol.SubscriptionData{Topic: "T", SubString: "b", TagsSet: []string{"b"}, SubVersion: 1})
+	require.Equal(t, []string{"b-1"}, bodies(t, pull(protocol.Java, protocol.ExpressionTag, true)))
+}
+
 // hold sends a pull and returns where its answer comes.
 func hold(t *testing.T, r *rig.Rig, c *remoting.Client, q *protocol.PullMessageRequest) <-chan *protocol.Command {
 	t.Helper()
