@@ -36,6 +36,7 @@ type Config struct {
 
 	SyncFlush          bool          // flushDiskType=SYNC_FLUSH
 	FlushInterval      time.Duration `conf:"flushIntervalCommitLog,ms,important" bounds:"1..2147483647"`
+	GroupCommitWait    time.Duration `conf:"groupCommitWaitMillis,ms" bounds:"0..100"`
 	FlushQueueInterval time.Duration `conf:"flushIntervalConsumeQueue,ms" bounds:"1..2147483647"`
 	CheckCRC           bool          `conf:"checkCRCOnRecover"`
 
@@ -70,7 +71,8 @@ type Config struct {
 	// ProvenLog, unless nil, lets Open compare the records whose checksums a crash has taken with a peer's; see commitlog.Witness.
 	ProvenLog func(LogEnd) ([]byte, error)
 
-	// CheckpointInterval and CheckpointBytes bound what a start after a kill reads again.
+	// CheckpointInterval and CheckpointBytes bound what a start after a kill reads again. For the key index, it reads up to
+	// CheckpointBytes more.
 	CheckpointInterval time.Duration
 	CheckpointBytes    int64
 	OpenFilesMax       int // files of log and queues kept open, two thirds of them of queues
@@ -130,7 +132,7 @@ func DefaultConfig() Config {
 	return Config{
 		RootDir:           path.Join(home, "store"),
 		CommitLogFileSize: log.FileSize, ConsumeQueueFileSize: queues.FileSize, MaxMessageSize: log.MaxMessageSize,
-		FlushInterval: log.FlushInterval, FlushQueueInterval: time.Second, CheckCRC: true,
+		FlushInterval: log.FlushInterval, GroupCommitWait: log.GroupCommitWait, FlushQueueInterval: time.Second, CheckCRC: true,
 		IndexEnable: true, IndexSlots: keys.Slots, IndexEntries: keys.Entries, IndexTags: true, QueryMax: 65536,
 		DelayLevels: []time.Duration{
 			time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second, time.Minute, 2 * time.Minute, 3 * time.Minute,
@@ -223,6 +225,7 @@ func (c Config) logConfig() commitlog.Config {
 	log.ZeroAhead = min(log.ZeroAhead, c.CommitLogFileSize)
 	log.OpenFilesMax = c.OpenFilesMax / 3
 	log.FlushInterval, log.SyncFlush, log.Now = c.FlushInterval, c.SyncFlush, c.Now
+	log.GroupCommitWait = c.GroupCommitWait
 	return log
 }
 

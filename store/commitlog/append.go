@@ -332,6 +332,7 @@ func (l *Log) publish(end int64, records uint64) {
 	l.appended.Advance(end)
 	if records > 0 {
 		l.records.Add(records)
+		l.gatherer.noteAppend()
 	}
 	if at := l.prepareAt.Load(); end >= at && l.prepareAt.CompareAndSwap(at, maxOffset) {
 		l.preparer.wake()

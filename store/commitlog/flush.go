@@ -9,15 +9,19 @@ import (
 )
 
 // runWriter writes out whatever was appended as soon as it is woken, and with SyncFlush syncs it: what was appended in
-// the meantime is the next group. There is no timer.
+// the meantime is the next group. The gatherer may add a short wait.
 func (l *Log) runWriter(ctx context.Context) {
 	reached := &l.written // by whoever writes out
 	if l.cfg.SyncFlush {
 		reached = &l.durable
 	}
 	pending := func() bool { return l.WriteFailed() == nil && reached.Load() < l.appended.Load() }
+	var taken uint64 // records before the last write
+	unflushed := func() batchSize { return batchSize{l.records.Load() - taken, l.appended.Load() - reached.Load()} }
 	for ctx.Err() == nil && l.writer.park(ctx, pending) {
 		for pending() && ctx.Err() == nil {
+			l.gatherer.gather(ctx, l.cfg.GroupCommitWait, unflushed)
+			taken = l.records.Load()
 			l.ioMu.Lock()
 			l.writePending()
 			l.ioMu.Unlock()
@@ -25,6 +29,9 @@ func (l *Log) runWriter(ctx context.Context) {
 				l.syncMu.Lock()
 				l.syncWritten()
 				l.syncMu.Unlock()
+				if l.cfg.GroupCommitWait > 0 && l.records.Load() > taken && pending() {
+					l.gatherer.noteOverlap()
+				}
 			}
 			l.roomMade()
 		}

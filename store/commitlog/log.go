@@ -63,6 +63,8 @@ type Config struct {
 	MaxMessageSize int           `conf:"maxMessageSize"`                   // of a body, and of a batch as it was sent
 	FlushInterval  time.Duration `conf:"flushIntervalCommitLog,important"` // ASYNC_FLUSH only
 	SyncFlush      bool          // flushDiskType=SYNC_FLUSH
+	// GroupCommitWait is the longest that a flush under SyncFlush waits for further appends. 0 never waits.
+	GroupCommitWait time.Duration
 	// TailBytes is how much of the newest log stays in memory. It is raised to what the largest record needs.
 	TailBytes int64
 	// ZeroAhead is how far the files are prepared ahead of the end, in steps of segment.ZeroStep, so that a full disk is met
@@ -83,7 +85,7 @@ type Config struct {
 // DefaultConfig is RocketMQ's where it has the key. Dir is left to the caller.
 func DefaultConfig() Config {
 	return Config{
-		FileSize: 1 << 30, MaxMessageSize: 4 << 20, FlushInterval: 500 * time.Millisecond,
+		FileSize: 1 << 30, MaxMessageSize: 4 << 20, FlushInterval: 500 * time.Millisecond, GroupCommitWait: 2 * time.Millisecond,
 		TailBytes: 16 << 20, ZeroAhead: 16 << 20, OpenFilesMax: 256, Now: time.Now,
 	}
 }
@@ -159,6 +161,8 @@ type Log struct {
 	writer, syncer, preparer parker
 	prepareAt                atomic.Int64 // an end of log at or above this wakes the preparer
 
+	gatherer gatherer
+
 	zeroFill bool // prepare by writing zeros, not only by taking space
 
 	crossing          []byte      // scratch under mu: a record that crosses blocks of the tail
@@ -204,7 +208,7 @@ func Open(cfg Config, fsys vfs.FS, logger *slog.Logger) (*Log, error) {
 	l.sums = logsum.Open(fsys, cfg.ChecksumDir, cfg.FileSize, logger)
 	l.sums.KeepOpen(cfg.checksumFilesMax())
 	l.ahead.Store(cfg.ZeroAhead)
-	l.zeroFill = cfg.SyncFlush
+	l.zeroFill, l.gatherer.origin = cfg.SyncFlush, time.Now()
 	l.room = sync.NewCond(&l.mu)
 	l.writer.ch, l.syncer.ch, l.preparer.ch = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
 	return l, nil
