@@ -29,12 +29,12 @@ func TestKeyIndexIsSyncedRarelyUnderTrafficAndRecovered(t *testing.T) {
 			}
 			return nil
 		})
-		s, sent := run(t, cfg), 0
+		s, sent, pause := run(t, cfg), 0, time.Second/4
 		sendFor := func(d time.Duration) {
-			for range d / (time.Second / 4) {
+			for range d / pause {
 				appendOne(t, s.Store, testMessage("T", 0, sent))
 				sent++
-				time.Sleep(time.Second / 4)
+				time.Sleep(pause)
 				require.Less(t, s.Appended().Load()-s.Stats().CheckpointOffset, 2*cfg.CheckpointBytes)
 			}
 		}
@@ -55,8 +55,10 @@ func TestKeyIndexIsSyncedRarelyUnderTrafficAndRecovered(t *testing.T) {
 			found.Release()
 		}
 
-		sendFor(3 * time.Minute)
-		require.Positive(t, indexSyncs.Load())
+		sendFor(40 * time.Second)
+		require.Positive(t, indexSyncs.Load(), "a minute has passed")
+		pause = time.Second / 200
+		sendFor(7 * time.Second)
 		time.Sleep(10 * time.Second)
 		require.Equal(t, s.Appended().Load(), s.Stats().CheckpointOffset, "an idle store catches up")
 	})

@@ -71,8 +71,8 @@ type Config struct {
 	// ProvenLog, unless nil, lets Open compare the records whose checksums a crash has taken with a peer's; see commitlog.Witness.
 	ProvenLog func(LogEnd) ([]byte, error)
 
-	// CheckpointInterval and CheckpointBytes bound what a start after a kill reads again. For the key index, it reads up to
-	// CheckpointBytes more.
+	// CheckpointInterval and CheckpointBytes bound what a start after a kill reads again. For the key index, it can read
+	// more; see keysCanWait.
 	CheckpointInterval time.Duration
 	CheckpointBytes    int64
 	OpenFilesMax       int // files of log and queues kept open, two thirds of them of queues

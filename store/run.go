@@ -249,9 +249,10 @@ func (s *Store) checkpointLocked(scope checkpointScope) error {
 		c.PhysicTime, c.LogicsTime = last.storeTime, last.storeTime
 		c.Confirm, c.LogicsOffset = last.offset, last.offset
 	}
+	withKeys := scope != periodic || !s.keysCanWait(dispatched)
 	if s.index == nil {
 		c.Indexed = dispatched
-	} else if scope != periodic || !s.keysCanWait(dispatched) {
+	} else if withKeys {
 		covered, newest, err := s.index.Sync()
 		if err != nil {
 			return err
@@ -265,7 +266,9 @@ func (s *Store) checkpointLocked(scope checkpointScope) error {
 		}
 		s.setWritten(c)
 	}
-	s.checkpointedOnce = true
+	if withKeys {
+		s.keysSyncedAt = time.Now()
+	}
 	if !due {
 		return nil
 	}
@@ -279,11 +282,12 @@ func (s *Store) checkpointLocked(scope checkpointScope) error {
 // keysCanWait reports whether a periodic checkpoint may leave the key index where it is. Keys fall on random pages, so a sync of
 // the index writes up to 20 MB for a few thousand messages, and the CommitLog's fsyncs wait behind that. checkpointMu is held.
 //
-// The index is synced once recovery would read CheckpointBytes for it, and after each full CommitLog file, which findHoles
-// needs. The first checkpoint includes it too, because recovery may have changed the index since the stored one.
+// Recovery reads and verifies the log from the index's checkpoint, so keysInterval and CheckpointBytes bound the lag. findHoles
+// needs every full CommitLog file covered. The first checkpoint includes the index, which recovery may have changed.
 func (s *Store) keysCanWait(dispatched int64) bool {
+	const keysInterval = time.Minute
 	indexed, size := s.written.Indexed, s.cfg.CommitLogFileSize
-	return s.checkpointedOnce && dispatched-indexed < s.cfg.CheckpointBytes && dispatched/size == indexed/size
+	return time.Since(s.keysSyncedAt) < keysInterval && dispatched-indexed < s.cfg.CheckpointBytes && dispatched/size == indexed/size
 }
 
 // queueEnds collects how long the queues are, when that is due. dispatchMu is held: nothing is appended.

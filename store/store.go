@@ -75,7 +75,7 @@ type Store struct {
 
 	checkpointOffset  atomic.Int64 // written.Dispatched
 	checkpointIndexed atomic.Int64 // written.Indexed
-	checkpointedOnce  bool         // since Open; guarded by checkpointMu
+	keysSyncedAt      time.Time    // by a checkpoint since Open; guarded by checkpointMu
 	removals          atomic.Int64 // see QueueRemovals; raised before a queue is removed or truncated
 
 	// dispatchMu is held while a piece of the log is dispatched, so that who takes it finds queues, index batch and
