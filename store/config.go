@@ -36,7 +36,7 @@ type Config struct {
 
 	SyncFlush          bool          // flushDiskType=SYNC_FLUSH
 	FlushInterval      time.Duration `conf:"flushIntervalCommitLog,ms,important" bounds:"1..2147483647"`
-	GroupCommitWait    time.Duration `conf:"groupCommitWaitMillis,ms" bounds:"0..100"`
+	GroupCommitWait    time.Duration `conf:"groupCommitWaitMillis,ms" bounds:"0..10"`
 	FlushQueueInterval time.Duration `conf:"flushIntervalConsumeQueue,ms" bounds:"1..2147483647"`
 	CheckCRC           bool          `conf:"checkCRCOnRecover"`
 

@@ -29,7 +29,7 @@ func (l *Log) runWriter(ctx context.Context) {
 				l.syncMu.Lock()
 				l.syncWritten()
 				l.syncMu.Unlock()
-				if l.cfg.GroupCommitWait > 0 && l.records.Load() > taken && pending() {
+				if l.cfg.GroupCommitWait > 0 && l.recordsAtSync.Load() > taken {
 					l.gatherer.noteOverlap()
 				}
 			}
@@ -88,6 +88,7 @@ func (l *Log) syncWritten() {
 		}
 	}
 	l.flushes.Add(1)
+	l.recordsAtSync.Store(l.records.Load())
 	l.files.Settle(to)
 	l.durable.Advance(to)
 	l.roomMade()

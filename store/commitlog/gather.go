@@ -18,8 +18,8 @@ const (
 	gatherBytesMax   = 64 << 10
 	// gatherCreditMax is how many useless waits in a row end a long series of useful ones.
 	gatherCreditMax = 8
-	// gatherRest is the time from the end of a series to the next trial. Useless trials then take about 1% of the time.
-	gatherRest = 250 * time.Millisecond
+	// gatherRest times the wait passes from the end of a series to the next trial. Useless trials then take about 1% of the time.
+	gatherRest = 125
 )
 
 // batchSize is an amount of appended data. A replica's raw appends count no records.
@@ -70,6 +70,6 @@ func (g *gatherer) gather(ctx context.Context, wait time.Duration, unflushed fun
 	if g.late.Load() && !unflushed().large() {
 		g.credit = min(g.credit+1, gatherCreditMax)
 	} else if g.credit--; g.credit == 0 {
-		g.restEnd = g.now() + gatherRest
+		g.restEnd = g.now() + gatherRest*wait
 	}
 }

@@ -169,6 +169,7 @@ type Log struct {
 	syncNow, syncIdle atomic.Bool // RequestFlush was called; the syncer waits for something to do
 
 	flushes, records atomic.Uint64
+	recordsAtSync    atomic.Uint64 // records when the last fsync returned, before anything was acknowledged for it
 
 	sums        *logsum.Table
 	unproven    int64                     // see Unproven; set by Recover
