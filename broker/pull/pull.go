@@ -331,9 +331,10 @@ func (o *op) subscription() error {
 
 // filtersItself reports whether the pull can be served before the group's first heartbeat, without a filter. A master that is
 // lost together with a proxy takes the only copies of that heartbeat with it, and Java 4.9 sends the next one up to 30 s later.
-// The Java client compares the tags of all that it receives, but does not evaluate SQL92. Only a heartbeat reveals broadcasting.
+// The Java client compares the tags of all that it receives, but does not evaluate SQL92, which may also apply to retries.
+// Only a heartbeat reveals broadcasting.
 func (o *op) filtersItself() bool {
-	return o.proxiedJava && string(o.view.ExpressionType) == protocol.ExpressionTag && o.group.ConsumeBroadcastEnable
+	return o.proxiedJava && string(o.view.ExpressionType) == protocol.ExpressionTag && o.forRetries() == nil && o.group.ConsumeBroadcastEnable
 }
 
 // run answers at once where something is to be said, and holds the pull where not.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/broker/internal/rig"
 	"github.com/quorate/quorate/broker/pull"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
@@ -34,4 +35,14 @@ func TestFilterSupportRetryAppliesTheOriginalTopicsExpression(t *testing.T) {
 	live.PropertyFilter, live.FilterRetries = true, true
 	r.Pull.Reload(live)
 	require.Equal(t, sent[1:], bodies(t, r.Invoke(t, request, nil)))
+}
+
+func TestFilteredRetriesWaitForTheHeartbeat(t *testing.T) {
+	r := start(t, rig.Options{Pull: func(live *pull.Reloadable) { live.PropertyFilter, live.FilterRetries = true, true }})
+	require.NoError(t, r.Topics.Put(topic.Config{Name: "%RETRY%g", ReadQueues: 1, WriteQueues: 1, Perm: 6}))
+	request := from(0, flags(0))
+	request.Topic, request.ExpressionType = "%RETRY%g", protocol.ExpressionTag
+	cmd := protocol.NewRequest(request, nil)
+	cmd.Language, cmd.Ext = protocol.Java, append(cmd.Ext, protocol.ExtField{Key: []byte(protocol.FieldPassedOn), Value: []byte("proxy")})
+	require.EqualValues(t, protocol.SubscriptionNotExist, r.InvokeCommand(t, cmd).Code)
 }
