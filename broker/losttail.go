@@ -14,7 +14,6 @@ import (
 	"github.com/quorate/quorate/ha/group"
 	system "github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
-	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"
 )
 
@@ -39,15 +38,22 @@ func (b *Broker) lowerLostOffsets() error {
 			LogEnd: b.store.Appended().Load(), Epoch: int32(b.store.History().Last()), Repaired: r.Refusal || earlier != nil && earlier.Repaired,
 		})
 	}
-	b.lowerOffsetsToEnds(r != store.Recovery{})
+	b.lowerOffsetsToEnds(b.startsWithLoss())
 	return b.offsets.Persist()
+}
+
+// startsWithLoss reports whether consumers may have read more than this store has, because of a power cut or a repair, or at
+// another master. A crash of the process alone loses nothing.
+func (b *Broker) startsWithLoss() bool {
+	r := b.store.Recovered()
+	return r.PowerLoss || r.Refusal || b.offsets.Copied()
 }
 
 // lowerOffsetsToEnds reports whether it has lowered any. It leaves out the expired queues of known topics, whose ends are raised to their
 // consumers instead. An unknown topic may be created by the next send.
 //
-// Unless the tail may be lost, such an offset can also mean that RocketMQ or an old release has numbered an expired queue from 0 again.
-// The group has then consumed none of its messages.
+// Such an offset can also mean that RocketMQ or an old release has numbered an expired queue from 0 again. The group has then consumed
+// none of its messages. That is assumed unless a tail may be lost that is no longer than the rest of the queue.
 func (b *Broker) lowerOffsetsToEnds(tailLost bool) (lowered bool) {
 	b.offsets.Each(func(consumers, topic string, id int32, offset int64) {
 		queue := consumequeue.Key{Topic: topic, ID: id}
@@ -64,7 +70,7 @@ func (b *Broker) lowerOffsetsToEnds(tailLost bool) (lowered bool) {
 		}
 		lowered = true
 		logger := b.component("offset").With("consumer_group", consumers, "topic", topic, "queue", id, "offset", offset, "end", end)
-		if first, _ := b.store.QueueBounds(topic, id); !tailLost && first == 0 && b.store.Begin() > 0 {
+		if first, _ := b.store.QueueBounds(topic, id); first == 0 && b.store.Begin() > 0 && (!tailLost || offset-end > end) {
 			logger.Warn("lowering a consumer offset to 0, because its queue may have been numbered again after its messages expired")
 			b.offsets.Commit(consumers, topic, id, 0)
 			return
@@ -100,7 +106,7 @@ func (b *Broker) markReplica() {
 
 // rewindAtStart prepares a static master for consumers that have read more than it has.
 func (b *Broker) rewindAtStart() {
-	if recovered := b.store.Recovered(); recovered.PowerLoss || recovered.Refusal || b.offsets.Copied() || b.justRestored() {
+	if b.startsWithLoss() || b.justRestored() {
 		b.offsets.NoteLoss(rewind.Loss{LogEnd: b.store.Appended().Load()})
 		b.expectRewinds()
 	}

@@ -506,3 +506,41 @@ func TestEndsDoNotKeepAReplicaFromARestartedMaster(t *testing.T) {
 		require.EqualValues(g, 1, g.send(1))
 	})
 }
+
+func TestOffsetBeyondAYoungQueueRestartsItOnlyIfNoLostTailExplainsIt(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		promoted bool
+		offset   int64
+		want     string
+	}{
+		{"killed", false, 22, "0"},
+		{"promoted", true, 22, "20"},
+		{"promoted far beyond", true, 500, "0"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			endsRun(t, endsStatic, func(g *endsGroup) {
+				g.expire()
+				g.send(20)
+				g.awaitEnd(1, 20)
+				time.Sleep(15 * time.Second) // fake time; the replica copies the topic
+				node := 0
+				if c.promoted {
+					node = 1
+					g.Kill(0)
+				}
+				g.OK(g.Ask(node, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T", CommitOffset: c.offset}, nil))
+				if c.promoted {
+					g.Stop(1)
+					maps.Copy(g.Nodes[1].Keys, cluster.Keys{"brokerRole": "ASYNC_MASTER", "brokerId": "0", "inSyncReplicas": "1"})
+					g.Start(1)
+				} else {
+					time.Sleep(10 * time.Second) // fake time; the offsets are stored
+					g.Kill(0)
+					g.Start(0)
+				}
+				require.Equal(g, c.want, g.Ask(node, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T"}, nil).Ext.Get("offset"))
+			})
+		})
+	}
+}
