@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/testkit/poptest"
+	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -16,10 +17,12 @@ func TestAnExpiredOrderlyBatchOutlastsLocalRetention(t *testing.T) {
 		for _, body := range []string{"a", "b", "c", "d"} {
 			s.send("T", 0, body)
 		}
+		synctest.Wait() // an acknowledgement can precede the dispatch
 		p := s.popper("T")
 		p.Orderly = true
 		batch, err := p.Pop(3, time.Second, time.Second)
 		require.NoError(t, err)
+		require.Len(t, batch, 3)
 		require.NoError(t, p.Ack(batch[1]))
 		time.Sleep(15 * time.Second)
 		end := s.roll()
