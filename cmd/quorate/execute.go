@@ -4,6 +4,10 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/check"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
@@ -18,7 +22,9 @@ func execute(ctx context.Context, words []string, stdout, stderr io.Writer) int 
 	root := newRoot()
 	root.SetOut(out)
 	root.SetErr(errOut)
-	registerCompleters(root)
+	if slices.ContainsFunc(words, func(word string) bool { return strings.HasPrefix(word, cobra.ShellCompRequestCmd) }) {
+		registerCompleters(root) // a server would keep them in memory
+	}
 	addCompletion(root)
 	if cmd, _, err := root.Find(words); err == nil { // else Execute reports it
 		words = check.ExpandBenchOptions(cmd, serve.ExpandProxyOptions(cmd, words))

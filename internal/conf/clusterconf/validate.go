@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"unicode"
 	"unicode/utf8"
 )
@@ -24,8 +25,8 @@ const (
 )
 
 var (
-	hostName  = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,62}(\.[a-z0-9][a-z0-9_-]{0,62})*$`)
-	plainName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,100}$`)
+	hostName  = lazyRegexp(`^[a-z0-9][a-z0-9_-]{0,62}(\.[a-z0-9][a-z0-9_-]{0,62})*$`)
+	plainName = lazyRegexp(`^[A-Za-z0-9_-]{1,100}$`)
 )
 
 // host is a host name or an IP address in canonical form.
@@ -82,7 +83,7 @@ func parseHost(text string) (host, error) {
 		}
 		return host{name: ip.String(), loopback: ip.IsLoopback()}, nil
 	}
-	if len(name) > hostNameBytesMax || !hostName.MatchString(name) || strings.Trim(name, "0123456789.") == "" {
+	if len(name) > hostNameBytesMax || !hostName().MatchString(name) || strings.Trim(name, "0123456789.") == "" {
 		return host{}, fmt.Errorf("%w: %.300q is not a host name or IP address; give it without a port", ErrSpec, text)
 	}
 	return host{name: name}, nil
@@ -115,7 +116,7 @@ func checkReserved(hosts []host, secure bool) error {
 }
 
 func checkName(name string) error {
-	if !plainName.MatchString(name) {
+	if !plainName().MatchString(name) {
 		return fmt.Errorf("%w: name %.200q must have 1 to 100 letters, digits, '-' or '_'", ErrSpec, name)
 	}
 	return nil
@@ -143,4 +144,9 @@ func checkDirs(dirs ...string) error {
 		}
 	}
 	return nil
+}
+
+// lazyRegexp compiles a pattern on first use. Counted repetitions compile to tens of KB, which every server would otherwise keep.
+func lazyRegexp(pattern string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(pattern) })
 }

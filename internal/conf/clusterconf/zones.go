@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 
@@ -13,14 +12,14 @@ import (
 
 const zoneKey = "zone"
 
-var zoneName = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,100}$`)
+var zoneName = lazyRegexp(`^[A-Za-z0-9_.-]{1,100}$`)
 
 func checkZones(names []string, hosts int) error {
 	if len(names) > 0 && len(names) != hosts {
 		return fmt.Errorf("%w: --zones needs one zone per host, so %d, but has %d; repeat a zone that has several hosts", ErrSpec, hosts, len(names))
 	}
 	for _, name := range names {
-		if !zoneName.MatchString(name) {
+		if !zoneName().MatchString(name) {
 			return fmt.Errorf("%w: zone %.200q must have 1 to 100 letters, digits, '.', '-' or '_'", ErrSpec, name)
 		}
 	}

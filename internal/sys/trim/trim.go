@@ -61,6 +61,7 @@ func (p *policy) release(now usage) bool {
 
 // Run releases memory as the policy says, until ctx ends.
 func Run(ctx context.Context) {
+	debug.FreeOSMemory() // the garbage of the startup
 	tick := lifecycle.NewPollTicker(every)
 	defer tick.Stop()
 	p := policy{last: read()}
