@@ -2,13 +2,9 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/quorate/quorate/test/bench/results"
@@ -65,10 +61,8 @@ func (c *comparison) withClusters(ctx context.Context, options []string, compare
 		if err != nil {
 			return err
 		}
-		for _, d := range all {
-			if err := c.warmOfficial(d, mixedRate); err != nil {
-				return err
-			}
+		if err := c.warmAll(all); err != nil {
+			return err
 		}
 		return compare(all)
 	})
@@ -95,18 +89,22 @@ func halfIdleRate(all []*deployment, unthrottled []results.System) (int, error) 
 	return max(rate, rateMin), nil
 }
 
+// startClusters returns Quorate and the baseline through their proxies. With the peers, it adds each system's other usual
+// deployment on the same servers: Quorate without proxies, RocketMQ with one, and Kafka with fsync.
 func (c *comparison) startClusters(ctx context.Context, dir string, options []string, undo *cleanup) (all []*deployment, err error) {
 	var authorities []string
 	for i, b := range c.builds() {
 		h, err := startHosts(ctx, dir, b, i, undo)
 		if err == nil {
-			err = createAppUser(ctx, b.binary, h.connection())
+			err = prepareForLoad(ctx, b.binary, h.connection())
 		}
 		if err != nil {
 			return nil, err
 		}
-		authorities = append(authorities, h.adminFile("ca.crt"))
-		all = append(all, &deployment{name: b.name, addr: h.addrs("8080"), pids: slices.Concat(slices.Collect(maps.Values(h.pids))...)})
+		authorities, all = append(authorities, h.adminFile("ca.crt")), append(all, h.proxied())
+		if c.peers && i == 0 {
+			all = append(all, h.direct())
+		}
 	}
 	var kafka []*deployment
 	if c.peers {
@@ -122,31 +120,44 @@ func (c *comparison) startClusters(ctx context.Context, dir string, options []st
 		if err != nil {
 			return nil, err
 		}
-		authorities, all, kafka = append(authorities, id.adminFile("ca.crt")), append(all, java), append(kafka, k)
+		flushing := *k
+		flushing.name, flushing.topic = k.name+", fsync", fsyncTopic
+		authorities, all, kafka = append(authorities, id.adminFile("ca.crt")), append(all, java...), []*deployment{k, &flushing}
 	}
+	return append(all, kafka...), shareTLSClient(ctx, dir, all, options, authorities, undo)
+}
+
+// shareTLSClient gives the deployments one RocketMQ client, which trusts those certificate authorities.
+func shareTLSClient(ctx context.Context, dir string, all []*deployment, options, authorities []string, undo *cleanup) error {
 	trusted := filepath.Join(dir, "trusted.crt")
 	if err := concatenate(trusted, authorities...); err != nil {
-		return nil, err
+		return err
 	}
 	client, err := startRocketMQClient(ctx, dir, append(slices.Clone(options),
 		"-Dtls.enable=true", "-Dtls.test.mode.enable=false", "-Dtls.client.authServer=true", "-Dtls.client.trustCertPath="+trusted)...)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	undo.add(client.stop)
 	for _, d := range all {
 		d.client = client
 	}
-	return append(all, kafka...), nil
+	return nil
 }
 
-func createAppUser(ctx context.Context, binary string, connection []string) error {
-	for _, args := range [][]string{
-		{"group", "create", "group0"},
-		{"group", "create", "group1"},
+// prepareForLoad creates the second topic, the consumer groups and the clients' user.
+func prepareForLoad(ctx context.Context, binary string, connection []string) error {
+	if err := createTopic(ctx, binary, secondTopic, connection...); err != nil {
+		return err
+	}
+	commands := [][]string{
 		{"acl", "user", "create", appUser, "--password", aclPassword},
-		{"acl", "rule", "set", appUser, "Pub,Sub", "Topic:" + officialTopic, "Group:group*"},
-	} {
+		{"acl", "rule", "set", appUser, "Pub,Sub", "Topic:" + officialTopic + "*", "Group:" + officialTopic + "*"},
+	}
+	for _, topic := range []string{officialTopic, secondTopic} {
+		commands = append(commands, []string{"group", "create", topic + "-0"}, []string{"group", "create", topic + "-1"})
+	}
+	for _, args := range commands {
 		if err := command(ctx, binary, append(args, connection...)...); err != nil {
 			return err
 		}
@@ -164,70 +175,4 @@ func concatenate(to string, files ...string) error {
 		all = append(all, content...)
 	}
 	return os.WriteFile(to, all, 0o600)
-}
-
-// startRocketMQCluster runs three brokers in Controller mode. Links between its servers are not encrypted: replication cannot be.
-func (c *comparison) startRocketMQCluster(ctx context.Context, dir string, id *hosts, undo *cleanup) (*deployment, error) {
-	peer, err := javapeer.Open(ctx, javapeer.V5)
-	if err != nil {
-		return nil, err
-	}
-	tls := []string{
-		"-Dtls.server.mode=permissive", "-Dtls.test.mode.enable=false",
-		"-Dtls.server.certPath=" + id.hostFile("server.crt"), "-Dtls.server.keyPath=" + id.hostFile("server.key"),
-	}
-	ns, err := peer.StartNameServer(ctx, filepath.Join(dir, "rocketmq-namesrv"), tls...)
-	if err != nil {
-		return nil, err
-	}
-	undo.kill(ns.Process)
-	controller, err := peer.StartController(ctx, filepath.Join(dir, "rocketmq-controller"))
-	if err != nil {
-		return nil, err
-	}
-	undo.kill(controller.Process)
-	d := &deployment{name: results.RocketMQ, addr: ns.Addr, pids: []int{ns.PID(), controller.PID()}}
-	for i := range 3 {
-		keys := rocketMQKeys(mode{copies: 3, needed: 2, flush: true, acl: true}, i)
-		maps.Copy(keys, map[string]string{
-			"enableControllerMode": "true", "controllerAddr": controller.Addr, "brokerId": "-1", "brokerRole": "SLAVE", "minInSyncReplicas": "2",
-			"innerClientAuthenticationCredentials": `{"accessKey":"root","secretKey":"` + aclPassword + `"}`,
-		})
-		b, err := peer.StartBroker(ctx, javapeer.BrokerConfig{
-			Dir: filepath.Join(dir, "rocketmq-"+strconv.Itoa(i)), NameServer: ns.Addr, Set: keys, Measure: true, Options: slices.Concat(steadyJVM, tls),
-		})
-		if err != nil {
-			return nil, err
-		}
-		undo.kill(b.Process)
-		d.pids = append(d.pids, b.PID())
-	}
-	credentials := filepath.Join(dir, "root.yml")
-	if err := os.WriteFile(credentials, []byte("accessKey: root\nsecretKey: "+aclPassword+"\n"), 0o600); err != nil {
-		return nil, err
-	}
-	connection := []string{"-n", ns.Addr, "--credentials", credentials}
-	if err := errors.Join(createTopic(ctx, c.binary, connection...), createAppUser(ctx, c.binary, connection)); err != nil {
-		return nil, err
-	}
-	// A master refuses sends until a replica is in its SyncStateSet.
-	return d, command(ctx, c.binary, append([]string{"msg", "send", "Probe", "ready"}, connection...)...)
-}
-
-// startKafkaCluster runs three brokers with TLS, passwords and ACLs, also between them.
-func startKafkaCluster(ctx context.Context, dir string, id *hosts, options []string, undo *cleanup) (*deployment, error) {
-	keystore := filepath.Join(dir, "kafka.pem")
-	if err := concatenate(keystore, id.hostFile("server.key"), id.hostFile("server.crt")); err != nil {
-		return nil, err
-	}
-	k := &kafkaCluster{dir: dir, more: map[string]string{
-		"listener.security.protocol.map": "BROKER:SASL_SSL,CONTROLLER:PLAINTEXT",
-		"ssl.keystore.type":              "PEM", "ssl.keystore.location": keystore,
-		"ssl.truststore.type": "PEM", "ssl.truststore.location": id.adminFile("ca.crt"),
-		"sasl.enabled.mechanisms": "PLAIN", "sasl.mechanism.inter.broker.protocol": "PLAIN",
-		"listener.name.broker.plain.sasl.jaas.config": fmt.Sprintf("org.apache.kafka.common.security.plain.PlainLoginModule required "+
-			`username="admin" password=%[1]q user_admin=%[1]q user_%[2]s=%[1]q;`, aclPassword, appUser),
-		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:admin;User:ANONYMOUS",
-	}}
-	return startKafkaWithClient(ctx, k, 3, undo, append(slices.Clone(options), "-Dtrust="+id.adminFile("ca.crt"))...)
 }

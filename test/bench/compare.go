@@ -42,7 +42,10 @@ type contender struct {
 // sample is one pass of one system. Times are in microseconds.
 type sample struct {
 	rate, cpu, p50, p99 float64
-	switches            float64 // context switches per message; measured only under official clients
+
+	// Measured only under official clients.
+	messages int64
+	switches float64 // context switches per message
 }
 
 func (c *comparison) run(ctx context.Context, wanted []workload) (err error) {
@@ -209,7 +212,7 @@ func measure(ctx context.Context, s system, w workload, d time.Duration) (sample
 		return sample{}, errNoProgress
 	}
 	after, err := cpuWhenIdle(s.PIDs())
-	return sample{r.Rate * perAck, us(after-before) / float64(r.Acked) / perAck, us(r.Percentile(50)), us(r.Percentile(99)), 0}, err
+	return sample{rate: r.Rate * perAck, cpu: us(after-before) / float64(r.Acked) / perAck, p50: us(r.Percentile(50)), p99: us(r.Percentile(99))}, err
 }
 
 func cpuOf(pids []int) (sum time.Duration, err error) {

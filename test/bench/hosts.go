@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,14 +19,18 @@ var hostRoles = []string{"namesrv", "controller", "broker", "proxy"}
 // hosts is the cluster of `quorate generate config --secure` on three loopback addresses.
 type hosts struct {
 	build
-	dir  string
-	ips  []string
-	pids map[string][]int // by role
+	dir    string
+	ips    []string
+	pids   map[string][]int // by role
+	onHost map[string][]int // the same processes by address
 }
 
 // generateHosts writes the files for the addresses subnet+"1" to subnet+"3". flags are further ones of the command.
 func generateHosts(ctx context.Context, parent string, b build, subnet string, flags ...string) (*hosts, error) {
-	h := &hosts{build: b, dir: filepath.Join(parent, b.name), ips: []string{subnet + "1", subnet + "2", subnet + "3"}, pids: map[string][]int{}}
+	h := &hosts{
+		build: b, dir: filepath.Join(parent, b.name), ips: []string{subnet + "1", subnet + "2", subnet + "3"},
+		pids: map[string][]int{}, onHost: map[string][]int{},
+	}
 	generate := exec.CommandContext(ctx, b.binary, "generate", "config", "--secure", "--hosts", strings.Join(h.ips, ","),
 		"--dir", h.dir, "--data-dir", h.dir+"-data", "--cluster", b.name)
 	generate.Args = append(generate.Args, flags...)
@@ -50,7 +56,8 @@ func startHosts(ctx context.Context, parent string, b build, subnet int, undo *c
 				return nil, err
 			}
 			undo.kill(p)
-			h.pids[role] = append(h.pids[role], p.PID())
+			host := filepath.Base(filepath.Dir(file))
+			h.pids[role], h.onHost[host] = append(h.pids[role], p.PID()), append(h.onHost[host], p.PID())
 		}
 	}
 	if groups := len(h.pids["broker"]) / len(h.ips); groups > 1 {
@@ -58,7 +65,7 @@ func startHosts(ctx context.Context, parent string, b build, subnet int, undo *c
 			return nil, err
 		}
 	}
-	return h, createTopic(ctx, b.binary, h.connection()...)
+	return h, createTopic(ctx, b.binary, officialTopic, h.connection()...)
 }
 
 // awaitGroups returns once so many replica groups have a master. A topic that is created earlier would miss some of them.
@@ -73,6 +80,17 @@ func (h *hosts) awaitGroups(ctx context.Context, want int) error {
 			return errors.Join(fmt.Errorf("%d of %d replica groups are up", up, want), err)
 		}
 	}
+}
+
+// proxied is the cluster as clients use it through its proxies.
+func (h *hosts) proxied() *deployment {
+	return &deployment{name: h.name, addr: h.addrs("8080"), pids: slices.Concat(slices.Collect(maps.Values(h.pids))...)}
+}
+
+// direct is the cluster without its proxies.
+func (h *hosts) direct() *deployment {
+	pids := slices.Concat(h.pids["namesrv"], h.pids["controller"], h.pids["broker"])
+	return &deployment{name: h.name + ", direct", addr: h.addrs("9876"), topic: secondTopic, pids: pids}
 }
 
 func (h *hosts) adminFile(name string) string { return filepath.Join(h.dir, "admin", name) }

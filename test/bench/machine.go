@@ -63,24 +63,33 @@ func syncDisk(dir string) error {
 	return errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
 }
 
-// switchesOf counts how often the threads of the processes were scheduled. A thread that has ended no longer counts.
-func switchesOf(pids []int) (sum int64, err error) {
+// eachThread passes the content of that file of every thread of the processes to read. It skips threads that have just ended.
+func eachThread(pids []int, file string, read func(content string) error) error {
 	for _, pid := range pids {
-		tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
+		paths, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/%s", pid, file))
 		if err != nil {
-			return 0, err
+			return err
 		}
-		for _, task := range tasks {
-			stat, err := os.ReadFile(task)
-			if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) {
-				continue
+		for _, path := range paths {
+			content, err := os.ReadFile(path)
+			if err == nil {
+				err = read(string(content))
 			}
-			var ran, waited, slices int64
-			if _, scanErr := fmt.Sscan(string(stat), &ran, &waited, &slices); err != nil || scanErr != nil {
-				return 0, fmt.Errorf("%s: %w", task, errors.Join(err, scanErr))
+			if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ESRCH) {
+				return fmt.Errorf("%s: %w", path, err)
 			}
-			sum += slices
 		}
 	}
-	return sum, nil
+	return nil
+}
+
+// switchesOf counts how often the threads of the processes were scheduled. A thread that has ended no longer counts.
+func switchesOf(pids []int) (sum int64, err error) {
+	err = eachThread(pids, "schedstat", func(stat string) error {
+		var ran, waited, slices int64
+		_, err := fmt.Sscan(stat, &ran, &waited, &slices)
+		sum += slices
+		return err
+	})
+	return sum, err
 }

@@ -46,10 +46,8 @@ func mixedLoad(ctx context.Context, c *comparison) error {
 			}
 			all = append(all, peers...)
 		}
-		for _, d := range all {
-			if err := c.warmOfficial(d, mixedRate); err != nil {
-				return err
-			}
+		if err := c.warmAll(all); err != nil {
+			return err
 		}
 		_, err = c.compareOfficial(all, mixedRate)
 		return err
@@ -72,11 +70,11 @@ func startRocketMQClient(ctx context.Context, dir string, options ...string) (*j
 }
 
 // createTopic returns once the NameServer has the topic's route.
-func createTopic(ctx context.Context, binary string, connection ...string) error {
-	if err := command(ctx, binary, append([]string{"topic", "create", officialTopic, "--queues", officialQueues}, connection...)...); err != nil {
+func createTopic(ctx context.Context, binary, topic string, connection ...string) error {
+	if err := command(ctx, binary, append([]string{"topic", "create", topic, "--queues", officialQueues}, connection...)...); err != nil {
 		return err
 	}
-	return command(ctx, binary, append([]string{"topic", "route", officialTopic}, connection...)...)
+	return command(ctx, binary, append([]string{"topic", "route", topic}, connection...)...)
 }
 
 // startSingle starts a broker and, if proxied, a proxy.
@@ -87,7 +85,7 @@ func startSingle(ctx context.Context, dir string, b build, proxied bool, undo *c
 	}
 	undo.add(g.Stop)
 	d := &deployment{name: b.name, addr: g.nameServer, pids: g.PIDs()}
-	if err := createTopic(ctx, b.binary, "-n", g.nameServer); err != nil || !proxied {
+	if err := createTopic(ctx, b.binary, officialTopic, "-n", g.nameServer); err != nil || !proxied {
 		return d, err
 	}
 	port, err := ports.ForBroker()
@@ -116,7 +114,7 @@ func (c *comparison) startSinglePeers(ctx context.Context, dir string, client *j
 		return nil, err
 	}
 	undo.add(java.Stop)
-	if err := createTopic(ctx, c.binary, "-n", java.nameServer); err != nil {
+	if err := createTopic(ctx, c.binary, officialTopic, "-n", java.nameServer); err != nil {
 		return nil, err
 	}
 	kafka, err := startKafkaWithClient(ctx, &kafkaCluster{dir: dir}, 1, undo)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"embed"
 	"errors"
@@ -18,9 +19,11 @@ import (
 	"github.com/quorate/quorate/test/process"
 )
 
-// The topic of java/Load.java.
+// The topics of java/Load.java. Deployments that share servers have a topic each.
 const (
 	officialTopic  = "Mixed"
+	secondTopic    = officialTopic + "Second"
+	fsyncTopic     = officialTopic + "Fsync" // Kafka flushes it
 	officialQueues = "8"
 )
 
@@ -69,8 +72,8 @@ func startClient(ctx context.Context, parent, classPath, class string, options .
 func (c *javaClient) stop() error { return errors.Join(c.in.Close(), c.cmd.Wait()) }
 
 // run makes one pass at rate messages per second or, with 0, as fast as the consumers keep up. The sample has no CPU time.
-func (c *javaClient) run(addr string, rate int, d time.Duration) (s sample, messages int64, err error) {
-	if _, err := fmt.Fprintln(c.in, addr, rate, d.Milliseconds()); err != nil {
+func (c *javaClient) run(addr, topic string, rate int, d time.Duration) (s sample, messages int64, err error) {
+	if _, err := fmt.Fprintln(c.in, addr, topic, rate, d.Milliseconds()); err != nil {
 		return s, 0, err
 	}
 	for c.out.Scan() {
@@ -87,6 +90,7 @@ func (c *javaClient) run(addr string, rate int, d time.Duration) (s sample, mess
 type deployment struct {
 	name   string
 	addr   string
+	topic  string // officialTopic if empty
 	pids   []int
 	client *javaClient
 }
@@ -96,9 +100,9 @@ func (d *deployment) pass(rate int, length time.Duration) (sample, error) {
 	before, errBefore := cpuOf(d.pids)
 	jitBefore, errJITBefore := compilerCPU(d.pids)
 	switchesBefore, errSwitchesBefore := switchesOf(d.pids)
-	s, messages, err := d.client.run(d.addr, rate, length)
+	s, messages, err := d.client.run(d.addr, cmp.Or(d.topic, officialTopic), rate, length)
 	switches, errSwitches := switchesOf(d.pids)
-	s.switches = float64(switches-switchesBefore) / float64(messages)
+	s.messages, s.switches = messages, float64(switches-switchesBefore)/float64(messages)
 	after, errAfter := cpuWhenIdle(d.pids)
 	jitAfter, errJITAfter := compilerCPU(d.pids)
 	s.cpu = us(after-before-(jitAfter-jitBefore)) / float64(messages)
@@ -106,6 +110,15 @@ func (d *deployment) pass(rate int, length time.Duration) (sample, error) {
 		return s, fmt.Errorf("%s: %w", d.name, err)
 	}
 	return s, nil
+}
+
+func (c *comparison) warmAll(all []*deployment) error {
+	for _, d := range all {
+		if err := c.warmOfficial(d, mixedRate); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // warmOfficial alternates unthrottled and paced passes until the JIT compilers of client and servers use less than a tenth of a core.

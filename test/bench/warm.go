@@ -4,13 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/test/bench/results"
@@ -81,24 +77,15 @@ func warmRound(ctx context.Context, s system, wanted []workload, d time.Duration
 
 // compilerCPU sums the CPU time of HotSpot's compiler threads.
 func compilerCPU(pids []int) (sum time.Duration, err error) {
-	for _, pid := range pids {
-		tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
-		if err != nil {
-			return 0, err
+	err = eachThread(pids, "stat", func(stat string) error {
+		_, rest, isCompiler := strings.Cut(stat, " CompilerThre) ")
+		if !isCompiler {
+			return nil
 		}
-		for _, task := range tasks {
-			stat, err := os.ReadFile(task)
-			if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ESRCH) {
-				return 0, err
-			}
-			if _, rest, ok := strings.Cut(string(stat), " CompilerThre) "); ok {
-				var user, kernel int64 // in ticks of 10 ms
-				if _, err := fmt.Sscan(strings.Join(strings.Fields(rest)[11:], " "), &user, &kernel); err != nil {
-					return 0, fmt.Errorf("%s: %w", task, err)
-				}
-				sum += time.Duration(user+kernel) * 10 * time.Millisecond
-			}
-		}
-	}
-	return sum, nil
+		var user, kernel int64 // in ticks of 10 ms
+		_, err := fmt.Sscan(strings.Join(strings.Fields(rest)[11:], " "), &user, &kernel)
+		sum += time.Duration(user+kernel) * 10 * time.Millisecond
+		return err
+	})
+	return sum, err
 }

@@ -18,24 +18,29 @@ import org.apache.kafka.common.resource.ResourceType;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** The load with Kafka's client, which also creates the topic. With a user, -Dtrust names the CA's certificate. */
+/**
+ * The load with Kafka's client, which also creates the topic. A topic whose name ends in "Fsync" is flushed after every write.
+ * With a user, -Dtrust names the CA's certificate.
+ */
 public class KafkaLoad extends Load {
     private final KafkaProducer<byte[], byte[]> producer;
+    private final String topic;
 
     public static void main(String[] args) {
         serve(KafkaLoad::new);
     }
 
-    KafkaLoad(String brokers) throws Exception {
+    KafkaLoad(String brokers, String topic) throws Exception {
+        this.topic = topic;
         createTopic(brokers);
         for (int i = 0; i < GROUPS; i++) {
             int group = i;
             Properties settings = settings(brokers, USER);
-            settings.put("group.id", "group" + group);
+            settings.put("group.id", groupName(topic, group));
             settings.put("auto.offset.reset", "earliest");
             KafkaConsumer<byte[], byte[]> consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer());
             new Thread(() -> {
-                consumer.subscribe(List.of(TOPIC));
+                consumer.subscribe(List.of(topic));
                 while (true) {
                     consumer.poll(Duration.ofSeconds(1)).forEach(record -> received(group, record.value()));
                 }
@@ -49,16 +54,17 @@ public class KafkaLoad extends Load {
         producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
     }
 
-    private static void createTopic(String brokers) throws Exception {
+    private void createTopic(String brokers) throws Exception {
         try (Admin admin = Admin.create(settings(brokers, USER == null ? null : "admin"))) {
             int copies = brokers.split(",").length;
-            NewTopic topic = new NewTopic(TOPIC, QUEUES, (short) copies).configs(Map.of("min.insync.replicas", "" + (copies / 2 + 1)));
-            admin.createTopics(List.of(topic)).all().get();
+            Map<String, String> keys = Map.of(
+                    "min.insync.replicas", "" + (copies / 2 + 1), "flush.messages", "" + (topic.endsWith("Fsync") ? 1 : Long.MAX_VALUE));
+            admin.createTopics(List.of(new NewTopic(topic, QUEUES, (short) copies).configs(keys))).all().get();
             if (USER != null) {
                 AccessControlEntry all = new AccessControlEntry("User:" + USER, "*", AclOperation.ALL, AclPermissionType.ALLOW);
                 admin.createAcls(List.of(
-                        new AclBinding(new ResourcePattern(ResourceType.TOPIC, TOPIC, PatternType.LITERAL), all),
-                        new AclBinding(new ResourcePattern(ResourceType.GROUP, "group", PatternType.PREFIXED), all))).all().get();
+                        new AclBinding(new ResourcePattern(ResourceType.TOPIC, PREFIX, PatternType.PREFIXED), all),
+                        new AclBinding(new ResourcePattern(ResourceType.GROUP, PREFIX, PatternType.PREFIXED), all))).all().get();
                 Thread.sleep(3000); // a client gives up at a broker that has not applied the rules yet
             }
         }
@@ -80,6 +86,6 @@ public class KafkaLoad extends Load {
 
     @Override
     void send(byte[] body, Consumer<Throwable> done) {
-        producer.send(new ProducerRecord<>(TOPIC, body), (metadata, failure) -> done.accept(failure));
+        producer.send(new ProducerRecord<>(topic, body), (metadata, failure) -> done.accept(failure));
     }
 }

@@ -10,12 +10,13 @@ import java.util.concurrent.locks.LockSupport;
 import java.util.function.Consumer;
 
 /**
- * One asynchronous producer and two consumer groups. Each line of standard input, "ADDRESS RATE MILLISECONDS", runs a pass; a rate of
- * 0 sends as fast as both groups consume. It prints "result MESSAGES NANOSECONDS P50 P99", with the latency from the scheduled send
+ * One asynchronous producer and two consumer groups. Each line of standard input, "ADDRESS TOPIC RATE MILLISECONDS", runs a pass; a
+ * rate of 0 sends as fast as both groups consume. It prints "result MESSAGES NANOSECONDS P50 P99", with the latency from the scheduled send
  * time to the consumer in nanoseconds.
  */
 public abstract class Load {
-    static final String TOPIC = "Mixed";
+    /** The names of all topics and groups begin with it. */
+    static final String PREFIX = "Mixed";
     static final int GROUPS = 2, QUEUES = 8, BODY_BYTES = 1024;
     /** How long a producer may wait for more messages; null keeps the client's defaults. */
     static final Integer LINGER_MILLIS = Integer.getInteger("linger");
@@ -24,7 +25,7 @@ public abstract class Load {
     static final String USER = System.getProperty("user"), PASSWORD = System.getProperty("password");
 
     /** The most messages that an unthrottled pass has sent and a group has not received. */
-    private static final int WINDOW = 8192;
+    private static final int WINDOW = LINGER_MILLIS == null ? 1024 : 8192;
     private static final long STALL_NANOS = 120_000_000_000L;
 
     private static final class Pass {
@@ -53,6 +54,10 @@ public abstract class Load {
     }
 
     private volatile Pass pass;
+
+    static String groupName(String topic, int group) {
+        return topic + "-" + group;
+    }
 
     /** Sends a message, and calls done with the failure or null. */
     abstract void send(byte[] body, Consumer<Throwable> done) throws Exception;
@@ -99,7 +104,7 @@ public abstract class Load {
     }
 
     interface Connector {
-        Load connect(String address) throws Exception;
+        Load connect(String address, String topic) throws Exception;
     }
 
     /** Runs passes until standard input closes, and then ends the JVM. */
@@ -109,10 +114,11 @@ public abstract class Load {
         try (BufferedReader in = new BufferedReader(new InputStreamReader(System.in))) {
             for (String line; (line = in.readLine()) != null; ) {
                 String[] words = line.split(" ");
-                if (!loads.containsKey(words[0])) {
-                    loads.put(words[0], connector.connect(words[0]));
+                String key = words[0] + " " + words[1];
+                if (!loads.containsKey(key)) {
+                    loads.put(key, connector.connect(words[0], words[1]));
                 }
-                System.out.println(loads.get(words[0]).run(Long.parseLong(words[1]), Long.parseLong(words[2]) * 1_000_000));
+                System.out.println(loads.get(key).run(Long.parseLong(words[2]), Long.parseLong(words[3]) * 1_000_000));
             }
         } catch (Throwable e) {
             e.printStackTrace();

@@ -13,32 +13,38 @@ import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.remoting.RPCHook;
 
-/** The load with RocketMQ's remoting client. The producer and each group have connections of their own, as separate applications do. */
+/**
+ * The load with RocketMQ's remoting client. The producer and each group have connections of their own, as separate applications do.
+ * They use the addresses of a list in turn, so that every run puts the same load on each proxy.
+ */
 public class RocketMQLoad extends Load {
     private final DefaultMQProducer producer = new DefaultMQProducer("producer", signer());
+    private final String topic;
 
     public static void main(String[] args) {
         serve(RocketMQLoad::new);
     }
 
-    RocketMQLoad(String nameServers) throws Exception {
+    RocketMQLoad(String nameServers, String topic) throws Exception {
+        this.topic = topic;
+        String[] addresses = nameServers.split(";");
         for (int i = 0; i < GROUPS; i++) {
             int group = i;
-            DefaultMQPushConsumer consumer = new DefaultMQPushConsumer("group" + group, signer(), new AllocateMessageQueueAveragely());
-            consumer.setNamesrvAddr(nameServers);
+            DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(groupName(topic, group), signer(), new AllocateMessageQueueAveragely());
+            consumer.setNamesrvAddr(addresses[group % addresses.length]);
             consumer.setMqClientApiTimeout(60_000);
             consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
             if (LINGER_MILLIS != null) {
                 consumer.setConsumeMessageBatchMaxSize(consumer.getPullBatchSize());
             }
-            consumer.subscribe(TOPIC, "*");
+            consumer.subscribe(topic, "*");
             consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
                 messages.forEach(message -> received(group, message.getBody()));
                 return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
             });
             consumer.start();
         }
-        producer.setNamesrvAddr(nameServers);
+        producer.setNamesrvAddr(addresses[GROUPS % addresses.length]);
         producer.setMqClientApiTimeout(60_000);
         producer.setSendMsgTimeout(60_000);
         if (LINGER_MILLIS != null) {
@@ -56,7 +62,7 @@ public class RocketMQLoad extends Load {
 
     @Override
     void send(byte[] body, Consumer<Throwable> done) throws Exception {
-        producer.send(new Message(TOPIC, body), new SendCallback() {
+        producer.send(new Message(topic, body), new SendCallback() {
             @Override
             public void onSuccess(SendResult result) {
                 done.accept(result.getSendStatus() == SendStatus.SEND_OK ? null : new IllegalStateException(result.toString()));
