@@ -3,6 +3,8 @@ package broker
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -38,7 +40,10 @@ func (b *Broker) lowerLostOffsets() error {
 			LogEnd: b.store.Appended().Load(), Epoch: int32(b.store.History().Last()), Repaired: r.Refusal || earlier != nil && earlier.Repaired,
 		})
 	}
-	b.lowerOffsetsToEnds(b.startsWithLoss())
+	staticMaster := !b.cfg.Replication.Controller.Enabled && b.cfg.Replication.Role != Slave
+	if r.PowerLoss || r.Refusal || staticMaster || !b.offsets.Copied() { // a replica's copies are judged at its promotion
+		b.lowerOffsetsToEnds(b.startsWithLoss())
+	}
 	return b.offsets.Persist()
 }
 
@@ -55,30 +60,43 @@ func (b *Broker) startsWithLoss() bool {
 // Such an offset can also mean that RocketMQ or an old release has numbered an expired queue from 0 again. The group has then consumed
 // none of its messages. That is assumed unless a tail may be lost that is no longer than the rest of the queue.
 func (b *Broker) lowerOffsetsToEnds(tailLost bool) (lowered bool) {
+	beyond := b.offsetsBeyondEnds()
+	for queue, groups := range beyond {
+		end, highest := b.store.NextOffset(queue), slices.Max(slices.Collect(maps.Values(groups)))
+		first, _ := b.store.QueueBounds(queue.Topic, queue.ID)
+		renumbered := first == 0 && b.store.Begin() > 0 && (!tailLost || highest-end > end)
+		for consumers, offset := range groups {
+			logger := b.component("offset").With("consumer_group", consumers, "topic", queue.Topic, "queue", queue.ID, "offset", offset, "end", end)
+			if renumbered {
+				logger.Warn("lowering a consumer offset to 0, because its queue may have been numbered again after its messages expired")
+				b.offsets.Commit(consumers, queue.Topic, queue.ID, 0)
+			} else {
+				logger.Warn("lowering a consumer offset to the end of its queue, which has lost its last messages")
+				b.offsets.Cut(queue.Topic, queue.ID, end)
+			}
+		}
+	}
+	return len(beyond) > 0
+}
+
+// offsetsBeyondEnds returns the offsets for lowerOffsetsToEnds, by queue and consumer group.
+func (b *Broker) offsetsBeyondEnds() map[consumequeue.Key]map[string]int64 {
+	beyond := map[consumequeue.Key]map[string]int64{}
 	b.offsets.Each(func(consumers, topic string, id int32, offset int64) {
 		queue := consumequeue.Key{Topic: topic, ID: id}
 		indexed, expired := b.store.ExpiredQueueEnd(queue)
 		if offset <= indexed || b.topics.System(topic) {
 			return
 		}
-		if known := b.topics.Get(topic) != nil; known && expired || !known && system.IsLMQ(topic) {
+		if known := b.topics.Get(topic) != nil; known && expired || !known && system.IsLMQ(topic) || offset <= b.store.NextOffset(queue) {
 			return
 		}
-		end := b.store.NextOffset(queue)
-		if offset <= end {
-			return
+		if beyond[queue] == nil {
+			beyond[queue] = map[string]int64{}
 		}
-		lowered = true
-		logger := b.component("offset").With("consumer_group", consumers, "topic", topic, "queue", id, "offset", offset, "end", end)
-		if first, _ := b.store.QueueBounds(topic, id); first == 0 && b.store.Begin() > 0 && (!tailLost || offset-end > end) {
-			logger.Warn("lowering a consumer offset to 0, because its queue may have been numbered again after its messages expired")
-			b.offsets.Commit(consumers, topic, id, 0)
-			return
-		}
-		logger.Warn("lowering a consumer offset to the end of its queue, which has lost its last messages")
-		b.offsets.Cut(topic, id, end)
+		beyond[queue][consumers] = offset
 	})
-	return lowered
+	return beyond
 }
 
 // lowerCopiedOffsets precedes an elected master's first append, because its offsets may be copies of a RocketMQ master's.

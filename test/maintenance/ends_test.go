@@ -529,8 +529,15 @@ func TestOffsetBeyondAYoungQueueRestartsItOnlyIfNoLostTailExplainsIt(t *testing.
 					node = 1
 					g.Kill(0)
 				}
+				offsetOf := func(consumers string) string {
+					return g.Ask(node, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: consumers, Topic: "T"}, nil).Ext.Get("offset")
+				}
 				g.OK(g.Ask(node, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T", CommitOffset: c.offset}, nil))
+				g.OK(g.Ask(node, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "near", Topic: "T", CommitOffset: 21}, nil))
 				if c.promoted {
+					g.Stop(1)
+					g.Start(1) // as a replica, it decides nothing
+					require.Equal(g, fmt.Sprint(c.offset), offsetOf("cg"))
 					g.Stop(1)
 					maps.Copy(g.Nodes[1].Keys, cluster.Keys{"brokerRole": "ASYNC_MASTER", "brokerId": "0", "inSyncReplicas": "1"})
 					g.Start(1)
@@ -539,7 +546,7 @@ func TestOffsetBeyondAYoungQueueRestartsItOnlyIfNoLostTailExplainsIt(t *testing.
 					g.Kill(0)
 					g.Start(0)
 				}
-				require.Equal(g, c.want, g.Ask(node, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T"}, nil).Ext.Get("offset"))
+				require.Equal(g, []string{c.want, c.want}, []string{offsetOf("cg"), offsetOf("near")})
 			})
 		})
 	}
