@@ -56,6 +56,7 @@ type episode struct {
 type reader struct {
 	puller
 	queue int32
+	first int64 // where the episode's messages begin
 	next  int64
 	found map[*entry]bool
 }
@@ -183,7 +184,7 @@ func (e *episode) sendBacklog() bool {
 		}
 		for _, tag := range []string{"", backlogTag} { // the reader of all tags notices a timer that fires early
 			p := puller{world: e.world, group: awayGroup, tag: tag}
-			e.readers = append(e.readers, &reader{puller: p, queue: queue, next: first.response.QueueOffset, found: map[*entry]bool{}})
+			e.readers = append(e.readers, &reader{puller: p, queue: queue, first: first.response.QueueOffset, found: map[*entry]bool{}})
 		}
 		for range 6 {
 			q := &request{entries: []*entry{e.ledger.add(busyTopic)}, queue: queue, properties: map[string]string{message.Tags: backlogTag}}
@@ -281,6 +282,8 @@ func (e *episode) read() {
 	var reading sync.WaitGroup
 	for _, r := range e.readers {
 		reading.Go(func() {
+			// An earlier lost tail can move the reader back to expired messages, for which brokers wait while a member is silent.
+			r.next = max(r.next, r.first)
 			for from := int64(-1); from != r.next; {
 				var records []message.Record
 				from = r.next
