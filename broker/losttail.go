@@ -33,38 +33,41 @@ const (
 // lowerLostOffsets does for a tail that a crash or a repair has taken what truncateOffsets does before a truncation. The offset file
 // can be newer than the last flush of the log. It also runs after a clean stop, because RocketMQ keeps such offsets across its restarts.
 func (b *Broker) lowerLostOffsets() error {
-	r := b.store.Recovered()
-	if r.PowerLoss || r.Refusal {
+	if b.recoveredShort() {
 		earlier := b.doubtfulTail()
 		b.offsets.NoteRecoveredTail(rewind.Tail{
-			LogEnd: b.store.Appended().Load(), Epoch: int32(b.store.History().Last()), Repaired: r.Refusal || earlier != nil && earlier.Repaired,
+			LogEnd: b.store.Appended().Load(), Epoch: int32(b.store.History().Last()),
+			Repaired: b.store.Recovered().Refusal || earlier != nil && earlier.Repaired,
 		})
 	}
 	staticMaster := !b.cfg.Replication.Controller.Enabled && b.cfg.Replication.Role != Slave
-	if r.PowerLoss || r.Refusal || staticMaster || !b.offsets.Copied() { // a replica's copies are judged at its promotion
+	if staticMaster || b.recoveredShort() || !b.offsets.Copied() { // a replica's copies are judged at its promotion
 		b.lowerOffsetsToEnds(b.startsWithLoss())
 	}
 	return b.offsets.Persist()
 }
 
-// startsWithLoss reports whether consumers may have read more than this store has, because of a power cut or a repair, or at
-// another master. A crash of the process alone loses nothing.
-func (b *Broker) startsWithLoss() bool {
+// recoveredShort reports whether a power cut or a repair may have shortened the CommitLog. A crash of the process alone loses nothing.
+func (b *Broker) recoveredShort() bool {
 	r := b.store.Recovered()
-	return r.PowerLoss || r.Refusal || b.offsets.Copied()
+	return r.PowerLoss || r.Refusal
 }
+
+// startsWithLoss reports whether consumers may have read more than this store has, here or at another master.
+func (b *Broker) startsWithLoss() bool { return b.recoveredShort() || b.offsets.Copied() }
 
 // lowerOffsetsToEnds reports whether it has lowered any. It leaves out the expired queues of known topics, whose ends are raised to their
 // consumers instead. An unknown topic may be created by the next send.
 //
 // Such an offset can also mean that RocketMQ or an old release has numbered an expired queue from 0 again. The group has then consumed
-// none of its messages. That is assumed unless a tail may be lost that is no longer than the rest of the queue.
+// none of its messages. That is assumed unless the offsets were checked before, and a tail may have been lost since that is
+// no longer than the rest of the queue.
 func (b *Broker) lowerOffsetsToEnds(tailLost bool) (lowered bool) {
-	beyond := b.offsetsBeyondEnds()
+	beyond, explained := b.offsetsBeyondEnds(), tailLost && b.offsets.Checked()
 	for queue, groups := range beyond {
 		end, highest := b.store.NextOffset(queue), slices.Max(slices.Collect(maps.Values(groups)))
 		first, _ := b.store.QueueBounds(queue.Topic, queue.ID)
-		renumbered := first == 0 && b.store.Begin() > 0 && (!tailLost || highest-end > end)
+		renumbered := first == 0 && b.store.Begin() > 0 && (!explained || highest-end > end)
 		for consumers, offset := range groups {
 			logger := b.component("offset").With("consumer_group", consumers, "topic", queue.Topic, "queue", queue.ID, "offset", offset, "end", end)
 			if renumbered {
@@ -76,6 +79,7 @@ func (b *Broker) lowerOffsetsToEnds(tailLost bool) (lowered bool) {
 			}
 		}
 	}
+	b.offsets.SetChecked(true)
 	return len(beyond) > 0
 }
 

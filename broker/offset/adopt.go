@@ -25,6 +25,9 @@ func (t *Table) Adopt(content []byte, onlyAhead bool) (leftOut map[string]error,
 		return nil, fmt.Errorf("parse the peer's consumer offsets: %w", err)
 	}
 	leftOut = map[string]error{}
+	if !onlyAhead && !c.Checked {
+		t.SetChecked(false) // before the offsets change, because Persist may run meanwhile
+	}
 	// The local mark would make a lower offset look like a reset, although this master may only lag behind the POP cursor.
 	staleMark := !onlyAhead && c.OffsetTable[names.PopPublished+"@"+names.ReviveGroup] == nil && t.Query(names.ReviveGroup, names.PopPublished, 0) > 0
 	for key, offsets := range c.OffsetTable {
@@ -55,6 +58,7 @@ func (t *Table) Adopt(content []byte, onlyAhead bool) (leftOut map[string]error,
 
 // followMaster takes what a master keeps beside its offsets.
 func (t *Table) followMaster(c *Content) {
+	t.SetChecked(c.Checked)
 	resets, rewinds, first := t.adoptResets(c), t.adoptRewinds(c), !t.copied.Swap(true)
 	if readers := t.roster.Adopt(c.Readers); t.adoptLosses(c.LostTails) || readers || resets || rewinds || first {
 		t.changes.Add(1)

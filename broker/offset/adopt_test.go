@@ -32,3 +32,21 @@ func TestLowerOffsetsWithoutAPublishedMarkClearTheLocalOne(t *testing.T) {
 		})
 	}
 }
+
+func TestReplicaIsCheckedOnlyIfItsMasterIs(t *testing.T) {
+	master, _ := newTable(t)
+	master.SetChecked(true)
+	checked, err := master.Encoded()
+	require.NoError(t, err)
+	unchecked := []byte(`{"offsetTable":{"T@g":{0:3}}}`)
+
+	replica, _ := newTable(t)
+	for i, step := range []struct {
+		content         []byte
+		onlyAhead, want bool
+	}{{checked, true, false}, {checked, false, true}, {unchecked, false, false}, {checked, false, true}} {
+		_, err := replica.Adopt(step.content, step.onlyAhead)
+		require.NoError(t, err)
+		require.Equal(t, step.want, replica.Checked(), "step %d", i)
+	}
+}

@@ -34,6 +34,8 @@ type Content struct {
 	Readers []rewind.Entry `json:"readers,omitempty"`
 	// LostTails, a Quorate extension, are the recent places at which the CommitLog may have lost its tail. See Table.NoteLoss.
 	LostTails []rewind.Loss `json:"lostTails,omitempty"`
+	// Checked, a Quorate extension, is Table.Checked.
+	Checked bool `json:"checkedAgainstEnds,omitempty"`
 	// Copied, a Quorate extension, is Table.Copied. Only the file has it.
 	Copied bool `json:"copiedFromMaster,omitempty"`
 	// RecoveredTail, a Quorate extension, is Table.RecoveredTail. Only the file has it.
@@ -43,6 +45,7 @@ type Content struct {
 // Content returns a snapshot of all committed offsets.
 func (t *Table) Content() Content {
 	c := Content{DataVersion: *t.version.Load(), OffsetTable: map[string]map[int32]int64{}, LostTails: t.recentLosses()}
+	c.Checked = t.checked.Load()  // before the offsets, because it is set after they are lowered
 	c.Resent = t.resent.content() // first: a range that an offset absorbs meanwhile is then in both
 	c.Readers = t.roster.Entries()
 	t.mu.RLock()
@@ -110,6 +113,7 @@ func (t *Table) Load() error {
 	t.adoptLosses(c.LostTails)
 	t.roster.Adopt(c.Readers)
 	t.copied.Store(c.Copied)
+	t.checked.Store(c.Checked)
 	t.tail.Store(c.RecoveredTail)
 	if leftOut := t.adoptResent(&c); len(leftOut) > 0 {
 		return fmt.Errorf("load consumer offsets: %s: %s: %w", fileName, leftOut[0], errResent)

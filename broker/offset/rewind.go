@@ -54,6 +54,17 @@ func (t *Table) MarkCopied() {
 	}
 }
 
+// Checked reports whether the offsets come from a master that has lowered those beyond the ends of their queues. RocketMQ and releases
+// up to 0.3 neither do that nor keep the mark, so their offsets may refer to a queue that has been renumbered since.
+func (t *Table) Checked() bool { return t.checked.Load() }
+
+// SetChecked sets what Checked reports.
+func (t *Table) SetChecked(checked bool) {
+	if t.checked.Swap(checked) != checked {
+		t.changes.Add(1)
+	}
+}
+
 // ExpectRewinds remembers the end of every queue in which a group has an offset. end reports false for a queue that is exempt.
 // It must be called before the first append. An earlier end that a group has not pulled from stays.
 func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool)) {

@@ -39,6 +39,7 @@ type Table struct {
 	lasting       atomic.Bool // see RewindsLast
 	roster        *rewind.Roster
 	copied        atomic.Bool                   // see Copied
+	checked       atomic.Bool                   // see Checked
 	tail          atomic.Pointer[rewind.Tail]   // see RecoveredTail
 	losses        atomic.Pointer[[]rewind.Loss] // see NoteLoss
 

@@ -208,6 +208,14 @@ func (g *endsGroup) restartWithout(id int, dir string, files ...string) {
 	g.Start(id)
 }
 
+// writeOffsets replaces the offset files of a stopped member.
+func (g *endsGroup) writeOffsets(id int, content string) {
+	g.Helper()
+	for _, name := range []string{"consumerOffset.json", "consumerOffset.json.bak"} {
+		require.NoError(g, vfs.Replace(g.Nodes[id].Disk, g.Nodes[id].Dir+"/config/"+name, []byte(content)))
+	}
+}
+
 // loseEnds leaves a member as an earlier release does after a rebuild.
 func (g *endsGroup) loseEnds(id int) {
 	g.Helper()
@@ -314,9 +322,7 @@ func TestEndsOldOpRecordsAreIgnoredWhereTheHalfQueueRestarted(t *testing.T) {
 	endsRun(t, endsAlone, func(g *endsGroup) {
 		g.expireHalves()
 		g.Stop(0)
-		for _, name := range []string{"consumerOffset.json", "consumerOffset.json.bak"} {
-			require.NoError(g, vfs.Replace(g.Nodes[0].Disk, g.Nodes[0].Dir+"/config/"+name, []byte(`{"offsetTable":{}}`)))
-		}
+		g.writeOffsets(0, `{"offsetTable":{}}`)
 		g.loseEnds(0)
 		halves := g.prepare(5)
 		require.Zero(g, halves[0].TranStateTableOffset)
@@ -511,12 +517,14 @@ func TestOffsetBeyondAYoungQueueRestartsItOnlyIfNoLostTailExplainsIt(t *testing.
 	for _, c := range []struct {
 		name     string
 		promoted bool
+		foreign  bool // RocketMQ wrote the offsets last
 		offset   int64
 		want     string
 	}{
-		{"killed", false, 22, "0"},
-		{"promoted", true, 22, "20"},
-		{"promoted far beyond", true, 500, "0"},
+		{"killed", false, false, 22, "0"},
+		{"promoted", true, false, 22, "20"},
+		{"promoted far beyond", true, false, 500, "0"},
+		{"promoted with offsets that no master has checked", true, true, 22, "0"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			endsRun(t, endsStatic, func(g *endsGroup) {
@@ -539,6 +547,9 @@ func TestOffsetBeyondAYoungQueueRestartsItOnlyIfNoLostTailExplainsIt(t *testing.
 					g.Start(1) // as a replica, it decides nothing
 					require.Equal(g, fmt.Sprint(c.offset), offsetOf("cg"))
 					g.Stop(1)
+					if c.foreign {
+						g.writeOffsets(1, `{"offsetTable":{"T@cg":{0:22},"T@near":{0:21}},"copiedFromMaster":true}`)
+					}
 					maps.Copy(g.Nodes[1].Keys, cluster.Keys{"brokerRole": "ASYNC_MASTER", "brokerId": "0", "inSyncReplicas": "1"})
 					g.Start(1)
 				} else {
