@@ -3,13 +3,13 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"runtime"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/quorate/quorate/test/bench/probe"
 )
 
 // machineBusy reports whether other programs use more than a quarter of the processors.
@@ -63,29 +63,9 @@ func syncDisk(dir string) error {
 	return errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
 }
 
-// eachThread passes the content of that file of every thread of the processes to read. It skips threads that have just ended.
-func eachThread(pids []int, file string, read func(content string) error) error {
-	for _, pid := range pids {
-		paths, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/%s", pid, file))
-		if err != nil {
-			return err
-		}
-		for _, path := range paths {
-			content, err := os.ReadFile(path)
-			if err == nil {
-				err = read(string(content))
-			}
-			if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ESRCH) {
-				return fmt.Errorf("%s: %w", path, err)
-			}
-		}
-	}
-	return nil
-}
-
 // switchesOf counts how often the threads of the processes were scheduled. A thread that has ended no longer counts.
 func switchesOf(pids []int) (sum int64, err error) {
-	err = eachThread(pids, "schedstat", func(stat string) error {
+	err = probe.EachThread(pids, "schedstat", func(stat string) error {
 		var ran, waited, slices int64
 		_, err := fmt.Sscan(stat, &ran, &waited, &slices)
 		sum += slices

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/test/bench/probe"
 	"github.com/quorate/quorate/test/bench/results"
 	"github.com/quorate/quorate/test/process"
 )
@@ -98,13 +99,13 @@ type deployment struct {
 // pass counts the CPU time of all servers, without their JIT compilers.
 func (d *deployment) pass(rate int, length time.Duration) (sample, error) {
 	before, errBefore := cpuOf(d.pids)
-	jitBefore, errJITBefore := compilerCPU(d.pids)
+	jitBefore, errJITBefore := probe.CompilerCPU(d.pids)
 	switchesBefore, errSwitchesBefore := switchesOf(d.pids)
 	s, messages, err := d.client.run(d.addr, cmp.Or(d.topic, officialTopic), rate, length)
 	switches, errSwitches := switchesOf(d.pids)
 	s.messages, s.switches = messages, float64(switches-switchesBefore)/float64(messages)
 	after, errAfter := cpuWhenIdle(d.pids)
-	jitAfter, errJITAfter := compilerCPU(d.pids)
+	jitAfter, errJITAfter := probe.CompilerCPU(d.pids)
 	s.cpu = us(after-before-(jitAfter-jitBefore)) / float64(messages)
 	if err := errors.Join(err, errBefore, errAfter, errJITBefore, errJITAfter, errSwitchesBefore, errSwitches); err != nil {
 		return s, fmt.Errorf("%s: %w", d.name, err)
@@ -126,13 +127,13 @@ func (c *comparison) warmOfficial(d *deployment, rate int) error {
 	pids := append([]int{d.client.cmd.Process.Pid}, d.pids...)
 	for began := time.Now(); ; {
 		round := time.Now()
-		before, errBefore := compilerCPU(pids)
+		before, errBefore := probe.CompilerCPU(pids)
 		_, errFast := d.pass(0, 2*time.Second)
 		if err := errors.Join(errBefore, errFast); err != nil {
 			return err
 		}
 		_, errPaced := d.pass(rate, time.Second)
-		after, errAfter := compilerCPU(pids)
+		after, errAfter := probe.CompilerCPU(pids)
 		if err := errors.Join(errPaced, errAfter); err != nil {
 			return err
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/test/process"
 )
 
-// steadyJVM keeps heap page faults out of the passes, and compiler threads alive for compilerCPU.
+// steadyJVM keeps heap page faults out of the passes, and compiler threads alive for probe.CompilerCPU.
 var steadyJVM = []string{"-XX:+AlwaysPreTouch", "-XX:-UseDynamicNumberOfCompilerThreads"}
 
 // rocketMQ is a NameServer and one replica group.

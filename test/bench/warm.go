@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/quorate/quorate/test/bench/probe"
 	"github.com/quorate/quorate/test/bench/results"
 )
 
@@ -26,9 +26,9 @@ func (c *comparison) warm(ctx context.Context, s system, wanted []workload) (res
 	var rates, compiling []float64
 	for began := time.Now(); ; {
 		totalBefore, errFirst := cpuOf(s.PIDs())
-		before, errBefore := compilerCPU(s.PIDs())
+		before, errBefore := probe.CompilerCPU(s.PIDs())
 		rate, err := warmRound(ctx, s, wanted, time.Second)
-		after, errAfter := compilerCPU(s.PIDs())
+		after, errAfter := probe.CompilerCPU(s.PIDs())
 		totalAfter, errLast := cpuOf(s.PIDs())
 		if err := errors.Join(err, errFirst, errBefore, errAfter, errLast); err != nil {
 			return results.WarmUp{}, err
@@ -73,19 +73,4 @@ func warmRound(ctx context.Context, s system, wanted []workload, d time.Duration
 		logs, count = logs+math.Log1p(got.rate), count+1
 	}
 	return math.Exp(logs / count), nil
-}
-
-// compilerCPU sums the CPU time of HotSpot's compiler threads.
-func compilerCPU(pids []int) (sum time.Duration, err error) {
-	err = eachThread(pids, "stat", func(stat string) error {
-		_, rest, isCompiler := strings.Cut(stat, " CompilerThre) ")
-		if !isCompiler {
-			return nil
-		}
-		var user, kernel int64 // in ticks of 10 ms
-		_, err := fmt.Sscan(strings.Join(strings.Fields(rest)[11:], " "), &user, &kernel)
-		sum += time.Duration(user+kernel) * 10 * time.Millisecond
-		return err
-	})
-	return sum, err
 }

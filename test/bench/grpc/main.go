@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/bench"
+	"github.com/quorate/quorate/test/bench/probe"
 	"github.com/quorate/quorate/test/process"
 )
 
@@ -90,15 +91,16 @@ func (s *server) pass(ctx context.Context, count int64) error {
 }
 
 func (s *server) measure(into *[]float64, count int64, load func() (bench.Result, error)) error {
-	before := compilerCPU(s.PID())
+	before, errBefore := probe.CompilerCPU([]int{s.PID()})
 	r, err := load()
-	if err != nil {
+	after, errAfter := probe.CompilerCPU([]int{s.PID()})
+	if err := errors.Join(errBefore, err, errAfter); err != nil {
 		return err
 	}
 	if r.Messages < count || r.Target == nil {
 		return fmt.Errorf("%s handled %d of %d messages: %v", r.Kind, r.Messages, count, r.Errors)
 	}
-	cpu := r.Target.CPU - float64((compilerCPU(s.PID())-before).Microseconds())/float64(r.Messages)
+	cpu := r.Target.CPU - float64((after-before).Microseconds())/float64(r.Messages)
 	*into, s.memory = append(*into, cpu), append(s.memory, float64(r.Target.AnonymousRSS)/1e6)
 	fmt.Printf("%s: %s %d: %.0f msg/s, %.0f µs, %d MB\n", s.Name(), r.Kind, r.Messages, r.Rate, cpu, r.Target.AnonymousRSS/1e6)
 	return nil

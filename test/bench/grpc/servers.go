@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -95,21 +94,4 @@ func (l *lab) stop() {
 	for _, p := range l.processes {
 		p.Kill()
 	}
-}
-
-// compilerCPU is the time that a JVM's JIT threads have used, which a long-running server no longer spends.
-func compilerCPU(pid int) (total time.Duration) {
-	const tick, utime, stime = 10 * time.Millisecond, 11, 12 // fields after the thread's name in proc_pid_stat(5)
-
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid)) // the pattern is valid
-	for _, path := range threads {
-		stat, _ := os.ReadFile(path) // a thread that has ended is no compiler thread
-		_, rest, _ := strings.Cut(string(stat), " CompilerThre)")
-		for i, field := range strings.Fields(rest) {
-			if n, err := strconv.Atoi(field); err == nil && (i == utime || i == stime) {
-				total += time.Duration(n) * tick
-			}
-		}
-	}
-	return total
 }
