@@ -59,20 +59,20 @@ func (b *Broker) startsWithLoss() bool { return b.recoveredShort() || b.offsets.
 // lowerOffsetsToEnds reports whether it has lowered any. It leaves out the expired queues of known topics, whose ends are raised to their
 // consumers instead. An unknown topic may be created by the next send.
 //
-// Such an offset can also mean that RocketMQ or an old release has numbered an expired queue from 0 again. The group has then consumed
-// none of its messages. That is assumed unless the offsets were checked before, and a tail may have been lost since that is
-// no longer than the rest of the queue.
+// The end is right only if the queue has received no message since the offset was stored. RocketMQ and old releases continue a queue that has
+// lost its tail, and number an expired one from 0 again, without correcting any offset. Unchecked offsets therefore restart their queue. So do
+// checked ones in a queue that may be renumbered, unless a tail may be lost that is no longer than the rest of the queue.
 func (b *Broker) lowerOffsetsToEnds(tailLost bool) (lowered bool) {
-	beyond, explained := b.offsetsBeyondEnds(), tailLost && b.offsets.Checked()
+	beyond, checked := b.offsetsBeyondEnds(), b.offsets.Checked()
 	for queue, groups := range beyond {
 		end, highest := b.store.NextOffset(queue), slices.Max(slices.Collect(maps.Values(groups)))
 		first, _ := b.store.QueueBounds(queue.Topic, queue.ID)
-		renumbered := first == 0 && b.store.Begin() > 0 && (!explained || highest-end > end)
+		renumbered := first == 0 && b.store.Begin() > 0 && (!tailLost || highest-end > end)
 		for consumers, offset := range groups {
 			logger := b.component("offset").With("consumer_group", consumers, "topic", queue.Topic, "queue", queue.ID, "offset", offset, "end", end)
-			if renumbered {
-				logger.Warn("lowering a consumer offset to 0, because its queue may have been numbered again after its messages expired")
-				b.offsets.Commit(consumers, queue.Topic, queue.ID, 0)
+			if !checked || renumbered {
+				logger.Warn("lowering a consumer offset to 0, because other messages may have replaced those that the group has consumed")
+				b.offsets.Restart(consumers, queue.Topic, queue.ID)
 			} else {
 				logger.Warn("lowering a consumer offset to the end of its queue, which has lost its last messages")
 				b.offsets.Cut(queue.Topic, queue.ID, end)
@@ -109,6 +109,19 @@ func (b *Broker) lowerCopiedOffsets(tailLost bool) {
 	if b.lowerOffsetsToEnds(tailLost) {
 		b.logUnlowered(b.offsets.Persist())
 	}
+}
+
+// BeginEpoch makes a replica lower its unchecked offsets where the new master has lowered its own. A copy of the master's could come
+// too late: once the queues have grown, a promotion no longer finds those offsets beyond the ends.
+func (l followedLog) BeginEpoch(e ha.EpochEntry) error {
+	if b := l.broker; !b.offsets.Checked() && l.Appended().Load() > 0 {
+		err := l.Store.ReadyToAppend() // a replica does not count the offsets of the records that it receives
+		if err == nil && b.lowerOffsetsToEnds(false) {
+			err = b.offsets.Persist()
+		}
+		b.logUnlowered(err)
+	}
+	return l.Store.BeginEpoch(e)
 }
 
 // logUnlowered only logs, because a full disk must not prevent a start or a promotion.

@@ -72,6 +72,9 @@ func (t *Table) adoptOffset(group, topic string, id int32, offset int64, onlyAhe
 		t.set(group, topic, id, offset)
 	case offset < have || t.PendingReset(group, topic, id): // the replica may have missed the reset
 	default:
+		if end, ok := t.storedEnd(group, topic, id); ok { // the replica may still have an offset that this master has lowered
+			offset = min(offset, end)
+		}
 		t.MergeMax(group, topic, id, offset)
 	}
 }

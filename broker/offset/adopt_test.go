@@ -50,3 +50,11 @@ func TestReplicaIsCheckedOnlyIfItsMasterIs(t *testing.T) {
 		require.Equal(t, step.want, replica.Checked(), "step %d", i)
 	}
 }
+
+func TestOffsetsTakenBackStopAtAPendingRewind(t *testing.T) {
+	table, _ := newTable(t)
+	table.Restart("g", "T", 0)
+	_, err := table.Adopt([]byte(`{"offsetTable":{"T@g":{0:22,1:22}}}`), true)
+	require.NoError(t, err)
+	require.Equal(t, map[int32]int64{0: 0, 1: 22}, table.Offsets("g", "T"))
+}

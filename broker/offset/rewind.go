@@ -55,7 +55,7 @@ func (t *Table) MarkCopied() {
 }
 
 // Checked reports whether the offsets come from a master that has lowered those beyond the ends of their queues. RocketMQ and releases
-// up to 0.3 neither do that nor keep the mark, so their offsets may refer to a queue that has been renumbered since.
+// up to 0.3 do not, and drop the mark when they write the file. Their offsets may refer to messages that others have replaced since.
 func (t *Table) Checked() bool { return t.checked.Load() }
 
 // SetChecked sets what Checked reports.
@@ -104,6 +104,19 @@ func (t *Table) ExpectRewind(group, topic string, queueID int32, end int64) {
 	t.rewinds[key] = end
 	t.rewinding.Store(true)
 	t.changes.Add(1)
+}
+
+// Restart returns a group to offset 0 of a queue, also if a consumer still runs with a later position, or a reset to one is pending.
+func (t *Table) Restart(group, topic string, queueID int32) {
+	t.ExpectRewind(group, topic, queueID, 0)
+	t.lasting.Store(true)
+	t.mu.Lock()
+	delete(t.resets, resetKey{group, topic, queueID})
+	t.mu.Unlock()
+	if group == names.ResentGroup {
+		t.resent.truncate(topic, queueID, 0)
+	}
+	t.set(group, topic, queueID, 0)
 }
 
 // PendingRewind returns the remembered end of a queue, if the group has not pulled from there yet.

@@ -562,3 +562,71 @@ func TestOffsetBeyondAYoungQueueRestartsItOnlyIfNoLostTailExplainsIt(t *testing.
 		})
 	}
 }
+
+func TestUncheckedOffsetBeyondTheEndRestartsItsQueue(t *testing.T) {
+	for name, c := range map[string]struct {
+		expired  int
+		more     string
+		position int64 // of a running consumer
+	}{
+		"running consumer":      {position: 22},
+		"expired first entries": {expired: 5, position: 22},
+		"pending reset":         {more: `,"pendingResets":{"T@cg":{"0":22}}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			endsRun(t, endsAlone, func(g *endsGroup) {
+				if c.expired > 0 {
+					g.send(c.expired)
+					g.expire()
+				}
+				g.send(20 - c.expired)
+				g.Stop(0)
+				g.writeOffsets(0, `{"offsetTable":{"T@cg":{0:22}}`+c.more+`}`)
+				g.Start(0)
+				g.send(15)
+				time.Sleep(time.Hour) // fake time
+				g.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T", CommitOffset: c.position}, nil)
+				require.Equal(g, 35-c.expired, g.pull(0, c.position))
+			})
+		})
+	}
+}
+
+// startPairUnchecked leaves the replica running, and the master stopped. Both have the unchecked offset 22 in a queue of 20 messages.
+func (g *endsGroup) startPairUnchecked() {
+	g.Helper()
+	g.send(20)
+	g.AwaitOffsetSync(1)
+	for id := range g.Nodes {
+		g.Stop(id)
+	}
+	g.writeOffsets(1, `{"offsetTable":{"T@cg":{0:22}},"copiedFromMaster":true}`)
+	g.writeOffsets(0, `{"offsetTable":{"T@cg":{0:22}}}`)
+	g.Start(1)
+}
+
+func (g *endsGroup) offset(id int) string {
+	return g.Ask(id, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T"}, nil).Ext.Get("offset")
+}
+
+func TestReturningMasterDoesNotTakeBackAnOffsetThatItLowered(t *testing.T) {
+	endsRun(t, func(rig *cluster.Cluster) *cluster.Group { return rig.ActingGroup("g", 2, endsKeys(nil)) }, func(g *endsGroup) {
+		g.startPairUnchecked()
+		g.AwaitActing(1, true)
+		g.Start(0)
+		g.AwaitActing(1, false)
+		g.AwaitOffsetSync(1)
+		require.Equal(g, []string{"0", "0"}, []string{g.offset(0), g.offset(1)})
+	})
+}
+
+func TestReplicaLowersUncheckedOffsetsBeforeANewEpoch(t *testing.T) {
+	endsRun(t, endsStatic, func(g *endsGroup) {
+		g.startPairUnchecked()
+		g.Start(0)
+		cluster.Wait(g, func() bool { return g.SendTo(0, "T", "x", "").Code == int32(protocol.Success) })
+		g.dispatched()
+		require.Contains(g, g.Nodes[1].Log(), "lowering a consumer offset to 0")
+		require.Equal(g, "0", g.offset(1))
+	})
+}
