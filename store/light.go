@@ -162,29 +162,41 @@ func (s *Store) runLight(ctx context.Context) {
 			}
 		case <-s.light.Damaged():
 			s.logger.Error("LMQ index is corrupt; rebuilding it from the CommitLog, and consumers wait until then")
-			if err := s.rebuildLight(); err != nil {
-				s.fail("rebuild the LMQ index", err)
-			}
+			_ = s.rebuildLight() // it reports its error, and the next read of the damage repeats it
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
+// rebuildLight leaves the index as it was if the disk is full, so it can be repeated. Any other error ends all writes.
 func (s *Store) rebuildLight() error {
+	const op = "rebuild the LMQ index"
 	s.checkpointMu.Lock()
 	defer s.checkpointMu.Unlock()
 	s.dispatchMu.Lock()
 	defer s.dispatchMu.Unlock()
-	if err := s.cutLight(0); err != nil {
-		return err
+	cutErr := s.cutLight(0)
+	if cutErr != nil && !roomLacking(cutErr) {
+		s.fail(op, cutErr)
+		return cutErr
 	}
 	select {
 	case <-s.light.Damaged(): // of the files that are gone
 	default:
 	}
-	return s.recountLight()
+	if err := s.recountLight(); err != nil {
+		s.fail(op, err)
+		return err
+	}
+	if cutErr != nil {
+		s.storageError(op, cutErr)
+	}
+	return cutErr
 }
+
+// roomLacking reports whether a write has failed only because the disk is full.
+func roomLacking(err error) bool { return oserr.DiskFull(err) && !errors.Is(err, vfs.ErrSyncFailed) }
 
 // cutLight takes the records from an offset on out of the index, and dispatches those again that went with them. recountLight must
 // follow. checkpointMu and dispatchMu are held.
@@ -207,7 +219,7 @@ func (s *Store) replayLight(from, to int64) error {
 			return nil
 		}
 		err := s.spillLight(r.PhysicalOffset + int64(r.Size))
-		if full = oserr.DiskFull(err) && !errors.Is(err, vfs.ErrSyncFailed); !full {
+		if full = roomLacking(err); !full {
 			return err
 		}
 		s.logger.Warn("disk is full; the LMQ index stays in memory until retention frees space", slog.Any("error", err))

@@ -233,6 +233,33 @@ func TestRefillCompletesAReplicaThatStartedLate(t *testing.T) {
 	}
 }
 
+func TestRefillFinishesAfterAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, w := newWholeCopy(t)
+		k := refillConfig(t)
+		s := run(t, k.cfg)
+		copyLog(t, w.running, s)
+		k.fsys.SetUsage(vfs.Usage{Total: 100 << 20, Free: 13 << 20})
+		require.NoError(t, s.DeleteExpired()) // saves the LMQ index
+		k.fsys.SetUsage(vfs.Usage{Total: 100 << 20, Free: 50 << 20})
+		require.Positive(t, s.Begin())
+		for s.Begin() > 0 {
+			require.NoError(t, s.Refill(t.Context(), w))
+		}
+
+		k.fsys.Fill()
+		require.ErrorContains(t, s.FinishRefill(), "truncate the LMQ index")
+		require.NoError(t, s.WriteFailed())
+		require.True(t, s.AwaitsRefill())
+
+		k.fsys.SetCapacity(1 << 30)
+		appendOne(t, w.Store, lightMessage("Parent", "later", refillLMQ))
+		copyLog(t, w.running, s)
+		refillAll(t, s, w)
+		require.Equal(t, bodies(t, w.Store, refillLMQ), bodies(t, s.Store, refillLMQ))
+	})
+}
+
 func TestRefillSurvivesACrashAtAnyPoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		at, w := newWholeCopy(t)

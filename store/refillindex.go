@@ -98,7 +98,6 @@ func (s *Store) finishLight() error {
 	}
 	s.logger.Info("rebuilding the LMQ index for refilled CommitLog files; consumers wait until then")
 	if err := s.rebuildLight(); err != nil {
-		s.fail("rebuild the LMQ index", err)
 		return err
 	}
 	if err := s.clearStale(staleLightName); err != nil {
