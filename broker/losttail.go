@@ -76,6 +76,7 @@ func (b *Broker) lowerOffsetsToEnds(tailLost bool) (lowered bool) {
 			} else {
 				logger.Warn("lowering a consumer offset to the end of its queue, which has lost its last messages")
 				b.offsets.Cut(queue.Topic, queue.ID, end)
+				b.offsets.ExpectRewind(consumers, queue.Topic, queue.ID, end)
 			}
 		}
 	}
@@ -103,7 +104,7 @@ func (b *Broker) offsetsBeyondEnds() map[consumequeue.Key]map[string]int64 {
 	return beyond
 }
 
-// lowerCopiedOffsets precedes an elected master's first append, because its offsets may be copies of a RocketMQ master's.
+// lowerCopiedOffsets precedes the first record of an epoch, because the offsets may be copies of a RocketMQ master's.
 func (b *Broker) lowerCopiedOffsets(tailLost bool) {
 	b.logUnlowered(b.light.LowerOffsets())
 	if b.lowerOffsetsToEnds(tailLost) {
@@ -111,15 +112,14 @@ func (b *Broker) lowerCopiedOffsets(tailLost bool) {
 	}
 }
 
-// BeginEpoch makes a replica lower its unchecked offsets where the new master has lowered its own. A copy of the master's could come
-// too late: once the queues have grown, a promotion no longer finds those offsets beyond the ends.
+// BeginEpoch makes a replica lower its offsets where the new master has lowered its own. A copy of the master's could come too late:
+// once the queues have grown, a promotion no longer finds those offsets beyond the ends. A master has nothing left to lower here.
 func (l followedLog) BeginEpoch(e ha.EpochEntry) error {
-	if b := l.broker; !b.offsets.Checked() && l.Appended().Load() > 0 {
+	if b := l.broker; l.Appended().Load() > 0 && (!b.offsets.Checked() || len(b.offsetsBeyondEnds()) > 0) {
 		err := l.Store.ReadyToAppend() // a replica does not count the offsets of the records that it receives
-		if err == nil && b.lowerOffsetsToEnds(false) {
-			err = b.offsets.Persist()
+		if b.logUnlowered(err); err == nil {
+			b.lowerCopiedOffsets(false)
 		}
-		b.logUnlowered(err)
 	}
 	return l.Store.BeginEpoch(e)
 }

@@ -294,7 +294,7 @@ func TestImportedOffsetBeyondTheEndSkipsNothing(t *testing.T) {
 			n.restart()
 			offset, err := strconv.ParseInt(n.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: "%LMQ%g", Topic: queue}, nil).Ext.Get("offset"), 10, 64)
 			require.NoError(t, err)
-			require.LessOrEqual(t, offset, end, "the group receives every new message")
+			require.LessOrEqual(t, offset, int64(0), "the group receives every message")
 		})
 	}
 }

@@ -58,3 +58,11 @@ func TestOffsetsTakenBackStopAtAPendingRewind(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, map[int32]int64{0: 0, 1: 22}, table.Offsets("g", "T"))
 }
+
+func TestRestartOfTheResendOffsetLeavesNoRewind(t *testing.T) {
+	table, _ := newTable(t)
+	table.Set(names.ResentGroup, "%DLQ%g", 0, 9)
+	table.Restart(names.ResentGroup, "%DLQ%g", 0)
+	require.Zero(t, table.Query(names.ResentGroup, "%DLQ%g", 0))
+	require.False(t, table.RewindsLast())
+}

@@ -89,7 +89,7 @@ func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool
 	}
 }
 
-// ExpectRewind remembers an end for one group, unless it has a lower one. It follows ExpectRewinds.
+// ExpectRewind remembers an end for one group, unless it has a lower one. A later ExpectRewinds keeps it.
 func (t *Table) ExpectRewind(group, topic string, queueID int32, end int64) {
 	t.expireRewinds()
 	t.mu.Lock()
@@ -108,14 +108,15 @@ func (t *Table) ExpectRewind(group, topic string, queueID int32, end int64) {
 
 // Restart returns a group to offset 0 of a queue, also if a consumer still runs with a later position, or a reset to one is pending.
 func (t *Table) Restart(group, topic string, queueID int32) {
-	t.ExpectRewind(group, topic, queueID, 0)
-	t.lasting.Store(true)
+	if group == names.ResentGroup { // no pull would end its rewind
+		t.resent.truncate(topic, queueID, 0)
+	} else {
+		t.ExpectRewind(group, topic, queueID, 0)
+		t.lasting.Store(true)
+	}
 	t.mu.Lock()
 	delete(t.resets, resetKey{group, topic, queueID})
 	t.mu.Unlock()
-	if group == names.ResentGroup {
-		t.resent.truncate(topic, queueID, 0)
-	}
 	t.set(group, topic, queueID, 0)
 }
 

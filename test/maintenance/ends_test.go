@@ -630,3 +630,17 @@ func TestReplicaLowersUncheckedOffsetsBeforeANewEpoch(t *testing.T) {
 		require.Equal(g, "0", g.offset(1))
 	})
 }
+
+func TestReplicaLowersACheckedOffsetBeforeANewEpoch(t *testing.T) {
+	endsRun(t, endsStatic, func(g *endsGroup) {
+		g.send(20)
+		g.commit(22)
+		g.AwaitOffsetSync(1)
+		g.Stop(0)
+		g.Start(0)
+		cluster.Wait(g, func() bool { return g.SendTo(0, "Filler", "x", "").Code == int32(protocol.Success) })
+		g.send(15)
+		require.Contains(g, g.Nodes[1].Log(), "lowering a consumer offset to the end")
+		require.Equal(g, 15, g.pull(0, 22), "a running consumer returns to the former end")
+	})
+}

@@ -280,8 +280,8 @@ func (e *Engine) LowerOffsets() (failed error) {
 			"consumer_group", group, "topic", queue, "offset", committed, "end", end)
 		if _, _, lite := names.SplitLiteQueue(queue); lite { // the offset may be that of an expired lite topic of the same name
 			e.Offsets.Remove(group, queue)
-		} else { // without an offset, a pull consumer would start at the end
-			e.Offsets.Cut(queue, 0, end)
+		} else { // the queue may have grown since the loss, and without an offset, a pull consumer would start at the end
+			e.Offsets.Restart(group, queue, 0)
 		}
 	})
 	if lowered {
