@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/store/segment"
 )
 
 const (
@@ -60,8 +61,9 @@ func (c *census) add(file, size int64) {
 func (c *census) reservation(pending, fileSize int64) (r store.Reservation) {
 	var owed, largest int64 // the copies of a file that holds only timers are larger than the file
 	for i, f := range c.files {
-		if i > 0 {
-			owed = max(owed-(f.file-c.files[i-1].file)*fileSize, 0)
+		if i > 0 { // the copies' index entries take some of the freed space, and the rest returns to the log only in whole steps
+			freed := (f.file-c.files[i-1].file)*fileSize - min(segment.ZeroStep, fileSize)
+			owed = max(owed-freed, 0)
 		}
 		owed += f.bytes + f.records*markBytesMax
 		r.LogBytes, r.Records, largest = max(r.LogBytes, owed), max(r.Records, f.records), max(largest, f.largest)
