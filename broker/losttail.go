@@ -72,11 +72,11 @@ func (b *Broker) lowerOffsetsToEnds(tailLost bool) (lowered bool) {
 			logger := b.component("offset").With("consumer_group", consumers, "topic", queue.Topic, "queue", queue.ID, "offset", offset, "end", end)
 			if !checked || renumbered {
 				logger.Warn("lowering a consumer offset to 0, because other messages may have replaced those that the group has consumed")
-				b.offsets.Restart(consumers, queue.Topic, queue.ID)
+				b.offsets.ReturnTo(consumers, queue.Topic, queue.ID, 0)
 			} else {
 				logger.Warn("lowering a consumer offset to the end of its queue, which has lost its last messages")
 				b.offsets.Cut(queue.Topic, queue.ID, end)
-				b.offsets.ExpectRewind(consumers, queue.Topic, queue.ID, end)
+				b.offsets.ReturnTo(consumers, queue.Topic, queue.ID, end)
 			}
 		}
 	}
@@ -115,13 +115,19 @@ func (b *Broker) lowerCopiedOffsets(tailLost bool) {
 // BeginEpoch makes a replica lower its offsets where the new master has lowered its own. A copy of the master's could come too late:
 // once the queues have grown, a promotion no longer finds those offsets beyond the ends. A master has nothing left to lower here.
 func (l followedLog) BeginEpoch(e ha.EpochEntry) error {
-	if b := l.broker; l.Appended().Load() > 0 && (!b.offsets.Checked() || len(b.offsetsBeyondEnds()) > 0) {
+	if b := l.broker; l.Appended().Load() > 0 && b.offsetsInDoubt() {
 		err := l.Store.ReadyToAppend() // a replica does not count the offsets of the records that it receives
 		if b.logUnlowered(err); err == nil {
 			b.lowerCopiedOffsets(false)
 		}
 	}
 	return l.Store.BeginEpoch(e)
+}
+
+// offsetsInDoubt spares a replica the counting of its queues in an ordinary failover.
+func (b *Broker) offsetsInDoubt() bool {
+	lmqs := b.light != nil && b.light.OffsetsBeyondEnds() // a static master begins its epoch before it opens its LMQs
+	return lmqs || !b.offsets.Checked() || len(b.offsetsBeyondEnds()) > 0
 }
 
 // logUnlowered only logs, because a full disk must not prevent a start or a promotion.

@@ -53,16 +53,24 @@ func TestReplicaIsCheckedOnlyIfItsMasterIs(t *testing.T) {
 
 func TestOffsetsTakenBackStopAtAPendingRewind(t *testing.T) {
 	table, _ := newTable(t)
-	table.Restart("g", "T", 0)
+	table.ReturnTo("g", "T", 0, 0)
 	_, err := table.Adopt([]byte(`{"offsetTable":{"T@g":{0:22,1:22}}}`), true)
 	require.NoError(t, err)
 	require.Equal(t, map[int32]int64{0: 0, 1: 22}, table.Offsets("g", "T"))
 }
 
-func TestRestartOfTheResendOffsetLeavesNoRewind(t *testing.T) {
+func TestReturnOfTheResendOffsetLeavesNoRewind(t *testing.T) {
 	table, _ := newTable(t)
 	table.Set(names.ResentGroup, "%DLQ%g", 0, 9)
-	table.Restart(names.ResentGroup, "%DLQ%g", 0)
+	table.ReturnTo(names.ResentGroup, "%DLQ%g", 0, 0)
 	require.Zero(t, table.Query(names.ResentGroup, "%DLQ%g", 0))
 	require.False(t, table.RewindsLast())
+}
+
+func TestRewindOfAnExemptQueueOutlastsAnElection(t *testing.T) {
+	table, _ := newTable(t)
+	table.ReturnTo("lowered", "%LMQ%a", 0, 0)
+	table.Set("other", "%LMQ%a", 0, 3)
+	table.ExpectRewinds(func(string, int32) (int64, bool) { return 0, false })
+	require.Equal(t, map[string]map[int32]int64{"%LMQ%a@lowered": {0: 0}}, table.Content().PendingRewinds)
 }

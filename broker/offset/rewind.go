@@ -2,6 +2,7 @@ package offset
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -66,13 +67,16 @@ func (t *Table) SetChecked(checked bool) {
 }
 
 // ExpectRewinds remembers the end of every queue in which a group has an offset. end reports false for a queue that is exempt.
-// It must be called before the first append. An earlier end that a group has not pulled from stays.
+// It must be called before the first append. An earlier end that a group has not pulled from stays, also in an exempt queue.
 func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool)) {
+	const exempt = math.MaxInt64
 	ends := map[resetKey]int64{}
 	t.Each(func(group, topic string, id int32, _ int64) {
-		if at, ok := end(topic, id); ok {
-			ends[resetKey{group, topic, id}] = at
+		at, ok := end(topic, id)
+		if !ok {
+			at = exempt
 		}
+		ends[resetKey{group, topic, id}] = at
 	})
 	t.expireRewinds()
 	t.mu.Lock()
@@ -80,6 +84,8 @@ func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool
 	for key, at := range ends {
 		if earlier, ok := t.rewinds[key]; ok {
 			ends[key] = min(at, earlier)
+		} else if at == exempt {
+			delete(ends, key)
 		}
 	}
 	t.replaceRewinds(ends)
@@ -106,18 +112,20 @@ func (t *Table) ExpectRewind(group, topic string, queueID int32, end int64) {
 	t.changes.Add(1)
 }
 
-// Restart returns a group to offset 0 of a queue, also if a consumer still runs with a later position, or a reset to one is pending.
-func (t *Table) Restart(group, topic string, queueID int32) {
+// ReturnTo lowers a group's offset, also if a consumer still runs with a later position, or a reset to one is pending.
+func (t *Table) ReturnTo(group, topic string, queueID int32, offset int64) {
 	if group == names.ResentGroup { // no pull would end its rewind
-		t.resent.truncate(topic, queueID, 0)
+		t.resent.truncate(topic, queueID, offset)
 	} else {
-		t.ExpectRewind(group, topic, queueID, 0)
+		t.ExpectRewind(group, topic, queueID, offset)
 		t.lasting.Store(true)
 	}
 	t.mu.Lock()
-	delete(t.resets, resetKey{group, topic, queueID})
+	if key := (resetKey{group, topic, queueID}); t.resets[key] > offset {
+		delete(t.resets, key)
+	}
 	t.mu.Unlock()
-	t.set(group, topic, queueID, 0)
+	t.set(group, topic, queueID, offset)
 }
 
 // PendingRewind returns the remembered end of a queue, if the group has not pulled from there yet.

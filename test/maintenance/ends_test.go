@@ -641,6 +641,7 @@ func TestReplicaLowersACheckedOffsetBeforeANewEpoch(t *testing.T) {
 		cluster.Wait(g, func() bool { return g.SendTo(0, "Filler", "x", "").Code == int32(protocol.Success) })
 		g.send(15)
 		require.Contains(g, g.Nodes[1].Log(), "lowering a consumer offset to the end")
+		time.Sleep(time.Hour) // fake time
 		require.Equal(g, 15, g.pull(0, 22), "a running consumer returns to the former end")
 	})
 }

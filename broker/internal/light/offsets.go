@@ -262,31 +262,43 @@ func (e *Engine) eachInTable(visit func(group, queue string, committed int64, no
 // LowerOffsets corrects the offsets in the table of consumer offsets that lie beyond the end of their LMQ, and persists that. RocketMQ
 // keeps such an offset when a crash takes the end of its log. It must run before a master's first append, because the offset looks
 // valid once the queue has grown that far, and its group would then skip messages.
-func (e *Engine) LowerOffsets() (failed error) {
-	if !e.cfg.Enabled {
-		return nil
-	}
+func (e *Engine) LowerOffsets() error {
 	lowered := false
-	e.Offsets.Each(func(group, queue string, _ int32, committed int64) {
-		if !e.Serves(queue) {
-			return
-		}
-		end, err := e.index.NextOffset(queue)
-		if failed = cmp.Or(failed, err); err != nil || committed <= end {
-			return
-		}
+	failed := e.eachBeyondEnd(func(group, queue string, committed, end int64) {
 		lowered = true
 		e.Logger.Warn("correcting a consumer offset beyond the end of its LMQ; the group may receive messages again",
 			"consumer_group", group, "topic", queue, "offset", committed, "end", end)
 		if _, _, lite := names.SplitLiteQueue(queue); lite { // the offset may be that of an expired lite topic of the same name
 			e.Offsets.Remove(group, queue)
 		} else { // the queue may have grown since the loss, and without an offset, a pull consumer would start at the end
-			e.Offsets.Restart(group, queue, 0)
+			e.Offsets.ReturnTo(group, queue, 0, 0)
 		}
 	})
 	if lowered {
 		failed = errors.Join(failed, e.Offsets.Persist())
 	}
+	return failed
+}
+
+// OffsetsBeyondEnds reports whether LowerOffsets may have work to do.
+func (e *Engine) OffsetsBeyondEnds() (found bool) {
+	err := e.eachBeyondEnd(func(string, string, int64, int64) { found = true })
+	return found || err != nil
+}
+
+func (e *Engine) eachBeyondEnd(visit func(group, queue string, committed, end int64)) (failed error) {
+	if !e.cfg.Enabled {
+		return nil
+	}
+	e.Offsets.Each(func(group, queue string, _ int32, committed int64) {
+		if !e.Serves(queue) {
+			return
+		}
+		end, err := e.index.NextOffset(queue)
+		if failed = cmp.Or(failed, err); err == nil && committed > end {
+			visit(group, queue, committed, end)
+		}
+	})
 	return failed
 }
 
