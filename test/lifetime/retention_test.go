@@ -136,7 +136,7 @@ func (w *world) forceDeletion(r *rand.Rand) bool {
 	if !w.settle() || !w.fill(r.IntN(6), busyTopic, timers) || !w.fill(16, fillerTopic, nil) {
 		return false
 	}
-	time.Sleep(time.Second)
+	time.Sleep(2 * time.Second) // a replica dispatches the timers, and then reserves space for their copies within a second
 	for _, n := range w.members {
 		// A master that could free more than its replica would write ahead of it. The replica then rightly keeps its timers, and stays full.
 		require.NoError(w, vfs.RemoveTree(n.Disk, setAsideDir))
