@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"os/exec"
@@ -70,16 +69,12 @@ func startHosts(ctx context.Context, parent string, b build, subnet int, undo *c
 
 // awaitGroups returns once so many replica groups have a master. A topic that is created earlier would miss some of them.
 func (h *hosts) awaitGroups(ctx context.Context, want int) error {
-	for began := time.Now(); ; time.Sleep(time.Second / 4) {
-		out, err := process.Run(exec.CommandContext(ctx, h.binary, append([]string{"cluster", "groups", "-o", "json"}, h.connection()...)...))
-		up := strings.Count(string(out), `"up"`)
-		if up == want {
-			return nil
+	return awaitOutput(ctx, h.binary, append([]string{"cluster", "groups", "-o", "json"}, h.connection()...), func(out []byte) error {
+		if up := strings.Count(string(out), `"up"`); up != want {
+			return fmt.Errorf("%d of %d replica groups are up", up, want)
 		}
-		if ctx.Err() != nil || time.Since(began) > bootTimeout {
-			return errors.Join(fmt.Errorf("%d of %d replica groups are up", up, want), err)
-		}
-	}
+		return nil
+	})
 }
 
 // proxied is the cluster as clients use it through its proxies.

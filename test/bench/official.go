@@ -73,18 +73,19 @@ func startClient(ctx context.Context, parent, classPath, class string, options .
 func (c *javaClient) stop() error { return errors.Join(c.in.Close(), c.cmd.Wait()) }
 
 // run makes one pass at rate messages per second or, with 0, as fast as the consumers keep up. The sample has no CPU time.
-func (c *javaClient) run(addr, topic string, rate int, d time.Duration) (s sample, messages int64, err error) {
+func (c *javaClient) run(addr, topic string, rate int, d time.Duration) (s sample, err error) {
 	if _, err := fmt.Fprintln(c.in, addr, topic, rate, d.Milliseconds()); err != nil {
-		return s, 0, err
+		return s, err
 	}
 	for c.out.Scan() {
 		if line, ok := strings.CutPrefix(c.out.Text(), "result "); ok {
 			var took, p50, p99 time.Duration
-			_, err := fmt.Sscan(line, &messages, &took, &p50, &p99)
-			return sample{rate: float64(messages) / took.Seconds(), p50: us(p50), p99: us(p99)}, messages, err
+			_, err := fmt.Sscan(line, &s.messages, &took, &p50, &p99)
+			s.rate, s.p50, s.p99 = float64(s.messages)/took.Seconds(), us(p50), us(p99)
+			return s, err
 		}
 	}
-	return s, 0, errors.Join(errors.New("the Java client ended"), c.out.Err())
+	return s, errors.Join(errors.New("the Java client ended"), c.out.Err())
 }
 
 // deployment is a system under the load of its own Java client.
@@ -101,12 +102,12 @@ func (d *deployment) pass(rate int, length time.Duration) (sample, error) {
 	before, errBefore := cpuOf(d.pids)
 	jitBefore, errJITBefore := probe.CompilerCPU(d.pids)
 	switchesBefore, errSwitchesBefore := switchesOf(d.pids)
-	s, messages, err := d.client.run(d.addr, cmp.Or(d.topic, officialTopic), rate, length)
+	s, err := d.client.run(d.addr, cmp.Or(d.topic, officialTopic), rate, length)
 	switches, errSwitches := switchesOf(d.pids)
-	s.messages, s.switches = messages, float64(switches-switchesBefore)/float64(messages)
+	s.switches = float64(switches-switchesBefore) / float64(s.messages)
 	after, errAfter := cpuWhenIdle(d.pids)
 	jitAfter, errJITAfter := probe.CompilerCPU(d.pids)
-	s.cpu = us(after-before-(jitAfter-jitBefore)) / float64(messages)
+	s.cpu = us(after-before-(jitAfter-jitBefore)) / float64(s.messages)
 	if err := errors.Join(err, errBefore, errAfter, errJITBefore, errJITAfter, errSwitchesBefore, errSwitches); err != nil {
 		return s, fmt.Errorf("%s: %w", d.name, err)
 	}
@@ -193,8 +194,16 @@ func (c *comparison) withCleanup(f func(dir string, undo *cleanup) error) error 
 
 // command repeats a quorate command until it succeeds, since servers that have just started refuse it.
 func command(ctx context.Context, binary string, args ...string) error {
+	return awaitOutput(ctx, binary, args, func([]byte) error { return nil })
+}
+
+// awaitOutput is command, which also repeats until check accepts the output.
+func awaitOutput(ctx context.Context, binary string, args []string, check func(out []byte) error) error {
 	for began := time.Now(); ; time.Sleep(time.Second / 4) {
-		_, err := process.Run(exec.CommandContext(ctx, binary, args...))
+		out, err := process.Run(exec.CommandContext(ctx, binary, args...))
+		if err == nil {
+			err = check(out)
+		}
 		if err == nil || ctx.Err() != nil || time.Since(began) > bootTimeout {
 			return err
 		}

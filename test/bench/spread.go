@@ -5,13 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/test/javapeer"
-	"github.com/quorate/quorate/test/process"
 )
 
 // spreadGroups compares the busiest host of a cluster that has three replica groups with that of a cluster that has one.
@@ -71,28 +69,31 @@ func (h *hosts) spreadMasters(ctx context.Context) error {
 	if err := command(ctx, h.binary, append([]string{"cluster", "config", "set", "masterBalanceDelayMillis=1000"}, h.connection()...)...); err != nil {
 		return err
 	}
-	for began := time.Now(); ; time.Sleep(time.Second) {
-		out, err := process.Run(exec.CommandContext(ctx, h.binary, append([]string{"topic", "route", officialTopic, "-o", "json"}, h.connection()...)...))
-		var route []struct {
-			ID      int    `json:"id"`
-			Address string `json:"address"`
-		}
-		if err == nil {
-			err = json.Unmarshal(out, &route)
-		}
-		withMaster := map[string]bool{}
-		for _, broker := range route {
-			if host, _, _ := strings.Cut(broker.Address, ":"); broker.ID == 0 {
-				withMaster[host] = true
-			}
-		}
-		if len(withMaster) == len(h.pids["broker"])/len(h.ips) {
-			return command(ctx, h.binary, append([]string{"cluster", "health"}, h.connection()...)...)
-		}
-		if ctx.Err() != nil || time.Since(began) > bootTimeout {
-			return errors.Join(fmt.Errorf("the masters are not spread evenly: %s", out), err)
+	if err := awaitOutput(ctx, h.binary, append([]string{"topic", "route", officialTopic, "-o", "json"}, h.connection()...), h.checkSpread); err != nil {
+		return err
+	}
+	return command(ctx, h.binary, append([]string{"cluster", "health"}, h.connection()...)...)
+}
+
+// checkSpread accepts a topic's route if each master has a host of its own.
+func (h *hosts) checkSpread(out []byte) error {
+	var route []struct {
+		ID      int    `json:"id"`
+		Address string `json:"address"`
+	}
+	if err := json.Unmarshal(out, &route); err != nil {
+		return err
+	}
+	withMaster := map[string]bool{}
+	for _, broker := range route {
+		if host, _, _ := strings.Cut(broker.Address, ":"); broker.ID == 0 {
+			withMaster[host] = true
 		}
 	}
+	if len(withMaster) != len(h.pids["broker"])/len(h.ips) {
+		return fmt.Errorf("the masters are not spread evenly: %s", out)
+	}
+	return nil
 }
 
 // passByHost also returns each host's CPU time per message in µs, the highest first.
