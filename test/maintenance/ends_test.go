@@ -475,8 +475,7 @@ func TestEndsOfQueuesWithRecordsAreNeverRepairedButReported(t *testing.T) {
 		g.Stop(0)
 		g.Start(0)
 		require.EqualValues(g, 5, g.send(1))
-		offset := g.Ask(0, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T"}, nil).Ext.Get("offset")
-		require.Equal(g, "0", offset, "the queue may have been numbered again, so the group skips none of it")
+		require.Equal(g, "0", g.offset(0, "cg"), "the queue may have been numbered again, so the group skips none of it")
 	})
 }
 
@@ -537,15 +536,12 @@ func TestOffsetBeyondAYoungQueueRestartsItOnlyIfNoLostTailExplainsIt(t *testing.
 					node = 1
 					g.Kill(0)
 				}
-				offsetOf := func(consumers string) string {
-					return g.Ask(node, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: consumers, Topic: "T"}, nil).Ext.Get("offset")
-				}
 				g.OK(g.Ask(node, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T", CommitOffset: c.offset}, nil))
 				g.OK(g.Ask(node, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "near", Topic: "T", CommitOffset: 21}, nil))
 				if c.promoted {
 					g.Stop(1)
 					g.Start(1) // as a replica, it decides nothing
-					require.Equal(g, fmt.Sprint(c.offset), offsetOf("cg"))
+					require.Equal(g, fmt.Sprint(c.offset), g.offset(node, "cg"))
 					g.Stop(1)
 					if c.foreign {
 						g.writeOffsets(1, `{"offsetTable":{"T@cg":{0:22},"T@near":{0:21}},"copiedFromMaster":true}`)
@@ -557,7 +553,7 @@ func TestOffsetBeyondAYoungQueueRestartsItOnlyIfNoLostTailExplainsIt(t *testing.
 					g.Kill(0)
 					g.Start(0)
 				}
-				require.Equal(g, []string{c.want, c.want}, []string{offsetOf("cg"), offsetOf("near")})
+				require.Equal(g, []string{c.want, c.want}, []string{g.offset(node, "cg"), g.offset(node, "near")})
 			})
 		})
 	}
@@ -605,8 +601,8 @@ func (g *endsGroup) startPairUnchecked() {
 	g.Start(1)
 }
 
-func (g *endsGroup) offset(id int) string {
-	return g.Ask(id, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T"}, nil).Ext.Get("offset")
+func (g *endsGroup) offset(id int, consumers string) string {
+	return g.Ask(id, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: consumers, Topic: "T"}, nil).Ext.Get("offset")
 }
 
 func TestReturningMasterDoesNotTakeBackAnOffsetThatItLowered(t *testing.T) {
@@ -616,7 +612,7 @@ func TestReturningMasterDoesNotTakeBackAnOffsetThatItLowered(t *testing.T) {
 		g.Start(0)
 		g.AwaitActing(1, false)
 		g.AwaitOffsetSync(1)
-		require.Equal(g, []string{"0", "0"}, []string{g.offset(0), g.offset(1)})
+		require.Equal(g, []string{"0", "0"}, []string{g.offset(0, "cg"), g.offset(1, "cg")})
 	})
 }
 
@@ -627,7 +623,7 @@ func TestReplicaLowersUncheckedOffsetsBeforeANewEpoch(t *testing.T) {
 		cluster.Wait(g, func() bool { return g.SendTo(0, "T", "x", "").Code == int32(protocol.Success) })
 		g.dispatched()
 		require.Contains(g, g.Nodes[1].Log(), "lowering a consumer offset to 0")
-		require.Equal(g, "0", g.offset(1))
+		require.Equal(g, "0", g.offset(1, "cg"))
 	})
 }
 
