@@ -441,7 +441,6 @@ export const zh = {
   'The client did not report its queues, so the default allocation is assumed.':
     '客户端未上报其队列，此处按默认分配策略推断。',
   'The console server is unreachable.': '无法连接控制台服务。',
-  'The group had no master': '副本组没有主节点',
   'The group has no offsets yet': '该组还没有消费位点',
   'The group is at offset {0}, and the queue ends at {1}.': '该组当前位点为 {0}，队列最大位点为 {1}。',
   'The level applies until the broker restarts.': '该级别在 Broker 重启前有效。',
@@ -451,6 +450,7 @@ export const zh = {
   'The master stopped responding': '主节点失去响应',
   'The master’s disk was unhealthy': '主节点磁盘异常',
   'The remaining rules of {0} then decide about this resource.': '此后由 {0} 的其余规则决定对该资源的访问。',
+  'The replica group had no master': '副本组没有主节点',
   'The request failed': '请求失败',
   'The settings differ between replica groups': '各副本组的设置不一致',
   Theme: '外观',

@@ -17,7 +17,7 @@ export const CAUSES: Record<Switchover['cause'], readonly [Phrase, Tone]> = {
   lost: ['The master stopped responding', 'warn'],
   unhealthy: ['The master’s disk was unhealthy', 'warn'],
   operator: ['Requested by an operator', 'info'],
-  requested: ['The group had no master', 'warn'],
+  requested: ['The replica group had no master', 'warn'],
   other: ['Cause not recorded', 'plain'],
 };
 

@@ -72,9 +72,10 @@ export function Retirements({ finished }: { finished?: boolean }) {
 
 function nextStep({ state, broker, waits }: Retirement): string {
   if (state === 'retired') return t('Its brokers can be stopped.');
-  if (state === 'drained') return t('Producers avoid it until you run: {0}', `quorate node drain ${broker} --undo`);
+  if (state === 'drained')
+    return t('Producers avoid it until you run: {0}', `quorate cluster stop-writes ${broker} --undo`);
   if (state === 'open' || waits.length > 0) return t('Wait for the items below.');
-  return t('Nothing is left to wait for. Finish with: {0}', `quorate node retire ${broker}`);
+  return t('Nothing is left to wait for. Finish with: {0}', `quorate cluster retire ${broker}`);
 }
 
 function Waits({ title, rows }: { title: Phrase; rows: Wait[] }) {
