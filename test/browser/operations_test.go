@@ -16,6 +16,7 @@ func TestOperations(t *testing.T) {
 	p.awaitInSync(p, 3)
 	p.createTopic(p, "orders", 2)
 	p.task(t, "switchover", switchover)
+	p.task(t, "versions", versions)
 	p.task(t, "consumer group", consumerGroup)
 	p.task(t, "resent marks", resentMarks)
 	p.task(t, "recall", recallTimer)
@@ -57,6 +58,16 @@ func switchover(p page) {
 	p.click("Show the steps of switchovers")
 	p.sees("table[aria-label=Events] tr", "Became master|Joined the SyncStateSet")
 	p.reviewInChinese("ha-standalone", "tr", `主从切换 #\d 计划内切换`)
+}
+
+func versions(p page) {
+	p.visit("/nodes")
+	for _, kind := range []string{"broker-a", "Controller", "NameServer"} {
+		p.sees("table[aria-label=Nodes] tr", "^"+kind+` .* Quorate \S+`)
+	}
+	p.amend("/nodes", `{ total: 1, items: [{ kind: "proxy", name: "", id: 0, address: "127.0.0.1:1", state: "up", term: 0, version: "", zone: "",
+		drainable: false, diskRatio: null, lagBytes: null }] }`)
+	p.sees("tr", `^Proxy Up 127\.0\.0\.1:1 Unknown$`)
 }
 
 func consumerGroup(p page) {

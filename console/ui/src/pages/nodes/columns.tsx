@@ -46,10 +46,12 @@ export const NODE_COLUMNS: Column<Node>[] = [
   [
     'Version',
     (n) =>
-      n.version && (
+      n.version ? (
         <span className="short" title={n.version}>
           {n.version}
         </span>
+      ) : (
+        <span className="muted">{t('Unknown')}</span>
       ),
   ],
   ['Epoch / term', (n) => n.term || null, 'number'],
