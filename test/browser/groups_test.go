@@ -37,6 +37,14 @@ func offsetReset(p page) {
 	}
 	p.visit("/groups/reports")
 	p.click("Reset offsets")
+	p.sees("p", "^Choose the new offset")
+	p.counts("[aria-pressed=true]", 0)
+	p.sees("button:disabled", "^Reset offsets$")
+	p.review("group-reset-open")
+	p.fill("Queue", "broker-a / 0")
+	p.click("Offset")
+	p.fill("Queue", "") // an offset needs a queue, and no other target takes its place
+	p.sees("p", "^Choose the new offset")
 	p.click("Earliest")
 	p.sees(".stats", "skipped 0 Messages repeated 32$")
 	p.click("Point in time")

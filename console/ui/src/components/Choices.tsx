@@ -5,12 +5,12 @@ import { setParams, useChoice } from '../lib/location';
 interface Props<K extends string> {
   label: Phrase;
   options: Record<K, Phrase>;
-  value: K;
+  value: K | undefined;
   onChange: (value: K) => void;
   className?: string;
 }
 
-/** A row of buttons of which one is selected. */
+/** A row of buttons of which at most one is selected. */
 export function Choices<K extends string>({ label, options, value, onChange, className = 'choices' }: Props<K>) {
   return (
     <div className={className} role="group" aria-label={t(label)}>

@@ -87,6 +87,7 @@ export const zh = {
   'Check your input': '请检查输入',
   Checks: '回查次数',
   'Choose a topic': '请选择主题',
+  'Choose the new offset to see what would be skipped or repeated.': '请选择新位点，以预览将跳过或重复消费的消息。',
   Client: '客户端',
   Clients: '客户端',
   'Clients to refresh their routes': '客户端刷新路由',

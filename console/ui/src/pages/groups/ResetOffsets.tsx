@@ -12,7 +12,7 @@ import { Table } from '../../components/Table';
 import { t } from '../../i18n/translate';
 import { format } from '../../lib/format';
 
-const TARGETS = { latest: 'Latest', earliest: 'Earliest', time: 'Point in time' } as const;
+const TARGETS = { earliest: 'Earliest', time: 'Point in time', latest: 'Latest' } as const;
 const QUEUE_TARGETS = { ...TARGETS, offset: 'Offset' } as const;
 
 export function ResetOffsets({ detail }: { detail: Schemas['GroupDetail'] }) {
@@ -34,10 +34,11 @@ function ResetForm({ detail: { name: group, queues }, topics }: { detail: Schema
     .sort((a, b) => a.broker.localeCompare(b.broker) || a.queue - b.queue);
   const [chosen, setChosen] = useState('');
   const queue = choices.find((q) => queueName(q) === chosen);
-  const [wanted, setTo] = useState<keyof typeof QUEUE_TARGETS>('latest');
-  const to = wanted === 'offset' && !queue ? 'latest' : wanted;
+  // There is no default, because every target can skip or repeat a whole backlog.
+  const [wanted, setTo] = useState<keyof typeof QUEUE_TARGETS>();
+  const to = wanted === 'offset' && !queue ? undefined : wanted;
   const [offset, setOffset] = useState('');
-  const incomplete = to === 'offset' && offset === '';
+  const incomplete = !to || (to === 'offset' && offset === '');
   const [time, setTime] = useState(() => format.inputTime(Date.now()));
   const { data, error, isValidating } = useApi(
     '/groups/{group}/reset',
@@ -80,6 +81,7 @@ function ResetForm({ detail: { name: group, queues }, topics }: { detail: Schema
         value={to}
         onChange={setTo}
       />
+      {!to && <p className="muted">{t('Choose the new offset to see what would be skipped or repeated.')}</p>}
       {to === 'offset' && queue && (
         <>
           <Input
