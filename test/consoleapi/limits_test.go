@@ -3,11 +3,14 @@ package consoleapi
 import (
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/protocol"
 )
 
 func TestQuotasAreSetCountedAndDeleted(t *testing.T) {
@@ -39,4 +42,28 @@ func TestRetirementNamesWhatItWaitsFor(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, a.ApplyScale(t.Context(), plan))
 	v.await("GET /retirements", `"state":"retiring","since":\d+,"paused":\["orders"\],"waits":\[.*"kind":"timers"`)
+}
+
+func TestRetiredReplicaGroupIsNotReportedAsUnreachable(t *testing.T) {
+	t.Parallel()
+	n := startBrokers(t, nil, "a")
+	retired := startNodes(t, embed.Config{Brokers: []embed.Broker{{Name: "retired", Memory: true, NameServers: n.NameServers()}}})
+	stopped := startNodes(t, embed.Config{Brokers: []embed.Broker{{Name: "stopped", Memory: true, NameServers: n.NameServers()}}})
+	v, a := startConsole(t, n, console.ServerConfig{}), adminOf(t, n)
+	v.await("GET /topics?kind=system", `"name":"retired".*"name":"stopped"`)
+	plan, err := a.PlanRetire(t.Context(), "retired", admin.ScaleOptions{})
+	require.NoError(t, err)
+	require.NoError(t, a.ApplyScale(t.Context(), plan))
+	require.Eventually(t, func() bool {
+		r, err := a.FinishRetirement(t.Context(), "retired")
+		return err == nil && r.State == protocol.ScalingRetired
+	}, time.Minute, 50*time.Millisecond)
+	require.NoError(t, retired.Stop())
+	v.await("GET /ha", `"brokers":\["a","stopped"\]`)
+	for _, path := range []string{"overview", "nodes", "ha", "topics", "groups", "clients", "messages?q=k"} {
+		v.await("GET /"+path, `"notices":\[\]`)
+	}
+
+	require.NoError(t, stopped.Stop())
+	v.await("GET /topics", `"notices":\[\{"kind":"unreachable","source":"stopped","message":"[^"]*no longer registered[^"]*"\}\]`)
 }

@@ -39,9 +39,7 @@ func (v *View) registry(ctx context.Context) (registry, error) {
 			return r, fmt.Errorf("cannot query the NameServer: %w", err)
 		}
 		r.brokers = readers(r.cluster.All())
-		for _, name := range v.memory.roster.vanished(r.brokers) {
-			r.ok(name, errVanished)
-		}
+		v.noteVanished(ctx, &r)
 		records, err := v.admin.KVs(ctx, inventory.Namespace)
 		r.ok("NameServer", except(err, protocol.QueryNotFound, protocol.RequestCodeNotSupported))
 		for _, name := range sortedKeys(records) {
@@ -51,6 +49,26 @@ func (v *View) registry(ctx context.Context) (registry, error) {
 		}
 		return r, nil
 	})
+}
+
+// noteVanished names the replica groups that have recently left the NameServer. It forgets those that were retired, because the
+// other replica groups have taken over their part of every result.
+func (v *View) noteVanished(ctx context.Context, r *registry) {
+	vanished := v.memory.roster.vanished(r.brokers)
+	if len(vanished) == 0 {
+		return
+	}
+	retirements, err := v.admin.Retirements(ctx) // one master that remembers a retirement is enough
+	for _, name := range vanished {
+		switch {
+		case slices.ContainsFunc(retirements, func(g admin.Retirement) bool { return g.Group == name && g.State == protocol.ScalingRetired }):
+			v.memory.roster.forget(name)
+		case err != nil:
+			r.ok(name, fmt.Errorf("%w (cannot check that: %s)", errVanished, err.Error()))
+		default:
+			r.ok(name, errVanished)
+		}
+	}
 }
 
 // roster remembers when each replica group was last registered, because RocketMQ's NameServer forgets a broker as soon as it stops.
@@ -71,6 +89,12 @@ func (r *roster) vanished(registered []broker) []string {
 	}
 	maps.DeleteFunc(r.seen, func(_ string, at time.Time) bool { return now.Sub(at) > vanishedFor })
 	return slices.DeleteFunc(sortedKeys(r.seen), func(name string) bool { return r.seen[name].Equal(now) })
+}
+
+func (r *roster) forget(name string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.seen, name)
 }
 
 func readers(groups []protocol.BrokerData) (all []broker) {
