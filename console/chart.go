@@ -188,9 +188,9 @@ func stripOf(p *past, now time.Time) strip {
 		case s.master == 0:
 			sp.Class, sp.Title = "nobody", "no master"
 		case !s.writable:
-			sp.Class, sp.Title = "refusing", fmt.Sprintf("broker %d, epoch %d: not writable", s.master, s.epoch)
+			sp.Class, sp.Title = "refusing", fmt.Sprintf("broker %d, master epoch %d: not writable", s.master, s.epoch)
 		default:
-			sp.Class, sp.Title = fmt.Sprintf("master-%d", (s.master-1)%5+1), fmt.Sprintf("broker %d, epoch %d", s.master, s.epoch)
+			sp.Class, sp.Title = fmt.Sprintf("master-%d", (s.master-1)%5+1), fmt.Sprintf("broker %d, master epoch %d", s.master, s.epoch)
 		}
 		if sp.Width >= roomForText {
 			sp.Text = sp.Title
@@ -262,7 +262,7 @@ func topologyOf(v *view) topology {
 		n := node{X: x, Y: brokerY, Class: "broker " + b.Role, Health: b.Health, Name: brokerName(b.ID, b.Addr), First: b.Addr, Second: b.Role}
 		switch {
 		case x == masterX:
-			n.Second = fmt.Sprintf("master, epoch %d", b.Epoch)
+			n.Second = fmt.Sprintf("master epoch %d", b.Epoch)
 			t.lease(leaderX, masterX, b)
 		case b.Role == roleReplica && b.InSet:
 			n.Second = "replica, in sync"

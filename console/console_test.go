@@ -121,7 +121,7 @@ func TestAHealthyGroup(t *testing.T) {
 	require.Equal(t, good, v.Brokers[2].Health)
 	require.True(t, v.Controllers[0].Leads)
 	require.Contains(t, v.Charts[1].Now, "1000 B to flush")
-	require.Equal(t, "broker 1, epoch 4", v.Strip.Spans[0].Title)
+	require.Equal(t, "broker 1, master epoch 4", v.Strip.Spans[0].Title)
 	require.Len(t, v.Topology.Nodes, 4)
 	require.Len(t, v.Topology.Links, 3, "a lease and two that follow")
 }
@@ -180,10 +180,10 @@ func TestChangesBecomeEvents(t *testing.T) {
 	}
 	require.Equal(t, map[string]string{
 		"copies-fell": "2 to 1 copies: replica 2", "silent": "unreachable", "leader": "n1 is leader in term 3 (previously n0)",
-		"elected": "broker 3 is master in epoch 5", "set-shrank": "SyncStateSet is {2, 3}, was {1, 2, 3}",
+		"elected": "broker 3 was elected in master epoch 5", "set-shrank": "SyncStateSet is {2, 3}, was {1, 2, 3}",
 	}, kinds)
 	require.Equal(t, int64(1), v.Brokers[0].ID, "who is silent keeps its name")
-	require.Equal(t, []string{"broker 1, epoch 4", "broker 3, epoch 5"}, []string{v.Strip.Spans[0].Title, v.Strip.Spans[1].Title})
+	require.Equal(t, []string{"broker 1, master epoch 4", "broker 3, master epoch 5"}, []string{v.Strip.Spans[0].Title, v.Strip.Spans[1].Title})
 	require.Len(t, c.lookOnce(t).Happenings, len(v.Happenings), "nothing new, nothing told")
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/console/internal/cluster"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -137,9 +138,9 @@ func (p *past) controllers(at time.Time, s protocol.ControllerState) {
 	}
 	switch {
 	case g.Election != 0 && was.Election != g.Election:
-		note("election", "election for epoch %d: %s", g.Election, cmp.Or(g.WaitsFor, "collecting log offsets from brokers"))
+		note("election", "election for master epoch %d: %s", g.Election, cmp.Or(g.WaitsFor, "collecting log offsets from brokers"))
 	case g.Epoch != was.Epoch && g.Master != 0:
-		note("elected", "broker %d is master in epoch %d", g.Master, g.Epoch)
+		note("elected", "broker %d was elected in master epoch %d", g.Master, g.Epoch)
 	case g.WaitsFor != "" && g.WaitsFor != was.WaitsFor:
 		note("election", "election blocked: %s", g.WaitsFor)
 	}
@@ -168,9 +169,9 @@ func ids(set []int64) string {
 }
 
 func happeningOf(b *brokerLook, e protocol.EventListItem) happening {
-	text := e.Reason
+	text := cluster.NameEpochs(e.Reason)
 	if e.From != e.To {
-		text = fmt.Sprintf("%d to %d copies: %s", e.From, e.To, e.Reason)
+		text = fmt.Sprintf("%d to %d copies: %s", e.From, e.To, text)
 	}
 	if e.Replica >= 0 && e.Replica != b.State.BrokerID {
 		if text != "" {

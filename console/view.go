@@ -232,7 +232,7 @@ func sentence(text string) string {
 }
 
 func factsOf(master *protocol.HAState, group protocol.ControllerGroup, grouped bool) []fact {
-	facts := []fact{{Name: "SyncStateSet", Value: ids(group.Set), Note: fmt.Sprintf("epoch %d", group.SetEpoch)}}
+	facts := []fact{{Name: "SyncStateSet", Value: ids(group.Set), Note: fmt.Sprintf("SyncStateSet epoch %d", group.SetEpoch)}}
 	if !grouped {
 		facts = []fact{{Name: "SyncStateSet", Value: "unknown", Note: "no Controller is reachable"}}
 	}

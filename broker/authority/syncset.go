@@ -98,7 +98,7 @@ func (k *Keeper) propose(ctx context.Context, term *replication.Term, p group.Pr
 		}
 		v.Set, v.SetEpoch = set, epoch
 		k.committed(term, p.Copies)
-		k.deps.Logger.Info("SyncStateSet changed", "set", set.IDs(), "epoch", int32(epoch))
+		k.deps.Logger.Info("SyncStateSet changed", "set", set.IDs(), "sync_state_set_epoch", int32(epoch))
 		return k.learn(v)
 	case errors.Is(err, ErrNotCommitted):
 		k.withSet(func(s *group.SyncState) {
@@ -164,7 +164,7 @@ func (k *Keeper) recordSet(changes []event.Event, was ha.SyncStateSet, v group.V
 		}
 	}
 	for _, e := range changes {
-		e.Reason = fmt.Sprintf("%s; the SyncStateSet is %v, epoch %d", e.Reason, v.Set.IDs(), v.SetEpoch)
+		e.Reason = fmt.Sprintf("%s; the SyncStateSet is %v, SyncStateSet epoch %d", e.Reason, v.Set.IDs(), v.SetEpoch)
 		k.deps.Record(e)
 	}
 }

@@ -43,9 +43,9 @@ func TestChangesOfTheSetAreEvents(t *testing.T) {
 		return event.Event{Kind: event.SetShrank, Replica: id, Reason: why}
 	}
 	require.Equal(t, []event.Event{
-		shrank(3, "not connected; the SyncStateSet is [1 2], epoch 6"),
-		shrank(4, "did not catch up within 15s (haMaxTimeSlaveNotCatchup); the SyncStateSet is [1 2], epoch 6"),
-		{Kind: event.SetGrew, Replica: 3, Reason: "caught up with all acknowledged messages; the SyncStateSet is [1 2 3], epoch 7"},
-		shrank(2, "removed by the Controllers; the SyncStateSet is [1 3], epoch 8"),
+		shrank(3, "not connected; the SyncStateSet is [1 2], SyncStateSet epoch 6"),
+		shrank(4, "did not catch up within 15s (haMaxTimeSlaveNotCatchup); the SyncStateSet is [1 2], SyncStateSet epoch 6"),
+		{Kind: event.SetGrew, Replica: 3, Reason: "caught up with all acknowledged messages; the SyncStateSet is [1 2 3], SyncStateSet epoch 7"},
+		shrank(2, "removed by the Controllers; the SyncStateSet is [1 3], SyncStateSet epoch 8"),
 	}, told)
 }

@@ -69,7 +69,7 @@ func (s *SyncState) Committed(now time.Duration, set ha.SyncStateSet, epoch ha.S
 		return nil
 	case epoch == s.epoch:
 		if !set.Equal(s.committed) {
-			return fmt.Errorf("%w: epoch %d names %v and %v", ErrSyncStateConflict, epoch, s.committed.IDs(), set.IDs())
+			return fmt.Errorf("%w: SyncStateSet epoch %d names %v and %v", ErrSyncStateConflict, epoch, s.committed.IDs(), set.IDs())
 		}
 		return nil
 	}

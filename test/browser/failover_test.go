@@ -11,7 +11,7 @@ func failover(p page, offsetID string) {
 	first := p.awaitInSync(p, 3)
 	p.visit("/ha")
 	p.sees(".banner", "broker-a accepts writes")
-	p.sees(".stats", `SyncStateSet 1, 2, 3 Copies per write 2 Lease remaining [1-9][\d.]* s Only on the master 0 B`)
+	p.sees(".stats", `SyncStateSet 1, 2, 3 SyncStateSet epoch \d+ Copies per write 2 Lease remaining [1-9][\d.]* s Only on the master 0 B`)
 	p.sees(master, first)
 
 	p.clickIn(master, "Drain")
@@ -25,7 +25,7 @@ func failover(p page, offsetID string) {
 	p.click("Resume")
 	p.confirm("Resume")
 	p.awaitInSync(p, 3)
-	p.sees(".stats", "^Epoch [2-9] SyncStateSet 1, 2, 3")
+	p.sees(".stats", `^Master epoch [2-9] SyncStateSet 1, 2, 3 SyncStateSet epoch \d+`)
 	p.visit("/ha")
 	p.review("ha")
 
@@ -34,10 +34,10 @@ func failover(p page, offsetID string) {
 	p.sees(".member[data-state=down]", second)
 	p.sees(".banner", "Partial results.*"+second)
 	p.sees("table[aria-label=Events] tr", `Switchover #\d The master stopped responding: #\d replaced #\d`)
-	p.sees("table[aria-label^=Epochs] tr", `^[3-9] #\d The master `)
+	p.sees("table[aria-label^='Master epochs'] tr", `^[3-9] #\d The master `)
 	third := p.awaitInSync(p, 2)
 	p.sees(".banner", "broker-a accepts writes")
-	p.sees(".stats", `^Epoch [3-9] .*Only on the master 0 B`)
+	p.sees(".stats", `^Master epoch [3-9] .*Only on the master 0 B`)
 
 	// The last replica freezes, misses a message, and then dies.
 	delete(p.brokers, second)

@@ -220,3 +220,11 @@ func TestNodesOfEveryRoleHaveAVersion(t *testing.T) {
 	require.Equal(t, slices.Repeat([]any{"Quorate " + buildinfo.Version()}, 4), column(nodes, "version"))
 	require.Equal(t, []any{"east", "west", "", ""}, column(nodes, "zone"))
 }
+
+func TestMasterEpochAndSyncStateSetEpochAreNamedApart(t *testing.T) {
+	t.Parallel()
+	v, _ := startReplicaGroup(t)
+	v.await("GET /ha", `"kind":"set-grew","brokerId":\d,"detail":"[^"]*\], SyncStateSet epoch 2"`)
+	v.await("GET /ha", `"kind":"master-began","brokerId":\d,"detail":"master epoch 1"`)
+	v.await("GET /ha", `"syncStateSetEpoch":2\b`)
+}

@@ -38,6 +38,8 @@ type Replication struct {
 	Events          List[Event]      `json:"events" doc:"Newest first; Quorate only"`
 	Switchovers     List[Switchover] `json:"switchovers" doc:"Newest first; Quorate in Controller mode only"`
 
+	SyncStateSetEpoch int32 `json:"syncStateSetEpoch" doc:"Counts the changes of the SyncStateSet, apart from the master epoch; 0 if unknown"`
+
 	elections map[int32]protocol.Election // by epoch
 }
 
@@ -66,7 +68,7 @@ type Event struct {
 	Kind       string `json:"kind"`
 	BrokerID   int64  `json:"brokerId"`
 	Detail     string `json:"detail"`
-	Switchover int32  `json:"switchover,omitempty" doc:"The epoch of the switchover that this is a step of"`
+	Switchover int32  `json:"switchover,omitempty" doc:"The master epoch of the switchover that this is a step of"`
 
 	epoch int32 // that a controlled master began or ended
 }
@@ -98,6 +100,9 @@ func (r *Replication) addControllers(sets []admin.ControllerSet) {
 		r.ok("Controllers", set.Err)
 		for _, replica := range set.Replicas[r.Broker].InSyncReplicas {
 			r.SyncStateSet = append(r.SyncStateSet, replica.BrokerID)
+		}
+		if epoch := set.Replicas[r.Broker].SyncStateSetEpoch; epoch != nil {
+			r.SyncStateSetEpoch = max(r.SyncStateSetEpoch, *epoch)
 		}
 		if set.Leader == "" {
 			r.Reason = admin.ErrNoController.Error()
@@ -177,7 +182,7 @@ func (v *View) addEvents(ctx context.Context, r *Replication, g *admin.ReplicaGr
 	read := func(m *admin.Member) (protocol.EventList, error) { return v.admin.Events(ctx, m.Addr, 0, eventsShown) }
 	for m, list := range gather(&r.Partial, reporting, read) {
 		for _, e := range slices.Backward(list.Events) {
-			detail := e.Reason
+			detail := NameEpochs(e.Reason)
 			if e.From != e.To {
 				detail = fmt.Sprintf("%d to %d copies: %s", e.From, e.To, detail)
 			}

@@ -1040,7 +1040,7 @@ export interface components {
             kind: string;
             /**
              * Format: int32
-             * @description The epoch of the switchover that this is a step of
+             * @description The master epoch of the switchover that this is a step of
              */
             switchover?: number;
         };
@@ -1848,6 +1848,11 @@ export interface components {
             /** @description Newest first; Quorate in Controller mode only */
             switchovers: components["schemas"]["Switchover"][];
             syncStateSet: number[];
+            /**
+             * Format: int32
+             * @description Counts the changes of the SyncStateSet, apart from the master epoch; 0 if unknown
+             */
+            syncStateSetEpoch: number;
             /** @enum {string} */
             writes: "accepted" | "refused" | "no-master" | "unknown";
         };

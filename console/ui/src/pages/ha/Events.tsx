@@ -67,8 +67,8 @@ function detailOf({ detail }: Schemas['Event']): string {
 function describe({ from, to, epoch, cause }: Switchover): string {
   const why = t(CAUSES[cause][0]);
   return from && from !== to
-    ? t('{0}: #{1} replaced #{2} as master, in epoch {3}', why, to, from, epoch)
-    : t('{0}: #{1} became master, in epoch {2}', why, to, epoch);
+    ? t('{0}: #{1} replaced #{2} as master, in master epoch {3}', why, to, from, epoch)
+    : t('{0}: #{1} became master, in master epoch {2}', why, to, epoch);
 }
 
 /** Shows each switchover as one row, in place of the events that it caused. */

@@ -61,8 +61,9 @@ function ReplicaGroup({ state }: { state: Schemas['Replication'] }) {
       <Facts
         headline
         items={[
-          ['Epoch', state.members.find((m) => m.role === 'master')?.term || ''],
+          ['Master epoch', state.members.find((m) => m.role === 'master')?.term || ''],
           ['SyncStateSet', state.syncStateSet.join(', ')],
+          ['SyncStateSet epoch', state.syncStateSetEpoch || ''],
           ['Copies per write', format.count(state.copies)],
           ['Lease remaining', state.leaseMillis === null ? '' : `${format.count(state.leaseMillis / 1000)} s`],
           [
@@ -78,13 +79,13 @@ function ReplicaGroup({ state }: { state: Schemas['Replication'] }) {
           unit="bytes"
           lines={state.members.map((m) => ({ name: `#${m.id}`, points: m.lagHistory }))}
         />
-        <Card title="Epochs & elections">
+        <Card title="Master epochs & elections">
           <Table
-            label="Epochs & elections"
+            label="Master epochs & elections"
             rows={state.epochs}
             pageSize={3}
             columns={[
-              ['Epoch', (e) => e.epoch],
+              ['Master epoch', (e) => e.epoch],
               ['Master', (e) => e.master > 0 && `#${e.master}`],
               [
                 'Reason',

@@ -54,7 +54,7 @@ export const NODE_COLUMNS: Column<Node>[] = [
         <span className="muted">{t('Unknown')}</span>
       ),
   ],
-  ['Epoch / term', (n) => n.term || null, 'number'],
+  ['Master epoch / term', (n) => n.term || null, 'number'],
   ['Replica lag', (n) => n.lagBytes !== null && format.bytes(n.lagBytes), 'number'],
   [
     'Disk',
