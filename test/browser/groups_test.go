@@ -24,6 +24,11 @@ func laggingGroup(p page) {
 	p.click("Refresh")
 	p.until(`performance.getEntriesByType("resource").some((e) => e.name.includes("/groups/billing/client"))`)
 	p.click("Close")
+
+	p.visit("/groups/reports")
+	p.clickIn("table", "30")
+	p.sees(".facts", "Topic orders Queue broker-a / 0 Offset 30 ")
+	p.review("group-next-message")
 }
 
 func offsetReset(p page) {

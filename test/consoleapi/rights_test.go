@@ -77,7 +77,7 @@ func TestEveryRouteUsesTheVisitorsRights(t *testing.T) {
 	require.NoError(t, err)
 
 	fill := strings.NewReplacer("{topic}", "orders", "{group}", "billing", "{address}", n.Brokers()[0], "{broker}", "a", "{logOffset}", fmt.Sprint(offset), "{user}", "other")
-	const query = "?q=k&topic=orders&to=0&id=c&action=Pub&resource=Topic:orders&traceTopic=RMQ_SYS_TRACE_TOPIC_2"
+	const query = "?q=k&topic=orders&broker=a&to=0&id=c&action=Pub&resource=Topic:orders&traceTopic=RMQ_SYS_TRACE_TOPIC_2"
 	positions := []object{{"broker": "a", "queue": 0, "offset": 0}}
 	bodies := map[string]any{
 		"PUT /quotas":                    object{"resource": "Topic:orders", "sendRate": 1},

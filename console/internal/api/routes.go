@@ -33,6 +33,7 @@ func (s *server) topicRoutes() {
 	handle(s, "DELETE /topics/{topic}", "Delete topic", view.DeleteTopic)
 	handle(s, "GET /topics/{topic}/producers", "List a topic's recent senders", view.Producers)
 	handle(s, "GET /topics/{topic}/messages", "Browse and filter messages", view.Browse)
+	handle(s, "GET /topics/{topic}/next-message", "Find the first message of a queue at or after an offset", view.NextMessage)
 	handle(s, "POST /topics/{topic}/messages", "Send message", view.Send)
 }
 

@@ -413,6 +413,7 @@ export const zh = {
   'Setting sources, the log level and draining need a current Quorate broker':
     '配置来源、日志级别和排空需要当前版本的 Quorate Broker',
   Settings: '设置',
+  'Show the next message that the group has not consumed': '查看该组尚未消费的下一条消息',
   'Show the steps of switchovers': '显示切换的各个步骤',
   'Showing the first {0}. The download is complete.': '仅显示前 {0}，下载可获得完整内容。',
   Since: '开始于',
@@ -451,6 +452,7 @@ export const zh = {
   'The master stepped down': '主节点主动退位',
   'The master stopped responding': '主节点失去响应',
   'The master’s disk was unhealthy': '主节点磁盘异常',
+  'The message at offset {0} is no longer stored': '位点 {0} 的消息已不存在',
   'The remaining rules of {0} then decide about this resource.': '此后由 {0} 的其余规则决定对该资源的访问。',
   'The replica group had no master': '副本组没有主节点',
   'The request failed': '请求失败',
@@ -468,6 +470,7 @@ export const zh = {
   'This deletes the user and its rules. Its clients lose access immediately.':
     '将删除该用户及其规则，其客户端会立即失去访问权限。',
   'This feature needs a current Quorate broker': '此功能需要当前版本的 Quorate Broker',
+  'This is the next one in its queue.': '以下是该队列中的下一条消息。',
   'This replaces the limits of this resource on every replica group.': '将替换该资源在所有副本组上的限额。',
   'This replaces the user’s rule for the same resource, if there is one.': '该用户针对同一资源的已有规则将被替换。',
   'This sends a copy with a new id to the same queue. Every subscribed group receives it.':

@@ -12,6 +12,8 @@ export const links = {
   node: (address: string) => withQuery(`/nodes/${encodeURI(address)}`),
   deadLetters: (group: string) => withQuery(`/dlq/${encodeURI(group)}`),
   message: (m: MessageRef) => withQuery(`/messages/${encodeURI(m.broker)}/${m.logOffset}`, { topic: m.topic }),
+  nextMessage: ({ topic, broker, queue, offset }: { topic: string; broker: string; queue: number; offset: number }) =>
+    withQuery('/messages/next', { topic, broker, queue, offset: Math.max(offset, 0) }),
 };
 
 export interface MessageRef {

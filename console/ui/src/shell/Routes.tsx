@@ -15,6 +15,7 @@ import { GroupsPage } from '../pages/groups/GroupsPage';
 import { ReplicationPage } from '../pages/ha/ReplicationPage';
 import { MessagePage } from '../pages/messages/MessagePage';
 import { MessagesPage } from '../pages/messages/MessagesPage';
+import { NextMessagePage } from '../pages/messages/NextMessagePage';
 import { TailPage } from '../pages/messages/TailPage';
 import { TracePage } from '../pages/messages/TracePage';
 import { NodePage } from '../pages/nodes/NodePage';
@@ -33,6 +34,7 @@ export function Routes() {
       <Route path="/groups" component={GroupsPage} />
       <Route path="/groups/:group">{(p) => <GroupPage group={p.group} />}</Route>
       <Route path="/messages" component={MessagesPage} />
+      <Route path="/messages/next" component={NextMessagePage} />
       <Route path="/messages/:broker/:offset">
         {(p) => <MessagePage broker={p.broker} logOffset={Number(p.offset)} />}
       </Route>

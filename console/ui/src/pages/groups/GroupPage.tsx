@@ -127,7 +127,18 @@ function Positions({ detail: { queues } }: Props) {
               ),
             'wide',
           ],
-          ['Offset', (q) => format.count(q.offset), 'number'],
+          [
+            'Offset',
+            (q) =>
+              q.lag > 0 ? (
+                <Link href={links.nextMessage(q)} title={t('Show the next message that the group has not consumed')}>
+                  {format.count(q.offset)}
+                </Link>
+              ) : (
+                format.count(q.offset)
+              ),
+            'number',
+          ],
           ['Max offset', (q) => format.count(q.end), 'number'],
           ['Consumed up to', (q) => <RelativeTime at={q.lastConsumed} />],
           ['In flight', (q) => format.count(q.inFlight), 'number'],
