@@ -7,7 +7,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/protocol"
 )
 
 func TestConsumerOffsetLeadsToTheNextMessage(t *testing.T) {
@@ -26,4 +29,30 @@ func TestConsumerOffsetLeadsToTheNextMessage(t *testing.T) {
 	for _, missing := range []string{"broker=a&offset=3", "broker=a&offset=9223372036854775807", "broker=a&queue=1", "broker=b"} {
 		v.expect(http.StatusNotFound, next+missing, nil)
 	}
+}
+
+func TestTopicIsEditedOnAllItsReplicaGroups(t *testing.T) {
+	t.Parallel()
+	n := startBrokers(t, nil, "a", "b")
+	last := startNodes(t, embed.Config{Brokers: []embed.Broker{{Name: "c", Memory: true, NameServers: n.NameServers()}}})
+	v, a := startConsole(t, n, console.ServerConfig{}), adminOf(t, n)
+	for _, addr := range []string{n.Brokers()[0], last.Brokers()[0]} {
+		require.NoError(t, a.PutTopic(t.Context(), addr, admin.NewTopic("orders"), ""))
+	}
+	v.await("GET /topics/orders", `"route":\[\{"broker":"a".*\{"broker":"c"`)
+	edit := func(queues int, broker string, all bool) object {
+		return object{"broker": broker, "allBrokers": all, "readQueues": queues, "writeQueues": queues, "readable": true, "writable": true}
+	}
+	v.expect(http.StatusBadRequest, "PUT /topics/orders", edit(20, "", false))
+	v.expect(http.StatusBadRequest, "PUT /topics/orders", edit(20, "a", true))
+
+	v.ok("PUT /topics/orders", edit(20, "", true))
+	require.Equal(t, []any{20.0, 20.0}, column(v.ok("GET /topics/orders", nil)["route"], "writeQueues"))
+	_, err := a.TopicConfig(t.Context(), n.Brokers()[1], "orders")
+	require.True(t, admin.Is(err, protocol.TopicNotExist), "the topic must not spread to b: %v", err)
+
+	require.NoError(t, last.Stop())
+	v.await("GET /topics/orders", `"source":"c","message":"[^"]*no longer registered`)
+	require.Regexp(t, `changed only on a;.*missed c`, v.expect(http.StatusBadGateway, "PUT /topics/orders", edit(30, "", true))["detail"])
+	require.Equal(t, []any{30.0}, column(v.ok("GET /topics/orders", nil)["route"], "writeQueues"))
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/admin"
@@ -43,7 +44,8 @@ type TopicChange struct {
 	TopicRef
 
 	Body struct {
-		Broker      string `json:"broker"`
+		Broker      string `json:"broker,omitempty" doc:"The replica group to change"`
+		AllBrokers  bool   `json:"allBrokers,omitempty" doc:"Change every replica group that has the topic; a partial change is an error"`
 		ReadQueues  int32  `json:"readQueues" minimum:"1" maximum:"1024"`
 		WriteQueues int32  `json:"writeQueues" minimum:"1" maximum:"1024"`
 		Readable    bool   `json:"readable"`
@@ -114,22 +116,63 @@ func (v *View) awaitRoute(ctx context.Context, topic string, brokers int) error 
 	}
 }
 
-// UpdateTopic changes a topic's queue counts, permissions and retention at one replica group.
+// UpdateTopic changes a topic's queue counts, permissions and retention at one replica group, or at all that have the topic.
 func (v *View) UpdateTopic(ctx context.Context, in *TopicChange) (Done, error) {
 	if in.Body.WriteQueues > in.Body.ReadQueues {
 		return Done{}, invalidf("with more write queues than read queues, some messages would never be consumed")
+	}
+	if in.Body.AllBrokers == (in.Body.Broker != "") {
+		return Done{}, invalidf("set either broker or allBrokers")
 	}
 	route, err := v.admin.Route(ctx, in.Topic)
 	if err != nil {
 		return Done{}, err
 	}
+	if in.Body.AllBrokers {
+		return Done{}, v.updateTopicEverywhere(ctx, in, route.BrokerDatas)
+	}
 	addr, err := masterOf(route.BrokerDatas, in.Body.Broker)
 	if err != nil {
 		return Done{}, err
 	}
+	return Done{}, v.updateTopicAt(ctx, addr, in)
+}
+
+// updateTopicEverywhere fails unless it has reached every replica group that may have the topic. The route omits a stopped one, so
+// it queries all masters of the topic's cluster instead.
+func (v *View) updateTopicEverywhere(ctx context.Context, in *TopicChange, route []protocol.BrokerData) error {
+	cluster, names := "", map[string]string{}
+	for _, b := range route {
+		names[admin.Master(b)] = b.BrokerName
+		if !slices.ContainsFunc(route, func(other protocol.BrokerData) bool { return other.Cluster != b.Cluster }) {
+			cluster = b.Cluster
+		}
+	}
+	var mu sync.Mutex
+	var changed []string
+	err := v.admin.EachMaster(ctx, cluster, func(addr string) error {
+		if err := v.updateTopicAt(ctx, addr, in); err != nil {
+			return except(err, protocol.TopicNotExist)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		changed = append(changed, cmp.Or(names[addr], addr))
+		return nil
+	})
+	switch {
+	case len(changed) == 0:
+		return cmp.Or(err, fmt.Errorf("topic %q %w at any master", in.Topic, admin.ErrNotFound))
+	case err != nil:
+		slices.Sort(changed)
+		return fmt.Errorf("topic %q was changed only on %s; repeat the change once the other replica groups accept it: %w", in.Topic, strings.Join(changed, ", "), err)
+	}
+	return nil
+}
+
+func (v *View) updateTopicAt(ctx context.Context, addr string, in *TopicChange) error {
 	config, err := v.admin.TopicConfig(ctx, addr, in.Topic)
 	if err != nil {
-		return Done{}, err
+		return err
 	}
 	config.ReadQueueNums, config.WriteQueueNums = in.Body.ReadQueues, in.Body.WriteQueues
 	config.Perm &^= protocol.PermRead | protocol.PermWrite
@@ -143,7 +186,7 @@ func (v *View) UpdateTopic(ctx context.Context, in *TopicChange) (Done, error) {
 	if in.Body.RetentionHours != nil {
 		attributes = admin.RetentionChange(*in.Body.RetentionHours)
 	}
-	return Done{}, v.admin.PutTopic(ctx, addr, config, attributes)
+	return v.admin.PutTopic(ctx, addr, config, attributes)
 }
 
 // DeleteTopic deletes a topic and its messages.

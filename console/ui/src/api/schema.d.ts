@@ -2136,7 +2136,10 @@ export interface components {
             type: string;
         };
         TopicChangeBody: {
-            broker: string;
+            /** @description Change every replica group that has the topic; a partial change is an error */
+            allBrokers?: boolean;
+            /** @description The replica group to change */
+            broker?: string;
             /** Format: int32 */
             readQueues: number;
             readable: boolean;

@@ -152,6 +152,7 @@ export const zh = {
   Duration: '耗时',
   Earliest: '最早',
   Edit: '编辑',
+  'Edit on all replica groups': '在所有副本组上编辑',
   Election: '选举',
   Enabled: '已启用',
   Event: '事件',
@@ -413,6 +414,7 @@ export const zh = {
   'Setting sources, the log level and draining need a current Quorate broker':
     '配置来源、日志级别和排空需要当前版本的 Quorate Broker',
   Settings: '设置',
+  'Settings per replica group': '各副本组的配置',
   'Show the next message that the group has not consumed': '查看该组尚未消费的下一条消息',
   'Show the steps of switchovers': '显示切换的各个步骤',
   'Showing the first {0}. The download is complete.': '仅显示前 {0}，下载可获得完整内容。',
@@ -455,10 +457,13 @@ export const zh = {
   'The message at offset {0} is no longer stored': '位点 {0} 的消息已不存在',
   'The remaining rules of {0} then decide about this resource.': '此后由 {0} 的其余规则决定对该资源的访问。',
   'The replica group had no master': '副本组没有主节点',
+  'The replica groups have different settings': '各副本组的配置不一致',
   'The request failed': '请求失败',
   'The settings differ between replica groups': '各副本组的设置不一致',
   Theme: '外观',
   'There is nothing at this address': '此地址没有内容',
+  'These are the settings of {0}. All get its queues and permissions, but the retention only if you change it.':
+    '以下是 {0} 的配置。队列数和权限将应用到所有副本组；保留时间仅在修改后才会应用。',
   'They resume once consumers have caught up and clients have the new route.':
     '消费者追平且客户端获得新路由后将自动恢复。',
   'This data is {0} s old': '这是 {0} 秒前的数据',

@@ -1,5 +1,5 @@
 import { PlusIcon, Trash2Icon } from 'lucide-react';
-import { useState } from 'react';
+import { type ReactNode, useState } from 'react';
 import { navigate } from 'wouter/use-browser-location';
 import { change, type Schemas } from '../../api/client';
 import { Action, ActionForm } from '../../components/Action';
@@ -71,7 +71,30 @@ export function EditTopic({ topic, route }: EditProps) {
   );
 }
 
-function EditForm({ topic, route }: EditProps) {
+/** Edits a topic on all its replica groups. The dialog opens with the settings of the first. */
+export function EditTopicEverywhere({ topic, routes }: { topic: string; routes: Schemas['Route'][] }) {
+  const [first] = routes;
+  const settings = (r: Schemas['Route']) =>
+    [r.readQueues, r.writeQueues, r.readable, r.writable, r.retentionHours].join();
+  return (
+    first && (
+      <Action label="Edit on all replica groups" subject={topic}>
+        <EditForm topic={topic} route={first} everywhere>
+          {routes.some((r) => settings(r) !== settings(first)) && (
+            <Banner tone="warn" title={t('The replica groups have different settings')}>
+              {t(
+                'These are the settings of {0}. All get its queues and permissions, but the retention only if you change it.',
+                first.broker,
+              )}
+            </Banner>
+          )}
+        </EditForm>
+      </Action>
+    )
+  );
+}
+
+function EditForm({ topic, route, everywhere, children }: EditProps & { everywhere?: boolean; children?: ReactNode }) {
   // Sending a retention can shorten the archive, so it is sent only if the user changed what the dialog opened with.
   const [hours] = useState(route.retentionHours);
   const save = (field: Fields) =>
@@ -80,7 +103,7 @@ function EditForm({ topic, route }: EditProps) {
       '/topics/{topic}',
       { topic },
       {
-        broker: route.broker,
+        ...(everywhere ? { allBrokers: true } : { broker: route.broker }),
         readQueues: Number(field('read')),
         writeQueues: Number(field('write')),
         readable: !!field('readable'),
@@ -90,6 +113,7 @@ function EditForm({ topic, route }: EditProps) {
     );
   return (
     <ActionForm confirm="Save" run={save}>
+      {children}
       <div className="fields">
         <Input label="Read queues" name="read" defaultValue={route.readQueues} {...QUEUE_COUNT} />
         <Input label="Write queues" name="write" defaultValue={route.writeQueues} {...QUEUE_COUNT} />

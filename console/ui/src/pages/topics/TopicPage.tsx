@@ -14,7 +14,7 @@ import { links, withQuery } from '../../lib/links';
 import { GroupLagTable } from '../groups/GroupLagTable';
 import { MessageBrowser } from '../messages/MessageBrowser';
 import { SendMessage } from './SendMessage';
-import { DeleteTopic, EditTopic } from './TopicActions';
+import { DeleteTopic, EditTopic, EditTopicEverywhere } from './TopicActions';
 
 type Props = { detail: Schemas['TopicDetail'] };
 
@@ -113,7 +113,10 @@ function retention(hours: number): string {
 
 function RouteSettings({ detail }: Props) {
   return (
-    <Card>
+    <Card
+      title="Settings per replica group"
+      actions={<EditTopicEverywhere topic={detail.name} routes={detail.route} />}
+    >
       <Table
         label="Route & settings"
         rows={detail.route}
