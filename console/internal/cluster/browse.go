@@ -31,6 +31,7 @@ var unchanged = cache.Lifetime{Min: 20 * time.Second}
 // BrowseQuery selects messages of a topic.
 type BrowseQuery struct {
 	TopicRef
+	BodyFilter
 
 	FilterType string `query:"filterType" enum:"TAG,SQL92" default:"TAG"`
 	Filter     string `query:"filter" maxLength:"4096" doc:"Evaluated by the broker"`
@@ -46,6 +47,8 @@ type Messages struct {
 
 	Items List[Message] `json:"items"`
 	Next  string        `json:"next" doc:"Cursor for older messages; empty at the end"`
+
+	ScanLimited bool `json:"scanLimited" doc:"A browse stopped at a limit of its scan, so matches may be missing; continue with next"`
 }
 
 // cursor holds, by broker and queue id, the offset below which messages are still unread.
@@ -112,11 +115,14 @@ func (v *View) Browse(ctx context.Context, in *BrowseQuery) (Messages, error) {
 
 func (s *scan) run(ctx context.Context, queues []Queue) (Messages, error) {
 	slices.SortStableFunc(queues, func(a, b Queue) int { return cmp.Compare(b.LastStored, a.LastStored) })
+	var unread []Queue
 	for _, q := range queues {
 		if s.result.ok(q.Broker, s.read(ctx, &q)) && q.Max > q.Min {
 			s.next.unread(q.QueueRef, q.Max)
+			unread = append(unread, q)
 		}
 	}
+	s.result.ScanLimited = slices.ContainsFunc(unread, func(q Queue) bool { return s.hasRoom(q.LastStored) })
 	if len(s.next) == 0 {
 		return s.result, nil
 	}
@@ -125,7 +131,7 @@ func (s *scan) run(ctx context.Context, queues []Queue) (Messages, error) {
 	return s.result, err
 }
 
-// read narrows q to the part of the time range that it has not read.
+// read narrows q to the part of the time range that it has not read. No message of that part is newer than q.LastStored.
 func (s *scan) read(ctx context.Context, q *Queue) (err error) {
 	if !s.wants(q.LastStored) {
 		return nil
@@ -136,13 +142,14 @@ func (s *scan) read(ctx context.Context, q *Queue) (err error) {
 	if s.query.To > 0 && err == nil {
 		q.Max, err = s.view.offsetAt(ctx, s.query.Topic, *q, s.query.To)
 	}
-	floor, oldest := max(q.Min, q.Max-scanPerQueueMax), q.LastStored
-	for window := int64(windowMin); err == nil && q.Max > floor && s.wants(oldest); window = min(2*window, windowMax) {
+	floor := max(q.Min, q.Max-scanPerQueueMax)
+	for window := int64(windowMin); err == nil && q.Max > floor && s.wants(q.LastStored); window = min(2*window, windowMax) {
 		r := admin.QueueRange{Addr: q.addr, Queue: q.of(s.query.Topic), Begin: max(floor, q.Max-window), End: q.Max}
 		err = s.readRange(ctx, r, func(m *client.Received) {
 			s.bytes += len(m.Body)
-			oldest = min(oldest, m.Stored.UnixMilli())
-			if matches(s.query.FilterType, s.query.Filter, m) { // brokers compare only the hashes of tags, and may refuse SQL92
+			q.LastStored = min(q.LastStored, m.Stored.UnixMilli())
+			// Brokers compare only the hashes of tags, and may refuse SQL92.
+			if s.query.admits(m) && matches(s.query.FilterType, s.query.Filter, m) {
 				s.result.Items = append(s.result.Items, summarize(m))
 			}
 		})
@@ -168,8 +175,13 @@ func (s *scan) readRange(ctx context.Context, r admin.QueueRange, fn func(*clien
 
 // wants reports whether the budget allows more reads, and a message stored at that time could still be on the page.
 func (s *scan) wants(stored int64) bool {
+	return s.bytes < scanBytesMax && time.Now().Before(s.deadline) && s.hasRoom(stored)
+}
+
+// hasRoom reports whether a message stored at that time could be on the page.
+func (s *scan) hasRoom(stored int64) bool {
 	items := s.result.Items
-	return s.bytes < scanBytesMax && time.Now().Before(s.deadline) && (len(items) < s.query.Limit || stored >= items[len(items)-1].Stored)
+	return len(items) < s.query.Limit || stored >= items[len(items)-1].Stored
 }
 
 // trim leaves the messages beyond the limit to the next page.

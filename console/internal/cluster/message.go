@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/base64"
@@ -72,6 +73,15 @@ func summarize(m *client.Received) Message {
 		s.Preview = clip(string(m.Body[:min(len(m.Body), previewBytes)]))
 	}
 	return s
+}
+
+// BodyFilter selects messages by their body. No broker can do that, so the console reads each candidate.
+type BodyFilter struct {
+	Contains string `query:"body" maxLength:"1024" doc:"Keep the messages whose uncompressed body contains this text; case matters"`
+}
+
+func (f BodyFilter) admits(m *client.Received) bool {
+	return bytes.Contains(m.Body, []byte(f.Contains))
 }
 
 func newestFirst(a, b Message) int {

@@ -28,6 +28,8 @@ var waitingTopics = []string{names.WheelTimer, names.Schedule, names.Half}
 
 // SearchQuery is any identifier of a message.
 type SearchQuery struct {
+	BodyFilter
+
 	ID    string `query:"q" required:"true" minLength:"1" maxLength:"1024" doc:"A unique key, an offset id or a message key"`
 	Topic string `query:"topic" maxLength:"255" doc:"Every user and dead-letter topic by default"`
 }
@@ -42,13 +44,14 @@ type index struct {
 // Search finds messages by id or key.
 func (v *View) Search(ctx context.Context, in *SearchQuery) (Messages, error) {
 	return cached(ctx, v, live, keyOf("search", *in), func(ctx context.Context) (found Messages, _ error) {
-		id := strings.TrimSpace(in.ID)
-		if err := v.findOffsetID(ctx, &found, id, in.Topic); err != nil || len(found.Items) > 0 {
+		query := *in
+		query.ID = strings.TrimSpace(in.ID)
+		if err := v.findOffsetID(ctx, &found, query); err != nil || len(found.Items) > 0 {
 			return found, err
 		}
 		indexes, err := v.indexes(ctx, &found.Partial, in.Topic)
-		v.findKey(ctx, &found, id, indexes)
-		v.findUndelivered(ctx, &found, id, in.Topic, indexes)
+		v.findKey(ctx, &found, query, indexes)
+		v.findUndelivered(ctx, &found, query, indexes)
 		slices.SortFunc(found.Items, newestFirst)
 		found.Items = slices.Compact(found.Items)
 		return found, err
@@ -57,9 +60,9 @@ func (v *View) Search(ctx context.Context, in *SearchQuery) (Messages, error) {
 
 // findOffsetID never dials the address in the id. If no broker has that address, as after a failover or behind a host name, it
 // tries the offset in every replica group.
-func (v *View) findOffsetID(ctx context.Context, found *Messages, id, topic string) error {
+func (v *View) findOffsetID(ctx context.Context, found *Messages, in SearchQuery) error {
 	r, err := v.registry(ctx)
-	host, offset, notOffsetID := message.ParseOffsetID(id)
+	host, offset, notOffsetID := message.ParseOffsetID(in.ID)
 	if err != nil || notOffsetID != nil || offset < 0 {
 		return err
 	}
@@ -70,11 +73,11 @@ func (v *View) findOffsetID(ctx context.Context, found *Messages, id, topic stri
 		}
 	}
 	read := func(b broker) ([]Message, error) {
-		m, err := v.admin.MessageAt(ctx, b.addr, b.name, topic, offset)
+		m, err := v.admin.MessageAt(ctx, b.addr, b.name, in.Topic, offset)
 		switch {
 		case errors.Is(err, admin.ErrNotFound):
 			return nil, nil
-		case err != nil || !strings.EqualFold(m.OffsetID, id):
+		case err != nil || !strings.EqualFold(m.OffsetID, in.ID) || !in.admits(m):
 			return nil, err
 		}
 		return []Message{summarize(m)}, nil
@@ -108,16 +111,31 @@ func (v *View) indexes(ctx context.Context, p *Partial, topic string) (all []ind
 	return all, err
 }
 
-func (v *View) findKey(ctx context.Context, found *Messages, key string, indexes []index) {
+// keyHits is the result of one query of a key index.
+type keyHits struct {
+	hits []Message
+	read int   // including the messages that the body filter dropped
+	err  error // gather would drop the hits of a partial search
+}
+
+func (v *View) queryKey(ctx context.Context, i index, in SearchQuery) (r keyHits) {
+	r.err = v.admin.EachWithKey(ctx, i.addr, i.name, i.topic, in.ID, hitsPerTopicMax, func(m *client.Received) {
+		if r.read++; in.admits(m) {
+			r.hits = append(r.hits, summarize(m))
+		}
+	})
+	return r
+}
+
+func (r keyHits) noteLimit(p *Partial, topic string) {
+	if r.read >= hitsPerTopicMax {
+		p.note(truncated, topic, fmt.Sprintf("only the newest %d messages with this key were searched", r.read))
+	}
+}
+
+func (v *View) findKey(ctx context.Context, found *Messages, in SearchQuery, indexes []index) {
 	deadline := time.Now().Add(searchTimeMax)
-	type result struct {
-		hits []Message
-		err  error // gather would drop the hits of a partial search
-	}
-	query := func(i index) (r result, _ error) { //nolint:unparam // gather requires the error
-		r.err = v.admin.EachWithKey(ctx, i.addr, i.name, i.topic, key, hitsPerTopicMax, func(m *client.Received) { r.hits = append(r.hits, summarize(m)) })
-		return r, nil
-	}
+	query := func(i index) (keyHits, error) { return v.queryKey(ctx, i, in), nil } //nolint:unparam // gather requires the error
 	for batch := range slices.Chunk(indexes, requestsMax) {
 		if len(found.Items) >= hitsMax || time.Now().After(deadline) {
 			found.note(truncated, batch[0].topic, "the search stopped before this topic; choose a topic to search it")
@@ -126,34 +144,40 @@ func (v *View) findKey(ctx context.Context, found *Messages, key string, indexes
 		for i, r := range gather(&found.Partial, batch, query) {
 			found.ok(fmt.Sprint(i), r.err)
 			found.Items = append(found.Items, r.hits...)
-			if len(r.hits) >= hitsPerTopicMax {
-				found.note(truncated, i.topic, fmt.Sprintf("only the newest %d messages with this key are listed", len(r.hits)))
-			}
+			r.noteLimit(&found.Partial, i.topic)
 		}
 	}
 }
 
 // findUndelivered adds the messages that exist only in a waiting topic. It skips the brokers that have already failed.
-func (v *View) findUndelivered(ctx context.Context, found *Messages, key, topic string, searched []index) {
+func (v *View) findUndelivered(ctx context.Context, found *Messages, in SearchQuery, searched []index) {
 	var brokers []broker
 	for _, i := range searched {
 		if !slices.Contains(brokers, i.broker) && !slices.ContainsFunc(found.Notices, func(n Notice) bool { return n.Source == i.name }) {
 			brokers = append(brokers, i.broker)
 		}
 	}
-	query := func(b broker) (hits []Message, _ error) {
-		for _, waiting := range waitingTopics {
-			err := v.admin.EachWithKey(ctx, b.addr, b.name, waiting, key, hitsPerTopicMax, func(m *client.Received) { hits = append(hits, summarize(m)) })
-			if except(err, protocol.NoPermission) != nil { // few users may read internal topics
-				return nil, err
-			}
-		}
-		slices.SortFunc(hits, newestFirst)
-		return hits, nil
+	type result struct {
+		Partial
+
+		hits []Message
 	}
-	for _, hits := range gather(&found.Partial, brokers, query) {
-		for _, hit := range slices.Backward(hits) { // the original precedes the broker's copies
-			if (topic == "" || hit.OriginalTopic == topic) && !slices.ContainsFunc(found.Items, func(m Message) bool { return m.ID == hit.ID }) {
+	query := func(b broker) (all result, _ error) {
+		for _, waiting := range waitingTopics {
+			r := v.queryKey(ctx, index{b, waiting}, in)
+			if except(r.err, protocol.NoPermission) != nil { // few users may read internal topics
+				return all, r.err
+			}
+			all.hits = append(all.hits, r.hits...)
+			r.noteLimit(&all.Partial, waiting)
+		}
+		slices.SortFunc(all.hits, newestFirst)
+		return all, nil
+	}
+	for _, r := range gather(&found.Partial, brokers, query) {
+		found.merge(r.Partial)
+		for _, hit := range slices.Backward(r.hits) { // the original precedes the broker's copies
+			if (in.Topic == "" || hit.OriginalTopic == in.Topic) && !slices.ContainsFunc(found.Items, func(m Message) bool { return m.ID == hit.ID }) {
 				found.Items = append(found.Items, hit)
 			}
 		}

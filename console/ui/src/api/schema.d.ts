@@ -1289,6 +1289,8 @@ export interface components {
             next: string;
             /** @description Empty if the result is complete */
             notices: components["schemas"]["Notice"][];
+            /** @description A browse stopped at a limit of its scan, so matches may be missing; continue with next */
+            scanLimited: boolean;
             /**
              * Format: int64
              * @description Age of the oldest data, if its refresh is overdue
@@ -2961,6 +2963,8 @@ export interface operations {
     "get-messages": {
         parameters: {
             query: {
+                /** @description Keep the messages whose uncompressed body contains this text; case matters */
+                body?: string;
                 /** @description A unique key, an offset id or a message key */
                 q: string;
                 /** @description Every user and dead-letter topic by default */
@@ -3940,6 +3944,8 @@ export interface operations {
     "get-topics-by-topic-messages": {
         parameters: {
             query?: {
+                /** @description Keep the messages whose uncompressed body contains this text; case matters */
+                body?: string;
                 filterType?: "TAG" | "SQL92";
                 /** @description Evaluated by the broker */
                 filter?: string;

@@ -39,6 +39,20 @@ export function FilterFields() {
   );
 }
 
+export function BodyField() {
+  const body = useParam()('body');
+  return (
+    <Input
+      key={body}
+      label="Body contains"
+      name="body"
+      defaultValue={body}
+      maxLength={1024}
+      placeholder={t('Case-sensitive text')}
+    />
+  );
+}
+
 /** A text field that suggests topic names. */
 export function TopicField({ optional }: { optional?: boolean }) {
   const [typed, setTyped] = useState(useParam()('topic'));

@@ -2,10 +2,11 @@ import { ONCE, PAGE_SIZE, refreshAll, useApi } from '../../api/hooks';
 import { Card, Empty } from '../../components/Card';
 import { type Fields, Form, Input } from '../../components/Form';
 import { Loaded } from '../../components/Loaded';
+import { Banner } from '../../components/Status';
 import { t } from '../../i18n/translate';
 import { format } from '../../lib/format';
 import { setParams, useParam } from '../../lib/location';
-import { FilterFields, submittedFilter, TopicField, useFilter } from './Filters';
+import { BodyField, FilterFields, submittedFilter, TopicField, useFilter } from './Filters';
 import { CursorPager, MessageTable } from './MessageTable';
 
 /** Lists a topic's messages by time and filter. Without a topic it asks for one. */
@@ -15,6 +16,7 @@ export function MessageBrowser({ topic: fixed }: { topic?: string }) {
   const params = {
     ...useFilter(),
     topic,
+    body: param('body'),
     from: Number(param('from')),
     to: Number(param('to')),
     cursor: param('cursor'),
@@ -22,7 +24,12 @@ export function MessageBrowser({ topic: fixed }: { topic?: string }) {
   };
   const query = useApi('/topics/{topic}/messages', topic ? params : null, ONCE);
   const apply = (field: Fields) => {
-    setParams({ ...submittedFilter(field), from: Date.parse(field('from')) || '', to: Date.parse(field('to')) || '' });
+    setParams({
+      ...submittedFilter(field),
+      body: field('body'),
+      from: Date.parse(field('from')) || '',
+      to: Date.parse(field('to')) || '',
+    });
     refreshAll();
   };
   return (
@@ -31,6 +38,7 @@ export function MessageBrowser({ topic: fixed }: { topic?: string }) {
         {!fixed && <TopicField />}
         <Input label="From" name="from" type="datetime-local" step={1} defaultValue={format.inputTime(params.from)} />
         <Input label="Until" name="to" type="datetime-local" step={1} defaultValue={format.inputTime(params.to)} />
+        <BodyField />
         <div className="fields filter">
           <FilterFields />
           <button>{t('Apply')}</button>
@@ -38,11 +46,22 @@ export function MessageBrowser({ topic: fixed }: { topic?: string }) {
       </Form>
       {topic ? (
         <Loaded query={query}>
-          {({ items, next }) => (
+          {({ items, next, notices, scanLimited }) => (
             <>
+              {scanLimited && (
+                <Banner tone="info" title={t('The scan stopped at its limit')}>
+                  {t('One page reads up to 20,000 messages per queue, 64 MiB or 5 s. Choose Older to search the rest.')}
+                </Banner>
+              )}
               <MessageTable
                 rows={items}
-                empty={next ? 'No match so far; older messages remain to be searched' : undefined}
+                empty={
+                  next
+                    ? 'No match so far; older messages remain to be searched'
+                    : notices.length > 0 || params.cursor
+                      ? 'No match in the part that was searched'
+                      : undefined
+                }
               />
               <CursorPager next={next} />
             </>

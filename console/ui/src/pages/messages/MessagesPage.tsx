@@ -6,7 +6,7 @@ import { Loaded } from '../../components/Loaded';
 import { Page } from '../../components/Page';
 import { t } from '../../i18n/translate';
 import { setParams, useParam } from '../../lib/location';
-import { TopicField } from './Filters';
+import { BodyField, TopicField } from './Filters';
 import { MessageBrowser } from './MessageBrowser';
 import { MessageView } from './MessagePage';
 import { MESSAGE_COLUMNS, messageKey, MessageTable } from './MessageTable';
@@ -22,9 +22,9 @@ export function MessagesPage() {
 function Finder() {
   const param = useParam();
   const q = param('q');
-  const query = useApi('/messages', q ? { q, topic: param('topic') } : null, ONCE);
+  const query = useApi('/messages', q ? { q, topic: param('topic'), body: param('body') } : null, ONCE);
   const search = (field: Fields) => {
-    setParams({ q: field('q').trim(), topic: field('topic').trim() });
+    setParams({ q: field('q').trim(), topic: field('topic').trim(), body: field('body') });
     refreshAll();
   };
   const only = query.data?.items.length === 1 && query.data.items[0];
@@ -34,11 +34,18 @@ function Finder() {
         <Form className="toolbar fields" onSubmit={search}>
           <Input label="Message id or key" name="q" type="search" className="grow" defaultValue={q} required />
           <TopicField optional />
+          <BodyField />
           <button className="primary">{t('Search')}</button>
         </Form>
         {q ? (
           <Loaded query={query}>
-            {({ items }) => <MessageTable rows={items} columns={Object.values(MESSAGE_COLUMNS)} />}
+            {({ items, notices }) => (
+              <MessageTable
+                rows={items}
+                empty={notices.length > 0 ? 'No match in the part that was searched' : undefined}
+                columns={Object.values(MESSAGE_COLUMNS)}
+              />
+            )}
           </Loaded>
         ) : (
           <Empty title="Paste a message id, an offset id or a key" />
