@@ -26,6 +26,7 @@ var (
 	_ extension.CountedLog  = (*store.Store)(nil) // pull.Deps.Log
 	_ extension.TagIndex    = (*store.Store)(nil) // pull.Deps.Log
 	_ extension.QueueLister = (*store.Store)(nil) // delay.Deps.Log
+	_ extension.QueueSizer  = topicQueues{}       // topic.Handlers.Queues
 
 	_ extension.Persister      = (*offset.Table)(nil) // Progress in topic and group
 	_ extension.RemovalCounter = (*offset.Table)(nil) // metasync.Deps.Offsets

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/static"
+	"github.com/quorate/quorate/internal/topicsize"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -374,6 +375,9 @@ func (h *Handlers) stats(_ context.Context, call remoting.Call[protocol.GetTopic
 			bounds.LastUpdateTimestamp = max(stored, 0)
 		}
 		b.OffsetTable[protocol.MessageQueue{Topic: name, BrokerName: h.BrokerName, QueueID: q}] = bounds
+	}
+	if call.Command.Ext.Get(topicsize.Field) == "true" {
+		return h.statsWithSize(b)
 	}
 	return paging.Reply(b, nil)
 }

@@ -46,6 +46,9 @@ func TestRocketMQ(t *testing.T) {
 			p.sees(".banner.info", "Quorate broker")
 		}
 		p.sees("td", "RocketMQ 5.5.0")
+		p.clickIn("nav", "Topics")
+		p.sees("tr", `^orders .* 2 \d+ – `)
+		p.counts(".banner", 0)
 		p.click("Clients")
 		p.sees("tr", "@stuck.* Consumer billing broker-a JAVA 5.5.0 Remoting Unknown")
 	})

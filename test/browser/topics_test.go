@@ -16,6 +16,7 @@ func TestTopicOnTwoReplicaGroups(t *testing.T) {
 	c, port := startStandalone(t, 1), freePort(t)
 	c.createTopic(t, "orders", 2)
 	c.createTopic(t, "notes", 1)
+	c.createTopic(t, "events", 1)
 	second := c.quorate("boot success", []string{
 		"brokerName=broker-b", "bindAddress=127.0.0.1", "brokerIP1=127.0.0.1", "brokerIP2=127.0.0.1", fmt.Sprint("listenPort=", port),
 		fmt.Sprint("haListenPort=", port+1), "storePathRootDir=" + t.TempDir(), "mappedFileSizeCommitLog=16777216", "metricsPromExporterHost=127.0.0.1",
@@ -23,6 +24,7 @@ func TestTopicOnTwoReplicaGroups(t *testing.T) {
 	require.NoError(t, c.admin.PutTopic(t.Context(), process.Loopback(port), admin.NewTopic("orders"), ""))
 	p := openConsole(t, c)
 	p.task(t, "body filter", bodyFilter)
+	p.task(t, "sizes", topicSizes)
 	p.task(t, "edit everywhere", func(p page) { editEverywhere(p, second) })
 }
 
@@ -57,6 +59,22 @@ func bodyFilter(p page) {
 	p.counts(".banner", 0)
 	p.visit("/topics/notes?body=needle")
 	p.reviewInChinese("topic-body-limit", ".banner", "^扫描已达到上限")
+}
+
+func topicSizes(p page) {
+	for range 300 {
+		p.send(p, client.Message{Topic: "events", Body: make([]byte, 1024)})
+	}
+	p.visit("/topics")
+	p.sees("tr", `^events .* 300 ≈ 3\d0 KiB `)
+	p.sees("tr", "^orders .* 0 0 B ")
+	p.sees("small", "≈ marks an estimate")
+	p.review("topics-sizes")
+	p.click("events")
+	p.sees(".stats", `^Messages 300 Size ≈ 3\d0 KiB `)
+	p.sees("small", "≈ marks an estimate")
+	p.review("topic-size")
+	p.reviewInChinese("topic-size", "small", "≈ 表示估算值")
 }
 
 func editEverywhere(p page, second *process.Process) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -55,4 +56,47 @@ func TestTopicIsEditedOnAllItsReplicaGroups(t *testing.T) {
 	v.await("GET /topics/orders", `"source":"c","message":"[^"]*no longer registered`)
 	require.Regexp(t, `changed only on a;.*missed c`, v.expect(http.StatusBadGateway, "PUT /topics/orders", edit(30, "", true))["detail"])
 	require.Equal(t, []any{30.0}, column(v.ok("GET /topics/orders", nil)["route"], "writeQueues"))
+}
+
+func TestTopicSizeIsCountedOrEstimated(t *testing.T) {
+	t.Parallel()
+	n := startBrokers(t, nil, "a", "b")
+	v, a := startConsole(t, n, console.ServerConfig{}), adminOf(t, n)
+	logEnds := func() (sum float64) {
+		for _, addr := range n.Brokers() {
+			state, err := a.HAState(t.Context(), addr)
+			require.NoError(t, err)
+			sum += float64(state.Appended)
+		}
+		return sum
+	}
+	// fill sends messages of growing size to each broker, and returns by how much the CommitLogs grew.
+	fill := func(topic string, messages int) float64 {
+		v.ok("POST /topics", object{"name": topic, "queues": 2})
+		before := logEnds()
+		for _, addr := range n.Brokers() {
+			for i := range messages {
+				_, err := a.SendToQueue(t.Context(), addr, protocol.MessageQueue{Topic: topic}, 0, nil, make([]byte, 1000+i))
+				require.NoError(t, err)
+			}
+			require.Eventually(t, func() bool { // the console keeps the first size that it reads for a while
+				stats, err := a.BrokerTopicStats(t.Context(), addr, topic)
+				return err == nil && stats.OffsetTable[admin.SortedQueues(stats.OffsetTable)[0]].MaxOffset == int64(messages)
+			}, time.Minute, 10*time.Millisecond)
+		}
+		return logEnds() - before
+	}
+	fill("empty", 0)
+	long, short := fill("long", 1000), fill("short", 256)
+
+	sizes := column(v.ok("GET /topics", nil)["items"], "size")
+	require.Equal(t, object{"bytes": 0.0, "estimated": false}, sizes[0])
+	require.Equal(t, true, sizes[1].(object)["estimated"])
+	require.InEpsilon(t, long, sizes[1].(object)["bytes"], 0.05)
+	require.Equal(t, object{"bytes": short, "estimated": false}, sizes[2])
+	require.Equal(t, sizes[2], v.ok("GET /topics/short", nil)["size"])
+
+	partial := startConsole(t, n, dialer(func(addr string) bool { return addr == n.Brokers()[1] }))
+	require.NotContains(t, partial.ok("GET /topics/short", nil), "size", "a part of the size is not shown as the size")
+	require.Equal(t, []any{nil, nil, nil}, column(partial.ok("GET /topics", nil)["items"], "size"))
 }

@@ -9,6 +9,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/quorate/quorate/internal/topicsize"
 	"github.com/quorate/quorate/store"
 )
 
@@ -40,6 +41,11 @@ type TagIndex interface {
 // QueueLister is a store that lists its queues by topic.
 type QueueLister interface {
 	Topics() map[string][]int32
+}
+
+// QueueSizer is a store that knows the bytes of a queue's records.
+type QueueSizer interface {
+	QueueSize(topic string, queueID int32) (topicsize.Size, error)
 }
 
 // Persister is a table of consumer offsets that can be written at once.

@@ -28,7 +28,8 @@ type TopicDetail struct {
 	Route    List[Route]    `json:"route"`
 	Groups   List[GroupLag] `json:"groups"`
 
-	LiteTopics int64 `json:"liteTopics" doc:"How many a topic of type LITE has"`
+	LiteTopics int64      `json:"liteTopics" doc:"How many a topic of type LITE has"`
+	Size       *TopicSize `json:"size,omitempty" doc:"Absent unless every broker with messages of the topic reports it"`
 }
 
 // Route is a topic's settings at one replica group.
@@ -52,6 +53,12 @@ func (v *View) Topic(ctx context.Context, in *TopicRef) (TopicDetail, error) {
 			return TopicDetail{}, err
 		}
 		d := TopicDetail{Partial: set.Partial, Name: in.Topic, Messages: set.messages, RateIn: set.rate, Queues: set.queues}
+		m, err := v.sizeOf(ctx, in.Topic, set)
+		if err != nil {
+			return TopicDetail{}, err
+		}
+		d.Size = m.size
+		d.merge(m.Partial)
 		groups := map[string]Backlog{}
 		read := func(b broker) (protocol.TopicConfig, error) { return v.admin.TopicConfig(ctx, b.addr, in.Topic) }
 		for b, c := range gather(&d.Partial, readers(route.BrokerDatas), read) {

@@ -35,6 +35,8 @@ type Topic struct {
 	Backlog    int64    `json:"backlog" doc:"Sum of the lag of all groups"`
 	LastStored int64    `json:"lastStored"`
 
+	Size *TopicSize `json:"size,omitempty" doc:"Absent unless every broker with messages of the topic reports it"`
+
 	brokers []broker
 }
 
@@ -125,7 +127,17 @@ func (v *View) Topics(ctx context.Context, in *TopicQuery) (Page[Topic], error) 
 	for i, t := range page.Items {
 		rows[t.Name] = &page.Items[i]
 	}
-	read := func(name string) (queueSet, error) { return v.queuesAt(ctx, name, rows[name].brokers) }
+	read := func(name string) (queueSet, error) {
+		set, err := v.queuesAt(ctx, name, rows[name].brokers)
+		if err != nil {
+			return set, err
+		}
+		set.merge(c.Partial) // a broker whose topics are unknown may have a part of this one
+		m, err := v.sizeOf(ctx, name, set)
+		rows[name].Size = m.size
+		set.merge(m.Partial)
+		return set, err
+	}
 	for name, set := range gather(&page.Partial, sortedKeys(rows), read) {
 		page.merge(set.Partial)
 		if len(set.queues) > 0 {

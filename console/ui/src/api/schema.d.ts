@@ -2134,6 +2134,8 @@ export interface components {
              * @description Messages per second over all groups
              */
             rateOut: number;
+            /** @description Absent unless every broker with messages of the topic reports it */
+            size?: components["schemas"]["TopicSize"];
             /** @description The message.type attribute, if set */
             type: string;
         };
@@ -2188,12 +2190,20 @@ export interface components {
             /** Format: double */
             rateIn: number;
             route: components["schemas"]["Route"][];
+            /** @description Absent unless every broker with messages of the topic reports it */
+            size?: components["schemas"]["TopicSize"];
             /**
              * Format: int64
              * @description Age of the oldest data, if its refresh is overdue
              */
             staleMillis?: number;
             type: string;
+        };
+        TopicSize: {
+            /** Format: int64 */
+            bytes: number;
+            /** @description A queue has more than 256 messages, so its size comes from a sample */
+            estimated: boolean;
         };
         Trace: {
             /** @description The trace topic exists */

@@ -6,6 +6,8 @@ export const zh = {
     '排空的 Broker 继续复制数据，但在恢复或重启前不会当选主节点。',
   'A full name, or * for the default of each one.': '填写完整名称；填写 * 则作为每个同类资源的默认值。',
   'A server is slow to respond. The page updates when it has.': '有服务器响应缓慢，收到响应后页面会自动更新。',
+  'A size is missing if a broker is unreachable, or is not a current Quorate broker.':
+    '若有 Broker 无法访问或不是较新的 Quorate Broker，则不显示大小。',
   'Access control': '访问控制',
   'Access control is off': '访问控制未开启',
   Action: '操作',
@@ -425,6 +427,8 @@ export const zh = {
   'Showing the first {0}. The download is complete.': '仅显示前 {0}，下载可获得完整内容。',
   Since: '开始于',
   Size: '大小',
+  'Size counts one copy of the messages on the brokers’ disks, without the archive.':
+    '大小按 Broker 磁盘上的一份消息计算，不含归档。',
   'Skip to content': '跳到正文',
   Source: '来源',
   'Source address': '来源地址',
@@ -577,4 +581,5 @@ export const zh = {
   'Shared subscriptions': '共享订阅',
   'No lite topic has a backlog': '没有轻量主题存在堆积',
   'Oldest unconsumed': '最早未消费',
+  '≈ marks an estimate from up to 256 messages per queue.': '≈ 表示估算值，每个队列最多抽样 256 条消息。',
 };

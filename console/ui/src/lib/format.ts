@@ -2,13 +2,14 @@ import { preferences } from './preferences';
 
 const UNKNOWN = '–';
 const decimal = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
+const rough = new Intl.NumberFormat('en', { maximumSignificantDigits: 2 });
 const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
 const SECONDS_PER = { day: 86400, hour: 3600, minute: 60, second: 1 };
 
-function bytes(n: number | null): string {
+function bytes(n: number | null, digits: Intl.NumberFormat): string {
   if (n === null) return UNKNOWN;
   const power = Math.min(Math.floor(Math.log2(Math.max(n, 1)) / 10), 4);
-  return `${decimal.format(n / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
+  return `${digits.format(n / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
 }
 
 /** Local time as 2026-01-02T15:04:05.000, or '' for a timestamp that is absent or out of range. */
@@ -28,8 +29,9 @@ function relative(millis: number): string {
 }
 
 export const format = {
-  bytes,
+  bytes: (n: number | null) => bytes(n, decimal),
   relative,
+  estimatedBytes: (n: number) => `≈ ${bytes(n, rough)}`,
   count: (n: number | null) => (n === null ? UNKNOWN : decimal.format(n)),
   compact: (n: number) => compact.format(n),
   rate: (n: number | null) => (n === null ? UNKNOWN : `${decimal.format(n)}/s`),

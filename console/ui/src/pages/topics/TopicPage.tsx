@@ -15,6 +15,7 @@ import { GroupLagTable } from '../groups/GroupLagTable';
 import { MessageBrowser } from '../messages/MessageBrowser';
 import { SendMessage } from './SendMessage';
 import { DeleteTopic, EditTopic, EditTopicEverywhere } from './TopicActions';
+import { SizeNote, sizeText } from './TopicSize';
 
 type Props = { detail: Schemas['TopicDetail'] };
 
@@ -39,12 +40,14 @@ export function TopicPage({ topic }: { topic: string }) {
               headline
               items={[
                 ['Messages', format.count(d.messages)],
+                ['Size', sizeText(d.size)],
                 ['Messages in', format.rate(d.rateIn)],
                 ['Backlog', format.count(d.groups.reduce((sum, g) => sum + g.lag, 0))],
                 d.type === 'LITE' ? ['Lite topics', format.count(d.liteTopics)] : ['Queues', d.queues.length],
                 ['Type', d.type || t('Untyped')],
               ]}
             />
+            <SizeNote sizes={[d.size]} />
             <Tabs
               panels={{
                 messages: ['Messages', <MessageBrowser topic={topic} />],

@@ -8,6 +8,7 @@ import { t } from '../../i18n/translate';
 import { format } from '../../lib/format';
 import { setParams, useChoice, usePaging } from '../../lib/location';
 import { CreateTopic } from './TopicActions';
+import { SizeNote, sizeText } from './TopicSize';
 
 const KINDS = { user: 'Application', retry: 'Retry', dlq: 'DLQ', system: 'System' } as const;
 const SORTS = { name: 'By name', backlog: 'By backlog' } as const;
@@ -41,11 +42,13 @@ export function TopicsPage() {
           ],
           ['Queues', (row) => format.count(row.queues || null), 'number'],
           ['Messages', (row) => format.count(row.messages), 'number'],
+          ['Size', (row) => sizeText(row.size), 'number'],
           ['In', (row) => format.rate(row.rateIn), 'number'],
           ['Out', (row) => format.rate(row.queues ? row.rateOut : null), 'number'],
           ['Backlog', (row) => format.count(row.queues ? row.backlog : null), 'number'],
         ]}
       />
+      <SizeNote sizes={query.data?.items.map((row) => row.size) ?? []} />
     </Page>
   );
 }
