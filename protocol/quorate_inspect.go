@@ -25,7 +25,8 @@ type ClientEntry struct {
 	Version  int32  `json:"version"`
 	Proxied  bool   `json:"proxied"`
 	GRPC     bool   `json:"grpc"`
-	TLS      *bool  `json:"tls,omitempty"` // nil if unknown, as it is behind a proxy
+	TLS      *bool  `json:"tls,omitempty"`  // nil if unknown, as it is behind a proxy that the broker cannot verify
+	User     string `json:"user,omitempty"` // whose signature the broker has verified
 }
 
 // ListTransactionsRequest is QUORATE_LIST_TRANSACTIONS: a master's undecided half messages, in queue order.

@@ -82,7 +82,7 @@ func (s *Server) caller(ctx context.Context, conn *remoting.Conn, cmd *protocol.
 
 // identify repeats cmd as QUORATE_WHO_AM_I to the first replica group that responds. A signature does not cover the request code.
 func (s *Server) identify(ctx context.Context, conn *remoting.Conn, cmd *protocol.Command) (*protocol.Command, error) {
-	session := s.forwarder.OpenVia(conn.RemoteAddr(), conn.SocketAddr(), &peer{server: s, conn: conn})
+	session := s.forwarder.OpenVia(conn.RemoteAddr(), conn.SocketAddr(), conn.Encrypted(), &peer{server: s, conn: conn})
 	defer session.Close()
 	query, err := *cmd, fmt.Errorf("%w: no broker is registered", forward.ErrUnavailable)
 	query.Code, query.Flag = int32(protocol.CodeQuorateWhoAmI), 0

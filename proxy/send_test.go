@@ -27,7 +27,7 @@ func TestSendsMoveToTheNewMasterInOrder(t *testing.T) {
 		}
 		first := r.expect(a2, "1")[0]
 		require.Equal(r, clientAddr, first.Conn.RemoteAddr().String())
-		require.Equal(r, "true", first.Command.Ext.Get(protocol.FieldPassedOn))
+		require.Equal(r, "tcp", first.Command.Ext.Get(protocol.FieldPassedOn))
 		accept(first)
 		accept(r.expect(a2, "2", "3")...)
 		for _, id := range ids {

@@ -184,7 +184,7 @@ func (s *Server) peer(conn *remoting.Conn, group string) *peer {
 		return p.(*peer)
 	}
 	p := &peer{server: s, conn: conn, group: group}
-	p.session = s.forwarder.OpenVia(conn.RemoteAddr(), conn.SocketAddr(), p)
+	p.session = s.forwarder.OpenVia(conn.RemoteAddr(), conn.SocketAddr(), conn.Encrypted(), p)
 	s.peers.Store(conn, p)
 	return p
 }

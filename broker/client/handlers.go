@@ -42,6 +42,14 @@ type Handlers struct {
 	Pulls interface{ PropertyFilter() bool }
 	// BrokerAddr is the address that the broker advertises.
 	BrokerAddr string
+	// Origins verifies what the list of clients shows about each; nil leaves that unknown.
+	Origins origins
+}
+
+// origins is access.Control.
+type origins interface {
+	User(conn *remoting.Conn, cmd *protocol.Command) string
+	ProxiedTLS(conn *remoting.Conn, cmd *protocol.Command) *bool
 }
 
 // BrokerGroup is the broker group as strict queue locks need it (role.Keeper).
@@ -57,7 +65,7 @@ type BrokerGroup interface {
 func (h *Handlers) Routes() []remoting.Route {
 	r := h.Registry
 	return []remoting.Route{
-		remoting.Handle(remoting.Query, r.heartbeat),
+		remoting.Handle(remoting.Query, h.heartbeat),
 		remoting.Handle(remoting.Query, r.unregister),
 		remoting.Handle(remoting.Query, h.checkConfig),
 		remoting.Handle(remoting.Query, h.lockQueues),

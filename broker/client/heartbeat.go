@@ -27,7 +27,7 @@ const (
 // unitSubFlag is the topic system flag of a unit's subscription (TopicSysFlag).
 const unitSubFlag = 2
 
-func (r *Registry) heartbeat(ctx context.Context, call remoting.Call[protocol.HeartbeatRequest]) (*remoting.Reply, error) {
+func (h *Handlers) heartbeat(ctx context.Context, call remoting.Call[protocol.HeartbeatRequest]) (*remoting.Reply, error) {
 	var b protocol.HeartbeatData
 	if err := call.JSON("heartbeat", protocol.InvalidParameter, &b); err != nil {
 		return nil, err
@@ -45,9 +45,12 @@ func (r *Registry) heartbeat(ctx context.Context, call remoting.Call[protocol.He
 	_, m.proxied = call.Command.Ext.Lookup(protocol.FieldPassedOn)
 	_, m.grpc = call.Command.Ext.Lookup(protocol.FieldGRPCClient)
 	m.rights, _ = call.Caller().(Rights)
-	changed, err := r.beat(m, &b)
+	if h.Origins != nil {
+		m.user, m.proxiedTLS = h.Origins.User(call.Conn, call.Command), h.Origins.ProxiedTLS(call.Conn, call.Command)
+	}
+	changed, err := h.Registry.beat(m, &b)
 	if ctx.Err() != nil { // it closed before it was registered, and nobody will tell again
-		r.Closed(call.Conn)
+		h.Registry.Closed(call.Conn)
 	}
 	if err != nil {
 		return nil, err

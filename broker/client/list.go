@@ -20,7 +20,7 @@ func (r *Registry) listClients(context.Context, remoting.Call[protocol.ListClien
 		for _, m := range members[:min(len(members), listedClientsMax-len(list.Clients))] {
 			entry := protocol.ClientEntry{
 				ID: m.ClientID, Addr: m.Conn.RemoteAddr().String(), Group: group, Consumer: consumer,
-				Language: m.Language.String(), Version: m.Version, Proxied: m.proxied, GRPC: m.grpc,
+				Language: m.Language.String(), Version: m.Version, Proxied: m.proxied, GRPC: m.grpc, TLS: m.proxiedTLS, User: m.user,
 			}
 			if conn, ok := m.Conn.(*remoting.Conn); ok && !m.proxied {
 				entry.TLS = new(conn.Encrypted())

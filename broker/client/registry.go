@@ -61,6 +61,9 @@ type Member struct {
 	proxied bool
 	grpc    bool
 	rights  Rights // nil while authorization is off
+
+	user       string // verified; empty without authentication
+	proxiedTLS *bool  // whether it uses TLS to its proxy; nil if unknown
 }
 
 // GRPC reports whether a proxy registered the member for a gRPC client.

@@ -1,5 +1,15 @@
 package browser
 
+import (
+	"fmt"
+	"log/slog"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
+)
+
 func (p page) logIn(user, password string) {
 	p.fill("User", user)
 	p.fill("Password", password)
@@ -47,6 +57,9 @@ func usersAndRules(p page) {
 	p.sees(".banner", `^Allowed on .*Topic:orders\*`)
 	p.review("access-check")
 
+	clientUsers(p)
+
+	p.visit("/access")
 	switchToShop(p)
 	p.click("Topics")
 	p.click("Create topic")
@@ -56,6 +69,24 @@ func usersAndRules(p page) {
 	p.fill("Name", "orders-eu")
 	p.confirm("Create")
 	p.sees(".stats", "Queues 8")
+}
+
+func clientUsers(p page) {
+	for id, fields := range map[string]protocol.ExtFields{"till": nil, "impostor": protocol.ExtFields{}.Add(protocol.FieldPassedOn, "tls")} {
+		rc := remoting.NewClient(remoting.ClientConfig{ConnectTimeout: patience}, slog.New(slog.DiscardHandler))
+		p.Cleanup(func() { _ = rc.Close() }) // the test is over
+		cmd := protocol.NewRequest(&protocol.HeartbeatRequest{}, fmt.Appendf(nil, `{"clientID":%q,"producerDataSet":[{"groupName":"tills"}]}`, id))
+		cmd.Ext = append(cmd.Ext, fields...)
+		remoting.NewCredentials("shop", "shop-secret").Sign(cmd)
+		response, err := rc.Invoke(p.Context(), p.master(p), cmd)
+		require.NoError(p, err)
+		require.EqualValues(p, protocol.Success, response.Code, "%s", response.Remark)
+	}
+	p.clickIn("nav", "Clients")
+	p.sees("tr", `^till\b.* shop Producer tills .* No$`)
+	p.sees("tr", `^impostor\b.* shop Producer tills .* Unknown$`)
+	p.sees("small", "^TLS behind a proxy is known only if")
+	p.review("clients-users")
 }
 
 func switchToShop(p page) {

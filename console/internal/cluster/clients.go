@@ -21,13 +21,14 @@ type Client struct {
 	Version  string `json:"version"`
 	Protocol string `json:"protocol" enum:"remoting,grpc"`
 	Proxied  bool   `json:"proxied"`
-	TLS      *bool  `json:"tls" doc:"Null behind a proxy and on RocketMQ"`
+	TLS      *bool  `json:"tls" doc:"To the broker or the proxy. Null on RocketMQ, and behind a proxy that the broker cannot verify"`
+	User     string `json:"user" doc:"Whose signature the broker has verified; empty without authentication and on RocketMQ"`
 }
 
 // Clients lists connected producers and consumers.
 func (v *View) Clients(ctx context.Context, in *Paging) (Page[Client], error) {
 	all, err := v.clients(ctx)
-	return Paginate(all.Items, *in, all.Partial, func(c Client) string { return c.ID + " " + c.Group + " " + c.Address }), err
+	return Paginate(all.Items, *in, all.Partial, func(c Client) string { return c.ID + " " + c.Group + " " + c.Address + " " + c.User }), err
 }
 
 func (v *View) clients(ctx context.Context) (Page[Client], error) {
@@ -53,7 +54,7 @@ func (v *View) clients(ctx context.Context) (Page[Client], error) {
 func clientOf(b broker, e protocol.ClientEntry) Client {
 	c := Client{
 		ID: e.ID, Role: "producer", Group: e.Group, Broker: b.name, Address: e.Addr, Language: e.Language,
-		Version: versionNumber(protocol.VersionName(e.Version)), Protocol: "remoting", Proxied: e.Proxied, TLS: e.TLS,
+		Version: versionNumber(protocol.VersionName(e.Version)), Protocol: "remoting", Proxied: e.Proxied, TLS: e.TLS, User: e.User,
 	}
 	if e.GRPC {
 		c.Protocol, c.Version = "grpc", "" // the version is the proxy's

@@ -20,8 +20,13 @@ type Callers struct {
 
 // OpenVia returns a session for the client at source, which may come from a PROXY header that the peer at socket sent.
 // Connections are opened on demand.
-func (f *Forwarder) OpenVia(source, socket netip.AddrPort, client Client) *Session {
-	c, hop := &f.cfg.Callers, protocol.ExtFields{passedOn}
+func (f *Forwarder) OpenVia(source, socket netip.AddrPort, encrypted bool, client Client) *Session {
+	via := requests.ViaTCP
+	if encrypted {
+		via = requests.ViaTLS
+	}
+	// The field also keeps a former master from forwarding the request, and makes brokers mark refusals that stored nothing.
+	c, hop := &f.cfg.Callers, protocol.ExtFields{}.Add(protocol.FieldPassedOn, via)
 	if !source.IsValid() || source != socket && !c.Balancers.Contains(socket.Addr()) {
 		hop = hop.Add(protocol.FieldVoucher, protocol.VoucherUnverified)
 	} else if c.Inner != nil {

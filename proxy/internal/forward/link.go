@@ -20,9 +20,6 @@ const (
 	pauseMax = 250 * time.Millisecond
 )
 
-// passedOn keeps a former master from forwarding the request, and makes brokers mark refusals that stored nothing.
-var passedOn = protocol.ExtField{Key: []byte(protocol.FieldPassedOn), Value: []byte("true")}
-
 // link holds one session's unfinished requests for one replica group. Methods that do not take mu expect it to be held.
 //
 // Sends are written in order of arrival on one connection. On a new connection and after a refusal, they go one at a time

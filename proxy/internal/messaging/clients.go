@@ -64,10 +64,11 @@ type move struct {
 	at time.Time
 }
 
-// address is what access rules can tell about a connection.
+// address is what brokers learn about a connection.
 type address struct {
 	source, socket netip.Addr
 	stated         bool // by a PROXY header
+	encrypted      bool
 }
 
 type originKey struct {
@@ -114,7 +115,7 @@ func (c *call) attach(ctx context.Context, now time.Time) error {
 			}
 			r.all[key.clientKey] = o.client
 		}
-		o.session = c.service.deps.Forwarder.OpenVia(conn.source, conn.socket, relay{c.service, o})
+		o.session = c.service.deps.Forwarder.OpenVia(conn.source, conn.socket, conn.address.Value().encrypted, relay{c.service, o})
 		o.client.origins++
 		r.origins[key] = o
 	}

@@ -211,6 +211,6 @@ func (h handshaker) ServerHandshake(nc net.Conn) (_ net.Conn, _ credentials.Auth
 		h.logger.Warn("gRPC handshake failed", "client", c.source, "error", err)
 		return nil, nil, err
 	}
-	c.address = unique.Make(address{c.source.Addr(), c.socket.Addr(), c.source != c.socket})
+	c.address = unique.Make(address{c.source.Addr(), c.socket.Addr(), c.source != c.socket, first == tlsHandshake})
 	return nc, c, nil
 }

@@ -864,8 +864,10 @@ export interface components {
             proxied: boolean;
             /** @enum {string} */
             role: "producer" | "consumer";
-            /** @description Null behind a proxy and on RocketMQ */
+            /** @description To the broker or the proxy. Null on RocketMQ, and behind a proxy that the broker cannot verify */
             tls: boolean | null;
+            /** @description Whose signature the broker has verified; empty without authentication and on RocketMQ */
+            user: string;
             version: string;
         };
         ClusterSetting: {

@@ -445,6 +445,8 @@ export const zh = {
   SyncStateSet: 'SyncStateSet',
   'SyncStateSet epoch': 'SyncStateSet Epoch',
   System: '系统',
+  'TLS behind a proxy is known only if a current proxy proves itself to the brokers, with clusterKeyFile or innerClientAuthenticationCredentials.':
+    '只有较新的 Proxy 通过 clusterKeyFile 或 innerClientAuthenticationCredentials 向 Broker 证明身份后，才能得知其客户端是否使用 TLS。',
   Table: '表格',
   Tag: 'Tag',
   Text: '文本',

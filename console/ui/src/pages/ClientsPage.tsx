@@ -27,6 +27,7 @@ export function ClientsPage() {
             ),
             'wide',
           ],
+          ['User', (c) => c.user || '–'],
           ['Role', (c) => t(c.role === 'consumer' ? 'Consumer' : 'Producer')],
           ['Group', (c) => (c.role === 'consumer' ? <GroupLink name={c.group} /> : c.group), 'wide'],
           ['Replica group', (c) => c.broker],
@@ -36,6 +37,13 @@ export function ClientsPage() {
           ['TLS', (c) => <StateBadge state={TLS[`${c.tls}`]} />],
         ]}
       />
+      {query.data?.items.some((c) => c.proxied && c.tls === null) && (
+        <small className="muted">
+          {t(
+            'TLS behind a proxy is known only if a current proxy proves itself to the brokers, with clusterKeyFile or innerClientAuthenticationCredentials.',
+          )}
+        </small>
+      )}
     </Page>
   );
 }
