@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/javaopt"
 	"github.com/quorate/quorate/remoting"
 )
@@ -211,20 +212,13 @@ func (c *call) flag(long string, fallback bool) (bool, error) {
 	return b, nil
 }
 
-// parseTimestamp reads now, milliseconds, or yyyy-MM-dd#HH:mm:ss:SSS.
+// parseTimestamp reads mqadmin's now, milliseconds and yyyy-MM-dd#HH:mm:ss:SSS, and the times of all other commands.
 func parseTimestamp(text string) (int64, error) {
-	if text == "now" {
-		return time.Now().UnixMilli(), nil
+	at, err := cli.ParseTime(text)
+	if err != nil {
+		return 0, fmt.Errorf("%w: timestamp: %w", ErrUsage, err)
 	}
-	if ms, err := strconv.ParseInt(text, 10, 64); err == nil {
-		return ms, nil
-	}
-	if i := strings.LastIndex(text, ":"); i > 0 {
-		if at, err := time.ParseInLocation("2006-01-02#15:04:05.000", text[:i]+"."+text[i+1:], time.Local); err == nil {
-			return at.UnixMilli(), nil
-		}
-	}
-	return 0, fmt.Errorf("%w: timestamp %q: now, milliseconds, or yyyy-MM-dd#HH:mm:ss:SSS", ErrUsage, text)
+	return at.UnixMilli(), nil
 }
 
 // front is at most the first n characters (UtilAll.frontStringAtLeast).

@@ -113,7 +113,7 @@ func TestWhatIsWrongInAGroupIsNamed(t *testing.T) {
 }
 
 func TestTimestamps(t *testing.T) {
-	for text, want := range map[string]bool{"now": true, "1676730526212": true, "2023-02-18#14:28:46:212": true, "yesterday": false, "2023-02-18": false} {
+	for text, want := range map[string]bool{"now": true, "1676730526212": true, "2023-02-18#14:28:46:212": true, "yesterday": false, "2023-02-18": true, "202302181428460": false} {
 		if _, err := parseTimestamp(text); (err == nil) != want {
 			t.Errorf("%s: %v", text, err)
 		}

@@ -18,6 +18,6 @@ var unserved = map[string]string{
 	"removeColdDataFlowCtrGroupConfig": noColdData, "setCommitLogReadAheadMode": "read-ahead is left to the kernel",
 	"dumpCompactionLog": "compaction topics are not supported",
 	"startMonitoring":   "watch `quorate group lag` instead",
-	"clusterRT":         "use `quorate bench produce`",
+	"clusterRT":         "use `quorate debug bench produce`",
 	"switchTimerEngine": "there is one timer engine",
 }

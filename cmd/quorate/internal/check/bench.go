@@ -169,6 +169,8 @@ func newBenchProduce() *cobra.Command {
 	takesValue(f, "keys")
 	f.IntVarP(&c.Tags, "tags", "l", c.Tags, "number of tags to rotate through")
 	f.IntVarP(&c.PropertyBytes, "property-size", "p", c.PropertyBytes, "bytes of one user property")
+	cli.MarkSize(f, "size", 1)
+	cli.MarkSize(f, "property-size", 1)
 	f.BoolVarP(&delay, "delay", "d", false, "`true|false`: delay each message by --delay-level")
 	takesValue(f, "delay")
 	f.IntVarP(&level, "delay-level", "e", 1, "delay level of --delay")

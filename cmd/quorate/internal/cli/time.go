@@ -3,6 +3,8 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/conf/javaconf"
 )
 
 // PositionSyntax is the help text for what ParsePosition reads.
@@ -20,17 +23,34 @@ const (
 	plausibleSince = 1_000_000_000_000
 	// clockSkew is how far a time may lie ahead before it earns a warning.
 	clockSkew = time.Minute
+	// yearsAheadMax bounds epoch milliseconds. A larger number is a mistyped date or has another unit.
+	yearsAheadMax = 100
 )
 
-var errDuration = errors.New("use numbers with units, such as 500ms, 90s, 1h30m or 2d")
+var (
+	errDuration = errors.New("use numbers with units, such as 500ms, 90s, 1h30m or 2d")
+	errTime     = errors.New("use now, -1h, -2d, 2026-01-02 15:04 or epoch milliseconds")
+)
 
-// timeLayouts without a zone are local time. The last is mqadmin's, with a dot before the milliseconds.
-var timeLayouts = []string{
-	time.DateTime, "2006-01-02 15:04", time.DateOnly, time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02#15:04:05",
-}
+var (
+	// timeLayouts are the forms in which Quorate and RocketMQ print times. One without a zone is local time. Go reads a fraction
+	// after the seconds, with a dot or a comma, whatever the layout.
+	timeLayouts = []string{
+		time.DateTime, "2006-01-02 15:04", time.DateOnly, time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02#15:04:05",
+		"2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 Z07:00", "2006-01-02 15:04:05 Z0700", "2006-01-02 15:04:05Z0700", "2006-01-02T15:04:05Z0700",
+		"2006-01-02 15:04:05 -0700 MST", "2006-01-02 15:04Z07:00", "2006-01-02 15:04 Z0700", "20060102150405", "20060102T150405Z07:00",
+	}
+	// namedZoneLayouts have the abbreviation of a zone, as Java's Date prints it.
+	namedZoneLayouts = []string{time.UnixDate, "2006-01-02 15:04:05 MST", "2006-01-02 15:04 MST"}
+	// millisSuffix matches the milliseconds that RocketMQ appends to the seconds with a colon, or with no separator.
+	millisSuffix = regexp.MustCompile(`^(\d{14})(\d{3})$|^(.*\d:\d\d:\d\d):(\d+)$`)
+)
 
-// ParseDuration reads Go's durations, which may begin with a whole number of days.
+// ParseDuration reads Go's durations, which may begin with a whole number of days, and those of configuration files, such as 5min.
 func ParseDuration(text string) (time.Duration, error) {
+	if d, ok := javaconf.Duration(text); ok {
+		return d, nil
+	}
 	unsigned := strings.TrimLeft(text, "+-")
 	before, rest, found := strings.Cut(unsigned, "d")
 	if days, err := strconv.ParseUint(before, 10, 32); found && err == nil {
@@ -50,22 +70,42 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 	if text == "now" {
 		return now, nil
 	}
-	if ms, err := strconv.ParseInt(text, 10, 64); err == nil && strconv.FormatInt(ms, 10) == text { // first: "0" is also a duration
-		return time.UnixMilli(ms), nil
+	if at, ok := parseDate(text, now); ok { // before numbers: as milliseconds, yyyyMMddHHmmss would be centuries ahead
+		return at, nil
 	}
-	if d, err := ParseDuration(text); err == nil && d <= 0 {
+	if d, err := ParseDuration(text); err == nil && d <= 0 && text != "0" {
 		return now.Add(d), nil
 	}
-	dotted := text
-	if i := strings.LastIndex(text, ":"); strings.Contains(text, "#") && strings.Count(text, ":") == 3 {
-		dotted = text[:i] + "." + text[i+1:]
+	ms, err := strconv.ParseInt(text, 10, 64)
+	switch {
+	case err != nil:
+		return time.Time{}, Usagef("invalid time %q: %w", text, errTime)
+	case ms > now.AddDate(yearsAheadMax, 0, 0).UnixMilli() && ms != math.MaxInt64: // Java's Long.MAX_VALUE means "no limit"
+		return time.Time{}, Usagef("invalid time %s: as epoch milliseconds it is over %d years ahead, and it is no valid yyyyMMddHHmmss", text, yearsAheadMax)
 	}
+	return time.UnixMilli(ms), nil
+}
+
+// parseDate reads a date and time. A time of day alone, as msg tail prints it, is its latest occurrence.
+func parseDate(text string, now time.Time) (time.Time, bool) {
+	text = millisSuffix.ReplaceAllString(text, "$1$3.$2$4")
 	for _, layout := range timeLayouts {
-		if at, err := time.ParseInLocation(layout, dotted, now.Location()); err == nil {
-			return at, nil
+		if at, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
+			return at, true
 		}
 	}
-	return time.Time{}, Usagef("invalid time %q: use now, -1h, -2d, 2026-01-02 15:04 or epoch milliseconds", text)
+	for _, layout := range namedZoneLayouts {
+		// Go gives an abbreviation that it does not know the offset 0, and CST alone names three zones.
+		at, err := time.ParseInLocation(layout, text, now.Location())
+		if zone, _ := at.Zone(); err == nil && (at.Location() == now.Location() || zone == "UTC" || zone == "GMT") {
+			return at, true
+		}
+	}
+	at, err := time.ParseInLocation(time.DateTime, now.Format(time.DateOnly)+" "+text, now.Location())
+	if at.After(now.Add(clockSkew)) {
+		at = at.AddDate(0, 0, -1)
+	}
+	return at, err == nil
 }
 
 // ParsePosition reads a place in a queue: `start`, `end` or a time. It returns admin.End or epoch milliseconds that are not negative,
@@ -86,11 +126,15 @@ func parsePosition(text string, now time.Time) (ms int64, warning string, err er
 		return admin.End, "", nil
 	}
 	at, err := parseTime(text, now)
-	if err != nil {
+	if errors.Is(err, errTime) {
 		return 0, "", Usagef("invalid time %q: use now, -1h, -2d, 2026-01-02 15:04, epoch milliseconds, start or end", text)
 	}
+	if err != nil {
+		return 0, "", err
+	}
 	ms = at.UnixMilli()
-	switch number := strconv.FormatInt(ms, 10) == text; {
+	written, err := strconv.ParseInt(text, 10, 64)
+	switch number := err == nil && written == ms; {
 	case ms > now.Add(clockSkew).UnixMilli():
 		warning = fmt.Sprintf("%s is in the future (%s), after every message", text, at.Format(time.RFC3339))
 	case number && ms < 0:

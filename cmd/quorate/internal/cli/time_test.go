@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"math"
 	"testing"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 	"github.com/quorate/quorate/admin"
 )
 
-var testNow = time.Date(2026, 3, 4, 12, 0, 0, 0, time.FixedZone("", 8*3600))
+var testNow = time.Date(2026, 3, 4, 12, 0, 0, 0, time.FixedZone("CST", 8*3600))
 
 func TestPositions(t *testing.T) {
 	now, hour := testNow.UnixMilli(), time.Hour.Milliseconds()
@@ -41,7 +42,20 @@ func TestPositions(t *testing.T) {
 		{"150", 150, "not as an offset"},
 		{"-60", 0, "needs a unit"},
 		{fmt.Sprint(now / 1000), now / 1000, fmt.Sprint("write ", now)},
-		{fmt.Sprint(now * 1000), now * 1000, "future"},
+		{"9223372036854775807", math.MaxInt64, "future"},
+		{"20260304110000", now - hour, ""},
+		{"20260304120000007", now + 7, ""},
+		{"20260304T040000Z", now, ""},
+		{"2026-03-04 04:00:00.303 +0000", now + 303, ""},
+		{"2026-03-04 04:00:00+00:00", now, ""},
+		{"2026-03-04 12:00:00,007", now + 7, ""},
+		{"2026-03-04 12:00:00:007", now + 7, ""},
+		{"2026-03-04 05:00:00 +0100 CET", now, ""},
+		{"2026-03-04 04:00 UTC", now, ""},
+		{"Wed Mar 04 12:00:00 CST 2026", now, ""},
+		{"11:00:00.007", now - hour + 7, ""},
+		{"13:00:00", now - 23*hour, ""},
+		{"-5min", now - hour/12, ""},
 		{"2026-03-04 13:00", now + hour, "future"},
 	} {
 		ms, warning, err := parsePosition(c.text, testNow)
@@ -50,7 +64,10 @@ func TestPositions(t *testing.T) {
 		require.Equal(t, c.warning == "", warning == "", "%s: %s", c.text, warning)
 		require.Contains(t, warning, c.warning, c.text)
 	}
-	for _, text := range []string{"", "1h", "1d", "-d", "--1d", "-1d-1h", "-1d5", "-999999999d", "04/03/2026", "2026-13-01", "1e3"} {
+	for _, text := range []string{
+		"", "1h", "1d", "-d", "--1d", "-1d-1h", "-1d5", "-999999999d", "04/03/2026", "2026-13-01", "1e3",
+		fmt.Sprint(now * 1000), "20261329165915", "Wed Mar 04 12:00:00 PST 2026",
+	} {
 		_, _, err := parsePosition(text, testNow)
 		require.Error(t, err, text)
 	}
@@ -60,7 +77,10 @@ func TestEveryWayToWriteATimeMeansThatTime(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		days, seconds := rapid.IntRange(0, 10000).Draw(t, "days"), rapid.IntRange(0, 100000).Draw(t, "seconds")
 		at := testNow.Add(-time.Duration(days*86400+seconds) * time.Second)
-		for _, text := range []string{fmt.Sprintf("-%dd%ds", days, seconds), fmt.Sprint(at.UnixMilli()), at.Format(time.DateTime), at.UTC().Format(time.RFC3339)} {
+		for _, text := range []string{
+			fmt.Sprintf("-%dd%ds", days, seconds), fmt.Sprint(at.UnixMilli()), at.Format(time.DateTime), at.UTC().Format(time.RFC3339),
+			at.Format("20060102150405"), at.UTC().String(), at.Format(time.UnixDate),
+		} {
 			ms, _, err := parsePosition(text, testNow)
 			require.NoError(t, err, text)
 			require.Equal(t, at.UnixMilli(), ms, text)

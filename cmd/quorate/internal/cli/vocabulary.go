@@ -13,7 +13,7 @@ var (
 	flagSynonyms    = [][]string{{"undo", "resume"}, {"tag", "tags"}, {"count", "max"}, {"order", "orderly"}, {"keep-progress", "keep-offsets"}}
 )
 
-// Unify gives cmd and its descendants one vocabulary: the synonyms of their names and flags, and days in every duration.
+// Unify gives cmd and its descendants one vocabulary: the synonyms of their names and flags, and one parser for each kind of number.
 func Unify(cmd *cobra.Command) {
 	children := cmd.Commands()
 	for _, row := range commandSynonyms {
@@ -26,15 +26,7 @@ func Unify(cmd *cobra.Command) {
 	for _, row := range flagSynonyms {
 		addFlagSynonyms(flags, row)
 	}
-	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Value.Type() != "duration" {
-			return
-		}
-		f.Value = daysValue{f.Value}
-		if f.DefValue == "0s" {
-			f.DefValue = "0" // help omits this default, and recognizes "0s" only for pflag's own type
-		}
-	})
+	flags.VisitAll(useParsers)
 }
 
 func addAliases(siblings []*cobra.Command, row []string) {
@@ -77,15 +69,4 @@ func addFlagSynonyms(flags *pflag.FlagSet, row []string) {
 			return normalize(f, name)
 		})
 	}
-}
-
-// daysValue is a duration flag that also accepts days.
-type daysValue struct{ pflag.Value }
-
-func (v daysValue) Set(text string) error {
-	d, err := ParseDuration(text)
-	if err != nil {
-		return err
-	}
-	return v.Value.Set(d.String())
 }

@@ -25,6 +25,7 @@ func NewProgram(commands ...func() *cobra.Command) Program {
 		for _, newCommand := range commands {
 			root.AddCommand(newCommand())
 		}
+		cli.Unify(root)
 		out, errOut := terminal.NewWriter(stdout), terminal.NewWriter(stderr)
 		root.SetOut(out)
 		root.SetErr(errOut)

@@ -54,7 +54,7 @@ func newMessageSend() *cobra.Command {
 	f.StringVarP(&m.Tags, "tag", "t", "", "tag")
 	f.StringSliceVarP(&m.Keys, "key", "k", nil, "keys")
 	f.IntVar(&m.DelayLevel, "delay-level", 0, "delay level, 1 (1 s) to 18 (2 h)")
-	f.Var((*delayFlag)(&m.Delay), "delay", "deliver after this time, such as 90s, 1h30m or 2d")
+	f.DurationVar(&m.Delay, "delay", 0, "deliver after this time, such as 90s, 1h30m or 2d")
 	f.StringVar(&s.at, "at", "", "deliver at this local date and time, RFC 3339 time or epoch millisecond")
 	f.StringArrayVarP(&s.properties, "property", "p", nil, "key=value, may be repeated")
 	f.StringVar(&s.messageGroup, "message-group", "", "FIFO message group; chooses the same queue as for gRPC producers")

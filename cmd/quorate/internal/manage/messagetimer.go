@@ -14,27 +14,6 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-// delayFlag is a duration that may start with a number of days.
-type delayFlag time.Duration
-
-func (*delayFlag) Type() string { return "duration" }
-
-func (d *delayFlag) String() string {
-	if *d == 0 {
-		return "" // help shows no default
-	}
-	return time.Duration(*d).String()
-}
-
-func (d *delayFlag) Set(text string) error {
-	parsed, err := cli.ParseDuration(text)
-	if err != nil {
-		return err
-	}
-	*d = delayFlag(parsed)
-	return nil
-}
-
 // setDeliveryTime validates the delay flags of msg send, and applies --at.
 func setDeliveryTime(cmd *cobra.Command, m *client.Message, at string) (err error) {
 	absolute, relative := cmd.Flags().Changed("at"), cmd.Flags().Changed("delay")

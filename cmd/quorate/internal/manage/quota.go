@@ -40,7 +40,7 @@ func newQuotaSet() *cobra.Command {
 		Long: "Set the limits of a topic, consumer group or user. Each broker applies them separately.\n\n" +
 			"The name * gives each topic, group or user its own default. Limits that are not given stay as they are, and 0 removes one.\n" +
 			"A client above its limit gets delayed responses. Sends are refused when the delay would exceed quotaDelayMaxMillis.",
-		Example: "  quorate quota set Topic:orders --send-rate 1000 --send-bytes 1048576\n" +
+		Example: "  quorate quota set Topic:orders --send-rate 1000 --send-bytes 1MB\n" +
 			"  quorate quota set Group:billing --receive-rate 500\n" +
 			"  quorate quota set 'User:*' --send-rate 200",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -71,6 +71,8 @@ func newQuotaSet() *cobra.Command {
 	for i, l := range limits {
 		cmd.Flags().Int64Var(&values[i], l.flag, 0, l.usage+"; 0 removes the limit")
 	}
+	cli.MarkSize(cmd.Flags(), "send-bytes", 1)
+	cli.MarkSize(cmd.Flags(), "receive-bytes", 1)
 	addPlaceFlags(cmd, &cluster, &broker)
 	return cmd
 }

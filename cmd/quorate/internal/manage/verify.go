@@ -46,6 +46,7 @@ func newClusterVerify() *cobra.Command {
 		},
 	}
 	cmd.Flags().Int64Var(&rate, "rate", verifyRateDefault, "MiB of CommitLog that each broker reads per second; 0 for no limit")
+	cli.MarkSize(cmd.Flags(), "rate", 1<<20)
 	return cmd
 }
 

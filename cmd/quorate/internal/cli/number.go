@@ -1,0 +1,109 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/quorate/quorate/internal/conf/javaconf"
+)
+
+// sizeUnitKey is the annotation of a flag whose value is a size. It holds the bytes that a number without a unit counts.
+const sizeUnitKey = "quorate-size-unit"
+
+var (
+	errSize = errors.New("use a whole number, or one with a unit, such as 512KB or 10MB")
+	// goLiteral matches the integers of Go's syntax that name their base or contain an underscore, and so cannot be meant as octal.
+	goLiteral = regexp.MustCompile(`^[+-]?(0[xXbBoO]|[1-9][\d_]*$)`)
+)
+
+// ParseInteger reads a decimal number, also with leading zeros, and the other forms that configuration files allow. A number in
+// another base must name it, as 0x1f does.
+func ParseInteger(text string) (int64, error) {
+	base := 10
+	if goLiteral.MatchString(text) {
+		base = 0
+	}
+	n, err := strconv.ParseInt(text, base, 64)
+	if errors.Is(err, strconv.ErrSyntax) {
+		if n, ok := javaconf.Integer(text); ok {
+			return n, nil
+		}
+	}
+	return n, err
+}
+
+// parseSize reads a number of units of unitBytes, or a size with its own unit, which it converts to the former.
+func parseSize(text string, unitBytes int64) (int64, error) {
+	n, err := ParseInteger(text)
+	if !errors.Is(err, strconv.ErrSyntax) {
+		return n, err
+	}
+	bytes, ok := javaconf.Size(text)
+	switch {
+	case !ok:
+		return 0, errSize
+	case bytes%unitBytes != 0:
+		return 0, fmt.Errorf("use a multiple of %s", Size(unitBytes))
+	}
+	return bytes / unitBytes, nil
+}
+
+// MarkSize lets an integer flag, which counts units of unitBytes, also take a size such as 10MB.
+func MarkSize(flags *pflag.FlagSet, name string, unitBytes int64) {
+	flags.Lookup(name).Annotations = map[string][]string{sizeUnitKey: {strconv.FormatInt(unitBytes, 10)}}
+}
+
+// parsedValue is a flag whose text one of this package's parsers rewrites into a form that pflag reads as intended.
+type parsedValue struct {
+	pflag.Value
+
+	rewrite func(text string) (string, error)
+}
+
+func (v parsedValue) Set(text string) error {
+	plain, err := v.rewrite(text)
+	if err != nil {
+		return err
+	}
+	return v.Value.Set(plain)
+}
+
+// useParsers gives an integer, size or duration flag its parser.
+func useParsers(f *pflag.Flag) {
+	kind, parse := f.Value.Type(), ParseInteger
+	if unit := f.Annotations[sizeUnitKey]; unit != nil {
+		unitBytes, _ := strconv.ParseInt(unit[0], 10, 64) // MarkSize wrote it
+		parse = func(text string) (int64, error) { return parseSize(text, unitBytes) }
+	}
+	decimal := func(text string) (string, error) {
+		n, err := parse(text)
+		return strconv.FormatInt(n, 10), err
+	}
+	switch {
+	case kind == "duration":
+		f.Value = parsedValue{f.Value, func(text string) (string, error) {
+			d, err := ParseDuration(text)
+			return d.String(), err
+		}}
+	case !strings.HasPrefix(strings.TrimPrefix(kind, "u"), "int"):
+		return
+	case strings.HasSuffix(kind, "Slice"):
+		f.Value = parsedValue{f.Value, func(text string) (_ string, err error) {
+			items := strings.Split(text, ",")
+			for i := 0; i < len(items) && err == nil; i++ {
+				items[i], err = decimal(items[i])
+			}
+			return strings.Join(items, ","), err
+		}}
+	default:
+		f.Value = parsedValue{f.Value, decimal}
+	}
+	if f.DefValue == "0s" || f.DefValue == "[]" {
+		f.DefValue = "0" // help omits this default, and recognizes the others only for pflag's own types
+	}
+}
