@@ -59,7 +59,22 @@ func TestPrioritySelectsTheQueue(t *testing.T) {
 		require.Equal(t, queue, n.sendPriority(priority, "x"), priority)
 	}
 	require.Equal(t, "1", n.sendPriority("3", "x", "__SHARDINGKEY", "k"))
-	require.Equal(t, "1", n.sendPriority("3", "x", message.DelayTimeLevel, "18"))
+}
+
+func TestDelayedMessagesKeepTheirPriority(t *testing.T) {
+	n, p := startWithAttributes(t, "+message.type=PRIORITY")
+	n.sendPriority("1", "b")
+	n.sendPriority("3", "a", "TIMER_DELAY_MS", "1")
+	n.sendPriority("0", "c", message.DelayTimeLevel, "1")
+	for _, queue := range []int32{0, 3} {
+		require.Eventually(t, func() bool {
+			return n.must(&protocol.GetMaxOffsetRequest{Topic: "T", QueueID: queue}, nil, nil).Ext.Get("offset") == "1"
+		}, time.Minute, 10*time.Millisecond)
+	}
+	require.Equal(t, "abc", p.inOrder(3, 1))
+
+	plain, _ := startWithAttributes(t, "")
+	require.Equal(t, "1", plain.sendPriority("3", "x", message.DelayTimeLevel, "18"))
 }
 
 func TestPopDeliversHighestPriorityFirst(t *testing.T) {

@@ -10,10 +10,12 @@ import (
 // noLevel is the level of a message to which no priority applies.
 const noLevel = -1
 
-// level returns the queue that a message's priority selects. As in RocketMQ, the topic's type does not matter, and transactional,
-// delayed and FIFO messages have no priority. In a static topic, the mapping alone selects the queue.
+// level returns the queue that a message's priority selects. As in RocketMQ, the topic's type does not matter for an ordinary
+// message, and a FIFO message has no priority. A transactional or delayed message has one only in a priority topic, where the
+// producer's choice of a queue would otherwise decide its level. In a static topic, the mapping alone selects the queue.
 func (o *op) level(a *asked, p message.Properties) int32 {
-	if a.priority == nil || o.topic.Mapping != nil || a.transactional() || levelOf(a.delay) > 0 || a.timer != "" || p.Has(shardingKey) {
+	waits := a.transactional() || levelOf(a.delay) > 0 || a.timer != ""
+	if a.priority == nil || o.topic.Mapping != nil || waits && !o.topic.Prioritized() || p.Has(shardingKey) {
 		return noLevel
 	}
 	n, err := strconv.ParseInt(string(a.priority), 10, 32)
