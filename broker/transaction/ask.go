@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"net/netip"
+	"slices"
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/topic"
@@ -17,6 +19,7 @@ import (
 type question struct {
 	group  string
 	topic  string
+	sender netip.AddrPort
 	cmd    *protocol.Command
 	offset int64 // in the half queue
 	end    int64 // of the half message in the log
@@ -40,7 +43,7 @@ func (t *Transactions) ask(ctx context.Context, r *message.Record, at store.Appe
 		Topic: topic.Half, TranStateTableOffset: at.QueueOffset, CommitLogOffset: at.Begin, MsgID: unique, TransactionID: unique,
 		OffsetMsgID: message.OffsetID(r.StoreHost, at.Begin),
 	}, message.AppendRecord(nil, &m, at.Begin, at.QueueOffset, at.StoreTimestamp))
-	t.questions = append(t.questions, question{r.Properties.Get(message.ProducerGroup), m.Topic, cmd, at.QueueOffset, at.End})
+	t.questions = append(t.questions, question{r.Properties.Get(message.ProducerGroup), m.Topic, r.BornHost, cmd, at.QueueOffset, at.End})
 	if t.questionBytes += len(cmd.Body); len(t.questions) >= questionsMax || t.questionBytes >= questionBytesMax {
 		return t.askAll(ctx)
 	}
@@ -65,11 +68,16 @@ func (t *Transactions) askAll(ctx context.Context) (err error) {
 	return err
 }
 
-// send tries the producers of the group in random order, and reports whether the check counts. One that exceeds a frame counts
+// send tries the connection that sent the half message, and then the group's other producers in random order: they may belong to
+// another application, which cannot know the outcome. It reports whether the check counts. One that exceeds a frame counts
 // too: it can never be sent, and its message must reach transactionCheckMax to be set aside.
 func (t *Transactions) send(q question) bool {
 	members := t.checkers(q.group, q.topic)
-	for _, i := range rand.Perm(len(members)) {
+	rand.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
+	if i := slices.IndexFunc(members, func(m client.Member) bool { return m.Conn.RemoteAddr() == q.sender }); i > 0 {
+		members[0], members[i] = members[i], members[0]
+	}
+	for i := range members {
 		err := members[i].Conn.InvokeOneway(q.cmd)
 		if err == nil {
 			return true

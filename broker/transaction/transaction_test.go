@@ -53,6 +53,7 @@ func (fakeTopics) Ensure(c topic.Config) (*topic.Config, error) { return &c, nil
 
 // producer records the checks it is asked.
 type producer struct {
+	other   atomic.Pointer[otherProducer]
 	mu      sync.Mutex
 	offline atomic.Bool
 	broken  atomic.Bool // connected, but sends fail
@@ -91,7 +92,33 @@ func (p *producer) Producers(group string) []client.Member {
 	if group != "pg" || p.offline.Load() {
 		return nil
 	}
-	return []client.Member{{Conn: p, ClientID: "c"}}
+	members := []client.Member{{Conn: p, ClientID: "c"}}
+	if other := p.other.Load(); other != nil {
+		members = append(members, client.Member{Conn: other, ClientID: "other"})
+	}
+	return members
+}
+
+// otherProducer belongs to the same producer group, and has sent nothing.
+type otherProducer struct{ producer }
+
+func (*otherProducer) RemoteAddr() netip.AddrPort { return netip.MustParseAddrPort("192.0.2.9:1") }
+
+func TestChecksGoToTheSenderWhileItIsConnected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, other := newRig(t), &otherProducer{}
+		defer r.stop()
+		r.producer.other.Store(other)
+		for range 20 {
+			r.half("a")
+		}
+		wait(35 * time.Second)
+		require.Len(t, r.producer.asked(), 20)
+		require.Empty(t, other.asked())
+		r.producer.broken.Store(true)
+		wait(30 * time.Second)
+		require.Len(t, other.asked(), 20)
+	})
 }
 
 type rig struct {
