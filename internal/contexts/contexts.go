@@ -131,6 +131,11 @@ func (f *File) Add(c Context) (err error) {
 	if err := c.check(); err != nil {
 		return err
 	}
+	for _, addr := range slices.Concat(c.NameServers, c.Proxies) { // not in check: a file with such an address must still open
+		if !regexp.MustCompile(`^[\w.:%\[\]-]+$`).MatchString(addr) {
+			return fmt.Errorf("context %s: invalid address %+q: use HOST:PORT, with ASCII letters, digits and punctuation", c.Name, addr)
+		}
+	}
 	if len(f.Contexts) == 0 {
 		f.Current = c.Name
 	}

@@ -93,6 +93,7 @@ func TestParse(t *testing.T) {
 		sample + "  - {name: prod, nameServers: ['a:1']}\n":  "twice",
 		sample + "  - {name: 'a b', nameServers: ['a:1']}\n": "invalid context name",
 		sample + "  - {name: empty}\n":                       "no NameServer",
+		sample + "    proxies: mq1:8080\n":                   `"proxies: mq1:8080", has the wrong form`,
 		sample + "---\n" + sample:                            "follows",
 		"current: gone\n":                                    "not listed",
 		strings.Repeat("\n", bytesMax+1):                     "larger",
@@ -100,6 +101,10 @@ func TestParse(t *testing.T) {
 		_, err := parse([]byte(text))
 		require.ErrorContains(t, err, want)
 	}
+}
+
+func TestAddRefusesAFullWidthColon(t *testing.T) {
+	require.ErrorContains(t, new(File).Add(Context{Name: "prod", NameServers: []string{"mq1：9876:9876"}}), `mq1\uff1a9876`)
 }
 
 func requireRoundTrip(t require.TestingT, f File) {

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -80,13 +81,28 @@ func parse(content []byte) (f File, err error) {
 	d := yaml.NewDecoder(bytes.NewReader(textfile.BlankComments(content)))
 	d.KnownFields(true)
 	if err := d.Decode(&f); err != nil && !errors.Is(err, io.EOF) {
-		return f, err
+		return f, explainTypes(err, content)
 	}
 	var more any
 	if err := d.Decode(&more); more != nil || err != nil && !errors.Is(err, io.EOF) {
 		return f, errors.New("text follows the first YAML document")
 	}
 	return f, f.check()
+}
+
+// explainTypes replaces the Go types in the decoder's error with the line at fault and the form of the fields.
+func explainTypes(err error, content []byte) error {
+	var number int
+	mismatch, ok := errors.AsType[*yaml.TypeError](err)
+	if !ok || !strings.Contains(mismatch.Errors[0], "cannot unmarshal") {
+		return err
+	}
+	lines := strings.Split(string(content), "\n")
+	if _, scanErr := fmt.Sscanf(mismatch.Errors[0], "line %d:", &number); scanErr != nil || number < 1 || number > len(lines) {
+		return err
+	}
+	return fmt.Errorf("line %d, %.80q, has the wrong form: contexts is a list of entries, nameServers and proxies are lists such as "+
+		"[mq1:9876, mq2:9876], and every other field is one text", number, strings.TrimSpace(lines[number-1]))
 }
 
 // Update applies change to the saved contexts and replaces the file atomically. Concurrent updates wait for each other.
