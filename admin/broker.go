@@ -110,17 +110,43 @@ func (c *Client) announced(ctx context.Context, host netip.AddrPort) (string, er
 }
 
 // ViewMessage reads the record that an offset message id names, as CommitLog bytes. It asks only a broker that a NameServer
-// knows; else it fails with ErrForeignAddress.
+// knows. If none has the address, it tries the topic's brokers, or fails with ErrForeignAddress.
 func (c *Client) ViewMessage(ctx context.Context, topic, offsetID string) ([]byte, error) {
 	host, offset, err := message.ParseOffsetID(offsetID)
 	if err != nil {
 		return nil, err
 	}
+	req := &protocol.ViewMessageRequest{Topic: topic, Offset: offset}
 	addr, err := c.announced(ctx, host)
-	if err != nil {
+	if err == nil {
+		return c.raw(ctx, addr, req)
+	}
+	if !errors.Is(err, ErrForeignAddress) {
 		return nil, err
 	}
-	return c.raw(ctx, addr, &protocol.ViewMessageRequest{Topic: topic, Offset: offset})
+	if topic == "" {
+		return nil, fmt.Errorf("%w; if that broker has moved, also name the topic", err)
+	}
+	record, searchErr := c.storedAt(ctx, host, req)
+	if record == nil {
+		return nil, errors.Join(fmt.Errorf("%w, and no broker of topic %s has the message; try its unique key", err, topic), searchErr)
+	}
+	return record, nil
+}
+
+// storedAt returns the record that a broker of the topic stored while it had another address, or nil.
+func (c *Client) storedAt(ctx context.Context, host netip.AddrPort, req *protocol.ViewMessageRequest) (_ []byte, missed error) {
+	route, err := c.Route(ctx, req.Topic)
+	for _, b := range route.BrokerDatas {
+		record, err := c.raw(ctx, readAddr(b), req)
+		if r, damaged := message.DecodeRecord(record, false); damaged == nil && r.StoreHost == host {
+			return record, nil
+		}
+		if !Is(err, protocol.SystemError) { // no record begins at that offset
+			missed = errors.Join(missed, err)
+		}
+	}
+	return nil, errors.Join(err, missed)
 }
 
 // RecordAt reads the record that begins at an offset of a broker's log, as CommitLog bytes; nil where none does.

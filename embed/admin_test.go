@@ -58,3 +58,23 @@ func TestCase173AnIDOfNoBrokerIsNotDialed(t *testing.T) {
 		return err == nil && len(records) > 0
 	}, time.Minute, 10*time.Millisecond)
 }
+
+func TestOffsetIDFindsItsMessageAfterTheBrokerHasMoved(t *testing.T) {
+	cfg := embed.Config{NameServers: []embed.NameServer{{}}, Brokers: []embed.Broker{{Name: "b", Dir: t.TempDir()}}}
+	n, err := embed.Start(t.Context(), cfg)
+	require.NoError(t, err)
+	id, former := send(t, n, "T", "moved").OffsetID, n.Brokers()[0]
+	require.NoError(t, n.Stop())
+	if l, err := net.Listen("tcp", former); err == nil { // else another process has the port, which serves as well
+		defer l.Close()
+	}
+	n, err = embed.Start(t.Context(), cfg)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, n.Stop()) }()
+	a := adminOf(t, n)
+	record, err := a.ViewMessage(t.Context(), "T", id)
+	require.NoError(t, err)
+	require.Contains(t, string(record), "moved")
+	_, err = a.ViewMessage(t.Context(), "", id)
+	require.ErrorContains(t, err, "name the topic")
+}
