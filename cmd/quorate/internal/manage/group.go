@@ -200,7 +200,7 @@ func newGroupDelete() *cobra.Command {
 	var cluster, broker string
 	var yes, keep bool
 	cmd := &cobra.Command{
-		Use: "delete GROUP", Aliases: []string{"rm"}, Short: "Delete a consumer group and its offsets", Args: cli.Args(1, "GROUP"),
+		Use: "delete GROUP", Aliases: []string{"rm"}, Short: "Delete a consumer group with its offsets and retries", Args: cli.Args(1, "GROUP"),
 		Example: "  quorate group delete billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
