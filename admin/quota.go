@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -66,6 +67,9 @@ func (c *Client) ClusterQuotas(ctx context.Context, cluster, broker string) ([]G
 func (c *Client) SetClusterQuota(ctx context.Context, cluster, broker string, change QuotaChange) ([]GroupQuota, error) {
 	if err := change.Apply(Quota{}).Check(); err != nil {
 		return nil, err
+	}
+	if q := change.Apply(Quota{}); strings.HasPrefix(q.Resource, "Topic:"+names.LMQPrefix) && q.SendRate+q.SendBytes > 0 {
+		return nil, fmt.Errorf("%s cannot have a send limit, because an LMQ gets its messages through a topic; limit that topic or the user", q.Resource)
 	}
 	check := change
 	check.DryRun = new(true)
