@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/internal/acl/keyroute"
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/diagnostics"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -23,6 +24,7 @@ func (b *Broker) inspectRoutes() []remoting.Route {
 		remoting.Handle(remoting.Admin, b.checkConfig),
 		remoting.Handle(remoting.Admin, b.setLogLevel),
 		remoting.Handle(remoting.Admin, b.deps.OpenPorts.Reply),
+		diagnostics.Route(b.newExporter),
 		keyroute.Route(func() *remoting.TLSMode { return b.deps.TLS }),
 	}
 }

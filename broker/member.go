@@ -172,7 +172,7 @@ func (c Config) onScratchStore() Config {
 func (m *Member) addReporting(g *lifecycle.Group, l Listeners) (err error) {
 	reports := []protocol.RequestCode{
 		protocol.CodeGetBrokerRuntimeInfo, protocol.CodeGetBrokerConfig, protocol.CodeQuorateHAState, protocol.CodeQuorateListEvents,
-		protocol.CodeQuorateListOpenPorts,
+		protocol.CodeQuorateListOpenPorts, protocol.CodeQuorateGetDiagnostics,
 	}
 	refuse := func(*protocol.Command) error {
 		return protocol.Errorf(protocol.ServiceNotAvailable, "this broker cannot use its store, and waits to repair it; see quorate cluster health")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/broker/metrics"
 	"github.com/quorate/quorate/internal/certexpiry"
+	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -17,7 +18,12 @@ func (b *Broker) openMetrics() (err error) {
 	if !b.cfg.Metrics.On() && !b.cfg.Metrics.Pushes() {
 		return nil
 	}
-	b.figures, err = metrics.New(b.cfg.Metrics, metrics.Sources{
+	b.figures, err = b.newExporter()
+	return err
+}
+
+func (b *Broker) newExporter() (*exporter.Server, error) {
+	x, err := metrics.New(b.cfg.Metrics, metrics.Sources{
 		Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, Store: b.messages, Progress: b.lag(), Topics: b.topics, Groups: b.groups,
 		Clients: b.clients, Meter: b.meter, Role: b.role, Half: b.transactions.Waiting, Duties: b.standing, AtWork: b.atWork, Ready: b.ready, Writable: b.Writable, Refused: b.pipeline.Refused,
 		InSync:     b.inSync,
@@ -36,9 +42,9 @@ func (b *Broker) openMetrics() (err error) {
 		Permission: func() int32 { return b.settings.current().Live.Produce.BrokerPermission },
 	}, b.component("metrics"))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return b.figures.AddCertificateExpiry(b.deps.TLS)
+	return x, x.AddCertificateExpiry(b.deps.TLS)
 }
 
 // certificateRuntime adds to GET_BROKER_RUNTIME_INFO.

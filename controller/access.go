@@ -25,6 +25,7 @@ func accessRules() clustergate.Rules {
 		protocol.CodeCleanBrokerData:          clustergate.Change,
 		protocol.CodeQuorateChangeControllers: clustergate.Change,
 		protocol.CodeQuorateSetAddresses:      clustergate.Change,
+		protocol.CodeQuorateGetDiagnostics:    clustergate.Change, // for the audit entry
 
 		protocol.CodeBrokerHeartbeat:             clustergate.Internal,
 		protocol.CodeControllerAlterSyncStateSet: clustergate.Internal,

@@ -11,6 +11,8 @@ import (
 	"github.com/quorate/quorate/controller/replicas"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/acl/keyroute"
+	"github.com/quorate/quorate/internal/diagnostics"
+	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -34,6 +36,7 @@ func (s *Server) Routes() []remoting.Route {
 		remoting.Handle(remoting.Admin, s.updateConfig),
 		remoting.Handle(remoting.Admin, s.getConfig),
 		remoting.Handle(remoting.Admin, s.openPorts),
+		diagnostics.Route(func() (*exporter.Server, error) { return s.Exporter(s.settings.fixed.Metrics) }),
 		keyroute.Route(func() *remoting.TLSMode { return s.settings.fixed.TLS }),
 		remoting.Handle(remoting.Admin, s.state),
 		remoting.Handle(remoting.Admin, s.changeControllers),

@@ -33,6 +33,7 @@ func accessRules() clustergate.Rules {
 		protocol.CodeWipeWritePermOfBroker:   clustergate.Change,
 		protocol.CodeAddWritePermOfBroker:    clustergate.Change,
 		protocol.CodeUpdateNameServerConfig:  clustergate.Change,
+		protocol.CodeQuorateGetDiagnostics:   clustergate.Change, // for the audit entry
 
 		protocol.CodeQuorateListKVEntries:      clustergate.Internal,
 		protocol.CodeQuorateMergeKVEntries:     clustergate.Internal,

@@ -10,6 +10,8 @@ import (
 
 	"github.com/quorate/quorate/internal/acl/keyroute"
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/diagnostics"
+	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/namesrv/route"
 	"github.com/quorate/quorate/protocol"
@@ -49,6 +51,7 @@ func (s *Server) Routes() []remoting.Route {
 		remoting.Handle(remoting.Admin, s.updateConfig),
 		remoting.Handle(remoting.Admin, s.getConfig),
 		remoting.Handle(remoting.Admin, s.openPorts),
+		diagnostics.Route(func() (*exporter.Server, error) { return s.Exporter(s.settings.fixed.Metrics) }),
 		keyroute.Route(func() *remoting.TLSMode { return s.settings.fixed.TLS }),
 	}
 }

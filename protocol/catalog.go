@@ -200,6 +200,7 @@ func clusterTypes() []RequestType {
 		{Request: &ListKVEntriesRequest{}, ResponseBody: &KVEntries{}},
 		{Request: &MergeKVEntriesRequest{}, Body: &KVEntries{}},
 		{Request: &SetAddressesRequest{}, ResponseBody: &Addresses{}},
+		{Request: &GetDiagnosticsRequest{}},
 		{Request: &ClusterKeysRequest{}, ResponseBody: &ClusterKeys{}},
 		{Request: &ListResentRequest{}, ResponseBody: &ResentList{}},
 		{Request: &MarkResentRequest{}},

@@ -233,6 +233,7 @@ const (
 	CodeQuorateListKVEntries  RequestCode = 29121
 	CodeQuorateMergeKVEntries RequestCode = 29122
 	CodeQuorateSetAddresses   RequestCode = 29123
+	CodeQuorateGetDiagnostics RequestCode = 29124
 
 	CodeQuorateTierStatus RequestCode = 29160
 	CodeQuorateSyncTier   RequestCode = 29161

@@ -252,6 +252,7 @@ var requestNames = map[RequestCode]string{
 	CodeQuorateListKVEntries:  "QUORATE_LIST_KV_ENTRIES",
 	CodeQuorateMergeKVEntries: "QUORATE_MERGE_KV_ENTRIES",
 	CodeQuorateSetAddresses:   "QUORATE_SET_ADDRESSES",
+	CodeQuorateGetDiagnostics: "QUORATE_GET_DIAGNOSTICS",
 }
 
 var responseNames = map[ResponseCode]string{

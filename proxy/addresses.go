@@ -15,7 +15,7 @@ import (
 func (s *Server) NameServerList() *nameservers.List { return s.nameServers }
 
 func (s *Server) setAddresses(ctx context.Context, c remoting.Call[protocol.SetAddressesRequest]) (*remoting.Reply, error) {
-	if denial, err := s.guardAddresses(ctx, c.Conn, c.Command); denial != nil || err != nil {
+	if denial, err := s.guardSuperuser(ctx, c.Conn, c.Command, "change the NameServers"); denial != nil || err != nil {
 		return denial, err
 	}
 	s.addressesMu.Lock()
@@ -44,8 +44,8 @@ func (s *Server) setAddresses(ctx context.Context, c remoting.Call[protocol.SetA
 	return addresses.Source{Saved: s.cfg.File != "", Origins: s.cfg.Origins}.Reply(lists, "")
 }
 
-// guardAddresses admits members. Without a cluster key it admits whoever the brokers would admit, since clients reach this port.
-func (s *Server) guardAddresses(ctx context.Context, conn *remoting.Conn, cmd *protocol.Command) (*remoting.Reply, error) {
+// guardSuperuser admits members. Without a cluster key it admits whoever the brokers would admit, since clients reach this port.
+func (s *Server) guardSuperuser(ctx context.Context, conn *remoting.Conn, cmd *protocol.Command, action string) (*remoting.Reply, error) {
 	switch {
 	case conn.Member():
 		return nil, nil //nolint:nilnil // admitted
@@ -57,7 +57,7 @@ func (s *Server) guardAddresses(ctx context.Context, conn *remoting.Conn, cmd *p
 		return denial, err
 	}
 	if _, bearer := cmd.Ext.Lookup(protocol.FieldGRPCDateTime); bearer || id.Authentication && !id.Super {
-		return remoting.Denied(protocol.DeniedAuthorization, "only a superuser may change the NameServers of a proxy"), nil
+		return remoting.Denied(protocol.DeniedAuthorization, "only a superuser may "+action+" of a proxy"), nil
 	}
 	return nil, nil //nolint:nilnil // admitted
 }

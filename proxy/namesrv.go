@@ -15,7 +15,7 @@ import (
 // nameServerRoutes rewrites topic routes only. Cluster info keeps the brokers' addresses, which admin tools need.
 func (s *Server) nameServerRoutes() []remoting.Route {
 	table := []remoting.Route{remoting.Handle(remoting.Query, s.topicRoute), remoting.Handle(remoting.Admin, s.openPorts), keyroute.Route(func() *remoting.TLSMode { return s.cfg.TLS })}
-	table = append(table, remoting.Handle(remoting.Admin, s.serverState), remoting.Handle(remoting.Admin, s.setAddresses))
+	table = append(table, remoting.Handle(remoting.Admin, s.serverState), remoting.Handle(remoting.Admin, s.setAddresses), remoting.Handle(remoting.Admin, s.diagnostics))
 	relay := func(send func(context.Context, *protocol.Command) (*protocol.Command, error), codes ...protocol.RequestCode) {
 		for _, code := range codes {
 			table = append(table, remoting.HandleCode(code, remoting.Admin, func(ctx context.Context, c remoting.Call[struct{}]) (*remoting.Reply, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/prometheus/common/expfmt"
 
 	"github.com/quorate/quorate/internal/exporter/otlp"
 	"github.com/quorate/quorate/internal/httplimit"
@@ -138,4 +140,15 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		return nil //nolint:nilerr // asked to stop
 	}
 	return fmt.Errorf("serve metrics: %w", err)
+}
+
+// WriteText writes what a scrape of /metrics returns.
+func (s *Server) WriteText(w io.Writer) error {
+	families, err := s.all.Gather()
+	for _, family := range families {
+		if _, err := expfmt.MetricFamilyToText(w, family); err != nil {
+			return err
+		}
+	}
+	return err
 }

@@ -192,7 +192,8 @@ func checkLayer(t *testing.T, s source) {
 		allowed = []string{"protocol"}
 	}
 	if strings.HasPrefix(s.rel, "internal/acl/clustergate/") || strings.HasPrefix(s.rel, "internal/openports/") ||
-		strings.HasPrefix(s.rel, "internal/addresses/") || strings.HasPrefix(s.rel, "internal/acl/keyroute/") { // shared by servers
+		strings.HasPrefix(s.rel, "internal/addresses/") || strings.HasPrefix(s.rel, "internal/acl/keyroute/") ||
+		strings.HasPrefix(s.rel, "internal/diagnostics/") { // shared by servers
 		allowed = []string{"remoting", "protocol"}
 	}
 	if strings.HasPrefix(s.rel, "internal/inventory/") || strings.HasPrefix(s.rel, "internal/operation/") ||

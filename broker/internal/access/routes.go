@@ -149,6 +149,8 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeQuorateResendParked:           change(cluster(acl.Update)),
 	protocol.CodeQuorateSetLogLevel:            change(cluster(acl.Update)),
 
+	protocol.CodeQuorateGetDiagnostics: {class: classSuper, audited: true},
+
 	protocol.CodeQuorateTierStatus: query(cluster(acl.Get)),
 
 	// Quotas.

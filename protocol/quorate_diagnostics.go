@@ -1,0 +1,10 @@
+package protocol
+
+// GetDiagnosticsRequest is QUORATE_GET_DIAGNOSTICS, for servers of every role. See docs/formats/servers.md.
+type GetDiagnosticsRequest struct {
+	Kind   string `ext:"kind"`
+	Millis int64  `ext:"millis"` // length of a CPU profile
+}
+
+// Code returns 29124.
+func (*GetDiagnosticsRequest) Code() RequestCode { return CodeQuorateGetDiagnostics }
