@@ -84,7 +84,7 @@ func (c *Client) EachBroker(ctx context.Context, cluster string, fn func(addr st
 }
 
 func missedDown(name string) error {
-	return fmt.Errorf("%w (if the replica group is permanently lost, run quorate node forget %s); missed %[2]s", errNoMaster, name)
+	return fmt.Errorf("%w (if the replica group is permanently lost, run quorate cluster forget %s); missed %[2]s", errNoMaster, name)
 }
 
 func eachMaster(groups []protocol.BrokerData, fn func(addr string) error) error {
@@ -114,6 +114,9 @@ func missedGroups(groups []protocol.BrokerData, fn func(protocol.BrokerData) err
 
 // incomplete joins the failures of an operation on total brokers. It adds ErrIncomplete if some succeeded.
 func incomplete(missed []error, total int) error {
+	if len(missed) == total && total > 0 && !slices.ContainsFunc(missed, func(err error) bool { return !sameRefusal(err, missed[0]) }) {
+		return errors.Unwrap(missed[0]) // the request is at fault, and no broker
+	}
 	if len(missed) == 0 || len(missed) == total {
 		return errors.Join(missed...)
 	}
@@ -126,4 +129,11 @@ func readAddr(b protocol.BrokerData) string {
 		return ""
 	}
 	return b.BrokerAddrs[slices.Min(slices.Collect(maps.Keys(b.BrokerAddrs)))]
+}
+
+// sameRefusal reports whether two brokers have rejected a request in the same words, for another reason than their own state.
+func sameRefusal(a, b error) bool {
+	x, okA := errors.AsType[*protocol.Error](a)
+	y, okB := errors.AsType[*protocol.Error](b)
+	return okA && okB && x.Remark == y.Remark && Is(x, protocol.InvalidParameter, protocol.SystemError)
 }

@@ -60,7 +60,7 @@ func (t *Topology) Problems() []Problem {
 		all = append(all, Problem{
 			"cluster", "no broker is registered",
 			"check that a broker runs with this NameServer in namesrvAddr. In Controller mode it registers only once the Controllers have a leader: " +
-				"see quorate controllers status; new Controllers need controllerAutoInit=true. " +
+				"see quorate cluster controllers status; new Controllers need controllerAutoInit=true. " +
 				"A broker that waits to repair its store does not register: read its log", true,
 		})
 	}
@@ -87,11 +87,11 @@ func (g *ReplicaGroup) problems() (all []Problem) {
 	if len(g.Members) == 0 {
 		return []Problem{{
 			g.Name, "the replica group is down: no master is registered, so its messages cannot be read",
-			"start its brokers, or read their logs if they run; if it is retired or permanently lost, run " + operation.Command("node", "forget", g.Name), true,
+			"start its brokers, or read their logs if they run; if it is retired or permanently lost, run " + operation.Command("cluster", "forget", g.Name), true,
 		}}
 	}
 	if !g.hasMaster() {
-		remedy := "start the master, or run quorate ha why-not-writable ADDRESS"
+		remedy := "start the master, or run quorate cluster ha why-not-writable ADDRESS"
 		if g.Members[0].ID == MasterID && !g.Members[0].controlled() && g.Members[0].awaitsRepair() {
 			remedy = "it runs, and waits to repair its store; see the condition of " + g.Members[0].Addr
 		}
@@ -123,7 +123,7 @@ func (g *ReplicaGroup) problems() (all []Problem) {
 		case m.Addr != "":
 			add(false, fmt.Sprintf("broker %d is down: %v", m.ID, m.Err),
 				fmt.Sprintf("start it, or read its log if it keeps exiting; if its host is lost, see quorate cluster replace; "+
-					"if it was retired, run quorate node forget %s --id %d", g.Name, m.ID))
+					"if it was retired, run quorate cluster forget %s --id %d", g.Name, m.ID))
 		default:
 			add(false, fmt.Sprintf("broker %d is missing: %v", m.ID, m.Err), g.missingRemedy(m))
 		}
@@ -154,7 +154,7 @@ func (t *Topology) Warnings() (all []Problem) {
 			all = append(all, m.deletionWarnings(where)...)
 			all = append(all, m.retentionWarnings(where)...)
 			if m.HA != nil && m.HA.Drained {
-				all = append(all, Problem{where, "the broker is drained and cannot be elected master", "quorate drain --resume " + m.Addr, false})
+				all = append(all, Problem{where, "the broker is drained and cannot be elected master", "quorate cluster switchover --resume " + m.Addr, false})
 			}
 		}
 	}
@@ -177,8 +177,8 @@ func (g *ReplicaGroup) permissionWarnings() []Problem {
 		return nil
 	}
 	return []Problem{{
-		g.Name, "write permission is revoked on the NameServer (wipeWritePerm or node drain), so producers do not send to this group",
-		"quorate node drain --undo " + g.Name, false,
+		g.Name, "write permission is revoked on the NameServer (wipeWritePerm or cluster stop-writes), so producers do not send to this replica group",
+		"quorate cluster stop-writes --undo " + g.Name, false,
 	}}
 }
 
@@ -204,10 +204,10 @@ func (m *Member) diskWarnings(where string) (all []Problem) {
 }
 
 func (g *ReplicaGroup) checkReplication(m *Member, add func(stops bool, what, remedy string)) {
-	state, master, status := cmp.Or(m.HA, &protocol.HAState{}), m.RouteID == MasterID, "quorate ha status "+m.Addr
+	state, master, status := cmp.Or(m.HA, &protocol.HAState{}), m.RouteID == MasterID, "quorate cluster ha status "+m.Addr
 	switch {
 	case master && state.Refused != "":
-		add(true, "sends are rejected: "+state.Refused, "quorate ha why-not-writable "+m.Addr)
+		add(true, "sends are rejected: "+state.Refused, "quorate cluster ha why-not-writable "+m.Addr)
 	case master && state.Required.Unmet():
 		add(true, fmt.Sprintf("sends are stored but not acknowledged: %d copies required, %d in sync", state.Required.Copies, state.Required.InSync),
 			"start the replicas; see "+status)
@@ -231,7 +231,7 @@ func (s *ControllerSet) problems() (all []Problem) {
 	case s.Leader == "":
 		all = append(all, Problem{"Controllers", "no leader is reachable; without one there is no failover and write leases expire", "start a majority of the Controllers", responded})
 	case s.Err != nil && !Is(s.Err, protocol.NoPermission):
-		all = append(all, Problem{"Controllers", "cannot read their state: " + s.Err.Error(), "quorate controllers status -a " + s.Leader, false})
+		all = append(all, Problem{"Controllers", "cannot read their state: " + s.Err.Error(), "quorate cluster controllers status -a " + s.Leader, false})
 	}
 	if s.State != nil {
 		return slices.Concat(all, s.missingMembers(), s.consensusProblems())
@@ -257,7 +257,7 @@ func (s *ControllerSet) missingMembers() (all []Problem) {
 		all = append(all, Problem{
 			"Controller " + m.ID + " " + addr, fmt.Sprintf("Controller is down or partitioned: %s cannot reach its Raft address %s", s.State.ID, m.Address),
 			"start it, or read its log if it keeps exiting; if its host is lost, see quorate cluster replace; " +
-				"if it was retired, run quorate controllers remove " + m.ID, false,
+				"if it was retired, run quorate cluster controllers remove " + m.ID, false,
 		})
 	}
 	return all

@@ -12,7 +12,7 @@ func (s *ControllerSet) consensusProblems() (all []Problem) {
 	if s.State.Pending {
 		all = append(all, Problem{
 			"Controllers", "a membership change is not committed on " + s.State.ID + "; it may still take effect, and blocks further changes",
-			"restore a majority of the Controllers, then check the members with quorate controllers status", false,
+			"restore a majority of the Controllers, then check the members with quorate cluster controllers status", false,
 		})
 	}
 	return all

@@ -23,7 +23,7 @@ func (t *Topology) failoverWarnings(g *ReplicaGroup) (all []Problem) {
 	case t.electionNeedsAll(g.Name):
 		all = append(all, Problem{
 			g.Name, "the replica group cannot fail over: until its SyncStateSet is committed again, an election needs every member",
-			"run quorate drain on the master, then quorate drain --resume", false,
+			"run quorate cluster switchover on the master, then quorate cluster switchover --resume", false,
 		})
 	case len(g.Members) == 1 && g.Unaccounted() == 0 && !t.membersUnknown():
 		all = append(all, Problem{g.Name, "the replica group cannot fail over: it has one broker", "add brokers with the same brokerName", false})

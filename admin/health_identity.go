@@ -25,7 +25,7 @@ func (m *Member) checkIdentity(add func(stops bool, what, remedy string)) bool {
 	case m.HA.ForeignLog != "":
 		remedy := "stop it, and start it with an empty store unless its messages are the ones to keep"
 		if m.HA.Controlled {
-			remedy += fmt.Sprintf("; then run quorate node forget %s --id %d", m.Config["brokerName"], m.ID)
+			remedy += fmt.Sprintf("; then run quorate cluster forget %s --id %d", m.Config["brokerName"], m.ID)
 		}
 		add(false, fmt.Sprintf("broker %d is refused: %s", m.ID, m.HA.ForeignLog), remedy)
 	case m.HA.LogUnverified:
@@ -33,7 +33,7 @@ func (m *Member) checkIdentity(add func(stops bool, what, remedy string)) bool {
 		if m.HA.Follows != nil && m.HA.Follows.Why != "" {
 			what += ": " + m.HA.Follows.Why
 		}
-		add(false, what, "start the master, or check this broker's log; to restore a lost group from this copy, see docs/operations/controller.md")
+		add(false, what, "start the master, or check this broker's log; to restore a lost replica group from this copy, see docs/operations/controller.md")
 	default:
 		return false
 	}

@@ -24,7 +24,7 @@ func (c *Client) operationHealth(ctx context.Context, groups []*ReplicaGroup) (r
 		}
 	}
 	for _, o := range operation.Gather(states) {
-		if o.Kind == operation.Cutover && promoted { // mirror promote takes no claim, so it cannot change the record
+		if o.Kind == operation.Cutover && promoted { // mirror failover takes no claim, so it cannot change the record
 			o.Undo = ""
 		}
 		what := fmt.Sprintf("%s, started by %s, is %s", operation.Describe(o.Operation), o.Owner, o.State)

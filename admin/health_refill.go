@@ -10,6 +10,6 @@ func (g *ReplicaGroup) refillWarnings() []Problem {
 		g.Name + " " + master.Addr,
 		"consumers that are behind the start of the CommitLog wait for up to 10 minutes, because their messages may be on members that do not respond: " +
 			master.Runtime["refillAwaitedMembers"],
-		"start those members; remove one that is gone for good with quorate node forget " + g.Name + " --id ID", false,
+		"start those members; remove one that is gone for good with quorate cluster forget " + g.Name + " --id ID", false,
 	}}
 }

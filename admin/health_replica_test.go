@@ -16,5 +16,5 @@ func TestHealthAdvisesAnEmptyStoreOnlyBeyondRetention(t *testing.T) {
 		return found
 	}
 	require.Contains(t, remedy(group.ErrBelow.Error()+": the replica's log ends at 1"), "start it empty")
-	require.Equal(t, "quorate ha status b:1", remedy("connection refused"))
+	require.Equal(t, "quorate cluster ha status b:1", remedy("connection refused"))
 }

@@ -64,7 +64,7 @@ func (c *Client) scalingWarnings(ctx context.Context, groups []*ReplicaGroup) (a
 			waits := pauseWaitsOf(g.Name, status, func(name string, _ protocol.TopicPause) bool { return name == topic })
 			all = append(all, Problem{
 				g.Name, fmt.Sprintf("ordered topic %s is paused, so its sends are refused; waiting for %s", topic, DescribeWaits(waits)),
-				"let its consumers catch up, and the pause ends by itself; to end it now, repeat topic spread or node retire with --allow-reorder", true,
+				"let its consumers catch up, and the pause ends by itself; to end it now, repeat topic spread or cluster retire with --allow-reorder", true,
 			})
 		}
 		if status.State.Mode == protocol.ScalingRetiring {
@@ -72,7 +72,7 @@ func (c *Client) scalingWarnings(ctx context.Context, groups []*ReplicaGroup) (a
 			if len(status.Waits) > 0 {
 				what = "the replica group is retiring; waiting for " + DescribeWaits(status.Waits)
 			}
-			all = append(all, Problem{g.Name, what, fmt.Sprintf("quorate node retire %s completes it, and --undo reverses it", g.Name), false})
+			all = append(all, Problem{g.Name, what, fmt.Sprintf("quorate cluster retire %s completes it, and --undo reverses it", g.Name), false})
 		}
 	}
 	return all

@@ -78,7 +78,7 @@ func (t *staticTopic) problems(ctx context.Context) []Problem {
 	return []Problem{p}
 }
 
-// absenceProblems reports the parts of queues in replica groups that the cluster lacks. After quorate node forget, no other check does.
+// absenceProblems reports the parts of queues in replica groups that the cluster lacks. After quorate cluster forget, no other check does.
 func (t *staticTopic) absenceProblems(groups []*ReplicaGroup) (all []Problem) {
 	serves, needed := map[string]bool{}, t.sources() // by the next change
 	for _, s := range t.Strays() {
@@ -98,7 +98,7 @@ func (t *staticTopic) absenceProblems(groups []*ReplicaGroup) (all []Problem) {
 		p.Remedy = "start it, or give up those messages with " + operation.Command("topic", "move", t.Topic, "--forget", name)
 		if serves[name] {
 			p.What = "queues of the static topic belong to the absent replica group " + name
-			p.Remedy = "start it; if its stores are lost, run quorate node forget, start it with empty ones, and run " + operation.Command("topic", "move", t.Topic)
+			p.Remedy = "start it; if its stores are lost, run quorate cluster forget, start it with empty ones, and run " + operation.Command("topic", "move", t.Topic)
 		}
 		all = append(all, p)
 	}

@@ -125,7 +125,7 @@ func judgeTier(group string, members []memberTier) (r HealthReport) {
 		if m.Master && len(m.IgnoredRetentions) > 0 {
 			r.Notices = append(r.Notices, Problem{
 				group, "tieredStoreUrl is not set, so the retention (reserve.time) of these topics has no effect: " + strings.Join(m.IgnoredRetentions, ", "),
-				"set tieredStoreUrl on all brokers of the group, or run quorate topic update TOPIC --retention default", false,
+				"set tieredStoreUrl on all brokers of the replica group, or run quorate topic update TOPIC --retention default", false,
 			})
 		}
 	}

@@ -52,7 +52,7 @@ func (r *replacer) readGroup(ctx context.Context) (g *ReplicaGroup, err error) {
 	}
 	i := slices.Index(r.inv.names(), r.group)
 	if i < 0 {
-		return nil, fmt.Errorf("replica group %q %w; quorate cluster groups lists them", r.group, ErrNotFound)
+		return nil, fmt.Errorf("replica group %q %w; quorate cluster replica-groups lists them", r.group, ErrNotFound)
 	}
 	r.inv.Groups = r.inv.Groups[i : i+1]
 	r.inv.Servers = slices.DeleteFunc(r.inv.Of(RoleBroker), func(s Server) bool { return s.Name != r.group })
@@ -63,11 +63,11 @@ func (r *replacer) readGroup(ctx context.Context) (g *ReplicaGroup, err error) {
 func (r *replacer) checkSuccessor(g *ReplicaGroup) error {
 	staying := slices.DeleteFunc(slices.Clone(g.Members), func(m *Member) bool { return r.onOld(m.Addr) })
 	if !slices.ContainsFunc(staying, func(m *Member) bool { return r.onNew(m.Addr) && m.Err == nil }) {
-		return fmt.Errorf("it does not run; start it with the file of quorate generate config --join DIR --replace %s=%s --broker-name %s",
+		return fmt.Errorf("it does not run; start it with the file of quorate config generate --join DIR --replace %s=%s --broker-name %s",
 			r.oldHost, r.newHost, r.group)
 	}
 	if total := g.totalReplicas(); len(staying) < min(total, len(g.Members)) {
-		return fmt.Errorf("without %s, the group would have %d of its %d brokers (totalReplicas); name the host of an additional broker as NEW, or correct that key",
+		return fmt.Errorf("without %s, the replica group would have %d of its %d brokers (totalReplicas); name the host of an additional broker as NEW, or correct that key",
 			r.oldHost, len(staying), total)
 	}
 	return nil

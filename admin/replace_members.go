@@ -55,7 +55,7 @@ func (r *replacer) planControllers(ctx context.Context, set ControllerSet, named
 	taken := set.State != nil && slices.ContainsFunc(set.State.Committed, func(m protocol.ControllerMember) bool { return m.ID == swap.newID && m.Address != swap.raftAddr })
 	if listsOld || taken || swap.newID == swap.oldID {
 		return fmt.Errorf("the Controller at %s is not a replacement for %s: it needs an unused id, and peer lists without that host; "+
-			"start it with the files of quorate generate config --join DIR --replace %s=%s", swap.addr, r.oldHost, r.oldHost, r.newHost)
+			"start it with the files of quorate config generate --join DIR --replace %s=%s", swap.addr, r.oldHost, r.oldHost, r.newHost)
 	}
 	for _, n := range set.Nodes {
 		if n.Err == nil && !r.onOld(n.Addr) && !r.onNew(n.Addr) {
@@ -181,7 +181,7 @@ func (r *replacer) swapBroker(ctx context.Context, controllers []string, cluster
 		case r.isLearner(ctx, g.NotInSyncReplicas[i].BrokerAddress):
 			return nil
 		default:
-			return fmt.Errorf("it is not in the SyncStateSet; see quorate ha status %s", name)
+			return fmt.Errorf("it is not in the SyncStateSet; see quorate cluster ha status %s", name)
 		}
 	})
 	if err != nil {

@@ -48,7 +48,7 @@ func (r *replacer) checkStaticBroker(ctx context.Context, name string) error {
 	case i == 0 || master.HA == nil:
 		return master.Err
 	case !slices.ContainsFunc(master.HA.Replicas, func(s protocol.HAReplica) bool { return s.ID == g.Members[i].ID && s.Connected && s.InSync }):
-		return fmt.Errorf("it has not caught up; see quorate ha status %s", name)
+		return fmt.Errorf("it has not caught up; see quorate cluster ha status %s", name)
 	}
 	return nil
 }

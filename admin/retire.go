@@ -134,7 +134,7 @@ func (c *Client) SetDrained(ctx context.Context, name string, drained, check boo
 		return fmt.Errorf("%w: %w", ErrOlderReplica, err)
 	}
 	if Is(err, protocol.IllegalOperation) {
-		return fmt.Errorf("replica group %s is retiring; to stop that, run quorate node retire %[1]s --undo: %w", name, err)
+		return fmt.Errorf("replica group %s is retiring; to stop that, run quorate cluster retire %[1]s --undo: %w", name, err)
 	}
 	return err
 }
@@ -189,8 +189,8 @@ func (c *Client) planRetire(ctx context.Context, name string, o ScaleOptions) (*
 	for _, w := range left {
 		switch {
 		case w.Kind == leftRetained:
-			s.warn("%s, become unreadable once %s is retired; to keep them readable, use quorate node drain until they expire. "+
-				"To read them later, keep its disks and bucket, and run quorate node retire %[2]s --undo", w.Text, name)
+			s.warn("%s, become unreadable once %s is retired; to keep them readable, use quorate cluster stop-writes until they expire. "+
+				"To read them later, keep its disks and bucket, and run quorate cluster retire %[2]s --undo", w.Text, name)
 		case w.ConsumerGroup == "" && len(g.usage[w.Topic]) == 0 && len(s.view.consumers(w.Topic)) > 0: // its master learns of those when it starts retiring
 		default:
 			s.warn("nothing waits for %s: they stay on the disks of %s, unreadable once it is retired", w.Text, name)
@@ -383,14 +383,14 @@ func (c *Client) FinishRetirement(ctx context.Context, name string) (Retirement,
 	}
 	g := s.view.named(name)
 	if g.state.Mode != protocol.ScalingRetiring {
-		return Retirement{}, fmt.Errorf("replica group %s %w; run quorate node retire %[1]s", name, ErrNotRetiring)
+		return Retirement{}, fmt.Errorf("replica group %s %w; run quorate cluster retire %[1]s", name, ErrNotRetiring)
 	}
 	if err := s.retire(g); err != nil {
 		return Retirement{}, err
 	}
 	if len(s.Placed) > 0 || len(s.orders) > 0 {
 		return Retirement{}, &explainedError{fmt.Sprintf("the retirement of %s cannot finish: the replica group has topics that the others lack, "+
-			"or is still in %s; repeat quorate node retire %[1]s", name, orderNamespace), ErrNotRetiring}
+			"or is still in %s; repeat quorate cluster retire %[1]s", name, orderNamespace), ErrNotRetiring}
 	}
 	return c.finishRetirement(ctx, s, g, b)
 }

@@ -49,7 +49,7 @@ func (c *Client) checkRetired(ctx context.Context, info Cluster, name string) (u
 	}
 	if recorded {
 		return false, &explainedError{fmt.Sprintf("replica group %s is down, and may have unread messages; start it, or run `%s` if it is "+
-			"retired or permanently lost", name, operation.Command("node", "forget", name)), ErrNotFound}
+			"retired or permanently lost", name, operation.Command("cluster", "forget", name)), ErrNotFound}
 	}
 	_, _, err = c.retiredRecord(ctx, info, name)
 	return false, err

@@ -148,7 +148,7 @@ func (r *Roll) checkHealth(ctx context.Context) error {
 		}
 		for _, n := range set.Nodes { // the leader may not have noticed the restart of a follower
 			if n.Err == nil && n.metadata.ControllerLeaderID == "" {
-				errs = append(errs, fmt.Errorf("the Controller at %s has not heard from a leader; see quorate controllers status", n.Addr))
+				errs = append(errs, fmt.Errorf("the Controller at %s has not heard from a leader; see quorate cluster controllers status", n.Addr))
 			}
 		}
 	}
@@ -181,9 +181,9 @@ func (g *ReplicaGroup) checkInSync() error {
 		switch {
 		case m.HA == nil:
 		case m.HA.Drained:
-			return fmt.Errorf("%s %s is drained and cannot become master; run quorate drain --resume %s", g.Name, m, m.Addr)
+			return fmt.Errorf("%s %s is drained and cannot become master; run quorate cluster switchover --resume %s", g.Name, m, m.Addr)
 		case i > 0 && m.Config["asyncLearner"] != "true" && !slices.ContainsFunc(g.Members[0].HA.Replicas, inSync):
-			return fmt.Errorf("%s %s is not in sync with its master; see quorate ha status %s", g.Name, m, g.Name)
+			return fmt.Errorf("%s %s is not in sync with its master; see quorate cluster ha status %s", g.Name, m, g.Name)
 		}
 	}
 	return nil

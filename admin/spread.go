@@ -56,7 +56,7 @@ func (c *Client) planSpread(ctx context.Context, topics []string, o ScaleOptions
 			return g.open() && slices.ContainsFunc(holders, func(h *scaleGroup) bool { return h.cluster == g.cluster })
 		})
 		if len(targets) == 0 {
-			return nil, errors.New("every replica group is drained or retiring; add one, or run quorate node drain NAME --undo")
+			return nil, errors.New("every replica group is drained or retiring; add one, or run quorate cluster stop-writes NAME --undo")
 		}
 		s.protect(topic, s.place(topic, targets), "", (*scaleGroup).open)
 	}

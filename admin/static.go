@@ -156,7 +156,7 @@ func (t *staticTopic) checkTargets(ctx context.Context, targets []string) error 
 			return fmt.Errorf("replica group %s: %w", g.name, g.err)
 		}
 		if mode := g.state.Mode; mode == protocol.ScalingRetiring || mode == protocol.ScalingRetired {
-			return fmt.Errorf("replica group %s is %s, so it cannot get queues of static topic %s; name other groups", g.name, mode, t.Topic)
+			return fmt.Errorf("replica group %s is %s, so it cannot get queues of static topic %s; name other replica groups", g.name, mode, t.Topic)
 		}
 	}
 	return nil
@@ -252,7 +252,7 @@ func (t *staticTopic) put(ctx context.Context, m *static.Mapping) error {
 		TopicFilterType: c.TopicFilterType, TopicSysFlag: &c.TopicSysFlag, Order: c.Order, Attributes: strings.Join(attributes, ","),
 	}}, body, nil, nil)
 	if Is(err, protocol.RequestCodeNotSupported) {
-		return fmt.Errorf("replica group %s runs a release without static topics; upgrade it, or name other groups: %w", group, err)
+		return fmt.Errorf("replica group %s runs a release without static topics; upgrade it, or name other replica groups: %w", group, err)
 	} else if err != nil {
 		return fmt.Errorf("replica group %s: %w", group, err)
 	}

@@ -67,7 +67,7 @@ func (t *staticTopic) checkServing(ctx context.Context, receivers []string) erro
 // unserving returns the remedy if a master keeps producers or consumers away, and otherwise "".
 func unserving(m *Member) string {
 	if s, _ := mirrored.StatusIn(m.Runtime); s.Closed {
-		return "a cut-over has closed it, so name other groups"
+		return "a cut-over has closed it, so name other replica groups"
 	} else if s.State == protocol.MirrorFollowing || s.State == protocol.MirrorDiverged {
 		return "it is a mirror, so promote it first"
 	}
@@ -183,8 +183,8 @@ func (t *staticTopic) undo(ctx context.Context) error {
 	ids := slices.Sorted(maps.Keys(origins))
 	for _, id := range ids {
 		if receiver := t.Queues[id].Last().Broker; t.masters[receiver] == "" {
-			return fmt.Errorf("queue %d cannot return without %s, which may have accepted its sends; start that group, "+
-				"or if it is lost, run quorate node forget and start it with empty stores; then repeat the command: %w", id, receiver, t.require([]string{receiver}))
+			return fmt.Errorf("queue %d cannot return without %s, which may have accepted its sends; start that replica group, "+
+				"or if it is lost, run quorate cluster forget and start it with empty stores; then repeat the command: %w", id, receiver, t.require([]string{receiver}))
 		}
 	}
 	if err := t.prepare(ctx, slices.Collect(maps.Values(origins)), func(string) bool { return false }); err != nil {

@@ -54,7 +54,7 @@ func (t *staticTopic) emptied(group string) bool {
 // requirePart fails unless a group that holds an item runs.
 func (t *staticTopic) requirePart(group string) error {
 	if err := t.require([]string{group}); err != nil {
-		return fmt.Errorf("%w; if its stores are lost, run quorate node forget, start it with empty ones, and repeat the command", err)
+		return fmt.Errorf("%w; if its stores are lost, run quorate cluster forget, start it with empty ones, and repeat the command", err)
 	}
 	return nil
 }

@@ -117,7 +117,7 @@ func (c *Client) reorderWarning(ctx context.Context, topic string, changes []Top
 		reasons, err = c.OrderedTopics(ctx, topic)
 	}
 	const effect = "this change moves keys to other queues, so new messages can overtake unread ones"
-	remedy := fmt.Sprintf("to keep the order, use quorate topic spread %s --queues N, or quorate node retire", topic)
+	remedy := fmt.Sprintf("to keep the order, use quorate topic spread %s --queues N, or quorate cluster retire", topic)
 	switch {
 	case err != nil:
 		return fmt.Sprintf("cannot tell whether topic %s is ordered: %v; %s; %s", topic, err, effect, remedy)

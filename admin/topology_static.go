@@ -65,5 +65,5 @@ func (g *ReplicaGroup) missingRemedy(m *Member) string {
 	case g.remembered()[m.ID] == "":
 		return start + "; a retired replica is forgotten when the master restarts"
 	}
-	return fmt.Sprintf("%s; if it was retired, run quorate node forget %s --id %d", start, g.Name, m.ID)
+	return fmt.Sprintf("%s; if it was retired, run quorate cluster forget %s --id %d", start, g.Name, m.ID)
 }

@@ -67,7 +67,7 @@ func (b *Broker) checkChange(ctx context.Context, change protocol.ConfigChange, 
 		check.Risks = append(check.Risks, released)
 	case b.tier.GaveUpArchive() && after.Tier.On() && !before.Tier.On():
 		check.Risks = append(check.Risks, "the store still lists the archive that was given up, so consumers of those messages stop "+
-			"until you restart the group's brokers one by one, without cluster roll, and run quorate backup accept-loss")
+			"until you restart the replica group's brokers one by one, without cluster roll, and run quorate backup accept-loss")
 	}
 	is, will := running.texts(), after.texts()
 	for _, key := range clustersettings.Changed(before.texts(), will) {

@@ -50,7 +50,7 @@ func (c Config) leavesControllers() error {
 		return fmt.Errorf("check %s: %w", promise, err)
 	}
 	return fmt.Errorf("%s: this store belongs to a replica group managed by Controllers, but enableControllerMode is not true; "+
-		"set it and controllerAddr. To leave Controller mode permanently, remove %s and %s; this store must then never rejoin that group", promise, promiseName, identityName)
+		"set it and controllerAddr. To leave Controller mode permanently, remove %s and %s; this store must then never rejoin that replica group", promise, promiseName, identityName)
 }
 
 func (c Config) controlledPolicy() authority.Policy {

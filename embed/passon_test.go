@@ -27,7 +27,7 @@ func TestADrainedBrokerAsksTheMaster(t *testing.T) {
 		problems, err := a.Health(t.Context())
 		require.NoError(t, err)
 		require.Len(t, problems, 1, "%v", problems)
-		require.Equal(t, "quorate drain --resume "+g.Addr(drained), problems[0].Remedy)
+		require.Equal(t, "quorate cluster switchover --resume "+g.Addr(drained), problems[0].Remedy)
 
 		answer := g.OK(g.SendTo(drained, "T", "through", ""))
 		require.Equal(t, "replicated", answer.Ext.Get("durability"))

@@ -19,7 +19,7 @@ import (
 var (
 	errWouldBlock = errors.New("the route is not cached")
 	errAmbiguous  = errors.New("the request does not name its replica group (bname); upgrade the client, " +
-		"give each group a port with proxyGroupPorts, or connect through the NameServers")
+		"give each replica group a port with proxyGroupPorts, or connect through the NameServers")
 )
 
 // resolver finds the replica groups that a request is meant for. Queue ids and offsets mean different things in each

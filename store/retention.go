@@ -49,7 +49,7 @@ func (s *Store) judgeDisk(use diskUse) {
 		return
 	}
 	refusal := fmt.Errorf("%w: disk full: %.1f %% of %s used, writes stop at %d %% (diskSpaceWarningLevelRatio). "+
-		"Free space or raise it: quorate node config set BROKER diskSpaceWarningLevelRatio=…%w",
+		"Free space or raise it: quorate cluster broker config set BROKER diskSpaceWarningLevelRatio=…%w",
 		ErrNotWritable, use.most()*100, use.limiting, limit, hidden{ErrDiskFull})
 	if s.diskFull.Load() == nil {
 		s.fullAt.Store(s.Appended().Load())

@@ -20,7 +20,7 @@ func Upgrade(k Keys, fourX bool) []Finding {
 	if k.DLedger {
 		all = append(all, Finding{
 			Severity: Warning, Key: "enableDLegerCommitLog", Remedy: "enableDLegerCommitLog=false",
-			Text: "DLedger's CommitLog format is not supported; move the group to Controller mode",
+			Text: "DLedger's CommitLog format is not supported; move the replica group to Controller mode",
 		})
 	}
 	if k.HaSlaveFallbehindMax != "" && !k.GapSet {

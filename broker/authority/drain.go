@@ -149,7 +149,7 @@ func (k *Keeper) switchOver(ctx context.Context, term *replication.Term, unelect
 	k.release(ctx, a)
 	if !k.awaitElection(ctx, a.Epoch) {
 		k.Resume() // better this one than none
-		return 0, fmt.Errorf("no other broker was elected within %s, so this broker is eligible again; run quorate controllers status to see what blocks the election", successorMax)
+		return 0, fmt.Errorf("no other broker was elected within %s, so this broker is eligible again; run quorate cluster controllers status to see what blocks the election", successorMax)
 	}
 	k.mu.Lock()
 	k.handedOver = k.deps.Clock()
@@ -261,7 +261,7 @@ func (k *Keeper) passedOver(ctx context.Context) (elected bool, err error) {
 	}
 	k.Resume()
 	return false, fmt.Errorf("drain not confirmed within %s, so this broker may still be elected: the Controller leader did not respond, or an election "+
-		"that may include this broker is in progress; run quorate controllers status to see what blocks the election", successorMax)
+		"that may include this broker is in progress; run quorate cluster controllers status to see what blocks the election", successorMax)
 }
 
 // turning reports whether this broker was elected and is not master yet.

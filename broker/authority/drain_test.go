@@ -162,7 +162,7 @@ func TestADrainedBrokerWithoutAMasterSaysHowItIsElected(t *testing.T) {
 	k.member = group.NewMember(1, 0)
 	require.NotContains(t, k.State().Why, "--resume")
 	k.drained = true
-	require.Contains(t, k.State().Why, "quorate drain --resume")
+	require.Contains(t, k.State().Why, "quorate cluster switchover --resume")
 }
 
 // A replica is drained once the Controllers know it, and no election that may have counted it before is under way.

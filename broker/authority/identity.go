@@ -114,7 +114,7 @@ func identityForm(fields int) string {
 // damaged says what to do about a file that does not tell whose the store is.
 func (f *identityFile) damaged(name string, fields int, what string) error {
 	remedy := fmt.Sprintf("write the line %s#%s#ID into it with this store's previous id: search the broker log for \"registered\", "+
-		"or list the ids with quorate controllers status. Remove the file only if the store is empty; the broker then gets a new id", f.cluster, f.broker)
+		"or list the ids with quorate cluster controllers status. Remove the file only if the store is empty; the broker then gets a new id", f.cluster, f.broker)
 	if fields == 4 {
 		remedy = "remove it to request a new id; no data was stored under the id in that file"
 	}

@@ -63,7 +63,7 @@ func (k *Keeper) lacks(now time.Duration) (word, why string) {
 	case v.Master == group.NoMaster && k.member.Unsettled() > 0:
 		return protocol.LacksMaster, "the replica group has no master: this broker joins the election once it has flushed the messages it acknowledged from memory"
 	case v.Master == group.NoMaster && k.drained:
-		return protocol.LacksMaster, because("the replica group has no master, and this broker is drained: run quorate drain --resume to make it eligible", k.contact.asked)
+		return protocol.LacksMaster, because("the replica group has no master, and this broker is drained: run quorate cluster switchover --resume to make it eligible", k.contact.asked)
 	case v.Master == group.NoMaster:
 		return protocol.LacksMaster, because("the replica group has no master", k.contact.asked)
 	case v.Master != k.id:

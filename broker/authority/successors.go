@@ -47,7 +47,7 @@ func (k *Keeper) checkSuccessors(ctx context.Context) (obstacles, error) {
 	addrs, err := k.memberAddresses(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("no leading Controller responds, so no successor could be elected; this broker remains master; "+
-			"run quorate controllers status: %w", err)
+			"run quorate cluster controllers status: %w", err)
 	}
 	found := k.findObstacles(ctx, connected, addrs)
 	if len(found) < len(connected) {
@@ -116,7 +116,7 @@ func (k *Keeper) obstacleAt(ctx context.Context, addr string) string {
 	}
 	var state protocol.HAState
 	if protocol.ResponseCode(response.Code) == protocol.Success && fastjson.Unmarshal(response.Body, &state) == nil && state.Drained {
-		return "is drained (run quorate drain --resume " + addr + ")"
+		return "is drained (run quorate cluster switchover --resume " + addr + ")"
 	}
 	return ""
 }

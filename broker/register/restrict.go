@@ -101,7 +101,7 @@ func (r *Registrar) warnOfWithdrawal() {
 	if r.Replaced() {
 		r.logger.Error("the replica group was restored elsewhere, so this broker does not register; stop it", "broker", r.self.Broker)
 	} else {
-		r.logger.Warn("the replica group is retired, so this broker does not register; stop it, or run quorate node retire --undo", "broker", r.self.Broker)
+		r.logger.Warn("the replica group is retired, so this broker does not register; stop it, or run quorate cluster retire --undo", "broker", r.self.Broker)
 	}
 }
 

@@ -77,7 +77,7 @@ func (k *Keeper) exchange(ctx context.Context, c remoting.Call[protocol.Exchange
 	}
 	id, err := strconv.ParseInt(c.Command.Ext.Get(keyBrokerID), 10, 64)
 	if err != nil || id < 0 || ha.BrokerID(id) == k.id() {
-		return nil, protocol.Errorf(protocol.InvalidParameter, "%s=%q is not a replica of this group", keyBrokerID, c.Command.Ext.Get(keyBrokerID))
+		return nil, protocol.Errorf(protocol.InvalidParameter, "%s=%q is not a replica of this replica group", keyBrokerID, c.Command.Ext.Get(keyBrokerID))
 	}
 	session, err := newSession()
 	if err != nil {

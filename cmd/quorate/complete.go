@@ -23,7 +23,7 @@ const completionTimeout = 3 * time.Second
 
 // flagPlaceholders says what the values of flags are, in the notation of usage lines.
 var flagPlaceholders = map[string]string{
-	"topic": "TOPIC", "trace-topic": "TOPIC", "group": "GROUP", "broker": "NAME|ADDRESS", "cluster": "CLUSTER", "set": "KEY=VALUE", "context": "CONTEXT",
+	"topic": "TOPIC", "trace-topic": "TOPIC", "group": "GROUP", "broker": "REPLICA-GROUP|ADDRESS", "cluster": "CLUSTER", "set": "KEY=VALUE", "context": "CONTEXT",
 	"output": "table|json", "perm": "rw|r|w", "role": "broker|namesrv|controller", "log-level": "debug|info|warn|error",
 }
 
@@ -71,7 +71,7 @@ func complete(cmd *cobra.Command, placeholder, prefix string) ([]string, cobra.S
 		for _, a := range cli.Answers {
 			all = append(all, a.Code.String())
 		}
-	case "TOPIC", "GROUP", "FROM-GROUP", "TO-GROUP", "NAME", "ADDRESS", "NAME|ADDRESS", "CLUSTER":
+	case "TOPIC", "GROUP", "FROM-GROUP", "TO-GROUP", "REPLICA-GROUP", "ADDRESS", "REPLICA-GROUP|ADDRESS", "CLUSTER":
 		err := cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) (err error) {
 			all, err = clusterNames(ctx, a, placeholder)
 			return err
@@ -99,11 +99,12 @@ func matching(all []string, prefix string) []string {
 // completionKeys lists the configuration keys of the role that cmd concerns.
 func completionKeys(cmd *cobra.Command, suffix string) (keys []string) {
 	role := strings.Fields(cmd.CommandPath())[1]
-	switch role {
-	case "node", "standalone":
-		role = "broker"
-	case "controllers":
+	if cmd.Parent().Name() == "controllers" {
 		role = "controller"
+	}
+	switch role {
+	case "cluster", "node", "standalone":
+		role = "broker"
 	case "config":
 		role = ""
 	}
@@ -116,7 +117,7 @@ func completionKeys(cmd *cobra.Command, suffix string) (keys []string) {
 func clusterNames(ctx context.Context, a *admin.Client, placeholder string) (names []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
-	if strings.HasSuffix(placeholder, "GROUP") {
+	if strings.HasSuffix(placeholder, "GROUP") && placeholder != "REPLICA-GROUP" {
 		return manage.GroupNames(ctx, a, false)
 	}
 	if placeholder == "TOPIC" {
@@ -130,7 +131,7 @@ func clusterNames(ctx context.Context, a *admin.Client, placeholder string) (nam
 		if placeholder != "ADDRESS" {
 			names = append(names, b.BrokerName)
 		}
-		if placeholder != "NAME" {
+		if placeholder != "REPLICA-GROUP" {
 			names = slices.AppendSeq(names, maps.Values(b.BrokerAddrs))
 		}
 	}
@@ -140,7 +141,7 @@ func clusterNames(ctx context.Context, a *admin.Client, placeholder string) (nam
 // adminPlaceholders says what the values of mqadmin's options are.
 var adminPlaceholders = map[string]string{
 	"topic": "TOPIC", "traceTopic": "TOPIC", "group": "GROUP", "groupName": "GROUP", "consumerGroup": "GROUP",
-	"brokerName": "NAME", "brokerAddr": "ADDRESS", "cluster": "CLUSTER", "clusterName": "CLUSTER",
+	"brokerName": "REPLICA-GROUP", "brokerAddr": "ADDRESS", "cluster": "CLUSTER", "clusterName": "CLUSTER",
 }
 
 // completeAdmin completes mqadmin's commands, options and values, which cobra does not parse.

@@ -15,7 +15,7 @@ func TestHealthReportsARevokedWritePermission(t *testing.T) {
 		_, stdout, stderr := command(t, append(words, "-n", namesrv)...)
 		return stdout + stderr
 	}
-	const remedy = "quorate node drain --undo broker-a"
+	const remedy = "quorate cluster stop-writes --undo broker-a"
 	require.NotContains(t, run("cluster", "health"), remedy)
 	require.Contains(t, run("admin", "wipeWritePerm", "-b", "broker-a"), "OK")
 	require.Contains(t, run("cluster", "health"), remedy)

@@ -23,7 +23,7 @@ func visibleCommands(cmd *cobra.Command) []*cobra.Command {
 }
 
 func fullRoot() *cobra.Command {
-	root := newRoot()
+	root := newRoot(true)
 	addCompletion(root)
 	return root
 }
@@ -45,9 +45,27 @@ func TestEveryCommandHasAValidExample(t *testing.T) {
 	}
 }
 
-func TestTopLevelCommandsAreGrouped(t *testing.T) {
-	for _, cmd := range newRoot().Commands() {
-		require.True(t, cmd.GroupID != "" || cmd.Hidden || cmd.Name() == "version", cmd.Name())
+func TestHelpListsAtMostTwentyCommands(t *testing.T) {
+	for _, words := range []string{"", "--help", "help"} {
+		code, help, _ := command(t, strings.Fields(words)...)
+		require.Equal(t, cli.ExitOK, code)
+		listed := regexp.MustCompile(`(?m)^  [a-z][\w-]* +[A-Z]`).FindAllString(help, -1)
+		require.Contains(t, help, "\n  cluster ")
+		require.LessOrEqual(t, len(listed), 20, help)
+		require.NotContains(t, help, "Additional Commands")
+	}
+	_, _, stderr := command(t, "restore")
+	require.Contains(t, stderr, "backup")
+}
+
+// Outside the commands for consumers, the help must say which kind of group it means.
+func TestHelpCallsAReplicaGroupThat(t *testing.T) {
+	named := regexp.MustCompile(`(?i)(replica|consumer|producer)[\s-]+groups?|data-group|--groups`)
+	for _, cmd := range visibleCommands(fullRoot()) {
+		if regexp.MustCompile(`^quorate (cluster|backup|mirror|config|standalone|store|topic move)`).MatchString(cmd.CommandPath()) {
+			text := strings.Join([]string{cmd.Use, cmd.Short, cmd.Long, cmd.LocalFlags().FlagUsages()}, "\n")
+			require.NotRegexp(t, `(?i)\bgroups?\b`, named.ReplaceAllString(text, ""), cmd.CommandPath())
+		}
 	}
 }
 
@@ -63,21 +81,23 @@ func TestCompletion(t *testing.T) {
 	c.OK("topic create orders")
 	c.OK("group create billing")
 	for words, want := range map[string]string{
-		"topic show -n NS ord":                  "orders",
-		"group lag -n NS b":                     "billing",
-		"group lag -n NS billing --topic ord":   "orders",
-		"msg dlq ls -n NS b":                    "billing",
-		"drain -n NS bro":                       "broker-a",
-		"node clean broker-a q":                 "queues",
-		"node config set broker-a fileReserved": "fileReservedTime=",
-		"broker --set fileReserved":             "fileReservedTime=",
-		"config explain replicaA":               "replicaAck",
-		"config explain flushD":                 "flushDiskType",
-		"drill kill-m":                          "kill-master",
-		"topic ls -o j":                         "json",
-		"admin clusterL":                        "clusterList",
-		"admin topicRoute --to":                 "--topic",
-		"admin topicRoute -n NS -t ord":         "orders",
+		"topic show -n NS ord":                            "orders",
+		"group lag -n NS b":                               "billing",
+		"group lag -n NS billing --topic ord":             "orders",
+		"msg dlq ls -n NS b":                              "billing",
+		"cluster retire -n NS bro":                        "broker-a",
+		"cluster broker config set broker-a fileReserved": "fileReservedTime=",
+		"drain -n NS bro":                                 "broker-a",
+		"node clean broker-a q":                           "queues",
+		"node config set broker-a fileReserved":           "fileReservedTime=",
+		"broker --set fileReserved":                       "fileReservedTime=",
+		"config explain replicaA":                         "replicaAck",
+		"config explain flushD":                           "flushDiskType",
+		"drill kill-m":                                    "kill-master",
+		"topic ls -o j":                                   "json",
+		"admin clusterL":                                  "clusterList",
+		"admin topicRoute --to":                           "--topic",
+		"admin topicRoute -n NS -t ord":                   "orders",
 	} {
 		_, stdout, _ := command(t, strings.Fields("__complete "+strings.Replace(words, "NS", c.Namesrv, 1))...)
 		require.Regexp(t, `(?m)^`+want+`(\t|$)`, stdout, words)

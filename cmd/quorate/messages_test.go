@@ -14,7 +14,7 @@ import (
 )
 
 func pipeTo(t *testing.T, s clitest.Session, input, words string) error {
-	root := newRoot()
+	root := newRoot(true)
 	root.SetIn(strings.NewReader(input))
 	root.SetOut(io.Discard)
 	root.SetArgs(append(strings.Fields(words), "-n", s.Namesrv))

@@ -66,6 +66,7 @@ func (s *scene) keyFile(key string) string {
 
 // invocation is the network and the terminal of one command.
 type invocation struct {
+	unconfirmed bool // --yes is not added
 	*scene
 
 	stopAfter int64 // the request after which the command is stopped; 0: none
@@ -88,7 +89,7 @@ func (v *invocation) run(line string) (code int, output string) {
 	if !strings.HasPrefix(line, "mirror") && !strings.Contains(line, " -n ") {
 		words = append(words, "-n", v.namesrv)
 	}
-	if cmd, _, err := newRoot().Find(words[1:]); err == nil && cmd.Flags().Lookup("yes") != nil {
+	if cmd, _, err := newRoot(true).Find(words[1:]); err == nil && cmd.Flags().Lookup("yes") != nil && !v.unconfirmed {
 		words = append(words, "--yes")
 	}
 	code = run(ctx, append(words, v.flags...), v, v)

@@ -33,17 +33,17 @@ var multiStep = map[string]func(*scene) task{
 		s.startWithMessage()
 		return task{line: "topic spread T", achieved: func() { s.awaitWriters("T", "g", "h") }}
 	},
-	"node retire": func(s *scene) task {
+	"cluster retire": func(s *scene) task {
 		s.startWithMessage()
-		return task{line: "node retire g --timeout 4s", undone: func() { require.True(s, accepts(s.g, "T")) }, achieved: func() {
+		return task{line: "cluster retire g --timeout 4s", undone: func() { require.True(s, accepts(s.g, "T")) }, achieved: func() {
 			s.awaitWriters("T", "h")
-			require.NotContains(s, s.must("cluster groups"), " g ")
+			require.NotContains(s, s.must("cluster replica-groups"), " g ")
 		}}
 	},
-	"node retire --undo": func(s *scene) task {
+	"cluster retire --undo": func(s *scene) task {
 		s.startWithMessage()
-		s.must("node retire g --timeout 1s")
-		return task{line: "node retire g --undo", achieved: func() {
+		s.must("cluster retire g --timeout 1s")
+		return task{line: "cluster retire g --undo", achieved: func() {
 			s.awaitWriters("T", "g", "h")
 			require.True(s, accepts(s.g, "T"))
 		}}
@@ -88,30 +88,30 @@ var multiStep = map[string]func(*scene) task{
 			undone: func() { s.requireWritable(s.source, s.site) },
 		}
 	},
-	"mirror promote": func(s *scene) task {
+	"mirror failover": func(s *scene) task {
 		s.startMirror()
-		return task{line: "mirror promote --to " + s.namesrv, unclaimed: true, achieved: func() { s.requireWritable(s.site) }}
+		return task{line: "mirror failover --to " + s.namesrv, unclaimed: true, achieved: func() { s.requireWritable(s.site) }}
 	},
 }
 
 // singleStep has all other commands. They read, work on files, or make changes that are each complete in themselves.
 const singleStep = `
-ack explain, acl check, acl export, acl import, acl rule delete, acl rule ls, acl rule set, acl user create, acl user delete,
-acl user ls, acl user update, admin, backup accept-loss, backup drill, backup ls, backup now, backup restore, backup status,
-backup verify, bench consume, bench pop, bench produce, broker, cli-reference, cluster accept-loss, cluster groups,
-cluster config get, cluster config set, cluster config status, cluster config unset,
-cluster health, cluster ls, cluster operation abandon, cluster operation ls, cluster sync, cluster verify, completion,
-config explain, config lint, config reference, config show, console passwd, context add, context delete, context ls, context use,
-controller, controllers add, controllers promote, controllers recover, controllers remove, controllers status, doctor, drain,
-drill, errors, event list, generate config, generate key, group clone, group config, group create, group delete, group lag,
-group ls, group members, group modes, group reset, group set-mode, group skip, group update, ha watch, ha whatif,
-ha why-not-writable, helm-hook check, helm-hook roll, kv delete, kv get, kv set, mirror run, mirror status, msg consume, msg delayed, msg dlq export, msg dlq ls,
-msg dlq resend, msg get, msg parked ls, msg parked resend, msg query, msg recall, msg send, msg tail, msg trace, namesrv,
-node clean, node config diff, node config get, node config set, node drain, node forget, node ls, node status, proxy,
-quota delete, quota ls, quota set, standalone, store dump, store export-rocketmq, store inspect, store repair, store verify,
-topic delete, topic groups, topic ls, topic mapping, topic perm, topic route, topic show, topic status, try, upgrade advise,
-version,
-drill node, tier accept-loss, tier drill, tier ls, tier now, tier restore, tier status, tier verify`
+acl check, acl export, acl import, acl rule delete, acl rule ls, acl rule set, acl user create, acl user delete, acl user ls,
+acl user update, admin, backup accept-loss, backup drill, backup ls, backup now, backup restore, backup status, backup verify,
+broker, cli-reference, cluster accept-loss, cluster broker clean, cluster broker config diff, cluster broker config get,
+cluster broker config set, cluster broker ls, cluster broker status, cluster config get, cluster config set, cluster config status,
+cluster config unset, cluster controllers add, cluster controllers promote, cluster controllers recover, cluster controllers remove,
+cluster controllers status, cluster events, cluster forget, cluster ha watch, cluster ha whatif, cluster ha why-not-writable,
+cluster health, cluster kv delete, cluster kv get, cluster kv set, cluster ls, cluster operation abandon, cluster operation ls,
+cluster replica-groups, cluster stop-writes, cluster switchover, cluster sync, cluster verify, completion, config advise,
+config explain, config generate, config generate-key, config lint, config reference, config show, console passwd, context add,
+context delete, context ls, context use, controller, debug bench consume, debug bench pop, debug bench produce, debug bundle,
+debug doctor, debug drill node, debug errors, group clone, group config, group create, group delete, group lag, group ls,
+group members, group modes, group reset, group set-mode, group skip, group update, helm-hook check, helm-hook roll, mirror run,
+mirror status, msg consume, msg delayed, msg dlq export, msg dlq ls, msg dlq resend, msg explain-ack, msg get, msg parked ls,
+msg parked resend, msg query, msg recall, msg send, msg tail, msg trace, namesrv, proxy, quota delete, quota ls, quota set,
+standalone, store dump, store export-rocketmq, store inspect, store repair, store verify, topic delete, topic groups, topic ls,
+topic mapping, topic perm, topic route, topic show, topic status, try, version`
 
 func (s *scene) startWithMessage() {
 	s.site = s.startSite()

@@ -40,7 +40,7 @@ func TestMultiStepCommandsHaveRows(t *testing.T) {
 			visit(sub)
 		}
 	}
-	visit(newRoot())
+	visit(newRoot(false))
 }
 
 // Either a command achieves its purpose, or it fails and the remedy that it or cluster health prints works.

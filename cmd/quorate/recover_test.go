@@ -71,6 +71,7 @@ func TestControllersRecoverSaysWhatItDoesAndAsks(t *testing.T) {
 	}
 	says(cli.ExitFailed, "list only this Controller in controllerDLegerPeers", pair)
 	says(cli.ExitUsage, "nothing is lost. Type yes", moved)
+	says(cli.ExitOK, "nothing was changed", moved, "--dry-run")
 	says(cli.ExitOK, "n0 now uses the new addresses", moved, "--yes")
 	says(cli.ExitFailed, "nothing to recover", moved, "--yes")
 	says(cli.ExitUsage, "permanently remove n1", moved[:1])

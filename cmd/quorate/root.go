@@ -14,13 +14,22 @@ import (
 	"github.com/quorate/quorate/internal/buildinfo"
 )
 
-// newRoot builds the command tree.
-func newRoot() *cobra.Command {
+// newRoot builds the command tree, with or without the former names.
+func newRoot(former bool) *cobra.Command {
+	root := newTree()
+	if former {
+		addFormerNames(root)
+	}
+	cli.Unify(root)
+	return root
+}
+
+func newTree() *cobra.Command {
 	var showVersion bool
 	root := &cobra.Command{
 		Use:     "quorate",
 		Short:   "A RocketMQ-compatible message broker",
-		Example: "  quorate standalone\n  quorate try\n  quorate topic ls -n 127.0.0.1:9876 -o json",
+		Example: "  quorate standalone\n  quorate try\n  quorate topic ls -n 127.0.0.1:9876 -o json\n  source <(quorate completion bash)",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if showVersion {
@@ -34,34 +43,34 @@ func newRoot() *cobra.Command {
 	}
 	cli.SetUpRoot(root)
 	root.Flags().BoolVar(&showVersion, "version", false, "print the version")
-	controllers := manage.NewControllersCommand()
-	controllers.AddCommand(serve.NewControllersRecover()) // reads a server's configuration
-	tier := newBackup()
-	tier.Use, tier.Hidden = "tier", true // its name in release 0.3
-	addHelpGroup(root, "Run servers", serve.NewStandaloneCommand(), serve.NewNamesrvCommand(), serve.NewBrokerCommand(), serve.NewControllerCommand(), serve.NewProxyCommand(), serve.NewConsoleCommand())
-	addHelpGroup(root, "Topics and messages", manage.NewTopicCommand(), manage.NewGroupCommand(), manage.NewMessageCommand())
-	addHelpGroup(root, "Cluster administration", manage.NewContextCommand(), manage.NewClusterCommand(), manage.NewNodeCommand(), manage.NewACLCommand(), manage.NewQuotaCommand(), manage.NewKVCommand(), newAdminCommand())
-	addHelpGroup(root, "Replication and failover", manage.NewHACommand(), controllers, manage.NewMirrorCommand(), manage.NewDrainCommand(), manage.NewAckCommand(), manage.NewEventCommand())
-	addHelpGroup(root, "Configuration and storage", serve.NewConfigCommand(), serve.NewGenerateCommand(), serve.NewUpgradeCommand(), manage.NewStoreCommand(), newBackup())
-	addHelpGroup(root, "Testing and diagnosis", check.NewTryCommand(), check.NewDoctorCommand(), check.NewBenchCommand(), check.NewDrillCommand(), check.NewErrorsCommand())
-	root.AddCommand(tier, helmhook.NewCommand(), newReferenceCommand(), newVersion())
-	cli.Unify(root)
+	cli.AddHelpGroup(root, "Run servers", serve.NewStandaloneCommand(), serve.NewNamesrvCommand(), serve.NewBrokerCommand(), serve.NewControllerCommand(), serve.NewProxyCommand(), serve.NewConsoleCommand())
+	cli.AddHelpGroup(root, "Applications", manage.NewTopicCommand(), manage.NewGroupCommand(), manage.NewMessageCommand(), manage.NewACLCommand(), manage.NewQuotaCommand())
+	cli.AddHelpGroup(root, "Operations", manage.NewContextCommand(), manage.NewClusterCommand(), newBackup(), manage.NewMirrorCommand(), serve.NewConfigCommand(), newAdminCommand())
+	cli.AddHelpGroup(root, "Diagnosis", check.NewTryCommand(), check.NewDebugCommand(), manage.NewStoreCommand())
+	commandAt(root, "cluster controllers").AddCommand(serve.NewControllersRecover()) // reads a server's configuration
+	root.AddCommand(helmhook.NewCommand(), newReferenceCommand(), newVersion())
+	hideHelpCommand(root)
 	return root
+}
+
+// hideHelpCommand keeps `help` out of the root's list of commands, where cobra prints it even if it is hidden.
+func hideHelpCommand(root *cobra.Command) {
+	help := root.HelpFunc()
+	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		for _, child := range cmd.Commands() {
+			if child.Name() == "help" {
+				cmd.RemoveCommand(child)
+			}
+		}
+		help(cmd, args)
+	})
 }
 
 func newBackup() *cobra.Command {
 	backup := manage.NewBackupCommand()
 	backup.AddCommand(serve.NewBackupList(), serve.NewBackupVerify(), serve.NewBackupRestore(), serve.NewBackupDrill()) // read a server's configuration
+	backup.SuggestFor = []string{"restore", "archive"}
 	return backup
-}
-
-// addHelpGroup adds commands that the help lists under one title.
-func addHelpGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
-	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
-	for _, cmd := range commands {
-		cmd.GroupID = title
-		root.AddCommand(cmd)
-	}
 }
 
 // addCompletion adds cobra's command, which would print its help for a shell that it does not know and call that a success. Its
@@ -70,7 +79,7 @@ func addCompletion(root *cobra.Command) {
 	root.InitDefaultCompletionCmd("completion")
 	for _, cmd := range root.Commands() {
 		if cmd.Name() == "completion" {
-			cmd.Args, cmd.RunE = cobra.ArbitraryArgs, cli.Noun("", "").RunE
+			cmd.Args, cmd.RunE, cmd.Hidden = cobra.ArbitraryArgs, cli.Noun("", "").RunE, true
 			cmd.Short, cmd.Example = "Print a shell completion script", "  quorate completion bash"
 			for _, shell := range cmd.Commands() {
 				shell.Example = "  quorate completion " + shell.Name()
@@ -80,7 +89,7 @@ func addCompletion(root *cobra.Command) {
 }
 
 func newVersion() *cobra.Command {
-	return &cobra.Command{Use: "version", Short: "Print the version", Example: "  quorate version -o json", Args: cobra.NoArgs, RunE: printVersion}
+	return &cobra.Command{Use: "version", Hidden: true, Short: "Print the version", Example: "  quorate version -o json", Args: cobra.NoArgs, RunE: printVersion}
 }
 
 func printVersion(cmd *cobra.Command, _ []string) error {

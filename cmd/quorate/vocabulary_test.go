@@ -26,7 +26,7 @@ func TestOneVocabulary(t *testing.T) {
 		"bench produce --timer 2d":         "bench produce --timer=48h0m0s",
 		"msg send T B --delay 1d1h -t tag": "msg send --delay=25h0m0s",
 	} {
-		cmd, rest, err := newRoot().Find(strings.Fields(words))
+		cmd, rest, err := newRoot(true).Find(strings.Fields(words))
 		require.NoError(t, err, words)
 		require.NoError(t, cmd.ParseFlags(rest), words)
 		path, flag, _ := strings.Cut(want, " --")

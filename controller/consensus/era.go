@@ -24,7 +24,7 @@ const (
 var ErrGivenUp = errors.New("the Controller cluster was recovered without this node")
 
 // errUnfinished refuses to run on what may be half of a recovery.
-var errUnfinished = errors.New("a recovery was interrupted; run quorate controllers recover again")
+var errUnfinished = errors.New("a recovery was interrupted; run quorate cluster controllers recover again")
 
 func withEra(ctx context.Context, era uint64) context.Context {
 	if era == 0 {
@@ -68,7 +68,7 @@ func (n *Node) disowned(err error) {
 		return
 	}
 	select {
-	case n.over <- fmt.Errorf("%w: %s. Remove %s, then rejoin with quorate controllers add", ErrGivenUp, said.Message(), n.cfg.Dir):
+	case n.over <- fmt.Errorf("%w: %s. Remove %s, then rejoin with quorate cluster controllers add", ErrGivenUp, said.Message(), n.cfg.Dir):
 	default: // said before
 	}
 }

@@ -77,6 +77,6 @@ func withRemedy(cfg Config, err error) error {
 		where = filepath.Join(cfg.Dir, boltName)
 	}
 	return fmt.Errorf("the Raft state in %s is corrupt: %w. If the other Controllers are running, move %s away and restart this one: "+
-		"it copies the state from the leader. If a majority is lost, run `quorate controllers recover` on an intact Controller. "+
+		"it copies the state from the leader. If a majority is lost, run `quorate cluster controllers recover` on an intact Controller. "+
 		"Restore a backup only if no Controller is intact", where, err, cfg.Dir)
 }

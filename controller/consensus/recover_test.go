@@ -318,7 +318,7 @@ func TestAMinoritySaysWhatAnOperatorCanDo(t *testing.T) {
 		says := func() {
 			t.Helper()
 			require.Eventually(t, func() bool {
-				return logs["n1"].has("quorate controllers recover") && logs["n1"].has(fmt.Sprintf("[n0=%s n2=%s]", c.peers[0].Address, c.peers[2].Address))
+				return logs["n1"].has("quorate cluster controllers recover") && logs["n1"].has(fmt.Sprintf("[n0=%s n2=%s]", c.peers[0].Address, c.peers[2].Address))
 			}, time.Minute, 20*time.Millisecond)
 		}
 		c.propose("a")

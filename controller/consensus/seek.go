@@ -30,7 +30,7 @@ func (n *Node) seek(ctx context.Context, r *raft.Raft) error {
 		}
 		said = true
 		n.logger.Warn("no Raft quorum: a majority of Controllers is unreachable. If their addresses changed or they are permanently lost, "+
-			"see quorate controllers recover --help", "missing", missing)
+			"see quorate cluster controllers recover --help", "missing", missing)
 	}
 }
 

@@ -36,7 +36,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "No broker of {{ $labels.node_id }} accepts messages."
-          description: Check that its brokers run, then run quorate ha why-not-writable for each. If it was removed, retire it.
+          description: Check that its brokers run, then run quorate cluster ha why-not-writable for each. If it was removed, retire it.
       - alert: QuorateGroupNotRegistered
         expr: quorate:group_known{source="namesrv"} == 1 unless quorate:group_reported and on (cluster, node_id) rmq_writable == 1
         for: 2m
@@ -57,14 +57,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Replica {{ $labels.replica }} of {{ $labels.node_id }} is out of sync."
-          description: Run quorate ha watch for the master.
+          description: Run quorate cluster ha watch for the master.
       - alert: QuorateSyncStateSetShrunk
         expr: max by (cluster, broker_set) (rmq_group_sync_state_set_size) < max by (cluster, broker_set) (max_over_time(rmq_group_sync_state_set_size[1d]))
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.broker_set }} has lost an in-sync broker."
-          description: Restore it before another fails; see quorate controllers status.
+          description: Restore it before another fails; see quorate cluster controllers status.
       # increase() misses what a counter counted before its first scrape. The second term finds a series that begins above 0, and
       # the third a server that restarted and counted up to its old value again.
       - alert: QuorateSendsNotAcknowledged
@@ -77,7 +77,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} stored messages that it could not acknowledge."
-          description: Check its disk and replicas with quorate ha watch.
+          description: Check its disk and replicas with quorate cluster ha watch.
       - alert: QuoratePossibleMessageLoss
         expr: |
           increase(rmq_possible_loss_messages_total[1h]) > 0
@@ -88,7 +88,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} truncated messages that may have been acknowledged."
-          description: Run quorate event list for this broker.
+          description: Run quorate cluster events for this broker.
       - alert: QuorateUncleanElection
         # All Controllers report the same history, so a new one is no event. The count stops at 16; the epoch keeps growing.
         expr: |
@@ -100,7 +100,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "An unclean election in {{ $labels.broker_set }} may have lost messages."
-          description: Run quorate controllers status.
+          description: Run quorate cluster controllers status.
       - alert: QuorateControllerWithoutLeader
         expr: rmq_controller_leader_known == 0
         for: 1m
@@ -153,7 +153,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} parked or dropped messages that it could not deliver."
-          description: Run quorate event list --kind undeliverable for this broker.
+          description: Run quorate cluster events --kind undeliverable for this broker.
       - alert: QuorateBackupOverdue
         # The bound of quorate cluster health. Only a master whose backup is on has these series.
         expr: max by (cluster, node_id) (rmq_tier_backup_age_seconds - 2 * rmq_tier_backup_interval_seconds) > 300
@@ -217,7 +217,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The TLS certificate of {{ $labels.instance }} expires within 30 days, or has expired."
-          description: Replace the file tls.server.certPath. For a generated cluster, run quorate generate config --join DIR --renew.
+          description: Replace the file tls.server.certPath. For a generated cluster, run quorate config generate --join DIR --renew.
       - alert: QuorateProxyFailingRequests
         expr: |
           rate(rmq_proxy_failures_total[2m]) > 0

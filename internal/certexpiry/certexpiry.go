@@ -16,7 +16,7 @@ const (
 	// RuntimeKey is the expiry in a broker's runtime statistics, in Unix seconds.
 	RuntimeKey = "tlsCertificateExpiry"
 	// Remedy says how to renew a certificate.
-	Remedy = "replace the file tls.server.certPath, which needs no restart; for a generated cluster, run quorate generate config --join DIR --renew"
+	Remedy = "replace the file tls.server.certPath, which needs no restart; for a generated cluster, run quorate config generate --join DIR --renew"
 )
 
 // Source is a server's TLS settings.

@@ -52,7 +52,7 @@ func loadKeys(path string) (content []byte, keys []string, err error) {
 		return nil, nil, err
 	}
 	if keys, err = parseKeys(content); err != nil {
-		return nil, nil, fmt.Errorf("%s: %w; write one key per line, each from `quorate generate key`", path, err)
+		return nil, nil, fmt.Errorf("%s: %w; write one key per line, each from `quorate config generate-key`", path, err)
 	}
 	return content, keys, nil
 }

@@ -82,3 +82,18 @@ func Risk(key, before, after string) string {
 	}
 	return fmt.Sprintf("%s changes from %q to %q: %s", key, before, after, r.effect)
 }
+
+// RiskOfText is Risk for a value that no broker has read yet. Such a text has many spellings, so only a plain number or boolean can be harmless.
+func RiskOfText(key, before, text string) string {
+	if key == "brokerPermission" && text != "6" && text != "7" { // not in risks, because it is no cluster setting
+		return fmt.Sprintf("brokerPermission changes from %q to %q: sends or pulls can be refused", before, text)
+	}
+	r, listed := risks[key]
+	n, err := strconv.ParseInt(text, 10, 64)
+	_, errBefore := strconv.ParseInt(before, 10, 64)
+	plain := text == "true" || text == "false" || err == nil && errBefore == nil && strconv.FormatInt(n, 10) == text
+	if !listed || before == text || plain {
+		return Risk(key, before, text)
+	}
+	return fmt.Sprintf("%s changes from %q to %q; depending on the value, %s", key, before, text, r.effect)
+}

@@ -69,7 +69,7 @@ func (all Groups) Sorted() []Group {
 
 // DownError is the refusal of a change that would miss a stopped replica group.
 func DownError(name string) error {
-	return fmt.Errorf("replica group %s is down, so the change would miss it; start it, or run quorate node forget %[1]s if it is permanently lost", name)
+	return fmt.Errorf("replica group %s is down, so the change would miss it; start it, or run quorate cluster forget %[1]s if it is permanently lost", name)
 }
 
 // Read returns all replica groups, except the retired ones that no longer register.

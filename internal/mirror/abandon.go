@@ -36,7 +36,7 @@ func Operations(ctx context.Context, c inventory.Cluster) ([]operation.Record, e
 			if r.Kind != operation.Cutover || r.Subject != "" && r.Subject != s.BrokerName {
 				continue
 			}
-			if covered = true; !following(s.Status) { // mirror promote takes no claim, so it cannot change the record
+			if covered = true; !following(s.Status) { // mirror failover takes no claim, so it cannot change the record
 				records[i].Undo = ""
 			}
 		}

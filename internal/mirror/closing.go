@@ -126,7 +126,7 @@ func (cfg *Config) dropSettings(ctx context.Context, all moves) error {
 	tables, err := site.Tables(ctx, clustersettings.Namespace)
 	if slices.ContainsFunc(tables, func(t inventory.Table) bool { return len(t.Entries) > 0 }) {
 		operation.Warnf(ctx, "the source's NameServers still have cluster settings; before the target's brokers join them, stop the source's "+
-			"brokers and run quorate kv delete %s CLUSTER there", clustersettings.Namespace)
+			"brokers and run quorate cluster kv delete %s CLUSTER there", clustersettings.Namespace)
 	}
 	return err
 }

@@ -49,7 +49,7 @@ func (cfg *Config) requireSameGroups(ctx context.Context, all moves) error {
 }
 
 var errPromotedAlone = refusef("the target was promoted without a cut-over, and lacks what the source has accepted since; " +
-	"both may have messages of their own, so read those before you empty either; move the other groups with -b")
+	"both may have messages of their own, so read those before you empty either; move the other replica groups with -b")
 
 // inspect reads both sides, and adopts the options of the mirror that has copied so far.
 func (m *move) inspect(ctx context.Context) (err error) {
@@ -97,7 +97,7 @@ func requireWritable(ctx context.Context, targets []*group) (failed error) {
 			operation.Warnf(ctx, "the target's %s is %s, so producers do not send to it", g.name, runtime["scalingMode"])
 			if drained++; drained == len(targets) {
 				return errors.New("producers cannot send to the target, which is drained or retiring; " +
-					"run quorate node drain --undo or quorate node retire --undo there")
+					"run quorate cluster stop-writes --undo or quorate cluster retire --undo there")
 			}
 		}
 	}

@@ -101,7 +101,7 @@ func (c *copier) check(ctx context.Context) error {
 func (c *copier) begin(ctx context.Context) error {
 	_, err := c.to.change(ctx, protocol.MirrorBegin, nil)
 	if err == nil {
-		c.logger.Info("the target is a mirror, and refuses sends until quorate mirror cutover or quorate mirror promote", "target", c.to.master())
+		c.logger.Info("the target is a mirror, and refuses sends until quorate mirror cutover or quorate mirror failover", "target", c.to.master())
 	}
 	return err
 }

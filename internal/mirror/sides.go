@@ -89,9 +89,9 @@ func (cfg *Config) oneSided(ctx context.Context, s sides) (missing, spare []stri
 			missing = append(missing, fmt.Sprintf("%s, and the target's cannot be checked: %v", lacks, err))
 		case following(status):
 			missing = append(missing, fmt.Sprintf("%s, which the target mirrors; start it, or if it is retired or lost, "+
-				"run quorate mirror promote -b %s --rewind 0", lacks, g.BrokerName))
+				"run quorate mirror failover -b %s --rewind 0", lacks, g.BrokerName))
 		case status.State == protocol.MirrorNone && len(cfg.Topics) == 0:
-			spare = append(spare, lacks+", so the target's is no mirror; start it at the source, or stop it and run quorate node forget at the target")
+			spare = append(spare, lacks+", so the target's is no mirror; start it at the source, or stop it and run quorate cluster forget at the target")
 		}
 	}
 	return missing, spare

@@ -68,7 +68,7 @@ func Command(words ...string) string {
 
 // Retirement is the Spec of retiring a replica group.
 func Retirement(name string) Spec {
-	return Spec{Kind: Retire, Subject: name, Continue: Command("node", "retire", name), Undo: Command("node", "retire", name, "--undo")}
+	return Spec{Kind: Retire, Subject: name, Continue: Command("cluster", "retire", name, "--yes"), Undo: Command("cluster", "retire", name, "--undo")}
 }
 
 // Gather merges the states of replica groups, by name, into one Record for each kind and subject. The oldest comes first.

@@ -25,9 +25,9 @@ func CheckGroup(members []string, copies int) (Warning, bool) {
 		}, true
 	}
 	return Warning{
-		fmt.Sprintf("zone %q could hold every acknowledged copy of a message: it has %d of the group's brokers, and an acknowledgement may need only %d copies",
+		fmt.Sprintf("zone %q could hold every acknowledged copy of a message: it has %d of the replica group's brokers, and an acknowledgement may need only %d copies",
 			zone, n, copies),
-		fmt.Sprintf("place at most %d of the group's brokers in each zone", copies-1),
+		fmt.Sprintf("place at most %d of the replica group's brokers in each zone", copies-1),
 	}, true
 }
 

@@ -12,7 +12,7 @@ import (
 func TestDrainWithoutASuccessorIsRefusedBeforeSendsStop(t *testing.T) {
 	t.Parallel()
 	for want, prepare := range map[string]func(rig *cluster.Cluster, g *cluster.Group, master int){
-		"quorate drain --resume": func(rig *cluster.Cluster, g *cluster.Group, master int) {
+		"quorate cluster switchover --resume": func(rig *cluster.Cluster, g *cluster.Group, master int) {
 			_, err := rig.Admin().Drain(rig.Context(), g.Addr((master+1)%3))
 			require.NoError(rig, err)
 			g.Kill((master + 2) % 3)

@@ -114,7 +114,7 @@ func TestADrainedMasterHandsOverAndNoSendFails(t *testing.T) {
 		// The two that were drained are not elected in place of the third, which goes on in the end.
 		epoch := g.State(master).Epoch
 		_, err := a.Drain(t.Context(), g.Addr(master))
-		require.ErrorContains(t, err, "quorate drain --resume "+g.Addr((master+1)%3))
+		require.ErrorContains(t, err, "quorate cluster switchover --resume "+g.Addr((master+1)%3))
 		require.Equal(t, epoch, g.State(master).Epoch, "the refused drain gave up the epoch")
 		g.SendSomewhere("still")
 		require.Equal(t, master, g.Settled())

@@ -132,7 +132,7 @@ func TestRestoredStaticOwnerIsRepairedAfterOtherChanges(t *testing.T) {
 			r.move("c")
 			restore()
 			r.b.Stop(0)
-			require.ErrorContains(r, r.unclaimed("S", moveStatic(), undisturbed), "node forget")
+			require.ErrorContains(r, r.unclaimed("S", moveStatic(), undisturbed), "cluster forget")
 			r.b.Start(0)
 			r.b.Settled()
 		},

@@ -162,8 +162,8 @@ func TestSecureChartUnderLoad(t *testing.T) {
 
 	l.without("the loss of a volume", func() {
 		out := k.procedure("Replace a broker's volume")
-		require.Regexp(t, `(?s) replaced .*quorate node forget broker-a --id \d`, out)
-		k.sh(regexp.MustCompile(`quorate node forget broker-a --id \d`).FindString(out) + " --yes")
+		require.Regexp(t, `(?s) replaced .*quorate cluster forget broker-a --id \d`, out)
+		k.sh(regexp.MustCompile(`quorate cluster forget broker-a --id \d`).FindString(out) + " --yes")
 		require.NotContains(t, k.sh("quorate controllers status"), "replaced")
 	})
 
@@ -171,7 +171,7 @@ func TestSecureChartUnderLoad(t *testing.T) {
 		k.procedure("Add a replica group")
 		k.sh("quorate topic spread reminders --yes")
 		k.await("quorate topic status payments | awk '/broker-b/ && $4 > 0 { found = 1 } END { exit !found }'")
-		require.Contains(t, k.fails(upgrade+"--set 'broker.groups={broker-a}'"), "quorate node retire broker-b")
+		require.Contains(t, k.fails(upgrade+"--set 'broker.groups={broker-a}'"), "quorate cluster retire broker-b")
 		k.requireRollbackRefused("1", "quorate node retire broker-b")
 	})
 	l.without("retiring a replica group", func() {

@@ -18,7 +18,7 @@ func (b *backlog) awaits(id int) bool {
 	problems, err := b.Admin().Health(b.Context())
 	require.NoError(b, err)
 	return slices.ContainsFunc(problems, func(p admin.Problem) bool {
-		return strings.Contains(p.What, "consumers") && strings.Contains(p.What, b.Addr(id)) && strings.Contains(p.Remedy, "node forget g")
+		return strings.Contains(p.What, "consumers") && strings.Contains(p.What, b.Addr(id)) && strings.Contains(p.Remedy, "cluster forget g")
 	})
 }
 

@@ -180,7 +180,7 @@ func TestDrainSurvivesSwitchoversAndRestarts(t *testing.T) {
 		r.g.Settled()
 		r.master("g")
 		r.awaitWritable("T", "h")
-		require.Contains(r, r.health(), "quorate node drain --undo g")
+		require.Contains(r, r.health(), "quorate cluster stop-writes --undo g")
 
 		require.NoError(r, r.admin.SetDrained(r.Context(), "g", false, false))
 		r.awaitWritable("T", "g", "h")

@@ -124,6 +124,12 @@ func commandsAndFlags(t *testing.T, b build, _ *cluster) names {
 	}
 	walk()
 	walk("tier") // Hidden from the list of commands.
+	for _, former := range []string{
+		"ack", "bench", "completion", "controllers", "doctor", "drain", "drill", "errors", "event", "generate", "ha", "help", "kv", "mirror promote", "node",
+		"upgrade", "version",
+	} {
+		walk(strings.Fields(former)...)
+	}
 	mqadmin := names{}
 	served, _, _ := strings.Cut(run(t, "", b.binary, "admin"), "\n\n")
 	mqadmin.addMatches("", `(?m)^   (\w+) `, served)

@@ -53,7 +53,7 @@ func TestARestartedMasterRemembersItsReplica(t *testing.T) {
 		refusal := g.askLosses(0, everything)
 		require.EqualValues(g, protocol.SystemError, refusal.Code)
 		require.Contains(g, string(refusal.Remark), g.Addr(1))
-		require.Contains(g, strings.Join(g.health(), "\n"), "quorate node forget g --id 1")
+		require.Contains(g, strings.Join(g.health(), "\n"), "quorate cluster forget g --id 1")
 
 		g.Start(1)
 		g.requireDelivery(0)

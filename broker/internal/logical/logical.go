@@ -150,7 +150,7 @@ func (q *Queues) update(ctx context.Context, call remoting.Call[protocol.CreateS
 	defer cancel()
 	if err := q.deps.Log.Dispatched().Wait(within, end); err != nil {
 		return nil, protocol.Errorf(protocol.SystemError, "the mapping of static topic %s is stored, but earlier messages are not replicated yet; "+
-			"see `quorate ha status`, and repeat the command", c.Name)
+			"see `quorate cluster ha status`, and repeat the command", c.Name)
 	}
 	q.deps.Master.Register(ctx)
 	return &remoting.Reply{}, q.deps.Master.Replicate(ctx, false)

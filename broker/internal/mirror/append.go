@@ -42,7 +42,7 @@ func (k *Keeper) awaitDispatch(ctx context.Context, end int64) error {
 	ctx, cancel := context.WithTimeout(ctx, dispatchWait)
 	defer cancel()
 	if err := k.Store.Dispatched().Wait(ctx, end); err != nil {
-		return protocol.Errorf(protocol.SystemBusy, "the last records are not confirmed yet; check quorate ha status: %v", err)
+		return protocol.Errorf(protocol.SystemBusy, "the last records are not confirmed yet; check quorate cluster ha status: %v", err)
 	}
 	return nil
 }

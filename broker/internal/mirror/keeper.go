@@ -129,7 +129,7 @@ func (k *Keeper) Refusal() error {
 	}
 	if k.state.Load().holds() {
 		return protocol.Errorf(protocol.NoPermission, "replica group %s is a mirror and serves only pulls; use its source, or promote it with "+
-			"quorate mirror cutover or quorate mirror promote", k.Broker)
+			"quorate mirror cutover or quorate mirror failover", k.Broker)
 	}
 	return nil
 }

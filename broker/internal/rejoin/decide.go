@@ -216,7 +216,7 @@ func checkTurn(others []Member, newest Member) error {
 		}
 	}
 	if ids > 1 && !inSet {
-		return fmt.Errorf("%w: broker %d at %s is not in sync yet; if that host is lost, run quorate node forget for its ids", ErrBusy, newest.ID, newest.Addr)
+		return fmt.Errorf("%w: broker %d at %s is not in sync yet; if that host is lost, run quorate cluster forget for its ids", ErrBusy, newest.ID, newest.Addr)
 	}
 	return nil
 }

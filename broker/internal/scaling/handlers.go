@@ -245,7 +245,7 @@ func (k *Keeper) setMode(ctx context.Context, c *protocol.ScalingChange, next *p
 // closeIfFinished returns what a retirement waits for. If that is nothing, the gate stays closed to retries too.
 func (k *Keeper) closeIfFinished(ctx context.Context, s *protocol.ScalingState) (waits, left []protocol.ScalingWait, err error) {
 	if s.Mode != protocol.ScalingRetiring {
-		return nil, nil, protocol.Errorf(protocol.IllegalOperation, "the replica group is %s, not retiring; run quorate node retire %s", modeName(s.Mode), k.Broker)
+		return nil, nil, protocol.Errorf(protocol.IllegalOperation, "the replica group is %s, not retiring; run quorate cluster retire %s", modeName(s.Mode), k.Broker)
 	}
 	waits, left, err = k.unfinished(s)
 	if waits = append(k.pauseWaits(s), waits...); err != nil || len(waits) > 0 {

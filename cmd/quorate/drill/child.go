@@ -25,7 +25,7 @@ import (
 
 // ChildCommand are the words by which the binary runs one server of a drill. Settings come over standard input: nothing of
 // them is on a command line.
-var ChildCommand = []string{"drill", "node"}
+var ChildCommand = []string{"debug", "drill", "node"}
 
 // childSpec is the first line that a child reads.
 type childSpec struct {
@@ -58,7 +58,7 @@ func RunChild(ctx context.Context, in io.Reader, out, errOut io.Writer) error {
 	lines := bufio.NewScanner(in)
 	var spec childSpec
 	if !lines.Scan() {
-		return errors.New("drill node is started by quorate drill only")
+		return errors.New("drill node is started by quorate debug drill only")
 	}
 	if err := json.Unmarshal(lines.Bytes(), &spec); err != nil {
 		return fmt.Errorf("drill node: %w", err)

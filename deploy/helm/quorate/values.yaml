@@ -41,7 +41,7 @@ readinessProbe: {}
 # Fixed at installation. Empty selects the default StorageClass.
 storageClass: ""
 
-# TLS for clients, and ACL with a superuser, as `quorate generate config --secure` sets them up.
+# TLS for clients, and ACL with a superuser, as `quorate config generate --secure` sets them up.
 secure:
   enabled: false
   # A kubernetes.io/tls Secret, such as one that cert-manager renews. If empty, Helm generates a CA and a certificate, and keeps them.
@@ -55,7 +55,7 @@ secure:
 
 # One key authenticates and encrypts all links between the servers.
 clusterAuth:
-  # A Secret with an entry cluster.key from `quorate generate key`, mounted at /etc/quorate-secret with any other entries.
+  # A Secret with an entry cluster.key from `quorate config generate-key`, mounted at /etc/quorate-secret with any other entries.
   # If empty, Helm generates one and keeps it. Set it when you apply the output of `helm template`, which would generate a
   # new key each time.
   existingSecret: ""
@@ -71,9 +71,9 @@ namesrv:
   config: {}
 
 controller:
-  # Fixed at installation: Raft membership changes only through `quorate controllers`, and an upgrade to another number is refused.
+  # Fixed at installation: Raft membership changes only through `quorate cluster controllers`, and an upgrade to another number is refused.
   replicas: 3
-  # Set this to the same number as replicas to confirm that you change the membership with `quorate controllers`.
+  # Set this to the same number as replicas to confirm that you change the membership with `quorate cluster controllers`.
   resizeTo: 0
   # Overrides image.tag, so that the Controllers can be upgraded before the brokers.
   imageTag: ""

@@ -32,7 +32,7 @@ type cluster struct {
 func load(dir string) (*cluster, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w; give the directory that `quorate generate config` wrote", ErrDir, err)
+		return nil, fmt.Errorf("%w: %w; give the directory that `quorate config generate` wrote", ErrDir, err)
 	}
 	c := &cluster{dir: dir, result: Result{Files: []string{}}}
 	if c.replaced, err = loadArchive(filepath.Join(dir, replacedDir)); err != nil {
@@ -53,7 +53,7 @@ func load(dir string) (*cluster, error) {
 		c.members = append(c.members, m)
 	}
 	if len(c.members) == 0 {
-		return nil, fmt.Errorf("%w: %s has no HOST/%s; give the directory that `quorate generate config` wrote", ErrDir, dir, brokerFile)
+		return nil, fmt.Errorf("%w: %s has no HOST/%s; give the directory that `quorate config generate` wrote", ErrDir, dir, brokerFile)
 	}
 	if c.admin, err = readFiles(filepath.Join(dir, AdminDir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err

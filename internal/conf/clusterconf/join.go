@@ -46,7 +46,7 @@ func (c *cluster) modelBroker(group string, hosts []host) (brokerModel, error) {
 	for _, m := range c.members {
 		if m.fileOf(group) != "" && !slices.Contains(hosts, m.host) {
 			return brokerModel{}, fmt.Errorf("%w: the replica group %s exists, with the host %s; choose another --broker-name or, "+
-				"if that group is retired and forgotten, delete its brokers' files", ErrSpec, group, m.name)
+				"if that replica group is retired and forgotten, delete its brokers' files", ErrSpec, group, m.name)
 		}
 	}
 	return c.firstBroker()

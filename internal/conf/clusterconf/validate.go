@@ -54,7 +54,7 @@ func parseHosts(texts []string, groups int) ([]host, error) {
 	case n < hostCount:
 		return nil, fmt.Errorf("%w: at least %d hosts are required, got %d; use --hosts a,b,c", ErrSpec, hostCount, n)
 	case (n-1)/hostCount >= groups:
-		return nil, fmt.Errorf("%w: %d replica groups have fewer brokers than the %d hosts; raise --groups, or name fewer hosts", ErrSpec, groups, n)
+		return nil, fmt.Errorf("%w: %d replica groups have fewer brokers than the %d hosts; raise --replica-groups, or name fewer hosts", ErrSpec, groups, n)
 	}
 	var hosts []host
 	for _, text := range texts {
@@ -124,7 +124,7 @@ func checkName(name string) error {
 
 func (s Spec) validate() error {
 	if s.Groups < 0 || s.Groups > groupsMax && s.groups == nil {
-		return fmt.Errorf("%w: --groups must be from 1 to %d; add further groups with --join", ErrSpec, groupsMax)
+		return fmt.Errorf("%w: --replica-groups must be from 1 to %d; add further ones with --join", ErrSpec, groupsMax)
 	}
 	if s.ClientNames != nil && !s.Secure {
 		return fmt.Errorf("%w: --client-names are names in the certificates, which only a cluster with --secure has", ErrSpec)

@@ -36,7 +36,7 @@ func Check(ctx context.Context, c inventory.Cluster, s Scope) (missed error) {
 			continue
 		}
 		down := fmt.Errorf("replica group %s is down, so the command missed %[1]s; start it and repeat the command, "+
-			"or run quorate node forget %[1]s if it is permanently lost", g.BrokerName)
+			"or run quorate cluster forget %[1]s if it is permanently lost", g.BrokerName)
 		if s.WarnOfStatic && !g.Controlled {
 			operation.Warnf(ctx, "%v", down)
 		} else {

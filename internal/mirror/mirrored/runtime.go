@@ -34,7 +34,7 @@ func StatusIn(runtime map[string]string) (s protocol.MirrorStatus, found bool) {
 func ReadOnly(config map[string]string) string {
 	const both = protocol.PermRead | protocol.PermWrite
 	if permission, err := strconv.ParseInt(config["brokerPermission"], 10, 32); err == nil && int32(permission)&both != both {
-		return fmt.Sprintf("change brokerPermission=%d to 6 on each of its brokers, with quorate node config set", permission)
+		return fmt.Sprintf("change brokerPermission=%d to 6 on each of its brokers, with quorate cluster broker config set", permission)
 	}
 	return ""
 }

@@ -89,7 +89,7 @@ func scriptName(f *pflag.FlagSet, name string) pflag.NormalizedName {
 // takesValue has a boolean flag want its true or false as a word of its own, as the scripts do.
 func takesValue(f *pflag.FlagSet, name string) { f.Lookup(name).NoOptDefVal = "" }
 
-func NewBenchCommand() *cobra.Command {
+func newBenchCommand() *cobra.Command {
 	cmd := cli.Noun("bench", "Measure a broker's throughput, latency, CPU and memory", newBenchProduce(), newBenchConsume(), newBenchPop())
 	cmd.Long = `Measure a broker's throughput, latency, CPU and memory.
 
@@ -138,7 +138,7 @@ func newBenchProduce() *cobra.Command {
 	var level int
 	cmd := &cobra.Command{
 		Use: "produce", Aliases: []string{"send"}, Short: "Measure sending", Args: cli.Args(0, ""),
-		Example: "  quorate bench produce --topic load --size 1024 --duration 30s\n  quorate bench produce --grpc 127.0.0.1:8081",
+		Example: "  quorate debug bench produce --topic load --size 1024 --duration 30s\n  quorate debug bench produce --grpc 127.0.0.1:8081",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("topic") { // the usual default has another type
 				c.Topic = cmp.Or(cli.Only(c.LiteTopics > 0, benchLiteTopic), cli.Only(c.Priorities > 0, "BenchmarkPriority"), c.Topic)
@@ -189,7 +189,7 @@ func newBenchConsume() *cobra.Command {
 	var o benchOutput
 	cmd := &cobra.Command{
 		Use: "consume", Aliases: []string{"pull"}, Short: "Measure pulling", Args: cli.Args(0, ""),
-		Example: "  quorate bench consume --topic load --duration 30s",
+		Example: "  quorate debug bench consume --topic load --duration 30s",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runBench(cmd, &c.Config, &o, c.Validate, func(ctx context.Context, progress func(bench.Progress)) (bench.Result, error) {
 				if grpcFlag(cmd) != "" {
@@ -224,7 +224,7 @@ func newBenchPop() *cobra.Command {
 	var o benchOutput
 	cmd := &cobra.Command{
 		Use: "pop", Short: "Measure POP consumption, with one acknowledgement per message", Args: cli.Args(0, ""),
-		Example: "  quorate bench pop --topic load -w 4\n  quorate bench pop --topic load --group late --redeliver --invisible 2s",
+		Example: "  quorate debug bench pop --topic load -w 4\n  quorate debug bench pop --topic load --group late --redeliver --invisible 2s",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if c.Lite && !cmd.Flags().Changed("topic") {
 				c.Topic = benchLiteTopic

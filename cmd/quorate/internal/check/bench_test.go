@@ -27,7 +27,7 @@ func TestBenchShowsItsProgress(t *testing.T) {
 		}
 	}}
 	var result bytes.Buffer
-	words := "quorate bench produce --duration 1h --interval 20ms -w 4 -n " + n.NameServers()[0]
+	words := "quorate debug bench produce --duration 1h --interval 20ms -w 4 -n " + n.NameServers()[0]
 	require.Equal(t, cli.ExitOK, run(ctx, strings.Fields(words), &result, progress), progress.Text)
 	require.Regexp(t, line, progress.Text)
 	require.Regexp(t, `[1-9]\d* messages in `, result.String(), "who ends it early has the figures up to then")
@@ -35,18 +35,18 @@ func TestBenchShowsItsProgress(t *testing.T) {
 
 func TestBenchTimersSQLAndPOP(t *testing.T) {
 	c := newSession(t, quoratetest.Start(t))
-	c.OK("bench produce -t load -w 1 -q 20 --tags 2 --timer 50ms")
+	c.OK("debug bench produce -t load -w 1 -q 20 --tags 2 --timer 50ms")
 	for words, count := range map[string]float64{
 		"consume": 20, "consume --sql TAGS='tag0'": 10, "pop -g half --sql TAGS='tag0'": 10, "pop -g all -w 2": 20,
 	} {
-		result := c.Object(fmt.Sprintf("bench %s -t load -q %v", words, count))
+		result := c.Object(fmt.Sprintf("debug bench %s -t load -q %v", words, count))
 		require.Subset(t, result, cli.Fields{"messages": count, "failed": 0.0}, words)
 		if strings.HasPrefix(words, "consume") {
 			require.Subset(t, result["lateness_us"], cli.Fields{"count": count})
 		}
 	}
-	require.Contains(t, c.Object("bench pop -t load -g late -q 20 --redeliver --invisible 100ms"), "lateness_us")
+	require.Contains(t, c.Object("debug bench pop -t load -g late -q 20 --redeliver --invisible 100ms"), "lateness_us")
 	for _, words := range []string{"pop -b 33", "pop --invisible 0", "consume --sql a!=1", "produce --timer 1s -b 2"} {
-		require.Equal(t, "usage", c.Failure("bench " + words)["kind"], words)
+		require.Equal(t, "usage", c.Failure("debug bench " + words)["kind"], words)
 	}
 }

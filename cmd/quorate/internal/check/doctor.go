@@ -16,13 +16,13 @@ import (
 	"github.com/quorate/quorate/remoting"
 )
 
-func NewDoctorCommand() *cobra.Command {
+func newDoctorCommand() *cobra.Command {
 	var topic string
 	var proxies []string
 	cmd := &cobra.Command{
 		Use: "doctor", Short: "Check NameServers, brokers and Controllers from this host", Args: cli.Args(0, ""),
 		Long:    "Check that every NameServer, broker and Controller is running and reachable from this host.\nWarns about ports that other hosts can use without credentials. Exits 1 if a check fails.",
-		Example: "  quorate doctor -n 127.0.0.1:9876 --topic orders",
+		Example: "  quorate debug doctor -n 127.0.0.1:9876 --topic orders",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			t, err := cli.TargetOf(cmd)
 			if err != nil {
@@ -143,7 +143,7 @@ func (d *diagnosis) checkTopic(ctx context.Context, a *admin.Client, topic strin
 	}
 	queues := fmt.Sprintf("%d queues to read and %d to write", read, write)
 	if read == 0 || write == 0 {
-		d.add("FAIL", "topic "+topic, queues, "quorate topic perm "+topic+" rw; if the topic is already RW, check brokerPermission and run quorate node drain --undo BROKER")
+		d.add("FAIL", "topic "+topic, queues, "quorate topic perm "+topic+" rw; if the topic is already RW, check brokerPermission and run quorate cluster stop-writes --undo BROKER")
 		return
 	}
 	d.add("ok", "topic "+topic, queues, "")

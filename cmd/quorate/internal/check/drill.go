@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 )
 
-func NewDrillCommand() *cobra.Command {
+func newDrillCommand() *cobra.Command {
 	cfg := drill.Config{}
 	var seconds int
 	names, texts := drill.Names()
@@ -21,7 +21,7 @@ func NewDrillCommand() *cobra.Command {
 		Use: "drill FAULT", Short: "Test failure handling in a temporary local cluster",
 		Long:    "Inject a fault into a temporary local cluster, with one process per server, and report\nmessage loss and downtime. Faults:\n" + listed(names, texts),
 		Args:    cli.Args(1, strings.Join(names, "|")),
-		Example: "  quorate drill kill-master --times 3",
+		Example: "  quorate debug drill kill-master --times 3",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg.Fault, cfg.Duration = args[0], time.Duration(seconds)*time.Second
 			if cfg.Replicas == 0 {
@@ -48,7 +48,7 @@ func NewDrillCommand() *cobra.Command {
 	flags.IntVar(&cfg.Retries, "retries", 0, "client retries per send; retries can cause duplicates")
 	flags.Bool("json", false, "same as -o json: print only the result")
 	cmd.AddCommand(&cobra.Command{
-		Use: drill.ChildCommand[1], Hidden: true, Args: cobra.NoArgs,
+		Use: drill.ChildCommand[len(drill.ChildCommand)-1], Hidden: true, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return drill.RunChild(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},

@@ -34,7 +34,7 @@ func TestDrills(t *testing.T) {
 	}
 	t.Run("cut-replica", func(t *testing.T) { // as people see it
 		t.Parallel()
-		code, stdout, stderr := command(t, "drill", "cut-replica", "--seconds", "6") // a third must exceed the second between progress lines
+		code, stdout, stderr := command(t, "debug", "drill", "cut-replica", "--seconds", "6") // a third must exceed the second between progress lines
 		require.Equal(t, cli.ExitOK, code, stdout+stderr)
 		for _, line := range []string{
 			`starting a NameServer, a master and 1 replica\(s\)`,
@@ -82,7 +82,7 @@ func at(v drill.Verdict, pid int) int64 {
 
 func drilled(t *testing.T, words ...string) (v drill.Verdict) {
 	t.Helper()
-	code, stdout, stderr := command(t, append(append([]string{"drill"}, words...), "--json")...)
+	code, stdout, stderr := command(t, append(append([]string{"debug", "drill"}, words...), "--json")...)
 	require.NoError(t, json.Unmarshal([]byte(stdout), &v), stdout+stderr)
 	require.Equal(t, cli.ExitOK, code, "%+v %s", v, stderr)
 	require.True(t, v.Bitten)
@@ -117,13 +117,13 @@ func TestADrillThatDidNotPassFails(t *testing.T) {
 
 func TestDrillRefusesWhatItCannotRehearse(t *testing.T) {
 	for words, want := range map[string]string{
-		"drill":                           "usage: quorate drill kill-master|stop-master|suspend|partition|slow-disk|full-disk|controllers-down|kill-controller|kill-replica|",
-		"drill nothing":                   `unknown fault "nothing"; choose one of`,
-		"drill kill-replica --replicas 9": "--replicas 9: must be 1 to 4",
-		"drill kill-replica --in-sync 3":  "--in-sync 3: must be 1 to 2",
-		"drill kill-master --in-sync 4":   "--in-sync 4: must be 1 to 3",
-		"drill kill-replica --seconds 1":  "--seconds 1: must be 3 to 3600",
-		"drill kill-master --times 0":     "--times 0: must be 1 to 1000",
+		"debug drill":                           "usage: quorate debug drill kill-master|stop-master|suspend|partition|slow-disk|full-disk|controllers-down|kill-controller|kill-replica|",
+		"debug drill nothing":                   `unknown fault "nothing"; choose one of`,
+		"debug drill kill-replica --replicas 9": "--replicas 9: must be 1 to 4",
+		"debug drill kill-replica --in-sync 3":  "--in-sync 3: must be 1 to 2",
+		"debug drill kill-master --in-sync 4":   "--in-sync 4: must be 1 to 3",
+		"debug drill kill-replica --seconds 1":  "--seconds 1: must be 3 to 3600",
+		"debug drill kill-master --times 0":     "--times 0: must be 1 to 1000",
 	} {
 		code, _, stderr := command(t, strings.Fields(words)...)
 		require.Equal(t, cli.ExitUsage, code, words)

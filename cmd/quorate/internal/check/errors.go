@@ -9,10 +9,10 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 )
 
-func NewErrorsCommand() *cobra.Command {
+func newErrorsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "errors [CODE]", Short: "Explain response codes", Args: cobra.MaximumNArgs(1),
-		Example: "  quorate errors 17\n  quorate errors FLUSH_SLAVE_TIMEOUT",
+		Example: "  quorate debug errors 17\n  quorate debug errors FLUSH_SLAVE_TIMEOUT",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t := cli.NewTable("code", "name", "means", "what to do")
 			for _, a := range cli.Answers {
@@ -21,7 +21,7 @@ func NewErrorsCommand() *cobra.Command {
 				}
 			}
 			if t.Empty() {
-				return cli.Usagef("unknown response code %q (quorate errors lists the codes)", args[0])
+				return cli.Usagef("unknown response code %q (quorate debug errors lists the codes)", args[0])
 			}
 			return t.Print(cmd)
 		},

@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	run        = clitest.NewProgram(NewTryCommand, NewBenchCommand, NewDrillCommand)
+	run        = clitest.NewProgram(NewTryCommand, NewDebugCommand)
 	command    = run.Command
 	newSession = run.NewSession
 )

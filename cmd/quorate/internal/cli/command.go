@@ -71,3 +71,12 @@ func ExpandOptions(words []string, long map[string]string) []string {
 	}
 	return words
 }
+
+// AddHelpGroup adds commands that the parent's help lists under one title.
+func AddHelpGroup(parent *cobra.Command, title string, commands ...*cobra.Command) {
+	parent.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, cmd := range commands {
+		cmd.GroupID = title
+		parent.AddCommand(cmd)
+	}
+}

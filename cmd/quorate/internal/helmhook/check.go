@@ -157,7 +157,7 @@ func checkMembership(state protocol.ControllerState, size int) error {
 	for _, m := range state.Committed {
 		var ordinal int
 		if _, err := fmt.Sscanf(m.ID, "n%d", &ordinal); err == nil && ordinal >= size {
-			return fmt.Errorf("controller.replicas=%d would stop the member %s, and writes stop without a majority; first run quorate controllers remove %[2]s", size, m.ID)
+			return fmt.Errorf("controller.replicas=%d would stop the member %s, and writes stop without a majority; first run quorate cluster controllers remove %[2]s", size, m.ID)
 		}
 	}
 	return nil
@@ -171,11 +171,11 @@ func checkRetired(removed []string, groups inventory.Groups, err error) error {
 	}
 	for _, name := range removed {
 		if err != nil {
-			return fmt.Errorf("broker.groups lacks %s, and it is unknown whether that group is retired: %w", name, err)
+			return fmt.Errorf("broker.groups lacks %s, and it is unknown whether that replica group is retired: %w", name, err)
 		}
 		if _, known := groups[name]; known {
 			return fmt.Errorf("broker.groups lacks %s, and its messages would become unreadable. Pass the release's values file, "+
-				"or first run quorate node retire %[1]s. If the group is permanently lost, run quorate node forget %[1]s", name)
+				"or first run quorate cluster retire %[1]s. If the replica group is permanently lost, run quorate cluster forget %[1]s", name)
 		}
 	}
 	return nil

@@ -134,8 +134,8 @@ func TestControllersShrinkOnlyAfterTheirMembership(t *testing.T) {
 func TestOnlyARetiredGroupMayBeRemoved(t *testing.T) {
 	up, removed := inventory.Group{BrokerData: protocol.BrokerData{BrokerAddrs: map[int64]string{0: "x"}}}, []string{"b"}
 	require.NoError(t, checkRetired(removed, inventory.Groups{"a": up}, nil))
-	require.ErrorContains(t, checkRetired(removed, inventory.Groups{"a": up, "b": up}, nil), "node retire b")
-	require.ErrorContains(t, checkRetired(removed, inventory.Groups{"a": up, "b": {}}, nil), "node forget b")
+	require.ErrorContains(t, checkRetired(removed, inventory.Groups{"a": up, "b": up}, nil), "cluster retire b")
+	require.ErrorContains(t, checkRetired(removed, inventory.Groups{"a": up, "b": {}}, nil), "cluster forget b")
 	require.ErrorContains(t, checkRetired(removed, inventory.Groups{"a": {}}, nil), "unknown")
 	unreachable := errors.New("no NameServer responds")
 	require.ErrorIs(t, checkRetired(removed, inventory.Groups{"a": up}, unreachable), unreachable)

@@ -20,8 +20,8 @@ import (
 // lossTimeout bounds one broker's search for good copies of all its damage.
 const lossTimeout = 2 * time.Minute
 
-const absentMemberRemedy = "start it. If it is gone for good, remove it with quorate node forget NAME --id ID; " +
-	"in a static group, also correct totalReplicas and brokerRole if they count it"
+const absentMemberRemedy = "start it. If it is gone for good, remove it with quorate cluster forget REPLICA-GROUP --id ID; " +
+	"in a static replica group, also correct totalReplicas and brokerRole if they count it"
 
 // knownDamageOnly qualifies every result. A search of the whole CommitLog would take hours.
 const knownDamageOnly = "this covers only damage that reads or the scrub have found, or that closely follows it; " +
@@ -30,7 +30,7 @@ const knownDamageOnly = "this covers only damage that reads or the scrub have fo
 func newClusterAcceptLoss() *cobra.Command {
 	var dryRun, yes bool
 	cmd := &cobra.Command{
-		Use: "accept-loss NAME", Short: "Give up damaged messages that no broker of a replica group has a good copy of", Args: cli.Args(1, "NAME"),
+		Use: "accept-loss REPLICA-GROUP", Short: "Give up damaged messages that no broker of a replica group has a good copy of", Args: cli.Args(1, "REPLICA-GROUP"),
 		Long: "List the messages that are damaged on every broker that stores them, and give them up, so that consumers continue after them.\n" +
 			"It covers only damage that reads or the scrub have found, or that closely follows it, so a consumer may stop again later.\n" +
 			"This cannot be undone: the records are overwritten on all brokers of the replica group.\n" +

@@ -15,12 +15,6 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-func NewAckCommand() *cobra.Command {
-	cmd := cli.Noun("ack", "Explain how messages were acknowledged", newAckExplain())
-	cli.AddTargetFlag(cmd)
-	return cmd
-}
-
 // place is where a record starts.
 type place struct {
 	addr   string
@@ -33,9 +27,9 @@ func newAckExplain() *cobra.Command {
 		queue         int32
 	}
 	cmd := &cobra.Command{
-		Use: "explain MSGID|OFFSET", Args: cli.Args(1, "MSGID|OFFSET"),
+		Use: "explain-ack MSGID|OFFSET", Args: cli.Args(1, "MSGID|OFFSET"),
 		Short:   "Show how a message was acknowledged and which replicas had it",
-		Example: "  quorate ack explain 7F00000100002A9F0000000000000000",
+		Example: "  quorate msg explain-ack 7F00000100002A9F0000000000000000",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				places, err := locate(ctx, a, args[0], f.topic, f.broker, f.queue)

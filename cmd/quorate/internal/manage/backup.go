@@ -20,7 +20,7 @@ var errNoGroups = errors.New("no broker is registered; see quorate cluster healt
 func newBackupNow() *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use: "now [NAME...]", Short: "Make a backup and a restore point at once", Args: cobra.ArbitraryArgs,
+		Use: "now [REPLICA-GROUP...]", Short: "Make a backup and a restore point at once", Args: cobra.ArbitraryArgs,
 		Long: "Have the master of each replica group, or of those named, store everything that is confirmed, and keep that as a restore point.\n" +
 			"The exit code is 1 if any of them could not, also because it has no tieredStoreUrl. With ACL, it needs a superuser.",
 		Example: "  quorate backup now\n  quorate backup now broker-a --timeout 1h",
@@ -72,7 +72,7 @@ func backUpNow(ctx context.Context, cmd *cobra.Command, g recovery.Group, groups
 func newBackupAcceptLoss() *cobra.Command {
 	var dryRun, yes bool
 	cmd := &cobra.Command{
-		Use: "accept-loss NAME", Short: "Give up archived messages whose objects the bucket has lost", Args: cli.Args(1, "NAME"),
+		Use: "accept-loss REPLICA-GROUP", Short: "Give up archived messages whose objects the bucket has lost", Args: cli.Args(1, "REPLICA-GROUP"),
 		Long: "List the archived messages of a replica group whose objects are missing or too short, and that its master can no longer upload\n" +
 			"again. Then give them up, so that consumers continue after them. This cannot be undone, so first check tieredStoreUrl and the\n" +
 			"bucket's own versions. To give up an object that quorate backup verify calls damaged, delete it. With ACL, it needs a superuser.",

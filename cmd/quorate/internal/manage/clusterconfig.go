@@ -165,7 +165,7 @@ func newClusterConfigGet() *cobra.Command {
 				}
 				if len(args) == 1 {
 					if s.Values = clustersettings.Values(nil).With(s.Values, args...); len(s.Values) == 0 {
-						return fmt.Errorf("key %.128q %w in the cluster settings; quorate node config get shows a broker's value", args[0], admin.ErrNotFound)
+						return fmt.Errorf("key %.128q %w in the cluster settings; quorate cluster broker config get shows a broker's value", args[0], admin.ErrNotFound)
 					}
 				}
 				if cli.WantsJSON(cmd) {

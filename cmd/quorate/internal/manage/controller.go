@@ -21,13 +21,11 @@ import (
 	"github.com/quorate/quorate/remoting"
 )
 
-// NewControllersCommand has what operators do to Controllers; NewControllerCommand runs one.
-func NewControllersCommand() *cobra.Command {
+func newClusterControllers() *cobra.Command {
 	cmd := cli.Noun("controllers", "Show and change Controller membership",
 		newControllersStatus(), newControllersChange("add", "ID RAFT-ADDRESS", "Add a Controller as a non-voter", 2),
 		newControllersChange("promote", "ID", "Make a Controller a voter once it has caught up", 1),
-		newControllersChange("remove", "ID", "Remove a Controller", 1))
-	cli.AddTargetFlag(cmd)
+		cli.Guard(newControllersChange("remove", "ID", "Remove a Controller", 1)))
 	cmd.PersistentFlags().StringP("controller", "a", controllerDefault, "Controller addresses, separated by ';'; if omitted, they are also looked up through the brokers")
 	return cmd
 }
@@ -37,7 +35,7 @@ const controllerDefault = "127.0.0.1:9877"
 func newControllersStatus() *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "Show the Controllers, their leader and the replica groups", Args: cli.Args(0, ""),
-		Example: "  quorate controllers status -n 127.0.0.1:9876\n  quorate controllers status -a '127.0.0.1:9877;127.0.0.1:9878'",
+		Example: "  quorate cluster controllers status -n 127.0.0.1:9876\n  quorate cluster controllers status -a '127.0.0.1:9877;127.0.0.1:9878'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				set, asked, err := findControllers(ctx, cmd, a)
@@ -73,7 +71,7 @@ func findControllers(ctx context.Context, cmd *cobra.Command, a *admin.Client) (
 	if !given && firstReachable(set) == "" {
 		switch t, err := a.Topology(ctx); {
 		case err == nil && len(t.Controllers) > 1:
-			return set, "", cli.Usagef("the brokers use %d Controller groups; choose one with -a", len(t.Controllers))
+			return set, "", cli.Usagef("the brokers use %d sets of Controllers; choose one with -a", len(t.Controllers))
 		case err == nil && len(t.Controllers) == 1:
 			set = t.Controllers[0]
 		case namesrv:
@@ -145,7 +143,7 @@ func printControllers(cmd *cobra.Command, r controllersReport) error {
 		}
 		t.Add(b.Broker, b.ID, "replaced", b.Address, "-")
 		remedies = append(remedies, fmt.Sprintf("id %d has replaced id %d at %s; remove the old one with %s",
-			b.ReplacedBy, b.ID, b.Address, operation.Command("node", "forget", b.Broker, "--id", fmt.Sprint(b.ID))))
+			b.ReplacedBy, b.ID, b.Address, operation.Command("cluster", "forget", b.Broker, "--id", fmt.Sprint(b.ID))))
 	}
 	err := errors.Join(cli.Say(cmd, ""), t.Print(cmd))
 	for _, remedy := range remedies {
@@ -168,7 +166,7 @@ func noController(err error) error {
 func newControllersChange(action, use, short string, n int) *cobra.Command {
 	return &cobra.Command{
 		Use: action + " " + use, Short: short,
-		Example: "  quorate controllers " + action + " n3" + cli.Only(n == 2, " 127.0.0.1:10880") + " -a 127.0.0.1:9877",
+		Example: "  quorate cluster controllers " + action + " n3" + cli.Only(n == 2, " 127.0.0.1:10880") + " -a 127.0.0.1:9877",
 		Args:    cli.Args(n, use),
 		RunE: func(cmd *cobra.Command, words []string) error {
 			address := ""
@@ -181,6 +179,11 @@ func newControllersChange(action, use, short string, n int) *cobra.Command {
 					return err
 				}
 				addr := cmp.Or(set.Leader, first)
+				if action == "remove" {
+					if err := cli.Approve(cmd, "remove Controller "+words[0]+", which can return only with an empty store"); err != nil {
+						return err
+					}
+				}
 				if err := a.ChangeControllers(ctx, addr, action, words[0], address); err != nil {
 					return noController(err)
 				}
@@ -202,7 +205,7 @@ func sayAdded(ctx context.Context, cmd *cobra.Command, a *admin.Client, addr, id
 	reachable := slices.Contains(s.Reachable, id)
 	result := cli.Fields{"action": "add", "id": id, "raft_address": address, "reachable": reachable}
 	if !reachable {
-		return cli.Emit(cmd, result, "add %s: done, but %s is not reachable yet. Start the Controller or, if the address is wrong, run quorate controllers remove %s",
+		return cli.Emit(cmd, result, "add %s: done, but %s is not reachable yet. Start the Controller or, if the address is wrong, run quorate cluster controllers remove %s",
 			id, address, id)
 	}
 	return cli.Emit(cmd, result, "add %s: done, the Controller is reachable", id)

@@ -17,7 +17,7 @@ func newMessageDelayed() *cobra.Command {
 	var topic string
 	var count int
 	command := &cobra.Command{
-		Use: "delayed [NAME|ADDRESS]", Short: "Show pending delayed messages by delay level, and timer messages", Args: cobra.MaximumNArgs(1),
+		Use: "delayed [REPLICA-GROUP|ADDRESS]", Short: "Show pending delayed messages by delay level, and timer messages", Args: cobra.MaximumNArgs(1),
 		Example: "  quorate msg delayed broker-a\n  quorate msg delayed broker-a --timers --topic orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if timers || topic != "" || cmd.Flags().Changed("count") {

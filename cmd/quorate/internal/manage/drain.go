@@ -9,14 +9,15 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
 func newHAWhyNotWritable() *cobra.Command {
 	return &cobra.Command{
-		Use: "why-not-writable [NAME|ADDRESS]", Args: cobra.MaximumNArgs(1),
+		Use: "why-not-writable [REPLICA-GROUP|ADDRESS]", Args: cobra.MaximumNArgs(1),
 		Short:   "Explain why a broker cannot accept or acknowledge sends (exit 1 if so)",
-		Example: "  quorate ha why-not-writable broker-a",
+		Example: "  quorate cluster ha why-not-writable broker-a",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return onBroker(cmd, args, func(ctx context.Context, a *admin.Client, addr string) error {
 				r, err := a.HAState(ctx, addr)
@@ -56,17 +57,17 @@ func missing(replicas []protocol.HAReplica) string {
 	return strings.Join(why, "; ")
 }
 
-func NewDrainCommand() *cobra.Command {
+func newClusterSwitchover() *cobra.Command {
 	var resume bool
 	cmd := &cobra.Command{
-		Use: "drain NAME|ADDRESS", Aliases: []string{"switchover"}, Args: cli.Args(1, "NAME|ADDRESS"),
+		Use: "switchover REPLICA-GROUP|ADDRESS", Args: cli.Args(1, "REPLICA-GROUP|ADDRESS"), SuggestFor: []string{"drain", "failover"},
 		Short: "Move the master role to another broker for maintenance (Controller mode)",
 		Long: `Move the master role to another broker of the replica group, which keeps accepting sends.
-The drained broker is not elected again until it is resumed or restarted.
+The former master is then drained: it is not elected again until --resume or its restart.
 
-A broker name drains the current master; with --resume it resumes every drained member.
-To move producers away from a whole replica group, use "quorate node drain".`,
-		Example: "  quorate drain broker-a\n  quorate drain --resume broker-a",
+The name of a replica group means its master, and with --resume every drained member.
+To move producers away from a whole replica group, use "quorate cluster stop-writes".`,
+		Example: "  quorate cluster switchover broker-a\n  quorate cluster switchover --resume broker-a",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if resume {
 				return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
@@ -77,7 +78,6 @@ To move producers away from a whole replica group, use "quorate node drain".`,
 		},
 	}
 	cmd.Flags().BoolVar(&resume, "resume", false, "make drained brokers eligible for election again")
-	cli.AddTargetFlag(cmd)
 	return cmd
 }
 
@@ -96,7 +96,7 @@ func drainBroker(ctx context.Context, cmd *cobra.Command, a *admin.Client, addr 
 	case r.ClosedMillis != 0:
 		return cli.Emit(cmd, result, "%s is drained: %s; no master for %d ms", addr, master, r.ClosedMillis)
 	case r.MasterAddress == "":
-		master = "the replica group has no master (see quorate controllers status)"
+		master = "the replica group has no master (see quorate cluster controllers status)"
 	}
 	return cli.Emit(cmd, result, "%s is drained and was not the master; %s", addr, master)
 }
@@ -114,7 +114,7 @@ func warnOfOtherDrains(ctx context.Context, cmd *cobra.Command, a *admin.Client,
 	}
 	for _, m := range g.Members {
 		if m.HA != nil && m.HA.Drained && m.HA.Addr != state.Addr {
-			cli.Note(cmd, "warning: %s is drained too, so a failover of %s can elect neither broker; run quorate drain --resume %[1]s", m.Addr, g.Name)
+			cli.Note(cmd, "warning: %s is drained too, so a failover of %s can elect neither broker; run quorate cluster switchover --resume %[1]s", m.Addr, g.Name)
 		}
 	}
 }
@@ -129,6 +129,7 @@ func resumeBroker(ctx context.Context, r *cli.Results, a *admin.Client, addr str
 	}
 	result := cli.Fields{"address": addr, "drained": false, "was_drained": before.Drained}
 	if !before.Drained {
+		noteStoppedWrites(ctx, r.Cmd, a, before)
 		return r.Add(result, "%s was not drained", addr)
 	}
 	return r.Add(result, "%s may be elected again", addr)
@@ -136,7 +137,17 @@ func resumeBroker(ctx context.Context, r *cli.Results, a *admin.Client, addr str
 
 func drainError(err error, addr string) error {
 	if admin.Is(err, protocol.RequestCodeNotSupported) {
-		return fmt.Errorf("%s is not a Quorate broker in Controller mode; use quorate node drain NAME to move producers to other replica groups", addr)
+		return fmt.Errorf("%s is not a Quorate broker in Controller mode; use quorate cluster stop-writes REPLICA-GROUP to move producers to other replica groups", addr)
 	}
 	return err
+}
+
+// noteStoppedWrites points to the other undo if that is the one that the replica group needs. Only the master prints it.
+func noteStoppedWrites(ctx context.Context, cmd *cobra.Command, a *admin.Client, s protocol.HAState) {
+	if master, err := masterOf(ctx, a, s.Broker); err != nil || master != s.Addr {
+		return
+	}
+	if runtime, err := a.Runtime(ctx, s.Addr); err == nil && runtime["scalingMode"] == protocol.ScalingDrained {
+		cli.Note(cmd, "warning: writes to replica group %s are stopped; to resume them, run %s", s.Broker, operation.Command("cluster", "stop-writes", s.Broker, "--undo"))
+	}
 }

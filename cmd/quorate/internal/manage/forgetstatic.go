@@ -33,7 +33,7 @@ func staticGroup(ctx context.Context, a *admin.Client, name string) *admin.Repli
 }
 
 // forgetStatic removes stopped replicas from the list that each running member of a static group keeps.
-func forgetStatic(ctx context.Context, cmd *cobra.Command, g *admin.ReplicaGroup, ids []int64, yes bool) (err error) {
+func forgetStatic(ctx context.Context, cmd *cobra.Command, g *admin.ReplicaGroup, ids []int64) (err error) {
 	var known []int64
 	var running []string
 	for _, m := range g.Members {
@@ -55,7 +55,7 @@ func forgetStatic(ctx context.Context, cmd *cobra.Command, g *admin.ReplicaGroup
 		return cli.Emit(cmd, result, "nothing to forget")
 	}
 	brokers := cli.Only(len(known) > 1, "s") + " " + strings.Trim(fmt.Sprint(known), "[]") + " of " + g.Name
-	if err := cli.ConfirmOnTerminal(cmd, yes, "the running members will forget broker"+brokers+", and no longer wait for messages that only it may have"); err != nil {
+	if err := cli.Approve(cmd, "forget broker"+brokers, "the running members will forget broker"+brokers+", and no longer wait for messages that only it may have"); err != nil {
 		return err
 	}
 	connection, err := cli.ConnectionOf(cmd)

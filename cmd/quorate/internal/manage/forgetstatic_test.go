@@ -26,16 +26,16 @@ func TestNodeForgetInAStaticGroup(t *testing.T) {
 		for id := range 2 {
 			cluster.Wait(t, func() bool { return strings.Contains(g.Runtime(id)["staticMembers"], g.Addr(2)) })
 		}
-		expect(cli.ExitFailed, "is running", "node forget g --id 2")
-		expect(cli.ExitFailed, "is the master", "node forget g --id 0")
+		expect(cli.ExitFailed, "is running", "cluster forget g --id 2")
+		expect(cli.ExitFailed, "is the master", "cluster forget g --id 0")
 
 		g.Stop(2)
 		g.Stop(0)
 		g.Start(0)
-		expect(cli.ExitFailed, "quorate node forget g --id 2", "cluster health")
+		expect(cli.ExitFailed, "quorate cluster forget g --id 2", "cluster health")
 		expect(cli.ExitFailed, "may have a good copy", "cluster accept-loss g --yes")
-		cluster.Wait(t, func() bool { code, _ := run("node forget g --id 2"); return code == cli.ExitOK }) // once both have noticed the stop
-		expect(cli.ExitOK, "nothing to forget", "node forget g --id 2")
+		cluster.Wait(t, func() bool { code, _ := run("cluster forget g --id 2 --yes"); return code == cli.ExitOK }) // once both have noticed the stop
+		expect(cli.ExitOK, "nothing to forget", "cluster forget g --id 2")
 		expect(cli.ExitOK, "nothing to give up", "cluster accept-loss g --yes")
 	})
 }

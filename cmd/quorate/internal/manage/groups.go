@@ -15,10 +15,10 @@ import (
 
 func newClusterGroups() *cobra.Command {
 	return &cobra.Command{
-		Use: "groups", Short: "List all replica groups, including stopped ones", Args: cli.Args(0, ""),
-		Long: "List the replica groups with their state: up, no_master or down. A recorded group stays in the list while it is stopped,\n" +
-			"until \"quorate node retire\" or \"quorate node forget\" removes it. RocketMQ's NameServers record none.",
-		Example: "  quorate cluster groups",
+		Use: "replica-groups", Short: "List all replica groups, including stopped ones", Args: cli.Args(0, ""),
+		Long: "List the replica groups with their state: up, no_master or down. A recorded one stays in the list while it is stopped,\n" +
+			"until \"quorate cluster retire\" or \"quorate cluster forget\" removes it. RocketMQ's NameServers record none.",
+		Example: "  quorate cluster replica-groups",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
 				groups, err := inventory.Read(ctx, c.Cluster)

@@ -21,10 +21,8 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-func NewHACommand() *cobra.Command {
-	cmd := cli.Noun("ha", "Show replica offsets and the write quorum", newHAWatch(), newHAWhatIf(), newHAWhyNotWritable())
-	cli.AddTargetFlag(cmd)
-	return cmd
+func newClusterHA() *cobra.Command {
+	return cli.Noun("ha", "Show replica offsets and the write quorum", newHAWatch(), newHAWhatIf(), newHAWhyNotWritable())
 }
 
 // haReport is one look at a broker.
@@ -56,9 +54,9 @@ func newHAWatch() *cobra.Command { //nolint:gocognit // flags and one loop, whos
 	var once bool
 	var interval time.Duration
 	cmd := &cobra.Command{
-		Use: "watch [NAME|ADDRESS]", Aliases: []string{"status"}, Args: cobra.MaximumNArgs(1),
+		Use: "watch [REPLICA-GROUP|ADDRESS]", Aliases: []string{"status"}, Args: cobra.MaximumNArgs(1),
 		Short:   "Watch replica offsets and the write quorum (ha status prints them once)",
-		Example: "  quorate ha watch broker-a\n  quorate ha status broker-a -o json",
+		Example: "  quorate cluster ha watch broker-a\n  quorate cluster ha status broker-a -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			once = once || cmd.CalledAs() == "status"
 			if interval < 100*time.Millisecond {
@@ -158,7 +156,7 @@ func showControlled(b *strings.Builder, r haReport) {
 		b.WriteString("; the replica group is UNFENCED: some brokers or Controllers do not use leases")
 	}
 	if r.Drained {
-		fmt.Fprintf(b, "; DRAINED: not electable until quorate drain --resume; %d requests forwarded to the master", r.PassedOn)
+		fmt.Fprintf(b, "; DRAINED: not electable until quorate cluster switchover --resume; %d requests forwarded to the master", r.PassedOn)
 	}
 	b.WriteString("\n")
 }
@@ -282,13 +280,13 @@ func eventText(e protocol.EventListItem) string {
 	return terminal.Line(text)
 }
 
-func NewEventCommand() *cobra.Command {
+func newClusterEvents() *cobra.Command {
 	var limit int32
 	var kinds []string
 	list := &cobra.Command{
-		Use: "list [NAME|ADDRESS]", Aliases: []string{"ls"}, Args: cobra.MaximumNArgs(1),
+		Use: "events [REPLICA-GROUP|ADDRESS]", Args: cobra.MaximumNArgs(1),
 		Short:   "List a broker's role changes, replica events and storage errors",
-		Example: "  quorate event list broker-a --max 20",
+		Example: "  quorate cluster events broker-a --max 20",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 {
 				return cli.Usagef("--max %d: must be at least 1", limit)
@@ -310,9 +308,7 @@ func NewEventCommand() *cobra.Command {
 	}
 	list.Flags().Int32Var(&limit, "max", 100, "number of recent events to read; a broker retains 1024")
 	list.Flags().StringSliceVar(&kinds, "kind", nil, "only these kinds")
-	cmd := cli.Noun("event", "Show a broker's event history", list)
-	cli.AddTargetFlag(cmd)
-	return cmd
+	return list
 }
 
 func addEventRow(t *cli.Table, e protocol.EventListItem) {

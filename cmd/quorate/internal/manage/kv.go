@@ -2,6 +2,7 @@ package manage
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -9,16 +10,14 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 )
 
-func NewKVCommand() *cobra.Command {
-	cmd := cli.Noun("kv", "Manage NameServer key-value config", newKVGet(), newKVSet(), newKVDelete())
-	cli.AddTargetFlag(cmd)
-	return cmd
+func newClusterKV() *cobra.Command {
+	return cli.Noun("kv", "Manage NameServer key-value config", newKVGet(), newKVSet(), cli.Guard(newKVDelete()))
 }
 
 func newKVGet() *cobra.Command {
 	return &cobra.Command{
 		Use: "get NAMESPACE [KEY]", Short: "Show one value, or a whole namespace", Args: cobra.RangeArgs(1, 2),
-		Example: "  quorate kv get ORDER_TOPIC_CONFIG orders",
+		Example: "  quorate cluster kv get ORDER_TOPIC_CONFIG orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				if len(args) == 2 {
@@ -45,7 +44,7 @@ func newKVGet() *cobra.Command {
 func newKVSet() *cobra.Command {
 	return &cobra.Command{
 		Use: "set NAMESPACE KEY VALUE", Short: "Set a value on every NameServer", Args: cli.Args(3, "NAMESPACE KEY VALUE"),
-		Example: "  quorate kv set ORDER_TOPIC_CONFIG orders broker-a:8",
+		Example: "  quorate cluster kv set ORDER_TOPIC_CONFIG orders broker-a:8",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				later, err := a.ChangeKV(ctx, args[0], args[1], &args[2])
@@ -61,9 +60,12 @@ func newKVSet() *cobra.Command {
 func newKVDelete() *cobra.Command {
 	return &cobra.Command{
 		Use: "delete NAMESPACE KEY", Short: "Delete a key from every NameServer", Args: cli.Args(2, "NAMESPACE KEY"),
-		Example: "  quorate kv delete ORDER_TOPIC_CONFIG orders",
+		Example: "  quorate cluster kv delete ORDER_TOPIC_CONFIG orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				if err := cli.Approve(cmd, fmt.Sprintf("delete key %q of namespace %q", args[1], args[0])); err != nil {
+					return err
+				}
 				later, err := a.ChangeKV(ctx, args[0], args[1], nil)
 				if noteLater(cmd, later); err != nil || !cli.WantsJSON(cmd) {
 					return err

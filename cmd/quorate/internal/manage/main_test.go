@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	run        = clitest.NewProgram(NewTopicCommand, NewGroupCommand, NewMessageCommand, NewNodeCommand, NewClusterCommand, NewStoreCommand, NewBackupCommand)
+	run        = clitest.NewProgram(NewTopicCommand, NewGroupCommand, NewMessageCommand, NewClusterCommand, NewStoreCommand, NewBackupCommand)
 	command    = run.Command
 	newSession = run.NewSession
 )

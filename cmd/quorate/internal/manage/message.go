@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"strconv"
 	"strings"
@@ -29,7 +30,7 @@ const (
 
 func NewMessageCommand() *cobra.Command {
 	cmd := cli.Noun("msg", "Send, read and trace messages; manage dead letters", newMessageSend(), newMessageTail(), newMessageGet(), newMessageQuery(), newMessageTrace(),
-		newMessageDLQ(), newMessageParked(), newMessageDelayed(), newMessageRecall(), newMessageConsume())
+		newMessageDLQ(), newMessageParked(), newMessageDelayed(), newMessageRecall(), newMessageConsume(), newAckExplain())
 	cli.AddTargetFlag(cmd)
 	return cmd
 }
@@ -80,18 +81,24 @@ func printReceived(cmd *cobra.Command, m *client.Received) error {
 	return cli.Say(cmd, "%s  %s:%d@%d%s  %s", m.Stored.Format("15:04:05.000"), m.Queue.BrokerName, m.Queue.QueueID, m.Offset, terminal.Line(more), bodyText(m.Body))
 }
 
-// messageFields is a message as JSON. The body is base64, and also text if it is valid UTF-8.
+// messageFields is a message as JSON.
 func messageFields(m *client.Received) cli.Fields {
 	object := cli.Fields{
 		"topic": m.Topic, "broker": m.Queue.BrokerName, "queue": m.Queue.QueueID, "offset": m.Offset, "offset_id": m.OffsetID,
 		"unique_key": cli.OrNull(m.UniqueKey), "tag": cli.OrNull(m.Tags), "keys": m.Keys, "flag": m.Flag, "reconsume_times": m.ReconsumeTimes,
 		"born": cli.RFC3339(m.Born.UnixMilli()), "born_host": m.BornHost, "stored": cli.RFC3339(m.Stored.UnixMilli()), "store_host": m.StoreHost,
-		"properties": m.Properties, "body": m.Body, "body_text": nil,
+		"properties": m.Properties,
 	}
-	if utf8.Valid(m.Body) {
-		object["body_text"] = string(m.Body)
-	}
+	maps.Copy(object, bodyFields(m.Body))
 	return object
+}
+
+// bodyFields has the body as base64, and also as text if it is valid UTF-8.
+func bodyFields(body []byte) cli.Fields {
+	if utf8.Valid(body) {
+		return cli.Fields{"body": body, "body_text": string(body)}
+	}
+	return cli.Fields{"body": body, "body_text": nil}
 }
 
 // bodyText shows a body as text when it is text.
@@ -222,9 +229,10 @@ func newMessageQuery() *cobra.Command {
 				if err != nil && len(found) == 0 {
 					return err
 				}
-				t := cli.NewTable("stored", "broker", "queue", "offset", "offset id", "unique key")
+				t := cli.NewTable("stored", "broker", "queue", "offset", "offset id", "unique key", "body preview")
 				for _, m := range found {
-					t.Add(cli.TimeCell(m.Stored.UnixMilli()), m.Queue.BrokerName, m.Queue.QueueID, m.Offset, m.OffsetID, cli.OrDash(m.UniqueKey))
+					t.Add(cli.TimeCell(m.Stored.UnixMilli()), m.Queue.BrokerName, m.Queue.QueueID, m.Offset, m.OffsetID, cli.OrDash(m.UniqueKey), bodyText(m.Body)).
+						With(bodyFields(m.Body))
 				}
 				return cmp.Or(t.Print(cmd), err)
 			})

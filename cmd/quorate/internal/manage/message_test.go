@@ -17,7 +17,7 @@ func TestTailFiltersBySQL(t *testing.T) {
 	c.OK("msg send orders large -p amount=50")
 	const tail = "msg tail orders --from start -c 1 --sql "
 	c.Await(cli.ExitFailed, tail+"amount>10", "enablePropertyFilter=true")
-	c.OK("node config set broker-a enablePropertyFilter=true")
+	c.OK("cluster broker config set broker-a enablePropertyFilter=true")
 	require.Equal(t, "large", c.Object(tail + "amount>10")["body_text"])
 	c.Await(cli.ExitUsage, tail+"amount!=10", "position 7")
 	c.Await(cli.ExitUsage, tail+"amount>10 --tags a")
@@ -47,7 +47,7 @@ func TestAQueryThatMissesAStoppedGroupIsPartial(t *testing.T) {
 		c.Await(cli.ExitOK, tail+"-c 1", "a:0@0", "replica group b is down")
 		c.Await(cli.ExitOK, "topic ls", "orders", "replica group b is down")
 		c.OK(tail + "--follow=false -b a")
-		c.OK("node forget b")
+		c.OK("cluster forget b --yes")
 		c.OK(tail + "--follow=false")
 	})
 }

@@ -228,14 +228,13 @@ func noteMirrorProblems(cmd *cobra.Command, s mirror.GroupStatus, omissions bool
 
 func newMirrorPromote() *cobra.Command {
 	var rewind time.Duration
-	var yes bool
 	cmd := &cobra.Command{
-		Use: "promote --to TARGET", Short: "Take over without the source", Args: cobra.NoArgs,
+		Use: "failover --to TARGET", Short: "Promote the target after the loss of the source; cannot be undone", Args: cobra.NoArgs,
 		Long: "Make the target accept sends without its source. This cannot be undone. What the source stored after the last round may be missing.\n\n" +
 			"Consumer offsets go back by --rewind, and POP messages in flight are delivered again. If the source is RocketMQ, those in flight\n" +
 			"for longer are skipped. The command promotes every replica group that it reaches, and fails if one is left.\n" +
 			"During an unfinished cut-over, it then notifies the source, if that runs.",
-		Example: "  quorate mirror promote --to 10.1.0.1:9876",
+		Example: "  quorate mirror failover --to 10.1.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if rewind < 0 {
 				return cli.Usagef("--rewind must not be negative")
@@ -245,8 +244,11 @@ func newMirrorPromote() *cobra.Command {
 				return err
 			}
 			return withMirrorTarget(cmd, func(ctx context.Context, to mirror.Cluster, broker string) error {
-				groups, _ := mirror.Status(ctx, to, broker) // the promotion reports the other groups
-				if err := cli.ConfirmOnTerminal(cmd, yes, promotionWarnings(groups)...); err != nil {
+				groups, err := mirror.Status(ctx, to, broker)
+				if err != nil && cli.DryRun(cmd) { // otherwise the promotion reports the other groups
+					return err
+				}
+				if err := cli.Approve(cmd, "make the target accept sends without its source, which cannot be undone", promotionWarnings(groups)...); err != nil {
 					return err
 				}
 				return cli.WithResults(cmd, func(r *cli.Results) error {
@@ -267,8 +269,7 @@ func newMirrorPromote() *cobra.Command {
 	}
 	addSourceConnectionFlags(cmd, "saved context with the files for notifying the source")
 	cmd.Flags().DurationVar(&rewind, "rewind", 2*time.Minute, "use the consumer offsets of this long before the last round")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
-	return cmd
+	return cli.Guard(cmd)
 }
 
 func promotionWarnings(groups []mirror.GroupStatus) (warnings []string) {

@@ -15,20 +15,11 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-func NewClusterCommand() *cobra.Command {
-	cmd := cli.Noun("cluster", "List servers and check cluster health", newClusterList(), newClusterHealth(), newClusterVerify(), newClusterAcceptLoss(),
-		newClusterReplace(), newClusterSync(), newClusterRoll(), newClusterRotateKey(), newClusterGroups(), newClusterOperation(), newClusterConfig())
-	cli.AddTargetFlag(cmd)
-	return cmd
-}
-
-func NewNodeCommand() *cobra.Command {
-	ls := &cobra.Command{Use: "ls", Aliases: []string{"list"}, Short: "List running brokers", Example: "  quorate node ls", Args: cli.Args(0, ""), RunE: listBrokers}
+// newClusterBroker returns `quorate cluster broker`.
+func newClusterBroker() *cobra.Command {
+	ls := &cobra.Command{Use: "ls", Aliases: []string{"list"}, Short: "List running brokers", Example: "  quorate cluster broker ls", Args: cli.Args(0, ""), RunE: listBrokers}
 	config := cli.Noun("config", "Read and change a running broker's configuration", newNodeConfigGet(), newNodeConfigSet(), newNodeConfigDiff())
-	cmd := cli.Noun("node", "Inspect and configure running brokers",
-		ls, newNodeStatus(), config, newNodeDrain(), newNodeRetire(), newNodeClean(), newNodeForget())
-	cli.AddTargetFlag(cmd)
-	return cmd
+	return cli.Noun("broker", "Show, configure and clean single brokers", ls, newNodeStatus(), config, newNodeClean())
 }
 
 func listBrokers(cmd *cobra.Command, _ []string) error {
@@ -107,8 +98,8 @@ func versionText(v int32) string { return protocol.VersionName(v) }
 
 func newNodeStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status NAME|ADDRESS", Short: "Show a broker's runtime statistics", Args: cli.Args(1, "NAME|ADDRESS"),
-		Example: "  quorate node status broker-a",
+		Use: "status REPLICA-GROUP|ADDRESS", Short: "Show a broker's runtime statistics", Args: cli.Args(1, "REPLICA-GROUP|ADDRESS"),
+		Example: "  quorate cluster broker status broker-a",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return onBroker(cmd, args[:1], func(ctx context.Context, a *admin.Client, addr string) error {
 				table, err := a.Runtime(ctx, addr)
@@ -126,9 +117,14 @@ func newNodeStatus() *cobra.Command {
 }
 
 func newNodeClean() *cobra.Command {
-	return &cobra.Command{
-		Use: "clean NAME|ADDRESS queues|topics|log", Short: "Delete expired or unused files on a replica group or a single broker", Args: cli.Args(2, "NAME|ADDRESS queues|topics|log"),
-		Example: "  quorate node clean broker-a log",
+	files := map[admin.Cleaning]string{
+		admin.ExpiredConsumeQueues: "ConsumeQueues whose messages have all expired",
+		admin.UnusedTopics:         "ConsumeQueues of deleted topics",
+		admin.ExpiredCommitLog:     "expired CommitLog files, consumed or not,",
+	}
+	return cli.Guard(&cobra.Command{
+		Use: "clean REPLICA-GROUP|ADDRESS queues|topics|log", Short: "Delete expired or unused files on a replica group or a single broker", Args: cli.Args(2, "REPLICA-GROUP|ADDRESS queues|topics|log"),
+		Example: "  quorate cluster broker clean broker-a log",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			what, ok := map[string]admin.Cleaning{
 				"queues": admin.ExpiredConsumeQueues, "topics": admin.UnusedTopics, "log": admin.ExpiredCommitLog,
@@ -137,6 +133,12 @@ func newNodeClean() *cobra.Command {
 				return cli.Usagef("unknown cleanup type %q: use queues, topics or log", args[1])
 			}
 			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
+				if _, err := registered(ctx, a, args[0]); err != nil && cli.DryRun(cmd) {
+					return err
+				}
+				if err := cli.Approve(cmd, "delete the "+files[what]+" of "+args[0]); err != nil {
+					return err
+				}
 				return eachMember(ctx, cmd, a, args[0], func(addr string) error {
 					if err := a.Clean(ctx, addr, what); err != nil {
 						return err
@@ -145,5 +147,5 @@ func newNodeClean() *cobra.Command {
 				})
 			})
 		},
-	}
+	})
 }

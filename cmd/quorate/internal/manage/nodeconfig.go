@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/clustersettings"
 )
 
 func brokerConfig(ctx context.Context, a *admin.Client, broker string) (map[string]string, error) {
@@ -24,9 +25,9 @@ func brokerConfig(ctx context.Context, a *admin.Client, broker string) (map[stri
 
 func newNodeConfigGet() *cobra.Command {
 	return &cobra.Command{
-		Use: "get NAME|ADDRESS [KEY]", Short: "Show a running broker's configuration, or one key", Args: cobra.RangeArgs(1, 2),
+		Use: "get REPLICA-GROUP|ADDRESS [KEY]", Short: "Show a running broker's configuration, or one key", Args: cobra.RangeArgs(1, 2),
 		Long:    "Show a running broker's configuration, or one key.\n\nA broker name shows the master's values and warns about replicas that differ or are down.",
-		Example: "  quorate node config get broker-a fileReservedTime",
+		Example: "  quorate cluster broker config get broker-a fileReservedTime",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
 				config, err := brokerConfig(ctx, a, args[0])
@@ -74,8 +75,8 @@ func noteDrift(ctx context.Context, cmd *cobra.Command, a *admin.Client, broker 
 
 func newNodeConfigDiff() *cobra.Command {
 	return &cobra.Command{
-		Use: "diff NAME|ADDRESS NAME|ADDRESS", Short: "Compare the configuration of two brokers", Args: cli.Args(2, "NAME|ADDRESS NAME|ADDRESS"),
-		Example: "  quorate node config diff 127.0.0.1:10911 127.0.0.1:10921",
+		Use: "diff REPLICA-GROUP|ADDRESS REPLICA-GROUP|ADDRESS", Short: "Compare the configuration of two brokers", Args: cli.Args(2, "REPLICA-GROUP|ADDRESS REPLICA-GROUP|ADDRESS"),
+		Example: "  quorate cluster broker config diff 127.0.0.1:10911 127.0.0.1:10921",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) (err error) {
 				var sides [2]map[string]string
@@ -109,11 +110,13 @@ func configCell(config map[string]string, key string) (text string, typed any) {
 }
 
 func newNodeConfigSet() *cobra.Command {
-	return &cobra.Command{
-		Use: "set NAME|ADDRESS KEY=VALUE", Short: "Change one key on a replica group or a single broker", Args: cli.Args(2, "NAME|ADDRESS KEY=VALUE"),
+	return cli.Guard(&cobra.Command{
+		Use: "set REPLICA-GROUP|ADDRESS KEY=VALUE", Short: "Change one key on a replica group or a single broker", Args: cli.Args(2, "REPLICA-GROUP|ADDRESS KEY=VALUE"),
 		Long: "Change one key on running brokers.\n\nA broker name changes the master and all replicas; an address changes one broker.\n" +
-			"If a member is down or rejects the change, the command names it and exits 1.",
-		Example: "  quorate node config set broker-a fileReservedTime=200",
+			"If a member is down or rejects the change, the command names it and exits 1.\n" +
+			"A change that can delete messages, stop sends or weaken acknowledgements needs confirmation.\n" +
+			"To set a key on all brokers, use \"quorate cluster config set\".",
+		Example: "  quorate cluster broker config set broker-a fileReservedTime=200",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, value, ok := strings.Cut(args[1], "=")
 			if !ok {
@@ -127,6 +130,9 @@ func newNodeConfigSet() *cobra.Command {
 				if len(addrs) > 1 && admin.IsMemberKey(strings.TrimSpace(key)) {
 					return fmt.Errorf("%s differs between the brokers of %s; give the address of one broker", key, args[0])
 				}
+				if err := approveSetting(ctx, cmd, a, addrs, strings.TrimSpace(key), strings.TrimSpace(value)); err != nil {
+					return err
+				}
 				return eachMember(ctx, cmd, a, args[0], func(addr string) error {
 					advice, err := a.SetBrokerConfig(ctx, addr, key, value)
 					if err != nil {
@@ -137,5 +143,23 @@ func newNodeConfigSet() *cobra.Command {
 				})
 			})
 		},
+	})
+}
+
+// approveSetting asks before a change that is risky on any of the brokers, or whose effect on one of them is unknown.
+func approveSetting(ctx context.Context, cmd *cobra.Command, a *admin.Client, addrs map[int64]string, key, value string) error {
+	if !cli.Guarded(cmd) && !cli.DryRun(cmd) {
+		return nil
 	}
+	risks := map[string]bool{}
+	for _, addr := range addrs {
+		config, err := brokerConfig(ctx, a, addr)
+		if err != nil {
+			cli.Warn(cmd, "cannot read the present value at "+addr, err)
+		}
+		if risk := clustersettings.RiskOfText(key, config[key], value); risk != "" {
+			risks[risk] = true
+		}
+	}
+	return cli.ApproveIf(cmd, false, fmt.Sprintf("set %s=%s on %s", key, value, cli.BrokerCount(len(addrs))), cli.SortedKeys(risks)...)
 }

@@ -15,27 +15,25 @@ import (
 )
 
 func newNodeDrain() *cobra.Command {
-	var undo, yes bool
+	var undo bool
 	cmd := &cobra.Command{
-		Use: "drain NAME", Short: "Move producers away from a replica group by revoking its write permission", Args: cli.Args(1, "NAME"),
-		Aliases: []string{"stop-writes"},
+		Use: "stop-writes REPLICA-GROUP", Short: "Move producers away from a replica group by revoking its write permission", Args: cli.Args(1, "REPLICA-GROUP"),
 		Long: "Take a replica group out of the producers' routes, until --undo. Switchovers and restarts do not end that.\nConsumers keep reading. " +
-			"To remove the group, use \"quorate node retire\".\nTo switch the master within a replica group, use \"quorate drain\".",
-		Example: "  quorate node drain broker-a\n  quorate node drain broker-a --undo",
+			"To remove the replica group, use \"quorate cluster retire\".\nTo switch the master within a replica group, use \"quorate cluster switchover\".",
+		Example: "  quorate cluster stop-writes broker-a\n  quorate cluster stop-writes broker-a --undo",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
-				return drainGroup(ctx, cmd, a, r, args[0], undo, yes)
+				return drainGroup(ctx, cmd, a, r, args[0], undo)
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&undo, "undo", false, "restore the write permission")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before stopping or reordering sends")
-	return cmd
+	return cli.Guard(cmd)
 }
 
 // drainGroup changes the NameServers, which takes effect at once, and then the replica group, whose registrations keep it so.
-func drainGroup(ctx context.Context, cmd *cobra.Command, a *admin.Client, r *cli.Results, name string, undo, yes bool) error {
-	durable, err := checkDrain(ctx, cmd, a, name, undo, yes)
+func drainGroup(ctx context.Context, cmd *cobra.Command, a *admin.Client, r *cli.Results, name string, undo bool) error {
+	durable, err := checkDrain(ctx, cmd, a, name, undo)
 	if err != nil {
 		return err
 	}
@@ -72,14 +70,18 @@ func drainGroup(ctx context.Context, cmd *cobra.Command, a *admin.Client, r *cli
 }
 
 // checkDrain reports whether the replica group can keep the state itself, and warns of what a drain does not guarantee.
-func checkDrain(ctx context.Context, cmd *cobra.Command, a *admin.Client, name string, undo, yes bool) (durable bool, err error) {
+func checkDrain(ctx context.Context, cmd *cobra.Command, a *admin.Client, name string, undo bool) (durable bool, err error) {
+	what := "stop the sends to replica group " + name
+	if undo {
+		what = "resume the sends to replica group " + name
+	}
 	switch err := a.SetDrained(ctx, name, !undo, true); {
 	case admin.Is(err, protocol.RequestCodeNotSupported) || errors.Is(err, admin.ErrOlderReplica):
 		if !undo {
 			cli.Note(cmd, "warning: %s has a RocketMQ broker or an older Quorate release, so only the NameServers change, and a switchover or restart "+
-				"ends the drain; to keep it, run quorate node config set %[1]s brokerPermission=4", name)
+				"ends the drain; to keep it, run quorate cluster broker config set %[1]s brokerPermission=4", name)
 		}
-		return false, nil
+		return false, cli.ApproveIf(cmd, !undo, what)
 	case err != nil:
 		return false, err
 	}
@@ -90,12 +92,12 @@ func checkDrain(ctx context.Context, cmd *cobra.Command, a *admin.Client, name s
 	var warnings []string
 	for _, topic := range cli.SortedKeys(ordered) {
 		warnings = append(warnings, fmt.Sprintf("topic %s is ordered (%s), and its keys move to other queues, which may reorder messages; "+
-			"quorate node retire keeps the order", topic, ordered[topic]))
+			"quorate cluster retire keeps the order", topic, ordered[topic]))
 	}
 	if !undo && isLastWritable(ctx, a, name) {
-		warnings = append(warnings, "no other replica group accepts sends, so every send will fail until quorate node drain "+name+" --undo")
+		warnings = append(warnings, "no other replica group accepts sends, so every send will fail until quorate cluster stop-writes "+name+" --undo")
 	}
-	return true, cli.ConfirmOnTerminal(cmd, yes, warnings...)
+	return true, cli.ApproveIf(cmd, !undo, what, warnings...)
 }
 
 // isLastWritable reads the route of a topic that every broker registers as writable. Without that route, it reports false.

@@ -19,7 +19,7 @@ func newMessageParked() *cobra.Command {
 
 func newParkedList() *cobra.Command {
 	return &cobra.Command{
-		Use: "ls [NAME|ADDRESS]", Short: "List a broker's parked messages and why they were parked", Args: cobra.MaximumNArgs(1),
+		Use: "ls [REPLICA-GROUP|ADDRESS]", Short: "List a broker's parked messages and why they were parked", Args: cobra.MaximumNArgs(1),
 		Example: "  quorate msg parked ls broker-a",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return onBroker(cmd, args, func(ctx context.Context, a *admin.Client, addr string) error {
@@ -42,7 +42,7 @@ func newParkedList() *cobra.Command {
 
 func newParkedResend() *cobra.Command {
 	return &cobra.Command{
-		Use: "resend NAME|ADDRESS ID...", Short: "Deliver parked delayed messages, or check parked transactions again", Args: cobra.MinimumNArgs(2),
+		Use: "resend REPLICA-GROUP|ADDRESS ID...", Short: "Deliver parked delayed messages, or check parked transactions again", Args: cobra.MinimumNArgs(2),
 		Example: "  quorate msg parked resend broker-a SCHEDULE_TOPIC_XXXX:2:41",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return onBroker(cmd, args[:1], func(ctx context.Context, a *admin.Client, addr string) error {

@@ -25,7 +25,7 @@ func newClusterReplace() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "replace OLD NEW", Short: "Replace a host, or move one of its brokers, without restarting the other servers", Args: cli.Args(2, "OLD NEW"),
 		Long: "Move the NameServer, Controller, brokers and proxy of host OLD to host NEW. Start NEW first, with the files of\n" +
-			"\"quorate generate config --join DIR --replace OLD=NEW\".\n\n" +
+			"\"quorate config generate --join DIR --replace OLD=NEW\".\n\n" +
 			"The command changes the Controller membership and the address lists of all running servers, waits until the new brokers\n" +
 			"are in sync, forgets the old ones and updates the context. Repeat it after an interruption or a timeout.\n\n" +
 			"With --broker NAME, only the broker of that replica group moves, and NEW may be in use. Generate its file with\n" +

@@ -33,12 +33,14 @@ type scaleFlags struct {
 	admin.ScaleOptions
 
 	timeout time.Duration
-	yes     bool
+	// what and risky describe the change to cli.ApproveIf.
+	what  string
+	risky bool
 }
 
 func (f *scaleFlags) add(cmd *cobra.Command) {
 	cmd.Flags().DurationVar(&f.timeout, "timeout", 10*time.Minute, "exit with 1 after waiting this long; the brokers keep the state, so repeat the command to continue")
-	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
+	cmd.Flags().BoolP("yes", "y", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&f.AllowReorder, "allow-reorder", false, "do not pause ordered topics, and end their pauses; messages with the same key may be reordered")
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		if f.timeout < 0 {
@@ -51,25 +53,32 @@ func (f *scaleFlags) add(cmd *cobra.Command) {
 	}
 }
 
-// change claims the cluster, and then makes and applies a plan. The waits that follow hold no claim.
+// change claims the cluster, and then makes a plan, has it approved and applies it. The waits that follow hold no claim.
 func (f *scaleFlags) change(
 	ctx context.Context, c cli.Cluster, r *cli.Results, spec operation.Spec, makePlan func(context.Context) (*admin.ScalePlan, error),
 ) (plan *admin.ScalePlan, err error) {
 	spec.Continue, spec.Partial = commandLine(r.Cmd, "undo", "address", "queues", "allow-reorder"), spec.Partial || f.AllowReorder
-	err = c.Run(ctx, spec, func(ctx context.Context) (err error) {
+	if cli.Guarded(r.Cmd) {
+		spec.Continue += " --yes" // only an approved change is recorded
+	}
+	run := func(ctx context.Context) (err error) {
 		if plan, err = makePlan(ctx); err != nil {
 			return err
 		}
-		return f.apply(ctx, r.Cmd, c.Admin, r, plan)
-	})
+		if err := cli.ApproveIf(r.Cmd, f.risky, f.what, plan.Warnings...); err != nil {
+			return err
+		}
+		return applyScale(ctx, r.Cmd, c.Admin, r, plan)
+	}
+	if cli.DryRun(r.Cmd) {
+		return nil, run(ctx)
+	}
+	err = c.Run(ctx, spec, run)
 	return plan, err
 }
 
-// apply shows the warnings of a plan, asks on a terminal, and carries it out.
-func (f *scaleFlags) apply(ctx context.Context, cmd *cobra.Command, a *admin.Client, r *cli.Results, plan *admin.ScalePlan) error {
-	if err := cli.ConfirmOnTerminal(cmd, f.yes, plan.Warnings...); err != nil {
-		return err
-	}
+// applyScale carries out a plan and prints the queues that it placed.
+func applyScale(ctx context.Context, cmd *cobra.Command, a *admin.Client, r *cli.Results, plan *admin.ScalePlan) error {
 	err := a.ApplyScale(ctx, plan)
 	for _, note := range plan.Notes {
 		cli.Note(cmd, "warning: %s", note)
@@ -162,15 +171,15 @@ func newNodeRetire() *cobra.Command {
 	var f scaleFlags
 	var undo bool
 	cmd := &cobra.Command{
-		Use: "retire NAME", Short: "Remove a replica group once its messages are consumed", Args: cli.Args(1, "NAME"),
+		Use: "retire REPLICA-GROUP", Short: "Remove a replica group once its messages are consumed", Args: cli.Args(1, "REPLICA-GROUP"),
 		Long: `Take a replica group out of the producers' routes, and refuse their sends 40 s later, or after half of --timeout if that is less.
 It still accepts consumer retries and the ends of transactions.
-Then wait for consumers, delayed messages, timers, transactions and POP, and remove the group from the cluster.
+Then wait for consumers, delayed messages, timers, transactions and POP, and remove the replica group from the cluster.
 
-Topics that only this group has are created on the others. Ordered topics are paused as in "quorate topic spread".
+Topics that only this replica group has are created on the others. Ordered topics are paused as in "quorate topic spread".
 Dead letters, parked messages, topics with a retention and topics without a consumer group are named beforehand.
-They stay on the group's disks.`,
-		Example: "  quorate node retire broker-a --timeout 1h\n  quorate node retire broker-a --undo",
+They stay on the replica group's disks.`,
+		Example: "  quorate cluster retire broker-a --timeout 1h\n  quorate cluster retire broker-a --undo",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.Addr != "" && !undo {
 				return cli.Usagef("--address needs --undo")
@@ -186,17 +195,18 @@ They stay on the group's disks.`,
 	f.add(cmd)
 	cmd.Flags().BoolVar(&undo, "undo", false, "return the replica group to service; its brokers must be running")
 	cmd.Flags().StringVar(&f.Addr, "address", "", "with --undo: `HOST:PORT` of a master that was restored at another address")
-	return cmd
+	return cli.Guard(cmd)
 }
 
 func (f *scaleFlags) retire(ctx context.Context, cmd *cobra.Command, c cli.Cluster, r *cli.Results, name string) error {
 	f.Grace = min(routeRefresh, f.timeout/2)
+	f.what, f.risky = "stop the sends to replica group "+name+" and remove it from the cluster", true
 	began := time.Now()
 	_, err := f.change(ctx, c, r, operation.Retirement(name), func(ctx context.Context) (*admin.ScalePlan, error) {
 		plan, err := c.Admin.PlanRetire(ctx, name, f.ScaleOptions)
 		if err == nil && len(plan.Stopped) > 0 {
 			err = fmt.Errorf("nothing was changed: %s serves queues of the static topics %s, which would refuse sends; "+
-				"first run quorate topic move TOPIC --to GROUPS for each", name, strings.Join(plan.Stopped, ", "))
+				"first run quorate topic move TOPIC --to REPLICA-GROUPS for each", name, strings.Join(plan.Stopped, ", "))
 		}
 		return plan, err
 	})
@@ -223,6 +233,7 @@ func (f *scaleFlags) retire(ctx context.Context, cmd *cobra.Command, c cli.Clust
 }
 
 func (f *scaleFlags) unretire(ctx context.Context, cmd *cobra.Command, c cli.Cluster, r *cli.Results, name string) error {
+	f.what = "return replica group " + name + " to service"
 	spec := operation.Spec{Kind: operation.Retire, Subject: name, Partial: true}
 	plan, err := f.change(ctx, c, r, spec, func(ctx context.Context) (*admin.ScalePlan, error) {
 		return c.Admin.PlanUnretire(ctx, name, f.ScaleOptions)

@@ -37,8 +37,8 @@ func newTopicMove() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "move TOPIC", Short: "Move the queues of a static topic between replica groups", Args: cli.Args(1, "TOPIC"),
 		Long: "Move the queues of a static topic between replica groups.\n\n" +
-			"The queues are spread evenly over the groups in --to, and keep their ids, their order and their consumer offsets. Earlier\n" +
-			"messages are not copied: they are read from the group that stored them. Without flags, it finishes an interrupted change.\n" +
+			"The queues are spread evenly over the replica groups in --to, and keep their ids, their order and their consumer offsets. Earlier\n" +
+			"messages are not copied: they are read from the replica group that stored them. Without flags, it finishes an interrupted change.\n" +
 			"--undo returns the queues of an interrupted move, and needs a receiver only if that may have accepted sends.",
 		Example: "  quorate topic move shuffle --to broker-b,broker-c\n  quorate topic move shuffle --undo\n  quorate topic move shuffle --forget broker-a",
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -13,16 +13,16 @@ import (
 func newClusterSync() *cobra.Command {
 	var o admin.SyncOptions
 	cmd := &cobra.Command{
-		Use: "sync [GROUP]", Args: cobra.MaximumNArgs(1),
+		Use: "sync [REPLICA-GROUP]", Args: cobra.MaximumNArgs(1),
 		Short: "Copy users, rules, quotas and consumer groups to replica groups that lack them",
-		Long: `Copy users, rules, quotas, consumer groups and consume modes to the replica groups that lack them, or only to GROUP.
+		Long: `Copy users, rules, quotas, consumer groups and consume modes to the replica groups that lack them, or only to the one that is named.
 
-An entry is copied if all groups that have it agree, and no group has deleted it. Other differences are kept and listed, and the
-command exits with 1; --from with --overwrite decides them. Nothing is deleted. Copying users needs a superuser or the cluster key.`,
+An entry is copied if all replica groups that have it agree, and none has deleted it. Other differences are kept and listed, and
+the command exits with 1; --from with --overwrite decides them. Nothing is deleted. Copying users needs a superuser or the cluster key.`,
 		Example: "  quorate cluster sync broker-b\n  quorate cluster sync --from broker-a --overwrite --dry-run",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.Overwrite && len(o.From) != 1 {
-				return cli.Usagef("--overwrite needs one --from GROUP, whose entries then win")
+				return cli.Usagef("--overwrite needs one --from REPLICA-GROUP, whose entries then win")
 			}
 			if len(args) > 0 {
 				o.Target = args[0]

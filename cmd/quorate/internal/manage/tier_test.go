@@ -60,7 +60,7 @@ func TestDifferentTierKeysFailHealthButNotARoll(t *testing.T) {
 		c := run.SessionAt(t, rig.NameServers()[0].Addr())
 		c.OK("topic create orders")
 		c.Await(cli.ExitOK, "cluster health")
-		c.OK(fmt.Sprint("node config set ", c.Rows("topic route orders")[0]["address"], " tieredStoreFileReservedTime=100"))
+		c.OK(fmt.Sprint("cluster broker config set ", c.Rows("topic route orders")[0]["address"], " tieredStoreFileReservedTime=100"))
 		c.Await(cli.ExitFailed, "cluster health", "tieredStoreFileReservedTime=100")
 		c.Await(cli.ExitOK, "cluster roll --dry-run --exec {port}")
 	})

@@ -23,7 +23,7 @@ const (
 func newClusterVerify() *cobra.Command {
 	var rate int64
 	cmd := &cobra.Command{
-		Use: "verify [NAME...]", Short: "Compare the CommitLogs and queue ends of running replicas (exit 1 if they differ)",
+		Use: "verify [REPLICA-GROUP...]", Short: "Compare the CommitLogs and queue ends of running replicas (exit 1 if they differ)",
 		Long: "Compare checksums of the confirmed CommitLog range that the brokers of each replica group share, and their queue ends.\n" +
 			"It exits with 1 on a difference, or if a broker is down, denies access, shares nothing with the others\n" +
 			"or lacks unexpired messages that another one has.\n" +

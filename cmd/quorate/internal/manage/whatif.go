@@ -18,12 +18,12 @@ import (
 func newHAWhatIf() *cobra.Command {
 	var lose []int64
 	cmd := &cobra.Command{
-		Use: "whatif [NAME|ADDRESS] --lose ID[,ID…]", Args: oneBrokerNoIDs(&lose),
+		Use: "whatif [REPLICA-GROUP|ADDRESS] --lose ID[,ID…]", Args: oneBrokerNoIDs(&lose),
 		Short:   "Predict the effect of losing brokers on sends",
-		Example: "  quorate ha whatif broker-a --lose 1,2",
+		Example: "  quorate cluster ha whatif broker-a --lose 1,2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(lose) == 0 {
-				return cli.Usagef("--lose ID is required; quorate ha status lists the broker ids")
+				return cli.Usagef("--lose ID is required; quorate cluster ha status lists the broker ids")
 			}
 			return onBroker(cmd, args, func(ctx context.Context, a *admin.Client, addr string) error {
 				r, err := lookAt(ctx, a, addr)

@@ -23,7 +23,8 @@ import (
 )
 
 func NewConfigCommand() *cobra.Command {
-	return cli.Noun("config", "Check, show and explain configuration", newConfigLint(), newConfigShow(), newConfigExplain(), newConfigReference())
+	return cli.Noun("config", "Generate, check and explain configuration files",
+		newGenerateConfigCommand(), newConfigLint(), newConfigExplain(), newConfigShow(), newConfigReference(), newUpgradeAdvise(), newGenerateKeyCommand())
 }
 
 // server is what reads a configuration file: embed.Broker, embed.NameServer, embed.Controller or embed.Proxy.

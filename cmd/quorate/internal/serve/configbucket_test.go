@@ -26,7 +26,7 @@ func TestBucketKeysHaveNoFallbackAndShowNoCredentials(t *testing.T) {
 			{"broker", "-c", file, "-p"},
 			{"config", "lint", file},
 			{"config", "lint", file, "-o", "json"},
-			{"upgrade", "advise", file},
+			{"config", "advise", file},
 		} {
 			code, stdout, stderr := command(t, words...)
 			require.NotContains(t, stdout+stderr, "hush", words)

@@ -175,7 +175,7 @@ func TestControllerInitializationIsExplained(t *testing.T) {
 	pair := strings.Replace(soleController, "9878", "9878;n1-127.0.0.1:9868", 1) + "controllerStorePath=" + t.TempDir()
 	for text, want := range map[string]int{soleController: cli.ExitOK, pair: cli.ExitFailed} {
 		file := clitest.TextFile(t, "namesrv.conf", "enableControllerInNamesrv = true\n"+text)
-		for _, words := range [][]string{{"config", "lint", file}, {"upgrade", "advise", file}, {"upgrade", "advise", file, "--from", "5", "-o", "json"}} {
+		for _, words := range [][]string{{"config", "lint", file}, {"config", "advise", file}, {"config", "advise", file, "--from", "5", "-o", "json"}} {
 			code, stdout, stderr := command(t, words...)
 			require.Equal(t, want, code, stdout+stderr)
 			require.Contains(t, stdout, "controllerAutoInit")
@@ -284,7 +284,7 @@ func TestMissingProtectionStopsTheStartBeforeAnyFile(t *testing.T) {
 	}
 	code, r := lintFile(t, clitest.TextFile(t, "broker.conf", "aclEnable=false\nauthenticationEnabled=False\ntimerRocksDBEnable=false\n"))
 	require.Equal(t, cli.ExitOK, code, r.Problems)
-	code, stdout, _ := command(t, "upgrade", "advise", clitest.TextFile(t, "broker.conf", "enableDLegerCommitLog=true\ntimerRocksDBEnable=true # timers\n"))
+	code, stdout, _ := command(t, "config", "advise", clitest.TextFile(t, "broker.conf", "enableDLegerCommitLog=true\ntimerRocksDBEnable=true # timers\n"))
 	require.Equal(t, cli.ExitFailed, code)
 	require.Regexp(t, `(?s)timerRocksDBEnable=false.*enableDLegerCommitLog=false`, stdout)
 }

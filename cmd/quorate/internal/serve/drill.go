@@ -34,7 +34,7 @@ func NewBackupDrill() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "drill CONF", Short: "Restore a backup into a temporary directory, and read every topic", Args: cli.Args(1, "CONF"),
 		Long: "Restore a replica group's backup into a temporary directory, start a broker on it, and read every message of every topic, also from\n" +
-			"the archive. Then print what was found, and delete the directory. CONF is the broker.conf of any broker of the group, which may be\n" +
+			"the archive. Then print what was found, and delete the directory. CONF is the broker.conf of any broker of the replica group, which may be\n" +
 			"running. The drill's broker opens no port, contacts no server and never writes to the bucket. It exits with 1 if anything is missing.",
 		Example: "  quorate backup drill /etc/quorate/broker.conf\n  quorate backup drill /etc/quorate/broker.conf --at -2h --dir /var/tmp",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -58,7 +58,7 @@ func NewBackupDrill() *cobra.Command {
 		},
 	}
 	j.addFlags(cmd)
-	cmd.Flags().StringVar(&parent, "dir", "", "`directory` for the temporary store, with room for the group's CommitLog (default the system's)")
+	cmd.Flags().StringVar(&parent, "dir", "", "`directory` for the temporary store, with room for the replica group's CommitLog (default the system's)")
 	return cmd
 }
 

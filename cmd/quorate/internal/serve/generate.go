@@ -10,20 +10,17 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/conf/clusterconf"
 )
 
-func NewGenerateCommand() *cobra.Command {
-	return cli.Noun("generate", "Generate deployment files", newGenerateConfigCommand(), newGenerateKeyCommand())
-}
-
 func newGenerateKeyCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "key", Short: "Print a new random key for clusterKeyFile", Args: cli.Args(0, ""),
-		Example: "  (umask 077; quorate generate key >> cluster.key)",
+		Use: "generate-key", Short: "Print a new random key for clusterKeyFile", Args: cli.Args(0, ""),
+		Example: "  (umask 077; quorate config generate-key >> cluster.key)",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			key := strings.TrimSpace(clusterauth.NewKey())
 			return cli.Emit(cmd, cli.Fields{"key": key}, "%s", key)
@@ -42,28 +39,28 @@ type generateFlags struct {
 func newGenerateConfigCommand() *cobra.Command {
 	var f generateFlags
 	cmd := &cobra.Command{
-		Use:   "config",
+		Use:   "generate",
 		Short: "Write the configuration of a cluster that survives the loss of any one host",
 		Long: "Write one directory per host with namesrv.conf, controller.conf, broker.conf, proxy.conf and the shared cluster.key,\n" +
 			"and the directory admin for the administrator. A send is acknowledged once two brokers have it on disk.\n" +
 			"An existing cluster is never overwritten. With three loopback addresses, the cluster runs on this machine from the\n" +
 			"output directory.\n\n" +
-			"--groups places several replica groups on three or more hosts; the first three also run the other roles. A host's further\n" +
+			"--replica-groups places several replica groups on three or more hosts; the first three also run the other roles. A host's further\n" +
 			"brokers get broker.NAME.conf, the unit quorate-broker@NAME, and ports in steps of ten.\n\n" +
 			"--join extends such a directory: with a replica group, a replacement host, a moved replica or renewed certificates. New\n" +
 			"servers get copies of existing files, with your edits. The command contacts no server, and can be repeated.\n\n" +
 			"--standby-of writes a second cluster, with the replica groups, settings, CA and administrator of the first, and a mirror\n" +
 			"that copies its messages and users.",
-		Example: "  quorate generate config --hosts mq1,mq2,mq3 --secure\n" +
-			"  quorate generate config --hosts mq1,mq2,mq3 --secure --vip 192.0.2.100\n" +
-			"  quorate generate config --hosts mq1,mq2,mq3 --secure --tier-url s3://backups/mq --tier-credentials s3.yml\n" +
-			"  quorate generate config --hosts mq1,mq2,mq3 --secure --groups 3 --zones a,b,c\n" +
-			"  quorate generate config --hosts 127.0.0.1,127.0.0.2,127.0.0.3 --dir trial\n" +
-			"  quorate generate config --join quorate-cluster --broker-name broker-b --hosts mq4,mq5,mq6\n" +
-			"  quorate generate config --join quorate-cluster --replace mq3=mq7\n" +
-			"  quorate generate config --join quorate-cluster --replace mq3=mq4 --broker-name broker-c\n" +
-			"  quorate generate config --join quorate-cluster --renew\n" +
-			"  quorate generate config --standby-of quorate-cluster --hosts mq4,mq5,mq6",
+		Example: "  quorate config generate --hosts mq1,mq2,mq3 --secure\n" +
+			"  quorate config generate --hosts mq1,mq2,mq3 --secure --vip 192.0.2.100\n" +
+			"  quorate config generate --hosts mq1,mq2,mq3 --secure --tier-url s3://backups/mq --tier-credentials s3.yml\n" +
+			"  quorate config generate --hosts mq1,mq2,mq3 --secure --replica-groups 3 --zones a,b,c\n" +
+			"  quorate config generate --hosts 127.0.0.1,127.0.0.2,127.0.0.3 --dir trial\n" +
+			"  quorate config generate --join quorate-cluster --broker-name broker-b --hosts mq4,mq5,mq6\n" +
+			"  quorate config generate --join quorate-cluster --replace mq3=mq7\n" +
+			"  quorate config generate --join quorate-cluster --replace mq3=mq4 --broker-name broker-c\n" +
+			"  quorate config generate --join quorate-cluster --renew\n" +
+			"  quorate config generate --standby-of quorate-cluster --hosts mq4,mq5,mq6",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return cli.Usagef("unexpected argument %q: separate hosts with commas, as in --hosts a,b,c", args[0])
@@ -76,8 +73,8 @@ func newGenerateConfigCommand() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringSliceVar(&f.spec.Hosts, "hosts", nil, "three host names or IP addresses, separated by commas; more with --groups")
-	flags.IntVar(&f.spec.Groups, "groups", 1, "number of replica groups, named broker-a, broker-b and so on")
+	flags.StringSliceVar(&f.spec.Hosts, "hosts", nil, "three host names or IP addresses, separated by commas; more with --replica-groups")
+	flags.IntVar(&f.spec.Groups, "replica-groups", 1, "number of replica groups, named broker-a, broker-b and so on")
 	flags.StringSliceVar(&f.spec.Zones, "zones", nil, "the availability zone or rack of each of --hosts, or of the new host of --replace")
 	flags.StringVar(&f.dir, "dir", "quorate-cluster", "output directory; with --standby-of, the default is "+standbyDirDefault)
 	flags.StringVar(&f.spec.Cluster, "cluster", "DefaultCluster", "cluster name")
@@ -92,6 +89,12 @@ func newGenerateConfigCommand() *cobra.Command {
 	flags.StringVar(&f.standbyOf, "standby-of", "", "`directory` of an existing cluster, for which to write a standby on --hosts")
 	flags.StringSliceVar(&f.spec.ClientNames, "client-names", nil, "further `names` in the server certificates, such as a DNS name that clients use; also with --renew")
 	f.addTierFlags(cmd)
+	flags.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		if name == "groups" { // its former name
+			return "replica-groups"
+		}
+		return pflag.NormalizedName(name)
+	})
 	return cmd
 }
 
@@ -101,7 +104,7 @@ func (f *generateFlags) run(cmd *cobra.Command) error {
 	case given("standby-of") && given("join"):
 		return cli.Usagef("--standby-of writes a new cluster, and --join extends one; give only one of them")
 	case !given("join") && (given("replace") || f.renew):
-		return cli.Usagef("--replace and --renew need --join DIR, the directory that generate config wrote for the cluster")
+		return cli.Usagef("--replace and --renew need --join DIR, the directory that config generate wrote for the cluster")
 	case given("vip") && f.spec.VIP == "":
 		return cli.Usagef("--vip needs an IP address")
 	case given("zones") && len(f.spec.Zones) == 0:
@@ -122,7 +125,7 @@ func (f *generateFlags) run(cmd *cobra.Command) error {
 
 // checkJoinFlags refuses the flags that --standby-of, or one form of --join, would ignore.
 func checkJoinFlags(cmd *cobra.Command, form string, allowed ...string) error {
-	names := []string{"hosts", "dir", "cluster", "broker-name", "config-dir", "data-dir", "secure", "vip", "replace", "renew", "tier-url", "groups", "zones", "client-names"}
+	names := []string{"hosts", "dir", "cluster", "broker-name", "config-dir", "data-dir", "secure", "vip", "replace", "renew", "tier-url", "replica-groups", "zones", "client-names"}
 	for _, name := range slices.Concat(names, s3Flags) {
 		if cmd.Flags().Changed(name) && !slices.Contains(allowed, name) {
 			return cli.Usagef("--%s does not apply to %s, which takes the settings from the cluster's files; leave it out", name, form)
@@ -134,11 +137,11 @@ func checkJoinFlags(cmd *cobra.Command, form string, allowed ...string) error {
 func (f *generateFlags) create(cmd *cobra.Command) error {
 	switch {
 	case f.spec.Groups < 1:
-		return cli.Usagef("--groups must be at least 1")
+		return cli.Usagef("--replica-groups must be at least 1")
 	case f.spec.Groups > 1 && cmd.Flags().Changed("broker-name"):
-		return cli.Usagef("--groups names the replica groups broker-a, broker-b and so on; leave out --broker-name, or add each group with --join")
-	case len(f.spec.Hosts) > 3 && !cmd.Flags().Changed("groups"):
-		return cli.Usagef("one replica group needs exactly 3 hosts, got %d; use --hosts a,b,c, or add --groups", len(f.spec.Hosts))
+		return cli.Usagef("--replica-groups names the replica groups broker-a, broker-b and so on; leave out --broker-name, or add each one with --join")
+	case len(f.spec.Hosts) > 3 && !cmd.Flags().Changed("replica-groups"):
+		return cli.Usagef("one replica group needs exactly 3 hosts, got %d; use --hosts a,b,c, or add --replica-groups", len(f.spec.Hosts))
 	}
 	if err := f.completeTier(cmd); err != nil {
 		return err
@@ -181,7 +184,7 @@ func (f *generateFlags) addGroup(cmd *cobra.Command) error {
 		return err
 	}
 	out := generated{Result: result, dir: f.join}
-	return out.emit(cmd, out.installText()+"\n\nThen give the group topics, with their users, rules and consumer groups:\n  quorate topic spread TOPIC"+out.settingsText())
+	return out.emit(cmd, out.installText()+"\n\nThen give the replica group topics, with their users, rules and consumer groups:\n  quorate topic spread TOPIC"+out.settingsText())
 }
 
 func (f *generateFlags) placement() clusterconf.Placement {

@@ -14,7 +14,7 @@ import (
 )
 
 func generateConfig(t *testing.T, words string, more ...string) (code int, output string) {
-	code, stdout, stderr := command(t, append(strings.Fields("generate config "+words), more...)...)
+	code, stdout, stderr := command(t, append(strings.Fields("config generate "+words), more...)...)
 	return code, stdout + stderr
 }
 

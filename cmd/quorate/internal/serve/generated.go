@@ -18,7 +18,7 @@ import (
 	"github.com/quorate/quorate/internal/contexts"
 )
 
-// generated is the output of generate config.
+// generated is the output of config generate.
 type generated struct {
 	clusterconf.Result
 	Context        string `json:"context,omitempty"`
@@ -201,7 +201,7 @@ func (g *generated) administrationText(secure bool) string {
 			shellWord(g.NameServers), shellWord(g.adminFile(clusterconf.KeyFile)))
 	}
 	if secure {
-		text += fmt.Sprintf("\nThe server certificates expire on %s. Before then, run:\n  quorate generate config --join %s --renew",
+		text += fmt.Sprintf("\nThe server certificates expire on %s. Before then, run:\n  quorate config generate --join %s --renew",
 			g.Expires.Format(time.DateOnly), shellWord(g.dir))
 	}
 	return text

@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	run     = clitest.NewProgram(NewStandaloneCommand, NewBrokerCommand, NewConsoleCommand, NewConfigCommand, NewUpgradeCommand, NewGenerateCommand)
+	run     = clitest.NewProgram(NewStandaloneCommand, NewBrokerCommand, NewConsoleCommand, NewConfigCommand)
 	command = run.Command
 )
 

@@ -24,10 +24,10 @@ func NewControllersRecover() *cobra.Command {
 		Long: "Rewrite a stopped Controller's membership. controllerDLegerPeers (and controllerRaftPeers) in FILE list either:\n\n" +
 			"  - All members, at new addresses. Nothing is lost. Run this on each Controller, then start them.\n" +
 			"  - Only this Controller, because the majority is permanently lost. Entries that the others committed\n" +
-			"    without it are lost. Start it, then add members with quorate controllers add. If several survive, choose\n" +
+			"    without it are lost. Start it, then add members with quorate cluster controllers add. If several survive, choose\n" +
 			"    the one whose last entry has the highest term, then index, and remove the others' raft directories.\n\n" +
 			"The command shows its plan and asks for confirmation. If it is interrupted, run it again.",
-		Example: "  quorate controllers recover -c controller.conf",
+		Example: "  quorate cluster controllers recover -c controller.conf",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.file == "" {
 				return cli.Usagef("-c FILE is required: the configuration of the Controller to recover")
@@ -49,7 +49,10 @@ func NewControllersRecover() *cobra.Command {
 				}
 				var what string
 				what, done = recoveryWords(r, self)
-				return cli.Confirm(cmd, yes, what)
+				if cli.DryRun(cmd) {
+					return cli.Approve(cmd, what)
+				}
+				return cli.Confirm(cmd, yes, what) // also under the command's former name
 			}, f.logger(cmd))
 			if err != nil {
 				return recoveryError(err)
@@ -61,7 +64,7 @@ func NewControllersRecover() *cobra.Command {
 	cmd.Flags().VarP(fileFlag{&f.file}, "configFile", "c", "configuration file of the Controller")
 	cmd.Flags().StringArrayVar(&f.set, "set", nil, "key=value that overrides the file; may be repeated")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation")
-	return cmd
+	return cli.Guard(cmd)
 }
 
 func showRecovery(w io.Writer, r consensus.Recovery) error {
@@ -102,7 +105,7 @@ func recoveryWords(r consensus.Recovery, self string) (what, done string) {
 	return fmt.Sprintf("make %s the only member and permanently remove %s.\n"+
 			"Broker registrations and policy changes after the last entry of %s are LOST. Every replica group elects a new master\n"+
 			"once ALL its brokers known to %s have responded, so no acknowledged message is lost", self, names, self, self),
-		fmt.Sprintf("%s is the only member now. Start it, then add others with quorate controllers add and promote.\n"+
+		fmt.Sprintf("%s is the only member now. Start it, then add others with quorate cluster controllers add and promote.\n"+
 			"Remove the raft directories of %s before they ever start again", self, names)
 }
 

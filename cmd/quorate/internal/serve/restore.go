@@ -31,10 +31,10 @@ func NewBackupRestore() *cobra.Command {
 	var j restoreJob
 	cmd := &cobra.Command{
 		Use: "restore CONF", Short: "Restore a replica group into an empty store, or one topic into the running cluster", Args: cli.Args(1, "CONF"),
-		Long: "Fill the empty store that the broker.conf CONF names with its replica group's backup. Run it for one broker of the group, as the\n" +
+		Long: "Fill the empty store that the broker.conf CONF names with its replica group's backup. Run it for one broker of the replica group, as the\n" +
 			"user that runs the broker. It needs no server and writes nothing to the bucket. If it is interrupted, run it again, and it resumes.\n" +
-			"Once the restored broker is master, it takes the bucket over, and any group of that name that still runs refuses sends.\n\n" +
-			"With --topic, it changes no store. It sends that topic's messages from the backup to the group's running master instead.\n\n" +
+			"Once the restored broker is master, it takes the bucket over, and any replica group of that name that still runs refuses sends.\n\n" +
+			"With --topic, it changes no store. It sends that topic's messages from the backup to the replica group's running master instead.\n\n" +
 			"The exit code is 1 if anything is missing: a piece of the log, an archived object, or the key of the passwords.",
 		Example: "  quorate backup restore /etc/quorate/broker.conf\n  quorate backup restore /etc/quorate/broker.conf --at -2h --topic orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -164,7 +164,7 @@ const lostPieces = "The archive replaces the messages of lost pieces where it ha
 // confirm also asks in a script, where a drill with a misspelled key would take the bucket from the running group.
 func (j *restoreJob) confirm(cmd *cobra.Command, r tiered.Report) error {
 	if !j.cfg.Tier.ReadOnly {
-		cli.Note(cmd, "warning: the restored broker takes %s over: any group %s that still runs refuses sends, stops backing up and archiving, "+
+		cli.Note(cmd, "warning: the restored broker takes %s over: any replica group %s that still runs refuses sends, stops backing up and archiving, "+
 			"and may lose its archive; for a drill, use quorate backup drill", j.cfg.Tier.Bucket.URL, j.cfg.Identity.Name)
 		if r.NewerTime > 0 {
 			cli.Note(cmd, "warning: this returns %s to %v, and loses every message and change from then until %v (about %s of CommitLog), in all topics",
@@ -180,7 +180,7 @@ func (j *restoreJob) confirm(cmd *cobra.Command, r tiered.Report) error {
 // precautions are the steps without which the restored broker would not start, or would lose messages or users.
 func (j *tierJob) precautions(r tiered.Report, locked bool) (steps []string) {
 	if own := j.cfg.Live.Tier.ReservedHours; own < r.ReservedHours && !j.cfg.Tier.ReadOnly {
-		steps = append(steps, fmt.Sprintf("Set tieredStoreFileReservedTime=%d on all brokers, as the group had it. With %d, older archived messages are deleted.",
+		steps = append(steps, fmt.Sprintf("Set tieredStoreFileReservedTime=%d on all brokers, as the replica group had it. With %d, older archived messages are deleted.",
 			r.ReservedHours, own))
 	}
 	if r.HasLMQs && (!j.cfg.Light.Enabled || !j.cfg.Light.MultiDispatch) {
@@ -191,7 +191,7 @@ func (j *tierJob) precautions(r tiered.Report, locked bool) (steps []string) {
 			"otherwise see quorate store repair.")
 	}
 	if locked {
-		steps = append(steps, "Give all brokers the group's former key. Without it, set each password again after the start; see docs/operations/restore.md.")
+		steps = append(steps, "Give all brokers the replica group's former key. Without it, set each password again after the start; see docs/operations/restore.md.")
 	}
 	return steps
 }
@@ -214,9 +214,9 @@ func (j *tierJob) nextSteps() (steps []string) {
 		return append(steps, "Check that namesrvAddr and controllerAddr do not name the servers of a running "+name+", and that bindAddress=127.0.0.1 "+
 			"or ACL protects the messages. This store never writes to the bucket.", "To read it with clients, start a broker on it: "+start)
 	case j.cfg.Replication.Controller.Enabled:
-		steps = append(steps, "If the Controllers survived and still know the group, stop all brokers of the group and run: quorate node forget "+name+" --controller ADDRESS")
+		steps = append(steps, "If the Controllers survived and still know the replica group, stop all brokers of the replica group and run: quorate cluster forget "+name+" --controller ADDRESS")
 	case j.cfg.Replication.Role == broker.Slave:
 		steps = append(steps, "Make this broker the master: set brokerId=0 and a master's brokerRole.")
 	}
-	return append(steps, "Start this broker first: "+start, "Then start the group's other brokers, if any, with empty stores.")
+	return append(steps, "Start this broker first: "+start, "Then start the replica group's other brokers, if any, with empty stores.")
 }

@@ -53,7 +53,7 @@ func (f *standaloneFlags) command() *cobra.Command {
 	flags.IntVar(&f.namesrvPort, "namesrv-port", 9876, "NameServer port; 0 picks a free port")
 	flags.StringVarP(&f.namesrv, "namesrvAddr", "n", "", "additional NameServers to register with, separated by ';'")
 	flags.IntVar(&f.brokerPort, "broker-port", 10911, "first broker's port; others are 10 apart, the VIP channel port is 2 lower; 0 picks free ports")
-	flags.IntVar(&f.controllerPort, "controller-port", 9877, "with --nodes: first of three Controller ports; 0 picks free ports for one run, after which the group cannot restart")
+	flags.IntVar(&f.controllerPort, "controller-port", 9877, "with --nodes: first of three Controller ports; 0 picks free ports for one run, after which the replica group cannot restart")
 	flags.IntVar(&f.consolePort, "console-port", consolePortDefault, "web console port, on loopback; 0 disables it")
 	flags.IntVar(&f.grpcPort, "grpc-port", grpcPortDefault, "port for RocketMQ 5's gRPC clients; 0 disables it")
 	flags.IntVar(&f.nodes, "nodes", 1, "number of brokers; 2 to 5 adds three Controllers for failover")
@@ -329,9 +329,9 @@ func (f *standaloneFlags) next(n *embed.Node) string {
 	}
 	return "\nNext, in another terminal:\n" +
 		"  quorate try" + at + "\n" +
-		"  quorate ha watch" + at + "\n" +
-		"  quorate drain " + n.Brokers()[0] + at + "    switches the master role away from this broker\n" +
-		"  quorate drill kill-master        tests a failover in a temporary cluster\n"
+		"  quorate cluster ha watch" + at + "\n" +
+		"  quorate cluster switchover " + n.Brokers()[0] + at + "    switches the master role away from this broker\n" +
+		"  quorate debug drill kill-master        tests a failover in a temporary cluster\n"
 }
 
 func plural(word string, n int) string {

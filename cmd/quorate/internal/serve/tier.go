@@ -113,7 +113,7 @@ func (j *tierJob) checkPasswords(r *tiered.Report) (locked bool) {
 		r.Damage = append(r.Damage, "cannot check the key of the passwords: "+err.Error())
 	case len(users) > 0:
 		r.Damage = append(r.Damage, fmt.Sprintf("no key of this configuration decrypts the passwords of these users, so they are locked out: %s; "+
-			"use the group's clusterKeyFile or innerClientAuthenticationCredentials, or the config/aclKeys.json of its store", strings.Join(users, ", ")))
+			"use the replica group's clusterKeyFile or innerClientAuthenticationCredentials, or the config/aclKeys.json of its store", strings.Join(users, ", ")))
 	default:
 		return false
 	}
@@ -174,7 +174,7 @@ func NewBackupList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "ls CONF", Short: "List a replica group's restore points", Args: cli.Args(1, "CONF"),
 		Long: "List the states that restore --at can return to, the oldest first, and check that the bucket has their objects. CONF is the\n" +
-			"broker.conf of any broker of the group. The command needs no server. It exits with 1 if one of them lacks an object.",
+			"broker.conf of any broker of the replica group. The command needs no server. It exits with 1 if one of them lacks an object.",
 		Example: "  quorate backup ls /etc/quorate/broker.conf",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := j.open(args[0]); err != nil {
@@ -221,7 +221,7 @@ func NewBackupVerify() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "verify CONF", Short: "Read and check a replica group's backup and archive (exit 1 on damage)", Args: cli.Args(1, "CONF"),
 		Long: "Read every object that the manifest lists, and check its checksums, the records of the log, and that CONF has the key of the\n" +
-			"passwords. CONF is the broker.conf of any broker of the group. The command changes nothing and needs no server; the group may be\n" +
+			"passwords. CONF is the broker.conf of any broker of the replica group. The command changes nothing and needs no server; the replica group may be\n" +
 			"running. It downloads the whole archive.",
 		Example: "  quorate backup verify /etc/quorate/broker.conf",
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -12,17 +12,13 @@ import (
 	"github.com/quorate/quorate/embed"
 )
 
-func NewUpgradeCommand() *cobra.Command {
-	return cli.Noun("upgrade", "Prepare a migration from RocketMQ", newUpgradeAdvise())
-}
-
 func newUpgradeAdvise() *cobra.Command {
 	var from, to, role string
 	cmd := &cobra.Command{
 		Use: "advise FILE", Short: "List the changes that a RocketMQ configuration file needs", Args: cli.Args(1, "FILE"),
 		Long: "Reports settings whose meaning changed between RocketMQ 4 and 5, whose rules Quorate follows, values that Quorate reads\n" +
 			"differently, and keys that it refuses or requires. Exits with 1 if the file needs a change.",
-		Example: "  quorate upgrade advise conf/broker.conf\n  quorate upgrade advise conf/namesrv.conf --from 5 -o json",
+		Example: "  quorate config advise conf/broker.conf\n  quorate config advise conf/namesrv.conf --from 5 -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			before, errFrom := majorVersion("--from", from)
 			after, errTo := majorVersion("--to", to)

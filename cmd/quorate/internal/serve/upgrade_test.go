@@ -15,7 +15,7 @@ import (
 func TestUpgradeAdviseOnRocketMQsOwnSample(t *testing.T) {
 	for _, name := range []string{"broker-a", "broker-b"} {
 		file := filepath.Join("testdata", "2m-2s-sync", name+".properties")
-		code, stdout, stderr := command(t, "upgrade", "advise", file, "--from", "4.9", "--to", "5")
+		code, stdout, stderr := command(t, "config", "advise", file, "--from", "4.9", "--to", "5")
 		require.Equal(t, cli.ExitFailed, code, stderr)
 		require.Contains(t, stdout, "one copy is enough")
 		require.Contains(t, stdout, "\n  totalReplicas=2\n  inSyncReplicas=2\n")
@@ -25,13 +25,13 @@ func TestUpgradeAdviseOnRocketMQsOwnSample(t *testing.T) {
 		require.NoError(t, err)
 		restored := filepath.Join(t.TempDir(), "restored.conf")
 		require.NoError(t, os.WriteFile(restored, append(text, "totalReplicas=2\ninSyncReplicas=2\n"...), 0o600))
-		code, stdout, _ = command(t, "upgrade", "advise", restored)
+		code, stdout, _ = command(t, "config", "advise", restored)
 		require.Equal(t, cli.ExitOK, code)
 		require.Contains(t, stdout, "no changes needed")
 		_, stdout, _ = command(t, "config", "lint", restored)
 		require.Contains(t, stdout, "effective: master + any 1")
 
-		code, stdout, _ = command(t, "upgrade", "advise", filepath.Join("testdata", "2m-2s-sync", name+"-s.properties"))
+		code, stdout, _ = command(t, "config", "advise", filepath.Join("testdata", "2m-2s-sync", name+"-s.properties"))
 		require.Equal(t, cli.ExitOK, code, stdout)
 	}
 }
@@ -44,7 +44,7 @@ func TestUpgradeAdviseRefusesWhatItDoesNotKnow(t *testing.T) {
 		"--to 6":                "advice is about moving from 4 to 5",
 		"--from 4.9 --to 4.9.8": "",
 	} {
-		code, stdout, stderr := command(t, append([]string{"upgrade", "advise", file}, strings.Fields(words)...)...)
+		code, stdout, stderr := command(t, append([]string{"config", "advise", file}, strings.Fields(words)...)...)
 		if want == "" {
 			require.Equal(t, cli.ExitOK, code, stdout)
 			continue
@@ -52,7 +52,7 @@ func TestUpgradeAdviseRefusesWhatItDoesNotKnow(t *testing.T) {
 		require.Equal(t, cli.ExitUsage, code)
 		require.Contains(t, stderr, want)
 	}
-	code, _, stderr := command(t, "upgrade", "advise", "no-such-file")
+	code, _, stderr := command(t, "config", "advise", "no-such-file")
 	require.Equal(t, cli.ExitUsage, code)
 	require.Contains(t, stderr, "no-such-file")
 }

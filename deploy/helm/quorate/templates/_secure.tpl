@@ -12,7 +12,7 @@
 {{ .Values.secure.adminSecret | default (printf "%s-admin" .Release.Name) }}
 {{- end }}
 
-{{/* A role's keys for cluster links, TLS and ACL, as YAML. With secure.enabled they are those of `quorate generate config --secure`. */}}
+{{/* A role's keys for cluster links, TLS and ACL, as YAML. With secure.enabled they are those of `quorate config generate --secure`. */}}
 {{- define "quorate.secureConfig" -}}
 clusterKeyFile: {{ include "quorate.keyFile" . }}
 {{- if include "quorate.secure" .root }}

@@ -160,7 +160,7 @@ clusterName {{ .root.Values.clusterName }}; storage {{ include "quorate.bytes" $
 {{/* Refuses to omit a replica group that serves. The pods of a retired group are not ready. After an uninstall, its volumes count. */}}
 {{- define "quorate.checkGroups" -}}
 {{- $volumes := include "quorate.nothingInstalled" . }}
-{{- $remedy := ternary "delete its volume claims if it was retired" "first run quorate node retire %[1]s" (eq $volumes "true") }}
+{{- $remedy := ternary "delete its volume claims if it was retired" "first run quorate cluster retire %[1]s" (eq $volumes "true") }}
 {{- $objects := lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}
 {{- if $volumes }}
 {{- $objects = lookup "v1" "PersistentVolumeClaim" .Release.Namespace "" }}

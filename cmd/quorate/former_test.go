@@ -1,0 +1,112 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+func TestFormerNamesAreHiddenAndNameTheirSuccessors(t *testing.T) {
+	for _, f := range formerNames {
+		words := strings.Fields(f.path)
+		code, help, _ := command(t, append(words, "--help")...)
+		require.Equal(t, cli.ExitOK, code, f.path)
+		require.Contains(t, help, `former name of "quorate `+f.successor, f.path)
+		if parent := commandAt(newRoot(true), strings.TrimSuffix(f.path, f.name())); !parent.Hidden {
+			_, list, _ := command(t, append([]string{"help"}, words[:len(words)-1]...)...)
+			require.NotContains(t, list, "\n  "+f.name()+" ", f.path)
+		}
+		if f.successor != "" {
+			former, successor := commandAt(newRoot(true), f.path), commandAt(newRoot(false), f.successor)
+			require.Equal(t, successor.Flag("namesrv") == nil, former.Flag("namesrv") == nil, f.path)
+		}
+	}
+	_, help, _ := command(t, "switchover", "--help")
+	require.Contains(t, help, "quorate drain")
+}
+
+// unconfirmed runs a command without a terminal and without --yes, which the scene would add.
+func (s *scene) unconfirmed(line string) (code int, output string) {
+	return (&invocation{scene: s, unconfirmed: true}).run(line)
+}
+
+func TestDangerousCommandsAskUnlessCalledByTheirFormerName(t *testing.T) {
+	type change struct {
+		line, former string
+		done         func() bool
+	}
+	shows := func(s *scene, line, text string) func() bool {
+		return func() bool {
+			_, output := s.run(line)
+			return strings.Contains(output, text)
+		}
+	}
+	for name, prepare := range map[string]func(*scene) change{
+		"retire": func(s *scene) change {
+			s.site = s.startSite()
+			s.must("topic create T --queues 1 -b g")
+			s.awaitWriters("T", "g")
+			return change{"cluster retire g --timeout 4s", "node retire g --timeout 4s", func() bool { return !accepts(s.g, "T") }}
+		},
+		"stop-writes": func(s *scene) change {
+			s.startWithMessage()
+			return change{"cluster stop-writes g", "node drain g", shows(s, "cluster ls", "is drained")}
+		},
+		"forget": func(s *scene) change {
+			s.startWithMessage()
+			s.h.Stop(0)
+			listed := shows(s, "cluster replica-groups", " h ")
+			return change{"cluster forget h", "node forget h", func() bool { return !listed() }}
+		},
+		"config set": func(s *scene) change {
+			s.startWithMessage()
+			code, _ := s.unconfirmed("cluster broker config set g fileReservedTime=500")
+			require.Equal(s, cli.ExitOK, code, "a longer retention is harmless")
+			code, _ = s.unconfirmed("cluster broker config set g brokerPermission=4")
+			require.Equal(s, cli.ExitUsage, code)
+			return change{
+				"cluster broker config set g fileReservedTime=1", "node config set g fileReservedTime=1",
+				shows(s, "cluster broker config get g fileReservedTime", "fileReservedTime=1\n"),
+			}
+		},
+		"kv delete": func(s *scene) change {
+			s.startWithMessage()
+			s.must("cluster kv set n k value")
+			kept := shows(s, "cluster kv get n k -o json", `"value":"value"`)
+			return change{"cluster kv delete n k", "kv delete n k", func() bool { return !kept() }}
+		},
+		"clean": func(s *scene) change {
+			s.startWithMessage()
+			return change{"cluster broker clean g log", "node clean g log", nil}
+		},
+		"failover": func(s *scene) change {
+			s.startMirror()
+			return change{"mirror failover --to " + s.namesrv, "mirror promote --to " + s.namesrv, func() bool { return accepts(s.g, "T") }}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+				s := &scene{Cluster: rig}
+				c := prepare(s)
+				code, output := s.unconfirmed(c.line)
+				require.Equal(t, cli.ExitUsage, code)
+				require.Contains(t, output, "--yes")
+				for _, line := range []string{c.line, c.line + " --yes", c.former} {
+					code, output = s.unconfirmed(line + " --dry-run -o json")
+					require.Equal(t, cli.ExitOK, code)
+					require.Contains(t, output, `"dry_run":true`)
+				}
+				_, output = s.run("cluster operation ls -o json")
+				require.NotContains(t, output, `"kind": "retire"`)
+				require.True(t, c.done == nil || !c.done())
+				code, _ = s.unconfirmed(c.former)
+				require.Equal(t, cli.ExitOK, code)
+				require.True(t, c.done == nil || c.done())
+			})
+		})
+	}
+}
