@@ -9,5 +9,5 @@ import (
 // NewDebugCommand returns `quorate debug`.
 func NewDebugCommand() *cobra.Command {
 	return cli.Noun("debug", "Diagnose connections, collect a bug report, and run benchmarks and fault drills",
-		newDoctorCommand(), newErrorsCommand(), newBenchCommand(), newDrillCommand())
+		newDoctorCommand(), newBundleCommand(), newErrorsCommand(), newBenchCommand(), newDrillCommand())
 }
