@@ -43,6 +43,8 @@ func TestUsersAndRulesFromTheCommandLine(t *testing.T) {
 	require.Equal(t, "denied", s.Failure(send)["kind"])
 	s.Await(cli.ExitFailed, "acl check shop Pub Topic:orders", "denied on")
 
+	s.Await(cli.ExitOK, "acl rule set shop Pub Topic:ordres", "topic ordres does not exist")
+	s.OK("acl rule delete shop Topic:ordres")
 	s.OK("acl rule set shop Pub,Get Topic:ord* --source-ip 127.0.0.0/8")
 	s.OK(send)
 	s.OK("bench produce --topic orders --count 20" + asShop)

@@ -78,15 +78,35 @@ func newRuleSet() *cobra.Command {
 				}
 			}
 			rules := protocol.ACLInfo{Subject: admin.Subject(args[0]), Policies: []protocol.PolicyInfo{policy}}
-			return changeACL(cmd, cli.Fields{"user": args[0], "resources": resources, "actions": actions, "decision": decision},
+			err := changeACL(cmd, cli.Fields{"user": args[0], "resources": resources, "actions": actions, "decision": decision},
 				fmt.Sprintf("set %s %s for user %s and %s", decision, args[1], args[0], strings.Join(resources, ", ")),
 				func(ctx context.Context, a *admin.Client, addr string) error { return a.PutRules(ctx, addr, rules) })
+			if err == nil {
+				cli.Warn(cmd, "cannot check whether the topics exist", noteUnknownTopics(cmd, resources))
+			}
+			return err
 		},
 	}
 	addPolicyFlag(cmd, &policy.PolicyType)
 	cmd.Flags().BoolVar(&deny, "deny", false, "deny the actions instead of allowing them")
 	cmd.Flags().StringSliceVar(&sources, "source-ip", nil, "apply the rule only to these addresses or CIDR ranges")
 	return cmd
+}
+
+// noteUnknownTopics warns of a topic's name that may be misspelt. Consumer groups are often created by their first consumer.
+func noteUnknownTopics(cmd *cobra.Command, resources []string) error {
+	return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+		for _, resource := range resources {
+			name, isTopic := strings.CutPrefix(resource, "Topic:")
+			if !isTopic || strings.Contains(name, "*") || strings.HasPrefix(name, "%") {
+				continue
+			}
+			if _, err := a.Route(ctx, name); admin.Is(err, protocol.TopicNotExist) {
+				cli.Note(cmd, "warning: topic %s does not exist yet; if the name is misspelt, remove the rule with quorate acl rule delete", name)
+			}
+		}
+		return nil
+	})
 }
 
 func newRuleDelete() *cobra.Command {
