@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/textfile"
 )
 
 // lineBytesMax is the size of a remoting frame, so no longer line could be sent.
@@ -86,6 +87,9 @@ func (s *messageSend) run(cmd *cobra.Command, args []string) (err error) {
 		if err := requireType(ctx, c, args[0], kind); err != nil {
 			return err
 		}
+		if kind == "" {
+			s.adaptToType(ctx, cmd, c)
+		}
 		if err := s.resolveQueue(ctx, cmd, c); err != nil {
 			return err
 		}
@@ -105,24 +109,49 @@ func (s *messageSend) eachBody(in io.Reader, args []string, fn func([]byte) erro
 	if args[1] != "-" {
 		return fn([]byte(args[1]))
 	}
-	body, err := io.ReadAll(in)
+	body, err := io.ReadAll(io.LimitReader(in, lineBytesMax+1))
 	if err != nil {
 		return err
+	}
+	if len(body) > lineBytesMax {
+		return cli.Usagef("standard input is larger than %s, the limit of one request; to send each line as a message, add --lines", cli.Size(lineBytesMax))
 	}
 	return fn(body)
 }
 
-// eachLine calls fn for each line that is not empty, without its LF or CRLF. It stops at the first failure and names the line.
+// lineReader returns a scanner for the line ends that the beginning of the input has: LF and CRLF, or else CR. It refuses UTF-16.
+func lineReader(in io.Reader) (*bufio.Scanner, error) {
+	buffered := bufio.NewReader(in)
+	if _, err := buffered.Peek(1); err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	head, err := buffered.Peek(buffered.Buffered()) // what has arrived, so that a slow pipe is not kept waiting
+	if _, encoding := textfile.Decode(head); encoding == textfile.UTF16 || bytes.Contains(head, []byte("\n\x00")) || bytes.Contains(head, []byte("\x00\n")) {
+		return nil, cli.Usagef("standard input is UTF-16; convert it to UTF-8")
+	}
+	lines := bufio.NewScanner(buffered)
+	if !bytes.Contains(head, []byte("\n")) && bytes.Contains(head, []byte("\r")) {
+		lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
+			if i := bytes.IndexAny(data, "\r\n"); i >= 0 {
+				return i + 1, data[:i], nil
+			}
+			return bufio.ScanLines(data, atEOF)
+		})
+	}
+	return lines, err
+}
+
+// eachLine calls fn for each line that is not empty, without its line end. It stops at the first failure and names the line.
 func eachLine(in io.Reader, fn func([]byte) error) error {
-	lines := bufio.NewScanner(in)
+	lines, err := lineReader(in)
+	if err != nil {
+		return err
+	}
 	lines.Buffer(nil, lineBytesMax)
 	number := 1
 	for ; lines.Scan(); number++ {
 		line := lines.Bytes()
 		if number == 1 {
-			if bytes.HasPrefix(line, []byte("\xff\xfe")) || bytes.HasPrefix(line, []byte("\xfe\xff")) {
-				return cli.Usagef("standard input is UTF-16; convert it to UTF-8")
-			}
 			line = bytes.TrimPrefix(line, []byte("\xef\xbb\xbf"))
 		}
 		if len(line) == 0 {

@@ -71,3 +71,25 @@ func requireType(ctx context.Context, c *client.Client, topic, kind string) erro
 	}
 	return nil
 }
+
+// adaptToType handles a send without --priority or --lite to a topic of such a type, which brokers accept from remoting clients.
+// It asks as a gRPC endpoint does, which needs only the right to send. RocketMQ does not respond to that, and the send proceeds.
+func (s *messageSend) adaptToType(ctx context.Context, cmd *cobra.Command, c *client.Client) {
+	topic := s.message.Topic
+	route, err := c.Route(ctx, topic)
+	if err != nil || len(route.BrokerDatas) == 0 {
+		return // the send creates the topic, or reports the failure
+	}
+	var resolved protocol.ResolvedClient
+	body, err := c.Invoke(ctx, admin.Master(route.BrokerDatas[0]), &protocol.ResolveClientRequest{Topic: topic, Publish: true}, nil, nil)
+	if err != nil || fastjson.Unmarshal(body, &resolved) != nil {
+		return
+	}
+	switch given := s.message.Properties; {
+	case resolved.MessageType == names.LiteMessageType && given[names.LiteTopicProperty] == "":
+		cli.Note(cmd, "warning: %s has the type lite, so no lite consumer receives a message without --lite NAME", topic)
+	case resolved.MessageType == names.PriorityMessageType && given[names.PriorityProperty] == "" && s.broker == "" && s.messageGroup == "":
+		cli.Note(cmd, "%s is a priority topic, and --priority is missing, so the priority is 0", topic)
+		given[names.PriorityProperty] = "0"
+	}
+}
