@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
+	"github.com/quorate/quorate/embed/quoratetest"
 )
 
 func pipeTo(t *testing.T, s clitest.Session, input, words string) error {
@@ -40,6 +41,12 @@ func TestSendLinesAndReadOneQueue(t *testing.T) {
 	require.Equal(t, "one two three four\nfive", printed(t, s, "msg tail T -b b -q 1 --offset 3 -c 4", "body_text"))
 	require.Equal(t, "0 0 0 0 0 0", printed(t, s, "msg tail T --queue 0 --from 0 --follow=false", "queue"))
 	require.ErrorContains(t, pipeTo(t, s, "ok\n"+strings.Repeat("x", 17<<20), "msg send T - --lines"), "stopped at line 2")
+	require.ErrorContains(t, pipeTo(t, s, strings.Repeat("x", 17<<20), "msg send T -"), "larger than 16 MiB")
+	for _, utf16 := range []string{"a\x00\n\x00b\x00\n\x00", "\x00a\x00\n\x00b\x00\n", "\xff\xfea\x00", "\x2d\x4e\n\x00"} {
+		require.ErrorContains(t, pipeTo(t, s, utf16, "msg send T --lines"), "UTF-16")
+	}
+	require.NoError(t, pipeTo(t, s, "six\rseven\r", "msg send T --lines -b b -q 1"))
+	require.Equal(t, "six seven", printed(t, s, "msg tail T -b b -q 1 --offset 7 -c 2", "body_text"))
 	s.Await(cli.ExitUsage, "msg send T body --lines")
 	s.Await(cli.ExitUsage, "msg tail T --offset 0", "4 are selected")
 	s.Await(cli.ExitUsage, "msg tail T -b a -q 0 --offset 99", "is outside")
@@ -78,4 +85,51 @@ func TestGetFindsTheIDThatSendPrints(t *testing.T) {
 	s.Await(cli.ExitOK, fmt.Sprint("ack explain ", s.Object("msg send T m")["unique_key"]), "topic T")
 	require.Equal(t, "not-found", s.Failure("msg get " + strings.Repeat("F", 32))["kind"])
 	s.Await(cli.ExitUsage, "msg get order-1042", "needs --topic")
+}
+
+func TestLagIsSortedAndNamesTheNextMessage(t *testing.T) {
+	t.Parallel()
+	s := startWithBacklog(t)
+	s.OK("msg consume T --group g --follow=false")
+	s.OK("msg send T small -b a -q 1")
+	blocking := s.Object("msg send T poison -b b -q 1 --key order-7")["unique_key"]
+	s.OK("msg send T behind -b b -q 1")
+	table := s.Await(cli.ExitOK, "group lag g", fmt.Sprint(blocking, " key order-7"))
+	require.Regexp(t, `^TOPIC .* NEXT MESSAGE\nT +b +1 +5 +3 +2 .*order-7\nT +a +1 +4 +3 +1 `, s.Await(cli.ExitOK, "group lag g", "total lag 3"), table)
+	rows := s.Rows("group lag g")
+	require.Equal(t, "0 1 0 2", column(rows, "lag"), "scripts keep the order of the queues")
+	require.Equal(t, blocking, rows[3]["next_message"])
+	require.Nil(t, rows[0]["next_message"])
+
+	s.Await(cli.ExitOK, "msg query T --key order-7", "BODY PREVIEW", "poison")
+	require.Equal(t, "poison", s.Rows("msg query T --key order-7")[0]["body_text"])
+}
+
+func TestRetriesAreNamedByASkipAndDeletedWithTheirGroup(t *testing.T) {
+	t.Parallel()
+	s := startWithBacklog(t)
+	s.OK("msg consume T --group g --count 1")
+	_, _, stderr := s.Run("group skip g --topic T --yes")
+	require.NotContains(t, stderr, "retries")
+	s.OK("topic create %RETRY%g --queues 1")
+	s.Await(cli.ExitOK, "msg send %RETRY%g due -b a")
+	s.OK("msg send %RETRY%g waiting -b a --delay-level 18")
+	s.Await(cli.ExitOK, "group skip g --topic T --yes", "1 retries remain", "quorate group skip g --topic %RETRY%g")
+	s.OK("group delete g --keep-offsets --yes")
+	s.OK("topic status %RETRY%g")
+	s.OK("group delete g --yes")
+	s.Await(cli.ExitFailed, "topic status %RETRY%g")
+}
+
+func TestSendsAndQuotasThatWouldSilentlyMissTheirPurpose(t *testing.T) {
+	t.Parallel()
+	s := newSession(t, quoratetest.Start(t, quoratetest.With(map[string]string{"enableLmq": "true", "enableMultiDispatch": "true"})))
+	s.OK("topic create jobs --type priority --queues 4")
+	s.OK("topic create chat --type lite")
+	s.Await(cli.ExitOK, "msg send jobs first", "the priority is 0")
+	require.Equal(t, "0 0 0 0", printed(t, s, "msg send jobs plain --count 4", "queue"))
+	s.Await(cli.ExitOK, "msg send chat hello", "no lite consumer receives")
+	s.Await(cli.ExitFailed, "quota set Topic:%LMQ%device-1 --send-rate 5", "cannot have a send limit")
+	s.Await(cli.ExitOK, "quota set Topic:jobs --send-rate 0500 --send-bytes 10MB", "send 500 messages/s, send 10485760 bytes/s")
+	require.NotContains(t, s.Await(cli.ExitFailed, "cluster broker config set broker-a fileReservedTim=1", "fileReservedTime"), "missed")
 }

@@ -128,10 +128,10 @@ func newDLQList() *cobra.Command {
 					}
 					return t.Print(cmd)
 				}
-				t := cli.NewTable("stored", "broker", "offset", "unique key", "original topic", "reconsume times", "pending", "body preview")
+				t := cli.NewTable("stored", "broker", "offset", "unique key", "original topic", "reconsume times", "pending", "body preview", "keys")
 				_, err := s.each(ctx, cmd, a, queues, func(d admin.DeadLetter) error {
 					t.Add(cli.RFC3339(d.Stored.UnixMilli()), d.Source.Broker, d.Offset, cli.OrNull(d.UniqueKey), cli.OrNull(d.OriginalTopic()), d.ReconsumeTimes,
-						d.Pending(), bodyText(d.Body)).With(cli.Fields{"offset_id": d.OffsetID, "tag": cli.OrNull(d.Tags), "keys": d.Keys})
+						d.Pending(), bodyText(d.Body), cli.OrDash(strings.Join(d.Keys, " "))).With(cli.Fields{"offset_id": d.OffsetID, "tag": cli.OrNull(d.Tags), "keys": d.Keys})
 					return nil
 				})
 				return errors.Join(t.Print(cmd), err)

@@ -4,18 +4,32 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/protocol"
+)
+
+const (
+	// nextMessagesMax bounds the queues whose next message is read, because each costs a request.
+	nextMessagesMax = 32
+	// nextMessagesTimeout keeps a slow archive from delaying the table.
+	nextMessagesTimeout = 3 * time.Second
 )
 
 func newGroupLag() *cobra.Command {
 	var topic string
 	cmd := &cobra.Command{
 		Use: "lag GROUP", Short: "Show a consumer group's offset, lag and client per queue, or a lite group's largest lags", Args: cli.Args(1, "GROUP"),
+		Long: "Show each queue of a consumer group, the largest lag first. NEXT MESSAGE is the one at the consumer offset: if that offset does\n" +
+			"not move, this message blocks the queue. It is read for the 32 largest lags; \"quorate msg get ID --topic TOPIC\" shows it.\n" +
+			"With -o json the rows are ordered by topic, broker and queue.",
 		Example: "  quorate group lag billing --topic orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withReport(cmd, cmp.Or(topic, admin.RetryPrefix+args[0]), func(ctx context.Context, a *admin.Client) error {
@@ -43,13 +57,23 @@ func showLag(ctx context.Context, cmd *cobra.Command, a *admin.Client, group, to
 	queues := admin.SortedQueues(stats.OffsetTable)
 	readers, err := a.QueueReaders(ctx, group, queues)
 	cli.Warn(cmd, "the clients are not shown", err)
-	t := cli.NewTable("topic", "broker", "queue", "broker offset", "consumer offset", "lag", "last consumed", "client")
+	lag := func(q protocol.MessageQueue) int64 {
+		return stats.OffsetTable[q].BrokerOffset - stats.OffsetTable[q].ConsumerOffset
+	}
+	byLag := slices.SortedStableFunc(slices.Values(queues), func(x, y protocol.MessageQueue) int { return cmp.Compare(lag(y), lag(x)) })
+	next, err := nextMessages(ctx, a, stats, byLag[:min(len(byLag), nextMessagesMax)])
+	cli.Warn(cmd, "some next messages are not shown", err)
+	if !cli.WantsJSON(cmd) {
+		queues = byLag
+	}
+	t := cli.NewTable("topic", "broker", "queue", "broker offset", "consumer offset", "lag", "last consumed", "client", "next message")
 	total, consumed := int64(0), false
 	for _, q := range queues {
 		p, r := stats.OffsetTable[q], readers[q]
-		total, consumed = total+p.BrokerOffset-p.ConsumerOffset, consumed || p.ConsumerOffset > 0
-		t.Add(q.Topic, q.BrokerName, q.QueueID, p.BrokerOffset, p.ConsumerOffset, p.BrokerOffset-p.ConsumerOffset, cli.TimeCell(p.LastTimestamp), readerCell(r)).
-			With(cli.Fields{"clients": append([]string{}, r.Clients...), "clients_inferred": r.Inferred})
+		total, consumed = total+lag(q), consumed || p.ConsumerOffset > 0
+		cell, fields := nextMessageCell(next[q])
+		fields["clients"], fields["clients_inferred"] = append([]string{}, r.Clients...), r.Inferred
+		t.Add(q.Topic, q.BrokerName, q.QueueID, p.BrokerOffset, p.ConsumerOffset, lag(q), cli.TimeCell(p.LastTimestamp), readerCell(r), cell).With(fields)
 	}
 	if err := t.Print(cmd); err != nil {
 		return err
@@ -71,4 +95,36 @@ func readerCell(r admin.QueueReaders) any {
 		return r.Clients[0] + cli.Only(r.Inferred, " (inferred)")
 	}
 	return fmt.Sprintf("%s and %d more", r.Clients[0], len(r.Clients)-1)
+}
+
+// nextMessages reads the message at the consumer offset of each queue that has lag. One that has expired is left out.
+func nextMessages(ctx context.Context, a *admin.Client, stats protocol.ConsumeStats, queues []protocol.MessageQueue) (map[protocol.MessageQueue]*client.Received, error) {
+	ctx, cancel := context.WithTimeout(ctx, nextMessagesTimeout)
+	defer cancel()
+	info, err := a.Cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	next := map[protocol.MessageQueue]*client.Received{}
+	for _, q := range queues {
+		p := stats.OffsetTable[q]
+		r := admin.QueueRange{Addr: admin.Master(info.BrokerAddrTable[q.BrokerName]), Queue: q, Begin: p.ConsumerOffset, End: min(p.ConsumerOffset+1, p.BrokerOffset)}
+		if r.Addr == "" {
+			continue
+		}
+		failure := a.ReadRange(ctx, r, func(m *client.Received) { m.Body, next[q] = nil, m })
+		if err = cmp.Or(err, failure); admin.Is(failure, protocol.NoPermission) { // each further denial would be audited
+			break
+		}
+	}
+	return next, err
+}
+
+func nextMessageCell(m *client.Received) (any, cli.Fields) {
+	if m == nil {
+		return nil, cli.Fields{"next_message_keys": nil, "next_message_stored": nil}
+	}
+	id := cmp.Or(m.UniqueKey, m.OffsetID)
+	text := id + cli.Only(len(m.Keys) > 0, " key "+strings.Join(m.Keys, " "))
+	return text, cli.Fields{"next_message": id, "next_message_keys": m.Keys, "next_message_stored": cli.RFC3339(m.Stored.UnixMilli())}
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/protocol"
 )
 
 // groupReset are the flags that reset and skip share.
@@ -76,11 +78,31 @@ func newGroupSkip() *cobra.Command {
 				return cli.Usagef("usage: quorate group skip GROUP --topic TOPIC")
 			}
 			r.Time = admin.End
-			return r.run(cmd, args[0])
+			if err := r.run(cmd, args[0]); err != nil || r.Topic == admin.RetryPrefix+args[0] {
+				return err
+			}
+			cli.Warn(cmd, "cannot count the retries that remain", noteRetries(cmd, args[0]))
+			return nil
 		},
 	}
 	r.addFlags(cmd)
 	return cmd
+}
+
+// noteRetries names the backlog of a pull consumer's retry topic, which a skip leaves alone.
+func noteRetries(cmd *cobra.Command, group string) error {
+	return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+		retries := admin.Reset{Group: group, Topic: admin.RetryPrefix + group, Time: admin.End}
+		p, err := a.PreviewReset(ctx, retries)
+		if admin.Is(err, protocol.TopicNotExist) {
+			return nil
+		}
+		if p.Skipped > 0 {
+			cli.Note(cmd, "%d retries remain, and more arrive when they are due; to skip them, run %s",
+				p.Skipped, operation.Command("group", "skip", group, "--topic", retries.Topic))
+		}
+		return err
+	})
 }
 
 func (r *groupReset) run(cmd *cobra.Command, group string) error {
