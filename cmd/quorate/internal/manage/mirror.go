@@ -245,6 +245,11 @@ func newMirrorPromote() *cobra.Command {
 			}
 			return withMirrorTarget(cmd, func(ctx context.Context, to mirror.Cluster, broker string) error {
 				groups, err := mirror.Status(ctx, to, broker)
+				for _, s := range groups {
+					if s.State == protocol.MirrorNone {
+						err = errors.Join(err, fmt.Errorf("%s is not a mirror, so there is nothing to promote; name the standby site with --to", s.BrokerName))
+					}
+				}
 				if err != nil && cli.DryRun(cmd) { // otherwise the promotion reports the other groups
 					return err
 				}

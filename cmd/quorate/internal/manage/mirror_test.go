@@ -34,7 +34,9 @@ func TestMirrorCommands(t *testing.T) {
 		require.Equal(t, cli.ExitUsage, code, "%s: %s", words, stderr)
 	}
 	require.Equal(t, "none", to.Rows("mirror status")[0]["state"])
-	require.Contains(t, to.Failure("mirror failover")["error"], "is not a mirror")
+	for _, flag := range []string{"--yes", "--dry-run"} {
+		require.Contains(t, to.Failure("mirror failover " + flag)["error"], "is not a mirror")
+	}
 	require.Contains(t, to.Failure("mirror run -b b --from " + from.Namesrv)["error"], "no replica group b (they list a)")
 
 	require.Contains(t, from.Failure("mirror run --from " + to.Namesrv)["error"], "--from and --to are not swapped")
@@ -66,7 +68,7 @@ func TestMirrorCommands(t *testing.T) {
 	require.Contains(t, to.OK("mirror cutover --quiet-for 0s --linger 0s --from "+from.Namesrv), "a is promoted")
 	require.NoError(t, <-ended)
 	require.NoError(t, ctx.Err(), "the mirror ends by itself")
-	require.Contains(t, to.OK("mirror failover"), "it has the source's messages up to")
+	require.Contains(t, to.OK("mirror failover --yes"), "it has the source's messages up to")
 	to.OK("msg send orders second")
 	require.Contains(t, from.Failure("mirror cutover --undo --force --yes --from " + from.Namesrv)["error"], "cannot be undone")
 	_, stdout, stderr := from.Run("cluster health")
