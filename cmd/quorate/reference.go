@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/mqadmin"
@@ -28,7 +29,7 @@ func newReferenceCommand() *cobra.Command {
 
 func cliReference(root *cobra.Command) string {
 	var index, pages strings.Builder
-	for _, group := range append(root.Groups(), &cobra.Group{Title: "Other"}) {
+	for _, group := range root.Groups() {
 		title := strings.TrimSuffix(group.Title, ":")
 		fmt.Fprintf(&pages, "\n## %s\n", title)
 		for _, cmd := range root.Commands() {
@@ -42,7 +43,38 @@ func cliReference(root *cobra.Command) string {
 	for _, c := range mqadmin.Reference() {
 		fmt.Fprintf(&pages, "| `%s` | %s |\n", c.Example, c.Summary)
 	}
-	return referenceIntroduction + "\n## Commands\n\nA command's flags also apply to its subcommands.\n\n| Command | Purpose |\n|---|---|\n" + index.String() + pages.String()
+	return referenceIntroduction + sharedReference() + "\n## Commands\n\nA command's flags also apply to its subcommands.\n\n| Command | Purpose |\n|---|---|\n" + index.String() + pages.String()
+}
+
+// connectionFlags are those of every command that contacts a cluster.
+func connectionFlags() *pflag.FlagSet {
+	cmd := &cobra.Command{}
+	cli.AddTargetFlag(cmd)
+	return cmd.PersistentFlags()
+}
+
+// sharedReference has the sections that concern many commands.
+func sharedReference() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "\n### Connection flags\n\nThe commands that contact a cluster have these flags, which their own entries omit.\n\n```text\n%s```\n", connectionFlags().FlagUsages())
+	b.WriteString("\n### Former names\n\nThese spellings keep their behaviour and output, but the help does not list them.\n\n| Former name | Successor |\n|---|---|\n")
+	for _, f := range formerNames {
+		if f.successor != "" {
+			fmt.Fprintf(&b, "| `%s` | `%s` |\n", f.path, f.successor)
+		}
+	}
+	return b.String()
+}
+
+// ownFlags returns the usage of a command's flags, without those that sharedReference has.
+func ownFlags(cmd *cobra.Command) string {
+	own, shared := pflag.NewFlagSet("", pflag.ContinueOnError), connectionFlags()
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if same := shared.Lookup(f.Name); same == nil || same.Usage != f.Usage {
+			own.AddFlag(f)
+		}
+	})
+	return strings.TrimRight(own.FlagUsages(), "\n")
 }
 
 func writeCommandReference(b *strings.Builder, cmd *cobra.Command) {
@@ -54,12 +86,12 @@ func writeCommandReference(b *strings.Builder, cmd *cobra.Command) {
 	if cmd.Long != "" {
 		text += "\n\n" + strings.TrimSpace(cmd.Long)
 	}
-	if cmd.HasAvailableLocalFlags() {
-		text += "\n\nFlags:\n" + strings.TrimRight(cmd.LocalFlags().FlagUsages(), "\n")
+	if flags := ownFlags(cmd); flags != "" {
+		text += "\n\nFlags:\n" + flags
 	}
 	fmt.Fprintf(b, "\n```text\n%s\n\nExamples:\n%s\n```\n", text, cmd.Example)
 	for _, child := range cmd.Commands() {
-		if child.IsAvailableCommand() && cmd.Name() != "completion" {
+		if child.IsAvailableCommand() {
 			writeCommandReference(b, child)
 		}
 	}
