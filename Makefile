@@ -178,7 +178,7 @@ s3: deps-full
 	@sh .ci/skipped s3
 	$(GO) test $(TESTFLAGS) -tags s3 -count=1 -timeout 10m ./test/seaweed
 
-# docs/testing/cases.md at the size of the reports; takes long, and needs some GB of disk.
+# docs/development/testing/cases.md at the size of the reports; takes long, and needs some GB of disk.
 cases-full:
 	QUORATE_CASES=full $(GO) test -count=1 -timeout 120m -run 'TestCase' ./store ./broker ./remoting ./namesrv
 
@@ -194,7 +194,7 @@ bench-failover: build
 	cd $(COMPAT)/failover && $(GO) test -tags failover -count=1 -run TestDownloadRocketMQ
 	cd $(COMPAT)/failover && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -tags failover -exec 'unshare --net' -count=1 -timeout 0 -v -run TestFailover $(FAILOVER)
 
-# Two replica groups under mixed load and faults must lose and leak nothing; needs root. See docs/testing.md.
+# Two replica groups under mixed load and faults must lose and leak nothing; needs root. See docs/development/testing.md.
 .PHONY: soak
 SOAK ?= 30m
 SOAK_FAULT_INTERVAL ?= 1m
@@ -203,13 +203,13 @@ soak: build
 	cd $(COMPAT)/failover && QUORATE_BIN=$(CURDIR)/bin/soak/quorate $(GO) test -tags failover -exec 'unshare --net' -count=1 -timeout 0 -v \
 		-run TestSoak -soak $(SOAK) -fault-interval $(SOAK_FAULT_INTERVAL) -logs $(CURDIR)/bin/soak
 
-# These two update docs/benchmarks.json, which `make gen` renders. BENCH adds flags and selects workloads.
+# These two update docs/development/benchmarks.json, which `make gen` renders. BENCH adds flags and selects workloads.
 .PHONY: bench-ceiling
 bench-ceiling: build
-	cd $(PEERS) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) run . -baseline '$(abspath $(BASELINE))' -passes 11 -d 500ms -results ../../docs/benchmarks.json $(BENCH)
+	cd $(PEERS) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) run . -baseline '$(abspath $(BASELINE))' -passes 11 -d 500ms -results ../../docs/development/benchmarks.json $(BENCH)
 
 bench-peers: build
-	cd $(PEERS) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) run . -peers -passes 3 -d 1s -results ../../docs/benchmarks.json $(BENCH)
+	cd $(PEERS) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) run . -peers -passes 3 -d 1s -results ../../docs/development/benchmarks.json $(BENCH)
 
 gen:
 	$(GO) run ./internal/gen/requestcodes > docs/request-codes.md
@@ -220,7 +220,7 @@ gen:
 
 check-gen: gen
 	cd $(PEERS) && $(GO) test ./results
-	git diff --exit-code -- docs/request-codes.md docs/cli.md docs/configuration.md docs/benchmarks.md docs/benchmarks.svg deploy/helm/quorate/files
+	git diff --exit-code -- docs/request-codes.md docs/cli.md docs/configuration.md docs/development/benchmarks.md docs/development/benchmarks.svg deploy/helm/quorate/files
 
 fix:
 	$(LINT) fmt

@@ -33,7 +33,7 @@ func (m *Member) checkIdentity(add func(stops bool, what, remedy string)) bool {
 		if m.HA.Follows != nil && m.HA.Follows.Why != "" {
 			what += ": " + m.HA.Follows.Why
 		}
-		add(false, what, "start the master, or check this broker's log; to restore a lost replica group from this copy, see docs/operations/controller.md")
+		add(false, what, "start the master, or check this broker's log; to restore a lost replica group from this copy, see docs/operations/restore.md")
 	default:
 		return false
 	}

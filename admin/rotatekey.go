@@ -155,7 +155,7 @@ func (c *Client) keyHolders(ctx context.Context) ([]Server, error) {
 			return fmt.Errorf("repair %s first: %s", keys.File, keys.Problem)
 		case keys.ReadOnly != "":
 			return fmt.Errorf("it cannot rewrite %s: %s. Make the file and its directory writable for the server; with Helm or Compose, "+
-				"edit the Secret or the mounted file in three steps instead, as docs/operations/maintenance.md describes", keys.File, keys.ReadOnly)
+				"edit the Secret or the mounted file in three steps instead, as docs/operations/rotate-key.md describes", keys.File, keys.ReadOnly)
 		}
 		return nil
 	}))...)

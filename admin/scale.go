@@ -118,7 +118,7 @@ func (c *Client) planResume(ctx context.Context, cause error, selected func(stri
 // ApplyScale carries out a plan, and does not wait for its pauses to end. After a failure, make a new plan and apply that.
 //
 // Routes change only while every replica group of an ordered topic refuses its sends. The round that renews the pauses proves that
-// none of them ended before the last one began; from then on they end together. See docs/adr/0031-scaling.md.
+// none of them ended before the last one began; from then on they end together. See docs/development/adr/0031-scaling.md.
 func (c *Client) ApplyScale(ctx context.Context, p *ScalePlan) error {
 	if p.leaves != "" {
 		return c.leave(ctx, p.leaves)

@@ -160,7 +160,7 @@ func (f *traceFields) status(i int) string {
 	return "failed"
 }
 
-// parseTraceEntry decodes one entry of a trace message; docs/formats/trace.md has the layouts.
+// parseTraceEntry decodes one entry of a trace message; docs/development/formats/trace.md has the layouts.
 func parseTraceEntry(entry string) (TraceEvent, bool) {
 	f := traceFields{values: strings.SplitN(entry, "\x01", traceFieldsMax)}
 	e := TraceEvent{Type: f.text(0)}

@@ -105,7 +105,7 @@ func TestCase97APullOfAnExpiredQueueIsToldWhereToGoOn(t *testing.T) {
 }
 
 // Case 98: where a new group begins. "0" is said for a young queue, so that its first messages are not skipped; otherwise
-// the client's own consumeFromWhere decides. docs/testing/cases.md has the table.
+// the client's own consumeFromWhere decides. docs/development/testing/cases.md has the table.
 func TestCase98WhereANewGroupBegins(t *testing.T) {
 	n := start(t, config(t))
 	for name, messages := range map[string]int{"Empty": 0, "One": 1, "Young": 100} {

@@ -14,7 +14,7 @@ import (
 )
 
 // Recover sets the membership of a Controller that is stopped anew, as cfg has it: all members at other addresses, or this one
-// alone (docs/adr/0018). agree is told what will be done, before anything is changed; its error is the end of it.
+// alone (docs/development/adr/0018). agree is told what will be done, before anything is changed; its error is the end of it.
 func Recover(ctx context.Context, cfg Config, agree func(consensus.Recovery) error, logger *slog.Logger) (err error) {
 	if err := cfg.Validate(); err != nil {
 		return fmt.Errorf("controller configuration: %w", err)

@@ -1,7 +1,7 @@
 package protocol
 
 // ClaimRequest is QUORATE_CLAIM, with which a multi-step command excludes others. Its body is an Operation, and that of its response
-// a ScalingStatus. See docs/formats/scaling.md.
+// a ScalingStatus. See docs/development/formats/scaling.md.
 type ClaimRequest struct {
 	Action string `ext:"action"`
 }

@@ -7,7 +7,7 @@ const (
 	FieldSecurityToken = "SecurityToken"
 )
 
-// Header fields with which a proxy or a forwarding broker passes on a caller. See docs/formats/acl.md.
+// Header fields with which a proxy or a forwarding broker passes on a caller. See docs/development/formats/acl.md.
 const (
 	// FieldGRPCDateTime is a gRPC client's x-mq-date-time. FieldSignature is then that client's hexadecimal signature of it.
 	FieldGRPCDateTime = "quorateGrpcDateTime"

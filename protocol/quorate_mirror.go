@@ -1,6 +1,6 @@
 package protocol
 
-// The states of a replica group as the target of a mirror. See docs/formats/mirror.md.
+// The states of a replica group as the target of a mirror. See docs/development/formats/mirror.md.
 const (
 	MirrorNone      = "none"
 	MirrorFollowing = "following"

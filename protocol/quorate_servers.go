@@ -1,6 +1,6 @@
 package protocol
 
-// Header fields of the requests that brokers and proxies send to NameServers anyway. See docs/formats/servers.md.
+// Header fields of the requests that brokers and proxies send to NameServers anyway. See docs/development/formats/servers.md.
 const (
 	// FieldAnnouncement is an Announcement as JSON.
 	FieldAnnouncement = "quorateAnnouncement"

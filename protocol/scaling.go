@@ -1,6 +1,6 @@
 package protocol
 
-// GetScalingRequest is QUORATE_GET_SCALING: a replica group's ScalingState. See docs/formats/scaling.md.
+// GetScalingRequest is QUORATE_GET_SCALING: a replica group's ScalingState. See docs/development/formats/scaling.md.
 type GetScalingRequest struct {
 	// Master makes the request fail unless the broker proves that it is the master.
 	Master bool `ext:"master"`

@@ -20,7 +20,7 @@ import (
 	"github.com/quorate/quorate/store/index"
 )
 
-// The LMQ index under the root (docs/formats/lmq.md). The manifest is outside the directory, so that the loss of either is noticed.
+// The LMQ index under the root (docs/development/formats/lmq.md). The manifest is outside the directory, so that the loss of either is noticed.
 const (
 	lightDir          = "lmq"
 	lightManifestName = "quorate-lmq"

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/store/segment"
 )
 
-// ballastName holds disk space for the small files that retention must write. It has no content (docs/adr/0030-retention-reserve.md).
+// ballastName holds disk space for the small files that retention must write. It has no content (docs/development/adr/0030-retention-reserve.md).
 const ballastName = "quorate-reserve"
 
 const (

@@ -31,7 +31,7 @@ const (
 	checkpointAge     = 5 * time.Minute
 )
 
-// lockRecord is the body of a message in topic.QueueLocks. See docs/formats/queue-locks.md.
+// lockRecord is the body of a message in topic.QueueLocks. See docs/development/formats/queue-locks.md.
 type lockRecord struct {
 	From     int64   `json:"from"` // the CommitLog offset where replay starts
 	Group    string  `json:"group,omitempty"`

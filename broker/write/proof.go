@@ -11,7 +11,7 @@ import (
 )
 
 // Under early election a successor may run while this master still holds its lease. The acknowledgement of a new record rules
-// that out. A success without one needs Config.StillLeads instead. See docs/adr/0019-early-election.md.
+// that out. A success without one needs Config.StillLeads instead. See docs/development/adr/0019-early-election.md.
 
 var errNoProof = fmt.Errorf("%w: no Controller confirmed that this broker is still the master; retry", replication.ErrFenced)
 

@@ -16,7 +16,7 @@ import (
 // recall is what a node with an empty directory finds out before it acknowledges anything: it may be a voter that lost its
 // disk, and has then forgotten for whom it voted and of whom it took entries. Neither was in a term above those that the other
 // voters know, for a candidate keeps its term before it asks, and a leader led in it. So it takes part in no term below the
-// highest of theirs. Why each of them must answer is in docs/adr/0016.
+// highest of theirs. Why each of them must answer is in docs/development/adr/0016.
 type recall struct {
 	done  atomic.Bool
 	floor atomic.Uint64 // no leader of an earlier term is followed

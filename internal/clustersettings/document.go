@@ -1,5 +1,5 @@
 // Package clustersettings has the broker settings that a cluster shares: their document in the NameServers' key-value config, the
-// rules by which a broker accepts and keeps them, and what it reports about them. See docs/adr/0046-cluster-settings.md.
+// rules by which a broker accepts and keeps them, and what it reports about them. See docs/development/adr/0046-cluster-settings.md.
 package clustersettings
 
 import (

@@ -3,7 +3,7 @@ package damage
 import "encoding/binary"
 
 // LostMark is the prepared transaction offset of a placeholder: a valid record that stands where an operator has accepted the loss
-// of a damaged one (docs/formats/repair.md). A placeholder has the size, topic, queue and queue offset of the lost record, and its
+// of a damaged one (docs/development/formats/repair.md). A placeholder has the size, topic, queue and queue offset of the lost record, and its
 // places in LMQs. No client can set that field, and no broker puts this value there for another reason.
 const LostMark int64 = -0x4C4F5354 // "LOST"
 

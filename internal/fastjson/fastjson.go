@@ -1,5 +1,5 @@
 // Package fastjson reads and writes the JSON dialect of RocketMQ (fastjson 1.x): integer keys without quotes, objects as
-// map keys, sorted keys, nulls left out. docs/formats/json.md describes it. It knows no RocketMQ type.
+// map keys, sorted keys, nulls left out. docs/development/formats/json.md describes it. It knows no RocketMQ type.
 //
 // Values are matched to Go values as encoding/json does with its `json` tags ("-", "omitempty" and embedded structs
 // included), except that '_' and '-' in names are ignored, MarshalJSON and UnmarshalJSON are not called (MarshalText and UnmarshalText

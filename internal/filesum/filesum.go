@@ -1,5 +1,5 @@
 // Package filesum protects a small file whose format has no room for a checksum, and which other programs may write. A side file
-// holds its checksum and an exact copy (docs/formats/config.md).
+// holds its checksum and an exact copy (docs/development/formats/config.md).
 //
 // The side file applies only while the file has the size and the modification time that it states. An editor, RocketMQ or an earlier
 // release changes that time, and leaves the file unverified. A failing disk changes the content alone, which is damage.

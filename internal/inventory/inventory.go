@@ -1,5 +1,5 @@
 // Package inventory lists all replica groups of a cluster, including those whose brokers are stopped. It unites the registrations, the
-// NameServers' records and the Controllers' groups. See docs/adr/0045-operations.md.
+// NameServers' records and the Controllers' groups. See docs/development/adr/0045-operations.md.
 package inventory
 
 import (

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/lightqueue/sorted"
 )
 
-// The first byte of each key (docs/formats/lmq.md). A position sorts directly after its queue's head, and both after the marks.
+// The first byte of each key (docs/development/formats/lmq.md). A position sorts directly after its queue's head, and both after the marks.
 const (
 	countKey           = "c"  // number of queues
 	parentPrefix       = "dt" // + parent, or nothing for plain LMQs: mark

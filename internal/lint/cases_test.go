@@ -29,7 +29,7 @@ func testFunctions(t *testing.T) map[string]bool {
 
 func TestDocsNameTestsThatExist(t *testing.T) {
 	tests, named := testFunctions(t), false
-	for _, pattern := range []string{"docs/*.md", "docs/*/*.md", "test/*/README.md"} {
+	for _, pattern := range []string{"docs/*.md", "docs/*/*.md", "docs/development/rules/*.md", "docs/development/testing/*.md", "test/*/README.md"} {
 		pages, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil {
 			t.Fatal(err)
@@ -67,11 +67,11 @@ func TestEverySlowSuiteHasASmokeCase(t *testing.T) {
 	}
 }
 
-// nemesisName is how docs/testing/fault-matrix.md names a fault that the simulator injects.
+// nemesisName is how docs/development/testing/fault-matrix.md names a fault that the simulator injects.
 var nemesisName = regexp.MustCompile(`nemesis "([^"]+)"`)
 
 func TestNamedFaultsAreInjected(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(root, "docs", "testing", "fault-matrix.md"))
+	text, err := os.ReadFile(filepath.Join(root, "docs", "development", "testing", "fault-matrix.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func TestEveryKindOfEventIsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile(filepath.Join(root, "docs", "operations", "monitoring.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "metrics.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func TestEveryKindOfEventIsDocumented(t *testing.T) {
 	}
 	for _, kind := range found {
 		if !strings.Contains(string(page), "`"+kind[1]+"`") {
-			t.Errorf("docs/operations/monitoring.md does not name the event %s", kind[1])
+			t.Errorf("docs/metrics.md does not name the event %s", kind[1])
 		}
 	}
 }

@@ -258,7 +258,7 @@ func checkBinary(t *testing.T, s source) {
 
 // Who reads a file of ours, or speaks to one of our ports, finds the layout described beside the file that owns it.
 func TestEveryByteLayoutHasItsPage(t *testing.T) {
-	names, err := filepath.Glob(filepath.Join(root, "docs", "formats", "*.md"))
+	names, err := filepath.Glob(filepath.Join(root, "docs", "development", "formats", "*.md"))
 	if err != nil || len(names) == 0 {
 		t.Fatal("no pages:", err)
 	}
@@ -280,7 +280,7 @@ func TestEveryByteLayoutHasItsPage(t *testing.T) {
 		if !slices.ContainsFunc(pages, func(page string) bool {
 			return strings.Contains(page, dir) && strings.Contains(page, "`"+base) || strings.Contains(page, s.rel)
 		}) {
-			t.Errorf("%s: no page of docs/formats names it", s.rel)
+			t.Errorf("%s: no page of docs/development/formats names it", s.rel)
 		}
 	}
 }

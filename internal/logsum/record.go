@@ -24,7 +24,7 @@ var (
 	ErrStandIn = errors.New("the master had no good copy of this record")
 )
 
-// Positions in a record with IPv4 hosts (docs/formats/commitlog.md).
+// Positions in a record with IPv4 hosts (docs/development/formats/commitlog.md).
 const (
 	atBodyCRC     = 8
 	atQueueID     = 12

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// decodeTimerCheckpoint reads the response to GET_TIMER_CHECK_POINT. See docs/formats/timers.md.
+// decodeTimerCheckpoint reads the response to GET_TIMER_CHECK_POINT. See docs/development/formats/timers.md.
 func decodeTimerCheckpoint(b []byte) (readTime, queueOffset int64, err error) {
 	if len(b) < 24 {
 		return 0, 0, fmt.Errorf("the source's timer checkpoint has only %d bytes", len(b))

@@ -1,5 +1,5 @@
 // Package mirror copies a RocketMQ or Quorate cluster into a Quorate cluster over the client protocol, and keeps the offsets. It has no
-// state of its own: the ends of the target's queues are its cursor. See docs/adr/0038-mirror.md.
+// state of its own: the ends of the target's queues are its cursor. See docs/development/adr/0038-mirror.md.
 package mirror
 
 import (

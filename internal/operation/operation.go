@@ -1,5 +1,5 @@
 // Package operation gives the commands that change a cluster in several steps one lock and one record. The claim on every master
-// excludes other such commands, and the record shows an interrupted one. See docs/adr/0045-operations.md.
+// excludes other such commands, and the record shows an interrupted one. See docs/development/adr/0045-operations.md.
 package operation
 
 import (

@@ -1,4 +1,4 @@
-// Package tiered defines the objects of a replica group's backup and archive (docs/formats/tiered-storage.md), and verifies and
+// Package tiered defines the objects of a replica group's backup and archive (docs/development/formats/tiered-storage.md), and verifies and
 // restores them without a broker.
 package tiered
 

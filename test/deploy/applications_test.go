@@ -48,7 +48,7 @@ func (l *load) startLive(tls []string, remoting, grpc, password string) {
 // consumeBacklog is called.
 func startApplications(s site, clients *load) applications {
 	admin := s.hosts["mq1"]
-	_, password, _ := strings.Cut(s.follow(shellBlocks(s.t, guide, "Connect applications")...), "with password ")
+	_, password, _ := strings.Cut(s.follow(shellBlocks(s.t, applicationsPage, "Connect applications")...), "with password ")
 	admin.sh(createLoadMetadata)
 	a := applications{load: clients, site: s, password: strings.Fields(password)[0], verifiedTLS: verifiedTLS(admin.dir + "/quorate-cluster/admin/ca.crt")}
 	a.startLive(a.verifiedTLS, "mq1:8080;mq2:8080;mq3:8080", "198.18.0.10:8081;198.18.0.11:8081;198.18.0.12:8081", a.password)

@@ -13,11 +13,12 @@ import (
 )
 
 const (
-	guide = "docs/operations/deployment.md"
-	vip   = "198.18.0.200"
+	guide            = "docs/operations/deployment.md"
+	applicationsPage = "docs/operations/applications.md"
+	vip              = "198.18.0.200"
 )
 
-// shellBlocks returns the sh code blocks of a page, from a heading to the next second-level heading.
+// shellBlocks returns the sh code blocks of a page, from a heading of any level to the next second-level heading.
 func shellBlocks(t *testing.T, page, heading string) (blocks []string) {
 	_, section, _ := strings.Cut(read(t, repo(t, page)), "# "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
@@ -49,7 +50,7 @@ func TestDeploymentGuideReachesFailover(t *testing.T) {
 	require.Contains(t, follow(failed, shellBlocks(t, guide, "Three hosts with automatic failover")...), "SEND_OK") // .ci/deps has installed keepalived
 	require.NotContains(t, failed.sh("for file in /etc/quorate/[bcnp]*.conf; do quorate config lint $file; done"), "warning")
 
-	_, password, _ := strings.Cut(follow(failed, shellBlocks(t, guide, "Connect applications")...), "with password ")
+	_, password, _ := strings.Cut(follow(failed, shellBlocks(t, applicationsPage, "Connect applications")...), "with password ")
 	application := survivor
 	application.env = slices.Concat(survivor.env, []string{"QUORATE_CONTEXTS_FILE=off", "NAMESRV_ADDR=" + vip + ":8080"})
 	const withTLS, withUser = "QUORATE_TLS_CONFIG=quorate-cluster/admin/tls.properties ", "QUORATE_ACCESS_KEY=billing QUORATE_SECRET_KEY=$1 "
@@ -64,7 +65,7 @@ func TestDeploymentGuideReachesFailover(t *testing.T) {
 		'quorate controllers status; quorate topic delete hello --yes'`)
 	const certificate = "cat /etc/quorate/server.crt"
 	expiring := hosts[2].sh(certificate)
-	follow(failed, shellBlocks(t, guide, "Renew the certificates")...)
+	follow(failed, shellBlocks(t, "docs/operations/certificates.md", "Renew the certificates")...)
 	require.NotEqual(t, expiring, hosts[2].sh(certificate))
 	follow(failed, shellBlocks(t, guide, "Run the console")...)
 	require.Equal(t, "401", failed.sh(`curl -s -o /dev/null -w '%{http_code}' http://127.0.0.1:8082/api/v1/topics`))

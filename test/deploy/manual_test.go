@@ -13,6 +13,7 @@ import (
 const (
 	scaling     = "docs/operations/scaling.md"
 	maintenance = "docs/operations/maintenance.md"
+	replacement = "docs/operations/replace.md"
 )
 
 // TestManualUnderLoad takes a secured cluster through the manual's procedures, while clients use ordered topics and timers and build up
@@ -47,11 +48,11 @@ func TestManualUnderLoad(t *testing.T) {
 	survivors := func() []string { return s.pids("mq1 mq2 mq4 mq5 mq6", "quorate-*") }
 	before := survivors()
 	s.hosts["mq3"].powerOff()
-	require.NotContains(t, step(maintenance, "Replace a host"), "unreachable")
+	require.NotContains(t, step(replacement, "Replace a host"), "unreachable")
 
 	key := admin.sh("cat quorate-cluster/admin/cluster.key")
 	refused := apps.refusals()
-	step(maintenance, "Rotate the cluster key")
+	step("docs/operations/rotate-key.md", "Rotate the cluster key")
 	require.Equal(t, refused, apps.refusals(), "sends failed during the key rotation")
 	require.NotEqual(t, key, s.hosts["mq7"].sh("cat /etc/quorate/cluster.key"))
 	require.Equal(t, before, survivors(), "servers were restarted")
@@ -60,11 +61,13 @@ func TestManualUnderLoad(t *testing.T) {
 	step("docs/operations/quotas.md", "Limit a client")
 
 	// The retirement waits for the backlog, and continues in the next call.
-	out, retired := admin.try("quorate node retire broker-a --timeout 5s --yes")
+	out, retired := admin.try("quorate cluster retire broker-a --timeout 5s --yes")
 	require.False(t, retired, out)
 	require.Contains(t, out, "audit")
 	apps.consumeBacklog("mq1:8080;mq2:8080;mq7:8080")
-	step(scaling, "Retire a replica group")
+	for _, block := range shellBlocks(t, "docs/operations/retire.md", "Retire a replica group") {
+		apps.during("Retire a replica group", strings.Replace(block, "mq3", "mq7", 1))
+	}
 	require.NotContains(t, admin.sh("quorate cluster ls"), "broker-a")
 	apps.requireDelivery()
 
@@ -73,6 +76,8 @@ func TestManualUnderLoad(t *testing.T) {
 	}
 
 	admin.sh("quorate group reset audit --topic orders --to end --yes")
-	step("docs/operations/offsets.md", "Reset offsets")
+	for _, block := range shellBlocks(t, "docs/operations/offsets.md", "Reset offsets") {
+		apps.during("Reset offsets", strings.ReplaceAll(block, "billing", "audit"))
+	}
 	step("docs/operations/contexts.md", "Address a cluster")
 }

@@ -21,7 +21,7 @@ func TestSecuredRestore(t *testing.T) {
 	for _, block := range shellBlocks(t, guide, "Three hosts with automatic failover") {
 		s.follow(strings.Replace(block, "--secure", "--secure --tier-url file:///mnt/backups", 1))
 	}
-	_, password, _ := strings.Cut(s.follow(shellBlocks(t, guide, "Connect applications")...), "with password ")
+	_, password, _ := strings.Cut(s.follow(shellBlocks(t, applicationsPage, "Connect applications")...), "with password ")
 	const asApplication = "QUORATE_CONTEXTS_FILE=off QUORATE_TLS_CONFIG=quorate-cluster/admin/tls.properties QUORATE_ACCESS_KEY=billing QUORATE_SECRET_KEY=$1 "
 	send := func(body string) {
 		admin.until(asApplication+"quorate msg send orders $2 -n mq2:8080", strings.Fields(password)[0], body)
@@ -41,7 +41,7 @@ func TestSecuredRestore(t *testing.T) {
 	}
 	send("before-the-loss")
 	requireAll("before-the-deletion", "before-the-loss")
-	admin.sh("quorate backup now")
+	require.Contains(t, s.follow(shellBlocks(t, "docs/operations/backup.md", "Make a backup now")...), " ok ")
 
 	for _, h := range hosts {
 		h.sh("systemctl kill --signal STOP quorate-broker")

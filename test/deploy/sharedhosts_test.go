@@ -171,7 +171,7 @@ func (c sharedHosts) replaceHost() {
 	c.admin.sh("quorate cluster config set masterBalanceDelayMillis=300000")
 	untouched := c.site.pids("mq1 mq2 mq4", "quorate-*")
 	c.site.hosts["mq3"].powerOff()
-	c.during("Replace a host", shellBlocks(c.t, maintenance, "Replace a host")...)
+	c.during("Replace a host", shellBlocks(c.t, replacement, "Replace a host")...)
 	require.NotContains(c.t, c.admin.sh("quorate cluster ls"), "mq3")
 	require.Equal(c.t, untouched, c.site.pids("mq1 mq2 mq4", "quorate-*"))
 }

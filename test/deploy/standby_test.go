@@ -21,7 +21,7 @@ func TestStandbyTakesOverAndFailsBack(t *testing.T) {
 		h.sh(setup[0])
 	}
 	s.follow(setup...)
-	_, password, _ := strings.Cut(s.follow(shellBlocks(t, guide, "Connect applications")...), "with password ")
+	_, password, _ := strings.Cut(s.follow(shellBlocks(t, applicationsPage, "Connect applications")...), "with password ")
 	application := *admin
 	application.env = slices.Concat(admin.env, []string{
 		"QUORATE_CONTEXTS_FILE=off", "QUORATE_TLS_CONFIG=" + first[0].dir + "/quorate-cluster/admin/tls.properties",

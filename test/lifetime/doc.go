@@ -1,6 +1,6 @@
 // Package lifetime is the randomized test of a cluster's whole life. It runs real brokers, Controllers, NameServers and a proxy
 // on fake time, mixes clients, operators, retention and faults, and checks what consumers receive against a ledger.
 //
-// A feature joins with one file that calls register: see locks_test.go for a small one. docs/testing.md lists the flags, and
-// docs/testing/invariants.md what is checked.
+// A feature joins with one file that calls register: see locks_test.go for a small one. docs/development/testing.md lists the flags, and
+// docs/development/testing/invariants.md what is checked.
 package lifetime

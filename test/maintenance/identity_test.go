@@ -221,7 +221,7 @@ func TestForeignLogLosesAnUncleanElection(t *testing.T) {
 	}
 }
 
-// The steps of "Restore a replica group from a backup" in docs/operations/controller.md.
+// The steps of "Back up and restore without a bucket" in docs/operations/restore.md.
 func TestRestoreProcedure(t *testing.T) {
 	t.Parallel()
 	for name, newControllers := range map[string]bool{"existing Controllers": false, "new Controllers": true} {

@@ -20,7 +20,7 @@ import (
 	"github.com/quorate/quorate/test/seaweed"
 )
 
-// The benchmarks of backup and archive drive real processes. Give each a -benchtime in passes; docs/benchmarks.md has the commands.
+// The benchmarks of backup and archive drive real processes. Give each a -benchtime in passes; docs/development/benchmarks.md has the commands.
 
 var baseline = flag.String("baseline", "", "another quorate `binary`, for BenchmarkTierOff and BenchmarkLiteUnused")
 

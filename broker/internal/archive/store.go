@@ -1,4 +1,4 @@
-// Package archive continues the store's reads into the archive on object storage (docs/adr/0035-tiered-storage.md). The parts of the
+// Package archive continues the store's reads into the archive on object storage (docs/development/adr/0035-tiered-storage.md). The parts of the
 // broker that serve consumers read through its Store. Those that keep the broker's own state read the local store.
 package archive
 

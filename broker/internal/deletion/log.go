@@ -1,4 +1,4 @@
-// Package deletion orders the deletions of topics and consumer groups against the CommitLog (docs/formats/deletions.md). A
+// Package deletion orders the deletions of topics and consumer groups against the CommitLog (docs/development/formats/deletions.md). A
 // master appends a record and removes nothing until it is confirmed, so a deletion is truncated or survives like a message.
 // Replicas copy the result with the metadata. A broker that begins to lead applies the records whose result it has not copied.
 package deletion

@@ -1,5 +1,5 @@
 // Package light serves LMQs and lite topics. Their state is in the store's index (internal/lightqueue), which the master changes by
-// appending records. In memory it keeps only who subscribes to what, and where a pop should look. See docs/adr/0036-lite-topics.md.
+// appending records. In memory it keeps only who subscribes to what, and where a pop should look. See docs/development/adr/0036-lite-topics.md.
 package light
 
 import (

@@ -1,6 +1,6 @@
 // Package logical serves the logical queues of static topics. It changes mappings, translates the requests about offsets, and
 // reaches the replica groups that hold a queue's earlier items. Sends and pulls translate their own requests with its help.
-// See docs/adr/0037-static-topics.md.
+// See docs/development/adr/0037-static-topics.md.
 package logical
 
 import (

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/ha"
 )
 
-// Names of the files in the store root; see docs/formats/log-identity.md.
+// Names of the files in the store root; see docs/development/formats/log-identity.md.
 const (
 	identityName = "logIdentity"
 	markName     = "logUnverified"

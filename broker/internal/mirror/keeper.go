@@ -1,5 +1,5 @@
 // Package mirror makes a replica group the target of `quorate mirror`: it stores another broker's records at their offsets, and takes over
-// that broker's pending messages at the promotion. See docs/adr/0038-mirror.md.
+// that broker's pending messages at the promotion. See docs/development/adr/0038-mirror.md.
 package mirror
 
 import (

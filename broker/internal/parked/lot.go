@@ -1,6 +1,6 @@
 // Package parked rewrites stored records for the broker's background tasks, and sets aside those that can never be
 // written so that they do not block the rest. Its state is ordinary messages in a system topic and therefore replicates with
-// the CommitLog (docs/formats/parked.md).
+// the CommitLog (docs/development/formats/parked.md).
 package parked
 
 import (

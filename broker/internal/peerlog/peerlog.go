@@ -1,5 +1,5 @@
 // Package peerlog lets the members of a replica group read ranges of each other's CommitLogs, to replace what one of them has lost.
-// It returns bytes only from a log that is provably a copy of the local one (docs/formats/repair.md).
+// It returns bytes only from a log that is provably a copy of the local one (docs/development/formats/repair.md).
 package peerlog
 
 import (

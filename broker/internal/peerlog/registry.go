@@ -18,7 +18,7 @@ import (
 )
 
 // registryName is the file in config/ that lists the other members of a static group. NameServers drop a broker that is down, so
-// without it a restarted broker would conclude that nobody has a good copy (docs/formats/repair.md).
+// without it a restarted broker would conclude that nobody has a good copy (docs/development/formats/repair.md).
 const registryName = "members.json"
 
 type registry struct {

@@ -3,7 +3,7 @@
 //
 // Every change is a record in RocketMQ's revive topic, called the journal here, and a request succeeds only when its records
 // are acknowledged like messages. The master keeps the resulting table in memory and rebuilds it when its term begins. See
-// docs/adr/0022-pop.md.
+// docs/development/adr/0022-pop.md.
 package pop
 
 import (

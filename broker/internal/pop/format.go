@@ -59,7 +59,7 @@ type batchID struct {
 	PopTime int64 `json:"pt"`
 }
 
-// record is the body of a message in the revive topic. See docs/formats/pop.md.
+// record is the body of a message in the revive topic. See docs/development/formats/pop.md.
 type record struct {
 	queueKey
 	batchID

@@ -17,7 +17,7 @@ const (
 
 var errPlan = errors.New("invalid content")
 
-// Plan is an approved rejoin; see docs/formats/rejoin.md.
+// Plan is an approved rejoin; see docs/development/formats/rejoin.md.
 type Plan struct {
 	OldID ha.BrokerID // 0: the ids at the broker's address are the only ones to forget
 	NewID ha.BrokerID // 0: the broker requests one as any empty store does

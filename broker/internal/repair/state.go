@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// stateName is the file in config/ that carries the scrub and the known damage over a restart (docs/formats/repair.md).
+// stateName is the file in config/ that carries the scrub and the known damage over a restart (docs/development/formats/repair.md).
 const stateName = "repair.json"
 
 type state struct {

@@ -1,5 +1,5 @@
 // Package scaling holds a replica group's state of draining, retirement and paused topics, and decides when a retirement and a
-// pause may end. See docs/adr/0031-scaling.md.
+// pause may end. See docs/development/adr/0031-scaling.md.
 package scaling
 
 import (

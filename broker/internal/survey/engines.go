@@ -12,7 +12,7 @@ import (
 
 const (
 	dropACL = "Quorate does not read RocksDB. While RocketMQ still runs, save them with `quorate acl export users.json` " +
-		"to load later with `quorate acl import users.json` (see docs/security.md)"
+		"to load later with `quorate acl import users.json` (see docs/mixed-clusters.md)"
 	rebuilt     = "Quorate rebuilds them from the CommitLog, but queues whose messages have all expired restart at offset 0; if that is acceptable"
 	rocksDBHalf = "RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC"
 )

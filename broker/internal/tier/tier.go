@@ -1,4 +1,4 @@
-// Package tier copies a replica group's CommitLog and metadata to object storage (docs/adr/0035-tiered-storage.md). Every broker
+// Package tier copies a replica group's CommitLog and metadata to object storage (docs/development/adr/0035-tiered-storage.md). Every broker
 // derives the archive's catalog from its log. Only the master writes to the bucket.
 package tier
 

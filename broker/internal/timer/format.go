@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/timer/dueindex"
 )
 
-// RocketMQ's timer files. See docs/formats/timers.md.
+// RocketMQ's timer files. See docs/development/formats/timers.md.
 const (
 	checkpointName = "config/timercheck"
 	metricsName    = "config/timermetrics"

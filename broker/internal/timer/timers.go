@@ -1,6 +1,6 @@
 // Package timer delivers timer messages and serves their recall. Timers wait in RocketMQ's timer queue, and every broker indexes
 // them by due time. Each delivery carries a mark of the progress so far, so the CommitLog alone decides which timers are pending
-// after a crash or a failover (docs/adr/0021-timers.md).
+// after a crash or a failover (docs/development/adr/0021-timers.md).
 package timer
 
 import (

@@ -1,6 +1,6 @@
 // Package users stores users and policies in the CommitLog, so that they are replicated like messages. A snapshot keeps them
 // beyond retention. Only passwords are encrypted: a broker that lacks the key still applies every revocation.
-// See docs/formats/acl.md.
+// See docs/development/formats/acl.md.
 package users
 
 import (

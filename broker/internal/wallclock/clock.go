@@ -1,5 +1,5 @@
 // Package wallclock compares a broker's wall clock with those of the other members of its replica group, so that one wrong clock
-// neither expires shared data nor fires timers early. See docs/adr/0043-clocks.md.
+// neither expires shared data nor fires timers early. See docs/development/adr/0043-clocks.md.
 package wallclock
 
 import (

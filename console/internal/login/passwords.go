@@ -30,7 +30,7 @@ type account struct {
 	readOnly bool
 }
 
-// accounts is a password file by user name. See docs/formats/console-passwords.md.
+// accounts is a password file by user name. See docs/development/formats/console-passwords.md.
 type accounts map[string]account
 
 // PasswordLine returns a user's line for the password file.

@@ -1,5 +1,5 @@
 // Package signature creates and verifies RocketMQ's request signatures: HMAC-SHA1 over the header values in key order,
-// followed by the body. See docs/formats/acl.md.
+// followed by the body. See docs/development/formats/acl.md.
 package signature
 
 import (

@@ -7,7 +7,7 @@ import (
 )
 
 /*
-A run is one immutable file (docs/formats/lmq.md). Fixed numbers are big-endian.
+A run is one immutable file (docs/development/formats/lmq.md). Fixed numbers are big-endian.
 
 	block...  entries, then their CRC-32C
 	directory per block: uvarint size, uvarint key length, first key

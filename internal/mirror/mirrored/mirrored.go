@@ -1,4 +1,4 @@
-// Package mirrored classifies the records of a mirror's source, for the mirror and for its target. See docs/formats/mirror.md.
+// Package mirrored classifies the records of a mirror's source, for the mirror and for its target. See docs/development/formats/mirror.md.
 package mirrored
 
 import (

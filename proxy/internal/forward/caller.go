@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/remoting"
 )
 
-// Callers says what brokers learn about a client besides its own signature. See docs/formats/acl.md.
+// Callers says what brokers learn about a client besides its own signature. See docs/development/formats/acl.md.
 type Callers struct {
 	Inner     *acl.User    // vouches for clients' addresses; may be nil
 	Balancers acl.Networks // their PROXY headers are trusted

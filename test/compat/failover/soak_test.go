@@ -42,7 +42,7 @@ type soakRun struct {
 	replaced  int             // disks so far
 }
 
-// TestSoak is described in docs/testing.md. Run it with make soak.
+// TestSoak is described in docs/development/testing.md. Run it with make soak.
 func TestSoak(t *testing.T) {
 	require.GreaterOrEqual(t, *soakTime, 2*time.Minute, "the run is too short for retention")
 	require.True(t, *faultInterval > 0 && *faultInterval <= *soakTime/2, "the fault interval must be positive and at most half the duration")

@@ -9,7 +9,7 @@ import (
 	"slices"
 )
 
-// See docs/formats/timers.md.
+// See docs/development/formats/timers.md.
 const (
 	manifestName    = "manifest"
 	manifestVersion = 1

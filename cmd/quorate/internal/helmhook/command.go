@@ -1,5 +1,5 @@
 // Package helmhook has the commands of the Helm chart's hooks: the check before a release changes anything, and the replacement of its
-// pods afterwards. They run in a pod of the release and keep no state. See docs/adr/0048-helm-hooks.md.
+// pods afterwards. They run in a pod of the release and keep no state. See docs/development/adr/0048-helm-hooks.md.
 package helmhook
 
 import (

@@ -267,7 +267,7 @@ func newStoreVerify() *cobra.Command {
 	return cmd
 }
 
-// lmqManifest is the file that lists the runs of the LMQ index (docs/formats/lmq.md).
+// lmqManifest is the file that lists the runs of the LMQ index (docs/development/formats/lmq.md).
 const lmqManifest = "quorate-lmq"
 
 // missingLMQIndex reports an LMQ index of which no file is left. Like a starting broker, it knows from lightqueue.Topic that there should

@@ -12,7 +12,7 @@ groups:
       - record: quorate:group_reported
         expr: max by (cluster, node_id) (label_replace(rmq_namesrv_brokers, "node_id", "$1", "broker_set", "(.*)")) * 0 + 1
         labels: { source: namesrv }
-      # 1 from the first report on, 0 once retired (docs/operations/monitoring.md). The rule reads its own result, so the range
+      # 1 from the first report on, 0 once retired (docs/operations/retire.md). The rule reads its own result, so the range
       # limits only how long Prometheus itself may be down.
       - record: quorate:group_known
         expr: |

@@ -1,4 +1,4 @@
-{{- /* One Job checks a release before it changes anything, and one replaces the pods afterwards. See docs/adr/0048-helm-hooks.md. */}}
+{{- /* One Job checks a release before it changes anything, and one replaces the pods afterwards. See docs/development/adr/0048-helm-hooks.md. */}}
 {{- $own := .Values.hooks | default dict }}
 {{- $name := printf "%s-hooks" .Release.Name }}
 {{- /* The underscore keeps the component apart from every replica group. */}}

@@ -12,7 +12,7 @@ import (
 )
 
 func main() {
-	docs := flag.String("docs", "../../docs", "directory of the three files")
+	docs := flag.String("docs", "../../docs/development", "directory of the three files")
 	flag.Parse()
 	if err := generate(filepath.Join(*docs, "benchmarks")); err != nil {
 		fmt.Fprintln(os.Stderr, "gen:", err)
