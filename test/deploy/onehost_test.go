@@ -85,3 +85,19 @@ func TestReplicaIsReadyButNotInSyncWithoutItsMaster(t *testing.T) {
 	h.until("curl -si 127.0.0.1:5558/in-sync | grep '^HTTP/1.1 503'")
 	h.sh("curl -fsS 127.0.0.1:5558/ready")
 }
+
+func TestTutorial(t *testing.T) {
+	t.Parallel()
+	const page = "docs/getting-started.md"
+	h := unpacked(t)
+	broker := h.start(strings.Fields(shellBlocks(t, page, "Run a broker")[0])...).await("Ready in")
+	steps := shellBlocks(t, page, "Send and receive")
+	require.Equal(t, 3, strings.Count(h.sh(steps[0]), "durability local"))
+	require.Regexp(t, `(?s)first order.*orders +broker-a +0 +3 +1 +2 `, h.sh(steps[1]))
+	require.Regexp(t, `(?s)first order.*first order.*later order.*later order`, h.sh(steps[2]))
+	require.Zero(t, broker.stop("INT"))
+
+	steps = shellBlocks(t, page, "Watch a switchover")
+	h.start(strings.Fields(steps[0])...).await("Ready in")
+	require.Regexp(t, `(?s)durability replicated.*is drained.*the cluster is healthy.*before the switchover`, h.sh(steps[1]))
+}
