@@ -1,5 +1,5 @@
 // Package topicsize is the extension of GET_TOPIC_STATS_INFO with which a broker reports the bytes of a topic. RocketMQ and earlier
-// releases ignore it. See docs/formats/inspection.md.
+// releases ignore it. See docs/development/formats/inspection.md.
 package topicsize
 
 import "github.com/quorate/quorate/protocol"

@@ -15,7 +15,7 @@ import (
 
 var hostRoles = []string{"namesrv", "controller", "broker", "proxy"}
 
-// hosts is the cluster of `quorate generate config --secure` on three loopback addresses.
+// hosts is the cluster of `quorate config generate --secure` on three loopback addresses.
 type hosts struct {
 	build
 	dir    string
