@@ -78,6 +78,7 @@ func (r runbooks) resendDeadLetters() {
 }
 
 func (r runbooks) loseControllers() {
+	require.Regexp(r.t, `at mq\d:9877`, r.admin.sh("! quorate cluster controllers promote absent 2>&1"), "the context selects the Controllers")
 	require.Contains(r.t, r.run("quorum-loss.md", "Recover from a lost majority"), "the cluster is healthy")
 	r.admin.until("quorate msg send orders after-the-recovery")
 	r.requireStored("poison", "after-the-recovery")

@@ -36,6 +36,9 @@ type Target struct {
 	Proxies []string
 }
 
+// OriginDefault is the Origin of a target that no flag, variable or context names.
+const OriginDefault = "default"
+
 // NewTarget takes the flag, else the environment, else the default.
 func NewTarget(flag string) (Target, error) {
 	t := Target{Origin: "from -n"}
@@ -44,7 +47,7 @@ func NewTarget(flag string) (Target, error) {
 		text, t.Origin = os.Getenv(NamesrvEnvironment), "from "+NamesrvEnvironment
 	}
 	if text == "" {
-		text, t.Origin = NamesrvDefault, "default"
+		text, t.Origin = NamesrvDefault, OriginDefault
 	}
 	if t.Addrs = SplitAddresses(text, namesrvPort); len(t.Addrs) == 0 {
 		return t, Usagef("no NameServer address in %q (%s)", text, t.Origin)

@@ -62,9 +62,13 @@ func newControllersStatus() *cobra.Command {
 }
 
 // findControllers queries the Controllers of -a and returns the first that responded. Without -a it tries the default address
-// and then asks the brokers; an explicit -n asks the brokers first.
+// and then asks the brokers. If a flag, variable or context names a cluster, it asks the brokers first: a local Controller may be another cluster's.
 func findControllers(ctx context.Context, cmd *cobra.Command, a *admin.Client) (set admin.ControllerSet, first string, err error) {
-	given, namesrv := cmd.Flags().Changed("controller"), cmd.Flags().Changed("namesrv")
+	target, err := cli.TargetOf(cmd)
+	if err != nil {
+		return set, "", err
+	}
+	given, namesrv := cmd.Flags().Changed("controller"), target.Origin != cli.OriginDefault
 	if given || !namesrv {
 		set = a.Controllers(ctx, admin.SplitAddresses(cmd.Flag("controller").Value.String()))
 	}
