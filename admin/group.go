@@ -38,17 +38,9 @@ func (c *Client) PutGroup(ctx context.Context, addr string, g protocol.Subscript
 	return c.call(ctx, addr, &protocol.UpdateAndCreateSubscriptionGroupRequest{}, body, nil, nil)
 }
 
-// DeleteGroup removes a group at one broker, and when asked to, its consumer offsets and its retry topic.
+// DeleteGroup removes a group at one broker, and its progress when asked to.
 func (c *Client) DeleteGroup(ctx context.Context, addr, group string, progressToo bool) error {
-	err := c.call(ctx, addr, &protocol.DeleteSubscriptionGroupRequest{GroupName: group, CleanOffset: progressToo}, nil, nil, nil)
-	if err != nil || !progressToo {
-		return err
-	}
-	// A later group of this name would otherwise receive the retries, including those that are not due yet.
-	if _, err := c.TopicConfig(ctx, addr, RetryPrefix+group); Is(err, protocol.TopicNotExist) {
-		return nil
-	}
-	return c.call(ctx, addr, &protocol.DeleteTopicRequest{Topic: RetryPrefix + group}, nil, nil, nil)
+	return c.call(ctx, addr, &protocol.DeleteSubscriptionGroupRequest{GroupName: group, CleanOffset: progressToo}, nil, nil, nil)
 }
 
 // GroupConfig reads a group's configuration at one broker.

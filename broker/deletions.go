@@ -213,6 +213,11 @@ func (b deletions) DeleteGroup(ctx context.Context, name string, offsets bool) e
 		for _, consumed := range b.offsets.Topics(name) {
 			r.Topics = append(r.Topics, b.popping.OwnRetryTopics(name, consumed)...)
 		}
+		// A later group of this name would receive the retries. Those of group a_b share their topic with POP retries of group a on topic b.
+		retry := topic.RetryPrefix + name
+		if b.topics.Get(retry) != nil && !slices.ContainsFunc(b.offsets.Groups(retry), func(reader string) bool { return reader != name }) {
+			r.Topics = append(r.Topics, retry)
+		}
 	}
 	return b.deleting.Delete(ctx, r)
 }

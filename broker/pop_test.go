@@ -399,6 +399,20 @@ func TestPopStateIsDeletedWithItsTopicOrGroup(t *testing.T) {
 	}
 }
 
+func TestADeletedGroupTakesOnlyItsOwnRetries(t *testing.T) {
+	n, p := startPop(t, "a")
+	p.change(p.take("a")[0], 0)
+	p.awaitLag(1, 0)
+	n.createTopic("%RETRY%other", 1)
+	n.must(&protocol.DeleteSubscriptionGroupRequest{GroupName: "other"}, nil, nil)
+	n.must(&protocol.GetTopicConfigRequest{Topic: "%RETRY%other"}, nil, nil)
+	for _, name := range []string{"other", "g_T"} {
+		n.must(&protocol.DeleteSubscriptionGroupRequest{GroupName: name, CleanOffset: true}, nil, nil)
+	}
+	n.refused(&protocol.GetTopicConfigRequest{Topic: "%RETRY%other"}, nil, protocol.TopicNotExist)
+	p.take("a")
+}
+
 func TestPopModeSelectsTheAssignment(t *testing.T) {
 	n, _ := startPop(t)
 	assigned := func() (queues []string) {
