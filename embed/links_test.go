@@ -155,7 +155,7 @@ func (c *keyedCluster) checkRoutes() {
 	ports := map[string]struct{ all, open, membersOnly codes }{
 		c.NameServers()[0]: {codesOf(new(namesrv.Server).Routes()), lookups, append(codes{protocol.CodeQuorateClusterKeys}, registration...)},
 		c.Controllers()[0]: {codesOf(new(controller.Server).Routes()), codes{1005}, codes{904, 1001, 1003, 1012, 1013, protocol.CodeQuorateClusterKeys}},
-		c.Proxies()[0]:     {proxied, lookups, codes{protocol.CodeQuorateListOpenPorts, protocol.CodeQuorateClusterKeys}},
+		c.Proxies()[0]:     {proxied, lookups, codes{protocol.CodeQuorateListOpenPorts, protocol.CodeQuorateClusterKeys, protocol.CodeQuorateGetDiagnostics}},
 	}
 	require.NoError(t, admin.New(c.member, c.NameServers()).PutKV(t.Context(), "space", "key", "kept"))
 	before := c.state()
