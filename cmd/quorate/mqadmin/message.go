@@ -260,10 +260,9 @@ func (c *call) query(ctx context.Context, topic, key string, unique bool, limits
 }
 
 func queryMsgByKey(ctx context.Context, c *call) error {
-	begin, errBegin := number[int64](c, "beginTimestamp", 0)
-	end, errEnd := number[int64](c, "endTimestamp", math.MaxInt64)
+	begin, end, errRange := c.queryRange()
 	limit, errMax := number[int32](c, "maxNum", 64)
-	if err := errors.Join(errBegin, errEnd, errMax); err != nil {
+	if err := errors.Join(errRange, errMax); err != nil {
 		return err
 	}
 	found, err := c.query(ctx, c.v.Get("topic", ""), c.v.Get("msgKey", ""), false, admin.QueryLimits{Max: limit, Begin: begin, End: end})

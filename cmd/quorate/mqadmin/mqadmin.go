@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -219,6 +220,13 @@ func parseTimestamp(text string) (int64, error) {
 		return 0, fmt.Errorf("%w: timestamp: %w", ErrUsage, err)
 	}
 	return at.UnixMilli(), nil
+}
+
+// queryRange reads the times between which a query by key searches.
+func (c *call) queryRange() (begin, end int64, err error) {
+	begin, errBegin := parseTimestamp(c.v.Get("beginTimestamp", "0"))
+	end, errEnd := parseTimestamp(c.v.Get("endTimestamp", strconv.FormatInt(math.MaxInt64, 10)))
+	return begin, end, errors.Join(errBegin, errEnd)
 }
 
 // front is at most the first n characters (UtilAll.frontStringAtLeast).

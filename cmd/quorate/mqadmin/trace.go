@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"strings"
 
 	"github.com/quorate/quorate/admin"
@@ -14,10 +13,9 @@ import (
 const traceRow = "%-10s %-20s %-20s %-20s %-10s %-10s\n"
 
 func queryMsgTraceByID(ctx context.Context, c *call) error {
-	begin, errBegin := number[int64](c, "beginTimestamp", 0)
-	end, errEnd := number[int64](c, "endTimestamp", math.MaxInt64)
+	begin, end, errRange := c.queryRange()
 	limit, errMax := number[int32](c, "maxNum", 64)
-	if err := errors.Join(errBegin, errEnd, errMax); err != nil {
+	if err := errors.Join(errRange, errMax); err != nil {
 		return err
 	}
 	id := strings.TrimSpace(c.v.Get("msgId", ""))

@@ -23,7 +23,7 @@ const (
 	plausibleSince = 1_000_000_000_000
 	// clockSkew is how far a time may lie ahead before it earns a warning.
 	clockSkew = time.Minute
-	// yearsAheadMax bounds epoch milliseconds. A larger number is a mistyped date or has another unit.
+	// yearsAheadMax bounds a position in epoch milliseconds. A larger number is a mistyped date or has another unit.
 	yearsAheadMax = 100
 )
 
@@ -39,11 +39,15 @@ var (
 		time.DateTime, "2006-01-02 15:04", time.DateOnly, time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02#15:04:05",
 		"2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 Z07:00", "2006-01-02 15:04:05 Z0700", "2006-01-02 15:04:05Z0700", "2006-01-02T15:04:05Z0700",
 		"2006-01-02 15:04:05 -0700 MST", "2006-01-02 15:04Z07:00", "2006-01-02 15:04 Z0700", "20060102150405", "20060102T150405Z07:00",
+		"Mon Jan _2 15:04:05 GMT-07:00 2006",
 	}
 	// namedZoneLayouts have the abbreviation of a zone, as Java's Date prints it.
 	namedZoneLayouts = []string{time.UnixDate, "2006-01-02 15:04:05 MST", "2006-01-02 15:04 MST"}
 	// millisSuffix matches the milliseconds that RocketMQ appends to the seconds with a colon, or with no separator.
 	millisSuffix = regexp.MustCompile(`^(\d{14})(\d{3})$|^(.*\d:\d\d:\d\d):(\d+)$`)
+	// compactDate matches what is meant as yyyyMMddHHmmss, also with further digits.
+	compactDate = regexp.MustCompile(`^20\d{12,15}$`)
+	namedZone   = regexp.MustCompile(`:\d\d ([A-Z]{3,5})( \d{4})?$`)
 )
 
 // ParseDuration reads Go's durations, which may begin with a whole number of days, and those of configuration files, such as 5min.
@@ -77,11 +81,13 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 		return now.Add(d), nil
 	}
 	ms, err := strconv.ParseInt(text, 10, 64)
-	switch {
+	switch zone := namedZone.FindStringSubmatch(text); {
+	case zone != nil:
+		return time.Time{}, Usagef("invalid time %q: unless %s is the zone of this host, write its offset, as in 2026-01-02 15:04+08:00", text, zone[1])
 	case err != nil:
 		return time.Time{}, Usagef("invalid time %q: %w", text, errTime)
-	case ms > now.AddDate(yearsAheadMax, 0, 0).UnixMilli() && ms != math.MaxInt64: // Java's Long.MAX_VALUE means "no limit"
-		return time.Time{}, Usagef("invalid time %s: as epoch milliseconds it is over %d years ahead, and it is no valid yyyyMMddHHmmss", text, yearsAheadMax)
+	case compactDate.MatchString(text):
+		return time.Time{}, Usagef("invalid time %s: it is no valid yyyyMMddHHmmss, and as epoch milliseconds it is centuries ahead", text)
 	}
 	return time.UnixMilli(ms), nil
 }
@@ -134,7 +140,10 @@ func parsePosition(text string, now time.Time) (ms int64, warning string, err er
 	}
 	ms = at.UnixMilli()
 	written, err := strconv.ParseInt(text, 10, 64)
+	unlimited := ms == math.MaxInt64 || strings.Trim(text, "9") == "" // as scripts write "no end"
 	switch number := err == nil && written == ms; {
+	case number && !unlimited && ms > now.AddDate(yearsAheadMax, 0, 0).UnixMilli():
+		return 0, "", Usagef("invalid time %s: as epoch milliseconds it is over %d years ahead; use milliseconds, or end", text, yearsAheadMax)
 	case ms > now.Add(clockSkew).UnixMilli():
 		warning = fmt.Sprintf("%s is in the future (%s), after every message", text, at.Format(time.RFC3339))
 	case number && ms < 0:

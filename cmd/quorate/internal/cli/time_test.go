@@ -73,6 +73,24 @@ func TestPositions(t *testing.T) {
 	}
 }
 
+func TestATimeFarAheadMeansNoLimit(t *testing.T) {
+	for _, text := range []string{"9999999999999", "99999999999999", "9223372036854775807", "32503680000000"} {
+		at, err := parseTime(text, testNow)
+		require.NoError(t, err)
+		require.Equal(t, text, fmt.Sprint(at.UnixMilli()))
+		_, _, err = parsePosition(text, testNow)
+		require.Equal(t, text[0] == '9', err == nil, "a reset to %s would skip the backlog", text)
+	}
+}
+
+func TestJavaDatesNeedAnUnambiguousZone(t *testing.T) {
+	at, err := parseTime("Fri Jan 01 22:00:00 GMT+08:00 2027", testNow)
+	require.NoError(t, err)
+	require.Equal(t, "2027-01-01T14:00:00Z", at.UTC().Format(time.RFC3339))
+	_, err = parseTime("Fri Jan 01 22:00:00 PST 2027", testNow)
+	require.ErrorContains(t, err, "write its offset")
+}
+
 func TestEveryWayToWriteATimeMeansThatTime(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		days, seconds := rapid.IntRange(0, 10000).Draw(t, "days"), rapid.IntRange(0, 100000).Draw(t, "seconds")
