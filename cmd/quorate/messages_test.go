@@ -126,7 +126,7 @@ func TestSendsAndQuotasThatWouldSilentlyMissTheirPurpose(t *testing.T) {
 	s := newSession(t, quoratetest.Start(t, quoratetest.With(map[string]string{"enableLmq": "true", "enableMultiDispatch": "true"})))
 	s.OK("topic create jobs --type priority --queues 4")
 	s.OK("topic create chat --type lite")
-	s.Await(cli.ExitOK, "msg send jobs first", "the priority is 0")
+	s.Await(cli.ExitOK, "msg send jobs first", "so it gets 0")
 	require.Equal(t, "0 0 0 0", printed(t, s, "msg send jobs plain --count 4", "queue"))
 	s.Await(cli.ExitOK, "msg send chat hello", "no lite consumer receives")
 	s.Await(cli.ExitFailed, "quota set Topic:%LMQ%device-1 --send-rate 5", "cannot have a send limit")

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -119,34 +120,47 @@ func (s *messageSend) eachBody(in io.Reader, args []string, fn func([]byte) erro
 	return fn(body)
 }
 
-// lineReader returns a scanner for the line ends that the beginning of the input has: LF and CRLF, or else CR. It refuses UTF-16.
-func lineReader(in io.Reader) (*bufio.Scanner, error) {
-	buffered := bufio.NewReader(in)
-	if _, err := buffered.Peek(1); err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	head, err := buffered.Peek(buffered.Buffered()) // what has arrived, so that a slow pipe is not kept waiting
-	if _, encoding := textfile.Decode(head); encoding == textfile.UTF16 || bytes.Contains(head, []byte("\n\x00")) || bytes.Contains(head, []byte("\x00\n")) {
-		return nil, cli.Usagef("standard input is UTF-16; convert it to UTF-8")
-	}
-	lines := bufio.NewScanner(buffered)
-	if !bytes.Contains(head, []byte("\n")) && bytes.Contains(head, []byte("\r")) {
-		lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-			if i := bytes.IndexAny(data, "\r\n"); i >= 0 {
-				return i + 1, data[:i], nil
+// lineSplitter splits at LF and CRLF. Only an input without any LF is split at CR, so the result does not depend on how it arrives.
+func lineSplitter() bufio.SplitFunc {
+	separator := "" // known once the first line has ended
+	return func(data []byte, atEOF bool) (int, []byte, error) {
+		if separator == "" {
+			switch hasLF := bytes.Contains(data, []byte("\n")); {
+			case !hasLF && !atEOF:
+				return 0, nil, nil
+			case isUTF16(data, hasLF):
+				return 0, nil, cli.Usagef("standard input is UTF-16; convert it to UTF-8")
+			case hasLF:
+				separator = "\n"
+			default:
+				separator = "\r"
 			}
-			return bufio.ScanLines(data, atEOF)
-		})
+		}
+		if line, _, found := bytes.Cut(data, []byte(separator)); found {
+			return len(line) + 1, bytes.TrimSuffix(line, []byte("\r")), nil
+		}
+		return bufio.ScanLines(data, atEOF)
 	}
-	return lines, err
+}
+
+// isUTF16 judges the beginning of a text by its byte order mark or its line feeds, and one without line feeds by its zeros.
+func isUTF16(head []byte, hasLF bool) bool {
+	if !hasLF {
+		_, encoding := textfile.Decode(head)
+		return encoding == textfile.UTF16
+	}
+	for unit := range slices.Chunk(head, 2) {
+		if string(unit) == "\n\x00" || string(unit) == "\x00\n" {
+			return true
+		}
+	}
+	return bytes.HasPrefix(head, []byte("\xff\xfe")) || bytes.HasPrefix(head, []byte("\xfe\xff"))
 }
 
 // eachLine calls fn for each line that is not empty, without its line end. It stops at the first failure and names the line.
 func eachLine(in io.Reader, fn func([]byte) error) error {
-	lines, err := lineReader(in)
-	if err != nil {
-		return err
-	}
+	lines := bufio.NewScanner(in)
+	lines.Split(lineSplitter())
 	lines.Buffer(nil, lineBytesMax)
 	number := 1
 	for ; lines.Scan(); number++ {

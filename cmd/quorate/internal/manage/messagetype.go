@@ -89,7 +89,7 @@ func (s *messageSend) adaptToType(ctx context.Context, cmd *cobra.Command, c *cl
 	case resolved.MessageType == names.LiteMessageType && given[names.LiteTopicProperty] == "":
 		cli.Note(cmd, "warning: %s has the type lite, so no lite consumer receives a message without --lite NAME", topic)
 	case resolved.MessageType == names.PriorityMessageType && given[names.PriorityProperty] == "" && s.broker == "" && s.messageGroup == "":
-		cli.Note(cmd, "%s is a priority topic, and --priority is missing, so the priority is 0", topic)
+		cli.Note(cmd, "%s is a priority topic; this message has no priority, so it gets 0", topic)
 		given[names.PriorityProperty] = "0"
 	}
 }
