@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/inventory/stopped"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/operation"
@@ -38,6 +39,20 @@ func (c *Client) SetBrokerConfig(ctx context.Context, addr, key, value string) (
 	var answer protocol.UpdateBrokerConfigResponse
 	err = c.call(ctx, addr, &protocol.UpdateBrokerConfigRequest{}, []byte(key+"="+value+"\n"), &answer, nil)
 	return strings.FieldsFunc(answer.Advice, func(c rune) bool { return c == '\n' }), err
+}
+
+// CheckBrokerConfig fails if a broker would refuse these values in SetBrokerConfig, and changes nothing. Without values, it checks
+// only the caller's right to change the broker. A RocketMQ broker cannot check, and passes.
+func (c *Client) CheckBrokerConfig(ctx context.Context, addr string, values map[string]string) error {
+	body, err := fastjson.Marshal(protocol.ConfigChange{Values: values})
+	if err != nil {
+		return err
+	}
+	if err = c.call(ctx, addr, &protocol.CheckConfigRequest{Own: true}, body, nil, nil); Is(err, protocol.RequestCodeNotSupported) {
+		operation.Warnf(ctx, "the broker at %s cannot check the change beforehand", addr)
+		return nil
+	}
+	return err
 }
 
 // Cleaning is a job a broker runs on demand.

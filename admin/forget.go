@@ -124,13 +124,29 @@ func (s *ControllerSet) usable() error {
 }
 
 func (c *Client) forgetAt(ctx context.Context, set ControllerSet, brokerName string, ids []int64) error {
+	known, err := c.awaitStopped(ctx, set, brokerName, ids)
+	if err != nil || len(known) == 0 {
+		return err
+	}
+	// By id, because Controllers of earlier releases take a group with a pending election for alive.
+	return c.CleanBrokerData(ctx, set.Leader, set.clusterOf(brokerName), brokerName, strings.Join(known, ";"), false)
+}
+
+// CheckForget waits and fails as ForgetBrokers does while one of the plan's brokers runs. It changes nothing.
+func (c *Client) CheckForget(ctx context.Context, brokerName string, plan ForgetPlan) error {
+	_, err := c.awaitStopped(ctx, c.Controllers(ctx, plan.Controllers, brokerName), brokerName, plan.IDs)
+	return err
+}
+
+// awaitStopped returns those of the ids that the Controllers know, once they count none of them as running.
+func (c *Client) awaitStopped(ctx context.Context, set ControllerSet, brokerName string, ids []int64) ([]string, error) {
 	if err := set.usable(); err != nil {
-		return fmt.Errorf("nothing was changed: %w", err)
+		return nil, fmt.Errorf("nothing was changed: %w", err)
 	}
 	for deadline := time.Now().Add(forgetWait); ; {
 		info, err := c.SyncStateSets(ctx, set.Leader, []string{brokerName})
 		if err != nil {
-			return err
+			return nil, err
 		}
 		g := info.ReplicasInfoTable[brokerName]
 		var known, alive []string
@@ -144,15 +160,13 @@ func (c *Client) forgetAt(ctx context.Context, set ControllerSet, brokerName str
 			}
 		}
 		switch {
-		case len(known) == 0:
-			return nil
-		case len(alive) == 0: // by id, because Controllers of earlier releases take a group with a pending election for alive
-			return c.CleanBrokerData(ctx, set.Leader, set.clusterOf(brokerName), brokerName, strings.Join(known, ";"), false)
+		case len(alive) == 0:
+			return known, nil
 		case time.Now().After(deadline):
-			return fmt.Errorf("nothing was changed: the Controllers still count %s of %s as running; once the broker has exited, "+
+			return nil, fmt.Errorf("nothing was changed: the Controllers still count %s of %s as running; once the broker has exited, "+
 				"wait for controllerHeartBeatTimeoutMills and repeat the command", strings.Join(alive, ", "), brokerName)
 		case !lifecycle.Sleep(ctx, pollInterval):
-			return context.Cause(ctx)
+			return nil, context.Cause(ctx)
 		}
 	}
 }

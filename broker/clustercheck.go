@@ -32,6 +32,14 @@ func (b *Broker) checkConfig(ctx context.Context, c remoting.Call[protocol.Check
 	if err := c.JSON("change of the cluster settings", protocol.InvalidParameter, &change); err != nil {
 		return nil, err
 	}
+	if c.Header.Own {
+		var text []byte
+		for key, value := range change.Values {
+			text = fmt.Appendf(text, "%s=%s\n", key, value)
+		}
+		_, err := b.settings.update(text, true)
+		return &remoting.Reply{}, err
+	}
 	check, err := b.checkChange(ctx, change, c.Conn.Member() || b.cfg.Auth.Enabled())
 	if err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%s", oneLine(err))

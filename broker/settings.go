@@ -99,7 +99,10 @@ func (s *settings) Version() protocol.DataVersion {
 // Update takes all keys of a properties text or none of them. Only namesrvAddr and the keys of Reloadable may change; any other is refused by
 // name, so that nobody believes in a change that did not happen. What a start would refuse of the whole is refused; what it
 // would warn of is logged and returned, where the change is about replication.
-func (s *settings) Update(text []byte) (warnings []string, err error) {
+func (s *settings) Update(text []byte) (warnings []string, err error) { return s.update(text, false) }
+
+// update is Update, which with onlyCheck ends before its first change.
+func (s *settings) update(text []byte, onlyCheck bool) (warnings []string, err error) {
 	values, err := conf.Parse("request", text)
 	if err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
@@ -136,6 +139,9 @@ func (s *settings) Update(text []byte) (warnings []string, err error) {
 	}
 	if err := next.validateRest(); err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
+	}
+	if onlyCheck {
+		return warnings, nil
 	}
 	if s.b.save != nil {
 		if err := s.b.save(values.Texts()); err != nil {

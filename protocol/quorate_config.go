@@ -6,6 +6,8 @@ type CheckConfigRequest struct {
 	Refresh bool `ext:"refresh"`
 	// Forget has the source of a cut-over delete the settings at its NameServers. Other brokers ignore it.
 	Forget bool `ext:"forget"`
+	// Own asks instead whether the broker would accept the values in an UpdateBrokerConfigRequest.
+	Own bool `ext:"own"`
 }
 
 // Code returns 29065.

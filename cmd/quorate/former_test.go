@@ -110,3 +110,21 @@ func TestDangerousCommandsAskUnlessCalledByTheirFormerName(t *testing.T) {
 		})
 	}
 }
+
+func TestADryRunFailsWhereTheCommandWould(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		s := &scene{Cluster: rig}
+		s.startWithMessage()
+		addr := s.h.Addr(0)
+		s.h.Stop(0)
+		for _, line := range []string{
+			"cluster broker config set g nosuchKey=1", "cluster broker config set g listenPort=1", "cluster broker config set g fileReservedTime=abc",
+			"cluster broker config set " + addr + " fileReservedTime=100", "cluster broker clean " + addr + " log", "cluster forget g",
+		} {
+			for _, flag := range []string{" --dry-run", " --yes"} {
+				code, output := s.unconfirmed(line + flag)
+				require.Equal(t, cli.ExitFailed, code, "%s%s: %s", line, flag, output)
+			}
+		}
+	})
+}

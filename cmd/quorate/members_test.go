@@ -35,6 +35,8 @@ func TestDeletionChecksRightsFirst(t *testing.T) {
 	require.Contains(t, c.Failure("cluster replace a b")["error"], "nothing was changed")
 	c.OK("topic delete orders --yes --cluster-key-file", key)
 	require.Contains(t, c.OK("node forget g --id 7 --cluster-key-file", key), "nothing to forget")
+	require.Contains(t, c.Failure("cluster kv delete n k --dry-run")["error"], "nothing was changed")
+	require.Contains(t, c.Failure("cluster forget g --id 1 --dry-run --cluster-key-file " + key)["error"], "as running")
 	for _, words := range []string{"cluster replace a a", "cluster replace a:9876 b", "cluster replace a b;c"} {
 		code, _, _ := c.Run(words)
 		require.Equal(t, cli.ExitUsage, code, words)

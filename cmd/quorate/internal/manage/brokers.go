@@ -69,6 +69,14 @@ func eachMember(ctx context.Context, cmd *cobra.Command, a *admin.Client, broker
 	return g.Each(func(m *admin.Member) error { return fn(m.Addr) })
 }
 
+// checkDryRun fails in a dry run if a member is down, denies the caller a change, or would refuse the values.
+func checkDryRun(ctx context.Context, cmd *cobra.Command, a *admin.Client, broker string, values map[string]string) error {
+	if !cli.DryRun(cmd) {
+		return nil
+	}
+	return eachMember(ctx, cmd, a, broker, func(addr string) error { return a.CheckBrokerConfig(ctx, addr, values) })
+}
+
 // registered returns the addresses that a name or address stands for, by id. An address counts as a master.
 func registered(ctx context.Context, a *admin.Client, broker string) (map[int64]string, error) {
 	if isAddress(broker) {

@@ -184,7 +184,7 @@ func newControllersChange(action, use, short string, n int) *cobra.Command {
 				}
 				addr := cmp.Or(set.Leader, first)
 				if action == "remove" {
-					if err := cli.Approve(cmd, "remove Controller "+words[0]+", which can return only with an empty store"); err != nil {
+					if err := approveRemoval(ctx, cmd, a, addr, words[0]); err != nil {
 						return err
 					}
 				}
@@ -198,6 +198,43 @@ func newControllersChange(action, use, short string, n int) *cobra.Command {
 			})
 		},
 	}
+}
+
+// approveRemoval asks before a Controller is removed. A dry run predicts the leader's refusals from its state.
+func approveRemoval(ctx context.Context, cmd *cobra.Command, a *admin.Client, leader, id string) error {
+	if cli.DryRun(cmd) {
+		s, err := a.ControllerState(ctx, leader)
+		if err != nil {
+			return noController(err)
+		}
+		if err := checkRemoval(s, id); err != nil {
+			return err
+		}
+	}
+	return cli.Approve(cmd, "remove Controller "+id+", which can return only with an empty store")
+}
+
+func checkRemoval(s protocol.ControllerState, id string) error {
+	member, voters, able := false, 0, 0
+	for _, m := range s.Committed {
+		if member = member || m.ID == id; m.ID == id || !m.Voter {
+			continue
+		}
+		if voters++; slices.Contains(s.Reachable, m.ID) && !slices.Contains(s.Lagging, m.ID) {
+			able++
+		}
+	}
+	switch {
+	case s.Leader == "":
+		return errors.New("the Controllers have no leader; start a majority of them")
+	case s.Leader == id:
+		return errors.New("the leader cannot be removed; restart it, so that another Controller leads")
+	case !member:
+		return fmt.Errorf("node %q is not a member; see quorate cluster controllers status", id)
+	case able <= voters/2:
+		return fmt.Errorf("%d voters would remain, of which only %d are reachable and have their state", voters, able)
+	}
+	return nil
 }
 
 // sayAdded tells a Controller that is there from one that is expected.

@@ -26,3 +26,14 @@ func TestARefusalOfAControllerNamesNoNameServer(t *testing.T) {
 	refused := noController(&protocol.Error{Code: protocol.InvalidParameter, Remark: "node n9 is not a member"})
 	require.Equal(t, refused, cli.Explain(refused, cli.Target{}))
 }
+
+func TestTheDryRunOfARemovalPredictsTheRefusals(t *testing.T) {
+	s := protocol.ControllerState{Leader: "n0", Reachable: []string{"n0", "n1"}}
+	for _, id := range []string{"n0", "n1", "n2"} {
+		s.Committed = append(s.Committed, protocol.ControllerMember{ID: id, Voter: true})
+	}
+	require.NoError(t, checkRemoval(s, "n2"))
+	for id, refusal := range map[string]string{"n0": "the leader cannot", "n1": "only 1 are reachable", "n9": "not a member"} {
+		require.ErrorContains(t, checkRemoval(s, id), refusal)
+	}
+}

@@ -92,6 +92,11 @@ func forgetEnrolled(ctx context.Context, cmd *cobra.Command, a *admin.Client, co
 	if !plan.Retired && slices.ContainsFunc(plan.IDs, func(id int64) bool { return slices.Contains(plan.InSync, id) }) {
 		warning += fmt.Sprintf("; the SyncStateSet is %v, and acknowledged messages that only forgotten members have can be lost", plan.InSync)
 	}
+	if cli.DryRun(cmd) {
+		if err := a.CheckForget(ctx, name, plan); err != nil {
+			return err
+		}
+	}
 	if err := cli.Approve(cmd, "forget broker"+brokers, warning); err != nil {
 		return err
 	}

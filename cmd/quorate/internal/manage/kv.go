@@ -63,6 +63,11 @@ func newKVDelete() *cobra.Command {
 		Example: "  quorate cluster kv delete ORDER_TOPIC_CONFIG orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
+				if cli.DryRun(cmd) {
+					if err := a.CheckRights(ctx, admin.RoleNameServer); err != nil {
+						return err
+					}
+				}
 				if err := cli.Approve(cmd, fmt.Sprintf("delete key %q of namespace %q", args[1], args[0])); err != nil {
 					return err
 				}

@@ -133,7 +133,7 @@ func newNodeClean() *cobra.Command {
 				return cli.Usagef("unknown cleanup type %q: use queues, topics or log", args[1])
 			}
 			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
-				if _, err := registered(ctx, a, args[0]); err != nil && cli.DryRun(cmd) {
+				if err := checkDryRun(ctx, cmd, a, args[0], nil); err != nil {
 					return err
 				}
 				if err := cli.Approve(cmd, "delete the "+files[what]+" of "+args[0]); err != nil {

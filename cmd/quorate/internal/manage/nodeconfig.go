@@ -130,6 +130,9 @@ func newNodeConfigSet() *cobra.Command {
 				if len(addrs) > 1 && admin.IsMemberKey(strings.TrimSpace(key)) {
 					return fmt.Errorf("%s differs between the brokers of %s; give the address of one broker", key, args[0])
 				}
+				if err := checkDryRun(ctx, cmd, a, args[0], map[string]string{key: value}); err != nil {
+					return err
+				}
 				if err := approveSetting(ctx, cmd, a, addrs, strings.TrimSpace(key), strings.TrimSpace(value)); err != nil {
 					return err
 				}
