@@ -30,7 +30,7 @@ var superuserOnly = []protocol.RequestCode{
 	protocol.CodeQuorateChangeMirror, protocol.CodeQuorateMirrorEnds, protocol.CodeQuorateMirrorAppend, protocol.CodeQuorateMirrorRound,
 	protocol.CodeQuorateSyncTier, protocol.CodeQuorateReadLog, protocol.CodeQuorateAcceptLoss, protocol.CodeQuorateForgetMember,
 	protocol.CodeQuorateBackupNow, protocol.CodeQuorateAcceptArchiveLoss,
-	protocol.CodeQuorateSetAddresses,
+	protocol.CodeQuorateSetAddresses, protocol.CodeQuorateGetDiagnostics,
 }
 
 func brokerRoutes(t *testing.T) []remoting.Route {
