@@ -176,6 +176,12 @@ func (g *ReplicaGroup) permissionWarnings() []Problem {
 	if permission, err := strconv.ParseInt(g.Members[0].Config["brokerPermission"], 10, 32); err != nil || int32(permission)&protocol.PermWrite == 0 {
 		return nil
 	}
+	if g.Members[0].Runtime["scalingMode"] == protocol.ScalingDrained && g.Members[0].Runtime["unfinishedOperations"] != "" {
+		return []Problem{{
+			g.Name, "producers do not send to this replica group, as at the start of a retirement",
+			"finish or undo the command that quorate cluster operation ls lists", false,
+		}}
+	}
 	return []Problem{{
 		g.Name, "write permission is revoked on the NameServer (wipeWritePerm or cluster stop-writes), so producers do not send to this replica group",
 		"quorate cluster stop-writes --undo " + g.Name, false,

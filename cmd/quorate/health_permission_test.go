@@ -19,6 +19,7 @@ func TestHealthReportsARevokedWritePermission(t *testing.T) {
 	require.NotContains(t, run("cluster", "health"), remedy)
 	require.Contains(t, run("admin", "wipeWritePerm", "-b", "broker-a"), "OK")
 	require.Contains(t, run("cluster", "health"), remedy)
+	require.Contains(t, run("cluster", "health"), "the check failed")
 	require.Contains(t, run("doctor"), remedy)
 	require.Contains(t, run("node", "drain", "--undo", "broker-a"), "changed")
 	require.NotContains(t, run("cluster", "health"), remedy)

@@ -48,6 +48,9 @@ func printHealth(cmd *cobra.Command, report admin.HealthReport) error {
 	}
 	switch {
 	case len(report.Problems) > 0:
+		if !cli.WantsJSON(cmd) { // a row with the severity warning may or may not fail the check
+			cli.Note(cmd, "the check failed because of the first %d row(s)", len(report.Problems))
+		}
 		return cli.ErrReported
 	case cli.WantsJSON(cmd):
 		return nil
