@@ -55,7 +55,8 @@ func (s *planner) depart(g *scaleGroup, heirs scaleView) error {
 		s.step(g).change.Mode, when = new(protocol.ScalingDrained), fmt.Sprintf(" in %s, when clients have the new route", s.departs.grace.Round(time.Second))
 	}
 	s.forgetRetired(g.name)
-	s.Warnings = slices.Insert(s.Warnings, 0, fmt.Sprintf("replica group %s will refuse sends%s, and leave the cluster once its messages are consumed", g.name, when))
+	s.Warnings = slices.Insert(s.Warnings, 0, fmt.Sprintf("replica group %s will refuse sends%s, and leave the cluster once its messages are consumed; "+
+		"they can then not be searched or read again", g.name, when))
 	for _, topic := range slices.Sorted(maps.Keys(g.mappings)) {
 		m, err := static.Parse(g.mappings[topic])
 		if err != nil {
