@@ -319,7 +319,8 @@ func (c *copier) report(ctx context.Context, r protocol.MirrorRound, diverged, p
 		if !slices.Contains(c.problems, p) {
 			c.logger.Warn("the mirror is incomplete", "problem", p)
 		}
-		r.Problems = append(r.Problems, strings.ToValidUTF8(p[:min(len(p), mirrored.ProblemBytesMax)], ""))
+		line := strings.ReplaceAll(p, "\n", "; ") // of joined errors
+		r.Problems = append(r.Problems, strings.ToValidUTF8(line[:min(len(line), mirrored.ProblemBytesMax)], ""))
 	}
 	c.problems, r.Term = problems, c.term
 	if !mirrored.NamesFit(diverged) { // every queue is then suspect

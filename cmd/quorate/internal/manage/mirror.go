@@ -263,7 +263,8 @@ func newMirrorPromote() *cobra.Command {
 						noteMirrorProblems(cmd, s, true)
 					}
 					if slices.ContainsFunc(promoted, func(s mirror.GroupStatus) bool { return !s.Scope.Inflight }) {
-						cli.Note(cmd, "unacknowledged POP messages are delivered again only if they were received within --rewind (%s) of that time", rewind)
+						cli.Note(cmd, "unacknowledged POP messages are delivered again only if they were received within --rewind (%s) of that time, "+
+							"and after the mirror's first round", rewind)
 					}
 					source := remoting.NewClient(connection, cli.ClientLogger(cmd))
 					mirror.NotifySources(ctx, source, promoted)
