@@ -57,7 +57,7 @@ func (s *Server) guardSuperuser(ctx context.Context, conn *remoting.Conn, cmd *p
 		return denial, err
 	}
 	if _, bearer := cmd.Ext.Lookup(protocol.FieldGRPCDateTime); bearer || id.Authentication && !id.Super {
-		return remoting.Denied(protocol.DeniedAuthorization, "only a superuser may "+action+" of a proxy"), nil
+		return remoting.Denied(protocol.DeniedAuthorization, "only a superuser may %s of a proxy", action), nil
 	}
 	return nil, nil //nolint:nilnil // admitted
 }

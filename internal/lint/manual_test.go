@@ -45,6 +45,7 @@ func TestEveryRunbookIsExecuted(t *testing.T) {
 			tests.WriteString(text)
 		}
 	}
+	named := func(text string) bool { return strings.Contains(tests.String(), text) } // require.Contains would print all tests
 	_, index, _ := strings.Cut(files["docs/README.md"], "## Runbooks\n")
 	_, index, _ = strings.Cut(index, "|---|")
 	index, _, _ = strings.Cut(index, "\n## ")
@@ -58,10 +59,10 @@ func TestEveryRunbookIsExecuted(t *testing.T) {
 				continue
 			}
 			executed++
-			require.True(t, strings.Contains(tests.String(), `"`+heading+`"`), "no test in test/deploy follows %q of %s", heading, page[1])
+			require.True(t, named(`"`+heading+`"`), "no test in test/deploy follows %q of %s", heading, page[1])
 		}
 		require.NotZero(t, executed, "%s has no steps", page[1])
-		require.True(t, strings.Contains(tests.String(), path.Base(page[1])+`"`), "no test in test/deploy reads %s", page[1])
+		require.True(t, named(path.Base(page[1])+`"`), "no test in test/deploy reads %s", page[1])
 	}
 }
 

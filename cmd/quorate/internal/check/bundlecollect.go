@@ -100,7 +100,7 @@ func (b *bundle) collectServer(ctx context.Context, c cli.Cluster, s admin.Serve
 	dir := unsafeInPath.ReplaceAllString(strings.Join([]string{string(s.Role), s.Name, s.Addr}, " "), "_") + "/"
 	if s.Err != nil {
 		b.add(dir, nil, s.Err)
-		return nil
+		return nil //nolint:nilerr // recorded as missing, and no denial
 	}
 	stacks, err := fetchDiagnostics(ctx, c, s.Addr, diagnostics.Goroutines, 0)
 	switch {

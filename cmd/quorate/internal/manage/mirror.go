@@ -226,6 +226,15 @@ func noteMirrorProblems(cmd *cobra.Command, s mirror.GroupStatus, omissions bool
 	}
 }
 
+func requireMirrors(groups []mirror.GroupStatus) (err error) {
+	for _, s := range groups {
+		if s.State == protocol.MirrorNone {
+			err = errors.Join(err, fmt.Errorf("%s is not a mirror, so there is nothing to promote; name the standby site with --to", s.BrokerName))
+		}
+	}
+	return err
+}
+
 func newMirrorPromote() *cobra.Command {
 	var rewind time.Duration
 	cmd := &cobra.Command{
@@ -245,12 +254,7 @@ func newMirrorPromote() *cobra.Command {
 			}
 			return withMirrorTarget(cmd, func(ctx context.Context, to mirror.Cluster, broker string) error {
 				groups, err := mirror.Status(ctx, to, broker)
-				for _, s := range groups {
-					if s.State == protocol.MirrorNone {
-						err = errors.Join(err, fmt.Errorf("%s is not a mirror, so there is nothing to promote; name the standby site with --to", s.BrokerName))
-					}
-				}
-				if err != nil && cli.DryRun(cmd) { // otherwise the promotion reports the other groups
+				if err = errors.Join(err, requireMirrors(groups)); err != nil && cli.DryRun(cmd) { // otherwise the promotion reports the other groups
 					return err
 				}
 				if err := cli.Approve(cmd, "make the target accept sends without its source, which cannot be undone", promotionWarnings(groups)...); err != nil {
