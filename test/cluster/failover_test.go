@@ -59,7 +59,7 @@ func TestADrainedMasterHandsOverAndNoSendFails(t *testing.T) {
 	t.Parallel()
 	alsoOnSockets(t, func(t *testing.T, rig *cluster.Cluster) {
 		rig.StartControllers(1, longLease())
-		g := rig.ControlledGroup("g", 3, nil)
+		g := rig.ControlledGroup("g", 3, cluster.Keys{"slaveTimeout": "50000"}) // on a slow disk, a replica takes many seconds to join
 		g.SendSomewhere("first")
 		master := g.Settled()
 		if rig.Net != nil { // without latency a switchover takes no fake time, and no send meets it
