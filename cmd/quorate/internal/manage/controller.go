@@ -215,12 +215,13 @@ func approveRemoval(ctx context.Context, cmd *cobra.Command, a *admin.Client, le
 }
 
 func checkRemoval(s protocol.ControllerState, id string) error {
-	member, voters, able := false, 0, 0
+	voters, able := 0, 0
 	for _, m := range s.Committed {
-		if member = member || m.ID == id; m.ID == id || !m.Voter {
+		if m.ID == id || !m.Voter {
 			continue
 		}
-		if voters++; slices.Contains(s.Reachable, m.ID) && !slices.Contains(s.Lagging, m.ID) {
+		voters++
+		if slices.Contains(s.Reachable, m.ID) && !slices.Contains(s.Lagging, m.ID) {
 			able++
 		}
 	}
@@ -229,7 +230,7 @@ func checkRemoval(s protocol.ControllerState, id string) error {
 		return errors.New("the Controllers have no leader; start a majority of them")
 	case s.Leader == id:
 		return errors.New("the leader cannot be removed; restart it, so that another Controller leads")
-	case !member:
+	case !slices.ContainsFunc(s.Committed, func(m protocol.ControllerMember) bool { return m.ID == id }):
 		return fmt.Errorf("node %q is not a member; see quorate cluster controllers status", id)
 	case able <= voters/2:
 		return fmt.Errorf("%d voters would remain, of which only %d are reachable and have their state", voters, able)

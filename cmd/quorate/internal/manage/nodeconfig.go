@@ -157,9 +157,7 @@ func approveSetting(ctx context.Context, cmd *cobra.Command, a *admin.Client, ad
 	risks := map[string]bool{}
 	for _, addr := range addrs {
 		config, err := brokerConfig(ctx, a, addr)
-		if err != nil {
-			cli.Warn(cmd, "cannot read the present value at "+addr, err)
-		}
+		cli.Warn(cmd, "cannot read the present value at "+addr, err)
 		if risk := clustersettings.RiskOfText(key, config[key], value); risk != "" {
 			risks[risk] = true
 		}
