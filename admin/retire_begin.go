@@ -56,7 +56,7 @@ func (s *planner) depart(g *scaleGroup, heirs scaleView) error {
 	}
 	s.forgetRetired(g.name)
 	s.Warnings = slices.Insert(s.Warnings, 0, fmt.Sprintf("replica group %s will refuse sends%s, and leave the cluster once its messages are consumed; "+
-		"they can then not be searched or read again", g.name, when))
+		"after that, its messages cannot be searched or read", g.name, when))
 	for _, topic := range slices.Sorted(maps.Keys(g.mappings)) {
 		m, err := static.Parse(g.mappings[topic])
 		if err != nil {

@@ -102,7 +102,7 @@ func explainTypes(err error, content []byte) error {
 		return err
 	}
 	return fmt.Errorf("line %d, %.80q, has the wrong form: contexts is a list of entries, nameServers and proxies are lists such as "+
-		"[mq1:9876, mq2:9876], and every other field is one text", number, strings.TrimSpace(lines[number-1]))
+		"[mq1:9876, mq2:9876], and every other field has a single value", number, strings.TrimSpace(lines[number-1]))
 }
 
 // Update applies change to the saved contexts and replaces the file atomically. Concurrent updates wait for each other.

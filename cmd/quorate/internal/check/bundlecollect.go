@@ -160,7 +160,7 @@ func fetchDiagnostics(ctx context.Context, c cli.Cluster, addr, kind string, pro
 	}
 	content, err := io.ReadAll(io.LimitReader(compressed, bundlePartBytesMax+1))
 	if len(content) > bundlePartBytesMax {
-		return nil, fmt.Errorf("it is larger than %s", cli.Size(bundlePartBytesMax))
+		return nil, fmt.Errorf("the response is larger than %s", cli.Size(bundlePartBytesMax))
 	}
 	return content, err
 }

@@ -87,7 +87,7 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 	case err != nil:
 		return time.Time{}, Usagef("invalid time %q: %w", text, errTime)
 	case compactDate.MatchString(text):
-		return time.Time{}, Usagef("invalid time %s: it is no valid yyyyMMddHHmmss, and as epoch milliseconds it is centuries ahead", text)
+		return time.Time{}, Usagef("invalid time %s: the number is not a valid date (yyyyMMddHHmmss), and is too large for epoch milliseconds", text)
 	}
 	return time.UnixMilli(ms), nil
 }

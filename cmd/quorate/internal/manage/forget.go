@@ -79,7 +79,7 @@ func forgetEnrolled(ctx context.Context, cmd *cobra.Command, a *admin.Client, co
 	result := cli.Fields{"broker": name, "forgotten": plan.IDs}
 	if len(plan.IDs) == 0 {
 		cli.Note(cmd, "warning: the Controllers know no such broker; see quorate cluster controllers status")
-		if err := cli.ApproveIf(cmd, false, "remove what the NameServers still record of it"); err != nil {
+		if err := cli.ApproveIf(cmd, false, "remove any remaining record of "+name+" from the NameServers"); err != nil {
 			return err
 		}
 		if err := a.ForgetBrokers(ctx, controllers, name, ids...); err != nil { // finishes an interrupted call
