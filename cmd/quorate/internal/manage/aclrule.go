@@ -103,6 +103,8 @@ func noteUnknownTopics(cmd *cobra.Command, resources []string) error {
 			}
 			if _, err := a.Route(ctx, name); admin.Is(err, protocol.TopicNotExist) {
 				cli.Note(cmd, "warning: topic %s does not exist yet; if the name is misspelt, remove the rule with quorate acl rule delete", name)
+			} else if err != nil {
+				return err
 			}
 		}
 		return nil
