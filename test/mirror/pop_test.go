@@ -69,6 +69,26 @@ func TestPromotionRewindsToBeforeAFirstOffset(t *testing.T) {
 	})
 }
 
+func TestPromotionRewindsToBeforeTheFirstRound(t *testing.T) {
+	for rewind, want := range map[time.Duration]int64{0: 2, time.Minute: 0} {
+		t.Run(rewind.String(), func(t *testing.T) {
+			onMirror(t, setup{}, func(t *testing.T, r *rig) {
+				r.sendMany("m", 2)
+				r.to.createTopic("T", 2)
+				r.OK(r.to.Ask(0, &protocol.ChangeMirrorRequest{Action: protocol.MirrorBegin}, nil))
+				synctest.Wait() // for the dispatch
+				pulled := r.Invoke(r.from.master(), &protocol.PullMessageRequest{
+					ConsumerGroup: "g", Topic: "T", MaxMsgNums: 2, SysFlag: 4, Subscription: "*",
+				}, nil)
+				r.OK(r.to.Ask(0, &protocol.MirrorAppendRequest{Topic: "T", To: 2}, pulled.Body))
+				r.storeRound(protocol.MirrorOffset{Group: "g", Topic: "T", Offset: 2})
+				r.promote(rewind)
+				require.Equal(t, want, r.to.committed("g"))
+			})
+		})
+	}
+}
+
 func TestCutoverFailsWhileUnlistedMessagesAreInFlight(t *testing.T) {
 	onCopy(t, func(t *testing.T, r *rig) {
 		r.send("in flight")

@@ -246,8 +246,8 @@ func (t *term) round(ctx context.Context, c remoting.Call[protocol.MirrorRoundRe
 func (t *term) storeOffsets(s state, offsets []protocol.MirrorOffset) error {
 	for i, o := range offsets {
 		offsets[i].Offset = min(o.Offset, t.Store.NextOffset(consumequeue.Key{Topic: o.Topic, ID: o.QueueID}))
-		// A group's first offset may have passed POP messages in flight, unless the source lists those. The first copy has only old groups.
-		if o.Offset = t.Offsets.Query(o.Group, o.Topic, o.QueueID); o.Offset < 0 && s.RoundTime > 0 && !s.Scope.Inflight {
+		// A group's first offset may have passed POP messages in flight, unless the source lists those.
+		if o.Offset = t.Offsets.Query(o.Group, o.Topic, o.QueueID); o.Offset < 0 && !s.Scope.Inflight {
 			o.Offset, _ = t.Store.QueueBounds(o.Topic, o.QueueID)
 		}
 		if o.Offset >= 0 && o.Offset != offsets[i].Offset {

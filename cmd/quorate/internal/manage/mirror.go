@@ -241,7 +241,8 @@ func newMirrorPromote() *cobra.Command {
 		Use: "failover --to TARGET", Short: "Promote the target after the loss of the source; cannot be undone", Args: cobra.NoArgs,
 		Long: "Make the target accept sends without its source. This cannot be undone. What the source stored after the last round may be missing.\n\n" +
 			"Consumer offsets go back by --rewind, and POP messages in flight are delivered again. If the source is RocketMQ, those in flight\n" +
-			"for longer are skipped. The command promotes every replica group that it reaches, and fails if one is left.\n" +
+			"for longer are skipped, and a consumer group whose offsets were first copied within --rewind returns to the start of its queues.\n\n" +
+			"The command promotes every replica group that it reaches, and fails if one is left.\n" +
 			"During an unfinished cut-over, it then notifies the source, if that runs.",
 		Example: "  quorate mirror failover --to 10.1.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -267,8 +268,8 @@ func newMirrorPromote() *cobra.Command {
 						noteMirrorProblems(cmd, s, true)
 					}
 					if slices.ContainsFunc(promoted, func(s mirror.GroupStatus) bool { return !s.Scope.Inflight }) {
-						cli.Note(cmd, "unacknowledged POP messages are delivered again only if they were received within --rewind (%s) of that time, "+
-							"and after the mirror's first round", rewind)
+						cli.Note(cmd, "unacknowledged POP messages are delivered again only if they were received within --rewind (%s) of that time; "+
+							"a consumer group whose offsets were first copied in that period returns to the start of its queues", rewind)
 					}
 					source := remoting.NewClient(connection, cli.ClientLogger(cmd))
 					mirror.NotifySources(ctx, source, promoted)
