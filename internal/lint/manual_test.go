@@ -55,7 +55,7 @@ func TestEveryRunbookIsExecuted(t *testing.T) {
 		executed := 0
 		for section := range strings.SplitSeq("\n#"+files["docs/"+page[1]], "\n## ") {
 			heading, _, _ := strings.Cut(section, "\n")
-			if !strings.Contains(section, "   ```sh\n") || heading == "Restore records by hand" { // that one needs a copy with known offsets
+			if !strings.Contains(section, "   ```sh\n") {
 				continue
 			}
 			executed++

@@ -61,4 +61,5 @@ func TestSecuredRestore(t *testing.T) {
 	requireAll("before-the-deletion", "before-the-loss", "after-the-restore")
 	admin.sh(shellBlocks(t, page, "Run a restore drill")[0])
 	require.Contains(t, admin.sh("quorate acl user ls"), "billing")
+	runbooks{s, admin}.restoreRecordsByHand()
 }

@@ -3,6 +3,7 @@
 package deploy
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -52,7 +53,7 @@ func TestRunbooks(t *testing.T) {
 	require.Contains(t, r.run("troubleshooting.md", "Write a bug report"), "with 12 server(s)")
 	r.loseControllers()
 	r.loseDisks()
-	r.damageEveryCopy()
+	r.acceptLoss()
 }
 
 func (r runbooks) findAndSkipMessages() {
@@ -114,16 +115,32 @@ func (r runbooks) loseDisks() {
 	r.requireStored("poison", "after-the-recovery", "after-the-disks")
 }
 
-func (r runbooks) damageEveryCopy() {
+// damageEveryCopy sends two messages to queue 5, runs stored, and then damages the first on every host.
+func (r runbooks) damageEveryCopy(stored string) {
 	r.admin.sh("quorate msg send orders doomed-body -b broker-a -q 5; quorate msg send orders survivor -b broker-a -q 5")
 	r.admin.sh("head -c 1000000 /dev/zero | tr '\\0' x | quorate msg send padding - --count 20") // the newest 16 MiB are read from memory
-	r.admin.until("quorate cluster verify")
+	r.admin.until(stored)
 	for _, h := range r.named("every host") {
 		h.sh(`log=/var/lib/quorate/store/commitlog/00000000000000000000
 			printf X | dd of=$log bs=1 conv=notrunc,fsync seek=$(head -c 1000000 $log | grep -abo doomed-body | cut -d: -f1)`)
 	}
 	r.admin.until("! quorate msg tail orders -b broker-a -q 5 --offset 0 --count 1 && quorate cluster health | grep 'good copy'")
+}
+
+func (r runbooks) acceptLoss() {
+	r.damageEveryCopy("quorate cluster verify")
 	require.Contains(r.t, r.run("repair.md", "Accept a loss"), "topic orders, queue 5")
 	r.requireStored("survivor")
 	r.admin.until("quorate cluster health")
+}
+
+// restoreRecordsByHand needs a backup.
+func (r runbooks) restoreRecordsByHand() {
+	r.damageEveryCopy("quorate cluster verify && quorate backup now")
+	listed := r.admin.sh("quorate cluster accept-loss broker-a --dry-run")
+	damaged := regexp.MustCompile(`offsets (\d+) to (\d+)`).FindStringSubmatch(listed)
+	require.NotNil(r.t, damaged, listed)
+	r.run("repair.md", "Restore records by hand", "12276", damaged[1], "15345", damaged[2])
+	r.requireStored("doomed-body", "survivor")
+	r.admin.until("quorate cluster health && quorate cluster verify")
 }
