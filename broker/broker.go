@@ -132,6 +132,7 @@ type Broker struct {
 	metadata     *metasync.Syncer
 	pipeline     *write.Pipeline
 	deleting     *deletion.Log
+	shared       sharedRetries
 	delays       *delay.Schedule
 	timers       *timer.Timers
 	transactions *transaction.Transactions

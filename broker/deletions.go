@@ -169,6 +169,9 @@ func (b deletions) forwardAtReplica(routes []remoting.Route) []remoting.Route {
 
 // DeleteTopic implements topic.DeletionLog.
 func (b deletions) DeleteTopic(ctx context.Context, name string) error {
+	if err := b.shared.checkDeletion(name); err != nil {
+		return err
+	}
 	if err := b.light.FlushCommits(); err != nil && b.store.DiskFull() == nil {
 		return err
 	}
@@ -195,6 +198,7 @@ func (b deletions) DeleteTopic(ctx context.Context, name string) error {
 
 // DeleteGroup implements group.DeletionLog.
 func (b deletions) DeleteGroup(ctx context.Context, name string, offsets bool) error {
+	b.shared.groupDeleted(name, b.offsets.Groups(topic.RetryPrefix+name))
 	if err := topic.CheckExisting(name); err != nil {
 		if b.groups.Lookup([]byte(name)) == nil {
 			return nil

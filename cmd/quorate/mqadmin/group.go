@@ -200,11 +200,11 @@ func deleteSubGroup(ctx context.Context, c *call) error {
 		return nil
 	}
 	for _, prefix := range []string{admin.RetryPrefix, admin.DeadLetterPrefix} {
-		if err := c.DeleteTopic(ctx, cluster, prefix+group); err != nil && !admin.Is(err, protocol.TopicNotExist) {
-			return err
+		if failed := c.DeleteTopic(ctx, cluster, prefix+group); !admin.Is(failed, protocol.TopicNotExist) {
+			err = errors.Join(err, failed)
 		}
 	}
-	return nil
+	return err
 }
 
 func getConsumerConfig(ctx context.Context, c *call) error {
