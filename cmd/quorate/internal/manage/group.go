@@ -211,14 +211,23 @@ func newGroupDelete() *cobra.Command {
 				if err := cli.Confirm(cmd, yes, fmt.Sprintf("delete group %s at %v", args[0], addrs)); err != nil {
 					return err
 				}
-				existed := false
+				existed, retries, kept := false, admin.RetryPrefix+args[0], false
 				err = eachMaster(ctx, a, cluster, broker, func(addr string) error {
 					has, err := a.HasGroup(ctx, addr, args[0])
-					existed = existed || has || err != nil          // the right to delete does not include the right to read
-					return a.DeleteGroup(ctx, addr, args[0], !keep) // offsets may outlive their group
+					existed = existed || has || err != nil                           // the right to delete does not include the right to read
+					if err := a.DeleteGroup(ctx, addr, args[0], !keep); err != nil { // offsets may outlive their group
+						return err
+					}
+					_, err = a.TopicConfig(ctx, addr, retries)
+					kept = kept || err == nil && !keep
+					return nil
 				})
 				if err != nil {
 					return err
+				}
+				if kept {
+					cli.Note(cmd, "warning: topic %s remains: another group reads it, a consumer is still running, or the broker is RocketMQ; "+
+						"see quorate topic describe", retries)
 				}
 				result := cli.Fields{"group": args[0], "deleted": true, "existed": existed, "addresses": addrs}
 				if !existed {
