@@ -128,3 +128,15 @@ func TestADryRunFailsWhereTheCommandWould(t *testing.T) {
 		}
 	})
 }
+
+func TestAChangeOfControllersStaysInTheNamedCluster(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		s := &scene{Cluster: rig}
+		s.startWithMessage()
+		for _, line := range []string{"cluster controllers remove n1 --yes", "cluster controllers promote n1", "controllers remove n1"} {
+			code, output := s.unconfirmed(line)
+			require.Equal(t, cli.ExitFailed, code, output)
+			require.Contains(t, output, "nothing was changed: found no Controllers")
+		}
+	})
+}

@@ -38,7 +38,7 @@ func newControllersStatus() *cobra.Command {
 		Example: "  quorate cluster controllers status -n 127.0.0.1:9876\n  quorate cluster controllers status -a '127.0.0.1:9877;127.0.0.1:9878'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				set, asked, err := findControllers(ctx, cmd, a)
+				set, asked, err := findControllers(ctx, cmd, a, false)
 				if err != nil {
 					return err
 				}
@@ -63,7 +63,8 @@ func newControllersStatus() *cobra.Command {
 
 // findControllers queries the Controllers of -a and returns the first that responded. Without -a it tries the default address
 // and then asks the brokers. If a flag, variable or context names a cluster, it asks the brokers first: a local Controller may be another cluster's.
-func findControllers(ctx context.Context, cmd *cobra.Command, a *admin.Client) (set admin.ControllerSet, first string, err error) {
+// A change then needs -a, except that the hidden former command may use the default address while no broker is registered.
+func findControllers(ctx context.Context, cmd *cobra.Command, a *admin.Client, change bool) (set admin.ControllerSet, first string, err error) {
 	target, err := cli.TargetOf(cmd)
 	if err != nil {
 		return set, "", err
@@ -78,6 +79,8 @@ func findControllers(ctx context.Context, cmd *cobra.Command, a *admin.Client) (
 			return set, "", cli.Usagef("the brokers use %d sets of Controllers; choose one with -a", len(t.Controllers))
 		case err == nil && len(t.Controllers) == 1:
 			set = t.Controllers[0]
+		case namesrv && change && (!cmd.Parent().Hidden || err == nil && len(t.Groups) > 0):
+			return set, "", errors.Join(errors.New("nothing was changed: found no Controllers through the NameServer; name one with -a"), err)
 		case namesrv:
 			cli.Note(cmd, "warning: found no Controllers through the NameServer; trying %s", controllerDefault)
 			set = a.Controllers(ctx, []string{controllerDefault})
@@ -178,7 +181,7 @@ func newControllersChange(action, use, short string, n int) *cobra.Command {
 				address = words[1]
 			}
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				set, first, err := findControllers(ctx, cmd, a)
+				set, first, err := findControllers(ctx, cmd, a, true)
 				if err != nil {
 					return err
 				}
