@@ -83,6 +83,7 @@ func TestCommandsCoverTheWholeFailoverCluster(t *testing.T) {
 		c.Await(cli.ExitFailed, words, "g "+first, "Controller n0 "+c.controllers[0])
 	}
 	c.Await(cli.ExitFailed, "node config set g fileReservedTime=300 -o json", first, `"kind":"incomplete"`)
+	require.NotContains(t, c.Await(cli.ExitFailed, "cluster broker config set g fileReservedTime=400 --dry-run", first, "nothing was changed"), "done on")
 	require.Equal(t, "fileReservedTime=300\n", c.OK("node config get g fileReservedTime"))
 	c.Await(cli.ExitOK, "controllers status -o json -a "+strings.Join(c.controllers, ";"), `{"id":"n1","leader"`, first)
 

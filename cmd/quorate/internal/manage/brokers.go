@@ -74,7 +74,11 @@ func checkDryRun(ctx context.Context, cmd *cobra.Command, a *admin.Client, broke
 	if !cli.DryRun(cmd) {
 		return nil
 	}
-	return eachMember(ctx, cmd, a, broker, func(addr string) error { return a.CheckBrokerConfig(ctx, addr, values) })
+	err := eachMember(ctx, cmd, a, broker, func(addr string) error { return a.CheckBrokerConfig(ctx, addr, values) })
+	if failures, _, partial := strings.Cut(fmt.Sprint(err), "\n"+admin.ErrIncomplete.Error()); partial { // the rest counts the changed brokers
+		return fmt.Errorf("%s\nthe command would be %w; nothing was changed (--dry-run)", failures, admin.ErrIncomplete)
+	}
+	return err
 }
 
 // registered returns the addresses that a name or address stands for, by id. An address counts as a master.
