@@ -88,7 +88,9 @@ func (t *term) reply(claim remoting.Claim, inflight *mirrored.Inflight) (*remoti
 		MirrorStatus: t.statusOf(s), Scope: s.Scope, DivergedTopics: s.DivergedTopics,
 		CanRecord: t.Master.Supports(feature.Operations) == nil, Closing: s.Closing, Inflight: inflight, Complete: s.Complete,
 	}
-	status.Term = id
+	if status.Term = id; s.CopiedEnd > 0 {
+		status.RewindMillis = new(s.OffsetsTime - s.RewindTo)
+	}
 	reply, err := paging.Reply(status, nil)
 	if err == nil {
 		reply.Claim = claim

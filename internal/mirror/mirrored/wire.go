@@ -70,6 +70,8 @@ type Status struct {
 
 	// Complete means that a cut-over has brought this promoted target all messages of its source.
 	Complete bool `json:"complete,omitempty"`
+	// RewindMillis is the rewind with which the promotion began. A repeated promotion keeps it.
+	RewindMillis *int64 `json:"rewindMillis,omitempty"`
 
 	Scope          Scope    `json:"scope,omitzero"`
 	DivergedTopics []string `json:"divergedTopics,omitempty"` // empty if they exceed NamesBytesMax

@@ -255,7 +255,8 @@ func newMirrorPromote() *cobra.Command {
 			}
 			return withMirrorTarget(cmd, func(ctx context.Context, to mirror.Cluster, broker string) error {
 				groups, err := mirror.Status(ctx, to, broker)
-				if err = errors.Join(err, requireMirrors(groups)); err != nil && cli.DryRun(cmd) { // otherwise the promotion reports the other groups
+				ignored := checkRewind(cmd, groups, rewind)
+				if err = errors.Join(err, requireMirrors(groups), ignored); err != nil && cli.DryRun(cmd) { // otherwise the promotion reports the other groups
 					return err
 				}
 				if err := cli.Approve(cmd, "make the target accept sends without its source, which cannot be undone", promotionWarnings(groups)...); err != nil {
@@ -267,13 +268,9 @@ func newMirrorPromote() *cobra.Command {
 						err = errors.Join(err, r.Add(mirrorFields(s), "%s is promoted; %s", s.BrokerName, mayBeMissing(s)))
 						noteMirrorProblems(cmd, s, true)
 					}
-					if slices.ContainsFunc(promoted, func(s mirror.GroupStatus) bool { return !s.Scope.Inflight }) {
-						cli.Note(cmd, "unacknowledged POP messages are delivered again only if they were received within --rewind (%s) of that time; "+
-							"a consumer group whose offsets were first copied in that period returns to the start of its queues", rewind)
-					}
 					source := remoting.NewClient(connection, cli.ClientLogger(cmd))
 					mirror.NotifySources(ctx, source, promoted)
-					return errors.Join(err, source.Close())
+					return errors.Join(err, ignored, source.Close())
 				})
 			})
 		},
@@ -281,6 +278,24 @@ func newMirrorPromote() *cobra.Command {
 	addSourceConnectionFlags(cmd, "saved context with the files for notifying the source")
 	cmd.Flags().DurationVar(&rewind, "rewind", 2*time.Minute, "use the consumer offsets of this long before the last round")
 	return cli.Guard(cmd)
+}
+
+// checkRewind says what the rewind will do, and returns an error if an earlier promotion has used less than --rewind asks for.
+func checkRewind(cmd *cobra.Command, groups []mirror.GroupStatus, rewind time.Duration) (err error) {
+	const remedy = "to deliver earlier messages again, run quorate group reset"
+	for _, s := range groups {
+		switch begun := s.State == protocol.MirrorPromoting || s.State == protocol.MirrorPromoted; {
+		case s.RewindMillis != nil && cmd.Flags().Changed("rewind") && rewind.Milliseconds() > *s.RewindMillis:
+			err = errors.Join(err, fmt.Errorf("%s was already promoted with a rewind of %s, so --rewind %s has no effect there; %s",
+				s.BrokerName, time.Duration(*s.RewindMillis)*time.Millisecond, rewind, remedy))
+		case begun:
+			cli.Note(cmd, "%s keeps the rewind of its first promotion; %s", s.BrokerName, remedy)
+		case s.State != protocol.MirrorNone && !s.Scope.Inflight:
+			cli.Note(cmd, "warning: %s: unacknowledged POP messages are delivered again only if they were received within --rewind (%s) of the last "+
+				"round; a consumer group whose offsets were first copied in that period returns to the start of its queues", s.BrokerName, rewind)
+		}
+	}
+	return err
 }
 
 func promotionWarnings(groups []mirror.GroupStatus) (warnings []string) {

@@ -69,6 +69,12 @@ func TestMirrorCommands(t *testing.T) {
 	require.NoError(t, <-ended)
 	require.NoError(t, ctx.Err(), "the mirror ends by itself")
 	require.Contains(t, to.OK("mirror failover --yes"), "it has the source's messages up to")
+	to.OK("mirror failover --yes --rewind 0")
+	for _, flag := range []string{"--yes", "--dry-run"} {
+		code, _, stderr := to.Run("mirror failover --rewind 1h " + flag)
+		require.Equal(t, 1, code)
+		require.Contains(t, stderr, "already promoted with a rewind of 0s")
+	}
 	to.OK("msg send orders second")
 	require.Contains(t, from.Failure("mirror cutover --undo --force --yes --from " + from.Namesrv)["error"], "cannot be undone")
 	_, stdout, stderr := from.Run("cluster health")
