@@ -255,8 +255,8 @@ func newMirrorPromote() *cobra.Command {
 			}
 			return withMirrorTarget(cmd, func(ctx context.Context, to mirror.Cluster, broker string) error {
 				groups, err := mirror.Status(ctx, to, broker)
-				ignored := checkRewind(cmd, groups, rewind)
-				if err = errors.Join(err, requireMirrors(groups), ignored); err != nil && cli.DryRun(cmd) { // otherwise the promotion reports the other groups
+				noteRewind(cmd, groups, rewind)
+				if err = errors.Join(err, requireMirrors(groups), requireRewind(cmd, groups, groups, rewind)); err != nil && cli.DryRun(cmd) { // otherwise the promotion reports the other groups
 					return err
 				}
 				if err := cli.Approve(cmd, "make the target accept sends without its source, which cannot be undone", promotionWarnings(groups)...); err != nil {
@@ -270,7 +270,7 @@ func newMirrorPromote() *cobra.Command {
 					}
 					source := remoting.NewClient(connection, cli.ClientLogger(cmd))
 					mirror.NotifySources(ctx, source, promoted)
-					return errors.Join(err, ignored, source.Close())
+					return errors.Join(err, requireRewind(cmd, groups, promoted, rewind), source.Close())
 				})
 			})
 		},
@@ -280,19 +280,28 @@ func newMirrorPromote() *cobra.Command {
 	return cli.Guard(cmd)
 }
 
-// checkRewind says what the rewind will do, and returns an error if an earlier promotion has used less than --rewind asks for.
-func checkRewind(cmd *cobra.Command, groups []mirror.GroupStatus, rewind time.Duration) (err error) {
-	const remedy = "to deliver earlier messages again, run quorate group reset"
+const rewindRemedy = "to deliver earlier messages again, run quorate group reset"
+
+// noteRewind says what the rewind will do to each replica group.
+func noteRewind(cmd *cobra.Command, groups []mirror.GroupStatus, rewind time.Duration) {
 	for _, s := range groups {
-		switch begun := s.State == protocol.MirrorPromoting || s.State == protocol.MirrorPromoted; {
-		case s.RewindMillis != nil && cmd.Flags().Changed("rewind") && rewind.Milliseconds() > *s.RewindMillis:
-			err = errors.Join(err, fmt.Errorf("%s was already promoted with a rewind of %s, so --rewind %s has no effect there; %s",
-				s.BrokerName, time.Duration(*s.RewindMillis)*time.Millisecond, rewind, remedy))
-		case begun:
-			cli.Note(cmd, "%s keeps the rewind of its first promotion; %s", s.BrokerName, remedy)
+		switch {
+		case s.State == protocol.MirrorPromoting || s.State == protocol.MirrorPromoted:
+			cli.Note(cmd, "%s keeps the rewind of its first promotion; %s", s.BrokerName, rewindRemedy)
 		case s.State != protocol.MirrorNone && !s.Scope.Inflight:
 			cli.Note(cmd, "warning: %s: unacknowledged POP messages are delivered again only if they were received within --rewind (%s) of the last "+
 				"round; a consumer group whose offsets were first copied in that period returns to the start of its queues", s.BrokerName, rewind)
+		}
+	}
+}
+
+// requireRewind fails if another promotion has used a shorter rewind. The default applies only to the groups that were following before.
+func requireRewind(cmd *cobra.Command, before, after []mirror.GroupStatus, rewind time.Duration) (err error) {
+	for _, s := range after {
+		followed := slices.ContainsFunc(before, func(b mirror.GroupStatus) bool { return b.BrokerName == s.BrokerName && b.RewindMillis == nil })
+		if s.RewindMillis != nil && rewind.Milliseconds() > *s.RewindMillis && (followed || cmd.Flags().Changed("rewind")) {
+			err = errors.Join(err, fmt.Errorf("%s was already promoted with a rewind of %s, so --rewind %s has no effect there; %s",
+				s.BrokerName, time.Duration(*s.RewindMillis)*time.Millisecond, rewind, rewindRemedy))
 		}
 	}
 	return err

@@ -11,6 +11,8 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
 	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/mirror"
+	"github.com/quorate/quorate/internal/mirror/mirrored"
 )
 
 func TestMirrorCommands(t *testing.T) {
@@ -79,4 +81,11 @@ func TestMirrorCommands(t *testing.T) {
 	require.Contains(t, from.Failure("mirror cutover --undo --force --yes --from " + from.Namesrv)["error"], "cannot be undone")
 	_, stdout, stderr := from.Run("cluster health")
 	require.Contains(t, stdout+stderr, "a cut-over has closed the replica group")
+}
+
+func TestAFailoverFailsIfAConcurrentOneHasRewoundLess(t *testing.T) {
+	following := []mirror.GroupStatus{{BrokerName: "a"}}
+	promoted := []mirror.GroupStatus{{BrokerName: "a", Status: mirrored.Status{RewindMillis: new(int64(1000))}}}
+	require.ErrorContains(t, requireRewind(newMirrorPromote(), following, promoted, time.Minute), "with a rewind of 1s")
+	require.NoError(t, requireRewind(newMirrorPromote(), following, promoted, time.Second))
 }
