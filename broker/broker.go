@@ -132,7 +132,6 @@ type Broker struct {
 	metadata     *metasync.Syncer
 	pipeline     *write.Pipeline
 	deleting     *deletion.Log
-	shared       sharedRetries
 	delays       *delay.Schedule
 	timers       *timer.Timers
 	transactions *transaction.Transactions

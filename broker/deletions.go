@@ -169,7 +169,7 @@ func (b deletions) forwardAtReplica(routes []remoting.Route) []remoting.Route {
 
 // DeleteTopic implements topic.DeletionLog.
 func (b deletions) DeleteTopic(ctx context.Context, name string) error {
-	if err := b.shared.checkDeletion(name); err != nil {
+	if err := b.keepSharedRetries(ctx, name); err != nil {
 		return err
 	}
 	if err := b.light.FlushCommits(); err != nil && b.store.DiskFull() == nil {
@@ -198,7 +198,6 @@ func (b deletions) DeleteTopic(ctx context.Context, name string) error {
 
 // DeleteGroup implements group.DeletionLog.
 func (b deletions) DeleteGroup(ctx context.Context, name string, offsets bool) error {
-	b.shared.groupDeleted(name, b.offsets.Groups(topic.RetryPrefix+name))
 	if err := topic.CheckExisting(name); err != nil {
 		if b.groups.Lookup([]byte(name)) == nil {
 			return nil
@@ -217,9 +216,13 @@ func (b deletions) DeleteGroup(ctx context.Context, name string, offsets bool) e
 		for _, consumed := range b.offsets.Topics(name) {
 			r.Topics = append(r.Topics, b.popping.OwnRetryTopics(name, consumed)...)
 		}
-		// A later group of this name would receive the retries. Those of group a_b share their topic with POP retries of group a on topic b.
-		retry := topic.RetryPrefix + name
-		if b.topics.Get(retry) != nil && !slices.ContainsFunc(b.offsets.Groups(retry), func(reader string) bool { return reader != name }) {
+		// A later group of this name would receive the retries.
+		sharer, err := b.popSharer(ctx, name)
+		if err != nil {
+			return err
+		}
+		retry, another := topic.RetryPrefix+name, func(reader string) bool { return reader != name }
+		if sharer == "" && b.topics.Get(retry) != nil && !slices.ContainsFunc(b.offsets.Groups(retry), another) {
 			r.Topics = append(r.Topics, retry)
 		}
 	}

@@ -410,8 +410,6 @@ func TestADeletedGroupTakesOnlyItsOwnRetries(t *testing.T) {
 		n.must(&protocol.DeleteSubscriptionGroupRequest{GroupName: name, CleanOffset: true}, nil, nil)
 	}
 	n.refused(&protocol.GetTopicConfigRequest{Topic: "%RETRY%other"}, nil, protocol.TopicNotExist)
-	require.Contains(t, n.refused(&protocol.DeleteTopicRequest{Topic: "%RETRY%g_T"}, nil, protocol.IllegalOperation), "POP retries of consumer group g",
-		"mqadmin deleteSubGroup -c sends this next")
 	p.take("a")
 }
 

@@ -1,8 +1,9 @@
 package broker
 
 import (
+	"context"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/broker/topic"
@@ -12,32 +13,46 @@ import (
 // sharedRetriesKept is how long a deletion of a retry topic counts as a part of the deletion of its consumer group.
 const sharedRetriesKept = time.Minute
 
-// sharedRetries protects the POP retries of group a on topic b, which are in the retry topic of group a_b. `mqadmin deleteSubGroup -c`
-// deletes that topic with a second request, which only its time tells from an operator's own deletion of the topic.
-type sharedRetries struct {
-	refusals sync.Map // by topic
-}
-
-type sharedRetry struct {
-	reader string
-	until  time.Time
-}
-
-// groupDeleted is given the consumer groups that have offsets in the group's retry topic.
-func (s *sharedRetries) groupDeleted(group string, readers []string) {
-	for _, reader := range readers {
-		if strings.HasPrefix(group, reader+"_") || strings.HasPrefix(group, reader+"+") {
-			s.refusals.Store(topic.RetryPrefix+group, sharedRetry{reader, time.Now().Add(sharedRetriesKept)})
+// popSharer returns another consumer group whose POP retries are, or will be, in a group's retry topic. Those of group a on topic b
+// are in the retry topic of group a_b.
+func (b deletions) popSharer(ctx context.Context, group string) (string, error) {
+	for i, c := range group {
+		if c != '_' && c != '+' {
+			continue
+		}
+		other, consumed := group[:i], b.topics.Get(group[i+1:])
+		if consumed == nil {
+			continue
+		}
+		if err := b.popping.AwaitState(ctx); err != nil {
+			return "", err
+		}
+		for id := range consumed.ReadQueues {
+			if b.popping.Pops(other, consumed.Name, id) {
+				return other, nil
+			}
+		}
+		if slices.Contains(b.offsets.Groups(topic.RetryPrefix+group), other) {
+			return other, nil
 		}
 	}
+	return "", nil
 }
 
-func (s *sharedRetries) checkDeletion(name string) error {
-	found, _ := s.refusals.Load(name)
-	if r, ok := found.(sharedRetry); ok && time.Now().Before(r.until) {
-		return protocol.Errorf(protocol.IllegalOperation, "topic %s is kept: it has the POP retries of consumer group %s, not only those of the "+
-			"group that was just deleted; to drop them, delete the topic after a minute", name, r.reader)
+// keepSharedRetries refuses the request with which `mqadmin deleteSubGroup -c` deletes a group's retry topic, if another group shares
+// that. Only the time since the group's deletion tells the request from an operator's own deletion of the topic.
+func (b deletions) keepSharedRetries(ctx context.Context, name string) error {
+	group, isRetry := strings.CutPrefix(name, topic.RetryPrefix)
+	if !isRetry {
+		return nil
 	}
-	s.refusals.Delete(name)
-	return nil
+	other, err := b.popSharer(ctx, group)
+	if err != nil || other == "" {
+		return err
+	}
+	if deleted, err := b.deleting.DeletedSince(group, time.Now().Add(-sharedRetriesKept)); err != nil || !deleted {
+		return err
+	}
+	return protocol.Errorf(protocol.IllegalOperation, "topic %s is kept: it has the POP retries of consumer group %s, not only those of the "+
+		"group that was just deleted; to drop them, delete the topic after a minute", name, other)
 }

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/topic"
@@ -61,6 +63,7 @@ func (r *Record) check() (err error) {
 type stored struct {
 	Record
 	begin, end int64
+	millis     int64 // store time; only of a dispatched record
 	damage     error
 }
 
@@ -82,6 +85,7 @@ func (l *Log) dispatched(from, limit int64, visit func(stored) (more bool, err e
 		}
 		r, release, err := logread.Read(log, at, e)
 		if err == nil {
+			s.millis = r.StoreTimestamp
 			s.Record, err = decode(r.Body)
 			release()
 		}
@@ -121,4 +125,17 @@ func (l *Log) unapplied() (found []stored, err error) {
 			found = append(found, s)
 		}
 	}
+}
+
+// DeletedSince reports whether a deletion of a consumer group is pending, or was stored at or after a time. It reads every retained record.
+func (l *Log) DeletedSince(group string, since time.Time) (deleted bool, err error) {
+	waiting, err := l.unapplied()
+	if deleted = slices.ContainsFunc(waiting, func(s stored) bool { return s.Group == group }); deleted || err != nil {
+		return deleted, err
+	}
+	err = l.dispatched(0, l.deps.Store.Dispatched().Load(), func(s stored) (bool, error) {
+		deleted = s.Group == group && s.millis >= since.UnixMilli()
+		return !deleted, nil
+	})
+	return deleted, err
 }
