@@ -295,11 +295,11 @@ func noteRewind(cmd *cobra.Command, groups []mirror.GroupStatus, rewind time.Dur
 	}
 }
 
-// requireRewind fails if another promotion has used a shorter rewind. The default applies only to the groups that were following before.
+// requireRewind fails if another promotion has used a shorter rewind. The default exempts the groups that were seen promoted before.
 func requireRewind(cmd *cobra.Command, before, after []mirror.GroupStatus, rewind time.Duration) (err error) {
 	for _, s := range after {
-		followed := slices.ContainsFunc(before, func(b mirror.GroupStatus) bool { return b.BrokerName == s.BrokerName && b.RewindMillis == nil })
-		if s.RewindMillis != nil && rewind.Milliseconds() > *s.RewindMillis && (followed || cmd.Flags().Changed("rewind")) {
+		repeated := slices.ContainsFunc(before, func(b mirror.GroupStatus) bool { return b.BrokerName == s.BrokerName && b.RewindMillis != nil })
+		if s.RewindMillis != nil && rewind.Milliseconds() > *s.RewindMillis && (!repeated || cmd.Flags().Changed("rewind")) {
 			err = errors.Join(err, fmt.Errorf("%s was already promoted with a rewind of %s, so --rewind %s has no effect there; %s",
 				s.BrokerName, time.Duration(*s.RewindMillis)*time.Millisecond, rewind, rewindRemedy))
 		}

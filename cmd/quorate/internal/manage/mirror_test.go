@@ -87,5 +87,7 @@ func TestAFailoverFailsIfAConcurrentOneHasRewoundLess(t *testing.T) {
 	following := []mirror.GroupStatus{{BrokerName: "a"}}
 	promoted := []mirror.GroupStatus{{BrokerName: "a", Status: mirrored.Status{RewindMillis: new(int64(1000))}}}
 	require.ErrorContains(t, requireRewind(newMirrorPromote(), following, promoted, time.Minute), "with a rewind of 1s")
+	require.Error(t, requireRewind(newMirrorPromote(), nil, promoted, time.Minute), "its master did not respond at first")
 	require.NoError(t, requireRewind(newMirrorPromote(), following, promoted, time.Second))
+	require.NoError(t, requireRewind(newMirrorPromote(), promoted, promoted, time.Minute))
 }
