@@ -53,6 +53,6 @@ func (b deletions) keepSharedRetries(ctx context.Context, name string) error {
 	if deleted, err := b.deleting.DeletedSince(group, time.Now().Add(-sharedRetriesKept)); err != nil || !deleted {
 		return err
 	}
-	return protocol.Errorf(protocol.IllegalOperation, "topic %s is kept: it has the POP retries of consumer group %s, not only those of the "+
-		"group that was just deleted; to drop them, delete the topic after a minute", name, other)
+	return protocol.Errorf(protocol.IllegalOperation, "topic %s is not deleted with its group, because the POP retries of consumer group %s "+
+		"use the same topic name; to drop those too, run quorate topic delete after a minute", name, other)
 }
