@@ -27,6 +27,12 @@ func (t *Topology) failoverWarnings(g *ReplicaGroup) (all []Problem) {
 		})
 	case len(g.Members) == 1 && g.Unaccounted() == 0 && !t.membersUnknown():
 		all = append(all, Problem{g.Name, "the replica group cannot fail over: it has one broker", "add brokers with the same brokerName", false})
+	case len(g.Members) < master.Policy.TotalReplicas && len(g.Members) <= master.Policy.MinInSync && !t.membersUnknown():
+		all = append(all, Problem{
+			g.Name, fmt.Sprintf("the replica group cannot fail over: only %d of its %d brokers (totalReplicas) have joined, and sends need %d",
+				len(g.Members), master.Policy.TotalReplicas, master.Policy.MinInSync),
+			"start the missing brokers, or read their logs if they run", false,
+		})
 	}
 	return append(all, g.keyDifferences(failoverKeys)...)
 }

@@ -17,3 +17,14 @@ func TestLoneBrokerWarningNeedsTheControllersState(t *testing.T) {
 	topology.Controllers[0].Err = &protocol.Error{Code: protocol.NoPermission}
 	require.Empty(t, topology.failoverWarnings(g), "the other brokers may be down")
 }
+
+func TestABrokerThatNeverJoinedIsReportedIfFailoverNeedsIt(t *testing.T) {
+	for _, c := range []struct{ members, total, minimum, problems int }{{2, 3, 2, 1}, {3, 3, 2, 0}, {2, 3, 1, 0}, {2, 2, 2, 0}, {3, 5, 3, 1}} {
+		g := &ReplicaGroup{Name: "g"}
+		for id := range int64(c.members) {
+			policy := protocol.HAPolicy{TotalReplicas: c.total, InSyncReplicas: 2, MinInSync: c.minimum}
+			g.Members = append(g.Members, &Member{RouteID: id, HA: &protocol.HAState{Controlled: true, Policy: policy}})
+		}
+		require.Len(t, new(Topology).failoverWarnings(g), c.problems, "%+v", c)
+	}
+}
