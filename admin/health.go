@@ -39,8 +39,8 @@ func (c *Client) Health(ctx context.Context) ([]Problem, error) {
 }
 
 func (c *Client) problems(ctx context.Context, inv Inventory) []Problem {
-	t := inv.Topology
-	all := slices.DeleteFunc(append(t.Problems(), t.Warnings()...), func(p Problem) bool { return p == controllersDenied }) // a notice
+	t, notices := inv.Topology, inv.denialNotices()
+	all := slices.DeleteFunc(append(t.Problems(), t.Warnings()...), func(p Problem) bool { return slices.Contains(notices, p) })
 	all = append(all, c.queueEndWarnings(ctx, t.Groups)...)
 	all = append(all, c.scalingWarnings(ctx, t.Groups)...)
 	all = append(all, c.staticProblems(ctx, t.Groups)...)
@@ -100,6 +100,9 @@ func (g *ReplicaGroup) problems() (all []Problem) {
 	if n := g.Unaccounted(); n > 0 {
 		all = append(all, Problem{g.Name, fmt.Sprintf("%d of %d brokers are missing", n, n+len(g.Members)), "start the replicas, or lower totalReplicas", false})
 	}
+	if g.listErr != nil {
+		all = append(all, Problem{g.Name, "the master cannot list the members of its replica group: " + g.listErr.Error(), "repeat the check", false})
+	}
 	for i, m := range g.Members {
 		add := func(stops bool, what, remedy string) {
 			all = append(all, Problem{g.Name + " " + cmp.Or(m.Addr, m.String()), what, remedy, stops})
@@ -137,11 +140,7 @@ func (t *Topology) Warnings() (all []Problem) {
 	if t.routeErr != nil {
 		all = append(all, Problem{"NameServer", "cannot read topic routes: " + t.routeErr.Error(), "wait if the NameServer has just started; otherwise check its log", false})
 	}
-	for _, s := range t.Controllers {
-		if Is(s.Err, protocol.NoPermission) {
-			all = append(all, controllersDenied)
-		}
-	}
+	all = append(all, t.denialNotices()...)
 	for _, g := range t.Groups {
 		all = append(all, g.conditions(severityWarning)...)
 		all = append(all, t.failoverWarnings(g)...)

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/quorate/quorate/protocol"
 )
@@ -25,21 +24,16 @@ func (t *Topology) failoverWarnings(g *ReplicaGroup) (all []Problem) {
 			g.Name, "the replica group cannot fail over: until its SyncStateSet is committed again, an election needs every member",
 			"run quorate cluster switchover on the master, then quorate cluster switchover --resume", false,
 		})
-	case len(g.Members) == 1 && g.Unaccounted() == 0 && !t.membersUnknown():
+	case len(g.Members) == 1 && g.Unaccounted() == 0 && !t.membersUnknown(g):
 		all = append(all, Problem{g.Name, "the replica group cannot fail over: it has one broker", "add brokers with the same brokerName", false})
-	case len(g.Members) < master.Policy.TotalReplicas && len(g.Members) <= master.Policy.MinInSync && !t.membersUnknown():
+	case len(g.Members) < master.Policy.TotalReplicas && len(g.Members) <= master.Policy.MinInSync:
 		all = append(all, Problem{
-			g.Name, fmt.Sprintf("the replica group cannot fail over: only %d of its %d brokers (totalReplicas) have joined, and sends need %d",
+			g.Name, fmt.Sprintf("the replica group cannot fail over: only %d of its %d brokers (totalReplicas) are known, and sends need %d",
 				len(g.Members), master.Policy.TotalReplicas, master.Policy.MinInSync),
 			"start the missing brokers, or read their logs if they run", false,
 		})
 	}
 	return append(all, g.keyDifferences(failoverKeys)...)
-}
-
-// membersUnknown reports whether brokers that are down may be missing from t, because the Controllers could not be read.
-func (t *Topology) membersUnknown() bool {
-	return slices.ContainsFunc(t.Controllers, func(s ControllerSet) bool { return s.Err != nil })
 }
 
 // electionNeedsAll reports whether a group with replicas in its SyncStateSet needs the master's report too.

@@ -28,3 +28,19 @@ func TestABrokerThatNeverJoinedIsReportedIfFailoverNeedsIt(t *testing.T) {
 		require.Len(t, new(Topology).failoverWarnings(g), c.problems, "%+v", c)
 	}
 }
+
+func TestHealthSaysWhatADenialByTheControllersHides(t *testing.T) {
+	master := &Member{RouteID: MasterID, Config: map[string]string{"enableControllerMode": "true"}, HA: &protocol.HAState{
+		Controlled: true, Policy: protocol.HAPolicy{TotalReplicas: 3, InSyncReplicas: 2, MinInSync: 2},
+	}}
+	g := &ReplicaGroup{Name: "g", Members: []*Member{master, {RouteID: 2}}}
+	topology := Topology{Groups: []*ReplicaGroup{g}, Controllers: []ControllerSet{{Err: &protocol.Error{Code: protocol.NoPermission}}}}
+	require.Contains(t, topology.denialNotices()[0].What, "may go unnoticed", "a master of 0.3 lists no members")
+	require.Contains(t, topology.failoverWarnings(g)[0].What, "only 2 of its 3 brokers")
+
+	g.listedByMaster = true
+	require.Contains(t, topology.denialNotices()[0].What, "their state was not checked")
+
+	g.listErr = protocol.Errorf(protocol.ServiceNotAvailable, "no leader")
+	require.Contains(t, g.problems()[0].What, "cannot list the members")
+}

@@ -44,10 +44,8 @@ func (t *Topology) eachControllerList(fn func(where string, set *ControllerSet, 
 // Notices reports what could not be checked, outdated address lists, placements that depend on one zone, and certificates that
 // expire soon. Nothing fails because of them yet.
 func (inv *Inventory) Notices() (all []Problem) {
+	all = inv.denialNotices()
 	for _, s := range inv.Controllers {
-		if Is(s.Err, protocol.NoPermission) {
-			all = append(all, controllersDenied)
-		}
 		all = append(all, s.peerListNotices()...)
 	}
 	inv.eachControllerList(func(where string, set *ControllerSet, listed []string) {
@@ -69,10 +67,6 @@ func (inv *Inventory) Notices() (all []Problem) {
 	}
 	_, expiring := inv.certificateProblems(time.Now())
 	return slices.Concat(all, inv.nameServerListNotices(), inv.zoneNotices(), expiring)
-}
-
-var controllersDenied = Problem{
-	"Controllers", "access denied, so brokers that are down may go unnoticed", "use --cluster-key-file, or the credentials in clusterAdminFile", false,
 }
 
 func (s *ControllerSet) peerListNotices() (all []Problem) {

@@ -37,6 +37,9 @@ type ReplicaGroup struct {
 
 	readOnlyRoute bool // the NameServer offers producers none of its queues
 	recorded      bool // a NameServer remembers it while it is stopped
+
+	listedByMaster bool  // the Controllers denied access, so the master has passed on their list of members
+	listErr        error // why the master could not
 }
 
 // Member is one broker of a replica group.
@@ -174,6 +177,9 @@ func (w *crawl) survey(registered []protocol.BrokerData) Topology {
 	t.Controllers = w.controllerSets(t.controllerLists())
 	for _, set := range t.Controllers {
 		t.addControlled(set, w.clusters)
+	}
+	if t.deniedByControllers() {
+		concurrently(t.Groups, w.addEnrolled)
 	}
 	t.recordsErr = w.recordsErr
 	t.addRecorded(w.records)

@@ -87,6 +87,14 @@ func (b *Broker) openAuthority() (err error) {
 	return nil
 }
 
+// enrolled lists no member outside Controller mode.
+func (b *Broker) enrolled(ctx context.Context) (addrs map[ha.BrokerID]string, err error) {
+	if controllers := b.authority.Remote(); controllers != nil {
+		addrs, err = controllers.Addresses(ctx)
+	}
+	return addrs, err
+}
+
 func (b *Broker) authorityRoutes() []remoting.Route {
 	if b.authority == nil {
 		return nil

@@ -4,7 +4,9 @@ package protocol
 // RocketMQ answers them with REQUEST_CODE_NOT_SUPPORTED. Never renumber.
 
 // GetHAStateRequest is QUORATE_HA_STATE: everything one acknowledgement depends on, as this broker sees it now.
-type GetHAStateRequest struct{}
+type GetHAStateRequest struct {
+	Members *bool `ext:"members"` // also ask the Controllers for the members of the replica group
+}
 
 // Code returns 29001.
 func (*GetHAStateRequest) Code() RequestCode { return CodeQuorateHAState }
@@ -109,6 +111,9 @@ type HAState struct {
 	Epochs   []HAEpoch       `json:"epochs"` // of the log; empty: none were kept
 
 	Failover *HAFailover `json:"failover,omitempty"` // nil outside Controller mode and from Quorate 0.1
+
+	// Members are the brokers that the Controllers list, also stopped ones. Only on request, and not from releases up to 0.3.
+	Members []ReplicaIdentity `json:"members,omitempty"`
 
 	// The log's identity. Releases up to 0.2 report none of this.
 	LogIdentity     string             `json:"logIdentity,omitempty"`

@@ -87,6 +87,8 @@ type Deps struct {
 	NameServerList *nameservers.List
 	// Now is the wall clock that this broker reports to other members; nil: time.Now.
 	Now func() time.Time
+	// Enrolled, if set, returns the members that the Controllers list.
+	Enrolled func(ctx context.Context) (map[ha.BrokerID]string, error)
 }
 
 // Keeper holds the role of a broker. Safe for concurrent use.

@@ -19,8 +19,18 @@ import (
 )
 
 // haState answers QUORATE_HA_STATE.
-func (k *Keeper) haState(context.Context, remoting.Call[protocol.GetHAStateRequest]) (*remoting.Reply, error) {
-	body, err := fastjson.Marshal(k.State())
+func (k *Keeper) haState(ctx context.Context, c remoting.Call[protocol.GetHAStateRequest]) (*remoting.Reply, error) {
+	s := k.State()
+	if asked := c.Header.Members; asked != nil && *asked && k.deps.Enrolled != nil {
+		addrs, err := k.deps.Enrolled(ctx)
+		if err != nil {
+			return nil, protocol.Errorf(protocol.ServiceNotAvailable, "cannot ask the Controllers: %v", err)
+		}
+		for _, id := range slices.Sorted(maps.Keys(addrs)) {
+			s.Members = append(s.Members, protocol.ReplicaIdentity{BrokerName: s.Broker, BrokerID: int64(id), BrokerAddress: addrs[id]})
+		}
+	}
+	body, err := fastjson.Marshal(s)
 	return &remoting.Reply{Body: body}, err
 }
 

@@ -30,7 +30,7 @@ func TestDeletionChecksRightsFirst(t *testing.T) {
 	c.Await(cli.ExitOK, "topic show orders") // its route follows the acknowledgement
 	require.Contains(t, c.Failure("topic delete orders --yes")["error"], "nothing was changed")
 	require.Contains(t, c.OK("admin printMsg -t orders"), "kept")
-	c.Await(cli.ExitOK, "cluster health", "warning", "access denied")
+	c.Await(cli.ExitFailed, "cluster health", "it has one broker", "access denied")
 	require.Contains(t, c.Failure("node forget g")["error"], "cluster key")
 	require.Contains(t, c.Failure("cluster replace a b")["error"], "nothing was changed")
 	c.OK("topic delete orders --yes --cluster-key-file", key)
@@ -41,6 +41,31 @@ func TestDeletionChecksRightsFirst(t *testing.T) {
 		code, _, _ := c.Run(words)
 		require.Equal(t, cli.ExitUsage, code, words)
 	}
+}
+
+func TestHealthNoticesAStoppedBrokerWithoutAccessToTheControllers(t *testing.T) {
+	t.Parallel()
+	key, p := clitest.TextFile(t, "cluster.key", clusterauth.NewKey()), &pair{t: t}
+	secured := map[string]string{"clusterKeyFile": key}
+	n := p.run(embed.Config{NameServers: []embed.NameServer{{Settings: secured}}, Controllers: []embed.Controller{{Memory: true, Settings: secured}}})
+	c := newSession(t, n)
+	start := func() *embed.Node {
+		b := p.run(embed.Config{Brokers: []embed.Broker{{Name: "g", Memory: true, NameServers: n.NameServers(), Settings: map[string]string{
+			"clusterKeyFile": key, "enableControllerMode": "true", "controllerAddr": n.Controllers()[0], "inSyncReplicas": "2", "haListenPort": "0",
+		}}}})
+		require.NoError(t, b.Registered(t.Context()))
+		return b
+	}
+	first, _, _ := start(), start(), start()
+	c.Await(cli.ExitOK, "cluster health", "access denied, so their state was not checked")
+
+	// The next master has never had a connection from this broker, and totalReplicas is not set.
+	require.NoError(t, first.Stop())
+	c.Await(cli.ExitOK, "msg send orders again")
+	c.Await(cli.ExitFailed, "cluster health", "broker 1 is down", first.Brokers()[0])
+
+	c.Await(cli.ExitOK, "cluster forget g --id 1 --yes --cluster-key-file "+key)
+	c.Await(cli.ExitOK, "cluster health")
 }
 
 func TestChangedAddressListsAreSaved(t *testing.T) {
