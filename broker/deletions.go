@@ -217,13 +217,14 @@ func (b deletions) DeleteGroup(ctx context.Context, name string, offsets bool) e
 			r.Topics = append(r.Topics, b.popping.OwnRetryTopics(name, consumed)...)
 		}
 		// A later group of this name would receive the retries.
-		sharer, err := b.popSharer(ctx, name)
-		if err != nil {
-			return err
-		}
 		retry, another := topic.RetryPrefix+name, func(reader string) bool { return reader != name }
-		if sharer == "" && b.topics.Get(retry) != nil && !slices.ContainsFunc(b.offsets.Groups(retry), another) {
-			r.Topics = append(r.Topics, retry)
+		if b.topics.Get(retry) != nil && !slices.ContainsFunc(b.offsets.Groups(retry), another) {
+			switch sharer, err := b.popSharer(ctx, name); {
+			case err != nil:
+				return err
+			case sharer == "":
+				r.Topics = append(r.Topics, retry)
+			}
 		}
 	}
 	return b.deleting.Delete(ctx, r)
