@@ -218,8 +218,13 @@ func newGroupDelete() *cobra.Command {
 					if err := a.DeleteGroup(ctx, addr, args[0], !keep); err != nil { // offsets may outlive their group
 						return err
 					}
-					_, err = a.TopicConfig(ctx, addr, retries)
-					kept = kept || err == nil && !keep
+					if keep {
+						return nil
+					}
+					if _, err = a.TopicConfig(ctx, addr, retries); err != nil && !admin.Is(err, protocol.TopicNotExist) {
+						cli.Note(cmd, "warning: cannot check whether topic %s remains at %s: %v", retries, addr, err)
+					}
+					kept = kept || err == nil
 					return nil
 				})
 				if err != nil {
