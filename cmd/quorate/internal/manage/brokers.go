@@ -75,8 +75,8 @@ func checkDryRun(ctx context.Context, cmd *cobra.Command, a *admin.Client, broke
 		return nil
 	}
 	err := eachMember(ctx, cmd, a, broker, func(addr string) error { return a.CheckBrokerConfig(ctx, addr, values) })
-	if failures, _, partial := strings.Cut(fmt.Sprint(err), "\n"+admin.ErrIncomplete.Error()); partial { // the rest counts the changed brokers
-		return fmt.Errorf("%s\nthe command would be %w; nothing was changed (--dry-run)", failures, admin.ErrIncomplete)
+	if partial, ok := err.(interface{ Unwrap() []error }); ok && errors.Is(err, admin.ErrIncomplete) { // its text counts the changed brokers
+		return fmt.Errorf("%w\nthe command would be %w; nothing was changed (--dry-run)", partial.Unwrap()[0], admin.ErrIncomplete)
 	}
 	return err
 }
