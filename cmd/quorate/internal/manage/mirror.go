@@ -287,7 +287,7 @@ func noteRewind(cmd *cobra.Command, groups []mirror.GroupStatus, rewind time.Dur
 	for _, s := range groups {
 		switch {
 		case s.State == protocol.MirrorPromoting || s.State == protocol.MirrorPromoted:
-			cli.Note(cmd, "%s keeps the rewind of its first promotion; %s", s.BrokerName, rewindRemedy)
+			cli.Note(cmd, "%s was promoted before, so its consumer offsets are not rewound again; %s", s.BrokerName, rewindRemedy)
 		case s.State != protocol.MirrorNone && !s.Scope.Inflight:
 			cli.Note(cmd, "warning: %s: unacknowledged POP messages are delivered again only if they were received within --rewind (%s) of the last "+
 				"round; a consumer group whose offsets were first copied in that period returns to the start of its queues", s.BrokerName, rewind)
