@@ -101,7 +101,10 @@ func (g *ReplicaGroup) problems() (all []Problem) {
 		all = append(all, Problem{g.Name, fmt.Sprintf("%d of %d brokers are missing", n, n+len(g.Members)), "start the replicas, or lower totalReplicas", false})
 	}
 	if g.listErr != nil {
-		all = append(all, Problem{g.Name, "the master cannot list the members of its replica group: " + g.listErr.Error(), "repeat the check", false})
+		all = append(all, Problem{
+			g.Name, "the master cannot list the members of its replica group: " + g.listErr.Error(),
+			"repeat the check; if it fails again, see quorate cluster controllers status", false,
+		})
 	}
 	for i, m := range g.Members {
 		add := func(stops bool, what, remedy string) {

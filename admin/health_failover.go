@@ -3,15 +3,16 @@ package admin
 import (
 	"fmt"
 
+	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/protocol"
 )
 
 // failoverWarnings reports a replica group in Controller mode that cannot fail over, or whose brokers are configured differently.
 func (t *Topology) failoverWarnings(g *ReplicaGroup) (all []Problem) {
-	if !g.hasMaster() || g.Members[0].HA == nil || !g.Members[0].HA.Controlled {
+	master, voters := g.controlledMaster(), g.voters()
+	if master == nil {
 		return nil
 	}
-	master := g.Members[0].HA
 	switch {
 	case master.Unfenced: // elected by heartbeats, without a quorum
 	case !master.Policy.AllInSyncSet && master.Policy.InSyncReplicas <= 1:
@@ -24,16 +25,54 @@ func (t *Topology) failoverWarnings(g *ReplicaGroup) (all []Problem) {
 			g.Name, "the replica group cannot fail over: until its SyncStateSet is committed again, an election needs every member",
 			"run quorate cluster switchover on the master, then quorate cluster switchover --resume", false,
 		})
-	case len(g.Members) == 1 && g.Unaccounted() == 0 && !t.membersUnknown(g):
-		all = append(all, Problem{g.Name, "the replica group cannot fail over: it has one broker", "add brokers with the same brokerName", false})
-	case len(g.Members) < master.Policy.TotalReplicas && len(g.Members) <= master.Policy.MinInSync:
+	case voters == 1 && g.Unaccounted() == 0 && !g.unlisted:
+		what := "the replica group cannot fail over: it has one broker"
+		if len(g.Members) > 1 {
+			what += ", apart from learners"
+		}
+		all = append(all, Problem{g.Name, what, "add brokers with the same brokerName", false})
+	case voters < master.Policy.TotalReplicas && voters <= copiesMin(master.Policy):
 		all = append(all, Problem{
-			g.Name, fmt.Sprintf("the replica group cannot fail over: only %d of its %d brokers (totalReplicas) are known, and sends need %d",
-				len(g.Members), master.Policy.TotalReplicas, master.Policy.MinInSync),
-			"start the missing brokers, or read their logs if they run", false,
+			g.Name, fmt.Sprintf("the replica group cannot fail over: only %d of its %d brokers (totalReplicas) can acknowledge sends, and a send needs %d",
+				voters, master.Policy.TotalReplicas, copiesMin(master.Policy)),
+			"start the missing brokers, or read their logs if they run; learners do not count", false,
 		})
 	}
 	return append(all, g.keyDifferences(failoverKeys)...)
+}
+
+// spareNotices reports a replica group that has all its brokers, and needs each of them for every send.
+func (g *ReplicaGroup) spareNotices() []Problem {
+	master, voters := g.controlledMaster(), g.voters()
+	if master == nil || g.unlisted || voters < max(master.Policy.TotalReplicas, 2) || voters > copiesMin(master.Policy) {
+		return nil
+	}
+	return []Problem{{
+		g.Name, fmt.Sprintf("a send needs all %d brokers, so none is acknowledged while one is down", voters), "add a broker with the same brokerName", false,
+	}}
+}
+
+// controlledMaster returns nil unless the group has a Quorate master in Controller mode that responded.
+func (g *ReplicaGroup) controlledMaster() *protocol.HAState {
+	if !g.hasMaster() || g.Members[0].HA == nil || !g.Members[0].HA.Controlled {
+		return nil
+	}
+	return g.Members[0].HA
+}
+
+// voters counts the members that are not known to be learners.
+func (g *ReplicaGroup) voters() (n int) {
+	for _, m := range g.Members {
+		if m.Config["asyncLearner"] != "true" {
+			n++
+		}
+	}
+	return n
+}
+
+// copiesMin is the number of running brokers below which no send is acknowledged in Controller mode.
+func copiesMin(p protocol.HAPolicy) int {
+	return ha.QuorumPolicy{InSyncReplicas: p.InSyncReplicas, MinInSync: p.MinInSync, AllInSyncSet: p.AllInSyncSet}.SetFloor()
 }
 
 // electionNeedsAll reports whether a group with replicas in its SyncStateSet needs the master's report too.

@@ -11,6 +11,8 @@ type HealthReport struct {
 	Problems []Problem // as Health returns them
 	Notices  []Problem // they need attention, but the servers work
 	Scrubs   []Scrub
+
+	ControllersDenied bool // their state was not checked
 }
 
 // CheckHealth is Health with the notices: consumer groups that are stuck, retentions without a tier, drift of settings, and Inventory.Notices.
@@ -22,11 +24,11 @@ func (c *Client) CheckHealth(ctx context.Context) (HealthReport, error) {
 	tier, operations, settings := c.tierHealth(ctx, inv.Groups), c.operationHealth(ctx, inv.Groups), settingsHealth(inv.Groups)
 	scrubs, notices := inv.scrubs(time.Now())
 	for _, g := range inv.Groups {
-		notices = append(notices, g.conditions(severityNotice)...)
+		notices = append(notices, slices.Concat(g.conditions(severityNotice), g.spareNotices())...)
 	}
 	return HealthReport{
 		Problems: slices.Concat(operations.Problems, c.problems(ctx, inv), tier.Problems, settings.Problems), // an interrupted command may cause the others
 		Notices:  slices.Concat(notices, inv.Notices(), tier.Notices, operations.Notices, settings.Notices, c.consumerWarnings(ctx, inv.Groups)),
-		Scrubs:   scrubs,
+		Scrubs:   scrubs, ControllersDenied: inv.deniedByControllers(),
 	}, nil
 }

@@ -38,8 +38,8 @@ type ReplicaGroup struct {
 	readOnlyRoute bool // the NameServer offers producers none of its queues
 	recorded      bool // a NameServer remembers it while it is stopped
 
-	listedByMaster bool  // the Controllers denied access, so the master has passed on their list of members
-	listErr        error // why the master could not
+	unlisted bool  // see MembersUnknown
+	listErr  error // why the master could not forward the Controllers' list of members
 }
 
 // Member is one broker of a replica group.
@@ -86,7 +86,8 @@ func (g *ReplicaGroup) hasMaster() bool {
 	return len(g.Members) > 0 && g.Members[0].RouteID == MasterID
 }
 
-// Unaccounted is the number of brokers that totalReplicas expects beyond the known members. Controller mode ignores that key.
+// Unaccounted is the number of brokers that totalReplicas expects beyond the known members. It is 0 in Controller mode, where the
+// Controllers list the members.
 func (g *ReplicaGroup) Unaccounted() int {
 	if len(g.Members) == 0 || g.Members[0].controlled() {
 		return 0
@@ -178,9 +179,7 @@ func (w *crawl) survey(registered []protocol.BrokerData) Topology {
 	for _, set := range t.Controllers {
 		t.addControlled(set, w.clusters)
 	}
-	if t.deniedByControllers() {
-		concurrently(t.Groups, w.addEnrolled)
-	}
+	w.addEnrolled(&t)
 	t.recordsErr = w.recordsErr
 	t.addRecorded(w.records)
 	t.dropRetired()
@@ -270,8 +269,8 @@ func (g *ReplicaGroup) addControlled(r protocol.ReplicaIdentity, outOfSync bool)
 		i = len(g.Members)
 		g.Members = append(g.Members, &Member{RouteID: -1, Addr: r.BrokerAddress})
 	}
-	// A broker whose store was replaced has a new id at its old address; its own report decides.
-	if m := g.Members[i]; m.HA == nil || m.ID == r.BrokerID {
+	// A broker whose store was replaced has a new id at its old address; its own report decides, or else the later id.
+	if m := g.Members[i]; m.HA == nil && m.ID < r.BrokerID || m.ID == r.BrokerID {
 		m.ID, m.outOfSync = r.BrokerID, outOfSync
 	}
 }

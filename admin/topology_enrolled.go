@@ -7,28 +7,42 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
+// MembersUnknown reports whether stopped brokers may be missing from Members, because the Controllers have not listed them.
+func (g *ReplicaGroup) MembersUnknown() bool { return g.unlisted }
+
 func (t *Topology) deniedByControllers() bool {
 	return slices.ContainsFunc(t.Controllers, func(s ControllerSet) bool { return Is(s.Err, protocol.NoPermission) })
 }
 
-// addEnrolled adds the members that the master reads from the Controllers, for a caller that has no access to those.
-func (w *crawl) addEnrolled(g *ReplicaGroup) {
-	if !g.hasMaster() || g.Members[0].HA == nil || !g.Members[0].HA.Controlled {
-		return
-	}
+// addEnrolled completes the groups in Controller mode whose members could not be read from the Controllers.
+func (w *crawl) addEnrolled(t *Topology) {
+	unread := slices.ContainsFunc(t.Controllers, func(s ControllerSet) bool { return s.Err != nil || s.Leader == "" })
+	concurrently(t.Groups, func(g *ReplicaGroup) {
+		g.unlisted = unread && slices.ContainsFunc(g.Members, (*Member).controlled)
+		if t.deniedByControllers() && g.controlledMaster() != nil {
+			w.listThroughMaster(g)
+		}
+	})
+}
+
+// listThroughMaster adds the members that the master reads from the Controllers.
+func (w *crawl) listThroughMaster(g *ReplicaGroup) {
 	ctx, cancel := context.WithTimeout(w.ctx, probeTimeout)
 	defer cancel()
 	var state protocol.HAState
 	g.listErr = w.client.call(ctx, g.Members[0].Addr, &protocol.GetHAStateRequest{Members: new(true)}, nil, nil, &state)
-	g.listedByMaster = len(state.Members) > 0
-	for _, r := range state.Members {
-		g.addControlled(r, false) // the master's own state shows which replicas are out of sync
+	g.unlisted = len(state.Members) == 0
+	for _, m := range state.Members {
+		g.addControlled(m, false)
 	}
+	g.markOutOfSync()
 }
 
-// membersUnknown reports whether brokers that are down may be missing from g, because the Controllers could not be read.
-func (t *Topology) membersUnknown(g *ReplicaGroup) bool {
-	return !g.listedByMaster && slices.ContainsFunc(t.Controllers, func(s ControllerSet) bool { return s.Err != nil })
+// markOutOfSync goes by the master's copy of the SyncStateSet, which a master of 0.3 reports too.
+func (g *ReplicaGroup) markOutOfSync() {
+	for _, m := range g.Members[1:] {
+		m.outOfSync = !slices.ContainsFunc(g.Members[0].HA.Replicas, func(r protocol.HAReplica) bool { return r.ID == m.ID && r.InSet })
+	}
 }
 
 // denialNotices says what was not checked because the Controllers denied access.
@@ -37,7 +51,7 @@ func (t *Topology) denialNotices() []Problem {
 		return nil
 	}
 	what := "access denied, so their state was not checked"
-	if slices.ContainsFunc(t.Groups, func(g *ReplicaGroup) bool { return g.hasMaster() && g.Members[0].controlled() && !g.listedByMaster }) {
+	if slices.ContainsFunc(t.Groups, (*ReplicaGroup).MembersUnknown) {
 		what = "access denied, so brokers that are down may go unnoticed"
 	}
 	return []Problem{{"Controllers", what, "use --cluster-key-file, or the credentials in clusterAdminFile", false}}

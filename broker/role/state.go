@@ -24,7 +24,7 @@ func (k *Keeper) haState(ctx context.Context, c remoting.Call[protocol.GetHAStat
 	if asked := c.Header.Members; asked != nil && *asked && k.deps.Enrolled != nil {
 		addrs, err := k.deps.Enrolled(ctx)
 		if err != nil {
-			return nil, protocol.Errorf(protocol.ServiceNotAvailable, "cannot ask the Controllers: %v", err)
+			return nil, protocol.Errorf(protocol.ServiceNotAvailable, "cannot query the Controllers: %v", err)
 		}
 		for _, id := range slices.Sorted(maps.Keys(addrs)) {
 			s.Members = append(s.Members, protocol.ReplicaIdentity{BrokerName: s.Broker, BrokerID: int64(id), BrokerAddress: addrs[id]})

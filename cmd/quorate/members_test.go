@@ -57,7 +57,7 @@ func TestHealthNoticesAStoppedBrokerWithoutAccessToTheControllers(t *testing.T) 
 		return b
 	}
 	first, _, _ := start(), start(), start()
-	c.Await(cli.ExitOK, "cluster health", "access denied, so their state was not checked")
+	c.Await(cli.ExitOK, "cluster health", "access denied, so their state was not checked", "the check is incomplete")
 
 	// The next master has never had a connection from this broker, and totalReplicas is not set.
 	require.NoError(t, first.Stop())

@@ -66,6 +66,9 @@ func eachMember(ctx context.Context, cmd *cobra.Command, a *admin.Client, broker
 	if n := g.Unaccounted(); n > 0 {
 		cli.Note(cmd, "warning: by totalReplicas, %s has %s more than are registered; repeat the command when they are running", broker, cli.BrokerCount(n))
 	}
+	if g.MembersUnknown() {
+		cli.Note(cmd, "warning: the Controllers have not listed the members of %s; if one is stopped, repeat the command when it is running", broker)
+	}
 	return g.Each(func(m *admin.Member) error { return fn(m.Addr) })
 }
 

@@ -54,6 +54,8 @@ func printHealth(cmd *cobra.Command, report admin.HealthReport) error {
 		return cli.ErrReported
 	case cli.WantsJSON(cmd):
 		return nil
+	case report.ControllersDenied:
+		return cli.Say(cmd, "no problem was found, but the check is incomplete without access to the Controllers")
 	}
 	return cli.Say(cmd, "the cluster is healthy%s", cli.Only(len(all) > 0, ", apart from these warnings"))
 }
