@@ -393,6 +393,7 @@ func TestStandaloneRunsAGroup(t *testing.T) {
 			t.Errorf("exit %d\n%s%s", code, stdout, stderr)
 		}
 		controllerCommands(t, addr, "127.0.0.1:"+first)
+		electsMaster(t, addr, "127.0.0.1:"+first)
 		controllersAdd(t, addr, "127.0.0.1:"+first)
 		for deadline := time.Now().Add(time.Minute); ; { // what readers see follows the acknowledgement
 			code, stdout, stderr = command(t, "msg", "tail", "hello", "--from", "start", "--follow=false", "-n", addr)
@@ -410,12 +411,6 @@ func TestStandaloneRunsAGroup(t *testing.T) {
 // controllerCommands runs mqadmin's commands about Controllers, which find the leader by any of them.
 func controllerCommands(t *testing.T, namesrv, controller string) {
 	t.Helper()
-	_, stdout, stderr := command(t, "admin", "getSyncStateSet", "-b", "broker-a", "-a", controller, "-n", namesrv)
-	master := regexp.MustCompile(`#MasterBrokerId\t(\d)`).FindStringSubmatch(stdout)
-	if master == nil {
-		t.Fatalf("no master\n%s%s", stdout, stderr)
-	}
-	next := map[string]string{"1": "2", "2": "3", "3": "1"}[master[1]]
 	for _, c := range []struct {
 		words string
 		code  int
@@ -428,7 +423,6 @@ func controllerCommands(t *testing.T, namesrv, controller string) {
 		{"getSyncStateSet -c DefaultCluster -a " + controller, cli.ExitOK, `#brokerName\tbroker-a\n#MasterBrokerId\t\d\n#MasterAddr\t127(.*\n)*\nInSyncReplica:\tReplicaIdentity\{brokerName='broker-a', brokerId=1, .*alive=true\}\n`},
 		{"getSyncStateSet -a " + controller, cli.ExitUsage, `one of -b, -c`},
 		{"getBrokerEpoch -b broker-a", cli.ExitOK, `#brokerId\t\d+(\n.*)*#Epoch: EpochEntry\{epoch=\d+, startOffset=\d+, endOffset=\d+\}\n`},
-		{"electMaster -c DefaultCluster -bn broker-a -b " + next + " -a " + controller, cli.ExitOK, `#BrokerMasterAddr\t127.*\n#MasterEpoch\t\d+\n#SyncStateSetEpoch\t\d+\n(\t#Broker\t\d\t.*\n){3}`},
 		{"cleanBrokerMetadata -c DefaultCluster -bn broker-a -b 3 -a " + controller, cli.ExitFailed, `still living|alive`},
 		{"cleanBrokerMetadata -bn broker-a -a " + controller, cli.ExitUsage, `missing: -c`},
 	} {
@@ -436,6 +430,28 @@ func controllerCommands(t *testing.T, namesrv, controller string) {
 		if code != c.code || !regexp.MustCompile(c.want).MatchString(stdout+stderr) {
 			t.Errorf("%s: exit %d\n%s%s", c.words, code, stdout, stderr)
 		}
+	}
+}
+
+// electsMaster checks that electMaster reports its result. The Controllers wait only a second for the named broker, so another may win.
+func electsMaster(t *testing.T, namesrv, controller string) {
+	t.Helper()
+	master := func() string {
+		_, stdout, stderr := command(t, "admin", "getSyncStateSet", "-b", "broker-a", "-a", controller, "-n", namesrv)
+		id := regexp.MustCompile(`#MasterBrokerId\t(\d)`).FindStringSubmatch(stdout)
+		if id == nil {
+			t.Fatalf("no master\n%s%s", stdout, stderr)
+		}
+		return id[1]
+	}
+	next := map[string]string{"1": "2", "2": "3", "3": "1"}[master()]
+	code, stdout, stderr := command(t, "admin", "electMaster", "-c", "DefaultCluster", "-bn", "broker-a", "-b", next, "-a", controller, "-n", namesrv)
+	wantCode, want := cli.ExitOK, `#BrokerMasterAddr\t127.*\n#MasterEpoch\t\d+\n#SyncStateSetEpoch\t\d+\n(\t#Broker\t\d\t.*\n){3}`
+	if winner := master(); winner != next {
+		wantCode, want = cli.ExitFailed, "broker "+winner+" was elected: broker "+next+" has a shorter log, is not ready, or did not report in time"
+	}
+	if code != wantCode || !regexp.MustCompile(want).MatchString(stdout+stderr) {
+		t.Errorf("electMaster -b %s: exit %d, want %d\n%s%s", next, code, wantCode, stdout, stderr)
 	}
 }
 
