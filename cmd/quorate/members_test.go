@@ -68,6 +68,20 @@ func TestHealthNoticesAStoppedBrokerWithoutAccessToTheControllers(t *testing.T) 
 	c.Await(cli.ExitOK, "cluster health")
 }
 
+func TestForgettingAGroupNeedsItsControllers(t *testing.T) {
+	t.Parallel()
+	p := &pair{t: t}
+	n := p.run(embed.Config{NameServers: []embed.NameServer{{}}, Controllers: []embed.Controller{{Memory: true}}})
+	b := p.run(embed.Config{Brokers: []embed.Broker{{Name: "g", Memory: true, NameServers: n.NameServers(), Settings: map[string]string{
+		"enableControllerMode": "true", "controllerAddr": n.Controllers()[0], "allAckInSyncStateSet": "true", "haListenPort": "0",
+	}}}})
+	c := newSession(t, n)
+	c.Await(cli.ExitOK, "msg send orders first")
+	require.NoError(t, b.Stop())
+	c.Await(cli.ExitFailed, "cluster forget g --yes", "nothing was changed", "give them with --controller")
+	require.Contains(t, c.OK("cluster forget g --yes --controller", n.Controllers()[0]), "forgot broker 1 of g")
+}
+
 func TestChangedAddressListsAreSaved(t *testing.T) {
 	t.Parallel()
 	brokerFile, proxyFile := clitest.TextFile(t, "broker.conf", "# kept\n"), clitest.TextFile(t, "proxy.conf", "# kept\n")

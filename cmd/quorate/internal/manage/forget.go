@@ -46,7 +46,8 @@ func newNodeForget() *cobra.Command {
 // forgetGroup removes a whole replica group, which only the NameServers may know.
 func forgetGroup(ctx context.Context, cmd *cobra.Command, c cli.Cluster, name string) error {
 	plan, err := c.Admin.PlanForget(ctx, nil, name)
-	if err != nil && !errors.Is(err, admin.ErrNotFound) {
+	noControllers := errors.Is(err, admin.ErrNotFound)
+	if err != nil && !noControllers {
 		return err
 	}
 	groups, err := inventory.Read(ctx, c.Cluster)
@@ -57,6 +58,9 @@ func forgetGroup(ctx context.Context, cmd *cobra.Command, c cli.Cluster, name st
 		return fmt.Errorf("nothing was changed: replica group %s is registered; stop its brokers, or use quorate cluster retire", name)
 	case len(plan.IDs) > 0 || !g.Recorded:
 		return forgetEnrolled(ctx, cmd, c.Admin, nil, name, nil)
+	case !slices.ContainsFunc(groups.Sorted(), func(other inventory.Group) bool { return other.State() != inventory.Down }):
+		return fmt.Errorf("nothing was changed: no broker is running that could name the Controllers of %s; "+
+			"give them with --controller or, if it has none, start another replica group first", name)
 	}
 	if err := cli.Approve(cmd, "forget replica group "+name, "commands and health checks will no longer miss replica group "+name+" or its unread messages"); err != nil {
 		return err
@@ -64,7 +68,8 @@ func forgetGroup(ctx context.Context, cmd *cobra.Command, c cli.Cluster, name st
 	if err := c.Admin.ForgetBrokers(ctx, nil, name); err != nil {
 		return err
 	}
-	return cli.Emit(cmd, cli.Fields{"broker": name, "forgotten": plan.IDs}, "forgot replica group %s", name)
+	return cli.Emit(cmd, cli.Fields{"broker": name, "forgotten": plan.IDs}, "forgot replica group %s%s", name,
+		cli.Only(noControllers, "; if it used Controllers, repeat the command with --controller"))
 }
 
 // forgetEnrolled removes brokers from the records of the Controllers.
