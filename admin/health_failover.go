@@ -35,7 +35,7 @@ func (t *Topology) failoverWarnings(g *ReplicaGroup) (all []Problem) {
 		all = append(all, Problem{
 			g.Name, fmt.Sprintf("the replica group cannot fail over: only %d of its %d brokers (totalReplicas) can acknowledge sends, and a send needs %d",
 				voters, master.Policy.TotalReplicas, copiesMin(master.Policy)),
-			"start the missing brokers, or read their logs if they run; learners do not count", false,
+			"start or add the missing brokers, or read their logs if they run; learners do not count", false,
 		})
 	}
 	return append(all, g.keyDifferences(failoverKeys)...)
@@ -48,7 +48,8 @@ func (g *ReplicaGroup) spareNotices() []Problem {
 		return nil
 	}
 	return []Problem{{
-		g.Name, fmt.Sprintf("a send needs all %d brokers, so none is acknowledged while one is down", voters), "add a broker with the same brokerName", false,
+		g.Name, fmt.Sprintf("a send needs all %d brokers, so none is acknowledged while one is down", voters),
+		"add a broker with the same brokerName (standalone: --nodes 3)", false,
 	}}
 }
 
