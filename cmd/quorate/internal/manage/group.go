@@ -218,13 +218,7 @@ func newGroupDelete() *cobra.Command {
 					if err := a.DeleteGroup(ctx, addr, args[0], !keep); err != nil { // offsets may outlive their group
 						return err
 					}
-					if keep {
-						return nil
-					}
-					if _, err = a.TopicConfig(ctx, addr, retries); err != nil && !admin.Is(err, protocol.TopicNotExist) {
-						cli.Note(cmd, "warning: cannot check whether topic %s remains at %s: %v", retries, addr, err)
-					}
-					kept = kept || err == nil
+					kept = !keep && topicRemains(ctx, cmd, a, addr, retries) || kept
 					return nil
 				})
 				if err != nil {
@@ -247,6 +241,15 @@ func newGroupDelete() *cobra.Command {
 	cmd.Flags().BoolVar(&keep, "keep-progress", false, "keep the group's offsets")
 	addPlaceFlags(cmd, &cluster, &broker)
 	return cmd
+}
+
+// topicRemains warns and returns false if the topic cannot be read.
+func topicRemains(ctx context.Context, cmd *cobra.Command, a *admin.Client, addr, topic string) bool {
+	_, err := a.TopicConfig(ctx, addr, topic)
+	if err != nil && !admin.Is(err, protocol.TopicNotExist) {
+		cli.Note(cmd, "warning: cannot check whether topic %s remains at %s: %v", topic, addr, err)
+	}
+	return err == nil
 }
 
 func newGroupMembers() *cobra.Command {
