@@ -35,7 +35,7 @@ func TestReplaceAControllerHost(t *testing.T) {
 			t.Parallel()
 			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
 				voters := rig.StartControllers(3, nil)
-				g, a := rig.ControlledGroup("g", 2, nil), rig.Admin()
+				g, a := rig.ControlledGroup("g", 3, nil), rig.Admin()
 				master := g.SendSomewhere("before")
 				old, survivors := controllersByRole(rig, voters)
 				if state == "dead" {
