@@ -227,7 +227,7 @@ func (g *ReplicaGroup) checkReplication(m *Member, add func(stops bool, what, re
 			remedy = m.replaceStoreRemedy("it cannot catch up: stop it, move its store away and start it empty")
 		}
 		add(false, fmt.Sprintf("broker %d is not replicating: %s", m.ID, state.Follows.Why), remedy)
-	case m.outOfSync && m.Config["asyncLearner"] != "true":
+	case m.outOfSync && !m.learner():
 		add(false, fmt.Sprintf("broker %d is not in the SyncStateSet, so it cannot become master", m.ID), g.catchUpRemedy(m, "wait for it to catch up; see "+status))
 	case m.RouteID < 0 && !state.Drained:
 		add(false, fmt.Sprintf("broker %d is running but %v", m.ID, errNotRegistered), "check its namesrvAddr and its log")

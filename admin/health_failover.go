@@ -64,7 +64,7 @@ func (g *ReplicaGroup) controlledMaster() *protocol.HAState {
 // voters counts the members that are not known to be learners.
 func (g *ReplicaGroup) voters() (n int) {
 	for _, m := range g.Members {
-		if m.Config["asyncLearner"] != "true" {
+		if !m.learner() {
 			n++
 		}
 	}

@@ -214,5 +214,5 @@ func (r *replacer) swapBroker(ctx context.Context, controllers []string, cluster
 func (c *Client) isLearner(ctx context.Context, addr string) bool {
 	m := Member{Addr: addr}
 	c.probe(ctx, &m)
-	return m.Config["asyncLearner"] == "true" && m.HA != nil && m.HA.Follows != nil && m.HA.Follows.Connected
+	return m.learner() && m.HA != nil && m.HA.Follows != nil && m.HA.Follows.Connected
 }

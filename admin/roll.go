@@ -182,7 +182,7 @@ func (g *ReplicaGroup) checkInSync() error {
 		case m.HA == nil:
 		case m.HA.Drained:
 			return fmt.Errorf("%s %s is drained and cannot become master; run quorate cluster switchover --resume %s", g.Name, m, m.Addr)
-		case i > 0 && m.Config["asyncLearner"] != "true" && !slices.ContainsFunc(g.Members[0].HA.Replicas, inSync):
+		case i > 0 && !m.learner() && !slices.ContainsFunc(g.Members[0].HA.Replicas, inSync):
 			return fmt.Errorf("%s %s is not in sync with its master; see quorate cluster ha status %s", g.Name, m, g.Name)
 		}
 	}

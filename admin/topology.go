@@ -68,7 +68,7 @@ func (m *Member) Role() string {
 	if m.RouteID == MasterID || m.ID == MasterID {
 		return "master"
 	}
-	if m.Config["asyncLearner"] == "true" && m.Config["enableControllerMode"] == "true" {
+	if m.learner() && m.controlled() {
 		return "learner"
 	}
 	return "replica"
@@ -80,6 +80,8 @@ func (m *Member) Version() string {
 }
 
 func (m *Member) controlled() bool { return m.Config["enableControllerMode"] == "true" }
+
+func (m *Member) learner() bool { return m.Config["asyncLearner"] == "true" }
 
 // hasMaster reports whether a master is registered. It is the first member.
 func (g *ReplicaGroup) hasMaster() bool {
