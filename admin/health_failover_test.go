@@ -1,11 +1,15 @@
 package admin
 
 import (
+	"context"
+	"log/slog"
+	"net"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/remoting"
 )
 
 func controlledGroup(voters, learners int, policy protocol.HAPolicy) *ReplicaGroup {
@@ -24,8 +28,14 @@ func TestLoneBrokerWarningNeedsTheControllersState(t *testing.T) {
 	g := controlledGroup(1, 0, protocol.HAPolicy{InSyncReplicas: 2})
 	require.Len(t, new(Topology).failoverWarnings(g), 1)
 
-	g.unlisted = true
-	require.Empty(t, new(Topology).failoverWarnings(g), "the other brokers may be down")
+	g.Members[0].Config = map[string]string{"enableControllerMode": "true"}
+	denied := &Topology{Groups: []*ReplicaGroup{g}, Controllers: []ControllerSet{{Err: &protocol.Error{Code: protocol.NoPermission}}}}
+	unreachable := remoting.NewClient(remoting.ClientConfig{
+		Dial: func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed },
+	}, slog.New(slog.DiscardHandler))
+	defer func() { require.NoError(t, unreachable.Close()) }()
+	New(unreachable, nil).newCrawl(t.Context()).addEnrolled(denied)
+	require.Empty(t, denied.failoverWarnings(g), "the other brokers may be down")
 }
 
 func TestAGroupWithoutASpareBrokerIsReported(t *testing.T) {
