@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/javaopt"
+	"github.com/quorate/quorate/internal/sys/sandbox"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -113,7 +114,11 @@ func run(ctx context.Context, out io.Writer, logger *slog.Logger, words []string
 	if err != nil {
 		return err
 	}
-	rc := remoting.NewClient(remoting.ClientConfig{TLS: to.TLS, Credentials: to.Credentials}, logger)
+	connection := remoting.ClientConfig{TLS: to.TLS, Credentials: to.Credentials}
+	if network := sandbox.From(ctx).Network; network != nil {
+		connection.Dial = network.Dial
+	}
+	rc := remoting.NewClient(connection, logger)
 	a := admin.New(rc, to.NameServers).OnlyGivenNameServers().WithLMQParent(lmqParent(values))
 	err = cmd.run(ctx, &call{Client: a, v: values, out: out, logger: logger, to: to})
 	return errors.Join(err, rc.Close())
