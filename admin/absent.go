@@ -54,6 +54,18 @@ func (c *Client) deleteRecord(ctx context.Context, name string) error {
 	return nil
 }
 
+// deleteControlled makes the NameServers forget that Controllers list a replica group.
+func (c *Client) deleteControlled(ctx context.Context, name string) error {
+	recorded, err := c.site().Has(ctx, inventory.ControlledNamespace, name)
+	if recorded {
+		err = c.DeleteKV(ctx, inventory.ControlledNamespace, name)
+	}
+	if err != nil {
+		return fmt.Errorf("the NameServers still record replica group %s; repeat the command with --controller: %w", name, err)
+	}
+	return nil
+}
+
 // addRecorded adds the replica groups that only the NameServers' records name.
 func (t *Topology) addRecorded(records map[string]string) {
 	known := map[string]bool{}

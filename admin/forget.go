@@ -91,6 +91,9 @@ func (c *Client) forgetRetirement(ctx context.Context, name string) error {
 	if err != nil {
 		return nil //nolint:nilerr // Controllers can be named without any NameServer; topic spread drops the record too
 	}
+	if err := c.deleteControlled(ctx, name); err != nil { // first, so that a repeated command no longer looks for the Controllers
+		return err
+	}
 	if err := c.deleteRecord(ctx, name); err != nil { // a lost host may still be registered, and a running master restores it
 		return err
 	}

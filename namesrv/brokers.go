@@ -60,7 +60,7 @@ func (s *Server) registerBroker(_ context.Context, c remoting.Call[protocol.Regi
 		who.Warn("topics omitted from a registration: invalid name, oversized mapping, or namesrvTopicsMax reached", "topics", out.LeftOut)
 	}
 	if r.ID == 0 {
-		s.noteGroup(r.Name, r.Cluster)
+		s.noteGroup(groupRecord{name: r.Name, cluster: r.Cluster, controlled: r.Version.StateVersion > 0})
 	}
 	s.notify(out.Notices)
 	reply := &remoting.Reply{Header: &protocol.RegisterBrokerResponse{HAServerAddr: out.MasterHA, MasterAddr: out.MasterAddr}}

@@ -40,7 +40,7 @@ type Server struct {
 	figures   *figures
 	rescan    chan struct{} // the scan interval changed
 
-	unrecorded chan protocol.KVEntry // see noteGroup
+	unrecorded chan groupRecord // see noteGroup
 
 	started time.Time // of Run
 
@@ -73,7 +73,7 @@ func New(cfg Config, logger *slog.Logger) (*Server, error) {
 	s := &Server{
 		settings: newSettings(cfg), kv: kv, announced: newAnnouncements(), fs: cfg.FS, logger: logger,
 		notices: make(chan route.Notice, cfg.NoticesQueueMax), rescan: make(chan struct{}, 1), figures: newFigures(), gate: &gate,
-		table: route.New(tableConfig(cfg, cfg.Reloadable)), changed: make(chan struct{}), unrecorded: make(chan protocol.KVEntry, unrecordedMax),
+		table: route.New(tableConfig(cfg, cfg.Reloadable)), changed: make(chan struct{}), unrecorded: make(chan groupRecord, unrecordedMax),
 	}
 	if s.router, err = remoting.NewRouter(s.Routes()); err != nil {
 		return nil, fmt.Errorf("namesrv routes: %w", err)

@@ -20,6 +20,10 @@ import (
 // Namespace has the NameServers' records: the cluster name, by broker name.
 const Namespace = "QUORATE_GROUPS"
 
+// ControlledNamespace has the same entries for the replica groups whose last master was elected by Controllers. An entry outlasts the
+// group's retirement, as the Controllers' own record does.
+const ControlledNamespace = "QUORATE_CONTROLLED_GROUPS"
+
 // States of a Group.
 const (
 	Up       = "up"
@@ -115,6 +119,12 @@ func (c Cluster) Tables(ctx context.Context, namespace string) ([]Table, error) 
 		return Table{addr, t.Table}, err
 	})
 	return tables, cmp.Or(err, context.Cause(ctx))
+}
+
+// Has reports whether any NameServer that responds has a key. It fails if none responds.
+func (c Cluster) Has(ctx context.Context, namespace, key string) (bool, error) {
+	tables, err := c.Tables(ctx, namespace)
+	return slices.ContainsFunc(tables, func(t Table) bool { _, ok := t.Entries[key]; return ok }), err
 }
 
 // Records unites the entries of Namespace at the NameServers that respond.
