@@ -78,7 +78,7 @@ func TestForgettingAGroupNeedsItsControllers(t *testing.T) {
 	c := newSession(t, n)
 	c.Await(cli.ExitOK, "msg send orders first")
 	require.NoError(t, b.Stop())
-	c.Await(cli.ExitFailed, "cluster forget g --yes", "nothing was changed", "give them with --controller")
+	c.Await(cli.ExitFailed, "cluster forget g --yes", "nothing was changed", "add --controller")
 	require.Contains(t, c.OK("cluster forget g --yes --controller", n.Controllers()[0]), "forgot broker 1 of g")
 }
 

@@ -1,0 +1,95 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+// startControlled adds a replica group of one broker with a Controller of its own.
+func (s *scene) startControlled(name string) (*cluster.Group, *cluster.Node) {
+	controller := s.StartControllers(1, nil)[0]
+	g := s.ControlledGroup(name, 1, cluster.Keys{"controllerAddr": controller.Addr(), "inSyncReplicas": "1"})
+	cluster.Wait(s, func() bool { return s.records(inventory.Namespace, name) })
+	return g, controller
+}
+
+func (s *scene) records(namespace, name string) bool {
+	found, err := inventory.Cluster{RPC: s.Client, NameServers: []string{s.namesrv}}.Has(s.Context(), namespace, name)
+	require.NoError(s, err)
+	return found
+}
+
+func (s *scene) refusesToForget(arguments, remedy string) {
+	s.Helper()
+	for _, line := range []string{"cluster forget ", "cluster forget --dry-run ", "node forget "} {
+		code, output := s.run(line + arguments)
+		require.Equal(s, cli.ExitFailed, code, line)
+		require.Contains(s, output, remedy)
+	}
+	require.True(s, s.records(inventory.Namespace, strings.Fields(arguments)[0]))
+}
+
+func TestForgettingAStoppedReplicaGroup(t *testing.T) {
+	for name, forget := range map[string]func(s *scene, controller *cluster.Node){
+		"beside static groups": func(s *scene, controller *cluster.Node) {
+			s.refusesToForget("c", "add --controller")
+			require.Contains(s, s.must("cluster forget c --controller "+controller.Addr()), "forgot broker 1 of c")
+		},
+		"beside other Controllers": func(s *scene, controller *cluster.Node) {
+			s.startControlled("d")
+			s.refusesToForget("c", "add --controller")
+			s.refusesToForget("c --id 1", "add --controller")
+			s.refusesToForget("d --controller "+controller.Addr(), "without --controller")
+			s.h.Stop(0)
+			s.refusesToForget("h --id 1", "start the other members")
+			s.must("cluster forget c --controller " + controller.Addr())
+			require.Contains(s, s.must("cluster forget c"), "nothing to forget")
+		},
+		"by its last id": func(s *scene, controller *cluster.Node) {
+			line := "cluster forget c --id 1 --controller " + controller.Addr()
+			require.Contains(s, s.must(line), "removes the replica group")
+			require.Contains(s, s.must(line), "nothing to forget")
+		},
+		"whose Controllers are lost": func(s *scene, controller *cluster.Node) {
+			controller.Stop()
+			const remedy = "cluster kv delete " + inventory.ControlledNamespace + " c"
+			s.refusesToForget("c", remedy)
+			s.must(remedy)
+			s.must("cluster forget c")
+		},
+		"whose Controllers are new": func(s *scene, controller *cluster.Node) {
+			controller.Stop()
+			_, successor := s.startControlled("d")
+			line := "cluster forget c --controller " + successor.Addr()
+			code, _ := s.unconfirmed(line)
+			require.Equal(s, cli.ExitUsage, code)
+			require.Contains(s, s.must(line), "only the NameServers' record")
+		},
+		"that became static, with no broker running": func(s *scene, _ *cluster.Node) {
+			static := s.StaticGroup("c", 1, nil)
+			cluster.Wait(s, func() bool { return !s.records(inventory.ControlledNamespace, "c") })
+			for _, g := range []*cluster.Group{static, s.g, s.h} {
+				g.Stop(0)
+			}
+			s.must("cluster forget c")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+				s := &scene{Cluster: rig}
+				s.site = s.startSite()
+				g, controller := s.startControlled("c")
+				g.Stop(0)
+				forget(s, controller)
+				require.False(t, s.records(inventory.Namespace, "c"))
+				require.False(t, s.records(inventory.ControlledNamespace, "c"))
+			})
+		})
+	}
+}
