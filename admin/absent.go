@@ -54,14 +54,26 @@ func (c *Client) deleteRecord(ctx context.Context, name string) error {
 	return nil
 }
 
-// deleteControlled makes the NameServers forget that Controllers list a replica group.
-func (c *Client) deleteControlled(ctx context.Context, name string) error {
-	recorded, err := c.site().Has(ctx, inventory.ControlledNamespace, name)
-	if recorded {
-		err = c.DeleteKV(ctx, inventory.ControlledNamespace, name)
+// forgetRecords deletes all that the NameServers record of a replica group. A stopped NameServer does not fail it, because a restore
+// has to forget its group while hosts are lost, and the next master carries the deletion there.
+func (c *Client) forgetRecords(ctx context.Context, name string) error {
+	missed := false
+	for _, namespace := range []string{inventory.ControlledNamespace, inventory.Namespace} { // in this order, a repetition needs no Controller
+		recorded, err := c.site().Has(ctx, namespace, name)
+		if recorded {
+			if err = c.DeleteKV(ctx, namespace, name); err != nil {
+				if remains, readErr := c.site().Has(ctx, namespace, name); readErr == nil && !remains {
+					missed, err = true, nil
+				}
+			}
+		}
+		if err != nil {
+			return fmt.Errorf("the NameServers still record replica group %s, so it counts as down; "+
+				"run quorate cluster forget %[1]s, with --controller if it had Controllers: %w", name, err)
+		}
 	}
-	if err != nil {
-		return fmt.Errorf("the NameServers still record replica group %s; repeat the command with --controller: %w", name, err)
+	if missed {
+		operation.Warnf(ctx, "a NameServer has missed the removal of replica group %s, and may list it until a master registers there", name)
 	}
 	return nil
 }

@@ -27,12 +27,15 @@ type ForgetPlan struct {
 	Retired     bool    // the group is known to be retired, so it has no message left to lose
 }
 
-// PlanForget changes nothing. It fails with ErrNotFound if no registered broker names Controllers.
+// PlanForget changes nothing. It fails with ErrNotFound if no registered broker names Controllers; Retired is valid even then.
 func (c *Client) PlanForget(ctx context.Context, controllers []string, brokerName string, ids ...int64) (ForgetPlan, error) {
 	plan := ForgetPlan{IDs: []int64{}}
 	sets, err := c.controllerSets(ctx, controllers, brokerName)
 	if err != nil {
 		return plan, err
+	}
+	if info, err := c.Cluster(ctx); err == nil { // Controllers can be named without any NameServer
+		plan.Retired = len(c.recordsOfRetired(ctx, info, brokerName)) > 0
 	}
 	if len(sets) == 0 {
 		return plan, fmt.Errorf("the Controllers were %w: no running broker that you may read uses any", ErrNotFound)
@@ -59,9 +62,6 @@ func (c *Client) PlanForget(ctx context.Context, controllers []string, brokerNam
 		}
 	}
 	slices.Sort(plan.IDs)
-	if info, err := c.Cluster(ctx); err == nil { // Controllers can be named without any NameServer
-		plan.Retired = len(c.recordsOfRetired(ctx, info, brokerName)) > 0
-	}
 	return plan, nil
 }
 
@@ -91,10 +91,7 @@ func (c *Client) forgetRetirement(ctx context.Context, name string) error {
 	if err != nil {
 		return nil //nolint:nilerr // Controllers can be named without any NameServer; topic spread drops the record too
 	}
-	if err := c.deleteControlled(ctx, name); err != nil { // first, so that a repeated command no longer looks for the Controllers
-		return err
-	}
-	if err := c.deleteRecord(ctx, name); err != nil { // a lost host may still be registered, and a running master restores it
+	if err := c.forgetRecords(ctx, name); err != nil { // a lost host may still be registered, and a running master restores it
 		return err
 	}
 	for _, g := range c.recordsOfRetired(ctx, info, name) {

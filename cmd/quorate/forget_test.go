@@ -51,6 +51,22 @@ func TestForgettingAStoppedReplicaGroup(t *testing.T) {
 			s.must("cluster forget c --controller " + controller.Addr())
 			require.Contains(s, s.must("cluster forget c"), "nothing to forget")
 		},
+		"but not a running one": func(s *scene, controller *cluster.Node) {
+			s.refusesToForget("h --controller "+controller.Addr(), "is registered")
+			static := s.StaticGroup("c", 1, nil)
+			cluster.Wait(s, func() bool { return !s.records(inventory.ControlledNamespace, "c") })
+			require.Contains(s, s.must("cluster forget c --id 1 --controller "+controller.Addr()), "the NameServers keep")
+			require.True(s, s.records(inventory.Namespace, "c"))
+			static.Stop(0)
+			s.must("cluster forget c")
+		},
+		"with a NameServer and all brokers stopped": func(s *scene, controller *cluster.Node) {
+			stopped := s.StartNameServer(nil)
+			stopped.Stop()
+			s.g.Stop(0)
+			s.h.Stop(0)
+			require.Contains(s, s.must("node forget c --controller "+controller.Addr()+" -n "+s.namesrv+";"+stopped.Addr()), "has missed the removal")
+		},
 		"by its last id": func(s *scene, controller *cluster.Node) {
 			line := "cluster forget c --id 1 --controller " + controller.Addr()
 			require.Contains(s, s.must(line), "removes the replica group")
@@ -69,7 +85,7 @@ func TestForgettingAStoppedReplicaGroup(t *testing.T) {
 			line := "cluster forget c --controller " + successor.Addr()
 			code, _ := s.unconfirmed(line)
 			require.Equal(s, cli.ExitUsage, code)
-			require.Contains(s, s.must(line), "only the NameServers' record")
+			require.Contains(s, s.must(line), "any others that list it will keep it")
 		},
 		"that became static, with no broker running": func(s *scene, _ *cluster.Node) {
 			static := s.StaticGroup("c", 1, nil)
@@ -92,4 +108,31 @@ func TestForgettingAStoppedReplicaGroup(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestForgettingARetiredStaticGroup(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		s := &scene{Cluster: rig}
+		s.site = s.startSite()
+		s.must("cluster retire h")
+		s.h.Stop(0)
+		code, _ := s.unconfirmed("cluster forget h")
+		require.Equal(t, cli.ExitUsage, code)
+		require.Contains(t, s.must("cluster forget h -o json"), `"replica_group_removed":true`)
+		_, output := s.run("cluster forget h")
+		require.Contains(t, output, "no NameServer records replica group h")
+	})
+}
+
+func TestForgettingAgainBeforeAllControllersHaveAppliedIt(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		s := &scene{Cluster: rig, site: site{namesrv: rig.StartNameServer(nil).Addr()}}
+		rig.StartControllers(3, nil)
+		rig.ControlledGroup("g", 2, nil).Settled()
+		h := rig.ControlledGroup("h", 1, cluster.Keys{"inSyncReplicas": "1"})
+		cluster.Wait(t, func() bool { return s.records(inventory.Namespace, "h") })
+		h.Stop(0)
+		require.Contains(t, s.must("node forget h"), "forgot broker 1")
+		require.Contains(t, s.must("node forget h"), "nothing to forget")
+	})
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/protocol"
 )
 
 func newNodeForget() *cobra.Command {
@@ -25,15 +25,12 @@ func newNodeForget() *cobra.Command {
 		Example: "  quorate cluster forget broker-a --id 3\n  quorate cluster forget broker-b",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
-				if controllers == "" && len(ids) == 0 {
-					return forgetGroup(ctx, cmd, c, args[0])
-				}
 				if controllers == "" && len(ids) > 0 {
 					if g := staticGroup(ctx, c.Admin, args[0]); g != nil {
 						return forgetStatic(ctx, cmd, g, ids)
 					}
 				}
-				return forgetEnrolled(ctx, cmd, c, admin.SplitAddresses(controllers), args[0], ids)
+				return forgetting{cmd, c, admin.SplitAddresses(controllers), args[0], ids}.run(ctx)
 			})
 		},
 	}
@@ -42,131 +39,96 @@ func newNodeForget() *cobra.Command {
 	return cli.Guard(cmd)
 }
 
-// forgetGroup removes a whole replica group, which only the NameServers may know.
-func forgetGroup(ctx context.Context, cmd *cobra.Command, c cli.Cluster, name string) error {
-	plan, err := c.Admin.PlanForget(ctx, nil, name)
+// forgetting is a request to remove brokers from the records of the Controllers, or a replica group also from those of the NameServers.
+type forgetting struct {
+	cmd         *cobra.Command
+	cluster     cli.Cluster
+	controllers []string // empty: those of the running brokers
+	name        string
+	ids         []int64 // empty: the whole replica group
+}
+
+func (f forgetting) run(ctx context.Context) error {
+	plan, err := f.cluster.Admin.PlanForget(ctx, f.controllers, f.name)
 	if err != nil && !errors.Is(err, admin.ErrNotFound) {
 		return err
 	}
-	groups, err := inventory.Read(ctx, c.Cluster)
-	switch g := groups[name]; {
-	case err != nil:
-		return err
-	case len(plan.IDs) == 0 && g.State() != inventory.Down:
-		return fmt.Errorf("nothing was changed: replica group %s is registered; stop its brokers, or use quorate cluster retire", name)
-	case len(plan.IDs) > 0 || !g.Recorded:
-		return forgetEnrolled(ctx, cmd, c, nil, name, nil)
-	}
-	if err := refuseControlled(ctx, c, name); err != nil {
-		return err
-	}
-	return forgetRecorded(ctx, cmd, c, nil, name)
-}
-
-// refuseControlled is for a replica group that the Controllers of the running brokers do not list. It fails if others may.
-func refuseControlled(ctx context.Context, c cli.Cluster, name string) error {
-	controlled, err := c.Has(ctx, inventory.ControlledNamespace, name)
-	if err != nil || !controlled {
-		return err
-	}
-	return cli.Explained(fmt.Errorf("nothing was changed: replica group %s ran in Controller mode, and no running broker names Controllers that list it; "+
-		"add --controller ADDRESS. If its Controllers are permanently lost, first run quorate cluster kv delete %s %[1]s", name, inventory.ControlledNamespace))
-}
-
-// forgetRecorded removes a replica group that only the NameServers remember.
-func forgetRecorded(ctx context.Context, cmd *cobra.Command, c cli.Cluster, controllers []string, name string) error {
-	if err := cli.Approve(cmd, "forget replica group "+name, "commands and health checks will no longer miss replica group "+name+" or its unread messages"); err != nil {
-		return err
-	}
-	if err := c.Admin.ForgetBrokers(ctx, controllers, name); err != nil {
-		return err
-	}
-	return cli.Emit(cmd, cli.Fields{"broker": name, "forgotten": []int64{}}, "forgot replica group %s", name)
-}
-
-// forgetUnlisted handles a replica group of which the Controllers know no broker.
-func forgetUnlisted(ctx context.Context, cmd *cobra.Command, c cli.Cluster, controllers []string, name string, ids []int64) error {
-	if len(controllers) == 0 {
-		if err := refuseControlled(ctx, c, name); err != nil {
-			return err
-		}
-	}
-	groups, err := inventory.Read(ctx, c.Cluster)
-	switch g := groups[name]; {
-	case err != nil && len(controllers) == 0:
-		return err
-	case err != nil: // Controllers can be named without any NameServer
-		noteUnreadRecord(cmd, name, err)
-	case g.Controlled:
-		return cli.Explained(fmt.Errorf("nothing was changed: other Controllers list replica group %s; repeat the command without --controller", name))
-	case g.Recorded && len(ids) > 0:
-		return cli.Explained(fmt.Errorf("nothing was changed: the Controllers do not list replica group %s; "+
-			"to forget a static replica, start the other members and leave out --controller; to forget the whole replica group, leave out --id", name))
-	case g.Recorded:
-		cli.Note(cmd, "warning: the Controllers at %s do not list %s, so only the NameServers' record is removed", strings.Join(controllers, ";"), name)
-		return forgetRecorded(ctx, cmd, c, controllers, name)
-	}
-	return forgetNothing(ctx, cmd, c, controllers, name, ids)
-}
-
-func noteUnreadRecord(cmd *cobra.Command, name string, err error) {
-	cli.Note(cmd, "warning: the NameServers may still record replica group %s; repeat the command when they respond: %v", name, err)
-}
-
-// forgetNothing finishes an interrupted command, whose brokers the Controllers have already forgotten.
-func forgetNothing(ctx context.Context, cmd *cobra.Command, c cli.Cluster, controllers []string, name string, ids []int64) error {
-	cli.Note(cmd, "warning: the Controllers know no such broker; see quorate cluster controllers status")
-	if err := cli.ApproveIf(cmd, false, "remove any remaining record of "+name+" from the NameServers"); err != nil {
-		return err
-	}
-	if err := c.Admin.ForgetBrokers(ctx, controllers, name, ids...); err != nil {
-		return err
-	}
-	return cli.Emit(cmd, cli.Fields{"broker": name, "forgotten": []int64{}}, "nothing to forget")
-}
-
-// forgetEnrolled removes brokers from the records of the Controllers.
-func forgetEnrolled(ctx context.Context, cmd *cobra.Command, c cli.Cluster, controllers []string, name string, ids []int64) error {
-	plan, err := c.Admin.PlanForget(ctx, controllers, name)
-	if errors.Is(err, admin.ErrNotFound) {
-		return fmt.Errorf("%w; name them with --controller", err)
-	}
-	if err != nil {
-		return err
-	}
 	listed := len(plan.IDs)
-	plan.IDs = slices.DeleteFunc(plan.IDs, func(id int64) bool { return len(ids) > 0 && !slices.Contains(ids, id) })
+	plan.IDs = slices.DeleteFunc(plan.IDs, func(id int64) bool { return len(f.ids) > 0 && !slices.Contains(f.ids, id) })
 	switch {
 	case listed == 0:
-		return forgetUnlisted(ctx, cmd, c, controllers, name, ids)
+		return f.forgetUnlisted(ctx, plan.Retired, err)
 	case len(plan.IDs) == 0:
-		return forgetNothing(ctx, cmd, c, controllers, name, ids)
-	case len(plan.IDs) == listed: // the Controllers drop a replica group with its last broker, so the NameServers must too
-		ids = nil
-		if _, err := inventory.Records(ctx, c.Cluster); err != nil {
-			noteUnreadRecord(cmd, name, err)
-		}
+		return f.forgetNothing()
 	}
-	return forgetPlanned(ctx, cmd, c.Admin, plan, name, ids)
+	return f.forgetListed(ctx, plan, len(plan.IDs) == listed)
 }
 
-// forgetPlanned removes the plan's brokers. Without ids, it also removes their replica group.
-func forgetPlanned(ctx context.Context, cmd *cobra.Command, a *admin.Client, plan admin.ForgetPlan, name string, ids []int64) error {
-	brokers := cli.Only(len(plan.IDs) > 1, "s") + " " + strings.Trim(fmt.Sprint(plan.IDs), "[]") + " of " + name
-	warning := "the Controllers will forget broker" + brokers + cli.Only(len(ids) == 0, ", which removes the replica group")
+// forgetListed removes the plan's brokers. The Controllers drop a replica group with its last broker, so the NameServers then do too.
+func (f forgetting) forgetListed(ctx context.Context, plan admin.ForgetPlan, last bool) (err error) {
+	brokers := cli.Only(len(plan.IDs) > 1, "s") + " " + strings.Trim(fmt.Sprint(plan.IDs), "[]") + " of " + f.name
+	warning := "the Controllers will forget broker" + brokers + cli.Only(last, ", which removes the replica group")
 	if !plan.Retired && slices.ContainsFunc(plan.IDs, func(id int64) bool { return slices.Contains(plan.InSync, id) }) {
 		warning += fmt.Sprintf("; the SyncStateSet is %v, and acknowledged messages that only forgotten members have can be lost", plan.InSync)
 	}
-	if cli.DryRun(cmd) {
-		if err := a.CheckForget(ctx, name, plan); err != nil {
+	if cli.DryRun(f.cmd) {
+		if err := f.cluster.Admin.CheckForget(ctx, f.name, plan); err != nil {
 			return err
 		}
 	}
-	if err := cli.Approve(cmd, "forget broker"+brokers, warning); err != nil {
+	if err := cli.Approve(f.cmd, "forget broker"+brokers, warning); err != nil {
 		return err
 	}
-	if err := a.ForgetBrokers(ctx, plan.Controllers, name, ids...); err != nil {
+	if err := f.cluster.Admin.ForgetBrokers(ctx, plan.Controllers, f.name, plan.IDs...); err != nil {
 		return err
 	}
-	return cli.Emit(cmd, cli.Fields{"broker": name, "forgotten": plan.IDs}, "forgot broker%s", brokers)
+	removed := false
+	if last {
+		if removed, err = f.removeEmptied(ctx, plan.Controllers); err != nil {
+			return fmt.Errorf("the Controllers forgot broker%s, but the replica group remains: %w", brokers, err)
+		}
+	}
+	return cli.Emit(f.cmd, f.result(plan.IDs, removed), "forgot broker%s", brokers)
+}
+
+// removeEmptied removes the replica group unless its name is still in use: by a broker that has joined since the plan, or by brokers
+// that are static or have other Controllers. A registration alone proves nothing, because that of a lost host takes time to expire.
+func (f forgetting) removeEmptied(ctx context.Context, controllers []string) (removed bool, _ error) {
+	a := f.cluster.Admin
+	switch rest, err := a.PlanForget(ctx, controllers, f.name); {
+	case err != nil:
+		return false, err
+	case len(rest.IDs) > 0 && len(f.ids) == 0:
+		return false, cli.Explained(fmt.Errorf("brokers %v have joined it; stop them and repeat the command", rest.IDs))
+	case len(rest.IDs) > 0:
+		return false, nil
+	}
+	switch g, err := a.ReplicaGroup(ctx, f.name); {
+	case errors.Is(err, admin.ErrNotFound):
+	case err != nil:
+		f.noteUnreadRecords(err)
+		return false, context.Cause(ctx)
+	case slices.ContainsFunc(g.Members, func(m *admin.Member) bool { return m.Err == nil || admin.Is(m.Err, protocol.NoPermission) }):
+		cli.Note(f.cmd, "warning: other brokers run as %s, so the NameServers keep the replica group", f.name)
+		return false, nil
+	}
+	return true, a.ForgetBrokers(ctx, controllers, f.name)
+}
+
+// noteUnreadRecords only warns, because Controllers can be named without any NameServer.
+func (f forgetting) noteUnreadRecords(err error) {
+	cli.Note(f.cmd, "warning: the NameServers may still record replica group %s; when they respond, repeat the command%s: %v",
+		f.name, cli.Only(len(f.ids) > 0, " without --id"), err)
+}
+
+func (f forgetting) forgetNothing() error {
+	cli.Note(f.cmd, "warning: the Controllers know no such broker; see quorate cluster controllers status")
+	if err := cli.ApproveIf(f.cmd, false, "forget nothing"); err != nil {
+		return err
+	}
+	return cli.Emit(f.cmd, f.result(nil, false), "nothing to forget")
+}
+
+func (f forgetting) result(forgotten []int64, removed bool) cli.Fields {
+	return cli.Fields{"broker": f.name, "forgotten": append([]int64{}, forgotten...), "replica_group_removed": removed}
 }
