@@ -67,9 +67,22 @@ func TestForgettingAStoppedReplicaGroup(t *testing.T) {
 			s.h.Stop(0)
 			require.Contains(s, s.must("node forget c --controller "+controller.Addr()+" -n "+s.namesrv+";"+stopped.Addr()), "has missed the removal")
 		},
+		"that two sets of Controllers list": func(s *scene, controller *cluster.Node) {
+			_, second := s.startControlled("d")
+			moved := s.ControlledGroup("c", 1, cluster.Keys{"controllerAddr": second.Addr(), "inSyncReplicas": "1"})
+			moved.Settled()
+			moved.Stop(0)
+			code, output := s.run("cluster forget c --controller " + controller.Addr())
+			require.Equal(s, cli.ExitFailed, code)
+			require.Contains(s, output, "--controller "+second.Addr())
+			second.Stop()
+			s.refusesToForget("c --controller "+controller.Addr(), "may list")
+			second.Start()
+			cluster.Wait(s, func() bool { code, _ := s.run("cluster forget c"); return code == cli.ExitOK })
+		},
 		"by its last id": func(s *scene, controller *cluster.Node) {
 			line := "cluster forget c --id 1 --controller " + controller.Addr()
-			require.Contains(s, s.must(line), "removes the replica group")
+			require.Contains(s, s.must(line), "with that the replica group")
 			require.Contains(s, s.must(line), "nothing to forget")
 		},
 		"whose Controllers are lost": func(s *scene, controller *cluster.Node) {
@@ -87,12 +100,15 @@ func TestForgettingAStoppedReplicaGroup(t *testing.T) {
 			require.Equal(s, cli.ExitUsage, code)
 			require.Contains(s, s.must(line), "any others that list it will keep it")
 		},
-		"that became static, with no broker running": func(s *scene, _ *cluster.Node) {
+		"that became static, with no broker running": func(s *scene, controller *cluster.Node) {
 			static := s.StaticGroup("c", 1, nil)
 			cluster.Wait(s, func() bool { return !s.records(inventory.ControlledNamespace, "c") })
 			for _, g := range []*cluster.Group{static, s.g, s.h} {
 				g.Stop(0)
 			}
+			s.must("cluster forget c --id 1 --controller " + controller.Addr())
+			s.refusesToForget("c", "no broker is registered")
+			s.g.Start(0)
 			s.must("cluster forget c")
 		},
 	} {
@@ -115,6 +131,8 @@ func TestForgettingARetiredStaticGroup(t *testing.T) {
 		s := &scene{Cluster: rig}
 		s.site = s.startSite()
 		s.must("cluster retire h")
+		_, refusal := s.run("cluster forget h")
+		require.Contains(t, refusal, "is running; stop it first")
 		s.h.Stop(0)
 		code, _ := s.unconfirmed("cluster forget h")
 		require.Equal(t, cli.ExitUsage, code)

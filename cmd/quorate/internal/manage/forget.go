@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -67,7 +68,7 @@ func (f forgetting) run(ctx context.Context) error {
 // forgetListed removes the plan's brokers. The Controllers drop a replica group with its last broker, so the NameServers then do too.
 func (f forgetting) forgetListed(ctx context.Context, plan admin.ForgetPlan, last bool) (err error) {
 	brokers := cli.Only(len(plan.IDs) > 1, "s") + " " + strings.Trim(fmt.Sprint(plan.IDs), "[]") + " of " + f.name
-	warning := "the Controllers will forget broker" + brokers + cli.Only(last, ", which removes the replica group")
+	warning := "the Controllers will forget broker" + brokers + cli.Only(last, ", and with that the replica group")
 	if !plan.Retired && slices.ContainsFunc(plan.IDs, func(id int64) bool { return slices.Contains(plan.InSync, id) }) {
 		warning += fmt.Sprintf("; the SyncStateSet is %v, and acknowledged messages that only forgotten members have can be lost", plan.InSync)
 	}
@@ -95,14 +96,6 @@ func (f forgetting) forgetListed(ctx context.Context, plan admin.ForgetPlan, las
 // that are static or have other Controllers. A registration alone proves nothing, because that of a lost host takes time to expire.
 func (f forgetting) removeEmptied(ctx context.Context, controllers []string) (removed bool, _ error) {
 	a := f.cluster.Admin
-	switch rest, err := a.PlanForget(ctx, controllers, f.name); {
-	case err != nil:
-		return false, err
-	case len(rest.IDs) > 0 && len(f.ids) == 0:
-		return false, cli.Explained(fmt.Errorf("brokers %v have joined it; stop them and repeat the command", rest.IDs))
-	case len(rest.IDs) > 0:
-		return false, nil
-	}
 	switch g, err := a.ReplicaGroup(ctx, f.name); {
 	case errors.Is(err, admin.ErrNotFound):
 	case err != nil:
@@ -112,7 +105,33 @@ func (f forgetting) removeEmptied(ctx context.Context, controllers []string) (re
 		cli.Note(f.cmd, "warning: other brokers run as %s, so the NameServers keep the replica group", f.name)
 		return false, nil
 	}
+	if listed, err := f.stillListed(ctx, controllers); err != nil || listed {
+		return false, err
+	}
+	if len(f.ids) > 0 { // the id may be left over from before the replica group became static
+		if controlled, err := f.cluster.Has(ctx, inventory.ControlledNamespace, f.name); err != nil || !controlled {
+			return false, err
+		}
+	}
 	return true, a.ForgetBrokers(ctx, controllers, f.name)
+}
+
+// stillListed queries the given Controllers, and those of the running brokers.
+func (f forgetting) stillListed(ctx context.Context, controllers []string) (bool, error) {
+	for _, set := range [][]string{controllers, nil} {
+		switch rest, err := f.cluster.Admin.PlanForget(ctx, set, f.name); {
+		case errors.Is(err, admin.ErrNotFound):
+		case err != nil && set == nil && len(f.controllers) > 0: // another replica group's outage must not block a restore
+			cli.Note(f.cmd, "warning: cannot check the Controllers of the running brokers: %v", err)
+		case err != nil:
+			return false, err
+		case len(rest.IDs) > 0 && len(f.ids) > 0:
+			return true, nil
+		case len(rest.IDs) > 0:
+			return true, cli.Explained(fmt.Errorf("the Controller at %s lists its brokers %v; repeat the command with --controller %[1]s", rest.Controllers[0], rest.IDs))
+		}
+	}
+	return false, nil
 }
 
 // noteUnreadRecords only warns, because Controllers can be named without any NameServer.

@@ -49,7 +49,7 @@ func forgetStatic(ctx context.Context, cmd *cobra.Command, g *admin.ReplicaGroup
 			running = append(running, m.Addr)
 		}
 	}
-	result := cli.Fields{"broker": g.Name, "forgotten": append([]int64{}, known...)}
+	result := cli.Fields{"broker": g.Name, "forgotten": append([]int64{}, known...), "replica_group_removed": false}
 	if len(known) == 0 {
 		cli.Note(cmd, "warning: the running members know no such broker; see quorate cluster ls")
 		return cli.Emit(cmd, result, "nothing to forget")

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/protocol"
 )
 
 // forgetUnlisted handles a replica group that the Controllers do not list: it is static, already forgotten, or has other Controllers.
@@ -35,7 +36,14 @@ func (f forgetting) forgetUnlisted(ctx context.Context, retired bool, notFound e
 	case len(f.ids) > 0:
 		return f.refusal("has no running member, and no Controller lists it; to forget the whole replica group, leave out --id; " +
 			"to forget a static replica, start the other members")
+	case len(f.controllers) == 0 && !slices.ContainsFunc(groups.Sorted(), func(g inventory.Group) bool { return g.State() != inventory.Down }):
+		return f.refusal("may be running: no broker is registered, as after a restart of the NameServers; repeat the command once another replica group is registered")
 	}
+	return f.forgetRecords(ctx)
+}
+
+// forgetRecords removes the replica group from the NameServers, and its retirement from the other replica groups.
+func (f forgetting) forgetRecords(ctx context.Context) error {
 	warnings := []string{"commands and health checks will no longer miss replica group " + f.name + " or its unread messages"}
 	if len(f.controllers) > 0 {
 		warnings = append(warnings, "the named Controllers do not list "+f.name+", so any others that list it will keep it")
@@ -54,33 +62,56 @@ func (f forgetting) forgetUnlisted(ctx context.Context, retired bool, notFound e
 
 // checkUnlisted fails if the replica group runs, or if other Controllers may list it. It reports whether the group ran in Controller mode.
 func (f forgetting) checkUnlisted(ctx context.Context) (controlled bool, err error) {
+	if controlled, err = f.cluster.Has(ctx, inventory.ControlledNamespace, f.name); err != nil {
+		return false, err
+	}
 	if len(f.controllers) > 0 {
 		switch others, err := f.cluster.Admin.PlanForget(ctx, nil, f.name); {
 		case len(others.IDs) > 0:
 			return false, f.refusal("is listed by other Controllers; repeat the command without --controller")
-		case err != nil && !errors.Is(err, admin.ErrNotFound):
-			cli.Note(f.cmd, "warning: cannot check the Controllers of the running brokers: %v", err)
+		case controlled && err != nil && !errors.Is(err, admin.ErrNotFound):
+			return false, fmt.Errorf("nothing was changed: the Controllers of the running brokers may list replica group %s: %w", f.name, err)
 		}
 	}
 	if err := f.checkStopped(ctx); err != nil {
 		return false, err
 	}
-	controlled, err = f.cluster.Has(ctx, inventory.ControlledNamespace, f.name)
 	if controlled && len(f.controllers) == 0 {
 		return true, f.refusal("ran in Controller mode, and no running broker names Controllers that list it; add --controller ADDRESS. " +
 			"If its Controllers are permanently lost, first run quorate cluster kv delete " + inventory.ControlledNamespace + " " + f.name)
 	}
-	return controlled, err
+	return controlled, nil
 }
 
 func (f forgetting) checkStopped(ctx context.Context) error {
 	switch groups, err := inventory.Registered(ctx, f.cluster.Cluster); {
-	case err != nil || groups[f.name].State() == inventory.Down:
+	case err != nil:
 		return err
+	case groups[f.name].State() == inventory.Down:
+		return f.checkRetiredStopped(ctx, groups)
 	case len(f.ids) > 0:
 		return f.refusal("is registered, but no Controller lists it; name its Controllers with --controller, or leave that flag out for a static replica")
 	}
 	return f.refusal("is registered; stop its brokers and wait until the NameServers drop them, or use quorate cluster retire")
+}
+
+// checkRetiredStopped looks for retired brokers, which run without registering. Only the other replica groups record their addresses,
+// which undoing the retirement needs. A replica group that does not respond also keeps its record.
+func (f forgetting) checkRetiredStopped(ctx context.Context, registered inventory.Groups) error {
+	var addrs []string
+	for _, g := range registered {
+		var status protocol.ScalingStatus
+		if f.cluster.Call(ctx, g.Reader(), &protocol.GetScalingRequest{}, nil, &status) == nil {
+			addrs = append(addrs, status.State.Retired[f.name]...)
+		}
+	}
+	slices.Sort(addrs)
+	for _, addr := range slices.Compact(addrs) {
+		if text, err := f.cluster.Admin.BrokerConfig(ctx, addr); err == nil && admin.ParseConfig(text)["brokerName"] == f.name {
+			return f.refusal("is retired, but its broker at " + addr + " is running; stop it first")
+		}
+	}
+	return context.Cause(ctx)
 }
 
 func (f forgetting) refusal(reason string) error {
