@@ -102,6 +102,6 @@ func (s *Server) noteAnnouncement(conn *remoting.Conn, cmd *protocol.Command) bo
 func (s *Server) serverState(context.Context, remoting.Call[protocol.GetServerStateRequest]) (*remoting.Reply, error) {
 	return body(protocol.ServerState{
 		Role: protocol.RoleNameServer, Instance: s.announced.instance, Announced: s.announced.list(time.Now()), KVDigest: s.kv.state.Load().digest,
-		CertificateExpiry: certexpiry.Unix(s.settings.fixed.TLS), Version: buildinfo.Version(),
+		CertificateExpiry: certexpiry.Unix(s.settings.fixed.TLS), Version: buildinfo.Version(), AwaitedGroups: s.awaitedGroups(),
 	})
 }

@@ -2,12 +2,17 @@ package namesrv
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"github.com/quorate/quorate/internal/inventory"
 )
 
 // unrecordedMax bounds the replica groups that wait for their record. A further one is recorded at its next registration.
 const unrecordedMax = 1024
+
+// registrationWait exceeds the longest interval between two registrations of a broker, which is 60 s.
+const registrationWait = 65 * time.Second
 
 // groupRecord is what a NameServer remembers of a stopped replica group.
 type groupRecord struct {
@@ -18,6 +23,9 @@ type groupRecord struct {
 // noteGroup has a master's replica group recorded, so that commands know of it while it is stopped. The registration does not wait
 // for that, because a NameServer needs no disk to serve routes.
 func (s *Server) noteGroup(g groupRecord) {
+	if s.justStarted() {
+		s.arrived.Store(g.name, true)
+	}
 	if s.hasCluster(g) && s.hasMode(g) {
 		return
 	}
@@ -25,6 +33,27 @@ func (s *Server) noteGroup(g groupRecord) {
 	case s.unrecorded <- g:
 	default:
 	}
+}
+
+func (s *Server) justStarted() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return time.Since(s.started) < registrationWait
+}
+
+// awaitedGroups returns the recorded replica groups whose absence does not yet show that they are stopped.
+func (s *Server) awaitedGroups() (names []string) {
+	if !s.justStarted() {
+		return nil
+	}
+	records, _ := s.kv.namespace(inventory.Namespace)
+	for name := range records {
+		if _, ok := s.arrived.Load(name); !ok {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // recordGroups stores what noteGroup has queued.

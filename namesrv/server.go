@@ -41,6 +41,7 @@ type Server struct {
 	rescan    chan struct{} // the scan interval changed
 
 	unrecorded chan groupRecord // see noteGroup
+	arrived    *sync.Map        // names of the replica groups whose master registered within registrationWait
 
 	started time.Time // of Run
 
@@ -74,6 +75,7 @@ func New(cfg Config, logger *slog.Logger) (*Server, error) {
 		settings: newSettings(cfg), kv: kv, announced: newAnnouncements(), fs: cfg.FS, logger: logger,
 		notices: make(chan route.Notice, cfg.NoticesQueueMax), rescan: make(chan struct{}, 1), figures: newFigures(), gate: &gate,
 		table: route.New(tableConfig(cfg, cfg.Reloadable)), changed: make(chan struct{}), unrecorded: make(chan groupRecord, unrecordedMax),
+		arrived: new(sync.Map),
 	}
 	if s.router, err = remoting.NewRouter(s.Routes()); err != nil {
 		return nil, fmt.Errorf("namesrv routes: %w", err)

@@ -43,6 +43,9 @@ type ServerState struct {
 	// CertificateExpiry is when the TLS server certificate expires, in Unix seconds; 0 if none is configured.
 	CertificateExpiry int64 `json:"tlsCertificateExpiry,omitempty"`
 
+	// AwaitedGroups has the recorded replica groups that may be running, but have not had time to register since a NameServer's start.
+	AwaitedGroups []string `json:"awaitedGroups,omitempty"`
+
 	// ReachedMasters has the addresses of the masters that respond to a proxy, while that proxy is ready.
 	ReachedMasters []string `json:"reachedMasters,omitempty"`
 	// UnreachableMasters has the addresses of registered masters that have not responded to a proxy for several seconds.

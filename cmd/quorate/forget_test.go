@@ -1,6 +1,7 @@
 package main
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -107,8 +108,7 @@ func TestForgettingAStoppedReplicaGroup(t *testing.T) {
 				g.Stop(0)
 			}
 			s.must("cluster forget c --id 1 --controller " + controller.Addr())
-			s.refusesToForget("c", "no broker is registered")
-			s.g.Start(0)
+			require.True(s, s.records(inventory.Namespace, "c"))
 			s.must("cluster forget c")
 		},
 	} {
@@ -152,5 +152,23 @@ func TestForgettingAgainBeforeAllControllersHaveAppliedIt(t *testing.T) {
 		h.Stop(0)
 		require.Contains(t, s.must("node forget h"), "forgot broker 1")
 		require.Contains(t, s.must("node forget h"), "nothing to forget")
+	})
+}
+
+func TestForgetWaitsForRegistrationsAfterANameServerRestart(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		n := rig.StartNameServer(cluster.Keys{"kvConfigPath": filepath.Join(t.TempDir(), "kv.json")})
+		s := &scene{Cluster: rig, site: site{namesrv: n.Addr()}}
+		g := rig.StaticGroup("g", 1, cluster.Keys{"registerNameServerPeriod": "60000"})
+		cluster.Wait(t, func() bool { return s.records(inventory.Namespace, "g") })
+		n.Stop()
+		n.Start()
+		s.refusesToForget("g", "is registered")
+
+		g.Stop(0)
+		n.Stop()
+		n.Start()
+		require.Contains(t, s.must("cluster forget g"), "has just started")
+		require.False(t, s.records(inventory.Namespace, "g"))
 	})
 }

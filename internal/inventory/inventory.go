@@ -127,6 +127,12 @@ func (c Cluster) Has(ctx context.Context, namespace, key string) (bool, error) {
 	return slices.ContainsFunc(tables, func(t Table) bool { _, ok := t.Entries[key]; return ok }), err
 }
 
+// Awaits reports whether a NameServer has started too recently to know if a replica group runs.
+func (c Cluster) Awaits(ctx context.Context, name string) bool {
+	states := responses[protocol.ServerState](ctx, c, c.NameServers, &protocol.GetServerStateRequest{})
+	return slices.ContainsFunc(states, func(s protocol.ServerState) bool { return slices.Contains(s.AwaitedGroups, name) })
+}
+
 // Records unites the entries of Namespace at the NameServers that respond.
 func Records(ctx context.Context, c Cluster) (map[string]string, error) {
 	tables, err := c.Tables(ctx, Namespace)

@@ -68,7 +68,7 @@ func (f forgetting) run(ctx context.Context) error {
 // forgetListed removes the plan's brokers. The Controllers drop a replica group with its last broker, so the NameServers then do too.
 func (f forgetting) forgetListed(ctx context.Context, plan admin.ForgetPlan, last bool) (err error) {
 	brokers := cli.Only(len(plan.IDs) > 1, "s") + " " + strings.Trim(fmt.Sprint(plan.IDs), "[]") + " of " + f.name
-	warning := "the Controllers will forget broker" + brokers + cli.Only(last, ", and with that the replica group")
+	warning := "the Controllers will forget broker" + brokers + cli.Only(last, ", and with that the replica group unless other brokers use its name")
 	if !plan.Retired && slices.ContainsFunc(plan.IDs, func(id int64) bool { return slices.Contains(plan.InSync, id) }) {
 		warning += fmt.Sprintf("; the SyncStateSet is %v, and acknowledged messages that only forgotten members have can be lost", plan.InSync)
 	}
@@ -96,6 +96,9 @@ func (f forgetting) forgetListed(ctx context.Context, plan admin.ForgetPlan, las
 // that are static or have other Controllers. A registration alone proves nothing, because that of a lost host takes time to expire.
 func (f forgetting) removeEmptied(ctx context.Context, controllers []string) (removed bool, _ error) {
 	a := f.cluster.Admin
+	if err := f.awaitRegistration(ctx); err != nil {
+		return false, err
+	}
 	switch g, err := a.ReplicaGroup(ctx, f.name); {
 	case errors.Is(err, admin.ErrNotFound):
 	case err != nil:

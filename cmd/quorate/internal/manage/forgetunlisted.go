@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -36,15 +38,16 @@ func (f forgetting) forgetUnlisted(ctx context.Context, retired bool, notFound e
 	case len(f.ids) > 0:
 		return f.refusal("has no running member, and no Controller lists it; to forget the whole replica group, leave out --id; " +
 			"to forget a static replica, start the other members")
-	case len(f.controllers) == 0 && !slices.ContainsFunc(groups.Sorted(), func(g inventory.Group) bool { return g.State() != inventory.Down }):
-		return f.refusal("may be running: no broker is registered, as after a restart of the NameServers; repeat the command once another replica group is registered")
 	}
-	return f.forgetRecords(ctx)
+	return f.forgetRecords(ctx, retired && !groups[f.name].Recorded)
 }
 
 // forgetRecords removes the replica group from the NameServers, and its retirement from the other replica groups.
-func (f forgetting) forgetRecords(ctx context.Context) error {
+func (f forgetting) forgetRecords(ctx context.Context, retired bool) error {
 	warnings := []string{"commands and health checks will no longer miss replica group " + f.name + " or its unread messages"}
+	if retired {
+		warnings = []string{"the retirement of " + f.name + " can no longer be undone"}
+	}
 	if len(f.controllers) > 0 {
 		warnings = append(warnings, "the named Controllers do not list "+f.name+", so any others that list it will keep it")
 	}
@@ -83,7 +86,23 @@ func (f forgetting) checkUnlisted(ctx context.Context) (controlled bool, err err
 	return controlled, nil
 }
 
+// awaitRegistration returns once the replica group would have registered if it ran.
+func (f forgetting) awaitRegistration(ctx context.Context) error {
+	if f.cluster.Awaits(ctx, f.name) {
+		cli.Note(f.cmd, "a NameServer has just started; waiting about a minute in case replica group %s is running", f.name)
+		for lifecycle.Sleep(ctx, time.Second) {
+			if !f.cluster.Awaits(ctx, f.name) {
+				break
+			}
+		}
+	}
+	return context.Cause(ctx)
+}
+
 func (f forgetting) checkStopped(ctx context.Context) error {
+	if err := f.awaitRegistration(ctx); err != nil {
+		return err
+	}
 	switch groups, err := inventory.Registered(ctx, f.cluster.Cluster); {
 	case err != nil:
 		return err
@@ -107,7 +126,10 @@ func (f forgetting) checkRetiredStopped(ctx context.Context, registered inventor
 	}
 	slices.Sort(addrs)
 	for _, addr := range slices.Compact(addrs) {
-		if text, err := f.cluster.Admin.BrokerConfig(ctx, addr); err == nil && admin.ParseConfig(text)["brokerName"] == f.name {
+		switch text, err := f.cluster.Admin.BrokerConfig(ctx, addr); { // a broker that does not respond may be on a lost host
+		case admin.Is(err, protocol.NoPermission):
+			return fmt.Errorf("nothing was changed: cannot check whether the broker at %s belongs to replica group %s: %w", addr, f.name, err)
+		case err == nil && admin.ParseConfig(text)["brokerName"] == f.name:
 			return f.refusal("is retired, but its broker at " + addr + " is running; stop it first")
 		}
 	}
