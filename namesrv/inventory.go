@@ -11,9 +11,6 @@ import (
 // unrecordedMax bounds the replica groups that wait for their record. A further one is recorded at its next registration.
 const unrecordedMax = 1024
 
-// registrationWait exceeds the longest interval between two registrations of a broker, which is 60 s.
-const registrationWait = 65 * time.Second
-
 // groupRecord is what a NameServer remembers of a stopped replica group.
 type groupRecord struct {
 	name, cluster string
@@ -38,7 +35,7 @@ func (s *Server) noteGroup(g groupRecord) {
 func (s *Server) justStarted() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return time.Since(s.started) < registrationWait
+	return time.Since(s.started) < inventory.RegistrationWait
 }
 
 // awaitedGroups returns the recorded replica groups whose absence does not yet show that they are stopped.

@@ -41,7 +41,7 @@ type Server struct {
 	rescan    chan struct{} // the scan interval changed
 
 	unrecorded chan groupRecord // see noteGroup
-	arrived    *sync.Map        // names of the replica groups whose master registered within registrationWait
+	arrived    *sync.Map        // names of the replica groups whose master registered within inventory.RegistrationWait
 
 	started time.Time // of Run
 

@@ -172,3 +172,22 @@ func TestForgetWaitsForRegistrationsAfterANameServerRestart(t *testing.T) {
 		require.False(t, s.records(inventory.Namespace, "g"))
 	})
 }
+
+func TestForgetWaitsForTheOtherGroupsAfterANameServerRestart(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		n := rig.StartNameServer(cluster.Keys{"kvConfigPath": filepath.Join(t.TempDir(), "kv.json")})
+		s := &scene{Cluster: rig, site: site{namesrv: n.Addr()}}
+		rig.ControlledGroup("g", 2, nil).Settled()
+		retired, stopped := rig.StaticGroup("retired", 1, nil), rig.ControlledGroup("stopped", 1, cluster.Keys{"inSyncReplicas": "1"})
+		cluster.Wait(t, func() bool { return s.records(inventory.Namespace, "stopped") })
+		s.must("cluster retire retired")
+		retired.Stop(0)
+		stopped.Stop(0)
+		for _, name := range []string{"stopped", "retired"} {
+			n.Stop()
+			n.Start()
+			require.Contains(t, s.must("cluster forget -o json "+name), `"replica_group_removed":true`)
+			require.Contains(t, s.must("cluster forget "+name), "nothing to forget")
+		}
+	})
+}

@@ -24,6 +24,9 @@ const Namespace = "QUORATE_GROUPS"
 // group's retirement, as the Controllers' own record does.
 const ControlledNamespace = "QUORATE_CONTROLLED_GROUPS"
 
+// RegistrationWait exceeds the longest interval between two registrations of a broker, which is 60 s.
+const RegistrationWait = 65 * time.Second
+
 // States of a Group.
 const (
 	Up       = "up"
@@ -127,10 +130,18 @@ func (c Cluster) Has(ctx context.Context, namespace, key string) (bool, error) {
 	return slices.ContainsFunc(tables, func(t Table) bool { _, ok := t.Entries[key]; return ok }), err
 }
 
-// Awaits reports whether a NameServer has started too recently to know if a replica group runs.
-func (c Cluster) Awaits(ctx context.Context, name string) bool {
-	states := responses[protocol.ServerState](ctx, c, c.NameServers, &protocol.GetServerStateRequest{})
-	return slices.ContainsFunc(states, func(s protocol.ServerState) bool { return slices.Contains(s.AwaitedGroups, name) })
+// Awaiting reports, for each NameServer that responds, whether it has started too recently to know which replica groups run.
+func (c Cluster) Awaiting(ctx context.Context) map[string]bool {
+	each, _ := queryAll(ctx, c.NameServers, stragglerWait, func(ctx context.Context, addr string) (map[string]bool, error) {
+		var state protocol.ServerState
+		err := c.Call(ctx, addr, &protocol.GetServerStateRequest{}, nil, &state)
+		return map[string]bool{addr: len(state.AwaitedGroups) > 0}, err
+	})
+	all := map[string]bool{}
+	for _, one := range each {
+		maps.Copy(all, one)
+	}
+	return all
 }
 
 // Records unites the entries of Namespace at the NameServers that respond.

@@ -4,14 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -22,10 +26,14 @@ func newNodeForget() *cobra.Command {
 		Use: "forget REPLICA-GROUP", Short: "Remove a stopped broker from its replica group, or a whole stopped replica group from the cluster", Args: cli.Args(1, "REPLICA-GROUP"),
 		Long: "Remove brokers that will not return from the cluster's records, so that \"quorate cluster health\" no longer misses them.\n" +
 			"With static replication, --id removes a replica from the list that each running member keeps.\n" +
-			"The brokers must be stopped. No message is deleted.",
+			"The brokers must be stopped. No message is deleted.\n" +
+			"After the start of a NameServer, the command first waits up to 65 s for the running brokers to register.",
 		Example: "  quorate cluster forget broker-a --id 3\n  quorate cluster forget broker-b",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
+				if err := awaitRegistrations(ctx, cmd, c, args[0]); err != nil {
+					return err
+				}
 				if controllers == "" && len(ids) > 0 {
 					if g := staticGroup(ctx, c.Admin, args[0]); g != nil {
 						return forgetStatic(ctx, cmd, g, ids)
@@ -38,6 +46,26 @@ func newNodeForget() *cobra.Command {
 	cmd.Flags().Int64SliceVar(&ids, "id", nil, "broker id, as quorate cluster health names it; repeatable (default: the whole replica group)")
 	cmd.Flags().StringVarP(&controllers, "controller", "a", "", "Controller addresses, separated by ';' (default: those of the running brokers)")
 	return cli.Guard(cmd)
+}
+
+// awaitRegistrations waits while a restarted NameServer may lack running brokers: those of the replica group, or those that know its
+// Controllers or its retirement. A NameServer that stops responding keeps its last state.
+func awaitRegistrations(ctx context.Context, cmd *cobra.Command, c cli.Cluster, name string) error {
+	awaiting := map[string]bool{}
+	note := sync.OnceFunc(func() {
+		cli.Note(cmd, "a NameServer has just started; waiting up to %v for the running brokers to register", inventory.RegistrationWait)
+	})
+	for deadline := time.Now().Add(inventory.RegistrationWait); time.Now().Before(deadline) && ctx.Err() == nil; lifecycle.Sleep(ctx, time.Second) {
+		maps.Copy(awaiting, c.Awaiting(ctx))
+		if !slices.Contains(slices.Collect(maps.Values(awaiting)), true) {
+			break
+		}
+		if groups, err := inventory.Registered(ctx, c.Cluster); err == nil && groups[name].State() == inventory.Up {
+			break
+		}
+		note()
+	}
+	return ctx.Err()
 }
 
 // forgetting is a request to remove brokers from the records of the Controllers, or a replica group also from those of the NameServers.
@@ -96,14 +124,11 @@ func (f forgetting) forgetListed(ctx context.Context, plan admin.ForgetPlan, las
 // that are static or have other Controllers. A registration alone proves nothing, because that of a lost host takes time to expire.
 func (f forgetting) removeEmptied(ctx context.Context, controllers []string) (removed bool, _ error) {
 	a := f.cluster.Admin
-	if err := f.awaitRegistration(ctx); err != nil {
-		return false, err
-	}
 	switch g, err := a.ReplicaGroup(ctx, f.name); {
 	case errors.Is(err, admin.ErrNotFound):
 	case err != nil:
 		f.noteUnreadRecords(err)
-		return false, context.Cause(ctx)
+		return false, ctx.Err()
 	case slices.ContainsFunc(g.Members, func(m *admin.Member) bool { return m.Err == nil || admin.Is(m.Err, protocol.NoPermission) }):
 		cli.Note(f.cmd, "warning: other brokers run as %s, so the NameServers keep the replica group", f.name)
 		return false, nil

@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/inventory"
-	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -86,23 +84,7 @@ func (f forgetting) checkUnlisted(ctx context.Context) (controlled bool, err err
 	return controlled, nil
 }
 
-// awaitRegistration returns once the replica group would have registered if it ran.
-func (f forgetting) awaitRegistration(ctx context.Context) error {
-	if f.cluster.Awaits(ctx, f.name) {
-		cli.Note(f.cmd, "a NameServer has just started; waiting about a minute in case replica group %s is running", f.name)
-		for lifecycle.Sleep(ctx, time.Second) {
-			if !f.cluster.Awaits(ctx, f.name) {
-				break
-			}
-		}
-	}
-	return context.Cause(ctx)
-}
-
 func (f forgetting) checkStopped(ctx context.Context) error {
-	if err := f.awaitRegistration(ctx); err != nil {
-		return err
-	}
 	switch groups, err := inventory.Registered(ctx, f.cluster.Cluster); {
 	case err != nil:
 		return err
@@ -133,7 +115,7 @@ func (f forgetting) checkRetiredStopped(ctx context.Context, registered inventor
 			return f.refusal("is retired, but its broker at " + addr + " is running; stop it first")
 		}
 	}
-	return context.Cause(ctx)
+	return ctx.Err()
 }
 
 func (f forgetting) refusal(reason string) error {
