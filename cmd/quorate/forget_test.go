@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -130,12 +131,16 @@ func TestForgettingARetiredStaticGroup(t *testing.T) {
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
 		s := &scene{Cluster: rig}
 		s.site = s.startSite()
+		other := rig.StaticGroup("other", 1, nil)
 		s.must("cluster retire h")
 		_, refusal := s.run("cluster forget h")
 		require.Contains(t, refusal, "is running; stop it first")
 		s.h.Stop(0)
+		other.Stop(0)
 		code, _ := s.unconfirmed("cluster forget h")
 		require.Equal(t, cli.ExitUsage, code)
+		require.Contains(t, s.must("cluster forget h"), "other has no master, and may still count h as retired")
+		other.Start(0)
 		require.Contains(t, s.must("cluster forget h -o json"), `"replica_group_removed":true`)
 		_, output := s.run("cluster forget h")
 		require.Contains(t, output, "no NameServer records replica group h")
@@ -168,6 +173,15 @@ func TestForgetWaitsForRegistrationsAfterANameServerRestart(t *testing.T) {
 		g.Stop(0)
 		n.Stop()
 		n.Start()
+		s.restarts.Go(func() { // during the wait
+			time.Sleep(inventory.RegistrationWait / 2)
+			n.Stop()
+			n.Start()
+		})
+		code, output := s.run("cluster forget g")
+		s.restarts.Wait()
+		require.Equal(t, cli.ExitFailed, code)
+		require.Contains(t, output, "may lack running brokers")
 		require.Contains(t, s.must("cluster forget g"), "has just started")
 		require.False(t, s.records(inventory.Namespace, "g"))
 	})

@@ -49,11 +49,12 @@ func newNodeForget() *cobra.Command {
 }
 
 // awaitRegistrations waits while a restarted NameServer may lack running brokers: those of the replica group, or those that know its
-// Controllers or its retirement. A NameServer that stops responding keeps its last state.
+// Controllers or its retirement. A NameServer that stops responding keeps its last state. A registered master ends the wait, because
+// it names its own Controllers.
 func awaitRegistrations(ctx context.Context, cmd *cobra.Command, c cli.Cluster, name string) error {
 	awaiting := map[string]bool{}
 	note := sync.OnceFunc(func() {
-		cli.Note(cmd, "a NameServer has just started; waiting up to %v for the running brokers to register", inventory.RegistrationWait)
+		cli.Note(cmd, "a NameServer has just started; waiting up to %.0f s for the running brokers to register", inventory.RegistrationWait.Seconds())
 	})
 	for deadline := time.Now().Add(inventory.RegistrationWait); time.Now().Before(deadline) && ctx.Err() == nil; lifecycle.Sleep(ctx, time.Second) {
 		maps.Copy(awaiting, c.Awaiting(ctx))
@@ -65,7 +66,10 @@ func awaitRegistrations(ctx context.Context, cmd *cobra.Command, c cli.Cluster, 
 		}
 		note()
 	}
-	return ctx.Err()
+	if ctx.Err() != nil {
+		return cli.Explained(fmt.Errorf("nothing was changed: %w", context.Cause(ctx)))
+	}
+	return nil
 }
 
 // forgetting is a request to remove brokers from the records of the Controllers, or a replica group also from those of the NameServers.
@@ -108,6 +112,11 @@ func (f forgetting) forgetListed(ctx context.Context, plan admin.ForgetPlan, las
 	if err := cli.Approve(f.cmd, "forget broker"+brokers, warning); err != nil {
 		return err
 	}
+	if last {
+		if err := f.checkRegistrations(ctx, plan.Retired); err != nil {
+			return err
+		}
+	}
 	if err := f.cluster.Admin.ForgetBrokers(ctx, plan.Controllers, f.name, plan.IDs...); err != nil {
 		return err
 	}
@@ -118,6 +127,26 @@ func (f forgetting) forgetListed(ctx context.Context, plan admin.ForgetPlan, las
 		}
 	}
 	return cli.Emit(f.cmd, f.result(plan.IDs, removed), "forgot broker%s", brokers)
+}
+
+// checkRegistrations is the last check before a replica group is removed. A NameServer may have restarted since awaitRegistrations,
+// or not have responded to it.
+func (f forgetting) checkRegistrations(ctx context.Context, retired bool) error {
+	for addr, awaiting := range f.cluster.Awaiting(ctx) {
+		if awaiting {
+			return cli.Explained(fmt.Errorf("nothing was changed: NameServer %s has just started, and may lack running brokers; repeat the command in a minute", addr))
+		}
+	}
+	if !retired {
+		return nil
+	}
+	groups, err := inventory.Read(ctx, f.cluster.Cluster)
+	for _, g := range groups.Sorted() {
+		if g.BrokerName != f.name && g.State() != inventory.Up {
+			cli.Note(f.cmd, "warning: replica group %s has no master, and may still count %s as retired; repeat the command when it has one", g.BrokerName, f.name)
+		}
+	}
+	return err
 }
 
 // removeEmptied removes the replica group unless its name is still in use: by a broker that has joined since the plan, or by brokers

@@ -32,6 +32,9 @@ func (f forgetting) forgetUnlisted(ctx context.Context, retired bool, notFound e
 	case notFound != nil && (!remembered || !recording):
 		return fmt.Errorf("no NameServer records replica group %s, and %w; if it had Controllers, name them with --controller", f.name, notFound)
 	case !remembered:
+		if err := f.checkRegistrations(ctx, false); err != nil {
+			return err
+		}
 		return f.forgetNothing()
 	case len(f.ids) > 0:
 		return f.refusal("has no running member, and no Controller lists it; to forget the whole replica group, leave out --id; " +
@@ -50,6 +53,9 @@ func (f forgetting) forgetRecords(ctx context.Context, retired bool) error {
 		warnings = append(warnings, "the named Controllers do not list "+f.name+", so any others that list it will keep it")
 	}
 	if err := cli.Approve(f.cmd, "forget replica group "+f.name, warnings...); err != nil {
+		return err
+	}
+	if err := f.checkRegistrations(ctx, retired); err != nil {
 		return err
 	}
 	if err := f.checkStopped(ctx); err != nil { // it may have started during the question
