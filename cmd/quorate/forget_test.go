@@ -84,7 +84,7 @@ func TestForgettingAStoppedReplicaGroup(t *testing.T) {
 		},
 		"by its last id": func(s *scene, controller *cluster.Node) {
 			line := "cluster forget c --id 1 --controller " + controller.Addr()
-			require.Contains(s, s.must(line), "with that the replica group")
+			require.Contains(s, s.must(line), "also removes the replica group")
 			require.Contains(s, s.must(line), "nothing to forget")
 		},
 		"whose Controllers are lost": func(s *scene, controller *cluster.Node) {
@@ -100,7 +100,7 @@ func TestForgettingAStoppedReplicaGroup(t *testing.T) {
 			line := "cluster forget c --controller " + successor.Addr()
 			code, _ := s.unconfirmed(line)
 			require.Equal(s, cli.ExitUsage, code)
-			require.Contains(s, s.must(line), "any others that list it will keep it")
+			require.Contains(s, s.must(line), "run the command with their address too")
 		},
 		"that became static, with no broker running": func(s *scene, controller *cluster.Node) {
 			static := s.StaticGroup("c", 1, nil)
@@ -181,7 +181,7 @@ func TestForgetWaitsForRegistrationsAfterANameServerRestart(t *testing.T) {
 		code, output := s.run("cluster forget g")
 		s.restarts.Wait()
 		require.Equal(t, cli.ExitFailed, code)
-		require.Contains(t, output, "may lack running brokers")
+		require.Contains(t, output, "may not have registered yet")
 		require.Contains(t, s.must("cluster forget g"), "has just started")
 		require.False(t, s.records(inventory.Namespace, "g"))
 	})

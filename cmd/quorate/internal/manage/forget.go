@@ -48,9 +48,9 @@ func newNodeForget() *cobra.Command {
 	return cli.Guard(cmd)
 }
 
-// awaitRegistrations waits while a restarted NameServer may lack running brokers: those of the replica group, or those that know its
-// Controllers or its retirement. A NameServer that stops responding keeps its last state. A registered master ends the wait, because
-// it names its own Controllers.
+// awaitRegistrations waits while running brokers may not have registered with a restarted NameServer: those of the replica group, or
+// those that know its Controllers or its retirement. A NameServer that stops responding keeps its last state. A registered master ends
+// the wait, because it names its own Controllers.
 func awaitRegistrations(ctx context.Context, cmd *cobra.Command, c cli.Cluster, name string) error {
 	awaiting := map[string]bool{}
 	note := sync.OnceFunc(func() {
@@ -100,7 +100,7 @@ func (f forgetting) run(ctx context.Context) error {
 // forgetListed removes the plan's brokers. The Controllers drop a replica group with its last broker, so the NameServers then do too.
 func (f forgetting) forgetListed(ctx context.Context, plan admin.ForgetPlan, last bool) (err error) {
 	brokers := cli.Only(len(plan.IDs) > 1, "s") + " " + strings.Trim(fmt.Sprint(plan.IDs), "[]") + " of " + f.name
-	warning := "the Controllers will forget broker" + brokers + cli.Only(last, ", and with that the replica group unless other brokers use its name")
+	warning := "the Controllers will forget broker" + brokers + cli.Only(last, "; this also removes the replica group, unless other brokers use its name")
 	if !plan.Retired && slices.ContainsFunc(plan.IDs, func(id int64) bool { return slices.Contains(plan.InSync, id) }) {
 		warning += fmt.Sprintf("; the SyncStateSet is %v, and acknowledged messages that only forgotten members have can be lost", plan.InSync)
 	}
@@ -134,7 +134,8 @@ func (f forgetting) forgetListed(ctx context.Context, plan admin.ForgetPlan, las
 func (f forgetting) checkRegistrations(ctx context.Context, retired bool) error {
 	for addr, awaiting := range f.cluster.Awaiting(ctx) {
 		if awaiting {
-			return cli.Explained(fmt.Errorf("nothing was changed: NameServer %s has just started, and may lack running brokers; repeat the command in a minute", addr))
+			return cli.Explained(fmt.Errorf("nothing was changed: NameServer %s has just started, and running brokers may not have registered yet; "+
+				"repeat the command in a minute", addr))
 		}
 	}
 	if !retired {

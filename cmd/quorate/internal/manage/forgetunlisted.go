@@ -50,7 +50,7 @@ func (f forgetting) forgetRecords(ctx context.Context, retired bool) error {
 		warnings = []string{"the retirement of " + f.name + " can no longer be undone"}
 	}
 	if len(f.controllers) > 0 {
-		warnings = append(warnings, "the named Controllers do not list "+f.name+", so any others that list it will keep it")
+		warnings = append(warnings, "the named Controllers do not list "+f.name+"; if other Controllers list it, run the command with their address too")
 	}
 	if err := cli.Approve(f.cmd, "forget replica group "+f.name, warnings...); err != nil {
 		return err
