@@ -48,6 +48,7 @@ func TestForgettingAStoppedReplicaGroup(t *testing.T) {
 			s.refusesToForget("c", "add --controller")
 			s.refusesToForget("c --id 1", "add --controller")
 			s.refusesToForget("d --controller "+controller.Addr(), "without --controller")
+			require.Contains(s, s.must("cluster forget h --id 9 --dry-run -o json"), `"dry_run":true`)
 			s.h.Stop(0)
 			s.refusesToForget("h --id 1", "start the other members")
 			s.must("cluster forget c --controller " + controller.Addr())
@@ -74,13 +75,29 @@ func TestForgettingAStoppedReplicaGroup(t *testing.T) {
 			moved := s.ControlledGroup("c", 1, cluster.Keys{"controllerAddr": second.Addr(), "inSyncReplicas": "1"})
 			moved.Settled()
 			moved.Stop(0)
-			code, output := s.run("cluster forget c --controller " + controller.Addr())
-			require.Equal(s, cli.ExitFailed, code)
-			require.Contains(s, output, "--controller "+second.Addr())
+			for _, line := range []string{"cluster forget --dry-run ", "cluster forget "} {
+				code, output := s.run(line + "c --controller " + controller.Addr())
+				require.Equal(s, cli.ExitFailed, code, line)
+				require.Contains(s, output, "--controller "+second.Addr())
+			}
+			require.Contains(s, s.must("cluster forget c --dry-run"), "would forget broker 1 of c")
 			second.Stop()
 			s.refusesToForget("c --controller "+controller.Addr(), "may list")
 			second.Start()
 			cluster.Wait(s, func() bool { code, _ := s.run("cluster forget c"); return code == cli.ExitOK })
+		},
+		"that the Controllers of two running groups list": func(s *scene, controller *cluster.Node) {
+			s.ControlledGroup("e", 1, cluster.Keys{"controllerAddr": controller.Addr(), "inSyncReplicas": "1"}).Settled()
+			_, second := s.startControlled("d")
+			moved := s.ControlledGroup("c", 1, cluster.Keys{"controllerAddr": second.Addr(), "inSyncReplicas": "1"})
+			moved.Settled()
+			moved.Stop(0)
+			for _, want := range []int{cli.ExitFailed, cli.ExitOK} { // each run changes one set
+				for _, line := range []string{"cluster forget c --dry-run", "cluster forget c"} {
+					code, output := s.run(line)
+					require.Equal(s, want, code, "%s: %s", line, output)
+				}
+			}
 		},
 		"by its last id": func(s *scene, controller *cluster.Node) {
 			line := "cluster forget c --id 1 --controller " + controller.Addr()
@@ -170,18 +187,22 @@ func TestForgetWaitsForRegistrationsAfterANameServerRestart(t *testing.T) {
 		n.Start()
 		s.refusesToForget("g", "is registered")
 
+		c, controller := s.startControlled("c")
+		c.Stop(0)
 		g.Stop(0)
-		n.Stop()
-		n.Start()
-		s.restarts.Go(func() { // during the wait
-			time.Sleep(inventory.RegistrationWait / 2)
+		for _, arguments := range []string{"g", "g --dry-run", "c -a " + controller.Addr(), "c --dry-run -a " + controller.Addr()} {
 			n.Stop()
 			n.Start()
-		})
-		code, output := s.run("cluster forget g")
-		s.restarts.Wait()
-		require.Equal(t, cli.ExitFailed, code)
-		require.Contains(t, output, "may not have registered yet")
+			s.restarts.Go(func() { // during the wait
+				time.Sleep(inventory.RegistrationWait / 2)
+				n.Stop()
+				n.Start()
+			})
+			code, output := s.run("cluster forget " + arguments)
+			s.restarts.Wait()
+			require.Equal(t, cli.ExitFailed, code, arguments)
+			require.Contains(t, output, "may not have registered yet")
+		}
 		require.Contains(t, s.must("cluster forget g"), "has just started")
 		require.False(t, s.records(inventory.Namespace, "g"))
 	})

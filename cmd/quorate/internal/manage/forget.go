@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -16,7 +15,6 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/protocol"
 )
 
 func newNodeForget() *cobra.Command {
@@ -34,12 +32,13 @@ func newNodeForget() *cobra.Command {
 				if err := awaitRegistrations(ctx, cmd, c, args[0]); err != nil {
 					return err
 				}
+				f := forgetting{cmd, c, admin.SplitAddresses(controllers), args[0], ids}
 				if controllers == "" && len(ids) > 0 {
 					if g := staticGroup(ctx, c.Admin, args[0]); g != nil {
-						return forgetStatic(ctx, cmd, g, ids)
+						return f.forgetStatic(ctx, g)
 					}
 				}
-				return forgetting{cmd, c, admin.SplitAddresses(controllers), args[0], ids}.run(ctx)
+				return f.run(ctx)
 			})
 		},
 	}
@@ -97,38 +96,6 @@ func (f forgetting) run(ctx context.Context) error {
 	return f.forgetListed(ctx, plan, len(plan.IDs) == listed)
 }
 
-// forgetListed removes the plan's brokers. The Controllers drop a replica group with its last broker, so the NameServers then do too.
-func (f forgetting) forgetListed(ctx context.Context, plan admin.ForgetPlan, last bool) (err error) {
-	brokers := cli.Only(len(plan.IDs) > 1, "s") + " " + strings.Trim(fmt.Sprint(plan.IDs), "[]") + " of " + f.name
-	warning := "the Controllers will forget broker" + brokers + cli.Only(last, "; this also removes the replica group, unless other brokers use its name")
-	if !plan.Retired && slices.ContainsFunc(plan.IDs, func(id int64) bool { return slices.Contains(plan.InSync, id) }) {
-		warning += fmt.Sprintf("; the SyncStateSet is %v, and acknowledged messages that only forgotten members have can be lost", plan.InSync)
-	}
-	if cli.DryRun(f.cmd) {
-		if err := f.cluster.Admin.CheckForget(ctx, f.name, plan); err != nil {
-			return err
-		}
-	}
-	if err := cli.Approve(f.cmd, "forget broker"+brokers, warning); err != nil {
-		return err
-	}
-	if last {
-		if err := f.checkRegistrations(ctx, plan.Retired); err != nil {
-			return err
-		}
-	}
-	if err := f.cluster.Admin.ForgetBrokers(ctx, plan.Controllers, f.name, plan.IDs...); err != nil {
-		return err
-	}
-	removed := false
-	if last {
-		if removed, err = f.removeEmptied(ctx, plan.Controllers); err != nil {
-			return fmt.Errorf("the Controllers forgot broker%s, but the replica group remains: %w", brokers, err)
-		}
-	}
-	return cli.Emit(f.cmd, f.result(plan.IDs, removed), "forgot broker%s", brokers)
-}
-
 // checkRegistrations is the last check before a replica group is removed. A NameServer may have restarted since awaitRegistrations,
 // or not have responded to it.
 func (f forgetting) checkRegistrations(ctx context.Context, retired bool) error {
@@ -150,48 +117,6 @@ func (f forgetting) checkRegistrations(ctx context.Context, retired bool) error 
 	return err
 }
 
-// removeEmptied removes the replica group unless its name is still in use: by a broker that has joined since the plan, or by brokers
-// that are static or have other Controllers. A registration alone proves nothing, because that of a lost host takes time to expire.
-func (f forgetting) removeEmptied(ctx context.Context, controllers []string) (removed bool, _ error) {
-	a := f.cluster.Admin
-	switch g, err := a.ReplicaGroup(ctx, f.name); {
-	case errors.Is(err, admin.ErrNotFound):
-	case err != nil:
-		f.noteUnreadRecords(err)
-		return false, ctx.Err()
-	case slices.ContainsFunc(g.Members, func(m *admin.Member) bool { return m.Err == nil || admin.Is(m.Err, protocol.NoPermission) }):
-		cli.Note(f.cmd, "warning: other brokers run as %s, so the NameServers keep the replica group", f.name)
-		return false, nil
-	}
-	if listed, err := f.stillListed(ctx, controllers); err != nil || listed {
-		return false, err
-	}
-	if len(f.ids) > 0 { // the id may be left over from before the replica group became static
-		if controlled, err := f.cluster.Has(ctx, inventory.ControlledNamespace, f.name); err != nil || !controlled {
-			return false, err
-		}
-	}
-	return true, a.ForgetBrokers(ctx, controllers, f.name)
-}
-
-// stillListed queries the given Controllers, and those of the running brokers.
-func (f forgetting) stillListed(ctx context.Context, controllers []string) (bool, error) {
-	for _, set := range [][]string{controllers, nil} {
-		switch rest, err := f.cluster.Admin.PlanForget(ctx, set, f.name); {
-		case errors.Is(err, admin.ErrNotFound):
-		case err != nil && set == nil && len(f.controllers) > 0: // another replica group's outage must not block a restore
-			cli.Note(f.cmd, "warning: cannot check the Controllers of the running brokers: %v", err)
-		case err != nil:
-			return false, err
-		case len(rest.IDs) > 0 && len(f.ids) > 0:
-			return true, nil
-		case len(rest.IDs) > 0:
-			return true, cli.Explained(fmt.Errorf("the Controller at %s lists its brokers %v; repeat the command with --controller %[1]s", rest.Controllers[0], rest.IDs))
-		}
-	}
-	return false, nil
-}
-
 // noteUnreadRecords only warns, because Controllers can be named without any NameServer.
 func (f forgetting) noteUnreadRecords(err error) {
 	cli.Note(f.cmd, "warning: the NameServers may still record replica group %s; when they respond, repeat the command%s: %v",
@@ -200,6 +125,10 @@ func (f forgetting) noteUnreadRecords(err error) {
 
 func (f forgetting) forgetNothing() error {
 	cli.Note(f.cmd, "warning: the Controllers know no such broker; see quorate cluster controllers status")
+	return f.reportNothing()
+}
+
+func (f forgetting) reportNothing() error {
 	if err := cli.ApproveIf(f.cmd, false, "forget nothing"); err != nil {
 		return err
 	}

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/protocol"
@@ -33,11 +31,11 @@ func staticGroup(ctx context.Context, a *admin.Client, name string) *admin.Repli
 }
 
 // forgetStatic removes stopped replicas from the list that each running member of a static group keeps.
-func forgetStatic(ctx context.Context, cmd *cobra.Command, g *admin.ReplicaGroup, ids []int64) (err error) {
+func (f forgetting) forgetStatic(ctx context.Context, g *admin.ReplicaGroup) (err error) {
 	var known []int64
 	var running []string
 	for _, m := range g.Members {
-		switch named := slices.Contains(ids, m.ID); {
+		switch named := slices.Contains(f.ids, m.ID); {
 		case named && m.ID == admin.MasterID:
 			return cli.Explained(fmt.Errorf("nothing was changed: broker 0 is the master of %s; give another broker brokerId=0 instead", g.Name))
 		case named && m.Addr != "":
@@ -49,20 +47,19 @@ func forgetStatic(ctx context.Context, cmd *cobra.Command, g *admin.ReplicaGroup
 			running = append(running, m.Addr)
 		}
 	}
-	result := cli.Fields{"broker": g.Name, "forgotten": append([]int64{}, known...), "replica_group_removed": false}
 	if len(known) == 0 {
-		cli.Note(cmd, "warning: the running members know no such broker; see quorate cluster ls")
-		return cli.Emit(cmd, result, "nothing to forget")
+		cli.Note(f.cmd, "warning: the running members know no such broker; see quorate cluster ls")
+		return f.reportNothing()
 	}
 	brokers := cli.Only(len(known) > 1, "s") + " " + strings.Trim(fmt.Sprint(known), "[]") + " of " + g.Name
-	if err := cli.Approve(cmd, "forget broker"+brokers, "the running members will forget broker"+brokers+", and no longer wait for messages that only it may have"); err != nil {
+	if err := cli.Approve(f.cmd, "forget broker"+brokers, "the running members will forget broker"+brokers+", and no longer wait for messages that only it may have"); err != nil {
 		return err
 	}
-	connection, err := cli.ConnectionOf(cmd)
+	connection, err := cli.ConnectionOf(f.cmd)
 	if err != nil {
 		return err
 	}
-	client := remoting.NewClient(connection, cli.ClientLogger(cmd))
+	client := remoting.NewClient(connection, cli.ClientLogger(f.cmd))
 	defer func() { err = errors.Join(err, client.Close()) }()
 	for _, addr := range running {
 		for _, id := range known {
@@ -70,11 +67,11 @@ func forgetStatic(ctx context.Context, cmd *cobra.Command, g *admin.ReplicaGroup
 			_, err := remoting.InvokeTyped(limited, client, addr, &protocol.ForgetMemberRequest{BrokerID: id}, nil, nil)
 			cancel()
 			if admin.Is(err, protocol.RequestCodeNotSupported) {
-				cli.Note(cmd, "warning: %s runs RocketMQ or Quorate 0.3 or older, which forgets a replica when it restarts", addr)
+				cli.Note(f.cmd, "warning: %s runs RocketMQ or Quorate 0.3 or older, which forgets a replica when it restarts", addr)
 			} else if err != nil {
 				return cli.Explained(fmt.Errorf("broker %s has not forgotten broker %d; repeat the command: %w", addr, id, err))
 			}
 		}
 	}
-	return cli.Emit(cmd, result, "forgot broker%s", brokers)
+	return cli.Emit(f.cmd, f.result(known, false), "forgot broker%s", brokers)
 }

@@ -52,6 +52,11 @@ func (f forgetting) forgetRecords(ctx context.Context, retired bool) error {
 	if len(f.controllers) > 0 {
 		warnings = append(warnings, "the named Controllers do not list "+f.name+"; if other Controllers list it, run the command with their address too")
 	}
+	if cli.DryRun(f.cmd) {
+		if err := f.checkRegistrations(ctx, retired); err != nil {
+			return err
+		}
+	}
 	if err := cli.Approve(f.cmd, "forget replica group "+f.name, warnings...); err != nil {
 		return err
 	}
