@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -148,12 +149,22 @@ func TestForgettingARetiredStaticGroup(t *testing.T) {
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
 		s := &scene{Cluster: rig}
 		s.site = s.startSite()
-		other := rig.StaticGroup("other", 1, nil)
+		other := rig.StaticGroup("other", 2, nil)
 		s.must("cluster retire h")
 		_, refusal := s.run("cluster forget h")
 		require.Contains(t, refusal, "is running; stop it first")
 		s.h.Stop(0)
+		cluster.Wait(t, func() bool {
+			return strings.Contains(string(other.Ask(1, &protocol.GetScalingRequest{}, nil).Body), `"h":["`)
+		})
 		other.Stop(0)
+		for _, line := range []string{"cluster forget h --dry-run", "cluster forget h"} {
+			code, output := s.run(line)
+			require.Equal(t, cli.ExitFailed, code, line)
+			require.Contains(t, output, "retired by other, which has no master")
+		}
+		other.Stop(1)
+		require.Regexp(t, `"warnings":\[.*other has no master`, s.must("cluster forget h --dry-run -o json"))
 		code, _ := s.unconfirmed("cluster forget h")
 		require.Equal(t, cli.ExitUsage, code)
 		require.Contains(t, s.must("cluster forget h"), "other has no master, and may still count h as retired")
@@ -161,6 +172,20 @@ func TestForgettingARetiredStaticGroup(t *testing.T) {
 		require.Contains(t, s.must("cluster forget h -o json"), `"replica_group_removed":true`)
 		_, output := s.run("cluster forget h")
 		require.Contains(t, output, "no NameServer records replica group h")
+	})
+}
+
+func TestForgetWarnsIfOnlyStoppedGroupsRecordTheRetirement(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		s := &scene{Cluster: rig}
+		s.site = s.startSite()
+		c, controller := s.startControlled("c")
+		s.must("cluster retire c")
+		for _, g := range []*cluster.Group{c, s.g, s.h} {
+			g.Stop(0)
+		}
+		require.Contains(t, s.must("cluster forget c --id 1 --controller "+controller.Addr()),
+			"may still count c as retired; when it has one, repeat the command without --id")
 	})
 }
 
@@ -223,6 +248,25 @@ func TestForgetWaitsForTheOtherGroupsAfterANameServerRestart(t *testing.T) {
 			n.Start()
 			require.Contains(t, s.must("cluster forget -o json "+name), `"replica_group_removed":true`)
 			require.Contains(t, s.must("cluster forget "+name), "nothing to forget")
+		}
+	})
+}
+
+func TestForgettingAStaticReplicaBesideAnUnreachableMember(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		s := &scene{Cluster: rig, site: site{namesrv: rig.StartNameServer(nil).Addr()}}
+		g := rig.StaticGroup("g", 3, cluster.Keys{"inSyncReplicas": "2"})
+		g.AwaitReplicas()
+		g.Stop(1)
+		g.Stop(2)
+		lost := &protocol.RegisterBrokerRequest{ClusterName: "DefaultCluster", BrokerName: "g", BrokerID: 2, BrokerAddr: g.Addr(2), HAServerAddr: g.Addr(2)}
+		rig.OK(rig.Invoke(s.namesrv, lost, nil))
+		for _, line := range []string{"cluster forget g --id 1 --dry-run", "cluster forget g --id 1"} {
+			cluster.Wait(t, func() bool { // the master itself refuses until it has polled the NameServer
+				code, output := s.run(line)
+				require.Equal(t, cli.ExitFailed, code, output)
+				return strings.Contains(output, g.Addr(2))
+			})
 		}
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/protocol"
 )
 
 func newNodeForget() *cobra.Command {
@@ -24,7 +25,7 @@ func newNodeForget() *cobra.Command {
 		Use: "forget REPLICA-GROUP", Short: "Remove a stopped broker from its replica group, or a whole stopped replica group from the cluster", Args: cli.Args(1, "REPLICA-GROUP"),
 		Long: "Remove brokers that will not return from the cluster's records, so that \"quorate cluster health\" no longer misses them.\n" +
 			"With static replication, --id removes a replica from the list that each running member keeps.\n" +
-			"The brokers must be stopped. No message is deleted.\n" +
+			"The brokers must be stopped. No message is deleted. --dry-run does not check your right to make the change.\n" +
 			"After the start of a NameServer, the command first waits up to 65 s for the running brokers to register.",
 		Example: "  quorate cluster forget broker-a --id 3\n  quorate cluster forget broker-b",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -32,7 +33,7 @@ func newNodeForget() *cobra.Command {
 				if err := awaitRegistrations(ctx, cmd, c, args[0]); err != nil {
 					return err
 				}
-				f := forgetting{cmd, c, admin.SplitAddresses(controllers), args[0], ids}
+				f := forgetting{cmd: cmd, cluster: c, controllers: admin.SplitAddresses(controllers), name: args[0], ids: ids}
 				if controllers == "" && len(ids) > 0 {
 					if g := staticGroup(ctx, c.Admin, args[0]); g != nil {
 						return f.forgetStatic(ctx, g)
@@ -77,10 +78,11 @@ type forgetting struct {
 	cluster     cli.Cluster
 	controllers []string // empty: those of the running brokers
 	name        string
-	ids         []int64 // empty: the whole replica group
+	ids         []int64  // empty: the whole replica group
+	warnings    []string // collected by a dry run
 }
 
-func (f forgetting) run(ctx context.Context) error {
+func (f *forgetting) run(ctx context.Context) error {
 	plan, err := f.cluster.Admin.PlanForget(ctx, f.controllers, f.name)
 	if err != nil && !errors.Is(err, admin.ErrNotFound) {
 		return err
@@ -98,43 +100,74 @@ func (f forgetting) run(ctx context.Context) error {
 
 // checkRegistrations is the last check before a replica group is removed. A NameServer may have restarted since awaitRegistrations,
 // or not have responded to it.
-func (f forgetting) checkRegistrations(ctx context.Context, retired bool) error {
+func (f *forgetting) checkRegistrations(ctx context.Context, retired bool) error {
 	for addr, awaiting := range f.cluster.Awaiting(ctx) {
 		if awaiting {
 			return cli.Explained(fmt.Errorf("nothing was changed: NameServer %s has just started, and running brokers may not have registered yet; "+
 				"repeat the command in a minute", addr))
 		}
 	}
-	if !retired {
+	groups, err := inventory.Read(ctx, f.cluster.Cluster)
+	switch {
+	case err != nil && retired:
+		return err
+	case !retired && groups[f.name].Recorded:
 		return nil
 	}
-	groups, err := inventory.Read(ctx, f.cluster.Cluster)
+	return f.checkMasters(ctx, groups) // none if Controllers were named without any NameServer
+}
+
+// checkMasters is for a replica group that may be retired. The other replica groups record that, and each needs a master to drop its record.
+func (f *forgetting) checkMasters(ctx context.Context, groups inventory.Groups) error {
 	for _, g := range groups.Sorted() {
-		if g.BrokerName != f.name && g.State() != inventory.Up {
-			cli.Note(f.cmd, "warning: replica group %s has no master, and may still count %s as retired; repeat the command when it has one", g.BrokerName, f.name)
+		switch {
+		case g.BrokerName == f.name || g.State() == inventory.Up:
+		case g.State() == inventory.NoMaster && len(f.retiredAddrs(ctx, g)) > 0:
+			return f.refusal("is recorded as retired by " + g.BrokerName + ", which has no master; repeat the command when it has one")
+		default:
+			f.warn("replica group %s has no master, and may still count %s as retired; when it has one, repeat the command%s",
+				g.BrokerName, f.name, cli.Only(len(f.ids) > 0, " without --id"))
 		}
 	}
-	return err
+	return nil
+}
+
+// retiredAddrs returns the addresses that g records for the retired replica group. It returns none if g does not respond.
+func (f *forgetting) retiredAddrs(ctx context.Context, g inventory.Group) []string {
+	var status protocol.ScalingStatus
+	if f.cluster.Call(ctx, g.Reader(), &protocol.GetScalingRequest{}, nil, &status) != nil {
+		return nil
+	}
+	return status.State.Retired[f.name]
+}
+
+// warn prints a warning. A dry run collects it instead, because its result lists all warnings.
+func (f *forgetting) warn(format string, args ...any) {
+	if cli.DryRun(f.cmd) {
+		f.warnings = append(f.warnings, fmt.Sprintf(format, args...))
+		return
+	}
+	cli.Note(f.cmd, "warning: "+format, args...)
 }
 
 // noteUnreadRecords only warns, because Controllers can be named without any NameServer.
-func (f forgetting) noteUnreadRecords(err error) {
-	cli.Note(f.cmd, "warning: the NameServers may still record replica group %s; when they respond, repeat the command%s: %v",
+func (f *forgetting) noteUnreadRecords(err error) {
+	f.warn("the NameServers may still record replica group %s; when they respond, repeat the command%s: %v",
 		f.name, cli.Only(len(f.ids) > 0, " without --id"), err)
 }
 
-func (f forgetting) forgetNothing() error {
-	cli.Note(f.cmd, "warning: the Controllers know no such broker; see quorate cluster controllers status")
+func (f *forgetting) forgetNothing() error {
+	f.warn("the Controllers know no such broker; see quorate cluster controllers status")
 	return f.reportNothing()
 }
 
-func (f forgetting) reportNothing() error {
-	if err := cli.ApproveIf(f.cmd, false, "forget nothing"); err != nil {
+func (f *forgetting) reportNothing() error {
+	if err := cli.ApproveIf(f.cmd, false, "forget nothing", f.warnings...); err != nil {
 		return err
 	}
 	return cli.Emit(f.cmd, f.result(nil, false), "nothing to forget")
 }
 
-func (f forgetting) result(forgotten []int64, removed bool) cli.Fields {
+func (f *forgetting) result(forgotten []int64, removed bool) cli.Fields {
 	return cli.Fields{"broker": f.name, "forgotten": append([]int64{}, forgotten...), "replica_group_removed": removed}
 }

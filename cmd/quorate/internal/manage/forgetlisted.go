@@ -14,7 +14,7 @@ import (
 )
 
 // forgetListed removes the plan's brokers. The Controllers drop a replica group with its last broker, so the NameServers then do too.
-func (f forgetting) forgetListed(ctx context.Context, plan admin.ForgetPlan, last bool) (err error) {
+func (f *forgetting) forgetListed(ctx context.Context, plan admin.ForgetPlan, last bool) (err error) {
 	brokers := cli.Only(len(plan.IDs) > 1, "s") + " " + strings.Trim(fmt.Sprint(plan.IDs), "[]") + " of " + f.name
 	warning := "the Controllers will forget broker" + brokers + cli.Only(last, "; this also removes the replica group, unless other brokers use its name")
 	if !plan.Retired && slices.ContainsFunc(plan.IDs, func(id int64) bool { return slices.Contains(plan.InSync, id) }) {
@@ -25,7 +25,7 @@ func (f forgetting) forgetListed(ctx context.Context, plan admin.ForgetPlan, las
 			return err
 		}
 	}
-	if err := cli.Approve(f.cmd, "forget broker"+brokers, warning); err != nil {
+	if err := cli.Approve(f.cmd, "forget broker"+brokers, append([]string{warning}, f.warnings...)...); err != nil {
 		return err
 	}
 	if last {
@@ -49,7 +49,7 @@ func (f forgetting) forgetListed(ctx context.Context, plan admin.ForgetPlan, las
 }
 
 // checkListed makes a dry run fail where forgetListed would fail after the confirmation.
-func (f forgetting) checkListed(ctx context.Context, plan admin.ForgetPlan, last bool) error {
+func (f *forgetting) checkListed(ctx context.Context, plan admin.ForgetPlan, last bool) error {
 	if !last {
 		return f.cluster.Admin.CheckForget(ctx, f.name, plan)
 	}
@@ -68,14 +68,14 @@ func (f forgetting) checkListed(ctx context.Context, plan admin.ForgetPlan, last
 // removable reports whether the replica group's name is unused once the given Controllers have forgotten the plan's brokers. A broker may
 // have joined since the plan, and others may be static or have other Controllers. A registration alone proves nothing, because that of a
 // lost host takes time to expire.
-func (f forgetting) removable(ctx context.Context, controllers []string) (bool, error) {
+func (f *forgetting) removable(ctx context.Context, controllers []string) (bool, error) {
 	switch g, err := f.cluster.Admin.ReplicaGroup(ctx, f.name); {
 	case errors.Is(err, admin.ErrNotFound):
 	case err != nil:
 		f.noteUnreadRecords(err)
 		return false, ctx.Err()
 	case slices.ContainsFunc(g.Members, func(m *admin.Member) bool { return m.Err == nil || admin.Is(m.Err, protocol.NoPermission) }):
-		cli.Note(f.cmd, "warning: other brokers run as %s, so the NameServers keep the replica group", f.name)
+		f.warn("other brokers run as %s, so the NameServers keep the replica group", f.name)
 		return false, nil
 	}
 	switch rest, err := f.remaining(ctx, controllers); {
@@ -92,7 +92,7 @@ func (f forgetting) removable(ctx context.Context, controllers []string) (bool, 
 }
 
 // remaining returns brokers of the replica group that the given Controllers, or those of the running brokers, list after the change.
-func (f forgetting) remaining(ctx context.Context, controllers []string) (admin.ForgetPlan, error) {
+func (f *forgetting) remaining(ctx context.Context, controllers []string) (admin.ForgetPlan, error) {
 	if !cli.DryRun(f.cmd) {
 		if rest, err := f.cluster.Admin.PlanForget(ctx, controllers, f.name); err != nil || len(rest.IDs) > 0 {
 			return rest, err
@@ -100,7 +100,7 @@ func (f forgetting) remaining(ctx context.Context, controllers []string) (admin.
 	}
 	rest, err := f.listedElsewhere(ctx, controllers[0])
 	if err != nil && len(f.controllers) > 0 { // another replica group's outage must not block a restore
-		cli.Note(f.cmd, "warning: cannot check the Controllers of the running brokers: %v", err)
+		f.warn("cannot check the Controllers of the running brokers: %v", err)
 		return rest, ctx.Err()
 	}
 	return rest, err
@@ -108,7 +108,7 @@ func (f forgetting) remaining(ctx context.Context, controllers []string) (admin.
 
 // listedElsewhere queries the Controllers of the running brokers, except the set that includes the given Controller. It identifies a set
 // by its leader's advertised address, because a Controller can respond under several. A set that fails does not hide a later one.
-func (f forgetting) listedElsewhere(ctx context.Context, controller string) (admin.ForgetPlan, error) {
+func (f *forgetting) listedElsewhere(ctx context.Context, controller string) (admin.ForgetPlan, error) {
 	a := f.cluster.Admin
 	t, err := a.Topology(ctx)
 	if err != nil {

@@ -31,9 +31,10 @@ func staticGroup(ctx context.Context, a *admin.Client, name string) *admin.Repli
 }
 
 // forgetStatic removes stopped replicas from the list that each running member of a static group keeps.
-func (f forgetting) forgetStatic(ctx context.Context, g *admin.ReplicaGroup) (err error) {
+func (f *forgetting) forgetStatic(ctx context.Context, g *admin.ReplicaGroup) (err error) {
 	var known []int64
 	var running []string
+	var unreachable error
 	for _, m := range g.Members {
 		switch named := slices.Contains(f.ids, m.ID); {
 		case named && m.ID == admin.MasterID:
@@ -44,12 +45,15 @@ func (f forgetting) forgetStatic(ctx context.Context, g *admin.ReplicaGroup) (er
 		case named:
 			known = append(known, m.ID)
 		case m.RouteID >= 0:
-			running = append(running, m.Addr)
+			running, unreachable = append(running, m.Addr), errors.Join(unreachable, m.Err)
 		}
 	}
 	if len(known) == 0 {
-		cli.Note(f.cmd, "warning: the running members know no such broker; see quorate cluster ls")
+		f.warn("the running members know no such broker; see quorate cluster ls")
 		return f.reportNothing()
+	}
+	if unreachable != nil && cli.DryRun(f.cmd) {
+		return fmt.Errorf("every registered member of %s must respond; repeat the command when they do: %w", g.Name, unreachable)
 	}
 	brokers := cli.Only(len(known) > 1, "s") + " " + strings.Trim(fmt.Sprint(known), "[]") + " of " + g.Name
 	if err := cli.Approve(f.cmd, "forget broker"+brokers, "the running members will forget broker"+brokers+", and no longer wait for messages that only it may have"); err != nil {
@@ -66,9 +70,12 @@ func (f forgetting) forgetStatic(ctx context.Context, g *admin.ReplicaGroup) (er
 			limited, cancel := context.WithTimeout(ctx, forgetTimeout)
 			_, err := remoting.InvokeTyped(limited, client, addr, &protocol.ForgetMemberRequest{BrokerID: id}, nil, nil)
 			cancel()
-			if admin.Is(err, protocol.RequestCodeNotSupported) {
-				cli.Note(f.cmd, "warning: %s runs RocketMQ or Quorate 0.3 or older, which forgets a replica when it restarts", addr)
-			} else if err != nil {
+			switch {
+			case admin.Is(err, protocol.RequestCodeNotSupported):
+				f.warn("%s runs RocketMQ or Quorate 0.3 or older, which forgets a replica when it restarts", addr)
+			case admin.Is(err, protocol.NoPermission):
+				return fmt.Errorf("broker %s has not forgotten broker %d: %w", addr, id, err)
+			case err != nil:
 				return cli.Explained(fmt.Errorf("broker %s has not forgotten broker %d; repeat the command: %w", addr, id, err))
 			}
 		}

@@ -14,7 +14,7 @@ import (
 
 // forgetUnlisted handles a replica group that the Controllers do not list: it is static, already forgotten, or has other Controllers.
 // notFound is the reason if there were no Controllers to query.
-func (f forgetting) forgetUnlisted(ctx context.Context, retired bool, notFound error) error {
+func (f *forgetting) forgetUnlisted(ctx context.Context, retired bool, notFound error) error {
 	groups, err := inventory.Read(ctx, f.cluster.Cluster)
 	if err != nil {
 		if len(f.controllers) == 0 || ctx.Err() != nil {
@@ -44,7 +44,7 @@ func (f forgetting) forgetUnlisted(ctx context.Context, retired bool, notFound e
 }
 
 // forgetRecords removes the replica group from the NameServers, and its retirement from the other replica groups.
-func (f forgetting) forgetRecords(ctx context.Context, retired bool) error {
+func (f *forgetting) forgetRecords(ctx context.Context, retired bool) error {
 	warnings := []string{"commands and health checks will no longer miss replica group " + f.name + " or its unread messages"}
 	if retired {
 		warnings = []string{"the retirement of " + f.name + " can no longer be undone"}
@@ -57,7 +57,7 @@ func (f forgetting) forgetRecords(ctx context.Context, retired bool) error {
 			return err
 		}
 	}
-	if err := cli.Approve(f.cmd, "forget replica group "+f.name, warnings...); err != nil {
+	if err := cli.Approve(f.cmd, "forget replica group "+f.name, append(warnings, f.warnings...)...); err != nil {
 		return err
 	}
 	if err := f.checkRegistrations(ctx, retired); err != nil {
@@ -73,7 +73,7 @@ func (f forgetting) forgetRecords(ctx context.Context, retired bool) error {
 }
 
 // checkUnlisted fails if the replica group runs, or if other Controllers may list it. It reports whether the group ran in Controller mode.
-func (f forgetting) checkUnlisted(ctx context.Context) (controlled bool, err error) {
+func (f *forgetting) checkUnlisted(ctx context.Context) (controlled bool, err error) {
 	if controlled, err = f.cluster.Has(ctx, inventory.ControlledNamespace, f.name); err != nil {
 		return false, err
 	}
@@ -95,7 +95,7 @@ func (f forgetting) checkUnlisted(ctx context.Context) (controlled bool, err err
 	return controlled, nil
 }
 
-func (f forgetting) checkStopped(ctx context.Context) error {
+func (f *forgetting) checkStopped(ctx context.Context) error {
 	switch groups, err := inventory.Registered(ctx, f.cluster.Cluster); {
 	case err != nil:
 		return err
@@ -109,13 +109,10 @@ func (f forgetting) checkStopped(ctx context.Context) error {
 
 // checkRetiredStopped looks for retired brokers, which run without registering. Only the other replica groups record their addresses,
 // which undoing the retirement needs. A replica group that does not respond also keeps its record.
-func (f forgetting) checkRetiredStopped(ctx context.Context, registered inventory.Groups) error {
+func (f *forgetting) checkRetiredStopped(ctx context.Context, registered inventory.Groups) error {
 	var addrs []string
 	for _, g := range registered {
-		var status protocol.ScalingStatus
-		if f.cluster.Call(ctx, g.Reader(), &protocol.GetScalingRequest{}, nil, &status) == nil {
-			addrs = append(addrs, status.State.Retired[f.name]...)
-		}
+		addrs = append(addrs, f.retiredAddrs(ctx, g)...)
 	}
 	slices.Sort(addrs)
 	for _, addr := range slices.Compact(addrs) {
@@ -129,6 +126,6 @@ func (f forgetting) checkRetiredStopped(ctx context.Context, registered inventor
 	return ctx.Err()
 }
 
-func (f forgetting) refusal(reason string) error {
+func (f *forgetting) refusal(reason string) error {
 	return cli.Explained(fmt.Errorf("nothing was changed: replica group %s %s", f.name, reason))
 }
