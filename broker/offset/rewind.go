@@ -23,7 +23,7 @@ const rewindPeriod = 30 * time.Minute
 // Roster is stored and replicated with the offsets.
 func (t *Table) Roster() *rewind.Roster { return t.roster }
 
-// EnterReaders adds a topic's consumers to the Roster, and reports whether it has any.
+// EnterReaders adds a topic's consumers to the Roster, and reports whether it may have any.
 func (t *Table) EnterReaders(topic string) bool {
 	t.mu.RLock()
 	groups := slices.DeleteFunc(slices.Collect(maps.Keys(t.progress[topic])), func(group string) bool { return group == names.ResentGroup })

@@ -303,6 +303,44 @@ func TestConsumersOfARecreatedTopicAreMovedToItsStart(t *testing.T) {
 	}
 }
 
+func TestUnknownConsumersOfARecreatedTopicAreMovedToItsStart(t *testing.T) {
+	for name, start := range map[string]func(*cluster.Cluster, cluster.Keys) *site{"static": lone, "elected": controlled} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := start(rig, nil)
+				restart := func() {
+					s.master.Kill()
+					if s.master.Start(); name == "elected" {
+						s.findMaster()
+					}
+				}
+				recreate := func() {
+					s.OK(s.ask(&protocol.DeleteTopicRequest{Topic: "T"}, nil))
+					s.sendMany("T", "b", 25)
+				}
+				s.sendMany("T", "a", 20)
+				running, paused := s.consumer(s.Client, "running", "T"), s.consumer(s.Client, "paused", "T")
+				require.Equal(t, []int64{20, 20}, []int64{running.next(19), paused.next(19)})
+				restart()
+				recreate()
+				restart()
+				running.commit(20)
+				for _, c := range []consumer{running, s.broadcaster("first"), s.broadcaster("second")} {
+					require.Equal(t, []int64{0, 0, 1, 21}, []int64{c.next(30), c.next(20), c.next(0), c.next(20)}, c.group)
+				}
+
+				paused.join("client", "CLUSTERING")
+				time.Sleep(10 * time.Second)
+				s.age(31 * time.Minute)
+				require.Zero(t, paused.next(20), "a heartbeat has made it known")
+				require.EqualValues(t, 21, s.consumer(s.Client, "new", "T").next(20), "long after the deletion")
+				recreate()
+				require.EqualValues(t, 21, s.consumer(s.Client, "newer", "T").next(20), "long after the restart")
+			})
+		})
+	}
+}
+
 // broadcaster joins on a new connection.
 func (s *site) broadcaster(id string) consumer {
 	c := s.consumer(s.buffering(protocol.ProcessQueueInfo{}), "broadcast", "T")

@@ -64,6 +64,9 @@ func (e *Entry) expires() int64 {
 	if e.onlySettles() {
 		return e.Moved + settlePeriod.Milliseconds()
 	}
+	if e.Reader.Group == "" {
+		return e.Seen + unknownPeriod.Milliseconds()
+	}
 	return e.Seen + absenceMax.Milliseconds()
 }
 
@@ -84,6 +87,8 @@ type Roster struct {
 	doubting atomic.Bool // false if no entry has Ends or is settling
 	// broadcasting has the groups with a client whose entry has Ends.
 	broadcasting map[Reader]bool
+	// completeAt is when every running consumer has had time to contact this master. See ExpectUnknown.
+	completeAt time.Time
 }
 
 // NewRoster returns an empty Roster, which calls changed when it must be stored again.
@@ -101,7 +106,7 @@ func (r *Roster) checksClients(group Reader) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	e := r.entries[group]
-	return r.broadcasting[group] || e != nil && e.settling(r.now())
+	return r.broadcasting[group] || e != nil && e.settling(r.now()) || r.unknown(group.Topic) != nil
 }
 
 // noteEnds follows a change that gives a reader's entry Ends. It needs mu.
@@ -119,7 +124,7 @@ func (r *Roster) Pending(reader Reader, queueID int32) (end int64, ok bool) {
 	}
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	end = r.entries[reader].end(int(queueID))
+	end = r.find(reader).end(int(queueID))
 	return end, end >= 0
 }
 
@@ -130,14 +135,15 @@ func (r *Roster) Accept(reader Reader, queueID int32) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if e := r.entries[reader]; e.end(int(queueID)) >= 0 {
+	if r.find(reader).end(int(queueID)) >= 0 {
+		e := r.enter(reader)
 		e.Ends = append(e.Ends, make([]int64, max(0, int(queueID)+1-len(e.Ends)))...)
 		e.Ends[queueID] = checked
 		r.changed()
 	}
 }
 
-// EnterReaders enters the readers of a topic that are online, and the given groups. It reports whether there are any.
+// EnterReaders enters the readers of a topic that are online, and the given groups. It reports whether there may be any.
 func (r *Roster) EnterReaders(topic string, groups []string) bool {
 	online := r.online(topic)
 	r.mu.Lock()
@@ -148,7 +154,7 @@ func (r *Roster) EnterReaders(topic string, groups []string) bool {
 	for _, o := range online {
 		r.enter(o.Reader)
 	}
-	return len(groups)+len(online) > 0
+	return r.enterUnknown(topic) || len(groups)+len(online) > 0
 }
 
 // TopicDeleted makes a topic's entered readers start at 0 if it is created again.
@@ -179,24 +185,30 @@ func (r *Roster) GroupDeleted(group string) (online bool) {
 func (r *Roster) recreated(reader Reader, queueID int32) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	e := r.entries[reader]
+	e := r.find(reader)
 	return e.end(int(queueID)) == 0 && e.Deleted
 }
 
 // enter needs mu.
 func (r *Roster) enter(reader Reader) *Entry {
 	if r.entries[reader] == nil {
-		r.entries[reader] = &Entry{Reader: reader, Seen: r.now().UnixMilli()}
+		e := &Entry{Reader: reader, Seen: r.now().UnixMilli()}
+		if r.unknown(reader.Topic) != nil {
+			e.Ends, e.Deleted = []int64{0}, true
+			r.noteEnds(reader)
+		}
+		r.entries[reader] = e
 		r.changed()
 	}
 	return r.entries[reader]
 }
 
-// see notes that a reader is online. It enters a consumer group only for an LMQ, because the offset table lists the others.
+// see notes that a reader is online. It enters a consumer group only for an LMQ or as an unknown reader, because the offset
+// table lists the others.
 func (r *Roster) see(reader Reader) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if reader.Client == "" && r.entries[reader] == nil && (!names.IsLMQ(reader.Topic) || len(r.entries) >= lmqReadersMax) {
+	if reader.Client == "" && r.find(reader) == nil && (!names.IsLMQ(reader.Topic) || len(r.entries) >= lmqReadersMax) {
 		return
 	}
 	if e, now := r.enter(reader), r.now(); now.Sub(time.UnixMilli(e.Seen)).Abs() > seenStep {
