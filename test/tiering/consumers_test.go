@@ -330,8 +330,11 @@ func TestUnknownConsumersOfARecreatedTopicAreMovedToItsStart(t *testing.T) {
 				}
 
 				paused.join("client", "CLUSTERING")
+				committing := s.consumer(s.Client, "committing", "T")
+				committing.commit(20)
 				time.Sleep(10 * time.Second)
 				s.age(31 * time.Minute)
+				require.Zero(t, committing.next(20), "a commit has made it known")
 				require.Zero(t, paused.next(20), "a heartbeat has made it known")
 				require.EqualValues(t, 21, s.consumer(s.Client, "new", "T").next(20), "long after the deletion")
 				recreate()

@@ -180,6 +180,9 @@ func (g *Guard) checkRoster(c Consumer, offset int64, first bool) (next int64, m
 	}
 	reader := Reader{c.Topic, c.Group, id}
 	end, ok := g.roster.Pending(reader, c.ID)
+	if ok { // an unknown client may disconnect before the next survey
+		g.roster.see(reader)
+	}
 	if ok && offset <= end {
 		g.roster.Accept(reader, c.ID)
 	}
@@ -252,7 +255,11 @@ func (g *Guard) Commit(group string, q Queue, offset int64) (valid int64, refuse
 	_, _, online := g.Client(c)
 	pulled := g.offsets.Pulled(group, q.Topic, q.ID)
 	tool := !online && pulled < 0
-	switch end, pending := g.offsets.PendingRewind(group, q.Topic, q.ID); {
+	end, pending := g.offsets.PendingRewind(group, q.Topic, q.ID)
+	if pending { // this may be the only request of an unknown group
+		g.roster.see(c.groupReader())
+	}
+	switch {
 	case tool && g.Recreated(c): // scripts set the offsets of a new topic; the group's first pull is still checked
 		valid = offset
 	case pending:
