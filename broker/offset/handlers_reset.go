@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -54,6 +55,9 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 	}
 	set := h.Table.SetReset
 	if !serverSide || slices.ContainsFunc(h.Online(r.Group), func(m Consumer) bool { return m.Broadcasting }) {
+		if !rewindOnly {
+			h.resetBroadcasters(r, targets)
+		}
 		if err := h.push(r, body); err != nil {
 			return nil, err
 		}
@@ -67,6 +71,19 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 		return nil, err
 	}
 	return reply, h.settle(ctx)
+}
+
+// resetBroadcasters keeps the check for a lost tail or a recreated topic from undoing a reset. It precedes the notification, after which
+// a client may pull at once.
+func (h *Handlers) resetBroadcasters(r *protocol.ResetOffsetRequest, targets map[int32]int64) {
+	for _, m := range h.Online(r.Group) {
+		if !m.Broadcasting || h.Rewinds == nil {
+			continue
+		}
+		for id, target := range targets {
+			h.Rewinds.ResetClient(rewind.Reader{Topic: r.Topic, Group: r.Group, Client: m.ClientID}, id, target)
+		}
+	}
 }
 
 // explicit reports whether a reset names an offset rather than a time.

@@ -344,6 +344,27 @@ func TestUnknownConsumersOfARecreatedTopicAreMovedToItsStart(t *testing.T) {
 	}
 }
 
+func TestAResetAppliesToABroadcasterThatHasNotBeenMovedBack(t *testing.T) {
+	for name, lose := range map[string]func(*site){
+		"recreated topic": func(s *site) { s.OK(s.ask(&protocol.DeleteTopicRequest{Topic: "T"}, nil)) },
+		"lost tail":       func(s *site) { s.returnTo(s.point()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := lone(rig, points())
+				s.sendMany("T", "a", 5)
+				s.broadcaster("client")
+				lose(s)
+				s.sendMany("T", "b", 25)
+				c := s.broadcaster("client")
+				s.OK(s.ask(&protocol.ResetOffsetRequest{Group: c.group, Topic: "T", QueueID: new(int32(0)), Offset: new(int64(10)), IsForce: true}, nil))
+				time.Sleep(10 * time.Second) // includes a survey
+				require.Equal(t, []int64{10, 11, 21}, []int64{c.next(20), c.next(10), c.next(20)})
+			})
+		})
+	}
+}
+
 // broadcaster joins on a new connection.
 func (s *site) broadcaster(id string) consumer {
 	c := s.consumer(s.buffering(protocol.ProcessQueueInfo{}), "broadcast", "T")

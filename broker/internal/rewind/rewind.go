@@ -108,7 +108,8 @@ type Guard struct {
 
 	mu      sync.Mutex
 	trusted map[Consumer]bool
-	ends    map[endKey]int64 // that LookUp has found
+	ends    map[endKey]int64      // that LookUp has found
+	resets  map[clientQueue]int64 // targets of ResetClient
 	// settled orders two events: for a whole group, its last pull with a pending rewind, and for a connection, when it passed checkMember.
 	settled map[Consumer]uint64
 	rewinds uint64 // counts those pulls
@@ -132,6 +133,7 @@ func (g *Guard) Reset() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.trusted, g.ends, g.settled = map[Consumer]bool{}, map[endKey]int64{}, map[Consumer]uint64{}
+	g.resets = map[clientQueue]int64{}
 }
 
 // Pull returns the offset at which a pull must continue instead of its own. consumed is the offset that the pull commits, or −1.
@@ -195,10 +197,10 @@ func (g *Guard) compare(c Consumer, offset int64) (next int64, moved bool, err e
 	if !ok || offset < 0 || g.trusts(c) || g.broker.Exempt(c.Topic) {
 		return 0, false, nil
 	}
-	_, broadcasts, known := g.Client(c)
+	id, broadcasts, known := g.Client(c)
 	switch committed := g.offsets.Query(c.Group, c.Topic, c.ID); {
 	case broadcasts || committed < 0:
-		if end, err := g.end(c.Queue, loss, false); err != nil || offset > end {
+		if end, err := g.endFor(Reader{c.Topic, c.Group, id}, c.ID, loss, false); err != nil || offset > end {
 			return end, err == nil, err
 		}
 	case names.IsLMQ(c.Topic) && offset > committed && !g.trusts(c.wholeGroup()):

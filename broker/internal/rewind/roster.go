@@ -129,7 +129,10 @@ func (r *Roster) Pending(reader Reader, queueID int32) (end int64, ok bool) {
 }
 
 // Accept ends Pending.
-func (r *Roster) Accept(reader Reader, queueID int32) {
+func (r *Roster) Accept(reader Reader, queueID int32) { r.replaceEnd(reader, queueID, checked) }
+
+// replaceEnd changes the result of Pending, if there is one.
+func (r *Roster) replaceEnd(reader Reader, queueID int32, end int64) {
 	if _, ok := r.Pending(reader, queueID); !ok {
 		return
 	}
@@ -138,7 +141,7 @@ func (r *Roster) Accept(reader Reader, queueID int32) {
 	if r.find(reader).end(int(queueID)) >= 0 {
 		e := r.enter(reader)
 		e.Ends = append(e.Ends, make([]int64, max(0, int(queueID)+1-len(e.Ends)))...)
-		e.Ends[queueID] = checked
+		e.Ends[queueID] = end
 		r.changed()
 	}
 }

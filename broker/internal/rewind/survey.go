@@ -88,7 +88,7 @@ func (g *Guard) untrustedEnds(o Online, loss Loss) ([]int64, error) {
 			ends[id] = checked
 			continue
 		}
-		end, err := g.end(c.Queue, loss, true)
+		end, err := g.endFor(o.Reader, c.ID, loss, true)
 		if err != nil {
 			return nil, err
 		}
