@@ -119,13 +119,24 @@ func (s *server) addUsage(sum map[soak.Resource]float64) error {
 
 var retainedFile = regexp.MustCompile(`/(commitlog|index|consumequeue/.*)/\d+$`)
 
-// countDescriptors omits one descriptor per retained data file, since their number follows the backlog. Deleted files count.
+var checksumFile = regexp.MustCompile(`/quorate-checksums(/consumequeue/.*)\.(\d+)$`)
+
+// isRetained reports whether a path is a data file, or the checksum file of a ConsumeQueue file that still exists.
+func isRetained(path string) bool {
+	if !checksumFile.MatchString(path) {
+		return retainedFile.MatchString(path)
+	}
+	_, err := os.Stat(checksumFile.ReplaceAllString(path, "$1/$2"))
+	return err == nil
+}
+
+// countDescriptors omits one descriptor per retained file, since their number follows the backlog. Deleted files count.
 func countDescriptors(pid int) (int, error) {
 	dir := fmt.Sprintf("/proc/%d/fd", pid)
 	open, err := os.ReadDir(dir)
 	retained := map[string]bool{}
 	for _, fd := range open {
-		if target, err := os.Readlink(filepath.Join(dir, fd.Name())); err == nil && retainedFile.MatchString(target) {
+		if target, err := os.Readlink(filepath.Join(dir, fd.Name())); err == nil && isRetained(target) {
 			retained[target] = true
 		}
 	}
