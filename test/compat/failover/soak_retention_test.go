@@ -69,8 +69,20 @@ func (r *soakRun) listFiles(h *host, dir string) []string {
 	return files
 }
 
+// expireRecords ends the retention of every message. A backdated file has unexpired records, so a broker that deletes it fetches it
+// again from another member. Members that delete at different times would pass it back and forth forever.
+func (r *soakRun) expireRecords() {
+	for _, h := range slices.Concat(r.groups[0].brokers, r.groups[1].brokers) {
+		r.retry(func() error {
+			_, err := r.admin.SetBrokerConfig(r.t.Context(), h.servers[0].addr, "fileReservedTime", "0")
+			return err
+		})
+	}
+}
+
 // checkRetention requires that every broker has deleted all expired files, and some files of each kind.
 func (r *soakRun) checkRetention() {
+	r.expireRecords()
 	var total map[string]int
 	r.retry(func() error {
 		r.expireFiles(time.Now())
