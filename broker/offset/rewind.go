@@ -16,9 +16,8 @@ import (
 // pulled from there or earlier. A pull that continues from a later offset without having done so has its position from the lost tail.
 // The ends are stored and replicated with the offsets, so they outlast a restart and a failover.
 
-// rewindPeriod is how long a loss counts as recent, and how long the ends are remembered after an election without a known loss. It
-// exceeds RocketMQ's consumeTimeout of 15 minutes, after which a consumer with a full buffer pulls again.
-const rewindPeriod = 30 * time.Minute
+// rewindPeriod is how long a loss counts as recent, and how long the ends are remembered after an election without a known loss.
+const rewindPeriod = rewind.ContactPeriod
 
 // Roster is stored and replicated with the offsets.
 func (t *Table) Roster() *rewind.Roster { return t.roster }

@@ -12,9 +12,14 @@ package rewind
 import (
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/quorate/quorate/internal/names"
 )
+
+// ContactPeriod is how long a running consumer may take to contact a master. It exceeds RocketMQ's consumeTimeout of 15 minutes,
+// after which a consumer with a full buffer pulls again.
+const ContactPeriod = 30 * time.Minute
 
 // entriesMax bounds each of a Guard's maps. Further consumers are trusted, because they could never be remembered.
 const entriesMax = 1 << 20

@@ -65,7 +65,7 @@ func (e *Entry) expires() int64 {
 		return e.Moved + settlePeriod.Milliseconds()
 	}
 	if e.Reader.Group == "" {
-		return e.Seen + unknownPeriod.Milliseconds()
+		return e.Seen + ContactPeriod.Milliseconds()
 	}
 	return e.Seen + absenceMax.Milliseconds()
 }
@@ -166,11 +166,16 @@ func (r *Roster) TopicDeleted(topic string) {
 	defer r.mu.Unlock()
 	for reader, e := range r.entries {
 		if reader.Topic == topic {
-			e.Ends, e.Deleted = []int64{0}, true
-			r.noteEnds(reader)
+			r.markDeleted(e)
 			r.changed()
 		}
 	}
+}
+
+// markDeleted makes a reader start at 0 in every queue. It needs mu.
+func (r *Roster) markDeleted(e *Entry) {
+	e.Ends, e.Deleted = []int64{0}, true
+	r.noteEnds(e.Reader)
 }
 
 // GroupDeleted forgets a consumer group, unless it is still online.
@@ -197,8 +202,7 @@ func (r *Roster) enter(reader Reader) *Entry {
 	if r.entries[reader] == nil {
 		e := &Entry{Reader: reader, Seen: r.now().UnixMilli()}
 		if r.unknown(reader.Topic) != nil {
-			e.Ends, e.Deleted = []int64{0}, true
-			r.noteEnds(reader)
+			r.markDeleted(e)
 		}
 		r.entries[reader] = e
 		r.changed()

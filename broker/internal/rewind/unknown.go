@@ -1,19 +1,14 @@
 package rewind
 
-import "time"
-
 // A restart or failover can lose a consumer's first commit and its heartbeats, so a new master may not know every reader of a topic.
 // If it deletes the topic, an entry without a group stands for all readers that have no entry. They inherit its state when they appear.
-
-// unknownPeriod is how long a running consumer may take to contact a master. It exceeds RocketMQ's consumeTimeout of 15 minutes.
-// The check is limited to that period, because it also affects new consumers.
-const unknownPeriod = 30 * time.Minute
+// That entry lasts only for ContactPeriod, because it also affects new consumers.
 
 // ExpectUnknown records that this master continues a log whose readers it may not know yet.
 func (r *Roster) ExpectUnknown() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.completeAt = r.now().Add(unknownPeriod)
+	r.completeAt = r.now().Add(ContactPeriod)
 }
 
 // enterUnknown reports whether the topic may have unknown readers. It needs mu.
