@@ -55,10 +55,7 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 	}
 	set := h.Table.SetReset
 	if !serverSide || slices.ContainsFunc(h.Online(r.Group), func(m Consumer) bool { return m.Broadcasting }) {
-		if !rewindOnly {
-			h.resetBroadcasters(r, targets)
-		}
-		if err := h.push(r, body); err != nil {
+		if err := h.push(r, body, rewindOnly); err != nil {
 			return nil, err
 		}
 		set = h.Table.overwrite
@@ -73,17 +70,16 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 	return reply, h.settle(ctx)
 }
 
-// resetBroadcasters keeps the check for a lost tail or a recreated topic from undoing a reset. It precedes the notification, after which
-// a client may pull at once.
-func (h *Handlers) resetBroadcasters(r *protocol.ResetOffsetRequest, targets map[int32]int64) {
-	for _, m := range h.Online(r.Group) {
-		if !m.Broadcasting || h.Rewinds == nil {
-			continue
-		}
-		for id, target := range targets {
-			h.Rewinds.ResetClient(rewind.Reader{Topic: r.Topic, Group: r.Group, Client: m.ClientID}, id, target)
-		}
+// resetBroadcaster keeps the check for a lost tail or a recreated topic from undoing a reset. It precedes the notification, after which
+// the client may pull at once. undo is for a failed notification.
+func (h *Handlers) resetBroadcaster(group string, m Consumer, body ResetBody) (undo []func()) {
+	if !m.Broadcasting || h.Rewinds == nil {
+		return nil
 	}
+	for mq, target := range body.OffsetTable {
+		undo = append(undo, h.Rewinds.ResetClient(rewind.Reader{Topic: mq.Topic, Group: group, Client: m.ClientID}, mq.QueueID, target))
+	}
+	return undo
 }
 
 // explicit reports whether a reset names an offset rather than a time.
@@ -147,7 +143,7 @@ func (h *Handlers) target(r *protocol.ResetOffsetRequest, id int32) (int64, erro
 }
 
 // push tells the online members, as brokers before useServerSideResetOffset do.
-func (h *Handlers) push(r *protocol.ResetOffsetRequest, body ResetBody) error {
+func (h *Handlers) push(r *protocol.ResetOffsetRequest, body ResetBody, rewindOnly bool) error {
 	members := h.Online(r.Group)
 	if len(members) == 0 {
 		return protocol.Errorf(protocol.ConsumerNotOnline, "group %q has no online consumer to notify; start one, or set useServerSideResetOffset=true", r.Group)
@@ -172,7 +168,14 @@ func (h *Handlers) push(r *protocol.ResetOffsetRequest, body ResetBody) error {
 			payload = list
 		}
 		notice := protocol.NewRequest(&protocol.ResetConsumerClientOffsetRequest{ResetOffsetRequest: *r}, payload)
+		var undo []func()
+		if !rewindOnly {
+			undo = h.resetBroadcaster(r.Group, m, body)
+		}
 		if err := m.Oneway(notice); err != nil {
+			for _, restore := range undo {
+				restore()
+			}
 			failed = protocol.Errorf(protocol.SystemError, "cannot notify consumer %q of the offset reset: %v; repeat the reset", m.ClientID, err)
 		}
 	}

@@ -8,17 +8,34 @@ type clientQueue struct {
 }
 
 // ResetClient lets a broadcasting client continue at the target of an operator's reset. A later position is still moved back to that
-// target, because the client may have missed the notification.
-func (g *Guard) ResetClient(reader Reader, queueID int32, target int64) {
+// target, because the client may have missed the notification. After undo, the client skips nothing because of this reset.
+func (g *Guard) ResetClient(reader Reader, queueID int32, target int64) (undo func()) {
+	end, pending := g.roster.Pending(reader, queueID)
 	g.roster.replaceEnd(reader, queueID, target)
-	if _, ok := g.offsets.RecentLoss(); !ok {
-		return
+	q := clientQueue{reader, queueID}
+	earlier := g.swapReset(q, target)
+	return func() {
+		if current, _ := g.roster.Pending(reader, queueID); pending && current > end { // a lower end may come from a new deletion
+			g.roster.replaceEnd(reader, queueID, end)
+		}
+		g.swapReset(q, earlier)
 	}
+}
+
+// swapReset sets the target that endFor returns, and returns the earlier one. −1 stands for none.
+func (g *Guard) swapReset(q clientQueue, target int64) int64 {
+	_, recent := g.offsets.RecentLoss()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.resets) < entriesMax {
-		g.resets[clientQueue{reader, queueID}] = target
+	earlier, ok := g.resets[q]
+	if !ok {
+		earlier = -1
 	}
+	delete(g.resets, q)
+	if recent && target >= 0 && len(g.resets) < entriesMax {
+		g.resets[q] = target
+	}
+	return earlier
 }
 
 // endFor is Guard.end, unless an operator has reset the client.

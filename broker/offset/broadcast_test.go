@@ -1,0 +1,53 @@
+package offset
+
+import (
+	"net"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/broker/internal/rewind"
+	"github.com/quorate/quorate/protocol"
+)
+
+// broadcasters is a broker whose connection i belongs to the broadcasting client ids[i]. Its queues were empty at every loss.
+type broadcasters struct {
+	rewind.Broker
+
+	ids []string
+}
+
+func (broadcasters) Exempt(string) bool                                       { return false }
+func (broadcasters) Online(string) []rewind.Online                            { return nil }
+func (broadcasters) QueueEnd(string, int32, rewind.Loss, bool) (int64, error) { return 0, nil }
+func (b broadcasters) Client(_ string, i uint64) (string, bool, bool)         { return b.ids[i], true, true }
+
+func TestBroadcastResetAppliesOnlyToNotifiedClients(t *testing.T) {
+	for name, event := range map[string]func(*Table){
+		"a lost tail": func(table *Table) { table.NoteLoss(rewind.Loss{}) },
+		"a deleted topic": func(table *Table) {
+			table.Roster().ExpectUnknown()
+			table.RemoveTopic("T")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			table := NewTable(nil, 1, time.Now)
+			h := Handlers{Rewinds: rewind.New(table, broadcasters{ids: []string{"closed", "open"}}), Online: func(string) []Consumer {
+				return []Consumer{
+					{ClientID: "closed", Broadcasting: true, Oneway: func(*protocol.Command) error { return net.ErrClosed }},
+					{ClientID: "open", Broadcasting: true, Oneway: func(*protocol.Command) error { return nil }},
+				}
+			}}
+			event(table)
+			body := ResetBody{OffsetTable: map[protocol.MessageQueue]int64{{Topic: "T"}: 7}}
+			require.ErrorContains(t, h.push(&protocol.ResetOffsetRequest{Topic: "T", Group: "g"}, body, false), `consumer "closed"`)
+			for connection, want := range map[uint64]int64{0: 0, 1: 7} {
+				next, moved, err := h.Rewinds.Pull(rewind.Consumer{Queue: rewind.Queue{Topic: "T"}, Group: "g", Connection: connection}, 9, -1)
+				require.NoError(t, err)
+				require.True(t, moved)
+				require.Equal(t, want, next)
+			}
+		})
+	}
+}
