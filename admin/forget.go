@@ -67,7 +67,7 @@ func (c *Client) PlanForget(ctx context.Context, controllers []string, brokerNam
 
 // ForgetBrokers removes stopped brokers of a replica group from the Controllers; without ids, the whole group. It waits until the
 // Controllers have noticed the stop, and succeeds if they do not know the brokers. With nil controllers, it uses those of the
-// registered brokers.
+// registered brokers. Unlike `quorate cluster forget`, it does not look for static brokers or other Controllers that use the name.
 func (c *Client) ForgetBrokers(ctx context.Context, controllers []string, brokerName string, ids ...int64) error {
 	sets, err := c.controllerSets(ctx, controllers, brokerName)
 	if err != nil {
