@@ -31,7 +31,7 @@ func staticGroup(ctx context.Context, a *admin.Client, name string) *admin.Repli
 }
 
 // forgetStatic removes stopped replicas from the list that each running member of a static group keeps.
-func (f *forgetting) forgetStatic(ctx context.Context, g *admin.ReplicaGroup) (err error) {
+func (f *forgetting) forgetStatic(ctx context.Context, g *admin.ReplicaGroup) error {
 	var known []int64
 	var running []string
 	var unreachable error
@@ -59,16 +59,10 @@ func (f *forgetting) forgetStatic(ctx context.Context, g *admin.ReplicaGroup) (e
 	if err := cli.Approve(f.cmd, "forget broker"+brokers, "the running members will forget broker"+brokers+", and no longer wait for messages that only it may have"); err != nil {
 		return err
 	}
-	connection, err := cli.ConnectionOf(f.cmd)
-	if err != nil {
-		return err
-	}
-	client := remoting.NewClient(connection, cli.ClientLogger(f.cmd))
-	defer func() { err = errors.Join(err, client.Close()) }()
 	for _, addr := range running {
 		for _, id := range known {
 			limited, cancel := context.WithTimeout(ctx, forgetTimeout)
-			_, err := remoting.InvokeTyped(limited, client, addr, &protocol.ForgetMemberRequest{BrokerID: id}, nil, nil)
+			_, err := remoting.InvokeTyped(limited, f.cluster.RPC, addr, &protocol.ForgetMemberRequest{BrokerID: id}, nil, nil)
 			cancel()
 			switch {
 			case admin.Is(err, protocol.RequestCodeNotSupported):
