@@ -25,7 +25,7 @@ func newNodeForget() *cobra.Command {
 		Use: "forget REPLICA-GROUP", Short: "Remove a stopped broker from its replica group, or a whole stopped replica group from the cluster", Args: cli.Args(1, "REPLICA-GROUP"),
 		Long: "Remove brokers that will not return from the cluster's records, so that \"quorate cluster health\" no longer misses them.\n" +
 			"With static replication, --id removes a replica from the list that each running member keeps.\n" +
-			"The brokers must be stopped. No message is deleted. --dry-run does not check your right to make the change.\n" +
+			"The brokers must be stopped. No message is deleted. --dry-run does not check write permissions.\n" +
 			"After the start of a NameServer, the command first waits up to 65 s for the running brokers to register.",
 		Example: "  quorate cluster forget broker-a --id 3\n  quorate cluster forget broker-b",
 		RunE: func(cmd *cobra.Command, args []string) error {

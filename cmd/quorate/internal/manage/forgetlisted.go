@@ -84,7 +84,8 @@ func (f *forgetting) removable(ctx context.Context, controllers []string) (bool,
 	case len(rest.IDs) > 0 && len(f.ids) > 0:
 		return false, nil
 	case len(rest.IDs) > 0:
-		return false, cli.Explained(fmt.Errorf("the Controller at %s lists its brokers %v; also run the command with --controller %[1]s", rest.Controllers[0], rest.IDs))
+		return false, cli.Explained(fmt.Errorf("the Controller at %s still lists brokers %v of %s; also run the command with --controller %[1]s",
+			rest.Controllers[0], rest.IDs, f.name))
 	case len(f.ids) > 0: // the id may be left over from before the replica group became static
 		return f.cluster.Has(ctx, inventory.ControlledNamespace, f.name)
 	}
