@@ -80,8 +80,24 @@ func (r *soakRun) expireRecords() {
 	}
 }
 
+// checkDeletionByAge requires that the brokers that keep their disks delete backdated files under the configured fileReservedTime.
+func (r *soakRun) checkDeletionByAge() {
+	for _, h := range r.groups[0].brokers {
+		r.retry(func() error {
+			r.expireFiles(time.Now())
+			for file, expired := range r.files {
+				if _, err := os.Stat(file); expired && os.IsNotExist(err) && strings.HasPrefix(file, filepath.Join(h.store, "commitlog")) {
+					return nil
+				}
+			}
+			return fmt.Errorf("retention at %s: no CommitLog file was deleted by age", h.ip)
+		})
+	}
+}
+
 // checkRetention requires that every broker has deleted all expired files, and some files of each kind.
 func (r *soakRun) checkRetention() {
+	r.checkDeletionByAge()
 	r.expireRecords()
 	var total map[string]int
 	r.retry(func() error {
