@@ -4,11 +4,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
 	"github.com/quorate/quorate/embed/quoratetest"
@@ -73,6 +75,27 @@ func TestConsumeCommitsExactlyWhatItPrints(t *testing.T) {
 	for group, isNew := range map[string]bool{"g": false, "misspelt": true} {
 		_, _, stderr := s.Run("msg consume T --follow=false --group " + group)
 		require.Equal(t, isNew, strings.Contains(stderr, "is new"), stderr)
+	}
+}
+
+func TestConsumeReadsARecreatedTopicDespiteAStaleCommit(t *testing.T) {
+	t.Parallel()
+	s := startWithBacklog(t)
+	s.OK("msg consume T --group g --follow=false")
+	s.OK("topic delete T -y")
+	s.OK("topic create T -q 2")
+	s.Await(cli.ExitOK, "topic ls --wide", "T      user  2        4       0")
+	s.OK("msg send T m -c 3 -b a -q 0")
+	s.OK("msg send T m -c 2 -b a -q 1")
+	s.Await(cli.ExitOK, "topic ls -o json", `"messages": 5`)
+	c, err := client.New(client.Config{NameServers: []string{s.Namesrv}}, slog.New(slog.DiscardHandler))
+	require.NoError(t, err)
+	defer func() { require.NoError(t, c.Close()) }()
+	for id, want := range map[int32]string{0: "0 1 2", 1: "0 1"} {
+		require.NoError(t, c.Commit(t.Context(), "g", client.Queue{Topic: "T", BrokerName: "a", QueueID: id}, 3))
+		consume := fmt.Sprint("msg consume T --group g --follow=false -b a -q ", id)
+		require.Equal(t, want, printed(t, s, consume, "offset"))
+		require.Empty(t, printed(t, s, consume, "offset"))
 	}
 }
 

@@ -239,7 +239,8 @@ func (r *messageReader) readQueue(ctx context.Context, c *client.Client, q clien
 	if r.follow {
 		request.Hold = 5 * time.Second
 	}
-	for r.follow || offset < end {
+	// Only a pull shows whether a committed offset comes from a deleted topic or a lost tail.
+	for unchecked := r.group != "" && offset > first; r.follow || offset < end || unchecked; unchecked = false {
 		request.Offset = offset
 		pulled, err := c.Pull(ctx, request)
 		if err != nil {
