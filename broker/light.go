@@ -23,6 +23,7 @@ func (b *Broker) openLight(host netip.AddrPort) {
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Meter: b.meter, Quotas: b.quotas, Logger: b.component("lmq"),
 		Pops:      func(group, name string, id int32) bool { return b.popping.Pops(group, name, id) },
 		Supported: func() error { return b.groupSupports(feature.Light) },
+		Restart:   b.restartReaders,
 	})
 }
 
@@ -69,6 +70,15 @@ func (p pulledOffsets) Commit(group, name string, id int32, committed int64) (mo
 		p.broker.logger.Warn("cannot store the offset that came with a pull of an LMQ", "consumer_group", group, "error", err)
 	}
 	return 0
+}
+
+// Rewind also lowers an LMQ's offset, which a consumer may have committed for an earlier LMQ of that name.
+func (p pulledOffsets) Rewind(group, name string, id int32, pulled int64) (next int64, moved bool) {
+	next, moved = p.Table.Rewind(group, name, id, pulled)
+	if moved && p.broker.light.Serves(name) && p.Query(group, name, id) > next {
+		p.Commit(group, name, id, next)
+	}
+	return next, moved
 }
 
 func (p pulledOffsets) CommitPull(group, name string, id int32, next int64) {

@@ -252,9 +252,19 @@ func (b *Broker) expectRestoredConsumers() {
 // shareReaders precedes a topic's deletion, so that every member that applies it knows whom to move to the start of a recreated topic.
 // A failure does not stop the deletion, which may be needed to free a disk. The periodic copy then makes up for it.
 func (b *Broker) shareReaders(ctx context.Context, topic string) {
-	if !b.offsets.EnterReaders(topic) {
-		return
+	if b.offsets.EnterReaders(topic) {
+		b.shareOffsets(ctx, topic)
 	}
+}
+
+// restartReaders makes the pull consumers of expiring lite topics continue at offset 0, also after a restart or failover.
+func (b *Broker) restartReaders(ctx context.Context, parent string, queues []string) {
+	if b.offsets.RemoveTopics(queues) {
+		b.shareOffsets(ctx, parent)
+	}
+}
+
+func (b *Broker) shareOffsets(ctx context.Context, topic string) {
 	if err := errors.Join(b.offsets.Persist(), tables{b}.tellOffsets(ctx)); err != nil {
 		b.component("offset").Warn("cannot store or replicate the consumers of a topic before its deletion; retrying", "topic", topic, "error", err)
 	}
@@ -274,15 +284,19 @@ func (b rewindBroker) Client(consumers string, connection uint64) (id string, br
 	return id, g.MessageModel == protocol.Broadcasting, known
 }
 
-func (b rewindBroker) Online(topic string) (all []rewind.Online) {
+func (b rewindBroker) Online(consumers string) (all []rewind.Online) {
 	if b.clients == nil { // a start completes deletions first
 		return nil
 	}
-	for _, name := range b.clients.ConsumerGroups() {
+	groups := []string{consumers}
+	if consumers == "" {
+		groups = b.clients.ConsumerGroups()
+	}
+	for _, name := range groups {
 		g, members, _ := b.clients.Consumers(name)
 		for _, s := range b.clients.Subscriptions(name) {
 			switch reader := (rewind.Reader{Topic: s.Topic, Group: name}); {
-			case topic != "" && s.Topic != topic, b.Exempt(s.Topic), g.ConsumeType == protocol.ConsumePop:
+			case b.Exempt(s.Topic), g.ConsumeType == protocol.ConsumePop:
 			case g.MessageModel != protocol.Broadcasting:
 				all = append(all, rewind.Online{Reader: reader})
 			default:

@@ -184,11 +184,13 @@ func (b *Broker) followsEpoch(epoch int32) error {
 // used again.
 func (b *Broker) dropDeletedOffsets() error {
 	s, queues := b.topics.Snapshot(), b.store.Topics()
+	var deleted []string
 	for name := range s.Deleted {
 		if s.Topics[name] == nil && len(queues[name]) == 0 {
-			b.offsets.RemoveTopic(name)
+			deleted = append(deleted, name)
 		}
 	}
+	b.offsets.RemoveTopics(deleted)
 	groups := b.groups.Snapshot()
 	for name, d := range groups.Deleted {
 		if d.Offsets && groups.Groups[name] == nil && len(b.offsets.Topics(name)) > 0 {

@@ -3,7 +3,6 @@ package offset
 import (
 	"maps"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -24,10 +23,25 @@ func (t *Table) Roster() *rewind.Roster { return t.roster }
 
 // EnterReaders adds a topic's consumers to the Roster, and reports whether it may have any.
 func (t *Table) EnterReaders(topic string) bool {
+	t.roster.EnterUnknown(topic)
+	return t.enterReaders(rewind.Topics{topic: true})
+}
+
+func (t *Table) enterReaders(topics rewind.Topics) bool {
+	var groups []rewind.Reader
 	t.mu.RLock()
-	groups := slices.DeleteFunc(slices.Collect(maps.Keys(t.progress[topic])), func(group string) bool { return group == names.ResentGroup })
+	for topic, readers := range t.progress {
+		if !topics.Has(topic) {
+			continue
+		}
+		for group := range readers {
+			if group != names.ResentGroup {
+				groups = append(groups, rewind.Reader{Topic: topic, Group: group})
+			}
+		}
+	}
 	t.mu.RUnlock()
-	return t.roster.EnterReaders(topic, groups)
+	return t.roster.EnterReaders(topics, groups)
 }
 
 // RewindsLast reports whether some group has yet to pull after a loss. The ends then do not expire.

@@ -344,21 +344,32 @@ func (p *progress) offsets() map[int32]int64 {
 	return found
 }
 
-// RemoveTopic forgets all progress on a topic, pending resets included. Its consumers start at 0 if it is created again.
+// RemoveTopic forgets all progress on a topic and its lite topics, pending resets included. Their consumers start at 0 if it is created again.
 func (t *Table) RemoveTopic(topic string) {
-	t.resent.removeTopic(topic)
+	t.roster.EnterUnknown(topic)
+	t.RemoveTopics([]string{topic})
+}
+
+// RemoveTopics is RemoveTopic for the consumers that the table knows. It reports whether the topics have any.
+func (t *Table) RemoveTopics(all []string) (read bool) {
+	topics := rewind.Topics{}
+	for _, topic := range all {
+		topics[topic] = true
+		t.resent.removeTopic(topic)
+	}
 	t.removals.Add(1)
-	t.EnterReaders(topic)
-	t.roster.TopicDeleted(topic)
+	read = t.enterReaders(topics)
+	t.roster.TopicsDeleted(topics)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.progress[topic] == nil {
-		return
+	before := len(t.progress)
+	maps.DeleteFunc(t.progress, func(topic string, _ map[string]*progress) bool { return topics.Has(topic) })
+	if len(t.progress) < before {
+		maps.DeleteFunc(t.resets, func(k resetKey, _ int64) bool { return topics.Has(k.topic) })
+		maps.DeleteFunc(t.rewinds, func(k resetKey, _ int64) bool { return topics.Has(k.topic) })
+		t.changes.Add(1)
 	}
-	delete(t.progress, topic)
-	maps.DeleteFunc(t.resets, func(k resetKey, _ int64) bool { return k.topic == topic })
-	maps.DeleteFunc(t.rewinds, func(k resetKey, _ int64) bool { return k.topic == topic })
-	t.changes.Add(1)
+	return read
 }
 
 // RemoveGroup forgets all progress of a group, pending resets included.

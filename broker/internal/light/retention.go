@@ -180,8 +180,7 @@ func (t *term) expire(ctx context.Context) error {
 func (t *term) expireBefore(ctx context.Context, parent string, before int64) (failed error) {
 	var changes []lightqueue.Change
 	appendAll := func() bool {
-		defer t.Flush()
-		failed = t.Locked(func() error { return t.write(changes) })
+		failed = t.appendExpiries(ctx, parent, changes)
 		changes = changes[:0]
 		return failed == nil
 	}
@@ -198,4 +197,25 @@ func (t *term) expireBefore(ctx context.Context, parent string, before int64) (f
 		appendAll()
 	}
 	return errors.Join(err, failed)
+}
+
+// appendExpiries deletes lite topics. Their next messages reuse the offsets, so a pull consumer with its own position would skip them.
+// Such consumers are moved before the append, so that a crash cannot leave the record without the move. They are moved again after it,
+// because a pull in between ends the first move. If a send prevents an expiry, they receive that lite topic's messages again.
+func (t *term) appendExpiries(ctx context.Context, parent string, changes []lightqueue.Change) error {
+	if len(changes) == 0 {
+		return nil
+	}
+	if err := t.Writer.Writable(); err != nil {
+		return err
+	}
+	queues := make([]string, len(changes))
+	for i := range changes {
+		queues[i] = changes[i].Queue
+	}
+	t.Restart(ctx, parent, queues)
+	err := t.Locked(func() error { return t.write(changes) })
+	t.Flush()
+	t.Restart(ctx, parent, queues)
+	return err
 }

@@ -66,8 +66,8 @@ type Broker interface {
 	Serves() bool
 	// Client returns the id of a connection's client, or "", and its group's message model, which is known after a heartbeat.
 	Client(group string, connection uint64) (id string, broadcasts, known bool)
-	// Online lists the readers of a topic, or with "" those of all topics that are not exempt.
-	Online(topic string) []Online
+	// Online lists the readers in a consumer group, or with "" in all groups. It leaves out exempt topics.
+	Online(group string) []Online
 	// Queues returns the number of a topic's queues, or 0.
 	Queues(topic string) int32
 	// QueueEnd returns where a queue ended at a loss. It fails with ErrArchived unless it may block.

@@ -80,7 +80,7 @@ func (e *Entry) storedBytes() int {
 type Roster struct {
 	now     func() time.Time
 	changed func()
-	online  func(topic string) []Online // set by New
+	online  func(group string) []Online // set by New
 
 	mu       sync.RWMutex
 	entries  map[Reader]*Entry
@@ -146,26 +146,42 @@ func (r *Roster) replaceEnd(reader Reader, queueID int32, end int64) {
 	}
 }
 
-// EnterReaders enters the readers of a topic that are online, and the given groups. It reports whether there may be any.
-func (r *Roster) EnterReaders(topic string, groups []string) bool {
-	online := r.online(topic)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, group := range groups {
-		r.enter(Reader{Topic: topic, Group: group}).Seen = r.now().UnixMilli()
-	}
-	for _, o := range online {
-		r.enter(o.Reader)
-	}
-	return r.enterUnknown(topic) || len(groups)+len(online) > 0
+// Topics is a set of topics and LMQs.
+type Topics map[string]bool
+
+// Has also reports true for the lite topics of a parent in the set, because they are deleted with it.
+func (t Topics) Has(topic string) bool {
+	parent, _, lite := names.SplitLiteQueue(topic)
+	return t[topic] || lite && t[parent]
 }
 
-// TopicDeleted makes a topic's entered readers start at 0 if it is created again.
-func (r *Roster) TopicDeleted(topic string) {
+// EnterReaders enters the given consumer groups, and the readers of the topics that are online. It reports whether the topics have any entry.
+func (r *Roster) EnterReaders(topics Topics, groups []Reader) bool {
+	online := r.online("")
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, reader := range groups {
+		r.enter(reader).Seen = r.now().UnixMilli()
+	}
+	for _, o := range online {
+		if topics.Has(o.Topic) {
+			r.enter(o.Reader)
+		}
+	}
+	for reader := range r.entries {
+		if topics.Has(reader.Topic) {
+			return true
+		}
+	}
+	return false
+}
+
+// TopicsDeleted makes the entered readers of the topics start at 0 if their topic is created again.
+func (r *Roster) TopicsDeleted(topics Topics) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for reader, e := range r.entries {
-		if reader.Topic == topic {
+		if topics.Has(reader.Topic) {
 			r.markDeleted(e)
 			r.changed()
 		}
@@ -180,7 +196,7 @@ func (r *Roster) markDeleted(e *Entry) {
 
 // GroupDeleted forgets a consumer group, unless it is still online.
 func (r *Roster) GroupDeleted(group string) (online bool) {
-	if slices.ContainsFunc(r.online(""), func(o Online) bool { return o.Group == group }) {
+	if slices.ContainsFunc(r.online(group), func(o Online) bool { return o.Group == group }) {
 		return true
 	}
 	r.mu.Lock()

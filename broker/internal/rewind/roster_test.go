@@ -34,7 +34,7 @@ func TestARosterForgetsTheReadersThatWereAbsentLongest(t *testing.T) {
 		r.see(steady)
 		r.see(Reader{"T", "g", strconv.Itoa(i)})
 	}
-	r.TopicDeleted("T")
+	r.TopicsDeleted(Topics{"T": true})
 	r.prune()
 	stored, err := fastjson.MarshalIndent(r.Entries())
 	require.NoError(t, err)
@@ -54,7 +54,7 @@ func TestADeletedGroupIsForgottenUnlessItIsOnline(t *testing.T) {
 	r.online = func(string) []Online { return []Online{{Reader: running}} }
 	for _, reader := range []Reader{running, stopped} {
 		r.see(reader)
-		r.TopicDeleted(lmq)
+		r.TopicsDeleted(Topics{lmq: true})
 		require.True(t, r.recreated(reader, 0))
 		r.GroupDeleted(reader.Group)
 		require.Equal(t, reader == running, r.recreated(reader, 0))

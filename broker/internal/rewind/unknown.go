@@ -1,5 +1,7 @@
 package rewind
 
+import "github.com/quorate/quorate/internal/names"
+
 // A restart or failover can lose a consumer's first commit and its heartbeats, so a new master may not know every reader of a topic.
 // If it deletes the topic, an entry without a group stands for all readers that have no entry. They inherit its state when they appear.
 // That entry lasts only for ContactPeriod, because it also affects new consumers.
@@ -11,20 +13,23 @@ func (r *Roster) ExpectUnknown() {
 	r.completeAt = r.now().Add(ContactPeriod)
 }
 
-// enterUnknown reports whether the topic may have unknown readers. It needs mu.
-func (r *Roster) enterUnknown(topic string) bool {
-	if !r.now().Before(r.completeAt) {
-		return false
+// EnterUnknown adds the entry for a topic's unknown readers, if it may have any.
+func (r *Roster) EnterUnknown(topic string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.now().Before(r.completeAt) {
+		r.enter(Reader{Topic: topic}).Seen = r.now().UnixMilli()
+		r.changed()
 	}
-	r.enter(Reader{Topic: topic}).Seen = r.now().UnixMilli()
-	r.changed()
-	return true
 }
 
-// unknown returns the entry for the unknown readers of a deleted topic, or nil. It needs mu.
+// unknown returns the entry for the unknown readers of a deleted topic or of its deleted parent, or nil. It needs mu.
 func (r *Roster) unknown(topic string) *Entry {
 	if e := r.entries[Reader{Topic: topic}]; e != nil && e.Deleted && e.expires() >= r.now().UnixMilli() {
 		return e
+	}
+	if parent, _, lite := names.SplitLiteQueue(topic); lite {
+		return r.unknown(parent)
 	}
 	return nil
 }

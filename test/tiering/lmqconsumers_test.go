@@ -1,0 +1,128 @@
+package tiering
+
+import (
+	"maps"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+// liteSite has the parent topic "chat", whose lite topics expire after a minute.
+func liteSite(rig *cluster.Cluster, start func(*cluster.Cluster, cluster.Keys) *site) *site {
+	keys := cluster.Keys{"minLiteTTl": "1000", "liteTtlCheckInterval": "2000"}
+	maps.Copy(keys, lmqKeys())
+	s := start(rig, keys)
+	s.createChat()
+	return s
+}
+
+func (s *site) createChat() {
+	s.OK(s.ask(&protocol.CreateTopicRequest{
+		Topic: "chat", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: "SINGLE_TAG",
+		Attributes: "+message.type=LITE,+" + names.LiteExpiry + "=1",
+	}, nil))
+}
+
+func (s *site) recreateChat() {
+	s.OK(s.ask(&protocol.DeleteTopicRequest{Topic: "chat"}, nil))
+	s.createChat()
+}
+
+func (s *site) sendChat(lite string, count int) {
+	for range count {
+		s.send("chat", 0, "m", names.LiteTopicProperty, lite)
+	}
+	time.Sleep(time.Second)
+}
+
+// crash kills the master, and waits for the next one.
+func (s *site) crash() {
+	s.master.Kill()
+	if s.master.Start(); len(s.Nodes) > 1 {
+		s.findMaster()
+	}
+}
+
+func TestPullConsumersOfARestartedLiteTopicAreMovedToItsStart(t *testing.T) {
+	queue := names.LiteQueue("chat", "a")
+	for cause, restart := range map[string]func(*site){
+		"parent deleted": (*site).recreateChat,
+		"expired": func(s *site) {
+			time.Sleep(45 * time.Second)
+			cluster.Wait(s, func() bool { return s.number(s.ask(&protocol.GetMaxOffsetRequest{Topic: queue}, nil), "offset") == 0 })
+		},
+	} {
+		for name, start := range map[string]func(*cluster.Cluster, cluster.Keys) *site{"static": lone, "elected": controlled} {
+			t.Run(cause+"/"+name, func(t *testing.T) {
+				fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+					s := liteSite(rig, start)
+					s.sendChat("a", 5)
+					broadcaster := func() consumer {
+						c := s.consumer(s.buffering(protocol.ProcessQueueInfo{}), "broadcast", queue)
+						c.join("client", protocol.Broadcasting)
+						return c
+					}
+					running, stale := s.consumer(s.Client, "running", queue), s.consumer(s.Client, "stale", queue)
+					require.Equal(t, []int64{5, 5, 5}, []int64{running.next(4, 4), stale.next(4), broadcaster().next(4)})
+					time.Sleep(10 * time.Second)
+					restart(s)
+					s.crash()
+					s.sendChat("a", 10)
+
+					require.EqualValues(t, 5, stale.commit(5), "without a heartbeat, it counts as a tool")
+					require.Zero(t, stale.next(5))
+					require.Zero(t, s.number(s.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: "stale", Topic: queue}, nil), "offset"))
+					for _, c := range []consumer{running, stale, broadcaster()} {
+						require.Equal(t, []int64{0, 1, 6}, []int64{c.next(5), c.next(0), c.next(5)}, c.group)
+					}
+					require.EqualValues(t, 6, s.consumer(s.Client, "new", queue).next(5))
+				})
+			})
+		}
+	}
+}
+
+func TestUnknownPullConsumersOfADeletedParentAreMovedToTheStart(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := liteSite(rig, lone)
+		s.sendChat("a", 5)
+		s.crash()
+		s.recreateChat()
+		s.sendChat("a", 10)
+		c := s.consumer(s.Client, "unknown", names.LiteQueue("chat", "a"))
+		require.Equal(t, []int64{0, 1, 6}, []int64{c.next(5), c.next(0), c.next(5)})
+	})
+}
+
+func TestAnExpiryMovesNoConsumerOfAnotherLiteTopic(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := liteSite(rig, lone)
+		s.sendChat("a", 5)
+		s.sendChat("ab", 5)
+		idle, busy := s.consumer(s.Client, "g", names.LiteQueue("chat", "a")), s.consumer(s.Client, "g", names.LiteQueue("chat", "ab"))
+		require.Equal(t, []int64{5, 5}, []int64{idle.next(4), busy.next(4)})
+		time.Sleep(40 * time.Second)
+		s.sendChat("ab", 5)
+		time.Sleep(40 * time.Second)
+		s.sendChat("a", 10)
+		require.Equal(t, []int64{0, 6}, []int64{idle.next(5), busy.next(5)})
+	})
+}
+
+func TestAPendingResetOfALiteTopicIsDeletedWithItsParent(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s, queue := liteSite(rig, lone), names.LiteQueue("chat", "a")
+		s.sendChat("a", 5)
+		c := s.consumer(s.Client, "g", queue)
+		c.next(0)
+		s.OK(s.ask(&protocol.ResetOffsetRequest{Group: "g", Topic: queue, QueueID: new(int32(0)), Offset: new(int64(4))}, nil))
+		s.recreateChat()
+		s.sendChat("a", 10)
+		require.Equal(t, []int64{0, 1}, []int64{c.next(1), c.next(0)})
+	})
+}
