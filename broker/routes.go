@@ -50,7 +50,7 @@ func (b *Broker) Routes() [][]remoting.Route {
 		}).Routes()),
 		(&client.Handlers{
 			Registry: b.clients, Progress: b.offsets, Records: b.messages, BrokerName: name, BrokerAddr: b.addr,
-			Group: b.role, Locks: b.locks, Pulls: b.pulling, Origins: b.access,
+			Group: b.role, Locks: b.locks, Pulls: b.pulling, Origins: b.access, Rewinds: b.rewinds,
 		}).Routes(),
 		b.inspectRoutes(),
 		(&resolve.Handlers{

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -44,6 +45,8 @@ type Handlers struct {
 	BrokerAddr string
 	// Origins verifies what the list of clients shows about each; nil leaves that unknown.
 	Origins origins
+	// Rewinds remembers broadcasting clients; it may be nil.
+	Rewinds *rewind.Guard
 }
 
 // origins is access.Control.

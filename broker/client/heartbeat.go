@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -49,6 +50,9 @@ func (h *Handlers) heartbeat(ctx context.Context, call remoting.Call[protocol.He
 		m.user, m.proxiedTLS = h.Origins.User(call.Conn, call.Command), h.Origins.ProxiedTLS(call.Conn, call.Command)
 	}
 	changed, err := h.Registry.beat(m, &b)
+	for i := range b.ConsumerDataSet {
+		h.rememberBroadcaster(b.ConsumerDataSet[i].GroupName, call.Conn.ID())
+	}
 	if ctx.Err() != nil { // it closed before it was registered, and nobody will tell again
 		h.Registry.Closed(call.Conn)
 	}
@@ -56,6 +60,17 @@ func (h *Handlers) heartbeat(ctx context.Context, call remoting.Call[protocol.He
 		return nil, err
 	}
 	return &remoting.Reply{Ext: protocol.ExtFields{}.Add(supportsV2, "true").Add(subChange, strconv.FormatBool(changed))}, nil
+}
+
+// rememberBroadcaster lets the broker move a broadcasting client back after its topic is deleted or its queue loses messages.
+func (h *Handlers) rememberBroadcaster(name string, connection uint64) {
+	g, id, _ := h.Registry.ConsumerAt(name, connection)
+	if h.Rewinds == nil || id == "" || g.MessageModel != protocol.Broadcasting || g.ConsumeType == protocol.ConsumePop {
+		return
+	}
+	for _, s := range h.Registry.Subscriptions(name) {
+		h.Rewinds.Heard(rewind.Reader{Topic: s.Topic, Group: name, Client: id})
+	}
 }
 
 // clientIDBytesMax bounds the name of a client, which is its address, instance and unit in RocketMQ's.

@@ -20,7 +20,9 @@ const (
 	rosterBytesMax = 2 << 20
 	// lmqReadersMax is the size from which no further groups of LMQs are entered. There can be enough to displace all other readers.
 	lmqReadersMax = 4096
-	queueIDMax    = 1 << 16
+	// unprunedMax bounds what heartbeats add between two surveys. It is about three times as many entries as rosterBytesMax keeps.
+	unprunedMax = 1 << 15
+	queueIDMax  = 1 << 16
 	// checked, in Entry.Ends, means that every position is accepted.
 	checked = -1
 )
@@ -238,6 +240,12 @@ func (r *Roster) see(reader Reader) {
 		e.Seen = now.UnixMilli()
 		r.changed()
 	}
+}
+
+func (r *Roster) crowded() bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return len(r.entries) >= unprunedMax
 }
 
 // doubt records where a reader's queues ended at a loss. A lower end that the reader has not pulled from stays.

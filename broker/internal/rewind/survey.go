@@ -31,6 +31,13 @@ func (g *Guard) Run(ctx context.Context, logger *slog.Logger) error {
 	}
 }
 
+// Heard enters a broadcasting client at its heartbeat, because it may pull and disconnect before the next survey.
+func (g *Guard) Heard(reader Reader) {
+	if g.broker.Serves() && !g.broker.Exempt(reader.Topic) && !g.roster.crowded() {
+		g.roster.see(reader)
+	}
+}
+
 // survey enters the readers that are online. After a loss, it records the queues from which they have yet to pull.
 func (g *Guard) survey(ctx context.Context) (failed error) {
 	if !g.broker.Serves() {
