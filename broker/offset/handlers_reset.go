@@ -54,7 +54,13 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 		return nil, err
 	}
 	set := h.Table.SetReset
-	if !serverSide || slices.ContainsFunc(h.Online(r.Group), func(m Consumer) bool { return m.Broadcasting }) {
+	var broadcasters []string
+	for _, m := range h.Online(r.Group) {
+		if m.Broadcasting {
+			broadcasters = append(broadcasters, m.ClientID)
+		}
+	}
+	if !serverSide || len(broadcasters) > 0 {
 		if err := h.push(r, body, rewindOnly); err != nil {
 			return nil, err
 		}
@@ -66,6 +72,9 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 	}
 	if err := h.move(ctx, move); err != nil {
 		return nil, err
+	}
+	if h.Rewinds != nil {
+		h.Rewinds.ResetOffline(rewind.Reader{Topic: r.Topic, Group: r.Group}, broadcasters, targets, rewindOnly)
 	}
 	return reply, h.settle(ctx)
 }

@@ -28,3 +28,48 @@ func TestABrieflyConnectedBroadcasterIsMovedToTheStartOfARecreatedTopic(t *testi
 		require.Equal(t, []int64{0, 1, 6}, []int64{c.next(5), c.next(0), c.next(5)})
 	})
 }
+
+func (s *site) resetBroadcasters(offset int64) {
+	s.OK(s.ask(&protocol.ResetOffsetRequest{Group: "broadcast", Topic: "T", QueueID: new(int32(0)), Offset: &offset, IsForce: true}, nil))
+}
+
+func TestAResetMovesBackEveryOfflineBroadcaster(t *testing.T) {
+	for name, start := range map[string]func(*cluster.Cluster, cluster.Keys) *site{"static": lone, "elected": controlled} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := start(rig, nil)
+				s.sendMany("T", "a", 10)
+				ids := []string{"first", "second"}
+				for _, id := range ids {
+					s.broadcaster(id).leave(id)
+				}
+				s.broadcaster("online")
+				s.resetBroadcasters(2)
+				s.crash()
+				for _, id := range ids {
+					c := s.broadcaster(id)
+					require.Equal(t, []int64{2, 3, 9}, []int64{c.next(8), c.next(2), c.next(8)}, id)
+				}
+				require.EqualValues(t, 9, s.broadcaster("online").next(8), "it was notified")
+			})
+		})
+	}
+}
+
+func TestAResetAppliesToOfflineBroadcastersOfARecreatedTopic(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s, ids := lone(rig, nil), []string{"first", "second"}
+		s.sendMany("T", "a", 9)
+		for _, id := range ids {
+			s.broadcaster(id).leave(id)
+		}
+		s.OK(s.ask(&protocol.DeleteTopicRequest{Topic: "T"}, nil))
+		s.sendMany("T", "b", 10)
+		time.Sleep(time.Second)
+		s.resetBroadcasters(7)
+		for _, id := range ids {
+			c := s.broadcaster(id)
+			require.Equal(t, []int64{7, 8}, []int64{c.next(9), c.next(7)}, id)
+		}
+	})
+}

@@ -1,5 +1,7 @@
 package rewind
 
+import "slices"
+
 // clientQueue is a broadcasting client's position in one queue.
 type clientQueue struct {
 	Reader
@@ -20,6 +22,40 @@ func (g *Guard) ResetClient(reader Reader, queueID int32, target int64) (undo fu
 		}
 		g.swapReset(q, earlier)
 	}
+}
+
+// ResetOffline applies a reset to the group's known broadcasting clients that were not notified. When such a client returns with a
+// later position, it is moved back to the target. It is never moved forward.
+func (g *Guard) ResetOffline(group Reader, notified []string, targets map[int32]int64, rewindOnly bool) {
+	for reader, loss := range g.roster.clients(group) {
+		if slices.Contains(notified, reader.Client) {
+			continue
+		}
+		ends := slices.Repeat([]int64{checked}, int(max(1, g.broker.Queues(group.Topic))))
+		for id := range ends {
+			target, ok := targets[int32(id)]
+			if !ok {
+				continue
+			}
+			if ends[id] = target; !rewindOnly {
+				g.ResetClient(reader, int32(id), target)
+			}
+		}
+		g.roster.doubt(reader, loss, ends)
+	}
+}
+
+// clients returns Entry.Loss for each broadcasting client of a group in a topic.
+func (r *Roster) clients(group Reader) map[Reader]int64 {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	found := map[Reader]int64{}
+	for reader, e := range r.entries {
+		if reader.Client != "" && reader.Topic == group.Topic && reader.Group == group.Group {
+			found[reader] = e.Loss
+		}
+	}
+	return found
 }
 
 // swapReset sets the target that endFor returns, and returns the earlier one. −1 stands for none.
