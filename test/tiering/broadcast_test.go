@@ -73,3 +73,16 @@ func TestAResetAppliesToOfflineBroadcastersOfARecreatedTopic(t *testing.T) {
 		}
 	})
 }
+
+func TestAResetAfterALostTailIsNotRepeatedAtEachConnection(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		s.sendMany("T", "a", 5)
+		s.returnTo(s.point())
+		s.sendMany("T", "b", 10)
+		c := s.broadcaster("client")
+		s.resetBroadcasters(0)
+		require.Equal(t, []int64{0, 1, 13}, []int64{c.next(12), c.next(0), c.next(12)})
+		require.EqualValues(t, 5, s.broadcaster("client").next(13))
+	})
+}

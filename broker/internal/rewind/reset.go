@@ -74,6 +74,24 @@ func (g *Guard) swapReset(q clientQueue, target int64) int64 {
 	return earlier
 }
 
+// completeReset follows a pull from the target of a reset. The client's next connection then returns no further than to the queue's
+// former end. If that end is unknown, the target stays, which can only repeat messages.
+func (g *Guard) completeReset(q clientQueue, loss Loss) {
+	g.mu.Lock()
+	target, ok := g.resets[q]
+	g.mu.Unlock()
+	if !ok {
+		return
+	}
+	if end, err := g.end(Queue{q.Topic, q.id}, loss, false); err == nil && end > target {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if g.resets[q] == target { // otherwise there is a new reset
+			delete(g.resets, q)
+		}
+	}
+}
+
 // endFor is Guard.end, unless an operator has reset the client.
 func (g *Guard) endFor(reader Reader, queueID int32, loss Loss, mayBlock bool) (int64, error) {
 	g.mu.Lock()

@@ -205,9 +205,12 @@ func (g *Guard) compare(c Consumer, offset int64) (next int64, moved bool, err e
 	id, broadcasts, known := g.Client(c)
 	switch committed := g.offsets.Query(c.Group, c.Topic, c.ID); {
 	case broadcasts || committed < 0:
-		if end, err := g.endFor(Reader{c.Topic, c.Group, id}, c.ID, loss, false); err != nil || offset > end {
+		reader := Reader{c.Topic, c.Group, id}
+		end, err := g.endFor(reader, c.ID, loss, false)
+		if err != nil || offset > end {
 			return end, err == nil, err
 		}
+		g.completeReset(clientQueue{reader, c.ID}, loss)
 	case names.IsLMQ(c.Topic) && offset > committed && !g.trusts(c.wholeGroup()):
 		return committed, true, nil
 	case !known: // its heartbeat may yet say that it is broadcasting
