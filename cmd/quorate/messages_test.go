@@ -99,6 +99,22 @@ func TestConsumeReadsARecreatedTopicDespiteAStaleCommit(t *testing.T) {
 	}
 }
 
+func TestConsumeWarnsOfAnOffsetBeyondTheEnd(t *testing.T) {
+	t.Parallel()
+	s := startWithBacklog(t)
+	const consume, warning = "msg consume T --group g --follow=false -b a -q 0", "back from offset 9 to 3"
+	s.OK(consume)
+	c, err := client.New(client.Config{NameServers: []string{s.Namesrv}}, slog.New(slog.DiscardHandler))
+	require.NoError(t, err)
+	defer func() { require.NoError(t, c.Close()) }()
+	require.NoError(t, c.Commit(t.Context(), "g", client.Queue{Topic: "T", BrokerName: "a"}, 9))
+	for _, warns := range []bool{true, false} {
+		code, _, stderr := s.Run(consume)
+		require.Equal(t, cli.ExitOK, code, stderr)
+		require.Equal(t, warns, strings.Contains(stderr, warning), stderr)
+	}
+}
+
 func TestGetFindsTheIDThatSendPrints(t *testing.T) {
 	t.Parallel()
 	s := startWithBacklog(t)

@@ -37,6 +37,7 @@ type messageReader struct {
 type batch struct {
 	queue    client.Queue
 	messages []*client.Received
+	from     int64
 	next     int64
 }
 
@@ -217,6 +218,10 @@ func (r *messageReader) print(ctx context.Context, cmd *cobra.Command, c *client
 	if r.group == "" {
 		return err
 	}
+	if b.next < b.from {
+		cli.Note(cmd, "warning: the broker moved consumer group %s back from offset %d to %d in queue %d on %s; quorate group reset selects another offset",
+			r.group, b.from, b.next, b.queue.QueueID, b.queue.BrokerName)
+	}
 	if failure := c.Commit(ctx, r.group, b.queue, b.next); failure != nil {
 		return errors.Join(err, fmt.Errorf("cannot commit, so the last messages will be delivered again: %w", failure))
 	}
@@ -254,7 +259,7 @@ func (r *messageReader) readQueue(ctx context.Context, c *client.Client, q clien
 		}
 		offset = pulled.Next
 		select {
-		case out <- batch{q, pulled.Messages, offset}:
+		case out <- batch{q, pulled.Messages, request.Offset, offset}:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
