@@ -267,7 +267,8 @@ func (r *Roster) doubt(reader Reader, lossTime int64, ends []int64) {
 	r.changed()
 }
 
-// Entries returns a copy of the unexpired entries within rosterBytesMax. Those that expire last come first.
+// Entries returns a copy of the unexpired entries within rosterBytesMax. Those that expire last come first, but the readers of LMQs
+// beyond lmqReadersMax follow all others.
 func (r *Roster) Entries() []Entry {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -287,6 +288,7 @@ func (r *Roster) kept() (all []Entry) {
 		return cmp.Or(cmp.Compare(b.expires(), a.expires()),
 			cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Group, y.Group), cmp.Compare(x.Client, y.Client))
 	})
+	all = surplusLast(all)
 	size := 0
 	for i := range all {
 		if size += all[i].storedBytes(); size > rosterBytesMax {
@@ -294,6 +296,22 @@ func (r *Roster) kept() (all []Entry) {
 		}
 	}
 	return all
+}
+
+// surplusLast keeps the readers of many expired or deleted LMQs from displacing those of topics.
+func surplusLast(all []Entry) []Entry {
+	var surplus []Entry
+	first, lmqs := all[:0], 0
+	for _, e := range all {
+		if names.IsLMQ(e.Reader.Topic) {
+			if lmqs++; lmqs > lmqReadersMax {
+				surplus = append(surplus, e)
+				continue
+			}
+		}
+		first = append(first, e)
+	}
+	return append(first, surplus...)
 }
 
 // prune forgets what Entries leaves out.

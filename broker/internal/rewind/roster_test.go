@@ -48,6 +48,22 @@ func TestARosterForgetsTheReadersThatWereAbsentLongest(t *testing.T) {
 	require.Len(t, r.Entries(), 1)
 }
 
+func TestReadersOfManyLMQsDoNotDisplaceThoseOfATopic(t *testing.T) {
+	now := time.UnixMilli(1_700_000_000_000)
+	r, offline := NewRoster(func() time.Time { return now }, func() {}), Reader{"T", "g", "client"}
+	r.see(offline)
+	now = now.Add(time.Hour)
+	var groups []Reader
+	for i := range 20_000 {
+		groups = append(groups, Reader{Topic: names.LiteQueue("chat", strconv.Itoa(i)), Group: "g"})
+	}
+	require.True(t, r.EnterReaders(Topics{"chat": true}, groups))
+	r.prune()
+	require.Greater(t, len(r.Entries()), lmqReadersMax)
+	r.TopicsDeleted(Topics{"T": true})
+	require.True(t, r.recreated(offline, 0))
+}
+
 func TestADeletedGroupIsForgottenUnlessItIsOnline(t *testing.T) {
 	const lmq = names.LMQPrefix + "device"
 	r, running, stopped := NewRoster(time.Now, func() {}), Reader{Topic: lmq, Group: "running"}, Reader{Topic: lmq, Group: "stopped"}
