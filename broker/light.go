@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/lightqueue/lmqoffsets"
 )
 
@@ -85,6 +86,15 @@ func (p pulledOffsets) CommitPull(group, name string, id int32, next int64) {
 	if !p.broker.light.Serves(name) {
 		p.Table.CommitPull(group, name, id, next)
 	}
+}
+
+// lmqInUse reports whether an LMQ has received messages since its last deletion. An index that is being rebuilt counts as empty.
+func (b *Broker) lmqInUse(name string) bool {
+	if !lightqueue.ValidName(name) {
+		return false
+	}
+	end, err := b.store.LightQueues().NextOffset(name)
+	return err == nil && end > 0
 }
 
 // lightOffset is for callers that cannot handle an error.

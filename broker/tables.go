@@ -186,7 +186,7 @@ func (b *Broker) dropDeletedOffsets() error {
 	s, queues := b.topics.Snapshot(), b.store.Topics()
 	var deleted []string
 	for name := range s.Deleted {
-		if s.Topics[name] == nil && len(queues[name]) == 0 {
+		if s.Topics[name] == nil && len(queues[name]) == 0 && !b.lmqInUse(name) {
 			deleted = append(deleted, name)
 		}
 	}

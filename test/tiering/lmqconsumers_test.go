@@ -126,3 +126,18 @@ func TestAPendingResetOfALiteTopicIsDeletedWithItsParent(t *testing.T) {
 		require.Equal(t, []int64{0, 1}, []int64{c.next(1), c.next(0)})
 	})
 }
+
+func TestARestartMovesNoConsumerOfAnLMQThatIsInUseAgain(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s, queue := liteSite(rig, lone), names.LiteQueue("chat", "a")
+		s.sendChat("a", 5)
+		c := s.consumer(s.Client, "g", queue)
+		c.next(4)
+		s.OK(s.ask(&protocol.DeleteTopicRequest{Topic: queue}, nil))
+		s.sendChat("a", 10)
+		require.Equal(t, []int64{0, 1, 6, 6}, []int64{c.next(5), c.next(0), c.next(5), c.commit(6)})
+		s.master.Stop()
+		s.master.Start()
+		require.EqualValues(t, 7, c.next(6))
+	})
+}
