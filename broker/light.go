@@ -83,7 +83,9 @@ func (p pulledOffsets) Rewind(group, name string, id int32, pulled int64) (next 
 }
 
 func (p pulledOffsets) CommitPull(group, name string, id int32, next int64) {
-	if !p.broker.light.Serves(name) {
+	if p.broker.light.Serves(name) {
+		p.broker.rewinds.PulledLMQ(group, name, next)
+	} else {
 		p.Table.CommitPull(group, name, id, next)
 	}
 }

@@ -141,3 +141,17 @@ func TestARestartMovesNoConsumerOfAnLMQThatIsInUseAgain(t *testing.T) {
 		require.EqualValues(t, 7, c.next(6))
 	})
 }
+
+func TestAFormerOwnerCannotSkipMessagesOfARestartedLiteTopic(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s, queue := liteSite(rig, lone), names.LiteQueue("chat", "a")
+		s.sendChat("a", 5)
+		former, owner := s.consumer(rig.NewClient(), "g", queue), s.consumer(rig.NewClient(), "g", queue)
+		require.Equal(t, []int64{5, 5}, []int64{former.next(4), former.commit(5)})
+		s.recreateChat()
+		require.Zero(t, owner.next(0))
+		s.sendChat("a", 10)
+		require.Equal(t, []int64{0, 0}, []int64{former.next(5), former.commit(5)})
+		require.Equal(t, []int64{1, 2, 2}, []int64{owner.next(0), owner.next(1), owner.commit(2)})
+	})
+}

@@ -118,6 +118,8 @@ type Guard struct {
 	// settled orders two events: for a whole group, its last pull with a pending rewind, and for a connection, when it passed checkMember.
 	settled map[Consumer]uint64
 	rewinds uint64 // counts those pulls
+	// lmqPulls has what settling groups have pulled from LMQs, which the offset table does not record.
+	lmqPulls map[Reader]int64
 }
 
 type endKey struct {
@@ -138,7 +140,7 @@ func (g *Guard) Reset() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.trusted, g.ends, g.settled = map[Consumer]bool{}, map[endKey]int64{}, map[Consumer]uint64{}
-	g.resets = map[clientQueue]int64{}
+	g.resets, g.lmqPulls = map[clientQueue]int64{}, map[Reader]int64{}
 }
 
 // Pull returns the offset at which a pull must continue instead of its own. consumed is the offset that the pull commits, or −1.
@@ -169,7 +171,7 @@ func (g *Guard) Pull(c Consumer, offset, consumed int64) (next int64, moved bool
 // rewindGroup is Pull for a group with a pending rewind. A broadcasting group's stored offset is only that of its last reset.
 func (g *Guard) rewindGroup(c Consumer, offset int64) (next int64, moved bool) {
 	_, broadcasts, _ := g.Client(c)
-	if !broadcasts && !names.IsLMQ(c.Topic) && g.Active() { // the pulls of LMQs are not recorded
+	if !broadcasts && g.Active() && (!names.IsLMQ(c.Topic) || g.Recreated(c)) { // after a lost tail, compare checks an LMQ's members
 		g.settle(c)
 	}
 	next, moved = g.offsets.Rewind(c.Group, c.Topic, c.ID, offset)
@@ -263,7 +265,7 @@ func (g *Guard) Commit(group string, q Queue, offset int64) (valid int64, refuse
 		return offset, false, nil
 	}
 	_, _, online := g.Client(c)
-	pulled := g.offsets.Pulled(group, q.Topic, q.ID)
+	pulled := g.pulled(c)
 	tool := !online && pulled < 0
 	end, pending := g.offsets.PendingRewind(group, q.Topic, q.ID)
 	if pending { // this may be the only request of an unknown group

@@ -1,6 +1,10 @@
 package rewind
 
-import "time"
+import (
+	"time"
+
+	"github.com/quorate/quorate/internal/names"
+)
 
 // One member's pull ends the rewind of its whole group, but a queue's former owner may still pull or commit its old position.
 // So for settlePeriod, the group cannot jump beyond what it has pulled.
@@ -36,12 +40,35 @@ func (g *Guard) settle(c Consumer) {
 	defer g.mu.Unlock()
 	g.rewinds++
 	g.settled[c.wholeGroup()] = g.rewinds
+	delete(g.lmqPulls, c.groupReader())
+}
+
+// PulledLMQ records the offset at which a consumer group's next pull of an LMQ starts, while that group settles.
+func (g *Guard) PulledLMQ(group, queue string, next int64) {
+	if reader := (Reader{Topic: queue, Group: group}); g.roster.doubting.Load() && g.roster.settling(reader) {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.lmqPulls[reader] = next
+	}
+}
+
+// pulled is Offsets.Pulled, also for a group that settles in an LMQ.
+func (g *Guard) pulled(c Consumer) int64 {
+	if !names.IsLMQ(c.Topic) {
+		return g.offsets.Pulled(c.Group, c.Topic, c.ID)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if next, ok := g.lmqPulls[c.groupReader()]; ok {
+		return next
+	}
+	return -1
 }
 
 // checkMember is Pull for a member of a settling group. first means that the pull has ended the rewind. A connection that has passed
 // once may seek.
 func (g *Guard) checkMember(c Consumer, offset int64, first bool) (next int64, moved bool) {
-	committed, pulled := g.offsets.Query(c.Group, c.Topic, c.ID), g.offsets.Pulled(c.Group, c.Topic, c.ID)
+	committed, pulled := g.offsets.Query(c.Group, c.Topic, c.ID), g.pulled(c)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch reached := max(committed, pulled); {
