@@ -22,9 +22,9 @@ func (b *Broker) openLight(host netip.AddrPort) {
 	b.light = light.New(b.cfg.Light, b.cfg.Live.Light, light.Deps{
 		Host: host, InvisibleMax: b.cfg.Timer.DelayMax, Now: b.cfg.Store.Now, MayExpire: b.mayExpire, Store: b.store, Archive: b.messages, Writer: b.pipeline, Role: b.role,
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Meter: b.meter, Quotas: b.quotas, Logger: b.component("lmq"),
-		Pops:      func(group, name string, id int32) bool { return b.popping.Pops(group, name, id) },
-		Supported: func() error { return b.groupSupports(feature.Light) },
-		Restart:   b.restartReaders,
+		Pops:          func(group, name string, id int32) bool { return b.popping.Pops(group, name, id) },
+		Supported:     func() error { return b.groupSupports(feature.Light) },
+		PrepareExpiry: b.prepareExpiry,
 	})
 }
 

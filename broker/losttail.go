@@ -257,10 +257,15 @@ func (b *Broker) shareReaders(ctx context.Context, topic string) {
 	}
 }
 
-// restartReaders makes the pull consumers of expiring lite topics continue at offset 0, also after a restart or failover.
-func (b *Broker) restartReaders(ctx context.Context, parent string, queues []string) {
+// prepareExpiry implements light.Deps.PrepareExpiry.
+func (b *Broker) prepareExpiry(ctx context.Context, parent string, queues []string) (move func()) {
+	b.rewinds.Postpone(queues)
 	if b.offsets.RemoveTopics(queues) {
 		b.shareOffsets(ctx, parent)
+	}
+	return func() {
+		b.offsets.RemoveTopics(queues) // for consumers that have arrived since
+		b.rewinds.Postpone(nil)
 	}
 }
 

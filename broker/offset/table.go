@@ -352,9 +352,8 @@ func (t *Table) RemoveTopic(topic string) {
 
 // RemoveTopics is RemoveTopic for the consumers that the table knows. It reports whether the topics have any.
 func (t *Table) RemoveTopics(all []string) (read bool) {
-	topics := rewind.Topics{}
+	topics := rewind.TopicsOf(all...)
 	for _, topic := range all {
-		topics[topic] = true
 		t.resent.removeTopic(topic)
 	}
 	t.removals.Add(1)

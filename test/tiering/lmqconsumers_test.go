@@ -155,3 +155,25 @@ func TestAFormerOwnerCannotSkipMessagesOfARestartedLiteTopic(t *testing.T) {
 		require.Equal(t, []int64{1, 2, 2}, []int64{owner.next(0), owner.next(1), owner.commit(2)})
 	})
 }
+
+func TestAPollingConsumerRepeatsNothingWhileItsLiteTopicExpires(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := liteSite(rig, controlled)
+		s.sendChat("a", 5)
+		for _, n := range s.Nodes {
+			if n != s.master {
+				rig.Net.Delay(s.master.Host(), n.Host(), 300*time.Millisecond)
+			}
+		}
+		c := s.consumer(s.Client, "g", names.LiteQueue("chat", "a"))
+		for range 1000 {
+			if c.next(5) != 5 {
+				break
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		require.Zero(t, c.next(0), "it was moved before the old messages were deleted")
+		s.sendChat("a", 10)
+		require.EqualValues(t, 1, c.next(0))
+	})
+}

@@ -53,9 +53,9 @@ type Deps struct {
 	Pops func(group, topic string, queueID int32) bool
 	// Supported fails while a broker of the replica group could not take over LMQs.
 	Supported func() error
-	// Restart moves the pull consumers of a parent's lite topics to offset 0. It may block.
-	Restart func(ctx context.Context, parent string, queues []string)
-	Logger  *slog.Logger
+	// PrepareExpiry stores that the pull consumers of a parent's lite topics restart at offset 0, and may block. move puts that into effect.
+	PrepareExpiry func(ctx context.Context, parent string, queues []string) (move func())
+	Logger        *slog.Logger
 }
 
 // Engine handles the LMQs of one broker. Safe for concurrent use.

@@ -200,8 +200,8 @@ func (t *term) expireBefore(ctx context.Context, parent string, before int64) (f
 }
 
 // appendExpiries deletes lite topics. Their next messages reuse the offsets, so a pull consumer with its own position would skip them.
-// Such consumers are moved before the append, so that a crash cannot leave the record without the move. They are moved again after it,
-// because a pull in between ends the first move. If a send prevents an expiry, they receive that lite topic's messages again.
+// Its move to offset 0 is stored before the append, so that a crash cannot leave the record without the move. The move takes effect
+// once the record is dispatched, because the old messages are readable until then. It also happens if a send prevents the expiry.
 func (t *term) appendExpiries(ctx context.Context, parent string, changes []lightqueue.Change) error {
 	if len(changes) == 0 {
 		return nil
@@ -213,9 +213,9 @@ func (t *term) appendExpiries(ctx context.Context, parent string, changes []ligh
 	for i := range changes {
 		queues[i] = changes[i].Queue
 	}
-	t.Restart(ctx, parent, queues)
+	move := t.PrepareExpiry(ctx, parent, queues)
+	defer move()
 	err := t.Locked(func() error { return t.write(changes) })
 	t.Flush()
-	t.Restart(ctx, parent, queues)
-	return err
+	return errors.Join(err, t.Store.Dispatched().Wait(ctx, t.LogEnd()))
 }

@@ -12,6 +12,7 @@ package rewind
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/names"
@@ -111,6 +112,8 @@ type Guard struct {
 	broker  Broker
 	roster  *Roster
 
+	postponed atomic.Pointer[Topics]
+
 	mu      sync.Mutex
 	trusted map[Consumer]bool
 	ends    map[endKey]int64      // that LookUp has found
@@ -131,9 +134,13 @@ type endKey struct {
 func New(offsets Offsets, broker Broker) *Guard {
 	g := &Guard{offsets: offsets, broker: broker, roster: offsets.Roster()}
 	g.roster.online = broker.Online
+	g.Postpone(nil)
 	g.Reset()
 	return g
 }
+
+// Postpone suspends the checks of pulls from LMQs that are about to expire, until the next call. Their consumers stay due for a move.
+func (g *Guard) Postpone(queues []string) { g.postponed.Store(new(TopicsOf(queues...))) }
 
 // Reset precedes a master's first append, because consumers may have read another master's log since the last term.
 func (g *Guard) Reset() {
@@ -150,7 +157,9 @@ func (g *Guard) Pull(c Consumer, offset, consumed int64) (next int64, moved bool
 		return 0, false, nil
 	}
 	if names.IsLMQ(c.Topic) {
-		g.roster.see(c.groupReader())
+		if g.roster.see(c.groupReader()); g.postponed.Load().Has(c.Topic) {
+			return 0, false, nil
+		}
 	}
 	_, pending := g.offsets.PendingRewind(c.Group, c.Topic, c.ID)
 	if pending {

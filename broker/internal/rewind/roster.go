@@ -151,6 +151,15 @@ func (r *Roster) replaceEnd(reader Reader, queueID int32, end int64) {
 // Topics is a set of topics and LMQs.
 type Topics map[string]bool
 
+// TopicsOf returns the set of the given names.
+func TopicsOf(all ...string) Topics {
+	t := make(Topics, len(all))
+	for _, topic := range all {
+		t[topic] = true
+	}
+	return t
+}
+
 // Has also reports true for the lite topics of a parent in the set, because they are deleted with it.
 func (t Topics) Has(topic string) bool {
 	parent, _, lite := names.SplitLiteQueue(topic)
