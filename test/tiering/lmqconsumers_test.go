@@ -177,3 +177,18 @@ func TestAPollingConsumerRepeatsNothingWhileItsLiteTopicExpires(t *testing.T) {
 		require.EqualValues(t, 1, c.next(0))
 	})
 }
+
+func TestANewMasterWaitsForUnknownConsumersBeforeAnExpiry(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s, queue := lone(rig, lmqKeys()), names.LiteQueue("chat", "a")
+		s.createChat()
+		s.sendChat("a", 5)
+		s.crash()
+		time.Sleep(29 * time.Minute)
+		c := s.consumer(s.Client, "unknown", queue)
+		require.EqualValues(t, 5, c.next(4))
+		time.Sleep(5 * time.Minute)
+		s.sendChat("a", 10)
+		require.Zero(t, c.next(5))
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/lightqueue"
@@ -89,14 +90,18 @@ func signal(c chan<- struct{}) {
 func (t *term) runScans(ctx context.Context) {
 	ticker := lifecycle.NewPollTicker(upkeepPeriod)
 	defer ticker.Stop()
-	for expired, failing := time.Now(), false; ; {
+	promoted := time.Now()
+	for expired, failing := promoted, false; ; {
 		err := errors.Join(t.copyForward(ctx), t.declare())
 		if !failing {
 			staged.Warn(ctx, t.Logger, "cannot copy the state of LMQs to the end of the CommitLog; retrying", err)
 		}
 		failing = err != nil
 		// As in RocketMQ, consumers get the minimum lifetime to come back after the broker was down.
-		if live := t.live.Load(); time.Since(expired) >= live.ExpiryCheck && time.Since(t.started) >= live.ExpiryMin {
+		// A new master also waits for the pull consumers that it may not know, because it moves only known ones to offset 0.
+		live := t.live.Load()
+		waited := time.Since(t.started) >= live.ExpiryMin && time.Since(promoted) >= min(2*live.ExpiryMin, rewind.ContactPeriod)
+		if waited && time.Since(expired) >= live.ExpiryCheck {
 			staged.Warn(ctx, t.Logger, "cannot delete expired lite topics; retrying", t.expire(ctx))
 			expired = time.Now()
 		}
