@@ -19,11 +19,12 @@ type broadcasters struct {
 }
 
 func (broadcasters) Exempt(string) bool                                       { return false }
+func (broadcasters) Queues(string) int32                                      { return 1 }
 func (broadcasters) Online(string) []rewind.Online                            { return nil }
 func (broadcasters) QueueEnd(string, int32, rewind.Loss, bool) (int64, error) { return 0, nil }
 func (b broadcasters) Client(_ string, i uint64) (string, bool, bool)         { return b.ids[i], true, true }
 
-func TestBroadcastResetAppliesOnlyToNotifiedClients(t *testing.T) {
+func TestBroadcastResetSkipsNothingForAClientThatWasNotNotified(t *testing.T) {
 	for name, event := range map[string]func(*Table){
 		"a lost tail": func(table *Table) { table.NoteLoss(rewind.Loss{}) },
 		"a deleted topic": func(table *Table) {
@@ -43,10 +44,16 @@ func TestBroadcastResetAppliesOnlyToNotifiedClients(t *testing.T) {
 			body := ResetBody{OffsetTable: map[protocol.MessageQueue]int64{{Topic: "T"}: 7}}
 			require.ErrorContains(t, h.push(&protocol.ResetOffsetRequest{Topic: "T", Group: "g"}, body, false), `consumer "closed"`)
 			for connection, want := range map[uint64]int64{0: 0, 1: 7} {
-				next, moved, err := h.Rewinds.Pull(rewind.Consumer{Queue: rewind.Queue{Topic: "T"}, Group: "g", Connection: connection}, 9, -1)
-				require.NoError(t, err)
-				require.True(t, moved)
-				require.Equal(t, want, next)
+				offset := int64(9)
+				for range 3 { // the reset and the loss may each move it
+					next, moved, err := h.Rewinds.Pull(rewind.Consumer{Queue: rewind.Queue{Topic: "T"}, Group: "g", Connection: connection}, offset, -1)
+					require.NoError(t, err)
+					if !moved {
+						break
+					}
+					offset = next
+				}
+				require.Equal(t, want, offset)
 			}
 		})
 	}

@@ -74,20 +74,25 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 		return nil, err
 	}
 	if h.Rewinds != nil {
-		h.Rewinds.ResetOffline(rewind.Reader{Topic: r.Topic, Group: r.Group}, broadcasters, targets, rewindOnly)
+		for _, client := range h.Rewinds.Broadcasters(r.Topic, r.Group) {
+			if !slices.Contains(broadcasters, client.Client) {
+				h.resetBroadcaster(client, body, rewindOnly)
+			}
+		}
 	}
 	return reply, h.settle(ctx)
 }
 
-// resetBroadcaster keeps the check for a lost tail or a recreated topic from undoing a reset. It precedes the notification, after which
-// the client may pull at once. undo is for a failed notification.
-func (h *Handlers) resetBroadcaster(group string, m Consumer, body ResetBody) (undo []func()) {
-	if !m.Broadcasting || h.Rewinds == nil {
-		return nil
-	}
+// resetBroadcaster moves a client back if it is not notified, and keeps the check for a lost tail or a recreated topic from undoing the
+// reset. It precedes the notification, after which the client may pull at once. undo is for a failed notification.
+func (h *Handlers) resetBroadcaster(client rewind.Reader, body ResetBody, rewindOnly bool) (undo []func()) {
+	targets := map[int32]int64{}
 	for mq, target := range body.OffsetTable {
-		undo = append(undo, h.Rewinds.ResetClient(rewind.Reader{Topic: mq.Topic, Group: group, Client: m.ClientID}, mq.QueueID, target))
+		if targets[mq.QueueID] = target; !rewindOnly {
+			undo = append(undo, h.Rewinds.ResetClient(client, mq.QueueID, target))
+		}
 	}
+	h.Rewinds.MoveBack(client, targets)
 	return undo
 }
 
@@ -178,8 +183,8 @@ func (h *Handlers) push(r *protocol.ResetOffsetRequest, body ResetBody, rewindOn
 		}
 		notice := protocol.NewRequest(&protocol.ResetConsumerClientOffsetRequest{ResetOffsetRequest: *r}, payload)
 		var undo []func()
-		if !rewindOnly {
-			undo = h.resetBroadcaster(r.Group, m, body)
+		if m.Broadcasting && h.Rewinds != nil {
+			undo = h.resetBroadcaster(rewind.Reader{Topic: r.Topic, Group: r.Group, Client: m.ClientID}, body, rewindOnly)
 		}
 		if err := m.Oneway(notice); err != nil {
 			for _, restore := range undo {

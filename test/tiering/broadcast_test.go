@@ -33,7 +33,7 @@ func (s *site) resetBroadcasters(offset int64) {
 	s.OK(s.ask(&protocol.ResetOffsetRequest{Group: "broadcast", Topic: "T", QueueID: new(int32(0)), Offset: &offset, IsForce: true}, nil))
 }
 
-func TestAResetMovesBackEveryOfflineBroadcaster(t *testing.T) {
+func TestAResetMovesBackEveryKnownBroadcaster(t *testing.T) {
 	for name, start := range map[string]func(*cluster.Cluster, cluster.Keys) *site{"static": lone, "elected": controlled} {
 		t.Run(name, func(t *testing.T) {
 			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
@@ -43,14 +43,17 @@ func TestAResetMovesBackEveryOfflineBroadcaster(t *testing.T) {
 				for _, id := range ids {
 					s.broadcaster(id).leave(id)
 				}
-				s.broadcaster("online")
+				s.broadcaster("missed the notification")
+				notified := s.broadcaster("notified")
 				s.resetBroadcasters(2)
+				require.EqualValues(t, 3, notified.next(2))
+				time.Sleep(30 * time.Second)
 				s.crash()
-				for _, id := range ids {
+				for _, id := range append(ids, "missed the notification") {
 					c := s.broadcaster(id)
 					require.Equal(t, []int64{2, 3, 9}, []int64{c.next(8), c.next(2), c.next(8)}, id)
 				}
-				require.EqualValues(t, 9, s.broadcaster("online").next(8), "it was notified")
+				require.EqualValues(t, 9, s.broadcaster("notified").next(8))
 			})
 		})
 	}

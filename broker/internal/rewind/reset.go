@@ -24,38 +24,38 @@ func (g *Guard) ResetClient(reader Reader, queueID int32, target int64) (undo fu
 	}
 }
 
-// ResetOffline applies a reset to the group's known broadcasting clients that were not notified. When such a client returns with a
-// later position, it is moved back to the target. It is never moved forward.
-func (g *Guard) ResetOffline(group Reader, notified []string, targets map[int32]int64, rewindOnly bool) {
-	for reader, loss := range g.roster.clients(group) {
-		if slices.Contains(notified, reader.Client) {
-			continue
+// MoveBack makes a broadcasting client's next pull of each queue start no later than at the target of a reset. The client may be
+// offline, or miss the notification.
+func (g *Guard) MoveBack(reader Reader, targets map[int32]int64) {
+	ends := slices.Repeat([]int64{checked}, int(max(1, g.broker.Queues(reader.Topic))))
+	for id := range ends {
+		if target, ok := targets[int32(id)]; ok {
+			ends[id] = target
 		}
-		ends := slices.Repeat([]int64{checked}, int(max(1, g.broker.Queues(group.Topic))))
-		for id := range ends {
-			target, ok := targets[int32(id)]
-			if !ok {
-				continue
-			}
-			if ends[id] = target; !rewindOnly {
-				g.ResetClient(reader, int32(id), target)
-			}
-		}
-		g.roster.doubt(reader, loss, ends)
 	}
+	g.roster.doubt(reader, g.roster.lossOf(reader), ends)
 }
 
-// clients returns Entry.Loss for each broadcasting client of a group in a topic.
-func (r *Roster) clients(group Reader) map[Reader]int64 {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	found := map[Reader]int64{}
-	for reader, e := range r.entries {
-		if reader.Client != "" && reader.Topic == group.Topic && reader.Group == group.Group {
-			found[reader] = e.Loss
+// Broadcasters lists the known broadcasting clients of a consumer group in a topic.
+func (g *Guard) Broadcasters(topic, group string) (all []Reader) {
+	g.roster.mu.RLock()
+	defer g.roster.mu.RUnlock()
+	for reader := range g.roster.entries {
+		if reader.Client != "" && reader.Topic == topic && reader.Group == group {
+			all = append(all, reader)
 		}
 	}
-	return found
+	return all
+}
+
+// lossOf returns Entry.Loss, or 0.
+func (r *Roster) lossOf(reader Reader) int64 {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if e := r.entries[reader]; e != nil {
+		return e.Loss
+	}
+	return 0
 }
 
 // swapReset sets the target that endFor returns, and returns the earlier one. −1 stands for none.
