@@ -156,6 +156,28 @@ func TestAFormerOwnerCannotSkipMessagesOfARestartedLiteTopic(t *testing.T) {
 	})
 }
 
+func TestAFormerOwnerIsMovedBackAfterACrash(t *testing.T) {
+	for _, queue := range []string{"chat", names.LiteQueue("chat", "a")} {
+		for name, start := range map[string]func(*cluster.Cluster, cluster.Keys) *site{"static": lone, "elected": controlled} {
+			t.Run(queue+"/"+name, func(t *testing.T) {
+				fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+					s := liteSite(rig, start)
+					s.sendChat("a", 5)
+					former, owner := s.consumer(rig.NewClient(), "g", queue), s.consumer(rig.NewClient(), "g", queue)
+					require.EqualValues(t, 5, former.next(4))
+					s.recreateChat()
+					require.Zero(t, owner.next(0))
+					s.sendChat("a", 10)
+					time.Sleep(15 * time.Second)
+					s.crash()
+					former = s.consumer(rig.NewClient(), "g", queue)
+					require.Equal(t, []int64{0, 1, 6}, []int64{former.next(5), former.next(0), former.next(5)})
+				})
+			})
+		}
+	}
+}
+
 func TestAPollingConsumerRepeatsNothingWhileItsLiteTopicExpires(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := liteSite(rig, controlled)

@@ -161,9 +161,9 @@ func (g *Guard) Pull(c Consumer, offset, consumed int64) (next int64, moved bool
 			return 0, false, nil
 		}
 	}
-	_, pending := g.offsets.PendingRewind(c.Group, c.Topic, c.ID)
+	end, pending := g.offsets.PendingRewind(c.Group, c.Topic, c.ID)
 	if pending {
-		next, moved = g.rewindGroup(c, offset)
+		next, moved = g.rewindGroup(c, offset, end)
 	}
 	if !moved && offset >= 0 && g.roster.checksClients(c.groupReader()) {
 		next, moved = g.checkRoster(c, offset, pending)
@@ -178,10 +178,10 @@ func (g *Guard) Pull(c Consumer, offset, consumed int64) (next int64, moved bool
 }
 
 // rewindGroup is Pull for a group with a pending rewind. A broadcasting group's stored offset is only that of its last reset.
-func (g *Guard) rewindGroup(c Consumer, offset int64) (next int64, moved bool) {
+func (g *Guard) rewindGroup(c Consumer, offset, end int64) (next int64, moved bool) {
 	_, broadcasts, _ := g.Client(c)
 	if !broadcasts && g.Active() && (!names.IsLMQ(c.Topic) || g.Recreated(c)) { // after a lost tail, compare checks an LMQ's members
-		g.settle(c)
+		g.settle(c, min(offset, end))
 	}
 	next, moved = g.offsets.Rewind(c.Group, c.Topic, c.ID, offset)
 	return next, moved && !broadcasts

@@ -47,6 +47,8 @@ type Entry struct {
 	Deleted bool `json:"deleted,omitempty"`
 	// Ends has, by queue id, the highest offset from which the next pull may start. Unless it is empty, that is 0 for further queues.
 	Ends []int64 `json:"ends,omitempty"`
+	// Starts has, by queue id, where a settling group without a committed offset began to pull.
+	Starts map[int32]int64 `json:"starts,omitempty"`
 }
 
 func (e *Entry) end(queueID int) int64 {
@@ -73,8 +75,8 @@ func (e *Entry) expires() int64 {
 }
 
 func (e *Entry) storedBytes() int {
-	const fixed, perQueue = 190, 16
-	return fixed + len(e.Reader.Topic) + len(e.Reader.Group) + len(e.Reader.Client) + perQueue*len(e.Ends)
+	const fixed, perQueue, perStart = 190, 16, 48
+	return fixed + len(e.Reader.Topic) + len(e.Reader.Group) + len(e.Reader.Client) + perQueue*len(e.Ends) + perStart*len(e.Starts)
 }
 
 // Roster remembers readers whose positions the offset table does not have, so that they are moved back however late they pull.
@@ -289,7 +291,7 @@ func (r *Roster) kept() (all []Entry) {
 	now := r.now().UnixMilli()
 	for _, e := range r.entries {
 		if e.expires() >= now {
-			all = append(all, Entry{e.Reader, e.Seen, e.Loss, e.Moved, e.Deleted, slices.Clone(e.Ends)})
+			all = append(all, Entry{e.Reader, e.Seen, e.Loss, e.Moved, e.Deleted, slices.Clone(e.Ends), maps.Clone(e.Starts)})
 		}
 	}
 	slices.SortFunc(all, func(a, b Entry) int {
@@ -343,7 +345,8 @@ func (r *Roster) Adopt(all []Entry) (changed bool) {
 	defer r.mu.Unlock()
 	changed = len(all) != len(r.entries) || slices.ContainsFunc(all, func(e Entry) bool {
 		own := r.entries[e.Reader]
-		return own == nil || own.Seen != e.Seen || own.Loss != e.Loss || own.Moved != e.Moved || own.Deleted != e.Deleted || !slices.Equal(own.Ends, e.Ends)
+		return own == nil || own.Seen != e.Seen || own.Loss != e.Loss || own.Moved != e.Moved || own.Deleted != e.Deleted ||
+			!slices.Equal(own.Ends, e.Ends) || !maps.Equal(own.Starts, e.Starts)
 	})
 	if changed {
 		r.replace(all)

@@ -80,7 +80,7 @@ func TestADeletedGroupIsForgottenUnlessItIsOnline(t *testing.T) {
 func TestALossDoesNotProlongAnEntryThatOnlySettles(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_000)
 	r, reader := NewRoster(func() time.Time { return now }, func() {}), Reader{Topic: "T", Group: "g"}
-	r.settle(reader)
+	r.settle(reader, 0, -1)
 	r.doubt(reader, 1, []int64{checked, checked})
 	now = now.Add(settlePeriod + time.Second)
 	require.Empty(t, r.Entries())

@@ -13,13 +13,32 @@ const settlePeriod = 5 * time.Minute
 
 func (c Consumer) groupReader() Reader { return Reader{Topic: c.Topic, Group: c.Group} }
 
-// settle starts the period.
-func (r *Roster) settle(reader Reader) {
+// settle starts the period. start is the queue's Entry.Starts, or negative.
+func (r *Roster) settle(reader Reader, queueID int32, start int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.enter(reader).Moved = r.now().UnixMilli()
+	e := r.enter(reader)
+	if e.Starts == nil || !e.settling(r.now()) {
+		e.Starts = map[int32]int64{}
+	}
+	if delete(e.Starts, queueID); start >= 0 {
+		e.Starts[queueID] = start
+	}
+	e.Moved = r.now().UnixMilli()
 	r.doubting.Store(true)
 	r.changed()
+}
+
+// start returns a queue's Entry.Starts, or −1.
+func (r *Roster) start(reader Reader, queueID int32) int64 {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if e := r.entries[reader]; e != nil {
+		if start, ok := e.Starts[queueID]; ok {
+			return start
+		}
+	}
+	return -1
 }
 
 func (r *Roster) settling(reader Reader) bool {
@@ -33,9 +52,13 @@ func (e *Entry) settling(now time.Time) bool {
 	return now.Sub(time.UnixMilli(e.Moved)).Abs() < settlePeriod
 }
 
-// settle makes every connection of a group pass checkMember again in that queue.
-func (g *Guard) settle(c Consumer) {
-	g.roster.settle(c.groupReader())
+// settle makes every connection of a group pass checkMember again in that queue. A restart or failover forgets what the group has
+// pulled, so start is stored unless the group has a committed offset.
+func (g *Guard) settle(c Consumer, start int64) {
+	if g.offsets.Query(c.Group, c.Topic, c.ID) >= 0 {
+		start = -1
+	}
+	g.roster.settle(c.groupReader(), c.ID, start)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.rewinds++
@@ -69,6 +92,9 @@ func (g *Guard) pulled(c Consumer) int64 {
 // once may seek.
 func (g *Guard) checkMember(c Consumer, offset int64, first bool) (next int64, moved bool) {
 	committed, pulled := g.offsets.Query(c.Group, c.Topic, c.ID), g.pulled(c)
+	if committed < 0 && pulled < 0 {
+		pulled = g.roster.start(c.groupReader(), c.ID)
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch reached := max(committed, pulled); {
