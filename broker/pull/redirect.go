@@ -62,7 +62,7 @@ func (o *op) redirection() (target int64, ok bool, err error) {
 	}
 	if target, ok, err = h.deps.Rewinds.Pull(c, v.QueueOffset, consumed); ok {
 		o.rewound, o.recreated = true, h.deps.Rewinds.Recreated(c)
-		h.deps.Logger.Warn("moving a consumer back, because its queue may have lost messages that it had pulled",
+		h.deps.Logger.Warn("moving a consumer back, because its offset may predate a reset, a deletion or a loss of messages",
 			"consumer_group", o.group.Name, "topic", o.topic.Name, "queue_id", v.QueueID, "offset", v.QueueOffset, "next_offset", target)
 	}
 	return target, ok, err
