@@ -406,6 +406,24 @@ func TestKnownConsumersAreMovedBackHoweverLateTheyPull(t *testing.T) {
 	})
 }
 
+func TestALateGroupWithoutAnOffsetIsStillCheckedAfterARestart(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		s.sendMany("T", "a", 20)
+		s.returnTo(s.point())
+		s.sendMany("T", "b", 15)
+		owner := s.consumer(s.Client, "g", "T")
+		owner.join("client", "CLUSTERING")
+		time.Sleep(10 * time.Second)
+		s.age(31 * time.Minute)
+		require.EqualValues(t, 21, owner.next(20))
+		s.master.Stop()
+		s.master.Start()
+		former := s.consumer(rig.NewClient(), "g", "T")
+		require.Equal(t, []int64{20, 20}, []int64{former.next(30), former.commit(30)})
+	})
+}
+
 func TestRestoringATopicRefusesToSkipMoreThanItHas(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := lone(rig, points())

@@ -274,8 +274,7 @@ func (g *Guard) Commit(group string, q Queue, offset int64) (valid int64, refuse
 		return offset, false, nil
 	}
 	_, _, online := g.Client(c)
-	pulled := g.pulled(c)
-	tool := !online && pulled < 0
+	tool := !online && g.pulled(c) < 0
 	end, pending := g.offsets.PendingRewind(group, q.Topic, q.ID)
 	if pending { // this may be the only request of an unknown group
 		g.roster.see(c.groupReader())
@@ -286,7 +285,8 @@ func (g *Guard) Commit(group string, q Queue, offset int64) (valid int64, refuse
 	case pending:
 		valid = min(offset, end)
 	case g.roster.settling(c.groupReader()):
-		valid, tool = min(offset, max(g.offsets.Query(group, q.Topic, q.ID), pulled, 0)), !online
+		committed, reached := g.progress(c)
+		valid, tool = min(offset, max(committed, reached, 0)), !online
 	default:
 		valid, err = g.compareCommit(group, q, offset)
 	}

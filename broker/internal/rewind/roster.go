@@ -47,8 +47,8 @@ type Entry struct {
 	Deleted bool `json:"deleted,omitempty"`
 	// Ends has, by queue id, the highest offset from which the next pull may start. Unless it is empty, that is 0 for further queues.
 	Ends []int64 `json:"ends,omitempty"`
-	// Starts has, by queue id, where a settling group without a committed offset began to pull.
-	Starts map[int32]int64 `json:"starts,omitempty"`
+	// Starts has, by queue id, where a settling group without a committed offset began to pull, or −1. With Deleted, that is always 0.
+	Starts []int64 `json:"starts,omitempty"`
 }
 
 func (e *Entry) end(queueID int) int64 {
@@ -75,8 +75,8 @@ func (e *Entry) expires() int64 {
 }
 
 func (e *Entry) storedBytes() int {
-	const fixed, perQueue, perStart = 190, 16, 48
-	return fixed + len(e.Reader.Topic) + len(e.Reader.Group) + len(e.Reader.Client) + perQueue*len(e.Ends) + perStart*len(e.Starts)
+	const fixed, perQueue = 190, 16
+	return fixed + len(e.Reader.Topic) + len(e.Reader.Group) + len(e.Reader.Client) + perQueue*(len(e.Ends)+len(e.Starts))
 }
 
 // Roster remembers readers whose positions the offset table does not have, so that they are moved back however late they pull.
@@ -291,7 +291,7 @@ func (r *Roster) kept() (all []Entry) {
 	now := r.now().UnixMilli()
 	for _, e := range r.entries {
 		if e.expires() >= now {
-			all = append(all, Entry{e.Reader, e.Seen, e.Loss, e.Moved, e.Deleted, slices.Clone(e.Ends), maps.Clone(e.Starts)})
+			all = append(all, Entry{e.Reader, e.Seen, e.Loss, e.Moved, e.Deleted, slices.Clone(e.Ends), slices.Clone(e.Starts)})
 		}
 	}
 	slices.SortFunc(all, func(a, b Entry) int {
@@ -325,10 +325,16 @@ func surplusLast(all []Entry) []Entry {
 	return append(first, surplus...)
 }
 
-// prune forgets what Entries leaves out.
+// prune forgets what Entries leaves out, and the Starts of groups that have settled.
 func (r *Roster) prune() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for _, e := range r.entries {
+		if len(e.Starts) > 0 && !e.settling(r.now()) {
+			e.Starts = nil
+			r.changed()
+		}
+	}
 	now, size := r.now().UnixMilli(), 0
 	for _, e := range r.entries {
 		if size += e.storedBytes(); size > rosterBytesMax || e.expires() < now {
@@ -346,7 +352,7 @@ func (r *Roster) Adopt(all []Entry) (changed bool) {
 	changed = len(all) != len(r.entries) || slices.ContainsFunc(all, func(e Entry) bool {
 		own := r.entries[e.Reader]
 		return own == nil || own.Seen != e.Seen || own.Loss != e.Loss || own.Moved != e.Moved || own.Deleted != e.Deleted ||
-			!slices.Equal(own.Ends, e.Ends) || !maps.Equal(own.Starts, e.Starts)
+			!slices.Equal(own.Ends, e.Ends) || !slices.Equal(own.Starts, e.Starts)
 	})
 	if changed {
 		r.replace(all)

@@ -1,6 +1,7 @@
 package rewind
 
 import (
+	"encoding/json"
 	"strconv"
 	"testing"
 	"time"
@@ -75,6 +76,24 @@ func TestADeletedGroupIsForgottenUnlessItIsOnline(t *testing.T) {
 		r.GroupDeleted(reader.Group)
 		require.Equal(t, reader == running, r.recreated(reader, 0))
 	}
+}
+
+func TestAGroupsStartIsStoredAsStandardJSONWhileItSettles(t *testing.T) {
+	now := time.UnixMilli(1_700_000_000_000)
+	clock := func() time.Time { return now }
+	r, reader := NewRoster(clock, func() {}), Reader{Topic: "T", Group: "g"}
+	r.doubt(reader, 1, []int64{9, 9, 9})
+	r.settle(reader, 1, 5)
+	stored, err := fastjson.MarshalIndent(r.Entries())
+	require.NoError(t, err)
+	var entries []Entry
+	require.NoError(t, json.Unmarshal(stored, &entries), "RocketMQ does not start with unquoted keys in a field that it does not know")
+	replica := NewRoster(clock, func() {})
+	replica.Adopt(entries)
+	require.Equal(t, []int64{-1, 5, -1}, []int64{replica.start(reader, 0), replica.start(reader, 1), replica.start(reader, 2)})
+	now = now.Add(settlePeriod)
+	replica.prune()
+	require.Empty(t, replica.Entries()[0].Starts)
 }
 
 func TestALossDoesNotProlongAnEntryThatOnlySettles(t *testing.T) {

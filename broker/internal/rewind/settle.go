@@ -1,6 +1,7 @@
 package rewind
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/internal/names"
@@ -18,10 +19,8 @@ func (r *Roster) settle(reader Reader, queueID int32, start int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := r.enter(reader)
-	if e.Starts == nil || !e.settling(r.now()) {
-		e.Starts = map[int32]int64{}
-	}
-	if delete(e.Starts, queueID); start >= 0 {
+	if start >= 0 && !e.Deleted && queueID >= 0 && queueID < queueIDMax {
+		e.Starts = append(e.Starts, slices.Repeat([]int64{-1}, max(0, int(queueID)+1-len(e.Starts)))...)
 		e.Starts[queueID] = start
 	}
 	e.Moved = r.now().UnixMilli()
@@ -33,10 +32,11 @@ func (r *Roster) settle(reader Reader, queueID int32, start int64) {
 func (r *Roster) start(reader Reader, queueID int32) int64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	if e := r.entries[reader]; e != nil {
-		if start, ok := e.Starts[queueID]; ok {
-			return start
-		}
+	switch e := r.entries[reader]; {
+	case e != nil && e.Deleted:
+		return 0
+	case e != nil && queueID >= 0 && int(queueID) < len(e.Starts):
+		return e.Starts[queueID]
 	}
 	return -1
 }
@@ -88,13 +88,19 @@ func (g *Guard) pulled(c Consumer) int64 {
 	return -1
 }
 
-// checkMember is Pull for a member of a settling group. first means that the pull has ended the rewind. A connection that has passed
-// once may seek.
-func (g *Guard) checkMember(c Consumer, offset int64, first bool) (next int64, moved bool) {
-	committed, pulled := g.offsets.Query(c.Group, c.Topic, c.ID), g.pulled(c)
+// progress returns what a settling group has committed and pulled. Either may be −1.
+func (g *Guard) progress(c Consumer) (committed, pulled int64) {
+	committed, pulled = g.offsets.Query(c.Group, c.Topic, c.ID), g.pulled(c)
 	if committed < 0 && pulled < 0 {
 		pulled = g.roster.start(c.groupReader(), c.ID)
 	}
+	return committed, pulled
+}
+
+// checkMember is Pull for a member of a settling group. first means that the pull has ended the rewind. A connection that has passed
+// once may seek.
+func (g *Guard) checkMember(c Consumer, offset int64, first bool) (next int64, moved bool) {
+	committed, pulled := g.progress(c)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch reached := max(committed, pulled); {
