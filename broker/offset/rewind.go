@@ -84,10 +84,12 @@ func (t *Table) SetChecked(checked bool) {
 func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool)) {
 	const exempt = math.MaxInt64
 	ends := map[resetKey]int64{}
-	t.Each(func(group, topic string, id int32, _ int64) {
+	t.Each(func(group, topic string, id int32, committed int64) {
 		at, ok := end(topic, id)
 		if !ok {
 			at = exempt
+		} else if t.roster.Settling(rewind.Reader{Topic: topic, Group: group}) { // a position below the end may still be an old one
+			at = min(at, committed)
 		}
 		ends[resetKey{group, topic, id}] = at
 	})

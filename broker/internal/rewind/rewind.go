@@ -190,7 +190,7 @@ func (g *Guard) rewindGroup(c Consumer, offset, end int64) (next int64, moved bo
 // checkRoster is Pull for a broadcasting client or a settling group. The offset table checks the ends of the Roster's groups.
 func (g *Guard) checkRoster(c Consumer, offset int64, first bool) (next int64, moved bool) {
 	id, broadcasts, _ := g.Client(c)
-	if !broadcasts && g.roster.settling(c.groupReader()) {
+	if !broadcasts && g.roster.Settling(c.groupReader()) {
 		return g.checkMember(c, offset, first)
 	}
 	if !broadcasts || id == "" {
@@ -284,7 +284,7 @@ func (g *Guard) Commit(group string, q Queue, offset int64) (valid int64, refuse
 		valid = offset
 	case pending:
 		valid = min(offset, end)
-	case g.roster.settling(c.groupReader()):
+	case g.roster.Settling(c.groupReader()):
 		committed, reached := g.progress(c)
 		valid, tool = min(offset, max(committed, reached, 0)), !online
 	default:

@@ -32,16 +32,21 @@ func (r *Roster) settle(reader Reader, queueID int32, start int64) {
 func (r *Roster) start(reader Reader, queueID int32) int64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	switch e := r.entries[reader]; {
+	return r.entries[reader].start(int(queueID))
+}
+
+func (e *Entry) start(queueID int) int64 {
+	switch {
 	case e != nil && e.Deleted:
 		return 0
-	case e != nil && queueID >= 0 && int(queueID) < len(e.Starts):
+	case e != nil && queueID >= 0 && queueID < len(e.Starts):
 		return e.Starts[queueID]
 	}
 	return -1
 }
 
-func (r *Roster) settling(reader Reader) bool {
+// Settling reports whether a member of a consumer group may still have a position from before the group's last rewind.
+func (r *Roster) Settling(reader Reader) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	e := r.entries[reader]
@@ -68,7 +73,7 @@ func (g *Guard) settle(c Consumer, start int64) {
 
 // PulledLMQ records the offset at which a consumer group's next pull of an LMQ starts, while that group settles.
 func (g *Guard) PulledLMQ(group, queue string, next int64) {
-	if reader := (Reader{Topic: queue, Group: group}); g.roster.doubting.Load() && g.roster.settling(reader) {
+	if reader := (Reader{Topic: queue, Group: group}); g.roster.doubting.Load() && g.roster.Settling(reader) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.lmqPulls[reader] = next

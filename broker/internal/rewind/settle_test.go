@@ -24,6 +24,33 @@ func (b *clustering) Client(string, uint64) (string, bool, bool) {
 	return "", false, true
 }
 
+func TestALossDoesNotEndTheCheckOfAFormerOwner(t *testing.T) {
+	for name, rewound := range map[string]func(*offset.Table){
+		"deletion": func(table *offset.Table) { table.RemoveTopic("T") },
+		"loss":     func(table *offset.Table) { table.ReturnTo("g", "T", 0, 2) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			table := offset.NewTable(nil, 1, time.Now)
+			g := rewind.New(table, &clustering{})
+			pull := func(connection uint64, offset int64) (int64, bool) {
+				next, moved, err := g.Pull(rewind.Consumer{Queue: rewind.Queue{Topic: "T"}, Group: "g", Connection: connection}, offset, -1)
+				require.NoError(t, err)
+				return next, moved
+			}
+			table.Commit("g", "T", 0, 5)
+			rewound(table)
+			_, moved := pull(1, 0)
+			require.False(t, moved)
+			table.Commit("g", "T", 0, 2)
+			g.Reset()
+			table.ExpectRewinds(func(string, int32) (int64, bool) { return 10, true })
+			next, moved := pull(2, 5)
+			require.True(t, moved)
+			require.EqualValues(t, 2, next)
+		})
+	}
+}
+
 func TestAFormerOwnerIsCheckedAfterEachDeletion(t *testing.T) {
 	table, broker := offset.NewTable(nil, 1, time.Now), &clustering{}
 	g := rewind.New(table, broker)

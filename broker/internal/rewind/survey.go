@@ -79,8 +79,8 @@ func (g *Guard) prune() {
 	g.roster.prune()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	maps.DeleteFunc(g.settled, func(c Consumer, _ uint64) bool { return !g.roster.settling(c.groupReader()) })
-	maps.DeleteFunc(g.lmqPulls, func(reader Reader, _ int64) bool { return !g.roster.settling(reader) })
+	maps.DeleteFunc(g.settled, func(c Consumer, _ uint64) bool { return !g.roster.Settling(c.groupReader()) })
+	maps.DeleteFunc(g.lmqPulls, func(reader Reader, _ int64) bool { return !g.roster.Settling(reader) })
 }
 
 // untrustedEnds returns Entry.Ends for a loss.
