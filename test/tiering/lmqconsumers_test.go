@@ -16,6 +16,7 @@ import (
 func liteSite(rig *cluster.Cluster, start func(*cluster.Cluster, cluster.Keys) *site) *site {
 	keys := cluster.Keys{"minLiteTTl": "1000", "liteTtlCheckInterval": "2000"}
 	maps.Copy(keys, lmqKeys())
+	maps.Copy(keys, points())
 	s := start(rig, keys)
 	s.createChat()
 	return s
@@ -176,6 +177,23 @@ func TestAFormerOwnerIsMovedBackAfterACrash(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestALossReturnsASettlingGroupToItsOffsetOrStart(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s, queue := liteSite(rig, lone), names.LiteQueue("chat", "a")
+		s.sendChat("a", 5)
+		idle, busy := s.consumer(s.Client, "idle", queue), s.consumer(s.Client, "busy", queue)
+		require.Equal(t, []int64{5, 5}, []int64{idle.next(4), busy.next(4)})
+		s.recreateChat()
+		require.Zero(t, idle.next(0))
+		s.sendChat("a", 10)
+		require.Equal(t, []int64{1, 8, 8}, []int64{busy.next(0), busy.next(7), busy.commit(8)})
+		time.Sleep(10 * time.Second)
+		s.returnTo(s.point())
+		time.Sleep(10 * time.Second) // includes a survey
+		require.Equal(t, []int64{0, 9}, []int64{idle.next(5), busy.next(8)})
+	})
 }
 
 func TestAPollingConsumerRepeatsNothingWhileItsLiteTopicExpires(t *testing.T) {

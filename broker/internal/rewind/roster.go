@@ -259,8 +259,7 @@ func (r *Roster) crowded() bool {
 	return len(r.entries) >= unprunedMax
 }
 
-// doubt records where a reader's queues ended at a loss. A lower end that the reader has not pulled from stays, and so does
-// the start of a settling group.
+// doubt records where a reader's queues ended at a loss. A lower end that the reader has not pulled from stays.
 func (r *Roster) doubt(reader Reader, lossTime int64, ends []int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -268,12 +267,8 @@ func (r *Roster) doubt(reader Reader, lossTime int64, ends []int64) {
 		return
 	}
 	e := r.enter(reader)
-	settling := e.settling(r.now())
-	e.Deleted = e.Deleted && (settling || slices.Contains(e.Ends, 0))
+	e.Deleted = e.Deleted && (e.settling(r.now()) || slices.Contains(e.Ends, 0))
 	for id, end := range ends {
-		if start := e.start(id); settling && start >= 0 && start < end {
-			end, ends[id] = start, start
-		}
 		if earlier := e.end(id); earlier >= 0 && (end < 0 || earlier < end) {
 			ends[id] = earlier
 		}

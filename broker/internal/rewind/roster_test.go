@@ -96,21 +96,6 @@ func TestAGroupsStartIsStoredAsStandardJSONWhileItSettles(t *testing.T) {
 	require.Empty(t, replica.Entries()[0].Starts)
 }
 
-func TestALossKeepsTheStartOfASettlingGroup(t *testing.T) {
-	r, recreated, moved := NewRoster(time.Now, func() {}), Reader{Topic: "T", Group: "g"}, Reader{Topic: "U", Group: "g"}
-	r.EnterReaders(TopicsOf("T"), []Reader{recreated})
-	r.TopicsDeleted(TopicsOf("T"))
-	r.doubt(moved, 1, []int64{3})
-	for reader, start := range map[Reader]int64{recreated: 0, moved: 3} {
-		r.settle(reader, 0, start)
-		r.Accept(reader, 0)
-		r.doubt(reader, 2, []int64{10})
-		end, ok := r.Pending(reader, 0)
-		require.True(t, ok)
-		require.Equal(t, start, end, reader.Topic)
-	}
-}
-
 func TestALossDoesNotProlongAnEntryThatOnlySettles(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_000)
 	r, reader := NewRoster(func() time.Time { return now }, func() {}), Reader{Topic: "T", Group: "g"}

@@ -32,14 +32,10 @@ func (r *Roster) settle(reader Reader, queueID int32, start int64) {
 func (r *Roster) start(reader Reader, queueID int32) int64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return r.entries[reader].start(int(queueID))
-}
-
-func (e *Entry) start(queueID int) int64 {
-	switch {
+	switch e := r.entries[reader]; {
 	case e != nil && e.Deleted:
 		return 0
-	case e != nil && queueID >= 0 && queueID < len(e.Starts):
+	case e != nil && queueID >= 0 && int(queueID) < len(e.Starts):
 		return e.Starts[queueID]
 	}
 	return -1
@@ -100,6 +96,18 @@ func (g *Guard) progress(c Consumer) (committed, pulled int64) {
 		pulled = g.roster.start(c.groupReader(), c.ID)
 	}
 	return committed, pulled
+}
+
+// settledEnd lowers a queue's end at a new loss for a group that still settles, because a position below that end may be an old one too.
+func (g *Guard) settledEnd(c Consumer, end int64) int64 {
+	reached := g.offsets.Query(c.Group, c.Topic, c.ID)
+	if reached < 0 {
+		reached = g.roster.start(c.groupReader(), c.ID)
+	}
+	if reached < 0 {
+		return end
+	}
+	return min(end, reached)
 }
 
 // checkMember is Pull for a member of a settling group. first means that the pull has ended the rewind. A connection that has passed

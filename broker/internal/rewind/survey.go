@@ -100,7 +100,9 @@ func (g *Guard) untrustedEnds(o Online, loss Loss) ([]int64, error) {
 		if err != nil {
 			return nil, err
 		}
-		ends[id] = end
+		if ends[id] = end; g.roster.Settling(o.Reader) {
+			ends[id] = g.settledEnd(c, end)
+		}
 	}
 	return ends, nil
 }
