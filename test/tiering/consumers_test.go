@@ -184,7 +184,9 @@ func TestEveryKindOfConsumerIsMovedBackFromALostTail(t *testing.T) {
 
 				require.EqualValues(t, 20, client("late", lmq).commit(30))
 				light := client("known", lmq)
-				require.Equal(t, []int64{10, 11, 30}, []int64{light.next(15), light.next(10), light.commit(30)})
+				require.Equal(t, []int64{10, 11, 11}, []int64{light.next(15), light.next(10), light.commit(30)})
+				require.EqualValues(t, 11, client("known", lmq).next(30), "the queue's former owner")
+				require.Equal(t, []int64{32, 30}, []int64{light.next(31), light.commit(30)})
 				require.EqualValues(t, 33, client("known", lmq).next(32), "a new connection repeats nothing")
 
 				s.age(31 * time.Minute)

@@ -180,7 +180,7 @@ func (g *Guard) Pull(c Consumer, offset, consumed int64) (next int64, moved bool
 // rewindGroup is Pull for a group with a pending rewind. A broadcasting group's stored offset is only that of its last reset.
 func (g *Guard) rewindGroup(c Consumer, offset, end int64) (next int64, moved bool) {
 	_, broadcasts, _ := g.Client(c)
-	if !broadcasts && g.Active() && (!names.IsLMQ(c.Topic) || g.Recreated(c)) { // after a lost tail, compare checks an LMQ's members
+	if !broadcasts && g.Active() {
 		g.settle(c, min(offset, end))
 	}
 	next, moved = g.offsets.Rewind(c.Group, c.Topic, c.ID, offset)
@@ -213,6 +213,7 @@ func (g *Guard) compare(c Consumer, offset int64) (next int64, moved bool, err e
 	if !ok || offset < 0 || g.trusts(c) || g.broker.Exempt(c.Topic) {
 		return 0, false, nil
 	}
+	member := c
 	id, broadcasts, known := g.Client(c)
 	switch committed := g.offsets.Query(c.Group, c.Topic, c.ID); {
 	case broadcasts || committed < 0:
@@ -226,6 +227,10 @@ func (g *Guard) compare(c Consumer, offset int64) (next int64, moved bool, err e
 		return committed, true, nil
 	case !known: // its heartbeat may yet say that it is broadcasting
 		c = c.wholeGroup()
+	}
+	if names.IsLMQ(c.Topic) && !broadcasts && !g.trusts(c.wholeGroup()) && !g.roster.crowded() { // an LMQ may have no pending rewind
+		g.settle(member, offset)
+		g.checkMember(member, offset, true)
 	}
 	g.Trust(c)
 	return 0, false, nil

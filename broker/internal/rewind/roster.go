@@ -61,7 +61,10 @@ func (e *Entry) end(queueID int) int64 {
 	return 0
 }
 
-func (e *Entry) onlySettles() bool { return e.Moved > 0 && len(e.Ends) == 0 }
+// onlySettles is false for the reader of an LMQ, which the offset table does not list.
+func (e *Entry) onlySettles() bool {
+	return e.Moved > 0 && len(e.Ends) == 0 && !names.IsLMQ(e.Reader.Topic)
+}
 
 // expires returns when the entry is forgotten. One that exists only to settle goes first.
 func (e *Entry) expires() int64 {
