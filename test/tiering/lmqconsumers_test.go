@@ -196,6 +196,22 @@ func TestALossReturnsASettlingGroupToItsOffsetOrStart(t *testing.T) {
 	})
 }
 
+func TestAFormerOwnerIsCheckedAfterAnUnknownGroupsFirstPull(t *testing.T) {
+	for _, queue := range []string{"chat", names.LiteQueue("chat", "a")} {
+		t.Run(queue, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := liteSite(rig, lone)
+				s.sendChat("a", 5)
+				s.returnTo(s.point())
+				s.sendChat("a", 10)
+				former, owner := s.consumer(rig.NewClient(), "g", queue), s.consumer(rig.NewClient(), "g", queue)
+				require.Equal(t, []int64{6, 6}, []int64{owner.next(5), owner.commit(6)})
+				require.Equal(t, []int64{6, 6}, []int64{former.next(10), former.commit(10)})
+			})
+		})
+	}
+}
+
 func TestAPollingConsumerRepeatsNothingWhileItsLiteTopicExpires(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := liteSite(rig, controlled)

@@ -228,7 +228,7 @@ func (g *Guard) compare(c Consumer, offset int64) (next int64, moved bool, err e
 	case !known: // its heartbeat may yet say that it is broadcasting
 		c = c.wholeGroup()
 	}
-	if names.IsLMQ(c.Topic) && !broadcasts && !g.trusts(c.wholeGroup()) && !g.roster.crowded() { // an LMQ may have no pending rewind
+	if !broadcasts && !g.trusts(c.wholeGroup()) && g.roster.admits(c.groupReader()) { // the group may have had no pending rewind
 		g.settle(member, offset)
 		g.checkMember(member, offset, true)
 	}
