@@ -73,14 +73,26 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 	if err := h.move(ctx, move); err != nil {
 		return nil, err
 	}
-	if h.Rewinds != nil {
-		for _, client := range h.Rewinds.Broadcasters(r.Topic, r.Group) {
-			if !slices.Contains(broadcasters, client.Client) {
-				h.resetBroadcaster(client, body, rewindOnly)
-			}
+	h.resetAbsent(move, body, broadcasters, serverSide)
+	return reply, h.settle(ctx)
+}
+
+// resetAbsent applies a reset to the consumers that were not notified, and may return with their own position.
+func (h *Handlers) resetAbsent(m Move, body ResetBody, notified []string, serverSide bool) {
+	if h.Rewinds == nil {
+		return
+	}
+	for _, client := range h.Rewinds.Broadcasters(m.Topic, m.Group) {
+		if !slices.Contains(notified, client.Client) {
+			h.resetBroadcaster(client, body, m.RewindOnly)
 		}
 	}
-	return reply, h.settle(ctx)
+	if serverSide { // the pull that takes the reset calls ResetGroup
+		return
+	}
+	for id, target := range m.Targets {
+		h.Rewinds.ResetGroup(m.Group, rewind.Queue{Topic: m.Topic, ID: id}, target)
+	}
 }
 
 // resetBroadcaster moves a client back if it is not notified, and keeps the check for a lost tail or a recreated topic from undoing the

@@ -51,6 +51,7 @@ func (o *op) redirection() (target int64, ok bool, err error) {
 	case h.deps.Rewinds == nil:
 		return target, ok, nil
 	case ok:
+		h.deps.Rewinds.ResetGroup(c.Group, c.Queue, target)
 		h.deps.Rewinds.Trust(c)
 		return target, true, nil
 	case v.CommitOffset > v.QueueOffset && h.deps.Rewinds.Active(): // a client that was moved back may still have its old commit

@@ -212,6 +212,27 @@ func TestAFormerOwnerIsCheckedAfterAnUnknownGroupsFirstPull(t *testing.T) {
 	}
 }
 
+func TestAResetDoesNotEndTheCheckOfAFormerOwner(t *testing.T) {
+	for _, queue := range []string{"chat", names.LiteQueue("chat", "a")} {
+		for name, lose := range map[string]func(*site){"recreated": (*site).recreateChat, "lost tail": func(s *site) { s.returnTo(s.point()) }} {
+			t.Run(queue+"/"+name, func(t *testing.T) {
+				fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+					s := liteSite(rig, lone)
+					s.sendChat("a", 5)
+					former, owner := s.consumer(rig.NewClient(), "g", queue), s.consumer(rig.NewClient(), "g", queue)
+					require.Equal(t, []int64{5, 5}, []int64{former.next(4), former.commit(5)})
+					time.Sleep(10 * time.Second)
+					lose(s)
+					s.sendChat("a", 15)
+					s.OK(s.ask(&protocol.ResetOffsetRequest{Group: "g", Topic: queue, QueueID: new(int32(0)), Offset: new(int64(2))}, nil))
+					require.Equal(t, []int64{2, 3, 3}, []int64{owner.next(0), owner.next(2), owner.commit(3)})
+					require.Equal(t, []int64{3, 3}, []int64{former.next(10), former.commit(10)})
+				})
+			})
+		}
+	}
+}
+
 func TestAPollingConsumerRepeatsNothingWhileItsLiteTopicExpires(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := liteSite(rig, controlled)

@@ -24,6 +24,23 @@ func (g *Guard) ResetClient(reader Reader, queueID int32, target int64) (undo fu
 	}
 }
 
+// ResetGroup keeps checking a consumer group's members after a reset has replaced its rewind.
+func (g *Guard) ResetGroup(group string, q Queue, target int64) {
+	c := Consumer{Queue: q, Group: group}.wholeGroup()
+	_, lost := g.offsets.RecentLoss()
+	if _, broadcasts, _ := g.Client(c); !broadcasts && (lost || g.roster.hasRewound(c.groupReader())) && g.roster.admits(c.groupReader()) {
+		g.settle(c, target)
+	}
+}
+
+// hasRewound reports whether a reader has been due for a move after a loss or a deletion.
+func (r *Roster) hasRewound(reader Reader) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	e := r.entries[reader]
+	return e != nil && len(e.Ends) > 0
+}
+
 // MoveBack makes a broadcasting client's next pull of each queue start no later than at the target of a reset. The client may be
 // offline, or miss the notification.
 func (g *Guard) MoveBack(reader Reader, targets map[int32]int64) {
