@@ -233,6 +233,22 @@ func TestAResetDoesNotEndTheCheckOfAFormerOwner(t *testing.T) {
 	}
 }
 
+func TestASettlingGroupCommitsUpToTheFormerEndOfAnUnreadQueue(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		s.OK(s.ask(&protocol.CreateTopicRequest{Topic: "T", ReadQueueNums: 2, WriteQueueNums: 2, Perm: 6, TopicFilterType: "SINGLE_TAG"}, nil))
+		s.sendMany("T", "a", 5)
+		s.send("T", 1, "m")
+		s.returnTo(s.point())
+		s.sendMany("T", "b", 10)
+		c := s.consumer(s.Client, "g", "T")
+		c.ask(&protocol.PullMessageRequest{
+			ConsumerGroup: "g", Topic: "T", QueueID: 1, MaxMsgNums: 1, SysFlag: 4, Subscription: "*", ExpressionType: "TAG",
+		}, nil)
+		require.Equal(t, []int64{5, 5}, []int64{c.commit(5), c.commit(12)})
+	})
+}
+
 func TestAPollingConsumerRepeatsNothingWhileItsLiteTopicExpires(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := liteSite(rig, controlled)

@@ -290,8 +290,8 @@ func (g *Guard) Commit(group string, q Queue, offset int64) (valid int64, refuse
 	case pending:
 		valid = min(offset, end)
 	case g.roster.Settling(c.groupReader()):
-		committed, reached := g.progress(c)
-		valid, tool = min(offset, max(committed, reached, 0)), !online
+		valid, err = g.settlingCommit(c, offset)
+		tool = !online
 	default:
 		valid, err = g.compareCommit(group, q, offset)
 	}

@@ -105,6 +105,16 @@ func (g *Guard) progress(c Consumer) (committed, pulled int64) {
 	return committed, pulled
 }
 
+// settlingCommit is Commit for a settling group. A queue that it has not read yet is compared with its end at a recent loss.
+func (g *Guard) settlingCommit(c Consumer, offset int64) (int64, error) {
+	committed, pulled := g.progress(c)
+	reached := max(committed, pulled)
+	if _, lost := g.offsets.RecentLoss(); lost && reached < 0 {
+		return g.compareCommit(c.Group, c.Queue, offset)
+	}
+	return min(offset, max(reached, 0)), nil
+}
+
 // settledEnd lowers a queue's end at a new loss for a group that still settles, because a position below that end may be an old one too.
 func (g *Guard) settledEnd(c Consumer, end int64) int64 {
 	reached := g.offsets.Query(c.Group, c.Topic, c.ID)
