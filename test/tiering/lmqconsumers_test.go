@@ -236,7 +236,7 @@ func TestAResetDoesNotEndTheCheckOfAFormerOwner(t *testing.T) {
 func TestASettlingGroupCommitsUpToTheFormerEndOfAnUnreadQueue(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := lone(rig, points())
-		s.OK(s.ask(&protocol.CreateTopicRequest{Topic: "T", ReadQueueNums: 2, WriteQueueNums: 2, Perm: 6, TopicFilterType: "SINGLE_TAG"}, nil))
+		s.putTopic("T", 2, "")
 		s.sendMany("T", "a", 5)
 		s.send("T", 1, "m")
 		s.returnTo(s.point())
@@ -246,6 +246,41 @@ func TestASettlingGroupCommitsUpToTheFormerEndOfAnUnreadQueue(t *testing.T) {
 			ConsumerGroup: "g", Topic: "T", QueueID: 1, MaxMsgNums: 1, SysFlag: 4, Subscription: "*", ExpressionType: "TAG",
 		}, nil)
 		require.Equal(t, []int64{5, 5}, []int64{c.commit(5), c.commit(12)})
+	})
+}
+
+func TestACloneDoesNotEndTheCheckOfAFormerOwner(t *testing.T) {
+	for _, queue := range []string{"chat", names.LiteQueue("chat", "a")} {
+		t.Run(queue, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := liteSite(rig, lone)
+				s.sendChat("a", 10)
+				former, owner := s.consumer(rig.NewClient(), "g", queue), s.consumer(rig.NewClient(), "g", queue)
+				require.Equal(t, []int64{10, 10}, []int64{former.next(9), former.commit(10)})
+				s.recreateChat()
+				s.sendChat("a", 15)
+				s.consumer(s.Client, "source", queue).commit(1)
+				s.OK(s.ask(&protocol.CloneGroupOffsetRequest{SrcGroup: "source", DestGroup: "g", Topic: queue, Offline: true}, nil))
+				if !names.IsLMQ(queue) { // the lite topic would expire
+					s.age(10 * time.Minute)
+				}
+				require.Equal(t, []int64{2, 2}, []int64{owner.next(1), owner.commit(2)})
+				require.EqualValues(t, 2, former.next(10))
+			})
+		})
+	}
+}
+
+func TestAResetOfAnUnknownLMQGroupStartsTheCheckOfItsMembers(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s, queue := liteSite(rig, lone), names.LiteQueue("chat", "a")
+		s.sendChat("a", 5)
+		s.returnTo(s.point())
+		s.sendChat("a", 10)
+		former, owner := s.consumer(rig.NewClient(), "g", queue), s.consumer(rig.NewClient(), "g", queue)
+		owner.join("owner", "CLUSTERING")
+		s.OK(s.ask(&protocol.ResetOffsetRequest{Group: "g", Topic: queue, QueueID: new(int32(0)), Offset: new(int64(5))}, nil))
+		require.Equal(t, []int64{5, 6, 6, 6}, []int64{owner.next(5), owner.next(5), owner.commit(6), former.next(10)})
 	})
 }
 

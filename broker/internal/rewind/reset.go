@@ -1,6 +1,10 @@
 package rewind
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/quorate/quorate/internal/names"
+)
 
 // clientQueue is a broadcasting client's position in one queue.
 type clientQueue struct {
@@ -27,6 +31,9 @@ func (g *Guard) ResetClient(reader Reader, queueID int32, target int64) (undo fu
 // ResetGroup keeps checking a consumer group's members after a reset has replaced its rewind.
 func (g *Guard) ResetGroup(group string, q Queue, target int64) {
 	c := Consumer{Queue: q, Group: group}.wholeGroup()
+	if names.IsLMQ(q.Topic) { // the pull that takes a reset may be the group's first
+		g.roster.see(c.groupReader())
+	}
 	_, lost := g.offsets.RecentLoss()
 	if _, broadcasts, _ := g.Client(c); !broadcasts && (lost || g.roster.hasRewound(c.groupReader())) && g.roster.admits(c.groupReader()) {
 		g.settle(c, target)

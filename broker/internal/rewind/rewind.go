@@ -190,6 +190,9 @@ func (g *Guard) rewindGroup(c Consumer, offset, end int64) (next int64, moved bo
 // checkRoster is Pull for a broadcasting client or a settling group. The offset table checks the ends of the Roster's groups.
 func (g *Guard) checkRoster(c Consumer, offset int64, first bool) (next int64, moved bool) {
 	id, broadcasts, _ := g.Client(c)
+	if !broadcasts && g.roster.unsettled(c.groupReader()) {
+		g.settle(c, -1)
+	}
 	if !broadcasts && g.roster.Settling(c.groupReader()) {
 		return g.checkMember(c, offset, first)
 	}

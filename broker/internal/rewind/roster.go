@@ -113,7 +113,7 @@ func (r *Roster) checksClients(group Reader) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	e := r.entries[group]
-	return r.broadcasting[group] || e != nil && e.settling(r.now()) || r.unknown(group.Topic) != nil
+	return r.broadcasting[group] || e != nil && (e.settling(r.now()) || e.unsettled()) || r.unknown(group.Topic) != nil
 }
 
 // noteEnds follows a change that gives a reader's entry Ends. It needs mu.
@@ -206,7 +206,7 @@ func (r *Roster) TopicsDeleted(topics Topics) {
 
 // markDeleted makes a reader start at 0 in every queue. It needs mu.
 func (r *Roster) markDeleted(e *Entry) {
-	e.Ends, e.Deleted = []int64{0}, true
+	e.Ends, e.Deleted, e.Moved = []int64{0}, true, 0
 	r.noteEnds(e.Reader)
 }
 
