@@ -220,6 +220,17 @@ func (t *Table) rewindTo(group, topic string, queueID int32, end int64) int64 {
 // forgetRewind accepts every later position of the group in that queue.
 func (t *Table) forgetRewind(group, topic string, queueID int32) {
 	t.roster.Accept(rewind.Reader{Topic: topic, Group: group}, queueID)
+	t.forgetStoredEnd(group, topic, queueID)
+}
+
+// redirectRewind lets a group continue at the offset that an operator has chosen. If the Roster has a pending rewind, a member with a
+// later position is still moved back there.
+func (t *Table) redirectRewind(group, topic string, queueID int32, offset int64) {
+	t.roster.ReplaceEnd(rewind.Reader{Topic: topic, Group: group}, queueID, offset)
+	t.forgetStoredEnd(group, topic, queueID)
+}
+
+func (t *Table) forgetStoredEnd(group, topic string, queueID int32) {
 	if t.rewinding.Load() {
 		t.mu.Lock()
 		defer t.mu.Unlock()

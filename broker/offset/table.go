@@ -247,7 +247,7 @@ func (t *Table) SetReset(group, topic string, queueID int32, offset int64) {
 	t.mu.Lock()
 	t.resets[resetKey{group, topic, queueID}] = offset // first: it holds off commits
 	t.mu.Unlock()
-	t.forgetRewind(group, topic, queueID)
+	t.redirectRewind(group, topic, queueID, offset)
 	t.set(group, topic, queueID, offset)
 }
 
@@ -396,6 +396,6 @@ func (t *Table) bumpVersion() {
 // overwrite stores an offset that supersedes a pending reset.
 func (t *Table) overwrite(group, topic string, queueID int32, offset int64) {
 	t.TakeReset(group, topic, queueID)
-	t.forgetRewind(group, topic, queueID)
+	t.redirectRewind(group, topic, queueID, offset)
 	t.set(group, topic, queueID, offset)
 }

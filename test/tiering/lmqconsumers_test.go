@@ -264,6 +264,10 @@ func TestACloneDoesNotEndTheCheckOfAFormerOwner(t *testing.T) {
 				if !names.IsLMQ(queue) { // the lite topic would expire
 					s.age(10 * time.Minute)
 				}
+				former.join("former", "CLUSTERING")
+				require.EqualValues(t, 1, former.commit(10))
+				s.crash()
+				require.EqualValues(t, 1, former.next(10))
 				require.Equal(t, []int64{2, 2}, []int64{owner.next(1), owner.commit(2)})
 				require.EqualValues(t, 2, former.next(10))
 			})

@@ -17,12 +17,12 @@ type clientQueue struct {
 // target, because the client may have missed the notification. After undo, the client skips nothing because of this reset.
 func (g *Guard) ResetClient(reader Reader, queueID int32, target int64) (undo func()) {
 	end, pending := g.roster.Pending(reader, queueID)
-	g.roster.replaceEnd(reader, queueID, target)
+	g.roster.ReplaceEnd(reader, queueID, target)
 	q := clientQueue{reader, queueID}
 	earlier := g.swapReset(q, target)
 	return func() {
 		if current, _ := g.roster.Pending(reader, queueID); pending && current > end { // a lower end may come from a new deletion
-			g.roster.replaceEnd(reader, queueID, end)
+			g.roster.ReplaceEnd(reader, queueID, end)
 		}
 		g.swapReset(q, earlier)
 	}

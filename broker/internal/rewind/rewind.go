@@ -190,9 +190,6 @@ func (g *Guard) rewindGroup(c Consumer, offset, end int64) (next int64, moved bo
 // checkRoster is Pull for a broadcasting client or a settling group. The offset table checks the ends of the Roster's groups.
 func (g *Guard) checkRoster(c Consumer, offset int64, first bool) (next int64, moved bool) {
 	id, broadcasts, _ := g.Client(c)
-	if !broadcasts && g.roster.unsettled(c.groupReader()) {
-		g.settle(c, -1)
-	}
 	if !broadcasts && g.roster.Settling(c.groupReader()) {
 		return g.checkMember(c, offset, first)
 	}
@@ -288,7 +285,7 @@ func (g *Guard) Commit(group string, q Queue, offset int64) (valid int64, refuse
 		g.roster.see(c.groupReader())
 	}
 	switch {
-	case tool && g.Recreated(c): // scripts set the offsets of a new topic; the group's first pull is still checked
+	case tool && g.roster.awaitsRecreated(c.groupReader(), q.ID): // scripts set the offsets of a new topic; the group's first pull is still checked
 		valid = offset
 	case pending:
 		valid = min(offset, end)

@@ -113,7 +113,7 @@ func (r *Roster) checksClients(group Reader) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	e := r.entries[group]
-	return r.broadcasting[group] || e != nil && (e.settling(r.now()) || e.unsettled()) || r.unknown(group.Topic) != nil
+	return r.broadcasting[group] || e != nil && e.settling(r.now()) || r.unknown(group.Topic) != nil
 }
 
 // noteEnds follows a change that gives a reader's entry Ends. It needs mu.
@@ -136,10 +136,10 @@ func (r *Roster) Pending(reader Reader, queueID int32) (end int64, ok bool) {
 }
 
 // Accept ends Pending.
-func (r *Roster) Accept(reader Reader, queueID int32) { r.replaceEnd(reader, queueID, checked) }
+func (r *Roster) Accept(reader Reader, queueID int32) { r.ReplaceEnd(reader, queueID, checked) }
 
-// replaceEnd changes the result of Pending, if there is one.
-func (r *Roster) replaceEnd(reader Reader, queueID int32, end int64) {
+// ReplaceEnd changes the result of Pending, if there is one.
+func (r *Roster) ReplaceEnd(reader Reader, queueID int32, end int64) {
 	if _, ok := r.Pending(reader, queueID); !ok {
 		return
 	}
@@ -206,7 +206,7 @@ func (r *Roster) TopicsDeleted(topics Topics) {
 
 // markDeleted makes a reader start at 0 in every queue. It needs mu.
 func (r *Roster) markDeleted(e *Entry) {
-	e.Ends, e.Deleted, e.Moved = []int64{0}, true, 0
+	e.Ends, e.Deleted = []int64{0}, true
 	r.noteEnds(e.Reader)
 }
 
@@ -227,6 +227,14 @@ func (r *Roster) recreated(reader Reader, queueID int32) bool {
 	defer r.mu.RUnlock()
 	e := r.find(reader)
 	return e.end(int(queueID)) == 0 && e.Deleted
+}
+
+// awaitsRecreated is recreated, also if an operator has chosen another start than 0.
+func (r *Roster) awaitsRecreated(reader Reader, queueID int32) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	e := r.find(reader)
+	return e.end(int(queueID)) >= 0 && e.Deleted
 }
 
 // enter needs mu.

@@ -60,16 +60,6 @@ func (e *Entry) settling(now time.Time) bool {
 	return now.Sub(time.UnixMilli(e.Moved)).Abs() < settlePeriod
 }
 
-// unsettled reports whether a group has not pulled since its topic was deleted. An operator may have replaced its rewind meanwhile.
-func (e *Entry) unsettled() bool { return e.Deleted && e.Moved == 0 }
-
-func (r *Roster) unsettled(reader Reader) bool {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	e := r.entries[reader]
-	return e != nil && e.unsettled()
-}
-
 // settle makes every connection of a group pass checkMember again in that queue. A restart or failover forgets what the group has
 // pulled, so start is stored unless the group has a committed offset.
 func (g *Guard) settle(c Consumer, start int64) {
