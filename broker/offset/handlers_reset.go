@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -87,11 +88,13 @@ func (h *Handlers) resetAbsent(m Move, body ResetBody, notified []string, server
 			h.resetBroadcaster(client, body, m.RewindOnly)
 		}
 	}
-	if serverSide { // the pull that takes the reset calls ResetGroup
-		return
-	}
 	for id, target := range m.Targets {
-		h.Rewinds.ResetGroup(m.Group, rewind.Queue{Topic: m.Topic, ID: id}, target)
+		if names.IsLMQ(m.Topic) && !m.RewindOnly { // the next survey would use the queue's former end
+			h.Rewinds.ResetClient(rewind.Reader{Topic: m.Topic, Group: m.Group}, id, target)
+		}
+		if !serverSide { // otherwise the pull that takes the reset does this
+			h.Rewinds.ResetGroup(m.Group, rewind.Queue{Topic: m.Topic, ID: id}, target)
+		}
 	}
 }
 

@@ -288,6 +288,20 @@ func TestAResetOfAnUnknownLMQGroupStartsTheCheckOfItsMembers(t *testing.T) {
 	})
 }
 
+func TestALossDoesNotUndoAForwardResetOfAnLMQGroup(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s, queue := liteSite(rig, lone), names.LiteQueue("chat", "a")
+		s.sendChat("a", 5)
+		s.returnTo(s.point())
+		s.sendChat("a", 10)
+		c := s.consumer(s.Client, "g", queue)
+		c.join("client", "CLUSTERING")
+		s.OK(s.ask(&protocol.ResetOffsetRequest{Group: "g", Topic: queue, QueueID: new(int32(0)), Offset: new(int64(12))}, nil))
+		time.Sleep(10 * time.Second) // includes a survey
+		require.Equal(t, []int64{12, 13}, []int64{c.next(0), c.next(12)})
+	})
+}
+
 func TestAPollingConsumerRepeatsNothingWhileItsLiteTopicExpires(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := liteSite(rig, controlled)
