@@ -24,7 +24,7 @@ func (broadcasters) Online(string) []rewind.Online                            { 
 func (broadcasters) QueueEnd(string, int32, rewind.Loss, bool) (int64, error) { return 0, nil }
 func (b broadcasters) Client(_ string, i uint64) (string, bool, bool)         { return b.ids[i], true, true }
 
-func TestBroadcastResetSkipsNothingForAClientThatWasNotNotified(t *testing.T) {
+func TestBroadcastResetAppliesOnlyToNotifiedClients(t *testing.T) {
 	for name, event := range map[string]func(*Table){
 		"a lost tail": func(table *Table) { table.NoteLoss(rewind.Loss{}) },
 		"a deleted topic": func(table *Table) {
@@ -44,17 +44,25 @@ func TestBroadcastResetSkipsNothingForAClientThatWasNotNotified(t *testing.T) {
 			body := ResetBody{OffsetTable: map[protocol.MessageQueue]int64{{Topic: "T"}: 7}}
 			require.ErrorContains(t, h.push(&protocol.ResetOffsetRequest{Topic: "T", Group: "g"}, body, false), `consumer "closed"`)
 			for connection, want := range map[uint64]int64{0: 0, 1: 7} {
-				offset := int64(9)
-				for range 3 { // the reset and the loss may each move it
-					next, moved, err := h.Rewinds.Pull(rewind.Consumer{Queue: rewind.Queue{Topic: "T"}, Group: "g", Connection: connection}, offset, -1)
-					require.NoError(t, err)
-					if !moved {
-						break
-					}
-					offset = next
-				}
-				require.Equal(t, want, offset)
+				next, moved, err := h.Rewinds.Pull(rewind.Consumer{Queue: rewind.Queue{Topic: "T"}, Group: "g", Connection: connection}, 9, -1)
+				require.NoError(t, err)
+				require.True(t, moved)
+				require.Equal(t, want, next)
 			}
 		})
+	}
+}
+
+func TestAFailedBroadcastResetKeepsTheRewindOfALaterDeletion(t *testing.T) {
+	for _, target := range []int64{0, 7} {
+		table := NewTable(nil, 1, time.Now)
+		g := rewind.New(table, broadcasters{ids: []string{"closed"}})
+		undo := g.ResetClient(rewind.Reader{Topic: "T", Group: "g", Client: "closed"}, rewind.Targets{0: target}, false)
+		table.RemoveTopic("T")
+		undo()
+		next, moved, err := g.Pull(rewind.Consumer{Queue: rewind.Queue{Topic: "T"}, Group: "g"}, 5, -1)
+		require.NoError(t, err)
+		require.True(t, moved)
+		require.Zero(t, next)
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -74,41 +73,21 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 	if err := h.move(ctx, move); err != nil {
 		return nil, err
 	}
-	h.resetAbsent(move, body, broadcasters, serverSide)
+	h.resetAbsent(move, broadcasters, serverSide)
 	return reply, h.settle(ctx)
 }
 
-// resetAbsent applies a reset to the consumers that were not notified, and may return with their own position.
-func (h *Handlers) resetAbsent(m Move, body ResetBody, notified []string, serverSide bool) {
+// resetAbsent applies a reset to the consumers that were not notified.
+func (h *Handlers) resetAbsent(m Move, notified []string, serverSide bool) {
 	if h.Rewinds == nil {
 		return
 	}
-	for _, client := range h.Rewinds.Broadcasters(m.Topic, m.Group) {
-		if !slices.Contains(notified, client.Client) {
-			h.resetBroadcaster(client, body, m.RewindOnly)
-		}
-	}
-	for id, target := range m.Targets {
-		if names.IsLMQ(m.Topic) && !m.RewindOnly { // the next survey would use the queue's former end
-			h.Rewinds.ResetClient(rewind.Reader{Topic: m.Topic, Group: m.Group}, id, target)
-		}
-		if !serverSide { // otherwise the pull that takes the reset does this
+	h.Rewinds.ResetAbsent(rewind.Reader{Topic: m.Topic, Group: m.Group}, m.Targets, m.RewindOnly, notified)
+	if !serverSide { // otherwise the pull that takes the reset does this
+		for id, target := range m.Targets {
 			h.Rewinds.ResetGroup(m.Group, rewind.Queue{Topic: m.Topic, ID: id}, target)
 		}
 	}
-}
-
-// resetBroadcaster moves a client back if it is not notified, and keeps the check for a lost tail or a recreated topic from undoing the
-// reset. It precedes the notification, after which the client may pull at once. undo is for a failed notification.
-func (h *Handlers) resetBroadcaster(client rewind.Reader, body ResetBody, rewindOnly bool) (undo []func()) {
-	targets := map[int32]int64{}
-	for mq, target := range body.OffsetTable {
-		if targets[mq.QueueID] = target; !rewindOnly {
-			undo = append(undo, h.Rewinds.ResetClient(client, mq.QueueID, target))
-		}
-	}
-	h.Rewinds.MoveBack(client, targets)
-	return undo
 }
 
 // explicit reports whether a reset names an offset rather than a time.
@@ -182,7 +161,9 @@ func (h *Handlers) push(r *protocol.ResetOffsetRequest, body ResetBody, rewindOn
 		return err
 	}
 	var listed resetBodyC
+	targets := rewind.Targets{}
 	for mq, offset := range body.OffsetTable {
+		targets[mq.QueueID] = offset
 		listed.OffsetTable = append(listed.OffsetTable, queueOffset{mq.BrokerName, mq.QueueID, mq.Topic, offset})
 	}
 	slices.SortFunc(listed.OffsetTable, func(a, b queueOffset) int { return cmp.Compare(a.QueueID, b.QueueID) })
@@ -197,14 +178,12 @@ func (h *Handlers) push(r *protocol.ResetOffsetRequest, body ResetBody, rewindOn
 			payload = list
 		}
 		notice := protocol.NewRequest(&protocol.ResetConsumerClientOffsetRequest{ResetOffsetRequest: *r}, payload)
-		var undo []func()
-		if m.Broadcasting && h.Rewinds != nil {
-			undo = h.resetBroadcaster(rewind.Reader{Topic: r.Topic, Group: r.Group, Client: m.ClientID}, body, rewindOnly)
+		undo := func() {}
+		if m.Broadcasting && h.Rewinds != nil { // first, because the client may pull as soon as it is notified
+			undo = h.Rewinds.ResetClient(rewind.Reader{Topic: r.Topic, Group: r.Group, Client: m.ClientID}, targets, rewindOnly)
 		}
 		if err := m.Oneway(notice); err != nil {
-			for _, restore := range undo {
-				restore()
-			}
+			undo()
 			failed = protocol.Errorf(protocol.SystemError, "cannot notify consumer %q of the offset reset: %v; repeat the reset", m.ClientID, err)
 		}
 	}

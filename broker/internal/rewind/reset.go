@@ -13,19 +13,54 @@ type clientQueue struct {
 	id int32
 }
 
-// ResetClient lets a broadcasting client continue at the target of an operator's reset. A later position is still moved back to that
-// target, because the client may have missed the notification. After undo, the client skips nothing because of this reset.
-func (g *Guard) ResetClient(reader Reader, queueID int32, target int64) (undo func()) {
-	end, pending := g.roster.Pending(reader, queueID)
-	g.roster.ReplaceEnd(reader, queueID, target)
-	q := clientQueue{reader, queueID}
-	earlier := g.swapReset(q, target)
-	return func() {
-		if current, _ := g.roster.Pending(reader, queueID); pending && current > end { // a lower end may come from a new deletion
-			g.roster.ReplaceEnd(reader, queueID, end)
-		}
-		g.swapReset(q, earlier)
+// Targets has the offsets of an operator's reset, by queue id.
+type Targets = map[int32]int64
+
+// ResetClient applies a reset to a broadcasting client, which may be offline or miss the notification. Its next pull of each queue starts
+// no later than at the target. Unless rewindOnly is set, a lost tail or a recreated topic no longer moves it further back.
+// undo is for a failed notification.
+func (g *Guard) ResetClient(reader Reader, targets Targets, rewindOnly bool) (undo func()) {
+	before := g.roster.entry(reader)
+	var earlier Targets
+	if !rewindOnly {
+		earlier = g.replaceEnds(reader, targets)
 	}
+	ends := slices.Repeat([]int64{checked}, int(max(1, g.broker.Queues(reader.Topic))))
+	for id := range ends {
+		if target, ok := targets[int32(id)]; ok {
+			ends[id] = target
+		}
+	}
+	g.roster.doubt(reader, before.Loss, ends)
+	after := g.roster.entry(reader)
+	return func() {
+		g.roster.revert(before, after)
+		for id, target := range earlier {
+			g.swapReset(clientQueue{reader, id}, target)
+		}
+	}
+}
+
+// ResetAbsent applies a reset to the readers of a consumer group that were not notified, and may return with their own position.
+func (g *Guard) ResetAbsent(group Reader, targets Targets, rewindOnly bool, notified []string) {
+	for _, client := range g.roster.clients(group) {
+		if !slices.Contains(notified, client.Client) {
+			g.ResetClient(client, targets, rewindOnly)
+		}
+	}
+	if names.IsLMQ(group.Topic) && !rewindOnly { // the next survey would use the queue's former end
+		g.replaceEnds(group, targets)
+	}
+}
+
+// replaceEnds makes the targets take the place of a reader's ends at a loss or a deletion. It returns the results of swapReset.
+func (g *Guard) replaceEnds(reader Reader, targets Targets) Targets {
+	earlier := Targets{}
+	for id, target := range targets {
+		g.roster.ReplaceEnd(reader, id, target)
+		earlier[id] = g.swapReset(clientQueue{reader, id}, target)
+	}
+	return earlier
 }
 
 // ResetGroup keeps checking a consumer group's members after a reset has replaced its rewind.
@@ -48,38 +83,43 @@ func (r *Roster) hasRewound(reader Reader) bool {
 	return e != nil && len(e.Ends) > 0
 }
 
-// MoveBack makes a broadcasting client's next pull of each queue start no later than at the target of a reset. The client may be
-// offline, or miss the notification.
-func (g *Guard) MoveBack(reader Reader, targets map[int32]int64) {
-	ends := slices.Repeat([]int64{checked}, int(max(1, g.broker.Queues(reader.Topic))))
-	for id := range ends {
-		if target, ok := targets[int32(id)]; ok {
-			ends[id] = target
-		}
-	}
-	g.roster.doubt(reader, g.roster.lossOf(reader), ends)
-}
-
-// Broadcasters lists the known broadcasting clients of a consumer group in a topic.
-func (g *Guard) Broadcasters(topic, group string) (all []Reader) {
-	g.roster.mu.RLock()
-	defer g.roster.mu.RUnlock()
-	for reader := range g.roster.entries {
-		if reader.Client != "" && reader.Topic == topic && reader.Group == group {
+// clients lists the known broadcasting clients of a consumer group in a topic.
+func (r *Roster) clients(group Reader) (all []Reader) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for reader := range r.entries {
+		if reader.Client != "" && reader.Topic == group.Topic && reader.Group == group.Group {
 			all = append(all, reader)
 		}
 	}
 	return all
 }
 
-// lossOf returns Entry.Loss, or 0.
-func (r *Roster) lossOf(reader Reader) int64 {
+// entry returns a copy of the fields that a reset changes in the entry that applies to a reader.
+func (r *Roster) entry(reader Reader) Entry {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	if e := r.entries[reader]; e != nil {
-		return e.Loss
+	if e := r.find(reader); e != nil {
+		return Entry{Reader: reader, Loss: e.Loss, Deleted: e.Deleted, Ends: slices.Clone(e.Ends)}
 	}
-	return 0
+	return Entry{Reader: reader}
+}
+
+// revert undoes a reset that has changed an entry from before to after. If a loss or a deletion may have followed, it only lowers ends.
+func (r *Roster) revert(before, after Entry) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e := r.entries[after.Reader]
+	if e == nil {
+		return
+	}
+	if e.Deleted || e.Loss != after.Loss || !slices.Equal(e.Ends, after.Ends) {
+		before.lower(e.Ends)
+	} else {
+		e.Ends = before.Ends
+	}
+	e.Deleted = e.Deleted || before.Deleted
+	r.changed()
 }
 
 // swapReset sets the target that endFor returns, and returns the earlier one. −1 stands for none.

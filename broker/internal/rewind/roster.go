@@ -61,6 +61,15 @@ func (e *Entry) end(queueID int) int64 {
 	return 0
 }
 
+// lower replaces each of ends with the entry's own, if that is stricter.
+func (e *Entry) lower(ends []int64) {
+	for id, end := range ends {
+		if own := e.end(id); own >= 0 && (end < 0 || own < end) {
+			ends[id] = own
+		}
+	}
+}
+
 // onlySettles is false for the reader of an LMQ, which the offset table does not list.
 func (e *Entry) onlySettles() bool {
 	return e.Moved > 0 && len(e.Ends) == 0 && !names.IsLMQ(e.Reader.Topic)
@@ -279,11 +288,7 @@ func (r *Roster) doubt(reader Reader, lossTime int64, ends []int64) {
 	}
 	e := r.enter(reader)
 	e.Deleted = e.Deleted && (e.settling(r.now()) || slices.Contains(e.Ends, 0))
-	for id, end := range ends {
-		if earlier := e.end(id); earlier >= 0 && (end < 0 || earlier < end) {
-			ends[id] = earlier
-		}
-	}
+	e.lower(ends)
 	e.Loss, e.Ends = lossTime, slices.Concat(ends, e.Ends[min(len(ends), len(e.Ends)):])
 	r.noteEnds(reader)
 	r.changed()
