@@ -250,7 +250,7 @@ func (g *Guard) Recreated(c Consumer) bool {
 	if id, broadcasts, _ := g.Client(c); broadcasts {
 		reader.Client = id
 	}
-	return g.roster.recreated(reader, c.ID)
+	return g.roster.recreatedEnd(reader, c.ID) == 0
 }
 
 // Active reports whether a lost tail or a deleted topic may still move a consumer.
@@ -285,7 +285,7 @@ func (g *Guard) Commit(group string, q Queue, offset int64) (valid int64, refuse
 		g.roster.see(c.groupReader())
 	}
 	switch {
-	case tool && g.roster.awaitsRecreated(c.groupReader(), q.ID): // scripts set the offsets of a new topic; the group's first pull is still checked
+	case tool && g.roster.recreatedEnd(c.groupReader(), q.ID) >= 0: // scripts set the offsets of a new topic; the group's first pull is still checked
 		valid = offset
 	case pending:
 		valid = min(offset, end)

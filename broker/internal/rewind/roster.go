@@ -231,19 +231,14 @@ func (r *Roster) GroupDeleted(group string) (online bool) {
 	return false
 }
 
-func (r *Roster) recreated(reader Reader, queueID int32) bool {
+// recreatedEnd is Pending for a reader whose topic was deleted, and otherwise negative. It is 0 unless an operator has chosen a start.
+func (r *Roster) recreatedEnd(reader Reader, queueID int32) int64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	e := r.find(reader)
-	return e.end(int(queueID)) == 0 && e.Deleted
-}
-
-// awaitsRecreated is recreated, also if an operator has chosen another start than 0.
-func (r *Roster) awaitsRecreated(reader Reader, queueID int32) bool {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	e := r.find(reader)
-	return e.end(int(queueID)) >= 0 && e.Deleted
+	if e := r.find(reader); e != nil && e.Deleted {
+		return e.end(int(queueID))
+	}
+	return checked
 }
 
 // enter needs mu.
@@ -273,10 +268,15 @@ func (r *Roster) see(reader Reader) {
 	}
 }
 
-func (r *Roster) crowded() bool {
+// admits reports whether a reader has an entry, or can get one without displacing others.
+func (r *Roster) admits(reader Reader) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return len(r.entries) >= unprunedMax
+	limit := unprunedMax
+	if reader.Client == "" && names.IsLMQ(reader.Topic) {
+		limit = lmqReadersMax
+	}
+	return r.entries[reader] != nil || len(r.entries) < limit
 }
 
 // doubt records where a reader's queues ended at a loss. A lower end that the reader has not pulled from stays.

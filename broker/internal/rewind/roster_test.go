@@ -62,7 +62,7 @@ func TestReadersOfManyLMQsDoNotDisplaceThoseOfATopic(t *testing.T) {
 	r.prune()
 	require.Greater(t, len(r.Entries()), lmqReadersMax)
 	r.TopicsDeleted(Topics{"T": true})
-	require.True(t, r.recreated(offline, 0))
+	require.Zero(t, r.recreatedEnd(offline, 0))
 }
 
 func TestADeletedGroupIsForgottenUnlessItIsOnline(t *testing.T) {
@@ -72,9 +72,9 @@ func TestADeletedGroupIsForgottenUnlessItIsOnline(t *testing.T) {
 	for _, reader := range []Reader{running, stopped} {
 		r.see(reader)
 		r.TopicsDeleted(Topics{lmq: true})
-		require.True(t, r.recreated(reader, 0))
+		require.Zero(t, r.recreatedEnd(reader, 0))
 		r.GroupDeleted(reader.Group)
-		require.Equal(t, reader == running, r.recreated(reader, 0))
+		require.Equal(t, reader == running, r.recreatedEnd(reader, 0) == 0)
 	}
 }
 

@@ -28,13 +28,6 @@ func (r *Roster) settle(reader Reader, queueID int32, start int64) {
 	r.changed()
 }
 
-// admits reports whether a group may settle without displacing others. The reader of an LMQ must have been entered within lmqReadersMax.
-func (r *Roster) admits(reader Reader) bool {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	return r.entries[reader] != nil || !names.IsLMQ(reader.Topic) && len(r.entries) < unprunedMax
-}
-
 // start returns a queue's Entry.Starts, or −1.
 func (r *Roster) start(reader Reader, queueID int32) int64 {
 	r.mu.RLock()

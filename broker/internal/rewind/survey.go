@@ -33,7 +33,7 @@ func (g *Guard) Run(ctx context.Context, logger *slog.Logger) error {
 
 // Heard enters a broadcasting client at its heartbeat, because it may pull and disconnect before the next survey.
 func (g *Guard) Heard(reader Reader) {
-	if g.broker.Serves() && !g.broker.Exempt(reader.Topic) && !g.roster.crowded() {
+	if g.broker.Serves() && !g.broker.Exempt(reader.Topic) && g.roster.admits(reader) {
 		g.roster.see(reader)
 	}
 }
