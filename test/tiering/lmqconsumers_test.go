@@ -338,3 +338,21 @@ func TestANewMasterWaitsForUnknownConsumersBeforeAnExpiry(t *testing.T) {
 		require.Zero(t, c.next(5))
 	})
 }
+
+func TestARestoreReturnsAnLMQGroupFromARecreatedQueueToItsOffset(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := liteSite(rig, lone)
+		s.sendChat("a", 10)
+		c := s.consumer(s.Client, "g", names.LiteQueue("chat", "a"))
+		require.Equal(t, []int64{2, 2}, []int64{c.next(1), c.commit(2)})
+		time.Sleep(10 * time.Second)
+		point := s.point()
+		s.recreateChat()
+		s.sendChat("a", 6)
+		require.Equal(t, []int64{1, 6}, []int64{c.next(0), c.next(5)})
+		s.returnTo(point)
+		c.join("client", "CLUSTERING")
+		time.Sleep(10 * time.Second) // includes a survey
+		require.Equal(t, []int64{2, 2, 3}, []int64{c.commit(6), c.next(6), c.next(2)})
+	})
+}

@@ -108,8 +108,9 @@ func (g *Guard) settlingCommit(c Consumer, offset int64) (int64, error) {
 	return min(offset, max(reached, 0)), nil
 }
 
-// settledEnd lowers a queue's end at a new loss for a group that still settles, because a position below that end may be an old one too.
-func (g *Guard) settledEnd(c Consumer, end int64) int64 {
+// provenEnd lowers a queue's end at a loss to a group's stored progress. A position between the two may come from an earlier loss,
+// or from a recreated LMQ that a restore has undone.
+func (g *Guard) provenEnd(c Consumer, end int64) int64 {
 	reached := g.offsets.Query(c.Group, c.Topic, c.ID)
 	if reached < 0 {
 		reached = g.roster.start(c.groupReader(), c.ID)

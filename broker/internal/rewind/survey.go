@@ -90,9 +90,9 @@ func (g *Guard) untrustedEnds(o Online, loss Loss) ([]int64, error) {
 		c := Consumer{Queue: Queue{o.Topic, int32(id)}, Group: o.Group, Connection: o.Connection}
 		stored := false
 		if o.Client == "" {
-			c, stored = c.wholeGroup(), !names.IsLMQ(c.Topic) && g.offsets.Query(c.Group, c.Topic, c.ID) >= 0
+			c, stored = c.wholeGroup(), g.offsets.Query(c.Group, c.Topic, c.ID) >= 0
 		}
-		if stored || g.trusts(c) {
+		if stored && !names.IsLMQ(c.Topic) || g.trusts(c) {
 			ends[id] = checked
 			continue
 		}
@@ -100,8 +100,8 @@ func (g *Guard) untrustedEnds(o Online, loss Loss) ([]int64, error) {
 		if err != nil {
 			return nil, err
 		}
-		if ends[id] = end; g.roster.Settling(o.Reader) {
-			ends[id] = g.settledEnd(c, end)
+		if ends[id] = end; stored || g.roster.Settling(o.Reader) {
+			ends[id] = g.provenEnd(c, end)
 		}
 	}
 	return ends, nil
