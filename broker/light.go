@@ -90,12 +90,16 @@ func (p pulledOffsets) CommitPull(group, name string, id int32, next int64) {
 	}
 }
 
-// lmqInUse reports whether an LMQ has received messages since its last deletion. An index that is being rebuilt counts as empty.
+// lmqInUse reports whether an LMQ has received messages since its last deletion. An LMQ that cannot be read counts as empty,
+// so that its consumers repeat messages instead of skipping them.
 func (b *Broker) lmqInUse(name string) bool {
 	if !lightqueue.ValidName(name) {
 		return false
 	}
 	end, err := b.store.LightQueues().NextOffset(name)
+	if err != nil {
+		b.logger.Warn("cannot read a formerly deleted LMQ; its pull consumers restart at offset 0", "lmq", name, "error", err)
+	}
 	return err == nil && end > 0
 }
 
