@@ -66,3 +66,13 @@ func TestAFailedBroadcastResetKeepsTheRewindOfALaterDeletion(t *testing.T) {
 		require.Zero(t, next)
 	}
 }
+
+func TestARewindOnlyResetNotifiesNoBroadcaster(t *testing.T) {
+	notified := 0
+	h := Handlers{Rewinds: rewind.New(NewTable(nil, 1, time.Now), broadcasters{}), Online: func(string) []Consumer {
+		return []Consumer{{ClientID: "slow", Broadcasting: true, Oneway: func(*protocol.Command) error { notified++; return nil }}}
+	}}
+	body := ResetBody{OffsetTable: map[protocol.MessageQueue]int64{{Topic: "T"}: 7}}
+	require.NoError(t, h.push(&protocol.ResetOffsetRequest{Topic: "T", Group: "g"}, body, true))
+	require.Zero(t, notified)
+}

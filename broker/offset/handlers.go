@@ -211,18 +211,31 @@ func (h *Handlers) clone(ctx context.Context, c remoting.Call[protocol.CloneGrou
 			h.Logger.Warn("offsets not cloned: the topic does not exist", "topic", topic)
 			continue
 		}
-		if !c.Header.Offline && len(h.Online(c.Header.DestGroup)) > 0 {
-			return nil, protocol.Errorf(protocol.SystemError, "group %q is online: its consumers would overwrite the offsets; stop them first", c.Header.DestGroup)
-		}
-		targets, err := h.offsets(c.Header.SrcGroup, topic)
-		if err != nil {
-			return nil, err
-		}
-		if err := h.move(ctx, Move{Group: c.Header.DestGroup, Topic: topic, Targets: targets, set: h.Table.overwrite}); err != nil {
+		if err := h.cloneTopic(ctx, c.Header, topic); err != nil {
 			return nil, err
 		}
 	}
 	return &remoting.Reply{}, h.settle(ctx)
+}
+
+// cloneTopic resets a destination that is online, because its consumers would overwrite the offsets otherwise.
+func (h *Handlers) cloneTopic(ctx context.Context, r *protocol.CloneGroupOffsetRequest, topic string) error {
+	online := len(h.Online(r.DestGroup)) > 0
+	if online && !r.Offline {
+		return protocol.Errorf(protocol.SystemError, "group %q is online: its consumers would overwrite the offsets; stop them first", r.DestGroup)
+	}
+	targets, err := h.offsets(r.SrcGroup, topic)
+	if err == nil {
+		err = h.lowerToProgress(r.SrcGroup, topic, targets)
+	}
+	if err != nil {
+		return err
+	}
+	m := Move{Group: r.DestGroup, Topic: topic, Targets: targets, set: h.Table.overwrite}
+	if !online || len(targets) == 0 || h.replica() {
+		return h.move(ctx, m)
+	}
+	return h.moveMembers(ctx, &protocol.ResetOffsetRequest{Group: m.Group, Topic: topic, IsForce: true}, m, h.ServerSideReset())
 }
 
 // settle makes an operator's change of offsets durable, here and on the replicas.

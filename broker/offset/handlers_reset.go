@@ -40,41 +40,61 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 	if serverSide && h.replica() {
 		return nil, protocol.Errorf(protocol.SystemError, "Can not reset offset in slave broker")
 	}
-	rewindOnly := r.RewindOnly != nil && *r.RewindOnly || !serverSide && !r.IsForce && !explicit(r)
-	targets, err := h.targets(r, rewindOnly)
-	if err != nil {
-		return nil, err
-	}
-	body := ResetBody{OffsetTable: fastjson.Map[protocol.MessageQueue, int64]{}}
-	for id, target := range targets {
-		body.OffsetTable[protocol.MessageQueue{BrokerName: h.BrokerName, QueueID: id, Topic: r.Topic}] = target
-	}
-	reply, err := paging.Reply(body, nil)
-	if err != nil {
-		return nil, err
-	}
-	set := h.Table.SetReset
-	var broadcasters []string
-	for _, m := range h.Online(r.Group) {
-		if m.Broadcasting {
-			broadcasters = append(broadcasters, m.ClientID)
-		}
-	}
-	if !serverSide || len(broadcasters) > 0 {
-		if err := h.push(r, body, rewindOnly); err != nil {
-			return nil, err
-		}
-		set = h.Table.overwrite
-	}
-	move := Move{Group: r.Group, Topic: r.Topic, Targets: targets, RewindOnly: rewindOnly, set: set}
+	move := Move{Group: r.Group, Topic: r.Topic, RewindOnly: r.RewindOnly != nil && *r.RewindOnly || !serverSide && !r.IsForce && !explicit(r)}
 	if r.QueueID == nil || *r.QueueID < 0 {
 		move.Timestamp = &r.Timestamp
 	}
-	if err := h.move(ctx, move); err != nil {
+	var err error
+	if move.Targets, err = h.targets(r, move.RewindOnly); err != nil {
 		return nil, err
 	}
-	h.resetAbsent(move, broadcasters, serverSide)
+	reply, err := paging.Reply(h.resetBody(move), nil)
+	if err != nil {
+		return nil, err
+	}
+	if err := h.moveMembers(ctx, r, move, serverSide); err != nil {
+		return nil, err
+	}
 	return reply, h.settle(ctx)
+}
+
+func (h *Handlers) resetBody(m Move) ResetBody {
+	body := ResetBody{OffsetTable: fastjson.Map[protocol.MessageQueue, int64]{}}
+	for id, target := range m.Targets {
+		body.OffsetTable[protocol.MessageQueue{BrokerName: h.BrokerName, QueueID: id, Topic: m.Topic}] = target
+	}
+	return body
+}
+
+// moveMembers is move for a group whose consumers may have positions of their own. r is the header of their notification.
+func (h *Handlers) moveMembers(ctx context.Context, r *protocol.ResetOffsetRequest, m Move, serverSide bool) error {
+	var broadcasters []string
+	for _, member := range h.Online(m.Group) {
+		if member.Broadcasting {
+			broadcasters = append(broadcasters, member.ClientID)
+		}
+	}
+	switch m.set = h.Table.overwrite; {
+	case !serverSide || len(broadcasters) > 0:
+		if err := h.push(r, h.resetBody(m), m.RewindOnly); err != nil {
+			return err
+		}
+	case !m.RewindOnly || !h.broadcasts(m.Group, m.Topic): // a pending reset could move a broadcasting client forward
+		m.set = h.Table.SetReset
+	}
+	if err := h.move(ctx, m); err != nil {
+		return err
+	}
+	h.resetAbsent(m, broadcasters, serverSide)
+	return nil
+}
+
+// broadcasts reports whether a group's members, or its last known ones, keep their own offsets.
+func (h *Handlers) broadcasts(group, topic string) bool {
+	if members := h.Online(group); len(members) > 0 {
+		return slices.ContainsFunc(members, func(m Consumer) bool { return m.Broadcasting })
+	}
+	return h.Rewinds != nil && h.Rewinds.HasClients(rewind.Reader{Topic: topic, Group: group})
 }
 
 // resetAbsent applies a reset to the consumers that were not notified.
@@ -126,7 +146,23 @@ func (h *Handlers) targets(r *protocol.ResetOffsetRequest, rewindOnly bool) (map
 		}
 		targets[id] = target
 	}
+	if rewindOnly && !h.broadcasts(r.Group, r.Topic) {
+		return targets, h.lowerToProgress(r.Group, r.Topic, targets)
+	}
 	return targets, nil
+}
+
+// lowerToProgress lowers the offsets that would skip messages which a group is known to have missed.
+func (h *Handlers) lowerToProgress(group, topic string, offsets map[int32]int64) (err error) {
+	if h.Rewinds == nil {
+		return nil
+	}
+	for id, offset := range offsets {
+		if offsets[id], err = h.Rewinds.LowerToProgress(group, rewind.Queue{Topic: topic, ID: id}, offset); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (h *Handlers) target(r *protocol.ResetOffsetRequest, id int32) (int64, error) {
@@ -181,6 +217,9 @@ func (h *Handlers) push(r *protocol.ResetOffsetRequest, body ResetBody, rewindOn
 		undo := func() {}
 		if m.Broadcasting && h.Rewinds != nil { // first, because the client may pull as soon as it is notified
 			undo = h.Rewinds.ResetClient(rewind.Reader{Topic: r.Topic, Group: r.Group, Client: m.ClientID}, targets, rewindOnly)
+			if rewindOnly { // a notification would also move it forward
+				continue
+			}
 		}
 		if err := m.Oneway(notice); err != nil {
 			undo()

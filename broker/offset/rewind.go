@@ -223,11 +223,20 @@ func (t *Table) forgetRewind(group, topic string, queueID int32) {
 	t.forgetStoredEnd(group, topic, queueID)
 }
 
-// redirectRewind lets a group continue at the offset that an operator has chosen. If the Roster has a pending rewind, a member with a
-// later position is still moved back there.
+// redirectRewind lets a group continue at the offset that an operator has chosen. After a loss or a deletion, a member with a later
+// position is still moved back there.
 func (t *Table) redirectRewind(group, topic string, queueID int32, offset int64) {
 	t.roster.ReplaceEnd(rewind.Reader{Topic: topic, Group: group}, queueID, offset)
-	t.forgetStoredEnd(group, topic, queueID)
+	if _, lost := t.RecentLoss(); lost && !names.IsLMQ(topic) { // with an offset, the group's pulls are no longer compared
+		t.ExpectRewind(group, topic, queueID, offset)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	key := resetKey{group, topic, queueID}
+	if _, ok := t.rewinds[key]; ok {
+		t.rewinds[key] = offset
+		t.changes.Add(1)
+	}
 }
 
 func (t *Table) forgetStoredEnd(group, topic string, queueID int32) {

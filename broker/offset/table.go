@@ -247,7 +247,8 @@ func (t *Table) SetReset(group, topic string, queueID int32, offset int64) {
 	t.mu.Lock()
 	t.resets[resetKey{group, topic, queueID}] = offset // first: it holds off commits
 	t.mu.Unlock()
-	t.redirectRewind(group, topic, queueID, offset)
+	t.roster.ReplaceEnd(rewind.Reader{Topic: topic, Group: group}, queueID, offset)
+	t.forgetStoredEnd(group, topic, queueID) // the pull that takes the reset starts the check of the other members
 	t.set(group, topic, queueID, offset)
 }
 

@@ -91,17 +91,21 @@ func (a *audience) step() {
 	switch n := a.random.IntN(100); {
 	case n < 15:
 		a.publish(1 + a.random.IntN(6))
-	case n < 55:
+	case n < 52:
 		a.pull(m)
-	case n < 65:
+	case n < 61:
 		a.commit(m)
-	case n < 69:
+	case n < 65:
 		a.rebalance(m)
-	case n < 73:
+	case n < 68:
 		m.leave(m.id)
 		a.connect(m)
-	case n < 78:
+	case n < 72:
 		a.reset(m.group)
+	case n < 75:
+		a.whileAway(m.group, a.rewind)
+	case n < 78:
+		a.whileAway(m.group, a.clone)
 	case n < 84:
 		a.pause(time.Duration(1+a.random.IntN(30)) * time.Second)
 	case n < 88:
@@ -237,17 +241,55 @@ func (a *audience) storedOffset(m *member) int64 {
 	return a.number(response, "offset")
 }
 
-// reset is missed by half of the broadcasting clients.
 func (a *audience) reset(group string) {
-	all := a.contents()
-	target := int64(a.random.IntN(len(all) + 1))
+	target := a.anyOffset()
 	a.Log("reset of", group, "to", target)
 	a.OK(a.ask(&protocol.ResetOffsetRequest{Group: group, Topic: a.queue, QueueID: new(int32(0)), Offset: &target, IsForce: true}, nil))
+	a.moved(group, target)
+}
+
+// rewind must not skip anything, whatever its target. For a clustering group without an offset, it would choose the start.
+func (a *audience) rewind(group string) {
+	if first := a.members[0]; group == first.group && a.storedOffset(first) < 0 {
+		return
+	}
+	target := a.anyOffset()
+	a.Log("rewind of", group, "to", target)
+	a.OK(a.ask(&protocol.ResetOffsetRequest{Group: group, Topic: a.queue, QueueID: new(int32(0)), Offset: &target, RewindOnly: new(true)}, nil))
+}
+
+func (a *audience) clone(group string) {
+	target := a.anyOffset()
+	a.Log("clone of", target, "to", group)
+	a.consumer(a.Client, "source", a.queue).next(0) // creates the group
+	a.OK(a.ask(&protocol.ResetOffsetRequest{Group: "source", Topic: a.queue, QueueID: new(int32(0)), Offset: &target, IsForce: true}, nil))
+	a.OK(a.ask(&protocol.CloneGroupOffsetRequest{SrcGroup: "source", DestGroup: group, Topic: a.queue, Offline: true}, nil))
+	a.moved(group, target)
+}
+
+func (a *audience) anyOffset() int64 { return int64(a.random.IntN(len(a.contents()) + 1)) }
+
+// whileAway runs an operator's action, every other time while the group's members are offline. They keep their positions.
+func (a *audience) whileAway(group string, action func(group string)) {
+	if a.random.IntN(2) == 0 {
+		for _, m := range a.members {
+			if m.group == group {
+				a.Log(m.id, "leaves")
+				m.leave(m.id)
+				defer a.connect(m)
+			}
+		}
+	}
+	action(group)
+}
+
+// moved records an operator's choice. Half of the broadcasting clients miss the notification.
+func (a *audience) moved(group string, target int64) {
 	for _, m := range a.members {
 		if m.group != group {
 			continue
 		}
-		m.markReceived(all[:target])
+		m.markReceived(a.contents()[:target])
 		if m.model == protocol.Broadcasting && a.random.IntN(2) == 0 {
 			a.Log(m.id, "is notified")
 			m.position = target

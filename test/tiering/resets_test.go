@@ -1,0 +1,113 @@
+package tiering
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+func (s *site) cloneOffsets(from, to string) {
+	s.OK(s.ask(&protocol.CloneGroupOffsetRequest{SrcGroup: from, DestGroup: to, Topic: "T", Offline: true}, nil))
+}
+
+func (s *site) recreateT(messages int) {
+	s.OK(s.ask(&protocol.DeleteTopicRequest{Topic: "T"}, nil))
+	s.sendMany("T", "b", messages)
+	time.Sleep(time.Second)
+}
+
+// rewindToEnd is a reset that must not move a consumer forward.
+func (s *site) rewindToEnd(group string) {
+	time.Sleep(time.Second)
+	s.OK(s.ask(&protocol.ResetOffsetRequest{Group: group, Topic: "T", Timestamp: -1, RewindOnly: new(true)}, nil))
+}
+
+func TestACloneKeepsAGroupFromSkippingALostTail(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, points())
+		s.sendMany("T", "a", 5)
+		s.consumer(s.Client, "source", "T").commit(2)
+		s.consumer(s.Client, "stored", "T").commit(5)
+		s.returnTo(s.point())
+		s.sendMany("T", "b", 10)
+		for _, group := range []string{"stored", "unknown"} {
+			s.cloneOffsets("source", group)
+			c := s.consumer(s.Client, group, "T")
+			require.Equal(t, []int64{2, 3}, []int64{c.next(10), c.next(2)}, group)
+		}
+	})
+}
+
+func TestACloneMovesRunningConsumers(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		s.sendMany("T", "a", 12)
+		s.consumer(s.Client, "source", "T").commit(2)
+		running := s.consumer(rig.NewClient(), "g", "T")
+		running.join("client", "CLUSTERING")
+		for _, c := range []consumer{running, s.broadcaster("client")} {
+			require.EqualValues(t, 10, c.next(9, 9))
+			s.cloneOffsets("source", c.group)
+			require.Equal(t, []int64{2, 3}, []int64{c.next(10, 10), c.next(2)}, c.group)
+		}
+	})
+}
+
+func TestACloneDoesNotCopyAnOffsetOfADeletedTopic(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		s.sendMany("T", "a", 10)
+		source := s.consumer(s.Client, "source", "T")
+		source.commit(10)
+		s.recreateT(15)
+		require.EqualValues(t, 10, source.commit(10), "without a heartbeat, it counts as a tool")
+		s.cloneOffsets("source", "copy")
+		require.Zero(t, s.number(s.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: "copy", Topic: "T"}, nil), "offset"))
+	})
+}
+
+func TestARewindOnlyResetDoesNotMoveAGroupWithoutAnOffsetForward(t *testing.T) {
+	for name, test := range map[string]struct {
+		event func(*site)
+		want  int64
+	}{
+		"no fault":  {func(s *site) { s.sendMany("T", "b", 10) }, 5},
+		"recreated": {func(s *site) { s.recreateT(15) }, 0},
+		"lost tail": {func(s *site) { s.returnTo(s.point()); s.sendMany("T", "b", 10) }, 5},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := lone(rig, points())
+				s.sendMany("T", "a", 5)
+				c := s.consumer(s.Client, "g", "T")
+				require.EqualValues(t, 5, c.next(4))
+				c.join("client", "CLUSTERING")
+				test.event(s)
+				s.rewindToEnd("g")
+				require.Equal(t, test.want, c.next(5))
+			})
+		})
+	}
+}
+
+func TestARewindOnlyResetMovesBroadcastersOnlyBack(t *testing.T) {
+	for name, offline := range map[string]bool{"online": false, "offline": true} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := lone(rig, nil)
+				s.sendMany("T", "a", 10)
+				for _, id := range []string{"slow", "fast"} {
+					if c := s.broadcaster(id); offline {
+						c.leave(id)
+					}
+				}
+				s.OK(s.ask(&protocol.ResetOffsetRequest{Group: "broadcast", Topic: "T", QueueID: new(int32(0)), Offset: new(int64(6)), RewindOnly: new(true)}, nil))
+				require.Equal(t, []int64{4, 6}, []int64{s.broadcaster("slow").next(3), s.broadcaster("fast").next(9)})
+			})
+		})
+	}
+}
