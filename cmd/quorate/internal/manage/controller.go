@@ -52,6 +52,9 @@ func newControllersStatus() *cobra.Command {
 				if set.Err != nil {
 					cli.Note(cmd, "warning: cannot list the brokers: %v", set.Err)
 				}
+				if s.Leader == "" {
+					cli.Note(cmd, "warning: %s", leaderlessAdvice(s))
+				}
 				members := controlledBrokers(set)
 				addVersions(ctx, a, members)
 				markReplaced(ctx, a, members)
@@ -59,6 +62,14 @@ func newControllersStatus() *cobra.Command {
 			})
 		},
 	}
+}
+
+func leaderlessAdvice(s protocol.ControllerState) string {
+	if len(s.Committed) == 0 {
+		return "this Controller has no state. A new cluster forms once every Controller runs with controllerAutoInit=true; " +
+			"to join an existing one, use quorate cluster controllers add"
+	}
+	return "this Controller knows no leader; start a majority of the voters, and check that they can reach each other"
 }
 
 // findControllers queries the Controllers of -a and returns the first that responded. Without -a it tries the default address

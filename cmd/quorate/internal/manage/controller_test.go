@@ -37,3 +37,8 @@ func TestTheDryRunOfARemovalPredictsTheRefusals(t *testing.T) {
 		require.ErrorContains(t, checkRemoval(s, id), refusal)
 	}
 }
+
+func TestOnlyAControllerWithoutStateIsAdvisedToBootstrap(t *testing.T) {
+	require.Contains(t, leaderlessAdvice(protocol.ControllerState{}), "controllerAutoInit=true")
+	require.Contains(t, leaderlessAdvice(protocol.ControllerState{Committed: []protocol.ControllerMember{{ID: "n0", Voter: true}}}), "start a majority")
+}
