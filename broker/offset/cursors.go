@@ -64,7 +64,7 @@ func (t *Table) Replace(group, topic string, queueID int32, old, offset int64) b
 	if old != offset && t.changes.Add(1)%t.step == 0 {
 		t.bumpVersion()
 	}
-	if end, ok := t.PendingRewind(group, topic, queueID); ok && old <= end && end < offset { // POP has delivered the messages up to there
+	if end, ok := t.PendingRewind(group, topic, queueID); ok && old < offset && end < offset { // POP has passed the end, or a tool has chosen its start
 		t.forgetRewind(group, topic, queueID)
 	}
 	return true

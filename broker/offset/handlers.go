@@ -218,7 +218,7 @@ func (h *Handlers) clone(ctx context.Context, c remoting.Call[protocol.CloneGrou
 	return &remoting.Reply{}, h.settle(ctx)
 }
 
-// cloneTopic resets a destination that is online, because its consumers would overwrite the offsets otherwise.
+// cloneTopic resets a destination that is pulling, because its consumers would overwrite the offsets otherwise.
 func (h *Handlers) cloneTopic(ctx context.Context, r *protocol.CloneGroupOffsetRequest, topic string) error {
 	online := len(h.Online(r.DestGroup)) > 0
 	if online && !r.Offline {
@@ -232,10 +232,20 @@ func (h *Handlers) cloneTopic(ctx context.Context, r *protocol.CloneGroupOffsetR
 		return err
 	}
 	m := Move{Group: r.DestGroup, Topic: topic, Targets: targets, set: h.Table.overwrite}
-	if !online || len(targets) == 0 || h.replica() {
+	if !online || h.replica() || !h.pulls(m) {
 		return h.move(ctx, m)
 	}
 	return h.moveMembers(ctx, &protocol.ResetOffsetRequest{Group: m.Group, Topic: topic, IsForce: true}, m, h.ServerSideReset())
+}
+
+// pulls reports whether a group subscribes to the queues of a move, or has pulled from one.
+func (h *Handlers) pulls(m Move) bool {
+	for id := range m.Targets {
+		if h.Table.Pulled(m.Group, m.Topic, id) >= 0 {
+			return true
+		}
+	}
+	return len(m.Targets) > 0 && h.Rewinds != nil && h.Rewinds.Subscribes(m.Group, m.Topic)
 }
 
 // settle makes an operator's change of offsets durable, here and on the replicas.

@@ -52,10 +52,34 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 	if err != nil {
 		return nil, err
 	}
+	if move.RewindOnly && !r.IsForce {
+		if err := h.rewindUncommitted(move); err != nil {
+			return nil, err
+		}
+	}
 	if err := h.moveMembers(ctx, r, move, serverSide); err != nil {
 		return nil, err
 	}
 	return reply, h.settle(ctx)
+}
+
+// rewindUncommitted takes the queues out of m in which a running clustering group has no offset, because storing the target could move it
+// forward. Its next pull is moved back instead, if it starts beyond the target.
+func (h *Handlers) rewindUncommitted(m Move) error {
+	if h.Rewinds == nil || h.broadcasts(m.Group, m.Topic) {
+		return nil
+	}
+	online := len(h.Online(m.Group)) > 0
+	for id, target := range m.Targets {
+		switch have, err := h.committed(m.Group, m.Topic, id); {
+		case err != nil:
+			return err
+		case have < 0 && (online || h.Table.Pulled(m.Group, m.Topic, id) >= 0):
+			h.Table.ExpectRewind(m.Group, m.Topic, id, target)
+			delete(m.Targets, id)
+		}
+	}
+	return nil
 }
 
 func (h *Handlers) resetBody(m Move) ResetBody {
@@ -79,7 +103,9 @@ func (h *Handlers) moveMembers(ctx context.Context, r *protocol.ResetOffsetReque
 		if err := h.push(r, h.resetBody(m), m.RewindOnly); err != nil {
 			return err
 		}
-	case !m.RewindOnly || !h.broadcasts(m.Group, m.Topic): // a pending reset could move a broadcasting client forward
+	case m.RewindOnly && h.broadcasts(m.Group, m.Topic): // a pending reset could move a broadcasting client forward
+		m.set = h.Table.ReturnTo
+	default:
 		m.set = h.Table.SetReset
 	}
 	if err := h.move(ctx, m); err != nil {
@@ -146,7 +172,7 @@ func (h *Handlers) targets(r *protocol.ResetOffsetRequest, rewindOnly bool) (map
 		}
 		targets[id] = target
 	}
-	if rewindOnly && !h.broadcasts(r.Group, r.Topic) {
+	if rewindOnly {
 		return targets, h.lowerToProgress(r.Group, r.Topic, targets)
 	}
 	return targets, nil

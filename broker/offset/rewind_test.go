@@ -88,3 +88,13 @@ func TestRewindsAreStoredAndCopiedWithTheOffsets(t *testing.T) {
 	now = now.Add(rewindPeriod + time.Second)
 	require.False(t, rewinds(reopen(replicaFiles), "g"))
 }
+
+func TestPopEndsTheRewindOfARecreatedTopicFromAToolsOffset(t *testing.T) {
+	table := NewTable(nil, 1, time.Now)
+	table.Commit("g", "T", 0, 9)
+	table.RemoveTopic("T")
+	table.Commit("g", "T", 0, 5)
+	require.True(t, table.Replace("g", "T", 0, 5, 15))
+	_, pending := table.PendingRewind("g", "T", 0)
+	require.False(t, pending)
+}

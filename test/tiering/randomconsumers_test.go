@@ -24,6 +24,7 @@ type member struct {
 	consumer
 
 	id, model string
+	offline   bool
 	position  int64
 	received  map[string]bool // includes what an operator has skipped
 }
@@ -122,7 +123,7 @@ func (a *audience) step() {
 
 func (a *audience) connect(m *member) {
 	a.Log(m.id, "connects")
-	m.client = a.buffering(protocol.ProcessQueueInfo{})
+	m.client, m.offline = a.buffering(protocol.ProcessQueueInfo{}), false
 	m.join(m.id, m.model)
 }
 
@@ -248,9 +249,9 @@ func (a *audience) reset(group string) {
 	a.moved(group, target)
 }
 
-// rewind must not skip anything, whatever its target. For a clustering group without an offset, it would choose the start.
+// rewind must not skip anything, whatever its target. For an offline clustering group without an offset, it would choose the start.
 func (a *audience) rewind(group string) {
-	if first := a.members[0]; group == first.group && a.storedOffset(first) < 0 {
+	if first := a.members[0]; group == first.group && first.offline && a.storedOffset(first) < 0 {
 		return
 	}
 	target := a.anyOffset()
@@ -276,6 +277,7 @@ func (a *audience) whileAway(group string, action func(group string)) {
 			if m.group == group {
 				a.Log(m.id, "leaves")
 				m.leave(m.id)
+				m.offline = true
 				defer a.connect(m)
 			}
 		}

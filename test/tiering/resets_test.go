@@ -75,7 +75,7 @@ func TestARewindOnlyResetDoesNotMoveAGroupWithoutAnOffsetForward(t *testing.T) {
 		event func(*site)
 		want  int64
 	}{
-		"no fault":  {func(s *site) { s.sendMany("T", "b", 10) }, 5},
+		"no fault":  {func(s *site) { s.sendMany("T", "b", 10) }, 8},
 		"recreated": {func(s *site) { s.recreateT(15) }, 0},
 		"lost tail": {func(s *site) { s.returnTo(s.point()); s.sendMany("T", "b", 10) }, 5},
 	} {
@@ -83,12 +83,15 @@ func TestARewindOnlyResetDoesNotMoveAGroupWithoutAnOffsetForward(t *testing.T) {
 			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 				s := lone(rig, points())
 				s.sendMany("T", "a", 5)
-				c := s.consumer(s.Client, "g", "T")
+				c := s.consumer(s.buffering(protocol.ProcessQueueInfo{}), "g", "T")
 				require.EqualValues(t, 5, c.next(4))
 				c.join("client", "CLUSTERING")
 				test.event(s)
+				c.join("client", "CLUSTERING")
 				s.rewindToEnd("g")
-				require.Equal(t, test.want, c.next(5))
+				stored := s.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: "g", Topic: "T", SetZeroIfNotFound: new(false)}, nil)
+				require.EqualValues(t, protocol.QueryNotFound, stored.Code, "a successor would skip what was pulled but not consumed")
+				require.Equal(t, test.want, c.next(7))
 			})
 		})
 	}
@@ -110,4 +113,46 @@ func TestARewindOnlyResetMovesBroadcastersOnlyBack(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestARewindOnlyResetMovesBackAGroupThatMayBeBroadcastingOrHasNoOffset(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		s.sendMany("T", "a", 12)
+		s.broadcaster("former").leave("former")
+		for _, group := range []string{"broadcast", "uncommitted"} {
+			c := s.consumer(s.Client, group, "T")
+			require.EqualValues(t, 10, c.next(9))
+			s.OK(s.ask(&protocol.ResetOffsetRequest{Group: group, Topic: "T", QueueID: new(int32(0)), Offset: new(int64(6)), RewindOnly: new(true)}, nil))
+			require.Equal(t, []int64{6, 7}, []int64{c.next(10), c.next(6)}, group)
+		}
+	})
+}
+
+func TestARewindOnlyResetKeepsTheStartOfARecreatedTopicForAnOfflineGroup(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		s.sendMany("T", "a", 5)
+		s.broadcaster("former").leave("former")
+		groups := []string{"broadcast", "clustering"}
+		for _, group := range groups {
+			s.consumer(s.Client, group, "T").commit(5)
+		}
+		s.recreateT(15)
+		for _, group := range groups {
+			s.rewindToEnd(group)
+			require.Zero(t, s.consumer(s.Client, group, "T").next(5), group)
+		}
+	})
+}
+
+func TestACloneToAGroupThatReadsOtherTopicsLeavesNoPendingReset(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		s.sendMany("T", "a", 10)
+		s.consumer(s.Client, "source", "T").commit(8)
+		s.consumer(rig.NewClient(), "g", "other").join("client", "CLUSTERING")
+		s.cloneOffsets("source", "g")
+		require.EqualValues(t, 2, s.consumer(s.Client, "g", "T").commit(2))
+	})
 }

@@ -56,22 +56,23 @@ func (g *Guard) ResetAbsent(group Reader, targets Targets, rewindOnly bool, noti
 // HasClients reports whether a consumer group has known broadcasting clients in a topic.
 func (g *Guard) HasClients(group Reader) bool { return len(g.roster.clients(group)) > 0 }
 
-// LowerToProgress lowers an offset to a consumer group's pending rewind. For a group without a stored offset, it also lowers it to what
-// the group has pulled, or else to the queue's end at a recent loss. It may block.
+// Subscribes reports whether a consumer group has a member online that pulls from a topic.
+func (g *Guard) Subscribes(group, topic string) bool {
+	return slices.ContainsFunc(g.broker.Online(group), func(o Online) bool { return o.Topic == topic })
+}
+
+// LowerToProgress lowers an offset to a consumer group's pending rewind. For a group without a stored offset, it also lowers it to the
+// queue's end at a recent loss. It may block.
 func (g *Guard) LowerToProgress(group string, q Queue, offset int64) (int64, error) {
 	if end, pending := g.offsets.PendingRewind(group, q.Topic, q.ID); pending {
 		offset = min(offset, end)
 	}
-	committed, pulled := g.progress(Consumer{Queue: q, Group: group}.wholeGroup())
 	loss, lost := g.offsets.RecentLoss()
-	switch {
-	case committed < 0 && pulled >= 0:
-		return min(offset, pulled), nil
-	case committed < 0 && lost && !g.broker.Exempt(q.Topic):
-		end, err := g.end(q, loss, true)
-		return min(offset, end), err
+	if !lost || g.offsets.Query(group, q.Topic, q.ID) >= 0 || g.broker.Exempt(q.Topic) {
+		return offset, nil
 	}
-	return offset, nil
+	end, err := g.end(q, loss, true)
+	return min(offset, end), err
 }
 
 // replaceEnds makes the targets take the place of a reader's ends at a loss or a deletion. It returns the results of swapReset.
