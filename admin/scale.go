@@ -197,6 +197,9 @@ func (c *Client) prepareScale(ctx context.Context, p *ScalePlan) error {
 		if err := check(false); err != nil {
 			return err
 		}
+		if err := operation.Include(ctx, c.site(), p.revive, p.steps[p.revive].addr); err != nil {
+			return err
+		}
 		if err := operation.Begin(ctx); err != nil {
 			return err
 		}

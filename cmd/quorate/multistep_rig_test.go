@@ -71,6 +71,7 @@ type invocation struct {
 
 	stopAfter int64 // the request after which the command is stopped; 0: none
 	kill      bool  // otherwise it gets Ctrl-C
+	wrap      func(net.Conn) net.Conn
 
 	requests atomic.Int64
 	dead     atomic.Bool
@@ -118,6 +119,9 @@ func (v *invocation) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	conn, err := v.scene.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
+	}
+	if v.wrap != nil {
+		conn = v.wrap(conn)
 	}
 	return countedConn{conn, v}, nil
 }

@@ -70,8 +70,8 @@ func (c *claim) persist(ctx context.Context, action string, o protocol.Operation
 	}
 }
 
-// takeAll claims in name order, so that one of two competitors gets all masters. The claims are renewed until held ends.
-func (r *run) takeAll(ctx, held context.Context, clusters []inventory.Cluster) error {
+// takeAll claims in name order, so that one of two competitors gets all masters.
+func (r *run) takeAll(ctx context.Context, clusters []inventory.Cluster) error {
 	for _, cluster := range clusters {
 		groups, err := inventory.Registered(ctx, cluster)
 		if err != nil {
@@ -81,18 +81,26 @@ func (r *run) takeAll(ctx, held context.Context, clusters []inventory.Cluster) e
 			if g.State() != inventory.Up {
 				continue
 			}
-			c := &claim{cluster: cluster, name: g.BrokerName}
-			c.note(g)
-			err := r.take(ctx, c)
-			if err != nil && r.skips(ctx, c, err) {
-				continue
+			if err := r.add(ctx, cluster, g); err != nil {
+				return err
 			}
-			if r.claims = append(r.claims, c); err != nil { // the master may have stored the claim all the same
-				return fmt.Errorf("replica group %s: %w", c.name, err)
-			}
-			r.renewals.Go(func() { r.renew(held, c) })
 		}
 	}
+	return nil
+}
+
+// add claims a replica group until the operation ends.
+func (r *run) add(ctx context.Context, cluster inventory.Cluster, g inventory.Group) error {
+	c := &claim{cluster: cluster, name: g.BrokerName}
+	c.note(g)
+	err := r.take(ctx, c)
+	if err != nil && r.skips(ctx, c, err) {
+		return nil
+	}
+	if r.claims = append(r.claims, c); err != nil { // the master may have stored the claim all the same
+		return fmt.Errorf("replica group %s: %w", c.name, err)
+	}
+	r.keep(c)
 	return nil
 }
 

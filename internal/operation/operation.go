@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -46,6 +47,10 @@ type run struct {
 	record protocol.Operation
 	claims []*claim
 	stop   context.CancelCauseFunc
+	// stopped is not nil after Ctrl-C or the loss of a claim.
+	stopped func() error
+	// keep renews a claim until the operation ends.
+	keep func(*claim)
 
 	renewals sync.WaitGroup
 	begin    sync.Once
@@ -71,7 +76,8 @@ func Run(ctx context.Context, s Spec, fn func(context.Context) error, clusters .
 	ctx, r.stop = context.WithCancelCause(context.WithValue(ctx, runKey{}, r))
 	defer r.stop(nil)
 	held, release := context.WithCancel(context.WithoutCancel(ctx)) // fn may still undo its changes after Ctrl-C
-	err := r.takeAll(ctx, held, clusters)
+	r.stopped, r.keep = ctx.Err, func(c *claim) { r.renewals.Go(func() { r.renew(held, c) }) }
+	err := r.takeAll(ctx, clusters)
 	if err != nil {
 		err = fmt.Errorf("nothing was changed: %w", err)
 	} else {
@@ -92,6 +98,16 @@ func Run(ctx context.Context, s Spec, fn func(context.Context) error, clusters .
 
 // Claimed reports whether ctx comes from Run.
 func Claimed(ctx context.Context) bool { return runOf(ctx) != nil }
+
+// Include claims a replica group that was not registered when Run began. It must precede Begin, and no request of the operation may be
+// in flight. Outside Run, it changes nothing.
+func Include(ctx context.Context, cluster inventory.Cluster, name, master string) error {
+	r := runOf(ctx)
+	if r == nil || slices.ContainsFunc(r.claims, func(c *claim) bool { return c.covers(master) }) {
+		return nil
+	}
+	return r.add(ctx, cluster, inventory.Group{BrokerData: protocol.BrokerData{BrokerName: name, BrokerAddrs: map[int64]string{0: master}}})
+}
 
 // Begin stores the record, and must precede an operation's first change. Further calls, and those outside Run, change nothing.
 func Begin(ctx context.Context) error {

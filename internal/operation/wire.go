@@ -2,10 +2,12 @@ package operation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -29,6 +31,8 @@ const (
 	RecordBytesMax = 8 << 10
 
 	subjectBytesMax = 255
+	// responseGrace is how long an interrupted operation waits for the response to a request that it has sent.
+	responseGrace = 3 * time.Second
 )
 
 // Fenced reports whether a master refuses such a request from an operation that has lost its claim.
@@ -39,8 +43,14 @@ func Fenced(code protocol.RequestCode) bool {
 }
 
 // Invoke is remoting.InvokeTyped. It adds Field to a change for a replica group that the operation of ctx has claimed.
+// Once the operation has begun, an interrupt waits for the response.
 func Invoke(ctx context.Context, rc *remoting.Client, addr string, req protocol.Request, body []byte, header any) ([]byte, error) {
 	r := runOf(ctx)
+	if r != nil && r.begun.Load() && ctx.Err() == nil {
+		var done func()
+		ctx, done = r.outlast(ctx)
+		defer done()
+	}
 	if r == nil || !Fenced(req.Code()) || !slices.ContainsFunc(r.claims, func(c *claim) bool { return c.covers(addr) }) {
 		return remoting.InvokeTyped(ctx, rc, addr, req, body, header)
 	}
@@ -58,4 +68,21 @@ func Invoke(ctx context.Context, rc *remoting.Client, addr string, req protocol.
 		}
 	}
 	return response.Body, nil
+}
+
+// outlast returns a context that ends responseGrace after the operation stops, and otherwise with ctx. A server may still carry out
+// an abandoned request, which would then overwrite the changes of an undo or of the next command.
+func (r *run) outlast(ctx context.Context) (_ context.Context, done func()) {
+	longer, expire := context.WithoutCancel(ctx), func() {}
+	if deadline, ok := ctx.Deadline(); ok {
+		longer, expire = context.WithDeadline(longer, deadline)
+	}
+	longer, cancel := context.WithCancel(longer)
+	unwatch := context.AfterFunc(ctx, func() {
+		if r.stopped() != nil || errors.Is(ctx.Err(), context.DeadlineExceeded) { // longer has the same deadline
+			lifecycle.Sleep(longer, responseGrace)
+		}
+		cancel()
+	})
+	return longer, func() { unwatch(); cancel(); expire() }
 }
