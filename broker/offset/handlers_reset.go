@@ -75,7 +75,7 @@ func (h *Handlers) rewindUncommitted(m Move) error {
 		case err != nil:
 			return err
 		case have < 0 && (online || h.Table.Pulled(m.Group, m.Topic, id) >= 0):
-			h.Table.ExpectRewind(m.Group, m.Topic, id, target)
+			h.Table.returnOnPull(m.Group, m.Topic, id, target)
 			delete(m.Targets, id)
 		}
 	}

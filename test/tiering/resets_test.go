@@ -156,3 +156,23 @@ func TestACloneToAGroupThatReadsOtherTopicsLeavesNoPendingReset(t *testing.T) {
 		require.EqualValues(t, 2, s.consumer(s.Client, "g", "T").commit(2))
 	})
 }
+
+func TestARewindOfAGroupWithoutAnOffsetOutlastsItsMaster(t *testing.T) {
+	for name, failOver := range map[string]bool{"restart": false, "failover": true} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				start, end := lone, (*site).crash
+				if failOver {
+					start, end = controlled, (*site).failOverToNewReplica
+				}
+				s := start(rig, nil)
+				s.sendMany("T", "a", 12)
+				require.EqualValues(t, 10, s.consumer(s.Client, "g", "T").next(9))
+				s.OK(s.ask(&protocol.ResetOffsetRequest{Group: "g", Topic: "T", QueueID: new(int32(0)), Offset: new(int64(6)), RewindOnly: new(true)}, nil))
+				end(s)
+				c := s.consumer(rig.NewClient(), "g", "T")
+				require.Equal(t, []int64{6, 7, 11}, []int64{c.next(10), c.next(6), c.next(10)})
+			})
+		})
+	}
+}
