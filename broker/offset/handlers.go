@@ -149,7 +149,7 @@ func (h *Handlers) commit(group, name string, queueID int32, offset int64) (*rem
 		case err != nil:
 			return nil, err
 		case valid < offset:
-			offset, reply.Remark = valid, fmt.Sprintf("stored offset %d instead, because the queue may have lost its tail there or was deleted; "+
+			offset, reply.Remark = valid, fmt.Sprintf("stored offset %d instead, because the queue may have lost its tail there, was deleted or has a pending reset; "+
 				"pull first, or use quorate group reset", valid)
 			if refused {
 				reply.Code = protocol.SystemError

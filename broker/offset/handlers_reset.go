@@ -63,18 +63,19 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 	return reply, h.settle(ctx)
 }
 
-// rewindUncommitted takes the queues out of m in which a running clustering group has no offset, because storing the target could move it
-// forward. Its next pull is moved back instead, if it starts beyond the target.
+// rewindUncommitted takes the queues out of m in which a clustering group that may be running has no offset, because storing the target
+// could move it forward. Its next pull is moved back instead, if it starts beyond the target.
 func (h *Handlers) rewindUncommitted(m Move) error {
 	if h.Rewinds == nil || h.broadcasts(m.Group, m.Topic) {
 		return nil
 	}
-	online := len(h.Online(m.Group)) > 0
+	running := len(h.Online(m.Group)) > 0 || h.Table.roster.Incomplete()
 	for id, target := range m.Targets {
+		_, rewinding := h.Table.storedEnd(m.Group, m.Topic, id)
 		switch have, err := h.committed(m.Group, m.Topic, id); {
 		case err != nil:
 			return err
-		case have < 0 && (online || h.Table.Pulled(m.Group, m.Topic, id) >= 0):
+		case have < 0 && (running || rewinding || h.Table.Pulled(m.Group, m.Topic, id) >= 0):
 			h.Table.returnOnPull(m.Group, m.Topic, id, target)
 			delete(m.Targets, id)
 		}

@@ -176,3 +176,32 @@ func TestARewindOfAGroupWithoutAnOffsetOutlastsItsMaster(t *testing.T) {
 		})
 	}
 }
+
+func TestARewindOnlyResetBeforeAConsumerReconnectsDoesNotMoveItForward(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		s.sendMany("T", "a", 10)
+		c := s.consumer(s.Client, "g", "T")
+		c.join("client", "CLUSTERING")
+		require.EqualValues(t, 8, c.next(7))
+		s.master.Stop()
+		s.master.Start()
+		s.rewindToEnd("g")
+		require.EqualValues(t, 9, c.next(8))
+	})
+}
+
+func TestPopStartsAtTheTargetOfARewindOnlyReset(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, cluster.Keys{"accessMessageInMemoryMaxRatio": "0"})
+		s.sendMany("T", "a", 10)
+		c := s.consumer(s.Client, "g", "T")
+		c.join("client", "CLUSTERING")
+		s.OK(s.ask(&protocol.ResetOffsetRequest{Group: "g", Topic: "T", QueueID: new(int32(0)), Offset: new(int64(3)), RewindOnly: new(true)}, nil))
+		const fromEnd = 1
+		popped := c.ask(&protocol.PopMessageRequest{
+			ConsumerGroup: "g", Topic: "T", MaxMsgNums: 32, InvisibleTime: 60_000, InitMode: fromEnd, BornTime: new(time.Now().UnixMilli()),
+		}, nil)
+		require.Len(t, s.records(popped), 7)
+	})
+}

@@ -83,6 +83,9 @@ func (s *shared) startOffset(key queueKey, fromEnd bool) (int64, error) {
 			return 0, err
 		}
 	}
+	if end, ok := s.Offsets.PendingRewind(key.Group, key.Topic, key.ID); ok && end < high {
+		return max(end, low), nil
+	}
 	return max(high-1, low), nil
 }
 
