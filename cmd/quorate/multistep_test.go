@@ -186,3 +186,18 @@ func TestRetirementRefusesTheOwnerOfAStaticQueue(t *testing.T) {
 		s.must("node retire g --timeout 4s")
 	})
 }
+
+func TestTheUndoOfARetirementFailsWhileNoSendIsAcknowledged(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		s := &scene{Cluster: rig}
+		s.site = s.startSite()
+		pair := s.StaticGroup("pair", 2, cluster.Keys{"namesrvAddr": s.namesrv, "totalReplicas": "2", "inSyncReplicas": "2"})
+		s.must("cluster retire pair --timeout 20s")
+		pair.Stop(1)
+		code, output := s.run("cluster retire pair --undo --timeout 3s")
+		require.Equal(t, cli.ExitFailed, code)
+		require.Contains(t, output, "timed out waiting for")
+		pair.Start(1)
+		require.Contains(t, s.must("cluster retire pair --undo"), "accepts sends")
+	})
+}

@@ -244,5 +244,32 @@ func (f *scaleFlags) unretire(ctx context.Context, cmd *cobra.Command, c cli.Clu
 	if err := f.awaitPauses(ctx, cmd, c.Admin, plan.Paused); err != nil {
 		return err
 	}
+	remedy := name + " is back in the producers' routes; start its brokers, and see quorate cluster health"
+	err = await(ctx, cmd, new(time.Now().Add(f.timeout)), remedy, func() ([]protocol.ScalingWait, error) { return sendWaits(ctx, c.Admin, name) })
+	if err != nil {
+		return err
+	}
 	return r.Add(cli.Fields{"broker": name, "state": "open"}, "replica group %s accepts sends", name)
+}
+
+// sendWaits returns what keeps a replica group from acknowledging sends.
+func sendWaits(ctx context.Context, a *admin.Client, name string) ([]protocol.ScalingWait, error) {
+	info, err := a.Cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	text := "a master of " + name
+	if master := admin.Master(info.BrokerAddrTable[name]); master != "" {
+		switch state, err := a.HAState(ctx, master); {
+		case err != nil:
+			return nil, err
+		case state.Refused != "":
+			text = name + " to accept sends: " + state.Refused
+		case state.Required.Unmet():
+			text = fmt.Sprintf("the replicas of %s: %d copies required, %d in sync", name, state.Required.Copies, state.Required.InSync)
+		default:
+			return nil, nil
+		}
+	}
+	return []protocol.ScalingWait{{Kind: protocol.WaitReplication, Broker: name, Text: text}}, nil
 }
