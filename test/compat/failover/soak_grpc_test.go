@@ -9,6 +9,7 @@ import (
 
 	rmq "github.com/apache/rocketmq-clients/golang/v5"
 	"github.com/apache/rocketmq-clients/golang/v5/credentials"
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/test/soak"
@@ -91,10 +92,41 @@ func (r *soakRun) simpleConsumer(w *workload) {
 				time.Sleep(100 * time.Millisecond)
 			}
 			for _, m := range messages {
-				if w.accept(m.GetBody()) && c.Ack(ctx, m) == nil && time.Now().Before(visibleAt) { // a failure shows as a redelivery
+				if w.accept(m.GetBody()) && acknowledge(ctx, c, m) && time.Now().Before(visibleAt) { // a failure shows as a redelivery
 					w.Observe(m.GetBody(), soak.Acked)
 				}
 			}
 		}
 	}(r.t.Context())
+}
+
+// acknowledge reports whether the server has accepted an ack. The SDK's Ack also returns nil after a refusal.
+func acknowledge(ctx context.Context, c rmq.SimpleConsumer, m *rmq.MessageView) bool {
+	var code pb.Code
+	return c.Ack(context.WithValue(ctx, ackCodeKey{}, &code), m) == nil && code == pb.Code_OK
+}
+
+type ackCodeKey struct{}
+
+// ackReporter passes the status of an ack to acknowledge.
+type ackReporter struct{ rmq.RpcClient }
+
+func (r ackReporter) AckMessage(ctx context.Context, req *pb.AckMessageRequest) (*pb.AckMessageResponse, error) {
+	resp, err := r.RpcClient.AckMessage(ctx, req)
+	if code, ok := ctx.Value(ackCodeKey{}).(*pb.Code); ok {
+		*code = resp.GetStatus().GetCode()
+	}
+	return resp, err
+}
+
+// The SDK ignores its options for interceptors, so only its constructor can be replaced.
+func init() {
+	connect := rmq.NewRpcClient
+	rmq.NewRpcClient = func(target string, options ...rmq.RpcClientOption) (rmq.RpcClient, error) {
+		c, err := connect(target, options...)
+		if err != nil {
+			return nil, err
+		}
+		return ackReporter{c}, nil
+	}
 }
