@@ -11,6 +11,7 @@ import (
 	"github.com/apache/rocketmq-clients/golang/v5/credentials"
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
 
 	"github.com/quorate/quorate/test/soak"
 )
@@ -92,7 +93,7 @@ func (r *soakRun) simpleConsumer(w *workload) {
 				time.Sleep(100 * time.Millisecond)
 			}
 			for _, m := range messages {
-				if w.accept(m.GetBody()) && acknowledge(ctx, c, m) && time.Now().Before(visibleAt) { // a failure shows as a redelivery
+				if w.accept(m.GetBody()) && r.acknowledge(ctx, c, m) && time.Now().Before(visibleAt) { // a failure shows as a redelivery
 					w.Observe(m.GetBody(), soak.Acked)
 				}
 			}
@@ -101,32 +102,31 @@ func (r *soakRun) simpleConsumer(w *workload) {
 }
 
 // acknowledge reports whether the server has accepted an ack. The SDK's Ack also returns nil after a refusal.
-func acknowledge(ctx context.Context, c rmq.SimpleConsumer, m *rmq.MessageView) bool {
+func (r *soakRun) acknowledge(ctx context.Context, c rmq.SimpleConsumer, m *rmq.MessageView) bool {
 	var code pb.Code
-	return c.Ack(context.WithValue(ctx, ackCodeKey{}, &code), m) == nil && code == pb.Code_OK
+	err := c.Ack(context.WithValue(ctx, ackCodeKey{}, &code), m)
+	if err == nil && code == pb.Code_CODE_UNSPECIFIED {
+		r.t.Error("the status of an ack is unknown, so its redelivery would go unnoticed")
+	}
+	return err == nil && code == pb.Code_OK
 }
 
 type ackCodeKey struct{}
 
-// ackReporter passes the status of an ack to acknowledge.
-type ackReporter struct{ rmq.RpcClient }
-
-func (r ackReporter) AckMessage(ctx context.Context, req *pb.AckMessageRequest) (*pb.AckMessageResponse, error) {
-	resp, err := r.RpcClient.AckMessage(ctx, req)
-	if code, ok := ctx.Value(ackCodeKey{}).(*pb.Code); ok {
+// reportAck passes the status of an ack to acknowledge.
+func reportAck(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	err := invoke(ctx, method, req, reply, conn, options...)
+	code, wanted := ctx.Value(ackCodeKey{}).(*pb.Code)
+	if resp, ok := reply.(*pb.AckMessageResponse); ok && wanted {
 		*code = resp.GetStatus().GetCode()
 	}
-	return resp, err
+	return err
 }
 
-// The SDK ignores its options for interceptors, so only its constructor can be replaced.
+// The SDK does not pass a client's options to its connections, so its constructor adds the interceptor.
 func init() {
-	connect := rmq.NewRpcClient
+	connect, intercept := rmq.NewRpcClient, rmq.WithRpcClientConnOption(rmq.WithDialOptions(grpc.WithChainUnaryInterceptor(reportAck)))
 	rmq.NewRpcClient = func(target string, options ...rmq.RpcClientOption) (rmq.RpcClient, error) {
-		c, err := connect(target, options...)
-		if err != nil {
-			return nil, err
-		}
-		return ackReporter{c}, nil
+		return connect(target, append(options, intercept)...)
 	}
 }
