@@ -176,12 +176,10 @@ func (h *Handlers) all(ctx context.Context, call remoting.Call[protocol.GetAllCo
 		}
 		return paging.Reply(c, nil)
 	}
-	keys := slices.AppendSeq(slices.Collect(maps.Keys(c.OffsetTable)), maps.Keys(c.PendingRewinds))
-	slices.Sort(keys)
-	keys = slices.Compact(keys)
+	keys := slices.Sorted(maps.Keys(c.OffsetTable))
 	if cursor != changelog.Start { // otherwise it is the first key of the page
 		first, _ := slices.BinarySearch(keys, cursor)
-		keys, c.FromKey = keys[first:], cursor
+		keys = keys[first:]
 	}
 	n := paging.Fit(keys, paging.PageBytesMax, func(key string) int {
 		size := paging.Size(key, c.OffsetTable[key]) + resentRangeBytes*countRanges(c.Resent[key])
@@ -194,7 +192,7 @@ func (h *Handlers) all(ctx context.Context, call remoting.Call[protocol.GetAllCo
 	c.OffsetTable, c.PendingResets = paging.Pick(c.OffsetTable, keys[:n]), paging.Pick(c.PendingResets, keys[:n])
 	var span changelog.Span
 	if n < len(keys) {
-		span.More, span.To, c.ToKey = true, keys[n], keys[n]
+		span.More, span.To = true, keys[n]
 	}
 	return span.Reply(c)
 }

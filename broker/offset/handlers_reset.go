@@ -3,6 +3,7 @@ package offset
 import (
 	"cmp"
 	"context"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -53,7 +54,7 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 		return nil, err
 	}
 	if move.RewindOnly && !r.IsForce {
-		if err := h.rewindUncommitted(move); err != nil {
+		if move.unknownPositions, err = h.checkUncommitted(move); err != nil {
 			return nil, err
 		}
 	}
@@ -63,24 +64,28 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 	return reply, h.settle(ctx)
 }
 
-// rewindUncommitted takes the queues out of m in which a clustering group that may be running has no offset, because storing the target
-// could move it forward. Its next pull is moved back instead, if it starts beyond the target.
-func (h *Handlers) rewindUncommitted(m Move) error {
+// checkUncommitted is for a move that may only go back, and for the queues in which its clustering group has no offset. There the target
+// may be ahead of a consumer. It fails if the group is known to run, and reports whether one may run without having reconnected.
+func (h *Handlers) checkUncommitted(m Move) (mayRun bool, err error) {
 	if h.Rewinds == nil || h.broadcasts(m.Group, m.Topic) {
-		return nil
+		return false, nil
 	}
-	running := len(h.Online(m.Group)) > 0 || h.Table.roster.Incomplete()
-	for id, target := range m.Targets {
-		_, rewinding := h.Table.storedEnd(m.Group, m.Topic, id)
-		switch have, err := h.committed(m.Group, m.Topic, id); {
-		case err != nil:
-			return err
-		case have < 0 && (running || rewinding || h.Table.Pulled(m.Group, m.Topic, id) >= 0):
-			h.Table.returnOnPull(m.Group, m.Topic, id, target)
-			delete(m.Targets, id)
+	running := h.pulls(m) || h.isLMQ(m.Topic) && len(h.Online(m.Group)) > 0 // the pulls of LMQs are not recorded
+	for _, id := range slices.Sorted(maps.Keys(m.Targets)) {
+		have, err := h.committed(m.Group, m.Topic, id)
+		if err != nil {
+			return false, err
 		}
+		if minOffset, _ := h.Queues.QueueBounds(m.Topic, id); have >= 0 || m.Targets[id] <= minOffset {
+			continue
+		}
+		if running {
+			return false, protocol.Errorf(protocol.SystemError, "group %q reads topic %q but has no offset in queue %d, so the reset could skip messages; "+
+				"repeat it after the group's first commit, or force it with -f true", m.Group, m.Topic, id)
+		}
+		mayRun = h.Table.roster.Incomplete()
 	}
-	return nil
+	return mayRun, nil
 }
 
 func (h *Handlers) resetBody(m Move) ResetBody {
@@ -104,7 +109,7 @@ func (h *Handlers) moveMembers(ctx context.Context, r *protocol.ResetOffsetReque
 		if err := h.push(r, h.resetBody(m), m.RewindOnly); err != nil {
 			return err
 		}
-	case m.RewindOnly && h.broadcasts(m.Group, m.Topic): // a pending reset could move a broadcasting client forward
+	case m.unknownPositions, m.RewindOnly && h.broadcasts(m.Group, m.Topic): // a pending reset could move a consumer forward
 		m.set = h.Table.ReturnTo
 	default:
 		m.set = h.Table.SetReset

@@ -40,14 +40,6 @@ type Content struct {
 	Copied bool `json:"copiedFromMaster,omitempty"`
 	// RecoveredTail, a Quorate extension, is Table.RecoveredTail. Only the file has it.
 	RecoveredTail *rewind.Tail `json:"recoveredTail,omitempty"`
-	// FromKey and ToKey, Quorate extensions, are the first key that a page may have and the first key of the next page. Empty: no bound.
-	FromKey string `json:"fromKey,omitempty"`
-	ToKey   string `json:"toKey,omitempty"`
-}
-
-// covers reports whether key belongs to this page.
-func (c *Content) covers(key string) bool {
-	return key >= c.FromKey && (c.ToKey == "" || key < c.ToKey)
 }
 
 // Content returns a snapshot of all committed offsets.

@@ -3,7 +3,6 @@ package offset
 import (
 	"maps"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -95,13 +94,6 @@ func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool
 		ends[resetKey{group, topic, id}] = at
 	})
 	t.expireRewinds()
-	for _, key := range t.uncommittedRewinds() {
-		at, ok := end(key.topic, key.queueID)
-		if !ok {
-			at = exempt
-		}
-		ends[key] = at
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for key, at := range ends {
@@ -116,19 +108,6 @@ func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool
 	if t.copied.Swap(false) || len(ends) > 0 {
 		t.changes.Add(1)
 	}
-}
-
-// uncommittedRewinds lists the remembered ends of queues in which their groups have no offset.
-func (t *Table) uncommittedRewinds() []resetKey {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return slices.DeleteFunc(slices.Collect(maps.Keys(t.rewinds)), t.hasOffset)
-}
-
-// hasOffset needs mu.
-func (t *Table) hasOffset(k resetKey) bool {
-	q := t.progress[k.topic][k.group].at(k.queueID)
-	return q != nil && q.committed.Load() >= 0
 }
 
 // ExpectRewind remembers an end for one group, unless it has a lower one. A later ExpectRewinds keeps it.
@@ -148,19 +127,13 @@ func (t *Table) ExpectRewind(group, topic string, queueID int32, end int64) {
 	t.changes.Add(1)
 }
 
-// returnOnPull moves a group back at its next pull, however late that comes.
-func (t *Table) returnOnPull(group, topic string, queueID int32, offset int64) {
-	t.ExpectRewind(group, topic, queueID, offset)
-	t.lasting.Store(true)
-	t.changes.Add(1)
-}
-
 // ReturnTo lowers a group's offset, also if a consumer still runs with a later position, or a reset to one is pending.
 func (t *Table) ReturnTo(group, topic string, queueID int32, offset int64) {
 	if group == names.ResentGroup { // no pull would end its rewind
 		t.resent.truncate(topic, queueID, offset)
 	} else {
-		t.returnOnPull(group, topic, queueID, offset)
+		t.ExpectRewind(group, topic, queueID, offset)
+		t.lasting.Store(true)
 	}
 	t.mu.Lock()
 	if key := (resetKey{group, topic, queueID}); t.resets[key] > offset {
@@ -193,20 +166,20 @@ func (t *Table) storedEnd(group, topic string, queueID int32) (end int64, ok boo
 	return end, ok && !expired
 }
 
-// adoptRewinds replaces the remembered ends within the page c, except those beside offsets that it does not list.
+// adoptRewinds replaces the remembered ends of the groups and topics that c lists.
 func (t *Table) adoptRewinds(c *Content) (changed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	rewinds := map[resetKey]int64{}
 	for k, end := range t.rewinds {
-		if key := k.topic + "@" + k.group; !c.covers(key) || c.OffsetTable[key] == nil && t.hasOffset(k) {
+		if c.OffsetTable[k.topic+"@"+k.group] == nil {
 			rewinds[k] = end
 		}
 	}
 	for key, ends := range c.PendingRewinds {
 		topic, group, _ := strings.Cut(key, "@")
 		for id, end := range ends {
-			if id >= 0 && id < queueIDMax && end >= 0 {
+			if _, ok := c.OffsetTable[key][id]; ok && end >= 0 {
 				rewinds[resetKey{group, topic, id}] = end
 			}
 		}

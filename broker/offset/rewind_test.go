@@ -98,29 +98,3 @@ func TestPopEndsTheRewindOfARecreatedTopicFromAToolsOffset(t *testing.T) {
 	_, pending := table.PendingRewind("g", "T", 0)
 	require.False(t, pending)
 }
-
-func TestAPageReplacesOnlyItsOwnRewindsOfGroupsWithoutAnOffset(t *testing.T) {
-	replica := NewTable(&memFiles{content: map[string][]byte{}}, 1, time.Now)
-	pending := func() (groups []string) {
-		for _, group := range []string{"a", "b", "c"} {
-			if _, ok := replica.PendingRewind(group, "t", 0); ok {
-				groups = append(groups, group)
-			}
-		}
-		return groups
-	}
-	for _, page := range []struct {
-		content string
-		want    []string
-	}{
-		{`{"pendingRewinds":{"t@a":{"0":1},"t@b":{"0":1},"t@c":{"0":1}},"rewindsExpire":1,"rewindsLast":true}`, []string{"a", "b", "c"}},
-		{`{"fromKey":"t@b","toKey":"t@c"}`, []string{"a", "c"}},
-		{`{"toKey":"t@b"}`, []string{"c"}},
-	} {
-		_, err := replica.Adopt([]byte(page.content), false)
-		require.NoError(t, err)
-		require.Equal(t, page.want, pending())
-	}
-	replica.RemoveTopic("t")
-	require.Empty(t, replica.Content().PendingRewinds)
-}

@@ -362,11 +362,11 @@ func (t *Table) RemoveTopics(all []string) (read bool) {
 	t.roster.TopicsDeleted(topics)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	before := len(t.progress) + len(t.rewinds)
+	before := len(t.progress)
 	maps.DeleteFunc(t.progress, func(topic string, _ map[string]*progress) bool { return topics.Has(topic) })
-	maps.DeleteFunc(t.rewinds, func(k resetKey, _ int64) bool { return topics.Has(k.topic) })
-	if len(t.progress)+len(t.rewinds) < before {
+	if len(t.progress) < before {
 		maps.DeleteFunc(t.resets, func(k resetKey, _ int64) bool { return topics.Has(k.topic) })
+		maps.DeleteFunc(t.rewinds, func(k resetKey, _ int64) bool { return topics.Has(k.topic) })
 		t.changes.Add(1)
 	}
 	return read

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -251,12 +252,17 @@ func (a *audience) reset(group string) {
 
 // rewind must not skip anything, whatever its target. For an offline clustering group without an offset, it would choose the start.
 func (a *audience) rewind(group string) {
-	if first := a.members[0]; group == first.group && first.offline && a.storedOffset(first) < 0 {
+	first := a.members[0]
+	uncommitted := group == first.group && a.storedOffset(first) < 0
+	if uncommitted && first.offline {
 		return
 	}
 	target := a.anyOffset()
 	a.Log("rewind of", group, "to", target)
-	a.OK(a.ask(&protocol.ResetOffsetRequest{Group: group, Topic: a.queue, QueueID: new(int32(0)), Offset: &target, RewindOnly: new(true)}, nil))
+	response := a.ask(&protocol.ResetOffsetRequest{Group: group, Topic: a.queue, QueueID: new(int32(0)), Offset: &target, RewindOnly: new(true)}, nil)
+	if !uncommitted || !strings.Contains(string(response.Remark), "has no offset") {
+		a.OK(response)
+	}
 }
 
 func (a *audience) clone(group string) {

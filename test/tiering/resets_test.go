@@ -26,6 +26,19 @@ func (s *site) rewindToEnd(group string) {
 	s.OK(s.ask(&protocol.ResetOffsetRequest{Group: group, Topic: "T", Timestamp: -1, RewindOnly: new(true)}, nil))
 }
 
+func (s *site) rewindTo(group string, offset int64) {
+	s.OK(s.ask(&protocol.ResetOffsetRequest{Group: group, Topic: "T", QueueID: new(int32(0)), Offset: &offset, RewindOnly: new(true)}, nil))
+}
+
+// offsetOf returns -1 if the group has no stored offset.
+func (s *site) offsetOf(group string) int64 {
+	stored := s.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: "T", SetZeroIfNotFound: new(false)}, nil)
+	if stored.Code == int32(protocol.QueryNotFound) {
+		return -1
+	}
+	return s.number(stored, "offset")
+}
+
 func TestACloneKeepsAGroupFromSkippingALostTail(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := lone(rig, points())
@@ -70,14 +83,15 @@ func TestACloneDoesNotCopyAnOffsetOfADeletedTopic(t *testing.T) {
 	})
 }
 
-func TestARewindOnlyResetDoesNotMoveAGroupWithoutAnOffsetForward(t *testing.T) {
+func TestARewindOnlyResetDoesNotMoveARunningGroupWithoutAnOffsetForward(t *testing.T) {
 	for name, test := range map[string]struct {
 		event func(*site)
+		code  protocol.ResponseCode
 		want  int64
 	}{
-		"no fault":  {func(s *site) { s.sendMany("T", "b", 10) }, 8},
-		"recreated": {func(s *site) { s.recreateT(15) }, 0},
-		"lost tail": {func(s *site) { s.returnTo(s.point()); s.sendMany("T", "b", 10) }, 5},
+		"no fault":  {func(s *site) { s.sendMany("T", "b", 10) }, protocol.SystemError, 8},
+		"recreated": {func(s *site) { s.recreateT(15) }, protocol.Success, 0},
+		"lost tail": {func(s *site) { s.returnTo(s.point()); s.sendMany("T", "b", 10) }, protocol.SystemError, 5},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
@@ -88,9 +102,8 @@ func TestARewindOnlyResetDoesNotMoveAGroupWithoutAnOffsetForward(t *testing.T) {
 				c.join("client", "CLUSTERING")
 				test.event(s)
 				c.join("client", "CLUSTERING")
-				s.rewindToEnd("g")
-				stored := s.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: "g", Topic: "T", SetZeroIfNotFound: new(false)}, nil)
-				require.EqualValues(t, protocol.QueryNotFound, stored.Code, "a successor would skip what was pulled but not consumed")
+				require.EqualValues(t, test.code, s.ask(&protocol.ResetOffsetRequest{Group: "g", Topic: "T", Timestamp: -1, RewindOnly: new(true)}, nil).Code)
+				require.LessOrEqual(t, s.offsetOf("g"), int64(0), "a successor would skip what was pulled but not consumed")
 				require.Equal(t, test.want, c.next(7))
 			})
 		})
@@ -108,24 +121,22 @@ func TestARewindOnlyResetMovesBroadcastersOnlyBack(t *testing.T) {
 						c.leave(id)
 					}
 				}
-				s.OK(s.ask(&protocol.ResetOffsetRequest{Group: "broadcast", Topic: "T", QueueID: new(int32(0)), Offset: new(int64(6)), RewindOnly: new(true)}, nil))
+				s.rewindTo("broadcast", 6)
 				require.Equal(t, []int64{4, 6}, []int64{s.broadcaster("slow").next(3), s.broadcaster("fast").next(9)})
 			})
 		})
 	}
 }
 
-func TestARewindOnlyResetMovesBackAGroupThatMayBeBroadcastingOrHasNoOffset(t *testing.T) {
+func TestARewindOnlyResetMovesBackAGroupThatMayBeBroadcasting(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := lone(rig, nil)
 		s.sendMany("T", "a", 12)
 		s.broadcaster("former").leave("former")
-		for _, group := range []string{"broadcast", "uncommitted"} {
-			c := s.consumer(s.Client, group, "T")
-			require.EqualValues(t, 10, c.next(9))
-			s.OK(s.ask(&protocol.ResetOffsetRequest{Group: group, Topic: "T", QueueID: new(int32(0)), Offset: new(int64(6)), RewindOnly: new(true)}, nil))
-			require.Equal(t, []int64{6, 7}, []int64{c.next(10), c.next(6)}, group)
-		}
+		c := s.consumer(s.Client, "broadcast", "T")
+		require.EqualValues(t, 10, c.next(9))
+		s.rewindTo("broadcast", 6)
+		require.Equal(t, []int64{6, 7}, []int64{c.next(10), c.next(6)})
 	})
 }
 
@@ -157,7 +168,8 @@ func TestACloneToAGroupThatReadsOtherTopicsLeavesNoPendingReset(t *testing.T) {
 	})
 }
 
-func TestARewindOfAGroupWithoutAnOffsetOutlastsItsMaster(t *testing.T) {
+// A retirement, a mirror and a clone read only the stored offsets.
+func TestARewindAfterARestartStoresTheOffsetOfAGroupWithoutOne(t *testing.T) {
 	for name, failOver := range map[string]bool{"restart": false, "failover": true} {
 		t.Run(name, func(t *testing.T) {
 			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
@@ -168,7 +180,11 @@ func TestARewindOfAGroupWithoutAnOffsetOutlastsItsMaster(t *testing.T) {
 				s := start(rig, nil)
 				s.sendMany("T", "a", 12)
 				require.EqualValues(t, 10, s.consumer(s.Client, "g", "T").next(9))
-				s.OK(s.ask(&protocol.ResetOffsetRequest{Group: "g", Topic: "T", QueueID: new(int32(0)), Offset: new(int64(6)), RewindOnly: new(true)}, nil))
+				time.Sleep(10 * time.Second)
+				end(s)
+				s.rewindTo("g", 6)
+				s.cloneOffsets("g", "copy")
+				require.Equal(t, []int64{6, 6}, []int64{s.offsetOf("g"), s.offsetOf("copy")})
 				end(s)
 				c := s.consumer(rig.NewClient(), "g", "T")
 				require.Equal(t, []int64{6, 7, 11}, []int64{c.next(10), c.next(6), c.next(10)})
@@ -197,7 +213,9 @@ func TestPopStartsAtTheTargetOfARewindOnlyReset(t *testing.T) {
 		s.sendMany("T", "a", 10)
 		c := s.consumer(s.Client, "g", "T")
 		c.join("client", "CLUSTERING")
-		s.OK(s.ask(&protocol.ResetOffsetRequest{Group: "g", Topic: "T", QueueID: new(int32(0)), Offset: new(int64(3)), RewindOnly: new(true)}, nil))
+		s.master.Stop()
+		s.master.Start()
+		s.rewindTo("g", 3)
 		const fromEnd = 1
 		popped := c.ask(&protocol.PopMessageRequest{
 			ConsumerGroup: "g", Topic: "T", MaxMsgNums: 32, InvisibleTime: 60_000, InitMode: fromEnd, BornTime: new(time.Now().UnixMilli()),

@@ -287,8 +287,6 @@ func (g *Guard) Commit(group string, q Queue, offset int64) (valid int64, refuse
 	switch {
 	case tool && g.roster.recreatedEnd(c.groupReader(), q.ID) >= 0: // scripts set the offsets of a new topic; the group's first pull is still checked
 		valid = offset
-	case pending && g.offsets.Query(group, q.Topic, q.ID) < 0: // a reset's target may be older than a restore of another history
-		valid, err = g.compareCommit(group, q, min(offset, end))
 	case pending:
 		valid = min(offset, end)
 	case g.roster.Settling(c.groupReader()):
@@ -300,7 +298,7 @@ func (g *Guard) Commit(group string, q Queue, offset int64) (valid int64, refuse
 	return valid, tool && valid < offset, err
 }
 
-// compareCommit is Commit for a group that lacks a pending rewind or an offset.
+// compareCommit is Commit for a group without a pending rewind.
 func (g *Guard) compareCommit(group string, q Queue, offset int64) (int64, error) {
 	loss, ok := g.offsets.RecentLoss()
 	if !ok {
