@@ -88,3 +88,22 @@ func TestQueryFindsMessagesAtTheirExactStoreTime(t *testing.T) {
 		}
 	}
 }
+
+func TestQueryIsPartialIfItsCandidatesRunOut(t *testing.T) {
+	cfg := config(crashable(t))
+	cfg.IndexEntries = 4096
+	const stored = 1_800_000_000_000
+	var elapsed atomic.Int64
+	cfg.Now = func() time.Time { return time.UnixMilli(stored + elapsed.Load()) }
+	s := run(t, cfg)
+	fill(t, s, 0, 600)
+	elapsed.Store(10)
+	fill(t, s, 600, 1)
+	eventually(t, s, "T", "k600", 1)
+	for key, partial := range map[string]bool{"even1": true, "k0": false} {
+		found, err := s.Query("T", key, 1, stored+1, stored+2) // the index has whole seconds
+		require.NoError(t, err)
+		require.Empty(t, found.Views)
+		require.Equal(t, partial, found.Partial != "", key)
+	}
+}

@@ -237,10 +237,13 @@ func (s *Store) query(topic, key string, byTag bool, maxNum int, begin, end int6
 	result.Views, result.Partial, err = s.readMatches(found.Offsets, maxNum, func(r *message.Record) bool {
 		return string(r.Topic) == topic && r.StoreTimestamp >= begin && (!unordered || r.StoreTimestamp <= end) && hasKey(r, key, byTag)
 	})
-	if err != nil {
+	switch n := len(found.Offsets); {
+	case err != nil:
 		result.Release()
-	} else if s.refill.staleKeys.Load() {
+	case s.refill.staleKeys.Load():
 		result.Partial = "the key index is being rebuilt; retry later"
+	case result.Partial == "" && len(result.Views) < maxNum && n >= maxNum+collisionsMax && found.Offsets[n-1] >= s.Begin():
+		result.Partial = fmt.Sprintf("only the key's newest %d index entries were searched; read the topic by time instead", n)
 	}
 	return result, err
 }

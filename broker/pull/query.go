@@ -3,6 +3,7 @@ package pull
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 	"time"
 
@@ -70,11 +71,17 @@ func (h *Handlers) search(ctx context.Context, c remoting.Call[protocol.QueryMes
 		}
 		find = index.QueryTag
 	}
-	found, err := awaitMemory(ctx, func() (store.QueryResult, error) {
-		return find(r.Topic, r.Key, int(min(num, live.QueryNumMax)), r.BeginTimestamp, r.EndTimestamp)
+	limit := int(live.QueryNumMax)
+	found, err := awaitMemory(ctx, func() (store.QueryResult, error) { // one more shows whether the limit hides a match
+		return find(r.Topic, r.Key, min(int(num), limit+1), r.BeginTimestamp, r.EndTimestamp)
 	})
 	if err != nil {
 		return found, h.readFailed(err)
+	}
+	if len(found.Views) > limit {
+		found.Views[limit].Release()
+		found.Views = found.Views[:limit]
+		found.Partial = fmt.Sprintf("more than %d messages match; narrow the time range, or raise maxMsgsNumBatch", limit)
 	}
 	return found, nil
 }

@@ -144,6 +144,24 @@ func TestLagIsSortedAndNamesTheNextMessage(t *testing.T) {
 	require.Equal(t, "poison", s.Rows("msg query T --key order-7")[0]["body_text"])
 }
 
+func TestAQueryReportsTheLimitThatHidesMatches(t *testing.T) {
+	t.Parallel()
+	s := startWithBacklog(t)
+	s.OK("msg send T m -b a -k many -c 64")
+	s.Await(cli.ExitOK, "msg query T -k many", "warning: a may have older matches than these 64")
+	rows := s.Rows("msg query T -k many -c 200")
+	require.Len(t, rows, 64)
+
+	first := fmt.Sprint(rows[0]["stored"])
+	until := s.Rows("msg query T -k many --end " + strings.Replace(first, " ", "T", 1))
+	require.Equal(t, first, until[len(until)-1]["stored"])
+
+	s.OK("msg send T m -b a -k many")
+	s.Await(cli.ExitFailed, "msg query T -k many -c 200", "more than 64 messages match")
+	require.Len(t, s.Rows("msg query T -k many"), 64)
+	s.Await(cli.ExitUsage, "msg query T -k many -c 0", "at least 1")
+}
+
 func TestRetriesAreNamedByASkipAndDeletedWithTheirGroup(t *testing.T) {
 	t.Parallel()
 	s := startWithBacklog(t)

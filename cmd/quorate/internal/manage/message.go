@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -220,6 +221,9 @@ func newMessageQuery() *cobra.Command {
 			if key == "" {
 				return cli.Usagef("usage: quorate msg query TOPIC --key KEY")
 			}
+			if limit < 1 {
+				return cli.Usagef("--count must be at least 1")
+			}
 			limits, err := period.limits(limit)
 			if err != nil {
 				return err
@@ -229,6 +233,8 @@ func newMessageQuery() *cobra.Command {
 				if err != nil && len(found) == 0 {
 					return err
 				}
+				warnOfLimit(cmd, found, limit)
+				found = slices.DeleteFunc(found, func(m *client.Received) bool { return m.Stored.UnixMilli() > limits.End }) // the index has whole seconds
 				t := cli.NewTable("stored", "broker", "queue", "offset", "offset id", "unique key", "body preview")
 				for _, m := range found {
 					t.Add(cli.TimeCell(m.Stored.UnixMilli()), m.Queue.BrokerName, m.Queue.QueueID, m.Offset, m.OffsetID, cli.OrDash(m.UniqueKey), bodyText(m.Body)).
@@ -241,6 +247,17 @@ func newMessageQuery() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVarP(&key, "key", "k", "", "message key (required)")
 	period.add(cmd)
-	f.Int32VarP(&limit, "count", "c", 64, "maximum number of messages")
+	f.Int32VarP(&limit, "count", "c", 64, "maximum number of messages per replica group")
 	return cmd
+}
+
+// warnOfLimit names the replica groups that returned as many messages as a query asked for.
+func warnOfLimit(cmd *cobra.Command, found []*client.Received, limit int32) {
+	counts := map[string]int32{}
+	for _, m := range found {
+		name := m.Queue.BrokerName
+		if counts[name]++; counts[name] == limit {
+			cli.Note(cmd, "warning: %s may have older matches than these %d; raise --count, or narrow the period with --begin and --end", name, limit)
+		}
+	}
 }
