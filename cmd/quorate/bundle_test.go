@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/clusterauth"
+	"github.com/quorate/quorate/test/cluster"
 )
 
 func readArchive(t *testing.T, path string) map[string]string {
@@ -74,4 +75,20 @@ func TestBundleHasEveryServerAndNoSecretOrBody(t *testing.T) {
 
 	require.Equal(t, "incomplete", s.Failure(bundle("root.zip") + " --credentials " + credentialsFile(t, "root", "canary-root"))["kind"])
 	require.Regexp(t, `(?s)namesrv_.*cluster key.*proxy_.*cluster key`, readArchive(t, filepath.Join(dir, "root.zip"))["missing.txt"])
+}
+
+func TestBundleNamesStoppedStaticBrokers(t *testing.T) {
+	cluster.Run(t, cluster.Sockets, func(t *testing.T, rig *cluster.Cluster) {
+		s := &scene{Cluster: rig}
+		s.site = s.startSite()
+		pair := s.StaticGroup("pair", 2, cluster.Keys{"namesrvAddr": s.namesrv, "totalReplicas": "2"})
+		pair.Stop(1)
+		s.h.Stop(0)
+		path := filepath.Join(t.TempDir(), "bundle.zip")
+		code, _ := s.run("debug bundle --cpu-profile 1ms " + path)
+		require.Equal(t, cli.ExitFailed, code)
+		missing := readArchive(t, path)["missing.txt"]
+		require.Contains(t, missing, "replica group h: all its brokers are down")
+		require.Contains(t, missing, "replica group pair: 1 of 2 brokers are down")
+	})
 }

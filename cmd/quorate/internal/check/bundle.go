@@ -23,7 +23,8 @@ func newBundleCommand() *cobra.Command {
 		Use: "bundle [FILE]", Short: "Write one archive for a bug report, with the state and profiles of every server", Args: cobra.MaximumNArgs(1),
 		Long: "Write a zip archive with the cluster's health and, for each server, its configuration without secrets, its metrics, and its\n" +
 			"goroutine, heap and CPU profiles. Brokers add their events. The archive has the names of hosts, topics and consumer groups,\n" +
-			"but no message body and no log. It needs a superuser, or the cluster key if the cluster has one.\n\n" +
+			"but no message body and no log. With ACL, it needs a superuser or the cluster key. NameServers, Controllers and proxies\n" +
+			"that have a cluster key require it.\n\n" +
 			"If a part is missing, as for a stopped server, the archive is written, lists it in missing.txt, and the exit code is 1.\n" +
 			"FILE must not exist. The default is quorate-bundle-TIME.zip.",
 		Example: "  quorate debug bundle\n  quorate debug bundle report.zip --cpu-profile 30s",

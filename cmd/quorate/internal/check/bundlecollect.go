@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -83,6 +84,7 @@ func (b *bundle) collect(ctx context.Context, c cli.Cluster, profile time.Durati
 		servers = append(servers, cli.Fields{"role": s.Role, "name": s.Name, "address": s.Addr, "version": s.Release.String(), "reachable": s.Err == nil})
 		all.Go(func() { denials[i] = b.collectServer(ctx, c, s, profile) })
 	}
+	b.addUnlisted(inv.Groups)
 	health, err := c.Admin.CheckHealth(ctx)
 	b.addJSON("health.json", health, err)
 	b.addJSON("servers.json", cli.Fields{"time": cli.RFC3339(time.Now().UnixMilli()), "command_version": buildinfo.Version(), "servers": servers}, nil)
@@ -93,6 +95,26 @@ func (b *bundle) collect(ctx context.Context, c cli.Cluster, profile time.Durati
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// addUnlisted records the stopped brokers whose addresses are not known as missing parts.
+func (b *bundle) addUnlisted(groups []*admin.ReplicaGroup) {
+	for _, g := range groups {
+		name, stopped := "replica group "+g.Name, g.Unaccounted()
+		for _, m := range g.Members {
+			if m.Addr == "" {
+				stopped++
+			}
+		}
+		switch {
+		case len(g.Members) == 0:
+			b.add(name, nil, errors.New("all its brokers are down"))
+		case stopped > 0:
+			b.add(name, nil, fmt.Errorf("%d of %d brokers are down", stopped, len(g.Members)+g.Unaccounted()))
+		case g.MembersUnknown():
+			b.add(name, nil, errors.New("the Controllers did not list its brokers, so stopped ones may be missing"))
+		}
+	}
 }
 
 // collectServer records its failures as missing parts. It returns the error only if the server denied the request.
