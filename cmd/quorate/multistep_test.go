@@ -201,3 +201,15 @@ func TestTheUndoOfARetirementFailsWhileNoSendIsAcknowledged(t *testing.T) {
 		require.Contains(t, s.must("cluster retire pair --undo"), "accepts sends")
 	})
 }
+
+func TestTheUndoOfARetirementFailsWhileProducersGetNoRoute(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		s := &scene{Cluster: rig}
+		s.site = s.startSite()
+		s.must("cluster retire g --timeout 20s")
+		s.must("node config set " + s.g.Addr(0) + " brokerPermission=4")
+		code, output := s.run("cluster retire g --undo --timeout 3s")
+		require.Equal(t, cli.ExitFailed, code)
+		require.Contains(t, output, "the write permission of g")
+	})
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
@@ -244,7 +245,7 @@ func (f *scaleFlags) unretire(ctx context.Context, cmd *cobra.Command, c cli.Clu
 	if err := f.awaitPauses(ctx, cmd, c.Admin, plan.Paused); err != nil {
 		return err
 	}
-	remedy := name + " is back in the producers' routes; start its brokers, and see quorate cluster health"
+	remedy := name + " is no longer retired; start its brokers, and see quorate cluster health"
 	err = await(ctx, cmd, new(time.Now().Add(f.timeout)), remedy, func() ([]protocol.ScalingWait, error) { return sendWaits(ctx, c.Admin, name) })
 	if err != nil {
 		return err
@@ -252,24 +253,30 @@ func (f *scaleFlags) unretire(ctx context.Context, cmd *cobra.Command, c cli.Clu
 	return r.Add(cli.Fields{"broker": name, "state": "open"}, "replica group %s accepts sends", name)
 }
 
-// sendWaits returns what keeps a replica group from acknowledging sends.
+// sendWaits returns what keeps a replica group from acknowledging the sends of producers.
 func sendWaits(ctx context.Context, a *admin.Client, name string) ([]protocol.ScalingWait, error) {
-	info, err := a.Cluster(ctx)
+	g, err := a.ReplicaGroup(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	text := "a master of " + name
-	if master := admin.Master(info.BrokerAddrTable[name]); master != "" {
-		switch state, err := a.HAState(ctx, master); {
-		case err != nil:
-			return nil, err
-		case state.Refused != "":
-			text = name + " to accept sends: " + state.Refused
-		case state.Required.Unmet():
-			text = fmt.Sprintf("the replicas of %s: %d copies required, %d in sync", name, state.Required.Copies, state.Required.InSync)
-		default:
-			return nil, nil
-		}
+	route, err := a.Route(ctx, names.SelfTest) // every broker registers this topic as writable
+	if err != nil && !admin.Is(err, protocol.TopicNotExist, protocol.NoPermission) {
+		return nil, err
+	}
+	running := slices.DeleteFunc(slices.Clone(g.Members), func(m *admin.Member) bool { return m.Err != nil })
+	var text string
+	switch {
+	case len(running) == 0 || running[0].RouteID != admin.MasterID || running[0].HA == nil:
+		text = "a master of " + name
+	case running[0].HA.Refused != "":
+		text = name + " to accept sends: " + running[0].HA.Refused
+	case running[0].HA.Required.Unmet() || len(running) < running[0].HA.Required.Copies:
+		required := running[0].HA.Required
+		text = fmt.Sprintf("the replicas of %s: %d copies required, %d in sync", name, required.Copies, min(required.InSync, len(running)))
+	case slices.ContainsFunc(route.QueueDatas, func(q protocol.QueueData) bool { return q.BrokerName == name && q.Perm&protocol.PermWrite == 0 }):
+		text = "the write permission of " + name + ", which brokerPermission or quorate cluster stop-writes withholds"
+	default:
+		return nil, nil
 	}
 	return []protocol.ScalingWait{{Kind: protocol.WaitReplication, Broker: name, Text: text}}, nil
 }
