@@ -24,8 +24,7 @@ type Move struct {
 	// RewindOnly forbids discarding unacknowledged messages.
 	RewindOnly bool
 
-	unknownPositions bool // the group's consumers may be before the targets
-	set              func(group, topic string, queueID int32, offset int64)
+	set func(group, topic string, queueID int32, offset int64)
 }
 
 // Apply writes the targets to the consumer offsets.

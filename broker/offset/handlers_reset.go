@@ -54,7 +54,7 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 		return nil, err
 	}
 	if move.RewindOnly && !r.IsForce {
-		if move.unknownPositions, err = h.checkUncommitted(move); err != nil {
+		if err := h.checkUncommitted(move); err != nil {
 			return nil, err
 		}
 	}
@@ -64,28 +64,32 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 	return reply, h.settle(ctx)
 }
 
-// checkUncommitted is for a move that may only go back, and for the queues in which its clustering group has no offset. There the target
-// may be ahead of a consumer. It fails if the group is known to run, and reports whether one may run without having reconnected.
-func (h *Handlers) checkUncommitted(m Move) (mayRun bool, err error) {
+// checkUncommitted refuses a move that may only go back, if a clustering group that may be running has no offset in one of its queues.
+// Nothing shows how far that group has consumed, so only the queue's start is known to skip nothing.
+func (h *Handlers) checkUncommitted(m Move) error {
 	if h.Rewinds == nil || h.broadcasts(m.Group, m.Topic) {
-		return false, nil
+		return nil
 	}
-	running := h.pulls(m) || h.isLMQ(m.Topic) && len(h.Online(m.Group)) > 0 // the pulls of LMQs are not recorded
+	var sign string
+	switch {
+	case h.pulls(m), h.isLMQ(m.Topic) && len(h.Online(m.Group)) > 0: // the pulls of LMQs are not recorded
+		sign = "it has begun to read the topic"
+	case h.Table.roster.Incomplete():
+		sign = "its consumers may not have reconnected since the broker's recent restart or failover"
+	default:
+		return nil
+	}
 	for _, id := range slices.Sorted(maps.Keys(m.Targets)) {
 		have, err := h.committed(m.Group, m.Topic, id)
 		if err != nil {
-			return false, err
+			return err
 		}
-		if minOffset, _ := h.Queues.QueueBounds(m.Topic, id); have >= 0 || m.Targets[id] <= minOffset {
-			continue
+		if minOffset, _ := h.Queues.QueueBounds(m.Topic, id); have < 0 && m.Targets[id] > minOffset {
+			return protocol.Errorf(protocol.SystemError, "the reset could skip messages: group %q has no offset in topic %q queue %d, and %s; "+
+				"repeat it after the group's first commit, or set the group's start with -f true", m.Group, m.Topic, id, sign)
 		}
-		if running {
-			return false, protocol.Errorf(protocol.SystemError, "group %q reads topic %q but has no offset in queue %d, so the reset could skip messages; "+
-				"repeat it after the group's first commit, or force it with -f true", m.Group, m.Topic, id)
-		}
-		mayRun = h.Table.roster.Incomplete()
 	}
-	return mayRun, nil
+	return nil
 }
 
 func (h *Handlers) resetBody(m Move) ResetBody {
@@ -109,7 +113,7 @@ func (h *Handlers) moveMembers(ctx context.Context, r *protocol.ResetOffsetReque
 		if err := h.push(r, h.resetBody(m), m.RewindOnly); err != nil {
 			return err
 		}
-	case m.unknownPositions, m.RewindOnly && h.broadcasts(m.Group, m.Topic): // a pending reset could move a consumer forward
+	case m.RewindOnly && h.broadcasts(m.Group, m.Topic): // a pending reset could move a broadcasting client forward
 		m.set = h.Table.ReturnTo
 	default:
 		m.set = h.Table.SetReset

@@ -168,8 +168,7 @@ func TestACloneToAGroupThatReadsOtherTopicsLeavesNoPendingReset(t *testing.T) {
 	})
 }
 
-// A retirement, a mirror and a clone read only the stored offsets.
-func TestARewindAfterARestartStoresTheOffsetOfAGroupWithoutOne(t *testing.T) {
+func TestARewindOfAGroupWithoutAnOffsetIsRefusedUntilItsConsumersCouldReconnect(t *testing.T) {
 	for name, failOver := range map[string]bool{"restart": false, "failover": true} {
 		t.Run(name, func(t *testing.T) {
 			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
@@ -179,32 +178,25 @@ func TestARewindAfterARestartStoresTheOffsetOfAGroupWithoutOne(t *testing.T) {
 				}
 				s := start(rig, nil)
 				s.sendMany("T", "a", 12)
-				require.EqualValues(t, 10, s.consumer(s.Client, "g", "T").next(9))
+				for _, group := range []string{"running", "stopped"} {
+					require.EqualValues(t, 2, s.consumer(s.Client, group, "T").next(1))
+				}
 				time.Sleep(10 * time.Second)
 				end(s)
-				s.rewindTo("g", 6)
-				s.cloneOffsets("g", "copy")
-				require.Equal(t, []int64{6, 6}, []int64{s.offsetOf("g"), s.offsetOf("copy")})
-				end(s)
-				c := s.consumer(rig.NewClient(), "g", "T")
-				require.Equal(t, []int64{6, 7, 11}, []int64{c.next(10), c.next(6), c.next(10)})
+				for range 2 {
+					refusal := s.ask(&protocol.ResetOffsetRequest{Group: "running", Topic: "T", Timestamp: -1, RewindOnly: new(true)}, nil)
+					require.Contains(t, string(refusal.Remark), "may not have reconnected")
+				}
+				require.EqualValues(t, -1, s.offsetOf("running"))
+				require.EqualValues(t, 3, s.consumer(rig.NewClient(), "running", "T").next(2))
+
+				time.Sleep(31 * time.Minute)
+				s.rewindTo("stopped", 6)
+				s.cloneOffsets("stopped", "copy") // like a retirement and a mirror, it reads only stored offsets
+				require.Equal(t, []int64{6, 6}, []int64{s.offsetOf("stopped"), s.offsetOf("copy")})
 			})
 		})
 	}
-}
-
-func TestARewindOnlyResetBeforeAConsumerReconnectsDoesNotMoveItForward(t *testing.T) {
-	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
-		s := lone(rig, nil)
-		s.sendMany("T", "a", 10)
-		c := s.consumer(s.Client, "g", "T")
-		c.join("client", "CLUSTERING")
-		require.EqualValues(t, 8, c.next(7))
-		s.master.Stop()
-		s.master.Start()
-		s.rewindToEnd("g")
-		require.EqualValues(t, 9, c.next(8))
-	})
 }
 
 func TestPopStartsAtTheTargetOfARewindOnlyReset(t *testing.T) {
@@ -213,8 +205,7 @@ func TestPopStartsAtTheTargetOfARewindOnlyReset(t *testing.T) {
 		s.sendMany("T", "a", 10)
 		c := s.consumer(s.Client, "g", "T")
 		c.join("client", "CLUSTERING")
-		s.master.Stop()
-		s.master.Start()
+		c.leave("client")
 		s.rewindTo("g", 3)
 		const fromEnd = 1
 		popped := c.ask(&protocol.PopMessageRequest{
