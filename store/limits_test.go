@@ -96,14 +96,20 @@ func TestQueryIsPartialIfItsCandidatesRunOut(t *testing.T) {
 	var elapsed atomic.Int64
 	cfg.Now = func() time.Time { return time.UnixMilli(stored + elapsed.Load()) }
 	s := run(t, cfg)
-	fill(t, s, 0, 600)
-	elapsed.Store(10)
-	fill(t, s, 600, 1)
-	eventually(t, s, "T", "k600", 1)
-	for key, partial := range map[string]bool{"even1": true, "k0": false} {
-		found, err := s.Query("T", key, 1, stored+1, stored+2) // the index has whole seconds
+	for ms, ids := range [][2]int{{0, 2}, {2, 600}, {602, 2}} { // the index has whole seconds
+		elapsed.Store(int64(ms))
+		fill(t, s, ids[0], ids[1])
+	}
+	eventually(t, s, "T", "k603", 1)
+	for _, test := range []struct {
+		ms            int64
+		wanted, found int
+		partial       bool
+	}{{0, 64, 1, false}, {0, 2, 0, true}, {2, 2, 1, false}} {
+		found, err := s.Query("T", "even0", test.wanted, stored+test.ms, stored+test.ms)
 		require.NoError(t, err)
-		require.Empty(t, found.Views)
-		require.Equal(t, partial, found.Partial != "", key)
+		require.Len(t, found.Views, test.found, test)
+		require.Equal(t, test.partial, found.Partial != "", test)
+		found.Release()
 	}
 }

@@ -234,15 +234,18 @@ func (s *Store) query(topic, key string, byTag bool, maxNum int, begin, end int6
 		return result, s.noteRead(fmt.Errorf("query index: %w", err))
 	}
 	result.LastUpdateTime, result.LastUpdateOffset = found.LastTime, found.LastOffset
+	n := len(found.Offsets)
+	more := n >= maxNum+collisionsMax && found.Offsets[n-1] >= s.Begin() // the index may have older candidates
 	result.Views, result.Partial, err = s.readMatches(found.Offsets, maxNum, func(r *message.Record) bool {
-		return string(r.Topic) == topic && r.StoreTimestamp >= begin && (!unordered || r.StoreTimestamp <= end) && hasKey(r, key, byTag)
+		more = more && (unordered || r.StoreTimestamp >= begin)
+		return string(r.Topic) == topic && r.StoreTimestamp >= begin && r.StoreTimestamp <= end && hasKey(r, key, byTag)
 	})
-	switch n := len(found.Offsets); {
+	switch {
 	case err != nil:
 		result.Release()
 	case s.refill.staleKeys.Load():
 		result.Partial = "the key index is being rebuilt; retry later"
-	case result.Partial == "" && len(result.Views) < maxNum && n >= maxNum+collisionsMax && found.Offsets[n-1] >= s.Begin():
+	case result.Partial == "" && len(result.Views) < maxNum && more:
 		result.Partial = fmt.Sprintf("only the key's newest %d index entries were searched; read the topic by time instead", n)
 	}
 	return result, err

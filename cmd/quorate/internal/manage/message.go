@@ -234,7 +234,7 @@ func newMessageQuery() *cobra.Command {
 					return err
 				}
 				warnOfLimit(cmd, found, limit)
-				found = slices.DeleteFunc(found, func(m *client.Received) bool { return m.Stored.UnixMilli() > limits.End }) // the index has whole seconds
+				found = slices.DeleteFunc(found, func(m *client.Received) bool { return m.Stored.UnixMilli() > limits.End }) // RocketMQ compares seconds
 				t := cli.NewTable("stored", "broker", "queue", "offset", "offset id", "unique key", "body preview")
 				for _, m := range found {
 					t.Add(cli.TimeCell(m.Stored.UnixMilli()), m.Queue.BrokerName, m.Queue.QueueID, m.Offset, m.OffsetID, cli.OrDash(m.UniqueKey), bodyText(m.Body)).
