@@ -245,7 +245,7 @@ func (f *scaleFlags) unretire(ctx context.Context, cmd *cobra.Command, c cli.Clu
 	if err := f.awaitPauses(ctx, cmd, c.Admin, plan.Paused); err != nil {
 		return err
 	}
-	remedy := name + " is no longer retired; start its brokers, and see quorate cluster health"
+	remedy := name + " is no longer retired; see quorate cluster health for what stops its sends"
 	err = await(ctx, cmd, new(time.Now().Add(f.timeout)), remedy, func() ([]protocol.ScalingWait, error) { return sendWaits(ctx, c.Admin, name) })
 	if err != nil {
 		return err
