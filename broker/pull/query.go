@@ -1,6 +1,7 @@
 package pull
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -112,7 +113,7 @@ func (h *Handlers) query(ctx context.Context, c remoting.Call[protocol.QueryMess
 		ext = ext.Add(names.PartialField, found.Partial)
 	}
 	if len(found.Views) == 0 {
-		return &remoting.Reply{Code: protocol.QueryNotFound, Remark: "can not find message, maybe time range not correct", Ext: ext}, nil
+		return &remoting.Reply{Code: protocol.QueryNotFound, Remark: cmp.Or(found.Partial, "can not find message, maybe time range not correct"), Ext: ext}, nil
 	}
 	parts := make([][]byte, len(found.Views))
 	for i, v := range found.Views {

@@ -148,7 +148,7 @@ func TestAQueryReportsTheLimitThatHidesMatches(t *testing.T) {
 	t.Parallel()
 	s := startWithBacklog(t)
 	s.OK("msg send T m -b a -k many -c 64")
-	s.Await(cli.ExitOK, "msg query T -k many", "warning: a may have older matches than these 64")
+	s.Await(cli.ExitOK, "msg query T -k many", "warning: a may have more matches than these 64")
 	rows := s.Rows("msg query T -k many -c 200")
 	require.Len(t, rows, 64)
 

@@ -257,7 +257,7 @@ func warnOfLimit(cmd *cobra.Command, found []*client.Received, limit int32) {
 	for _, m := range found {
 		name := m.Queue.BrokerName
 		if counts[name]++; counts[name] == limit {
-			cli.Note(cmd, "warning: %s may have older matches than these %d; raise --count, or narrow the period with --begin and --end", name, limit)
+			cli.Note(cmd, "warning: %s may have more matches than these %d; raise --count, or narrow the period with --begin and --end", name, limit)
 		}
 	}
 }
