@@ -274,6 +274,13 @@ func (c *Client) ResetQueue(ctx context.Context, addr, group, topic string, queu
 	})
 }
 
+// RewindQueue is ResetQueue, except that a Quorate broker never moves the group forward.
+func (c *Client) RewindQueue(ctx context.Context, addr, group, topic string, queue int32, timestamp, offset int64) (map[protocol.MessageQueue]int64, error) {
+	return c.reset(ctx, addr, &protocol.ResetOffsetRequest{
+		Group: group, Topic: topic, QueueID: &queue, Offset: &offset, Timestamp: timestamp, RewindOnly: new(true),
+	})
+}
+
 func (c *Client) reset(ctx context.Context, addr string, req *protocol.ResetOffsetRequest) (map[protocol.MessageQueue]int64, error) {
 	var body protocol.ResetOffsetBody
 	err := c.call(ctx, addr, req, nil, nil, &body)

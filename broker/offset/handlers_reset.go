@@ -64,29 +64,23 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 	return reply, h.settle(ctx)
 }
 
-// checkUncommitted refuses a move that may only go back, if a clustering group that may be running has no offset in one of its queues.
-// Nothing shows how far that group has consumed, so only the queue's start is known to skip nothing.
+// checkUncommitted refuses a move that may only go back, if a clustering group has no offset in one of its queues. Nothing shows how far
+// the group has consumed there, so only the queue's start is known to skip nothing.
 func (h *Handlers) checkUncommitted(m Move) error {
-	if h.Rewinds == nil || h.broadcasts(m.Group, m.Topic) {
-		return nil
-	}
-	var sign string
-	switch {
-	case h.pulls(m), h.isLMQ(m.Topic) && len(h.Online(m.Group)) > 0: // the pulls of LMQs are not recorded
-		sign = "it has begun to read the topic"
-	case h.Table.roster.Incomplete():
-		sign = "its consumers may not have reconnected since the broker's recent restart or failover"
-	default:
+	if h.broadcasts(m.Group, m.Topic) {
 		return nil
 	}
 	for _, id := range slices.Sorted(maps.Keys(m.Targets)) {
 		have, err := h.committed(m.Group, m.Topic, id)
-		if err != nil {
+		switch minOffset, _ := h.Queues.QueueBounds(m.Topic, id); {
+		case err != nil:
 			return err
-		}
-		if minOffset, _ := h.Queues.QueueBounds(m.Topic, id); have < 0 && m.Targets[id] > minOffset {
-			return protocol.Errorf(protocol.SystemError, "the reset could skip messages: group %q has no offset in topic %q queue %d, and %s; "+
-				"repeat it after the group's first commit, or set the group's start with -f true", m.Group, m.Topic, id, sign)
+		case have >= 0:
+		case m.Targets[id] > minOffset:
+			return protocol.Errorf(protocol.SystemError, "group %q has no offset in topic %q queue %d, so the reset could skip messages; "+
+				"use quorate group reset, which first shows what it would change", m.Group, m.Topic, id)
+		default: // in a static topic, any other offset would skip the queue's earlier items
+			m.Targets[id] = 0
 		}
 	}
 	return nil

@@ -162,6 +162,20 @@ func TestAQueryReportsTheLimitThatHidesMatches(t *testing.T) {
 	s.Await(cli.ExitUsage, "msg query T -k many -c 0", "at least 1")
 }
 
+func TestAResetWithoutForceMovesNoQueueForward(t *testing.T) {
+	t.Parallel()
+	s := startWithBacklog(t)
+	s.OK("msg consume T --group g --count 1")
+	before := column(s.Rows("group lag g -t T"), "lag")
+	const reset = "admin resetOffsetByTime -g g -t T -s now -f false"
+	s.Await(cli.ExitFailed, reset, "has no offset")
+	require.Equal(t, before, column(s.Rows("group lag g -t T"), "lag"))
+
+	s.OK("group reset g --topic T --to start --yes")
+	s.OK(fmt.Sprint(reset, " -q 0 -o 2 -b ", s.Rows("cluster ls")[0]["address"]))
+	require.Equal(t, "3 3 3 3", column(s.Rows("group lag g -t T"), "lag"))
+}
+
 func TestRetriesAreNamedByASkipAndDeletedWithTheirGroup(t *testing.T) {
 	t.Parallel()
 	s := startWithBacklog(t)

@@ -25,7 +25,6 @@ type member struct {
 	consumer
 
 	id, model string
-	offline   bool
 	position  int64
 	received  map[string]bool // includes what an operator has skipped
 }
@@ -124,7 +123,7 @@ func (a *audience) step() {
 
 func (a *audience) connect(m *member) {
 	a.Log(m.id, "connects")
-	m.client, m.offline = a.buffering(protocol.ProcessQueueInfo{}), false
+	m.client = a.buffering(protocol.ProcessQueueInfo{})
 	m.join(m.id, m.model)
 }
 
@@ -250,13 +249,10 @@ func (a *audience) reset(group string) {
 	a.moved(group, target)
 }
 
-// rewind must not skip anything, whatever its target. For an offline clustering group without an offset, it would choose the start.
+// rewind must not skip anything, whatever its target. It may be refused for a clustering group without an offset.
 func (a *audience) rewind(group string) {
 	first := a.members[0]
 	uncommitted := group == first.group && a.storedOffset(first) < 0
-	if uncommitted && first.offline {
-		return
-	}
 	target := a.anyOffset()
 	a.Log("rewind of", group, "to", target)
 	response := a.ask(&protocol.ResetOffsetRequest{Group: group, Topic: a.queue, QueueID: new(int32(0)), Offset: &target, RewindOnly: new(true)}, nil)
@@ -283,7 +279,6 @@ func (a *audience) whileAway(group string, action func(group string)) {
 			if m.group == group {
 				a.Log(m.id, "leaves")
 				m.leave(m.id)
-				m.offline = true
 				defer a.connect(m)
 			}
 		}

@@ -168,49 +168,26 @@ func TestACloneToAGroupThatReadsOtherTopicsLeavesNoPendingReset(t *testing.T) {
 	})
 }
 
-func TestARewindOfAGroupWithoutAnOffsetIsRefusedUntilItsConsumersCouldReconnect(t *testing.T) {
-	for name, failOver := range map[string]bool{"restart": false, "failover": true} {
-		t.Run(name, func(t *testing.T) {
-			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
-				start, end := lone, (*site).crash
-				if failOver {
-					start, end = controlled, (*site).failOverToNewReplica
-				}
-				s := start(rig, nil)
-				s.sendMany("T", "a", 12)
-				for _, group := range []string{"running", "stopped"} {
-					require.EqualValues(t, 2, s.consumer(s.Client, group, "T").next(1))
-				}
-				time.Sleep(10 * time.Second)
-				end(s)
-				for range 2 {
-					refusal := s.ask(&protocol.ResetOffsetRequest{Group: "running", Topic: "T", Timestamp: -1, RewindOnly: new(true)}, nil)
-					require.Contains(t, string(refusal.Remark), "may not have reconnected")
-				}
-				require.EqualValues(t, -1, s.offsetOf("running"))
-				require.EqualValues(t, 3, s.consumer(rig.NewClient(), "running", "T").next(2))
-
-				time.Sleep(31 * time.Minute)
-				s.rewindTo("stopped", 6)
-				s.cloneOffsets("stopped", "copy") // like a retirement and a mirror, it reads only stored offsets
-				require.Equal(t, []int64{6, 6}, []int64{s.offsetOf("stopped"), s.offsetOf("copy")})
-			})
-		})
-	}
-}
-
-func TestPopStartsAtTheTargetOfARewindOnlyReset(t *testing.T) {
+func TestARewindOnlyResetStartsAStoppedGroupWithoutAnOffsetOnlyAtTheBeginning(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := lone(rig, cluster.Keys{"accessMessageInMemoryMaxRatio": "0"})
 		s.sendMany("T", "a", 10)
 		c := s.consumer(s.Client, "g", "T")
 		c.join("client", "CLUSTERING")
 		c.leave("client")
-		s.rewindTo("g", 3)
+		for range 2 {
+			refusal := s.ask(&protocol.ResetOffsetRequest{Group: "g", Topic: "T", Timestamp: -1, RewindOnly: new(true)}, nil)
+			require.Contains(t, string(refusal.Remark), "has no offset")
+			require.EqualValues(t, -1, s.offsetOf("g"))
+			s.crash()
+		}
+		s.rewindTo("g", 0)
+		s.cloneOffsets("g", "copy") // like a retirement and a mirror, it reads only stored offsets
+		require.Zero(t, s.offsetOf("copy"))
 		const fromEnd = 1
-		popped := c.ask(&protocol.PopMessageRequest{
+		popped := s.ask(&protocol.PopMessageRequest{
 			ConsumerGroup: "g", Topic: "T", MaxMsgNums: 32, InvisibleTime: 60_000, InitMode: fromEnd, BornTime: new(time.Now().UnixMilli()),
 		}, nil)
-		require.Len(t, s.records(popped), 7)
+		require.Zero(t, s.records(popped)[0].QueueOffset)
 	})
 }

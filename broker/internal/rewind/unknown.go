@@ -13,13 +13,6 @@ func (r *Roster) ExpectUnknown() {
 	r.completeAt = r.now().Add(ContactPeriod)
 }
 
-// Incomplete reports whether a running consumer may not have contacted this master yet.
-func (r *Roster) Incomplete() bool {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	return r.now().Before(r.completeAt)
-}
-
 // EnterUnknown adds the entry for a topic's unknown readers, if it may have any.
 func (r *Roster) EnterUnknown(topic string) {
 	r.mu.Lock()

@@ -396,6 +396,10 @@ func resetOffsetByTime(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
+	force, err := c.flag("force", true)
+	if err != nil {
+		return err
+	}
 	if addr := c.v.Get("broker", ""); addr != "" {
 		queue, errQueue := number[int32](c, "queue", -1)
 		offset, errOffset := number[int64](c, "offset", -1)
@@ -405,7 +409,11 @@ func resetOffsetByTime(ctx context.Context, c *call) error {
 		if queue < 0 {
 			return fmt.Errorf("%w: -b needs -q", ErrUsage)
 		}
-		set, err := c.ResetQueue(ctx, addr, group, topic, queue, at, offset)
+		reset := c.ResetQueue
+		if !force {
+			reset = c.RewindQueue
+		}
+		set, err := reset(ctx, addr, group, topic, queue, at, offset)
 		if err != nil {
 			return err
 		}
@@ -415,10 +423,6 @@ func resetOffsetByTime(ctx context.Context, c *call) error {
 			c.printf("reset consumer offset to %d\n", set[q])
 		}
 		return nil
-	}
-	force, err := c.flag("force", true)
-	if err != nil {
-		return err
 	}
 	set, err := c.ResetOffsets(ctx, group, topic, at, force)
 	if err != nil {
