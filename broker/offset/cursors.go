@@ -24,7 +24,8 @@ type Move struct {
 	// RewindOnly forbids discarding unacknowledged messages.
 	RewindOnly bool
 
-	set func(group, topic string, queueID int32, offset int64)
+	unstored []int32 // queues whose targets apply only to broadcasting clients
+	set      func(group, topic string, queueID int32, offset int64)
 }
 
 // Apply writes the targets to the consumer offsets.

@@ -45,18 +45,16 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 	if r.QueueID == nil || *r.QueueID < 0 {
 		move.Timestamp = &r.Timestamp
 	}
-	var err error
-	if move.Targets, err = h.targets(r, move.RewindOnly); err != nil {
+	targets, uncommitted, err := h.targets(r, move.RewindOnly)
+	if move.Targets = targets; err == nil && move.RewindOnly && !r.IsForce {
+		err = h.checkUncommitted(&move, uncommitted)
+	}
+	if err != nil {
 		return nil, err
 	}
 	reply, err := paging.Reply(h.resetBody(move), nil)
 	if err != nil {
 		return nil, err
-	}
-	if move.RewindOnly && !r.IsForce {
-		if err := h.checkUncommitted(move); err != nil {
-			return nil, err
-		}
 	}
 	if err := h.moveMembers(ctx, r, move, serverSide); err != nil {
 		return nil, err
@@ -64,23 +62,20 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 	return reply, h.settle(ctx)
 }
 
-// checkUncommitted refuses a move that may only go back, if a clustering group has no offset in one of its queues. Nothing shows how far
-// the group has consumed there, so only the queue's start is known to skip nothing.
-func (h *Handlers) checkUncommitted(m Move) error {
-	if h.broadcasts(m.Group, m.Topic) {
-		return nil
-	}
-	for _, id := range slices.Sorted(maps.Keys(m.Targets)) {
-		have, err := h.committed(m.Group, m.Topic, id)
+// checkUncommitted is for the queues in which a move may only go back and its group has no offset. Nothing shows how far the group has
+// consumed there, so only the queue's start is known to skip nothing. Running broadcasting clients are compared one by one instead.
+func (h *Handlers) checkUncommitted(m *Move, queues []int32) error {
+	members := h.Online(m.Group)
+	broadcasting := len(members) > 0 && !slices.ContainsFunc(members, func(c Consumer) bool { return !c.Broadcasting })
+	for _, id := range queues {
 		switch minOffset, _ := h.Queues.QueueBounds(m.Topic, id); {
-		case err != nil:
-			return err
-		case have >= 0:
-		case m.Targets[id] > minOffset:
+		case m.Targets[id] <= minOffset:
+			m.Targets[id] = 0 // in a static topic, any other offset would skip the queue's earlier items
+		case broadcasting:
+			m.unstored = append(m.unstored, id)
+		default:
 			return protocol.Errorf(protocol.SystemError, "group %q has no offset in topic %q queue %d, so the reset could skip messages; "+
 				"use quorate group reset, which first shows what it would change", m.Group, m.Topic, id)
-		default: // in a static topic, any other offset would skip the queue's earlier items
-			m.Targets[id] = 0
 		}
 	}
 	return nil
@@ -112,7 +107,12 @@ func (h *Handlers) moveMembers(ctx context.Context, r *protocol.ResetOffsetReque
 	default:
 		m.set = h.Table.SetReset
 	}
-	if err := h.move(ctx, m); err != nil {
+	stored := m
+	stored.Targets = maps.Clone(m.Targets)
+	for _, id := range m.unstored {
+		delete(stored.Targets, id)
+	}
+	if err := h.move(ctx, stored); err != nil {
 		return err
 	}
 	h.resetAbsent(m, broadcasters, serverSide)
@@ -145,41 +145,43 @@ func explicit(r *protocol.ResetOffsetRequest) bool {
 	return r.Offset != nil && *r.Offset >= 0 && r.QueueID != nil && *r.QueueID >= 0
 }
 
-// targets returns the new offsets by queue id.
-func (h *Handlers) targets(r *protocol.ResetOffsetRequest, rewindOnly bool) (map[int32]int64, error) {
+// targets returns the new offsets by queue id, and the queues in which the group has no offset.
+func (h *Handlers) targets(r *protocol.ResetOffsetRequest, rewindOnly bool) (targets map[int32]int64, uncommitted []int32, _ error) {
 	queues, ok := h.Names.Queues(r.Topic)
 	if !ok {
-		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %q does not exist%s", r.Topic, lookup.LMQAdvice(r.Topic))
+		return nil, nil, protocol.Errorf(protocol.TopicNotExist, "topic %q does not exist%s", r.Topic, lookup.LMQAdvice(r.Topic))
 	}
 	if !h.Names.HasGroup(r.Group) {
-		return nil, protocol.Errorf(protocol.SubscriptionGroupNotExist, "subscription group %q does not exist", r.Group)
+		return nil, nil, protocol.Errorf(protocol.SubscriptionGroupNotExist, "subscription group %q does not exist", r.Group)
 	}
-	targets := map[int32]int64{}
+	targets = map[int32]int64{}
 	first, end := int32(0), queues
 	if r.QueueID != nil && *r.QueueID >= 0 {
 		if *r.QueueID >= queues {
-			return nil, protocol.Errorf(protocol.SystemError, "queueId %d is outside the range 0 to %d of topic %q", *r.QueueID, queues-1, r.Topic)
+			return nil, nil, protocol.Errorf(protocol.SystemError, "queueId %d is outside the range 0 to %d of topic %q", *r.QueueID, queues-1, r.Topic)
 		}
 		first, end = *r.QueueID, *r.QueueID+1
 	}
 	for id := first; id < end; id++ {
 		target, err := h.target(r, id)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		have, err := h.committed(r.Group, r.Topic, id)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		if rewindOnly && have >= 0 {
+		if have < 0 {
+			uncommitted = append(uncommitted, id)
+		} else if rewindOnly {
 			target = min(target, have)
 		}
 		targets[id] = target
 	}
 	if rewindOnly {
-		return targets, h.lowerToProgress(r.Group, r.Topic, targets)
+		return targets, uncommitted, h.lowerToProgress(r.Group, r.Topic, targets)
 	}
-	return targets, nil
+	return targets, uncommitted, nil
 }
 
 // lowerToProgress lowers the offsets that would skip messages which a group is known to have missed.

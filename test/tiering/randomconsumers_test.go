@@ -249,10 +249,9 @@ func (a *audience) reset(group string) {
 	a.moved(group, target)
 }
 
-// rewind must not skip anything, whatever its target. It may be refused for a clustering group without an offset.
+// rewind must not skip anything, whatever its target. It may be refused for a group without an offset.
 func (a *audience) rewind(group string) {
-	first := a.members[0]
-	uncommitted := group == first.group && a.storedOffset(first) < 0
+	uncommitted := slices.ContainsFunc(a.members, func(m *member) bool { return m.group == group && a.storedOffset(m) < 0 })
 	target := a.anyOffset()
 	a.Log("rewind of", group, "to", target)
 	response := a.ask(&protocol.ResetOffsetRequest{Group: group, Topic: a.queue, QueueID: new(int32(0)), Offset: &target, RewindOnly: new(true)}, nil)

@@ -111,30 +111,28 @@ func TestARewindOnlyResetDoesNotMoveARunningGroupWithoutAnOffsetForward(t *testi
 }
 
 func TestARewindOnlyResetMovesBroadcastersOnlyBack(t *testing.T) {
-	for name, offline := range map[string]bool{"online": false, "offline": true} {
-		t.Run(name, func(t *testing.T) {
-			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
-				s := lone(rig, nil)
-				s.sendMany("T", "a", 10)
-				for _, id := range []string{"slow", "fast"} {
-					if c := s.broadcaster(id); offline {
-						c.leave(id)
-					}
-				}
-				s.rewindTo("broadcast", 6)
-				require.Equal(t, []int64{4, 6}, []int64{s.broadcaster("slow").next(3), s.broadcaster("fast").next(9)})
-			})
-		})
-	}
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, nil)
+		s.sendMany("T", "a", 10)
+		s.broadcaster("fast")
+		s.broadcaster("slow")
+		s.broadcaster("away").leave("away")
+		s.rewindTo("broadcast", 6)
+		require.EqualValues(t, -1, s.offsetOf("broadcast"), "a clustering successor would start there")
+		require.Equal(t, []int64{4, 6, 6}, []int64{s.broadcaster("slow").next(3), s.broadcaster("fast").next(9), s.broadcaster("away").next(9)})
+	})
 }
 
-func TestARewindOnlyResetMovesBackAGroupThatMayBeBroadcasting(t *testing.T) {
+func TestARewindOnlyResetOfAFormerBroadcastingGroupNeedsAnOffset(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := lone(rig, nil)
 		s.sendMany("T", "a", 12)
 		s.broadcaster("former").leave("former")
 		c := s.consumer(s.Client, "broadcast", "T")
 		require.EqualValues(t, 10, c.next(9))
+		refusal := s.ask(&protocol.ResetOffsetRequest{Group: "broadcast", Topic: "T", Timestamp: -1, RewindOnly: new(true)}, nil)
+		require.Contains(t, string(refusal.Remark), "has no offset")
+		c.commit(8)
 		s.rewindTo("broadcast", 6)
 		require.Equal(t, []int64{6, 7}, []int64{c.next(10), c.next(6)})
 	})
