@@ -169,6 +169,7 @@ func TestAResetWithoutForceMovesNoQueueForward(t *testing.T) {
 	before := column(s.Rows("group lag g -t T"), "lag")
 	const reset = "admin resetOffsetByTime -g g -t T -s now -f false"
 	s.Await(cli.ExitFailed, reset, "has no offset")
+	s.Await(cli.ExitFailed, strings.Replace(reset, "-f false", "--force=", 1), "has no offset")
 	require.Equal(t, before, column(s.Rows("group lag g -t T"), "lag"))
 
 	s.OK("group reset g --topic T --to start --yes")
