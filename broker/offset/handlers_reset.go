@@ -38,7 +38,7 @@ type queueOffset struct {
 // the group's next pull. That would move only one member of a broadcasting group, so those are notified instead.
 func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffsetRequest]) (*remoting.Reply, error) {
 	r, serverSide := c.Header, h.ServerSideReset()
-	if serverSide && h.replica() {
+	if (serverSide || returnsOnPull(r)) && h.replica() {
 		return nil, protocol.Errorf(protocol.SystemError, "Can not reset offset in slave broker")
 	}
 	move := Move{Group: r.Group, Topic: r.Topic, RewindOnly: r.RewindOnly != nil && *r.RewindOnly || !serverSide && !r.IsForce && !explicit(r)}
@@ -69,10 +69,10 @@ func (h *Handlers) checkUncommitted(m *Move, queues []int32) error {
 	broadcasting := len(members) > 0 && !slices.ContainsFunc(members, func(c Consumer) bool { return !c.Broadcasting })
 	for _, id := range queues {
 		switch minOffset, _ := h.Queues.QueueBounds(m.Topic, id); {
-		case m.Targets[id] <= minOffset:
-			m.Targets[id] = 0 // in a static topic, any other offset would skip the queue's earlier items
 		case broadcasting:
 			m.unstored = append(m.unstored, id)
+		case m.Targets[id] <= minOffset:
+			m.Targets[id] = 0 // in a static topic, any other offset would skip the queue's earlier items
 		default:
 			return protocol.Errorf(protocol.SystemError, "group %q has no offset in topic %q queue %d, so the reset could skip messages; "+
 				"use quorate group reset, which first shows what it would change", m.Group, m.Topic, id)
@@ -107,6 +107,9 @@ func (h *Handlers) moveMembers(ctx context.Context, r *protocol.ResetOffsetReque
 	default:
 		m.set = h.Table.SetReset
 	}
+	if returnsOnPull(r) {
+		m.set = h.Table.ReturnTo
+	}
 	stored := m
 	stored.Targets = maps.Clone(m.Targets)
 	for _, id := range m.unstored {
@@ -138,6 +141,12 @@ func (h *Handlers) resetAbsent(m Move, notified []string, serverSide bool) {
 			h.Rewinds.ResetGroup(m.Group, rewind.Queue{Topic: m.Topic, ID: id}, target)
 		}
 	}
+}
+
+// returnsOnPull reports whether a reset moves a consumer only when it pulls from beyond the target. A pending reset or a notification
+// would also move one forward that is behind the group's offset.
+func returnsOnPull(r *protocol.ResetOffsetRequest) bool {
+	return r.RewindOnly != nil && *r.RewindOnly && !r.IsForce
 }
 
 // explicit reports whether a reset names an offset rather than a time.
@@ -252,6 +261,9 @@ func (h *Handlers) push(r *protocol.ResetOffsetRequest, body ResetBody, rewindOn
 			if rewindOnly { // a notification would also move it forward
 				continue
 			}
+		}
+		if returnsOnPull(r) {
+			continue
 		}
 		if err := m.Oneway(notice); err != nil {
 			undo()

@@ -1,6 +1,7 @@
 package tiering
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -136,6 +137,24 @@ func TestARewindOnlyResetOfAFormerBroadcastingGroupNeedsAnOffset(t *testing.T) {
 		s.rewindTo("broadcast", 6)
 		require.Equal(t, []int64{6, 7}, []int64{c.next(10), c.next(6)})
 	})
+}
+
+func TestARewindOnlyResetDoesNotMoveAConsumerToItsGroupsOffset(t *testing.T) {
+	for _, serverSide := range []string{"true", "false"} {
+		t.Run(serverSide, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := lone(rig, cluster.Keys{"useServerSideResetOffset": serverSide})
+				s.sendMany("T", "a", 10)
+				for offset, want := range map[int64]int64{1: 2, 9: 6} {
+					c := s.consumer(rig.NewClient(), fmt.Sprint("g", offset), "T")
+					c.join("client", "CLUSTERING")
+					c.commit(8)
+					s.rewindTo(c.group, 6)
+					require.Equal(t, want, c.next(offset))
+				}
+			})
+		})
+	}
 }
 
 func TestARewindOnlyResetKeepsTheStartOfARecreatedTopicForAnOfflineGroup(t *testing.T) {
