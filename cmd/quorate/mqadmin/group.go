@@ -390,13 +390,16 @@ func producerTable(ctx context.Context, c *call) error {
 	return nil
 }
 
+// force is the option -f of a reset. An empty value is false, as in RocketMQ, so that a script's unset variable skips nothing.
+func (c *call) force() (bool, error) { return c.flag("force", !c.v.Has("force")) }
+
 func resetOffsetByTime(ctx context.Context, c *call) error {
 	group, topic, text := c.v.Get("group", ""), c.v.Get("topic", ""), c.v.Get("timestamp", "")
 	at, err := parseTimestamp(text)
 	if err != nil {
 		return err
 	}
-	force, err := c.flag("force", true)
+	force, err := c.force()
 	if err != nil {
 		return err
 	}
@@ -442,7 +445,7 @@ func (c *call) printOffsets(set map[protocol.MessageQueue]int64) {
 }
 
 func skipAccumulated(ctx context.Context, c *call) error {
-	force, err := c.flag("force", true)
+	force, err := c.force()
 	if err != nil {
 		return err
 	}

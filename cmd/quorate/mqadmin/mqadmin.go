@@ -208,8 +208,8 @@ func number[T int32 | int64](c *call, long string, fallback T) (T, error) {
 // flag is a true/false option.
 func (c *call) flag(long string, fallback bool) (bool, error) {
 	text := c.v.Get(long, "")
-	if text == "" { // an empty value is false, as in RocketMQ
-		return fallback && !c.v.Has(long), nil
+	if text == "" {
+		return fallback, nil
 	}
 	b, err := strconv.ParseBool(strings.ToLower(text))
 	if err != nil {
