@@ -69,10 +69,10 @@ func (h *Handlers) checkUncommitted(m *Move, queues []int32) error {
 	broadcasting := len(members) > 0 && !slices.ContainsFunc(members, func(c Consumer) bool { return !c.Broadcasting })
 	for _, id := range queues {
 		switch minOffset, _ := h.Queues.QueueBounds(m.Topic, id); {
+		case m.Targets[id] <= minOffset:
+			m.Targets[id] = 0 // in a static topic, only a stored 0 leads into the queue's earlier items, also for a broadcasting client
 		case broadcasting:
 			m.unstored = append(m.unstored, id)
-		case m.Targets[id] <= minOffset:
-			m.Targets[id] = 0 // in a static topic, any other offset would skip the queue's earlier items
 		default:
 			return protocol.Errorf(protocol.SystemError, "group %q has no offset in topic %q queue %d, so the reset could skip messages; "+
 				"use quorate group reset, which first shows what it would change", m.Group, m.Topic, id)
