@@ -46,11 +46,14 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 		move.Timestamp = &r.Timestamp
 	}
 	targets, uncommitted, err := h.targets(r, move.RewindOnly)
-	if move.Targets = targets; err == nil && move.RewindOnly && !r.IsForce {
-		err = h.checkUncommitted(&move, uncommitted)
-	}
 	if err != nil {
 		return nil, err
+	}
+	move.Targets = targets
+	if move.RewindOnly && !r.IsForce {
+		if err := h.checkUncommitted(&move, uncommitted); err != nil {
+			return nil, err
+		}
 	}
 	reply, err := paging.Reply(h.resetBody(move), nil)
 	if err != nil {
@@ -97,18 +100,19 @@ func (h *Handlers) moveMembers(ctx context.Context, r *protocol.ResetOffsetReque
 			broadcasters = append(broadcasters, member.ClientID)
 		}
 	}
-	switch m.set = h.Table.overwrite; {
-	case !serverSide || len(broadcasters) > 0:
+	pushes := !serverSide || len(broadcasters) > 0
+	if pushes {
 		if err := h.push(r, h.resetBody(m), m.RewindOnly); err != nil {
 			return err
 		}
-	case m.RewindOnly && h.broadcasts(m.Group, m.Topic): // a pending reset could move a broadcasting client forward
+	}
+	switch {
+	case returnsOnPull(r), !pushes && m.RewindOnly && h.broadcasts(m.Group, m.Topic): // a pending reset could move a client forward
 		m.set = h.Table.ReturnTo
+	case pushes:
+		m.set = h.Table.overwrite
 	default:
 		m.set = h.Table.SetReset
-	}
-	if returnsOnPull(r) {
-		m.set = h.Table.ReturnTo
 	}
 	stored := m
 	stored.Targets = maps.Clone(m.Targets)
