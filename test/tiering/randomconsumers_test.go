@@ -234,13 +234,7 @@ func (a *audience) rebalance(m *member) {
 	}
 }
 
-func (a *audience) storedOffset(m *member) int64 {
-	response := m.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: m.group, Topic: a.queue, SetZeroIfNotFound: new(false)}, nil)
-	if response.Code == int32(protocol.QueryNotFound) {
-		return -1
-	}
-	return a.number(response, "offset")
-}
+func (a *audience) storedOffset(m *member) int64 { return a.offsetIn(a.queue, m.group) }
 
 func (a *audience) reset(group string) {
 	target := a.anyOffset()

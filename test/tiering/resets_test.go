@@ -31,9 +31,11 @@ func (s *site) rewindTo(group string, offset int64) {
 	s.OK(s.ask(&protocol.ResetOffsetRequest{Group: group, Topic: "T", QueueID: new(int32(0)), Offset: &offset, RewindOnly: new(true)}, nil))
 }
 
-// offsetOf returns -1 if the group has no stored offset.
-func (s *site) offsetOf(group string) int64 {
-	stored := s.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: "T", SetZeroIfNotFound: new(false)}, nil)
+func (s *site) offsetOf(group string) int64 { return s.offsetIn("T", group) }
+
+// offsetIn returns -1 if the group has no stored offset.
+func (s *site) offsetIn(topic, group string) int64 {
+	stored := s.ask(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: topic, SetZeroIfNotFound: new(false)}, nil)
 	if stored.Code == int32(protocol.QueryNotFound) {
 		return -1
 	}
@@ -86,13 +88,13 @@ func TestACloneDoesNotCopyAnOffsetOfADeletedTopic(t *testing.T) {
 
 func TestARewindOnlyResetDoesNotMoveARunningGroupWithoutAnOffsetForward(t *testing.T) {
 	for name, test := range map[string]struct {
-		event func(*site)
-		code  protocol.ResponseCode
-		want  int64
+		event        func(*site)
+		code         protocol.ResponseCode
+		stored, want int64
 	}{
-		"no fault":  {func(s *site) { s.sendMany("T", "b", 10) }, protocol.SystemError, 8},
-		"recreated": {func(s *site) { s.recreateT(15) }, protocol.Success, 0},
-		"lost tail": {func(s *site) { s.returnTo(s.point()); s.sendMany("T", "b", 10) }, protocol.SystemError, 5},
+		"no fault":  {func(s *site) { s.sendMany("T", "b", 10) }, protocol.SystemError, -1, 8},
+		"recreated": {func(s *site) { s.recreateT(15) }, protocol.Success, 0, 0},
+		"lost tail": {func(s *site) { s.returnTo(s.point()); s.sendMany("T", "b", 10) }, protocol.SystemError, -1, 5},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
@@ -104,7 +106,7 @@ func TestARewindOnlyResetDoesNotMoveARunningGroupWithoutAnOffsetForward(t *testi
 				test.event(s)
 				c.join("client", "CLUSTERING")
 				require.EqualValues(t, test.code, s.ask(&protocol.ResetOffsetRequest{Group: "g", Topic: "T", Timestamp: -1, RewindOnly: new(true)}, nil).Code)
-				require.LessOrEqual(t, s.offsetOf("g"), int64(0), "a successor would skip what was pulled but not consumed")
+				require.Equal(t, test.stored, s.offsetOf("g"), "a successor would skip what was pulled but not consumed")
 				require.Equal(t, test.want, c.next(7))
 			})
 		})
@@ -185,6 +187,26 @@ func TestACloneToAGroupThatReadsOtherTopicsLeavesNoPendingReset(t *testing.T) {
 		s.cloneOffsets("source", "g")
 		require.EqualValues(t, 2, s.consumer(s.Client, "g", "T").commit(2))
 	})
+}
+
+func TestARewindOnlyResetOutlastsItsMaster(t *testing.T) {
+	for name, failOver := range map[string]bool{"restart": false, "failover": true} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				start, end := lone, (*site).crash
+				if failOver {
+					start, end = controlled, (*site).failOverToNewReplica
+				}
+				s := start(rig, nil)
+				s.sendMany("T", "a", 12)
+				require.EqualValues(t, 10, s.consumer(s.Client, "g", "T").next(9, 9))
+				s.rewindTo("g", 6)
+				end(s)
+				c := s.consumer(rig.NewClient(), "g", "T")
+				require.Equal(t, []int64{6, 7, 11}, []int64{c.next(10), c.next(6), c.next(10)})
+			})
+		})
+	}
 }
 
 func TestARewindOnlyResetStartsAStoppedGroupWithoutAnOffsetOnlyAtTheBeginning(t *testing.T) {
