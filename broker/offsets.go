@@ -24,6 +24,11 @@ func (n names) Queues(name string) (int32, bool) {
 	return 0, false
 }
 
+func (n names) static(name string) bool {
+	c := n.topics.Get(name)
+	return c != nil && c.Mapping != nil
+}
+
 // Group reports whether a group exists, creating it when the broker may.
 func (n names) Group(name string) bool { return n.groups.Find(name) != nil }
 

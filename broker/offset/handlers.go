@@ -54,6 +54,8 @@ type Handlers struct {
 	Cursors Cursors
 	// LMQs has the offsets of LMQs; optional.
 	LMQs LMQs
+	// Static reports whether a topic is a static topic; nil means never.
+	Static func(topic string) bool
 	// Rewinds lowers commits that come from a lost tail; optional.
 	Rewinds *rewind.Guard
 }

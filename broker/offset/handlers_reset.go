@@ -70,9 +70,10 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 func (h *Handlers) checkUncommitted(m *Move, queues []int32) error {
 	members := h.Online(m.Group)
 	broadcasting := len(members) > 0 && !slices.ContainsFunc(members, func(c Consumer) bool { return !c.Broadcasting })
+	static := h.Static != nil && h.Static(m.Topic)
 	for _, id := range queues {
 		switch minOffset, _ := h.Queues.QueueBounds(m.Topic, id); {
-		case m.Targets[id] <= minOffset:
+		case m.Targets[id] <= minOffset && (static || !broadcasting):
 			m.Targets[id] = 0 // in a static topic, only a stored 0 leads into the queue's earlier items, also for a broadcasting client
 		case broadcasting:
 			m.unstored = append(m.unstored, id)

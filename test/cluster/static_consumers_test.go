@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -109,4 +110,23 @@ func TestConsumerOfAStaticQueueIsMovedBackFromALostTail(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestARewindOnlyResetReturnsABroadcasterToAnEarlierItem(t *testing.T) {
+	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+		r.send(2)
+		r.move("b")
+		r.send(2)
+		heartbeat, err := fastjson.Marshal(protocol.HeartbeatData{ClientID: "x", ConsumerDataSet: []protocol.ConsumerData{{
+			GroupName: "g", ConsumeType: protocol.ConsumeActively, MessageModel: protocol.Broadcasting,
+			ConsumeFromWhere: "CONSUME_FROM_LAST_OFFSET", SubscriptionDataSet: []protocol.SubscriptionData{{Topic: "S", SubString: "*"}},
+		}}})
+		require.NoError(t, err)
+		r.OK(r.a.Ask(0, &protocol.HeartbeatRequest{}, heartbeat))
+		r.OK(r.b.Ask(0, &protocol.HeartbeatRequest{}, heartbeat))
+		_, err = r.Admin().ResetOffsets(t.Context(), "g", "S", 1, false)
+		require.NoError(t, err)
+		moved := r.b.Ask(0, &protocol.PullMessageRequest{ConsumerGroup: "g", Topic: "S", QueueOffset: 10002, MaxMsgNums: 1, ExpressionType: "TAG"}, nil)
+		require.Equal(t, "0", moved.Ext.Get("nextBeginOffset"))
+	})
 }

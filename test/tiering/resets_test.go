@@ -124,7 +124,8 @@ func TestARewindOnlyResetMovesBroadcastersOnlyBack(t *testing.T) {
 		require.EqualValues(t, -1, s.offsetOf("broadcast"), "a clustering successor would start there")
 		require.Equal(t, []int64{4, 6, 6}, []int64{s.broadcaster("slow").next(3), s.broadcaster("fast").next(9), s.broadcaster("away").next(9)})
 		s.rewindTo("broadcast", 0)
-		require.Zero(t, s.offsetOf("broadcast"), "a static topic needs it to return to its earlier items")
+		require.Zero(t, s.broadcaster("fast").next(9))
+		require.EqualValues(t, -1, s.offsetOf("broadcast"), "no client would advance it, so it would show as lag and lower later resets")
 	})
 }
 
