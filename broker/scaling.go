@@ -11,7 +11,7 @@ func (b *Broker) openScaling() (err error) {
 	b.scaling, err = scaling.Open(scaling.Deps{
 		Broker: b.cfg.Identity.Name, Master: scalingMaster{asMaster{b}}, Store: b.messages, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
 		Clients: b.clients, Delays: b.delays, Timers: b.timers, Transactions: b.transactions, Pop: b.popping, Light: b.light, Registrar: b.registrar,
-		NameServers: b.nameServers, Peers: b.outgoing, Logger: b.component("scaling"),
+		Rewinds: b.rewinds, NameServers: b.nameServers, Peers: b.outgoing, Logger: b.component("scaling"),
 	}, &b.sendGate)
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/client"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 )
@@ -66,23 +67,15 @@ func (o *op) assumeFullBuffer() {
 func (o *op) askBuffered(ctx context.Context, ask *protocol.GetConsumerRunningInfoRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, bufferedTimeout)
 	defer cancel()
-	var info struct {
-		MQTable fastjson.Map[protocol.MessageQueue, protocol.ProcessQueueInfo] `json:"mqTable"`
-	}
 	response, err := o.x.Conn.Invoke(ctx, protocol.NewRequest(ask, nil))
 	if err != nil {
 		return err
 	}
-	if response.Code != int32(protocol.Success) {
-		return protocol.Errorf(protocol.ResponseCode(response.Code), "%.200s", response.Remark)
-	}
-	if err := fastjson.UnmarshalWithin(response.Body, &info, o.x.Keep); err != nil {
+	buffers, err := rewind.ReadBuffers(response, o.x.Keep)
+	if err != nil {
 		return err
 	}
-	if info.MQTable == nil {
-		return errors.New("its report has no mqTable")
-	}
-	for q, buffer := range info.MQTable {
+	for q, buffer := range buffers {
 		if !o.reads(q) {
 			continue
 		}

@@ -53,6 +53,7 @@ func (o *op) redirection() (target int64, ok bool, err error) {
 	case ok:
 		h.deps.Rewinds.ResetGroup(c.Group, c.Queue, target)
 		h.deps.Rewinds.Trust(c)
+		h.deps.Rewinds.NotePull(c, min(target, v.QueueOffset))
 		return target, true, nil
 	case v.CommitOffset > v.QueueOffset && h.deps.Rewinds.Active(): // a client that was moved back may still have its old commit
 		v.SysFlag &^= flagCommit
@@ -65,6 +66,9 @@ func (o *op) redirection() (target int64, ok bool, err error) {
 		o.rewound, o.recreated = true, h.deps.Rewinds.Recreated(c)
 		h.deps.Logger.Warn("moving a consumer back, because its offset may predate a reset, a deletion or a loss of messages",
 			"consumer_group", o.group.Name, "topic", o.topic.Name, "queue_id", v.QueueID, "offset", v.QueueOffset, "next_offset", target)
+		h.deps.Rewinds.NotePull(c, target)
+	} else if err == nil {
+		h.deps.Rewinds.NotePull(c, v.QueueOffset)
 	}
 	return target, ok, err
 }

@@ -112,7 +112,8 @@ type Guard struct {
 	broker  Broker
 	roster  *Roster
 
-	postponed atomic.Pointer[Topics]
+	postponed    atomic.Pointer[Topics]
+	broadcasters broadcasters
 
 	mu      sync.Mutex
 	trusted map[Consumer]bool
@@ -144,6 +145,7 @@ func (g *Guard) Postpone(queues []string) { g.postponed.Store(new(TopicsOf(queue
 
 // Reset precedes a master's first append, because consumers may have read another master's log since the last term.
 func (g *Guard) Reset() {
+	g.broadcasters.reset()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.trusted, g.ends, g.settled = map[Consumer]bool{}, map[endKey]int64{}, map[Consumer]uint64{}

@@ -33,7 +33,11 @@ func (g *Guard) Run(ctx context.Context, logger *slog.Logger) error {
 
 // Heard enters a broadcasting client at its heartbeat, because it may pull and disconnect before the next survey.
 func (g *Guard) Heard(reader Reader) {
-	if g.broker.Serves() && !g.broker.Exempt(reader.Topic) && g.roster.admits(reader) {
+	if !g.broker.Serves() || g.broker.Exempt(reader.Topic) {
+		return
+	}
+	g.broadcasters.hear(reader)
+	if g.roster.admits(reader) {
 		g.roster.see(reader)
 	}
 }
@@ -48,6 +52,9 @@ func (g *Guard) survey(ctx context.Context) (failed error) {
 	loss, lost := g.offsets.RecentLoss()
 	connections := map[Reader]uint64{}
 	for _, o := range g.broker.Online("") {
+		if o.Client != "" {
+			g.broadcasters.hear(o.Reader)
+		}
 		if g.roster.see(o.Reader); lost {
 			connections[o.Reader] = o.Connection
 		}
@@ -77,6 +84,7 @@ func (g *Guard) survey(ctx context.Context) (failed error) {
 
 func (g *Guard) prune() {
 	g.roster.prune()
+	g.broadcasters.prune(g.roster)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	maps.DeleteFunc(g.settled, func(c Consumer, _ uint64) bool { return !g.roster.Settling(c.groupReader()) })

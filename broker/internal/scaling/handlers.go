@@ -35,7 +35,7 @@ func (k *Keeper) get(ctx context.Context, call remoting.Call[protocol.GetScaling
 			return nil, err
 		}
 		if status.State.Mode == protocol.ScalingRetiring {
-			status.Waits = append(status.Waits, waits...)
+			status.Waits, left = k.addBuffers(ctx, append(status.Waits, waits...), left)
 		}
 		status.LeftBehind = left
 	}
@@ -248,8 +248,11 @@ func (k *Keeper) closeIfFinished(ctx context.Context, s *protocol.ScalingState) 
 		return nil, nil, protocol.Errorf(protocol.IllegalOperation, "the replica group is %s, not retiring; run quorate cluster retire %s", modeName(s.Mode), k.Broker)
 	}
 	waits, left, err = k.unfinished(s)
-	if waits = append(k.pauseWaits(s), waits...); err != nil || len(waits) > 0 {
-		return waits, left, err
+	if err != nil {
+		return nil, nil, err
+	}
+	if waits, left = k.addBuffers(ctx, append(k.pauseWaits(s), waits...), left); len(waits) > 0 {
+		return waits, left, nil
 	}
 	k.gate.Set(k.Broker, &protocol.ScalingState{Mode: protocol.ScalingRetired})
 	lifecycle.Sleep(ctx, closingTime)

@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/internal/replicagroup"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/offset"
@@ -52,6 +53,7 @@ type Deps struct {
 	Groups       *group.Table
 	Offsets      *offset.Table
 	Clients      *client.Registry
+	Rewinds      *rewind.Guard
 	Delays       *delay.Schedule
 	Timers       *timer.Timers
 	Transactions *transaction.Transactions

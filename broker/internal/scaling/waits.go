@@ -7,9 +7,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
@@ -22,11 +24,12 @@ const listedMax = 200
 type reader struct {
 	name                 string
 	online, broadcasting bool
+	members              []client.Member
 }
 
 func (k *Keeper) reader(name string) reader {
-	g, _, online := k.Clients.Consumers(name)
-	return reader{name, online, online && g.MessageModel == protocol.Broadcasting}
+	g, members, online := k.Clients.Consumers(name)
+	return reader{name, online, online && g.MessageModel == protocol.Broadcasting, members}
 }
 
 // existing selects the consumer groups that this broker has. Offsets alone prove nothing: they outlive a deletion, and a spread sets
@@ -66,18 +69,17 @@ func (k *Keeper) ends(c *topic.Config) []int64 {
 	return ends
 }
 
-// lag counts the messages before ends that a group has not consumed. A broadcasting group commits no offsets, so its last pull
-// counts instead.
+// lag counts the messages before ends that a group has not consumed.
 func (k *Keeper) lag(r reader, name string, ends []int64) (lag int64) {
+	if r.broadcasting {
+		_, lag = k.slowest(r, name, ends)
+		return lag
+	}
 	offsets := pop.Lag{Table: k.Offsets, Engine: k.Pop}
 	for i, end := range ends {
 		id := int32(i)
 		low, _ := k.Store.QueueBounds(name, id)
 		oldest, consumed := offsets.Oldest(r.name, name, id), offsets.Query(r.name, name, id)
-		if r.broadcasting {
-			oldest = offsets.Pulled(r.name, name, id)
-			consumed = oldest
-		}
 		if max(oldest, low, 0) < end {
 			lag += max(end-max(consumed, low, 0), 1)
 		}
@@ -88,6 +90,12 @@ func (k *Keeper) lag(r reader, name string, ends []int64) (lag int64) {
 func (k *Keeper) lagWaits(groups []string, name string, ends []int64) (waits []protocol.ScalingWait) {
 	for _, g := range groups {
 		r := k.reader(g)
+		if r.broadcasting {
+			if id, lag := k.slowest(r, name, ends); lag > 0 {
+				waits = append(waits, k.clientWait(rewind.Reader{Topic: name, Group: g, Client: id}, lag))
+			}
+			continue
+		}
 		lag := k.lag(r, name, ends)
 		if lag == 0 {
 			continue
@@ -132,6 +140,9 @@ func (k *Keeper) unfinished(s *protocol.ScalingState) (waits, left []protocol.Sc
 		if !c.Lite() {
 			left = append(left, k.unread(c, stored[c.Name], groups)...)
 		}
+	}
+	if waits, left, err = k.addBroadcasters(waits, left); err != nil {
+		return nil, nil, err
 	}
 	lags, err := k.Light.LagsWithUnsubscribed(context.Background())
 	if err != nil {
