@@ -197,3 +197,13 @@ func TestChangesOfAnOrderedTopicWarnAboutReordering(t *testing.T) {
 		require.Equal(t, step.warns, strings.Contains(stderr, "quorate topic spread"), "%s: %s", step.words, stderr)
 	}
 }
+
+func TestGroupLagCountsTheFirstRetry(t *testing.T) {
+	t.Parallel()
+	s := startWithBacklog(t)
+	s.OK("msg consume T --group g --follow=false")
+	s.OK("topic create %RETRY%g --queues 1")
+	require.Equal(t, "0 0 0 0", column(s.Rows("group lag g"), "lag"))
+	s.OK("msg send %RETRY%g again")
+	s.Await(cli.ExitOK, "group lag g", "%RETRY%g", "total lag 1,")
+}

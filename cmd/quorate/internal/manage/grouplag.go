@@ -54,6 +54,9 @@ func showLag(ctx context.Context, cmd *cobra.Command, a *admin.Client, group, to
 	if err != nil {
 		return a.ExplainGroup(ctx, group, err)
 	}
+	if topic == "" {
+		cli.Warn(cmd, "the lag may lack retries", addFirstRetries(ctx, a, group, stats))
+	}
 	queues := admin.SortedQueues(stats.OffsetTable)
 	readers, err := a.QueueReaders(ctx, group, queues)
 	cli.Warn(cmd, "the clients are not shown", err)
@@ -85,6 +88,20 @@ func showLag(ctx context.Context, cmd *cobra.Command, a *admin.Client, group, to
 	}
 	cli.Note(cmd, "total lag %d, consuming %.1f messages per second", total, stats.ConsumeTps)
 	return nil
+}
+
+// addFirstRetries adds the retry queues that have messages but no consumer offset yet. Brokers list those only if asked for the topic.
+func addFirstRetries(ctx context.Context, a *admin.Client, group string, stats protocol.ConsumeStats) error {
+	if _, err := a.Route(ctx, admin.RetryPrefix+group); admin.Is(err, protocol.TopicNotExist) {
+		return nil
+	}
+	retries, err := a.ConsumeStats(ctx, group, admin.RetryPrefix+group)
+	for q, p := range retries.OffsetTable {
+		if _, listed := stats.OffsetTable[q]; !listed && p.BrokerOffset > 0 {
+			stats.OffsetTable[q] = p
+		}
+	}
+	return err
 }
 
 func readerCell(r admin.QueueReaders) any {
