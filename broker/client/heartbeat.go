@@ -68,6 +68,7 @@ func (h *Handlers) rememberBroadcaster(name string, connection uint64) {
 	if h.Rewinds == nil || id == "" || g.MessageModel != protocol.Broadcasting || g.ConsumeType == protocol.ConsumePop {
 		return
 	}
+	h.Rewinds.HeardMember(name, id)
 	for _, s := range h.Registry.Subscriptions(name) {
 		h.Rewinds.Heard(rewind.Reader{Topic: s.Topic, Group: name, Client: id})
 	}

@@ -26,10 +26,15 @@ type broadcaster struct {
 
 	buffered        atomic.Int32
 	silent, refuses atomic.Bool
+	language        protocol.Language
+	subscriptions   []protocol.SubscriptionData
 }
 
-func (r *scaleRig) broadcaster(id string) *broadcaster {
-	b := &broadcaster{r: r, id: id}
+func (r *scaleRig) broadcaster(id string, changes ...func(*broadcaster)) *broadcaster {
+	b := &broadcaster{r: r, id: id, language: protocol.Java, subscriptions: []protocol.SubscriptionData{{Topic: "T", SubString: "*"}}}
+	for _, change := range changes {
+		change(b)
+	}
 	router, err := remoting.NewRouter([]remoting.Route{remoting.Handle(remoting.Admin, b.report)})
 	require.NoError(r, err)
 	b.client = remoting.NewClient(remoting.ClientConfig{Dial: r.Dial, Router: router}, slog.New(slog.DiscardHandler))
@@ -52,14 +57,16 @@ func (b *broadcaster) report(ctx context.Context, _ remoting.Call[protocol.GetCo
 }
 
 func (b *broadcaster) ask(request protocol.Request, body []byte) {
-	_, err := b.client.Invoke(b.r.Context(), b.r.master("g"), protocol.NewRequest(request, body))
+	cmd := protocol.NewRequest(request, body)
+	cmd.Language = b.language
+	_, err := b.client.Invoke(b.r.Context(), b.r.master("g"), cmd)
 	require.NoError(b.r, err)
 }
 
 func (b *broadcaster) join() {
 	body, err := json.Marshal(protocol.HeartbeatData{ClientID: b.id, ConsumerDataSet: []protocol.ConsumerData{{
 		GroupName: "b", ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Broadcasting, ConsumeFromWhere: "CONSUME_FROM_FIRST_OFFSET",
-		SubscriptionDataSet: []protocol.SubscriptionData{{Topic: "T", SubString: "*"}},
+		SubscriptionDataSet: b.subscriptions,
 	}}})
 	require.NoError(b.r, err)
 	b.ask(&protocol.HeartbeatRequest{}, body)
@@ -71,7 +78,9 @@ func (b *broadcaster) leave() {
 
 func (b *broadcaster) pull(offset int64) {
 	b.join()
-	b.ask(&protocol.PullMessageRequest{ConsumerGroup: "b", Topic: "T", QueueOffset: offset, MaxMsgNums: 32, ExpressionType: "TAG"}, nil)
+	b.ask(&protocol.PullMessageRequest{
+		ConsumerGroup: "b", Topic: "T", QueueOffset: offset, MaxMsgNums: 32, SysFlag: 4, Subscription: "*", ExpressionType: "TAG",
+	}, nil)
 }
 
 // broadcastTest starts with 5 messages in T, which the clustering group c has consumed.
@@ -104,6 +113,9 @@ func TestRetirementWaitsForEachBroadcastingClient(t *testing.T) {
 		slow.buffered.Store(0)
 		slow.silent.Store(true)
 		r.requireLagWait(`client "slow" of consumer group b to report`)
+		slow.refuses.Store(true)
+		r.requireLagWait("internal error")
+		slow.refuses.Store(false)
 
 		r.OK(r.Invoke(r.master("g"), &protocol.ResetOffsetRequest{Group: "b", Topic: "T", Timestamp: 1, RewindOnly: new(true)}, nil))
 		slow.silent.Store(false)
@@ -112,7 +124,6 @@ func TestRetirementWaitsForEachBroadcastingClient(t *testing.T) {
 		r.requireLagWait(`client "fast" of consumer group b to consume 5 messages of topic T`)
 		fast.pull(0)
 		fast.pull(5)
-		fast.leave()
 		require.Empty(r, r.awaitWaits(protocol.WaitRoutes).LeftBehind)
 		require.Equal(r, protocol.ScalingRetired, r.awaitWaits().State)
 	})
@@ -135,7 +146,7 @@ func TestRetirementWaitsForBroadcastingClientsToFindANewMaster(t *testing.T) {
 		slow.pull(2)
 		r.retire()
 		r.failOver()
-		r.requireLagWait(`client "slow" of consumer group b to consume 5 messages of topic T (it is offline`)
+		r.requireLagWait(`client "slow" of consumer group b to reconnect`)
 		slow.pull(0)
 		slow.pull(5)
 		require.Empty(r, r.awaitWaits(protocol.WaitRoutes).LeftBehind)
@@ -144,20 +155,40 @@ func TestRetirementWaitsForBroadcastingClientsToFindANewMaster(t *testing.T) {
 
 func TestRetirementNamesTheBroadcastingClientsThatItCannotAwait(t *testing.T) {
 	broadcastTest(t, false, func(r *scaleRig) {
-		gone, mute := r.broadcaster("gone"), r.broadcaster("mute")
-		gone.pull(1)
+		gone, mute := r.broadcaster("gone"), r.broadcaster("mute", func(b *broadcaster) { b.language = protocol.CPP })
+		gone.pull(5) // its buffer may be full
 		gone.leave()
 		mute.refuses.Store(true)
 		mute.pull(5)
-		const offline = "up to 4 messages of topic T that offline broadcasting clients of consumer group b have not read"
+		const offline = "up to 5 messages of topic T that stopped broadcasting clients of consumer group b may not have read"
 		require.Contains(r, fmt.Sprint(r.retire().Warnings), offline)
-		r.requireLagWait("may be reconnecting")
+		r.requireLagWait(`client "gone" of consumer group b to reconnect`)
 		for range 3 {
 			time.Sleep(time.Minute)
 			mute.join()
 		}
+		r.broadcaster("short-lived").leave()
+		began := time.Now()
 		left := admin.DescribeWaits(r.awaitWaits(protocol.WaitRoutes).LeftBehind)
+		require.Less(r, time.Since(began), time.Minute, "in fake time; a client that came after the retirement began is not awaited")
 		require.Contains(r, left, offline)
 		require.Contains(r, left, `the buffer of broadcasting client "mute"`)
+	})
+}
+
+func TestRetirementWaitsForABroadcastingClientThatAssignsItsQueues(t *testing.T) {
+	broadcastTest(t, false, func(r *scaleRig) {
+		lite := r.broadcaster("lite", func(b *broadcaster) { b.subscriptions = nil })
+		lite.pull(1)
+		r.retire()
+		r.requireLagWait("to consume 4 messages")
+		lite.buffered.Store(3)
+		lite.pull(5)
+		r.requireLagWait("to consume 3 messages")
+		lite.leave()
+		r.requireLagWait("to reconnect")
+		lite.buffered.Store(0)
+		lite.join()
+		require.Empty(r, r.awaitWaits(protocol.WaitRoutes).LeftBehind)
 	})
 }

@@ -14,10 +14,15 @@ const returnPeriod = 2 * time.Minute
 type Broadcaster struct {
 	Reader
 
-	Online bool
-	// MayReturn means that the client is not online, but may still be running.
-	MayReturn bool
+	// Subscribed means that the client is online, and that its group subscribes to the topic. A client that assigns queues to itself does not.
+	Subscribed bool
+	// Recent means that it has subscribed or pulled within the time that a running client may take to reconnect, or that this master is new.
+	Recent bool
+	// Joined is when it first did so. It is zero if that may have been at an earlier master.
+	Joined time.Time
 }
+
+type contact struct{ first, last time.Time }
 
 // broadcasters records, in memory, what a master has seen of broadcasting clients in its term. They commit no offsets.
 type broadcasters struct {
@@ -26,24 +31,40 @@ type broadcasters struct {
 	mu     sync.RWMutex
 	since  time.Time
 	groups map[string]bool
-	heard  map[Reader]time.Time
+	heard  map[Reader]contact // with no Topic: its heartbeats
 	pulls  map[clientQueue]int64
 }
 
 func (b *broadcasters) reset() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.since, b.groups, b.heard, b.pulls = time.Now(), map[string]bool{}, map[Reader]time.Time{}, map[clientQueue]int64{}
+	b.since, b.groups, b.heard, b.pulls = time.Now(), map[string]bool{}, map[Reader]contact{}, map[clientQueue]int64{}
 	b.exist.Store(false)
 }
 
 func (b *broadcasters) hear(client Reader) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if _, known := b.heard[client]; known || len(b.heard) < entriesMax {
-		b.groups[client.Group], b.heard[client] = true, time.Now()
+	c, known := b.heard[client]
+	if c.last = time.Now(); !known && c.last.Sub(b.since) > returnPeriod {
+		c.first = c.last
+	}
+	if known || len(b.heard) < entriesMax {
+		b.groups[client.Group], b.heard[client] = true, c
 		b.exist.Store(true)
 	}
+}
+
+// pull reports whether it is the client's first one of that queue.
+func (b *broadcasters) pull(q clientQueue, offset int64) (first bool) {
+	b.hear(q.Reader)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	_, known := b.pulls[q]
+	if known || len(b.pulls) < entriesMax {
+		b.pulls[q] = offset
+	}
+	return !known
 }
 
 func (b *broadcasters) hasGroup(group string) bool {
@@ -64,11 +85,11 @@ func (b *broadcasters) prune(roster *Roster) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	before := len(b.heard)
-	maps.DeleteFunc(b.heard, func(client Reader, at time.Time) bool { return !known[client] && time.Since(at) > returnPeriod })
+	maps.DeleteFunc(b.heard, func(client Reader, c contact) bool { return !known[client] && time.Since(c.last) > returnPeriod })
 	if len(b.heard) == before {
 		return
 	}
-	maps.DeleteFunc(b.pulls, func(q clientQueue, _ int64) bool { return b.heard[q.Reader].IsZero() })
+	maps.DeleteFunc(b.pulls, func(q clientQueue, _ int64) bool { return b.heard[q.Reader].last.IsZero() })
 	clear(b.groups)
 	for client := range b.heard {
 		b.groups[client.Group] = true
@@ -89,18 +110,21 @@ func (r *Roster) allClients() map[Reader]bool {
 	return all
 }
 
+// HeardMember makes NotePull record a broadcasting client, even if it subscribes to nothing.
+func (g *Guard) HeardMember(group, client string) {
+	if g.broker.Serves() {
+		g.broadcasters.hear(Reader{Group: group, Client: client})
+	}
+}
+
 // NotePull records the offset from which a consumer continues, if it is a broadcasting client.
 func (g *Guard) NotePull(c Consumer, offset int64) {
-	b := &g.broadcasters
-	if !b.hasGroup(c.Group) {
+	if !g.broadcasters.hasGroup(c.Group) {
 		return
 	}
-	id, _, _ := g.Client(c)
-	q := clientQueue{Reader{c.Topic, c.Group, id}, c.ID}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if _, known := b.pulls[q]; known || len(b.pulls) < entriesMax && !b.heard[q.Reader].IsZero() {
-		b.pulls[q] = offset
+	id, broadcasts, _ := g.Client(c)
+	if client := (Reader{c.Topic, c.Group, id}); broadcasts && id != "" && g.broadcasters.pull(clientQueue{client, c.ID}, offset) {
+		g.Heard(client)
 	}
 }
 
@@ -122,18 +146,19 @@ func (g *Guard) Position(client Reader, queueID int32) int64 {
 
 // Broadcasters lists the broadcasting clients that are online or in the Roster, in no order.
 func (g *Guard) Broadcasters() (all []Broadcaster) {
-	absent := g.roster.allClients()
+	others := g.roster.allClients()
 	for _, o := range g.broker.Online("") {
 		if o.Client != "" {
-			all = append(all, Broadcaster{Reader: o.Reader, Online: true})
-			delete(absent, o.Reader)
+			all = append(all, Broadcaster{Reader: o.Reader, Subscribed: true, Recent: true})
+			delete(others, o.Reader)
 		}
 	}
 	b := &g.broadcasters
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	for client := range absent {
-		all = append(all, Broadcaster{Reader: client, MayReturn: time.Since(b.since) < returnPeriod || time.Since(b.heard[client]) < returnPeriod})
+	for client := range others {
+		c := b.heard[client]
+		all = append(all, Broadcaster{Reader: client, Recent: min(time.Since(b.since), time.Since(c.last)) < returnPeriod, Joined: c.first})
 	}
 	return all
 }

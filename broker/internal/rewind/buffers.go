@@ -2,6 +2,7 @@ package rewind
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
@@ -12,6 +13,9 @@ import (
 func ReadBuffers(response *protocol.Command, more func(bytes int) bool) (map[protocol.MessageQueue]protocol.ProcessQueueInfo, error) {
 	if response.Code != int32(protocol.Success) {
 		return nil, protocol.Errorf(protocol.ResponseCode(response.Code), "%.200s", response.Remark)
+	}
+	if len(response.Body) == 0 {
+		return nil, fmt.Errorf("its report is empty: %.200s", response.Remark)
 	}
 	var info struct {
 		MQTable fastjson.Map[protocol.MessageQueue, protocol.ProcessQueueInfo] `json:"mqTable"`

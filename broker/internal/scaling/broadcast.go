@@ -48,43 +48,52 @@ func (k *Keeper) clientWait(c rewind.Reader, count int64) protocol.ScalingWait {
 	return w
 }
 
-// addBroadcasters adds the broadcasting clients that lagWaits does not cover: those that are offline, and the readers of LMQs.
-// One that is offline may never return, so it is awaited only while it may be reconnecting.
-func (k *Keeper) addBroadcasters(waits, left []protocol.ScalingWait) (_, _ []protocol.ScalingWait, err error) {
+// broadcastingMembers returns the connections of the online broadcasting groups.
+func (k *Keeper) broadcastingMembers() map[string][]client.Member {
+	all := map[string][]client.Member{}
+	for _, name := range k.Clients.ConsumerGroups() {
+		if g, members, _ := k.Clients.Consumers(name); g.MessageModel == protocol.Broadcasting && g.ConsumeType != protocol.ConsumePop {
+			all[name] = members
+		}
+	}
+	return all
+}
+
+// addBroadcasters adds the broadcasting clients that lagWaits does not cover: those that are offline, subscribe to nothing, or read LMQs.
+// One that has gone may never return, so it is awaited for a limited time, and then named.
+func (k *Keeper) addBroadcasters(s *protocol.ScalingState, waits, left []protocol.ScalingWait) (_, _ []protocol.ScalingWait, err error) {
+	online := map[rewind.Reader]bool{}
+	for group, members := range k.broadcastingMembers() {
+		for _, m := range members {
+			online[rewind.Reader{Group: group, Client: m.ClientID}] = true
+		}
+	}
 	all := k.Rewinds.Broadcasters()
 	slices.SortFunc(all, func(a, b rewind.Broadcaster) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group), cmp.Compare(a.Client, b.Client))
 	})
-	offline := map[rewind.Reader]int{} // by topic and group, the index in left
+	named := map[rewind.Reader]int{} // by topic and group, the index in left
 	for _, c := range all {
-		var count int64
-		switch t := k.Topics.Get(c.Topic); {
-		case names.IsLMQ(c.Topic):
-			_, end, err := k.Store.ReadQueueBounds(c.Topic, 0)
-			if err != nil {
-				return nil, nil, protocol.Errorf(protocol.SystemError, "cannot count the messages of %s: %v", c.Topic, err)
-			}
-			count = k.backlog(c.Reader, []int64{end})
-		case t != nil && t.Mapping == nil && !c.Online:
-			count = k.backlog(c.Reader, k.ends(t))
-		}
-		if count == 0 {
+		connected := online[rewind.Reader{Group: c.Group, Client: c.Client}]
+		count, err := k.unreadBy(c, connected)
+		switch {
+		case err != nil:
+			return nil, nil, err
+		case count == 0:
 			continue
-		}
-		w := k.clientWait(c.Reader, count)
-		if c.Online {
-			waits = append(waits, w)
+		case connected && c.Recent:
+			waits = append(waits, k.clientWait(c.Reader, count))
 			continue
-		}
-		if c.MayReturn {
-			w.Text += " (it is offline, and may be reconnecting)"
+		case c.Recent && c.Joined.UnixMilli() < s.Since: // or a stream of short-lived clients would hold up the retirement for good
+			w := k.wait(protocol.WaitLag, 0, "broadcasting client %q of consumer group %s to reconnect and read topic %s (for up to 2 minutes)", c.Client, c.Group, c.Topic)
+			w.Topic, w.ConsumerGroup = c.Topic, c.Group
 			waits = append(waits, w)
 		}
-		w = k.wait(protocol.LeftUnread, count, "up to %d messages of topic %s that offline broadcasting clients of consumer group %s have not read", count, c.Topic, c.Group)
+		w := k.wait(protocol.LeftUnread, count, "up to %d messages of topic %s that stopped broadcasting clients of consumer group %s may not have read", count, c.Topic, c.Group)
 		w.Topic, w.ConsumerGroup = c.Topic, c.Group
 		group := rewind.Reader{Topic: c.Topic, Group: c.Group}
-		if i, listed := offline[group]; !listed {
-			offline[group], left = len(left), append(left, w)
+		if i, listed := named[group]; !listed {
+			named[group], left = len(left), append(left, w)
 		} else if count > left[i].Count {
 			left[i] = w
 		}
@@ -92,20 +101,35 @@ func (k *Keeper) addBroadcasters(waits, left []protocol.ScalingWait) (_, _ []pro
 	return waits, left, nil
 }
 
+// unreadBy counts messages for addBroadcasters. For an offline client that is all of them, because its buffer is unknown.
+func (k *Keeper) unreadBy(c rewind.Broadcaster, connected bool) (count int64, _ error) {
+	t := k.Topics.Readable(c.Topic)
+	if t == nil || t.Mapping != nil || c.Subscribed && !names.IsLMQ(c.Topic) {
+		return 0, nil
+	}
+	for id := range t.ReadQueues {
+		low, end, err := k.Store.ReadQueueBounds(c.Topic, id)
+		if err != nil {
+			return 0, protocol.Errorf(protocol.SystemError, "cannot count the messages of %s: %v", c.Topic, err)
+		}
+		switch position := k.Rewinds.Position(c.Reader, id); {
+		case !connected:
+			count += max(end-max(low, 0), 0)
+		case c.Subscribed || position >= 0: // otherwise the queue is not one that it has assigned to itself
+			count += max(end-max(position, low, 0), 0)
+		}
+	}
+	return count, nil
+}
+
 // addBuffers asks the broadcasting clients for their buffered messages, until one of them has some. It does so only if nothing else is awaited.
 func (k *Keeper) addBuffers(ctx context.Context, waits, left []protocol.ScalingWait) (_, _ []protocol.ScalingWait) {
 	if len(waits) > 0 {
 		return waits, left
 	}
-	groups, stored := map[string]bool{}, k.Store.Topics()
-	for _, c := range k.Rewinds.Broadcasters() {
-		if c.Online && (len(stored[c.Topic]) > 0 || names.IsLMQ(c.Topic)) {
-			groups[c.Group] = true
-		}
-	}
+	groups := k.broadcastingMembers()
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		_, all, _ := k.Clients.Consumers(name)
-		for members := range slices.Chunk(withoutSuperseded(all), reportsAtOnce) {
+		for members := range slices.Chunk(withoutSuperseded(groups[name]), reportsAtOnce) {
 			var asking sync.WaitGroup
 			buffered, unknown := make([][]protocol.ScalingWait, len(members)), make([][]protocol.ScalingWait, len(members))
 			for i, m := range members {
@@ -133,18 +157,22 @@ func withoutSuperseded(members []client.Member) (kept []client.Member) {
 	return kept
 }
 
-// askBuffer waits for a client that does not respond. It only names one that responds without a report, because that would never change.
+// askBuffer waits for a client that does not respond, and for a Java or Go client whose report has failed, which it can do for some seconds.
+// Other clients may be unable to report, so they are only named.
 func (k *Keeper) askBuffer(ctx context.Context, group string, m client.Member) (waits, left []protocol.ScalingWait) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
+	var buffers map[protocol.MessageQueue]protocol.ProcessQueueInfo
 	response, err := m.Conn.Invoke(ctx, protocol.NewRequest(&protocol.GetConsumerRunningInfoRequest{ConsumerGroup: group, ClientID: m.ClientID}, nil))
-	if err != nil {
-		w := k.wait(protocol.WaitLag, 0, "broadcasting client %q of consumer group %s to report its buffered messages (%v)", m.ClientID, group, err)
+	responded, room := err == nil, reportBytesMax
+	if responded {
+		buffers, err = rewind.ReadBuffers(response, func(bytes int) bool { room -= bytes; return room >= 0 })
+	}
+	if err != nil && (!responded || m.Language == protocol.Java || m.Language == protocol.Go) {
+		w := k.wait(protocol.WaitLag, 0, "broadcasting client %q of consumer group %s to report its buffered messages (%q)", m.ClientID, group, err)
 		w.ConsumerGroup = group
 		return []protocol.ScalingWait{w}, nil
 	}
-	room := reportBytesMax
-	buffers, err := rewind.ReadBuffers(response, func(bytes int) bool { room -= bytes; return room >= 0 })
 	if err != nil {
 		w := k.wait(protocol.LeftUnread, 0, "any messages in the buffer of broadcasting client %q of consumer group %s, which it does not report (%q)", m.ClientID, group, err)
 		w.ConsumerGroup = group
@@ -157,7 +185,11 @@ func (k *Keeper) askBuffer(ctx context.Context, group string, m client.Member) (
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
-		waits = append(waits, k.clientWait(rewind.Reader{Topic: name, Group: group, Client: m.ClientID}, counts[name]))
+		w := k.clientWait(rewind.Reader{Topic: name, Group: group, Client: m.ClientID}, counts[name])
+		if m.Language == protocol.Go {
+			w.Text += " (rocketmq-client-go keeps failed messages for good; if this count stays, stop the client)"
+		}
+		waits = append(waits, w)
 	}
 	return waits, nil
 }

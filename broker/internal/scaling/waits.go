@@ -141,7 +141,7 @@ func (k *Keeper) unfinished(s *protocol.ScalingState) (waits, left []protocol.Sc
 			left = append(left, k.unread(c, stored[c.Name], groups)...)
 		}
 	}
-	if waits, left, err = k.addBroadcasters(waits, left); err != nil {
+	if waits, left, err = k.addBroadcasters(s, waits, left); err != nil {
 		return nil, nil, err
 	}
 	lags, err := k.Light.LagsWithUnsubscribed(context.Background())
