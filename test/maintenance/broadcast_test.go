@@ -135,7 +135,7 @@ func TestRetirementAsksEachConnectionThatSharesAClientID(t *testing.T) {
 		slow.buffered.Store(2)
 		slow.pull(2)
 		fast.pull(5)
-		r.retire()
+		require.Contains(r, fmt.Sprint(r.retire().Warnings), "share a client id")
 		r.requireLagWait("to consume 2 messages")
 	})
 }
@@ -160,7 +160,7 @@ func TestRetirementNamesTheBroadcastingClientsThatItCannotAwait(t *testing.T) {
 		gone.leave()
 		mute.refuses.Store(true)
 		mute.pull(5)
-		const offline = "up to 5 messages of topic T that stopped broadcasting clients of consumer group b may not have read"
+		const offline = "up to 5 messages of topic T that stopped or idle broadcasting clients of consumer group b may not have read"
 		require.Contains(r, fmt.Sprint(r.retire().Warnings), offline)
 		r.requireLagWait(`client "gone" of consumer group b to reconnect`)
 		for range 3 {
@@ -189,6 +189,25 @@ func TestRetirementWaitsForABroadcastingClientThatAssignsItsQueues(t *testing.T)
 		r.requireLagWait("to reconnect")
 		lite.buffered.Store(0)
 		lite.join()
-		require.Empty(r, r.awaitWaits(protocol.WaitRoutes).LeftBehind)
+		require.Contains(r, admin.DescribeWaits(r.awaitWaits(protocol.WaitRoutes).LeftBehind), "assign their own queues")
+	})
+}
+
+func TestRetirementWaitsForAnAssignedQueueOnlyWhileItMayBeRead(t *testing.T) {
+	broadcastTest(t, true, func(r *scaleRig) {
+		lite := r.broadcaster("lite", func(b *broadcaster) { b.subscriptions = nil })
+		lite.pull(1)
+		require.NoError(r, r.admin.DeleteGroup(r.Context(), r.master("g"), "b", true))
+		lite.pull(2)
+		r.retire()
+		r.requireLagWait("to consume 3 messages")
+		r.failOver()
+		lite.join()
+		r.requireLagWait("to consume 5 messages")
+		for range 3 {
+			time.Sleep(time.Minute)
+			lite.join()
+		}
+		require.Contains(r, admin.DescribeWaits(r.awaitWaits(protocol.WaitRoutes).LeftBehind), "up to 5 messages of topic T")
 	})
 }

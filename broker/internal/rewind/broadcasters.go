@@ -24,6 +24,11 @@ type Broadcaster struct {
 
 type contact struct{ first, last time.Time }
 
+type lastPull struct {
+	offset int64
+	at     time.Time
+}
+
 // broadcasters records, in memory, what a master has seen of broadcasting clients in its term. They commit no offsets.
 type broadcasters struct {
 	exist atomic.Bool // groups is not empty
@@ -32,13 +37,13 @@ type broadcasters struct {
 	since  time.Time
 	groups map[string]bool
 	heard  map[Reader]contact // with no Topic: its heartbeats
-	pulls  map[clientQueue]int64
+	pulls  map[clientQueue]lastPull
 }
 
 func (b *broadcasters) reset() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.since, b.groups, b.heard, b.pulls = time.Now(), map[string]bool{}, map[Reader]contact{}, map[clientQueue]int64{}
+	b.since, b.groups, b.heard, b.pulls = time.Now(), map[string]bool{}, map[Reader]contact{}, map[clientQueue]lastPull{}
 	b.exist.Store(false)
 }
 
@@ -55,16 +60,12 @@ func (b *broadcasters) hear(client Reader) {
 	}
 }
 
-// pull reports whether it is the client's first one of that queue.
-func (b *broadcasters) pull(q clientQueue, offset int64) (first bool) {
-	b.hear(q.Reader)
+func (b *broadcasters) pull(q clientQueue, offset int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	_, known := b.pulls[q]
-	if known || len(b.pulls) < entriesMax {
-		b.pulls[q] = offset
+	if _, known := b.pulls[q]; known || len(b.pulls) < entriesMax && !b.heard[q.Reader].last.IsZero() {
+		b.pulls[q] = lastPull{offset, time.Now()}
 	}
-	return !known
 }
 
 func (b *broadcasters) hasGroup(group string) bool {
@@ -89,7 +90,7 @@ func (b *broadcasters) prune(roster *Roster) {
 	if len(b.heard) == before {
 		return
 	}
-	maps.DeleteFunc(b.pulls, func(q clientQueue, _ int64) bool { return b.heard[q.Reader].last.IsZero() })
+	maps.DeleteFunc(b.pulls, func(q clientQueue, _ lastPull) bool { return b.heard[q.Reader].last.IsZero() })
 	clear(b.groups)
 	for client := range b.heard {
 		b.groups[client.Group] = true
@@ -122,26 +123,28 @@ func (g *Guard) NotePull(c Consumer, offset int64) {
 	if !g.broadcasters.hasGroup(c.Group) {
 		return
 	}
-	id, broadcasts, _ := g.Client(c)
-	if client := (Reader{c.Topic, c.Group, id}); broadcasts && id != "" && g.broadcasters.pull(clientQueue{client, c.ID}, offset) {
-		g.Heard(client)
+	if id, broadcasts, _ := g.Client(c); broadcasts && id != "" {
+		client := Reader{c.Topic, c.Group, id}
+		g.Heard(client) // no heartbeat names the topic if the client assigns its queues to itself
+		g.broadcasters.pull(clientQueue{client, c.ID}, offset)
 	}
 }
 
 // Position returns the offset of the first message that a broadcasting client has yet to receive from a queue. It is negative if the
-// client has not pulled from this master.
-func (g *Guard) Position(client Reader, queueID int32) int64 {
+// client has not pulled from this master. recent is as in Broadcaster, for that queue.
+func (g *Guard) Position(client Reader, queueID int32) (offset int64, recent bool) {
 	b := &g.broadcasters
 	b.mu.RLock()
-	offset, pulled := b.pulls[clientQueue{client, queueID}]
+	last, pulled := b.pulls[clientQueue{client, queueID}]
+	recent = min(time.Since(b.since), time.Since(last.at)) < returnPeriod
 	b.mu.RUnlock()
 	if !pulled {
-		return -1
+		return -1, recent
 	}
 	if end, pending := g.roster.Pending(client, queueID); pending {
-		return min(offset, end)
+		return min(last.offset, end), recent
 	}
-	return offset
+	return last.offset, recent
 }
 
 // Broadcasters lists the broadcasting clients that are online or in the Roster, in no order.

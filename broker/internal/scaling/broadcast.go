@@ -27,13 +27,17 @@ const (
 func (k *Keeper) backlog(c rewind.Reader, ends []int64) (count int64) {
 	for id, end := range ends {
 		low, _ := k.Store.QueueBounds(c.Topic, int32(id))
-		count += max(end-max(k.Rewinds.Position(c, int32(id)), low, 0), 0)
+		position, _ := k.Rewinds.Position(c, int32(id))
+		count += max(end-max(position, low, 0), 0)
 	}
 	return count
 }
 
-// slowest returns the member of a broadcasting group that has the largest backlog.
+// slowest returns the member of a broadcasting group that has the largest backlog in a topic to which the group subscribes.
 func (k *Keeper) slowest(r reader, name string, ends []int64) (clientID string, lag int64) {
+	if k.Clients.Subscription([]byte(r.name), []byte(name)) == nil {
+		return "", 0
+	}
 	for _, m := range r.members {
 		if count := k.backlog(rewind.Reader{Topic: name, Group: r.name, Client: m.ClientID}, ends); count > lag {
 			clientID, lag = m.ClientID, count
@@ -63,10 +67,12 @@ func (k *Keeper) broadcastingMembers() map[string][]client.Member {
 // One that has gone may never return, so it is awaited for a limited time, and then named.
 func (k *Keeper) addBroadcasters(s *protocol.ScalingState, waits, left []protocol.ScalingWait) (_, _ []protocol.ScalingWait, err error) {
 	online := map[rewind.Reader]bool{}
-	for group, members := range k.broadcastingMembers() {
-		for _, m := range members {
+	groups := k.broadcastingMembers()
+	for _, group := range slices.Sorted(maps.Keys(groups)) {
+		for _, m := range groups[group] {
 			online[rewind.Reader{Group: group, Client: m.ClientID}] = true
 		}
+		left = append(left, k.untraceable(group, groups[group])...)
 	}
 	all := k.Rewinds.Broadcasters()
 	slices.SortFunc(all, func(a, b rewind.Broadcaster) int {
@@ -75,21 +81,21 @@ func (k *Keeper) addBroadcasters(s *protocol.ScalingState, waits, left []protoco
 	named := map[rewind.Reader]int{} // by topic and group, the index in left
 	for _, c := range all {
 		connected := online[rewind.Reader{Group: c.Group, Client: c.Client}]
-		count, err := k.unreadBy(c, connected)
+		count, active, err := k.unreadBy(c, connected)
 		switch {
 		case err != nil:
 			return nil, nil, err
 		case count == 0:
 			continue
-		case connected && c.Recent:
-			waits = append(waits, k.clientWait(c.Reader, count))
+		case active > 0:
+			waits = append(waits, k.clientWait(c.Reader, active))
 			continue
-		case c.Recent && c.Joined.UnixMilli() < s.Since: // or a stream of short-lived clients would hold up the retirement for good
+		case !connected && c.Recent && c.Joined.UnixMilli() < s.Since: // or a stream of short-lived clients would hold up the retirement for good
 			w := k.wait(protocol.WaitLag, 0, "broadcasting client %q of consumer group %s to reconnect and read topic %s (for up to 2 minutes)", c.Client, c.Group, c.Topic)
 			w.Topic, w.ConsumerGroup = c.Topic, c.Group
 			waits = append(waits, w)
 		}
-		w := k.wait(protocol.LeftUnread, count, "up to %d messages of topic %s that stopped broadcasting clients of consumer group %s may not have read", count, c.Topic, c.Group)
+		w := k.wait(protocol.LeftUnread, count, "up to %d messages of topic %s that stopped or idle broadcasting clients of consumer group %s may not have read", count, c.Topic, c.Group)
 		w.Topic, w.ConsumerGroup = c.Topic, c.Group
 		group := rewind.Reader{Topic: c.Topic, Group: c.Group}
 		if i, listed := named[group]; !listed {
@@ -101,25 +107,44 @@ func (k *Keeper) addBroadcasters(s *protocol.ScalingState, waits, left []protoco
 	return waits, left, nil
 }
 
+// untraceable names a broadcasting group if its pulls do not show all that its clients are going to read.
+func (k *Keeper) untraceable(group string, members []client.Member) []protocol.ScalingWait {
+	members, why := withoutSuperseded(members), ""
+	if len(k.Clients.Subscriptions(group)) == 0 {
+		why = "assign their own queues"
+	} else if all := len(members); len(slices.CompactFunc(members, func(a, b client.Member) bool { return a.ClientID == b.ClientID })) < all {
+		why = "share a client id"
+	}
+	if why == "" {
+		return nil
+	}
+	w := k.wait(protocol.LeftUnread, 0, "any backlog of the broadcasting clients of consumer group %s that their pulls do not show, because they %s", group, why)
+	w.ConsumerGroup = group
+	return []protocol.ScalingWait{w}
+}
+
 // unreadBy counts messages for addBroadcasters. For an offline client that is all of them, because its buffer is unknown.
-func (k *Keeper) unreadBy(c rewind.Broadcaster, connected bool) (count int64, _ error) {
+// active is the part in queues that the client still reads.
+func (k *Keeper) unreadBy(c rewind.Broadcaster, connected bool) (count, active int64, _ error) {
 	t := k.Topics.Readable(c.Topic)
 	if t == nil || t.Mapping != nil || c.Subscribed && !names.IsLMQ(c.Topic) {
-		return 0, nil
+		return 0, 0, nil
 	}
 	for id := range t.ReadQueues {
 		low, end, err := k.Store.ReadQueueBounds(c.Topic, id)
 		if err != nil {
-			return 0, protocol.Errorf(protocol.SystemError, "cannot count the messages of %s: %v", c.Topic, err)
+			return 0, 0, protocol.Errorf(protocol.SystemError, "cannot count the messages of %s: %v", c.Topic, err)
 		}
-		switch position := k.Rewinds.Position(c.Reader, id); {
-		case !connected:
-			count += max(end-max(low, 0), 0)
-		case c.Subscribed || position >= 0: // otherwise the queue is not one that it has assigned to itself
-			count += max(end-max(position, low, 0), 0)
+		position, recent := k.Rewinds.Position(c.Reader, id)
+		if !connected {
+			position = 0
+		}
+		unread := max(end-max(position, low, 0), 0)
+		if count += unread; connected && (c.Subscribed || recent) {
+			active += unread
 		}
 	}
-	return count, nil
+	return count, active, nil
 }
 
 // addBuffers asks the broadcasting clients for their buffered messages, until one of them has some. It does so only if nothing else is awaited.
