@@ -84,8 +84,8 @@ func (w *world) setBalanceDelay(millis string) {
 		g.keys[balanceDelayKey] = millis
 		for _, n := range g.members {
 			n.Keys[balanceDelayKey] = millis
-			// A broker that cannot be reached is down, and reads the key at its next start.
-			_ = w.operate(balanceDelayKey+"="+millis+" at "+n.Addr(), func(ctx context.Context) error {
+			// A broker that is down reads the key at its next start.
+			w.operateOn(n, balanceDelayKey+"="+millis+" at "+n.Addr(), func(ctx context.Context) error {
 				_, err := remoting.InvokeTyped(ctx, w.operator, n.Addr(), &protocol.UpdateBrokerConfigRequest{}, []byte(balanceDelayKey+"="+millis), nil)
 				return err
 			})

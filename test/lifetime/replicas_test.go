@@ -113,11 +113,12 @@ func (w *world) rebuildQueues(r *rand.Rand) bool {
 }
 
 func (w *world) drain(r *rand.Rand) bool {
-	addr := w.someMember(r).Addr()
+	n := w.someMember(r)
+	addr := n.Addr()
 	err := w.operate("drain "+addr, func(ctx context.Context) error { _, err := w.admin.Drain(ctx, addr); return err })
 	w.later(upTo(r, 15*time.Second), func() {
-		// A broker that cannot be reached is down, and its restart ends the drain.
-		_ = w.operate("resume "+addr, func(ctx context.Context) error { _, err := w.admin.Resume(ctx, addr); return err })
+		// If the broker is down, its restart ends the drain.
+		w.operateOn(n, "resume "+addr, func(ctx context.Context) error { _, err := w.admin.Resume(ctx, addr); return err })
 	})
 	return err == nil
 }

@@ -287,6 +287,12 @@ func (w *world) operate(what string, request func(ctx context.Context) error) er
 	return err
 }
 
+// operateOn runs an idempotent request that must reach n unless n is down. A killed server resets every connection of its host, so
+// the operator repeats a request that lost its connection to a running server.
+func (w *world) operateOn(n *cluster.Node, what string, request func(ctx context.Context) error) {
+	poll(operatorTime, func() bool { return !errors.Is(w.operate(what, request), remoting.ErrClosed) || !n.Running() })
+}
+
 func result(err error) string {
 	if err == nil {
 		return "ok"

@@ -279,7 +279,7 @@ func rollBack(e *episode) func() {
 
 func (e *episode) retainFor(hours string) {
 	for _, n := range e.members {
-		_ = e.operate("fileReservedTime="+hours+" at "+n.Addr(), func(ctx context.Context) error { // noted
+		e.operateOn(n, "fileReservedTime="+hours+" at "+n.Addr(), func(ctx context.Context) error {
 			_, err := e.admin.SetBrokerConfig(ctx, n.Addr(), "fileReservedTime", hours)
 			return err
 		})
