@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -299,16 +300,29 @@ func (b *Broker) restore() error {
 		return err
 	}
 	if b.groups.Missing() {
-		known := func(name string) bool { return b.groups.Lookup([]byte(name)) != nil }
-		if err := b.groups.PutAll(search.Groups(known, b.offsets.AllGroups(), b.topics.All())); err != nil {
+		if err := b.restoreGroups(search); err != nil {
 			return err
 		}
 	}
 	if b.offsets.Missing() {
-		search.Progress(b.topics.System, b.groups.All(), b.topics.All())
+		search.Progress(b.topics.System, b.groups.All(), nil)
 		return b.offsets.Begin() // otherwise every start would take the file for newly lost
 	}
 	return nil
+}
+
+// restoreGroups rebuilds a missing group table. It ignores the retry topics of POP: %RETRY%g_T would pass for that of a group g_T.
+func (b *Broker) restoreGroups(search lost.Search) error {
+	popRetries := map[string]bool{}
+	b.offsets.Each(func(reader, consumed string, _ int32, _ int64) {
+		popRetries[pop.RetryTopics(reader, consumed)[0]] = true
+	})
+	topics := slices.DeleteFunc(b.topics.All(), func(c *topic.Config) bool { return popRetries[c.Name] })
+	known := func(name string) bool { return b.groups.Lookup([]byte(name)) != nil }
+	if err := b.groups.PutAll(search.Groups(known, b.offsets.AllGroups(), topics)); err != nil || !b.unused() {
+		return err
+	}
+	return b.groups.Begin()
 }
 
 // unused reports whether the store never held a message. Its tables are written at once: a table that is missing later was

@@ -170,11 +170,41 @@ func TestWhatOtherLostFilesSaidIsNamed(t *testing.T) {
 	require.Empty(t, log.with("component=lost"), "nothing is lost")
 }
 
+// The POP retries of group g on topic T are in %RETRY%g_T, which is also the name that a group g_T would use.
+func TestPopRetryTopicsAreNotTakenForLostGroups(t *testing.T) {
+	cfg := config(t)
+	cfg.Live.Group.AutoCreate = false
+	n := start(t, cfg)
+	n.createTopic("T", 1)
+	n.send("T", "x", nil)
+	for _, name := range []string{"g", "both", "both_T"} {
+		n.must(&protocol.UpdateAndCreateSubscriptionGroupRequest{}, []byte(`{"groupName":"`+name+`"}`), nil)
+		n.must(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: name, Topic: "T", CommitOffset: 1}, nil, nil)
+	}
+	for _, name := range []string{"%RETRY%g_T", "%RETRY%both_T", "%RETRY%puller_T"} {
+		n.createTopic(name, 1)
+	}
+	const groups = `groups="[both both_T g puller_T]"`
+	require.Len(t, n.withoutFiles("subscriptionGroup.json").with("groups were restored", groups), 1)
+	n.refused(&protocol.GetSubscriptionGroupConfigRequest{Group: "g_T"}, nil, protocol.SubscriptionGroupNotExist)
+	require.Len(t, n.withoutFiles("consumerOffset.json").with("consumerOffset.json is missing", groups), 1)
+}
+
+// A new replica copies topics before groups, and can stop between the two.
+func TestRetryTopicsThatPrecedeTheFirstGroupRestoreNothing(t *testing.T) {
+	cfg := config(t)
+	cfg.Live.Group.AutoCreate = false
+	n := start(t, cfg)
+	n.createTopic("%RETRY%g_T", 1)
+	require.Empty(t, n.withoutFiles().with("component=lost"))
+	n.refused(&protocol.GetSubscriptionGroupConfigRequest{Group: "g_T"}, nil, protocol.SubscriptionGroupNotExist)
+}
+
 func TestNothingIsLostAtAFirstStart(t *testing.T) {
 	l := &lines{}
 	n := &node{T: t, cfg: config(t), logger: slog.New(slog.NewTextHandler(l, nil))}
 	n.start()
-	for _, name := range []string{"topics.json", "consumerOffset.json", "delayOffset.json"} {
+	for _, name := range []string{"topics.json", "subscriptionGroup.json", "consumerOffset.json", "delayOffset.json"} {
 		require.FileExists(t, filepath.Join(n.cfg.Store.RootDir, "config", name), "a broker that is killed now finds it at its next start")
 	}
 	n.stop()

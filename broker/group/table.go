@@ -144,6 +144,14 @@ func Open(live Reloadable, files Files, now func() time.Time, logger *slog.Logge
 // Missing reports whether there was no file when the table was opened.
 func (t *Table) Missing() bool { return t.missing }
 
+// Begin writes the table of a new store, so that the next start does not take the file for lost.
+func (t *Table) Begin() error {
+	return t.change(func(e *edit) error {
+		e.version, e.force = t.state.Version, true
+		return nil
+	})
+}
+
 // Reload replaces the keys that may change at run time.
 func (t *Table) Reload(r Reloadable) { t.live.Store(&r) }
 
