@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -311,13 +312,11 @@ func (b *Broker) restore() error {
 	return nil
 }
 
-// restoreGroups rebuilds a missing group table. It ignores the retry topics of POP: %RETRY%g_T would pass for that of a group g_T.
+// restoreGroups rebuilds a missing group table. If g has offsets in %RETRY%g_T, that is its POP retry topic, and implies no group g_T.
 func (b *Broker) restoreGroups(search lost.Search) error {
-	popRetries := map[string]bool{}
-	b.offsets.Each(func(reader, consumed string, _ int32, _ int64) {
-		popRetries[pop.RetryTopics(reader, consumed)[0]] = true
+	topics := slices.DeleteFunc(b.topics.All(), func(c *topic.Config) bool {
+		return slices.ContainsFunc(b.offsets.Groups(c.Name), func(g string) bool { return strings.HasPrefix(c.Name, topic.Retry(g)+"_") })
 	})
-	topics := slices.DeleteFunc(b.topics.All(), func(c *topic.Config) bool { return popRetries[c.Name] })
 	known := func(name string) bool { return b.groups.Lookup([]byte(name)) != nil }
 	if err := b.groups.PutAll(search.Groups(known, b.offsets.AllGroups(), topics)); err != nil || !b.unused() {
 		return err

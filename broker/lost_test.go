@@ -177,14 +177,18 @@ func TestPopRetryTopicsAreNotTakenForLostGroups(t *testing.T) {
 	n := start(t, cfg)
 	n.createTopic("T", 1)
 	n.send("T", "x", nil)
-	for _, name := range []string{"g", "both", "both_T"} {
+	for _, name := range []string{"g_T", "both_T", "puller_T", "audited"} {
+		n.createTopic("%RETRY%"+name, 1)
+	}
+	for name, topics := range map[string][]string{
+		"g": {"T", "%RETRY%g_T"}, "both": {"T", "%RETRY%both_T"}, "both_T": {"T"}, "puller": {"T", "%RETRY%audited"},
+	} {
 		n.must(&protocol.UpdateAndCreateSubscriptionGroupRequest{}, []byte(`{"groupName":"`+name+`"}`), nil)
-		n.must(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: name, Topic: "T", CommitOffset: 1}, nil, nil)
+		for _, consumed := range topics {
+			n.must(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: name, Topic: consumed}, nil, nil)
+		}
 	}
-	for _, name := range []string{"%RETRY%g_T", "%RETRY%both_T", "%RETRY%puller_T"} {
-		n.createTopic(name, 1)
-	}
-	const groups = `groups="[both both_T g puller_T]"`
+	const groups = `groups="[audited both both_T g puller puller_T]"`
 	require.Len(t, n.withoutFiles("subscriptionGroup.json").with("groups were restored", groups), 1)
 	n.refused(&protocol.GetSubscriptionGroupConfigRequest{Group: "g_T"}, nil, protocol.SubscriptionGroupNotExist)
 	require.Len(t, n.withoutFiles("consumerOffset.json").with("consumerOffset.json is missing", groups), 1)
