@@ -204,6 +204,32 @@ func TestRetryTopicsThatPrecedeTheFirstGroupRestoreNothing(t *testing.T) {
 	n.refused(&protocol.GetSubscriptionGroupConfigRequest{Group: "g_T"}, nil, protocol.SubscriptionGroupNotExist)
 }
 
+// A new replica copies a whole table in one change.
+func TestBackupFileHasTheFirstGroupAndEveryBulkChange(t *testing.T) {
+	cfg := config(t)
+	cfg.Live.Group.AutoCreate = false
+	n := start(t, cfg)
+	lose := func(name string) {
+		n.stop()
+		require.NoError(t, os.Remove(filepath.Join(cfg.Store.RootDir, "config", name)))
+		n.start()
+	}
+	n.must(&protocol.UpdateAndCreateSubscriptionGroupRequest{}, []byte(`{"groupName":"first"}`), nil)
+	lose("subscriptionGroup.json")
+	n.must(&protocol.GetSubscriptionGroupConfigRequest{Group: "first"}, nil, nil)
+
+	n.must(&protocol.UpdateAndCreateSubscriptionGroupListRequest{}, []byte(`{"groupConfigList":[{"groupName":"a"},{"groupName":"b"}]}`), nil)
+	lose("subscriptionGroup.json")
+	n.must(&protocol.GetSubscriptionGroupConfigRequest{Group: "a"}, nil, nil)
+	n.must(&protocol.GetSubscriptionGroupConfigRequest{Group: "b"}, nil, nil)
+
+	const queues = `"readQueueNums":1,"writeQueueNums":1,"perm":6`
+	n.must(&protocol.CreateTopicListRequest{}, []byte(`{"topicConfigList":[{"topicName":"A",`+queues+`},{"topicName":"B",`+queues+`}]}`), nil)
+	lose("topics.json")
+	require.Contains(t, n.table().TopicConfigTable, "A")
+	require.Contains(t, n.table().TopicConfigTable, "B")
+}
+
 func TestNothingIsLostAtAFirstStart(t *testing.T) {
 	l := &lines{}
 	n := &node{T: t, cfg: config(t), logger: slog.New(slog.NewTextHandler(l, nil))}

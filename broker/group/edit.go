@@ -101,7 +101,8 @@ func (t *Table) commit(e *edit) error {
 	}
 	err := journal.Commit(t.files, journal.Change{
 		Version: e.version, Sections: []journal.Section{e.groups, e.forbidden, e.deleted},
-		Save: func(files journal.Files) error { return save(files, e.apply(t.Snapshot().clone())) },
+		First: len(names) > 0 && t.state.Version == protocol.DataVersion{},
+		Save:  func(files journal.Files) error { return save(files, e.apply(t.Snapshot().clone())) },
 	})
 	if err != nil {
 		return err

@@ -37,6 +37,8 @@ type Files interface {
 type Change struct {
 	Version  any // the new dataVersion
 	Sections []Section
+	// First marks the change that follows a table's initial content, which is useless as NAME.bak.
+	First bool
 	// Save writes the whole table, this change included. It may be called until the next change is committed.
 	Save func(Files) error
 }
@@ -66,6 +68,7 @@ type File struct {
 	bytes     int // length of the journal
 	garbage   int // bytes of records that do more than add entries
 	records   int
+	entries   int // changed by the records; one that changes none counts as 1
 	last      Change
 	active    bool // changed since the last idle check
 }
@@ -106,7 +109,7 @@ func (f *File) Compact() error {
 	if f.records == 0 {
 		return nil
 	}
-	return f.rewrite(f.last, f.records)
+	return f.rewrite(f.last, f.entries)
 }
 
 func (f *File) compactIfIdle() error {
@@ -116,7 +119,7 @@ func (f *File) compactIfIdle() error {
 		f.active = false
 		return nil
 	}
-	return f.rewrite(f.last, f.records)
+	return f.rewrite(f.last, f.entries)
 }
 
 func (f *File) restore(s *summary) error {
@@ -166,12 +169,13 @@ func (f *File) commit(c Change) (err error) {
 	f.turn <- struct{}{}
 	defer func() { <-f.turn }()
 	f.active = true
+	entries := f.entries + max(len(r.Ops), 1)
 	wasteful := f.garbage > max(garbageBytesMin, f.baseBytes+f.bytes-f.garbage)
 	nearlyFull := f.baseBytes+2*(f.bytes+len(line)) > fastjson.BytesMax // twice: the table is indented
 	if f.base == nil || f.baseBytes < smallBytes || wasteful || nearlyFull {
-		return f.rewrite(c, f.records+1)
+		return f.rewrite(c, entries)
 	}
-	f.records++ // also on failure, so that Compact removes what the attempt left
+	f.records, f.entries = f.records+1, entries // also on failure, so that Compact removes what the attempt left
 	if err := f.appendLine(line); err != nil {
 		f.base = nil // a journal is never trusted after a failed write or fsync
 		return err
@@ -223,14 +227,14 @@ func (f *File) saveEnd() error {
 	return errors.Join(err, file.Close())
 }
 
-// rewrite writes the table as of c, the given number of changes ahead of the file, and removes the journal.
-func (f *File) rewrite(c Change, changes int) error {
+// rewrite writes the table as of c, the given number of changed entries ahead of the file, and removes the journal.
+func (f *File) rewrite(c Change, entries int) error {
 	version, err := fastjson.Marshal(c.Version)
 	if err != nil {
 		return err
 	}
 	f.base = nil
-	w := &tableWriter{File: f, backup: changes > 1}
+	w := &tableWriter{File: f, backup: entries > 1 || c.First}
 	if err := c.Save(w); err != nil {
 		return err
 	}
@@ -240,7 +244,7 @@ func (f *File) rewrite(c Change, changes int) error {
 		}
 	}
 	f.base = &header{Format: formatVersion, Digest: digest(w.content), Version: version}
-	f.baseBytes, f.bytes, f.garbage, f.records, f.last = len(w.content), 0, 0, 0, c
+	f.baseBytes, f.bytes, f.garbage, f.records, f.entries, f.last = len(w.content), 0, 0, 0, 0, c
 	return nil
 }
 
@@ -256,7 +260,7 @@ func (f *File) removeJournal() error {
 // tableWriter writes a whole table and remembers its content.
 type tableWriter struct {
 	*File
-	backup  bool // write twice, so that NAME.bak is never more than one change older than NAME
+	backup  bool // write twice, so that NAME.bak is never more than one entry behind NAME
 	content []byte
 }
 
