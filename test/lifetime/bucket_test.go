@@ -80,7 +80,7 @@ type storage struct {
 	// full counts the quotas in force. Until the next whole manifest after one, short says that deletion may have gone first.
 	full  int
 	short bool
-	// doubtful are the restore points that may lack objects: their put was late, or the test has lost an object since.
+	// doubtful are the restore points that may lack objects: their put was late or stalled, or the test has lost an object since.
 	doubtful map[string]bool
 }
 
@@ -228,7 +228,10 @@ func (s *storage) decide(host string, c membucket.Call) (_ *bucketFault, latency
 		if f.host != "" && f.host != host || !slices.Contains(f.methods, c.Method) || s.random.Float64() >= f.share {
 			continue
 		}
-		if f.struck = true; f.symptom == lateness && slices.Contains(writeMethods, c.Method) {
+		f.struck = true
+		if writes := slices.Contains(writeMethods, c.Method); writes && f.symptom == stall {
+			s.doubtful[c.Name] = true
+		} else if writes && f.symptom == lateness {
 			s.doubtful[c.Name] = true
 			s.late = append(s.late, lateCall{c, time.Now().Add(upTo(s.random, pick(s.random, 10*time.Second, 2*time.Minute)))})
 		}
