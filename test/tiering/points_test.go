@@ -1,8 +1,10 @@
 package tiering
 
 import (
+	"context"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/test/cluster"
@@ -140,6 +143,45 @@ func TestABackupOnRequestIsARestorePoint(t *testing.T) {
 		_, err = s.group("g").BackUpNow(t.Context())
 		require.ErrorContains(t, err, errDown.Error())
 	})
+}
+
+// A successor may delete the objects of a backup that it has not seen.
+func TestAReplacedMasterStartsNoRestorePointAndConfirmsNoBackup(t *testing.T) {
+	for _, c := range []struct {
+		stalled, hours string
+		pointArrives   bool
+	}{{tiered.LogDir, "24", false}, {tiered.PointDir, "24", true}, {tiered.LogDir, "0", false}} {
+		t.Run(c.stalled+c.hours, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+				s := lone(rig, cluster.Keys{"tieredStoreBackupIntervalMillis": never, "tieredStoreDeleteFileInterval": never, "tieredStoreRestorePointHours": c.hours})
+				time.Sleep(2 * time.Minute)
+				s.sendMany("T", "a", 3)
+				reached, release, failed := make(chan struct{}), make(chan struct{}), make(chan error)
+				s.inject(func(_ context.Context, call membucket.Call) error {
+					if call.Method == "put" && strings.HasPrefix(call.Name, c.stalled) { //nolint:usestdlibvars // not an HTTP method
+						s.inject(nil)
+						close(reached)
+						<-release
+					}
+					return call.Do()
+				})
+				group := s.group("g")
+				go func() {
+					_, err := group.BackUpNow(t.Context())
+					failed <- err
+				}()
+				<-reached
+				successor := s.restore(tiered.Options{})
+				successor.Keys["namesrvAddr"] = rig.StartNameServer(nil).Addr()
+				successor.Start()
+				time.Sleep(5 * time.Second)
+				before := len(s.objects.Objects(tiered.PointDir))
+				close(release)
+				require.ErrorContains(t, <-failed, "restored elsewhere")
+				require.Equal(t, c.pointArrives, len(s.objects.Objects(tiered.PointDir)) > before)
+			})
+		})
+	}
 }
 
 func TestACleanStopMakesALastBackup(t *testing.T) {

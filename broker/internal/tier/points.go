@@ -61,6 +61,10 @@ func (m *term) putPoint(ctx context.Context, requested bool) (bool, error) {
 	if live.PointHours == 0 || now == 0 || !requested && (b.lacksArchive || !m.points.due(b.last, now, live.PointInterval)) {
 		return false, nil
 	}
+	// A successor may delete the objects of a restore point that arrives after its first manifest, and the round may have stalled.
+	if err := m.checkOwner(ctx); err != nil {
+		return false, err
+	}
 	point := *b.last
 	b.serial++
 	point.Name, point.Time = m.writer.PointName(b.serial, now), now
