@@ -137,10 +137,16 @@ func TestATopicThatTheTableDoesNotNameIsNamedAndLeft(t *testing.T) {
 	require.Len(t, n.pull("g", "T", 0), 1)
 }
 
-func TestWhatOtherLostFilesSaidIsNamed(t *testing.T) {
+// startWithoutAutoGroups starts a broker at which no request can bring back a lost consumer group.
+func startWithoutAutoGroups(t *testing.T) *node {
+	t.Helper()
 	cfg := config(t)
 	cfg.Live.Group.AutoCreate = false
-	n := start(t, cfg)
+	return start(t, cfg)
+}
+
+func TestWhatOtherLostFilesSaidIsNamed(t *testing.T) {
+	n := startWithoutAutoGroups(t)
 	n.createTopic("T", 1)
 	n.send("T", "x", nil)
 	n.send("T", "later", map[string]string{"DELAY": "1"})
@@ -149,15 +155,15 @@ func TestWhatOtherLostFilesSaidIsNamed(t *testing.T) {
 	require.Eventually(t, func() bool { return n.maxOffset("T") == 2 }, time.Minute, 5*time.Millisecond)
 
 	log := n.withoutFiles("subscriptionGroup.json")
-	require.Len(t, log.with("groups were restored", "groups=[g]", filepath.Join(cfg.Store.RootDir, "config", "subscriptionGroup.json"), "quorate group update"), 1)
+	require.Len(t, log.with("groups were restored", "groups=[g]", filepath.Join(n.cfg.Store.RootDir, "config", "subscriptionGroup.json"), "quorate group update"), 1)
 	var c protocol.SubscriptionGroupConfig
 	n.must(&protocol.GetSubscriptionGroupConfigRequest{Group: "g"}, nil, &c)
 	require.EqualValues(t, 16, c.RetryMaxTimes)
 	require.Len(t, n.pull("g", "T", 1), 1)
 
 	log = n.withoutFiles("consumerOffset.json", "delayOffset.json")
-	require.Len(t, log.with("groups=[g]", filepath.Join(cfg.Store.RootDir, "config", "consumerOffset.json"), "quorate group reset"), 1)
-	require.Len(t, log.with("delayed messages", "messages=1", filepath.Join(cfg.Store.RootDir, "config", "delayOffset.json")), 1)
+	require.Len(t, log.with("groups=[g]", filepath.Join(n.cfg.Store.RootDir, "config", "consumerOffset.json"), "quorate group reset"), 1)
+	require.Len(t, log.with("delayed messages", "messages=1", filepath.Join(n.cfg.Store.RootDir, "config", "delayOffset.json")), 1)
 
 	// A file stays lost, and named at every start, until there is something to write into it.
 	require.Eventually(t, func() bool {
@@ -172,9 +178,7 @@ func TestWhatOtherLostFilesSaidIsNamed(t *testing.T) {
 
 // The POP retries of group g on topic T are in %RETRY%g_T, which is also the name that a group g_T would use.
 func TestPopRetryTopicsAreNotTakenForLostGroups(t *testing.T) {
-	cfg := config(t)
-	cfg.Live.Group.AutoCreate = false
-	n := start(t, cfg)
+	n := startWithoutAutoGroups(t)
 	n.createTopic("T", 1)
 	n.send("T", "x", nil)
 	for _, name := range []string{"g_T", "both_T", "puller_T", "audited"} {
@@ -196,9 +200,7 @@ func TestPopRetryTopicsAreNotTakenForLostGroups(t *testing.T) {
 
 // A new replica copies topics before groups, and can stop between the two.
 func TestRetryTopicsThatPrecedeTheFirstGroupRestoreNothing(t *testing.T) {
-	cfg := config(t)
-	cfg.Live.Group.AutoCreate = false
-	n := start(t, cfg)
+	n := startWithoutAutoGroups(t)
 	n.createTopic("%RETRY%g_T", 1)
 	require.Empty(t, n.withoutFiles().with("component=lost"))
 	n.refused(&protocol.GetSubscriptionGroupConfigRequest{Group: "g_T"}, nil, protocol.SubscriptionGroupNotExist)
@@ -206,12 +208,10 @@ func TestRetryTopicsThatPrecedeTheFirstGroupRestoreNothing(t *testing.T) {
 
 // A new replica copies a whole table in one change.
 func TestBackupFileHasTheFirstGroupAndEveryBulkChange(t *testing.T) {
-	cfg := config(t)
-	cfg.Live.Group.AutoCreate = false
-	n := start(t, cfg)
+	n := startWithoutAutoGroups(t)
 	lose := func(name string) {
 		n.stop()
-		require.NoError(t, os.Remove(filepath.Join(cfg.Store.RootDir, "config", name)))
+		require.NoError(t, os.Remove(filepath.Join(n.cfg.Store.RootDir, "config", name)))
 		n.start()
 	}
 	n.must(&protocol.UpdateAndCreateSubscriptionGroupRequest{}, []byte(`{"groupName":"first"}`), nil)
