@@ -130,6 +130,29 @@ func TestCreationsSurvivePowerLossAndStopLeavesCompleteJSON(t *testing.T) {
 	}
 }
 
+func TestJournalOutlivesTheLossOfItsTable(t *testing.T) {
+	cfg, fsys := onCrashable(t)
+	n := start(t, cfg)
+	for i := range 100 { // small tables have no journal
+		n.heartbeat("c", consumer("g"+strconv.Itoa(i)))
+	}
+	n.restart()
+	names := []string{"Rewritten", "Journaled"} // the first change after a start writes the whole table
+	for _, name := range names {
+		n.createTopic(name, 1)
+		n.must(&protocol.UpdateAndCreateSubscriptionGroupRequest{}, []byte(`{"groupName":"`+name+`"}`), nil)
+	}
+	left := fsys.Crash(fsys.Ops(), never)
+	for _, name := range []string{"topics.json", "subscriptionGroup.json"} {
+		require.NoError(t, left.Remove(path.Join(cfg.Store.RootDir, "config", name)))
+	}
+	again := start(t, on(cfg, left))
+	for _, name := range names {
+		require.Contains(t, again.table().TopicConfigTable, name)
+		again.must(&protocol.GetSubscriptionGroupConfigRequest{Group: name, NoCreate: new(true)}, nil, nil)
+	}
+}
+
 func TestHandEditedTablesWinOverTheirBackups(t *testing.T) {
 	cfg, fsys := onCrashable(t)
 	n := start(t, cfg)

@@ -270,7 +270,8 @@ func (w *tableWriter) WriteConfigFile(name string, content []byte) error {
 		return ErrFull
 	}
 	w.content = content
-	if err := w.Files.WriteConfigFile(name, content); err != nil || !w.backup {
+	extensible := len(content) >= smallBytes // a journal that extends NAME must also extend NAME.bak
+	if err := w.Files.WriteConfigFile(name, content); err != nil || !w.backup && !extensible {
 		return err
 	}
 	return w.Files.WriteConfigFile(name, content)
