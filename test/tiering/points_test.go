@@ -184,6 +184,26 @@ func TestAReplacedMasterStartsNoRestorePointAndConfirmsNoBackup(t *testing.T) {
 	}
 }
 
+func TestABackupOnRequestFailsIfTheBucketIsEmptiedMeanwhile(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := lone(rig, cluster.Keys{"tieredStoreBackupIntervalMillis": never, "tieredStoreDeleteFileInterval": never, "tieredStoreRestorePointHours": "24"})
+		time.Sleep(2 * time.Minute)
+		s.sendMany("T", "a", 3)
+		s.inject(func(_ context.Context, call membucket.Call) error {
+			if call.Method == "put" && strings.HasPrefix(call.Name, tiered.PointDir) { //nolint:usestdlibvars // not an HTTP method
+				s.inject(nil)
+				defer s.objects.Empty("")
+			}
+			return call.Do()
+		})
+		_, err := s.group("g").BackUpNow(t.Context())
+		require.ErrorContains(t, err, "emptied during the backup")
+		_, err = s.group("g").BackUpNow(t.Context())
+		require.NoError(t, err)
+		require.NotEmpty(t, s.objects.Objects(tiered.LogDir))
+	})
+}
+
 func TestACleanStopMakesALastBackup(t *testing.T) {
 	for name, start := range map[string]func(*cluster.Cluster, cluster.Keys) *site{"static": lone, "elected": controlled} {
 		for _, order := range []string{"master first", "master last"} {

@@ -138,12 +138,10 @@ func (m *term) backUp(ctx context.Context) (err error) {
 		m.report(pointJob, failed)
 	}
 	if requested && failed == nil {
-		if err := m.checkOwner(ctx); err != nil { // a successor may have taken over during a stalled put
-			return err
-		}
 		if err := m.checkArchive(ctx); err != nil {
 			outcome.Error = "the backup is stored, but " + err.Error()
 		}
+		return m.checkKept(ctx)
 	}
 	return nil
 }

@@ -128,6 +128,15 @@ func (m *term) checkArchive(ctx context.Context) error {
 	return nil
 }
 
+// checkKept fails if a successor took the bucket over, or somebody emptied it, while an earlier request of the round was stalled.
+func (m *term) checkKept(ctx context.Context) error {
+	emptied, err := m.inspect(ctx)
+	if err == nil && emptied {
+		return errors.New("the bucket was emptied during the backup; find out what deletes its objects, then repeat the command")
+	}
+	return err
+}
+
 // backUpLast repeats a round that has stored nothing, unless another master owns the bucket or the log is not confirmed.
 func (m *term) backUpLast(ctx context.Context) error {
 	before, began := m.backup.last, time.Now()
