@@ -315,7 +315,7 @@ func (b *Broker) restore() error {
 // restoreGroups rebuilds a missing group table. If g has offsets in %RETRY%g_T, that is its POP retry topic, and implies no group g_T.
 func (b *Broker) restoreGroups(search lost.Search) error {
 	topics := slices.DeleteFunc(b.topics.All(), func(c *topic.Config) bool {
-		return slices.ContainsFunc(b.offsets.Groups(c.Name), func(g string) bool { return strings.HasPrefix(c.Name, topic.Retry(g)+"_") })
+		return slices.ContainsFunc(b.offsets.Groups(c.Name), func(g string) bool { return strings.HasPrefix(c.Name, pop.RetryTopics(g, "")[0]) })
 	})
 	known := func(name string) bool { return b.groups.Lookup([]byte(name)) != nil }
 	if err := b.groups.PutAll(search.Groups(known, b.offsets.AllGroups(), topics)); err != nil || !b.unused() {
