@@ -68,11 +68,16 @@ func (c Cluster) Apply(ctx context.Context, ch Change, confirm func(Plan) error)
 			return err
 		}
 		s = Status{Cluster: v.name, Revision: next.Revision, Values: next.Values}
-		refreshErr := v.refresh(ctx)
 		c.Name = v.name
-		if v, err = c.read(ctx); err == nil {
+		for range 2 { // the second pass reaches brokers that have registered since the check
+			refreshErr := v.refresh(ctx)
+			if v, err = c.read(ctx); err != nil {
+				break
+			}
 			s = v.status()
-			err = errors.Join(refreshErr, v.missed(ch))
+			if err = errors.Join(refreshErr, v.missed(ch)); err == nil || refreshErr != nil {
+				break
+			}
 		}
 		if err != nil {
 			return fmt.Errorf("the change is stored, but %w:\n%w", admin.ErrIncomplete, err)

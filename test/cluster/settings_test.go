@@ -271,6 +271,20 @@ func TestSettingsOutliveNameServersAndGarbage(t *testing.T) {
 	})
 }
 
+func TestAChangeReachesABrokerThatStartsDuringItsConfirmation(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g, s := rig.StaticGroup("g", 2, nil), settingsOf(rig)
+		g.Stop(1)
+		_, err := s.target.Apply(s.Context(), clusterconfig.Change{Set: values{"fileReservedTime": "100"}}, func(clusterconfig.Plan) error {
+			g.Nodes[1].Start()
+			time.Sleep(time.Second) // until its own first fetch is over
+			return nil
+		})
+		require.NoError(t, err)
+		require.Equal(t, "100", s.value(g.Nodes[1], "fileReservedTime"))
+	})
+}
+
 func TestBadStoredValuesHoldUpNothing(t *testing.T) {
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
 		n, s := rig.StaticGroup("g", 1, nil).Nodes[0], settingsOf(rig)
