@@ -58,6 +58,9 @@ func TestAControlledGroupFailsOverWithEverythingAcknowledged(t *testing.T) {
 func TestADrainedMasterHandsOverAndNoSendFails(t *testing.T) {
 	t.Parallel()
 	alsoOnSockets(t, func(t *testing.T, rig *cluster.Cluster) {
+		if testing.Short() && rig.Net == nil {
+			t.Skip("a drain gives up after 2 s, which the race detector can exceed on the real clock; fake time covers it")
+		}
 		rig.StartControllers(1, longLease())
 		g := rig.ControlledGroup("g", 3, cluster.Keys{"slaveTimeout": "50000"}) // on a slow disk, a replica takes many seconds to join
 		g.SendSomewhere("first")
