@@ -23,7 +23,6 @@ func longLease() cluster.Keys {
 // A group under a Controller elects a master, which writes under a lease; when it stops, another goes on with everything
 // that was acknowledged, and the old one comes back as a replica whose log is the new master's.
 func TestAControlledGroupFailsOverWithEverythingAcknowledged(t *testing.T) {
-	t.Parallel()
 	alsoOnSockets(t, func(t *testing.T, rig *cluster.Cluster) {
 		rig.StartControllers(3, nil)
 		g := rig.ControlledGroup("g", 3, nil)
@@ -56,11 +55,7 @@ func TestAControlledGroupFailsOverWithEverythingAcknowledged(t *testing.T) {
 // was acknowledged is missing, and nobody waits for the end of a lease, which here is minutes away. A drained broker is
 // not elected, and is when it is resumed.
 func TestADrainedMasterHandsOverAndNoSendFails(t *testing.T) {
-	t.Parallel()
 	alsoOnSockets(t, func(t *testing.T, rig *cluster.Cluster) {
-		if testing.Short() && rig.Net == nil {
-			t.Skip("a drain gives up after 2 s, which the race detector can exceed on the real clock; fake time covers it")
-		}
 		rig.StartControllers(1, longLease())
 		g := rig.ControlledGroup("g", 3, cluster.Keys{"slaveTimeout": "50000"}) // on a slow disk, a replica takes many seconds to join
 		g.SendSomewhere("first")

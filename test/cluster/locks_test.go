@@ -102,7 +102,6 @@ func TestRestartedReplicaDoesNotReturnLockCopies(t *testing.T) {
 }
 
 func TestWithoutReplicasLocksAreRenewedButNotGranted(t *testing.T) {
-	t.Parallel()
 	alsoOnSockets(t, func(t *testing.T, rig *cluster.Cluster) {
 		g := rig.ControlledGroup("g", 2, nil)
 		master := g.Settled()

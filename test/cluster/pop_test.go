@@ -46,7 +46,6 @@ func mustReturn(t *testing.T, c poptest.Consumer, m poptest.Message) {
 }
 
 func TestPopSurvivesASwitchoverThroughProxyAndFormerMaster(t *testing.T) {
-	t.Parallel()
 	alsoOnSockets(t, func(t *testing.T, rig *cluster.Cluster) {
 		_, proxy := pairBehindProxy(rig, nil)
 		ctx, rc := t.Context(), rig.Client

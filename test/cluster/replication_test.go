@@ -27,7 +27,6 @@ func TestAnyOneOfTwoReplicasIsEnough(t *testing.T) {
 }
 
 func TestRestartOfEachMember(t *testing.T) {
-	t.Parallel()
 	cluster.Run(t, cluster.Sockets, func(t *testing.T, rig *cluster.Cluster) {
 		g := rig.StaticGroup("g", 2, cluster.Keys{"inSyncReplicas": "2", "replicaAck": "durable"})
 		g.AwaitSend(protocol.Success)

@@ -41,7 +41,6 @@ func TestActingMasterDeliversTimersToAnotherGroup(t *testing.T) {
 }
 
 func TestTimersAreRecalledThroughProxyAndFormerMaster(t *testing.T) {
-	t.Parallel()
 	alsoOnSockets(t, func(t *testing.T, rig *cluster.Cluster) {
 		g, proxy := pairBehindProxy(rig, cluster.Keys{"recallMessageEnable": "true"})
 		former := g.Settled()
