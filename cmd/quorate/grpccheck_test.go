@@ -17,9 +17,7 @@ func TestCommandsUseGRPC(t *testing.T) {
 	t.Parallel()
 	port, err := ports.ForBroker()
 	require.NoError(t, err)
-	banner, _, stop := standalone(t, "--memory", "--nodes", "2", "--controller-port", "0", "--console-port", "0", "--grpc-port", strconv.Itoa(port),
-		"--set", "controller.controllerLeaseDurationMillis=60000", "--set", "controller.controllerLeaseMarginMillis=10000",
-		"--set", "slaveTimeout=60000", "--set", "haMaxTimeSlaveNotCatchup=60000")
+	banner, _, stop := standalone(t, steady("--memory", "--nodes", "2", "--controller-port", "0", "--grpc-port", strconv.Itoa(port))...)
 	defer stop()
 	nameServer := regexp.MustCompile(`namesrv (\S+)`).FindStringSubmatch(banner.String())[1]
 	fill := strings.NewReplacer("OPEN", "127.0.0.1:"+strconv.Itoa(port), "CLOSED", "127.0.0.1:"+strconv.Itoa(port+1))

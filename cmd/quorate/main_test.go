@@ -216,6 +216,15 @@ func standalone(t *testing.T, words ...string) (out, errs *clitest.LockedBuffer,
 	}
 }
 
+// steady adds the settings with which a busy machine does not fence the master of `standalone --nodes`. Under early election,
+// one late lease renewal makes the master refuse requests.
+func steady(words ...string) []string {
+	return append(words, "--set", "controller.controllerRaftElectionTimeoutMillis=4000",
+		"--set", "controller.controllerLeaseDurationMillis=60000", "--set", "controller.controllerLeaseMarginMillis=10000",
+		"--set", "enableEarlyElection=false", "--set", "slaveTimeout=60000",
+		"--set", "haMaxTimeSlaveNotCatchup=60000", "--set", "haHousekeepingInterval=60000")
+}
+
 // The greeting names the address that was asked for, ports that serve, what an OK means, and a command that works.
 func TestStandaloneGreetsWithWhatIsSo(t *testing.T) {
 	t.Parallel()
@@ -367,7 +376,8 @@ func TestStandaloneRunsAGroup(t *testing.T) {
 			// The commands below need a stable leader and SyncStateSet, also when the machine stalls.
 			"--set", "controller.controllerRaftElectionTimeoutMillis=4000",
 			"--set", "controller.controllerLeaseDurationMillis=10000", "--set", "controller.controllerLeaseMarginMillis=2000",
-			"--set", "haMaxTimeSlaveNotCatchup=60000", "--set", "haHousekeepingInterval=60000", "--set", "slaveTimeout=60000")
+			"--set", "haMaxTimeSlaveNotCatchup=60000", "--set", "haHousekeepingInterval=60000", "--set", "slaveTimeout=60000",
+			"--set", "enableEarlyElection=false")
 		addr := regexp.MustCompile(`namesrv (\S+)`).FindStringSubmatch(out.String())[1]
 		code, stdout, stderr := command(t, "msg", "send", "hello", fmt.Sprint("message-", i), "-n", addr)
 		if code != cli.ExitOK || !strings.Contains(stdout, "durability replicated") {

@@ -26,7 +26,11 @@ func TestTLSOfStandaloneIsForAllItsServers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, nodes := range []string{"1", "3"} {
-		out, errs, stop := standalone(t, "--memory", "--nodes", nodes, "--controller-port", "0", "--console-port", "0", "--set", "tls.config.file="+file)
+		words := []string{"--memory", "--nodes", nodes, "--controller-port", "0", "--set", "tls.config.file=" + file}
+		if nodes != "1" {
+			words = steady(words...)
+		}
+		out, errs, stop := standalone(t, words...)
 		own := regexp.MustCompile(`namesrv (\S+)`).FindStringSubmatch(out.String())[1]
 		if code, stdout, stderr := command(t, "msg", "send", "hello", "one", "-n", own, "--tls-config", file); code != cli.ExitOK {
 			t.Errorf("--nodes %s: exit %d\n%s%s%s", nodes, code, stdout, stderr, errs)
