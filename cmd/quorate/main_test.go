@@ -372,12 +372,9 @@ func TestStandaloneRunsAGroup(t *testing.T) {
 		starts = 1 // each waits seconds for an election
 	}
 	for i := range starts {
-		out, errs, stop := standalone(t, "--nodes", "3", "--data", dir, "--controller-port", first, "--console-port", page,
-			// The commands below need a stable leader and SyncStateSet, also when the machine stalls.
-			"--set", "controller.controllerRaftElectionTimeoutMillis=4000",
-			"--set", "controller.controllerLeaseDurationMillis=10000", "--set", "controller.controllerLeaseMarginMillis=2000",
-			"--set", "haMaxTimeSlaveNotCatchup=60000", "--set", "haHousekeepingInterval=60000", "--set", "slaveTimeout=60000",
-			"--set", "enableEarlyElection=false")
+		// A later --set wins. controllerCommands reads this lease back.
+		out, errs, stop := standalone(t, append(steady("--nodes", "3", "--data", dir, "--controller-port", first, "--console-port", page),
+			"--set", "controller.controllerLeaseDurationMillis=10000", "--set", "controller.controllerLeaseMarginMillis=2000")...)
 		addr := regexp.MustCompile(`namesrv (\S+)`).FindStringSubmatch(out.String())[1]
 		code, stdout, stderr := command(t, "msg", "send", "hello", fmt.Sprint("message-", i), "-n", addr)
 		if code != cli.ExitOK || !strings.Contains(stdout, "durability replicated") {
