@@ -35,7 +35,7 @@ func (s *Store) ReadConfigFile(name string) ([]byte, error) {
 	content, fromBackup, err := checkpoint.Read(s.fsys, file)
 	switch field := tableFields[name]; {
 	case fromBackup && slices.Contains(checkpoint.OffsetFiles(), name):
-		s.reportDamaged(file, "the file is incomplete or does not match its checksum; the broker is using its .copy or .bak file, and accepts "+
+		s.reportDamaged(file, "the file is missing, incomplete or does not match its checksum; the broker is using its .copy or .bak file, and accepts "+
 			"only lowered offsets from a manual edit unless the line with "+checkpoint.ChecksumField+" is deleted")
 	case fromBackup:
 		s.reportDamaged(file, "the file is empty or not valid JSON, or fails its checksum; the broker is using its .bak file, which may lack the last changes")

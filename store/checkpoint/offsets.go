@@ -123,7 +123,12 @@ func readOffsets(fsys vfs.FS, name string) (content []byte, damaged bool, err er
 	reference, backupErr := readVersion(fsys, name, backupSuffix)
 	// The copy is obsolete if other software has written the file since, which makes the backup newer.
 	twin, _ := readVersion(fsys, name, copySuffix) // an unreadable one is not good
-	twin.good = twin.good && twin.stated != "" && file.exists
+	twin.good = twin.good && twin.stated != ""
+	// A crash during a save also leaves the file missing, but then the backup is the last version and the copy is no newer.
+	if !file.exists && twin.good && reference.exists && twin.modified > reference.modified && !bytes.Equal(twin.content, reference.content) {
+		return twin.content, true, nil
+	}
+	twin.good = twin.good && file.exists
 	exact := twin.good && (twin.stated == file.stated || twin.stated == checksum(file.content))
 	if exact || twin.good && reference.exists && twin.modified >= reference.modified {
 		reference = twin

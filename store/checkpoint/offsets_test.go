@@ -131,6 +131,27 @@ func TestCopyOfOffsetsServesOnlyWhileItIsCurrent(t *testing.T) {
 	require.ErrorIs(t, err, fs.ErrNotExist)
 }
 
+func TestMissingOffsetsComeFromTheNewestVersion(t *testing.T) {
+	const foreign = `{"offsetTable":{"T@a":{0:1}}}`
+	fsys := offsetsDisk(t, offsetsFile, olderOffsets, newerOffsets)
+	requireRead := func(want string, wantDamaged bool) {
+		t.Helper()
+		content, damaged, err := checkpoint.Read(fsys, offsetsFile)
+		require.NoError(t, err)
+		require.Equal(t, tableOf(t, []byte(want)), tableOf(t, content))
+		require.Equal(t, wantDamaged, damaged)
+	}
+	require.NoError(t, fsys.Remove(offsetsFile))
+	requireRead(newerOffsets, true)
+
+	fsys = offsetsDisk(t, offsetsFile, olderOffsets, newerOffsets)
+	require.NoError(t, fsys.Rename(offsetsFile, offsetsFile+".bak")) // a crash during a save
+	requireRead(newerOffsets, false)
+
+	require.NoError(t, checkpoint.ReplaceOnly(fsys, offsetsFile+".bak", []byte(foreign)))
+	requireRead(foreign, false)
+}
+
 func TestOffsetsWithoutAGoodCopyAreRefused(t *testing.T) {
 	fsys := offsetsDisk(t, offsetsFile, olderOffsets, newerOffsets)
 	for _, suffix := range []string{"", ".bak", ".copy"} {
