@@ -169,7 +169,7 @@ type Broker struct {
 	lost             losses
 	newLogHeld       atomic.Bool // see holdNewLog
 	archiveElsewhere atomic.Bool // see followBucket
-	fileUnrepaired   bool        // protectFiles had to leave a damaged file
+	fileUnrepaired   bool        // repairFiles had to leave a damaged file
 }
 
 // New opens the store, recovers and builds everything; it starts nothing. cfg.Network.ListenPort is the port that clients
@@ -216,7 +216,7 @@ func build(cfg Config, deps Deps) (_ *Broker, err error) {
 	b.store.RebuildQueuesUntilRun()
 	b.store.Damage().ExpectRepair() // a state that meets a damaged record below starts without it, and catches up after the repair
 	b.repairOffsetFiles()
-	b.protectFiles()
+	b.repairFiles()
 	if err := b.openTables(); err != nil {
 		return nil, err
 	}
@@ -243,6 +243,7 @@ func build(cfg Config, deps Deps) (_ *Broker, err error) {
 	if b.router, err = remoting.NewRouter(b.Routes()...); err != nil {
 		return nil, err
 	}
+	b.adoptFiles()
 	return b, nil
 }
 

@@ -18,9 +18,9 @@ var summedFiles = []string{
 	"config/clusterConfig.json", "quorate-deletion-offsets",
 }
 
-// protectFiles repairs the damaged ones of summedFiles, and adopts those that another program wrote. It runs before their owners write
-// them. A failure stops nothing, because readers use the copy of a damaged file.
-func (b *Broker) protectFiles() {
+// repairFiles repairs the damaged ones of summedFiles. It runs before their owners write them. A failure stops nothing, because readers
+// use the copy of a damaged file.
+func (b *Broker) repairFiles() {
 	for _, name := range summedFiles {
 		fsys, file := b.cfg.files(), path.Join(b.cfg.Store.RootDir, name)
 		if name == "config/members.json" {
@@ -28,16 +28,30 @@ func (b *Broker) protectFiles() {
 				continue // its side file must stay, because it tells a lost list from one that never existed
 			}
 		}
-		switch damaged, err := filesum.Protect(fsys, file); {
+		switch damaged, err := filesum.Repair(fsys, file); {
 		case damaged && err != nil:
 			b.fileUnrepaired = true
 			b.logger.Error("metadata file is damaged and cannot be replaced; using its copy", "file", file, "error", err)
 			b.conditions.Raise(condition.MetadataDamaged, name+" is damaged and cannot be replaced, so its copy is in use; "+
 				"free space or repair the disk, and restart the broker: "+err.Error())
 		case damaged:
-			b.logger.Warn("damaged metadata file restored from its copy; check the disk if this recurs", "file", file)
+			b.logger.Warn("damaged or missing metadata file restored from its copy; check the disk if this recurs", "file", file)
 			b.events.Add(event.Event{Kind: event.Repaired, Replica: event.NoReplica, Reason: name})
 		case err != nil:
+			b.logger.Warn("cannot remove the side file of a missing metadata file", "file", file, "error", err)
+		}
+	}
+}
+
+// adoptFiles adds checksums to those of summedFiles that another program wrote. It runs after their owners have loaded them, so that
+// an incomplete file or a rejected edit never replaces the copy of the last good version.
+func (b *Broker) adoptFiles() {
+	for _, name := range summedFiles {
+		if b.store.ConfigFileDamaged(path.Base(name)) {
+			continue
+		}
+		file := path.Join(b.cfg.Store.RootDir, name)
+		if err := filesum.Adopt(b.cfg.files(), file); err != nil {
 			b.logger.Warn("cannot save the checksum of a metadata file; damage to it would go unnoticed", "file", file, "error", err)
 		}
 	}

@@ -38,7 +38,8 @@ func (s *Store) ReadConfigFile(name string) ([]byte, error) {
 		s.reportDamaged(file, "the file is missing, incomplete or does not match its checksum; the broker is using its .copy or .bak file, and accepts "+
 			"only lowered offsets from a manual edit unless the line with "+checkpoint.ChecksumField+" is deleted")
 	case fromBackup:
-		s.reportDamaged(file, "the file is empty or not valid JSON, or fails its checksum; the broker is using its .bak file, which may lack the last changes")
+		s.reportDamaged(file, "the file is empty or not valid JSON, or fails its checksum; the broker is using the last version that it saved or, "+
+			"if its .sum file is unusable, an earlier one")
 	case err == nil && field != "" && lacksField(content, field):
 		s.reportDamaged(file, "the file has no "+field+" field; the broker starts with an empty table")
 	}

@@ -8,6 +8,7 @@
 package filesum
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -24,6 +25,8 @@ const (
 	Suffix = ".sum"
 	// DamagedSuffix marks what a file held before it was replaced because of damage. Nothing reads it.
 	DamagedSuffix = ".damaged"
+	// BackupSuffix marks the previous version of a file, which RocketMQ and the broker read if the file is missing or incomplete.
+	BackupSuffix = ".bak"
 )
 
 // ErrDamaged says that neither a file nor its copy matches the checksum.
@@ -71,6 +74,22 @@ func readSide(fsys vfs.FS, name string) (h header, duplicate []byte, ok bool) {
 		return header{}, nil, false
 	}
 	return decode(side)
+}
+
+// AheadOfBackup returns the copy in the side file if it has a change that the backup lacks. The copy is obsolete if the backup is
+// newer, because another program has then written the file. Without a backup there is no result: removing both files resets a table.
+func AheadOfBackup(fsys vfs.FS, name string) (duplicate []byte, ok bool) {
+	h, duplicate, ok := readSide(fsys, name)
+	if !ok || !h.matches(duplicate) {
+		return nil, false
+	}
+	if entry, err := fsys.Stat(name + BackupSuffix); err != nil || entry.ModTime.UnixNano() > h.modified {
+		return nil, false
+	}
+	if backup, err := vfs.ReadFile(fsys, name+BackupSuffix); err == nil && bytes.Equal(backup, duplicate) {
+		return nil, false
+	}
+	return duplicate, true
 }
 
 // Write calls replace, which must durably make content the content of the file, and then updates the side file. If only that fails,
@@ -141,28 +160,44 @@ func Remove(fsys vfs.FS, name string) error {
 	return fsys.SyncDir(vfs.Parent(name))
 }
 
-// Protect replaces a damaged file with its copy, and gives an unverified one a side file. It leaves a file that Read fails on to its
-// owner. An unverified file is rewritten too, because the tool that installed it may give its next version the same time.
-func Protect(fsys vfs.FS, name string) (wasDamaged bool, err error) {
+// Repair replaces a damaged file with its copy. A missing file counts as damaged if its copy is ahead of the backup; otherwise its side
+// file is removed. Repair leaves a file that Read fails on to its owner.
+func Repair(fsys vfs.FS, name string) (wasDamaged bool, err error) {
 	content, found, err := read(fsys, name)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
+	if errors.Is(err, fs.ErrNotExist) {
+		if duplicate, ok := AheadOfBackup(fsys, name); ok {
+			return true, rewrite(fsys, name, duplicate)
+		}
 		if _, err := fsys.Stat(name + Suffix); errors.Is(err, fs.ErrNotExist) {
 			return false, nil
 		}
 		return false, Remove(fsys, name)
-	case err != nil || found == intact || len(content) == 0:
-		return false, nil //nolint:nilerr // the owner reads the file next, and knows the remedy
-	case found == damaged:
-		if old, err := vfs.ReadFile(fsys, name); err == nil { // a bad sector leaves nothing to keep
-			if err := vfs.Replace(fsys, name+DamagedSuffix, old); err != nil {
-				return true, err
-			}
+	}
+	if found != damaged {
+		return false, nil
+	}
+	if old, err := vfs.ReadFile(fsys, name); err == nil { // a bad sector leaves nothing to keep
+		if err := vfs.Replace(fsys, name+DamagedSuffix, old); err != nil {
+			return true, err
 		}
 	}
-	// The side file is not withdrawn: it may hold the only good copy, and the content stays the same.
-	if err = vfs.Replace(fsys, name, content); err == nil {
-		err = writeSide(fsys, name, content)
+	return true, rewrite(fsys, name, content)
+}
+
+// Adopt gives an unverified file a side file. The owner must have accepted the content, because it replaces the copy of the last good
+// version. The file is rewritten too, because the tool that installed it may give its next version the same time.
+func Adopt(fsys vfs.FS, name string) error {
+	content, found, err := read(fsys, name)
+	if err != nil || found != unprotected || len(content) == 0 {
+		return nil //nolint:nilerr // the owner reports a file that it cannot read
 	}
-	return found == damaged, err
+	return rewrite(fsys, name, content)
+}
+
+// rewrite does not withdraw the side file, which may hold the only good copy of content.
+func rewrite(fsys vfs.FS, name string, content []byte) error {
+	if err := vfs.Replace(fsys, name, content); err != nil {
+		return err
+	}
+	return writeSide(fsys, name, content)
 }

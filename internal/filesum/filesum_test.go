@@ -59,9 +59,10 @@ func requireRead(t *testing.T, fsys vfs.FS, name, want string, wantState state) 
 
 func requireProtect(t *testing.T, fsys vfs.FS, name, want string, wantDamaged bool) {
 	t.Helper()
-	wasDamaged, err := Protect(fsys, name)
+	wasDamaged, err := Repair(fsys, name)
 	require.NoError(t, err)
 	require.Equal(t, wantDamaged, wasDamaged)
+	require.NoError(t, Adopt(fsys, name))
 	requireRead(t, fsys, name, want, intact)
 }
 
@@ -94,7 +95,7 @@ func TestDamageToBothIsAnError(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, fsys.FlipBit(name, 10, 0))
 	require.NoError(t, fsys.FlipBit(name+Suffix, side.Size-2, 0))
-	_, err = Protect(fsys, name)
+	_, err = Repair(fsys, name)
 	require.NoError(t, err)
 	_, err = Read(fsys, name)
 	require.ErrorIs(t, err, ErrDamaged)
@@ -110,10 +111,39 @@ func TestEditsAreAdopted(t *testing.T) {
 		requireProtect(t, fsys, name, edit, false)
 	}
 	require.NoError(t, fsys.Remove(name))
-	_, err := Protect(fsys, name)
+	_, err := Repair(fsys, name)
 	require.NoError(t, err)
 	_, err = fsys.Stat(name + Suffix)
 	require.ErrorIs(t, err, fs.ErrNotExist, "the copy of a removed file may hold keys")
+}
+
+func TestMissingFileIsRestoredOnlyIfItsCopyIsAheadOfTheBackup(t *testing.T) {
+	for label, c := range map[string]struct {
+		backup   string
+		age      time.Duration
+		restored bool
+	}{
+		"older backup":                  {five, time.Second, true},
+		"backup of the same clock tick": {five, 0, true},
+		"another program wrote later":   {five, -time.Second, false},
+		"crash during a save":           {four, 0, false},
+	} {
+		t.Run(label, func(t *testing.T) {
+			fsys := disk(t)
+			require.NoError(t, vfs.Replace(fsys, name+BackupSuffix, []byte(c.backup)))
+			require.NoError(t, fsys.SetModTime(name+BackupSuffix, written.Add(-c.age)))
+			require.NoError(t, fsys.Remove(name))
+			wasDamaged, err := Repair(fsys, name)
+			require.NoError(t, err)
+			require.Equal(t, c.restored, wasDamaged)
+			if c.restored {
+				requireRead(t, fsys, name, four, intact)
+				return
+			}
+			_, err = Read(fsys, name)
+			require.ErrorIs(t, err, fs.ErrNotExist)
+		})
+	}
 }
 
 func TestCopiedDirectory(t *testing.T) {

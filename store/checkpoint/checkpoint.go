@@ -124,7 +124,7 @@ func ClearAborted(fsys vfs.FS, name string) error {
 
 // Suffixes of a small file's companions. Backup is RocketMQ's (ConfigManager).
 const (
-	backupSuffix = ".bak"
+	backupSuffix = filesum.BackupSuffix
 	tempSuffix   = ".tmp"
 )
 
@@ -212,8 +212,8 @@ var ErrUnusable = errors.New("the file is empty or corrupt and has no usable bac
 // Read returns the content of name, or of its backup when name is missing, empty or no whole document. fromBackup tells
 // that the backup was used although name is there: somebody should look. Without either it fails with fs.ErrNotExist; when
 // something is there and nothing of it is usable, with ErrUnusable: what was lost must not be taken for what never was.
-// The content includes the changes in the file's journal, if it has one. A file must also match its checksum, if it has one;
-// otherwise its exact copy is preferred to the backup.
+// The content includes the changes in the file's journal, if it has one. A file must also match its checksum, if it has one.
+// The file's exact copy is preferred to an older backup.
 func Read(fsys vfs.FS, name string) (content []byte, fromBackup bool, err error) {
 	if holdsOffsets(name) {
 		return readOffsets(fsys, name)
@@ -237,6 +237,9 @@ func readWhole(fsys vfs.FS, name string) (content []byte, fromBackup bool, err e
 	backup, err := vfs.ReadFile(fsys, name+backupSuffix)
 	switch {
 	case err == nil && whole(name, backup):
+		if duplicate, ok := filesum.AheadOfBackup(fsys, name); ok && whole(name, duplicate) {
+			return duplicate, !missing, nil
+		}
 		return backup, !missing, nil
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, false, fmt.Errorf("read %s: %w", name+backupSuffix, err)

@@ -53,7 +53,7 @@ func (r *lintReport) lintMetadata() error {
 		err = r.lintTables(content, file)
 	}
 	if err != nil {
-		return cli.Usagef("%s: %w; correct it before the next start, which would use the older .bak file or fail", r.File, err)
+		return cli.Usagef("%s: %w; correct it before the next start, which would use an earlier version or fail", r.File, err)
 	}
 	return nil
 }

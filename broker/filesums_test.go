@@ -1,0 +1,62 @@
+package broker_test
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/protocol"
+)
+
+func TestLosingAMetadataFileLosesNoChange(t *testing.T) {
+	for how, lose := range map[string]func(file string) error{
+		"removed":    os.Remove,
+		"emptied":    func(file string) error { return os.Truncate(file, 0) },
+		"incomplete": func(file string) error { return os.Truncate(file, 40) },
+	} {
+		t.Run(how, func(t *testing.T) {
+			n := startWithoutAutoGroups(t)
+			n.must(&protocol.UpdateAndCreateSubscriptionGroupRequest{}, []byte(`{"groupName":"first"}`), nil)
+			n.restart()
+			n.must(&protocol.UpdateAndCreateSubscriptionGroupRequest{}, []byte(`{"groupName":"g"}`), nil)
+			n.consumedTwoOfTen()
+			n.stop()
+			for _, name := range []string{"topics.json", "subscriptionGroup.json", "consumerOffset.json"} {
+				file := filepath.Join(n.cfg.Store.RootDir, "config", name)
+				backup, err := os.ReadFile(file + ".bak")
+				require.NoError(t, err)
+				require.NotRegexp(t, `"(T|g|T@g)"`, string(backup), "the backup of %s must lack the last change", name)
+				earlier := time.Now().Add(-time.Hour) // a fast disk gives several writes one time
+				require.NoError(t, os.Chtimes(file+".bak", earlier, earlier))
+				require.NoError(t, lose(file))
+			}
+			for range 2 {
+				n.start()
+				require.Contains(t, n.table().TopicConfigTable, "T")
+				require.Equal(t, map[string]int64{"T@g": 2}, n.firstQueueOffsets())
+				require.Len(t, n.pull("g", "T", 2), 8)
+				n.stop()
+			}
+		})
+	}
+}
+
+func TestRemovingARejectedEditReturnsToTheLastSavedTable(t *testing.T) {
+	n := start(t, config(t))
+	n.createTopic("T", 1)
+	n.stop()
+	file := filepath.Join(n.cfg.Store.RootDir, "config", "topics.json")
+	for _, edit := range []string{`{"topicConfigTable":{"T":{"perm":"x"}}}`, `{"topicConfigTable":{"T":{"perm":"y"}}}`} {
+		require.NoError(t, os.WriteFile(file, []byte(edit), 0o600))
+		_, err := broker.New(n.cfg, broker.Deps{Logger: slog.New(slog.DiscardHandler)})
+		require.ErrorContains(t, err, "topics.json")
+	}
+	require.NoError(t, os.Remove(file))
+	n.start()
+	require.Contains(t, n.table().TopicConfigTable, "T")
+}
