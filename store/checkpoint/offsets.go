@@ -124,9 +124,9 @@ func readOffsets(fsys vfs.FS, name string) (content []byte, damaged bool, err er
 	// The copy is obsolete if other software has written the file since, which makes the backup newer.
 	twin, _ := readVersion(fsys, name, copySuffix) // an unreadable one is not good
 	twin.good = twin.good && twin.stated != ""
-	// A crash during a save also leaves the file missing, but then the backup is the last version and the copy is no newer.
-	if !file.exists && twin.good && reference.exists && twin.modified > reference.modified && !bytes.Equal(twin.content, reference.content) {
-		return twin.content, true, nil
+	if !file.exists && twin.good && reference.good && !saveWasInterrupted(fsys, name) {
+		content, err = reconcile(name, twin, reference)
+		return content, true, err
 	}
 	twin.good = twin.good && file.exists
 	exact := twin.good && (twin.stated == file.stated || twin.stated == checksum(file.content))
@@ -147,6 +147,21 @@ func readOffsets(fsys vfs.FS, name string) (content []byte, damaged bool, err er
 	}
 	content, err = lowerOffsets(name, reference.content, file.content, exact)
 	return content, file.exists, err
+}
+
+// saveWasInterrupted tells why a file is missing. After a crash in Replace, the backup is the last version that was saved.
+func saveWasInterrupted(fsys vfs.FS, name string) bool {
+	_, err := fsys.Stat(name + tempSuffix)
+	return err == nil
+}
+
+// reconcile recovers a removed file. Its copy is normally newer than its backup, but modification times do not prove that, so each
+// queue gets the lower offset.
+func reconcile(name string, twin, backup version) ([]byte, error) {
+	if backup.modified > twin.modified {
+		return lowerOffsets(name, backup.content, twin.content, false)
+	}
+	return lowerOffsets(name, twin.content, backup.content, false)
 }
 
 // lowerOffsets returns the content of reference with the lower of its own and the doubtful offsets. If reference is an older

@@ -131,25 +131,33 @@ func TestCopyOfOffsetsServesOnlyWhileItIsCurrent(t *testing.T) {
 	require.ErrorIs(t, err, fs.ErrNotExist)
 }
 
-func TestMissingOffsetsComeFromTheNewestVersion(t *testing.T) {
-	const foreign = `{"offsetTable":{"T@a":{0:1}}}`
-	fsys := offsetsDisk(t, offsetsFile, olderOffsets, newerOffsets)
-	requireRead := func(want string, wantDamaged bool) {
-		t.Helper()
+func TestRemovedOffsetFileSkipsNothing(t *testing.T) {
+	for backupTime, want := range map[int64]string{
+		1000: `"T@a":{0:8,1:5},"T@b":{0:20},"T@c":{0:40}`,
+		1001: `"T@a":{0:8,1:5},"T@b":{0:20},"T@c":{0:40}`, // that of the copy
+		1002: `"T@a":{0:8,1:5},"T@b":{0:20},"T@c":{0:0}`,
+	} {
+		fsys := offsetsDisk(t, offsetsFile, olderOffsets, newerOffsets)
+		require.NoError(t, fsys.SetModTime(offsetsFile+".bak", time.Unix(backupTime, 0)))
+		require.NoError(t, fsys.Remove(offsetsFile))
 		content, damaged, err := checkpoint.Read(fsys, offsetsFile)
 		require.NoError(t, err)
-		require.Equal(t, tableOf(t, []byte(want)), tableOf(t, content))
-		require.Equal(t, wantDamaged, damaged)
+		require.Equal(t, tableOf(t, []byte(`{"offsetTable":{`+want+`}}`)), tableOf(t, content), "backup of %d", backupTime)
+		require.True(t, damaged)
 	}
-	require.NoError(t, fsys.Remove(offsetsFile))
-	requireRead(newerOffsets, true)
+}
 
-	fsys = offsetsDisk(t, offsetsFile, olderOffsets, newerOffsets)
-	require.NoError(t, fsys.Rename(offsetsFile, offsetsFile+".bak")) // a crash during a save
-	requireRead(newerOffsets, false)
-
-	require.NoError(t, checkpoint.ReplaceOnly(fsys, offsetsFile+".bak", []byte(foreign)))
-	requireRead(foreign, false)
+func TestInterruptedSaveIgnoresTheCopyOfOffsets(t *testing.T) {
+	const restored = `{"offsetTable":{"T@a":{0:30}}}`
+	fsys := offsetsDisk(t, offsetsFile, olderOffsets, newerOffsets)
+	require.NoError(t, checkpoint.ReplaceOnly(fsys, offsetsFile, []byte(restored)))
+	require.NoError(t, fsys.SetModTime(offsetsFile, time.Unix(1, 0)))
+	require.NoError(t, vfs.WriteFile(fsys, offsetsFile+".tmp", []byte(restored)))
+	require.NoError(t, fsys.Rename(offsetsFile, offsetsFile+".bak"))
+	content, damaged, err := checkpoint.Read(fsys, offsetsFile)
+	require.NoError(t, err)
+	require.Equal(t, restored, string(content))
+	require.False(t, damaged)
 }
 
 func TestOffsetsWithoutAGoodCopyAreRefused(t *testing.T) {
