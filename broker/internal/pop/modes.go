@@ -39,7 +39,7 @@ func OpenModes(files offset.Files) (*Modes, error) {
 		err = table.decode(content)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("load config/%s: %w; restore the file, or delete it and set the consume modes again", modeFileName, err)
+		return nil, fmt.Errorf("load config/%s: %w; restore the file, or delete it and its .bak file and set the consume modes again", modeFileName, err)
 	}
 	m := &Modes{files: files}
 	m.table.Store(&table)

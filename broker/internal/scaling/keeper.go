@@ -92,7 +92,8 @@ func Open(deps Deps, gate *sendgate.Gate) (*Keeper, error) {
 		err = validate(&s)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("load config/%s: %w; copy the file from another broker of the replica group, or delete it to accept sends again", fileName, err)
+		return nil, fmt.Errorf("load config/%s: %w; copy the file from another broker of the replica group, "+
+			"or delete it and its .bak file to accept sends again", fileName, err)
 	}
 	k.publish(&s)
 	return k, nil
