@@ -71,10 +71,10 @@ func openForMissing(ctx context.Context, cfg Config, deps Deps) *Member {
 	return m
 }
 
-// givesUpMissing ends the wait for missing tables once missingWait has passed, unless a member that may have them is silent. why is
-// the error of the last search for a source.
+// givesUpMissing ends the wait for missing tables, unless a member that may have them is silent. why is the error of the
+// last search for a source.
 func (m *Member) givesUpMissing(why error) bool {
-	if !m.missing || time.Since(m.started) < missingWait || !isAny(why, rejoin.ErrNoneHas, rejoin.ErrAlone) {
+	if !isAny(why, rejoin.ErrNoneHas, rejoin.ErrAlone) {
 		return false
 	}
 	m.logger.Error("no member has provided the missing metadata; starting without it", "files", filesOf(m.unreadable))

@@ -75,6 +75,34 @@ func TestUnreadableMetadataIsCopiedWithoutAMaster(t *testing.T) {
 	})
 }
 
+func TestMissingMetadataComesFromOutsideTheSyncStateSetAtLast(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := newRejoinGroup(t, rig, 3, cluster.Keys{"allAckInSyncStateSet": "true", "inSyncReplicas": "1"})
+		g.giveMetadata()
+		g.Stop(2)
+		g.Stop(1)
+		cluster.Wait(t, func() bool { in, _ := g.ids(); return len(in) == 1 })
+		g.Stop(0)
+		for _, name := range metadataFiles {
+			if g.exists(0, name) {
+				require.NoError(t, g.disk(0).Remove(g.file(0, name)))
+			}
+		}
+		require.NoError(t, g.Nodes[0].Launch())
+		time.Sleep(2 * time.Minute) // of fake time
+		_, waits := g.condition(0, condition.MetadataDamaged)
+		require.True(t, waits, "the stopped members may have the tables")
+
+		for _, n := range g.Nodes[1:] {
+			require.NoError(t, n.Launch())
+		}
+		time.Sleep(10 * time.Second)
+		g.Settled()
+		g.hasMetadata(0)
+	})
+}
+
 func TestUnreadableMetadataIsCopiedInAStaticGroup(t *testing.T) {
 	t.Parallel()
 	for name, id := range map[string]int{"master": 0, "replica": 1} {
