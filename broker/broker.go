@@ -215,7 +215,6 @@ func build(cfg Config, deps Deps) (_ *Broker, err error) {
 	b.conditions = condition.NewSet(b.conditionChanged)
 	b.store.RebuildQueuesUntilRun()
 	b.store.Damage().ExpectRepair() // a state that meets a damaged record below starts without it, and catches up after the repair
-	b.repairOffsetFiles()
 	b.repairFiles()
 	if err := b.openTables(); err != nil {
 		return nil, err

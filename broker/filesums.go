@@ -18,9 +18,10 @@ var summedFiles = []string{
 	"config/clusterConfig.json", "quorate-deletion-offsets",
 }
 
-// repairFiles repairs the damaged ones of summedFiles. It runs before their owners write them. A failure stops nothing, because readers
+// repairFiles repairs the offset files and summedFiles. It runs before their owners write them. A failure stops nothing, because readers
 // use the copy of a damaged file.
 func (b *Broker) repairFiles() {
+	b.repairOffsetFiles()
 	for _, name := range summedFiles {
 		fsys, file := b.cfg.files(), path.Join(b.cfg.Store.RootDir, name)
 		if name == "config/members.json" {
@@ -44,7 +45,7 @@ func (b *Broker) repairFiles() {
 }
 
 // adoptFiles adds checksums to those of summedFiles that another program wrote. It runs after their owners have loaded them, so that
-// an incomplete file or a rejected edit never replaces the copy of the last good version.
+// an incomplete table, or an edit that stops the start, does not replace the copy of the last saved version.
 func (b *Broker) adoptFiles() {
 	for _, name := range summedFiles {
 		if b.store.ConfigFileDamaged(path.Base(name)) {

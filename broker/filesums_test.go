@@ -31,7 +31,7 @@ func TestLosingAMetadataFileLosesNoChange(t *testing.T) {
 				backup, err := os.ReadFile(file + ".bak")
 				require.NoError(t, err)
 				require.NotRegexp(t, `"(T|g|T@g)"`, string(backup), "the backup of %s must lack the last change", name)
-				earlier := time.Now().Add(-time.Hour) // a fast disk gives several writes one time
+				earlier := time.Now().Add(-time.Hour) // a fast disk gives the offsets' backup and copy one time
 				require.NoError(t, os.Chtimes(file+".bak", earlier, earlier))
 				require.NoError(t, lose(file))
 			}

@@ -23,8 +23,8 @@ var tableFields = map[string]string{
 	"consumerOffset.json": "offsetTable", "delayOffset.json": "offsetTable",
 }
 
-// ReadConfigFile returns the content of config/name, or of its backup when it is missing, empty or cut off. It fails with
-// fs.ErrNotExist when there is neither.
+// ReadConfigFile returns the content of config/name, or of its copy or backup when it is missing, empty or cut off. It fails
+// with fs.ErrNotExist when there is neither the file nor its backup.
 func (s *Store) ReadConfigFile(name string) ([]byte, error) {
 	if !validName(name) {
 		return nil, fmt.Errorf("config file: %q is not a valid file name", name)
@@ -38,8 +38,8 @@ func (s *Store) ReadConfigFile(name string) ([]byte, error) {
 		s.reportDamaged(file, "the file is missing, incomplete or does not match its checksum; the broker is using its .copy or .bak file, and accepts "+
 			"only lowered offsets from a manual edit unless the line with "+checkpoint.ChecksumField+" is deleted")
 	case fromBackup:
-		s.reportDamaged(file, "the file is empty or not valid JSON, or fails its checksum; the broker is using the last version that it saved or, "+
-			"if its .sum file is unusable, an earlier one")
+		s.reportDamaged(file, "the file is empty or not valid JSON, or fails its checksum; the broker is using the copy in its .sum file "+
+			"or, if that is damaged or obsolete, its .bak file, which may lack the last change")
 	case err == nil && field != "" && lacksField(content, field):
 		s.reportDamaged(file, "the file has no "+field+" field; the broker starts with an empty table")
 	}
@@ -57,7 +57,7 @@ func (s *Store) reportDamaged(file, problem string) {
 		return
 	}
 	s.logger.Error("metadata file is damaged", "file", file, "problem", problem, "remedy",
-		"stop the broker; if the broker has already replaced the file, restore the file from "+file+damagedSuffix+"; "+
+		"to recover a manual edit, stop the broker; if the broker has already replaced the file, restore the file from "+file+damagedSuffix+"; "+
 			"correct the error that `quorate config lint FILE` shows, and restart")
 }
 

@@ -8,7 +8,6 @@
 package filesum
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -76,17 +75,11 @@ func readSide(fsys vfs.FS, name string) (h header, duplicate []byte, ok bool) {
 	return decode(side)
 }
 
-// AheadOfBackup returns the copy in the side file if it has a change that the backup lacks. The copy is obsolete if the backup is
-// newer, because another program has then written the file. Without a backup there is no result: removing both files resets a table.
-func AheadOfBackup(fsys vfs.FS, name string) (duplicate []byte, ok bool) {
+// Successor returns the copy in the side file if it is the version that followed backup. Otherwise another program has written the file
+// since, and the copy is obsolete. Modification times cannot tell, because copying a store or setting the clock changes their order.
+func Successor(fsys vfs.FS, name string, backup []byte) (duplicate []byte, ok bool) {
 	h, duplicate, ok := readSide(fsys, name)
-	if !ok || !h.matches(duplicate) {
-		return nil, false
-	}
-	if entry, err := fsys.Stat(name + BackupSuffix); err != nil || entry.ModTime.UnixNano() > h.modified {
-		return nil, false
-	}
-	if backup, err := vfs.ReadFile(fsys, name+BackupSuffix); err == nil && bytes.Equal(backup, duplicate) {
+	if !ok || !h.matches(duplicate) || h.backup != crc32.ChecksumIEEE(backup) {
 		return nil, false
 	}
 	return duplicate, true
@@ -139,7 +132,11 @@ func writeSide(fsys vfs.FS, name string, content []byte) error {
 	if err != nil {
 		return err
 	}
-	side := append(header{crc32.ChecksumIEEE(content), int64(len(content)), file.ModTime.UnixNano()}.encode(), content...)
+	h := header{crc: crc32.ChecksumIEEE(content), size: int64(len(content)), modified: file.ModTime.UnixNano()}
+	if backup, err := vfs.ReadFile(fsys, name+BackupSuffix); err == nil { // without one, the copy succeeds nothing
+		h.backup = crc32.ChecksumIEEE(backup)
+	}
+	side := append(h.encode(), content...)
 	if _, err = f.WriteAt(side, 0); err != nil { // a part of the copy must not keep the last space of a full disk
 		return errors.Join(err, f.Close(), Remove(fsys, name))
 	}
@@ -160,13 +157,16 @@ func Remove(fsys vfs.FS, name string) error {
 	return fsys.SyncDir(vfs.Parent(name))
 }
 
-// Repair replaces a damaged file with its copy. A missing file counts as damaged if its copy is ahead of the backup; otherwise its side
-// file is removed. Repair leaves a file that Read fails on to its owner.
+// Repair replaces a damaged file with its copy. A missing file counts as damaged if its copy is the successor of its backup. Otherwise
+// the side file is removed, because removing a file with its backup resets it. Repair leaves a file that Read fails on to its owner.
 func Repair(fsys vfs.FS, name string) (wasDamaged bool, err error) {
 	content, found, err := read(fsys, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		if duplicate, ok := AheadOfBackup(fsys, name); ok {
-			return true, rewrite(fsys, name, duplicate)
+		if backup, err := vfs.ReadFile(fsys, name+BackupSuffix); err == nil {
+			if duplicate, ok := Successor(fsys, name, backup); ok {
+				_, saving := fsys.Stat(name + vfs.TempSuffix) // a crash during a save is no damage
+				return saving != nil, rewrite(fsys, name, duplicate)
+			}
 		}
 		if _, err := fsys.Stat(name + Suffix); errors.Is(err, fs.ErrNotExist) {
 			return false, nil
@@ -184,8 +184,8 @@ func Repair(fsys vfs.FS, name string) (wasDamaged bool, err error) {
 	return true, rewrite(fsys, name, content)
 }
 
-// Adopt gives an unverified file a side file. The owner must have accepted the content, because it replaces the copy of the last good
-// version. The file is rewritten too, because the tool that installed it may give its next version the same time.
+// Adopt gives an unverified file a side file. The owner must have loaded the file first, because its content replaces the copy of the last
+// saved version. The file is rewritten too, because the tool that installed it may give its next version the same time.
 func Adopt(fsys vfs.FS, name string) error {
 	content, found, err := read(fsys, name)
 	if err != nil || found != unprotected || len(content) == 0 {

@@ -117,32 +117,23 @@ func TestEditsAreAdopted(t *testing.T) {
 	require.ErrorIs(t, err, fs.ErrNotExist, "the copy of a removed file may hold keys")
 }
 
-func TestMissingFileIsRestoredOnlyIfItsCopyIsAheadOfTheBackup(t *testing.T) {
-	for label, c := range map[string]struct {
-		backup   string
-		age      time.Duration
-		restored bool
-	}{
-		"older backup":                  {five, time.Second, true},
-		"backup of the same clock tick": {five, 0, true},
-		"another program wrote later":   {five, -time.Second, false},
-		"crash during a save":           {four, 0, false},
-	} {
-		t.Run(label, func(t *testing.T) {
-			fsys := disk(t)
-			require.NoError(t, vfs.Replace(fsys, name+BackupSuffix, []byte(c.backup)))
-			require.NoError(t, fsys.SetModTime(name+BackupSuffix, written.Add(-c.age)))
-			require.NoError(t, fsys.Remove(name))
-			wasDamaged, err := Repair(fsys, name)
-			require.NoError(t, err)
-			require.Equal(t, c.restored, wasDamaged)
-			if c.restored {
-				requireRead(t, fsys, name, four, intact)
-				return
-			}
-			_, err = Read(fsys, name)
-			require.ErrorIs(t, err, fs.ErrNotExist)
-		})
+func TestMissingFileIsRestoredOnlyIfItsCopyFollowedTheBackup(t *testing.T) {
+	for backup, restored := range map[string]bool{four: true, five: false, `{"by":"another program"}`: false} {
+		fsys := disk(t)
+		require.NoError(t, fsys.Rename(name, name+BackupSuffix))
+		save(t, fsys, name, five)
+		fsys.SetNow(written.Add(time.Hour)) // as in a copied store, the backup looks newer
+		require.NoError(t, vfs.Replace(fsys, name+BackupSuffix, []byte(backup)))
+		require.NoError(t, fsys.Remove(name))
+		wasDamaged, err := Repair(fsys, name)
+		require.NoError(t, err)
+		require.Equal(t, restored, wasDamaged, backup)
+		if restored {
+			requireRead(t, fsys, name, five, intact)
+			continue
+		}
+		_, err = Read(fsys, name)
+		require.ErrorIs(t, err, fs.ErrNotExist)
 	}
 }
 
@@ -211,7 +202,7 @@ func TestFullDiskLeavesTheFileUnverified(t *testing.T) {
 func TestHeaderReadsBack(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 1000 {
-		h := header{r.Uint32(), r.Int64(), int64(r.Uint64())}
+		h := header{r.Uint32(), r.Int64(), int64(r.Uint64()), r.Uint32()}
 		require.LessOrEqual(t, len(h.encode()), headerBytesMax)
 		got, duplicate, ok := decode(append(h.encode(), four...))
 		require.True(t, ok)
@@ -221,7 +212,7 @@ func TestHeaderReadsBack(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add(append(header{1, 12, 3}.encode(), four...))
+	f.Add(append(header{1, 12, 3, 4}.encode(), four...))
 	f.Fuzz(func(t *testing.T, side []byte) {
 		if h, duplicate, ok := decode(side); ok {
 			require.True(t, bytes.Equal(side, append(h.encode(), duplicate...)))

@@ -9,24 +9,25 @@ import (
 )
 
 // headerBytesMax exceeds the longest first line.
-const headerBytesMax = 64
+const headerBytesMax = 80
 
 // header is the first line of a side file. It describes one version of the file.
 type header struct {
 	crc      uint32
 	size     int64
-	modified int64 // Unix nanoseconds
+	modified int64  // Unix nanoseconds
+	backup   uint32 // the CRC of the backup when this version was saved
 }
 
 // encode ends the line with its own checksum, so that damage to a side file never blames the file.
 func (h header) encode() []byte {
-	line := fmt.Appendf(nil, "%08x %d %d", h.crc, h.size, h.modified)
+	line := fmt.Appendf(nil, "%08x %d %d %08x", h.crc, h.size, h.modified, h.backup)
 	return fmt.Appendf(line, " %08x\n", crc32.ChecksumIEEE(line))
 }
 
 // decode splits a side file into its header and the copy, which is not verified.
 func decode(side []byte) (h header, duplicate []byte, ok bool) {
-	if _, err := fmt.Sscanf(string(side[:min(len(side), headerBytesMax)]), "%x %d %d", &h.crc, &h.size, &h.modified); err != nil {
+	if _, err := fmt.Sscanf(string(side[:min(len(side), headerBytesMax)]), "%x %d %d %x", &h.crc, &h.size, &h.modified, &h.backup); err != nil {
 		return header{}, nil, false
 	}
 	duplicate, ok = bytes.CutPrefix(side, h.encode())

@@ -209,11 +209,11 @@ func commitTemp(fsys vfs.FS, name string) error {
 // ErrUnusable says that a small file is there, and neither it nor its backup can be read as what it should be.
 var ErrUnusable = errors.New("the file is empty or corrupt and has no usable backup")
 
-// Read returns the content of name, or of its backup when name is missing, empty or no whole document. fromBackup tells
-// that the backup was used although name is there: somebody should look. Without either it fails with fs.ErrNotExist; when
-// something is there and nothing of it is usable, with ErrUnusable: what was lost must not be taken for what never was.
-// The content includes the changes in the file's journal, if it has one. A file must also match its checksum, if it has one.
-// The file's exact copy is preferred to an older backup.
+// Read returns the content of name. If name is missing, incomplete or does not match its checksum, Read uses its exact copy if that
+// is current, and otherwise its backup. fromBackup reports that somebody should look: name is there but was not used, or it is an
+// offset file that was removed. Without name and its backup, Read fails with fs.ErrNotExist. When something is there and nothing of
+// it is usable, it fails with ErrUnusable: what was lost must not be taken for what never was. The content includes the changes in
+// the file's journal, if it has one.
 func Read(fsys vfs.FS, name string) (content []byte, fromBackup bool, err error) {
 	if holdsOffsets(name) {
 		return readOffsets(fsys, name)
@@ -237,7 +237,7 @@ func readWhole(fsys vfs.FS, name string) (content []byte, fromBackup bool, err e
 	backup, err := vfs.ReadFile(fsys, name+backupSuffix)
 	switch {
 	case err == nil && whole(name, backup):
-		if duplicate, ok := filesum.AheadOfBackup(fsys, name); ok && whole(name, duplicate) {
+		if duplicate, ok := filesum.Successor(fsys, name, backup); ok && whole(name, duplicate) {
 			return duplicate, !missing, nil
 		}
 		return backup, !missing, nil
