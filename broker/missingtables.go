@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/broker/internal/rejoin"
 	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/internal/vfs"
@@ -71,10 +72,24 @@ func openForMissing(ctx context.Context, cfg Config, deps Deps) *Member {
 	return m
 }
 
-// givesUpMissing ends the wait for missing tables, unless a member that may have them is silent. why is the error of the
-// last search for a source.
+// whyNotOutsideSet extends a failed search for a source to the members outside the SyncStateSet. If one of them has the tables, only an
+// operator can decide: its offsets may skip messages and its topics may hide queues, but a start without any tables may skip more.
+func whyNotOutsideSet(addr string, identity logid.ID, g rejoin.Group) error {
+	for i := range g.Members {
+		g.Members[i].InSet = true
+	}
+	source, err := rejoin.MetadataSource(addr, identity, g)
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("the tables of %s may be out of date, because it is not in the SyncStateSet; restore the missing files in config/ "+
+		"from a backup or from that member, restart this broker, and check the topics' queue counts and the consumer offsets", source)
+}
+
+// givesUpMissing ends the wait for missing tables once missingWait has passed, unless a member has them or is silent. why is the error
+// of the last search for a source.
 func (m *Member) givesUpMissing(why error) bool {
-	if !isAny(why, rejoin.ErrNoneHas, rejoin.ErrAlone) {
+	if !m.missing || time.Since(m.started) < missingWait || !isAny(why, rejoin.ErrNoneHas, rejoin.ErrAlone) {
 		return false
 	}
 	m.logger.Error("no member has provided the missing metadata; starting without it", "files", filesOf(m.unreadable))

@@ -136,7 +136,7 @@ func (c Config) opensWith(deps Deps, files []string) error {
 
 // mayEverCopy lets the start of a broker without other members fail at once.
 func (m *Member) mayEverCopy(ctx context.Context) error {
-	_, err := m.metadataSource(ctx, false)
+	_, err := m.metadataSource(ctx)
 	c, s := m.given, m.given.metadataFiles()
 	expected := c.Replication.Role == Slave || c.Live.Quorum.TotalReplicas > 1 || c.Live.Quorum.InSyncReplicas > 1 ||
 		len(peerlog.ReadRemembered(s.FS, s.Root)) > 0
@@ -146,9 +146,7 @@ func (m *Member) mayEverCopy(ctx context.Context) error {
 	return nil
 }
 
-// metadataSource returns the member to copy from. With lastResort, that may be one outside the SyncStateSet: its tables may be out of
-// date, but without any, every consumer group would lose its offsets.
-func (m *Member) metadataSource(ctx context.Context, lastResort bool) (addr string, err error) {
+func (m *Member) metadataSource(ctx context.Context) (addr string, err error) {
 	s := m.given.metadataFiles()
 	identity, err := logid.ReadID(s.FS, s.Root)
 	if err != nil {
@@ -156,11 +154,8 @@ func (m *Member) metadataSource(ctx context.Context, lastResort bool) (addr stri
 	}
 	g, err := m.surveyGroup(ctx, s)
 	addr, why := rejoin.MetadataSource(m.addr, identity, g)
-	if lastResort && errors.Is(why, rejoin.ErrNoneHas) {
-		for i := range g.Members {
-			g.Members[i].InSet = true
-		}
-		addr, why = rejoin.MetadataSource(m.addr, identity, g)
+	if m.missing && errors.Is(why, rejoin.ErrNoneHas) {
+		why = whyNotOutsideSet(m.addr, identity, g)
 	}
 	if why != nil && err != nil { // the list of members may be incomplete
 		return "", err
@@ -175,13 +170,12 @@ func (m *Member) awaitMetadata(ctx context.Context) error {
 		if m.reopens() {
 			return errReplace
 		}
-		overdue := m.missing && time.Since(m.started) >= missingWait
-		source, err := m.metadataSource(ctx, overdue)
+		source, err := m.metadataSource(ctx)
 		if err == nil {
 			m.repair = func(ctx context.Context) error { return m.copyMetadata(ctx, source) }
 			return errReplace
 		}
-		if overdue && m.givesUpMissing(err) {
+		if m.givesUpMissing(err) {
 			return errReplace
 		}
 		if ctx.Err() == nil {

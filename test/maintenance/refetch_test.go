@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -75,7 +76,8 @@ func TestUnreadableMetadataIsCopiedWithoutAMaster(t *testing.T) {
 	})
 }
 
-func TestMissingMetadataComesFromOutsideTheSyncStateSetAtLast(t *testing.T) {
+// The tables of a member outside the SyncStateSet may be out of date, and a start without any would lose the offsets.
+func TestMissingMetadataOutsideTheSyncStateSetNeedsAnOperator(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
 		g := newRejoinGroup(t, rig, 3, cluster.Keys{"allAckInSyncStateSet": "true", "inSyncReplicas": "1"})
@@ -97,7 +99,19 @@ func TestMissingMetadataComesFromOutsideTheSyncStateSetAtLast(t *testing.T) {
 		for _, n := range g.Nodes[1:] {
 			require.NoError(t, n.Launch())
 		}
-		time.Sleep(10 * time.Second)
+		time.Sleep(2 * time.Minute)
+		detail, waits := g.condition(0, condition.MetadataDamaged)
+		require.True(t, waits)
+		require.Contains(t, detail, "may be out of date")
+		require.False(t, g.exists(0, "config/consumerOffset.json"))
+
+		g.Stop(0)
+		for _, name := range metadataFiles {
+			if g.exists(1, name) {
+				require.NoError(t, vfs.WriteFile(g.disk(0), g.file(0, name), g.Nodes[1].ReadFile(name)))
+			}
+		}
+		g.Start(0)
 		g.Settled()
 		g.hasMetadata(0)
 	})
