@@ -60,7 +60,8 @@ func Seal(name string, content []byte) []byte {
 }
 
 // SaveCopy follows the replacement of an offset file with what Seal returned. The copy is not synced, because it proves itself,
-// and the backup serves without it.
+// and the backup serves without it. Its first line is the checksum of the backup that it follows, because modification times do not
+// tell which of the two is newer in a copied store.
 func SaveCopy(fsys vfs.FS, name string, sealed []byte) error {
 	if !holdsOffsets(name) {
 		return nil
@@ -68,11 +69,12 @@ func SaveCopy(fsys vfs.FS, name string, sealed []byte) error {
 	if err := fsys.Remove(name + copySuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	backup, _ := vfs.ReadFile(fsys, name+backupSuffix) // without one, the copy follows nothing
 	f, err := fsys.Create(name + copySuffix)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteAt(sealed, 0)
+	_, err = f.WriteAt(fmt.Appendf(nil, "%08x\n%s", crc32.ChecksumIEEE(backup), sealed), 0)
 	return errors.Join(err, f.Close())
 }
 
@@ -89,8 +91,10 @@ func Unseal(sealed []byte) (content []byte, stated string, matches bool) {
 
 // version is one of the three files that hold the same offsets.
 type version struct {
-	content  []byte // without the checksum
-	stated   string
+	content []byte // without the checksum
+	stated  string
+	// link is the CRC-32 of the backup's bytes. A copy has that of the backup that it follows.
+	link     string
 	modified int64
 	exists   bool
 	// good means complete, and either matching its checksum or without one.
@@ -108,6 +112,13 @@ func readVersion(fsys vfs.FS, name, suffix string) (v version, err error) {
 	case err != nil:
 		return version{exists: true}, fmt.Errorf("read %s: %w", name+suffix, err)
 	}
+	switch suffix {
+	case backupSuffix:
+		v.link = fmt.Sprintf("%08x", crc32.ChecksumIEEE(v.content))
+	case copySuffix:
+		line, sealed, _ := bytes.Cut(v.content, []byte("\n"))
+		v.link, v.content = string(line), sealed
+	}
 	v.content, v.stated, v.good = Unseal(v.content)
 	v.exists, v.modified = true, entry.ModTime.UnixNano()
 	v.good = v.good && whole(name, v.content)
@@ -121,16 +132,16 @@ func readOffsets(fsys vfs.FS, name string) (content []byte, damaged bool, err er
 		return file.content, false, fileErr
 	}
 	reference, backupErr := readVersion(fsys, name, backupSuffix)
-	// The copy is obsolete if other software has written the file since, which makes the backup newer.
 	twin, _ := readVersion(fsys, name, copySuffix) // an unreadable one is not good
 	twin.good = twin.good && twin.stated != ""
-	if !file.exists && twin.good && reference.good && !saveWasInterrupted(fsys, name) {
-		content, err = reconcile(name, twin, reference)
-		return content, true, err
+	// The copy is obsolete if other software has written the file since, which replaces the backup.
+	follows := twin.good && reference.exists && twin.link == reference.link
+	if !file.exists && follows {
+		return twin.content, !saveWasInterrupted(fsys, name), nil
 	}
 	twin.good = twin.good && file.exists
 	exact := twin.good && (twin.stated == file.stated || twin.stated == checksum(file.content))
-	if exact || twin.good && reference.exists && twin.modified >= reference.modified {
+	if exact || follows || twin.good && reference.exists && !reference.good && twin.modified >= reference.modified {
 		reference = twin
 	}
 	switch {
@@ -155,17 +166,8 @@ func saveWasInterrupted(fsys vfs.FS, name string) bool {
 	return err == nil
 }
 
-// reconcile recovers a removed file. Its copy is normally newer than its backup, but modification times do not prove that, so each
-// queue gets the lower offset.
-func reconcile(name string, twin, backup version) ([]byte, error) {
-	if backup.modified > twin.modified {
-		return lowerOffsets(name, backup.content, twin.content, false)
-	}
-	return lowerOffsets(name, twin.content, backup.content, false)
-}
-
-// lowerOffsets returns the content of reference with the lower of its own and the doubtful offsets. If reference is an older
-// version, a queue that it lacks begins at 0, since a group without an offset would begin at the end.
+// lowerOffsets returns the content of reference with the lower of its own and the doubtful offsets. If reference is another
+// version, a queue that either lacks begins at 0: a group without an offset would begin at the end, and a deleted topic may exist again.
 func lowerOffsets(name string, reference, doubtful []byte, exact bool) ([]byte, error) {
 	if path.Base(name) == delayOffsets {
 		return mergeTables(reference, doubtful, func(good, other map[int32]int64) { lowerQueues(good, other, exact) })
@@ -177,6 +179,11 @@ func lowerOffsets(name string, reference, doubtful []byte, exact bool) ([]byte, 
 			}
 			lowerQueues(good[key], queues, exact)
 		}
+		for key, queues := range good {
+			if other[key] == nil {
+				lowerQueues(queues, nil, exact)
+			}
+		}
 	})
 }
 
@@ -184,6 +191,11 @@ func lowerQueues(good, other map[int32]int64, exact bool) {
 	for id, offset := range other {
 		if have, ok := good[id]; ok || !exact {
 			good[id] = min(have, max(offset, 0))
+		}
+	}
+	for id := range good {
+		if _, ok := other[id]; !ok && !exact {
+			good[id] = 0
 		}
 	}
 }

@@ -2,6 +2,7 @@ package checkpoint_test
 
 import (
 	"bytes"
+	"errors"
 	"io/fs"
 	"regexp"
 	"testing"
@@ -77,13 +78,14 @@ func TestDoubtfulOffsetsOnlyRedeliver(t *testing.T) {
 		want    string
 		damaged bool
 	}{
-		"raised":                {[]string{"0:10", "0:30"}, "", `"T@a":{0:10,1:5},"T@b":{0:20},"T@c":{0:40}`, true},
-		"lowered":               {[]string{"0:10", "0:3"}, "", `"T@a":{0:3,1:5},"T@b":{0:20},"T@c":{0:40}`, true},
-		"renamed":               {[]string{"T@c", "T@g"}, "", `"T@a":{0:10,1:5},"T@b":{0:20},"T@c":{0:40}`, true},
-		"emptied":               {[]string{"(?s).*", ""}, "", `"T@a":{0:10,1:5},"T@b":{0:20},"T@c":{0:40}`, true},
-		"raised without a copy": {[]string{"0:10", "0:30"}, ".copy", `"T@a":{0:8,1:5},"T@b":{0:20},"T@c":{0:0}`, true},
-		"reformatted":           {[]string{",", " ,\r\n"}, "", `"T@a":{0:10,1:5},"T@b":{0:20},"T@c":{0:40}`, false},
-		"without the checksum":  {[]string{"0:10", "0:30", noChecksum, ""}, "", `"T@a":{0:30,1:5},"T@b":{0:20},"T@c":{0:40}`, false},
+		"raised":                 {[]string{"0:10", "0:30"}, "", `"T@a":{0:10,1:5},"T@b":{0:20},"T@c":{0:40}`, true},
+		"lowered":                {[]string{"0:10", "0:3"}, "", `"T@a":{0:3,1:5},"T@b":{0:20},"T@c":{0:40}`, true},
+		"renamed":                {[]string{"T@c", "T@g"}, "", `"T@a":{0:10,1:5},"T@b":{0:20},"T@c":{0:40}`, true},
+		"emptied":                {[]string{"(?s).*", ""}, "", `"T@a":{0:10,1:5},"T@b":{0:20},"T@c":{0:40}`, true},
+		"raised without a copy":  {[]string{"0:10", "0:30"}, ".copy", `"T@a":{0:8,1:5},"T@b":{0:20},"T@c":{0:0}`, true},
+		"deleted without a copy": {[]string{`,"T@b":\{0:20\}`, "", ",1:5", ""}, ".copy", `"T@a":{0:8,1:0},"T@b":{0:0},"T@c":{0:0}`, true},
+		"reformatted":            {[]string{",", " ,\r\n"}, "", `"T@a":{0:10,1:5},"T@b":{0:20},"T@c":{0:40}`, false},
+		"without the checksum":   {[]string{"0:10", "0:30", noChecksum, ""}, "", `"T@a":{0:30,1:5},"T@b":{0:20},"T@c":{0:40}`, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fsys := offsetsDisk(t, offsetsFile, olderOffsets, newerOffsets)
@@ -131,19 +133,26 @@ func TestCopyOfOffsetsServesOnlyWhileItIsCurrent(t *testing.T) {
 	require.ErrorIs(t, err, fs.ErrNotExist)
 }
 
-func TestRemovedOffsetFileSkipsNothing(t *testing.T) {
-	for backupTime, want := range map[int64]string{
-		1000: `"T@a":{0:8,1:5},"T@b":{0:20},"T@c":{0:40}`,
-		1001: `"T@a":{0:8,1:5},"T@b":{0:20},"T@c":{0:40}`, // that of the copy
-		1002: `"T@a":{0:8,1:5},"T@b":{0:20},"T@c":{0:0}`,
+// A copy of the store may give the files any times.
+func TestLostOffsetFileLosesNoChange(t *testing.T) {
+	for how, lose := range map[string]func(fsys vfs.FS) error{
+		"removed": func(fsys vfs.FS) error { return fsys.Remove(offsetsFile) },
+		"emptied": func(fsys vfs.FS) error { return checkpoint.ReplaceOnly(fsys, offsetsFile, nil) },
+		"removed beside a leftover": func(fsys vfs.FS) error {
+			return errors.Join(fsys.Remove(offsetsFile), vfs.WriteFile(fsys, offsetsFile+".tmp", []byte("{")))
+		},
 	} {
-		fsys := offsetsDisk(t, offsetsFile, olderOffsets, newerOffsets)
-		require.NoError(t, fsys.SetModTime(offsetsFile+".bak", time.Unix(backupTime, 0)))
-		require.NoError(t, fsys.Remove(offsetsFile))
-		content, damaged, err := checkpoint.Read(fsys, offsetsFile)
-		require.NoError(t, err)
-		require.Equal(t, tableOf(t, []byte(`{"offsetTable":{`+want+`}}`)), tableOf(t, content), "backup of %d", backupTime)
-		require.True(t, damaged)
+		for _, versions := range [][]string{{olderOffsets, newerOffsets}, {newerOffsets, olderOffsets}} {
+			for backupTime := int64(1000); backupTime <= 1002; backupTime++ {
+				fsys := offsetsDisk(t, offsetsFile, versions...)
+				require.NoError(t, fsys.SetModTime(offsetsFile+".bak", time.Unix(backupTime, 0)))
+				require.NoError(t, lose(fsys))
+				content, damaged, err := checkpoint.Read(fsys, offsetsFile)
+				require.NoError(t, err)
+				require.Equal(t, versions[1], string(content), "%s, backup of %d", how, backupTime)
+				require.Equal(t, how != "removed beside a leftover", damaged)
+			}
+		}
 	}
 }
 
