@@ -215,7 +215,6 @@ func build(cfg Config, deps Deps) (_ *Broker, err error) {
 	b.conditions = condition.NewSet(b.conditionChanged)
 	b.store.RebuildQueuesUntilRun()
 	b.store.Damage().ExpectRepair() // a state that meets a damaged record below starts without it, and catches up after the repair
-	b.repairFiles()
 	if err := b.openTables(); err != nil {
 		return nil, err
 	}
@@ -249,6 +248,10 @@ func build(cfg Config, deps Deps) (_ *Broker, err error) {
 func (b *Broker) component(name string) *slog.Logger { return b.logs.With("component", name) }
 
 func (b *Broker) openTables() (err error) {
+	if err := b.store.SetAsideMisspelledTables(); err != nil {
+		return err
+	}
+	b.repairFiles()
 	now := b.cfg.Store.Now
 	if err = b.openJournals(); err != nil {
 		return b.search().Remedy(err)

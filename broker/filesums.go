@@ -39,7 +39,7 @@ func (b *Broker) repairFiles() {
 			b.logger.Warn("damaged or missing metadata file restored from its copy; check the disk if this recurs", "file", file)
 			b.events.Add(event.Event{Kind: event.Repaired, Replica: event.NoReplica, Reason: name})
 		case err != nil:
-			b.logger.Warn("cannot remove the side file of a missing metadata file", "file", file, "error", err)
+			b.logger.Warn("cannot restore a missing metadata file or remove its side file", "file", file, "error", err)
 		}
 	}
 }

@@ -18,6 +18,7 @@ func TestLosingAMetadataFileLosesNoChange(t *testing.T) {
 		"removed":    os.Remove,
 		"emptied":    func(file string) error { return os.Truncate(file, 0) },
 		"incomplete": func(file string) error { return os.Truncate(file, 40) },
+		"misspelled": func(file string) error { return os.WriteFile(file, []byte(`{"offsetTabel":{}}`), 0o600) },
 	} {
 		t.Run(how, func(t *testing.T) {
 			n := startWithoutAutoGroups(t)
@@ -31,8 +32,8 @@ func TestLosingAMetadataFileLosesNoChange(t *testing.T) {
 				backup, err := os.ReadFile(file + ".bak")
 				require.NoError(t, err)
 				require.NotRegexp(t, `"(T|g|T@g)"`, string(backup), "the backup of %s must lack the last change", name)
-				earlier := time.Now().Add(-time.Hour) // a fast disk gives the offsets' backup and copy one time
-				require.NoError(t, os.Chtimes(file+".bak", earlier, earlier))
+				later := time.Now().Add(time.Hour) // as in a copied store
+				require.NoError(t, os.Chtimes(file+".bak", later, later))
 				require.NoError(t, lose(file))
 			}
 			for range 2 {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"syscall"
 
@@ -49,6 +50,31 @@ func (s *Store) ReadConfigFile(name string) ([]byte, error) {
 func lacksField(content []byte, field string) bool {
 	var fields map[string]fastjson.Raw
 	return fastjson.Unmarshal(content, &fields) == nil && fields[field] == nil // the file's owner reports a decoding error
+}
+
+// SetAsideMisspelledTables renames each metadata file whose table's field is misspelled, so that its last saved version is read
+// instead of an empty table. It leaves a file without a backup, and an empty object, which is no typing error.
+func (s *Store) SetAsideMisspelledTables() error {
+	s.filesMu.Lock()
+	defer s.filesMu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(tableFields)) {
+		file := s.cfg.path(configDir) + "/" + name
+		content, err := filesum.Read(s.fsys, file)
+		content, _, sealed := checkpoint.Unseal(content) // an offset file that fails its checksum has its own repair
+		var fields map[string]fastjson.Raw
+		if err != nil || !sealed || fastjson.Unmarshal(content, &fields) != nil || len(fields) == 0 || fields[tableFields[name]] != nil {
+			continue // ReadConfigFile reports a file that it cannot use
+		}
+		if _, err := s.fsys.Stat(file + filesum.BackupSuffix); err != nil {
+			continue
+		}
+		if err := s.fsys.Rename(file, file+damagedSuffix); err != nil {
+			return fmt.Errorf("%s has no %s field, and cannot be set aside; correct the field's name: %w", file, tableFields[name], err)
+		}
+		s.logger.Error("metadata file lacks its table; using its last saved version", "file", file, "field", tableFields[name], "remedy",
+			"to recover a manual edit, stop the broker, restore the file from "+file+damagedSuffix+", correct the field's name, and restart")
+	}
+	return nil
 }
 
 // reportDamaged logs a file whose content is not used, and makes the next write keep a copy: it may be a manual edit with a typo.
