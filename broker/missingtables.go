@@ -72,9 +72,16 @@ func openForMissing(ctx context.Context, cfg Config, deps Deps) *Member {
 	return m
 }
 
-// whyNotOutsideSet extends a failed search for a source to the members outside the SyncStateSet. If one of them has the tables, only an
-// operator can decide: its offsets may skip messages and its topics may hide queues, but a start without any tables may skip more.
-func whyNotOutsideSet(addr string, identity logid.ID, g rejoin.Group) error {
+// whyStillWait follows a search in which no member of the SyncStateSet had the missing tables. It returns rejoin.ErrNoneHas only if the
+// broker at addr may start without them.
+//
+// If a member outside the set has the tables, only an operator can decide: its offsets may skip messages and its topics may hide queues,
+// but a start without any tables may skip more. So the set must give up first, or it would wait because of an outsider's empty tables.
+func whyStillWait(addr string, identity logid.ID, g rejoin.Group) error {
+	inSet := slices.ContainsFunc(g.Members, func(m rejoin.Member) bool { return m.Addr == addr && m.InSet })
+	if !inSet && slices.ContainsFunc(g.Members, func(m rejoin.Member) bool { return m.InSet && m.LacksMetadata() }) {
+		return errors.New("a member of the SyncStateSet has damaged metadata too, and must recover first")
+	}
 	for i := range g.Members {
 		g.Members[i].InSet = true
 	}
@@ -82,8 +89,9 @@ func whyNotOutsideSet(addr string, identity logid.ID, g rejoin.Group) error {
 	if err != nil {
 		return err
 	}
-	return fmt.Errorf("the tables of %s may be out of date, because it is not in the SyncStateSet; restore the missing files in config/ "+
-		"from a backup or from that member, restart this broker, and check the topics' queue counts and the consumer offsets", source)
+	return fmt.Errorf("the tables of %s are not copied, because it is not in the SyncStateSet and they may be out of date; restore the "+
+		"missing files in config/ from a current backup and restart this broker, or stop the consumers, rebuild the files, and set lost "+
+		"offsets with quorate group reset", source)
 }
 
 // givesUpMissing ends the wait for missing tables once missingWait has passed, unless a member has them or is silent. why is the error

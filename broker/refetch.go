@@ -155,7 +155,7 @@ func (m *Member) metadataSource(ctx context.Context) (addr string, err error) {
 	g, err := m.surveyGroup(ctx, s)
 	addr, why := rejoin.MetadataSource(m.addr, identity, g)
 	if m.missing && errors.Is(why, rejoin.ErrNoneHas) {
-		why = whyNotOutsideSet(m.addr, identity, g)
+		why = whyStillWait(m.addr, identity, g)
 	}
 	if why != nil && err != nil { // the list of members may be incomplete
 		return "", err

@@ -76,21 +76,37 @@ func TestUnreadableMetadataIsCopiedWithoutAMaster(t *testing.T) {
 	})
 }
 
+// stoppedOneByOne returns a stopped group whose SyncStateSet has only member 0.
+func stoppedOneByOne(t *testing.T, rig *cluster.Cluster) rejoinGroup {
+	t.Helper()
+	g := newRejoinGroup(t, rig, 3, cluster.Keys{"allAckInSyncStateSet": "true", "inSyncReplicas": "1"})
+	g.giveMetadata()
+	g.Stop(2)
+	g.Stop(1)
+	cluster.Wait(t, func() bool { in, _ := g.ids(); return len(in) == 1 })
+	g.Stop(0)
+	return g
+}
+
+// removeMetadata returns the removed files by name.
+func (g rejoinGroup) removeMetadata(id int) map[string][]byte {
+	g.t.Helper()
+	removed := map[string][]byte{}
+	for _, name := range metadataFiles {
+		if g.exists(id, name) {
+			removed[name] = g.Nodes[id].ReadFile(name)
+			require.NoError(g.t, g.disk(id).Remove(g.file(id, name)))
+		}
+	}
+	return removed
+}
+
 // The tables of a member outside the SyncStateSet may be out of date, and a start without any would lose the offsets.
 func TestMissingMetadataOutsideTheSyncStateSetNeedsAnOperator(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
-		g := newRejoinGroup(t, rig, 3, cluster.Keys{"allAckInSyncStateSet": "true", "inSyncReplicas": "1"})
-		g.giveMetadata()
-		g.Stop(2)
-		g.Stop(1)
-		cluster.Wait(t, func() bool { in, _ := g.ids(); return len(in) == 1 })
-		g.Stop(0)
-		for _, name := range metadataFiles {
-			if g.exists(0, name) {
-				require.NoError(t, g.disk(0).Remove(g.file(0, name)))
-			}
-		}
+		g := stoppedOneByOne(t, rig)
+		backup := g.removeMetadata(0)
 		require.NoError(t, g.Nodes[0].Launch())
 		time.Sleep(2 * time.Minute) // of fake time
 		_, waits := g.condition(0, condition.MetadataDamaged)
@@ -106,15 +122,35 @@ func TestMissingMetadataOutsideTheSyncStateSetNeedsAnOperator(t *testing.T) {
 		require.False(t, g.exists(0, "config/consumerOffset.json"))
 
 		g.Stop(0)
-		for _, name := range metadataFiles {
-			if g.exists(1, name) {
-				require.NoError(t, vfs.WriteFile(g.disk(0), g.file(0, name), g.Nodes[1].ReadFile(name)))
-			}
+		for name, content := range backup {
+			require.NoError(t, vfs.WriteFile(g.disk(0), g.file(0, name), content))
 		}
 		g.Start(0)
 		g.Settled()
 		g.hasMetadata(0)
 	})
+}
+
+func TestGroupStartsAfterMetadataIsRemovedFromEveryMember(t *testing.T) {
+	t.Parallel()
+	for name, order := range map[string][]int{"outsiders first": {2, 1, 0}, "outsiders last": {0, 1, 2}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+				g := stoppedOneByOne(t, rig)
+				for _, id := range order {
+					g.removeMetadata(id)
+					require.NoError(t, g.Nodes[id].Launch())
+					time.Sleep(5 * time.Second) // of fake time
+				}
+				time.Sleep(90 * time.Second)
+				g.Settled()
+				for id := range g.Nodes {
+					require.Contains(t, string(g.OK(g.Ask(id, &protocol.GetAllTopicConfigRequest{}, nil)).Body), `"T"`)
+				}
+			})
+		})
+	}
 }
 
 func TestUnreadableMetadataIsCopiedInAStaticGroup(t *testing.T) {

@@ -34,6 +34,9 @@ var ErrAlone = errors.New("no other member of the replica group is known, so the
 // ErrNoneHas says that every member that might provide the metadata has responded, and none can.
 var ErrNoneHas = errors.New("no member can provide the metadata")
 
+// LacksMetadata reports whether the member says that its metadata is damaged or missing.
+func (m Member) LacksMetadata() bool { return m.Err == nil && m.has(condition.MetadataDamaged) }
+
 // MetadataSource returns the address of the member that the broker at addr should copy metadata from: the master, or else the member of
 // the SyncStateSet with the longest log. A member with another log, such as an empty store after a disk replacement, never is one.
 func MetadataSource(addr string, identity logid.ID, g Group) (string, error) {
@@ -51,7 +54,7 @@ func MetadataSource(addr string, identity logid.ID, g Group) (string, error) {
 			reason, verdict = "does not report: "+m.Err.Error(), errors.New("no member can provide the metadata yet")
 		case identity != "" && m.State.LogIdentity != string(identity), m.State.ForeignLog != "":
 			reason = "has another log"
-		case m.has(condition.MetadataDamaged):
+		case m.LacksMetadata():
 			reason = "has damaged metadata too"
 		case m.ID == g.Master:
 			return m.Addr, nil
