@@ -157,7 +157,7 @@ func readOffsets(fsys vfs.FS, name string) (content []byte, damaged bool, err er
 		return reference.content, true, nil
 	}
 	content, err = lowerOffsets(name, reference.content, file.content, exact)
-	return content, file.exists, err
+	return content, file.exists || !saveWasInterrupted(fsys, name), err
 }
 
 // saveWasInterrupted tells why a file is missing. After a crash in Replace, the backup is the last version that was saved.
