@@ -61,3 +61,14 @@ func TestRemovingARejectedEditReturnsToTheLastSavedTable(t *testing.T) {
 	n.start()
 	require.Contains(t, n.table().TopicConfigTable, "T")
 }
+
+func TestMisspelledTableWithoutABackupStopsTheStart(t *testing.T) {
+	n := start(t, config(t))
+	n.createTopic("T", 1)
+	n.stop()
+	file := filepath.Join(n.cfg.Store.RootDir, "config", "topics.json")
+	require.NoError(t, os.RemoveAll(file+".bak"))
+	require.NoError(t, os.WriteFile(file, []byte(`{"topicConfigTabel":{}}`), 0o600))
+	_, err := broker.New(n.cfg, broker.Deps{Logger: slog.New(slog.DiscardHandler)})
+	require.ErrorContains(t, err, "topics.json has no topicConfigTable field")
+}

@@ -53,7 +53,7 @@ func lacksField(content []byte, field string) bool {
 }
 
 // SetAsideMisspelledTables renames each metadata file whose table's field is misspelled, so that its last saved version is read
-// instead of an empty table. It leaves a file without a backup, and an empty object, which is no typing error.
+// instead of an empty table. It fails for such a file without a backup, and leaves an empty object, which is no typing error.
 func (s *Store) SetAsideMisspelledTables() error {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
@@ -66,12 +66,13 @@ func (s *Store) SetAsideMisspelledTables() error {
 			continue // ReadConfigFile reports a file that it cannot use
 		}
 		if _, err := s.fsys.Stat(file + filesum.BackupSuffix); err != nil {
-			continue
+			return fmt.Errorf("%s has no %s field; correct the field's name: %w", file, tableFields[name], checkpoint.ErrUnusable)
 		}
 		if err := s.fsys.Rename(file, file+damagedSuffix); err != nil {
 			return fmt.Errorf("%s has no %s field, and cannot be set aside; correct the field's name: %w", file, tableFields[name], err)
 		}
-		s.logger.Error("metadata file lacks its table; using its last saved version", "file", file, "field", tableFields[name], "remedy",
+		s.logger.Error("metadata file lacks its table; using its copy if that is current, or else its .bak file, which may lack the last change",
+			"file", file, "field", tableFields[name], "remedy",
 			"to recover a manual edit, stop the broker, restore the file from "+file+damagedSuffix+", correct the field's name, and restart")
 	}
 	return nil
