@@ -72,3 +72,27 @@ func TestMisspelledTableWithoutABackupStopsTheStart(t *testing.T) {
 	_, err := broker.New(n.cfg, broker.Deps{Logger: slog.New(slog.DiscardHandler)})
 	require.ErrorContains(t, err, "topics.json has no topicConfigTable field")
 }
+
+func TestTableFieldMayHaveAnySpellingThatRocketMQReads(t *testing.T) {
+	n := start(t, config(t))
+	n.stop()
+	edit := `{"Topic_Config-Table":{"T":{"topicName":"T","readQueueNums":1,"writeQueueNums":1,"perm":6}}}`
+	require.NoError(t, os.WriteFile(filepath.Join(n.cfg.Store.RootDir, "config", "topics.json"), []byte(edit), 0o600))
+	n.start()
+	require.Contains(t, n.table().TopicConfigTable, "T")
+}
+
+// A copy that is left would make a member of a replica group wait for the file again.
+func TestStartWithoutAnOffsetFileRemovesItsCopy(t *testing.T) {
+	n := start(t, config(t))
+	n.consumedTwoOfTen() // an unused store gets the file at once
+	n.stop()
+	file := filepath.Join(n.cfg.Store.RootDir, "config", "delayOffset.json")
+	require.NoError(t, os.RemoveAll(file))
+	require.NoError(t, os.RemoveAll(file+".bak"))
+	require.FileExists(t, file+".copy")
+	b, err := broker.New(n.cfg, broker.Deps{Logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	require.NoFileExists(t, file+".copy")
+	require.NoError(t, b.Close())
+}

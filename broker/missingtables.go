@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/logid"
@@ -17,36 +18,45 @@ import (
 	"github.com/quorate/quorate/store/checkpoint"
 )
 
-// missingWait is the least that a member waits for another one that has its missing tables. The wait must end, because an operator
-// may have removed the files from every member.
+// missingWait is how long a member waits for tables that it may never have had: earlier releases write no file for an empty table.
 const missingWait = time.Minute
+
+// durableAtCheckpoint returns the CommitLog offset that was durable at the last checkpoint, or 0 if that is unknown.
+func (c Config) durableAtCheckpoint() int64 {
+	s := c.metadataFiles()
+	content, err := vfs.ReadFile(s.FS, path.Join(s.Root, "checkpoint"))
+	if saved, source := checkpoint.Decode(content); err == nil && source == checkpoint.Ours {
+		return saved.Durable
+	}
+	return 0
+}
+
+func (c Config) lacksConfigFile(name string) bool {
+	s := c.metadataFiles()
+	_, err := s.FS.Stat(path.Join(s.Root, "config", name))
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// onceHad reports whether a side file proves that the store had a table.
+func (c Config) onceHad(t metadataTable) bool {
+	return !c.lacksConfigFile(t.files[0]+filesum.Suffix) || !c.lacksConfigFile(t.files[0]+checkpoint.CopySuffix)
+}
 
 // missingTables returns the tables that a member of a replica group once had, and of which no file is left. New would rebuild them with
 // read-only topics and without offsets, and the other members would copy that.
 func (c Config) missingTables() (tables []metadataTable) {
-	if !c.AutoRepair || !c.ListensForReplicas() {
+	if !c.AutoRepair || !c.ListensForReplicas() || c.durableAtCheckpoint() == 0 {
 		return nil
-	}
-	s := c.metadataFiles()
-	content, err := vfs.ReadFile(s.FS, path.Join(s.Root, "checkpoint"))
-	if saved, source := checkpoint.Decode(content); err != nil || source != checkpoint.Ours || saved.Durable == 0 {
-		return nil
-	}
-	lacks := func(name string) bool {
-		_, err := s.FS.Stat(path.Join(s.Root, "config", name))
-		return errors.Is(err, fs.ErrNotExist)
 	}
 	return slices.DeleteFunc(metadataTables(), func(t metadataTable) bool {
 		name, existed := t.files[0], false
 		switch name { // removing any other table is a documented way to reset it
 		case "topics.json", "consumerOffset.json":
 			existed = true
-		case "subscriptionGroup.json":
-			existed = !lacks(name + filesum.Suffix)
-		case "delayOffset.json":
-			existed = !lacks(name + ".copy")
+		case "subscriptionGroup.json", "delayOffset.json":
+			existed = c.onceHad(t)
 		}
-		return !existed || !lacks(name) || !lacks(name+".bak")
+		return !existed || !c.lacksConfigFile(name) || !c.lacksConfigFile(name+filesum.BackupSuffix)
 	})
 }
 
@@ -56,8 +66,13 @@ func openForMissing(ctx context.Context, cfg Config, deps Deps) *Member {
 	if len(tables) == 0 {
 		return nil
 	}
-	cause, _ := cfg.causeOf(fmt.Errorf("config/%s and its backup are missing; to rebuild what is possible without another member, "+
-		"start once with enableAutoRepair=false", tables[0].files[0]))
+	var names []string
+	for _, t := range tables {
+		names = append(names, "config/"+t.files[0])
+	}
+	cause, _ := cfg.causeOf(fmt.Errorf("neither the file nor its .bak exists for %s; unless a member can provide the tables, restore the files "+
+		"from a current backup and restart. Without a backup, stop the consumers, start the last master once with enableAutoRepair=false, "+
+		"and recreate lost consumer groups and offsets with quorate group create and quorate group reset", strings.Join(names, ", ")))
 	m := &Member{given: cfg, givenDeps: deps, refused: &cause, unreadable: tables, missing: true}
 	deps.Logger = deps.Logger.With("store", "temporary, in memory")
 	var err error
@@ -72,16 +87,17 @@ func openForMissing(ctx context.Context, cfg Config, deps Deps) *Member {
 	return m
 }
 
-// whyStillWait follows a search in which no member of the SyncStateSet had the missing tables. It returns rejoin.ErrNoneHas only if the
-// broker at addr may start without them.
+// whyStillWait follows a search in which no member that is in sync had the missing tables. It returns rejoin.ErrNoneHas only if no other
+// member has them either.
 //
-// If a member outside the set has the tables, only an operator can decide: its offsets may skip messages and its topics may hide queues,
-// but a start without any tables may skip more. So the set must give up first, or it would wait because of an outsider's empty tables.
+// If a member that is out of sync has the tables, only an operator can decide: its offsets may skip messages and its topics may hide queues,
+// but a start without any tables may skip more. So the SyncStateSet must give up first, or it would wait because of an outsider's empty tables.
 func whyStillWait(addr string, identity logid.ID, g rejoin.Group) error {
-	inSet := slices.ContainsFunc(g.Members, func(m rejoin.Member) bool { return m.Addr == addr && m.InSet })
-	if !inSet && slices.ContainsFunc(g.Members, func(m rejoin.Member) bool { return m.InSet && m.LacksMetadata() }) {
+	outside := slices.ContainsFunc(g.Members, func(m rejoin.Member) bool { return m.Addr == addr && !m.InSet })
+	if outside && slices.ContainsFunc(g.Members, func(m rejoin.Member) bool { return m.InSet && m.LacksMetadata() }) {
 		return errors.New("a member of the SyncStateSet has damaged metadata too, and must recover first")
 	}
+	g.MinLog = 0
 	for i := range g.Members {
 		g.Members[i].InSet = true
 	}
@@ -89,15 +105,14 @@ func whyStillWait(addr string, identity logid.ID, g rejoin.Group) error {
 	if err != nil {
 		return err
 	}
-	return fmt.Errorf("the tables of %s are not copied, because it is not in the SyncStateSet and they may be out of date; restore the "+
-		"missing files in config/ from a current backup and restart this broker, or stop the consumers, rebuild the files, and set lost "+
-		"offsets with quorate group reset", source)
+	return fmt.Errorf("the tables of %s are not copied, because it is not in sync and they may be out of date", source)
 }
 
-// givesUpMissing ends the wait for missing tables once missingWait has passed, unless a member has them or is silent. why is the error
-// of the last search for a source.
+// givesUpMissing ends the wait for tables that may never have existed, once missingWait has passed and no member has them or is silent.
+// A start without a table that did exist may skip messages, so it needs an operator. why is the error of the last search for a source.
 func (m *Member) givesUpMissing(why error) bool {
-	if !m.missing || time.Since(m.started) < missingWait || !isAny(why, rejoin.ErrNoneHas, rejoin.ErrAlone) {
+	if !m.missing || time.Since(m.started) < missingWait || !isAny(why, rejoin.ErrNoneHas, rejoin.ErrAlone) ||
+		slices.ContainsFunc(m.unreadable, m.given.onceHad) {
 		return false
 	}
 	m.logger.Error("no member has provided the missing metadata; starting without it", "files", filesOf(m.unreadable))

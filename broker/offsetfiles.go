@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"io/fs"
 	"slices"
 
 	"github.com/quorate/quorate/internal/condition"
@@ -14,6 +15,9 @@ func (b *Broker) repairOffsetFiles() {
 	var failed error
 	for _, name := range checkpoint.OffsetFiles() {
 		content, err := b.store.ReadConfigFile(name)
+		if errors.Is(err, fs.ErrNotExist) && !b.cfg.lacksConfigFile(name+checkpoint.CopySuffix) {
+			failed = errors.Join(failed, b.store.RemoveConfigFile(name)) // its copy would make the next start wait for the file
+		}
 		if err != nil || !b.store.ConfigFileDamaged(name) {
 			continue
 		}

@@ -153,6 +153,9 @@ func (m *Member) metadataSource(ctx context.Context) (addr string, err error) {
 		return "", err
 	}
 	g, err := m.surveyGroup(ctx, s)
+	if m.authority == nil {
+		g.MinLog = m.given.durableAtCheckpoint()
+	}
 	addr, why := rejoin.MetadataSource(m.addr, identity, g)
 	if m.missing && errors.Is(why, rejoin.ErrNoneHas) {
 		why = whyStillWait(m.addr, identity, g)

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/quorate/quorate/internal/fastjson"
@@ -52,6 +53,21 @@ func lacksField(content []byte, field string) bool {
 	return fastjson.Unmarshal(content, &fields) == nil && fields[field] == nil // the file's owner reports a decoding error
 }
 
+// misspells reports whether a JSON object has fields, but none that fastjson takes for field: it ignores case, '_' and '-'.
+func misspells(content []byte, field string) bool {
+	var fields map[string]fastjson.Raw
+	if fastjson.Unmarshal(content, &fields) != nil {
+		return false
+	}
+	separators := strings.NewReplacer("_", "", "-", "")
+	for key := range fields {
+		if strings.EqualFold(separators.Replace(key), field) {
+			return false
+		}
+	}
+	return len(fields) > 0
+}
+
 // SetAsideMisspelledTables renames each metadata file whose table's field is misspelled, so that its last saved version is read
 // instead of an empty table. It fails for such a file without a backup, and leaves an empty object, which is no typing error.
 func (s *Store) SetAsideMisspelledTables() error {
@@ -61,8 +77,7 @@ func (s *Store) SetAsideMisspelledTables() error {
 		file := s.cfg.path(configDir) + "/" + name
 		content, err := filesum.Read(s.fsys, file)
 		content, _, sealed := checkpoint.Unseal(content) // an offset file that fails its checksum has its own repair
-		var fields map[string]fastjson.Raw
-		if err != nil || !sealed || fastjson.Unmarshal(content, &fields) != nil || len(fields) == 0 || fields[tableFields[name]] != nil {
+		if err != nil || !sealed || !misspells(content, tableFields[name]) {
 			continue // ReadConfigFile reports a file that it cannot use
 		}
 		if _, err := s.fsys.Stat(file + filesum.BackupSuffix); err != nil {
@@ -134,7 +149,7 @@ func (s *Store) replaceConfigFile(file string, content []byte) error {
 	return nil
 }
 
-// RemoveConfigFile removes config/name and its backup, durably.
+// RemoveConfigFile removes config/name, its copy and its backup, durably.
 func (s *Store) RemoveConfigFile(name string) error {
 	if !validName(name) {
 		return fmt.Errorf("config file: %q is not a valid file name", name)
@@ -142,7 +157,7 @@ func (s *Store) RemoveConfigFile(name string) error {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
 	dir := s.cfg.path(configDir)
-	for _, file := range []string{name + ".bak", name} { // in this order, a crash never brings the backup into use
+	for _, file := range []string{name + checkpoint.CopySuffix, name + ".bak", name} { // in this order, a crash never brings the backup into use
 		if err := s.fsys.Remove(dir + "/" + file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -89,10 +89,10 @@ func stoppedOneByOne(t *testing.T, rig *cluster.Cluster) rejoinGroup {
 }
 
 // removeMetadata returns the removed files by name.
-func (g rejoinGroup) removeMetadata(id int) map[string][]byte {
+func (g rejoinGroup) removeMetadata(id int, more ...string) map[string][]byte {
 	g.t.Helper()
 	removed := map[string][]byte{}
-	for _, name := range metadataFiles {
+	for _, name := range append(more, metadataFiles...) {
 		if g.exists(id, name) {
 			removed[name] = g.Nodes[id].ReadFile(name)
 			require.NoError(g.t, g.disk(id).Remove(g.file(id, name)))
@@ -131,23 +131,83 @@ func TestMissingMetadataOutsideTheSyncStateSetNeedsAnOperator(t *testing.T) {
 	})
 }
 
-func TestGroupStartsAfterMetadataIsRemovedFromEveryMember(t *testing.T) {
+// Without side files, the store looks like that of a release which never wrote the tables.
+func TestGroupStartsWithoutMetadataThatMayNeverHaveExisted(t *testing.T) {
 	t.Parallel()
-	for name, order := range map[string][]int{"outsiders first": {2, 1, 0}, "outsiders last": {0, 1, 2}} {
+	for name, c := range map[string]struct {
+		stopped func(*testing.T, *cluster.Cluster) rejoinGroup
+		order   []int
+	}{
+		"outsiders first": {stoppedOneByOne, []int{2, 1, 0}},
+		"outsiders last":  {stoppedOneByOne, []int{0, 1, 2}},
+		"static":          {staticWithStaleReplica, []int{0, 1}},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
-				g := stoppedOneByOne(t, rig)
-				for _, id := range order {
-					g.removeMetadata(id)
+				g := c.stopped(t, rig)
+				for _, id := range c.order {
+					g.removeMetadata(id, "config/topics.json.sum", "config/subscriptionGroup.json.sum", "config/consumerOffset.json.copy")
 					require.NoError(t, g.Nodes[id].Launch())
 					time.Sleep(5 * time.Second) // of fake time
 				}
-				time.Sleep(90 * time.Second)
-				g.Settled()
+				time.Sleep(2 * time.Minute)
 				for id := range g.Nodes {
 					require.Contains(t, string(g.OK(g.Ask(id, &protocol.GetAllTopicConfigRequest{}, nil)).Body), `"T"`)
 				}
+			})
+		})
+	}
+}
+
+func TestGroupNeedsAnOperatorToStartWithoutMetadataThatItHad(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := stoppedOneByOne(t, rig)
+		for id, n := range g.Nodes {
+			g.removeMetadata(id)
+			require.NoError(t, n.Launch())
+		}
+		time.Sleep(5 * time.Minute) // of fake time
+		for id := range g.Nodes {
+			detail, waits := g.condition(id, condition.MetadataDamaged)
+			require.True(t, waits)
+			require.Contains(t, detail, "enableAutoRepair=false")
+		}
+	})
+}
+
+// staticWithStaleReplica returns a stopped group whose replica lacks the last message.
+func staticWithStaleReplica(t *testing.T, rig *cluster.Cluster) rejoinGroup {
+	t.Helper()
+	g := rejoinGroup{rig.StaticGroup("g", 2, cluster.Keys{"inSyncReplicas": "1"}, crashableDisk), t}
+	g.OK(g.SendTo(0, "T", "m", ""))
+	g.AwaitEqualLogs()
+	g.giveMetadata()
+	g.Stop(1)
+	g.OK(g.SendTo(0, "T", "last", ""))
+	g.Stop(0)
+	return g
+}
+
+func TestStaticMasterCopiesNoMetadataFromAStaleReplica(t *testing.T) {
+	t.Parallel()
+	for name, lose := range map[string]func(rejoinGroup){
+		"missing":    func(g rejoinGroup) { g.removeMetadata(0) },
+		"unreadable": func(g rejoinGroup) { g.garble(0, metadataFiles...) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+				g := staticWithStaleReplica(t, rig)
+				lose(g)
+				for _, n := range g.Nodes {
+					require.NoError(t, n.Launch())
+				}
+				time.Sleep(2 * time.Minute) // of fake time
+				detail, waits := g.condition(0, condition.MetadataDamaged)
+				require.True(t, waits)
+				require.Contains(t, detail, "may be out of date")
 			})
 		})
 	}

@@ -61,6 +61,8 @@ type Group struct {
 	Master  ha.BrokerID // 0: none
 	Epoch   ha.MasterEpoch
 	Members []Member // by ascending id
+	// MinLog is the CommitLog offset that a replica must have reached to provide metadata. It stands in for the SyncStateSet of a static group.
+	MinLog int64
 }
 
 // Decide returns nil if the broker at addr may set its store aside, and otherwise why not.

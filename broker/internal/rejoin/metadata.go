@@ -58,6 +58,8 @@ func MetadataSource(addr string, identity logid.ID, g Group) (string, error) {
 			reason = "has damaged metadata too"
 		case m.ID == g.Master:
 			return m.Addr, nil
+		case m.State.Appended < g.MinLog:
+			reason = "has a shorter log, so its tables may be out of date"
 		case best == nil || m.State.Appended > best.State.Appended:
 			best = &g.Members[i]
 		}
