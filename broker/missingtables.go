@@ -73,6 +73,9 @@ func openForMissing(ctx context.Context, cfg Config, deps Deps) *Member {
 	cause, _ := cfg.causeOf(fmt.Errorf("neither the file nor its .bak exists for %s; unless a member can provide the tables, restore the files "+
 		"from a current backup and restart. Without a backup, stop the consumers, start the last master once with enableAutoRepair=false, "+
 		"and recreate lost consumer groups and offsets with quorate group create and quorate group reset", strings.Join(names, ", ")))
+	if all := cfg.unreadableTables(deps, nil); all != nil {
+		tables = all
+	}
 	m := &Member{given: cfg, givenDeps: deps, refused: &cause, unreadable: tables, missing: true}
 	deps.Logger = deps.Logger.With("store", "temporary, in memory")
 	var err error

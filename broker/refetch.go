@@ -65,6 +65,10 @@ func metadataTables() []metadataTable {
 	}
 }
 
+func hasTable(tables []metadataTable, name string) bool {
+	return slices.ContainsFunc(tables, func(t metadataTable) bool { return t.name == name })
+}
+
 func filesOf(tables []metadataTable) (files []string) {
 	for _, t := range tables {
 		files = append(files, t.files...)
@@ -102,7 +106,7 @@ func (c Config) checkMetadataCopied() error {
 	return nil
 }
 
-// unreadableTables returns the tables that keep the store from opening, if the broker may copy them.
+// unreadableTables returns the tables that keep the store from opening, if the broker may copy them, and with them the missing ones.
 func (c Config) unreadableTables(deps Deps, refusal error) (tables []metadataTable) {
 	_, unsupported := errors.AsType[*preflight.Error](refusal)
 	if !c.AutoRepair || !c.ListensForReplicas() || unsupported || errors.Is(refusal, store.ErrStoreLocked) || c.opensWith(deps, nil) != nil {
@@ -113,7 +117,11 @@ func (c Config) unreadableTables(deps Deps, refusal error) (tables []metadataTab
 			tables = append(tables, t)
 		}
 	}
-	return tables
+	if len(tables) == 0 {
+		return nil
+	}
+	missing := c.missingTables() // the start that follows the copy would rebuild them
+	return append(slices.DeleteFunc(tables, func(t metadataTable) bool { return hasTable(missing, t.name) }), missing...)
 }
 
 // opensWith opens a broker on an empty store in memory that has a copy of some files, so that their own parsers judge them. A file
@@ -218,9 +226,7 @@ func (m *Member) copyMetadata(ctx context.Context, source string) error {
 
 // takeTables copies some tables from source, and leaves the others as they are: they may be newer than the source's.
 func (b *Broker) takeTables(ctx context.Context, source string, tables []metadataTable) error {
-	wanted := func(name string) bool {
-		return slices.ContainsFunc(tables, func(t metadataTable) bool { return t.name == name })
-	}
+	wanted := func(name string) bool { return hasTable(tables, name) }
 	kept := keptOffsets{}
 	deps := metasync.Deps{
 		Invoker: fromAnyMember{b.outgoing}, Master: func() string { return source }, Offsets: kept, Delays: keptDelays{}, Logger: b.component("metasync"),

@@ -243,6 +243,32 @@ func TestUnreadableMetadataIsCopiedInAStaticGroup(t *testing.T) {
 	}
 }
 
+func TestMissingTablesAreCopiedWithOtherTables(t *testing.T) {
+	t.Parallel()
+	for name, prepare := range map[string]func(rejoinGroup){
+		"unreadable": func(g rejoinGroup) {
+			require.NoError(g.t, vfs.WriteFile(g.disk(0), g.file(0, "config/topics.json"), []byte("{")))
+		},
+		"awaited before a crash": func(g rejoinGroup) {
+			require.NoError(g.t, vfs.WriteFile(g.disk(0), g.file(0, "config/topics.json.awaited"), nil))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+				g := rejoinGroup{rig.StaticGroup("g", 2, cluster.Keys{"inSyncReplicas": "2"}, crashableDisk), t}
+				g.AwaitReplicas()
+				g.giveMetadata()
+				g.Stop(0)
+				g.removeMetadata(0)
+				prepare(g)
+				g.Start(0)
+				g.hasMetadata(0)
+			})
+		})
+	}
+}
+
 func TestCrashWhileMetadataIsCopiedNeverLeavesItEmpty(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
