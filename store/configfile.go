@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -48,16 +49,11 @@ func (s *Store) ReadConfigFile(name string) ([]byte, error) {
 	return content, err
 }
 
+// lacksField reports whether a JSON object has no key that fastjson takes for field: it ignores case, '_' and '-'.
 func lacksField(content []byte, field string) bool {
 	var fields map[string]fastjson.Raw
-	return fastjson.Unmarshal(content, &fields) == nil && fields[field] == nil // the file's owner reports a decoding error
-}
-
-// misspells reports whether a JSON object has fields, but none that fastjson takes for field: it ignores case, '_' and '-'.
-func misspells(content []byte, field string) bool {
-	var fields map[string]fastjson.Raw
 	if fastjson.Unmarshal(content, &fields) != nil {
-		return false
+		return false // the file's owner reports a decoding error
 	}
 	separators := strings.NewReplacer("_", "", "-", "")
 	for key := range fields {
@@ -65,7 +61,7 @@ func misspells(content []byte, field string) bool {
 			return false
 		}
 	}
-	return len(fields) > 0
+	return true
 }
 
 // SetAsideMisspelledTables renames each metadata file whose table's field is misspelled, so that its last saved version is read
@@ -77,7 +73,7 @@ func (s *Store) SetAsideMisspelledTables() error {
 		file := s.cfg.path(configDir) + "/" + name
 		content, err := filesum.Read(s.fsys, file)
 		content, _, sealed := checkpoint.Unseal(content) // an offset file that fails its checksum has its own repair
-		if err != nil || !sealed || !misspells(content, tableFields[name]) {
+		if err != nil || !sealed || !bytes.ContainsRune(content, ':') || !lacksField(content, tableFields[name]) {
 			continue // ReadConfigFile reports a file that it cannot use
 		}
 		if _, err := s.fsys.Stat(file + filesum.BackupSuffix); err != nil {
