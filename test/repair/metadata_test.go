@@ -112,6 +112,7 @@ func TestMissingMetadataIsCopiedFromAReplica(t *testing.T) {
 	})
 }
 
+// Without its side file, the table may never have existed.
 func TestMissingMetadataIsRebuiltOnlyOnceEveryMemberLacksIt(t *testing.T) {
 	test := func(g *group) {
 		g.send(1)
@@ -121,6 +122,7 @@ func TestMissingMetadataIsRebuiltOnlyOnceEveryMemberLacksIt(t *testing.T) {
 		}
 		for id := range g.Nodes {
 			g.removeTopicFiles(id)
+			require.NoError(g, g.disk(id).Remove(path.Join(g.Nodes[id].Dir, "config/topics.json.sum")))
 		}
 		require.NoError(g, g.Nodes[0].Launch())
 		time.Sleep(2 * time.Minute)
