@@ -248,7 +248,7 @@ func build(cfg Config, deps Deps) (_ *Broker, err error) {
 func (b *Broker) component(name string) *slog.Logger { return b.logs.With("component", name) }
 
 func (b *Broker) openTables() (err error) {
-	if err := b.store.SetAsideMisspelledTables(); err != nil {
+	if err := b.setAsideMisspelledTables(); err != nil {
 		return err
 	}
 	b.repairFiles()

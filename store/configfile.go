@@ -1,13 +1,10 @@
 package store
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/quorate/quorate/internal/fastjson"
@@ -20,12 +17,6 @@ import (
 // damagedSuffix marks the copy of a metadata file whose content was not used. The store never reads it.
 const damagedSuffix = filesum.DamagedSuffix
 
-// tableFields names the JSON field that holds the table of each of RocketMQ's main metadata files.
-var tableFields = map[string]string{
-	"topics.json": "topicConfigTable", "subscriptionGroup.json": "subscriptionGroupTable",
-	"consumerOffset.json": "offsetTable", "delayOffset.json": "offsetTable",
-}
-
 // ReadConfigFile returns the content of config/name, or of its copy or backup when it is missing, empty or cut off. It fails
 // with fs.ErrNotExist when there is neither the file nor its backup.
 func (s *Store) ReadConfigFile(name string) ([]byte, error) {
@@ -36,57 +27,17 @@ func (s *Store) ReadConfigFile(name string) ([]byte, error) {
 	defer s.filesMu.Unlock()
 	file := s.cfg.path(configDir) + "/" + name
 	content, fromBackup, err := checkpoint.Read(s.fsys, file)
-	switch field := tableFields[name]; {
+	switch field := fastjson.MissingTableField(name, content); {
 	case fromBackup && slices.Contains(checkpoint.OffsetFiles(), name):
 		s.reportDamaged(file, "the file is missing, incomplete or does not match its checksum; the broker is using its .copy or .bak file, and accepts "+
 			"only lowered offsets from a manual edit unless the line with "+checkpoint.ChecksumField+" is deleted")
 	case fromBackup:
 		s.reportDamaged(file, "the file is empty or not valid JSON, or fails its checksum; the broker is using the copy in its .sum file "+
 			"or, if that is damaged or obsolete, its .bak file, which may lack the last change")
-	case err == nil && field != "" && lacksField(content, field):
+	case err == nil && field != "":
 		s.reportDamaged(file, "the file has no "+field+" field; the broker starts with an empty table")
 	}
 	return content, err
-}
-
-// lacksField reports whether a JSON object has no key that fastjson takes for field: it ignores case, '_' and '-'.
-func lacksField(content []byte, field string) bool {
-	var fields map[string]fastjson.Raw
-	if fastjson.Unmarshal(content, &fields) != nil {
-		return false // the file's owner reports a decoding error
-	}
-	separators := strings.NewReplacer("_", "", "-", "")
-	for key := range fields {
-		if strings.EqualFold(separators.Replace(key), field) {
-			return false
-		}
-	}
-	return true
-}
-
-// SetAsideMisspelledTables renames each metadata file whose table's field is misspelled, so that its last saved version is read
-// instead of an empty table. It fails for such a file without a backup, and leaves an empty object, which is no typing error.
-func (s *Store) SetAsideMisspelledTables() error {
-	s.filesMu.Lock()
-	defer s.filesMu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(tableFields)) {
-		file := s.cfg.path(configDir) + "/" + name
-		content, err := filesum.Read(s.fsys, file)
-		content, _, sealed := checkpoint.Unseal(content) // an offset file that fails its checksum has its own repair
-		if err != nil || !sealed || !bytes.ContainsRune(content, ':') || !lacksField(content, tableFields[name]) {
-			continue // ReadConfigFile reports a file that it cannot use
-		}
-		if _, err := s.fsys.Stat(file + filesum.BackupSuffix); err != nil {
-			return fmt.Errorf("%s has no %s field; correct the field's name: %w", file, tableFields[name], checkpoint.ErrUnusable)
-		}
-		if err := s.fsys.Rename(file, file+damagedSuffix); err != nil {
-			return fmt.Errorf("%s has no %s field, and cannot be set aside; correct the field's name: %w", file, tableFields[name], err)
-		}
-		s.logger.Error("metadata file lacks its table; using its copy if that is current, or else its .bak file, which may lack the last change",
-			"file", file, "field", tableFields[name], "remedy",
-			"to recover a manual edit, stop the broker, restore the file from "+file+damagedSuffix+", correct the field's name, and restart")
-	}
-	return nil
 }
 
 // reportDamaged logs a file whose content is not used, and makes the next write keep a copy: it may be a manual edit with a typo.

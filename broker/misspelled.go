@@ -1,0 +1,40 @@
+package broker
+
+import (
+	"bytes"
+	"fmt"
+	"path"
+
+	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/store/checkpoint"
+)
+
+// setAsideMisspelledTables renames each metadata file whose table's field is misspelled, so that its last saved version is read
+// instead of an empty table. It fails for such a file without a backup, and leaves an empty object, which is no typing error.
+// It runs before anything writes these files.
+func (b *Broker) setAsideMisspelledTables() error {
+	for _, name := range filesOf(metadataTables()) {
+		fsys, file := b.cfg.files(), path.Join(b.cfg.Store.RootDir, "config", name)
+		content, err := filesum.Read(fsys, file)
+		if err != nil {
+			continue // the table's owner reports a file that it cannot read
+		}
+		content, _, sealed := checkpoint.Unseal(content) // an offset file that fails its checksum has its own repair
+		field := fastjson.MissingTableField(name, content)
+		if field == "" || !sealed || !bytes.ContainsRune(content, ':') {
+			continue
+		}
+		if _, err := fsys.Stat(file + filesum.BackupSuffix); err != nil {
+			return fmt.Errorf("%s has no %s field; correct the field's name: %w", file, field, checkpoint.ErrUnusable)
+		}
+		aside := file + filesum.DamagedSuffix
+		if err := fsys.Rename(file, aside); err != nil {
+			return fmt.Errorf("%s has no %s field, and cannot be set aside; correct the field's name: %w", file, field, err)
+		}
+		b.logger.Error("metadata file lacks its table; using its copy if that is current, or else its .bak file, which may lack the last change",
+			"file", file, "field", field, "remedy",
+			"to recover a manual edit, stop the broker, restore the file from "+aside+", correct the field's name, and restart")
+	}
+	return nil
+}
