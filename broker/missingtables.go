@@ -39,7 +39,7 @@ func (c Config) lacksConfigFile(name string) bool {
 
 // onceHad reports whether a side file proves that the store had a table.
 func (c Config) onceHad(t metadataTable) bool {
-	return !c.lacksConfigFile(t.files[0]+filesum.Suffix) || !c.lacksConfigFile(t.files[0]+checkpoint.CopySuffix)
+	return !c.lacksConfigFile(t.files[0]+filesum.Suffix) || !c.lacksConfigFile(t.files[0]+filesum.CopySuffix)
 }
 
 // missingTables returns the tables that a member of a replica group once had, and of which no file is left. New would rebuild them with

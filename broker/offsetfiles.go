@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/store/checkpoint"
 )
 
@@ -15,7 +16,7 @@ func (b *Broker) repairOffsetFiles() {
 	var failed error
 	for _, name := range checkpoint.OffsetFiles() {
 		content, err := b.store.ReadConfigFile(name)
-		if errors.Is(err, fs.ErrNotExist) && !b.cfg.lacksConfigFile(name+checkpoint.CopySuffix) {
+		if errors.Is(err, fs.ErrNotExist) && !b.cfg.lacksConfigFile(name+filesum.CopySuffix) {
 			failed = errors.Join(failed, b.store.RemoveConfigFile(name)) // its copy would make the next start wait for the file
 		}
 		if err != nil || !b.store.ConfigFileDamaged(name) {

@@ -104,7 +104,7 @@ func (s *Store) RemoveConfigFile(name string) error {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
 	dir := s.cfg.path(configDir)
-	for _, file := range []string{name + checkpoint.CopySuffix, name + ".bak", name} { // in this order, a crash never brings the backup into use
+	for _, file := range []string{name + filesum.CopySuffix, name + ".bak", name} { // in this order, a crash never brings the backup into use
 		if err := s.fsys.Remove(dir + "/" + file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -26,6 +26,9 @@ const (
 	DamagedSuffix = ".damaged"
 	// BackupSuffix marks the previous version of a file, which RocketMQ and the broker read if the file is missing or incomplete.
 	BackupSuffix = ".bak"
+	// CopySuffix marks the exact copy of an offset file, which holds its own checksum and has no side file. The backup is one version
+	// older, and lacks the consumer groups that have appeared since.
+	CopySuffix = ".copy"
 )
 
 // ErrDamaged says that neither a file nor its copy matches the checksum.

@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 )
@@ -29,8 +30,6 @@ const (
 
 	// ChecksumField is the name of the field.
 	ChecksumField = "quorateChecksum"
-	// CopySuffix marks an exact copy. The backup is one version older, and lacks the groups that have appeared since.
-	CopySuffix = ".copy"
 )
 
 var checksumLine = regexp.MustCompile(`^\s*\{(\s*"` + ChecksumField + `"\s*:\s*"([^"]*)"\s*,)`)
@@ -66,11 +65,11 @@ func SaveCopy(fsys vfs.FS, name string, sealed []byte) error {
 	if !holdsOffsets(name) {
 		return nil
 	}
-	if err := fsys.Remove(name + CopySuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := fsys.Remove(name + filesum.CopySuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	backup, _ := vfs.ReadFile(fsys, name+backupSuffix) // without one, the copy follows nothing
-	f, err := fsys.Create(name + CopySuffix)
+	f, err := fsys.Create(name + filesum.CopySuffix)
 	if err != nil {
 		return err
 	}
@@ -115,7 +114,7 @@ func readVersion(fsys vfs.FS, name, suffix string) (v version, err error) {
 	switch suffix {
 	case backupSuffix:
 		v.link = fmt.Sprintf("%08x", crc32.ChecksumIEEE(v.content))
-	case CopySuffix:
+	case filesum.CopySuffix:
 		line, sealed, _ := bytes.Cut(v.content, []byte("\n"))
 		v.link, v.content = string(line), sealed
 	}
@@ -132,7 +131,7 @@ func readOffsets(fsys vfs.FS, name string) (content []byte, damaged bool, err er
 		return file.content, false, fileErr
 	}
 	reference, backupErr := readVersion(fsys, name, backupSuffix)
-	twin, _ := readVersion(fsys, name, CopySuffix) // an unreadable one is not good
+	twin, _ := readVersion(fsys, name, filesum.CopySuffix) // an unreadable one is not good
 	twin.good = twin.good && twin.stated != ""
 	// The copy is obsolete if other software has written the file since, which replaces the backup.
 	follows := twin.good && reference.exists && twin.link == reference.link
