@@ -14,8 +14,6 @@ import (
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/broker/internal/rejoin"
 	"github.com/quorate/quorate/internal/filesum"
-	"github.com/quorate/quorate/internal/vfs"
-	"github.com/quorate/quorate/store/checkpoint"
 )
 
 // missingWait is how long a member waits for tables that it may never have had: earlier releases write no file for an empty table.
@@ -23,9 +21,7 @@ const missingWait = time.Minute
 
 // durableAtCheckpoint returns the CommitLog offset that was durable at the last checkpoint, or 0 if that is unknown.
 func (c Config) durableAtCheckpoint() int64 {
-	s := c.metadataFiles()
-	content, err := vfs.ReadFile(s.FS, path.Join(s.Root, "checkpoint"))
-	if saved, source := checkpoint.Decode(content); err == nil && source == checkpoint.Ours {
+	if saved, err := c.metadataFiles().Checkpoint(); err == nil {
 		return saved.Durable
 	}
 	return 0

@@ -57,13 +57,9 @@ func (s Store) Inspect() (in Inspection, err error) {
 	} else if !errors.Is(err, checkpoint.ErrBadEpochs) && !oserr.Is(err, syscall.EIO) {
 		return in, err
 	}
-	content, _, err := s.readSmall("checkpoint")
+	saved, err := s.Checkpoint()
 	if err != nil {
 		return in, err
-	}
-	saved, source := checkpoint.Decode(content)
-	if source != checkpoint.Ours {
-		saved = checkpoint.Checkpoint{}
 	}
 	h.End = saved.Durable
 	found, err := segment.List(s.FS, s.LogDirs...)
@@ -80,6 +76,15 @@ func (s Store) Inspect() (in Inspection, err error) {
 		in.files, err = s.dateFiles(found.Files, saved.PhysicTime)
 	}
 	return in, err
+}
+
+// Checkpoint returns the store's last checkpoint. It is zero if the file is missing, damaged or RocketMQ's.
+func (s Store) Checkpoint() (checkpoint.Checkpoint, error) {
+	content, _, err := s.readSmall("checkpoint")
+	if saved, source := checkpoint.Decode(content); err == nil && source == checkpoint.Ours {
+		return saved, nil
+	}
+	return checkpoint.Checkpoint{}, err
 }
 
 // Holdings returns what the store holds, if messages that were stored before expiry have expired.
