@@ -66,9 +66,9 @@ func openForMissing(ctx context.Context, cfg Config, deps Deps) *Member {
 	for _, t := range tables {
 		names = append(names, "config/"+t.files[0])
 	}
-	cause, _ := cfg.causeOf(fmt.Errorf("neither the file nor its .bak exists for %s; unless a member can provide the tables, restore the files "+
-		"from a current backup and restart. Without a backup, stop the consumers, start the last master once with enableAutoRepair=false, "+
-		"and recreate lost consumer groups and offsets with quorate group create and quorate group reset", strings.Join(names, ", ")))
+	cause, _ := cfg.causeOf(fmt.Errorf("neither the file nor its .bak exists for %s; if no member can provide the tables, restore the files "+
+		"from a current backup and restart. Without a backup, follow the steps for enableAutoRepair=false in "+
+		"docs/development/formats/config.md#missing-or-unusable-files", strings.Join(names, ", ")))
 	if all := cfg.unreadableTables(deps, nil); all != nil {
 		tables = all
 	}
