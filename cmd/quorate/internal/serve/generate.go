@@ -184,7 +184,8 @@ func (f *generateFlags) addGroup(cmd *cobra.Command) error {
 		return err
 	}
 	out := generated{Result: result, dir: f.join}
-	return out.emit(cmd, out.installText()+"\n\nThen give the replica group topics, with their users, rules and consumer groups:\n  quorate topic spread TOPIC"+out.settingsText())
+	return out.emit(cmd, out.installText()+"\n\nOnce the replica group has a master, copy users, rules, quotas and consumer groups to it, and give it topics:\n"+
+		"  quorate cluster sync "+f.spec.BrokerName+"\n  quorate topic spread TOPIC"+out.settingsText())
 }
 
 func (f *generateFlags) placement() clusterconf.Placement {
