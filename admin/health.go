@@ -237,7 +237,8 @@ func (g *ReplicaGroup) checkReplication(m *Member, add func(stops bool, what, re
 func (s *ControllerSet) problems() (all []Problem) {
 	switch responded := slices.ContainsFunc(s.Nodes, func(n *ControllerNode) bool { return n.Err == nil }); {
 	case s.Leader == "":
-		all = append(all, Problem{"Controllers", "no leader is reachable; without one there is no failover and write leases expire", "start a majority of the Controllers", responded})
+		remedy := "start a majority of the Controllers; if they are running, wait a few seconds for their election, then check that they can reach each other"
+		all = append(all, Problem{"Controllers", "no leader is reachable; without one there is no failover and write leases expire", remedy, responded})
 	case s.Err != nil && !Is(s.Err, protocol.NoPermission):
 		all = append(all, Problem{"Controllers", "cannot read their state: " + s.Err.Error(), "quorate cluster controllers status -a " + s.Leader, false})
 	}
