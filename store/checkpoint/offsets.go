@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/internal/sys/oserr"
+	"github.com/quorate/quorate/internal/textfile"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -80,12 +81,29 @@ func SaveCopy(fsys vfs.FS, name string, sealed []byte) error {
 // Unseal returns the content of a file without its checksum, and that checksum, which is empty if it has none. matches is true
 // unless they disagree.
 func Unseal(sealed []byte) (content []byte, stated string, matches bool) {
-	at := checksumLine.FindSubmatchIndex(sealed)
-	if at == nil {
-		return sealed, "", true
+	text := sealed
+	if !checksumLine.Match(text) {
+		text, _ = textfile.Decode(sealed) // an editor may have added a byte order mark, or saved UTF-16
 	}
-	content, stated = slices.Concat(sealed[:at[2]], sealed[at[3]:]), string(sealed[at[4]:at[5]])
+	at := checksumLine.FindSubmatchIndex(text)
+	if at == nil {
+		stated = displacedChecksum(text)
+		return sealed, stated, stated == ""
+	}
+	content, stated = slices.Concat(text[:at[2]], text[at[3]:]), string(text[at[4]:at[5]])
 	return content, stated, stated == checksum(content)
+}
+
+// displacedChecksum returns the checksum of a file whose first line was edited, for example by adding a comment or sorting the fields.
+// Such a file must not pass for one without a checksum.
+func displacedChecksum(text []byte) string {
+	var file struct {
+		Checksum string `json:"quorateChecksum"`
+	}
+	if !bytes.Contains(text, []byte(ChecksumField)) || fastjson.Unmarshal(text, &file) != nil {
+		return ""
+	}
+	return file.Checksum
 }
 
 // version is one of the three files that hold the same offsets.

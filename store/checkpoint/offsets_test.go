@@ -85,6 +85,7 @@ func TestDoubtfulOffsetsOnlyRedeliver(t *testing.T) {
 		"raised without a copy":  {[]string{"0:10", "0:30"}, ".copy", `"T@a":{0:8,1:5},"T@b":{0:20},"T@c":{0:0}`, true},
 		"deleted without a copy": {[]string{`,"T@b":\{0:20\}`, "", ",1:5", ""}, ".copy", `"T@a":{0:8,1:0},"T@b":{0:0},"T@c":{0:0}`, true},
 		"reformatted":            {[]string{",", " ,\r\n"}, "", `"T@a":{0:10,1:5},"T@b":{0:20},"T@c":{0:40}`, false},
+		"checksum in a comment":  {[]string{"0:10", "0:30", noChecksum, "/* $0 */"}, "", `"T@a":{0:30,1:5},"T@b":{0:20},"T@c":{0:40}`, false},
 		"without the checksum":   {[]string{"0:10", "0:30", noChecksum, ""}, "", `"T@a":{0:30,1:5},"T@b":{0:20},"T@c":{0:40}`, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -99,6 +100,31 @@ func TestDoubtfulOffsetsOnlyRedeliver(t *testing.T) {
 			require.Contains(t, string(content), "counter", "other fields are kept")
 			require.Equal(t, c.damaged, damaged)
 		})
+	}
+}
+
+func TestChecksumOfOffsetsAppliesHoweverTheFileIsSaved(t *testing.T) {
+	const line = `"quorateChecksum":"\w+"`
+	for name, c := range map[string]struct {
+		edit         []string
+		onlyEncoding bool
+	}{
+		"byte order mark": {[]string{"^", "\ufeff"}, true},
+		"UTF-16":          {[]string{"(?s).", "${0}\x00", "^", "\xff\xfe"}, true},
+		"leading comment": {[]string{"^", "// note\n"}, false},
+		"inner comment":   {[]string{line, "/* note */ $0"}, false},
+		"single quotes":   {[]string{`"`, "'"}, false},
+		"sorted fields":   {[]string{"(" + line + `),(.*)\}`, "$2,$1}"}, false},
+	} {
+		for offset, want := range map[string]int64{"3": 3, "10": 10, "30": 10} {
+			fsys := offsetsDisk(t, offsetsFile, olderOffsets, newerOffsets)
+			editOffsets(t, fsys, offsetsFile, "0:10", "0:"+offset)
+			editOffsets(t, fsys, offsetsFile, c.edit...)
+			content, damaged, err := checkpoint.Read(fsys, offsetsFile)
+			require.NoError(t, err)
+			require.Equal(t, want, tableOf(t, content)["T@a"][0], "%s, offset %s", name, offset)
+			require.Equal(t, offset != "10" || !c.onlyEncoding, damaged, "%s, offset %s", name, offset)
+		}
 	}
 }
 
