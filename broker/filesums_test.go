@@ -73,6 +73,15 @@ func TestMisspelledTableWithoutABackupStopsTheStart(t *testing.T) {
 	require.ErrorContains(t, err, "topics.json has no topicConfigTable field")
 }
 
+func TestEmptyObjectWithACommentEmptiesATable(t *testing.T) {
+	n := start(t, config(t))
+	n.createTopic("T", 1)
+	n.stop()
+	require.NoError(t, os.WriteFile(filepath.Join(n.cfg.Store.RootDir, "config", "topics.json"), []byte("// emptied at 10:30\n{}"), 0o600))
+	n.start()
+	require.NotContains(t, n.table().TopicConfigTable, "T")
+}
+
 func TestTableFieldMayHaveAnySpellingThatRocketMQReads(t *testing.T) {
 	n := start(t, config(t))
 	n.stop()

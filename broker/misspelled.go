@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"bytes"
 	"fmt"
 	"path"
 
@@ -22,7 +21,7 @@ func (b *Broker) setAsideMisspelledTables() error {
 		}
 		content, _, sealed := checkpoint.Unseal(content) // an offset file that fails its checksum has its own repair
 		field := fastjson.MissingTableField(name, content)
-		if field == "" || !sealed || !bytes.ContainsRune(content, ':') {
+		if field == "" || !sealed || isEmptyObject(content) {
 			continue
 		}
 		if _, err := fsys.Stat(file + filesum.BackupSuffix); err != nil {
@@ -37,4 +36,9 @@ func (b *Broker) setAsideMisspelledTables() error {
 			"to recover a manual edit, stop the broker, restore the file from "+aside+", correct the field's name, and restart")
 	}
 	return nil
+}
+
+func isEmptyObject(content []byte) bool {
+	var fields map[string]fastjson.Raw
+	return fastjson.Unmarshal(content, &fields) == nil && len(fields) == 0
 }
