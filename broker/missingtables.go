@@ -62,16 +62,16 @@ func openForMissing(ctx context.Context, cfg Config, deps Deps) *Member {
 	if len(tables) == 0 {
 		return nil
 	}
+	if all := cfg.unreadableTables(deps, nil); all != nil {
+		tables = all
+	}
 	var names []string
 	for _, t := range tables {
 		names = append(names, "config/"+t.files[0])
 	}
-	cause, _ := cfg.causeOf(fmt.Errorf("neither the file nor its .bak exists for %s; if no member can provide the tables, restore the files "+
+	cause, _ := cfg.causeOf(fmt.Errorf("the file and its .bak are missing or unusable for %s; if no member can provide the tables, restore the files "+
 		"from a current backup and restart. Without a backup, follow the steps for enableAutoRepair=false in "+
 		"docs/development/formats/config.md#missing-or-unusable-files", strings.Join(names, ", ")))
-	if all := cfg.unreadableTables(deps, nil); all != nil {
-		tables = all
-	}
 	m := &Member{given: cfg, givenDeps: deps, refused: &cause, unreadable: tables, missing: true}
 	deps.Logger = deps.Logger.With("store", "temporary, in memory")
 	var err error

@@ -177,6 +177,20 @@ func TestGroupNeedsAnOperatorToStartWithoutMetadataThatItHad(t *testing.T) {
 	})
 }
 
+func TestWaitForMissingTablesAlsoNamesUnreadableOnes(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := stoppedOneByOne(t, rig)
+		g.removeMetadata(0)
+		require.NoError(t, vfs.WriteFile(g.disk(0), g.file(0, "config/topics.json"), []byte("{")))
+		require.NoError(t, g.Nodes[0].Launch())
+		time.Sleep(time.Minute) // of fake time
+		detail, _ := g.condition(0, condition.MetadataDamaged)
+		require.Contains(t, detail, "config/topics.json")
+		require.Contains(t, detail, "config/consumerOffset.json")
+	})
+}
+
 // staticWithStaleReplica returns a stopped group whose replica lacks the last message.
 func staticWithStaleReplica(t *testing.T, rig *cluster.Cluster) rejoinGroup {
 	t.Helper()
