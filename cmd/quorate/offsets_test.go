@@ -207,3 +207,16 @@ func TestGroupLagCountsTheFirstRetry(t *testing.T) {
 	s.OK("msg send %RETRY%g again")
 	s.Await(cli.ExitOK, "group lag g", "%RETRY%g", "total lag 1,")
 }
+
+func TestLagCountsAReplicaGroupWithoutOffsets(t *testing.T) {
+	t.Parallel()
+	s := startWithBacklog(t)
+	s.OK("topic create V --queues 1 -b a")
+	s.Await(cli.ExitOK, "msg send V first")
+	s.OK("msg consume V --group g --follow=false")
+	s.OK("topic create V --queues 1 -b b")
+	s.Await(cli.ExitOK, "topic ls --wide", "V      user  2")
+	s.OK("msg send V later -b b -c 5")
+	s.Await(cli.ExitOK, "group lag g", "total lag 5,")
+	require.Equal(t, "5", column(s.Rows("group ls"), "lag_messages"))
+}

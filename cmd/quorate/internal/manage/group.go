@@ -71,13 +71,14 @@ func addGroupRow(ctx context.Context, a *admin.Client, t *cli.Table, name, paren
 		}
 		return err
 	}
+	unreadErr := addUnreadQueues(ctx, a, name, stats)
 	topics, lag := map[string]bool{}, int64(0)
 	for q, p := range stats.OffsetTable {
 		topics[q.Topic] = true
 		lag += p.BrokerOffset - p.ConsumerOffset
 	}
 	t.Add(name, len(connected.ConnectionSet), len(topics), lag).With(cli.Fields{"lag_messages": lag})
-	return membersErr
+	return errors.Join(membersErr, unreadErr)
 }
 
 // GroupNames lists the consumer groups of all brokers; system groups only if all is set.

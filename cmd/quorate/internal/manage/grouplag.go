@@ -55,7 +55,7 @@ func showLag(ctx context.Context, cmd *cobra.Command, a *admin.Client, group, to
 		return a.ExplainGroup(ctx, group, err)
 	}
 	if topic == "" {
-		cli.Warn(cmd, "the lag may lack retries", addFirstRetries(ctx, a, group, stats))
+		cli.Warn(cmd, "the lag may lack queues without a consumer offset", addUnreadQueues(ctx, a, group, stats))
 	}
 	queues := admin.SortedQueues(stats.OffsetTable)
 	readers, err := a.QueueReaders(ctx, group, queues)
@@ -90,18 +90,28 @@ func showLag(ctx context.Context, cmd *cobra.Command, a *admin.Client, group, to
 	return nil
 }
 
-// addFirstRetries adds the retry queues that have messages but no consumer offset yet. Brokers list those only if asked for the topic.
-func addFirstRetries(ctx context.Context, a *admin.Client, group string, stats protocol.ConsumeStats) error {
-	if _, err := a.Route(ctx, admin.RetryPrefix+group); admin.Is(err, protocol.TopicNotExist) {
-		return nil
+// addUnreadQueues adds the queues that have messages, of the retry topic and the listed topics, at brokers where the group has no
+// offset for that topic yet. Such a broker lists them only if asked for the topic.
+func addUnreadQueues(ctx context.Context, a *admin.Client, group string, stats protocol.ConsumeStats) (failed error) {
+	listed := map[string][]string{admin.RetryPrefix + group: nil} // broker names by topic
+	for q := range stats.OffsetTable {
+		listed[q.Topic] = append(listed[q.Topic], q.BrokerName)
 	}
-	retries, err := a.ConsumeStats(ctx, group, admin.RetryPrefix+group)
-	for q, p := range retries.OffsetTable {
-		if _, listed := stats.OffsetTable[q]; !listed && p.BrokerOffset > 0 {
-			stats.OffsetTable[q] = p
+	for topic, brokers := range listed {
+		unlisted := func(b protocol.BrokerData) bool { return !slices.Contains(brokers, b.BrokerName) }
+		route, err := a.Route(ctx, topic)
+		if admin.Is(err, protocol.TopicNotExist) || err == nil && !slices.ContainsFunc(route.BrokerDatas, unlisted) {
+			continue
+		}
+		ofTopic, err := a.ConsumeStats(ctx, group, topic)
+		failed = cmp.Or(failed, err)
+		for q, p := range ofTopic.OffsetTable {
+			if _, known := stats.OffsetTable[q]; !known && p.BrokerOffset > 0 {
+				stats.OffsetTable[q] = p
+			}
 		}
 	}
-	return err
+	return failed
 }
 
 func readerCell(r admin.QueueReaders) any {
