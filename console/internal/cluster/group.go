@@ -87,7 +87,8 @@ func (v *View) Group(ctx context.Context, in *GroupRef) (GroupDetail, error) {
 		if err != nil {
 			return d, err
 		}
-		v.addSubscriptions(ctx, &d, online, reachable)
+		d.addSubscriptions(online)
+		v.addUnreadQueues(ctx, &d, reachable)
 		all, err := v.progress(ctx) // also samples the history
 		if !v.addSettings(ctx, &d, reachable) && err == nil && all.first == nil {
 			if len(d.Queues)+len(online.ConnectionSet) == 0 && !slices.ContainsFunc(all.groups, func(g Group) bool { return g.Name == in.Group }) {
@@ -121,18 +122,31 @@ func (d *GroupDetail) addOffsets(stats protocol.ConsumeStats) {
 	}
 }
 
-// addSubscriptions also adds the queues of subscribed topics for which the group has never committed an offset.
-func (v *View) addSubscriptions(ctx context.Context, d *GroupDetail, online membership, brokers []broker) {
+func (d *GroupDetail) addSubscriptions(online membership) {
 	d.Model, d.ConsumeType = online.MessageModel, online.ConsumeType
 	for _, topic := range sortedKeys(online.SubscriptionTable) {
 		d.Subscriptions = append(d.Subscriptions, subscriptionOf(online.SubscriptionTable[topic]))
-		if d.Model == broadcasting || slices.ContainsFunc(d.Queues, func(p Position) bool { return p.Topic == topic }) {
-			continue
-		}
+	}
+}
+
+// addUnreadQueues adds the queues of subscribed and listed topics at brokers where the group has never committed an offset for them.
+func (v *View) addUnreadQueues(ctx context.Context, d *GroupDetail, brokers []broker) {
+	if d.Model == broadcasting {
+		return
+	}
+	listed := map[string][]string{} // broker names by topic
+	for _, s := range d.Subscriptions {
+		listed[s.Topic] = nil
+	}
+	for _, p := range d.Queues {
+		listed[p.Topic] = append(listed[p.Topic], p.Broker)
+	}
+	for _, topic := range sortedKeys(listed) {
+		unlisted := slices.DeleteFunc(slices.Clone(brokers), func(b broker) bool { return slices.Contains(listed[topic], b.name) })
 		read := func(b broker) (protocol.ConsumeStats, error) {
 			return v.admin.BrokerConsumeStats(ctx, b.addr, d.Name, topic)
 		}
-		for _, stats := range gather(&d.Partial, brokers, read) {
+		for _, stats := range gather(&d.Partial, unlisted, read) {
 			d.addOffsets(stats)
 		}
 	}
