@@ -8,9 +8,6 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-// mirrorLagMax is the age of a mirror's last round from which it is reported, as by the alert QuorateMirrorBehind.
-const mirrorLagMax = time.Minute
-
 // mirrorWarnings reports a mirror that would lose messages at a promotion, and the source of a cut-over.
 func (g *ReplicaGroup) mirrorWarnings() []Problem {
 	if !g.hasMaster() {
@@ -48,7 +45,7 @@ func (g *ReplicaGroup) mirrorProgressWarnings(s protocol.MirrorStatus) []Problem
 		return []Problem{{g.Name, "the mirror has diverged: its source has other messages at copied offsets", "quorate mirror status names the queues", false}}
 	case s.State == protocol.MirrorFollowing && s.RoundTime == 0:
 		return []Problem{{g.Name, "the mirror's first copy is not complete", remedy, false}}
-	case s.State == protocol.MirrorFollowing && age > mirrorLagMax:
+	case s.State == protocol.MirrorFollowing && age > mirrored.RoundAgeMax:
 		return []Problem{{g.Name, fmt.Sprintf("the mirror is %s behind its source", age.Round(time.Second)), remedy, false}}
 	}
 	return nil

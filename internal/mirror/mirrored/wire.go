@@ -2,6 +2,7 @@ package mirrored
 
 import (
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/protocol"
 )
@@ -21,6 +22,9 @@ const NamesBytesMax = 16 << 10
 
 // NamesFit reports whether a list is within NamesBytesMax.
 func NamesFit(list []string) bool { return len(strings.Join(list, `","`)) <= NamesBytesMax }
+
+// RoundAgeMax is the age of a mirror's last round from which it is reported, as by the alert QuorateMirrorBehind.
+const RoundAgeMax = time.Minute
 
 // TryLiteTopic is left behind by quorate try. It holds only test messages, so a mirror ignores it.
 const TryLiteTopic = "quorate-try-lite"

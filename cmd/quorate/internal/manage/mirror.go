@@ -206,11 +206,23 @@ func newMirrorStatus() *cobra.Command {
 				}
 				err = errors.Join(t.Print(cmd), err)
 				for _, s := range groups {
+					noteStaleRound(cmd, s)
 					noteMirrorProblems(cmd, s, s.State != protocol.MirrorPromoted)
 				}
 				return err
 			})
 		},
+	}
+}
+
+func roundAge(s mirror.GroupStatus) time.Duration {
+	return time.Duration(s.Now-s.RoundTime) * time.Millisecond
+}
+
+func noteStaleRound(cmd *cobra.Command, s mirror.GroupStatus) {
+	if s.State == protocol.MirrorFollowing && s.RoundTime > 0 && roundAge(s) > mirrored.RoundAgeMax {
+		cli.Note(cmd, "warning: %s: the last round was %s ago, so LAG may be out of date; check that quorate mirror run is running and reaches the source",
+			s.BrokerName, roundAge(s).Round(time.Second))
 	}
 }
 
@@ -309,12 +321,16 @@ func requireRewind(cmd *cobra.Command, before, after []mirror.GroupStatus, rewin
 
 func promotionWarnings(groups []mirror.GroupStatus) (warnings []string) {
 	for _, s := range groups {
-		switch age := time.Duration(s.Now-s.RoundTime) * time.Millisecond; {
+		switch age := roundAge(s); {
 		case s.State != protocol.MirrorFollowing && s.State != protocol.MirrorDiverged:
+			continue
 		case age < sourceAliveWithin:
 			warnings = append(warnings, fmt.Sprintf("the source of %s responded %s ago; if it still runs, quorate mirror cutover loses nothing", s.BrokerName, age))
 		default:
 			warnings = append(warnings, fmt.Sprintf("the promotion of %s cannot be undone; %s", s.BrokerName, mayBeMissing(s)))
+		}
+		for _, problem := range s.Problems {
+			warnings = append(warnings, fmt.Sprintf("the mirror of %s is incomplete: %s", s.BrokerName, problem))
 		}
 	}
 	return warnings

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/mirror"
 	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/protocol"
 )
 
 func TestMirrorCommands(t *testing.T) {
@@ -90,4 +91,12 @@ func TestAFailoverFailsIfAConcurrentOneHasRewoundLess(t *testing.T) {
 	require.Error(t, requireRewind(newMirrorPromote(), nil, promoted, time.Minute), "its master did not respond at first")
 	require.NoError(t, requireRewind(newMirrorPromote(), following, promoted, time.Second))
 	require.NoError(t, requireRewind(newMirrorPromote(), promoted, promoted, time.Minute))
+}
+
+func TestAFailoverNamesOmissionsBeforeItsConfirmation(t *testing.T) {
+	s := mirror.GroupStatus{BrokerName: "a"}
+	s.State, s.Problems = protocol.MirrorFollowing, []string{"replica group b is not copied"}
+	require.Contains(t, promotionWarnings([]mirror.GroupStatus{s}), "the mirror of a is incomplete: replica group b is not copied")
+	s.State = protocol.MirrorPromoted
+	require.Empty(t, promotionWarnings([]mirror.GroupStatus{s}))
 }

@@ -1,0 +1,21 @@
+package main
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/test/cluster"
+)
+
+func TestMirrorStatusWarnsOfAStoppedMirror(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		s := &scene{Cluster: rig}
+		s.startMirror()
+		require.NotContains(t, s.must("mirror status --to "+s.namesrv), "LAG may be out of date")
+		time.Sleep(2 * mirrored.RoundAgeMax) // of fake time
+		require.Contains(t, s.must("mirror status --to "+s.namesrv), "LAG may be out of date")
+	})
+}
