@@ -184,7 +184,8 @@ func (f *generateFlags) addGroup(cmd *cobra.Command) error {
 		return err
 	}
 	out := generated{Result: result, dir: f.join}
-	return out.emit(cmd, out.installText()+"\n\nOnce the replica group has a master, copy users, rules, quotas and consumer groups to it, and give it topics:\n"+
+	return out.emit(cmd, out.installText()+"\n\nIf the cluster has a standby, add the replica group there too, before it gets topics.\n"+
+		"Once the replica group has a master, copy users, rules, quotas and consumer groups to it, and give it topics:\n"+
 		"  quorate cluster sync "+f.spec.BrokerName+"\n  quorate topic spread TOPIC"+out.settingsText())
 }
 

@@ -152,6 +152,7 @@ func TestJoinPrintsTheStepsOfEachHost(t *testing.T) {
 	require.Zero(t, code, out)
 	require.Regexp(t, `(?s)for host in b c; do scp -p d/\$host/broker.g.conf .* --now quorate-broker@g\n`+
 		`.*for host in x; do scp -rp .* --now quorate-broker\n.*quorate cluster config set masterBalanceDelayMillis=300000\n.*Disk thresholds`, out)
+	require.Contains(t, out, "If the cluster has a standby")
 	require.Contains(t, out, "  quorate cluster sync g\n  quorate topic spread TOPIC")
 	code, out = generateConfig(t, "--join d --broker-name g --replace b=a")
 	require.Zero(t, code, out)
