@@ -39,7 +39,7 @@ func (c *Client) syncWarnings(ctx context.Context, groups []*ReplicaGroup) (all 
 		if len(different) > 0 {
 			all = append(all, Problem{
 				s.BrokerName, "its settings or rules differ from those of other replica groups: " + someNames(different),
-				"repeat the change that one of them missed, or run quorate cluster sync --from GROUP --overwrite", false,
+				"repeat the change that one of them missed, or run quorate cluster sync --from REPLICA-GROUP --overwrite", false,
 			})
 		}
 	}

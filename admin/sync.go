@@ -74,7 +74,7 @@ func (c *Client) SyncGroups(ctx context.Context, o SyncOptions) ([]SyncItem, err
 	}
 	if kept > 0 {
 		return items, fmt.Errorf("%w in %d entries; repeat the change or deletion that one of them missed, "+
-			"or run quorate cluster sync --from GROUP --overwrite", ErrDiffers, kept)
+			"or run quorate cluster sync --from REPLICA-GROUP --overwrite", ErrDiffers, kept)
 	}
 	if o.Target == "" && !o.DryRun {
 		return items, c.syncMissed(ctx, o, groups)
