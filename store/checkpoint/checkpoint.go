@@ -252,14 +252,12 @@ func readWhole(fsys vfs.FS, name string) (content []byte, fromBackup bool, err e
 // whole tells whether content may be complete: an interrupted write in place, as older brokers do it, leaves nothing,
 // zeros, or half a document.
 func whole(name string, content []byte) bool {
-	text := bytes.Trim(content, " \t\r\n\x00")
-	if len(text) == 0 {
+	if len(bytes.Trim(content, " \t\r\n\x00")) == 0 {
 		return false
 	}
 	if !strings.HasSuffix(name, ".json") {
 		return true
 	}
 	var document fastjson.Raw
-	parsed := fastjson.Unmarshal(content, &document) == nil || fastjson.Unmarshal(text, &document) == nil // trimming breaks UTF-16
-	return parsed && len(document) > 0 && (document[0] == '{' || document[0] == '[')
+	return fastjson.Unmarshal(content, &document) == nil && len(document) > 0 && (document[0] == '{' || document[0] == '[')
 }

@@ -224,3 +224,12 @@ func FuzzOffsetFile(f *testing.F) {
 		}
 	})
 }
+
+func TestOffsetFileWithALeadingZeroByteIsReadFromItsCopy(t *testing.T) {
+	fsys := offsetsDisk(t, offsetsFile, olderOffsets, newerOffsets)
+	editOffsets(t, fsys, offsetsFile, "^", "\x00")
+	content, damaged, err := checkpoint.Read(fsys, offsetsFile)
+	require.NoError(t, err)
+	require.True(t, damaged)
+	require.EqualValues(t, 10, tableOf(t, content)["T@a"][0])
+}
