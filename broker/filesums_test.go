@@ -105,3 +105,14 @@ func TestStartWithoutAnOffsetFileRemovesItsCopy(t *testing.T) {
 	require.NoFileExists(t, file+".copy")
 	require.NoError(t, b.Close())
 }
+
+func TestEventOfAnEmptiedOffsetFileClaimsNoCopy(t *testing.T) {
+	n := start(t, config(t))
+	n.stop()
+	require.NoError(t, os.WriteFile(filepath.Join(n.cfg.Store.RootDir, "config", "consumerOffset.json"), []byte("{}"), 0o600))
+	n.start()
+	var list protocol.EventList
+	events := string(n.must(&protocol.ListEventsRequest{}, nil, &list).Body)
+	require.Contains(t, events, "starts without its offsets")
+	require.NotContains(t, events, "good copy")
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/store/checkpoint"
 )
@@ -22,7 +23,11 @@ func (b *Broker) repairOffsetFiles() {
 		if err != nil || !b.store.ConfigFileDamaged(name) {
 			continue
 		}
-		b.conditions.Raise(condition.MetadataDamaged, "config/"+name+" is damaged; its offsets come from a good copy, which may redeliver messages")
+		detail := "is damaged; its offsets come from a good copy, which may redeliver messages"
+		if field := fastjson.MissingTableField(name, content); field != "" {
+			detail = "has no " + field + " field; the broker starts without its offsets"
+		}
+		b.conditions.Raise(condition.MetadataDamaged, "config/"+name+" "+detail)
 		if failed = errors.Join(failed, b.store.WriteConfigFile(name, content)); failed == nil {
 			b.conditions.Clear(condition.MetadataDamaged)
 		}
