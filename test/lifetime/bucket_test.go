@@ -20,6 +20,8 @@ import (
 const (
 	bucketURL  = "file:///bucket"
 	intactRule = "every object of the newest manifest exists and is intact"
+
+	deleteMethod = "delete"
 )
 
 // hasBucket reports whether a seed runs with tiered storage. Half of the seeds do, and half of those that grow.
@@ -80,7 +82,8 @@ type storage struct {
 	// full counts the quotas in force. Until the next whole manifest after one, short says that deletion may have gone first.
 	full  int
 	short bool
-	// doubtful are the restore points that may lack objects: their put was late or stalled, or the test has lost an object since.
+	// doubtful are the restore points that may lack objects: their put was late or stalled, a master has tried to delete them, or the
+	// test has lost an object since.
 	doubtful map[string]bool
 }
 
@@ -120,7 +123,7 @@ var _ = register(func(w *world) []action {
 		fault(truncation, 1, []string{"get", "list"}),
 		fault(lostAck, 2, writeMethods),
 		fault(flippedBit, 2, []string{"get"}),
-		fault(lateness, 4, writeMethods, []string{"delete"}),
+		fault(lateness, 4, writeMethods, []string{deleteMethod}),
 		{name: "bucket is full", weight: 2, run: s.fillUp},
 	}
 })
@@ -234,6 +237,9 @@ func (s *storage) decide(host string, c membucket.Call) (_ *bucketFault, latency
 		} else if writes && f.symptom == lateness {
 			s.doubtful[c.Name] = true
 			s.late = append(s.late, lateCall{c, time.Now().Add(upTo(s.random, pick(s.random, 10*time.Second, 2*time.Minute)))})
+		} else if c.Method == deleteMethod && f.symptom == refusal && strings.HasPrefix(c.Name, tiered.PointDir) {
+			s.notef("refused delete of %s", c.Name)
+			s.doubtful[c.Name] = true
 		}
 		return f, latency, at
 	}
