@@ -236,6 +236,11 @@ func TestAFullBucketFreesItselfPastALockedRestorePoint(t *testing.T) {
 		s.sendMany("T", "a", 70)
 		s.age(0)
 		s.awaitBackup()
+
+		all, err := tiered.List(t.Context(), s.objects.Clone())
+		require.NoError(t, err)
+		require.Equal(t, locked, all[0].Name)
+		require.NotEmpty(t, all[0].Damage, "the point has lost its objects")
 	})
 }
 
