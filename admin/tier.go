@@ -44,7 +44,8 @@ type GroupTier struct {
 	Bytes           int64 `json:"bytes"`
 	// Error explains every State but TierOK and TierReadOnly.
 	Error string `json:"error"`
-	// OldestRestorePoint is in Unix milliseconds. It and RestorePoints are left out if there is none.
+	// OldestRestorePoint is in Unix milliseconds. It and RestorePoints begin at the oldest one that has all its objects, and
+	// are left out if none has.
 	RestorePoints      int   `json:"restorePoints,omitempty"`
 	OldestRestorePoint int64 `json:"oldestRestorePoint,omitempty"`
 	// Warnings has one line for each thing that needs attention although nothing fails.

@@ -36,7 +36,7 @@ type TierStatus struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// ProbeError says why this broker could not continue the backup as master. See TierStatusRequest.Probe.
 	ProbeError string `json:"probeError,omitempty"`
-	// RestorePoints counts them, and OldestRestorePoint is in Unix milliseconds. Both are known only at the master.
+	// OldestRestorePoint is the oldest whole one, in Unix milliseconds, and RestorePoints counts from there. Only the master knows them.
 	RestorePoints      int   `json:"restorePoints,omitempty"`
 	OldestRestorePoint int64 `json:"oldestRestorePoint,omitempty"`
 

@@ -79,6 +79,12 @@ func (c *Catalog) Losses(ctx context.Context, b bucket.Bucket) ([]Loss, error) {
 	return census.Losses(), nil
 }
 
+// shares reports whether a loss of another catalog is also one of c, which may have dropped the file or accepted the loss.
+func (c *Catalog) shares(l Loss) bool {
+	f := c.At(l.File.Begin)
+	return f != nil && f.Name == l.File.Name && f.lossIn(l.found) != nil
+}
+
 // FileOf returns the file in whose directory an object is, or nil.
 func (c *Catalog) FileOf(object string) *File {
 	begin, _ := parseFileName(object)

@@ -92,7 +92,11 @@ type Link struct {
 
 // Chain lists the bucket, and returns the pieces that make up spans, in order. It leaves out what has no piece.
 func Chain(ctx context.Context, b bucket.Bucket, spans []Span) (chain []Link, err error) {
-	listed := map[Writer][]Piece{}
+	return chainOf(ctx, b, spans, map[Writer][]Piece{})
+}
+
+// chainOf is Chain with the listings of earlier calls, to which it adds those that it lacks.
+func chainOf(ctx context.Context, b bucket.Bucket, spans []Span, listed map[Writer][]Piece) (chain []Link, err error) {
 	for _, s := range spans {
 		pieces, known := listed[s.Writer]
 		if !known {

@@ -97,6 +97,42 @@ func List(ctx context.Context, b bucket.Bucket) ([]Listed, error) {
 	return all, err
 }
 
+// FirstWhole returns the index of the oldest restore point that has all its objects, or their number if none has. Unlike List, it reads
+// no further than that one, and does not wait for a failing bucket.
+func FirstWhole(ctx context.Context, b bucket.Bucket, points []Point) (int, error) {
+	first, err := firstWhole(ctx, b, points)
+	if err != nil {
+		return 0, err
+	}
+	// A listing can miss both a merged piece and the small ones that it replaces, so damage counts only if a second one shows it too.
+	return firstWhole(ctx, b, points[:first])
+}
+
+func firstWhole(ctx context.Context, b bucket.Bucket, points []Point) (int, error) {
+	// The points share these two, so that the bucket is not listed again for each one that lacks the same objects.
+	listed := map[Writer][]Piece{}
+	var losses []Loss
+	for i, p := range points {
+		m, err := ReadManifest(ctx, b, p.Object)
+		if IsLost(err) {
+			continue
+		} else if err != nil {
+			return 0, err
+		}
+		chain, err := chainOf(ctx, b, m.Spans, listed)
+		if err != nil {
+			return 0, err
+		}
+		if len(Gaps(Covered(chain), m.Begin, m.End)) > 0 || slices.ContainsFunc(losses, m.Catalog.shares) {
+			continue
+		}
+		if losses, err = m.Catalog.Losses(ctx, b); err != nil || len(losses) == 0 {
+			return i, err
+		}
+	}
+	return len(points), nil
+}
+
 // choices returns the restore points, and the last manifest of each writer that has a backup, by their time. It adds the newest
 // manifests to the damage if they cannot be read.
 func (j *job) choices(ctx context.Context) ([]Point, error) {

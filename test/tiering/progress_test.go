@@ -241,6 +241,7 @@ func TestAFullBucketFreesItselfPastALockedRestorePoint(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, locked, all[0].Name)
 		require.NotEmpty(t, all[0].Damage, "the point has lost its objects")
+		s.requireStatusBeginsAtWholePoint()
 	})
 }
 

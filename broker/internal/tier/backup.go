@@ -56,6 +56,8 @@ type backup struct {
 	emptiedAfter *tiered.Manifest
 	// lacksArchive means that lost files were being archived again during the last round. A restore point would name their lost objects.
 	lacksArchive bool
+	// repairing means that lost pieces wait for their upload, which may make restore points whole again.
+	repairing bool
 
 	records *tiered.RecordCheck // of what is uploaded; nil at first
 	invalid []tiered.InvalidRecord
@@ -122,6 +124,7 @@ func (m *term) backUp(ctx context.Context) (err error) {
 	m.backup.turn.Lock()
 	defer m.backup.turn.Unlock()
 	if requested {
+		defer m.soon(checkJob)
 		if err := m.checkPieces(ctx); err != nil {
 			return err
 		}
@@ -176,6 +179,10 @@ func (m *term) round(ctx context.Context, always bool) error {
 		if m.deleteStale(ctx); err != nil {
 			return err
 		}
+	}
+	if b.repairing {
+		b.repairing = false
+		m.soon(checkJob)
 	}
 	m.backupTime.Store(next.Time)
 	return unconfirmed

@@ -17,6 +17,9 @@ type points struct {
 	mu    sync.Mutex
 	times []int64          // ascending
 	from  *tiered.Manifest // that this term's last one is a copy of
+	// unusable has the times of those that the last check found gone, or damaged before the oldest whole one. It is nil until the first.
+	unusable map[int64]bool
+	damaged  int
 }
 
 func (p *points) list(all []tiered.Point) {
@@ -46,13 +49,50 @@ func (p *points) due(state *tiered.Manifest, now int64, interval time.Duration) 
 	return state != p.from && !slices.ContainsFunc(p.times, func(t int64) bool { return max(now-t, t-now) < interval.Milliseconds() })
 }
 
-func (p *points) summary() (count int, oldest int64) {
+// summary begins at the oldest whole restore point, because it tells operators how far back a restore can go.
+func (p *points) summary() (count int, oldest int64, damaged int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.times) == 0 {
-		return 0, 0
+	for _, t := range slices.Backward(p.times) {
+		if p.unusable != nil && !p.unusable[t] {
+			count, oldest = count+1, t
+		}
 	}
-	return len(p.times), p.times[0]
+	return count, oldest, p.damaged
+}
+
+func (p *points) known() []int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.times)
+}
+
+// checked records a check: known were the times before it listed all, of which the first ones are damaged.
+func (p *points) checked(known []int64, all []tiered.Point, damaged int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.unusable, p.damaged = map[int64]bool{}, damaged
+	for _, t := range known {
+		p.unusable[t] = true
+	}
+	for i, point := range all {
+		p.unusable[point.Time] = i < damaged
+	}
+}
+
+// checkPoints finds the oldest restore point that has all its objects. It runs when a term begins, after each deletion round, after a
+// requested backup, and after lost pieces have been uploaded again.
+func (m *term) checkPoints(ctx context.Context) error {
+	known := m.points.known()
+	all, err := tiered.Points(ctx, m.bucket)
+	if err != nil {
+		return err
+	}
+	first, err := tiered.FirstWhole(ctx, m.bucket, all)
+	if err == nil {
+		m.points.checked(known, all, first)
+	}
+	return err
 }
 
 // putPoint follows a round, and requires its turn. It reports whether it has stored a restore point.

@@ -67,7 +67,10 @@ func (m *term) describe(s *protocol.TierStatus) (failures []string) {
 		s.BackupTime = m.backupTime.Load()
 		s.BackupAgeMillis = max(m.deps.Now().UnixMilli()-cmp.Or(s.BackupTime, m.began.UnixMilli()), 0)
 	}
-	s.RestorePoints, s.OldestRestorePoint = m.points.summary()
+	var damaged int
+	if s.RestorePoints, s.OldestRestorePoint, damaged = m.points.summary(); damaged > 0 {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("the oldest restore points are damaged (%d); run quorate backup ls CONF to see what they lack", damaged))
+	}
 	if notice := m.space.warning(time.Duration(m.live.Load().PointHours) * time.Hour); notice != "" {
 		s.Warnings = append(s.Warnings, notice+"; add space, or lower tieredStoreRestorePointHours")
 	}

@@ -19,6 +19,7 @@ func (m *term) deleteExpired(ctx context.Context) error {
 	if err := m.checkOwner(ctx); err != nil {
 		return err
 	}
+	defer m.soon(checkJob) // also after a failure, such as a refused deletion of a restore point whose objects are gone
 	err := errors.Join(m.recordName(ctx), m.dropExpired(ctx))
 	freed, failed := m.sweep(ctx)
 	if wanted := m.space.wanted(); wanted > freed {
@@ -317,6 +318,7 @@ func (m *term) forgetLost(of *tiered.Manifest, chain []tiered.Link) {
 	for _, gap := range tiered.Gaps(tiered.Covered(chain), of.Begin, of.End) {
 		m.deps.Logger.Error("the bucket has lost a part of the backup; uploading it again", "from_offset", gap.From, "to_offset", gap.To)
 		b.spans, b.small = slices.Concat(tiered.Clip(b.spans, 0, gap.From), tiered.Clip(b.spans, gap.To, b.last.End)), nil
+		b.repairing = true
 		m.soon(backupJob)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,13 +31,14 @@ const (
 	backupJob = iota
 	archiveJob
 	deletionJob
+	checkJob
 	// The backup reports these two on their own, because it continues without them.
 	cleanupJob
 	pointJob
 	jobs
 )
 
-var jobNames = [jobs]string{"backup", "archive", "deletion", "cleanup", "restore point"}
+var jobNames = [jobs]string{"backup", "archive", "deletion", "check of restore points", "cleanup", "restore point"}
 
 // term is the work of one master in one epoch.
 type term struct {
@@ -102,6 +104,7 @@ func (m *term) run(ctx context.Context) {
 	var running sync.WaitGroup
 	running.Go(func() { m.repeat(ctx, backupJob, 0, m.backupInterval, backUp) })
 	running.Go(func() { m.repeat(ctx, archiveJob, 0, func() time.Duration { return tick }, m.archiveFiles) })
+	running.Go(func() { m.repeat(ctx, checkJob, 0, func() time.Duration { return math.MaxInt64 }, m.checkPoints) })
 	running.Go(func() { m.guardReplicas(ctx) })
 	m.repeat(ctx, deletionJob, firstDeletion, func() time.Duration { return m.live.Load().DeleteInterval }, m.deleteExpired)
 	running.Wait()
@@ -162,6 +165,9 @@ func (m *term) repeat(ctx context.Context, job int, first time.Duration, interva
 		switch corrupt = errors.Is(err, store.ErrCorrupt); {
 		case corrupt:
 			m.pauseAtDamage(ctx, job, again)
+		case err != nil && job == checkJob: // it lists the whole bucket, so a lasting failure is retried rarely
+			m.sleep(ctx, job, backoff)
+			backoff = min(2*backoff, 10*firstDeletion)
 		case err != nil && job != deletionJob: // a deletion round lists the whole bucket
 			m.sleep(ctx, job, backoff)
 			backoff = min(2*backoff, backoffMax)

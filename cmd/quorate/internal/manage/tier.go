@@ -19,8 +19,8 @@ func newTierStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the backup and the archive of each replica group", Args: cli.Args(0, ""),
 		Long: "Show what each master reports. Everything that was confirmed before the backup time is in the bucket. UNARCHIVED is the size of\n" +
-			"the closed CommitLog files that wait for the archive. The exit code is 0 even if a row has an error; quorate cluster health is\n" +
-			"the check.",
+			"the closed CommitLog files that wait for the archive. OLDEST RESTORE POINT is the oldest one that had all its objects at the\n" +
+			"master's last check. The exit code is 0 even if a row has an error; quorate cluster health is the check.",
 		Example: "  quorate backup status\n  quorate backup status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
