@@ -196,14 +196,25 @@ func (b *backups) empty(*rand.Rand) bool {
 		addr, err := b.operator().Master(b.Context())
 		return err == nil && addr == master.Addr()
 	})
-	loss, err := b.operator().ArchiveLoss(b.Context(), "")
-	if err == nil && loss.Files > 0 {
-		loss, err = b.operator().ArchiveLoss(b.Context(), loss.Digest)
+	loss, err := b.acceptLoss()
+	if err != nil && strings.Contains(err.Error(), "another broker is master") { // retention has made the master hand over
+		poll(recoveryTime, func() bool {
+			loss, err = b.acceptLoss()
+			return err == nil
+		})
 	}
 	if b.notef("accepted the loss of %d files: %s", loss.Files, result(err)); err != nil || loss.Files > gone {
 		b.violate("no file is deleted before its objects are seen", "%d files are lost instead of %d: %s", loss.Files, gone, result(err))
 	}
 	return b.awaitRepair(tiered.ManifestDir)
+}
+
+func (b *backups) acceptLoss() (protocol.ArchiveLoss, error) {
+	loss, err := b.operator().ArchiveLoss(b.Context(), "")
+	if err != nil || loss.Files == 0 {
+		return loss, err
+	}
+	return b.operator().ArchiveLoss(b.Context(), loss.Digest)
 }
 
 func (b *backups) operator() recovery.Group {
