@@ -101,6 +101,7 @@ type rebuild struct {
 	after    QueueEntry // the good entry that follows it, if there is one
 
 	units       []QueueEntry // what the log says, parallel to old
+	taken       int64        // the CommitLog offset after the last record in units
 	wrong       int
 	writeFailed bool
 	passed      error // why a part of the log was left out, if one was
@@ -242,7 +243,12 @@ func (b *rebuild) take(r *message.Record, end int64) int64 {
 	}
 	if string(r.Topic) == names.QueueEnds && r.Flag == skipFlag && (end > 0 || b.before) {
 		for _, e := range b.repairsIn(r) {
-			if e.Topic == b.q.Topic() && e.ID == b.q.ID() && e.End > end {
+			switch {
+			case e.Topic != b.q.Topic() || e.ID != b.q.ID():
+			case !b.before && restartsQueue(r, e, end, b.taken):
+				clear(b.units)
+				end = 0
+			case e.End > end:
 				set(end, e.End, consumequeue.NewFiller(r.PhysicalOffset+1, r.StoreTimestamp))
 				end = e.End
 			}
@@ -257,6 +263,7 @@ func (b *rebuild) take(r *message.Record, end int64) int64 {
 		return end
 	}
 	set(place, place+1, b.unitOf(r))
+	b.taken = r.PhysicalOffset + int64(r.Size)
 	return place + 1
 }
 

@@ -53,6 +53,11 @@ func (b *backfill) note(r *message.Record) {
 			b.firstKey = r.PhysicalOffset
 		}
 	}
+	for _, e := range b.store.repairsIn(r) {
+		if run := b.runs[e.Key]; run != nil && restartsQueue(r, e, run.end, run.last+1) {
+			delete(b.runs, e.Key)
+		}
+	}
 	if !indexed(r) || !validTopic(r.Topic) || r.QueueOffset < 0 || r.QueueOffset >= consumequeue.EndMax {
 		return
 	}

@@ -55,6 +55,8 @@ func (s *Store) dispatchRepairs(ends []QueueEnd, r *message.Record) (err error) 
 	for _, e := range ends {
 		q := s.queues.Queue(e.Topic, e.ID)
 		switch low, end := q.Bounds(); {
+		case restartsQueue(r, e, end, q.MaxPhysical()):
+			err = s.queues.SkipTo(e.Key, e.End, s.log.Begin())
 		case end >= e.End || q.MaxPhysical() > r.PhysicalOffset+1: // FillTo may have been interrupted
 			continue
 		case r.Flag == skipFlag && low < end && e.End-end <= SkipMax:
@@ -67,6 +69,18 @@ func (s *Store) dispatchRepairs(ends []QueueEnd, r *message.Record) (err error) 
 		}
 	}
 	return nil
+}
+
+// repairsOf is repairsIn for one topic.
+func (s *Store) repairsOf(topic string, r *message.Record) []QueueEnd {
+	return slices.DeleteFunc(s.repairsIn(r), func(e QueueEnd) bool { return e.Topic != topic })
+}
+
+// repairTopic applies what a record says of one topic, if it is a QueueRepair.
+func (s *Store) repairTopic(topic string, r *message.Record) error {
+	ends := s.repairsOf(topic, r)
+	s.countRepairs(ends)
+	return s.dispatchRepairs(ends, r)
 }
 
 // takeRepairs replays a QueueRepair, except for the topics that were deleted after it.

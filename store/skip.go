@@ -2,6 +2,8 @@ package store
 
 import (
 	"fmt"
+	"log/slog"
+	"strconv"
 
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
@@ -32,6 +34,46 @@ func (s *Store) SkipQueue(e QueueEnd, write func(*message.Message) error) error 
 	}
 	counter.CompareAndSwap(end, e.End)
 	return nil
+}
+
+// restartsQueue reports whether a skip to e shows that a queue's entries belong to a deleted topic, as a record with offset 0 would. A
+// replica may dispatch either before it learns of the deletion. The queue ends at end, and its last record at the CommitLog offset physical.
+func restartsQueue(r *message.Record, e QueueEnd, end, physical int64) bool {
+	if r.Flag != skipFlag || physical > r.PhysicalOffset {
+		return false
+	}
+	deletedAt, err := strconv.ParseInt(r.Properties.Get(names.DeletedAtProperty), 10, 64)
+	if err != nil { // release 0.3 sets none, and the records after a skip that lowers the queue would be refused
+		return e.End < end
+	}
+	return physical <= deletedAt
+}
+
+// repeatSkips applies a topic's skips after its deletion again: a queue without a record after them looks older than the deletion, and was
+// removed. Such a queue has no message to lose, so a failure does not hold up the deletion. dispatchMu is held.
+func (s *Store) repeatSkips(topic string, deletedAt int64) {
+	err := s.eachRepair(deletedAt, func(r *message.Record) error { return s.repairTopic(topic, r) })
+	if err != nil {
+		s.logger.Warn("cannot restore the ends of a recreated topic's empty queues; each follows the offset of its next message",
+			slog.String("topic", topic), slog.Any("error", s.noteRead(err)))
+	}
+}
+
+// eachRepair visits the dispatched repair records from a CommitLog offset on. It reads their entries unverified, because the rebuild of
+// a damaged one would need dispatchMu.
+func (s *Store) eachRepair(from int64, visit func(*message.Record) error) error {
+	q := s.queues.Lookup(names.QueueEnds, 0)
+	if q == nil {
+		return nil
+	}
+	at, err := q.EndAt(max(from, s.log.Begin()))
+	var units consumequeue.Units
+	for _, end := q.Bounds(); err == nil && at < end; at++ {
+		if err = q.ReadUnverified(at, 1, &units); err == nil && units.Len() > 0 && units.At(0).PhysicalOffset >= from {
+			err = s.withRecord(units.At(0).PhysicalOffset, visit)
+		}
+	}
+	return err
 }
 
 // mirrored reports whether the CommitLog may have records with the store times of another broker.

@@ -36,6 +36,7 @@ func (s *Store) DeleteTopicBefore(topic string, end int64) error {
 			_, next := q.Bounds()
 			s.counters.raise([]byte(topic), q.ID(), next)
 		}
+		s.repeatSkips(topic, end)
 		return errors.Join(err, s.countUndispatched(topic))
 	})
 }
@@ -46,6 +47,7 @@ func (s *Store) countUndispatched(topic string) error {
 		if string(r.Topic) == topic && indexed(r) {
 			s.counters.raise(r.Topic, r.QueueID, r.QueueOffset+1)
 		}
+		s.countRepairs(s.repairsOf(topic, r))
 		return nil
 	})
 	return err
@@ -60,7 +62,7 @@ func (s *Store) RestoreTopic(topic string, end int64) error {
 		}
 		_, err := s.eachRecord(s.log.Begin(), end, func(r *message.Record) error {
 			if string(r.Topic) != topic || !indexed(r) {
-				return nil
+				return s.repairTopic(topic, r)
 			}
 			return s.dispatchUnit(r, index.NamesOf(r.Properties))
 		})

@@ -121,3 +121,6 @@ func With(trait Trait) (topics []string) {
 	}
 	return topics
 }
+
+// DeletedAtProperty is a CommitLog offset in a mirror's record of QueueEnds. The queue's records before it belong to a deleted topic.
+const DeletedAtProperty = "QUORATE_DELETED_AT"

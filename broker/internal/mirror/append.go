@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/logread"
@@ -179,7 +180,12 @@ func (t *term) skip(queue consumequeue.Key, from, to int64) error {
 	if to <= from {
 		return nil
 	}
+	var deletedAt int64
+	if from == 0 { // only an empty queue is sure to have no valid record before that offset: the log may have been truncated since
+		deletedAt = t.Topics.DeletedAt(queue.Topic)
+	}
 	err := t.Store.SkipQueue(store.QueueEnd{Key: queue, End: to}, func(m *message.Message) error {
+		m.Properties = m.Properties.Append(names.DeletedAtProperty, strconv.FormatInt(deletedAt, 10))
 		_, err := t.Stage(t.own(m))
 		return err
 	})
