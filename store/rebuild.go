@@ -197,7 +197,7 @@ var errCollected = errors.New("all entries are collected")
 func (b *rebuild) collect(ctx context.Context) error {
 	b.units = make([]QueueEntry, len(b.old))
 	// The neighbors of a quiet queue's entry may be far apart, and an entry that still points at its record saves reading all that.
-	if u := b.old[0]; len(b.old) == 1 && u.PhysicalOffset >= b.from && u.PhysicalOffset < b.to {
+	if u := b.old[0]; len(b.old) == 1 && u.PhysicalOffset >= max(b.from, b.deleted) && u.PhysicalOffset < b.to {
 		err := b.withRecord(u.PhysicalOffset, func(r *message.Record) error {
 			if b.placeIn(b.q, r) == b.begin {
 				b.from, b.to = r.PhysicalOffset, r.PhysicalOffset+1

@@ -1,15 +1,18 @@
 package store_test
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/store/consumequeue"
 )
 
 // unmarked makes skipIdle write its record as release 0.3 does.
@@ -170,4 +173,22 @@ func TestALateDeletionCountsASkipThatIsNotDispatched(t *testing.T) {
 	require.NoError(t, s.ReadyToAppend())
 	require.NoError(t, s.DeleteTopicBefore(idle.Topic, deletedAt))
 	require.EqualValues(t, 20, appendOne(t, s, testMessage(idle.Topic, 0, 0)).QueueOffset)
+}
+
+func TestRebuildDoesNotTakeADeletedTopicsFirstRecordForAZeroedEntry(t *testing.T) {
+	k, s := follower(t, 0)
+	writeIdle(t, s, 0, 3)
+	deletedAt := s.Appended().Load()
+	require.NoError(t, s.DeleteTopic(idle.Topic))
+	require.NoError(t, s.WriteConfigFile("topics.json", fmt.Appendf(nil, `{"deletedTopics":{"Idle":%d}}`, deletedAt)))
+	want := writeIdle(t, s, 100, 3)
+	s.close(t)
+	s = run(t, k.cfg)
+	file, err := k.fsys.Open(fmt.Sprintf("%s/consumequeue/Idle/0/%020d", root, 0))
+	require.NoError(t, err)
+	_, err = file.WriteAt(make([]byte, consumequeue.UnitSize), 0)
+	require.NoError(t, errors.Join(err, file.Close()))
+	_, err = s.RebuildQueue(t.Context(), damage.Spot{Topic: idle.Topic, End: 3})
+	require.NoError(t, err)
+	require.Equal(t, want, idleBodies(t, s))
 }
