@@ -3,9 +3,11 @@ package store
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math"
 
 	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/consumequeue"
 	"github.com/quorate/quorate/store/index"
@@ -20,6 +22,7 @@ type backfill struct {
 	store    *Store
 	runs     map[consumequeue.Key]*earlierRun
 	removals int64 // QueueRemovals when the runs were matched with their queues
+	scanned  int64 // the CommitLog offset up to which skips were noted
 
 	light    bool  // the file has LMQ messages, positions or subscriptions
 	firstKey int64 // the CommitLog offset of its first record with a key
@@ -53,11 +56,7 @@ func (b *backfill) note(r *message.Record) {
 			b.firstKey = r.PhysicalOffset
 		}
 	}
-	for _, e := range b.store.repairsIn(r) {
-		if run := b.runs[e.Key]; run != nil && restartsQueue(r, e, run.end, run.last+1) {
-			delete(b.runs, e.Key)
-		}
-	}
+	b.dropRestarted(r)
 	if !indexed(r) || !validTopic(r.Topic) || r.QueueOffset < 0 || r.QueueOffset >= consumequeue.EndMax {
 		return
 	}
@@ -69,10 +68,35 @@ func (b *backfill) note(r *message.Record) {
 	run.end, run.last = r.QueueOffset+1, r.PhysicalOffset
 }
 
+// dropRestarted forgets the runs that belong to a deleted topic, according to a later record.
+func (b *backfill) dropRestarted(r *message.Record) {
+	for _, e := range b.store.repairsIn(r) {
+		if run := b.runs[e.Key]; run != nil && restartsQueue(r, e, run.end, run.last+1) {
+			delete(b.runs, e.Key)
+		}
+	}
+}
+
+// noteLaterSkips is dropRestarted for the files that follow, because a replica may not know of a deletion yet. An unreadable skip must
+// not hold back the file's other messages.
+func (b *backfill) noteLaterSkips() {
+	s := b.store
+	b.scanned = max(s.dispatched.Load(), s.log.Begin())
+	err := s.eachRepair(0, func(r *message.Record) error {
+		b.dropRestarted(r)
+		return nil
+	})
+	if err != nil {
+		s.logger.Warn("cannot read a queue repair record; a mirrored topic that was deleted and copied again may get deleted messages back",
+			slog.Any("error", s.noteRead(err)))
+	}
+}
+
 // write is the second pass. The entries are durable when it returns, but not served.
 func (b *backfill) write(ctx context.Context, f *stagedFile, source RefillSource) error {
 	s := b.store
 	b.removals = s.removals.Load()
+	b.noteLaterSkips()
 	for key, run := range b.runs {
 		if run.last >= source.DeletedAt(key.Topic) {
 			if err := b.match(key, run); err != nil {
@@ -117,7 +141,7 @@ func (b *backfill) match(key consumequeue.Key, run *earlierRun) error {
 	s := b.store
 	s.dispatchMu.Lock()
 	defer s.dispatchMu.Unlock()
-	if s.removals.Load() != b.removals {
+	if repairs := s.queues.Lookup(names.QueueEnds, 0); s.removals.Load() != b.removals || repairs != nil && repairs.MaxPhysical() > b.scanned {
 		return errRefillObsolete
 	}
 	if end, expired := s.ExpiredQueueEnd(key); expired && end < run.end { // this store never had the queue, and has not copied its end

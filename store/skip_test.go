@@ -192,3 +192,29 @@ func TestRebuildDoesNotTakeADeletedTopicsFirstRecordForAZeroedEntry(t *testing.T
 	require.NoError(t, err)
 	require.Equal(t, want, idleBodies(t, s))
 }
+
+func TestRefillRestoresNoMessageOfADeletionThatTheReplicaHasNotApplied(t *testing.T) {
+	for _, first := range []int64{3, 5, 30} {
+		t.Run(fmt.Sprint("first offset ", first), func(t *testing.T) {
+			master := run(t, refillConfig(t).cfg)
+			writeIdle(t, master, 0, 5)
+			fill(t, master, 0, 30)
+			begin := master.Appended().Load() / master.FileSize() * master.FileSize()
+			require.Positive(t, begin)
+			deletedAt := master.Appended().Load()
+			require.NoError(t, master.DeleteTopic(idle.Topic))
+			skipIdle(t, master, first, deletedAt)
+			want := writeIdle(t, master, 100, 3)
+
+			k := refillConfig(t)
+			s := run(t, k.cfg)
+			require.NoError(t, s.StartAt(begin))
+			copyLog(t, master, s)
+			refillAll(t, s, &wholeCopy{running: master})
+			require.NoError(t, s.DeleteTopicBefore(idle.Topic, deletedAt))
+			require.Equal(t, want, idleBodies(t, s))
+			s.close(t)
+			require.Equal(t, want, idleBodies(t, run(t, k.cfg)))
+		})
+	}
+}
