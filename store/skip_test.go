@@ -218,3 +218,27 @@ func TestRefillRestoresNoMessageOfADeletionThatTheReplicaHasNotApplied(t *testin
 		})
 	}
 }
+
+func TestVerifyExpectsNoEntriesForADeletedTopicsRecords(t *testing.T) {
+	k, master := follower(t, 0)
+	writeIdle(t, master, 0, 18)
+	appendOne(t, master.Store, testMessage(idle.Topic, 1, 0))
+	appendOne(t, master.Store, testMessage(idle.Topic, 2, 0))
+	master.settled(t)
+	deletedAt := master.Appended().Load()
+	require.NoError(t, master.DeleteTopic(idle.Topic))
+	skipIdle(t, master, 7, deletedAt)
+	appendOne(t, master.Store, testMessage(idle.Topic, 1, 0))
+	master.settled(t)
+	other, replica := follower(t, 0)
+	copyLog(t, master, replica)
+	replica.close(t) // writes the queue files
+	replica = run(t, other.cfg)
+	require.NoError(t, replica.DeleteTopicBefore(idle.Topic, deletedAt))
+	for _, s := range []running{master, replica} {
+		require.NoError(t, s.WriteConfigFile("topics.json", fmt.Appendf(nil, `{"deletedTopics":{"Idle":%d}}`, deletedAt)))
+		s.close(t)
+	}
+	require.Empty(t, verified(t, k.fsys, root).Damage)
+	require.Empty(t, verified(t, other.fsys, root).Damage)
+}

@@ -64,6 +64,7 @@ type verifier struct {
 	next map[consumequeue.Key]int64 // offset behind the last record of a queue in the log, until the queue is checked
 	bad  [][2]int64                 // stretches of the log that hold nothing good, in order
 
+	recovery   *recovery                               // what a start would know
 	incomplete bool                                    // log files are missing
 	unseen     map[consumequeue.Key]consumequeue.Known // queues of the last clean stop that were not found so far
 
@@ -87,10 +88,14 @@ func (f *Files) VerifyWithProgress(ctx context.Context, logBytes, entries func(d
 	if missing != nil {
 		w.incomplete, w.v.Damage = true, []FileDamage{*missing}
 	}
+	w.recovery = f.dryRun()
+	if w.recovery.deleted, err = w.recovery.s.deletions(); err != nil {
+		return w.v, err
+	}
 	if err := w.verifyLog(ctx); err != nil {
 		return w.v, err
 	}
-	if known, _, complete := f.dryRun().queueEnds(); complete && f.source == checkpoint.Ours {
+	if known, _, complete := w.recovery.queueEnds(); complete && f.source == checkpoint.Ours {
 		w.unseen = known
 	}
 	err = f.eachQueue(func(q *queueFiles) error { return w.verifyQueue(ctx, q) })
@@ -125,7 +130,7 @@ func (w *verifier) verifyLog(ctx context.Context) error {
 			w.logProgress(r.PhysicalOffset-w.log.begin, w.log.end-w.log.begin)
 			w.v.Records++
 			w.v.Bytes += int64(r.Size)
-			if indexed(r) {
+			if indexed(r) && !w.recovery.isDeleted(r.Topic, r.PhysicalOffset) {
 				w.next[consumequeue.Key{Topic: string(r.Topic), ID: r.QueueID}] = r.QueueOffset + 1
 			}
 			return true, nil
