@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/request"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/forward"
 	"github.com/quorate/quorate/remoting"
@@ -73,7 +74,7 @@ func (p *peer) drainBacklog() {
 		c, closed := p.backlog[0], p.closed
 		p.mu.Unlock()
 		p.server.forwarder.Release(c.bytes())
-		if closed && !forward.OutlivesClient(&c.x.Command) {
+		if closed && !request.OutlivesClient(&c.x.Command) {
 			c.finish(forward.Result{Err: forward.ErrUnavailable})
 		} else {
 			ctx, cancel := context.WithDeadline(context.Background(), c.x.Received.Add(p.server.cfg.Hold))
@@ -188,7 +189,7 @@ func (c *call) fail(err error) {
 	reply := c.peer.server.replyFor(err)
 	// rocketmq-client-go ignores the code of this response. It would take an error for an empty consumer group and drop its
 	// queues. It handles a timeout correctly.
-	if forward.FromGoClient(&c.x.Command) && c.code() == protocol.CodeGetConsumerListByGroup {
+	if request.FromGoClient(&c.x.Command) && c.code() == protocol.CodeGetConsumerListByGroup {
 		reply = remoting.NoReply
 	}
 	c.x.Respond(reply)

@@ -53,7 +53,7 @@ type request struct {
 	cancel    <-chan struct{} // it is not sent once this is closed; may be nil
 
 	oneway    bool // the client expects no response
-	outlives  bool // see OutlivesClient
+	outlives  bool // see requests.OutlivesClient
 	replay    bool // a heartbeat that the proxy repeats for the client
 	inFlight  bool
 	attempted bool
@@ -65,7 +65,7 @@ type request struct {
 func newRequest(cmd *protocol.Command, hop protocol.ExtFields, received time.Time, hold time.Duration, done func(Result)) *request {
 	r := copyRequest(cmd, hop)
 	r.done, r.kind, r.oneway, r.received = done, kindOf(cmd.Code), cmd.Oneway(), received
-	r.outlives = OutlivesClient(cmd)
+	r.outlives = requests.OutlivesClient(cmd)
 	r.cmd.Flag &^= protocol.FlagOneway // only a response shows that a former master refused it
 	r.sendBy, r.answerBy = received.Add(hold), received.Add(hold+responseTimeout)
 	switch r.kind {
@@ -87,25 +87,6 @@ func newRequest(cmd *protocol.Command, hop protocol.ExtFields, received time.Tim
 		r.cmd.Flag |= protocol.FlagOneway // brokers never respond to it
 	}
 	return r
-}
-
-// FromGoClient reports whether rocketmq-client-go sent cmd.
-func FromGoClient(cmd *protocol.Command) bool {
-	return cmd.Language == protocol.Go && cmd.Version < protocol.Version4_9_4
-}
-
-// OutlivesClient reports whether cmd may be one-way, and so must be delivered even if its client has disconnected.
-// rocketmq-client-go never sets the one-way flag.
-func OutlivesClient(cmd *protocol.Command) bool {
-	if cmd.Oneway() || !FromGoClient(cmd) {
-		return cmd.Oneway()
-	}
-	switch protocol.RequestCode(cmd.Code) {
-	case protocol.CodeUpdateConsumerOffset, protocol.CodeEndTransaction, protocol.CodeUnlockBatchMQ:
-		return true
-	default:
-		return kindOf(cmd.Code) == requests.Send
-	}
 }
 
 func decides(end *protocol.Command) bool {
