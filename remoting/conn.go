@@ -35,6 +35,9 @@ type Conn struct {
 	out   outbound
 	calls calls
 
+	base   context.Context // ends when the server or client stops
+	oneway oneway
+
 	receiver Receiver     // gets all frames of a Stream
 	resets   *net.TCPConn // set by ServerConfig.ResetOnCrash
 
@@ -57,7 +60,7 @@ type Conn struct {
 // newConn starts nothing; base is what ends all connections of the endpoint.
 func newConn(base context.Context, end *endpoint, nc net.Conn) *Conn {
 	c := &Conn{
-		end: end, id: connIDs.Add(1), net: nc, born: time.Now(),
+		end: end, id: connIDs.Add(1), net: nc, born: time.Now(), base: base,
 		remote: addrPort(nc.RemoteAddr()), local: addrPort(nc.LocalAddr()),
 	}
 	c.socket, c.protocol = c.remote, dialedProtocol(nc)
@@ -126,6 +129,7 @@ func (c *Conn) serve() {
 		c.closeSocket()
 	}
 	c.stopWatchdog()
+	c.expireOneway()
 	c.in.drop()
 	c.out.waitIdle()
 	<-c.ctx.Done() // whoever closed first may not have got as far as naming the cause

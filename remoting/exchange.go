@@ -207,7 +207,7 @@ func (c *Conn) request(x *Exchange) {
 		x.Command = cloneCommand(&x.Command)
 		c.handlers.Add(1)
 		end.goroutines.Add(1) // the reader's own count keeps it above zero
-		go x.serveBlocking(route)
+		go x.serveBlocking(c.handlerContext(&x.Command), route)
 	}
 }
 
@@ -219,21 +219,21 @@ func (x *Exchange) refuse(code protocol.ResponseCode, remark string) {
 func (x *Exchange) serveInline(handler func(*Exchange)) {
 	defer x.release(1)
 	defer x.recoverPanic()
-	if x.prechecked() {
+	if x.prechecked(x.Conn.ctx) {
 		handler(x)
 	}
 }
 
-func (x *Exchange) serveBlocking(route *Route) {
+func (x *Exchange) serveBlocking(ctx context.Context, route *Route) {
 	c, end := x.Conn, x.Conn.end
 	defer end.goroutines.Done()
 	defer c.handlers.Add(-1)
 	defer x.release(1)
 	defer x.recoverPanic()
-	if !x.prechecked() {
+	if !x.prechecked(ctx) {
 		return
 	}
-	r, err := route.serve(c.ctx, x)
+	r, err := route.serve(ctx, x)
 	switch {
 	case err != nil:
 		r = end.replyFor(err)

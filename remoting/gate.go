@@ -49,8 +49,8 @@ func (x *Exchange) Precheck(fn func(context.Context) *Reply) { x.gated.precheck 
 func (x *Exchange) Recheck(fn func() *Reply) { x.gated.recheck = fn }
 
 // prechecked responds to the request if its Precheck refuses it.
-func (x *Exchange) prechecked() bool {
-	return x.gated.precheck == nil || x.passes(func(x *Exchange) *Reply { return x.gated.precheck(x.Conn.ctx) })
+func (x *Exchange) prechecked(ctx context.Context) bool {
+	return x.gated.precheck == nil || x.passes(func(x *Exchange) *Reply { return x.gated.precheck(ctx) })
 }
 
 // conclude applies Recheck and OnResponse, and returns the response to send.

@@ -107,8 +107,9 @@ type Route struct {
 }
 
 // Handle makes a route from a typed handler that runs in its own goroutine and may block. Its context ends with the
-// connection or the server. An error becomes an answer through the server's ErrorReply; a nil Reply without an error is a
-// success without header. A header that cannot be decoded is answered without calling fn.
+// connection or the server; that of a one-way request outlives the connection by 30 s. An error becomes an answer through the
+// server's ErrorReply; a nil Reply without an error is a success without header. A header that cannot be decoded is
+// answered without calling fn.
 func Handle[H any, P headerPtr[H]](class Class, fn func(context.Context, Call[H]) (*Reply, error)) Route {
 	return HandleCode(P(new(H)).Code(), class, fn)
 }

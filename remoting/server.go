@@ -102,6 +102,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	err := s.accept(ctx, base, l)
 	_ = l.Close() // as above
 	s.drain()
+	stop(ErrStopped) // one-way requests outlive their connections, but not the server
 	s.end.goroutines.Wait()
 	return err
 }
