@@ -36,7 +36,7 @@ type Conn struct {
 	calls calls
 
 	base   context.Context // ends when the server or client stops
-	oneway oneway
+	oneway *oneway         // the reader's; nil until a request needs it
 
 	receiver Receiver     // gets all frames of a Stream
 	resets   *net.TCPConn // set by ServerConfig.ResetOnCrash

@@ -207,7 +207,7 @@ func (c *Conn) request(x *Exchange) {
 		x.Command = cloneCommand(&x.Command)
 		c.handlers.Add(1)
 		end.goroutines.Add(1) // the reader's own count keeps it above zero
-		go x.serveBlocking(c.handlerContext(&x.Command), route)
+		go x.serveBlocking(route, c.joinOneway(&x.Command))
 	}
 }
 
@@ -224,12 +224,17 @@ func (x *Exchange) serveInline(handler func(*Exchange)) {
 	}
 }
 
-func (x *Exchange) serveBlocking(ctx context.Context, route *Route) {
+func (x *Exchange) serveBlocking(route *Route, oneway *oneway) {
 	c, end := x.Conn, x.Conn.end
 	defer end.goroutines.Done()
 	defer c.handlers.Add(-1)
 	defer x.release(1)
 	defer x.recoverPanic()
+	ctx := c.ctx
+	if oneway != nil {
+		defer oneway.release()
+		ctx = oneway.ctx
+	}
 	if !x.prechecked(ctx) {
 		return
 	}

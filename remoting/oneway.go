@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/request"
@@ -13,37 +14,46 @@ import (
 const onewayGrace = 30 * time.Second
 
 // oneway is the context of a connection's one-way requests. A client that commits a transaction and exits closes its connection
-// right behind the request, which must still be carried out. Only the reader goroutine uses it.
+// right behind the request, which must still be carried out.
 type oneway struct {
-	ctx    context.Context // nil until a request needs it
+	ctx    context.Context
 	cancel context.CancelCauseFunc
+	users  atomic.Int32 // running handlers, and the reader until it ends
 }
 
-// handlerContext returns the context for the handler of cmd.
-func (c *Conn) handlerContext(cmd *protocol.Command) context.Context {
+// release cancels the context after its last user, which frees the timer and the connection.
+func (o *oneway) release() {
+	if o.users.Add(-1) == 0 {
+		o.cancel(ErrClosed)
+	}
+}
+
+// joinOneway returns nil unless cmd outlives its connection. The handler must release the result. It runs on the reader goroutine.
+func (c *Conn) joinOneway(cmd *protocol.Command) *oneway {
 	if !request.OutlivesClient(cmd) {
-		return c.ctx
+		return nil
 	}
-	if c.oneway.ctx == nil {
+	if c.oneway == nil {
 		ctx, cancel := context.WithCancelCause(c.base)
-		c.oneway = oneway{ctx: ctx, cancel: cancel}
+		c.oneway = &oneway{ctx: ctx, cancel: cancel}
+		c.oneway.users.Store(1)
 	}
-	return c.oneway.ctx
+	c.oneway.users.Add(1)
+	return c.oneway
 }
 
 // expireOneway starts the grace period, once the reader has ended.
 func (c *Conn) expireOneway() {
-	switch {
-	case c.oneway.ctx == nil:
-	case c.handlers.Load() == 0:
-		c.oneway.cancel(ErrClosed)
-	default:
-		timer := time.AfterFunc(onewayGrace, func() {
-			if running := c.handlers.Load(); running > 0 && c.end.complaints.may(c.remote.Addr()) {
-				c.end.logger.Warn("aborting unfinished requests of a closed connection", "remote", c.remote, "requests", running, "waited", onewayGrace)
-			}
-			c.oneway.cancel(ErrClosed)
-		})
-		context.AfterFunc(c.oneway.ctx, func() { timer.Stop() })
+	o := c.oneway
+	if o == nil {
+		return
 	}
+	timer := time.AfterFunc(onewayGrace, func() {
+		if c.end.complaints.may(c.remote.Addr()) {
+			c.end.logger.Warn("aborting one-way requests of a closed connection", "remote", c.remote, "requests", o.users.Load(), "waited", onewayGrace)
+		}
+		o.cancel(ErrClosed)
+	})
+	context.AfterFunc(o.ctx, func() { timer.Stop() })
+	o.release()
 }
