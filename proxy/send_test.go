@@ -198,3 +198,16 @@ func playMaster(r *rig, random *rand.Rand, requests []*remoting.Exchange, frozen
 	}
 	return log
 }
+
+func TestCommitOfDisconnectedProducerIsRepeated(t *testing.T) {
+	withRig(t, func(r *rig) {
+		c := r.producer()
+		c.template.Flag = protocol.FlagOneway
+		c.request(protocol.CodeEndTransaction, "commit", "bname", "a", "commitOrRollback", "8")
+		first := r.expect(a1, "commit")[0]
+		c.close()
+		refuse(first, protocol.SlaveNotAvailable)
+		r.elect(a2, 2)
+		accept(r.expect(a2, "commit")...)
+	})
+}

@@ -1,6 +1,10 @@
 package request
 
-import "github.com/quorate/quorate/protocol"
+import (
+	"strconv"
+
+	"github.com/quorate/quorate/protocol"
+)
 
 // FromGoClient reports whether rocketmq-client-go sent cmd.
 func FromGoClient(cmd *protocol.Command) bool {
@@ -19,4 +23,14 @@ func OutlivesClient(cmd *protocol.Command) bool {
 	default:
 		return RuleOf(code).Kind == Send
 	}
+}
+
+// Unanswered reports whether cmd is an END_TRANSACTION without a decision, to which brokers never respond.
+func Unanswered(cmd *protocol.Command) bool {
+	if protocol.RequestCode(cmd.Code) != protocol.CodeEndTransaction {
+		return false
+	}
+	const commit, rollback = 8, 12 // RocketMQ's TRANSACTION_COMMIT_TYPE and TRANSACTION_ROLLBACK_TYPE
+	state, err := strconv.ParseInt(cmd.Ext.Get("commitOrRollback"), 10, 32)
+	return err != nil || state != commit && state != rollback
 }

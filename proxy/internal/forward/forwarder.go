@@ -85,7 +85,7 @@ func (f *Forwarder) Drain() {
 func (f *Forwarder) Abort() {
 	for _, l := range f.allLinks() {
 		l.mu.Lock()
-		l.closed = true
+		l.closed, l.aborted = true, true
 		l.disconnect(context.Canceled)
 		l.sweep(time.Now())
 		l.unlock()

@@ -36,6 +36,7 @@ type link struct {
 	pipelining    bool // the broker has stored a probe and refused nothing since
 	registering   bool // a membership request is in flight
 	closed        bool
+	aborted       bool // closed because the proxy stops
 
 	addr     string
 	conn     *connection // nil between attempts to connect
@@ -188,7 +189,9 @@ func (l *link) hopeless(r *request, now time.Time) bool {
 	}
 	// In an outage a prompt failure lets a producer turn to another replica group.
 	outage := !l.failing.IsZero() && now.Sub(l.failing) > max(routes.Outage, l.forwarder.cfg.Hold) && r.kind == requests.Send && r.attempted
-	return l.closed || outage || l.route().Down && r.suspend == 0
+	// A commit or rollback is safe at any time, and its producer may never return to answer a transaction check.
+	abandoned := l.aborted || l.closed && !r.endsTransaction()
+	return abandoned || outage || l.route().Down && r.suspend == 0
 }
 
 // advance sends the waiting requests whose turn has come, and ends a closed link that has none left.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	requests "github.com/quorate/quorate/internal/request"
-	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -83,15 +82,14 @@ func newRequest(cmd *protocol.Command, hop protocol.ExtFields, received time.Tim
 	if r.urgent() {
 		r.answerBy = r.sendBy
 	}
-	if protocol.RequestCode(cmd.Code) == protocol.CodeEndTransaction && !decides(cmd) {
-		r.cmd.Flag |= protocol.FlagOneway // brokers never respond to it
+	if requests.Unanswered(cmd) {
+		r.cmd.Flag |= protocol.FlagOneway
 	}
 	return r
 }
 
-func decides(end *protocol.Command) bool {
-	state := message.SysFlag(Number(end, "commitOrRollback"))
-	return state == message.TransactionCommit || state == message.TransactionRollback
+func (r *request) endsTransaction() bool {
+	return protocol.RequestCode(r.cmd.Code) == protocol.CodeEndTransaction
 }
 
 // urgent requests fail before the client's timeout even while they are in flight. A Java consumer closes its connection
@@ -160,7 +158,7 @@ func (r *request) judge(resp *protocol.Command, failover bool) verdict {
 		return refused
 	case code == protocol.ServiceNotAvailable:
 		return interrupted
-	case failover && code == protocol.SystemError && (r.kind == requests.SendBack || protocol.RequestCode(r.cmd.Code) == protocol.CodeEndTransaction):
+	case failover && code == protocol.SystemError && (r.kind == requests.SendBack || r.endsTransaction()):
 		return interrupted
 	}
 	return final
