@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/internal/request"
 	"github.com/quorate/quorate/protocol"
@@ -57,6 +59,26 @@ func (k *Keeper) passOn(ctx context.Context, x *remoting.Exchange) (*remoting.Re
 	}
 	cmd := x.Command
 	cmd.Ext = slices.Clip(cmd.Ext).Add(protocol.FieldPassedOn, "true").Add(protocol.FieldBornHost, x.Conn.RemoteAddr().String())
+	cmd.Flag &^= protocol.FlagOneway // only a response shows that the new master was not ready
+	if request.Unanswered(&cmd) {
+		return remoting.NoReply, nil
+	}
+	reply, err := k.askSuccessor(ctx, &cmd)
+	if x.Command.Oneway() && (err != nil || notReady(&cmd, reply)) {
+		k.deps.Logger.Info("cannot forward a one-way request to the master", "code", cmd.Code, "error", failure(reply, err))
+	}
+	return reply, err
+}
+
+func failure(reply *remoting.Reply, err error) string {
+	if err != nil {
+		return err.Error()
+	}
+	return reply.Remark
+}
+
+// askSuccessor repeats cmd until a master has accepted or finally refused it, for up to successorMax.
+func (k *Keeper) askSuccessor(ctx context.Context, cmd *protocol.Command) (*remoting.Reply, error) {
 	within, cancel := context.WithTimeout(ctx, successorMax)
 	defer cancel()
 	for {
@@ -65,8 +87,8 @@ func (k *Keeper) passOn(ctx context.Context, x *remoting.Exchange) (*remoting.Re
 			return notPassedOn(why), nil
 		}
 		k.passed.Add(1)
-		reply, err := k.askMaster(ctx, master, &cmd)
-		if err != nil || reply.Ext.Get(protocol.FieldPassedOn) != protocol.PassedOnUnstored || throttled(&cmd, reply) {
+		reply, err := k.askMaster(ctx, master, cmd)
+		if err != nil || !notReady(cmd, reply) || throttled(cmd, reply) {
 			return reply, err
 		}
 		select {
@@ -75,6 +97,16 @@ func (k *Keeper) passOn(ctx context.Context, x *remoting.Exchange) (*remoting.Re
 		case <-time.After(handOverLook):
 		}
 	}
+}
+
+// notReady reports whether a refusal may come from a broker that is still becoming master, so that cmd is worth repeating.
+// No release labels its refusal of a commit, and a commit is safe to repeat.
+func notReady(cmd *protocol.Command, reply *remoting.Reply) bool {
+	if reply.Ext.Get(protocol.FieldPassedOn) == protocol.PassedOnUnstored {
+		return true
+	}
+	return protocol.RequestCode(cmd.Code) == protocol.CodeEndTransaction && (reply.Code == protocol.SlaveNotAvailable ||
+		reply.Code == protocol.ServiceNotAvailable || strings.Contains(reply.Remark, ha.ErrInSyncNotEnough.Error()))
 }
 
 // isLockCopy recognizes the master's copy of a lock request, which this broker reads from the CommitLog instead.
@@ -116,12 +148,6 @@ func (k *Keeper) successor(ctx context.Context) (addr, why string) {
 func (k *Keeper) askMaster(ctx context.Context, master string, cmd *protocol.Command) (*remoting.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, passOnMax)
 	defer cancel()
-	if cmd.Oneway() {
-		if err := k.deps.Invoker.InvokeOneway(ctx, master, cmd); err != nil {
-			k.deps.Logger.Info("cannot forward a one-way request to the master", "master", master, "error", err)
-		}
-		return remoting.NoReply, nil
-	}
 	answer, err := k.deps.Invoker.Invoke(ctx, master, cmd)
 	if err != nil { // it may have arrived
 		return nil, protocol.Errorf(protocol.SystemError, "forwarded to the master at %s, but no response arrived: %v", master, err)
