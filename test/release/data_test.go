@@ -1,7 +1,6 @@
 package release
 
 import (
-	"archive/zip"
 	"context"
 	"errors"
 	"fmt"
@@ -140,14 +139,6 @@ func (d dataset) record(t *testing.T, b build) {
 	writeZip(t, filepath.Join("testdata", *record, d.name+".zip"), dir)
 }
 
-func writeZip(t *testing.T, name, dir string) {
-	require.NoError(t, os.MkdirAll(filepath.Dir(name), 0o755))
-	file, err := os.Create(name)
-	require.NoError(t, err)
-	archive := zip.NewWriter(file)
-	require.NoError(t, errors.Join(archive.AddFS(os.DirFS(dir)), archive.Close(), file.Close()))
-}
-
 func (d dataset) config(dir string) embed.Config {
 	if d.brokers == 1 {
 		return embed.Standalone(dir)
@@ -156,11 +147,7 @@ func (d dataset) config(dir string) embed.Config {
 }
 
 func (d dataset) open(t *testing.T, commit string) *embed.Node {
-	archive, err := zip.OpenReader(filepath.Join("testdata", commit, d.name+".zip"))
-	require.NoError(t, err)
-	defer archive.Close()
-	dir := t.TempDir()
-	require.NoError(t, os.CopyFS(dir, archive))
+	dir := unpack(t, filepath.Join("testdata", commit, d.name+".zip"))
 	cfg := d.config(dir)
 	cfg.Loopback = true
 	for i := range cfg.Controllers {

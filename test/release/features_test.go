@@ -3,11 +3,14 @@
 package release
 
 import (
+	"fmt"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
 	system "github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
@@ -78,4 +81,15 @@ func (c *cluster) checkFormat3(t *testing.T, step string) {
 	})
 	require.Contains(t, quotas.Quotas, protocol.Quota{Resource: "Topic:" + q.Topic, SendRate: 1000})
 	require.Contains(t, string(pulled), "light "+step)
+}
+
+// useFormat4 checks that every broker has the cluster setting of the previous step, and changes it. Steps count from 1.
+func (c *cluster) useFormat4(t *testing.T, step int) {
+	const defaultHours = 72
+	for _, s := range c.servers[4:] {
+		text, err := c.admin.BrokerConfig(t.Context(), s.addr)
+		require.NoError(t, err)
+		require.Equal(t, strconv.Itoa(defaultHours+step-1), admin.ParseConfig(text)["fileReservedTime"], "at %s", s.Name())
+	}
+	run(t, "", current.binary, "cluster", "config", "set", fmt.Sprint("fileReservedTime=", defaultHours+step), "-n", c.servers[0].addr)
 }

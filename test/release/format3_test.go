@@ -1,7 +1,6 @@
 package release
 
 import (
-	"archive/zip"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -40,10 +39,12 @@ type site struct {
 	root    string
 	ns      *server
 	brokers map[string]*server // by directory
+	keys    map[string]string  // further settings of every broker
 }
 
-func newSite(t *testing.T, b build, root string) *site {
-	ns := newServer(t, "namesrv", freePort(t), func(string) string { return "" })
+// newSite gives the NameServer further settings, each as a line.
+func newSite(t *testing.T, b build, root string, settings ...string) *site {
+	ns := newServer(t, "namesrv", freePort(t), func(string) string { return strings.Join(settings, "\n") })
 	ns.start(t, b)
 	return &site{session: connect(t, ns.addr, nil), build: b, root: root, ns: ns, brokers: map[string]*server{}}
 }
@@ -58,6 +59,7 @@ func (s *site) configure(dir, name string) *server {
 	if dir == "main" {
 		maps.Copy(keys, map[string]string{"tieredStoreUrl": "file://" + filepath.Join(s.root, "bucket"), "tieredStoreBackupIntervalMillis": "500"})
 	}
+	maps.Copy(keys, s.keys)
 	var conf strings.Builder
 	for key, value := range keys {
 		fmt.Fprintf(&conf, "%s=%s\n", key, value)
@@ -114,12 +116,7 @@ func TestReleasedSitesOpen(t *testing.T) {
 			for name, check := range map[string]func(*site){"cluster": (*site).verifyCluster, "restore": (*site).verifyRestore, "mirror": (*site).verifyMirror} {
 				t.Run(commit+"/"+file+"/"+name, func(t *testing.T) {
 					t.Parallel()
-					archive, err := zip.OpenReader(filepath.Join("testdata", commit, file))
-					require.NoError(t, err)
-					defer archive.Close()
-					root := t.TempDir()
-					require.NoError(t, os.CopyFS(root, archive))
-					check(newSite(t, current, root))
+					check(newSite(t, current, unpack(t, filepath.Join("testdata", commit, file))))
 				})
 			}
 		}
@@ -150,19 +147,24 @@ func recordSites(t *testing.T, b build, file string, killed bool) {
 		return err
 	})
 	firstDue := target.recordMirror()
-	for _, broker := range slices.Concat(slices.Collect(maps.Values(s.brokers)), slices.Collect(maps.Values(target.brokers))) {
-		if killed {
-			broker.Kill()
-		} else {
-			require.NoError(t, broker.Stop(time.Minute))
-		}
-	}
+	s.stopBrokers(killed)
+	target.stopBrokers(killed)
 	require.True(t, time.Now().Before(firstDue), "a timer that must be pending was delivered; record on an idle machine")
 	writeZip(t, file, root)
 }
 
+func (s *site) stopBrokers(killed bool) {
+	for _, broker := range s.brokers {
+		if killed {
+			broker.Kill()
+		} else {
+			require.NoError(s.t, broker.Stop(time.Minute))
+		}
+	}
+}
+
 func (s *site) background(args ...string) *process.Process {
-	p, err := process.Start(process.Spec{Name: args[0] + " " + args[1], Path: s.build.binary, Args: args})
+	p, err := process.Start(process.Spec{Name: args[0] + " " + args[1], Path: s.build.binary, Args: args, Env: map[string]string{"USER": "operator"}})
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() {
 		p.Kill()

@@ -73,6 +73,9 @@ func TestRollingUpgradeAndRollbackLoseNothing(t *testing.T) {
 				if !beforeFormat3(commit) {
 					c.useFormat3(t, topics[len(topics)-1])
 				}
+				if !beforeFormat4(commit) {
+					c.useFormat4(t, len(topics))
+				}
 				before := count.Load()
 				require.Eventually(t, func() bool { return count.Load() > before+10 }, time.Minute, 20*time.Millisecond, "sends after %s restarted", s.Name())
 			}

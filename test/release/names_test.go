@@ -93,7 +93,7 @@ func startUsedCluster(t *testing.T, b build) *cluster {
 	})
 	for _, command := range []string{
 		"acl user create billing", "acl rule set billing Sub Topic:Orders", "group set-mode reader Orders pop",
-		"quota set Topic:Orders --send-rate 1000", "topic create Shuffle --static -q 1",
+		"quota set Topic:Orders --send-rate 1000", "topic create Shuffle --static -q 1", "cluster config set fileReservedTime=168",
 	} {
 		run(t, "", b.binary, append(strings.Fields(command), "-n", c.servers[0].addr)...)
 	}
@@ -196,6 +196,7 @@ func jsonFields(t *testing.T, b build, c *cluster) names {
 		"cluster ls", "node ls", "topic ls", "topic show Orders", "topic status Orders", "topic route Orders", "topic groups Orders",
 		"group ls", "group config reader", "group lag reader", "group modes reader", "msg delayed broker-a --timers", "msg query Orders --key first",
 		"acl user ls", "acl rule ls", "acl check billing Sub Topic:Orders", "quota ls", "topic mapping Shuffle",
+		"cluster replica-groups", "cluster config status",
 	} {
 		var value any
 		out := run(t, "", b.binary, append(strings.Fields(command), "-n", c.servers[0].addr, "-o", "json")...)

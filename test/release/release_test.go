@@ -28,6 +28,9 @@ const firstRelease = "256fd4d"
 // beforeFormat3 is true for 0.1 and 0.2. They have no LMQs, static topics, quotas, retirements, mirrors, log identities or tier.
 func beforeFormat3(commit string) bool { return commit == firstRelease || commit == "71b02f6" }
 
+// beforeFormat4 is also true for 0.3. It has no checksum files, cluster settings, inventory, operation records or restore points.
+func beforeFormat4(commit string) bool { return beforeFormat3(commit) || commit == "bd15984" }
+
 // current is the build under test.
 var current build
 
