@@ -365,11 +365,20 @@ func (s *storage) checkPoints() {
 	s.guard.Lock()
 	defer s.guard.Unlock()
 	all, err := tiered.List(s.Context(), s.objects)
+	counts := tally{}
 	for _, p := range all {
-		if p.Point && p.Damage != "" && !s.doubtful[p.Name] {
-			err = errors.Join(err, fmt.Errorf("%s: %s", p.Name, p.Damage))
+		switch {
+		case !p.Point:
+		case s.doubtful[p.Name]:
+			counts[doubtful]++
+		default:
+			counts[checked]++
+			if p.Damage != "" {
+				err = errors.Join(err, fmt.Errorf("%s: %s", p.Name, p.Damage))
+			}
 		}
 	}
+	s.tallyPoints(counts)
 	if err != nil {
 		s.violate("a restore point keeps the objects that it needs", "%v", err)
 	}

@@ -111,7 +111,8 @@ type outcome struct {
 	violations []violation
 	trace      []string
 	effects    map[string]int
-	tally      tally
+	tally      tally             // of messages
+	points     tally             // of restore points
 	reached    int               // how many steps ran
 	logs       map[string]string // by server, of a failed run
 }
@@ -131,7 +132,7 @@ func TestLifetime(t *testing.T) {
 	}
 	var mu sync.Mutex
 	var failures atomic.Int64
-	effects, total := map[string]int{}, tally{}
+	effects, total, points := map[string]int{}, tally{}, pointBatch{}
 	declared := map[uint64]map[string]int{} // the kinds of steps that each variant of a run has
 	run := func(t *testing.T, s schedule) {
 		t.Helper()
@@ -151,6 +152,10 @@ func TestLifetime(t *testing.T) {
 		if len(s.until) == 0 { // a run that favors some steps is no measure
 			t.Log(o.tally)
 			total.add(o.tally)
+			if o.points.total() > 0 {
+				t.Log(o.points.describe(pointsNoun))
+				points = append(points, o.points)
+			}
 		}
 	}
 	first := testseed.Get(t)
@@ -163,6 +168,7 @@ func TestLifetime(t *testing.T) {
 		}
 	})
 	total.check(t)
+	points.check(t, *seedsFlag)
 	if !*effectsFlag {
 		return
 	}

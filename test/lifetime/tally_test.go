@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// checked counts the messages that an audit required of every consumer group.
+// checked counts the messages that an audit required of every consumer group, or the restore points that it required to be whole.
 const checked = "checked"
 
 // The reasons for which a group may miss an acknowledged message.
@@ -27,8 +27,13 @@ const (
 	ownRules = "checked by other rules"
 )
 
+// doubtful is the reason for which a restore point may lack objects; see storage.doubtful.
+const doubtful = "a fault of the bucket may have reached it"
+
+const pointsNoun = "listings of restore points"
+
 // tally counts acknowledged messages by how the first audit at which each was due judged it: checked, or the excuse. A message
-// counts as excused even if every group received it, because its loss would have passed.
+// counts as excused even if every group received it, because its loss would have passed. Restore points have a tally of their own.
 type tally map[string]int
 
 // tallyAudit counts the messages that are due for the first time.
@@ -37,6 +42,13 @@ func (w *world) tallyAudit() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.outcome.tally.add(counts)
+}
+
+// tallyPoints counts the restore points of one audit. Each counts at every audit, because a later fault may excuse it.
+func (w *world) tallyPoints(counts tally) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.outcome.points.add(counts)
 }
 
 func (l *ledger) tallyDue() tally {
@@ -75,8 +87,10 @@ func (t tally) total() (sum int) {
 
 func (t tally) checkedPercent() int { return 100 * t[checked] / max(t.total(), 1) }
 
-func (t tally) String() string {
-	parts := []string{fmt.Sprintf("%d of %d acknowledged messages checked (%d%%)", t[checked], t.total(), t.checkedPercent())}
+func (t tally) String() string { return t.describe("acknowledged messages") }
+
+func (t tally) describe(noun string) string {
+	parts := []string{fmt.Sprintf("%d of %d %s checked (%d%%)", t[checked], t.total(), noun, t.checkedPercent())}
 	for _, excuse := range slices.Sorted(maps.Keys(t)) {
 		if excuse != checked {
 			parts = append(parts, fmt.Sprintf("%d excused: %s", t[excuse], excuse))
@@ -97,12 +111,42 @@ func (t tally) tooLenient() bool {
 	return false
 }
 
-// check reports a batch. Flags that change the mix of steps change the share too, so it is not judged then.
+// usualMix is false under the flags that change the mix of steps. They change the shares too, which are not judged then.
+func usualMix() bool { return *favorFlag == "" && *withoutFlag == "" }
+
+// check reports a batch.
 func (t tally) check(tb testing.TB) {
 	tb.Helper()
 	tb.Log(t)
-	if !tb.Failed() && *favorFlag == "" && *withoutFlag == "" && t.tooLenient() {
+	if !tb.Failed() && usualMix() && t.tooLenient() {
 		tb.Errorf("the ledger excuses too much to prove anything: %s", t)
+	}
+}
+
+// pointBatch has the tally of each run that listed a restore point.
+type pointBatch []tally
+
+func (b pointBatch) sum() tally {
+	sum := tally{}
+	for _, run := range b {
+		sum.add(run)
+	}
+	return sum
+}
+
+// tooLenient reports whether a batch has checked far less than the usual 85%. Forty seeds have about 500 listings in ten runs. One
+// lost object excuses all restore points that its run has by then, so a much smaller sample is not judged.
+func (b pointBatch) tooLenient(seeds uint64) bool {
+	sum := b.sum()
+	return seeds >= 40 && len(b) >= 6 && sum.total() >= 300 && sum.checkedPercent() < 60
+}
+
+func (b pointBatch) check(tb testing.TB, seeds uint64) {
+	tb.Helper()
+	report := fmt.Sprintf("%s, in %d runs", b.sum().describe(pointsNoun), len(b))
+	tb.Log(report)
+	if !tb.Failed() && usualMix() && b.tooLenient(seeds) {
+		tb.Errorf("too many restore points are excused to prove anything: %s", report)
 	}
 }
 
@@ -132,4 +176,15 @@ func TestLedgerExcusesOnlyWhatFaultsReached(t *testing.T) {
 
 	require.True(t, tally{checked: 100, logExpired: 400}.tooLenient())
 	require.False(t, tally{checked: 400, logExpired: 100}.tooLenient())
+}
+
+func TestOnlyALargeBatchFailsForItsRestorePoints(t *testing.T) {
+	runs := func(count, whole, excused int) pointBatch {
+		return slices.Repeat(pointBatch{{checked: whole, doubtful: excused}}, count)
+	}
+	require.True(t, runs(10, 59, 41).tooLenient(40))
+	require.False(t, runs(10, 60, 40).tooLenient(40))
+	require.False(t, runs(10, 0, 100).tooLenient(39), "too few seeds")
+	require.False(t, runs(5, 0, 100).tooLenient(40), "too few runs")
+	require.False(t, runs(10, 0, 29).tooLenient(40), "too few restore points")
 }

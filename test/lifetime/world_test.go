@@ -124,7 +124,8 @@ type repair struct {
 
 // live runs a schedule until its end or the first violation.
 func live(rig *cluster.Cluster, s schedule) outcome {
-	shared := &site{Cluster: rig, setup: rand.New(rand.NewPCG(s.seed, 0)), began: time.Now(), outcome: outcome{effects: map[string]int{}, tally: tally{}}}
+	shared := &site{Cluster: rig, setup: rand.New(rand.NewPCG(s.seed, 0)), began: time.Now()}
+	shared.outcome = outcome{effects: map[string]int{}, tally: tally{}, points: tally{}}
 	shared.grows, shared.tiered, shared.mirrored = grows(s.seed), hasBucket(s.seed), hasMirror(s.seed)
 	if s.last != nil { // too short for a second group or site
 		shared.grows, shared.mirrored = false, false
