@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -163,7 +162,7 @@ func (a *retentions) expireAtDeposedMaster(r *rand.Rand) bool {
 	}
 	old := a.currentRoute()
 	dropped, restore := a.dropDefault(a.member(old.master))
-	_ = a.operate("expire at "+old.master, func(ctx context.Context) error { return a.admin.Clean(ctx, old.master, admin.ExpiredCommitLog) }) // noted
+	_ = a.clean(a.member(old.master)) // noted
 	deposed := a.awaitSuccessor(old)
 	time.Sleep(upTo(r, 8*time.Second))
 	restore(!deposed)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/tiered"
@@ -164,8 +163,7 @@ func (b *backups) loseExpiring(r *rand.Rand) bool {
 
 func (b *backups) cleanAll() {
 	for _, n := range b.members {
-		_ = b.operate("expire at "+n.Addr(), func(ctx context.Context) error { return b.admin.Clean(ctx, n.Addr(), admin.ExpiredCommitLog) }) // noted
-		b.observeRetention()
+		_ = b.clean(n) // noted
 	}
 }
 
@@ -345,6 +343,7 @@ func (b *backups) restoreInto(r *rand.Rand, first *cluster.Node, o tiered.Option
 		b.violate(restoreRule, "%v", err)
 		return false
 	}
+	b.acceptDeletions(0) // the backup begins where the master's log once did, perhaps only between two observations
 	b.loseLogFrom(m.End)
 	epoch := b.currentRoute().epoch
 	if err := b.revive(first); err != nil || !poll(recoveryTime, func() bool { b.findMaster(); return b.currentRoute().epoch > epoch }) {

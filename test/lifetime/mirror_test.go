@@ -80,10 +80,7 @@ var _ = register(func(w *world) []action {
 			return s.settleBoth() && t.replaceDisk(r, newDisk()) && s.settleBoth()
 		}},
 		{name: "fill a disk of the target", weight: 1, run: t.fillDisk},
-		{name: "expire files of the target", weight: 2, run: func(r *rand.Rand) bool {
-			addr := t.someMember(r).Addr()
-			return w.operate("expire at "+addr, func(ctx context.Context) error { return w.admin.Clean(ctx, addr, admin.ExpiredCommitLog) }) == nil
-		}},
+		{name: "expire files of the target", weight: 2, run: func(r *rand.Rand) bool { return t.clean(t.someMember(r)) == nil }},
 	}
 	if w.name == firstGroup {
 		s.planTakeover()

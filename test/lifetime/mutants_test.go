@@ -48,6 +48,10 @@ var mutants = map[string]edit{
 	"replicated scaling change": {"broker/internal/scaling/keeper.go", "k.Master.Replicate(ctx, true); err != nil", "ctx.Err(); err != nil"},
 }
 
+// unaskedDeletion has retention delete the first CommitLog file without a cause. The messages that it loses look expired.
+var unaskedDeletion = edit{"store/retention.go", "decide(now, use.most(), manual)", `decide(now, use.most(), manual)
+	if w.reason == "" && s.log.Begin() == 0 { w.reason = "unasked" }`}
+
 // growingMutants need a second replica group.
 var growingMutants = map[string]edit{
 	"sends to a retiring group":  {"broker/internal/sendgate/sendgate.go", "s.Mode == protocol.ScalingRetiring || ", ""},
@@ -125,6 +129,11 @@ func TestUndoneFixesAreCaught(t *testing.T) {
 	for name, e := range mutants {
 		t.Run(name, func(t *testing.T) { requireCaught(t, []edit{e}, "-seeds", mutantSeeds) })
 	}
+	t.Run("unasked deletion", func(t *testing.T) {
+		if rule := requireCaught(t, []edit{unaskedDeletion}, "-seeds", mutantSeeds); *mutantsFlag {
+			require.Equal(t, strconv.Quote(deletionRule), rule)
+		}
+	})
 	for name, e := range growingMutants {
 		t.Run(name, func(t *testing.T) { requireCaught(t, []edit{e}, "-seeds", growingMutantSeeds, "-growing") })
 	}
@@ -145,11 +154,12 @@ func TestUndoneFixesAreCaught(t *testing.T) {
 	}
 }
 
-func requireCaught(t *testing.T, edits []edit, flags ...string) {
+// requireCaught returns the first broken rule in quotes, or "" without -mutants.
+func requireCaught(t *testing.T, edits []edit, flags ...string) (rule string) {
 	t.Helper()
 	overlay := writeOverlay(t, edits)
 	if !*mutantsFlag {
-		return
+		return ""
 	}
 	args := append([]string{"test", "-overlay", overlay, "-vet=off", "-count=1", "-timeout=1h", "-run=^TestLifetime$", ".", "-reduce", "0"}, flags...) // a later -run wins
 	output, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput()
@@ -157,6 +167,7 @@ func requireCaught(t *testing.T, edits []edit, flags ...string) {
 	caught := regexp.MustCompile(`(?s)VIOLATION of (".*?").*?-replay (\d+)`).FindSubmatch(output)
 	require.NotNil(t, caught, "%s", output)
 	t.Logf("seed %s breaks %s", caught[2], caught[1])
+	return string(caught[1])
 }
 
 func requireJoinCaught(t *testing.T, state, name string) {

@@ -30,6 +30,7 @@ var _ = register(func(w *world) []action {
 	return []action{
 		{name: "replace a disk", weight: 5, run: func(r *rand.Rand) bool { return w.replaceDisk(r, newDisk()) }},
 		{name: "take a backup", weight: 2, run: func(r *rand.Rand) bool {
+			w.observeRetention() // the ledger must know where the copy begins
 			backup = diskOf(w.someMember(r)).Kill()
 			return true
 		}},

@@ -19,6 +19,11 @@ const (
 	fillerBytes = logFileBytes/4 - 1024
 	// forcedLinger is how long a deletion that began on a full disk may go on: a replica may first wait 3 s for its master.
 	forcedLinger = 5 * time.Second
+	// deletionLinger is how long retention may go on after its cause has ended. Before it deletes a file, it may wait 10 s for
+	// the bucket, and then for the other members.
+	deletionLinger = 30 * time.Second
+
+	deletionRule = "a CommitLog file is deleted only on request or on a full disk"
 )
 
 var _ = register(func(w *world) []action {
@@ -43,14 +48,24 @@ func logBegin(n *cluster.Node) int64 {
 }
 
 // observeRetention tells the ledger what retention has deleted. It reads the disks instead of trusting a response. The deletion
-// of a young file excuses nothing.
+// of a young file excuses nothing, and one without a cause is a violation.
+//
+// With deleteWhen=never, the only causes are a request and a full disk. A clock step or a shorter retention deletes nothing by
+// itself. A new, copied or set-aside store begins no later than some member's log has begun before, which needs no cause.
 func (w *world) observeRetention() {
 	if w.young {
 		return
 	}
 	for _, n := range w.members {
-		begin := logBegin(n)
-		w.ledger.update(func() { w.ledger.retained = max(w.ledger.retained, begin) })
+		if len(w.fullDisks) > 0 || !w.deletesUntil.IsZero() {
+			begin := logBegin(n)
+			w.ledger.update(func() { w.ledger.retained = max(w.ledger.retained, begin) })
+		} else {
+			w.checkNoDeletion(n)
+		}
+	}
+	if !time.Now().Before(w.deletesUntil) {
+		w.deletesUntil = time.Time{}
 	}
 	w.ledger.update(func() {
 		w.fullDisks = slices.DeleteFunc(w.fullDisks, func(d *fullDisk) bool {
@@ -61,6 +76,40 @@ func (w *world) observeRetention() {
 		})
 		w.ledger.fullDisks = len(w.fullDisks)
 	})
+}
+
+// checkNoDeletion requires that a member's log begins no later than the ledger knows.
+func (w *world) checkNoDeletion(n *cluster.Node) {
+	var retained int64
+	w.ledger.update(func() { retained = w.ledger.retained })
+	if logBegin(n) <= retained {
+		return
+	}
+	time.Sleep(time.Millisecond) // a broker that is setting its store aside moves the files one by one, but in no fake time
+	if begin := logBegin(n); begin > retained {
+		w.violate(deletionRule, "the log of %s begins at %d, and deletions with a cause end at %d", n, begin, retained)
+	}
+}
+
+// acceptDeletions observes the deletions of a cause that has just ended, and accepts further ones for some time. It covers every
+// member: a new replica may start from the master's first file, and the master may fetch the earlier ones again before the test looks.
+func (w *world) acceptDeletions(linger time.Duration) {
+	if until := time.Now().Add(linger); until.After(w.deletesUntil) {
+		w.deletesUntil = until
+	}
+	w.observeRetention()
+}
+
+// clean has a member delete its expired files. The broker responds when it has finished, and goes on if the request times out.
+func (w *world) clean(n *cluster.Node) error {
+	w.observeRetention() // the request does not excuse an earlier deletion
+	err := w.operate("expire at "+n.Addr(), func(ctx context.Context) error { return w.admin.Clean(ctx, n.Addr(), admin.ExpiredCommitLog) })
+	var linger time.Duration
+	if err != nil && !answered(err) && n.Running() {
+		linger = deletionLinger
+	}
+	w.acceptDeletions(linger) // the member may fetch the files again before the step ends
+	return err
 }
 
 // fill sends large messages until the log has grown by some files. prepare may be nil.
@@ -87,10 +136,7 @@ func (w *world) expire(r *rand.Rand) (deleted bool) {
 	var before []int64
 	for _, n := range members {
 		before = append(before, logBegin(n))
-		_ = w.operate("expire at "+n.Addr(), func(ctx context.Context) error { return w.admin.Clean(ctx, n.Addr(), admin.ExpiredCommitLog) }) // noted
-
-		// The member may fetch the files again before this step ends.
-		w.observeRetention()
+		_ = w.clean(n) // noted
 	}
 	time.Sleep(500 * time.Millisecond)
 	for i, n := range members {
@@ -110,12 +156,13 @@ type fullDisk struct {
 }
 
 func (w *world) takeFreeSpace(n *cluster.Node) (free func()) {
+	w.observeRetention() // the full disk does not excuse an earlier deletion
 	d := &fullDisk{member: n, begin: logBegin(n)}
 	w.fullDisks = append(w.fullDisks, d)
 	w.observeRetention()
 	diskOf(n).Fill()
 	return func() {
-		w.observeRetention() // with room again, the member may fetch the deleted files before the step ends
+		w.acceptDeletions(deletionLinger) // with room again, the member may fetch the deleted files before the step ends
 		diskOf(n).SetCapacity(0)
 		d.freed = time.Now()
 	}

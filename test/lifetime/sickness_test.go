@@ -303,7 +303,7 @@ func outliveRetention(e *episode) {
 				drain()
 			}
 			for _, n := range e.others() {
-				_ = e.operate("expire", func(ctx context.Context) error { return e.admin.Clean(ctx, n.Addr(), admin.ExpiredCommitLog) }) // noted
+				_ = e.clean(n) // noted
 			}
 			_, err := vfs.ReadFile(e.victim.Disk, logFile(logBegin(e.member(e.master()))-logFileBytes))
 			return err != nil

@@ -108,6 +108,8 @@ type world struct {
 	// destroyed is whether a store was destroyed since the group last had all its copies.
 	destroyed bool
 	fullDisks []*fullDisk
+	// deletesUntil is when the last cause of a deletion stops acting. The first observation from then on sets it to zero.
+	deletesUntil time.Time
 	// During an episode, no file has expired, and one member may fail.
 	young bool
 	sick  *cluster.Node
