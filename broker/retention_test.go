@@ -312,6 +312,7 @@ func TestStaleLocksDoNotHoldRetentionForEver(t *testing.T) {
 		require.NoError(t, learner.b.Store().DeleteExpired())
 		require.Greater(t, learner.b.Store().Begin(), end)
 		require.EqualValues(t, 1, learner.b.LostToRetention("queue locks"))
+		require.Len(t, g.log.with("no master elected yet"), 1, "the Controller proposes no election that only a learner could win")
 	})
 }
 

@@ -5,6 +5,7 @@
 package lead
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/controller/replicas"
@@ -91,7 +92,7 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 			all := h.candidates(g, now, ReportAge(l.terms))
 			c.Reports = fencedReports(all, len(all))
 		}
-		c.Unclean = unclean && len(c.Reports) > 0
+		c.Unclean = unclean && decidesUnclean(g, c.Reports)
 		if !decides(g, reports, now-max(t.since, t.wanted)) && !c.Unclean {
 			return nil
 		}
@@ -155,6 +156,14 @@ func decides(g *replicas.Group, reports []ha.ElectionReport, waits time.Duration
 		return false
 	}
 	return heard(g.Ballot.Preferred) || waits > preferredWait
+}
+
+// decidesUnclean reports whether an unclean election with these reports would find a winner, or move the ballot above a fence.
+// Any other would change nothing, and be proposed again as soon as it is committed.
+func decidesUnclean(g *replicas.Group, reports []ha.ElectionReport) bool {
+	return slices.ContainsFunc(reports, func(r ha.ElectionReport) bool {
+		return r.Fence > g.Ballot.Epoch || r.Fence == g.Ballot.Epoch && r.Promotable
+	})
 }
 
 // MasterLives reports whether a master may still write: as long as a lease of it may live, or, without leases, as

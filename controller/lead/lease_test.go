@@ -125,6 +125,37 @@ func TestAnUncleanElectionComesLast(t *testing.T) {
 	require.Nil(t, l.Election(&g, h, uncleanAfter+1, 0, false), "nobody allowed it")
 }
 
+func TestAnUncleanElectionIsProposedOnlyIfItChangesTheGroup(t *testing.T) {
+	for name, c := range map[string]struct {
+		fence                ha.MasterEpoch
+		promotable, proposed bool
+	}{
+		"a candidate":                        {2, true, true},
+		"a learner":                          {2, false, false},
+		"a candidate that is not fenced yet": {1, true, false},
+		"a learner fenced above the ballot":  {3, false, true},
+	} {
+		s, _ := trio(t)
+		s.Apply(100, &replicas.Elect{Name: "g", Requester: replicas.Controller})
+		g, _ := s.Group("g")
+		h, l := NewHeard(), Begin(1, 0, terms)
+		require.Nil(t, l.Election(&g, h, 0, 0, true), name)
+		now := uncleanAfter + 1
+		h.Hear(Key{"g", 2}, Beat{
+			At: now, Timeout: HeartbeatTimeout, Epoch: 1, Fenced: true,
+			Report: ha.ElectionReport{BrokerID: 2, Fence: c.fence, Epoch: 1, FlushedEnd: 100, Promotable: c.promotable},
+		})
+		elect := l.Election(&g, h, now, 0, true)
+		require.Equal(t, c.proposed, elect != nil, name)
+		if elect != nil {
+			require.NotEqual(t, g.Ballot, s.Apply(101, elect).Group.Ballot, name)
+			continue
+		}
+		say(h, 2, now, 2)
+		require.NotNil(t, l.Election(&g, h, now, 0, true), "%s, once it can win", name)
+	}
+}
+
 // RocketMQ's brokers are gone with their connection, as at its Controllers; what has a lease is alive until that is over. And
 // what theirs say of epoch and offset only moves forward.
 func TestRocketMQsBrokersLiveByTheirConnection(t *testing.T) {
