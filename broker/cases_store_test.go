@@ -19,12 +19,9 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-// full says that cases run at the size of the report they come from (`make cases-full`).
-var full = os.Getenv("QUORATE_CASES") == "full"
-
-// scaled is small in ordinary runs.
+// scaled is small in ordinary runs, and the size of the case's report in `make cases-full`.
 func scaled(small, large int) int {
-	if full {
+	if os.Getenv("QUORATE_CASES") == "full" {
 		return large
 	}
 	return small

@@ -23,9 +23,6 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// full says that cases run at the size of the report they come from (`make cases-full`).
-var full = os.Getenv("QUORATE_CASES") == "full"
-
 // flip changes one bit at an offset of the log.
 func flip(t *testing.T, fsys vfs.FS, cfg store.Config, offset int64) {
 	t.Helper()
@@ -294,6 +291,7 @@ func TestCase77CheckpointAdvancesAtAReplica(t *testing.T) {
 // Case 78, scaled down: a start reads a bounded part of many queue files. At full size 200,000 queues.
 func TestCase78RestartWithManyQueues(t *testing.T) {
 	topics, queues := 50, 8
+	full := os.Getenv("QUORATE_CASES") == "full"
 	if full {
 		topics, queues = 12500, 16
 	}
