@@ -49,6 +49,7 @@ func withLackingReplica(t *testing.T, test func(g *replicaGroup, replica *member
 }
 
 func TestACopyThatArrivesAfterAPromotionIsDropped(t *testing.T) {
+	t.Parallel()
 	withLackingReplica(t, func(g *replicaGroup, replica *member, c replicagroup.Copy) {
 		var copier *replicagroup.Copier
 		promoted := true
@@ -71,6 +72,7 @@ func TestACopyThatArrivesAfterAPromotionIsDropped(t *testing.T) {
 }
 
 func TestACopyStopsWaitingForAFormerMaster(t *testing.T) {
+	t.Parallel()
 	withLackingReplica(t, func(g *replicaGroup, _ *member, c replicagroup.Copy) {
 		const silent = "127.0.0.9:10911"
 		l, err := g.network.Listen(silent)
@@ -98,6 +100,7 @@ func TestACopyStopsWaitingForAFormerMaster(t *testing.T) {
 
 // The start of an empty log triggers this copy too, so only its failure shows that the join waits for it.
 func TestAReplicaDoesNotJoinWithoutTheQueueEnds(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startGroup(t)
 		g.createTopic("T", 1)

@@ -33,6 +33,7 @@ func openRecreated(g *replicaGroup, n int64) func() {
 }
 
 func TestTruncatedDeletionIsUndone(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startGroup(t)
 		g.createTopic("T", 1)
@@ -51,6 +52,7 @@ func TestTruncatedDeletionIsUndone(t *testing.T) {
 
 // The master fails before its replica has copied the group that a pop created.
 func TestGroupThatAPopCreatedAgainSurvivesAFailover(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startGroup(t)
 		g.createTopic("T", 1)

@@ -70,6 +70,7 @@ func derivedRows() map[string]derivedRow {
 
 // Every derived state goes through every event in the life of the CommitLog. An event returns how many items it finished.
 func TestDerivedStates(t *testing.T) {
+	t.Parallel()
 	events := []struct {
 		name string
 		run  func(*replicaGroup, derivedRow) int64
@@ -86,13 +87,14 @@ func TestDerivedStates(t *testing.T) {
 	rows, names := derivedRows(), broker.DerivedStateNames()
 	require.Len(t, rows, len(names), "one row for each of %q", names)
 	for i, name := range names {
-		row, ok := rows[name]
-		require.True(t, ok, "the derived state %q has no row", name)
+		require.Contains(t, rows, name, "the derived state has no row")
 		for j, event := range events {
 			if testing.Short() && (i+j)%4 != 0 {
 				continue
 			}
 			t.Run(name+"/"+event.name, func(t *testing.T) {
+				t.Parallel()
+				row := derivedRows()[name] // its functions share variables
 				synctest.Test(t, func(t *testing.T) {
 					var changes []func(*broker.Config)
 					if row.configure != nil {

@@ -41,6 +41,7 @@ func (n *node) popLMQ(invisible time.Duration, want ...string) (popper, []poptes
 }
 
 func TestPoppedLMQMessageSurvivesARestart(t *testing.T) {
+	t.Parallel()
 	onLite(t, func(n *node) {
 		n.createTopic("T", 1)
 		n.sendLMQ(poppedLMQ, "m0", "m1")
@@ -56,6 +57,7 @@ func TestPoppedLMQMessageSurvivesARestart(t *testing.T) {
 }
 
 func TestPoppedLMQRestartsAfterItsDeletion(t *testing.T) {
+	t.Parallel()
 	onLite(t, func(n *node) {
 		n.createTopic("T", 1)
 		n.sendLMQ(poppedLMQ, "m0", "m1")
@@ -79,6 +81,7 @@ func withLMQsAndNoRefill(cfg *broker.Config) {
 
 // Retention deletes the last message on one broker, and a truncation then takes that broker's copy of the queue's head.
 func TestLitePositionOutlivesItsHead(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startGroup(t, withLMQsAndNoRefill)
 		g.createParent("")
@@ -94,6 +97,7 @@ func TestLitePositionOutlivesItsHead(t *testing.T) {
 }
 
 func TestPoppedLMQSkipsNothingAfterLosingItsHead(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startGroup(t, withLMQsAndNoRefill)
 		g.createTopic("T", 1)

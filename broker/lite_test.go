@@ -107,6 +107,7 @@ func requireCode(t testing.TB, code protocol.ResponseCode, err error) {
 }
 
 func TestLiteTopicIsBlockedUntilItsBatchIsFinished(t *testing.T) {
+	t.Parallel()
 	onLite(t, func(n *node) {
 		n.bind("g")
 		n.sendLite("a0", "a1", "a2", "b0", "c0")
@@ -134,6 +135,7 @@ func TestLiteTopicIsBlockedUntilItsBatchIsFinished(t *testing.T) {
 }
 
 func TestLitePollsWakeForArrivalsAcksAndDueTimes(t *testing.T) {
+	t.Parallel()
 	onLite(t, func(n *node) {
 		n.bind("g")
 		c := n.lite("g", "c")
@@ -163,6 +165,7 @@ func TestLitePollsWakeForArrivalsAcksAndDueTimes(t *testing.T) {
 }
 
 func TestRepeatedAttemptGetsTheSameLiteMessages(t *testing.T) {
+	t.Parallel()
 	onLite(t, func(n *node) {
 		n.bind("g")
 		n.sendLite("a0", "b0")
@@ -178,6 +181,7 @@ func TestRepeatedAttemptGetsTheSameLiteMessages(t *testing.T) {
 }
 
 func TestExclusiveSubscriptionEvictsTheOtherClient(t *testing.T) {
+	t.Parallel()
 	onLite(t, func(n *node) {
 		n.bind("g", names.LiteModel, names.LiteExclusive, names.LiteResetOnEviction, "true")
 		n.sendLite("a0")
@@ -193,6 +197,7 @@ func TestExclusiveSubscriptionEvictsTheOtherClient(t *testing.T) {
 }
 
 func TestLiteSubscriptionsChangeAndLapse(t *testing.T) {
+	t.Parallel()
 	onLite(t, func(n *node) {
 		n.bind("g", names.LiteClientQuota, "3", names.LiteResetOnUnsubscribe, "true")
 		c := n.lite("g", "c", "a", "b")
@@ -223,6 +228,7 @@ func TestLiteSubscriptionsChangeAndLapse(t *testing.T) {
 }
 
 func TestOffsetOptionsMoveTheGroup(t *testing.T) {
+	t.Parallel()
 	onLite(t, func(n *node) {
 		n.bind("g")
 		n.sendLite("a0", "a1")
@@ -253,6 +259,7 @@ func TestOffsetOptionsMoveTheGroup(t *testing.T) {
 }
 
 func TestWildcardGroupFindsABacklogLargerThanItsList(t *testing.T) {
+	t.Parallel()
 	topics := 9000
 	if testing.Short() {
 		topics = 1100
@@ -300,6 +307,7 @@ func (n *node) sendBatch(topic string, entries ...message.BatchEntry) {
 }
 
 func TestLiteTopicsRestartAfterExpiryAndDeletion(t *testing.T) {
+	t.Parallel()
 	onLite(t, func(n *node) {
 		n.createParent("+lite.topic.expiration=1")
 		n.bind("g")
@@ -327,6 +335,7 @@ func TestLiteTopicsRestartAfterExpiryAndDeletion(t *testing.T) {
 }
 
 func TestDeadLetterDoesNotReturnToItsLiteTopic(t *testing.T) {
+	t.Parallel()
 	onLite(t, func(n *node) {
 		n.bind("g")
 		c := n.lite("g", "c", "a")
@@ -344,6 +353,7 @@ func TestDeadLetterDoesNotReturnToItsLiteTopic(t *testing.T) {
 }
 
 func TestLiteLagIsReportedByGroup(t *testing.T) {
+	t.Parallel()
 	onLite(t, func(n *node) {
 		n.bind("g")
 		c := n.lite("g", "c", "a", "b")
@@ -365,6 +375,7 @@ func TestLiteLagIsReportedByGroup(t *testing.T) {
 }
 
 func TestInvalidLMQsAreRefused(t *testing.T) {
+	t.Parallel()
 	onLite(t, func(n *node) {
 		send := func(topic, key, value string) *protocol.SendMessageRequest {
 			return &protocol.SendMessageRequest{ProducerGroup: "pg", Topic: topic, DefaultTopic: "TBW102", Properties: string(message.Properties{}.Append(key, value))}
@@ -391,6 +402,7 @@ func bodiesOf(records []message.Record) (bodies []string) {
 
 // These are the requests of rocketmq-mqtt.
 func TestLMQIsPulledCommittedAndPopped(t *testing.T) {
+	t.Parallel()
 	onLite(t, func(n *node) {
 		const queue, group = "%LMQ%mqtt%+%#", "%LMQ%client"
 		n.createTopic("T", 1)

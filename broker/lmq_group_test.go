@@ -12,6 +12,7 @@ import (
 
 // rocketmq-mqtt names a consumer group after the MQTT client id.
 func TestLMQGroupWithAnAtSignKeepsItsOffsets(t *testing.T) {
+	t.Parallel()
 	onLite(t, func(n *node) {
 		const queue, group = "%LMQ%device", "%LMQ%GID_a@@@device1"
 		n.createTopic("T", 1)

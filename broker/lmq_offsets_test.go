@@ -21,6 +21,7 @@ func (n *node) offsetInLMQ(group string) string {
 }
 
 func TestOffsetZeroInAnEmptyLMQIsKept(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startGroup(t, withLMQsAndNoRefill)
 		g.createTopic("T", 1)
@@ -35,6 +36,7 @@ func TestOffsetZeroInAnEmptyLMQIsKept(t *testing.T) {
 }
 
 func TestLMQGroupChangesBetweenPullAndPop(t *testing.T) {
+	t.Parallel()
 	for _, pause := range []time.Duration{0, 15 * time.Second} { // before and after a commit reaches the index
 		onLite(t, func(n *node) {
 			n.createTopic("T", 1)
@@ -65,6 +67,7 @@ func TestLMQGroupChangesBetweenPullAndPop(t *testing.T) {
 }
 
 func TestCloneIncludesLMQsAndLiteTopics(t *testing.T) {
+	t.Parallel()
 	for _, pause := range []time.Duration{0, 15 * time.Second} { // before and after a commit reaches the index
 		onLite(t, func(n *node) {
 			lite := names.LiteQueue(parentTopic, "a")

@@ -12,6 +12,7 @@ import (
 
 // A checkpoint waits for replicas, and other messages may fill its file meanwhile.
 func TestLocksOutliveAFileThatFillsDuringTheirCheckpoint(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startGroup(t)
 		g.createTopic("T", 1)
@@ -41,6 +42,7 @@ func TestLocksOutliveAFileThatFillsDuringTheirCheckpoint(t *testing.T) {
 }
 
 func TestExpiredLockRecordsAreNotLoggedAsUnreadable(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startGroup(t)
 		g.createTopic("T", 1)

@@ -30,6 +30,7 @@ func (n *node) accepts(size int) bool {
 
 // The timers of the oldest file need more than the 16 MiB that are always preallocated.
 func TestTimersDoNotKeepAFullDiskFull(t *testing.T) {
+	t.Parallel()
 	for _, restart := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			const fileSize, timers = 20 << 20, 80
@@ -65,6 +66,7 @@ func TestTimersDoNotKeepAFullDiskFull(t *testing.T) {
 }
 
 func TestTimersAreNotCopiedForEverOnADiskThatStaysFull(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const fileSize, timers = 1 << 20, 30
 		n := startTimerNode(t, func(c *broker.Config) { c.Store.CommitLogFileSize, c.Store.MaxMessageSize = fileSize, 200_000 })
@@ -115,6 +117,7 @@ func (g *replicaGroup) openEverything() (end int64, finish func()) {
 }
 
 func TestRetentionFreesTheFullDisksOfAGroup(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startRetainingGroup(t)
 		end, finish := g.openEverything()
@@ -137,6 +140,7 @@ func TestRetentionFreesTheFullDisksOfAGroup(t *testing.T) {
 
 // The master's copies are further ahead than the replica has room for.
 func TestFullReplicaDeletesTimersThatItsMasterHasCopied(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startRetainingGroup(t)
 		end, finish := g.openEverything()
@@ -164,6 +168,7 @@ func failUserSnapshots(kind, name string) error {
 }
 
 func TestUnsavedUsersDoNotKeepAFullDiskFull(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startRetainingGroup(t)
 		time.Sleep(2 * time.Second)
@@ -188,6 +193,7 @@ func TestUnsavedUsersDoNotKeepAFullDiskFull(t *testing.T) {
 
 // Each of many ConsumeQueues waits for a block of the full disk, and emptying the reserve takes longer than their retry.
 func TestConsumeQueuesDoNotTakeTheReserveOfRetention(t *testing.T) {
+	t.Parallel()
 	const queues = 40
 	synctest.Test(t, func(t *testing.T) {
 		g := startRetainingGroup(t)
@@ -225,6 +231,7 @@ func TestConsumeQueuesDoNotTakeTheReserveOfRetention(t *testing.T) {
 }
 
 func TestUnsavedUsersHoldOnlyTheirOwnFile(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startGroup(t)
 		g.members[0].disk.SetFault(failUserSnapshots)
@@ -263,6 +270,7 @@ func (g *replicaGroup) rollBetweenCheckpoints() int64 {
 
 // The master dies before its checkpoint in the new file.
 func TestReplicaRetentionKeepsLocks(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startGroup(t)
 		g.createTopic("T", 1)
@@ -276,6 +284,7 @@ func TestReplicaRetentionKeepsLocks(t *testing.T) {
 }
 
 func TestLocksAreCheckpointedOnAFullDisk(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startGroup(t)
 		g.createTopic("T", 1)
@@ -295,6 +304,7 @@ func TestLocksAreCheckpointedOnAFullDisk(t *testing.T) {
 
 // No checkpoint arrives, as under a master that writes no lock records.
 func TestStaleLocksDoNotHoldRetentionForEver(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startGroup(t)
 		g.createTopic("T", 1)
@@ -325,6 +335,7 @@ func (row derivedRow) setUp(g *replicaGroup) {
 }
 
 func TestForcedRetentionCountsWhatItLoses(t *testing.T) {
+	t.Parallel()
 	for name, row := range derivedRows() {
 		if row.retention != holdsFile {
 			continue
@@ -357,6 +368,7 @@ func TestForcedRetentionCountsWhatItLoses(t *testing.T) {
 }
 
 func TestFinishedItemsReleaseTheirFile(t *testing.T) {
+	t.Parallel()
 	for name, row := range derivedRows() {
 		if row.retention != holdsFile {
 			continue

@@ -14,6 +14,7 @@ import (
 )
 
 func TestFailedRoleTaskIsLoggedAndRestartedAlone(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		var failingRuns, healthyRuns int

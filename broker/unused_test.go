@@ -11,6 +11,7 @@ import (
 )
 
 func TestReplicaCleansOnlyTopicsThatItsMasterLacks(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := startGroup(t)
 		replica := g.members[1]
