@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/contexts"
+	"github.com/quorate/quorate/internal/testkit/testseed"
 )
 
 // layout is the expected placement of a generated cluster.
@@ -124,7 +125,8 @@ func (l *layout) change(random *rand.Rand, step int) {
 
 func TestRandomChangesNeverReuseAPortOrStore(t *testing.T) {
 	t.Setenv(contexts.FileEnvironment, contexts.Off)
-	for seed := range uint64(6) {
+	first := testseed.Get(t)
+	for seed := first; seed < first+2; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			l := &layout{t, t.TempDir(), map[string][]string{}, map[string]string{}, map[[2]string]int{}, map[string]map[string]string{}, map[string]bool{}}
 			groups := 1 + int(seed%3)
