@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/sys/oserr"
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/checkpoint"
 	"github.com/quorate/quorate/store/segment"
@@ -180,7 +181,7 @@ func (c Config) storeFiles() (rejoin.Store, error) {
 
 // withLockedStore calls change while no other process can open the store.
 func (c Config) withLockedStore(operation string, change func(rejoin.Store) error) (err error) {
-	if c.Store.FS == nil {
+	if vfs.NeedsLock(c.Store.FS) {
 		lock, lockErr := checkpoint.Acquire(path.Join(c.Store.RootDir, "lock"))
 		if lockErr != nil {
 			return fmt.Errorf("%s in %s: %w", operation, c.Store.RootDir, lockErr)

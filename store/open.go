@@ -51,7 +51,7 @@ func Open(cfg Config, logger *slog.Logger) (*Store, error) {
 	if s.fsys == nil {
 		s.fsys = vfs.OS()
 	}
-	if err := s.open(cfg.FS == nil); err != nil {
+	if err := s.open(vfs.NeedsLock(cfg.FS)); err != nil {
 		return nil, errors.Join(err, s.closeFiles())
 	}
 	return s, nil

@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/segment"
 )
 
@@ -43,7 +44,8 @@ func startBackedUp(t *testing.T, more map[string]string) *backedUp {
 }
 
 func (b *backedUp) start() {
-	n, err := embed.Start(b.t.Context(), embed.Config{NameServers: []embed.NameServer{{}}, Brokers: []embed.Broker{{Dir: b.store, Settings: b.keys}}})
+	broker := embed.Broker{Dir: b.store, Settings: b.keys}.OnDisk(vfs.Roomy())
+	n, err := embed.Start(b.t.Context(), embed.Config{NameServers: []embed.NameServer{{}}, Brokers: []embed.Broker{broker}})
 	require.NoError(b.t, err)
 	b.t.Cleanup(func() { require.NoError(b.t, n.Stop()) })
 	b.node, b.Session = n, quorate.NewSession(b.t, n)

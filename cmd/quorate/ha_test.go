@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
 	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/vfs"
 )
 
 // pair is a NameServer with a master that waits for one replica, as long as there is one.
@@ -55,7 +56,8 @@ func (p *pair) broker(id int, role string) *embed.Node {
 	p.t.Helper()
 	keys := map[string]string{"brokerRole": role, "brokerId": strconv.Itoa(id)}
 	maps.Copy(keys, p.keys)
-	n := p.run(embed.Config{Brokers: []embed.Broker{{Name: "g", Dir: p.t.TempDir(), NameServers: []string{p.namesrv}, Settings: keys}}})
+	broker := embed.Broker{Name: "g", Dir: p.t.TempDir(), NameServers: []string{p.namesrv}, Settings: keys}.OnDisk(vfs.Roomy())
+	n := p.run(embed.Config{Brokers: []embed.Broker{broker}})
 	require.NoError(p.t, n.Registered(p.t.Context()))
 	return n
 }

@@ -16,13 +16,15 @@ import (
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/internal/vfs"
 )
 
 func TestBackupIsVerifiedAndRestored(t *testing.T) {
 	objects, restored := t.TempDir(), filepath.Join(t.TempDir(), "store")
 	keys := map[string]string{"tieredStoreUrl": "file://" + objects, "tieredStoreBackupIntervalMillis": "50", "mappedFileSizeCommitLog": "8388608"}
 	start := func(dir string) (*embed.Node, clitest.Session) {
-		n, err := embed.Start(t.Context(), embed.Config{NameServers: []embed.NameServer{{}}, Brokers: []embed.Broker{{Name: "g", Dir: dir, Settings: keys}}})
+		broker := embed.Broker{Name: "g", Dir: dir, Settings: keys}.OnDisk(vfs.Roomy())
+		n, err := embed.Start(t.Context(), embed.Config{NameServers: []embed.NameServer{{}}, Brokers: []embed.Broker{broker}})
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, n.Stop()) })
 		return n, quorate.NewSession(t, n)

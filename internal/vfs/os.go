@@ -18,6 +18,23 @@ const (
 // OS returns the machine's file system.
 func OS() FS { return osFS{} }
 
+// Roomy returns the machine's file system, except that it always reports a large disk that is 10% full. Tests use it so that
+// their results do not depend on how full the machine's disk is.
+func Roomy() FS { return roomy{} }
+
+type roomy struct{ osFS }
+
+func (r roomy) Usage(dir string) (Usage, error) {
+	if _, err := r.osFS.Usage(dir); err != nil {
+		return Usage{}, err
+	}
+	return Usage{Total: 1000 << 30, Free: 900 << 30}, nil
+}
+
+// NeedsLock reports whether a store with this configured FS must take its lock file. nil stands for the machine's file system.
+// Any other but Roomy belongs to a caller that keeps other processes out by itself.
+func NeedsLock(fsys FS) bool { return fsys == nil || fsys == Roomy() }
+
 // ReadOnly is the operating system's file system without permission to change anything.
 func ReadOnly() FS { return readOnly{} }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/sys/sandbox"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/testkit/synctest"
+	"github.com/quorate/quorate/internal/vfs"
 )
 
 // uptime is what the lease clock shows when a test on FakeTime begins. No real machine shows zero.
@@ -48,6 +49,9 @@ func launchEmbedded(n *Node) (run, error) {
 		if objects != nil {
 			objects = membucket.Faulty{Bucket: objects, Fault: func(_ context.Context, c membucket.Call) error { return r.fence.unlessClosed(c.Do) }}
 		}
+	}
+	if disk == nil {
+		disk = vfs.Roomy()
 	}
 	cfg, settings := embed.Config{Host: n.Host(), Logger: slog.New(slog.NewTextHandler(r, nil))}, n.Settings()
 	switch n.role {

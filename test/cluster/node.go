@@ -39,7 +39,8 @@ type Node struct {
 	Keys Keys
 	// Dir holds its files.
 	Dir string
-	// Disk is the file system of a broker's Dir, or on FakeTime of a Controller's journal; nil is the machine's. Binaries ignore it.
+	// Disk is the file system of a broker's Dir, or on FakeTime of a Controller's journal; nil is the machine's, which a broker
+	// sees as 10% full. Binaries ignore it.
 	Disk vfs.FS
 	// Bucket replaces the objects at a broker's tieredStoreUrl. Binaries ignore it.
 	Bucket bucket.Bucket

@@ -37,10 +37,10 @@ const (
 	firstControllerPort = 19877
 )
 
-// storeSettings keep the files small, spread the messages over several, and never expire them.
+// storeSettings keep the files small, spread the messages over several, and never delete them, even on a disk that is nearly full.
 var storeSettings = map[string]string{
 	"mappedFileSizeCommitLog": "16384", "mappedFileSizeConsumeQueue": "600", "maxMessageSize": "4096", "maxHashSlotNum": "64", "maxIndexNum": "512",
-	"fileReservedTime": "876000", "messageDelayLevel": "1s 10s", "flushConsumerOffsetInterval": "100",
+	"fileReservedTime": "876000", "cleanFileForciblyEnable": "false", "messageDelayLevel": "1s 10s", "flushConsumerOffsetInterval": "100",
 }
 
 func settingsOf(commit string) map[string]string {

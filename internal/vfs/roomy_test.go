@@ -1,0 +1,24 @@
+package vfs_test
+
+import (
+	"io/fs"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/vfs"
+)
+
+func TestRoomyReportsAFixedUsageAndKeepsTheLock(t *testing.T) {
+	dir := t.TempDir()
+	usage, err := vfs.Roomy().Usage(dir)
+	require.NoError(t, err)
+	require.InDelta(t, 0.1, usage.UsedRatio(), 1e-9)
+	_, err = vfs.Roomy().Usage(filepath.Join(dir, "missing"))
+	require.ErrorIs(t, err, fs.ErrNotExist)
+
+	require.True(t, vfs.NeedsLock(nil))
+	require.True(t, vfs.NeedsLock(vfs.Roomy()))
+	require.False(t, vfs.NeedsLock(vfs.NewCrashable()))
+}
