@@ -51,6 +51,13 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+// Go's test cache records nothing that TestMain reads. This test makes the current binary, or its sources, an input of the package.
+func TestCurrentBinaryIsUpToDate(t *testing.T) {
+	binary, err := process.Build(t.Context(), filepath.Dir(current.binary))
+	require.NoError(t, err)
+	require.Equal(t, current.binary, binary)
+}
+
 // releases lists the released commits: each has a directory in testdata.
 func releases(t *testing.T) []string {
 	entries, err := os.ReadDir("testdata")
