@@ -246,9 +246,9 @@ func newStoreVerify() *cobra.Command {
 		Use: "verify DIR", Short: "Check every CommitLog record and ConsumeQueue entry (exit 1 on damage)", Args: cli.Args(1, "DIR"),
 		Long: "Verify a Quorate or RocketMQ store. Read-only; the broker must be stopped and cannot start meanwhile.\n" + storeDirHelp + "\n\n" +
 			"Checks for missing CommitLog files as a starting broker does, then each record's format, position and\n" +
-			"body checksum, and each ConsumeQueue entry. Does not check the key index, properties, which have no\n" +
-			"checksum (quorate store repair --from --all compares them), or the JSON metadata in DIR/config\n" +
-			"(quorate config lint FILE checks topics, consumer groups and consumer offsets).",
+			"checksums, and each ConsumeQueue entry. Does not check the key index, the properties of records that\n" +
+			"have only a body checksum (quorate store repair --from --all compares them), or the JSON metadata in\n" +
+			"DIR/config (quorate config lint FILE checks topics, consumer groups and consumer offsets).",
 		Example: "  quorate store verify ./data\n  quorate store verify ./data --commitlog /disk1/commitlog,/disk2/commitlog",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.with(args[0], false, func(files *store.Files) error {
