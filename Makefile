@@ -116,11 +116,15 @@ e2e: build
 	QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -timeout 10m ./test/e2e/...
 
 # apidiff and a rolling upgrade with rollback, against each release. Needs the git history.
+# The multi-step commands run beside a replica group of 0.3, which cannot hold their claims, and of 0.4, which can.
+MULTI_STEP = $(GO) test $(TESTFLAGS) -vet=off -count=1 -parallel 4 -timeout 30m ./cmd/quorate
 upgrade: build
-	QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -tags history -count=1 -parallel 4 -timeout 15m ./test/release
-	dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && git archive bd15984 | tar x -C "$$dir" && \
-		$(GO) -C "$$dir" build -trimpath -buildvcs=false -o quorate ./cmd/quorate && \
-		$(GO) test $(TESTFLAGS) -count=1 -parallel 4 -timeout 30m ./cmd/quorate -run TestMultiStepCommands -every-request -release "$$dir/quorate"
+	QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -vet=off -tags history -count=1 -parallel 4 -timeout 15m ./test/release
+	$(MULTI_STEP) -run TestMultiStepCommands -every-request
+	dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && for commit in bd15984 e0076337; do \
+		mkdir "$$dir/$$commit" && git archive $$commit | tar x -C "$$dir/$$commit" && \
+		$(GO) -C "$$dir/$$commit" build -trimpath -buildvcs=false -o quorate ./cmd/quorate && \
+		$(MULTI_STEP) -run 'TestMultiStepCommands//earlier_release' -release "$$dir/$$commit/quorate" || exit; done
 
 # Everything that is too long for the gate, with a new random seed. Takes hours and needs root.
 long:
