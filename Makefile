@@ -98,16 +98,21 @@ sim-long:
 	$(GO) test -count=1 -timeout 6h ./test/sim/failover -v -seeds $(SEEDS) -aimed-seeds 500
 	$(GO) test -count=1 -timeout 30m ./controller -v -ops $(OPS) -member-runs 200
 
-# Many seeds of the lifetime test, and whether it notices when a fix is undone.
-LIFETIMES ?= 2000
+# Many seeds of the lifetime test, with failed schedules reduced to the steps that matter, and the mutants.
 lifetime:
-	$(GO) test -count=1 -timeout 6h ./test/lifetime -seeds $(LIFETIMES) -mutants
+	$(GO) test -count=1 -timeout 6h ./test/lifetime -seeds $(or $(LIFETIMES),2000) -mutants
 
-# The same seeds with less CPU time, in batches of 40 with one process and 1.6 GB per core. Failures leave logs in bin/seeds.
-.PHONY: seeds
+# Whether the lifetime test notices when a fix is undone.
+.PHONY: mutants seeds
+mutants:
+	$(GO) test -count=1 -timeout 6h ./test/lifetime -run '^TestUndoneFixesAreCaught$$' -mutants
+
+# New seeds of the lifetime test each day, in batches of 40 with one process and 1.6 GB per core. Failures leave logs in bin/seeds.
+FIRST_SEED ?= $(or $(filter-out 1,$(QUORATE_SEED)),$(shell date +%y%m%d0001))
 seeds:
-	$(GO) test -c -tags batch -ldflags=-checklinkname=0 -o bin/lifetime.test ./test/lifetime
-	cd test/lifetime && seq $(QUORATE_SEED) 40 $$(($(QUORATE_SEED) + $(LIFETIMES) - 1)) | xargs -P $$(getconf _NPROCESSORS_ONLN) -I FIRST \
+	$(GO) test -c -vet=off -tags batch -ldflags=-checklinkname=0 -o bin/lifetime.test ./test/lifetime
+	first=$(FIRST_SEED) && count=$(or $(LIFETIMES),200) && echo "make seeds FIRST_SEED=$$first LIFETIMES=$$count" && \
+		cd test/lifetime && seq $$first 40 $$((first + count - 1)) | xargs -P $$(getconf _NPROCESSORS_ONLN) -I FIRST \
 		env QUORATE_SEED=FIRST GOMAXPROCS=1 GODEBUG=madvdontneed=0,adaptivestackstart=0,gcshrinkstackoff=1 \
 		$(CURDIR)/bin/lifetime.test -test.run '^TestLifetime$$' -seeds 40 -failures 40 -effects=false -reduce 0 -logs $(CURDIR)/bin/seeds
 
