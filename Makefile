@@ -8,6 +8,7 @@ LDFLAGS  := -s -w -X $(STAMP).version=$(VERSION) -X $(STAMP).commit=$(COMMIT)
 FUZZTIME ?= 10s
 LINT     := GO="$(GO)" $(CURDIR)/.ci/golangci-lint
 TESTFLAGS ?=
+UPDATE   := .ci/update
 # Modules of their own: what they depend on never enters the product's go.mod.
 COMPAT   := test/compat
 PEERS    := test/bench
@@ -23,7 +24,7 @@ export CGO_ENABLED := 0
 export QUORATE_SEED ?= 1
 export RAPID_SEED := $(QUORATE_SEED)
 
-.PHONY: lifetime long upgrade build dist deploy-test test race lint fuzz sim-long saturate e2e browser compat chaos s3 bench bench-peers bench-failover cases-full model-full gen check-gen fix ci full smoke deps deps-full vet
+.PHONY: lifetime long upgrade build dist deploy-test test race lint fuzz sim-long saturate e2e browser compat chaos s3 bench bench-peers bench-failover cases-full model-full gen check-gen fix ci full release smoke deps deps-full deps-release vet
 
 build:
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "$(LDFLAGS)" -o $(BIN) ./cmd/quorate
@@ -35,7 +36,7 @@ dist:
 
 # Tests the packages in dist/, the deployment guide and deploy/ under systemd and Kubernetes, in namespaces. Needs root, and `make dist` first.
 export DEPLOY_TOOLS ?= $(HOME)/.cache/quorate-test/tools
-deploy-test: deps-full
+deploy-test: deps-release
 	cd test/deploy && PATH="$$PATH:$(DEPLOY_TOOLS)/bin" $(GO) test $(TESTFLAGS) -tags deploy -count=1 -parallel 4 -timeout 60m -skip '$(DEPLOY_SKIP)'
 
 vet:
@@ -44,27 +45,54 @@ vet:
 # These packages start first, so that others run while they wait.
 SLOWEST := ./broker ./embed ./cmd/quorate/...
 
-# Unit, property and scenario tests, fuzz seeds, the shape of the repository, and the example with a real client that a
-# user's own tests start from. Tests that call t.Parallel wait more than they work. `make lint` runs vet.
-test:
-	$(GO) test $(TESTFLAGS) -vet=off -p 4 -parallel 8 -timeout 20m $(SLOWEST) ./...
-	cd $(COMPAT) && $(GO) test $(TESTFLAGS) -vet=off -timeout 5m ./example/...
+# `test` and the race detector's targets use Go's test cache. docs/development/testing.md lists what that cache cannot see.
+# The binary that their tests run has no commit in it, and is replaced only when it differs, so a commit alone repeats no test.
+TEST_BIN := bin/test/quorate
+.PHONY: test-binary test-times
+test-binary:
+	$(GO) build -buildvcs=false -ldflags '-s -w' -o $(TEST_BIN).next ./cmd/quorate
+	@cmp -s $(TEST_BIN).next $(TEST_BIN) || install $(TEST_BIN).next $(TEST_BIN)
 
-# The packages that own goroutines, and the rig's cluster scenarios. Heavy tests shrink themselves under -short.
-RACE_PACKAGES = ./broker/... ./store/... ./test/cluster ./replication ./controller ./controller/consensus ./remoting ./proxy/... ./namesrv ./client \
-	./admin ./bench ./console/... ./internal/exporter ./internal/journal ./internal/lifecycle ./internal/nameservers ./internal/watermark \
-	./internal/testkit/synctest
+# The library rapid reads its seed before Go records what a test reads, so only results with the default seed are cached.
+CACHED_TEST = QUORATE_BIN='$(CURDIR)/$(TEST_BIN)' $(GO) test $(TESTFLAGS) $(if $(filter-out 1,$(QUORATE_SEED)),-count=1) -vet=off
+# internal/lint reads the repository through git and the go command.
+UNCACHED := ./internal/lint
+
+# Unit, property and scenario tests, fuzz seeds, and the shape of the repository. Tests that call t.Parallel wait more than they
+# work. `make lint` runs vet.
+test: test-binary
+	$(CACHED_TEST) -count=1 $(UNCACHED)
+	packages=$$($(GO) list $(SLOWEST) ./...) && \
+		$(CACHED_TEST) -p 4 -parallel 8 -timeout 20m $$(echo "$$packages" | grep -vxF "$$($(GO) list $(UNCACHED))")
+
+# Runs `test` without the test cache, and lists the packages whose tests take the most CPU time.
+test-times:
+	@log=$$(mktemp) && trap 'rm -f "$$log"' EXIT && \
+		CPUTIME_LOG=$$log $(MAKE) --no-print-directory test TESTFLAGS='-exec $(CURDIR)/.ci/cputime' && \
+		echo '== CPU time of tests, without their compilation' && sort -rn "$$log" | awk 'NR <= 20; { all += $$1 } END { printf "%7.1f CPU s  all\n", all }'
+
+# The three targets of the race detector use the same flags, so each finds the results of the smaller ones in the cache.
+# Heavy tests shrink themselves under -short.
 RACE_SIZE ?= -short
-race race-full:
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test $(TESTFLAGS) -race $(RACE_SIZE) -vet=off -p 3 -parallel 4 -timeout 30m $(RACE_PACKAGES)
+race-core race race-full: test-binary
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(CACHED_TEST) -race $(RACE_SIZE) -p 3 -parallel 4 -timeout 30m $(RACE_PACKAGES)
+
+# The paths of a message and of an election.
+race-core race-core-build: RACE_PACKAGES = ./store/... ./replication ./remoting ./controller/consensus ./broker/produce ./broker/pull \
+	./broker/write ./internal/journal ./internal/lifecycle ./internal/watermark
+
+# All packages that own goroutines, and the rig's cluster scenarios.
+race race-build: RACE_PACKAGES = ./broker/... ./store/... ./test/cluster ./replication ./controller ./controller/consensus ./remoting ./proxy/... \
+	./namesrv ./client ./admin ./bench ./console/... ./internal/exporter ./internal/journal ./internal/lifecycle ./internal/nameservers \
+	./internal/watermark ./internal/testkit/synctest
 
 # Also the wiring, the commands and the system tests. The simulators are one goroutine, and rules and formats start none.
 RACELESS := test/sim(/.*)?|test/(lifetime|release|scale)|ha|ha/group|controller/(lead|replicas)|message|protocol|namesrv/route|broker/advice|internal/(conf|conf/javakeys|fastjson|gen/.*|lint)
 race-full race-full-build: RACE_PACKAGES = $(SLOWEST) $$($(GO) list ./... | grep -vE '/quorate/($(RACELESS))$$')
 
 # These only fill the build cache, in the background of the gate.
-.PHONY: race-full race-build race-full-build lint-build
-race-build race-full-build:
+.PHONY: race-core race-full race-core-build race-build race-full-build lint-build
+race-core-build race-build race-full-build:
 	CGO_ENABLED=1 $(GO) list -race -test -deps -export $(RACE_PACKAGES) > /dev/null
 lint-build:
 	$(LINT) version
@@ -75,6 +103,7 @@ lint:
 	for module in $(COMPAT) $(BROWSER) $(PEERS) examples/go; do (cd $$module && $(LINT) run --new-from-rev 256fd4d) || exit; done
 
 # The cases named TestSmoke… of the slow suites: the Java client, a gRPC SDK, the browser, kill -9 and the released Go API.
+# Also the example that a user's own tests start from. It is not in `test`, because its module compiles the servers a second time.
 SMOKE := QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -vet=off -tags chaos,history -count=1 -timeout 15m -run '^TestSmoke'
 .PHONY: smoke-clients smoke-browser smoke-servers
 smoke: build deps $(UI)/node_modules/.package-lock.json
@@ -82,6 +111,7 @@ smoke: build deps $(UI)/node_modules/.package-lock.json
 smoke-clients:
 	@sh .ci/skipped java
 	cd $(COMPAT) && $(SMOKE) .
+	cd $(COMPAT) && $(GO) test $(TESTFLAGS) -vet=off -count=1 -timeout 5m ./example/...
 smoke-browser:
 	@sh .ci/skipped browser
 	cd $(BROWSER) && $(SMOKE) .
@@ -175,14 +205,14 @@ browser: build deps $(UI)/node_modules/.package-lock.json
 # QUORATE_COMPAT=full adds slow variants.
 compat: build deps-full
 	@sh .ci/skipped java
-	cd $(COMPAT) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -count=1 -parallel 5 -timeout 30m .
+	cd $(COMPAT) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -vet=off -count=1 -parallel 5 -timeout 30m .
 
 # kill -9, SIGSTOP, full disks and failing writes against the binary; needs root. Tests that call t.Parallel wait more than they work.
 # Its end says for how long each fault kept producers waiting: go test shows that of tests that pass only in their own directory.
 # With QUORATE_CHAOS=full a master is frozen for a minute.
 chaos: build deps-full
 	@sh .ci/skipped chaos
-	cd test/chaos && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -tags chaos -count=1 -parallel 6 -timeout 20m
+	cd test/chaos && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) test $(TESTFLAGS) -vet=off -tags chaos -count=1 -parallel 6 -timeout 20m
 
 # The S3 back end against SeaweedFS on the loopback.
 s3: deps-full
@@ -222,15 +252,15 @@ bench-ceiling: build
 bench-peers: build
 	cd $(PEERS) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) run . -peers -passes 3 -d 1s -results ../../docs/development/benchmarks.json $(BENCH)
 
-gen:
-	$(GO) run ./internal/gen/requestcodes > docs/request-codes.md
-	$(GO) run ./cmd/quorate cli-reference > docs/cli.md
-	$(GO) run ./cmd/quorate config reference > docs/configuration.md
+gen: test-binary
+	$(UPDATE) docs/request-codes.md $(GO) run ./internal/gen/requestcodes
+	$(UPDATE) docs/cli.md $(TEST_BIN) cli-reference
+	$(UPDATE) docs/configuration.md $(TEST_BIN) config reference
 	cd $(PEERS) && $(GO) run ./results/gen
-	cp deploy/monitoring/alerts.yaml deploy/helm/quorate/files
+	$(UPDATE) deploy/helm/quorate/files/alerts.yaml cat deploy/monitoring/alerts.yaml
 
 check-gen: gen
-	cd $(PEERS) && $(GO) test ./results
+	cd $(PEERS) && $(GO) test -count=1 ./results
 	git diff --exit-code -- docs/request-codes.md docs/cli.md docs/configuration.md docs/development/benchmarks.md docs/development/benchmarks.svg deploy/helm/quorate/files
 
 fix:
@@ -242,24 +272,34 @@ fix:
 	cd examples/go && $(GO) mod tidy
 	$(MAKE) gen
 
-# Installs by name what the machine lacks: for `make ci`, and for all targets above.
+# Each installs by name what the machine lacks for one tier.
 deps:
 	sh .ci/deps
 deps-full:
 	sh .ci/deps full
+deps-release:
+	sh .ci/deps release
 
-# The gate has two tiers: `make ci` for every change, and `make full` before a feature is finished or released.
-# Targets after "+" run in the background; see .ci/stages. The first phase rewrites generated files, so nothing that reads them
-# runs beside it. Fuzzing is left out because its result depends on chance; `test` runs the seeds of all fuzz targets.
-ci: PHASES = 'deps check-console build check-gen + lint-build' 'test smoke + lint race-build' race
-full: PHASES = 'deps-full check-console build check-gen + lint-build' 'test upgrade browser chaos s3 + dist lint' \
-	'compat deploy-test + race-full-build' race-full
-ci full: export CI := 1
-ci full: export QUORATE_BIN := $(CURDIR)/$(BIN)
-ci full: export TESTFLAGS := -exec $(CURDIR)/.ci/cputime
-# One architecture per system: each further one costs over a CPU-minute on a cold cache.
+# The gate has three tiers: `make ci` before a push, `make full` for a finished feature and `make release` for a release. Each
+# contains the one before it. .ci/stages runs the targets after "+" in the background, and skips those that have passed with
+# the same files. The first phase rewrites generated files, so nothing that reads them runs beside it. Fuzzing is left out
+# because its result depends on chance; `test` runs the seeds of all fuzz targets.
+CI_PHASES   := 'check-console build check-gen + lint-build' lint 'test smoke + race-core-build' race-core
+FULL_PHASES := $(CI_PHASES) 'upgrade chaos compat + race-build' race
+ci:      PHASES = deps $(CI_PHASES)
+full:    PHASES = deps-full $(FULL_PHASES)
+release: PHASES = deps-release $(FULL_PHASES) 'browser s3 + dist' 'deploy-test + race-full-build' 'race-full mutants seeds'
+ci full release: export CI := 1
+ci full release: export ALWAYS := deps deps-full deps-release build dist
+ci full release: export READS_MARKDOWN := test check-gen compat deploy-test
+ci full release: export SETTINGS = $(TESTFLAGS) $(VERSION) $(RACE_SIZE) seed=$(QUORATE_SEED) cases=$(QUORATE_CASES) chaos=$(QUORATE_CHAOS) \
+	compat=$(QUORATE_COMPAT) model=$(QUORATE_MODEL)
+# The output of `ci` names every package, as passed or as cached.
+ci: ALWAYS += test race-core
 # One cluster under systemd and one on Kubernetes. `make long` runs the others.
-full: export DEPLOY_SKIP := UnderLoad|Standby|SecuredRestore|VirtualIP|Helm4|ChartUses|ChartShrinks|ChartRefuses
-full: export PLATFORMS = linux/$(shell $(GO) env GOHOSTARCH) darwin/arm64 windows/amd64
-ci full:
-	@MAKE="$(MAKE)" sh .ci/stages $(PHASES)
+release: export DEPLOY_SKIP := UnderLoad|Standby|SecuredRestore|VirtualIP|Helm4|ChartUses|ChartShrinks|ChartRefuses
+# One architecture per system: each further one costs over a CPU-minute on a cold cache.
+release: export PLATFORMS = linux/$(shell $(GO) env GOHOSTARCH) darwin/arm64 windows/amd64
+release: export LIFETIMES := 2000
+ci full release:
+	@MAKE="$(MAKE)" GO="$(GO)" sh .ci/stages $(PHASES)

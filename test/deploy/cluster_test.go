@@ -34,7 +34,7 @@ func newKubernetes(t *testing.T, nodes int, binaries map[string]string) kubernet
 	tools := filepath.Join(cmp.Or(os.Getenv("DEPLOY_TOOLS"), os.ExpandEnv("$HOME/.cache/quorate-test/tools")), "kubernetes")
 	helm, err := exec.LookPath("helm")
 	if _, incomplete := os.Stat(tools + "/complete"); err != nil || incomplete != nil {
-		lacking.Skip(t, "Kubernetes or Helm is missing: run make deps-full")
+		lacking.Skip(t, "Kubernetes or Helm is missing: run make deps-release")
 	}
 	home := t.TempDir()
 	k := kubernetes{newHost(t, "kubernetes", "")}

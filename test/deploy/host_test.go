@@ -59,7 +59,7 @@ func read(t *testing.T, name string) string {
 func tool(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	if _, err := exec.LookPath(name); err != nil {
-		lacking.Skip(t, name+" is missing: run make deps")
+		lacking.Skip(t, name+" is missing: run make deps-release")
 	}
 	cmd := exec.CommandContext(t.Context(), name, args...)
 	cmd.Dir = repo(t, ".")

@@ -31,7 +31,7 @@ func withSystemd(h *host) {
 	t := h.t
 	roots := strings.Fields(tool(t, "sh", "-c", "findmnt -n -t cgroup2 -o TARGET || true"))
 	if _, err := os.Stat("/usr/lib/systemd/systemd"); err != nil || len(roots) == 0 {
-		lacking.Skip(t, "this test needs systemd's programs (run make deps-full) and a mounted cgroup2 file system")
+		lacking.Skip(t, "this test needs systemd's programs (run make deps-release) and a mounted cgroup2 file system")
 	}
 	cgroup, err := os.MkdirTemp(roots[0], "quorate-test-")
 	require.NoError(t, err)
