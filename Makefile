@@ -289,17 +289,18 @@ FULL_PHASES := $(CI_PHASES) 'upgrade chaos compat + race-build' race
 ci:      PHASES = deps $(CI_PHASES)
 full:    PHASES = deps-full $(FULL_PHASES)
 release: PHASES = deps-release $(FULL_PHASES) 'browser s3 + dist' 'deploy-test + race-full-build' 'race-full mutants seeds'
-ci full release: export CI := 1
-ci full release: export ALWAYS := deps deps-full deps-release build dist
-ci full release: export READS_MARKDOWN := test check-gen compat deploy-test
-ci full release: export SETTINGS = $(TESTFLAGS) $(VERSION) $(RACE_SIZE) seed=$(QUORATE_SEED) cases=$(QUORATE_CASES) chaos=$(QUORATE_CHAOS) \
-	compat=$(QUORATE_COMPAT) model=$(QUORATE_MODEL)
+ALWAYS := deps deps-full deps-release build dist
 # The output of `ci` names every package, as passed or as cached.
 ci: ALWAYS += test race-core
+READS_MARKDOWN := test check-gen compat deploy-test
+# A pass counts only for the same settings. They include make's own, because every target "passes" under -n or -i.
+ci full release: export SETTINGS = $(firstword -$(MAKEFLAGS)) $(sort $(filter-out FRESH=%,$(MAKEOVERRIDES))) $(TESTFLAGS) $(VERSION) \
+	$(RACE_SIZE) seed=$(QUORATE_SEED) cases=$(QUORATE_CASES) chaos=$(QUORATE_CHAOS) compat=$(QUORATE_COMPAT) model=$(QUORATE_MODEL)
+ci full release: export CI := 1
 # One cluster under systemd and one on Kubernetes. `make long` runs the others.
 release: export DEPLOY_SKIP := UnderLoad|Standby|SecuredRestore|VirtualIP|Helm4|ChartUses|ChartShrinks|ChartRefuses
 # One architecture per system: each further one costs over a CPU-minute on a cold cache.
 release: export PLATFORMS = linux/$(shell $(GO) env GOHOSTARCH) darwin/arm64 windows/amd64
 release: export LIFETIMES := 2000
 ci full release:
-	@MAKE="$(MAKE)" GO="$(GO)" sh .ci/stages $(PHASES)
+	@MAKE="$(MAKE)" GO="$(GO)" ALWAYS="$(ALWAYS)" READS_MARKDOWN="$(READS_MARKDOWN)" sh .ci/stages $(PHASES)

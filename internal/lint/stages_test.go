@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,8 +19,7 @@ import (
 // stagedMake stands for make. It logs its target, and then runs the script that ON_<target> holds.
 const stagedMake = `#!/bin/sh
 echo "$2" >>"$RAN"
-eval "script=\${ON_$2:-}"
-eval "$script"
+eval "$(printenv "ON_$2")"
 `
 
 // checkout is a small git repository in which .ci/stages runs the targets build, code and docs.
@@ -123,6 +123,36 @@ func TestTheGateRecordsNoPassIfAFileChangedDuringIt(t *testing.T) {
 	c.requirePasses("build code")
 	c.shell(": >main.go")
 	c.requirePasses("build code docs")
+}
+
+// tier runs a tier of the real Makefile, and returns the targets that it started, in alphabetical order.
+func (c checkout) tier(arguments string) []string {
+	c.Helper()
+	source, err := filepath.Abs(root)
+	require.NoError(c, err)
+	log := filepath.Join(c.TempDir(), "ran")
+	c.shell(`cp -R "$SOURCE/Makefile" "$SOURCE/.ci" . && make MAKE="$HOME/make" `+arguments, "SOURCE="+source, "RAN="+log)
+	ran, err := os.ReadFile(log)
+	require.NoError(c, err)
+	return slices.Sorted(strings.FieldsSeq(string(ran)))
+}
+
+func TestARepeatedTierRunsOnlyWhatMustAlwaysRun(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t)
+	require.Contains(t, c.tier("ci FRESH=1"), "lint")
+	require.Equal(t, []string{"build", "deps", "race-core", "test"}, c.tier("ci"))
+	require.Equal(t, []string{"build", "chaos", "compat", "deps-full", "race", "race-build", "race-core", "test", "upgrade"}, c.tier("full"))
+	require.Contains(t, c.tier("release"), "race-full")
+	require.Equal(t, []string{"build", "deps-release", "dist"}, c.tier("release"))
+}
+
+func TestAPassCountsOnlyForTheSameSettings(t *testing.T) {
+	t.Parallel()
+	c := newCheckout(t)
+	for _, arguments := range []string{"-n", "-i", "LINT=true", "QUORATE_SEED=2", ""} {
+		require.Contains(t, c.tier("ci "+arguments), "lint", arguments)
+	}
 }
 
 func TestTheGateSkipsNothingOutsideACheckout(t *testing.T) {
