@@ -85,6 +85,7 @@ type storage struct {
 	// doubtful are the restore points that may lack objects: their put was late or stalled, a master has tried to delete them, or the
 	// test has lost an object since.
 	doubtful map[string]bool
+	tallied  map[string]bool // the restore points that an audit has counted
 }
 
 var _ = register(func(w *world) []action {
@@ -93,6 +94,7 @@ var _ = register(func(w *world) []action {
 	}
 	s := &storage{
 		world: w, url: bucketURL, objects: &membucket.Bucket{}, checksums: map[string]uint32{}, doubtful: map[string]bool{},
+		tallied: map[string]bool{},
 		random:  rand.New(rand.NewPCG(w.setup.Uint64(), 0)),
 		latency: pick(w.setup, time.Millisecond, 20*time.Millisecond, 150*time.Millisecond),
 	}
@@ -367,15 +369,18 @@ func (s *storage) checkPoints() {
 	all, err := tiered.List(s.Context(), s.objects)
 	counts := tally{}
 	for _, p := range all {
-		switch {
-		case !p.Point:
-		case s.doubtful[p.Name]:
-			counts[doubtful]++
-		default:
-			counts[checked]++
-			if p.Damage != "" {
-				err = errors.Join(err, fmt.Errorf("%s: %s", p.Name, p.Damage))
-			}
+		if !p.Point {
+			continue
+		}
+		verdict := checked
+		if s.doubtful[p.Name] {
+			verdict = doubtful
+		} else if p.Damage != "" {
+			err = errors.Join(err, fmt.Errorf("%s: %s", p.Name, p.Damage))
+		}
+		if !s.tallied[p.Name] {
+			s.tallied[p.Name] = true
+			counts[verdict]++
 		}
 	}
 	s.tallyPoints(counts)

@@ -30,7 +30,7 @@ const (
 // doubtful is the reason for which a restore point may lack objects; see storage.doubtful.
 const doubtful = "a fault of the bucket may have reached it"
 
-const pointsNoun = "listings of restore points"
+const pointsNoun = "restore points"
 
 // tally counts acknowledged messages by how the first audit at which each was due judged it: checked, or the excuse. A message
 // counts as excused even if every group received it, because its loss would have passed. Restore points have a tally of their own.
@@ -44,7 +44,7 @@ func (w *world) tallyAudit() {
 	w.outcome.tally.add(counts)
 }
 
-// tallyPoints counts the restore points of one audit. Each counts at every audit, because a later fault may excuse it.
+// tallyPoints counts the restore points that an audit is the first to list. Like a message, each counts once.
 func (w *world) tallyPoints(counts tally) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -134,11 +134,11 @@ func (b pointBatch) sum() tally {
 	return sum
 }
 
-// tooLenient reports whether a batch has checked far less than the usual 85%. Forty seeds have about 500 listings in ten runs. One
-// lost object excuses all restore points that its run has by then, so a much smaller sample is not judged.
+// tooLenient reports whether a batch has checked far less than the usual 85%. Forty seeds have about 200 restore points in ten
+// runs. One lost object excuses all restore points that its run has by then, so a much smaller sample is not judged.
 func (b pointBatch) tooLenient(seeds uint64) bool {
 	sum := b.sum()
-	return seeds >= 40 && len(b) >= 6 && sum.total() >= 300 && sum.checkedPercent() < 60
+	return seeds >= 40 && len(b) >= 6 && sum.total() >= 80 && sum.checkedPercent() < 60
 }
 
 func (b pointBatch) check(tb testing.TB, seeds uint64) {
@@ -186,5 +186,5 @@ func TestOnlyALargeBatchFailsForItsRestorePoints(t *testing.T) {
 	require.False(t, runs(10, 60, 40).tooLenient(40))
 	require.False(t, runs(10, 0, 100).tooLenient(39), "too few seeds")
 	require.False(t, runs(5, 0, 100).tooLenient(40), "too few runs")
-	require.False(t, runs(10, 0, 29).tooLenient(40), "too few restore points")
+	require.False(t, runs(10, 0, 7).tooLenient(40), "too few restore points")
 }
