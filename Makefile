@@ -16,7 +16,7 @@ BROWSER  := test/browser
 UI       := console/ui
 
 # All targets compile with the same flags, so that they share the build cache. The linker drops debug information anyway, and
-# GOGC gives the compiler and the linker more memory. Together they save about a quarter of a build's CPU time.
+# GOGC gives the compiler and the linker more memory. Together they save about 15% of the CPU time of `make`.
 BUILD_FLAGS := -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=400'
 export GOFLAGS := $(strip $(BUILD_FLAGS) $(subst $(BUILD_FLAGS),,$(shell $(GO) env GOFLAGS)))
 export CGO_ENABLED := 0
