@@ -12,16 +12,15 @@ import (
 
 // summedFiles are the files under the store's root whose checksum is in a side file.
 var summedFiles = []string{
-	"config/aclKeys.json", "config/aclUsers.json", "config/consumerOrderInfo.json", "config/deletions.json", "config/events.json",
-	"config/members.json", "config/messageRequestMode.json", "config/quotas.json", "config/refill.json", "config/repair.json", "config/scaling.json",
-	"config/subscriptionGroup.json", "config/tier.json", "config/topicQueueMapping.json", "config/topics.json", "config/transactionMetrics",
-	"config/clusterConfig.json", "quorate-deletion-offsets",
+	"config/aclKeys.json", "config/aclUsers.json", "config/clusterConfig.json", "config/consumerOffset.json", "config/consumerOrderInfo.json",
+	"config/delayOffset.json", "config/deletions.json", "config/events.json", "config/members.json", "config/messageRequestMode.json",
+	"config/quotas.json", "config/refill.json", "config/repair.json", "config/scaling.json", "config/subscriptionGroup.json", "config/tier.json",
+	"config/topicQueueMapping.json", "config/topics.json", "config/transactionMetrics", "quorate-deletion-offsets",
 }
 
-// repairFiles repairs the offset files and summedFiles. It runs before their owners write them. A failure stops nothing, because readers
+// repairFiles repairs summedFiles. It runs before their owners write them. A failure stops nothing, because readers
 // use the copy of a damaged file.
 func (b *Broker) repairFiles() {
-	b.repairOffsetFiles()
 	for _, name := range summedFiles {
 		fsys, file := b.cfg.files(), path.Join(b.cfg.Store.RootDir, name)
 		if name == "config/members.json" {
@@ -41,6 +40,13 @@ func (b *Broker) repairFiles() {
 		case err != nil:
 			b.logger.Warn("cannot restore a missing metadata file or remove its side file", "file", file, "error", err)
 		}
+	}
+}
+
+// metadataRepaired ends the condition that openPeers raised for the list of members, unless another file is still damaged.
+func (b *Broker) metadataRepaired() {
+	if !b.fileUnrepaired {
+		b.conditions.Clear(condition.MetadataDamaged)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 	"time"
 
@@ -99,20 +100,56 @@ func TestStartWithoutAnOffsetFileRemovesItsCopy(t *testing.T) {
 	file := filepath.Join(n.cfg.Store.RootDir, "config", "delayOffset.json")
 	require.NoError(t, os.RemoveAll(file))
 	require.NoError(t, os.RemoveAll(file+".bak"))
-	require.FileExists(t, file+".copy")
+	require.FileExists(t, file+".sum")
 	b, err := broker.New(n.cfg, broker.Deps{Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
-	require.NoFileExists(t, file+".copy")
+	require.NoFileExists(t, file+".sum")
 	require.NoError(t, b.Close())
 }
 
-func TestEventOfAnEmptiedOffsetFileClaimsNoCopy(t *testing.T) {
+// editConfigFile changes a file of a stopped broker in place, and returns the log of the next start.
+func (n *node) editConfigFile(name, pattern, replacement string) *lines {
+	n.Helper()
+	file := filepath.Join(n.cfg.Store.RootDir, "config", name)
+	content, err := os.ReadFile(file)
+	require.NoError(n, err)
+	require.Regexp(n, pattern, string(content))
+	require.NoError(n, os.WriteFile(file, regexp.MustCompile(pattern).ReplaceAll(content, []byte(replacement)), 0o600))
+	later := time.Now().Add(time.Second) // a test can be faster than the file system's clock
+	require.NoError(n, os.Chtimes(file, later, later))
+	log := &lines{}
+	n.logger = slog.New(slog.NewTextHandler(log, nil))
+	return log
+}
+
+func TestRaisedDelayOffsetSkipsAMessage(t *testing.T) {
 	n := start(t, config(t))
+	n.createTopic("T", 1)
+	n.send("T", "delivered", map[string]string{"DELAY": "1"})
+	require.Eventually(t, func() bool { return n.maxOffset("T") == 1 }, time.Minute, 5*time.Millisecond)
+	n.send("T", "skipped", map[string]string{"DELAY": "1"})
 	n.stop()
-	require.NoError(t, os.WriteFile(filepath.Join(n.cfg.Store.RootDir, "config", "consumerOffset.json"), []byte("{}"), 0o600))
+	log := n.editConfigFile("delayOffset.json", `\b1:\d`, "1:2")
 	n.start()
-	var list protocol.EventList
-	events := string(n.must(&protocol.ListEventsRequest{}, nil, &list).Body)
-	require.Contains(t, events, "starts without its offsets")
-	require.NotContains(t, events, "good copy")
+	before := n.maxOffset("T") // 2 if the stop took longer than the delay
+	n.send("T", "marker", map[string]string{"DELAY": "1"})
+	require.Eventually(t, func() bool { return n.maxOffset("T") > before }, time.Minute, 5*time.Millisecond)
+	require.Equal(t, "marker", string(n.pull("g", "T", before)[0].Body))
+	require.Empty(t, log.with("damaged"))
+}
+
+func TestOffsetEditThatDoesNotParseIsReportedAndKept(t *testing.T) {
+	n := start(t, config(t))
+	n.consumedTwoOfTen()
+	n.stop()
+	log := n.editConfigFile("consumerOffset.json", `0:2\b`, "0:{3")
+	n.start()
+	require.Equal(t, map[string]int64{"T@g": 2}, n.firstQueueOffsets())
+	require.Len(t, log.with("level=ERROR", "consumerOffset.json", "not valid JSON", "quorate config lint"), 1)
+	n.commitOffset("g", 4)
+	n.restart()
+	require.Equal(t, map[string]int64{"T@g": 4}, n.firstQueueOffsets())
+	kept, err := os.ReadFile(filepath.Join(n.cfg.Store.RootDir, "config", "consumerOffset.json.damaged"))
+	require.NoError(t, err)
+	require.Contains(t, string(kept), "0:{3")
 }

@@ -19,9 +19,8 @@ func (b *Broker) setAsideMisspelledTables() error {
 		if err != nil {
 			continue // the table's owner reports a file that it cannot read
 		}
-		content, _, sealed := checkpoint.Unseal(content) // an offset file that fails its checksum has its own repair
 		field := fastjson.MissingTableField(name, content)
-		if field == "" || !sealed || isEmptyObject(content) {
+		if field == "" || isEmptyObject(content) {
 			continue
 		}
 		if _, err := fsys.Stat(file + filesum.BackupSuffix); err != nil {

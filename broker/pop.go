@@ -44,7 +44,6 @@ func (b offsetFiles) WriteConfigFile(name string, content []byte) error {
 			return fmt.Errorf("flush POP checkpoints: %w", err)
 		}
 	}
-	defer b.metadataRepaired()
 	return b.store.WriteConfigFile(name, content)
 }
 

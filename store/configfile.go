@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 	"syscall"
 
 	"github.com/quorate/quorate/internal/fastjson"
@@ -28,9 +27,6 @@ func (s *Store) ReadConfigFile(name string) ([]byte, error) {
 	file := s.cfg.path(configDir) + "/" + name
 	content, fromBackup, err := checkpoint.Read(s.fsys, file)
 	switch field := fastjson.MissingTableField(name, content); {
-	case fromBackup && slices.Contains(checkpoint.OffsetFiles(), name):
-		s.reportDamaged(file, "the file is missing, incomplete or does not match its checksum; the broker is using its .copy or .bak file, and accepts "+
-			"only lowered offsets from a manual edit unless the line with "+checkpoint.ChecksumField+" is deleted")
 	case fromBackup:
 		s.reportDamaged(file, "the file is empty or not valid JSON, or fails its checksum; the broker is using the copy in its .sum file "+
 			"or, if that is damaged or obsolete, its .bak file, which may lack the last change")
@@ -65,17 +61,7 @@ func (s *Store) WriteConfigFile(name string, content []byte) error {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
 	file := s.cfg.path(configDir) + "/" + name
-	if !slices.Contains(checkpoint.OffsetFiles(), name) {
-		return filesum.Write(s.fsys, s.logger, file, content, func() error { return s.replaceConfigFile(file, content) })
-	}
-	content = checkpoint.Seal(file, content)
-	if err := s.replaceConfigFile(file, content); err != nil {
-		return err
-	}
-	if err := checkpoint.SaveCopy(s.fsys, file, content); err != nil {
-		s.logger.Warn("cannot save the copy of an offset file; its .bak file serves instead", "file", file, "error", err)
-	}
-	return nil
+	return filesum.Write(s.fsys, s.logger, file, content, func() error { return s.replaceConfigFile(file, content) })
 }
 
 func (s *Store) replaceConfigFile(file string, content []byte) error {
@@ -104,7 +90,7 @@ func (s *Store) RemoveConfigFile(name string) error {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
 	dir := s.cfg.path(configDir)
-	for _, file := range []string{name + filesum.CopySuffix, name + ".bak", name} { // in this order, a crash never brings the backup into use
+	for _, file := range []string{name + ".bak", name} { // in this order, a crash never brings the backup into use
 		if err := s.fsys.Remove(dir + "/" + file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

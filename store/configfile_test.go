@@ -10,7 +10,6 @@ import (
 
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"
-	"github.com/quorate/quorate/store/checkpoint"
 )
 
 func TestUnusedMetadataIsReportedAndKept(t *testing.T) {
@@ -23,14 +22,14 @@ func TestUnusedMetadataIsReportedAndKept(t *testing.T) {
 		next     = `{"offsetTable":{}}`
 	)
 	for edit, want := range map[string]struct{ content, logged string }{
-		cutOff:   {backup, "or .bak file"},
+		cutOff:   {backup, "its .bak file"},
 		misspelt: {misspelt, "has no offsetTable field"},
 	} {
 		fsys, log := crashable(t), &bytes.Buffer{}
 		requireFile := func(path, want string) {
 			content, err := vfs.ReadFile(fsys, path)
 			require.NoError(t, err)
-			require.Equal(t, string(checkpoint.Seal(name, []byte(want))), string(content), path)
+			require.Equal(t, want, string(content), path)
 		}
 		s, err := store.Open(config(fsys), slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError})))
 		require.NoError(t, err)

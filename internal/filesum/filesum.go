@@ -26,9 +26,6 @@ const (
 	DamagedSuffix = ".damaged"
 	// BackupSuffix marks the previous version of a file, which RocketMQ and the broker read if the file is missing or incomplete.
 	BackupSuffix = ".bak"
-	// CopySuffix marks the exact copy of an offset file, which holds its own checksum and has no side file. The backup is one version
-	// older, and lacks the consumer groups that have appeared since.
-	CopySuffix = ".copy"
 )
 
 // ErrDamaged says that neither a file nor its copy matches the checksum.
@@ -69,8 +66,12 @@ func read(fsys vfs.FS, name string) ([]byte, state, error) {
 	return nil, unprotected, ErrDamaged
 }
 
-// readSide takes a side file that cannot be read for a missing one.
+// readSide takes a side file that cannot be read for a missing one. The copy of a sealed file comes first: writeSide removes it, so a
+// side file beside it is from before a rollback.
 func readSide(fsys vfs.FS, name string) (h header, duplicate []byte, ok bool) {
+	if h, duplicate, ok = readCopy(fsys, name); ok {
+		return h, duplicate, true
+	}
 	side, err := vfs.ReadFile(fsys, name+Suffix)
 	if err != nil {
 		return header{}, nil, false
@@ -104,7 +105,7 @@ func Write(fsys vfs.FS, logger *slog.Logger, name string, content []byte, replac
 }
 
 // withdraw removes a side file that might describe the next version too: two writes can get the same time from a coarse clock, and a
-// crash before the side file is updated would then look like damage. Another size rules that out, and saves the fsync.
+// crash before the side file is updated would then look like damage. Another size or a later time rules that out, and saves two fsyncs.
 func withdraw(fsys vfs.FS, name string, size int64) error {
 	f, err := fsys.Open(name + Suffix)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -114,11 +115,22 @@ func withdraw(fsys vfs.FS, name string, size int64) error {
 		line := make([]byte, headerBytesMax)
 		n, _ := f.ReadAt(line, 0) // a short or failed read gives no header
 		h, _, ok := decode(line[:n])
-		if f.Close() == nil && ok && h.size != size {
+		harmless := ok && (h.size != size || clockHasPassed(fsys, f, name+Suffix, h))
+		if f.Close() == nil && harmless {
 			return nil
 		}
 	}
-	return Remove(fsys, name)
+	return remove(fsys, name+Suffix)
+}
+
+// clockHasPassed reports whether the file system's clock, which may differ from ours, is past the time in h. To read that clock, it
+// writes h to its side file again, which changes no byte.
+func clockHasPassed(fsys vfs.FS, side vfs.File, sideName string, h header) bool {
+	if _, err := side.WriteAt(h.encode(), 0); err != nil {
+		return false
+	}
+	entry, err := fsys.Stat(sideName)
+	return err == nil && entry.ModTime.UnixNano() > h.modified
 }
 
 // writeSide overwrites the side file in place. Whatever a crash leaves of it either is right or fails its checksums.
@@ -141,23 +153,30 @@ func writeSide(fsys vfs.FS, name string, content []byte) error {
 	}
 	side := append(h.encode(), content...)
 	if _, err = f.WriteAt(side, 0); err != nil { // a part of the copy must not keep the last space of a full disk
-		return errors.Join(err, f.Close(), Remove(fsys, name))
+		return errors.Join(err, f.Close(), remove(fsys, name+Suffix))
 	}
-	if err := errors.Join(f.Truncate(int64(len(side))), f.Sync(), f.Close()); err != nil || !created {
+	if err = errors.Join(f.Truncate(int64(len(side))), f.Sync(), f.Close()); err == nil && created {
+		err = fsys.SyncDir(vfs.Parent(name))
+	}
+	if err != nil {
 		return err
 	}
-	return fsys.SyncDir(vfs.Parent(name))
+	return remove(fsys, name+CopySuffix)
 }
 
-// Remove durably removes the side file of name, if there is one.
+// Remove durably removes the side file of name and its sealed copy, if they exist.
 func Remove(fsys vfs.FS, name string) error {
-	switch err := fsys.Remove(name + Suffix); {
-	case errors.Is(err, fs.ErrNotExist):
+	return errors.Join(remove(fsys, name+Suffix), remove(fsys, name+CopySuffix))
+}
+
+func remove(fsys vfs.FS, file string) error {
+	if _, err := fsys.Stat(file); errors.Is(err, fs.ErrNotExist) {
 		return nil
-	case err != nil:
+	}
+	if err := fsys.Remove(file); err != nil {
 		return err
 	}
-	return fsys.SyncDir(vfs.Parent(name))
+	return fsys.SyncDir(vfs.Parent(file))
 }
 
 // Repair replaces a damaged file with its copy. A missing file counts as damaged if its copy is the successor of its backup. Otherwise
@@ -170,9 +189,6 @@ func Repair(fsys vfs.FS, name string) (wasDamaged bool, err error) {
 				_, saving := fsys.Stat(name + vfs.TempSuffix) // a crash during a save is no damage
 				return saving != nil, rewrite(fsys, name, duplicate)
 			}
-		}
-		if _, err := fsys.Stat(name + Suffix); errors.Is(err, fs.ErrNotExist) {
-			return false, nil
 		}
 		return false, Remove(fsys, name)
 	}
@@ -197,8 +213,10 @@ func Adopt(fsys vfs.FS, name string) error {
 	return rewrite(fsys, name, content)
 }
 
-// rewrite does not withdraw the side file, which may hold the only good copy of content.
+// rewrite does not withdraw the side file, which may hold the only good copy of content. It drops ChecksumField, because after a
+// rollback, release 0.4 would undo an edit that does not match that field.
 func rewrite(fsys vfs.FS, name string, content []byte) error {
+	content, _, _ = Unseal(content)
 	if err := vfs.Replace(fsys, name, content); err != nil {
 		return err
 	}

@@ -177,6 +177,24 @@ func TestCrashInsideWriteIsNoDamage(t *testing.T) {
 	}
 }
 
+// Consumer offsets are saved every few seconds, and usually keep their size.
+func TestSaveOfTheSameSizeSyncsOnlyTheSideFileMore(t *testing.T) {
+	fsys, syncs := disk(t), 0
+	fsys.SetNow(written.Add(time.Second))
+	fsys.SetFault(func(kind, _ string) error {
+		if strings.HasPrefix(kind, "sync") {
+			syncs++
+		}
+		return nil
+	})
+	everyCrash(t, fsys, func() { save(t, fsys, name, five) }, func(content string, found state, finished bool) {
+		require.NotEqual(t, damaged, found)
+		require.Contains(t, []string{four, five}, content)
+		require.True(t, !finished || content == five && found == intact)
+	})
+	require.Equal(t, 3, syncs, "the file, its directory and its side file")
+}
+
 func TestCrashInsideRepairKeepsTheContent(t *testing.T) {
 	fsys := disk(t)
 	require.NoError(t, fsys.FlipBit(name, 10, 0))

@@ -210,16 +210,15 @@ func commitTemp(fsys vfs.FS, name string) error {
 var ErrUnusable = errors.New("the file is empty or corrupt and has no usable backup")
 
 // Read returns the content of name. If name is missing, incomplete or does not match its checksum, Read uses its exact copy if that
-// is current, and otherwise its backup. fromBackup reports that somebody should look: name is there but was not used, or it is an
-// offset file that was removed. Without name and its backup, Read fails with fs.ErrNotExist. When something is there and nothing of
-// it is usable, it fails with ErrUnusable: what was lost must not be taken for what never was. The content includes the changes in
-// the file's journal, if it has one.
+// is current, and otherwise its backup. fromBackup reports that somebody should look: name is there but was not used. Without name and
+// its backup, Read fails with fs.ErrNotExist. When something is there and nothing of it is usable, it fails with ErrUnusable: what was
+// lost must not be taken for what never was. The content includes the changes in the file's journal, if it has one.
 func Read(fsys vfs.FS, name string) (content []byte, fromBackup bool, err error) {
-	if holdsOffsets(name) {
-		return readOffsets(fsys, name)
-	}
 	if content, fromBackup, err = readWhole(fsys, name); err != nil {
 		return nil, false, err
+	}
+	if holdsOffsets(name) {
+		content, _, _ = Unseal(content)
 	}
 	content, err = journal.Replay(fsys, name, content, fromBackup)
 	return content, fromBackup, err

@@ -38,7 +38,10 @@ func TestFlippedBitsInAQueueAndInOffsetsSkipNoMessage(t *testing.T) {
 		content, err := os.ReadFile(name)
 		require.NoError(t, err)
 		at := find(content)
+		before, err := os.Stat(name)
+		require.NoError(t, err)
 		patch(t, name, int64(at), []byte{content[at] ^ 2})
+		require.NoError(t, os.Chtimes(name, before.ModTime(), before.ModTime())) // a failing disk does not change the time
 	}
 	flip("consumequeue/Paid/0/00000000000000000000", func([]byte) int { return 20*20 + 19 })
 	flip("config/consumerOffset.json", func(content []byte) int { return bytes.Index(content, []byte("0:10")) + 2 })
@@ -49,7 +52,7 @@ func TestFlippedBitsInAQueueAndInOffsetsSkipNoMessage(t *testing.T) {
 	_, err = g.told(0, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: "cg", Topic: paid}, &start)
 	require.NoError(t, err)
 	require.EqualValues(t, committed, start.Offset)
-	g.says(0, "metadata-damaged")
+	g.says(0, "metadata file restored from its copy")
 	next := start.Offset
 	g.eventually("the consumer does not get past the damaged entry", func() bool {
 		body, err := g.ask(0, &protocol.PullMessageRequest{

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -134,7 +133,7 @@ func TestChangedDigitInConsumerOffsetsReachesNobody(t *testing.T) {
 			require.NoError(t, n.Disk.(*vfs.Crashable).FlipBit(n.Dir+"/"+name, int64(at+2), 1))
 			g.Start(id)
 			require.Equal(t, "10", committed(id))
-			require.Contains(t, n.Log(), string(condition.MetadataDamaged))
+			require.Contains(t, n.Log(), "metadata file restored from its copy")
 			require.Contains(t, string(n.ReadFile(name)), "0:10")
 			require.Contains(t, string(n.ReadFile(name+".damaged")), "0:30")
 		}

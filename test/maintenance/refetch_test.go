@@ -147,7 +147,7 @@ func TestGroupStartsWithoutMetadataThatMayNeverHaveExisted(t *testing.T) {
 			cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
 				g := c.stopped(t, rig)
 				for _, id := range c.order {
-					g.removeMetadata(id, "config/topics.json.sum", "config/subscriptionGroup.json.sum", "config/consumerOffset.json.copy")
+					g.removeMetadata(id, "config/topics.json.sum", "config/subscriptionGroup.json.sum", "config/consumerOffset.json.sum")
 					require.NoError(t, g.Nodes[id].Launch())
 					time.Sleep(5 * time.Second) // of fake time
 				}

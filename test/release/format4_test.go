@@ -175,7 +175,8 @@ func verifyDamagedStore(t *testing.T, root string) {
 		require.FileExists(t, s.second("config", name+filesum.Suffix))
 		flipAfter(t, s.second("config", name), `"\w`) // the file stays well-formed
 	}
-	for _, name := range checkpoint.OffsetFiles() {
+	offsetFiles := []string{"consumerOffset.json", "delayOffset.json"}
+	for _, name := range offsetFiles {
 		require.FileExists(t, s.second("config", name+filesum.CopySuffix))
 	}
 	flipAfter(t, s.second("config", "consumerOffset.json"), `"Orders@billing":\s*\{[^}]*`+strconv.Itoa(keptOrders))
@@ -192,8 +193,10 @@ func verifyDamagedStore(t *testing.T, root string) {
 	const entryBytes = 20 // the last ones are the tags code
 	flip(t, s.second("consumequeue", "Orders", "0", firstFile), (damagedEntry+1)*entryBytes-1)
 	s.start("second", "broker-b")
-	for _, name := range slices.Concat(metadata, checkpoint.OffsetFiles()) {
+	for _, name := range slices.Concat(metadata, offsetFiles) {
 		require.FileExists(t, s.second("config", name+filesum.DamagedSuffix))
+		require.FileExists(t, s.second("config", name+filesum.Suffix))
+		require.NoFileExists(t, s.second("config", name+filesum.CopySuffix))
 	}
 	s.requireClusterSettings("second")
 	pull := func(at int64) (client.PullResult, error) {

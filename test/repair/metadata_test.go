@@ -75,20 +75,30 @@ func TestDamageToAJournalIsRepaired(t *testing.T) {
 }
 
 func TestManualEditOfOneBitIsKept(t *testing.T) {
-	runStatic(t, 1, cluster.Keys{"brokerRole": "ASYNC_MASTER"}, func(g *group) {
-		g.createTopic("quiet")
-		g.Stop(0)
-		g.disk(0).SetNow(time.Now()) // the clock of this disk stands still otherwise
-		edited := bytes.ReplaceAll(g.Nodes[0].ReadFile("config/topics.json"), []byte("quiet"), []byte("puiet"))
-		require.NoError(g, vfs.Replace(g.disk(0), path.Join(g.Nodes[0].Dir, "config/topics.json"), edited))
-		for range 2 {
-			g.Start(0)
-			require.Contains(g, g.topics(0), `"puiet"`)
-			require.Empty(g, g.events(0, event.Repaired))
-			g.Stop(0)
-		}
-		require.NotContains(g, g.Nodes[0].Log(), "damaged")
-	})
+	for how, stop := range map[string]func(*group){"stopped": func(g *group) { g.Stop(0) }, "killed": func(g *group) { g.Kill(0) }} {
+		t.Run(how, func(t *testing.T) {
+			runStatic(t, 1, cluster.Keys{"brokerRole": "ASYNC_MASTER"}, func(g *group) {
+				g.createTopic("quiet")
+				g.send(20)
+				g.OK(g.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T", CommitOffset: 16}, nil))
+				cluster.Wait(g, func() bool { return bytes.Contains(g.Nodes[0].ReadFile("config/consumerOffset.json"), []byte("0:16")) })
+				stop(g)
+				g.disk(0).SetNow(time.Now()) // the clock of this disk stands still otherwise
+				for name, edit := range map[string][2]string{"config/topics.json": {"quiet", "puiet"}, "config/consumerOffset.json": {"0:16", "0:17"}} {
+					edited := bytes.ReplaceAll(g.Nodes[0].ReadFile(name), []byte(edit[0]), []byte(edit[1]))
+					require.NoError(g, vfs.Replace(g.disk(0), path.Join(g.Nodes[0].Dir, name), edited))
+				}
+				for range 2 {
+					g.Start(0)
+					require.Contains(g, g.topics(0), `"puiet"`)
+					require.Equal(g, "17", g.Ask(0, &protocol.QueryConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T"}, nil).Ext.Get("offset"))
+					require.Empty(g, g.events(0, event.Repaired))
+					g.Stop(0)
+				}
+				require.NotContains(g, g.Nodes[0].Log(), "damaged")
+			})
+		})
+	}
 }
 
 func (g *group) removeTopicFiles(id int) {

@@ -133,7 +133,7 @@ func (s Store) CopyMetadata(to vfs.FS, files []string) error {
 		if err == nil {
 			err = vfs.WriteFile(to, name, content)
 		}
-		if err == nil { // the reader of an offset file chooses between its versions by their age
+		if err == nil { // a checksum applies only to a file with its original modification time
 			err = to.SetModTime(name, e.ModTime)
 		}
 		if err != nil {

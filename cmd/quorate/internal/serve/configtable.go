@@ -17,7 +17,6 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
-	"github.com/quorate/quorate/store/checkpoint"
 )
 
 // metadataFile has the tables of all JSON metadata files, so that the content decides which one a file is.
@@ -71,10 +70,6 @@ func (r *lintReport) lintTables(content []byte, file metadataFile) error {
 		count("key-value namespaces", len(file.KV))
 	case file.Offsets != nil:
 		count("offset entries", len(file.Offsets))
-		if _, _, matches := checkpoint.Unseal(content); !matches {
-			r.Problems = append(r.Problems, r.File+": does not match its checksum, so the broker would accept only lowered offsets; "+
-				"after a manual edit, delete the line with "+checkpoint.ChecksumField)
-		}
 		if !slices.ContainsFunc(slices.Collect(maps.Values(file.Offsets)), func(v fastjson.Raw) bool { return bytes.HasPrefix(v, []byte("{")) }) {
 			return fastjson.Unmarshal(content, &offsetFile[int, int64]{})
 		}
