@@ -18,8 +18,8 @@ var summedFiles = []string{
 	"config/topicQueueMapping.json", "config/topics.json", "config/transactionMetrics", "quorate-deletion-offsets",
 }
 
-// repairFiles repairs summedFiles. It runs before their owners write them. A failure stops nothing, because readers
-// use the copy of a damaged file.
+// repairFiles repairs summedFiles. It runs before their owners write them. A failure stops nothing, because readers use the copy of a
+// damaged file.
 func (b *Broker) repairFiles() {
 	for _, name := range summedFiles {
 		fsys, file := b.cfg.files(), path.Join(b.cfg.Store.RootDir, name)

@@ -169,6 +169,7 @@ func Remove(fsys vfs.FS, name string) error {
 	return errors.Join(remove(fsys, name+Suffix), remove(fsys, name+CopySuffix))
 }
 
+// remove durably removes a file, if it exists.
 func remove(fsys vfs.FS, file string) error {
 	if _, err := fsys.Stat(file); errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -43,7 +43,10 @@ func TestOffsetsSurviveUpgradesAndRollbacks(t *testing.T) {
 			s.bodiesThrough("Orders", "order-008")
 		} else {
 			var committed int64
-			eventually(t, func() (err error) { committed, _, err = s.client.Committed(t.Context(), "cg", queue("Orders")); return err })
+			eventually(t, func() (err error) {
+				committed, _, err = s.client.Committed(t.Context(), "cg", queue("Orders"))
+				return err
+			})
 			require.Equal(t, want, committed)
 		}
 		if commit {
