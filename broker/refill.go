@@ -7,10 +7,8 @@ func (b *Broker) openRefill() {
 	b.refill = refill.New(refill.Deps{
 		Store: b.store, Peers: b.peers, Topics: b.topics, Conditions: b.conditions,
 		Static: b.authority == nil, Fetch: b.cfg.AutoRepair, Logger: b.component("refill"),
+		ExpectsPeers: b.groupSizeMin() > 1 || len(b.peers.Remembered()) > 0 || b.peers.Unreadable() != nil,
 	})
-	if b.groupSizeMin() > 1 || len(b.peers.Remembered()) > 0 || b.peers.Unreadable() != nil { // also in a static group, nothing is skipped before the other members have been asked
-		b.store.AwaitRefill(0)
-	}
 }
 
 // repairsHoles reports whether a missing CommitLog file is fetched from a peer. A rejoin would wait for good if every member has

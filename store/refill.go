@@ -46,6 +46,7 @@ type refilling struct {
 	installing   atomic.Bool // the log has a new first file, which the queues do not show yet
 
 	staleLight, staleKeys atomic.Bool // the index lacks entries of a refilled file; see staleLightName
+	lightDeferred         atomic.Bool // the LMQ index cannot be rebuilt without further files
 	rebuildingKeys        bool        // guarded by dispatchMu
 	keysDue               chan struct{}
 
@@ -67,8 +68,8 @@ func (s *Store) LacksUnexpired() (begin int64, lacks bool) {
 	return begin, stored < 0 || s.cfg.Now().Sub(time.UnixMilli(stored)) < keep
 }
 
-// AwaitRefill says that unexpired messages before the start of the CommitLog may exist on another broker, if that start is above an
-// offset. It thus also covers files that retention has yet to delete.
+// AwaitRefill says that unexpired messages before the start of the CommitLog may soon be fetched from another broker, if that start
+// is above an offset. math.MaxInt64 ends the wait.
 func (s *Store) AwaitRefill(above int64) {
 	s.refill.awaitedAbove.Store(above)
 	s.refill.awaited.Store(true)
@@ -76,7 +77,9 @@ func (s *Store) AwaitRefill(above int64) {
 
 // AwaitsRefill reports whether messages below the minimum offsets of the queues may still be delivered, here or by another broker.
 // Consumers must not be moved past them. The result can change during a read, so callers check before and after it.
-func (s *Store) AwaitsRefill() bool { return s.AwaitsFiles() || s.refill.staleLight.Load() }
+func (s *Store) AwaitsRefill() bool {
+	return s.AwaitsFiles() || s.refill.staleLight.Load() && !s.refill.lightDeferred.Load()
+}
 
 // AwaitsFiles is AwaitsRefill for a reader that does not use the LMQ index, which is rebuilt after the files have arrived.
 func (s *Store) AwaitsFiles() bool {
@@ -98,7 +101,7 @@ func (s *Store) Refill(ctx context.Context, source RefillSource) (err error) {
 		return fmt.Errorf("cannot refill the CommitLog before offset %d: no readable record starts there", end)
 	}
 	f := &stagedFile{begin: end - s.cfg.CommitLogFileSize, end: end}
-	dir := placement{fsys: s.fsys, dirs: s.dirs, fileSize: s.cfg.CommitLogFileSize, retention: &s.retention}.Place(f.begin)
+	dir := s.refillDir(f.begin)
 	f.name = path.Join(dir, stagedName)
 	if err := errors.Join(s.WriteFailed(), s.checkRoom(dir, s.cfg.CommitLogFileSize), s.removeStaged()); err != nil {
 		return err
@@ -131,7 +134,18 @@ func (s *Store) Refill(ctx context.Context, source RefillSource) (err error) {
 	return s.install(f, plan)
 }
 
-// checkRoom fails unless the disks of dir and of the ConsumeQueues stay clear of forced deletion with that many more bytes in dir.
+func (s *Store) refillDir(begin int64) string {
+	return placement{fsys: s.fsys, dirs: s.dirs, fileSize: s.cfg.CommitLogFileSize, retention: &s.retention}.Place(begin)
+}
+
+// RefillFits reports whether the disk has room for one more file from Refill. Refill reports a disk whose usage cannot be read.
+func (s *Store) RefillFits() bool {
+	size := s.cfg.CommitLogFileSize
+	return !errors.Is(s.checkRoom(s.refillDir(max(s.log.Begin()-size, 0)), size), ErrNoRoom)
+}
+
+// checkRoom fails if that many more bytes in dir would leave its disk, or that of the ConsumeQueues, close to forced deletion or
+// within a point of diskMaxUsedSpaceRatio, at whose default health checks report the disk.
 func (s *Store) checkRoom(dir string, bytes int64) error {
 	disk, err := s.fsys.Usage(dir)
 	use, useErr := s.diskUse()
@@ -140,7 +154,8 @@ func (s *Store) checkRoom(dir string, bytes int64) error {
 	}
 	disk.Free -= min(disk.Free, uint64(bytes))
 	r := s.retention.Load()
-	if percent, limit := 100*max(disk.UsedRatio(), use.queues), min(r.ForceRatio, r.WarnRatio)-refillMarginPercent; percent > float64(limit) {
+	limit := min(r.DiskMaxUsedRatio-1, min(r.ForceRatio, r.WarnRatio)-refillMarginPercent)
+	if percent := 100 * max(disk.UsedRatio(), use.queues); percent > float64(limit) {
 		return fmt.Errorf("%w: %.0f%% of the disk would be used, and the limit is %d%%", ErrNoRoom, percent, limit)
 	}
 	return nil
@@ -247,6 +262,8 @@ func (s *Store) install(f *stagedFile, plan *backfill) error {
 	if err := s.markStale(plan.light, s.index != nil && plan.firstKey < s.index.Oldest()); err != nil {
 		return err
 	}
+	s.refill.lightDeferred.Store(false) // this file may have what the rebuild lacked
+	s.refill.lightScanned = time.Time{}
 	s.refill.installing.Store(true)
 	defer s.refill.installing.Store(false)
 	if err := s.log.Prepend(f.name, f.begin); err != nil {

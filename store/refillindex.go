@@ -83,7 +83,8 @@ func (s *Store) FinishRefill() error {
 }
 
 // finishLight rebuilds the LMQ index, unless that would lose queue ends or positions which only files that are still missing state. It
-// then waits for those files, or for the master to copy that state forward, as it does before it deletes them itself.
+// then waits for those files, or for the master to copy that state forward, as it does before it deletes them itself. That may take
+// days, so consumers do not wait for it.
 func (s *Store) finishLight() error {
 	s.expired.Lock()
 	defer s.expired.Unlock()
@@ -93,7 +94,8 @@ func (s *Store) finishLight() error {
 			return fmt.Errorf("scan the LMQ index: %w", err)
 		}
 	}
-	if s.light.Oldest() < s.log.Begin() {
+	deferred := s.light.Oldest() < s.log.Begin()
+	if s.refill.lightDeferred.Store(deferred); deferred {
 		return nil
 	}
 	s.logger.Info("rebuilding the LMQ index for refilled CommitLog files; consumers wait until then")

@@ -60,7 +60,7 @@ func TestTimersInADeletedFirstFileWaitForItsRefill(t *testing.T) {
 	}
 }
 
-func TestForcedDeletionKeepsTheTimersOfAMissingFile(t *testing.T) {
+func TestForcedDeletionReportsTheTimersOfAFileThatWasDeletedByHand(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
 		b := staticBacklog(rig, 2, nil)
@@ -78,9 +78,8 @@ func TestForcedDeletionKeepsTheTimersOfAMissingFile(t *testing.T) {
 		b.Start(0)
 		time.Sleep(45 * time.Second)
 
-		b.disks[0].percent.Store(10)
+		require.Contains(t, master.Log(), "timers may be lost")
 		cluster.Wait(t, func() bool { return slices.Contains(b.Bodies(0, "Later"), "second") })
-		require.Equal(t, []string{"first", "second"}, b.Bodies(0, "Later"))
 	})
 }
 

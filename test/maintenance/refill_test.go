@@ -70,6 +70,23 @@ func (b *backlog) fillDisk(id int, percent uint64) {
 	cluster.Wait(b, func() bool { return b.begin(id) >= 3<<20 }, "no forced deletion")
 }
 
+// obstructFetches makes every fetch of a member fail until the returned function is called.
+func (b *backlog) obstructFetches(id int) (end func()) {
+	n := b.Nodes[id]
+	staged := n.Dir + "/commitlog/quorate-refill.tmp"
+	require.NoError(b, n.Disk.MkdirAll(staged+"/obstacle"))
+	return func() { require.NoError(b, vfs.RemoveTree(n.Disk, staged)) }
+}
+
+// loseFiles leaves a member with room and without its first three files, and kills their holder before it has fetched any.
+func (b *backlog) loseFiles(id, holder int) {
+	b.fillDisk(id, 87)
+	defer b.obstructFetches(id)()
+	b.disks[id].percent.Store(10)
+	cluster.Wait(b, func() bool { return b.incomplete(id) })
+	b.Kill(holder)
+}
+
 func (b *backlog) begin(id int) int64 {
 	begin, err := strconv.ParseInt(b.Runtime(id)["commitLogMinOffset"], 10, 64)
 	require.NoError(b, err)
@@ -120,15 +137,14 @@ func TestAMasterWhoseDiskFillsSkipsNothingAndRefills(t *testing.T) {
 		b.disks[sick].percent.Store(87)
 		cluster.Wait(t, func() bool {
 			require.NotEqualValues(t, protocol.PullOffsetMoved, b.pullFirst(sick).Code)
-			return b.incomplete(sick)
+			return b.begin(sick) >= 3<<20
 		})
 		cluster.Wait(t, func() bool { return b.Leader() != sick }, "no hand-over")
 		require.Equal(t, b.unread, b.Bodies(b.Settled(), "T"))
-		require.Equal(t, []string{admin.IncompleteLog + " " + b.Addr(sick)}, b.differences())
 
 		b.disks[sick].percent.Store(82)
 		time.Sleep(30 * time.Second)
-		require.True(t, b.incomplete(sick), "too close to forced deletion for a refill")
+		require.EqualValues(t, 3<<20, b.begin(sick), "too full for a refill")
 		b.disks[sick].percent.Store(50)
 		b.awaitWhole(sick)
 		require.Empty(t, b.differences())
@@ -139,13 +155,16 @@ func TestAReplicaWhoseDiskWasFullServesEverythingOnceElected(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
 		b := &backlog{}
-		b.Group = rig.ControlledGroup("g", 2, cluster.Keys{"slaveReadEnable": "true", "offsetCheckInSlave": "true"}, b.onSharedDisk)
+		b.Group = rig.ControlledGroup("g", 2, cluster.Keys{"slaveReadEnable": "true"}, b.onSharedDisk)
 		master := b.Settled()
 		replica := 1 - master
 		b.send(master)
 		b.fillDisk(replica, 95)
-		b.requireHeld(replica)
-		cluster.Wait(t, func() bool { return b.incomplete(replica) })
+		time.Sleep(2 * time.Second)
+		response := b.pullFirst(replica)
+		require.EqualValues(t, protocol.PullRetryImmediately, response.Code, "%s", response.Remark)
+		require.Equal(t, "0", response.Ext.Get("nextBeginOffset"))
+		require.Equal(t, "0", response.Ext.Get("suggestWhichBrokerId"), "the master has the messages")
 		b.disks[replica].percent.Store(10)
 		b.awaitWhole(replica)
 		require.Equal(t, master, b.Settled())
@@ -166,9 +185,7 @@ func TestAnIncompleteMemberThatMustLeadHoldsConsumersUntilItsPeerReturns(t *test
 		b.OK(b.SendTo(master, "Popped", "unacknowledged", ""))
 		cluster.Wait(t, func() bool { return b.pop(master, "Popped").Code == int32(protocol.Success) })
 		b.send(master)
-		b.fillDisk(replica, 87)
-		b.Kill(master)
-		b.disks[replica].percent.Store(10)
+		b.loseFiles(replica, master)
 		require.Equal(t, replica, b.Leader())
 		b.requireHeld(replica)
 		time.Sleep(time.Second)
@@ -197,9 +214,8 @@ func TestAStaticMasterHoldsEveryKindOfConsumerUntilItIsRefilled(t *testing.T) {
 		b.send(0)
 		b.OK(b.SendTo(0, "Parent", "second", names.LiteTopicProperty+"\x01session"))
 
-		b.fillDisk(0, 87)
+		b.loseFiles(0, 1)
 		b.requireHeld(0)
-		cluster.Wait(t, func() bool { return b.incomplete(0) })
 		require.EqualValues(t, protocol.SystemError, b.pop(0, "T").Code)
 		require.EqualValues(t, protocol.SystemError, b.Ask(0, &protocol.SearchOffsetRequest{Topic: "T", Timestamp: 1}, nil).Code)
 		require.Equal(t, "0", b.OK(b.Ask(0, &protocol.GetMinOffsetRequest{Topic: "T"}, nil)).Ext.Get("offset"))
@@ -209,7 +225,6 @@ func TestAStaticMasterHoldsEveryKindOfConsumerUntilItIsRefilled(t *testing.T) {
 
 		// No NameServer lists the replica now, and the configuration does not imply one.
 		time.Sleep(2 * time.Second)
-		b.Stop(1)
 		b.Stop(0)
 		b.Start(0)
 		b.requireHeld(0)
@@ -218,7 +233,6 @@ func TestAStaticMasterHoldsEveryKindOfConsumerUntilItIsRefilled(t *testing.T) {
 		require.True(t, b.incomplete(0))
 
 		b.Start(1)
-		b.disks[0].percent.Store(10)
 		b.awaitWhole(0)
 		require.Equal(t, b.unread, b.Bodies(0, "T"))
 		cluster.Wait(t, func() bool { return slices.Equal([]string{"delayed"}, b.Bodies(0, "Delayed")) }, "the delayed message was skipped")
@@ -237,18 +251,22 @@ func TestConsumersMoveOnIfNoMemberCanOfferTheMessages(t *testing.T) {
 		size int
 		lose func(b *backlog)
 	}{
-		"lone broker": {1, func(*backlog) {}},
+		"lone broker": {1, func(b *backlog) { b.disks[0].percent.Store(10) }},
 		"deleted everywhere": {2, func(b *backlog) {
 			b.fillDisk(1, 87)
 			time.Sleep(10 * time.Second)
+			b.disks[0].percent.Store(10)
+			time.Sleep(2 * time.Second)
 		}},
 		"expired by this broker's own rule": {2, func(b *backlog) {
 			b.Set(0, "fileReservedTime=1")
 			b.Nodes[0].SetSkew(time.Hour)
 			time.Sleep(2 * time.Second)
+			b.disks[0].percent.Store(10)
+			time.Sleep(2 * time.Second)
 		}},
 		"the holder is gone for good": {2, func(b *backlog) {
-			b.Kill(1)
+			b.loseFiles(0, 1)
 			time.Sleep(9 * time.Minute)
 			b.requireHeld(0)
 			time.Sleep(2 * time.Minute)
@@ -284,6 +302,7 @@ func TestWithoutAutoRepairAnIncompleteLogIsOnlyReported(t *testing.T) {
 		b.Start(1)
 		time.Sleep(time.Minute)
 		require.True(t, b.incomplete(1))
+		require.Equal(t, []string{admin.IncompleteLog + " " + b.Addr(1)}, b.differences())
 		require.Positive(t, b.begin(1))
 		require.False(t, b.incomplete(0), "the member that has the files is healthy")
 	})

@@ -12,9 +12,9 @@ import (
 	"github.com/quorate/quorate/test/cluster"
 )
 
-// runWithUnindexedTimer restarts a member on a nearly full disk, without its timer index and without the file that has the first of
-// two pending timers.
-func runWithUnindexedTimer(t *testing.T, id int, test func(b *backlog)) {
+// runWithUnindexedTimer restarts a member on a disk of which percent is used, without its timer index and without the file that has
+// the first of two pending timers.
+func runWithUnindexedTimer(t *testing.T, id int, percent uint64, test func(b *backlog)) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) {
 		b := staticBacklog(rig, 2, nil)
@@ -29,7 +29,7 @@ func runWithUnindexedTimer(t *testing.T, id int, test func(b *backlog)) {
 		b.Stop(id)
 		require.NoError(b, n.Disk.Remove(n.Dir+"/commitlog/00000000000000000000"))
 		require.NoError(b, vfs.RemoveTree(n.Disk, n.Dir+"/quorate-timers"))
-		b.disks[id].percent.Store(87)
+		b.disks[id].percent.Store(percent)
 		b.Start(id)
 		test(b)
 	})
@@ -42,25 +42,24 @@ func (b *backlog) awaitBothTimers() {
 	require.ElementsMatch(b, []string{"missing", "retained"}, b.Bodies(0, "Later"))
 }
 
-func TestForcedDeletionWaitsForTimersThatWereNeverIndexed(t *testing.T) {
-	runWithUnindexedTimer(t, 0, func(b *backlog) {
-		time.Sleep(40 * time.Second)
-		b.disks[0].percent.Store(10)
+func TestAMasterWithRoomWaitsForTimersThatWereNeverIndexed(t *testing.T) {
+	runWithUnindexedTimer(t, 0, 10, func(b *backlog) {
 		b.awaitWhole(0)
 		b.awaitBothTimers()
 	})
 }
 
 func TestAFullMasterReportsTheUnindexedTimersThatItGivesUp(t *testing.T) {
-	runWithUnindexedTimer(t, 0, func(b *backlog) {
-		b.disks[0].percent.Store(95)
+	runWithUnindexedTimer(t, 0, 87, func(b *backlog) {
 		cluster.Wait(b, func() bool { return b.begin(0) >= 2<<20 }, "no forced deletion")
 		require.Contains(b, b.Nodes[0].Log(), "up to 1 timers may be lost")
+		time.Sleep(3 * time.Minute)
+		cluster.Wait(b, func() bool { return slices.Contains(b.Bodies(0, "Later"), "retained") })
 	})
 }
 
 func TestAReplicaPassesUnindexedTimersOnceItsMasterHasCopiedThem(t *testing.T) {
-	runWithUnindexedTimer(t, 1, func(b *backlog) {
+	runWithUnindexedTimer(t, 1, 87, func(b *backlog) {
 		cluster.Wait(b, func() bool { return b.begin(1) >= 2<<20 }, "no forced deletion")
 		b.AwaitTimers(1, 2)
 		b.awaitBothTimers()

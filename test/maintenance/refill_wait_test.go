@@ -38,10 +38,14 @@ func TestForgettingAMemberEndsTheWaitOfConsumers(t *testing.T) {
 				}
 				replica, gone := (master+1)%3, (master+2)%3
 				goneID := b.State(gone).BrokerID
-				b.Stop(gone)
 				b.send(master)
+				cluster.Wait(t, func() bool { return b.State(gone).Written > 3<<20 })
 				b.fillDisk(replica, 87)
 				b.fillDisk(master, 87)
+				time.Sleep(10 * time.Second) // both learn that the third member has the files
+				b.Stop(gone)
+				b.disks[replica].percent.Store(10)
+				b.disks[master].percent.Store(10)
 				cluster.Wait(t, func() bool { return b.awaits(gone) })
 				if controlled {
 					master = b.Leader()

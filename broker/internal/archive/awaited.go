@@ -3,11 +3,12 @@ package archive
 import (
 	"fmt"
 
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/store"
 )
 
-// ErrAwaited fails a read below a queue's local minimum while another member of the replica group may have those messages. It is an
-// ErrUnavailable, so that every reader keeps its position and retries.
+// ErrAwaited fails a read below a queue's local minimum while this broker expects to fetch those messages from another member. It
+// is an ErrUnavailable, so that every reader keeps its position and retries.
 var ErrAwaited error = awaitedError{}
 
 type awaitedError struct{}
@@ -20,7 +21,7 @@ func (awaitedError) Unwrap() error { return ErrUnavailable }
 
 // awaits reports whether a topic's messages before the local log may come back from another member, and are not in the archive.
 func (s *Store) awaits(topic string) bool {
-	if !s.AwaitsRefill() {
+	if !s.AwaitsRefill() || !names.IsLMQ(topic) && !s.AwaitsFiles() { // only an LMQ also waits for its index
 		return false
 	}
 	v := s.view(topic)

@@ -38,7 +38,7 @@ func load(ctx context.Context, base *shared) (*state, error) {
 		return nil, err
 	}
 	// Both precede the replay, during which a refill may end.
-	awaited := base.Store.AwaitsRefill()
+	awaited := base.Store.AwaitsFiles()
 	low, _ := base.Store.QueueBounds(base.findReviveTopic(), journalQueue)
 	s, found, err := replay(ctx, base)
 	if err == nil && awaited && max(found.snapshotFrom, s.Offsets.Query(ReviveGroup, s.reviveTopic, journalQueue)+1) < low {

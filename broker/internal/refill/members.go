@@ -1,14 +1,12 @@
 package refill
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -17,9 +15,11 @@ import (
 )
 
 const (
-	// silenceMax is how long consumers wait for a member that does not respond. It covers a reboot, and keeps a host that is gone for
-	// good from blocking them until the messages expire.
+	// silenceMax is how long consumers wait for a silent member that is known to have the missing files. It covers a reboot, and keeps
+	// a host that is gone for good from blocking them until the messages expire.
 	silenceMax = 10 * time.Minute
+	// firstResponseMax is how long they wait for a member that has not said what it has. It covers members that start together.
+	firstResponseMax = 10 * time.Second
 	// surveyTimeout bounds a request for the bounds of a member's log.
 	surveyTimeout = 2 * time.Second
 
@@ -39,7 +39,7 @@ type members struct {
 
 type member struct {
 	begin       int64     // the start of its log, or nothing
-	silentSince time.Time // zero if it responded to the last request
+	silentSince time.Time // zero if it responded to the last request, or last said that it has nothing
 }
 
 type savedMembers struct {
@@ -59,16 +59,14 @@ func (m *members) holders(before int64) (addrs []string) {
 
 func (m *members) silent(addr string) bool { return !m.byAddr[addr].silentSince.IsZero() }
 
-// awaited describes the members that have been silent for less than silenceMax.
-func (m *members) awaited() string {
-	var all []string
+// undecided reports whether a member that has not responded yet may still say in time that it has the missing files.
+func (m *members) undecided() bool {
 	for addr, known := range m.byAddr {
-		if m.silent(addr) && time.Since(known.silentSince) < silenceMax {
-			all = append(all, cmp.Or(addr, "members whose addresses are unknown"))
+		if m.silent(addr) && time.Since(known.silentSince) < firstResponseMax {
+			return true
 		}
 	}
-	slices.Sort(all)
-	return strings.Join(all, ", ")
+	return false
 }
 
 func (m *members) forget() { m.byAddr = nil }
@@ -98,6 +96,7 @@ func (m *members) survey(ctx context.Context, peers Peers, addrs []string, incom
 			known = member{begin: begins[i]}
 		case !found:
 			known = member{begin: nothing, silentSince: time.Now()}
+		case known.begin == nothing: // its silence changes nothing
 		case known.silentSince.IsZero():
 			known.silentSince = time.Now()
 		case time.Since(known.silentSince) >= silenceMax:

@@ -1,5 +1,6 @@
 // Package refill finds out whether another member of the replica group has unexpired messages that precede this broker's CommitLog,
-// and fetches them. Until it knows that none has, the store keeps consumers from being moved past them.
+// and fetches them if the disk has room. While such a fetch can succeed, the store keeps consumers from being moved past those
+// messages. Without room they count as expired, because the disk then limits the retention.
 package refill
 
 import (
@@ -27,6 +28,7 @@ const (
 	// surveyPeriod is how often members that have all responded are asked again, while unexpired messages are missing.
 	surveyPeriod = 5 * time.Second
 	// retryMax bounds the pause after a failed fetch. It doubles from pollPeriod, because each attempt may transfer a whole file.
+	// Consumers stop waiting once the pause has reached it, which takes ten failures in a row and about nine minutes.
 	retryMax = 5 * time.Minute
 )
 
@@ -48,6 +50,8 @@ type Deps struct {
 	Static     bool // the roles are configured, so a census costs no request and a broker may be alone
 	Fetch      bool // enableAutoRepair
 	Logger     *slog.Logger
+	// ExpectsPeers says that a static broker's configuration or its last run implies other members.
+	ExpectsPeers bool
 }
 
 // Keeper watches the start of one broker's CommitLog.
@@ -55,6 +59,7 @@ type Keeper struct {
 	deps    Deps
 	members members
 
+	alone      bool  // the broker is the only member of its replica group
 	surveyed   int64 // the start of the log at the last survey
 	nextSurvey time.Time
 	nextFetch  time.Time
@@ -70,9 +75,7 @@ func New(deps Deps) *Keeper {
 	if err := k.members.load(deps.Store); err != nil {
 		deps.Logger.Warn("cannot read which members have messages that this broker lacks; asking them again", "error", err)
 	}
-	if !deps.Static || len(k.members.holders(math.MaxInt64)) > 0 {
-		deps.Store.AwaitRefill(0)
-	}
+	k.alone = deps.Static && !deps.ExpectsPeers && len(k.members.holders(nothing)) == 0
 	k.report()
 	return k
 }
@@ -99,66 +102,65 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return nil //nolint:nilerr // a stop is no failure
 }
 
-// survey decides whether messages before the start of the log are still awaited, also for files that retention deletes before the
-// next call.
+// survey asks the other members for the file that precedes the log, while that file is unexpired. It does so without room too, so that
+// the holders are known if they are silent by the time there is room.
 func (k *Keeper) survey(ctx context.Context) {
-	log := k.deps.Store
-	begin, lacks := log.LacksUnexpired()
+	begin, lacks := k.deps.Store.LacksUnexpired()
 	if lacks && begin == k.surveyed && time.Now().Before(k.nextSurvey) {
 		return
 	}
 	if !lacks {
 		k.members.forget()
-		k.surveyed, k.obstacle = 0, nil
-		if !k.deps.Static {
-			log.AwaitRefill(0)
+		if k.surveyed = 0; !k.deps.Static {
 			return
 		}
 	}
 	addrs, err := k.deps.Peers.Census(ctx)
 	if err != nil { // a member that is down may be missing from the list
-		addrs = append(addrs, k.members.holders(math.MaxInt64)...)
+		addrs = append(addrs, k.members.holders(nothing)...)
 	}
-	switch {
-	case len(addrs) == 0 && err == nil && k.deps.Static:
-		log.AwaitRefill(math.MaxInt64)
+	if k.alone = len(addrs) == 0 && err == nil && k.deps.Static; !lacks {
 		return
-	case !lacks:
-		log.AwaitRefill(0)
-		return
-	case begin != k.surveyed:
-		log.AwaitRefill(0)
 	}
 	awaitsResponse := k.members.survey(ctx, k.deps.Peers, addrs, err != nil, begin)
 	if k.surveyed = begin; !awaitsResponse {
 		k.nextSurvey = time.Now().Add(surveyPeriod)
 	}
-	if awaitsResponse || len(k.members.holders(begin)) > 0 {
-		log.AwaitRefill(0)
-	} else {
-		log.AwaitRefill(begin)
-	}
 }
 
-// report raises the condition while a member is known to have what this broker lacks.
+// report tells the store whether readers wait, and raises the condition while a member is known to have a file that this broker lacks
+// and has room for.
 func (k *Keeper) report() {
-	awaits := k.deps.Store.AwaitsRefill()
-	begin, lacks := k.deps.Store.LacksUnexpired()
-	holders := k.members.holders(begin)
-	k.awaited.Store(new(k.members.awaited()))
+	log := k.deps.Store
+	begin, lacks := log.LacksUnexpired()
+	holders, fits := k.members.holders(begin), log.RefillFits()
+	if len(holders) == 0 {
+		k.backoff, k.nextFetch, k.obstacle = 0, time.Time{}, nil
+	}
+	var silent []string
 	switch {
-	case awaits && !lacks:
-		k.deps.Conditions.Raise(condition.LogIncomplete, "the files are fetched, and the LMQ index is rebuilt by the master's next retention run at the latest")
-		return
-	case !lacks || len(holders) == 0:
+	case !fits || !k.deps.Fetch || k.alone || k.backoff >= retryMax:
+		log.AwaitRefill(math.MaxInt64)
+	case len(holders) > 0 || begin != k.surveyed || k.members.undecided():
+		log.AwaitRefill(0)
+		silent = slices.DeleteFunc(slices.Clone(holders), func(addr string) bool { return !k.members.silent(addr) })
+	default:
+		log.AwaitRefill(begin)
+	}
+	k.awaited.Store(new(strings.Join(silent, ", ")))
+
+	switch {
+	case lacks && fits && len(holders) > 0:
+		detail := fmt.Sprintf("it starts at offset %d, and earlier files are on %s", begin, strings.Join(holders, ", "))
+		if k.obstacle != nil {
+			detail += "; " + strings.ReplaceAll(k.obstacle.Error(), "\n", "; ")
+		}
+		k.deps.Conditions.Raise(condition.LogIncomplete, detail)
+	case log.AwaitsRefill() && !log.AwaitsFiles():
+		k.deps.Conditions.Raise(condition.LogIncomplete, "the files are fetched, and the LMQ index is being rebuilt")
+	default:
 		k.deps.Conditions.Clear(condition.LogIncomplete)
-		return
 	}
-	detail := fmt.Sprintf("it starts at offset %d, and earlier files are on %s", begin, strings.Join(holders, ", "))
-	if k.obstacle != nil {
-		detail += "; " + strings.ReplaceAll(k.obstacle.Error(), "\n", "; ")
-	}
-	k.deps.Conditions.Raise(condition.LogIncomplete, detail)
 }
 
 // fetch takes files from the members that have them, newest first, until the log is whole or an attempt fails.
@@ -166,20 +168,16 @@ func (k *Keeper) fetch(ctx context.Context) {
 	for k.deps.Fetch && ctx.Err() == nil && !time.Now().Before(k.nextFetch) {
 		begin, lacks := k.deps.Store.LacksUnexpired()
 		holders := slices.DeleteFunc(k.members.holders(begin), k.members.silent)
-		if !lacks || len(holders) == 0 {
+		if !lacks || len(holders) == 0 || !k.deps.Store.RefillFits() {
 			return
 		}
 		err := k.deps.Store.Refill(ctx, &source{Topics: k.deps.Topics, peers: k.deps.Peers, addrs: holders})
-		if err != nil && ctx.Err() == nil && (k.obstacle == nil || !errors.Is(err, store.ErrNoRoom)) {
-			k.deps.Logger.Warn("cannot fetch a CommitLog file that this broker lacks; retrying", "error", err)
-		}
 		switch k.obstacle = err; {
 		case err == nil:
 			k.backoff = 0
 			k.report()
-		case errors.Is(err, store.ErrNoRoom):
-			return
-		default:
+		case ctx.Err() == nil:
+			k.deps.Logger.Warn("cannot fetch a CommitLog file that this broker lacks; retrying", "error", err)
 			k.backoff = min(max(2*k.backoff, pollPeriod), retryMax)
 			k.nextFetch = time.Now().Add(k.backoff)
 		}

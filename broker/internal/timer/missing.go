@@ -11,13 +11,12 @@ import (
 
 // This file handles timers in CommitLog files that this broker lacks, and that a refill may bring back.
 
-const givenUp = "timers may be lost: their CommitLog file is missing, and the disk is too full to wait for it"
+const givenUp = "timers may be lost: their CommitLog file is missing, and this broker cannot fetch it"
 
 var errAwaited = errors.New("pending timers may be in CommitLog files that only another member has; see quorate cluster health")
 
 // passMissing fails unless the index may go on from seq. It must not pass timers that may come back, because later marks would cover
-// them. A replica waits until its master says that they are finished, which the master brings about when retention asks for it. A
-// master gives them up only if its disk refuses sends and retention depends on the index. The caller holds following.
+// them. A replica also goes on once its master says that they are finished. The caller holds following.
 func (t *Timers) passMissing(seq int64) error {
 	log := t.deps.Log
 	low, _ := log.QueueBounds(topic.WheelTimer, 0)
@@ -25,10 +24,10 @@ func (t *Timers) passMissing(seq int64) error {
 		return nil
 	}
 	if log.AwaitsFiles() {
-		if t.deps.Replica() || !t.delivering.Load() || log.DiskFull() == nil || t.relocateBefore.Load() <= log.Begin() {
-			return errAwaited
-		}
-		t.deps.Parked.Report(0, fmt.Sprintf("up to %d %s", low-seq, givenUp), store.ErrRecordExpired)
+		return errAwaited
+	}
+	if _, lacks := log.LacksUnexpired(); lacks && !t.deps.Replica() {
+		t.deps.Logger.Warn(fmt.Sprintf("up to %d %s", low-seq, givenUp))
 		t.settled.Store(low)
 	}
 	t.passed = max(t.passed, low)
@@ -46,14 +45,16 @@ func (t *Timers) checkRefilled() error {
 	return t.index.Reset(true)
 }
 
-// checkMissing fails while timers are pending in files that only another member has, because the mark of a later timer's copy would
-// finish them on every member. Only a full disk does not wait for them. The caller holds following.
+// checkMissing fails while timers are pending in files that a refill may bring back, because the mark of a later timer's copy would
+// finish them on every member. A master reports those that cannot come back. The caller holds following.
 func (t *Timers) checkMissing() error {
 	low, _ := t.deps.Log.QueueBounds(topic.WheelTimer, 0)
 	if t.oldest() >= low {
 		return nil
 	}
-	if t.passed = max(t.passed, low); !t.deps.Log.AwaitsFiles() {
+	t.passed = max(t.passed, low)
+	awaited := t.deps.Log.AwaitsFiles()
+	if _, lacks := t.deps.Log.LacksUnexpired(); !lacks && !awaited {
 		return nil
 	}
 	var missing int64
@@ -66,7 +67,7 @@ func (t *Timers) checkMissing() error {
 	switch {
 	case err != nil || missing == 0:
 		return err
-	case t.deps.Log.DiskFull() == nil:
+	case awaited:
 		return errAwaited
 	case t.delivering.Load():
 		t.deps.Parked.Report(missing, givenUp, store.ErrRecordExpired)
