@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -72,25 +71,29 @@ func (s *Store) loadRun(at position, ahead int64) load {
 			return s.loadLMQ(ctx, at)
 		}
 		local, _ := s.Store.QueueBounds(at.Topic, at.ID) // before the view, which then covers all that precedes it
-		f, dir, err := s.locate(ctx, s.view(at.Topic), at)
-		if err != nil {
-			return nil, false, err
+		// Lost blocks may follow each other, also across files. The reader is moved past all of them at once.
+		for v, next := s.view(at.Topic), at; ; {
+			f, dir, err := s.locate(ctx, v, next)
+			switch {
+			case err != nil && next == at:
+				return nil, false, err
+			case err != nil: // the reader meets the error when it gets there
+				return gap(next.offset), true, nil
+			case f == nil:
+				return gap(local), true, nil
+			}
+			q, blocks := dir.Find(at.Topic, at.ID)
+			i := slices.IndexFunc(blocks, func(b tiered.Block) bool { return b.End > next.offset && f.Holds(b) })
+			if i < 0 {
+				next.offset = q.End
+				continue
+			}
+			if blocks[i].Start > at.offset {
+				return gap(blocks[i].Start), true, nil
+			}
+			r, err := s.readRun(ctx, f, at.Key, tiered.Run(blocks[i:], ahead), ahead > 0)
+			return r, false, err
 		}
-		if f == nil {
-			return gap(local), true, nil
-		}
-		q, blocks := dir.Find(at.Topic, at.ID)
-		i, _ := slices.BinarySearchFunc(blocks, at.offset+1, func(b tiered.Block, end int64) int { return cmp.Compare(b.End, end) })
-		switch {
-		case i == len(blocks):
-			return gap(q.End), true, nil
-		case blocks[i].Start > at.offset:
-			return gap(blocks[i].Start), true, nil
-		case !f.Holds(blocks[i]):
-			return gap(blocks[i].End), true, nil
-		}
-		r, err := s.readRun(ctx, f, at.Key, tiered.Run(blocks[i:], ahead), ahead > 0)
-		return r, false, err
 	}
 }
 
