@@ -79,12 +79,12 @@ func (m *Member) reopens() bool {
 
 // mayEverRejoin lets a start fail at once where the Controllers already rule a rejoin out.
 func (m *Member) mayEverRejoin(ctx context.Context) error {
-	in, err := m.inspectStore()
+	holdings, err := m.inspectStore()
 	if err != nil {
 		return err
 	}
 	if g, surveyErr := m.groupPeers().Survey(ctx); surveyErr == nil {
-		if err := rejoin.Decide(m.addr, *m.refused, in.Holdings(m.expiry()), g); errors.Is(err, rejoin.ErrManual) {
+		if err := rejoin.Decide(m.addr, *m.refused, holdings, g); errors.Is(err, rejoin.ErrManual) {
 			return err
 		}
 	}
@@ -93,7 +93,7 @@ func (m *Member) mayEverRejoin(ctx context.Context) error {
 
 // awaitRejoin ends the run once the store has to be set aside and may be. Until then it reports why not.
 func (m *Member) awaitRejoin(ctx context.Context) error {
-	var inspected *rejoin.Inspection // a stranded store does not grow
+	var inspected *rejoin.Holdings // a stranded store does not grow
 	for ok := true; ok; ok = lifecycle.Poll(ctx, memberInterval) {
 		if m.reopens() || m.mendsWhileWaiting(ctx) {
 			return errReplace
@@ -107,13 +107,13 @@ func (m *Member) awaitRejoin(ctx context.Context) error {
 		var plan rejoin.Plan
 		var err error
 		if inspected == nil {
-			var in rejoin.Inspection
-			if in, err = m.inspectStore(); err == nil {
-				inspected = &in
+			var holdings rejoin.Holdings
+			if holdings, err = m.inspectStore(); err == nil {
+				inspected = &holdings
 			}
 		}
 		if err == nil {
-			plan, err = m.groupPeers().Reserve(ctx, m.withoutRemedy(cause), inspected.Holdings(m.expiry()))
+			plan, err = m.groupPeers().Reserve(ctx, m.withoutRemedy(cause), *inspected)
 		}
 		switch {
 		case err == nil:
@@ -161,17 +161,12 @@ func (m *Member) stranded() (rejoin.Cause, bool) {
 	return rejoin.Cause{Err: err, Borrowed: true}, err != nil
 }
 
-func (m *Member) inspectStore() (rejoin.Inspection, error) {
+func (m *Member) inspectStore() (rejoin.Holdings, error) {
 	s, err := m.given.storeFiles()
 	if err != nil {
-		return rejoin.Inspection{}, err
+		return rejoin.Holdings{}, err
 	}
 	return s.Inspect()
-}
-
-// expiry is the store time before which messages have expired.
-func (b *Broker) expiry() time.Time {
-	return b.cfg.Store.Now().Add(-time.Duration(b.Config().Live.Retention.ReservedHours) * time.Hour)
 }
 
 func (c Config) storeFiles() (rejoin.Store, error) {

@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"fmt"
-	"math"
 	"strings"
 
 	"github.com/quorate/quorate/broker/internal/rejoin"
@@ -115,7 +114,7 @@ func (b *Broker) makeRoom(ctx context.Context, f *formerStore) error {
 	if f.joining && !b.caughtUp() {
 		g, err := b.groupPeers().Survey(ctx)
 		if err == nil {
-			err = rejoin.Covered(b.addr, rejoin.Holdings{Identity: b.logGuard.State().ID, Unexpired: math.MaxInt64}, g)
+			err = rejoin.Covered(b.addr, rejoin.Holdings{Identity: b.logGuard.State().ID}, g)
 		}
 		if err != nil {
 			return fmt.Errorf("%s, but it is kept: %w", full, err)

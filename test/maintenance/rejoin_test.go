@@ -223,10 +223,13 @@ func TestRejoinAfterAnAbsenceBeyondRetention(t *testing.T) {
 		g.write(3)
 		g.expire()
 		g.write(3)
+		g.Nodes[1].Keys["fileReservedTime"] = "0"
+		g.Stop(1)
 		g.Start(2)
-		g.staysOut(2, "while this store has unexpired messages from offset 0 on")
+		g.staysOut(2, "2 other members are needed")
 
 		g.Set(2, "fileReservedTime=0")
+		g.Start(1)
 		g.rejoined(2, 3)
 		require.Equal(t, g.Runtime(0)["commitLogMinOffset"], g.Runtime(2)["commitLogMinOffset"])
 		require.Equal(t, "0", brokerSetting(t, g.Group, 2, "fileReservedTime"), "the successor keeps what was changed at run time")

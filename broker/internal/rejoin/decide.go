@@ -39,8 +39,6 @@ type Holdings struct {
 	Empty    bool           // it has neither an identity nor a record, so it fits any log
 	Epoch    ha.MasterEpoch // the last one of the log; 0: unknown
 	End      int64          // the log has reached at least this offset
-	// Unexpired is where the first CommitLog file that has not expired begins; math.MaxInt64 without one.
-	Unexpired int64
 }
 
 // Member is a broker id of the replica group.
@@ -52,7 +50,6 @@ type Member struct {
 	// The rest is the broker's own report, which is valid if Err is nil.
 	Err        error
 	State      protocol.HAState
-	Begin      int64
 	Conditions []condition.Condition
 }
 
@@ -171,7 +168,8 @@ func checkQuorum(store Holdings, master Member, others []Member, least int) erro
 	return fmt.Errorf("%w: %s", ErrNoQuorum, strings.Join(append([]string{fmt.Sprintf("%d other members are needed, and %d have it", need, holders)}, reasons...), "; "))
 }
 
-// lack says why the member does not count as a copy, or returns "".
+// lack says why the member does not count as a copy, or returns "". Files that it has deleted count as expired, unless it reports that it
+// can fetch them.
 func (m Member) lack(store Holdings, acknowledged int64) string {
 	stored := m.State.Written
 	if m.State.SyncFlush {
@@ -186,8 +184,6 @@ func (m Member) lack(store Holdings, acknowledged int64) string {
 		return "has another store"
 	case stored < acknowledged:
 		return fmt.Sprintf("has stored the log up to offset %d of %d", stored, acknowledged)
-	case m.Begin > store.Unexpired:
-		return fmt.Sprintf("has deleted the log before offset %d, while this store has unexpired messages from offset %d on", m.Begin, store.Unexpired)
 	}
 	for _, kind := range []condition.Kind{
 		condition.LogIncomplete, condition.Damaged, condition.NoGoodCopy, condition.MetadataDamaged, condition.ReadErrors, condition.WriteFailed,

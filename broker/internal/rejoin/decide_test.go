@@ -19,7 +19,7 @@ type situation struct {
 }
 
 func holder(id ha.BrokerID, addr string) Member {
-	return Member{ID: id, Addr: addr, InSet: true, Alive: true, Begin: 100, State: protocol.HAState{
+	return Member{ID: id, Addr: addr, InSet: true, Alive: true, State: protocol.HAState{
 		BrokerID: int64(id), LogIdentity: "log", Epoch: 2, Appended: 900, Written: 900, Durable: 900, Confirmed: 800, SyncFlush: true,
 		Policy: protocol.HAPolicy{InSyncReplicas: 2, MinInSync: 1},
 	}}
@@ -49,7 +49,6 @@ func TestDecide(t *testing.T) {
 		"a replica is silent":    {func(s *situation) { s.Members[1].Err = errors.New("timeout") }, ErrNoQuorum},
 		"a replica lags":         {func(s *situation) { s.Members[1].State.Durable = 799 }, ErrNoQuorum},
 		"a replica is empty":     {func(s *situation) { s.Members[1].State.BrokerID = 0 }, ErrNoQuorum},
-		"unexpired files here":   {func(s *situation) { s.store.Unexpired = 0 }, ErrNoQuorum},
 		"an incomplete replica":  {sick(condition.LogIncomplete), ErrNoQuorum},
 		"a damaged replica":      {sick(condition.Damaged), ErrNoQuorum},
 		"before the epoch began": {func(s *situation) { s.Members[0].State.Epochs = []protocol.HAEpoch{{Epoch: 2, Start: 901}} }, ErrNoQuorum},
@@ -76,7 +75,7 @@ func TestDecide(t *testing.T) {
 	} {
 		s := situation{
 			Group: Group{Master: 1, Epoch: 2, Members: []Member{holder(1, "a"), holder(2, "b"), {ID: 3, Addr: "c", Err: errSilent}}},
-			store: Holdings{ID: 3, Identity: "log", Epoch: 1, End: 1000, Unexpired: 100},
+			store: Holdings{ID: 3, Identity: "log", Epoch: 1, End: 1000},
 		}
 		c.change(&s)
 		require.ErrorIs(t, Decide("c", s.cause, s.store, s.Group), c.want, name)

@@ -184,11 +184,7 @@ func (p Peers) query(ctx context.Context, m *Member) error {
 	if err := get(&protocol.GetBrokerRuntimeInfoRequest{}, &runtime); err != nil {
 		return err
 	}
-	begin, err := strconv.ParseInt(runtime.Table["commitLogMinOffset"], 10, 64)
-	if err != nil {
-		return fmt.Errorf("commitLogMinOffset: %w", err)
-	}
-	m.Begin, m.Conditions = begin, condition.FromRuntime(runtime.Table)
+	m.Conditions = condition.FromRuntime(runtime.Table)
 	return nil
 }
 
