@@ -41,10 +41,13 @@ type calm struct {
 	since time.Duration
 }
 
-// setbacks counts how often a member was replaced for its health, or did not take over in a move.
+// setbacks counts how often a member was replaced for its health or its silence, or did not take over in a move.
 type setbacks struct {
 	count int
 	last  time.Duration
+	// served means that the member has been master since the last one. The delay before its next move is then the ordinary one, as
+	// after a planned restart, but a further setback still adds to the count.
+	served bool
 }
 
 func (h *Heard) noteSetback(key Key, now time.Duration) {
@@ -58,6 +61,22 @@ func (h *Heard) setbacksOf(key Key, now time.Duration) int {
 	return 0
 }
 
+// followMaster counts a setback for a silent master once another member has replaced it. One that is elected again has none, because
+// the Controllers themselves may have been away.
+func (t *tenure) followMaster(g *replicas.Group, h *Heard, undisturbed bool, now time.Duration) {
+	if t.silent.BrokerID != 0 && g.Master != 0 && g.Epoch > t.silent.Epoch {
+		if g.Master != t.silent.BrokerID {
+			h.noteSetback(Key{g.Name, t.silent.BrokerID}, now)
+		}
+		t.silent = ha.Authority{}
+	}
+	key := Key{g.Name, g.Master}
+	if s, ok := h.setbacks[key]; ok && undisturbed {
+		s.served = true
+		h.setbacks[key] = s
+	}
+}
+
 // Balance decides on the next move of a master, if none is in progress. The caller passes all groups, whenever it polls them for
 // elections. It returns the group and the reason of a move that has just failed, or empty strings.
 func (l *Leadership) Balance(groups []replicas.Group, h *Heard, now time.Duration) (failed, reason string) {
@@ -65,6 +84,7 @@ func (l *Leadership) Balance(groups []replicas.Group, h *Heard, now time.Duratio
 	for i := range groups {
 		g := &groups[i]
 		c, undisturbed := &l.tenure(g.Name).calm, h.undisturbed(g, now)
+		l.tenure(g.Name).followMaster(g, h, undisturbed, now)
 		if m := &l.move; m.group == g.Name && m.ends(g, undisturbed, now) {
 			if m.sent && !m.arrived {
 				h.noteSetback(Key{g.Name, m.successor}, now)
@@ -111,8 +131,10 @@ func (h *Heard) options(g *replicas.Group, now, undisturbedFor time.Duration) (a
 	for _, id := range g.Set {
 		key, b := Key{g.Name, id}, h.beats[Key{g.Name, id}]
 		delay := master.BalanceDelay
-		for range h.setbacksOf(key, now) {
-			delay = min(2*delay, BalanceDelayMax)
+		if !h.setbacks[key].served {
+			for range h.setbacksOf(key, now) {
+				delay = min(2*delay, BalanceDelayMax)
+			}
 		}
 		if id == g.Master || b.BalanceDelay <= 0 || b.Priority > lowest || undisturbedFor < delay {
 			continue

@@ -38,6 +38,7 @@ type tenure struct {
 	early     early
 	relief    relief
 	calm      calm
+	silent    ha.Authority // is being replaced because it was not heard
 }
 
 // Begin takes up a leadership at now, once everything committed before it is applied.
@@ -105,14 +106,15 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 	case g.Fenced() && h.shortened(g, g.Master):
 		c.Reason = "the master's log is shorter than it last reported"
 	case l.MasterLives(g, h, now):
-		if c.Reason = t.relief.decide(g, h, now); c.Reason == "" {
-			c.Reason = t.early.hint(g, h, now)
+		if c.Reason = t.relief.decide(g, h, now); c.Reason != "" {
+			break
 		}
-		if c.Reason == "" {
+		if c.Reason = t.early.hint(g, h, now); c.Reason == "" {
 			return nil
 		}
+		t.silent = g.Authority()
 	case g.Fenced():
-		c.Reason = "the master's lease expired"
+		c.Reason, t.silent = "the master's lease expired", g.Authority()
 	default:
 		c.Reason = "master heartbeat timeout"
 		c.Unclean = unclean
