@@ -28,7 +28,7 @@ func (g *ReplicaGroup) Settings() (all []clustersettings.Broker) {
 	return all
 }
 
-// settingsHealth reports rejected and pending cluster settings, and drift. A roll does not wait for its problems, because it is the
+// settingsHealth reports rejected, declined and pending cluster settings, and drift. A roll does not wait for its problems, because it is the
 // way to change most keys.
 func settingsHealth(groups []*ReplicaGroup) (r HealthReport) {
 	clusters := map[string][]clustersettings.Broker{}
@@ -38,6 +38,11 @@ func settingsHealth(groups []*ReplicaGroup) (r HealthReport) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(clusters)) {
 		brokers := clusters[name]
+		for _, b := range brokers {
+			for _, reason := range b.Report.Declined {
+				r.Problems = append(r.Problems, Problem{b.Name + " " + b.Addr, reason, clustersettings.DeclinedRemedy, false})
+			}
+		}
 		var pending []string
 		for _, row := range clustersettings.Rows(clustersettings.Document{}.MergeReports(brokers), brokers) {
 			switch row.State {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/advice"
+	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/conf"
@@ -29,6 +30,11 @@ type clusterLayer struct {
 	// informed means that enough NameServers have responded since the start: see heard.
 	informed bool
 	began    time.Time
+	// isNew means that the broker accepts changes that were confirmed without its replica group: see heard. fetched is informed, except
+	// that it needs responses also from NameServers in this process.
+	isNew, fetched bool
+	// declined has the reason for each NameServer that may be another cluster's.
+	declined map[string]string
 
 	saved    clustersettings.Saved
 	onDisk   []byte // saved, as it was last read or written
@@ -98,9 +104,14 @@ const minorityAfter = 10 * time.Minute
 
 // heard merges the copies of some of a number of NameServers. One may have been down together with this broker, and have missed the
 // same change, so the broker waits for a majority.
-func (l *clusterLayer) heard(copies []clustersettings.Copy, of int) {
-	l.saved.Document = l.saved.Document.MergeCopies(copies)
-	l.informed = l.informed || 2*len(copies) > of || len(copies) > 0 && time.Since(l.began) >= minorityAfter
+//
+// A broker stays new until it has both that majority and messages, so it also gets a change that is made just before it registers.
+func (l *clusterLayer) heard(copies []clustersettings.Copy, of int, log logid.ID, logIsEmpty bool) (declined map[string]string) {
+	l.isNew = l.isNew && (!l.fetched || logIsEmpty)
+	l.saved, declined = l.saved.Receive(copies, clustersettings.Group{Name: l.own.Identity.Name, LogIdentity: string(log)}, l.isNew)
+	l.fetched = l.fetched || 2*len(copies) > of || len(copies) > 0 && time.Since(l.began) >= minorityAfter
+	l.informed = l.informed || l.fetched
+	return declined
 }
 
 // merge returns the own configuration with values on top. It does not check relations.
@@ -287,7 +298,7 @@ func (l *clusterLayer) report(running Config) clustersettings.Report {
 			keys[key] = clustersettings.Outcome{State: clustersettings.Overridden, Reason: reason}
 		}
 	}
-	return clustersettings.Report{Document: l.saved.Document, Keys: keys}
+	return clustersettings.Report{Document: l.saved.Document, Keys: keys, Declined: slices.Sorted(maps.Values(l.declined))}
 }
 
 func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }

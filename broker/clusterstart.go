@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/nameservers"
@@ -22,7 +23,7 @@ const settingsFetchTimeout = 3 * time.Second
 var errStartUnfinished = errors.New("the process ended before the store was open; if that had another cause, restart the broker")
 
 // fetchAtStart adds the cluster settings of the NameServers that respond.
-func (l *clusterLayer) fetchAtStart(ctx context.Context, deps Deps) {
+func (l *clusterLayer) fetchAtStart(ctx context.Context, deps Deps, log logid.ID) {
 	cfg, quiet := l.own, slog.New(slog.DiscardHandler) // the registrar reports the same failures
 	list := nameservers.NewList(cfg.Register.NameServers, cfg.Register.Discovery, deps.Dial, quiet)
 	ctx, cancel := context.WithTimeout(ctx, settingsFetchTimeout)
@@ -35,7 +36,7 @@ func (l *clusterLayer) fetchAtStart(ctx context.Context, deps Deps) {
 	if err = errors.Join(err, client.Close()); err != nil {
 		deps.Logger.Info("starting with the stored cluster settings, if any, because no NameServer responds", "error", err)
 	}
-	l.heard(copies, len(list.Addrs()))
+	l.heard(copies, len(list.Addrs()), log, false) // the first synchronization reports what is declined
 }
 
 func (c Config) outgoing(deps Deps) remoting.ClientConfig {
@@ -49,11 +50,15 @@ func withClusterSettings[T any](ctx context.Context, own Config, deps Deps, fetc
 	if err != nil {
 		deps.Logger.Warn("cannot use the stored cluster settings; the NameServers' copy replaces them", "error", err)
 	}
+	// A broker whose copy is damaged cannot tell which changes it had accepted, and must not fall back to a shorter retention in its file.
+	damaged := err != nil && !errors.Is(err, clustersettings.ErrOtherCluster)
+	log, err := logid.ReadID(own.files(), own.Store.RootDir) // opening the store reports a failure
+	l.isNew = damaged || err == nil && log == "" && l.saved.Document.Revision == 0
 	deps.clusterLayer, l.authenticated = l, deps.TLS.Cluster().Required()
 	l.informed = deps.NameServersStartLater || len(own.Register.NameServers) == 0 && own.Register.Discovery.AddressServer() == ""
 	l.onDisk = l.saved.Encode()
 	if fetch && !l.informed {
-		l.fetchAtStart(ctx, deps)
+		l.fetchAtStart(ctx, deps, log)
 	}
 	if l.saved.Document.Revision == 0 || own.validateRest() != nil {
 		return open(own, deps)

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/protocol"
@@ -34,7 +35,7 @@ func (b *Broker) followClusterSettings(ctx context.Context) error {
 		switch l := b.settings.layer(); {
 		case !l.informed:
 			retry = time.After(firstFetchRetry)
-		case err != nil, otherBucket, !finished && l.saved.Document.Revision > 0:
+		case err != nil, otherBucket, len(l.declined) > 0, !finished && l.saved.Document.Revision > 0:
 			retry = time.After(settingsRetry)
 		}
 		failing = err != nil
@@ -55,19 +56,19 @@ func (s *settings) syncSoon() {
 	}
 }
 
-// syncClusterSettings adopts the NameServers' changes, and writes those back that one of them lacks. It is not finished while one
-// may lack any.
+// syncClusterSettings adopts the NameServers' changes, and writes those back that one of them lacks, unless it may be another
+// cluster's. It is not finished while one may lack any.
 func (b *Broker) syncClusterSettings(ctx context.Context) (finished bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*settingsFetchTimeout)
 	defer cancel()
 	site := inventory.Cluster{RPC: b.outgoing, NameServers: b.nameServers.Await(ctx)}
 	copies, err := clustersettings.Fetch(ctx, site, b.cfg.Identity.Cluster)
-	err = errors.Join(err, b.adoptClusterSettings(copies, len(site.NameServers)))
-	own := b.settings.layer().saved.Document
+	l, adoptErr := b.adoptClusterSettings(copies, len(site.NameServers))
+	own, err := l.saved.Document, errors.Join(err, adoptErr)
 	finished = len(copies) == len(site.NameServers)
 	for _, c := range copies {
 		switch {
-		case !c.Lacks(own):
+		case !c.Lacks(own), l.declined[c.NameServer] != "":
 		case !b.mayWriteBack():
 			finished = false
 		default:
@@ -106,16 +107,21 @@ func (b *Broker) forgetClusterSettings(ctx context.Context) error {
 }
 
 // adoptClusterSettings merges copies into the own document, and applies and saves the result. It applies first, because a full
-// disk must not block the setting that frees it.
-func (b *Broker) adoptClusterSettings(copies []clustersettings.Copy, nameServers int) error {
+// disk must not block the setting that frees it. It returns the layer that has judged these copies, or a zero one if it cannot be applied.
+func (b *Broker) adoptClusterSettings(copies []clustersettings.Copy, nameServers int) (clusterLayer, error) {
 	s := b.settings
 	s.saving.Lock()
 	defer s.saving.Unlock()
 	before := s.layer()
-	if err := s.adopt(copies, nameServers); err != nil {
-		return err
+	if err := s.adopt(copies, nameServers, b.logGuard.State().ID, b.logIsEmpty()); err != nil {
+		return clusterLayer{}, err
 	}
 	now := s.layer()
+	for nameServer, reason := range now.declined {
+		if reason != before.declined[nameServer] {
+			b.logger.Warn("cluster settings declined", "reason", reason, "remedy", clustersettings.DeclinedRemedy)
+		}
+	}
 	if before.saved.Document.Lacks(now.saved.Document) {
 		b.logger.Info("cluster settings received", "revision", now.saved.Document.Revision,
 			"changed", clustersettings.Changed(before.saved.Accepted, now.saved.Accepted))
@@ -125,15 +131,15 @@ func (b *Broker) adoptClusterSettings(copies []clustersettings.Copy, nameServers
 	}
 	content := now.saved.Encode()
 	if now.saved.Document.Revision == 0 || bytes.Equal(content, now.onDisk) {
-		return nil
+		return now, nil
 	}
 	if err := now.saved.Write(b.store.ReservedFS(), b.cfg.Store.RootDir, b.logger); err != nil {
-		return fmt.Errorf("save config/%s: %w", clustersettings.FileName, err)
+		return now, fmt.Errorf("save config/%s: %w", clustersettings.FileName, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cluster.onDisk = content
-	return nil
+	return now, nil
 }
 
 // layer returns a snapshot.
@@ -143,11 +149,11 @@ func (s *settings) layer() clusterLayer {
 	return *s.cluster
 }
 
-func (s *settings) adopt(copies []clustersettings.Copy, nameServers int) error {
+func (s *settings) adopt(copies []clustersettings.Copy, nameServers int, log logid.ID, logIsEmpty bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := *s.cluster
-	if l.heard(copies, nameServers); l.saved.Document.Revision == 0 {
+	if l.declined = l.heard(copies, nameServers, log, logIsEmpty); l.saved.Document.Revision == 0 {
 		*s.cluster = l
 		return nil
 	}

@@ -8,7 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -83,15 +85,46 @@ func (r *Registrar) carry(ctx context.Context) {
 }
 
 // exchange copies from one NameServer of each set to the other sets. It is not repeated until they report their versions again.
+//
+// It skips NameServers that have other cluster settings. Within one cluster, the brokers soon make those equal. Otherwise this broker
+// lists the NameServers of two clusters, and a copy would replace the settings of one with those of the other.
 func (r *Registrar) exchange(ctx context.Context, sets [][]*target) (err error) {
 	for _, t := range slices.Concat(sets...) {
 		t.kvVersion.Store(nil)
 	}
+	settings := make([]clustersettings.Document, len(sets))
 	for i, set := range sets {
-		others := slices.Concat(slices.Concat(sets[:i]...), slices.Concat(sets[i+1:]...))
-		err = errors.Join(err, r.copyEntries(ctx, set[0], others))
+		if settings[i], err = r.settingsAt(ctx, set[0]); err != nil {
+			return fmt.Errorf("NameServer %s: %w", set[0].addr, err)
+		}
+	}
+	for i, set := range sets {
+		var others []*target
+		for j, other := range sets {
+			if j != i && !settings[i].Lacks(settings[j]) && !settings[j].Lacks(settings[i]) {
+				others = append(others, other...)
+			}
+		}
+		if len(others) > 0 {
+			err = errors.Join(err, r.copyEntries(ctx, set[0], others))
+		}
 	}
 	return err
+}
+
+// settingsAt returns the cluster settings at a NameServer. A malformed entry counts as missing.
+func (r *Registrar) settingsAt(ctx context.Context, t *target) (clustersettings.Document, error) {
+	ctx, cancel := context.WithTimeout(ctx, carryTimeout)
+	defer cancel()
+	response, err := r.ask(ctx, t, &protocol.GetKVConfigRequest{Namespace: clustersettings.Namespace, Key: r.self.Cluster}, nil)
+	switch {
+	case nameservers.Refused(err, protocol.QueryNotFound):
+		return clustersettings.Document{}, nil
+	case err != nil:
+		return clustersettings.Document{}, err
+	}
+	document, _ := clustersettings.Parse(response.Ext.Get("value"))
+	return document, nil
 }
 
 func (r *Registrar) copyEntries(ctx context.Context, from *target, to []*target) (failures error) {

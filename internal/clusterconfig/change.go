@@ -88,7 +88,7 @@ func (c Cluster) Apply(ctx context.Context, ch Change, confirm func(Plan) error)
 }
 
 func (v view) after(ch Change) clustersettings.Document {
-	return v.document.Next(ch.Set, ch.Keys(), time.Now())
+	return v.document.Next(ch.Set, ch.Keys(), time.Now(), v.groups...)
 }
 
 func (v view) check(ctx context.Context, ch Change) (Plan, error) {
@@ -126,15 +126,9 @@ func (v view) check(ctx context.Context, ch Change) (Plan, error) {
 // addUncheckedRisks speaks for the brokers that get a change later: stopped replica groups, and brokers that await their upgrade. A
 // stopped member of a running group should have the values of the others, which `cluster health` compares.
 func (v view) addUncheckedRisks(ch Change, risks byText) {
-	valueIn := func(values clustersettings.Values, key string) string {
-		if value, set := values[key]; set {
-			return value
-		}
-		return clustersettings.Unknown
-	}
 	for _, key := range ch.Keys() {
 		for _, b := range v.stopped {
-			risks.add(b, clustersettings.Risk(key, valueIn(v.document.Values, key), valueIn(ch.Set, key)))
+			risks.add(b, clustersettings.UncheckedRisk(key, v.document.Values, ch.Set))
 		}
 		for _, b := range v.brokers {
 			before, has := b.Config[key]

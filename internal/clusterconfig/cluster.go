@@ -39,6 +39,7 @@ type view struct {
 	site     inventory.Cluster // all NameServers, not only those that the caller gave
 	name     string
 	document clustersettings.Document
+	groups   []clustersettings.Group
 	brokers  []clustersettings.Broker
 	// stopped has the replica groups of which no broker responds.
 	stopped []clustersettings.Broker
@@ -90,6 +91,11 @@ func (v *view) add(g *admin.ReplicaGroup) error {
 	if i := slices.IndexFunc(g.Members, func(m *admin.Member) bool { return admin.Is(m.Err, protocol.NoPermission) }); i >= 0 {
 		return g.Members[i].Err
 	}
+	group := clustersettings.Group{Name: g.Name}
+	if i := slices.IndexFunc(g.Members, func(m *admin.Member) bool { return m.RouteID == admin.MasterID && m.HA != nil }); i >= 0 {
+		group.LogIdentity = g.Members[i].HA.LogIdentity
+	}
+	v.groups = append(v.groups, group)
 	brokers := g.Settings()
 	if !slices.ContainsFunc(brokers, func(b clustersettings.Broker) bool { return b.Config != nil }) {
 		v.stopped = append(v.stopped, clustersettings.Broker{Name: g.Name})

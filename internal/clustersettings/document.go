@@ -44,6 +44,9 @@ type Document struct {
 	Values   Values `json:"values"`
 	// Changed has the revision at which each key was last set or unset. A value without an entry has Revision.
 	Changed map[string]int64 `json:"changed"`
+	// Groups has the replica groups for which each key's last change was confirmed, as Group.String prints them. A change without an
+	// entry applies to all.
+	Groups map[string][]string `json:"groups,omitempty"`
 }
 
 // Parse reads a key-value entry. It accepts keys that this release does not know.
@@ -134,8 +137,12 @@ func (d Document) keys() []string {
 }
 
 // Lacks reports whether other has a change that d does not have.
-func (d Document) Lacks(other Document) bool {
-	return slices.ContainsFunc(other.keys(), func(key string) bool { return other.entry(key).supersedes(d.entry(key)) })
+func (d Document) Lacks(other Document) bool { return len(d.lacking(other)) > 0 }
+
+// lacking returns the keys of those changes, sorted.
+func (d Document) lacking(other Document) []string {
+	keys := slices.Compact(slices.Sorted(slices.Values(other.keys())))
+	return slices.DeleteFunc(keys, func(key string) bool { return !other.entry(key).supersedes(d.entry(key)) })
 }
 
 // Merge returns the last change of each key in d and other. It leaves out another document that would make the result too long.
@@ -150,25 +157,34 @@ func (d Document) Merge(other Document) Document {
 }
 
 func (d Document) merge(other Document) Document {
-	merged := Document{Values: Values{}, Changed: map[string]int64{}}
+	merged := Document{Values: Values{}, Changed: map[string]int64{}, Groups: map[string][]string{}}
 	for _, key := range slices.Concat(d.keys(), other.keys()) {
-		e := d.entry(key)
+		e, groups := d.entry(key), d.Groups[key]
 		if other.entry(key).supersedes(e) {
-			e = other.entry(key)
+			e, groups = other.entry(key), other.Groups[key]
+		}
+		if len(groups) > 0 {
+			merged.Groups[key] = groups
 		}
 		if merged.Changed[key], merged.Revision = e.revision, max(merged.Revision, e.revision); e.set {
 			merged.Values[key] = e.value
 		}
 	}
+	if len(merged.Groups) == 0 || len(merged.Encode()) > documentBytesMax { // a very large cluster must still be able to change a key
+		merged.Groups = nil
+	}
 	return merged
 }
 
 // Next returns d with keys as in values: set, or unset. Their revision is at least the time, so that they also supersede changes of
-// these keys that only stopped servers or a restored store know of.
-func (d Document) Next(values Values, keys []string, now time.Time) Document {
-	change := Document{Values: Values(nil).With(values, keys...), Changed: map[string]int64{}}
+// these keys that only stopped servers or a restored store know of. The change is confirmed for groups.
+func (d Document) Next(values Values, keys []string, now time.Time, groups ...Group) Document {
+	change := Document{Values: Values(nil).With(values, keys...), Changed: map[string]int64{}, Groups: map[string][]string{}}
 	for _, key := range keys {
 		change.Changed[key] = max(d.entry(key).revision+1, now.UnixMilli())
+		for _, g := range groups {
+			change.Groups[key] = append(change.Groups[key], g.String())
+		}
 	}
 	return d.merge(change)
 }
@@ -179,20 +195,35 @@ type Copy struct {
 
 	NameServer string
 	Malformed  error
+	// Recorded has the names of the replica groups that the NameServer has recorded under the cluster's name, sorted.
+	Recorded []string
 }
 
 // Fetch returns the copies of the NameServers that respond. It fails if none does.
 func Fetch(ctx context.Context, c inventory.Cluster, cluster string) ([]Copy, error) {
+	var records []inventory.Table
+	recordsRead := make(chan error, 1)
+	go func() { // concurrently, so that a silent NameServer is waited for once
+		var err error
+		records, err = c.Tables(ctx, inventory.Namespace)
+		recordsRead <- err
+	}()
 	tables, err := c.Tables(ctx, Namespace)
-	if err != nil {
+	if err = cmp.Or(err, <-recordsRead); err != nil {
 		return nil, fmt.Errorf("cannot read the cluster settings: %w", err)
 	}
-	copies := make([]Copy, len(tables))
-	for i, t := range tables {
-		copies[i].NameServer = t.NameServer
-		if text, found := t.Entries[cluster]; found {
-			copies[i].Document, copies[i].Malformed = Parse(text)
+	var copies []Copy
+	for _, t := range tables {
+		i := slices.IndexFunc(records, func(r inventory.Table) bool { return r.NameServer == t.NameServer })
+		if i < 0 {
+			continue
 		}
+		maps.DeleteFunc(records[i].Entries, func(_, itsCluster string) bool { return itsCluster != cluster })
+		at := Copy{NameServer: t.NameServer, Recorded: slices.Sorted(maps.Keys(records[i].Entries))}
+		if text, found := t.Entries[cluster]; found {
+			at.Document, at.Malformed = Parse(text)
+		}
+		copies = append(copies, at)
 	}
 	return copies, nil
 }

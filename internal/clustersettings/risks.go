@@ -83,6 +83,17 @@ func Risk(key, before, after string) string {
 	return fmt.Sprintf("%s changes from %q to %q: %s", key, before, after, r.effect)
 }
 
+// UncheckedRisk is Risk for a change of the cluster settings on a broker whose file is unknown.
+func UncheckedRisk(key string, before, after Values) string {
+	valueIn := func(values Values) string {
+		if value, set := values[key]; set {
+			return value
+		}
+		return Unknown
+	}
+	return Risk(key, valueIn(before), valueIn(after))
+}
+
 // RiskOfText is Risk for a value that no broker has read yet. Such a text has many spellings, so only a plain number or boolean can be harmless.
 func RiskOfText(key, before, text string) string {
 	if key == "brokerPermission" && text != "6" && text != "7" { // not in risks, because it is no cluster setting

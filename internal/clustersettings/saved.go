@@ -15,11 +15,16 @@ import (
 // FileName is the file of Saved in a store's config directory.
 const FileName = "clusterConfig.json"
 
+// ErrOtherCluster is the error of Load for a file that has the settings of another cluster.
+var ErrOtherCluster = errors.New("brokerClusterName has changed")
+
 // Saved is what a broker keeps on disk, so that it starts without NameServers.
 type Saved struct {
-	// Document has every change that the broker has seen.
+	// Document has every change that the broker has received and not declined.
 	Document Document `json:"document"`
 	Cluster  string   `json:"cluster"`
+	// Peers are the replica groups that a NameServer with this document has recorded. They belong to the broker's cluster.
+	Peers []string `json:"peers,omitempty"`
 	// Accepted are the values that have passed the broker's checks.
 	Accepted Values `json:"accepted"`
 	// Started are the restart-only values of the last start that succeeded.
@@ -45,7 +50,7 @@ func Load(fsys vfs.FS, root, cluster string) (s Saved, err error) {
 		err = s.Document.Check()
 	}
 	if err == nil && s.Cluster != cluster {
-		err = fmt.Errorf("it has the settings of cluster %.128q, but brokerClusterName is %s", s.Cluster, cluster)
+		err = fmt.Errorf("it has the settings of cluster %.128q, but %w to %s", s.Cluster, ErrOtherCluster, cluster)
 	}
 	if err != nil {
 		return Saved{Cluster: cluster}, fmt.Errorf("read %s: %w", file, err)

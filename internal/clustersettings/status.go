@@ -34,10 +34,12 @@ type Row struct {
 	Reason string `json:"reason"`
 }
 
-// MergeReports merges the brokers' documents into d.
+// MergeReports merges the brokers' documents into d, except those that may be another cluster's.
 func (d Document) MergeReports(brokers []Broker) Document {
 	for _, b := range brokers {
-		d = d.Merge(b.Report.Document)
+		if len(b.Report.Declined) == 0 {
+			d = d.Merge(b.Report.Document)
+		}
 	}
 	return d
 }
