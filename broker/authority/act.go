@@ -64,6 +64,7 @@ func (k *Keeper) Succession(ctx context.Context) error {
 	if missing != "" {
 		k.deps.Logger.Warn("master is stopping and no replica can take over", "missing", missing)
 	}
+	k.copyOffsets(context.WithoutCancel(ctx))
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/broker/event"
@@ -21,6 +22,8 @@ var ErrDraining = errors.New("broker drained; another broker of the replica grou
 const (
 	drainMax     = 2 * time.Second         // for a replica to have everything; then this broker goes on as master
 	successorMax = 2500 * time.Millisecond // for the Controllers to elect
+	// copyOffsetsMax is short, because sends wait meanwhile, and a failed copy only repeats a few seconds of messages.
+	copyOffsetsMax = 500 * time.Millisecond
 )
 
 // drain is QUORATE_DRAIN: this broker hands its mastership over, and is not elected until it is resumed or starts anew.
@@ -129,10 +132,8 @@ func (k *Keeper) handOn(ctx context.Context) (closed time.Duration, err error) {
 // switchOver ends a term whose writes have stopped, and leaves this broker drained. If no successor catches up, the writes continue.
 // why is empty for a drain.
 func (k *Keeper) switchOver(ctx context.Context, term *replication.Term, unelectable obstacles, why string) (closed time.Duration, err error) {
-	if k.deps.Draining != nil {
-		k.deps.Draining()
-	}
 	began := k.deps.Clock()
+	k.prepareSwitchover(ctx)
 	a := term.Authority()
 	if !k.awaitSuccessor(ctx, term, began, unelectable) {
 		k.away.Store(false)
@@ -157,6 +158,40 @@ func (k *Keeper) switchOver(ctx context.Context, term *replication.Term, unelect
 	k.mu.Unlock()
 	k.deps.Logger.Info("drained", "master", int64(k.View().Master), "without_master", closed)
 	return closed, nil
+}
+
+// prepareSwitchover runs once the writes have stopped, while the lease still holds.
+func (k *Keeper) prepareSwitchover(ctx context.Context) {
+	if k.deps.Draining != nil {
+		k.deps.Draining()
+	}
+	k.copyOffsets(ctx)
+}
+
+// copyOffsets repeats the introduction of every replica in the SyncStateSet, so that the successor does not deliver the messages
+// again that were committed since the last periodic copy.
+func (k *Keeper) copyOffsets(ctx context.Context) {
+	k.mu.Lock()
+	due := k.term != nil && k.introduces()
+	k.mu.Unlock()
+	if !due {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, copyOffsetsMax)
+	defer cancel()
+	var copies sync.WaitGroup
+	defer copies.Wait()
+	v := k.View()
+	for _, s := range k.deps.Server.Status() {
+		if !v.Set.Has(s.ID) || s.Stalled {
+			continue
+		}
+		copies.Go(func() {
+			if err := k.introduceOne(ctx, s.ID, v.Epoch); err != nil {
+				k.deps.Logger.Warn("cannot copy the consumer offsets to a replica; as master, it would repeat the last messages", "replica", int64(s.ID), "error", err)
+			}
+		})
+	}
 }
 
 func (k *Keeper) recordSwitchover(a ha.Authority, why string) {

@@ -210,9 +210,7 @@ func (k *Keeper) stepDown(ctx context.Context) {
 	term.Close(ErrDraining)
 	k.mu.Unlock()
 	defer k.away.Store(false)
-	if k.deps.Draining != nil {
-		k.deps.Draining()
-	}
+	k.prepareSwitchover(ctx)
 	a := term.Authority()
 	if !k.awaitSuccessor(ctx, term, k.deps.Clock(), obstacles{}) {
 		k.deps.Logger.Warn("no replica caught up; this unhealthy master steps down all the same", "within", drainMax)

@@ -87,6 +87,11 @@ func (g *introductions) end() {
 	g.all.Wait()
 }
 
+// introduces reports whether every replica supports an introduction. It needs mu.
+func (k *Keeper) introduces() bool {
+	return k.cfg.Leased() && !k.contact.unfenced && k.deps.Introduce != nil
+}
+
 // introduce begins the introductions that are due, and calls off those of who has gone.
 func (k *Keeper) introduce(ctx context.Context, term *replication.Term, guests *introductions) {
 	var due []ha.BrokerID

@@ -116,10 +116,10 @@ func (k *Keeper) propose(ctx context.Context, term *replication.Term, p group.Pr
 // step is one look at the replicas, under the lock that guards the set.
 func (k *Keeper) step(term *replication.Term) (p group.Proposal, ok bool, err error) {
 	k.mu.Lock()
-	copies, fenced := k.count.InForce(), k.cfg.Leased() && !k.contact.unfenced
+	copies, introduces := k.count.InForce(), k.introduces()
 	k.mu.Unlock()
 	k.withSet(func(s *group.SyncState) {
-		s.Introduce(fenced && k.deps.Introduce != nil)
+		s.Introduce(introduces)
 		p, ok, err = term.Step(s, max(copies, 0))
 	})
 	p.Copies = copies

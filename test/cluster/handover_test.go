@@ -250,6 +250,32 @@ func TestMasterHandsOverBeforeForcedDeletion(t *testing.T) {
 	})
 }
 
+func TestGracefulChangeOfMasterKeepsTheLastCommit(t *testing.T) {
+	for name, change := range map[string]func(w *ward){
+		"switchover": func(w *ward) { w.OK(w.Ask(w.master, &protocol.DrainRequest{}, nil)) },
+		"clean stop": func(w *ward) { w.Stop(w.master) },
+		"hand-over":  func(w *ward) { w.disks[w.master].FillTo(0.87, 1<<30) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			onWard(t, smallFiles(), func(t *testing.T, w *ward) {
+				messages, committed := int64(w.fillFiles()), int64(0)
+				commit := func() {
+					committed++
+					w.OK(w.Ask(w.master, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T", CommitOffset: committed % messages}, nil))
+				}
+				commit()
+				change(w)
+				for w.Nodes[w.master].Running() && w.State(w.master).Lacks == "" {
+					commit()
+					time.Sleep(70 * time.Millisecond)
+				}
+				stored := w.OK(w.Ask(w.Leader(), &protocol.QueryConsumerOffsetRequest{ConsumerGroup: "cg", Topic: "T"}, nil))
+				require.Equal(t, fmt.Sprint(committed%messages), stored.Ext.Get("offset"))
+			})
+		})
+	}
+}
+
 func TestReplicaThatDeletedUnexpiredFilesLosesTies(t *testing.T) {
 	keys := smallFiles()
 	keys["enableAutoRepair"] = "false"
