@@ -48,7 +48,8 @@ func (c *Client) nameServerViewOf(ctx context.Context, addr string) nameServerVi
 			v.err = err
 		}
 	}
-	v.kvDigest, v.topics = state.KVDigest, sorted(list)
+	// A NameServer lists a retry topic until it restarts, also one that the brokers have deleted or lost in a failover.
+	v.kvDigest, v.topics = state.KVDigest, slices.DeleteFunc(sorted(list), func(topic string) bool { return strings.HasPrefix(topic, RetryPrefix) })
 	return v
 }
 
