@@ -34,3 +34,14 @@ func (s *Store) DiskPressure() DiskPressure {
 
 // FsyncTimes returns how long the recent fsyncs of the CommitLog took.
 func (s *Store) FsyncTimes() synctime.Times { return s.log.FsyncTimes() }
+
+// readHangsAfter is a number of calls of PollReads. Clients have given up on a query by then, and a busy disk needs far less.
+const readHangsAfter = 5
+
+// PollReads reports whether a read of any file of the store has been in flight for five seconds. One goroutine must call it once a second.
+func (s *Store) PollReads() bool {
+	s.reads.Poll()
+	return s.readHangs()
+}
+
+func (s *Store) readHangs() bool { return s.reads.Polls() >= readHangsAfter }

@@ -51,6 +51,7 @@ func Open(cfg Config, logger *slog.Logger) (*Store, error) {
 	if s.fsys == nil {
 		s.fsys = vfs.OS()
 	}
+	s.fsys = s.reads.Wrap(s.fsys)
 	if err := s.open(vfs.NeedsLock(cfg.FS)); err != nil {
 		return nil, errors.Join(err, s.closeFiles())
 	}

@@ -346,6 +346,9 @@ func (s *Store) earliestStoreTime() int64 {
 	if e := s.earliest.Load(); e != nil && e.begin == begin {
 		return e.time
 	}
+	if s.readHangs() { // this read may hang too, and with it the statistics that report the fault
+		return -1
+	}
 	ms, err := s.recordTime(begin)
 	if err == nil && ms >= 0 {
 		s.earliest.Store(&earliest{begin, ms})

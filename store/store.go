@@ -116,6 +116,7 @@ type Store struct {
 	reading   atomic.Pointer[ReadConfig]
 
 	readFailure atomic.Pointer[readFailure]
+	reads       vfs.ReadWatch // of all files of fsys
 	damage      *damage.List
 
 	refill   refilling

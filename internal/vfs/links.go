@@ -19,7 +19,7 @@ type resolver interface {
 
 // Resolve returns name with all symbolic links followed. A name that cannot be resolved is returned unchanged.
 func Resolve(fsys FS, name string) string {
-	if r, ok := fsys.(resolver); ok {
+	if r, ok := unwatched(fsys).(resolver); ok {
 		return r.resolve(name)
 	}
 	return name
@@ -34,7 +34,7 @@ func (osFS) resolve(name string) string {
 
 // SameFile reports whether two names lead to one existing file or directory.
 func SameFile(fsys FS, a, b string) bool {
-	if _, ok := fsys.(resolver); !ok {
+	if _, ok := unwatched(fsys).(resolver); !ok {
 		return false
 	}
 	infoA, errA := os.Stat(a)
@@ -49,7 +49,7 @@ type mounts interface {
 
 // SyncAllOf is SyncAll for dir, and for every other file system to which a link or mount point leads one of names.
 func SyncAllOf(fsys FS, dir string, names []string) error {
-	m, ok := fsys.(mounts)
+	m, ok := unwatched(fsys).(mounts)
 	if !ok {
 		return fsys.SyncAll(dir)
 	}
