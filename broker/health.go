@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,6 +36,7 @@ const (
 // health is the state behind the conditions that every broker detects on its own disk and network.
 type health struct {
 	doubtsNameServers atomic.Bool
+	slowDisk          slowDisk
 
 	mu          sync.Mutex // orders the checks of forced deletion by the poll and by retention
 	forcedSince time.Time  // when forced deletion became due; zero while it is not
@@ -44,11 +46,14 @@ type health struct {
 func (b *Broker) watchHealth(ctx context.Context) error {
 	var disk group.Progress
 	var doubted time.Time
-	var files sync.WaitGroup
-	defer files.Wait()
-	files.Go(func() { b.watchFiles(ctx) }) // by itself, because a stalled disk may block it
+	var watched time.Duration   // counted in polls, so that a pause of the whole process is not blamed on the disk
+	var blocking sync.WaitGroup // the checks that may wait for the disk or for other members
+	defer blocking.Wait()
+	blocking.Go(func() { b.watchFiles(ctx) })
+	blocking.Go(func() { b.watchSlowDisk(ctx) })
 	for ; ctx.Err() == nil; lifecycle.Poll(ctx, healthPeriod) {
-		b.checkDisk(disk.Stands(time.Since(b.started), b.store.Durable().Load(), b.store.Appended().Load()))
+		watched += healthPeriod
+		b.checkDisk(disk.Stands(watched, b.store.Durable().Load(), b.store.Appended().Load()))
 		b.checkForcedDeletion()
 		b.checkSettingsGuards()
 		if dirs := b.logGuard.Lost(); len(dirs) > 0 {
@@ -93,7 +98,13 @@ func (b *Broker) checkDisk(stands time.Duration) {
 	b.setCondition(condition.WriteFailed, failed != nil, "%v", failed)
 	b.setCondition(condition.DiskFull, full != nil, "%v", full)
 	fsync := b.store.FsyncTimes().Sustained
-	b.setCondition(condition.SlowFsync, fsync >= fsyncSlow && failed == nil, "the last three took at least %s each", fsync.Round(100*time.Millisecond))
+	slow := fsync >= fsyncSlow || fsync >= fsyncSuspect && b.health.slowDisk.outpaced.Load()
+	b.setCondition(condition.SlowFsync, slow && failed == nil, "the last three took at least %s each", fsync.Round(100*time.Millisecond))
+	unreadable := b.repair.Unreadable()
+	if unreadable == "" && b.health.slowDisk.readHangs.Load() {
+		unreadable = "a read has not returned for several seconds"
+	}
+	b.setCondition(condition.ReadErrors, unreadable != "", "%s", unreadable)
 	limit := b.cfg.Replication.HA.Stall
 	if !b.cfg.SyncFlush {
 		stands -= b.cfg.Store.FlushInterval
@@ -137,9 +148,13 @@ type fitness struct {
 	broker *Broker
 }
 
-// Conditions adds a replica's early doubt about the NameServers, which is not reported to operators.
+// Conditions adds a replica's early doubt about the NameServers, which is not reported to operators. It leaves out a master's hung read
+// if a successor would probably have the same fault.
 func (f fitness) Conditions(master bool) []condition.Condition {
 	all := f.Active()
+	if master && f.broker.health.slowDisk.shared.Load() && f.broker.repair.Unreadable() == "" {
+		all = slices.DeleteFunc(all, func(c condition.Condition) bool { return c.Kind == condition.ReadErrors })
+	}
 	if !master && f.broker.health.doubtsNameServers.Load() {
 		all = append(all, condition.Condition{Kind: condition.NameServersUnreachable})
 	}

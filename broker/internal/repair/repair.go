@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -67,6 +68,7 @@ type Repairer struct {
 	failures sync.Map      // of its latest attempt at each spot
 
 	logRepairs, queueRepairs atomic.Int64
+	readErrors               atomic.Pointer[string] // see Unreadable
 }
 
 // attempt is the outcome of the latest try at a spot that is still damaged.
@@ -89,6 +91,7 @@ func Open(deps Deps) *Repairer {
 		deps: deps, damage: deps.Store.Damage(), state: openState(deps.Store, deps.Logger),
 		turn: make(chan struct{}, 1), attempts: map[damage.Spot]*attempt{}, rebuild: make(chan struct{}, 1),
 	}
+	r.readErrors.Store(new(""))
 	for _, spot := range r.state.get().Damage {
 		r.damage.Note(damage.Spot(spot), errors.New("found before the last restart"))
 	}
@@ -261,17 +264,26 @@ func (r *Repairer) report(entries []damage.Entry) {
 			details[condition.ReadErrors] = append(details[condition.ReadErrors], fmt.Sprintf("%s: %v", describe(e.Spot), errno))
 		}
 	}
-	for _, kind := range []condition.Kind{condition.ReadErrors, condition.NoGoodCopy, condition.Damaged} {
-		switch all := details[kind]; len(all) {
-		case 0:
+	r.readErrors.Store(new(summarize(details[condition.ReadErrors])))
+	for _, kind := range []condition.Kind{condition.NoGoodCopy, condition.Damaged} {
+		if detail := summarize(details[kind]); detail != "" {
+			r.deps.Conditions.Raise(kind, detail)
+		} else {
 			r.deps.Conditions.Clear(kind)
-		case 1:
-			r.deps.Conditions.Raise(kind, all[0])
-		default:
-			r.deps.Conditions.Raise(kind, fmt.Sprintf("%d places, the first of them %s", len(all), all[0]))
 		}
 	}
 }
+
+func summarize(places []string) string {
+	if len(places) > 1 {
+		return fmt.Sprintf("%d places, the first of them %s", len(places), places[0])
+	}
+	return strings.Join(places, "")
+}
+
+// Unreadable describes the places where reads keep failing, or is "" if there is none. The broker raises the condition
+// read-errors itself, because a read that hangs raises it too.
+func (r *Repairer) Unreadable() string { return *r.readErrors.Load() }
 
 func describe(s damage.Spot) string {
 	if s.InLog() {
