@@ -41,6 +41,21 @@ tests:
           - { labels: '{alertname="QuorateFileDescriptorsLow"}', value: 1 }
           - { labels: '{alertname="QuorateProxyFailingRequests"}', value: 1 }
 
+  - name: only sends that stay slow raise an alert
+    interval: 1m
+    input_series:
+      - { series: 'rmq_ack_wait_seconds_bucket{instance="slow",le="0.25"}', values: 0x30 }
+      - { series: 'rmq_ack_wait_seconds_bucket{instance="slow",le="1"}', values: 0+60x30 }
+      - { series: 'rmq_ack_wait_seconds_bucket{instance="slow",le="+Inf"}', values: 0+60x30 }
+      - { series: 'rmq_ack_wait_seconds_bucket{instance="burst",le="0.25"}', values: 0+60x10 600x3 660+60x15 }
+      - { series: 'rmq_ack_wait_seconds_bucket{instance="burst",le="1"}', values: 0+60x30 }
+      - { series: 'rmq_ack_wait_seconds_bucket{instance="burst",le="+Inf"}', values: 0+60x30 }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (max_over_time(ALERTS{alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="QuorateSendsSlow",instance="slow"}', value: 1 }
+
   - name: each unhealthy host is named
     interval: 1m
     input_series:

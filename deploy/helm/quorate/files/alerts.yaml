@@ -78,6 +78,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} stored messages that it could not acknowledge."
           description: Check its disk and replicas with quorate cluster ha watch.
+      - alert: QuorateSendsSlow
+        # A broker reports slow-fsync below one second only if the other members are much faster.
+        expr: histogram_quantile(0.5, sum by (cluster, node_id, instance, le) (rate(rmq_ack_wait_seconds_bucket[5m]))) > 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Half of the sends to {{ $labels.instance }} take over 250 ms."
+          description: Check the disks of its replica group, and the network between the members.
       - alert: QuoratePossibleMessageLoss
         expr: |
           increase(rmq_possible_loss_messages_total[1h]) > 0
