@@ -19,6 +19,7 @@ func TestKeyIndexIsSyncedRarelyUnderTrafficAndRecovered(t *testing.T) {
 		cfg := config(fsys)
 		cfg.CommitLogFileSize, cfg.IndexEntries = 1<<20, 1<<16
 		cfg.FlushQueueInterval, cfg.CheckpointInterval, cfg.CheckpointBytes = time.Second, 5*time.Second, 128<<10
+		cfg.Boot = 0 // Open then writes no checkpoint
 		var indexSyncs, queueSyncs atomic.Int64
 		fsys.SetFault(func(kind, name string) error {
 			if kind == "sync" && strings.Contains(name, "/index/") {

@@ -94,6 +94,8 @@ type Config struct {
 	Now func() time.Time
 	// Boot names the boot of the machine, 0 when unknown: a kill under the same boot has lost nothing that was written.
 	Boot uint64
+	// FlushedReads states that Confirmed covers only flushed records. The next start reports it in its Recovery.
+	FlushedReads bool
 	// FS is where the store lives; nil is the machine's file system, with a lock against other processes.
 	FS vfs.FS
 }

@@ -124,12 +124,21 @@ func (s *Store) open(lock bool) error {
 		s.logger.Warn("the clock is behind the last message in the log; new messages reuse their queue's last store timestamp until it catches up",
 			slog.Duration("behind", time.Duration(behind)*time.Millisecond))
 	}
+	s.recordRun()
 	s.checkDisk()
 	s.logger.Info("store opened", slog.String("root", s.cfg.RootDir), slog.Bool("clean_stop", !aborted),
 		slog.Int64("begin", s.log.Begin()), slog.Int64("end", s.log.Appended().Load()),
 		slog.Int64("scanned_bytes", r.found.End-r.found.From), slog.Int64("records", r.found.Records),
 		slog.Duration("took", time.Since(begun)))
 	return nil
+}
+
+// recordRun makes the checkpoint describe this run before the first append. Otherwise an early kill would look like a power cut.
+// After a real one the checkpoint stays, because a start that fails later must find that power cut again.
+func (s *Store) recordRun() {
+	if !s.recovered.PowerLoss && (s.written.Boot != s.cfg.Boot || s.written.FlushedReads != s.cfg.FlushedReads) {
+		s.keep(regular)
+	}
 }
 
 // recovery is one start: what the checkpoint says, what the files hold, what has to be dispatched again.
@@ -450,7 +459,7 @@ func (r *recovery) submit() error {
 func (r *recovery) finish() error {
 	s := r.s
 	end := r.found.End
-	s.recovered = Recovery{Crash: r.aborted, PowerLoss: r.powerLoss(), Refusal: r.refusal != nil}
+	s.recovered = Recovery{Crash: r.aborted, PowerLoss: r.powerLoss(), Refusal: r.refusal != nil, FlushedReads: r.powerLoss() && r.saved.FlushedReads}
 	s.recallUnproven(end)
 	if err := s.queues.CutAbove(end); err != nil {
 		return err

@@ -241,7 +241,7 @@ func (s *Store) checkpointLocked(scope checkpointScope) error {
 	}
 	s.flushChecksums(true) // before the checkpoint, after which no recovery would compute the missing ones
 	c := s.written
-	c.Dispatched, c.Durable, c.Boot = dispatched, s.log.Durable().Load(), s.cfg.Boot
+	c.Dispatched, c.Durable, c.Boot, c.FlushedReads = dispatched, s.log.Durable().Load(), s.cfg.Boot, s.cfg.FlushedReads
 	if s.raw.Load() {
 		c.Durable = min(c.Durable, dispatched) // what is behind may end with a part of a record
 	}

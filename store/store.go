@@ -165,6 +165,8 @@ type Recovery struct {
 	Crash     bool // the broker did not stop cleanly
 	PowerLoss bool // the machine may have lost unflushed writes
 	Refusal   bool // a start refused the store, which was then repaired or truncated
+	// FlushedReads is set only with PowerLoss. It is Config.FlushedReads of the last run: no consumer has read the lost writes.
+	FlushedReads bool
 }
 
 // Recovered returns the zero value after a clean stop.

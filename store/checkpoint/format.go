@@ -17,7 +17,7 @@ changes. Both lie in the first 512 bytes, which a disk writes whole or not at al
 
 	  0 physic time i64 | 8 logics time i64 | 16 index time i64 | 24 master flushed i64 | 32 confirm i64 | 40 logics offset i64
 	256 magic u32 | 260 version u32 | 264 dispatched i64 | 272 durable i64 | 280 indexed i64 | 288 boot u64
-	296 copy of bytes 0..48 | 344 crc32 of 256..344 u32
+	296 copy of bytes 0..48 | 344 crc32 of 256..344 u32 | 348 flushedMagic or 0, u32
 
 The copy tells whether RocketMQ wrote after us: then its part counts, and ours is void.
 */
@@ -28,6 +28,10 @@ const (
 	atCRC      = 344
 	ownMagic   = 0x51434B50 // "QCKP"
 	ownVersion = 1
+
+	// Checkpoint.FlushedReads follows the CRC, so that older releases accept the file. It is a whole word, which no flipped bit can set.
+	atFlushed    = 348
+	flushedMagic = 0x51464C55 // "QFLU"
 )
 
 // Java is what RocketMQ keeps in the file. Times are milliseconds since the Unix epoch; 0 is "never".
@@ -47,6 +51,8 @@ type Checkpoint struct {
 	Durable    int64  // the log is durable up to here
 	Indexed    int64  // the key index covers the log up to here, durably
 	Boot       uint64 // names the boot of the machine under which it was written; 0: unknown
+	// FlushedReads means that the broker which wrote it let consumers read only flushed records.
+	FlushedReads bool
 }
 
 // Source says whom to believe.
@@ -75,6 +81,9 @@ func Encode(c Checkpoint) []byte {
 	binary.BigEndian.PutUint64(own[32:], c.Boot)
 	copy(b[atCopy:], b[:javaSize])
 	binary.BigEndian.PutUint32(b[atCRC:], crc32.ChecksumIEEE(b[atOwn:atCRC]))
+	if c.FlushedReads {
+		binary.BigEndian.PutUint32(b[atFlushed:], flushedMagic)
+	}
 	return b
 }
 
@@ -100,7 +109,7 @@ func Decode(b []byte) (c Checkpoint, source Source) {
 	}
 	c = Checkpoint{
 		Java: java, Dispatched: at(atOwn + 8), Durable: at(atOwn + 16), Indexed: at(atOwn + 24),
-		Boot: uint64(at(atOwn + 32)),
+		Boot: uint64(at(atOwn + 32)), FlushedReads: len(b) >= atFlushed+4 && binary.BigEndian.Uint32(b[atFlushed:]) == flushedMagic,
 	}
 	if c.Dispatched < 0 || c.Durable < 0 || c.Indexed < 0 {
 		return Checkpoint{}, Damaged
